@@ -87,7 +87,7 @@ install_data('api/monitoring/gantry-alerts.yml', 'api/monitoring/gantry-dashboar
   install_dir : get_option('datadir') / 'gantry')
 if get_option('tests')
   dep_next_release = declare_dependency(sources : files('tests/lab/support/next_release.c'),
-    link_args : ['-Wl,--wrap=feature_level_supported', '-Wl,--wrap=command_level'])
+    link_args : ['-Wl,--wrap=feature_level_newest_supported', '-Wl,--wrap=command_feature_level'])
   subdir('tests/sim')
   subdir('tests/unit')
   subdir('tests/lab')

@@ -30,13 +30,13 @@ int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *ne
 int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
 /* Like cmd_fetch_domain_model(), with the domain's passwords, to export it or to connect to its display. Fails like
  * ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_model_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
+int cmd_fetch_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
 /* Reads only these complete lists. Fails like ctl_call(). Owner of *ret: caller. */
 int cmd_fetch_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
 /* Reads everything except events. Fails like ctl_call(). Owner of *ret: caller. */
 int cmd_fetch_model(struct invocation *inv, Gantry__CtlModel **ret);
 /* Queries the state once; -ECONNREFUSED and similar errors while clusterd is not running. Owner of *ret: caller. */
-int cmd_query_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
+int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
 /* Predicts for each online host what would happen if it failed now: ret[i] belongs to m->model->hosts[i], NULL for
  * offline hosts. Fails like ctl_call(). Owner of *ret: caller, cmd_free_failover_plans(). */
 int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret);
@@ -54,15 +54,15 @@ int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_p
 /* Returns the state as xl's six letters. Owner: caller. */
 char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Returns why a domain that should run does not, or NULL. Owner: caller. */
-char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
+char *cmd_why_domain_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the domain named by the first argument; -ENOENT with a message. */
 int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
 /* Reads the domain named by the first argument, with its secrets, as it will be at its next start. -ENOENT: there is no
  * such domain. Also fails like ctl_call(). Owner of *ret: caller. */
 int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret);
 /* Changes the domain from `seen` to `wanted`; properties that a file cannot express stay unchanged. Takes fields out of
- * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like xlcfg_parse_existing()
- * or ctl_propose(). */
+ * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like
+ * xlcfg_parse_existing_domain() or ctl_propose_command(). */
 int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
 		     char **ret_text);
 /* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. -EINVAL: a setting is invalid; -EIO:
@@ -70,22 +70,22 @@ int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gan
 int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n);
 /* Connects the VNC viewer on this socket to the domain's display until the viewer disconnects or the domain ends.
  * -ENOENT: the domain is not running; -EPROTO: the VNC session has failed; -EIO: there are no random numbers. */
-int cmd_display_serve(struct invocation *inv, int viewer);
+int cmd_serve_vnc_viewer(struct invocation *inv, int viewer);
 /* Returns the first disk name (xvdb) that the domain does not use, or NULL. Owner: caller. */
 char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec);
-/* Prints view_bridge_warning() to stderr. */
+/* Prints view_bridge_no_uplink_warning() to stderr. */
 void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlModel *m,
 				const Gantry__DomainSpec *spec);
 /* Warns about bridges of the domain that this host lacks, because the agent would create them without an uplink. */
 void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec);
 /* Splits a list such as "web1,@tier=db" and appends its elements. */
-void cmd_split_list(const char *text, char ***ret, size_t *ret_n);
+void cmd_split_comma_list(const char *text, char ***ret, size_t *ret_n);
 /* Finds the host named by the first argument; -ENOENT with a message. */
 int cmd_find_host(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Host **ret);
 /* Returns "2026-11-21 07:30:12" in local time, or "-" for 0. Owner: caller. */
 char *cmd_format_time(uint64_t ms);
 /* Splits key=value; -EINVAL. Owner of both: caller. */
-int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, char **ret_value);
+int cmd_split_key_value(struct invocation *inv, const char *text, char **ret_key, char **ret_value);
 /* Fills *ret for a new volume named by the first argument, of this format (NULL: qcow2). -EINVAL: the name or the
  * format is invalid. Owner of pool and name, which *ret uses as well: caller. */
 int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_pool, char **ret_name,
@@ -111,7 +111,7 @@ int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *re
  * -EHOSTUNREACH: it cannot; -EEXIST: another cluster uses the pool. Also fails like ctl_call(). */
 int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check);
 /* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
- * Fails like repository_request(). */
+ * Fails like repository_send_request(). */
 int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r);
 /* Reads a password. how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller.
  * data: unused. -ENOTTY: there is no terminal; -ECANCELED: the password is empty. Also fails like cmd_read_file(). */
@@ -123,8 +123,8 @@ void cmd_write_findings(FILE *out, const struct findings *found);
 struct host_setup;
 /* Prints to stderr what would prevent this host from joining the host at inv->args[0] with this token (NULL: from
  * creating a cluster). Returns -EINVAL with STATUS_NEEDS_FORCE if there is more than warnings, unless forced. Also
- * fails like host_peer_run_check(). */
-int cmd_check_setup(struct invocation *inv, const struct host_setup *s, const char *token);
+ * fails like host_peer_run_prejoin_check(). */
+int cmd_check_host_setup(struct invocation *inv, const struct host_setup *s, const char *token);
 /* Like invocation_client(), with a longer timeout for queries that access storage. Fails like ctl_client_new(). */
 int cmd_pool_client(struct invocation *inv, struct ctl_client **ret);
 /* Returns whether a name is a file: "-", or a name with '/' or '.' of an existing file. Other names are domains. */

@@ -17,7 +17,7 @@
 #include "lib/base/paths.h"
 #include "lib/pb/pb.h"
 
-int cmd_query_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
+int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlStatusRequest body = GANTRY__CTL_STATUS_REQUEST__INIT;
@@ -53,7 +53,7 @@ int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_p
 	return 0;
 }
 
-void cmd_split_list(const char *text, char ***ret, size_t *ret_n)
+void cmd_split_comma_list(const char *text, char ***ret, size_t *ret_n)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	char *rest = NULL;
@@ -62,7 +62,7 @@ void cmd_split_list(const char *text, char ***ret, size_t *ret_n)
 		pb_string_append(ret, ret_n, item);
 }
 
-int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, char **ret_value)
+int cmd_split_key_value(struct invocation *inv, const char *text, char **ret_key, char **ret_value)
 {
 	if (split_at_separator(text, '=', ret_key, ret_value) < 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%.60s' is not of the form key=value", text);
@@ -71,13 +71,13 @@ int cmd_split_pair(struct invocation *inv, const char *text, char **ret_key, cha
 
 void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
 {
-	_cleanup_free_ char *warning = inv->quiet ? NULL : view_bridge_warning(m, spec);
+	_cleanup_free_ char *warning = inv->quiet ? NULL : view_bridge_no_uplink_warning(m, spec);
 
 	if (warning)
 		fprintf(stderr, "clusterctl: warning: %s\n", warning);
 }
 
-static bool is_network(struct invocation *inv, const char *name)
+static bool is_cluster_network(struct invocation *inv, const char *name)
 {
 	Gantry__CtlModel *m = NULL;
 	bool found;
@@ -98,7 +98,7 @@ void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const char *bridge = spec->nics[i]->bridge;
 		if (bridge[0] != '\0' && strcmp(bridge, conf.bridge) != 0 && if_nametoindex(bridge) == 0 &&
-		    !is_network(inv, bridge))
+		    !is_cluster_network(inv, bridge))
 			fprintf(stderr,
 				"clusterctl: warning: host %s has no bridge '%s', and the cluster has no such network: "
 				"the host creates the bridge without an uplink; NICs without an explicit "

@@ -71,13 +71,13 @@ static const struct command *find_command_by_token(const struct command *like, s
 }
 
 /* Common longer forms of short words. */
-static const char *resolve_alias(const char *token)
+static const char *resolve_command_alias(const char *token)
 {
 	return strcmp(token, "volume") == 0 ? "vol" : token;
 }
 
 /* Returns the verb that other tools' "add" or "remove" stands for, or NULL. */
-static const char *standard_verb(const char *verb)
+static const char *standard_command_verb(const char *verb)
 {
 	return strcmp(verb, "add") == 0 ? "create" : strcmp(verb, "remove") == 0 ? "delete" : NULL;
 }
@@ -103,7 +103,8 @@ static int find_xl_command(const char *token, const struct command **ret, struct
 int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err)
 {
 	struct buf candidates = {0};
-	const struct command *first = find_command_by_token(NULL, 0, resolve_alias(tokens[0]), &candidates), *second;
+	const struct command *first = find_command_by_token(NULL, 0, resolve_command_alias(tokens[0]), &candidates),
+			     *second;
 	const char *second_name;
 	int rc = 0;
 
@@ -124,9 +125,9 @@ int command_find(const char *const *tokens, size_t n, const struct command **ret
 	const char *group;
 	int group_len = (int)command_name_token(first, 0, &group);
 	second = find_command_by_token(first, 1, n > 1 ? tokens[1] : "", &candidates);
-	if (!second && n > 1 && standard_verb(tokens[1])) {
+	if (!second && n > 1 && standard_command_verb(tokens[1])) {
 		buf_free(&candidates);
-		second = find_command_by_token(first, 1, standard_verb(tokens[1]), &candidates);
+		second = find_command_by_token(first, 1, standard_command_verb(tokens[1]), &candidates);
 	}
 	if (!second && n > 1)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.*s %.40s'; use one of: %s",
@@ -144,7 +145,7 @@ int command_find(const char *const *tokens, size_t n, const struct command **ret
 
 /* ---- options */
 
-static int parse_progress(const char *value, enum progress_form *ret, struct err *err)
+static int parse_progress_option(const char *value, enum progress_form *ret, struct err *err)
 {
 	static const char *const tokens[] = {
 		[PROGRESS_TEXT] = "text", [PROGRESS_ALL] = "all", [PROGRESS_JSON] = "json", [PROGRESS_NONE] = "none"};
@@ -175,7 +176,7 @@ static int set_global_option(struct invocation *inv, const struct command_option
 		rc = units_parse_number("--timeout", value, 1, 1000000, &number, err);
 		inv->timeout_s = rc == 0 ? (uint32_t)number : 0;
 	} else if (strcmp(option->name, "progress") == 0) {
-		rc = parse_progress(value, &inv->progress, err);
+		rc = parse_progress_option(value, &inv->progress, err);
 	} else if (strcmp(option->name, "all-fields") == 0) {
 		inv->whole = true;
 	} else if (strcmp(option->name, "no-wait") == 0) {
@@ -190,8 +191,8 @@ static int set_global_option(struct invocation *inv, const struct command_option
 	return rc;
 }
 
-static const struct command_option *option_find(const struct command_option *options, size_t max, const char *name,
-						size_t len, char letter)
+static const struct command_option *find_cli_option(const struct command_option *options, size_t max, const char *name,
+						    size_t len, char letter)
 {
 	for (size_t i = 0; i < max && options[i].name; i++)
 		if (letter ? options[i].letter == letter
@@ -209,7 +210,7 @@ struct parse {
 };
 
 /* Parses an option: "--name", "--name=value", "-x", "-x value" or "-xvalue". */
-static int parse_single_option(struct parse *p, const char *arg)
+static int parse_cli_single_option(struct parse *p, const char *arg)
 {
 	const char *value = NULL;
 	bool is_long = arg[1] == '-';
@@ -219,8 +220,8 @@ static int parse_single_option(struct parse *p, const char *arg)
 	const struct command_option *own = NULL, *option;
 
 	if (command)
-		own = option_find(command->options, COMMAND_OPTIONS_MAX, name, len, is_long ? 0 : *name);
-	option = own ? own : option_find(command_globals, SIZE_MAX, name, len, is_long ? 0 : *name);
+		own = find_cli_option(command->options, COMMAND_OPTIONS_MAX, name, len, is_long ? 0 : *name);
+	option = own ? own : find_cli_option(command_globals, SIZE_MAX, name, len, is_long ? 0 : *name);
 	const char *hint = command ? xl_option_hint(command->name, arg) : NULL;
 	if (!option && hint)
 		return err_set_status(p->err, EINVAL, STATUS(USAGE), "%s has no option '%s': %s", command->name, arg,
@@ -249,24 +250,24 @@ static int parse_single_option(struct parse *p, const char *arg)
 }
 
 /* Parses argv[at], which is an option or several letters, all of which except the last are flags: -pc. */
-static int parse_option(struct parse *p)
+static int parse_cli_option(struct parse *p)
 {
 	const struct command *command = p->inv->command;
 	const char *arg = p->argv[p->at];
 
 	for (; arg[1] != '-' && arg[1] != '\0' && arg[2] != '\0'; arg++) {
 		const struct command_option *own =
-			command ? option_find(command->options, COMMAND_OPTIONS_MAX, "", 0, arg[1]) : NULL;
+			command ? find_cli_option(command->options, COMMAND_OPTIONS_MAX, "", 0, arg[1]) : NULL;
 		const struct command_option *next =
-			command ? option_find(command->options, COMMAND_OPTIONS_MAX, "", 0, arg[2]) : NULL;
+			command ? find_cli_option(command->options, COMMAND_OPTIONS_MAX, "", 0, arg[2]) : NULL;
 		if (!own || own->value || !next)
 			break;
 		p->inv->values[own - command->options] = "";
 	}
-	return parse_single_option(p, arg);
+	return parse_cli_single_option(p, arg);
 }
 
-static bool is_option(const char *arg)
+static bool is_cli_option(const char *arg)
 {
 	return arg[0] == '-' && arg[1] != '\0';
 }
@@ -285,11 +286,11 @@ static bool parse_xl_flags(struct parse *p)
 }
 
 /* Handles xl -N COMMAND like clusterctl COMMAND -N. */
-static int set_dry_run(struct parse *p)
+static int apply_xl_dry_run_flag(struct parse *p)
 {
 	const struct command *command = p->inv->command;
 	const struct command_option *option =
-		option_find(command->options, COMMAND_OPTIONS_MAX, "dry-run", strlen("dry-run"), 0);
+		find_cli_option(command->options, COMMAND_OPTIONS_MAX, "dry-run", strlen("dry-run"), 0);
 
 	if (!option)
 		return err_set_status(p->err, EINVAL, STATUS(USAGE), "%s has no --dry-run", command->name);
@@ -298,15 +299,15 @@ static int set_dry_run(struct parse *p)
 }
 
 /* Parses the options before the command, then the command's words. */
-static int parse_command(struct parse *p)
+static int parse_cli_command(struct parse *p)
 {
 	const char *tokens[COMMAND_TOKENS_MAX];
 	size_t n = 0, used;
 	int rc = 0;
 
-	for (; rc == 0 && p->at < p->argc && is_option(p->argv[p->at]); p->at++)
-		rc = parse_xl_flags(p) ? 0 : parse_option(p);
-	while (p->at + (int)n < p->argc && n < COMMAND_TOKENS_MAX && !is_option(p->argv[p->at + (int)n])) {
+	for (; rc == 0 && p->at < p->argc && is_cli_option(p->argv[p->at]); p->at++)
+		rc = parse_xl_flags(p) ? 0 : parse_cli_option(p);
+	while (p->at + (int)n < p->argc && n < COMMAND_TOKENS_MAX && !is_cli_option(p->argv[p->at + (int)n])) {
 		tokens[n] = p->argv[p->at + (int)n];
 		n++;
 	}
@@ -314,13 +315,13 @@ static int parse_command(struct parse *p)
 		return rc;
 	rc = command_find(tokens, n, &p->inv->command, &used, p->err);
 	p->at += rc < 0 ? 0 : (int)used;
-	return rc == 0 && p->dry_run ? set_dry_run(p) : rc;
+	return rc == 0 && p->dry_run ? apply_xl_dry_run_flag(p) : rc;
 }
 
-int command_parse(int argc, char *const *argv, struct invocation *inv, struct err *err)
+int command_parse_argv(int argc, char *const *argv, struct invocation *inv, struct err *err)
 {
 	struct parse p = {.argc = argc, .argv = argv, .inv = inv, .err = err};
-	int rc = parse_command(&p);
+	int rc = parse_cli_command(&p);
 	bool plain = false;
 
 	if (rc < 0 || !inv->command) {
@@ -332,8 +333,8 @@ int command_parse(int argc, char *const *argv, struct invocation *inv, struct er
 	for (; rc == 0 && p.at < argc; p.at++) {
 		if (!plain && strcmp(argv[p.at], "--") == 0)
 			plain = true;
-		else if (!plain && is_option(argv[p.at]))
-			rc = parse_option(&p);
+		else if (!plain && is_cli_option(argv[p.at]))
+			rc = parse_cli_option(&p);
 		else
 			inv->args[inv->n_args++] = argv[p.at];
 	}
@@ -350,7 +351,7 @@ int command_parse(int argc, char *const *argv, struct invocation *inv, struct er
 
 #define HELP_WIDTH_MAX 80
 
-static void append_options(struct buf *out, const struct command_option *options, size_t max)
+static void append_options_help(struct buf *out, const struct command_option *options, size_t max)
 {
 	for (size_t i = 0; i < max && options[i].name; i++) {
 		const struct command_option *o = &options[i];
@@ -385,7 +386,7 @@ void command_help_all(struct buf *out)
 		buf_printf(out, "  %-16s  %s\n", command_by_index(i)->name, command_by_index(i)->summary);
 	buf_printf(out, "\nCommands can be abbreviated if they stay unique: 'clusterctl mig web1 hostB'.\n\nOptions of "
 			"every command:\n");
-	append_options(out, command_globals, SIZE_MAX);
+	append_options_help(out, command_globals, SIZE_MAX);
 	buf_printf(out, "\nFor details of a command: clusterctl help COMMAND. Manual: man clusterctl.\n");
 }
 
@@ -403,10 +404,10 @@ void command_help_one(const struct command *command, struct buf *out)
 		buf_printf(out, "\nEquivalent for Xen: xl %s\n", command->xl);
 	if (command->options[0].name) {
 		buf_printf(out, "\nOptions:\n");
-		append_options(out, command->options, COMMAND_OPTIONS_MAX);
+		append_options_help(out, command->options, COMMAND_OPTIONS_MAX);
 	}
 	buf_printf(out, "\nOptions of every command:\n");
-	append_options(out, command_globals, SIZE_MAX);
+	append_options_help(out, command_globals, SIZE_MAX);
 }
 
 /* ---- Completion for bash. The script contains all words and options, and runs clusterctl for names. */
@@ -475,7 +476,7 @@ static const char *completion_function_for(enum arg_kind kind)
 	}
 }
 
-static void append_names(struct buf *out, const struct command_option *options, size_t max, bool valued)
+static void append_completion_names(struct buf *out, const struct command_option *options, size_t max, bool valued)
 {
 	for (size_t i = 0; i < max && options[i].name; i++)
 		if (!valued || options[i].value)
@@ -504,12 +505,12 @@ static void append_command_names(struct buf *out, const char *below)
 	}
 }
 
-static void append_command(struct buf *out, const struct command *c)
+static void append_completion_command(struct buf *out, const struct command *c)
 {
 	struct buf names = {0};
 
-	append_names(&names, c->options, COMMAND_OPTIONS_MAX, false);
-	append_names(&names, command_globals, SIZE_MAX, false);
+	append_completion_names(&names, c->options, COMMAND_OPTIONS_MAX, false);
+	append_completion_names(&names, command_globals, SIZE_MAX, false);
 	buf_printf(out, "\t\"%s\")\n\t\toptions=\"%s\"\n", c->name, buf_str(&names));
 	buf_free(&names);
 	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && c->options[i].name; i++)
@@ -526,7 +527,7 @@ static void append_command(struct buf *out, const struct command *c)
 	buf_printf(out, "\t\tesac ;;\n");
 }
 
-static void append_groups(struct buf *out)
+static void append_completion_groups(struct buf *out)
 {
 	const char *last = "";
 
@@ -568,25 +569,25 @@ static const char scan[] =
 	"\t\telse n=$((n + 1)); first=${first:-$word}; fi\n"
 	"\tdone\n";
 
-static void append_lists(struct buf *out)
+static void append_completion_lists(struct buf *out)
 {
 	struct buf tokens = {0}, groups = {0}, valued = {0}, settings = {0};
 	const char *last = "";
 
 	append_command_names(&tokens, NULL);
-	append_names(&valued, command_globals, SIZE_MAX, true);
+	append_completion_names(&valued, command_globals, SIZE_MAX, true);
 	buf_printf(&valued, " -o");
 	for (size_t i = 0; command_by_index(i); i++) {
 		const char *name = command_by_index(i)->name;
 		size_t len = strcspn(name, " ");
-		append_names(&valued, command_by_index(i)->options, COMMAND_OPTIONS_MAX, true);
+		append_completion_names(&valued, command_by_index(i)->options, COMMAND_OPTIONS_MAX, true);
 		if (name[len] != '\0' && strncmp(name, last, len + 1) != 0) {
 			buf_printf(&groups, "%s%.*s", groups.len ? " " : "", (int)len, name);
 			last = name;
 		}
 	}
-	for (Gantry__SettingKey key = 1; settings_name(key); key++)
-		buf_printf(&settings, "%s%s=", key > 1 ? " " : "", settings_name(key));
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++)
+		buf_printf(&settings, "%s%s=", key > 1 ? " " : "", settings_key_name(key));
 	buf_printf(out,
 		   "_clusterctl_commands=\"%s\"\n_clusterctl_groups=\"%s\"\n_clusterctl_valued=\"%s\"\n_clusterctl_"
 		   "settings=\"%s\"\n",
@@ -597,22 +598,22 @@ static void append_lists(struct buf *out)
 	buf_free(&settings);
 }
 
-void completion_bash(struct buf *out)
+void completion_bash_script(struct buf *out)
 {
 	struct buf names = {0};
 
 	buf_printf(out, "# bash completion for clusterctl %s\n", GANTRY_VERSION);
-	append_lists(out);
+	append_completion_lists(out);
 	buf_printf(out, "%s%s", helpers, scan);
-	append_names(&names, command_globals, SIZE_MAX, false);
+	append_completion_names(&names, command_globals, SIZE_MAX, false);
 	buf_printf(out, "\tif [ -z \"$verb\" ]; then _clusterctl_words \"$_clusterctl_commands %s\"; return; fi\n",
 		   buf_str(&names));
 	buf_free(&names);
 	buf_printf(out, "\tif [ $n -lt 0 ]; then\n");
-	append_groups(out);
+	append_completion_groups(out);
 	buf_printf(out, "\tfi\n\tcase $verb in\n");
 	for (size_t i = 0; command_by_index(i); i++)
-		append_command(out, command_by_index(i));
+		append_completion_command(out, command_by_index(i));
 	buf_printf(out, "\tesac\n\tcase $previous in\n");
 	buf_printf(out,
 		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
@@ -627,7 +628,7 @@ void completion_bash(struct buf *out)
 /* ---- help, completion, version. */
 
 /* Lists all commands that begin with "vol". */
-static bool print_group_help(const char *token, struct buf *text)
+static bool print_command_group_help(const char *token, struct buf *text)
 {
 	size_t len = strlen(token);
 
@@ -648,7 +649,7 @@ static int cmd_help(struct invocation *inv)
 		command_help_print(&text);
 		return 0;
 	}
-	if (inv->n_args == 1 && print_group_help(inv->args[0], &text)) {
+	if (inv->n_args == 1 && print_command_group_help(inv->args[0], &text)) {
 		command_help_print(&text);
 		return 0;
 	}
@@ -667,7 +668,7 @@ static int cmd_completion(struct invocation *inv)
 	if (strcmp(inv->args[0], "bash") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "completion is only available for bash, not for '%.40s'", inv->args[0]);
-	completion_bash(&text);
+	completion_bash_script(&text);
 	fputs(buf_str(&text), stdout);
 	buf_free(&text);
 	return 0;

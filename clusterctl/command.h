@@ -105,7 +105,7 @@ extern const struct command_option command_globals[]; /* ends with an option wit
 
 /* Parses the program's arguments (without argv[0]) into inv. Errors are -EINVAL with a message and status 64.
  * inv->command may stay NULL with --help or --version. Free inv with invocation_clear(). */
-int command_parse(int argc, char *const *argv, struct invocation *inv, struct err *err);
+int command_parse_argv(int argc, char *const *argv, struct invocation *inv, struct err *err);
 void invocation_clear(struct invocation *inv);
 /* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used. -EINVAL: it is
  * unknown or ambiguous. */
@@ -118,7 +118,7 @@ void command_help_one(const struct command *command, struct buf *out);
 /* Prints text to stdout, wrapped to the terminal's width, and frees it. */
 void command_help_print(struct buf *text);
 /* Returns a completion script for bash. */
-void completion_bash(struct buf *out);
+void completion_bash_script(struct buf *out);
 
 /* ---- for the commands */
 /* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */

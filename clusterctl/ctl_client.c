@@ -35,7 +35,7 @@ struct ctl_client {
 	bool overtaken;		 /* CommandResult.overtaken of it */
 };
 
-static void on_signal(uv_signal_t *handle, int signum)
+static void interrupt_cli_on_signal(uv_signal_t *handle, int signum)
 {
 	ctl_client_interrupt(handle->data);
 }
@@ -50,12 +50,12 @@ void ctl_client_interrupt(struct ctl_client *c)
 	c->interrupted = true;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_ctl_deadline_timer(uv_timer_t *timer)
 {
 	((struct ctl_client *)timer->data)->timer_fired = true;
 }
 
-static int make_id(struct ctl_client *c, struct err *err)
+static int make_random_id(struct ctl_client *c, struct err *err)
 {
 	uint8_t random[CLIENT_ID_CHARS / 2];
 
@@ -69,7 +69,7 @@ static int make_id(struct ctl_client *c, struct err *err)
 int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, struct err *err)
 {
 	struct ctl_client *c = mem_alloc(sizeof(*c));
-	int rc = make_id(c, err);
+	int rc = make_random_id(c, err);
 
 	if (rc < 0) {
 		free(c);
@@ -89,8 +89,8 @@ int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, s
 	uv_signal_init(&c->loop, &c->sigint);
 	uv_signal_init(&c->loop, &c->sigterm);
 	c->timer.data = c->sigint.data = c->sigterm.data = c;
-	uv_signal_start(&c->sigint, on_signal, SIGINT);
-	uv_signal_start(&c->sigterm, on_signal, SIGTERM);
+	uv_signal_start(&c->sigint, interrupt_cli_on_signal, SIGINT);
+	uv_signal_start(&c->sigterm, interrupt_cli_on_signal, SIGTERM);
 	/* These handles must not keep the loop running on their own. */
 	uv_unref((uv_handle_t *)&c->sigint);
 	uv_unref((uv_handle_t *)&c->sigterm);
@@ -98,7 +98,7 @@ int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, s
 	return 0;
 }
 
-static void inbox_clear(struct ctl_client *c)
+static void ctl_inbox_clear(struct ctl_client *c)
 {
 	for (size_t i = 0; i < c->n_inbox; i++)
 		gantry__ctl_message__free_unpacked(c->inbox[i], NULL);
@@ -113,7 +113,7 @@ void ctl_disconnect(struct ctl_client *c)
 		rpc_conn_close(c->conn, NULL);
 	while (c->conn)
 		uv_run(&c->loop, UV_RUN_ONCE);
-	inbox_clear(c);
+	ctl_inbox_clear(c);
 }
 
 void ctl_client_free(struct ctl_client *c)
@@ -137,12 +137,12 @@ uv_loop_t *ctl_client_loop(struct ctl_client *c)
 
 /* ---- the connection */
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_clusterd_conn_open(struct rpc_conn *conn, void *data)
 {
 	((struct ctl_client *)data)->open = true;
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_clusterd_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct ctl_client *c = data;
 	Gantry__CtlMessage *message = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
@@ -155,7 +155,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	c->inbox[c->n_inbox++] = message;
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_clusterd_conn_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct ctl_client *c = data;
 
@@ -170,7 +170,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 }
 
 /* Runs the loop once, with the timer set to the deadline (0: none). */
-static int run_loop_once(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
+static int run_ctl_loop_once(struct ctl_client *c, uint64_t deadline_ms, struct err *err)
 {
 	uint64_t now = clock_monotonic_ms();
 
@@ -180,7 +180,7 @@ static int run_loop_once(struct ctl_client *c, uint64_t deadline_ms, struct err 
 		return err_set_status(err, ETIMEDOUT, STATUS(TIMEOUT), "timeout");
 	if (deadline_ms != 0) {
 		uv_update_time(&c->loop);
-		uv_timer_start(&c->timer, on_timer, deadline_ms - now, 0);
+		uv_timer_start(&c->timer, on_ctl_deadline_timer, deadline_ms - now, 0);
 	}
 	uv_run(&c->loop, UV_RUN_ONCE);
 	uv_timer_stop(&c->timer);
@@ -193,11 +193,11 @@ int ctl_sleep(struct ctl_client *c, uint32_t ms, struct err *err)
 	int rc = 0;
 
 	while (rc == 0)
-		rc = run_loop_once(c, deadline, err);
+		rc = run_ctl_loop_once(c, deadline, err);
 	return rc == -ETIMEDOUT ? 0 : rc;
 }
 
-static int fail_unreachable(struct ctl_client *c, int rc, const struct err *why, struct err *err)
+static int fail_clusterd_unreachable(struct ctl_client *c, int rc, const struct err *why, struct err *err)
 {
 	const char *socket = c->options.socket;
 
@@ -221,9 +221,10 @@ static int fail_unreachable(struct ctl_client *c, int rc, const struct err *why,
 	return err_set_status(err, -rc, STATUS(UNAVAILABLE), "clusterd at %s does not answer: %s", socket, why->text);
 }
 
-static int start_connect(struct ctl_client *c, struct err *err)
+static int start_clusterd_connect(struct ctl_client *c, struct err *err)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {
+		.on_open = on_clusterd_conn_open, .on_frame = on_clusterd_frame, .on_close = on_clusterd_conn_close};
 
 	if (!c->options.host)
 		return rpc_connect_unix(&c->loop, c->options.socket, 1u << FRAME_CTL, &callbacks, c, &c->conn, err);
@@ -238,14 +239,14 @@ static int start_connect(struct ctl_client *c, struct err *err)
 }
 
 /* Tries to connect once. -EINTR; -ENOTCONN with the reason in close_rc and close_err. */
-static int connect_once(struct ctl_client *c, struct err *err)
+static int connect_clusterd_once(struct ctl_client *c, struct err *err)
 {
 	struct err why = {0};
 	int rc;
 
-	inbox_clear(c);
+	ctl_inbox_clear(c);
 	if (!c->conn) {
-		rc = start_connect(c, &why);
+		rc = start_clusterd_connect(c, &why);
 		if (rc < 0) {
 			c->close_rc = rc;
 			c->close_err = why;
@@ -254,7 +255,7 @@ static int connect_once(struct ctl_client *c, struct err *err)
 	}
 	uint64_t deadline = clock_monotonic_ms() + CONNECT_TIMEOUT_MS + 1000;
 	while (!c->open && c->conn) {
-		rc = run_loop_once(c, deadline, err);
+		rc = run_ctl_loop_once(c, deadline, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -268,14 +269,14 @@ int ctl_connect(struct ctl_client *c, struct err *err)
 	if (c->open)
 		return 0;
 	for (;;) {
-		int rc = connect_once(c, err);
+		int rc = connect_clusterd_once(c, err);
 		if (rc != -ENOTCONN)
 			return rc;
 		/* A killed daemon leaves a socket that nobody listens on; it will be restarted. One that has
 		 * answered before and has no socket now may be changing its role. */
 		bool returns = c->close_rc == -ECONNREFUSED || (c->close_rc == -ENOENT && c->next_id);
 		if (c->options.host || !returns || clock_monotonic_ms() - began >= CTL_RESTART_MS)
-			return fail_unreachable(c, c->close_rc, &c->close_err, err);
+			return fail_clusterd_unreachable(c, c->close_rc, &c->close_err, err);
 		rc = ctl_sleep(c, CTL_RETRY_PAUSE_MS, err);
 		if (rc < 0)
 			return rc;
@@ -301,7 +302,7 @@ int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id
 }
 
 /* Removes the first message with this ID (or any) from the inbox, and drops answers to abandoned requests. */
-static Gantry__CtlMessage *inbox_take(struct ctl_client *c, uint64_t id)
+static Gantry__CtlMessage *ctl_inbox_take(struct ctl_client *c, uint64_t id)
 {
 	Gantry__CtlMessage *found = NULL;
 	size_t kept = 0;
@@ -319,7 +320,7 @@ static Gantry__CtlMessage *inbox_take(struct ctl_client *c, uint64_t id)
 	return found;
 }
 
-static int remote_error(Gantry__Status status, const char *text, struct err *err)
+static int error_from_clusterd_reply(Gantry__Status status, const char *text, struct err *err)
 {
 	return err_set_status(err, status == STATUS(RETRY) ? EAGAIN : EREMOTEIO,
 			      status == STATUS(OK) ? STATUS(FAILED) : status, "%s", text);
@@ -328,9 +329,9 @@ static int remote_error(Gantry__Status status, const char *text, struct err *err
 int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err)
 {
 	for (;;) {
-		Gantry__CtlMessage *message = inbox_take(c, id);
+		Gantry__CtlMessage *message = ctl_inbox_take(c, id);
 		if (message && message->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR) {
-			int rc = remote_error(message->error->status, message->error->text, err);
+			int rc = error_from_clusterd_reply(message->error->status, message->error->text, err);
 			gantry__ctl_message__free_unpacked(message, NULL);
 			return rc;
 		}
@@ -343,14 +344,14 @@ int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry_
 				       c->close_err.text);
 			return -ENOTCONN;
 		}
-		int rc = run_loop_once(c, deadline_ms, err);
+		int rc = run_ctl_loop_once(c, deadline_ms, err);
 		if (rc < 0)
 			return rc;
 	}
 }
 
-static int call_once(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
-		     uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err)
+static int call_clusterd_once(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessage__BodyCase want,
+			      uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err)
 {
 	Gantry__CtlMessage *reply = NULL;
 	uint64_t id;
@@ -372,7 +373,7 @@ static int call_once(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__
 		/* A refusal with an index in the log is final: a repetition would get the same answer. */
 		const Gantry__CommandResult *result = reply->result->result;
 		if (result->status != STATUS(OK)) {
-			rc = remote_error(result->status, result->text, err);
+			rc = error_from_clusterd_reply(result->status, result->text, err);
 			rc = rc == -EAGAIN && result->log_index != 0 ? -EREMOTEIO : rc;
 			c->refused_change = result->change;
 			c->overtaken = result->overtaken;
@@ -384,7 +385,7 @@ static int call_once(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__
 	return 0;
 }
 
-static bool is_connection_lost(int rc)
+static bool is_clusterd_connection_lost(int rc)
 {
 	return rc != 0 && rc != -EINTR && rc != -ETIMEDOUT && rc != -EREMOTEIO && rc != -EAGAIN;
 }
@@ -397,7 +398,7 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 
 	for (;;) {
 		struct err why = {0};
-		int rc = call_once(c, request, want, deadline, ret, &why);
+		int rc = call_clusterd_once(c, request, want, deadline, ret, &why);
 
 		was_connected = was_connected || c->open || rc == -ENOTCONN;
 		if (rc == -ETIMEDOUT)
@@ -405,13 +406,13 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 				       "clusterd has not answered within %u s; the command may still be carried out",
 				       c->options.timeout_ms / 1000);
 		if (rc == 0 || rc == -EINTR || rc == -ETIMEDOUT || rc == -EREMOTEIO ||
-		    (is_connection_lost(rc) && !was_connected)) {
+		    (is_clusterd_connection_lost(rc) && !was_connected)) {
 			if (err && rc < 0)
 				*err = why;
 			return rc;
 		}
 		uint64_t now = clock_monotonic_ms();
-		if (!is_connection_lost(rc))
+		if (!is_clusterd_connection_lost(rc))
 			lost_at = 0;
 		else if (lost_at == 0)
 			lost_at = now;
@@ -426,7 +427,7 @@ int ctl_call(struct ctl_client *c, Gantry__CtlMessage *request, Gantry__CtlMessa
 	}
 }
 
-static void set_body(Gantry__Command *command, ProtobufCMessage *body)
+static void set_cluster_command_body(Gantry__Command *command, ProtobufCMessage *body)
 {
 	const ProtobufCFieldDescriptor *field = gantry__command__descriptor.fields;
 
@@ -436,13 +437,13 @@ static void set_body(Gantry__Command *command, ProtobufCMessage *body)
 	*(ProtobufCMessage **)((char *)command + field->offset) = body;
 }
 
-int ctl_propose(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
+int ctl_propose_command(struct ctl_client *c, ProtobufCMessage *body, Gantry__CommandResult **ret, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlPropose propose = GANTRY__CTL_PROPOSE__INIT;
 
-	set_body(&command, body);
+	set_cluster_command_body(&command, body);
 	command.client = c->id;
 	command.seq = ++c->seq;
 	c->overtaken = false;

@@ -7,7 +7,7 @@
 #include "clusterctl/name_hint.h"
 #include "lib/base/cleanup.h"
 
-static int print_error(const struct err *err, int rc)
+static int print_cli_error(const struct err *err, int rc)
 {
 	fflush(stdout);
 	if (err->text[0] != '\0')
@@ -28,13 +28,13 @@ static int query_object_names(struct invocation *inv, Gantry__CtlModel **ret)
 }
 
 /* Suggests a similar name if a name is unknown. */
-static int fail_command(struct invocation *inv, int rc)
+static int fail_command_with_name_hint(struct invocation *inv, int rc)
 {
-	int status = print_error(&inv->err, rc);
+	int status = print_cli_error(&inv->err, rc);
 	Gantry__CtlModel *m = NULL;
 
 	if (status == STATUS(NO_SUCH) && query_object_names(inv, &m) == 0) {
-		_cleanup_free_ char *hint = name_hint(inv, m->model);
+		_cleanup_free_ char *hint = name_hint_for_unknown_object(inv, m->model);
 		if (hint)
 			fprintf(stderr, "clusterctl: %s\n", hint);
 		gantry__ctl_model__free_unpacked(m, NULL);
@@ -42,7 +42,7 @@ static int fail_command(struct invocation *inv, int rc)
 	return status;
 }
 
-static int print_help(const struct invocation *inv)
+static int print_cli_help(const struct invocation *inv)
 {
 	struct buf text = {0};
 
@@ -60,16 +60,16 @@ int main(int argc, char **argv)
 	int status;
 
 	signal(SIGPIPE, SIG_IGN); /* a closed connection is an error, not the end of the program */
-	int rc = command_parse(argc - 1, argv + 1, &inv, &inv.err);
+	int rc = command_parse_argv(argc - 1, argv + 1, &inv, &inv.err);
 	if (rc < 0)
-		status = print_error(&inv.err, rc);
+		status = print_cli_error(&inv.err, rc);
 	else if (inv.version)
 		status = cmd_version(&inv);
 	else if (inv.help)
-		status = print_help(&inv);
+		status = print_cli_help(&inv);
 	else {
 		rc = inv.command->run(&inv);
-		status = rc < 0 ? fail_command(&inv, rc) : rc;
+		status = rc < 0 ? fail_command_with_name_hint(&inv, rc) : rc;
 	}
 	invocation_clear(&inv);
 	if (fflush(stdout) != 0 && status == 0)

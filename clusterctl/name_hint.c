@@ -14,12 +14,12 @@
 #define PREFIX_MIN 2 /* shorter names are too similar to each other */
 
 /* The names of all objects of one kind, separated by newlines. */
-static void add_name(struct buf *names, const char *name)
+static void add_hint_candidate(struct buf *names, const char *name)
 {
 	buf_printf(names, "%s\n", name);
 }
 
-static const Gantry__Domain *domain_of(const Gantry__ClusterModel *m, const char *name)
+static const Gantry__Domain *find_domain_by_name_or_id(const Gantry__ClusterModel *m, const char *name)
 {
 	char id[16];
 
@@ -32,7 +32,7 @@ static const Gantry__Domain *domain_of(const Gantry__ClusterModel *m, const char
 	return NULL;
 }
 
-static void add_volumes(struct buf *names, const Gantry__ClusterModel *m)
+static void add_volume_name_candidates(struct buf *names, const Gantry__ClusterModel *m)
 {
 	for (size_t i = 0; i < m->n_volumes; i++)
 		buf_printf(names, "%s/%s\n", m->volumes[i]->pool, m->volumes[i]->name);
@@ -43,28 +43,28 @@ static void add_disk_and_snapshot_names(struct buf *names, const Gantry__Cluster
 					const Gantry__Domain *of)
 {
 	for (size_t i = 0; kind == ARG_DISK && i < of->spec->n_disks; i++)
-		add_name(names, of->spec->disks[i]->vdev);
+		add_hint_candidate(names, of->spec->disks[i]->vdev);
 	for (size_t i = 0; kind == ARG_SNAPSHOT && i < m->n_snapshots; i++)
 		if (strcmp(m->snapshots[i]->domain_uuid, of->spec->uuid) == 0)
-			add_name(names, m->snapshots[i]->name);
+			add_hint_candidate(names, m->snapshots[i]->name);
 }
 
 /* of: the domain that the command is about, or NULL */
-static void collect_names(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of,
-			  struct buf *names)
+static void collect_object_names(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of,
+				 struct buf *names)
 {
 	for (size_t i = 0; (kind == ARG_DOMAIN || kind == ARG_IMAGE) && i < m->n_domains; i++)
-		add_name(names, m->domains[i]->spec->name);
+		add_hint_candidate(names, m->domains[i]->spec->name);
 	for (size_t i = 0; kind == ARG_IMAGE && i < m->n_images; i++)
-		add_name(names, m->images[i]->place);
+		add_hint_candidate(names, m->images[i]->place);
 	for (size_t i = 0; kind == ARG_HOST && i < m->n_hosts; i++)
-		add_name(names, m->hosts[i]->name);
+		add_hint_candidate(names, m->hosts[i]->name);
 	for (size_t i = 0; kind == ARG_POOL && i < m->n_pools; i++)
-		add_name(names, m->pools[i]->name);
+		add_hint_candidate(names, m->pools[i]->name);
 	for (size_t i = 0; kind == ARG_TASK && i < m->n_tasks; i++)
 		buf_printf(names, "%" PRIu64 "\n", m->tasks[i]->id);
 	if (kind == ARG_VOLUME)
-		add_volumes(names, m);
+		add_volume_name_candidates(names, m);
 	if (of)
 		add_disk_and_snapshot_names(names, m, kind, of);
 }
@@ -104,21 +104,22 @@ static size_t find_matching_names(const char *name, struct buf *names, enum like
 	return n;
 }
 
-static bool object_exists(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of, const char *name)
+static bool cluster_object_exists(const Gantry__ClusterModel *m, enum arg_kind kind, const Gantry__Domain *of,
+				  const char *name)
 {
 	struct buf names = {0};
 
 	if (kind == ARG_DOMAIN)
-		return domain_of(m, name) != NULL;
-	collect_names(m, kind, of, &names);
+		return find_domain_by_name_or_id(m, name) != NULL;
+	collect_object_names(m, kind, of, &names);
 	size_t n = find_matching_names(name, &names, SAME, NULL);
 	buf_free(&names);
 	return n > 0;
 }
 
 /* Explains that the name belongs to an object of another kind. */
-static char *hint_other_kind(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
-			     const char *name)
+static char *hint_other_object_kind(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
+				    const char *name)
 {
 	static const struct {
 		enum arg_kind kind;
@@ -126,7 +127,7 @@ static char *hint_other_kind(const struct invocation *inv, const Gantry__Cluster
 	} kinds[] = {{ARG_HOST, "a host"}, {ARG_POOL, "a pool"}, {ARG_VOLUME, "a volume"}, {ARG_DOMAIN, "a domain"}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (kinds[i].kind != kind && object_exists(m, kinds[i].kind, NULL, name))
+		if (kinds[i].kind != kind && cluster_object_exists(m, kinds[i].kind, NULL, name))
 			return str_printf("'%s' is %s; usage: clusterctl %s %s", name, kinds[i].name,
 					  inv->command->name, inv->command->arguments);
 	return NULL;
@@ -139,7 +140,7 @@ static char *hint_running_tasks(const Gantry__ClusterModel *m)
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			buf_printf(&text, "%s%" PRIu64 " (%s)", text.len ? ", " : "running now: ", m->tasks[i]->id,
-				   task_subject(m->tasks[i]));
+				   task_subject_name(m->tasks[i]));
 	char *hint = text.len ? str_dup(buf_str(&text)) : NULL;
 	buf_free(&text);
 	return hint;
@@ -178,20 +179,21 @@ char *name_hint_from_list(const char *name, struct buf *names)
 	return hint;
 }
 
-static char *hint_for_name(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
-			   const char *name)
+static char *hint_for_unknown_name(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
+				   const char *name)
 {
-	const Gantry__Domain *of =
-		inv->n_args > 0 && inv->command->kinds[0] == ARG_DOMAIN ? domain_of(m, inv->args[0]) : NULL;
+	const Gantry__Domain *of = inv->n_args > 0 && inv->command->kinds[0] == ARG_DOMAIN
+					   ? find_domain_by_name_or_id(m, inv->args[0])
+					   : NULL;
 	struct buf names = {0}, found = {0};
 	char *hint = NULL;
 
-	if (object_exists(m, kind, of, name))
+	if (cluster_object_exists(m, kind, of, name))
 		return NULL;
-	collect_names(m, kind, of, &names);
+	collect_object_names(m, kind, of, &names);
 	/* Similar numbers do not indicate an error in typing. */
 	size_t n = kind != ARG_TASK ? find_similar_names(name, &names, &found) : 0;
-	hint = hint_other_kind(inv, m, kind, name);
+	hint = hint_other_object_kind(inv, m, kind, name);
 	if (!hint && kind == ARG_TASK)
 		hint = hint_running_tasks(m);
 	else if (!hint && n > 0 && n <= ALIKE_MAX)
@@ -202,7 +204,7 @@ static char *hint_for_name(const struct invocation *inv, const Gantry__ClusterMo
 }
 
 /* Returns the part of an argument that is a name: without the pool of a volume, and without a disk's options. */
-static char *name_from_argument(enum arg_kind kind, const char *text)
+static char *object_name_from_argument(enum arg_kind kind, const char *text)
 {
 	size_t len = kind == ARG_POOL && text[0] != '/' ? strcspn(text, "/")
 		     : kind == ARG_VOLUME		? strcspn(text, ",")
@@ -222,19 +224,19 @@ static enum arg_kind argument_object_kind(const struct invocation *inv, size_t i
 	return c->kinds[i < ARRAY_SIZE(c->kinds) ? i : ARRAY_SIZE(c->kinds) - 1];
 }
 
-char *name_hint(const struct invocation *inv, const Gantry__ClusterModel *m)
+char *name_hint_for_unknown_object(const struct invocation *inv, const Gantry__ClusterModel *m)
 {
 	char *hint = NULL;
 
 	for (size_t i = 0; !hint && i < inv->n_args; i++) {
-		_cleanup_free_ char *name = name_from_argument(argument_object_kind(inv, i), inv->args[i]);
+		_cleanup_free_ char *name = object_name_from_argument(argument_object_kind(inv, i), inv->args[i]);
 		if (argument_object_kind(inv, i) >= ARG_DOMAIN && argument_object_kind(inv, i) <= ARG_TASK)
-			hint = hint_for_name(inv, m, argument_object_kind(inv, i), name);
+			hint = hint_for_unknown_name(inv, m, argument_object_kind(inv, i), name);
 		else if (argument_object_kind(inv, i) == ARG_DISK || argument_object_kind(inv, i) == ARG_SNAPSHOT)
-			hint = hint_for_name(inv, m, argument_object_kind(inv, i), name);
+			hint = hint_for_unknown_name(inv, m, argument_object_kind(inv, i), name);
 	}
 	for (size_t k = 0; !hint && k < COMMAND_OPTIONS_MAX && inv->command->options[k].name; k++)
 		if (inv->values[k] && inv->command->options[k].kind == ARG_HOST)
-			hint = hint_for_name(inv, m, ARG_HOST, inv->values[k]);
+			hint = hint_for_unknown_name(inv, m, ARG_HOST, inv->values[k]);
 	return hint;
 }

@@ -14,7 +14,7 @@
 #define DIGITS_MAX 9
 
 /* Returns the digits up to `end`; their number in *ret_len. */
-static bool read_number(const char *text, char end, uint32_t *ret, int *ret_len)
+static bool read_name_range_number(const char *text, char end, uint32_t *ret, int *ret_len)
 {
 	size_t n = strspn(text, "0123456789");
 
@@ -35,8 +35,8 @@ int name_range_expand(const char *text, char ***ret, size_t *ret_n, struct err *
 		pb_string_append(ret, ret_n, text);
 		return 0;
 	}
-	if (!read_number(open + 1, '-', &from, &width) || !read_number(open + 2 + width, ']', &to, &width_to) ||
-	    from > to || strchr(open + 1, '['))
+	if (!read_name_range_number(open + 1, '-', &from, &width) ||
+	    !read_name_range_number(open + 2 + width, ']', &to, &width_to) || from > to || strchr(open + 1, '['))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "invalid range '%.60s': use a form like web[1-20]",
 				      text);
 	if (to - from >= LIMIT_CLONES)

@@ -45,7 +45,7 @@ struct output_table *output_table_new(enum output_format format, const struct ou
 	return t;
 }
 
-void output_table_row(struct output_table *t, char *const *cells, json_t *item)
+void output_table_add_row(struct output_table *t, char *const *cells, json_t *item)
 {
 	t->cells = mem_realloc(t->cells, (t->n_rows + 1) * t->n_columns * sizeof(*t->cells));
 	memcpy(t->cells + t->n_rows * t->n_columns, cells, t->n_columns * sizeof(*cells));
@@ -53,7 +53,7 @@ void output_table_row(struct output_table *t, char *const *cells, json_t *item)
 	json_array_append_new(t->json, item);
 }
 
-static int print_json(enum output_format format, const json_t *json)
+static int print_json_or_yaml(enum output_format format, const json_t *json)
 {
 	if (format == OUTPUT_YAML)
 		return yaml_emit(json, stdout);
@@ -70,7 +70,7 @@ size_t output_terminal_width(void)
 }
 
 /* Returns the first columns, aligned, with a line for the titles and one for each row. Owner: caller. */
-static char *align_columns(const struct output_table *t, size_t n_columns)
+static char *align_table_columns(const struct output_table *t, size_t n_columns)
 {
 	struct libscols_table *scols = scols_new_table();
 	char *text = NULL;
@@ -89,7 +89,7 @@ static char *align_columns(const struct output_table *t, size_t n_columns)
 	return text;
 }
 
-static bool fits_width(const char *text, size_t width)
+static bool table_fits_width(const char *text, size_t width)
 {
 	for (; *text != '\0'; text += strcspn(text, "\n"), text += *text == '\n')
 		if (text_count_chars(text, strcspn(text, "\n")) > width)
@@ -119,7 +119,7 @@ void output_table_to_string(const struct output_table *t, size_t width, struct b
 		buf_printf(out, "%s%s%s", i ? " " : "", t->columns[i].title, i + 1 == n ? "\n" : "");
 	if (t->n_rows == 0)
 		return;
-	while (text = align_columns(t, n), width > 0 && n > 1 && !fits_width(text, width)) {
+	while (text = align_table_columns(t, n), width > 0 && n > 1 && !table_fits_width(text, width)) {
 		free(text);
 		n--;
 	}
@@ -155,7 +155,7 @@ void output_table_free(struct output_table *t)
 	free(t);
 }
 
-int output_table_finish(struct output_table *t, struct err *err)
+int output_table_print_and_free(struct output_table *t, struct err *err)
 {
 	struct buf text = {0};
 	int rc = 0;
@@ -164,7 +164,7 @@ int output_table_finish(struct output_table *t, struct err *err)
 		for (size_t i = 0; i < t->n_rows; i++)
 			puts(t->cells[i * t->n_columns]);
 	} else if (t->format != OUTPUT_TABLE) {
-		rc = print_json(t->format, t->json);
+		rc = print_json_or_yaml(t->format, t->json);
 	} else {
 		output_table_to_string(t, output_terminal_width(), &text);
 		fputs(buf_str(&text), stdout);
@@ -185,13 +185,13 @@ int output_object(enum output_format format, json_t *item, struct err *err)
 		if (name)
 			puts(name);
 	} else {
-		rc = print_json(format == OUTPUT_TABLE ? OUTPUT_YAML : format, item);
+		rc = print_json_or_yaml(format == OUTPUT_TABLE ? OUTPUT_YAML : format, item);
 	}
 	json_decref(item);
 	return flush_stdout(rc, err);
 }
 
-void output_record(enum output_format format, json_t *item)
+void output_streamed_object(enum output_format format, json_t *item)
 {
 	if (format == OUTPUT_YAML) {
 		printf("---\n");

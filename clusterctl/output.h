@@ -23,7 +23,7 @@ int output_format_parse(const char *text, enum output_format *ret, struct err *e
 struct output_table *output_table_new(enum output_format format, const struct output_column *columns, size_t n_columns);
 /* Adds a row, and takes its strings and item over. cells: one heap string per column (OUTPUT_NAME prints the first);
  * item: the object for JSON and YAML */
-void output_table_row(struct output_table *t, char *const *cells, json_t *item);
+void output_table_add_row(struct output_table *t, char *const *cells, json_t *item);
 /* Returns the table as shown on a terminal of this width (0: unlimited). Columns that do not fit follow below each row.
  */
 void output_table_to_string(const struct output_table *t, size_t width, struct buf *out);
@@ -32,10 +32,10 @@ size_t output_terminal_width(void);
 /* Frees the table without printing it. */
 void output_table_free(struct output_table *t);
 /* Prints and frees the table. -EPIPE: nobody reads stdout any more; -EIO: it cannot be written. */
-int output_table_finish(struct output_table *t, struct err *err);
+int output_table_print_and_free(struct output_table *t, struct err *err);
 /* Prints one object: as `key: value` lines in YAML's form for OUTPUT_TABLE, only its "name" for OUTPUT_NAME. Takes over
- * item. -EINVAL: item is NULL, as for a text that is not UTF-8. Also fails like output_table_finish(). */
+ * item. -EINVAL: item is NULL, as for a text that is not UTF-8. Also fails like output_table_print_and_free(). */
 int output_object(enum output_format format, json_t *item, struct err *err);
 /* Prints one of several successive objects, as a line for OUTPUT_JSON, so that readers can process it immediately, and
  * as a document for OUTPUT_YAML. Takes over item. */
-void output_record(enum output_format format, json_t *item);
+void output_streamed_object(enum output_format format, json_t *item);

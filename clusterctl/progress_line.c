@@ -43,7 +43,7 @@ void progress_line_break(struct progress_line *p)
 }
 
 /* Returns whether the text is new, and remembers it. */
-static bool update_last_text(char **last, const char *text)
+static bool remember_progress_text(char **last, const char *text)
 {
 	if (strcmp(*last ? *last : "", text) == 0)
 		return false;
@@ -52,60 +52,60 @@ static bool update_last_text(char **last, const char *text)
 	return true;
 }
 
-static void print_line(struct progress_line *p, const char *text)
+static void print_progress_line(struct progress_line *p, const char *text)
 {
 	progress_line_break(p);
 
 	fprintf(stderr, "%s\n", text);
 }
 
-static void show_migration(struct progress_line *p, const Gantry__CtlTask *now)
+static void show_migration_progress(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	const Gantry__MigrationProgress *m = now->progress;
-	_cleanup_free_ char *line = task_migration_line(now);
-	int stage = task_stage(now);
+	_cleanup_free_ char *line = task_migration_progress_text(now);
+	int stage = task_migration_stage(now);
 	uint32_t round = m ? m->round : 0;
 	bool news = stage != p->stage || round != p->round || p->form == PROGRESS_ALL;
 
 	/* A change of strategy gets a line that stays. */
-	if (update_last_text(&p->note, m ? m->note : "") && p->note[0] != '\0')
-		print_line(p, p->note);
+	if (remember_progress_text(&p->note, m ? m->note : "") && p->note[0] != '\0')
+		print_progress_line(p, p->note);
 	if (stage == 0 || (now->task->remote && now->task->remote->error))
-		news = update_last_text(&p->reason, line) || p->form == PROGRESS_ALL;
+		news = remember_progress_text(&p->reason, line) || p->form == PROGRESS_ALL;
 	p->stage = stage;
 	p->round = round;
 	if (p->tty)
 		progress_line_overwrite(p, line);
 	else if (news)
-		print_line(p, line);
+		print_progress_line(p, line);
 }
 
 /* Shows a save or restore; without a terminal only one line per step. Returns false if it has not started yet. */
 static bool show_save_progress(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = image_progress_to_string(now);
+	_cleanup_free_ char *line = image_save_progress_to_string(now);
 
 	if (!line)
 		return false;
 	if (p->tty)
 		progress_line_overwrite(p, line);
-	else if (update_last_text(&p->note, now->progress->note) || p->form == PROGRESS_ALL)
-		print_line(p, line);
+	else if (remember_progress_text(&p->note, now->progress->note) || p->form == PROGRESS_ALL)
+		print_progress_line(p, line);
 	return true;
 }
 
 /* Shows why a domain waits: for a host, or for something on its host, such as capacity in a pool. */
-static void show_waiting(struct progress_line *p, const Gantry__CtlTask *now)
+static void show_domain_wait_reason(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = task_waiting_line(now);
+	_cleanup_free_ char *line = task_start_wait_reason(now);
 
-	if (update_last_text(&p->reason, line) && line[0] != '\0')
+	if (remember_progress_text(&p->reason, line) && line[0] != '\0')
 		fprintf(stderr, "%s\n", line);
 }
 
 static void show_clone_progress(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = task_clones_line(now->task), *failed = task_failed_clones(now->task);
+	_cleanup_free_ char *line = task_clone_progress_text(now->task), *failed = task_failed_clones_text(now->task);
 
 	if (!now->ended) {
 		progress_line_overwrite(p, line);
@@ -118,15 +118,15 @@ static void show_clone_progress(struct progress_line *p, const Gantry__CtlTask *
 void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	if (p->form == PROGRESS_JSON) {
-		output_record(OUTPUT_JSON, task_to_json(now));
+		output_streamed_object(OUTPUT_JSON, task_to_json(now));
 		fflush(stdout);
 	} else if (p->form != PROGRESS_NONE && now->task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE) {
 		show_clone_progress(p, now);
 	} else if (p->form != PROGRESS_NONE && !now->ended) {
 		if (now->task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
-			show_migration(p, now);
+			show_migration_progress(p, now);
 		else if (!show_save_progress(p, now))
-			show_waiting(p, now);
+			show_domain_wait_reason(p, now);
 		fflush(stderr);
 	}
 }

@@ -18,7 +18,7 @@ struct waiting {
 	Gantry__CtlTask *end;
 };
 
-static void on_task_update(void *data, size_t which, const Gantry__CtlTask *news)
+static void show_progress_on_task_update(void *data, size_t which, const Gantry__CtlTask *news)
 {
 	struct waiting *w = data;
 
@@ -32,7 +32,7 @@ static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 	bool cancelled = task->state == GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
 
 	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "%s: task %" PRIu64 " (%s) %s%s%s",
-			      task_subject(task), task->id,
+			      task_subject_name(task), task->id,
 			      pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind),
 			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
 }
@@ -42,7 +42,7 @@ int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret)
 	struct waiting w = {0};
 
 	progress_line_begin(&w.line, inv);
-	int rc = task_watch(inv, &task_id, 1, on_task_update, &w);
+	int rc = task_watch(inv, &task_id, 1, show_progress_on_task_update, &w);
 	progress_line_end(&w.line);
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr,
@@ -82,7 +82,7 @@ static json_t *finished_task_to_json(const struct invocation *inv, const Gantry_
 	return json;
 }
 
-int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const char *done)
+int task_print_outcome(struct invocation *inv, const Gantry__CtlTask *end, const char *done)
 {
 	/* The progress output already showed the end. */
 	if (inv->progress == PROGRESS_JSON || inv->quiet)
@@ -91,7 +91,7 @@ int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const cha
 		for (size_t i = 0; i < end->task->n_clones; i++)
 			puts(end->task->clones[i]->name);
 	} else if (inv->format == OUTPUT_NAME) {
-		puts(task_subject(end->task));
+		puts(task_subject_name(end->task));
 	} else if (inv->format != OUTPUT_TABLE) {
 		return output_object(inv->format, finished_task_to_json(inv, end), &inv->err);
 	} else {
@@ -101,7 +101,7 @@ int task_print_end(struct invocation *inv, const Gantry__CtlTask *end, const cha
 	return 0;
 }
 
-static json_t *result_to_json(const struct invocation *inv, const Gantry__CommandResult *result)
+static json_t *command_result_to_json(const struct invocation *inv, const Gantry__CommandResult *result)
 {
 	json_t *json = pbjson_from_message(&result->base, true);
 
@@ -110,12 +110,12 @@ static json_t *result_to_json(const struct invocation *inv, const Gantry__Comman
 	return json;
 }
 
-int task_print_result(struct invocation *inv, const Gantry__CommandResult *result, const char *done)
+int task_print_command_result(struct invocation *inv, const Gantry__CommandResult *result, const char *done)
 {
 	if (inv->quiet)
 		return 0;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, result_to_json(inv, result), &inv->err);
+		return output_object(inv->format, command_result_to_json(inv, result), &inv->err);
 	if (result->task_id != 0)
 		printf(inv->format == OUTPUT_NAME ? "%" PRIu64 "\n" : "started as task %" PRIu64 "\n", result->task_id);
 	else if (inv->format == OUTPUT_TABLE)
@@ -131,7 +131,7 @@ int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = ctl_propose(c, body, &result, &inv->err);
+		rc = ctl_propose_command(c, body, &result, &inv->err);
 	if (rc < 0)
 		return rc;
 	/* The cluster's own choices, with the reasons. */
@@ -140,11 +140,11 @@ int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
 	if (result->task_id != 0 && !inv->no_wait) {
 		rc = task_wait(inv, result->task_id, &end);
 		if (rc == 0)
-			rc = task_print_end(inv, end, done);
+			rc = task_print_outcome(inv, end, done);
 		if (end)
 			gantry__ctl_task__free_unpacked(end, NULL);
 	} else {
-		rc = task_print_result(inv, result, done);
+		rc = task_print_command_result(inv, result, done);
 	}
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;

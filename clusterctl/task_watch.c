@@ -66,7 +66,7 @@ static void handle_task_update(struct watcher *w, const Gantry__CtlMessage *mess
 }
 
 /* Watches until all tasks have ended or the connection is lost. */
-static int watch_until_disconnect(struct watcher *w, struct err *err)
+static int watch_tasks_until_disconnect(struct watcher *w, struct err *err)
 {
 	int rc = ctl_connect(w->c, err);
 	bool heard = false;
@@ -100,7 +100,7 @@ int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_
 	w.deadline_ms = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	w.tasks = mem_alloc((n + 1) * sizeof(*w.tasks));
 	for (bool again = false;; again = true) {
-		rc = watch_until_disconnect(&w, &inv->err);
+		rc = watch_tasks_until_disconnect(&w, &inv->err);
 		/* A clusterd that was restarted learns of the newest tasks only when it is back in the quorum. */
 		bool behind = again && inv->err.status == STATUS(NO_SUCH);
 

@@ -76,7 +76,7 @@ void text_wrap(struct buf *out, const char *text, size_t width)
 	}
 }
 
-static bool is_prose(const char *line)
+static bool is_prose_line(const char *line)
 {
 	const char *end = strchr(line, '\n'), *blanks = strstr(line, "  ");
 
@@ -87,7 +87,7 @@ void text_unwrap(struct buf *out, const char *text)
 {
 	while (*text != '\0') {
 		size_t len = strcspn(text, "\n");
-		bool joins = text[len] == '\n' && is_prose(text) && is_prose(text + len + 1);
+		bool joins = text[len] == '\n' && is_prose_line(text) && is_prose_line(text + len + 1);
 		buf_append(out, text, len);
 		if (text[len] == '\0')
 			return;

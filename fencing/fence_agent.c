@@ -37,7 +37,7 @@ struct fence_run {
 	void *data;
 };
 
-static void run_free(uv_handle_t *timer)
+static void fence_run_free(uv_handle_t *timer)
 {
 	struct fence_run *r = timer->data;
 
@@ -57,10 +57,10 @@ static void finish_fence_run(struct fence_run *r, int rc, const struct err *err)
 		return;
 	r->done = true;
 	r->cb(r->data, rc, rc ? DEVICE : r->confirmed_by, rc ? NULL : buf_str(&r->agreed), err);
-	uv_close((uv_handle_t *)&r->timer, run_free);
+	uv_close((uv_handle_t *)&r->timer, fence_run_free);
 }
 
-static bool is_watchdog(const Gantry__FenceDevice *d)
+static bool is_watchdog_device(const Gantry__FenceDevice *d)
 {
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
@@ -70,12 +70,12 @@ static Gantry__FenceMethod combined_fence_method(const struct fence_run *r, cons
 {
 	bool by_disks = !r->agreed.len || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 
-	if (is_watchdog(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
+	if (is_watchdog_device(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
 		return GANTRY__FENCE_METHOD__FENCE_METHOD_TIME;
 	return by_disks && !strcmp(d->agent, FENCE_DISKS) ? GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS : DEVICE;
 }
 
-static uint32_t timeout_ms(const Gantry__FenceDevice *d)
+static uint32_t fence_device_timeout_ms(const Gantry__FenceDevice *d)
 {
 	uint32_t s = d->timeout_s ? d->timeout_s : FENCE_TIMEOUT_DEFAULT_S;
 
@@ -83,14 +83,14 @@ static uint32_t timeout_ms(const Gantry__FenceDevice *d)
 }
 
 /* The agents strip blanks around a line and skip one that begins with '#': " action" would be another action. */
-static bool is_valid_option_key(const char *key)
+static bool is_valid_fence_option_key(const char *key)
 {
 	return *key && !key[strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.")];
 }
 
 /* Writes the agent's input: one key=value per line. A line break in a value would be another option. */
-static int options_text(const struct fence_run *r, const Gantry__FenceDevice *d, const char *action, struct buf *out,
-			struct err *err)
+static int format_fence_agent_input(const struct fence_run *r, const Gantry__FenceDevice *d, const char *action,
+				    struct buf *out, struct err *err)
 {
 	bool names_plug = false;
 
@@ -99,7 +99,7 @@ static int options_text(const struct fence_run *r, const Gantry__FenceDevice *d,
 		const Gantry__FenceParam *p = d->params[i];
 
 		/* An invalid key is not quoted: it may be half of a torn "password=...". */
-		if (!is_valid_option_key(p->key))
+		if (!is_valid_fence_option_key(p->key))
 			return err_set(
 				err, EINVAL,
 				"%s: the name of parameter %zu is invalid: use letters, digits, '_', '-' and '.'",
@@ -117,15 +117,15 @@ static int options_text(const struct fence_run *r, const Gantry__FenceDevice *d,
 	return 0;
 }
 
-static void next_device(struct fence_run *r);
+static void try_next_fence_device(struct fence_run *r);
 
-static const char *goal_to_string(const struct fence_run *r)
+static const char *fence_goal_to_string(const struct fence_run *r)
 {
 	return r->goal == GOAL_ON ? "on" : "off";
 }
 
 /* A device that fails makes its whole level fail. */
-static void on_level_failed(struct fence_run *r, const char *why)
+static void on_fence_level_failed(struct fence_run *r, const char *why)
 {
 	uint32_t level = r->devices[r->at]->level;
 
@@ -136,46 +136,47 @@ static void on_level_failed(struct fence_run *r, const char *why)
 	r->confirmed_by = DEVICE;
 }
 
-static void on_device_failed(struct fence_run *r, const char *why)
+static void on_fence_device_failed(struct fence_run *r, const char *why)
 {
-	on_level_failed(r, why);
-	next_device(r);
+	on_fence_level_failed(r, why);
+	try_next_fence_device(r);
 }
 
-static void on_device_confirmed(struct fence_run *r)
+static void on_fence_device_confirmed(struct fence_run *r)
 {
 	const Gantry__FenceDevice *d = r->devices[r->at];
 	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
 
 	r->confirmed_by = combined_fence_method(r, d);
 	buf_printf(&r->agreed, "%s%s at level %u: ", r->agreed.len ? "; " : "", d->agent, d->level);
-	if (is_watchdog(d))
+	if (is_watchdog_device(d))
 		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
 	else if (r->goal == GOAL_VERIFY_OFF)
 		buf_printf(&r->agreed, "already off, %.1f s", seconds);
 	else
-		buf_printf(&r->agreed, "%s, status %s, %.1f s", goal_to_string(r), goal_to_string(r), seconds);
+		buf_printf(&r->agreed, "%s, status %s, %.1f s", fence_goal_to_string(r), fence_goal_to_string(r),
+			   seconds);
 	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
 		r->at++;
-		next_device(r);
+		try_next_fence_device(r);
 		return;
 	}
 	finish_fence_run(r, 0, NULL);
 }
 
-static void query_status(struct fence_run *r);
+static void query_fence_power_status(struct fence_run *r);
 
-static void on_timer(uv_timer_t *timer)
+static void on_fence_device_timer(uv_timer_t *timer)
 {
 	struct fence_run *r = timer->data;
 
-	if (is_watchdog(r->devices[r->at]))
-		on_device_confirmed(r);
+	if (is_watchdog_device(r->devices[r->at]))
+		on_fence_device_confirmed(r);
 	else
-		query_status(r);
+		query_fence_power_status(r);
 }
 
-static size_t longer_secret(const Gantry__FenceParam *p, const char *at, size_t longest)
+static size_t longer_secret_match(const Gantry__FenceParam *p, const char *at, size_t longest)
 {
 	const char *value = p->value;
 	size_t len = strlen(value);
@@ -200,13 +201,13 @@ static size_t secret_length_at(const struct fence_run *r, const char *at)
 	for (size_t i = 0; i < r->n; i++)
 		for (size_t k = 0; k < r->devices[i]->n_params; k++)
 			if (r->devices[i]->params[k]->secret)
-				longest = longer_secret(r->devices[i]->params[k], at, longest);
+				longest = longer_secret_match(r->devices[i]->params[k], at, longest);
 	return longest;
 }
 
 /* Quotes an agent's output without secrets, because agents repeat unknown options with their values. Only ASCII is
  * kept, so that the text can be cut anywhere and shown on any terminal. */
-static void hide_secrets(const struct fence_run *r, const char *text, struct buf *out)
+static void redact_fence_secrets(const struct fence_run *r, const char *text, struct buf *out)
 {
 	while (*text) {
 		size_t len = secret_length_at(r, text);
@@ -220,7 +221,7 @@ static void hide_secrets(const struct fence_run *r, const char *text, struct buf
 }
 
 /* Finds the last line with information: Debian's agents end with a hint to the manual. */
-static const char *last_line(char *text, size_t len)
+static const char *last_fence_output_line(char *text, size_t len)
 {
 	const char *hint = "";
 
@@ -241,23 +242,23 @@ static const char *last_line(char *text, size_t len)
 	return hint;
 }
 
-static void describe_agent_exit(const struct fence_run *r, const struct subprocess_result *result, const char *action,
-				char *out, size_t size)
+static void describe_fence_agent_exit(const struct fence_run *r, const struct subprocess_result *result,
+				      const char *action, char *out, size_t size)
 {
 	struct buf text = {0};
 	const char *line;
 	char end[128];
 
-	hide_secrets(r, result->err_out ? result->err_out : "", &text);
+	redact_fence_secrets(r, result->err_out ? result->err_out : "", &text);
 	buf_str(&text); /* ends the run */
-	line = text.len ? last_line((char *)text.data, text.len) : "";
+	line = text.len ? last_fence_output_line((char *)text.data, text.len) : "";
 	snprintf(out, size, "'%s' %s%s%.*s", action, subprocess_describe_exit(result, end, sizeof(end)),
 		 *line ? ": " : "", QUOTE_MAX, line);
 	buf_free(&text);
 }
 
 /* Whether the device reports the host in the requested state. */
-static void on_power_state(struct fence_run *r, bool on)
+static void on_fence_power_state(struct fence_run *r, bool on)
 {
 	char why[80];
 
@@ -265,43 +266,43 @@ static void on_power_state(struct fence_run *r, bool on)
 		buf_printf(&r->agreed, on ? "on" : "off");
 		finish_fence_run(r, 0, NULL);
 	} else if (on == (r->goal == GOAL_ON)) {
-		on_device_confirmed(r);
+		on_fence_device_confirmed(r);
 	} else if (r->goal == GOAL_VERIFY_OFF) {
-		on_device_failed(r, "it is on");
-	} else if (uv_now(r->loop) - r->device_started_ms >= timeout_ms(r->devices[r->at])) {
-		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", goal_to_string(r),
+		on_fence_device_failed(r, "it is on");
+	} else if (uv_now(r->loop) - r->device_started_ms >= fence_device_timeout_ms(r->devices[r->at])) {
+		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", fence_goal_to_string(r),
 			 on ? "on" : "off");
-		on_device_failed(r, why);
+		on_fence_device_failed(r, why);
 	} else {
-		uv_timer_start(&r->timer, on_timer, STATUS_REPEAT_MS, 0);
+		uv_timer_start(&r->timer, on_fence_device_timer, STATUS_REPEAT_MS, 0);
 	}
 }
 
-static void on_status(struct fence_run *r, const struct subprocess_result *result)
+static void on_fence_status_exit(struct fence_run *r, const struct subprocess_result *result)
 {
 	char why[256];
 
 	if (result->rc == 0 && (result->exit_status == AGENT_OK || result->exit_status == AGENT_STATUS_OFF)) {
-		on_power_state(r, result->exit_status == AGENT_OK);
+		on_fence_power_state(r, result->exit_status == AGENT_OK);
 		return;
 	}
-	describe_agent_exit(r, result, "status", why, sizeof(why));
-	on_device_failed(r, why);
+	describe_fence_agent_exit(r, result, "status", why, sizeof(why));
+	on_fence_device_failed(r, why);
 }
 
-static void on_power_switched(struct fence_run *r, const struct subprocess_result *result)
+static void on_fence_power_switched(struct fence_run *r, const struct subprocess_result *result)
 {
 	char why[256];
 
 	if (result->rc == 0 && result->exit_status == AGENT_OK) {
-		query_status(r);
+		query_fence_power_status(r);
 		return;
 	}
-	describe_agent_exit(r, result, goal_to_string(r), why, sizeof(why));
-	on_device_failed(r, why);
+	describe_fence_agent_exit(r, result, fence_goal_to_string(r), why, sizeof(why));
+	on_fence_device_failed(r, why);
 }
 
-static void on_agent_end(void *data, const struct subprocess_result *result)
+static void on_fence_agent_exit(void *data, const struct subprocess_result *result)
 {
 	struct fence_run *r = data;
 	struct err err = {0};
@@ -313,26 +314,26 @@ static void on_agent_end(void *data, const struct subprocess_result *result)
 	}
 	uv_update_time(r->loop);
 	if (r->querying_status)
-		on_status(r, result);
+		on_fence_status_exit(r, result);
 	else
-		on_power_switched(r, result);
+		on_fence_power_switched(r, result);
 }
 
-static int run_agent(struct fence_run *r, const char *action, struct err *err)
+static int run_fence_agent(struct fence_run *r, const char *action, struct err *err)
 {
 	const Gantry__FenceDevice *d = r->devices[r->at];
 	const char *argv[] = {d->agent, NULL};
 	struct buf text = {0};
-	struct subprocess_options options = {.argv = argv, .timeout_ms = timeout_ms(d)};
+	struct subprocess_options options = {.argv = argv, .timeout_ms = fence_device_timeout_ms(d)};
 	int rc;
 
 	/* Only programs that are fence agents are run, whatever the model says. */
 	if (strncmp(d->agent, "fence_", 6) || strchr(d->agent, '/'))
 		return err_set(err, EINVAL, "'%s' is not a fence agent (fence_...)", d->agent);
-	rc = options_text(r, d, action, &text, err);
+	rc = format_fence_agent_input(r, d, action, &text, err);
 	if (!rc) {
 		options.stdin_text = buf_str(&text);
-		rc = subprocess_run(r->loop, &options, on_agent_end, r, &r->running, err);
+		rc = subprocess_run(r->loop, &options, on_fence_agent_exit, r, &r->running, err);
 	}
 	if (text.len)
 		explicit_bzero(text.data, text.len);
@@ -340,18 +341,18 @@ static int run_agent(struct fence_run *r, const char *action, struct err *err)
 	return rc;
 }
 
-static void query_status(struct fence_run *r)
+static void query_fence_power_status(struct fence_run *r)
 {
 	struct err err = {0};
 
 	r->querying_status = true;
-	if (run_agent(r, "status", &err) < 0)
-		on_device_failed(r, err.text);
+	if (run_fence_agent(r, "status", &err) < 0)
+		on_fence_device_failed(r, err.text);
 }
 
 /* The watchdog device runs no program: a host without keepalives has been reset when this time is over
  * (agent/core/selffence.h). If no watchdog was reported, nothing resets the host, and time confirms nothing. */
-static int run_watchdog(struct fence_run *r, struct err *err)
+static int wait_for_watchdog_reset(struct fence_run *r, struct err *err)
 {
 	if (r->goal != GOAL_OFF)
 		return err_set(err, EINVAL, "a watchdog cannot report a status, nor switch a host on");
@@ -360,19 +361,19 @@ static int run_watchdog(struct fence_run *r, struct err *err)
 			       "%s has reported no watchdog, so time alone does not confirm that it is off", r->host);
 	/* The loop's time may be old, and a deadline based on it too early. */
 	uv_update_time(r->loop);
-	return uv_timer_start(&r->timer, on_timer, DEADLINE_WATCHDOG_FENCE_MS, 0);
+	return uv_timer_start(&r->timer, on_fence_device_timer, DEADLINE_WATCHDOG_FENCE_MS, 0);
 }
 
-static int run_device(struct fence_run *r, struct err *err)
+static int run_fence_device(struct fence_run *r, struct err *err)
 {
 	r->device_started_ms = uv_now(r->loop);
 	r->querying_status = r->goal == GOAL_STATUS || r->goal == GOAL_VERIFY_OFF;
-	if (is_watchdog(r->devices[r->at]))
-		return run_watchdog(r, err);
-	return run_agent(r, r->querying_status ? "status" : goal_to_string(r), err);
+	if (is_watchdog_device(r->devices[r->at]))
+		return wait_for_watchdog_reset(r, err);
+	return run_fence_agent(r, r->querying_status ? "status" : fence_goal_to_string(r), err);
 }
 
-static void next_device(struct fence_run *r)
+static void try_next_fence_device(struct fence_run *r)
 {
 	static const char *const texts[] = {[GOAL_OFF] = "%s is not confirmed off: %s",
 					    [GOAL_VERIFY_OFF] = "%s is not off yet: %s",
@@ -381,24 +382,24 @@ static void next_device(struct fence_run *r)
 	struct err err = {0};
 
 	while (r->at < r->n) {
-		if (run_device(r, &err) == 0)
+		if (run_fence_device(r, &err) == 0)
 			return;
-		/* Not recursive through on_device_failed(): each device is visited once. */
-		on_level_failed(r, err.text);
+		/* Not recursive through on_fence_device_failed(): each device is visited once. */
+		on_fence_level_failed(r, err.text);
 	}
 	finish_fence_run(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
 }
 
-static int compare_by_level(const void *a, const void *b)
+static int compare_by_fence_level(const void *a, const void *b)
 {
 	const Gantry__FenceDevice *x = *(Gantry__FenceDevice *const *)a, *y = *(Gantry__FenceDevice *const *)b;
 
 	return x->level < y->level ? -1 : x->level > y->level;
 }
 
-static void on_begin(uv_timer_t *timer)
+static void on_fence_run_begin(uv_timer_t *timer)
 {
-	next_device(timer->data);
+	try_next_fence_device(timer->data);
 }
 
 static int start_fence_run(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb, void *data,
@@ -417,14 +418,14 @@ static int start_fence_run(uv_loop_t *loop, const struct fence_target *target, e
 	r->devices = mem_alloc(target->n_devices * sizeof(*r->devices));
 	for (r->n = 0; r->n < target->n_devices; r->n++)
 		r->devices[r->n] = pb_clone(target->devices[r->n]);
-	qsort(r->devices, r->n, sizeof(*r->devices), compare_by_level);
+	qsort(r->devices, r->n, sizeof(*r->devices), compare_by_fence_level);
 	r->goal = goal;
 	r->cb = cb;
 	r->data = data;
 	uv_timer_init(loop, &r->timer);
 	r->timer.data = r;
 	/* Called from the loop, so that there is no callback before this has returned. */
-	uv_timer_start(&r->timer, on_begin, 0, 0);
+	uv_timer_start(&r->timer, on_fence_run_begin, 0, 0);
 	if (ret)
 		*ret = r;
 	return 0;

@@ -26,7 +26,7 @@ struct probe {
 	struct err err;
 };
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_bandwidth_probe_timer_closed(uv_handle_t *handle)
 {
 	struct probe *p = handle->data;
 
@@ -34,7 +34,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(p);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_bandwidth_probe_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct probe *p = data;
 
@@ -44,10 +44,10 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 				       : err_set(&p->err, ECONNRESET, "the connection ended before the answer");
 		p->cb(p->data, p->rc, p->bytes_per_s, &p->err);
 	}
-	uv_close((uv_handle_t *)&p->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&p->timer, on_bandwidth_probe_timer_closed);
 }
 
-static void on_timeout(uv_timer_t *timer)
+static void on_bandwidth_probe_timeout(uv_timer_t *timer)
 {
 	struct probe *p = timer->data;
 
@@ -56,7 +56,7 @@ static void on_timeout(uv_timer_t *timer)
 	rpc_conn_close(p->conn, NULL);
 }
 
-static void send_message(struct probe *p, Gantry__MigrationMessage__BodyCase kind, void *body)
+static void send_bandwidth_probe_message(struct probe *p, Gantry__MigrationMessage__BodyCase kind, void *body)
 {
 	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
 
@@ -65,7 +65,7 @@ static void send_message(struct probe *p, Gantry__MigrationMessage__BodyCase kin
 	rpc_send_message(p->conn, FRAME_MIGRATION, &m.base);
 }
 
-static struct probe *probe_new(uv_loop_t *loop)
+static struct probe *bandwidth_probe_new(uv_loop_t *loop)
 {
 	struct probe *p = mem_alloc(sizeof(*p));
 
@@ -73,13 +73,13 @@ static struct probe *probe_new(uv_loop_t *loop)
 	p->rc = 1;
 	uv_timer_init(loop, &p->timer);
 	p->timer.data = p;
-	uv_timer_start(&p->timer, on_timeout, PROBE_TIMEOUT_MS, 0);
+	uv_timer_start(&p->timer, on_bandwidth_probe_timeout, PROBE_TIMEOUT_MS, 0);
 	return p;
 }
 
 /* ---- sending ---- */
 
-static void fill_send_queue(struct probe *p)
+static void fill_bandwidth_probe_queue(struct probe *p)
 {
 	Gantry__MigrationProbe end = GANTRY__MIGRATION_PROBE__INIT;
 
@@ -87,7 +87,7 @@ static void fill_send_queue(struct probe *p)
 		if (uv_hrtime() - p->began_ns >= BANDWIDTH_PROBE_MS * UINT64_C(1000000) ||
 		    p->bytes >= LIMIT_PROBE_BYTES) {
 			p->ended = true;
-			send_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBE, &end);
+			send_bandwidth_probe_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBE, &end);
 		} else if (rpc_send(p->conn, FRAME_DATA, p->chunk, CHUNK_BYTES) == 0) {
 			p->bytes += CHUNK_BYTES;
 		} else {
@@ -96,22 +96,22 @@ static void fill_send_queue(struct probe *p)
 	}
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_bandwidth_probe_open(struct rpc_conn *conn, void *data)
 {
 	struct probe *p = data;
 	Gantry__MigrationProbe begin = GANTRY__MIGRATION_PROBE__INIT;
 
-	send_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBE, &begin);
+	send_bandwidth_probe_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBE, &begin);
 	p->began_ns = uv_hrtime();
-	fill_send_queue(p);
+	fill_bandwidth_probe_queue(p);
 }
 
-static void on_drain(struct rpc_conn *conn, void *data)
+static void on_bandwidth_probe_drain(struct rpc_conn *conn, void *data)
 {
-	fill_send_queue(data);
+	fill_bandwidth_probe_queue(data);
 }
 
-static void on_reply(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_bandwidth_probe_reply(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct probe *p = data;
 	Gantry__MigrationMessage *m = frame->kind == FRAME_MIGRATION
@@ -132,9 +132,11 @@ static void on_reply(struct rpc_conn *conn, const struct frame *frame, void *dat
 int bandwidth_probe_start(uv_loop_t *loop, struct tls_context *tls, const char *host, const char *address, int port,
 			  bandwidth_probe_cb cb, void *data, struct err *err)
 {
-	static const struct rpc_callbacks callbacks = {
-		.on_open = on_open, .on_frame = on_reply, .on_close = on_close, .on_drain = on_drain};
-	struct probe *p = probe_new(loop);
+	static const struct rpc_callbacks callbacks = {.on_open = on_bandwidth_probe_open,
+						       .on_frame = on_bandwidth_probe_reply,
+						       .on_close = on_bandwidth_probe_close,
+						       .on_drain = on_bandwidth_probe_drain};
+	struct probe *p = bandwidth_probe_new(loop);
 	int rc;
 
 	p->cb = cb;
@@ -143,13 +145,13 @@ int bandwidth_probe_start(uv_loop_t *loop, struct tls_context *tls, const char *
 	rc = rpc_connect_tls(loop, address, port, tls, host, CONNECT_TIMEOUT_MS, 1u << FRAME_MIGRATION, &callbacks, p,
 			     &p->conn, err);
 	if (rc < 0)
-		uv_close((uv_handle_t *)&p->timer, on_timer_closed);
+		uv_close((uv_handle_t *)&p->timer, on_bandwidth_probe_timer_closed);
 	return rc;
 }
 
 /* ---- receiving ---- */
 
-static void on_data(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_bandwidth_probe_data(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct probe *p = data;
 	Gantry__MigrationProbed probed = GANTRY__MIGRATION_PROBED__INIT;
@@ -169,13 +171,14 @@ static void on_data(struct rpc_conn *conn, const struct frame *frame, void *data
 	p->ended = true;
 	probed.bytes = p->bytes;
 	probed.took_us = p->began_ns ? (uv_hrtime() - p->began_ns) / 1000 + 1 : 1;
-	send_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBED, &probed);
+	send_bandwidth_probe_message(p, GANTRY__MIGRATION_MESSAGE__BODY_PROBED, &probed);
 }
 
 void bandwidth_probe_receive(uv_loop_t *loop, struct rpc_conn *conn)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_data, .on_close = on_close};
-	struct probe *p = probe_new(loop);
+	static const struct rpc_callbacks callbacks = {.on_frame = on_bandwidth_probe_data,
+						       .on_close = on_bandwidth_probe_close};
+	struct probe *p = bandwidth_probe_new(loop);
 
 	p->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, p);

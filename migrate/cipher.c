@@ -46,7 +46,7 @@ struct cipher {
 	bool reply;
 };
 
-static void openssl_set_key(struct cipher *s, const uint8_t *key)
+static void gcm_openssl_set_key(struct cipher *s, const uint8_t *key)
 {
 	if (!s->openssl)
 		s->openssl = EVP_CIPHER_CTX_new();
@@ -54,7 +54,7 @@ static void openssl_set_key(struct cipher *s, const uint8_t *key)
 		abort();
 }
 
-static void openssl_update(struct cipher *s, const struct record *r, bool encrypt)
+static void gcm_openssl_update(struct cipher *s, const struct record *r, bool encrypt)
 {
 	int n;
 
@@ -65,38 +65,38 @@ static void openssl_update(struct cipher *s, const struct record *r, bool encryp
 		abort();
 }
 
-static void openssl_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
+static void gcm_openssl_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
 {
 	int n;
 
-	openssl_update(s, r, true);
+	gcm_openssl_update(s, r, true);
 	if (EVP_EncryptFinal_ex(s->openssl, r->bytes + r->len, &n) != 1 ||
 	    EVP_CIPHER_CTX_ctrl(s->openssl, EVP_CTRL_GCM_GET_TAG, CIPHER_TAG_BYTES, ret_tag) != 1)
 		abort();
 }
 
-static bool openssl_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
+static bool gcm_openssl_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
 {
 	int n;
 
-	openssl_update(s, r, false);
+	gcm_openssl_update(s, r, false);
 	return EVP_CIPHER_CTX_ctrl(s->openssl, EVP_CTRL_GCM_SET_TAG, CIPHER_TAG_BYTES, (void *)tag) == 1 &&
 	       EVP_DecryptFinal_ex(s->openssl, r->bytes + r->len, &n) == 1;
 }
 
-static const struct backend openssl_backend = {openssl_set_key, openssl_encrypt, openssl_decrypt};
+static const struct backend openssl_backend = {gcm_openssl_set_key, gcm_openssl_encrypt, gcm_openssl_decrypt};
 static const struct backend *fastest_backend = &openssl_backend;
 
 #ifdef HAVE_IPSEC_MB
 /* The library's table of functions for this processor; it is never written to after its initialization. */
 static IMB_MGR *functions;
 
-static void ipsec_set_key(struct cipher *s, const uint8_t *key)
+static void gcm_ipsec_mb_set_key(struct cipher *s, const uint8_t *key)
 {
 	IMB_AES128_GCM_PRE(functions, key, &s->key);
 }
 
-static void ipsec_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
+static void gcm_ipsec_mb_encrypt(struct cipher *s, const struct record *r, uint8_t *ret_tag)
 {
 	struct gcm_context_data context;
 
@@ -104,7 +104,7 @@ static void ipsec_encrypt(struct cipher *s, const struct record *r, uint8_t *ret
 			   ret_tag, CIPHER_TAG_BYTES);
 }
 
-static bool ipsec_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
+static bool gcm_ipsec_mb_decrypt(struct cipher *s, const struct record *r, const uint8_t *tag)
 {
 	struct gcm_context_data context;
 	uint8_t found[CIPHER_TAG_BYTES];
@@ -117,7 +117,7 @@ static bool ipsec_decrypt(struct cipher *s, const struct record *r, const uint8_
 /* Leaves OpenSSL selected on a processor without AES instructions. */
 static void detect_ipsec_mb(void)
 {
-	static const struct backend backend = {ipsec_set_key, ipsec_encrypt, ipsec_decrypt};
+	static const struct backend backend = {gcm_ipsec_mb_set_key, gcm_ipsec_mb_encrypt, gcm_ipsec_mb_decrypt};
 	IMB_ARCH arch = IMB_ARCH_NONE;
 
 	functions = alloc_mb_mgr(0);
@@ -148,7 +148,7 @@ static void hkdf_expand(const uint8_t secret[CIPHER_SECRET_BYTES], const char *i
 	EVP_KDF_free(kdf);
 }
 
-static void derive_next_key(struct cipher *s)
+static void derive_next_cipher_key(struct cipher *s)
 {
 	uint8_t block[CIPHER_SECRET_BYTES + KEY_BYTES + NONCE_BYTES];
 
@@ -160,8 +160,8 @@ static void derive_next_key(struct cipher *s)
 	s->records = s->bytes = 0;
 }
 
-static struct cipher *create_cipher(const struct backend *backend, const uint8_t secret[CIPHER_SECRET_BYTES],
-				    bool reply)
+static struct cipher *create_migration_cipher(const struct backend *backend, const uint8_t secret[CIPHER_SECRET_BYTES],
+					      bool reply)
 {
 	struct cipher *s = aligned_alloc(64, (sizeof(*s) + 63) & ~(size_t)63);
 
@@ -171,7 +171,7 @@ static struct cipher *create_cipher(const struct backend *backend, const uint8_t
 	memcpy(s->secret, secret, CIPHER_SECRET_BYTES);
 	s->backend = backend;
 	s->reply = reply;
-	derive_next_key(s);
+	derive_next_cipher_key(s);
 	return s;
 }
 
@@ -182,12 +182,12 @@ struct cipher *cipher_new(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 
 	pthread_once(&once, detect_ipsec_mb);
 #endif
-	return create_cipher(fastest_backend, secret, reply);
+	return create_migration_cipher(fastest_backend, secret, reply);
 }
 
 struct cipher *cipher_new_openssl(const uint8_t secret[CIPHER_SECRET_BYTES], bool reply)
 {
-	return create_cipher(&openssl_backend, secret, reply);
+	return create_migration_cipher(&openssl_backend, secret, reply);
 }
 
 struct cipher *cipher_free(struct cipher *s)
@@ -201,10 +201,10 @@ struct cipher *cipher_free(struct cipher *s)
 }
 
 /* Computes the nonce of the next record; both sides count records in the same way. */
-static void next_nonce(struct cipher *s, size_t len, uint8_t nonce[NONCE_BYTES])
+static void next_gcm_nonce(struct cipher *s, size_t len, uint8_t nonce[NONCE_BYTES])
 {
 	if (s->bytes >= CIPHER_KEY_BYTES)
-		derive_next_key(s);
+		derive_next_cipher_key(s);
 	memcpy(nonce, s->start, NONCE_BYTES);
 	for (int i = 0; i < 8; i++)
 		nonce[NONCE_BYTES - 1 - i] ^= (uint8_t)(s->records >> 8 * i);
@@ -217,7 +217,7 @@ void cipher_encrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aa
 {
 	struct record r = {bytes, len, aad, aad_len};
 
-	next_nonce(s, len, r.nonce);
+	next_gcm_nonce(s, len, r.nonce);
 	s->backend->encrypt(s, &r, ret_tag);
 }
 
@@ -226,6 +226,6 @@ int cipher_decrypt(struct cipher *s, uint8_t *bytes, size_t len, const void *aad
 {
 	struct record r = {bytes, len, aad, aad_len};
 
-	next_nonce(s, len, r.nonce);
+	next_gcm_nonce(s, len, r.nonce);
 	return s->backend->decrypt(s, &r, tag) ? 0 : -EBADMSG;
 }

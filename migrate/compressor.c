@@ -39,7 +39,7 @@ struct compressor *compressor_free(struct compressor *s)
 	return NULL;
 }
 
-static void update_average(double *average, double now)
+static void update_compressor_average(double *average, double now)
 {
 	*average = *average > 0 ? *average * (1 - SMOOTH) + now * SMOOTH : now;
 }
@@ -57,8 +57,8 @@ size_t compressor_compress(struct compressor *s, const uint8_t *bytes, size_t le
 	if (ZSTD_isError(packed) || packed >= len) /* no space: the chunk would not get smaller */
 		packed = 0;
 	if (s->automatic) {
-		update_average(&s->pack_ns, (double)(uv_hrtime() - began) / (double)len);
-		update_average(&s->ratio, packed ? (double)packed / (double)len : 1);
+		update_compressor_average(&s->pack_ns, (double)(uv_hrtime() - began) / (double)len);
+		update_compressor_average(&s->ratio, packed ? (double)packed / (double)len : 1);
 		s->pays = s->net_ns > 0 && s->pack_ns + s->ratio * s->net_ns < GAIN_MIN * s->net_ns;
 	}
 	return packed;
@@ -67,7 +67,7 @@ size_t compressor_compress(struct compressor *s, const uint8_t *bytes, size_t le
 void compressor_record_send_time(struct compressor *s, size_t len, uint64_t took_ns)
 {
 	if (s->automatic && len)
-		update_average(&s->net_ns, (double)took_ns / (double)len);
+		update_compressor_average(&s->net_ns, (double)took_ns / (double)len);
 }
 
 int compressor_decompress(struct compressor *s, const uint8_t *bytes, size_t len, uint8_t *out, size_t plain_len,

@@ -55,7 +55,7 @@ static void begin_precopy_round(struct convergence *c, const struct convergence_
 }
 
 /* Evaluates the rounds that ended since the last sample: their progress, and the guest's dirty rate. */
-static void evaluate_finished_rounds(struct convergence *c, const struct convergence_sample *s)
+static void evaluate_precopy_rounds(struct convergence *c, const struct convergence_sample *s)
 {
 	double seconds = (double)(s->elapsed_ms - c->round_since_ms) / 1000 / (s->round - c->round);
 
@@ -79,7 +79,7 @@ static void evaluate_finished_rounds(struct convergence *c, const struct converg
 	begin_precopy_round(c, s);
 }
 
-static void record_sample(struct convergence *c, const struct convergence_sample *s)
+static void record_convergence_sample(struct convergence *c, const struct convergence_sample *s)
 {
 	if (!c->whole_bytes) {
 		c->whole_bytes = c->least_bytes = c->moved_bytes = s->remaining_bytes;
@@ -92,11 +92,11 @@ static void record_sample(struct convergence *c, const struct convergence_sample
 		c->moved_bytes = s->remaining_bytes;
 	}
 	if (s->round > c->round)
-		evaluate_finished_rounds(c, s);
+		evaluate_precopy_rounds(c, s);
 }
 
-static struct foreseen forecast_completion(const struct convergence *c, const struct convergence_sample *s,
-					   const struct outlook *o)
+static struct foreseen forecast_precopy_completion(const struct convergence *c, const struct convergence_sample *s,
+						   const struct outlook *o)
 {
 	double takes = o->left_ms, in_round = (double)(s->elapsed_ms - c->round_since_ms);
 	struct foreseen f = {0};
@@ -115,7 +115,7 @@ static struct foreseen forecast_completion(const struct convergence *c, const st
 }
 
 /* Compares the time that is left with the user's deadline. */
-static void check_deadline(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
+static void check_migration_deadline(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
 {
 	uint64_t end_ms = c->limits.deadline_ms;
 
@@ -145,12 +145,12 @@ static void assess_convergence(const struct convergence *c, const struct converg
 		o->stop_ms = o->left_ms + fmin(written, (double)c->whole_bytes - fmin((double)s->remaining_bytes,
 										      (double)c->whole_bytes)) /
 						  o->rate;
-		o->foreseen = forecast_completion(c, s, o);
+		o->foreseen = forecast_precopy_completion(c, s, o);
 		o->hopeless = c->stalled >= patience || (c->stalled && !c->throttled && !o->foreseen.converges);
 		if (o->stop_ms <= SMALL_REST_MS && s->elapsed_ms - c->stalled_since_ms < SMALL_REST_TRIED_MS)
 			o->hopeless = false;
 	}
-	check_deadline(c, s, o);
+	check_migration_deadline(c, s, o);
 }
 
 /* Returns the downtime-limit at which QEMU pauses the guest if copying the rest really takes copy_ms. */
@@ -178,8 +178,8 @@ static uint64_t preferred_downtime_limit(const struct convergence *c, const stru
 	return qemu_downtime_limit(s, o->stop_ms <= o->allowed_ms ? o->allowed_ms : o->allowed_ms / 2);
 }
 
-static void format_statistics(const struct convergence *c, const struct convergence_sample *s,
-			      char text[CONVERGENCE_TEXT_MAX], const char *then)
+static void format_convergence_statistics(const struct convergence *c, const struct convergence_sample *s,
+					  char text[CONVERGENCE_TEXT_MAX], const char *then)
 {
 	uint64_t dirty = (uint64_t)dirty_curve_initial_rate(&c->curve);
 
@@ -213,10 +213,10 @@ static void abort_not_converging(const struct convergence *c, const struct conve
 		 c->limits.max_pause_ms > c->limits.max_downtime_ms ? c->limits.max_pause_ms
 								    : c->limits.max_downtime_ms,
 		 c->limits.deadline_ms ? ", or more time" : "");
-	format_statistics(c, s, ret->text, then);
+	format_convergence_statistics(c, s, ret->text, then);
 }
 
-static bool pause_allowed(const struct convergence *c, const struct outlook *o)
+static bool is_convergence_pause_allowed(const struct convergence *c, const struct outlook *o)
 {
 	return c->limits.max_pause_ms > c->limits.max_downtime_ms &&
 	       o->stop_ms + (double)c->limits.fixed_ms <= (double)c->limits.max_pause_ms;
@@ -233,15 +233,15 @@ static void choose_convergence_action(struct convergence *c, const struct conver
 		ret->action = CONVERGENCE_POST_COPY;
 		ret->expected_ms = (uint64_t)o->stop_ms;
 		ret->downtime_ms = c->limits.fixed_ms;
-		format_statistics(c, s, ret->text,
-				  o->hopeless ? "it switches to post-copy"
-					      : "to keep the deadline it switches to post-copy");
+		format_convergence_statistics(c, s, ret->text,
+					      o->hopeless ? "it switches to post-copy"
+							  : "to keep the deadline it switches to post-copy");
 	} else if (o->hopeless && c->limits.auto_converge && !c->throttled) {
 		c->throttled = true;
 		c->stalled = 0;
 		ret->action = CONVERGENCE_THROTTLE;
-		format_statistics(c, s, ret->text, "its vCPUs are throttled");
-	} else if (o->rate > 0 && pause_allowed(c, o)) {
+		format_convergence_statistics(c, s, ret->text, "its vCPUs are throttled");
+	} else if (o->rate > 0 && is_convergence_pause_allowed(c, o)) {
 		/* Slightly more than needed now: the amount will differ when QEMU checks. */
 		double copy_ms = fmin(o->stop_ms * 1.25, (double)(c->limits.max_pause_ms - c->limits.fixed_ms));
 
@@ -249,7 +249,7 @@ static void choose_convergence_action(struct convergence *c, const struct conver
 		ret->limit_ms = qemu_downtime_limit(s, copy_ms);
 		ret->pause_ms = ret->downtime_ms = (uint64_t)o->stop_ms + c->limits.fixed_ms;
 		ret->expected_ms = (uint64_t)o->stop_ms;
-		format_statistics(c, s, ret->text, "it is paused for the rest");
+		format_convergence_statistics(c, s, ret->text, "it is paused for the rest");
 	} else if (o->over ||
 		   (!c->limits.deadline_ms && c->stalled >= (c->throttled ? STALLED_THROTTLED : STALLED_GIVE_UP))) {
 		abort_not_converging(c, s, o, ret);
@@ -264,7 +264,7 @@ void convergence_step(struct convergence *c, const struct convergence_sample *sa
 	memset(ret, 0, sizeof(*ret));
 	if (!s->true_rate) /* only pages of zeros so far */
 		s->true_rate = s->memory_rate;
-	record_sample(c, s);
+	record_convergence_sample(c, s);
 	assess_convergence(c, s, &o);
 	ret->limit_ms = preferred_downtime_limit(c, s, &o);
 	if (o.rate > 0 && (o.foreseen.converges || c->post_copy)) {

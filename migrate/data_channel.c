@@ -58,7 +58,7 @@ struct data_channel {
 
 /* Returns 1 if the socket is ready (or broken, which the next call reports); -ECANCELED: the data channel is being
  * freed. */
-static int wait_for_socket(const struct data_channel *l, int fd, short events)
+static int wait_for_data_channel_socket(const struct data_channel *l, int fd, short events)
 {
 	struct pollfd fds[] = {{.fd = fd, .events = events}, {.fd = l->stop_fd, .events = POLLIN}};
 
@@ -69,7 +69,7 @@ static int wait_for_socket(const struct data_channel *l, int fd, short events)
 }
 
 /* Reads some bytes; 0: the other side has closed. */
-static ssize_t read_some(const struct data_channel *l, int fd, uint8_t *bytes, size_t len)
+static ssize_t data_channel_read_some(const struct data_channel *l, int fd, uint8_t *bytes, size_t len)
 {
 	for (;;) {
 		ssize_t n = recv(fd, bytes, len, MSG_DONTWAIT);
@@ -81,17 +81,17 @@ static ssize_t read_some(const struct data_channel *l, int fd, uint8_t *bytes, s
 			continue;
 		if (errno != EAGAIN)
 			return -errno;
-		rc = wait_for_socket(l, fd, POLLIN);
+		rc = wait_for_data_channel_socket(l, fd, POLLIN);
 		if (rc < 0)
 			return rc;
 	}
 }
 
 /* Reads all of them; -ECONNRESET if the other side closed before. */
-static int read_all(const struct data_channel *l, int fd, uint8_t *bytes, size_t len)
+static int data_channel_read_all(const struct data_channel *l, int fd, uint8_t *bytes, size_t len)
 {
 	while (len) {
-		ssize_t n = read_some(l, fd, bytes, len);
+		ssize_t n = data_channel_read_some(l, fd, bytes, len);
 
 		if (n <= 0)
 			return n < 0 ? (int)n : -ECONNRESET;
@@ -101,7 +101,7 @@ static int read_all(const struct data_channel *l, int fd, uint8_t *bytes, size_t
 	return 0;
 }
 
-static int channel_send(const struct data_channel *l, int fd, const uint8_t *bytes, size_t len)
+static int data_channel_send(const struct data_channel *l, int fd, const uint8_t *bytes, size_t len)
 {
 	while (len) {
 		ssize_t n = send(fd, bytes, len, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -111,7 +111,7 @@ static int channel_send(const struct data_channel *l, int fd, const uint8_t *byt
 			bytes += n;
 			len -= (size_t)n;
 		} else if (errno == EAGAIN) {
-			rc = wait_for_socket(l, fd, POLLOUT);
+			rc = wait_for_data_channel_socket(l, fd, POLLOUT);
 			if (rc < 0)
 				return rc;
 		} else if (errno != EINTR) {
@@ -122,7 +122,7 @@ static int channel_send(const struct data_channel *l, int fd, const uint8_t *byt
 }
 
 /* Waits until more may be sent: polls, because that is soon. */
-static int wait_for_send_window(struct pump *p)
+static int wait_for_migration_send_window(struct pump *p)
 {
 	struct pollfd stop = {.fd = p->data_channel->stop_fd, .events = POLLIN};
 
@@ -134,14 +134,14 @@ static int wait_for_send_window(struct pump *p)
 }
 
 /* Pauses between reading and sending, for tests. */
-static int wait_if_test_hold(struct pump *p)
+static int stall_data_channel_for_test(struct pump *p)
 {
 	return __builtin_expect(atomic_load_explicit(&p->held, memory_order_relaxed), 0)
-		       ? wait_for_socket(p->data_channel, -1, 0)
+		       ? wait_for_data_channel_socket(p->data_channel, -1, 0)
 		       : 0;
 }
 
-static int set_connection_lost(struct pump *p, int rc)
+static int set_data_channel_lost_error(struct pump *p, int rc)
 {
 	if (rc == -ECANCELED)
 		return rc;
@@ -151,7 +151,7 @@ static int set_connection_lost(struct pump *p, int rc)
 
 /* ---- QEMU -> network ---- */
 
-static int send_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
+static int send_migration_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
 {
 	uint8_t head[STREAM_HEAD_MAX], *from, *prefix;
 	size_t head_len = stream_chunk_write_header(chunk, head), sealed = head_len + chunk->len;
@@ -164,17 +164,17 @@ static int send_chunk(struct pump *p, struct stream_chunk *chunk, uint8_t *at)
 	for (int i = 0; i < PREFIX_BYTES; i++)
 		prefix[i] = (uint8_t)(total >> 8 * (PREFIX_BYTES - 1 - i));
 	cipher_encrypt(p->cipher, from, sealed, prefix, PREFIX_BYTES, from + sealed);
-	rc = wait_if_test_hold(p);
+	rc = stall_data_channel_for_test(p);
 	if (rc == 0)
-		rc = channel_send(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
+		rc = data_channel_send(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
 	if (rc < 0)
-		return set_connection_lost(p, rc);
+		return set_data_channel_lost_error(p, rc);
 	atomic_fetch_add_explicit(&p->wire_bytes, chunk->len, memory_order_relaxed);
 	return 0;
 }
 
 /* len 0: the end. */
-static int send_bytes(struct pump *p, uint8_t *bytes, size_t len)
+static int send_migration_bytes(struct pump *p, uint8_t *bytes, size_t len)
 {
 	struct stream_chunk chunk = {.channel = p->data_channel->o.channel,
 				     .sequence = p->sum.chunks + 1,
@@ -200,7 +200,7 @@ static int send_bytes(struct pump *p, uint8_t *bytes, size_t len)
 		atomic_store_explicit(&p->compressed, true, memory_order_relaxed);
 		began = uv_hrtime();
 	}
-	rc = send_chunk(p, &chunk, at);
+	rc = send_migration_chunk(p, &chunk, at);
 	if (p->compressor && len)
 		compressor_record_send_time(p->compressor, chunk.len, uv_hrtime() - began);
 	atomic_fetch_add_explicit(&p->bytes, len, memory_order_relaxed);
@@ -210,10 +210,10 @@ static int send_bytes(struct pump *p, uint8_t *bytes, size_t len)
 static int pump_qemu_to_network(struct pump *p)
 {
 	for (;;) {
-		int rc = wait_for_send_window(p);
+		int rc = wait_for_migration_send_window(p);
 		ssize_t n = rc < 0 ? rc
-				   : read_some(p->data_channel, p->data_channel->o.qemu_fd, p->buffer + DATA_AT,
-					       READ_BYTES);
+				   : data_channel_read_some(p->data_channel, p->data_channel->o.qemu_fd,
+							    p->buffer + DATA_AT, READ_BYTES);
 		uint64_t began = uv_hrtime();
 
 		if (n == -ECANCELED)
@@ -222,7 +222,7 @@ static int pump_qemu_to_network(struct pump *p)
 			atomic_fetch_add_explicit(&p->read_bytes, (uint64_t)n, memory_order_relaxed);
 		/* A reset is an end too: QEMU has exited, or was told to drop the stream. QEMU itself reports whether
 		 * the stream was complete. */
-		rc = send_bytes(p, p->buffer + DATA_AT, n > 0 ? (size_t)n : 0);
+		rc = send_migration_bytes(p, p->buffer + DATA_AT, n > 0 ? (size_t)n : 0);
 		atomic_fetch_add_explicit(&p->busy_ns, uv_hrtime() - began, memory_order_relaxed);
 		if (rc < 0 || n <= 0)
 			return rc;
@@ -232,22 +232,22 @@ static int pump_qemu_to_network(struct pump *p)
 /* ---- network -> QEMU ---- */
 
 /* Reads one encrypted chunk into the buffer. */
-static int receive_chunk(struct pump *p, struct stream_chunk *ret)
+static int receive_migration_chunk(struct pump *p, struct stream_chunk *ret)
 {
 	uint8_t prefix[PREFIX_BYTES];
 	uint32_t total = 0;
-	int rc = read_all(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES);
+	int rc = data_channel_read_all(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES);
 
 	if (rc < 0)
-		return set_connection_lost(p, rc);
+		return set_data_channel_lost_error(p, rc);
 	for (int i = 0; i < PREFIX_BYTES; i++)
 		total = total << 8 | prefix[i];
 	if (total <= CIPHER_TAG_BYTES || total > STREAM_HEAD_MAX + LIMIT_MIGRATION_CHUNK_BYTES + CIPHER_TAG_BYTES)
 		return err_set(&p->err, EPROTO, "host '%s' violates the protocol on channel %u: a chunk of %u bytes",
 			       p->data_channel->peer, p->data_channel->o.channel, total);
-	rc = read_all(p->data_channel, p->data_channel->o.net_fd, p->buffer, total);
+	rc = data_channel_read_all(p->data_channel, p->data_channel->o.net_fd, p->buffer, total);
 	if (rc < 0)
-		return set_connection_lost(p, rc);
+		return set_data_channel_lost_error(p, rc);
 	total -= CIPHER_TAG_BYTES;
 	if (cipher_decrypt(p->cipher, p->buffer, total, prefix, PREFIX_BYTES, p->buffer + total) < 0)
 		return err_set(&p->err, EBADMSG,
@@ -261,7 +261,8 @@ static int receive_chunk(struct pump *p, struct stream_chunk *ret)
 	return rc;
 }
 
-static int decompress_chunk(struct pump *p, const struct stream_chunk *chunk, const uint8_t **ret, size_t *ret_len)
+static int decompress_migration_chunk(struct pump *p, const struct stream_chunk *chunk, const uint8_t **ret,
+				      size_t *ret_len)
 {
 	*ret = chunk->data;
 	*ret_len = chunk->len;
@@ -283,19 +284,19 @@ static int pump_network_to_qemu(struct pump *p)
 		struct stream_chunk chunk;
 		const uint8_t *bytes = NULL;
 		size_t len = 0;
-		int rc = receive_chunk(p, &chunk);
+		int rc = receive_migration_chunk(p, &chunk);
 
 		if (rc == 0)
-			rc = decompress_chunk(p, &chunk, &bytes, &len);
+			rc = decompress_migration_chunk(p, &chunk, &bytes, &len);
 		if (rc == 0 && !chunk.end)
-			rc = stream_chunk_check(&chunk, bytes, len, &p->err);
+			rc = stream_chunk_check_crc(&chunk, bytes, len, &p->err);
 		if (rc == 0)
 			rc = stream_digest_add(&p->sum, &chunk, &p->err);
 		if (rc < 0 || chunk.end)
 			return rc;
-		rc = wait_if_test_hold(p);
+		rc = stall_data_channel_for_test(p);
 		if (rc == 0)
-			rc = channel_send(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
+			rc = data_channel_send(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
 		if (rc == -ECANCELED)
 			return rc;
 		/* A QEMU that reads no more is exiting: its own error is more useful than ours. The remaining data are
@@ -307,7 +308,7 @@ static int pump_network_to_qemu(struct pump *p)
 
 /* ---- threads and the loop ---- */
 
-static void pump_thread_main(void *arg)
+static void migration_pump_thread_main(void *arg)
 {
 	struct pump *p = arg;
 	int rc = p->out ? pump_qemu_to_network(p) : pump_network_to_qemu(p);
@@ -317,15 +318,15 @@ static void pump_thread_main(void *arg)
 		uv_async_send(&p->data_channel->async);
 }
 
-static struct pump *guest_data_pump(struct data_channel *l)
+static struct pump *get_guest_data_pump(struct data_channel *l)
 {
 	return l->o.source ? &l->out : &l->in;
 }
 
-static void on_async(uv_async_t *async)
+static void on_data_channel_wakeup(uv_async_t *async)
 {
 	struct data_channel *l = async->data;
-	struct pump *guest = guest_data_pump(l), *reply = l->o.source ? &l->in : &l->out;
+	struct pump *guest = get_guest_data_pump(l), *reply = l->o.source ? &l->in : &l->out;
 	struct pump *failed = atomic_load(&guest->state) == PUMP_FAILED	  ? guest
 			      : atomic_load(&reply->state) == PUMP_FAILED ? reply
 									  : NULL;
@@ -342,7 +343,7 @@ static void on_async(uv_async_t *async)
 	}
 }
 
-static void pump_init(struct data_channel *l, struct pump *p, bool out)
+static void migration_pump_init(struct data_channel *l, struct pump *p, bool out)
 {
 	p->data_channel = l;
 	p->out = out;
@@ -359,7 +360,7 @@ static void pump_init(struct data_channel *l, struct pump *p, bool out)
 	atomic_store(&p->state, PUMP_STOPPED);
 }
 
-static void pump_free(struct pump *p)
+static void migration_pump_free(struct pump *p)
 {
 	cipher_free(p->cipher);
 	compressor_free(p->compressor);
@@ -370,25 +371,25 @@ static void pump_free(struct pump *p)
 
 static void data_channel_release(struct data_channel *l)
 {
-	pump_free(&l->out);
-	pump_free(&l->in);
+	migration_pump_free(&l->out);
+	migration_pump_free(&l->in);
 	close(l->o.net_fd);
 	close(l->o.qemu_fd);
 	close(l->stop_fd);
 	free(l->peer);
 }
 
-static void on_closed(uv_handle_t *handle)
+static void on_data_channel_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static int start_pump_thread(struct data_channel *l, struct pump *p)
+static int start_migration_pump_thread(struct data_channel *l, struct pump *p)
 {
 	int rc;
 
 	atomic_store(&p->state, PUMP_RUNS);
-	rc = uv_thread_create(&p->thread, pump_thread_main, p);
+	rc = uv_thread_create(&p->thread, migration_pump_thread_main, p);
 	if (rc < 0)
 		atomic_store(&p->state, PUMP_STOPPED);
 	return rc;
@@ -405,19 +406,19 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 	l->data = data;
 	l->peer = str_dup(o->peer);
 	l->stop_fd = eventfd(0, EFD_CLOEXEC);
-	pump_init(l, &l->out, true);
-	pump_init(l, &l->in, false);
+	migration_pump_init(l, &l->out, true);
+	migration_pump_init(l, &l->in, false);
 	l->o.secret = NULL;
-	uv_async_init(loop, &l->async, on_async);
+	uv_async_init(loop, &l->async, on_data_channel_wakeup);
 	l->async.data = l;
-	rc = l->stop_fd < 0 ? -errno : start_pump_thread(l, &l->out);
-	if (rc == 0 && (rc = start_pump_thread(l, &l->in)) < 0) {
+	rc = l->stop_fd < 0 ? -errno : start_migration_pump_thread(l, &l->out);
+	if (rc == 0 && (rc = start_migration_pump_thread(l, &l->in)) < 0) {
 		eventfd_write(l->stop_fd, 1);
 		uv_thread_join(&l->out.thread);
 	}
 	if (rc < 0) {
 		data_channel_release(l);
-		uv_close((uv_handle_t *)&l->async, on_closed);
+		uv_close((uv_handle_t *)&l->async, on_data_channel_closed);
 		return err_set(err, -rc, "no thread for a migration channel: %s", strerror(-rc));
 	}
 	*ret = l;
@@ -426,18 +427,19 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 
 uint64_t data_channel_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->bytes, memory_order_relaxed);
+	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->bytes,
+				    memory_order_relaxed);
 }
 
 uint64_t data_channel_wire_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->wire_bytes,
+	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->wire_bytes,
 				    memory_order_relaxed);
 }
 
 bool data_channel_is_compressed(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&guest_data_pump((struct data_channel *)data_channel)->compressed,
+	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->compressed,
 				    memory_order_relaxed);
 }
 
@@ -452,7 +454,7 @@ uint64_t data_channel_busy_ns(const struct data_channel *data_channel)
 	return atomic_load_explicit(&data_channel->out.busy_ns, memory_order_relaxed);
 }
 
-uint64_t data_channel_buffered(const struct data_channel *data_channel)
+uint64_t data_channel_buffered_bytes(const struct data_channel *data_channel)
 {
 	int unread = 0, unsent = 0;
 
@@ -481,7 +483,7 @@ void data_channel_set_send_limit(struct data_channel *data_channel, uint64_t byt
 
 const struct stream_sum *data_channel_digest(const struct data_channel *data_channel)
 {
-	return &guest_data_pump((struct data_channel *)data_channel)->sum;
+	return &get_guest_data_pump((struct data_channel *)data_channel)->sum;
 }
 
 void data_channel_set_max_in_flight(struct data_channel *data_channel, bool much)
@@ -504,5 +506,5 @@ void data_channel_free(struct data_channel *data_channel)
 	uv_thread_join(&data_channel->out.thread);
 	uv_thread_join(&data_channel->in.thread);
 	data_channel_release(data_channel);
-	uv_close((uv_handle_t *)&data_channel->async, on_closed);
+	uv_close((uv_handle_t *)&data_channel->async, on_data_channel_closed);
 }

@@ -51,7 +51,7 @@ uint64_t data_channel_reply_bytes(const struct data_channel *data_channel);
 /* Source: how long the channel was busy, and not waiting for QEMU. */
 uint64_t data_channel_busy_ns(const struct data_channel *data_channel);
 /* Source: what QEMU has written and the other host has not acknowledged. */
-uint64_t data_channel_buffered(const struct data_channel *data_channel);
+uint64_t data_channel_buffered_bytes(const struct data_channel *data_channel);
 /* Destination: how much QEMU has read, at least. */
 uint64_t data_channel_consumed_bytes(const struct data_channel *data_channel);
 /* Source: limits the total that is read from QEMU (to slightly more than this) until more is allowed; at first there is

@@ -8,7 +8,7 @@
 		that */
 #define FIT_STEPS 60
 
-static double clamp_to(double value, uint64_t most)
+static double clamp_to_range(double value, uint64_t most)
 {
 	return value < (double)most ? value : (double)most;
 }
@@ -25,7 +25,7 @@ struct dirty_curve dirty_curve_linear(double bytes_per_s, uint64_t ram_bytes)
 }
 
 /* D(b) / D(a) falls from b/a to 1 as tau goes from infinity to 0: bisection finds the tau with the measured ratio. */
-static double fit_time_constant(struct dirty_point a, struct dirty_point b)
+static double fit_dirty_curve_time_constant(struct dirty_point a, struct dirty_point b)
 {
 	double low = a.seconds / 50, high = b.seconds * 50, ratio = b.bytes / a.bytes;
 
@@ -55,12 +55,12 @@ struct dirty_curve dirty_curve_fit(struct dirty_point a, struct dirty_point b, u
 	if (a.bytes <= 0 || a.seconds <= 0 || b.bytes * a.seconds * BEND_LEAST >= a.bytes * b.seconds)
 		return dirty_curve_linear(b.bytes / b.seconds, ram_bytes);
 	if (b.bytes <= a.bytes * BEND_LEAST) {
-		c.working_set_bytes = clamp_to(a.bytes > b.bytes ? a.bytes : b.bytes, ram_bytes);
+		c.working_set_bytes = clamp_to_range(a.bytes > b.bytes ? a.bytes : b.bytes, ram_bytes);
 		c.tau_s = a.seconds / SATURATED_WITHIN;
 		return c;
 	}
-	c.tau_s = fit_time_constant(a, b);
-	c.working_set_bytes = clamp_to(b.bytes / -expm1(-b.seconds / c.tau_s), ram_bytes);
+	c.tau_s = fit_dirty_curve_time_constant(a, b);
+	c.working_set_bytes = clamp_to_range(b.bytes / -expm1(-b.seconds / c.tau_s), ram_bytes);
 	return c;
 }
 

@@ -107,7 +107,7 @@ static const struct {
 	[ENGINE_SETTLED] = {"settled", GANTRY__MIGRATION_STAGE__STAGE_NONE, NULL, NULL, 0, {0, 0}},
 };
 
-bool engine__is_incoming(const struct engine *en)
+bool engine__is_incoming_migration(const struct engine *en)
 {
 	return en->goal->incoming;
 }
@@ -126,13 +126,13 @@ void engine__set_progress_note(struct engine *en, const char *fmt, ...)
 	en->progress.note = en->note;
 }
 
-void engine__report(struct engine *en)
+void engine__report_migration(struct engine *en)
 {
 	uint64_t now = uv_now(en->loop), took_ms;
 
 	en->reported_ms = now;
 	en->progress.elapsed_ms = now - en->started_ms;
-	en->progress.transferred_bytes = en->figures.transferred_bytes = engine_channels__bytes(en);
+	en->progress.transferred_bytes = en->figures.transferred_bytes = engine_channels__transferred_bytes(en);
 	/* A kind of connection that was used once is reported to the end: a later connection may be of another kind. */
 	if (en->figures.compression != GANTRY__COMPRESSION__COMPRESSION_ZSTD)
 		en->figures.compression = engine_channels__compression(en);
@@ -146,9 +146,10 @@ void engine__report(struct engine *en)
 		en->cb.on_report(en->data, en, en->report);
 }
 
-void engine__set_state(struct engine *en, enum engine_state state)
+void engine__set_migration_state(struct engine *en, enum engine_state state)
 {
-	const char *fault = engine__is_incoming(en) ? states[state].fault_destination : states[state].fault_source;
+	const char *fault =
+		engine__is_incoming_migration(en) ? states[state].fault_destination : states[state].fault_source;
 
 	assert(states[en->state].next & NEXT(state));
 	assert(state != ENGINE_SETTLED || !en->rescue);
@@ -162,7 +163,7 @@ void engine__set_state(struct engine *en, enum engine_state state)
 		fault_point(fault);
 }
 
-void engine__fail(struct engine *en, const char *fmt, ...)
+void engine__fail_migration(struct engine *en, const char *fmt, ...)
 {
 	Gantry__MigrationFailed failed = GANTRY__MIGRATION_FAILED__INIT;
 	enum engine_state was = en->state;
@@ -175,7 +176,7 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(reason, sizeof(reason), fmt, args);
 	va_end(args);
-	engine__set_state(en, ENGINE_FAILED);
+	engine__set_migration_state(en, ENGINE_FAILED);
 	en->report->failed = true;
 	pb_set_string(&en->report->reason, reason);
 	engine_channels__close(en);
@@ -183,15 +184,15 @@ void engine__fail(struct engine *en, const char *fmt, ...)
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
 	/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at
 	 * once. Later QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
-	if (!engine__is_incoming(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
+	if (!engine__is_incoming_migration(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
 	    qemu_process_qmp(en->qemu))
-		engine__qmp(en, "migrate_cancel", NULL, NULL);
-	engine__report(en);
+		engine__send_qmp(en, "migrate_cancel", NULL, NULL);
+	engine__report_migration(en);
 }
 
 /* ---- QMP ---- */
 
-static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_migration_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct engine_call *call = data;
 	struct engine *en = call->en;
@@ -206,7 +207,7 @@ static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 	free(call);
 }
 
-static struct engine_call *qmp_call_new(struct engine *en, engine_reply_cb fn)
+static struct engine_call *migration_qmp_call_new(struct engine *en, engine_reply_cb fn)
 {
 	struct engine_call *call = mem_alloc(sizeof(*call));
 
@@ -220,53 +221,53 @@ static struct engine_call *qmp_call_new(struct engine *en, engine_reply_cb fn)
 	return call;
 }
 
-static void qmp_call_drop(struct engine *en, struct engine_call *call, const char *what, int rc)
+static void migration_qmp_call_drop(struct engine *en, struct engine_call *call, const char *what, int rc)
 {
 	*call->at = call->next;
 	if (call->next)
 		call->next->at = call->at;
 	free(call);
-	engine__fail(en, "QEMU cannot be asked to '%s': %s", what, strerror(-rc));
+	engine__fail_migration(en, "QEMU cannot be asked to '%s': %s", what, strerror(-rc));
 }
 
-static void execute_qmp(struct engine *en, struct qmp *qmp, bool oob, const char *command, json_t *args,
-			engine_reply_cb fn)
+static void execute_migration_qmp(struct engine *en, struct qmp *qmp, bool oob, const char *command, json_t *args,
+				  engine_reply_cb fn)
 {
-	struct engine_call *call = qmp_call_new(en, fn);
+	struct engine_call *call = migration_qmp_call_new(en, fn);
 	int rc = -ENOTCONN;
 
 	if (qmp)
-		rc = (oob ? qmp_execute_oob : qmp_execute)(qmp, command, args, on_qmp_reply, call);
+		rc = (oob ? qmp_execute_oob : qmp_execute)(qmp, command, args, on_migration_qmp_reply, call);
 	else
 		json_decref(args);
 	if (rc < 0)
-		qmp_call_drop(en, call, command, rc);
+		migration_qmp_call_drop(en, call, command, rc);
 }
 
-void engine__qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
+void engine__send_qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
 {
-	execute_qmp(en, en->qemu ? qemu_process_qmp(en->qemu) : NULL, false, command, args, fn);
+	execute_migration_qmp(en, en->qemu ? qemu_process_qmp(en->qemu) : NULL, false, command, args, fn);
 }
 
-void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
+void engine__send_qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
 {
-	execute_qmp(en, en->qemu ? qemu_process_qmp_oob(en->qemu) : NULL, true, command, args, fn);
+	execute_migration_qmp(en, en->qemu ? qemu_process_qmp_oob(en->qemu) : NULL, true, command, args, fn);
 }
 
-void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_reply_cb fn)
+void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engine_reply_cb fn)
 {
 	struct qmp *qmp = en->qemu ? qemu_process_qmp(en->qemu) : NULL;
-	struct engine_call *call = qmp_call_new(en, fn);
-	int rc = qmp ? qmp_send_fd(qmp, fdname, fd, on_qmp_reply, call) : -ENOTCONN;
+	struct engine_call *call = migration_qmp_call_new(en, fn);
+	int rc = qmp ? qmp_send_fd(qmp, fdname, fd, on_migration_qmp_reply, call) : -ENOTCONN;
 
 	if (rc < 0)
-		qmp_call_drop(en, call, "getfd", rc);
+		migration_qmp_call_drop(en, call, "getfd", rc);
 }
 
 /* late-block-activate: the destination opens its disks for writing at `cont`, not before. return-path: `completed`
  * means that the destination has everything. pause-before-switchover: the source waits, paused, for the leases.
  * dirty-bitmaps: the next backup reads only what has changed. A destination accepts them without the capability. */
-json_t *engine__qemu_capabilities(enum engine_way way)
+json_t *engine__migration_capabilities(enum engine_way way)
 {
 	bool post_copy = way == WAY_POST_COPY;
 	const struct {
@@ -299,28 +300,28 @@ void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase 
 		(void)rpc_send_message(en->conn, FRAME_MIGRATION, &m.base);
 }
 
-static void on_peer_failed(struct engine *en, const Gantry__MigrationFailed *failed)
+static void on_migration_peer_failed(struct engine *en, const Gantry__MigrationFailed *failed)
 {
 	en->report->peer_reply = en->state < ENGINE_COMPLETE;
-	engine__fail(en, "%s: %.400s", en->goal->peer_host, failed->reason);
+	engine__fail_migration(en, "%s: %.400s", en->goal->peer_host, failed->reason);
 }
 
-static void handle_peer_message(struct engine *en, const struct frame *frame)
+static void handle_migration_peer_message(struct engine *en, const struct frame *frame)
 {
 	Gantry__MigrationMessage *m = pb_unpack(&gantry__migration_message__descriptor, frame->len, frame->payload);
 
 	if (!m) {
-		engine__fail(en, "host '%s' sent an invalid message", en->goal->peer_host);
+		engine__fail_migration(en, "host '%s' sent an invalid message", en->goal->peer_host);
 		return;
 	}
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED && en->state != ENGINE_FOLLOWING)
-		on_peer_failed(en, m->failed);
+		on_migration_peer_failed(en, m->failed);
 	else
 		en->side->on_message(en, m);
 	gantry__migration_message__free_unpacked(m, NULL);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_migration_peer_open(struct rpc_conn *conn, void *data)
 {
 	struct engine *en = data;
 
@@ -329,7 +330,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 		en->side->on_open(en);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_migration_peer_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct engine *en = data;
 
@@ -337,10 +338,10 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (en->state > ENGINE_FOLLOWING)
 		return;
 	en->moved_ms = uv_now(en->loop);
-	handle_peer_message(en, frame);
+	handle_migration_peer_message(en, frame);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_migration_peer_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct engine *en = data;
 	bool open = en->conn_open;
@@ -348,15 +349,16 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	en->conn = NULL;
 	en->conn_open = false;
 	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_connections(en, err->text[0] ? err->text : "closed by the other side");
-	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming(en) && en->state == ENGINE_GREETING))
-		engine__fail(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
-			     en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
+		engine__drop_peer_connections(en, err->text[0] ? err->text : "closed by the other side");
+	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming_migration(en) && en->state == ENGINE_GREETING))
+		engine__fail_migration(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
+				       en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
 }
 
-const struct rpc_callbacks engine__rpc_callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+const struct rpc_callbacks engine__rpc_callbacks = {
+	.on_open = on_migration_peer_open, .on_frame = on_migration_peer_frame, .on_close = on_migration_peer_close};
 
-void engine__close_peer(struct engine *en)
+void engine__close_migration_peer(struct engine *en)
 {
 	static const struct rpc_callbacks nobody = {0};
 
@@ -368,7 +370,7 @@ void engine__close_peer(struct engine *en)
 	en->conn_open = false;
 }
 
-void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel)
+void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel)
 {
 	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
 	Gantry__MigrationHello hello = GANTRY__MIGRATION_HELLO__INIT;
@@ -384,7 +386,7 @@ void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t chann
 	hello.token = task->token;
 	hello.cluster_uuid = en->cluster_uuid;
 	hello.qemu_version = en->qemu_version;
-	hello.level = feature_level_supported();
+	hello.level = feature_level_newest_supported();
 	m.body_case = GANTRY__MIGRATION_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	(void)rpc_send_message(conn, FRAME_MIGRATION, &m.base);
@@ -392,8 +394,8 @@ void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t chann
 
 /* A connection that was lost in post-copy is opened again alternately on the migration network and, if that does not
  * answer, on the cluster's. */
-static int connect_peer(const struct engine *en, const struct rpc_callbacks *cb, void *data, struct rpc_conn **ret,
-			struct err *err)
+static int connect_migration_peer(const struct engine *en, const struct rpc_callbacks *cb, void *data,
+				  struct rpc_conn **ret, struct err *err)
 {
 	const Gantry__MigrationGoal *g = en->goal;
 	bool other = *g->other_address && en->relinks && en->relinks % 2 == 0;
@@ -404,22 +406,22 @@ static int connect_peer(const struct engine *en, const struct rpc_callbacks *cb,
 			       ret, err);
 }
 
-int engine__connect(struct engine *en, struct err *err)
+int engine__connect_to_destination(struct engine *en, struct err *err)
 {
-	return connect_peer(en, &engine__rpc_callbacks, en, &en->conn, err);
+	return connect_migration_peer(en, &engine__rpc_callbacks, en, &en->conn, err);
 }
 
-void engine__drop_connections(struct engine *en, const char *why)
+void engine__drop_peer_connections(struct engine *en, const char *why)
 {
 	/* Tells QEMU that its stream is broken. A source keeps its stream open by copies, and in `direct` mode only
 	 * QEMU has it: it would wait for a dead peer. An error means that it has noticed by itself, or is complete. A
 	 * destination in `secure` mode sees the end of its stream, and QEMU 7.2 can crash if it is told at the same
 	 * moment. */
-	bool notify_qemu = !engine__is_incoming(en) || en->direct;
+	bool notify_qemu = !engine__is_incoming_migration(en) || en->direct;
 
 	if (en->state != ENGINE_FOLLOWING || (!en->linked && !en->relinking))
 		return;
-	engine__close_peer(en);
+	engine__close_migration_peer(en);
 	engine_channels__close(en);
 	en->linked = en->relinking = false;
 	en->direct = false; /* a descriptor cannot be passed out of band */
@@ -428,59 +430,59 @@ void engine__drop_connections(struct engine *en, const char *why)
 		en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
 		en->goal->peer_host, why);
 	if (notify_qemu && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
-		engine__qmp_oob(en, "migrate-pause", NULL, NULL);
-	engine__report(en);
+		engine__send_qmp_oob(en, "migrate-pause", NULL, NULL);
+	engine__report_migration(en);
 }
 
 /* ---- time ---- */
 
-static void on_tick(uv_timer_t *tick)
+static void on_migration_tick(uv_timer_t *tick)
 {
 	struct engine *en = tick->data;
 	uint64_t now = uv_now(en->loop), moved = engine_channels__total_bytes(en);
-	uint32_t deadline_ms = states[en->state].deadline_ms[engine__is_incoming(en)];
+	uint32_t deadline_ms = states[en->state].deadline_ms[engine__is_incoming_migration(en)];
 
 	if (moved != en->moved_bytes) {
 		en->moved_bytes = moved;
 		en->moved_ms = now;
 	}
 	if (deadline_ms && now - en->moved_ms >= deadline_ms) {
-		engine__fail(en, "no progress for %u s while %s", deadline_ms / 1000, states[en->state].name);
+		engine__fail_migration(en, "no progress for %u s while %s", deadline_ms / 1000, states[en->state].name);
 		return;
 	}
 	if (en->error.text[0] && now - en->error_ms >= PEER_REASON_WAIT_MS)
-		engine__fail(en, "%s", en->error.text);
+		engine__fail_migration(en, "%s", en->error.text);
 	if (en->state >= ENGINE_FAILED)
 		return;
 	en->side->on_tick(en);
 	if (en->state < ENGINE_FAILED && now - en->reported_ms >= REPORT_MS)
-		engine__report(en);
+		engine__report_migration(en);
 }
 
-static void on_finish_timer(uv_timer_t *later)
+static void on_migration_finish_timer(uv_timer_t *later)
 {
 	struct engine *en = later->data;
 
-	engine__set_state(en, ENGINE_SETTLED);
+	engine__set_migration_state(en, ENGINE_SETTLED);
 	uv_timer_stop(&en->tick);
 	en->report->settled = true;
-	engine__report(en);
+	engine__report_migration(en);
 	if (en->cb.on_settled)
 		en->cb.on_settled(en->data, en, en->settle_rc, &en->settle_err);
 }
 
-void engine__schedule_finish(struct engine *en, int rc, const struct err *err)
+void engine__schedule_migration_end(struct engine *en, int rc, const struct err *err)
 {
 	en->settle_rc = rc;
 	if (rc < 0 && err)
 		en->settle_err = *err;
-	uv_timer_start(&en->later, on_finish_timer, 0, 0);
+	uv_timer_start(&en->later, on_migration_finish_timer, 0, 0);
 }
 
 /* ---- the engine's life ---- */
 
-struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
-			   const struct engine_callbacks *cb, void *data)
+struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
+				     const struct engine_callbacks *cb, void *data)
 {
 	struct engine *en = mem_alloc(sizeof(*en));
 
@@ -514,8 +516,8 @@ struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, cons
 	en->report->task_id = en->progress.task_id = en->goal->task->id;
 	en->report->incoming = en->goal->incoming;
 	en->report->stage = en->progress.stage = states[ENGINE_GREETING].stage;
-	fault_point(engine__is_incoming(en) ? states[ENGINE_GREETING].fault_destination
-					    : states[ENGINE_GREETING].fault_source);
+	fault_point(engine__is_incoming_migration(en) ? states[ENGINE_GREETING].fault_destination
+						      : states[ENGINE_GREETING].fault_source);
 	uv_update_time(loop);
 	en->started_ms = en->state_since_ms = en->moved_ms = uv_now(loop);
 	uv_timer_init(loop, &en->tick);
@@ -523,11 +525,11 @@ struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, cons
 	uv_timer_init(loop, &en->poll_timer);
 	en->tick.data = en->later.data = en->poll_timer.data = en;
 	en->open_handles = 3;
-	uv_timer_start(&en->tick, on_tick, TICK_MS, TICK_MS);
+	uv_timer_start(&en->tick, on_migration_tick, TICK_MS, TICK_MS);
 	return en;
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+static void on_migration_handle_closed(uv_handle_t *handle)
 {
 	struct engine *en = handle->data;
 
@@ -535,11 +537,11 @@ static void on_handle_closed(uv_handle_t *handle)
 		free(en);
 }
 
-void engine_free(struct engine *en)
+void engine_free_migration(struct engine *en)
 {
 	if (!en)
 		return;
-	engine__close_peer(en);
+	engine__close_migration_peer(en);
 	source_recovery_cancel(en->rescue);
 	engine_channels__close(en);
 	json_decref(en->bar_commands);
@@ -556,17 +558,17 @@ void engine_free(struct engine *en)
 	free(en->cluster_uuid);
 	free(en->host);
 	free(en->qemu_version);
-	uv_close((uv_handle_t *)&en->tick, on_handle_closed);
-	uv_close((uv_handle_t *)&en->later, on_handle_closed);
-	uv_close((uv_handle_t *)&en->poll_timer, on_handle_closed);
+	uv_close((uv_handle_t *)&en->tick, on_migration_handle_closed);
+	uv_close((uv_handle_t *)&en->later, on_migration_handle_closed);
+	uv_close((uv_handle_t *)&en->poll_timer, on_migration_handle_closed);
 }
 
-const Gantry__MigrationReport *engine_get_report(const struct engine *en)
+const Gantry__MigrationReport *engine_get_migration_report(const struct engine *en)
 {
 	return en->report;
 }
 
-void engine_qemu_event(struct engine *en, const char *event, json_t *event_data)
+void engine_on_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	json_t *pass = json_object_get(event_data, "pass");
 
@@ -587,7 +589,7 @@ static __attribute__((format(printf, 2, 3))) void lose(struct engine *en, const 
 	va_end(args);
 	en->report->lost = true;
 	pb_set_string(&en->report->reason, reason);
-	engine__report(en);
+	engine__report_migration(en);
 }
 
 void engine_qemu_died(struct engine *en, const char *log_tail)
@@ -598,7 +600,7 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		source_recovery_cancel(en->rescue);
 		en->rescue = NULL;
 		err_set(&ended, ESRCH, "QEMU of the source has ended");
-		engine__schedule_finish(en, -ESRCH, &ended);
+		engine__schedule_migration_end(en, -ESRCH, &ended);
 	}
 	en->qemu = NULL;
 	/* The missing memory, or the guest, was in that QEMU: the cluster restarts the domain. */
@@ -607,33 +609,33 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 		return;
 	}
 	/* A destination whose QEMU has died is not complete any more, whatever was reported. */
-	if (engine__is_incoming(en) && en->state == ENGINE_COMPLETE) {
-		engine__set_state(en, ENGINE_FAILED);
+	if (engine__is_incoming_migration(en) && en->state == ENGINE_COMPLETE) {
+		engine__set_migration_state(en, ENGINE_FAILED);
 		en->report->ready_to_commit = false;
 		en->report->failed = true;
 		pb_set_string(&en->report->reason, "the destination QEMU has ended");
-		engine__report(en);
+		engine__report_migration(en);
 		return;
 	}
-	engine__fail(en, "QEMU on host '%s' has ended: %.350s", en->host,
-		     log_tail && *log_tail ? log_tail : "no reason given");
+	engine__fail_migration(en, "QEMU on host '%s' has ended: %.350s", en->host,
+			       log_tail && *log_tail ? log_tail : "no reason given");
 }
 
-void engine__record_decision(struct engine *en, bool commit)
+void engine__record_commit_or_abort(struct engine *en, bool commit)
 {
 	en->committed = commit;
 	en->report->ready_to_commit = false;
 	/* The guest stays paused: no RESUME event marks the end. */
-	if (commit && engine__is_incoming(en) && !en->figures.total_ms) {
+	if (commit && engine__is_incoming_migration(en) && !en->figures.total_ms) {
 		en->figures.total_ms = uv_now(en->loop) - en->started_ms;
-		engine__report(en);
+		engine__report_migration(en);
 	}
-	engine__set_state(en, ENGINE_SETTLING);
-	engine__close_peer(en);
+	engine__set_migration_state(en, ENGINE_SETTLING);
+	engine__close_migration_peer(en);
 	engine_channels__close(en);
 }
 
-void engine_commit_or_abort(struct engine *en, bool commit)
+void engine_commit_or_abort_migration(struct engine *en, bool commit)
 {
 	if (en->state < ENGINE_SETTLING)
 		en->side->decide(en, commit);
@@ -646,15 +648,15 @@ void engine_commit_or_abort(struct engine *en, bool commit)
 
 /* ---- opening ---- */
 
-static int detach_channel_socket(struct engine_channel *c, struct rpc_conn *conn, struct err *err)
+static int detach_data_channel_socket(struct engine_channel *c, struct rpc_conn *conn, struct err *err)
 {
 	static const struct rpc_callbacks nobody = {0};
-	int rc = rpc_conn_detach(conn, EXPORTER, c->secret, sizeof(c->secret), &c->net_fd, err);
+	int rc = rpc_conn_detach_socket(conn, EXPORTER, c->secret, sizeof(c->secret), &c->net_fd, err);
 
 	if (rc < 0)
 		return rc;
 	rpc_conn_set_callbacks(conn, &nobody, NULL);
-	qemu_channel_set_window(c->net_fd);
+	qemu_channel_set_tcp_window(c->net_fd);
 	c->open = true;
 	return 0;
 }
@@ -676,7 +678,7 @@ enum engine_way engine_channels__best_mode(const struct engine *en)
 	return WAY_POST_COPY;
 }
 
-static unsigned channel_count(const struct engine *en)
+static unsigned migration_channel_count(const struct engine *en)
 {
 	unsigned wanted = en->goal->task->options->channels;
 
@@ -687,28 +689,28 @@ static unsigned channel_count(const struct engine *en)
 		       : LIMIT_MIGRATION_CHANNELS; /* the main channel, and those for memory */
 }
 
-static void on_channel_open_failed(struct engine *en, const char *why)
+static void on_data_channel_open_failed(struct engine *en, const char *why)
 {
 	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_connections(en, why);
+		engine__drop_peer_connections(en, why);
 	else
-		engine__fail(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
+		engine__fail_migration(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
 }
 
-static void on_channel_open(struct rpc_conn *conn, void *data)
+static void on_migration_channel_open(struct rpc_conn *conn, void *data)
 {
 	struct engine_channel *c = data;
 	struct err err = {0};
 
-	engine__send_hello(c->en, conn, engine_channels__id(c));
+	engine__send_migration_hello(c->en, conn, engine_channels__id(c));
 	c->conn = NULL;
-	if (detach_channel_socket(c, conn, &err) < 0) {
+	if (detach_data_channel_socket(c, conn, &err) < 0) {
 		rpc_conn_close(conn, NULL);
-		on_channel_open_failed(c->en, err.text);
+		on_data_channel_open_failed(c->en, err.text);
 	}
 }
 
-static void on_channel_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_migration_channel_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct engine_channel *c = data;
 
@@ -716,11 +718,11 @@ static void on_channel_close(struct rpc_conn *conn, int rc, const struct err *er
 	if (c->conn != conn)
 		return;
 	c->conn = NULL;
-	on_channel_open_failed(c->en, err->text[0] ? err->text : "closed by the other side");
+	on_data_channel_open_failed(c->en, err->text[0] ? err->text : "closed by the other side");
 }
 
 /* The channels of the memory come first, then those of the disks. */
-static struct engine_channel *channel_at(const struct engine *en, unsigned i)
+static struct engine_channel *migration_channel_at(const struct engine *en, unsigned i)
 {
 	const struct engine_channel *c = en->channels;
 
@@ -734,17 +736,18 @@ bool engine_channels__has_id(const struct engine *en, uint32_t number)
 	       (number > LIMIT_MIGRATION_CHANNELS && number <= LIMIT_MIGRATION_CHANNELS + en->n_disks);
 }
 
-static int connect_channel(struct engine_channel *c, struct err *err)
+static int connect_migration_channel(struct engine_channel *c, struct err *err)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_channel_open, .on_close = on_channel_close};
+	static const struct rpc_callbacks callbacks = {.on_open = on_migration_channel_open,
+						       .on_close = on_migration_channel_close};
 
-	return connect_peer(c->en, &callbacks, c, &c->conn, err);
+	return connect_migration_peer(c->en, &callbacks, c, &c->conn, err);
 }
 
 int engine_channels__connect(struct engine *en, struct err *err)
 {
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
-		int rc = connect_channel(channel_at(en, i), err);
+		int rc = connect_migration_channel(migration_channel_at(en, i), err);
 
 		if (rc < 0)
 			return rc;
@@ -757,7 +760,7 @@ int engine_channels__connect(struct engine *en, struct err *err)
 void engine_channels__tick(struct engine *en)
 {
 	for (unsigned i = 0; en->state == ENGINE_RESERVING && i < en->n_channels + en->n_disks; i++) {
-		struct engine_channel *c = channel_at(en, i);
+		struct engine_channel *c = migration_channel_at(en, i);
 		struct pollfd closed = {.fd = c->net_fd, .events = POLLRDHUP};
 		struct err err = {0};
 
@@ -767,9 +770,10 @@ void engine_channels__tick(struct engine *en)
 		c->net_fd = -1;
 		c->open = false;
 		if (++c->drops == DROPS_MAX)
-			on_channel_open_failed(en, "it has closed each new connection; the log of its agent says why");
-		else if (connect_channel(c, &err) < 0)
-			on_channel_open_failed(en, err.text);
+			on_data_channel_open_failed(en,
+						    "it has closed each new connection; the log of its agent says why");
+		else if (connect_migration_channel(c, &err) < 0)
+			on_data_channel_open_failed(en, err.text);
 	}
 }
 
@@ -780,20 +784,20 @@ int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t n
 	if (c->open || (en->state != ENGINE_GREETING && en->state != ENGINE_RESERVING && !en->relinking))
 		return err_set(err, EALREADY, "task %" PRIu64 ": channel %u is open already, or was",
 			       en->goal->task->id, n);
-	return detach_channel_socket(c, conn, err);
+	return detach_data_channel_socket(c, conn, err);
 }
 
 bool engine_channels__are_open(const struct engine *en)
 {
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++)
-		if (!channel_at(en, i)->open)
+		if (!migration_channel_at(en, i)->open)
 			return false;
 	return true;
 }
 
 /* ---- totals ---- */
 
-uint64_t engine_channels__bytes(const struct engine *en)
+uint64_t engine_channels__transferred_bytes(const struct engine *en)
 {
 	uint64_t bytes = en->closed_bytes + (en->direct ? en->qemu_bytes : 0);
 
@@ -804,10 +808,10 @@ uint64_t engine_channels__bytes(const struct engine *en)
 
 uint64_t engine_channels__total_bytes(const struct engine *en)
 {
-	uint64_t bytes = engine_channels__bytes(en);
+	uint64_t bytes = engine_channels__transferred_bytes(en);
 
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
-		const struct data_channel *l = channel_at(en, i)->data_channel;
+		const struct data_channel *l = migration_channel_at(en, i)->data_channel;
 
 		bytes += l ? data_channel_reply_bytes(l) : 0;
 		bytes += l && i >= en->n_channels ? data_channel_bytes(l) : 0;
@@ -824,19 +828,21 @@ uint64_t engine_channels__busy_ns(const struct engine *en)
 	return ns / en->n_channels; /* the channels work in parallel */
 }
 
-uint64_t engine_channels__rate(const struct engine *en)
+uint64_t engine_channels__transfer_rate(const struct engine *en)
 {
 	uint64_t busy = engine_channels__busy_ns(en);
 
-	return busy ? (uint64_t)((double)(engine_channels__bytes(en) - en->closed_bytes) * 1e9 / (double)busy) : 0;
+	return busy ? (uint64_t)((double)(engine_channels__transferred_bytes(en) - en->closed_bytes) * 1e9 /
+				 (double)busy)
+		    : 0;
 }
 
-uint64_t engine_channels__buffered(const struct engine *en)
+uint64_t engine_channels__buffered_bytes(const struct engine *en)
 {
 	uint64_t bytes = 0;
 
 	for (unsigned i = 0; i < en->n_channels; i++)
-		bytes += en->channels[i].data_channel ? data_channel_buffered(en->channels[i].data_channel) : 0;
+		bytes += en->channels[i].data_channel ? data_channel_buffered_bytes(en->channels[i].data_channel) : 0;
 	return bytes;
 }
 
@@ -879,7 +885,7 @@ void engine_channels__close(struct engine *en)
 	static const struct rpc_callbacks nobody = {0};
 
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
-		struct engine_channel *c = channel_at(en, i);
+		struct engine_channel *c = migration_channel_at(en, i);
 
 		if (c->conn) {
 			rpc_conn_set_callbacks(c->conn, &nobody, NULL);
@@ -897,12 +903,12 @@ void engine_channels__close(struct engine *en)
 		OPENSSL_cleanse(c->secret, sizeof(c->secret));
 	}
 	en->n_ended = en->n_disks = 0;
-	engine_stream__close(en);
+	engine_stream__close_listener(en);
 }
 
 void engine_channels__close_unused(struct engine *en)
 {
-	unsigned n = channel_count(en);
+	unsigned n = migration_channel_count(en);
 
 	for (unsigned i = n; i < en->n_channels; i++) {
 		struct engine_channel *c = &en->channels[i];
@@ -926,7 +932,7 @@ void engine_channels__close_unused(struct engine *en)
  * (docs/internals/decisions/migration-keep-socket.md). The destination's QEMU gets none: a guest that will never be
  * complete should end with its agent. */
 
-static bool is_disk_channel(const struct engine *en, const struct data_channel *data_channel)
+static bool is_disk_migration_channel(const struct engine *en, const struct data_channel *data_channel)
 {
 	for (unsigned i = 0; i < en->n_disks; i++)
 		if (en->channels[LIMIT_MIGRATION_CHANNELS + i].data_channel == data_channel)
@@ -938,7 +944,7 @@ static void on_data_channel_end(void *data, struct data_channel *data_channel)
 {
 	struct engine *en = data;
 
-	if (is_disk_channel(en, data_channel))
+	if (is_disk_migration_channel(en, data_channel))
 		return;
 	en->n_ended++;
 	en->side->on_ended(en);
@@ -950,16 +956,16 @@ static void on_data_channel_fail(void *data, struct data_channel *data_channel, 
 	struct engine *en = data;
 
 	if (en->state == ENGINE_FOLLOWING) {
-		engine__drop_connections(en, err->text);
+		engine__drop_peer_connections(en, err->text);
 	} else if (en->conn_open && !en->error.text[0]) {
 		en->error = *err;
 		en->error_ms = uv_now(en->loop);
 	} else if (!en->conn_open) {
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 	}
 }
 
-int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err)
+int engine_stream__open_data_channel(struct engine_channel *c, int qemu_fd, struct err *err)
 {
 	static const struct data_channel_callbacks callbacks = {.on_end = on_data_channel_end,
 								.on_fail = on_data_channel_fail};
@@ -969,7 +975,7 @@ int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err)
 		.qemu_fd = qemu_fd,
 		.secret = c->secret,
 		.channel = engine_channels__id(c),
-		.source = !engine__is_incoming(en),
+		.source = !engine__is_incoming_migration(en),
 		.compression = en->goal->task->options->compression,
 		.peer = en->goal->peer_host,
 		.test_damage_chunk = en->test_damage_chunk,
@@ -979,7 +985,7 @@ int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err)
 	return data_channel_open(en->loop, &o, &callbacks, en, &c->data_channel, err);
 }
 
-static bool uses_socket_path(const struct engine *en)
+static bool migration_uses_socket_path(const struct engine *en)
 {
 	return !en->direct && (en->n_channels > 1 || engine__can_post_copy(en));
 }
@@ -987,24 +993,24 @@ static bool uses_socket_path(const struct engine *en)
 static void on_qemu_stream_failed(struct engine *en, const char *why)
 {
 	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_connections(en, why);
+		engine__drop_peer_connections(en, why);
 	else
-		engine__fail(en, "%s", why);
+		engine__fail_migration(en, "%s", why);
 }
 
-static void store_fd_in_qemu(struct engine_channel *c, int fd)
+static void store_migration_fd_in_qemu(struct engine_channel *c, int fd)
 {
 	char name[64];
 
 	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__id(c));
-	engine__qmp_fd(c->en, name, fd, NULL);
+	engine__pass_fd_to_qemu(c->en, name, fd, NULL);
 }
 
 /* ---- one channel ---- */
 
 static void pass_socketpair_to_qemu(struct engine *en, engine_reply_cb fn)
 {
-	bool source = !engine__is_incoming(en);
+	bool source = !engine__is_incoming_migration(en);
 	struct err err = {0};
 	char name[64];
 	int fds[2], rc;
@@ -1013,10 +1019,10 @@ static void pass_socketpair_to_qemu(struct engine *en, engine_reply_cb fn)
 	rc = qemu_channel_socketpair(source ? name : NULL, fds, &err);
 	if (rc == 0) {
 		if (source)
-			store_fd_in_qemu(&en->channels[0], fds[1]);
-		engine__qmp_fd(en, ENGINE_FD, fds[0], fn);
+			store_migration_fd_in_qemu(&en->channels[0], fds[1]);
+		engine__pass_fd_to_qemu(en, ENGINE_FD, fds[0], fn);
 		close(fds[0]);
-		rc = engine_stream__open(&en->channels[0], fds[1], &err);
+		rc = engine_stream__open_data_channel(&en->channels[0], fds[1], &err);
 	}
 	if (rc < 0)
 		on_qemu_stream_failed(en, err.text);
@@ -1028,8 +1034,8 @@ static void pass_net_socket_to_qemu(struct engine *en, engine_reply_cb fn)
 	struct engine_channel *c = &en->channels[0];
 
 	en->n_ended = en->n_channels;
-	engine__qmp_fd(en, ENGINE_FD, c->net_fd, fn);
-	if (engine__is_incoming(en)) /* engine_flow_control.c watches the socket */
+	engine__pass_fd_to_qemu(en, ENGINE_FD, c->net_fd, fn);
+	if (engine__is_incoming_migration(en)) /* engine_flow_control.c watches the socket */
 		return;
 	close(c->net_fd);
 	c->net_fd = -1;
@@ -1038,11 +1044,11 @@ static void pass_net_socket_to_qemu(struct engine *en, engine_reply_cb fn)
 /* ---- several channels: by path ---- */
 
 /* A QEMU that listens and does not run as root can only create its socket in a directory of its own, if it has one. */
-int engine_stream__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err)
+int engine_stream__socket_address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err)
 {
 	_cleanup_free_ char *own = str_printf("%s/" QEMU_OWN_DIRECTORY, qemu_process_run_dir(en->qemu));
 	const char *directory =
-		engine__is_incoming(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
+		engine__is_incoming_migration(en) && access(own, F_OK) == 0 ? own : qemu_process_run_dir(en->qemu);
 	int n = snprintf(ret->sun_path, sizeof(ret->sun_path), "%s/%s%" PRIu64, directory, name, en->goal->task->id);
 
 	ret->sun_family = AF_UNIX;
@@ -1052,7 +1058,7 @@ int engine_stream__address(const struct engine *en, const char *name, struct soc
 }
 
 /* Finds QEMU's own ends: its sockets whose peer is our path. The buffer sizes of all are set. */
-static bool tune_qemu_socket(int fd, void *data)
+static bool tune_qemu_migration_socket(int fd, void *data)
 {
 	struct engine *en = data;
 	struct sockaddr_un peer = {0};
@@ -1072,10 +1078,10 @@ void engine_stream__set_buffers(struct engine *en)
 		if (en->channels[i].data_channel)
 			data_channel_set_max_in_flight(en->channels[i].data_channel, much);
 	if (en->listen_path)
-		(void)qemu_process_find_socket(en->qemu, tune_qemu_socket, en);
+		(void)qemu_process_find_socket(en->qemu, tune_qemu_migration_socket, en);
 }
 
-int engine_stream__accept(const struct engine *en, unsigned wanted)
+int engine_stream__accept_from_qemu(const struct engine *en, unsigned wanted)
 {
 	int fd = accept4(en->listen_fd, NULL, NULL, SOCK_CLOEXEC);
 
@@ -1086,25 +1092,25 @@ int engine_stream__accept(const struct engine *en, unsigned wanted)
 	return fd;
 }
 
-static void on_connected(uv_poll_t *poll, int status, int events)
+static void on_qemu_migration_connected(uv_poll_t *poll, int status, int events)
 {
 	struct engine *en = poll->data;
-	int fd = engine_stream__accept(en, en->n_channels);
+	int fd = engine_stream__accept_from_qemu(en, en->n_channels);
 	struct err err = {0};
 
 	if (fd < 0)
 		return;
-	store_fd_in_qemu(&en->channels[en->n_plugged], fd);
-	if (engine_stream__open(&en->channels[en->n_plugged++], fd, &err) < 0)
+	store_migration_fd_in_qemu(&en->channels[en->n_plugged], fd);
+	if (engine_stream__open_data_channel(&en->channels[en->n_plugged++], fd, &err) < 0)
 		on_qemu_stream_failed(en, err.text);
 	else if (en->n_plugged == en->n_channels)
 		engine_stream__set_buffers(en);
 }
 
-int engine_stream__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
+int engine_stream__listen_for_qemu(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = engine_stream__address(en, name, &address, err);
+	int rc = engine_stream__socket_address(en, name, &address, err);
 
 	if (rc < 0)
 		return rc;
@@ -1130,12 +1136,13 @@ int engine_stream__listen(struct engine *en, const char *name, uv_poll_cb on_con
 }
 
 /* QEMU listens: a connection that it has not accepted yet works anyway, and is accepted in order. */
-int engine_stream__connect(struct engine *en, struct err *err)
+int engine_stream__connect_to_qemu(struct engine *en, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = uses_socket_path(en) ? engine_stream__address(en, QEMU_CHANNEL_NAME, &address, err) : 0;
+	int rc = migration_uses_socket_path(en) ? engine_stream__socket_address(en, QEMU_CHANNEL_NAME, &address, err)
+						: 0;
 
-	for (unsigned i = 0; rc == 0 && uses_socket_path(en) && i < en->n_channels; i++) {
+	for (unsigned i = 0; rc == 0 && migration_uses_socket_path(en) && i < en->n_channels; i++) {
 		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0) {
@@ -1144,10 +1151,10 @@ int engine_stream__connect(struct engine *en, struct err *err)
 			if (fd >= 0)
 				close(fd);
 		} else {
-			rc = engine_stream__open(&en->channels[i], fd, err);
+			rc = engine_stream__open_data_channel(&en->channels[i], fd, err);
 		}
 	}
-	if (uses_socket_path(en))
+	if (migration_uses_socket_path(en))
 		unlink(address.sun_path); /* no other client may connect */
 	engine_stream__set_buffers(en);
 	return rc;
@@ -1155,40 +1162,41 @@ int engine_stream__connect(struct engine *en, struct err *err)
 
 /* ---- both ---- */
 
-void engine_stream__prepare(struct engine *en, engine_reply_cb fn)
+void engine_stream__prepare_qemu_socket(struct engine *en, engine_reply_cb fn)
 {
 	struct err err = {0};
 
 	if (en->direct) {
 		pass_net_socket_to_qemu(en, fn);
-	} else if (!uses_socket_path(en)) {
+	} else if (!migration_uses_socket_path(en)) {
 		pass_socketpair_to_qemu(en, fn);
-	} else if (!engine__is_incoming(en) && engine_stream__listen(en, QEMU_CHANNEL_NAME, on_connected, &err) < 0) {
+	} else if (!engine__is_incoming_migration(en) &&
+		   engine_stream__listen_for_qemu(en, QEMU_CHANNEL_NAME, on_qemu_migration_connected, &err) < 0) {
 		on_qemu_stream_failed(en, err.text);
 	} else {
-		engine__qmp(en, "query-status", NULL,
-			    fn); /* nothing to be given: the next step follows in the same way */
+		engine__send_qmp(en, "query-status", NULL,
+				 fn); /* nothing to be given: the next step follows in the same way */
 	}
 }
 
-json_t *engine_stream__uri(const struct engine *en)
+json_t *engine_stream__migration_uri(const struct engine *en)
 {
 	struct sockaddr_un address;
 
-	if (!uses_socket_path(en) || engine_stream__address(en, QEMU_CHANNEL_NAME, &address, NULL) < 0)
+	if (!migration_uses_socket_path(en) || engine_stream__socket_address(en, QEMU_CHANNEL_NAME, &address, NULL) < 0)
 		return json_string("fd:" ENGINE_FD);
 	return json_sprintf("unix:%s", address.sun_path);
 }
 
-static void on_listener_closed(uv_handle_t *handle)
+static void on_migration_listener_closed(uv_handle_t *handle)
 {
 	free(handle);
 }
 
-void engine_stream__close(struct engine *en)
+void engine_stream__close_listener(struct engine *en)
 {
 	if (en->listener)
-		uv_close((uv_handle_t *)en->listener, on_listener_closed);
+		uv_close((uv_handle_t *)en->listener, on_migration_listener_closed);
 	en->listener = NULL;
 	if (en->listen_fd >= 0)
 		close(en->listen_fd);

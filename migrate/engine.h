@@ -1,6 +1,7 @@
 /* The migration engine: runs one side of one live migration through Xen's six stages, between this host's QEMU (qemu/)
  * and the other agent (proto/rpc over TLS, port PORT_MIGRATION). It never decides who runs the guest: the destination
- * says "ready to commit", the log says COMMIT or ABORT, and the agent passes that on by engine_commit_or_abort().
+ * says "ready to commit", the log says COMMIT or ABORT, and the agent passes that on by
+ * engine_commit_or_abort_migration().
  *
  *   source:
  *     PRE_MIGRATION connect, hello -> RESERVATION -> PRE_COPY migrate (pause-before-switchover) ->
@@ -41,9 +42,9 @@ struct engine_callbacks {
 	void (*on_reserve)(void *data, struct engine *en);
 	/* Destination: what the source has passed to engine_send_conntrack(); borrowed. May be NULL. */
 	void (*on_connections)(void *data, struct engine *en, const Gantry__MigrationConnections *list);
-	/* After engine_commit_or_abort(): the engine has released everything (sockets closed, QEMU's migration state is
-	 * as decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU and restarts the
-	 * domain by its policy). */
+	/* After engine_commit_or_abort_migration(): the engine has released everything (sockets closed, QEMU's
+	 * migration state is as decided). rc 0: as decided. Otherwise err says what failed (the agent then kills QEMU
+	 * and restarts the domain by its policy). */
 	void (*on_settled)(void *data, struct engine *en, int rc, const struct err *err);
 };
 
@@ -62,8 +63,8 @@ struct engine_options {
 };
 /* Starts the source's side of a migration. -ENOTCONN: QEMU has no QMP session. Also fails like rpc_connect_tls(). The
  * callbacks report later failures. Owner of *ret: caller. */
-int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
-			const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
+int engine_source_start_migration(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
+				  const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err);
 /* Creates the destination's side of a migration. qemu: only with o->follow, else NULL; engine_on_destination_reserved()
  * provides it. -EINVAL: the task has no token. Owner of *ret: caller. */
 int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
@@ -72,7 +73,7 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
  * generation, hosts and the certificate's name. On 0 it owns conn from now on; otherwise the caller refuses the
  * connection with err->text. -EACCES: a wrong token, host or cluster; -ESTALE: another task, domain or generation;
  * -EPROTO: an unknown channel; -EALREADY: the channel is not expected any more; -EAGAIN: post-copy cannot be resumed
- * yet. Also fails like rpc_conn_detach(). */
+ * yet. Also fails like rpc_conn_detach_socket(). */
 int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
 			      struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
@@ -81,26 +82,27 @@ void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_proce
  * guest. */
 void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list);
 void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *err);
-void engine_commit_or_abort(struct engine *en, bool commit);
+void engine_commit_or_abort_migration(struct engine *en, bool commit);
 /* Source, after a COMMIT in post-copy: its guest never runs again, and its memory is sent until the destination has all
- * of it. Broken connections are replaced. on_settled is called at the end, or after engine_commit_or_abort(). */
+ * of it. Broken connections are replaced. on_settled is called at the end, or after engine_commit_or_abort_migration().
+ */
 void engine_serve_post_copy(struct engine *en);
 /* Destination: COMMIT is applied, and the guest is about to resume. Only used for the figures. */
 void engine_mark_activation_start(struct engine *en);
 /* Source: the bandwidth that it may use now, 0: no limit; initially that of MigrationGoal. It changes when other
  * migrations begin or end. */
-void engine_set_bandwidth(struct engine *en, uint64_t bytes_per_s);
+void engine_set_migration_bandwidth(struct engine *en, uint64_t bytes_per_s);
 /* QEMU of this side has died: the engine reports failed. */
 void engine_qemu_died(struct engine *en, const char *log_tail);
 /* The agent passes on the events of the QEMU process (MIGRATION, MIGRATION_PASS, STOP, RESUME). */
-void engine_qemu_event(struct engine *en, const char *event, json_t *event_data);
-const Gantry__MigrationReport *engine_get_report(const struct engine *en);
-void engine_free(struct engine *en);
+void engine_on_qemu_event(struct engine *en, const char *event, json_t *event_data);
+const Gantry__MigrationReport *engine_get_migration_report(const struct engine *en);
+void engine_free_migration(struct engine *en);
 
 /* After a restart of the agent: returns a source QEMU, whose engine ended with the old agent, to normal operation
  * (abort): cancels or yanks the stalled migration, then resumes the guest if it is paused. Call it only after ABORT is
  * decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
  * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
  * source_recovery_start(). */
-int engine_recover_source(uv_loop_t *loop, struct qemu_process *qemu,
-			  void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);
+int engine_recover_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+				    void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);

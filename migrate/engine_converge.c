@@ -44,30 +44,30 @@ static void begin_convergence(struct engine *en)
 
 static void set_migration_parameter(struct engine *en, const char *name, uint64_t value)
 {
-	engine__qmp(en, "migrate-set-parameters", json_pack("{s:I}", name, (json_int_t)value), NULL);
+	engine__send_qmp(en, "migrate-set-parameters", json_pack("{s:I}", name, (json_int_t)value), NULL);
 }
 
-static uint64_t bandwidth_limit(const struct engine *en)
+static uint64_t effective_migration_bandwidth(const struct engine *en)
 {
 	return en->goal->bandwidth_bytes_per_s ? en->goal->bandwidth_bytes_per_s : NO_LIMIT_BYTES_PER_S;
 }
 
-void engine_set_bandwidth(struct engine *en, uint64_t bytes_per_s)
+void engine_set_migration_bandwidth(struct engine *en, uint64_t bytes_per_s)
 {
 	bool changed = en->goal->bandwidth_bytes_per_s != bytes_per_s;
 
 	en->goal->bandwidth_bytes_per_s = bytes_per_s;
 	if (changed && en->state == ENGINE_MIRRORING)
-		engine_disks__set_speed(en);
-	if (!changed || engine__is_incoming(en) || en->state < ENGINE_COPYING || en->state > ENGINE_FOLLOWING)
+		engine_disks__set_mirror_speed(en);
+	if (!changed || engine__is_incoming_migration(en) || en->state < ENGINE_COPYING || en->state > ENGINE_FOLLOWING)
 		return;
-	set_migration_parameter(en, "max-bandwidth", bandwidth_limit(en));
-	set_migration_parameter(en, "max-postcopy-bandwidth", bandwidth_limit(en));
+	set_migration_parameter(en, "max-bandwidth", effective_migration_bandwidth(en));
+	set_migration_parameter(en, "max-postcopy-bandwidth", effective_migration_bandwidth(en));
 }
 
 json_t *engine_converge__begin(struct engine *en)
 {
-	uint64_t rate = bandwidth_limit(en);
+	uint64_t rate = effective_migration_bandwidth(en);
 
 	begin_convergence(en);
 	return json_pack("{s:I, s:I, s:I, s:i, s:i, s:i}", "multifd-channels",
@@ -103,12 +103,12 @@ static void apply_convergence_action(struct engine *en, const struct convergence
 		en->post_copy_requested = true;
 		engine_flow_control__end(en);
 		engine_stream__set_buffers(en);
-		engine__qmp(en, "migrate-start-postcopy", NULL, NULL);
+		engine__send_qmp(en, "migrate-start-postcopy", NULL, NULL);
 	} else if (a->action == CONVERGENCE_THROTTLE) {
 		set_migration_parameter(en, "cpu-throttle-increment", THROTTLE_STEP);
 		set_migration_parameter(en, "max-cpu-throttle", THROTTLE_MOST);
 	} else if (a->action == CONVERGENCE_GIVE_UP) {
-		engine__fail(en, "%s", a->text);
+		engine__fail_migration(en, "%s", a->text);
 	}
 }
 
@@ -121,10 +121,10 @@ static uint64_t parse_qemu_transfer_rate(json_t *ram)
  * network is. */
 static uint64_t cap_rate_to_bandwidth(const struct engine *en, uint64_t rate)
 {
-	return rate < bandwidth_limit(en) ? rate : bandwidth_limit(en);
+	return rate < effective_migration_bandwidth(en) ? rate : effective_migration_bandwidth(en);
 }
 
-static void record_transfer_rate(struct engine *en, json_t *ram)
+static void record_migration_transfer_rate(struct engine *en, json_t *ram)
 {
 	const struct pace_sample sample = {
 		.elapsed_ms = uv_now(en->loop) - en->copying_ms,
@@ -132,13 +132,13 @@ static void record_transfer_rate(struct engine *en, json_t *ram)
 		.data_bytes = get_json_number(ram, "normal-bytes"),
 		.zero_bytes = get_json_number(ram, "duplicate") * get_json_number(ram, "page-size"),
 		.written_bytes = get_json_number(ram, "transferred"),
-		.sent_bytes = engine_channels__bytes(en),
+		.sent_bytes = engine_channels__transferred_bytes(en),
 		.busy_ns = engine_channels__busy_ns(en),
 		.by_qemu = en->direct,
 		.qemu_rate = parse_qemu_transfer_rate(ram),
 	};
 
-	pace_add_sample(&en->pace, &sample);
+	pace_add_migration_sample(&en->pace, &sample);
 }
 
 static void run_convergence_step(struct engine *en, json_t *ram)
@@ -152,14 +152,14 @@ static void run_convergence_step(struct engine *en, json_t *ram)
 		.true_rate = cap_rate_to_bandwidth(en, en->pace.data_rate),
 		.memory_rate = en->pace.memory_rate,
 		.qemu_rate = parse_qemu_transfer_rate(ram),
-		.buffered_bytes = engine_channels__buffered(en),
+		.buffered_bytes = engine_channels__buffered_bytes(en),
 	};
 
 	convergence_step(&en->convergence, &sample, &reply);
 	apply_convergence_action(en, &reply, sample.qemu_rate);
 }
 
-static void on_progress(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migration_progress(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	json_t *ram = json_object_get(ret, "ram");
 	const char *status = json_string_value(json_object_get(ret, "status"));
@@ -176,7 +176,7 @@ static void on_progress(struct engine *en, int rc, json_t *ret, const struct err
 	en->progress.dirty_rate_bytes_per_s =
 		get_json_number(ram, "dirty-pages-rate") * get_json_number(ram, "page-size");
 	en->progress.round = en->figures.rounds = (uint32_t)get_json_number(ram, "dirty-sync-count");
-	record_transfer_rate(en, ram);
+	record_migration_transfer_rate(en, ram);
 	if (en->state == ENGINE_COPYING && !en->post_copy_requested)
 		run_convergence_step(en, ram);
 	if (en->state != ENGINE_COPYING && en->state != ENGINE_FOLLOWING)
@@ -186,29 +186,29 @@ static void on_progress(struct engine *en, int rc, json_t *ret, const struct err
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
 }
 
-void engine_converge__poll(struct engine *en)
+void engine_converge__poll_progress(struct engine *en)
 {
 	if (en->querying_progress)
 		return;
 	en->requested_ms = uv_now(en->loop);
 	en->querying_progress = true;
-	engine__qmp(en, "query-migrate", NULL, on_progress);
+	engine__send_qmp(en, "query-migrate", NULL, on_migration_progress);
 }
 
-static void on_poll_timer(uv_timer_t *timer)
+static void on_migration_poll_timer(uv_timer_t *timer)
 {
 	struct engine *en = timer->data;
 
 	if (en->state == ENGINE_COPYING)
-		engine_converge__poll(en);
+		engine_converge__poll_progress(en);
 }
 
-void engine_converge__on_round(struct engine *en)
+void engine_converge__on_precopy_round(struct engine *en)
 {
-	uv_timer_start(&en->poll_timer, on_poll_timer, ROUND_POLL_MS, 0);
+	uv_timer_start(&en->poll_timer, on_migration_poll_timer, ROUND_POLL_MS, 0);
 }
 
-void engine_converge__on_stop(struct engine *en)
+void engine_converge__on_guest_stop(struct engine *en)
 {
 	uv_timer_stop(&en->poll_timer);
 	engine_flow_control__end(en);
@@ -219,12 +219,12 @@ void engine_converge__tick(struct engine *en)
 	bool copying = (en->state >= ENGINE_COPYING && en->state <= ENGINE_SWITCHING) || en->state == ENGINE_FOLLOWING;
 
 	if (copying && uv_now(en->loop) - en->requested_ms >= PROGRESS_MS)
-		engine_converge__poll(en);
+		engine_converge__poll_progress(en);
 }
 
 uint64_t engine_converge__link_rate(const struct engine *en)
 {
-	uint64_t rate = engine_channels__rate(en), memory = en->pace.memory_rate;
+	uint64_t rate = engine_channels__transfer_rate(en), memory = en->pace.memory_rate;
 
 	if (en->pace.zeros_until)
 		return en->pace.data_rate;
@@ -233,7 +233,7 @@ uint64_t engine_converge__link_rate(const struct engine *en)
 	return memory && !en->goal->bandwidth_bytes_per_s && memory < rate ? memory : rate;
 }
 
-static void on_final_stats(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_final_migration_stats(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
 
@@ -248,7 +248,7 @@ static void on_final_stats(struct engine *en, int rc, json_t *ret, const struct 
 	en->figures.rounds = figures.rounds =
 		(uint32_t)get_json_number(json_object_get(ret, "ram"), "dirty-sync-count");
 	en->qemu_bytes = get_json_number(json_object_get(ret, "ram"), "transferred");
-	figures.transferred_bytes = engine_channels__bytes(en);
+	figures.transferred_bytes = engine_channels__transferred_bytes(en);
 	figures.way_bytes_per_s = engine_converge__link_rate(en);
 	/* QEMU's own figure is the mean of the whole migration. It does not show the speed of the connection while it
 	 * was limited, nor if there were many zeros: then it counts only if data were sent between two samples. */
@@ -261,7 +261,7 @@ static void on_final_stats(struct engine *en, int rc, json_t *ret, const struct 
 
 void engine_converge__query_final_stats(struct engine *en)
 {
-	engine__qmp(en, "query-migrate", NULL, on_final_stats);
+	engine__send_qmp(en, "query-migrate", NULL, on_final_migration_stats);
 }
 
 void engine_converge__completed(struct engine *en)

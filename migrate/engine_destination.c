@@ -17,63 +17,64 @@
 /* Only a test shows whether this host supports post-copy (userfaultfd). */
 enum { STEP_CAPABILITIES, STEP_PARAMETERS, STEP_PLUG, STEP_DISKS, STEP_INCOMING };
 
-static void run_next_setup_step(struct engine *en);
+static void run_next_incoming_setup_step(struct engine *en);
 
 static void on_incoming_qemu_ready(struct engine *en)
 {
 	Gantry__MigrationReserved reserved = GANTRY__MIGRATION_RESERVED__INIT;
 	struct err err = {0};
 
-	if ((en->n_disks ? engine_disks__connect(en, &err) : engine_stream__connect(en, &err)) < 0) {
-		engine__fail(en, "%s", err.text);
+	if ((en->n_disks ? engine_disks__connect_nbd(en, &err) : engine_stream__connect_to_qemu(en, &err)) < 0) {
+		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
-	engine__set_state(en, ENGINE_COPYING);
+	engine__set_migration_state(en, ENGINE_COPYING);
 	reserved.prepared_ms = uv_now(en->loop) - en->started_ms;
 	reserved.post_copy = engine__can_post_copy(en);
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
-	engine__report(en);
+	engine__report_migration(en);
 	engine_flow_control__begin(en);
 }
 
-static void on_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_incoming_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_PREPARING)
 		return;
 	if (rc < 0 && en->step == STEP_CAPABILITIES && engine__can_post_copy(en)) {
 		en->way = WAY_PRE_COPY;
 	} else if (rc < 0) {
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 		return;
 	} else if (en->step++ == STEP_INCOMING) {
 		on_incoming_qemu_ready(en);
 		return;
 	}
-	run_next_setup_step(en);
+	run_next_incoming_setup_step(en);
 }
 
-static void run_next_setup_step(struct engine *en)
+static void run_next_incoming_setup_step(struct engine *en)
 {
 	switch (en->step) {
 	case STEP_CAPABILITIES:
-		engine__qmp(en, "migrate-set-capabilities", engine__qemu_capabilities(en->way), on_setup_step_reply);
+		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en->way),
+				 on_incoming_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
 		engine_channels__close_unused(en);
-		engine__qmp(
+		engine__send_qmp(
 			en, "migrate-set-parameters",
 			json_pack("{s:i}", "multifd-channels", en->way == WAY_MULTIFD ? (int)en->n_channels - 1 : 2),
-			on_setup_step_reply);
+			on_incoming_setup_step_reply);
 		break;
 	case STEP_PLUG:
-		engine_stream__prepare(en, on_setup_step_reply);
+		engine_stream__prepare_qemu_socket(en, on_incoming_setup_step_reply);
 		break;
 	case STEP_DISKS:
-		engine_disks__export(en, on_setup_step_reply);
+		engine_disks__export_over_nbd(en, on_incoming_setup_step_reply);
 		break;
 	case STEP_INCOMING:
-		engine__qmp(en, "migrate-incoming", json_pack("{s:o}", "uri", engine_stream__uri(en)),
-			    on_setup_step_reply);
+		engine__send_qmp(en, "migrate-incoming", json_pack("{s:o}", "uri", engine_stream__migration_uri(en)),
+				 on_incoming_setup_step_reply);
 		break;
 	}
 }
@@ -85,16 +86,16 @@ static void map_pci_bars(struct engine *en)
 	size_t i;
 
 	json_array_foreach (en->bar_commands, i, command)
-		engine__qmp(en, "human-monitor-command", json_pack("{s:O}", "command-line", command), NULL);
+		engine__send_qmp(en, "human-monitor-command", json_pack("{s:O}", "command-line", command), NULL);
 }
 
-static void prepare_if_connected(struct engine *en)
+static void prepare_incoming_if_connected(struct engine *en)
 {
 	if (en->state != ENGINE_RESERVING || !en->qemu || !engine_channels__are_open(en))
 		return;
-	engine__set_state(en, ENGINE_PREPARING);
+	engine__set_migration_state(en, ENGINE_PREPARING);
 	map_pci_bars(en);
-	run_next_setup_step(en);
+	run_next_incoming_setup_step(en);
 }
 
 void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err)
@@ -102,26 +103,26 @@ void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_proce
 	if (en->state != ENGINE_RESERVING)
 		return;
 	if (rc < 0) {
-		engine__fail(en, "%s", err ? err->text : strerror(-rc));
+		engine__fail_migration(en, "%s", err ? err->text : strerror(-rc));
 		return;
 	}
 	en->qemu = qemu;
-	prepare_if_connected(en);
+	prepare_incoming_if_connected(en);
 }
 
 /* ---- the end of the stream ---- */
 
 /* Only the decision of the log is missing. */
-static void report_ready_to_commit(struct engine *en)
+static void report_migration_ready_to_commit(struct engine *en)
 {
-	engine__set_state(en, ENGINE_COMPLETE);
+	engine__set_migration_state(en, ENGINE_COMPLETE);
 	en->complete_ns = uv_hrtime();
 	en->report->ready_to_commit = true;
 	en->report->post_copy = en->post_copy;
-	engine__report(en);
+	engine__report_migration(en);
 }
 
-static void confirm_if_complete(struct engine *en)
+static void confirm_migration_if_complete(struct engine *en)
 {
 	Gantry__MigrationComplete complete = GANTRY__MIGRATION_COMPLETE__INIT;
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
@@ -134,7 +135,7 @@ static void confirm_if_complete(struct engine *en)
 	complete.chunks = come.chunks;
 	complete.digest = come.digest;
 	en->report->complete = true;
-	report_ready_to_commit(en);
+	report_migration_ready_to_commit(en);
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &complete);
 }
 
@@ -144,37 +145,38 @@ static void on_device_state_loaded(struct engine *en, int rc, json_t *ret, const
 	if (en->state > ENGINE_VERIFYING)
 		return;
 	if (rc < 0) {
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 	} else if (en->post_copy) {
-		report_ready_to_commit(en);
+		report_migration_ready_to_commit(en);
 	} else {
 		en->destination_waits = true;
-		confirm_if_complete(en);
+		confirm_migration_if_complete(en);
 	}
 }
 
-static void on_status(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_incoming_qemu_status(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
 
 	if (en->post_copy ? en->state != ENGINE_SWITCHING : en->state > ENGINE_VERIFYING)
 		return;
 	if (rc < 0) {
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 		return;
 	}
 	/* QEMU reports `completed` a moment before the machine has left this state. */
 	if (status && !strcmp(status, "inmigrate")) {
-		engine__qmp(en, "query-status", NULL, on_status);
+		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
 		return;
 	}
 	if (!status || (strcmp(status, "paused") && strcmp(status, "prelaunch"))) {
-		engine__fail(en, "the destination QEMU is '%s' and should be paused", status ? status : "unknown");
+		engine__fail_migration(en, "the destination QEMU is '%s' and should be paused",
+				       status ? status : "unknown");
 		return;
 	}
 	/* Not earlier: QEMU 7.2 hangs if it gets this command while it reads the device state. */
 	if (en->n_disks)
-		engine__qmp(en, "nbd-server-stop", NULL, on_device_state_loaded);
+		engine__send_qmp(en, "nbd-server-stop", NULL, on_device_state_loaded);
 	else
 		on_device_state_loaded(en, 0, NULL, NULL);
 }
@@ -183,10 +185,10 @@ static void on_status(struct engine *en, int rc, json_t *ret, const struct err *
 static void handle_post_copy_state(struct engine *en)
 {
 	if (en->state == ENGINE_SWITCHING && en->post_copy)
-		engine__qmp(en, "query-status", NULL, on_status);
+		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
 }
 
-static int verify_stream_digest(const struct engine *en, struct err *err)
+static int verify_migration_stream_digest(const struct engine *en, struct err *err)
 {
 	const Gantry__MigrationEnd *end = en->end;
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
@@ -203,36 +205,37 @@ static int verify_stream_digest(const struct engine *en, struct err *err)
 }
 
 /* The message about the end and the last bytes arrive on different connections: either may be first. */
-static void on_stream_ended(struct engine *en)
+static void on_incoming_stream_ended(struct engine *en)
 {
 	struct err err;
 
 	if (en->state != ENGINE_SWITCHING || !en->end || en->n_ended < en->n_channels)
 		return;
-	if (verify_stream_digest(en, &err) < 0) {
-		engine__fail(en, "%s", err.text);
+	if (verify_migration_stream_digest(en, &err) < 0) {
+		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
-	engine__set_state(en, ENGINE_VERIFYING);
-	confirm_if_complete(en);
+	engine__set_migration_state(en, ENGINE_VERIFYING);
+	confirm_migration_if_complete(en);
 }
 
 /* ---- the peer ---- */
 
-static void handle_reserve_request(struct engine *en, const Gantry__MigrationReserve *reserve)
+static void handle_migration_reserve_request(struct engine *en, const Gantry__MigrationReserve *reserve)
 {
 	if (!reserve->spec || strcmp(reserve->spec->uuid, en->goal->task->domain_uuid) != 0) {
-		engine__fail(en, "host '%s' requests capacity for another domain than the task's", en->goal->peer_host);
+		engine__fail_migration(en, "host '%s' requests capacity for another domain than the task's",
+				       en->goal->peer_host);
 		return;
 	}
 	en->full = reserve->full;
 	en->bar_commands = pci_bars_map_commands(reserve);
-	engine__set_state(en, ENGINE_RESERVING);
-	engine__report(en);
+	engine__set_migration_state(en, ENGINE_RESERVING);
+	engine__report_migration(en);
 	en->cb.on_reserve(en->data, en);
 }
 
-static void handle_source_stats(struct engine *en, const Gantry__MigrationSourceFigures *f)
+static void handle_migration_source_stats(struct engine *en, const Gantry__MigrationSourceFigures *f)
 {
 	en->figures.active_ms = f->active_ms;
 	en->figures.rounds = f->rounds;
@@ -244,10 +247,10 @@ static void handle_source_stats(struct engine *en, const Gantry__MigrationSource
 		en->qemu_bytes = f->transferred_bytes;
 }
 
-static void handle_source_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void handle_migration_source_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_GREETING) {
-		handle_reserve_request(en, m->reserve);
+		handle_migration_reserve_request(en, m->reserve);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED && en->state == ENGINE_COPYING) {
 		engine_disks__on_copied(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND &&
@@ -261,37 +264,37 @@ static void handle_source_message(struct engine *en, const Gantry__MigrationMess
 		engine_flow_control__on_stopped(en);
 		en->figures.rounds = m->stopped->rounds;
 		en->stopped_ns = uv_hrtime() - (uint64_t)m->stopped->paused_us * 1000;
-		engine__set_state(en, ENGINE_SWITCHING);
-		engine__report(en);
+		engine__set_migration_state(en, ENGINE_SWITCHING);
+		engine__report_migration(en);
 		handle_post_copy_state(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
-		handle_source_stats(en, m->figures);
+		handle_migration_source_stats(en, m->figures);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_END && en->state == ENGINE_SWITCHING && !en->end) {
 		en->figures.last_copy_us = m->end->paused_us;
 		en->end = pb_clone(m->end);
 		if (m->end->figures)
-			handle_source_stats(en, m->end->figures);
-		on_stream_ended(en);
+			handle_migration_source_stats(en, m->end->figures);
+		on_incoming_stream_ended(en);
 	} else {
-		engine__fail(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
-			     (int)m->body_case);
+		engine__fail_migration(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
+				       (int)m->body_case);
 	}
 }
 
-static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void on_incoming_migration_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	if (en->state != ENGINE_FOLLOWING) {
-		handle_source_message(en, m);
+		handle_migration_source_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND ||
 		   m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
-		handle_source_message(en, m);
+		handle_migration_source_message(en, m);
 		if (en->qemu_completed)
 			engine_post_copy__completed(en);
 	}
 }
 
 /* The parts of the downtime: what the source reported of its own part, and what was measured here after that. */
-static void set_downtime(struct engine *en, uint64_t now)
+static void record_migration_downtime(struct engine *en, uint64_t now)
 {
 	Gantry__MigrationFigures *f = &en->figures;
 	uint64_t whole = (now - en->stopped_ns) / 1000, complete = (en->complete_ns - en->stopped_ns) / 1000;
@@ -310,7 +313,7 @@ void engine_mark_activation_start(struct engine *en)
 	en->activating_ns = uv_hrtime();
 }
 
-static void on_qemu_event(struct engine *en, const char *event, json_t *event_data)
+static void on_incoming_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 
@@ -319,25 +322,25 @@ static void on_qemu_event(struct engine *en, const char *event, json_t *event_da
 			engine_post_copy__completed(en);
 			return;
 		}
-		engine__qmp(en, "query-status", NULL, on_status);
+		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-active")) {
 		engine_post_copy__on_start(en);
 		handle_post_copy_state(en);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__drop_connections(en, "QEMU has lost its stream");
+		engine__drop_peer_connections(en, "QEMU has lost its stream");
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "failed")) {
-		engine__fail(en, "the destination QEMU could not read the image");
+		engine__fail_migration(en, "the destination QEMU could not read the image");
 	} else if (!strcmp(event, "RESUME") && !en->report->running &&
 		   (en->state == ENGINE_COMPLETE || en->committed)) {
 		en->report->running = true;
 		en->report->stage = en->progress.stage = GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION;
-		set_downtime(en, uv_hrtime());
+		record_migration_downtime(en, uv_hrtime());
 		en->figures.total_ms = uv_now(en->loop) - en->started_ms;
-		engine__report(en);
+		engine__report_migration(en);
 	}
 }
 
-static void apply_commit_or_abort(struct engine *en, bool commit)
+static void commit_or_abort_incoming_migration(struct engine *en, bool commit)
 {
 	/* The guest runs here, and its memory follows. */
 	if (commit && en->post_copy && !en->report->complete) {
@@ -346,25 +349,25 @@ static void apply_commit_or_abort(struct engine *en, bool commit)
 		return;
 	}
 	/* The agent is in charge of the guest: resumed on COMMIT, killed on ABORT. */
-	engine__record_decision(en, commit);
-	engine__schedule_finish(en, 0, NULL);
+	engine__record_commit_or_abort(en, commit);
+	engine__schedule_migration_end(en, 0, NULL);
 }
 
 static const struct engine_side destination = {
-	.on_message = on_message,
-	.on_event = on_qemu_event,
+	.on_message = on_incoming_migration_message,
+	.on_event = on_incoming_qemu_event,
 	.on_tick = engine_post_copy__tick,
-	.on_ended = on_stream_ended,
-	.decide = apply_commit_or_abort,
+	.on_ended = on_incoming_stream_ended,
+	.decide = commit_or_abort_incoming_migration,
 };
 
 /* ---- the beginning ---- */
 
-static int check_hosts(const struct engine *en, const struct rpc_conn *conn, const Gantry__MigrationHello *hello,
-		       struct err *err)
+static int check_migration_hello_hosts(const struct engine *en, const struct rpc_conn *conn,
+				       const Gantry__MigrationHello *hello, struct err *err)
 {
 	const Gantry__Task *task = en->goal->task;
-	const char *peer = rpc_conn_peer(conn);
+	const char *peer = rpc_conn_peer_name(conn);
 
 	if (!peer || strcmp(peer, hello->source) || strcmp(peer, en->goal->peer_host))
 		return err_set(err, EACCES, "task %" PRIu64 ": host '%s' says it is '%.64s'; the source is '%s'",
@@ -376,12 +379,12 @@ static int check_hosts(const struct engine *en, const struct rpc_conn *conn, con
 	return 0;
 }
 
-static int check_hello(const struct engine *en, const struct rpc_conn *conn, const Gantry__MigrationHello *hello,
-		       struct err *err)
+static int check_migration_hello(const struct engine *en, const struct rpc_conn *conn,
+				 const Gantry__MigrationHello *hello, struct err *err)
 {
 	const Gantry__Task *task = en->goal->task;
 	/* A host of another cluster has no certificate of this one, only the token. */
-	int rc = task->remote ? 0 : check_hosts(en, conn, hello, err);
+	int rc = task->remote ? 0 : check_migration_hello_hosts(en, conn, hello, err);
 
 	if (rc < 0)
 		return rc;
@@ -401,7 +404,7 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 			      struct err *err)
 {
 	Gantry__MigrationWelcome welcome = GANTRY__MIGRATION_WELCOME__INIT;
-	int rc = check_hello(en, conn, hello, err);
+	int rc = check_migration_hello(en, conn, hello, err);
 
 	if (rc == 0)
 		rpc_conn_trust(conn);
@@ -410,7 +413,7 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	if (rc == 0 && hello->channel && en->relinking)
 		engine_post_copy__on_channel(en);
 	else if (rc == 0 && hello->channel)
-		prepare_if_connected(en);
+		prepare_incoming_if_connected(en);
 	if (rc < 0 || hello->channel)
 		return rc;
 	if (hello->again)
@@ -422,7 +425,7 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	en->conn_open = true;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = feature_level_supported();
+	welcome.level = feature_level_newest_supported();
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }
@@ -432,7 +435,7 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 {
 	if (!o->goal->task->token.len)
 		return err_set(err, EINVAL, "task %" PRIu64 ": has no token", o->goal->task->id);
-	*ret = engine__new(&destination, loop, o, cb, data);
+	*ret = engine__new_migration(&destination, loop, o, cb, data);
 	if (o->follow) {
 		(*ret)->qemu = qemu;
 		(*ret)->post_copy = true;

@@ -42,7 +42,7 @@ static bool is_disk_migrated(const struct engine *en, size_t i)
 
 static bool has_uefi_vars(const struct engine *en)
 {
-	return en->goal->task->remote && firmware_has_store(en->goal->spec);
+	return en->goal->task->remote && firmware_has_nvram_store(en->goal->spec);
 }
 
 static bool is_uefi_vars(const char *vdev)
@@ -51,7 +51,7 @@ static bool is_uefi_vars(const char *vdev)
 }
 
 /* Returns the next such disk, from the i-th on, and then the variables; NULL: there are no more. */
-static const char *next_disk(const struct engine *en, size_t *i)
+static const char *next_migrated_disk(const struct engine *en, size_t *i)
 {
 	const Gantry__DomainSpec *spec = en->goal->task->arrives_as;
 
@@ -65,17 +65,17 @@ void engine_disks__init(struct engine *en)
 {
 	size_t i = 0;
 
-	while (en->n_disks < LIMIT_MIGRATION_DISKS && next_disk(en, &i))
+	while (en->n_disks < LIMIT_MIGRATION_DISKS && next_migrated_disk(en, &i))
 		en->n_disks++;
 }
 
-static void on_qmp_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_disk_migration_qmp_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
-		engine__fail(en, "a disk cannot be copied: %s", err->text);
+		engine__fail_migration(en, "a disk cannot be copied: %s", err->text);
 }
 
-static json_t *disk_name_arg(const char *key, const char *prefix, const char *vdev)
+static json_t *migrated_disk_name_arg(const char *key, const char *prefix, const char *vdev)
 {
 	json_t *args = json_object();
 
@@ -84,48 +84,49 @@ static json_t *disk_name_arg(const char *key, const char *prefix, const char *vd
 }
 
 /* Names the block node that the guest uses. */
-static json_t *disk_node_arg(const char *key, const char *vdev)
+static json_t *disk_block_node_arg(const char *key, const char *vdev)
 {
-	return disk_name_arg(key, is_uefi_vars(vdev) ? "" : DISK, vdev);
+	return migrated_disk_name_arg(key, is_uefi_vars(vdev) ? "" : DISK, vdev);
 }
 
 /* ---- destination ---- */
 
-void engine_disks__export(struct engine *en, engine_reply_cb fn)
+void engine_disks__export_over_nbd(struct engine *en, engine_reply_cb fn)
 {
 	struct sockaddr_un address;
 	struct err err = {0};
 	const char *vdev;
 
-	if (en->n_disks && engine_stream__address(en, SOCKET_NAME, &address, &err) < 0) {
-		engine__fail(en, "%s", err.text);
+	if (en->n_disks && engine_stream__socket_address(en, SOCKET_NAME, &address, &err) < 0) {
+		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
 	if (en->n_disks)
-		engine__qmp(en, "nbd-server-start",
-			    json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "unix", "data", "path", address.sun_path),
-			    on_qmp_reply);
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = disk_node_arg("node-name", vdev);
+		engine__send_qmp(
+			en, "nbd-server-start",
+			json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "unix", "data", "path", address.sun_path),
+			on_disk_migration_qmp_reply);
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+		json_t *args = disk_block_node_arg("node-name", vdev);
 
 		json_object_update_new(args, json_pack("{s:s, s:s, s:s, s:b}", "id", vdev, "type", "nbd", "name", vdev,
 						       "writable", 1));
-		engine__qmp(en, "block-export-add", args, on_qmp_reply);
+		engine__send_qmp(en, "block-export-add", args, on_disk_migration_qmp_reply);
 	}
 	/* QEMU answers in the order of the requests. */
-	engine__qmp(en, "query-status", NULL, fn);
+	engine__send_qmp(en, "query-status", NULL, fn);
 }
 
-int engine_disks__connect(struct engine *en, struct err *err)
+int engine_disks__connect_nbd(struct engine *en, struct err *err)
 {
 	struct sockaddr_un address;
-	int rc = en->n_disks ? engine_stream__address(en, SOCKET_NAME, &address, err) : 0;
+	int rc = en->n_disks ? engine_stream__socket_address(en, SOCKET_NAME, &address, err) : 0;
 
 	for (unsigned i = 0; rc == 0 && i < en->n_disks; i++) {
 		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0) {
-			rc = engine_stream__open(&en->channels[LIMIT_MIGRATION_CHANNELS + i], fd, err);
+			rc = engine_stream__open_data_channel(&en->channels[LIMIT_MIGRATION_CHANNELS + i], fd, err);
 			continue;
 		}
 		rc = err_set(err, errno, "QEMU does not export its disks: %s", strerror(errno));
@@ -146,27 +147,27 @@ void engine_disks__on_copied(struct engine *en)
 	if (!en->n_disks || en->disks_alike)
 		return;
 	en->disks_alike = true;
-	if (engine_stream__connect(en, &err) < 0)
-		engine__fail(en, "%s", err.text);
+	if (engine_stream__connect_to_qemu(en, &err) < 0)
+		engine__fail_migration(en, "%s", err.text);
 }
 
 /* ---- source ---- */
 
 /* QEMU opens one after the other. */
-static void on_connected(uv_poll_t *poll, int status, int events)
+static void on_disk_mirror_connected(uv_poll_t *poll, int status, int events)
 {
 	struct engine *en = poll->data;
-	int fd = engine_stream__accept(en, en->n_disks);
+	int fd = engine_stream__accept_from_qemu(en, en->n_disks);
 	struct err err = {0};
 
 	if (fd < 0)
 		return;
-	if (engine_stream__open(&en->channels[LIMIT_MIGRATION_CHANNELS + en->n_plugged++], fd, &err) < 0)
-		engine__fail(en, "%s", err.text);
+	if (engine_stream__open_data_channel(&en->channels[LIMIT_MIGRATION_CHANNELS + en->n_plugged++], fd, &err) < 0)
+		engine__fail_migration(en, "%s", err.text);
 }
 
 /* The variables are too small for a share of the bandwidth. */
-static json_int_t mirror_speed(const struct engine *en, const char *vdev)
+static json_int_t disk_mirror_speed_limit(const struct engine *en, const char *vdev)
 {
 	unsigned shares = en->n_disks - has_uefi_vars(en);
 
@@ -175,26 +176,26 @@ static json_int_t mirror_speed(const struct engine *en, const char *vdev)
 
 static void start_disk_mirror(struct engine *en, const char *vdev, const char *path)
 {
-	json_t *node = disk_name_arg("node-name", ENGINE_DISK_JOB, vdev),
-	       *job = disk_name_arg("job-id", ENGINE_DISK_JOB, vdev);
+	json_t *node = migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev),
+	       *job = migrated_disk_name_arg("job-id", ENGINE_DISK_JOB, vdev);
 
 	/* Removes the job of a previous engine that ended before it. */
-	engine__qmp(en, "blockdev-del", disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
+	engine__send_qmp(en, "blockdev-del", migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	/* unmap: blocks that the guest has never written take no space there either. */
 	json_object_update_new(node, json_pack("{s:s, s:s, s:s, s:{s:s, s:s}}", "driver", "nbd", "discard", "unmap",
 					       "export", vdev, "server", "type", "unix", "path", path));
-	engine__qmp(en, "blockdev-add", node, on_qmp_reply);
-	json_object_update_new(job, disk_node_arg("device", vdev));
-	json_object_update_new(job, disk_name_arg("target", ENGINE_DISK_JOB, vdev));
+	engine__send_qmp(en, "blockdev-add", node, on_disk_migration_qmp_reply);
+	json_object_update_new(job, disk_block_node_arg("device", vdev));
+	json_object_update_new(job, migrated_disk_name_arg("target", ENGINE_DISK_JOB, vdev));
 	/* The filter's name tells which disk an error belongs to (domain_io.c). */
 	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", vdev));
 	/* All of QEMU waits for a write to the flash chip, so that must not wait for the network. */
 	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
 					      is_uefi_vars(vdev) ? "background" : "write-blocking", "speed",
-					      mirror_speed(en, vdev)));
+					      disk_mirror_speed_limit(en, vdev)));
 	json_object_update_new(job, json_pack("{s:s, s:s, s:b}", "on-source-error", "stop", "on-target-error", "stop",
 					      "auto-dismiss", 0));
-	engine__qmp(en, "blockdev-mirror", job, on_qmp_reply);
+	engine__send_qmp(en, "blockdev-mirror", job, on_disk_migration_qmp_reply);
 }
 
 static void start_disk_mirrors(struct engine *en, int rc, json_t *status, const struct err *status_err)
@@ -202,23 +203,23 @@ static void start_disk_mirrors(struct engine *en, int rc, json_t *status, const 
 	struct err err = {0};
 	const char *vdev;
 
-	on_qmp_reply(en, rc, status, status_err);
+	on_disk_migration_qmp_reply(en, rc, status, status_err);
 	if (en->state != ENGINE_MIRRORING)
 		return;
 	en->was_paused = !json_is_true(json_object_get(status, "running"));
 	en->qemu_touched = true;
-	if (engine_stream__listen(en, SOCKET_NAME, on_connected, &err) < 0) {
-		engine__fail(en, "%s", err.text);
+	if (engine_stream__listen_for_qemu(en, SOCKET_NAME, on_disk_mirror_connected, &err) < 0) {
+		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
-	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_disk(en, &i));)
+	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_migrated_disk(en, &i));)
 		start_disk_mirror(en, vdev, en->listen_path);
-	engine__report(en);
+	engine__report_migration(en);
 }
 
-void engine_disks__begin(struct engine *en)
+void engine_disks__begin_mirrors(struct engine *en)
 {
-	engine__qmp(en, "query-status", NULL, start_disk_mirrors);
+	engine__send_qmp(en, "query-status", NULL, start_disk_mirrors);
 }
 
 static struct block_job *find_mirror_job(const struct engine *en, const char *vdev)
@@ -228,37 +229,37 @@ static struct block_job *find_mirror_job(const struct engine *en, const char *vd
 	return block_jobs_find(qemu_process_block_jobs(en->qemu), id);
 }
 
-static void disk_failed(struct engine *en, const char *vdev, const char *why)
+static void fail_disk_migration(struct engine *en, const char *vdev, const char *why)
 {
-	engine__fail(en, "disk %s cannot be copied to host '%s': %s", vdev, en->goal->peer_host, why);
+	engine__fail_migration(en, "disk %s cannot be copied to host '%s': %s", vdev, en->goal->peer_host, why);
 }
 
-void engine_disks__end(struct engine *en)
+void engine_disks__end_mirrors(struct engine *en)
 {
 	const char *vdev;
 
 	en->disks_end = true;
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
 		struct block_job *job = find_mirror_job(en, vdev);
 
-		if (!job || block_job_finish(qemu_process_block_jobs(en->qemu), job) < 0)
-			disk_failed(en, vdev, "its job cannot be finished");
+		if (!job || block_job_finish_mirror(qemu_process_block_jobs(en->qemu), job) < 0)
+			fail_disk_migration(en, vdev, "its job cannot be finished");
 	}
 }
 
-void engine_disks__set_speed(struct engine *en)
+void engine_disks__set_mirror_speed(struct engine *en)
 {
 	const char *vdev;
 
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
-		json_t *args = disk_name_arg("device", ENGINE_DISK_JOB, vdev);
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+		json_t *args = migrated_disk_name_arg("device", ENGINE_DISK_JOB, vdev);
 
-		json_object_set_new(args, "speed", json_integer(mirror_speed(en, vdev)));
-		engine__qmp(en, "block-job-set-speed", args, NULL);
+		json_object_set_new(args, "speed", json_integer(disk_mirror_speed_limit(en, vdev)));
+		engine__send_qmp(en, "block-job-set-speed", args, NULL);
 	}
 }
 
-void engine_disks__tick(struct engine *en)
+void engine_disks__poll_mirrors(struct engine *en)
 {
 	uint64_t all = 0, done = 0;
 	const char *vdev;
@@ -266,7 +267,7 @@ void engine_disks__tick(struct engine *en)
 	if (en->state != ENGINE_MIRRORING)
 		return;
 	block_jobs_poll(qemu_process_block_jobs(en->qemu), uv_now(en->loop), POLL_MS);
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
 		const struct block_job *job = find_mirror_job(en, vdev);
 
 		all += job ? job->total_bytes : 0;
@@ -279,7 +280,7 @@ void engine_disks__tick(struct engine *en)
 }
 
 /* Returns why the job cannot complete, or NULL. */
-static const char *job_error(const struct engine *en, const struct block_job *job)
+static const char *mirror_job_error(const struct engine *en, const struct block_job *job)
 {
 	if (job->error && job->state < BLOCK_JOB_ENDING)
 		return job->read_failed ? "it cannot be read here"
@@ -289,16 +290,16 @@ static const char *job_error(const struct engine *en, const struct block_job *jo
 }
 
 /* Returns whether all jobs are in this state. Fails the migration if one has failed. */
-static bool all_jobs_in_state(struct engine *en, enum block_job_state state)
+static bool all_mirror_jobs_in_state(struct engine *en, enum block_job_state state)
 {
 	const char *vdev;
 	bool all = true;
 
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
 		const struct block_job *job = find_mirror_job(en, vdev);
 
-		if (job && job_error(en, job)) {
-			disk_failed(en, vdev, job_error(en, job));
+		if (job && mirror_job_error(en, job)) {
+			fail_disk_migration(en, vdev, mirror_job_error(en, job));
 			return false;
 		}
 		all &= job && job->state == state;
@@ -306,24 +307,24 @@ static bool all_jobs_in_state(struct engine *en, enum block_job_state state)
 	return all;
 }
 
-bool engine_disks__advance(struct engine *en)
+bool engine_disks__advance_mirrors(struct engine *en)
 {
 	Gantry__MigrationDisksCopied copied = GANTRY__MIGRATION_DISKS_COPIED__INIT;
 	const char *vdev;
 
 	if (!en->n_disks || en->state < ENGINE_MIRRORING || en->state > ENGINE_COPYING ||
-	    !all_jobs_in_state(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
+	    !all_mirror_jobs_in_state(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
 		return false;
 	if (en->state == ENGINE_MIRRORING) {
 		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
-		engine_stream__close(en);
+		engine_stream__close_listener(en);
 		return true;
 	}
 	if (!en->disks_end)
 		return false;
-	for (size_t i = 0; (vdev = next_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
 		block_job_dismiss(qemu_process_block_jobs(en->qemu), find_mirror_job(en, vdev));
-		engine__qmp(en, "blockdev-del", disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
+		engine__send_qmp(en, "blockdev-del", migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	}
 	return en->state == ENGINE_COPYING;
 }

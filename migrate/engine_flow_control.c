@@ -26,7 +26,7 @@
 /* ---- destination ---- */
 
 /* Returns the byte up to which the source may go. */
-static uint64_t send_window_end(struct engine *en)
+static uint64_t migration_window_end(struct engine *en)
 {
 	struct data_channel *data_channel = en->channels[0].data_channel; /* the other channels carry only data */
 	uint64_t now = uv_now(en->loop), taken = data_channel ? data_channel_consumed_bytes(data_channel) : 0,
@@ -50,11 +50,11 @@ static uint64_t send_window_end(struct engine *en)
 	       (en->taken_rate * BEHIND_MS > BEHIND_LEAST_BYTES ? en->taken_rate * BEHIND_MS : BEHIND_LEAST_BYTES);
 }
 
-static void send_window_update(struct engine *en)
+static void send_migration_window_update(struct engine *en)
 {
 	Gantry__MigrationAhead ahead = GANTRY__MIGRATION_AHEAD__INIT;
 
-	ahead.up_to_bytes = en->state == ENGINE_COPYING ? send_window_end(en) : NO_LIMIT;
+	ahead.up_to_bytes = en->state == ENGINE_COPYING ? migration_window_end(en) : NO_LIMIT;
 	if (ahead.up_to_bytes == en->allowed_bytes)
 		return;
 	en->allowed_bytes = ahead.up_to_bytes;
@@ -65,28 +65,29 @@ static void send_window_update(struct engine *en)
 static void preallocate_guest_memory(struct engine *en)
 {
 	en->slow_start = false;
-	engine__qmp(en, "qom-set",
-		    json_pack("{s:s, s:s, s:b}", "path", "/objects/" QEMU_RAM_ID, "property", "prealloc", "value", 1),
-		    NULL);
+	engine__send_qmp(
+		en, "qom-set",
+		json_pack("{s:s, s:s, s:b}", "path", "/objects/" QEMU_RAM_ID, "property", "prealloc", "value", 1),
+		NULL);
 }
 
-static uint64_t set_receive_batching(struct engine *en, bool wanted)
+static uint64_t set_migration_receive_batching(struct engine *en, bool wanted)
 {
 	return qemu_channel_set_batching(en->channels[0].net_fd, wanted, &en->received_bytes);
 }
 
-static void on_poll(uv_timer_t *timer)
+static void on_flow_control_poll(uv_timer_t *timer)
 {
 	struct engine *en = timer->data;
 	uint64_t arrived;
 
 	if (!en->direct)
-		send_window_update(en);
+		send_migration_window_update(en);
 	if (en->state != ENGINE_COPYING) {
 		uv_timer_stop(timer);
 		return;
 	}
-	arrived = en->direct ? set_receive_batching(en, true) : engine_channels__bytes(en);
+	arrived = en->direct ? set_migration_receive_batching(en, true) : engine_channels__transferred_bytes(en);
 	if (arrived && en->full && en->slow_start)
 		preallocate_guest_memory(en);
 }
@@ -100,9 +101,9 @@ void engine_flow_control__begin(struct engine *en)
 		return;
 	if (en->direct) {
 		qemu_channel_grow_recv_buffer(en->channels[0].net_fd);
-		set_receive_batching(en, false); /* the greeting is no data */
+		set_migration_receive_batching(en, false); /* the greeting is no data */
 	}
-	uv_timer_start(&en->poll_timer, on_poll, ms, ms);
+	uv_timer_start(&en->poll_timer, on_flow_control_poll, ms, ms);
 }
 
 void engine_flow_control__on_stopped(struct engine *en)
@@ -111,7 +112,7 @@ void engine_flow_control__on_stopped(struct engine *en)
 
 	if (!en->direct || c->net_fd < 0)
 		return;
-	set_receive_batching(en, false);
+	set_migration_receive_batching(en, false);
 	close(c->net_fd);
 	c->net_fd = -1;
 }
@@ -122,7 +123,7 @@ void engine_flow_control__on_window(struct engine *en, const Gantry__MigrationAh
 {
 	bool free = en->state != ENGINE_COPYING || en->post_copy_requested || en->stopped_ns;
 
-	if (!engine__is_incoming(en) && en->channels[0].data_channel)
+	if (!engine__is_incoming_migration(en) && en->channels[0].data_channel)
 		data_channel_set_send_limit(en->channels[0].data_channel, free ? NO_LIMIT : ahead->up_to_bytes);
 }
 

@@ -40,7 +40,7 @@ enum engine_way { WAY_PRE_COPY, WAY_POST_COPY, WAY_MULTIFD };
 
 struct engine;
 typedef void (*engine_reply_cb)(struct engine *en, int rc, json_t *ret, const struct err *err);
-/* A QMP command without an answer yet. It outlives its engine: QEMU may answer after engine_free(). */
+/* A QMP command without an answer yet. It outlives its engine: QEMU may answer after engine_free_migration(). */
 struct engine_call {
 	struct engine_call *next, **at;
 	struct engine *en; /* NULL: the engine was freed */
@@ -142,38 +142,38 @@ struct engine {
 };
 
 /* ---- engine.c ---- */
-struct engine *engine__new(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
-			   const struct engine_callbacks *cb, void *data);
-void engine__set_state(struct engine *en, enum engine_state state);
+struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *loop, const struct engine_options *o,
+				     const struct engine_callbacks *cb, void *data);
+void engine__set_migration_state(struct engine *en, enum engine_state state);
 /* Reports the migration as failed with this reason, and tells the peer; has no effect in states in which nothing can
  * fail any more. */
-void engine__fail(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void engine__fail_migration(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Sets what is done about slow progress, for people. */
 void engine__set_progress_note(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void engine__report(struct engine *en);
+void engine__report_migration(struct engine *en);
 /* args: stolen. fn (NULL: the answer is ignored) is called unless the engine is freed first. If QEMU cannot be asked,
  * the engine fails. */
-void engine__qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
+void engine__send_qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
 /* Sends the command out of band, which works while QEMU is blocked: only few commands are allowed there. */
-void engine__qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
-void engine__qmp_fd(struct engine *en, const char *fdname, int fd, engine_reply_cb fn);
-json_t *engine__qemu_capabilities(enum engine_way way);
+void engine__send_qmp_oob(struct engine *en, const char *command, json_t *args, engine_reply_cb fn);
+void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engine_reply_cb fn);
+json_t *engine__migration_capabilities(enum engine_way way);
 static inline bool engine__can_post_copy(const struct engine *en)
 {
 	return en->way == WAY_POST_COPY;
 }
 void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
-void engine__schedule_finish(struct engine *en, int rc, const struct err *err);
-void engine__close_peer(struct engine *en);
-bool engine__is_incoming(const struct engine *en);
+void engine__schedule_migration_end(struct engine *en, int rc, const struct err *err);
+void engine__close_migration_peer(struct engine *en);
+bool engine__is_incoming_migration(const struct engine *en);
 /* The first frame of a channel: 0, or the number of a data channel. */
-void engine__send_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
+void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
 /* Opens the control channel. Fails like rpc_connect_tls(). */
-int engine__connect(struct engine *en, struct err *err);
+int engine__connect_to_destination(struct engine *en, struct err *err);
 /* A channel or the connection to the peer is lost: new ones are opened. */
-void engine__drop_connections(struct engine *en, const char *why);
+void engine__drop_peer_connections(struct engine *en, const char *why);
 /* The log has decided: enters SETTLING and closes all connections. */
-void engine__record_decision(struct engine *en, bool commit);
+void engine__record_commit_or_abort(struct engine *en, bool commit);
 extern const struct rpc_callbacks engine__rpc_callbacks;
 
 /* ---- engine.c: the data channels ---- */
@@ -182,7 +182,7 @@ int engine_channels__connect(struct engine *en, struct err *err);
 /* Source, until RESERVED: opens those again that the destination has closed, or fails the migration. */
 void engine_channels__tick(struct engine *en);
 /* Destination: adds a connection whose hello was checked. Taken over on 0. -EALREADY: the channel is not expected any
- * more. Also fails like rpc_conn_detach(). */
+ * more. Also fails like rpc_conn_detach_socket(). */
 int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
 bool engine_channels__are_open(const struct engine *en);
 bool engine_channels__has_id(const struct engine *en, uint32_t number);
@@ -191,14 +191,14 @@ enum engine_way engine_channels__best_mode(const struct engine *en);
 /* Opens as many as en->way needs, and closes the others. */
 void engine_channels__close_unused(struct engine *en);
 /* Returns how much of the guest's data has passed and, as `moved`, the total of both directions. */
-uint64_t engine_channels__bytes(const struct engine *en);
+uint64_t engine_channels__transferred_bytes(const struct engine *en);
 uint64_t engine_channels__total_bytes(const struct engine *en);
 /* Source: the sum of their busy times. */
 uint64_t engine_channels__busy_ns(const struct engine *en);
 /* Returns how fast the other host accepts data, in bytes per second over the whole time; 0: QEMU sends by itself. */
-uint64_t engine_channels__rate(const struct engine *en);
+uint64_t engine_channels__transfer_rate(const struct engine *en);
 /* Source: bytes read from QEMU that have not reached the other host yet. */
-uint64_t engine_channels__buffered(const struct engine *en);
+uint64_t engine_channels__buffered_bytes(const struct engine *en);
 /* ZSTD: some of the data on open channels were compressed. Otherwise OFF. */
 Gantry__Compression engine_channels__compression(const struct engine *en);
 /* Returns bytes, chunks and their digest. digest: STREAM_DIGEST_BYTES. Valid only after all channels have ended. */
@@ -211,53 +211,54 @@ void engine_channels__close(struct engine *en);
 /* Finds the disks that migrate with the guest; there are none once the guest runs on the destination. */
 void engine_disks__init(struct engine *en);
 /* Destination: QEMU exports them, so that they can be written. fn gets the last answer. */
-void engine_disks__export(struct engine *en, engine_reply_cb fn);
-/* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like engine_stream__connect().
+void engine_disks__export_over_nbd(struct engine *en, engine_reply_cb fn);
+/* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like
+ * engine_stream__connect_to_qemu().
  */
-int engine_disks__connect(struct engine *en, struct err *err);
+int engine_disks__connect_nbd(struct engine *en, struct err *err);
 /* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
 void engine_disks__on_copied(struct engine *en);
 /* Source: begins to copy. */
-void engine_disks__begin(struct engine *en);
+void engine_disks__begin_mirrors(struct engine *en);
 /* Source, paused: flushes and closes the copies. */
-void engine_disks__end(struct engine *en);
-void engine_disks__set_speed(struct engine *en);
-void engine_disks__tick(struct engine *en);
-/* Source: acts on the state of the jobs. Returns true if the step that engine_disks__begin() or engine_disks__end()
- * began is complete now. */
-bool engine_disks__advance(struct engine *en);
+void engine_disks__end_mirrors(struct engine *en);
+void engine_disks__set_mirror_speed(struct engine *en);
+void engine_disks__poll_mirrors(struct engine *en);
+/* Source: acts on the state of the jobs. Returns true if the step that engine_disks__begin_mirrors() or
+ * engine_disks__end_mirrors() began is complete now. */
+bool engine_disks__advance_mirrors(struct engine *en);
 
 /* ---- engine.c: QEMU's ends of the data channels ---- */
 /* Returns the path of the socket between QEMU and the agent: name and the task's number. -ENAMETOOLONG: it is too long
  * for a socket. */
-int engine_stream__address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
-/* Source: QEMU connects there; one socket at a time. Fails like engine_stream__address(), or with the errno of bind(2)
- * or listen(2). */
-int engine_stream__listen(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err);
+int engine_stream__socket_address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
+/* Source: QEMU connects there; one socket at a time. Fails like engine_stream__socket_address(), or with the errno of
+ * bind(2) or listen(2). */
+int engine_stream__listen_for_qemu(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err);
 /* Accepts such a connection, up to the expected number; -1: there is none, or one too many. */
-int engine_stream__accept(const struct engine *en, unsigned wanted);
+int engine_stream__accept_from_qemu(const struct engine *en, unsigned wanted);
 /* Starts a data channel on this socket to QEMU. Fails like data_channel_open(). */
-int engine_stream__open(struct engine_channel *c, int qemu_fd, struct err *err);
+int engine_stream__open_data_channel(struct engine_channel *c, int qemu_fd, struct err *err);
 /* Prepares QEMU's side before it is told to migrate, or to wait for a migration: fn gets the answer. */
-void engine_stream__prepare(struct engine *en, engine_reply_cb fn);
-json_t *engine_stream__uri(const struct engine *en);
-/* Destination: connects the data channels to the waiting QEMU. Fails like engine_stream__address() or
+void engine_stream__prepare_qemu_socket(struct engine *en, engine_reply_cb fn);
+json_t *engine_stream__migration_uri(const struct engine *en);
+/* Destination: connects the data channels to the waiting QEMU. Fails like engine_stream__socket_address() or
  * data_channel_open(), or with the errno of connect(2). */
-int engine_stream__connect(struct engine *en, struct err *err);
+int engine_stream__connect_to_qemu(struct engine *en, struct err *err);
 /* Limits how far the sender may be ahead of the receiver: much, except in post-copy, where the page that the guest
  * waits for would queue behind all of it. */
 void engine_stream__set_buffers(struct engine *en);
-void engine_stream__close(struct engine *en);
+void engine_stream__close_listener(struct engine *en);
 
 /* ---- engine_converge.c: the source's ---- */
 /* The initial migration parameters of QEMU. Owner: caller. */
 json_t *engine_converge__begin(struct engine *en);
 /* Asks QEMU for its progress, and acts on it; the tick does so from time to time. */
-void engine_converge__poll(struct engine *en);
+void engine_converge__poll_progress(struct engine *en);
 /* A round has begun: asks a moment later, unless the guest is paused before that. `migrate-continue` would queue behind
  * the question. */
-void engine_converge__on_round(struct engine *en);
-void engine_converge__on_stop(struct engine *en);
+void engine_converge__on_precopy_round(struct engine *en);
+void engine_converge__on_guest_stop(struct engine *en);
 void engine_converge__tick(struct engine *en);
 /* Returns how fast the other host accepts data, in bytes per second; 0: not known, because hardly any were sent, or
  * QEMU sent them by itself. */

@@ -16,11 +16,11 @@
 #define FIGURES_MS 500
 #define RELINK_DEADLINE_MS 10000
 
-static void finalize_migration(struct engine *en)
+static void finalize_post_copy_migration(struct engine *en)
 {
 	en->committed = true;
-	engine__set_state(en, ENGINE_SETTLING);
-	engine__schedule_finish(en, 0, NULL);
+	engine__set_migration_state(en, ENGINE_SETTLING);
+	engine__schedule_migration_end(en, 0, NULL);
 }
 
 /* Only the destination's QEMU knows when nothing is missing any more: it has requested each page. The source's figures
@@ -33,8 +33,8 @@ static void complete_post_copy(struct engine *en)
 	en->progress.remaining_bytes = 0;
 	en->figures.total_ms = uv_now(en->loop) - en->started_ms;
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &notice);
-	engine__report(en);
-	finalize_migration(en);
+	engine__report_migration(en);
+	finalize_post_copy_migration(en);
 }
 
 void engine_post_copy__completed(struct engine *en)
@@ -48,7 +48,7 @@ void engine_post_copy__completed(struct engine *en)
 }
 
 /* Events may have been missed: an agent that was restarted, or whose QEMU was blocked, asks. */
-static void on_migration_status(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_post_copy_status(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
 
@@ -59,15 +59,15 @@ static void on_migration_status(struct engine *en, int rc, json_t *ret, const st
 
 /* ---- broken and replaced connections ---- */
 
-static void on_reconnected(struct engine *en)
+static void on_post_copy_reconnected(struct engine *en)
 {
 	en->relinking = false;
 	en->linked = true;
 	engine__set_progress_note(en, "the connection to host '%s' is back", en->goal->peer_host);
-	engine__report(en);
+	engine__report_migration(en);
 }
 
-static void on_resumed(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_post_copy_resumed(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	Gantry__MigrationReserved reserved = GANTRY__MIGRATION_RESERVED__INIT;
 	struct err lost = {0};
@@ -75,28 +75,29 @@ static void on_resumed(struct engine *en, int rc, json_t *ret, const struct err 
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0) {
-		engine__drop_connections(en, err->text);
+		engine__drop_peer_connections(en, err->text);
 		return;
 	}
-	if (engine__is_incoming(en)) {
-		if (engine_stream__connect(en, &lost) < 0) {
-			engine__drop_connections(en, lost.text);
+	if (engine__is_incoming_migration(en)) {
+		if (engine_stream__connect_to_qemu(en, &lost) < 0) {
+			engine__drop_peer_connections(en, lost.text);
 			return;
 		}
 		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
 	}
-	on_reconnected(en);
+	on_post_copy_reconnected(en);
 }
 
-static void on_recovery_stream_ready(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_post_copy_recovery_stream_ready(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_FOLLOWING || !en->relinking)
 		return;
 	if (rc < 0)
-		engine__drop_connections(en, err->text);
+		engine__drop_peer_connections(en, err->text);
 	else
-		engine__qmp(en, "migrate", json_pack("{s:o, s:b}", "uri", engine_stream__uri(en), "resume", 1),
-			    on_resumed);
+		engine__send_qmp(en, "migrate",
+				 json_pack("{s:o, s:b}", "uri", engine_stream__migration_uri(en), "resume", 1),
+				 on_post_copy_resumed);
 }
 
 void engine_post_copy__on_channel(struct engine *en)
@@ -105,10 +106,11 @@ void engine_post_copy__on_channel(struct engine *en)
 		return;
 	/* The guest's processor may wait for a page while it holds QEMU's lock: only the out-of-band session answers
 	 * then. */
-	if (engine__is_incoming(en))
-		engine__qmp_oob(en, "migrate-recover", json_pack("{s:o}", "uri", engine_stream__uri(en)), on_resumed);
+	if (engine__is_incoming_migration(en))
+		engine__send_qmp_oob(en, "migrate-recover", json_pack("{s:o}", "uri", engine_stream__migration_uri(en)),
+				     on_post_copy_resumed);
 	else
-		engine_stream__prepare(en, on_recovery_stream_ready);
+		engine_stream__prepare_qemu_socket(en, on_post_copy_recovery_stream_ready);
 }
 
 int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct err *err)
@@ -118,46 +120,46 @@ int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct er
 	if (en->state != ENGINE_FOLLOWING || !en->qemu)
 		return err_set(err, EAGAIN, "task %" PRIu64 ": not yet committed here", en->goal->task->id);
 	/* The source notices first that a connection is dead. */
-	engine__drop_connections(en, "the source has opened a new connection");
+	engine__drop_peer_connections(en, "the source has opened a new connection");
 	en->conn = conn;
 	en->conn_open = en->relinking = true;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
-	welcome.level = feature_level_supported();
+	welcome.level = feature_level_newest_supported();
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }
 
-static void reconnect_peer(struct engine *en)
+static void reconnect_post_copy_peer(struct engine *en)
 {
 	struct err err = {0};
 
 	en->relinking = true;
 	en->relinks++;
 	en->relink_ms = uv_now(en->loop) + RELINK_DEADLINE_MS;
-	if (engine__connect(en, &err) < 0)
-		engine__drop_connections(en, err.text);
+	if (engine__connect_to_destination(en, &err) < 0)
+		engine__drop_peer_connections(en, err.text);
 }
 
 void engine_post_copy__tick(struct engine *en)
 {
 	if (en->state != ENGINE_FOLLOWING)
 		return;
-	if (engine__is_incoming(en) && en->qemu && qemu_process_qmp(en->qemu) && !en->querying_progress &&
+	if (engine__is_incoming_migration(en) && en->qemu && qemu_process_qmp(en->qemu) && !en->querying_progress &&
 	    uv_now(en->loop) - en->requested_ms >= QUERY_MS) {
 		en->requested_ms = uv_now(en->loop);
 		en->querying_progress = true;
-		engine__qmp(en, "query-migrate", NULL, on_migration_status);
+		engine__send_qmp(en, "query-migrate", NULL, on_post_copy_status);
 	}
 	if (en->state != ENGINE_FOLLOWING)
 		return;
 	if (en->linked || en->qemu_completed || uv_now(en->loop) < en->relink_ms)
 		return;
 	if (en->relinking)
-		engine__drop_connections(en, "it did not answer in time");
-	else if (!engine__is_incoming(en) && en->qemu)
-		reconnect_peer(en);
+		engine__drop_peer_connections(en, "it did not answer in time");
+	else if (!engine__is_incoming_migration(en) && en->qemu)
+		reconnect_post_copy_peer(en);
 }
 
 /* ---- messages ---- */
@@ -168,12 +170,12 @@ void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMess
 
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->relinking) {
 		if (engine_channels__connect(en, &err) < 0)
-			engine__drop_connections(en, err.text);
+			engine__drop_peer_connections(en, err.text);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->relinking &&
 		   engine_channels__are_open(en)) {
 		engine_post_copy__on_channel(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE) {
-		finalize_migration(en);
+		finalize_post_copy_migration(en);
 	}
 }
 
@@ -189,13 +191,13 @@ void engine_post_copy__on_start(struct engine *en)
 
 void engine_post_copy__monitor(struct engine *en)
 {
-	engine__set_state(en, ENGINE_FOLLOWING);
+	engine__set_migration_state(en, ENGINE_FOLLOWING);
 	en->linked = true;
 	/* Lost while waiting for the decision, or never opened because the agent was restarted. */
 	if (!en->conn_open || en->error.text[0] || !engine_channels__are_open(en))
-		engine__drop_connections(en, en->error.text[0] ? en->error.text : "it was closed");
-	engine__report(en);
-	if (en->qemu_completed && engine__is_incoming(en))
+		engine__drop_peer_connections(en, en->error.text[0] ? en->error.text : "it was closed");
+	engine__report_migration(en);
+	if (en->qemu_completed && engine__is_incoming_migration(en))
 		engine_post_copy__completed(en);
 	else if (en->qemu_completed)
 		engine_converge__completed(en);

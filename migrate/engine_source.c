@@ -15,13 +15,13 @@
 
 /* ---- QEMU's stream ---- */
 
-static void send_end_of_stream(struct engine *en)
+static void send_end_of_migration_stream(struct engine *en)
 {
 	Gantry__MigrationEnd end = GANTRY__MIGRATION_END__INIT;
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	figures.transferred_bytes = engine_channels__bytes(en);
+	figures.transferred_bytes = engine_channels__transferred_bytes(en);
 	figures.active_ms = uv_now(en->loop) - en->copying_ms;
 	figures.rounds = en->figures.rounds;
 	figures.way_bytes_per_s = engine_converge__link_rate(en);
@@ -36,13 +36,13 @@ static void send_end_of_stream(struct engine *en)
 	engine_converge__query_final_stats(en);
 }
 
-static void on_stream_ended(struct engine *en)
+static void on_outgoing_stream_ended(struct engine *en)
 {
 	if (en->state != ENGINE_SWITCHING || en->post_copy || !en->qemu_completed || en->n_ended < en->n_channels)
 		return;
-	send_end_of_stream(en);
-	engine__set_state(en, ENGINE_VERIFYING);
-	engine__report(en);
+	send_end_of_migration_stream(en);
+	engine__set_migration_state(en, ENGINE_VERIFYING);
+	engine__report_migration(en);
 }
 
 /* ---- preparing QEMU ---- */
@@ -50,14 +50,14 @@ static void on_stream_ended(struct engine *en)
 /* PAUSE: only for a migration that is not live. */
 enum { STEP_STATUS, STEP_PAUSE, STEP_BITMAPS, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_PLUG, STEP_MIGRATE };
 
-static void run_next_setup_step(struct engine *en);
+static void run_next_outgoing_setup_step(struct engine *en);
 
-static void on_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_outgoing_setup_step_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (en->state != ENGINE_PREPARING)
 		return;
 	if (rc < 0) {
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 		return;
 	}
 	if (en->step == STEP_STATUS) {
@@ -67,38 +67,42 @@ static void on_setup_step_reply(struct engine *en, int rc, json_t *ret, const st
 	if (en->step == STEP_BITMAPS)
 		en->bitmap_bits = qemu_backup_total_bitmap_bits(ret);
 	if (en->step++ == STEP_MIGRATE) {
-		engine__set_state(en, ENGINE_COPYING);
+		engine__set_migration_state(en, ENGINE_COPYING);
 		en->copying_ms = uv_now(en->loop);
-		engine__report(en);
+		engine__report_migration(en);
 		return;
 	}
-	run_next_setup_step(en);
+	run_next_outgoing_setup_step(en);
 }
 
-static void run_next_setup_step(struct engine *en)
+static void run_next_outgoing_setup_step(struct engine *en)
 {
 	switch (en->step) {
 	case STEP_STATUS:
-		engine__qmp(en, "query-status", NULL, on_setup_step_reply);
+		engine__send_qmp(en, "query-status", NULL, on_outgoing_setup_step_reply);
 		break;
 	case STEP_PAUSE:
-		engine__qmp(en, "stop", NULL, on_setup_step_reply);
+		engine__send_qmp(en, "stop", NULL, on_outgoing_setup_step_reply);
 		break;
 	case STEP_BITMAPS:
-		engine__qmp(en, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), on_setup_step_reply);
+		engine__send_qmp(en, "query-named-block-nodes", json_pack("{s:b}", "flat", 1),
+				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_CAPABILITIES:
-		engine__qmp(en, "migrate-set-capabilities", engine__qemu_capabilities(en->way), on_setup_step_reply);
+		engine__send_qmp(en, "migrate-set-capabilities", engine__migration_capabilities(en->way),
+				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
-		engine__qmp(en, "migrate-set-parameters", engine_converge__begin(en), on_setup_step_reply);
+		engine__send_qmp(en, "migrate-set-parameters", engine_converge__begin(en),
+				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_PLUG:
 		en->qemu_touched = true;
-		engine_stream__prepare(en, on_setup_step_reply);
+		engine_stream__prepare_qemu_socket(en, on_outgoing_setup_step_reply);
 		break;
 	case STEP_MIGRATE:
-		engine__qmp(en, "migrate", json_pack("{s:o}", "uri", engine_stream__uri(en)), on_setup_step_reply);
+		engine__send_qmp(en, "migrate", json_pack("{s:o}", "uri", engine_stream__migration_uri(en)),
+				 on_outgoing_setup_step_reply);
 		break;
 	}
 }
@@ -112,17 +116,17 @@ static void on_migration_blockers(struct engine *en, int rc, json_t *ret, const 
 		rc == 0 ? json_string_value(json_array_get(json_object_get(ret, "blocked-reasons"), 0)) : NULL;
 
 	if (reason && en->state < ENGINE_COPYING)
-		engine__fail(en, "QEMU cannot migrate it as it is: %.400s", reason);
+		engine__fail_migration(en, "QEMU cannot migrate it as it is: %.400s", reason);
 }
 
-static void on_open(struct engine *en)
+static void on_outgoing_migration_open(struct engine *en)
 {
-	engine__send_hello(en, en->conn, 0);
+	engine__send_migration_hello(en, en->conn, 0);
 	if (en->state == ENGINE_GREETING)
-		engine__qmp(en, "query-migrate", NULL, on_migration_blockers);
+		engine__send_qmp(en, "query-migrate", NULL, on_migration_blockers);
 }
 
-static void on_query_pci(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migration_query_pci(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	Gantry__MigrationReserve *reserve;
 	Gantry__DomainSpec spec = *en->goal->spec;
@@ -138,20 +142,20 @@ static void on_query_pci(struct engine *en, int rc, json_t *ret, const struct er
 	gantry__migration_reserve__free_unpacked(reserve, NULL);
 }
 
-static void reserve_destination(struct engine *en)
+static void request_destination_reservation(struct engine *en)
 {
 	struct err err = {0};
 
-	engine__set_state(en, ENGINE_RESERVING);
+	engine__set_migration_state(en, ENGINE_RESERVING);
 	if (engine_channels__connect(en, &err) < 0) {
-		engine__fail(en, "%s", err.text);
+		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
-	engine__report(en);
-	engine__qmp(en, "query-pci", NULL, on_query_pci);
+	engine__report_migration(en);
+	engine__send_qmp(en, "query-pci", NULL, on_migration_query_pci);
 }
 
-static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
+static void on_outgoing_migration_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
 	Gantry__MigrationEnd sent = GANTRY__MIGRATION_END__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
@@ -161,33 +165,33 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 	} else if (en->state == ENGINE_FOLLOWING) {
 		engine_post_copy__on_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
-		reserve_destination(en);
+		request_destination_reservation(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
 		/* Post-copy needs support by the destination's kernel. */
 		if (engine__can_post_copy(en) && !m->reserved->post_copy)
 			en->way = WAY_PRE_COPY;
 		engine_channels__close_unused(en);
 		if (en->n_disks) {
-			engine__set_state(en, ENGINE_MIRRORING);
-			engine_disks__begin(en);
+			engine__set_migration_state(en, ENGINE_MIRRORING);
+			engine_disks__begin_mirrors(en);
 		} else {
-			engine__set_state(en, ENGINE_PREPARING);
-			run_next_setup_step(en);
+			engine__set_migration_state(en, ENGINE_PREPARING);
+			run_next_outgoing_setup_step(en);
 		}
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE && en->state == ENGINE_VERIFYING) {
 		engine_channels__digest(en, &sent, digest);
 		if (m->complete->digest.len != sizeof(digest) ||
 		    memcmp(m->complete->digest.data, digest, sizeof(digest)) != 0) {
-			engine__fail(en, "host '%s' confirmed another image than the one that was sent",
-				     en->goal->peer_host);
+			engine__fail_migration(en, "host '%s' confirmed another image than the one that was sent",
+					       en->goal->peer_host);
 			return;
 		}
 		en->figures.total_ms = uv_now(en->loop) - en->started_ms;
-		engine__set_state(en, ENGINE_COMPLETE);
-		engine__report(en);
+		engine__set_migration_state(en, ENGINE_COMPLETE);
+		engine__report_migration(en);
 	} else {
-		engine__fail(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
-			     (int)m->body_case);
+		engine__fail_migration(en, "host '%s' sent message %d in the wrong state", en->goal->peer_host,
+				       (int)m->body_case);
 	}
 }
 
@@ -198,34 +202,35 @@ static void on_message(struct engine *en, const Gantry__MigrationMessage *m)
 static void on_migrate_continue_reply(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
-		engine__fail(en, "%s", err->text);
+		engine__fail_migration(en, "%s", err->text);
 	else if (en->state < ENGINE_FAILED)
-		engine_converge__poll(en);
+		engine_converge__poll_progress(en);
 }
 
 /* QEMU sends the rest while the leases are handed over: neither waits for the other, and the copy is complete when both
  * are done. */
-static void begin_switchover(struct engine *en)
+static void begin_migration_switchover(struct engine *en)
 {
 	if (!en->stopped_ns) /* the guest may have been paused before the migration */
 		en->stopped_ns = uv_hrtime();
 	en->leases_gone = true;
-	engine__set_state(en, ENGINE_HANDING_OVER);
-	engine__qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"), on_migrate_continue_reply);
+	engine__set_migration_state(en, ENGINE_HANDING_OVER);
+	engine__send_qmp(en, "migrate-continue", json_pack("{s:s}", "state", "pre-switchover"),
+			 on_migrate_continue_reply);
 	en->cb.on_hand_over(en->data, en);
-	engine__report(en);
+	engine__report_migration(en);
 }
 
 static void check_disk_mirrors(struct engine *en)
 {
-	if (!engine_disks__advance(en))
+	if (!engine_disks__advance_mirrors(en))
 		return;
 	if (en->disks_end) {
-		begin_switchover(en);
+		begin_migration_switchover(en);
 		return;
 	}
-	engine__set_state(en, ENGINE_PREPARING);
-	run_next_setup_step(en);
+	engine__set_migration_state(en, ENGINE_PREPARING);
+	run_next_outgoing_setup_step(en);
 }
 
 /* Post-copy: the device state is being sent, and the destination can run as soon as the log says so. */
@@ -234,8 +239,8 @@ static void on_post_copy_started(struct engine *en)
 	engine_post_copy__on_start(en);
 	if (en->state != ENGINE_SWITCHING)
 		return;
-	engine__set_state(en, ENGINE_COMPLETE);
-	engine__report(en);
+	engine__set_migration_state(en, ENGINE_COMPLETE);
+	engine__report_migration(en);
 }
 
 void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list)
@@ -251,31 +256,32 @@ void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *e
 	if (en->state != ENGINE_HANDING_OVER)
 		return;
 	if (rc < 0) {
-		engine__fail(en, "the leases could not be handed over: %s", err ? err->text : strerror(-rc));
+		engine__fail_migration(en, "the leases could not be handed over: %s", err ? err->text : strerror(-rc));
 		return;
 	}
 	stopped.stopped_at_ms = clock_wall_ms();
 	stopped.rounds = en->figures.rounds;
 	stopped.paused_us = (uint32_t)((uv_hrtime() - en->stopped_ns) / 1000);
 	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);
-	engine__set_state(en, ENGINE_SWITCHING);
-	engine__report(en);
+	engine__set_migration_state(en, ENGINE_SWITCHING);
+	engine__report_migration(en);
 	if (en->post_copy)
 		on_post_copy_started(en);
 	else
-		on_stream_ended(en);
+		on_outgoing_stream_ended(en);
 }
 
 /* ---- events and progress ---- */
 
-static void on_failure_details(struct engine *en, int rc, json_t *ret, const struct err *err)
+static void on_migration_failure_details(struct engine *en, int rc, json_t *ret, const struct err *err)
 {
 	const char *desc = rc < 0 ? err->text : json_string_value(json_object_get(ret, "error-desc"));
 
-	engine__fail(en, "QEMU's migration failed on host '%s': %s", en->host, desc ? desc : "no reason given");
+	engine__fail_migration(en, "QEMU's migration failed on host '%s': %s", en->host,
+			       desc ? desc : "no reason given");
 }
 
-static void on_qemu_event(struct engine *en, const char *event, json_t *event_data)
+static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
@@ -283,67 +289,67 @@ static void on_qemu_event(struct engine *en, const char *event, json_t *event_da
 	check_disk_mirrors(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
-		engine_converge__on_stop(en);
+		engine_converge__on_guest_stop(en);
 	}
 	if (!strcmp(event, "MIGRATION_PASS") && en->state == ENGINE_COPYING)
-		engine_converge__on_round(en);
+		engine_converge__on_precopy_round(en);
 	/* From the hand-over on only a decision may resume this guest: if QEMU resumes it, it is paused again. */
 	if (!strcmp(event, "RESUME") && en->leases_gone && (en->state <= ENGINE_FAILED || en->committed))
-		engine__qmp(en, "stop", NULL, NULL);
+		engine__send_qmp(en, "stop", NULL, NULL);
 	if (strcmp(event, "MIGRATION") != 0)
 		return;
 	if (!strcmp(status, "pre-switchover") && en->state <= ENGINE_COPYING) {
 		if (en->state == ENGINE_PREPARING) /* the answer to `migrate` is still missing */
-			engine__set_state(en, ENGINE_COPYING);
+			engine__set_migration_state(en, ENGINE_COPYING);
 		if (en->n_disks)
-			engine_disks__end(en);
+			engine_disks__end_mirrors(en);
 		else
-			begin_switchover(en);
+			begin_migration_switchover(en);
 	} else if (!strcmp(status, "completed")) {
 		if (en->post_copy) {
 			engine_converge__completed(en);
 			return;
 		}
 		en->qemu_completed = true;
-		on_stream_ended(en);
+		on_outgoing_stream_ended(en);
 	} else if (!strcmp(status, "postcopy-active") &&
 		   (en->state == ENGINE_HANDING_OVER || en->state == ENGINE_SWITCHING)) {
 		on_post_copy_started(en);
 	} else if (!strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__drop_connections(en, "QEMU has lost its stream");
+		engine__drop_peer_connections(en, "QEMU has lost its stream");
 	} else if ((!strcmp(status, "failed") || !strcmp(status, "cancelled")) && alive) {
-		engine__qmp(en, "query-migrate", NULL, on_failure_details);
+		engine__send_qmp(en, "query-migrate", NULL, on_migration_failure_details);
 	}
 }
 
 /* ---- the end ---- */
 
-static void on_source_recovered(void *data, int rc, const struct err *err)
+static void on_source_rollback_done(void *data, int rc, const struct err *err)
 {
 	struct engine *en = data;
 
 	en->rescue = NULL;
-	engine__schedule_finish(en, rc, err);
+	engine__schedule_migration_end(en, rc, err);
 }
 
-static void apply_commit_or_abort(struct engine *en, bool commit)
+static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 {
 	struct err err = {0};
 
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
-	engine__record_decision(en, commit);
+	engine__record_commit_or_abort(en, commit);
 	if (!en->committed && en->qemu && en->qemu_touched) {
 		en->rescue = source_recovery_start(en->loop, en->qemu, en->was_paused, en->post_copy,
-						   on_source_recovered, en);
+						   on_source_rollback_done, en);
 		return;
 	}
 	if (!en->committed && !en->qemu)
 		err_set(&err, ESRCH, "QEMU of the source has ended");
-	engine__schedule_finish(en, err.text[0] ? -ESRCH : 0, &err);
+	engine__schedule_migration_end(en, err.text[0] ? -ESRCH : 0, &err);
 }
 
-int engine_recover_source(uv_loop_t *loop, struct qemu_process *qemu,
-			  void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
+int engine_recover_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+				    void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
 {
 	if (!qemu_process_alive(qemu))
 		return err_set(err, ESRCH, "QEMU of the source has ended");
@@ -351,33 +357,33 @@ int engine_recover_source(uv_loop_t *loop, struct qemu_process *qemu,
 	return 0;
 }
 
-static void on_tick(struct engine *en)
+static void on_outgoing_migration_tick(struct engine *en)
 {
 	engine_post_copy__tick(en);
 	engine_channels__tick(en);
-	engine_disks__tick(en);
+	engine_disks__poll_mirrors(en);
 	check_disk_mirrors(en);
 	engine_converge__tick(en);
 }
 
 static const struct engine_side source = {
-	.on_open = on_open,
-	.on_message = on_message,
-	.on_event = on_qemu_event,
-	.on_tick = on_tick,
-	.on_ended = on_stream_ended,
-	.decide = apply_commit_or_abort,
+	.on_open = on_outgoing_migration_open,
+	.on_message = on_outgoing_migration_message,
+	.on_event = on_outgoing_qemu_event,
+	.on_tick = on_outgoing_migration_tick,
+	.on_ended = on_outgoing_stream_ended,
+	.decide = commit_or_abort_outgoing_migration,
 };
 
-int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
-			const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err)
+int engine_source_start_migration(uv_loop_t *loop, const struct engine_options *o, struct qemu_process *qemu,
+				  const struct engine_callbacks *cb, void *data, struct engine **ret, struct err *err)
 {
 	struct engine *en;
 	int rc;
 
 	if (!qemu_process_qmp(qemu))
 		return err_set(err, ENOTCONN, "domain '%s': QEMU does not answer", o->goal->spec->name);
-	en = engine__new(&source, loop, o, cb, data);
+	en = engine__new_migration(&source, loop, o, cb, data);
 	en->qemu = qemu;
 	if (o->follow) {
 		en->post_copy = en->leases_gone = true;
@@ -386,9 +392,9 @@ int engine_source_start(uv_loop_t *loop, const struct engine_options *o, struct 
 		return 0;
 	}
 	engine_disks__init(en);
-	rc = engine__connect(en, err);
+	rc = engine__connect_to_destination(en, err);
 	if (rc < 0) {
-		engine_free(en);
+		engine_free_migration(en);
 		return rc;
 	}
 	*ret = en;

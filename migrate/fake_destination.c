@@ -83,7 +83,7 @@ static void send_return_path_message(struct fake_destination *s, uint16_t type, 
 }
 
 /* One bit per page, rounded up to 64: all pages have arrived. */
-static int send_received_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len, struct err *err)
+static int send_received_pages_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len, struct err *err)
 {
 	char name[UINT8_MAX + 1] = "";
 	uint64_t bytes, size, end = htobe64(BITMAP_END);
@@ -106,7 +106,7 @@ static int send_received_bitmap(struct fake_destination *s, const uint8_t *named
 	return 0;
 }
 
-static int handle_stream_commands(struct fake_destination *s, struct err *err)
+static int handle_migration_stream_commands(struct fake_destination *s, struct err *err)
 {
 	const uint32_t resumed = htobe32(RESUMED_VALUE), well = 0;
 	int rc = 0;
@@ -125,7 +125,7 @@ static int handle_stream_commands(struct fake_destination *s, struct err *err)
 			send_return_path_message(s, REPLY_RESUMED, &resumed, sizeof(resumed));
 			send_return_path_message(s, REPLY_OVER, &well, sizeof(well));
 		} else {
-			rc = send_received_bitmap(s, data + HEAD_BYTES, len, err);
+			rc = send_received_pages_bitmap(s, data + HEAD_BYTES, len, err);
 		}
 		buf_consume(&s->in, (size_t)HEAD_BYTES + len);
 	}
@@ -142,7 +142,7 @@ int fake_destination_serve(struct fake_destination *s, struct err *err)
 		if (s->resumed)
 			continue;
 		buf_append(&s->in, piece, (size_t)n);
-		rc = handle_stream_commands(s, err);
+		rc = handle_migration_stream_commands(s, err);
 	}
 	while (s->out.len && (n = send(s->fd, s->out.data, s->out.len, MSG_DONTWAIT | MSG_NOSIGNAL)) > 0)
 		buf_consume(&s->out, (size_t)n);

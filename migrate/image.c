@@ -46,7 +46,7 @@ static uint64_t get_be(const uint8_t *in, int bytes)
 	return value;
 }
 
-static void record_pack(const struct record *r, uint8_t out[HEAD_BYTES])
+static void pack_image_record_header(const struct record *r, uint8_t out[HEAD_BYTES])
 {
 	put_be(out, r->kind, 4);
 	put_be(out + 4, r->coding, 4);
@@ -58,7 +58,7 @@ static void record_pack(const struct record *r, uint8_t out[HEAD_BYTES])
 }
 
 /* Returns false if these bytes are no valid head. */
-static bool record_unpack(const uint8_t in[HEAD_BYTES], struct record *ret)
+static bool unpack_image_record_header(const uint8_t in[HEAD_BYTES], struct record *ret)
 {
 	*ret = (struct record){
 		.kind = (uint32_t)get_be(in, 4),
@@ -71,7 +71,7 @@ static bool record_unpack(const uint8_t in[HEAD_BYTES], struct record *ret)
 	return get_be(in + 28, 4) == stream_crc32c(in, 28);
 }
 
-static EVP_MD_CTX *digest_new(void)
+static EVP_MD_CTX *saved_image_digest_new(void)
 {
 	EVP_MD_CTX *md = EVP_MD_CTX_new();
 
@@ -82,13 +82,13 @@ static EVP_MD_CTX *digest_new(void)
 
 /* The heads contain the checksums of what follows them: so the digest covers everything without the cost of hashing it
  * twice. */
-static void digest_add(EVP_MD_CTX *md, const uint8_t head[HEAD_BYTES])
+static void saved_image_digest_add(EVP_MD_CTX *md, const uint8_t head[HEAD_BYTES])
 {
 	if (EVP_DigestUpdate(md, head, HEAD_BYTES) != 1)
 		abort();
 }
 
-static void digest_end(EVP_MD_CTX *md, uint8_t ret[DIGEST_BYTES])
+static void saved_image_digest_end(EVP_MD_CTX *md, uint8_t ret[DIGEST_BYTES])
 {
 	unsigned int len = 0;
 
@@ -108,15 +108,15 @@ struct image_writer {
 	uint64_t chunks, bytes;
 };
 
-static int write_record(struct image_writer *w, struct record *r, const void *bytes, struct err *err)
+static int write_saved_image_record(struct image_writer *w, struct record *r, const void *bytes, struct err *err)
 {
 	uint8_t head[HEAD_BYTES];
 	int rc;
 
 	r->crc32c = stream_crc32c(bytes, r->stored);
-	record_pack(r, head);
+	pack_image_record_header(r, head);
 	if (r->kind != KIND_END)
-		digest_add(w->md, head);
+		saved_image_digest_add(w->md, head);
 	rc = w->write(w->data, head, sizeof(head), err);
 	return rc < 0 ? rc : w->write(w->data, bytes, r->stored, err);
 }
@@ -138,7 +138,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 	w = mem_alloc(sizeof(*w));
 	w->write = write;
 	w->data = data;
-	w->md = digest_new();
+	w->md = saved_image_digest_new();
 	if (compress) {
 		w->zstd = ZSTD_createCCtx();
 		if (!w->zstd)
@@ -150,7 +150,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 	put_be(start + MAGIC_BYTES, IMAGE_VERSION, 4);
 	rc = write(data, start, sizeof(start), err);
 	if (rc == 0)
-		rc = write_record(w, &r, packed.data, err);
+		rc = write_saved_image_record(w, &r, packed.data, err);
 	buf_free(&packed);
 	if (rc < 0) {
 		image_writer_free(w);
@@ -162,7 +162,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 
 /* Returns true if w->packed is worth it. After chunks that gained nothing compression pauses for a while: most guests
  * have long runs of both kinds. */
-static bool try_compress_chunk(struct image_writer *w, const void *bytes, struct record *r)
+static bool try_compress_image_chunk(struct image_writer *w, const void *bytes, struct record *r)
 {
 	size_t most = r->length - r->length / GAIN_PART, n;
 
@@ -193,7 +193,7 @@ int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len
 	int rc;
 
 	assert(len > 0 && len <= LIMIT_IMAGE_RECORD_BYTES);
-	rc = write_record(w, &r, try_compress_chunk(w, bytes, &r) ? w->packed : bytes, err);
+	rc = write_saved_image_record(w, &r, try_compress_image_chunk(w, bytes, &r) ? w->packed : bytes, err);
 	if (rc < 0)
 		return rc;
 	w->chunks++;
@@ -209,13 +209,13 @@ int image_writer_end(struct image_writer *w, struct err *err)
 	struct buf packed = {0};
 	int rc;
 
-	digest_end(w->md, digest);
+	saved_image_digest_end(w->md, digest);
 	end.chunks = w->chunks;
 	end.bytes = w->bytes;
 	end.digest = (ProtobufCBinaryData){.data = digest, .len = sizeof(digest)};
 	pb_pack(&end, &packed);
 	r.length = r.stored = (uint32_t)packed.len;
-	rc = write_record(w, &r, packed.data, err);
+	rc = write_saved_image_record(w, &r, packed.data, err);
 	buf_free(&packed);
 	return rc;
 }
@@ -243,7 +243,7 @@ struct image_reader {
 	uint64_t chunks, bytes;
 };
 
-static int set_corrupt_error(const struct image_reader *r, struct err *err, const char *what)
+static int set_corrupt_image_error(const struct image_reader *r, struct err *err, const char *what)
 {
 	if (!r->header)
 		return err_set(err, EBADMSG, "the image is damaged at byte %" PRIu64 ", in its header: %s", r->at,
@@ -253,7 +253,7 @@ static int set_corrupt_error(const struct image_reader *r, struct err *err, cons
 }
 
 /* Returns how much was read, up to len. */
-static ssize_t read_up_to(struct image_reader *r, void *into, size_t len, struct err *err)
+static ssize_t read_saved_image_bytes(struct image_reader *r, void *into, size_t len, struct err *err)
 {
 	size_t done = 0;
 
@@ -271,59 +271,60 @@ static ssize_t read_up_to(struct image_reader *r, void *into, size_t len, struct
 }
 
 /* The values of a head are checked for plausibility. */
-static int check_record(const struct image_reader *r, const struct record *rec, struct err *err)
+static int check_saved_image_record(const struct image_reader *r, const struct record *rec, struct err *err)
 {
 	char text[96];
 
 	if (!r->header && rec->kind != KIND_HEAD)
-		return set_corrupt_error(r, err, "another record is in its place");
+		return set_corrupt_image_error(r, err, "another record is in its place");
 	if (r->header && rec->kind != KIND_DATA && rec->kind != KIND_END)
-		return set_corrupt_error(r, err, "a record of an unknown kind");
+		return set_corrupt_image_error(r, err, "a record of an unknown kind");
 	if (rec->number != (r->header ? r->chunks + 1 : 0)) {
 		snprintf(text, sizeof(text), "chunk %" PRIu64 " is in its place", rec->number);
-		return set_corrupt_error(r, err, text);
+		return set_corrupt_image_error(r, err, text);
 	}
 	if (rec->length == 0 || rec->length > LIMIT_IMAGE_RECORD_BYTES || rec->stored == 0 ||
 	    rec->stored > rec->length || rec->coding > CODING_ZSTD ||
 	    (rec->coding == CODING_NONE && rec->stored != rec->length) || (rec->coding && rec->kind != KIND_DATA))
-		return set_corrupt_error(r, err, "its lengths are invalid");
+		return set_corrupt_image_error(r, err, "its lengths are invalid");
 	return 0;
 }
 
 /* Reads one record, checks it, and leaves it in r->stored. */
-static int read_record(struct image_reader *r, struct record *ret, uint8_t head[HEAD_BYTES], struct err *err)
+static int read_saved_image_record(struct image_reader *r, struct record *ret, uint8_t head[HEAD_BYTES],
+				   struct err *err)
 {
 	ssize_t n;
 	int rc;
 
 	r->at = r->offset;
-	n = read_up_to(r, head, HEAD_BYTES, err);
+	n = read_saved_image_bytes(r, head, HEAD_BYTES, err);
 	if (n < 0)
 		return (int)n;
 	if (n == 0)
-		return set_corrupt_error(r, err, "the file ends here, without the record that ends an image");
+		return set_corrupt_image_error(r, err, "the file ends here, without the record that ends an image");
 	if (n < HEAD_BYTES)
-		return set_corrupt_error(r, err, "the file ends in the middle of it");
-	if (!record_unpack(head, ret))
-		return set_corrupt_error(r, err, "the checksum of its head is wrong");
-	rc = check_record(r, ret, err);
+		return set_corrupt_image_error(r, err, "the file ends in the middle of it");
+	if (!unpack_image_record_header(head, ret))
+		return set_corrupt_image_error(r, err, "the checksum of its head is wrong");
+	rc = check_saved_image_record(r, ret, err);
 	if (rc < 0)
 		return rc;
 	r->stored.len = 0;
-	n = read_up_to(r, buf_reserve(&r->stored, ret->stored), ret->stored, err);
+	n = read_saved_image_bytes(r, buf_reserve(&r->stored, ret->stored), ret->stored, err);
 	if (n < 0)
 		return (int)n;
 	if ((size_t)n < ret->stored)
-		return set_corrupt_error(r, err, "the file ends in the middle of it");
+		return set_corrupt_image_error(r, err, "the file ends in the middle of it");
 	if (stream_crc32c(r->stored.data, ret->stored) != ret->crc32c)
-		return set_corrupt_error(r, err, "its checksum (crc32c) is wrong");
+		return set_corrupt_image_error(r, err, "its checksum (crc32c) is wrong");
 	return 0;
 }
 
-static int read_file_magic(struct image_reader *r, struct err *err)
+static int read_saved_image_magic(struct image_reader *r, struct err *err)
 {
 	uint8_t start[START_BYTES];
-	ssize_t n = read_up_to(r, start, sizeof(start), err);
+	ssize_t n = read_saved_image_bytes(r, start, sizeof(start), err);
 	uint32_t version;
 
 	if (n < 0)
@@ -339,17 +340,17 @@ static int read_file_magic(struct image_reader *r, struct err *err)
 	return 0;
 }
 
-static int read_header(struct image_reader *r, struct err *err)
+static int read_saved_image_header(struct image_reader *r, struct err *err)
 {
 	uint8_t head[HEAD_BYTES];
 	struct record rec;
-	int rc = read_file_magic(r, err);
+	int rc = read_saved_image_magic(r, err);
 
 	if (rc == 0)
-		rc = read_record(r, &rec, head, err);
+		rc = read_saved_image_record(r, &rec, head, err);
 	if (rc < 0)
 		return rc;
-	digest_add(r->md, head);
+	saved_image_digest_add(r->md, head);
 	r->header = gantry__image_header__unpack(NULL, rec.length, r->stored.data);
 	if (!r->header || !r->header->spec)
 		return err_set(err, EBADMSG, "the image's header names no domain");
@@ -363,8 +364,8 @@ int image_reader_new(image_read_fn read, void *data, struct image_reader **ret, 
 
 	r->read = read;
 	r->data = data;
-	r->md = digest_new();
-	rc = read_header(r, err);
+	r->md = saved_image_digest_new();
+	rc = read_saved_image_header(r, err);
 	if (rc < 0) {
 		image_reader_free(r);
 		return rc;
@@ -378,28 +379,28 @@ const Gantry__ImageHeader *image_reader_header(const struct image_reader *r)
 	return r->header;
 }
 
-static int read_trailer(struct image_reader *r, const struct record *rec, struct err *err)
+static int read_saved_image_trailer(struct image_reader *r, const struct record *rec, struct err *err)
 {
 	Gantry__ImageEnd *end = gantry__image_end__unpack(NULL, rec->length, r->stored.data);
 	uint8_t digest[DIGEST_BYTES], more;
 	bool same;
 	ssize_t n;
 
-	digest_end(r->md, digest);
+	saved_image_digest_end(r->md, digest);
 	same = end && end->chunks == r->chunks && end->bytes == r->bytes && end->digest.len == sizeof(digest) &&
 	       memcmp(end->digest.data, digest, sizeof(digest)) == 0;
 	if (end)
 		gantry__image_end__free_unpacked(end, NULL);
 	if (!same)
-		return set_corrupt_error(r, err, "the data before the end differ from what was written (digest)");
+		return set_corrupt_image_error(r, err, "the data before the end differ from what was written (digest)");
 	r->at = r->offset;
-	n = read_up_to(r, &more, 1, err);
+	n = read_saved_image_bytes(r, &more, 1, err);
 	if (n < 0)
 		return (int)n;
-	return n ? set_corrupt_error(r, err, "there are data after the end") : 0;
+	return n ? set_corrupt_image_error(r, err, "there are data after the end") : 0;
 }
 
-static int decompress_chunk(struct image_reader *r, const struct record *rec, struct err *err)
+static int decompress_saved_image_chunk(struct image_reader *r, const struct record *rec, struct err *err)
 {
 	if (!r->zstd)
 		r->zstd = ZSTD_createDCtx();
@@ -408,25 +409,25 @@ static int decompress_chunk(struct image_reader *r, const struct record *rec, st
 	r->unpacked.len = 0;
 	if (ZSTD_decompressDCtx(r->zstd, buf_reserve(&r->unpacked, rec->length), rec->length, r->stored.data,
 				rec->stored) != rec->length)
-		return set_corrupt_error(r, err, "it cannot be decompressed");
+		return set_corrupt_image_error(r, err, "it cannot be decompressed");
 	return 0;
 }
 
-int image_reader_next(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err)
+int image_reader_next_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err)
 {
 	uint8_t head[HEAD_BYTES];
 	struct record rec;
-	int rc = read_record(r, &rec, head, err);
+	int rc = read_saved_image_record(r, &rec, head, err);
 
 	if (rc < 0)
 		return rc;
 	if (rec.kind == KIND_END)
-		return read_trailer(r, &rec, err);
-	rc = rec.coding == CODING_ZSTD ? decompress_chunk(r, &rec, err) : 0;
+		return read_saved_image_trailer(r, &rec, err);
+	rc = rec.coding == CODING_ZSTD ? decompress_saved_image_chunk(r, &rec, err) : 0;
 	if (rc < 0)
 		return rc;
 	*ret = rec.coding == CODING_ZSTD ? r->unpacked.data : r->stored.data;
-	digest_add(r->md, head);
+	saved_image_digest_add(r->md, head);
 	r->chunks++;
 	r->bytes += rec.length;
 	*ret_len = rec.length;

@@ -47,7 +47,7 @@ int image_reader_new(image_read_fn read, void *data, struct image_reader **ret, 
 const Gantry__ImageHeader *image_reader_header(const struct image_reader *r);
 /* Reads and checks the next chunk: 1, and *ret is valid until the next call. 0: the end of a valid image. -EBADMSG: it
  * is damaged; otherwise the errors of read(). After an error it must not be called again. */
-int image_reader_next(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err);
+int image_reader_next_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err);
 /* What was read so far: chunks, and bytes of the guest's stream. */
 uint64_t image_reader_chunk_count(const struct image_reader *r);
 uint64_t image_reader_bytes(const struct image_reader *r);

@@ -6,12 +6,12 @@
 #define MEMORY_LEAST_MS 250
 #define MEMORY_WINDOW_MS 1000
 
-static uint64_t processed_bytes(const struct pace_sample *s)
+static uint64_t migration_processed_bytes(const struct pace_sample *s)
 {
 	return s->data_bytes + s->zero_bytes;
 }
 
-static void update_data_rate(struct pace *p, const struct pace_sample *s)
+static void update_migration_data_rate(struct pace *p, const struct pace_sample *s)
 {
 	const struct pace_sample *since = &p->data_since;
 	uint64_t zeros = s->zero_bytes - since->zero_bytes, bytes = s->sent_bytes - since->sent_bytes,
@@ -33,14 +33,15 @@ static void update_data_rate(struct pace *p, const struct pace_sample *s)
 
 /* By the clock, because QEMU's search for pages to send counts too. QEMU may prepare for seconds before its first page:
  * that does not count. */
-static void update_memory_rate(struct pace *p, const struct pace_sample *s)
+static void update_migration_memory_rate(struct pace *p, const struct pace_sample *s)
 {
 	struct pace_sample *since = p->memory_since;
-	uint64_t ms = s->elapsed_ms - since[0].elapsed_ms, bytes = processed_bytes(s) - processed_bytes(&since[0]);
+	uint64_t ms = s->elapsed_ms - since[0].elapsed_ms,
+		 bytes = migration_processed_bytes(s) - migration_processed_bytes(&since[0]);
 
-	if (!processed_bytes(s) || p->first_round_over)
+	if (!migration_processed_bytes(s) || p->first_round_over)
 		return;
-	if (!processed_bytes(&since[0])) {
+	if (!migration_processed_bytes(&since[0])) {
 		since[0] = since[1] = *s;
 		return;
 	}
@@ -53,8 +54,8 @@ static void update_memory_rate(struct pace *p, const struct pace_sample *s)
 	}
 }
 
-void pace_add_sample(struct pace *p, const struct pace_sample *s)
+void pace_add_migration_sample(struct pace *p, const struct pace_sample *s)
 {
-	update_data_rate(p, s);
-	update_memory_rate(p, s);
+	update_migration_data_rate(p, s);
+	update_migration_memory_rate(p, s);
 }

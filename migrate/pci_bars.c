@@ -30,7 +30,7 @@ static json_t *get_pci_bridge(json_t *device, const char *key)
 	return json_object_get(json_object_get(device, "pci_bridge"), key);
 }
 
-static void read_device_bars(json_t *device, Gantry__MigrationReserve *reserve)
+static void read_pci_device_bars(json_t *device, Gantry__MigrationReserve *reserve)
 {
 	json_t *region;
 	size_t i;
@@ -58,20 +58,20 @@ void pci_bars_read(json_t *buses, Gantry__MigrationReserve *reserve)
 	size_t i, k;
 
 	json_array_foreach (json_object_get(json_array_get(buses, 0), "devices"), i, device) {
-		read_device_bars(device, reserve);
+		read_pci_device_bars(device, reserve);
 		json_array_foreach (get_pci_bridge(device, "devices"), k, behind)
-			read_device_bars(behind, reserve);
+			read_pci_device_bars(behind, reserve);
 	}
 }
 
-static void write_register(json_t *commands, uint32_t function, uint32_t offset, uint32_t value)
+static void append_pci_config_write(json_t *commands, uint32_t function, uint32_t offset, uint32_t value)
 {
 	json_array_append_new(commands,
 			      json_sprintf("o/w %#x %#x", PORT_ADDRESS, ADDRESS_ENABLE | function << 8 | offset));
 	json_array_append_new(commands, json_sprintf("o/w %#x %#x", PORT_DATA, value));
 }
 
-static bool is_valid_bar(const Gantry__MigrationBar *bar)
+static bool is_valid_pci_bar(const Gantry__MigrationBar *bar)
 {
 	bool wide = bar->address > UINT32_MAX; /* takes the next register too */
 	bool covers_ports = bar->address <= PORT_DATA && bar->address + PORTS_MOST > PORT_ADDRESS;
@@ -87,21 +87,21 @@ json_t *pci_bars_map_commands(const Gantry__MigrationReserve *reserve)
 	uint32_t decodes = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (!is_valid_bar(reserve->bars[i]))
+		if (!is_valid_pci_bar(reserve->bars[i]))
 			return commands;
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__MigrationBar *bar = reserve->bars[i];
 		uint32_t offset = REGISTER_BAR0 + 4 * bar->number;
 
-		write_register(commands, bar->function, offset, (uint32_t)bar->address);
+		append_pci_config_write(commands, bar->function, offset, (uint32_t)bar->address);
 		if (bar->address > UINT32_MAX)
-			write_register(commands, bar->function, offset + 4, (uint32_t)(bar->address >> 32));
+			append_pci_config_write(commands, bar->function, offset + 4, (uint32_t)(bar->address >> 32));
 		decodes |= bar->io ? COMMAND_IO : COMMAND_MEMORY;
 		if (i + 1 < n && reserve->bars[i + 1]->function == bar->function)
 			continue;
 		if (bar->secondary_bus) /* also its subordinate bus */
-			write_register(commands, bar->function, REGISTER_BUSES, bar->secondary_bus * 0x10100);
-		write_register(commands, bar->function, REGISTER_COMMAND, decodes | COMMAND_MASTER);
+			append_pci_config_write(commands, bar->function, REGISTER_BUSES, bar->secondary_bus * 0x10100);
+		append_pci_config_write(commands, bar->function, REGISTER_COMMAND, decodes | COMMAND_MASTER);
 		decodes = 0;
 	}
 	return commands;

@@ -22,7 +22,7 @@ struct play {
 };
 
 /* Returns the memory written since QEMU last scanned the guest. */
-static double dirtied_bytes(const struct play *p)
+static double simulated_dirtied_bytes(const struct play *p)
 {
 	if (p->in->offline)
 		return 0;
@@ -46,15 +46,15 @@ static void simulate_convergence_check(struct play *p, struct convergence *c)
 		p->slowed = THROTTLE_FIRST;
 }
 
-static double current_transfer_rate(const struct play *p)
+static double simulated_transfer_rate(const struct play *p)
 {
 	return p->round == 1 ? p->first_rate : p->rate;
 }
 
 /* Continues to the end of the round or to the next check, whichever comes first. */
-static void advance_simulation(struct play *p)
+static void advance_migration_simulation(struct play *p)
 {
-	double rate = current_transfer_rate(p), limit = p->rate * (double)p->reply.limit_ms,
+	double rate = simulated_transfer_rate(p), limit = p->rate * (double)p->reply.limit_ms,
 	       takes = fmin(fmax(p->left - limit, 0) / rate, POLL_MS);
 
 	p->now_ms += takes;
@@ -62,7 +62,7 @@ static void advance_simulation(struct play *p)
 	p->left -= takes * rate;
 	if (p->left > limit + 1)
 		return;
-	p->left += dirtied_bytes(p);
+	p->left += simulated_dirtied_bytes(p);
 	p->round_ms = 0;
 	p->round++;
 	if (p->slowed > 0 && p->round % 2 == 0)
@@ -70,10 +70,11 @@ static void advance_simulation(struct play *p)
 	p->ended = p->left <= limit + 1;
 }
 
-static void finish_prediction(const struct play *p, const struct convergence *c, Gantry__MigrationPrediction *ret)
+static void finish_migration_prediction(const struct play *p, const struct convergence *c,
+					Gantry__MigrationPrediction *ret)
 {
 	bool post_copy = p->reply.action == CONVERGENCE_POST_COPY;
-	double rest_ms = p->left / current_transfer_rate(p) + (post_copy ? dirtied_bytes(p) / p->rate : 0);
+	double rest_ms = p->left / simulated_transfer_rate(p) + (post_copy ? simulated_dirtied_bytes(p) / p->rate : 0);
 
 	ret->rounds = p->round;
 	ret->completes = p->ended || post_copy;
@@ -111,8 +112,8 @@ Gantry__MigrationPrediction *prediction_simulate_migration(const struct predicti
 			pb_set_string(&ret->text, p.reply.text);
 		if (p.reply.action == CONVERGENCE_POST_COPY || p.reply.action == CONVERGENCE_GIVE_UP)
 			break;
-		advance_simulation(&p);
+		advance_migration_simulation(&p);
 	}
-	finish_prediction(&p, &c, ret);
+	finish_migration_prediction(&p, &c, ret);
 	return ret;
 }

@@ -45,7 +45,7 @@ static int tcp_window_bytes(int fd, int least)
 	return bytes > WINDOW_MAX_BYTES ? WINDOW_MAX_BYTES : bytes > (uint64_t)least ? (int)bytes : least;
 }
 
-void qemu_channel_set_window(int fd)
+void qemu_channel_set_tcp_window(int fd)
 {
 	int bytes = tcp_window_bytes(fd, LIMIT_MIGRATION_SOCKET_BYTES);
 

@@ -17,7 +17,7 @@
 void qemu_channel_set_send_buffer(int fd, bool much);
 /* Sizes a TCP connection by its round-trip time: by default the kernel lets tens of MiB queue up if QEMU reads more
  * slowly than the network delivers. */
-void qemu_channel_set_window(int fd);
+void qemu_channel_set_tcp_window(int fd);
 /* Makes space for several batches on the receiving side. Not for a stream of empty pages, which take long to read. */
 void qemu_channel_grow_recv_buffer(int fd);
 /* Makes a TCP connection wake its reader only for large batches if that is wanted and at least one batch has arrived

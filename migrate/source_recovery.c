@@ -71,7 +71,7 @@ static void source_recovery_unref(struct rescue *r)
 	free(r);
 }
 
-static void on_tick_closed(uv_handle_t *handle)
+static void on_source_recovery_timer_closed(uv_handle_t *handle)
 {
 	source_recovery_unref(handle->data);
 }
@@ -100,7 +100,7 @@ static void source_recovery_end(struct rescue *r, int rc, const struct err *err)
 		return;
 	r->closing = true;
 	resume_migration_thread(r);
-	uv_close((uv_handle_t *)&r->tick, on_tick_closed);
+	uv_close((uv_handle_t *)&r->tick, on_source_recovery_timer_closed);
 	if (cb)
 		cb(r->data, rc, err ? err : &none);
 }
@@ -116,7 +116,7 @@ void source_recovery_cancel(struct rescue *r)
 
 /* ---- the stream ---- */
 
-static bool is_channel_address(const struct sockaddr_storage *address, socklen_t len)
+static bool is_migration_channel_address(const struct sockaddr_storage *address, socklen_t len)
 {
 	const struct sockaddr_un *local = (const struct sockaddr_un *)address;
 	char text[sizeof(local->sun_path) + 1] = "";
@@ -138,24 +138,24 @@ static bool is_migration_socket(int fd)
 	struct sockaddr_storage address = {0};
 	socklen_t len = sizeof(address);
 
-	if (getsockname(fd, (struct sockaddr *)&address, &len) == 0 && is_channel_address(&address, len))
+	if (getsockname(fd, (struct sockaddr *)&address, &len) == 0 && is_migration_channel_address(&address, len))
 		return true;
 	len = sizeof(address);
-	return getpeername(fd, (struct sockaddr *)&address, &len) == 0 && is_channel_address(&address, len);
+	return getpeername(fd, (struct sockaddr *)&address, &len) == 0 && is_migration_channel_address(&address, len);
 }
 
 /* ---- reading the stream ---- */
 
 /* If nobody reads the stream it is full, and QEMU is blocked in a write, perhaps while it holds its lock: QMP does not
  * work then. So the stream is read and discarded, through the copies of our ends that QEMU has. */
-static bool drain_socket(int fd, void *data)
+static bool drain_migration_socket(int fd, void *data)
 {
 	struct sockaddr_storage address = {0};
 	socklen_t len = sizeof(address);
 	char waste[RESCUE_READ_BYTES];
 
 	if (getsockname(fd, (struct sockaddr *)&address, &len) < 0 || address.ss_family != AF_UNIX ||
-	    !is_channel_address(&address, len))
+	    !is_migration_channel_address(&address, len))
 		return false;
 	for (int i = 0; i < RESCUE_READS_MAX && recv(fd, waste, sizeof(waste), MSG_DONTWAIT) > 0;)
 		i++;
@@ -169,7 +169,7 @@ static bool drain_migration_stream(struct rescue *r)
 	bool read = false;
 
 	if (!r->migration_over)
-		(void)qemu_process_find_socket(r->qemu, drain_socket, &read);
+		(void)qemu_process_find_socket(r->qemu, drain_migration_socket, &read);
 	if (r->fake_destination)
 		(void)fake_destination_serve(r->fake_destination, &r->error);
 	return read || r->fake_destination;
@@ -179,17 +179,17 @@ static bool drain_migration_stream(struct rescue *r)
 
 /* shutdown() works on the connection, whoever holds it: QEMU's stream ends as if the peer had gone. All of them are
  * cut. */
-static bool shut_down_socket(int fd, void *data)
+static bool shut_down_migration_socket(int fd, void *data)
 {
 	if (is_migration_socket(fd) && shutdown(fd, SHUT_RDWR) == 0)
 		*(bool *)data = true;
 	return false;
 }
 
-static int shut_down_via_pidfd(struct qemu_process *qemu)
+static int shut_down_socket_via_pidfd(struct qemu_process *qemu)
 {
 	bool cut = false;
-	int rc = qemu_process_find_socket(qemu, shut_down_socket, &cut);
+	int rc = qemu_process_find_socket(qemu, shut_down_migration_socket, &cut);
 
 	return cut ? 0 : rc;
 }
@@ -205,7 +205,7 @@ static void yank_migration_stream(struct rescue *r)
 				     NULL);
 	if (rc < 0) {
 		r->cuts = RESCUE_CUTS_MAX;
-		rc = shut_down_via_pidfd(r->qemu);
+		rc = shut_down_socket_via_pidfd(r->qemu);
 	}
 	if (rc < 0)
 		err_set(&r->error, -rc, "the stalled migration stream of QEMU (pid %d) cannot be cut: %s",
@@ -214,9 +214,9 @@ static void yank_migration_stream(struct rescue *r)
 
 /* ---- QMP ---- */
 
-static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err);
+static void on_source_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err);
 
-static bool track_pending_query(struct rescue *r, enum rescue_query query, int rc)
+static bool track_pending_qmp_query(struct rescue *r, enum rescue_query query, int rc)
 {
 	if (rc < 0)
 		return false;
@@ -226,13 +226,14 @@ static bool track_pending_query(struct rescue *r, enum rescue_query query, int r
 	return true;
 }
 
-static bool send_qmp_command(struct rescue *r, enum rescue_query query, const char *command, json_t *args)
+static bool send_source_recovery_qmp(struct rescue *r, enum rescue_query query, const char *command, json_t *args)
 {
 	struct qmp *qmp = qemu_process_qmp(r->qemu);
 
 	if (!qmp)
 		json_decref(args);
-	return track_pending_query(r, query, qmp ? qmp_execute(qmp, command, args, on_qmp_reply, r) : -ENOTCONN);
+	return track_pending_qmp_query(
+		r, query, qmp ? qmp_execute(qmp, command, args, on_source_recovery_qmp_reply, r) : -ENOTCONN);
 }
 
 /* A post-copy that has lost its destination waits for another one (fake_destination.h). */
@@ -243,14 +244,15 @@ static void attach_fake_destination(struct rescue *r, json_t *blocks)
 
 	if (!qmp || !json_is_string(blocks) || qemu_channel_socketpair(NULL, fds, &r->error) < 0)
 		return;
-	if (track_pending_query(r, QUERY_TAKE, qmp_send_fd(qmp, RESCUE_FD, fds[0], on_qmp_reply, r)))
+	if (track_pending_qmp_query(r, QUERY_TAKE,
+				    qmp_send_fd(qmp, RESCUE_FD, fds[0], on_source_recovery_qmp_reply, r)))
 		r->fake_destination = fake_destination_new(fds[1], json_string_value(blocks));
 	else
 		close(fds[1]);
 	close(fds[0]);
 }
 
-static void handle_migration_status(struct rescue *r, json_t *ret)
+static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
 
@@ -262,15 +264,15 @@ static void handle_migration_status(struct rescue *r, json_t *ret)
 	if (!strcmp(status, "postcopy-paused")) {
 		r->post_copy = true;
 		r->fake_destination = fake_destination_free(r->fake_destination); /* an attempt that did not help */
-		send_qmp_command(r, QUERY_BLOCKS, "human-monitor-command",
-				 json_pack("{s:s}", "command-line", "info ramblock"));
+		send_source_recovery_qmp(r, QUERY_BLOCKS, "human-monitor-command",
+					 json_pack("{s:s}", "command-line", "info ramblock"));
 		return;
 	}
 	if (r->fake_destination)
 		return;
 	/* It then waits for another destination, as if it had lost this one. */
 	if (r->no_cancel) {
-		send_qmp_command(r, QUERY_PAUSE, "migrate-pause", NULL);
+		send_source_recovery_qmp(r, QUERY_PAUSE, "migrate-pause", NULL);
 		return;
 	}
 	/* In post-copy migrate_cancel breaks the stream before it changes the state. A migration thread that notices in
@@ -280,12 +282,12 @@ static void handle_migration_status(struct rescue *r, json_t *ret)
 		r->post_copy = true;
 		r->held = suspend_migration_thread(qemu_process_pid(r->qemu));
 	}
-	if (!send_qmp_command(r, QUERY_CANCEL, "migrate_cancel", NULL))
+	if (!send_source_recovery_qmp(r, QUERY_CANCEL, "migrate_cancel", NULL))
 		resume_migration_thread(r);
 }
 
 /* Ends the jobs that copy disks, and removes their nodes. Returns true if there was none left. */
-static bool end_disk_jobs(struct rescue *r)
+static bool end_disk_mirror_jobs(struct rescue *r)
 {
 	struct block_jobs *jobs = qemu_process_block_jobs(r->qemu);
 	bool none = true;
@@ -308,17 +310,17 @@ static bool end_disk_jobs(struct rescue *r)
 }
 
 /* Closes one after the other; a missing one is no failure. */
-static void close_stored_fds(struct rescue *r)
+static void close_qemu_stored_fds(struct rescue *r)
 {
 	char name[64];
 
 	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", ++r->copies);
 	if (r->copies > LIMIT_MIGRATION_CHANNELS ||
-	    !send_qmp_command(r, QUERY_CLOSEFD, "closefd", json_pack("{s:s}", "fdname", name)))
+	    !send_source_recovery_qmp(r, QUERY_CLOSEFD, "closefd", json_pack("{s:s}", "fdname", name)))
 		source_recovery_end(r, 0, NULL);
 }
 
-static void handle_run_status(struct rescue *r, json_t *ret)
+static void recovery_handle_qemu_run_status(struct rescue *r, json_t *ret)
 {
 	const char *status = json_string_value(json_object_get(ret, "status"));
 
@@ -327,13 +329,13 @@ static void handle_run_status(struct rescue *r, json_t *ret)
 		return; /* in progress: asks again */
 	/* A paused guest that was running was paused by the agent or by the migration. */
 	if (!r->keep_paused && (!strcmp(r->status, "postmigrate") || !strcmp(r->status, "paused"))) {
-		send_qmp_command(r, QUERY_CONT, "cont", NULL);
+		send_source_recovery_qmp(r, QUERY_CONT, "cont", NULL);
 		return;
 	}
-	close_stored_fds(r);
+	close_qemu_stored_fds(r);
 }
 
-static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_source_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct rescue *r = data;
 	enum rescue_query query = r->pending_query;
@@ -348,20 +350,20 @@ static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 		r->error = *err;
 	r->no_cancel |= rc < 0 && query == QUERY_CANCEL && r->post_copy;
 	if (query == QUERY_CLOSEFD)
-		close_stored_fds(r);
+		close_qemu_stored_fds(r);
 	else if (rc == 0 && query == QUERY_MIGRATION)
-		handle_migration_status(r, ret);
-	else if (rc == 0 && query == QUERY_STATUS && end_disk_jobs(r))
-		handle_run_status(r, ret);
+		recovery_handle_migration_status(r, ret);
+	else if (rc == 0 && query == QUERY_STATUS && end_disk_mirror_jobs(r))
+		recovery_handle_qemu_run_status(r, ret);
 	else if (rc == 0 && query == QUERY_BLOCKS)
 		attach_fake_destination(r, ret);
 	else if (rc == 0 && query == QUERY_TAKE)
-		send_qmp_command(r, QUERY_RESUME, "migrate",
-				 json_pack("{s:s, s:b}", "uri", "fd:" RESCUE_FD, "resume", 1));
+		send_source_recovery_qmp(r, QUERY_RESUME, "migrate",
+					 json_pack("{s:s, s:b}", "uri", "fd:" RESCUE_FD, "resume", 1));
 	source_recovery_unref(r);
 }
 
-static void on_tick(uv_timer_t *tick)
+static void on_source_recovery_tick(uv_timer_t *tick)
 {
 	struct rescue *r = tick->data;
 	uint64_t now = uv_now(r->loop), patience_ms;
@@ -385,9 +387,9 @@ static void on_tick(uv_timer_t *tick)
 		if (!r->post_copy && r->cuts < RESCUE_CUTS_MAX)
 			yank_migration_stream(r);
 	} else if (!r->migration_over) {
-		send_qmp_command(r, QUERY_MIGRATION, "query-migrate", NULL);
+		send_source_recovery_qmp(r, QUERY_MIGRATION, "query-migrate", NULL);
 	} else {
-		send_qmp_command(r, QUERY_STATUS, "query-status", NULL);
+		send_source_recovery_qmp(r, QUERY_STATUS, "query-status", NULL);
 	}
 }
 
@@ -408,6 +410,6 @@ struct rescue *source_recovery_start(uv_loop_t *loop, struct qemu_process *qemu,
 	uv_timer_init(loop, &r->tick);
 	r->tick.data = r;
 	r->open = 1;
-	uv_timer_start(&r->tick, on_tick, 0, RESCUE_TICK_MS);
+	uv_timer_start(&r->tick, on_source_recovery_tick, 0, RESCUE_TICK_MS);
 	return r;
 }

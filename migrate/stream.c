@@ -38,7 +38,7 @@ size_t stream_chunk_write_header(const struct stream_chunk *chunk, uint8_t out[S
 	return 2 + len;
 }
 
-static bool are_lengths_valid(const struct stream_chunk *chunk, uint32_t declared)
+static bool are_chunk_lengths_valid(const struct stream_chunk *chunk, uint32_t declared)
 {
 	if (declared != chunk->len || chunk->len > LIMIT_MIGRATION_CHUNK_BYTES ||
 	    chunk->plain_len > LIMIT_MIGRATION_CHUNK_BYTES)
@@ -68,14 +68,14 @@ int stream_chunk_parse(const uint8_t *payload, size_t len, struct stream_chunk *
 	gantry__data_header__free_unpacked(h, NULL);
 	chunk.data = payload + 2 + head;
 	chunk.len = (uint32_t)(len - 2 - head);
-	if (!are_lengths_valid(&chunk, length))
+	if (!are_chunk_lengths_valid(&chunk, length))
 		return err_set(err, EPROTO, "migration stream: chunk %" PRIu64 " has %u bytes, its header says %u",
 			       chunk.sequence, chunk.len, length);
 	*ret = chunk;
 	return 0;
 }
 
-int stream_chunk_check(const struct stream_chunk *chunk, const uint8_t *plain, size_t len, struct err *err)
+int stream_chunk_check_crc(const struct stream_chunk *chunk, const uint8_t *plain, size_t len, struct err *err)
 {
 	if (len != (chunk->plain_len ? chunk->plain_len : chunk->len) || stream_crc32c(plain, len) != chunk->crc32c)
 		return err_set(err, EBADMSG, "migration stream: chunk %" PRIu64 " was damaged in transit (crc32c)",

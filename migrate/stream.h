@@ -31,7 +31,7 @@ size_t stream_chunk_write_header(const struct stream_chunk *chunk, uint8_t out[S
  * be compressed. */
 int stream_chunk_parse(const uint8_t *payload, size_t len, struct stream_chunk *ret, struct err *err);
 /* Verifies the uncompressed bytes: -EBADMSG. */
-int stream_chunk_check(const struct stream_chunk *chunk, const uint8_t *plain, size_t len, struct err *err);
+int stream_chunk_check_crc(const struct stream_chunk *chunk, const uint8_t *plain, size_t len, struct err *err);
 
 /* One direction of one channel: what was received so far. */
 struct stream_sum {

@@ -147,7 +147,7 @@ struct pool_driver {
 /* Never NULL: opening a pool of an unknown kind fails. */
 const struct pool_driver *pool_driver(const Gantry__Pool *pool);
 /* Tells the drivers of the hosts in goals that have just arrived. Does not block. */
-void pool_drivers_set_hosts(const Gantry__AgentGoals *goals);
+void pool_drivers_set_dead_hosts(const Gantry__AgentGoals *goals);
 
 /* An open pool. The first member of each driver's own struct. */
 struct pool_fs {
@@ -162,6 +162,6 @@ struct pool_fs {
 };
 
 /* Checks the name of a file. -EINVAL: the name would lead out of the pool. */
-int pool_fs__check_name(const struct pool_fs *fs, const char *name, struct err *err);
+int pool_fs__check_file_name(const struct pool_fs *fs, const char *name, struct err *err);
 /* Puts the names of pool and file before the reason. Returns rc, but -EIO for -ESTALE. */
 int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, struct err *err);

@@ -31,7 +31,7 @@ struct image_probe {
 	struct err err;
 };
 
-static void finish_probe(struct image_probe *l, int rc)
+static void finish_image_probe(struct image_probe *l, int rc)
 {
 	l->cb(l->data, rc, l->format, l->size_bytes, rc < 0 ? &l->err : NULL);
 	free(l->path);
@@ -39,7 +39,7 @@ static void finish_probe(struct image_probe *l, int rc)
 	free(l);
 }
 
-static int reject_external_data(struct err *err)
+static int reject_image_external_data(struct err *err)
 {
 	return err_set(err, ENOTSUP, "its data is in another file: convert it first ('qemu-img convert -O qcow2 ...')");
 }
@@ -66,7 +66,7 @@ int image_file_check_head(const void *head, size_t len, const char *format, stru
 	memcpy(bytes, head, len < IMAGE_HEAD_BYTES ? len : IMAGE_HEAD_BYTES);
 	if ((any || strcmp(format, "qcow2") == 0) && memcmp(bytes, "QFI\xfb\0\0\0", 7) == 0 && bytes[7] >= 3 &&
 	    bytes[QCOW2_FEATURES_AT + 7] & QCOW2_DATA_FILE)
-		return reject_external_data(err);
+		return reject_image_external_data(err);
 	if (!any && !vmdk)
 		return 0;
 	if (memcmp(bytes, "KDMV", 4) == 0)
@@ -95,14 +95,14 @@ int image_file_check_standalone(json_t *info, struct err *err)
 			       "on the file)",
 			       backing);
 	if (json_object_get(details, "data-file"))
-		return reject_external_data(err);
+		return reject_image_external_data(err);
 	if (json_is_true(json_object_get(details, "corrupt")))
 		return err_set(err, EBADMSG, "it is marked as corrupt: see 'qemu-img check'");
 	return 0;
 }
 
 /* A vmdk may be only a list of other files. */
-static int check_extents(json_t *info, struct err *err)
+static int check_vmdk_extents(json_t *info, struct err *err)
 {
 	json_t *extents = json_object_get(json_object_get(json_object_get(info, "format-specific"), "data"), "extents");
 	json_t *extent;
@@ -135,7 +135,7 @@ static int validate_image_info(struct image_probe *l, json_t *info)
 		return err_set(&l->err, ENOTSUP, "it is encrypted: decrypt it first ('qemu-img convert')");
 	rc = image_file_check_standalone(info, &l->err);
 	if (rc == 0)
-		rc = check_extents(info, &l->err);
+		rc = check_vmdk_extents(info, &l->err);
 	l->format = str_dup(format);
 	l->size_bytes = (uint64_t)size;
 	return rc;
@@ -147,7 +147,7 @@ static void on_qemu_img_check(void *data, const struct subprocess_result *result
 	bool fine = result->rc == 0 && (result->exit_status == CHECK_LEAKS || result->exit_status == CHECK_CANNOT);
 	int rc = fine ? 0 : subprocess_check_exit(result, "qemu-img check", &l->err);
 
-	finish_probe(l, rc < 0 ? err_prefix(&l->err, rc, "it is damaged or incomplete") : 0);
+	finish_image_probe(l, rc < 0 ? err_prefix(&l->err, rc, "it is damaged or incomplete") : 0);
 }
 
 static void on_qemu_img_info(void *data, const struct subprocess_result *result)
@@ -165,7 +165,7 @@ static void on_qemu_img_info(void *data, const struct subprocess_result *result)
 				       &(struct subprocess_options){.argv = argv, .timeout_ms = CHECK_TIMEOUT_MS},
 				       l->path, NULL, on_qemu_img_check, l, NULL, &l->err);
 	if (rc < 0)
-		finish_probe(l, rc);
+		finish_image_probe(l, rc);
 }
 
 int image_file_probe(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_cb cb, void *data, struct err *err)
@@ -175,7 +175,7 @@ int image_file_probe(uv_loop_t *loop, const Gantry__ImageFile *file, image_file_
 	struct image_probe *l;
 	int rc;
 
-	if (!image_file_path_is_valid(file->path) || (*file->format && !image_file_format_is_valid(file->format)))
+	if (!image_is_proc_fd_path(file->path) || (*file->format && !image_file_format_is_valid(file->format)))
 		return err_set(err, EINVAL, "not an image of a known format that a program of this host has open");
 	l = mem_alloc(sizeof(*l));
 	*l = (struct image_probe){.loop = loop,

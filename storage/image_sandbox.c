@@ -10,15 +10,15 @@
 /* The shell opens the image, because that may block, and limits the program's memory to 4 GiB. */
 #define OPEN_IMAGE "ulimit -d 4194304 && exec \"$@\" < \"$0\""
 
-#define ADD(argv, ...) append_args(argv, (const char *const[]){__VA_ARGS__, NULL})
+#define ADD(argv, ...) append_sandbox_args(argv, (const char *const[]){__VA_ARGS__, NULL})
 
-static void append_args(struct buf *argv, const char *const *args)
+static void append_sandbox_args(struct buf *argv, const char *const *args)
 {
 	for (; *args; args++)
 		buf_append(argv, args, sizeof(*args));
 }
 
-static void add_readonly_bind(struct buf *argv, const char *const *paths)
+static void add_sandbox_readonly_bind(struct buf *argv, const char *const *paths)
 {
 	for (; *paths; paths++)
 		ADD(argv, "--ro-bind-try", *paths, *paths);
@@ -37,7 +37,7 @@ int image_sandbox_run(uv_loop_t *loop, const struct subprocess_options *options,
 
 	ADD(&argv, "sh", "-c", OPEN_IMAGE, image, "bwrap", "--die-with-parent", "--unshare-pid", "--unshare-ipc");
 	ADD(&argv, "--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev", "--chdir", "/");
-	add_readonly_bind(&argv, programs);
+	add_sandbox_readonly_bind(&argv, programs);
 	/* The user stays the same, because the image may be on a file server that only lets root read it. The image may
 	 * also belong to anybody, and NFS servers want a port below 1024. */
 	if (geteuid() == 0)
@@ -48,10 +48,10 @@ int image_sandbox_run(uv_loop_t *loop, const struct subprocess_options *options,
 		ADD(&argv, "--dev-bind", target, target);
 	if (network && ceph_address_parse(target, &ceph)) {
 		keyring = ceph_keyring_path(ceph.conf);
-		add_readonly_bind(&argv, (const char *const[]){ceph.conf, keyring, NULL});
+		add_sandbox_readonly_bind(&argv, (const char *const[]){ceph.conf, keyring, NULL});
 	}
 	ADD(&argv, "--remount-ro", "/");
-	append_args(&argv, options->argv);
+	append_sandbox_args(&argv, options->argv);
 	buf_append(&argv, &(const char *){NULL}, sizeof(char *));
 	confined.argv = (const char *const *)argv.data;
 	rc = subprocess_run(loop, &confined, cb, data, ret, err);

@@ -23,7 +23,7 @@ struct records {
 	size_t n;
 };
 
-static void lease_directory(const char *volume, char ret[PATH_CHARS])
+static void volume_lease_directory(const char *volume, char ret[PATH_CHARS])
 {
 	snprintf(ret, PATH_CHARS, "%s/%.*s", LEASE_DIRECTORY, LIMIT_NAME_CHARS, volume);
 }
@@ -43,12 +43,12 @@ static int check_volume_name(const char *volume, struct err *err)
 	return err_set(err, EINVAL, "'%.80s' is not a valid volume name", volume);
 }
 
-static int check_lease_id(const struct lease_id *id, struct err *err)
+static int check_volume_lease_id(const struct lease_id *id, struct err *err)
 {
 	int rc = check_volume_name(id->volume, err);
 
 	if (rc == 0)
-		rc = lease_record_check_host(id->host, err);
+		rc = lease_record_check_host_name(id->host, err);
 	if (rc == 0)
 		rc = lease_record_check_uuid(id->domain_uuid, err);
 	if (rc == 0 && id->generation == 0)
@@ -58,7 +58,7 @@ static int check_lease_id(const struct lease_id *id, struct err *err)
 
 /* ---- reading ---- */
 
-static int compare_by_age(const void *a, const void *b)
+static int compare_lease_records_by_age(const void *a, const void *b)
 {
 	const struct lease_record *x = a, *y = b;
 
@@ -68,7 +68,7 @@ static int compare_by_age(const void *a, const void *b)
 }
 
 /* -ENOENT: the record was removed after the listing, by a host that was entitled to. */
-static int read_record(struct pool_fs *fs, const char *volume, struct lease_record *r, struct err *err)
+static int read_volume_lease_record(struct pool_fs *fs, const char *volume, struct lease_record *r, struct err *err)
 {
 	char path[PATH_CHARS];
 	struct buf content = {0};
@@ -82,7 +82,7 @@ static int read_record(struct pool_fs *fs, const char *volume, struct lease_reco
 	return rc;
 }
 
-static bool is_same_record(const struct lease_record *a, const struct lease_record *b)
+static bool is_same_lease_record(const struct lease_record *a, const struct lease_record *b)
 {
 	return a->owner.generation == b->owner.generation && a->incarnation == b->incarnation &&
 	       strcmp(a->owner.host, b->owner.host) == 0 && strcmp(a->uuid, b->uuid) == 0;
@@ -90,15 +90,15 @@ static bool is_same_record(const struct lease_record *a, const struct lease_reco
 
 /* Reads all records of a volume, which may have none. known: a record that was just written, and need not be read; or
  * NULL. */
-static int read_lease_records(struct pool_fs *fs, const char *volume, const struct lease_record *known,
-			      struct records *ret, struct err *err)
+static int read_volume_lease_records(struct pool_fs *fs, const char *volume, const struct lease_record *known,
+				     struct records *ret, struct err *err)
 {
 	char directory[PATH_CHARS], **names = NULL;
 	struct records all = {0};
 	size_t n = 0;
 	int rc;
 
-	lease_directory(volume, directory);
+	volume_lease_directory(volume, directory);
 	rc = pool_fs_list(fs, directory, &names, &n, err);
 	if (rc == -ENOENT)
 		rc = 0;
@@ -111,10 +111,10 @@ static int read_lease_records(struct pool_fs *fs, const char *volume, const stru
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		if (!lease_record_parse_name(names[i], &all.r[all.n]))
 			continue;
-		if (known && is_same_record(known, &all.r[all.n]))
+		if (known && is_same_lease_record(known, &all.r[all.n]))
 			all.r[all.n] = *known;
 		else
-			rc = read_record(fs, volume, &all.r[all.n], err);
+			rc = read_volume_lease_record(fs, volume, &all.r[all.n], err);
 		if (rc == 0)
 			all.n++;
 		else if (rc == -ENOENT)
@@ -125,59 +125,60 @@ static int read_lease_records(struct pool_fs *fs, const char *volume, const stru
 		free(all.r);
 		return rc;
 	}
-	qsort(all.r, all.n, sizeof(*all.r), compare_by_age);
+	qsort(all.r, all.n, sizeof(*all.r), compare_lease_records_by_age);
 	*ret = all;
 	return 0;
 }
 
 /* ---- what records mean ---- */
 
-static bool same_domain(const struct lease_record *r, const char *uuid)
+static bool is_lease_of_same_domain(const struct lease_record *r, const char *uuid)
 {
 	return strcmp(r->uuid, uuid) == 0;
 }
 
-static bool is_own_record(const struct lease_record *r, const struct lease_id *id)
+static bool is_own_lease_record(const struct lease_record *r, const struct lease_id *id)
 {
 	return r->owner.generation == id->generation && strcmp(r->owner.host, id->host) == 0 &&
-	       same_domain(r, id->domain_uuid);
+	       is_lease_of_same_domain(r, id->domain_uuid);
 }
 
 /* The record was held once: all older records of its domain were settled then. */
-static bool was_lease_held(const struct lease_record *r)
+static bool was_volume_lease_held(const struct lease_record *r)
 {
 	return r->readable && (r->state == LEASE_HELD || r->state == LEASE_HANDED || r->state == LEASE_RELEASED);
 }
 
-static bool is_withdrawn(const struct lease_record *r)
+static bool is_lease_claim_withdrawn(const struct lease_record *r)
 {
 	return r->readable && r->state == LEASE_WITHDRAWN;
 }
 
 /* A newer record of the same domain has settled this one, which cannot become live again: an acquisition would see the
  * newer record. */
-static bool is_superseded(const struct records *all, size_t at)
+static bool is_lease_record_superseded(const struct records *all, size_t at)
 {
 	const struct lease_record *r = &all->r[at];
 
 	for (size_t i = 0; i < at; i++) {
 		const struct lease_record *newer = &all->r[i];
 
-		if (was_lease_held(newer) && same_domain(newer, r->uuid) &&
+		if (was_volume_lease_held(newer) && is_lease_of_same_domain(newer, r->uuid) &&
 		    (newer->owner.generation > r->owner.generation || strcmp(newer->owner.host, r->owner.host) == 0))
 			return true;
 	}
 	return false;
 }
 
-static bool is_lease_live(const struct records *all, size_t at)
+static bool is_volume_lease_live(const struct records *all, size_t at)
 {
 	const struct lease_record *r = &all->r[at];
 
-	return !(r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)) && !is_superseded(all, at);
+	return !(r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)) &&
+	       !is_lease_record_superseded(all, at);
 }
 
-static bool break_covers_owner(const struct lease_owner *broken, const struct lease_owner *o)
+static bool lease_break_covers_owner(const struct lease_owner *broken, const struct lease_owner *o)
 {
 	return broken->host[0] && (o->generation < broken->generation ||
 				   (o->generation == broken->generation && strcmp(o->host, broken->host) == 0));
@@ -185,21 +186,21 @@ static bool break_covers_owner(const struct lease_owner *broken, const struct le
 
 /* Which holder may be broken: as the cluster says now, or as it said for an earlier acquisition of our domain. A
  * confirmation stays true. */
-static struct lease_owner find_breakable_holder(const struct records *all, const struct lease_record *mine)
+static struct lease_owner find_breakable_lease_holder(const struct records *all, const struct lease_record *mine)
 {
 	struct lease_owner best = mine->breaks;
 
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (r->readable && r->breaks.host[0] && same_domain(r, mine->uuid) &&
+		if (r->readable && r->breaks.host[0] && is_lease_of_same_domain(r, mine->uuid) &&
 		    r->owner.generation <= mine->owner.generation && r->breaks.generation > best.generation)
 			best = r->breaks;
 	}
 	return best;
 }
 
-static const char *age_text(const struct lease_record *r, char ret[48])
+static const char *format_lease_age(const struct lease_record *r, char ret[48])
 {
 	uint64_t now = clock_wall_us() / 1000;
 
@@ -228,7 +229,7 @@ static int set_lease_busy_error(const char *volume, const struct lease_record *r
 		       "remove " LEASE_DIRECTORY "/%s from the pool",
 		       volume, lease_state_verb(r), r->owner.host,
 		       r->readable && r->domain_name[0] ? r->domain_name : r->uuid, r->owner.generation,
-		       age_text(r, age), volume);
+		       format_lease_age(r, age), volume);
 }
 
 static int set_lease_stale_error(const struct lease_id *id, const struct lease_record *r, struct err *err)
@@ -238,13 +239,13 @@ static int set_lease_stale_error(const struct lease_id *id, const struct lease_r
 }
 
 /* Whether `mine` can be held beside this record of another generation, host or domain. */
-static bool can_leases_coexist(const struct lease_record *r, const struct lease_record *mine,
-			       const struct lease_owner *broken)
+static bool can_volume_leases_coexist(const struct lease_record *r, const struct lease_record *mine,
+				      const struct lease_owner *broken)
 {
-	bool ours = same_domain(r, mine->uuid);
+	bool ours = is_lease_of_same_domain(r, mine->uuid);
 
 	if (ours && r->owner.generation < mine->owner.generation &&
-	    (break_covers_owner(broken, &r->owner) || MUTANT(lease_without_confirmation)))
+	    (lease_break_covers_owner(broken, &r->owner) || MUTANT(lease_without_confirmation)))
 		return true;
 	if (!r->readable)
 		return false;
@@ -254,11 +255,11 @@ static bool can_leases_coexist(const struct lease_record *r, const struct lease_
 	 * which would have to take it back first. */
 	return r->state == LEASE_HANDED && ours &&
 	       ((strcmp(r->next.host, mine->owner.host) == 0 && r->next.generation == mine->owner.generation) ||
-		break_covers_owner(broken, &r->next));
+		lease_break_covers_owner(broken, &r->next));
 }
 
 /* Finds a newer generation that has superseded us, or that the cluster allows to. */
-static const struct lease_record *find_newer_generation(const struct records *all, const struct lease_id *id)
+static const struct lease_record *find_newer_lease_generation(const struct records *all, const struct lease_id *id)
 {
 	struct lease_owner us = {.generation = id->generation};
 
@@ -266,18 +267,18 @@ static const struct lease_record *find_newer_generation(const struct records *al
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (same_domain(r, id->domain_uuid) && r->owner.generation > id->generation &&
-		    (was_lease_held(r) || (r->readable && break_covers_owner(&r->breaks, &us))))
+		if (is_lease_of_same_domain(r, id->domain_uuid) && r->owner.generation > id->generation &&
+		    (was_volume_lease_held(r) || (r->readable && lease_break_covers_owner(&r->breaks, &us))))
 			return r;
 	}
 	return NULL;
 }
 
-static int check_lease_conflicts(const struct records *all, const struct lease_id *id, const struct lease_record *mine,
-				 struct err *err)
+static int check_volume_lease_conflicts(const struct records *all, const struct lease_id *id,
+					const struct lease_record *mine, struct err *err)
 {
-	struct lease_owner broken = find_breakable_holder(all, mine);
-	const struct lease_record *newer = find_newer_generation(all, id);
+	struct lease_owner broken = find_breakable_lease_holder(all, mine);
+	const struct lease_record *newer = find_newer_lease_generation(all, id);
 
 	/* A withdrawn claim counts here: a host that was declared dead does not return with the same generation. */
 	if (newer)
@@ -285,12 +286,12 @@ static int check_lease_conflicts(const struct records *all, const struct lease_i
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (is_own_record(r, id) || is_withdrawn(r))
+		if (is_own_lease_record(r, id) || is_lease_claim_withdrawn(r))
 			continue;
 		/* Generations count per domain: those of another domain are not compared. */
-		if (same_domain(r, id->domain_uuid) && r->owner.generation > id->generation)
+		if (is_lease_of_same_domain(r, id->domain_uuid) && r->owner.generation > id->generation)
 			return set_lease_stale_error(id, r, err);
-		if (!is_superseded(all, i) && !can_leases_coexist(r, mine, &broken))
+		if (!is_lease_record_superseded(all, i) && !can_volume_leases_coexist(r, mine, &broken))
 			return set_lease_busy_error(id->volume, r, err);
 	}
 	return 0;
@@ -298,8 +299,8 @@ static int check_lease_conflicts(const struct records *all, const struct lease_i
 
 /* ---- writing ---- */
 
-static int overwrite_record(struct pool_fs *fs, const char *volume, struct lease_record *r, enum lease_state state,
-			    struct err *err)
+static int overwrite_lease_record(struct pool_fs *fs, const char *volume, struct lease_record *r,
+				  enum lease_state state, struct err *err)
 {
 	char path[PATH_CHARS], content[LEASE_RECORD_BYTES];
 
@@ -310,19 +311,19 @@ static int overwrite_record(struct pool_fs *fs, const char *volume, struct lease
 	return pool_fs_overwrite(fs, path, content, sizeof(content), err);
 }
 
-static int make_directory(struct pool_fs *fs, const char *volume, struct err *err)
+static int make_volume_lease_directory(struct pool_fs *fs, const char *volume, struct err *err)
 {
 	char directory[PATH_CHARS];
 	int rc = pool_fs_mkdir(fs, LEASE_DIRECTORY, err);
 
 	if (rc < 0 && rc != -EEXIST)
 		return rc;
-	lease_directory(volume, directory);
+	volume_lease_directory(volume, directory);
 	rc = pool_fs_mkdir(fs, directory, err);
 	return rc == -EEXIST ? 0 : rc;
 }
 
-static int create_claim(struct pool_fs *fs, const char *volume, struct lease_record *r, struct err *err)
+static int create_volume_lease_claim(struct pool_fs *fs, const char *volume, struct lease_record *r, struct err *err)
 {
 	char path[PATH_CHARS], content[LEASE_RECORD_BYTES];
 	int rc = 0;
@@ -332,9 +333,9 @@ static int create_claim(struct pool_fs *fs, const char *volume, struct lease_rec
 	lease_record_format(r, content);
 	for (int i = 0; i < CLAIM_TRIES; i++) {
 		lease_record_path(volume, r, path);
-		rc = pool_fs_create(fs, path, content, sizeof(content), err);
+		rc = pool_fs_create_file(fs, path, content, sizeof(content), err);
 		if (rc == -ENOENT)
-			rc = make_directory(fs, volume, err);
+			rc = make_volume_lease_directory(fs, volume, err);
 		else if (rc == -EEXIST)
 			r->incarnation++;
 		else
@@ -346,56 +347,58 @@ static int create_claim(struct pool_fs *fs, const char *volume, struct lease_rec
 }
 
 /* Withdraws a claim that has failed. If that fails too it remains a claim, which only makes others more careful. */
-static void withdraw_claim(struct pool_fs *fs, const char *volume, struct lease_record *r)
+static void withdraw_volume_lease_claim(struct pool_fs *fs, const char *volume, struct lease_record *r)
 {
-	overwrite_record(fs, volume, r, LEASE_WITHDRAWN, NULL);
+	overwrite_lease_record(fs, volume, r, LEASE_WITHDRAWN, NULL);
 }
 
 /* Success if the record is gone: another host was entitled to remove it. */
-static int remove_record(struct pool_fs *fs, const char *volume, const struct lease_record *r, struct err *err)
+static int remove_volume_lease_record(struct pool_fs *fs, const char *volume, const struct lease_record *r,
+				      struct err *err)
 {
 	char path[PATH_CHARS];
 	int rc;
 
 	lease_record_path(volume, r, path);
-	rc = pool_fs_remove(fs, path, err);
+	rc = pool_fs_remove_file(fs, path, err);
 	return rc == -ENOENT ? 0 : rc;
 }
 
 /* Removes the records that no longer count once `mine` is held. Failures do not matter: such records are ignored. */
-static void remove_superseded_records(struct pool_fs *fs, const char *volume, const struct records *all,
-				      const struct lease_record *mine)
+static void remove_superseded_leases(struct pool_fs *fs, const char *volume, const struct records *all,
+				     const struct lease_record *mine)
 {
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all->n; i-- > 0;) {
 		const struct lease_record *r = &all->r[i];
 
-		if (same_domain(r, mine->uuid) ? r->owner.generation > mine->owner.generation ||
-							 (r->owner.generation == mine->owner.generation &&
-							  (strcmp(r->owner.host, mine->owner.host) != 0 ||
-							   r->incarnation >= mine->incarnation))
-					       : is_lease_live(all, i))
+		if (is_lease_of_same_domain(r, mine->uuid) ? r->owner.generation > mine->owner.generation ||
+								     (r->owner.generation == mine->owner.generation &&
+								      (strcmp(r->owner.host, mine->owner.host) != 0 ||
+								       r->incarnation >= mine->incarnation))
+							   : is_volume_lease_live(all, i))
 			continue;
-		remove_record(fs, volume, r, NULL);
+		remove_volume_lease_record(fs, volume, r, NULL);
 	}
 }
 
 /* Removes own abandoned claims of this generation, so that retries do not fill the directory. */
-static void remove_own_claims(struct pool_fs *fs, const struct lease_id *id, const struct records *all,
-			      uint64_t incarnation)
+static void remove_own_lease_claims(struct pool_fs *fs, const struct lease_id *id, const struct records *all,
+				    uint64_t incarnation)
 {
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
 		/* A torn record may be the one that says that we hold the lease. */
-		if (is_own_record(r, id) && r->incarnation < incarnation && r->readable && !was_lease_held(r))
-			remove_record(fs, id->volume, r, NULL);
+		if (is_own_lease_record(r, id) && r->incarnation < incarnation && r->readable &&
+		    !was_volume_lease_held(r))
+			remove_volume_lease_record(fs, id->volume, r, NULL);
 	}
 }
 
 /* ---- taking ---- */
 
-static void claim_init(const struct lease_id *id, const struct lease_break *brk, struct lease_record *ret)
+static void init_volume_lease_claim(const struct lease_id *id, const struct lease_break *brk, struct lease_record *ret)
 {
 	*ret = (struct lease_record){
 		.readable = true, .owner.generation = id->generation, .incarnation = clock_wall_us()};
@@ -409,60 +412,61 @@ static void claim_init(const struct lease_id *id, const struct lease_break *brk,
 	snprintf(ret->confirmation, sizeof(ret->confirmation), "%s", brk->confirmation ? brk->confirmation : "");
 }
 
-static uint64_t newest_own_record(const struct records *all, const struct lease_id *id)
+static uint64_t newest_own_lease_record(const struct records *all, const struct lease_id *id)
 {
 	for (size_t i = 0; i < all->n; i++)
-		if (is_own_record(&all->r[i], id))
+		if (is_own_lease_record(&all->r[i], id))
 			return all->r[i].incarnation;
 	return 0;
 }
 
 /* Creates a claim that is our newest incarnation, even if this host's clock went back, and reads all records. */
-static int claim_then_read_records(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine,
-				   struct records *ret, struct err *err)
+static int claim_lease_then_read_records(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine,
+					 struct records *ret, struct err *err)
 {
 	int rc;
 
 	for (int i = 0; i < CLAIM_TRIES; i++) {
-		rc = create_claim(fs, id->volume, mine, err);
+		rc = create_volume_lease_claim(fs, id->volume, mine, err);
 		if (rc == 0)
-			rc = read_lease_records(fs, id->volume, mine, ret, err);
-		if (rc < 0 || newest_own_record(ret, id) <= mine->incarnation)
+			rc = read_volume_lease_records(fs, id->volume, mine, ret, err);
+		if (rc < 0 || newest_own_lease_record(ret, id) <= mine->incarnation)
 			return rc;
-		withdraw_claim(fs, id->volume, mine);
-		mine->incarnation = newest_own_record(ret, id) + 1;
+		withdraw_volume_lease_claim(fs, id->volume, mine);
+		mine->incarnation = newest_own_lease_record(ret, id) + 1;
 		free(ret->r);
 		*ret = (struct records){0};
 	}
 	return err_set(err, EBUSY, "volume '%s': another program of this host takes the same lease", id->volume);
 }
 
-int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk, struct err *err)
+int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk,
+			    struct err *err)
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_lease_id(id, err);
+	int rc = check_volume_lease_id(id, err);
 
 	if (rc == 0 && brk)
-		rc = lease_record_check_host(brk->host, err);
+		rc = lease_record_check_host_name(brk->host, err);
 	if (rc < 0)
 		return rc;
 	/* Creates a new record even for a lease that we have, so that a late write of our own past hits the old record.
 	 */
-	claim_init(id, brk, &mine);
-	rc = claim_then_read_records(fs, id, &mine, &all, err);
+	init_volume_lease_claim(id, brk, &mine);
+	rc = claim_lease_then_read_records(fs, id, &mine, &all, err);
 	if (rc == 0) {
-		remove_own_claims(fs, id, &all, mine.incarnation);
-		rc = check_lease_conflicts(&all, id, &mine, err);
+		remove_own_lease_claims(fs, id, &all, mine.incarnation);
+		rc = check_volume_lease_conflicts(&all, id, &mine, err);
 	}
 	if (rc == 0)
-		rc = overwrite_record(fs, id->volume, &mine, LEASE_HELD, err);
-	/* If the server does not answer, withdrawing would take as long again: lease_release() or the next acquisition
-	 * does it. */
+		rc = overwrite_lease_record(fs, id->volume, &mine, LEASE_HELD, err);
+	/* If the server does not answer, withdrawing would take as long again: lease_release_on_volume() or the next
+	 * acquisition does it. */
 	if (rc < 0 && rc != -ETIMEDOUT)
-		withdraw_claim(fs, id->volume, &mine);
+		withdraw_volume_lease_claim(fs, id->volume, &mine);
 	if (rc == 0 && all.n > TIDY_ABOVE)
-		remove_superseded_records(fs, id->volume, &all, &mine);
+		remove_superseded_leases(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
@@ -471,10 +475,10 @@ int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct le
 
 /* Finds our newest record that is or was held. Leaves a torn record alone (it counts as a claim, so nobody passes it):
  * it may belong to a claim that never got through, whose late write would undo ours. */
-static int find_own_held_record(const struct records *all, const struct lease_id *id, struct lease_record *ret,
-				struct err *err)
+static int find_own_held_lease_record(const struct records *all, const struct lease_id *id, struct lease_record *ret,
+				      struct err *err)
 {
-	const struct lease_record *newer = find_newer_generation(all, id);
+	const struct lease_record *newer = find_newer_lease_generation(all, id);
 	bool torn = false;
 
 	if (newer)
@@ -482,10 +486,10 @@ static int find_own_held_record(const struct records *all, const struct lease_id
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (!is_own_record(r, id))
+		if (!is_own_lease_record(r, id))
 			continue;
 		torn |= !r->readable;
-		if (was_lease_held(r)) {
+		if (was_volume_lease_held(r)) {
 			*ret = *r;
 			return 0;
 		}
@@ -497,48 +501,48 @@ static int find_own_held_record(const struct records *all, const struct lease_id
 		       id->volume, id->host, id->generation);
 }
 
-int lease_renew(struct pool_fs *fs, const struct lease_id *id, struct err *err)
+int lease_renew_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_lease_id(id, err);
+	int rc = check_volume_lease_id(id, err);
 
 	if (rc == 0)
-		rc = read_lease_records(fs, id->volume, NULL, &all, err);
+		rc = read_volume_lease_records(fs, id->volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	rc = find_own_held_record(&all, id, &mine, err);
+	rc = find_own_held_lease_record(&all, id, &mine, err);
 	if (rc == 0 && mine.state != LEASE_HELD)
 		rc = err_set(err, ESTALE, "volume '%s': the lease of %s (generation %" PRIu64 ") was %s", id->volume,
 			     id->host, id->generation, lease_state_to_string(mine.state));
 	if (rc == 0) {
 		mine.renewals++;
-		rc = overwrite_record(fs, id->volume, &mine, LEASE_HELD, err);
+		rc = overwrite_lease_record(fs, id->volume, &mine, LEASE_HELD, err);
 		if (rc == -ENOENT)
 			rc = err_set(err, ESTALE,
 				     "volume '%s': the lease of %s (generation %" PRIu64 ") was just removed",
 				     id->volume, id->host, id->generation);
 	}
 	if (rc == 0)
-		remove_superseded_records(fs, id->volume, &all, &mine);
+		remove_superseded_leases(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
 
-int lease_hand_over(struct pool_fs *fs, const struct lease_id *id, const char *next_host, uint64_t next_generation,
-		    struct err *err)
+int lease_hand_over_volume(struct pool_fs *fs, const struct lease_id *id, const char *next_host,
+			   uint64_t next_generation, struct err *err)
 {
 	struct records all = {0};
 	struct lease_record mine;
-	int rc = check_lease_id(id, err);
+	int rc = check_volume_lease_id(id, err);
 
 	if (rc == 0)
-		rc = lease_record_check_host(next_host, err);
+		rc = lease_record_check_host_name(next_host, err);
 	if (rc == 0)
-		rc = read_lease_records(fs, id->volume, NULL, &all, err);
+		rc = read_volume_lease_records(fs, id->volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	rc = find_own_held_record(&all, id, &mine, err);
+	rc = find_own_held_lease_record(&all, id, &mine, err);
 	free(all.r);
 	if (rc < 0)
 		return rc;
@@ -547,25 +551,26 @@ int lease_hand_over(struct pool_fs *fs, const struct lease_id *id, const char *n
 			       lease_state_to_string(mine.state));
 	snprintf(mine.next.host, sizeof(mine.next.host), "%s", next_host);
 	mine.next.generation = next_generation;
-	return overwrite_record(fs, id->volume, &mine, LEASE_HANDED, err);
+	return overwrite_lease_record(fs, id->volume, &mine, LEASE_HANDED, err);
 }
 
-int lease_release(struct pool_fs *fs, const struct lease_id *id, struct err *err)
+int lease_release_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
 	struct records all = {0};
-	int rc = check_lease_id(id, err);
+	int rc = check_volume_lease_id(id, err);
 
 	if (rc == 0)
-		rc = read_lease_records(fs, id->volume, NULL, &all, err);
+		rc = read_volume_lease_records(fs, id->volume, NULL, &all, err);
 	/* The oldest first: if this is interrupted, the remaining records still say that we hold the lease. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;) {
 		struct lease_record *r = &all.r[i];
 
-		if (!is_own_record(r, id) ||
+		if (!is_own_lease_record(r, id) ||
 		    (r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)))
 			continue;
 		/* "Released" would mean that all earlier records are settled, which is not true for a claim. */
-		rc = overwrite_record(fs, id->volume, r, was_lease_held(r) ? LEASE_RELEASED : LEASE_WITHDRAWN, err);
+		rc = overwrite_lease_record(fs, id->volume, r,
+					    was_volume_lease_held(r) ? LEASE_RELEASED : LEASE_WITHDRAWN, err);
 		if (rc == -ENOENT)
 			rc = 0; /* a later holder has removed it */
 	}
@@ -575,7 +580,7 @@ int lease_release(struct pool_fs *fs, const struct lease_id *id, struct err *err
 
 /* ---- for people, and for the end of a volume ---- */
 
-int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err)
+int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err)
 {
 	struct records all = {0};
 	char age[48];
@@ -583,10 +588,10 @@ int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, stru
 	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_lease_records(fs, volume, NULL, &all, err);
+		rc = read_volume_lease_records(fs, volume, NULL, &all, err);
 	if (rc < 0)
 		return rc;
-	while (i < all.n && !is_lease_live(&all, i))
+	while (i < all.n && !is_volume_lease_live(&all, i))
 		i++;
 	if (i == all.n)
 		buf_printf(ret, "free");
@@ -594,46 +599,46 @@ int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, stru
 		buf_printf(ret, "%s by %s for domain %s (generation %" PRIu64 "), %s", lease_state_verb(&all.r[i]),
 			   all.r[i].owner.host,
 			   all.r[i].readable && all.r[i].domain_name[0] ? all.r[i].domain_name : all.r[i].uuid,
-			   all.r[i].owner.generation, age_text(&all.r[i], age));
+			   all.r[i].owner.generation, format_lease_age(&all.r[i], age));
 	free(all.r);
 	return 0;
 }
 
-static int read_records_if_unleased(struct pool_fs *fs, const char *volume, const char *dead, struct records *ret,
-				    struct err *err)
+static int read_lease_records_if_free(struct pool_fs *fs, const char *volume, const char *dead, struct records *ret,
+				      struct err *err)
 {
 	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_lease_records(fs, volume, NULL, ret, err);
+		rc = read_volume_lease_records(fs, volume, NULL, ret, err);
 	for (size_t i = 0; rc == 0 && i < ret->n; i++)
-		if (is_lease_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
+		if (is_volume_lease_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
 			rc = set_lease_busy_error(volume, &ret->r[i], err);
 	return rc;
 }
 
-int lease_check_free(struct pool_fs *fs, const char *volume, struct err *err)
+int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err)
 {
 	struct records all = {0};
-	int rc = read_records_if_unleased(fs, volume, NULL, &all, err);
+	int rc = read_lease_records_if_free(fs, volume, NULL, &all, err);
 
 	free(all.r);
 	return rc;
 }
 
-int lease_remove_all(struct pool_fs *fs, const char *volume, const char *dead, struct err *err)
+int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const char *dead, struct err *err)
 {
 	struct records all = {0};
 	char path[PATH_CHARS];
-	int rc = read_records_if_unleased(fs, volume, dead, &all, err);
+	int rc = read_lease_records_if_free(fs, volume, dead, &all, err);
 
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
-		rc = remove_record(fs, volume, &all.r[i], err);
+		rc = remove_volume_lease_record(fs, volume, &all.r[i], err);
 	free(all.r);
 	if (rc < 0)
 		return rc;
-	lease_directory(volume, path);
+	volume_lease_directory(volume, path);
 	rc = pool_fs_rmdir(fs, path, err);
 	if (rc == -ENOTEMPTY)
 		return err_set(err, EBUSY, "volume '%s': another host has just taken its lease", volume);
@@ -646,10 +651,10 @@ int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid,
 	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)
-		rc = read_lease_records(fs, volume, NULL, &all, err);
+		rc = read_volume_lease_records(fs, volume, NULL, &all, err);
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
-		if (same_domain(&all.r[i], uuid) && all.r[i].owner.generation <= generation)
-			rc = remove_record(fs, volume, &all.r[i], err);
+		if (is_lease_of_same_domain(&all.r[i], uuid) && all.r[i].owner.generation <= generation)
+			rc = remove_volume_lease_record(fs, volume, &all.r[i], err);
 	free(all.r);
 	return rc;
 }

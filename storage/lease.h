@@ -38,24 +38,25 @@ struct lease_break {
 /* Acquires the lease of a volume. -EBUSY: it is held, and the text names holder, domain, generation and age. -ESTALE: a
  * newer generation exists. Can be repeated for the same id; takes back a lease that we have released or handed over
  * with this generation (an aborted migration), unless a newer generation exists. brk may be NULL. */
-int lease_acquire(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk, struct err *err);
+int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk,
+			    struct err *err);
 /* Renews the holder's lease. -ESTALE: somebody has a newer generation, and the holder must stop writing at once. A
  * claim of a newer generation that may not break us does not count: it will be refused. */
-int lease_renew(struct pool_fs *fs, const struct lease_id *id, struct err *err);
+int lease_renew_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err);
 /* Releases the lease. Also withdraws the claim of an acquisition that has failed. Success if there is no record of
  * ours. */
-int lease_release(struct pool_fs *fs, const struct lease_id *id, struct err *err);
-/* The source of a migration is paused: next_host may acquire the lease with next_generation. Undone by lease_acquire()
- * of the same id. -ESTALE: the lease is no longer ours. */
-int lease_hand_over(struct pool_fs *fs, const struct lease_id *id, const char *next_host, uint64_t next_generation,
-		    struct err *err);
+int lease_release_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err);
+/* The source of a migration is paused: next_host may acquire the lease with next_generation. Undone by
+ * lease_acquire_on_volume() of the same id. -ESTALE: the lease is no longer ours. */
+int lease_hand_over_volume(struct pool_fs *fs, const struct lease_id *id, const char *next_host,
+			   uint64_t next_generation, struct err *err);
 /* Appends a text for people: "held by hostB for domain web1 (generation 3), written 2 s ago" or "free". */
-int lease_describe(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err);
+int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err);
 /* -EBUSY if the volume has a live lease; the text names its holder. */
-int lease_check_free(struct pool_fs *fs, const char *volume, struct err *err);
+int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err);
 /* Removes all records of a deleted domain up to this generation. The cluster has made sure that none of its hosts
  * writes. */
 int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err);
 /* Removes all records of a volume that is to be deleted. -EBUSY if one is live, unless its holder is the host `dead`
  * (NULL: none). */
-int lease_remove_all(struct pool_fs *fs, const char *volume, const char *dead, struct err *err);
+int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const char *dead, struct err *err);

@@ -7,62 +7,63 @@ static struct pool_fs *lease_storage_fs(struct pool_fs *fs)
 	return fs->leases ? fs->leases : fs;
 }
 
-static int purge_void_leases(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
-			     struct err *err)
+static int purge_void_volume_leases(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
+				    struct err *err)
 {
 	return uuid && *uuid ? lease_purge_domain(lease_storage_fs(fs), volume, uuid, generation, err) : 0;
 }
 
 /* A small file beside a volume is protected by the lease of the volume. */
-static int lease_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int volume_lease_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	int rc = l->beside ? 0 : purge_void_leases(fs, l->id->volume, l->void_uuid, l->void_generation, err);
+	int rc = l->beside ? 0 : purge_void_volume_leases(fs, l->id->volume, l->void_uuid, l->void_generation, err);
 
-	return rc < 0 || l->beside ? rc : lease_acquire(lease_storage_fs(fs), l->id, l->brk, err);
+	return rc < 0 || l->beside ? rc : lease_acquire_on_volume(lease_storage_fs(fs), l->id, l->brk, err);
 }
 
-static int lease_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int volume_lease_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	return l->beside ? 0 : lease_renew(lease_storage_fs(fs), l->id, err);
+	return l->beside ? 0 : lease_renew_on_volume(lease_storage_fs(fs), l->id, err);
 }
 
-static int lease_lock_hand_over(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int volume_lease_lock_hand_over(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	return l->beside ? 0 : lease_hand_over(lease_storage_fs(fs), l->id, l->next_host, l->next_generation, err);
+	return l->beside ? 0
+			 : lease_hand_over_volume(lease_storage_fs(fs), l->id, l->next_host, l->next_generation, err);
 }
 
-static int lease_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int volume_lease_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	return l->beside ? 0 : lease_release(lease_storage_fs(fs), l->id, err);
+	return l->beside ? 0 : lease_release_on_volume(lease_storage_fs(fs), l->id, err);
 }
 
 /* share(): a file can be opened on every host. drop(): the record belongs to another generation. */
-static int lease_lock_noop(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int volume_lease_lock_noop(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return 0;
 }
 
-static int lease_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int volume_lease_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
-	int rc = purge_void_leases(fs, volume->name, volume->void_uuid, volume->void_generation, err);
+	int rc = purge_void_volume_leases(fs, volume->name, volume->void_uuid, volume->void_generation, err);
 
-	return rc < 0 || volume->holder_dead ? rc : lease_check_free(lease_storage_fs(fs), volume->name, err);
+	return rc < 0 || volume->holder_dead ? rc : lease_check_volume_free(lease_storage_fs(fs), volume->name, err);
 }
 
-static int lease_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int volume_lease_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
-	int rc = purge_void_leases(fs, volume->name, volume->void_uuid, volume->void_generation, err);
+	int rc = purge_void_volume_leases(fs, volume->name, volume->void_uuid, volume->void_generation, err);
 
-	return rc < 0 ? rc : lease_remove_all(lease_storage_fs(fs), volume->name, volume->dead_holder, err);
+	return rc < 0 ? rc : lease_remove_all_of_volume(lease_storage_fs(fs), volume->name, volume->dead_holder, err);
 }
 
 const struct volume_locks lease_locks = {
-	.take = lease_lock_acquire,
-	.renew = lease_lock_renew,
-	.share = lease_lock_noop,
-	.hand_over = lease_lock_hand_over,
-	.release = lease_lock_release,
-	.drop = lease_lock_noop,
-	.check_free = lease_lock_check_free,
-	.remove = lease_lock_remove_all,
+	.take = volume_lease_lock_acquire,
+	.renew = volume_lease_lock_renew,
+	.share = volume_lease_lock_noop,
+	.hand_over = volume_lease_lock_hand_over,
+	.release = volume_lease_lock_release,
+	.drop = volume_lease_lock_noop,
+	.check_free = volume_lease_lock_check_free,
+	.remove = volume_lease_lock_remove_all,
 };

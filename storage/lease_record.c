@@ -24,12 +24,12 @@ const char *lease_state_to_string(enum lease_state state)
 }
 
 /* CRC-32C with its usual inversions, which ISA-L leaves to the caller. */
-static uint32_t checksum(const char *data, size_t len)
+static uint32_t lease_record_crc32c(const char *data, size_t len)
 {
 	return ~crc32_iscsi((unsigned char *)data, (int)len, ~0u);
 }
 
-static bool is_valid_token(const char *s, size_t len, size_t max, const char *others)
+static bool is_valid_lease_record_token(const char *s, size_t len, size_t max, const char *others)
 {
 	if (len == 0 || len > max)
 		return false;
@@ -40,9 +40,9 @@ static bool is_valid_token(const char *s, size_t len, size_t max, const char *ot
 	return true;
 }
 
-int lease_record_check_host(const char *host, struct err *err)
+int lease_record_check_host_name(const char *host, struct err *err)
 {
-	if (is_valid_token(host, strlen(host), LIMIT_LEASE_HOST_CHARS, "._-") && host[0] != '.')
+	if (is_valid_lease_record_token(host, strlen(host), LIMIT_LEASE_HOST_CHARS, "._-") && host[0] != '.')
 		return 0;
 	return err_set(err, EINVAL, "host name '%.80s' cannot be in a lease: 1 to %d letters, digits and ._-", host,
 		       LIMIT_LEASE_HOST_CHARS);
@@ -50,7 +50,7 @@ int lease_record_check_host(const char *host, struct err *err)
 
 int lease_record_check_uuid(const char *uuid, struct err *err)
 {
-	if (is_valid_token(uuid, strlen(uuid), LEASE_UUID_CHARS, "-"))
+	if (is_valid_lease_record_token(uuid, strlen(uuid), LEASE_UUID_CHARS, "-"))
 		return 0;
 	return err_set(err, EINVAL, "'%.80s' is not the uuid of a domain", uuid);
 }
@@ -81,10 +81,10 @@ bool lease_record_parse_name(const char *file, struct lease_record *ret)
 	if (!parse_decimal(&p, '.', &r.owner.generation) || !parse_decimal(&p, '.', &r.incarnation))
 		return false;
 	dot = strchr(p, '.');
-	if (!dot || !is_valid_token(p, (size_t)(dot - p), LEASE_UUID_CHARS, "-"))
+	if (!dot || !is_valid_lease_record_token(p, (size_t)(dot - p), LEASE_UUID_CHARS, "-"))
 		return false;
 	memcpy(r.uuid, p, (size_t)(dot - p));
-	if (lease_record_check_host(dot + 1, NULL) < 0)
+	if (lease_record_check_host_name(dot + 1, NULL) < 0)
 		return false;
 	strcpy(r.owner.host, dot + 1);
 	*ret = r;
@@ -97,7 +97,7 @@ void lease_record_file_name(const struct lease_record *r, char ret[LEASE_FILE_CH
 		 r->uuid, r->owner.host);
 }
 
-static void print_text(FILE *f, const char *key, const char *value)
+static void print_lease_record_text(FILE *f, const char *key, const char *value)
 {
 	fprintf(f, "%s=", key);
 	for (; *value; value++)
@@ -105,7 +105,7 @@ static void print_text(FILE *f, const char *key, const char *value)
 	fputc('\n', f);
 }
 
-static void print_owner(FILE *f, const char *key, const struct lease_owner *o)
+static void print_lease_owner(FILE *f, const char *key, const struct lease_owner *o)
 {
 	if (o->host[0])
 		fprintf(f, "%s=%" PRIu64 " %s\n", key, o->generation, o->host);
@@ -119,32 +119,33 @@ void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYT
 	char head[HEAD_CHARS + 1];
 
 	fprintf(f, "state=%s\n", state_names[r->state]);
-	print_owner(f, "next", &r->next);
-	print_owner(f, "breaks", &r->breaks);
+	print_lease_owner(f, "next", &r->next);
+	print_lease_owner(f, "breaks", &r->breaks);
 	if (r->confirmation[0])
-		print_text(f, "fence", r->confirmation);
+		print_lease_record_text(f, "fence", r->confirmation);
 	fprintf(f, "time=%" PRIu64 "\nrenewals=%" PRIu64 "\n", r->time_ms, r->renewals);
-	print_text(f, "domain", r->domain_name);
+	print_lease_record_text(f, "domain", r->domain_name);
 	fclose(f);
 	for (size_t i = HEAD_CHARS + strlen(block + HEAD_CHARS); i < LEASE_RECORD_BYTES; i++)
 		block[i] = i == LEASE_RECORD_BYTES - 1 ? '\n' : ' ';
-	snprintf(head, sizeof(head), MAGIC "%08x\n", checksum(block + HEAD_CHARS, LEASE_RECORD_BYTES - HEAD_CHARS));
+	snprintf(head, sizeof(head), MAGIC "%08x\n",
+		 lease_record_crc32c(block + HEAD_CHARS, LEASE_RECORD_BYTES - HEAD_CHARS));
 	memcpy(block, head, HEAD_CHARS);
 	memcpy(ret, block, LEASE_RECORD_BYTES);
 }
 
-static bool parse_owner(const char *value, struct lease_owner *ret)
+static bool parse_lease_owner(const char *value, struct lease_owner *ret)
 {
 	struct lease_owner o = {0};
 
-	if (!parse_decimal(&value, ' ', &o.generation) || lease_record_check_host(value, NULL) < 0)
+	if (!parse_decimal(&value, ' ', &o.generation) || lease_record_check_host_name(value, NULL) < 0)
 		return false;
 	strcpy(o.host, value);
 	*ret = o;
 	return true;
 }
 
-static bool parse_state(const char *value, enum lease_state *ret)
+static bool parse_lease_state(const char *value, enum lease_state *ret)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(state_names); i++) {
 		if (strcmp(value, state_names[i]) == 0) {
@@ -156,14 +157,14 @@ static bool parse_state(const char *value, enum lease_state *ret)
 }
 
 /* Ignores unknown keys: a newer version may add some. */
-static bool parse_line(const char *key, const char *value, struct lease_record *r)
+static bool parse_lease_record_line(const char *key, const char *value, struct lease_record *r)
 {
 	if (strcmp(key, "state") == 0)
-		return parse_state(value, &r->state);
+		return parse_lease_state(value, &r->state);
 	if (strcmp(key, "next") == 0)
-		return parse_owner(value, &r->next);
+		return parse_lease_owner(value, &r->next);
 	if (strcmp(key, "breaks") == 0)
-		return parse_owner(value, &r->breaks);
+		return parse_lease_owner(value, &r->breaks);
 	if (strcmp(key, "time") == 0)
 		return parse_decimal(&value, '\0', &r->time_ms);
 	if (strcmp(key, "renewals") == 0)
@@ -186,7 +187,8 @@ void lease_record_parse(const void *data, size_t len, struct lease_record *r)
 	if (!ok)
 		return;
 	memcpy(block, data, len);
-	snprintf(head, sizeof(head), MAGIC "%08x\n", checksum(block + HEAD_CHARS, LEASE_RECORD_BYTES - HEAD_CHARS));
+	snprintf(head, sizeof(head), MAGIC "%08x\n",
+		 lease_record_crc32c(block + HEAD_CHARS, LEASE_RECORD_BYTES - HEAD_CHARS));
 	if (memcmp(block, head, HEAD_CHARS) != 0)
 		return;
 	for (char *line = block + HEAD_CHARS, *end; ok && (end = strchr(line, '\n')); line = end + 1) {
@@ -197,7 +199,7 @@ void lease_record_parse(const void *data, size_t len, struct lease_record *r)
 			continue;
 		*equals = '\0';
 		has_state |= strcmp(line, "state") == 0;
-		ok = parse_line(line, equals + 1, &got);
+		ok = parse_lease_record_line(line, equals + 1, &got);
 	}
 	if (!ok || !has_state)
 		return;

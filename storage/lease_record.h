@@ -54,6 +54,6 @@ void lease_record_parse(const void *data, size_t len, struct lease_record *r);
 void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYTES]);
 const char *lease_state_to_string(enum lease_state state);
 /* Checks that a host name can be stored in a record; -EINVAL if not. */
-int lease_record_check_host(const char *host, struct err *err);
+int lease_record_check_host_name(const char *host, struct err *err);
 /* Checks the form of a domain's UUID. -EINVAL: it is malformed. */
 int lease_record_check_uuid(const char *uuid, struct err *err);

@@ -22,7 +22,7 @@ const char *pool_fs_pool_name(const struct pool_fs *fs)
 }
 
 /* Names come from users: none may lead out of the pool. */
-int pool_fs__check_name(const struct pool_fs *fs, const char *name, struct err *err)
+int pool_fs__check_file_name(const struct pool_fs *fs, const char *name, struct err *err)
 {
 	for (const char *p = name;; p++) {
 		size_t len = strcspn(p, "/");
@@ -47,7 +47,7 @@ int pool_fs__prefix_error(const struct pool_fs *fs, const char *name, int rc, st
 /* Asks the kind of pool for one operation on the file `name`. */
 #define ON_FILE(operation, ...)                                                                                        \
 	({                                                                                                             \
-		int rc_ = pool_fs__check_name(fs, name, err);                                                          \
+		int rc_ = pool_fs__check_file_name(fs, name, err);                                                     \
 		rc_ < 0 ? rc_ : pool_fs__prefix_error(fs, name, fs->ops->operation(fs, name, __VA_ARGS__), err);       \
 	})
 
@@ -68,7 +68,7 @@ int pool_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *r
 	return rc;
 }
 
-int pool_fs_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+int pool_fs_create_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	return ON_FILE(create, data, len, err);
 }
@@ -78,12 +78,12 @@ int pool_fs_overwrite(struct pool_fs *fs, const char *name, const void *data, si
 	return ON_FILE(overwrite, data, len, err);
 }
 
-int pool_fs_remove(struct pool_fs *fs, const char *name, struct err *err)
+int pool_fs_remove_file(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return ON_FILE(remove, err);
 }
 
-int pool_fs_exists(struct pool_fs *fs, const char *name, uint64_t *ret_size, struct err *err)
+int pool_fs_file_exists(struct pool_fs *fs, const char *name, uint64_t *ret_size, struct err *err)
 {
 	uint64_t size = 0;
 	int rc = ON_FILE(size, &size, err);
@@ -98,7 +98,7 @@ struct listing {
 	size_t n, cap;
 };
 
-static int listing_add(void *data, const char *name)
+static int add_to_pool_dir_listing(void *data, const char *name)
 {
 	struct listing *l = data;
 
@@ -115,11 +115,11 @@ static int listing_add(void *data, const char *name)
 int pool_fs_list(struct pool_fs *fs, const char *directory, char ***ret, size_t *ret_n, struct err *err)
 {
 	struct listing l = {0};
-	int rc = pool_fs__check_name(fs, directory, err);
+	int rc = pool_fs__check_file_name(fs, directory, err);
 
 	if (rc < 0)
 		return rc;
-	rc = fs->ops->list(fs, directory, listing_add, &l, err);
+	rc = fs->ops->list(fs, directory, add_to_pool_dir_listing, &l, err);
 	if (rc == -E2BIG)
 		err_set(err, E2BIG, "more than %d names in it", LIMIT_POOL_DIRECTORY_ENTRIES);
 	if (rc < 0) {
@@ -148,17 +148,17 @@ int pool_fs_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 	return ON_FILE(rmdir, err);
 }
 
-int pool_fs_sync(struct pool_fs *fs, const char *name, struct err *err)
+int pool_fs_fsync_file(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return ON_FILE(sync, err);
 }
 
 int pool_fs_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
-	int rc = pool_fs__check_name(fs, from, err);
+	int rc = pool_fs__check_file_name(fs, from, err);
 
 	if (rc == 0)
-		rc = pool_fs__check_name(fs, to, err);
+		rc = pool_fs__check_file_name(fs, to, err);
 	return rc < 0 ? rc : pool_fs__prefix_error(fs, from, fs->ops->rename(fs, from, to, err), err);
 }
 

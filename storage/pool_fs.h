@@ -22,20 +22,20 @@ void pool_fs_close(struct pool_fs *fs);
 /* Appends a whole file to ret. -ENOENT: there is none; -EFBIG: it has more than max bytes. */
 int pool_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err);
 /* Creates a file durably. -EEXIST: there is one. */
-int pool_fs_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err);
+int pool_fs_create_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err);
 /* Overwrites a file durably, in place and with the same length. -ENOENT: there is none. */
 int pool_fs_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err);
 /* Removes a file. -ENOENT: there is none. */
-int pool_fs_remove(struct pool_fs *fs, const char *name, struct err *err);
+int pool_fs_remove_file(struct pool_fs *fs, const char *name, struct err *err);
 /* Returns 0 if the file exists, and its size in bytes (ret_size may be NULL); -ENOENT if not. */
-int pool_fs_exists(struct pool_fs *fs, const char *name, uint64_t *ret_size, struct err *err);
+int pool_fs_file_exists(struct pool_fs *fs, const char *name, uint64_t *ret_size, struct err *err);
 /* Returns all names except "." and "..", unsorted, at most LIMIT_POOL_DIRECTORY_ENTRIES (-E2BIG). -ENOENT. Owner:
  * caller, pool_fs_free_list(). */
 int pool_fs_list(struct pool_fs *fs, const char *directory, char ***ret, size_t *ret_n, struct err *err);
 /* Reads at most max bytes from the start of a file of any size. -ENOENT: there is no such file. */
 int pool_fs_read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err);
 /* Makes a file that another program has written durable, and its name. -ENOENT: there is no such file. */
-int pool_fs_sync(struct pool_fs *fs, const char *name, struct err *err);
+int pool_fs_fsync_file(struct pool_fs *fs, const char *name, struct err *err);
 /* Renames a file durably, and replaces one that has the new name. -ENOENT: `from` does not exist. */
 int pool_fs_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err);
 /* Removes a directory. -ENOENT: there is none; -ENOTEMPTY: it has files. */
@@ -46,7 +46,7 @@ int pool_fs_mkdir(struct pool_fs *fs, const char *name, struct err *err);
  * was mounted or unmounted): open the pool again. */
 int pool_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err);
 /* Creates the pool on an empty disk: that of its SAN, or these devices. -EINVAL: it is a pool of files. Also fails like
- * device_check_empty() or lvm_run(). */
+ * device_check_disk_empty() or lvm_run(). */
 int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err);
 /* This host stops using the pool, whose content stays. Fails with the errors of volume_ops.leave_pool(). */
 int pool_fs_deactivate(struct pool_fs *fs, struct err *err);

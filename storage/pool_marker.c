@@ -25,7 +25,7 @@ struct mark {
 	bool damaged;
 };
 
-static void marker_free(struct mark *m)
+static void pool_marker_free(struct mark *m)
 {
 	free(m->file);
 	free(m->pool);
@@ -61,10 +61,10 @@ static int write_pool_marker(struct pool_fs *fs, const char *file, bool damaged,
 			     struct err *err)
 {
 	_cleanup_free_ char *text = str_printf("%s\n%s\n", pool, cluster);
-	int rc = damaged ? pool_fs_remove(fs, file, err) : pool_fs_mkdir(fs, POOL_MARK_DIRECTORY, err);
+	int rc = damaged ? pool_fs_remove_file(fs, file, err) : pool_fs_mkdir(fs, POOL_MARK_DIRECTORY, err);
 
 	if (rc == 0 || rc == -EEXIST || rc == -ENOENT)
-		rc = pool_fs_create(fs, file, text, strlen(text), err);
+		rc = pool_fs_create_file(fs, file, text, strlen(text), err);
 	return rc == -EEXIST ? 0 : rc;
 }
 
@@ -84,7 +84,7 @@ int pool_marker_check(struct pool_fs *fs, const Gantry__Pool *pool, struct err *
 	else if (rc == 0 && strcmp(m.pool, pool->mark + strcspn(pool->mark, "/") + 1) != 0)
 		rc = err_set(err, ENXIO, "pool '%s': %s is the pool '%s': mount the right one there", pool->name,
 			     pool->target, m.pool);
-	marker_free(&m);
+	pool_marker_free(&m);
 	return rc;
 }
 
@@ -106,7 +106,7 @@ int pool_marker_other_clusters(struct pool_fs *fs, const char *mark, char ***ret
 			pb_string_append(ret, ret_n, m.cluster);
 		else if (rc == -ENOENT || rc == -EBADMSG)
 			rc = 0;
-		marker_free(&m);
+		pool_marker_free(&m);
 	}
 	pool_fs_free_list(names, n);
 	return rc;
@@ -162,21 +162,22 @@ void pool_marker_search_free(struct pool_mark_search *s)
 	*s = (struct pool_mark_search){0};
 }
 
-int pool_marker_search(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s, struct err *err)
+int pool_marker_read_or_create(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s,
+			       struct err *err)
 {
 	struct mark m = {0};
 	int rc = s->cluster_uuid ? read_pool_marker(fs, s->cluster_uuid, &m, err) : 0;
 
 	if ((rc == -ENOENT || rc == -EBADMSG) &&
-	    (s->make || (s->witness && pool_fs_exists(fs, s->witness, NULL, NULL) == 0))) {
+	    (s->make || (s->witness && pool_fs_file_exists(fs, s->witness, NULL, NULL) == 0))) {
 		rc = write_pool_marker(fs, m.file, m.damaged, pool->name, s->cluster_name, err);
-		marker_free(&m);
+		pool_marker_free(&m);
 		if (rc == 0)
 			rc = read_pool_marker(fs, s->cluster_uuid, &m, err);
 	}
 	if (rc == 0 && m.pool)
 		s->found = str_printf("%s/%s", s->cluster_uuid, m.pool);
-	marker_free(&m);
+	pool_marker_free(&m);
 	/* A read-only export, as of ISO images, has no mark. */
 	return rc == -ENOENT || rc == -EBADMSG || rc == -EROFS || rc == -EACCES || rc == -EPERM ? 0 : rc;
 }

@@ -31,13 +31,14 @@ struct pool_mark_search {
 	char **others; /* names of other clusters that use the directory */
 	size_t n_others;
 };
-/* Prepares pool_marker_search(). make: this is for `pool create`. */
+/* Prepares pool_marker_read_or_create(). make: this is for `pool create`. */
 void pool_marker_search_init(struct pool_mark_search *s, const struct pool_known *known, const Gantry__Pool *pool,
 			     bool make);
 /* Reads this cluster's mark into s->found. Writes a missing or damaged one first, if s->make is set or s->witness
  * exists. No mark, or no permission to write it, is not an error. Also fails like pool_fs_read() or
- * pool_fs_create(). */
-int pool_marker_search(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s, struct err *err);
+ * pool_fs_create_file(). */
+int pool_marker_read_or_create(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s,
+			       struct err *err);
 void pool_marker_search_free(struct pool_mark_search *s);
 /* Checks for the marks of other clusters. -EEXIST: another cluster uses the directory, and the user has not allowed
  * that. Also fails like pool_marker_other_clusters(). */

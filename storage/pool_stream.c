@@ -14,10 +14,11 @@ struct pool_stream {
 	uint64_t offset, synced;
 };
 
-static int stream_begin(struct pool_fs *fs, const char *name, bool create, struct pool_stream **ret, struct err *err)
+static int begin_pool_file_stream(struct pool_fs *fs, const char *name, bool create, struct pool_stream **ret,
+				  struct err *err)
 {
 	struct pool_stream *s;
-	int rc = pool_fs__check_name(fs, name, err);
+	int rc = pool_fs__check_file_name(fs, name, err);
 
 	if (rc < 0)
 		return rc;
@@ -33,12 +34,12 @@ static int stream_begin(struct pool_fs *fs, const char *name, bool create, struc
 
 int pool_stream_create(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
 {
-	return stream_begin(fs, name, true, ret, err);
+	return begin_pool_file_stream(fs, name, true, ret, err);
 }
 
 int pool_stream_open(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
 {
-	return stream_begin(fs, name, false, ret, err);
+	return begin_pool_file_stream(fs, name, false, ret, err);
 }
 
 int pool_stream_sync(struct pool_stream *s, struct err *err)

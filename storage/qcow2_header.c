@@ -43,7 +43,7 @@ bool qcow2_parse_sizes(const void *head, size_t len, uint64_t *ret_size_bytes, u
 }
 
 /* Reads with direct I/O. Owner: caller. */
-static void *read_cluster(int fd, uint64_t at, size_t bytes)
+static void *read_qcow2_cluster(int fd, uint64_t at, size_t bytes)
 {
 	void *into = NULL;
 
@@ -58,7 +58,7 @@ static void *read_cluster(int fd, uint64_t at, size_t bytes)
 char *qcow2_read_backing_file(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
-	_cleanup_free_ const struct header *head = fd < 0 ? NULL : read_cluster(fd, 0, BLOCK_BYTES);
+	_cleanup_free_ const struct header *head = fd < 0 ? NULL : read_qcow2_cluster(fd, 0, BLOCK_BYTES);
 	uint64_t at = head && be32toh(head->magic) == MAGIC ? be64toh(head->backing) : 0;
 	size_t length = at ? be32toh(head->backing_length) : 0;
 	_cleanup_free_ const char *name = NULL;
@@ -66,13 +66,13 @@ char *qcow2_read_backing_file(const char *path)
 	if (length == 0 || length > BACKING_MOST)
 		return NULL;
 	/* The name may cross the end of a block. */
-	name = read_cluster(fd, at - at % BLOCK_BYTES, 2ul * BLOCK_BYTES);
+	name = read_qcow2_cluster(fd, at - at % BLOCK_BYTES, 2ul * BLOCK_BYTES);
 	return name ? str_printf("%.*s", (int)length, name + at % BLOCK_BYTES) : NULL;
 }
 
 bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes)
 {
-	_cleanup_free_ const struct header *head = read_cluster(fd, 0, BLOCK_BYTES);
+	_cleanup_free_ const struct header *head = read_qcow2_cluster(fd, 0, BLOCK_BYTES);
 	_cleanup_free_ const uint64_t *table = NULL;
 	_cleanup_free_ const uint16_t *counters = NULL;
 	size_t cluster, last, used;
@@ -82,12 +82,12 @@ bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes)
 	    be32toh(head->cluster_bits) < 12 || be32toh(head->cluster_bits) > 21)
 		return false;
 	cluster = (size_t)1 << be32toh(head->cluster_bits);
-	table = read_cluster(fd, be64toh(head->counters), cluster);
+	table = read_qcow2_cluster(fd, be64toh(head->counters), cluster);
 	for (last = cluster / sizeof(*table); table && last > 0 && table[last - 1] == 0;)
 		last--;
 	if (!table || last == 0)
 		return false;
-	counters = read_cluster(fd, be64toh(table[last - 1]), cluster);
+	counters = read_qcow2_cluster(fd, be64toh(table[last - 1]), cluster);
 	for (used = cluster / sizeof(*counters); counters && used > 0 && counters[used - 1] == 0;)
 		used--;
 	*ret_bytes = ((last - 1) * (cluster / sizeof(*counters)) + used) * cluster;

@@ -17,19 +17,19 @@ struct loop {
 static struct loop *left_alone;
 static pthread_mutex_t left_alone_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static void loop_wait(uv_handle_t *handle, void *data)
+static void ref_open_uv_handle(uv_handle_t *handle, void *data)
 {
 	if (!uv_is_closing(handle))
 		uv_ref(handle);
 }
 
-static void loop_free(struct loop *loop)
+static void free_command_event_loop(struct loop *loop)
 {
 	if (uv_loop_close(&loop->uv) == 0) {
 		free(loop);
 		return;
 	}
-	uv_walk(&loop->uv, loop_wait, NULL); /* else libuv would not notice that it has ended */
+	uv_walk(&loop->uv, ref_open_uv_handle, NULL); /* else libuv would not notice that it has ended */
 	loop->next = left_alone;
 	left_alone = loop;
 }
@@ -44,12 +44,12 @@ static void reap_abandoned_commands(void)
 	for (struct loop *loop = before, *next; loop; loop = next) {
 		next = loop->next;
 		uv_run(&loop->uv, UV_RUN_NOWAIT);
-		loop_free(loop);
+		free_command_event_loop(loop);
 	}
 	pthread_mutex_unlock(&left_alone_lock);
 }
 
-int command_run(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err)
+int command_run_blocking(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err)
 {
 	/* Else LVM would warn of each open file of this program. */
 	static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C",
@@ -67,7 +67,7 @@ int command_run(const struct subprocess_options *options, subprocess_cb cb, void
 	rc = subprocess_run(&loop->uv, &in_english, cb, data, NULL, err);
 	uv_run(&loop->uv, UV_RUN_DEFAULT);
 	pthread_mutex_lock(&left_alone_lock);
-	loop_free(loop);
+	free_command_event_loop(loop);
 	pthread_mutex_unlock(&left_alone_lock);
 	return rc;
 }
@@ -79,7 +79,7 @@ struct command_output {
 	struct err *err;
 };
 
-static void capture_first_line(void *data, const struct subprocess_result *result)
+static void capture_first_output_line(void *data, const struct subprocess_result *result)
 {
 	struct command_output *a = data;
 
@@ -93,7 +93,7 @@ int command_run_first_line(const char *const *argv, uint32_t timeout_ms, char li
 {
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = timeout_ms};
 	struct command_output a = {.program = argv[0], .err = err};
-	int rc = command_run(&options, capture_first_line, &a, err);
+	int rc = command_run_blocking(&options, capture_first_output_line, &a, err);
 
 	if (rc < 0)
 		return rc;

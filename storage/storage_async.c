@@ -60,7 +60,7 @@ struct storage_op *storage__op_new(storage_work work, storage_after after, void 
 	return op;
 }
 
-static void op_free(struct storage_op *op)
+static void storage_op_free(struct storage_op *op)
 {
 	free(op->text);
 	free(op);
@@ -79,7 +79,7 @@ const char *storage__host_name(const struct storage *st)
 void storage_set_cluster_info(struct storage *st, const Gantry__AgentGoals *goals)
 {
 	pool_known_volumes_set(&st->known, goals);
-	pool_drivers_set_hosts(goals);
+	pool_drivers_set_dead_hosts(goals);
 }
 
 const struct pool_known *storage__cluster_info(const struct storage *st)
@@ -112,7 +112,7 @@ static void pool_handle_free(struct pool_handle *h)
 	storage_free_if_idle(st);
 }
 
-static void run_op_in_thread(uv_work_t *work)
+static void run_storage_op_in_thread(uv_work_t *work)
 {
 	struct pool_handle *h = work->data;
 	struct storage_op *op = h->running;
@@ -134,16 +134,16 @@ static void run_op_in_thread(uv_work_t *work)
 	}
 }
 
-static void start_next_op(struct pool_handle *h);
+static void start_next_storage_op(struct pool_handle *h);
 
-static void finish_op(struct storage_op *op)
+static void finish_storage_op(struct storage_op *op)
 {
 	op->after(op);
-	op_free(op);
+	storage_op_free(op);
 }
 
 /* h stays busy meanwhile: what the callbacks queue has to wait. */
-static void on_op_done(uv_work_t *work, int status)
+static void on_storage_op_done(uv_work_t *work, int status)
 {
 	struct pool_handle *h = work->data;
 	struct storage_op *op = h->running, *waiting = NULL;
@@ -155,19 +155,19 @@ static void on_op_done(uv_work_t *work, int status)
 		h->queue = NULL;
 		h->n_queue = 0;
 	}
-	finish_op(op);
+	finish_storage_op(op);
 	while (waiting) {
 		op = waiting;
 		waiting = op->next;
 		op->rc = -ETIMEDOUT;
 		op->err = err;
-		finish_op(op);
+		finish_storage_op(op);
 	}
 	h->busy = false;
-	start_next_op(h);
+	start_next_storage_op(h);
 }
 
-static void start_next_op(struct pool_handle *h)
+static void start_next_storage_op(struct pool_handle *h)
 {
 	if (h->busy)
 		return;
@@ -182,7 +182,7 @@ static void start_next_op(struct pool_handle *h)
 	h->busy = true;
 	h->busy_since_ms = uv_now(h->storage->loop);
 	h->work.data = h;
-	uv_queue_work(h->storage->loop, &h->work, run_op_in_thread, on_op_done);
+	uv_queue_work(h->storage->loop, &h->work, run_storage_op_in_thread, on_storage_op_done);
 }
 
 int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *err)
@@ -190,7 +190,7 @@ int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *
 	struct storage_op **place = &h->queue;
 
 	if (h->n_queue >= LIMIT_POOL_QUEUE) {
-		op_free(op);
+		storage_op_free(op);
 		return err_set(err, ETIMEDOUT, "pool '%s' does not answer: %d operations wait for it already",
 			       h->pool->name, LIMIT_POOL_QUEUE);
 	}
@@ -200,7 +200,7 @@ int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *
 	op->next = *place;
 	*place = op;
 	h->n_queue++;
-	start_next_op(h);
+	start_next_storage_op(h);
 	return 0;
 }
 
@@ -232,7 +232,7 @@ struct pool_handle *storage__pool_unref(struct pool_handle *h)
 {
 	if (h) {
 		h->refs--;
-		start_next_op(h);
+		start_next_storage_op(h);
 	}
 	return NULL;
 }
@@ -255,7 +255,7 @@ static int pool_check_work(struct pool_fs *fs, struct storage_op *op)
 	int rc = pool_fs_space(fs, &c->total, &c->available, &op->err);
 
 	if (rc == 0)
-		rc = pool_marker_search(fs, c->handle->pool, &c->mark, &op->err);
+		rc = pool_marker_read_or_create(fs, c->handle->pool, &c->mark, &op->err);
 	if (rc == 0 && c->ports)
 		c->any_port = pool_fs_allows_insecure_port(fs);
 	if (rc == 0) {
@@ -326,7 +326,7 @@ static bool is_same_pool_location(const Gantry__Pool *a, const Gantry__Pool *b)
 }
 
 /* Whether a pool of the goals is on the same disk or mount. */
-static bool is_location_in_use(const struct storage *st, const Gantry__Pool *pool)
+static bool is_pool_location_in_use(const struct storage *st, const Gantry__Pool *pool)
 {
 	for (const struct pool_handle *h = st->pools; h; h = h->next)
 		if (!h->gone && is_same_pool_location(h->pool, pool))
@@ -358,13 +358,13 @@ static void expire_probed_pools(struct storage *st)
 		if (h->wanted_by_ms == 0 || (uv_now(st->loop) < h->wanted_by_ms && !st->closing))
 			continue;
 		h->wanted_by_ms = 0;
-		if (!st->closing && !is_location_in_use(st, h->pool))
+		if (!st->closing && !is_pool_location_in_use(st, h->pool))
 			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
 		storage__pool_unref(h);
 	}
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_pool_check_timer(uv_timer_t *timer)
 {
 	struct storage *st = timer->data;
 
@@ -382,12 +382,12 @@ int storage_new(uv_loop_t *loop, const char *host, struct storage **ret)
 	st->host = str_dup(host);
 	uv_timer_init(loop, &st->timer);
 	st->timer.data = st;
-	uv_timer_start(&st->timer, on_timer, CHECK_LOST_MS, CHECK_LOST_MS);
+	uv_timer_start(&st->timer, on_pool_check_timer, CHECK_LOST_MS, CHECK_LOST_MS);
 	*ret = st;
 	return 0;
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_storage_timer_closed(uv_handle_t *handle)
 {
 	struct storage *st = handle->data;
 
@@ -416,7 +416,7 @@ static void close_unlisted_pools(struct storage *st, Gantry__Pool *const *pools,
 		h->undo = pool_fs_needs_host_cleanup(h->pool) && !leaving && !stays;
 		if (h->undo)
 			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
-		start_next_op(h);
+		start_next_storage_op(h);
 	}
 }
 
@@ -427,7 +427,7 @@ void storage_free(struct storage *st)
 	close_unlisted_pools(st, NULL, 0, true);
 	st->closing = true;
 	expire_probed_pools(st);
-	uv_close((uv_handle_t *)&st->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&st->timer, on_storage_timer_closed);
 }
 
 static struct pool_handle *pool_handle_new(struct storage *st, const Gantry__Pool *pool)
@@ -502,7 +502,7 @@ void storage_pool_probe(struct storage *st, const Gantry__PoolCheck *check, stor
 	pool_marker_search_init(&t->check.mark, &st->known, check->pool, true);
 	/* find_pool_handle() skips it, and it is freed when it is idle again. */
 	h->gone = true;
-	h->undo = pool_fs_needs_host_cleanup(check->pool) && !is_location_in_use(st, check->pool);
+	h->undo = pool_fs_needs_host_cleanup(check->pool) && !is_pool_location_in_use(st, check->pool);
 	storage__op_queue(h, storage__op_new(pool_probe_work, on_pool_probed, t), NULL);
 }
 

@@ -52,36 +52,40 @@ struct storage_lease_request {
 	bool moved; /* the domain was migrated to this host */
 };
 /* Acquires the leases. *ret may be used after cb was called with 0, and is renewed every LEASE_RENEW_MS until it is
- * released. It is freed by itself after a failure. -ENOENT: a pool is unknown. cb gets the errors of lease_acquire(),
- * such as -EBUSY and -ESTALE, or -ECANCELED if the set was given up meanwhile. */
+ * released. It is freed by itself after a failure. -ENOENT: a pool is unknown. cb gets the errors of
+ * lease_acquire_on_volume(), such as -EBUSY and -ESTALE, or -ECANCELED if the set was given up meanwhile. */
 int storage_leases_acquire(struct storage *st, const struct storage_lease_request *rq, storage_cb cb, void *data,
 			   struct storage_lease_set **ret, struct err *err);
 bool storage_disk_needs_lease(const Gantry__Disk *disk);
 /* Adds a disk of a running domain. A failure changes nothing. -EBUSY: the leases are being renewed, so try again;
- * -ENOENT: the pool is unknown. cb gets the errors of lease_acquire(). */
-int storage_leases_add(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
-		       struct err *err);
-/* Releases the lease of one disk. -ENOENT: the set does not have it. cb gets the errors of lease_release(). */
-int storage_leases_remove(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data);
-/* Adds the UEFI variables in this pool, while they move from one pool to another. Fails like storage_leases_add(). */
+ * -ENOENT: the pool is unknown. cb gets the errors of lease_acquire_on_volume(). */
+int storage_leases_add_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
+			    struct err *err);
+/* Releases the lease of one disk. -ENOENT: the set does not have it. cb gets the errors of lease_release_on_volume().
+ */
+int storage_leases_remove_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data);
+/* Adds the UEFI variables in this pool, while they move from one pool to another. Fails like storage_leases_add_disk().
+ */
 int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
 				struct err *err);
-/* Releases their lease in this pool. Fails like storage_leases_remove(). */
+/* Releases their lease in this pool. Fails like storage_leases_remove_disk(). */
 int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data);
 /* cb is called with -ESTALE when a renewal finds a newer generation: kill the domain at once. And with -ETIMEDOUT, for
  * information, when renewals have failed for long. */
-void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *data);
+void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* QEMU has opened the disks, and the guest begins to run: locks that have to know its connections look at once. */
 void storage_leases_on_disks_open(struct storage_lease_set *ls);
 /* A migration begins: lets the destination open the volumes, where locks would prevent that. The source still writes.
  * Nobody waits for this: the destination retries. */
 void storage_leases_share(struct storage_lease_set *ls);
-/* Hands the leases over to the destination of a migration. Returns 0; cb gets the errors of lease_hand_over(). */
+/* Hands the leases over to the destination of a migration. Returns 0; cb gets the errors of lease_hand_over_volume().
+ */
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data);
-/* Takes them back after an aborted migration. Returns 0; cb gets the errors of lease_acquire(). */
+/* Takes them back after an aborted migration. Returns 0; cb gets the errors of lease_acquire_on_volume(). */
 int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data);
-/* Writes "released" into the records, and frees the set. cb may be NULL; it gets the errors of lease_release(). */
+/* Writes "released" into the records, and frees the set. cb may be NULL; it gets the errors of
+ * lease_release_on_volume(). */
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Frees the set and leaves the records as they are: the domain belongs to another generation now, or the agent stops.
  */
@@ -89,12 +93,12 @@ void storage_leases_drop(struct storage_lease_set *ls);
 /* Checks that this host can open every volume of the spec. The error names volume and pool. Fails at once with the
  * errors of storage_disk_uri(), or with -ETIMEDOUT if too many operations wait for a pool. cb gets -ENOENT for a
  * missing volume, and -ENOSPC if not even a lease fits into the pool. */
-int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-			  struct err *err);
+int storage_activate_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+			     struct err *err);
 /* The same for the destination of a live migration, while the source still writes. Fails like
- * storage_check_volumes(). */
-int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-				   struct err *err);
+ * storage_activate_volumes(). */
+int storage_activate_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+				      struct err *err);
 /* Returns what QEMU opens for the disk. -ENOENT: the pool is unknown; -EINVAL: the volume's name is invalid; -ENOTSUP:
  * its format is neither raw nor qcow2, or a script provides the disk. Owner: caller. */
 int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, struct err *err);
@@ -133,8 +137,8 @@ uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk 
  * its pool that can wait; does nothing for a file, which grows by itself. Fails like storage_disk_uri(), or with
  * -ETIMEDOUT if too many operations wait. cb gets -ENOSPC if the pool is full, and -EBADMSG if the image's header is
  * invalid. stuck: a write has failed for lack of space, which proves that the image needs more. */
-int storage_disk_extend(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
-			void *data, struct err *err);
+int storage_disk_extend_device(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
+			       void *data, struct err *err);
 
 /* Snapshots in the volumes of a stopped domain whose leases are held. An interrupted operation can be started again; an
  * interrupted APPLY has to be, as the volumes may be of different times. */

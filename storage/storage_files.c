@@ -24,13 +24,14 @@ struct provide {
 
 /* The file gets its name when it is complete. What a killed agent left is replaced. in_use: the domain's leases were
  * taken before the file existed, so its lock is taken here. */
-static int put_file(struct pool_fs *fs, struct storage_op *op, const void *content, size_t len, bool in_use)
+static int write_pool_file_atomically(struct pool_fs *fs, struct storage_op *op, const void *content, size_t len,
+				      bool in_use)
 {
 	_cleanup_free_ char *half = str_printf("%s.new", op->text);
 	int rc;
 
-	pool_fs_remove(fs, half, NULL);
-	rc = pool_fs_create(fs, half, content, len, &op->err);
+	pool_fs_remove_file(fs, half, NULL);
+	rc = pool_fs_create_file(fs, half, content, len, &op->err);
 	if (rc == 0)
 		rc = pool_fs_rename(fs, half, op->text, &op->err);
 	if (rc < 0 || !in_use)
@@ -41,32 +42,32 @@ static int put_file(struct pool_fs *fs, struct storage_op *op, const void *conte
 		&op->err);
 }
 
-static int ensure_file_work(struct pool_fs *fs, struct storage_op *op)
+static int ensure_pool_file_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct provide *p = op->data;
 	struct buf copied = {0};
 	uint64_t size;
-	int rc = pool_fs_exists(fs, op->text, &size, &op->err);
+	int rc = pool_fs_file_exists(fs, op->text, &size, &op->err);
 
 	if (rc != -ENOENT)
 		return rc;
 	if (p->like && pool_fs_read(fs, p->like, p->len, &copied, NULL) == 0 && copied.len == p->len)
-		rc = put_file(fs, op, copied.data, copied.len, true);
+		rc = write_pool_file_atomically(fs, op, copied.data, copied.len, true);
 	else
-		rc = put_file(fs, op, p->content, p->len, true);
+		rc = write_pool_file_atomically(fs, op, p->content, p->len, true);
 	buf_free(&copied);
 	return rc;
 }
 
-static int put_file_work(struct pool_fs *fs, struct storage_op *op)
+static int write_pool_file_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct provide *p = op->data;
 
-	pool_fs_remove(fs, op->text, NULL);
-	return put_file(fs, op, p->content, p->len, false);
+	pool_fs_remove_file(fs, op->text, NULL);
+	return write_pool_file_atomically(fs, op, p->content, p->len, false);
 }
 
-static void file_write_free(struct provide *p)
+static void pool_file_write_free(struct provide *p)
 {
 	storage__pool_unref(p->pool);
 	free(p->like);
@@ -74,16 +75,17 @@ static void file_write_free(struct provide *p)
 	free(p);
 }
 
-static void on_file_written(struct storage_op *op)
+static void on_pool_file_written(struct storage_op *op)
 {
 	struct provide *p = op->data;
 
 	p->cb(p->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	file_write_free(p);
+	pool_file_write_free(p);
 }
 
-static int queue_file_write(struct storage *st, storage_work work, const char *pool, const char *name, const char *like,
-			    const void *content, size_t len, storage_cb cb, void *data, struct err *err)
+static int queue_pool_file_write(struct storage *st, storage_work work, const char *pool, const char *name,
+				 const char *like, const void *content, size_t len, storage_cb cb, void *data,
+				 struct err *err)
 {
 	struct provide *p = mem_alloc(sizeof(*p));
 	struct storage_op *op;
@@ -95,25 +97,25 @@ static int queue_file_write(struct storage *st, storage_work work, const char *p
 		p->len = len;
 		p->cb = cb;
 		p->data = data;
-		op = storage__op_new(work, on_file_written, p);
+		op = storage__op_new(work, on_pool_file_written, p);
 		op->text = str_dup(name);
 		rc = storage__op_queue(p->pool, op, err);
 	}
 	if (rc < 0)
-		file_write_free(p);
+		pool_file_write_free(p);
 	return rc;
 }
 
 int storage_file_ensure(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
 			size_t len, storage_cb cb, void *data, struct err *err)
 {
-	return queue_file_write(st, ensure_file_work, pool, name, like, content, len, cb, data, err);
+	return queue_pool_file_write(st, ensure_pool_file_work, pool, name, like, content, len, cb, data, err);
 }
 
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err)
 {
-	return queue_file_write(st, put_file_work, pool, name, NULL, content, len, cb, data, err);
+	return queue_pool_file_write(st, write_pool_file_work, pool, name, NULL, content, len, cb, data, err);
 }
 
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name)
@@ -137,7 +139,7 @@ struct copy {
 	void *data;
 };
 
-static void file_copy_free(struct copy *c)
+static void pool_file_copy_free(struct copy *c)
 {
 	storage__pool_unref(c->from);
 	storage__pool_unref(c->to);
@@ -147,14 +149,14 @@ static void file_copy_free(struct copy *c)
 	free(c);
 }
 
-static void finish_file_copy(struct copy *c, int rc, const struct err *err)
+static void finish_pool_file_copy(struct copy *c, int rc, const struct err *err)
 {
 	c->cb(c->data, rc, err);
-	file_copy_free(c);
+	pool_file_copy_free(c);
 }
 
 /* Does not use the pool's functions: they would deactivate the file for the whole host. */
-static int read_open_file(const struct copy *c, struct buf *ret, struct err *err)
+static int read_pool_file_in_use(const struct copy *c, struct buf *ret, struct err *err)
 {
 	_cleanup_close_ int fd = open(c->path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd < 0 ? -1 : pread(fd, buf_reserve(ret, c->len), c->len, 0);
@@ -165,10 +167,10 @@ static int read_open_file(const struct copy *c, struct buf *ret, struct err *err
 	return 0;
 }
 
-static int copy_read_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_file_copy_read_work(struct pool_fs *fs, struct storage_op *op)
 {
 	struct copy *c = op->data;
-	int rc = c->path ? read_open_file(c, &c->content, &op->err)
+	int rc = c->path ? read_pool_file_in_use(c, &c->content, &op->err)
 			 : pool_fs_read(fs, op->text, c->len, &c->content, &op->err);
 
 	return rc == 0 && c->content.len != c->len && !firmware_store_is_valid_size(c->content.len)
@@ -176,21 +178,21 @@ static int copy_read_work(struct pool_fs *fs, struct storage_op *op)
 		       : rc;
 }
 
-static int copy_write_work(struct pool_fs *fs, struct storage_op *op)
+static int pool_file_copy_write_work(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct copy *c = op->data;
 
-	pool_fs_remove(fs, op->text, NULL);
-	return put_file(fs, op, c->content.data, c->content.len, c->in_use);
+	pool_fs_remove_file(fs, op->text, NULL);
+	return write_pool_file_atomically(fs, op, c->content.data, c->content.len, c->in_use);
 }
 
-static void on_copy_written(struct storage_op *op)
+static void on_pool_file_copy_written(struct storage_op *op)
 {
-	finish_file_copy(op->data, op->rc, op->rc < 0 ? &op->err : NULL);
+	finish_pool_file_copy(op->data, op->rc, op->rc < 0 ? &op->err : NULL);
 }
 
-static int queue_copy_op(struct copy *c, struct pool_handle *pool, storage_work work, storage_after after,
-			 const char *name, struct err *err)
+static int queue_pool_file_copy_op(struct copy *c, struct pool_handle *pool, storage_work work, storage_after after,
+				   const char *name, struct err *err)
 {
 	struct storage_op *op = storage__op_new(work, after, c);
 
@@ -198,23 +200,25 @@ static int queue_copy_op(struct copy *c, struct pool_handle *pool, storage_work 
 	return storage__op_queue(pool, op, err);
 }
 
-static void on_copy_source_read(struct storage_op *op)
+static void on_pool_file_copy_source_read(struct storage_op *op)
 {
 	struct copy *c = op->data;
 	int rc;
 
 	if (!c->to) {
 		c->read(c->data, op->rc, &c->content, op->rc < 0 ? &op->err : NULL);
-		file_copy_free(c);
+		pool_file_copy_free(c);
 		return;
 	}
-	rc = op->rc < 0 ? op->rc : queue_copy_op(c, c->to, copy_write_work, on_copy_written, c->to_name, &op->err);
+	rc = op->rc < 0 ? op->rc
+			: queue_pool_file_copy_op(c, c->to, pool_file_copy_write_work, on_pool_file_copy_written,
+						  c->to_name, &op->err);
 
 	if (rc < 0)
-		finish_file_copy(c, rc, &op->err);
+		finish_pool_file_copy(c, rc, &op->err);
 }
 
-static struct copy *file_copy_new(struct storage *st, const char *from, const char *name, size_t len, bool in_use)
+static struct copy *pool_file_copy_new(struct storage *st, const char *from, const char *name, size_t len, bool in_use)
 {
 	struct copy *c = mem_alloc(sizeof(*c));
 	char *uri = in_use ? storage_file_uri(st, from, name) : NULL;
@@ -226,29 +230,30 @@ static struct copy *file_copy_new(struct storage *st, const char *from, const ch
 	return c;
 }
 
-static int start_file_copy(struct copy *c, const char *name, int rc, struct err *err)
+static int start_pool_file_copy(struct copy *c, const char *name, int rc, struct err *err)
 {
 	if (rc == 0)
-		rc = queue_copy_op(c, c->from, copy_read_work, on_copy_source_read, name, err);
+		rc = queue_pool_file_copy_op(c, c->from, pool_file_copy_read_work, on_pool_file_copy_source_read, name,
+					     err);
 	if (rc < 0)
-		file_copy_free(c);
+		pool_file_copy_free(c);
 	return rc;
 }
 
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err)
 {
-	struct copy *c = file_copy_new(st, pool, name, len, in_use);
+	struct copy *c = pool_file_copy_new(st, pool, name, len, in_use);
 
 	c->read = cb;
 	c->data = data;
-	return start_file_copy(c, name, storage__pool_ref(st, pool, &c->from, err), err);
+	return start_pool_file_copy(c, name, storage__pool_ref(st, pool, &c->from, err), err);
 }
 
 int storage_file_copy(struct storage *st, const struct storage_file *from, const struct storage_file *to, size_t len,
 		      storage_cb cb, void *data, struct err *err)
 {
-	struct copy *c = file_copy_new(st, from->pool, from->name, len, from->in_use);
+	struct copy *c = pool_file_copy_new(st, from->pool, from->name, len, from->in_use);
 	int rc = storage__pool_ref(st, from->pool, &c->from, err);
 
 	c->to_name = str_dup(to->name);
@@ -257,5 +262,5 @@ int storage_file_copy(struct storage *st, const struct storage_file *from, const
 	c->data = data;
 	if (rc == 0)
 		rc = storage__pool_ref(st, to->pool, &c->to, err);
-	return start_file_copy(c, from->name, rc, err);
+	return start_pool_file_copy(c, from->name, rc, err);
 }

@@ -84,7 +84,7 @@ static int grow_volume_work(struct pool_fs *fs, struct storage_op *op)
 
 /* ---- on the loop ---- */
 
-static void growth_free(struct growth *g)
+static void volume_growth_free(struct growth *g)
 {
 	storage__pool_unref(g->pool);
 	free(g->image);
@@ -96,7 +96,7 @@ static void on_volume_grown(struct storage_op *op)
 	struct growth *g = op->data;
 
 	g->cb(g->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	growth_free(g);
+	volume_growth_free(g);
 }
 
 /* how: copied; takes over how->image. */
@@ -110,7 +110,7 @@ static int queue_volume_growth(struct storage *st, const Gantry__Volume *volume,
 	*g = *how;
 	rc = storage__pool_ref(st, volume->pool, &g->pool, err);
 	if (rc < 0) {
-		growth_free(g);
+		volume_growth_free(g);
 		return err_prefix(err, rc, "volume '%s/%s'", volume->pool, volume->name);
 	}
 	op = storage__op_new(grow_volume_work, on_volume_grown, g);
@@ -118,11 +118,11 @@ static int queue_volume_growth(struct storage *st, const Gantry__Volume *volume,
 	op->turn = TURN_HURRIES;
 	rc = storage__op_queue(g->pool, op, err);
 	if (rc < 0)
-		growth_free(g);
+		volume_growth_free(g);
 	return rc;
 }
 
-static int grow_disk(struct storage *st, const Gantry__Disk *disk, struct growth *how, struct err *err)
+static int grow_disk_block_device(struct storage *st, const Gantry__Disk *disk, struct growth *how, struct err *err)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	int rc = storage_disk_uri(st, disk, &how->image, err);
@@ -133,17 +133,18 @@ static int grow_disk(struct storage *st, const Gantry__Disk *disk, struct growth
 	return rc < 0 ? rc : queue_volume_growth(st, &volume, how, err);
 }
 
-int storage_disk_extend(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
-			void *data, struct err *err)
+int storage_disk_extend_device(struct storage *st, const Gantry__Disk *disk, uint64_t bytes, bool stuck, storage_cb cb,
+			       void *data, struct err *err)
 {
-	return grow_disk(st, disk, &(struct growth){.bytes = bytes, .stuck = stuck, .cb = cb, .data = data}, err);
+	return grow_disk_block_device(st, disk,
+				      &(struct growth){.bytes = bytes, .stuck = stuck, .cb = cb, .data = data}, err);
 }
 
 int storage__extend_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
 				 struct err *err)
 {
-	return grow_disk(st, disk, &(struct growth){.bytes = SNAPSHOT_BYTES, .from_end = true, .cb = cb, .data = data},
-			 err);
+	return grow_disk_block_device(
+		st, disk, &(struct growth){.bytes = SNAPSHOT_BYTES, .from_end = true, .cb = cb, .data = data}, err);
 }
 
 uint64_t storage_disk_device_bytes(const struct storage *st, const Gantry__Disk *disk)

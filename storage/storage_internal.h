@@ -46,7 +46,7 @@ const struct pool_known *storage__cluster_info(const struct storage *st);
 const struct pool_driver *storage__pool_driver(const struct pool_handle *pool);
 struct pool_handle *storage__pool_unref(struct pool_handle *pool); /* NULL */
 /* Makes space for a snapshot by qemu-img on a disk that is a device (storage_disk_device_bytes()), while its domain is
- * stopped. Fails like storage_disk_extend(). */
+ * stopped. Fails like storage_disk_extend_device(). */
 int storage__extend_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
 				 struct err *err);
 uv_loop_t *storage__loop(struct storage *st);

@@ -64,7 +64,7 @@ struct storage_lease_set {
 
 /* ---- life ---- */
 
-static void lease_item_clear(struct lease_item *item)
+static void clear_volume_lease(struct lease_item *item)
 {
 	if (item->volume)
 		storage__pool_unref(item->pool);
@@ -75,14 +75,14 @@ static void lease_item_clear(struct lease_item *item)
 	*item = (struct lease_item){0};
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_lease_set_timer_closed(uv_handle_t *handle)
 {
 	struct storage_lease_set *ls = handle->data;
 
 	if (--ls->open_timers > 0)
 		return;
 	for (size_t i = 0; i < ls->n; i++)
-		lease_item_clear(&ls->items[i]);
+		clear_volume_lease(&ls->items[i]);
 	free(ls->items);
 	free(ls->host);
 	free(ls->uuid);
@@ -92,10 +92,10 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(ls);
 }
 
-static void lease_set_close(struct storage_lease_set *ls)
+static void close_volume_lease_set(struct storage_lease_set *ls)
 {
-	uv_close((uv_handle_t *)&ls->renewal, on_timer_closed);
-	uv_close((uv_handle_t *)&ls->turn, on_timer_closed);
+	uv_close((uv_handle_t *)&ls->renewal, on_lease_set_timer_closed);
+	uv_close((uv_handle_t *)&ls->turn, on_lease_set_timer_closed);
 }
 
 /* ---- in the thread pool ---- */
@@ -103,12 +103,12 @@ static void lease_set_close(struct storage_lease_set *ls)
 #define LOCK_WORK(verb)                                                                                                \
 	static int verb##_work(struct pool_fs *fs, struct storage_op *op)                                              \
 	{                                                                                                              \
-		return call_lock_op(fs, fs->driver->locks->verb, op);                                                  \
+		return call_volume_lock_op(fs, fs->driver->locks->verb, op);                                           \
 	}
 
-static int call_lock_op(struct pool_fs *fs,
-			int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
-			struct storage_op *op)
+static int call_volume_lock_op(struct pool_fs *fs,
+			       int (*verb)(struct pool_fs *fs, const struct volume_lock *l, struct err *err),
+			       struct storage_op *op)
 {
 	const struct batch *s = op->data;
 	const struct storage_lease_set *ls = s->set;
@@ -143,10 +143,10 @@ LOCK_WORK(drop)
 
 /* ---- batches ---- */
 
-static void batch_step(struct batch *s);
+static void step_volume_lease_batch(struct batch *s);
 
-static struct batch *batch_new(struct storage_lease_set *ls, storage_work work, void (*done)(struct batch *),
-			       storage_cb cb, void *data)
+static struct batch *lease_batch_new(struct storage_lease_set *ls, storage_work work, void (*done)(struct batch *),
+				     storage_cb cb, void *data)
 {
 	struct batch *s = mem_alloc(sizeof(*s));
 
@@ -161,36 +161,36 @@ static struct batch *batch_new(struct storage_lease_set *ls, storage_work work, 
 
 /* Skips hand_over() where locks need none: the guest is paused meanwhile, and the queue of the pool may be busy, for
  * example with an lvextend. */
-static bool batch_applies_to_item(const struct batch *s, const struct lease_item *item)
+static bool lease_batch_covers_volume(const struct batch *s, const struct lease_item *item)
 {
 	return item->volume && (s->work != hand_over_work || storage__pool_driver(item->pool)->locks->hand_over);
 }
 
 /* Skips disks that were removed. */
-static bool batch_has_more(struct batch *s)
+static bool lease_batch_has_more(struct batch *s)
 {
-	while (s->at < s->end && !batch_applies_to_item(s, &s->set->items[s->at]))
+	while (s->at < s->end && !lease_batch_covers_volume(s, &s->set->items[s->at]))
 		s->at++;
 	return s->at < s->end;
 }
 
-static void on_batch_timer(uv_timer_t *timer)
+static void on_lease_batch_timer(uv_timer_t *timer)
 {
 	struct storage_lease_set *ls = timer->data;
 
 	ls->in_step = false;
 	if (ls->batches)
-		batch_step(ls->batches);
+		step_volume_lease_batch(ls->batches);
 }
 
-static void schedule_batch_step(struct storage_lease_set *ls)
+static void schedule_lease_batch_step(struct storage_lease_set *ls)
 {
 	ls->in_step = true;
-	uv_timer_start(&ls->turn, on_batch_timer, 0, 0);
+	uv_timer_start(&ls->turn, on_lease_batch_timer, 0, 0);
 }
 
 /* Starts at once if no other batch runs, as the guest may be waiting; but never calls back before it returns. */
-static void batch_submit(struct batch *s)
+static void lease_batch_submit(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct batch **end = &ls->batches;
@@ -203,14 +203,14 @@ static void batch_submit(struct batch *s)
 	}
 	*end = s;
 	if (ls->batches == s && !ls->in_step) {
-		if (batch_has_more(s))
-			batch_step(s);
+		if (lease_batch_has_more(s))
+			step_volume_lease_batch(s);
 		else
-			schedule_batch_step(ls);
+			schedule_lease_batch_step(ls);
 	}
 }
 
-static void batch_end(struct batch *s)
+static void finish_volume_lease_batch(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 
@@ -223,12 +223,12 @@ static void batch_end(struct batch *s)
 	free(s->next_host);
 	free(s);
 	if (ls->batches)
-		schedule_batch_step(ls);
+		schedule_lease_batch_step(ls);
 	else if (ls->given_up)
-		lease_set_close(ls);
+		close_volume_lease_set(ls);
 }
 
-static void on_batch_op_done(struct storage_op *op)
+static void on_lease_batch_op_done(struct storage_op *op)
 {
 	struct batch *s = op->data;
 	const struct pool_handle *pool = s->set->items[s->at].pool;
@@ -246,21 +246,21 @@ static void on_batch_op_done(struct storage_op *op)
 	while (op->rc == -ETIMEDOUT && s->at < s->end && s->set->items[s->at].pool == pool)
 		s->at++;
 	s->set->in_step = false;
-	batch_step(s);
+	step_volume_lease_batch(s);
 }
 
-static void batch_step(struct batch *s)
+static void step_volume_lease_batch(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct storage_op *op;
 	struct err err;
 	int rc;
 
-	if (!batch_has_more(s)) {
-		batch_end(s);
+	if (!lease_batch_has_more(s)) {
+		finish_volume_lease_batch(s);
 		return;
 	}
-	op = storage__op_new(s->work, on_batch_op_done, s);
+	op = storage__op_new(s->work, on_lease_batch_op_done, s);
 	if (s->work == renew_work)
 		op->turn = TURN_CAN_WAIT;
 	else if (s->work == take_work || s->work == hand_over_work)
@@ -275,10 +275,10 @@ static void batch_step(struct batch *s)
 		s->err = err;
 	}
 	s->at = s->end;
-	schedule_batch_step(ls);
+	schedule_lease_batch_step(ls);
 }
 
-static void invoke_batch_callback(struct batch *s)
+static void invoke_lease_batch_callback(struct batch *s)
 {
 	if (s->cb)
 		s->cb(s->data, s->rc, s->rc < 0 ? &s->err : NULL);
@@ -286,7 +286,7 @@ static void invoke_batch_callback(struct batch *s)
 
 /* ---- renewal ---- */
 
-static void on_leases_renewed(struct batch *s)
+static void on_volume_leases_renewed(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	uint64_t now = uv_now(storage__loop(ls->storage));
@@ -307,13 +307,13 @@ static void on_leases_renewed(struct batch *s)
 		ls->on_lost(ls->on_lost_data, s->rc == -ESTALE ? -ESTALE : -ETIMEDOUT, &s->err);
 }
 
-static void on_renewal_timer(uv_timer_t *timer)
+static void on_volume_lease_renewal_timer(uv_timer_t *timer)
 {
 	struct storage_lease_set *ls = timer->data;
 
 	/* If the pool hangs, one renewal waits, not many. */
 	if (ls->held && ls->n > 0 && !ls->batches)
-		batch_submit(batch_new(ls, renew_work, on_leases_renewed, NULL, NULL));
+		lease_batch_submit(lease_batch_new(ls, renew_work, on_volume_leases_renewed, NULL, NULL));
 }
 
 /* Other pools are left alone: QEMU is about to use them, and its guest waits. */
@@ -321,12 +321,12 @@ void storage_leases_on_disks_open(struct storage_lease_set *ls)
 {
 	for (size_t i = 0; i < ls->n; i++)
 		if (ls->items[i].volume && storage__pool_driver(ls->items[i].pool)->locks->notes_clients) {
-			on_renewal_timer(&ls->renewal);
+			on_volume_lease_renewal_timer(&ls->renewal);
 			return;
 		}
 }
 
-void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *data)
+void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
 	ls->on_lost = cb;
 	ls->on_lost_data = data;
@@ -334,7 +334,7 @@ void storage_leases_on_lost(struct storage_lease_set *ls, storage_cb cb, void *d
 
 /* ---- taking and giving ---- */
 
-static void mark_leases_held(struct storage_lease_set *ls)
+static void mark_volume_leases_held(struct storage_lease_set *ls)
 {
 	ls->held = true;
 	ls->loss_reported = false;
@@ -343,38 +343,38 @@ static void mark_leases_held(struct storage_lease_set *ls)
 
 /* The callback for an acquisition that failed, or was cancelled, comes after the leases that it had taken were
  * released: the caller may acquire again at once, and the old set must not release the new leases. */
-static void on_acquire_rolled_back(struct batch *s)
+static void on_volume_leases_rolled_back(struct batch *s)
 {
 	s->set->given_up = true;
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void on_leases_acquired(struct batch *s)
+static void on_volume_leases_acquired(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct batch *undo;
 
 	if (ls->given_up) {
 		s->rc = err_set(&s->err, ECANCELED, "domain '%s': its leases are no longer needed", ls->name);
-		invoke_batch_callback(s);
+		invoke_lease_batch_callback(s);
 		return;
 	}
 	if (s->rc == 0) {
-		mark_leases_held(ls);
-		invoke_batch_callback(s);
+		mark_volume_leases_held(ls);
+		invoke_lease_batch_callback(s);
 		return;
 	}
 	/* No lease was taken, and the server does not answer: to withdraw the claim would take as long again. The next
 	 * acquisition replaces it, and a new owner has a confirmation. */
 	if (s->rc == -ETIMEDOUT && s->succeeded == 0) {
 		ls->given_up = true;
-		invoke_batch_callback(s);
+		invoke_lease_batch_callback(s);
 		return;
 	}
-	undo = batch_new(ls, release_work, on_acquire_rolled_back, s->cb, s->data);
+	undo = lease_batch_new(ls, release_work, on_volume_leases_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	batch_submit(undo);
+	lease_batch_submit(undo);
 }
 
 bool storage_disk_needs_lease(const Gantry__Disk *disk)
@@ -382,7 +382,7 @@ bool storage_disk_needs_lease(const Gantry__Disk *disk)
 	return *disk->pool && !disk->empty && !disk->readonly;
 }
 
-static int lease_item_init(struct storage_lease_set *ls, size_t i, const Gantry__Disk *disk, struct err *err)
+static int init_volume_lease(struct storage_lease_set *ls, size_t i, const Gantry__Disk *disk, struct err *err)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	const Gantry__Volume *known;
@@ -407,7 +407,7 @@ static int lease_item_init(struct storage_lease_set *ls, size_t i, const Gantry_
 }
 
 /* The UEFI variables are a file beside the volumes of a pool. */
-static int lease_item_init_firmware(struct storage_lease_set *ls, size_t i, const char *pool, struct err *err)
+static int init_uefi_vars_lease(struct storage_lease_set *ls, size_t i, const char *pool, struct err *err)
 {
 	struct pool_handle *handle;
 	int rc = storage__pool_ref(ls->storage, pool, &handle, err);
@@ -424,7 +424,7 @@ static int lease_item_init_firmware(struct storage_lease_set *ls, size_t i, cons
 	return 0;
 }
 
-static struct storage_lease_set *lease_set_new(struct storage *st, const struct storage_lease_request *rq)
+static struct storage_lease_set *volume_lease_set_new(struct storage *st, const struct storage_lease_request *rq)
 {
 	struct storage_lease_set *ls = mem_alloc(sizeof(*ls));
 
@@ -446,30 +446,30 @@ static struct storage_lease_set *lease_set_new(struct storage *st, const struct 
 	ls->open_timers = 2;
 	ls->renewal.data = ls;
 	ls->turn.data = ls;
-	uv_timer_start(&ls->renewal, on_renewal_timer, LEASE_RENEW_MS, LEASE_RENEW_MS);
+	uv_timer_start(&ls->renewal, on_volume_lease_renewal_timer, LEASE_RENEW_MS, LEASE_RENEW_MS);
 	return ls;
 }
 
 int storage_leases_acquire(struct storage *st, const struct storage_lease_request *rq, storage_cb cb, void *data,
 			   struct storage_lease_set **ret, struct err *err)
 {
-	struct storage_lease_set *ls = lease_set_new(st, rq);
+	struct storage_lease_set *ls = volume_lease_set_new(st, rq);
 	int rc = 0;
 
 	for (size_t i = 0; i < rq->spec->n_disks && rc == 0; i++) {
 		const Gantry__Disk *disk = rq->spec->disks[i];
 
 		if (storage_disk_needs_lease(disk))
-			rc = lease_item_init(ls, ls->n, disk, err);
+			rc = init_volume_lease(ls, ls->n, disk, err);
 	}
-	if (rc == 0 && *firmware_store_pool(rq->spec))
-		rc = lease_item_init_firmware(ls, ls->n, firmware_store_pool(rq->spec), err);
+	if (rc == 0 && *firmware_nvram_pool_name(rq->spec))
+		rc = init_uefi_vars_lease(ls, ls->n, firmware_nvram_pool_name(rq->spec), err);
 	if (rc < 0) {
-		lease_set_close(ls);
+		close_volume_lease_set(ls);
 		return rc;
 	}
 	*ret = ls;
-	batch_submit(batch_new(ls, take_work, on_leases_acquired, cb, data));
+	lease_batch_submit(lease_batch_new(ls, take_work, on_volume_leases_acquired, cb, data));
 	return 0;
 }
 
@@ -478,42 +478,42 @@ int storage_leases_acquire(struct storage *st, const struct storage_lease_reques
 static struct batch *single_lease_batch_new(struct storage_lease_set *ls, size_t i, storage_work work,
 					    void (*done)(struct batch *), storage_cb cb, void *data)
 {
-	struct batch *s = batch_new(ls, work, done, cb, data);
+	struct batch *s = lease_batch_new(ls, work, done, cb, data);
 
 	s->at = i;
 	s->end = i + 1;
 	return s;
 }
 
-static void on_lease_rolled_back(struct batch *s)
+static void on_disk_lease_rolled_back(struct batch *s)
 {
-	lease_item_clear(&s->set->items[s->end - 1]);
+	clear_volume_lease(&s->set->items[s->end - 1]);
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
-static void on_lease_acquired(struct batch *s)
+static void on_disk_lease_acquired(struct batch *s)
 {
 	struct batch *undo;
 
 	if (s->rc == 0 || s->set->given_up) {
-		invoke_batch_callback(s);
+		invoke_lease_batch_callback(s);
 		return;
 	}
-	undo = single_lease_batch_new(s->set, s->end - 1, release_work, on_lease_rolled_back, s->cb, s->data);
+	undo = single_lease_batch_new(s->set, s->end - 1, release_work, on_disk_lease_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	batch_submit(undo);
+	lease_batch_submit(undo);
 }
 
-static void on_lease_released(struct batch *s)
+static void on_disk_lease_released(struct batch *s)
 {
 	if (s->rc == 0)
-		lease_item_clear(&s->set->items[s->end - 1]);
-	invoke_batch_callback(s);
+		clear_volume_lease(&s->set->items[s->end - 1]);
+	invoke_lease_batch_callback(s);
 }
 
 /* disk: NULL for the UEFI variables. Returns ls->n if the set does not have it. */
-static size_t find_lease_item(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
+static size_t find_disk_lease_index(const struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool)
 {
 	const char *volume = disk ? disk->volume : ls->uuid;
 	size_t i = 0;
@@ -524,15 +524,15 @@ static size_t find_lease_item(const struct storage_lease_set *ls, const Gantry__
 	return i;
 }
 
-static int add_lease(struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool, storage_cb cb,
-		     void *data, struct err *err)
+static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__Disk *disk, const char *pool,
+				    storage_cb cb, void *data, struct err *err)
 {
-	size_t i = find_lease_item(ls, disk, pool);
+	size_t i = find_disk_lease_index(ls, disk, pool);
 	int rc;
 
 	/* The guest had ejected the disk without being asked, and the disk comes back. */
 	if (i < ls->n) {
-		batch_submit(single_lease_batch_new(ls, i, take_work, invoke_batch_callback, cb, data));
+		lease_batch_submit(single_lease_batch_new(ls, i, take_work, invoke_lease_batch_callback, cb, data));
 		return 0;
 	}
 	i = 0;
@@ -541,88 +541,88 @@ static int add_lease(struct storage_lease_set *ls, const Gantry__Disk *disk, con
 		i++;
 	if (i == ls->capacity)
 		return err_set(err, EBUSY, "domain '%s': the leases of its disks are being renewed", ls->name);
-	rc = disk ? lease_item_init(ls, i, disk, err) : lease_item_init_firmware(ls, i, pool, err);
+	rc = disk ? init_volume_lease(ls, i, disk, err) : init_uefi_vars_lease(ls, i, pool, err);
 	if (rc == 0)
-		batch_submit(single_lease_batch_new(ls, i, take_work, on_lease_acquired, cb, data));
+		lease_batch_submit(single_lease_batch_new(ls, i, take_work, on_disk_lease_acquired, cb, data));
 	return rc;
 }
 
-static int remove_lease(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
+static int release_removed_disk_lease(struct storage_lease_set *ls, size_t i, storage_cb cb, void *data)
 {
 	if (i == ls->n)
 		return -ENOENT;
-	batch_submit(single_lease_batch_new(ls, i, release_work, on_lease_released, cb, data));
+	lease_batch_submit(single_lease_batch_new(ls, i, release_work, on_disk_lease_released, cb, data));
 	return 0;
 }
 
-int storage_leases_add(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
-		       struct err *err)
+int storage_leases_add_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data,
+			    struct err *err)
 {
-	return add_lease(ls, disk, disk->pool, cb, data, err);
+	return acquire_added_disk_lease(ls, disk, disk->pool, cb, data, err);
 }
 
-int storage_leases_remove(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data)
+int storage_leases_remove_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data)
 {
-	return remove_lease(ls, find_lease_item(ls, disk, disk->pool), cb, data);
+	return release_removed_disk_lease(ls, find_disk_lease_index(ls, disk, disk->pool), cb, data);
 }
 
 int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
 				struct err *err)
 {
-	return add_lease(ls, NULL, pool, cb, data, err);
+	return acquire_added_disk_lease(ls, NULL, pool, cb, data, err);
 }
 
 int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data)
 {
-	return remove_lease(ls, find_lease_item(ls, NULL, pool), cb, data);
+	return release_removed_disk_lease(ls, find_disk_lease_index(ls, NULL, pool), cb, data);
 }
 
 void storage_leases_share(struct storage_lease_set *ls)
 {
 	ls->moved = true;
-	batch_submit(batch_new(ls, share_work, invoke_batch_callback, NULL, NULL));
+	lease_batch_submit(lease_batch_new(ls, share_work, invoke_lease_batch_callback, NULL, NULL));
 }
 
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data)
 {
-	struct batch *s = batch_new(ls, hand_over_work, invoke_batch_callback, cb, data);
+	struct batch *s = lease_batch_new(ls, hand_over_work, invoke_lease_batch_callback, cb, data);
 
 	ls->held = false;
 	s->next_host = str_dup(next_host);
 	s->next_generation = next_generation;
-	batch_submit(s);
+	lease_batch_submit(s);
 	return 0;
 }
 
-static void on_leases_reclaimed(struct batch *s)
+static void on_volume_leases_reclaimed(struct batch *s)
 {
 	if (s->rc == 0 && !s->set->given_up)
-		mark_leases_held(s->set);
-	invoke_batch_callback(s);
+		mark_volume_leases_held(s->set);
+	invoke_lease_batch_callback(s);
 }
 
 int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	batch_submit(batch_new(ls, take_work, on_leases_reclaimed, cb, data));
+	lease_batch_submit(lease_batch_new(ls, take_work, on_volume_leases_reclaimed, cb, data));
 	return 0;
 }
 
-static void relinquish_leases(struct storage_lease_set *ls, storage_work work, storage_cb cb, void *data)
+static void relinquish_volume_leases(struct storage_lease_set *ls, storage_work work, storage_cb cb, void *data)
 {
 	if (!ls || ls->given_up)
 		return;
 	ls->held = false;
-	batch_submit(batch_new(ls, work, invoke_batch_callback, cb, data));
+	lease_batch_submit(lease_batch_new(ls, work, invoke_lease_batch_callback, cb, data));
 	ls->given_up = true; /* freed when the last batch has ended */
 }
 
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	relinquish_leases(ls, release_work, cb, data);
+	relinquish_volume_leases(ls, release_work, cb, data);
 }
 
 void storage_leases_drop(struct storage_lease_set *ls)
 {
-	relinquish_leases(ls, drop_work, NULL, NULL);
+	relinquish_volume_leases(ls, drop_work, NULL, NULL);
 }

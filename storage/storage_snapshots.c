@@ -46,17 +46,17 @@ static void finish_snapshot_op(struct storage_snapshot *s, int rc)
 	free(s);
 }
 
-static const Gantry__Disk *current_disk(const struct storage_snapshot *s)
+static const Gantry__Disk *current_snapshot_disk(const struct storage_snapshot *s)
 {
 	return s->spec->disks[s->disk];
 }
 
 /* Goes to the next volume that can have snapshots, or to the next step. False: all done. */
-static bool next_volume_or_step(struct storage_snapshot *s)
+static bool next_snapshot_volume_or_step(struct storage_snapshot *s)
 {
 	for (;;) {
 		for (; s->disk < s->spec->n_disks; s->disk++)
-			if (storage_disk_can_snapshot(s->storage, current_disk(s)))
+			if (storage_disk_can_snapshot(s->storage, current_snapshot_disk(s)))
 				return true;
 		s->disk = 0;
 		if (++s->step == 2 || steps_of[s->op][s->step] == STEP_NONE)
@@ -72,12 +72,13 @@ static bool is_snapshot_listed(const char *list, const char *tag)
 	return strstr(list, needle) != NULL;
 }
 
-static int check_result(struct storage_snapshot *s, const struct subprocess_result *result)
+static int check_qemu_img_snapshot_result(struct storage_snapshot *s, const struct subprocess_result *result)
 {
 	enum step step = steps_of[s->op][s->step];
 	int rc;
 
-	if (step == STEP_DROP && result->rc == 0 && result->exit_status != 0 && qemu_errno(result->err_out) == ENOENT)
+	if (step == STEP_DROP && result->rc == 0 && result->exit_status != 0 &&
+	    qemu_error_to_errno(result->err_out) == ENOENT)
 		return 0;
 	rc = volume_check_qemu_img_result(result, &s->err);
 	if (rc < 0)
@@ -89,19 +90,19 @@ static int check_result(struct storage_snapshot *s, const struct subprocess_resu
 
 static int run_snapshot_step(struct storage_snapshot *s);
 
-static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
+static void on_qemu_img_snapshot_exit(void *data, const struct subprocess_result *result)
 {
 	struct storage_snapshot *s = data;
-	int rc = check_result(s, result);
+	int rc = check_qemu_img_snapshot_result(s, result);
 
 	s->process = NULL;
 	if (rc < 0) {
-		finish_snapshot_op(
-			s, err_prefix(&s->err, rc, "volume '%s/%s'", current_disk(s)->pool, current_disk(s)->volume));
+		finish_snapshot_op(s, err_prefix(&s->err, rc, "volume '%s/%s'", current_snapshot_disk(s)->pool,
+						 current_snapshot_disk(s)->volume));
 		return;
 	}
 	s->disk++;
-	if (!next_volume_or_step(s))
+	if (!next_snapshot_volume_or_step(s))
 		finish_snapshot_op(s, 0);
 	else if (run_snapshot_step(s) < 0)
 		finish_snapshot_op(s, -EIO); /* other volumes may be reverted already */
@@ -109,7 +110,7 @@ static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
 
 /* Returns an image of Ceph as --image-opts wants it; NULL: it is none. Its format is named, as its guest could write
  * the header of another one. Owner: caller. */
-static char *rbd_image_opts(const char *uri)
+static char *format_rbd_image_opts(const char *uri)
 {
 	struct ceph_address at;
 
@@ -119,16 +120,16 @@ static char *rbd_image_opts(const char *uri)
 			  at.pool_len, at.pool, at.image_len, at.image, at.user_len, at.user, at.conf);
 }
 
-static int run_qemu_img(struct storage_snapshot *s)
+static int run_qemu_img_snapshot(struct storage_snapshot *s)
 {
 	static const char *const options[] = {
 		[STEP_DROP] = "-d", [STEP_TAKE] = "-c", [STEP_LIST] = "-l", [STEP_APPLY] = "-a"};
 	enum step step = steps_of[s->op][s->step];
 	_cleanup_free_ char *uri = NULL;
-	int rc = storage_disk_uri(s->storage, current_disk(s), &uri, &s->err);
+	int rc = storage_disk_uri(s->storage, current_snapshot_disk(s), &uri, &s->err);
 	if (rc < 0)
 		return rc;
-	_cleanup_free_ char *in_ceph = rbd_image_opts(uri);
+	_cleanup_free_ char *in_ceph = format_rbd_image_opts(uri);
 	const char *how_opened = in_ceph ? "--image-opts" : NULL;
 	/* qemu-img must not go on writing when the daemon is gone: the next agent, or another host, starts again. */
 	const char *argv[] = {"setpriv",
@@ -143,10 +144,10 @@ static int run_qemu_img(struct storage_snapshot *s)
 			      NULL};
 	struct subprocess_options how = {.argv = argv, .timeout_ms = QEMU_IMG_TIMEOUT_MS};
 
-	return subprocess_run(storage__loop(s->storage), &how, on_qemu_img_exit, s, &s->process, &s->err);
+	return subprocess_run(storage__loop(s->storage), &how, on_qemu_img_snapshot_exit, s, &s->process, &s->err);
 }
 
-static void on_volume_extended(void *data, int rc, const struct err *err)
+static void on_snapshot_volume_extended(void *data, int rc, const struct err *err)
 {
 	struct storage_snapshot *s = data;
 
@@ -155,16 +156,18 @@ static void on_volume_extended(void *data, int rc, const struct err *err)
 	else if (s->canceled)
 		rc = err_set(&s->err, ECANCELED, "it was cancelled");
 	else
-		rc = run_qemu_img(s);
+		rc = run_qemu_img_snapshot(s);
 	if (rc < 0)
 		finish_snapshot_op(s, rc);
 }
 
 static int run_snapshot_step(struct storage_snapshot *s)
 {
-	return steps_of[s->op][s->step] == STEP_TAKE && storage_disk_device_bytes(s->storage, current_disk(s)) != 0
-		       ? storage__extend_for_snapshot(s->storage, current_disk(s), on_volume_extended, s, &s->err)
-		       : run_qemu_img(s);
+	return steps_of[s->op][s->step] == STEP_TAKE &&
+			       storage_disk_device_bytes(s->storage, current_snapshot_disk(s)) != 0
+		       ? storage__extend_for_snapshot(s->storage, current_snapshot_disk(s), on_snapshot_volume_extended,
+						      s, &s->err)
+		       : run_qemu_img_snapshot(s);
 }
 
 int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
@@ -175,8 +178,9 @@ int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, e
 
 	*s = (struct storage_snapshot){
 		.storage = st, .spec = pb_clone(spec), .tag = str_dup(tag), .op = op, .cb = cb, .data = data};
-	rc = next_volume_or_step(s) ? run_snapshot_step(s)
-				    : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
+	rc = next_snapshot_volume_or_step(s)
+		     ? run_snapshot_step(s)
+		     : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
 	if (rc == 0) {
 		*ret = s;
 		return 0;

@@ -75,12 +75,12 @@ struct reach_one {
 	enum volume_use use;
 };
 
-static void on_activation_closed(uv_handle_t *handle)
+static void on_volume_activation_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static void count_activation_done(struct reach *r, int rc, const struct err *err)
+static void count_volume_activation_done(struct reach *r, int rc, const struct err *err)
 {
 	if (rc < 0 && r->rc == 0) {
 		r->rc = rc;
@@ -89,7 +89,7 @@ static void count_activation_done(struct reach *r, int rc, const struct err *err
 	if (--r->waiting > 0)
 		return;
 	r->cb(r->data, r->rc, r->rc < 0 ? &r->err : NULL);
-	uv_close((uv_handle_t *)&r->timer, on_activation_closed);
+	uv_close((uv_handle_t *)&r->timer, on_volume_activation_closed);
 }
 
 static int activate_volume_work(struct pool_fs *fs, struct storage_op *op)
@@ -107,13 +107,14 @@ static void on_volume_activated(struct storage_op *op)
 {
 	struct reach_one *one = op->data;
 
-	count_activation_done(one->all, op->rc, &op->err);
+	count_volume_activation_done(one->all, op->rc, &op->err);
 	storage__pool_unref(one->pool);
 	free(one);
 }
 
 /* Takes ownership of pool and file. */
-static int activate_file(struct reach *r, struct pool_handle *pool, char *file, enum volume_use use, struct err *err)
+static int activate_pool_file(struct reach *r, struct pool_handle *pool, char *file, enum volume_use use,
+			      struct err *err)
 {
 	struct reach_one *one = mem_alloc(sizeof(*one));
 	struct storage_op *op = storage__op_new(activate_volume_work, on_volume_activated, one);
@@ -131,7 +132,8 @@ static int activate_file(struct reach *r, struct pool_handle *pool, char *file, 
 	return rc;
 }
 
-static int activate_disk(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming, struct err *err)
+static int activate_disk_volume(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming,
+				struct err *err)
 {
 	struct pool_handle *pool = NULL;
 	Gantry__Volume *v;
@@ -147,27 +149,27 @@ static int activate_disk(struct storage *st, struct reach *r, const Gantry__Disk
 	}
 	file = volume_file_name(v);
 	gantry__volume__free_unpacked(v, NULL);
-	return activate_file(r, pool, file,
-			     !storage_disk_needs_lease(disk) ? VOLUME_READ
-			     : incoming			     ? VOLUME_INCOMING
-							     : VOLUME_RUN,
-			     err);
+	return activate_pool_file(r, pool, file,
+				  !storage_disk_needs_lease(disk) ? VOLUME_READ
+				  : incoming			  ? VOLUME_INCOMING
+								  : VOLUME_RUN,
+				  err);
 }
 
 static int activate_firmware_store(struct storage *st, struct reach *r, const Gantry__DomainSpec *spec, struct err *err)
 {
-	const char *name = firmware_store_pool(spec);
+	const char *name = firmware_nvram_pool_name(spec);
 	struct pool_handle *pool;
 	int rc = *name ? storage__pool_ref(st, name, &pool, err) : 0;
 
 	return rc < 0 || !*name ? rc
-				: activate_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid),
-						VOLUME_INCOMING_BESIDE, err);
+				: activate_pool_file(r, pool, str_printf("%s" FIRMWARE_STORE_END, spec->uuid),
+						     VOLUME_INCOMING_BESIDE, err);
 }
 
-static void on_activations_queued(uv_timer_t *timer)
+static void on_volume_activations_queued(uv_timer_t *timer)
 {
-	count_activation_done(timer->data, 0, NULL);
+	count_volume_activation_done(timer->data, 0, NULL);
 }
 
 static int activate_domain_volumes(struct storage *st, const Gantry__DomainSpec *spec, bool incoming, storage_cb cb,
@@ -183,21 +185,21 @@ static int activate_domain_volumes(struct storage *st, const Gantry__DomainSpec 
 	r->timer.data = r;
 	for (size_t i = 0; i < spec->n_disks && r->rc == 0; i++)
 		if (disk_uses_pool(spec->disks[i]))
-			r->rc = activate_disk(st, r, spec->disks[i], incoming, &r->err);
+			r->rc = activate_disk_volume(st, r, spec->disks[i], incoming, &r->err);
 	if (r->rc == 0 && incoming)
 		r->rc = activate_firmware_store(st, r, spec, &r->err);
-	uv_timer_start(&r->timer, on_activations_queued, 0, 0);
+	uv_timer_start(&r->timer, on_volume_activations_queued, 0, 0);
 	return 0;
 }
 
-int storage_check_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-			  struct err *err)
+int storage_activate_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+			     struct err *err)
 {
 	return activate_domain_volumes(st, spec, false, cb, data);
 }
 
-int storage_check_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
-				   struct err *err)
+int storage_activate_incoming_volumes(struct storage *st, const Gantry__DomainSpec *spec, storage_cb cb, void *data,
+				      struct err *err)
 {
 	return activate_domain_volumes(st, spec, true, cb, data);
 }

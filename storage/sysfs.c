@@ -20,7 +20,7 @@ const char *sysfs_read_line(const char *directory, const char *name, char line[s
 	return line;
 }
 
-const char *sysfs_find(const char *pattern, char found[static SYSFS_LINE])
+const char *sysfs_glob_first(const char *pattern, char found[static SYSFS_LINE])
 {
 	glob_t paths = {0};
 

@@ -83,7 +83,7 @@ struct volume_task {
 /* All tasks, for volume_cancel_create(). Used by the thread of the loop only. */
 static struct volume_task *running;
 
-static void task_free(struct volume_task *t)
+static void volume_task_free(struct volume_task *t)
 {
 	struct volume_task **at = &running;
 
@@ -98,17 +98,17 @@ static void task_free(struct volume_task *t)
 	free(t);
 }
 
-static void task_finish(struct volume_task *t)
+static void finish_volume_task(struct volume_task *t)
 {
 	if (t->given && t->rc == 0)
 		t->given->size_bytes = t->volume->size_bytes;
 	t->cb(t->data, t->rc, t->rc < 0 ? &t->err : NULL);
-	task_free(t);
+	volume_task_free(t);
 }
 
 /* ---- the blocking parts, in the thread pool ---- */
 
-static int set_name_taken_error(struct volume_task *t, const char *file)
+static int set_volume_name_taken_error(struct volume_task *t, const char *file)
 {
 	return err_set(&t->err, EEXIST,
 		       "volume '%s/%s': the file %s is in the pool already: 'clusterctl vol adopt %s/%s' takes it over "
@@ -122,13 +122,13 @@ static bool is_volume_copy(const struct volume_task *t)
 }
 
 /* Whether the volume begins with data, which takes time. */
-static bool has_initial_content(const struct volume_task *t)
+static bool volume_has_initial_content(const struct volume_task *t)
 {
 	return is_volume_copy(t) || t->volume->file || (t->volume->backup && !t->volume->fill_task);
 }
 
 /* The volume that is copied. Borrows from the task. */
-static Gantry__Volume source_volume(const struct volume_task *t)
+static Gantry__Volume clone_source_of_volume_task(const struct volume_task *t)
 {
 	Gantry__Volume other = *t->volume;
 
@@ -169,7 +169,7 @@ static bool is_qcow2(const struct volume_task *t)
 	return t->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
-static int check_backing(struct volume_task *t, struct pool_fs *fs)
+static int check_backing_volume(struct volume_task *t, struct pool_fs *fs)
 {
 	Gantry__Volume other = backing_volume(t);
 	_cleanup_free_ char *file = volume_file_name(&other);
@@ -185,7 +185,7 @@ static int check_backing(struct volume_task *t, struct pool_fs *fs)
 /* Activates the volume that is copied. *ret_bytes: how much space it takes; 0: unknown, as it has a backing volume. */
 static int activate_source_volume(struct volume_task *t, uint64_t *ret_bytes)
 {
-	Gantry__Volume other = source_volume(t);
+	Gantry__Volume other = clone_source_of_volume_task(t);
 	_cleanup_free_ char *source = volume_file_name(&other);
 	_cleanup_free_ char *path = pool_driver(t->from)->volumes->address(t->from, source), *below = NULL;
 	struct pool_fs *fs = NULL;
@@ -206,7 +206,7 @@ static int activate_source_volume(struct volume_task *t, uint64_t *ret_bytes)
 }
 
 /* How much space to reserve at least. */
-static uint64_t bytes_to_reserve(const struct volume_task *t, const struct pool_fs *fs, uint64_t source)
+static uint64_t volume_bytes_to_reserve(const struct volume_task *t, const struct pool_fs *fs, uint64_t source)
 {
 	uint64_t size = t->volume->size_bytes, tables = is_qcow2(t) ? volume_qcow2_metadata_bytes(size) : 0;
 	bool takes_all = fs->driver->volumes->grow, same = source && strcmp(t->from->name, t->pool->name) == 0;
@@ -220,21 +220,21 @@ static uint64_t bytes_to_reserve(const struct volume_task *t, const struct pool_
 	if (same)
 		return source;
 	/* A copy is written at once, and may fill the whole disk. */
-	return is_qcow2(t) && !has_initial_content(t) && !t->volume->move_task ? volume_initial_bytes(size)
-									       : size + tables;
+	return is_qcow2(t) && !volume_has_initial_content(t) && !t->volume->move_task ? volume_initial_bytes(size)
+										      : size + tables;
 }
 
 static int reserve_volume(struct volume_task *t, struct pool_fs *fs, const char *half)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	uint64_t need, total, available, source = 0;
-	int rc = is_linked_clone(t) ? check_backing(t, fs) : 0;
+	int rc = is_linked_clone(t) ? check_backing_volume(t, fs) : 0;
 
 	if (rc == 0 && is_volume_copy(t))
 		rc = activate_source_volume(t, &source);
 	if (rc < 0)
 		return rc;
-	need = bytes_to_reserve(t, fs, source);
+	need = volume_bytes_to_reserve(t, fs, source);
 	rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
 	/* An agent that died has left an unfinished image. */
 	if ((rc == -EEXIST || rc == -ENOSPC) && volumes->remove(fs, half, NULL) == 0)
@@ -257,10 +257,10 @@ static int find_existing_volume(struct volume_task *t, struct pool_fs *fs, const
 	t->was_made = task != 0 && task == t->volume->task_id;
 	/* The agent may have died here while it held the lock. */
 	return t->was_made ? prefix_volume_error(t, fs->driver->volumes->deactivate(fs, file, &t->err))
-			   : set_name_taken_error(t, file);
+			   : set_volume_name_taken_error(t, file);
 }
 
-static int clone_backing(struct volume_task *t, struct pool_fs *fs, const char *half)
+static int clone_backing_volume_natively(struct volume_task *t, struct pool_fs *fs, const char *half)
 {
 	Gantry__Volume other = backing_volume(t);
 	_cleanup_free_ char *file = volume_file_name(&other);
@@ -275,7 +275,7 @@ static int publish_volume(struct volume_task *t, struct pool_fs *fs, const char 
 	if (rc != -EEXIST)
 		return prefix_volume_error(t, rc);
 	fs->driver->volumes->remove(fs, half, NULL);
-	return set_name_taken_error(t, file);
+	return set_volume_name_taken_error(t, file);
 }
 
 /* Removes what an agent that died has left, which may have its final name. */
@@ -300,7 +300,7 @@ static int delete (struct volume_task *t, struct pool_fs *fs, const char *file)
 	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
-static int run_task_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	_cleanup_free_ char *half = str_printf("%s" VOLUME_HALF, file);
 	const struct volume_ops *volumes = fs->driver->volumes;
@@ -314,7 +314,7 @@ static int run_task_stage(struct volume_task *t, struct pool_fs *fs, const char 
 		if (rc < 0 || !is_native_clone(t))
 			return rc;
 		t->stage = STAGE_MADE;
-		rc = clone_backing(t, fs, half);
+		rc = clone_backing_volume_natively(t, fs, half);
 		return rc < 0 ? rc : publish_volume(t, fs, file, half);
 	case STAGE_MADE:
 		return publish_volume(t, fs, file, half);
@@ -339,7 +339,7 @@ static int run_task_stage(struct volume_task *t, struct pool_fs *fs, const char 
 	}
 }
 
-static void append_error_hint(struct volume_task *t)
+static void append_volume_error_hint(struct volume_task *t)
 {
 	struct err why = t->err;
 
@@ -349,14 +349,14 @@ static void append_error_hint(struct volume_task *t)
 }
 
 /* This host may have left an unfinished volume when it lost power. */
-static int check_file(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int check_volume_import_file(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	t->rc = image_file_check_path(t->volume->file->path, t->volume->file->format, &t->err);
 	if (t->rc == 0)
 		return 0;
 	err_prefix(&t->err, t->rc, "volume '%s/%s': the image to create it from", t->pool->name, t->volume->name);
 	t->stage = STAGE_CLEAN;
-	return run_task_stage(t, fs, file);
+	return run_volume_task_stage(t, fs, file);
 }
 
 static void volume_task_work(uv_work_t *w)
@@ -372,30 +372,30 @@ static void volume_task_work(uv_work_t *w)
 		if (!after)
 			t->rc = rc == -ETIMEDOUT ? -EHOSTUNREACH : rc;
 		if (t->stage == STAGE_DELETE)
-			append_error_hint(t);
+			append_volume_error_hint(t);
 		return;
 	}
-	t->rc = run_task_stage(t, fs, file);
+	t->rc = run_volume_task_stage(t, fs, file);
 	if (t->stage == STAGE_FIND && t->rc == 0 && !t->was_made && !t->volume->give_up && t->volume->file)
-		t->rc = check_file(t, fs, file);
+		t->rc = check_volume_import_file(t, fs, file);
 	if (t->stage == STAGE_FIND && t->rc == 0 && !t->was_made && (t->volume->give_up || !t->volume->file)) {
 		t->stage = STAGE_RESERVE;
 		if (t->volume->give_up) {
 			t->stage = STAGE_CLEAN;
 			t->rc = err_set(&t->err, ECANCELED, "it was cancelled"); /* what STAGE_CLEAN leaves as it is */
 		}
-		t->rc = run_task_stage(t, fs, file);
+		t->rc = run_volume_task_stage(t, fs, file);
 	}
 	pool_fs_close(fs);
 }
 
 /* ---- qemu-img ---- */
 
-static void on_stage_done(uv_work_t *w, int status);
+static void on_volume_task_stage_done(uv_work_t *w, int status);
 
-static int timeout_ms(const struct volume_task *t)
+static int volume_task_timeout_ms(const struct volume_task *t)
 {
-	return has_initial_content(t) ? (int)COPY_TIMEOUT_MS : QEMU_IMG_TIMEOUT_MS;
+	return volume_has_initial_content(t) ? (int)COPY_TIMEOUT_MS : QEMU_IMG_TIMEOUT_MS;
 }
 
 int volume_check_qemu_img_result(const struct subprocess_result *result, struct err *err)
@@ -404,10 +404,10 @@ int volume_check_qemu_img_result(const struct subprocess_result *result, struct 
 
 	if (rc == -ETIMEDOUT)
 		return err_set(err, ETIMEDOUT, "%s; does the pool's server answer?", err->text);
-	return rc == -EIO && qemu_errno(result->err_out) == EAGAIN ? -EAGAIN : rc;
+	return rc == -EIO && qemu_error_to_errno(result->err_out) == EAGAIN ? -EAGAIN : rc;
 }
 
-static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
+static void on_volume_qemu_img_exit(void *data, const struct subprocess_result *result)
 {
 	struct volume_task *t = data;
 	int rc = volume_check_qemu_img_result(result, &t->err);
@@ -419,11 +419,11 @@ static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
 		t->stage = reads ? STAGE_LEAVE : STAGE_CLEAN;
 		t->rc = err_prefix(&t->err, rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	}
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
 }
 
 /* qemu-img -p prints "    (12.50/100%)" repeatedly. */
-static void on_progress(void *data, const char *text, size_t len)
+static void on_qemu_img_progress(void *data, const char *text, size_t len)
 {
 	struct volume_task *t = data;
 	const char *last = strrchr(text, '(');
@@ -433,10 +433,10 @@ static void on_progress(void *data, const char *text, size_t len)
 }
 
 /* ret: has space for all arguments. */
-static void build_convert_args(const struct volume_task *t, const char *volume, const char **ret)
+static void build_qemu_img_convert_args(const struct volume_task *t, const char *volume, const char **ret)
 {
 	const Gantry__ImageFile *file = t->volume->file;
-	const char *format = volume_format_name(t->volume->format);
+	const char *format = volume_format_to_string(t->volume->format);
 	bool reads = t->stage == STAGE_READ, is_vmdk = strcmp(file->format, "vmdk") == 0;
 	const char *compress = !reads || !file->compress ? NULL : is_vmdk ? "-o" : "-c";
 	const char *args[] = {"qemu-img",
@@ -460,22 +460,22 @@ static void build_convert_args(const struct volume_task *t, const char *volume, 
 static void build_linked_clone_args(const struct volume_task *t, const char *base, const char *half, const char *size,
 				    const char **ret)
 {
-	const char *format = volume_format_name(t->volume->stands_on_format);
+	const char *format = volume_format_to_string(t->volume->stands_on_format);
 	const char *args[] = {"qemu-img", "create", "-q",   "-u", "-f", "qcow2", "-b",
 			      base,	  "-F",	    format, half, size, NULL};
 
 	memcpy(ret, args, sizeof(args));
 }
 
-static void run_qemu_img(struct volume_task *t)
+static void run_qemu_img_for_volume(struct volume_task *t)
 {
 	_cleanup_free_ char *file = volume_file_name(t->volume), *half_file = str_printf("%s" VOLUME_HALF, file);
 	_cleanup_free_ char *uri = volume_uri(t->pool, t->volume),
 			    *half = pool_driver(t->pool)->volumes->address(t->pool, half_file);
 	_cleanup_free_ char *size = str_printf("%" PRIu64, t->volume->size_bytes);
-	const char *format = volume_format_name(t->volume->format);
+	const char *format = volume_format_to_string(t->volume->format);
 	const char *create[] = {"qemu-img", "create", "-q", "-f", format, half, size, NULL};
-	Gantry__Volume other = source_volume(t);
+	Gantry__Volume other = clone_source_of_volume_task(t);
 	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume),
 			    *source = t->volume->backup ? str_printf("nbd+unix:///?socket=%s", socket)
 							: volume_uri(t->from, &other);
@@ -493,7 +493,7 @@ static void run_qemu_img(struct volume_task *t)
 			      "-S",
 			      "64k",
 			      "-f",
-			      t->volume->backup ? "raw" : volume_format_name(other.format),
+			      t->volume->backup ? "raw" : volume_format_to_string(other.format),
 			      "-O",
 			      format,
 			      source,
@@ -506,27 +506,27 @@ static void run_qemu_img(struct volume_task *t)
 	struct subprocess_options options = {.argv = t->volume->file || lacks		      ? args
 						     : is_volume_copy(t) || t->volume->backup ? copy
 											      : create,
-					     .on_output = on_progress,
-					     .timeout_ms = (uint32_t)timeout_ms(t)};
+					     .on_output = on_qemu_img_progress,
+					     .timeout_ms = (uint32_t)volume_task_timeout_ms(t)};
 
 	if (t->volume->file)
-		build_convert_args(t, t->stage == STAGE_READ ? uri : half, args);
+		build_qemu_img_convert_args(t, t->stage == STAGE_READ ? uri : half, args);
 	else if (lacks)
 		build_linked_clone_args(t, base, half, size, args);
 
 	if (t->volume->file && t->stage != STAGE_READ)
-		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_qemu_img_exit, t,
+		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_volume_qemu_img_exit, t,
 					  &t->qemu_img, &t->err);
 	else
-		t->rc = subprocess_run(t->loop, &options, on_qemu_img_exit, t, &t->qemu_img, &t->err);
+		t->rc = subprocess_run(t->loop, &options, on_volume_qemu_img_exit, t, &t->qemu_img, &t->err);
 	if (t->rc == 0)
 		return;
 	err_prefix(&t->err, t->rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	t->stage = t->stage == STAGE_READ ? STAGE_LEAVE : STAGE_CLEAN;
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
 }
 
-static void on_image_probed(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
+static void on_import_image_probed(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -538,13 +538,13 @@ static void on_image_probed(void *data, int rc, const char *format, uint64_t siz
 				: "the program that had it open has ended, or its host was switched off: try again");
 		/* This host may have left an unfinished volume when it lost power. */
 		t->stage = STAGE_CLEAN;
-		uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
+		uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
 		return;
 	}
 	t->file_format = str_dup(format);
 	t->volume->size_bytes = size_bytes;
 	t->stage = STAGE_RESERVE;
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_stage_done);
+	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
 }
 
 /* For a volume that is created from a file: if it was created before, the file may be gone, and only the volume itself
@@ -552,15 +552,15 @@ static void on_image_probed(void *data, int rc, const char *format, uint64_t siz
 static void probe_import_file(struct volume_task *t)
 {
 	t->rc = t->was_made ? volume_adopt(t->loop, t->pool, NULL, t->given, t->cb, t->data, &t->err)
-			    : image_file_probe(t->loop, t->volume->file, on_image_probed, t, &t->err);
+			    : image_file_probe(t->loop, t->volume->file, on_import_image_probed, t, &t->err);
 	if (t->rc < 0)
-		task_finish(t);
+		finish_volume_task(t);
 	else if (t->was_made)
-		task_free(t);
+		volume_task_free(t);
 }
 
 /* Whether the caller fills the volume. */
-static bool is_filled_by_caller(struct volume_task *t)
+static bool is_volume_filled_by_caller(struct volume_task *t)
 {
 	_cleanup_free_ char *half = t->volume->backup ? volume_partial_path(t->pool, t->volume) : NULL;
 
@@ -568,18 +568,18 @@ static bool is_filled_by_caller(struct volume_task *t)
 	return half;
 }
 
-static void on_stage_done(uv_work_t *w, int status)
+static void on_volume_task_stage_done(uv_work_t *w, int status)
 {
 	struct volume_task *t = w->data;
 
 	if (t->stage == STAGE_FIND && t->rc == 0 && t->volume->file)
 		probe_import_file(t);
-	else if (t->stage == STAGE_RESERVE && t->rc == 0 && is_filled_by_caller(t))
-		task_finish(t);
+	else if (t->stage == STAGE_RESERVE && t->rc == 0 && is_volume_filled_by_caller(t))
+		finish_volume_task(t);
 	else if ((t->stage == STAGE_RESERVE || t->stage == STAGE_READ) && t->rc == 0)
-		run_qemu_img(t);
+		run_qemu_img_for_volume(t);
 	else
-		task_finish(t);
+		finish_volume_task(t);
 }
 
 static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
@@ -614,7 +614,7 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 	t->work.data = t;
 	t->next = running;
 	running = t;
-	uv_queue_work(loop, &t->work, volume_task_work, on_stage_done);
+	uv_queue_work(loop, &t->work, volume_task_work, on_volume_task_stage_done);
 	return 0;
 }
 
@@ -666,12 +666,12 @@ int volume_clear_creator_task(uv_loop_t *loop, const Gantry__Pool *pool, const G
 	return start_volume_task(loop, pool, pool, volume, STAGE_KNOWN, NULL, cb, data, err);
 }
 
-int volume_copy_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
-		     volume_cb cb, void *data, struct err *err)
+int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+				 Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
 	bool out = volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
 
-	if (!volume->file || !image_file_path_is_valid(volume->file->path) ||
+	if (!volume->file || !image_is_proc_fd_path(volume->file->path) ||
 	    (out && !image_file_format_is_valid(volume->file->format)))
 		return err_set(err, EINVAL, "volume '%s/%s': no file to copy", pool->name, volume->name);
 	return start_volume_task(loop, pool, pool, volume, out ? STAGE_READ : STAGE_FIND, volume, cb, data, err);
@@ -694,7 +694,7 @@ struct adoption {
 	void *data;
 };
 
-static void finish_adoption(struct adoption *a, int rc)
+static void finish_volume_adoption(struct adoption *a, int rc)
 {
 	if (rc < 0)
 		err_prefix(&a->err, rc, "volume '%s/%s'", a->pool->name, a->volume->name);
@@ -716,7 +716,7 @@ static bool volume_file_exists(struct adoption *a, struct pool_fs *fs, Gantry__D
 }
 
 /* The image may belong to another cluster that uses the pool. */
-static int check_foreign_cluster_use(struct adoption *a, struct pool_fs *fs)
+static int check_other_cluster_uses_image(struct adoption *a, struct pool_fs *fs)
 {
 	char **others = NULL;
 	size_t n = 0;
@@ -733,7 +733,7 @@ static int check_foreign_cluster_use(struct adoption *a, struct pool_fs *fs)
 	return rc;
 }
 
-static int find_file(struct adoption *a, struct pool_fs *fs)
+static int find_volume_file_to_adopt(struct adoption *a, struct pool_fs *fs)
 {
 	const char *name = a->volume->name;
 	uint64_t total, available;
@@ -743,7 +743,7 @@ static int find_file(struct adoption *a, struct pool_fs *fs)
 	     qcow2 = rc == 0 && volume_file_exists(a, fs, FORMAT(QCOW2));
 
 	if (rc == 0)
-		rc = check_foreign_cluster_use(a, fs);
+		rc = check_other_cluster_uses_image(a, fs);
 	if (rc < 0)
 		return rc;
 	if (raw && qcow2)
@@ -758,7 +758,7 @@ static int find_file(struct adoption *a, struct pool_fs *fs)
 	return fs->driver->locks->check_free(fs, a->volume, &a->err);
 }
 
-static int check_image_header(struct adoption *a, struct pool_fs *fs)
+static int check_adopted_image_header(struct adoption *a, struct pool_fs *fs)
 {
 	_cleanup_free_ char *file = volume_file_name(a->volume);
 	struct buf head = {0};
@@ -781,15 +781,15 @@ static void adopt_volume_work(uv_work_t *w)
 	a->rc = pool_fs_open(a->pool, &fs, &a->err);
 	if (a->rc < 0)
 		return;
-	a->rc = find_file(a, fs);
+	a->rc = find_volume_file_to_adopt(a, fs);
 	if (a->rc == 0)
-		a->rc = check_image_header(a, fs);
+		a->rc = check_adopted_image_header(a, fs);
 	pool_fs_close(fs);
 }
 
 /* ---- what is in it: qemu-img ---- */
 
-static int validate_image_info(struct adoption *a, json_t *info)
+static int validate_adopted_image_info(struct adoption *a, json_t *info)
 {
 	const char *format = json_string_value(json_object_get(info, "format"));
 	json_int_t size = json_integer_value(json_object_get(info, "virtual-size"));
@@ -812,19 +812,19 @@ static int validate_image_info(struct adoption *a, json_t *info)
 	return image_file_check_standalone(info, &a->err);
 }
 
-static void on_qemu_img_info(void *data, const struct subprocess_result *result)
+static void on_adopted_qemu_img_info(void *data, const struct subprocess_result *result)
 {
 	struct adoption *a = data;
 	int rc = volume_check_qemu_img_result(result, &a->err);
 	json_t *info = rc == 0 ? json_loads(result->out, 0, NULL) : NULL;
 
 	if (rc == 0)
-		rc = validate_image_info(a, info);
+		rc = validate_adopted_image_info(a, info);
 	json_decref(info);
-	finish_adoption(a, rc);
+	finish_volume_adoption(a, rc);
 }
 
-static void on_adopted_file_found(uv_work_t *w, int status)
+static void on_adopted_volume_file_found(uv_work_t *w, int status)
 {
 	struct adoption *a = w->data;
 	_cleanup_free_ char *uri = a->rc == 0 ? volume_uri(a->pool, a->volume) : NULL;
@@ -834,9 +834,9 @@ static void on_adopted_file_found(uv_work_t *w, int status)
 	if (a->rc == 0)
 		a->rc = subprocess_run(a->loop,
 				       &(struct subprocess_options){.argv = argv, .timeout_ms = PROBE_TIMEOUT_MS},
-				       on_qemu_img_info, a, NULL, &a->err);
+				       on_adopted_qemu_img_info, a, NULL, &a->err);
 	if (a->rc < 0)
-		finish_adoption(a, a->rc);
+		finish_volume_adoption(a, a->rc);
 }
 
 int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
@@ -850,6 +850,6 @@ int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *
 	a = mem_alloc(sizeof(*a));
 	*a = (struct adoption){.loop = loop, .pool = pb_clone(pool), .volume = volume, .cb = cb, .data = data};
 	a->work.data = a;
-	uv_queue_work(loop, &a->work, adopt_volume_work, on_adopted_file_found);
+	uv_queue_work(loop, &a->work, adopt_volume_work, on_adopted_volume_file_found);
 	return 0;
 }

@@ -70,7 +70,7 @@ volume_verb volume_discard_partial;
 /* CREATING: creates the volume from the image volume->file, and sets its size. EXPORTING: writes the volume to that
  * file; -EBUSY while a domain uses the volume, -EAGAIN while another program has the image open. done_bytes says how
  * far the copy is. */
-volume_verb volume_copy_file;
+volume_verb volume_import_or_export_file;
 /* Makes a volume of an image that lies in the pool as NAME.qcow2 or NAME.raw, and writes nothing to it. Sets format and
  * size. Refuses an image that is missing (-ENOENT), there in both formats (-EEXIST), in use (-EBUSY), unreadable
  * (-EBADMSG), needs another file (-ENOTSUP), or has another format than its name (-EINVAL); the error says what to
@@ -99,4 +99,4 @@ char *volume_file_name(const Gantry__Volume *volume);
 bool volume_file_has_format(const char *file, const char *format);
 /* Checks the name of a volume. -EINVAL: it is invalid. */
 int volume_check_name(const char *name, struct err *err);
-const char *volume_format_name(Gantry__DiskFormat format);
+const char *volume_format_to_string(Gantry__DiskFormat format);

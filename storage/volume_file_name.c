@@ -19,14 +19,14 @@ int volume_check_name(const char *name, struct err *err)
 				 LIMIT_NAME_CHARS);
 }
 
-const char *volume_format_name(Gantry__DiskFormat format)
+const char *volume_format_to_string(Gantry__DiskFormat format)
 {
 	return format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw";
 }
 
 char *volume_file_name(const Gantry__Volume *volume)
 {
-	return str_printf("%s.%s", volume->name, volume_format_name(volume->format));
+	return str_printf("%s.%s", volume->name, volume_format_to_string(volume->format));
 }
 
 bool volume_file_has_format(const char *file, const char *format)

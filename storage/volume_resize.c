@@ -33,7 +33,7 @@ static bool is_qcow2(const struct resizing *r)
 	return r->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
-static void finish_resize(struct resizing *r)
+static void finish_volume_resize(struct resizing *r)
 {
 	if (r->rc < 0)
 		err_prefix(&r->err, r->rc, "volume '%s/%s'", r->pool->name, r->volume->name);
@@ -59,7 +59,7 @@ static int resize_underlying_storage(struct resizing *r, struct pool_fs *fs, con
 	return rc < 0 ? rc : 0;
 }
 
-static void resize_work(uv_work_t *w)
+static void volume_resize_work(uv_work_t *w)
 {
 	struct resizing *r = w->data;
 	_cleanup_free_ char *file = volume_file_name(r->volume);
@@ -73,7 +73,7 @@ static void resize_work(uv_work_t *w)
 	if (!r->image_done)
 		r->rc = resize_underlying_storage(r, fs, file);
 	if (r->image_done && r->rc == 0)
-		r->rc = pool_fs_sync(fs, file, &r->err);
+		r->rc = pool_fs_fsync_file(fs, file, &r->err);
 	if (r->image_done && !r->in_use)
 		fs->driver->volumes->deactivate(fs, file, NULL);
 	pool_fs_close(fs);
@@ -81,18 +81,18 @@ static void resize_work(uv_work_t *w)
 
 /* ---- the image ---- */
 
-static void on_resize_work_done(uv_work_t *w, int status);
+static void on_volume_resize_work_done(uv_work_t *w, int status);
 
-static void on_qemu_img_exit(void *data, const struct subprocess_result *result)
+static void on_qemu_img_resize_exit(void *data, const struct subprocess_result *result)
 {
 	struct resizing *r = data;
 
 	r->rc = volume_check_qemu_img_result(result, &r->err);
 	r->image_done = true;
-	uv_queue_work(r->loop, &r->work, resize_work, on_resize_work_done);
+	uv_queue_work(r->loop, &r->work, volume_resize_work, on_volume_resize_work_done);
 }
 
-static void on_resize_work_done(uv_work_t *w, int status)
+static void on_volume_resize_work_done(uv_work_t *w, int status)
 {
 	struct resizing *r = w->data;
 	_cleanup_free_ char *uri = volume_uri(r->pool, r->volume),
@@ -102,15 +102,15 @@ static void on_resize_work_done(uv_work_t *w, int status)
 	if (!r->image_done) {
 		r->rc = subprocess_run(r->loop,
 				       &(struct subprocess_options){.argv = argv, .timeout_ms = RESIZE_TIMEOUT_MS},
-				       on_qemu_img_exit, r, NULL, &r->err);
+				       on_qemu_img_resize_exit, r, NULL, &r->err);
 		if (r->rc == 0)
 			return;
 	}
-	finish_resize(r);
+	finish_volume_resize(r);
 }
 
-static int start_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volume *volume, bool in_use, volume_cb cb,
-			void *data, struct err *err)
+static int start_volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volume *volume, bool in_use,
+			       volume_cb cb, void *data, struct err *err)
 {
 	struct resizing *r;
 	int rc = volume_check_name(volume->name, err);
@@ -121,18 +121,18 @@ static int start_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry__Volum
 	*r = (struct resizing){
 		.loop = loop, .pool = pb_clone(pool), .volume = volume, .in_use = in_use, .cb = cb, .data = data};
 	r->work.data = r;
-	uv_queue_work(loop, &r->work, resize_work, on_resize_work_done);
+	uv_queue_work(loop, &r->work, volume_resize_work, on_volume_resize_work_done);
 	return 0;
 }
 
 int volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
 		  volume_cb cb, void *data, struct err *err)
 {
-	return start_resize(loop, pool, volume, false, cb, data, err);
+	return start_volume_resize(loop, pool, volume, false, cb, data, err);
 }
 
 int volume_resize_underlying(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
 			     Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start_resize(loop, pool, volume, true, cb, data, err);
+	return start_volume_resize(loop, pool, volume, true, cb, data, err);
 }

@@ -21,30 +21,30 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 }
 
 /* The estimate follows a higher measurement at once, and a lower one slowly. */
-static uint64_t update_estimate(uint64_t known, uint64_t now)
+static uint64_t update_disk_growth_estimate(uint64_t known, uint64_t now)
 {
 	return now >= known ? now : known - (known - now) / SLOWLY;
 }
 
-static void measure_write_rate(struct disk_growth *g, uint64_t end_bytes, uint64_t now_ms)
+static void measure_disk_write_rate(struct disk_growth *g, uint64_t end_bytes, uint64_t now_ms)
 {
 	uint64_t ms = now_ms - g->seen_ms, written = end_bytes > g->end_bytes ? end_bytes - g->end_bytes : 0;
 
 	if (g->seen_ms != 0 && ms < RATE_OVER_MS)
 		return;
 	if (g->seen_ms != 0)
-		g->rate = update_estimate(g->rate, min_u64(written / ms * 1000, RATE_MOST));
+		g->rate = update_disk_growth_estimate(g->rate, min_u64(written / ms * 1000, RATE_MOST));
 	g->seen_ms = now_ms;
 	g->end_bytes = end_bytes;
 }
 
-void disk_growth_record_duration(struct disk_growth *g, uint64_t ms)
+void disk_growth_record_extend_time(struct disk_growth *g, uint64_t ms)
 {
-	g->takes_ms = update_estimate(g->takes_ms, ms);
+	g->takes_ms = update_disk_growth_estimate(g->takes_ms, ms);
 }
 
 /* A step is half of the current size: small volumes stay small, and large ones are not extended all the time. */
-static uint64_t growth_increment(uint64_t device_bytes)
+static uint64_t disk_growth_increment(uint64_t device_bytes)
 {
 	return min_u64(max_u64(device_bytes / 2, LEAST_BYTES), STEP_MOST_BYTES);
 }
@@ -54,14 +54,14 @@ struct disk_plan disk_growth_decide(struct disk_growth *g, const struct disk_cap
 	uint64_t takes_ms = g->takes_ms != 0 ? g->takes_ms : TAKES_AT_FIRST_MS, reserve;
 	struct disk_plan plan = {0};
 
-	measure_write_rate(g, capacity->end_bytes, now_ms);
-	reserve = max_u64(g->rate * takes_ms / 1000 * SAFETY, growth_increment(capacity->device_bytes) / 2);
+	measure_disk_write_rate(g, capacity->end_bytes, now_ms);
+	reserve = max_u64(g->rate * takes_ms / 1000 * SAFETY, disk_growth_increment(capacity->device_bytes) / 2);
 	/* QEMU reads a threshold of 0 as "none". */
 	plan.report_at = capacity->device_bytes > reserve ? capacity->device_bytes - reserve : 1;
 	if (capacity->end_bytes <= plan.report_at)
 		return plan;
 	plan.grow_to = capacity->scarce ? capacity->device_bytes + SCARCE_BYTES
 					: max_u64(capacity->end_bytes + reserve, capacity->device_bytes) +
-						  growth_increment(capacity->device_bytes);
+						  disk_growth_increment(capacity->device_bytes);
 	return plan;
 }

@@ -24,4 +24,4 @@ struct disk_plan {
 };
 
 struct disk_plan disk_growth_decide(struct disk_growth *g, const struct disk_capacity *capacity, uint64_t now_ms);
-void disk_growth_record_duration(struct disk_growth *g, uint64_t ms);
+void disk_growth_record_extend_time(struct disk_growth *g, uint64_t ms);

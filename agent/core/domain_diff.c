@@ -115,7 +115,7 @@ static size_t diff_added_hostdev(const Gantry__DomainSpec *have, const Gantry__D
 	return find_unmatched_hostdev(want, have);
 }
 
-static size_t diff_memory(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_domain_memory(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return have->memory_bytes != want->memory_bytes ? 0 : NOWHERE;
 }
@@ -125,7 +125,7 @@ static size_t diff_vcpus(const Gantry__DomainSpec *have, const Gantry__DomainSpe
 	return have->vcpus != want->vcpus ? 0 : NOWHERE;
 }
 
-static size_t diff_metadata(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static size_t diff_domain_metadata(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	return pb_equal(have, want) ? NOWHERE : 0;
 }
@@ -144,10 +144,10 @@ static const struct {
 	{DIFF_MEDIUM, diff_cdrom_medium, "change the medium in %s"},
 	{DIFF_DISK_IN, diff_added_disk, "attach disk %s"},
 	{DIFF_NIC_IN, diff_added_nic, "attach NIC %s"},
-	{DIFF_MEMORY, diff_memory, "change its memory%s"},
+	{DIFF_MEMORY, diff_domain_memory, "change its memory%s"},
 	{DIFF_VCPUS, diff_vcpus, "change its vCPUs%s"},
 	{DIFF_LIMITS, diff_io_limits, "change the limits of disk %s"},
-	{DIFF_METADATA, diff_metadata, "use its new specification%s"},
+	{DIFF_METADATA, diff_domain_metadata, "use its new specification%s"},
 };
 
 struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)

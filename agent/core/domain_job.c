@@ -44,7 +44,7 @@ static const enum job_conflict conflicts[JOB_KINDS][JOB_KINDS] = {
 };
 /* clang-format on */
 
-const char *job_name(enum job_kind kind)
+const char *job_kind_name(enum job_kind kind)
 {
 	return kinds[kind].name;
 }
@@ -54,12 +54,12 @@ unsigned job_prerequisites(enum job_kind kind)
 	return kinds[kind].needs;
 }
 
-enum job_conflict job_conflict(enum job_kind active, enum job_kind requested)
+enum job_conflict job_kinds_conflict(enum job_kind active, enum job_kind requested)
 {
 	return conflicts[active][requested];
 }
 
-bool job_is_requested(struct job_requests requests, enum job_kind kind)
+bool job_kind_is_task_requested(struct job_requests requests, enum job_kind kind)
 {
 	const Gantry__DomainGoal *goal = requests.goal;
 
@@ -88,7 +88,7 @@ enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests 
 			return other;
 	/* This also keeps a change from taking the new pool of a moved volume for a disk that has to be replaced. */
 	for (enum job_kind other = JOB_NONE + 1; other < kind; other++)
-		if (job_is_requested(requests, other) &&
+		if (job_kind_is_task_requested(requests, other) &&
 		    (conflicts[kind][other] == JOB_REFUSED || conflicts[kind][other] == JOB_PREEMPTS))
 			return other;
 	return JOB_NONE;
@@ -97,7 +97,7 @@ enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests 
 bool job_is_preempted(struct job_requests requests, enum job_kind kind)
 {
 	for (enum job_kind other = JOB_NONE + 1; other < JOB_KINDS; other++)
-		if (job_is_requested(requests, other) && conflicts[kind][other] == JOB_PREEMPTS)
+		if (job_kind_is_task_requested(requests, other) && conflicts[kind][other] == JOB_PREEMPTS)
 			return true;
 	return false;
 }

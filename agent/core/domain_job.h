@@ -52,13 +52,13 @@ struct job_requests {
 };
 
 /* Returns the name for logs and documents: "volume move". Static. */
-const char *job_name(enum job_kind kind);
+const char *job_kind_name(enum job_kind kind);
 /* Returns a set of enum job_need. */
 unsigned job_prerequisites(enum job_kind kind);
 /* Returns a cell of the table. */
-enum job_conflict job_conflict(enum job_kind active, enum job_kind requested);
+enum job_conflict job_kinds_conflict(enum job_kind active, enum job_kind requested);
 /* Returns whether a task of the cluster requests such a job of a running domain. */
-bool job_is_requested(struct job_requests requests, enum job_kind kind);
+bool job_kind_is_task_requested(struct job_requests requests, enum job_kind kind);
 /* Returns the job that keeps one of this kind from beginning, or JOB_NONE: one that has the slot, or a requested one of
  * higher priority. A job that has the slot never waits for another one, so jobs cannot deadlock. */
 enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests requests, enum job_kind kind);

@@ -96,22 +96,22 @@ static bool is_out_of_space_error(int rc)
 	return rc == -ENOSPC || rc == -EDQUOT;
 }
 
-static void add_action(struct life_todo *todo, enum life_action action)
+static void add_lifecycle_action(struct life_todo *todo, enum life_action action)
 {
 	assert(todo->n < LIFE_TODO_MAX);
 	if (action != DO_NOTHING)
 		todo->list[todo->n++] = action;
 }
 
-static void record_stage(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
+static void set_domain_record_stage(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
 {
 	l->stage = stage;
-	add_action(todo, DO_RECORD);
+	add_lifecycle_action(todo, DO_RECORD);
 }
 
 /* ---- ends ---- */
 
-static void set_stop_reason(struct domain_life *l, enum domain_end end, const char *reason)
+static void set_domain_stop_reason(struct domain_life *l, enum domain_end end, const char *reason)
 {
 	if (l->run.end != END_NONE)
 		return;
@@ -123,34 +123,34 @@ static void terminate_domain(struct domain_life *l, enum domain_end end, const c
 {
 	if (l->actual == ACTUAL_ABSENT)
 		return;
-	set_stop_reason(l, end, reason);
+	set_domain_stop_reason(l, end, reason);
 	if (l->actual == ACTUAL_ENDED)
 		return;
 	l->actual = ACTUAL_STOPPING;
 	if (l->run.lives)
-		add_action(todo, DO_KILL);
+		add_lifecycle_action(todo, DO_KILL);
 }
 
-static void on_terminate(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_terminate(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	terminate_domain(l, e->end, e->text, todo);
 }
 
 /* Asks QEMU to quit first, if it can be asked, so that it writes its caches. */
-static void on_quit(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_quit_request(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->pending > 0 || !e->qmp_connected) {
 		terminate_domain(l, END_STOPPED, e->text, todo);
 		return;
 	}
-	set_stop_reason(l, END_STOPPED, e->text);
+	set_domain_stop_reason(l, END_STOPPED, e->text);
 	l->actual = ACTUAL_STOPPING;
 	l->run.quit_at_ms = e->now_ms + DESTROY_QUIT_MS;
-	add_action(todo, DO_QUIT);
+	add_lifecycle_action(todo, DO_QUIT);
 }
 
 /* Finds out why a QEMU ended that nobody had told to. */
-static void on_unexpected_exit(struct domain_life *l, const struct life_event *e)
+static void on_unexpected_qemu_exit(struct domain_life *l, const struct life_event *e)
 {
 	struct life_run *run = &l->run;
 	enum domain_end end = domain_outcome_of_exit(&(struct domain_exit){
@@ -173,23 +173,23 @@ static void on_unexpected_exit(struct domain_life *l, const struct life_event *e
 		text = str_dup(run->guest_reboot ? "the guest restarted and on_reboot ends it" : "the guest shut down");
 	else
 		text = str_printf("QEMU ended %s", e->text);
-	set_stop_reason(l, end, text);
+	set_domain_stop_reason(l, end, text);
 }
 
-static void on_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
+static void on_domain_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
 
-static void on_exited(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_qemu_exited(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.lives = false;
 	if (e->rc < 0 && l->run.end == END_NONE && l->actual == ACTUAL_STARTING && !l->run.incoming && !l->run.has_run)
-		on_start_failed(l, e, todo);
+		on_domain_start_failed(l, e, todo);
 	if (l->run.end == END_NONE)
-		on_unexpected_exit(l, e);
+		on_unexpected_qemu_exit(l, e);
 	l->actual = ACTUAL_STOPPING;
 }
 
-static void record_final_state(struct domain_life *l, uint64_t generation, Gantry__DomainState state,
-			       const char *reason, struct life_todo *todo)
+static void record_final_domain_state(struct domain_life *l, uint64_t generation, Gantry__DomainState state,
+				      const char *reason, struct life_todo *todo)
 {
 	l->ended.generation = generation;
 	l->ended.state = state;
@@ -197,11 +197,11 @@ static void record_final_state(struct domain_life *l, uint64_t generation, Gantr
 	l->ended.guest_reboot = l->run.guest_reboot;
 	l->ended.hung = l->run.hung;
 	str_set(&l->ended.reason, reason);
-	add_action(todo, DO_RECORD_END);
+	add_lifecycle_action(todo, DO_RECORD_END);
 }
 
 /* The last step: nothing of this QEMU is left. */
-static void on_leases_released(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_ended_domain_leases_released(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	static const Gantry__DomainState states[] = {
 		[END_STOPPED] = GANTRY__DOMAIN_STATE__DOMAIN_STATE_STOPPED,
@@ -211,7 +211,7 @@ static void on_leases_released(struct domain_life *l, const struct life_event *e
 	enum domain_end end = l->run.end;
 
 	if (end == END_STOPPED || end == END_CRASHED || end == END_FAILED)
-		record_final_state(l, l->generation, states[end], l->run.end_reason, todo);
+		record_final_domain_state(l, l->generation, states[end], l->run.end_reason, todo);
 	str_set(&l->error, end == END_RETRY ? l->run.end_reason : NULL);
 	if (end != END_RETRY)
 		l->retry_until_ms = l->tries = 0;
@@ -219,13 +219,13 @@ static void on_leases_released(struct domain_life *l, const struct life_event *e
 	l->run = (struct life_run){0};
 }
 
-static void on_incoming_lost(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_guest_lost(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	record_final_state(l, l->goal->generation, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED, e->text, todo);
+	record_final_domain_state(l, l->goal->generation, GANTRY__DOMAIN_STATE__DOMAIN_STATE_CRASHED, e->text, todo);
 }
 
 /* Not even SIGKILL ends a process before the kernel has an answer to each of its disk requests. */
-static void on_kill_overdue(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_qemu_kill_overdue(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.killed)
 		str_set(&l->error, "QEMU was killed, but cannot exit until its storage answers");
@@ -239,7 +239,7 @@ static void on_qemu_still_alive(struct domain_life *l, const struct life_event *
 		l->run.quit_at_ms = e->now_ms + KILL_SURE_MS;
 }
 
-static void on_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	const Gantry__HaPolicy *policy = l->goal->policy;
 	bool left = policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
@@ -249,7 +249,7 @@ static void on_ha_policy(struct domain_life *l, const struct life_event *e, stru
 	l->ha = l->goal->ha;
 	l->left = left;
 	if (l->actual == ACTUAL_RUNNING || l->actual == ACTUAL_PAUSED)
-		record_stage(l, RECORD_RUNNING, todo);
+		set_domain_record_stage(l, RECORD_RUNNING, todo);
 }
 
 /* ---- starts ---- */
@@ -258,10 +258,10 @@ static void begin_domain_start(struct domain_life *l, uint64_t generation, struc
 {
 	l->generation = generation;
 	l->actual = ACTUAL_STARTING;
-	add_action(todo, DO_CHECK);
+	add_lifecycle_action(todo, DO_CHECK);
 }
 
-static void on_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->retry_until_ms == 0 || l->generation != l->goal->generation) {
 		l->retry_until_ms = e->now_ms + START_RETRY_MS;
@@ -270,10 +270,10 @@ static void on_start(struct domain_life *l, const struct life_event *e, struct l
 	/* The disks are in use by this very generation: its guest may have run. */
 	l->run.from_image = l->goal->restore && l->goal->restore->used_generation != l->goal->generation;
 	begin_domain_start(l, l->goal->generation, todo);
-	on_ha_policy(l, e, todo);
+	on_domain_ha_policy(l, e, todo);
 }
 
-static void on_incoming_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_migration_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.incoming = true;
 	l->run.task_id = e->task_id;
@@ -286,14 +286,14 @@ static bool is_offline_disk_job(const struct domain_life *l)
 	return l->goal && l->goal->snapshot_work != GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_NONE;
 }
 
-static void on_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	uint64_t pause = START_PAUSE_MS << (l->tries < 4 ? l->tries : 4);
 	bool no_space = is_out_of_space_error(e->rc) && !is_offline_disk_job(l);
 	_cleanup_free_ char *text = NULL;
 
 	if (l->run.incoming) {
-		add_action(todo, DO_REPORT_RESERVED);
+		add_lifecycle_action(todo, DO_REPORT_RESERVED);
 		terminate_domain(l, END_GONE, e->text, todo);
 		return;
 	}
@@ -320,27 +320,27 @@ static void on_guest_running(struct domain_life *l, const struct life_event *e, 
 	l->retry_until_ms = l->tries = l->not_before_ms = 0;
 }
 
-static void on_first_run(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_guest_first_run(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	on_guest_running(l, e, todo);
-	record_stage(l, RECORD_RUNNING, todo);
-	add_action(todo, DO_ARRIVED);
+	set_domain_record_stage(l, RECORD_RUNNING, todo);
+	add_lifecycle_action(todo, DO_ARRIVED);
 }
 
 /* ---- run and pause ---- */
 
-static void on_unpause(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_unpause(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.cont_at_ms = e->now_ms;
 }
 
-static void on_pause_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_pause_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	str_set(&l->error, e->text);
 	l->not_before_ms = e->now_ms + CONT_EVERY_MS;
 }
 
-static void on_failure(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void record_domain_error(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	str_set(&l->error, e->text);
 }
@@ -357,7 +357,7 @@ static void on_disk_activation_failed(struct domain_life *l, const struct life_e
 	l->not_before_ms = e->now_ms + DISKS_AGAIN_MS;
 }
 
-static void on_shutdown(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_shutdown_request(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.stop_requested = true;
 	if (l->run.powerdown_at_ms != 0 && MUTANT(shutdown_requested_once))
@@ -365,10 +365,10 @@ static void on_shutdown(struct domain_life *l, const struct life_event *e, struc
 	if (l->run.powerdown_at_ms != 0 && e->now_ms - l->run.powerdown_at_ms < POWERDOWN_EVERY_MS)
 		return;
 	l->run.powerdown_at_ms = e->now_ms;
-	add_action(todo, DO_POWERDOWN);
+	add_lifecycle_action(todo, DO_POWERDOWN);
 }
 
-static void on_save_finished(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_domain_save_finished(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.memory_sent = true;
 	l->run.cont_at_ms = 0;
@@ -376,28 +376,28 @@ static void on_save_finished(struct domain_life *l, const struct life_event *e, 
 
 /* ---- leases ---- */
 
-static void acquire_leases(struct domain_life *l, enum life_event_kind purpose, struct life_todo *todo)
+static void acquire_disk_leases(struct domain_life *l, enum life_event_kind purpose, struct life_todo *todo)
 {
 	l->run.leases_for = purpose;
-	add_action(todo, DO_TAKE_LEASES);
+	add_lifecycle_action(todo, DO_TAKE_LEASES);
 }
 
-static void acquire_leases_for_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void acquire_disk_leases_for_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (MUTANT(starts_without_leases)) {
-		add_action(todo, DO_LAUNCH);
+		add_lifecycle_action(todo, DO_LAUNCH);
 		return;
 	}
-	acquire_leases(l, LIFE_LEASED_START, todo);
+	acquire_disk_leases(l, LIFE_LEASED_START, todo);
 }
 
-static void reacquire_leases(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void reacquire_disk_leases(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.leases == LEASES_NONE && l->run.leases_for == LIFE_NOTHING && e->now_ms >= l->run.lease_retry_ms)
-		acquire_leases(l, LIFE_LEASED_AGAIN, todo);
+		acquire_disk_leases(l, LIFE_LEASED_AGAIN, todo);
 }
 
-static void on_reacquire_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_disk_lease_reacquire_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (e->rc == -ESTALE) {
 		terminate_domain(l, END_CRASHED, e->text, todo);
@@ -409,7 +409,7 @@ static void on_reacquire_failed(struct domain_life *l, const struct life_event *
 
 /* ---- the destination after COMMIT ---- */
 
-static void on_activation_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_activation_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	/* If the pool is full, the complete guest waits in memory for as long as needed: ending it would free
 	 * nothing. */
@@ -422,19 +422,19 @@ static void on_activation_failed(struct domain_life *l, const struct life_event 
 	l->actual = ACTUAL_COMPLETE;
 }
 
-static void on_activate(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_activate_incoming_domain(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (!l->run.activating)
 		l->retry_until_ms = e->now_ms + ACTIVATE_RETRY_MS;
 	l->run.activating = true;
-	add_action(todo, DO_REPORT_ACTIVATING);
+	add_lifecycle_action(todo, DO_REPORT_ACTIVATING);
 	/* After a restart of the agent there may be no QMP session yet; QEMU itself waits paused. */
 	if (e->qmp_connected && MUTANT(destination_runs_unleased))
-		add_action(todo, DO_CONT);
+		add_lifecycle_action(todo, DO_CONT);
 	else if (e->qmp_connected)
-		acquire_leases(l, LIFE_LEASED_ACTIVATE, todo);
+		acquire_disk_leases(l, LIFE_LEASED_ACTIVATE, todo);
 	else
-		on_activation_failed(
+		on_incoming_activation_failed(
 			l, &(struct life_event){.rc = -EAGAIN, .text = "QEMU does not answer yet", .now_ms = e->now_ms},
 			todo);
 }
@@ -445,12 +445,12 @@ static void on_destination_resume(struct domain_life *l, const struct life_event
 	l->run.has_run = true;
 }
 
-static void on_activated(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_domain_activated(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	on_guest_running(l, e, todo);
-	add_action(todo, DO_REPORT_ACTIVATED);
-	record_stage(l, RECORD_RUNNING, todo);
-	add_action(todo, DO_ARRIVED);
+	add_lifecycle_action(todo, DO_REPORT_ACTIVATED);
+	set_domain_record_stage(l, RECORD_RUNNING, todo);
+	add_lifecycle_action(todo, DO_ARRIVED);
 }
 
 /* ---- the source ---- */
@@ -459,17 +459,17 @@ static void on_migration_out_started(struct domain_life *l, const struct life_ev
 {
 	l->run.task_id = e->task_id;
 	l->run.jobs.active[JOB_MIGRATION] = true;
-	record_stage(l, RECORD_OUTGOING, todo);
+	set_domain_record_stage(l, RECORD_OUTGOING, todo);
 }
 
 static void on_migration_out_ended(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = 0;
 	l->run.jobs.active[JOB_MIGRATION] = false;
-	record_stage(l, RECORD_RUNNING, todo);
+	set_domain_record_stage(l, RECORD_RUNNING, todo);
 }
 
-static void on_lease_handover(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_disk_lease_handover(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	/* Set when the attempt begins: a record that may have been written must be taken back. */
 	if (!MUTANT(offer_forgotten))
@@ -479,7 +479,7 @@ static void on_lease_handover(struct domain_life *l, const struct life_event *e,
 static void roll_back_migration(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.settling = true;
-	add_action(todo, DO_UNDO_MIGRATION);
+	add_lifecycle_action(todo, DO_UNDO_MIGRATION);
 }
 
 static void on_migration_aborted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -489,10 +489,10 @@ static void on_migration_aborted(struct domain_life *l, const struct life_event 
 		return;
 	}
 	l->run.leases_for = LIFE_LEASED_BACK;
-	add_action(todo, l->run.leases == LEASES_NONE ? DO_TAKE_LEASES : DO_TAKE_LEASES_BACK);
+	add_lifecycle_action(todo, l->run.leases == LEASES_NONE ? DO_TAKE_LEASES : DO_TAKE_LEASES_BACK);
 }
 
-static void on_lease_reclaim_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_disk_lease_reclaim_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (!is_transient_error(e->rc) && !is_out_of_space_error(e->rc)) {
 		terminate_domain(l, END_CRASHED, e->text, todo);
@@ -503,7 +503,7 @@ static void on_lease_reclaim_failed(struct domain_life *l, const struct life_eve
 	l->actual = ACTUAL_OUTGOING_HELD;
 }
 
-static void on_rollback_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_migration_rollback_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	_cleanup_free_ char *why = str_printf("the aborted migration could not be undone: %s", e->text);
 
@@ -511,25 +511,25 @@ static void on_rollback_failed(struct domain_life *l, const struct life_event *e
 	terminate_domain(l, END_CRASHED, why, todo);
 }
 
-static void on_rollback_done(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_migration_rollback_done(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.settling = false;
 	str_set(&l->error, NULL);
 	on_migration_out_ended(l, e, todo);
 	l->run.jobs.active[JOB_CLEANUP] = true;
-	add_action(todo, DO_QUERY_STATUS);
+	add_lifecycle_action(todo, DO_QUERY_STATUS);
 }
 
 static void on_serve_post_copy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	record_stage(l, RECORD_SERVING, todo);
-	add_action(todo, DO_LEAVE);
+	set_domain_record_stage(l, RECORD_SERVING, todo);
+	add_lifecycle_action(todo, DO_LEAVE);
 }
 
-static void on_incoming_complete(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_migration_complete(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.post_copy = e->post_copy;
-	record_stage(l, RECORD_COMPLETE, todo);
+	set_domain_record_stage(l, RECORD_COMPLETE, todo);
 }
 
 /* ---- the table ---- */
@@ -538,21 +538,21 @@ static void on_incoming_complete(struct domain_life *l, const struct life_event 
  * rows for every state that has a QEMU, because something else may have happened in the meantime. */
 static const struct row table[] = {
 	/* start */
-	{LIFE_START, IS(ABSENT), DUE | IDLE, 0, STAYS, .also = on_start},
-	{LIFE_INCOMING_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_incoming_wanted},
-	{LIFE_CHECKED, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
+	{LIFE_START, IS(ABSENT), DUE | IDLE, 0, STAYS, .also = on_domain_start},
+	{LIFE_INCOMING_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_incoming_migration_wanted},
+	{LIFE_CHECKED, IS(STARTING), FAILED, 0, STAYS, .also = on_domain_start_failed},
 	/* The leases belong to the source until the hand-over. */
 	{LIFE_CHECKED, IS(STARTING), DESTINATION, 0, STAYS, {DO_LAUNCH}},
-	{LIFE_CHECKED, IS(STARTING), 0, 0, STAYS, .also = acquire_leases_for_start},
-	{LIFE_LEASED_START, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
+	{LIFE_CHECKED, IS(STARTING), 0, 0, STAYS, .also = acquire_disk_leases_for_start},
+	{LIFE_LEASED_START, IS(STARTING), FAILED, 0, STAYS, .also = on_domain_start_failed},
 	{LIFE_LEASED_START, IS(STARTING), 0, 0, STAYS, {DO_LAUNCH}},
-	{LIFE_LAUNCHED, IS(STARTING), FAILED, 0, STAYS, .also = on_start_failed},
-	{LIFE_START_FAILED, IS_HERE, 0, 0, STAYS, .also = on_start_failed},
+	{LIFE_LAUNCHED, IS(STARTING), FAILED, 0, STAYS, .also = on_domain_start_failed},
+	{LIFE_START_FAILED, IS_HERE, 0, 0, STAYS, .also = on_domain_start_failed},
 	{LIFE_READY, IS(STARTING), DESTINATION, ADOPTED, ACTUAL_INCOMING, {DO_REPORT_RESERVED}},
 	{LIFE_READY, IS(STARTING), IMAGE, ADOPTED, STAYS, {DO_RESTORE}},
-	{LIFE_READY, IS(STARTING), PAUSED, ADOPTED, ACTUAL_PAUSED, {DO_PREPARE}, on_first_run},
+	{LIFE_READY, IS(STARTING), PAUSED, ADOPTED, ACTUAL_PAUSED, {DO_PREPARE}, on_guest_first_run},
 	{LIFE_READY, IS(STARTING), 0, ADOPTED, STAYS, {DO_PREPARE, DO_CONT}},
-	{LIFE_RESTORED, IS(STARTING), PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_first_run},
+	{LIFE_RESTORED, IS(STARTING), PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_guest_first_run},
 	{LIFE_RESTORED, IS(STARTING), 0, 0, STAYS, {DO_PREPARE, DO_CONT}},
 
 	/* a new agent has found this QEMU: its status decides */
@@ -567,25 +567,25 @@ static const struct row table[] = {
 	{LIFE_FOUND, IS_HERE, CUT_SHORT, 0, STAYS, .end = END_RETRY,
 	 .reason = "the start was cut short by the end of the agent"},
 	{LIFE_FOUND, IS_HERE, 0, 0, ACTUAL_PAUSED},
-	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = reacquire_leases},
-	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = on_reacquire_failed},
+	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = reacquire_disk_leases},
+	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reacquire_failed},
 
 	/* run and pause */
 	{LIFE_RUNS, IS_HERE, FAILED | ACTIVATING, 0, STAYS, .end = END_CRASHED},
 	{LIFE_RUNS, IS_HERE, FAILED, HAS_RUN | ADOPTED, STAYS, .end = END_FAILED},
-	{LIFE_RUNS, IS_HERE, FAILED, 0, ACTUAL_PAUSED, .also = on_failure},
-	{LIFE_RUNS, IS_HERE, ACTIVATING, 0, ACTUAL_RUNNING, .also = on_activated},
-	{LIFE_RUNS, IS_HERE, 0, HAS_RUN, ACTUAL_RUNNING, .also = on_first_run},
+	{LIFE_RUNS, IS_HERE, FAILED, 0, ACTUAL_PAUSED, .also = record_domain_error},
+	{LIFE_RUNS, IS_HERE, ACTIVATING, 0, ACTUAL_RUNNING, .also = on_incoming_domain_activated},
+	{LIFE_RUNS, IS_HERE, 0, HAS_RUN, ACTUAL_RUNNING, .also = on_guest_first_run},
 	{LIFE_RUNS, IS_HERE, 0, 0, ACTUAL_RUNNING, .also = on_guest_running},
 	{LIFE_PAUSE, IS(RUNNING), QMP_UP | DUE, 0, ACTUAL_STARTING, {DO_STOP}},
-	{LIFE_STOPPED, IS_HERE, FAILED, 0, ACTUAL_RUNNING, .also = on_pause_failed},
+	{LIFE_STOPPED, IS_HERE, FAILED, 0, ACTUAL_RUNNING, .also = on_domain_pause_failed},
 	{LIFE_STOPPED, IS_HERE, 0, 0, ACTUAL_PAUSED},
-	{LIFE_UNPAUSE, IS(PAUSED), QMP_UP | CONT_DUE, HELD, ACTUAL_STARTING, {DO_CONT}, on_unpause},
-	{LIFE_SHUTDOWN, IS(RUNNING), 0, 0, STAYS, .also = on_shutdown},
+	{LIFE_UNPAUSE, IS(PAUSED), QMP_UP | CONT_DUE, HELD, ACTUAL_STARTING, {DO_CONT}, on_domain_unpause},
+	{LIFE_SHUTDOWN, IS(RUNNING), 0, 0, STAYS, .also = on_domain_shutdown_request},
 	{LIFE_DISKS_AWAY, IS(PAUSED), DISKS_AWAY | QMP_UP | DUE | IDLE, 0, STAYS, {DO_TAKE_DISKS}},
 	{LIFE_DISKS_TAKEN, IS(PAUSED), FAILED, 0, STAYS, .also = on_disk_activation_failed},
 	{LIFE_DISKS_TAKEN, IS(PAUSED), 0, 0, STAYS, .also = on_disks_activated},
-	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = on_ha_policy},
+	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = on_domain_ha_policy},
 	{LIFE_STATUS, IS_HERE, FAILED, 0, STAYS},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), RUNS, 0, ACTUAL_RUNNING},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_PAUSED},
@@ -606,43 +606,43 @@ static const struct row table[] = {
 	{LIFE_LEAVES, IS(PAUSED), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_migration_out_started},
 	{LIFE_STAYS, IS(OUTGOING), 0, 0, ACTUAL_RUNNING, .also = on_migration_out_ended},
 	{LIFE_STAYS, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_migration_out_ended},
-	{LIFE_HANDS_OVER, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_lease_handover},
-	{LIFE_HANDS_OVER, IS_HERE, 0, 0, STAYS, .also = on_lease_handover},
+	{LIFE_HANDS_OVER, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_disk_lease_handover},
+	{LIFE_HANDS_OVER, IS_HERE, 0, 0, STAYS, .also = on_disk_lease_handover},
 	{LIFE_SETTLE, IS(OUTGOING) | IS(OUTGOING_HELD), DUE | IDLE, 0, ACTUAL_STARTING, .also = on_migration_aborted},
-	{LIFE_LEASED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_lease_reclaim_failed},
+	{LIFE_LEASED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reclaim_failed},
 	{LIFE_LEASED_BACK, IS_HERE, 0, 0, STAYS, .also = roll_back_migration},
-	{LIFE_UNDONE, IS_HERE, FAILED, 0, STAYS, .also = on_rollback_failed},
-	{LIFE_UNDONE, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_rollback_done},
+	{LIFE_UNDONE, IS_HERE, FAILED, 0, STAYS, .also = on_migration_rollback_failed},
+	{LIFE_UNDONE, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_migration_rollback_done},
 	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_serve_post_copy},
 
 	/* the destination; after COMMIT it takes the leases and resumes the guest */
-	{LIFE_INCOMING_COMPLETE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_incoming_complete},
-	{LIFE_ACTIVATE, IS(COMPLETE), DUE, 0, ACTUAL_STARTING, .also = on_activate},
-	{LIFE_LEASED_ACTIVATE, IS_HERE, FAILED, 0, STAYS, .also = on_activation_failed},
-	{LIFE_LEASED_ACTIVATE, IS_HERE, PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_activated},
+	{LIFE_INCOMING_COMPLETE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_incoming_migration_complete},
+	{LIFE_ACTIVATE, IS(COMPLETE), DUE, 0, ACTUAL_STARTING, .also = on_activate_incoming_domain},
+	{LIFE_LEASED_ACTIVATE, IS_HERE, FAILED, 0, STAYS, .also = on_incoming_activation_failed},
+	{LIFE_LEASED_ACTIVATE, IS_HERE, PAUSED, 0, ACTUAL_PAUSED, {DO_PREPARE}, on_incoming_domain_activated},
 	{LIFE_LEASED_ACTIVATE, IS_HERE, 0, 0, STAYS, {DO_PREPARE, DO_CONT}},
 
 	/* a save: the memory is written into an image */
 	{LIFE_SAVES, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_SAVING},
 	{LIFE_SAVE_MISSED, IS(SAVING), 0, 0, ACTUAL_RUNNING},
-	{LIFE_SAVE_OVER, IS(SAVING), 0, 0, ACTUAL_PAUSED, .also = on_save_finished},
+	{LIFE_SAVE_OVER, IS(SAVING), 0, 0, ACTUAL_PAUSED, .also = on_domain_save_finished},
 
 	/* end */
-	{LIFE_END, IS_ANY, 0, 0, STAYS, .also = on_terminate},
-	{LIFE_QUIT, IS_ANY, 0, 0, STAYS, .also = on_quit},
+	{LIFE_END, IS_ANY, 0, 0, STAYS, .also = on_domain_terminate},
+	{LIFE_QUIT, IS_ANY, 0, 0, STAYS, .also = on_domain_quit_request},
 	{LIFE_LEASE_LOST, IS_ANY, 0, OFFERED, STAYS, .end = END_CRASHED},
-	{LIFE_EXITED, IS_ANY, 0, 0, STAYS, .also = on_exited},
+	{LIFE_EXITED, IS_ANY, 0, 0, STAYS, .also = on_qemu_exited},
 	{LIFE_REAP, IS(STOPPING), IDLE, LIVES, ACTUAL_ENDED},
-	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_kill_overdue},
+	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_qemu_kill_overdue},
 	{LIFE_REAP, IS(STOPPING), LIVES, 0, STAYS, .also = on_qemu_still_alive},
-	{LIFE_INCOMING_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_incoming_lost},
+	{LIFE_INCOMING_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_incoming_guest_lost},
 	/* The domain no longer belongs to this host: the records on the volumes are the next generation's. */
 	{LIFE_CLEAN, IS(ENDED), IDLE | DISOWNED, 0, ACTUAL_STOPPING, {DO_DETACH, DO_DROP_LEASES}},
 	{LIFE_CLEAN, IS(ENDED), IDLE, 0, ACTUAL_STOPPING, {DO_DETACH, DO_RELEASE_LEASES}},
-	{LIFE_RELEASED, IS(STOPPING), 0, 0, ACTUAL_ABSENT, {DO_REMOVE}, on_leases_released},
+	{LIFE_RELEASED, IS(STOPPING), 0, 0, ACTUAL_ABSENT, {DO_REMOVE}, on_ended_domain_leases_released},
 };
 
-static unsigned transition_conditions(const struct domain_life *l, const struct life_event *e)
+static unsigned lifecycle_transition_conditions(const struct domain_life *l, const struct life_event *e)
 {
 	const struct life_run *run = &l->run;
 	bool paused = l->goal && l->goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
@@ -659,9 +659,9 @@ static unsigned transition_conditions(const struct domain_life *l, const struct 
 	       (run->disks_away ? DISKS_AWAY : 0);
 }
 
-static const struct row *find_transition(const struct domain_life *l, const struct life_event *e)
+static const struct row *find_lifecycle_transition(const struct domain_life *l, const struct life_event *e)
 {
-	unsigned facts = transition_conditions(l, e);
+	unsigned facts = lifecycle_transition_conditions(l, e);
 
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		const struct row *r = &table[i];
@@ -673,7 +673,7 @@ static const struct row *find_transition(const struct domain_life *l, const stru
 }
 
 /* Holds in every state: nothing that was taken or created may be forgotten. */
-static void track_acquired_resources(struct domain_life *l, struct life_event *e)
+static void track_acquired_domain_resources(struct domain_life *l, struct life_event *e)
 {
 	if (e->kind == LIFE_LAUNCHED && e->rc == 0)
 		l->run.lives = true;
@@ -700,20 +700,20 @@ struct life_todo domain_life_step(struct domain_life *l, const struct life_event
 	struct life_event e = *event;
 	const struct row *r;
 
-	track_acquired_resources(l, &e);
+	track_acquired_domain_resources(l, &e);
 	if (MUTANT(memory_source_goes_on) && e.kind == LIFE_UNPAUSE && l->actual == ACTUAL_SERVING)
 		l->actual = ACTUAL_PAUSED;
 	if (MUTANT(adopted_not_queried) && e.kind == LIFE_READY && l->run.adopted)
 		return todo;
 	if (MUTANT(crash_not_noticed) && e.kind == LIFE_EXITED && l->actual == ACTUAL_RUNNING)
 		return todo;
-	r = find_transition(l, &e);
+	r = find_lifecycle_transition(l, &e);
 	if (!r)
 		return todo;
 	if (r->to != STAYS)
 		l->actual = r->to;
 	for (size_t i = 0; i < sizeof(r->todo) / sizeof(r->todo[0]); i++)
-		add_action(&todo, r->todo[i]);
+		add_lifecycle_action(&todo, r->todo[i]);
 	if (r->end != END_NONE)
 		terminate_domain(l, r->end, r->reason ? r->reason : e.text, &todo);
 	if (r->also)
@@ -740,8 +740,8 @@ uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_
 
 /* ---- once per pass ---- */
 
-static void apply_event(struct domain_life *l, const struct life_host *host, struct life_event e,
-			struct life_todo *todo)
+static void apply_lifecycle_event(struct domain_life *l, const struct life_host *host, struct life_event e,
+				  struct life_todo *todo)
 {
 	struct life_todo more;
 
@@ -757,7 +757,7 @@ static void apply_event(struct domain_life *l, const struct life_host *host, str
 
 /* Until the agent has received goals it knows only which domains run: they continue, unless the self-fence ends them. A
  * guest that belongs to another host does not run here, but its memory may still be needed there. */
-static struct life_event reconcile_without_goals(const struct domain_life *l, const struct life_host *host)
+static struct life_event reconcile_domain_without_goals(const struct domain_life *l, const struct life_host *host)
 {
 	bool process = !((1u << l->actual) & (IS(ABSENT) | IS(STOPPING) | IS(ENDED) | IS(SERVING)));
 
@@ -781,14 +781,14 @@ static bool is_in_older_migration(const struct domain_life *l, const Gantry__Mig
 }
 
 /* Another job may have paused the guest. It is resumed, instead of staying paused for the whole migration. */
-static bool waits_for_job_slot(const struct domain_life *l, const Gantry__MigrationGoal *migration)
+static bool domain_waits_for_job_slot(const struct domain_life *l, const Gantry__MigrationGoal *migration)
 {
 	return migration && !migration->incoming && !migration->task->committed && l->actual == ACTUAL_PAUSED &&
 	       !l->run.jobs.active[JOB_MIGRATION];
 }
 
-static struct life_event make_kill_event(const struct reconcile_input *in, const char *reason,
-					 const struct life_host *host, char **owned)
+static struct life_event make_domain_kill_event(const struct reconcile_input *in, const char *reason,
+						const struct life_host *host, char **owned)
 {
 	struct domain_kill kill = domain_outcome_of_kill(in);
 
@@ -798,8 +798,8 @@ static struct life_event make_kill_event(const struct reconcile_input *in, const
 	return (struct life_event){.kind = kill.quit ? LIFE_QUIT : LIFE_END, .end = kill.end, .text = reason};
 }
 
-static struct life_event event_toward_goal(struct domain_life *l, const struct life_host *host, char **owned,
-					   struct life_todo *todo)
+static struct life_event lifecycle_event_toward_goal(struct domain_life *l, const struct life_host *host, char **owned,
+						     struct life_todo *todo)
 {
 	static const enum life_event_kind kinds[] = {
 		[OP_NONE] = LIFE_NOTHING,      [OP_START] = LIFE_START,		[OP_PAUSE] = LIFE_PAUSE,
@@ -818,19 +818,20 @@ static struct life_event event_toward_goal(struct domain_life *l, const struct l
 	struct reconcile_decision decision;
 
 	if (domain_outcome_image_lost(&in, ended)) {
-		apply_event(l, host,
-			    (struct life_event){
-				    .kind = LIFE_INCOMING_LOST,
-				    .text = "the guest was lost on its new host after the migration was committed"},
-			    todo);
+		apply_lifecycle_event(
+			l, host,
+			(struct life_event){
+				.kind = LIFE_INCOMING_LOST,
+				.text = "the guest was lost on its new host after the migration was committed"},
+			todo);
 		ended = true;
 	}
-	if (is_in_older_migration(l, host->migration) || waits_for_job_slot(l, host->migration))
+	if (is_in_older_migration(l, host->migration) || domain_waits_for_job_slot(l, host->migration))
 		in.migration = NULL;
 	in.failed_this_generation = ended;
 	decision = reconcile_domain(&in);
 	if (decision.op == OP_KILL)
-		return make_kill_event(&in, decision.reason, host, owned);
+		return make_domain_kill_event(&in, decision.reason, host, owned);
 	if (decision.op == OP_START && !host->may_start)
 		return (struct life_event){0};
 	return (struct life_event){.kind = kinds[decision.op]};
@@ -843,16 +844,16 @@ struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_
 	struct life_todo todo = {0};
 
 	if (!host->knows_goals) {
-		apply_event(l, host, reconcile_without_goals(l, host), &todo);
+		apply_lifecycle_event(l, host, reconcile_domain_without_goals(l, host), &todo);
 		return todo;
 	}
 	if (current && l->actual != ACTUAL_ABSENT)
-		apply_event(l, host, (struct life_event){.kind = LIFE_POLICY}, &todo);
-	apply_event(l, host, event_toward_goal(l, host, &owned, &todo), &todo);
+		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_POLICY}, &todo);
+	apply_lifecycle_event(l, host, lifecycle_event_toward_goal(l, host, &owned, &todo), &todo);
 	if (l->goal && l->goal->generation == l->generation)
-		apply_event(l, host, (struct life_event){.kind = LIFE_LEASE_AGAIN}, &todo);
+		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_LEASE_AGAIN}, &todo);
 	if (l->run.leases == LEASES_HELD)
-		apply_event(l, host, (struct life_event){.kind = LIFE_DISKS_AWAY}, &todo);
+		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_DISKS_AWAY}, &todo);
 	return todo;
 }
 

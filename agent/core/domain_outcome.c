@@ -20,7 +20,7 @@ struct domain_kill domain_outcome_of_kill(const struct reconcile_input *in)
 	bool incoming = in->actual == ACTUAL_INCOMING || in->actual == ACTUAL_COMPLETE;
 	bool committed = in->migration && in->migration->incoming && in->migration->task->committed;
 
-	if (reconcile_is_fenced(in))
+	if (reconcile_is_domain_fenced(in))
 		return (struct domain_kill){.end = END_CRASHED, .fenced = true};
 	if (!in->goal || in->actual_generation < in->goal->generation)
 		return (struct domain_kill){.end = END_GONE};

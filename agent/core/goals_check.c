@@ -18,7 +18,7 @@ bool goals_uuid_valid(const char *uuid)
 }
 
 /* Returns what is wrong with the goal, or NULL. Names are checked because they become parts of file names. */
-static const char *find_goal_error(const Gantry__DomainSpec *spec)
+static const char *find_domain_goal_error(const Gantry__DomainSpec *spec)
 {
 	if (!goals_uuid_valid(spec->uuid))
 		return "its uuid is invalid";
@@ -30,7 +30,7 @@ static const char *find_goal_error(const Gantry__DomainSpec *spec)
 	return NULL;
 }
 
-static void refuse_domain(const Gantry__DomainGoal *goal, const char *why, Gantry__AgentReport *refused)
+static void refuse_domain_goal(const Gantry__DomainGoal *goal, const char *why, Gantry__AgentReport *refused)
 {
 	Gantry__DomainReport *report = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
 	bool stop = goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
@@ -42,7 +42,7 @@ static void refuse_domain(const Gantry__DomainGoal *goal, const char *why, Gantr
 	PB_APPEND(refused, domains, report);
 }
 
-static void refuse_migration(const Gantry__MigrationGoal *goal, const char *why, Gantry__AgentReport *refused)
+static void refuse_migration_goal(const Gantry__MigrationGoal *goal, const char *why, Gantry__AgentReport *refused)
 {
 	Gantry__MigrationReport *report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 
@@ -54,11 +54,12 @@ static void refuse_migration(const Gantry__MigrationGoal *goal, const char *why,
 }
 
 /* Returns false if the uuid is invalid. */
-static bool check_domain(Gantry__DomainGoal *goal, goals_running_cb running, void *data, Gantry__AgentReport *refused)
+static bool validate_domain_goal(Gantry__DomainGoal *goal, goals_running_cb running, void *data,
+				 Gantry__AgentReport *refused)
 {
 	const char *why = !goal->spec		  ? NULL
 			  : goal->generation == 0 ? "its goal has no generation"
-						  : find_goal_error(goal->spec);
+						  : find_domain_goal_error(goal->spec);
 	const Gantry__DomainSpec *own = why ? running(data, goal->spec->uuid) : NULL;
 
 	if (own) {
@@ -67,30 +68,30 @@ static bool check_domain(Gantry__DomainGoal *goal, goals_running_cb running, voi
 		return true;
 	}
 	if (why)
-		refuse_domain(goal, why, refused);
+		refuse_domain_goal(goal, why, refused);
 	return goal->spec && !why;
 }
 
-static bool check_migration(const Gantry__MigrationGoal *goal, Gantry__AgentReport *refused)
+static bool validate_migration_goal(const Gantry__MigrationGoal *goal, Gantry__AgentReport *refused)
 {
-	const char *why = goal->spec ? find_goal_error(goal->spec) : "it names no domain";
+	const char *why = goal->spec ? find_domain_goal_error(goal->spec) : "it names no domain";
 
 	if (!goal->task || goal->task->id == 0)
 		return false;
 	if (!why && strcmp(goal->task->domain_uuid, goal->spec->uuid) != 0)
 		why = "its task is that of another domain";
 	if (why)
-		refuse_migration(goal, why, refused);
+		refuse_migration_goal(goal, why, refused);
 	return !why;
 }
 
 void goals_validate(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused)
 {
 	for (size_t i = goals->n_domains; i-- > 0;)
-		if (!check_domain(goals->domains[i], running, data, refused))
+		if (!validate_domain_goal(goals->domains[i], running, data, refused))
 			PB_REMOVE(goals, domains, i);
 	for (size_t i = goals->n_migrations; i-- > 0;)
-		if (!check_migration(goals->migrations[i], refused))
+		if (!validate_migration_goal(goals->migrations[i], refused))
 			PB_REMOVE(goals, migrations, i);
 	for (size_t i = goals->n_volumes; i-- > 0;)
 		if (!goals->volumes[i]->volume)

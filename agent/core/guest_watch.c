@@ -1,6 +1,6 @@
 #include "agent/core/guest_watch.h"
 
-void guest_watch_reset(struct guest_watch *w)
+void guest_watch_reset_liveness(struct guest_watch *w)
 {
 	w->heard = false;
 	w->pending = 0;
@@ -27,7 +27,7 @@ uint32_t guest_watch_ping_interval_ms(uint32_t hung_s)
 	return third > GUEST_WATCH_QUERY_LEAST_MS ? (uint32_t)third : GUEST_WATCH_QUERY_LEAST_MS;
 }
 
-bool guest_watch_tick(struct guest_watch *w, uint64_t now_ms, bool running, uint32_t hung_s)
+bool guest_watch_check_hung(struct guest_watch *w, uint64_t now_ms, bool running, uint32_t hung_s)
 {
 	uint64_t gap = now_ms - w->seen_at_ms;
 

@@ -18,11 +18,11 @@ struct guest_watch {
 	unsigned pending;
 };
 /* Starts over: the guest restarts (a reset, another QEMU), or its agent closed its port in an orderly way. */
-void guest_watch_reset(struct guest_watch *w);
+void guest_watch_reset_liveness(struct guest_watch *w);
 void guest_watch_on_ping_sent(struct guest_watch *w);
 void guest_watch_on_ping_reply(struct guest_watch *w, uint64_t now_ms);
 /* How often to ask, for a policy of hung_s. hung_s 0: never. */
 uint32_t guest_watch_ping_interval_ms(uint32_t hung_s);
 /* Called at every pass. running: the vCPUs run, and not as the source of a migration. Returns true if the guest has
  * hung. */
-bool guest_watch_tick(struct guest_watch *w, uint64_t now_ms, bool running, uint32_t hung_s);
+bool guest_watch_check_hung(struct guest_watch *w, uint64_t now_ms, bool running, uint32_t hung_s);

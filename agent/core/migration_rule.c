@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-enum migration_decision migration_rule_decision(const struct migration_facts *f)
+enum migration_decision migration_rule_commit_or_abort(const struct migration_facts *f)
 {
 	bool listed = f->goal && f->goal->task->id == f->task_id;
 	bool committed = listed && f->goal->task->committed;

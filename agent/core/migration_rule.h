@@ -24,7 +24,7 @@ enum migration_decision {
 	MIGRATION_COMMITTED,
 	MIGRATION_ABORTED,
 };
-enum migration_decision migration_rule_decision(const struct migration_facts *f);
+enum migration_decision migration_rule_commit_or_abort(const struct migration_facts *f);
 
 /* For a destination at stage `own` whose task is further: the guest was received before this host or its
  * agent restarted, and is lost. The source may be complete and wait for a decision; without this rule nobody would ever

@@ -119,7 +119,7 @@ static const struct row table[] = {
 	{WANT_ANY, PART_ANY, IS_ANY, AGE_ANY, BAN_ANY, OP_NONE, "it matches its goal"},
 };
 
-static unsigned desired_state(const Gantry__DomainGoal *goal)
+static unsigned desired_domain_state(const Gantry__DomainGoal *goal)
 {
 	if (!goal)
 		return WANT_NONE;
@@ -133,7 +133,7 @@ static unsigned desired_state(const Gantry__DomainGoal *goal)
 	}
 }
 
-static unsigned migration_role(const struct reconcile_input *in)
+static unsigned domain_migration_role(const struct reconcile_input *in)
 {
 	const Gantry__MigrationGoal *migration = in->migration;
 	bool serves;
@@ -152,7 +152,7 @@ static unsigned migration_role(const struct reconcile_input *in)
 	return migration->incoming ? PART_DESTINATION : PART_SOURCE;
 }
 
-static unsigned compare_generation(const struct reconcile_input *in)
+static unsigned compare_domain_generation(const struct reconcile_input *in)
 {
 	if (MUTANT(generation_not_checked) || !in->goal || in->actual == ACTUAL_ABSENT ||
 	    in->actual_generation == in->goal->generation)
@@ -160,7 +160,7 @@ static unsigned compare_generation(const struct reconcile_input *in)
 	return in->actual_generation < in->goal->generation ? AGE_OLDER : AGE_NEWER;
 }
 
-bool reconcile_is_fenced(const struct reconcile_input *in)
+bool reconcile_is_domain_fenced(const struct reconcile_input *in)
 {
 	const Gantry__HaPolicy *policy = in->goal ? in->goal->policy : NULL;
 
@@ -172,17 +172,17 @@ bool reconcile_is_fenced(const struct reconcile_input *in)
 	       !((1u << in->actual) & IS_LEFT);
 }
 
-static unsigned start_ban_reason(const struct reconcile_input *in)
+static unsigned domain_start_ban_reason(const struct reconcile_input *in)
 {
-	if (reconcile_is_fenced(in))
+	if (reconcile_is_domain_fenced(in))
 		return BAN_FENCED;
 	return in->failed_this_generation && !MUTANT(generation_not_checked) ? BAN_FAILED : BAN_NONE;
 }
 
 struct reconcile_decision reconcile_domain(const struct reconcile_input *in)
 {
-	unsigned want = desired_state(in->goal), part = migration_role(in);
-	unsigned age = compare_generation(in), ban = start_ban_reason(in);
+	unsigned want = desired_domain_state(in->goal), part = domain_migration_role(in);
+	unsigned age = compare_domain_generation(in), ban = domain_start_ban_reason(in);
 
 	if (MUTANT(destination_before_commit) && part == PART_DESTINATION && in->actual == ACTUAL_COMPLETE)
 		return (struct reconcile_decision){.op = OP_ACTIVATE, .reason = "mutant"};

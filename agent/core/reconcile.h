@@ -46,7 +46,7 @@ struct reconcile_input {
 	bool failed_this_generation; /* the start of this very generation failed, or it has ended: wait for a new one */
 };
 /* The self-fence ends HA domains, except those whose policy leaves them running on an isolated host. */
-bool reconcile_is_fenced(const struct reconcile_input *in);
+bool reconcile_is_domain_fenced(const struct reconcile_input *in);
 /* reason: for people and logs, static. */
 struct reconcile_decision {
 	enum reconcile_op op;

@@ -15,7 +15,8 @@ static bool is_only_replica(const Gantry__Volume *v)
 	return !v->replica || (v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW && !v->unwritten);
 }
 
-static struct replica_step decide_on_peer_loss(const Gantry__Volume *v, uint64_t round, struct replica_memory *memory)
+static struct replica_step decide_on_replica_peer_loss(const Gantry__Volume *v, uint64_t round,
+						       struct replica_memory *memory)
 {
 	const Gantry__VolumeReplica *replica = v->replica;
 
@@ -33,8 +34,8 @@ static struct replica_step decide_on_peer_loss(const Gantry__Volume *v, uint64_t
 }
 
 /* Returns whether a migration waits for the other replica in vain. */
-static bool is_migration_stuck(const Gantry__Volume *v, const Gantry__ReplicaReport *report, uint64_t now_ms,
-			       struct replica_memory *memory)
+static bool is_migration_stuck_on_replica(const Gantry__Volume *v, const Gantry__ReplicaReport *report, uint64_t now_ms,
+					  struct replica_memory *memory)
 {
 	bool waits =
 		v->replica && v->replica->awaited && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD;
@@ -52,7 +53,7 @@ static bool is_migration_stuck(const Gantry__Volume *v, const Gantry__ReplicaRep
 struct replica_step replica_decide_step(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
 					uint64_t now_ms, struct replica_memory *memory)
 {
-	bool stuck = is_migration_stuck(v, report, now_ms, memory);
+	bool stuck = is_migration_stuck_on_replica(v, report, now_ms, memory);
 	bool current = v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
 
 	if (strcmp(v->host, host) != 0)
@@ -67,12 +68,12 @@ struct replica_step replica_decide_step(const Gantry__Volume *v, const char *hos
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_NEW:
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING:
 		if (!current)
-			return decide_on_peer_loss(v, report->round, memory);
+			return decide_on_replica_peer_loss(v, report->round, memory);
 		break;
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_LOST:
 		if (current && now_ms < memory->meeting.until_ms)
 			break;
-		return decide_on_peer_loss(v, report->round, memory);
+		return decide_on_replica_peer_loss(v, report->round, memory);
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL:
 		if (!current)
 			return request_replica_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
@@ -80,7 +81,7 @@ struct replica_step replica_decide_step(const Gantry__Volume *v, const char *hos
 	default:
 		/* Comparing the replicas may take long. */
 		if (report->needs_old)
-			return decide_on_peer_loss(v, report->round, memory);
+			return decide_on_replica_peer_loss(v, report->round, memory);
 		if (stuck)
 			return (struct replica_step){.requests = true, .state = v->replica->state, .stuck = true};
 		break;

@@ -8,7 +8,7 @@
 #define QEMU_SHARE 32 /* plus this share of the guest's memory: page tables, dirty bitmaps, caches of disk formats */
 #define TCG_MIB 1024  /* QEMU's largest buffer of translated code */
 
-struct resource_limits resource_compute_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg)
+struct resource_limits resource_compute_cgroup_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg)
 {
 	uint64_t weight = spec->cpu_weight ? (uint64_t)spec->cpu_weight * LINUX_WEIGHT / XEN_WEIGHT : LINUX_WEIGHT;
 	uint64_t guest = spec->max_memory_bytes > spec->memory_bytes ? spec->max_memory_bytes : spec->memory_bytes;

@@ -17,7 +17,7 @@ struct resource_limits {
 
 /* moving: a migration or a save is in progress; that work is QEMU's and not the guest's, so no cap applies. tcg: QEMU
  * translates the guest's code, and caches the result. */
-struct resource_limits resource_compute_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg);
+struct resource_limits resource_compute_cgroup_limits(const Gantry__DomainSpec *spec, bool moving, bool tcg);
 
 /* Emulates soft affinity, which Linux lacks. A thread that runs outside the preferred processors (on `cpu`) is moved
  * back: for a moment it may run only on *ret, and then on all of `hard` again. False: the thread needs no move, or the

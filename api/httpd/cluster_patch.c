@@ -16,9 +16,9 @@ json_t *cluster_patch_settings_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *value = settings_to_string(m, key);
-		json_object_set_new(json, settings_name(key), json_string(value));
+		json_object_set_new(json, settings_key_name(key), json_string(value));
 	}
 	return json;
 }
@@ -29,7 +29,7 @@ static const void *find_cluster_settings(const Gantry__ClusterModel *m, const ch
 	return *m->cluster_uuid != '\0' ? m : NULL;
 }
 
-static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
+static void cluster_settings_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
 	json_t *now = cluster_patch_settings_json(object);
 	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
@@ -39,8 +39,8 @@ static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 }
 
 /* Adds it to the changes if it is one. */
-static int add_changed_setting(const Gantry__ClusterModel *m, const char *name, const json_t *value,
-			       Gantry__CmdClusterSet *set, struct err *err)
+static int add_changed_cluster_setting(const Gantry__ClusterModel *m, const char *name, const json_t *value,
+				       Gantry__CmdClusterSet *set, struct err *err)
 {
 	_cleanup_free_ char *text = json_is_string(value) ? str_dup(json_string_value(value))
 				    : json_is_integer(value)
@@ -62,7 +62,7 @@ static int add_changed_setting(const Gantry__ClusterModel *m, const char *name, 
 }
 
 /* Takes ownership of set. Owner of the message: caller. */
-static Gantry__CtlMessage *build_settings_command(uint64_t revision, Gantry__CmdClusterSet *set)
+static Gantry__CtlMessage *build_cluster_settings_command(uint64_t revision, Gantry__CmdClusterSet *set)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 	Gantry__CmdClusterApply *apply = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init);
@@ -80,8 +80,8 @@ static Gantry__CtlMessage *build_settings_command(uint64_t revision, Gantry__Cmd
 	return m;
 }
 
-static int patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
-			    Gantry__CtlMessage **ret, struct err *err)
+static int cluster_patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+				    Gantry__CtlMessage **ret, struct err *err)
 {
 	Gantry__CmdClusterSet *set = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	const char *name;
@@ -91,12 +91,12 @@ static int patch_to_command(const Gantry__ClusterModel *m, const void *object, c
 	*ret = NULL;
 	json_object_foreach ((json_t *)(uintptr_t)patch, name, value) {
 		if (rc == 0)
-			rc = add_changed_setting(m, name, value, set, err);
+			rc = add_changed_cluster_setting(m, name, value, set, err);
 	}
 	if (rc < 0)
 		err->status = STATUS(BAD_DATA);
 	else if (set->n_settings)
-		*ret = build_settings_command(m->revision, TAKE_PTR(set));
+		*ret = build_cluster_settings_command(m->revision, TAKE_PTR(set));
 	gantry__cmd_cluster_set__free_unpacked(set, NULL);
 	return rc;
 }
@@ -105,5 +105,5 @@ const struct object_patch patch_cluster = {.what = "cluster",
 					   .list = "cluster set",
 					   .kinds = KIND(SETTINGS) | KIND(HOST),
 					   .find = find_cluster_settings,
-					   .tag = compute_etag,
-					   .message_of = patch_to_command};
+					   .tag = cluster_settings_etag,
+					   .message_of = cluster_patch_to_command};

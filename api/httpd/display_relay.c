@@ -20,7 +20,7 @@ struct display_relay {
 	struct buf early; /* input from before the connection was open */
 };
 
-static void free_if_closed(struct display_relay *s)
+static void free_display_relay_if_closed(struct display_relay *s)
 {
 	if (--s->handles > 0)
 		return;
@@ -31,9 +31,9 @@ static void free_if_closed(struct display_relay *s)
 	free(s);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_display_relay_timer_closed(uv_handle_t *handle)
 {
-	free_if_closed(handle->data);
+	free_display_relay_if_closed(handle->data);
 }
 
 void display_relay_close(struct display_relay *s)
@@ -43,10 +43,10 @@ void display_relay_close(struct display_relay *s)
 	s->over = true;
 	if (s->conn)
 		rpc_conn_close(s->conn, NULL);
-	uv_close((uv_handle_t *)&s->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&s->timer, on_display_relay_timer_closed);
 }
 
-static void end_relay(struct display_relay *s, const char *reason, bool taken)
+static void end_display_relay(struct display_relay *s, const char *reason, bool taken)
 {
 	if (s->over)
 		return;
@@ -54,7 +54,7 @@ static void end_relay(struct display_relay *s, const char *reason, bool taken)
 	display_relay_close(s);
 }
 
-static void send_message(struct display_relay *s, Gantry__CtlMessage *m)
+static void send_display_relay_message(struct display_relay *s, Gantry__CtlMessage *m)
 {
 	m->id = 1;
 	m->credential = s->token;
@@ -76,7 +76,7 @@ void display_relay_send(struct display_relay *s, const void *bytes, size_t len)
 	body.data = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)bytes, .len = len};
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA;
 	m.console_data = &body;
-	send_message(s, &m);
+	send_display_relay_message(s, &m);
 }
 
 void display_relay_pause(struct display_relay *s, bool paused)
@@ -85,7 +85,7 @@ void display_relay_pause(struct display_relay *s, bool paused)
 		rpc_conn_pause_reading(s->conn, paused);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_display_relay_open(struct rpc_conn *conn, void *data)
 {
 	struct display_relay *s = data;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -99,14 +99,14 @@ static void on_open(struct rpc_conn *conn, void *data)
 	body.history_bytes = s->vnc ? 0 : HISTORY_BYTES;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN;
 	m.console_open = &body;
-	send_message(s, &m);
+	send_display_relay_message(s, &m);
 	s->open = true;
 	if (s->early.len > 0)
 		display_relay_send(s, s->early.data, s->early.len);
 	buf_free(&s->early);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_display_relay_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct display_relay *s = data;
 	Gantry__CtlMessage *m = s->over ? NULL : gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
@@ -116,30 +116,32 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA)
 		s->callbacks.on_data(s->data, m->console_data->data.data, m->console_data->data.len);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE)
-		end_relay(s, m->console_close->reason, false);
+		end_display_relay(s, m->console_close->reason, false);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR)
-		end_relay(s, m->error->text, m->error->status == STATUS(EXISTS));
+		end_display_relay(s, m->error->text, m->error->status == STATUS(EXISTS));
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_display_relay_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct display_relay *s = data;
 
 	s->conn = NULL;
-	end_relay(s, "clusterd on this host does not answer", false);
-	free_if_closed(s);
+	end_display_relay(s, "clusterd on this host does not answer", false);
+	free_display_relay_if_closed(s);
 }
 
-static void on_connect_failed(uv_timer_t *timer)
+static void on_display_relay_connect_failed(uv_timer_t *timer)
 {
-	end_relay(timer->data, "clusterd does not run on this host", false);
+	end_display_relay(timer->data, "clusterd does not run on this host", false);
 }
 
 struct display_relay *display_relay_begin(uv_loop_t *loop, const char *socket, const struct display_request *request,
 					  const struct display_callbacks *callbacks, void *data)
 {
-	static const struct rpc_callbacks rpc = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks rpc = {.on_open = on_display_relay_open,
+						 .on_frame = on_display_relay_frame,
+						 .on_close = on_display_relay_close};
 	struct display_relay *s = mem_alloc(sizeof(*s));
 
 	s->callbacks = *callbacks;
@@ -153,7 +155,7 @@ struct display_relay *display_relay_begin(uv_loop_t *loop, const char *socket, c
 	uv_timer_init(loop, &s->timer);
 	s->timer.data = s;
 	if (rpc_connect_unix(loop, socket, 1u << FRAME_CTL, &rpc, s, &s->conn, NULL) < 0)
-		uv_timer_start(&s->timer, on_connect_failed, 0, 0);
+		uv_timer_start(&s->timer, on_display_relay_connect_failed, 0, 0);
 	else
 		s->handles++;
 	return s;

@@ -12,7 +12,7 @@
 #define NAME "config" /* of the file, in errors */
 
 /* Refuses relative paths: a request has no current directory. */
-static int check_paths(const Gantry__DomainSpec *spec, struct err *err)
+static int refuse_relative_domain_paths(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const char *bad = NULL;
 
@@ -27,7 +27,7 @@ static int check_paths(const Gantry__DomainSpec *spec, struct err *err)
 			      NAME ": '%.100s' is neither a volume (POOL/NAME) nor an absolute path on the hosts", bad);
 }
 
-static int read_config(const json_t *config, json_t *warnings, Gantry__DomainSpec **ret, struct err *err)
+static int parse_request_xlcfg(const json_t *config, json_t *warnings, Gantry__DomainSpec **ret, struct err *err)
 {
 	struct xlcfg_warnings found = {0};
 	int rc;
@@ -41,7 +41,7 @@ static int read_config(const json_t *config, json_t *warnings, Gantry__DomainSpe
 	return rc;
 }
 
-int domain_config_read(const Gantry__CtlModel *m, json_t *body, json_t *warnings, struct err *err)
+int domain_config_expand_xlcfg(const Gantry__CtlModel *m, json_t *body, json_t *warnings, struct err *err)
 {
 	const json_t *config = json_object_get(body, NAME), *given = json_object_get(body, "spec");
 	_cleanup_free_ char *bridge = NULL;
@@ -50,17 +50,17 @@ int domain_config_read(const Gantry__CtlModel *m, json_t *body, json_t *warnings
 
 	if ((!config) == (!given))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "to create a domain, send '" NAME "' or 'spec'");
-	rc = config ? read_config(config, warnings, &spec, err)
+	rc = config ? parse_request_xlcfg(config, warnings, &spec, err)
 		    : pbjson_to_message(given, &gantry__domain_spec__descriptor, (ProtobufCMessage **)&spec, err);
 	if (rc < 0) {
 		err->status = STATUS(BAD_DATA);
 		return rc;
 	}
-	rc = check_paths(spec, err);
+	rc = refuse_relative_domain_paths(spec, err);
 	if (rc == 0)
 		rc = domain_finish_spec(spec, NULL, err);
 	if (rc == 0) {
-		bridge = view_bridge_warning(m, spec);
+		bridge = view_bridge_no_uplink_warning(m, spec);
 		if (bridge)
 			json_array_append_new(warnings, json_string(bridge));
 		json_object_del(body, NAME);

@@ -27,7 +27,7 @@ json_t *domain_patch_policy_to_json(const Gantry__Domain *d)
 }
 
 /* Depth: that of the messages, as what they do not have is refused behind it. */
-json_t *patch_merge(json_t *target, const json_t *patch)
+json_t *patch_merge_json(json_t *target, const json_t *patch)
 {
 	const char *key;
 	json_t *value;
@@ -44,15 +44,16 @@ json_t *patch_merge(json_t *target, const json_t *patch)
 		if (json_is_null(value))
 			json_object_del(target, key);
 		else
-			json_object_set_new(target, key, patch_merge(json_incref(json_object_get(target, key)), value));
+			json_object_set_new(target, key,
+					    patch_merge_json(json_incref(json_object_get(target, key)), value));
 	}
 	return target;
 }
 
-static int merge_message(json_t *is, const json_t *patch, const ProtobufCMessageDescriptor *kind, void *ret,
-			 struct err *err)
+static int merge_patch_into_protobuf(json_t *is, const json_t *patch, const ProtobufCMessageDescriptor *kind, void *ret,
+				     struct err *err)
 {
-	json_t *whole = patch_merge(is, patch);
+	json_t *whole = patch_merge_json(is, patch);
 	int rc = pbjson_to_message(whole, kind, ret, err);
 
 	json_decref(whole);
@@ -60,7 +61,7 @@ static int merge_message(json_t *is, const json_t *patch, const ProtobufCMessage
 }
 
 /* maxmem and maxvcpus that equal memory and vcpus were not set: they keep following them. */
-static void update_implicit_maximums(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+static void update_implicit_maxmem_maxvcpus(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	if (was->max_memory_bytes == was->memory_bytes && spec->max_memory_bytes == was->max_memory_bytes)
 		spec->max_memory_bytes = spec->memory_bytes;
@@ -68,7 +69,7 @@ static void update_implicit_maximums(Gantry__DomainSpec *spec, const Gantry__Dom
 		spec->max_vcpus = spec->vcpus;
 }
 
-static int patch_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
+static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdDomainEdit *edit, struct err *err)
 {
 	int rc;
 
@@ -77,10 +78,11 @@ static int patch_spec(const Gantry__Domain *d, const json_t *patch, Gantry__CmdD
 		edit->spec = next_spec_of_domain(d);
 		return 0;
 	}
-	rc = merge_message(domain_patch_spec_to_json(d), patch, &gantry__domain_spec__descriptor, &edit->spec, err);
+	rc = merge_patch_into_protobuf(domain_patch_spec_to_json(d), patch, &gantry__domain_spec__descriptor,
+				       &edit->spec, err);
 	if (rc < 0)
 		return rc;
-	update_implicit_maximums(edit->spec, edit->seen);
+	update_implicit_maxmem_maxvcpus(edit->spec, edit->seen);
 	cloud_init_renew_instance_id(edit->spec, edit->seen);
 	if (strcmp(edit->spec->name, edit->seen->name) != 0)
 		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
@@ -99,7 +101,8 @@ static bool is_in_list(const json_t *labels, const char *label)
 }
 
 /* The command has only the differences: "KEY=" removes a label. */
-static int patch_labels(const Gantry__Domain *d, const json_t *labels, Gantry__CmdDomainEdit *edit, struct err *err)
+static int patch_domain_labels(const Gantry__Domain *d, const json_t *labels, Gantry__CmdDomainEdit *edit,
+			       struct err *err)
 {
 	const json_t *one;
 	size_t i;
@@ -135,11 +138,11 @@ static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gant
 		return err_set(err, EINVAL,
 			       "domain '%s': only the objects 'spec' and 'policy' and the list 'labels' can be changed",
 			       d->spec->name);
-	rc = patch_spec(d, spec, edit, err);
+	rc = patch_domain_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
-		rc = merge_message(domain_patch_policy_to_json(d), policy, &gantry__ha_policy__descriptor,
-				   &edit->policy, err);
-	return rc == 0 && labels ? patch_labels(d, labels, edit, err) : rc;
+		rc = merge_patch_into_protobuf(domain_patch_policy_to_json(d), policy, &gantry__ha_policy__descriptor,
+					       &edit->policy, err);
+	return rc == 0 && labels ? patch_domain_labels(d, labels, edit, err) : rc;
 }
 
 int domain_patch_to_command(const Gantry__Domain *d, const json_t *patch, Gantry__CtlMessage **ret, struct err *err)
@@ -168,22 +171,27 @@ int domain_patch_to_command(const Gantry__Domain *d, const json_t *patch, Gantry
 /* ---- struct object_patch ------------------------------------------------------------ */
 
 /* The model has only this domain: it was requested by name, uuid or ID. */
-static const void *find_domain(const Gantry__ClusterModel *m, const char *name)
+static const void *find_domain_to_patch(const Gantry__ClusterModel *m, const char *name)
 {
 	return m->n_domains > 0 ? m->domains[0] : NULL;
 }
 
-static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
+static void compute_domain_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
 	domain_etag(object, ret);
 }
 
-static int patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
-			    Gantry__CtlMessage **ret, struct err *err)
+static int build_domain_patch_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+				      Gantry__CtlMessage **ret, struct err *err)
 {
 	return domain_patch_to_command(object, patch, ret, err);
 }
 
-const struct object_patch patch_domain = {
-	"domain",    "list",	   KIND(DOMAIN),    &gantry__domain__descriptor, {"spec", "policy", "labels"},
-	find_domain, compute_etag, patch_to_command};
+const struct object_patch patch_domain = {"domain",
+					  "list",
+					  KIND(DOMAIN),
+					  &gantry__domain__descriptor,
+					  {"spec", "policy", "labels"},
+					  find_domain_to_patch,
+					  compute_domain_etag,
+					  build_domain_patch_command};

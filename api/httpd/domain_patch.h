@@ -10,7 +10,7 @@
 json_t *domain_patch_spec_to_json(const Gantry__Domain *d);
 json_t *domain_patch_policy_to_json(const Gantry__Domain *d);
 /* Applies a JSON merge patch (RFC 7396). Takes target over; new reference. */
-json_t *patch_merge(json_t *target, const json_t *patch);
+json_t *patch_merge_json(json_t *target, const json_t *patch);
 /* Makes the command that changes a domain. patch: an object with any of spec and policy (merge patches, RFC 7396) and
  * labels (the complete list). clusterd refuses the command if d has changed in the meantime. Owner of *ret: caller.
  * -EINVAL: the result would not be a valid domain. -ERANGE: a number does not fit its field. */

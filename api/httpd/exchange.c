@@ -73,7 +73,7 @@ struct exchange {
 
 /* ---- the end ------------------------------------------------------------------- */
 
-static void free_if_closed(struct exchange *x)
+static void free_api_exchange_if_closed(struct exchange *x)
 {
 	if (--x->handles > 0)
 		return;
@@ -101,12 +101,12 @@ static void free_if_closed(struct exchange *x)
 	free(x);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_api_exchange_timer_closed(uv_handle_t *handle)
 {
-	free_if_closed(handle->data);
+	free_api_exchange_if_closed(handle->data);
 }
 
-void exchange_cancel(struct exchange *x)
+void exchange_cancel_api_request(struct exchange *x)
 {
 	if (!x || x->over)
 		return;
@@ -117,28 +117,28 @@ void exchange_cancel(struct exchange *x)
 	} else if (x->conn) {
 		rpc_conn_close(x->conn, NULL);
 	}
-	uv_close((uv_handle_t *)&x->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&x->timer, on_api_exchange_timer_closed);
 }
 
 /* ---- answers --------------------------------------------------------------------- */
 
-static void deliver_response(uv_timer_t *timer)
+static void deliver_api_response(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
 	x->callbacks.on_reply(x->data, &x->reply);
-	exchange_cancel(x);
+	exchange_cancel_api_request(x);
 }
 
 /* Delivers x->answer from the loop, so that no caller is called back from within its own call. */
-static void schedule_response(struct exchange *x, int status, const char *type)
+static void schedule_api_response(struct exchange *x, int status, const char *type)
 {
 	if (x->replied || x->over)
 		return;
 	x->replied = true;
 	x->reply.status = status;
 	x->reply.type = type;
-	uv_timer_start(&x->timer, deliver_response, 0, 0);
+	uv_timer_start(&x->timer, deliver_api_response, 0, 0);
 }
 
 static void respond_json(struct exchange *x, int status, json_t *json)
@@ -148,7 +148,7 @@ static void respond_json(struct exchange *x, int status, json_t *json)
 	json_decref(json);
 	x->reply.body.len = 0;
 	buf_printf(&x->reply.body, "%s\n", text ? text : "null");
-	schedule_response(x, status, JSON_TYPE);
+	schedule_api_response(x, status, JSON_TYPE);
 }
 
 /* The same with this HTTP status code. */
@@ -161,12 +161,12 @@ static void respond_error_code(struct exchange *x, int code, Gantry__Status stat
 		buf_printf(&x->reply.body, "\n");
 		x->callbacks.on_part(x->data, x->reply.body.data, x->reply.body.len);
 		x->callbacks.on_end(x->data);
-		exchange_cancel(x);
+		exchange_cancel_api_request(x);
 		return;
 	}
 	x->reply.body.len = 0;
 	problem_append_json(code, status, text, &x->reply.body);
-	schedule_response(x, code, "application/problem+json");
+	schedule_api_response(x, code, "application/problem+json");
 }
 
 static void respond_error(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
@@ -188,7 +188,7 @@ static void respond_with_etag(struct exchange *x, const char *setup, json_t *jso
 	}
 }
 
-static void send_query(struct exchange *x)
+static void send_clusterd_query(struct exchange *x)
 {
 	x->outstanding = true;
 	x->lasting |= x->query->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST &&
@@ -200,16 +200,16 @@ static void send_query(struct exchange *x)
 }
 
 /* Makes x->next the question, and sends it. */
-static void send_next_query(struct exchange *x)
+static void send_next_clusterd_query(struct exchange *x)
 {
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = x->next;
 	x->next = NULL;
-	send_query(x);
+	send_clusterd_query(x);
 }
 
 /* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
-static void query_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
+static void query_cluster_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
 	Gantry__CtlModelRequest *r = PB_NEW(Gantry__CtlModelRequest, gantry__ctl_model_request__init);
 	const struct collection *c = x->match.collection;
@@ -237,11 +237,11 @@ static void query_model(struct exchange *x, unsigned kinds, void (*use)(struct e
 static void respond_metrics(struct exchange *x)
 {
 	metrics_render_prometheus(x->model, &x->reply.body);
-	schedule_response(x, 200, "application/openmetrics-text; version=1.0.0; charset=utf-8");
+	schedule_api_response(x, 200, "application/openmetrics-text; version=1.0.0; charset=utf-8");
 }
 
 /* 'cluster verify' asks for the cluster's status, its whole state, and the effect of losing each host. */
-static void run_next_verify_step(struct exchange *x)
+static void run_next_cluster_verify_step(struct exchange *x)
 {
 	Gantry__CtlMessage *next = x->model ? verify_steps_next_query(x->verify, x->model) : NULL;
 
@@ -252,11 +252,11 @@ static void run_next_verify_step(struct exchange *x)
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = next;
 	if (!next)
-		query_model(x, ALL_KINDS, run_next_verify_step);
-	send_query(x);
+		query_cluster_model(x, ALL_KINDS, run_next_cluster_verify_step);
+	send_clusterd_query(x);
 }
 
-static void respond_items(struct exchange *x)
+static void respond_collection_items(struct exchange *x)
 {
 	const struct collection *c = x->match.collection;
 	json_t *(*items)(const Gantry__CtlModel *) = x->match.n_names > 0 && c->in_full ? c->in_full : c->items;
@@ -274,7 +274,7 @@ static void respond_items(struct exchange *x)
 }
 
 /* Adds the warnings that 'clusterctl create' would print. */
-static json_t *add_create_warnings(const struct exchange *x, json_t *json)
+static json_t *add_domain_create_warnings(const struct exchange *x, json_t *json)
 {
 	if (json_array_size(x->warnings) > 0)
 		json_object_set(json, "warnings", x->warnings);
@@ -285,10 +285,10 @@ static void create_domain(struct exchange *x)
 {
 	Gantry__CtlMessage *create;
 	struct err err = {0};
-	int rc = domain_config_read(x->model, x->body, x->warnings, &err);
+	int rc = domain_config_expand_xlcfg(x->model, x->body, x->warnings, &err);
 
 	if (rc == 0)
-		rc = route_build_message(&x->match, x->body, &create, &err);
+		rc = route_build_clusterd_message(&x->match, x->body, &create, &err);
 	if (rc < 0) {
 		respond_error(x, (Gantry__Status)err.status, false, err.text);
 		return;
@@ -296,10 +296,11 @@ static void create_domain(struct exchange *x)
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = create;
 	if (x->dry_run)
-		respond_json(x, 200,
-			     add_create_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
+		respond_json(
+			x, 200,
+			add_domain_create_warnings(x, json_pack("{s:O}", "spec", json_object_get(x->body, "spec"))));
 	else
-		send_query(x);
+		send_clusterd_query(x);
 }
 
 static void respond_cluster_status(struct exchange *x)
@@ -312,7 +313,7 @@ static void respond_cluster_status(struct exchange *x)
 	respond_with_etag(x, setup, json_incref(x->status));
 }
 
-static void on_model(struct exchange *x, Gantry__CtlMessage *m)
+static void on_cluster_model_page(struct exchange *x, Gantry__CtlMessage *m)
 {
 	Gantry__CtlModel *page = m->model;
 
@@ -321,12 +322,12 @@ static void on_model(struct exchange *x, Gantry__CtlMessage *m)
 	if (!x->model)
 		x->model = page;
 	else
-		model_pages_add(x->model, page);
+		model_pages_merge_page(x->model, page);
 	if (x->model->last) {
 		if (x->query->model_request->after)
 			gantry__model_place__free_unpacked(x->query->model_request->after, NULL);
 		x->query->model_request->after = pb_clone(x->model->last);
-		send_query(x);
+		send_clusterd_query(x);
 		return;
 	}
 	x->use_model(x);
@@ -341,7 +342,7 @@ static void watch_task(struct exchange *x, uint64_t task_id)
 	m->watch_task->task_id = task_id;
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = m;
-	send_query(x);
+	send_clusterd_query(x);
 }
 
 /* The client's time to wait is over, and the task still runs. */
@@ -349,7 +350,7 @@ static void on_task_wait_timeout(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
-	schedule_response(x, 202, JSON_TYPE);
+	schedule_api_response(x, 202, JSON_TYPE);
 }
 
 /* ---- Logins and logouts. The token of a session goes into a cookie. */
@@ -419,7 +420,7 @@ static void respond_edit_conflict(struct exchange *x)
 }
 
 /* Changes the object that was read. clusterd refuses if it has changed since. */
-static void patch_object(struct exchange *x)
+static void patch_api_object(struct exchange *x)
 {
 	const struct object_patch *patch = x->match.route->patch;
 	const void *object = patch->find(x->model->model, x->match.names[0]);
@@ -444,22 +445,22 @@ static void patch_object(struct exchange *x)
 	} else {
 		gantry__ctl_message__free_unpacked(x->query, NULL);
 		x->query = change;
-		send_query(x);
+		send_clusterd_query(x);
 	}
 }
 
 /* Makes the first question of a route with a patch. */
 static void build_patch_query(struct exchange *x)
 {
-	query_model(x, x->match.route->patch->kinds, patch_object);
+	query_cluster_model(x, x->match.route->patch->kinds, patch_api_object);
 }
 
 /* Reads the object again and applies the PATCH to it, because another change came in between. Returns false if the
  * request is not a PATCH.
  * If the other change has changed this object, a client that sent If-Match gets an error then. */
-static bool retry_patch(struct exchange *x)
+static bool retry_api_patch(struct exchange *x)
 {
-	if (x->use_model != patch_object)
+	if (x->use_model != patch_api_object)
 		return false;
 	if (++x->tries == PATCH_TRIES) {
 		respond_edit_conflict(x);
@@ -469,7 +470,7 @@ static bool retry_patch(struct exchange *x)
 	x->model = NULL;
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	build_patch_query(x);
-	send_query(x);
+	send_clusterd_query(x);
 	return true;
 }
 
@@ -488,7 +489,7 @@ static void build_event_stream_request(struct exchange *x, const struct exchange
 
 /* Sends events in the format of EventSource, which reconnects with the last id that it received. The events have no
  * names, so one listener receives all of them. */
-static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
+static void forward_events_as_sse(struct exchange *x, const Gantry__CtlEvents *events)
 {
 	struct buf part = {0};
 
@@ -512,7 +513,7 @@ static void on_events(struct exchange *x, const Gantry__CtlEvents *events)
 static int build_pool_check_request(struct exchange *x, struct err *err)
 {
 	const Gantry__Pool *pool;
-	int rc = route_build_message(&x->match, x->body, &x->next, err);
+	int rc = route_build_clusterd_message(&x->match, x->body, &x->next, err);
 
 	if (rc < 0)
 		return rc;
@@ -540,12 +541,12 @@ static void on_pool_checked(struct exchange *x, const Gantry__PoolReport *report
 	}
 	pb_set_string(&pool->wwid, report->wwid);
 	pb_set_string(&pool->mark, report->mark);
-	send_next_query(x);
+	send_next_clusterd_query(x);
 }
 
 /* ---- The test of a host's fence devices. clusterd answers it step by step; the client gets a FenceTestResult. */
 
-static void restart_reply_timer(struct exchange *x);
+static void restart_clusterd_reply_timer(struct exchange *x);
 
 /* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
 static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step)
@@ -557,20 +558,20 @@ static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *st
 		return;
 	}
 	json_array_append_new(x->found, pbjson_from_message(&step->base, true));
-	restart_reply_timer(x);
+	restart_clusterd_reply_timer(x);
 }
 
 /* ---- Requests about uploads and exports. An exchange carries one part of their data; server.c makes as many as a
  * request needs. */
 
 /* Makes the question for a request of which route_is_file_transfer() is true. */
-static int build_transfer_request(struct exchange *x, const struct exchange_request *request, struct err *err)
+static int build_file_transfer_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	int rc;
 
-	route_find(request->method, request->path, &x->match);
+	route_find_by_url_path(request->method, request->path, &x->match);
 	rc = x->dry_run ? route_build_dry_run_message(&x->match, NULL, &x->query, err)
-			: route_build_message(&x->match, NULL, &x->query, err);
+			: route_build_clusterd_message(&x->match, NULL, &x->query, err);
 	if (rc < 0)
 		return rc;
 	x->query->transfer_request->offset = request->offset;
@@ -579,7 +580,7 @@ static int build_transfer_request(struct exchange *x, const struct exchange_requ
 	return 0;
 }
 
-static void respond_list(struct exchange *x, const Gantry__CtlTransfers *list)
+static void respond_file_transfer_list(struct exchange *x, const Gantry__CtlTransfers *list)
 {
 	json_t *json = json_array();
 
@@ -588,7 +589,7 @@ static void respond_list(struct exchange *x, const Gantry__CtlTransfers *list)
 	respond_json(x, 200, json);
 }
 
-static void respond_transfer_part(struct exchange *x, const Gantry__CtlTransferPart *part)
+static void respond_file_transfer_chunk(struct exchange *x, const Gantry__CtlTransferPart *part)
 {
 	/* The answer is delivered later, so its body can still be replaced. */
 	respond_json(x, 200, json_null());
@@ -603,28 +604,28 @@ static void respond_transfer_part(struct exchange *x, const Gantry__CtlTransferP
 }
 
 /* Returns false if the message is not one that this file answers with. */
-static bool on_transfer(struct exchange *x, const Gantry__CtlMessage *m)
+static bool on_file_transfer_reply(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFERS)
-		respond_list(x, m->transfers);
+		respond_file_transfer_list(x, m->transfers);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART)
-		respond_transfer_part(x, m->transfer_part);
+		respond_file_transfer_chunk(x, m->transfer_part);
 	return x->replied;
 }
 
 /* ---- Requests for the usage history of a domain or a host, and for the totals of all. */
 
 /* Makes the question of a route whose target is usage_request. since: of the query. */
-static int build_usage_query(struct exchange *x, const char *since, struct err *err)
+static int build_resource_usage_query(struct exchange *x, const char *since, struct err *err)
 {
-	int rc = route_build_message(&x->match, NULL, &x->query, err);
+	int rc = route_build_clusterd_message(&x->match, NULL, &x->query, err);
 
 	return rc == 0 && *since ? usage_view_parse_since("since", since, &x->query->usage_request->last_s, err) : rc;
 }
 
-static void on_usage(struct exchange *x, const Gantry__CtlUsage *usage)
+static void respond_resource_usage(struct exchange *x, const Gantry__CtlUsage *usage)
 {
-	respond_json(x, 200, x->match.n_names > 0 ? usage_view_history(usage) : usage_view_totals(usage));
+	respond_json(x, 200, x->match.n_names > 0 ? usage_view_history_json(usage) : usage_view_totals_json(usage));
 }
 
 /* ---- Requests about backups. They are in repositories, which answer clusterd in several steps; a domain may have some
@@ -639,7 +640,7 @@ static bool is_backup_route(const struct route *r)
 	return strcmp(r->target, "repository_request") == 0 || strcmp(r->target, "repository_add") == 0;
 }
 
-static Gantry__CtlRepositoryRequest *new_query(struct exchange *x, Gantry__BackupVerb verb)
+static Gantry__CtlRepositoryRequest *new_clusterd_query(struct exchange *x, Gantry__BackupVerb verb)
 {
 	if (x->query)
 		gantry__ctl_message__free_unpacked(x->query, NULL);
@@ -652,7 +653,7 @@ static Gantry__CtlRepositoryRequest *new_query(struct exchange *x, Gantry__Backu
 
 /* ---- lists ------------------------------------------------------------------------ */
 
-static void add_repository(json_t *found, const char *name)
+static void add_repository_to_query(json_t *found, const char *name)
 {
 	json_t *one;
 	size_t i;
@@ -663,7 +664,7 @@ static void add_repository(json_t *found, const char *name)
 	json_array_append_new(found, json_pack("{s:s, s:s, s:[]}", "repository", name, "error", "", "backups"));
 }
 
-static void query_next_repository(struct exchange *x)
+static void list_backups_in_next_repo(struct exchange *x)
 {
 	const json_t *one = json_array_get(x->found, x->repository_index);
 	Gantry__CtlRepositoryRequest *request;
@@ -672,15 +673,15 @@ static void query_next_repository(struct exchange *x)
 		respond_json(x, 200, json_incref(x->found));
 		return;
 	}
-	request = new_query(x, VERB(LIST));
+	request = new_clusterd_query(x, VERB(LIST));
 	pb_set_string(&request->repository, json_string_value(json_object_get(one, "repository")));
 	pb_set_string(&request->domain, x->match.names[0]);
-	restart_reply_timer(x);
-	send_query(x);
+	restart_clusterd_reply_timer(x);
+	send_clusterd_query(x);
 }
 
 /* A user who may only see this domain learns of the repositories from the domain. */
-static void query_all_repositories(struct exchange *x)
+static void list_backups_in_all_repos(struct exchange *x)
 {
 	const Gantry__Domain *d = view_find_domain(x->model, x->match.names[0]);
 	const Gantry__ClusterModel *m = x->model->model;
@@ -692,10 +693,10 @@ static void query_all_repositories(struct exchange *x)
 		return;
 	}
 	for (size_t i = 0; i < m->n_repositories; i++)
-		add_repository(x->found, m->repositories[i]->name);
+		add_repository_to_query(x->found, m->repositories[i]->name);
 	for (size_t i = 0; i < d->n_backups; i++)
-		add_repository(x->found, d->backups[i]->repository);
-	query_next_repository(x);
+		add_repository_to_query(x->found, d->backups[i]->repository);
+	list_backups_in_next_repo(x);
 }
 
 /* Labels decide who may do what, so restoring them needs more rights than the rest. */
@@ -707,7 +708,7 @@ static bool retry_restore_without_labels(struct exchange *x, const Gantry__CtlEr
 		return false;
 	pb_strings_set(&c->labels, &c->n_labels, NULL, 0);
 	json_array_append_new(x->warnings, json_string("its labels are not restored: that needs the right 'cluster'"));
-	send_query(x);
+	send_clusterd_query(x);
 	return true;
 }
 
@@ -723,7 +724,7 @@ static bool handle_backup_error(struct exchange *x, const Gantry__CtlError *erro
 		return false;
 	json_object_set_new(one, "error", json_string(error->text));
 	x->repository_index++;
-	query_next_repository(x);
+	list_backups_in_next_repo(x);
 	return true;
 }
 
@@ -743,7 +744,7 @@ static void on_backups_listed(struct exchange *x, const Gantry__BackupStep *step
 		return;
 	}
 	x->repository_index++;
-	query_next_repository(x);
+	list_backups_in_next_repo(x);
 }
 
 /* ---- verifying, which can take hours ---------------------------------------------------- */
@@ -768,7 +769,7 @@ static void on_backup_verified(struct exchange *x, const Gantry__BackupStep *ste
 	if (!step->ended)
 		return;
 	x->callbacks.on_end(x->data);
-	exchange_cancel(x);
+	exchange_cancel_api_request(x);
 }
 
 /* ---- restoring ------------------------------------------------------------------------ */
@@ -796,7 +797,7 @@ static int read_restore_options(const struct exchange *x, struct restore_options
 }
 
 /* Only root on a host gets a backup with its passwords. A display must not be open to everybody without its own. */
-static void secure_restored_displays(struct exchange *x, Gantry__DomainSpec *spec)
+static void secure_restored_vnc_displays(struct exchange *x, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_displays; i++) {
 		if (!*spec->displays[i]->vnc_listen)
@@ -827,7 +828,7 @@ static void restore_backup(struct exchange *x)
 	if (rc == 0) {
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
-		secure_restored_displays(x, command->backup_restore->spec);
+		secure_restored_vnc_displays(x, command->backup_restore->spec);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
@@ -837,7 +838,7 @@ static void restore_backup(struct exchange *x)
 	if (rc < 0)
 		respond_error(x, (Gantry__Status)err.status, false, err.text);
 	else
-		send_query(x);
+		send_clusterd_query(x);
 }
 
 /* The names of the new volumes must be free. */
@@ -849,8 +850,8 @@ static void on_backup_details(struct exchange *x, const Gantry__BackupStep *step
 	}
 	x->backup = pb_clone(step->backup);
 	x->next = x->query;
-	query_model(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
-	send_query(x);
+	query_cluster_model(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
+	send_clusterd_query(x);
 }
 
 /* ---- all of them ------------------------------------------------------------------------- */
@@ -864,15 +865,15 @@ static void register_repository(struct exchange *x, const Gantry__BackupStep *st
 		pb_set_string(&r->id, step->mark->id);
 		r->lock_days = step->mark->lock_days;
 	}
-	send_next_query(x);
+	send_next_clusterd_query(x);
 }
 
-static void on_backup_step(struct exchange *x, const Gantry__BackupStep *step)
+static void on_repository_reply(struct exchange *x, const Gantry__BackupStep *step)
 {
 	Gantry__BackupVerb verb = x->query->repository_request->verb;
 
 	if (!x->is_stream)
-		restart_reply_timer(x);
+		restart_clusterd_reply_timer(x);
 	if (verb == VERB(LIST))
 		on_backups_listed(x, step);
 	else if (verb == VERB(VERIFY))
@@ -897,7 +898,7 @@ static int build_backup_request(struct exchange *x, struct err *err)
 	int rc = is_restore ? read_restore_options(x, &options, err) : 0;
 
 	if (rc == 0)
-		rc = route_build_message(&x->match, is_restore ? NULL : x->body, &x->query, err);
+		rc = route_build_clusterd_message(&x->match, is_restore ? NULL : x->body, &x->query, err);
 	if (rc < 0)
 		return rc;
 	x->reply_ms = REPOSITORY_MS;
@@ -906,7 +907,7 @@ static int build_backup_request(struct exchange *x, struct err *err)
 		x->is_stream = x->query->repository_request->verb == VERB(VERIFY);
 		if (*x->query->repository_request->domain && x->match.n_names == 1) {
 			gantry__ctl_message__free_unpacked(x->query, NULL);
-			query_model(x, KIND(DOMAIN), query_all_repositories);
+			query_cluster_model(x, KIND(DOMAIN), list_backups_in_all_repos);
 		}
 		return 0;
 	}
@@ -916,17 +917,17 @@ static int build_backup_request(struct exchange *x, struct err *err)
 				      "the body needs a 'repository' with 'name', 'url' and 'key'");
 	x->next = x->query;
 	x->query = NULL;
-	new_query(x, VERB(PROBE))->probe = pb_clone(added);
+	new_clusterd_query(x, VERB(PROBE))->probe = pb_clone(added);
 	return 0;
 }
 
 /* ---- Replies from clusterd */
 
-static void on_result(struct exchange *x, const Gantry__CommandResult *result)
+static void on_cluster_command_result(struct exchange *x, const Gantry__CommandResult *result)
 {
 	json_t *json;
 
-	if (result && result->overtaken && retry_patch(x))
+	if (result && result->overtaken && retry_api_patch(x))
 		return;
 	if (!result || result->status != STATUS(OK)) {
 		respond_error(x, result ? result->status : STATUS(FAILED), false,
@@ -942,7 +943,7 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 		json_object_set_new(json, "text", json_string(result->text));
 	if (result->task_id != 0)
 		snprintf(x->reply.location, sizeof(x->reply.location), ROUTE_PREFIX "tasks/%" PRIu64, result->task_id);
-	add_create_warnings(x, json);
+	add_domain_create_warnings(x, json);
 	if (result->task_id == 0 || x->wait_s == 0) {
 		respond_json(x, result->task_id != 0 ? 202 : 200, json);
 		return;
@@ -954,26 +955,26 @@ static void on_result(struct exchange *x, const Gantry__CommandResult *result)
 	watch_task(x, result->task_id);
 }
 
-static void on_task(struct exchange *x, const Gantry__CtlTask *now)
+static void on_watched_task_update(struct exchange *x, const Gantry__CtlTask *now)
 {
 	if (!now->ended)
 		return;
 	if (now->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE)
-		respond_json(x, 200, add_create_warnings(x, view_task_json(NULL, now->task, false)));
+		respond_json(x, 200, add_domain_create_warnings(x, view_task_json(NULL, now->task, false)));
 	else
 		respond_error(x, STATUS(FAILED), false, now->task->reason);
 }
 
-static void on_status(struct exchange *x, const Gantry__CtlStatus *status)
+static void on_cluster_status_reply(struct exchange *x, const Gantry__CtlStatus *status)
 {
 	x->status = pbjson_from_message(&status->base, true);
 	gantry__ctl_message__free_unpacked(x->query, NULL);
-	query_model(x, patch_cluster.kinds, respond_cluster_status);
-	send_query(x);
+	query_cluster_model(x, patch_cluster.kinds, respond_cluster_status);
+	send_clusterd_query(x);
 }
 
 /* Answers with any other message as it is. Secrets are left out: they are bytes, which JSON does not have. */
-static void on_other_reply(struct exchange *x, const Gantry__CtlMessage *m)
+static void on_other_clusterd_reply(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field(&gantry__ctl_message__descriptor, (unsigned)m->body_case);
@@ -994,7 +995,7 @@ static void on_other_reply(struct exchange *x, const Gantry__CtlMessage *m)
 
 /* ---- the connection to clusterd ---------------------------------------------------- */
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_api_clusterd_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct exchange *x = data;
 	Gantry__CtlMessage *m =
@@ -1007,7 +1008,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (x->verify && m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL) {
 		verify_steps_add_reply(x->verify, m);
-		run_next_verify_step(x);
+		run_next_cluster_verify_step(x);
 		return;
 	}
 	switch (m->body_case) {
@@ -1019,51 +1020,51 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 				   m->error->status, m->error->text);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL:
-		on_model(x, m);
+		on_cluster_model_page(x, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_RESULT:
-		on_result(x, m->result->result);
+		on_cluster_command_result(x, m->result->result);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_TASK:
-		on_task(x, m->task);
+		on_watched_task_update(x, m->task);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_EVENTS:
-		on_events(x, m->events);
+		forward_events_as_sse(x, m->events);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_USAGE:
-		on_usage(x, m->usage);
+		respond_resource_usage(x, m->usage);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGGED_IN:
 		on_logged_in(x, m->logged_in);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_STATUS:
-		on_status(x, m->status);
+		on_cluster_status_reply(x, m->status);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
-		on_backup_step(x, m->backup_step);
+		on_repository_reply(x, m->backup_step);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
 		on_pool_checked(x, m->pool_checked);
 		break;
 	default:
-		if (!on_transfer(x, m))
-			on_other_reply(x, m);
+		if (!on_file_transfer_reply(x, m))
+			on_other_clusterd_reply(x, m);
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_reply_timeout(uv_timer_t *timer)
+static void on_clusterd_reply_timeout(uv_timer_t *timer)
 {
 	respond_error(timer->data, STATUS(TIMEOUT), false, "clusterd has not answered in time");
 }
 
 /* Gives clusterd x->reply_ms from now. */
-static void restart_reply_timer(struct exchange *x)
+static void restart_clusterd_reply_timer(struct exchange *x)
 {
-	uv_timer_start(&x->timer, on_reply_timeout, route_timeout_ms(x->match.route, x->reply_ms), 0);
+	uv_timer_start(&x->timer, on_clusterd_reply_timeout, route_timeout_ms(x->match.route, x->reply_ms), 0);
 }
 
-static void on_heartbeat(uv_timer_t *timer)
+static void send_event_stream_heartbeat(uv_timer_t *timer)
 {
 	struct exchange *x = timer->data;
 
@@ -1071,20 +1072,20 @@ static void on_heartbeat(uv_timer_t *timer)
 		x->callbacks.on_part(x->data, ":\n\n", 3);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_api_clusterd_open(struct rpc_conn *conn, void *data)
 {
 	struct exchange *x = data;
 
 	if (x->over)
 		return;
-	send_query(x);
+	send_clusterd_query(x);
 	if (x->is_stream)
-		uv_timer_start(&x->timer, on_heartbeat, HEARTBEAT_MS, HEARTBEAT_MS);
+		uv_timer_start(&x->timer, send_event_stream_heartbeat, HEARTBEAT_MS, HEARTBEAT_MS);
 }
 
-static void connect_upstream(struct exchange *x, struct rpc_conn *idle);
+static void connect_api_to_clusterd(struct exchange *x, struct rpc_conn *idle);
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_api_clusterd_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct exchange *x = data;
 	bool waits = !x->over && !x->replied;
@@ -1092,17 +1093,18 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	x->conn = NULL;
 	/* clusterd may have ended the connection while it was idle, for example with its token. */
 	if (waits && x->repeatable)
-		connect_upstream(x, NULL);
+		connect_api_to_clusterd(x, NULL);
 	else if (waits)
 		respond_error(x, STATUS(UNAVAILABLE), false,
 			      "clusterd on this host does not answer: try again, or use another host");
-	free_if_closed(x);
+	free_api_exchange_if_closed(x);
 }
 
 /* Sends the first question on the idle connection, or (NULL) on a new one. */
-static void connect_upstream(struct exchange *x, struct rpc_conn *idle)
+static void connect_api_to_clusterd(struct exchange *x, struct rpc_conn *idle)
 {
-	static const struct rpc_callbacks rpc = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks rpc = {
+		.on_open = on_api_clusterd_open, .on_frame = on_api_clusterd_frame, .on_close = on_api_clusterd_close};
 	struct err err = {0};
 
 	x->conn = idle;
@@ -1113,16 +1115,16 @@ static void connect_upstream(struct exchange *x, struct rpc_conn *idle)
 		return;
 	}
 	x->handles++;
-	restart_reply_timer(x);
+	restart_clusterd_reply_timer(x);
 	if (!idle)
 		return;
 	rpc_conn_set_callbacks(idle, &rpc, x);
-	on_open(idle, x);
+	on_api_clusterd_open(idle, x);
 }
 
 /* ---- questions --------------------------------------------------------------------- */
 
-static json_t *read_body(const struct exchange_request *request, struct err *err)
+static json_t *parse_request_json_body(const struct exchange_request *request, struct err *err)
 {
 	json_error_t why;
 	json_t *json = json_loadb(request->body, request->body_len, 0, &why);
@@ -1142,7 +1144,7 @@ static int fail_not_found(const struct exchange *x, const struct exchange_reques
 			      "there is no " ROUTE_PREFIX "%.100s; see " ROUTE_PREFIX "openapi.json", request->path);
 }
 
-static int build_route_request(struct exchange *x, const struct exchange_request *request, struct err *err)
+static int build_api_route_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	const struct route *r = x->match.route;
 
@@ -1157,11 +1159,11 @@ static int build_route_request(struct exchange *x, const struct exchange_request
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
 	if (strcmp(r->target, "domain_create") == 0 && (x->dry_run || json_object_get(x->body, "config"))) {
 		x->warnings = json_array();
-		query_model(x, KIND(HOST), create_domain);
+		query_cluster_model(x, KIND(HOST), create_domain);
 		return 0;
 	}
 	if (strcmp(r->target, "usage_request") == 0)
-		return build_usage_query(x, request->since, err);
+		return build_resource_usage_query(x, request->since, err);
 	if (is_backup_route(r) && !x->dry_run)
 		return build_backup_request(x, err);
 	if (strcmp(r->target, "pool_add") == 0 && !x->dry_run)
@@ -1169,11 +1171,11 @@ static int build_route_request(struct exchange *x, const struct exchange_request
 	if (strcmp(r->path, "cluster/verify") == 0)
 		x->verify = verify_steps_new();
 	return x->dry_run ? route_build_dry_run_message(&x->match, x->body, &x->query, err)
-			  : route_build_message(&x->match, x->body, &x->query, err);
+			  : route_build_clusterd_message(&x->match, x->body, &x->query, err);
 }
 
 /* A misspelt dry run must not be carried out. */
-static int check_query(const struct exchange_request *request, struct err *err)
+static int check_url_query_parameters(const struct exchange_request *request, struct err *err)
 {
 	const char *text = request->dry_run;
 
@@ -1189,16 +1191,16 @@ static int check_query(const struct exchange_request *request, struct err *err)
 static int build_clusterd_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	bool get = strcmp(request->method, "GET") == 0;
-	int rc = check_query(request, err);
+	int rc = check_url_query_parameters(request, err);
 
 	if (rc == 0 && route_is_file_transfer(request->method, request->path))
-		return build_transfer_request(x, request, err);
+		return build_file_transfer_request(x, request, err);
 	if (rc == 0 && request->body_len)
-		x->body = read_body(request, err);
+		x->body = parse_request_json_body(request, err);
 	if (rc < 0 || (request->body_len && !x->body))
 		return -EINVAL;
 	if (get && strcmp(request->path, "metrics") == 0) {
-		query_model(x, ALL_KINDS, respond_metrics);
+		query_cluster_model(x, ALL_KINDS, respond_metrics);
 		x->query->model_request->metrics = true;
 	} else if (get && strcmp(request->path, "stream") == 0) {
 		build_event_stream_request(x, request);
@@ -1206,16 +1208,16 @@ static int build_clusterd_request(struct exchange *x, const struct exchange_requ
 		rc = build_login_request(x, request->address, err);
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "logout") == 0) {
 		build_logout_request(x);
-	} else if (!route_find(request->method, request->path, &x->match)) {
+	} else if (!route_find_by_url_path(request->method, request->path, &x->match)) {
 		rc = fail_not_found(x, request, err);
 	} else if (x->match.collection) {
 		const struct item_query query = {request->fields, request->after, request->limit, request->order};
 
-		rc = item_filter_set(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names, &query,
-				     err);
-		query_model(x, x->match.collection->kinds, respond_items);
+		rc = item_filter_from_request(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names,
+					      &query, err);
+		query_cluster_model(x, x->match.collection->kinds, respond_collection_items);
 	} else {
-		rc = build_route_request(x, request, err);
+		rc = build_api_route_request(x, request, err);
 	}
 	return rc;
 }
@@ -1225,8 +1227,8 @@ static bool is_openapi_request(const struct exchange_request *request)
 	return strcmp(request->method, "GET") == 0 && strcmp(request->path, "openapi.json") == 0;
 }
 
-struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct exchange_request *request,
-				const struct exchange_callbacks *callbacks, void *data)
+struct exchange *exchange_begin_api_request(struct exchange_upstream *upstream, const struct exchange_request *request,
+					    const struct exchange_callbacks *callbacks, void *data)
 {
 	struct exchange *x = mem_alloc(sizeof(*x));
 	struct err err = {0};
@@ -1257,6 +1259,6 @@ struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct
 		return x;
 	}
 	x->repeatable = strcmp(request->method, "GET") == 0;
-	connect_upstream(x, idle_conns_take(&upstream->idle, x->token));
+	connect_api_to_clusterd(x, idle_conns_take(&upstream->idle, x->token));
 	return x;
 }

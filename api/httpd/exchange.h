@@ -55,7 +55,7 @@ struct exchange_callbacks {
 
 /* Callbacks are called from the loop, never from within this function. Owner: caller, until on_reply or on_end
  * returns. */
-struct exchange *exchange_begin(struct exchange_upstream *upstream, const struct exchange_request *request,
-				const struct exchange_callbacks *callbacks, void *data);
+struct exchange *exchange_begin_api_request(struct exchange_upstream *upstream, const struct exchange_request *request,
+					    const struct exchange_callbacks *callbacks, void *data);
 /* Cancels the request: no callback is called after this. NULL is allowed. */
-void exchange_cancel(struct exchange *x);
+void exchange_cancel_api_request(struct exchange *x);

@@ -15,7 +15,7 @@ static void client_network_prefix(const char *address, char ret[IP_SITE_CHARS])
 }
 
 /* Counts the visitors of a site; NULL: of all sites. */
-static unsigned count_unauthenticated(const struct visitors *v, const char *site)
+static unsigned count_unauthenticated_clients(const struct visitors *v, const char *site)
 {
 	unsigned n = 0;
 
@@ -29,7 +29,7 @@ bool http_clients_can_accept(const struct visitors *v, const char *address)
 	char site[IP_SITE_CHARS];
 
 	client_network_prefix(address, site);
-	return count_unauthenticated(v, site) < LIMIT_HTTPD_SITE_UNAUTHENTICATED;
+	return count_unauthenticated_clients(v, site) < LIMIT_HTTPD_SITE_UNAUTHENTICATED;
 }
 
 struct visitor *http_client_new(struct visitors *v, const char *address, void *connection)
@@ -61,10 +61,10 @@ struct visitor *http_clients_pick_eviction(const struct visitors *v)
 	struct visitor *found = NULL;
 	unsigned most = 0;
 
-	if (count_unauthenticated(v, NULL) <= LIMIT_HTTPD_UNAUTHENTICATED)
+	if (count_unauthenticated_clients(v, NULL) <= LIMIT_HTTPD_UNAUTHENTICATED)
 		return NULL;
 	for (struct visitor *at = v->newest; at; at = at->next) {
-		unsigned n = at->known ? 0 : count_unauthenticated(v, at->site);
+		unsigned n = at->known ? 0 : count_unauthenticated_clients(v, at->site);
 
 		if (n > 0 && n >= most) {
 			found = at;
@@ -74,7 +74,7 @@ struct visitor *http_clients_pick_eviction(const struct visitors *v)
 	return found;
 }
 
-static bool is_accepted_token(const struct visitors *v, const char *token)
+static bool is_accepted_auth_token(const struct visitors *v, const char *token)
 {
 	for (size_t i = 0; *token && i < VISITORS_TOKENS; i++)
 		if (v->tokens[i] == str_hash(token))
@@ -85,7 +85,7 @@ static bool is_accepted_token(const struct visitors *v, const char *token)
 void http_client_set_authenticated(struct visitors *v, struct visitor *visitor, const char *token)
 {
 	visitor->known = true;
-	if (!*token || is_accepted_token(v, token))
+	if (!*token || is_accepted_auth_token(v, token))
 		return;
 	v->tokens[v->next_token] = str_hash(token);
 	v->next_token = (v->next_token + 1) % VISITORS_TOKENS;
@@ -93,7 +93,7 @@ void http_client_set_authenticated(struct visitors *v, struct visitor *visitor, 
 
 bool http_client_reserve_body(struct visitors *v, struct visitor *visitor, const char *token, size_t len)
 {
-	bool known = is_accepted_token(v, token);
+	bool known = is_accepted_auth_token(v, token);
 
 	if (v->bodies + len > LIMIT_HTTPD_BODIES_BYTES ||
 	    (!known && v->unauthenticated_bodies + len > LIMIT_HTTPD_UNAUTHENTICATED_BYTES))

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-static void close_slot(struct idle_conn *place)
+static void close_idle_clusterd_conn(struct idle_conn *place)
 {
 	if (place->conn)
 		rpc_conn_close(place->conn, NULL);
@@ -10,13 +10,13 @@ static void close_slot(struct idle_conn *place)
 }
 
 /* Nobody has asked for this frame, and the next request would take it for its answer. */
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void close_idle_conn_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
-	close_slot(data);
+	close_idle_clusterd_conn(data);
 }
 
 /* The place may have another connection by now. */
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_idle_clusterd_conn_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct idle_conn *place = data;
 
@@ -26,7 +26,8 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 
 void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *token)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {.on_frame = close_idle_conn_on_frame,
+						       .on_close = on_idle_clusterd_conn_close};
 	struct idle_conn *place = NULL;
 
 	for (size_t i = 0; i < IDLE_CONNS_MAX && !place; i++)
@@ -34,7 +35,7 @@ void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *
 			place = &idle->all[i];
 	if (!place)
 		place = &idle->all[idle->next++ % IDLE_CONNS_MAX];
-	close_slot(place);
+	close_idle_clusterd_conn(place);
 	place->conn = conn;
 	credential_hash(token, place->token_hash);
 	rpc_conn_set_callbacks(conn, &callbacks, place);
@@ -59,5 +60,5 @@ struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token)
 void idle_conns_close(struct idle_conns *idle)
 {
 	for (size_t i = 0; i < IDLE_CONNS_MAX; i++)
-		close_slot(&idle->all[i]);
+		close_idle_clusterd_conn(&idle->all[i]);
 }

@@ -14,13 +14,13 @@ static bool is_number(const char *text, uint64_t *ret)
 	return str_parse_number(&text, ret) && *text == '\0';
 }
 
-static bool has_numeric_keys(const struct item_filter *f)
+static bool collection_has_numeric_keys(const struct item_filter *f)
 {
 	return strcmp(f->keys[0], "id") == 0;
 }
 
-int item_filter_set(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
-		    const struct item_query *query, struct err *err)
+int item_filter_from_request(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
+			     const struct item_query *query, struct err *err)
 {
 	uint64_t number;
 
@@ -37,7 +37,7 @@ int item_filter_set(struct item_filter *f, const char *const *keys, char *const 
 	if (*query->order && !f->descending && strcmp(query->order, "asc") != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "order must be asc or desc, not '%.40s'",
 				      query->order);
-	if (f->after && has_numeric_keys(f) && !is_number(f->after, &number))
+	if (f->after && collection_has_numeric_keys(f) && !is_number(f->after, &number))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "after must be an id, not '%.40s'", f->after);
 	return 0;
 }
@@ -51,7 +51,7 @@ void item_filter_clear(struct item_filter *f)
 }
 
 /* Owner: caller. */
-static char *value_to_string(const json_t *item, const char *key)
+static char *item_value_to_string(const json_t *item, const char *key)
 {
 	const json_t *value = json_object_get(item, key);
 
@@ -65,7 +65,7 @@ static char *value_to_string(const json_t *item, const char *key)
 static bool item_has_name(const struct item_filter *f, const json_t *item, const char *name)
 {
 	for (size_t i = 0; i < 3 && f->keys[i]; i++) {
-		_cleanup_free_ char *text = value_to_string(item, f->keys[i]);
+		_cleanup_free_ char *text = item_value_to_string(item, f->keys[i]);
 
 		if (strcmp(text, name) == 0)
 			return true;
@@ -73,7 +73,7 @@ static bool item_has_name(const struct item_filter *f, const json_t *item, const
 	return false;
 }
 
-static bool is_field(const char *fields, const char *key)
+static bool is_item_field(const char *fields, const char *key)
 {
 	size_t len = strlen(key);
 
@@ -86,7 +86,7 @@ static bool is_field(const char *fields, const char *key)
 }
 
 /* A new reference. */
-static json_t *select_fields(const struct item_filter *f, json_t *item)
+static json_t *select_item_fields(const struct item_filter *f, json_t *item)
 {
 	json_t *out, *value;
 	const char *key;
@@ -95,13 +95,13 @@ static json_t *select_fields(const struct item_filter *f, json_t *item)
 		return json_incref(item);
 	out = json_object();
 	json_object_foreach (item, key, value)
-		if (is_field(f->fields, key))
+		if (is_item_field(f->fields, key))
 			json_object_set(out, key, value);
 	return out;
 }
 
 /* An empty list has no fields to compare with. */
-static int check_fields(const struct item_filter *f, const json_t *list, struct err *err)
+static int check_requested_fields(const struct item_filter *f, const json_t *list, struct err *err)
 {
 	for (const char *p = f->fields; p && json_array_size(list) > 0; p = strchr(p, ',')) {
 		p += *p == ',';
@@ -119,14 +119,14 @@ static int check_fields(const struct item_filter *f, const json_t *list, struct 
 	return 0;
 }
 
-static json_t *find_named_item(const struct item_filter *f, json_t *list, struct err *err)
+static json_t *find_named_api_item(const struct item_filter *f, json_t *list, struct err *err)
 {
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (list, i, item)
 		if (item_has_name(f, item, f->name))
-			return select_fields(f, item);
+			return select_item_fields(f, item);
 	err_set_status(err, ENOENT, STATUS(NO_SUCH), "there is no '%.200s'", f->name);
 	return NULL;
 }
@@ -136,21 +136,21 @@ struct entry {
 	json_t *item;
 };
 
-static int compare_keys(const struct item_filter *f, const char *a, const char *b)
+static int compare_item_keys(const struct item_filter *f, const char *a, const char *b)
 {
-	uint64_t x = has_numeric_keys(f) ? strtoull(a, NULL, 10) : 0,
-		 y = has_numeric_keys(f) ? strtoull(b, NULL, 10) : 0;
-	int order = has_numeric_keys(f) ? (x > y) - (x < y) : strcmp(a, b);
+	uint64_t x = collection_has_numeric_keys(f) ? strtoull(a, NULL, 10) : 0,
+		 y = collection_has_numeric_keys(f) ? strtoull(b, NULL, 10) : 0;
+	int order = collection_has_numeric_keys(f) ? (x > y) - (x < y) : strcmp(a, b);
 
 	return f->descending ? -order : order;
 }
 
-static int compare_entries(const void *a, const void *b, void *f)
+static int compare_api_items_by_key(const void *a, const void *b, void *f)
 {
-	return compare_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
+	return compare_item_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
 }
 
-static json_t *paginate_items(const struct item_filter *f, json_t *list)
+static json_t *paginate_api_items(const struct item_filter *f, json_t *list)
 {
 	size_t n = json_array_size(list);
 	_cleanup_free_ struct entry *entries = mem_alloc((n + 1) * sizeof(*entries));
@@ -158,14 +158,14 @@ static json_t *paginate_items(const struct item_filter *f, json_t *list)
 
 	for (size_t i = 0; i < n; i++) {
 		entries[i].item = json_array_get(list, i);
-		entries[i].key = f->sorted ? value_to_string(entries[i].item, f->keys[0]) : NULL;
+		entries[i].key = f->sorted ? item_value_to_string(entries[i].item, f->keys[0]) : NULL;
 	}
 	if (f->sorted)
-		qsort_r(entries, n, sizeof(*entries), compare_entries, (void *)f);
+		qsort_r(entries, n, sizeof(*entries), compare_api_items_by_key, (void *)f);
 	for (size_t i = 0; i < n; i++) {
 		if ((!f->limit || json_array_size(out) < f->limit) &&
-		    (!f->after || compare_keys(f, entries[i].key, f->after) > 0))
-			json_array_append_new(out, select_fields(f, entries[i].item));
+		    (!f->after || compare_item_keys(f, entries[i].key, f->after) > 0))
+			json_array_append_new(out, select_item_fields(f, entries[i].item));
 		free(entries[i].key);
 	}
 	return out;
@@ -173,9 +173,9 @@ static json_t *paginate_items(const struct item_filter *f, json_t *list)
 
 json_t *item_filter_apply(const struct item_filter *f, json_t *list, struct err *err)
 {
-	json_t *out = check_fields(f, list, err) < 0 ? NULL
-		      : f->name			     ? find_named_item(f, list, err)
-						     : paginate_items(f, list);
+	json_t *out = check_requested_fields(f, list, err) < 0 ? NULL
+		      : f->name				       ? find_named_api_item(f, list, err)
+							       : paginate_api_items(f, list);
 
 	json_decref(list);
 	return out;

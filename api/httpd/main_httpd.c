@@ -38,7 +38,7 @@ static int print_openapi(void)
 }
 
 /* -1: go on; else the exit status. */
-static int read_options(int argc, char **argv, struct server_config *config, bool *debug)
+static int read_httpd_options(int argc, char **argv, struct server_config *config, bool *debug)
 {
 	static const struct option options[] = {{"address", required_argument, NULL, 'a'},
 						{"port", required_argument, NULL, 'p'},
@@ -106,13 +106,13 @@ int main(int argc, char **argv)
 	struct server *server;
 	struct err err = {0};
 	bool debug = false;
-	int status = read_options(argc, argv, &config, &debug);
+	int status = read_httpd_options(argc, argv, &config, &debug);
 
 	if (status >= 0)
 		return status;
 	signal(SIGPIPE, SIG_IGN);
 	log_open("gantry-httpd", debug, NULL);
-	if (server_start(uv_default_loop(), &config, &server, &err) < 0) {
+	if (server_start_http(uv_default_loop(), &config, &server, &err) < 0) {
 		log_error("gantry-httpd cannot start: %s", err.text);
 		return 1;
 	}

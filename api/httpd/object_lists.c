@@ -51,16 +51,16 @@ static json_t *domain_details_to_json(const Gantry__CtlModel *m, const Gantry__D
 	return json;
 }
 
-static json_t *devices_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h)
+static json_t *host_devices_to_json(const Gantry__ClusterModel *s, const Gantry__Host *h)
 {
 	json_t *devices = json_array();
 
 	for (size_t i = 0; h->facts && i < h->facts->n_devices; i++)
-		json_array_append_new(devices, device_view_of_host(s, h, h->facts->devices[i]));
+		json_array_append_new(devices, device_view_host_device_json(s, h, h->facts->devices[i]));
 	return json_pack("{s:s, s:o}", "name", h->name, "devices", devices);
 }
 
-static json_t *fence_devices_of(const Gantry__Host *h)
+static json_t *host_fence_devices_to_json(const Gantry__Host *h)
 {
 	Gantry__CmdFenceSet set = GANTRY__CMD_FENCE_SET__INIT;
 
@@ -83,7 +83,7 @@ static json_t *fence_devices_of(const Gantry__Host *h)
 ACCESS_LIST(list_users, users)
 ACCESS_LIST(list_roles, roles)
 ACCESS_LIST(list_tokens, tokens)
-LIST(list_fence_devices, hosts, true, fence_devices_of(x))
+LIST(list_fence_devices, hosts, true, host_fence_devices_to_json(x))
 LIST(list_domains_in_full, domains, !x->is_template, domain_details_to_json(m, x))
 LIST(list_templates_in_full, domains, x->is_template, domain_details_to_json(m, x))
 LIST(list_domains, domains, !x->is_template, view_domain_json(m, x, false))
@@ -94,12 +94,12 @@ LIST(list_pools, pools, true, view_pool_json(m, x, false))
 LIST(list_networks, networks, true, view_network_json(m, x, false))
 LIST(list_tasks, tasks, true, view_task_json(m, x, false))
 LIST(list_events, events, true, view_event_json(x, false))
-LIST(list_rules, rules, true, view_rule_json(x))
+LIST(list_rules, rules, true, view_placement_rule_json(x))
 LIST(list_rule_sets, firewall_sets, true, pbjson_from_message(&x->base, true))
 LIST(list_repositories, repositories, true, pbjson_from_message(&x->base, true))
 LIST(list_backup_plans, plans, true, pbjson_from_message(&x->base, true))
-LIST(list_objectives, objectives, true, view_objective_json(m->model, x, (uint64_t)time(NULL) * 1000))
+LIST(list_objectives, objectives, true, view_recovery_objective_json(m->model, x, (uint64_t)time(NULL) * 1000))
 LIST(list_peers, peers, true, pbjson_from_message(&x->base, true))
 LIST(list_notify, notify_targets, true, pbjson_from_message(&x->base, true))
-LIST(list_devices, devices, true, device_view_to_json(m->model, x))
-LIST(list_host_devices, hosts, true, devices_of_host(m->model, x))
+LIST(list_devices, devices, true, device_view_mapping_json(m->model, x))
+LIST(list_host_devices, hosts, true, host_devices_to_json(m->model, x))

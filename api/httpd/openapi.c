@@ -16,14 +16,14 @@
 
 /* ---- types ------------------------------------------------------------------- */
 
-static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
+static json_t *openapi_message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
 
-static json_t *nullable_schema(json_t *schema)
+static json_t *openapi_nullable_schema(json_t *schema)
 {
 	return json_pack("{s:[o, {s:s}]}", "anyOf", schema, "type", "null");
 }
 
-static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
+static json_t *openapi_enum_schema(const ProtobufCEnumDescriptor *d)
 {
 	json_t *names = json_array();
 
@@ -32,7 +32,7 @@ static json_t *enum_schema(const ProtobufCEnumDescriptor *d)
 	return json_pack("{s:s, s:o}", "type", "string", "enum", names);
 }
 
-static json_t *value_schema(json_t *schemas, const ProtobufCFieldDescriptor *f)
+static json_t *openapi_value_schema(json_t *schemas, const ProtobufCFieldDescriptor *f)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
@@ -46,24 +46,24 @@ static json_t *value_schema(json_t *schemas, const ProtobufCFieldDescriptor *f)
 		return json_pack("{s:s, s:s, s:b}", "type", "string", "description", "hexadecimal digits", "writeOnly",
 				 true);
 	case PROTOBUF_C_TYPE_ENUM:
-		return enum_schema(f->descriptor);
+		return openapi_enum_schema(f->descriptor);
 	case PROTOBUF_C_TYPE_MESSAGE:
-		return message_schema(schemas, f->descriptor);
+		return openapi_message_schema(schemas, f->descriptor);
 	default:
 		return json_pack("{s:s}", "type", "integer");
 	}
 }
 
-static json_t *field_schema(json_t *schemas, const ProtobufCMessageDescriptor *message,
-			    const ProtobufCFieldDescriptor *f)
+static json_t *openapi_field_schema(json_t *schemas, const ProtobufCMessageDescriptor *message,
+				    const ProtobufCFieldDescriptor *f)
 {
-	const struct spec_field *field = spec_field_of(message, f->offset);
-	json_t *value = value_schema(schemas, f);
+	const struct spec_field *field = spec_field_at_offset(message, f->offset);
+	json_t *value = openapi_value_schema(schemas, f);
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
 	else if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		value = nullable_schema(value);
+		value = openapi_nullable_schema(value);
 	if (field && field->description)
 		json_object_set_new(value, "description",
 				    json_sprintf("%s (xl.cfg: %s)", field->description, field->key));
@@ -72,7 +72,7 @@ static json_t *field_schema(json_t *schemas, const ProtobufCMessageDescriptor *m
 
 /* Returns a reference to the schema of a message, and adds the schema itself once. The recursion ends because no
  * message contains itself. */
-static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d)
+static json_t *openapi_message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d)
 {
 	json_t *properties;
 
@@ -81,7 +81,7 @@ static json_t *message_schema(json_t *schemas, const ProtobufCMessageDescriptor 
 		for (unsigned i = 0; i < d->n_fields; i++) {
 			const ProtobufCFieldDescriptor *f = &d->fields[i];
 
-			json_object_set_new(properties, f->name, field_schema(schemas, d, f));
+			json_object_set_new(properties, f->name, openapi_field_schema(schemas, d, f));
 		}
 		json_object_set_new(schemas, d->short_name,
 				    json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties,
@@ -155,49 +155,50 @@ static const char *computed_field_type(enum stable_kind kind, const char *key)
 }
 
 /* Returns the field at a path such as "spec.vcpus", or NULL. */
-static const ProtobufCFieldDescriptor *find_field_by_path(const ProtobufCMessageDescriptor *d, const char *path)
+static const ProtobufCFieldDescriptor *find_protobuf_field_by_path(const ProtobufCMessageDescriptor *d,
+								   const char *path)
 {
 	int len = (int)strcspn(path, ".");
 	_cleanup_free_ char *name = str_printf("%.*s", len, path);
 	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field_by_name(d, name);
 
-	return f && path[len] ? find_field_by_path(f->descriptor, path + len + 1) : f;
+	return f && path[len] ? find_protobuf_field_by_path(f->descriptor, path + len + 1) : f;
 }
 
-static json_t *view_schema(json_t *schemas, enum stable_kind kind);
+static json_t *openapi_view_schema(json_t *schemas, enum stable_kind kind);
 
 /* Whether the value is a message, or lies in one, that may be unset. Every domain has a spec. */
-static bool is_nullable(const char *path, const ProtobufCFieldDescriptor *f)
+static bool is_field_nullable(const char *path, const ProtobufCFieldDescriptor *f)
 {
 	return (strchr(path, '.') && strncmp(path, "spec.", strlen("spec.")) != 0) ||
 	       (f->type == PROTOBUF_C_TYPE_MESSAGE && f->label != PROTOBUF_C_LABEL_REPEATED);
 }
 
 /* Returns NULL if neither table has the key. */
-static json_t *key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
+static json_t *openapi_key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
 {
 	const char *type = computed_field_type(kind, k->key), *path = k->from ? k->from : k->key;
-	const ProtobufCFieldDescriptor *f = type ? NULL : find_field_by_path(views[kind].message, path);
-	json_t *value = k->inner != STABLE_DOMAIN ? view_schema(schemas, k->inner) : NULL;
+	const ProtobufCFieldDescriptor *f = type ? NULL : find_protobuf_field_by_path(views[kind].message, path);
+	json_t *value = k->inner != STABLE_DOMAIN ? openapi_view_schema(schemas, k->inner) : NULL;
 
 	if (!f) {
 		json_decref(value);
 		return type ? response_schema_of_type(type) : NULL;
 	}
-	value = value ?: value_schema(schemas, f);
+	value = value ?: openapi_value_schema(schemas, f);
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
-	return is_nullable(path, f) ? nullable_schema(value) : value;
+	return is_field_nullable(path, f) ? openapi_nullable_schema(value) : value;
 }
 
-static json_t *view_schema(json_t *schemas, enum stable_kind kind)
+static json_t *openapi_view_schema(json_t *schemas, enum stable_kind kind)
 {
 	json_t *properties;
 
 	if (!json_object_get(schemas, views[kind].name)) {
 		properties = json_object();
 		for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
-			json_object_set_new(properties, k->key, key_schema(schemas, kind, k));
+			json_object_set_new(properties, k->key, openapi_key_schema(schemas, kind, k));
 		json_object_set_new(schemas, views[kind].name,
 				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
 					      stable_objects[kind].title, "properties", properties));
@@ -207,7 +208,7 @@ static json_t *view_schema(json_t *schemas, enum stable_kind kind)
 
 /* ---- the usage history ------------------------------------------------------- */
 
-static json_t *array_schema(json_t *item)
+static json_t *openapi_array_schema(json_t *item)
 {
 	return json_pack("{s:s, s:o}", "type", "array", "items", item);
 }
@@ -218,7 +219,7 @@ static json_t *add_usage_metrics_schema(json_t *schemas, const char *name, json_
 	for (const struct usage_figure *f = usage_figures; f->key; f++) {
 		json_t *value = json_pack("{s:[{s:s}, {s:s}]}", "anyOf", "type", "number", "type", "null");
 
-		value = lists ? array_schema(value) : value;
+		value = lists ? openapi_array_schema(value) : value;
 		json_object_set_new(value, "description", json_string(f->description));
 		json_object_set_new(properties, f->key, value);
 	}
@@ -226,7 +227,7 @@ static json_t *add_usage_metrics_schema(json_t *schemas, const char *name, json_
 	return response_schema_of_type(name);
 }
 
-static json_t *usage_schema(json_t *schemas, bool of_one)
+static json_t *openapi_resource_usage_schema(json_t *schemas, bool of_one)
 {
 	json_t *properties = json_pack("{s:{s:s, s:s}}", "note", "type", "string", "description",
 				       "why the answering host may lack measurements; usually empty");
@@ -234,11 +235,11 @@ static json_t *usage_schema(json_t *schemas, bool of_one)
 
 	json_object_set_new(properties, of_one ? "step_s" : "since_ms", json_pack("{s:s}", "type", "integer"));
 	if (of_one) {
-		json_object_set_new(properties, "time_ms", array_schema(json_pack("{s:s}", "type", "integer")));
+		json_object_set_new(properties, "time_ms", openapi_array_schema(json_pack("{s:s}", "type", "integer")));
 		return add_usage_metrics_schema(schemas, "UsageHistory", properties, true);
 	}
-	totals = array_schema(add_usage_metrics_schema(schemas, "UsageTotal",
-						       json_pack("{s:{s:s}}", "name", "type", "string"), false));
+	totals = openapi_array_schema(add_usage_metrics_schema(
+		schemas, "UsageTotal", json_pack("{s:{s:s}}", "name", "type", "string"), false));
 	json_object_set(properties, "hosts", totals);
 	json_object_set_new(properties, "domains", totals);
 	json_object_set_new(schemas, "UsageTotals",
@@ -248,20 +249,20 @@ static json_t *usage_schema(json_t *schemas, bool of_one)
 
 /* ---- paths ------------------------------------------------------------------- */
 
-static json_t *describe_responses(const char *status, const char *text, json_t *schema)
+static json_t *describe_openapi_responses(const char *status, const char *text, json_t *schema)
 {
 	return json_pack("{s:{s:s, s:{s:{s:o}}}, s:{s:s, s:{s:{s:{s:s}}}}}", status, "description", text, "content",
 			 "application/json", "schema", schema, "default", "description", "an error and its remedy",
 			 "content", "application/problem+json", "schema", "$ref", "#/components/schemas/Problem");
 }
 
-static json_t *path_parameter(const char *name)
+static json_t *openapi_path_parameter(const char *name)
 {
 	return json_pack("{s:s, s:s, s:b, s:{s:s}}", "name", name, "in", "path", "required", 1, "schema", "type",
 			 "string");
 }
 
-static json_t *query_parameter(const char *name, const char *type, const char *description)
+static json_t *openapi_query_parameter(const char *name, const char *type, const char *description)
 {
 	return json_pack("{s:s, s:s, s:s, s:{s:s}}", "name", name, "in", "query", "description", description, "schema",
 			 "type", type);
@@ -294,7 +295,7 @@ static char *expand_path_template(const char *pattern, const char *const *names,
 			for (char *dash; (dash = strchr(name, '-'));)
 				*dash = '_';
 			buf_printf(&text, "/{%s}", name);
-			json_array_append_new(parameters, path_parameter(name));
+			json_array_append_new(parameters, openapi_path_parameter(name));
 		} else {
 			buf_printf(&text, "/%s", name);
 		}
@@ -307,7 +308,7 @@ static char *expand_path_template(const char *pattern, const char *const *names,
 }
 
 /* "post" and "/domains/{domain}/next-host" give "post_domain_next_host". */
-static json_t *operation_id(const char *method, const char *path)
+static json_t *openapi_operation_id(const char *method, const char *path)
 {
 	struct buf id = {0};
 	json_t *json;
@@ -330,20 +331,20 @@ static json_t *operation_id(const char *method, const char *path)
 	return json;
 }
 
-static void add_operation(json_t *paths, const char *path, const char *method, json_t *operation)
+static void add_openapi_operation(json_t *paths, const char *path, const char *method, json_t *operation)
 {
 	char lower[8] = {0};
 
 	for (size_t i = 0; i < sizeof(lower) - 1 && method[i] != '\0'; i++)
 		lower[i] = (char)(method[i] | 0x20);
-	json_object_set_new(operation, "operationId", operation_id(lower, path));
+	json_object_set_new(operation, "operationId", openapi_operation_id(lower, path));
 	if (!json_object_get(paths, path))
 		json_object_set_new(paths, path, json_object());
 	json_object_set_new(json_object_get(paths, path), lower, operation);
 }
 
 /* The schema of what PATCH can change of an object. */
-static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
+static json_t *openapi_patch_schema(json_t *schemas, const struct object_patch *patch)
 {
 	json_t *properties = json_object();
 
@@ -354,30 +355,30 @@ static json_t *patch_schema(json_t *schemas, const struct object_patch *patch)
 				: NULL;
 
 		json_object_set_new(properties, patch->fields[i],
-				    f ? field_schema(schemas, patch->message, f)
+				    f ? openapi_field_schema(schemas, patch->message, f)
 				      : json_pack("{s:s}", "type", "string"));
 	}
-	for (Gantry__SettingKey key = 1; patch == &patch_cluster && settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; patch == &patch_cluster && settings_key_name(key); key++) {
 		_cleanup_free_ char *text = settings_explain(key);
-		json_object_set_new(properties, settings_name(key),
+		json_object_set_new(properties, settings_key_name(key),
 				    json_pack("{s:[s,s], s:s}", "type", "string", "integer", "description", text));
 	}
 	return json_pack("{s:s, s:o, s:b}", "type", "object", "properties", properties, "additionalProperties", 0);
 }
 
 /* Finishing an upload and restoring a backup begin with a question, and end with a command. */
-static bool is_command(const struct route *r)
+static bool route_proposes_command(const struct route *r)
 {
 	return !r->query || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
 }
 
 /* A domain can also be created from an xl.cfg (domain_config.h). */
-static json_t *body_schema(json_t *schemas, const struct route *r)
+static json_t *openapi_request_body_schema(json_t *schemas, const struct route *r)
 {
 	json_t *message;
 
 	if (r->patch)
-		return patch_schema(schemas, r->patch);
+		return openapi_patch_schema(schemas, r->patch);
 	if (strcmp(r->target, "repository_request") == 0)
 		return strstr(r->path, "/restore")
 			       ? json_pack(
@@ -392,7 +393,7 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 	if (strcmp(r->target, "transfer_request") == 0)
 		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
 				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
-	message = message_schema(schemas, route_message_type(r));
+	message = openapi_message_schema(schemas, route_message_type(r));
 	return strcmp(r->target, "domain_create") != 0
 		       ? message
 		       : json_pack("{s:[o, {s:s, s:[s], s:{s:{s:s, s:s}}}]}", "anyOf", message, "type", "object",
@@ -401,7 +402,7 @@ static json_t *body_schema(json_t *schemas, const struct route *r)
 }
 
 /* A command is answered with its result, or after `wait` with its task. */
-static json_t *response_schema(json_t *schemas, const struct route *r)
+static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 {
 	static const struct {
 		const char *query;
@@ -436,30 +437,32 @@ static json_t *response_schema(json_t *schemas, const struct route *r)
 		return response_schema_of_type(r->reply);
 	if (route_find_dry_run(r) && strcmp(route_find_dry_run(r)->target, "firewall_try") == 0)
 		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
-				 message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
-	if (is_command(r))
+				 openapi_message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
+	if (route_proposes_command(r))
 		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
-				 view_schema(schemas, STABLE_TASK));
+				 openapi_view_schema(schemas, STABLE_TASK));
 	if (strcmp(r->target, "factors") == 0)
-		return strstr(r->fixed, "'list'")    ? message_schema(schemas, &gantry__ctl_factors_are__descriptor)
-		       : strstr(r->fixed, "'offer'") ? message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
-						     : response_schema_of_type("Result");
+		return strstr(r->fixed, "'list'")
+			       ? openapi_message_schema(schemas, &gantry__ctl_factors_are__descriptor)
+		       : strstr(r->fixed, "'offer'")
+			       ? openapi_message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
+			       : response_schema_of_type("Result");
 	if (strcmp(r->target, "usage_request") == 0)
-		return usage_schema(schemas, r->names[0] != NULL);
+		return openapi_resource_usage_schema(schemas, r->names[0] != NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(reply_types); i++)
 		if (strcmp(r->target, reply_types[i].query) == 0)
-			return reply_types[i].reply ? message_schema(schemas, reply_types[i].reply)
+			return reply_types[i].reply ? openapi_message_schema(schemas, reply_types[i].reply)
 						    : response_schema_of_type("Result");
 	return json_object();
 }
 
 /* The data of a transfer are a file, of which a header can select a part. */
-static void describe_file_transfer(json_t *operation, bool upload)
+static void describe_openapi_file_transfer(json_t *operation, bool upload)
 {
 	json_t *file = json_pack("{s:s, s:{s:{s:{s:s, s:s}}}}", "description", "the file, or a part of it", "content",
 				 "application/octet-stream", "schema", "type", "string", "format", "binary");
-	json_t *range = upload ? query_parameter("Content-Range", "string", "bytes FIRST-LAST/SIZE")
-			       : query_parameter("Range", "string", "bytes=FIRST-");
+	json_t *range = upload ? openapi_query_parameter("Content-Range", "string", "bytes FIRST-LAST/SIZE")
+			       : openapi_query_parameter("Range", "string", "bytes=FIRST-");
 
 	json_object_set_new(range, "in", json_string("header"));
 	json_array_append_new(json_object_get(operation, "parameters"), range);
@@ -471,74 +474,80 @@ static void describe_file_transfer(json_t *operation, bool upload)
 	}
 }
 
-static void add_route(json_t *paths, json_t *schemas, const struct route *r)
+static void add_openapi_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
 	_cleanup_free_ char *path = expand_path_template(
 		r->path, strcmp(r->target, "repository_request") == 0 ? r->names : NULL, parameters);
 
-	if (is_command(r))
-		json_array_append_new(parameters,
-				      query_parameter("wait", "integer", "seconds to wait for the end of the task"));
+	if (route_proposes_command(r))
+		json_array_append_new(parameters, openapi_query_parameter("wait", "integer",
+									  "seconds to wait for the end of the task"));
 	for (unsigned i = 0; r->by_query && i < route_message_type(r)->n_fields; i++)
 		json_array_append_new(parameters,
 				      json_pack("{s:s, s:s, s:o}", "name", route_message_type(r)->fields[i].name, "in",
 						"query", "schema",
-						value_schema(schemas, &route_message_type(r)->fields[i])));
+						openapi_value_schema(schemas, &route_message_type(r)->fields[i])));
 	if (strcmp(r->target, "usage_request") == 0)
-		json_array_append_new(parameters,
-				      query_parameter("since", "string", "how far back, up to 366d; default: 1h"));
+		json_array_append_new(parameters, openapi_query_parameter("since", "string",
+									  "how far back, up to 366d; default: 1h"));
 	if (route_find_dry_run(r) || strcmp(r->target, "domain_create") == 0)
-		json_array_append_new(parameters, query_parameter("dry_run", "boolean", "only show what would happen"));
+		json_array_append_new(parameters,
+				      openapi_query_parameter("dry_run", "boolean", "only show what would happen"));
 	operation = json_pack("{s:o, s:o}", "parameters", parameters, "responses",
-			      describe_responses(is_command(r) ? "2XX" : "200", "done, or started as a task",
-						 response_schema(schemas, r)));
+			      describe_openapi_responses(route_proposes_command(r) ? "2XX" : "200",
+							 "done, or started as a task",
+							 openapi_response_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_SETUP) == 0)
 		json_object_set_new(operation, "security", json_array());
 	if (r->clusterctl)
 		json_object_set_new(operation, "summary", json_sprintf("clusterctl %s", r->clusterctl));
 	if (strcmp(r->method, "GET") != 0 && strcmp(r->method, "DELETE") != 0)
-		json_object_set_new(
-			operation, "requestBody",
-			json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema", body_schema(schemas, r)));
+		json_object_set_new(operation, "requestBody",
+				    json_pack("{s:{s:{s:o}}}", "content", "application/json", "schema",
+					      openapi_request_body_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_DATA) == 0)
-		describe_file_transfer(operation, strcmp(r->method, "PUT") == 0);
+		describe_openapi_file_transfer(operation, strcmp(r->method, "PUT") == 0);
 	if (strstr(r->path, "{}/verify"))
 		json_object_set_new(json_object_get(operation, "responses"), "200",
 				    json_pack("{s:s, s:{s:{s:o}}}", "description",
 					      "events with done_bytes and total_bytes; the last one lists the damage",
 					      "content", "text/event-stream", "schema",
 					      response_schema_of_type("string")));
-	add_operation(paths, path, r->method, operation);
+	add_openapi_operation(paths, path, r->method, operation);
 }
 
-static void add_collection(json_t *paths, json_t *schemas, const struct collection *c)
+static void add_openapi_collection(json_t *paths, json_t *schemas, const struct collection *c)
 {
 	json_t *of_list = json_array(), *of_one = json_array(), *item;
 	_cleanup_free_ char *pattern = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
 	_cleanup_free_ char *list = expand_path_template(c->name, NULL, of_list),
 			    *one = expand_path_template(pattern, NULL, of_one);
 
-	item = c->stable != STABLE_KINDS ? view_schema(schemas, c->stable)
-	       : c->message		 ? message_schema(schemas, c->message)
+	item = c->stable != STABLE_KINDS ? openapi_view_schema(schemas, c->stable)
+	       : c->message		 ? openapi_message_schema(schemas, c->message)
 					 : response_schema_of_type(c->reply);
-	json_array_append_new(of_list, query_parameter("fields", "string", "only these, separated by commas"));
-	json_array_append_new(of_list, query_parameter("limit", "integer", "at most so many, sorted by name or id"));
-	json_array_append_new(of_list, query_parameter("after", "string", "the last name or id of the page before"));
-	json_array_append_new(of_list, query_parameter("order", "string", "asc or desc"));
-	json_array_append_new(of_one, query_parameter("fields", "string", "only these, separated by commas"));
-	add_operation(paths, list, "GET",
-		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
-				"parameters", of_list, "responses",
-				describe_responses("200", "all of them",
-						   json_pack("{s:s, s:O}", "type", "array", "items", item))));
+	json_array_append_new(of_list, openapi_query_parameter("fields", "string", "only these, separated by commas"));
+	json_array_append_new(of_list,
+			      openapi_query_parameter("limit", "integer", "at most so many, sorted by name or id"));
+	json_array_append_new(of_list,
+			      openapi_query_parameter("after", "string", "the last name or id of the page before"));
+	json_array_append_new(of_list, openapi_query_parameter("order", "string", "asc or desc"));
+	json_array_append_new(of_one, openapi_query_parameter("fields", "string", "only these, separated by commas"));
+	add_openapi_operation(
+		paths, list, "GET",
+		json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("The %s that the client may see", c->name),
+			  "parameters", of_list, "responses",
+			  describe_openapi_responses("200", "all of them",
+						     json_pack("{s:s, s:O}", "type", "array", "items", item))));
 	if (c->reply_in_full) {
 		json_decref(item);
 		item = response_schema_of_type(c->reply_in_full);
 	}
-	add_operation(paths, one, "GET",
-		      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name), "parameters",
-				of_one, "responses", describe_responses("200", "one", item)));
+	add_openapi_operation(paths, one, "GET",
+			      json_pack("{s:o, s:o, s:o}", "summary", json_sprintf("One of the %s", c->name),
+					"parameters", of_one, "responses",
+					describe_openapi_responses("200", "one", item)));
 }
 
 json_t *openapi_document(void)
@@ -548,11 +557,11 @@ json_t *openapi_document(void)
 	json_t *paths = json_object(), *schemas = json_object();
 
 	for (const struct collection *c = collections; c->name; c++)
-		add_collection(paths, schemas, c);
+		add_openapi_collection(paths, schemas, c);
 	for (const struct route *r = routes; r->method; r++)
-		add_route(paths, schemas, r);
+		add_openapi_route(paths, schemas, r);
 	for (size_t i = 0; i < ARRAY_SIZE(in_shapes); i++)
-		json_decref(message_schema(schemas, in_shapes[i]));
+		json_decref(openapi_message_schema(schemas, in_shapes[i]));
 	response_schemas_add(schemas);
 	return json_pack("{s:s, s:{s:s, s:s}, s:[{s:s}], s:[{s:[]}], s:o, s:{s:o, s:{s:{s:s, s:s}}}}", "openapi",
 			 "3.1.0", "info", "title", "Gantry", "version", GANTRY_VERSION, "servers", "url", "/api/v1",

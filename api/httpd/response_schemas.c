@@ -34,7 +34,7 @@ static const struct shape {
 	{"RepositoryBackups", "repository:string error:string backups:[BackupView]"},
 };
 
-static json_t *enum_schema(const char *text, size_t len)
+static json_t *enum_json_schema(const char *text, size_t len)
 {
 	_cleanup_free_ char *values = str_printf("%.*s", (int)len, text);
 	json_t *list = json_array();
@@ -45,17 +45,17 @@ static json_t *enum_schema(const char *text, size_t len)
 }
 
 /* len: of the type in `text`, which goes on after it. */
-static json_t *type_schema(const char *text, size_t len)
+static json_t *type_json_schema(const char *text, size_t len)
 {
 	if (text[len - 1] == '?')
-		return json_pack("{s:[o, {s:s}]}", "anyOf", type_schema(text, len - 1), "type", "null");
+		return json_pack("{s:[o, {s:s}]}", "anyOf", type_json_schema(text, len - 1), "type", "null");
 	if (*text == '[')
-		return json_pack("{s:s, s:o}", "type", "array", "items", type_schema(text + 1, len - 2));
+		return json_pack("{s:s, s:o}", "type", "array", "items", type_json_schema(text + 1, len - 2));
 	if (*text == '{')
 		return json_pack("{s:s, s:o}", "type", "object", "additionalProperties",
-				 type_schema(text + 1, len - 2));
+				 type_json_schema(text + 1, len - 2));
 	if (memchr(text, '|', len))
-		return enum_schema(text, len);
+		return enum_json_schema(text, len);
 	if (islower((unsigned char)*text))
 		return json_pack("{s:s%}", "type", text, len);
 	return json_pack("{s:o}", "$ref", json_sprintf("#/components/schemas/%.*s", (int)len, text));
@@ -63,7 +63,7 @@ static json_t *type_schema(const char *text, size_t len)
 
 json_t *response_schema_of_type(const char *type)
 {
-	return type_schema(type, strlen(type));
+	return type_json_schema(type, strlen(type));
 }
 
 void response_schemas_add(json_t *schemas)
@@ -76,7 +76,7 @@ void response_schemas_add(json_t *schemas)
 		for (const char *key = s->keys; *key != '\0'; key += strspn(key, " ")) {
 			size_t key_len = strcspn(key, ":"), type_len = strcspn(key + key_len + 1, " ");
 
-			json_object_setn_new(properties, key, key_len, type_schema(key + key_len + 1, type_len));
+			json_object_setn_new(properties, key, key_len, type_json_schema(key + key_len + 1, type_len));
 			key += key_len + 1 + type_len;
 		}
 		json_object_set_new(schemas, s->name,

@@ -358,7 +358,7 @@ void route_match_clear(struct route_match *match)
 }
 
 /* Returns whether the path matches the pattern, and stores its names in match. */
-static bool match_path_pattern(const char *pattern, const char *path, struct route_match *match)
+static bool match_route_path_pattern(const char *pattern, const char *path, struct route_match *match)
 {
 	route_match_clear(match);
 	for (;;) {
@@ -386,10 +386,10 @@ static bool match_collection_path(const struct collection *c, const char *path, 
 {
 	_cleanup_free_ char *one = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
 
-	return match_path_pattern(c->name, path, match) || match_path_pattern(one, path, match);
+	return match_route_path_pattern(c->name, path, match) || match_route_path_pattern(one, path, match);
 }
 
-bool route_find(const char *method, const char *path, struct route_match *match)
+bool route_find_by_url_path(const char *method, const char *path, struct route_match *match)
 {
 	*match = (struct route_match){0};
 	for (const struct collection *c = collections; c->name; c++) {
@@ -402,7 +402,7 @@ bool route_find(const char *method, const char *path, struct route_match *match)
 		match->other_method = true;
 	}
 	for (const struct route *r = routes; r->method; r++) {
-		if (!match_path_pattern(r->path, path, match))
+		if (!match_route_path_pattern(r->path, path, match))
 			continue;
 		match->route = r;
 		if (strcmp(method, r->method) == 0)
@@ -417,7 +417,7 @@ bool route_is_file_transfer(const char *method, const char *path)
 {
 	struct route_match match = {0};
 	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) &&
-		   match_path_pattern(ROUTE_DATA, path, &match);
+		   match_route_path_pattern(ROUTE_DATA, path, &match);
 
 	route_match_clear(&match);
 	return has;
@@ -426,7 +426,7 @@ bool route_is_file_transfer(const char *method, const char *path)
 /* ---- messages ------------------------------------------------------------------ */
 
 /* The table has ' in place of ", which is easier to read there. */
-static json_t *parse_fixed_fields(const struct route *r)
+static json_t *parse_route_fixed_fields(const struct route *r)
 {
 	_cleanup_free_ char *text = str_dup(r->fixed ? r->fixed : "{}");
 
@@ -437,7 +437,7 @@ static json_t *parse_fixed_fields(const struct route *r)
 }
 
 /* pbjson takes a number as a string only for fields of 64 bits. */
-static json_t *name_to_json(const struct route *r, size_t i, const char *name)
+static json_t *path_parameter_to_json(const struct route *r, size_t i, const char *name)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field_by_name(route_message_type(r), r->names[i]);
@@ -449,10 +449,11 @@ static json_t *name_to_json(const struct route *r, size_t i, const char *name)
 		       : json_string(name);
 }
 
-int route_build_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err)
+int route_build_clusterd_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
+				 struct err *err)
 {
 	const struct route *r = match->route;
-	json_t *fields = json_object(), *fixed = parse_fixed_fields(r), *whole;
+	json_t *fields = json_object(), *fixed = parse_route_fixed_fields(r), *whole;
 	ProtobufCMessage *message = NULL;
 	int rc;
 
@@ -464,7 +465,7 @@ int route_build_message(const struct route_match *match, const json_t *body, Gan
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], name_to_json(r, i, match->names[i]));
+		json_object_set_new(fields, r->names[i], path_parameter_to_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
 	if (!r->query)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
@@ -536,7 +537,7 @@ int route_build_dry_run_message(const struct route_match *match, const json_t *b
 				      "%s " ROUTE_PREFIX "%s has no dry run; nothing was changed", match->route->method,
 				      match->route->path);
 	/* The dry run refuses what the route refuses, and ignores fields that only the route has. */
-	rc = route_build_message(match, body, ret, err);
+	rc = route_build_clusterd_message(match, body, ret, err);
 	if (rc < 0)
 		return rc;
 	if (strcmp(dry.route->target, "firewall_try") == 0) {
@@ -550,7 +551,7 @@ int route_build_dry_run_message(const struct route_match *match, const json_t *b
 		if (!protobuf_c_message_descriptor_get_field_by_name(route_message_type(dry.route), key))
 			json_object_del(known, key);
 	}
-	rc = route_build_message(&dry, known, ret, err);
+	rc = route_build_clusterd_message(&dry, known, ret, err);
 	json_decref(known);
 	return rc;
 }

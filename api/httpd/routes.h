@@ -68,14 +68,15 @@ struct route_match {
 
 /* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. Returns
  * false if there is none. */
-bool route_find(const char *method, const char *path, struct route_match *match);
+bool route_find_by_url_path(const char *method, const char *path, struct route_match *match);
 void route_match_clear(struct route_match *match);
 /* Returns whether the request or its answer has a file of any size in place of JSON. */
 bool route_is_file_transfer(const char *method, const char *path);
 /* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
  * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. -ERANGE: a number does not fit its
  * field. */
-int route_build_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret, struct err *err);
+int route_build_clusterd_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
+				 struct err *err);
 /* Returns how PATCH changes these objects, or NULL if it cannot. */
 const struct object_patch *route_patch_handler(const struct collection *c);
 /* Returns how long clusterd may take to answer the route. r may be NULL. */

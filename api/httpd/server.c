@@ -94,7 +94,7 @@ static const char *http_method_name(struct lws *wsi)
 }
 
 /* Reads a header. "" if it is missing or too long. */
-static void read_header(struct lws *wsi, enum lws_token_indexes token, char *ret, size_t size)
+static void read_http_header(struct lws *wsi, enum lws_token_indexes token, char *ret, size_t size)
 {
 	if (lws_hdr_copy(wsi, ret, (int)size, token) <= 0)
 		*ret = '\0';
@@ -103,7 +103,7 @@ static void read_header(struct lws *wsi, enum lws_token_indexes token, char *ret
 /* A token that is too long is not one of ours, but must not count as missing. */
 static void read_if_match_header(struct lws *wsi, char *ret, size_t size)
 {
-	read_header(wsi, WSI_TOKEN_HTTP_IF_MATCH, ret, size);
+	read_http_header(wsi, WSI_TOKEN_HTTP_IF_MATCH, ret, size);
 	if (!*ret && lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_IF_MATCH) > 0)
 		lws_strncpy(ret, "?", size);
 }
@@ -126,12 +126,12 @@ static void read_auth_token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_co
 
 	*ret = '\0';
 	*ret_cookie = false;
-	read_header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, text, sizeof(text));
+	read_http_header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, text, sizeof(text));
 	if (strncasecmp(text, "Bearer ", 7) == 0) {
 		lws_strncpy(ret, text + 7, TOKEN_CHARS);
 		return;
 	}
-	read_header(wsi, WSI_TOKEN_HTTP_COOKIE, text, sizeof(text));
+	read_http_header(wsi, WSI_TOKEN_HTTP_COOKIE, text, sizeof(text));
 	*ret_cookie = cookie_find(text, TOKEN_COOKIE, ret, TOKEN_CHARS);
 }
 
@@ -140,35 +140,35 @@ static bool is_same_origin(struct lws *wsi)
 {
 	char origin[300], host[280], own[300];
 
-	read_header(wsi, WSI_TOKEN_ORIGIN, origin, sizeof(origin));
-	read_header(wsi, WSI_TOKEN_HOST, host, sizeof(host));
+	read_http_header(wsi, WSI_TOKEN_ORIGIN, origin, sizeof(origin));
+	read_http_header(wsi, WSI_TOKEN_HOST, host, sizeof(host));
 	snprintf(own, sizeof(own), "https://%s", host);
 	return *host && strcmp(origin, own) == 0;
 }
 
 /* ---- answers --------------------------------------------------------------------- */
 
-static struct visitor *connection_client(const struct http_session *s)
+static struct visitor *connection_http_client(const struct http_session *s)
 {
 	return lws_get_opaque_user_data(s->wsi);
 }
 
 /* Notes that clusterd has accepted the token of this session. */
-static void mark_authenticated(struct http_session *s)
+static void mark_client_authenticated(struct http_session *s)
 {
-	http_client_set_authenticated(&s->server->visitors, connection_client(s), s->token);
+	http_client_set_authenticated(&s->server->visitors, connection_http_client(s), s->token);
 }
 
-static void release_request_body(struct http_session *s)
+static void release_http_request_body(struct http_session *s)
 {
 	buf_free(&s->in);
-	http_client_release_body(&s->server->visitors, connection_client(s));
+	http_client_release_body(&s->server->visitors, connection_http_client(s));
 }
 
-static void session_clear(struct http_session *s)
+static void http_session_clear(struct http_session *s)
 {
-	exchange_cancel(s->exchange);
-	release_request_body(s);
+	exchange_cancel_api_request(s->exchange);
+	release_http_request_body(s);
 	buf_free(&s->out);
 	free(s->reply.set_token);
 	*s = (struct http_session){.server = s->server, .wsi = s->wsi};
@@ -176,7 +176,7 @@ static void session_clear(struct http_session *s)
 
 /* While a request without a body waits for its answer, the library reads nothing, but it would wake up all the time
  * for a client that has gone. The next write notices that client. */
-static void suspend_connection(struct http_session *s)
+static void suspend_http_connection(struct http_session *s)
 {
 	lws_rx_flow_control(s->wsi, 0);
 }
@@ -190,7 +190,7 @@ static void request_writable_callback(struct http_session *s)
 }
 
 /* Answers with an error of this server itself. */
-static void send_error(struct http_session *s, int code, Gantry__Status status, const char *text)
+static void send_http_error(struct http_session *s, int code, Gantry__Status status, const char *text)
 {
 	problem_append_json(code, status, text, &s->out);
 	s->reply.status = code;
@@ -207,7 +207,8 @@ static void send_error(struct http_session *s, int code, Gantry__Status status, 
 
 /* Sets s->file for a request with a body of *len bytes, and reduces *len to what is in memory at a time. Returns false
  * if its Content-Range is invalid. */
-static bool begin_file_transfer(struct http_session *s, const char *method, const char *path, unsigned long long *len)
+static bool begin_http_file_transfer(struct http_session *s, const char *method, const char *path,
+				     unsigned long long *len)
 {
 	bool upload = strcmp(method, "PUT") == 0;
 	enum lws_token_indexes header = upload ? WSI_TOKEN_HTTP_CONTENT_RANGE : WSI_TOKEN_HTTP_RANGE;
@@ -232,7 +233,7 @@ static bool begin_file_transfer(struct http_session *s, const char *method, cons
 
 /* ---- uploads */
 
-static void request_next_file_part(struct http_session *s);
+static void request_next_transfer_chunk(struct http_session *s);
 
 /* len more bytes of an upload are in s->in. */
 static void on_upload_data(struct http_session *s, size_t len)
@@ -244,7 +245,7 @@ static void on_upload_data(struct http_session *s, size_t len)
 		return;
 	/* If this part is refused, the rest of the body is not read. */
 	s->close_after = s->file.to_come > 0;
-	request_next_file_part(s);
+	request_next_transfer_chunk(s);
 	s->file.offset += part;
 }
 
@@ -268,7 +269,7 @@ static bool on_upload_reply(struct http_session *s)
 
 /* ---- downloads */
 
-static void refuse_range(struct http_session *s)
+static void refuse_http_range(struct http_session *s)
 {
 	snprintf(s->file.range, sizeof(s->file.range), "bytes */%" PRIu64, s->reply.file_bytes);
 	s->out.len = 0;
@@ -277,7 +278,7 @@ static void refuse_range(struct http_session *s)
 	s->reply.type = "application/problem+json";
 }
 
-static void download_begin(struct http_session *s)
+static void begin_http_download(struct http_session *s)
 {
 	struct http_file *f = &s->file;
 	uint64_t size = s->reply.file_bytes, end = f->end ? MIN(f->end, size) : size;
@@ -300,11 +301,11 @@ static void on_download_reply(struct http_session *s)
 		/* Once the headers are sent, only a short body can tell the client of an error. */
 		s->ended = s->headers_sent;
 		if (s->reply.status == 200)
-			refuse_range(s);
+			refuse_http_range(s);
 		return;
 	}
 	if (!s->headers_sent)
-		download_begin(s);
+		begin_http_download(s);
 	s->out.len = MIN(s->out.len, f->to_fetch);
 	f->offset += s->out.len;
 	f->to_fetch -= s->out.len;
@@ -314,7 +315,7 @@ static void on_download_reply(struct http_session *s)
 }
 
 /* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
-static bool on_transfer_reply(struct http_session *s)
+static bool on_transfer_chunk_reply(struct http_session *s)
 {
 	if (s->file.way == FILE_DOWN)
 		on_download_reply(s);
@@ -329,24 +330,24 @@ static bool on_transfer_reply(struct http_session *s)
 #define QUEUE_BYTES (256u << 10) /* with more unsent, reading from the guest stops */
 #define DOMAINS ROUTE_PREFIX "domains/"
 
-static size_t queued_bytes(const struct http_session *s)
+static size_t websocket_queued_bytes(const struct http_session *s)
 {
 	return s->out.len - s->sent;
 }
 
-static void on_data(void *data, const void *bytes, size_t len)
+static void on_display_relay_data(void *data, const void *bytes, size_t len)
 {
 	struct http_session *s = data;
 
-	mark_authenticated(s);
+	mark_client_authenticated(s);
 	s->opened |= len == 0;
 	buf_append(&s->out, bytes, len);
-	if (queued_bytes(s) > QUEUE_BYTES)
+	if (websocket_queued_bytes(s) > QUEUE_BYTES)
 		display_relay_pause(s->relay, true);
 	lws_callback_on_writable(s->wsi);
 }
 
-static void on_relay_end(void *data, const char *reason, bool taken)
+static void on_display_relay_end(void *data, const char *reason, bool taken)
 {
 	struct http_session *s = data;
 
@@ -358,7 +359,7 @@ static void on_relay_end(void *data, const char *reason, bool taken)
 }
 
 /* Reads the token, the domain and the kind of display from the request. Nonzero: refuse it. */
-static int accept_websocket(struct lws *wsi, struct http_session *s)
+static int accept_display_websocket(struct lws *wsi, struct http_session *s)
 {
 	char path[300], read_only[24];
 	bool cookie;
@@ -390,10 +391,10 @@ static int close_websocket(struct http_session *s)
 	return -1;
 }
 
-static int write_socket_part(struct http_session *s)
+static int write_websocket_chunk(struct http_session *s)
 {
 	unsigned char part[LWS_PRE + SOCKET_PART_BYTES];
-	size_t len = queued_bytes(s) < SOCKET_PART_BYTES ? queued_bytes(s) : SOCKET_PART_BYTES;
+	size_t len = websocket_queued_bytes(s) < SOCKET_PART_BYTES ? websocket_queued_bytes(s) : SOCKET_PART_BYTES;
 
 	if (len == 0 && !s->opened) {
 		if (s->ended)
@@ -406,11 +407,11 @@ static int write_socket_part(struct http_session *s)
 	if (lws_write(s->wsi, part + LWS_PRE, len, LWS_WRITE_BINARY) < (int)len)
 		return -1;
 	s->sent += len;
-	if (queued_bytes(s) == 0) {
+	if (websocket_queued_bytes(s) == 0) {
 		s->out.len = s->sent = 0;
 		display_relay_pause(s->relay, false);
 	}
-	if (queued_bytes(s) > 0 || s->ended)
+	if (websocket_queued_bytes(s) > 0 || s->ended)
 		lws_callback_on_writable(s->wsi);
 	return 0;
 }
@@ -419,14 +420,15 @@ static int write_socket_part(struct http_session *s)
 static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason, struct http_session *s, void *in,
 			      size_t len)
 {
-	static const struct display_callbacks callbacks = {.on_data = on_data, .on_end = on_relay_end};
+	static const struct display_callbacks callbacks = {.on_data = on_display_relay_data,
+							   .on_end = on_display_relay_end};
 	struct server *server = lws_context_user(lws_get_context(wsi));
 	struct display_request request;
 	char peer[48];
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
-		return accept_websocket(wsi, s);
+		return accept_display_websocket(wsi, s);
 	case LWS_CALLBACK_ESTABLISHED:
 		s->server = server;
 		s->wsi = wsi;
@@ -439,7 +441,7 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 			display_relay_send(s->relay, in, len);
 		return 0;
 	case LWS_CALLBACK_SERVER_WRITEABLE:
-		return write_socket_part(s);
+		return write_websocket_chunk(s);
 	case LWS_CALLBACK_TIMER:
 		return close_websocket(s);
 	case LWS_CALLBACK_CLOSED:
@@ -454,7 +456,7 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 
 /* ---- Sending a response */
 
-static void on_reply(void *data, struct exchange_reply *reply)
+static void on_api_exchange_reply(void *data, struct exchange_reply *reply)
 {
 	struct http_session *s = data;
 
@@ -465,18 +467,18 @@ static void on_reply(void *data, struct exchange_reply *reply)
 	reply->set_token = NULL;
 	s->reply.body = (struct buf){0};
 	if (s->reply.accepted)
-		mark_authenticated(s);
-	if (!on_transfer_reply(s))
+		mark_client_authenticated(s);
+	if (!on_transfer_chunk_reply(s))
 		return;
 	s->ready = true;
 	request_writable_callback(s);
 }
 
-static void on_response_chunk(void *data, const void *part, size_t len)
+static void on_http_response_chunk(void *data, const void *part, size_t len)
 {
 	struct http_session *s = data;
 
-	mark_authenticated(s);
+	mark_client_authenticated(s);
 	s->is_stream = s->ready = true;
 	s->reply.status = 200;
 	s->reply.type = "text/event-stream";
@@ -486,7 +488,7 @@ static void on_response_chunk(void *data, const void *part, size_t len)
 	request_writable_callback(s);
 }
 
-static void on_response_end(void *data)
+static void on_http_response_end(void *data)
 {
 	struct http_session *s = data;
 
@@ -495,14 +497,14 @@ static void on_response_end(void *data)
 	request_writable_callback(s);
 }
 
-static int add_header(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
+static int add_http_header(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
 {
 	return *value ? lws_add_http_header_by_name(wsi, (const unsigned char *)name, (const unsigned char *)value,
 						    (int)strlen(value), p, end)
 		      : 0;
 }
 
-static int write_headers(struct http_session *s)
+static int write_http_headers(struct http_session *s)
 {
 	unsigned char buffer[LWS_PRE + 4096], *start = buffer + LWS_PRE, *p = start, *end = buffer + sizeof(buffer) - 1;
 	lws_filepos_t len = s->is_stream ? LWS_ILLEGAL_HTTP_CONTENT_LEN : s->out.len + s->file.to_fetch;
@@ -513,14 +515,14 @@ static int write_headers(struct http_session *s)
 			 TOKEN_COOKIE "=%s; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=%u", s->reply.set_token,
 			 s->reply.set_token_s);
 	if (lws_add_http_common_headers(s->wsi, (unsigned)s->reply.status, s->reply.type, len, &p, end) ||
-	    add_header(s->wsi, "cache-control:", "no-store", &p, end) ||
-	    add_header(s->wsi, "etag:", s->reply.etag, &p, end) ||
-	    add_header(s->wsi, "location:", s->reply.location, &p, end) ||
-	    add_header(s->wsi, "set-cookie:", cookie, &p, end) ||
-	    add_header(s->wsi, "www-authenticate:", s->reply.status == 401 ? "Bearer" : "", &p, end) ||
-	    add_header(s->wsi, "content-range:", s->file.range, &p, end) ||
-	    add_header(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
-	    add_header(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
+	    add_http_header(s->wsi, "cache-control:", "no-store", &p, end) ||
+	    add_http_header(s->wsi, "etag:", s->reply.etag, &p, end) ||
+	    add_http_header(s->wsi, "location:", s->reply.location, &p, end) ||
+	    add_http_header(s->wsi, "set-cookie:", cookie, &p, end) ||
+	    add_http_header(s->wsi, "www-authenticate:", s->reply.status == 401 ? "Bearer" : "", &p, end) ||
+	    add_http_header(s->wsi, "content-range:", s->file.range, &p, end) ||
+	    add_http_header(s->wsi, "content-disposition:", s->file.disposition, &p, end) ||
+	    add_http_header(s->wsi, "accept-ranges:", *s->file.disposition ? "bytes" : "", &p, end) ||
 	    lws_finalize_write_http_header(s->wsi, start, &p, end))
 		return -1;
 	s->headers_sent = true;
@@ -532,7 +534,7 @@ static int write_headers(struct http_session *s)
 	return 0;
 }
 
-static int write_response_chunk(struct http_session *s)
+static int write_http_response_chunk(struct http_session *s)
 {
 	unsigned char part[LWS_PRE + PART_BYTES];
 	size_t len = s->out.len - s->sent;
@@ -541,9 +543,9 @@ static int write_response_chunk(struct http_session *s)
 	if (!s->ready || (s->ended && !s->is_stream))
 		return s->ended ? -1 : 0;
 	if (!s->headers_sent)
-		return write_headers(s);
+		return write_http_headers(s);
 	if (s->is_stream && (len == 0 || s->ended)) {
-		suspend_connection(s);
+		suspend_http_connection(s);
 		return s->ended || s->close_after ? -1 : 0;
 	}
 	len = len < PART_BYTES ? len : PART_BYTES;
@@ -559,7 +561,7 @@ static int write_response_chunk(struct http_session *s)
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
 	if (s->out.len == 0 && s->file.to_fetch > 0)
-		request_next_file_part(s);
+		request_next_transfer_chunk(s);
 	else if (s->out.len > 0 || s->close_after || s->is_stream)
 		request_writable_callback(s);
 	return 0;
@@ -591,7 +593,7 @@ static bool validate_query_string(struct http_session *s)
 				  i < ARRAY_SIZE(known) ? "is too long"
 							: "is unknown or has no value; see " ROUTE_PREFIX
 							  "openapi.json");
-		send_error(s, 400, STATUS(USAGE), text);
+		send_http_error(s, 400, STATUS(USAGE), text);
 		return false;
 	}
 	return true;
@@ -600,7 +602,7 @@ static bool validate_query_string(struct http_session *s)
 static bool route_takes_query_params(const char *method, const char *path)
 {
 	struct route_match match;
-	bool by_query = route_find(method, path, &match) && match.route && match.route->by_query;
+	bool by_query = route_find_by_url_path(method, path, &match) && match.route && match.route->by_query;
 
 	route_match_clear(&match);
 	return by_query;
@@ -608,7 +610,7 @@ static bool route_takes_query_params(const char *method, const char *path)
 
 /* Makes the parameters of the query the body of the request, so that they are checked like its fields. Returns false,
  * after an error was sent, if one has no value. */
-static bool query_as_body(struct http_session *s)
+static bool url_query_to_json_body(struct http_session *s)
 {
 	json_t *body = json_object();
 	_cleanup_free_ char *text = NULL;
@@ -630,14 +632,14 @@ static bool query_as_body(struct http_session *s)
 	if (ok)
 		buf_printf(&s->in, "%s", text);
 	else
-		send_error(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
+		send_http_error(s, 400, STATUS(USAGE), "each parameter needs a value, in UTF-8");
 	return ok;
 }
 
-static void begin_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
+static void begin_api_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
-		.on_reply = on_reply, .on_part = on_response_chunk, .on_end = on_response_end};
+		.on_reply = on_api_exchange_reply, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
 	char since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
@@ -650,7 +652,7 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 	read_query_parameter(s->wsi, "dry_run=", dry, sizeof(dry));
 	read_if_match_header(s->wsi, seen, sizeof(seen));
 	lws_get_peer_simple(s->wsi, peer, sizeof(peer));
-	read_header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
+	read_http_header(s->wsi, WSI_TOKEN_HTTP_IF_NONE_MATCH, tag, sizeof(tag));
 	if (lws_hdr_custom_copy(s->wsi, last, sizeof(last), "last-event-id:", 14) < 0)
 		*last = '\0';
 	const struct exchange_request request = {.method = method,
@@ -672,8 +674,8 @@ static void begin_exchange(struct http_session *s, const char *method, const cha
 						 .last_event_id = last};
 	/* exchange.c has its own time-out for clusterd's answer. */
 	lws_set_timeout(s->wsi, NO_PENDING_TIMEOUT, 0);
-	s->exchange = exchange_begin(&s->server->upstream, &request, &callbacks, s);
-	release_request_body(s);
+	s->exchange = exchange_begin_api_request(&s->server->upstream, &request, &callbacks, s);
+	release_http_request_body(s);
 }
 
 static const char *api_path_of_uri(const char *uri)
@@ -688,20 +690,20 @@ static bool is_unauthenticated_path(const char *path)
 }
 
 /* Reads the token. Returns false, after an error was sent, if the path needs a token and there is no possible one. */
-static bool require_token(struct http_session *s, const char *path, bool *ret_cookie)
+static bool require_auth_token(struct http_session *s, const char *path, bool *ret_cookie)
 {
 	read_auth_token(s->wsi, s->token, ret_cookie);
 	if (is_unauthenticated_path(path) || strcmp(path, "openapi.json") == 0 ||
 	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
 		return true;
-	send_error(s, 401, STATUS(PERMISSION),
-		   "a token is required: create one with 'clusterctl token create', or log in at " ROUTE_PREFIX
-		   "login");
+	send_http_error(s, 401, STATUS(PERMISSION),
+			"a token is required: create one with 'clusterctl token create', or log in at " ROUTE_PREFIX
+			"login");
 	return false;
 }
 
 /* Starts to answer a request that is complete. uri: its path. */
-static void dispatch_request(struct http_session *s, const char *uri)
+static void dispatch_http_request(struct http_session *s, const char *uri)
 {
 	const char *method = http_method_name(s->wsi);
 	const char *path = api_path_of_uri(uri);
@@ -710,24 +712,24 @@ static void dispatch_request(struct http_session *s, const char *uri)
 	if (s->begun)
 		return;
 	s->begun = true;
-	if (!require_token(s, path, &cookie))
+	if (!require_auth_token(s, path, &cookie))
 		return;
 	if (cookie && strcmp(method, "GET") != 0 && !is_same_origin(s->wsi))
-		send_error(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
-	else if (route_takes_query_params(method, path) ? query_as_body(s) : validate_query_string(s))
-		begin_exchange(s, method, path, is_unauthenticated_path(path));
+		send_http_error(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
+	else if (route_takes_query_params(method, path) ? url_query_to_json_body(s) : validate_query_string(s))
+		begin_api_exchange(s, method, path, is_unauthenticated_path(path));
 }
 
 /* Asks clusterd about the next part of s->file, and does not read from the client meanwhile. */
-static void request_next_file_part(struct http_session *s)
+static void request_next_transfer_chunk(struct http_session *s)
 {
-	suspend_connection(s);
+	suspend_http_connection(s);
 	s->ready = false;
 	buf_free(&s->out);
 	if (s->begun)
-		begin_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", api_path_of_uri(s->uri), false);
+		begin_api_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", api_path_of_uri(s->uri), false);
 	else
-		dispatch_request(s, s->uri);
+		dispatch_http_request(s, s->uri);
 }
 
 static const char *mime_type_of(const char *file)
@@ -751,7 +753,7 @@ static const char *mime_type_of(const char *file)
 }
 
 /* Serves the web console. It needs no token: its files say nothing about the cluster. */
-static int serve_file(struct http_session *s, const char *uri)
+static int serve_web_console_file(struct http_session *s, const char *uri)
 {
 	const char *directory = s->server->config.web;
 	_cleanup_free_ char *file = NULL;
@@ -761,7 +763,7 @@ static int serve_file(struct http_session *s, const char *uri)
 	if (directory && !strstr(uri, "/."))
 		file = str_printf("%s%s%s", directory, uri, uri[strlen(uri) - 1] == '/' ? "index.html" : "");
 	if (!file || stat(file, &info) < 0 || !S_ISREG(info.st_mode)) {
-		send_error(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
+		send_http_error(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
 		return 0;
 	}
 	rc = lws_serve_http_file(s->wsi, file, mime_type_of(file), NULL, 0);
@@ -769,20 +771,20 @@ static int serve_file(struct http_session *s, const char *uri)
 }
 
 /* Prepares to read the body, or sends an error. No memory is used for clients without a possible token. */
-static void accept_request_body(struct http_session *s, const char *uri, unsigned long long len)
+static void accept_http_request_body(struct http_session *s, const char *uri, unsigned long long len)
 {
 	const char *path = api_path_of_uri(uri);
 	bool is_login = is_unauthenticated_path(path), cookie;
 
 	s->begun = s->close_after = true;
-	if (!require_token(s, path, &cookie))
+	if (!require_auth_token(s, path, &cookie))
 		return;
 	if (len > (is_login ? LIMIT_HTTPD_LOGIN_BYTES : REQUEST_BODY_BYTES)) {
-		send_error(s, 413, STATUS(BAD_DATA), "the request is too large");
+		send_http_error(s, 413, STATUS(BAD_DATA), "the request is too large");
 		return;
 	}
-	if (!http_client_reserve_body(&s->server->visitors, connection_client(s), s->token, len)) {
-		send_error(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
+	if (!http_client_reserve_body(&s->server->visitors, connection_http_client(s), s->token, len)) {
+		send_http_error(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
 		return;
 	}
 	s->begun = s->close_after = false;
@@ -790,7 +792,7 @@ static void accept_request_body(struct http_session *s, const char *uri, unsigne
 }
 
 /* Returns the status code for a request whose headers are too long, or 0 if they are not. */
-static int check_header_length(struct lws *wsi)
+static int check_http_header_length(struct lws *wsi)
 {
 	int uri = 0, all = 0, cookies = lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_COOKIE);
 
@@ -807,43 +809,43 @@ static int check_header_length(struct lws *wsi)
 	return cookies > REQUEST_HEADERS_BYTES || all - cookies > REQUEST_HEADERS_BYTES ? 431 : 0;
 }
 
-static int on_request(struct http_session *s, const char *uri)
+static int on_http_request(struct http_session *s, const char *uri)
 {
-	int refused = check_header_length(s->wsi);
+	int refused = check_http_header_length(s->wsi);
 	unsigned long long len;
 	char length[24];
 
 	if (refused) {
 		s->begun = s->close_after = true;
-		send_error(s, refused, STATUS(BAD_DATA),
-			   refused == 414 ? "the URL is longer than 8 KiB: send the rest in the body"
-					  : "the headers, or the cookies of this host, are longer than 8 KiB");
+		send_http_error(s, refused, STATUS(BAD_DATA),
+				refused == 414 ? "the URL is longer than 8 KiB: send the rest in the body"
+					       : "the headers, or the cookies of this host, are longer than 8 KiB");
 		return 0;
 	}
-	read_header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
+	read_http_header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
 	if (strcmp(uri, "/metrics") != 0 && strncmp(uri, ROUTE_PREFIX, strlen(ROUTE_PREFIX)) != 0)
-		return serve_file(s, uri);
+		return serve_web_console_file(s, uri);
 	len = strtoull(length, NULL, 10);
 	lws_strncpy(s->uri, uri, sizeof(s->uri));
-	if (!begin_file_transfer(s, http_method_name(s->wsi), api_path_of_uri(s->uri), &len)) {
+	if (!begin_http_file_transfer(s, http_method_name(s->wsi), api_path_of_uri(s->uri), &len)) {
 		s->begun = s->close_after = true;
-		send_error(
+		send_http_error(
 			s, 400, STATUS(BAD_DATA),
 			"data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
 			"FIRST-LAST/SIZE");
 	} else if (len > 0) {
-		accept_request_body(s, uri, len); /* answered when its body is complete */
+		accept_http_request_body(s, uri, len); /* answered when its body is complete */
 	} else {
 		/* With other methods the library would keep waiting for a body. */
 		s->close_after = !*length && strcmp(http_method_name(s->wsi), "GET") != 0 &&
 				 strcmp(http_method_name(s->wsi), "DELETE") != 0;
-		suspend_connection(s);
-		dispatch_request(s, uri);
+		suspend_http_connection(s);
+		dispatch_http_request(s, uri);
 	}
 	return 0;
 }
 
-static int on_body(struct http_session *s, const void *in, size_t len)
+static int on_http_body(struct http_session *s, const void *in, size_t len)
 {
 	/* The rest of a refused body is read and dropped until the answer is sent. */
 	if (s->begun && (s->file.way != FILE_UP || s->ready))
@@ -857,7 +859,7 @@ static int on_body(struct http_session *s, const void *in, size_t len)
 }
 
 /* Returns nonzero to refuse the new connection, if its address already has too many. */
-static int on_connect(struct server *server, int fd)
+static int filter_new_http_connection(struct server *server, int fd)
 {
 	struct sockaddr_storage peer = {0};
 	socklen_t len = sizeof(peer);
@@ -869,7 +871,7 @@ static int on_connect(struct server *server, int fd)
 	return http_clients_can_accept(&server->visitors, address) ? 0 : -1;
 }
 
-static void on_connected(struct server *server, struct lws *wsi)
+static void on_http_client_connected(struct server *server, struct lws *wsi)
 {
 	struct visitor *surplus;
 	char address[48];
@@ -881,16 +883,16 @@ static void on_connected(struct server *server, struct lws *wsi)
 		lws_set_timeout(surplus->connection, PENDING_TIMEOUT_USER_REASON_BASE, LWS_TO_KILL_ASYNC);
 }
 
-static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *user, void *in, size_t len)
+static int on_libwebsockets_event(struct lws *wsi, enum lws_callback_reasons reason, void *user, void *in, size_t len)
 {
 	struct server *server = lws_context_user(lws_get_context(wsi));
 	struct http_session *s = user;
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_NETWORK_CONNECTION:
-		return on_connect(server, (int)(intptr_t)in);
+		return filter_new_http_connection(server, (int)(intptr_t)in);
 	case LWS_CALLBACK_SERVER_NEW_CLIENT_INSTANTIATED:
-		on_connected(server, wsi);
+		on_http_client_connected(server, wsi);
 		return 0;
 	case LWS_CALLBACK_WSI_DESTROY:
 		http_client_free(&server->visitors, lws_get_opaque_user_data(wsi));
@@ -899,21 +901,21 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 	case LWS_CALLBACK_HTTP:
 		s->server = server;
 		s->wsi = wsi;
-		session_clear(s);
-		return on_request(s, in);
+		http_session_clear(s);
+		return on_http_request(s, in);
 	case LWS_CALLBACK_HTTP_BODY:
-		return on_body(s, in, len);
+		return on_http_body(s, in, len);
 	case LWS_CALLBACK_HTTP_BODY_COMPLETION:
-		dispatch_request(s, s->uri);
+		dispatch_http_request(s, s->uri);
 		return 0;
 	case LWS_CALLBACK_HTTP_WRITEABLE:
-		return write_response_chunk(s);
+		return write_http_response_chunk(s);
 	case LWS_CALLBACK_HTTP_FILE_COMPLETION:
 		return lws_http_transaction_completed(wsi) ? -1 : 0;
 	case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
 	case LWS_CALLBACK_CLOSED_HTTP:
 		if (s && s->server) /* else it has sent no request */
-			session_clear(s);
+			http_session_clear(s);
 		return 0;
 	case LWS_CALLBACK_FILTER_PROTOCOL_CONNECTION:
 	case LWS_CALLBACK_ESTABLISHED:
@@ -929,7 +931,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
 
 /* ---- start ----------------------------------------------------------------------- */
 
-static void on_log(int level, const char *line)
+static void on_libwebsockets_log(int level, const char *line)
 {
 	if (level & LLL_ERR)
 		log_error("%.*s", (int)strcspn(line, "\n"), line);
@@ -937,10 +939,12 @@ static void on_log(int level, const char *line)
 		log_warning("%.*s", (int)strcspn(line, "\n"), line);
 }
 
-int server_start(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err)
+int server_start_http(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err)
 {
-	static const struct lws_protocols protocols[] = {
-		{.name = "gantry", .callback = on_event, .per_session_data_size = sizeof(struct http_session)}, {0}};
+	static const struct lws_protocols protocols[] = {{.name = "gantry",
+							  .callback = on_libwebsockets_event,
+							  .per_session_data_size = sizeof(struct http_session)},
+							 {0}};
 	struct server *server = mem_alloc(sizeof(*server));
 	void *loops[] = {loop};
 	struct lws_context_creation_info info = {
@@ -967,7 +971,7 @@ int server_start(uv_loop_t *loop, const struct server_config *config, struct ser
 	server->loop = loop;
 	server->config = *config;
 	server->upstream = (struct exchange_upstream){.loop = loop, .socket = config->socket};
-	lws_set_log_level(LLL_ERR | LLL_WARN, on_log);
+	lws_set_log_level(LLL_ERR | LLL_WARN, on_libwebsockets_log);
 	server->context = lws_create_context(&info);
 	if (!server->context) {
 		free(server);

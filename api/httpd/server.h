@@ -28,4 +28,4 @@ struct server;
 
 /* Starts to listen, and gives up root: the process becomes the user gantry-httpd, or nobody. The strings of config have
  * to stay valid as long as the server. -EIO: it cannot listen on the port with this certificate. */
-int server_start(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err);
+int server_start_http(uv_loop_t *loop, const struct server_config *config, struct server **ret, struct err *err);

@@ -27,7 +27,7 @@ struct setting {
 };
 
 /* All of these messages begin with the name: field 1. */
-static char **object_name(const void *object)
+static char **config_object_name(const void *object)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
 
@@ -57,7 +57,8 @@ static int pool_from_json(json_t *fields, ProtobufCMessage **ret, struct err *er
 	return rc;
 }
 
-static void pool_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+static void add_pool_replace_changes(const char *name, void *next, Gantry__ClusterChange *out,
+				     Gantry__ClusterChange *in)
 {
 	out->body_case = CHANGE(POOL_REMOVE);
 	out->pool_remove = PB_NEW(Gantry__CmdPoolRemove, gantry__cmd_pool_remove__init);
@@ -89,7 +90,8 @@ static int network_from_json(json_t *fields, ProtobufCMessage **ret, struct err 
 	return rc;
 }
 
-static void network_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+static void add_network_replace_changes(const char *name, void *next, Gantry__ClusterChange *out,
+					Gantry__ClusterChange *in)
 {
 	out->body_case = CHANGE(NETWORK_REMOVE);
 	out->network_remove = PB_NEW(Gantry__CmdNetworkRemove, gantry__cmd_network_remove__init);
@@ -101,7 +103,7 @@ static void network_replace(const char *name, void *next, Gantry__ClusterChange 
 
 /* ---- rules -------------------------------------------------------------------------- */
 
-static json_t *rule_to_json(const void *object)
+static json_t *placement_rule_to_json(const void *object)
 {
 	const Gantry__PlacementRule *r = object;
 	json_t *json = pbjson_from_message(&r->base, true);
@@ -111,7 +113,7 @@ static json_t *rule_to_json(const void *object)
 	return json;
 }
 
-static int rule_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
+static int placement_rule_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
 {
 	const char *name = json_string_value(json_object_get(fields, "kind"));
 	Gantry__RuleKind kind = GANTRY__RULE_KIND__RULE_NONE;
@@ -125,7 +127,8 @@ static int rule_from_json(json_t *fields, ProtobufCMessage **ret, struct err *er
 	return rc;
 }
 
-static void rule_replace(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
+static void add_placement_rule_replace(const char *name, void *next, Gantry__ClusterChange *out,
+				       Gantry__ClusterChange *in)
 {
 	out->body_case = CHANGE(RULE_DELETE);
 	out->rule_delete = PB_NEW(Gantry__CmdRuleDelete, gantry__cmd_rule_delete__init);
@@ -138,12 +141,13 @@ static void rule_replace(const char *name, void *next, Gantry__ClusterChange *ou
 /* ---- all of them -------------------------------------------------------------------- */
 
 static const struct setting settings[] = {
-	{&gantry__pool__descriptor, &patch_pool, pool_to_json, pool_from_json, pool_replace},
-	{&gantry__network__descriptor, &patch_network, network_to_json, network_from_json, network_replace},
-	{&gantry__placement_rule__descriptor, &patch_rule, rule_to_json, rule_from_json, rule_replace},
+	{&gantry__pool__descriptor, &patch_pool, pool_to_json, pool_from_json, add_pool_replace_changes},
+	{&gantry__network__descriptor, &patch_network, network_to_json, network_from_json, add_network_replace_changes},
+	{&gantry__placement_rule__descriptor, &patch_rule, placement_rule_to_json, placement_rule_from_json,
+	 add_placement_rule_replace},
 };
 
-static const struct setting *object_type_of(const void *object)
+static const struct setting *patchable_object_type(const void *object)
 {
 	const struct setting *s = settings;
 
@@ -152,8 +156,8 @@ static const struct setting *object_type_of(const void *object)
 	return s;
 }
 
-static int check_fields(const struct setting *s, const char *name, const json_t *now, const json_t *patch,
-			struct err *err)
+static int check_patch_fields(const struct setting *s, const char *name, const json_t *now, const json_t *patch,
+			      struct err *err)
 {
 	struct buf known = {0};
 	const char *key, *unknown = NULL;
@@ -190,7 +194,7 @@ static int check_patch_round_trip(const struct setting *s, const char *name, con
 	return 0;
 }
 
-static int check_pool(const void *object, struct err *err)
+static int check_pool_patch_allowed(const void *object, struct err *err)
 {
 	const Gantry__Pool *p = object;
 
@@ -200,8 +204,8 @@ static int check_pool(const void *object, struct err *err)
 		       "pool '%s' has a secret, which cannot be read back: DELETE the pool and POST it again", p->name);
 }
 
-static Gantry__CtlMessage *build_change_command(const Gantry__ClusterModel *m, const struct setting *s,
-						const char *name, void *next)
+static Gantry__CtlMessage *build_cluster_change_command(const Gantry__ClusterModel *m, const struct setting *s,
+							const char *name, void *next)
 {
 	Gantry__CmdClusterApply *apply = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init);
 	Gantry__ClusterChange *out = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
@@ -220,18 +224,18 @@ static Gantry__CtlMessage *build_change_command(const Gantry__ClusterModel *m, c
 	return message;
 }
 
-static int patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
-			    Gantry__CtlMessage **ret, struct err *err)
+static int config_object_patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+					  Gantry__CtlMessage **ret, struct err *err)
 {
-	const struct setting *s = object_type_of(object);
+	const struct setting *s = patchable_object_type(object);
 	json_t *now = s->shown(object), *whole = NULL, *then = NULL;
-	const char *name = *object_name(object);
+	const char *name = *config_object_name(object);
 	ProtobufCMessage *next = NULL;
-	int rc = check_fields(s, name, now, patch, err);
+	int rc = check_patch_fields(s, name, now, patch, err);
 
 	*ret = NULL;
 	if (rc == 0) {
-		whole = patch_merge(json_deep_copy(now), patch);
+		whole = patch_merge_json(json_deep_copy(now), patch);
 		rc = s->read(whole, &next, err);
 	}
 	if (rc == 0) {
@@ -239,10 +243,10 @@ static int patch_to_command(const Gantry__ClusterModel *m, const void *object, c
 		rc = check_patch_round_trip(s, name, patch, then, err);
 	}
 	if (rc == 0 && !json_equal(now, then))
-		rc = check_pool(object, err);
+		rc = check_pool_patch_allowed(object, err);
 	if (rc == 0 && !json_equal(now, then)) {
-		pb_set_string(object_name(next), name);
-		*ret = build_change_command(m, s, name, next);
+		pb_set_string(config_object_name(next), name);
+		*ret = build_cluster_change_command(m, s, name, next);
 		next = NULL;
 	}
 	if (next)
@@ -255,9 +259,9 @@ static int patch_to_command(const Gantry__ClusterModel *m, const void *object, c
 	return rc;
 }
 
-static void compute_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
+static void compute_config_object_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
-	json_t *now = object_type_of(object)->shown(object);
+	json_t *now = patchable_object_type(object)->shown(object);
 	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(now);
@@ -277,16 +281,27 @@ FIND(find_pool, pools)
 FIND(find_network, networks)
 FIND(find_rule, rules)
 
-const struct object_patch patch_pool = {
-	"pool",	   "pool list",	 KIND(POOL),	  &gantry__pool__descriptor, {"type", "target", "shared", "replicas"},
-	find_pool, compute_etag, patch_to_command};
-const struct object_patch patch_network = {"network", "net list",   KIND(SETTINGS), &gantry__network__descriptor,
-					   {"kind"},  find_network, compute_etag,   patch_to_command};
+const struct object_patch patch_pool = {"pool",
+					"pool list",
+					KIND(POOL),
+					&gantry__pool__descriptor,
+					{"type", "target", "shared", "replicas"},
+					find_pool,
+					compute_config_object_etag,
+					config_object_patch_to_command};
+const struct object_patch patch_network = {"network",
+					   "net list",
+					   KIND(SETTINGS),
+					   &gantry__network__descriptor,
+					   {"kind"},
+					   find_network,
+					   compute_config_object_etag,
+					   config_object_patch_to_command};
 const struct object_patch patch_rule = {"rule",
 					"rule list",
 					KIND(SETTINGS),
 					&gantry__placement_rule__descriptor,
 					{"kind", "soft", "who", "hosts", "across"},
 					find_rule,
-					compute_etag,
-					patch_to_command};
+					compute_config_object_etag,
+					config_object_patch_to_command};

@@ -17,7 +17,7 @@
 #include "lib/base/cleanup.h"
 
 /* Writes numbers as 50 and not as "50", which is easier to read. */
-static json_t *value_to_json(char *text)
+static json_t *number_or_string_to_json(char *text)
 {
 	size_t digits = strspn(text, "0123456789");
 	json_t *json = digits > 0 && digits < 16 && text[digits] == '\0' && (text[0] != '0' || digits == 1)
@@ -28,7 +28,7 @@ static json_t *value_to_json(char *text)
 	return json;
 }
 
-static json_t *strings_to_json(char *const *strings, size_t n)
+static json_t *string_list_to_json(char *const *strings, size_t n)
 {
 	json_t *list = json_array();
 
@@ -37,23 +37,23 @@ static json_t *strings_to_json(char *const *strings, size_t n)
 	return list;
 }
 
-static json_t *settings_to_json(const Gantry__ClusterModel *m)
+static json_t *export_settings_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++)
-		json_object_set_new(json, settings_name(key), value_to_json(settings_to_string(m, key)));
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++)
+		json_object_set_new(json, settings_key_name(key), number_or_string_to_json(settings_to_string(m, key)));
 	return json;
 }
 
-static json_t *pools_to_json(const Gantry__ClusterModel *m)
+static json_t *export_pools_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < m->n_pools; i++) {
 		const Gantry__Pool *p = m->pools[i];
 		json_t *pool = json_object();
-		json_object_set_new(pool, "target", value_to_json(pool_kind_to_string(p)));
+		json_object_set_new(pool, "target", number_or_string_to_json(pool_kind_to_string(p)));
 		if (pool_kind(p->type) && pool_kind(p->type)->sharing == POOL_MAY_BE_SHARED)
 			json_object_set_new(pool, "shared", json_string(p->shared ? "yes" : "no"));
 		if (pool_is_replicated(p))
@@ -63,7 +63,7 @@ static json_t *pools_to_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-static json_t *devices_of_cluster_to_json(const Gantry__ClusterModel *m)
+static json_t *device_mappings_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -72,16 +72,17 @@ static json_t *devices_of_cluster_to_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-static json_t *networks_to_json(const Gantry__ClusterModel *m)
+static json_t *export_networks_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < m->n_networks; i++)
-		json_object_set_new(json, m->networks[i]->name, value_to_json(network_kind_to_string(m->networks[i])));
+		json_object_set_new(json, m->networks[i]->name,
+				    number_or_string_to_json(network_kind_to_string(m->networks[i])));
 	return json;
 }
 
-static json_t *firewall_to_json(const Gantry__ClusterModel *m)
+static json_t *export_firewall_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -97,12 +98,12 @@ static json_t *firewall_to_json(const Gantry__ClusterModel *m)
 		}
 		json_object_set_new(
 			json, set->name,
-			json_pack("{s:o, s:o}", "for", strings_to_json(set->who, set->n_who), "allow", rules));
+			json_pack("{s:o, s:o}", "for", string_list_to_json(set->who, set->n_who), "allow", rules));
 	}
 	return json;
 }
 
-static json_t *rules_to_json(const Gantry__ClusterModel *m)
+static json_t *placement_rules_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -110,9 +111,9 @@ static json_t *rules_to_json(const Gantry__ClusterModel *m)
 		const Gantry__PlacementRule *r = m->rules[i];
 		json_t *rule = json_object();
 		json_object_set_new(rule, "kind", json_string(rule_kind_to_string(r->kind)));
-		json_object_set_new(rule, "domains", strings_to_json(r->who, r->n_who));
+		json_object_set_new(rule, "domains", string_list_to_json(r->who, r->n_who));
 		if (r->n_hosts > 0)
-			json_object_set_new(rule, "hosts", strings_to_json(r->hosts, r->n_hosts));
+			json_object_set_new(rule, "hosts", string_list_to_json(r->hosts, r->n_hosts));
 		if (r->across[0] != '\0')
 			json_object_set_new(rule, "across", json_string(r->across));
 		if (r->soft)
@@ -155,7 +156,7 @@ static json_t *backup_plans_to_json(const Gantry__ClusterModel *m)
 		const Gantry__BackupPlan *p = m->plans[i];
 		_cleanup_free_ char *at = backup_times_to_string(p), *on = backup_weekdays_to_string(p),
 				    *keep = backup_retention_to_string(p->keep);
-		json_t *plan = json_pack("{s:o, s:s}", "domains", strings_to_json(p->who, p->n_who), "at", at);
+		json_t *plan = json_pack("{s:o, s:s}", "domains", string_list_to_json(p->who, p->n_who), "at", at);
 		if (*on)
 			json_object_set_new(plan, "on", json_string(on));
 		json_object_set_new(plan, "repository", json_string(p->repository));
@@ -165,14 +166,14 @@ static json_t *backup_plans_to_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-static json_t *objectives_to_json(const Gantry__ClusterModel *m)
+static json_t *recovery_objectives_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < m->n_objectives; i++) {
 		const Gantry__Objective *p = m->objectives[i];
 		_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
-				    *at = objective_times_to_string(p);
+				    *at = objective_test_times_to_string(p);
 		json_t *objective = json_pack("{s:s, s:s}", "rpo", rpo, "rto", rto);
 		if (p->n_at_minutes)
 			json_object_set_new(objective, "at", json_string(at));
@@ -188,12 +189,13 @@ static json_t *labels_to_json(char *const *labels, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		size_t key = strcspn(labels[i], "=");
 		_cleanup_free_ char *name = str_printf("%.*s", (int)key, labels[i]);
-		json_object_set_new(json, name, value_to_json(str_dup(labels[i] + key + (labels[i][key] == '='))));
+		json_object_set_new(json, name,
+				    number_or_string_to_json(str_dup(labels[i] + key + (labels[i][key] == '='))));
 	}
 	return json;
 }
 
-static json_t *fence_to_json(const Gantry__Host *h)
+static json_t *fence_devices_to_json(const Gantry__Host *h)
 {
 	json_t *list = json_array();
 
@@ -204,15 +206,16 @@ static json_t *fence_to_json(const Gantry__Host *h)
 		json_object_set_new(device, "level", json_integer(d->level));
 		for (size_t k = 0; k < d->n_params; k++)
 			json_object_set_new(params, d->params[k]->key,
-					    d->params[k]->secret ? json_string(CLUSTER_FILE_KEPT)
-								 : value_to_json(str_dup(d->params[k]->value)));
+					    d->params[k]->secret
+						    ? json_string(CLUSTER_FILE_KEPT)
+						    : number_or_string_to_json(str_dup(d->params[k]->value)));
 		json_object_set_new(device, "parameters", params);
 		json_array_append_new(list, device);
 	}
 	return list;
 }
 
-static void set_string_if_nonempty(json_t *json, const char *key, bool wanted, const char *text)
+static void set_json_string_if_nonempty(json_t *json, const char *key, bool wanted, const char *text)
 {
 	if (wanted)
 		json_object_set_new(json, key, json_string(text));
@@ -228,56 +231,58 @@ static json_t *notifications_to_json(const Gantry__ClusterModel *m)
 		json_t *target = json_object();
 
 		if (t->n_to)
-			json_object_set_new(target, "mail", strings_to_json(t->to, t->n_to));
-		set_string_if_nonempty(target, "server", t->n_to, t->server);
-		set_string_if_nonempty(target, "from", *t->from, t->from);
-		set_string_if_nonempty(target, "user", *t->user, t->user);
-		set_string_if_nonempty(target, "password", *t->user, CLUSTER_FILE_KEPT);
-		set_string_if_nonempty(target, "no-tls", t->no_tls, "yes");
-		set_string_if_nonempty(target, "url", !t->n_to, CLUSTER_FILE_KEPT);
-		set_string_if_nonempty(target, "signing-key", !t->n_to, CLUSTER_FILE_KEPT);
-		set_string_if_nonempty(target, "header", !t->n_to, CLUSTER_FILE_KEPT);
-		set_string_if_nonempty(target, "ca", *t->ca, t->ca);
-		set_string_if_nonempty(target, "for", true, t->errors_only ? "errors" : "all");
+			json_object_set_new(target, "mail", string_list_to_json(t->to, t->n_to));
+		set_json_string_if_nonempty(target, "server", t->n_to, t->server);
+		set_json_string_if_nonempty(target, "from", *t->from, t->from);
+		set_json_string_if_nonempty(target, "user", *t->user, t->user);
+		set_json_string_if_nonempty(target, "password", *t->user, CLUSTER_FILE_KEPT);
+		set_json_string_if_nonempty(target, "no-tls", t->no_tls, "yes");
+		set_json_string_if_nonempty(target, "url", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if_nonempty(target, "signing-key", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if_nonempty(target, "header", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if_nonempty(target, "ca", *t->ca, t->ca);
+		set_json_string_if_nonempty(target, "for", true, t->errors_only ? "errors" : "all");
 		json_object_set_new(json, t->name, target);
 	}
 	return json;
 }
 
-static json_t *hosts_to_json(const Gantry__ClusterModel *m)
+static json_t *export_hosts_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < m->n_hosts; i++) {
 		json_t *host = json_object();
 		json_object_set_new(host, "labels", labels_to_json(m->hosts[i]->labels, m->hosts[i]->n_labels));
-		json_object_set_new(host, "fence", fence_to_json(m->hosts[i]));
+		json_object_set_new(host, "fence", fence_devices_to_json(m->hosts[i]));
 		json_object_set_new(json, m->hosts[i]->name, host);
 	}
 	return json;
 }
 
-static json_t *policy_to_json(const Gantry__Domain *d)
+static json_t *ha_policy_to_json(const Gantry__Domain *d)
 {
-	Gantry__HaPolicy *policy = ha_policy_of(d);
+	Gantry__HaPolicy *policy = ha_policy_of_domain(d);
 	json_t *json = json_object();
 
-	for (size_t i = 0; ha_policy_key(i); i++)
-		json_object_set_new(json, ha_policy_key(i), value_to_json(ha_policy_get(policy, i)));
+	for (size_t i = 0; ha_policy_field_name(i); i++)
+		json_object_set_new(json, ha_policy_field_name(i),
+				    number_or_string_to_json(ha_policy_get_field(policy, i)));
 	gantry__ha_policy__free_unpacked(policy, NULL);
 	return json;
 }
 
 static json_t *replication_to_json(const Gantry__AsyncReplica *c)
 {
-	json_t *json = json_pack("{s:s, s:o}", "to", c->host, "every", value_to_json(units_format_seconds(c->every_s)));
+	json_t *json = json_pack("{s:s, s:o}", "to", c->host, "every",
+				 number_or_string_to_json(units_format_seconds(c->every_s)));
 
 	if (c->rpo_s)
-		json_object_set_new(json, "rpo", value_to_json(units_format_seconds(c->rpo_s)));
+		json_object_set_new(json, "rpo", number_or_string_to_json(units_format_seconds(c->rpo_s)));
 	return json;
 }
 
-static json_t *domains_to_json(const Gantry__ClusterModel *m)
+static json_t *export_domains_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -287,7 +292,7 @@ static json_t *domains_to_json(const Gantry__ClusterModel *m)
 		json_object_set_new(domain, "labels", labels_to_json(d->labels, d->n_labels));
 		/* Domains that were created with --no-ha do not use their policy. */
 		if (d->ha)
-			json_object_set_new(domain, "ha", policy_to_json(d));
+			json_object_set_new(domain, "ha", ha_policy_to_json(d));
 		if (d->replica)
 			json_object_set_new(domain, "replication", replication_to_json(d->replica));
 		json_object_set_new(json, d->spec->name, domain);
@@ -295,23 +300,23 @@ static json_t *domains_to_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-json_t *cluster_file_write(const Gantry__ClusterModel *m)
+json_t *cluster_file_from_model(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	json_object_set_new(json, "cluster", json_string(m->cluster_name));
 	json_object_set_new(json, "revision", json_integer((json_int_t)m->revision));
-	json_object_set_new(json, "settings", settings_to_json(m));
-	json_object_set_new(json, "pools", pools_to_json(m));
-	json_object_set_new(json, "networks", networks_to_json(m));
-	json_object_set_new(json, "devices", devices_of_cluster_to_json(m));
-	json_object_set_new(json, "firewall", firewall_to_json(m));
-	json_object_set_new(json, "rules", rules_to_json(m));
+	json_object_set_new(json, "settings", export_settings_to_json(m));
+	json_object_set_new(json, "pools", export_pools_to_json(m));
+	json_object_set_new(json, "networks", export_networks_to_json(m));
+	json_object_set_new(json, "devices", device_mappings_to_json(m));
+	json_object_set_new(json, "firewall", export_firewall_to_json(m));
+	json_object_set_new(json, "rules", placement_rules_to_json(m));
 	json_object_set_new(json, "repositories", repositories_to_json(m));
 	json_object_set_new(json, "backup-plans", backup_plans_to_json(m));
-	json_object_set_new(json, "objectives", objectives_to_json(m));
+	json_object_set_new(json, "objectives", recovery_objectives_to_json(m));
 	json_object_set_new(json, "notifications", notifications_to_json(m));
-	json_object_set_new(json, "hosts", hosts_to_json(m));
-	json_object_set_new(json, "domains", domains_to_json(m));
+	json_object_set_new(json, "hosts", export_hosts_to_json(m));
+	json_object_set_new(json, "domains", export_domains_to_json(m));
 	return json;
 }

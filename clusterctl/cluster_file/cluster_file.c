@@ -19,8 +19,8 @@
 
 /* ---- settings */
 
-static int read_setting(struct reading *r, Gantry__CmdClusterSet *body, const yaml_node_t *key, const char *name,
-			const yaml_node_t *value)
+static int read_yaml_cluster_setting(struct reading *r, Gantry__CmdClusterSet *body, const yaml_node_t *key,
+				     const char *name, const yaml_node_t *value)
 {
 	_cleanup_free_ char *text = NULL;
 	struct buf names = {0};
@@ -29,10 +29,10 @@ static int read_setting(struct reading *r, Gantry__CmdClusterSet *body, const ya
 	Gantry__SettingKey known = 1;
 	int rc;
 
-	for (; settings_name(known) && strcmp(settings_name(known), name) != 0; known++)
-		buf_printf(&names, "%s\n", settings_name(known));
-	if (!settings_name(known))
-		return file_refuse_unknown(r, key, "the cluster has no setting", name, &names);
+	for (; settings_key_name(known) && strcmp(settings_key_name(known), name) != 0; known++)
+		buf_printf(&names, "%s\n", settings_key_name(known));
+	if (!settings_key_name(known))
+		return file_refuse_unknown_name(r, key, "the cluster has no setting", name, &names);
 	buf_free(&names);
 	rc = file_read_comma_list(r, value, &text);
 	if (rc < 0)
@@ -49,20 +49,20 @@ static int read_setting(struct reading *r, Gantry__CmdClusterSet *body, const ya
 	return 0;
 }
 
-static int read_settings(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_cluster_settings(struct reading *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_setting(r, body, key, name, value);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
+		rc = read_yaml_cluster_setting(r, body, key, name, value);
 		if (rc < 0)
 			break;
 	}
 	if (rc == 0 && body->n_settings)
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(CLUSTER_SET), body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(CLUSTER_SET), body);
 	gantry__cmd_cluster_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -80,17 +80,17 @@ static int read_pool_target(struct reading *r, void *into, const yaml_node_t *va
 	struct pool_in_file *pool = into;
 
 	pool->at = value;
-	return file_read_text(r, value, &pool->target);
+	return file_read_yaml_string(r, value, &pool->target);
 }
 
 static int read_pool_shared(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return file_read_flag(r, value, &((struct pool_in_file *)into)->shared);
+	return file_read_yaml_bool(r, value, &((struct pool_in_file *)into)->shared);
 }
 
 static int read_pool_replicas(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return file_read_text(r, value, &((struct pool_in_file *)into)->replicas);
+	return file_read_yaml_string(r, value, &((struct pool_in_file *)into)->replicas);
 }
 
 static const struct file_section file_pool = {
@@ -111,7 +111,7 @@ static void plan_pool_removal(struct reading *r, const yaml_node_t *at, const Ga
 	Gantry__CmdPoolRemove body = GANTRY__CMD_POOL_REMOVE__INIT;
 
 	body.name = pool->name;
-	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(POOL_REMOVE), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(POOL_REMOVE), &body);
 }
 
 static void plan_pool_change(struct reading *r, const yaml_node_t *key, Gantry__Pool *pool)
@@ -131,15 +131,15 @@ static void plan_pool_change(struct reading *r, const yaml_node_t *key, Gantry__
 	if (was)
 		plan_pool_removal(r, key, was);
 	body.pool = pool;
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(POOL_ADD), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(POOL_ADD), &body);
 }
 
-static int read_pool(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_pool(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	struct pool_in_file file = {0};
 	struct err why = {0};
 	Gantry__Pool *pool;
-	int rc = file_read_section(r, value, &file_pool, &file);
+	int rc = file_read_yaml_section(r, value, &file_pool, &file);
 
 	if (rc < 0)
 		return rc;
@@ -148,7 +148,7 @@ static int read_pool(struct reading *r, const yaml_node_t *key, const char *name
 	pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 	pb_set_string(&pool->name, name);
 	if (pool_kind_parse(file.target, file.shared, pool, &why) < 0 ||
-	    (file.replicas && pool_kind_parse_replicas(file.replicas, pool, &why) < 0))
+	    (file.replicas && pool_kind_parse_replica_count(file.replicas, pool, &why) < 0))
 		rc = yaml_tree_fail_at(&r->tree, file.at, r->err, "%s", why.text);
 	else
 		plan_pool_change(r, key, pool);
@@ -156,20 +156,20 @@ static int read_pool(struct reading *r, const yaml_node_t *key, const char *name
 	return rc;
 }
 
-static int read_pools(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_pools(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_pool(r, key, name, value);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
+		rc = read_yaml_pool(r, key, name, value);
 		if (rc < 0)
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_pools; i++) {
 		const Gantry__Pool *pool = r->now->pools[i];
-		if (file_has_key(r, node, pool->name))
+		if (file_has_yaml_key(r, node, pool->name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("pool %s", pool->name),
 					   pool_to_string(pool), NULL);
@@ -185,10 +185,10 @@ static void plan_network_removal(struct reading *r, const yaml_node_t *at, const
 	Gantry__CmdNetworkRemove body = GANTRY__CMD_NETWORK_REMOVE__INIT;
 
 	body.name = network->name;
-	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(NETWORK_REMOVE), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(NETWORK_REMOVE), &body);
 }
 
-static int read_network(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_network(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	Gantry__CmdNetworkAdd body = GANTRY__CMD_NETWORK_ADD__INIT;
 	Gantry__Network *network = PB_NEW(Gantry__Network, gantry__network__init);
@@ -196,7 +196,7 @@ static int read_network(struct reading *r, const yaml_node_t *key, const char *n
 	char *now = NULL, *before = NULL;
 	const char *kind;
 	struct err why;
-	int rc = file_read_text(r, value, &kind);
+	int rc = file_read_yaml_string(r, value, &kind);
 
 	if (rc == 0 && network_kind_parse(kind, network, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "network '%.60s': %s", name, why.text);
@@ -215,7 +215,7 @@ static int read_network(struct reading *r, const yaml_node_t *key, const char *n
 		before = now = NULL;
 		if (was)
 			plan_network_removal(r, key, was);
-		cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(NETWORK_ADD), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(NETWORK_ADD), &body);
 	}
 	free(before);
 	free(now);
@@ -223,20 +223,20 @@ static int read_network(struct reading *r, const yaml_node_t *key, const char *n
 	return rc;
 }
 
-static int read_networks(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_networks(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_network(r, key, name, value);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
+		rc = read_yaml_network(r, key, name, value);
 		if (rc < 0)
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_networks; i++) {
 		const Gantry__Network *network = r->now->networks[i];
-		if (file_has_key(r, node, network->name))
+		if (file_has_yaml_key(r, node, network->name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("network %s", network->name),
 					   network_kind_to_string(network), NULL);
@@ -247,42 +247,42 @@ static int read_networks(struct reading *r, void *into, const yaml_node_t *node)
 
 /* ---- rules */
 
-static int read_rule_kind(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_kind(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	struct err why = {0};
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && rule_kind_parse(text, &rule->kind, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
-static int read_rule_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_domains(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Domain *ignored;
-	int rc = file_read_string_list(r, value, &rule->who, &rule->n_who);
+	int rc = file_read_yaml_string_list(r, value, &rule->who, &rule->n_who);
 
 	for (size_t i = 0; rc == 0 && i < rule->n_who; i++) {
 		const yaml_node_t *at = value;
-		yaml_tree_item(&r->tree, value, i, &at);
+		yaml_tree_list_item(&r->tree, value, i, &at);
 		if (rule->who[i][0] != '@')
 			rc = file_find_domain(r, at, rule->who[i], &ignored);
 	}
 	return rc;
 }
 
-static int read_rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Host *ignored;
-	int rc = file_read_string_list(r, value, &rule->hosts, &rule->n_hosts);
+	int rc = file_read_yaml_string_list(r, value, &rule->hosts, &rule->n_hosts);
 
 	for (size_t i = 0; rc == 0 && i < rule->n_hosts; i++) {
 		const yaml_node_t *at = value;
-		yaml_tree_item(&r->tree, value, i, &at);
+		yaml_tree_list_item(&r->tree, value, i, &at);
 		rc = file_find_host(r, at, rule->hosts[i], &ignored);
 	}
 	return rc;
@@ -291,30 +291,30 @@ static int read_rule_hosts(struct reading *r, void *into, const yaml_node_t *val
 static int read_rule_spread_label(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0)
 		pb_set_string(&((Gantry__PlacementRule *)into)->across, text);
 	return rc;
 }
 
-static int read_rule_soft(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_soft(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool soft = false;
-	int rc = file_read_flag(r, value, &soft);
+	int rc = file_read_yaml_bool(r, value, &soft);
 
 	((Gantry__PlacementRule *)into)->soft = soft;
 	return rc;
 }
 
 static const struct file_section file_rule = {"a rule",
-					      {{"kind", read_rule_kind},
-					       {"domains", read_rule_domains},
-					       {"hosts", read_rule_hosts},
+					      {{"kind", read_placement_rule_kind},
+					       {"domains", read_placement_rule_domains},
+					       {"hosts", read_placement_rule_hosts},
 					       {"across", read_rule_spread_label},
-					       {"soft", read_rule_soft}}};
+					       {"soft", read_placement_rule_soft}}};
 
-static char *rule_to_string(const Gantry__PlacementRule *rule)
+static char *placement_rule_to_string(const Gantry__PlacementRule *rule)
 {
 	_cleanup_free_ char *who = strings_join(rule->who, rule->n_who),
 			    *hosts = strings_join(rule->hosts, rule->n_hosts);
@@ -323,15 +323,15 @@ static char *rule_to_string(const Gantry__PlacementRule *rule)
 			  rule->across[0] ? " across " : "", rule->across, rule->soft ? " (soft)" : "");
 }
 
-static void plan_rule_removal(struct reading *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
+static void plan_placement_rule_removal(struct reading *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
 {
 	Gantry__CmdRuleDelete body = GANTRY__CMD_RULE_DELETE__INIT;
 
 	body.name = rule->name;
-	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(RULE_DELETE), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(RULE_DELETE), &body);
 }
 
-static void compare_rule(struct reading *r, const yaml_node_t *key, Gantry__PlacementRule *rule)
+static void plan_placement_rule_change(struct reading *r, const yaml_node_t *key, Gantry__PlacementRule *rule)
 {
 	Gantry__CmdRuleAdd body = GANTRY__CMD_RULE_ADD__INIT;
 	const Gantry__PlacementRule *was = NULL;
@@ -342,39 +342,39 @@ static void compare_rule(struct reading *r, const yaml_node_t *key, Gantry__Plac
 	if (was && pb_equal(was, rule))
 		return;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule %s", rule->name),
-				   was ? rule_to_string(was) : NULL, rule_to_string(rule));
+				   was ? placement_rule_to_string(was) : NULL, placement_rule_to_string(rule));
 	if (was)
-		plan_rule_removal(r, key, was);
+		plan_placement_rule_removal(r, key, was);
 	body.rule = rule;
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(RULE_ADD), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(RULE_ADD), &body);
 }
 
-static int read_rules(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_placement_rules(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		Gantry__PlacementRule *rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
 		pb_set_string(&rule->name, name);
-		rc = file_read_section(r, value, &file_rule, rule);
+		rc = file_read_yaml_section(r, value, &file_rule, rule);
 		if (rc == 0 && rule->kind == GANTRY__RULE_KIND__RULE_NONE)
 			rc = yaml_tree_fail_at(&r->tree, key, r->err,
 					       "rule '%.60s' needs a kind: apart, together, hosts or not-hosts", name);
 		if (rc == 0)
-			compare_rule(r, key, rule);
+			plan_placement_rule_change(r, key, rule);
 		gantry__placement_rule__free_unpacked(rule, NULL);
 		if (rc < 0)
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_rules; i++) {
 		const Gantry__PlacementRule *rule = r->now->rules[i];
-		if (file_has_key(r, node, rule->name))
+		if (file_has_yaml_key(r, node, rule->name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("rule %s", rule->name),
-					   rule_to_string(rule), NULL);
-		plan_rule_removal(r, node, rule);
+					   placement_rule_to_string(rule), NULL);
+		plan_placement_rule_removal(r, node, rule);
 	}
 	return rc;
 }
@@ -386,10 +386,10 @@ struct head {
 	uint64_t revision;
 };
 
-static int read_cluster(struct reading *r, void *into, const yaml_node_t *value)
+static int check_yaml_cluster_name(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *name;
-	int rc = file_read_text(r, value, &name);
+	int rc = file_read_yaml_string(r, value, &name);
 
 	if (rc == 0 && strcmp(name, r->now->cluster_name) != 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err,
@@ -399,38 +399,38 @@ static int read_cluster(struct reading *r, void *into, const yaml_node_t *value)
 	return rc;
 }
 
-static int read_revision(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_cluster_revision(struct reading *r, void *into, const yaml_node_t *value)
 {
 	struct head *head = into;
 	struct err why = {0};
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	head->revision_at = value;
-	r->plan->revision_line = file_node_position(value).line;
+	r->plan->revision_line = file_yaml_node_position(value).line;
 	if (rc == 0 && units_parse_number("revision", text, 0, UINT64_MAX, &head->revision, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
 static const struct file_section file_whole = {"the file",
-					       {{"cluster", read_cluster},
-						{"revision", read_revision},
-						{"settings", read_settings},
-						{"pools", read_pools},
-						{"networks", read_networks},
-						{"devices", file_read_devices},
+					       {{"cluster", check_yaml_cluster_name},
+						{"revision", read_yaml_cluster_revision},
+						{"settings", read_yaml_cluster_settings},
+						{"pools", read_yaml_pools},
+						{"networks", read_yaml_networks},
+						{"devices", file_read_device_mappings},
 						{"firewall", file_read_firewall},
-						{"rules", read_rules},
+						{"rules", read_yaml_placement_rules},
 						{"repositories", file_read_repositories},
 						{"backup-plans", file_read_backup_plans},
-						{"objectives", file_read_objectives},
+						{"objectives", file_read_recovery_objectives},
 						{"notifications", file_read_notifications},
 						{"hosts", file_read_hosts},
 						{"domains", file_read_domains}}};
 
 /* A file that changes nothing is never outdated: it may have been applied before. */
-static void check_revision(struct reading *r, const struct head *head)
+static void check_cluster_file_revision(struct reading *r, const struct head *head)
 {
 	if (!head->revision_at || r->plan->n_lines == 0 || head->revision == r->now->revision)
 		return;
@@ -442,8 +442,8 @@ static void check_revision(struct reading *r, const struct head *head)
 	r->plan->late.status = STATUS(CONSTRAINT);
 }
 
-int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterModel *now, struct cluster_plan *ret,
-		      struct err *err)
+int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__ClusterModel *now,
+			      struct cluster_plan *ret, struct err *err)
 {
 	struct reading r = {.file = file, .now = now, .plan = ret, .err = err};
 	struct head head = {0};
@@ -453,10 +453,10 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 		return rc;
 	cluster_plan_begin(ret, now->revision);
 	if (yaml_tree_root(&r.tree))
-		rc = file_read_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
+		rc = file_read_yaml_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
 	if (rc == 0) {
-		cluster_plan_sort(ret);
-		check_revision(&r, &head);
+		cluster_plan_sort_changes(ret);
+		check_cluster_file_revision(&r, &head);
 	}
 	yaml_tree_free(&r.tree);
 	if (rc < 0)
@@ -464,7 +464,7 @@ int cluster_file_read(const struct cluster_file *file, const Gantry__ClusterMode
 	return rc;
 }
 
-const char *cluster_file_key(size_t i)
+const char *cluster_file_key_by_index(size_t i)
 {
 	static const struct file_section *const all[] = {
 		&file_whole,	   &file_pool, &file_rule,   &file_repository, &file_plan,   &file_objective,

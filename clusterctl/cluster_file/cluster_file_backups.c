@@ -14,22 +14,22 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_string_field(struct reading *r, const yaml_node_t *value, char **field)
+static int read_yaml_string_field(struct reading *r, const yaml_node_t *value, char **field)
 {
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0)
 		pb_set_string(field, text);
 	return rc;
 }
 
-static int read_seconds(struct reading *r, const yaml_node_t *value, const char *key, uint64_t min, uint64_t max,
-			uint64_t *ret)
+static int read_yaml_seconds(struct reading *r, const yaml_node_t *value, const char *key, uint64_t min, uint64_t max,
+			     uint64_t *ret)
 {
 	struct err why = {0};
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && units_parse_seconds(key, text, min, max, ret, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
@@ -46,23 +46,23 @@ struct repository_in_file {
 
 static int read_repository_url(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_string_field(r, value, &((struct repository_in_file *)into)->is->url);
+	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->url);
 }
 
 static int read_repository_region(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_string_field(r, value, &((struct repository_in_file *)into)->is->region);
+	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->region);
 }
 
 static int read_repository_access_key(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_string_field(r, value, &((struct repository_in_file *)into)->is->access_key);
+	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->access_key);
 }
 
-static int read_repository_http(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_http_flag(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool http = false;
-	int rc = file_read_flag(r, value, &http);
+	int rc = file_read_yaml_bool(r, value, &http);
 
 	((struct repository_in_file *)into)->is->http = http;
 	return rc;
@@ -72,7 +72,7 @@ static int read_repository_lock_days(struct reading *r, void *into, const yaml_n
 {
 	const char *text;
 	uint64_t days = 0;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0)
 		rc = units_parse_number("lock-days", text, 0, LIMIT_LOCK_DAYS, &days, r->err);
@@ -84,34 +84,34 @@ static int read_repository_secret_key(struct reading *r, void *into, const yaml_
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *secret = NULL;
-	int rc = file_read_secret(r, value, f->what, "secret-key",
-				  f->was && *f->was->secret_key ? f->was->secret_key : NULL, &secret);
+	int rc = file_read_yaml_secret(r, value, f->what, "secret-key",
+				       f->was && *f->was->secret_key ? f->was->secret_key : NULL, &secret);
 
 	if (rc == 0)
 		pb_set_string(&f->is->secret_key, secret);
 	return rc;
 }
 
-static int read_repository_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_encryption_key(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *digits = NULL;
 	const char *how;
-	int rc = file_read_text(r, value, &how);
+	int rc = file_read_yaml_string(r, value, &how);
 
 	if (rc == 0 && f->was && strcmp(how, CLUSTER_FILE_KEPT) == 0) {
 		pb_set_bytes(&f->is->key, f->was->key.data, f->was->key.len);
 		return 0;
 	}
 	if (rc == 0)
-		rc = file_read_secret(r, value, f->what, "key", NULL, &digits);
+		rc = file_read_yaml_secret(r, value, f->what, "key", NULL, &digits);
 	if (rc == 0 && (pb_set_hex(&f->is->key, digits) < 0 || f->is->key.len != REPOSITORY_KEY_BYTES))
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "the key of %s must have %d hexadecimal digits",
 				       f->what, 2 * REPOSITORY_KEY_BYTES);
 	return rc;
 }
 
-static Gantry__RepositorySync *ensure_sync_config(void *into)
+static Gantry__RepositorySync *ensure_repo_sync_config(void *into)
 {
 	Gantry__Repository *is = ((struct repository_in_file *)into)->is;
 
@@ -120,17 +120,17 @@ static Gantry__RepositorySync *ensure_sync_config(void *into)
 	return is->sync;
 }
 
-static int read_sync_target(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_sync_target(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_string_field(r, value, &ensure_sync_config(into)->into);
+	return read_yaml_string_field(r, value, &ensure_repo_sync_config(into)->into);
 }
 
-static int read_sync_interval(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_sync_interval(struct reading *r, void *into, const yaml_node_t *value)
 {
 	uint64_t every_s = 0;
-	int rc = read_seconds(r, value, "sync-every", REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s);
+	int rc = read_yaml_seconds(r, value, "sync-every", REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s);
 
-	ensure_sync_config(into)->every_s = (uint32_t)every_s;
+	ensure_repo_sync_config(into)->every_s = (uint32_t)every_s;
 	return rc;
 }
 
@@ -139,11 +139,11 @@ const struct file_section file_repository = {"a repository",
 					      {"region", read_repository_region},
 					      {"access-key", read_repository_access_key},
 					      {"secret-key", read_repository_secret_key},
-					      {"http", read_repository_http},
+					      {"http", read_repository_http_flag},
 					      {"lock-days", read_repository_lock_days},
-					      {"sync-to", read_sync_target},
-					      {"sync-every", read_sync_interval},
-					      {"key", read_repository_key}}};
+					      {"sync-to", read_repo_sync_target},
+					      {"sync-every", read_repo_sync_interval},
+					      {"key", read_repo_encryption_key}}};
 
 static char *repository_to_string(const Gantry__Repository *r)
 {
@@ -155,14 +155,14 @@ static char *repository_to_string(const Gantry__Repository *r)
 			  r->sync ? every : "");
 }
 
-static void plan_sync_change(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
+static void plan_repo_sync_change(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
 {
 	Gantry__CmdRepositorySyncSet body = GANTRY__CMD_REPOSITORY_SYNC_SET__INIT;
 
 	body.name = name;
 	body.into = into;
 	body.every_s = every_s;
-	cluster_plan_add_change(r->plan, file_node_position(at), CHANGE(REPOSITORY_SYNC_SET), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(REPOSITORY_SYNC_SET), &body);
 }
 
 static void plan_repository_change(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
@@ -182,15 +182,15 @@ static void plan_repository_change(struct reading *r, const yaml_node_t *key, co
 	body.repository = &itself;
 	body.change = f->was != NULL;
 	if (!f->was || !pb_equal(f->was, &itself))
-		cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(REPOSITORY_ADD), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(REPOSITORY_ADD), &body);
 	if (was && (!is || strcmp(was->into, is->into) != 0))
-		plan_sync_change(r, key, f->is->name, was->into, 0);
+		plan_repo_sync_change(r, key, f->is->name, was->into, 0);
 	if (is && (!was || !pb_equal(was, is)))
-		plan_sync_change(r, key, f->is->name, is->into, is->every_s);
+		plan_repo_sync_change(r, key, f->is->name, is->into, is->every_s);
 }
 
 /* Keeps what the cluster knows about syncs to the same place. */
-static int check_sync(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
+static int check_repo_sync_config(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
 {
 	Gantry__RepositorySync *is = f->is->sync;
 	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL;
@@ -206,7 +206,7 @@ static int check_sync(struct reading *r, const yaml_node_t *key, const struct re
 	return 0;
 }
 
-static int read_repository(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_repository(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	_cleanup_free_ char *what = str_printf("repository %s", name);
 	struct repository_in_file f = {.what = what, .is = PB_NEW(Gantry__Repository, gantry__repository__init)};
@@ -220,13 +220,13 @@ static int read_repository(struct reading *r, const yaml_node_t *key, const char
 	pb_set_string(&f.is->id, f.was ? f.was->id : NULL);
 	f.is->last_gc_ms = f.was ? f.was->last_gc_ms : 0;
 	f.is->lock_days = f.was ? f.was->lock_days : 0;
-	rc = file_read_section(r, value, &file_repository, &f);
+	rc = file_read_yaml_section(r, value, &file_repository, &f);
 	if (rc == 0 && !f.is->key.len)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s needs a key: kept, ask or file:/PATH", what);
-	if (rc == 0 && repository_check(f.is, &why) < 0)
+	if (rc == 0 && repository_check_config(f.is, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0)
-		rc = check_sync(r, key, &f);
+		rc = check_repo_sync_config(r, key, &f);
 	if (rc == 0 && (!f.was || !pb_equal(f.was, f.is)))
 		plan_repository_change(r, key, &f);
 	gantry__repository__free_unpacked(f.is, NULL);
@@ -239,8 +239,8 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_repository(r, key, name, value);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
+		rc = read_yaml_repository(r, key, name, value);
 		if (rc < 0)
 			return rc;
 	}
@@ -248,37 +248,37 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 		Gantry__CmdRepositoryRemove body = GANTRY__CMD_REPOSITORY_REMOVE__INIT;
 		const Gantry__Repository *was = r->now->repositories[i];
 
-		if (file_has_key(r, node, was->name))
+		if (file_has_yaml_key(r, node, was->name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("repository %s", was->name),
 					   repository_to_string(was), NULL);
 		/* First, because the other one may be removed, too. */
 		if (was->sync)
-			plan_sync_change(r, node, was->name, was->sync->into, 0);
+			plan_repo_sync_change(r, node, was->name, was->sync->into, 0);
 		body.name = was->name;
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPOSITORY_REMOVE), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPOSITORY_REMOVE), &body);
 	}
 	return rc;
 }
 
 /* ---- plans */
 
-static int read_plan_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_domains(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return file_read_string_list(r, value, &plan->who, &plan->n_who);
+	return file_read_yaml_string_list(r, value, &plan->who, &plan->n_who);
 }
 
-static int read_plan_repository(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_repository(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_string_field(r, value, &((Gantry__BackupPlan *)into)->repository);
+	return read_yaml_string_field(r, value, &((Gantry__BackupPlan *)into)->repository);
 }
 
 /* Reads words such as "02:00,14:00" with a function of lib/cluster/backup_plan.h. */
-static int read_numbers(struct reading *r, const yaml_node_t *value,
-			int (*parse)(const char *text, uint32_t **ret, size_t *ret_n, struct err *err),
-			uint32_t **numbers, size_t *n)
+static int read_schedule_numbers(struct reading *r, const yaml_node_t *value,
+				 int (*parse)(const char *text, uint32_t **ret, size_t *ret_n, struct err *err),
+				 uint32_t **numbers, size_t *n)
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
@@ -289,21 +289,21 @@ static int read_numbers(struct reading *r, const yaml_node_t *value,
 	return rc;
 }
 
-static int read_plan_times(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_times(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return read_numbers(r, value, backup_times_parse, &plan->at_minutes, &plan->n_at_minutes);
+	return read_schedule_numbers(r, value, backup_times_parse, &plan->at_minutes, &plan->n_at_minutes);
 }
 
-static int read_plan_weekdays(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_weekdays(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return read_numbers(r, value, backup_weekdays_parse, &plan->weekdays, &plan->n_weekdays);
+	return read_schedule_numbers(r, value, backup_weekdays_parse, &plan->weekdays, &plan->n_weekdays);
 }
 
-static int read_plan_retention(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_retention(struct reading *r, void *into, const yaml_node_t *value)
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
@@ -316,13 +316,13 @@ static int read_plan_retention(struct reading *r, void *into, const yaml_node_t 
 }
 
 const struct file_section file_plan = {"a backup plan",
-				       {{"domains", read_plan_domains},
-					{"at", read_plan_times},
-					{"on", read_plan_weekdays},
-					{"repository", read_plan_repository},
-					{"keep", read_plan_retention}}};
+				       {{"domains", read_backup_plan_domains},
+					{"at", read_backup_plan_times},
+					{"on", read_backup_plan_weekdays},
+					{"repository", read_backup_plan_repository},
+					{"keep", read_backup_plan_retention}}};
 
-static char *plan_to_string(const Gantry__BackupPlan *plan)
+static char *backup_plan_to_string(const Gantry__BackupPlan *plan)
 {
 	_cleanup_free_ char *who = strings_join(plan->who, plan->n_who), *when = backup_schedule_to_string(plan),
 			    *keep = backup_retention_to_string(plan->keep);
@@ -330,13 +330,13 @@ static char *plan_to_string(const Gantry__BackupPlan *plan)
 	return str_printf("%s at %s to %s, keeps %s", who, when, plan->repository, keep);
 }
 
-static int read_backup_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPlan *plan,
-			    const yaml_node_t *value)
+static int read_yaml_backup_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPlan *plan,
+				 const yaml_node_t *value)
 {
 	Gantry__CmdBackupPlanSet body = GANTRY__CMD_BACKUP_PLAN_SET__INIT;
 	const Gantry__BackupPlan *was = NULL;
 	struct err why = {0};
-	int rc = file_read_section(r, value, &file_plan, plan);
+	int rc = file_read_yaml_section(r, value, &file_plan, plan);
 
 	if (rc == 0 && !*plan->repository)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "backup plan '%.60s' needs a repository", plan->name);
@@ -351,9 +351,9 @@ static int read_backup_plan(struct reading *r, const yaml_node_t *key, Gantry__B
 	if (was && pb_equal(was, plan))
 		return 0;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("backup plan %s", plan->name),
-				   was ? plan_to_string(was) : NULL, plan_to_string(plan));
+				   was ? backup_plan_to_string(was) : NULL, backup_plan_to_string(plan));
 	body.plan = plan;
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(BACKUP_PLAN_SET), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(BACKUP_PLAN_SET), &body);
 	return 0;
 }
 
@@ -363,11 +363,11 @@ int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *nod
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		Gantry__BackupPlan *plan = PB_NEW(Gantry__BackupPlan, gantry__backup_plan__init);
 
 		pb_set_string(&plan->name, name);
-		rc = read_backup_plan(r, key, plan, value);
+		rc = read_yaml_backup_plan(r, key, plan, value);
 		gantry__backup_plan__free_unpacked(plan, NULL);
 		if (rc < 0)
 			return rc;
@@ -376,12 +376,12 @@ int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *nod
 		Gantry__CmdBackupPlanDelete body = GANTRY__CMD_BACKUP_PLAN_DELETE__INIT;
 		const Gantry__BackupPlan *was = r->now->plans[i];
 
-		if (file_has_key(r, node, was->name))
+		if (file_has_yaml_key(r, node, was->name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("backup plan %s", was->name),
-					   plan_to_string(was), NULL);
+					   backup_plan_to_string(was), NULL);
 		body.name = was->name;
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(BACKUP_PLAN_DELETE), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(BACKUP_PLAN_DELETE), &body);
 	}
 	return rc;
 }
@@ -390,45 +390,47 @@ int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *nod
 
 static int read_objective_rpo(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_seconds(r, value, "rpo", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rpo_s);
+	return read_yaml_seconds(r, value, "rpo", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX,
+				 &((Gantry__Objective *)into)->rpo_s);
 }
 
 static int read_objective_rto(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_seconds(r, value, "rto", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX, &((Gantry__Objective *)into)->rto_s);
+	return read_yaml_seconds(r, value, "rto", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX,
+				 &((Gantry__Objective *)into)->rto_s);
 }
 
 static int read_restore_test_times(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__Objective *objective = into;
 
-	return read_numbers(r, value, backup_times_parse, &objective->at_minutes, &objective->n_at_minutes);
+	return read_schedule_numbers(r, value, backup_times_parse, &objective->at_minutes, &objective->n_at_minutes);
 }
 
 const struct file_section file_objective = {
 	"a recovery objective",
 	{{"rpo", read_objective_rpo}, {"rto", read_objective_rto}, {"at", read_restore_test_times}}};
 
-static char *objective_to_string(const Gantry__Objective *p)
+static char *recovery_objective_to_string(const Gantry__Objective *p)
 {
 	_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
-			    *at = objective_times_to_string(p);
+			    *at = objective_test_times_to_string(p);
 
 	return str_printf("RPO %s, RTO %s, tested at %s", rpo, rto, at);
 }
 
-static int read_objective(struct reading *r, const yaml_node_t *key, Gantry__Objective *objective,
-			  const yaml_node_t *value)
+static int read_yaml_recovery_objective(struct reading *r, const yaml_node_t *key, Gantry__Objective *objective,
+					const yaml_node_t *value)
 {
 	Gantry__CmdObjectiveSet body = GANTRY__CMD_OBJECTIVE_SET__INIT;
 	const Gantry__Objective *was = NULL;
 	struct err why = {0};
-	int rc = file_read_section(r, value, &file_objective, objective);
+	int rc = file_read_yaml_section(r, value, &file_objective, objective);
 
 	if (rc == 0 && (!objective->rpo_s || !objective->rto_s))
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "objective '%.60s' needs two times: rpo and rto",
 				       objective->who);
-	if (rc == 0 && objective_check(objective, &why) < 0)
+	if (rc == 0 && objective_validate_rpo_rto(objective, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "objective '%.60s': %s", objective->who, why.text);
 	if (rc < 0)
 		return rc;
@@ -439,23 +441,24 @@ static int read_objective(struct reading *r, const yaml_node_t *key, Gantry__Obj
 	if (was && pb_equal(was, objective))
 		return 0;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("objective %s", objective->who),
-				   was ? objective_to_string(was) : NULL, objective_to_string(objective));
+				   was ? recovery_objective_to_string(was) : NULL,
+				   recovery_objective_to_string(objective));
 	body.objective = objective;
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(OBJECTIVE_SET), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(OBJECTIVE_SET), &body);
 	return 0;
 }
 
-int file_read_objectives(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_recovery_objectives(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *who;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &who, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &who, &key, &value)) > 0; i++) {
 		Gantry__Objective *objective = PB_NEW(Gantry__Objective, gantry__objective__init);
 
 		pb_set_string(&objective->who, who);
-		rc = read_objective(r, key, objective, value);
+		rc = read_yaml_recovery_objective(r, key, objective, value);
 		gantry__objective__free_unpacked(objective, NULL);
 		if (rc < 0)
 			return rc;
@@ -464,12 +467,12 @@ int file_read_objectives(struct reading *r, void *into, const yaml_node_t *node)
 		Gantry__CmdObjectiveDelete body = GANTRY__CMD_OBJECTIVE_DELETE__INIT;
 		const Gantry__Objective *was = r->now->objectives[i];
 
-		if (file_has_key(r, node, was->who))
+		if (file_has_yaml_key(r, node, was->who))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("objective %s", was->who),
-					   objective_to_string(was), NULL);
+					   recovery_objective_to_string(was), NULL);
 		body.who = was->who;
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(OBJECTIVE_DELETE), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(OBJECTIVE_DELETE), &body);
 	}
 	return rc;
 }

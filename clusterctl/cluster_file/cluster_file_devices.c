@@ -14,7 +14,7 @@ static int read_device_mapping(struct reading *r, const yaml_node_t *key, const 
 	struct device_match match;
 	struct err why = {0};
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc < 0 || (was && !strcmp(was->match, text)))
 		return rc;
@@ -26,28 +26,28 @@ static int read_device_mapping(struct reading *r, const yaml_node_t *key, const 
 	body.change = was != NULL;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("device %s", name),
 				   was ? str_dup(was->match) : NULL, str_dup(text));
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(DEVICE_ADD), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(DEVICE_ADD), &body);
 	return 0;
 }
 
-int file_read_devices(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_device_mappings(struct reading *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++)
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++)
 		if ((rc = read_device_mapping(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_devices; i++) {
 		Gantry__CmdDeviceRemove body = GANTRY__CMD_DEVICE_REMOVE__INIT;
 
 		body.name = r->now->devices[i]->name;
-		if (file_has_key(r, node, body.name))
+		if (file_has_yaml_key(r, node, body.name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("device %s", body.name),
 					   str_dup(r->now->devices[i]->match), NULL);
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(DEVICE_REMOVE), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(DEVICE_REMOVE), &body);
 	}
 	return rc;
 }

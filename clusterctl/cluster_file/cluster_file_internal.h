@@ -36,7 +36,7 @@ int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
 int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
 
 /* ---- cluster_file_devices.c */
-int file_read_devices(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_device_mappings(struct reading *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_firewall.c */
 int file_read_firewall(struct reading *r, void *into, const yaml_node_t *value);
@@ -47,30 +47,30 @@ int file_read_notifications(struct reading *r, void *into, const yaml_node_t *va
 /* ---- cluster_file_backups.c */
 int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);
 int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_objectives(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_recovery_objectives(struct reading *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_values.c */
-struct cluster_plan_place file_node_position(const yaml_node_t *at);
+struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
-int file_read_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into);
+int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into);
 /* Returns the i-th KEY: VALUE of a section whose keys are names, or 0 after the last one. Refuses duplicates and keys
  * that are not a string. */
-int file_next_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
-		  const yaml_node_t **ret_key, const yaml_node_t **ret_value);
+int file_next_yaml_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
+		       const yaml_node_t **ret_key, const yaml_node_t **ret_value);
 /* Returns whether the section has this name. */
-bool file_has_key(struct reading *r, const yaml_node_t *node, const char *name);
-int file_refuse_unknown(struct reading *r, const yaml_node_t *at, const char *what, const char *name,
-			struct buf *names);
-int file_read_text(struct reading *r, const yaml_node_t *value, const char **ret);
-int file_read_flag(struct reading *r, const yaml_node_t *value, bool *ret);
+bool file_has_yaml_key(struct reading *r, const yaml_node_t *node, const char *name);
+int file_refuse_unknown_name(struct reading *r, const yaml_node_t *at, const char *what, const char *name,
+			     struct buf *names);
+int file_read_yaml_string(struct reading *r, const yaml_node_t *value, const char **ret);
+int file_read_yaml_bool(struct reading *r, const yaml_node_t *value, bool *ret);
 /* Appends the strings of a list, or a single string. */
-int file_read_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n);
+int file_read_yaml_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n);
 /* The same as one text, with commas between them. Owner of *ret: caller. */
 int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret);
 /* Gets the password `key` of an object, which the file refers to with kept, ask or file:/PATH. of: "host a, fence_x".
  * now: the current one, or NULL. Owner of *ret: caller. */
-int file_read_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
-		     char **ret);
+int file_read_yaml_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
+			  char **ret);
 /* Returns an object by its name. Refuses unknown names. */
 int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Domain **ret);
 int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Host **ret);

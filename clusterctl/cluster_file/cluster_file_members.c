@@ -23,8 +23,8 @@ struct member {
 
 /* ---- labels */
 
-static void set_label(struct reading *r, const struct member *m, Gantry__CmdLabelSet *body, const char *key,
-		      const char *from, const char *to)
+static void append_label_change(struct reading *r, const struct member *m, Gantry__CmdLabelSet *body, const char *key,
+				const char *from, const char *to)
 {
 	_cleanup_free_ char *label = str_printf("%s=%s", key, to ? to : "");
 
@@ -39,7 +39,8 @@ static void set_label(struct reading *r, const struct member *m, Gantry__CmdLabe
 				   to ? str_dup(to) : NULL);
 }
 
-static int compare_labels(struct reading *r, const struct member *m, const yaml_node_t *node, Gantry__CmdLabelSet *body)
+static int diff_yaml_labels(struct reading *r, const struct member *m, const yaml_node_t *node,
+			    Gantry__CmdLabelSet *body)
 {
 	char *const *was = m->host ? m->host->labels : m->domain->labels;
 	size_t n_was = m->host ? m->host->n_labels : m->domain->n_labels, n = 0;
@@ -48,8 +49,8 @@ static int compare_labels(struct reading *r, const struct member *m, const yaml_
 	char **named = NULL;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &key, &at, &value)) > 0; i++) {
-		rc = file_read_text(r, value, &text);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &key, &at, &value)) > 0; i++) {
+		rc = file_read_yaml_string(r, value, &text);
 		if (rc == 0 && (text[0] == '\0' || strchr(key, '=')))
 			rc = yaml_tree_fail_at(&r->tree, at, r->err,
 					       "label '%.60s' needs a value, and a name without '='", key);
@@ -57,12 +58,12 @@ static int compare_labels(struct reading *r, const struct member *m, const yaml_
 			break;
 		_cleanup_free_ char *label = str_printf("%s=", key);
 		pb_string_append(&named, &n, label);
-		set_label(r, m, body, key, key_value_find(was, n_was, key), text);
+		append_label_change(r, m, body, key, key_value_find(was, n_was, key), text);
 	}
 	for (size_t i = 0; rc == 0 && i < n_was; i++) {
 		_cleanup_free_ char *name = str_printf("%.*s", (int)strcspn(was[i], "="), was[i]);
 		if (!key_value_find(named, n, name))
-			set_label(r, m, body, name, key_value_find(was, n_was, name), NULL);
+			append_label_change(r, m, body, name, key_value_find(was, n_was, name), NULL);
 	}
 	for (size_t i = 0; i < n; i++)
 		free(named[i]);
@@ -70,18 +71,18 @@ static int compare_labels(struct reading *r, const struct member *m, const yaml_
 	return rc;
 }
 
-static int read_labels(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_labels(struct reading *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdLabelSet *body = PB_NEW(Gantry__CmdLabelSet, gantry__cmd_label_set__init);
 	const struct member *m = into;
-	int rc = compare_labels(r, m, node, body);
+	int rc = diff_yaml_labels(r, m, node, body);
 
 	if (m->host)
 		pb_set_string(&body->host, m->host->name);
 	else
 		pb_set_string(&body->domain, m->domain->spec->name);
 	if (rc == 0 && body->n_labels > 0)
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(LABEL_SET), body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(LABEL_SET), body);
 	gantry__cmd_label_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -97,7 +98,7 @@ struct device_in_file {
 static int read_fence_agent(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0)
 		pb_set_string(&((struct device_in_file *)into)->device->agent, text);
@@ -109,7 +110,7 @@ static int read_fence_level(struct reading *r, void *into, const yaml_node_t *va
 	struct err why = {0};
 	uint64_t level = 1;
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && units_parse_number("level", text, 1, FENCE_LEVEL_MAX, &level, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
@@ -149,15 +150,16 @@ static const char *current_fence_param(const struct device_in_file *f, const cha
 	return NULL;
 }
 
-static int read_param(struct reading *r, const struct device_in_file *f, const char *key, const yaml_node_t *value)
+static int read_fence_param(struct reading *r, const struct device_in_file *f, const char *key,
+			    const yaml_node_t *value)
 {
 	_cleanup_free_ char *secret = NULL;
 	_cleanup_free_ char *of = str_printf("%s, %s", f->member->what, f->device->agent);
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && fence_param_is_secret(key))
-		rc = file_read_secret(r, value, of, key, current_fence_param(f, key), &secret);
+		rc = file_read_yaml_secret(r, value, of, key, current_fence_param(f, key), &secret);
 	if (rc < 0)
 		return rc;
 	Gantry__FenceParam *param = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
@@ -168,20 +170,21 @@ static int read_param(struct reading *r, const struct device_in_file *f, const c
 	return 0;
 }
 
-static int read_device(struct reading *r, const struct member *m, const yaml_node_t *node, Gantry__FenceDevice *device)
+static int read_fence_device(struct reading *r, const struct member *m, const yaml_node_t *node,
+			     Gantry__FenceDevice *device)
 {
 	struct device_in_file f = {.member = m, .device = device};
 	const yaml_node_t *key, *value;
 	const char *name;
-	int rc = file_read_section(r, node, &file_device, &f);
+	int rc = file_read_yaml_section(r, node, &file_device, &f);
 
 	if (rc == 0 && device->agent[0] == '\0')
 		rc = yaml_tree_fail_at(&r->tree, node, r->err, "a fence device needs an agent, such as fence_ipmilan");
 	for (size_t i = 0; rc == 0 && f.params; i++) {
-		rc = file_next_key(r, f.params, i, &name, &key, &value);
+		rc = file_next_yaml_key(r, f.params, i, &name, &key, &value);
 		if (rc <= 0)
 			break;
-		rc = read_param(r, &f, name, value);
+		rc = read_fence_param(r, &f, name, value);
 	}
 	if (rc == 0 && current_fence_device(m->host, device))
 		device->timeout_s = current_fence_device(m->host, device)->timeout_s;
@@ -189,7 +192,7 @@ static int read_device(struct reading *r, const struct member *m, const yaml_nod
 }
 
 /* Sorts the devices by level, like the model. The order within a level stays. */
-static void insert_device(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device)
+static void insert_fence_device(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device)
 {
 	size_t at = body->n_devices;
 
@@ -198,7 +201,7 @@ static void insert_device(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device
 	PB_INSERT(body, devices, at, device);
 }
 
-static char *devices_to_string(Gantry__FenceDevice *const *devices, size_t n)
+static char *fence_devices_to_string(Gantry__FenceDevice *const *devices, size_t n)
 {
 	struct buf text = {0};
 	char *ret;
@@ -214,7 +217,7 @@ static char *devices_to_string(Gantry__FenceDevice *const *devices, size_t n)
 	return ret;
 }
 
-static bool same_devices(const Gantry__Host *h, const Gantry__CmdFenceSet *body)
+static bool fence_devices_equal(const Gantry__Host *h, const Gantry__CmdFenceSet *body)
 {
 	bool same = h->n_fence == body->n_devices;
 
@@ -223,13 +226,14 @@ static bool same_devices(const Gantry__Host *h, const Gantry__CmdFenceSet *body)
 	return same;
 }
 
-static void compare_devices(struct reading *r, const struct member *m, const yaml_node_t *node,
-			    const Gantry__CmdFenceSet *body)
+static void plan_fence_device_change(struct reading *r, const struct member *m, const yaml_node_t *node,
+				     const Gantry__CmdFenceSet *body)
 {
 	const Gantry__Host *h = m->host;
-	char *from = devices_to_string(h->fence, h->n_fence), *to = devices_to_string(body->devices, body->n_devices);
+	char *from = fence_devices_to_string(h->fence, h->n_fence),
+	     *to = fence_devices_to_string(body->devices, body->n_devices);
 
-	if (same_devices(h, body)) {
+	if (fence_devices_equal(h, body)) {
 		free(from);
 		free(to);
 		return;
@@ -243,7 +247,7 @@ static void compare_devices(struct reading *r, const struct member *m, const yam
 				   : body->n_devices == 0 || h->n_fence > body->n_devices ? PLAN_REMOVE
 											  : PLAN_CHANGE,
 				   str_printf("%s: fence devices", m->what), from, to);
-	cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(FENCE_SET), body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(FENCE_SET), body);
 }
 
 static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *node)
@@ -257,22 +261,22 @@ static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *
 		return yaml_tree_fail_at(&r->tree, node, r->err, "expected a list of fence devices: - agent: ...");
 	body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
 	pb_set_string(&body->host, m->host->name);
-	for (size_t i = 0; rc == 0 && yaml_tree_item(&r->tree, node, i, &item); i++) {
+	for (size_t i = 0; rc == 0 && yaml_tree_list_item(&r->tree, node, i, &item); i++) {
 		Gantry__FenceDevice *device = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
 		device->level = (uint32_t)i + 1;
-		rc = read_device(r, m, item, device);
-		insert_device(body, device);
+		rc = read_fence_device(r, m, item, device);
+		insert_fence_device(body, device);
 	}
 	if (rc == 0)
-		compare_devices(r, m, node, body);
+		plan_fence_device_change(r, m, node, body);
 	gantry__cmd_fence_set__free_unpacked(body, NULL);
 	return rc;
 }
 
 /* ---- HA policies */
 
-static int read_policy_part(struct reading *r, const struct member *m, Gantry__HaPolicy *policy, const yaml_node_t *key,
-			    const char *name, const yaml_node_t *value)
+static int read_ha_policy_field(struct reading *r, const struct member *m, Gantry__HaPolicy *policy,
+				const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	struct buf names = {0};
 	struct err why = {0};
@@ -280,20 +284,20 @@ static int read_policy_part(struct reading *r, const struct member *m, Gantry__H
 	size_t i = 0;
 	int rc;
 
-	for (; ha_policy_key(i) && strcmp(ha_policy_key(i), name) != 0; i++)
-		buf_printf(&names, "%s\n", ha_policy_key(i));
-	if (!ha_policy_key(i))
-		return file_refuse_unknown(r, key, "an HA policy has no", name, &names);
+	for (; ha_policy_field_name(i) && strcmp(ha_policy_field_name(i), name) != 0; i++)
+		buf_printf(&names, "%s\n", ha_policy_field_name(i));
+	if (!ha_policy_field_name(i))
+		return file_refuse_unknown_name(r, key, "an HA policy has no", name, &names);
 	buf_free(&names);
-	rc = file_read_text(r, value, &text);
+	rc = file_read_yaml_string(r, value, &text);
 	if (rc < 0)
 		return rc;
-	char *from = ha_policy_get(policy, i);
-	if (ha_policy_set(policy, i, name, text, &why) < 0) {
+	char *from = ha_policy_get_field(policy, i);
+	if (ha_policy_set_field(policy, i, name, text, &why) < 0) {
 		free(from);
 		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	}
-	char *to = ha_policy_get(policy, i);
+	char *to = ha_policy_get_field(policy, i);
 	if (strcmp(from, to) != 0) {
 		cluster_plan_add_diff_line(r->plan, PLAN_CHANGE, str_printf("%s: %s", m->what, name), from, to);
 	} else {
@@ -303,7 +307,7 @@ static int read_policy_part(struct reading *r, const struct member *m, Gantry__H
 	return 0;
 }
 
-static int read_policy(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_ha_policy(struct reading *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdHaSet body = GANTRY__CMD_HA_SET__INIT;
 	const struct member *m = into;
@@ -313,28 +317,29 @@ static int read_policy(struct reading *r, void *into, const yaml_node_t *node)
 	int rc;
 
 	body.domain = m->domain->spec->uuid;
-	body.policy = ha_policy_of(m->domain);
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
-		rc = read_policy_part(r, m, body.policy, key, name, value);
+	body.policy = ha_policy_of_domain(m->domain);
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
+		rc = read_ha_policy_field(r, m, body.policy, key, name, value);
 		if (rc < 0)
 			break;
 	}
 	if (rc == 0 && r->plan->n_lines > before)
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(HA_SET), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(HA_SET), &body);
 	gantry__ha_policy__free_unpacked(body.policy, NULL);
 	return rc;
 }
 
 /* ---- hosts, domains */
 
-static int read_replication(struct reading *r, void *into, const yaml_node_t *node)
+static int read_domain_replication(struct reading *r, void *into, const yaml_node_t *node)
 {
 	return file_read_replication(r, ((const struct member *)into)->domain, node);
 }
 
-const struct file_section file_host = {"a host", {{"labels", read_labels}, {"fence", read_fence_devices}}};
+const struct file_section file_host = {"a host", {{"labels", read_yaml_labels}, {"fence", read_fence_devices}}};
 const struct file_section file_domain = {
-	"a domain", {{"labels", read_labels}, {"ha", read_policy}, {"replication", read_replication}}};
+	"a domain",
+	{{"labels", read_yaml_labels}, {"ha", read_yaml_ha_policy}, {"replication", read_domain_replication}}};
 
 int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 {
@@ -342,12 +347,12 @@ int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("host %s", name);
 		struct member m = {.what = what};
 		rc = file_find_host(r, key, name, &m.host);
 		if (rc == 0)
-			rc = file_read_section(r, value, &file_host, &m);
+			rc = file_read_yaml_section(r, value, &file_host, &m);
 		if (rc < 0)
 			return rc;
 	}
@@ -360,12 +365,12 @@ int file_read_domains(struct reading *r, void *into, const yaml_node_t *node)
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("domain %s", name);
 		struct member m = {.what = what};
 		rc = file_find_domain(r, key, name, &m.domain);
 		if (rc == 0)
-			rc = file_read_section(r, value, &file_domain, &m);
+			rc = file_read_yaml_section(r, value, &file_domain, &m);
 		if (rc < 0)
 			return rc;
 	}

@@ -19,7 +19,7 @@ struct target_in_file {
 	static int target_##field(struct reading *r, void *into, const yaml_node_t *value)                             \
 	{                                                                                                              \
 		const char *text = NULL;                                                                               \
-		int rc = file_read_text(r, value, &text);                                                              \
+		int rc = file_read_yaml_string(r, value, &text);                                                       \
                                                                                                                        \
 		pb_set_string(&((struct target_in_file *)into)->is->field, text);                                      \
 		return rc;                                                                                             \
@@ -29,7 +29,7 @@ struct target_in_file {
 	{                                                                                                              \
 		const struct target_in_file *f = into;                                                                 \
 		_cleanup_free_ char *secret = NULL;                                                                    \
-		int rc = file_read_secret(r, value, f->what, key, f->was ? f->was->field : NULL, &secret);             \
+		int rc = file_read_yaml_secret(r, value, f->what, key, f->was ? f->was->field : NULL, &secret);        \
                                                                                                                        \
 		pb_set_string(&f->is->field, secret);                                                                  \
 		return rc;                                                                                             \
@@ -43,26 +43,26 @@ SECRET(url, "url")
 SECRET(signing_key, "signing-key")
 SECRET(header, "header")
 
-static int read_target_mail(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_target_mail(struct reading *r, void *into, const yaml_node_t *value)
 {
 	Gantry__NotifyTarget *t = ((struct target_in_file *)into)->is;
 
-	return file_read_string_list(r, value, &t->to, &t->n_to);
+	return file_read_yaml_string_list(r, value, &t->to, &t->n_to);
 }
 
-static int read_target_no_tls(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_target_no_tls(struct reading *r, void *into, const yaml_node_t *value)
 {
 	bool no_tls = false;
-	int rc = file_read_flag(r, value, &no_tls);
+	int rc = file_read_yaml_bool(r, value, &no_tls);
 
 	((struct target_in_file *)into)->is->no_tls = no_tls;
 	return rc;
 }
 
-static int read_target_severity(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_target_severity(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc < 0)
 		return rc;
@@ -73,17 +73,17 @@ static int read_target_severity(struct reading *r, void *into, const yaml_node_t
 }
 
 const struct file_section file_notify = {"a notification target",
-					 {{"mail", read_target_mail},
+					 {{"mail", read_notify_target_mail},
 					  {"server", target_server},
 					  {"from", target_from},
 					  {"user", target_user},
 					  {"password", target_password},
-					  {"no-tls", read_target_no_tls},
+					  {"no-tls", read_notify_target_no_tls},
 					  {"url", target_url},
 					  {"signing-key", target_signing_key},
 					  {"header", target_header},
 					  {"ca", target_ca},
-					  {"for", read_target_severity}}};
+					  {"for", read_notify_target_severity}}};
 
 static void plan_notify_target_change(struct reading *r, const yaml_node_t *key, const struct target_in_file *f)
 {
@@ -101,7 +101,7 @@ static void plan_notify_target_change(struct reading *r, const yaml_node_t *key,
 	cluster_plan_add_diff_line(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
 	body.target = f->is;
 	body.change = f->was != NULL;
-	cluster_plan_add_change(r->plan, file_node_position(key), CHANGE(NOTIFY_ADD), &body);
+	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(NOTIFY_ADD), &body);
 }
 
 static int read_notify_target(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
@@ -111,13 +111,13 @@ static int read_notify_target(struct reading *r, const yaml_node_t *key, const c
 				   .is = PB_NEW(Gantry__NotifyTarget, gantry__notify_target__init),
 				   .was = notify_target_find(r->now, name)};
 	struct err why = {0};
-	int rc = file_read_section(r, value, &file_notify, &f);
+	int rc = file_read_yaml_section(r, value, &file_notify, &f);
 
 	pb_set_string(&f.is->name, name);
 	if (rc == 0 && notify_target_check(f.is, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0) {
-		notify_target_complete(f.is);
+		notify_target_derive_fields(f.is);
 		plan_notify_target_change(r, key, &f);
 	}
 	gantry__notify_target__free_unpacked(f.is, NULL);
@@ -130,18 +130,18 @@ int file_read_notifications(struct reading *r, void *into, const yaml_node_t *no
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++)
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++)
 		if ((rc = read_notify_target(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_notify_targets; i++) {
 		Gantry__CmdNotifyDelete body = GANTRY__CMD_NOTIFY_DELETE__INIT;
 
 		body.name = r->now->notify_targets[i]->name;
-		if (file_has_key(r, node, body.name))
+		if (file_has_yaml_key(r, node, body.name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("notification %s", body.name),
 					   notify_target_to_string(r->now->notify_targets[i]), NULL);
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(NOTIFY_DELETE), &body);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(NOTIFY_DELETE), &body);
 	}
 	return rc;
 }

@@ -6,12 +6,13 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_duration(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min, uint32_t *ret_s)
+static int read_replication_duration(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min,
+				     uint32_t *ret_s)
 {
 	struct err why;
 	const char *text;
 	uint64_t seconds;
-	int rc = file_read_text(r, value, &text);
+	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc < 0)
 		return rc;
@@ -21,32 +22,33 @@ static int read_duration(struct reading *r, const yaml_node_t *value, const char
 	return 0;
 }
 
-static int read_target_host(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_target_host(struct reading *r, void *into, const yaml_node_t *value)
 {
 	const Gantry__Host *h;
 	const char *name;
-	int rc = file_read_text(r, value, &name) ?: file_find_host(r, value, name, &h);
+	int rc = file_read_yaml_string(r, value, &name) ?: file_find_host(r, value, name, &h);
 
 	if (rc == 0)
 		((Gantry__CmdReplicationSet *)into)->host = h->name;
 	return rc;
 }
 
-static int read_interval(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_interval(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_duration(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN,
-			     &((Gantry__CmdReplicationSet *)into)->every_s);
+	return read_replication_duration(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN,
+					 &((Gantry__CmdReplicationSet *)into)->every_s);
 }
 
-static int read_rpo(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_rpo(struct reading *r, void *into, const yaml_node_t *value)
 {
-	return read_duration(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
+	return read_replication_duration(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
 }
 
-const struct file_section file_replication = {"an asynchronous replica",
-					      {{"to", read_target_host}, {"every", read_interval}, {"rpo", read_rpo}}};
+const struct file_section file_replication = {
+	"an asynchronous replica",
+	{{"to", read_replication_target_host}, {"every", read_replication_interval}, {"rpo", read_replication_rpo}}};
 
-static char *replica_to_string(const char *host, uint32_t every_s, uint32_t rpo_s)
+static char *replica_config_to_string(const char *host, uint32_t every_s, uint32_t rpo_s)
 {
 	_cleanup_free_ char *every = units_format_seconds(every_s), *rpo = units_format_seconds(rpo_s);
 
@@ -58,8 +60,9 @@ int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml
 	Gantry__CmdReplicationSet set = GANTRY__CMD_REPLICATION_SET__INIT;
 	Gantry__CmdReplicationDelete end = GANTRY__CMD_REPLICATION_DELETE__INIT;
 	const Gantry__AsyncReplica *was = d->replica;
-	_cleanup_free_ char *from = was ? replica_to_string(was->host, was->every_s, was->rpo_s) : NULL, *to = NULL;
-	int rc = file_read_section(r, node, &file_replication, &set);
+	_cleanup_free_ char *from = was ? replica_config_to_string(was->host, was->every_s, was->rpo_s) : NULL,
+			    *to = NULL;
+	int rc = file_read_yaml_section(r, node, &file_replication, &set);
 	bool wanted = *set.host || set.every_s || set.rpo_s;
 
 	if (rc < 0 || (!wanted && !was))
@@ -69,7 +72,7 @@ int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml
 	/* A failover has turned it round since the file was written. */
 	if (was && strcmp(set.host, was->from) == 0)
 		set.host = was->host;
-	to = wanted ? replica_to_string(set.host, set.every_s, set.rpo_s) : NULL;
+	to = wanted ? replica_config_to_string(set.host, set.every_s, set.rpo_s) : NULL;
 	if (from && to && strcmp(from, to) == 0)
 		return 0;
 	cluster_plan_add_diff_line(r->plan,
@@ -80,8 +83,8 @@ int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml
 				   TAKE_PTR(to));
 	set.domain = end.domain = d->spec->uuid;
 	if (wanted)
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPLICATION_SET), &set);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_SET), &set);
 	else
-		cluster_plan_add_change(r->plan, file_node_position(node), CHANGE(REPLICATION_DELETE), &end);
+		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_DELETE), &end);
 	return 0;
 }

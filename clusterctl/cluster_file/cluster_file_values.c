@@ -8,12 +8,13 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-struct cluster_plan_place file_node_position(const yaml_node_t *at)
+struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at)
 {
 	return (struct cluster_plan_place){at->start_mark.line + 1, at->start_mark.column + 1};
 }
 
-int file_refuse_unknown(struct reading *r, const yaml_node_t *at, const char *what, const char *name, struct buf *names)
+int file_refuse_unknown_name(struct reading *r, const yaml_node_t *at, const char *what, const char *name,
+			     struct buf *names)
 {
 	_cleanup_free_ char *hint = name_hint_from_list(name, names);
 	int rc = yaml_tree_fail_at(&r->tree, at, r->err, "%s '%.60s'%s%s", what, name, hint ? "; " : "",
@@ -23,8 +24,8 @@ int file_refuse_unknown(struct reading *r, const yaml_node_t *at, const char *wh
 	return rc;
 }
 
-int file_next_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
-		  const yaml_node_t **ret_key, const yaml_node_t **ret_value)
+int file_next_yaml_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
+		       const yaml_node_t **ret_key, const yaml_node_t **ret_value)
 {
 	const yaml_node_t *before, *ignored;
 
@@ -32,35 +33,35 @@ int file_next_key(struct reading *r, const yaml_node_t *node, size_t i, const ch
 		return 0;
 	if (node->type != YAML_MAPPING_NODE)
 		return yaml_tree_fail_at(&r->tree, node, r->err, "expected lines of 'NAME: VALUE'");
-	if (!yaml_tree_pair(&r->tree, node, i, ret_key, ret_value))
+	if (!yaml_tree_mapping_pair(&r->tree, node, i, ret_key, ret_value))
 		return 0;
 	*ret_name = yaml_tree_scalar(*ret_key);
 	if (!*ret_name)
 		return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "expected a name");
-	for (size_t k = 0; k < i && yaml_tree_pair(&r->tree, node, k, &before, &ignored); k++)
+	for (size_t k = 0; k < i && yaml_tree_mapping_pair(&r->tree, node, k, &before, &ignored); k++)
 		if (strcmp(yaml_tree_scalar(before), *ret_name) == 0)
 			return yaml_tree_fail_at(&r->tree, *ret_key, r->err, "duplicate '%.60s', see line %zu",
 						 *ret_name, before->start_mark.line + 1);
 	return 1;
 }
 
-bool file_has_key(struct reading *r, const yaml_node_t *node, const char *name)
+bool file_has_yaml_key(struct reading *r, const yaml_node_t *node, const char *name)
 {
 	const yaml_node_t *key, *value;
 
-	for (size_t i = 0; yaml_tree_pair(&r->tree, node, i, &key, &value); i++)
+	for (size_t i = 0; yaml_tree_mapping_pair(&r->tree, node, i, &key, &value); i++)
 		if (strcmp(yaml_tree_scalar(key), name) == 0)
 			return true;
 	return false;
 }
 
-int file_read_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into)
+int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
-	for (size_t i = 0; (rc = file_next_key(r, node, i, &name, &key, &value)) > 0; i++) {
+	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		const struct file_key *k = section->keys;
 		while (k->name && strcmp(k->name, name) != 0)
 			k++;
@@ -69,7 +70,7 @@ int file_read_section(struct reading *r, const yaml_node_t *node, const struct f
 			struct buf names = {0};
 			for (k = section->keys; k->name; k++)
 				buf_printf(&names, "%s\n", k->name);
-			return file_refuse_unknown(r, key, what, name, &names);
+			return file_refuse_unknown_name(r, key, what, name, &names);
 		}
 		rc = k->read(r, into, value);
 		if (rc < 0)
@@ -78,7 +79,7 @@ int file_read_section(struct reading *r, const yaml_node_t *node, const struct f
 	return rc;
 }
 
-int file_read_text(struct reading *r, const yaml_node_t *value, const char **ret)
+int file_read_yaml_string(struct reading *r, const yaml_node_t *value, const char **ret)
 {
 	const char *text = yaml_tree_scalar(value);
 
@@ -88,7 +89,7 @@ int file_read_text(struct reading *r, const yaml_node_t *value, const char **ret
 	return 0;
 }
 
-int file_read_flag(struct reading *r, const yaml_node_t *value, bool *ret)
+int file_read_yaml_bool(struct reading *r, const yaml_node_t *value, bool *ret)
 {
 	const char *text = yaml_tree_scalar(value);
 
@@ -99,7 +100,7 @@ int file_read_flag(struct reading *r, const yaml_node_t *value, bool *ret)
 	return 0;
 }
 
-int file_read_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n)
+int file_read_yaml_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n)
 {
 	const yaml_node_t *item;
 	const char *text;
@@ -108,13 +109,13 @@ int file_read_string_list(struct reading *r, const yaml_node_t *value, char ***s
 	if (yaml_tree_is_null(value))
 		return 0;
 	if (value->type != YAML_SEQUENCE_NODE) {
-		rc = file_read_text(r, value, &text);
+		rc = file_read_yaml_string(r, value, &text);
 		if (rc == 0)
 			pb_string_append(strings, n, text);
 		return rc;
 	}
-	for (size_t i = 0; rc == 0 && yaml_tree_item(&r->tree, value, i, &item); i++) {
-		rc = file_read_text(r, item, &text);
+	for (size_t i = 0; rc == 0 && yaml_tree_list_item(&r->tree, value, i, &item); i++) {
+		rc = file_read_yaml_string(r, item, &text);
 		if (rc == 0)
 			pb_string_append(strings, n, text);
 	}
@@ -126,7 +127,7 @@ int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret
 	struct buf text = {0};
 	char **strings = NULL;
 	size_t n = 0;
-	int rc = file_read_string_list(r, value, &strings, &n);
+	int rc = file_read_yaml_string_list(r, value, &strings, &n);
 
 	for (size_t i = 0; i < n; i++) {
 		buf_printf(&text, "%s%s", i ? "," : "", strings[i]);
@@ -140,13 +141,13 @@ int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret
 }
 
 /* Adds the place in the file to the caller's error. */
-int file_read_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
-		     char **ret)
+int file_read_yaml_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
+			  char **ret)
 {
 	_cleanup_free_ char *what = str_printf("%s, %s", of, key);
 	struct err why = {0};
 	const char *how;
-	int rc = file_read_text(r, value, &how);
+	int rc = file_read_yaml_string(r, value, &how);
 
 	if (rc < 0)
 		return rc;
@@ -180,7 +181,7 @@ int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name,
 	}
 	for (size_t i = 0; i < r->now->n_domains; i++)
 		buf_printf(&names, "%s\n", r->now->domains[i]->spec->name);
-	return file_refuse_unknown(r, at, "no domain", name, &names);
+	return file_refuse_unknown_name(r, at, "no domain", name, &names);
 }
 
 int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Host **ret)
@@ -195,5 +196,5 @@ int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, c
 	}
 	for (size_t i = 0; i < r->now->n_hosts; i++)
 		buf_printf(&names, "%s\n", r->now->hosts[i]->name);
-	return file_refuse_unknown(r, at, "no host", name, &names);
+	return file_refuse_unknown_name(r, at, "no host", name, &names);
 }

@@ -49,7 +49,7 @@ void cluster_plan_add_change(struct cluster_plan *p, struct cluster_plan_place p
 }
 
 /* A pool that changes is removed and added at once. */
-static int change_sort_rank(Gantry__ClusterChange *const *change, size_t left)
+static int cluster_change_sort_rank(Gantry__ClusterChange *const *change, size_t left)
 {
 	if (change[0]->body_case == CHANGE(POOL_ADD) || change[0]->body_case == CHANGE(REPOSITORY_ADD))
 		return 0;
@@ -63,7 +63,7 @@ static int change_sort_rank(Gantry__ClusterChange *const *change, size_t left)
 		       : 2;
 }
 
-void cluster_plan_sort(struct cluster_plan *p)
+void cluster_plan_sort_changes(struct cluster_plan *p)
 {
 	size_t n = p->command->n_changes, at = 0;
 	Gantry__ClusterChange **changes = mem_alloc(n * sizeof(*changes));
@@ -71,7 +71,7 @@ void cluster_plan_sort(struct cluster_plan *p)
 
 	for (int turn = 0; turn <= 2; turn++)
 		for (size_t i = 0; i < n; i++)
-			if (change_sort_rank(p->command->changes + i, n - i) == turn) {
+			if (cluster_change_sort_rank(p->command->changes + i, n - i) == turn) {
 				changes[at] = p->command->changes[i];
 				places[at++] = p->places[i];
 			}
@@ -88,7 +88,7 @@ const char *cluster_plan_action_to_string(enum cluster_plan_action action)
 	return names[action];
 }
 
-size_t cluster_plan_count(const struct cluster_plan *p, enum cluster_plan_action action)
+size_t cluster_plan_count_diff_lines(const struct cluster_plan *p, enum cluster_plan_action action)
 {
 	size_t n = 0;
 

@@ -37,8 +37,8 @@ void cluster_plan_add_change(struct cluster_plan *p, struct cluster_plan_place p
 			     Gantry__ClusterChange__BodyCase which, const void *body);
 /* Sorts the changes so that the cluster accepts them: pools and repositories are added first and removed last, because
  * a host may be fenced by the disk of a pool, and backup plans name repositories. */
-void cluster_plan_sort(struct cluster_plan *p);
+void cluster_plan_sort_changes(struct cluster_plan *p);
 /* Returns "added", "changed" or "removed". */
 const char *cluster_plan_action_to_string(enum cluster_plan_action action);
 /* Returns the number of lines with this action. */
-size_t cluster_plan_count(const struct cluster_plan *p, enum cluster_plan_action action);
+size_t cluster_plan_count_diff_lines(const struct cluster_plan *p, enum cluster_plan_action action);

@@ -11,7 +11,7 @@
 #include "lib/pb/pbjson.h"
 
 /* Checks for fields that every cluster has: the file may have been edited. */
-static bool has_required_fields(const Gantry__ClusterModel *m)
+static bool is_exported_state_complete(const Gantry__ClusterModel *m)
 {
 	bool whole = m->n_hosts > 0 && m->n_hosts <= LIMIT_HOSTS;
 
@@ -22,7 +22,7 @@ static bool has_required_fields(const Gantry__ClusterModel *m)
 	return whole;
 }
 
-static int read_state(const char *path, Gantry__CtlModel **ret, struct err *err)
+static int read_exported_cluster_state(const char *path, Gantry__CtlModel **ret, struct err *err)
 {
 	ProtobufCMessage *message = NULL;
 	struct err why = {0};
@@ -46,7 +46,7 @@ static int read_state(const char *path, Gantry__CtlModel **ret, struct err *err)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s: not the state of a cluster: %s", path,
 				      why.text);
 	*ret = (Gantry__CtlModel *)message;
-	if ((*ret)->model && has_required_fields((*ret)->model))
+	if ((*ret)->model && is_exported_state_complete((*ret)->model))
 		return 0;
 	gantry__ctl_model__free_unpacked(*ret, NULL);
 	return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -61,7 +61,7 @@ int cluster_state_run_planner(const char *path, const Gantry__CtlPlanRequest *re
 	Gantry__CtlModel *saved = NULL;
 	struct buf packed = {0};
 	struct model m;
-	int rc = read_state(path, &saved, err);
+	int rc = read_exported_cluster_state(path, &saved, err);
 
 	if (rc < 0)
 		return rc;

@@ -12,32 +12,32 @@
 /* The size of a full-sized guest frame in a VXLAN, over IPv6. */
 #define OVERLAY_WAY_MTU 1500u
 
-static char *finding_subject(const Gantry__Network *n, const struct network_reply *s)
+static char *network_finding_subject(const Gantry__Network *n, const struct network_reply *s)
 {
 	return n ? str_printf("network %s on %s", n->name, s->host->name)
 		 : str_printf("default bridge of host %s", s->host->name);
 }
 
 /* Whether the host has the bridge and can hear its neighbours. */
-static bool can_receive_probes(const struct network_reply *s)
+static bool host_can_receive_net_probes(const struct network_reply *s)
 {
 	return s->facts && !*s->facts->error && !s->facts->deaf;
 }
 
 /* ---- a single host */
 
-static void check_host(const Gantry__Network *n, const struct network_reply *s, const struct network_reply *other,
-		       struct findings *f)
+static void check_network_on_host(const Gantry__Network *n, const struct network_reply *s,
+				  const struct network_reply *other, struct findings *f)
 {
 	bool overlay = n && network_is_overlay(n);
 
 	if (!s->facts) {
-		add(f, WARNING, "not-asked", finding_subject(n, s), str_dup("see 'clusterctl cluster verify'"),
+		add(f, WARNING, "not-asked", network_finding_subject(n, s), str_dup("see 'clusterctl cluster verify'"),
 		    "it did not answer: %s", s->no_reply);
 		return;
 	}
 	if (*s->facts->error)
-		add(f, ERROR, "network-lost", finding_subject(n, s),
+		add(f, ERROR, "network-lost", network_finding_subject(n, s),
 		    overlay ? str_printf("see the journal of gantry-agent on %s", s->host->name)
 		    : n && network_is_ovs(n)
 			    ? str_printf("create it there ('ovs-vsctl add-br %s'), or start openvswitch-switch",
@@ -47,17 +47,17 @@ static void check_host(const Gantry__Network *n, const struct network_reply *s, 
 					  : str_dup("create the bridge on each host, with a NIC in it"),
 		    "domains in this network cannot run there: %s", s->facts->error);
 	else if (s->facts->deaf)
-		add(f, WARNING, "not-heard", finding_subject(n, s),
+		add(f, WARNING, "not-heard", network_finding_subject(n, s),
 		    str_printf("on %s: 'ip link set %s up'", s->host->name, s->facts->bridge),
 		    "the bridge interface is down, so its connection to the other hosts cannot be checked");
 	if (overlay && s->facts->way_mtu && s->facts->way_mtu < OVERLAY_WAY_MTU)
-		add(f, ERROR, "small-mtu", finding_subject(n, s),
+		add(f, ERROR, "small-mtu", network_finding_subject(n, s),
 		    str_printf("set the MTU of the NIC with address %s, and of the switches, to %u or more",
 			       s->host->address, OVERLAY_WAY_MTU),
 		    "the MTU of the hosts' network is %u, too small for the guests' frames", s->facts->way_mtu);
 	for (size_t i = 0; i < s->facts->n_dropped_by && n && n->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	     i++)
-		add(f, ERROR, "not-forwarded", finding_subject(n, s),
+		add(f, ERROR, "not-forwarded", network_finding_subject(n, s),
 		    str_printf(
 			    "on %s: 'nft insert rule %s iifname %s accept', and the same with oifname; add both to the "
 			    "configuration of that firewall",
@@ -68,7 +68,8 @@ static void check_host(const Gantry__Network *n, const struct network_reply *s, 
 
 /* ---- two hosts */
 
-static const Gantry__NetworkNeighbour *find_neighbour(const struct network_reply *s, const struct network_reply *from)
+static const Gantry__NetworkNeighbour *find_probed_neighbour(const struct network_reply *s,
+							     const struct network_reply *from)
 {
 	for (size_t i = 0; i < s->facts->n_neighbours; i++)
 		if (s->facts->neighbours[i]->node_id == from->host->node_id)
@@ -77,14 +78,14 @@ static const Gantry__NetworkNeighbour *find_neighbour(const struct network_reply
 }
 
 /* One direction is enough: a host that was asked late has missed the packets of the others. */
-static void check_host_pair(const Gantry__Network *n, const struct network_reply *first, const struct network_reply *s,
-			    struct findings *f)
+static void check_host_pair_connectivity(const Gantry__Network *n, const struct network_reply *first,
+					 const struct network_reply *s, struct findings *f)
 {
 	const struct network_reply *ways[2][2] = {{first, s}, {s, first}};
 	const char *a = first->host->name, *b = s->host->name;
 
-	if (!find_neighbour(first, s) && !find_neighbour(s, first)) {
-		add(f, ERROR, "other-segment", finding_subject(n, s),
+	if (!find_probed_neighbour(first, s) && !find_probed_neighbour(s, first)) {
+		add(f, ERROR, "other-segment", network_finding_subject(n, s),
 		    n && network_is_overlay(n) ? str_printf("allow UDP port 4789 between %s and %s",
 							    first->host->address, s->host->address)
 		    : n && network_is_ovs(n)
@@ -99,10 +100,10 @@ static void check_host_pair(const Gantry__Network *n, const struct network_reply
 	}
 	for (size_t i = 0; i < 2; i++) {
 		const struct network_reply *from = ways[i][0], *to = ways[i][1];
-		const Gantry__NetworkNeighbour *way = find_neighbour(to, from);
+		const Gantry__NetworkNeighbour *way = find_probed_neighbour(to, from);
 
 		if (way && !way->whole)
-			add(f, ERROR, "other-mtu", finding_subject(n, to),
+			add(f, ERROR, "other-mtu", network_finding_subject(n, to),
 			    str_printf("set the same MTU for bridge %s, its NICs and the switches on %s (now %u) and "
 				       "%s (now %u)",
 				       to->facts->bridge, a, first->facts->mtu, b, s->facts->mtu),
@@ -120,7 +121,7 @@ bool network_has_nic(const Gantry__Network *n, const Gantry__Nic *nic)
 	       (n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_BRIDGE && strcmp(nic->bridge, n->bridge) == 0);
 }
 
-static bool has_address(const Gantry__Nic *nic, const char *ip)
+static bool nic_has_ip_address(const Gantry__Nic *nic, const char *ip)
 {
 	const size_t len = strlen(ip);
 
@@ -139,8 +140,8 @@ static const Gantry__DomainSpec *find_domain_by_mac(const Gantry__ClusterModel *
 	return NULL;
 }
 
-static void check_address_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
-				const Gantry__NetworkOwner *owner, struct findings *f)
+static void check_ip_address_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
+				   const Gantry__NetworkOwner *owner, struct findings *f)
 {
 	const Gantry__DomainSpec *by = find_domain_by_mac(s, owner->mac);
 
@@ -150,7 +151,7 @@ static void check_address_owner(const Gantry__ClusterModel *s, const Gantry__Net
 		for (size_t k = 0; k < spec->n_nics; k++) {
 			const Gantry__Nic *nic = spec->nics[k];
 
-			if (!network_has_nic(n, nic) || !has_address(nic, owner->ip) || by == spec)
+			if (!network_has_nic(n, nic) || !nic_has_ip_address(nic, owner->ip) || by == spec)
 				continue;
 			add(f, ERROR, "double-address", str_printf("domain %s", spec->name),
 			    str_printf("give one of them another address ('clusterctl edit %s')", spec->name),
@@ -160,20 +161,20 @@ static void check_address_owner(const Gantry__ClusterModel *s, const Gantry__Net
 	}
 }
 
-void network_compare(const Gantry__ClusterModel *s, const Gantry__Network *network, const struct network_reply *replies,
-		     size_t n, struct findings *out)
+void network_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Network *network,
+			   const struct network_reply *replies, size_t n, struct findings *out)
 {
 	const struct network_reply *first = NULL;
 
 	for (size_t i = 0; i < n && !first; i++)
-		if (can_receive_probes(&replies[i]))
+		if (host_can_receive_net_probes(&replies[i]))
 			first = &replies[i];
 	for (size_t i = 0; i < n; i++) {
-		check_host(network, &replies[i], first, out);
-		if (can_receive_probes(&replies[i]) && &replies[i] != first)
-			check_host_pair(network, first, &replies[i], out);
+		check_network_on_host(network, &replies[i], first, out);
+		if (host_can_receive_net_probes(&replies[i]) && &replies[i] != first)
+			check_host_pair_connectivity(network, first, &replies[i], out);
 	}
 	/* The other hosts would report the same. */
 	for (size_t i = 0; first && i < first->facts->n_owners; i++)
-		check_address_owner(s, network, first->facts->owners[i], out);
+		check_ip_address_owner(s, network, first->facts->owners[i], out);
 }

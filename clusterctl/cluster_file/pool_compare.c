@@ -15,45 +15,45 @@
 /* Maximum delay of a guest's I/O when one of two paths fails. Guests report an error after 30 s. */
 #define PATH_TIMEOUT_MOST_S 15
 
-static char *finding_subject(const struct pool_reply *s)
+static char *pool_finding_subject(const struct pool_reply *s)
 {
 	return str_printf("host %s", s->host);
 }
 
-static bool has_replied(const struct pool_reply *s)
+static bool host_replied_to_pool_check(const struct pool_reply *s)
 {
 	return s->report && s->report->ok && s->report->facts;
 }
 
 /* ---- a single host */
 
-static void check_host_reply(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_host_pool_reply(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	_cleanup_free_ char *place = pool_kind_to_string(p);
 
 	if (!s->report)
-		add(f, WARNING, "not-asked", finding_subject(s), str_dup("see 'clusterctl cluster verify'"),
+		add(f, WARNING, "not-asked", pool_finding_subject(s), str_dup("see 'clusterctl cluster verify'"),
 		    "it did not answer: %s", s->no_reply);
 	else if (!s->report->ok)
-		add(f, ERROR, "pool-lost", finding_subject(s),
+		add(f, ERROR, "pool-lost", pool_finding_subject(s),
 		    str_printf("repair the connection from %s to %s", s->host, place), "it cannot use the pool: %s",
 		    s->report->reason);
 	else if (s->report->reason[0] != '\0' && (!s->report->facts || s->report->facts->n_lost_portals == 0))
-		add(f, WARNING, "pool-warns", finding_subject(s), str_dup("see docs/admin/storage.md"), "%s",
+		add(f, WARNING, "pool-warns", pool_finding_subject(s), str_dup("see docs/admin/storage.md"), "%s",
 		    s->report->reason);
 }
 
-static void check_san(const struct pool_reply *s, struct findings *f)
+static void check_pool_san(const struct pool_reply *s, struct findings *f)
 {
 	const Gantry__PoolFacts *facts = s->report->facts;
 
 	for (size_t i = 0; i < facts->n_lost_portals; i++)
-		add(f, WARNING, "path-lost", finding_subject(s),
+		add(f, WARNING, "path-lost", pool_finding_subject(s),
 		    str_printf("repair the connection from %s to %s, or that portal", s->host, facts->lost_portals[i]),
 		    "portal %s does not answer: if another path fails, its guests may lose their disks",
 		    facts->lost_portals[i]);
 	if (facts->path_timeout_s > PATH_TIMEOUT_MOST_S)
-		add(f, WARNING, "path-timeout", finding_subject(s),
+		add(f, WARNING, "path-timeout", pool_finding_subject(s),
 		    str_dup("remove fast_io_fail_tmo from its multipath.conf, or set it to 5; then run "
 			    "'multipathd reconfigure'"),
 		    facts->path_timeout_s == UINT32_MAX
@@ -61,13 +61,13 @@ static void check_san(const struct pool_reply *s, struct findings *f)
 			    : "requests on a failed path hang for %u s before they are retried on another path",
 		    facts->path_timeout_s);
 	if (facts->fails_without_path)
-		add(f, WARNING, "no-queueing", finding_subject(s),
+		add(f, WARNING, "no-queueing", pool_finding_subject(s),
 		    str_dup("set 'no_path_retry queue' for the disk in its multipath.conf; then run 'multipathd "
 			    "reconfigure'"),
 		    "its guests get I/O errors when all paths have failed, instead of waiting");
 	for (size_t i = 0; i < facts->n_devices; i++)
 		if (facts->devices[i]->single_path)
-			add(f, ERROR, "single-path", finding_subject(s),
+			add(f, ERROR, "single-path", pool_finding_subject(s),
 			    str_printf("run 'multipath -a %s; multipathd reconfigure' there; if volumes are active, "
 				       "migrate their domains away first",
 				       facts->devices[i]->name),
@@ -76,26 +76,26 @@ static void check_san(const struct pool_reply *s, struct findings *f)
 			    facts->devices[i]->name);
 }
 
-static void check_locks(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_pool_locks(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->no_locks;
 
 	if (strcmp(missing, "lock space") == 0)
-		add(f, ERROR, "no-locks", finding_subject(s),
+		add(f, ERROR, "no-locks", pool_finding_subject(s),
 		    str_dup("run 'vgchange --lock-start' there and check its errors; 'dlm_tool ls' lists lockspaces"),
 		    "the lockspace of the volume group is missing");
 	else if (missing[0] != '\0')
-		add(f, ERROR, "no-locks", finding_subject(s),
+		add(f, ERROR, "no-locks", pool_finding_subject(s),
 		    str_printf("run 'systemctl enable --now %s lvmlockd'", p->sanlock ? "sanlock" : "dlm"),
 		    "%s does not run, so no volume can be activated", missing);
 }
 
-static void check_mount(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_pool_mount(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->mount_options;
 
 	if (missing[0] != '\0')
-		add(f, ERROR, "mount-options", finding_subject(s),
+		add(f, ERROR, "mount-options", pool_finding_subject(s),
 		    str_printf("mount %s with lookupcache=none,actimeo=0", p->target),
 		    "it is mounted without the option %s, so leases of other hosts may be seen too late", missing);
 }
@@ -103,7 +103,7 @@ static void check_mount(const Gantry__Pool *p, const struct pool_reply *s, struc
 /* ---- two hosts */
 
 /* Finds the device by its ID: hosts may list the devices of a group in a different order. */
-static const Gantry__PoolDevice *find_device_by_id(const Gantry__PoolFacts *facts, const char *wwid)
+static const Gantry__PoolDevice *find_pool_device_by_id(const Gantry__PoolFacts *facts, const char *wwid)
 {
 	for (size_t i = 0; i < facts->n_devices; i++)
 		if (strcmp(facts->devices[i]->wwid, wwid) == 0)
@@ -111,24 +111,24 @@ static const Gantry__PoolDevice *find_device_by_id(const Gantry__PoolFacts *fact
 	return NULL;
 }
 
-static void compare_devices(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
+static void compare_pool_devices(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
 {
 	for (size_t i = 0; i < a->report->facts->n_devices; i++) {
 		const Gantry__PoolDevice *one = a->report->facts->devices[i],
-					 *other = find_device_by_id(b->report->facts, one->wwid);
+					 *other = find_pool_device_by_id(b->report->facts, one->wwid);
 		const struct pool_reply *old = other && other->size_bytes < one->size_bytes ? b : a;
 
 		if (one->wwid[0] == '\0')
 			continue;
 		if (!other)
-			add(f, ERROR, "other-disk", finding_subject(b),
+			add(f, ERROR, "other-disk", pool_finding_subject(b),
 			    str_printf("compare 'pvs -o+vg_uuid' on %s and %s: one of them has a copy, or another disk "
 				       "with the same LUN",
 				       a->host, b->host),
 			    "it does not have the disk %s (%s on %s) in the volume group", one->wwid, one->name,
 			    a->host);
 		else if (one->size_bytes != other->size_bytes)
-			add(f, ERROR, "old-size", finding_subject(old),
+			add(f, ERROR, "old-size", pool_finding_subject(old),
 			    str_printf("on %s: 'iscsiadm -m session --rescan', then 'multipathd resize map %s'",
 				       old->host, old == a ? one->name : other->name),
 			    "it uses an outdated size of the disk %s: %llu MiB; %s has %llu MiB", one->wwid,
@@ -139,19 +139,19 @@ static void compare_devices(const struct pool_reply *a, const struct pool_reply 
 }
 
 /* Compares b with a, the first host that answered. */
-static void compare_hosts(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
+static void compare_pool_on_two_hosts(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
 {
 	const Gantry__PoolFacts *one = a->report->facts, *other = b->report->facts;
 
 	if (strcmp(one->group_uuid, other->group_uuid) != 0)
-		add(f, ERROR, "other-group", finding_subject(b),
+		add(f, ERROR, "other-group", pool_finding_subject(b),
 		    str_printf("compare 'vgs -o+vg_uuid' on %s and %s, and rename the wrong one (vgrename)", a->host,
 			       b->host),
 		    "its volume group of this name is not the one on %s", a->host);
 	else
-		compare_devices(a, b, f);
+		compare_pool_devices(a, b, f);
 	if (one->n_devices == 0 && a->report->capacity_bytes != b->report->capacity_bytes)
-		add(f, ERROR, "other-store", finding_subject(b),
+		add(f, ERROR, "other-store", pool_finding_subject(b),
 		    str_printf("compare what is mounted there on %s and %s", a->host, b->host),
 		    "its pool has another size than on %s: it may be a different storage", a->host);
 }
@@ -171,8 +171,8 @@ static char *expected_volume_file(const Gantry__Volume *v)
 	return str_printf("%s.%s", v->name, pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format));
 }
 
-static void check_volumes(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_reply *replies,
-			  struct findings *f)
+static void check_pool_volume_files(const Gantry__ClusterModel *s, const Gantry__Pool *p,
+				    const struct pool_reply *replies, struct findings *f)
 {
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
@@ -208,8 +208,8 @@ static const Gantry__Volume *find_volume_of_file(const Gantry__ClusterModel *s, 
 }
 
 /* Reports files without a volume, unless other clusters use the pool too: they may be theirs. */
-static void check_orphan_files(const Gantry__ClusterModel *s, const Gantry__Pool *p, const struct pool_reply *replies,
-			       struct findings *f)
+static void check_pool_orphan_files(const Gantry__ClusterModel *s, const Gantry__Pool *p,
+				    const struct pool_reply *replies, struct findings *f)
 {
 	const Gantry__PoolFacts *facts = replies->report->facts;
 
@@ -241,17 +241,17 @@ void pool_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool,
 	const struct pool_reply *first = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		check_host_reply(pool, &replies[i], out);
-		if (!has_replied(&replies[i]))
+		check_host_pool_reply(pool, &replies[i], out);
+		if (!host_replied_to_pool_check(&replies[i]))
 			continue;
-		check_san(&replies[i], out);
-		check_locks(pool, &replies[i], out);
-		check_mount(pool, &replies[i], out);
-		check_volumes(s, pool, &replies[i], out);
+		check_pool_san(&replies[i], out);
+		check_pool_locks(pool, &replies[i], out);
+		check_pool_mount(pool, &replies[i], out);
+		check_pool_volume_files(s, pool, &replies[i], out);
 		if (first && pool->shared && !pool_kind_size_varies(pool))
-			compare_hosts(first, &replies[i], out);
+			compare_pool_on_two_hosts(first, &replies[i], out);
 		if (!first || !pool->shared)
-			check_orphan_files(s, pool, &replies[i], out);
+			check_pool_orphan_files(s, pool, &replies[i], out);
 		if (!first)
 			first = &replies[i];
 	}

@@ -5,7 +5,7 @@
 
 #define TRIES 10 /* in case others keep changing settings */
 
-int settings_write(struct invocation *inv, int (*attempt)(struct invocation *inv))
+int settings_write_with_retry(struct invocation *inv, int (*attempt)(struct invocation *inv))
 {
 	int rc = attempt(inv);
 
@@ -16,7 +16,8 @@ int settings_write(struct invocation *inv, int (*attempt)(struct invocation *inv
 	return rc;
 }
 
-int settings_propose(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdFenceSet *body, const char *done)
+int settings_propose_fence_devices(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdFenceSet *body,
+				   const char *done)
 {
 	Gantry__CmdClusterApply apply = GANTRY__CMD_CLUSTER_APPLY__INIT;
 	Gantry__ClusterChange change = GANTRY__CLUSTER_CHANGE__INIT, *changes = &change;

@@ -7,7 +7,8 @@
 
 /* Calls attempt(), which reads and writes, until it succeeds or fails for another reason than a concurrent change.
  * After too many tries it gives up. Fails with the errors of attempt(). */
-int settings_write(struct invocation *inv, int (*attempt)(struct invocation *inv));
+int settings_write_with_retry(struct invocation *inv, int (*attempt)(struct invocation *inv));
 /* Ends an attempt: sets the fence devices of a host, unless the cluster has changed since m was read. done: printed on
  * success. Fails like task_run(). */
-int settings_propose(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdFenceSet *body, const char *done);
+int settings_propose_fence_devices(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdFenceSet *body,
+				   const char *done);

@@ -12,26 +12,27 @@
 #define HEX_CHARS 64
 #define LINE_CHARS (MAGIC_CHARS + HEX_CHARS + 1)
 
-static void checksum(const uint8_t *data, size_t len, char ret[HEX_CHARS + 1])
+static void cluster_backup_checksum(const uint8_t *data, size_t len, char ret[HEX_CHARS + 1])
 {
 	uint8_t digest[EVP_MAX_MD_SIZE];
 	unsigned n = 0;
 
 	if (EVP_Digest(data, len, digest, &n, EVP_sha256(), NULL) != 1)
 		abort(); /* missing only in an OpenSSL without SHA-256 */
-	credential_hex(digest, n, ret);
+	credential_bytes_to_hex(digest, n, ret);
 }
 
-void backup_file_write(const struct buf *packed, struct buf *out)
+void backup_file_pack_cluster_state(const struct buf *packed, struct buf *out)
 {
 	char sum[HEX_CHARS + 1];
 
-	checksum(packed->data, packed->len, sum);
+	cluster_backup_checksum(packed->data, packed->len, sum);
 	buf_printf(out, MAGIC "%s\n", sum);
 	buf_append(out, packed->data, packed->len);
 }
 
-int backup_file_read(const struct buf *file, const char *name, Gantry__ClusterBackup **ret, struct err *err)
+int backup_file_parse_cluster_state(const struct buf *file, const char *name, Gantry__ClusterBackup **ret,
+				    struct err *err)
 {
 	char sum[HEX_CHARS + 1];
 
@@ -39,7 +40,7 @@ int backup_file_read(const struct buf *file, const char *name, Gantry__ClusterBa
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not a cluster backup from 'clusterctl cluster backup'", name);
 	if (file->len > LINE_CHARS)
-		checksum(file->data + LINE_CHARS, file->len - LINE_CHARS, sum);
+		cluster_backup_checksum(file->data + LINE_CHARS, file->len - LINE_CHARS, sum);
 	if (file->len <= LINE_CHARS || memcmp(file->data + MAGIC_CHARS, sum, HEX_CHARS) != 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "%s is damaged or incomplete (wrong checksum): use another backup", name);

@@ -22,7 +22,7 @@
 #define ANY_PORT "9"  /* no packet is sent */
 #define STACKED_MAX 4 /* levels of devices, such as a bridge on a VLAN on a bond on a NIC */
 
-static void address_to_string(const struct sockaddr *address, char text[INET6_ADDRSTRLEN])
+static void ip_address_to_string(const struct sockaddr *address, char text[INET6_ADDRSTRLEN])
 {
 	text[0] = '\0';
 	if (address && address->sa_family == AF_INET)
@@ -60,14 +60,15 @@ struct candidates {
 	size_t n;
 };
 
-static void find_candidate_addresses(const struct ifaddrs *list, int family, bool only_outward, struct candidates *c)
+static void find_candidate_host_addresses(const struct ifaddrs *list, int family, bool only_outward,
+					  struct candidates *c)
 {
 	char text[INET6_ADDRSTRLEN];
 
 	for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
 		if (!i->ifa_addr || i->ifa_addr->sa_family != family || (i->ifa_flags & IFF_LOOPBACK))
 			continue;
-		address_to_string(i->ifa_addr, text);
+		ip_address_to_string(i->ifa_addr, text);
 		if (text[0] == '\0' || (only_outward && !host_interface_has_uplink(i->ifa_name)))
 			continue;
 		buf_printf(&c->all, "%s%s (%s)", c->n ? ", " : "", text, i->ifa_name);
@@ -76,7 +77,7 @@ static void find_candidate_addresses(const struct ifaddrs *list, int family, boo
 	}
 }
 
-static int find_sole_address(char **ret, struct err *err)
+static int find_sole_host_address(char **ret, struct err *err)
 {
 	static const int families[] = {AF_INET, AF_INET6};
 	struct candidates c = {0};
@@ -88,7 +89,7 @@ static int find_sole_address(char **ret, struct err *err)
 			       strerror(errno));
 	/* In a container no interface is a physical NIC, so all interfaces count. */
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(families) && c.n == 0; i++)
-		find_candidate_addresses(list, families[i % 2], i < ARRAY_SIZE(families), &c);
+		find_candidate_host_addresses(list, families[i % 2], i < ARRAY_SIZE(families), &c);
 	freeifaddrs(list);
 	if (c.n == 1)
 		*ret = str_dup(c.first);
@@ -122,8 +123,8 @@ static int find_route_addresses(const char *peer, char own[INET6_ADDRSTRLEN], ch
 	    getsockname(fd, (struct sockaddr *)&from, &len) < 0)
 		rc = err_set(err, errno, "no route from this host to %.60s: %s; see 'ip route'", peer, strerror(errno));
 	else
-		address_to_string((struct sockaddr *)&from, own);
-	address_to_string(to->ai_addr, there);
+		ip_address_to_string((struct sockaddr *)&from, own);
+	ip_address_to_string(to->ai_addr, there);
 	freeaddrinfo(to);
 	if (rc == 0 && (own[0] == '\0' || there[0] == '\0'))
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "%.60s is a link-local address: use another one", peer);
@@ -135,7 +136,7 @@ int host_address_find(const char *peer, char **ret, struct err *err)
 	char own[INET6_ADDRSTRLEN], there[INET6_ADDRSTRLEN];
 
 	if (!peer)
-		return find_sole_address(ret, err);
+		return find_sole_host_address(ret, err);
 	int rc = find_route_addresses(peer, own, there, err);
 	if (rc == 0)
 		*ret = str_dup(own);
@@ -168,7 +169,7 @@ static bool any_interface_matches(const char *ip, const char *interface)
 	if (getifaddrs(&list) < 0)
 		return false;
 	for (const struct ifaddrs *i = list; i && !found; i = i->ifa_next) {
-		address_to_string(i->ifa_addr, text);
+		ip_address_to_string(i->ifa_addr, text);
 		found = text[0] != '\0' && (!ip || ip_prefix_contains(ip, text)) &&
 			(!interface || strcmp(i->ifa_name, interface) == 0);
 	}

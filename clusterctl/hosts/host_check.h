@@ -30,4 +30,4 @@ struct host_facts {
 };
 
 /* Appends the findings, errors first. */
-void host_check(const struct host_facts *facts, struct findings *out);
+void host_check_prerequisites(const struct host_facts *facts, struct findings *out);

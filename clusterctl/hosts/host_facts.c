@@ -58,7 +58,7 @@ static void find_alternative_uplink(struct host_facts *f)
 		closedir(dir);
 }
 
-static const char *kvm_module(void)
+static const char *kvm_module_for_cpu(void)
 {
 	struct buf text = {0};
 	const char *module = NULL;
@@ -88,7 +88,7 @@ void host_facts_gather(const struct host_setup *setup, const char *peer, struct 
 	f.address_loopback = host_address_is_loopback(setup->address);
 	f.clock_alone = !is_clock_synchronized();
 	f.kvm_missing = access("/dev/kvm", F_OK) < 0;
-	f.kvm_module = kvm_module();
+	f.kvm_module = kvm_module_for_cpu();
 	f.uplink_missing = if_nametoindex(setup->uplink) == 0;
 	f.uplink_has_address = host_interface_has_address(setup->uplink);
 	f.bridge_alone = !bridge_has_uplink(setup->bridge);

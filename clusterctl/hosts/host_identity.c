@@ -27,7 +27,7 @@ static int make_uuid(char ret[37], struct err *err)
 	return 0;
 }
 
-static int make_authkey(struct buf *ret, struct err *err)
+static int make_corosync_authkey(struct buf *ret, struct err *err)
 {
 	int rc = fill_random(buf_reserve(ret, COROSYNC_CONF_AUTHKEY_BYTES), COROSYNC_CONF_AUTHKEY_BYTES, err);
 
@@ -50,10 +50,10 @@ int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, 
 	if (rc == 0)
 		rc = pki_make_csr(s->name, &csr, &id->key, err);
 	if (rc == 0)
-		rc = pki_sign(&id->ca, &id->ca_key, &csr, s->name, uuid ? uuid : made, &id->cert, err);
+		rc = pki_sign_host_csr(&id->ca, &id->ca_key, &csr, s->name, uuid ? uuid : made, &id->cert, err);
 	buf_free(&csr);
 	if (rc == 0 && !id->authkey.len)
-		rc = make_authkey(&id->authkey, err);
+		rc = make_corosync_authkey(&id->authkey, err);
 	if (rc == 0 && corosync_conf_render(&conf, &id->corosync_conf) < 0)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE),
 				    "invalid cluster name '%.60s': use letters, digits, '_', '.' and '-'", cluster);

@@ -20,7 +20,7 @@
 #define PROBE_MS 3000 /* the peer takes at most 2.5 s */
 
 /* FINGERPRINT.SECRET */
-static int check_token(const char *token, char fingerprint[TLS_FINGERPRINT_HEX + 1], struct err *err)
+static int check_join_token_format(const char *token, char fingerprint[TLS_FINGERPRINT_HEX + 1], struct err *err)
 {
 	static const char hex[] = "0123456789abcdefABCDEF";
 
@@ -38,7 +38,7 @@ int host_peer_connect(struct invocation *inv, const char *token, struct tls_cont
 {
 	struct ctl_options options = {.host = inv->args[0], .timeout_ms = inv->timeout_s * 1000};
 	char fingerprint[TLS_FINGERPRINT_HEX + 1];
-	int rc = check_token(token, fingerprint, &inv->err);
+	int rc = check_join_token_format(token, fingerprint, &inv->err);
 
 	if (rc == 0)
 		rc = tls_context_for_join(fingerprint, &options.tls, &inv->err);
@@ -74,7 +74,7 @@ struct probe {
 	bool ended;
 };
 
-static void on_probed(void *data, const struct path_probe_result *result)
+static void on_peer_path_probed(void *data, const struct path_probe_result *result)
 {
 	struct probe *probe = data;
 
@@ -95,7 +95,7 @@ static int request_host_check(struct invocation *inv, struct ctl_client *c, cons
 	join.address = s->address;
 	join.replace = s->replace;
 	join.worker = s->worker;
-	join.level = feature_level_supported();
+	join.level = feature_level_newest_supported();
 	body.join = &join;
 	body.probe = secret;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_HOST_CHECK;
@@ -117,8 +117,8 @@ static int request_host_check(struct invocation *inv, struct ctl_client *c, cons
 	return 0;
 }
 
-static int query_and_probe(struct invocation *inv, struct ctl_client *c, const struct host_setup *s, const char *token,
-			   struct host_peer *ret)
+static int query_and_probe_join_peer(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
+				     const char *token, struct host_peer *ret)
 {
 	struct path_probe_options options = {.peer = ret->ip,
 					     .udp_port = PORT_COROSYNC,
@@ -133,7 +133,7 @@ static int query_and_probe(struct invocation *inv, struct ctl_client *c, const s
 		snprintf(ret->error, sizeof(ret->error), "%s", inv->err.text);
 		return inv->err.status == 130 ? -EINTR : 0;
 	}
-	rc = path_probe_start(ctl_client_loop(c), &options, on_probed, &probe, &inv->err);
+	rc = path_probe_start(ctl_client_loop(c), &options, on_peer_path_probed, &probe, &inv->err);
 	if (rc < 0)
 		return rc;
 	rc = request_host_check(inv, c, s, token, options.secret, ret);
@@ -143,7 +143,8 @@ static int query_and_probe(struct invocation *inv, struct ctl_client *c, const s
 	return rc;
 }
 
-int host_peer_run_check(struct invocation *inv, const struct host_setup *s, const char *token, struct host_peer *ret)
+int host_peer_run_prejoin_check(struct invocation *inv, const struct host_setup *s, const char *token,
+				struct host_peer *ret)
 {
 	_cleanup_close_ int ctl = listen_on_port(s->address, PORT_CTL),
 			    agent = listen_on_port(s->address, PORT_MIGRATION);
@@ -154,8 +155,8 @@ int host_peer_run_check(struct invocation *inv, const struct host_setup *s, cons
 	if (rc == 0)
 		rc = host_peer_connect(inv, token, &tls, &c);
 	if (rc == 0)
-		rc = query_and_probe(inv, c, s, token, ret);
-	ret->mtu = path_probe_mtu(ret->ip);
+		rc = query_and_probe_join_peer(inv, c, s, token, ret);
+	ret->mtu = path_probe_local_mtu(ret->ip);
 	ctl_client_free(c);
 	tls_context_free(tls);
 	if (rc == 0)

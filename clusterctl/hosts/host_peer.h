@@ -23,8 +23,8 @@ struct host_peer {
 /* Asks the host at inv->args[0] about this host with this setup and token. Errors are -EINVAL for an invalid token or
  * address, -EINTR, and the errors of path_probe_start(); a peer that does not answer is a fact. Always call
  * host_peer_free(). */
-int host_peer_run_check(struct invocation *inv, const struct host_setup *setup, const char *token,
-			struct host_peer *ret);
+int host_peer_run_prejoin_check(struct invocation *inv, const struct host_setup *setup, const char *token,
+				struct host_peer *ret);
 void host_peer_free(struct host_peer *peer);
 struct ctl_client;
 struct tls_context;

@@ -60,7 +60,7 @@ static int check_no_running_domain(struct err *err)
 	return rc;
 }
 
-static void keep_previous_setting(struct invocation *inv, const char *option, const char *was, char **setting)
+static void keep_previous_host_setting(struct invocation *inv, const char *option, const char *was, char **setting)
 {
 	if (invocation_option(inv, option) || !was)
 		return;
@@ -76,13 +76,13 @@ int host_rejoin_prepare(struct invocation *inv, struct host_setup *s)
 	if (rc < 0)
 		return rc;
 	if (hostconf_read(PATH_HOST_CONFIG, &was, NULL) == 0) {
-		keep_previous_setting(inv, "host-name", was.name, &s->name);
-		keep_previous_setting(inv, "address", was.address, &s->address);
-		keep_previous_setting(inv, "migration-address", was.migration_address, &s->migration_address);
-		keep_previous_setting(inv, "bridge", was.bridge, &s->bridge);
-		keep_previous_setting(inv, "uplink", was.uplink, &s->uplink);
-		keep_previous_setting(inv, "watchdog", was.watchdog, &s->watchdog);
-		keep_previous_setting(inv, "accel", was.accel, &s->accel);
+		keep_previous_host_setting(inv, "host-name", was.name, &s->name);
+		keep_previous_host_setting(inv, "address", was.address, &s->address);
+		keep_previous_host_setting(inv, "migration-address", was.migration_address, &s->migration_address);
+		keep_previous_host_setting(inv, "bridge", was.bridge, &s->bridge);
+		keep_previous_host_setting(inv, "uplink", was.uplink, &s->uplink);
+		keep_previous_host_setting(inv, "watchdog", was.watchdog, &s->watchdog);
+		keep_previous_host_setting(inv, "accel", was.accel, &s->accel);
 	}
 	hostconf_free(&was);
 	s->set_aside = true;

@@ -44,7 +44,7 @@ static int default_host_name(char **ret, struct err *err)
 	return 0;
 }
 
-static int check_address(const char *option, const char *address, struct err *err)
+static int validate_ip_address_option(const char *option, const char *address, struct err *err)
 {
 	uint8_t binary[16];
 
@@ -54,7 +54,7 @@ static int check_address(const char *option, const char *address, struct err *er
 	return 0;
 }
 
-static int check_interface(const char *option, const char *name, struct err *err)
+static int validate_interface_name(const char *option, const char *name, struct err *err)
 {
 	if (name[0] == '\0' || strlen(name) >= IFNAMSIZ || strpbrk(name, "/ \t\n"))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "invalid %s '%.40s': use the name of an interface",
@@ -62,7 +62,7 @@ static int check_interface(const char *option, const char *name, struct err *err
 	return 0;
 }
 
-int host_setup_read(struct invocation *inv, const char *peer, struct host_setup *ret)
+int host_setup_read_options(struct invocation *inv, const char *peer, struct host_setup *ret)
 {
 	const char *name = invocation_option(inv, "host-name"), *address = invocation_option(inv, "address");
 	const char *bridge = invocation_option(inv, "bridge"), *uplink = invocation_option(inv, "uplink");
@@ -85,13 +85,13 @@ int host_setup_read(struct invocation *inv, const char *peer, struct host_setup 
 	else if (rc == 0)
 		rc = host_address_find(peer, &s.address, err);
 	if (rc == 0)
-		rc = check_address("--address", s.address, err);
+		rc = validate_ip_address_option("--address", s.address, err);
 	if (rc == 0 && migration)
-		rc = check_address("--migration-address", migration, err);
+		rc = validate_ip_address_option("--migration-address", migration, err);
 	if (rc == 0 && bridge)
-		rc = check_interface("--bridge", bridge, err);
+		rc = validate_interface_name("--bridge", bridge, err);
 	if (rc == 0 && uplink)
-		rc = check_interface("--uplink", uplink, err);
+		rc = validate_interface_name("--uplink", uplink, err);
 	if (rc == 0 && accel && strcmp(accel, "auto") && strcmp(accel, "kvm") && strcmp(accel, "tcg"))
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "invalid --accel '%s': use auto, kvm or tcg", accel);
 	if (rc == 0 && watchdog && watchdog[0] != '/')
@@ -132,7 +132,7 @@ bool host_setup_exists(void)
 	return access(PATH_HOST_CONFIG, F_OK) == 0;
 }
 
-bool host_setup_has_other_nodes(void)
+bool host_setup_has_corosync_peers(void)
 {
 	struct buf text = {0};
 	struct corosync_conf_reader r;
@@ -226,7 +226,7 @@ static int write_dlm_conf(struct err *err)
 		       : atomic_file_write(PATH_DLM_CONF, text, sizeof(text) - 1, 0644, err);
 }
 
-int host_setup_write(const struct host_setup *s, const struct host_identity *id, struct err *err)
+int host_setup_write_config_files(const struct host_setup *s, const struct host_identity *id, struct err *err)
 {
 	const struct {
 		const char *path;

@@ -20,14 +20,14 @@ struct host_setup {
  * --force, and determines missing values on this host: the address is the one that reaches `peer` (NULL:
  * host_address_find()). -EINVAL: a value is invalid. Also fails like host_address_find(). The caller clears *ret with
  * host_setup_clear(). */
-int host_setup_read(struct invocation *inv, const char *peer, struct host_setup *ret);
+int host_setup_read_options(struct invocation *inv, const char *peer, struct host_setup *ret);
 void host_setup_clear(struct host_setup *s);
 /* Returns -EPERM unless root. */
 int host_setup_require_root(struct err *err);
 /* Returns whether this host is already configured. */
 bool host_setup_exists(void);
 /* Returns whether corosync.conf lists several hosts, so that this host joined a cluster and did not create it. */
-bool host_setup_has_other_nodes(void);
+bool host_setup_has_corosync_peers(void);
 /* Removes host.yaml and moves the log aside (--force). Fails with the errno of rename(2). */
 int host_setup_archive_old_state(struct err *err);
 /* Returns whether there is a corosync.conf that Gantry did not write. */
@@ -47,7 +47,7 @@ void host_identity_free(struct host_identity *id);
 int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
 		       struct host_identity *id, struct err *err);
 /* Writes all files, host.yaml last. Fails like path_make_dirs() or atomic_file_write(). */
-int host_setup_write(const struct host_setup *s, const struct host_identity *id, struct err *err);
+int host_setup_write_config_files(const struct host_setup *s, const struct host_identity *id, struct err *err);
 
 /* Starts corosync (not on a worker), gantry-agent and clusterd with systemd; without systemd (or with --no-start)
  * prints to stderr that they have to be started. -EIO: they do not start. Also fails like subprocess_run(). */

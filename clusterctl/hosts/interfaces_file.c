@@ -23,7 +23,7 @@ struct change {
 	struct err *err;
 };
 
-static void line_read(struct line *l, const char *text, size_t len)
+static void read_interfaces_line(struct line *l, const char *text, size_t len)
 {
 	char *rest = NULL;
 
@@ -35,13 +35,13 @@ static void line_read(struct line *l, const char *text, size_t len)
 		l->n = 0;
 }
 
-static bool begins_stanza(const struct line *l, const char *nic)
+static bool begins_interfaces_stanza(const struct line *l, const char *nic)
 {
 	return l->n >= 4 && !strcmp(l->tokens[0], "iface") && !strcmp(l->tokens[1], nic);
 }
 
 /* `auto` and `allow-hotplug`: interfaces that are configured at boot */
-static bool is_auto_line(const struct line *l, const char *nic)
+static bool is_interfaces_auto_line(const struct line *l, const char *nic)
 {
 	bool found = false;
 
@@ -58,7 +58,7 @@ static bool refers_to_nic(const char *token, const char *nic)
 	return !strncmp(token, nic, len) && (token[len] == '\0' || token[len] == '.' || token[len] == ':');
 }
 
-static void write_auto_line(struct change *c, const struct line *l)
+static void write_interfaces_auto_line(struct change *c, const struct line *l)
 {
 	size_t left = 0;
 
@@ -72,7 +72,7 @@ static void write_auto_line(struct change *c, const struct line *l)
 }
 
 /* Moves the NIC's addresses to the bridge. Without forward_delay 0 the kernel would block a new port for 15 s. */
-static void write_stanza(struct change *c, const struct line *l)
+static void write_bridge_stanza(struct change *c, const struct line *l)
 {
 	const char *bridge = c->bridge, *nic = c->nic;
 
@@ -92,19 +92,19 @@ static void write_stanza(struct change *c, const struct line *l)
 		buf_printf(c->out, "    post-down ip link delete %s\n", bridge);
 }
 
-static int change_line(struct change *c, const struct line *l, size_t number, const char *text, size_t len)
+static int rewrite_interfaces_line(struct change *c, const struct line *l, size_t number, const char *text, size_t len)
 {
 	if (l->n == TOKENS_MAX)
 		return err_set(c->err, ENOTSUP,
 			       "line %zu of /etc/network/interfaces is too long to be changed safely: configure the "
 			       "bridge with %s manually (interfaces(5))",
 			       number, c->nic);
-	if (begins_stanza(l, c->nic)) {
-		write_stanza(c, l);
+	if (begins_interfaces_stanza(l, c->nic)) {
+		write_bridge_stanza(c, l);
 		return 0;
 	}
-	if (is_auto_line(l, c->nic)) {
-		write_auto_line(c, l);
+	if (is_interfaces_auto_line(l, c->nic)) {
+		write_interfaces_auto_line(c, l);
 		return 0;
 	}
 	for (size_t i = 0; i < l->n; i++)
@@ -117,14 +117,14 @@ static int change_line(struct change *c, const struct line *l, size_t number, co
 	return 0;
 }
 
-static void find_stanzas(struct change *c, const char *text)
+static void find_interfaces_stanzas(struct change *c, const char *text)
 {
 	for (size_t len; *text; text += len + (text[len] == '\n')) {
 		struct line l;
 
 		len = strcspn(text, "\n");
-		line_read(&l, text, len);
-		if (begins_stanza(&l, c->nic)) {
+		read_interfaces_line(&l, text, len);
+		if (begins_interfaces_stanza(&l, c->nic)) {
 			c->stanzas++;
 			c->has_address |= strcmp(l.tokens[3], "manual") != 0;
 		}
@@ -138,7 +138,7 @@ int interfaces_file_add_bridge(const char *text, const char *nic, const char *br
 	size_t number = 0;
 	int rc = 0;
 
-	find_stanzas(&c, text);
+	find_interfaces_stanzas(&c, text);
 	if (!c.has_address)
 		return err_set(err, ENOENT,
 			       "/etc/network/interfaces sets no address for %s: create the bridge with the tool that "
@@ -148,8 +148,8 @@ int interfaces_file_add_bridge(const char *text, const char *nic, const char *br
 		struct line l;
 
 		len = strcspn(text, "\n");
-		line_read(&l, text, len);
-		rc = change_line(&c, &l, ++number, text, len);
+		read_interfaces_line(&l, text, len);
+		rc = rewrite_interfaces_line(&c, &l, ++number, text, len);
 		free(l.copy);
 	}
 	return rc;

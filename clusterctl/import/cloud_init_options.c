@@ -12,7 +12,7 @@
 #include "lib/spec/domain_finish.h"
 
 /* Reads a text option that may name a file. Owner of *ret: caller. */
-static int read_text(struct invocation *inv, const char *path, char **ret)
+static int read_cloud_init_text(struct invocation *inv, const char *path, char **ret)
 {
 	struct buf text = {0};
 	int rc = cmd_read_file(path, LIMIT_CLOUD_INIT_BYTES, &text, &inv->err);
@@ -27,10 +27,10 @@ static int read_text(struct invocation *inv, const char *path, char **ret)
 	return rc;
 }
 
-static int parse_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
+static int parse_cloud_init_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
 {
 	_cleanup_free_ char *text = NULL;
-	int rc = read_text(inv, path, &text);
+	int rc = read_cloud_init_text(inv, path, &text);
 
 	if (rc == 0)
 		rc = cloud_init_check_user_data(path, text, &inv->err);
@@ -40,11 +40,11 @@ static int parse_user_data(struct invocation *inv, const char *path, Gantry__Clo
 }
 
 /* The file's keys replace the existing ones. */
-static int read_ssh_keys(struct invocation *inv, const char *path, Gantry__CloudInit *c)
+static int read_cloud_init_ssh_keys(struct invocation *inv, const char *path, Gantry__CloudInit *c)
 {
 	_cleanup_free_ char *text = NULL;
 	char *rest = NULL;
-	int rc = read_text(inv, path, &text);
+	int rc = read_cloud_init_text(inv, path, &text);
 
 	if (rc < 0)
 		return rc;
@@ -68,7 +68,7 @@ int cloud_init_parse_network(const char *value, Gantry__CloudInit *c, struct err
 	pb_strings_set(&c->dns, &c->n_dns, NULL, 0);
 	while ((token = strtok_r(NULL, ",", &rest)))
 		if ((strncmp(token, "gateway=", 8) != 0 && strncmp(token, "dns=", 4) != 0) ||
-		    cloud_init_add_item(c, token, &why) < 0)
+		    cloud_init_parse_option(c, token, &why) < 0)
 			return err_set_status(err, EINVAL, STATUS(USAGE),
 					      "invalid --ip part '%.60s': use gateway=ADDRESS (once) or dns=ADDRESS",
 					      token);
@@ -92,9 +92,9 @@ int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec)
 	if (!spec->cloud_init)
 		spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
 	if (keys)
-		rc = read_ssh_keys(inv, keys, spec->cloud_init);
+		rc = read_cloud_init_ssh_keys(inv, keys, spec->cloud_init);
 	if (rc == 0 && user_data)
-		rc = parse_user_data(inv, user_data, spec->cloud_init);
+		rc = parse_cloud_init_user_data(inv, user_data, spec->cloud_init);
 	if (rc == 0 && ip)
 		rc = cloud_init_parse_network(ip, spec->cloud_init, &inv->err);
 	if (hostname)

@@ -17,7 +17,7 @@
 #include "lib/spec/xlcfg.h"
 
 /* Parses our own JSON, as printed by `export --format json`, `create -N` and `show -o json`. */
-static int read_json(struct invocation *inv, const char *path, const struct buf *text, Gantry__DomainSpec **ret)
+static int read_domain_json(struct invocation *inv, const char *path, const struct buf *text, Gantry__DomainSpec **ret)
 {
 	ProtobufCMessage *message = NULL;
 	json_error_t where;
@@ -38,7 +38,7 @@ static int read_json(struct invocation *inv, const char *path, const struct buf 
 }
 
 /* Detects the format by the first character: '<' for XML, '{' for JSON; xl.cfg begins with neither. */
-static char first_character(const struct buf *text)
+static char first_nonblank_character(const struct buf *text)
 {
 	size_t i = 0;
 
@@ -49,8 +49,8 @@ static char first_character(const struct buf *text)
 	return i < text->len ? (char)text->data[i] : '\0';
 }
 
-static int read_xm(struct invocation *inv, const char *path, const struct buf *text, const char *const *extra,
-		   size_t n_extra, struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
+static int read_xm_config(struct invocation *inv, const char *path, const struct buf *text, const char *const *extra,
+			  size_t n_extra, struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
 {
 	struct buf settings = {0};
 	int rc = xm_run_config(path, text, extra, n_extra, &settings, &inv->err);
@@ -61,15 +61,15 @@ static int read_xm(struct invocation *inv, const char *path, const struct buf *t
 	return rc;
 }
 
-static int read_spec(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
-		     struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
+static int read_domain_spec_file(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
+				 struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
 {
 	struct buf text = {0};
 	int rc = cmd_read_file(path, LIMIT_XLCFG_BYTES, &text, &inv->err);
-	char first = first_character(&text);
+	char first = first_nonblank_character(&text);
 
 	if (rc == 0 && inv->python)
-		rc = read_xm(inv, path, &text, extra, n_extra, warnings, ret);
+		rc = read_xm_config(inv, path, &text, extra, n_extra, warnings, ret);
 	else if (rc == 0 && (first == '<' || first == '{') && n_extra > 0)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				    "%s is %s: settings like '%.60s' are only for xl.cfg files; edit the file instead",
@@ -77,7 +77,7 @@ static int read_spec(struct invocation *inv, const char *path, const char *const
 	else if (rc == 0 && first == '<')
 		rc = libvirt_xml_read(path, (const char *)text.data, text.len, ret, warnings, &inv->err);
 	else if (rc == 0 && first == '{')
-		rc = read_json(inv, path, &text, ret);
+		rc = read_domain_json(inv, path, &text, ret);
 	else if (rc == 0)
 		rc = xlcfg_parse(path, (const char *)text.data, text.len, extra, n_extra, ret, warnings, &inv->err);
 	buf_free(&text);
@@ -88,7 +88,7 @@ static int read_spec(struct invocation *inv, const char *path, const char *const
 }
 
 /* xl accepts relative paths of kernels, but the agent runs elsewhere and needs absolute ones. */
-static int make_absolute(struct invocation *inv, char **path)
+static int make_path_absolute(struct invocation *inv, char **path)
 {
 	if ((*path)[0] == '\0' || (*path)[0] == '/')
 		return 0;
@@ -108,20 +108,20 @@ int domain_file_resolve_disk_path(struct invocation *inv, Gantry__Disk *disk)
 		return 0;
 	_cleanup_free_ char *path = str_dup(disk->path + here);
 	pb_set_string(&disk->path, path);
-	return make_absolute(inv, &disk->path);
+	return make_path_absolute(inv, &disk->path);
 }
 
 int domain_file_parse_with_warnings(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 				    struct xlcfg_warnings *warnings, Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = NULL;
-	int rc = read_spec(inv, path, extra, n_extra, warnings, &spec);
+	int rc = read_domain_spec_file(inv, path, extra, n_extra, warnings, &spec);
 
 	if (rc < 0)
 		return rc;
-	rc = make_absolute(inv, &spec->kernel);
+	rc = make_path_absolute(inv, &spec->kernel);
 	if (rc == 0)
-		rc = make_absolute(inv, &spec->ramdisk);
+		rc = make_path_absolute(inv, &spec->ramdisk);
 	for (size_t i = 0; rc == 0 && i < spec->n_disks; i++)
 		rc = domain_file_resolve_disk_path(inv, spec->disks[i]);
 	if (rc < 0) {
@@ -164,7 +164,7 @@ int domain_file_read(struct invocation *inv, const char *path, const char *const
 }
 
 /* Omits empty texts and lists, zeros, and values that stand for a default. */
-static void prune_default_values(json_t *object)
+static void prune_json_default_values(json_t *object)
 {
 	const char *key;
 	json_t *value;
@@ -188,13 +188,13 @@ json_t *domain_file_to_json(const Gantry__DomainSpec *spec)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		json_array_foreach (json_object_get(json, lists[i]), k, item)
-			prune_default_values(item);
-	prune_default_values(json_object_get(json, "cloud_init"));
-	prune_default_values(json);
+			prune_json_default_values(item);
+	prune_json_default_values(json_object_get(json, "cloud_init"));
+	prune_json_default_values(json);
 	return json;
 }
 
-int domain_file_propose(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	_cleanup_free_ char *done = way->start ? NULL : str_printf("%s is defined", spec->name);

@@ -30,7 +30,7 @@ struct domain_file_way {
 	bool start, paused, no_ha, to_cordoned, break_reserve;
 };
 /* Defines the domain in the cluster, and starts it if way->start is set. Fails like task_run(). */
-int domain_file_propose(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);
+int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);
 /* Checks whether this host has the domain's kernel and disks if it will start here, or if no host is given. Only a
  * warning if the domain is just defined. -EINVAL: a file is missing. */
 int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way);

@@ -76,7 +76,7 @@ void file_target_clear(struct file_target *t)
 	free(t->final);
 }
 
-int file_target_make(struct invocation *inv, const char *path)
+int file_target_create_empty(struct invocation *inv, const char *path)
 {
 	int fd = open(path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0666);
 
@@ -111,7 +111,7 @@ int file_target_open(struct invocation *inv, const char *path, bool force, struc
 	t->fd = open(t->directory, O_DIRECTORY | O_RDONLY | O_CLOEXEC);
 	if (t->fd < 0)
 		return file_target_fail(inv, "open", t->directory);
-	return file_target_make(inv, t->file);
+	return file_target_create_empty(inv, t->file);
 }
 
 int file_target_commit(struct invocation *inv, const struct file_target *t)

@@ -18,7 +18,7 @@ struct file_target {
  * is invalid, or stdout is a terminal; otherwise the errno of mkdir(2) or open(2). */
 int file_target_open(struct invocation *inv, const char *path, bool force, struct file_target *t);
 /* Creates an empty file that belongs to the caller, whoever writes it. Fails with the errno of open(2). */
-int file_target_make(struct invocation *inv, const char *path);
+int file_target_create_empty(struct invocation *inv, const char *path);
 /* Syncs the file to disk and gives it its name. Replaces an existing file only if requested. Fails with the errno of
  * fsync(2), rename(2) or link(2), or the errors of file_target_copy(). */
 int file_target_commit(struct invocation *inv, const struct file_target *t);

@@ -37,7 +37,7 @@ enum form {
 	FORM_REMOTE, /* no file: import_machine_plan() */
 };
 
-static enum form detect_source_format(const char *path)
+static enum form detect_import_source_format(const char *path)
 {
 	_cleanup_free_ char *text = mem_alloc(PROBE_BYTES + 1);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -58,9 +58,9 @@ static enum form detect_source_format(const char *path)
 	return *first != '{' && qm_config_detect(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
 }
 
-bool import_is_package(const char *path)
+bool import_is_ovf_package(const char *path)
 {
-	return detect_source_format(path) == FORM_PACKAGE;
+	return detect_import_source_format(path) == FORM_PACKAGE;
 }
 
 static void print_checksum_result(void *data, const char *name)
@@ -72,17 +72,17 @@ static void print_checksum_result(void *data, const char *name)
 }
 
 /* Finds the disks of a XenServer export. */
-static int read_xva(struct invocation *inv, struct import_machine *m)
+static int read_xva_package(struct invocation *inv, struct import_machine *m)
 {
 	_cleanup_free_ uint64_t *sizes = NULL;
 	const struct ova_part *part = NULL;
 	struct buf text = {0};
-	int rc = ova_find_part(&m->package, "ova.xml", &part, &inv->err);
+	int rc = ova_find_file(&m->package, "ova.xml", &part, &inv->err);
 
 	if (rc == 0)
-		rc = ova_read(&m->package, part, &text, &inv->err);
+		rc = ova_read_small_file(&m->package, part, &text, &inv->err);
 	if (rc == 0)
-		rc = xva_read(part->name, buf_str(&text), text.len, &m->spec, &sizes, &m->notes, &inv->err);
+		rc = xva_parse_ova_xml(part->name, buf_str(&text), text.len, &m->spec, &sizes, &m->notes, &inv->err);
 	buf_free(&text);
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++) {
 		const char *disk = m->spec->disks[i]->path;
@@ -102,14 +102,14 @@ static int read_xva(struct invocation *inv, struct import_machine *m)
 	return rc == 0 ? xva_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
 }
 
-static int read_package(struct invocation *inv, const char *path, struct import_machine *m)
+static int read_ova_or_xva_package(struct invocation *inv, const char *path, struct import_machine *m)
 {
 	const char *name = path;
 	struct buf text = {0};
 	int rc = ova_open(path, &m->package, &inv->err);
 
 	if (rc == 0 && xva_is_archive(&m->package))
-		return read_xva(inv, m);
+		return read_xva_package(inv, m);
 	if (rc == 0)
 		rc = ova_read_envelope(&m->package, &name, &text, &inv->err);
 	if (rc == 0)
@@ -118,8 +118,8 @@ static int read_package(struct invocation *inv, const char *path, struct import_
 	return rc == 0 ? ova_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
 }
 
-static int read_proxmox(struct invocation *inv, const char *path, const struct import_options *w,
-			struct import_machine *m)
+static int read_proxmox_vm_config(struct invocation *inv, const char *path, const struct import_options *w,
+				  struct import_machine *m)
 {
 	struct buf text = {0};
 	int rc = cmd_read_file(path, LIMIT_XLCFG_BYTES, &text, &inv->err);
@@ -131,13 +131,13 @@ static int read_proxmox(struct invocation *inv, const char *path, const struct i
 	return rc;
 }
 
-static int read_by_format(struct invocation *inv, const char *path, const struct import_options *w,
-			  struct import_machine *m, enum form form)
+static int read_vm_by_format(struct invocation *inv, const char *path, const struct import_options *w,
+			     struct import_machine *m, enum form form)
 {
 	const char *dot = strrchr(path, '.');
 
 	if (form == FORM_PACKAGE)
-		return read_package(inv, path, m);
+		return read_ova_or_xva_package(inv, path, m);
 	if (form == FORM_GZIP || form == FORM_ZSTD)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "%s is compressed: decompress it first ('%s < %s > machine')", path,
@@ -146,7 +146,7 @@ static int read_by_format(struct invocation *inv, const char *path, const struct
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--disk is only for Proxmox files; %s contains the paths of its disks", path);
 	if (form == FORM_PROXMOX)
-		return read_proxmox(inv, path, w, m);
+		return read_proxmox_vm_config(inv, path, w, m);
 	if (dot && strcasecmp(dot, ".ova") == 0 && access(path, R_OK) == 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "%s is not an OVA, because it is not a tar archive; copy the file again", path);
@@ -157,7 +157,7 @@ static int read_by_format(struct invocation *inv, const char *path, const struct
 
 /* Uses the caller's mapping, or a cluster network of the same name. Other network names of the old platform have no
  * meaning here. */
-static void choose_networks(const struct import_options *w, struct import_machine *m, bool foreign)
+static void choose_import_networks(const struct import_options *w, struct import_machine *m, bool foreign)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
@@ -189,7 +189,7 @@ static bool is_mac_taken(const struct import_options *w, const struct import_mac
 }
 
 /* The machines may come from the same file, or one is a copy with the same settings. */
-static void renew_macs(const struct import_options *w, struct import_machine *m)
+static void renew_imported_macs(const struct import_options *w, struct import_machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
@@ -221,8 +221,8 @@ static const char *detect_disk_format(enum form form, const Gantry__Disk *disk, 
 }
 
 /* Opens the disk only to examine it. */
-static int probe_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
-		      struct import_disk *ret)
+static int probe_import_disk(struct invocation *inv, struct import_machine *m, enum form form, const Gantry__Disk *disk,
+			     struct import_disk *ret)
 {
 	const struct ova_part *part;
 	struct ova_part file = {.name = disk->path};
@@ -235,10 +235,10 @@ static int probe_disk(struct invocation *inv, struct import_machine *m, enum for
 		return xva_disk_bytes(&m->package, disk->path, &ret->size_bytes, &inv->err);
 	}
 	if (form == FORM_PACKAGE) {
-		rc = ova_find_part(&m->package, disk->path, &part, &inv->err);
+		rc = ova_find_file(&m->package, disk->path, &part, &inv->err);
 		if (rc < 0)
 			return rc;
-		ret->size_bytes = ova_disk_bytes(part);
+		ret->size_bytes = ova_disk_virtual_size(part);
 		return 0;
 	}
 	rc = cmd_open_image(inv, disk->path, &file.fd);
@@ -246,13 +246,13 @@ static int probe_disk(struct invocation *inv, struct import_machine *m, enum for
 		return err_prefix(&inv->err, rc, "%s: disk %s", m->file, disk->vdev);
 	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
 	ret->format = detect_disk_format(form, disk, disk->path, file.fd);
-	ret->size_bytes = ret->format ? file.size : ova_disk_bytes(&file);
+	ret->size_bytes = ret->format ? file.size : ova_disk_virtual_size(&file);
 	close(file.fd);
 	return 0;
 }
 
-static int plan_disk(struct invocation *inv, const char *pool, struct import_machine *m, enum form form,
-		     Gantry__Disk *disk)
+static int plan_disk_import(struct invocation *inv, const char *pool, struct import_machine *m, enum form form,
+			    Gantry__Disk *disk)
 {
 	struct import_disk *plan;
 	size_t n = m->n_disks;
@@ -264,9 +264,9 @@ static int plan_disk(struct invocation *inv, const char *pool, struct import_mac
 	m->disks = mem_realloc(m->disks, (n + 1) * sizeof(*m->disks));
 	plan = &m->disks[m->n_disks++];
 	*plan = (struct import_disk){.file = str_dup(disk->path), .vdev = str_dup(disk->vdev)};
-	plan->volume =
-		disk == boot_disk_of(m->spec) ? str_dup(m->spec->name) : str_printf("%s-%s", m->spec->name, disk->vdev);
-	int rc = probe_disk(inv, m, form, disk, plan);
+	plan->volume = disk == boot_disk_of_spec(m->spec) ? str_dup(m->spec->name)
+							  : str_printf("%s-%s", m->spec->name, disk->vdev);
+	int rc = probe_import_disk(inv, m, form, disk, plan);
 	if (rc == 0 && !volume_name_is_valid(plan->volume))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				    "invalid volume name '%s': use " VOLUME_NAME_RULE
@@ -279,7 +279,7 @@ static int plan_disk(struct invocation *inv, const char *pool, struct import_mac
 	return rc;
 }
 
-static int plan_disks(struct invocation *inv, const char *pool, struct import_machine *m, enum form form)
+static int plan_all_disk_imports(struct invocation *inv, const char *pool, struct import_machine *m, enum form form)
 {
 	int rc = 0;
 
@@ -291,7 +291,7 @@ static int plan_disks(struct invocation *inv, const char *pool, struct import_ma
 			return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 					      "%s contains disks: use --pool to select a pool for them", m->file);
 		if (!disk->cdrom) {
-			rc = plan_disk(inv, pool, m, form, disk);
+			rc = plan_disk_import(inv, pool, m, form, disk);
 			continue;
 		}
 		xlcfg_warnings_add(&m->notes,
@@ -307,7 +307,7 @@ static int plan_disks(struct invocation *inv, const char *pool, struct import_ma
 /* Xen boots a paravirtualized machine from the first disk in its list, whatever its name is. */
 static void record_boot_disk(struct import_machine *m)
 {
-	const Gantry__Disk *boot = boot_disk_of(m->spec);
+	const Gantry__Disk *boot = boot_disk_of_spec(m->spec);
 	size_t i = 0;
 
 	while (i < m->spec->n_disks && m->spec->disks[i]->cdrom)
@@ -319,7 +319,7 @@ static void record_boot_disk(struct import_machine *m)
 }
 
 /* All disks of the machine have to be in the new domain, and all disks of the domain have to exist here. */
-static int check_disks(struct invocation *inv, const struct import_options *w, const struct import_machine *m)
+static int check_imported_disks(struct invocation *inv, const struct import_options *w, const struct import_machine *m)
 {
 	for (size_t k = 0; k < m->n_disks; k++) {
 		size_t i = 0;
@@ -348,38 +348,38 @@ static int check_disks(struct invocation *inv, const struct import_options *w, c
 	return 0;
 }
 
-static int plan_machine(struct invocation *inv, const struct import_options *w, struct import_machine *m,
-			enum form form)
+static int plan_vm_import(struct invocation *inv, const struct import_options *w, struct import_machine *m,
+			  enum form form)
 {
 	if (w->name)
 		pb_set_string(&m->spec->name, w->name);
-	choose_networks(w, m, form != FORM_DOMAIN);
+	choose_import_networks(w, m, form != FORM_DOMAIN);
 	if (!w->keep_macs)
-		renew_macs(w, m);
+		renew_imported_macs(w, m);
 	record_boot_disk(m);
-	int rc = plan_disks(inv, w->pool, m, form);
+	int rc = plan_all_disk_imports(inv, w->pool, m, form);
 	if (rc == 0)
 		rc = domain_finish_spec(m->spec, NULL, &inv->err);
 	if (rc == 0 && w->n_settings > 0)
 		rc = cmd_spec_change(inv, m->spec, w->settings, w->n_settings);
 	if (rc == 0)
-		rc = check_disks(inv, w, m);
+		rc = check_imported_disks(inv, w, m);
 	return rc == 0 ? spec_check(m->spec, &inv->err) : rc;
 }
 
 int import_machine_read(struct invocation *inv, const char *path, const struct import_options *w,
 			struct import_machine *m)
 {
-	enum form form = detect_source_format(path);
+	enum form form = detect_import_source_format(path);
 
 	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
-	int rc = read_by_format(inv, path, w, m, form);
-	return rc < 0 ? rc : plan_machine(inv, w, m, form);
+	int rc = read_vm_by_format(inv, path, w, m, form);
+	return rc < 0 ? rc : plan_vm_import(inv, w, m, form);
 }
 
 int import_machine_plan(struct invocation *inv, const struct import_options *w, struct import_machine *m)
 {
-	return plan_machine(inv, w, m, FORM_REMOTE);
+	return plan_vm_import(inv, w, m, FORM_REMOTE);
 }
 
 void import_machine_clear(struct import_machine *m)
@@ -400,7 +400,7 @@ void import_machine_clear(struct import_machine *m)
 
 /* ---- creating it in the cluster ---- */
 
-static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static bool domain_has_imported_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->pool, disk->pool) == 0 &&
@@ -414,12 +414,13 @@ bool import_machine_exists(const struct import_options *w, const struct import_m
 	const Gantry__Domain *d = view_find_domain(w->model, m->spec->name);
 
 	for (size_t i = 0; d && i < m->spec->n_disks; i++)
-		if (!has_disk(d->spec, m->spec->disks[i]))
+		if (!domain_has_imported_disk(d->spec, m->spec->disks[i]))
 			return false;
 	return d != NULL;
 }
 
-int import_machine_check(struct invocation *inv, const struct import_options *w, const struct import_machine *m)
+int import_machine_check_conflicts(struct invocation *inv, const struct import_options *w,
+				   const struct import_machine *m)
 {
 	if (pb_strings_contain(w->taken, w->n_taken, m->spec->name))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
@@ -450,18 +451,18 @@ int import_machine_check(struct invocation *inv, const struct import_options *w,
 	return 0;
 }
 
-static int extract_disk(struct import_machine *m, const char *file, int fd, struct err *err)
+static int extract_disk_from_archive(struct import_machine *m, const char *file, int fd, struct err *err)
 {
 	const struct ova_part *part;
 
 	if (xva_is_archive(&m->package))
 		return xva_extract_disk(&m->package, file, fd, err);
-	int rc = ova_find_part(&m->package, file, &part, err);
-	return rc == 0 ? ova_extract_part(part, fd, err) : rc;
+	int rc = ova_find_file(&m->package, file, &part, err);
+	return rc == 0 ? ova_extract_file(part, fd, err) : rc;
 }
 
 /* qemu-img cannot read parts of files, so a disk is first copied out of its archive. */
-static int open_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk, int *ret)
+static int open_import_disk(struct invocation *inv, struct import_machine *m, const struct import_disk *disk, int *ret)
 {
 	const struct ova_part *part;
 	int rc;
@@ -469,7 +470,7 @@ static int open_disk(struct invocation *inv, struct import_machine *m, const str
 	if (!m->package.path)
 		return cmd_open_image(inv, disk->file, ret);
 	if (m->package.directory) {
-		rc = ova_find_part(&m->package, disk->file, &part, &inv->err);
+		rc = ova_find_file(&m->package, disk->file, &part, &inv->err);
 		if (rc < 0)
 			return rc;
 		*ret = dup(part->fd);
@@ -478,7 +479,7 @@ static int open_disk(struct invocation *inv, struct import_machine *m, const str
 	rc = file_target_open_temporary(inv, ret);
 	if (rc == 0 && inv->progress != PROGRESS_NONE && inv->progress != PROGRESS_JSON)
 		fprintf(stderr, "extracting %s\n", disk->file);
-	return rc == 0 ? extract_disk(m, disk->file, *ret, &inv->err) : rc;
+	return rc == 0 ? extract_disk_from_archive(m, disk->file, *ret, &inv->err) : rc;
 }
 
 int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m)
@@ -495,7 +496,7 @@ int import_machine_create_volumes(struct invocation *inv, const char *pool, stru
 		volume.pool = (char *)pool;
 		volume.name = m->disks[i].volume;
 		volume.format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-		rc = open_disk(inv, m, &m->disks[i], &fd);
+		rc = open_import_disk(inv, m, &m->disks[i], &fd);
 		if (rc == 0)
 			rc = cmd_volume_from_file(inv, &volume, fd, m->disks[i].format);
 		/* A volume that failed is already deleted; one that was interrupted (rc > 0) is still being created. */

@@ -7,7 +7,7 @@
 #include "clusterctl/output.h"
 #include "lib/base/cleanup.h"
 
-static json_t *to_json(const char *pool, const struct import_machine *m, const char *problem)
+static json_t *import_plan_to_json(const char *pool, const struct import_machine *m, const char *problem)
 {
 	json_t *disks = json_array(), *notes = json_array();
 
@@ -23,7 +23,7 @@ static json_t *to_json(const char *pool, const struct import_machine *m, const c
 			 "problem", problem);
 }
 
-static void print_disks(const char *pool, const struct import_machine *m)
+static void print_import_plan_disks(const char *pool, const struct import_machine *m)
 {
 	static const struct output_column columns[] = {
 		{"Disk", false}, {"Size", true}, {"Of", false}, {"Volume", false}};
@@ -33,16 +33,16 @@ static void print_disks(const char *pool, const struct import_machine *m)
 	for (size_t i = 0; i < m->n_disks; i++) {
 		char *const cells[] = {str_dup(m->disks[i].vdev), units_format_bytes(m->disks[i].size_bytes),
 				       str_dup(m->disks[i].file), str_printf("%s/%s", pool, m->disks[i].volume)};
-		output_table_row(t, cells, json_null());
+		output_table_add_row(t, cells, json_null());
 	}
-	output_table_finish(t, &err);
+	output_table_print_and_free(t, &err);
 }
 
-void import_view_print(const struct invocation *inv, const char *pool, const struct import_machine *m,
-		       const char *problem)
+void import_view_print_plan(const struct invocation *inv, const char *pool, const struct import_machine *m,
+			    const char *problem)
 {
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		output_record(inv->format, to_json(pool, m, problem));
+		output_streamed_object(inv->format, import_plan_to_json(pool, m, problem));
 		return;
 	}
 	if (inv->format == OUTPUT_NAME) {
@@ -56,7 +56,7 @@ void import_view_print(const struct invocation *inv, const char *pool, const str
 	else
 		printf("%s:\n", m->file);
 	if (m->n_disks > 0)
-		print_disks(pool, m);
+		print_import_plan_disks(pool, m);
 	for (size_t i = 0; i < m->notes.n; i++)
 		printf("  note: %s\n", m->notes.lines[i]);
 	if (problem)

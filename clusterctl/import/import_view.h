@@ -5,5 +5,5 @@
 
 /* Prints what the import of a machine would create. pool: destination of the disks, or NULL. problem: why it cannot be
  * imported, or NULL */
-void import_view_print(const struct invocation *inv, const char *pool, const struct import_machine *m,
-		       const char *problem);
+void import_view_print_plan(const struct invocation *inv, const char *pool, const struct import_machine *m,
+			    const char *problem);

@@ -49,7 +49,7 @@ bool ova_is_tar(const uint8_t *block, size_t len)
 	return is_tar;
 }
 
-static int read_at(const char *path, int fd, void *data, size_t len, uint64_t offset, struct err *err)
+static int read_ova_at(const char *path, int fd, void *data, size_t len, uint64_t offset, struct err *err)
 {
 	for (size_t done = 0; done < len;) {
 		ssize_t n = pread(fd, (uint8_t *)data + done, len - done, (off_t)(offset + done));
@@ -63,15 +63,15 @@ static int read_at(const char *path, int fd, void *data, size_t len, uint64_t of
 	return 0;
 }
 
-static void add_part(struct ova_package *p, const char *name, int fd, uint64_t offset, uint64_t size)
+static void add_ova_file_entry(struct ova_package *p, const char *name, int fd, uint64_t offset, uint64_t size)
 {
 	p->parts = mem_realloc(p->parts, mem_grow_array(p->n_parts + 1) * sizeof(*p->parts));
 	p->parts[p->n_parts++] = (struct ova_part){.name = str_dup(name), .fd = fd, .offset = offset, .size = size};
 }
 
 /* Records where the data of the member lie whose header has just been read. end: the size of the archive. */
-static int add_member(struct ova_package *p, struct archive *tar, struct archive_entry *entry, uint64_t end,
-		      struct err *err)
+static int add_ova_tar_member(struct ova_package *p, struct archive *tar, struct archive_entry *entry, uint64_t end,
+			      struct err *err)
 {
 	uint64_t offset = (uint64_t)archive_filter_bytes(tar, 0), size = (uint64_t)archive_entry_size(entry);
 	const char *name = archive_entry_pathname(entry);
@@ -84,11 +84,11 @@ static int add_member(struct ova_package *p, struct archive *tar, struct archive
 		return BAD("%s is incomplete: it ends in the middle of %.100s; copy it again", p->path, name);
 	if (p->n_parts == PARTS_MAX)
 		return BAD("%s has more than %u files, so it is not a virtual machine", p->path, PARTS_MAX);
-	add_part(p, strncmp(name, "./", 2) == 0 ? name + 2 : name, p->fd, offset, size);
+	add_ova_file_entry(p, strncmp(name, "./", 2) == 0 ? name + 2 : name, p->fd, offset, size);
 	return 0;
 }
 
-static int read_archive(struct ova_package *p, uint64_t end, struct err *err)
+static int index_ova_archive(struct ova_package *p, uint64_t end, struct err *err)
 {
 	struct archive *tar = tar_reader_new();
 	struct archive_entry *entry;
@@ -99,7 +99,7 @@ static int read_archive(struct ova_package *p, uint64_t end, struct err *err)
 	while (rc == 0 && (status = archive_read_next_header(tar, &entry)) != ARCHIVE_EOF) {
 		/* A name that is not ASCII causes a warning in the C locale, and keeps its bytes. */
 		if (status == ARCHIVE_OK || status == ARCHIVE_WARN)
-			rc = add_member(p, tar, entry, end, err);
+			rc = add_ova_tar_member(p, tar, entry, end, err);
 		else
 			rc = BAD("%s is damaged at byte %lld (%s): copy it again", p->path,
 				 (long long)(status == ARCHIVE_FATAL ? archive_filter_bytes(tar, 0)
@@ -123,9 +123,9 @@ int ova_open(const char *path, struct ova_package *p, struct err *err)
 		return err_set(err, errno, "cannot open %s: %s", path, strerror(errno));
 	ssize_t n = pread(p->fd, block, BLOCK, 0);
 	if (n > 0 && ova_is_tar(block, (size_t)n))
-		return read_archive(p, (uint64_t)st.st_size, err);
+		return index_ova_archive(p, (uint64_t)st.st_size, err);
 	p->directory = slash ? str_printf("%.*s", (int)(slash - path + 1), path) : str_dup("./");
-	add_part(p, slash ? slash + 1 : path, p->fd, 0, (uint64_t)st.st_size);
+	add_ova_file_entry(p, slash ? slash + 1 : path, p->fd, 0, (uint64_t)st.st_size);
 	return 0;
 }
 
@@ -144,7 +144,7 @@ void ova_close(struct ova_package *p)
 	*p = (struct ova_package){.fd = -1};
 }
 
-int ova_find_part(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err)
+int ova_find_file(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err)
 {
 	_cleanup_free_ char *path = p->directory ? str_printf("%s%s", p->directory, name) : NULL;
 	struct stat st;
@@ -167,17 +167,17 @@ int ova_find_part(struct ova_package *p, const char *name, const struct ova_part
 	if (!S_ISREG(st.st_mode))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s needs %s, which is not a regular file",
 				      p->path, path);
-	add_part(p, name, TAKE_FD(fd), 0, (uint64_t)st.st_size);
+	add_ova_file_entry(p, name, TAKE_FD(fd), 0, (uint64_t)st.st_size);
 	*ret = &p->parts[p->n_parts - 1];
 	return 0;
 }
 
-int ova_read(const struct ova_package *p, const struct ova_part *part, struct buf *out, struct err *err)
+int ova_read_small_file(const struct ova_package *p, const struct ova_part *part, struct buf *out, struct err *err)
 {
 	if (part->size > TEXT_MAX_BYTES)
 		return BAD("%s: %.100s is larger than %u bytes", p->path, part->name, TEXT_MAX_BYTES);
 	void *dest = buf_reserve(out, (size_t)part->size + 1);
-	int rc = read_at(p->path, part->fd, dest, (size_t)part->size, part->offset, err);
+	int rc = read_ova_at(p->path, part->fd, dest, (size_t)part->size, part->offset, err);
 	out->len += rc == 0 ? (size_t)part->size : 0;
 	return rc;
 }
@@ -196,14 +196,14 @@ int ova_read_envelope(struct ova_package *p, const char **ret_name, struct buf *
 			continue;
 		if (ret_name)
 			*ret_name = p->parts[i].name;
-		return ova_read(p, &p->parts[i], out, err);
+		return ova_read_small_file(p, &p->parts[i], out, err);
 	}
 	return BAD("%s contains no .ovf file, so it is not a machine of VirtualBox or VMware", p->path);
 }
 
 /* ---- the manifest ---- */
 
-int ova_digest(const char *path, const struct ova_part *part, const EVP_MD *kind, char *ret, struct err *err)
+int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD *kind, char *ret, struct err *err)
 {
 	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
@@ -215,7 +215,7 @@ int ova_digest(const char *path, const struct ova_part *part, const EVP_MD *kind
 
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
-		rc = read_at(path, part->fd, data, (size_t)step, part->offset + at, err);
+		rc = read_ova_at(path, part->fd, data, (size_t)step, part->offset + at, err);
 		EVP_DigestUpdate(ctx, data, (size_t)step);
 	}
 	EVP_DigestFinal_ex(ctx, sum, &len);
@@ -226,8 +226,8 @@ int ova_digest(const char *path, const struct ova_part *part, const EVP_MD *kind
 }
 
 /* "SHA256(web-disk1.vmdk)= 3a7b..." */
-static int check_manifest_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name),
-			       void *data, struct err *err)
+static int check_ova_manifest_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name),
+				   void *data, struct err *err)
 {
 	char *open = strchr(line, '('), *close = open ? strstr(open, ")=") : NULL, sum[OVA_DIGEST_CHARS] = "";
 	const struct ova_part *part;
@@ -241,11 +241,11 @@ static int check_manifest_line(struct ova_package *p, char *line, void (*before)
 	const EVP_MD *kind = EVP_get_digestbyname(line);
 	if (!kind)
 		return BAD("%s: the manifest has checksums of an unknown type, '%.20s'", p->path, line);
-	int rc = ova_find_part(p, open + 1, &part, err);
+	int rc = ova_find_file(p, open + 1, &part, err);
 	if (rc == 0 && before)
 		before(data, part->name);
 	if (rc == 0)
-		rc = ova_digest(p->path, part, kind, sum, err);
+		rc = ova_file_digest(p->path, part, kind, sum, err);
 	if (rc == 0 && strncasecmp(want, sum, strlen(sum)) != 0)
 		rc = BAD("%s: the checksum of %.100s is wrong: copy the file again", p->path, part->name);
 	return rc;
@@ -265,34 +265,34 @@ int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const
 		const char *own = p->parts[0].name;
 		size_t stem = strlen(own) - (ends_with(own, ".ovf") ? 4 : 0);
 		_cleanup_free_ char *name = str_printf("%.*s.mf", (int)stem, own);
-		ova_find_part(p, name, &manifest, &none);
+		ova_find_file(p, name, &manifest, &none);
 	}
 	if (!manifest)
 		return 0;
-	int rc = ova_read(p, manifest, &text, err);
+	int rc = ova_read_small_file(p, manifest, &text, err);
 	char *rest = rc == 0 ? (char *)buf_str(&text) : NULL;
 	for (char *line = strsep(&rest, "\n"); rc == 0 && line; line = strsep(&rest, "\n"))
-		rc = check_manifest_line(p, line, before, data, err);
+		rc = check_ova_manifest_line(p, line, before, data, err);
 	buf_free(&text);
 	return rc;
 }
 
-static int write_failed(int code, struct err *err)
+static int fail_ova_write(int code, struct err *err)
 {
 	return err_set(err, code, "cannot write: %s%s", strerror(code),
 		       code == ENOSPC ? "; TMPDIR can name a directory with more space" : "");
 }
 
-int ova_extract_part(const struct ova_part *part, int fd, struct err *err)
+int ova_extract_file(const struct ova_part *part, int fd, struct err *err)
 {
 	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
 	int rc = 0;
 
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
-		rc = read_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
+		rc = read_ova_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
 		if (rc == 0 && write_all(fd, data, (size_t)step) < 0)
-			rc = write_failed(errno, err);
+			rc = fail_ova_write(errno, err);
 	}
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
@@ -306,7 +306,7 @@ static uint64_t decode_integer(const uint8_t *p, bool little)
 	return value;
 }
 
-uint64_t ova_disk_bytes(const struct ova_part *part)
+uint64_t ova_disk_virtual_size(const struct ova_part *part)
 {
 	uint8_t head[32];
 	ssize_t n = pread(part->fd, head, sizeof(head), (off_t)part->offset);
@@ -320,19 +320,19 @@ uint64_t ova_disk_bytes(const struct ova_part *part)
 
 /* ---- writing a package ---- */
 
-int ova_checksum(const char *name, int fd, uint64_t size, char *ret, struct err *err)
+int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct err *err)
 {
-	return ova_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
+	return ova_file_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
 }
 
 static int tar_write_failed(struct archive *tar, struct err *err)
 {
 	int code = archive_errno(tar);
 
-	return code > 0 ? write_failed(code, err) : err_set(err, EIO, "cannot write: %s", tar_error(tar));
+	return code > 0 ? fail_ova_write(code, err) : err_set(err, EIO, "cannot write: %s", tar_error(tar));
 }
 
-static int write_member(struct archive *tar, const struct ova_part *part, struct err *err)
+static int write_ova_tar_member(struct archive *tar, const struct ova_part *part, struct err *err)
 {
 	_cleanup_free_ uint8_t *data = mem_alloc(STEP_BYTES);
 	struct archive_entry *entry = archive_entry_new();
@@ -346,7 +346,7 @@ static int write_member(struct archive *tar, const struct ova_part *part, struct
 	archive_entry_free(entry);
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
-		rc = read_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
+		rc = read_ova_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
 		if (rc == 0 && archive_write_data(tar, data, (size_t)step) != (la_ssize_t)step)
 			rc = tar_write_failed(tar, err);
 	}
@@ -368,7 +368,7 @@ int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err)
 	    archive_write_set_bytes_per_block(tar, 0) != ARCHIVE_OK || archive_write_open_fd(tar, out) != ARCHIVE_OK)
 		rc = tar_write_failed(tar, err);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = write_member(tar, &parts[i], err);
+		rc = write_ova_tar_member(tar, &parts[i], err);
 	if (archive_write_close(tar) != ARCHIVE_OK && rc == 0)
 		rc = tar_write_failed(tar, err);
 	archive_write_free(tar);

@@ -30,32 +30,33 @@ int ova_open(const char *path, struct ova_package *p, struct err *err);
 void ova_close(struct ova_package *p);
 /* Finds the part of this name, which has no directory; -ENOENT: there is none; -EINVAL: it is no regular file. *ret
  * belongs to the package. */
-int ova_find_part(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err);
+int ova_find_file(struct ova_package *p, const char *name, const struct ova_part **ret, struct err *err);
 /* Appends the contents of a part, at most 1 MiB, to out. -EINVAL: it is larger, or truncated; otherwise the errno of
  * pread(2). */
-int ova_read(const struct ova_package *p, const struct ova_part *part, struct buf *out, struct err *err);
+int ova_read_small_file(const struct ova_package *p, const struct ova_part *part, struct buf *out, struct err *err);
 /* Reads the envelope; name: NULL, or receives its name (the package's). out: the caller frees it. -EINVAL: the package
- * has none. Also fails like ova_read(). */
+ * has none. Also fails like ova_read_small_file(). */
 int ova_read_envelope(struct ova_package *p, const char **ret_name, struct buf *out, struct err *err);
 /* Verifies the checksums of all files in the manifest (.mf), if there is one. Calls before(data, name) before each
- * file. -EINVAL: a checksum is wrong, missing or of an unknown type. Also fails like ova_find_part() or ova_digest().
+ * file. -EINVAL: a checksum is wrong, missing or of an unknown type. Also fails like ova_find_file() or
+ * ova_file_digest().
  */
 int ova_verify_checksums(struct ova_package *p, void (*before)(void *data, const char *name), void *data,
 			 struct err *err);
 #define OVA_DIGEST_CHARS (2 * EVP_MAX_MD_SIZE + 1)
 /* Calculates the part's checksum as hexadecimal digits. path: the package's. ret: OVA_DIGEST_CHARS. -EINVAL: the part
  * is truncated; -EIO: OpenSSL has failed; otherwise the errno of pread(2). */
-int ova_digest(const char *path, const struct ova_part *part, const EVP_MD *kind, char *ret, struct err *err);
+int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD *kind, char *ret, struct err *err);
 /* Writes the part to fd at its current position. -EINVAL: the part is truncated; otherwise the errno of pread(2) or
  * write(2). */
-int ova_extract_part(const struct ova_part *part, int fd, struct err *err);
+int ova_extract_file(const struct ova_part *part, int fd, struct err *err);
 /* Returns the size that a guest sees: from the header of a vmdk or qcow2, otherwise the size of the file. */
-uint64_t ova_disk_bytes(const struct ova_part *part);
+uint64_t ova_disk_virtual_size(const struct ova_part *part);
 
 /* ---- writing a package ---- */
 
-/* Calculates the SHA-256 of a file as hexadecimal digits. ret: 65 bytes. Fails like ova_digest(). */
-int ova_checksum(const char *name, int fd, uint64_t size, char *ret, struct err *err);
+/* Calculates the SHA-256 of a file as hexadecimal digits. ret: 65 bytes. Fails like ova_file_digest(). */
+int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct err *err);
 /* Writes a complete archive of the parts to `out`; all descriptors stay open. Names have less than 100 bytes. -EINVAL:
  * a part's file is too short; otherwise the errno of reading or writing, such as -ENOSPC or -EIO. */
 int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err);

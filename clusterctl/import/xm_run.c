@@ -25,7 +25,7 @@ struct run {
 };
 
 /* The last line proves that the output is complete; otherwise the domain could lack a disk. */
-static bool is_output_complete(const char *out)
+static bool is_xm_config_output_complete(const char *out)
 {
 	static const char end[] = "\n# end\n";
 	size_t len = strlen(out);
@@ -33,7 +33,7 @@ static bool is_output_complete(const char *out)
 	return len >= strlen(end) && strcmp(out + len - strlen(end), end) == 0;
 }
 
-static void on_process_exit(void *data, const struct subprocess_result *result)
+static void on_xm_config_process_exit(void *data, const struct subprocess_result *result)
 {
 	static const char error[] = "# error ";
 	struct run *run = data;
@@ -45,7 +45,7 @@ static void on_process_exit(void *data, const struct subprocess_result *result)
 		unsigned long line = strtoul(result->out + strlen(error), &text, 10);
 		run->rc = err_set_status(run->err, EINVAL, STATUS(BAD_DATA), "%s:%lu:%.*s", run->path, line,
 					 (int)strcspn(text, "\n"), text);
-	} else if (result->rc < 0 || !is_output_complete(result->out)) {
+	} else if (result->rc < 0 || !is_xm_config_output_complete(result->out)) {
 		run->rc = err_set_status(
 			run->err, EINVAL, STATUS(BAD_DATA),
 			"%s: the program exceeded its limits: 5 s of CPU time, 1 GiB of memory, %u bytes of output",
@@ -78,7 +78,7 @@ int xm_run_config(const char *path, const struct buf *program, const char *const
 	int rc = uv_loop_init(&loop);
 	if (rc < 0)
 		return err_set(err, -rc, "cannot run python3: %s", uv_strerror(rc));
-	rc = subprocess_run(&loop, &options, on_process_exit, &run, NULL, err);
+	rc = subprocess_run(&loop, &options, on_xm_config_process_exit, &run, NULL, err);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
 	if (rc == -ENOENT)

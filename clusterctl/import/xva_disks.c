@@ -32,7 +32,7 @@ struct walk {
 };
 
 /* "Ref:4/00000012": 12. */
-static bool chunk_number(const char *name, const char *disk, uint64_t *ret)
+static bool xva_chunk_number(const char *name, const char *disk, uint64_t *ret)
 {
 	size_t len = strlen(disk);
 
@@ -41,11 +41,11 @@ static bool chunk_number(const char *name, const char *disk, uint64_t *ret)
 }
 
 /* Returns 1 for a piece, with its place in the disk, and 0 at the end. */
-static int next_disk_chunk(struct walk *w, const struct ova_part **ret, uint64_t *ret_at, struct err *err)
+static int next_xva_chunk(struct walk *w, const struct ova_part **ret, uint64_t *ret_at, struct err *err)
 {
 	uint64_t no = 0, skipped;
 
-	while (w->i < w->p->n_parts && !chunk_number(w->p->parts[w->i].name, w->disk, &no))
+	while (w->i < w->p->n_parts && !xva_chunk_number(w->p->parts[w->i].name, w->disk, &no))
 		w->i++;
 	if (w->i == w->p->n_parts)
 		return 0;
@@ -70,7 +70,7 @@ int xva_disk_bytes(const struct ova_package *p, const char *disk, uint64_t *ret,
 	int rc;
 
 	do
-		rc = next_disk_chunk(&w, &part, &at, err);
+		rc = next_xva_chunk(&w, &part, &at, err);
 	while (rc > 0);
 	*ret = w.end;
 	return rc;
@@ -83,9 +83,9 @@ int xva_extract_disk(const struct ova_package *p, const char *disk, int fd, stru
 	uint64_t at;
 	int rc;
 
-	while ((rc = next_disk_chunk(&w, &part, &at, err)) > 0) {
+	while ((rc = next_xva_chunk(&w, &part, &at, err)) > 0) {
 		rc = lseek(fd, (off_t)at, SEEK_SET) < 0 ? err_set(err, errno, "%s: %s", disk, strerror(errno))
-							: ova_extract_part(part, fd, err);
+							: ova_extract_file(part, fd, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -96,18 +96,18 @@ int xva_extract_disk(const struct ova_package *p, const char *disk, int fd, stru
 
 /* ---- checksums: each one is in a file after its piece ---- */
 
-static int verify_chunk(const struct ova_package *p, const struct ova_part *part, const struct ova_part *sum, bool xxh,
-			struct err *err)
+static int verify_xva_chunk(const struct ova_package *p, const struct ova_part *part, const struct ova_part *sum,
+			    bool xxh, struct err *err)
 {
 	char text[OVA_DIGEST_CHARS] = "";
 	struct buf data = {0}, want = {0};
-	int rc = ova_read(p, sum, &want, err);
+	int rc = ova_read_small_file(p, sum, &want, err);
 
 	if (rc == 0 && xxh) {
-		rc = ova_read(p, part, &data, err);
+		rc = ova_read_small_file(p, part, &data, err);
 		snprintf(text, sizeof(text), "%016llx", (unsigned long long)XXH64(data.data, data.len, 0));
 	} else if (rc == 0) {
-		rc = ova_digest(p->path, part, EVP_sha1(), text, err);
+		rc = ova_file_digest(p->path, part, EVP_sha1(), text, err);
 	}
 	if (rc == 0 && strncasecmp(buf_str(&want), text, strlen(text)) != 0)
 		rc = BAD("%s: the checksum of %s is wrong: copy the file again", p->path, part->name);
@@ -136,7 +136,7 @@ int xva_verify_checksums(const struct ova_package *p, void (*before)(void *data,
 			if (before)
 				before(data, disk);
 		}
-		rc = verify_chunk(p, part, sum, xxh, err);
+		rc = verify_xva_chunk(p, part, sum, xxh, err);
 	}
 	return rc;
 }

@@ -35,7 +35,7 @@ unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES])
 }
 
 /* The length of a message is known once its first `head` bytes are available. */
-static int check_message_complete(size_t size, size_t len, size_t *ret_len)
+static int check_rfb_message_complete(size_t size, size_t len, size_t *ret_len)
 {
 	if (len < size)
 		return 0;
@@ -43,14 +43,14 @@ static int check_message_complete(size_t size, size_t len, size_t *ret_len)
 	return 1;
 }
 
-static int measure_cut_text(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
+static int measure_rfb_cut_text(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
 {
 	uint32_t text = len < 8 ? 0 : rfb_get32(data + 4);
 
 	if (text > LIMIT_RFB_TEXT_BYTES)
 		return err_set(err, EPROTO, "%s sent a text of %u bytes, but the limit is %u", who, text,
 			       LIMIT_RFB_TEXT_BYTES);
-	return len < 8 ? 0 : check_message_complete(8 + (size_t)text, len, ret_len);
+	return len < 8 ? 0 : check_rfb_message_complete(8 + (size_t)text, len, ret_len);
 }
 
 int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
@@ -63,21 +63,21 @@ int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len,
 			return err_set(err, EPROTO,
 				       "the viewer requested %u bits per pixel, but only 8, 16 and 32 are supported",
 				       data[4]);
-		return check_message_complete(4 + RFB_FORMAT_BYTES, len, ret_len);
+		return check_rfb_message_complete(4 + RFB_FORMAT_BYTES, len, ret_len);
 	case RFB_SET_ENCODINGS:
-		return len < 4 ? 0 : check_message_complete(4 + 4 * (size_t)rfb_get16(data + 2), len, ret_len);
+		return len < 4 ? 0 : check_rfb_message_complete(4 + 4 * (size_t)rfb_get16(data + 2), len, ret_len);
 	case RFB_UPDATE_REQUEST:
-		return check_message_complete(10, len, ret_len);
+		return check_rfb_message_complete(10, len, ret_len);
 	case RFB_KEY:
-		return check_message_complete(8, len, ret_len);
+		return check_rfb_message_complete(8, len, ret_len);
 	case RFB_POINTER:
-		return check_message_complete(6, len, ret_len);
+		return check_rfb_message_complete(6, len, ret_len);
 	case RFB_CLIENT_TEXT:
-		return measure_cut_text("the viewer", data, len, ret_len, err);
+		return measure_rfb_cut_text("the viewer", data, len, ret_len, err);
 	case RFB_QEMU:
 		if (len > 1 && data[1] != 0) /* 0: a key with its scan code */
 			return err_set(err, EPROTO, "the viewer sent the unsupported message 255/%u", data[1]);
-		return check_message_complete(12, len, ret_len);
+		return check_rfb_message_complete(12, len, ret_len);
 	default:
 		return err_set(err, EPROTO, "the viewer sent the unsupported message %u", data[0]);
 	}
@@ -86,8 +86,8 @@ int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len,
 /* ---- the parts of an update: return 1 and the length after a rectangle's header, or 0 if more data are needed */
 
 /* RFC 6143 section 7.7.4 */
-static int measure_hextile(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel,
-			   size_t *ret_len)
+static int measure_rfb_hextile(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel,
+			       size_t *ret_len)
 {
 	size_t at = 0;
 
@@ -110,11 +110,11 @@ static int measure_hextile(const uint8_t *data, size_t len, unsigned width, unsi
 			uint8_t n = data[at++];
 			at += (size_t)n * (2 + (kind & TILE_COLOURED ? pixel : 0));
 		}
-	return check_message_complete(at, len, ret_len);
+	return check_rfb_message_complete(at, len, ret_len);
 }
 
-static int measure_rect_body(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
-			     struct err *err)
+static int measure_rfb_rect_body(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
+				 struct err *err)
 {
 	unsigned width = rfb_get16(head + 4), height = rfb_get16(head + 6);
 	int32_t encoding = (int32_t)rfb_get32(head + 8);
@@ -125,26 +125,26 @@ static int measure_rect_body(const uint8_t *head, unsigned pixel, const uint8_t 
 			       height);
 	switch (encoding) {
 	case RFB_RAW:
-		return check_message_complete(pixels, len, ret_len);
+		return check_rfb_message_complete(pixels, len, ret_len);
 	case RFB_COPY_RECT:
-		return check_message_complete(4, len, ret_len);
+		return check_rfb_message_complete(4, len, ret_len);
 	case RFB_HEXTILE:
-		return measure_hextile(data, len, width, height, pixel, ret_len);
+		return measure_rfb_hextile(data, len, width, height, pixel, ret_len);
 	case RFB_CURSOR: /* its pixels, and a bit mask */
-		return check_message_complete(pixels + (size_t)(width + 7) / 8 * height, len, ret_len);
+		return check_rfb_message_complete(pixels + (size_t)(width + 7) / 8 * height, len, ret_len);
 	case RFB_QEMU_LEDS:
-		return check_message_complete(1, len, ret_len);
+		return check_rfb_message_complete(1, len, ret_len);
 	case RFB_DESKTOP_SIZE:
 	case RFB_QEMU_POINTER:
 	case RFB_QEMU_KEYS:
-		return check_message_complete(0, len, ret_len);
+		return check_rfb_message_complete(0, len, ret_len);
 	default:
 		return err_set(err, EPROTO,
 			       "the domain's display sent an image in encoding %d, which was not requested", encoding);
 	}
 }
 
-static void record_rect(struct rfb_update *u, const uint8_t *head)
+static void record_rfb_rect(struct rfb_update *u, const uint8_t *head)
 {
 	int32_t encoding = (int32_t)rfb_get32(head + 8);
 
@@ -175,10 +175,11 @@ static int measure_framebuffer_update(struct rfb_update *u, unsigned pixel, cons
 				       LIMIT_RFB_UPDATE_BYTES >> 20);
 		if (len < u->at + RFB_RECT_BYTES)
 			return 0;
-		rc = measure_rect_body(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body, err);
+		rc = measure_rfb_rect_body(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body,
+					   err);
 		if (rc <= 0)
 			return rc;
-		record_rect(u, head);
+		record_rfb_rect(u, head);
 		u->at += RFB_RECT_BYTES + body;
 		u->rects_left--;
 	}
@@ -195,11 +196,11 @@ int rfb_measure_server_message(struct rfb_update *u, unsigned pixel_bytes, const
 	case RFB_UPDATE:
 		return measure_framebuffer_update(u, pixel_bytes, data, len, ret_len, err);
 	case RFB_COLOURS:
-		return len < 6 ? 0 : check_message_complete(6 + 6 * (size_t)rfb_get16(data + 4), len, ret_len);
+		return len < 6 ? 0 : check_rfb_message_complete(6 + 6 * (size_t)rfb_get16(data + 4), len, ret_len);
 	case RFB_BELL:
-		return check_message_complete(1, len, ret_len);
+		return check_rfb_message_complete(1, len, ret_len);
 	case RFB_SERVER_TEXT:
-		return measure_cut_text("the domain's display", data, len, ret_len, err);
+		return measure_rfb_cut_text("the domain's display", data, len, ret_len, err);
 	default:
 		return err_set(err, EPROTO, "the domain's display sent the unexpected message %u", data[0]);
 	}

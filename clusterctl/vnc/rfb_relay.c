@@ -17,7 +17,7 @@ enum {
 	REQUEST_BYTES = 10
 };
 
-static void put32(struct buf *out, uint32_t value)
+static void append_be32(struct buf *out, uint32_t value)
 {
 	uint8_t bytes[4];
 
@@ -27,7 +27,7 @@ static void put32(struct buf *out, uint32_t value)
 
 /* ---- messages to the viewer and requests to the display */
 
-static void request_full_update(struct rfb_relay *r)
+static void request_vnc_full_update(struct rfb_relay *r)
 {
 	uint8_t request[REQUEST_BYTES] = {RFB_UPDATE_REQUEST};
 
@@ -38,7 +38,7 @@ static void request_full_update(struct rfb_relay *r)
 }
 
 /* Tells the viewer the new display's size with an empty update. The viewer then requests a picture. */
-static void send_desktop_size(struct rfb_relay *r)
+static void send_vnc_desktop_size(struct rfb_relay *r)
 {
 	uint8_t update[4 + RFB_RECT_BYTES] = {RFB_UPDATE, 0, 0, 1};
 
@@ -53,7 +53,7 @@ static void send_desktop_size(struct rfb_relay *r)
 	r->needs_all = true;
 }
 
-static void send_pixel_format(struct rfb_relay *r)
+static void send_vnc_pixel_format(struct rfb_relay *r)
 {
 	uint8_t head[4] = {RFB_SET_PIXEL_FORMAT};
 
@@ -70,7 +70,7 @@ void rfb_relay_init(struct rfb_relay *r, const char *password, const uint8_t cha
 	buf_append(&r->to_viewer, VERSION, VERSION_BYTES);
 }
 
-static void set_password(struct rfb_relay *r, const char *password)
+static void set_vnc_relay_password(struct rfb_relay *r, const char *password)
 {
 	explicit_bzero(r->password, strlen(r->password));
 	free(r->password);
@@ -79,7 +79,7 @@ static void set_password(struct rfb_relay *r, const char *password)
 
 void rfb_relay_free(struct rfb_relay *r)
 {
-	set_password(r, "");
+	set_vnc_relay_password(r, "");
 	free(r->password);
 	buf_free(&r->to_viewer);
 	buf_free(&r->to_display);
@@ -89,7 +89,7 @@ void rfb_relay_free(struct rfb_relay *r)
 	buf_free(&r->init);
 }
 
-static int on_viewer_version(struct rfb_relay *r, const uint8_t *data, struct err *err)
+static int on_vnc_viewer_version(struct rfb_relay *r, const uint8_t *data, struct err *err)
 {
 	uint8_t type = *r->password ? SECURITY_PASSWORD : SECURITY_NONE, offer[2] = {1, type};
 
@@ -105,14 +105,14 @@ static int on_viewer_version(struct rfb_relay *r, const uint8_t *data, struct er
 		return 0;
 	}
 	/* RFB 3.3 has no choice of a security type. */
-	put32(&r->to_viewer, type);
+	append_be32(&r->to_viewer, type);
 	r->viewer = type == SECURITY_PASSWORD ? VIEWER_PASSWORD : VIEWER_INIT;
 	if (type == SECURITY_PASSWORD)
 		buf_append(&r->to_viewer, r->challenge, sizeof(r->challenge));
 	return 0;
 }
 
-static int on_viewer_security(struct rfb_relay *r, uint8_t type, struct err *err)
+static int on_vnc_viewer_security(struct rfb_relay *r, uint8_t type, struct err *err)
 {
 	if (type != (*r->password ? SECURITY_PASSWORD : SECURITY_NONE))
 		return err_set(err, EPROTO, "the viewer selected security type %u, which was not offered", type);
@@ -120,31 +120,31 @@ static int on_viewer_security(struct rfb_relay *r, uint8_t type, struct err *err
 	if (type == SECURITY_PASSWORD)
 		buf_append(&r->to_viewer, r->challenge, sizeof(r->challenge));
 	else if (r->viewer_minor >= 8)
-		put32(&r->to_viewer, 0);
+		append_be32(&r->to_viewer, 0);
 	return 0;
 }
 
-static int check_viewer_password(struct rfb_relay *r, const uint8_t *reply, struct err *err)
+static int check_vnc_viewer_password(struct rfb_relay *r, const uint8_t *reply, struct err *err)
 {
 	static const char wrong[] = "wrong password";
 	uint8_t right[RFB_CHALLENGE_BYTES];
 
 	rfb_password_response(r->password, r->challenge, right);
 	if (CRYPTO_memcmp(reply, right, sizeof(right)) == 0) {
-		put32(&r->to_viewer, 0);
+		append_be32(&r->to_viewer, 0);
 		r->viewer = VIEWER_INIT;
 		return 0;
 	}
-	put32(&r->to_viewer, 1);
+	append_be32(&r->to_viewer, 1);
 	if (r->viewer_minor >= 8) {
-		put32(&r->to_viewer, sizeof(wrong) - 1);
+		append_be32(&r->to_viewer, sizeof(wrong) - 1);
 		buf_append(&r->to_viewer, wrong, sizeof(wrong) - 1);
 	}
 	return err_set(err, EACCES, "a viewer sent a wrong password");
 }
 
 /* Handles one step of the viewer's handshake. Returns the number of bytes used, or 0 if more data are needed. */
-static int on_viewer_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_vnc_viewer_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	static const int bytes[] = {[VIEWER_VERSION] = VERSION_BYTES,
 				    [VIEWER_SECURITY] = 1,
@@ -155,34 +155,34 @@ static int on_viewer_handshake(struct rfb_relay *r, const uint8_t *data, size_t 
 	if (len < (size_t)take)
 		return 0;
 	if (r->viewer == VIEWER_VERSION) {
-		rc = on_viewer_version(r, data, err);
+		rc = on_vnc_viewer_version(r, data, err);
 	} else if (r->viewer == VIEWER_SECURITY) {
-		rc = on_viewer_security(r, *data, err);
+		rc = on_vnc_viewer_security(r, *data, err);
 	} else if (r->viewer == VIEWER_PASSWORD) {
-		rc = check_viewer_password(r, data, err);
+		rc = check_vnc_viewer_password(r, data, err);
 	} else {
 		r->viewer = VIEWER_WAITS;
 	}
 	return rc < 0 ? rc : take;
 }
 
-static void on_viewer_update_request(struct rfb_relay *r, uint8_t *request)
+static void on_vnc_viewer_update_request(struct rfb_relay *r, uint8_t *request)
 {
 	r->requested = true;
 	if (r->new_width) {
-		send_desktop_size(r);
+		send_vnc_desktop_size(r);
 	} else if (r->display == DISPLAY_OPEN && r->needs_all) {
-		request_full_update(r);
+		request_vnc_full_update(r);
 	} else if (r->display == DISPLAY_OPEN) {
 		buf_append(&r->to_display, request, REQUEST_BYTES);
 	}
 }
 
-static void on_viewer_message(struct rfb_relay *r, uint8_t *message, size_t len)
+static void on_vnc_viewer_message(struct rfb_relay *r, uint8_t *message, size_t len)
 {
 	switch (message[0]) {
 	case RFB_UPDATE_REQUEST:
-		on_viewer_update_request(r, message);
+		on_vnc_viewer_update_request(r, message);
 		return;
 	case RFB_SET_PIXEL_FORMAT:
 		memcpy(r->format, message + 4, sizeof(r->format));
@@ -201,7 +201,7 @@ static void on_viewer_message(struct rfb_relay *r, uint8_t *message, size_t len)
 }
 
 /* Tells the viewer about the first size, or a changed one. */
-static int sync_viewer_size(struct rfb_relay *r, struct err *err)
+static int update_vnc_viewer_size(struct rfb_relay *r, struct err *err)
 {
 	const uint8_t *init = r->init.data;
 	uint16_t width = (uint16_t)rfb_get16(init), height = (uint16_t)rfb_get16(init + 2);
@@ -223,13 +223,13 @@ static int sync_viewer_size(struct rfb_relay *r, struct err *err)
 		r->new_width = width;
 		r->new_height = height;
 	}
-	send_pixel_format(r);
+	send_vnc_pixel_format(r);
 	if (r->encodings.len)
 		buf_append(&r->to_display, r->encodings.data, r->encodings.len);
 	if (r->requested && r->new_width)
-		send_desktop_size(r);
+		send_vnc_desktop_size(r);
 	else if (r->requested)
-		request_full_update(r);
+		request_vnc_full_update(r);
 	else
 		r->needs_all = true;
 	return 0;
@@ -249,14 +249,14 @@ int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, str
 		if (r->viewer == VIEWER_OPEN) {
 			rc = rfb_measure_client_message(next, in->len - at, &size, err);
 			if (rc > 0)
-				on_viewer_message(r, next, size);
+				on_vnc_viewer_message(r, next, size);
 		} else {
-			rc = on_viewer_handshake(r, next, in->len - at, err);
+			rc = on_vnc_viewer_handshake(r, next, in->len - at, err);
 			size = rc > 0 ? (size_t)rc : 0;
 		}
 		at += rc > 0 ? size : 0;
 		if (r->viewer == VIEWER_WAITS && r->display == DISPLAY_OPEN)
-			rc = sync_viewer_size(r, err) < 0 ? -EPROTO : 1;
+			rc = update_vnc_viewer_size(r, err) < 0 ? -EPROTO : 1;
 	}
 	buf_consume(in, at);
 	if (rc >= 0 && in->len > LIMIT_RFB_TEXT_BYTES + 8)
@@ -276,13 +276,13 @@ void rfb_relay_display_closed(struct rfb_relay *r)
 void rfb_relay_display_connected(struct rfb_relay *r, const char *password)
 {
 	rfb_relay_display_closed(r);
-	set_password(r, password);
+	set_vnc_relay_password(r, password);
 	r->display = DISPLAY_VERSION;
 }
 
 /* These functions return the number of bytes used, or 0 if more data are needed. */
 
-static int on_server_security(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_vnc_server_security(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	uint8_t wanted = *r->password ? SECURITY_PASSWORD : SECURITY_NONE;
 
@@ -298,7 +298,7 @@ static int on_server_security(struct rfb_relay *r, const uint8_t *data, size_t l
 	return 1 + data[0];
 }
 
-static int on_server_auth_result(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_vnc_server_auth_result(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	static const uint8_t shared = 1;
 
@@ -311,7 +311,7 @@ static int on_server_auth_result(struct rfb_relay *r, const uint8_t *data, size_
 	return 4;
 }
 
-static int on_server_init(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_vnc_server_init(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	uint32_t name = len < INIT_BYTES ? 0 : rfb_get32(data + INIT_BYTES - 4);
 	int rc;
@@ -323,11 +323,11 @@ static int on_server_init(struct rfb_relay *r, const uint8_t *data, size_t len, 
 	r->init.len = 0;
 	buf_append(&r->init, data, INIT_BYTES + name);
 	r->display = DISPLAY_OPEN;
-	rc = r->viewer >= VIEWER_WAITS ? sync_viewer_size(r, err) : 0;
+	rc = r->viewer >= VIEWER_WAITS ? update_vnc_viewer_size(r, err) : 0;
 	return rc < 0 ? rc : (int)(INIT_BYTES + name);
 }
 
-static int on_server_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
+static int on_vnc_server_handshake(struct rfb_relay *r, const uint8_t *data, size_t len, struct err *err)
 {
 	uint8_t reply[RFB_CHALLENGE_BYTES];
 
@@ -341,7 +341,7 @@ static int on_server_handshake(struct rfb_relay *r, const uint8_t *data, size_t 
 		r->display = DISPLAY_SECURITY;
 		return VERSION_BYTES;
 	case DISPLAY_SECURITY:
-		return len < 1 ? 0 : on_server_security(r, data, len, err);
+		return len < 1 ? 0 : on_vnc_server_security(r, data, len, err);
 	case DISPLAY_PASSWORD:
 		if (len < RFB_CHALLENGE_BYTES)
 			return 0;
@@ -350,16 +350,16 @@ static int on_server_handshake(struct rfb_relay *r, const uint8_t *data, size_t 
 		r->display = DISPLAY_RESULT;
 		return RFB_CHALLENGE_BYTES;
 	case DISPLAY_RESULT:
-		return on_server_auth_result(r, data, len, err);
+		return on_vnc_server_auth_result(r, data, len, err);
 	case DISPLAY_INIT:
-		return on_server_init(r, data, len, err);
+		return on_vnc_server_init(r, data, len, err);
 	default:
 		return 0;
 	}
 }
 
 /* Only complete messages are forwarded, so that a new display does not have to finish a message of the old one. */
-static void on_server_message(struct rfb_relay *r, const uint8_t *message, size_t len)
+static void on_vnc_server_message(struct rfb_relay *r, const uint8_t *message, size_t len)
 {
 	const struct rfb_update *u = &r->update;
 
@@ -390,9 +390,9 @@ int rfb_relay_from_display(struct rfb_relay *r, const void *data, size_t len, st
 			rc = rfb_measure_server_message(&r->update, rfb_pixel_bytes(r->format), next, in->len - at,
 							&size, err);
 			if (rc > 0)
-				on_server_message(r, next, size);
+				on_vnc_server_message(r, next, size);
 		} else {
-			rc = on_server_handshake(r, next, in->len - at, err);
+			rc = on_vnc_server_handshake(r, next, in->len - at, err);
 			size = rc > 0 ? (size_t)rc : 0;
 		}
 		at += rc > 0 ? size : 0;

@@ -45,7 +45,7 @@ static int send_to_agent(struct agent_link *al, Gantry__AgentMessage *m)
 	return rpc_send_message(al->conn, FRAME_AGENT, &m->base);
 }
 
-static void on_goals(void *data, const Gantry__AgentGoals *goals)
+static void queue_goals_for_agent(void *data, const Gantry__AgentGoals *goals)
 {
 	struct agent_link *al = data;
 
@@ -53,7 +53,7 @@ static void on_goals(void *data, const Gantry__AgentGoals *goals)
 		goals_sender_add(&al->goals, goals, uv_now(al->loop));
 }
 
-static void on_quorum(void *data, bool quorate, uint64_t epoch)
+static void forward_quorum_to_agent(void *data, bool quorate, uint64_t epoch)
 {
 	struct agent_link *al = data;
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
@@ -77,7 +77,7 @@ void agent_link_set_quorum(struct agent_link *al, const struct quorum_info *info
 
 /* While all hosts are up, each of them should have the device's vote. A host without it would lose the quorum when
  * half of the hosts fail. */
-static bool add_device_problem(const struct quorum_info *info, Gantry__HostProblem *problem, char text[256])
+static bool add_qdevice_problem(const struct quorum_info *info, Gantry__HostProblem *problem, char text[256])
 {
 	if (!info->known || !info->device_configured || info->device_votes)
 		return false;
@@ -96,7 +96,7 @@ static bool add_device_problem(const struct quorum_info *info, Gantry__HostProbl
 	return true;
 }
 
-static void send_gossip(struct agent_link *al, Gantry__HostSoft *soft)
+static void send_host_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 {
 	const struct node *core = cluster_node_core(al->node);
 	struct buf packed = {0};
@@ -134,7 +134,7 @@ static void gossip_host_status(struct agent_link *al)
 	soft.problems = problems;
 	for (size_t i = 0; report && i < report->n_problems; i++)
 		problems[soft.n_problems++] = report->problems[i];
-	if (add_device_problem(&al->quorum, &device, device_text))
+	if (add_qdevice_problem(&al->quorum, &device, device_text))
 		problems[soft.n_problems++] = &device;
 	if (goals_sender_get_problem(&al->goals, uv_now(al->loop), &goals, goals_text))
 		problems[soft.n_problems++] = &goals;
@@ -161,12 +161,12 @@ static void gossip_host_status(struct agent_link *al)
 				PB_APPEND(&soft, progress, report->volumes[i]->progress);
 	}
 	repo_syncer_progress(al->syncer, &soft);
-	send_gossip(al, &soft);
+	send_host_gossip(al, &soft);
 	free(soft.progress);
 	free(problems);
 }
 
-static void on_gossip(uv_timer_t *timer)
+static void on_host_gossip_timer(uv_timer_t *timer)
 {
 	struct agent_link *al = timer->data;
 	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
@@ -176,12 +176,12 @@ static void on_gossip(uv_timer_t *timer)
 	/* If the agent has refused its goals, sends all of them again. */
 	if (al->open && al->goals.refused[0])
 		cluster_node_agent_connected(al->node, true);
-	uv_timer_start(timer, on_gossip, migrating ? DEADLINE_GOSSIP_MIGRATION_MS : DEADLINE_GOSSIP_MS, 0);
+	uv_timer_start(timer, on_host_gossip_timer, migrating ? DEADLINE_GOSSIP_MIGRATION_MS : DEADLINE_GOSSIP_MS, 0);
 }
 
 /* ---- the connection */
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_agent_link_open(struct rpc_conn *conn, void *data)
 {
 	struct agent_link *al = data;
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
@@ -195,14 +195,14 @@ static void on_open(struct rpc_conn *conn, void *data)
 	hello.program = (char *)"clusterd";
 	hello.version = (char *)GANTRY_VERSION;
 	hello.host = (char *)cluster_node_host(al->node);
-	hello.level = feature_level_supported();
+	hello.level = feature_level_newest_supported();
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	send_to_agent(al, &m);
 	cluster_node_agent_connected(al->node, true);
 }
 
-static void on_drain(struct rpc_conn *conn, void *data)
+static void on_agent_link_writable(struct rpc_conn *conn, void *data)
 {
 	struct agent_link *al = data;
 
@@ -220,11 +220,11 @@ static void handle_agent_report(struct agent_link *al, Gantry__AgentMessage *m)
 	m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
 	goals_sender_on_report(&al->goals, report, uv_now(al->loop));
 	if (migrating && !was_migrating)
-		uv_timer_start(&al->gossip, on_gossip, 0, 0);
+		uv_timer_start(&al->gossip, on_host_gossip_timer, 0, 0);
 	cluster_node_agent_report(al->node, report);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_agent_link_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct agent_link *al = data;
 	Gantry__AgentMessage *m = al->closing ? NULL : gantry__agent_message__unpack(NULL, frame->len, frame->payload);
@@ -261,7 +261,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	gantry__agent_message__free_unpacked(m, NULL);
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+static void on_agent_link_handle_closed(uv_handle_t *handle)
 {
 	struct agent_link *al = handle->data;
 
@@ -272,16 +272,16 @@ static void on_handle_closed(uv_handle_t *handle)
 	free(al);
 }
 
-static void finish_close(struct agent_link *al)
+static void finish_agent_link_close(struct agent_link *al)
 {
 	al->handles = 2;
-	uv_close((uv_handle_t *)&al->retry, on_handle_closed);
-	uv_close((uv_handle_t *)&al->gossip, on_handle_closed);
+	uv_close((uv_handle_t *)&al->retry, on_agent_link_handle_closed);
+	uv_close((uv_handle_t *)&al->gossip, on_agent_link_handle_closed);
 }
 
-static void on_retry(uv_timer_t *timer);
+static void on_agent_link_retry(uv_timer_t *timer);
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_agent_link_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct agent_link *al = data;
 
@@ -291,7 +291,7 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 	al->conn = NULL;
 	goals_sender_reset(&al->goals);
 	if (al->closing) {
-		finish_close(al);
+		finish_agent_link_close(al);
 		return;
 	}
 	if (al->left)
@@ -300,13 +300,15 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 		log_warning("no agent on this host: %s; trying again every %d ms",
 			    rc < 0 ? err->text : "it closed the connection", AGENT_LINK_RETRY_MS);
 	al->logged_why = true;
-	uv_timer_start(&al->retry, on_retry, AGENT_LINK_RETRY_MS, 0);
+	uv_timer_start(&al->retry, on_agent_link_retry, AGENT_LINK_RETRY_MS, 0);
 }
 
-static void on_retry(uv_timer_t *timer)
+static void on_agent_link_retry(uv_timer_t *timer)
 {
-	static const struct rpc_callbacks callbacks = {
-		.on_open = on_open, .on_frame = on_frame, .on_close = on_close, .on_drain = on_drain};
+	static const struct rpc_callbacks callbacks = {.on_open = on_agent_link_open,
+						       .on_frame = on_agent_link_frame,
+						       .on_close = on_agent_link_close,
+						       .on_drain = on_agent_link_writable};
 	struct agent_link *al = timer->data;
 	struct err err = {0};
 
@@ -315,11 +317,11 @@ static void on_retry(uv_timer_t *timer)
 	if (!al->logged_why)
 		log_warning("no agent on this host: %s; trying again every %d ms", err.text, AGENT_LINK_RETRY_MS);
 	al->logged_why = true;
-	uv_timer_start(&al->retry, on_retry, AGENT_LINK_RETRY_MS, 0);
+	uv_timer_start(&al->retry, on_agent_link_retry, AGENT_LINK_RETRY_MS, 0);
 }
 
 /* Without clusterd the agent's self-fence countdown stops, and its domains keep running. */
-static void on_stopped(void *data)
+static void close_agent_link_on_stop(void *data)
 {
 	struct agent_link *al = data;
 
@@ -334,8 +336,10 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 				  struct role_controller *role)
 {
 	struct agent_link *al = mem_alloc(sizeof(*al));
-	struct cluster_node_listener listener = {
-		.on_goals = on_goals, .on_quorum = on_quorum, .on_stopped = on_stopped, .data = al};
+	struct cluster_node_listener listener = {.on_goals = queue_goals_for_agent,
+						 .on_quorum = forward_quorum_to_agent,
+						 .on_stopped = close_agent_link_on_stop,
+						 .data = al};
 
 	al->loop = loop;
 	al->node = node;
@@ -348,8 +352,8 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	uv_timer_init(loop, &al->gossip);
 	al->retry.data = al->gossip.data = al;
 	if (!al->left)
-		uv_timer_start(&al->retry, on_retry, 0, 0);
-	uv_timer_start(&al->gossip, on_gossip, DEADLINE_GOSSIP_MS, 0);
+		uv_timer_start(&al->retry, on_agent_link_retry, 0, 0);
+	uv_timer_start(&al->gossip, on_host_gossip_timer, DEADLINE_GOSSIP_MS, 0);
 	cluster_node_add_listener(node, &listener);
 	return al;
 }
@@ -364,5 +368,5 @@ void agent_link_close(struct agent_link *al)
 	if (al->conn)
 		rpc_conn_close(al->conn, NULL);
 	else
-		finish_close(al);
+		finish_agent_link_close(al);
 }

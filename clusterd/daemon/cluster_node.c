@@ -53,7 +53,7 @@ bool cluster_node_is_leader(const struct cluster_node *node)
 {
 	struct clog_status st;
 
-	node_log_status(node->core, &st);
+	node_clog_status(node->core, &st);
 	return node_is_current(node->core) && st.leader == cluster_node_id(node);
 }
 
@@ -65,7 +65,7 @@ int32_t cluster_node_utc_offset_s(void)
 	return localtime_r(&now, &local) ? (int32_t)local.tm_gmtoff : 0;
 }
 
-static void dispatch_event(struct cluster_node *node, struct node_event *event)
+static void dispatch_node_event(struct cluster_node *node, struct node_event *event)
 {
 	if (node->closing)
 		return;
@@ -90,21 +90,21 @@ static void send_host_reports(struct cluster_node *node, uint32_t worker)
 		event.u.soft.sender = node->soft.hosts[i].soft->node_id;
 		event.u.soft.data = packed.data;
 		event.u.soft.len = packed.len;
-		dispatch_event(node, &event);
+		dispatch_node_event(node, &event);
 		buf_free(&packed);
 	}
 	event.u.soft.kind = SOFT_KIND_TABLE_END;
 	event.u.soft.sender = node_id(node->core);
 	event.u.soft.data = (const uint8_t *)"";
 	event.u.soft.len = 0;
-	dispatch_event(node, &event);
+	dispatch_node_event(node, &event);
 }
 
 static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data,
 			       size_t len)
 {
 	if (kind == SOFT_KIND_HOST)
-		soft_state_put(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
+		soft_state_put_report(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
 	else if (kind == NODE_SOFT_KIND_LISTENS)
 		send_host_reports(node, sender);
 	else if (kind == SOFT_KIND_TABLE_END)
@@ -115,7 +115,7 @@ static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint3
 				node->listeners[i].on_gossip(node->listeners[i].data, sender, kind, data, len);
 }
 
-static void on_changed(struct cluster_node *node, bool model, bool membership)
+static void on_node_state_changed(struct cluster_node *node, bool model, bool membership)
 {
 	if (node_is_current(node->core) && node->corosync)
 		corosync_config_sync(node->corosync, node_model(node->core));
@@ -129,7 +129,7 @@ static void on_changed(struct cluster_node *node, bool model, bool membership)
 	}
 }
 
-static void on_stopped(struct cluster_node *node)
+static void on_cluster_node_stopped(struct cluster_node *node)
 {
 	if (node->link)
 		cpg_link_leave(node->link);
@@ -138,7 +138,7 @@ static void on_stopped(struct cluster_node *node)
 			node->listeners[i].on_stopped(node->listeners[i].data);
 }
 
-static void inform_agent(struct cluster_node *node, const struct node_action *a)
+static void pass_goals_or_quorum_to_agent(struct cluster_node *node, const struct node_action *a)
 {
 	for (size_t i = 0; i < node->n_listeners; i++) {
 		const struct cluster_node_listener *l = &node->listeners[i];
@@ -196,7 +196,7 @@ static void start_fencing(struct cluster_node *node, const struct node_action *a
 	gantry__host__free_unpacked(h, NULL);
 }
 
-static void check_membership(struct cluster_node *node, const struct node_action *a)
+static void start_membership_query(struct cluster_node *node, const struct node_action *a)
 {
 	Gantry__CtlMessage query = GANTRY__CTL_MESSAGE__INIT;
 
@@ -217,7 +217,7 @@ static void run_worker_action(struct cluster_node *node, const struct node_actio
 		node->role_changed = true;
 }
 
-static void send_message(struct cluster_node *node, const struct node_action *a)
+static void send_cluster_message(struct cluster_node *node, const struct node_action *a)
 {
 	if (a->u.send.to)
 		member_links_send(node->links, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
@@ -227,20 +227,20 @@ static void send_message(struct cluster_node *node, const struct node_action *a)
 			  a->u.send.reason);
 }
 
-static void run_action(void *data, const struct node_action *a)
+static void run_node_action(void *data, const struct node_action *a)
 {
 	struct cluster_node *node = data;
 
 	switch (a->type) {
 	case NODE_ACTION_SEND:
-		send_message(node, a);
+		send_cluster_message(node, a);
 		break;
 	case NODE_ACTION_DISK:
-		store_write(node->store, a->u.disk);
+		store_write_log_batch(node->store, a->u.disk);
 		break;
 	case NODE_ACTION_SNAPSHOT:
-		store_snapshot(node->store, a->u.snapshot.index, a->u.snapshot.epoch, a->u.snapshot.data,
-			       a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
+		store_write_model_snapshot(node->store, a->u.snapshot.index, a->u.snapshot.epoch, a->u.snapshot.data,
+					   a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
 		break;
 	case NODE_ACTION_FENCE:
 		start_fencing(node, a);
@@ -249,7 +249,7 @@ static void run_action(void *data, const struct node_action *a)
 		fence_runner_cancel_all(node->fences);
 		break;
 	case NODE_ACTION_REQUEST:
-		check_membership(node, a);
+		start_membership_query(node, a);
 		break;
 	case NODE_ACTION_OUT:
 		if (node->store)
@@ -260,7 +260,7 @@ static void run_action(void *data, const struct node_action *a)
 		break;
 	case NODE_ACTION_GOALS:
 	case NODE_ACTION_QUORUM:
-		inform_agent(node, a);
+		pass_goals_or_quorum_to_agent(node, a);
 		break;
 	case NODE_ACTION_SOFT:
 		on_gossip_received(node, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
@@ -271,10 +271,10 @@ static void run_action(void *data, const struct node_action *a)
 					      a->u.applied.result, node_is_worker(node->core));
 		break;
 	case NODE_ACTION_CHANGED:
-		on_changed(node, a->u.changed.model, a->u.changed.membership);
+		on_node_state_changed(node, a->u.changed.model, a->u.changed.membership);
 		break;
 	case NODE_ACTION_STOPPED:
-		on_stopped(node);
+		on_cluster_node_stopped(node);
 		break;
 	case NODE_ACTION_NOTE:
 		log_node_message(a->u.note.level, a->u.note.text);
@@ -322,18 +322,18 @@ bool cluster_node_role_changed(const struct cluster_node *node)
 
 /* ---- corosync */
 
-static int begin_log(struct cluster_node *node, uint32_t id, struct err *err);
-static void on_store_closed(void *data);
-static void on_link_closed(void *data);
+static int begin_replicated_log(struct cluster_node *node, uint32_t id, struct err *err);
+static void on_log_store_closed(void *data);
+static void on_cluster_link_closed(void *data);
 
-static bool on_connected(void *data, uint32_t id)
+static bool on_cpg_connected(void *data, uint32_t id)
 {
 	struct cluster_node *node = data;
 	struct err err = {0};
 
 	if (node_is_stopped(node->core))
 		return false;
-	if (!node_has_log(node->core) && begin_log(node, id, &err) < 0) {
+	if (!node_has_replicated_log(node->core) && begin_replicated_log(node, id, &err) < 0) {
 		node_stop(node->core, err.text);
 		return false;
 	}
@@ -347,12 +347,12 @@ static bool on_connected(void *data, uint32_t id)
 		node_stop(node->core, why);
 		return false;
 	}
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
 	log_notice("joining corosync's group as node %" PRIu32, id);
 	return true;
 }
 
-static void on_ring_change(void *data, const struct cpg_link_ring *ring)
+static void on_corosync_ring_change(void *data, const struct cpg_link_ring *ring)
 {
 	struct cluster_node *node = data;
 	struct node_event event = {.type = NODE_EVENT_RING};
@@ -365,56 +365,58 @@ static void on_ring_change(void *data, const struct cpg_link_ring *ring)
 	event.u.ring.n = ring->n_members;
 	event.u.ring.ended = ring->ended;
 	event.u.ring.n_ended = ring->n_ended;
-	dispatch_event(node, &event);
+	dispatch_node_event(node, &event);
 }
 
-static void on_view_change(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void on_cpg_view_change(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	log_info("view %016" PRIx64 " with %zu members", id, n);
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_VIEW,
-						  .u.view = {.id = id, .members = members, .n_members = n}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_VIEW,
+						       .u.view = {.id = id, .members = members, .n_members = n}});
 }
 
-static void on_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void on_cpg_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
-						  .u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
+						       .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
-static void on_disconnected(void *data, bool ended, const char *why)
+static void on_cpg_disconnected(void *data, bool ended, const char *why)
 {
 	log_warning("corosync: %s; trying again every %d ms", why, CPG_LINK_RETRY_MS);
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_DISCONNECTED,
-						  .u.disconnected = {.ended = ended, .text = why}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_DISCONNECTED,
+						       .u.disconnected = {.ended = ended, .text = why}});
 }
 
 /* ---- direct connections */
 
-static void on_link(void *data, uint32_t node_id, bool up, bool closed)
+static void on_member_link_change(void *data, uint32_t node_id, bool up, bool closed)
 {
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
+	dispatch_node_event(data,
+			    &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
 }
 
-static void on_direct_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void on_direct_member_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_event(data, &(struct node_event){
-				     .type = NODE_EVENT_MESSAGE,
+	dispatch_node_event(
+		data,
+		&(struct node_event){.type = NODE_EVENT_MESSAGE,
 				     .u.message = {.sender = sender, .data = message, .len = len, .direct = true}});
 }
 
-static void on_worker_link(void *data, uint32_t node_id, bool up, bool closed)
+static void on_worker_link_change(void *data, uint32_t node_id, bool up, bool closed)
 {
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
-						  .u.link = {.node_id = node_id, .up = up, .closed = closed}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+						       .u.link = {.node_id = node_id, .up = up, .closed = closed}});
 }
 
 static void on_worker_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
-						  .u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+						       .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
-void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
+void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
 	member_links_accept(worker ? node->workers : node->links, node_id, conn);
 }
@@ -425,38 +427,41 @@ static void update_member_links(struct cluster_node *node)
 
 	if (!node->store || node_is_stopped(node->core))
 		return;
-	node_log_status(node->core, &st);
+	node_clog_status(node->core, &st);
 	member_links_connect_missing(node->links, node_id(node->core), node_model(node->core)->state, st.members,
 				     st.n_members);
 }
 
 /* ---- the disk */
 
-static void on_batch_written(void *data, uint64_t serial, int rc, const struct err *err)
+static void on_log_batch_written(void *data, uint64_t serial, int rc, const struct err *err)
 {
-	dispatch_event(data, &(struct node_event){
-				     .type = NODE_EVENT_DISK_DONE,
+	dispatch_node_event(
+		data,
+		&(struct node_event){.type = NODE_EVENT_DISK_DONE,
 				     .u.disk_done = {.serial = serial, .rc = rc, .text = rc < 0 ? err->text : NULL}});
 }
 
-static void on_snapshot(void *data, uint64_t index, int rc, const struct err *err)
+static void on_model_snapshot_written(void *data, uint64_t index, int rc, const struct err *err)
 {
-	dispatch_event(data, &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE,
-						  .u.snapshot_done = {.index = index, .rc = rc}});
+	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE,
+						       .u.snapshot_done = {.index = index, .rc = rc}});
 }
 
 /* ---- fencing */
 
-static void on_fenced(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by, const char *text)
+static void on_host_fence_result(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by,
+				 const char *text)
 {
-	dispatch_event(data, &(struct node_event){
-				     .type = NODE_EVENT_FENCED,
+	dispatch_node_event(
+		data,
+		&(struct node_event){.type = NODE_EVENT_FENCED,
 				     .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
 }
 
 /* ---- questions to other hosts */
 
-static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
+static void on_membership_reply(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
 {
 	struct node_event event = {.type = NODE_EVENT_REPLY, .u.reply = {.node_id = node_id, .rc = rc, .text = text}};
 
@@ -467,16 +472,17 @@ static void on_membership(void *data, uint32_t node_id, int rc, const Gantry__Ct
 		event.u.reply.n_members = reply->membership->n_members;
 		event.u.reply.text = reply->membership->text;
 	}
-	dispatch_event(data, &event);
+	dispatch_node_event(data, &event);
 }
 
 /* ---- start */
 
 /* Starts the log, now that the node id is known. */
-static int begin_log(struct cluster_node *node, uint32_t id, struct err *err)
+static int begin_replicated_log(struct cluster_node *node, uint32_t id, struct err *err)
 {
-	static const struct store_callbacks callbacks = {
-		.on_batch = on_batch_written, .on_snapshot = on_snapshot, .on_closed = on_store_closed};
+	static const struct store_callbacks callbacks = {.on_batch = on_log_batch_written,
+							 .on_snapshot = on_model_snapshot_written,
+							 .on_closed = on_log_store_closed};
 	struct clog_disk_state disk = node->file.disk;
 	int rc = store_db_set_node_id(node->file.db, id, err);
 
@@ -502,10 +508,10 @@ static void dispatch_host_loads(struct cluster_node *node)
 	node->loads_ms = uv_now(node->loop) + DEADLINE_LOADS_MS;
 	for (size_t i = 0; i < node->soft.n; i++)
 		hosts[i] = node->soft.hosts[i].soft;
-	dispatch_event(node, &event);
+	dispatch_node_event(node, &event);
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_cluster_node_tick(uv_timer_t *timer)
 {
 	struct cluster_node *node = timer->data;
 	bool changed = soft_state_expire(&node->soft, uv_now(node->loop));
@@ -513,18 +519,18 @@ static void on_tick(uv_timer_t *timer)
 	for (size_t i = 0; changed && i < node->n_listeners; i++)
 		if (node->listeners[i].on_soft)
 			node->listeners[i].on_soft(node->listeners[i].data);
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_TICK});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_TICK});
 	update_member_links(node);
 	dispatch_host_loads(node);
 }
 
-static int open_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
+static int open_replicated_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
 {
 	uint32_t id;
 	int rc = log_file_open(options->db_path, options->corosync_path, &node->file, err);
 
 	if (rc == 0 && node->file.snapshot.len)
-		rc = node_load_snapshot(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
+		rc = node_load_model_snapshot(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
 	buf_free(&node->file.snapshot);
 	/* This release is older than the cluster's: the member does not take part, and reports this to clients. The
 	 * host's domains keep running. */
@@ -533,7 +539,7 @@ static int open_log(struct cluster_node *node, const struct cluster_node_options
 		rc = 0;
 	}
 	id = rc == 0 ? log_file_node_id(&node->file, options->corosync_path, options->host, options->address) : 0;
-	return id ? begin_log(node, id, err) : rc;
+	return id ? begin_replicated_log(node, id, err) : rc;
 }
 
 /* Also cancels the fence agents that are running. */
@@ -554,17 +560,18 @@ void cluster_node_free(struct cluster_node *node)
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err)
 {
-	static const struct cpg_link_callbacks callbacks = {.on_connected = on_connected,
-							    .on_ring = on_ring_change,
-							    .on_view = on_view_change,
-							    .on_message = on_message,
-							    .on_disconnected = on_disconnected,
-							    .on_closed = on_link_closed};
-	static const struct member_links_callbacks links = {.on_link = on_link, .on_message = on_direct_message};
-	static const struct member_links_callbacks workers = {.on_link = on_worker_link,
+	static const struct cpg_link_callbacks callbacks = {.on_connected = on_cpg_connected,
+							    .on_ring = on_corosync_ring_change,
+							    .on_view = on_cpg_view_change,
+							    .on_message = on_cpg_message,
+							    .on_disconnected = on_cpg_disconnected,
+							    .on_closed = on_cluster_link_closed};
+	static const struct member_links_callbacks links = {.on_link = on_member_link_change,
+							    .on_message = on_direct_member_message};
+	static const struct member_links_callbacks workers = {.on_link = on_worker_link_change,
 							      .on_message = on_worker_message};
 	struct cluster_node *node = mem_alloc(sizeof(*node));
-	struct node_options core = {.host = options->host, .act = run_action, .data = node};
+	struct node_options core = {.host = options->host, .act = run_node_action, .data = node};
 	const struct worker_file *worker = options->worker;
 	int rc;
 
@@ -572,8 +579,8 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->audit = options->audit;
 	node->core = node_new(&core);
 	node->corosync = worker ? NULL : corosync_config_new(loop, options->corosync_path, options->host);
-	node->fences = fence_runner_new(loop, on_fenced, node);
-	rc = worker ? 0 : open_log(node, options, err);
+	node->fences = fence_runner_new(loop, on_host_fence_result, node);
+	rc = worker ? 0 : open_replicated_log(node, options, err);
 	if (rc < 0) {
 		cancel_subprocesses(node);
 		cluster_node_free(node);
@@ -582,14 +589,14 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->link = worker ? NULL : cpg_link_new(loop, &callbacks, node);
 	node->links = member_links_new(loop, &links, node);
 	node->workers = member_links_new(loop, &workers, node);
-	node->membership_client = membership_client_new(loop, on_membership, node);
+	node->membership_client = membership_client_new(loop, on_membership_reply, node);
 	if (worker)
 		node_begin_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
 	else if (node_is_stopped(node->core))
 		cpg_link_leave(node->link);
 	uv_timer_init(loop, &node->tick);
 	node->tick.data = node;
-	uv_timer_start(&node->tick, on_tick, NODE_TICK_MS, NODE_TICK_MS);
+	uv_timer_start(&node->tick, on_cluster_node_tick, NODE_TICK_MS, NODE_TICK_MS);
 	*ret = node;
 	return 0;
 }
@@ -604,34 +611,34 @@ void cluster_node_add_listener(struct cluster_node *node, const struct cluster_n
 
 void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, proposal_cb cb, void *data)
 {
-	dispatch_event(
+	dispatch_node_event(
 		node, &(struct node_event){.type = NODE_EVENT_PROPOSE,
 					   .u.propose = {.command = command, .patient = true, .cb = cb, .data = data}});
 }
 
-void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data)
+void cluster_node_recover_quorum(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data)
 {
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_RECOVER,
-						  .u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_RECOVER,
+						       .u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
 }
 
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len)
 {
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_SOFT,
-						  .u.soft = {.kind = kind, .data = data, .len = len}});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_SOFT,
+						       .u.soft = {.kind = kind, .data = data, .len = len}});
 }
 
 bool cluster_node_want_reports(struct cluster_node *node)
 {
 	if (!node_is_worker(node->core))
 		return true;
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
 	return soft_state_listen(&node->soft, uv_now(node->loop), NODE_LISTEN_MS) || !node_is_current(node->core);
 }
 
 void cluster_node_agent_connected(struct cluster_node *node, bool connected)
 {
-	dispatch_event(node, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
+	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
 }
 
 void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *report)
@@ -641,7 +648,7 @@ void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *r
 	if (node->closing)
 		gantry__agent_report__free_unpacked(report, NULL);
 	else
-		dispatch_event(node, &event);
+		dispatch_node_event(node, &event);
 }
 
 void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info)
@@ -653,12 +660,12 @@ void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info
 		info->quorate && info->ring_node == node->ring_node && info->ring_seq == node->ring_seq;
 	event.u.votequorum.device_configured = info->device_configured;
 	event.u.votequorum.device_votes = info->device_votes;
-	dispatch_event(node, &event);
+	dispatch_node_event(node, &event);
 }
 
 /* ---- end */
 
-static void part_closed(void *data)
+static void on_node_component_closed(void *data)
 {
 	struct cluster_node *node = data;
 
@@ -668,19 +675,19 @@ static void part_closed(void *data)
 	node->on_closed(node->closed_data);
 }
 
-static void on_store_closed(void *data)
+static void on_log_store_closed(void *data)
 {
-	part_closed(data);
+	on_node_component_closed(data);
 }
 
-static void on_link_closed(void *data)
+static void on_cluster_link_closed(void *data)
 {
-	part_closed(data);
+	on_node_component_closed(data);
 }
 
-static void on_tick_closed(uv_handle_t *handle)
+static void on_node_tick_closed(uv_handle_t *handle)
 {
-	part_closed(handle->data);
+	on_node_component_closed(handle->data);
 }
 
 void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data), void *data)
@@ -689,9 +696,9 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	node->on_closed = on_closed;
 	node->closed_data = data;
 	node->open_parts = 4;
-	membership_client_close(node->membership_client, part_closed, node);
-	member_links_close(node->links, part_closed, node);
-	member_links_close(node->workers, part_closed, node);
+	membership_client_close(node->membership_client, on_node_component_closed, node);
+	member_links_close(node->links, on_node_component_closed, node);
+	member_links_close(node->workers, on_node_component_closed, node);
 	if (node->link) {
 		node->open_parts++;
 		cpg_link_close(node->link);
@@ -700,5 +707,5 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 		node->open_parts++;
 		store_close(node->store);
 	}
-	uv_close((uv_handle_t *)&node->tick, on_tick_closed);
+	uv_close((uv_handle_t *)&node->tick, on_node_tick_closed);
 }

@@ -72,7 +72,7 @@ int32_t cluster_node_utc_offset_s(void);			 /* how far its local time is ahead o
 void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, proposal_cb cb, void *data);
 /* Continues the cluster without these hosts (NODE_EVENT_RECOVER). Calls cb exactly once, unless the node is closed
  * before. */
-void cluster_node_recover(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data);
+void cluster_node_recover_quorum(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data);
 /* Sends gossip to all members. */
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len);
 /* Makes a worker follow the reports of all hosts for NODE_LISTEN_MS. Returns false if cluster_node_host_reports() does
@@ -83,6 +83,6 @@ bool cluster_node_want_reports(struct cluster_node *node);
 void cluster_node_agent_connected(struct cluster_node *node, bool connected);
 void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *report);
 /* Takes over a direct connection that another member or a worker has opened: see member_links_accept(). */
-void cluster_node_take_link(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
+void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
 /* Passes on the state of corosync's votequorum. Its quorum counts only if it belongs to the current ring. */
 void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info);

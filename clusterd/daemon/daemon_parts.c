@@ -57,7 +57,7 @@ struct daemon_parts {
 
 /* ---- the API's access to the cluster */
 
-static const struct model *ops_model(void *data)
+static const struct model *ops_get_cluster_model(void *data)
 {
 	return cluster_node_model(((struct daemon_parts *)data)->node);
 }
@@ -80,12 +80,12 @@ static bool ops_upstream_member(void *data, uint32_t *ret)
 	return node_is_worker(core);
 }
 
-static bool ops_is_current(void *data)
+static bool ops_is_model_current(void *data)
 {
 	return node_is_current(cluster_node_core(((struct daemon_parts *)data)->node));
 }
 
-static void ops_propose(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data)
+static void ops_propose_command(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data)
 {
 	cluster_node_propose(((struct daemon_parts *)data)->node, command, cb, cb_data);
 }
@@ -105,23 +105,23 @@ static const Gantry__Host *ops_known_member(void *data, size_t i)
 	return node_known_member(cluster_node_core(((struct daemon_parts *)data)->node), i);
 }
 
-static void ops_recover(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data)
+static void ops_recover_quorum(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data)
 {
-	cluster_node_recover(((struct daemon_parts *)data)->node, hosts, n, cb, cb_data);
+	cluster_node_recover_quorum(((struct daemon_parts *)data)->node, hosts, n, cb, cb_data);
 }
 
-static int ops_what_if(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
+static int ops_simulate_host_failure(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
-	return whatif_fail_at(cluster_node_model(((struct daemon_parts *)data)->node), (uint64_t)time(NULL) * 1000,
-			      failed, n, ret, err);
+	return whatif_fail_hosts_at(cluster_node_model(((struct daemon_parts *)data)->node),
+				    (uint64_t)time(NULL) * 1000, failed, n, ret, err);
 }
 
-static char *ops_usage_note(void *data)
+static char *ops_usage_gap_reason(void *data)
 {
 	return usage_sync_gap_reason(((struct daemon_parts *)data)->usage);
 }
 
-static bool contains_id(const uint32_t *list, size_t n, uint32_t node_id)
+static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node_id)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node_id)
@@ -129,16 +129,16 @@ static bool contains_id(const uint32_t *list, size_t n, uint32_t node_id)
 	return false;
 }
 
-static Gantry__MemberInfo *member_info(const struct clog_status *st, const Gantry__Host *host)
+static Gantry__MemberInfo *build_member_info(const struct clog_status *st, const Gantry__Host *host)
 {
 	Gantry__MemberInfo *m = PB_NEW(Gantry__MemberInfo, gantry__member_info__init);
 
 	m->node_id = host->node_id;
 	pb_set_string(&m->name, host->name);
 	pb_set_string(&m->address, host->address);
-	m->member = contains_id(st->members, st->n_members, host->node_id);
-	m->synced = contains_id(st->synced, st->n_synced, host->node_id);
-	m->voter = contains_id(st->voters, st->n_voters, host->node_id);
+	m->member = contains_node_id(st->members, st->n_members, host->node_id);
+	m->synced = contains_node_id(st->synced, st->n_synced, host->node_id);
+	m->voter = contains_node_id(st->voters, st->n_voters, host->node_id);
 	m->leader = st->leader == host->node_id;
 	return m;
 }
@@ -149,7 +149,7 @@ static size_t count_corosync_hosts(const Gantry__ClusterModel *s)
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		n += derived_is_member(s->hosts[i]);
+		n += derived_is_corosync_member(s->hosts[i]);
 	return n;
 }
 
@@ -161,13 +161,14 @@ static bool expected_votes_differ(const struct quorum_info *info, size_t n_hosts
 	return info->device_configured ? info->expected_votes < n_hosts : info->expected_votes != n_hosts;
 }
 
-static void ops_take_link(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn)
+static void ops_adopt_host_connection(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn)
 {
-	cluster_node_take_link(((struct daemon_parts *)data)->node, node_id, worker, conn);
+	cluster_node_adopt_connection(((struct daemon_parts *)data)->node, node_id, worker, conn);
 }
 
 /* Lists the members, and only counts the workers, of which there may be a thousand. */
-static void add_hosts(Gantry__CtlStatus *status, const struct node *node, const struct clog_status *st)
+static void add_hosts_to_cluster_status(Gantry__CtlStatus *status, const struct node *node,
+					const struct clog_status *st)
 {
 	const Gantry__ClusterModel *s = node_model(node)->state;
 	const Gantry__Host *followed = model_host_by_node(node_model(node), node_upstream_member(node));
@@ -181,13 +182,13 @@ static void add_hosts(Gantry__CtlStatus *status, const struct node *node, const 
 		status->workers += h->worker;
 		status->workers_online += h->worker && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		if (!h->worker)
-			PB_APPEND(status, members, member_info(st, h));
+			PB_APPEND(status, members, build_member_info(st, h));
 	}
 	for (size_t i = 0; i < status->n_members; i++)
 		status->votes += status->members[i]->voter && status->members[i]->member;
 }
 
-static Gantry__CtlStatus *ops_status(void *data)
+static Gantry__CtlStatus *ops_cluster_status(void *data)
 {
 	struct daemon_parts *parts = data;
 	const Gantry__ClusterModel *s = cluster_node_model(parts->node)->state;
@@ -196,7 +197,7 @@ static Gantry__CtlStatus *ops_status(void *data)
 	struct clog_status st;
 	struct buf text = {0};
 
-	node_log_status(cluster_node_core(parts->node), &st);
+	node_clog_status(cluster_node_core(parts->node), &st);
 	node_state_text(cluster_node_core(parts->node), &text);
 	if (expected_votes_differ(&corosync, count_corosync_hosts(s)) &&
 	    uv_now(parts->loop) - parts->hosts_changed_ms > RELOAD_TAKES_MS)
@@ -213,9 +214,9 @@ static Gantry__CtlStatus *ops_status(void *data)
 	pb_set_string(&status->release,
 		      feature_level_first_release(model_feature_level(cluster_node_model(parts->node))));
 	text.len = 0;
-	if (s->n_hosts && model_feature_level(cluster_node_model(parts->node)) < feature_level_supported())
-		pb_set_string(&status->held_back,
-			      node_level_text(cluster_node_core(parts->node), feature_level_supported(), &text));
+	if (s->n_hosts && model_feature_level(cluster_node_model(parts->node)) < feature_level_newest_supported())
+		pb_set_string(&status->held_back, node_feature_level_text(cluster_node_core(parts->node),
+									  feature_level_newest_supported(), &text));
 	status->quorate = node_is_current(cluster_node_core(parts->node));
 	status->out = node_is_expelled(cluster_node_core(parts->node));
 	status->guests_end = node_agent_will_self_fence(cluster_node_core(parts->node), &status->guests_end_ms);
@@ -225,17 +226,17 @@ static Gantry__CtlStatus *ops_status(void *data)
 	status->agent_connected = agent_link_is_connected(parts->agent);
 	status->quorum = (uint32_t)st.quorum;
 	status->current_ms = node_last_in_sync_ms(cluster_node_core(parts->node));
-	add_hosts(status, cluster_node_core(parts->node), &st);
+	add_hosts_to_cluster_status(status, cluster_node_core(parts->node), &st);
 	buf_free(&text);
 	return status;
 }
 
 /* ---- listening */
 
-static void on_tls_retry(uv_timer_t *timer);
+static void on_tls_listen_retry(uv_timer_t *timer);
 
 /* The certificates and the address may not exist yet when clusterd starts, so this is repeated until both do. */
-static void listen_tls(struct daemon_parts *parts)
+static void listen_api_tls(struct daemon_parts *parts)
 {
 	struct tls_context *tls = NULL;
 	struct err err = {0};
@@ -253,12 +254,12 @@ static void listen_tls(struct daemon_parts *parts)
 	if (!parts->logged_tls)
 		log_warning("not reachable over the network yet: %s", err.text);
 	parts->logged_tls = true;
-	uv_timer_start(&parts->tls_retry, on_tls_retry, TLS_RETRY_MS, 0);
+	uv_timer_start(&parts->tls_retry, on_tls_listen_retry, TLS_RETRY_MS, 0);
 }
 
-static void on_tls_retry(uv_timer_t *timer)
+static void on_tls_listen_retry(uv_timer_t *timer)
 {
-	listen_tls(timer->data);
+	listen_api_tls(timer->data);
 }
 
 static void on_model_changed(void *data)
@@ -276,17 +277,17 @@ static void on_model_changed(void *data)
 	api_model_changed(parts->api);
 }
 
-static void on_host_reports(void *data)
+static void on_host_reports_changed(void *data)
 {
 	api_host_reports_changed(((struct daemon_parts *)data)->api);
 }
 
-static void on_membership(void *data)
+static void pass_members_to_usage_sync(void *data)
 {
 	usage_sync_update_members(((struct daemon_parts *)data)->usage);
 }
 
-static void on_gossip(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len)
+static void pass_gossip_to_usage_sync(void *data, uint32_t node_id, uint32_t kind, const uint8_t *bytes, size_t len)
 {
 	if (kind == SOFT_KIND_USAGE)
 		usage_sync_on_gossip(((struct daemon_parts *)data)->usage, node_id, bytes, len);
@@ -304,24 +305,24 @@ static void on_quorum_info(void *data, const struct quorum_info *info)
 
 static int start_api(struct daemon_parts *parts, struct err *err)
 {
-	static const struct api_ops ops = {.model = ops_model,
+	static const struct api_ops ops = {.model = ops_get_cluster_model,
 					   .soft = ops_host_reports,
 					   .want_soft = ops_want_host_reports,
 					   .member = ops_upstream_member,
-					   .is_current = ops_is_current,
-					   .status = ops_status,
-					   .propose = ops_propose,
+					   .is_current = ops_is_model_current,
+					   .status = ops_cluster_status,
+					   .propose = ops_propose_command,
 					   .place_of = ops_is_host_expelled,
 					   .demoted = ops_is_host_demoted,
 					   .known_member = ops_known_member,
-					   .recover = ops_recover,
-					   .usage_note = ops_usage_note,
-					   .take_link = ops_take_link,
-					   .what_if = ops_what_if};
+					   .recover = ops_recover_quorum,
+					   .usage_note = ops_usage_gap_reason,
+					   .take_link = ops_adopt_host_connection,
+					   .what_if = ops_simulate_host_failure};
 	struct cluster_node_listener listener = {.on_model = on_model_changed,
-						 .on_membership = on_membership,
-						 .on_soft = on_host_reports,
-						 .on_gossip = on_gossip,
+						 .on_membership = pass_members_to_usage_sync,
+						 .on_soft = on_host_reports_changed,
+						 .on_gossip = pass_gossip_to_usage_sync,
 						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
 				    .worker = node_is_worker(cluster_node_core(parts->node)),
@@ -346,7 +347,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	cluster_node_add_listener(parts->node, &listener);
 	rc = api_listen_unix(parts->api, PATH_CTL_SOCKET, err);
 	if (rc == 0)
-		listen_tls(parts);
+		listen_api_tls(parts);
 	return rc;
 }
 
@@ -392,7 +393,7 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 	return start_api(parts, err);
 }
 
-static void on_all_stopped(void *data)
+static void on_all_subsystems_stopped(void *data)
 {
 	struct daemon_parts *parts = data;
 	void (*on_stopped)(void *) = parts->on_stopped;
@@ -413,22 +414,22 @@ static void on_all_stopped(void *data)
 }
 
 /* The audit log ends last, because the other parts still add entries. */
-static void on_part_stopped(void *data)
+static void on_subsystem_stopped(void *data)
 {
 	struct daemon_parts *parts = data;
 
 	if (--parts->open_parts == 0)
-		audit_log_close(parts->audit, on_all_stopped, parts);
+		audit_log_close(parts->audit, on_all_subsystems_stopped, parts);
 }
 
-static void on_usage_stopped(void *data)
+static void on_usage_sync_stopped(void *data)
 {
-	usage_store_close(((struct daemon_parts *)data)->usage_store, on_part_stopped, data);
+	usage_store_close(((struct daemon_parts *)data)->usage_store, on_subsystem_stopped, data);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_tls_retry_timer_closed(uv_handle_t *handle)
 {
-	on_part_stopped(handle->data);
+	on_subsystem_stopped(handle->data);
 }
 
 void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data), void *data)
@@ -436,19 +437,19 @@ void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;
 	parts->open_parts = 11;
-	audit_peers_close(parts->audit_peers, on_part_stopped, parts);
-	usage_sync_close(parts->usage, on_usage_stopped, parts);
-	uv_close((uv_handle_t *)&parts->tls_retry, on_timer_closed);
-	api_close(parts->api, on_part_stopped, parts);
+	audit_peers_close(parts->audit_peers, on_subsystem_stopped, parts);
+	usage_sync_close(parts->usage, on_usage_sync_stopped, parts);
+	uv_close((uv_handle_t *)&parts->tls_retry, on_tls_retry_timer_closed);
+	api_close(parts->api, on_subsystem_stopped, parts);
 	agent_link_close(parts->agent);
 	if (parts->quorum)
 		quorum_link_close(parts->quorum);
-	role_controller_close(parts->role, on_part_stopped, parts);
-	backup_controller_close(parts->controller, on_part_stopped, parts);
-	repo_syncer_close(parts->syncer, on_part_stopped, parts);
-	restore_tester_close(parts->restore_tester, on_part_stopped, parts);
-	notify_controller_close(parts->notices, on_part_stopped, parts);
-	peer_controller_close(parts->peers, on_part_stopped, parts);
+	role_controller_close(parts->role, on_subsystem_stopped, parts);
+	backup_controller_close(parts->controller, on_subsystem_stopped, parts);
+	repo_syncer_close(parts->syncer, on_subsystem_stopped, parts);
+	restore_tester_close(parts->restore_tester, on_subsystem_stopped, parts);
+	notify_controller_close(parts->notices, on_subsystem_stopped, parts);
+	peer_controller_close(parts->peers, on_subsystem_stopped, parts);
 	/* The parts end in any order. So the node calls none of them from now on, and is freed after the last one. */
-	cluster_node_close(parts->node, on_part_stopped, parts);
+	cluster_node_close(parts->node, on_subsystem_stopped, parts);
 }

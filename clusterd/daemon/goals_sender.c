@@ -8,7 +8,7 @@
 #include "lib/pb/goals_parts.h"
 #include "lib/pb/pb.h"
 
-static void record_refusal(struct goals_sender *s, const char *why)
+static void record_goals_refusal(struct goals_sender *s, const char *why)
 {
 	if (strcmp(s->refused, why) != 0)
 		log_error("this host's agent does not take its goals: %s%s%s", why,
@@ -71,7 +71,7 @@ void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, u
 	record_largest_goal(s, goals);
 	if (s->next.len > LIMIT_GOALS_BYTES) {
 		buf_free(&s->next);
-		record_refusal(s, "they are larger than an agent accepts");
+		record_goals_refusal(s, "they are larger than an agent accepts");
 	}
 	goals_sender_flush(s);
 }
@@ -80,7 +80,7 @@ void goals_sender_refused(struct goals_sender *s, const Gantry__AgentError *erro
 {
 	if (error->goals_index)
 		s->refused_index = error->goals_index;
-	record_refusal(s, error->text);
+	record_goals_refusal(s, error->text);
 }
 
 void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms)

@@ -8,7 +8,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 
-static bool config_has_other_hosts(const char *corosync_path)
+static bool corosync_has_other_hosts(const char *corosync_path)
 {
 	struct corosync_seen seen = {0};
 	bool others = corosync_config_read(corosync_path, &seen, NULL) == 0 && seen.n_nodes > 1;
@@ -25,7 +25,7 @@ static int replace_corrupt_log(const char *path, const char *corosync_path, stru
 	int rc;
 
 	snprintf(found, sizeof(found), "%s", err->text);
-	if (!config_has_other_hosts(corosync_path))
+	if (!corosync_has_other_hosts(corosync_path))
 		return err_set(err, EBADMSG,
 			       "%s; no other host has a copy: 'clusterctl cluster restore BACKUP --force' takes the "
 			       "cluster's state out of a backup; without one, 'clusterctl cluster init NAME --force' "
@@ -38,7 +38,7 @@ static int replace_corrupt_log(const char *path, const char *corosync_path, stru
 	return store_db_open(path, ret, err);
 }
 
-static bool is_empty(const struct log_file *f)
+static bool is_replicated_log_empty(const struct log_file *f)
 {
 	return !f->disk.n_entries && !f->disk.snapshot_index && !f->disk.accepted_epoch;
 }
@@ -50,7 +50,7 @@ static int mark_log_incomplete(struct log_file *f, const char *corosync_path, st
 {
 	int rc = store_db_is_incomplete(f->db, &f->forgetful, err);
 
-	if (rc < 0 || f->forgetful || !is_empty(f) || !config_has_other_hosts(corosync_path))
+	if (rc < 0 || f->forgetful || !is_replicated_log_empty(f) || !corosync_has_other_hosts(corosync_path))
 		return rc;
 	f->forgetful = true;
 	return store_db_set_incomplete(f->db, err);
@@ -81,7 +81,7 @@ uint32_t log_file_node_id(const struct log_file *f, const char *corosync_path, c
 	const struct corosync_seen_node *own;
 	uint32_t id = 0;
 
-	if (store_db_node_id(f->db, &id, &(struct err){0}) == 0 && id && !is_empty(f))
+	if (store_db_node_id(f->db, &id, &(struct err){0}) == 0 && id && !is_replicated_log_empty(f))
 		return id;
 	id = 0;
 	if (corosync_config_read(corosync_path, &seen, NULL) == 0) {

@@ -49,9 +49,9 @@ static void close_handle(uv_handle_t *handle)
 		uv_close(handle, NULL);
 }
 
-static int start_daemon(struct program *p);
+static int start_clusterd(struct program *p);
 
-static void on_stopped(void *data)
+static void on_clusterd_stopped(void *data)
 {
 	struct program *p = data;
 
@@ -59,7 +59,7 @@ static void on_stopped(void *data)
 	if (!p->ending) {
 		alarm(0);
 		p->stopping = false;
-		start_daemon(p);
+		start_clusterd(p);
 		return;
 	}
 	close_handle((uv_handle_t *)&p->term);
@@ -69,7 +69,7 @@ static void on_stopped(void *data)
 }
 
 /* Ends clusterd at once. For the log on disk this is like a power failure, and for the group like a crash. */
-static void on_stop_timeout(int signum)
+static void on_clusterd_stop_timeout(int signum)
 {
 	static const char text[] = "clusterd: the disk or corosync hangs: ending without them\n";
 
@@ -78,26 +78,26 @@ static void on_stop_timeout(int signum)
 	_exit(1);
 }
 
-static void stop_daemon(struct program *p)
+static void stop_clusterd(struct program *p)
 {
 	if (p->stopping)
 		return;
 	p->stopping = true;
-	signal(SIGALRM, on_stop_timeout);
+	signal(SIGALRM, on_clusterd_stop_timeout);
 	alarm(STOP_TIMEOUT_S);
-	daemon_parts_stop(p->parts, on_stopped, p);
+	daemon_parts_stop(p->parts, on_clusterd_stopped, p);
 }
 
-static void on_role_changed(void *data)
+static void restart_on_role_change(void *data)
 {
-	stop_daemon(data);
+	stop_clusterd(data);
 }
 
 /* After an error the loop ends. */
-static int start_daemon(struct program *p)
+static int start_clusterd(struct program *p)
 {
 	struct err err = {0};
-	int rc = daemon_parts_start(&p->loop, &p->conf, on_role_changed, p, &p->parts, &err);
+	int rc = daemon_parts_start(&p->loop, &p->conf, restart_on_role_change, p, &p->parts, &err);
 
 	if (rc == 0)
 		return 0;
@@ -105,41 +105,41 @@ static int start_daemon(struct program *p)
 	p->status = 1;
 	p->ending = true;
 	if (p->parts)
-		stop_daemon(p);
+		stop_clusterd(p);
 	else
-		on_stopped(p);
+		on_clusterd_stopped(p);
 	return rc;
 }
 
-static void on_stop_signal(uv_signal_t *handle, int signum)
+static void stop_clusterd_on_signal(uv_signal_t *handle, int signum)
 {
 	struct program *p = handle->data;
 
 	p->ending = true;
 	log_notice("signal %d: leaving the group", signum);
 	sd_notify(0, "STOPPING=1\nSTATUS=leaving the group");
-	stop_daemon(p);
+	stop_clusterd(p);
 }
 
-static void on_dump_signal(uv_signal_t *handle, int signum)
+static void dump_blackbox_on_signal(uv_signal_t *handle, int signum)
 {
 	log_dump_blackbox();
 }
 
-static void on_watchdog(uv_timer_t *timer)
+static void ping_systemd_watchdog(uv_timer_t *timer)
 {
 	sd_notify(0, "WATCHDOG=1");
 }
 
-static void start_watchdog(struct program *p)
+static void start_systemd_watchdog(struct program *p)
 {
 	uint64_t interval_us = 0;
 
 	if (sd_watchdog_enabled(0, &interval_us) > 0 && interval_us > 3000)
-		uv_timer_start(&p->watchdog, on_watchdog, 0, interval_us / 3000);
+		uv_timer_start(&p->watchdog, ping_systemd_watchdog, 0, interval_us / 3000);
 }
 
-static int run_daemon(struct program *p)
+static int run_clusterd(struct program *p)
 {
 	int rc;
 
@@ -149,11 +149,11 @@ static int run_daemon(struct program *p)
 	uv_signal_init(&p->loop, &p->dump);
 	uv_timer_init(&p->loop, &p->watchdog);
 	p->term.data = p->interrupt.data = p->dump.data = p->watchdog.data = p;
-	if (start_daemon(p) == 0) {
-		uv_signal_start(&p->term, on_stop_signal, SIGTERM);
-		uv_signal_start(&p->interrupt, on_stop_signal, SIGINT);
-		uv_signal_start(&p->dump, on_dump_signal, SIGUSR1);
-		start_watchdog(p);
+	if (start_clusterd(p) == 0) {
+		uv_signal_start(&p->term, stop_clusterd_on_signal, SIGTERM);
+		uv_signal_start(&p->interrupt, stop_clusterd_on_signal, SIGINT);
+		uv_signal_start(&p->dump, dump_blackbox_on_signal, SIGUSR1);
+		start_systemd_watchdog(p);
 		sd_notify(0, "READY=1");
 		log_notice("clusterd %s on host %s", GANTRY_VERSION, p->conf.name);
 	}
@@ -165,7 +165,7 @@ static int run_daemon(struct program *p)
 }
 
 /* Returns -1 to continue, or the exit status. */
-static int read_options(int argc, char **argv, const char **config, bool *debug)
+static int parse_clusterd_options(int argc, char **argv, const char **config, bool *debug)
 {
 	static const struct option options[] = {{"config", required_argument, NULL, 'c'},
 						{"debug", no_argument, NULL, 'd'},
@@ -212,7 +212,7 @@ int main(int argc, char **argv)
 		return pam_check_main();
 	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)
 		oidc_client_main();
-	status = read_options(argc, argv, &config, &debug);
+	status = parse_clusterd_options(argc, argv, &config, &debug);
 	if (status >= 0)
 		return status;
 	/* Closed connections and exceeded disk quotas are handled as errors of write(), not as signals. */
@@ -230,7 +230,7 @@ int main(int argc, char **argv)
 		return 1;
 	}
 	log_open("clusterd", debug, PATH_LOG "/clusterd.blackbox");
-	status = run_daemon(p);
+	status = run_clusterd(p);
 	log_notice("clusterd ended");
 	log_close();
 	hostconf_free(&p->conf);

@@ -57,14 +57,14 @@ struct member_links {
 
 /* ---- list of connections */
 
-static struct link *find_link(const struct member_links *links, uint32_t node_id)
+static struct link *find_member_link(const struct member_links *links, uint32_t node_id)
 {
 	const struct hash_entry *e = hash_table_next_match(&links->by_node, node_id, NULL);
 
 	return e ? e->item : NULL;
 }
 
-static bool can_reconnect(const struct member_links *links, uint32_t node_id)
+static bool can_reconnect_member(const struct member_links *links, uint32_t node_id)
 {
 	for (size_t i = 0; i < links->n_waits; i++)
 		if (links->waits[i].node_id == node_id)
@@ -72,7 +72,7 @@ static bool can_reconnect(const struct member_links *links, uint32_t node_id)
 	return true;
 }
 
-static void delay_reconnect(struct member_links *links, uint32_t node_id, uint64_t ms)
+static void delay_member_reconnect(struct member_links *links, uint32_t node_id, uint64_t ms)
 {
 	size_t i = 0;
 
@@ -86,7 +86,7 @@ static void delay_reconnect(struct member_links *links, uint32_t node_id, uint64
 	links->waits[i].not_before_ms = uv_now(links->loop) + ms;
 }
 
-static void discard_unsent(struct link *l)
+static void discard_unsent_link_data(struct link *l)
 {
 	if (l->out.len)
 		LIST_REMOVE(l, of_unsent);
@@ -97,28 +97,28 @@ static void discard_unsent(struct link *l)
 		buf_free(&l->out);
 }
 
-static void set_link_up(struct link *l)
+static void set_member_link_up(struct link *l)
 {
 	l->up = true;
 	log_info("direct connection to node %" PRIu32 " stands", l->node_id);
 	l->links->callbacks.on_link(l->links->data, l->node_id, true, false);
 }
 
-static void unregister_link(struct link *l)
+static void unregister_member_link(struct link *l)
 {
-	discard_unsent(l);
+	discard_unsent_link_data(l);
 	hash_table_remove(&l->links->by_node, l->node_id, l);
 	l->up = false;
 	l->dropped = true;
 }
 
-static void drop_link(struct link *l)
+static void drop_member_link(struct link *l)
 {
-	unregister_link(l);
+	unregister_member_link(l);
 	rpc_conn_close(l->conn, NULL);
 }
 
-static void log_link_error(const struct link *l, const char *why)
+static void log_member_link_error(const struct link *l, const char *why)
 {
 	struct member_links *links = l->links;
 
@@ -128,7 +128,7 @@ static void log_link_error(const struct link *l, const char *why)
 	log_warning("no connection to the member with node id %" PRIu32 ": %s", l->node_id, why);
 }
 
-static struct link *link_new(struct member_links *links, uint32_t node_id)
+static struct link *member_link_new(struct member_links *links, uint32_t node_id)
 {
 	struct link *l = mem_alloc(sizeof(*l));
 
@@ -139,7 +139,7 @@ static struct link *link_new(struct member_links *links, uint32_t node_id)
 	return l;
 }
 
-static void on_closer_closed(uv_handle_t *handle)
+static void on_member_links_closed(uv_handle_t *handle)
 {
 	struct member_links *links = handle->data;
 	void (*on_closed)(void *) = links->on_closed;
@@ -150,18 +150,18 @@ static void on_closer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_member_link_timer_closed(uv_handle_t *handle)
 {
-	uv_close((uv_handle_t *)&((struct member_links *)handle->data)->turn_end, on_closer_closed);
+	uv_close((uv_handle_t *)&((struct member_links *)handle->data)->turn_end, on_member_links_closed);
 }
 
-static void finish_close_if_idle(struct member_links *links)
+static void close_member_links_if_idle(struct member_links *links)
 {
 	if (links->closing && !links->n && !uv_is_closing((uv_handle_t *)&links->waited))
-		uv_close((uv_handle_t *)&links->waited, on_timer_closed);
+		uv_close((uv_handle_t *)&links->waited, on_member_link_timer_closed);
 }
 
-static void link_free(struct link *l)
+static void member_link_free(struct link *l)
 {
 	struct member_links *links = l->links;
 
@@ -169,13 +169,13 @@ static void link_free(struct link *l)
 	tls_context_free(l->tls);
 	buf_free(&l->out);
 	free(l);
-	finish_close_if_idle(links);
+	close_member_links_if_idle(links);
 }
 
 /* ---- receiving */
 
 /* Sends the greeting, which is also the answer to one. */
-static int send_hello(const struct link *l)
+static int send_member_link_hello(const struct link *l)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlLink link = GANTRY__CTL_LINK__INIT;
@@ -187,37 +187,37 @@ static int send_hello(const struct link *l)
 	return rpc_send_message(l->conn, FRAME_CTL, &m.base);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_member_link_open(struct rpc_conn *conn, void *data)
 {
-	send_hello(data);
+	send_member_link_hello(data);
 }
 
 /* Handles the answer to the greeting: the same message, or an error. */
-static void on_hello_reply(struct link *l, const struct frame *frame)
+static void on_member_link_hello_reply(struct link *l, const struct frame *frame)
 {
 	Gantry__CtlMessage *m = gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
 
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		set_link_up(l);
+		set_member_link_up(l);
 	} else {
 		const Gantry__CtlError *error = m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error : NULL;
 
 		if (error && l->worker)
-			log_link_error(l, error->text);
+			log_member_link_error(l, error->text);
 		rpc_conn_close(l->conn, NULL);
 	}
 	if (m)
 		gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_member_link_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct link *l = data;
 	const uint8_t *message;
 	size_t at = 0, len;
 
 	if (frame->kind == FRAME_CTL && l->tls && !l->up && !l->dropped)
-		on_hello_reply(l, frame);
+		on_member_link_hello_reply(l, frame);
 	if (frame->kind != FRAME_LOG)
 		return;
 	/* A callback may end the connection in the middle of the bundle. */
@@ -226,38 +226,39 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 }
 
 /* Handles a connection that has ended or could not be opened. */
-static void on_link_ended(struct link *l, int rc, const struct err *err)
+static void on_member_link_ended(struct link *l, int rc, const struct err *err)
 {
 	struct member_links *links = l->links;
 	bool was_up = l->up, closed = rc == 0 || rc == -ECONNRESET || rc == -EPIPE || rc == -ECONNREFUSED;
 
 	if (l->worker && rc < 0)
-		log_link_error(l, err->text);
+		log_member_link_error(l, err->text);
 	else if (was_up || rc < 0)
 		log_info("direct connection to node %" PRIu32 ": %s", l->node_id, rc < 0 ? err->text : "ended");
 	if (!l->worker)
-		delay_reconnect(links, l->node_id, LINK_AGAIN_MS);
-	unregister_link(l);
+		delay_member_reconnect(links, l->node_id, LINK_AGAIN_MS);
+	unregister_member_link(l);
 	if (was_up || l->worker)
 		links->callbacks.on_link(links->data, l->node_id, false, closed);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_member_link_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
 	if (!l->dropped)
-		on_link_ended(l, rc, err);
-	link_free(l);
+		on_member_link_ended(l, rc, err);
+	member_link_free(l);
 }
 
-static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+static const struct rpc_callbacks callbacks = {
+	.on_open = on_member_link_open, .on_frame = on_member_link_frame, .on_close = on_member_link_close};
 
 /* ---- connecting */
 
-static void link_connect(struct member_links *links, const Gantry__Host *host, uint32_t worker)
+static void connect_member_link(struct member_links *links, const Gantry__Host *host, uint32_t worker)
 {
-	struct link *l = link_new(links, host->node_id);
+	struct link *l = member_link_new(links, host->node_id);
 	struct err err = {0};
 	/* Loaded each time, because the files are created when the host joins, and may change. */
 	int rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &l->tls, &err);
@@ -268,96 +269,97 @@ static void link_connect(struct member_links *links, const Gantry__Host *host, u
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
 	if (rc == 0)
 		return;
-	on_link_ended(l, rc, &err);
-	link_free(l);
+	on_member_link_ended(l, rc, &err);
+	member_link_free(l);
 }
 
 void member_links_drop(struct member_links *links, uint32_t node_id)
 {
-	struct link *l = find_link(links, node_id);
+	struct link *l = find_member_link(links, node_id);
 
 	if (l)
-		drop_link(l);
+		drop_member_link(l);
 }
 
 void member_links_connect(struct member_links *links, uint32_t own_id, const Gantry__Host *member)
 {
 	member_links_drop(links, member->node_id);
-	link_connect(links, member, own_id);
+	connect_member_link(links, member, own_id);
 }
 
 void member_links_connect_missing(struct member_links *links, uint32_t own_id, const Gantry__ClusterModel *model,
 				  const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (members[i] <= own_id || find_link(links, members[i]) || !can_reconnect(links, members[i]))
+		if (members[i] <= own_id || find_member_link(links, members[i]) ||
+		    !can_reconnect_member(links, members[i]))
 			continue;
 		for (size_t k = 0; k < model->n_hosts; k++)
 			if (model->hosts[k]->node_id == members[i])
-				link_connect(links, model->hosts[k], 0);
+				connect_member_link(links, model->hosts[k], 0);
 	}
 }
 
 void member_links_accept(struct member_links *links, uint32_t node_id, struct rpc_conn *conn)
 {
-	struct link *old = find_link(links, node_id), *l;
+	struct link *old = find_member_link(links, node_id), *l;
 
 	if (old) {
 		bool was_up = old->up;
 
-		drop_link(old);
+		drop_member_link(old);
 		if (was_up)
 			links->callbacks.on_link(links->data, node_id, false, false);
 	}
-	l = link_new(links, node_id);
+	l = member_link_new(links, node_id);
 	l->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, l);
 	rpc_conn_leave_listener(conn);
-	if (links->closing || send_hello(l) < 0)
-		drop_link(l);
+	if (links->closing || send_member_link_hello(l) < 0)
+		drop_member_link(l);
 	else
-		set_link_up(l);
+		set_member_link_up(l);
 }
 
 /* ---- sending */
 
-static void flush_link(struct link *l)
+static void flush_member_link(struct link *l)
 {
 	if (l->out.len)
 		rpc_send(l->conn, FRAME_LOG, l->out.data, l->out.len);
-	discard_unsent(l);
+	discard_unsent_link_data(l);
 }
 
-static void on_flush_timer(uv_timer_t *timer)
+static void on_member_link_flush_timer(uv_timer_t *timer)
 {
 	struct member_links *links = timer->data;
 
 	while (!LIST_EMPTY(&links->waiting))
-		flush_link(LIST_FIRST(&links->waiting));
+		flush_member_link(LIST_FIRST(&links->waiting));
 }
 
-static void on_loop_idle(uv_idle_t *idle)
+static void flush_member_links_on_idle(uv_idle_t *idle)
 {
 	struct member_links *links = idle->data;
 	size_t wait_ms = links->n / LINK_FRAMES_PER_MS;
 
 	uv_idle_stop(idle);
 	while (!LIST_EMPTY(&links->due))
-		flush_link(LIST_FIRST(&links->due));
+		flush_member_link(LIST_FIRST(&links->due));
 	if (LIST_EMPTY(&links->waiting))
 		uv_timer_stop(&links->waited);
 	else if (!uv_is_active((uv_handle_t *)&links->waited))
-		uv_timer_start(&links->waited, on_flush_timer, wait_ms ? wait_ms : 1, 0);
+		uv_timer_start(&links->waited, on_member_link_flush_timer, wait_ms ? wait_ms : 1, 0);
 }
 
 void member_links_send(struct member_links *links, uint32_t node_id, const uint8_t *message, size_t len, bool may_wait)
 {
-	struct link *l = find_link(links, node_id);
+	struct link *l = find_member_link(links, node_id);
 
 	if (!l || !l->up)
 		return;
 	if (l->out.len + len > LIMIT_FRAME_BYTES / 2)
-		flush_link(l);
+		flush_member_link(l);
 	if (l->out.len)
 		LIST_REMOVE(l, of_unsent);
 	cpg_bundle_add(&l->out, message, len);
@@ -367,7 +369,7 @@ void member_links_send(struct member_links *links, uint32_t node_id, const uint8
 	else
 		LIST_INSERT_HEAD(&links->waiting, l, of_unsent);
 	if (!uv_is_active((uv_handle_t *)&links->turn_end))
-		uv_idle_start(&links->turn_end, on_loop_idle);
+		uv_idle_start(&links->turn_end, flush_member_links_on_idle);
 }
 
 /* ---- start and end */
@@ -393,6 +395,6 @@ void member_links_close(struct member_links *links, void (*on_closed)(void *data
 	uv_idle_stop(&links->turn_end);
 	uv_timer_stop(&links->waited);
 	while (links->by_node.n)
-		drop_link(hash_table_next(&links->by_node, NULL)->item);
-	finish_close_if_idle(links);
+		drop_member_link(hash_table_next(&links->by_node, NULL)->item);
+	close_member_links_if_idle(links);
 }

@@ -25,7 +25,7 @@ struct membership_client {
 	void *closed_data;
 };
 
-static void on_closer_closed(uv_handle_t *handle)
+static void on_membership_client_closed(uv_handle_t *handle)
 {
 	struct membership_client *client = handle->data;
 	void (*on_closed)(void *) = client->on_closed;
@@ -35,13 +35,13 @@ static void on_closer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void finish_close_if_idle(struct membership_client *client)
+static void close_idle_membership_client(struct membership_client *client)
 {
 	if (client->closing && !client->list && !uv_is_closing((uv_handle_t *)&client->closer))
-		uv_close((uv_handle_t *)&client->closer, on_closer_closed);
+		uv_close((uv_handle_t *)&client->closer, on_membership_client_closed);
 }
 
-static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+static void on_membership_query_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct request *a = data, **at = &a->client->list;
 	struct membership_client *client = a->client;
@@ -54,7 +54,7 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	if (!client->closing)
 		client->cb(client->data, a->node_id, running ? 0 : rc, reply, err->text);
 	free(a);
-	finish_close_if_idle(client);
+	close_idle_membership_client(client);
 }
 
 struct membership_client *membership_client_new(uv_loop_t *loop, membership_client_cb cb, void *data)
@@ -80,7 +80,7 @@ void membership_client_start(struct membership_client *client, const Gantry__Hos
 
 	*a = (struct request){.next = client->list, .client = client, .node_id = host->node_id};
 	client->list = a;
-	a->call = rpc_call(client->loop, &options, query, on_reply, a);
+	a->call = rpc_call(client->loop, &options, query, on_membership_query_reply, a);
 }
 
 void membership_client_close(struct membership_client *client, void (*on_closed)(void *data), void *data)
@@ -90,5 +90,5 @@ void membership_client_close(struct membership_client *client, void (*on_closed)
 	client->closed_data = data;
 	for (struct request *a = client->list; a; a = a->next)
 		rpc_call_cancel(a->call);
-	finish_close_if_idle(client);
+	close_idle_membership_client(client);
 }

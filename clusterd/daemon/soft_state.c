@@ -14,21 +14,21 @@ static uint64_t node_id_at(const void *list, size_t at)
 }
 
 /* Returns where the host's report is, or belongs. */
-static size_t report_position(const struct soft_state *s, uint32_t node_id)
+static size_t host_report_position(const struct soft_state *s, uint32_t node_id)
 {
-	return sorted_position(s->hosts, s->n, node_id_at, node_id);
+	return sorted_lower_bound(s->hosts, s->n, node_id_at, node_id);
 }
 
-static struct soft_host *find_report(const struct soft_state *s, uint32_t node_id)
+static struct soft_host *find_host_report(const struct soft_state *s, uint32_t node_id)
 {
-	size_t i = report_position(s, node_id);
+	size_t i = host_report_position(s, node_id);
 
 	return i < s->n && s->hosts[i].soft->node_id == node_id ? &s->hosts[i] : NULL;
 }
 
-static struct soft_host *insert_report(struct soft_state *s, uint32_t node_id)
+static struct soft_host *insert_host_report(struct soft_state *s, uint32_t node_id)
 {
-	size_t i = report_position(s, node_id);
+	size_t i = host_report_position(s, node_id);
 
 	s->hosts = mem_realloc(s->hosts, (s->n + 1) * sizeof(*s->hosts));
 	memmove(s->hosts + i + 1, s->hosts + i, (s->n++ - i) * sizeof(*s->hosts));
@@ -37,17 +37,17 @@ static struct soft_host *insert_report(struct soft_state *s, uint32_t node_id)
 }
 
 /* One lost report of a worker is no reason to drop the one before. */
-static uint64_t report_ttl_ms(const Gantry__HostSoft *soft)
+static uint64_t host_report_ttl_ms(const Gantry__HostSoft *soft)
 {
 	return SOFT_STATE_KEPT_MS +
 	       2 * (soft->every_ms < SOFT_STATE_EVERY_MAX_MS ? soft->every_ms : SOFT_STATE_EVERY_MAX_MS);
 }
 
-bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
-		    uint64_t wall_ms)
+bool soft_state_put_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
+			   uint64_t wall_ms)
 {
 	Gantry__HostSoft *soft = gantry__host_soft__unpack(NULL, len, data), *old;
-	struct soft_host *h = find_report(s, sender);
+	struct soft_host *h = find_host_report(s, sender);
 
 	if (!soft || soft->node_id != sender || (!h && (soft->progress_only || s->n == LIMIT_HOSTS))) {
 		gantry__host_soft__free_unpacked(soft, NULL);
@@ -58,11 +58,11 @@ bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, 
 			      protobuf_c_message_descriptor_get_field_by_name(soft->base.descriptor, "progress"));
 		old = soft;
 	} else {
-		h = h ?: insert_report(s, sender);
+		h = h ?: insert_host_report(s, sender);
 		old = h->soft;
 		soft->heard_ms = wall_ms;
 		*h = (struct soft_host){
-			.soft = soft, .received_ms = now_ms, .outdated_ms = now_ms + report_ttl_ms(soft)};
+			.soft = soft, .received_ms = now_ms, .outdated_ms = now_ms + host_report_ttl_ms(soft)};
 	}
 	gantry__host_soft__free_unpacked(old, NULL);
 	s->changed = true;
@@ -112,16 +112,16 @@ void soft_state_table_ended(struct soft_state *s)
 	s->changed = true;
 }
 
-const Gantry__HostSoft *soft_state_host(const struct soft_state *s, uint32_t node_id)
+const Gantry__HostSoft *soft_state_host_report(const struct soft_state *s, uint32_t node_id)
 {
-	const struct soft_host *h = find_report(s, node_id);
+	const struct soft_host *h = find_host_report(s, node_id);
 
 	return h ? h->soft : NULL;
 }
 
-Gantry__MigrationProgress *soft_state_progress(const struct soft_state *s, uint32_t node_id, uint64_t task_id)
+Gantry__MigrationProgress *soft_state_task_progress(const struct soft_state *s, uint32_t node_id, uint64_t task_id)
 {
-	const Gantry__HostSoft *soft = soft_state_host(s, node_id);
+	const Gantry__HostSoft *soft = soft_state_host_report(s, node_id);
 
 	for (size_t i = 0; soft && i < soft->n_progress; i++)
 		if (soft->progress[i]->task_id == task_id)

@@ -34,15 +34,15 @@ struct soft_state {
 
 /* Stores received gossip. wall_ms: this host's clock. Returns false if it is not a HostSoft, or not the sender's
  * own. */
-bool soft_state_put(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
-		    uint64_t wall_ms);
+bool soft_state_put_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
+			   uint64_t wall_ms);
 /* Drops outdated reports, and gives up a table that is late. Returns whether anything has changed since the last
  * call. */
 bool soft_state_expire(struct soft_state *s, uint64_t now_ms);
 /* Returns the host's report, which the table owns, or NULL. */
-const Gantry__HostSoft *soft_state_host(const struct soft_state *s, uint32_t node_id);
+const Gantry__HostSoft *soft_state_host_report(const struct soft_state *s, uint32_t node_id);
 /* Returns the newest progress of a task that `node_id` has reported, or NULL. */
-Gantry__MigrationProgress *soft_state_progress(const struct soft_state *s, uint32_t node_id, uint64_t task_id);
+Gantry__MigrationProgress *soft_state_task_progress(const struct soft_state *s, uint32_t node_id, uint64_t task_id);
 void soft_state_free(struct soft_state *s);
 
 /* For a member: appends the report at this position to out, as its host would send it now. */

@@ -35,7 +35,7 @@ struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store
 	return store;
 }
 
-static void work_write(uv_work_t *work)
+static void write_log_store_in_thread(uv_work_t *work)
 {
 	struct store *store = work->data;
 
@@ -47,9 +47,9 @@ static void work_write(uv_work_t *work)
 	}
 }
 
-static void work_start(struct store *store);
+static void start_log_store_write(struct store *store);
 
-static void on_prepare_closed(uv_handle_t *handle)
+static void on_log_store_closed(uv_handle_t *handle)
 {
 	struct store *store = handle->data;
 	void (*on_closed)(void *) = store->callbacks.on_closed;
@@ -59,7 +59,7 @@ static void on_prepare_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void work_done(uv_work_t *work, int status)
+static void on_log_store_written(uv_work_t *work, int status)
 {
 	struct store *store = work->data;
 	struct store_op *list = store->running, *next;
@@ -82,14 +82,14 @@ static void work_done(uv_work_t *work, int status)
 		store_op_free(list);
 	}
 	if (!store->db) {
-		uv_close((uv_handle_t *)&store->turn_end, on_prepare_closed);
+		uv_close((uv_handle_t *)&store->turn_end, on_log_store_closed);
 		return;
 	}
-	work_start(store);
+	start_log_store_write(store);
 }
 
 /* Starts the worker with as many waiting operations as one transaction may contain. */
-static void work_start(struct store *store)
+static void start_log_store_write(struct store *store)
 {
 	size_t n = 0, bytes = 0;
 	struct store_op **end = &store->head;
@@ -108,44 +108,44 @@ static void work_start(struct store *store)
 		store->tail = &store->head;
 	store->busy = true;
 	store->work.data = store;
-	int rc = uv_queue_work(store->loop, &store->work, work_write, work_done);
+	int rc = uv_queue_work(store->loop, &store->work, write_log_store_in_thread, on_log_store_written);
 	assert(rc == 0);
 }
 
-static void on_loop_prepare(uv_prepare_t *prepare)
+static void flush_log_store_before_poll(uv_prepare_t *prepare)
 {
 	uv_prepare_stop(prepare);
-	work_start(prepare->data);
+	start_log_store_write(prepare->data);
 }
 
-static void queue_op(struct store *store, struct store_op *op)
+static void queue_log_store_op(struct store *store, struct store_op *op)
 {
 	assert(!store->closing);
 	*store->tail = op;
 	store->tail = &op->next;
 	if (!store->busy)
-		uv_prepare_start(&store->turn_end, on_loop_prepare);
+		uv_prepare_start(&store->turn_end, flush_log_store_before_poll);
 }
 
-void store_write(struct store *store, const struct clog_disk_batch *batch)
+void store_write_log_batch(struct store *store, const struct clog_disk_batch *batch)
 {
-	queue_op(store, store_op_from_batch(batch));
+	queue_log_store_op(store, store_op_from_batch(batch));
 }
 
-void store_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
-		    const uint32_t *voters, size_t n_voters)
+void store_write_model_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
+				const uint32_t *voters, size_t n_voters)
 {
-	queue_op(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
+	queue_log_store_op(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
 }
 
 void store_mark_expelled(struct store *store)
 {
-	queue_op(store, store_op_mark_expelled());
+	queue_log_store_op(store, store_op_mark_expelled());
 }
 
 void store_close(struct store *store)
 {
 	store->closing = true;
 	uv_prepare_stop(&store->turn_end);
-	work_start(store);
+	start_log_store_write(store);
 }

@@ -15,7 +15,7 @@ struct store;
 
 struct store_callbacks {
 	void (*on_batch)(void *data, uint64_t serial, int rc, const struct err *err);
-	/* Called when a snapshot from store_snapshot() is durable, or writing it has failed. */
+	/* Called when a snapshot from store_write_model_snapshot() is durable, or writing it has failed. */
 	void (*on_snapshot)(void *data, uint64_t index, int rc, const struct err *err);
 	void (*on_closed)(void *data);
 };
@@ -23,9 +23,9 @@ struct store_callbacks {
 /* Takes ownership of db. */
 struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store_callbacks *callbacks, void *data);
 /* Copies the batch. */
-void store_write(struct store *store, const struct clog_disk_batch *batch);
-void store_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
-		    const uint32_t *voters, size_t n_voters);
+void store_write_log_batch(struct store *store, const struct clog_disk_batch *batch);
+void store_write_model_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
+				const uint32_t *voters, size_t n_voters);
 /* Records that the cluster continues without this host (store_op_mark_expelled()). No callback is called. */
 void store_mark_expelled(struct store *store);
 /* Writes what is queued, closes the file, frees the store, and then calls on_closed once. No other callback is

@@ -20,7 +20,7 @@ size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struc
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		const Gantry__Host *h = s->hosts[i];
 
-		if (!derived_is_member(h) || h->node_id == node_id)
+		if (!derived_is_corosync_member(h) || h->node_id == node_id)
 			continue;
 		buf_printf(out, "member %" PRIu32 " %s %s\n", h->node_id, h->name, h->address);
 		n++;
@@ -28,7 +28,7 @@ size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struc
 	return n;
 }
 
-static bool parse_line(const char *line, struct worker_file *f)
+static bool parse_worker_file_line(const char *line, struct worker_file *f)
 {
 	char name[64], address[64], more;
 	Gantry__Host *h;
@@ -54,7 +54,7 @@ int worker_file_parse(const char *text, struct worker_file *ret, struct err *err
 
 	*ret = (struct worker_file){0};
 	for (unsigned number = 1; rest; number++)
-		if (!parse_line(strsep(&rest, "\n"), ret))
+		if (!parse_worker_file_line(strsep(&rest, "\n"), ret))
 			return err_set(err, EINVAL, "line %u is neither 'node ID' nor 'member ID NAME ADDRESS'",
 				       number);
 	if (!ret->node_id || !ret->n_members)

@@ -31,7 +31,7 @@ struct delivery {
 
 /* ---- mail */
 
-static size_t read_message(char *into, size_t size, size_t n, void *data)
+static size_t feed_mail_to_curl(char *into, size_t size, size_t n, void *data)
 {
 	struct buf *message = data;
 	size_t len = size * n < message->len ? size * n : message->len;
@@ -53,7 +53,7 @@ static size_t on_smtp_reply(char *line, size_t size, size_t n, void *data)
 	return size * n;
 }
 
-static void prepare_mail(struct delivery *d)
+static void prepare_smtp_request(struct delivery *d)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	_cleanup_free_ char *sender = notify_target_sender(t);
@@ -73,7 +73,7 @@ static void prepare_mail(struct delivery *d)
 	 */
 	curl_easy_setopt(d->curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, (long)!d->job->test);
 	curl_easy_setopt(d->curl, CURLOPT_UPLOAD, 1L);
-	curl_easy_setopt(d->curl, CURLOPT_READFUNCTION, read_message);
+	curl_easy_setopt(d->curl, CURLOPT_READFUNCTION, feed_mail_to_curl);
 	curl_easy_setopt(d->curl, CURLOPT_READDATA, &d->message);
 	curl_easy_setopt(d->curl, CURLOPT_HEADERFUNCTION, on_smtp_reply);
 	curl_easy_setopt(d->curl, CURLOPT_HEADERDATA, &d->heard);
@@ -81,7 +81,7 @@ static void prepare_mail(struct delivery *d)
 
 /* ---- webhooks */
 
-static size_t on_http_body(char *bytes, size_t size, size_t n, void *data)
+static size_t on_webhook_response_body(char *bytes, size_t size, size_t n, void *data)
 {
 	struct buf *heard = data;
 	size_t space = HEARD_BYTES - heard->len;
@@ -90,7 +90,7 @@ static size_t on_http_body(char *bytes, size_t size, size_t n, void *data)
 	return size * n;
 }
 
-static void add_header(struct delivery *d, const char *name, const char *value)
+static void add_webhook_header(struct delivery *d, const char *name, const char *value)
 {
 	_cleanup_free_ char *line = str_printf("%s: %s", name, value);
 
@@ -103,23 +103,23 @@ static void prepare_webhook(struct delivery *d)
 	_cleanup_free_ char *body = notify_message_json(d->job);
 	_cleanup_free_ char *signature = *t->signing_key ? notify_message_signature(t->signing_key, body) : NULL;
 
-	add_header(d, "Content-Type", "application/json");
-	add_header(d, "Idempotency-Key", d->job->key);
+	add_webhook_header(d, "Content-Type", "application/json");
+	add_webhook_header(d, "Idempotency-Key", d->job->key);
 	if (signature)
-		add_header(d, "X-Gantry-Signature", signature);
+		add_webhook_header(d, "X-Gantry-Signature", signature);
 	if (*t->header)
 		d->lines = curl_slist_append(d->lines, t->header);
 	curl_easy_setopt(d->curl, CURLOPT_URL, t->url);
 	curl_easy_setopt(d->curl, CURLOPT_USERAGENT, "gantry/" GANTRY_VERSION);
 	curl_easy_setopt(d->curl, CURLOPT_HTTPHEADER, d->lines);
 	curl_easy_setopt(d->curl, CURLOPT_COPYPOSTFIELDS, body);
-	curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, on_http_body);
+	curl_easy_setopt(d->curl, CURLOPT_WRITEFUNCTION, on_webhook_response_body);
 	curl_easy_setopt(d->curl, CURLOPT_WRITEDATA, &d->heard);
 }
 
 /* ---- both */
 
-static void prepare_request(struct delivery *d)
+static void prepare_notice_request(struct delivery *d)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	struct curl_blob ca = {.data = t->ca, .len = strlen(t->ca), .flags = CURL_BLOB_COPY};
@@ -135,13 +135,13 @@ static void prepare_request(struct delivery *d)
 		curl_easy_setopt(d->curl, CURLOPT_CAPATH, NULL);
 	}
 	if (t->n_to)
-		prepare_mail(d);
+		prepare_smtp_request(d);
 	else
 		prepare_webhook(d);
 }
 
 /* Prints the outcome, and returns whether the server has accepted the message. */
-static bool print_outcome(struct delivery *d, CURLcode code, const char *detail)
+static bool print_delivery_outcome(struct delivery *d, CURLcode code, const char *detail)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	_cleanup_free_ char *heard = notify_message_sanitize_reply(t, buf_str(&d->heard));
@@ -178,9 +178,9 @@ static bool deliver_notice(const Gantry__NotifyJob *job)
 		puts("libcurl cannot be initialized");
 		return false;
 	}
-	prepare_request(&d);
+	prepare_notice_request(&d);
 	curl_easy_setopt(d.curl, CURLOPT_ERRORBUFFER, detail);
-	ok = print_outcome(&d, curl_easy_perform(d.curl), detail);
+	ok = print_delivery_outcome(&d, curl_easy_perform(d.curl), detail);
 	curl_easy_cleanup(d.curl);
 	curl_slist_free_all(d.lines);
 	buf_free(&d.message);

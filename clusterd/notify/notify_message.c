@@ -26,7 +26,7 @@ static char *sanitize_ascii(char *text)
 	return text;
 }
 
-static char *format_subject(const Gantry__NotifyJob *job)
+static char *format_notice_subject(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
 	const char *label = n->resolved						   ? "RESOLVED: "
@@ -58,7 +58,8 @@ static void append_quoted_printable(struct buf *out, const char *text)
 
 void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
 {
-	_cleanup_free_ char *sender = notify_target_sender(job->target), *subject = sanitize_ascii(format_subject(job));
+	_cleanup_free_ char *sender = notify_target_sender(job->target),
+			    *subject = sanitize_ascii(format_notice_subject(job));
 	time_t seconds = (time_t)(job->notice->time_ms / 1000);
 	char date[64];
 	struct tm tm;
@@ -76,7 +77,7 @@ void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
 }
 
 /* Chat servers look for mentions and links, except in code. Slack wants three characters escaped even there. */
-static void append_code_block(struct buf *out, const char *text)
+static void append_chat_code_block(struct buf *out, const char *text)
 {
 	for (const char *p = text; *p; p++)
 		if (*p == '&' || *p == '<' || *p == '>')
@@ -88,15 +89,15 @@ static void append_code_block(struct buf *out, const char *text)
 char *notify_message_json(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
-	_cleanup_free_ char *subject = format_subject(job), *time = utc_to_string(n->time_ms);
+	_cleanup_free_ char *subject = format_notice_subject(job), *time = utc_to_string(n->time_ms);
 	struct buf chat = {0};
 	json_t *json;
 	char *body;
 
 	buf_printf(&chat, "`");
-	append_code_block(&chat, subject);
+	append_chat_code_block(&chat, subject);
 	buf_printf(&chat, "`\n```\n");
-	append_code_block(&chat, n->text);
+	append_chat_code_block(&chat, n->text);
 	buf_printf(&chat, "```");
 	json = json_pack("{s:s, s:s, s:s, s:s, s:b, s:s, s:s, s:s}", "id", job->key, "cluster", job->cluster, "time",
 			 time, "severity", pbjson_enum_to_string(&gantry__event_severity__descriptor, n->severity),
@@ -123,7 +124,7 @@ char *notify_message_signature(const char *key, const char *body)
 }
 
 /* Also finds parts of the secret, because the answer may be cut or escaped. */
-static bool contains_secret(const char *reply, const char *secret)
+static bool reply_contains_secret(const char *reply, const char *secret)
 {
 	size_t len = strlen(secret), part = len < SECRET_PART_CHARS ? len : SECRET_PART_CHARS;
 
@@ -139,8 +140,8 @@ char *notify_message_sanitize_reply(const Gantry__NotifyTarget *t, const char *r
 	char *line = str_printf("%.*s", REPLY_CHARS, reply);
 	size_t len;
 
-	if (contains_secret(line, path) || contains_secret(line, t->password) ||
-	    (value && contains_secret(line, value + 1 + strspn(value + 1, " "))))
+	if (reply_contains_secret(line, path) || reply_contains_secret(line, t->password) ||
+	    (value && reply_contains_secret(line, value + 1 + strspn(value + 1, " "))))
 		*line = '\0';
 	for (len = strlen(sanitize_ascii(line)); len && line[len - 1] == ' ';)
 		line[--len] = '\0';

@@ -63,7 +63,7 @@ struct store_db {
 	uint64_t accepted_epoch; /* as this process has written it; 0: not yet */
 };
 
-static uint32_t checksum(uint64_t index, uint64_t epoch, const void *data, size_t len)
+static uint32_t log_row_crc32(uint64_t index, uint64_t epoch, const void *data, size_t len)
 {
 	uint64_t head[2] = {index, epoch};
 	uint32_t crc = crc32_iscsi((unsigned char *)head, sizeof(head), 0xffffffff);
@@ -100,13 +100,13 @@ static int set_sqlite_error(struct store_db *db, int sql_rc, const char *doing, 
 		       db->sql ? sqlite3_errmsg(db->sql) : sqlite3_errstr(sql_rc));
 }
 
-static int set_corrupt_error(struct store_db *db, struct err *err, const char *what)
+static int set_corrupt_log_error(struct store_db *db, struct err *err, const char *what)
 {
 	return err_set(err, EBADMSG, "%s is corrupt: %s", db->path, what);
 }
 
 /* Returns a prepared statement (prepared at its first use), or NULL and *ret_rc. */
-static sqlite3_stmt *cached_statement(struct store_db *db, enum statement which, int *ret_rc)
+static sqlite3_stmt *cached_log_db_statement(struct store_db *db, enum statement which, int *ret_rc)
 {
 	sqlite3_stmt **s = &db->statements[which];
 
@@ -117,10 +117,10 @@ static sqlite3_stmt *cached_statement(struct store_db *db, enum statement which,
 }
 
 /* Runs a statement without result rows and with up to two numbers. */
-static int exec_with_ints(struct store_db *db, enum statement which, size_t n, uint64_t a, uint64_t b)
+static int exec_sql_with_ints(struct store_db *db, enum statement which, size_t n, uint64_t a, uint64_t b)
 {
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, which, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, which, &rc);
 
 	if (!s)
 		return rc;
@@ -133,10 +133,10 @@ static int exec_with_ints(struct store_db *db, enum statement which, size_t n, u
 	return rc == SQLITE_DONE || rc == SQLITE_ROW ? SQLITE_OK : rc;
 }
 
-static int meta_set(struct store_db *db, const char *key, uint64_t value)
+static int set_log_db_metadata(struct store_db *db, const char *key, uint64_t value)
 {
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, SQL_META_SET, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_META_SET, &rc);
 
 	if (!s)
 		return rc;
@@ -148,10 +148,10 @@ static int meta_set(struct store_db *db, const char *key, uint64_t value)
 }
 
 /* Returns 0 in *ret if the key does not exist. */
-static int meta_get(struct store_db *db, const char *key, uint64_t *ret)
+static int get_log_db_metadata(struct store_db *db, const char *key, uint64_t *ret)
 {
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, SQL_META_GET, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_META_GET, &rc);
 
 	if (!s)
 		return rc;
@@ -165,7 +165,7 @@ static int meta_get(struct store_db *db, const char *key, uint64_t *ret)
 	return rc == SQLITE_ROW || rc == SQLITE_DONE ? SQLITE_OK : rc;
 }
 
-static int check_integrity(struct store_db *db, struct err *err)
+static int check_log_db_integrity(struct store_db *db, struct err *err)
 {
 	sqlite3_stmt *s = NULL;
 	int rc = sqlite3_prepare_v2(db->sql, "PRAGMA quick_check(1)", -1, &s, NULL);
@@ -177,14 +177,15 @@ static int check_integrity(struct store_db *db, struct err *err)
 	} else {
 		const char *text = (const char *)sqlite3_column_text(s, 0);
 
-		rc = text && !strcmp(text, "ok") ? 0
-						 : set_corrupt_error(db, err, text ? text : "no answer of its check");
+		rc = text && !strcmp(text, "ok")
+			     ? 0
+			     : set_corrupt_log_error(db, err, text ? text : "no answer of its check");
 	}
 	sqlite3_finalize(s);
 	return rc;
 }
 
-static int configure_and_check_db(struct store_db *db, struct err *err)
+static int configure_and_check_log_db(struct store_db *db, struct err *err)
 {
 	uint64_t format = 0;
 	int rc;
@@ -194,14 +195,14 @@ static int configure_and_check_db(struct store_db *db, struct err *err)
 			  NULL, NULL, NULL);
 	if (rc != SQLITE_OK)
 		return set_sqlite_error(db, rc, "opening", err);
-	rc = check_integrity(db, err);
+	rc = check_log_db_integrity(db, err);
 	if (rc < 0)
 		return rc;
 	rc = sqlite3_exec(db->sql, schema, NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
-		rc = meta_get(db, "format", &format);
+		rc = get_log_db_metadata(db, "format", &format);
 	if (rc == SQLITE_OK && !format)
-		rc = meta_set(db, "format", STORE_DB_FORMAT);
+		rc = set_log_db_metadata(db, "format", STORE_DB_FORMAT);
 	if (rc != SQLITE_OK)
 		return set_sqlite_error(db, rc, "preparing its tables", err);
 	if (format > STORE_DB_FORMAT)
@@ -223,7 +224,7 @@ int store_db_open(const char *path, struct store_db **ret, struct err *err)
 	if (rc != SQLITE_OK)
 		rc = set_sqlite_error(db, rc, "opening", err);
 	else
-		rc = configure_and_check_db(db, err);
+		rc = configure_and_check_log_db(db, err);
 	if (rc < 0) {
 		store_db_close(db);
 		return rc;
@@ -258,10 +259,10 @@ void store_db_close(struct store_db *db)
 	free(db);
 }
 
-static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct buf *data, struct err *err)
+static int load_model_snapshot(struct store_db *db, struct clog_disk_state *to, struct buf *data, struct err *err)
 {
 	int rc, result = 0;
-	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_GET, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_SNAPSHOT_GET, &rc);
 	const void *blob;
 	size_t len;
 
@@ -273,8 +274,9 @@ static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct
 		to->snapshot_epoch = (uint64_t)sqlite3_column_int64(s, 1);
 		blob = sqlite3_column_blob(s, 3);
 		len = (size_t)sqlite3_column_bytes(s, 3);
-		if (checksum(to->snapshot_index, to->snapshot_epoch, blob, len) != (uint32_t)sqlite3_column_int64(s, 2))
-			result = set_corrupt_error(db, err, "the snapshot's checksum is wrong");
+		if (log_row_crc32(to->snapshot_index, to->snapshot_epoch, blob, len) !=
+		    (uint32_t)sqlite3_column_int64(s, 2))
+			result = set_corrupt_log_error(db, err, "the snapshot's checksum is wrong");
 		buf_append(data, blob, len);
 		len = (size_t)sqlite3_column_bytes(s, 4);
 		to->n_voters = len / sizeof(uint32_t);
@@ -288,20 +290,20 @@ static int load_snapshot(struct store_db *db, struct clog_disk_state *to, struct
 	return result;
 }
 
-static int load_entry_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state *to, size_t *cap,
-			  struct err *err)
+static int load_log_entry_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk_state *to, size_t *cap,
+			      struct err *err)
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0), epoch = (uint64_t)sqlite3_column_int64(s, 1);
 	const void *blob = sqlite3_column_blob(s, 3);
 	size_t len = (size_t)sqlite3_column_bytes(s, 3);
 	Gantry__LogEntry *e;
 
-	if (checksum(index, epoch, blob, len) != (uint32_t)sqlite3_column_int64(s, 2))
-		return set_corrupt_error(db, err, "the checksum of a log entry is wrong");
+	if (log_row_crc32(index, epoch, blob, len) != (uint32_t)sqlite3_column_int64(s, 2))
+		return set_corrupt_log_error(db, err, "the checksum of a log entry is wrong");
 	if (to->n_entries && to->entries[to->n_entries - 1]->index + 1 != index)
-		return set_corrupt_error(db, err, "log entries are missing in the middle");
+		return set_corrupt_log_error(db, err, "log entries are missing in the middle");
 	if (to->n_entries && to->entries[to->n_entries - 1]->epoch > epoch)
-		return set_corrupt_error(db, err, "the epochs of its log entries go back");
+		return set_corrupt_log_error(db, err, "the epochs of its log entries go back");
 	if (to->n_entries == *cap) {
 		*cap = *cap ? 2 * *cap : 256;
 		to->entries = mem_realloc(to->entries, *cap * sizeof(*to->entries));
@@ -318,16 +320,16 @@ static int load_entry_row(struct store_db *db, sqlite3_stmt *s, struct clog_disk
 	return 0;
 }
 
-static int load_entries(struct store_db *db, struct clog_disk_state *to, struct err *err)
+static int load_log_entries(struct store_db *db, struct clog_disk_state *to, struct err *err)
 {
 	size_t cap = 0;
 	int rc, result = 0;
-	sqlite3_stmt *s = cached_statement(db, SQL_ENTRIES, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_ENTRIES, &rc);
 
 	if (!s)
 		return set_sqlite_error(db, rc, "reading the log", err);
 	while (result == 0 && (rc = sqlite3_step(s)) == SQLITE_ROW)
-		result = load_entry_row(db, s, to, &cap, err);
+		result = load_log_entry_row(db, s, to, &cap, err);
 	if (result == 0 && rc != SQLITE_DONE)
 		result = set_sqlite_error(db, rc, "reading the log", err);
 	sqlite3_reset(s);
@@ -335,19 +337,19 @@ static int load_entries(struct store_db *db, struct clog_disk_state *to, struct 
 }
 
 /* Checks that the rows are consistent with each other. */
-static int check_state(struct store_db *db, const struct clog_disk_state *state, struct err *err)
+static int check_loaded_log_state(struct store_db *db, const struct clog_disk_state *state, struct err *err)
 {
 	uint64_t first = state->n_entries ? state->entries[0]->index : state->snapshot_index + 1;
 	uint64_t last = first + state->n_entries - 1;
 
 	if (first > state->snapshot_index + 1)
-		return set_corrupt_error(db, err, "log entries are missing behind the snapshot");
+		return set_corrupt_log_error(db, err, "log entries are missing behind the snapshot");
 	if (last < state->snapshot_index)
-		return set_corrupt_error(db, err, "the log ends before the snapshot");
+		return set_corrupt_log_error(db, err, "the log ends before the snapshot");
 	if (state->commit_index > last)
-		return set_corrupt_error(db, err, "entries that were committed are missing");
+		return set_corrupt_log_error(db, err, "entries that were committed are missing");
 	if (state->n_entries && state->entries[state->n_entries - 1]->epoch > state->accepted_epoch)
-		return set_corrupt_error(db, err, "the log is of a later epoch than was accepted");
+		return set_corrupt_log_error(db, err, "the log is of a later epoch than was accepted");
 	return 0;
 }
 
@@ -355,17 +357,17 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 {
 	struct clog_disk_state state = {0};
 	struct buf snapshot = {0};
-	int rc = meta_get(db, "accepted_epoch", &state.accepted_epoch);
+	int rc = get_log_db_metadata(db, "accepted_epoch", &state.accepted_epoch);
 
 	if (rc == SQLITE_OK)
-		rc = meta_get(db, "commit_index", &state.commit_index);
+		rc = get_log_db_metadata(db, "commit_index", &state.commit_index);
 	rc = rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "reading", err);
 	if (rc == 0)
-		rc = load_snapshot(db, &state, &snapshot, err);
+		rc = load_model_snapshot(db, &state, &snapshot, err);
 	if (rc == 0)
-		rc = load_entries(db, &state, err);
+		rc = load_log_entries(db, &state, err);
 	if (rc == 0)
-		rc = check_state(db, &state, err);
+		rc = check_loaded_log_state(db, &state, err);
 	if (rc < 0) {
 		store_db_state_free(&state);
 		buf_free(&snapshot);
@@ -380,7 +382,7 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
 {
 	uint64_t value;
-	int rc = meta_get(db, "node_id", &value);
+	int rc = get_log_db_metadata(db, "node_id", &value);
 
 	if (rc != SQLITE_OK)
 		return set_sqlite_error(db, rc, "reading the node id", err);
@@ -390,7 +392,7 @@ int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
 
 int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
 {
-	int rc = meta_set(db, "node_id", node_id);
+	int rc = set_log_db_metadata(db, "node_id", node_id);
 
 	return rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "writing the node id", err);
 }
@@ -398,7 +400,7 @@ int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
 int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
-	int rc = meta_get(db, "forgetful", &value);
+	int rc = get_log_db_metadata(db, "forgetful", &value);
 
 	if (rc != SQLITE_OK)
 		return set_sqlite_error(db, rc, "reading", err);
@@ -409,7 +411,7 @@ int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
 int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
-	int rc = meta_get(db, "out", &value);
+	int rc = get_log_db_metadata(db, "out", &value);
 
 	if (rc != SQLITE_OK)
 		return set_sqlite_error(db, rc, "reading", err);
@@ -419,21 +421,21 @@ int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err)
 
 int store_db_set_incomplete(struct store_db *db, struct err *err)
 {
-	int rc = meta_set(db, "forgetful", 1);
+	int rc = set_log_db_metadata(db, "forgetful", 1);
 
 	return rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "writing", err);
 }
 
-static int insert_entry(struct store_db *db, const struct store_entry *e, uint64_t committed)
+static int insert_log_entry(struct store_db *db, const struct store_entry *e, uint64_t committed)
 {
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, SQL_INSERT, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_INSERT, &rc);
 
 	if (!s)
 		return rc;
 	sqlite3_bind_int64(s, 1, (sqlite3_int64)e->index);
 	sqlite3_bind_int64(s, 2, (sqlite3_int64)e->epoch);
-	sqlite3_bind_int64(s, 3, checksum(e->index, e->epoch, e->command, e->len));
+	sqlite3_bind_int64(s, 3, log_row_crc32(e->index, e->epoch, e->command, e->len));
 	sqlite3_bind_blob(s, 4, e->command ? (const void *)e->command : "", (int)e->len, SQLITE_STATIC);
 	sqlite3_bind_int64(s, 5, (sqlite3_int64)committed);
 	rc = sqlite3_step(s);
@@ -442,18 +444,18 @@ static int insert_entry(struct store_db *db, const struct store_entry *e, uint64
 	return rc == SQLITE_DONE ? SQLITE_OK : rc;
 }
 
-static int write_snapshot(struct store_db *db, const struct store_op *op)
+static int write_model_snapshot_row(struct store_db *db, const struct store_op *op)
 {
 	const void *data = op->snapshot.data ? (const void *)op->snapshot.data : "";
 	const void *voters = op->voters ? (const void *)op->voters : "";
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_SET, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_SNAPSHOT_SET, &rc);
 
 	if (!s)
 		return rc;
 	sqlite3_bind_int64(s, 1, (sqlite3_int64)op->snapshot_index);
 	sqlite3_bind_int64(s, 2, (sqlite3_int64)op->snapshot_epoch);
-	sqlite3_bind_int64(s, 3, checksum(op->snapshot_index, op->snapshot_epoch, data, op->snapshot.len));
+	sqlite3_bind_int64(s, 3, log_row_crc32(op->snapshot_index, op->snapshot_epoch, data, op->snapshot.len));
 	sqlite3_bind_blob(s, 4, data, (int)op->snapshot.len, SQLITE_STATIC);
 	sqlite3_bind_blob(s, 5, voters, (int)(op->n_voters * sizeof(uint32_t)), SQLITE_STATIC);
 	rc = sqlite3_step(s);
@@ -464,11 +466,11 @@ static int write_snapshot(struct store_db *db, const struct store_op *op)
 
 /* Writes the model's own snapshot and removes entries that clog does not keep either. Skips it if a newer snapshot has
  * replaced the state. */
-static int write_own_snapshot(struct store_db *db, const struct store_op *op)
+static int write_snapshot_and_trim_log(struct store_db *db, const struct store_op *op)
 {
 	uint64_t there = 0;
 	int rc;
-	sqlite3_stmt *s = cached_statement(db, SQL_SNAPSHOT_INDEX, &rc);
+	sqlite3_stmt *s = cached_log_db_statement(db, SQL_SNAPSHOT_INDEX, &rc);
 
 	if (!s)
 		return rc;
@@ -480,42 +482,42 @@ static int write_own_snapshot(struct store_db *db, const struct store_op *op)
 		return rc;
 	if (there >= op->snapshot_index)
 		return SQLITE_OK;
-	rc = write_snapshot(db, op);
+	rc = write_model_snapshot_row(db, op);
 	if (rc == SQLITE_OK && op->snapshot_index > LIMIT_CLOG_KEPT_ENTRIES)
-		rc = exec_with_ints(db, SQL_DELETE_BELOW, 1, op->snapshot_index - LIMIT_CLOG_KEPT_ENTRIES + 1, 0);
+		rc = exec_sql_with_ints(db, SQL_DELETE_BELOW, 1, op->snapshot_index - LIMIT_CLOG_KEPT_ENTRIES + 1, 0);
 	return rc;
 }
 
-static int write_op(struct store_db *db, const struct store_op *op)
+static int write_log_store_op(struct store_db *db, const struct store_op *op)
 {
 	int rc = SQLITE_OK;
 
 	if (op->own_snapshot)
-		return write_own_snapshot(db, op);
+		return write_snapshot_and_trim_log(db, op);
 	if (op->out)
-		return meta_set(db, "out", 1);
+		return set_log_db_metadata(db, "out", 1);
 	if (op->adopted)
-		rc = meta_set(db, "forgetful", 0);
+		rc = set_log_db_metadata(db, "forgetful", 0);
 	if (rc == SQLITE_OK && op->replace_all)
-		rc = exec_with_ints(db, SQL_DELETE_ALL, 0, 0, 0);
+		rc = exec_sql_with_ints(db, SQL_DELETE_ALL, 0, 0, 0);
 	if (rc == SQLITE_OK && op->truncate_from)
-		rc = exec_with_ints(db, SQL_TRUNCATE, 1, op->truncate_from, 0);
+		rc = exec_sql_with_ints(db, SQL_TRUNCATE, 1, op->truncate_from, 0);
 	if (rc == SQLITE_OK && op->has_snapshot)
-		rc = write_snapshot(db, op);
+		rc = write_model_snapshot_row(db, op);
 	for (size_t i = 0; rc == SQLITE_OK && i < op->n_entries; i++)
-		rc = insert_entry(db, &op->entries[i], i + 1 == op->n_entries ? op->commit_index : 0);
+		rc = insert_log_entry(db, &op->entries[i], i + 1 == op->n_entries ? op->commit_index : 0);
 	return rc;
 }
 
 /* Writes the numbers that every batch contains; only those of the last batch matter. */
-static int write_batch_metadata(struct store_db *db, const struct store_op *op)
+static int write_log_batch_metadata(struct store_db *db, const struct store_op *op)
 {
-	int rc = meta_set(db, "accepted_epoch", op->accepted_epoch);
+	int rc = set_log_db_metadata(db, "accepted_epoch", op->accepted_epoch);
 
-	return rc == SQLITE_OK ? meta_set(db, "commit_index", op->commit_index) : rc;
+	return rc == SQLITE_OK ? set_log_db_metadata(db, "commit_index", op->commit_index) : rc;
 }
 
-static bool is_append_only(const struct store_db *db, const struct store_op *op)
+static bool is_log_write_append_only(const struct store_db *db, const struct store_op *op)
 {
 	return op->n_entries && !op->truncate_from && !op->replace_all && op->accepted_epoch == db->accepted_epoch;
 }
@@ -524,25 +526,25 @@ int store_db_write(struct store_db *db, const struct store_op *list, struct err 
 {
 	const struct store_op *last_batch = NULL;
 	bool needs_meta = false;
-	int rc = exec_with_ints(db, SQL_BEGIN, 0, 0, 0);
+	int rc = exec_sql_with_ints(db, SQL_BEGIN, 0, 0, 0);
 
 	for (; rc == SQLITE_OK && list; list = list->next) {
-		rc = write_op(db, list);
+		rc = write_log_store_op(db, list);
 		if (list->own_snapshot || list->out)
 			continue;
 		last_batch = list;
-		needs_meta = needs_meta || !is_append_only(db, list);
+		needs_meta = needs_meta || !is_log_write_append_only(db, list);
 	}
 	if (rc == SQLITE_OK && needs_meta)
-		rc = write_batch_metadata(db, last_batch);
+		rc = write_log_batch_metadata(db, last_batch);
 	if (rc == SQLITE_OK)
-		rc = exec_with_ints(db, SQL_COMMIT, 0, 0, 0);
+		rc = exec_sql_with_ints(db, SQL_COMMIT, 0, 0, 0);
 	if (rc == SQLITE_OK && last_batch)
 		db->accepted_epoch = last_batch->accepted_epoch;
 	if (rc == SQLITE_OK)
 		return 0;
 	rc = set_sqlite_error(db, rc, "writing the log", err);
-	exec_with_ints(db, SQL_ROLLBACK, 0, 0, 0);
+	exec_sql_with_ints(db, SQL_ROLLBACK, 0, 0, 0);
 	return rc;
 }
 

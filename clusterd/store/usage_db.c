@@ -20,10 +20,10 @@
 	F(memory_used_mib)                                                                                             \
 	F(cpu_ms)                                                                                                      \
 	F(received_bytes) F(sent_bytes) F(read_bytes) F(written_bytes) F(reads) F(writes) F(read_us) F(write_us)
-#define NAMED(column_int) #column_int ", "
-#define PLACEHOLDER(column_int) "?, "
-#define ADDED(column_int) #column_int " = " #column_int " + excluded." #column_int ", "
-#define TAKEN(column_int) "excluded." #column_int ", "
+#define NAMED(sql_column_int) #sql_column_int ", "
+#define PLACEHOLDER(sql_column_int) "?, "
+#define ADDED(sql_column_int) #sql_column_int " = " #sql_column_int " + excluded." #sql_column_int ", "
+#define TAKEN(sql_column_int) "excluded." #sql_column_int ", "
 #define SUMS "measured_ms, " MIDDLE_SUMS(NAMED) "cpu_peak"
 #define INSERT                                                                                                         \
 	"INSERT INTO usage(step, time, object, " SUMS                                                                  \
@@ -83,7 +83,7 @@ struct usage_db {
 /* ---- objects */
 
 /* Takes ownership of text. */
-static uint64_t hash_object_id(char *text)
+static uint64_t hash_usage_object_id(char *text)
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 	uint64_t object = 0;
@@ -97,12 +97,12 @@ static uint64_t hash_object_id(char *text)
 
 uint64_t usage_object_of_domain(const char *uuid, uint64_t created_ms)
 {
-	return hash_object_id(str_printf("domain %s %" PRIu64, uuid, created_ms));
+	return hash_usage_object_id(str_printf("domain %s %" PRIu64, uuid, created_ms));
 }
 
 uint64_t usage_object_of_host(const char *cluster_uuid, const char *name)
 {
-	return hash_object_id(str_printf("host %s %s", cluster_uuid, name));
+	return hash_usage_object_id(str_printf("host %s %s", cluster_uuid, name));
 }
 
 /* ---- SQLite */
@@ -126,7 +126,7 @@ static int check_sqlite_result(int sql_rc, struct err *err)
 	}
 }
 
-static sqlite3_stmt *bind_statement(struct usage_db *db, enum statement which, const uint64_t *values, size_t n)
+static sqlite3_stmt *bind_sql_statement(struct usage_db *db, enum statement which, const uint64_t *values, size_t n)
 {
 	sqlite3_stmt *s = db->statements[which];
 
@@ -136,16 +136,16 @@ static sqlite3_stmt *bind_statement(struct usage_db *db, enum statement which, c
 }
 
 #define BIND(db, which, ...)                                                                                           \
-	bind_statement(db, which, (uint64_t[]){__VA_ARGS__}, ARRAY_SIZE(((uint64_t[]){__VA_ARGS__})))
+	bind_sql_statement(db, which, (uint64_t[]){__VA_ARGS__}, ARRAY_SIZE(((uint64_t[]){__VA_ARGS__})))
 
 /* Ends a statement. Returns the error of its last step. */
-static int finish_statement(sqlite3_stmt *s, struct err *err)
+static int finish_sql_statement(sqlite3_stmt *s, struct err *err)
 {
 	return check_sqlite_result(sqlite3_reset(s), err);
 }
 
 /* Runs a statement that writes, within the open transaction. */
-static int exec_write(struct usage_db *db, sqlite3_stmt *s, struct err *err)
+static int exec_usage_db_write(struct usage_db *db, sqlite3_stmt *s, struct err *err)
 {
 	int rc = sqlite3_get_autocommit(db->sql)
 			 ? check_sqlite_result(sqlite3_exec(db->sql, "BEGIN", NULL, NULL, NULL), err)
@@ -154,10 +154,10 @@ static int exec_write(struct usage_db *db, sqlite3_stmt *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	sqlite3_step(s);
-	return finish_statement(s, err);
+	return finish_sql_statement(s, err);
 }
 
-static uint64_t column_int(sqlite3_stmt *s, size_t i)
+static uint64_t sql_column_int(sqlite3_stmt *s, size_t i)
 {
 	int64_t value = sqlite3_column_int64(s, (int)i);
 
@@ -170,15 +170,15 @@ static struct usage usage_of_row(sqlite3_stmt *s)
 	struct usage u;
 
 	for (size_t i = 0; i < USAGE_SUMS; i++)
-		u.sum[i] = column_int(s, 2 + i);
+		u.sum[i] = sql_column_int(s, 2 + i);
 	return u;
 }
 
-static Gantry__UsageSample *sample_of_row(sqlite3_stmt *s)
+static Gantry__UsageSample *usage_sample_of_row(sqlite3_stmt *s)
 {
 	struct usage u = usage_of_row(s);
 
-	return usage_sample_new(column_int(s, 1), column_int(s, 0), &u);
+	return usage_sample_new(sql_column_int(s, 1), sql_column_int(s, 0), &u);
 }
 
 int usage_db_open(const char *path, struct usage_db **ret, struct err *err)
@@ -212,24 +212,24 @@ void usage_db_close(struct usage_db *db)
 
 /* ---- writing */
 
-static uint64_t step_before(uint32_t step_s, uint64_t time_s, uint64_t back_s)
+static uint64_t usage_time_step_before(uint32_t step_s, uint64_t time_s, uint64_t back_s)
 {
 	return time_s > back_s ? (time_s - back_s) / step_s * step_s : 0;
 }
 
 /* Steps stay as long as the tier has space for them, so that a clock that jumps ahead does not empty the history. */
-static int expire_samples(struct usage_db *db, const struct usage_tier *tier, uint64_t now_s, struct err *err)
+static int expire_usage_samples(struct usage_db *db, const struct usage_tier *tier, uint64_t now_s, struct err *err)
 {
-	sqlite3_stmt *s = BIND(db, SQL_EXPIRED, tier->step_s, step_before(tier->step_s, now_s, tier->kept_s),
+	sqlite3_stmt *s = BIND(db, SQL_EXPIRED, tier->step_s, usage_time_step_before(tier->step_s, now_s, tier->kept_s),
 			       tier->kept_s / tier->step_s);
 	bool found = sqlite3_step(s) == SQLITE_ROW;
-	uint64_t time_s = found ? column_int(s, 0) : 0;
-	int rc = finish_statement(s, err);
+	uint64_t time_s = found ? sql_column_int(s, 0) : 0;
+	int rc = finish_sql_statement(s, err);
 
 	if (rc == 0 && found)
-		rc = exec_write(db, BIND(db, SQL_DELETE_ROWS, tier->step_s, time_s), err);
+		rc = exec_usage_db_write(db, BIND(db, SQL_DELETE_ROWS, tier->step_s, time_s), err);
 	if (rc == 0 && found)
-		rc = exec_write(db, BIND(db, SQL_DELETE_STEPS, tier->step_s, time_s), err);
+		rc = exec_usage_db_write(db, BIND(db, SQL_DELETE_STEPS, tier->step_s, time_s), err);
 	return rc;
 }
 
@@ -238,27 +238,27 @@ int usage_db_commit(struct usage_db *db, uint64_t now_s, struct err *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < USAGE_TIERS; i++)
-		rc = expire_samples(db, &usage_tiers[i], now_s, err);
+		rc = expire_usage_samples(db, &usage_tiers[i], now_s, err);
 	if (rc < 0 || sqlite3_get_autocommit(db->sql))
 		return rc;
 	return check_sqlite_result(sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL), err);
 }
 
-static int write_sample(struct usage_db *db, enum statement how, uint32_t step_s, Gantry__UsageSample *const *samples,
-			size_t n, struct err *err)
+static int write_usage_sample(struct usage_db *db, enum statement how, uint32_t step_s,
+			      Gantry__UsageSample *const *samples, size_t n, struct err *err)
 {
 	uint64_t changed_s = UINT64_MAX;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
-		uint64_t time_s = step_before(step_s, samples[i]->time_s, 0);
+		uint64_t time_s = usage_time_step_before(step_s, samples[i]->time_s, 0);
 		uint64_t row[3 + USAGE_SUMS] = {step_s, time_s, samples[i]->object};
 		struct usage u = usage_of_sample(samples[i]);
 
 		memcpy(row + 3, u.sum, sizeof(u.sum));
-		rc = exec_write(db, bind_statement(db, how, row, ARRAY_SIZE(row)), err);
+		rc = exec_usage_db_write(db, bind_sql_statement(db, how, row, ARRAY_SIZE(row)), err);
 		if (rc == 0 && time_s != changed_s)
-			rc = exec_write(db, BIND(db, SQL_CHANGED, step_s, time_s), err);
+			rc = exec_usage_db_write(db, BIND(db, SQL_CHANGED, step_s, time_s), err);
 		changed_s = time_s;
 	}
 	return rc;
@@ -269,23 +269,23 @@ int usage_db_add(struct usage_db *db, Gantry__UsageSample *const *samples, size_
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < USAGE_TIERS; i++)
-		rc = write_sample(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
+		rc = write_usage_sample(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
 	return rc;
 }
 
 int usage_db_merge(struct usage_db *db, uint32_t step_s, Gantry__UsageSample *const *samples, size_t n, struct err *err)
 {
-	return write_sample(db, SQL_MERGE, step_s, samples, n, err);
+	return write_usage_sample(db, SQL_MERGE, step_s, samples, n, err);
 }
 
 /* ---- questions of users */
 
 /* The range ends with the step that has the newest measurements of all hosts. */
-static void set_range(Gantry__CtlUsage *reply, uint64_t last_s, uint64_t now_s)
+static void set_usage_time_range(Gantry__CtlUsage *reply, uint64_t last_s, uint64_t now_s)
 {
-	reply->step_s = usage_tier_for_age(last_s)->step_s;
-	reply->last_s = step_before(reply->step_s, now_s, USAGE_STEP_S + ARRIVE_S);
-	reply->first_s = step_before(reply->step_s, now_s, last_s);
+	reply->step_s = usage_history_tier_for_age(last_s)->step_s;
+	reply->last_s = usage_time_step_before(reply->step_s, now_s, USAGE_STEP_S + ARRIVE_S);
+	reply->first_s = usage_time_step_before(reply->step_s, now_s, last_s);
 	if (reply->first_s > reply->last_s)
 		reply->first_s = reply->last_s;
 }
@@ -295,14 +295,14 @@ int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint
 {
 	sqlite3_stmt *s;
 
-	set_range(reply, last_s, now_s);
+	set_usage_time_range(reply, last_s, now_s);
 	s = BIND(db, SQL_HISTORY, reply->step_s, reply->first_s, reply->last_s, object);
 	while (sqlite3_step(s) == SQLITE_ROW)
-		PB_APPEND(reply, samples, sample_of_row(s));
-	return finish_statement(s, err);
+		PB_APPEND(reply, samples, usage_sample_of_row(s));
+	return finish_sql_statement(s, err);
 }
 
-static int compare_by_object(const void *x, const void *y)
+static int compare_samples_by_object(const void *x, const void *y)
 {
 	const Gantry__UsageSample *const *a = x, *const *b = y;
 
@@ -310,13 +310,13 @@ static int compare_by_object(const void *x, const void *y)
 }
 
 /* The rows of a step are sorted like the samples. */
-static int add_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, const Gantry__CtlUsage *reply,
-		    struct usage *totals, struct err *err)
+static int add_time_step_to_totals(struct usage_db *db, uint32_t step_s, uint64_t time_s, const Gantry__CtlUsage *reply,
+				   struct usage *totals, struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
 	for (size_t i = 0; i < reply->n_samples && sqlite3_step(s) == SQLITE_ROW;) {
-		uint64_t object = column_int(s, 1);
+		uint64_t object = sql_column_int(s, 1);
 
 		while (i < reply->n_samples && reply->samples[i]->object < object)
 			i++;
@@ -326,7 +326,7 @@ static int add_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, const
 			usage_add(&totals[i], &u);
 		}
 	}
-	return finish_statement(s, err);
+	return finish_sql_statement(s, err);
 }
 
 int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry__CtlUsage *reply, struct err *err)
@@ -334,16 +334,16 @@ int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry
 	_cleanup_free_ struct usage *totals = mem_alloc((reply->n_samples + 1) * sizeof(*totals));
 	int rc = 0;
 
-	set_range(reply, last_s, now_s);
+	set_usage_time_range(reply, last_s, now_s);
 	if (reply->n_samples > 0)
-		qsort(reply->samples, reply->n_samples, sizeof(*reply->samples), compare_by_object);
+		qsort(reply->samples, reply->n_samples, sizeof(*reply->samples), compare_samples_by_object);
 	/* Reads the longest step that starts at each time. */
 	for (uint64_t time_s = reply->first_s; rc == 0 && time_s <= now_s;) {
 		size_t tier = USAGE_TIERS - 1;
 
 		while (time_s % usage_tiers[tier].step_s != 0)
 			tier--;
-		rc = add_step(db, usage_tiers[tier].step_s, time_s, reply, totals, err);
+		rc = add_time_step_to_totals(db, usage_tiers[tier].step_s, time_s, reply, totals, err);
 		time_s += usage_tiers[tier].step_s;
 	}
 	for (size_t i = 0; i < reply->n_samples; i++)
@@ -355,7 +355,7 @@ int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry
 
 int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err)
 {
-	int rc = exec_write(db, BIND(db, SQL_DIGEST, pull->step_s), err);
+	int rc = exec_usage_db_write(db, BIND(db, SQL_DIGEST, pull->step_s), err);
 	struct buf times = {0}, digests = {0};
 	sqlite3_stmt *s;
 
@@ -363,23 +363,23 @@ int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct
 		return rc;
 	s = BIND(db, SQL_STEPS, pull->step_s, pull->first_s, pull->last_s);
 	while (sqlite3_step(s) == SQLITE_ROW) {
-		buf_append(&times, &(uint64_t){column_int(s, 0)}, sizeof(uint64_t));
-		buf_append(&digests, &(uint64_t){column_int(s, 1)}, sizeof(uint64_t));
+		buf_append(&times, &(uint64_t){sql_column_int(s, 0)}, sizeof(uint64_t));
+		buf_append(&digests, &(uint64_t){sql_column_int(s, 1)}, sizeof(uint64_t));
 	}
 	pull->times_s = (uint64_t *)times.data;
 	pull->digests = (uint64_t *)digests.data;
 	pull->n_times_s = pull->n_digests = times.len / sizeof(uint64_t);
-	return finish_statement(s, err);
+	return finish_sql_statement(s, err);
 }
 
-static int copy_step(struct usage_db *db, uint32_t step_s, uint64_t time_s, Gantry__CtlUsagePulled *reply,
-		     struct err *err)
+static int copy_time_step_samples(struct usage_db *db, uint32_t step_s, uint64_t time_s, Gantry__CtlUsagePulled *reply,
+				  struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
 	for (size_t n = 0; n < LIMIT_USAGE_STEP && sqlite3_step(s) == SQLITE_ROW; n++)
-		PB_APPEND(reply, samples, sample_of_row(s));
-	return finish_statement(s, err);
+		PB_APPEND(reply, samples, usage_sample_of_row(s));
+	return finish_sql_statement(s, err);
 }
 
 int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *reply,
@@ -398,7 +398,7 @@ int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, 
 			reply->last_s = own.times_s[i];
 			break;
 		}
-		rc = copy_step(db, pull->step_s, own.times_s[i], reply, err);
+		rc = copy_time_step_samples(db, pull->step_s, own.times_s[i], reply, err);
 	}
 	free(own.times_s);
 	free(own.digests);

@@ -929,10 +929,10 @@ and what *cluster verify* finds. Messages wait while a server is down.
 	_2h_, _1d_) or a time (_07:30_, _'2026-11-21 07:30'_). *--lines* prints only the last ones. *--watch*
 	continues with new events. JSON: one event a line.
 
-*audit* [*-u*|*--user* _USER_] [*--object* _NAME_] [*--action* _WORD_] [*--refused*] \
+*audit* [*-u*|*--user* _USER_] [*--object* _NAME_] [*--action* _TEXT_] [*--refused*] \
 [*-s*|*--since* _TIME_] [*--until* _TIME_] [*-n*|*--lines* _N_] [*-l*|*--long*]
 	Show who did what: the commands, logins, consoles and refusals of all hosts, for a year. Without *--since* and
-	*--lines* it shows the last 50 entries. *--action* selects actions that begin with _WORD_. *--long* adds the
+	*--lines* it shows the last 50 entries. *--action* selects actions that begin with _TEXT_. *--long* adds the
 	token and the details of each request. A warning says which entries may be missing. Needs the right *audit*.
 
 *audit* verify [*--hash* _HASH_] [*-s*|*--since* _TIME_]

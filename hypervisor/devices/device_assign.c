@@ -24,7 +24,7 @@ struct record {
 	struct sysfs_value kind, uuid, id, driver, override, nic;
 };
 
-static bool record_read(const struct device_tree *t, const char *name, struct record *r)
+static bool read_host_device_claim(const struct device_tree *t, const char *name, struct record *r)
 {
 	_cleanup_free_ char *path = sysfs__path(t, PATH_DEVICES "/%s", name);
 	struct buf text = {0};
@@ -42,7 +42,8 @@ static const char *dash_if_empty(const char *text)
 }
 
 /* Puts the device on record, unless it is there for this domain. */
-static int claim_device(const struct device_tree *t, const struct device_owner *o, const char *name, struct err *err)
+static int claim_host_device(const struct device_tree *t, const struct device_owner *o, const char *name,
+			     struct err *err)
 {
 	_cleanup_free_ char *directory = sysfs__path(t, PATH_DEVICES), *path = str_printf("%s/%s", directory, name);
 	_cleanup_free_ char *line =
@@ -53,7 +54,7 @@ static int claim_device(const struct device_tree *t, const struct device_owner *
 	struct record r;
 	int rc;
 
-	if (record_read(t, name, &r))
+	if (read_host_device_claim(t, name, &r))
 		return strcmp(r.uuid.text, o->uuid) ? err_set(err, EBUSY, "another domain still has %s", name) : 0;
 	rc = path_make_dirs(directory, 0700, err);
 	return rc < 0 ? rc : atomic_file_write(path, line, strlen(line), 0600, err);
@@ -72,7 +73,7 @@ static char *vfio_group_node_path(const struct device_tree *t, const char *bus, 
 	return sysfs__path(t, "/dev/vfio/%s", sysfs__link_basename(t, "%s/%s/iommu_group", bus, name).text);
 }
 
-static char *usb_node_path(const struct device_tree *t, const char *address)
+static char *usb_device_node_path(const struct device_tree *t, const char *address)
 {
 	return sysfs__path(t, "/dev/bus/usb/%03d/%03d", atoi(address),
 			   atoi(sysfs__read(t, USB_DEVICES "/%s/devnum", address).text));
@@ -80,29 +81,30 @@ static char *usb_node_path(const struct device_tree *t, const char *address)
 
 /* ---- PCI ---- */
 
-static bool has_driver(const struct device_tree *t, const char *address, const char *driver)
+static bool pci_device_has_driver(const struct device_tree *t, const char *address, const char *driver)
 {
 	return !strcmp(dash_if_empty(sysfs__link_basename(t, PCI_DEVICES "/%s/driver", address).text), driver);
 }
 
-static int unbind_driver(const struct device_tree *t, const char *address, struct err *err)
+static int unbind_pci_driver(const struct device_tree *t, const char *address, struct err *err)
 {
-	return has_driver(t, address, "-") ? 0
-					   : sysfs__write(t, address, err, PCI_DEVICES "/%s/driver/unbind", address);
+	return pci_device_has_driver(t, address, "-")
+		       ? 0
+		       : sysfs__write(t, address, err, PCI_DEVICES "/%s/driver/unbind", address);
 }
 
 static int bind_vfio(const struct device_tree *t, const char *address, struct err *err)
 {
 	int rc;
 
-	if (has_driver(t, address, VFIO_DRIVER))
+	if (pci_device_has_driver(t, address, VFIO_DRIVER))
 		return 0;
 	rc = sysfs__write(t, VFIO_DRIVER, err, PCI_DEVICES "/%s/driver_override", address);
 	if (rc == 0)
-		rc = unbind_driver(t, address, err);
+		rc = unbind_pci_driver(t, address, err);
 	if (rc == 0)
 		rc = sysfs__write(t, address, err, "/sys/bus/pci/drivers_probe");
-	if (rc == 0 && !has_driver(t, address, VFIO_DRIVER))
+	if (rc == 0 && !pci_device_has_driver(t, address, VFIO_DRIVER))
 		rc = err_set(err, ENOTSUP, VFIO_DRIVER " does not accept %s: see 'journalctl -k' there", address);
 	return rc;
 }
@@ -134,9 +136,9 @@ static int detach_iommu_group(const struct device_tree *t, const struct device_o
 	if (!sysfs__exists(t, "/sys/bus/pci/drivers/" VFIO_DRIVER))
 		rc = t->run((const char *[]){"modprobe", "-a", VFIO_DRIVER, "vfio_iommu_type1", NULL}, err);
 	for (size_t i = 0; rc == 0 && i < group.n; i++)
-		rc = device__is_bridge(t, group.v[i]) ? 0 : claim_device(t, o, group.v[i], err);
+		rc = device__is_pci_bridge(t, group.v[i]) ? 0 : claim_host_device(t, o, group.v[i], err);
 	for (size_t i = 0; rc == 0 && i < group.n; i++)
-		rc = device__is_bridge(t, group.v[i]) ? 0 : bind_vfio(t, group.v[i], err);
+		rc = device__is_pci_bridge(t, group.v[i]) ? 0 : bind_vfio(t, group.v[i], err);
 	if (rc == 0 && *o->held->nic)
 		rc = set_vf_mac_and_vlan(t, o->held->nic, address, o->held->item, o->held->vlan, err);
 	return rc < 0 ? rc : chown_device_node(vfio_group_node_path(t, PCI_DEVICES, address), o->uid, err);
@@ -155,15 +157,15 @@ static int reattach_pci_to_host(const struct device_tree *t, const char *address
 	/* Some NICs refuse the empty address. The next domain sets its own in any case. */
 	if (strcmp(r->nic.text, "-"))
 		set_vf_mac_and_vlan(t, r->nic.text, address, NULL, 0, NULL);
-	if (!stays && has_driver(t, address, VFIO_DRIVER))
-		rc = unbind_driver(t, address, err);
+	if (!stays && pci_device_has_driver(t, address, VFIO_DRIVER))
+		rc = unbind_pci_driver(t, address, err);
 	/* Not every device can be reset alone; vfio-pci has tried its bus when QEMU closed it. */
-	if (rc == 0 && (stays || has_driver(t, address, "-")))
+	if (rc == 0 && (stays || pci_device_has_driver(t, address, "-")))
 		sysfs__write(t, "1", NULL, PCI_DEVICES "/%s/reset", address);
 	if (rc == 0)
 		rc = sysfs__write(t, strcmp(r->override.text, "-") ? r->override.text : "\n", err,
 				  PCI_DEVICES "/%s/driver_override", address);
-	if (rc == 0 && strcmp(r->driver.text, "-") && has_driver(t, address, "-"))
+	if (rc == 0 && strcmp(r->driver.text, "-") && pci_device_has_driver(t, address, "-"))
 		rc = sysfs__write(t, address, err, "/sys/bus/pci/drivers_probe");
 	return rc;
 }
@@ -186,7 +188,7 @@ static bool is_usb_assignable(const struct device_tree *t, const char *address, 
 static int reattach_usb_to_host(const struct device_tree *t, const char *address, const struct record *r,
 				struct err *err)
 {
-	chown_device_node(usb_node_path(t, address), 0, NULL);
+	chown_device_node(usb_device_node_path(t, address), 0, NULL);
 	if (!is_usb_assignable(t, address, r->id.text))
 		return 0;
 	sysfs__write(t, "0", NULL, USB_DEVICES "/%s/authorized", address);
@@ -198,9 +200,9 @@ void host_devices_track_usb_replug(const struct device_tree *t, const struct dev
 	const Gantry__HeldDevice *held = o->held;
 	struct record r;
 
-	if (held->kind == DEVICE(USB) && record_read(t, held->addresses[0], &r) && !strcmp(r.uuid.text, o->uuid) &&
-	    is_usb_assignable(t, held->addresses[0], held->id))
-		chown_device_node(usb_node_path(t, held->addresses[0]), o->uid, NULL);
+	if (held->kind == DEVICE(USB) && read_host_device_claim(t, held->addresses[0], &r) &&
+	    !strcmp(r.uuid.text, o->uuid) && is_usb_assignable(t, held->addresses[0], held->id))
+		chown_device_node(usb_device_node_path(t, held->addresses[0]), o->uid, NULL);
 }
 
 static int acquire_mdev(const struct device_tree *t, const struct device_owner *o, struct err *err)
@@ -209,7 +211,7 @@ static int acquire_mdev(const struct device_tree *t, const struct device_owner *
 	int rc;
 
 	device_mdev_uuid(o->uuid, o->held, name);
-	rc = claim_device(t, o, name, err);
+	rc = claim_host_device(t, o, name, err);
 	if (rc == 0 && !sysfs__exists(t, MDEV_DEVICES "/%s", name))
 		rc = sysfs__write(t, name, err, PCI_DEVICES "/%s/mdev_supported_types/%s/create", o->held->addresses[0],
 				  o->held->mdev_type);
@@ -219,8 +221,8 @@ static int acquire_mdev(const struct device_tree *t, const struct device_owner *
 /* ---- all kinds ---- */
 
 /* The cluster has chosen by an older list. Only addresses and types that the host has now get into paths. */
-static int check_device_assignable(const Gantry__HostFacts *now, const Gantry__HeldDevice *held, size_t i,
-				   struct err *err)
+static int check_host_device_assignable(const Gantry__HostFacts *now, const Gantry__HeldDevice *held, size_t i,
+					struct err *err)
 {
 	for (size_t k = 0; k < now->n_devices; k++) {
 		const Gantry__HostDevice *d = now->devices[k];
@@ -238,22 +240,22 @@ static int check_device_assignable(const Gantry__HostFacts *now, const Gantry__H
 int host_devices_acquire(const struct device_tree *t, const struct device_owner *o, struct err *err)
 {
 	const Gantry__HeldDevice *held = o->held;
-	Gantry__HostFacts *now = device__scan(t, true);
+	Gantry__HostFacts *now = device__scan_host_devices(t, true);
 	int rc = held->n_addresses ? 0 : err_set(err, EINVAL, "it has no address");
 
 	for (size_t i = 0; rc == 0 && i < held->n_addresses; i++)
-		rc = check_device_assignable(now, held, i, err);
+		rc = check_host_device_assignable(now, held, i, err);
 	gantry__host_facts__free_unpacked(now, NULL);
 	if (rc == 0 && held->kind == DEVICE(MDEV))
 		rc = acquire_mdev(t, o, err);
-	if (rc == 0 && held->kind == DEVICE(USB) && (rc = claim_device(t, o, held->addresses[0], err)) == 0)
-		rc = chown_device_node(usb_node_path(t, held->addresses[0]), o->uid, err);
+	if (rc == 0 && held->kind == DEVICE(USB) && (rc = claim_host_device(t, o, held->addresses[0], err)) == 0)
+		rc = chown_device_node(usb_device_node_path(t, held->addresses[0]), o->uid, err);
 	for (size_t i = 0; rc == 0 && held->kind == DEVICE(PCI) && i < held->n_addresses; i++)
 		rc = detach_iommu_group(t, o, held->addresses[i], err);
 	return rc < 0 ? err_prefix(err, rc, "device '%s'", held->item) : 0;
 }
 
-static bool is_device_held_by(const struct device_tree *t, const struct device_owner *o, const char *name)
+static bool is_host_device_held_by_domain(const struct device_tree *t, const struct device_owner *o, const char *name)
 {
 	char mdev[DEVICE_TEXT_BYTES];
 
@@ -267,7 +269,7 @@ static bool is_device_held_by(const struct device_tree *t, const struct device_o
 	return false;
 }
 
-static int release_device(const struct device_tree *t, const char *name, const struct record *r, struct err *err)
+static int release_host_device(const struct device_tree *t, const char *name, const struct record *r, struct err *err)
 {
 	_cleanup_free_ char *path = sysfs__path(t, PATH_DEVICES "/%s", name);
 	int rc = 0;
@@ -291,21 +293,23 @@ int host_devices_release(const struct device_tree *t, const struct device_owner 
 	int first = 0;
 
 	for (size_t i = 0; i < all.n; i++) {
-		bool kept = !record_read(t, all.v[i], &r);
+		bool kept = !read_host_device_claim(t, all.v[i], &r);
 
 		for (size_t k = 0; !kept && k < n; k++)
-			kept = !strcmp(but[k].uuid, r.uuid.text) && is_device_held_by(t, &but[k], all.v[i]);
+			kept = !strcmp(but[k].uuid, r.uuid.text) && is_host_device_held_by_domain(t, &but[k], all.v[i]);
 		if (!kept)
 			pb_string_append(&back.v, &back.n, all.v[i]);
 	}
 	/* The kernel gives no device to a driver of the host while another one of its group may be in use by a guest.
 	 */
 	for (size_t i = 0; i < back.n; i++)
-		if (record_read(t, back.v[i], &r) && strcmp(r.driver.text, VFIO_DRIVER) &&
-		    has_driver(t, back.v[i], VFIO_DRIVER))
-			unbind_driver(t, back.v[i], NULL);
+		if (read_host_device_claim(t, back.v[i], &r) && strcmp(r.driver.text, VFIO_DRIVER) &&
+		    pci_device_has_driver(t, back.v[i], VFIO_DRIVER))
+			unbind_pci_driver(t, back.v[i], NULL);
 	for (size_t i = 0; i < back.n; i++) {
-		int rc = record_read(t, back.v[i], &r) ? release_device(t, back.v[i], &r, first ? NULL : err) : 0;
+		int rc = read_host_device_claim(t, back.v[i], &r)
+				 ? release_host_device(t, back.v[i], &r, first ? NULL : err)
+				 : 0;
 
 		first = first ? first : rc;
 	}

@@ -52,12 +52,12 @@ static const char *pci_class_to_string(unsigned class)
 	return "device";
 }
 
-bool device__is_bridge(const struct device_tree *t, const char *address)
+bool device__is_pci_bridge(const struct device_tree *t, const char *address)
 {
 	return read_pci_class(t, address) == CLASS_PCI_BRIDGE;
 }
 
-static struct sysfs_value format_device_id(struct sysfs_value vendor, struct sysfs_value product)
+static struct sysfs_value format_vendor_product_id(struct sysfs_value vendor, struct sysfs_value product)
 {
 	struct sysfs_value id;
 
@@ -66,21 +66,21 @@ static struct sysfs_value format_device_id(struct sysfs_value vendor, struct sys
 	return id;
 }
 
-static struct sysfs_value pci_id(const struct device_tree *t, const char *address)
+static struct sysfs_value read_pci_vendor_device_id(const struct device_tree *t, const char *address)
 {
-	return format_device_id(sysfs__read(t, PCI_DEVICES "/%s/vendor", address),
-				sysfs__read(t, PCI_DEVICES "/%s/device", address));
+	return format_vendor_product_id(sysfs__read(t, PCI_DEVICES "/%s/vendor", address),
+					sysfs__read(t, PCI_DEVICES "/%s/device", address));
 }
 
 struct sysfs_value device__usb_id(const struct device_tree *t, const char *address)
 {
-	return format_device_id(sysfs__read(t, USB_DEVICES "/%s/idVendor", address),
-				sysfs__read(t, USB_DEVICES "/%s/idProduct", address));
+	return format_vendor_product_id(sysfs__read(t, USB_DEVICES "/%s/idVendor", address),
+					sysfs__read(t, USB_DEVICES "/%s/idProduct", address));
 }
 
 /* Returns NULL at the limit. */
-static Gantry__HostDevice *add_host_device(Gantry__HostFacts *all, Gantry__DeviceKind kind, const char *address,
-					   struct sysfs_value id)
+static Gantry__HostDevice *add_scanned_host_device(Gantry__HostFacts *all, Gantry__DeviceKind kind, const char *address,
+						   struct sysfs_value id)
 {
 	Gantry__HostDevice *d;
 
@@ -109,8 +109,8 @@ static unsigned count_mdev_instances(const struct device_tree *t, const char *ad
 }
 
 /* Returns why this function must stay with the host, or NULL. */
-static const char *function_passthrough_blocker(const struct device_tree *t, const struct host_uses *uses,
-						const char *address)
+static const char *pci_passthrough_blocker(const struct device_tree *t, const struct host_uses *uses,
+					   const char *address)
 {
 	_cleanup_names_ struct names types = sysfs__list(t, PCI_DEVICES "/%s/mdev_supported_types", address);
 
@@ -130,29 +130,31 @@ static const char *function_passthrough_blocker(const struct device_tree *t, con
 }
 
 /* The IOMMU cannot keep the devices of a group apart, so none of them can stay with the host. Owner: caller. */
-static char *group_passthrough_blocker(const struct device_tree *t, const struct host_uses *uses,
-				       const Gantry__HostDevice *d)
+static char *iommu_group_passthrough_blocker(const struct device_tree *t, const struct host_uses *uses,
+					     const Gantry__HostDevice *d)
 {
 	_cleanup_names_ struct names group = sysfs__list(t, PCI_DEVICES "/%s/iommu_group/devices", d->address);
-	const char *why = function_passthrough_blocker(t, uses, d->address);
+	const char *why = pci_passthrough_blocker(t, uses, d->address);
 
 	if (why || !*d->group)
 		return str_dup(why ? why : NO_IOMMU);
 	for (size_t i = 0; i < group.n; i++) {
-		if (!strcmp(group.v[i], d->address) || device__is_bridge(t, group.v[i]))
+		if (!strcmp(group.v[i], d->address) || device__is_pci_bridge(t, group.v[i]))
 			continue;
-		why = function_passthrough_blocker(t, uses, group.v[i]);
+		why = pci_passthrough_blocker(t, uses, group.v[i]);
 		if (why)
 			return str_printf("%s is in its IOMMU group, and %s", group.v[i], why);
 	}
 	return NULL;
 }
 
-static void add_pci(const struct device_tree *t, const struct host_uses *uses, const char *address,
-		    Gantry__HostFacts *all)
+static void add_scanned_pci_device(const struct device_tree *t, const struct host_uses *uses, const char *address,
+				   Gantry__HostFacts *all)
 {
 	const char *class_name = pci_class_to_string(read_pci_class(t, address));
-	Gantry__HostDevice *d = class_name ? add_host_device(all, DEVICE(PCI), address, pci_id(t, address)) : NULL;
+	Gantry__HostDevice *d =
+		class_name ? add_scanned_host_device(all, DEVICE(PCI), address, read_pci_vendor_device_id(t, address))
+			   : NULL;
 
 	if (!d)
 		return;
@@ -164,19 +166,20 @@ static void add_pci(const struct device_tree *t, const struct host_uses *uses, c
 	pb_set_string(&d->driver, sysfs__link_basename(t, PCI_DEVICES "/%s/driver", address).text);
 	pb_set_string(&d->group, sysfs__link_basename(t, PCI_DEVICES "/%s/iommu_group", address).text);
 	pb_set_string(&d->nic, nics.n ? nics.v[0] : NULL);
-	_cleanup_free_ char *obstacle = group_passthrough_blocker(t, uses, d);
+	_cleanup_free_ char *obstacle = iommu_group_passthrough_blocker(t, uses, d);
 
 	pb_set_string(&d->obstacle, obstacle);
 }
 
-static void add_mdev_types(const struct device_tree *t, const char *address, Gantry__HostFacts *all)
+static void scan_mdev_types(const struct device_tree *t, const char *address, Gantry__HostFacts *all)
 {
 	_cleanup_names_ struct names types = sysfs__list(t, PCI_DEVICES "/%s/mdev_supported_types", address);
 
 	for (size_t i = 0; i < types.n; i++) {
 		_cleanup_free_ char *directory =
 			str_printf(PCI_DEVICES "/%s/mdev_supported_types/%s", address, types.v[i]);
-		Gantry__HostDevice *d = add_host_device(all, DEVICE(MDEV), address, pci_id(t, address));
+		Gantry__HostDevice *d =
+			add_scanned_host_device(all, DEVICE(MDEV), address, read_pci_vendor_device_id(t, address));
 
 		if (!d)
 			return;
@@ -193,15 +196,15 @@ static void add_mdev_types(const struct device_tree *t, const char *address, Gan
 /* ---- USB ---- */
 
 /* The directory also has root hubs ("usb1") and the interfaces of devices ("1-2:1.0"). */
-static void add_usb(const struct device_tree *t, const struct host_uses *uses, const char *address,
-		    Gantry__HostFacts *all)
+static void add_scanned_usb_device(const struct device_tree *t, const struct host_uses *uses, const char *address,
+				   Gantry__HostFacts *all)
 {
 	Gantry__HostDevice *d;
 
 	if (address[strspn(address, "0123456789-.")] || !strchr(address, '-') ||
 	    !strcmp(sysfs__read(t, USB_DEVICES "/%s/bDeviceClass", address).text, USB_CLASS_HUB))
 		return;
-	d = add_host_device(all, DEVICE(USB), address, device__usb_id(t, address));
+	d = add_scanned_host_device(all, DEVICE(USB), address, device__usb_id(t, address));
 	if (!d)
 		return;
 	d->usb_number = (uint32_t)atoi(sysfs__read(t, USB_DEVICES "/%s/devnum", address).text);
@@ -211,23 +214,23 @@ static void add_usb(const struct device_tree *t, const struct host_uses *uses, c
 	pb_set_string(&d->obstacle, host_uses__lookup_device(t, uses, USB_DEVICES, address));
 }
 
-Gantry__HostFacts *device__scan(const struct device_tree *t, bool exclusive)
+Gantry__HostFacts *device__scan_host_devices(const struct device_tree *t, bool exclusive)
 {
 	_cleanup_names_ struct names pci = sysfs__list(t, PCI_DEVICES), usb = sysfs__list(t, USB_DEVICES);
 	Gantry__HostFacts *all = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
 	struct host_uses uses = host_uses__scan_devices(t, exclusive);
 
 	for (size_t i = 0; i < pci.n; i++)
-		add_pci(t, &uses, pci.v[i], all);
+		add_scanned_pci_device(t, &uses, pci.v[i], all);
 	for (size_t i = 0; i < usb.n; i++)
-		add_usb(t, &uses, usb.v[i], all);
+		add_scanned_usb_device(t, &uses, usb.v[i], all);
 	for (size_t i = 0; i < pci.n; i++)
-		add_mdev_types(t, pci.v[i], all);
+		scan_mdev_types(t, pci.v[i], all);
 	host_uses__free(&uses);
 	return all;
 }
 
 Gantry__HostFacts *host_devices_scan(const struct device_tree *t)
 {
-	return device__scan(t, false);
+	return device__scan_host_devices(t, false);
 }

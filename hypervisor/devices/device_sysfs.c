@@ -75,7 +75,7 @@ struct sysfs_value sysfs__link_basename(const struct device_tree *t, const char 
 	return w;
 }
 
-static int is_visible_entry(const struct dirent *e)
+static int is_visible_dirent(const struct dirent *e)
 {
 	return e->d_name[0] != '.';
 }
@@ -84,7 +84,7 @@ struct names sysfs__list(const struct device_tree *t, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
 	struct dirent **entries = NULL;
-	int n = scandir(path, &entries, is_visible_entry, alphasort);
+	int n = scandir(path, &entries, is_visible_dirent, alphasort);
 	struct names names = {0};
 
 	for (int i = 0; i < n; i++) {
@@ -95,7 +95,7 @@ struct names sysfs__list(const struct device_tree *t, const char *fmt, ...)
 	return names;
 }
 
-static int write_file(const char *path, const char *text)
+static int write_sysfs_file(const char *path, const char *text)
 {
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC);
 
@@ -105,7 +105,7 @@ static int write_file(const char *path, const char *text)
 int sysfs__write(const struct device_tree *t, const char *text, struct err *err, const char *fmt, ...)
 {
 	PATH_OF_ARGUMENTS;
-	int rc = (t->write ? t->write : write_file)(path, text);
+	int rc = (t->write ? t->write : write_sysfs_file)(path, text);
 
 	return rc < 0 ? err_set(err, -rc, "%s: %s", path, strerror(-rc)) : 0;
 }

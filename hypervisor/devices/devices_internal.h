@@ -50,8 +50,8 @@ const char *host_uses__lookup_device(const struct device_tree *t, const struct h
 void host_uses__free(struct host_uses *uses);
 
 /* ---- device_scan.c */
-Gantry__HostFacts *device__scan(const struct device_tree *t, bool exclusive);
+Gantry__HostFacts *device__scan_host_devices(const struct device_tree *t, bool exclusive);
 /* Returns whether the PCI device is a bridge to another bus, which keeps its driver. */
-bool device__is_bridge(const struct device_tree *t, const char *address);
+bool device__is_pci_bridge(const struct device_tree *t, const char *address);
 /* Returns "VENDOR:PRODUCT" of a USB device. */
 struct sysfs_value device__usb_id(const struct device_tree *t, const char *address);

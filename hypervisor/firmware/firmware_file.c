@@ -43,7 +43,7 @@ int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err 
 
 /* Runs a tool with `data` as its standard input. It ends with this process, or with QEMU: the domain may run on another
  * host soon. Its messages go to QEMU's log. */
-static int run_tool_with_input(const struct store_file *f, const char *const *argv, int data, struct err *err)
+static int run_firmware_tool_with_stdin(const struct store_file *f, const char *const *argv, int data, struct err *err)
 {
 	const struct spawn_options options = {
 		.argv = argv, SPAWN_FDS(data, STDERR_FILENO, STDERR_FILENO), .parent_death_signal = SIGKILL};
@@ -69,7 +69,8 @@ int firmware_file_read(struct store_file *f, struct err *err)
 	_cleanup_free_ char *from = str_printf("if=%s", f->name), *size = str_printf("bs=%d", FIRMWARE_STORE_BYTES);
 	const char *argv[] = {"qemu-img", "dd", "-f", "raw", "-O", "raw", from, "of=/dev/stdin", size, "count=1", NULL};
 	_cleanup_close_ int data = memfd_create("store", MFD_CLOEXEC);
-	int rc = data < 0 ? err_set(err, errno, "memfd: %s", strerror(errno)) : run_tool_with_input(f, argv, data, err);
+	int rc = data < 0 ? err_set(err, errno, "memfd: %s", strerror(errno))
+			  : run_firmware_tool_with_stdin(f, argv, data, err);
 	ssize_t n;
 
 	if (rc < 0)
@@ -93,6 +94,6 @@ int firmware_file_write(struct store_file *f, size_t at, size_t len, struct err 
 
 	if (data < 0 || write_all(data, f->content + at, len) < 0)
 		return err_set(err, errno, "memfd: %s", strerror(errno));
-	rc = run_tool_with_input(f, argv, data, err);
+	rc = run_firmware_tool_with_stdin(f, argv, data, err);
 	return rc < 0 ? err_prefix(err, rc, "the file of its UEFI variables cannot be written") : 0;
 }

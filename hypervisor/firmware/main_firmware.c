@@ -34,11 +34,12 @@ static int encrypt_tpm_state(const char *key, struct store_file *f, struct err *
 	struct buf plain = {0}, state = {0};
 	size_t at, len;
 
-	if (tpm_slots_read(f->content, TPM_SLOTS_NO_KEY, &plain, NULL) < 0 || plain.len == 0)
+	if (tpm_slots_read_state(f->content, TPM_SLOTS_NO_KEY, &plain, NULL) < 0 || plain.len == 0)
 		return 0;
 	int rc = swtpm_file_encrypt(&plain, key, &state, err);
 	for (int slot = 0; rc == 0 && slot < 2; slot++)
-		rc = tpm_slots_write(f->content, key, &state, &at, &len, err) ?: firmware_file_write(f, at, len, err);
+		rc = tpm_slots_write_state(f->content, key, &state, &at, &len, err)
+			     ?: firmware_file_write(f, at, len, err);
 	buf_free(&plain);
 	buf_free(&state);
 	return rc;
@@ -47,7 +48,7 @@ static int encrypt_tpm_state(const char *key, struct store_file *f, struct err *
 static int start_tpm(const char *run_dir, const struct firmware_job *job, const struct store_file *f, struct err *err)
 {
 	struct buf state = {0};
-	int rc = job->boots ? tpm_slots_read(f->content, job->tpm_key, &state, err) : 0;
+	int rc = job->boots ? tpm_slots_read_state(f->content, job->tpm_key, &state, err) : 0;
 	int fd = rc < 0 ? rc : tpm_relay_start(run_dir, job, &state, err);
 
 	buf_free(&state);
@@ -85,7 +86,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	if (prepare_firmware(argv[1], &err) == 0) {
-		int rc = spawn_replace((const char *const *)argv + 2);
+		int rc = spawn_exec_in_place((const char *const *)argv + 2);
 
 		err_set(&err, -rc, "cannot start %s: %s", argv[2], strerror(-rc));
 	}

@@ -46,28 +46,28 @@ struct state_head {
 	uint16_t min_version;
 } __attribute__((packed));
 
-static int set_corrupt_error(struct err *err)
+static int set_tpm_state_corrupt_error(struct err *err)
 {
 	return err_set(err, EBADMSG, "it is no complete state of swtpm");
 }
 
-static int read_state_file(const uint8_t *file, size_t len, struct buf *ret, struct err *err)
+static int parse_swtpm_state_file(const uint8_t *file, size_t len, struct buf *ret, struct err *err)
 {
 	const struct file_head *head = (const void *)file;
 
 	if (len < sizeof(*head) || be32toh(head->len) > len || head->version < FILE_VERSION ||
 	    head->min_version > FILE_VERSION)
-		return set_corrupt_error(err);
+		return set_tpm_state_corrupt_error(err);
 	len = be32toh(head->len); /* qemu-img has padded the file to whole sectors */
 	if (be16toh(head->flags) & ENCRYPTED)
 		return err_set(err, ENOTSUP, "it is encrypted");
 	size_t at = be16toh(head->head_bytes) + sizeof(struct value_head);
 	if (at + sizeof(struct state_head) > len)
-		return set_corrupt_error(err);
+		return set_tpm_state_corrupt_error(err);
 	const struct value_head *value = (const void *)(file + at - sizeof(*value));
 	const struct state_head *state = (const void *)(file + at);
 	if (be16toh(value->tag) != TAG_PLAIN || be32toh(value->len) != len - at || len - at > STATE_BYTES)
-		return set_corrupt_error(err);
+		return set_tpm_state_corrupt_error(err);
 	if (be32toh(state->magic) != STATE_MAGIC)
 		return err_set(err, ENOTSUP, "it is not that of a TPM 2.0");
 	if (be16toh(state->version) > 1 && be16toh(state->min_version) > STATE_VERSION)
@@ -83,21 +83,21 @@ int swtpm_file_read(const uint8_t *file, size_t len, struct buf *ret, struct err
 	if (len == 0 || mem_is_zero(file, len))
 		return 0;
 	if (len < sizeof(*image) || le64toh(image->magic) != IMAGE_MAGIC)
-		return read_state_file(file, len, ret, err);
+		return parse_swtpm_state_file(file, len, ret, err);
 	uint64_t offset = le32toh(image->offset), bytes = le32toh(image->len);
 	if (image->version != 1 || offset + bytes > len)
-		return set_corrupt_error(err);
-	return offset == 0 ? 0 : read_state_file(file + offset, bytes, ret, err);
+		return set_tpm_state_corrupt_error(err);
+	return offset == 0 ? 0 : parse_swtpm_state_file(file + offset, bytes, ret, err);
 }
 
-static void append_tlv(struct buf *out, enum tag tag, const void *data, size_t len)
+static void append_swtpm_tlv(struct buf *out, enum tag tag, const void *data, size_t len)
 {
 	buf_append(out, &(struct value_head){htobe16(tag), htobe32((uint32_t)len)}, sizeof(struct value_head));
 	buf_append(out, data, len);
 }
 
 /* In place. len is a multiple of KEY_BYTES. */
-static bool encrypt_padded(uint8_t *data, size_t len, const uint8_t *key, const uint8_t *iv)
+static bool encrypt_padded_tpm_state(uint8_t *data, size_t len, const uint8_t *key, const uint8_t *iv)
 {
 	EVP_CIPHER_CTX *context = EVP_CIPHER_CTX_new();
 	int done = 0;
@@ -118,16 +118,16 @@ int swtpm_file_encrypt(const struct buf *state, const char *key, struct buf *ret
 	memcpy(data, state->data, state->len);
 	memset(data + state->len, (int)padding, padding);
 	bool ok = OPENSSL_hexstr2buf_ex(bytes, sizeof(bytes), &key_len, key, '\0') == 1 && key_len == KEY_BYTES &&
-		  RAND_bytes(iv, KEY_BYTES) == 1 && encrypt_padded(data, len, bytes, iv) &&
+		  RAND_bytes(iv, KEY_BYTES) == 1 && encrypt_padded_tpm_state(data, len, bytes, iv) &&
 		  HMAC(EVP_sha256(), bytes, KEY_BYTES, data, len + KEY_BYTES, hmac, NULL);
 	if (ok) {
 		size_t all = sizeof(struct file_head) + 3 * sizeof(struct value_head) + len + sizeof(hmac) + KEY_BYTES;
 		struct file_head head = {FILE_VERSION, 1, htobe16(sizeof(head)), htobe16(ENCRYPTED | LONG_KEY),
 					 htobe32((uint32_t)all)};
 		buf_append(ret, &head, sizeof(head));
-		append_tlv(ret, TAG_ENCRYPTED, data, len);
-		append_tlv(ret, TAG_HMAC, hmac, sizeof(hmac));
-		append_tlv(ret, TAG_IV, iv, KEY_BYTES);
+		append_swtpm_tlv(ret, TAG_ENCRYPTED, data, len);
+		append_swtpm_tlv(ret, TAG_HMAC, hmac, sizeof(hmac));
+		append_swtpm_tlv(ret, TAG_IV, iv, KEY_BYTES);
 	}
 	free(data);
 	return ok ? 0 : err_set(err, EINVAL, "cannot encrypt the state of its TPM");

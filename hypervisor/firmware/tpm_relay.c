@@ -57,7 +57,7 @@ static int write_tpm_state(struct relay *r, const char *store, const struct buf 
 	r->file.name = store;
 	rc = firmware_file_read(&r->file, err);
 	if (rc == 0)
-		rc = tpm_slots_write(r->file.content, r->job.tpm_key, state, &at, &len, err);
+		rc = tpm_slots_write_state(r->file.content, r->job.tpm_key, state, &at, &len, err);
 	return rc < 0 ? rc : firmware_file_write(&r->file, at, len, err);
 }
 
@@ -109,7 +109,7 @@ union one_fd {
 };
 
 /* Keeps the socket that QEMU has sent, and puts another one for swtpm in its place. Returns that, or -1. */
-static int interpose_socket(struct relay *r, struct cmsghdr *sent)
+static int interpose_swtpm_socket(struct relay *r, struct cmsghdr *sent)
 {
 	int pair[2];
 
@@ -123,13 +123,13 @@ static int interpose_socket(struct relay *r, struct cmsghdr *sent)
 }
 
 /* The state that QEMU loads from another cluster is stored before QEMU has finished loading, and so before COMMIT. */
-static bool must_wait_for_persist(const struct relay *r, enum end from)
+static bool must_wait_for_tpm_persist(const struct relay *r, enum end from)
 {
 	return from == SWTPM_COMMANDS || (from == SWTPM_CONTROL && r->job.arrives && r->stored.len == 0);
 }
 
 /* Passes on what has arrived at one end. Returns false if QEMU or swtpm has ended. */
-static bool forward_data(struct relay *r, enum end from)
+static bool forward_tpm_relay_data(struct relay *r, enum end from)
 {
 	static uint8_t bytes[MESSAGE_BYTES];
 	union one_fd control;
@@ -143,15 +143,15 @@ static bool forward_data(struct relay *r, enum end from)
 		message.msg_controllen = CMSG_LEN(sizeof(int));
 	}
 	n = recvmsg(r->ends[from].fd, &message, MSG_CMSG_CLOEXEC);
-	if (n <= 0 || (must_wait_for_persist(r, from) && !persist_tpm_state(r)))
+	if (n <= 0 || (must_wait_for_tpm_persist(r, from) && !persist_tpm_state(r)))
 		return false;
-	if (CMSG_FIRSTHDR(&message) && (for_swtpm = interpose_socket(r, CMSG_FIRSTHDR(&message))) < 0)
+	if (CMSG_FIRSTHDR(&message) && (for_swtpm = interpose_swtpm_socket(r, CMSG_FIRSTHDR(&message))) < 0)
 		return false;
 	part.iov_len = (size_t)n;
 	return sendmsg(r->ends[from ^ 1].fd, &message, MSG_NOSIGNAL) == n;
 }
 
-static void run_relay_loop(struct relay *r)
+static void run_tpm_relay_loop(struct relay *r)
 {
 	for (;;) {
 		int n = poll(r->ends, N_ENDS, AGAIN_MS);
@@ -160,7 +160,7 @@ static void run_relay_loop(struct relay *r)
 		if (n == 0 && r->guest_ran && !persist_tpm_state(r))
 			return;
 		for (enum end e = 0; n > 0 && e < N_ENDS; e++)
-			if (r->ends[e].revents && !forward_data(r, e))
+			if (r->ends[e].revents && !forward_tpm_relay_data(r, e))
 				return;
 	}
 }
@@ -168,7 +168,7 @@ static void run_relay_loop(struct relay *r)
 /* ---- swtpm ---- */
 
 /* Returns a pipe that has the key, for swtpm to inherit. */
-static int create_key_pipe(const char *key)
+static int create_swtpm_key_pipe(const char *key)
 {
 	int ends[2];
 
@@ -183,7 +183,7 @@ static uint32_t swtpm_user(const struct relay *r)
 	return geteuid() != 0 ? geteuid() : r->job.uid ?: NOBODY;
 }
 
-static const char *enter_state_directory(const void *data)
+static const char *enter_swtpm_state_dir(const void *data)
 {
 	const struct relay *r = data;
 
@@ -193,8 +193,8 @@ static const char *enter_state_directory(const void *data)
 /* The migration key keeps the state encrypted in QEMU's stream, and so in saved images. */
 static int start_swtpm(struct relay *r, struct err *err)
 {
-	_cleanup_close_ int key = create_key_pipe(r->job.tpm_key),
-			    migration_key = create_key_pipe(r->job.tpm_stream_key);
+	_cleanup_close_ int key = create_swtpm_key_pipe(r->job.tpm_key),
+			    migration_key = create_swtpm_key_pipe(r->job.tpm_stream_key);
 	const struct spawn_user user = {.uid = swtpm_user(r), .gid = swtpm_user(r)};
 	int pair[2];
 
@@ -209,14 +209,14 @@ static int start_swtpm(struct relay *r, struct err *err)
 		.user = geteuid() == 0 ? &user : NULL,
 		.no_new_privileges = true,
 		.parent_death_signal = SIGKILL,
-		.setup = enter_state_directory,
+		.setup = enter_swtpm_state_dir,
 		.setup_data = r,
 	};
 	r->ends[SWTPM_CONTROL].fd = pair[0];
 	return spawn_start(&options, NULL, err);
 }
 
-static int relay_main(void *data)
+static int tpm_relay_main(void *data)
 {
 	struct relay *r = data;
 	struct err err;
@@ -226,12 +226,12 @@ static int relay_main(void *data)
 		fprintf(stderr, QEMU_FIRMWARE_PROGRAM ": its TPM: %s\n", err.text);
 		return 1;
 	}
-	run_relay_loop(r);
+	run_tpm_relay_loop(r);
 	return 0;
 }
 
 /* Nobody else can enter the directory until it has the state. */
-static int create_state_directory(struct relay *r, struct err *err)
+static int create_swtpm_state_dir(struct relay *r, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" QEMU_TPM_DIRECTORY, r->run_dir);
 	uint32_t uid = swtpm_user(r);
@@ -258,7 +258,7 @@ int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const s
 	r.job = *job;
 	if (state->len > 0)
 		buf_append(&r.stored, state->data, state->len);
-	rc = create_state_directory(&r, err);
+	rc = create_swtpm_state_dir(&r, err);
 	if (rc < 0)
 		return rc;
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
@@ -267,7 +267,7 @@ int tpm_relay_start(const char *run_dir, const struct firmware_job *job, const s
 		r.ends[e] = (struct pollfd){.fd = -1, .events = POLLIN};
 	r.ends[QEMU_CONTROL].fd = r.file.qemu = pair[0];
 	r.qemu_end = pair[1];
-	pid = spawn_function(relay_main, &r);
+	pid = spawn_function_in_child(tpm_relay_main, &r);
 	close(pair[0]);
 	if (pid > 0)
 		return pair[1];

@@ -21,46 +21,46 @@ struct slot {
 
 #define STATE_BYTES (FIRMWARE_TPM_SLOT_BYTES - sizeof(struct slot))
 
-static size_t slot_offset(uint64_t number)
+static size_t tpm_state_slot_offset(uint64_t number)
 {
 	return FIRMWARE_VARS_BYTES + number % 2 * FIRMWARE_TPM_SLOT_BYTES;
 }
 
-static void compute_slot_checksum(const struct slot *s, uint8_t ret[SHA256_DIGEST_LENGTH])
+static void tpm_state_slot_checksum(const struct slot *s, uint8_t ret[SHA256_DIGEST_LENGTH])
 {
 	SHA256((const uint8_t *)s + sizeof(s->checksum), sizeof(*s) - sizeof(s->checksum) + s->len, ret);
 }
 
-static bool has_slot_magic(const struct slot *s)
+static bool has_tpm_state_slot_magic(const struct slot *s)
 {
 	return memcmp(s->mark, MARK, sizeof(MARK)) == 0;
 }
 
 /* Returns NULL if no slot is complete. */
-static const struct slot *newest_valid_slot(const uint8_t *store)
+static const struct slot *newest_valid_tpm_state_slot(const uint8_t *store)
 {
 	const struct slot *found = NULL;
 	uint8_t checksum[SHA256_DIGEST_LENGTH];
 
 	for (uint64_t i = 0; i < 2; i++) {
-		const struct slot *s = (const void *)(store + slot_offset(i));
+		const struct slot *s = (const void *)(store + tpm_state_slot_offset(i));
 
-		if (!has_slot_magic(s) || s->len > STATE_BYTES)
+		if (!has_tpm_state_slot_magic(s) || s->len > STATE_BYTES)
 			continue;
-		compute_slot_checksum(s, checksum);
+		tpm_state_slot_checksum(s, checksum);
 		if (memcmp(checksum, s->checksum, sizeof(checksum)) == 0 && (!found || s->number > found->number))
 			found = s;
 	}
 	return found;
 }
 
-int tpm_slots_read(const uint8_t *store, const char *key, struct buf *ret, struct err *err)
+int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret, struct err *err)
 {
-	const struct slot *s = newest_valid_slot(store);
+	const struct slot *s = newest_valid_tpm_state_slot(store);
 	uint8_t key_hash[SHA256_DIGEST_LENGTH];
 
 	/* Only the first write can fail without leaving a state. */
-	if (!s && has_slot_magic((const void *)(store + slot_offset(2))))
+	if (!s && has_tpm_state_slot_magic((const void *)(store + tpm_state_slot_offset(2))))
 		return err_set(err, EBADMSG,
 			       "the state of its TPM is damaged: revert to a snapshot, or restore a backup");
 	if (!s)
@@ -75,17 +75,17 @@ int tpm_slots_read(const uint8_t *store, const char *key, struct buf *ret, struc
 	return 0;
 }
 
-int tpm_slots_write(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
-		    struct err *err)
+int tpm_slots_write_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
+			  struct err *err)
 {
-	const struct slot *last = newest_valid_slot(store);
+	const struct slot *last = newest_valid_tpm_state_slot(store);
 	uint64_t number = last ? last->number + 1 : 1;
-	struct slot *s = (void *)(store + slot_offset(number));
+	struct slot *s = (void *)(store + tpm_state_slot_offset(number));
 
 	if (state->len > STATE_BYTES)
 		return err_set(err, EFBIG, "the state of the TPM has %zu bytes, the limit is %zu", state->len,
 			       STATE_BYTES);
-	*ret_at = slot_offset(number);
+	*ret_at = tpm_state_slot_offset(number);
 	*ret_len = (sizeof(*s) + state->len + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
 	memset(s, 0, *ret_len);
 	memcpy(s->mark, MARK, sizeof(MARK));
@@ -93,6 +93,6 @@ int tpm_slots_write(uint8_t *store, const char *key, const struct buf *state, si
 	s->number = number;
 	s->len = state->len;
 	memcpy(s->state, state->data, state->len);
-	compute_slot_checksum(s, s->checksum);
+	tpm_state_slot_checksum(s, s->checksum);
 	return 0;
 }

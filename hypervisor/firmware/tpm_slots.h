@@ -16,8 +16,8 @@
 
 /* Appends the newest state to ret; nothing if the TPM has never written one. store: FIRMWARE_STORE_BYTES. key: as text.
  * -EKEYREJECTED: the state was encrypted with another key. -EBADMSG: it is damaged. */
-int tpm_slots_read(const uint8_t *store, const char *key, struct buf *ret, struct err *err);
+int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret, struct err *err);
 /* Puts the state into the store. *ret_at, *ret_len: what has changed, in whole pages. -EFBIG: the state does not fit
  * into a slot. */
-int tpm_slots_write(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
-		    struct err *err);
+int tpm_slots_write_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
+			  struct err *err);

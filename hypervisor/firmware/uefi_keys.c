@@ -51,7 +51,7 @@ struct signature_list {
 	struct guid owner;
 } __attribute__((packed));
 
-static const struct guid *vendor_guid(const char *name)
+static const struct guid *uefi_vendor_guid(const char *name)
 {
 	return strcmp(name, MARK) == 0 ? &gantry : name[0] == 'd' ? &security_database : &global_variable;
 }
@@ -64,33 +64,34 @@ static size_t to_utf16(const char *name, uint16_t ret[NAME_CHARS])
 	return 2 * (strlen(name) + 1);
 }
 
-static const uint8_t *variable_data(const struct variable *v)
+static const uint8_t *uefi_variable_data(const struct variable *v)
 {
 	return (const uint8_t *)(v + 1) + v->name_bytes;
 }
 
-static uint64_t variable_size(const struct variable *v)
+static uint64_t uefi_variable_size(const struct variable *v)
 {
 	return (sizeof(*v) + (uint64_t)v->name_bytes + v->value_bytes + 3) / 4 * 4;
 }
 
 /* Returns the variable at this offset, or NULL at the end of the list. */
-static const struct variable *variable_at(const uint8_t *vars, size_t at)
+static const struct variable *uefi_variable_at_offset(const uint8_t *vars, size_t at)
 {
 	const struct variable *v = (const void *)(vars + at);
 
-	return at + sizeof(*v) <= LIST_END && v->start_id == START_ID && variable_size(v) <= LIST_END - at ? v : NULL;
+	return at + sizeof(*v) <= LIST_END && v->start_id == START_ID && uefi_variable_size(v) <= LIST_END - at ? v
+														: NULL;
 }
 
-static const struct variable *find_variable(const uint8_t *vars, const char *name)
+static const struct variable *find_uefi_variable(const uint8_t *vars, const char *name)
 {
 	const struct variable *v, *replaced = NULL;
 	uint16_t wide[NAME_CHARS];
 	size_t bytes = to_utf16(name, wide);
 
-	for (size_t at = LIST_BEGIN; (v = variable_at(vars, at)); at += variable_size(v)) {
+	for (size_t at = LIST_BEGIN; (v = uefi_variable_at_offset(vars, at)); at += uefi_variable_size(v)) {
 		if (v->name_bytes != bytes || memcmp(v + 1, wide, bytes) != 0 ||
-		    memcmp(&v->vendor, vendor_guid(name), sizeof(v->vendor)) != 0)
+		    memcmp(&v->vendor, uefi_vendor_guid(name), sizeof(v->vendor)) != 0)
 			continue;
 		if (v->state == STATE_ADDED)
 			return v;
@@ -102,31 +103,31 @@ static const struct variable *find_variable(const uint8_t *vars, const char *nam
 
 const uint8_t *uefi_keys_get(const uint8_t *vars, const char *name, size_t *ret_len)
 {
-	const struct variable *v = find_variable(vars, name);
+	const struct variable *v = find_uefi_variable(vars, name);
 
 	*ret_len = v ? v->value_bytes : 0;
-	return v ? variable_data(v) : NULL;
+	return v ? uefi_variable_data(v) : NULL;
 }
 
 /* Appends the variable with the attributes and the time of `like`, and deletes its old value. */
-static int set_variable(uint8_t *vars, const char *name, const struct variable *like, const struct buf *value,
-			struct err *err)
+static int set_uefi_variable(uint8_t *vars, const char *name, const struct variable *like, const struct buf *value,
+			     struct err *err)
 {
-	struct variable new = *like, *old = (struct variable *)find_variable(vars, name);
+	struct variable new = *like, *old = (struct variable *)find_uefi_variable(vars, name);
 	const struct variable *v;
 	uint16_t wide[NAME_CHARS];
 	size_t at = LIST_BEGIN, end;
 
 	new.start_id = START_ID;
 	new.state = STATE_ADDED;
-	new.vendor = *vendor_guid(name);
+	new.vendor = *uefi_vendor_guid(name);
 	new.name_bytes = (uint32_t)to_utf16(name, wide);
 	new.value_bytes = (uint32_t)value->len;
-	while ((v = variable_at(vars, at)))
-		at += variable_size(v);
+	while ((v = uefi_variable_at_offset(vars, at)))
+		at += uefi_variable_size(v);
 	for (end = at; end < LIST_END && vars[end] == 0xff;)
 		end++;
-	if (variable_size(&new) > end - at)
+	if (uefi_variable_size(&new) > end - at)
 		return err_set(err, ENOSPC, "its UEFI variables have no space for %s", name);
 	memcpy(vars + at, &new, sizeof(new));
 	memcpy(vars + at + sizeof(new), wide, new.name_bytes);
@@ -136,7 +137,7 @@ static int set_variable(uint8_t *vars, const char *name, const struct variable *
 	return 0;
 }
 
-static void add_certificates(const char *name, struct buf *value)
+static void add_secure_boot_certs(const char *name, struct buf *value)
 {
 	for (const struct uefi_certificate *c = uefi_certificates; c->variable; c++) {
 		struct signature_list list = {.type = x509,
@@ -151,10 +152,10 @@ static void add_certificates(const char *name, struct buf *value)
 	}
 }
 
-static int enroll_certificates(uint8_t *vars, const uint8_t *template, const char *name, bool has_owner,
-			       struct err *err)
+static int enroll_secure_boot_certs(uint8_t *vars, const uint8_t *template, const char *name, bool has_owner,
+				    struct err *err)
 {
-	const struct variable *own = find_variable(vars, name), *usual = find_variable(template, name);
+	const struct variable *own = find_uefi_variable(vars, name), *usual = find_uefi_variable(template, name);
 	const struct variable *from = own || has_owner ? own : usual;
 	struct buf value = {0};
 	int rc = 0;
@@ -163,10 +164,10 @@ static int enroll_certificates(uint8_t *vars, const uint8_t *template, const cha
 		return err_set(err, EBADMSG, UEFI_KEYS_TEMPLATE " has no variable %s: install the package ovmf again",
 			       name);
 	if (from)
-		buf_append(&value, variable_data(from), from->value_bytes);
-	add_certificates(name, &value);
+		buf_append(&value, uefi_variable_data(from), from->value_bytes);
+	add_secure_boot_certs(name, &value);
 	if (value.len != (own ? own->value_bytes : 0))
-		rc = set_variable(vars, name, from ?: usual, &value, err);
+		rc = set_uefi_variable(vars, name, from ?: usual, &value, err);
 	buf_free(&value);
 	return rc;
 }
@@ -174,18 +175,18 @@ static int enroll_certificates(uint8_t *vars, const uint8_t *template, const cha
 int uefi_keys_enroll(uint8_t *vars, const uint8_t *template, struct err *err)
 {
 	static const char *const names[] = {"db", "dbx", "KEK", "PK"};
-	bool has_owner = find_variable(vars, "PK");
+	bool has_owner = find_uefi_variable(vars, "PK");
 	int rc = 0;
 
 	if (memcmp(vars + VOLUME_HEADER_BYTES, &authenticated_list, sizeof(authenticated_list)) != 0)
 		return err_set(err, EBADMSG, "its UEFI variables are not in the format of OVMF");
-	if (find_variable(vars, MARK))
+	if (find_uefi_variable(vars, MARK))
 		return 0;
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(names); i++)
-		rc = enroll_certificates(vars, template, names[i], has_owner, err);
+		rc = enroll_secure_boot_certs(vars, template, names[i], has_owner, err);
 	if (rc == 0)
-		rc = set_variable(vars, MARK, &(struct variable){.attributes = FOR_FIRMWARE_ONLY},
-				  &(struct buf){.data = (uint8_t[]){1}, .len = 1}, err);
+		rc = set_uefi_variable(vars, MARK, &(struct variable){.attributes = FOR_FIRMWARE_ONLY},
+				       &(struct buf){.data = (uint8_t[]){1}, .len = 1}, err);
 	return rc < 0 ? rc : 1;
 }
 

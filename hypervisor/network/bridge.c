@@ -22,7 +22,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "hypervisor/network/link_util.h"
 
-static bool is_link_type(struct rtnl_link *link, const char *wanted)
+static bool is_netdev_type(struct rtnl_link *link, const char *wanted)
 {
 	const char *type = rtnl_link_get_type(link);
 
@@ -31,13 +31,13 @@ static bool is_link_type(struct rtnl_link *link, const char *wanted)
 
 static bool is_bridge(struct rtnl_link *link)
 {
-	return is_link_type(link, "bridge");
+	return is_netdev_type(link, "bridge");
 }
 
 /* The kernel's kind of link, also for taps. */
 static bool is_tap(struct rtnl_link *link)
 {
-	return is_link_type(link, "tun");
+	return is_netdev_type(link, "tun");
 }
 
 static int bridge_make(struct nl_sock *sock, const char *name, struct err *err)
@@ -49,11 +49,11 @@ static int bridge_make(struct nl_sock *sock, const char *name, struct err *err)
 	/* The kernel's default is to block each new port for 15 s: without STP there is nothing to wait for. */
 	rc = rtnl_link_add(sock, bridge, NLM_F_CREATE | NLM_F_EXCL);
 	rtnl_link_put(bridge);
-	return rc < 0 && rc != -NLE_EXIST ? link_set_error(err, rc, name, "create the bridge") : 0;
+	return rc < 0 && rc != -NLE_EXIST ? link_set_netlink_error(err, rc, name, "create the bridge") : 0;
 }
 
 /* Whether the interface has an address other than its link-local one. */
-static bool has_address(struct nl_sock *sock, struct rtnl_link *link)
+static bool netdev_has_ip_address(struct nl_sock *sock, struct rtnl_link *link)
 {
 	struct nl_cache *addresses = NULL;
 	bool found = false;
@@ -76,8 +76,8 @@ static int add_uplink_to_bridge(struct nl_sock *sock, struct rtnl_link *bridge, 
 	int rc = rtnl_link_get_kernel(sock, 0, uplink, &link);
 
 	if (rc < 0)
-		return link_set_error(err, rc, uplink, "the uplink named in host.yaml");
-	if (!rtnl_link_get_master(link) && has_address(sock, link))
+		return link_set_netlink_error(err, rc, uplink, "the uplink named in host.yaml");
+	if (!rtnl_link_get_master(link) && netdev_has_ip_address(sock, link))
 		rc = err_set(err, EADDRINUSE,
 			     "network interface '%s', the uplink named in host.yaml, has an address of this host, "
 			     "which would become unreachable: create a bridge that has the address and '%s' in it, and "
@@ -95,7 +95,7 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 {
 	struct rtnl_link *bridge = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_name_check(name, err);
+	int rc = link_check_ifname(name, err);
 
 	if (!rc)
 		rc = link_open_netlink(&sock, err);
@@ -105,8 +105,8 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 		rc = bridge_make(sock, name, err);
 		if (!rc) {
 			rc = rtnl_link_get_kernel(sock, 0, name, &bridge);
-			rc = rc < 0 ? link_set_error(err, rc, name, "find the bridge that was just created")
-				    : link_mark_managed(sock, bridge, err);
+			rc = rc < 0 ? link_set_netlink_error(err, rc, name, "find the bridge that was just created")
+				    : link_mark_netdev_managed(sock, bridge, err);
 		}
 	}
 	if (!rc && !is_bridge(bridge))
@@ -138,7 +138,7 @@ bool bridge_exists(const char *name)
 }
 
 /* Whether the bridge has a port of this kind: a tap, or another interface. */
-static bool has_port(const char *name, bool tap)
+static bool bridge_has_port_of_kind(const char *name, bool tap)
 {
 	struct rtnl_link *bridge = NULL;
 	struct nl_cache *links = NULL;
@@ -165,7 +165,7 @@ static bool bridge_has_host_address(const char *name)
 
 	if (link_open_netlink(&sock, NULL))
 		return false;
-	found = rtnl_link_get_kernel(sock, 0, name, &bridge) == 0 && has_address(sock, bridge);
+	found = rtnl_link_get_kernel(sock, 0, name, &bridge) == 0 && netdev_has_ip_address(sock, bridge);
 	rtnl_link_put(bridge);
 	nl_socket_free(sock);
 	return found;
@@ -173,15 +173,15 @@ static bool bridge_has_host_address(const char *name)
 
 bool bridge_has_outside_access(const char *name)
 {
-	return bridge_has_host_address(name) || has_port(name, false);
+	return bridge_has_host_address(name) || bridge_has_port_of_kind(name, false);
 }
 
 bool bridge_has_taps(const char *name)
 {
-	return has_port(name, true);
+	return bridge_has_port_of_kind(name, true);
 }
 
-static void query_link(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
+static void query_netdev_mtu_and_state(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
@@ -202,7 +202,7 @@ uint32_t link_mtu(const char *ifname)
 	uint32_t mtu;
 	unsigned flags;
 
-	query_link(ifname, &mtu, &flags);
+	query_netdev_mtu_and_state(ifname, &mtu, &flags);
 	return mtu;
 }
 
@@ -211,12 +211,12 @@ bool link_is_up(const char *ifname)
 	uint32_t mtu;
 	unsigned flags;
 
-	query_link(ifname, &mtu, &flags);
+	query_netdev_mtu_and_state(ifname, &mtu, &flags);
 	return flags & IFF_UP;
 }
 
 /* Compares addresses without their prefix lengths. */
-static bool same_address(const struct nl_addr *a, const struct nl_addr *b)
+static bool is_same_ip_address(const struct nl_addr *a, const struct nl_addr *b)
 {
 	return nl_addr_get_family(a) == nl_addr_get_family(b) && nl_addr_get_len(a) == nl_addr_get_len(b) &&
 	       memcmp(nl_addr_get_binary_addr(a), nl_addr_get_binary_addr(b), nl_addr_get_len(a)) == 0;
@@ -234,7 +234,7 @@ uint32_t link_mtu_by_address(const char *ip)
 		return 0;
 	if (nl_addr_parse(ip, AF_UNSPEC, &wanted) == 0 && rtnl_addr_alloc_cache(sock, &addresses) == 0)
 		for (struct nl_object *o = nl_cache_get_first(addresses); o && !link; o = nl_cache_get_next(o))
-			if (same_address(rtnl_addr_get_local((struct rtnl_addr *)o), wanted))
+			if (is_same_ip_address(rtnl_addr_get_local((struct rtnl_addr *)o), wanted))
 				rtnl_link_get_kernel(sock, rtnl_addr_get_ifindex((struct rtnl_addr *)o), NULL, &link);
 	if (link)
 		mtu = rtnl_link_get_mtu(link);
@@ -275,7 +275,7 @@ static bool tap_is_open(const char *ifname)
 }
 
 /* Creates (or finds) the persistent tap. -EBUSY: a process has it open. */
-static int tap_make(const char *ifname, unsigned queues, uint32_t owner, struct err *err)
+static int create_persistent_tap(const char *ifname, unsigned queues, uint32_t owner, struct err *err)
 {
 	_cleanup_close_ int fd = tap_is_open(ifname) ? -EBUSY : tap_open(ifname, queues, err);
 
@@ -296,7 +296,7 @@ static int tap_make(const char *ifname, unsigned queues, uint32_t owner, struct 
 
 /* A bridge without a fixed MAC address takes the lowest one of its ports: with a tap's random one the host would change
  * its address on the network, and drop connections, whenever a domain starts. fe:... is above all others. */
-static int tap_set_address(struct nl_sock *sock, struct rtnl_link *tap, struct err *err)
+static int tap_set_mac(struct nl_sock *sock, struct rtnl_link *tap, struct err *err)
 {
 	const uint32_t hash = str_hash(rtnl_link_get_name(tap));
 	uint8_t bytes[6] = {0xfe, 0x47, hash >> 24 & 0xff, hash >> 16 & 0xff, hash >> 8 & 0xff, hash & 0xff};
@@ -305,7 +305,7 @@ static int tap_set_address(struct nl_sock *sock, struct rtnl_link *tap, struct e
 	int rc;
 
 	rtnl_link_set_addr(change, address);
-	rc = link_change(sock, tap, change, "set its address", err);
+	rc = link_change_netdev(sock, tap, change, "set its address", err);
 	rtnl_link_put(change);
 	nl_addr_put(address);
 	return rc;
@@ -321,16 +321,16 @@ static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32
 		return rc;
 	nl = bridge_name ? rtnl_link_get_kernel(sock, 0, bridge_name, &bridge) : 0;
 	if (nl < 0)
-		rc = err_set(err, link_errno(nl), "no bridge '%s' on this host", bridge_name);
+		rc = err_set(err, link_errno_from_libnl(nl), "no bridge '%s' on this host", bridge_name);
 	else if ((nl = rtnl_link_get_kernel(sock, 0, ifname, &tap)) < 0)
-		rc = link_set_error(err, nl, ifname, "find the tap");
+		rc = link_set_netlink_error(err, nl, ifname, "find the tap");
 	if (!rc && bridge && rtnl_link_get_master(tap) && rtnl_link_get_master(tap) != rtnl_link_get_ifindex(bridge)) {
 		/* The tap was left in another bridge; nobody has it open. */
 		rtnl_link_release(sock, tap);
 		rtnl_link_set_master(tap, 0);
 	}
 	if (!rc)
-		rc = tap_set_address(sock, tap, err);
+		rc = tap_set_mac(sock, tap, err);
 	if (!rc && bridge)
 		rc = link_join_bridge(sock, tap, bridge, err);
 	if (!rc)
@@ -345,10 +345,10 @@ static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32
 
 int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err)
 {
-	int rc = link_name_check(ifname, err);
+	int rc = link_check_ifname(ifname, err);
 
 	if (!rc)
-		rc = tap_make(ifname, queues, 0, err);
+		rc = create_persistent_tap(ifname, queues, 0, err);
 	if (rc)
 		return rc;
 	rc = add_tap_to_bridge(ifname, bridge, mtu, err);
@@ -359,7 +359,7 @@ int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned qu
 
 int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err)
 {
-	return tap_make(ifname, queues, uid, err);
+	return create_persistent_tap(ifname, queues, uid, err);
 }
 
 int tap_delete(const char *ifname, struct err *err)
@@ -377,14 +377,14 @@ int tap_delete(const char *ifname, struct err *err)
 	else if (nl == 0)
 		nl = rtnl_link_delete(sock, tap);
 	if (nl < 0 && nl != -NLE_OBJ_NOTFOUND && nl != -NLE_NODEV)
-		rc = link_set_error(err, nl, ifname, "delete the tap");
+		rc = link_set_netlink_error(err, nl, ifname, "delete the tap");
 	if (tap)
 		rtnl_link_put(tap);
 	nl_socket_free(sock);
 	return rc;
 }
 
-int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, struct err *err)
+int link_list_netdevs_of_kind(const char *type, const char *prefix, char ***ret, size_t *ret_n, struct err *err)
 {
 	struct nl_cache *links = NULL;
 	struct nl_sock *sock = NULL;
@@ -397,12 +397,13 @@ int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, 
 	nl = rtnl_link_alloc_cache(sock, AF_UNSPEC, &links);
 	if (nl < 0) {
 		nl_socket_free(sock);
-		return err_set(err, link_errno(nl), "cannot list the network interfaces: %s", nl_geterror(nl));
+		return err_set(err, link_errno_from_libnl(nl), "cannot list the network interfaces: %s",
+			       nl_geterror(nl));
 	}
 	for (struct nl_object *o = nl_cache_get_first(links); o; o = nl_cache_get_next(o)) {
 		const char *name = rtnl_link_get_name((struct rtnl_link *)o);
 
-		if (!name || strncmp(name, prefix, strlen(prefix)) != 0 || !is_link_type((struct rtnl_link *)o, type))
+		if (!name || strncmp(name, prefix, strlen(prefix)) != 0 || !is_netdev_type((struct rtnl_link *)o, type))
 			continue;
 		names = mem_realloc(names, (n + 1) * sizeof(*names));
 		names[n++] = str_dup(name);
@@ -416,7 +417,7 @@ int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, 
 
 int tap_list(const char *prefix, char ***ret, size_t *ret_n, struct err *err)
 {
-	return link_list("tun", prefix, ret, ret_n, err);
+	return link_list_netdevs_of_kind("tun", prefix, ret, ret_n, err);
 }
 
 char *tap_name(const char *domain_uuid, unsigned i)

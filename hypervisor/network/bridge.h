@@ -10,7 +10,7 @@
 /* Creates the bridge if it is missing (forward delay 0, no STP), adds `uplink` (may be NULL/empty), sets both up.
  * Idempotent. An uplink that has addresses of this host is refused (-EADDRINUSE): in a bridge they would not work, and
  * the host would be unreachable. -EINVAL: a name is invalid; -EEXIST: an interface of that name is no bridge. Also
- * fails with the netlink errors of link_set_error(). */
+ * fails with the netlink errors of link_set_netlink_error(). */
 int bridge_ensure(const char *bridge, const char *uplink, struct err *err);
 bool bridge_exists(const char *bridge);
 /* Whether guests in the bridge can reach more than this host's guests: it has a port that is no tap, or an address of
@@ -25,7 +25,7 @@ uint32_t link_mtu_by_address(const char *ip);
 /* Creates a persistent tap in the bridge (NULL: in none), and sets it up; mtu 0: the bridge's. Its MAC address begins
  * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
  * in use is -EBUSY. QEMU opens it by name (script=no), once for each of its queues. -EINVAL: a name is invalid. Also
- * fails like tap_open() or link_set_error(). */
+ * fails like tap_open() or link_set_netlink_error(). */
 int tap_create(const char *ifname, const char *bridge, uint32_t mtu, unsigned queues, struct err *err);
 /* Opens one queue of a tap that has so many. Returns the descriptor, which the caller owns. Fails with the errno of
  * open(2) or ioctl(2) on /dev/net/tun. */
@@ -34,14 +34,14 @@ int tap_open(const char *ifname, unsigned queues, struct err *err);
  * open. Also fails like tap_open(). */
 int tap_set_owner(const char *ifname, unsigned queues, uint32_t uid, struct err *err);
 /* Deletes a tap. A missing tap is success; an interface that is no tap is -EINVAL and stays. Also fails with the
- * netlink errors of link_set_error(). */
+ * netlink errors of link_set_netlink_error(). */
 int tap_delete(const char *ifname, struct err *err);
 /* Lists all taps whose name begins with prefix, in order to remove those that no domain uses. Fails with the netlink
- * errors of link_set_error(). Owner: caller frees array and strings. */
+ * errors of link_set_netlink_error(). Owner: caller frees array and strings. */
 int tap_list(const char *prefix, char ***ret, size_t *ret_n, struct err *err);
 /* The same for another kind of interface, as the kernel calls it: "vxlan". Fails with the netlink errors of
- * link_set_error(). */
-int link_list(const char *type, const char *prefix, char ***ret, size_t *ret_n, struct err *err);
+ * link_set_netlink_error(). */
+int link_list_netdevs_of_kind(const char *type, const char *prefix, char ***ret, size_t *ret_n, struct err *err);
 /* Returns the name of a domain's i-th tap: "vif<ID>.<i>" from a stable 32-bit hash of the uuid, at most 15 characters.
  * Owner: caller. */
 char *tap_name(const char *domain_uuid, unsigned i);

@@ -46,7 +46,7 @@ char *gateway_dnsmasq_config(const Gantry__Network *n)
 }
 
 /* Domain names may contain characters that host names may not. */
-static bool is_host_name(const char *name)
+static bool is_valid_dns_host_name(const char *name)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-";
 
@@ -54,12 +54,12 @@ static bool is_host_name(const char *name)
 }
 
 /* Both are lines of words separated by commas. */
-static bool parse_dhcp_lease(const Gantry__NetworkLease *l, char mac[NET_TEXT_MAC_BYTES], char ip[INET6_ADDRSTRLEN])
+static bool normalize_dhcp_lease(const Gantry__NetworkLease *l, char mac[NET_TEXT_MAC_BYTES], char ip[INET6_ADDRSTRLEN])
 {
 	return net_text_normalize_mac(l->mac, mac) && net_text_normalize_ip(l->ip, ip) == AF_INET;
 }
 
-char *gateway_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
+char *gateway_format_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
 {
 	struct buf text = {0};
 
@@ -67,27 +67,27 @@ char *gateway_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *
 		const Gantry__NetworkLease *l = leases[i];
 		char mac[NET_TEXT_MAC_BYTES], ip[INET6_ADDRSTRLEN];
 
-		if (strcmp(l->network, n->name) == 0 && parse_dhcp_lease(l, mac, ip))
-			buf_printf(&text, "%s,%s%s%s\n", mac, ip, is_host_name(l->domain) ? "," : "",
-				   is_host_name(l->domain) ? l->domain : "");
+		if (strcmp(l->network, n->name) == 0 && normalize_dhcp_lease(l, mac, ip))
+			buf_printf(&text, "%s,%s%s%s\n", mac, ip, is_valid_dns_host_name(l->domain) ? "," : "",
+				   is_valid_dns_host_name(l->domain) ? l->domain : "");
 	}
 	return buffer_to_string(&text);
 }
 
-char *gateway_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
+char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
 {
 	struct buf text = {0};
 	char mac[NET_TEXT_MAC_BYTES], ip[INET6_ADDRSTRLEN];
 
 	for (size_t i = 0; i < n_leases; i++)
-		if (strcmp(leases[i]->network, n->name) == 0 && parse_dhcp_lease(leases[i], mac, ip) &&
-		    is_host_name(leases[i]->domain))
+		if (strcmp(leases[i]->network, n->name) == 0 && normalize_dhcp_lease(leases[i], mac, ip) &&
+		    is_valid_dns_host_name(leases[i]->domain))
 			buf_printf(&text, "%s %s\n", ip, leases[i]->domain);
 	return buffer_to_string(&text);
 }
 
-bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
-			    const char *mac, const char *ip)
+bool gateway_dhcp_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
+				 const char *mac, const char *ip)
 {
 	for (size_t i = 0; i < n_leases; i++)
 		if (strcmp(leases[i]->network, n->name) == 0 && strcasecmp(leases[i]->mac, mac) == 0 &&
@@ -96,7 +96,7 @@ bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *cons
 	return true;
 }
 
-void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n)
+void gateway_nft_rules_add(struct gateway_rules *rules, const Gantry__Network *n)
 {
 	char bridge[NETWORK_IFNAME_BYTES], first[16];
 	struct subnet subnet;
@@ -119,7 +119,7 @@ void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n)
 		buf_printf(&rules->forward, "\t\toifname \"%s\" drop\n", bridge);
 }
 
-char *gateway_rules_finish(struct gateway_rules *rules)
+char *gateway_nft_rules_finish(struct gateway_rules *rules)
 {
 	char *text = NULL;
 

@@ -12,17 +12,18 @@
 
 /* Returns dnsmasq's configuration, the addresses that it assigns, and their names. Owner: caller. */
 char *gateway_dnsmasq_config(const Gantry__Network *n);
-char *gateway_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
-char *gateway_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
+char *gateway_format_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
+char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases);
 /* Returns whether a lease of dnsmasq is none of these. dnsmasq keeps an address for an hour after its NIC was removed,
  * and assigns it to no other one. */
-bool gateway_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
-			    const char *mac, const char *ip);
-/* Adds the rules of a network to the content of the table "ip gantry_networks", which gateway_rules_finish() completes.
+bool gateway_dhcp_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,
+				 const char *mac, const char *ip);
+/* Adds the rules of a network to the content of the table "ip gantry_networks", which gateway_nft_rules_finish()
+ * completes.
  */
 struct gateway_rules {
 	struct buf nat, forward;
 };
-void gateway_rules_add(struct gateway_rules *rules, const Gantry__Network *n);
+void gateway_nft_rules_add(struct gateway_rules *rules, const Gantry__Network *n);
 /* Returns the text of the nftables chains. NULL: no rules are needed. Owner: caller. */
-char *gateway_rules_finish(struct gateway_rules *rules);
+char *gateway_nft_rules_finish(struct gateway_rules *rules);

@@ -24,7 +24,7 @@ int link_open_netlink(struct nl_sock **ret, struct err *err)
 	return 0;
 }
 
-int link_errno(int nl_rc)
+int link_errno_from_libnl(int nl_rc)
 {
 	switch (-nl_rc) {
 	case NLE_PERM:
@@ -43,17 +43,17 @@ int link_errno(int nl_rc)
 	}
 }
 
-int link_set_error(struct err *err, int nl_rc, const char *name, const char *what)
+int link_set_netlink_error(struct err *err, int nl_rc, const char *name, const char *what)
 {
 	const char *remedy = nl_rc == -NLE_PERM	       ? "; this needs root (CAP_NET_ADMIN)"
 			     : nl_rc == -NLE_OPNOTSUPP ? "; does the kernel have the module 'bridge'?"
 						       : "";
 
-	return err_set(err, link_errno(nl_rc), "network interface '%s': %s: %s%s", name, what, nl_geterror(nl_rc),
-		       remedy);
+	return err_set(err, link_errno_from_libnl(nl_rc), "network interface '%s': %s: %s%s", name, what,
+		       nl_geterror(nl_rc), remedy);
 }
 
-int link_name_check(const char *name, struct err *err)
+int link_check_ifname(const char *name, struct err *err)
 {
 	/* The name is also used in the command lines of other programs. */
 	if (!net_text_is_ifname(name))
@@ -65,26 +65,26 @@ int link_name_check(const char *name, struct err *err)
 }
 
 /* Changes `link` to the values that are set in `change`. */
-int link_change(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *change, const char *what,
-		struct err *err)
+int link_change_netdev(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *change, const char *what,
+		       struct err *err)
 {
 	int rc = rtnl_link_change(sock, link, change, 0);
 
-	return rc < 0 ? link_set_error(err, rc, rtnl_link_get_name(link), what) : 0;
+	return rc < 0 ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), what) : 0;
 }
 
-int link_mark_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
+int link_mark_netdev_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err)
 {
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
 
 	rtnl_link_set_ifalias(change, SIGN);
-	rc = link_change(sock, link, change, "mark it as Gantry's", err);
+	rc = link_change_netdev(sock, link, change, "mark it as Gantry's", err);
 	rtnl_link_put(change);
 	return rc;
 }
 
-bool link_is_managed(struct rtnl_link *link)
+bool link_is_netdev_managed(struct rtnl_link *link)
 {
 	const char *alias = rtnl_link_get_ifalias(link);
 
@@ -99,7 +99,7 @@ int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct e
 	if (mtu)
 		rtnl_link_set_mtu(change, mtu);
 	rtnl_link_set_flags(change, IFF_UP);
-	rc = link_change(sock, link, change, "set up", err);
+	rc = link_change_netdev(sock, link, change, "set up", err);
 	rtnl_link_put(change);
 	return rc;
 }
@@ -114,5 +114,5 @@ int link_join_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_l
 		return err_set(err, EBUSY, "network interface '%s' is already part of another bridge",
 			       rtnl_link_get_name(link));
 	rc = rtnl_link_enslave(sock, bridge, link);
-	return rc < 0 ? link_set_error(err, rc, rtnl_link_get_name(link), "add it to the bridge") : 0;
+	return rc < 0 ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), "add it to the bridge") : 0;
 }

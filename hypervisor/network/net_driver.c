@@ -16,7 +16,7 @@
 
 /* ---- bridge, vlan: existing bridges of the hosts */
 
-static int find_bridge(const char *bridge, const struct net_place *place, struct err *err)
+static int find_host_bridge(const char *bridge, const struct net_place *place, struct err *err)
 {
 	if (strcmp(bridge, place->bridge) == 0)
 		return bridge_ensure(bridge, place->uplink, err);
@@ -25,50 +25,50 @@ static int find_bridge(const char *bridge, const struct net_place *place, struct
 					       place->host, bridge);
 }
 
-static int bridge_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+static int bridge_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
-	return find_bridge(n->bridge, place, err);
+	return find_host_bridge(n->bridge, place, err);
 }
 
-static int bridge_down(const Gantry__Network *n, struct err *err)
+static int bridge_network_down(const Gantry__Network *n, struct err *err)
 {
 	return 0;
 }
 
-static void vlan_name(const Gantry__Network *n, char ret[NETWORK_IFNAME_BYTES])
+static void vlan_interface_name(const Gantry__Network *n, char ret[NETWORK_IFNAME_BYTES])
 {
 	snprintf(ret, NETWORK_IFNAME_BYTES, "%.10s.%u", n->bridge, n->vlan);
 }
 
-static int vlan_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+static int vlan_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
-	int rc = find_bridge(n->bridge, place, err);
+	int rc = find_host_bridge(n->bridge, place, err);
 
-	vlan_name(n, link);
+	vlan_interface_name(n, link);
 	network_bridge_name(n, bridge);
 	if (rc == 0)
 		rc = vlan_link_ensure(link, n->bridge, n->vlan, err);
 	return rc < 0 ? rc : bridge_ensure(bridge, link, err);
 }
 
-static int vlan_down(const Gantry__Network *n, struct err *err)
+static int vlan_network_down(const Gantry__Network *n, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
 	int rc;
 
-	vlan_name(n, link);
+	vlan_interface_name(n, link);
 	network_bridge_name(n, bridge);
 	/* A vif with vlan= exists without the network. */
 	if (bridge_has_taps(bridge))
 		return 0;
-	rc = link_delete(bridge, err);
-	return rc < 0 ? rc : link_delete(link, err);
+	rc = link_delete_managed_netdev(bridge, err);
+	return rc < 0 ? rc : link_delete_managed_netdev(link, err);
 }
 
 /* ---- Open vSwitch: an existing bridge of the hosts; the VLANs are set at its ports */
 
-static int ovs_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+static int ovs_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	return ovs_bridge_check(n->bridge, place->host, err);
 }
@@ -78,7 +78,7 @@ static int ovs_up(const Gantry__Network *n, const struct net_place *place, struc
 #define OVERLAY "gvx%u"
 
 /* A bridge accepts frames for its own MAC address: only the gateway's bridge may have the gateway's address. */
-static void overlay_mac(const Gantry__Network *n, const struct net_place *place, char ret[18])
+static void overlay_bridge_mac(const Gantry__Network *n, const struct net_place *place, char ret[18])
 {
 	uint32_t host = 5381;
 
@@ -89,7 +89,7 @@ static void overlay_mac(const Gantry__Network *n, const struct net_place *place,
 		 place->gateway ? 0 : host & 255, n->number >> 8 & 255, n->number & 255);
 }
 
-static int overlay_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+static int overlay_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES], mac[18], address[24], first[16];
 	struct subnet subnet;
@@ -98,7 +98,7 @@ static int overlay_up(const Gantry__Network *n, const struct net_place *place, s
 
 	snprintf(link, sizeof(link), OVERLAY, n->number);
 	network_bridge_name(n, bridge);
-	overlay_mac(n, place, mac);
+	overlay_bridge_mac(n, place, mac);
 	rc = vxlan_link_ensure(link, n->number, place->peers, place->n_peers, place->known_peers, err);
 	if (rc == 0)
 		rc = bridge_ensure(bridge, link, err);
@@ -111,15 +111,15 @@ static int overlay_up(const Gantry__Network *n, const struct net_place *place, s
 	return bridge_address_set(bridge, has_address ? address : NULL, mac, err);
 }
 
-static int overlay_down(const Gantry__Network *n, struct err *err)
+static int overlay_network_down(const Gantry__Network *n, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
 	int rc;
 
 	snprintf(link, sizeof(link), OVERLAY, n->number);
 	network_bridge_name(n, bridge);
-	rc = link_delete(bridge, err);
-	return rc < 0 ? rc : link_delete(link, err);
+	rc = link_delete_managed_netdev(bridge, err);
+	return rc < 0 ? rc : link_delete_managed_netdev(link, err);
 }
 
 /* ---- the table */
@@ -129,9 +129,12 @@ static const struct net_driver {
 	int (*up)(const Gantry__Network *n, const struct net_place *place, struct err *err);
 	int (*down)(const Gantry__Network *n, struct err *err);
 } drivers[] = {
-	{TYPE(BRIDGE), bridge_up, bridge_down},	    {TYPE(VLAN), vlan_up, vlan_down},
-	{TYPE(ISOLATED), overlay_up, overlay_down}, {TYPE(NAT), overlay_up, overlay_down},
-	{TYPE(ROUTED), overlay_up, overlay_down},   {TYPE(OVS), ovs_up, bridge_down},
+	{TYPE(BRIDGE), bridge_network_up, bridge_network_down},
+	{TYPE(VLAN), vlan_network_up, vlan_network_down},
+	{TYPE(ISOLATED), overlay_network_up, overlay_network_down},
+	{TYPE(NAT), overlay_network_up, overlay_network_down},
+	{TYPE(ROUTED), overlay_network_up, overlay_network_down},
+	{TYPE(OVS), ovs_network_up, bridge_network_down},
 };
 
 static const struct net_driver *find_network_driver(const Gantry__Network *n, struct err *err)
@@ -161,7 +164,7 @@ int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err)
 {
 	char **names;
 	size_t n;
-	int rc = link_list("vxlan", "gvx", &names, &n, err);
+	int rc = link_list_netdevs_of_kind("vxlan", "gvx", &names, &n, err);
 
 	if (rc < 0)
 		return rc;

@@ -23,8 +23,8 @@ struct net_place {
  * vxlan_link_ensure(). */
 int network_up(const Gantry__Network *network, const struct net_place *place, struct err *err);
 /* Removes what network_up() created, unless domains use it; what existed before stays. -ENOTSUP: the kind of network is
- * unknown. Also fails like link_delete(). */
+ * unknown. Also fails like link_delete_managed_netdev(). */
 int network_down(const Gantry__Network *network, struct err *err);
 /* Returns the numbers of the networks for which something was created on this host. Fails with the netlink errors of
- * link_set_error(). Owner: caller. */
+ * link_set_netlink_error(). Owner: caller. */
 int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err);

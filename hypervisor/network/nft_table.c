@@ -40,7 +40,7 @@ static int list_nft_table(const struct nft_table *t, char **ret, struct err *err
 }
 
 /* Cuts the learnt elements, which are between braces, out of a listing. Owner: caller; NULL: there are none. */
-static char *extract_learnt_elements(char *listing)
+static char *extract_learnt_nft_elements(char *listing)
 {
 	char *set = strstr(listing, "\tset " NFT_LEARNT " {"), *end = set ? strstr(set, "\n\t}") : NULL;
 	char *from = set ? strstr(set, "\n\t\telements = ") : NULL, *learnt;
@@ -54,20 +54,20 @@ static char *extract_learnt_elements(char *listing)
 }
 
 /* The new table keeps what was learnt before. */
-static char *restore_learnt_elements(const struct nft_table *t, const char *text)
+static char *restore_learnt_nft_elements(const struct nft_table *t, const char *text)
 {
 	_cleanup_free_ char *now = NULL, *learnt = NULL;
 
 	if (!text || !strstr(text, "set " NFT_LEARNT " ") || list_nft_table(t, &now, NULL) < 0)
 		return str_dup("");
-	learnt = extract_learnt_elements(now);
+	learnt = extract_learnt_nft_elements(now);
 	return learnt ? str_printf("add element %s %s " NFT_LEARNT " %s}\n", t->family, t->name, learnt) : str_dup("");
 }
 
 /* "add" before "delete", which fails if the table does not exist. */
-static int recreate_table(struct nft_table *t, const char *text, struct err *err)
+static int recreate_nft_table(struct nft_table *t, const char *text, struct err *err)
 {
-	_cleanup_free_ char *learnt = restore_learnt_elements(t, text);
+	_cleanup_free_ char *learnt = restore_learnt_nft_elements(t, text);
 	_cleanup_free_ char *whole = text ? str_printf("table %s %s {\n%s}\n", t->family, t->name, text) : str_dup("");
 	_cleanup_free_ char *commands = str_printf("add table %s %s\ndelete table %s %s\n%s%s", t->family, t->name,
 						   t->family, t->name, whole, learnt);
@@ -80,18 +80,18 @@ static int recreate_table(struct nft_table *t, const char *text, struct err *err
 		return rc;
 	free(t->found);
 	if (found)
-		free(extract_learnt_elements(found));
+		free(extract_learnt_nft_elements(found));
 	t->found = found;
 	return 0;
 }
 
-int nft_table_set(struct nft_table *t, const char *text, struct err *err)
+int nft_table_replace(struct nft_table *t, const char *text, struct err *err)
 {
 	int rc;
 
 	if (t->known && (text ? t->text && strcmp(t->text, text) == 0 : !t->text))
 		return 0;
-	rc = recreate_table(t, text, err);
+	rc = recreate_nft_table(t, text, err);
 	/* A kernel without nftables has no rules either. */
 	if (rc < 0 && text)
 		return rc;
@@ -108,15 +108,15 @@ int nft_table_repair(struct nft_table *t, bool *ret_mended, struct err *err)
 
 	*ret_mended = false;
 	if (now)
-		free(extract_learnt_elements(now));
+		free(extract_learnt_nft_elements(now));
 	if (!t->text || (rc == 0 && strcmp(now, t->found) == 0))
 		return 0;
 	*ret_mended = true;
-	return recreate_table(t, t->text, err);
+	return recreate_nft_table(t, t->text, err);
 }
 
 /* Whether this table names the interface. */
-static bool table_mentions_interface(const struct nft_table *t, const char *ifname)
+static bool is_interface_in_nft_table(const struct nft_table *t, const char *ifname)
 {
 	_cleanup_free_ char *text = NULL, *quoted = str_printf("\"%s\"", ifname);
 
@@ -139,7 +139,7 @@ int nft_list_forward_drop_chains(const char *ifname, char ***ret, size_t *ret_n,
 
 		if (sscanf(line, "table %15s %127s", family, table) == 2 || sscanf(line, " chain %127s", chain) == 1 ||
 		    !strstr(line, "hook forward") || !strstr(line, "policy drop") ||
-		    table_mentions_interface(&t, ifname))
+		    is_interface_in_nft_table(&t, ifname))
 			continue;
 		*ret = mem_realloc(*ret, (*ret_n + 1) * sizeof(**ret));
 		(*ret)[(*ret_n)++] = str_printf("%s %s %s", family, table, chain);

@@ -20,11 +20,11 @@ struct nft_table {
 
 /* Replaces the whole table by this text, atomically for passing packets. NULL: deletes it. On failure the old one
  * stays. -EIO: nftables refuses the text; -ENOMEM: libnftables has no context. */
-int nft_table_set(struct nft_table *t, const char *text, struct err *err);
+int nft_table_replace(struct nft_table *t, const char *text, struct err *err);
 /* Checks that the table is unchanged. If it is not: *ret_mended, and the table is restored. Fails like
- * nft_table_set(). */
+ * nft_table_replace(). */
 int nft_table_repair(struct nft_table *t, bool *ret_mended, struct err *err);
 /* Lists chains of any program, each as "ip filter FORWARD", that drop forwarded packets by default, in tables without a
- * rule for this interface. Fails like nft_table_set(). Owner: caller frees array and strings. */
+ * rule for this interface. Fails like nft_table_replace(). Owner: caller frees array and strings. */
 int nft_list_forward_drop_chains(const char *ifname, char ***ret, size_t *ret_n, struct err *err);
 void nft_table_free(struct nft_table *t); /* the table stays in the kernel */

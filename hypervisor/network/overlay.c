@@ -20,8 +20,8 @@
 #define VXLAN_TTL 8
 
 /* Takes `link`, which describes the interface to create. *ret: the interface; owner: caller. */
-static int create_link(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret,
-		       struct err *err)
+static int create_netdev(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret,
+			 struct err *err)
 {
 	int rc = rtnl_link_get_kernel(sock, 0, name, ret);
 
@@ -30,18 +30,18 @@ static int create_link(struct nl_sock *sock, struct rtnl_link *link, const char 
 		rc = rtnl_link_add(sock, link, NLM_F_CREATE | NLM_F_EXCL);
 		if (rc == 0)
 			rc = rtnl_link_get_kernel(sock, 0, name, ret);
-		if (rc == 0 && link_mark_managed(sock, *ret, err) < 0)
+		if (rc == 0 && link_mark_netdev_managed(sock, *ret, err) < 0)
 			rc = -NLE_FAILURE;
 	}
 	rtnl_link_put(link);
-	return rc < 0 ? link_set_error(err, rc, name, "create it") : 0;
+	return rc < 0 ? link_set_netlink_error(err, rc, name, "create it") : 0;
 }
 
 int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct err *err)
 {
 	struct rtnl_link *link = NULL, *on = NULL;
 	struct nl_sock *sock = NULL;
-	int rc = link_name_check(name, err);
+	int rc = link_check_ifname(name, err);
 
 	if (rc == 0)
 		rc = link_open_netlink(&sock, err);
@@ -49,13 +49,13 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 		return rc;
 	rc = rtnl_link_get_kernel(sock, 0, parent, &on);
 	if (rc < 0) {
-		rc = link_set_error(err, rc, parent, "find it, for its VLAN");
+		rc = link_set_netlink_error(err, rc, parent, "find it, for its VLAN");
 	} else {
 		struct rtnl_link *wanted = rtnl_link_vlan_alloc();
 
 		rtnl_link_set_link(wanted, rtnl_link_get_ifindex(on));
 		rtnl_link_vlan_set_id(wanted, (uint16_t)vlan);
-		rc = create_link(sock, wanted, name, &link, err);
+		rc = create_netdev(sock, wanted, name, &link, err);
 	}
 	if (rc == 0 && (!rtnl_link_is_vlan(link) || rtnl_link_vlan_get_id(link) != (int)vlan ||
 			rtnl_link_get_link(link) != rtnl_link_get_ifindex(on)))
@@ -70,7 +70,7 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 }
 
 /* Entries for broadcasts and unknown destinations. */
-static int set_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *link, const char *peer, struct err *err)
+static int set_vxlan_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *link, const char *peer, struct err *err)
 {
 	static const uint8_t any[6];
 	struct rtnl_neigh *entry = rtnl_neigh_alloc();
@@ -90,7 +90,7 @@ static int set_flood_fdb_entry(struct nl_sock *sock, struct rtnl_link *link, con
 	nl_addr_put(to);
 	nl_addr_put(mac);
 	rtnl_neigh_put(entry);
-	return rc < 0 && rc != -NLE_EXIST ? link_set_error(err, rc, rtnl_link_get_name(link), peer) : 0;
+	return rc < 0 && rc != -NLE_EXIST ? link_set_netlink_error(err, rc, rtnl_link_get_name(link), peer) : 0;
 }
 
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
@@ -110,17 +110,17 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
 	rtnl_link_vxlan_enable_learning(wanted);
-	rc = create_link(sock, wanted, name, &link, err);
+	rc = create_netdev(sock, wanted, name, &link, err);
 	if (rc == 0)
 		rc = link_up(sock, link, 0, err);
 	for (size_t i = known; i < n && rc == 0; i++)
-		rc = set_flood_fdb_entry(sock, link, peers[i], err);
+		rc = set_vxlan_flood_fdb_entry(sock, link, peers[i], err);
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 	return rc;
 }
 
-static int set_mac(struct nl_sock *sock, struct rtnl_link *bridge, const char *mac, struct err *err)
+static int set_bridge_mac(struct nl_sock *sock, struct rtnl_link *bridge, const char *mac, struct err *err)
 {
 	struct rtnl_link *change = rtnl_link_alloc();
 	struct nl_addr *address = NULL;
@@ -128,7 +128,7 @@ static int set_mac(struct nl_sock *sock, struct rtnl_link *bridge, const char *m
 
 	if (rc == 0 && nl_addr_cmp(address, rtnl_link_get_addr(bridge)) != 0) {
 		rtnl_link_set_addr(change, address);
-		rc = link_change(sock, bridge, change, "set its MAC address", err);
+		rc = link_change_netdev(sock, bridge, change, "set its MAC address", err);
 	}
 	nl_addr_put(address);
 	rtnl_link_put(change);
@@ -136,7 +136,7 @@ static int set_mac(struct nl_sock *sock, struct rtnl_link *bridge, const char *m
 }
 
 /* Removes all IPv4 addresses but `wanted`. Returns whether that one exists. */
-static bool remove_other_addresses(struct nl_sock *sock, int index, struct nl_addr *wanted)
+static bool remove_other_bridge_ips(struct nl_sock *sock, int index, struct nl_addr *wanted)
 {
 	struct nl_cache *addresses = NULL;
 	bool there = false;
@@ -168,19 +168,19 @@ int bridge_address_set(const char *name, const char *address, const char *mac, s
 		return rc;
 	rc = rtnl_link_get_kernel(sock, 0, name, &bridge);
 	if (rc < 0)
-		rc = link_set_error(err, rc, name, "find it, for its address");
+		rc = link_set_netlink_error(err, rc, name, "find it, for its address");
 	else if (address && nl_addr_parse(address, AF_INET, &local) < 0)
 		rc = err_set(err, EINVAL, "'%s' is not a valid address for '%s'", address, name);
 	if (rc == 0 && address)
-		rc = set_mac(sock, bridge, mac, err);
-	if (rc == 0 && !remove_other_addresses(sock, rtnl_link_get_ifindex(bridge), local) && address) {
+		rc = set_bridge_mac(sock, bridge, mac, err);
+	if (rc == 0 && !remove_other_bridge_ips(sock, rtnl_link_get_ifindex(bridge), local) && address) {
 		struct rtnl_addr *wanted = rtnl_addr_alloc();
 
 		rtnl_addr_set_ifindex(wanted, rtnl_link_get_ifindex(bridge));
 		rtnl_addr_set_local(wanted, local);
 		rc = rtnl_addr_add(sock, wanted, 0);
 		rtnl_addr_put(wanted);
-		rc = rc < 0 ? link_set_error(err, rc, name, "give it its address") : 0;
+		rc = rc < 0 ? link_set_netlink_error(err, rc, name, "give it its address") : 0;
 	}
 	nl_addr_put(local);
 	rtnl_link_put(bridge);
@@ -188,7 +188,7 @@ int bridge_address_set(const char *name, const char *address, const char *mac, s
 	return rc;
 }
 
-int link_delete(const char *name, struct err *err)
+int link_delete_managed_netdev(const char *name, struct err *err)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
@@ -197,10 +197,10 @@ int link_delete(const char *name, struct err *err)
 	if (rc < 0)
 		return rc;
 	nl = rtnl_link_get_kernel(sock, 0, name, &link);
-	if (nl == 0 && link_is_managed(link))
+	if (nl == 0 && link_is_netdev_managed(link))
 		nl = rtnl_link_delete(sock, link);
 	if (nl < 0 && nl != -NLE_OBJ_NOTFOUND && nl != -NLE_NODEV)
-		rc = link_set_error(err, nl, name, "delete it");
+		rc = link_set_netlink_error(err, nl, name, "delete it");
 	rtnl_link_put(link);
 	nl_socket_free(sock);
 	return rc;

@@ -8,17 +8,17 @@
 #include "lib/base/err.h"
 
 /* Creates "br0.42" on the bridge br0: its tagged frames are untagged here. -EINVAL: the name is invalid; -EEXIST:
- * another kind of interface has it. Also fails with the netlink errors of link_set_error(). */
+ * another kind of interface has it. Also fails with the netlink errors of link_set_netlink_error(). */
 int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct err *err);
 /* Creates a VXLAN interface, unless it exists. Broadcasts go to each of these addresses; the others are learnt. peers:
  * IP addresses of the other hosts. known: an interface that exists has so many of the first ones already. Fails with
- * the netlink errors of link_set_error(). */
+ * the netlink errors of link_set_netlink_error(). */
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
 		      struct err *err);
 /* Sets the IP address of a bridge. address: "10.5.0.1/24"; NULL: the bridge should have none. Its MAC address is then
  * `mac`, which the guests know from the previous gateway. -EINVAL: the address is invalid. Also fails with the netlink
- * errors of link_set_error(). */
+ * errors of link_set_netlink_error(). */
 int bridge_address_set(const char *bridge, const char *address, const char *mac, struct err *err);
 /* Deletes only an interface that was created here: another one, or none, is success. Fails with the netlink errors of
- * link_set_error(). */
-int link_delete(const char *name, struct err *err);
+ * link_set_netlink_error(). */
+int link_delete_managed_netdev(const char *name, struct err *err);

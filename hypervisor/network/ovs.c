@@ -23,7 +23,7 @@
 /* ---- bridges */
 
 /* Returns the kernel's kind of the interface; "": there is none. */
-static void get_link_kind(const char *ifname, char ret[16])
+static void get_netdev_kind(const char *ifname, char ret[16])
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
@@ -52,7 +52,7 @@ int ovs_bridge_check(const char *bridge, const char *host, struct err *err)
 	if (!is_ovs_running())
 		return err_set(err, ENODEV,
 			       "Open vSwitch does not run on %s: install openvswitch-switch there, or start it", host);
-	get_link_kind(bridge, kind);
+	get_netdev_kind(bridge, kind);
 	if (strcmp(kind, "bridge") == 0)
 		return err_set(err, ENODEV, "'%s' of %s is not an Open vSwitch bridge but one of the kernel", bridge,
 			       host);
@@ -69,7 +69,7 @@ bool ovs_is_userspace(const char *bridge)
 {
 	char kind[16];
 
-	get_link_kind(bridge, kind);
+	get_netdev_kind(bridge, kind);
 	return strcmp(kind, "tun") == 0;
 }
 
@@ -99,7 +99,7 @@ struct ovs_ports *ovs_ports_new(uv_loop_t *loop)
 }
 
 /* The arguments in ovs-vsctl's form. */
-static char *format_vlan_args(const struct ovs_port *p)
+static char *format_ovs_vlan_args(const struct ovs_port *p)
 {
 	const char *at = p->trunk;
 	struct buf text = {0};
@@ -116,7 +116,7 @@ static char *format_vlan_args(const struct ovs_port *p)
 	return ret;
 }
 
-static void free_ports(struct ovs_ports *o)
+static void free_ovs_ports(struct ovs_ports *o)
 {
 	for (size_t i = 0; i < o->n; i++) {
 		free(o->ports[i].tap);
@@ -129,7 +129,7 @@ static void free_ports(struct ovs_ports *o)
 	o->n = 0;
 }
 
-static void free_stale_ports(struct ovs_ports *o)
+static void free_stale_ovs_port_list(struct ovs_ports *o)
 {
 	for (size_t i = 0; o->gone && o->gone[i]; i++)
 		free(o->gone[i]);
@@ -137,7 +137,7 @@ static void free_stale_ports(struct ovs_ports *o)
 	o->gone = NULL;
 }
 
-static void reconcile_next_port(struct ovs_ports *o);
+static void reconcile_next_ovs_port(struct ovs_ports *o);
 
 static void record_ovs_error(struct ovs_ports *o, const char *text)
 {
@@ -148,7 +148,7 @@ static void record_ovs_error(struct ovs_ports *o, const char *text)
 
 /* Finds the ports that are right, and those to remove. A record is a line with the name, and one with the marks of all
  * programs that set some. */
-static void diff_ports(struct ovs_ports *o, const char *output)
+static void diff_ovs_ports(struct ovs_ports *o, const char *output)
 {
 	_cleanup_free_ char *text = str_dup(output);
 	char *rest = NULL, *name, *marks;
@@ -169,7 +169,7 @@ static void diff_ports(struct ovs_ports *o, const char *output)
 	}
 }
 
-static void on_ports_listed(void *data, const struct subprocess_result *result)
+static void on_ovs_ports_listed(void *data, const struct subprocess_result *result)
 {
 	struct ovs_ports *o = data;
 	struct err err;
@@ -179,12 +179,12 @@ static void on_ports_listed(void *data, const struct subprocess_result *result)
 		record_ovs_error(o, err.text);
 		return;
 	}
-	diff_ports(o, result->out);
+	diff_ovs_ports(o, result->out);
 	o->checked = true;
-	reconcile_next_port(o);
+	reconcile_next_ovs_port(o);
 }
 
-static void on_port_changed(void *data, const struct subprocess_result *result)
+static void on_ovs_port_changed(void *data, const struct subprocess_result *result)
 {
 	struct ovs_ports *o = data;
 	struct err err;
@@ -194,7 +194,7 @@ static void on_port_changed(void *data, const struct subprocess_result *result)
 		record_ovs_error(o, err.text);
 	else
 		str_set(&o->error, NULL);
-	reconcile_next_port(o);
+	reconcile_next_ovs_port(o);
 }
 
 static void run_ovs_vsctl(struct ovs_ports *o, const char *const *argv, subprocess_cb cb)
@@ -207,7 +207,7 @@ static void run_ovs_vsctl(struct ovs_ports *o, const char *const *argv, subproce
 		record_ovs_error(o, err.text);
 }
 
-static void list_ports(struct ovs_ports *o)
+static void list_ovs_ports(struct ovs_ports *o)
 {
 	static const char *const argv[] = {"ovs-vsctl", "--bare", "--columns=name,external_ids",
 					   "find",	"Port",	  "external_ids:gantry!=\"\"",
@@ -216,10 +216,10 @@ static void list_ports(struct ovs_ports *o)
 	o->again = false;
 	for (size_t i = 0; i < o->n; i++)
 		o->ports[i].done = false;
-	run_ovs_vsctl(o, argv, on_ports_listed);
+	run_ovs_vsctl(o, argv, on_ovs_ports_listed);
 }
 
-static void remove_stale_ports(struct ovs_ports *o)
+static void remove_stale_ovs_ports(struct ovs_ports *o)
 {
 	const char **argv;
 	size_t n = 0, at = 0;
@@ -234,36 +234,36 @@ static void remove_stale_ports(struct ovs_ports *o)
 		argv[at++] = "del-port";
 		argv[at++] = o->gone[i];
 	}
-	run_ovs_vsctl(o, argv, on_port_changed);
+	run_ovs_vsctl(o, argv, on_ovs_port_changed);
 	free(argv);
-	free_stale_ports(o);
+	free_stale_ovs_port_list(o);
 }
 
-static void add_port(struct ovs_ports *o, struct port *p)
+static void add_ovs_port(struct ovs_ports *o, struct port *p)
 {
 	_cleanup_free_ char *mark = str_printf("external_ids:%s", p->mark);
 	const char *const argv[] = {"ovs-vsctl", "--",	    "--if-exists", "del-port", p->tap, "--",
 				    "add-port",	 p->bridge, p->tap,	   p->vlans,   mark,   NULL};
 
 	p->done = true;
-	run_ovs_vsctl(o, argv, on_port_changed);
+	run_ovs_vsctl(o, argv, on_ovs_port_changed);
 }
 
 /* Each command runs by itself: a port that fails does not prevent the others. */
-static void reconcile_next_port(struct ovs_ports *o)
+static void reconcile_next_ovs_port(struct ovs_ports *o)
 {
 	if (o->again || !o->checked) {
-		free_stale_ports(o);
-		list_ports(o);
+		free_stale_ovs_port_list(o);
+		list_ovs_ports(o);
 		return;
 	}
 	if (o->gone) {
-		remove_stale_ports(o);
+		remove_stale_ovs_ports(o);
 		return;
 	}
 	for (size_t i = 0; i < o->n; i++) {
 		if (!o->ports[i].done) {
-			add_port(o, &o->ports[i]);
+			add_ovs_port(o, &o->ports[i]);
 			return;
 		}
 	}
@@ -274,7 +274,7 @@ void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
 	/* Without ports, now and before, the database need not be read. */
 	if (n == 0 && o->n == 0 && ((o->checked && !o->gone) || !is_ovs_running()))
 		return;
-	free_ports(o);
+	free_ovs_ports(o);
 	o->ports = mem_alloc((n + 1) * sizeof(*o->ports));
 	for (; o->n < n; o->n++) {
 		const struct ovs_port *p = &ports[o->n];
@@ -283,11 +283,11 @@ void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
 		o->ports[o->n] = (struct port){
 			.tap = str_dup(p->tap),
 			.bridge = str_dup(p->bridge),
-			.vlans = format_vlan_args(p),
+			.vlans = format_ovs_vlan_args(p),
 			.mark = str_printf("gantry=%u.%08x", if_nametoindex(p->tap), str_hash(all)),
 		};
 	}
 	o->again = true;
 	if (!o->running)
-		reconcile_next_port(o);
+		reconcile_next_ovs_port(o);
 }

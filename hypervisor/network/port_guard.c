@@ -15,7 +15,7 @@
 #define BURST_LEAST_BYTES (256 * 1024)
 
 /* Reads the next address of the list; returns its family, 0: none is left, or the rest is invalid. */
-static int next_address(const char **list, char address[INET6_ADDRSTRLEN])
+static int next_allowed_guest_ip(const char **list, char address[INET6_ADDRSTRLEN])
 {
 	char token[INET6_ADDRSTRLEN];
 	size_t len;
@@ -39,7 +39,7 @@ struct guard_sets {
 	struct buf rates, rated, guarded, macs, arp, ip, ip6, neighbours;
 };
 
-static void add_set_element(struct buf *set, const char *ifname, const char *what)
+static void add_nft_set_element(struct buf *set, const char *ifname, const char *what)
 {
 	buf_printf(set, "%s\"%s\"%s", set->len ? ", " : "", ifname, what);
 }
@@ -59,28 +59,28 @@ static void add_neighbour_advert_rule(struct guard_sets *s, const char *ifname, 
 }
 
 /* A NIC without a MAC address, or with an invalid one, may send nothing: its port is guarded, and has no address. */
-static void add_port(struct guard_sets *s, const struct port_guard *p)
+static void add_anti_spoofing_port(struct guard_sets *s, const struct port_guard *p)
 {
 	char address[INET6_ADDRSTRLEN], mac[NET_TEXT_MAC_BYTES], what[2 * INET6_ADDRSTRLEN];
 	const char *list = p->ip;
 	int family;
 
-	add_set_element(&s->guarded, p->ifname, "");
+	add_nft_set_element(&s->guarded, p->ifname, "");
 	if (!net_text_normalize_mac(p->mac, mac))
 		return;
 	snprintf(what, sizeof(what), " . %s", mac);
-	add_set_element(&s->macs, p->ifname, what);
+	add_nft_set_element(&s->macs, p->ifname, what);
 	/* The guest asks whether somebody has an address. */
 	snprintf(what, sizeof(what), " . %s . 0.0.0.0", mac);
-	add_set_element(&s->arp, p->ifname, what);
-	while ((family = next_address(&list, address)) > 0) {
+	add_nft_set_element(&s->arp, p->ifname, what);
+	while ((family = next_allowed_guest_ip(&list, address)) > 0) {
 		snprintf(what, sizeof(what), " . %s", address);
-		add_set_element(family == AF_INET ? &s->ip : &s->ip6, p->ifname, what);
+		add_nft_set_element(family == AF_INET ? &s->ip : &s->ip6, p->ifname, what);
 		if (family == AF_INET6)
 			add_neighbour_advert_rule(s, p->ifname, address);
 		snprintf(what, sizeof(what), " . %s . %s", mac, address);
 		if (family == AF_INET)
-			add_set_element(&s->arp, p->ifname, what);
+			add_nft_set_element(&s->arp, p->ifname, what);
 	}
 }
 
@@ -90,13 +90,13 @@ static bool has_anti_spoofing(const struct port_guard *p)
 	return (p->rate_bytes_per_s != 0 || p->ip[0] != '\0') && net_text_is_ifname(p->ifname);
 }
 
-static void add_rate_limit(struct guard_sets *s, const struct port_guard *p, size_t i)
+static void add_nic_rate_limit_rule(struct guard_sets *s, const struct port_guard *p, size_t i)
 {
 	uint64_t burst = p->burst_bytes > BURST_LEAST_BYTES ? p->burst_bytes : BURST_LEAST_BYTES;
 	char what[40];
 
 	snprintf(what, sizeof(what), " : jump rate%zu", i);
-	add_set_element(&s->rated, p->ifname, what);
+	add_nft_set_element(&s->rated, p->ifname, what);
 	buf_printf(&s->rates, "\tchain rate%zu {\n\t\tlimit rate over %llu bytes/second burst %llu bytes drop\n\t}\n",
 		   i, (unsigned long long)p->rate_bytes_per_s, (unsigned long long)burst);
 }
@@ -114,7 +114,7 @@ static void write_nft_set(struct buf *out, const char *name, const char *type, s
  * how it creates its addresses in fe80::/10: not all are derived from the MAC address. It may use any except those of
  * the routers, which are identified by such addresses, and are learnt from their advertisements. In the netdev family
  * only guests are seen. */
-static void write_rules(struct buf *out, struct guard_sets *s, enum port_guard_family family)
+static void write_anti_spoofing_rules(struct buf *out, struct guard_sets *s, enum port_guard_family family)
 {
 	const char *not_router = family == GUARD_NETDEV ? ""
 							: "\t\t@nh,64,128 @" NFT_LEARNT " drop\n"
@@ -152,7 +152,8 @@ static void write_rules(struct buf *out, struct guard_sets *s, enum port_guard_f
 }
 
 /* The first rules. A chain of the netdev family sees only interfaces that existed when it was created. */
-static void write_hook_chain(struct buf *out, const struct port_guard *ports, size_t n, enum port_guard_family family)
+static void write_nft_hook_chain(struct buf *out, const struct port_guard *ports, size_t n,
+				 enum port_guard_family family)
 {
 	buf_printf(out, "\tchain from_guests {\n\t\ttype filter hook ");
 	if (family == GUARD_BRIDGE) {
@@ -178,15 +179,15 @@ char *port_guard_build_ruleset(const struct port_guard *ports, size_t n, enum po
 		if (!has_anti_spoofing(&ports[i]))
 			continue;
 		if (ports[i].rate_bytes_per_s != 0)
-			add_rate_limit(&s, &ports[i], i);
+			add_nic_rate_limit_rule(&s, &ports[i], i);
 		if (ports[i].ip[0] != '\0')
-			add_port(&s, &ports[i]);
+			add_anti_spoofing_port(&s, &ports[i]);
 	}
 	if (s.guarded.len != 0)
-		write_rules(&out, &s, family);
+		write_anti_spoofing_rules(&out, &s, family);
 	if (s.guarded.len != 0 || s.rated.len != 0) {
 		buf_printf(&out, "%s", buf_str(&s.rates));
-		write_hook_chain(&out, ports, n, family);
+		write_nft_hook_chain(&out, ports, n, family);
 		if (s.rated.len != 0)
 			buf_printf(&out, "\t\tiifname vmap { %s }\n", buf_str(&s.rated));
 		if (s.guarded.len != 0)

@@ -104,7 +104,7 @@ struct probe {
 	struct accel_info info;
 };
 
-int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t size)
+int accel_parse_qemu_version(const char *line, uint32_t *ret, char *ret_text, size_t size)
 {
 	unsigned int major, minor, micro;
 	const char *at = strstr(line, " version ");
@@ -117,7 +117,7 @@ int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t 
 	return 0;
 }
 
-static void finish_probe(struct probe *p, int rc, const struct err *err)
+static void finish_accelerator_probe(struct probe *p, int rc, const struct err *err)
 {
 	p->cb(p->data, rc, rc < 0 ? NULL : &p->info, err);
 	free(p->binary);
@@ -134,12 +134,12 @@ static void choose_accelerator(struct probe *p, bool kvm_works, const char *why)
 	if (!kvm_works && !strcmp(p->wanted, "kvm"))
 		rc = err_set(&err, ENODEV, "accel kvm does not work on this host: %s; set 'accel: tcg' or 'auto' in %s",
 			     why, PATH_HOST_CONFIG);
-	finish_probe(p, rc, &err);
+	finish_accelerator_probe(p, rc, &err);
 }
 
 /* ---- the verdict of this boot: "VERSION kvm|tcg why" ---- */
 
-static bool cache_read(struct probe *p)
+static bool read_accelerator_cache(struct probe *p)
 {
 	char version[32], accel[8];
 	struct buf text = {0};
@@ -159,7 +159,7 @@ static bool cache_read(struct probe *p)
 	return found;
 }
 
-static void cache_write(const struct probe *p, bool kvm_works, const char *why)
+static void write_accelerator_cache(const struct probe *p, bool kvm_works, const char *why)
 {
 	struct buf text = {0};
 
@@ -171,7 +171,7 @@ static void cache_write(const struct probe *p, bool kvm_works, const char *why)
 
 /* ---- the guest ---- */
 
-static void on_test_guest_exit(void *data, const struct subprocess_result *result)
+static void on_kvm_test_guest_exit(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	char why[160];
@@ -189,7 +189,7 @@ static void on_test_guest_exit(void *data, const struct subprocess_result *resul
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: %.120s", err.text);
 	else
 		snprintf(why, sizeof(why), "a guest on /dev/kvm failed: it ended unexpectedly");
-	cache_write(p, works, why);
+	write_accelerator_cache(p, works, why);
 	choose_accelerator(p, works, why);
 }
 
@@ -227,7 +227,7 @@ static int run_kvm_test_guest(struct probe *p, struct err *err)
 	if (rc == 0)
 		rc = atomic_file_write(ACCEL_DISK, sector, sizeof(sector), 0600, err);
 	if (rc == 0)
-		rc = subprocess_run(p->loop, &options, on_test_guest_exit, p, NULL, err);
+		rc = subprocess_run(p->loop, &options, on_kvm_test_guest_exit, p, NULL, err);
 	return rc;
 }
 
@@ -238,23 +238,23 @@ static void on_qemu_version(void *data, const struct subprocess_result *result)
 	int rc;
 
 	if (subprocess_check_exit(result, p->binary, &err) < 0) {
-		finish_probe(p, err_prefix(&err, -ENOEXEC, "%s --version failed", p->binary), &err);
+		finish_accelerator_probe(p, err_prefix(&err, -ENOEXEC, "%s --version failed", p->binary), &err);
 		return;
 	}
-	if (accel_version_parse(result->out, &p->info.qemu_version, p->info.qemu_version_text,
-				sizeof(p->info.qemu_version_text)) < 0) {
+	if (accel_parse_qemu_version(result->out, &p->info.qemu_version, p->info.qemu_version_text,
+				     sizeof(p->info.qemu_version_text)) < 0) {
 		rc = err_set(&err, EINVAL, "%s --version prints no version: %.100s", p->binary, result->out);
-		finish_probe(p, rc, &err);
+		finish_accelerator_probe(p, rc, &err);
 		return;
 	}
 	if (!strcmp(p->wanted, "tcg")) {
 		choose_accelerator(p, false, "asked for");
 	} else if (access("/dev/kvm", F_OK) < 0) {
 		choose_accelerator(p, false, "there is no /dev/kvm");
-	} else if (!cache_read(p)) {
+	} else if (!read_accelerator_cache(p)) {
 		rc = run_kvm_test_guest(p, &err);
 		if (rc < 0)
-			finish_probe(p, rc, &err);
+			finish_accelerator_probe(p, rc, &err);
 	}
 }
 

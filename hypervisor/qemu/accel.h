@@ -21,4 +21,4 @@ typedef void (*accel_cb)(void *data, int rc, const struct accel_info *info, cons
  * and does not work, -ENOEXEC if `QEMU --version` fails, and -EINVAL if that prints no version. */
 int accel_probe(uv_loop_t *loop, const char *binary, const char *wanted, accel_cb cb, void *data, struct err *err);
 /* Reads the version from the first line of `QEMU --version`. -EINVAL: there is none. text: at least 32 bytes. */
-int accel_version_parse(const char *line, uint32_t *ret, char *ret_text, size_t size);
+int accel_parse_qemu_version(const char *line, uint32_t *ret, char *ret_text, size_t size);

@@ -27,7 +27,7 @@ struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id)
 	return job;
 }
 
-static struct block_job *find_or_add_job(struct block_jobs *jobs, const char *id)
+static struct block_job *find_or_add_block_job(struct block_jobs *jobs, const char *id)
 {
 	struct block_job *job = block_jobs_find(jobs, id);
 
@@ -39,7 +39,7 @@ static struct block_job *find_or_add_job(struct block_jobs *jobs, const char *id
 	return jobs->first = job;
 }
 
-static void remove_job(struct block_jobs *jobs, struct block_job *job)
+static void forget_block_job(struct block_jobs *jobs, struct block_job *job)
 {
 	struct block_job **p = &jobs->first;
 
@@ -51,23 +51,23 @@ static void remove_job(struct block_jobs *jobs, struct block_job *job)
 	free(job);
 }
 
-void block_jobs_attach(struct block_jobs *jobs, struct qmp *qmp, bool fresh)
+void block_jobs_attach_qmp(struct block_jobs *jobs, struct qmp *qmp, bool fresh)
 {
 	jobs->qmp = qmp;
 	jobs->loaded = fresh;
 }
 
-void block_jobs_detach(struct block_jobs *jobs)
+void block_jobs_detach_qmp(struct block_jobs *jobs)
 {
 	while (jobs->first)
-		remove_job(jobs, jobs->first);
+		forget_block_job(jobs, jobs->first);
 	*jobs = (struct block_jobs){0};
 }
 
 /* ---- what QEMU reports ---- */
 
 /* "paused" and "standby" alone are no errors: a job passes through them whenever QEMU drains its disk. */
-static enum block_job_state parse_job_state(json_t *info)
+static enum block_job_state parse_block_job_state(json_t *info)
 {
 	if (json_field_equals(info, "status", "created") || json_field_equals(info, "status", "running") ||
 	    json_field_equals(info, "status", "paused"))
@@ -77,13 +77,13 @@ static enum block_job_state parse_job_state(json_t *info)
 	return json_field_equals(info, "status", "concluded") ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_ENDING;
 }
 
-static const char *parse_job_error(json_t *info)
+static const char *parse_block_job_error(json_t *info)
 {
 	/* Resuming the guest resets io-status, but leaves the job paused. */
 	bool paused = json_is_true(json_object_get(info, "paused")) &&
 		      (json_field_equals(info, "status", "paused") || json_field_equals(info, "status", "standby"));
 
-	if (parse_job_state(info) >= BLOCK_JOB_ENDING)
+	if (parse_block_job_state(info) >= BLOCK_JOB_ENDING)
 		return get_json_string(info, "error");
 	if (json_field_equals(info, "io-status", "nospace"))
 		return strerror(ENOSPC);
@@ -101,12 +101,12 @@ static void on_block_jobs_reply(void *data, int rc, json_t *list, const struct e
 		return;
 	jobs->loaded = true;
 	json_array_foreach (list, i, info) {
-		struct block_job *job = find_or_add_job(jobs, get_json_string(info, "device") ?: "");
+		struct block_job *job = find_or_add_block_job(jobs, get_json_string(info, "device") ?: "");
 
-		job->state = parse_job_state(info);
+		job->state = parse_block_job_state(info);
 		job->done_bytes = (uint64_t)json_integer_value(json_object_get(info, "offset"));
 		job->total_bytes = (uint64_t)json_integer_value(json_object_get(info, "len"));
-		str_set(&job->error, parse_job_error(info));
+		str_set(&job->error, parse_block_job_error(info));
 	}
 }
 
@@ -122,10 +122,10 @@ void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *dat
 	struct block_job *job = block_jobs_find(jobs, get_json_string(data, "device") ?: "");
 
 	if (strcmp(event, "JOB_STATUS_CHANGE") == 0 && get_json_string(data, "id")) {
-		job = find_or_add_job(jobs, get_json_string(data, "id"));
-		job->state = parse_job_state(data);
+		job = find_or_add_block_job(jobs, get_json_string(data, "id"));
+		job->state = parse_block_job_state(data);
 		if (json_field_equals(data, "status", "null"))
-			remove_job(jobs, job);
+			forget_block_job(jobs, job);
 	} else if (job && strcmp(event, "BLOCK_JOB_COMPLETED") == 0) {
 		str_set(&job->error, get_json_string(data, "error"));
 	} else if (job && strcmp(event, "BLOCK_JOB_CANCELLED") == 0) {
@@ -157,15 +157,15 @@ void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval
 
 /* ---- commands ---- */
 
-static int send_cancel(struct block_jobs *jobs, const struct block_job *job, bool force)
+static int send_block_job_cancel(struct block_jobs *jobs, const struct block_job *job, bool force)
 {
 	return qmp_execute(jobs->qmp, "block-job-cancel", json_pack("{s:s, s:b}", "device", job->id, "force", force),
 			   NULL, NULL);
 }
 
-int block_job_finish(struct block_jobs *jobs, struct block_job *job)
+int block_job_finish_mirror(struct block_jobs *jobs, struct block_job *job)
 {
-	return send_cancel(jobs, job, false);
+	return send_block_job_cancel(jobs, job, false);
 }
 
 int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
@@ -174,7 +174,7 @@ int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
 
 	if (job->cancelled)
 		return 0;
-	rc = qmp_execute(jobs->qmp, "stop", NULL, NULL, NULL) ?: send_cancel(jobs, job, true);
+	rc = qmp_execute(jobs->qmp, "stop", NULL, NULL, NULL) ?: send_block_job_cancel(jobs, job, true);
 	job->cancelled = rc == 0;
 	return rc;
 }
@@ -193,6 +193,6 @@ int block_job_dismiss(struct block_jobs *jobs, struct block_job *job)
 	int rc = qmp_execute(jobs->qmp, "job-dismiss", json_pack("{s:s}", "id", job->id), NULL, NULL);
 
 	if (rc == 0)
-		remove_job(jobs, job);
+		forget_block_job(jobs, job);
 	return rc;
 }

@@ -33,8 +33,8 @@ struct block_jobs {
 };
 
 /* For the owner of the QMP session. fresh: QEMU cannot have jobs yet. Detaching frees the records. */
-void block_jobs_attach(struct block_jobs *jobs, struct qmp *qmp, bool fresh);
-void block_jobs_detach(struct block_jobs *jobs);
+void block_jobs_attach_qmp(struct block_jobs *jobs, struct qmp *qmp, bool fresh);
+void block_jobs_detach_qmp(struct block_jobs *jobs);
 void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *data);
 
 /* Returns whether the records are complete, and begins to load them if not. Until then a missing job means nothing. */
@@ -48,7 +48,7 @@ struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id)
 
 /* Ends a READY mirror of a paused guest. If it concludes without an error, its target is complete and flushed. Fails
  * like qmp_execute(). */
-int block_job_finish(struct block_jobs *jobs, struct block_job *job);
+int block_job_finish_mirror(struct block_jobs *jobs, struct block_job *job);
 /* Pauses the guest and aborts the job (docs/internals/agent.md, "Mirror jobs"). Repeated calls do nothing. The caller
  * resumes the guest when the job has concluded. Fails like qmp_execute(). */
 int block_job_cancel(struct block_jobs *jobs, struct block_job *job);

@@ -7,7 +7,7 @@
 #include "lib/base/cleanup.h"
 
 /* Writes JSON, which cloud-init reads as YAML. It is unambiguous: an instance-id of digits stays a text. */
-static char *dump_json(const char *begin, json_t *json)
+static char *dump_cloud_init_json(const char *begin, json_t *json)
 {
 	char *text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS), *whole = str_printf("%s%s\n", begin, text);
 
@@ -25,22 +25,23 @@ static json_t *strings_to_json_array(char *const *texts, size_t n)
 	return list;
 }
 
-static char *build_meta_data(const Gantry__DomainSpec *spec)
+static char *build_cloud_init_meta_data(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 
-	return dump_json("", json_pack("{s:s, s:s, s:o}", "instance-id", c->instance_id, "local-hostname", c->hostname,
-				       "public-keys", strings_to_json_array(c->ssh_keys, c->n_ssh_keys)));
+	return dump_cloud_init_json("", json_pack("{s:s, s:s, s:o}", "instance-id", c->instance_id, "local-hostname",
+						  c->hostname, "public-keys",
+						  strings_to_json_array(c->ssh_keys, c->n_ssh_keys)));
 }
 
-static char *build_user_data(const Gantry__DomainSpec *spec)
+static char *build_cloud_init_user_data(const Gantry__DomainSpec *spec)
 {
 	return str_dup(spec->cloud_init->user_data);
 }
 
 /* Uses version 1 of the network configuration: with version 2 this release of cloud-init takes the key for the NIC's
  * name. The NIC is found by its MAC address and named eth0. */
-static char *build_network_config(const Gantry__DomainSpec *spec)
+static char *build_cloud_init_net_config(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	json_t *subnet, *config;
@@ -55,7 +56,7 @@ static char *build_network_config(const Gantry__DomainSpec *spec)
 	if (c->n_dns > 0)
 		json_array_append_new(config, json_pack("{s:s, s:o}", "type", "nameserver", "address",
 							strings_to_json_array(c->dns, c->n_dns)));
-	return dump_json("", json_pack("{s:i, s:o}", "version", 1, "config", config));
+	return dump_cloud_init_json("", json_pack("{s:i, s:o}", "version", 1, "config", config));
 }
 
 /* Runs early in each boot. cloud-init makes new host keys for a new instance, but keeps the machine-id of the machine
@@ -70,7 +71,7 @@ static const char new_machine_id[] = "#!/bin/sh\n"
 				     "systemctl --no-block try-restart systemd-journald systemd-networkd'\n";
 
 /* Defaults that user-data can override. */
-static char *build_vendor_data(const Gantry__DomainSpec *spec)
+static char *build_cloud_init_vendor_data(const Gantry__DomainSpec *spec)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	json_t *config = json_object();
@@ -81,20 +82,20 @@ static char *build_vendor_data(const Gantry__DomainSpec *spec)
 		json_object_set_new(config, "password", json_string(c->password_hash));
 		json_object_set_new(config, "chpasswd", json_pack("{s:b}", "expire", 0));
 	}
-	_cleanup_free_ char *text = dump_json("#cloud-config\n", config);
-	return dump_json("#cloud-config-archive\n",
-			 json_pack("[{s:s, s:s}, {s:s, s:s}]", "type", "text/cloud-boothook", "content", new_machine_id,
-				   "type", "text/cloud-config", "content", text));
+	_cleanup_free_ char *text = dump_cloud_init_json("#cloud-config\n", config);
+	return dump_cloud_init_json("#cloud-config-archive\n",
+				    json_pack("[{s:s, s:s}, {s:s, s:s}]", "type", "text/cloud-boothook", "content",
+					      new_machine_id, "type", "text/cloud-config", "content", text));
 }
 
 static const struct {
 	const char *name;
 	char *(*text)(const Gantry__DomainSpec *spec);
 } files[] = {
-	{"meta-data", build_meta_data},
-	{"network-config", build_network_config},
-	{"user-data", build_user_data},
-	{"vendor-data", build_vendor_data},
+	{"meta-data", build_cloud_init_meta_data},
+	{"network-config", build_cloud_init_net_config},
+	{"user-data", build_cloud_init_user_data},
+	{"vendor-data", build_cloud_init_vendor_data},
 };
 
 const char *cloud_init_seed_file_name(size_t i)

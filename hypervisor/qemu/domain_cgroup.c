@@ -15,7 +15,7 @@
 
 #define FILE_BYTES_MAX 4096
 
-static int write_file(const char *path, const char *text)
+static int write_cgroup_file(const char *path, const char *text)
 {
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_TRUNC | O_CLOEXEC);
 
@@ -26,7 +26,7 @@ static int write_file(const char *path, const char *text)
 }
 
 /* Returns whether the file already has this value, or, for cgroup.procs, this line. */
-static bool file_has_value(const char *path, const char *text)
+static bool cgroup_file_has_value(const char *path, const char *text)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	char have[FILE_BYTES_MAX + 1];
@@ -45,19 +45,19 @@ static int set_cgroup_value(const char *root, const char *name, const char *file
 {
 	_cleanup_free_ char *path = str_printf("%s/%s/%s", root, name, file);
 
-	return file_has_value(path, text) ? 0 : write_file(path, text);
+	return cgroup_file_has_value(path, text) ? 0 : write_cgroup_file(path, text);
 }
 
 /* Enables the controllers one by one, because a kernel may lack one of them. */
-static int enable_controllers(const char *directory)
+static int enable_cgroup_controllers(const char *directory)
 {
 	_cleanup_free_ char *path = str_printf("%s/cgroup.subtree_control", directory);
-	int cpu = write_file(path, "+cpu"), memory = write_file(path, "+memory");
+	int cpu = write_cgroup_file(path, "+cpu"), memory = write_cgroup_file(path, "+memory");
 
 	return cpu < 0 && memory < 0 ? cpu : 0;
 }
 
-int domain_cgroup_prepare(const char *root, struct err *err)
+int domain_cgroup_prepare_root(const char *root, struct err *err)
 {
 	_cleanup_free_ char *parent = str_printf("%.*s", (int)(strrchr(root, '/') - root), root);
 	_cleanup_free_ char *controllers = str_printf("%s/cgroup.controllers", parent);
@@ -67,15 +67,16 @@ int domain_cgroup_prepare(const char *root, struct err *err)
 		return err_set(err, ENOTSUP, "there is no cgroup v2 in %s", parent);
 	if (mkdir(root, 0755) < 0 && errno != EEXIST)
 		return err_set(err, errno, "cannot create %s: %s", root, strerror(errno));
-	rc = enable_controllers(parent);
+	rc = enable_cgroup_controllers(parent);
 	if (rc == 0)
-		rc = enable_controllers(root);
+		rc = enable_cgroup_controllers(root);
 	if (rc < 0)
 		return err_set(err, -rc, "the kernel enables neither cpu nor memory in %s: %s", root, strerror(-rc));
 	return 0;
 }
 
-int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want, struct err *err)
+int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want,
+			     struct err *err)
 {
 	_cleanup_free_ char *directory = str_printf("%s/%s", root, name), *process = str_printf("%d", (int)pid);
 	_cleanup_free_ char *weight = str_printf("%" PRIu32, want->cpu_weight),

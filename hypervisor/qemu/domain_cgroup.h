@@ -16,10 +16,11 @@ struct domain_cgroup {
 
 /* Creates the directory and enables the controllers cpu and memory in it. -ENOTSUP: the host has no cgroup v2 there;
  * -EACCES, -EROFS, -EBUSY: access is denied. */
-int domain_cgroup_prepare(const char *root, struct err *err);
+int domain_cgroup_prepare_root(const char *root, struct err *err);
 /* Creates or updates the group `name` below root with this process (0: none yet) and these limits. If the kernel lacks
  * a controller, the rest is done before the error is returned. Fails with the errno of mkdir(2), open(2) or write(2) in
  * the cgroup file system. */
-int domain_cgroup_set(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want, struct err *err);
+int domain_cgroup_set_limits(const char *root, const char *name, pid_t pid, const struct domain_cgroup *want,
+			     struct err *err);
 /* Removes the group. -EBUSY: a process is still in it. Returns 0 if the group does not exist. */
 int domain_cgroup_remove(const char *root, const char *name);

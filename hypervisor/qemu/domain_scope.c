@@ -32,7 +32,7 @@ struct domain_scope {
 
 /* ---- in the thread: see org.freedesktop.systemd1(5) ---- */
 
-static int append_limits(sd_bus_message *m, const struct domain_cgroup *limits)
+static int append_systemd_scope_limits(sd_bus_message *m, const struct domain_cgroup *limits)
 {
 	uint64_t quota = limits->cpu_quota_us ? limits->cpu_quota_us * 1000000 / limits->cpu_period_us : UINT64_MAX;
 	const struct {
@@ -52,7 +52,7 @@ static int append_limits(sd_bus_message *m, const struct domain_cgroup *limits)
 	return rc;
 }
 
-static int append_scope_properties(sd_bus_message *m, const struct domain_scope *s)
+static int append_systemd_scope_props(sd_bus_message *m, const struct domain_scope *s)
 {
 	int rc = sd_bus_message_append(m, "(sv)", "PIDs", "au", 1, (uint32_t)s->pid);
 
@@ -83,9 +83,9 @@ static int call_systemd(sd_bus *bus, const struct domain_scope *s, bool create, 
 	if (rc >= 0)
 		rc = sd_bus_message_open_container(m, 'a', "(sv)");
 	if (rc >= 0 && create)
-		rc = append_scope_properties(m, s);
+		rc = append_systemd_scope_props(m, s);
 	if (rc >= 0)
-		rc = append_limits(m, &s->sent);
+		rc = append_systemd_scope_limits(m, &s->sent);
 	if (rc >= 0)
 		rc = sd_bus_message_close_container(m);
 	if (rc >= 0 && create)
@@ -97,7 +97,7 @@ static int call_systemd(sd_bus *bus, const struct domain_scope *s, bool create, 
 }
 
 /* Each request has its own connection, so nothing has to notice that systemd was executed again. */
-static void run_request(uv_work_t *work)
+static void run_systemd_scope_request(uv_work_t *work)
 {
 	struct domain_scope *s = work->data;
 	sd_bus_error error = SD_BUS_ERROR_NULL;
@@ -121,7 +121,7 @@ static void run_request(uv_work_t *work)
 
 /* ---- on the loop ---- */
 
-static bool limits_changed(const struct domain_scope *s)
+static bool systemd_scope_limits_changed(const struct domain_scope *s)
 {
 	const struct domain_cgroup *a = &s->wanted, *b = &s->sent;
 
@@ -130,7 +130,7 @@ static bool limits_changed(const struct domain_scope *s)
 }
 
 /* Reads /proc. systemd moves the process only after it has replied, and that can fail. */
-static bool contains_process(const struct domain_scope *s)
+static bool is_process_in_systemd_scope(const struct domain_scope *s)
 {
 	_cleanup_free_ char *unit = NULL;
 
@@ -138,7 +138,7 @@ static bool contains_process(const struct domain_scope *s)
 }
 
 /* Returns the pointer to a queued scope; for NULL the end of the queue. */
-static struct domain_scope **find_queue_link(struct domain_scopes *scopes, const struct domain_scope *s)
+static struct domain_scope **find_queued_systemd_scope(struct domain_scopes *scopes, const struct domain_scope *s)
 {
 	struct domain_scope **at = &scopes->queue;
 
@@ -147,24 +147,24 @@ static struct domain_scope **find_queue_link(struct domain_scopes *scopes, const
 	return at;
 }
 
-static void on_request_done(uv_work_t *work, int status);
+static void on_systemd_scope_request_done(uv_work_t *work, int status);
 
-static void start_request(struct domain_scope *s)
+static void start_systemd_scope_request(struct domain_scope *s)
 {
 	s->sent = s->wanted;
 	s->work.data = s;
-	uv_queue_work(s->scopes->loop, &s->work, run_request, on_request_done);
+	uv_queue_work(s->scopes->loop, &s->work, run_systemd_scope_request, on_systemd_scope_request_done);
 }
 
-static void enqueue_scope(struct domain_scope *s)
+static void enqueue_systemd_scope(struct domain_scope *s)
 {
 	s->queued = true;
-	*find_queue_link(s->scopes, NULL) = s;
+	*find_queued_systemd_scope(s->scopes, NULL) = s;
 	if (s->scopes->queue == s)
-		start_request(s);
+		start_systemd_scope_request(s);
 }
 
-static void on_request_done(uv_work_t *work, int status)
+static void on_systemd_scope_request_done(uv_work_t *work, int status)
 {
 	struct domain_scope *s = work->data;
 
@@ -172,11 +172,11 @@ static void on_request_done(uv_work_t *work, int status)
 	s->queued = false;
 	s->scopes->queue = TAKE_PTR(s->next);
 	if (s->scopes->queue)
-		start_request(s->scopes->queue);
+		start_systemd_scope_request(s->scopes->queue);
 	if (s->released)
 		domain_scope_free(s);
-	else if (limits_changed(s))
-		enqueue_scope(s);
+	else if (systemd_scope_limits_changed(s))
+		enqueue_systemd_scope(s);
 }
 
 struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *uuid, const char *domain, pid_t pid)
@@ -191,11 +191,12 @@ struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *
 	return s;
 }
 
-int domain_scope_set(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err)
+int domain_scope_set_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err)
 {
 	scope->wanted = *limits;
-	if (!scope->queued && (scope->last.rc < 0 || limits_changed(scope) || !contains_process(scope)))
-		enqueue_scope(scope);
+	if (!scope->queued &&
+	    (scope->last.rc < 0 || systemd_scope_limits_changed(scope) || !is_process_in_systemd_scope(scope)))
+		enqueue_systemd_scope(scope);
 	if (scope->last.rc < 0)
 		return err_set(err, -scope->last.rc, "systemd has not set the limits of %s: %s", scope->unit,
 			       scope->last.err.text);
@@ -211,7 +212,7 @@ void domain_scope_free(struct domain_scope *scope)
 		return;
 	}
 	if (scope->queued)
-		*find_queue_link(scope->scopes, scope) = scope->next;
+		*find_queued_systemd_scope(scope->scopes, scope) = scope->next;
 	free(scope->unit);
 	free(scope->description);
 	free(scope);

@@ -24,7 +24,7 @@ struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *
  * Call it periodically: it repeats a failed request, and returns the result of the last completed one. -ENOENT,
  * -ECONNREFUSED, -ECONNRESET, -ETIMEDOUT: systemd is not reachable; -ESRCH: the process has ended; -EINVAL, -EACCES:
  * systemd refuses. */
-int domain_scope_set(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err);
+int domain_scope_set_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err);
 /* Frees the handle (may be NULL), and drops a request that has not begun. systemd removes the scope when the process
  * ends. */
 void domain_scope_free(struct domain_scope *scope);

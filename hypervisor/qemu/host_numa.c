@@ -15,7 +15,7 @@
 #define NODE_BITS 64
 
 /* Returns the number in the first line that fits the format, or 0. */
-static uint64_t read_number(const char *path, const char *format)
+static uint64_t read_sysfs_number(const char *path, const char *format)
 {
 	char line[LIMIT_CPU_MASK_CHARS];
 	FILE *f = fopen(path, "re");
@@ -34,7 +34,7 @@ static uint64_t read_hugepage_bytes(const char *directory, Gantry__HugePages pag
 	uint64_t size = huge_page_bytes(pages);
 	_cleanup_free_ char *path = str_printf("%s/hugepages-%" PRIu64 "kB/nr_hugepages", directory, size / KIB);
 
-	return size != 0 ? size * read_number(path, "%" SCNu64) : 0;
+	return size != 0 ? size * read_sysfs_number(path, "%" SCNu64) : 0;
 }
 
 uint64_t host_hugepage_bytes(const char *sys, Gantry__HugePages pages)
@@ -45,7 +45,7 @@ uint64_t host_hugepage_bytes(const char *sys, Gantry__HugePages pages)
 }
 
 /* Reads a node's CPUs: "0-3,8". The list is empty for a node without CPUs. */
-static bool read_cpus(const char *node, struct cpu_mask *ret)
+static bool read_numa_node_cpus(const char *node, struct cpu_mask *ret)
 {
 	_cleanup_free_ char *path = str_printf("%s/cpulist", node);
 	FILE *f = fopen(path, "re");
@@ -72,11 +72,11 @@ size_t host_numa_nodes_read(const char *sys, struct host_node *ret)
 		struct host_node found = {0};
 		uint64_t in_pages = 0;
 
-		if (!read_cpus(node, &found.cpus))
+		if (!read_numa_node_cpus(node, &found.cpus))
 			break;
 		for (unsigned pages = 0; pages < ARRAY_SIZE(found.huge_bytes); pages++)
 			in_pages += found.huge_bytes[pages] = read_hugepage_bytes(huge, (Gantry__HugePages)pages);
-		found.memory_bytes = read_number(memory, "Node %*u MemTotal: %" SCNu64) * KIB;
+		found.memory_bytes = read_sysfs_number(memory, "Node %*u MemTotal: %" SCNu64) * KIB;
 		found.memory_bytes -= found.memory_bytes > in_pages ? in_pages : found.memory_bytes;
 		ret[n] = found;
 	}
@@ -95,7 +95,7 @@ int host_ksm_set(const char *sys, bool on)
 }
 
 /* The C library has no function for this system call. */
-static int set_memory_policy(int mode, uint64_t nodes)
+static int set_numa_memory_policy(int mode, uint64_t nodes)
 {
 	unsigned long mask = nodes;
 
@@ -106,8 +106,8 @@ static int set_memory_policy(int mode, uint64_t nodes)
 
 int host_numa_set_preferred(uint64_t nodes)
 {
-	int rc = set_memory_policy(nodes ? MPOL_PREFERRED_MANY : MPOL_DEFAULT, nodes);
+	int rc = set_numa_memory_policy(nodes ? MPOL_PREFERRED_MANY : MPOL_DEFAULT, nodes);
 
 	/* Linux before 5.15 can prefer only one node. */
-	return rc == -EINVAL && nodes ? set_memory_policy(MPOL_PREFERRED, nodes & -nodes) : rc;
+	return rc == -EINVAL && nodes ? set_numa_memory_policy(MPOL_PREFERRED, nodes & -nodes) : rc;
 }

@@ -14,7 +14,7 @@
 #define PIDFILE_BYTES_MAX 4608
 #define PIDFILE_STAT_BYTES_MAX 4096
 
-static int read_start_time(pid_t pid, unsigned long long *ret)
+static int read_process_start_time(pid_t pid, unsigned long long *ret)
 {
 	char path[64], text[PIDFILE_STAT_BYTES_MAX], *at;
 	unsigned long long value;
@@ -47,7 +47,7 @@ int pidfile_write(const char *path, pid_t pid, struct err *err)
 	struct buf text = {0};
 	int rc;
 
-	rc = read_start_time(pid, &start_time);
+	rc = read_process_start_time(pid, &start_time);
 	if (rc < 0)
 		return err_set(err, -rc, "process %d: cannot be identified in /proc: %s", (int)pid, strerror(-rc));
 	buf_printf(&text, "%d %llu\n", (int)pid, start_time);
@@ -74,7 +74,7 @@ int pidfile_find_process(const char *path, pid_t *ret_pid, int *ret_pidfd, struc
 	fd = (int)syscall(SYS_pidfd_open, pid, 0);
 	if (fd < 0)
 		return err_set(err, errno, "process %d of %s: %s", pid, path, strerror(errno));
-	rc = read_start_time(pid, &actual);
+	rc = read_process_start_time(pid, &actual);
 	if (rc < 0)
 		return err_set(err, ESRCH, "process %d of %s: has ended", pid, path);
 	if (actual != noted)

@@ -40,7 +40,7 @@ void strv_free(char **v)
 	free(v);
 }
 
-static void push_arg(struct qemu_args *a, char *owned)
+static void push_qemu_arg(struct qemu_args *a, char *owned)
 {
 	a->v = mem_realloc(a->v, (a->n + 2) * sizeof(*a->v));
 	a->v[a->n++] = owned;
@@ -52,24 +52,24 @@ __attribute__((format(printf, 3, 4))) static void add(struct qemu_args *a, const
 	char *value = NULL;
 	va_list args;
 
-	push_arg(a, str_dup(option));
+	push_qemu_arg(a, str_dup(option));
 	if (!fmt)
 		return;
 	va_start(args, fmt);
 	if (vasprintf(&value, fmt, args) < 0)
 		abort();
 	va_end(args);
-	push_arg(a, value);
+	push_qemu_arg(a, value);
 }
 
 /* Adds an option as JSON (-device, -blockdev, -netdev), in which paths need no escaping. Takes object over. */
-static void add_json_option(struct qemu_args *a, const char *option, json_t *object)
+static void add_qemu_json_arg(struct qemu_args *a, const char *option, json_t *object)
 {
 	char *text = json_dumps(object, JSON_COMPACT);
 
 	if (text) {
-		push_arg(a, str_dup(option));
-		push_arg(a, text);
+		push_qemu_arg(a, str_dup(option));
+		push_qemu_arg(a, text);
 	}
 	a->bad_text |= !text;
 	json_decref(object);
@@ -98,7 +98,7 @@ static char *qemu_args_escape(const char *text)
 
 /* Checks the word before such options, where commas cannot be escaped: letters, digits and the characters in `more`.
  * key: its name in xl.cfg. */
-static int check_option_value(struct qemu_args *a, const char *key, const char *value, const char *more)
+static int check_qemu_option_value(struct qemu_args *a, const char *key, const char *value, const char *more)
 {
 	const char *p = value;
 
@@ -169,7 +169,7 @@ uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, 
 }
 
 /* QEMU has no offset for the clock, but an initial date. A migrated guest brings its clock with it. */
-static void add_clock(struct qemu_args *a)
+static void add_qemu_rtc_args(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	time_t begin = (time_t)(a->host->now_s + spec->rtc_offset_s);
@@ -184,7 +184,7 @@ static void add_clock(struct qemu_args *a)
 
 /* The backend has the name of the machine's ordinary memory, so that a migration treats them as the same block. Huge
  * pages need one, and so does virtiofsd, which maps the guest's memory. */
-static int add_memory_backend(struct qemu_args *a)
+static int add_qemu_memory_backend(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	uint64_t bytes = qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version),
@@ -206,11 +206,11 @@ static int add_memory_backend(struct qemu_args *a)
 		json_object_update_new(backend, json_pack("{s:b, s:I}", "hugetlb", 1, "hugetlbsize", (json_int_t)page));
 	if (spec->n_shares)
 		json_object_set_new(backend, "share", json_true());
-	add_json_option(a, "-object", backend);
+	add_qemu_json_arg(a, "-object", backend);
 	return 0;
 }
 
-static int add_vcpus(struct qemu_args *a)
+static int add_qemu_vcpu_args(struct qemu_args *a)
 {
 	struct cpu_topology t;
 
@@ -223,30 +223,30 @@ static int add_vcpus(struct qemu_args *a)
 	return 0;
 }
 
-static int add_machine(struct qemu_args *a)
+static int add_qemu_machine_args(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	const char *machine = *spec->machine ? spec->machine : GUEST_MACHINE_DEFAULT;
 	const char *model = *spec->cpu_model ? spec->cpu_model : GUEST_CPU_DEFAULT;
 	bool kvm = !strcmp(a->host->accel, "kvm");
-	int rc = check_option_value(a, "gantry_machine", machine, "._-");
+	int rc = check_qemu_option_value(a, "gantry_machine", machine, "._-");
 
 	/* Features may follow the model; they name nothing of the host. */
 	if (rc == 0)
-		rc = check_option_value(a, "gantry_cpu", model, "._-+=,:");
+		rc = check_qemu_option_value(a, "gantry_cpu", model, "._-+=,:");
 	if (rc < 0)
 		return rc;
 	add(a, "-machine", "%s,vmport=off,dump-guest-core=off%s%s%s%s%s", machine, spec->no_acpi ? ",acpi=off" : "",
 	    spec->no_hpet ? ",hpet=off" : "",
-	    firmware_has_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
+	    firmware_has_nvram_store(spec) ? ",pflash0=uefi-code,pflash1=" QEMU_UEFI_NODE : "",
 	    spec->no_mem_merge ? ",mem-merge=off" : "",
 	    spec->huge_pages || spec->n_shares ? ",memory-backend=" QEMU_RAM_ID : "");
 	add(a, "-accel", "%s", a->host->accel);
 	/* enforce: a host that lacks a feature fails at the start, not in the guest after a migration. */
 	add(a, "-cpu", "%s,enforce%s", model, kvm && spec->viridian ? VIRIDIAN : "");
-	rc = add_vcpus(a);
+	rc = add_qemu_vcpu_args(a);
 	add(a, "-m", "%" PRIu64 "K", qemu_args_ram_bytes(spec, a->host->accel, a->host->qemu_version) / KIB);
-	add_clock(a);
+	add_qemu_rtc_args(a);
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
 	 * the watchdog fires, or if a core or the whole guest is to be kept, QEMU pauses and the agent decides. */
 	add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
@@ -265,12 +265,12 @@ static int add_machine(struct qemu_args *a)
 
 enum bus { BUS_VIRTIO, BUS_SCSI, BUS_IDE };
 
-static bool is_nfs(const char *uri)
+static bool is_nfs_uri(const char *uri)
 {
 	return !strncmp(uri, NFS_SCHEME, strlen(NFS_SCHEME));
 }
 
-static int set_disk_error(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
+static int set_disk_spec_error(struct qemu_args *a, const Gantry__Disk *disk, const char *why)
 {
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "domain '%s': disk %s: %s",
 			      a->spec->name, disk->vdev, why);
@@ -282,7 +282,7 @@ bool qemu_args__has_medium(const Gantry__Disk *disk)
 }
 
 /* virtio-blk needs a medium, so that paravirtual CD-ROM drives use virtio-scsi. */
-static enum bus disk_bus(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
+static enum bus effective_disk_bus(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const struct vdev *vdev)
 {
 	bool hvm = spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 
@@ -295,7 +295,7 @@ static enum bus disk_bus(const Gantry__DomainSpec *spec, const Gantry__Disk *dis
 
 /* Sets the number of queues explicitly: by default it depends on the vCPUs at the start, which may differ between both
  * sides of a migration. */
-static uint32_t queue_count(const Gantry__DomainSpec *spec)
+static uint32_t virtio_queue_count(const Gantry__DomainSpec *spec)
 {
 	return spec->max_vcpus < QUEUES_MAX ? spec->max_vcpus : QUEUES_MAX;
 }
@@ -307,7 +307,8 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 ||
+		    effective_disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
 			continue;
 		total++;
 		before += vdev_compare(&vdev, mine) < 0;
@@ -320,7 +321,7 @@ bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Dis
 {
 	struct vdev vdev;
 
-	return vdev_parse(disk->vdev, &vdev) == 0 && disk_bus(spec, disk, &vdev) == BUS_VIRTIO;
+	return vdev_parse(disk->vdev, &vdev) == 0 && effective_disk_bus(spec, disk, &vdev) == BUS_VIRTIO;
 }
 
 bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
@@ -329,7 +330,8 @@ bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 || disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) < 0 ||
+		    effective_disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
 			continue;
 		if (vdev.partition != 0 || vdev.disk >= QEMU_DISK_SLOTS || (taken & (1u << vdev.disk)))
 			return false;
@@ -338,7 +340,7 @@ bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
 	return true;
 }
 
-static const char *format_driver(Gantry__DiskFormat format)
+static const char *qemu_disk_format_driver(Gantry__DiskFormat format)
 {
 	switch (format) {
 	case GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2:
@@ -355,7 +357,7 @@ static const char *format_driver(Gantry__DiskFormat format)
 }
 
 /* Splits nfs://HOST/PATH for QEMU's nfs driver. libnfs has no locks: the volume's lease protects it. */
-static json_t *nfs_blockdev(const char *uri)
+static json_t *build_nfs_blockdev(const char *uri)
 {
 	const char *host = uri + strlen(NFS_SCHEME), *path = strchr(host, '/');
 	size_t len;
@@ -372,7 +374,7 @@ static json_t *nfs_blockdev(const char *uri)
 }
 
 /* librados reads the monitors and the key in `conf`; qemu_plug.c has the key for a QEMU that cannot. */
-static json_t *rbd_blockdev(const char *uri)
+static json_t *build_rbd_blockdev(const char *uri)
 {
 	struct ceph_address at;
 
@@ -382,7 +384,7 @@ static json_t *rbd_blockdev(const char *uri)
 		       : NULL;
 }
 
-static json_t *file_blockdev(const char *path)
+static json_t *build_file_blockdev(const char *path)
 {
 	bool device = !strncmp(path, "/dev/", 5) && strncmp(path, "/dev/shm/", 9);
 
@@ -390,22 +392,24 @@ static json_t *file_blockdev(const char *path)
 }
 
 /* A server on this host. Requests wait for as long as it is away. */
-static json_t *nbd_socket_blockdev(const char *path)
+static json_t *build_nbd_socket_blockdev(const char *path)
 {
 	return json_pack("{s:s, s:{s:s, s:s}, s:I}", "driver", "nbd", "server", "type", "unix", "path", path,
 			 "reconnect-delay", (json_int_t)UINT32_MAX);
 }
 
 /* Returns the block node for a path, device or nfs://..., or NULL if it is something else. Owner: caller. */
-static json_t *qemu_args_file_node(const struct qemu_args *a, const char *uri)
+static json_t *build_protocol_blockdev(const struct qemu_args *a, const char *uri)
 {
-	json_t *node = is_nfs(uri) ? nfs_blockdev(uri) : *uri == '/' ? file_blockdev(uri) : rbd_blockdev(uri);
+	json_t *node = is_nfs_uri(uri) ? build_nfs_blockdev(uri)
+		       : *uri == '/'   ? build_file_blockdev(uri)
+				       : build_rbd_blockdev(uri);
 
 	if (!strncmp(uri, QEMU_SOCKET_URI, strlen(QEMU_SOCKET_URI)))
-		node = nbd_socket_blockdev(uri + strlen(QEMU_SOCKET_URI));
+		node = build_nbd_socket_blockdev(uri + strlen(QEMU_SOCKET_URI));
 
 	/* QEMU accesses the server as the user that it had at its start. */
-	if (node && a->plugged && a->host->uid != 0 && is_nfs(uri)) {
+	if (node && a->plugged && a->host->uid != 0 && is_nfs_uri(uri)) {
 		json_object_set_new(node, "user", json_integer(0));
 		json_object_set_new(node, "group", json_integer(0));
 	}
@@ -420,23 +424,23 @@ static void set_common_blockdev_options(json_t *node, const Gantry__Disk *disk)
 	json_object_set_new(node, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
 }
 
-json_t *qemu_args__format_node(const Gantry__Disk *disk)
+json_t *qemu_args__format_blockdev(const Gantry__Disk *disk)
 {
-	json_t *node = json_pack("{s:s, s:s+, s:s++}", "driver", format_driver(disk->format), "node-name", "disk-",
-				 disk->vdev, "file", "disk-", disk->vdev, "-file");
+	json_t *node = json_pack("{s:s, s:s+, s:s++}", "driver", qemu_disk_format_driver(disk->format), "node-name",
+				 "disk-", disk->vdev, "file", "disk-", disk->vdev, "-file");
 
 	set_common_blockdev_options(node, disk);
 	return node;
 }
 
-int qemu_args__blockdevs(struct qemu_args *a, size_t i)
+int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 {
 	const Gantry__Disk *disk = a->spec->disks[i];
 	const struct qemu_args_disk *from = &a->host->disks[i];
-	json_t *below = qemu_args_file_node(a, from->uri), *above;
+	json_t *below = build_protocol_blockdev(a, from->uri), *above;
 
 	if (!below)
-		return set_disk_error(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
+		return set_disk_spec_error(a, disk, "its target is neither an absolute path nor nfs://ADDRESS/PATH");
 	json_object_set_new(below, "node-name", json_sprintf("disk-%s-file", disk->vdev));
 	/* aio=native needs no thread for each request. It is not for files: the whole guest would block
 	 * while the kernel allocates space. */
@@ -445,15 +449,15 @@ int qemu_args__blockdevs(struct qemu_args *a, size_t i)
 	else if (from->io_uring && json_object_get(below, "filename"))
 		json_object_set_new(below, "aio", json_string("io_uring"));
 	set_common_blockdev_options(below, disk);
-	above = qemu_args__format_node(disk);
+	above = qemu_args__format_blockdev(disk);
 	if (from->filled) {
 		_cleanup_free_ char *name = qemu_live_restore_name(disk);
 
-		add_json_option(a, "-blockdev", qemu_live_restore_node(disk, from->filled));
+		add_qemu_json_arg(a, "-blockdev", qemu_live_restore_node(disk, from->filled));
 		json_object_set_new(above, "backing", json_string(name));
 	}
-	add_json_option(a, "-blockdev", below);
-	add_json_option(a, "-blockdev", above);
+	add_qemu_json_arg(a, "-blockdev", below);
+	add_qemu_json_arg(a, "-blockdev", above);
 	return 0;
 }
 
@@ -462,9 +466,9 @@ static int assign_ide_address(struct qemu_args *a, const Gantry__Disk *disk, con
 	char bus[16];
 
 	if (vdev->disk >= (a->q35 ? IDE_PORTS_Q35 : IDE_PORTS_PC))
-		return set_disk_error(a, disk,
-				      a->q35 ? "the machine has only hda to hdf; use xvd names"
-					     : "the machine has only hda to hdd; use xvd names");
+		return set_disk_spec_error(a, disk,
+					   a->q35 ? "the machine has only hda to hdf; use xvd names"
+						  : "the machine has only hda to hdd; use xvd names");
 	snprintf(bus, sizeof(bus), "ide.%u", a->q35 ? vdev->disk : vdev->disk / 2);
 	json_object_set_new(device, "bus", json_string(bus));
 	json_object_set_new(device, "unit", json_integer(a->q35 ? 0 : vdev->disk % 2));
@@ -484,7 +488,7 @@ static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const 
 		json_object_set_new(device, "driver", json_string(disk->cdrom ? "scsi-cd" : "scsi-hd"));
 		json_object_set_new(device, "bus", json_string("scsi.0"));
 		if (vdev->disk >= SCSI_TARGETS)
-			return set_disk_error(a, disk, "the SCSI bus has only 256 places");
+			return set_disk_spec_error(a, disk, "the SCSI bus has only 256 places");
 		json_object_set_new(device, "scsi-id", json_integer(vdev->disk));
 		/* A partition's name has its own unit beside the whole disk's, so that sda and sda1 do not collide. */
 		json_object_set_new(device, "lun", json_integer(vdev->partition));
@@ -513,18 +517,18 @@ static size_t disk_boot_index(const Gantry__DomainSpec *spec, size_t i, const st
 	return before;
 }
 
-static void add_queues(struct qemu_args *a, size_t i, json_t *device)
+static void set_virtio_queue_count(struct qemu_args *a, size_t i, json_t *device)
 {
 	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
 
-	json_object_set_new(device, "num-queues", json_integer(queue_count(a->spec)));
+	json_object_set_new(device, "num-queues", json_integer(virtio_queue_count(a->spec)));
 	if (a->host->disks[i].thread) {
-		add_json_option(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
+		add_qemu_json_arg(a, "-object", json_pack("{s:s, s:s}", "qom-type", "iothread", "id", id));
 		json_object_set_new(device, "iothread", json_string(id));
 	}
 }
 
-int qemu_args__disk(struct qemu_args *a, size_t i)
+int qemu_args__add_disk(struct qemu_args *a, size_t i)
 {
 	const Gantry__Disk *disk = a->spec->disks[i];
 	const char *uri = a->host->disks ? a->host->disks[i].uri : NULL;
@@ -535,16 +539,16 @@ int qemu_args__disk(struct qemu_args *a, size_t i)
 	int rc, bootindex;
 
 	if (vdev_parse(disk->vdev, &vdev) < 0)
-		return set_disk_error(a, disk, "is not a disk name");
+		return set_disk_spec_error(a, disk, "is not a disk name");
 	if (medium && !uri)
-		return set_disk_error(a, disk, "its target was not resolved");
+		return set_disk_spec_error(a, disk, "its target was not resolved");
 	if (!medium && !disk->cdrom)
-		return set_disk_error(a, disk, "only a CD-ROM drive can be empty");
-	if (medium && (rc = qemu_args__blockdevs(a, i)) < 0)
+		return set_disk_spec_error(a, disk, "only a CD-ROM drive can be empty");
+	if (medium && (rc = qemu_args__add_blockdevs(a, i)) < 0)
 		return rc;
 	snprintf(id, sizeof(id), "vdev-%s", disk->vdev);
 	device = json_pack("{s:s}", "id", id);
-	rc = assign_disk_bus(a, disk, &vdev, disk_bus(a->spec, disk, &vdev), device);
+	rc = assign_disk_bus(a, disk, &vdev, effective_disk_bus(a->spec, disk, &vdev), device);
 	if (rc < 0) {
 		json_decref(device);
 		return rc;
@@ -560,22 +564,23 @@ int qemu_args__disk(struct qemu_args *a, size_t i)
 		json_object_set_new(device, "werror", json_string("stop"));
 	}
 	if (qemu_args__disk_is_virtio(a->spec, disk))
-		add_queues(a, i, device);
+		set_virtio_queue_count(a, i, device);
 	if (!disk->cdrom)
 		json_object_set_new(device, "serial", json_string(disk->vdev));
 	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', disk_boot_index(a->spec, i, &vdev));
 	if (bootindex >= 0 && !a->plugged)
 		json_object_set_new(device, "bootindex", json_integer(bootindex));
-	add_json_option(a, "-device", device);
+	add_qemu_json_arg(a, "-device", device);
 	return 0;
 }
 
-static bool needs_scsi(const Gantry__DomainSpec *spec)
+static bool needs_scsi_controller(const Gantry__DomainSpec *spec)
 {
 	struct vdev vdev;
 
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 && disk_bus(spec, spec->disks[i], &vdev) == BUS_SCSI)
+		if (vdev_parse(spec->disks[i]->vdev, &vdev) == 0 &&
+		    effective_disk_bus(spec, spec->disks[i], &vdev) == BUS_SCSI)
 			return true;
 	return false;
 }
@@ -588,26 +593,26 @@ static void add_cloud_init_disk(struct qemu_args *a)
 	json_t *device = json_pack("{s:s, s:s, s:s, s:i, s:s}", "driver", "virtio-blk-pci", "id", "vdev-cloud-init",
 				   "drive", "cloud-init", "num-queues", 1, "serial", "cloud-init");
 
-	add_json_option(a, "-blockdev",
-			json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", image, "node-name",
-				  "cloud-init", "read-only", 1));
+	add_qemu_json_arg(a, "-blockdev",
+			  json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename", image, "node-name",
+				    "cloud-init", "read-only", 1));
 	assign_hotplug_slot(a, device, QEMU_SLOT_SEED);
-	add_json_option(a, "-device", device);
+	add_qemu_json_arg(a, "-device", device);
 }
 
 static int add_disks(struct qemu_args *a)
 {
 	int rc = 0;
 
-	if (needs_scsi(a->spec)) {
+	if (needs_scsi_controller(a->spec)) {
 		json_t *scsi = json_pack("{s:s, s:s, s:i}", "driver", "virtio-scsi-pci", "id", "scsi", "num_queues",
-					 (int)queue_count(a->spec));
+					 (int)virtio_queue_count(a->spec));
 
 		assign_pci_address(a, scsi, QEMU_SLOT_SCSI, 1, 0, 1);
-		add_json_option(a, "-device", scsi);
+		add_qemu_json_arg(a, "-device", scsi);
 	}
 	for (size_t i = 0; rc == 0 && i < a->spec->n_disks; i++)
-		rc = qemu_args__disk(a, i);
+		rc = qemu_args__add_disk(a, i);
 	if (rc == 0 && a->spec->cloud_init)
 		add_cloud_init_disk(a);
 	return rc;
@@ -744,11 +749,11 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	if (nic->mtu && !strcmp(model->device, "virtio-net-pci"))
 		json_object_set_new(device, "host_mtu", json_integer(nic->mtu));
 	if (ifname)
-		add_json_option(a, "-netdev", tap_netdev(a, i, netdev, device));
+		add_qemu_json_arg(a, "-netdev", tap_netdev(a, i, netdev, device));
 	else /* a hub of QEMU with no other port */
-		add_json_option(a, "-netdev",
-				json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
-	add_json_option(a, "-device", device);
+		add_qemu_json_arg(a, "-netdev",
+				  json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
+	add_qemu_json_arg(a, "-device", device);
 	return 0;
 }
 
@@ -757,7 +762,7 @@ static int add_nics(struct qemu_args *a)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < a->spec->n_nics; i++)
-		rc = device_of_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__nic(a, i);
+		rc = device_assigned_to_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__nic(a, i);
 	return rc;
 }
 
@@ -765,10 +770,10 @@ static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
 {
 	const char *listen = *display->vnc_listen ? display->vnc_listen : "127.0.0.1";
 	bool ipv6 = strchr(listen, ':') != NULL;
-	int rc = check_option_value(a, "vnclisten", listen, ".:-%");
+	int rc = check_qemu_option_value(a, "vnclisten", listen, ".:-%");
 
 	if (rc == 0)
-		rc = check_option_value(a, "keymap", display->keymap, "-_");
+		rc = check_qemu_option_value(a, "keymap", display->keymap, "-_");
 	if (rc < 0)
 		return rc;
 	/* QEMU would take this word for a type of socket. */
@@ -801,13 +806,13 @@ static int add_display(struct qemu_args *a)
 	if (a->spec->video_memory_mib && !strcmp(vga->device, "VGA"))
 		json_object_set_new(device, "vgamem_mb", json_integer(a->spec->video_memory_mib));
 	assign_pci_address(a, device, QEMU_SLOT_VGA, 1, 0, 1);
-	add_json_option(a, "-device", device);
+	add_qemu_json_arg(a, "-device", device);
 	/* A tablet: only absolute positions work on a remote display. */
 	device = json_pack("{s:s, s:s}", "driver", "qemu-xhci", "id", "usb");
 	assign_pci_address(a, device, QEMU_SLOT_USB, 1, 0, 1);
-	add_json_option(a, "-device", device);
-	add_json_option(a, "-device",
-			json_pack("{s:s, s:s, s:s}", "driver", "usb-tablet", "id", "tablet", "bus", "usb.0"));
+	add_qemu_json_arg(a, "-device", device);
+	add_qemu_json_arg(a, "-device",
+			  json_pack("{s:s, s:s, s:s}", "driver", "usb-tablet", "id", "tablet", "bus", "usb.0"));
 	return 0;
 }
 
@@ -844,7 +849,7 @@ static void add_pci_function(struct qemu_args *a, const Gantry__HeldDevice *held
 	json_object_set_new(device, "id", json_string(id));
 	if (held->n_addresses > 1)
 		json_object_set_new(device, "multifunction", json_true());
-	add_json_option(a, "-device", device);
+	add_qemu_json_arg(a, "-device", device);
 }
 
 /* QEMU opens the device at this port whenever one with this ID appears there. */
@@ -856,10 +861,10 @@ static void add_usb(struct qemu_args *a, const Gantry__HeldDevice *held)
 
 	sscanf(held->id, "%4x:%4x", &vendor, &product);
 	add_pci_function(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
-	add_json_option(a, "-device",
-			json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
-				  json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
-				  port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
+	add_qemu_json_arg(a, "-device",
+			  json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
+				    json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
+				    port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
 }
 
 int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
@@ -892,7 +897,7 @@ static int add_host_devices(struct qemu_args *a)
 	int rc = 0;
 
 	for (unsigned i = 0; a->q35 && i < a->spec->device_ports && i < DEVICE_PORTS; i++)
-		add_json_option(
+		add_qemu_json_arg(
 			a, "-device",
 			json_pack("{s:s, s:o, s:s, s:o, s:i}", "driver", "pcie-root-port", "id",
 				  json_sprintf("port%u", i), "bus", "pcie.0", "addr",
@@ -925,7 +930,7 @@ static int add_virtiofs_shares(struct qemu_args *a)
 
 		add(a, "-chardev", "socket,id=%s,path=%s", id, escaped);
 		assign_pci_address(a, device, QEMU_SLOT_BALLOON, 1, i + 1, QEMU_SLOT_FUNCTIONS);
-		add_json_option(a, "-device", device);
+		add_qemu_json_arg(a, "-device", device);
 	}
 	return 0;
 }
@@ -935,7 +940,7 @@ static int add_virtiofs_shares(struct qemu_args *a)
 /* As with disks: the next host must read what this one wrote. */
 static json_t *firmware_blockdev(const struct qemu_args *a, const char *uri)
 {
-	json_t *node = qemu_args_file_node(a, uri);
+	json_t *node = build_protocol_blockdev(a, uri);
 
 	if (node)
 		json_object_set_new(node, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
@@ -966,11 +971,11 @@ int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
 				      "domain '%s': the path of its UEFI variable store is invalid: '%s'",
 				      a->spec->name, uri);
 	json_object_set_new(file, "node-name", json_string(QEMU_UEFI_NODE "-file"));
-	add_json_option(a, "-blockdev", file);
+	add_qemu_json_arg(a, "-blockdev", file);
 	/* A device, or a store with the state of a TPM, is larger than the flash chip. QEMU requires the same size. */
-	add_json_option(a, "-blockdev",
-			json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE, "size",
-				  FIRMWARE_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
+	add_qemu_json_arg(a, "-blockdev",
+			  json_pack("{s:s, s:s, s:i, s:s}", "driver", "raw", "node-name", QEMU_UEFI_NODE, "size",
+				    FIRMWARE_VARS_BYTES, "file", QEMU_UEFI_NODE "-file"));
 	return 0;
 }
 
@@ -986,7 +991,7 @@ static void add_tpm(struct qemu_args *a)
 {
 	add(a, "-chardev", "socket,id=swtpm,fd=%d", QEMU_TPM_FD);
 	add(a, "-tpmdev", "emulator,id=tpm,chardev=swtpm");
-	add_json_option(a, "-device", json_pack("{s:s, s:s}", "driver", "tpm-crb", "tpmdev", "tpm"));
+	add_qemu_json_arg(a, "-device", json_pack("{s:s, s:s}", "driver", "tpm-crb", "tpmdev", "tpm"));
 }
 
 /* Adds the firmware with its variables, Secure Boot and the TPM.
@@ -995,10 +1000,10 @@ static int add_uefi(struct qemu_args *a)
 {
 	_cleanup_free_ char *shown = str_printf("%s/uefi-vars", a->host->run_dir);
 
-	add_json_option(a, "-blockdev",
-			json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename",
-				  a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name",
-				  "uefi-code", "read-only", 1));
+	add_qemu_json_arg(a, "-blockdev",
+			  json_pack("{s:s, s:s, s:s, s:b}", "driver", "file", "filename",
+				    a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name",
+				    "uefi-code", "read-only", 1));
 	if (a->spec->secure_boot)
 		add_secure_boot(a);
 	if (a->spec->tpm)
@@ -1013,13 +1018,13 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 	const Gantry__DomainSpec *spec = a->spec;
 	const char *fw = spec->firmware;
 
-	int rc = firmware_has_store(spec) ? add_uefi(a) : 0;
+	int rc = firmware_has_nvram_store(spec) ? add_uefi(a) : 0;
 
 	if (rc < 0)
 		return rc;
 	if (*fw == '/')
 		add(a, "-bios", "%s", fw);
-	else if (*fw && !firmware_has_store(spec) && strcmp(fw, "bios") && strcmp(fw, "seabios"))
+	else if (*fw && !firmware_has_nvram_store(spec) && strcmp(fw, "bios") && strcmp(fw, "seabios"))
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
@@ -1057,7 +1062,7 @@ static void add_device_in_own_slot(struct qemu_args *a, int slot, json_t *device
 	assign_pci_address(a, device, slot, 1, 0, 1);
 	if (has_ports_in(a, slot))
 		json_object_set_new(device, "multifunction", json_true());
-	add_json_option(a, "-device", device);
+	add_qemu_json_arg(a, "-device", device);
 }
 
 static void add_common_devices(struct qemu_args *a)
@@ -1071,15 +1076,16 @@ static void add_common_devices(struct qemu_args *a)
 		add_device_in_own_slot(a, QEMU_SLOT_BRIDGE,
 				       json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
 	add_device_in_own_slot(a, QEMU_SLOT_BALLOON, balloon);
-	add_json_option(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
+	add_qemu_json_arg(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
 	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
 	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
 	add_device_in_own_slot(
 		a, QEMU_SLOT_SERIAL,
 		json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
-	add_json_option(a, "-device",
-			json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", QEMU_GUEST_AGENT_ID,
-				  "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name", "org.qemu.guest_agent.0"));
+	add_qemu_json_arg(a, "-device",
+			  json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", QEMU_GUEST_AGENT_ID,
+				    "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name",
+				    "org.qemu.guest_agent.0"));
 	/* The watchdog is inactive until the guest starts it. */
 	add_device_in_own_slot(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
 }
@@ -1092,9 +1098,9 @@ static void add_xenstore_port(struct qemu_args *a)
 	if (!a->spec->xenstore_port)
 		return;
 	add(a, "-chardev", "socket,id=xenstore,path=%s/" QEMU_XENSTORE_SOCKET ",server=on,wait=off", run);
-	add_json_option(a, "-device",
-			json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
-				  "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
+	add_qemu_json_arg(a, "-device",
+			  json_pack("{s:s, s:s, s:s, s:s, s:s}", "driver", "virtserialport", "id", "xenstore", "bus",
+				    "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
 }
 
 static void add_identity(struct qemu_args *a)
@@ -1128,11 +1134,11 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 		add(&a, QEMU_FIRMWARE_PROGRAM, "%s", host->run_dir);
 	if (host->profile)
 		add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
-	push_arg(&a, str_dup(host->binary));
+	push_qemu_arg(&a, str_dup(host->binary));
 	add_identity(&a);
-	rc = add_machine(&a);
+	rc = add_qemu_machine_args(&a);
 	if (rc == 0)
-		rc = add_memory_backend(&a);
+		rc = add_qemu_memory_backend(&a);
 	if (rc == 0)
 		rc = add_firmware_and_kernel(&a);
 	add_control_sockets(&a);

@@ -41,12 +41,12 @@ int qemu_args__check_texts(const struct qemu_args *a);
 int qemu_args__uefi_vars(struct qemu_args *a, const char *uri);
 
 /* Adds a disk or NIC with its nodes. */
-int qemu_args__disk(struct qemu_args *a, size_t i);
+int qemu_args__add_disk(struct qemu_args *a, size_t i);
 int qemu_args__nic(struct qemu_args *a, size_t i);
 /* Returns the node of the disk's format, on top of the one of its file. Owner: caller. */
-json_t *qemu_args__format_node(const Gantry__Disk *disk);
+json_t *qemu_args__format_blockdev(const Gantry__Disk *disk);
 /* Adds only the block nodes of disk i, which has to have a medium. */
-int qemu_args__blockdevs(struct qemu_args *a, size_t i);
+int qemu_args__add_blockdevs(struct qemu_args *a, size_t i);
 bool qemu_args__has_medium(const Gantry__Disk *disk);
 /* Returns whether all disks (NICs) have their own slots. Otherwise they share slots of the root bus by their order, and
  * cannot be changed while the guest runs. */

@@ -21,7 +21,7 @@ json_t *qemu_live_restore_stream_args(const Gantry__Disk *disk)
 
 json_t *qemu_live_restore_flush_args(const Gantry__Disk *disk)
 {
-	json_t *node = qemu_args__format_node(disk);
+	json_t *node = qemu_args__format_blockdev(disk);
 
 	json_object_set_new(node, "backing", json_null());
 	return json_pack("{s:[o]}", "options", node);

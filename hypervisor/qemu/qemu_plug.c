@@ -183,7 +183,7 @@ int qemu_plug_block_nodes(const Gantry__DomainSpec *spec, size_t i, const struct
 			  struct qemu_steps *ret, struct err *err)
 {
 	struct qemu_args a = init_hotplug_args(spec, host, err);
-	int rc = qemu_args__blockdevs(&a, i);
+	int rc = qemu_args__add_blockdevs(&a, i);
 
 	if (rc == 0)
 		rc = args_to_qmp_steps(&a, NULL, ret);
@@ -224,7 +224,7 @@ int qemu_plug_disk(const Gantry__DomainSpec *spec, size_t i, const struct qemu_a
 	int rc = check_disk_hotpluggable(spec, i, err);
 
 	if (rc == 0)
-		rc = qemu_args__disk(&a, i);
+		rc = qemu_args__add_disk(&a, i);
 	if (rc == 0)
 		rc = args_to_qmp_steps(&a, NULL, ret);
 	if (rc == 0 && spec->disks[i]->limits)
@@ -345,7 +345,7 @@ int qemu_change_medium(const Gantry__DomainSpec *spec, size_t i, const struct qe
 	qemu_steps_add(ret, QEMU_STEP_TRAY, "blockdev-remove-medium", json_pack("{s:s}", "id", id));
 	delete_block_nodes(disk, ret);
 	if (qemu_args__has_medium(disk)) {
-		rc = qemu_args__blockdevs(&a, i);
+		rc = qemu_args__add_blockdevs(&a, i);
 		if (rc == 0)
 			rc = args_to_qmp_steps(&a, NULL, ret);
 		qemu_steps_add(ret, QEMU_STEP_DO, "blockdev-insert-medium",

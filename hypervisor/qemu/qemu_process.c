@@ -117,7 +117,7 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	if (slot == &qp->sessions[SESSION_OOB]) {
 		qp->oob_kept = false;
 	} else {
-		block_jobs_attach(&qp->block_jobs, qmp, qp->is_child && !qp->had_session);
+		block_jobs_attach_qmp(&qp->block_jobs, qmp, qp->is_child && !qp->had_session);
 		qp->had_session = true;
 	}
 	if (!qp->sessions[SESSION_MAIN].ready || !qp->sessions[SESSION_OOB].ready)
@@ -151,7 +151,7 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 	slot->qmp = NULL;
 	slot->ready = false;
 	if (slot == &qp->sessions[SESSION_MAIN])
-		block_jobs_detach(&qp->block_jobs);
+		block_jobs_detach_qmp(&qp->block_jobs);
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
 			qp->error = *err;

@@ -294,7 +294,7 @@ static void handle_reply(struct qmp *qmp, const struct qmp_message *m)
 		complete_command(c, 0, m->body, &err);
 		return;
 	}
-	errnum = strcmp(m->name, "DeviceNotFound") == 0 ? ENOENT : qemu_errno(m->desc);
+	errnum = strcmp(m->name, "DeviceNotFound") == 0 ? ENOENT : qemu_error_to_errno(m->desc);
 	err_set(&err, errnum, "QEMU refused '%s': %s (%s)", c->name, m->desc, m->name);
 	complete_command(c, -errnum, NULL, &err);
 }

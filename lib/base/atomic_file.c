@@ -23,7 +23,7 @@ static char *parent_directory(const char *path)
 }
 
 /* Writes and syncs the new contents under a temporary name. */
-static int write_temp_file(int fd, const void *data, size_t len, mode_t mode)
+static int write_and_fsync_temp_file(int fd, const void *data, size_t len, mode_t mode)
 {
 	int rc = write_all(fd, data, len);
 
@@ -52,7 +52,7 @@ int atomic_file_write(const char *path, const void *data, size_t len, mode_t mod
 	fd = mkostemp(temporary, O_CLOEXEC);
 	if (fd < 0)
 		return err_set(err, errno, "cannot write %s: %s", path, strerror(errno));
-	rc = write_temp_file(fd, data, len, mode);
+	rc = write_and_fsync_temp_file(fd, data, len, mode);
 	if (rc == 0 && rename(temporary, path) < 0)
 		rc = -errno;
 	if (rc < 0) {

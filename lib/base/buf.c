@@ -8,7 +8,7 @@
 
 enum { BUF_MIN_CAP = 64 };
 
-static void *mem_or_abort(void *p)
+static void *abort_if_out_of_memory(void *p)
 {
 	if (!p)
 		abort();
@@ -17,12 +17,12 @@ static void *mem_or_abort(void *p)
 
 void *mem_alloc(size_t size)
 {
-	return mem_or_abort(calloc(1, size ? size : 1));
+	return abort_if_out_of_memory(calloc(1, size ? size : 1));
 }
 
 void *mem_realloc(void *p, size_t size)
 {
-	return mem_or_abort(realloc(p, size ? size : 1));
+	return abort_if_out_of_memory(realloc(p, size ? size : 1));
 }
 
 size_t mem_grow_array(size_t n)
@@ -36,7 +36,7 @@ size_t mem_grow_array(size_t n)
 
 void *mem_dup(const void *p, size_t size)
 {
-	void *copy = mem_or_abort(malloc(size ? size : 1));
+	void *copy = abort_if_out_of_memory(malloc(size ? size : 1));
 
 	if (size)
 		memcpy(copy, p, size);
@@ -74,7 +74,7 @@ char *str_printf(const char *fmt, ...)
 	n = vsnprintf(NULL, 0, fmt, args);
 	va_end(args);
 	assert(n >= 0);
-	text = mem_or_abort(malloc((size_t)n + 1));
+	text = abort_if_out_of_memory(malloc((size_t)n + 1));
 	va_start(args, fmt);
 	vsnprintf(text, (size_t)n + 1, fmt, args);
 	va_end(args);

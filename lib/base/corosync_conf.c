@@ -20,17 +20,17 @@
 _Static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
 	       "the survivors of a host failure must have a quorum again before they fence themselves");
 
-static bool is_valid_token(const char *text)
+static bool is_valid_corosync_token(const char *text)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:-";
 
 	return text && *text != '\0' && text[strspn(text, allowed)] == '\0';
 }
 
-static bool nodes_are_valid(const struct corosync_conf *c)
+static bool corosync_nodes_are_valid(const struct corosync_conf *c)
 {
 	for (size_t i = 0; i < c->n_nodes; i++)
-		if (!is_valid_token(c->nodes[i].name) || !is_valid_token(c->nodes[i].address) ||
+		if (!is_valid_corosync_token(c->nodes[i].name) || !is_valid_corosync_token(c->nodes[i].address) ||
 		    c->nodes[i].node_id == 0)
 			return false;
 	return c->n_nodes > 0;
@@ -41,13 +41,13 @@ static uint32_t max_u32(uint32_t a, uint32_t b)
 	return a > b ? a : b;
 }
 
-static void add_node(const struct corosync_conf_node *node, struct buf *out)
+static void append_corosync_node(const struct corosync_conf_node *node, struct buf *out)
 {
 	buf_printf(out, "\tnode {\n\t\tring0_addr: %s\n\t\tname: %s\n\t\tnodeid: %u\n\t}\n", node->address, node->name,
 		   node->node_id);
 }
 
-static void add_two_node_option(struct buf *out)
+static void append_corosync_two_node(struct buf *out)
 {
 	buf_printf(out, "\ttwo_node: 1\n\twait_for_all: 1\n");
 }
@@ -56,8 +56,8 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 {
 	uint32_t token_ms = c->token_ms ? c->token_ms : COROSYNC_CONF_TOKEN_DEFAULT_MS;
 
-	if (!nodes_are_valid(c) || !is_valid_token(c->cluster_name) || token_ms < COROSYNC_CONF_TOKEN_MIN_MS ||
-	    token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
+	if (!corosync_nodes_are_valid(c) || !is_valid_corosync_token(c->cluster_name) ||
+	    token_ms < COROSYNC_CONF_TOKEN_MIN_MS || token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
 		return -EINVAL;
 	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list (addresses too) and two_node "
 			"follow it, the rest is yours.\n");
@@ -75,10 +75,10 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 		   max_u32(token_ms / 4, PING_INTERVAL_MIN_MS), max_u32(2 * token_ms, PING_TIMEOUT_MIN_MS));
 	buf_printf(out, "}\n\nnodelist {\n");
 	for (size_t i = 0; i < c->n_nodes; i++)
-		add_node(&c->nodes[i], out);
+		append_corosync_node(&c->nodes[i], out);
 	buf_printf(out, "}\n\nquorum {\n\tprovider: corosync_votequorum\n");
 	if (c->n_nodes == 2)
-		add_two_node_option(out);
+		append_corosync_two_node(out);
 	buf_printf(out, "}\n\nsystem {\n\tsched_rr: yes\n\tmove_to_root_cgroup: no\n}\n\n"
 			"logging {\n\tto_stderr: yes\n\tto_logfile: no\n\tto_syslog: no\n\ttimestamp: hires\n}\n");
 	return 0;
@@ -86,7 +86,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 
 /* ---- changing an existing file */
 
-static void copy_trimmed(char *to, size_t size, const char *from, size_t len)
+static void copy_trimmed_text(char *to, size_t size, const char *from, size_t len)
 {
 	while (len && strchr(" \t\r", *from)) {
 		from++;
@@ -100,16 +100,16 @@ static void copy_trimmed(char *to, size_t size, const char *from, size_t len)
 	to[len] = '\0';
 }
 
-static void open_section(struct corosync_conf_reader *r, const char *brace)
+static void enter_corosync_section(struct corosync_conf_reader *r, const char *brace)
 {
 	r->type = COROSYNC_CONF_OPEN;
-	copy_trimmed(r->key, sizeof(r->key), r->line, (size_t)(brace - r->line));
+	copy_trimmed_text(r->key, sizeof(r->key), r->line, (size_t)(brace - r->line));
 	if (r->depth < 3)
 		memcpy(r->section[r->depth], r->key, sizeof(r->key));
 	r->depth_after = r->depth + 1;
 }
 
-static void close_section(struct corosync_conf_reader *r)
+static void leave_corosync_section(struct corosync_conf_reader *r)
 {
 	r->type = COROSYNC_CONF_CLOSE;
 	r->unmatched = r->unmatched || !r->depth;
@@ -139,13 +139,13 @@ bool corosync_conf_next_line(struct corosync_conf_reader *r)
 	if (*text == '#')
 		return true;
 	if (brace) {
-		open_section(r, brace);
+		enter_corosync_section(r, brace);
 	} else if (colon) {
 		r->type = COROSYNC_CONF_KEY;
-		copy_trimmed(r->key, sizeof(r->key), r->line, (size_t)(colon - r->line));
-		copy_trimmed(r->value, sizeof(r->value), colon + 1, (size_t)(r->line + r->len - colon - 1));
+		copy_trimmed_text(r->key, sizeof(r->key), r->line, (size_t)(colon - r->line));
+		copy_trimmed_text(r->value, sizeof(r->value), colon + 1, (size_t)(r->line + r->len - colon - 1));
 	} else if (memchr(r->line, '}', r->len)) {
-		close_section(r);
+		leave_corosync_section(r);
 	}
 	return true;
 }
@@ -161,24 +161,25 @@ struct update {
 	char name[256], address[256];
 };
 
-static bool is_section(const struct corosync_conf_reader *r, size_t level, const char *name)
+static bool is_corosync_section(const struct corosync_conf_reader *r, size_t level, const char *name)
 {
 	return r->depth > level && strcmp(r->section[level], name) == 0;
 }
 
-static bool is_quorum_key(const struct corosync_conf_reader *r, const char *key)
+static bool is_corosync_quorum_key(const struct corosync_conf_reader *r, const char *key)
 {
-	return r->type == COROSYNC_CONF_KEY && r->depth == 1 && is_section(r, 0, "quorum") && strcmp(r->key, key) == 0;
+	return r->type == COROSYNC_CONF_KEY && r->depth == 1 && is_corosync_section(r, 0, "quorum") &&
+	       strcmp(r->key, key) == 0;
 }
 
 /* Matches quorum { device { } } itself, not its contents. */
-static bool is_device_key(const struct corosync_conf_reader *r, const char *key)
+static bool is_corosync_qdevice_key(const struct corosync_conf_reader *r, const char *key)
 {
-	return r->type == COROSYNC_CONF_KEY && r->depth == 2 && is_section(r, 0, "quorum") &&
-	       is_section(r, 1, "device") && strcmp(r->key, key) == 0;
+	return r->type == COROSYNC_CONF_KEY && r->depth == 2 && is_corosync_section(r, 0, "quorum") &&
+	       is_corosync_section(r, 1, "device") && strcmp(r->key, key) == 0;
 }
 
-static bool scan_config(struct update *u, const char *old)
+static bool scan_corosync_conf(struct update *u, const char *old)
 {
 	struct corosync_conf_reader r = {.at = old};
 
@@ -187,27 +188,27 @@ static bool scan_config(struct update *u, const char *old)
 
 		u->has_nodelist = u->has_nodelist || (opens && !r.depth && !strcmp(r.key, "nodelist"));
 		u->has_quorum = u->has_quorum || (opens && !r.depth && !strcmp(r.key, "quorum"));
-		u->has_device = u->has_device ||
-				(opens && r.depth == 1 && is_section(&r, 0, "quorum") && !strcmp(r.key, "device"));
-		u->has_timeout = u->has_timeout || is_device_key(&r, "timeout");
-		u->has_sync_timeout = u->has_sync_timeout || is_device_key(&r, "sync_timeout");
-		u->has_two_node = u->has_two_node || is_quorum_key(&r, "two_node");
+		u->has_device = u->has_device || (opens && r.depth == 1 && is_corosync_section(&r, 0, "quorum") &&
+						  !strcmp(r.key, "device"));
+		u->has_timeout = u->has_timeout || is_corosync_qdevice_key(&r, "timeout");
+		u->has_sync_timeout = u->has_sync_timeout || is_corosync_qdevice_key(&r, "sync_timeout");
+		u->has_two_node = u->has_two_node || is_corosync_quorum_key(&r, "two_node");
 	}
 	return !r.unmatched && r.depth == 0;
 }
 
-static bool wants_two_node(const struct update *u)
+static bool wants_corosync_two_node(const struct update *u)
 {
 	return u->conf->n_nodes == 2 && !u->has_device;
 }
 
-static void copy_line(const struct corosync_conf_reader *r, struct buf *out)
+static void copy_corosync_conf_line(const struct corosync_conf_reader *r, struct buf *out)
 {
 	buf_append(out, r->line, r->len);
 	buf_append(out, "\n", 1);
 }
 
-static void add_device_timeouts(const struct update *u)
+static void append_qdevice_timeouts(const struct update *u)
 {
 	if (!u->has_timeout)
 		buf_printf(u->out, "\t\ttimeout: %u\n", COROSYNC_CONF_DEVICE_TIMEOUT_MS);
@@ -215,14 +216,14 @@ static void add_device_timeouts(const struct update *u)
 		buf_printf(u->out, "\t\tsync_timeout: %u\n", COROSYNC_CONF_DEVICE_SYNC_TIMEOUT_MS);
 }
 
-static void add_missing_nodes(struct update *u)
+static void append_missing_corosync_nodes(struct update *u)
 {
 	for (size_t i = 0; i < u->conf->n_nodes; i++)
 		if (!u->kept[i])
-			add_node(&u->conf->nodes[i], u->out);
+			append_corosync_node(&u->conf->nodes[i], u->out);
 }
 
-static void end_node_section(struct update *u)
+static void end_corosync_node_section(struct update *u)
 {
 	for (size_t i = 0; i < u->conf->n_nodes; i++) {
 		const struct corosync_conf_node *want = &u->conf->nodes[i];
@@ -240,17 +241,17 @@ static void end_node_section(struct update *u)
 }
 
 /* Handles a line within nodelist {}. */
-static void update_nodelist_line(struct update *u, const struct corosync_conf_reader *r)
+static void update_corosync_nodelist_line(struct update *u, const struct corosync_conf_reader *r)
 {
 	bool edge = r->type == COROSYNC_CONF_OPEN || r->type == COROSYNC_CONF_CLOSE;
 
 	if (r->depth == 1 && !edge) {
-		copy_line(r, u->out);
+		copy_corosync_conf_line(r, u->out);
 		return;
 	}
-	copy_line(r, &u->node);
+	copy_corosync_conf_line(r, &u->node);
 	if (r->type == COROSYNC_CONF_CLOSE && r->depth == 1)
-		end_node_section(u);
+		end_corosync_node_section(u);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "nodeid"))
 		u->seen.node_id = (uint32_t)strtoul(r->value, NULL, 10);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "name"))
@@ -259,27 +260,27 @@ static void update_nodelist_line(struct update *u, const struct corosync_conf_re
 		memcpy(u->address, r->value, sizeof(u->address));
 }
 
-static void update_line(struct update *u, const struct corosync_conf_reader *r)
+static void update_corosync_conf_line(struct update *u, const struct corosync_conf_reader *r)
 {
 	bool ends = r->type == COROSYNC_CONF_CLOSE && !r->depth;
-	bool ends_device = r->type == COROSYNC_CONF_CLOSE && r->depth == 1 && is_section(r, 0, "quorum") &&
+	bool ends_device = r->type == COROSYNC_CONF_CLOSE && r->depth == 1 && is_corosync_section(r, 0, "quorum") &&
 			   !strcmp(r->key, "device");
-	bool ours = is_quorum_key(r, "two_node") || is_quorum_key(r, "wait_for_all");
+	bool ours = is_corosync_quorum_key(r, "two_node") || is_corosync_quorum_key(r, "wait_for_all");
 
-	if (is_section(r, 0, "nodelist")) {
-		update_nodelist_line(u, r);
+	if (is_corosync_section(r, 0, "nodelist")) {
+		update_corosync_nodelist_line(u, r);
 		return;
 	}
 	/* Without two_node, wait_for_all was set by an administrator. */
-	if (ours && (u->has_two_node || wants_two_node(u)))
+	if (ours && (u->has_two_node || wants_corosync_two_node(u)))
 		return;
 	if (ends && !strcmp(r->key, "nodelist"))
-		add_missing_nodes(u);
-	if (ends && !strcmp(r->key, "quorum") && wants_two_node(u))
-		add_two_node_option(u->out);
+		append_missing_corosync_nodes(u);
+	if (ends && !strcmp(r->key, "quorum") && wants_corosync_two_node(u))
+		append_corosync_two_node(u->out);
 	if (ends_device)
-		add_device_timeouts(u);
-	copy_line(r, u->out);
+		append_qdevice_timeouts(u);
+	copy_corosync_conf_line(r, u->out);
 }
 
 int corosync_conf_update(const struct corosync_conf *c, const char *old, struct buf *out)
@@ -287,19 +288,19 @@ int corosync_conf_update(const struct corosync_conf *c, const char *old, struct 
 	struct update u = {.conf = c, .out = out};
 	struct corosync_conf_reader r = {.at = old};
 
-	if (!nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan_config(&u, old))
+	if (!corosync_nodes_are_valid(c) || c->n_nodes > LIMIT_MEMBERS || !scan_corosync_conf(&u, old))
 		return -EINVAL;
 	while (corosync_conf_next_line(&r))
-		update_line(&u, &r);
+		update_corosync_conf_line(&u, &r);
 	if (!u.has_nodelist) {
 		buf_printf(out, "nodelist {\n");
-		add_missing_nodes(&u);
+		append_missing_corosync_nodes(&u);
 		buf_printf(out, "}\n");
 	}
 	if (!u.has_quorum)
 		buf_printf(out, "quorum {\n\tprovider: corosync_votequorum\n");
-	if (!u.has_quorum && wants_two_node(&u))
-		add_two_node_option(out);
+	if (!u.has_quorum && wants_corosync_two_node(&u))
+		append_corosync_two_node(out);
 	if (!u.has_quorum)
 		buf_printf(out, "}\n");
 	buf_free(&u.node);

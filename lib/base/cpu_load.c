@@ -12,7 +12,7 @@
 /* The fields after "cpu" in proc(5). The first two already include the time of guests. */
 enum { USER, NICE, SYSTEM, IDLE, IOWAIT, IRQ, SOFTIRQ, STEAL, TIMES };
 
-static void update_moving_average(double *average, double load, double passed_ms, double window_ms, double age_ms)
+static void update_cpu_load_average(double *average, double load, double passed_ms, double window_ms, double age_ms)
 {
 	*average += (load - *average) * passed_ms / (age_ms < window_ms ? age_ms : window_ms + passed_ms);
 }
@@ -28,13 +28,13 @@ void cpu_load_add_sample(struct cpu_load *l, uint64_t cpu_ns, uint64_t now_ms)
 	double passed_ms = (double)(now_ms - l->at_ms), load = (double)(cpu_ns - l->cpu_ns) / 1e6 / passed_ms;
 
 	l->age_ms += now_ms - l->at_ms;
-	update_moving_average(&l->load_1m, load, passed_ms, 60e3, (double)l->age_ms);
-	update_moving_average(&l->load_10m, load, passed_ms, 600e3, (double)l->age_ms);
+	update_cpu_load_average(&l->load_1m, load, passed_ms, 60e3, (double)l->age_ms);
+	update_cpu_load_average(&l->load_10m, load, passed_ms, 600e3, (double)l->age_ms);
 	l->cpu_ns = cpu_ns;
 	l->at_ms = now_ms;
 }
 
-int cpu_load_parse(const char *text, uint64_t *ret_cpu_ns)
+int cpu_load_parse_proc_stat(const char *text, uint64_t *ret_cpu_ns)
 {
 	uint64_t ticks = 0;
 
@@ -53,7 +53,7 @@ int cpu_load_parse(const char *text, uint64_t *ret_cpu_ns)
 	return 0;
 }
 
-static int read_text(const char *path, char *text, size_t size)
+static int read_cpu_proc_file(const char *path, char *text, size_t size)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd >= 0 ? read(fd, text, size - 1) : -1;
@@ -64,12 +64,12 @@ static int read_text(const char *path, char *text, size_t size)
 	return 0;
 }
 
-int cpu_load_read(uint64_t *ret_cpu_ns)
+int cpu_load_read_proc_stat(uint64_t *ret_cpu_ns)
 {
 	char text[512];
-	int rc = read_text("/proc/stat", text, sizeof(text));
+	int rc = read_cpu_proc_file("/proc/stat", text, sizeof(text));
 
-	return rc < 0 ? rc : cpu_load_parse(text, ret_cpu_ns);
+	return rc < 0 ? rc : cpu_load_parse_proc_stat(text, ret_cpu_ns);
 }
 
 double cpu_load_parse_pressure(const char *text)
@@ -79,9 +79,9 @@ double cpu_load_parse_pressure(const char *text)
 	return average ? strtod(average + strlen("avg60="), NULL) / 100 : 0;
 }
 
-double cpu_load_pressure(void)
+double cpu_load_read_pressure(void)
 {
 	char text[256];
 
-	return read_text("/proc/pressure/cpu", text, sizeof(text)) < 0 ? 0 : cpu_load_parse_pressure(text);
+	return read_cpu_proc_file("/proc/pressure/cpu", text, sizeof(text)) < 0 ? 0 : cpu_load_parse_pressure(text);
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Parses N or N-M at *p and moves it behind. */
-static bool parse_range(const char **p, unsigned long *ret_first, unsigned long *ret_last)
+static bool parse_cpu_range(const char **p, unsigned long *ret_first, unsigned long *ret_last)
 {
 	char *end;
 
@@ -27,13 +27,13 @@ static void set_cpu_bit(struct cpu_mask *m, unsigned long cpu, bool in)
 	m->bits[cpu / 8] = (uint8_t)(in ? m->bits[cpu / 8] | bit : m->bits[cpu / 8] & ~bit);
 }
 
-static void apply_mask(struct cpu_mask *m, const struct cpu_mask *which, bool in)
+static void set_or_clear_cpus(struct cpu_mask *m, const struct cpu_mask *which, bool in)
 {
 	for (size_t i = 0; i < sizeof(m->bits); i++)
 		m->bits[i] = (uint8_t)(in ? m->bits[i] | which->bits[i] : m->bits[i] & ~which->bits[i]);
 }
 
-static void apply_cpu_range(struct cpu_mask *m, unsigned long first, unsigned long last, bool in)
+static void set_or_clear_cpu_range(struct cpu_mask *m, unsigned long first, unsigned long last, bool in)
 {
 	if (last >= LIMIT_HOST_CPUS)
 		m->others = m->others || in;
@@ -41,19 +41,19 @@ static void apply_cpu_range(struct cpu_mask *m, unsigned long first, unsigned lo
 		set_cpu_bit(m, first, in);
 }
 
-static void apply_numa_nodes(struct cpu_mask *m, const struct cpu_host *host, unsigned long first, unsigned long last,
-			     bool in)
+static void set_or_clear_numa_node_cpus(struct cpu_mask *m, const struct cpu_host *host, unsigned long first,
+					unsigned long last, bool in)
 {
 	if (!host || !host->nodes)
 		m->others = m->others || in;
 	else
 		for (; first <= last && first < host->n_nodes; first++)
-			apply_mask(m, &host->nodes[first], in);
+			set_or_clear_cpus(m, &host->nodes[first], in);
 }
 
 void cpu_mask_union(struct cpu_mask *m, const struct cpu_mask *more)
 {
-	apply_mask(m, more, true);
+	set_or_clear_cpus(m, more, true);
 }
 
 void cpu_mask_intersect(struct cpu_mask *m, const struct cpu_mask *of)
@@ -64,7 +64,7 @@ void cpu_mask_intersect(struct cpu_mask *m, const struct cpu_mask *of)
 }
 
 /* Parses one item at *p and moves it behind. */
-static const char *read_item(const char **p, const struct cpu_host *host, struct cpu_mask *m)
+static const char *parse_cpu_list_item(const char **p, const struct cpu_host *host, struct cpu_mask *m)
 {
 	static const char form[] = "not of the form [^][node:|nodes:](all|N[-M])";
 	unsigned long first, last;
@@ -81,12 +81,12 @@ static const char *read_item(const char **p, const struct cpu_host *host, struct
 		if (not )
 			return "'^all' selects no CPU";
 		*p += 3;
-		apply_cpu_range(m, 0, LIMIT_HOST_CPUS, true);
-	} else if (parse_range(p, &first, &last)) {
+		set_or_clear_cpu_range(m, 0, LIMIT_HOST_CPUS, true);
+	} else if (parse_cpu_range(p, &first, &last)) {
 		if (nodes)
-			apply_numa_nodes(m, host, first, last, !not );
+			set_or_clear_numa_node_cpus(m, host, first, last, !not );
 		else
-			apply_cpu_range(m, first, last, !not );
+			set_or_clear_cpu_range(m, first, last, !not );
 	} else {
 		return form;
 	}
@@ -99,7 +99,7 @@ const char *cpu_mask_parse(const char *text, const struct cpu_host *host, struct
 	struct cpu_mask m = {0};
 
 	for (const char *p = text + strspn(text, " \t,"); *p != '\0'; p += strspn(p, " \t,")) {
-		const char *mistake = read_item(&p, host, &m);
+		const char *mistake = parse_cpu_list_item(&p, host, &m);
 		if (mistake)
 			return mistake;
 	}

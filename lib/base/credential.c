@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-void credential_hex(const uint8_t *bytes, size_t n, char *ret)
+void credential_bytes_to_hex(const uint8_t *bytes, size_t n, char *ret)
 {
 	static const char digits[] = "0123456789abcdef";
 
@@ -25,7 +25,7 @@ void credential_hash(const char *text, char ret[CREDENTIAL_HEX + 1])
 
 	if (EVP_Digest(text, strlen(text), digest, &len, EVP_sha256(), NULL) != 1)
 		abort(); /* OpenSSL without SHA-256 */
-	credential_hex(digest, len, ret);
+	credential_bytes_to_hex(digest, len, ret);
 }
 
 void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS])
@@ -36,12 +36,12 @@ void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS])
 	snprintf(ret, CREDENTIAL_LOGIN_CHARS, "login-%.16s", hash);
 }
 
-int credential_new(char ret[CREDENTIAL_HEX + 1], struct err *err)
+int credential_generate(char ret[CREDENTIAL_HEX + 1], struct err *err)
 {
 	uint8_t random[CREDENTIAL_BYTES];
 
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "cannot get random numbers: %s", strerror(errno));
-	credential_hex(random, sizeof(random), ret);
+	credential_bytes_to_hex(random, sizeof(random), ret);
 	return 0;
 }

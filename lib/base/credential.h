@@ -17,17 +17,17 @@
 #define CREDENTIAL_BY_PAM "pam"
 
 /* Returns whether User.password_hash is the hash of a password. All hashes of crypt(5) that are in use begin so. */
-static inline bool credential_is_password(const char *password_hash)
+static inline bool credential_is_password_hash(const char *password_hash)
 {
 	return *password_hash == '$';
 }
 
 /* Writes n bytes as hexadecimal digits. ret: 2 * n digits and the terminator */
-void credential_hex(const uint8_t *bytes, size_t n, char *ret);
+void credential_bytes_to_hex(const uint8_t *bytes, size_t n, char *ret);
 /* Calculates the SHA-256 of the text. */
 void credential_hash(const char *text, char ret[CREDENTIAL_HEX + 1]);
 /* The name of the token of a login session. */
 #define CREDENTIAL_LOGIN_CHARS 32
 void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS]);
 /* Generates a random credential. -EIO: there are no random numbers. */
-int credential_new(char ret[CREDENTIAL_HEX + 1], struct err *err);
+int credential_generate(char ret[CREDENTIAL_HEX + 1], struct err *err);

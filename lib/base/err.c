@@ -18,7 +18,7 @@ enum {
 };
 
 /* Removes empty brackets, and a colon with nothing after it. */
-static void err_trim_empty_parts(char *text, const char *empty, const char *instead)
+static void err_trim_dangling_punctuation(char *text, const char *empty, const char *instead)
 {
 	for (char *at = text; (at = strstr(at, empty));) {
 		memcpy(at, instead, strlen(instead));
@@ -39,14 +39,14 @@ static void err_trim_partial_utf8(char *text, size_t size)
 		text[begin - 1] = '\0';
 }
 
-void err_text_tidy(char *text, size_t size)
+void err_text_fix_empty_reason(char *text, size_t size)
 {
 	static const char none[] = "no reason was given";
 	size_t len;
 
 	err_trim_partial_utf8(text, size);
-	err_trim_empty_parts(text, " ()", "");
-	err_trim_empty_parts(text, ": ;", ";");
+	err_trim_dangling_punctuation(text, " ()", "");
+	err_trim_dangling_punctuation(text, ": ;", ";");
 	len = strlen(text);
 	if (len >= 2 && strcmp(text + len - 2, ": ") == 0 && len + sizeof(none) <= size)
 		memcpy(text + len, none, sizeof(none));
@@ -60,7 +60,7 @@ static void err_vformat(struct err *err, int status, const char *fmt, va_list ar
 	if (!err)
 		return;
 	vsnprintf(text, sizeof(text), fmt, args);
-	err_text_tidy(text, sizeof(text));
+	err_text_fix_empty_reason(text, sizeof(text));
 	memcpy(err->text, text, sizeof(text));
 	err->status = status;
 }
@@ -98,7 +98,7 @@ int err_prefix(struct err *err, int rc, const char *fmt, ...)
 	strcat(text, ": ");
 	strcat(text, err->text);
 	text[ERR_TEXT_MAX - 1] = '\0';
-	err_text_tidy(text, ERR_TEXT_MAX);
+	err_text_fix_empty_reason(text, ERR_TEXT_MAX);
 	memcpy(err->text, text, ERR_TEXT_MAX);
 	return rc;
 }

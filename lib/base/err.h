@@ -23,7 +23,7 @@ int err_set_status(struct err *err, int errnum, int status, const char *fmt, ...
 int err_prefix(struct err *err, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 /* Repairs a text that was made with an empty reason: "web1: " becomes "web1: no reason was given", and "()" is removed.
  * size: of the array. */
-void err_text_tidy(char *text, size_t size);
+void err_text_fix_empty_reason(char *text, size_t size);
 /* Returns the exit status for an error: err->status if set, otherwise derived from -rc (ENOENT 105, EEXIST 108, ...).
  * Cannot fail. */
 int err_exit_status(const struct err *err, int rc);

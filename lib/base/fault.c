@@ -16,7 +16,7 @@ static char fault_name[128];
 static bool fault_pauses;
 static const char *fault_file;
 
-static bool fault_parse(const char *text)
+static bool parse_fault_injection(const char *text)
 {
 	const char *equals = strchr(text, '=');
 	size_t len = equals ? (size_t)(equals - text) : 0;
@@ -34,11 +34,11 @@ bool fault_init(void)
 	const char *text = getenv("GANTRY_FAULT");
 
 	fault_file = getenv("GANTRY_FAULT_FILE");
-	fault_armed = (text && fault_parse(text)) || fault_file;
+	fault_armed = (text && parse_fault_injection(text)) || fault_file;
 	return fault_armed;
 }
 
-static void fault_read_file(void)
+static void read_fault_injection_file(void)
 {
 	char text[160] = "";
 	FILE *f = fopen(fault_file, "re");
@@ -46,15 +46,15 @@ static void fault_read_file(void)
 	fault_name[0] = '\0';
 	if (!f)
 		return;
-	if (!fgets(text, sizeof(text), f) || !fault_parse(text))
+	if (!fgets(text, sizeof(text), f) || !parse_fault_injection(text))
 		fault_name[0] = '\0';
 	fclose(f);
 }
 
-void fault__hit(const char *name)
+void fault__hit_injection_point(const char *name)
 {
 	if (fault_file)
-		fault_read_file();
+		read_fault_injection_file();
 	if (strcmp(name, fault_name) != 0)
 		return;
 	if (fault_file)

@@ -23,11 +23,11 @@ extern bool fault_armed;
 
 /* Reads the environment once; call it at the beginning of main(). Returns whether fault injection is enabled. */
 bool fault_init(void);
-void fault__hit(const char *name);
+void fault__hit_injection_point(const char *name);
 
 static inline void fault_point(const char *name)
 {
 	if (__builtin_expect(fault_armed, 0))
-		fault__hit(name);
+		fault__hit_injection_point(name);
 }
 #endif

@@ -7,7 +7,7 @@
 
 #define SLOTS_MIN 16
 
-static struct hash_entry *unused_slot(const struct hash_table *t, uint32_t hash)
+static struct hash_entry *find_unused_hash_slot(const struct hash_table *t, uint32_t hash)
 {
 	size_t i = hash_table_first_slot(t, hash);
 
@@ -26,7 +26,7 @@ void hash_table_reserve(struct hash_table *t, size_t n)
 		larger.n_slots *= 2;
 	larger.slots = mem_alloc(larger.n_slots * sizeof(*larger.slots));
 	HASH_TABLE_EACH (e, t)
-		*unused_slot(&larger, e->hash) = *e;
+		*find_unused_hash_slot(&larger, e->hash) = *e;
 	free(t->slots);
 	*t = larger;
 }
@@ -36,14 +36,14 @@ struct hash_entry *hash_table_add(struct hash_table *t, uint32_t hash)
 	struct hash_entry *e;
 
 	hash_table_reserve(t, t->n + 1);
-	e = unused_slot(t, hash);
+	e = find_unused_hash_slot(t, hash);
 	*e = (struct hash_entry){.hash = hash, .used = true};
 	t->n++;
 	return e;
 }
 
 /* A search ends at an unused slot, so each entry whose search passes the gap moves into it (backward shift). */
-static void remove_at(struct hash_table *t, size_t gap)
+static void remove_hash_entry_at(struct hash_table *t, size_t gap)
 {
 	const size_t mask = t->n_slots - 1;
 
@@ -60,7 +60,7 @@ void hash_table_remove(struct hash_table *t, uint32_t hash, const void *item)
 {
 	HASH_TABLE_EACH_MATCH (e, t, hash)
 		if (e->item == item) {
-			remove_at(t, (size_t)(e - t->slots));
+			remove_hash_entry_at(t, (size_t)(e - t->slots));
 			return;
 		}
 }

@@ -62,7 +62,7 @@ struct hostconf_complaint {
 	unsigned line;
 };
 
-static void hostconf_on_log(cyaml_log_t level, void *data, const char *fmt, va_list args)
+static void hostconf_on_yaml_log(cyaml_log_t level, void *data, const char *fmt, va_list args)
 {
 	struct hostconf_complaint *c = data;
 	const char *prefix = "Load: ", *place;
@@ -132,7 +132,7 @@ static bool hostconf_ifname_is_valid(const char *name)
 	return strlen(name) <= HOSTCONF_IFNAME_MAX && !strpbrk(name, "/ \t\n:");
 }
 
-static const char *hostconf_find_bad_prefix(const struct hostconf *conf)
+static const char *hostconf_find_bad_ip_prefix(const struct hostconf *conf)
 {
 	for (unsigned i = 0; i < conf->migration_hosts_allow_count; i++)
 		if (!ip_prefix_is_valid(conf->migration_hosts_allow[i]))
@@ -147,18 +147,18 @@ static int hostconf_fail_value(const char *path, const char *text, const char *k
 		       wanted);
 }
 
-static bool hostconf_switch_is_valid(const char *value)
+static bool hostconf_toggle_is_valid(const char *value)
 {
 	return strcmp(value, "auto") == 0 || strcmp(value, "off") == 0;
 }
 
-static int hostconf_check_io(const struct hostconf *conf, const char *path, const char *text, struct err *err)
+static int hostconf_check_io_options(const struct hostconf *conf, const char *path, const char *text, struct err *err)
 {
-	if (!hostconf_switch_is_valid(conf->io_threads))
+	if (!hostconf_toggle_is_valid(conf->io_threads))
 		return hostconf_fail_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
-	if (!hostconf_switch_is_valid(conf->io_uring))
+	if (!hostconf_toggle_is_valid(conf->io_uring))
 		return hostconf_fail_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
-	if (!hostconf_switch_is_valid(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
+	if (!hostconf_toggle_is_valid(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
 		return hostconf_fail_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
 	for (unsigned i = 0; i < conf->share_directories_count; i++) {
 		const char *directory = conf->share_directories[i];
@@ -206,16 +206,16 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 	} else if (*conf->migration_address && !hostconf_address_is_valid(conf->migration_address)) {
 		key = "migration_address", value = conf->migration_address,
 		wanted = "an IP address of this host, or empty";
-	} else if (hostconf_find_bad_prefix(conf)) {
-		key = "migration_hosts_allow", value = hostconf_find_bad_prefix(conf),
+	} else if (hostconf_find_bad_ip_prefix(conf)) {
+		key = "migration_hosts_allow", value = hostconf_find_bad_ip_prefix(conf),
 		wanted = "an IP address or a prefix such as 10.1.0.0/16";
 	} else {
-		return hostconf_check_io(conf, path, text, err);
+		return hostconf_check_io_options(conf, path, text, err);
 	}
 	return hostconf_fail_value(path, text, key, value, wanted, err);
 }
 
-static void hostconf_default(char **field, const char *value)
+static void hostconf_default_if_unset(char **field, const char *value)
 {
 	if (!*field)
 		*field = str_dup(value);
@@ -223,22 +223,22 @@ static void hostconf_default(char **field, const char *value)
 
 static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 {
-	hostconf_default(&conf->bridge, "gbr0");
-	hostconf_default(&conf->uplink, "");
-	hostconf_default(&conf->accel, "auto");
-	hostconf_default(&conf->qemu_binary, "qemu-system-x86_64");
+	hostconf_default_if_unset(&conf->bridge, "gbr0");
+	hostconf_default_if_unset(&conf->uplink, "");
+	hostconf_default_if_unset(&conf->accel, "auto");
+	hostconf_default_if_unset(&conf->qemu_binary, "qemu-system-x86_64");
 	/* An explicit 0 stays 0; only missing values get the default. */
 	if (!hostconf_line_of_key(text, "memory_reserve_mib"))
 		conf->memory_reserve_mib = HOSTCONF_DEFAULT_RESERVE_MIB;
 	if (!hostconf_line_of_key(text, "qemu_uid_first"))
 		conf->qemu_uid_first = HOSTCONF_QEMU_UIDS;
-	hostconf_default(&conf->watchdog, "");
-	hostconf_default(&conf->migration_address, "");
-	hostconf_default(&conf->ksm, "");
-	hostconf_default(&conf->io_threads, "auto");
-	hostconf_default(&conf->io_uring, "auto");
-	hostconf_default(&conf->vhost_net, "auto");
-	hostconf_default(&conf->core_directory, PATH_CORES);
+	hostconf_default_if_unset(&conf->watchdog, "");
+	hostconf_default_if_unset(&conf->migration_address, "");
+	hostconf_default_if_unset(&conf->ksm, "");
+	hostconf_default_if_unset(&conf->io_threads, "auto");
+	hostconf_default_if_unset(&conf->io_uring, "auto");
+	hostconf_default_if_unset(&conf->vhost_net, "auto");
+	hostconf_default_if_unset(&conf->core_directory, PATH_CORES);
 	if (!hostconf_line_of_key(text, "core_limit_mib"))
 		conf->core_limit_mib = HOSTCONF_DEFAULT_CORES_MIB;
 	if (!hostconf_line_of_key(text, "watchdog_timeout_s"))
@@ -249,7 +249,7 @@ int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
 {
 	struct hostconf_complaint complaint = {0};
 	cyaml_config_t config = {
-		.log_fn = hostconf_on_log,
+		.log_fn = hostconf_on_yaml_log,
 		.log_ctx = &complaint,
 		.log_level = CYAML_LOG_ERROR,
 		.mem_fn = cyaml_mem,
@@ -307,7 +307,7 @@ static void hostconf_write_number(struct buf *out, const char *comment, const ch
 	buf_printf(out, "# %s\n%s: %u\n", comment, key, value);
 }
 
-static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
+static void hostconf_write_allowlist(struct buf *out, const struct hostconf *conf)
 {
 	buf_printf(out, "# Addresses and prefixes that may connect to this host's agent, checked before any "
 			"certificate. Default: the cluster's hosts.\n");
@@ -320,20 +320,20 @@ static void hostconf_write_allowed(struct buf *out, const struct hostconf *conf)
 }
 
 /* Writes a default as a comment. */
-static void hostconf_write_switch(struct buf *out, const char *comment, const char *key, const char *value)
+static void hostconf_write_toggle(struct buf *out, const char *comment, const char *key, const char *value)
 {
 	bool is_default = !value || strcmp(value, "auto") == 0;
 
 	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? "auto" : value);
 }
 
-static void hostconf_write_io(struct buf *out, const struct hostconf *conf)
+static void hostconf_write_io_options(struct buf *out, const struct hostconf *conf)
 {
-	hostconf_write_switch(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
+	hostconf_write_toggle(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
 			      "io_threads", conf->io_threads);
-	hostconf_write_switch(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
+	hostconf_write_toggle(out, "auto: QEMU uses io_uring for files on local ext4 and XFS. Or off.", "io_uring",
 			      conf->io_uring);
-	hostconf_write_switch(out, "auto: with KVM the kernel copies the frames of virtio NICs. Or on, or off.",
+	hostconf_write_toggle(out, "auto: with KVM the kernel copies the frames of virtio NICs. Or on, or off.",
 			      "vhost_net", conf->vhost_net);
 	buf_printf(out, "# Domains may share the directories below these (docs/admin/shares.md). Default: none.\n%s",
 		   conf->share_directories_count ? "share_directories:\n" : "#share_directories: [/srv/shares]\n");
@@ -388,8 +388,8 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 			    "core_directory", conf->core_directory ? conf->core_directory : PATH_CORES);
 	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
 			      conf->core_directory ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
-	hostconf_write_allowed(&out, conf);
-	hostconf_write_io(&out, conf);
+	hostconf_write_allowlist(&out, conf);
+	hostconf_write_io_options(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
 	buf_free(&out);
 	return rc;

@@ -58,7 +58,7 @@ static void log_catch_crashes(void)
 		sigaction(log_crash_signals[i], &action, NULL);
 }
 
-static void log_enable(int target, int priority)
+static void log_enable_target(int target, int priority)
 {
 	qb_log_filter_ctl(target, QB_LOG_FILTER_ADD, QB_LOG_FILTER_FILE, "*", (uint8_t)priority);
 	qb_log_ctl(target, QB_LOG_CONF_MAX_LINE_LEN, LOG_LINE_MAX);
@@ -75,17 +75,17 @@ void log_open(const char *program, int debug, const char *blackbox_path)
 		log_journal_target = qb_log_custom_open(log_to_journal, NULL, NULL, NULL);
 	if (log_journal_target >= 0) {
 		qb_log_format_set(log_journal_target, "%b");
-		log_enable(log_journal_target, priority);
+		log_enable_target(log_journal_target, priority);
 	} else {
 		qb_log_format_set(QB_LOG_STDERR, "%T %N %7p: %b");
-		log_enable(QB_LOG_STDERR, priority);
+		log_enable_target(QB_LOG_STDERR, priority);
 	}
 	if (!blackbox_path || strlen(blackbox_path) >= sizeof(log_blackbox_path))
 		return;
 	strcpy(log_blackbox_path, blackbox_path);
 	qb_log_ctl(QB_LOG_BLACKBOX, QB_LOG_CONF_SIZE, LOG_BLACKBOX_BYTES);
 	/* The flight recorder also keeps messages that the log omits. */
-	log_enable(QB_LOG_BLACKBOX, LOG_DEBUG);
+	log_enable_target(QB_LOG_BLACKBOX, LOG_DEBUG);
 	log_catch_crashes();
 }
 

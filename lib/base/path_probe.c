@@ -45,27 +45,27 @@ struct path_probe {
 	unsigned handles; /* handles that are not closed yet */
 };
 
-static int read_address(const char *ip, int port, union address *ret)
+static int parse_path_probe_address(const char *ip, int port, union address *ret)
 {
 	return uv_ip4_addr(ip, port, &ret->v4) == 0 ? 0 : uv_ip6_addr(ip, port, &ret->v6);
 }
 
-static socklen_t address_len(const union address *a)
+static socklen_t sockaddr_length(const union address *a)
 {
 	return a->any.sa_family == AF_INET ? sizeof(a->v4) : sizeof(a->v6);
 }
 
-uint32_t path_probe_mtu(const char *peer)
+uint32_t path_probe_local_mtu(const char *peer)
 {
 	union address to;
 	int mtu = 0;
 	socklen_t len = sizeof(mtu);
 
-	if (read_address(peer, 9, &to) < 0)
+	if (parse_path_probe_address(peer, 9, &to) < 0)
 		return 0;
 	_cleanup_close_ int fd = socket(to.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	bool v4 = to.any.sa_family == AF_INET;
-	if (fd < 0 || connect(fd, &to.any, address_len(&to)) < 0 ||
+	if (fd < 0 || connect(fd, &to.any, sockaddr_length(&to)) < 0 ||
 	    getsockopt(fd, v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_MTU : IPV6_MTU, &mtu, &len) < 0)
 		return 0;
 	return mtu > IP_MAXPACKET ? IP_MAXPACKET : (uint32_t)mtu; /* the loopback interface has a larger MTU */
@@ -73,7 +73,7 @@ uint32_t path_probe_mtu(const char *peer)
 
 /* ---- the end */
 
-static void on_closed(uv_handle_t *handle)
+static void on_path_probe_closed(uv_handle_t *handle)
 {
 	struct path_probe *p = handle->data;
 
@@ -85,23 +85,23 @@ static void on_closed(uv_handle_t *handle)
 	free(p);
 }
 
-static void finish_probe(struct path_probe *p)
+static void finish_network_path_probe(struct path_probe *p)
 {
-	uv_close((uv_handle_t *)&p->timer, on_closed);
+	uv_close((uv_handle_t *)&p->timer, on_path_probe_closed);
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
-		uv_close((uv_handle_t *)&p->tcp[i], on_closed);
+		uv_close((uv_handle_t *)&p->tcp[i], on_path_probe_closed);
 }
 
 /* ---- sending and receiving */
 
-static void on_connect(uv_connect_t *connect, int status)
+static void on_path_probe_tcp_connect(uv_connect_t *connect, int status)
 {
 	struct path_probe *p = connect->data;
 
 	p->result.tcp_open[connect - p->connects] = status == 0;
 }
 
-static void handle_datagram(struct path_probe *p, const uint8_t *packet, size_t n)
+static void handle_path_probe_datagram(struct path_probe *p, const uint8_t *packet, size_t n)
 {
 	/* A raw socket for IPv4 also returns the IP header, one for IPv6 does not. */
 	size_t head = p->peer.any.sa_family == AF_INET ? (packet[0] & 15u) * 4u : 0;
@@ -119,7 +119,7 @@ static void handle_datagram(struct path_probe *p, const uint8_t *packet, size_t 
 }
 
 /* Ignores ICMP errors, which arrive for each packet if the port is closed or a firewall rejects it. */
-static void receive_datagrams(struct path_probe *p)
+static void receive_path_probe_datagrams(struct path_probe *p)
 {
 	uint8_t packet[IP_HEAD_MAX + sizeof(struct udphdr) + sizeof(struct datagram)];
 
@@ -128,11 +128,11 @@ static void receive_datagrams(struct path_probe *p)
 		if (n < 0 && errno == EAGAIN)
 			break;
 		if (n > 0)
-			handle_datagram(p, packet, (size_t)n);
+			handle_path_probe_datagram(p, packet, (size_t)n);
 	}
 }
 
-static void send_probe(struct path_probe *p, bool full)
+static void send_path_probe_datagram(struct path_probe *p, bool full)
 {
 	size_t len = full ? p->full_bytes : sizeof(struct datagram);
 	struct datagram *d = mem_alloc(len);
@@ -140,33 +140,33 @@ static void send_probe(struct path_probe *p, bool full)
 	d->secret = p->options.secret;
 	d->full = full;
 	/* Lost packets are what the probe measures. */
-	(void)!sendto(p->udp, d, len, MSG_DONTWAIT, &p->peer.any, address_len(&p->peer));
+	(void)!sendto(p->udp, d, len, MSG_DONTWAIT, &p->peer.any, sockaddr_length(&p->peer));
 	free(d);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_path_probe_timer(uv_timer_t *timer)
 {
 	struct path_probe *p = timer->data;
 	const struct path_probe_result *r = &p->result;
 	uint64_t passed = uv_now(timer->loop) - p->began_ms;
 	bool all;
 
-	receive_datagrams(p);
+	receive_path_probe_datagrams(p);
 	all = r->heard && r->heard_full;
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
 		all &= r->tcp_open[i];
 	if (passed >= p->options.timeout_ms || (all && passed >= AT_LEAST_MS)) {
-		finish_probe(p);
+		finish_network_path_probe(p);
 		return;
 	}
-	send_probe(p, false);
+	send_path_probe_datagram(p, false);
 	if (p->full_bytes)
-		send_probe(p, true);
+		send_path_probe_datagram(p, true);
 }
 
 /* ---- the beginning */
 
-static int open_sockets(struct path_probe *p, struct err *err)
+static int open_path_probe_sockets(struct path_probe *p, struct err *err)
 {
 	bool v4 = p->peer.any.sa_family == AF_INET;
 	/* Forbids fragmentation, whatever the kernel knows about the path MTU. */
@@ -180,7 +180,7 @@ static int open_sockets(struct path_probe *p, struct err *err)
 		from.v6.sin6_port = 0;
 	p->raw = socket(p->peer.any.sa_family, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, IPPROTO_UDP);
 	p->udp = socket(p->peer.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (p->raw >= 0 && p->udp >= 0 && connect(p->raw, &from.any, address_len(&from)) == 0 &&
+	if (p->raw >= 0 && p->udp >= 0 && connect(p->raw, &from.any, sockaddr_length(&from)) == 0 &&
 	    setsockopt(p->udp, v4 ? IPPROTO_IP : IPPROTO_IPV6, v4 ? IP_MTU_DISCOVER : IPV6_MTU_DISCOVER, &whole,
 		       sizeof(whole)) == 0)
 		return 0;
@@ -192,21 +192,21 @@ static int open_sockets(struct path_probe *p, struct err *err)
 	return rc;
 }
 
-static void start_handles(struct path_probe *p, uv_loop_t *loop)
+static void start_path_probe_handles(struct path_probe *p, uv_loop_t *loop)
 {
 	uv_timer_init(loop, &p->timer);
 	p->timer.data = p;
 	p->handles = 1 + PATH_PROBE_TCP;
 	uv_update_time(loop);
 	p->began_ms = uv_now(loop);
-	uv_timer_start(&p->timer, on_timer, 0, SEND_EVERY_MS);
+	uv_timer_start(&p->timer, on_path_probe_timer, 0, SEND_EVERY_MS);
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++) {
 		union address to = {0};
-		read_address(p->options.peer, p->options.tcp_ports[i], &to);
+		parse_path_probe_address(p->options.peer, p->options.tcp_ports[i], &to);
 		uv_tcp_init(loop, &p->tcp[i]);
 		p->tcp[i].data = p->connects[i].data = p;
 		/* An immediate failure means that the port is closed. */
-		uv_tcp_connect(&p->connects[i], &p->tcp[i], &to.any, on_connect);
+		uv_tcp_connect(&p->connects[i], &p->tcp[i], &to.any, on_path_probe_tcp_connect);
 	}
 }
 
@@ -214,8 +214,8 @@ int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, 
 		     struct err *err)
 {
 	struct path_probe *p = mem_alloc(sizeof(*p));
-	uint32_t mtu = path_probe_mtu(options->peer);
-	int rc = read_address(options->peer, options->udp_port, &p->peer);
+	uint32_t mtu = path_probe_local_mtu(options->peer);
+	int rc = parse_path_probe_address(options->peer, options->udp_port, &p->peer);
 
 	p->options = *options;
 	p->cb = cb;
@@ -223,7 +223,7 @@ int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, 
 	if (rc < 0)
 		rc = err_set(err, EINVAL, "invalid IP address '%.60s'", options->peer);
 	else
-		rc = open_sockets(p, err);
+		rc = open_path_probe_sockets(p, err);
 	if (rc < 0) {
 		free(p);
 		return rc;
@@ -231,7 +231,7 @@ int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, 
 	size_t heads =
 		sizeof(struct udphdr) + (p->peer.any.sa_family == AF_INET ? sizeof(struct ip) : sizeof(struct ip6_hdr));
 	p->full_bytes = mtu > heads + sizeof(struct datagram) ? mtu - (uint32_t)heads : 0;
-	start_handles(p, loop);
+	start_path_probe_handles(p, loop);
 	p->options.peer = NULL; /* the caller's */
 	return 0;
 }

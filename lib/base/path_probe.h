@@ -32,4 +32,4 @@ typedef void (*path_probe_cb)(void *data, const struct path_probe_result *result
 int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, path_probe_cb cb, void *data,
 		     struct err *err);
 /* Returns the MTU of this host towards the peer, in bytes including the IP header; 0: not known. */
-uint32_t path_probe_mtu(const char *peer);
+uint32_t path_probe_local_mtu(const char *peer);

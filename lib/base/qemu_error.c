@@ -21,7 +21,7 @@ static const struct {
 	{"\" lock", EAGAIN},				  /* of an image: 'Failed to get shared "write" lock' */
 };
 
-int qemu_errno(const char *text)
+int qemu_error_to_errno(const char *text)
 {
 	for (size_t i = 0; text && i < ARRAY_SIZE(meanings); i++)
 		if (strstr(text, meanings[i].text))

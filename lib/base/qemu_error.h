@@ -5,4 +5,4 @@
 /* Returns the errno for an error, or for the output of a program that failed: ENOENT: there is no such thing; EEXIST:
  * there is one already; EAGAIN: another process or the guest still holds it; EREMOTEIO: any other error. text: may be
  * NULL. Cannot fail. */
-int qemu_errno(const char *text);
+int qemu_error_to_errno(const char *text);

@@ -8,7 +8,7 @@ typedef uint64_t sorted_key_fn(const void *list, size_t at);
 
 /* Returns the position of the first of n items whose key is not below `key`: where that key is, or belongs. n: all keys
  * are below it. */
-static inline size_t sorted_position(const void *list, size_t n, sorted_key_fn *key_at, uint64_t key)
+static inline size_t sorted_lower_bound(const void *list, size_t n, sorted_key_fn *key_at, uint64_t key)
 {
 	size_t low = 0, high = n;
 

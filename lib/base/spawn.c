@@ -112,7 +112,7 @@ static void __attribute__((noreturn)) child_run(const struct spawn_options *o, i
 /* ---- the parent ---- */
 
 /* The kernel discards the exit status of children while SIGCHLD is ignored, which a program may have inherited. */
-static void keep_exit_statuses(void)
+static void stop_ignoring_sigchld(void)
 {
 	struct sigaction action;
 
@@ -121,7 +121,7 @@ static void keep_exit_statuses(void)
 }
 
 /* Returns the pid or a negative errno. Signals are blocked, so that the parent's handlers never run in the child. */
-static pid_t create_child(const struct spawn_options *o, const int pipe_fds[2])
+static pid_t fork_child_process(const struct spawn_options *o, const int pipe_fds[2])
 {
 	sigset_t all, before;
 	pid_t pid;
@@ -138,7 +138,7 @@ static pid_t create_child(const struct spawn_options *o, const int pipe_fds[2])
 	return pid;
 }
 
-static int start_failed(const struct spawn_options *o, int error, const char *step, struct err *err)
+static int fail_program_start(const struct spawn_options *o, int error, const char *step, struct err *err)
 {
 	if (step)
 		return err_set(err, error, "cannot run %s: cannot %s: %s", o->argv[0], step, strerror(error));
@@ -153,19 +153,19 @@ int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err
 	pid_t child;
 
 	if (pipe2(pipe_fds, O_CLOEXEC) < 0)
-		return start_failed(options, errno, "create a pipe", err);
-	keep_exit_statuses();
-	child = create_child(options, pipe_fds);
+		return fail_program_start(options, errno, "create a pipe", err);
+	stop_ignoring_sigchld();
+	child = fork_child_process(options, pipe_fds);
 	close(pipe_fds[1]);
 	while (TEMP_FAILURE_RETRY(read(pipe_fds[0], &last, sizeof(last))) > 0)
 		;
 	close(pipe_fds[0]);
 	if (child < 0)
-		return start_failed(options, -child, "create a process", err);
+		return fail_program_start(options, -child, "create a process", err);
 	if (options->daemon || last.error)
 		spawn_wait(child);
 	if (last.error)
-		return start_failed(options, last.error, last.step, err);
+		return fail_program_start(options, last.error, last.step, err);
 	if (ret)
 		*ret = options->daemon ? last.pid : child;
 	return 0;
@@ -186,7 +186,7 @@ int spawn_run(const struct spawn_options *options, struct err *err)
 	if (rc < 0)
 		return rc;
 	rc = spawn_wait(pid);
-	return rc < 0 ? start_failed(options, -rc, "wait for it", err) : rc;
+	return rc < 0 ? fail_program_start(options, -rc, "wait for it", err) : rc;
 }
 
 const char **spawn_environment_with(const char *const *settings)
@@ -207,7 +207,7 @@ const char **spawn_environment_with(const char *const *settings)
 	return (const char **)env.data;
 }
 
-pid_t spawn_function(int (*function)(void *data), void *data)
+pid_t spawn_function_in_child(int (*function)(void *data), void *data)
 {
 	pid_t pid = fork();
 
@@ -216,7 +216,7 @@ pid_t spawn_function(int (*function)(void *data), void *data)
 	return pid < 0 ? -errno : pid;
 }
 
-int spawn_replace(const char *const *argv)
+int spawn_exec_in_place(const char *const *argv)
 {
 	execvp(argv[0], (char *const *)argv);
 	return -errno;

@@ -56,6 +56,6 @@ int spawn_run(const struct spawn_options *options, struct err *err);
 const char **spawn_environment_with(const char *const *settings);
 /* Runs a function in a child that inherits everything, and exits with the function's result. No other thread may hold a
  * lock that the function needs. Returns the pid, or -EAGAIN or -ENOMEM with errno set. */
-pid_t spawn_function(int (*function)(void *data), void *data);
+pid_t spawn_function_in_child(int (*function)(void *data), void *data);
 /* Replaces this process by a program, which is searched in PATH. Returns only on failure: -ENOENT, -EACCES. */
-int spawn_replace(const char *const *argv);
+int spawn_exec_in_place(const char *const *argv);

@@ -181,12 +181,12 @@ static void subprocess_on_timer(uv_timer_t *timer)
 	}
 }
 
-static struct subprocess_pipe *subprocess_pipe_of(struct subprocess *sp, const void *handle)
+static struct subprocess_pipe *subprocess_pipe_of_handle(struct subprocess *sp, const void *handle)
 {
 	return handle == &sp->out.pipe ? &sp->out : &sp->err_out;
 }
 
-static void subprocess_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void subprocess_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
 	struct subprocess *sp = handle->data;
 
@@ -196,7 +196,7 @@ static void subprocess_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *bu
 static void subprocess_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 {
 	struct subprocess *sp = stream->data;
-	struct subprocess_pipe *p = subprocess_pipe_of(sp, stream);
+	struct subprocess_pipe *p = subprocess_pipe_of_handle(sp, stream);
 	size_t available = sp->output_bytes - p->text.len;
 
 	if (nread < 0) {
@@ -275,8 +275,10 @@ static void subprocess_start_io(struct subprocess *sp, const struct subprocess_o
 {
 	uv_buf_t text;
 
-	sp->out.open = uv_read_start((uv_stream_t *)&sp->out.pipe, subprocess_alloc, subprocess_on_read) == 0;
-	sp->err_out.open = uv_read_start((uv_stream_t *)&sp->err_out.pipe, subprocess_alloc, subprocess_on_read) == 0;
+	sp->out.open =
+		uv_read_start((uv_stream_t *)&sp->out.pipe, subprocess_alloc_read_buffer, subprocess_on_read) == 0;
+	sp->err_out.open =
+		uv_read_start((uv_stream_t *)&sp->err_out.pipe, subprocess_alloc_read_buffer, subprocess_on_read) == 0;
 	if (options->timeout_ms) {
 		/* Spawning takes time, and the loop's clock does not advance meanwhile, so the deadline starts here. */
 		uv_update_time(sp->timer.loop);
@@ -332,7 +334,7 @@ void subprocess_pause_output(struct subprocess *sp, bool pause)
 	if (sp->out.open && pause)
 		uv_read_stop((uv_stream_t *)&sp->out.pipe);
 	else if (sp->out.open)
-		uv_read_start((uv_stream_t *)&sp->out.pipe, subprocess_alloc, subprocess_on_read);
+		uv_read_start((uv_stream_t *)&sp->out.pipe, subprocess_alloc_read_buffer, subprocess_on_read);
 }
 
 void subprocess_cancel(struct subprocess *sp)

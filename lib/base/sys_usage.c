@@ -16,7 +16,7 @@
 #define SECTOR_BYTES 512 /* in a disk's stat file, whatever its own sectors are */
 
 /* Takes ownership of path. Returns text, which is empty if the file cannot be read. */
-static const char *read_text(char *path, char text[TEXT_BYTES])
+static const char *read_kernel_stats_file(char *path, char text[TEXT_BYTES])
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd >= 0 ? read(fd, text, TEXT_BYTES - 1) : 0;
@@ -27,7 +27,7 @@ static const char *read_text(char *path, char text[TEXT_BYTES])
 }
 
 /* Returns the name of the directory's next entry that is hardware, or NULL. */
-static const char *next_device(DIR *directory)
+static const char *next_sysfs_hardware_device(DIR *directory)
 {
 	for (const struct dirent *entry; directory && (entry = readdir(directory));) {
 		_cleanup_free_ char *link = str_printf("%s/device", entry->d_name);
@@ -39,7 +39,7 @@ static const char *next_device(DIR *directory)
 }
 
 /* The fields: Linux, Documentation/block/stat.rst. */
-static void add_disk(const char *text, struct sys_disks *total)
+static void add_host_disk_io_stats(const char *text, struct sys_disks *total)
 {
 	enum { READS, READ_MERGES, READ_SECTORS, READ_MS, WRITES, WRITE_MERGES, WRITE_SECTORS, WRITE_MS, FIELDS };
 	uint64_t field[FIELDS];
@@ -57,15 +57,15 @@ static void add_disk(const char *text, struct sys_disks *total)
 	total->write_us += field[WRITE_MS] * 1000;
 }
 
-struct sys_disks sys_usage_disks(const char *sys)
+struct sys_disks sys_usage_sum_disk_io(const char *sys)
 {
 	_cleanup_free_ char *path = str_printf("%s/block", sys);
 	struct sys_disks total = {0};
 	DIR *directory = opendir(path);
 	char text[TEXT_BYTES];
 
-	for (const char *name; (name = next_device(directory));)
-		add_disk(read_text(str_printf("%s/%s/stat", path, name), text), &total);
+	for (const char *name; (name = next_sysfs_hardware_device(directory));)
+		add_host_disk_io_stats(read_kernel_stats_file(str_printf("%s/%s/stat", path, name), text), &total);
 	if (directory)
 		closedir(directory);
 	return total;
@@ -75,28 +75,29 @@ static uint64_t read_interface_counter(const char *sys, const char *name, const 
 {
 	char text[TEXT_BYTES];
 
-	return strtoull(read_text(str_printf("%s/class/net/%s/statistics/%s", sys, name, file), text), NULL, 10);
+	return strtoull(read_kernel_stats_file(str_printf("%s/class/net/%s/statistics/%s", sys, name, file), text),
+			NULL, 10);
 }
 
-void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total)
+void sys_usage_add_nic_traffic(const char *sys, const char *name, struct sys_traffic *total)
 {
 	total->received_bytes += read_interface_counter(sys, name, "rx_bytes");
 	total->sent_bytes += read_interface_counter(sys, name, "tx_bytes");
 }
 
-struct sys_traffic sys_usage_nics(const char *sys, const char *also)
+struct sys_traffic sys_usage_sum_nic_traffic(const char *sys, const char *also)
 {
 	_cleanup_free_ char *path = str_printf("%s/class/net", sys);
 	struct sys_traffic total = {0};
 	DIR *directory = opendir(path);
 	bool found = false;
 
-	for (const char *name; (name = next_device(directory)); found = true)
-		sys_usage_interface(sys, name, &total);
+	for (const char *name; (name = next_sysfs_hardware_device(directory)); found = true)
+		sys_usage_add_nic_traffic(sys, name, &total);
 	if (directory)
 		closedir(directory);
 	if (!found && also)
-		sys_usage_interface(sys, also, &total);
+		sys_usage_add_nic_traffic(sys, also, &total);
 	return total;
 }
 
@@ -112,15 +113,15 @@ void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
 {
 	char text[TEXT_BYTES];
 
-	read_text(str_dup("/proc/meminfo"), text);
+	read_kernel_stats_file(str_dup("/proc/meminfo"), text);
 	*ret_bytes = parse_meminfo_bytes(text, "MemTotal:");
 	*ret_used_bytes = *ret_bytes - parse_meminfo_bytes(text, "MemAvailable:");
 }
 
-uint64_t sys_usage_process_bytes(pid_t pid)
+uint64_t sys_usage_process_memory(pid_t pid)
 {
 	char text[TEXT_BYTES];
 
-	read_text(str_printf("/proc/%d/status", (int)pid), text);
+	read_kernel_stats_file(str_printf("/proc/%d/status", (int)pid), text);
 	return parse_meminfo_bytes(text, "\nVmRSS:") + parse_meminfo_bytes(text, "\nHugetlbPages:");
 }

@@ -14,12 +14,12 @@ struct sys_traffic {
 };
 
 /* Adds up the disks that are hardware, so that a request counts once, whatever it passes through. sys: PATH_SYS. */
-struct sys_disks sys_usage_disks(const char *sys);
+struct sys_disks sys_usage_sum_disk_io(const char *sys);
 /* Adds up the NICs that are hardware, and the interface `also` (may be NULL) if there is none. */
-struct sys_traffic sys_usage_nics(const char *sys, const char *also);
+struct sys_traffic sys_usage_sum_nic_traffic(const char *sys, const char *also);
 /* Adds one network interface to *total. */
-void sys_usage_interface(const char *sys, const char *name, struct sys_traffic *total);
+void sys_usage_add_nic_traffic(const char *sys, const char *name, struct sys_traffic *total);
 /* Reads the host's memory, and how much of it the kernel cannot make available. */
 void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes);
 /* Returns the memory that a process occupies, including huge pages. */
-uint64_t sys_usage_process_bytes(pid_t pid);
+uint64_t sys_usage_process_memory(pid_t pid);

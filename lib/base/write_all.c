@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 /* offset NULL: at the file position */
-static int write_loop(int fd, const uint8_t *data, size_t len, const uint64_t *offset)
+static int write_fd_until_complete(int fd, const uint8_t *data, size_t len, const uint64_t *offset)
 {
 	for (size_t done = 0; done < len;) {
 		ssize_t n = offset ? pwrite(fd, data + done, len - done, (off_t)(*offset + done))
@@ -25,10 +25,10 @@ static int write_loop(int fd, const uint8_t *data, size_t len, const uint64_t *o
 
 int write_all(int fd, const void *data, size_t len)
 {
-	return write_loop(fd, data, len, NULL);
+	return write_fd_until_complete(fd, data, len, NULL);
 }
 
 int write_all_at(int fd, const void *data, size_t len, uint64_t offset)
 {
-	return write_loop(fd, data, len, &offset);
+	return write_fd_until_complete(fd, data, len, &offset);
 }

@@ -30,13 +30,13 @@ bool backup_plan_covers_domain(const Gantry__BackupPlan *plan, const Gantry__Dom
 	for (size_t i = 0; i < plan->n_who; i++)
 		if (strcmp(plan->who[i], "@all") == 0)
 			return true;
-	return derived_selects_domain((const char *const *)plan->who, plan->n_who, d->spec->name,
-				      (const char *const *)d->labels, d->n_labels);
+	return derived_selectors_match_domain((const char *const *)plan->who, plan->n_who, d->spec->name,
+					      (const char *const *)d->labels, d->n_labels);
 }
 
 /* ---- when ------------------------------------------------------------------------ */
 
-static bool runs_on_day(const Gantry__BackupPlan *plan, int64_t day)
+static bool backup_plan_runs_on_day(const Gantry__BackupPlan *plan, int64_t day)
 {
 	uint32_t weekday = (uint32_t)((day + THURSDAY) % WEEK_DAYS);
 
@@ -51,7 +51,7 @@ uint64_t backup_plan_last_due_ms(const Gantry__BackupPlan *plan, uint64_t now_ms
 	int64_t local_s = (int64_t)(now_ms / 1000) + zone_s, today = local_s / DAY_S;
 
 	for (int64_t day = today; day >= 0 && day >= today - WEEK_DAYS; day--) {
-		if (!runs_on_day(plan, day))
+		if (!backup_plan_runs_on_day(plan, day))
 			continue;
 		for (size_t i = plan->n_at_minutes; i-- > 0;) {
 			int64_t at_s = day * DAY_S + (int64_t)plan->at_minutes[i] * 60;
@@ -73,7 +73,8 @@ uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n
 		if (!backup_plan_covers_domain(plans[i], d))
 			continue;
 		for (size_t day = 0; day < WEEK_DAYS; day++)
-			for (size_t k = 0; runs_on_day(plans[i], (int64_t)day) && k < plans[i]->n_at_minutes; k++)
+			for (size_t k = 0;
+			     backup_plan_runs_on_day(plans[i], (int64_t)day) && k < plans[i]->n_at_minutes; k++)
 				runs[day * DAY_MINUTES + plans[i]->at_minutes[k] % DAY_MINUTES] = 1;
 	}
 	first = last = memchr(runs, 1, sizeof(runs));
@@ -88,7 +89,7 @@ uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n
 }
 
 /* Each number is below `end` and higher than the one before it. */
-static bool is_ascending(const uint32_t *numbers, size_t n, uint32_t end)
+static bool are_numbers_ascending(const uint32_t *numbers, size_t n, uint32_t end)
 {
 	for (size_t i = 0; i < n; i++)
 		if (numbers[i] >= end || (i && numbers[i] <= numbers[i - 1]))
@@ -113,11 +114,11 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 					      "label",
 					      plan->who[i]);
 	if (!plan->n_at_minutes || plan->n_at_minutes > LIMIT_BACKUP_TIMES ||
-	    !is_ascending(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
+	    !are_numbers_ascending(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its times must be 1 to %d different times of a day, in order",
 				      LIMIT_BACKUP_TIMES);
-	if (!is_ascending(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
+	if (!are_numbers_ascending(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its days must be different days of a week, in "
 				      "order");
@@ -129,7 +130,7 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 /* ---- what is kept ------------------------------------------------------------------- */
 
 /* Returns a number that is the same for all days of a month (or of a year). */
-static uint64_t month_of(uint64_t day, bool year_only)
+static uint64_t month_or_year_of_day(uint64_t day, bool year_only)
 {
 	static const uint8_t days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
 	uint64_t year = 1970, month = 0;
@@ -153,7 +154,7 @@ static uint64_t month_of(uint64_t day, bool year_only)
 
 enum period { LAST, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
 
-static uint64_t retention_period_of(enum period p, uint64_t time_ms, int32_t zone_s)
+static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, int32_t zone_s)
 {
 	int64_t local = (int64_t)(time_ms / 1000) + zone_s;
 	uint64_t local_s = local > 0 ? (uint64_t)local : 0;
@@ -167,7 +168,7 @@ static uint64_t retention_period_of(enum period p, uint64_t time_ms, int32_t zon
 		return (local_s / DAY_S + THURSDAY - MONDAY) / WEEK_DAYS;
 	case MONTH:
 	case YEAR:
-		return month_of(local_s / DAY_S, p == YEAR);
+		return month_or_year_of_day(local_s / DAY_S, p == YEAR);
 	default:
 		return time_ms;
 	}
@@ -188,7 +189,7 @@ void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *t
 		uint32_t found = 0;
 
 		for (size_t i = 0; i < n && found < most[p]; i++) {
-			uint64_t period = retention_period_of(p, times_ms[i], zone_s);
+			uint64_t period = backup_retention_period_of(p, times_ms[i], zone_s);
 
 			if (period == before)
 				continue;
@@ -228,7 +229,7 @@ static const struct {
 	size_t at;
 } keeps[] = {KEEP(last), KEEP(hourly), KEEP(daily), KEEP(weekly), KEEP(monthly), KEEP(yearly)};
 
-static uint32_t *retention_field(Gantry__BackupKeep *k, const char *name, size_t len)
+static uint32_t *backup_retention_field(Gantry__BackupKeep *k, const char *name, size_t len)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(keeps); i++)
 		if (strlen(keeps[i].name) == len && strncmp(keeps[i].name, name, len) == 0)
@@ -245,7 +246,7 @@ int backup_retention_parse(const char *text, Gantry__BackupKeep **ret, struct er
 
 	while (rc == 0 && (item = strsep(&rest, ","))) {
 		size_t len = strcspn(item, "=");
-		uint32_t *field = retention_field(k, item, len);
+		uint32_t *field = backup_retention_field(k, item, len);
 		uint64_t number = 0;
 
 		if (!field || !item[len])
@@ -281,7 +282,7 @@ char *backup_retention_to_string(const Gantry__BackupKeep *keep)
 	return text;
 }
 
-static int compare_by_number(const void *a, const void *b)
+static int compare_schedule_numbers(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
@@ -289,8 +290,9 @@ static int compare_by_number(const void *a, const void *b)
 }
 
 /* Reads a list of words, at most `most`, with one(). */
-static int parse_list(const char *text, size_t most, int (*one)(const char *item, uint32_t *ret, struct err *err),
-		      uint32_t **ret, size_t *ret_n, struct err *err)
+static int parse_backup_schedule_list(const char *text, size_t most,
+				      int (*one)(const char *item, uint32_t *ret, struct err *err), uint32_t **ret,
+				      size_t *ret_n, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	uint32_t *numbers = mem_alloc(most * sizeof(*numbers));
@@ -309,13 +311,13 @@ static int parse_list(const char *text, size_t most, int (*one)(const char *item
 		free(numbers);
 		return rc;
 	}
-	qsort(numbers, n, sizeof(*numbers), compare_by_number);
+	qsort(numbers, n, sizeof(*numbers), compare_schedule_numbers);
 	*ret = numbers;
 	*ret_n = n;
 	return 0;
 }
 
-static int parse_time(const char *item, uint32_t *ret, struct err *err)
+static int parse_backup_time_of_day(const char *item, uint32_t *ret, struct err *err)
 {
 	unsigned hour, minute;
 	int end = 0;
@@ -326,7 +328,7 @@ static int parse_time(const char *item, uint32_t *ret, struct err *err)
 	return 0;
 }
 
-static int parse_weekday(const char *item, uint32_t *ret, struct err *err)
+static int parse_backup_weekday(const char *item, uint32_t *ret, struct err *err)
 {
 	for (uint32_t i = 0; i < WEEK_DAYS; i++) {
 		if (strcmp(item, weekdays[i]) != 0)
@@ -340,12 +342,12 @@ static int parse_weekday(const char *item, uint32_t *ret, struct err *err)
 
 int backup_times_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err)
 {
-	return parse_list(text, LIMIT_BACKUP_TIMES, parse_time, ret, ret_n, err);
+	return parse_backup_schedule_list(text, LIMIT_BACKUP_TIMES, parse_backup_time_of_day, ret, ret_n, err);
 }
 
 int backup_weekdays_parse(const char *text, uint32_t **ret, size_t *ret_n, struct err *err)
 {
-	return parse_list(text, WEEK_DAYS, parse_weekday, ret, ret_n, err);
+	return parse_backup_schedule_list(text, WEEK_DAYS, parse_backup_weekday, ret, ret_n, err);
 }
 
 char *backup_times_to_string(const Gantry__BackupPlan *plan)

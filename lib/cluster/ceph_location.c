@@ -14,7 +14,7 @@
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 /* In an address of QEMU a colon, a slash or an @ would end the name. */
-static bool is_valid_name(const char *text, size_t len, size_t max)
+static bool is_valid_ceph_name(const char *text, size_t len, size_t max)
 {
 	return len > 0 && len <= max && *text != '.' && *text != '-' && strspn(text, LETTERS "._-") >= len;
 }
@@ -24,7 +24,7 @@ bool ceph_location_parse(const char *text, struct ceph_location *ret)
 	const char *at = strchr(text, '@');
 	size_t len = at ? (size_t)(at - text) : 0, n = 0;
 
-	if (!is_valid_name(text, len, CEPH_POOL_CHARS_MAX))
+	if (!is_valid_ceph_name(text, len, CEPH_POOL_CHARS_MAX))
 		return false;
 	snprintf(ret->pool, sizeof(ret->pool), "%.*s", (int)len, text);
 	ret->monitors = at + 1;
@@ -49,21 +49,22 @@ bool ceph_account_is_valid(const char *user, const char *key)
 {
 	size_t len = strlen(key), digits = strspn(key, LETTERS "+/");
 
-	return is_valid_name(user, strlen(user), USER_CHARS_MAX) && len >= KEY_CHARS_MIN && len <= KEY_CHARS_MAX &&
+	return is_valid_ceph_name(user, strlen(user), USER_CHARS_MAX) && len >= KEY_CHARS_MIN && len <= KEY_CHARS_MAX &&
 	       len % 4 == 0 && len - digits <= 2 && strspn(key + digits, "=") == len - digits;
 }
 
 /* The length of the first monitor of a list, without a port that it would have anyway. */
-static size_t monitor_address_length(const char *list)
+static size_t ceph_monitor_address_length(const char *list)
 {
 	size_t len = strcspn(list, ","), port = strlen(USUAL_PORT);
 
 	return len > port && strncmp(list + len - port, USUAL_PORT, port) == 0 ? len - port : len;
 }
 
-static bool is_same_monitor(const char *a, const char *b)
+static bool is_same_ceph_monitor(const char *a, const char *b)
 {
-	return monitor_address_length(a) == monitor_address_length(b) && strncmp(a, b, monitor_address_length(a)) == 0;
+	return ceph_monitor_address_length(a) == ceph_monitor_address_length(b) &&
+	       strncmp(a, b, ceph_monitor_address_length(a)) == 0;
 }
 
 bool ceph_location_same_pool(const char *a, const char *b)
@@ -74,7 +75,7 @@ bool ceph_location_same_pool(const char *a, const char *b)
 		return false;
 	for (const char *one = a + len; one; one = strchr(one + 1, ','))
 		for (const char *other = b + len; other; other = strchr(other + 1, ','))
-			if (is_same_monitor(one + 1, other + 1))
+			if (is_same_ceph_monitor(one + 1, other + 1))
 				return true;
 	return false;
 }

@@ -45,8 +45,8 @@ static inline bool derived_has_label(const char *const *labels, size_t n, const 
 }
 
 /* Whether a list of names and "@LABEL" has a domain. */
-static inline bool derived_selects_domain(const char *const *who, size_t n_who, const char *name,
-					  const char *const *labels, size_t n_labels)
+static inline bool derived_selectors_match_domain(const char *const *who, size_t n_who, const char *name,
+						  const char *const *labels, size_t n_labels)
 {
 	for (size_t i = 0; i < n_who; i++)
 		if (who[i][0] == '@' ? derived_has_label(labels, n_labels, who[i] + 1) : !strcmp(name, who[i]))
@@ -66,7 +66,7 @@ static inline bool derived_is_guest_stalled(const Gantry__Domain *d)
 }
 
 /* Returns a host's report on this pool, not on a former one of the same name. NULL: there is none. */
-static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSoft *soft, const Gantry__Pool *p)
+static inline const Gantry__PoolReport *derived_host_pool_report(const Gantry__HostSoft *soft, const Gantry__Pool *p)
 {
 	for (size_t i = 0; i < soft->n_pools; i++)
 		if (strcmp(soft->pools[i]->name, p->name) == 0 &&
@@ -76,7 +76,7 @@ static inline const Gantry__PoolReport *derived_pool_report(const Gantry__HostSo
 }
 
 /* Returns whether the host belongs into corosync.conf, and is one that workers can follow. */
-static inline bool derived_is_member(const Gantry__Host *h)
+static inline bool derived_is_corosync_member(const Gantry__Host *h)
 {
 	return !h->worker && !h->given_up;
 }
@@ -89,11 +89,12 @@ static inline uint64_t derived__report_node_id(const void *list, size_t at)
 /* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id. */
 static inline size_t derived_host_report_index(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	return sorted_position(m->soft, m->n_soft, derived__report_node_id, node_id);
+	return sorted_lower_bound(m->soft, m->n_soft, derived__report_node_id, node_id);
 }
 
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */
-static inline Gantry__HostStop derived_drain_action(const Gantry__ClusterModel *m, const Gantry__DomainSpec *spec)
+static inline Gantry__HostStop derived_domain_drain_action(const Gantry__ClusterModel *m,
+							   const Gantry__DomainSpec *spec)
 {
 	/* With shared directories it can be neither migrated nor saved. */
 	if (spec->n_shares)

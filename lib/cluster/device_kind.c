@@ -24,18 +24,18 @@ const char *device_kind_to_string(Gantry__DeviceKind kind)
 
 /* ---- words ---- */
 
-static bool is_valid_token(const char *text)
+static bool is_valid_device_token(const char *text)
 {
 	return *text && *text != '.' && strlen(text) < DEVICE_TEXT_BYTES && !text[strspn(text, LETTERS DIGITS "._-")];
 }
 
-bool device_is_name(const char *text)
+bool device_name_is_valid(const char *text)
 {
-	return is_valid_token(text) && strchr(LETTERS, *text);
+	return is_valid_device_token(text) && strchr(LETTERS, *text);
 }
 
 /* Reads one to `digits` hexadecimal digits. */
-static bool parse_hex(const char **at, size_t digits, unsigned *ret)
+static bool parse_hex_digits(const char **at, size_t digits, unsigned *ret)
 {
 	size_t len = strspn(*at, HEX);
 	char text[9] = "";
@@ -53,7 +53,7 @@ static bool parse_vendor_product_id(const char *text, char ret[DEVICE_TEXT_BYTES
 {
 	unsigned vendor, product;
 
-	if (!parse_hex(&text, 4, &vendor) || *text++ != ':' || !parse_hex(&text, 4, &product) || *text)
+	if (!parse_hex_digits(&text, 4, &vendor) || *text++ != ':' || !parse_hex_digits(&text, 4, &product) || *text)
 		return false;
 	snprintf(ret, DEVICE_TEXT_BYTES, "%04x:%04x", vendor, product);
 	return true;
@@ -64,9 +64,10 @@ static bool parse_pci_address(const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	unsigned domain = 0, bus, device;
 
-	if (strchr(text, ':') != strrchr(text, ':') && (!parse_hex(&text, 8, &domain) || *text++ != ':'))
+	if (strchr(text, ':') != strrchr(text, ':') && (!parse_hex_digits(&text, 8, &domain) || *text++ != ':'))
 		return false;
-	if (!parse_hex(&text, 2, &bus) || *text++ != ':' || !parse_hex(&text, 2, &device) || device > 0x1f)
+	if (!parse_hex_digits(&text, 2, &bus) || *text++ != ':' || !parse_hex_digits(&text, 2, &device) ||
+	    device > 0x1f)
 		return false;
 	if (*text && (text[0] != '.' || !text[1] || !strchr("01234567*", text[1]) || text[2]))
 		return false;
@@ -74,37 +75,37 @@ static bool parse_pci_address(const char *text, char ret[DEVICE_TEXT_BYTES])
 	return true;
 }
 
-static bool copy_if_valid(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
+static bool copy_device_text_if_valid(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	return ok && *text && snprintf(ret, DEVICE_TEXT_BYTES, "%s", text) < DEVICE_TEXT_BYTES;
 }
 
 /* Returns the value of "key=value", or NULL. */
-static const char *value_for_key(const char *part, const char *key)
+static const char *device_option_value(const char *part, const char *key)
 {
 	return !strncmp(part, key, strlen(key)) && part[strlen(key)] == '=' ? part + strlen(key) + 1 : NULL;
 }
 
 /* ---- matches ---- */
 
-static bool is_printable(const char *text)
+static bool is_printable_text(const char *text)
 {
 	while (*text >= ' ' && *text < 0x7f)
 		text++;
 	return !*text;
 }
 
-static bool parse_condition(const char *part, struct device_match *m)
+static bool parse_device_match_condition(const char *part, struct device_match *m)
 {
 	const char *value;
 
-	if ((value = value_for_key(part, "host")))
-		return copy_if_valid(is_valid_token(value), value, m->host);
-	if ((value = value_for_key(part, "serial")))
-		return copy_if_valid(m->kind == DEVICE(USB) && is_printable(value), value, m->serial);
-	if (!(value = value_for_key(part, "address")))
+	if ((value = device_option_value(part, "host")))
+		return copy_device_text_if_valid(is_valid_device_token(value), value, m->host);
+	if ((value = device_option_value(part, "serial")))
+		return copy_device_text_if_valid(m->kind == DEVICE(USB) && is_printable_text(value), value, m->serial);
+	if (!(value = device_option_value(part, "address")))
 		return false;
-	return m->kind == DEVICE(USB) ? copy_if_valid(!value[strspn(value, DIGITS "-.")], value, m->address)
+	return m->kind == DEVICE(USB) ? copy_device_text_if_valid(!value[strspn(value, DIGITS "-.")], value, m->address)
 				      : parse_pci_address(value, m->address);
 }
 
@@ -118,10 +119,10 @@ int device_match_parse(const char *text, struct device_match *ret, struct err *e
 	while ((size_t)m.kind < ARRAY_SIZE(kind_names) && strcmp(kind_names[m.kind], kind))
 		m.kind++;
 	ok = part && (size_t)m.kind < ARRAY_SIZE(kind_names) && strlen(text) <= MATCH_CHARS &&
-	     (m.kind == DEVICE(MDEV) ? copy_if_valid(is_valid_token(part), part, m.mdev_type)
+	     (m.kind == DEVICE(MDEV) ? copy_device_text_if_valid(is_valid_device_token(part), part, m.mdev_type)
 				     : parse_vendor_product_id(part, m.id));
 	while (ok && (part = strsep(&rest, ",")))
-		ok = parse_condition(part, &m);
+		ok = parse_device_match_condition(part, &m);
 	if (!ok)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "'%.100s' must be pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or "
@@ -169,9 +170,9 @@ static bool parse_usb_number(const char *text, unsigned *ret)
 }
 
 /* Reads one of the parts between commas. Returns false if it is invalid; *ret_used: whether it has an effect. */
-static bool parse_part(Gantry__DeviceKind kind, char *part, struct device_match *m, bool *ret_used)
+static bool parse_passthrough_option(Gantry__DeviceKind kind, char *part, struct device_match *m, bool *ret_used)
 {
-	const char *value = value_for_key(part, kind == DEVICE(PCI) ? "bdf" : "id");
+	const char *value = device_option_value(part, kind == DEVICE(PCI) ? "bdf" : "id");
 	char *guest_slot = strchr(part, '@');
 
 	*ret_used = !guest_slot;
@@ -182,18 +183,18 @@ static bool parse_part(Gantry__DeviceKind kind, char *part, struct device_match 
 	if (value)
 		return kind == DEVICE(PCI) ? !*m->address && parse_pci_address(value, m->address)
 					   : !*m->id && parse_vendor_product_id(value, m->id);
-	if (kind == DEVICE(USB) && (value = value_for_key(part, "hostbus")))
+	if (kind == DEVICE(USB) && (value = device_option_value(part, "hostbus")))
 		return parse_usb_number(value, &m->usb_bus);
-	if (kind == DEVICE(USB) && (value = value_for_key(part, "hostaddr")))
+	if (kind == DEVICE(USB) && (value = device_option_value(part, "hostaddr")))
 		return parse_usb_number(value, &m->usb_number);
 	/* These say what happens anyway. Each USB device gets a controller of its own. */
-	*ret_used = !strcmp(part, "seize=1") || !strcmp(part, "type=hostdev") || value_for_key(part, "controller") ||
-		    value_for_key(part, "port");
+	*ret_used = !strcmp(part, "seize=1") || !strcmp(part, "type=hostdev") ||
+		    device_option_value(part, "controller") || device_option_value(part, "port");
 	return true;
 }
 
-static bool parse_address_item(Gantry__DeviceKind kind, const char *text, struct device_match *m,
-			       const char **ret_ignored)
+static bool parse_passthrough_address(Gantry__DeviceKind kind, const char *text, struct device_match *m,
+				      const char **ret_ignored)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	char *rest = copy, *part;
@@ -203,7 +204,7 @@ static bool parse_address_item(Gantry__DeviceKind kind, const char *text, struct
 	*ret_ignored = NULL;
 	while ((part = strsep(&rest, ","))) {
 		part += strspn(part, " ");
-		if (!parse_part(kind, part, m, &used))
+		if (!parse_passthrough_option(kind, part, m, &used))
 			return false;
 		if (!used && !*ret_ignored)
 			*ret_ignored =
@@ -214,15 +215,15 @@ static bool parse_address_item(Gantry__DeviceKind kind, const char *text, struct
 	return *m->id ? !m->usb_bus && !m->usb_number : m->usb_bus && m->usb_number;
 }
 
-int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE_TEXT_BYTES], const char **ret_ignored,
-		      struct err *err)
+int device_passthrough_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE_TEXT_BYTES],
+			     const char **ret_ignored, struct err *err)
 {
 	struct device_match m;
 
 	*ret_ignored = NULL;
-	if (copy_if_valid(device_is_name(text), text, ret))
+	if (copy_device_text_if_valid(device_name_is_valid(text), text, ret))
 		return 0;
-	if (!parse_address_item(kind, text, &m, ret_ignored))
+	if (!parse_passthrough_address(kind, text, &m, ret_ignored))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "'%.60s' must be the name of a device ('clusterctl device list') or %s", text,
 				      kind == DEVICE(PCI) ? "an address such as 0000:03:00.0"
@@ -234,36 +235,36 @@ int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE
 	return 0;
 }
 
-bool device_item_is_valid(Gantry__DeviceKind kind, const char *item)
+bool device_passthrough_is_valid(Gantry__DeviceKind kind, const char *item)
 {
 	char form[DEVICE_TEXT_BYTES];
 	const char *ignored;
 
-	return device_item_parse(kind, item, form, &ignored, NULL) == 0 && !strcmp(form, item);
+	return device_passthrough_parse(kind, item, form, &ignored, NULL) == 0 && !strcmp(form, item);
 }
 
-struct device_match device_item_to_match(Gantry__DeviceKind kind, const char *item)
+struct device_match device_passthrough_to_match(Gantry__DeviceKind kind, const char *item)
 {
 	struct device_match m;
 	const char *ignored;
 
 	/* An invalid item matches nothing. */
-	if (!parse_address_item(kind, item, &m, &ignored))
+	if (!parse_passthrough_address(kind, item, &m, &ignored))
 		strcpy(m.id, "none");
 	return m;
 }
 
-bool device_has_addresses(const Gantry__DomainSpec *spec)
+bool device_spec_has_host_addresses(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_pci + spec->n_usb; i++)
-		if (!device_is_name(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci]))
+		if (!device_name_is_valid(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci]))
 			return true;
 	return false;
 }
 
 /* ---- what domains have ---- */
 
-const Gantry__HeldDevice *device_of_nic(const Gantry__DomainSpec *spec, const char *mac)
+const Gantry__HeldDevice *device_assigned_to_nic(const Gantry__DomainSpec *spec, const char *mac)
 {
 	for (size_t i = 0; i < spec->n_held; i++)
 		if (*spec->held[i]->nic && !strcmp(spec->held[i]->item, mac))

@@ -41,21 +41,21 @@ bool device_matches(const struct device_match *match, const char *host, const Ga
 const Gantry__Device *device_find_by_name(const Gantry__ClusterModel *s, const char *name);
 
 /* Returns whether the text can be the name of a device: a letter, then letters, digits and . _ - */
-bool device_is_name(const char *text);
+bool device_name_is_valid(const char *text);
 /* Reads an item of `pci` (kind PCI) or `usb` as xl takes it, with short addresses and options, and writes the form that
  * a specification has. *ret_ignored: the first option that has no effect here, or NULL; it points into the text.
  * -EINVAL. */
-int device_item_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE_TEXT_BYTES], const char **ret_ignored,
-		      struct err *err);
+int device_passthrough_parse(Gantry__DeviceKind kind, const char *text, char ret[DEVICE_TEXT_BYTES],
+			     const char **ret_ignored, struct err *err);
 /* Returns whether the item has that form. */
-bool device_item_is_valid(Gantry__DeviceKind kind, const char *item);
+bool device_passthrough_is_valid(Gantry__DeviceKind kind, const char *item);
 /* Returns the match of an item that is an address. */
-struct device_match device_item_to_match(Gantry__DeviceKind kind, const char *item);
+struct device_match device_passthrough_to_match(Gantry__DeviceKind kind, const char *item);
 /* Returns whether any item of the specification is an address. */
-bool device_has_addresses(const Gantry__DomainSpec *spec);
+bool device_spec_has_host_addresses(const Gantry__DomainSpec *spec);
 
 /* Returns the virtual function that stands for the NIC with this MAC address, or NULL. */
-const Gantry__HeldDevice *device_of_nic(const Gantry__DomainSpec *spec, const char *mac);
+const Gantry__HeldDevice *device_assigned_to_nic(const Gantry__DomainSpec *spec, const char *mac);
 /* Empties spec->held. */
 void device_clear_assigned(Gantry__DomainSpec *spec);
 /* Writes the UUID of a domain's mediated device. */

@@ -21,7 +21,7 @@ bool domain_data_is_guest_directory(const char *key)
 	return false;
 }
 
-static bool is_key_under(const char *key, const char *directory)
+static bool is_xenstore_key_under(const char *key, const char *directory)
 {
 	size_t len = strlen(directory);
 
@@ -41,7 +41,7 @@ const char *domain_data_key_error(const char *key)
 	if (!len || *key == '/' || key[len - 1] == '/' || strstr(key, "//"))
 		return "a part of it is empty";
 	for (size_t i = 0; i < ARRAY_SIZE(of_host); i++)
-		if (is_key_under(key, of_host[i]))
+		if (is_xenstore_key_under(key, of_host[i]))
 			return "the host describes the domain there";
 	return NULL;
 }
@@ -68,7 +68,7 @@ ProtobufCBinaryData domain_data_value(const Gantry__DataNode *node)
 }
 
 /* Returns the position of the first node that does not come before the key. */
-static size_t lower_bound(const Gantry__DomainData *data, const char *key)
+static size_t domain_data_lower_bound(const Gantry__DomainData *data, const char *key)
 {
 	size_t i = 0;
 
@@ -77,28 +77,28 @@ static size_t lower_bound(const Gantry__DomainData *data, const char *key)
 	return i;
 }
 
-Gantry__DataNode *domain_data_find(const Gantry__DomainData *data, const char *key)
+Gantry__DataNode *domain_data_find_key(const Gantry__DomainData *data, const char *key)
 {
-	size_t i = data ? lower_bound(data, key) : 0;
+	size_t i = data ? domain_data_lower_bound(data, key) : 0;
 
 	return data && i < data->n_nodes && !strcmp(data->nodes[i]->key, key) ? data->nodes[i] : NULL;
 }
 
-void domain_data_put(Gantry__DomainData *data, Gantry__DataNode *node)
+void domain_data_put_key(Gantry__DomainData *data, Gantry__DataNode *node)
 {
-	size_t i = lower_bound(data, node->key);
+	size_t i = domain_data_lower_bound(data, node->key);
 
 	if (i < data->n_nodes && !strcmp(data->nodes[i]->key, node->key))
 		PB_REMOVE(data, nodes, i);
 	PB_INSERT(data, nodes, i, node);
 }
 
-size_t domain_data_remove(Gantry__DomainData *data, const char *key)
+size_t domain_data_remove_subtree(Gantry__DomainData *data, const char *key)
 {
 	size_t before = data->n_nodes;
 
 	for (size_t i = before; i-- > 0;)
-		if (is_key_under(data->nodes[i]->key, key))
+		if (is_xenstore_key_under(data->nodes[i]->key, key))
 			PB_REMOVE(data, nodes, i);
 	return before - data->n_nodes;
 }
@@ -130,12 +130,12 @@ bool domain_data_is_valid(const Gantry__DomainData *data)
 	return data->n_nodes <= LIMIT_DATA_NODES && domain_data_bytes(data) <= LIMIT_DATA_BYTES;
 }
 
-uint64_t domain_data_last_write(const Gantry__DomainData *data)
+uint64_t domain_data_last_write_number(const Gantry__DomainData *data)
 {
 	return !data ? 0 : data->n_writes ? data->writes[data->n_writes - 1]->number : data->written;
 }
 
-static size_t recorded_writes_size(const Gantry__DomainData *data)
+static size_t domain_data_write_log_size(const Gantry__DomainData *data)
 {
 	size_t bytes = 0;
 
@@ -144,26 +144,26 @@ static size_t recorded_writes_size(const Gantry__DomainData *data)
 	return bytes;
 }
 
-void domain_data_note_write(Gantry__DomainData *data, const char *key, bool remove)
+void domain_data_record_admin_write(Gantry__DomainData *data, const char *key, bool remove)
 {
 	Gantry__DataWrite *write = PB_NEW(Gantry__DataWrite, gantry__data_write__init);
 
-	write->number = domain_data_last_write(data) + 1;
+	write->number = domain_data_last_write_number(data) + 1;
 	write->remove = remove;
 	pb_set_string(&write->key, key);
 	for (size_t i = data->n_writes; i-- > 0;) {
 		const Gantry__DataWrite *old = data->writes[i];
 
-		if (remove ? is_key_under(old->key, key) : !old->remove && !strcmp(old->key, key))
+		if (remove ? is_xenstore_key_under(old->key, key) : !old->remove && !strcmp(old->key, key))
 			PB_REMOVE(data, writes, i);
 	}
 	PB_APPEND(data, writes, write);
 	/* So many wait only while no store has the domain, and a new store gets all nodes anyway. */
-	while (data->n_writes > LIMIT_DATA_NODES || recorded_writes_size(data) > LIMIT_DATA_BYTES)
+	while (data->n_writes > LIMIT_DATA_NODES || domain_data_write_log_size(data) > LIMIT_DATA_BYTES)
 		PB_REMOVE(data, writes, 0);
 }
 
-Gantry__DomainData *domain_data_merge(const Gantry__DomainData *known, const Gantry__DomainData *reported)
+Gantry__DomainData *domain_data_merge_host_report(const Gantry__DomainData *known, const Gantry__DomainData *reported)
 {
 	Gantry__DomainData *data = pb_clone(known ? known : &nothing);
 
@@ -176,19 +176,19 @@ Gantry__DomainData *domain_data_merge(const Gantry__DomainData *known, const Gan
 	while (data->n_writes && data->writes[0]->number <= data->written)
 		PB_REMOVE(data, writes, 0);
 	for (size_t i = 0; i < data->n_writes; i++) {
-		const Gantry__DataNode *node = domain_data_find(known, data->writes[i]->key);
+		const Gantry__DataNode *node = domain_data_find_key(known, data->writes[i]->key);
 
 		if (data->writes[i]->remove)
-			domain_data_remove(data, data->writes[i]->key);
+			domain_data_remove_subtree(data, data->writes[i]->key);
 		else if (node)
-			domain_data_put(data, pb_clone(node));
+			domain_data_put_key(data, pb_clone(node));
 	}
 	return data;
 }
 
 bool domain_data_has_changed(const Gantry__DomainData *known, const Gantry__DomainData *reported)
 {
-	Gantry__DomainData *merged = domain_data_merge(known, reported);
+	Gantry__DomainData *merged = domain_data_merge_host_report(known, reported);
 	bool news = (!known || reported->written >= known->written) && !pb_equal(merged, known ? known : &nothing);
 
 	gantry__domain_data__free_unpacked(merged, NULL);

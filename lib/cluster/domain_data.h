@@ -25,11 +25,11 @@ Gantry__DataNode *domain_data_node_new(const char *key, const void *value, size_
 /* Returns the node's value, whether it is text or not. */
 ProtobufCBinaryData domain_data_value(const Gantry__DataNode *node);
 /* Returns the node with this key, or NULL. data may be NULL. */
-Gantry__DataNode *domain_data_find(const Gantry__DomainData *data, const char *key);
+Gantry__DataNode *domain_data_find_key(const Gantry__DomainData *data, const char *key);
 /* Adds the node, or replaces the one with its key. Takes ownership. */
-void domain_data_put(Gantry__DomainData *data, Gantry__DataNode *node);
+void domain_data_put_key(Gantry__DomainData *data, Gantry__DataNode *node);
 /* Removes the key and all below it. Returns how many nodes that were. */
-size_t domain_data_remove(Gantry__DomainData *data, const char *key);
+size_t domain_data_remove_subtree(Gantry__DomainData *data, const char *key);
 /* Return what counts towards LIMIT_DATA_BYTES. data may be NULL. */
 size_t domain_data_node_bytes(const Gantry__DataNode *node);
 size_t domain_data_bytes(const Gantry__DomainData *data);
@@ -37,11 +37,11 @@ size_t domain_data_bytes(const Gantry__DomainData *data);
 bool domain_data_is_valid(const Gantry__DomainData *data);
 
 /* Records that an administrator has set or removed the key. Earlier writes that this one undoes are dropped. */
-void domain_data_note_write(Gantry__DomainData *data, const char *key, bool remove);
+void domain_data_record_admin_write(Gantry__DomainData *data, const char *key, bool remove);
 /* Returns the number of the newest write. data may be NULL. */
-uint64_t domain_data_last_write(const Gantry__DomainData *data);
+uint64_t domain_data_last_write_number(const Gantry__DomainData *data);
 /* Returns what the cluster has after a host's report: the reported nodes, and the writes that the host has not got yet.
  * known may be NULL. Owner: caller. */
-Gantry__DomainData *domain_data_merge(const Gantry__DomainData *known, const Gantry__DomainData *reported);
+Gantry__DomainData *domain_data_merge_host_report(const Gantry__DomainData *known, const Gantry__DomainData *reported);
 /* Returns whether that differs from `known`. A report from before the last confirmed write is no news. */
 bool domain_data_has_changed(const Gantry__DomainData *known, const Gantry__DomainData *reported);

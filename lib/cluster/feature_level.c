@@ -1,6 +1,6 @@
 #include "lib/cluster/feature_level.h"
 
-uint32_t feature_level_supported(void)
+uint32_t feature_level_newest_supported(void)
 {
 	return LEVEL_NEWEST;
 }

@@ -12,6 +12,6 @@ enum level {
 #define LEVEL_NEWEST LEVEL_0_2
 
 /* Returns LEVEL_NEWEST. Programs call this instead, so that tests can link them as the next release. */
-uint32_t feature_level_supported(void);
+uint32_t feature_level_newest_supported(void);
 /* Returns the first release that supports the level, such as "0.2.0". The string is static. */
 const char *feature_level_first_release(uint32_t level);

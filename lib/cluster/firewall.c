@@ -34,14 +34,14 @@ static const struct protocol {
 	[PROTOCOL(SCTP)] = {"sctp", IPPROTO_SCTP, IPPROTO_SCTP, true},
 };
 
-static bool is_protocol(const struct protocol *p, uint8_t number)
+static bool is_firewall_protocol(const struct protocol *p, uint8_t number)
 {
 	return p->number && (p->number == number || p->number_v6 == number);
 }
 
 /* ---- addresses ----------------------------------------------------------------- */
 
-static bool parse_ip(const char *text, size_t len, uint8_t ret[FIREWALL_IP_BYTES])
+static bool parse_firewall_ip(const char *text, size_t len, uint8_t ret[FIREWALL_IP_BYTES])
 {
 	char copy[INET6_ADDRSTRLEN];
 
@@ -55,16 +55,16 @@ static bool parse_ip(const char *text, size_t len, uint8_t ret[FIREWALL_IP_BYTES
 
 bool firewall_ip_parse(const char *text, uint8_t ret[FIREWALL_IP_BYTES])
 {
-	return parse_ip(text, strlen(text), ret);
+	return parse_firewall_ip(text, strlen(text), ret);
 }
 
-bool firewall_ip_next(const char **list, uint8_t ret[FIREWALL_IP_BYTES])
+bool firewall_parse_next_nic_ip(const char **list, uint8_t ret[FIREWALL_IP_BYTES])
 {
 	while (*(*list += strspn(*list, " "))) {
 		const char *text = *list;
 
 		*list += strcspn(text, " ");
-		if (parse_ip(text, (size_t)(*list - text), ret))
+		if (parse_firewall_ip(text, (size_t)(*list - text), ret))
 			return true;
 	}
 	return false;
@@ -86,7 +86,7 @@ static bool is_ipv4(const uint8_t *ip)
 	return memcmp(ip, mapped, MAPPED_BYTES) == 0;
 }
 
-static bool address_bit(const uint8_t *ip, unsigned bit)
+static bool ip_address_bit(const uint8_t *ip, unsigned bit)
 {
 	return ip[bit / 8] >> (7 - bit % 8) & 1;
 }
@@ -122,7 +122,7 @@ static int parse_prefix_length(const char *text, const char *length, struct fire
 	ret->kind = FIREWALL_PEER_SUBNET;
 	ret->bits = (unsigned)bits + 128 - most;
 	for (unsigned bit = ret->bits; bit < 128; bit++)
-		if (address_bit(ret->ip, bit))
+		if (ip_address_bit(ret->ip, bit))
 			return INVALID(err,
 				       "subnet '%.60s' has bits set behind its length: name its first address, or "
 				       "leave out the length to mean this address alone",
@@ -130,7 +130,7 @@ static int parse_prefix_length(const char *text, const char *length, struct fire
 	return 0;
 }
 
-static bool is_label(const char *text)
+static bool is_label_selector(const char *text)
 {
 	const char *value = strchr(text, '=');
 
@@ -138,7 +138,7 @@ static bool is_label(const char *text)
 	       !strpbrk(text, " @,") && !has_control_chars(text);
 }
 
-static bool is_name(const char *text)
+static bool is_valid_firewall_peer_name(const char *text)
 {
 	for (const char *c = text; *c; c++)
 		if (!isalnum((unsigned char)*c) && !strchr("._-+:@", *c))
@@ -153,10 +153,10 @@ int firewall_peer_parse(const char *text, struct firewall_peer *ret, struct err 
 	*ret = (struct firewall_peer){.kind = FIREWALL_PEER_ANY};
 	if (strcmp(text, "any") == 0)
 		return 0;
-	if (*text != '@' && parse_ip(text, len, ret->ip))
+	if (*text != '@' && parse_firewall_ip(text, len, ret->ip))
 		return parse_prefix_length(text, text + len, ret, err);
 	*ret = (struct firewall_peer){.kind = FIREWALL_PEER_DOMAINS};
-	if (*text == '@' ? is_label(text + 1) : is_name(text))
+	if (*text == '@' ? is_label_selector(text + 1) : is_valid_firewall_peer_name(text))
 		return 0;
 	return INVALID(err,
 		       "invalid peer '%.60s': use any, an address, a subnet (10.0.0.0/8), a domain, @KEY=VALUE, @KEY "
@@ -179,10 +179,10 @@ bool firewall_is_domain_name(const char *token)
 bool firewall_selects_domain(const char *token, const Gantry__Domain *d)
 {
 	return strcmp(token, "@all") == 0 ||
-	       derived_selects_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
+	       derived_selectors_match_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
 }
 
-bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d)
+bool firewall_ruleset_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < set->n_who; i++)
 		if (firewall_selects_domain(set->who[i], d))
@@ -190,13 +190,13 @@ bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain 
 	return false;
 }
 
-size_t firewall_sets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
-			       const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS])
+size_t firewall_rulesets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+				   const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS])
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_firewall_sets && n < LIMIT_FIREWALL_SETS; i++)
-		if (firewall_set_protects(s->firewall_sets[i], d))
+		if (firewall_ruleset_protects(s->firewall_sets[i], d))
 			ret[n++] = s->firewall_sets[i];
 	return n;
 }
@@ -210,7 +210,7 @@ const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const 
 	return NULL;
 }
 
-Gantry__FirewallSet *firewall_find_set(const Gantry__ClusterModel *s, const char *name)
+Gantry__FirewallSet *firewall_find_ruleset(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_firewall_sets; i++)
 		if (strcmp(s->firewall_sets[i]->name, name) == 0)
@@ -225,12 +225,12 @@ const char *firewall_direction_to_string(Gantry__FirewallDirection direction)
 	return direction == IN ? "in" : "out";
 }
 
-static const char *peer_keyword(Gantry__FirewallDirection direction)
+static const char *firewall_peer_keyword(Gantry__FirewallDirection direction)
 {
 	return direction == IN ? "from" : "to";
 }
 
-static bool parse_port(const char **at, uint32_t *ret)
+static bool parse_firewall_port(const char **at, uint32_t *ret)
 {
 	uint64_t port;
 
@@ -241,7 +241,7 @@ static bool parse_port(const char **at, uint32_t *ret)
 }
 
 /* Reads "tcp/443", "udp/5000-5100" or "icmp". */
-static int parse_protocol(const char *text, Gantry__FirewallRule *rule, struct err *err)
+static int parse_firewall_protocol(const char *text, Gantry__FirewallRule *rule, struct err *err)
 {
 	size_t len = strcspn(text, "/"), i = 0;
 	const char *at = text + len;
@@ -255,11 +255,11 @@ static int parse_protocol(const char *text, Gantry__FirewallRule *rule, struct e
 	rule->protocol = (Gantry__FirewallProtocol)i;
 	if (!*at++)
 		return 0;
-	ok = parse_port(&at, &rule->port_first);
+	ok = parse_firewall_port(&at, &rule->port_first);
 	rule->port_last = rule->port_first;
 	if (ok && *at == '-') {
 		at++;
-		ok = parse_port(&at, &rule->port_last);
+		ok = parse_firewall_port(&at, &rule->port_last);
 	}
 	if (ok && !*at)
 		return 0;
@@ -285,19 +285,20 @@ int firewall_rule_check(const Gantry__FirewallRule *rule, struct err *err)
 	return *rule->peer ? INVALID(err, "a rule with the protocol 'none' allows nothing, so it has no peer") : 0;
 }
 
-static int parse_rule_tokens(const char *const *tokens, size_t n, Gantry__FirewallRule *rule, struct err *err)
+static int parse_firewall_rule_tokens(const char *const *tokens, size_t n, Gantry__FirewallRule *rule, struct err *err)
 {
 	int rc;
 
 	if (n < 2 || (strcmp(tokens[0], "in") != 0 && strcmp(tokens[0], "out") != 0))
 		return INVALID(err, "a rule has the form 'in tcp/443 from PEER' or 'out udp/53 to PEER'");
 	rule->direction = strcmp(tokens[0], "in") == 0 ? IN : OUT;
-	rc = parse_protocol(tokens[1], rule, err);
+	rc = parse_firewall_protocol(tokens[1], rule, err);
 	if (rc < 0 || (n == 2 && rule->protocol == PROTOCOL(NONE)))
 		return rc;
-	if (n != 4 || strcmp(tokens[2], peer_keyword(rule->direction)) != 0)
+	if (n != 4 || strcmp(tokens[2], firewall_peer_keyword(rule->direction)) != 0)
 		return INVALID(err, "'%s %.40s' must be followed by '%s' and one peer, such as '%s any'", tokens[0],
-			       tokens[1], peer_keyword(rule->direction), peer_keyword(rule->direction));
+			       tokens[1], firewall_peer_keyword(rule->direction),
+			       firewall_peer_keyword(rule->direction));
 	pb_set_string(&rule->peer, tokens[3]);
 	return 0;
 }
@@ -305,7 +306,7 @@ static int parse_rule_tokens(const char *const *tokens, size_t n, Gantry__Firewa
 int firewall_rule_parse(const char *const *tokens, size_t n, Gantry__FirewallRule **ret, struct err *err)
 {
 	Gantry__FirewallRule *rule = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
-	int rc = parse_rule_tokens(tokens, n, rule, err) ?: firewall_rule_check(rule, err);
+	int rc = parse_firewall_rule_tokens(tokens, n, rule, err) ?: firewall_rule_check(rule, err);
 
 	if (rc < 0)
 		gantry__firewall_rule__free_unpacked(rule, NULL);
@@ -325,7 +326,7 @@ char *firewall_rule_to_string(const Gantry__FirewallRule *rule)
 	if (rule->port_last != rule->port_first)
 		buf_printf(&text, "-%u", rule->port_last);
 	if (*rule->peer)
-		buf_printf(&text, " %s %s", peer_keyword(rule->direction), rule->peer);
+		buf_printf(&text, " %s %s", firewall_peer_keyword(rule->direction), rule->peer);
 	return (char *)buf_str(&text);
 }
 
@@ -342,7 +343,7 @@ int firewall_service_parse(const char *text, struct firewall_packet *packet, str
 	_cleanup_free_ char *whole = str_printf("%s%s", isdigit((unsigned char)*text) ? "tcp/" : "", text);
 	Gantry__FirewallRule rule = GANTRY__FIREWALL_RULE__INIT;
 
-	if (parse_protocol(whole, &rule, NULL) < 0 || !protocols[rule.protocol].number ||
+	if (parse_firewall_protocol(whole, &rule, NULL) < 0 || !protocols[rule.protocol].number ||
 	    protocols[rule.protocol].ports != (rule.port_first != 0) || rule.port_first != rule.port_last)
 		return INVALID(err, "invalid service '%.40s': use a TCP port, udp/PORT, sctp/PORT or icmp", text);
 	packet->ip_protocol = protocols[rule.protocol].number;
@@ -353,23 +354,23 @@ int firewall_service_parse(const char *text, struct firewall_packet *packet, str
 char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
-		if (is_protocol(&protocols[i], ip_protocol))
+		if (is_firewall_protocol(&protocols[i], ip_protocol))
 			return protocols[i].ports ? str_printf("%s/%u", protocols[i].token, port)
 						  : str_dup(protocols[i].token);
 	return str_printf("ip/%u", ip_protocol);
 }
 
-bool firewall_rule_covers(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
+bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
 {
 	if (rule->direction != packet->direction)
 		return false;
 	if (rule->protocol == PROTOCOL(ANY))
 		return true;
-	return is_protocol(&protocols[rule->protocol], packet->ip_protocol) &&
+	return is_firewall_protocol(&protocols[rule->protocol], packet->ip_protocol) &&
 	       (!rule->port_first || (rule->port_first <= packet->port && packet->port <= rule->port_last));
 }
 
-static bool rule_matches_peer(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
+static bool firewall_rule_matches_peer(const Gantry__FirewallRule *rule, const struct firewall_packet *packet)
 {
 	struct firewall_peer peer;
 
@@ -391,13 +392,13 @@ bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, 
 	return false;
 }
 
-struct firewall_verdict firewall_decide(const Gantry__FirewallSet *const *sets, size_t n,
-					const struct firewall_packet *packet)
+struct firewall_verdict firewall_packet_verdict(const Gantry__FirewallSet *const *sets, size_t n,
+						const struct firewall_packet *packet)
 {
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < sets[i]->n_rules; k++)
-			if (firewall_rule_covers(sets[i]->rules[k], packet) &&
-			    rule_matches_peer(sets[i]->rules[k], packet))
+			if (firewall_rule_covers_service(sets[i]->rules[k], packet) &&
+			    firewall_rule_matches_peer(sets[i]->rules[k], packet))
 				return (struct firewall_verdict){true, sets[i], sets[i]->rules[k]};
 	return (struct firewall_verdict){.allowed = !firewall_is_default_deny(sets, n, packet->direction)};
 }

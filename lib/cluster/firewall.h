@@ -54,12 +54,12 @@ struct firewall_verdict {
 };
 
 /* Decides for a domain that uses these sets, sorted by name. */
-struct firewall_verdict firewall_decide(const Gantry__FirewallSet *const *sets, size_t n,
-					const struct firewall_packet *packet);
+struct firewall_verdict firewall_packet_verdict(const Gantry__FirewallSet *const *sets, size_t n,
+						const struct firewall_packet *packet);
 /* Returns whether these sets refuse, in this direction, what no rule allows. */
 bool firewall_is_default_deny(const Gantry__FirewallSet *const *sets, size_t n, Gantry__FirewallDirection direction);
 /* Returns whether the rule has the packet's direction, protocol and port, whatever its peer. */
-bool firewall_rule_covers(const Gantry__FirewallRule *rule, const struct firewall_packet *packet);
+bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct firewall_packet *packet);
 /* Returns whether both rules have the same text. */
 bool firewall_rule_equal(const Gantry__FirewallRule *a, const Gantry__FirewallRule *b);
 
@@ -77,16 +77,16 @@ bool firewall_is_domain_name(const char *token);
 bool firewall_is_domain_selector(const char *token);
 /* Returns whether such a name or label stands for this domain. */
 bool firewall_selects_domain(const char *token, const Gantry__Domain *d);
-bool firewall_set_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d);
-/* Lists those of the cluster's sets that protect the domain, for firewall_decide(). Returns their number. */
-size_t firewall_sets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
-			       const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
+bool firewall_ruleset_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d);
+/* Lists those of the cluster's sets that protect the domain, for firewall_packet_verdict(). Returns their number. */
+size_t firewall_rulesets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+				   const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
 /* Returns a NIC of the domain whose frames do not pass the firewall, because it is in an SR-IOV network; or NULL. */
 const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d);
 /* Returns NULL if there is none. */
-Gantry__FirewallSet *firewall_find_set(const Gantry__ClusterModel *s, const char *name);
+Gantry__FirewallSet *firewall_find_ruleset(const Gantry__ClusterModel *s, const char *name);
 
 /* Reads the next address of a NIC's ip= from *list, and moves that behind it. False: there are no more. */
-bool firewall_ip_next(const char **list, uint8_t ret[FIREWALL_IP_BYTES]);
+bool firewall_parse_next_nic_ip(const char **list, uint8_t ret[FIREWALL_IP_BYTES]);
 /* Reads "00:16:3e:01:02:03". False: the text is something else. */
 bool firewall_mac_parse(const char *text, uint8_t ret[FIREWALL_MAC_BYTES]);

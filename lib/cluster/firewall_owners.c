@@ -5,7 +5,7 @@
 
 #include "lib/base/buf.h"
 
-static int compare_by_address(const void *a, const void *b)
+static int compare_owners_by_address(const void *a, const void *b)
 {
 	const struct firewall_owner *one = a, *other = b;
 
@@ -13,13 +13,13 @@ static int compare_by_address(const void *a, const void *b)
 		       ?: (one->domain > other->domain) - (one->domain < other->domain);
 }
 
-static void add_address_owner(struct firewall_owners *owners, struct firewall_owner owner)
+static void add_firewall_address_owner(struct firewall_owners *owners, struct firewall_owner owner)
 {
 	owners->list = mem_realloc(owners->list, mem_grow_array(owners->n + 1) * sizeof(*owners->list));
 	owners->list[owners->n++] = owner;
 }
 
-struct firewall_owners firewall_owners_build(const Gantry__ClusterModel *s)
+struct firewall_owners firewall_address_owners_build(const Gantry__ClusterModel *s)
 {
 	struct firewall_owners owners = {0};
 
@@ -30,23 +30,25 @@ struct firewall_owners firewall_owners_build(const Gantry__ClusterModel *s)
 			struct firewall_owner mac = {{FIREWALL_MAC_BYTES}, d->id}, ip = {{FIREWALL_IP_BYTES}, d->id};
 
 			if (firewall_mac_parse(d->spec->nics[k]->mac, mac.address + 1))
-				add_address_owner(&owners, mac);
-			for (const char *list = d->spec->nics[k]->ip; firewall_ip_next(&list, ip.address + 1);)
-				add_address_owner(&owners, ip);
+				add_firewall_address_owner(&owners, mac);
+			for (const char *list = d->spec->nics[k]->ip;
+			     firewall_parse_next_nic_ip(&list, ip.address + 1);)
+				add_firewall_address_owner(&owners, ip);
 		}
 	}
 	if (owners.n)
-		qsort(owners.list, owners.n, sizeof(*owners.list), compare_by_address);
+		qsort(owners.list, owners.n, sizeof(*owners.list), compare_owners_by_address);
 	return owners;
 }
 
-void firewall_owners_free(struct firewall_owners *owners)
+void firewall_address_owners_free(struct firewall_owners *owners)
 {
 	free(owners->list);
 	*owners = (struct firewall_owners){0};
 }
 
-size_t firewall_owners_find(const struct firewall_owners *owners, const char *text, const struct firewall_owner **ret)
+size_t firewall_address_owners_find(const struct firewall_owners *owners, const char *text,
+				    const struct firewall_owner **ret)
 {
 	struct firewall_owner mac = {{FIREWALL_MAC_BYTES}}, ip = {{FIREWALL_IP_BYTES}};
 	const struct firewall_owner *wanted = firewall_mac_parse(text, mac.address + 1) ? &mac : &ip;
@@ -57,7 +59,7 @@ size_t firewall_owners_find(const struct firewall_owners *owners, const char *te
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (compare_by_address(&owners->list[mid], wanted) < 0)
+		if (compare_owners_by_address(&owners->list[mid], wanted) < 0)
 			low = mid + 1;
 		else
 			high = mid;

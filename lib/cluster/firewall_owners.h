@@ -15,8 +15,9 @@ struct firewall_owners {
 	size_t n;
 };
 
-struct firewall_owners firewall_owners_build(const Gantry__ClusterModel *s);
-void firewall_owners_free(struct firewall_owners *owners);
+struct firewall_owners firewall_address_owners_build(const Gantry__ClusterModel *s);
+void firewall_address_owners_free(struct firewall_owners *owners);
 /* Returns the number of owners of a MAC or IP address, which follow each other from *ret on. 0 also for a text that is
  * no address. */
-size_t firewall_owners_find(const struct firewall_owners *owners, const char *text, const struct firewall_owner **ret);
+size_t firewall_address_owners_find(const struct firewall_owners *owners, const char *text,
+				    const struct firewall_owner **ret);

@@ -38,20 +38,20 @@ static inline bool firmware_store_is_valid_size(size_t len)
 
 /* Returns the file name of the store's copy that belongs to a snapshot. tag: "gantry-NUMBER-NAME"; the name is left
  * out, because not all pools take its characters. Owner: caller. */
-static inline char *firmware_store_of_snapshot(const char *uuid, const char *tag)
+static inline char *firmware_store_snapshot_name(const char *uuid, const char *tag)
 {
 	const char *number = tag + strcspn(tag, "0123456789");
 
 	return str_printf("%s.%.*s" FIRMWARE_STORE_END, uuid, (int)strspn(number, "0123456789"), number);
 }
 
-static inline bool firmware_has_store(const Gantry__DomainSpec *spec)
+static inline bool firmware_has_nvram_store(const Gantry__DomainSpec *spec)
 {
 	return strcmp(spec->firmware, "uefi") == 0 || strcmp(spec->firmware, "ovmf") == 0;
 }
 
 /* Returns the disk whose pool has the variables, or NULL if no disk is a volume. Borrowed. */
-static inline const Gantry__Disk *firmware_store_disk(const Gantry__DomainSpec *spec)
+static inline const Gantry__Disk *firmware_disk_in_nvram_pool(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool && !spec->disks[i]->empty && !spec->disks[i]->cdrom)
@@ -60,9 +60,9 @@ static inline const Gantry__Disk *firmware_store_disk(const Gantry__DomainSpec *
 }
 
 /* Returns that pool, or "" if the domain has no variables, or not in a pool. Borrowed. */
-static inline const char *firmware_store_pool(const Gantry__DomainSpec *spec)
+static inline const char *firmware_nvram_pool_name(const Gantry__DomainSpec *spec)
 {
-	const Gantry__Disk *disk = firmware_has_store(spec) ? firmware_store_disk(spec) : NULL;
+	const Gantry__Disk *disk = firmware_has_nvram_store(spec) ? firmware_disk_in_nvram_pool(spec) : NULL;
 
 	return disk ? disk->pool : "";
 }

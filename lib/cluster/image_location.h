@@ -39,7 +39,7 @@ static inline bool image_is_iso_magic(const char mark[IMAGE_ISO_MAGIC_BYTES])
 
 /* Whether the path is "/proc/PID/fd/N", or a file in a directory that is open there: a user's program has opened it
  * with its own rights, so agents read and write nothing that the user could not. */
-static inline bool image_file_path_is_valid(const char *path)
+static inline bool image_is_proc_fd_path(const char *path)
 {
 	static const char *const parts[] = {"/proc/", "/fd/"};
 

@@ -14,14 +14,14 @@
 /* Maximum length of iSCSI names, RFC 7143. */
 #define TARGET_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:-_"
 
-static int fail_invalid_address(const char *what, const char *text, struct err *err)
+static int fail_invalid_iscsi_address(const char *what, const char *text, struct err *err)
 {
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "'%.200s': %s; use %s", text, what,
 			      ISCSI_SCHEME "PORTAL[,PORTAL]/IQN[/LUN]");
 }
 
 /* Reads an IP address with an optional port. Names are invalid: the storage would depend on DNS. */
-static bool portal_parse(const char *text, size_t len, struct iscsi_lun *ret)
+static bool parse_iscsi_portal(const char *text, size_t len, struct iscsi_lun *ret)
 {
 	size_t at = ret->n_portals;
 	unsigned char binary[16];
@@ -49,7 +49,7 @@ bool iscsi_portal_is_valid(const char *text, size_t len)
 {
 	struct iscsi_lun one = {0};
 
-	return portal_parse(text, len, &one);
+	return parse_iscsi_portal(text, len, &one);
 }
 
 int iscsi_lun_parse(const char *text, struct iscsi_lun *ret, struct err *err)
@@ -60,24 +60,24 @@ int iscsi_lun_parse(const char *text, struct iscsi_lun *ret, struct err *err)
 
 	*ret = (struct iscsi_lun){0};
 	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) != 0)
-		return fail_invalid_address("not a disk of a SAN", text, err);
+		return fail_invalid_iscsi_address("not a disk of a SAN", text, err);
 	do {
 		len = strcspn(at, ",/");
-		if (!portal_parse(at, len, ret))
-			return fail_invalid_address("invalid portals (up to 4 IP addresses)", text, err);
+		if (!parse_iscsi_portal(at, len, ret))
+			return fail_invalid_iscsi_address("invalid portals (up to 4 IP addresses)", text, err);
 		at += len;
 	} while (*at++ == ',');
 	len = at[-1] == '/' ? strspn(at, TARGET_CHARS) : 0;
 	if (len < 5 || len >= sizeof(ret->target) ||
 	    (strncmp(at, "iqn.", 4) && strncmp(at, "eui.", 4) && strncmp(at, "naa.", 4)))
-		return fail_invalid_address("missing or invalid name of the iSCSI target", text, err);
+		return fail_invalid_iscsi_address("missing or invalid name of the iSCSI target", text, err);
 	snprintf(ret->target, sizeof(ret->target), "%.*s", (int)len, at);
 	at += len;
 	if (*at == '\0')
 		return 0;
 	ret->number = (unsigned)strtoul(at + 1, &end, 10);
 	if (*at != '/' || at[1] < '0' || at[1] > '9' || *end || ret->number > LUN_MAX)
-		return fail_invalid_address("the LUN is not a number", text, err);
+		return fail_invalid_iscsi_address("the LUN is not a number", text, err);
 	return 0;
 }
 

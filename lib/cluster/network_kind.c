@@ -56,7 +56,7 @@ bool vlan_trunk_next_range(const char **at, uint32_t *ret_first, uint32_t *ret_l
 	return true;
 }
 
-static bool is_trunk(const char *text)
+static bool is_valid_vlan_trunk(const char *text)
 {
 	uint32_t first, last;
 
@@ -101,7 +101,7 @@ bool subnet_overlaps(const struct subnet *a, const struct subnet *b)
 	return a->first - 2 <= b->last + 1 && b->first - 2 <= a->last + 1;
 }
 
-static bool is_ifname(const char *name, size_t chars)
+static bool is_valid_ifname(const char *name, size_t chars)
 {
 	return *name && strlen(name) <= chars && !strpbrk(name, "/ \t\n:") && strcmp(name, ".") && strcmp(name, "..");
 }
@@ -112,15 +112,15 @@ bool network_kind_is_valid(const Gantry__Network *n)
 
 	switch (n->type) {
 	case TYPE(BRIDGE):
-		return is_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1);
+		return is_valid_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1);
 	case TYPE(VLAN):
-		return is_ifname(n->bridge, VLAN_BRIDGE_CHARS) && n->vlan >= 1 && n->vlan <= VLAN_MAX;
+		return is_valid_ifname(n->bridge, VLAN_BRIDGE_CHARS) && n->vlan >= 1 && n->vlan <= VLAN_MAX;
 	case TYPE(OVS):
-		return is_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') &&
-		       n->vlan <= VLAN_MAX && (!n->vlan || !*n->trunk) && is_trunk(n->trunk);
+		return is_valid_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') &&
+		       n->vlan <= VLAN_MAX && (!n->vlan || !*n->trunk) && is_valid_vlan_trunk(n->trunk);
 	case TYPE(SRIOV):
-		return is_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') && *n->bridge != '-' &&
-		       n->vlan <= VLAN_MAX && !*n->trunk && !*n->subnet;
+		return is_valid_ifname(n->bridge, NETWORK_IFNAME_BYTES - 1) && !strchr(n->bridge, ',') &&
+		       *n->bridge != '-' && n->vlan <= VLAN_MAX && !*n->trunk && !*n->subnet;
 	case TYPE(ISOLATED):
 		return !*n->subnet || subnet_parse(n->subnet, &subnet);
 	case TYPE(NAT):
@@ -156,7 +156,7 @@ static int fail_invalid_network(const char *text, const struct network_kind *kin
 }
 
 /* "br1", "br1,vlan=42", "br1,trunk=1-10:20". */
-static bool parse_ovs(const char *text, Gantry__Network *network)
+static bool parse_ovs_network(const char *text, Gantry__Network *network)
 {
 	const char *comma = strchrnul(text, ',');
 	_cleanup_free_ char *bridge = str_printf("%.*s", (int)(comma - text), text);
@@ -191,7 +191,7 @@ int network_kind_parse(const char *text, Gantry__Network *network, struct err *e
 	dot = strrchr(rest, '.');
 	network->type = kind->type;
 	if (kind->of == OF_OVS || kind->of == OF_NIC) {
-		if (!parse_ovs(rest, network))
+		if (!parse_ovs_network(rest, network))
 			return fail_invalid_network(text, kind, err);
 	} else if (kind->of == OF_SUBNET) {
 		pb_set_string(&network->subnet, rest);

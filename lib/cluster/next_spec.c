@@ -5,7 +5,7 @@
 #include "lib/cluster/device_kind.h"
 #include "lib/pb/pb.h"
 
-const ProtobufCFieldDescriptor *next_spec_field(const char *name)
+const ProtobufCFieldDescriptor *next_spec_field_by_name(const char *name)
 {
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__domain_spec__descriptor, name);
 }
@@ -20,7 +20,7 @@ bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool same_nics(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool specs_have_same_nics(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool same = a->n_nics == b->n_nics;
 
@@ -37,7 +37,7 @@ bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
 	return pb_equal(&one, b);
 }
 
-static bool same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool specs_have_same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool same = a->n_disks == b->n_disks;
 
@@ -56,8 +56,8 @@ bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantr
 		if (!strcmp(f->name, metadata_fields[i]))
 			return true;
 	if (!strcmp(f->name, "disks"))
-		return same_disks(spec, next);
-	return !strcmp(f->name, "nics") && same_nics(spec, next);
+		return specs_have_same_disks(spec, next);
+	return !strcmp(f->name, "nics") && specs_have_same_nics(spec, next);
 }
 
 void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of)
@@ -87,7 +87,7 @@ Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d)
 
 	next_spec_clear_auto_values(d, spec);
 	for (size_t i = 0; next && i < d->n_pending; i++) {
-		const ProtobufCFieldDescriptor *f = next_spec_field(d->pending[i]);
+		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 
 		if (f)
 			pb_field_swap(spec, next, f);

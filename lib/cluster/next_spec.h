@@ -6,7 +6,7 @@
 #include "proto/model.pb-c.h"
 
 /* Returns a field of DomainSpec by its name, or NULL. */
-const ProtobufCFieldDescriptor *next_spec_field(const char *name);
+const ProtobufCFieldDescriptor *next_spec_field_by_name(const char *name);
 /* Whether two NICs are the same for QEMU. Their limits (ip, rate) may differ: the host enforces them. */
 bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b);
 /* Whether two disks are the same but for their limits, which can change while the guest runs. */

@@ -67,7 +67,7 @@ static size_t url_origin_length(const char *text, const char *scheme)
 	return port && port <= PORT_MAX ? (size_t)(p - text) : 0;
 }
 
-static int check_mail(const Gantry__NotifyTarget *t, struct err *err)
+static int check_mail_target(const Gantry__NotifyTarget *t, struct err *err)
 {
 	if (*t->url || *t->signing_key || *t->header)
 		return refuse(err, "only a webhook has a URL, a signing key or a header");
@@ -90,14 +90,14 @@ static int check_mail(const Gantry__NotifyTarget *t, struct err *err)
 	return 0;
 }
 
-static bool is_header(const char *text)
+static bool is_valid_http_header(const char *text)
 {
 	size_t name = strspn(text, NAME_CHARSET "-");
 
 	return name && text[name] == ':' && text[name + 1 + strspn(text + name + 1, " ")] && is_single_line(text);
 }
 
-static int check_webhook(const Gantry__NotifyTarget *t, struct err *err)
+static int check_webhook_target(const Gantry__NotifyTarget *t, struct err *err)
 {
 	size_t server = url_origin_length(t->url, "http");
 	const char *rest = t->url + server;
@@ -113,7 +113,7 @@ static int check_webhook(const Gantry__NotifyTarget *t, struct err *err)
 		return refuse(err, "a server, a sender, a user, a password and no-tls are only for mail");
 	if (!is_single_line(t->signing_key))
 		return refuse(err, "the signing key must be one line of at most %d characters", LIMIT_PATH_CHARS);
-	if (*t->header && !is_header(t->header))
+	if (*t->header && !is_valid_http_header(t->header))
 		return refuse(err,
 			      "the header must be one line such as 'Authorization: Bearer TOKEN', of at most %d "
 			      "characters",
@@ -130,10 +130,10 @@ int notify_target_check(const Gantry__NotifyTarget *t, struct err *err)
 	    (strlen(t->ca) > LIMIT_NOTIFY_CA_BYTES || !strstr(t->ca, PEM_BEGIN) || strstr(t->ca, "PRIVATE KEY")))
 		return refuse(err, "the CA must be certificates in PEM format, without a key, of at most %u KiB",
 			      LIMIT_NOTIFY_CA_BYTES >> 10);
-	return t->n_to ? check_mail(t, err) : check_webhook(t, err);
+	return t->n_to ? check_mail_target(t, err) : check_webhook_target(t, err);
 }
 
-void notify_target_complete(Gantry__NotifyTarget *t)
+void notify_target_derive_fields(Gantry__NotifyTarget *t)
 {
 	_cleanup_free_ char *server = str_printf("%.*s", (int)url_origin_length(t->url, "http"), t->url);
 

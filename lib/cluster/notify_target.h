@@ -10,7 +10,7 @@
  * -EINVAL, status 65; the text has no secrets. */
 int notify_target_check(const Gantry__NotifyTarget *t, struct err *err);
 /* Sets the fields that follow from those of a valid target: the server of a webhook. */
-void notify_target_complete(Gantry__NotifyTarget *t);
+void notify_target_derive_fields(Gantry__NotifyTarget *t);
 /* Returns the target with this name, or NULL. Borrowed. */
 Gantry__NotifyTarget *notify_target_find(const Gantry__ClusterModel *s, const char *name);
 /* Returns where its messages go, without secrets: "ops@example.com by smtps://mail.example.com". Owner: caller. */

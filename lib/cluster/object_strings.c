@@ -34,7 +34,7 @@ int rule_kind_parse(const char *name, Gantry__RuleKind *ret, struct err *err)
 			      "invalid kind of rule '%.40s': use apart, together, hosts or not-hosts", name);
 }
 
-int data_plane_parse(const char *what, const char *text, Gantry__DataPlane *ret, struct err *err)
+int data_plane_mode_parse(const char *what, const char *text, Gantry__DataPlane *ret, struct err *err)
 {
 	if (strcmp(text, "secure") == 0)
 		*ret = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
@@ -45,7 +45,7 @@ int data_plane_parse(const char *what, const char *text, Gantry__DataPlane *ret,
 	return 0;
 }
 
-int compression_parse(const char *what, const char *text, Gantry__Compression *ret, struct err *err)
+int compression_mode_parse(const char *what, const char *text, Gantry__Compression *ret, struct err *err)
 {
 	if (strcmp(text, "off") == 0)
 		*ret = GANTRY__COMPRESSION__COMPRESSION_OFF;

@@ -43,14 +43,14 @@ uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms,
 	return backup_plan_last_due_ms(&plan, now_ms, zone_s);
 }
 
-char *objective_times_to_string(const Gantry__Objective *p)
+char *objective_test_times_to_string(const Gantry__Objective *p)
 {
 	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
 	return backup_times_to_string(&plan);
 }
 
-int objective_check(const Gantry__Objective *p, struct err *err)
+int objective_validate_rpo_rto(const Gantry__Objective *p, struct err *err)
 {
 	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
 
@@ -66,7 +66,7 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-bool objective_effective_limits(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret)
+bool objective_effective_rpo_rto(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret)
 {
 	*ret = (struct objective_terms){UINT64_MAX, UINT64_MAX, UINT64_MAX};
 	if (d->is_template || !derived_first_writable_disk(d->spec))
@@ -101,14 +101,15 @@ struct breaches {
 	const char *name; /* of the domain */
 };
 
-static void add_breach(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text, char *remedy)
+static void add_objective_breach(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text,
+				 char *remedy)
 {
 	b->list[b->n++] = (struct objective_breach){severity, kind, text, remedy};
 }
 
 /* Checks how much work a loss would cost now. A stopped domain does none. */
-static void check_backup(struct breaches *b, const Gantry__Domain *d, const struct objective_terms *terms,
-			 uint64_t now_ms)
+static void check_backup_age_against_rpo(struct breaches *b, const Gantry__Domain *d,
+					 const struct objective_terms *terms, uint64_t now_ms)
 {
 	const Gantry__BackupRecord *r = objective_newest_backup(d);
 	uint64_t until = *d->host ? now_ms : min_u64(now_ms, d->state_since_ms), from = r ? r->good_ms : d->created_ms;
@@ -116,7 +117,7 @@ static void check_backup(struct breaches *b, const Gantry__Domain *d, const stru
 	if (until < from || until - from <= LATE(terms->rpo_ms))
 		return;
 	_cleanup_free_ char *lost = units_format_ms(until - from), *most = units_format_ms(terms->rpo_ms);
-	add_breach(
+	add_objective_breach(
 		b, ERROR, "objective-rpo-exceeded",
 		str_printf("a loss would cost the work of %s, and its RPO is %s: %s", lost, most,
 			   r ? "its last good backup is too old" : "it has no backup"),
@@ -125,16 +126,17 @@ static void check_backup(struct breaches *b, const Gantry__Domain *d, const stru
 			b->name));
 }
 
-static void check_restore_test(struct breaches *b, const Gantry__Domain *d, const struct objective_terms *terms,
-			       uint64_t now_ms)
+static void check_objective_restore_test(struct breaches *b, const Gantry__Domain *d,
+					 const struct objective_terms *terms, uint64_t now_ms)
 {
 	const Gantry__RestoreTest *p = d->restore_test;
 	uint64_t since = d->created_ms > terms->since_ms ? d->created_ms : terms->since_ms;
 
 	if (p && *p->reason) {
-		add_breach(b, ERROR, "objective-test-failed",
-			   str_printf("its last backup could not be restored in a restore test: %s", p->reason),
-			   str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
+		add_objective_breach(
+			b, ERROR, "objective-test-failed",
+			str_printf("its last backup could not be restored in a restore test: %s", p->reason),
+			str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
 		return;
 	}
 	if (p && p->good_ms > since)
@@ -142,45 +144,46 @@ static void check_restore_test(struct breaches *b, const Gantry__Domain *d, cons
 	if (now_ms > since && now_ms - since > UNTESTED_MS) {
 		_cleanup_free_ char *age = units_format_ms(now_ms - since);
 
-		add_breach(b, WARNING, "objective-untested", str_printf("no restore of it has succeeded for %s", age),
-			   str_printf("see 'clusterctl events %s': it needs a backup, and a host with enough capacity "
-				      "at night",
-				      b->name));
+		add_objective_breach(
+			b, WARNING, "objective-untested", str_printf("no restore of it has succeeded for %s", age),
+			str_printf("see 'clusterctl events %s': it needs a backup, and a host with enough capacity "
+				   "at night",
+				   b->name));
 	}
 	if (p && p->took_ms > terms->rto_ms) {
 		_cleanup_free_ char *took = units_format_ms(p->took_ms), *most = units_format_ms(terms->rto_ms);
 
-		add_breach(b, ERROR, "objective-rto-exceeded",
-			   str_printf("its restore took %s, and its RTO is %s", took, most),
-			   str_dup("use a faster repository, pool or network, or raise the RTO"));
+		add_objective_breach(b, ERROR, "objective-rto-exceeded",
+				     str_printf("its restore took %s, and its RTO is %s", took, most),
+				     str_dup("use a faster repository, pool or network, or raise the RTO"));
 	}
 }
 
-static void check_plans(struct breaches *b, const Gantry__ClusterModel *s, const Gantry__Domain *d,
-			const struct objective_terms *terms)
+static void check_backup_plans_meet_rpo(struct breaches *b, const Gantry__ClusterModel *s, const Gantry__Domain *d,
+					const struct objective_terms *terms)
 {
 	uint64_t gap = backup_plans_max_interval_ms(s->plans, s->n_plans, d);
 
 	if (gap && gap <= terms->rpo_ms)
 		return;
 	_cleanup_free_ char *between = units_format_ms(gap), *most = units_format_ms(terms->rpo_ms);
-	add_breach(b, WARNING, "objective-no-plan",
-		   gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
-		       : str_dup("no plan backs it up"),
-		   str_dup("let a plan run more often ('clusterctl backup-plan set')"));
+	add_objective_breach(b, WARNING, "objective-no-plan",
+			     gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
+				 : str_dup("no plan backs it up"),
+			     str_dup("let a plan run more often ('clusterctl backup-plan set')"));
 }
 
-size_t objective_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
-			  struct objective_breach ret[OBJECTIVE_BREACHES])
+size_t objective_find_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
+			       struct objective_breach ret[OBJECTIVE_BREACHES])
 {
 	struct breaches b = {.list = ret, .name = d->spec->name};
 	struct objective_terms terms;
 
-	if (!objective_effective_limits(s, d, &terms))
+	if (!objective_effective_rpo_rto(s, d, &terms))
 		return 0;
-	check_backup(&b, d, &terms, now_ms);
-	check_restore_test(&b, d, &terms, now_ms);
-	check_plans(&b, s, d, &terms);
+	check_backup_age_against_rpo(&b, d, &terms, now_ms);
+	check_objective_restore_test(&b, d, &terms, now_ms);
+	check_backup_plans_meet_rpo(&b, s, d, &terms);
 	return b.n;
 }
 

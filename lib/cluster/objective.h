@@ -32,18 +32,18 @@ struct objective_breach {
 /* Returns whether the recovery objective is for this domain: by name, label or "@all". */
 bool objective_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d);
 /* Returns false if the domain has no objective, or if it writes to no disk. */
-bool objective_effective_limits(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
+bool objective_effective_rpo_rto(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
 /* Returns the last moment at or before now_ms at which its restores begin. */
 uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
 /* Returns these moments: "03:00,15:00". Owner: caller. */
-char *objective_times_to_string(const Gantry__Objective *p);
+char *objective_test_times_to_string(const Gantry__Objective *p);
 /* Checks a recovery objective. -EINVAL: its RPO or RTO is not between a minute and a year, or backup_plan_check()
  * refuses its plan. */
-int objective_check(const Gantry__Objective *p, struct err *err);
+int objective_validate_rpo_rto(const Gantry__Objective *p, struct err *err);
 
 /* Returns the record with the newest backup of the domain, or NULL if it has none. */
 const Gantry__BackupRecord *objective_newest_backup(const Gantry__Domain *d);
 /* Returns the number of breaches; 0: the objectives for the domain are met, or there are none. */
-size_t objective_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
-			  struct objective_breach ret[OBJECTIVE_BREACHES]);
+size_t objective_find_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
+			       struct objective_breach ret[OBJECTIVE_BREACHES]);
 void objective_breaches_free(struct objective_breach *list, size_t n);

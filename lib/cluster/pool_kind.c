@@ -17,7 +17,7 @@
 #define MOUNT_CHARS GROUP_CHARS "/:[]@=%~"
 #define GROUP_IS "?vg="
 
-static bool accept_any_target(const char *rest)
+static bool accept_any_pool_target(const char *rest)
 {
 	return true;
 }
@@ -28,7 +28,7 @@ static bool is_valid_nfs_export(const char *rest)
 }
 
 /* The rest becomes the name of a directory on each host, and a line in the list of mounts. */
-static bool is_valid_mount(const char *rest)
+static bool is_valid_nfs_mount_source(const char *rest)
 {
 	return is_valid_nfs_export(rest) && rest[strspn(rest, MOUNT_CHARS)] == '\0' && !strstr(rest, "/.") &&
 	       !strstr(rest, "//") && *rest != '.' && *rest != '-';
@@ -40,11 +40,11 @@ static bool is_valid_volume_group(const char *rest)
 }
 
 static const struct pool_kind kinds[] = {
-	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_target, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
+	{TYPE(DIR), "dir:/", "/", "dir:/PATH", accept_any_pool_target, POOL_MAY_BE_SHARED, POOL_OF_FILES, LEVEL_0_2},
 	{TYPE(NFS), "nfs://", "nfs://", "nfs://ADDRESS/EXPORT[/PATH]", is_valid_nfs_export, POOL_IS_SHARED,
 	 POOL_OF_FILES, LEVEL_0_2},
-	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", is_valid_mount, POOL_IS_SHARED, POOL_OF_FILES,
-	 LEVEL_0_2},
+	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", is_valid_nfs_mount_source, POOL_IS_SHARED,
+	 POOL_OF_FILES, LEVEL_0_2},
 	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
 	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group, POOL_IS_SHARED,
 	 POOL_OF_DEVICES_OR_SAN, LEVEL_0_2},
@@ -74,7 +74,7 @@ bool pool_kind_is_block(const Gantry__Pool *pool)
 	return kind && kind->volumes != POOL_OF_FILES;
 }
 
-static bool has_native_clones(const Gantry__Pool *pool)
+static bool pool_has_native_clones(const Gantry__Pool *pool)
 {
 	const struct pool_kind *kind = pool ? pool_kind(pool->type) : NULL;
 
@@ -83,12 +83,12 @@ static bool has_native_clones(const Gantry__Pool *pool)
 
 Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__DiskFormat wanted)
 {
-	return has_native_clones(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
+	return pool_has_native_clones(pool) ? GANTRY__DISK_FORMAT__DISK_FORMAT_RAW : wanted;
 }
 
 bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format)
 {
-	return has_native_clones(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
+	return pool_has_native_clones(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
 bool pool_kind_can_change(const Gantry__Pool *pool)
@@ -126,7 +126,7 @@ void pool_kind_copy_discovered(Gantry__Pool *pool, const Gantry__Pool *was)
 	}
 }
 
-int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err)
+int pool_kind_check_replica_count(const Gantry__Pool *pool, struct err *err)
 {
 	if (pool->replicas > POOL_REPLICAS_MAX)
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
@@ -140,7 +140,7 @@ int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err)
 	return 0;
 }
 
-int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *err)
+int pool_kind_parse_replica_count(const char *text, Gantry__Pool *pool, struct err *err)
 {
 	char *end;
 	unsigned long replicas = strtoul(text, &end, 10);
@@ -150,7 +150,7 @@ int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *e
 				      "invalid number of replicas '%.20s': use 1 or %d", text, POOL_REPLICAS_MAX);
 	/* One is what all pools had before. */
 	pool->replicas = replicas == 1 ? 0 : replicas > UINT32_MAX ? UINT32_MAX : (uint32_t)replicas;
-	return pool_kind_check_replicas(pool, err);
+	return pool_kind_check_replica_count(pool, err);
 }
 
 bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target)
@@ -174,7 +174,7 @@ static int fail_unknown_pool_type(const char *text, struct err *err)
 }
 
 /* Reads a shared volume group on a disk of a SAN. */
-static int parse_lun(const char *text, Gantry__Pool *pool, struct err *err)
+static int parse_iscsi_lun_pool(const char *text, Gantry__Pool *pool, struct err *err)
 {
 	const char *vg = strstr(text, GROUP_IS), *group = vg ? vg + strlen(GROUP_IS) : pool->name;
 	_cleanup_free_ char *where = str_printf("%.*s", vg ? (int)(vg - text) : (int)strlen(text), text);
@@ -197,7 +197,7 @@ static int parse_lun(const char *text, Gantry__Pool *pool, struct err *err)
 int pool_kind_parse(const char *text, bool shared, Gantry__Pool *pool, struct err *err)
 {
 	if (strncmp(text, ISCSI_SCHEME, strlen(ISCSI_SCHEME)) == 0)
-		return parse_lun(text, pool, err);
+		return parse_iscsi_lun_pool(text, pool, err);
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		const struct pool_kind *kind = &kinds[i];
 		size_t len = strlen(kind->written);

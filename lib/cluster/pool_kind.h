@@ -65,9 +65,9 @@ static inline bool pool_is_replicated(const Gantry__Pool *pool)
 }
 /* Reads a number of replicas that a user has written, into a pool that is complete otherwise. -EINVAL: it is no number,
  * or the pool cannot have so many. */
-int pool_kind_parse_replicas(const char *text, Gantry__Pool *pool, struct err *err);
+int pool_kind_parse_replica_count(const char *text, Gantry__Pool *pool, struct err *err);
 /* Checks the number of replicas: only volumes on the hosts' own disks can have two. -EINVAL: the pool cannot have so
  * many. */
-int pool_kind_check_replicas(const Gantry__Pool *pool, struct err *err);
+int pool_kind_check_replica_count(const Gantry__Pool *pool, struct err *err);
 /* Whether the target is valid for this kind. */
 bool pool_kind_target_is_valid(const struct pool_kind *kind, const char *target);

@@ -147,7 +147,7 @@ void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const 
 	assert(n == rows[code].n_args);
 }
 
-static void expand_template(struct buf *out, const char *text, char *const *args, size_t n)
+static void expand_reason_template(struct buf *out, const char *text, char *const *args, size_t n)
 {
 	const char *last = "";
 
@@ -173,7 +173,7 @@ char *reason_to_string(const Gantry__Reason *why)
 		const struct row *row = &rows[(size_t)why->codes[i] < ARRAY_SIZE(rows) ? why->codes[i] : CODE(TEXT)];
 
 		buf_printf(&out, "%s", i ? "; " : "");
-		expand_template(&out, row->text, why->args + at, at < why->n_args ? why->n_args - at : 0);
+		expand_reason_template(&out, row->text, why->args + at, at < why->n_args ? why->n_args - at : 0);
 		at += row->n_args;
 	}
 	buf_str(&out);

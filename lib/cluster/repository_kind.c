@@ -23,7 +23,7 @@ static bool has_only_chars(const char *text, const char *chars)
 }
 
 /* Returns whether the text begins with a host's name or address and a '/', and sets *ret_path to the rest. */
-static bool is_valid_host(const char *text, const char **ret_path)
+static bool is_valid_repo_host(const char *text, const char **ret_path)
 {
 	size_t len = strspn(text, HOST_CHARS);
 
@@ -31,17 +31,17 @@ static bool is_valid_host(const char *text, const char **ret_path)
 	return len > 0 && len <= LIMIT_NAME_CHARS && text[len] == '/' && *text != '-' && *text != '.';
 }
 
-static bool is_valid_path(const char *path)
+static bool is_valid_repo_path(const char *path)
 {
 	return has_only_chars(path, PATH_CHARS) && !strstr(path, "//") && !strstr(path, "/.") && *path != '.' &&
 	       *path != '/';
 }
 
-static bool is_valid_bucket(const char *path)
+static bool is_valid_s3_bucket(const char *path)
 {
 	size_t len = strcspn(path, "/");
 
-	return is_valid_path(path) && len >= BUCKET_MIN && len <= BUCKET_MAX &&
+	return is_valid_repo_path(path) && len >= BUCKET_MIN && len <= BUCKET_MAX &&
 	       strspn(path, LOWER DIGITS ".-") == len && *path != '-';
 }
 
@@ -52,22 +52,22 @@ enum repository_kind repository_kind(const char *url)
 		enum repository_kind kind;
 		bool has_host;
 		bool (*rest_ok)(const char *rest);
-	} forms[] = {{"dir:/", REPOSITORY_DIR, false, is_valid_path},
-		     {"nfs://", REPOSITORY_NFS, true, is_valid_path},
-		     {"s3://", REPOSITORY_S3, true, is_valid_bucket}};
+	} forms[] = {{"dir:/", REPOSITORY_DIR, false, is_valid_repo_path},
+		     {"nfs://", REPOSITORY_NFS, true, is_valid_repo_path},
+		     {"s3://", REPOSITORY_S3, true, is_valid_s3_bucket}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(forms) && strlen(url) <= LIMIT_PATH_CHARS; i++) {
 		size_t len = strlen(forms[i].begins);
 		const char *rest = url + len;
 
-		if (strncmp(url, forms[i].begins, len) == 0 && (!forms[i].has_host || is_valid_host(rest, &rest)) &&
-		    *rest && forms[i].rest_ok(rest))
+		if (strncmp(url, forms[i].begins, len) == 0 &&
+		    (!forms[i].has_host || is_valid_repo_host(rest, &rest)) && *rest && forms[i].rest_ok(rest))
 			return forms[i].kind;
 	}
 	return REPOSITORY_NONE;
 }
 
-static int check_account(const Gantry__Repository *r, struct err *err)
+static int check_repo_credentials(const Gantry__Repository *r, struct err *err)
 {
 	/* Both become parts of HTTP headers. */
 	const struct {
@@ -88,7 +88,7 @@ static int check_account(const Gantry__Repository *r, struct err *err)
 
 /* Returns the first directory of the path if systemd shows clusterd an empty one in its place (ProtectHome in
  * clusterd.service), otherwise NULL. */
-static const char *hidden_from_clusterd(const char *path)
+static const char *directory_hidden_from_clusterd(const char *path)
 {
 	static const char *const directories[] = {"/home", "/root", "/run/user"};
 
@@ -101,10 +101,10 @@ static const char *hidden_from_clusterd(const char *path)
 	return NULL;
 }
 
-int repository_check(const Gantry__Repository *r, struct err *err)
+int repository_check_config(const Gantry__Repository *r, struct err *err)
 {
 	enum repository_kind kind = repository_kind(r->url);
-	const char *hidden = kind == REPOSITORY_DIR ? hidden_from_clusterd(r->url + strlen("dir:")) : NULL;
+	const char *hidden = kind == REPOSITORY_DIR ? directory_hidden_from_clusterd(r->url + strlen("dir:")) : NULL;
 
 	if (kind == REPOSITORY_NONE)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -126,7 +126,7 @@ int repository_check(const Gantry__Repository *r, struct err *err)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "backups can be locked for %d days at most",
 				      LIMIT_LOCK_DAYS);
 	if (kind == REPOSITORY_S3)
-		return check_account(r, err);
+		return check_repo_credentials(r, err);
 	if (r->lock_days)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "only an S3 bucket can lock backups");
 	if (*r->access_key || *r->secret_key || *r->region || r->http)

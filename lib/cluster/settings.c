@@ -23,7 +23,7 @@ static const struct row {
 	uint64_t min, max; /* of the number, or of a list's length */
 	uint64_t unset;	   /* the default */
 	enum level since;  /* clusters with an older host refuse the setting */
-	const char *names; /* WORD: all of them, numbered from min on. Others: what 0 is called, if it is below min */
+	const char *names; /* CHOICE: all of them, numbered from min on. Others: what 0 is called, if it is below min */
 	const char *help;
 } rows[] = {
 	[KEY(FENCE_SHARE)] = {"fence-share", NUMBER, 1, 100, 50, LEVEL_0_2, NULL,
@@ -87,7 +87,7 @@ static const struct row *find_setting_definition(Gantry__SettingKey key)
 	return key && (size_t)key < ARRAY_SIZE(rows) ? &rows[key] : NULL;
 }
 
-const char *settings_name(Gantry__SettingKey key)
+const char *settings_key_name(Gantry__SettingKey key)
 {
 	return find_setting_definition(key) ? rows[key].name : NULL;
 }
@@ -128,7 +128,7 @@ void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
 /* ---- as text ------------------------------------------------------------------- */
 
 /* The word with this number: "advise" of "auto|advise" for 1. */
-static char *choice_to_string(const struct row *row, uint64_t number)
+static char *setting_choice_to_string(const struct row *row, uint64_t number)
 {
 	const char *name = row->names;
 
@@ -137,10 +137,10 @@ static char *choice_to_string(const struct row *row, uint64_t number)
 	return str_printf("%.*s", (int)strcspn(name, "|"), name);
 }
 
-static bool parse_choice(const struct row *row, const char *text, uint64_t *ret)
+static bool parse_setting_choice(const struct row *row, const char *text, uint64_t *ret)
 {
 	for (*ret = row->min; *ret <= row->max; ++*ret) {
-		_cleanup_free_ char *name = choice_to_string(row, *ret);
+		_cleanup_free_ char *name = setting_choice_to_string(row, *ret);
 
 		if (strcmp(name, text) == 0)
 			return true;
@@ -148,7 +148,7 @@ static bool parse_choice(const struct row *row, const char *text, uint64_t *ret)
 	return false;
 }
 
-static char *list_to_string(const Gantry__Setting *s)
+static char *setting_list_to_string(const Gantry__Setting *s)
 {
 	struct buf out = {0};
 	char *text;
@@ -168,9 +168,9 @@ char *settings_format(const Gantry__Setting *s)
 	const struct row *row = &rows[s->key];
 
 	if (row->kind == CHOICE)
-		return choice_to_string(row, s->number);
+		return setting_choice_to_string(row, s->number);
 	if (row->kind >= NAMES)
-		return list_to_string(s);
+		return setting_list_to_string(s);
 	if (!s->number && row->names)
 		return str_dup(row->names);
 	if (row->kind == RATE && s->number % (1 << 20) == 0)
@@ -189,7 +189,7 @@ char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 }
 
 /* Moves the hours of "web1:22-6" from the word to the setting. Midnight may be 24. */
-static bool read_hours(char *name, Gantry__Setting *s)
+static bool parse_setting_hour_range(char *name, Gantry__Setting *s)
 {
 	char *colon = strrchr(name, ':');
 	const char *text = colon ? colon + 1 : "";
@@ -205,25 +205,25 @@ static bool read_hours(char *name, Gantry__Setting *s)
 }
 
 /* Reads "web1,@tier=db". An empty text is an empty list. */
-static bool read_list(const struct row *row, const char *text, Gantry__Setting *s)
+static bool parse_setting_list(const struct row *row, const char *text, Gantry__Setting *s)
 {
 	for (size_t len; *text; text += len + (text[len] == ',')) {
 		len = strcspn(text, ",");
 		_cleanup_free_ char *name = str_printf("%.*s", (int)len, text);
 
-		if (row->kind == HOURS && !read_hours(name, s))
+		if (row->kind == HOURS && !parse_setting_hour_range(name, s))
 			return false;
 		pb_string_append(&s->names, &s->n_names, name);
 	}
 	return true;
 }
 
-static bool read_value(const struct row *row, const char *text, Gantry__Setting *s)
+static bool parse_setting_value(const struct row *row, const char *text, Gantry__Setting *s)
 {
 	if (row->kind == CHOICE)
-		return parse_choice(row, text, &s->number);
+		return parse_setting_choice(row, text, &s->number);
 	if (row->kind >= NAMES)
-		return read_list(row, text, s);
+		return parse_setting_list(row, text, s);
 	if (row->names && strcmp(text, row->names) == 0)
 		return true;
 	return (row->kind == RATE      ? units_parse_bytes("", text, 1, &s->number, NULL)
@@ -233,7 +233,7 @@ static bool read_value(const struct row *row, const char *text, Gantry__Setting 
 
 /* ---- limits -------------------------------------------------------------------- */
 
-static bool is_valid(const struct row *row, const Gantry__Setting *s)
+static bool is_valid_setting_value(const struct row *row, const Gantry__Setting *s)
 {
 	if (row->kind < NAMES)
 		return !s->n_names && !s->n_hours &&
@@ -248,7 +248,7 @@ static bool is_valid(const struct row *row, const Gantry__Setting *s)
 }
 
 /* Returns which values are allowed: "a number from 1 to 100". Owner: caller. */
-static char *describe_allowed_values(const struct row *row)
+static char *describe_valid_setting_values(const struct row *row)
 {
 	_cleanup_free_ char *least = units_format_ms(row->min * 1000), *most = units_format_ms(row->max * 1000);
 
@@ -271,9 +271,9 @@ static char *describe_allowed_values(const struct row *row)
 	}
 }
 
-static int fail_invalid_value(const struct row *row, const char *text, struct err *err)
+static int fail_invalid_setting_value(const struct row *row, const char *text, struct err *err)
 {
-	_cleanup_free_ char *limits = describe_allowed_values(row);
+	_cleanup_free_ char *limits = describe_valid_setting_values(row);
 
 	return err_set_status(err, EINVAL, STATUS(USAGE), "%s '%.60s' must be %s", row->name, text, limits);
 }
@@ -286,15 +286,15 @@ int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting with the number %d",
 				      s->key);
 	_cleanup_free_ char *text = row->kind == CHOICE ? str_printf("%" PRIu64, s->number) : settings_format(s);
-	return is_valid(row, s) ? 0 : fail_invalid_value(row, text, err);
+	return is_valid_setting_value(row, s) ? 0 : fail_invalid_setting_value(row, text, err);
 }
 
 static int fail_unknown_setting(const char *name, struct err *err)
 {
 	struct buf known = {0};
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++)
-		buf_printf(&known, " %s", settings_name(key));
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++)
+		buf_printf(&known, " %s", settings_key_name(key));
 	err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting '%.40s'; use one of:%s", name,
 		       buf_str(&known));
 	buf_free(&known);
@@ -305,17 +305,17 @@ int settings_parse(const char *name, const char *text, Gantry__Setting **ret, st
 {
 	Gantry__SettingKey key = 1;
 
-	while (settings_name(key) && strcmp(settings_name(key), name) != 0)
+	while (settings_key_name(key) && strcmp(settings_key_name(key), name) != 0)
 		key++;
-	if (!settings_name(key))
+	if (!settings_key_name(key))
 		return fail_unknown_setting(name, err);
 	*ret = PB_NEW(Gantry__Setting, gantry__setting__init);
 	(*ret)->key = key;
-	if (read_value(&rows[key], text, *ret) && is_valid(&rows[key], *ret))
+	if (parse_setting_value(&rows[key], text, *ret) && is_valid_setting_value(&rows[key], *ret))
 		return 0;
 	gantry__setting__free_unpacked(*ret, NULL);
 	*ret = NULL;
-	return fail_invalid_value(&rows[key], text, err);
+	return fail_invalid_setting_value(&rows[key], text, err);
 }
 
 char *settings_explain(Gantry__SettingKey key)
@@ -335,7 +335,7 @@ char *settings_help(void)
 	struct buf out = {0};
 	char *text;
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *left = str_printf("%s=%s", rows[key].name, values[rows[key].kind]);
 		_cleanup_free_ char *right = settings_explain(key);
 

@@ -21,7 +21,7 @@ const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__
 void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s);
 
 /* Returns "balance-rest", or NULL after the last setting. Keys are numbered from 1 without gaps. */
-const char *settings_name(Gantry__SettingKey key);
+const char *settings_key_name(Gantry__SettingKey key);
 /* The value of s, or the current one in the model, as settings_parse() reads it. Owner: caller. */
 char *settings_format(const Gantry__Setting *s);
 char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key);

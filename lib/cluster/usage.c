@@ -10,7 +10,7 @@ const struct usage_tier usage_tiers[USAGE_TIERS] = {
 	{USAGE_STEP_S, 3600}, {120, 86400}, {600, 7 * 86400}, {3600, 31 * 86400}, {12 * 3600, USAGE_KEPT_S},
 };
 
-const struct usage_tier *usage_tier_for_age(uint64_t last_s)
+const struct usage_tier *usage_history_tier_for_age(uint64_t last_s)
 {
 	size_t i = 0;
 

@@ -50,7 +50,7 @@ extern const struct usage_tier {
 } usage_tiers[USAGE_TIERS];
 
 /* Returns the finest tier that reaches so far back, or the last one. */
-const struct usage_tier *usage_tier_for_age(uint64_t last_s);
+const struct usage_tier *usage_history_tier_for_age(uint64_t last_s);
 /* Returns what was used between two readings. A counter that has decreased, because a device was removed, adds 0. */
 struct usage usage_delta(const struct usage_reading *before, const struct usage_reading *now);
 void usage_add(struct usage *total, const struct usage *more);

@@ -6,7 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/limits.h"
 
-char *foreign_text_decode(const char *text)
+char *foreign_text_percent_decode(const char *text)
 {
 	static const char digits[] = "0123456789abcdef";
 	char *out = mem_alloc(strlen(text) + 1), *to = out;
@@ -22,7 +22,7 @@ char *foreign_text_decode(const char *text)
 	return out;
 }
 
-char *foreign_text_name(const char *text)
+char *foreign_text_to_domain_name(const char *text)
 {
 	bool is_number = text[strspn(text, "0123456789")] == '\0';
 	char *name =

@@ -2,6 +2,6 @@
 #pragma once
 
 /* Decodes percent-encoding: "a%20b" -> "a b"; %00 stays as it is. Owner: caller. */
-char *foreign_text_decode(const char *text);
+char *foreign_text_percent_decode(const char *text);
 /* Returns a valid name for a domain that is close to the text, such as "Windows Server 2019". Owner: caller. */
-char *foreign_text_name(const char *text);
+char *foreign_text_to_domain_name(const char *text);

@@ -15,7 +15,7 @@
 #define RATE_INTERVAL_US 50000u /* xl's interval; libvirt has none */
 
 /* Notes <boot order='N'/> of a device for the boot order. */
-static void record_boot_order(struct xmlfile_reader *r, const xmlNode *device, char kind)
+static void record_libvirt_boot_order(struct xmlfile_reader *r, const xmlNode *device, char kind)
 {
 	uint64_t order;
 
@@ -25,7 +25,7 @@ static void record_boot_order(struct xmlfile_reader *r, const xmlNode *device, c
 }
 
 /* Translates the name of a disk: vda on virtio becomes xvda; on sata and ide hda; on scsi and usb sda. */
-static char *translate_disk_name(const xmlNode *target)
+static char *translate_libvirt_disk_name(const xmlNode *target)
 {
 	const char *dev = xmlfile__attribute(target, "dev"), *bus = xmlfile__attribute(target, "bus"), *family = "xvd",
 		   *letters = dev;
@@ -42,7 +42,7 @@ static char *translate_disk_name(const xmlNode *target)
 }
 
 /* Reads the disk's source. Returns 1 if the drive is empty. */
-static int set_source(struct xmlfile_reader *r, const xmlNode *source, const char *type, Gantry__Disk *d)
+static int parse_libvirt_disk_source(struct xmlfile_reader *r, const xmlNode *source, const char *type, Gantry__Disk *d)
 {
 	const char *file = xmlfile__attribute(source, "file"), *dev = xmlfile__attribute(source, "dev");
 	const char *protocol = xmlfile__attribute(source, "protocol");
@@ -62,7 +62,7 @@ static int set_source(struct xmlfile_reader *r, const xmlNode *source, const cha
 	return d->path[0] == '\0';
 }
 
-static int set_format(struct xmlfile_reader *r, const xmlNode *driver, Gantry__Disk *d)
+static int parse_libvirt_disk_format(struct xmlfile_reader *r, const xmlNode *driver, Gantry__Disk *d)
 {
 	static const char *const formats[] = {"raw", "qcow2", "qcow", "vpc", "qed"}; /* in the order of DiskFormat */
 	const char *type = xmlfile__attribute(driver, "type");
@@ -78,7 +78,7 @@ static int set_format(struct xmlfile_reader *r, const xmlNode *driver, Gantry__D
 }
 
 /* libvirt boots from the disk with the lowest <boot order>, else from the first one of the bus that it lists first. */
-static void record_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
+static void record_libvirt_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
 {
 	const char *bus = xmlfile__attribute(xmlfile__child(node, "target"), "bus");
 	size_t i = r->spec->n_disks - 1;
@@ -98,7 +98,7 @@ static void record_boot_disk(struct xmlfile_reader *r, const xmlNode *node)
 	r->boot_bus = bus;
 }
 
-static int read_disk(struct xmlfile_reader *r, const xmlNode *node)
+static int parse_libvirt_disk(struct xmlfile_reader *r, const xmlNode *node)
 {
 	const xmlNode *target = xmlfile__child(node, "target");
 	const char *device = xmlfile__attribute(node, "device"), *type = xmlfile__attribute(node, "type");
@@ -108,19 +108,19 @@ static int read_disk(struct xmlfile_reader *r, const xmlNode *node)
 		return 0;
 	}
 	Gantry__Disk *d = PB_NEW(Gantry__Disk, gantry__disk__init);
-	_cleanup_free_ char *vdev = translate_disk_name(target);
+	_cleanup_free_ char *vdev = translate_libvirt_disk_name(target);
 	pb_set_string(&d->vdev, vdev);
 	d->cdrom = strcmp(device, "cdrom") == 0;
 	d->readonly = d->cdrom || xmlfile__child(node, "readonly");
-	int rc = set_source(r, xmlfile__child(node, "source"), type, d);
+	int rc = parse_libvirt_disk_source(r, xmlfile__child(node, "source"), type, d);
 	d->empty = rc == 1;
-	rc = rc < 0 ? rc : set_format(r, xmlfile__child(node, "driver"), d);
+	rc = rc < 0 ? rc : parse_libvirt_disk_format(r, xmlfile__child(node, "driver"), d);
 	if (d->empty)
 		d->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 	PB_APPEND(r->spec, disks, d);
-	record_boot_order(r, node, d->cdrom ? 'd' : 'c');
+	record_libvirt_boot_order(r, node, d->cdrom ? 'd' : 'c');
 	if (rc == 0 && !d->cdrom)
-		record_boot_disk(r, node);
+		record_libvirt_boot_disk(r, node);
 	if (xmlfile__child(node, "shareable"))
 		xmlfile__warn(r, node, "<disk> %s: <shareable> is ignored: a disk can only have one writer", vdev);
 	if (xmlfile__child(node, "encryption") || xmlfile__child(node, "iotune"))
@@ -128,7 +128,7 @@ static int read_disk(struct xmlfile_reader *r, const xmlNode *node)
 	return rc;
 }
 
-static void set_rate(const xmlNode *bandwidth, Gantry__Nic *n)
+static void parse_libvirt_nic_bandwidth(const xmlNode *bandwidth, Gantry__Nic *n)
 {
 	uint64_t kilobytes_s;
 
@@ -141,7 +141,7 @@ static void set_rate(const xmlNode *bandwidth, Gantry__Nic *n)
 	n->rate_bytes_per_interval = kilobytes_s * 1000 * RATE_INTERVAL_US / 1000000;
 }
 
-static void read_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Gantry__Nic *n)
+static void parse_libvirt_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Gantry__Nic *n)
 {
 	bool trunk = strcmp(xmlfile__attribute(vlan, "trunk"), "yes") == 0;
 	struct buf out = {0};
@@ -159,7 +159,7 @@ static void read_vlan(struct xmlfile_reader *r, const xmlNode *vlan, Gantry__Nic
 	buf_free(&out);
 }
 
-static int read_interface(struct xmlfile_reader *r, const xmlNode *node)
+static int parse_libvirt_interface(struct xmlfile_reader *r, const xmlNode *node)
 {
 	const xmlNode *source = xmlfile__child(node, "source");
 	const char *type = xmlfile__attribute(node, "type"),
@@ -183,8 +183,8 @@ static int read_interface(struct xmlfile_reader *r, const xmlNode *node)
 	if (xmlfile__parse_number(xmlfile__attribute(xmlfile__child(node, "mtu"), "size"), &mtu) && mtu >= 68 &&
 	    mtu <= 65535)
 		n->mtu = (uint32_t)mtu;
-	set_rate(xmlfile__child(node, "bandwidth"), n);
-	read_vlan(r, xmlfile__child(node, "vlan"), n);
+	parse_libvirt_nic_bandwidth(xmlfile__child(node, "bandwidth"), n);
+	parse_libvirt_vlan(r, xmlfile__child(node, "vlan"), n);
 	if (n->bridge[0] == '\0' && source)
 		xmlfile__warn(r, node,
 			      "<interface type='%.20s'>: '%.40s' is ignored: the NIC uses the host's default bridge",
@@ -197,11 +197,11 @@ static int read_interface(struct xmlfile_reader *r, const xmlNode *node)
 	if (xmlfile__child(node, "filterref"))
 		xmlfile__warn(r, node, "<interface>: <filterref> is ignored");
 	PB_APPEND(r->spec, nics, n);
-	record_boot_order(r, node, 'n');
+	record_libvirt_boot_order(r, node, 'n');
 	return 0;
 }
 
-static int read_graphics(struct xmlfile_reader *r, const xmlNode *node)
+static int parse_libvirt_graphics(struct xmlfile_reader *r, const xmlNode *node)
 {
 	const char *type = xmlfile__attribute(node, "type"), *listen = xmlfile__attribute(node, "listen");
 	uint64_t port;
@@ -228,7 +228,7 @@ static int read_graphics(struct xmlfile_reader *r, const xmlNode *node)
 	return 0;
 }
 
-static int read_video(struct xmlfile_reader *r, const xmlNode *node)
+static int parse_libvirt_video(struct xmlfile_reader *r, const xmlNode *node)
 {
 	static const char *const models[][2] = {{"vga", "std"},	      {"cirrus", "cirrus"}, {"qxl", "qxl"},
 						{"virtio", "virtio"}, {"none", "none"},	    {"bochs", "std"},
@@ -257,8 +257,10 @@ int libvirt__read_devices(struct xmlfile_reader *r, const xmlNode *devices)
 	static const struct {
 		const char *element;
 		int (*read)(struct xmlfile_reader *r, const xmlNode *node);
-	} readers[] = {
-		{"disk", read_disk}, {"interface", read_interface}, {"graphics", read_graphics}, {"video", read_video}};
+	} readers[] = {{"disk", parse_libvirt_disk},
+		       {"interface", parse_libvirt_interface},
+		       {"graphics", parse_libvirt_graphics},
+		       {"video", parse_libvirt_video}};
 	/* Every domain has these or an equivalent; the TPM is read with the firmware. */
 	static const char *const there[] = {"emulator", "controller", "serial",	 "console", "input", "memballoon",
 					    "panic",	"watchdog",   "channel", "audio",   "tpm"};

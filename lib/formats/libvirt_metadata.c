@@ -32,7 +32,7 @@ static json_t *diff_json_object(const json_t *want, const json_t *have)
 	return NULL;
 }
 
-static const char *device_id(const json_t *object, const char *id)
+static const char *spec_json_device_id(const json_t *object, const char *id)
 {
 	const char *text = json_string_value(json_object_get(object, id));
 
@@ -41,7 +41,7 @@ static const char *device_id(const json_t *object, const char *id)
 
 /* The same for lists: an object with the changes of each device. NULL unless both have the same devices in the same
  * order. */
-static json_t *diff_json_list(const json_t *want, const json_t *have, const char *id)
+static json_t *diff_json_device_list(const json_t *want, const json_t *have, const char *id)
 {
 	json_t *rest = json_object();
 
@@ -52,13 +52,13 @@ static json_t *diff_json_list(const json_t *want, const json_t *have, const char
 	for (size_t i = 0; i < json_array_size(want); i++) {
 		const json_t *a = json_array_get(want, i), *b = json_array_get(have, i);
 		json_t *one = NULL;
-		if (strcmp(device_id(a, id), device_id(b, id)) != 0) {
+		if (strcmp(spec_json_device_id(a, id), spec_json_device_id(b, id)) != 0) {
 			json_decref(rest);
 			return NULL;
 		}
 		one = diff_json_object(a, b);
 		if (one)
-			json_object_set_new(rest, device_id(a, id), one);
+			json_object_set_new(rest, spec_json_device_id(a, id), one);
 	}
 	return rest;
 }
@@ -70,8 +70,8 @@ char *libvirt__spec_diff_json(const Gantry__DomainSpec *want, const Gantry__Doma
 	char *text = NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(devices); i++) {
-		json_t *rest = diff_json_list(json_object_get(a, devices[i].list), json_object_get(b, devices[i].list),
-					      devices[i].id);
+		json_t *rest = diff_json_device_list(json_object_get(a, devices[i].list),
+						     json_object_get(b, devices[i].list), devices[i].id);
 		if (!rest)
 			continue;
 		if (json_object_size(rest) > 0)
@@ -107,7 +107,7 @@ static void merge_json_patch(json_t *object, const json_t *rest)
 }
 
 /* Applies the changes of devices that still exist, and removes them from `rest`. */
-static void merge_lists(json_t *spec, json_t *rest)
+static void patch_json_device_lists(json_t *spec, json_t *rest)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(devices); i++) {
 		json_t *changes = json_object_get(rest, devices[i].list),
@@ -116,7 +116,7 @@ static void merge_lists(json_t *spec, json_t *rest)
 			continue;
 		for (size_t k = 0; k < json_array_size(list); k++) {
 			json_t *device = json_array_get(list, k),
-			       *change = json_object_get(changes, device_id(device, devices[i].id));
+			       *change = json_object_get(changes, spec_json_device_id(device, devices[i].id));
 			if (json_is_object(change))
 				merge_json_patch(device, change);
 		}
@@ -124,7 +124,7 @@ static void merge_lists(json_t *spec, json_t *rest)
 	}
 }
 
-int libvirt__apply_metadata(struct xmlfile_reader *r, const xmlNode *domain)
+int libvirt__apply_metadata_to_spec(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *metadata = xmlfile__child(domain, "metadata"), *ours = xmlfile__child(metadata, LIBVIRT_ELEMENT);
 	ProtobufCMessage *message = NULL;
@@ -139,7 +139,7 @@ int libvirt__apply_metadata(struct xmlfile_reader *r, const xmlNode *domain)
 				     "<metadata>: gantry's part is damaged; remove it, or export the domain again");
 	}
 	json_t *spec = pbjson_from_message(&r->spec->base, false);
-	merge_lists(spec, rest);
+	patch_json_device_lists(spec, rest);
 	merge_json_patch(spec, rest);
 	struct err err = {0};
 	int rc = pbjson_to_message(spec, &gantry__domain_spec__descriptor, &message, &err);

@@ -28,13 +28,14 @@ static bool is_xml_representable(const char *text)
 }
 
 /* Adds an element below parent. text may be NULL. */
-static xmlNode *add_element(xmlNode *parent, const char *name, const char *text)
+static xmlNode *add_xml_element(xmlNode *parent, const char *name, const char *text)
 {
 	return xmlNewTextChild(parent, NULL, (const xmlChar *)name, (const xmlChar *)text);
 }
 
-static void set_attribute(xmlNode *node, const char *name, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-static void set_attribute(xmlNode *node, const char *name, const char *fmt, ...)
+static void set_xml_attribute(xmlNode *node, const char *name, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
+static void set_xml_attribute(xmlNode *node, const char *name, const char *fmt, ...)
 {
 	char *value = NULL;
 	va_list args;
@@ -48,128 +49,128 @@ static void set_attribute(xmlNode *node, const char *name, const char *fmt, ...)
 	free(value);
 }
 
-static void add_text(xmlNode *parent, const char *name, const char *text)
+static void add_xml_text_element(xmlNode *parent, const char *name, const char *text)
 {
 	if (text[0] != '\0' && is_xml_representable(text))
-		add_element(parent, name, text);
+		add_xml_element(parent, name, text);
 }
 
-static xmlNode *add_number(xmlNode *parent, const char *name, uint64_t value)
+static xmlNode *add_xml_number_element(xmlNode *parent, const char *name, uint64_t value)
 {
 	char text[24];
 
 	snprintf(text, sizeof(text), "%" PRIu64, value);
-	return add_element(parent, name, text);
+	return add_xml_element(parent, name, text);
 }
 
-static bool is_cpuset(const char *text)
+static bool is_libvirt_cpuset(const char *text)
 {
 	return text[0] != '\0' && text[strspn(text, "0123456789-,^")] == '\0';
 }
 
-static void add_memory_and_vcpus(xmlNode *domain, const Gantry__DomainSpec *s)
+static void add_libvirt_xml_memory_vcpus(xmlNode *domain, const Gantry__DomainSpec *s)
 {
-	set_attribute(add_number(domain, "memory", s->max_memory_bytes / 1024), "unit", "KiB");
-	set_attribute(add_number(domain, "currentMemory", s->memory_bytes / 1024), "unit", "KiB");
-	xmlNode *vcpu = add_number(domain, "vcpu", s->max_vcpus);
-	set_attribute(vcpu, "current", "%u", s->vcpus);
-	if (s->n_cpus == 1 && is_cpuset(s->cpus[0]))
-		set_attribute(vcpu, "cpuset", "%s", s->cpus[0]);
-	xmlNode *tune = add_element(domain, "cputune", NULL);
-	add_number(tune, "shares", (uint64_t)s->cpu_weight * 4);
+	set_xml_attribute(add_xml_number_element(domain, "memory", s->max_memory_bytes / 1024), "unit", "KiB");
+	set_xml_attribute(add_xml_number_element(domain, "currentMemory", s->memory_bytes / 1024), "unit", "KiB");
+	xmlNode *vcpu = add_xml_number_element(domain, "vcpu", s->max_vcpus);
+	set_xml_attribute(vcpu, "current", "%u", s->vcpus);
+	if (s->n_cpus == 1 && is_libvirt_cpuset(s->cpus[0]))
+		set_xml_attribute(vcpu, "cpuset", "%s", s->cpus[0]);
+	xmlNode *tune = add_xml_element(domain, "cputune", NULL);
+	add_xml_number_element(tune, "shares", (uint64_t)s->cpu_weight * 4);
 	if (s->cap_percent != 0 && s->max_vcpus != 0) {
-		add_number(tune, "period", PERIOD_US);
-		add_number(tune, "quota", (uint64_t)s->cap_percent * (PERIOD_US / 100) / s->max_vcpus);
+		add_xml_number_element(tune, "period", PERIOD_US);
+		add_xml_number_element(tune, "quota", (uint64_t)s->cap_percent * (PERIOD_US / 100) / s->max_vcpus);
 	}
 	for (size_t i = 0; s->n_cpus > 1 && i < s->n_cpus; i++) {
-		if (!is_cpuset(s->cpus[i]))
+		if (!is_libvirt_cpuset(s->cpus[i]))
 			continue;
-		xmlNode *pin = add_element(tune, "vcpupin", NULL);
-		set_attribute(pin, "vcpu", "%zu", i);
-		set_attribute(pin, "cpuset", "%s", s->cpus[i]);
+		xmlNode *pin = add_xml_element(tune, "vcpupin", NULL);
+		set_xml_attribute(pin, "vcpu", "%zu", i);
+		set_xml_attribute(pin, "cpuset", "%s", s->cpus[i]);
 	}
 }
 
-static void add_os(xmlNode *domain, const Gantry__DomainSpec *s)
+static void add_libvirt_xml_os(xmlNode *domain, const Gantry__DomainSpec *s)
 {
-	xmlNode *os = add_element(domain, "os", NULL), *type = add_element(os, "type", "hvm");
+	xmlNode *os = add_xml_element(domain, "os", NULL), *type = add_xml_element(os, "type", "hvm");
 	bool uefi = strcmp(s->firmware, "uefi") == 0;
 
-	set_attribute(type, "arch", "x86_64");
-	set_attribute(type, "machine", "%s", s->machine);
+	set_xml_attribute(type, "arch", "x86_64");
+	set_xml_attribute(type, "machine", "%s", s->machine);
 	if (uefi)
-		set_attribute(os, "firmware", "efi");
+		set_xml_attribute(os, "firmware", "efi");
 	else if (s->firmware[0] == '/')
-		add_text(os, "loader", s->firmware);
+		add_xml_text_element(os, "loader", s->firmware);
 	if (s->secure_boot)
-		set_attribute(add_element(os, "loader", NULL), "secure", "yes");
+		set_xml_attribute(add_xml_element(os, "loader", NULL), "secure", "yes");
 	if (uefi && s->uefi_vars[0] != '\0')
-		set_attribute(add_element(os, "nvram", NULL), "template", "%s", s->uefi_vars);
-	add_text(os, "kernel", s->kernel);
-	add_text(os, "initrd", s->ramdisk);
-	add_text(os, "cmdline", s->cmdline);
+		set_xml_attribute(add_xml_element(os, "nvram", NULL), "template", "%s", s->uefi_vars);
+	add_xml_text_element(os, "kernel", s->kernel);
+	add_xml_text_element(os, "initrd", s->ramdisk);
+	add_xml_text_element(os, "cmdline", s->cmdline);
 	for (const char *p = s->boot_order; *p != '\0'; p++)
-		set_attribute(add_element(os, "boot", NULL), "dev", "%s",
-			      *p == 'c'	  ? "hd"
-			      : *p == 'd' ? "cdrom"
-					  : "network");
+		set_xml_attribute(add_xml_element(os, "boot", NULL), "dev", "%s",
+				  *p == 'c'   ? "hd"
+				  : *p == 'd' ? "cdrom"
+					      : "network");
 }
 
-static void add_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
+static void add_libvirt_xml_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	struct cpu_topology t;
 	bool has_layout = cpu_topology_of(s, &t, NULL) == 0 && t.cores * t.threads > 1;
-	xmlNode *cpu = has_layout || s->cpu_model[0] != '\0' ? add_element(domain, "cpu", NULL) : NULL;
+	xmlNode *cpu = has_layout || s->cpu_model[0] != '\0' ? add_xml_element(domain, "cpu", NULL) : NULL;
 
 	if (strcmp(s->cpu_model, "host") == 0 || strcmp(s->cpu_model, "max") == 0) {
-		set_attribute(cpu, "mode", "%s", s->cpu_model[0] == 'h' ? "host-passthrough" : "maximum");
+		set_xml_attribute(cpu, "mode", "%s", s->cpu_model[0] == 'h' ? "host-passthrough" : "maximum");
 	} else if (s->cpu_model[0] != '\0') {
-		set_attribute(cpu, "mode", "custom");
-		add_text(cpu, "model", s->cpu_model);
+		set_xml_attribute(cpu, "mode", "custom");
+		add_xml_text_element(cpu, "model", s->cpu_model);
 	}
 	if (has_layout) {
-		xmlNode *topology = add_element(cpu, "topology", NULL);
-		set_attribute(topology, "sockets", "%u", t.sockets);
-		set_attribute(topology, "cores", "%u", t.cores);
-		set_attribute(topology, "threads", "%u", t.threads);
+		xmlNode *topology = add_xml_element(cpu, "topology", NULL);
+		set_xml_attribute(topology, "sockets", "%u", t.sockets);
+		set_xml_attribute(topology, "cores", "%u", t.cores);
+		set_xml_attribute(topology, "threads", "%u", t.threads);
 	}
 }
 
-static void add_machine(xmlNode *domain, const Gantry__DomainSpec *s)
+static void add_libvirt_xml_machine_options(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	/* In the order of LifecycleAction; libvirt has no soft reset. */
 	static const char *const actions[] = {"",	  "destroy",	      "restart",	  "rename-restart",
 					      "preserve", "coredump-destroy", "coredump-restart", ""};
-	xmlNode *features = add_element(domain, "features", NULL);
+	xmlNode *features = add_xml_element(domain, "features", NULL);
 
 	if (!s->no_acpi)
-		add_element(features, "acpi", NULL);
-	add_element(features, "apic", NULL);
+		add_xml_element(features, "acpi", NULL);
+	add_xml_element(features, "apic", NULL);
 	if (s->secure_boot)
-		set_attribute(add_element(features, "smm", NULL), "state", "on");
+		set_xml_attribute(add_xml_element(features, "smm", NULL), "state", "on");
 	if (s->viridian) {
-		xmlNode *hyperv = add_element(features, "hyperv", NULL);
-		set_attribute(add_element(hyperv, "relaxed", NULL), "state", "on");
-		set_attribute(add_element(hyperv, "vapic", NULL), "state", "on");
+		xmlNode *hyperv = add_xml_element(features, "hyperv", NULL);
+		set_xml_attribute(add_xml_element(hyperv, "relaxed", NULL), "state", "on");
+		set_xml_attribute(add_xml_element(hyperv, "vapic", NULL), "state", "on");
 	}
-	add_cpu(domain, s);
-	xmlNode *clock = add_element(domain, "clock", NULL);
-	set_attribute(clock, "offset", "%s", s->rtc_offset_s ? "variable" : s->localtime ? "localtime" : "utc");
+	add_libvirt_xml_cpu(domain, s);
+	xmlNode *clock = add_xml_element(domain, "clock", NULL);
+	set_xml_attribute(clock, "offset", "%s", s->rtc_offset_s ? "variable" : s->localtime ? "localtime" : "utc");
 	if (s->rtc_offset_s != 0) {
-		set_attribute(clock, "adjustment", "%d", s->rtc_offset_s);
-		set_attribute(clock, "basis", "%s", s->localtime ? "localtime" : "utc");
+		set_xml_attribute(clock, "adjustment", "%d", s->rtc_offset_s);
+		set_xml_attribute(clock, "basis", "%s", s->localtime ? "localtime" : "utc");
 	}
 	if (s->no_hpet) {
-		xmlNode *timer = add_element(clock, "timer", NULL);
-		set_attribute(timer, "name", "hpet");
-		set_attribute(timer, "present", "no");
+		xmlNode *timer = add_xml_element(clock, "timer", NULL);
+		set_xml_attribute(timer, "name", "hpet");
+		set_xml_attribute(timer, "present", "no");
 	}
-	add_text(domain, "on_poweroff", actions[s->on_poweroff % ARRAY_SIZE(actions)]);
-	add_text(domain, "on_reboot", actions[s->on_reboot % ARRAY_SIZE(actions)]);
-	add_text(domain, "on_crash", actions[s->on_crash % ARRAY_SIZE(actions)]);
+	add_xml_text_element(domain, "on_poweroff", actions[s->on_poweroff % ARRAY_SIZE(actions)]);
+	add_xml_text_element(domain, "on_reboot", actions[s->on_reboot % ARRAY_SIZE(actions)]);
+	add_xml_text_element(domain, "on_crash", actions[s->on_crash % ARRAY_SIZE(actions)]);
 }
 
-static const char *disk_bus_name(const Gantry__DomainSpec *s, const Gantry__Disk *d)
+static const char *libvirt_disk_bus_name(const Gantry__DomainSpec *s, const Gantry__Disk *d)
 {
 	struct vdev vdev;
 
@@ -181,98 +182,99 @@ static const char *disk_bus_name(const Gantry__DomainSpec *s, const Gantry__Disk
 												       : "virtio";
 }
 
-static void add_disk(xmlNode *devices, const Gantry__DomainSpec *s, const Gantry__Disk *d)
+static void add_libvirt_xml_disk(xmlNode *devices, const Gantry__DomainSpec *s, const Gantry__Disk *d)
 {
 	static const char *const formats[] = {"raw", "qcow2", "qcow",
 					      "vpc", "qed",   "raw"}; /* in the order of DiskFormat */
 	bool device = strncmp(d->path, "/dev/", 5) == 0, volume = d->pool[0] != '\0';
-	xmlNode *disk = add_element(devices, "disk", NULL), *driver = add_element(disk, "driver", NULL);
+	xmlNode *disk = add_xml_element(devices, "disk", NULL), *driver = add_xml_element(disk, "driver", NULL);
 	const char *colon = strchr(d->path, ':');
 
-	set_attribute(disk, "type", "%s",
-		      volume			   ? "volume"
-		      : d->path[0] != '/' && colon ? "network"
-		      : device			   ? "block"
-						   : "file");
-	set_attribute(disk, "device", "%s", d->cdrom ? "cdrom" : "disk");
-	set_attribute(driver, "name", "qemu");
-	set_attribute(driver, "type", "%s", formats[d->format % ARRAY_SIZE(formats)]);
+	set_xml_attribute(disk, "type", "%s",
+			  volume		       ? "volume"
+			  : d->path[0] != '/' && colon ? "network"
+			  : device		       ? "block"
+						       : "file");
+	set_xml_attribute(disk, "device", "%s", d->cdrom ? "cdrom" : "disk");
+	set_xml_attribute(driver, "name", "qemu");
+	set_xml_attribute(driver, "type", "%s", formats[d->format % ARRAY_SIZE(formats)]);
 	if (d->discard)
-		set_attribute(driver, "discard", "unmap");
+		set_xml_attribute(driver, "discard", "unmap");
 	if (!d->empty) {
-		xmlNode *source = add_element(disk, "source", NULL);
+		xmlNode *source = add_xml_element(disk, "source", NULL);
 		if (volume) {
-			set_attribute(source, "pool", "%s", d->pool);
-			set_attribute(source, "volume", "%s", d->volume);
+			set_xml_attribute(source, "pool", "%s", d->pool);
+			set_xml_attribute(source, "volume", "%s", d->volume);
 		} else if (d->path[0] != '/' && colon) {
-			set_attribute(source, "protocol", "%.*s", (int)(colon - d->path), d->path);
-			set_attribute(source, "name", "%s", colon + 1);
+			set_xml_attribute(source, "protocol", "%.*s", (int)(colon - d->path), d->path);
+			set_xml_attribute(source, "name", "%s", colon + 1);
 		} else {
-			set_attribute(source, device ? "dev" : "file", "%s", d->path);
+			set_xml_attribute(source, device ? "dev" : "file", "%s", d->path);
 		}
 	}
-	xmlNode *target = add_element(disk, "target", NULL);
-	set_attribute(target, "dev", "%s", d->vdev);
-	set_attribute(target, "bus", "%s", disk_bus_name(s, d));
+	xmlNode *target = add_xml_element(disk, "target", NULL);
+	set_xml_attribute(target, "dev", "%s", d->vdev);
+	set_xml_attribute(target, "bus", "%s", libvirt_disk_bus_name(s, d));
 	if (d->readonly)
-		add_element(disk, "readonly", NULL);
+		add_xml_element(disk, "readonly", NULL);
 }
 
-static void add_vlan(xmlNode *interface, const char *vlan)
+static void add_libvirt_xml_vlan(xmlNode *interface, const char *vlan)
 {
 	/* libvirt has either tagged or untagged VLANs for a NIC: only a single untagged one is exported. */
 	if (vlan_parse_untagged(vlan) != 0)
-		set_attribute(add_element(add_element(interface, "vlan", NULL), "tag", NULL), "id", "%u",
-			      vlan_parse_untagged(vlan));
+		set_xml_attribute(add_xml_element(add_xml_element(interface, "vlan", NULL), "tag", NULL), "id", "%u",
+				  vlan_parse_untagged(vlan));
 }
 
-static void add_nic(xmlNode *devices, const Gantry__Nic *n)
+static void add_libvirt_xml_nic(xmlNode *devices, const Gantry__Nic *n)
 {
-	xmlNode *interface = add_element(devices, "interface", NULL);
+	xmlNode *interface = add_xml_element(devices, "interface", NULL);
 
-	set_attribute(interface, "type", "%s", n->bridge[0] != '\0' ? "bridge" : "ethernet");
-	set_attribute(add_element(interface, "mac", NULL), "address", "%s", n->mac);
+	set_xml_attribute(interface, "type", "%s", n->bridge[0] != '\0' ? "bridge" : "ethernet");
+	set_xml_attribute(add_xml_element(interface, "mac", NULL), "address", "%s", n->mac);
 	if (n->bridge[0] != '\0')
-		set_attribute(add_element(interface, "source", NULL), "bridge", "%s", n->bridge);
+		set_xml_attribute(add_xml_element(interface, "source", NULL), "bridge", "%s", n->bridge);
 	if (n->model[0] != '\0')
-		set_attribute(add_element(interface, "model", NULL), "type", "%s", n->model);
+		set_xml_attribute(add_xml_element(interface, "model", NULL), "type", "%s", n->model);
 	if (n->ifname[0] != '\0')
-		set_attribute(add_element(interface, "target", NULL), "dev", "%s", n->ifname);
+		set_xml_attribute(add_xml_element(interface, "target", NULL), "dev", "%s", n->ifname);
 	if (n->ip[0] != '\0')
-		set_attribute(add_element(interface, "ip", NULL), "address", "%s", n->ip);
+		set_xml_attribute(add_xml_element(interface, "ip", NULL), "address", "%s", n->ip);
 	if (n->mtu != 0)
-		set_attribute(add_element(interface, "mtu", NULL), "size", "%u", n->mtu);
+		set_xml_attribute(add_xml_element(interface, "mtu", NULL), "size", "%u", n->mtu);
 	if (n->rate_bytes_per_interval != 0 && n->rate_interval_us != 0) {
 		uint64_t kilobytes_s = (uint64_t)((__uint128_t)n->rate_bytes_per_interval * 1000 / n->rate_interval_us);
-		set_attribute(add_element(add_element(interface, "bandwidth", NULL), "outbound", NULL), "average",
-			      "%" PRIu64, kilobytes_s ? kilobytes_s : 1);
+		set_xml_attribute(add_xml_element(add_xml_element(interface, "bandwidth", NULL), "outbound", NULL),
+				  "average", "%" PRIu64, kilobytes_s ? kilobytes_s : 1);
 	}
-	add_vlan(interface, n->vlan);
+	add_libvirt_xml_vlan(interface, n->vlan);
 }
 
-static void add_display(xmlNode *devices, const Gantry__DomainSpec *s)
+static void add_libvirt_xml_display(xmlNode *devices, const Gantry__DomainSpec *s)
 {
 	const Gantry__Display *d = s->n_displays > 0 ? s->displays[0] : NULL;
 
 	if (d && d->vnc) {
-		xmlNode *graphics = add_element(devices, "graphics", NULL);
-		set_attribute(graphics, "type", "vnc");
-		set_attribute(graphics, "port", "%d", d->vnc_unused ? -1 : 5900 + (int)(d->vnc_display % 59636));
-		set_attribute(graphics, "autoport", "%s", d->vnc_unused ? "yes" : "no");
-		set_attribute(graphics, "listen", "%s", d->vnc_listen);
-		set_attribute(graphics, "passwd", "%s", d->vnc_password);
-		set_attribute(graphics, "keymap", "%s", d->keymap);
+		xmlNode *graphics = add_xml_element(devices, "graphics", NULL);
+		set_xml_attribute(graphics, "type", "vnc");
+		set_xml_attribute(graphics, "port", "%d", d->vnc_unused ? -1 : 5900 + (int)(d->vnc_display % 59636));
+		set_xml_attribute(graphics, "autoport", "%s", d->vnc_unused ? "yes" : "no");
+		set_xml_attribute(graphics, "listen", "%s", d->vnc_listen);
+		set_xml_attribute(graphics, "passwd", "%s", d->vnc_password);
+		set_xml_attribute(graphics, "keymap", "%s", d->keymap);
 	}
 	if (s->vga[0] != '\0' || d) {
-		xmlNode *model = add_element(add_element(devices, "video", NULL), "model", NULL);
-		set_attribute(model, "type", "%s", s->vga[0] == '\0' || strcmp(s->vga, "std") == 0 ? "vga" : s->vga);
+		xmlNode *model = add_xml_element(add_xml_element(devices, "video", NULL), "model", NULL);
+		set_xml_attribute(model, "type", "%s",
+				  s->vga[0] == '\0' || strcmp(s->vga, "std") == 0 ? "vga" : s->vga);
 		if (s->video_memory_mib != 0)
-			set_attribute(model, "vram", "%" PRIu64, (uint64_t)s->video_memory_mib * 1024);
+			set_xml_attribute(model, "vram", "%" PRIu64, (uint64_t)s->video_memory_mib * 1024);
 	}
 }
 
 /* rest: the content of the metadata, or NULL. */
-static char *write_domain(const Gantry__DomainSpec *s, const char *rest)
+static char *render_libvirt_domain_xml(const Gantry__DomainSpec *s, const char *rest)
 {
 	xmlDoc *doc = xmlNewDoc((const xmlChar *)"1.0");
 	xmlNode *domain = xmlNewNode(NULL, (const xmlChar *)"domain");
@@ -280,26 +282,27 @@ static char *write_domain(const Gantry__DomainSpec *s, const char *rest)
 	int len = 0;
 
 	xmlDocSetRootElement(doc, domain);
-	set_attribute(domain, "type", "%s", strcmp(s->accel, "tcg") == 0 ? "qemu" : "kvm");
-	add_text(domain, "name", s->name);
-	add_text(domain, "uuid", s->uuid);
+	set_xml_attribute(domain, "type", "%s", strcmp(s->accel, "tcg") == 0 ? "qemu" : "kvm");
+	add_xml_text_element(domain, "name", s->name);
+	add_xml_text_element(domain, "uuid", s->uuid);
 	if (rest) {
-		xmlNode *ours = xmlNewTextChild(add_element(domain, "metadata", NULL), NULL,
+		xmlNode *ours = xmlNewTextChild(add_xml_element(domain, "metadata", NULL), NULL,
 						(const xmlChar *)LIBVIRT_ELEMENT, (const xmlChar *)rest);
 		xmlSetNs(ours, xmlNewNs(ours, (const xmlChar *)LIBVIRT_NAMESPACE, (const xmlChar *)"gantry"));
 	}
-	add_memory_and_vcpus(domain, s);
-	add_os(domain, s);
-	add_machine(domain, s);
-	xmlNode *devices = add_element(domain, "devices", NULL);
+	add_libvirt_xml_memory_vcpus(domain, s);
+	add_libvirt_xml_os(domain, s);
+	add_libvirt_xml_machine_options(domain, s);
+	xmlNode *devices = add_xml_element(domain, "devices", NULL);
 	for (size_t i = 0; i < s->n_disks; i++)
-		add_disk(devices, s, s->disks[i]);
+		add_libvirt_xml_disk(devices, s, s->disks[i]);
 	for (size_t i = 0; i < s->n_nics; i++)
-		add_nic(devices, s->nics[i]);
-	set_attribute(add_element(devices, "serial", NULL), "type", "pty");
-	add_display(devices, s);
+		add_libvirt_xml_nic(devices, s->nics[i]);
+	set_xml_attribute(add_xml_element(devices, "serial", NULL), "type", "pty");
+	add_libvirt_xml_display(devices, s);
 	if (s->tpm)
-		set_attribute(add_element(add_element(devices, "tpm", NULL), "backend", NULL), "type", "emulator");
+		set_xml_attribute(add_xml_element(add_xml_element(devices, "tpm", NULL), "backend", NULL), "type",
+				  "emulator");
 	xmlDocDumpFormatMemoryEnc(doc, &text, &len, "UTF-8", 1);
 	char *result = str_dup(text ? (const char *)text : "");
 	xmlFree(text);
@@ -309,7 +312,7 @@ static char *write_domain(const Gantry__DomainSpec *s, const char *rest)
 
 char *libvirt_xml_write(const Gantry__DomainSpec *spec)
 {
-	_cleanup_free_ char *plain = write_domain(spec, NULL);
+	_cleanup_free_ char *plain = render_libvirt_domain_xml(spec, NULL);
 	Gantry__DomainSpec *read = NULL;
 
 	if (libvirt_xml_read("export", plain, strlen(plain), &read, NULL, NULL) < 0)
@@ -318,5 +321,5 @@ char *libvirt_xml_write(const Gantry__DomainSpec *spec)
 	spec_fill_defaults(read, (const uint8_t[64]){0});
 	_cleanup_free_ char *rest = libvirt__spec_diff_json(spec, read);
 	gantry__domain_spec__free_unpacked(read, NULL);
-	return rest ? write_domain(spec, rest) : TAKE_PTR(plain);
+	return rest ? render_libvirt_domain_xml(spec, rest) : TAKE_PTR(plain);
 }

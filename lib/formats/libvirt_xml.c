@@ -24,7 +24,7 @@
 #define PERIOD_MOST_US 1000000
 
 /* Reads <memory unit='GiB'>2</memory>, rounded up to MiB; without a unit it is in KiB. */
-static int read_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *ret)
+static int parse_libvirt_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *ret)
 {
 	static const struct {
 		const char *unit;
@@ -49,19 +49,19 @@ static int read_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *
 	return xmlfile__fail(r, node, "<%s>: unknown unit '%.20s'", node->name, unit);
 }
 
-static int read_memory_and_vcpus(struct xmlfile_reader *r, const xmlNode *domain)
+static int parse_libvirt_memory_and_vcpus(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *memory = xmlfile__child(domain, "memory"), *current = xmlfile__child(domain, "currentMemory");
 	const xmlNode *vcpu = xmlfile__child(domain, "vcpu");
 	_cleanup_free_ char *most = xmlfile__text(vcpu);
 	const char *now = xmlfile__attribute(vcpu, "current"), *cpuset = xmlfile__attribute(vcpu, "cpuset");
 	uint64_t max_vcpus = 1, vcpus;
-	int rc = memory ? read_memory(r, memory, &r->spec->max_memory_bytes)
+	int rc = memory ? parse_libvirt_memory(r, memory, &r->spec->max_memory_bytes)
 			: xmlfile__fail(r, domain, "<memory> is missing");
 
 	r->spec->memory_bytes = r->spec->max_memory_bytes;
 	if (rc == 0 && current)
-		rc = read_memory(r, current, &r->spec->memory_bytes);
+		rc = parse_libvirt_memory(r, current, &r->spec->memory_bytes);
 	if (rc < 0)
 		return rc;
 	if (vcpu && (!xmlfile__parse_number(most, &max_vcpus) || max_vcpus == 0 || max_vcpus > LIMIT_DOMAIN_VCPUS))
@@ -79,7 +79,7 @@ static int read_memory_and_vcpus(struct xmlfile_reader *r, const xmlNode *domain
 }
 
 /* Reads the host CPUs of each vCPU. vCPUs without an entry are not pinned. */
-static int read_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cputune)
+static int parse_libvirt_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cputune)
 {
 	const char *sets[LIMIT_DOMAIN_VCPUS] = {0};
 	size_t n = 0;
@@ -105,7 +105,7 @@ static int read_vcpu_pins(struct xmlfile_reader *r, const xmlNode *cputune)
 	return 0;
 }
 
-static int read_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
+static int parse_libvirt_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
 {
 	uint64_t shares = 0, quota = 0, period = 100000;
 
@@ -125,11 +125,11 @@ static int read_cputune(struct xmlfile_reader *r, const xmlNode *cputune)
 	/* libvirt's quota applies to each vCPU, xl's cap to the domain. */
 	uint64_t cap = quota > period * 1000 ? 0 : quota * 100 / period * r->spec->max_vcpus;
 	r->spec->cap_percent = (uint32_t)(cap > 100 * LIMIT_DOMAIN_VCPUS ? 0 : cap);
-	return read_vcpu_pins(r, cputune);
+	return parse_libvirt_vcpu_pins(r, cputune);
 }
 
 /* UEFI is requested by firmware='efi', or by the path of its code. */
-static void read_firmware(struct xmlfile_reader *r, const xmlNode *os)
+static void parse_libvirt_firmware(struct xmlfile_reader *r, const xmlNode *os)
 {
 	const xmlNode *loader = xmlfile__child(os, "loader"), *nvram = xmlfile__child(os, "nvram");
 	_cleanup_free_ char *code = xmlfile__text(loader), *store = xmlfile__text(nvram);
@@ -145,7 +145,7 @@ static void read_firmware(struct xmlfile_reader *r, const xmlNode *os)
 		pb_set_string(&r->spec->uefi_vars, store[0] != '\0' ? store : template);
 }
 
-static void read_boot(struct xmlfile_reader *r, const xmlNode *os)
+static void parse_libvirt_boot(struct xmlfile_reader *r, const xmlNode *os)
 {
 	static const struct {
 		const char *dev;
@@ -169,7 +169,7 @@ static void read_boot(struct xmlfile_reader *r, const xmlNode *os)
 	pb_set_string(&r->spec->boot_order, order);
 }
 
-static void read_os(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_os_element(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *os = xmlfile__child(domain, "os"), *type = xmlfile__child(os, "type");
 	const struct {
@@ -195,11 +195,11 @@ static void read_os(struct xmlfile_reader *r, const xmlNode *domain)
 		pb_set_string(texts[i].field, text);
 	}
 	pb_set_string(&r->spec->bootloader, bootloader);
-	read_firmware(r, os);
-	read_boot(r, os);
+	parse_libvirt_firmware(r, os);
+	parse_libvirt_boot(r, os);
 }
 
-static void read_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
+static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 {
 	const xmlNode *model = xmlfile__child(cpu, "model");
 	_cleanup_free_ char *name = xmlfile__text(model);
@@ -222,7 +222,7 @@ static void read_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 			xmlfile__warn(r, c, "<cpu>: <%s> is ignored", c->name);
 }
 
-static void read_topology(struct xmlfile_reader *r, const xmlNode *topology)
+static void parse_libvirt_cpu_topology(struct xmlfile_reader *r, const xmlNode *topology)
 {
 	uint64_t sockets, threads;
 
@@ -240,7 +240,7 @@ static void read_topology(struct xmlfile_reader *r, const xmlNode *topology)
 
 /* virt-manager notes the system. Hyper-V's interfaces also tell, unless the file is one of our own exports, which
  * have no <emulator>. */
-static bool is_windows(const struct xmlfile_reader *r, const xmlNode *domain)
+static bool is_libvirt_guest_windows(const struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *noted = xmlfile__child(xmlfile__child(xmlfile__child(domain, "metadata"), "libosinfo"), "os");
 
@@ -248,15 +248,15 @@ static bool is_windows(const struct xmlfile_reader *r, const xmlNode *domain)
 		     : r->spec->viridian && xmlfile__child(xmlfile__child(domain, "devices"), "emulator");
 }
 
-static void read_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *loader = xmlfile__child(xmlfile__child(domain, "os"), "loader");
 	bool localtime = r->spec->localtime;
 
-	xmlfile__import_os(
+	xmlfile__import_guest_os(
 		r, domain,
 		&(struct guest_os_import){.windows = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM &&
-						     is_windows(r, domain),
+						     is_libvirt_guest_windows(r, domain),
 					  .secure_boot = strcmp(xmlfile__attribute(loader, "secure"), "yes") == 0,
 					  .tpm = xmlfile__child(xmlfile__child(domain, "devices"), "tpm")});
 	/* A Windows can be set to a clock in UTC. */
@@ -264,7 +264,7 @@ static void read_guest_os(struct xmlfile_reader *r, const xmlNode *domain)
 		r->spec->localtime = localtime;
 }
 
-static void read_features(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_features(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	const xmlNode *features = xmlfile__child(domain, "features"), *clock = xmlfile__child(domain, "clock");
 
@@ -276,7 +276,7 @@ static void read_features(struct xmlfile_reader *r, const xmlNode *domain)
 			r->spec->no_hpet = strcmp(xmlfile__attribute(c, "present"), "no") == 0;
 }
 
-static void read_clock(struct xmlfile_reader *r, const xmlNode *clock)
+static void parse_libvirt_clock(struct xmlfile_reader *r, const xmlNode *clock)
 {
 	const char *offset = xmlfile__attribute(clock, "offset"), *adjustment = xmlfile__attribute(clock, "adjustment");
 
@@ -288,7 +288,7 @@ static void read_clock(struct xmlfile_reader *r, const xmlNode *clock)
 		xmlfile__warn(r, clock, "<clock offset='%.20s'> is not supported: the clock shows UTC", offset);
 }
 
-static void read_lifecycle_actions(struct xmlfile_reader *r, const xmlNode *domain)
+static void parse_libvirt_lifecycle_actions(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	/* In the order of LifecycleAction. */
 	static const char *const actions[] = {"",	  "destroy",	      "restart",	 "rename-restart",
@@ -314,7 +314,7 @@ static void read_lifecycle_actions(struct xmlfile_reader *r, const xmlNode *doma
 }
 
 /* Warns of elements below <domain> that were not read. */
-static void warn_of_unread_elements(struct xmlfile_reader *r, const xmlNode *domain)
+static void warn_of_ignored_libvirt_xml(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	static const char *const known[] = {
 		"name",		  "uuid",    "title",	 "description", "metadata",   "memory",
@@ -331,7 +331,7 @@ static void warn_of_unread_elements(struct xmlfile_reader *r, const xmlNode *dom
 	}
 }
 
-static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
+static int parse_libvirt_domain(struct xmlfile_reader *r, const xmlNode *domain)
 {
 	_cleanup_free_ char *name = xmlfile__text(xmlfile__child(domain, "name")),
 			    *uuid = xmlfile__text(xmlfile__child(domain, "uuid"));
@@ -344,20 +344,20 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 		if (*p >= 'A' && *p <= 'F')
 			*p = (char)(*p - 'A' + 'a');
 	pb_set_string(&r->spec->uuid, uuid);
-	int rc = read_memory_and_vcpus(r, domain);
+	int rc = parse_libvirt_memory_and_vcpus(r, domain);
 	if (rc == 0)
-		rc = read_cputune(r, xmlfile__child(domain, "cputune"));
+		rc = parse_libvirt_cputune(r, xmlfile__child(domain, "cputune"));
 	if (rc < 0)
 		return rc;
-	read_os(r, domain);
-	read_cpu(r, xmlfile__child(domain, "cpu"));
-	read_topology(r, xmlfile__child(xmlfile__child(domain, "cpu"), "topology"));
-	read_clock(r, xmlfile__child(domain, "clock"));
-	read_features(r, domain);
-	read_lifecycle_actions(r, domain);
-	warn_of_unread_elements(r, domain);
+	parse_libvirt_os_element(r, domain);
+	parse_libvirt_cpu(r, xmlfile__child(domain, "cpu"));
+	parse_libvirt_cpu_topology(r, xmlfile__child(xmlfile__child(domain, "cpu"), "topology"));
+	parse_libvirt_clock(r, xmlfile__child(domain, "clock"));
+	parse_libvirt_features(r, domain);
+	parse_libvirt_lifecycle_actions(r, domain);
+	warn_of_ignored_libvirt_xml(r, domain);
 	rc = libvirt__read_devices(r, xmlfile__child(domain, "devices"));
-	if (rc == 0 && r->boot_bus && boot_disk_of(r->spec) != r->spec->disks[r->boot_disk])
+	if (rc == 0 && r->boot_bus && boot_disk_of_spec(r->spec) != r->spec->disks[r->boot_disk])
 		boot_disk_set(r->spec, r->boot_disk);
 	/* The boot order of single devices takes precedence over <os>. */
 	char order[4] = "";
@@ -367,8 +367,8 @@ static int read_domain(struct xmlfile_reader *r, const xmlNode *domain)
 	if (n > 0)
 		pb_set_string(&r->spec->boot_order, order);
 	if (rc == 0)
-		read_guest_os(r, domain);
-	return rc == 0 ? libvirt__apply_metadata(r, domain) : rc;
+		parse_libvirt_guest_os(r, domain);
+	return rc == 0 ? libvirt__apply_metadata_to_spec(r, domain) : rc;
 }
 
 int libvirt_xml_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret,
@@ -376,13 +376,13 @@ int libvirt_xml_read(const char *name, const char *text, size_t len, Gantry__Dom
 {
 	struct xmlfile_reader r = {.name = name, .warnings = warnings, .err = err};
 	xmlDoc *doc;
-	int rc = xmlfile__open(name, text, len, "domain", "a libvirt domain; 'virsh dumpxml NAME' prints one", &doc,
-			       err);
+	int rc = xmlfile__parse_document(name, text, len, "domain", "a libvirt domain; 'virsh dumpxml NAME' prints one",
+					 &doc, err);
 
 	if (rc < 0)
 		return rc;
 	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	rc = read_domain(&r, xmlDocGetRootElement(doc));
+	rc = parse_libvirt_domain(&r, xmlDocGetRootElement(doc));
 	xmlFreeDoc(doc);
 	if (rc == 0)
 		*ret = r.spec;

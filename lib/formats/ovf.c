@@ -49,8 +49,8 @@ struct ovf {
 };
 
 /* Returns the element of a section with this value of an attribute. */
-static const xmlNode *find_element(const struct ovf *o, const char *section, const char *element, const char *attribute,
-				   const char *value)
+static const xmlNode *find_ovf_element(const struct ovf *o, const char *section, const char *element,
+				       const char *attribute, const char *value)
 {
 	const xmlNode *parent = xmlfile__child(o->envelope, section);
 
@@ -60,7 +60,7 @@ static const xmlNode *find_element(const struct ovf *o, const char *section, con
 	return NULL;
 }
 
-static bool child_number(const xmlNode *item, const char *element, uint64_t *ret)
+static bool ovf_child_as_number(const xmlNode *item, const char *element, uint64_t *ret)
 {
 	_cleanup_free_ char *text = xmlfile__text(xmlfile__child(item, element));
 
@@ -70,7 +70,7 @@ static bool child_number(const xmlNode *item, const char *element, uint64_t *ret
 /* ---- sizes ---- */
 
 /* "byte * 2^20"; older ones have words. 0: unknown. */
-static uint64_t parse_allocation_unit(const char *text)
+static uint64_t parse_ovf_allocation_unit(const char *text)
 {
 	static const struct {
 		const char *name;
@@ -87,24 +87,24 @@ static uint64_t parse_allocation_unit(const char *text)
 	return text[0] == '\0' ? MIB : strcasecmp(text, "byte") == 0;
 }
 
-static int read_memory(struct ovf *o, const xmlNode *item)
+static int parse_ovf_memory(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *unit = xmlfile__text(xmlfile__child(item, "AllocationUnits"));
 	uint64_t value, bytes;
 
-	if (!child_number(item, "VirtualQuantity", &value) ||
-	    __builtin_mul_overflow(value, parse_allocation_unit(unit), &bytes) || bytes == 0 ||
+	if (!ovf_child_as_number(item, "VirtualQuantity", &value) ||
+	    __builtin_mul_overflow(value, parse_ovf_allocation_unit(unit), &bytes) || bytes == 0 ||
 	    bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return xmlfile__fail(&o->r, item, "<Item>: invalid memory size (unit '%.40s')", unit);
 	o->r.spec->memory_bytes = (bytes + MIB - 1) / MIB * MIB;
 	return 0;
 }
 
-static int read_cpus(struct ovf *o, const xmlNode *item)
+static int parse_ovf_cpus(struct ovf *o, const xmlNode *item)
 {
 	uint64_t n;
 
-	if (!child_number(item, "VirtualQuantity", &n) || n == 0 || n > LIMIT_DOMAIN_VCPUS)
+	if (!ovf_child_as_number(item, "VirtualQuantity", &n) || n == 0 || n > LIMIT_DOMAIN_VCPUS)
 		return xmlfile__fail(&o->r, item, "<Item>: the number of CPUs must be from 1 to %d",
 				     LIMIT_DOMAIN_VCPUS);
 	o->r.spec->vcpus = (uint32_t)n;
@@ -115,9 +115,9 @@ static int read_cpus(struct ovf *o, const xmlNode *item)
 
 /* Returns the name of a file beside the envelope. Other addresses are refused: a file must not make us read elsewhere.
  */
-static int file_name(struct ovf *o, const xmlNode *file, char **ret)
+static int ovf_referenced_file_name(struct ovf *o, const xmlNode *file, char **ret)
 {
-	_cleanup_free_ char *name = foreign_text_decode(xmlfile__attribute(file, "href"));
+	_cleanup_free_ char *name = foreign_text_percent_decode(xmlfile__attribute(file, "href"));
 	const char *compression = xmlfile__attribute(file, "compression");
 
 	if (name[0] == '\0' || name[0] == '.' || strpbrk(name, "/\\:\n"))
@@ -132,14 +132,14 @@ static int file_name(struct ovf *o, const xmlNode *file, char **ret)
 }
 
 /* Resolves the <HostResource> of an <Item>, such as "ovf:/disk/vmdisk1", to a file; NULL if it has none. */
-static int resolve_host_resource(struct ovf *o, const xmlNode *item, char **ret)
+static int resolve_ovf_host_resource(struct ovf *o, const xmlNode *item, char **ret)
 {
 	_cleanup_free_ char *place = xmlfile__text(xmlfile__child(item, "HostResource"));
 	const char *disk = strstr(place, "/disk/"), *file = strstr(place, "/file/");
 	const xmlNode *found = NULL;
 
 	if (disk) {
-		found = find_element(o, "DiskSection", "Disk", "diskId", disk + 6);
+		found = find_ovf_element(o, "DiskSection", "Disk", "diskId", disk + 6);
 		if (!found)
 			return xmlfile__fail(&o->r, item, "<Item>: there is no disk '%.60s' in <DiskSection>",
 					     disk + 6);
@@ -157,16 +157,16 @@ static int resolve_host_resource(struct ovf *o, const xmlNode *item, char **ret)
 	} else {
 		return 0;
 	}
-	found = find_element(o, "References", "File", "id", file);
+	found = find_ovf_element(o, "References", "File", "id", file);
 	if (!found)
 		return xmlfile__fail(&o->r, item, "<Item>: there is no file '%.60s' in <References>", file);
-	return file_name(o, found, ret);
+	return ovf_referenced_file_name(o, found, ret);
 }
 
-static int read_disk(struct ovf *o, const xmlNode *item)
+static int parse_ovf_disk(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = resolve_host_resource(o, item, &file);
+	int rc = resolve_ovf_host_resource(o, item, &file);
 
 	if (rc < 0)
 		return rc;
@@ -178,14 +178,14 @@ static int read_disk(struct ovf *o, const xmlNode *item)
 	for (size_t i = 0; i < o->r.spec->n_disks; i++)
 		if (strcmp(o->r.spec->disks[i]->path, file) == 0)
 			return xmlfile__fail(&o->r, item, "<Item>: two disks use the same file, %.100s", file);
-	Gantry__Disk *disk = xmlfile__add_disk(&o->r);
+	Gantry__Disk *disk = xmlfile__add_disk_to_spec(&o->r);
 	if (!disk)
 		return xmlfile__fail(&o->r, item, "<Item>: the machine has more than 26 disks");
 	pb_set_string(&disk->path, file);
 	return 0;
 }
 
-static int record_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *item)
+static int collect_ovf_disk_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item)
 {
 	_cleanup_free_ char *parent = xmlfile__text(xmlfile__child(item, "Parent"));
 	struct place *place = &o->places[o->n_places];
@@ -194,7 +194,7 @@ static int record_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *it
 	if (o->n_places == LIMIT_DOMAIN_DISKS)
 		return xmlfile__fail(&o->r, item, "<Item>: the machine has more than %d disks", LIMIT_DOMAIN_DISKS);
 	*place = (struct place){.item = item, .line = o->n_places++};
-	if (!child_number(item, "AddressOnParent", &place->address))
+	if (!ovf_child_as_number(item, "AddressOnParent", &place->address))
 		place->address = 0;
 	for (const xmlNode *c = hardware->children; c && parent[0] != '\0'; c = c->next) {
 		_cleanup_free_ char *id = xmlfile__text(xmlfile__child(c, "InstanceID"));
@@ -205,7 +205,7 @@ static int record_disk(struct ovf *o, const xmlNode *hardware, const xmlNode *it
 	return 0;
 }
 
-static int compare_disk_positions(const void *a, const void *b)
+static int compare_ovf_disk_positions(const void *a, const void *b)
 {
 	const struct place *x = a, *y = b;
 
@@ -217,7 +217,7 @@ static int compare_disk_positions(const void *a, const void *b)
 }
 
 /* Returns whether VMware boots from the disk of this <Item>. */
-static bool is_boot_disk(const xmlNode *system, const xmlNode *item)
+static bool is_ovf_boot_disk(const xmlNode *system, const xmlNode *item)
 {
 	const xmlNode *order = xmlfile__child(system, "BootOrderSection");
 	_cleanup_free_ char *id = xmlfile__text(xmlfile__child(item, "InstanceID"));
@@ -229,17 +229,17 @@ static bool is_boot_disk(const xmlNode *system, const xmlNode *item)
 }
 
 /* Reads the disks in the order of their controllers and addresses, not of the lines. */
-static int read_disks(struct ovf *o, const xmlNode *system)
+static int parse_ovf_disks(struct ovf *o, const xmlNode *system)
 {
 	const xmlNode *section = xmlfile__child(o->envelope, "DiskSection");
 	size_t boot = SIZE_MAX;
 	int rc = 0;
 
-	qsort(o->places, o->n_places, sizeof(*o->places), compare_disk_positions);
+	qsort(o->places, o->n_places, sizeof(*o->places), compare_ovf_disk_positions);
 	for (size_t i = 0; i < o->n_places && rc == 0; i++) {
 		size_t before = o->r.spec->n_disks;
-		rc = read_disk(o, o->places[i].item);
-		if (boot == SIZE_MAX && o->r.spec->n_disks > before && is_boot_disk(system, o->places[i].item))
+		rc = parse_ovf_disk(o, o->places[i].item);
+		if (boot == SIZE_MAX && o->r.spec->n_disks > before && is_ovf_boot_disk(system, o->places[i].item))
 			boot = before;
 	}
 	if (rc == 0 && boot != SIZE_MAX)
@@ -256,19 +256,19 @@ static int read_disks(struct ovf *o, const xmlNode *system)
 }
 
 /* Adds the CD-ROM drive after all disks. */
-static int read_cdrom(struct ovf *o, const xmlNode *item)
+static int parse_ovf_cdrom(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = resolve_host_resource(o, item, &file);
+	int rc = resolve_ovf_host_resource(o, item, &file);
 
-	if (rc == 0 && xmlfile__add_cdrom(&o->r, item) && file)
+	if (rc == 0 && xmlfile__add_cdrom_to_spec(&o->r, item) && file)
 		xmlfile__warn(&o->r, item, "the image %.100s is not imported: the CD-ROM drive is empty", file);
 	return rc;
 }
 
 /* ---- NICs ---- */
 
-static int read_nic(struct ovf *o, const xmlNode *item)
+static int parse_ovf_nic(struct ovf *o, const xmlNode *item)
 {
 	static const char *const models[][2] = {{"e1000e", "e1000e"}, {"e1000", "e1000"},   {"vmxnet3", "vmxnet3"},
 						{"pcnet", "pcnet"},   {"virtio", "virtio"}, {"vmxnet", "e1000"}};
@@ -287,7 +287,7 @@ static int read_nic(struct ovf *o, const xmlNode *item)
 		xmlfile__warn(&o->r, item, "a NIC of type '%.40s' becomes an e1000", kind);
 	pb_set_string(&nic->model, model ? model : "e1000");
 	pb_set_string(&nic->bridge, network);
-	xmlfile__set_mac(nic, mac);
+	xmlfile__import_nic_mac(nic, mac);
 	PB_APPEND(o->r.spec, nics, nic);
 	return 0;
 }
@@ -295,7 +295,7 @@ static int read_nic(struct ovf *o, const xmlNode *item)
 /* ---- the machine ---- */
 
 /* Chooses the default deployment, or the first if none is marked. */
-static void choose_configuration(struct ovf *o)
+static void choose_ovf_deployment_option(struct ovf *o)
 {
 	const xmlNode *section = xmlfile__child(o->envelope, "DeploymentOptionSection"),
 		      *chosen = xmlfile__child(section, "Configuration");
@@ -308,7 +308,7 @@ static void choose_configuration(struct ovf *o)
 		xmlfile__warn(&o->r, chosen, "the deployment option '%.60s' is used", o->configuration);
 }
 
-static bool is_in_chosen_configuration(const struct ovf *o, const xmlNode *item)
+static bool is_in_chosen_ovf_deployment(const struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *list = str_dup(xmlfile__attribute(item, "configuration"));
 	char *rest = list;
@@ -321,20 +321,21 @@ static bool is_in_chosen_configuration(const struct ovf *o, const xmlNode *item)
 	return false;
 }
 
-static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item, uint64_t type, bool cdroms)
+static int parse_ovf_hardware_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item, uint64_t type,
+				   bool cdroms)
 {
 	if (cdroms)
-		return type == CD || type == DVD ? read_cdrom(o, item) : 0;
+		return type == CD || type == DVD ? parse_ovf_cdrom(o, item) : 0;
 	switch (type) {
 	case CPU:
-		child_number(item, "CoresPerSocket", &o->cores);
-		return read_cpus(o, item);
+		ovf_child_as_number(item, "CoresPerSocket", &o->cores);
+		return parse_ovf_cpus(o, item);
 	case MEMORY:
-		return read_memory(o, item);
+		return parse_ovf_memory(o, item);
 	case NIC:
-		return read_nic(o, item);
+		return parse_ovf_nic(o, item);
 	case DISK:
-		return record_disk(o, hardware, item);
+		return collect_ovf_disk_item(o, hardware, item);
 	case IDE: /* every domain has these */
 	case SCSI:
 	case STORAGE:
@@ -355,7 +356,7 @@ static int read_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item
 	return 0;
 }
 
-static int read_items(struct ovf *o, const xmlNode *hardware, bool cdroms)
+static int parse_ovf_hardware_items(struct ovf *o, const xmlNode *hardware, bool cdroms)
 {
 	int rc = 0;
 
@@ -363,16 +364,16 @@ static int read_items(struct ovf *o, const xmlNode *hardware, bool cdroms)
 		uint64_t type;
 		if ((!xmlfile__is_element(c, "Item") && !xmlfile__is_element(c, "StorageItem") &&
 		     !xmlfile__is_element(c, "EthernetPortItem")) ||
-		    !is_in_chosen_configuration(o, c))
+		    !is_in_chosen_ovf_deployment(o, c))
 			continue;
-		rc = child_number(c, "ResourceType", &type)
-			     ? read_item(o, hardware, c, type, cdroms)
+		rc = ovf_child_as_number(c, "ResourceType", &type)
+			     ? parse_ovf_hardware_item(o, hardware, c, type, cdroms)
 			     : xmlfile__fail(&o->r, c, "<Item>: ResourceType is missing");
 	}
 	return rc;
 }
 
-static bool has_config(const xmlNode *hardware, const char *key, const char *value)
+static bool has_ovf_vmware_setting(const xmlNode *hardware, const char *key, const char *value)
 {
 	for (const xmlNode *c = hardware->children; c; c = c->next)
 		if (xmlfile__is_element(c, "Config") && strcmp(xmlfile__attribute(c, "key"), key) == 0 &&
@@ -382,7 +383,7 @@ static bool has_config(const xmlNode *hardware, const char *key, const char *val
 }
 
 /* The section names the system in an attribute (VMware), or in its texts. "darwin" is no Windows. */
-static bool is_windows(const xmlNode *system)
+static bool is_ovf_guest_windows(const xmlNode *system)
 {
 	const xmlNode *section = xmlfile__child(system, "OperatingSystemSection");
 	_cleanup_free_ char *text = xmlfile__text(section);
@@ -391,23 +392,24 @@ static bool is_windows(const xmlNode *system)
 }
 
 /* VMware has settings for these, VirtualBox elements in its own section. */
-static void read_firmware(struct ovf *o, const xmlNode *system, const xmlNode *hardware)
+static void parse_ovf_firmware(struct ovf *o, const xmlNode *system, const xmlNode *hardware)
 {
 	const xmlNode *own = xmlfile__child(xmlfile__child(system, "Machine"), "Hardware");
 	const char *tpm = xmlfile__attribute(xmlfile__child(own, "TrustedPlatformModule"), "type");
 
-	if (has_config(hardware, "firmware", "efi") ||
+	if (has_ovf_vmware_setting(hardware, "firmware", "efi") ||
 	    strncmp(xmlfile__attribute(xmlfile__child(own, "Firmware"), "type"), "EFI", 3) == 0)
 		pb_set_string(&o->r.spec->firmware, "uefi");
-	xmlfile__set_cores(&o->r, o->cores);
-	xmlfile__import_os(&o->r, system,
-			   &(struct guest_os_import){
-				   .windows = is_windows(system),
-				   .secure_boot = has_config(hardware, "bootOptions.efiSecureBootEnabled", "true"),
-				   .tpm = o->tpm || tpm[0] == 'v'});
+	xmlfile__import_cpu_cores(&o->r, o->cores);
+	xmlfile__import_guest_os(
+		&o->r, system,
+		&(struct guest_os_import){
+			.windows = is_ovf_guest_windows(system),
+			.secure_boot = has_ovf_vmware_setting(hardware, "bootOptions.efiSecureBootEnabled", "true"),
+			.tpm = o->tpm || tpm[0] == 'v'});
 }
 
-static void record_bios_order(struct ovf *o, const xmlNode *hardware)
+static void warn_of_ovf_bios_disk_order(struct ovf *o, const xmlNode *hardware)
 {
 	for (const xmlNode *c = hardware->children; c; c = c->next)
 		if (xmlfile__is_element(c, "ExtraConfig") &&
@@ -418,27 +420,27 @@ static void record_bios_order(struct ovf *o, const xmlNode *hardware)
 				xmlfile__attribute(c, "value"));
 }
 
-static int read_virtual_system(struct ovf *o, const xmlNode *system)
+static int parse_ovf_virtual_system(struct ovf *o, const xmlNode *system)
 {
 	const xmlNode *hardware = xmlfile__child(system, "VirtualHardwareSection");
 	_cleanup_free_ char *given_name = xmlfile__text(xmlfile__child(system, "Name")),
-			    *name = foreign_text_name(given_name[0] != '\0' ? given_name
-									    : xmlfile__attribute(system, "id"));
+			    *name = foreign_text_to_domain_name(
+				    given_name[0] != '\0' ? given_name : xmlfile__attribute(system, "id"));
 
 	if (!hardware)
 		return xmlfile__fail(&o->r, system, "the machine has no <VirtualHardwareSection>");
 	pb_set_string(&o->r.spec->name, name);
-	choose_configuration(o);
-	int rc = read_items(o, hardware, false);
+	choose_ovf_deployment_option(o);
+	int rc = parse_ovf_hardware_items(o, hardware, false);
 	if (rc == 0)
-		rc = read_disks(o, system);
+		rc = parse_ovf_disks(o, system);
 	if (rc == 0)
-		rc = read_items(o, hardware, true);
+		rc = parse_ovf_hardware_items(o, hardware, true);
 	if (rc == 0 && (o->r.spec->memory_bytes == 0 || o->r.spec->vcpus == 0))
 		rc = xmlfile__fail(&o->r, hardware, "the machine has no %s",
 				   o->r.spec->vcpus == 0 ? "processors" : "memory");
-	record_bios_order(o, hardware);
-	read_firmware(o, system, hardware);
+	warn_of_ovf_bios_disk_order(o, hardware);
+	parse_ovf_firmware(o, system, hardware);
 	if (xmlfile__child(xmlfile__child(system, "ProductSection"), "Property"))
 		xmlfile__warn(&o->r, system, "<ProductSection>: the guest does not get its properties");
 	return rc;
@@ -449,14 +451,14 @@ int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec 
 {
 	struct ovf o = {.r = {.name = name, .warnings = warnings, .err = err}};
 	xmlDoc *doc;
-	int rc = xmlfile__open(name, text, len, "Envelope", "an OVF envelope", &doc, err);
+	int rc = xmlfile__parse_document(name, text, len, "Envelope", "an OVF envelope", &doc, err);
 
 	if (rc < 0)
 		return rc;
 	o.envelope = xmlDocGetRootElement(doc);
 	const xmlNode *system = xmlfile__child(o.envelope, "VirtualSystem");
 	o.r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	rc = system ? read_virtual_system(&o, system)
+	rc = system ? parse_ovf_virtual_system(&o, system)
 		    : xmlfile__fail(&o.r, o.envelope, "there is no <VirtualSystem>%s",
 				    xmlfile__child(o.envelope, "VirtualSystemCollection")
 					    ? ", but a collection of them: export its VMs one by one"

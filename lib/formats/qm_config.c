@@ -47,8 +47,8 @@ struct reader {
 	struct err *err;
 };
 
-static void add_warning(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void add_warning(struct reader *r, const char *fmt, ...)
+static void add_proxmox_warning(struct reader *r, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void add_proxmox_warning(struct reader *r, const char *fmt, ...)
 {
 	va_list args;
 
@@ -57,7 +57,7 @@ static void add_warning(struct reader *r, const char *fmt, ...)
 	va_end(args);
 }
 
-static int fail_at_line(struct reader *r, const char *key, const char *value, const char *why)
+static int fail_at_proxmox_line(struct reader *r, const char *key, const char *value, const char *why)
 {
 	return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s:%u: %s: '%.100s' %s", r->name,
 			      r->line, key, value, why);
@@ -65,7 +65,7 @@ static int fail_at_line(struct reader *r, const char *key, const char *value, co
 
 /* Returns the value of a word in "a,b=1,c=2", or ""; without a word, the first value, which has no name. Owner: caller.
  */
-static char *get_property(const char *value, const char *key)
+static char *get_proxmox_suboption(const char *value, const char *key)
 {
 	size_t len = key ? strlen(key) : 0;
 
@@ -79,13 +79,13 @@ static char *get_property(const char *value, const char *key)
 	return str_dup("");
 }
 
-static int parse_number(struct reader *r, const char *key, const char *value, uint64_t max, uint64_t *ret)
+static int parse_proxmox_number(struct reader *r, const char *key, const char *value, uint64_t max, uint64_t *ret)
 {
 	const char *p = value;
 	uint64_t n;
 
 	if (!str_parse_number(&p, &n) || *p != '\0' || n == 0 || n > max)
-		return fail_at_line(r, key, value, "is not a valid number");
+		return fail_at_proxmox_line(r, key, value, "is not a valid number");
 	*ret = n;
 	return 0;
 }
@@ -93,7 +93,7 @@ static int parse_number(struct reader *r, const char *key, const char *value, ui
 /* ---- disks ---- */
 
 /* Names the disk as on its own bus, or differently if another bus already uses the name. */
-static char *choose_disk_name(const Gantry__DomainSpec *spec, const struct drive *d)
+static char *choose_proxmox_disk_name(const Gantry__DomainSpec *spec, const struct drive *d)
 {
 	char *vdev = boot_disk_unused_name(spec, buses[d->bus][1], d->number);
 
@@ -101,7 +101,7 @@ static char *choose_disk_name(const Gantry__DomainSpec *spec, const struct drive
 }
 
 /* Finds the image: the caller's file for this disk, or the path in the configuration. */
-static int find_image(struct reader *r, const char *key, const char *place, char **ret)
+static int find_proxmox_disk_image(struct reader *r, const char *key, const char *place, char **ret)
 {
 	size_t len = strlen(key);
 
@@ -122,40 +122,41 @@ static int find_image(struct reader *r, const char *key, const char *place, char
 }
 
 /* Returns the volume: the first value, or "file=". */
-static char *disk_volume_id(const char *value)
+static char *proxmox_disk_volume_id(const char *value)
 {
-	char *first = get_property(value, NULL);
+	char *first = get_proxmox_suboption(value, NULL);
 
 	if (!strchr(first, '='))
 		return first;
 	free(first);
-	return get_property(value, "file");
+	return get_proxmox_suboption(value, "file");
 }
 
-static int parse_disk(struct reader *r, const struct drive *d)
+static int parse_proxmox_disk(struct reader *r, const struct drive *d)
 {
 	const char *key = d->key, *value = d->value;
-	_cleanup_free_ char *place = disk_volume_id(value), *media = get_property(value, "media"),
-			    *discard = get_property(value, "discard"), *format = get_property(value, "format"),
-			    *readonly = get_property(value, "ro"), *image = NULL;
+	_cleanup_free_ char *place = proxmox_disk_volume_id(value), *media = get_proxmox_suboption(value, "media"),
+			    *discard = get_proxmox_suboption(value, "discard"),
+			    *format = get_proxmox_suboption(value, "format"),
+			    *readonly = get_proxmox_suboption(value, "ro"), *image = NULL;
 	bool is_cdrom = strcmp(media, "cdrom") == 0;
 	int rc = 0;
 
 	/* Proxmox' cloud-init drive is not imported: ours is made from the settings. */
 	if (is_cdrom && strstr(place, "cloudinit"))
 		return 0;
-	_cleanup_free_ char *vdev = choose_disk_name(r->spec, d);
+	_cleanup_free_ char *vdev = choose_proxmox_disk_name(r->spec, d);
 	if (!vdev)
-		return fail_at_line(r, key, value, "is one disk too many");
+		return fail_at_proxmox_line(r, key, value, "is one disk too many");
 	if (is_cdrom)
 		buf_printf(&r->cdroms, ";%s;", key);
 	if (is_cdrom && strcmp(place, "none") != 0)
-		add_warning(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
+		add_proxmox_warning(r, "%s: the image %.100s is not imported: the CD-ROM drive is empty", key, place);
 	if (!is_cdrom && (strstr(value, ",serial=") || strstr(value, ",wwn=")))
-		add_warning(r,
-			    "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
-			    key);
-	if (!is_cdrom && (rc = find_image(r, key, place, &image)) < 0)
+		add_proxmox_warning(
+			r, "%s: its serial number and WWN are not imported: the guest must not find the disk by them",
+			key);
+	if (!is_cdrom && (rc = find_proxmox_disk_image(r, key, place, &image)) < 0)
 		return rc;
 	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
 	pb_set_string(&disk->vdev, vdev);
@@ -171,7 +172,7 @@ static int parse_disk(struct reader *r, const struct drive *d)
 	return 0;
 }
 
-static int compare_drives(const void *a, const void *b)
+static int compare_proxmox_drives(const void *a, const void *b)
 {
 	const struct drive *x = a, *y = b;
 
@@ -179,7 +180,7 @@ static int compare_drives(const void *a, const void *b)
 }
 
 /* Returns whether the machine boots from this disk: "order=scsi1;ide2;net0", or the older "bootdisk: scsi1". */
-static bool is_boot_disk(const struct reader *r, const char *key)
+static bool is_proxmox_boot_disk(const struct reader *r, const char *key)
 {
 	const char *list = r->boot && strncmp(r->boot, "order=", 6) == 0 ? r->boot + 6 : NULL;
 
@@ -193,23 +194,23 @@ static bool is_boot_disk(const struct reader *r, const char *key)
 }
 
 /* Adds the disks by bus and number, and then moves the boot disk to the front. */
-static int parse_disks(struct reader *r)
+static int parse_proxmox_disks(struct reader *r)
 {
 	size_t first = 0, boot;
 	int rc = 0;
 
-	qsort(r->drives, r->n_drives, sizeof(*r->drives), compare_drives);
+	qsort(r->drives, r->n_drives, sizeof(*r->drives), compare_proxmox_drives);
 	for (size_t i = 0; i < r->n_drives && rc == 0; i++) {
 		r->line = r->drives[i].line;
-		rc = i > 0 && compare_drives(&r->drives[i - 1], &r->drives[i]) == 0
-			     ? fail_at_line(r, r->drives[i].key, r->drives[i].value, "is given twice")
-			     : parse_disk(r, &r->drives[i]);
+		rc = i > 0 && compare_proxmox_drives(&r->drives[i - 1], &r->drives[i]) == 0
+			     ? fail_at_proxmox_line(r, r->drives[i].key, r->drives[i].value, "is given twice")
+			     : parse_proxmox_disk(r, &r->drives[i]);
 	}
 	if (rc < 0)
 		return rc;
 	while (first < r->spec->n_disks && r->spec->disks[first]->cdrom)
 		first++;
-	for (boot = first; boot < r->spec->n_disks && !is_boot_disk(r, r->keys[boot]); boot++)
+	for (boot = first; boot < r->spec->n_disks && !is_proxmox_boot_disk(r, r->keys[boot]); boot++)
 		;
 	boot = boot < r->spec->n_disks ? boot : first;
 	if (boot < r->spec->n_disks)
@@ -217,26 +218,28 @@ static int parse_disks(struct reader *r)
 	return 0;
 }
 
-static int record_drive(struct reader *r, const char *key, unsigned bus, const char *value)
+static int record_proxmox_drive(struct reader *r, const char *key, unsigned bus, const char *value)
 {
 	uint64_t number;
 	const char *digits = key + strlen(buses[bus][0]);
 
 	if (!str_parse_number(&digits, &number) || *digits != '\0' || number >= LIMIT_DOMAIN_DISKS ||
 	    r->n_drives == LIMIT_DOMAIN_DISKS)
-		return fail_at_line(r, key, value, "is one disk too many");
+		return fail_at_proxmox_line(r, key, value, "is one disk too many");
 	r->drives[r->n_drives++] = (struct drive){key, value, r->line, bus, (unsigned)number};
 	return 0;
 }
 
 /* ---- NICs ---- */
 
-static int parse_nic(struct reader *r, const char *key, const char *value)
+static int parse_proxmox_nic(struct reader *r, const char *key, const char *value)
 {
-	_cleanup_free_ char *first = get_property(value, NULL), *bridge = get_property(value, "bridge"),
-			    *tag = get_property(value, "tag"), *rate = get_property(value, "rate"),
-			    *mtu = get_property(value, "mtu"), *trunks = get_property(value, "trunks"),
-			    *down = get_property(value, "link_down");
+	_cleanup_free_ char *first = get_proxmox_suboption(value, NULL),
+			    *bridge = get_proxmox_suboption(value, "bridge"),
+			    *tag = get_proxmox_suboption(value, "tag"), *rate = get_proxmox_suboption(value, "rate"),
+			    *mtu = get_proxmox_suboption(value, "mtu"),
+			    *trunks = get_proxmox_suboption(value, "trunks"),
+			    *down = get_proxmox_suboption(value, "link_down");
 	char *mac = strchr(first, '=');
 	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
 	double megabytes = strtod(rate, NULL);
@@ -259,35 +262,35 @@ static int parse_nic(struct reader *r, const char *key, const char *value)
 	}
 	nic->mtu = bytes >= 68 && bytes <= 65535 ? (uint32_t)bytes : 0;
 	if (trunks[0] != '\0' || strcmp(down, "1") == 0)
-		add_warning(r, "%s: %s is not imported", key, trunks[0] != '\0' ? "trunks" : "link_down");
+		add_proxmox_warning(r, "%s: %s is not imported", key, trunks[0] != '\0' ? "trunks" : "link_down");
 	PB_APPEND(r->spec, nics, nic);
 	return 0;
 }
 
 /* ---- cloud-init ---- */
 
-static Gantry__CloudInit *ensure_cloud_init(struct reader *r)
+static Gantry__CloudInit *ensure_spec_has_cloud_init(struct reader *r)
 {
 	if (!r->spec->cloud_init)
 		r->spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
 	return r->spec->cloud_init;
 }
 
-static void parse_address(struct reader *r, const char *value)
+static void parse_proxmox_ipconfig(struct reader *r, const char *value)
 {
-	_cleanup_free_ char *ip = get_property(value, "ip"), *gateway = get_property(value, "gw"),
-			    *ip6 = get_property(value, "ip6");
-	Gantry__CloudInit *c = ensure_cloud_init(r);
+	_cleanup_free_ char *ip = get_proxmox_suboption(value, "ip"), *gateway = get_proxmox_suboption(value, "gw"),
+			    *ip6 = get_proxmox_suboption(value, "ip6");
+	Gantry__CloudInit *c = ensure_spec_has_cloud_init(r);
 
 	if (strcmp(ip, "dhcp") != 0) {
 		pb_set_string(&c->address, ip);
 		pb_set_string(&c->gateway, gateway);
 	}
 	if (ip6[0] != '\0')
-		add_warning(r, "ipconfig0: ip6 is not imported");
+		add_proxmox_warning(r, "ipconfig0: ip6 is not imported");
 }
 
-static void parse_lines(const char *text, const char *between, char ***array, size_t *n)
+static void split_into_string_list(const char *text, const char *between, char ***array, size_t *n)
 {
 	for (const char *p = text + strspn(text, between); *p != '\0'; p += strspn(p, between)) {
 		size_t len = strcspn(p, between);
@@ -297,65 +300,68 @@ static void parse_lines(const char *text, const char *between, char ***array, si
 	}
 }
 
-static int parse_cloud_init(struct reader *r, const char *key, const char *value)
+static int parse_proxmox_cloud_init(struct reader *r, const char *key, const char *value)
 {
 	if (strcmp(key, "ciuser") == 0) {
-		pb_set_string(&ensure_cloud_init(r)->user, value);
+		pb_set_string(&ensure_spec_has_cloud_init(r)->user, value);
 	} else if (strcmp(key, "cipassword") == 0) {
-		pb_set_string(&ensure_cloud_init(r)->password_hash, value);
+		pb_set_string(&ensure_spec_has_cloud_init(r)->password_hash, value);
 	} else if (strcmp(key, "sshkeys") == 0) {
-		_cleanup_free_ char *keys = foreign_text_decode(value);
-		parse_lines(keys, "\r\n", &ensure_cloud_init(r)->ssh_keys, &ensure_cloud_init(r)->n_ssh_keys);
+		_cleanup_free_ char *keys = foreign_text_percent_decode(value);
+		split_into_string_list(keys, "\r\n", &ensure_spec_has_cloud_init(r)->ssh_keys,
+				       &ensure_spec_has_cloud_init(r)->n_ssh_keys);
 	} else if (strcmp(key, "nameserver") == 0) {
-		parse_lines(value, " ", &ensure_cloud_init(r)->dns, &ensure_cloud_init(r)->n_dns);
+		split_into_string_list(value, " ", &ensure_spec_has_cloud_init(r)->dns,
+				       &ensure_spec_has_cloud_init(r)->n_dns);
 	} else {
-		parse_address(r, value);
+		parse_proxmox_ipconfig(r, value);
 	}
 	return 0;
 }
 
 /* ---- the machine ---- */
 
-static void parse_identity(struct reader *r, const char *value)
+static void parse_proxmox_smbios_uuid(struct reader *r, const char *value)
 {
-	_cleanup_free_ char *uuid = get_property(value, "uuid");
+	_cleanup_free_ char *uuid = get_proxmox_suboption(value, "uuid");
 
 	for (char *p = uuid; *p != '\0'; p++)
 		*p = (char)tolower((unsigned char)*p);
 	pb_set_string(&r->spec->uuid, uuid);
 }
 
-static int parse_simple_setting(struct reader *r, const char *key, const char *value)
+static int parse_proxmox_simple_setting(struct reader *r, const char *key, const char *value)
 {
 	/* Settings that concern only Proxmox, or that every domain has. */
 	static const char *const silent[] = {"agent",	    "digest",  "meta", "numa",	 "scsihw",	"vmgenid",
 					     "tablet",	    "machine", "tags", "parent", "startup",	"protection",
 					     "description", "serial0", "vga",  "rng0",	 "searchdomain"};
-	_cleanup_free_ char *first = get_property(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
+	_cleanup_free_ char *first =
+		get_proxmox_suboption(value, strncmp(value, "current=", 8) == 0 ? "current" : NULL);
 
 	if (strcmp(key, "name") == 0) {
-		_cleanup_free_ char *name = foreign_text_name(value);
+		_cleanup_free_ char *name = foreign_text_to_domain_name(value);
 		pb_set_string(&r->spec->name, name);
 		return 0;
 	}
 	if (strcmp(key, "memory") == 0) {
-		int rc = parse_number(r, key, first, LIMIT_DOMAIN_MEMORY_BYTES / MIB, &r->spec->memory_bytes);
+		int rc = parse_proxmox_number(r, key, first, LIMIT_DOMAIN_MEMORY_BYTES / MIB, &r->spec->memory_bytes);
 		r->spec->memory_bytes *= MIB;
 		return rc;
 	}
 	if (strcmp(key, "cores") == 0 || strcmp(key, "sockets") == 0 || strcmp(key, "vcpus") == 0)
-		return parse_number(r, key, value, LIMIT_DOMAIN_VCPUS,
-				    key[0] == 'c'   ? &r->cores
-				    : key[0] == 's' ? &r->sockets
-						    : &r->vcpus);
+		return parse_proxmox_number(r, key, value, LIMIT_DOMAIN_VCPUS,
+					    key[0] == 'c'   ? &r->cores
+					    : key[0] == 's' ? &r->sockets
+							    : &r->vcpus);
 	for (size_t i = 0; i < ARRAY_SIZE(silent); i++)
 		if (strcmp(silent[i], key) == 0)
 			return 0;
-	add_warning(r, "%s: '%.100s' is not imported", key, value);
+	add_proxmox_warning(r, "%s: '%.100s' is not imported", key, value);
 	return 0;
 }
 
-static int parse_setting(struct reader *r, const char *key, const char *value)
+static int parse_proxmox_setting(struct reader *r, const char *key, const char *value)
 {
 	static const char *const for_cloud_init[] = {"ciuser", "cipassword", "sshkeys", "nameserver", "ipconfig0"};
 	size_t letters = strcspn(key, "0123456789");
@@ -363,18 +369,18 @@ static int parse_setting(struct reader *r, const char *key, const char *value)
 
 	for (unsigned i = 0; i < ARRAY_SIZE(buses); i++)
 		if (is_numbered && strlen(buses[i][0]) == letters && strncmp(key, buses[i][0], letters) == 0)
-			return record_drive(r, key, i, value);
+			return record_proxmox_drive(r, key, i, value);
 	for (size_t i = 0; i < ARRAY_SIZE(for_cloud_init); i++)
 		if (strcmp(for_cloud_init[i], key) == 0)
-			return parse_cloud_init(r, key, value);
+			return parse_proxmox_cloud_init(r, key, value);
 	if (is_numbered && letters == 3 && strncmp(key, "net", 3) == 0)
-		return parse_nic(r, key, value);
+		return parse_proxmox_nic(r, key, value);
 	if (strcmp(key, "efidisk0") == 0)
 		r->was.secure_boot = strstr(value, "pre-enrolled-keys=1") && strstr(value, "efitype=4m");
 	if (strcmp(key, "arch") == 0)
 		return strcmp(value, "x86_64") == 0
 			       ? 0
-			       : fail_at_line(r, key, value, "cannot run here: a domain is an x86 PC");
+			       : fail_at_proxmox_line(r, key, value, "cannot run here: a domain is an x86 PC");
 	if (strcmp(key, "boot") == 0)
 		r->boot = value;
 	else if (strcmp(key, "bootdisk") == 0)
@@ -384,18 +390,18 @@ static int parse_setting(struct reader *r, const char *key, const char *value)
 	else if (strcmp(key, "tpmstate0") == 0)
 		r->was.tpm = true;
 	else if (strcmp(key, "smbios1") == 0)
-		parse_identity(r, value);
+		parse_proxmox_smbios_uuid(r, value);
 	else if (strcmp(key, "bios") == 0)
 		pb_set_string(&r->spec->firmware, strcmp(value, "ovmf") == 0 ? "uefi" : "");
 	else if (strcmp(key, "onboot") == 0)
 		r->spec->autostart = strcmp(value, "1") == 0;
 	else
-		return parse_simple_setting(r, key, value);
+		return parse_proxmox_simple_setting(r, key, value);
 	return 0;
 }
 
 /* Splits "key: value". Comments and empty lines have no key. False: the line is invalid. */
-static bool split_key_value(char *line, char **ret_key, char **ret_value)
+static bool split_proxmox_key_value(char *line, char **ret_key, char **ret_value)
 {
 	char *colon = strchr(line, ':'), *end = line + strlen(line);
 
@@ -418,12 +424,12 @@ bool qm_config_detect(const char *text, size_t len)
 	char *rest = copy, *key = NULL, *value;
 
 	for (char *line = strsep(&rest, "\n"); line && !key; line = strsep(&rest, "\n"))
-		if (!split_key_value(line, &key, &value))
+		if (!split_proxmox_key_value(line, &key, &value))
 			return false;
 	return key != NULL;
 }
 
-static int read_lines(struct reader *r, char *text)
+static int parse_proxmox_config_lines(struct reader *r, char *text)
 {
 	char *key, *value, *rest = text;
 	int rc = 0;
@@ -431,19 +437,19 @@ static int read_lines(struct reader *r, char *text)
 	for (char *line = strsep(&rest, "\n"); line && rc == 0; line = strsep(&rest, "\n")) {
 		r->line++;
 		if (line[0] == '[') {
-			add_warning(r, "%.60s: snapshots are not imported", line);
+			add_proxmox_warning(r, "%.60s: snapshots are not imported", line);
 			break;
 		}
-		if (!split_key_value(line, &key, &value))
-			return fail_at_line(r, "a line", line, "is not 'key: value'");
+		if (!split_proxmox_key_value(line, &key, &value))
+			return fail_at_proxmox_line(r, "a line", line, "is not 'key: value'");
 		if (key)
-			rc = parse_setting(r, key, value);
+			rc = parse_proxmox_setting(r, key, value);
 	}
 	return rc;
 }
 
 /* "order=scsi0;ide2;net0", or the older "cdn". */
-static void set_boot(struct reader *r)
+static void import_proxmox_boot_order(struct reader *r)
 {
 	const char *list = r->boot && strncmp(r->boot, "order=", 6) == 0 ? r->boot + 6 : NULL;
 	char order[4] = "";
@@ -462,12 +468,12 @@ static void set_boot(struct reader *r)
 	pb_set_string(&r->spec->boot_order, order);
 }
 
-static int finish_spec(struct reader *r)
+static int finish_proxmox_import_spec(struct reader *r)
 {
 	uint64_t most = (r->cores ? r->cores : 1) * (r->sockets ? r->sockets : 1);
 	const char *slash = strrchr(r->name, '/'), *base = slash ? slash + 1 : r->name;
 	_cleanup_free_ char *number = str_printf("%.*s", (int)strcspn(base, "."), base),
-			    *name = foreign_text_name(number);
+			    *name = foreign_text_to_domain_name(number);
 
 	for (size_t i = 0; i < r->n_disks; i++)
 		if ((r->disks_used >> i & 1) == 0)
@@ -477,7 +483,7 @@ static int finish_spec(struct reader *r)
 		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "%s: %u CPUs are more than a domain can have (%d)", r->name, (unsigned)most,
 				      LIMIT_DOMAIN_VCPUS);
-	set_boot(r);
+	import_proxmox_boot_order(r);
 	if (r->spec->name[0] == '\0')
 		pb_set_string(&r->spec->name, name);
 	if (r->spec->memory_bytes == 0)
@@ -486,9 +492,9 @@ static int finish_spec(struct reader *r)
 	r->spec->vcpus = (uint32_t)(r->vcpus != 0 && r->vcpus < most ? r->vcpus : most);
 	if (r->cores > 1 || r->sockets > 1)
 		r->spec->sockets = (uint32_t)(r->sockets ?: 1);
-	const char *warning = guest_os_import(r->spec, &r->was);
+	const char *warning = guest_os_complete_import(r->spec, &r->was);
 	if (warning)
-		add_warning(r, "%s", warning);
+		add_proxmox_warning(r, "%s", warning);
 	return 0;
 }
 
@@ -510,11 +516,11 @@ int qm_config_read(const char *name, const char *text, size_t len, char *const *
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "%s: byte %zu is 0: this is not a text file", name, strlen(copy) + 1);
 	r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	int rc = read_lines(&r, copy);
+	int rc = parse_proxmox_config_lines(&r, copy);
 	if (rc == 0)
-		rc = parse_disks(&r);
+		rc = parse_proxmox_disks(&r);
 	if (rc == 0)
-		rc = finish_spec(&r);
+		rc = finish_proxmox_import_spec(&r);
 	buf_free(&r.cdroms);
 	if (rc == 0)
 		*ret = r.spec;

@@ -12,7 +12,7 @@
  * vsphere_check_response(). Owner of *ret_doc: caller (xmlFreeDoc). */
 int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err);
 /* Returns the first element at a path such as "backing/fileName", or NULL. */
-const xmlNode *vsphere__node_at_path(const xmlNode *node, const char *path);
+const xmlNode *vsphere__element_at_path(const xmlNode *node, const char *path);
 /* Returns that element's text, with '?' for control characters, or "". Owner: caller. */
 char *vsphere__get_text(const xmlNode *node, const char *path);
 bool vsphere__text_equals(const xmlNode *node, const char *path, const char *text);
@@ -20,5 +20,5 @@ bool vsphere__text_equals(const xmlNode *node, const char *path, const char *tex
 uint64_t vsphere__get_number(const xmlNode *node, const char *path);
 /* Returns the value of a property of <objects>, or NULL. */
 const xmlNode *vsphere__property(const xmlNode *object, const char *name);
-void vsphere__summary_read(const xmlNode *object, struct vsphere_summary *ret);
-void vsphere__summary_clear(struct vsphere_summary *s);
+void vsphere__vm_summary_read(const xmlNode *object, struct vsphere_summary *ret);
+void vsphere__vm_summary_clear(struct vsphere_summary *s);

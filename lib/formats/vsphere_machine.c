@@ -11,7 +11,7 @@
 #include "lib/formats/foreign_text.h"
 #include "lib/formats/vsphere_internal.h"
 
-#define DISKS_MAX 26 /* of xmlfile__add_disk() */
+#define DISKS_MAX 26 /* of xmlfile__add_disk_to_spec() */
 #define DNS_MAX 4
 /* A pciSlotNumber has the function of its bridge above these bits; systemd adds it to the slot. */
 #define SLOT_BITS 10
@@ -40,12 +40,12 @@ struct reader {
 	bool tpm, drive;
 };
 
-static int fail_invalid_machine(struct reader *v, const char *why)
+static int fail_invalid_vsphere_vm(struct reader *v, const char *why)
 {
 	return err_set_status(v->r.err, EINVAL, STATUS(BAD_DATA), "%.100s: %s", v->m->summary.name, why);
 }
 
-static void add_warning(struct reader *v, const xmlNode *device, const char *text)
+static void add_vsphere_warning(struct reader *v, const xmlNode *device, const char *text)
 {
 	_cleanup_free_ char *label = vsphere__get_text(device, "deviceInfo/label");
 
@@ -56,7 +56,7 @@ static void add_warning(struct reader *v, const xmlNode *device, const char *tex
 
 /* ---- disks ---- */
 
-static const char *disk_import_blocker(const xmlNode *backing)
+static const char *vsphere_disk_import_blocker(const xmlNode *backing)
 {
 	const char *type = xmlfile__attribute(backing, "type");
 
@@ -71,7 +71,7 @@ static const char *disk_import_blocker(const xmlNode *backing)
 	return NULL;
 }
 
-static int read_disk(struct reader *v, const xmlNode *device)
+static int parse_vsphere_disk(struct reader *v, const xmlNode *device)
 {
 	const xmlNode *backing = xmlfile__child(device, "backing"), *layers[LIMIT_ESXI_LAYERS];
 	uint64_t kib = vsphere__get_number(device, "capacityInKB"),
@@ -80,31 +80,31 @@ static int read_disk(struct reader *v, const xmlNode *device)
 	size_t n = 0;
 
 	if (m->n_disks == DISKS_MAX)
-		return fail_invalid_machine(v, "it has more than 26 disks");
+		return fail_invalid_vsphere_vm(v, "it has more than 26 disks");
 	for (const xmlNode *b = backing; b; b = xmlfile__child(b, "parent")) {
 		if (n == LIMIT_ESXI_LAYERS)
-			return fail_invalid_machine(v, "a disk has more than 32 snapshots: delete some");
+			return fail_invalid_vsphere_vm(v, "a disk has more than 32 snapshots: delete some");
 		layers[n++] = b;
 	}
 	if (bytes == 0 && kib <= LIMIT_ESXI_DISK_BYTES >> 10)
 		bytes = kib << 10;
 	if (n == 0 || bytes == 0 || bytes > LIMIT_ESXI_DISK_BYTES || bytes % 512 != 0)
-		return fail_invalid_machine(v, "a disk has no file or no valid size");
+		return fail_invalid_vsphere_vm(v, "a disk has no file or no valid size");
 	m->disks = mem_realloc(m->disks, (m->n_disks + 1) * sizeof(*m->disks));
 	struct vsphere_disk *disk = &m->disks[m->n_disks++];
 	*disk = (struct vsphere_disk){.label = vsphere__get_text(device, "deviceInfo/label"),
 				      .key = vsphere__get_number(device, "key"),
 				      .size_bytes = bytes,
-				      .obstacle = disk_import_blocker(backing)};
+				      .obstacle = vsphere_disk_import_blocker(backing)};
 	while (n-- > 0) {
 		_cleanup_free_ char *file = vsphere__get_text(layers[n], "fileName");
 		pb_string_append(&disk->layers, &disk->n_layers, file);
 	}
-	return disk->label[0] != '\0' ? 0 : fail_invalid_machine(v, "a disk has no label");
+	return disk->label[0] != '\0' ? 0 : fail_invalid_vsphere_vm(v, "a disk has no label");
 }
 
 /* The boot disk comes first. The keys of the others follow their controllers and units. */
-static int compare_disks(const void *a, const void *b, void *boot_key)
+static int compare_vsphere_disks(const void *a, const void *b, void *boot_key)
 {
 	uint64_t x = ((const struct vsphere_disk *)a)->key, y = ((const struct vsphere_disk *)b)->key,
 		 boot = *(uint64_t *)boot_key;
@@ -112,7 +112,7 @@ static int compare_disks(const void *a, const void *b, void *boot_key)
 	return x == y ? 0 : x == boot ? -1 : y == boot ? 1 : x < y ? -1 : 1;
 }
 
-static void add_disks(struct reader *v)
+static void add_vsphere_disks_to_spec(struct reader *v)
 {
 	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
 	uint64_t boot = 0;
@@ -121,17 +121,17 @@ static void add_disks(struct reader *v)
 		if (boot == 0 && strstr(xmlfile__attribute(entry, "type"), "Disk"))
 			boot = vsphere__get_number(entry, "deviceKey");
 	if (v->m->n_disks > 0)
-		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), compare_disks, &boot);
+		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), compare_vsphere_disks, &boot);
 	for (size_t i = 0; i < v->m->n_disks; i++)
-		pb_set_string(&xmlfile__add_disk(&v->r)->path, v->m->disks[i].label);
-	if (v->drive && !xmlfile__add_cdrom(&v->r, v->object))
-		add_warning(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
+		pb_set_string(&xmlfile__add_disk_to_spec(&v->r)->path, v->m->disks[i].label);
+	if (v->drive && !xmlfile__add_cdrom_to_spec(&v->r, v->object))
+		add_vsphere_warning(v, NULL, "the CD-ROM drive is not imported: there is no slot left");
 }
 
 /* ---- NICs ---- */
 
 /* Appends the prefix and the element's text if that is an IPv4 address. */
-static bool add_ipv4(struct buf *out, const char *prefix, const xmlNode *node, const char *path)
+static bool append_vsphere_ipv4(struct buf *out, const char *prefix, const xmlNode *node, const char *path)
 {
 	_cleanup_free_ char *text = vsphere__get_text(node, path);
 	struct in_addr address;
@@ -143,7 +143,8 @@ static bool add_ipv4(struct buf *out, const char *prefix, const xmlNode *node, c
 }
 
 /* index: of the NIC in guest.net, by which routes name it */
-static char *address_to_string(const xmlNode *address, const xmlNode *nic, const xmlNode *stack, uint64_t index)
+static char *format_vsphere_nic_ip_config(const xmlNode *address, const xmlNode *nic, const xmlNode *stack,
+					  uint64_t index)
 {
 	const xmlNode *routes = xmlfile__child(stack, "ipRouteConfig"),
 		      *dns = xmlfile__child(nic, "dnsConfig") ?: xmlfile__child(stack, "dnsConfig");
@@ -153,22 +154,22 @@ static char *address_to_string(const xmlNode *address, const xmlNode *nic, const
 	unsigned n_dns = 0;
 
 	if (!vsphere__text_equals(address, "origin", "manual") || length > 32 ||
-	    !add_ipv4(&out, "", address, "ipAddress"))
+	    !append_vsphere_ipv4(&out, "", address, "ipAddress"))
 		return NULL;
 	buf_printf(&out, ",");
 	VSPHERE_EACH (route, routes, "ipRoute")
 		if (!routed && vsphere__text_equals(route, "network", "0.0.0.0") &&
 		    vsphere__get_number(route, "gateway/device") == index)
-			routed = add_ipv4(&out, "", route, "gateway/ipAddress");
+			routed = append_vsphere_ipv4(&out, "", route, "gateway/ipAddress");
 	buf_printf(&out, ",%u", (unsigned)length);
 	VSPHERE_EACH (server, dns, "ipAddress")
-		n_dns += n_dns < DNS_MAX && add_ipv4(&out, ",", server, "");
+		n_dns += n_dns < DNS_MAX && append_vsphere_ipv4(&out, ",", server, "");
 	char *text = str_dup(buf_str(&out));
 	buf_free(&out);
 	return text;
 }
 
-static char *static_address(const struct reader *v, uint64_t key)
+static char *vsphere_nic_static_ip(const struct reader *v, uint64_t key)
 {
 	const xmlNode *nics = vsphere__property(v->object, "guest.net"),
 		      *stack = xmlfile__child(vsphere__property(v->object, "guest.ipStack"), "GuestStackInfo");
@@ -179,13 +180,13 @@ static char *static_address(const struct reader *v, uint64_t key)
 		const xmlNode *config = xmlfile__child(nic, "ipConfig");
 		VSPHERE_EACH (address, config, "ipAddress")
 			if (!text && vsphere__get_number(nic, "deviceConfigId") == key)
-				text = address_to_string(address, nic, stack, index);
+				text = format_vsphere_nic_ip_config(address, nic, stack, index);
 		index++;
 	}
 	return text;
 }
 
-static int read_nic(struct reader *v, const xmlNode *device, const char *type)
+static int parse_vsphere_nic(struct reader *v, const xmlNode *device, const char *type)
 {
 	static const char *const models[][2] = {
 		{"VirtualVmxnet3", "vmxnet3"}, {"VirtualE1000e", "e1000e"}, {"VirtualPCNet32", "pcnet"}};
@@ -199,27 +200,27 @@ static int read_nic(struct reader *v, const xmlNode *device, const char *type)
 	size_t n = v->r.spec->n_nics;
 
 	if (n == LIMIT_DOMAIN_NICS)
-		return fail_invalid_machine(v, "it has too many NICs");
+		return fail_invalid_vsphere_vm(v, "it has too many NICs");
 	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
 	pb_set_string(&nic->model, "e1000");
 	for (size_t i = 0; i < ARRAY_SIZE(models); i++)
 		if (strcmp(type, models[i][0]) == 0)
 			pb_set_string(&nic->model, models[i][1]);
 	pb_set_string(&nic->bridge, *network ? network : "none");
-	xmlfile__set_mac(nic, mac);
+	xmlfile__import_nic_mac(nic, mac);
 	PB_APPEND(v->r.spec, nics, nic);
 	v->m->nics = mem_realloc(v->m->nics, (n + 1) * sizeof(*v->m->nics));
 	v->m->nics[n] = (struct vsphere_nic){
 		.slot = slot < SLOT_NUMBER_MAX ? (unsigned)(slot % (1u << SLOT_BITS) + (slot >> SLOT_BITS)) : 0,
-		.address = static_address(v, vsphere__get_number(device, "key"))};
+		.address = vsphere_nic_static_ip(v, vsphere__get_number(device, "key"))};
 	if (vsphere__text_equals(device, "connectable/startConnected", "false"))
-		add_warning(v, device, "it is disconnected on ESXi, but will be connected here");
+		add_vsphere_warning(v, device, "it is disconnected on ESXi, but will be connected here");
 	return 0;
 }
 
 /* ---- the machine ---- */
 
-static int read_device(struct reader *v, const xmlNode *device)
+static int parse_vsphere_device(struct reader *v, const xmlNode *device)
 {
 	static const char *const lost[] = {"VirtualPCIPassthrough", "VirtualSCSIPassthrough", "VirtualUSB",
 					   "VirtualSerialPort",	    "VirtualParallelPort",    "VirtualSoundCard",
@@ -227,28 +228,28 @@ static int read_device(struct reader *v, const xmlNode *device)
 	const char *type = xmlfile__attribute(device, "type");
 
 	if (strcmp(type, "VirtualDisk") == 0)
-		return read_disk(v, device);
+		return parse_vsphere_disk(v, device);
 	if (xmlfile__child(device, "macAddress") || xmlfile__child(device, "addressType"))
-		return read_nic(v, device, type);
+		return parse_vsphere_nic(v, device, type);
 	v->tpm |= strcmp(type, "VirtualTPM") == 0;
 	v->drive |= strcmp(type, "VirtualCdrom") == 0;
 	for (size_t i = 0; i < ARRAY_SIZE(lost); i++)
 		if (strcmp(type, lost[i]) == 0)
-			add_warning(v, device, "the device is not imported");
+			add_vsphere_warning(v, device, "the device is not imported");
 	return 0;
 }
 
 /* libxml2 limits the depth. */
-static void read_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
+static void parse_vsphere_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
 {
 	VSPHERE_EACH (tree, parent, list) {
 		_cleanup_free_ char *id = vsphere__get_text(tree, "snapshot");
 		pb_string_append(&m->snapshots, &m->n_snapshots, id);
-		read_snapshots(m, tree, "childSnapshotList");
+		parse_vsphere_snapshots(m, tree, "childSnapshotList");
 	}
 }
 
-static void read_firmware(struct reader *v)
+static void parse_vsphere_firmware(struct reader *v)
 {
 	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
 	struct guest_os_import was = {.windows = strncmp(v->m->summary.guest, "win", 3) == 0,
@@ -257,40 +258,41 @@ static void read_firmware(struct reader *v)
 
 	if (vsphere__text_equals(vsphere__property(v->object, "config.firmware"), "", "efi")) {
 		pb_set_string(&v->r.spec->firmware, "uefi");
-		add_warning(v, NULL,
-			    "the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
+		add_vsphere_warning(
+			v, NULL,
+			"the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
 	}
-	const char *warning = guest_os_import(v->r.spec, &was);
+	const char *warning = guest_os_complete_import(v->r.spec, &was);
 	if (warning)
-		add_warning(v, NULL, warning);
+		add_vsphere_warning(v, NULL, warning);
 }
 
-static int read_machine(struct reader *v)
+static int parse_vsphere_vm(struct reader *v)
 {
 	const xmlNode *devices = vsphere__property(v->object, "config.hardware.device"),
 		      *snapshots = vsphere__property(v->object, "snapshot");
 	const struct vsphere_summary *s = &v->m->summary;
-	_cleanup_free_ char *name = foreign_text_name(s->name),
+	_cleanup_free_ char *name = foreign_text_to_domain_name(s->name),
 			    *uuid = vsphere__get_text(vsphere__property(v->object, "config.uuid"), "");
 	int rc = 0;
 
 	if (s->vcpus == 0 || s->vcpus > LIMIT_DOMAIN_VCPUS || s->memory_bytes == 0 || s->power == VSPHERE_UNKNOWN)
-		return fail_invalid_machine(
+		return fail_invalid_vsphere_vm(
 			v, "the host reports no valid CPUs, memory or power state: is the machine inaccessible?");
 	pb_set_string(&v->r.spec->name, name);
 	pb_set_string(&v->r.spec->uuid, uuid);
 	v->r.spec->vcpus = (uint32_t)s->vcpus;
 	v->r.spec->memory_bytes = s->memory_bytes;
-	xmlfile__set_cores(&v->r,
-			   vsphere__get_number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
+	xmlfile__import_cpu_cores(
+		&v->r, vsphere__get_number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
 	VSPHERE_EACH (device, devices, "VirtualDevice")
-		rc = rc ?: read_device(v, device);
+		rc = rc ?: parse_vsphere_device(v, device);
 	if (rc < 0)
 		return rc;
-	add_disks(v);
-	read_firmware(v);
+	add_vsphere_disks_to_spec(v);
+	parse_vsphere_firmware(v);
 	v->m->snapshot = vsphere__get_text(snapshots, "currentSnapshot");
-	read_snapshots(v->m, snapshots, "rootSnapshotList");
+	parse_vsphere_snapshots(v->m, snapshots, "rootSnapshotList");
 	return 0;
 }
 
@@ -306,8 +308,8 @@ int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m
 		return rc;
 	v.object = xmlfile__child(value, "objects");
 	v.r.spec = m->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	vsphere__summary_read(v.object, &m->summary);
-	rc = read_machine(&v);
+	vsphere__vm_summary_read(v.object, &m->summary);
+	rc = parse_vsphere_vm(&v);
 	xmlFreeDoc(doc);
 	return rc;
 }
@@ -327,6 +329,6 @@ void vsphere_machine_clear(struct vsphere_machine *m)
 	free(m->snapshot);
 	pb_strings_set(&m->snapshots, &m->n_snapshots, NULL, 0);
 	xlcfg_warnings_free(&m->notes);
-	vsphere__summary_clear(&m->summary);
+	vsphere__vm_summary_clear(&m->summary);
 	*m = (struct vsphere_machine){0};
 }

@@ -19,7 +19,7 @@ const char *const vsphere_summary_properties[] = {"name",
 
 /* ---- elements ---- */
 
-const xmlNode *vsphere__node_at_path(const xmlNode *node, const char *path)
+const xmlNode *vsphere__element_at_path(const xmlNode *node, const char *path)
 {
 	_cleanup_free_ char *names = str_dup(path);
 	char *rest = names;
@@ -31,7 +31,7 @@ const xmlNode *vsphere__node_at_path(const xmlNode *node, const char *path)
 
 char *vsphere__get_text(const xmlNode *node, const char *path)
 {
-	char *text = xmlfile__text(vsphere__node_at_path(node, path));
+	char *text = xmlfile__text(vsphere__element_at_path(node, path));
 
 	for (unsigned char *p = (unsigned char *)text; *p; p++)
 		if (p[0] == 0xc2 && p[1] >= 0x80 && p[1] < 0xa0) /* U+0080 to U+009F */
@@ -66,12 +66,12 @@ const xmlNode *vsphere__property(const xmlNode *object, const char *name)
 
 /* ---- the envelope ---- */
 
-static const xmlNode *first_element(const xmlNode *node)
+static const xmlNode *first_xml_element(const xmlNode *node)
 {
 	return node ? xmlFirstElementChild((xmlNode *)node) : NULL;
 }
 
-static int fail_with_fault(const xmlNode *fault, const char *text, struct err *err)
+static int fail_with_soap_fault(const xmlNode *fault, const char *text, struct err *err)
 {
 	const char *type = xmlfile__attribute(fault, "type");
 
@@ -82,29 +82,30 @@ static int fail_with_fault(const xmlNode *fault, const char *text, struct err *e
 	return err_set_status(err, EREMOTEIO, STATUS(FAILED), "%.300s", *text ? text : "it gives no reason");
 }
 
-static int check_body(const xmlNode *body, struct err *err)
+static int check_vsphere_soap_body(const xmlNode *body, struct err *err)
 {
 	_cleanup_free_ char *text = vsphere__get_text(body, "faultstring");
 	/* Without a session, ESXi answers RetrievePropertiesEx with a fault for each property. */
-	const xmlNode *missing = vsphere__node_at_path(body, "returnval/objects/missingSet/fault/fault");
+	const xmlNode *missing = vsphere__element_at_path(body, "returnval/objects/missingSet/fault/fault");
 
 	if (!body)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the answer is empty");
 	if (xmlfile__is_element(body, "Fault"))
-		return fail_with_fault(first_element(xmlfile__child(body, "detail")), text, err);
-	return strcmp(xmlfile__attribute(missing, "type"), "NotAuthenticated") == 0 ? fail_with_fault(missing, "", err)
-										    : 0;
+		return fail_with_soap_fault(first_xml_element(xmlfile__child(body, "detail")), text, err);
+	return strcmp(xmlfile__attribute(missing, "type"), "NotAuthenticated") == 0
+		       ? fail_with_soap_fault(missing, "", err)
+		       : 0;
 }
 
 int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, const xmlNode **ret_value, struct err *err)
 {
 	xmlDoc *doc;
-	int rc = xmlfile__open("the answer", text, len, "Envelope", "a SOAP envelope", &doc, err);
+	int rc = xmlfile__parse_document("the answer", text, len, "Envelope", "a SOAP envelope", &doc, err);
 
 	if (rc < 0)
 		return rc;
-	const xmlNode *body = first_element(xmlfile__child(xmlDocGetRootElement(doc), "Body"));
-	rc = check_body(body, err);
+	const xmlNode *body = first_xml_element(xmlfile__child(xmlDocGetRootElement(doc), "Body"));
+	rc = check_vsphere_soap_body(body, err);
 	if (rc < 0) {
 		xmlFreeDoc(doc);
 		return rc;
@@ -136,7 +137,7 @@ int vsphere_check_response(const char *text, size_t len, struct err *err)
 
 /* ---- the list ---- */
 
-void vsphere__summary_read(const xmlNode *object, struct vsphere_summary *ret)
+void vsphere__vm_summary_read(const xmlNode *object, struct vsphere_summary *ret)
 {
 	const xmlNode *power = vsphere__property(object, "runtime.powerState");
 	uint64_t memory_mib = vsphere__get_number(vsphere__property(object, "config.hardware.memoryMB"), "");
@@ -155,14 +156,14 @@ void vsphere__summary_read(const xmlNode *object, struct vsphere_summary *ret)
 		.has_snapshot = xmlfile__child(vsphere__property(object, "snapshot"), "currentSnapshot") != NULL};
 }
 
-void vsphere__summary_clear(struct vsphere_summary *s)
+void vsphere__vm_summary_clear(struct vsphere_summary *s)
 {
 	free(s->id);
 	free(s->name);
 	free(s->guest);
 }
 
-int vsphere_list_read(const char *text, size_t len, struct vsphere_list *list, char **ret_token, struct err *err)
+int vsphere_vm_list_read(const char *text, size_t len, struct vsphere_list *list, char **ret_token, struct err *err)
 {
 	const xmlNode *value;
 	xmlDoc *doc;
@@ -177,7 +178,7 @@ int vsphere_list_read(const char *text, size_t len, struct vsphere_list *list, c
 			break;
 		}
 		list->machines = mem_realloc(list->machines, mem_grow_array(list->n + 1) * sizeof(*list->machines));
-		vsphere__summary_read(object, &list->machines[list->n++]);
+		vsphere__vm_summary_read(object, &list->machines[list->n++]);
 	}
 	if (rc == 0)
 		*ret_token = vsphere__get_text(value, "token");
@@ -185,10 +186,10 @@ int vsphere_list_read(const char *text, size_t len, struct vsphere_list *list, c
 	return rc;
 }
 
-void vsphere_list_clear(struct vsphere_list *list)
+void vsphere_vm_list_clear(struct vsphere_list *list)
 {
 	for (size_t i = 0; i < list->n; i++)
-		vsphere__summary_clear(&list->machines[i]);
+		vsphere__vm_summary_clear(&list->machines[i]);
 	free(list->machines);
 	*list = (struct vsphere_list){0};
 }

@@ -18,7 +18,7 @@
 #define SATA_DISKS 6
 
 /* Reports a syntax error with libxml2's text. */
-static int fail_syntax(const char *name, xmlParserCtxt *parser, struct err *err)
+static int fail_xml_syntax(const char *name, xmlParserCtxt *parser, struct err *err)
 {
 	const xmlError *e = xmlCtxtGetLastError(parser);
 	_cleanup_free_ char *text = str_dup(e && e->message ? e->message : "no document");
@@ -28,7 +28,7 @@ static int fail_syntax(const char *name, xmlParserCtxt *parser, struct err *err)
 			      e ? e->line : 1, text);
 }
 
-static int check_text(const char *name, const char *text, size_t len, struct err *err)
+static int check_xml_document_text(const char *name, const char *text, size_t len, struct err *err)
 {
 	if (len > LIMIT_XLCFG_BYTES)
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
@@ -40,10 +40,10 @@ static int check_text(const char *name, const char *text, size_t len, struct err
 	return 0;
 }
 
-int xmlfile__open(const char *name, const char *text, size_t len, const char *root, const char *what, xmlDoc **ret,
-		  struct err *err)
+int xmlfile__parse_document(const char *name, const char *text, size_t len, const char *root, const char *what,
+			    xmlDoc **ret, struct err *err)
 {
-	int rc = check_text(name, text, len, err);
+	int rc = check_xml_document_text(name, text, len, err);
 
 	if (rc < 0)
 		return rc;
@@ -55,7 +55,7 @@ int xmlfile__open(const char *name, const char *text, size_t len, const char *ro
 					XML_PARSE_NONET | XML_PARSE_NOERROR | XML_PARSE_NOWARNING);
 	const xmlNode *found = doc ? xmlDocGetRootElement(doc) : NULL;
 	if (!doc)
-		rc = fail_syntax(name, parser, err);
+		rc = fail_xml_syntax(name, parser, err);
 	else if (doc->intSubset || doc->extSubset)
 		rc = err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				    "%s: the document has a DTD, which is not supported; remove it", name);
@@ -139,7 +139,7 @@ int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt
 			      xmlGetLineNo(node), text);
 }
 
-Gantry__Disk *xmlfile__add_disk(struct xmlfile_reader *r)
+Gantry__Disk *xmlfile__add_disk_to_spec(struct xmlfile_reader *r)
 {
 	size_t n = r->spec->n_disks + r->skipped;
 	_cleanup_free_ char *vdev = str_printf("%s%c", n < SATA_DISKS ? "hd" : "xvd", 'a' + (char)(n % 26));
@@ -152,9 +152,9 @@ Gantry__Disk *xmlfile__add_disk(struct xmlfile_reader *r)
 	return disk;
 }
 
-bool xmlfile__add_cdrom(struct xmlfile_reader *r, const xmlNode *node)
+bool xmlfile__add_cdrom_to_spec(struct xmlfile_reader *r, const xmlNode *node)
 {
-	Gantry__Disk *disk = r->spec->n_disks + r->skipped < SATA_DISKS ? xmlfile__add_disk(r) : NULL;
+	Gantry__Disk *disk = r->spec->n_disks + r->skipped < SATA_DISKS ? xmlfile__add_disk_to_spec(r) : NULL;
 
 	if (!disk) {
 		xmlfile__warn(r, node, "the CD-ROM drive is not imported: there is no slot left after %zu disks",
@@ -166,7 +166,7 @@ bool xmlfile__add_cdrom(struct xmlfile_reader *r, const xmlNode *node)
 	return true;
 }
 
-void xmlfile__set_mac(Gantry__Nic *nic, const char *text)
+void xmlfile__import_nic_mac(Gantry__Nic *nic, const char *text)
 {
 	_cleanup_free_ char *mac = str_dup(text);
 
@@ -176,15 +176,15 @@ void xmlfile__set_mac(Gantry__Nic *nic, const char *text)
 		pb_set_string(&nic->mac, mac);
 }
 
-void xmlfile__import_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was)
+void xmlfile__import_guest_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was)
 {
-	const char *warning = guest_os_import(r->spec, was);
+	const char *warning = guest_os_complete_import(r->spec, was);
 
 	if (warning)
 		xmlfile__warn(r, node, "%s", warning);
 }
 
-void xmlfile__set_cores(struct xmlfile_reader *r, uint64_t cores)
+void xmlfile__import_cpu_cores(struct xmlfile_reader *r, uint64_t cores)
 {
 	uint32_t most = r->spec->max_vcpus ?: r->spec->vcpus;
 

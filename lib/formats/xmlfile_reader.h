@@ -13,8 +13,8 @@
 /* Parses a document. Fetches nothing and expands no entities; refuses a DTD, more than LIMIT_XLCFG_BYTES, and text that
  * is not UTF-8. name: for messages; root: the expected element; what: how errors call it, "a libvirt domain". -EINVAL:
  * the document is refused or malformed, or has another root. Owner of *ret: caller (xmlFreeDoc). */
-int xmlfile__open(const char *name, const char *text, size_t len, const char *root, const char *what, xmlDoc **ret,
-		  struct err *err);
+int xmlfile__parse_document(const char *name, const char *text, size_t len, const char *root, const char *what,
+			    xmlDoc **ret, struct err *err);
 
 struct xmlfile_reader {
 	const char *name;
@@ -41,15 +41,15 @@ void xmlfile__warn(struct xmlfile_reader *r, const xmlNode *node, const char *fm
 	__attribute__((format(printf, 3, 4)));
 /* Adds a disk to the domain: on SATA, for which every guest has a driver, or on virtio if SATA is full. Returns NULL if
  * the domain already has 26. Borrowed from the domain. */
-Gantry__Disk *xmlfile__add_disk(struct xmlfile_reader *r);
+Gantry__Disk *xmlfile__add_disk_to_spec(struct xmlfile_reader *r);
 /* Adds an empty CD-ROM drive after all disks. Returns false, with a warning at this node, if there is no capacity. */
-bool xmlfile__add_cdrom(struct xmlfile_reader *r, const xmlNode *node);
+bool xmlfile__add_cdrom_to_spec(struct xmlfile_reader *r, const xmlNode *node);
 /* Sets the MAC address in lower case, or leaves it empty if the text is not one. */
-void xmlfile__set_mac(Gantry__Nic *nic, const char *text);
+void xmlfile__import_nic_mac(Gantry__Nic *nic, const char *text);
 /* Sets r->err to "name:line: text" with status 65; returns -EINVAL. */
 int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Calls guest_os_import(), and warns at this node. */
-void xmlfile__import_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was);
+/* Calls guest_os_complete_import(), and warns at this node. */
+void xmlfile__import_guest_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was);
 /* Sets the cores of a socket, if they are several and fit the vCPUs. */
-void xmlfile__set_cores(struct xmlfile_reader *r, uint64_t cores);
+void xmlfile__import_cpu_cores(struct xmlfile_reader *r, uint64_t cores);

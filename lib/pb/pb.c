@@ -214,7 +214,7 @@ void *pb_clone(const void *message)
 }
 
 /* Returns how many values the field has in the message at `base`. *ret: the first of them. */
-static size_t pb_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
+static size_t pb_field_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
 {
 	*ret = base + f->offset;
 	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
@@ -232,7 +232,7 @@ static bool pb_has_unknown_fields(const ProtobufCMessage *m)
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 		const uint8_t *at = NULL;
-		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_values(f, base, &at) : 0;
+		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_field_values(f, base, &at) : 0;
 
 		for (size_t k = 0; k < n; k++) {
 			const ProtobufCMessage *inner;
@@ -281,7 +281,7 @@ static size_t pb_field_storage_size(const ProtobufCFieldDescriptor *f)
 }
 
 /* Returns a message with only this field, whose contents still belong to the other message. Owner: caller, free(). */
-static void *pb_single_field_view(const void *message, const ProtobufCFieldDescriptor *f)
+static void *pb_single_field_message(const void *message, const ProtobufCFieldDescriptor *f)
 {
 	const ProtobufCMessage *m = message;
 	uint8_t *one = mem_alloc(m->descriptor->sizeof_message);
@@ -295,7 +295,7 @@ static void *pb_single_field_view(const void *message, const ProtobufCFieldDescr
 
 bool pb_field_equal(const void *a, const void *b, const ProtobufCFieldDescriptor *f)
 {
-	void *x = pb_single_field_view(a, f), *y = pb_single_field_view(b, f);
+	void *x = pb_single_field_message(a, f), *y = pb_single_field_message(b, f);
 	bool equal = pb_equal(x, y);
 
 	free(x);
@@ -303,7 +303,7 @@ bool pb_field_equal(const void *a, const void *b, const ProtobufCFieldDescriptor
 	return equal;
 }
 
-static void pb_swap_bytes(uint8_t *a, uint8_t *b, size_t len)
+static void pb_swap_memory(uint8_t *a, uint8_t *b, size_t len)
 {
 	for (size_t i = 0; i < len; i++) {
 		uint8_t byte = a[i];
@@ -315,9 +315,10 @@ static void pb_swap_bytes(uint8_t *a, uint8_t *b, size_t len)
 
 void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f)
 {
-	pb_swap_bytes((uint8_t *)a + f->offset, (uint8_t *)b + f->offset, pb_field_storage_size(f));
+	pb_swap_memory((uint8_t *)a + f->offset, (uint8_t *)b + f->offset, pb_field_storage_size(f));
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
-		pb_swap_bytes((uint8_t *)a + f->quantifier_offset, (uint8_t *)b + f->quantifier_offset, sizeof(size_t));
+		pb_swap_memory((uint8_t *)a + f->quantifier_offset, (uint8_t *)b + f->quantifier_offset,
+			       sizeof(size_t));
 }
 
 /* ---- texts from outside */
@@ -367,7 +368,7 @@ bool pb_texts_are_utf8(const void *message)
 
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_MESSAGE)
 			continue;
-		for (size_t k = 0, n = pb_values(f, from, &at); k < n; k++)
+		for (size_t k = 0, n = pb_field_values(f, from, &at); k < n; k++)
 			if (!pb_value_is_utf8(f, at + k * sizeof(void *)))
 				return false;
 	}
@@ -384,7 +385,7 @@ static void *pb_alloc_limited(void *budget, size_t size)
 	return malloc(size);
 }
 
-static void pb_release(void *budget, void *p)
+static void pb_allocator_free(void *budget, void *p)
 {
 	free(p);
 }
@@ -393,7 +394,7 @@ void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const 
 {
 	/* An empty part of two bytes can become a structure of several hundred. */
 	size_t budget = LIMIT_UNPACKED_BYTES + LIMIT_UNPACKED_TIMES * len;
-	ProtobufCAllocator allocator = {pb_alloc_limited, pb_release, &budget};
+	ProtobufCAllocator allocator = {pb_alloc_limited, pb_allocator_free, &budget};
 	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, &allocator, len, data);
 
 	if (m && !pb_texts_are_utf8(m)) {

@@ -26,7 +26,7 @@ struct pbjson_enum_names {
 static _Atomic(struct pbjson_enum_names *) pbjson_enum_cache;
 
 /* Returns the common prefix of all names up to its last '_': DOMAIN_STATE_ of DOMAIN_STATE_RUNNING. */
-static size_t pbjson_common_prefix(const ProtobufCEnumDescriptor *d)
+static size_t pbjson_enum_common_prefix(const ProtobufCEnumDescriptor *d)
 {
 	const char *first = d->values[0].name;
 	size_t common = strlen(first);
@@ -45,7 +45,7 @@ static size_t pbjson_common_prefix(const ProtobufCEnumDescriptor *d)
 	return common;
 }
 
-static const struct pbjson_enum_names *enum_names(const ProtobufCEnumDescriptor *d)
+static const struct pbjson_enum_names *pbjson_enum_short_names(const ProtobufCEnumDescriptor *d)
 {
 	struct pbjson_enum_names *w;
 	size_t prefix;
@@ -56,7 +56,7 @@ static const struct pbjson_enum_names *enum_names(const ProtobufCEnumDescriptor 
 	w = mem_alloc(sizeof(*w));
 	w->descriptor = d;
 	w->names = mem_alloc(d->n_values * sizeof(*w->names));
-	prefix = pbjson_common_prefix(d);
+	prefix = pbjson_enum_common_prefix(d);
 	for (unsigned i = 0; i < d->n_values; i++) {
 		w->names[i] = str_dup(d->values[i].name + prefix);
 		for (char *c = w->names[i]; *c; c++)
@@ -70,7 +70,7 @@ static const struct pbjson_enum_names *enum_names(const ProtobufCEnumDescriptor 
 
 const char *pbjson_enum_to_string(const ProtobufCEnumDescriptor *descriptor, int value)
 {
-	const struct pbjson_enum_names *w = enum_names(descriptor);
+	const struct pbjson_enum_names *w = pbjson_enum_short_names(descriptor);
 
 	for (unsigned i = 0; i < descriptor->n_values; i++)
 		if (descriptor->values[i].value == value)
@@ -80,7 +80,7 @@ const char *pbjson_enum_to_string(const ProtobufCEnumDescriptor *descriptor, int
 
 static int pbjson_parse_enum(const ProtobufCEnumDescriptor *d, const char *name, int *ret)
 {
-	const struct pbjson_enum_names *w = enum_names(d);
+	const struct pbjson_enum_names *w = pbjson_enum_short_names(d);
 
 	for (unsigned i = 0; i < d->n_values; i++)
 		if (strcmp(w->names[i], name) == 0 || strcmp(d->values[i].name, name) == 0) {
@@ -220,7 +220,7 @@ json_t *pbjson_from_message(const ProtobufCMessage *message, bool all)
 	return object;
 }
 
-json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path)
+json_t *pbjson_from_field_path(const ProtobufCMessage *message, const char *path)
 {
 	const char *dot = strchr(path, '.');
 	_cleanup_free_ char *first = dot ? str_printf("%.*s", (int)(dot - path), path) : NULL;
@@ -233,7 +233,7 @@ json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path)
 	    (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
 		return NULL;
 	message = *(const ProtobufCMessage *const *)((const uint8_t *)message + f->offset);
-	return message ? pbjson_from_path(message, dot + 1) : NULL;
+	return message ? pbjson_from_field_path(message, dot + 1) : NULL;
 }
 
 /* ---- JSON to message ---- */
@@ -345,7 +345,7 @@ static int pbjson_set_value(const ProtobufCFieldDescriptor *f, const json_t *jso
 }
 
 /* protobuf-c frees all strings of a repeated field, so none may be its shared empty string. */
-static void pbjson_own_element(const ProtobufCFieldDescriptor *f, void *at)
+static void pbjson_unshare_empty_string(const ProtobufCFieldDescriptor *f, void *at)
 {
 	char **text = at;
 
@@ -371,7 +371,7 @@ static int pbjson_set_repeated(const ProtobufCFieldDescriptor *f, const json_t *
 		rc = pbjson_set_value(f, json_array_get(json, i), items + i * size, err);
 		if (rc < 0)
 			return rc;
-		pbjson_own_element(f, items + i * size);
+		pbjson_unshare_empty_string(f, items + i * size);
 		/* The count grows one by one, so that after an error everything is freed with the message. */
 		*count = i + 1;
 	}

@@ -13,7 +13,7 @@
 json_t *pbjson_from_message(const ProtobufCMessage *message, bool all);
 /* Returns one field, such as "spec.uuid", as pbjson_from_message(message, true) has it, or NULL if it is not there.
  * Owner: caller. */
-json_t *pbjson_from_path(const ProtobufCMessage *message, const char *path);
+json_t *pbjson_from_field_path(const ProtobufCMessage *message, const char *path);
 /* Parses JSON (the agent's notes about domains, specification files). -EINVAL: an unknown name, or a value of the wrong
  * type; -ERANGE: a number does not fit its field. Owner: caller. */
 int pbjson_to_message(const json_t *json, const ProtobufCMessageDescriptor *descriptor, ProtobufCMessage **ret,

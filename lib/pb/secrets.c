@@ -6,7 +6,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 
-static bool is_secret(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static bool is_secret_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if (m->descriptor == &gantry__fence_param__descriptor && !((const Gantry__FenceParam *)m)->secret)
 		return false;
@@ -21,7 +21,7 @@ static bool is_secret(const ProtobufCMessage *m, const ProtobufCFieldDescriptor 
 }
 
 /* Clears the field if hide is set. Returns whether it had a value. */
-static bool visit_secret_field(void *field, ProtobufCType type, bool hide)
+static bool detect_or_clear_secret_field(void *field, ProtobufCType type, bool hide)
 {
 	ProtobufCBinaryData *bytes = field;
 	char **text = field;
@@ -34,24 +34,24 @@ static bool visit_secret_field(void *field, ProtobufCType type, bool hide)
 	return full;
 }
 
-static bool walk_message(ProtobufCMessage *m, bool hide);
+static bool walk_message_secrets(ProtobufCMessage *m, bool hide);
 
 /* Handles messages in a field, one or several. */
-static bool walk_submessages(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
+static bool walk_submessage_secrets(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
 {
 	bool found = false;
 	void *at;
 
 	memcpy(&at, base + f->offset, sizeof(at));
 	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return at && walk_message(at, hide);
+		return at && walk_message_secrets(at, hide);
 	for (size_t i = 0; i < *(const size_t *)(base + f->quantifier_offset) && (hide || !found); i++)
-		found |= walk_message(((ProtobufCMessage **)at)[i], hide);
+		found |= walk_message_secrets(((ProtobufCMessage **)at)[i], hide);
 	return found;
 }
 
 /* The recursion ends, because no message type contains itself. */
-static bool walk_message(ProtobufCMessage *m, bool hide)
+static bool walk_message_secrets(ProtobufCMessage *m, bool hide)
 {
 	uint8_t *base = (uint8_t *)m;
 	bool found = false;
@@ -63,19 +63,19 @@ static bool walk_message(ProtobufCMessage *m, bool hide)
 		    *(const uint32_t *)(base + f->quantifier_offset) != f->id)
 			continue;
 		if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			found |= walk_submessages(base, f, hide);
-		else if (is_secret(m, f))
-			found |= visit_secret_field(base + f->offset, f->type, hide);
+			found |= walk_submessage_secrets(base, f, hide);
+		else if (is_secret_field(m, f))
+			found |= detect_or_clear_secret_field(base + f->offset, f->type, hide);
 	}
 	return found;
 }
 
-bool secrets_present(const void *message)
+bool secrets_present_in_message(const void *message)
 {
-	return walk_message((ProtobufCMessage *)message, false);
+	return walk_message_secrets((ProtobufCMessage *)message, false);
 }
 
 void secrets_redact(void *message)
 {
-	walk_message(message, true);
+	walk_message_secrets(message, true);
 }

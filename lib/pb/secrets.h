@@ -14,6 +14,6 @@ struct secret_field {
 extern const struct secret_field secret_fields[];
 
 /* Returns whether the message, or one inside it, contains a secret. */
-bool secrets_present(const void *message);
+bool secrets_present_in_message(const void *message);
 /* Clears all secrets. The message has to be on the heap, as created by pb_clone() and __unpack(). */
 void secrets_redact(void *message);

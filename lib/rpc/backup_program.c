@@ -22,7 +22,7 @@ struct backup_program {
 	struct err err;
 };
 
-static void handle_progress_step(struct backup_program *p, Gantry__BackupStep *step)
+static void handle_backup_progress_step(struct backup_program *p, Gantry__BackupStep *step)
 {
 	if (step->ended && !p->last) {
 		p->last = step;
@@ -33,7 +33,7 @@ static void handle_progress_step(struct backup_program *p, Gantry__BackupStep *s
 	gantry__backup_step__free_unpacked(step, NULL);
 }
 
-static void on_output(void *data, const char *bytes, size_t len)
+static void on_backup_program_output(void *data, const char *bytes, size_t len)
 {
 	struct backup_program *p = data;
 	struct frame frame;
@@ -45,7 +45,7 @@ static void on_output(void *data, const char *bytes, size_t len)
 	while (p->rc == 0 && (more = frame_parser_next(&p->parser, &frame, &p->err)) > 0) {
 		Gantry__BackupStep *step = pb_unpack(&gantry__backup_step__descriptor, frame.len, frame.payload);
 		if (step)
-			handle_progress_step(p, step);
+			handle_backup_progress_step(p, step);
 		else
 			p->rc = err_set(&p->err, EPROTO, "its answer cannot be read");
 	}
@@ -55,7 +55,7 @@ static void on_output(void *data, const char *bytes, size_t len)
 		subprocess_cancel(p->process);
 }
 
-static void on_process_exit(void *data, const struct subprocess_result *result)
+static void on_backup_program_exit(void *data, const struct subprocess_result *result)
 {
 	struct backup_program *p = data;
 	int rc = p->rc < 0 ? err_prefix(&p->err, p->rc, PROGRAM) : 0;
@@ -93,8 +93,8 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 							 .stdin_text = (const char *)frame.data,
 							 .stdin_bytes = frame.len,
 							 .stdin_stays = true,
-							 .on_output = on_output},
-			    on_process_exit, p, &p->process, err);
+							 .on_output = on_backup_program_output},
+			    on_backup_program_exit, p, &p->process, err);
 	/* Both have the keys of the repository. */
 	explicit_bzero(payload.data, payload.len);
 	explicit_bzero(frame.data, frame.len);
@@ -114,7 +114,7 @@ void backup_program_stop(struct backup_program *p)
 	subprocess_stop_gracefully(p->process);
 }
 
-void backup_program_pause(struct backup_program *p, bool pause)
+void backup_program_pause_output(struct backup_program *p, bool pause)
 {
 	subprocess_pause_output(p->process, pause);
 }

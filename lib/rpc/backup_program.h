@@ -25,7 +25,7 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 			 const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
 			 struct err *err);
 /* Stops reading its steps until the last ones were used, or goes on. */
-void backup_program_pause(struct backup_program *p, bool pause);
+void backup_program_pause_output(struct backup_program *p, bool pause);
 /* Asks it to read no disk for so long, at most 255 units: a byte on its input is the number of units. */
 void backup_program_throttle(struct backup_program *p, uint32_t ms);
 #define BACKUP_REST_UNIT_MS 50

@@ -44,13 +44,13 @@ void frame_parser_feed(struct frame_parser *p, const void *data, size_t len)
 	frame_parser_commit(p, len);
 }
 
-size_t frame_parser_pending(const struct frame_parser *p)
+size_t frame_parser_pending_bytes(const struct frame_parser *p)
 {
 	return p->in.len - p->at;
 }
 
 /* Checks the received part of the header, so that a foreign client is detected by its first byte. */
-static int frame_check(const struct frame_parser *p, const uint8_t *h, size_t len, struct err *err)
+static int frame_check_header(const struct frame_parser *p, const uint8_t *h, size_t len, struct err *err)
 {
 	unsigned kind, version;
 
@@ -76,7 +76,7 @@ static uint32_t frame_length(const uint8_t *h)
 
 int frame_parser_next(struct frame_parser *p, struct frame *ret, struct err *err)
 {
-	size_t have = frame_parser_pending(p);
+	size_t have = frame_parser_pending_bytes(p);
 	const uint8_t *h;
 	uint32_t len;
 	int rc;
@@ -84,7 +84,7 @@ int frame_parser_next(struct frame_parser *p, struct frame *ret, struct err *err
 	if (!have)
 		return 0;
 	h = p->in.data + p->at;
-	rc = frame_check(p, h, have, err);
+	rc = frame_check_header(p, h, have, err);
 	if (rc < 0 || have < FRAME_HEADER_BYTES)
 		return rc;
 	len = frame_length(h);

@@ -44,7 +44,7 @@ void frame_parser_feed(struct frame_parser *p, const void *data, size_t len);
 void *frame_parser_reserve(struct frame_parser *p, size_t len);
 void frame_parser_commit(struct frame_parser *p, size_t len);
 /* Returns the bytes of incomplete frames: if it is not 0 at the end of a stream, the stream was cut off. */
-size_t frame_parser_pending(const struct frame_parser *p);
+size_t frame_parser_pending_bytes(const struct frame_parser *p);
 /* Returns 1 if *ret is a frame, valid until the next call on p; 0 if more bytes are needed; -EPROTO with a text if the
  * stream is invalid. */
 int frame_parser_next(struct frame_parser *p, struct frame *ret, struct err *err);

@@ -14,7 +14,7 @@
  * guessing. */
 #define YESCRYPT "$y$"
 
-int password_check(const char *password, struct err *err)
+int password_check_length(const char *password, struct err *err)
 {
 	if (strlen(password) < PASSWORD_MIN_CHARS)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
@@ -26,7 +26,7 @@ int password_check(const char *password, struct err *err)
 }
 
 /* Returns NULL and sets errno if it fails. Owner: caller. */
-static char *hash_with_salt(const char *password, const char *setting)
+static char *hash_password_with_salt(const char *password, const char *setting)
 {
 	_cleanup_free_ struct crypt_data *scratch = mem_alloc(sizeof(*scratch));
 	const char *hash = crypt_rn(password, setting, scratch, sizeof(*scratch));
@@ -39,18 +39,19 @@ static char *hash_with_salt(const char *password, const char *setting)
 int password_hash(const char *password, char **ret, struct err *err)
 {
 	char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-	int rc = password_check(password, err);
+	int rc = password_check_length(password, err);
 
 	if (rc < 0)
 		return rc;
-	*ret = crypt_gensalt_rn(YESCRYPT, 0, NULL, 0, setting, sizeof(setting)) ? hash_with_salt(password, setting)
-										: NULL;
+	*ret = crypt_gensalt_rn(YESCRYPT, 0, NULL, 0, setting, sizeof(setting))
+		       ? hash_password_with_salt(password, setting)
+		       : NULL;
 	return *ret ? 0 : err_set(err, errno, "the password cannot be hashed: %s", strerror(errno));
 }
 
 bool password_matches(const char *password, const char *hash)
 {
-	_cleanup_free_ char *got = hash_with_salt(password, hash);
+	_cleanup_free_ char *got = hash_password_with_salt(password, hash);
 
 	return got && strcmp(got, hash) == 0;
 }

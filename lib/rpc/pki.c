@@ -64,7 +64,7 @@ static EVP_PKEY *pki_read_key(const struct buf *pem)
 	return key;
 }
 
-static X509_REQ *pki_read_request(const struct buf *pem)
+static X509_REQ *pki_read_csr(const struct buf *pem)
 {
 	BIO *bio = pki_bio_from_memory(pem);
 	X509_REQ *request = bio ? PEM_read_bio_X509_REQ(bio, NULL, NULL, NULL) : NULL;
@@ -101,14 +101,14 @@ static int pki_write_key(EVP_PKEY *key, struct buf *out)
 	return pki_drain_bio(bio, bio ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) : 0, out);
 }
 
-static int pki_write_request(X509_REQ *request, struct buf *out)
+static int pki_write_csr(X509_REQ *request, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
 	return pki_drain_bio(bio, bio ? PEM_write_bio_X509_REQ(bio, request) : 0, out);
 }
 
-static bool pki_name_add(X509_NAME *name, const char *field, const char *value)
+static bool pki_add_subject_entry(X509_NAME *name, const char *field, const char *value)
 {
 	return X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8, (const unsigned char *)value, -1, -1, 0) == 1;
 }
@@ -156,7 +156,7 @@ static X509 *pki_build_ca(EVP_PKEY *key, const char *cluster_name, const char *c
 	X509 *cert = pki_cert_new(key);
 	X509_NAME *name = cert ? X509_get_subject_name(cert) : NULL;
 
-	if (cert && pki_name_add(name, "O", cluster_uuid) && pki_name_add(name, "CN", cluster_name) &&
+	if (cert && pki_add_subject_entry(name, "O", cluster_uuid) && pki_add_subject_entry(name, "CN", cluster_name) &&
 	    X509_set_issuer_name(cert, name) &&
 	    pki_extension_add(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
 	    pki_extension_add(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&
@@ -200,9 +200,9 @@ int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, str
 	key = EVP_EC_gen("P-256");
 	request = X509_REQ_new();
 	if (key && request && X509_REQ_set_version(request, X509_REQ_VERSION_1) &&
-	    pki_name_add(X509_REQ_get_subject_name(request), "CN", host) && X509_REQ_set_pubkey(request, key) &&
-	    X509_REQ_sign(request, key, EVP_sha256()) > 0)
-		rc = pki_write_key(key, ret_key) < 0 || pki_write_request(request, ret_csr) < 0 ? -EIO : 0;
+	    pki_add_subject_entry(X509_REQ_get_subject_name(request), "CN", host) &&
+	    X509_REQ_set_pubkey(request, key) && X509_REQ_sign(request, key, EVP_sha256()) > 0)
+		rc = pki_write_key(key, ret_key) < 0 || pki_write_csr(request, ret_csr) < 0 ? -EIO : 0;
 	if (rc < 0)
 		rc = pki_error(err, "cannot make a certificate request");
 	X509_REQ_free(request);
@@ -219,7 +219,7 @@ static X509 *pki_build_host_cert(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key,
 	char san[LIMIT_HOST_NAME_CHARS + 8];
 
 	snprintf(san, sizeof(san), "DNS:%s", host);
-	if (cert && pki_name_add(name, "O", cluster_uuid) && pki_name_add(name, "CN", host) &&
+	if (cert && pki_add_subject_entry(name, "O", cluster_uuid) && pki_add_subject_entry(name, "CN", host) &&
 	    X509_set_issuer_name(cert, X509_get_subject_name(ca)) &&
 	    pki_extension_add(cert, ca, NID_basic_constraints, "critical,CA:FALSE") &&
 	    pki_extension_add(cert, ca, NID_key_usage, "critical,digitalSignature") &&
@@ -242,10 +242,10 @@ static EVP_PKEY *pki_verified_csr_key(X509_REQ *request)
 	return X509_REQ_verify(request, key) == 1 ? key : NULL;
 }
 
-int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
-	     const char *cluster_uuid, struct buf *ret_cert, struct err *err)
+int pki_sign_host_csr(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
+		      const char *cluster_uuid, struct buf *ret_cert, struct err *err)
 {
-	X509_REQ *request = pki_read_request(csr);
+	X509_REQ *request = pki_read_csr(csr);
 	EVP_PKEY *request_key = pki_verified_csr_key(request);
 	EVP_PKEY *key = pki_read_key(ca_key);
 	X509 *ca = pki_read_cert(ca_cert);

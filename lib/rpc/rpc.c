@@ -20,10 +20,10 @@
 static void rpc_close_handles(struct rpc_conn *c);
 static void rpc_deliver_frames(struct rpc_conn *c);
 
-static bool conn_has_unread(const struct rpc_conn *c);
-static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err);
+static bool rpc_conn_has_unread_data(const struct rpc_conn *c);
+static void rpc_send_refusal_and_close(struct rpc_conn *c, int rc, const struct err *err);
 
-static void rpc_on_timer(uv_timer_t *timer)
+static void rpc_on_conn_timeout(uv_timer_t *timer)
 {
 	struct rpc_conn *c = timer->data;
 	struct err err = {0};
@@ -32,7 +32,7 @@ static void rpc_on_timer(uv_timer_t *timer)
 	case RPC_CONNECTING:
 	case RPC_HANDSHAKE:
 		/* The loop runs its timers before it reads, so if it was late, the peer may have answered in time. */
-		if (c->state == RPC_HANDSHAKE && !c->timer_extended && conn_has_unread(c)) {
+		if (c->state == RPC_HANDSHAKE && !c->timer_extended && rpc_conn_has_unread_data(c)) {
 			c->timer_extended = true;
 			rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 			break;
@@ -50,7 +50,7 @@ static void rpc_on_timer(uv_timer_t *timer)
 		}
 		err_set(&err, ETIMEDOUT, "the time for a host without a certificate is over (%d s): join again",
 			LIMIT_RPC_ANONYMOUS_MS / 1000);
-		conn_refuse(c, -ETIMEDOUT, &err);
+		rpc_send_refusal_and_close(c, -ETIMEDOUT, &err);
 		break;
 	case RPC_CLOSING:
 		rpc_close_handles(c);
@@ -64,11 +64,11 @@ void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms)
 {
 	/* Starts now, not at the beginning of a turn of the loop, which may have been long. */
 	uv_update_time(c->loop);
-	uv_timer_start(&c->timer, rpc_on_timer, timeout_ms, 0);
+	uv_timer_start(&c->timer, rpc_on_conn_timeout, timeout_ms, 0);
 }
 
 /* Returns whether the kernel has data of the peer that a busy loop has not read yet. */
-static bool conn_has_unread(const struct rpc_conn *c)
+static bool rpc_conn_has_unread_data(const struct rpc_conn *c)
 {
 	uv_os_fd_t fd;
 	int unread = 0;
@@ -104,7 +104,7 @@ void rpc__conn_free_unstarted(struct rpc_conn *c)
 	rpc_conn_free(c);
 }
 
-static void listener_conn_gone(struct rpc_conn *c);
+static void rpc_listener_release_conn(struct rpc_conn *c);
 
 /* The last step of a connection: all handles are closed and no request is pending. */
 static void rpc_free_if_closed(struct rpc_conn *c)
@@ -112,7 +112,7 @@ static void rpc_free_if_closed(struct rpc_conn *c)
 	if (c->handles_open || c->resolving)
 		return;
 	if (c->listener)
-		listener_conn_gone(c);
+		rpc_listener_release_conn(c);
 	if (c->cb.on_close)
 		c->cb.on_close(c, c->close_rc, &c->close_err, c->data);
 	rpc_conn_free(c);
@@ -126,7 +126,7 @@ void rpc__conn_handle_closed(uv_handle_t *handle)
 	rpc_free_if_closed(c);
 }
 
-static void listener_handshake_done(struct rpc_conn *c);
+static void rpc_release_handshake_slot(struct rpc_conn *c);
 
 static void rpc_close_handles(struct rpc_conn *c)
 {
@@ -134,7 +134,7 @@ static void rpc_close_handles(struct rpc_conn *c)
 		return;
 	c->state = RPC_CLOSED;
 	if (c->in_handshakes)
-		listener_handshake_done(c);
+		rpc_release_handshake_slot(c);
 	if (c->resolving)
 		uv_cancel((uv_req_t *)&c->resolve_req);
 	if (!uv_is_closing(&c->handle)) /* otherwise between two addresses of a name */
@@ -165,7 +165,7 @@ static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_
 	if (c->tls && !c->cipher_in)
 		c->cipher_in = mem_alloc(len);
 	/* Most reads are one small message, whose buffer is freed at once. A large one would make malloc() tidy up. */
-	if (!c->tls && !frame_parser_pending(&c->parser))
+	if (!c->tls && !frame_parser_pending_bytes(&c->parser))
 		len = RPC_FIRST_READ_BYTES;
 	/* Buffers at most one frame of an unauthenticated peer. */
 	if (!c->tls && c->parser.max_payload < len)
@@ -174,7 +174,7 @@ static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_
 	buf->len = len;
 }
 
-static void conn_resume_reading(struct rpc_conn *c);
+static void rpc_conn_resume_reading(struct rpc_conn *c);
 
 /* Flushes, shuts the output down and waits for the peer's end. After a plain close() with unread input the kernel would
  * reset the connection, and the peer could lose the last answer or the refusal. */
@@ -187,23 +187,23 @@ static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
 	}
 	c->state = RPC_CLOSING;
 	if (c->in_handshakes)
-		listener_handshake_done(c);
+		rpc_release_handshake_slot(c);
 	uv_idle_stop(&c->kick);
 	if (c->tls)
 		rpc_tls_shutdown(c->tls);
 	rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
 	/* Reads even if reading was paused, because a peer that waits for us to read may not read itself. */
-	conn_resume_reading(c);
+	rpc_conn_resume_reading(c);
 	rpc__write_flush(c);
 }
 
-static void write_refusal(struct rpc_conn *c, const char *text);
+static void rpc_queue_refusal(struct rpc_conn *c, const char *text);
 
 /* Like rpc__fail(), after telling the peer the reason. */
-static void conn_refuse(struct rpc_conn *c, int rc, const struct err *err)
+static void rpc_send_refusal_and_close(struct rpc_conn *c, int rc, const struct err *err)
 {
 	if (c->state == RPC_OPEN)
-		write_refusal(c, err->text);
+		rpc_queue_refusal(c, err->text);
 	if (c->state < RPC_CLOSING)
 		rpc_begin_closing(c, rc, err);
 }
@@ -216,7 +216,7 @@ static void rpc_on_peer_closed(struct rpc_conn *c)
 	if (c->write_rc) {
 		err_set(&err, -c->write_rc, "%s: %s", c->label, uv_strerror(c->write_rc));
 		rpc__conn_fail(c, c->write_rc, &err);
-	} else if (frame_parser_pending(&c->parser)) {
+	} else if (frame_parser_pending_bytes(&c->parser)) {
 		err_set(&err, ECONNRESET, "%s closed the connection in the middle of a message", c->label);
 		rpc__conn_fail(c, -ECONNRESET, &err);
 	} else {
@@ -241,7 +241,7 @@ static void rpc_on_eof(struct rpc_conn *c)
 	rpc__conn_fail(c, -ECONNRESET, &err);
 }
 
-static void rpc_peer_refused(struct rpc_conn *c, const struct frame *frame)
+static void rpc_on_peer_refusal(struct rpc_conn *c, const struct frame *frame)
 {
 	char text[ERR_TEXT_MAX / 2];
 	struct err err = {0};
@@ -263,11 +263,11 @@ static void rpc_deliver_frames(struct rpc_conn *c)
 		int rc = frame_parser_next(&c->parser, &frame, &err);
 
 		if (rc < 0)
-			conn_refuse(c, rc, &err);
+			rpc_send_refusal_and_close(c, rc, &err);
 		else if (rc == 0)
 			break;
 		else if (frame.kind == FRAME_REFUSAL)
-			rpc_peer_refused(c, &frame);
+			rpc_on_peer_refusal(c, &frame);
 		else if (c->cb.on_frame)
 			c->cb.on_frame(c, &frame, c->data);
 	}
@@ -275,7 +275,7 @@ static void rpc_deliver_frames(struct rpc_conn *c)
 		rpc_on_peer_closed(c);
 }
 
-static bool listener_admit_anonymous(struct rpc_conn *c);
+static bool rpc_admit_anonymous_peer(struct rpc_conn *c);
 
 static void rpc_mark_open(struct rpc_conn *c)
 {
@@ -285,13 +285,13 @@ static void rpc_mark_open(struct rpc_conn *c)
 	else
 		uv_timer_stop(&c->timer);
 	if (c->in_handshakes)
-		listener_handshake_done(c);
-	if (c->listener && c->tls && !rpc_tls_peer(c->tls)) {
-		if (!listener_admit_anonymous(c)) {
+		rpc_release_handshake_slot(c);
+	if (c->listener && c->tls && !rpc_tls_peer_name(c->tls)) {
+		if (!rpc_admit_anonymous_peer(c)) {
 			struct err err;
 
 			err_set(&err, EBUSY, "too many hosts are joining at the same time: try again in a minute");
-			conn_refuse(c, -EBUSY, &err);
+			rpc_send_refusal_and_close(c, -EBUSY, &err);
 			return;
 		}
 		rpc_conn_set_limits(c, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
@@ -313,24 +313,24 @@ static void rpc_step_handshake(struct rpc_conn *c)
 	if (c->state != RPC_HANDSHAKE)
 		return;
 	if (rc < 0 && can_refuse)
-		write_refusal(c, err.text);
+		rpc_queue_refusal(c, err.text);
 	if (rc < 0)
 		rpc_begin_closing(c, rc, &err); /* the TLS alert is queued */
 	else if (rc == 1)
 		rpc_mark_open(c);
 }
 
-static void listener_handshake_touch(struct rpc_conn *c);
-static size_t queued_write_bytes(const struct rpc_conn *c);
+static void rpc_note_handshake_activity(struct rpc_conn *c);
+static size_t rpc_queued_write_bytes(const struct rpc_conn *c);
 
 static void rpc_on_ciphertext(struct rpc_conn *c, size_t len)
 {
 	struct err err = {0};
 	int rc;
 
-	rpc_tls_input(c->tls, c->cipher_in, len);
+	rpc_tls_feed_ciphertext(c->tls, c->cipher_in, len);
 	if (c->in_handshakes)
-		listener_handshake_touch(c);
+		rpc_note_handshake_activity(c);
 	if (c->state == RPC_HANDSHAKE)
 		rpc_step_handshake(c);
 	if (c->state != RPC_OPEN)
@@ -339,7 +339,7 @@ static void rpc_on_ciphertext(struct rpc_conn *c, size_t len)
 	if (rc == 1)
 		c->ended = true;
 	/* TLS key updates that the peer requests are answered, but it must not request them without reading. */
-	if (queued_write_bytes(c) > c->max_queue)
+	if (rpc_queued_write_bytes(c) > c->max_queue)
 		rc = err_set(&err, ENOBUFS, "%s sends requests without reading the answers", c->label);
 	rpc__write_flush(c);
 	/* Handles received data before the error: it may be a refusal that explains the error. */
@@ -371,7 +371,7 @@ static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 		frame_parser_commit(&c->parser, (size_t)nread);
 		rpc_deliver_frames(c);
 		/* Saves memory, because hundreds of clients are idle most of the time. */
-		if (!frame_parser_pending(&c->parser))
+		if (!frame_parser_pending_bytes(&c->parser))
 			frame_parser_free(&c->parser);
 	}
 }
@@ -387,7 +387,7 @@ static void rpc_on_resume_reading(uv_idle_t *idle)
 }
 
 /* While closing, continues to read (and drop) data until the peer's end. */
-static void conn_resume_reading(struct rpc_conn *c)
+static void rpc_conn_resume_reading(struct rpc_conn *c)
 {
 	uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 }
@@ -453,9 +453,9 @@ void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue
 	conn->max_queue = queue_bytes;
 }
 
-const char *rpc_conn_peer(const struct rpc_conn *conn)
+const char *rpc_conn_peer_name(const struct rpc_conn *conn)
 {
-	return conn->tls ? rpc_tls_peer(conn->tls) : NULL;
+	return conn->tls ? rpc_tls_peer_name(conn->tls) : NULL;
 }
 
 uid_t rpc_conn_uid(const struct rpc_conn *conn)
@@ -483,7 +483,7 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 		return;
 	}
 	if (refusal)
-		write_refusal(conn, refusal);
+		rpc_queue_refusal(conn, refusal);
 	if (conn->state == RPC_OPEN)
 		rpc_begin_closing(conn, 0, NULL);
 }
@@ -491,11 +491,11 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 void rpc_conn_reject(struct rpc_conn *conn, const char *refusal)
 {
 	if (refusal && conn->state == RPC_OPEN)
-		write_refusal(conn, refusal);
+		rpc_queue_refusal(conn, refusal);
 	rpc__conn_fail(conn, 0, NULL);
 }
 
-static int rpc_dup_blocking(const struct rpc_conn *c, int *ret_fd)
+static int rpc_dup_blocking_socket(const struct rpc_conn *c, int *ret_fd)
 {
 	uv_os_fd_t fd;
 	int copy = uv_fileno(&c->handle, &fd) == 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 3) : -1;
@@ -511,18 +511,19 @@ static int rpc_dup_blocking(const struct rpc_conn *c, int *ret_fd)
 	return 0;
 }
 
-int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd, struct err *err)
+int rpc_conn_detach_socket(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd,
+			   struct err *err)
 {
 	int rc;
 
 	if (conn->state != RPC_OPEN || !conn->tls || conn->ended)
 		return err_set(err, ENOTCONN, "%s: the TLS connection is not open", conn->label);
-	if (queued_write_bytes(conn) || frame_parser_pending(&conn->parser))
+	if (rpc_queued_write_bytes(conn) || frame_parser_pending_bytes(&conn->parser))
 		return err_set(err, EBUSY, "%s: the connection is still in use", conn->label);
 	rc = rpc_tls_export_keys(conn->tls, label, secret, len);
 	if (rc == 0) {
 		uv_read_stop(&conn->stream);
-		rc = rpc_dup_blocking(conn, ret_fd);
+		rc = rpc_dup_blocking_socket(conn, ret_fd);
 	}
 	if (rc < 0)
 		return err_set(err, -rc, "%s: cannot take over the socket: %s", conn->label, strerror(-rc));
@@ -549,7 +550,7 @@ static void rpc_trim_buffer(struct buf *b)
 		buf_free(b);
 }
 
-static size_t queued_write_bytes(const struct rpc_conn *c)
+static size_t rpc_queued_write_bytes(const struct rpc_conn *c)
 {
 	return c->pending.len + (c->writing ? uv_stream_get_write_queue_size(&c->stream) : 0);
 }
@@ -600,7 +601,7 @@ static void rpc_on_written(uv_write_t *req, int status)
 		return;
 	}
 	rpc__write_flush(c);
-	if (c->state == RPC_OPEN && c->above_low_water && queued_write_bytes(c) < RPC_LOW_WATER_BYTES) {
+	if (c->state == RPC_OPEN && c->above_low_water && rpc_queued_write_bytes(c) < RPC_LOW_WATER_BYTES) {
 		c->above_low_water = false;
 		if (c->cb.on_drain)
 			c->cb.on_drain(c, c->data);
@@ -685,7 +686,7 @@ static int rpc_send_tls(struct rpc_conn *c, const uint8_t *header, const void *h
 	return rc;
 }
 
-static void rpc_append_from(struct buf *out, const void *data, size_t len, size_t *skip)
+static void rpc_append_unsent_bytes(struct buf *out, const void *data, size_t len, size_t *skip)
 {
 	if (*skip >= len) {
 		*skip -= len;
@@ -714,15 +715,15 @@ static int rpc_send_plain(struct rpc_conn *c, const uint8_t *header, const void 
 		}
 		sent = rc > 0 ? (size_t)rc : 0;
 	}
-	rpc_append_from(&c->pending, header, FRAME_HEADER_BYTES, &sent);
-	rpc_append_from(&c->pending, head, head_len, &sent);
-	rpc_append_from(&c->pending, body, body_len, &sent);
+	rpc_append_unsent_bytes(&c->pending, header, FRAME_HEADER_BYTES, &sent);
+	rpc_append_unsent_bytes(&c->pending, head, head_len, &sent);
+	rpc_append_unsent_bytes(&c->pending, body, body_len, &sent);
 	rpc__write_flush(c);
 	return 0;
 }
 
-static int send_frame(struct rpc_conn *c, enum frame_kind kind, const void *head, size_t head_len, const void *body,
-		      size_t body_len)
+static int rpc_send_frame(struct rpc_conn *c, enum frame_kind kind, const void *head, size_t head_len, const void *body,
+			  size_t body_len)
 {
 	uint8_t header[FRAME_HEADER_BYTES];
 
@@ -732,10 +733,10 @@ static int send_frame(struct rpc_conn *c, enum frame_kind kind, const void *head
 }
 
 /* Adds a refusal to the queue, if possible. */
-static void write_refusal(struct rpc_conn *c, const char *text)
+static void rpc_queue_refusal(struct rpc_conn *c, const char *text)
 {
 	if (!c->write_rc)
-		send_frame(c, FRAME_REFUSAL, text, strlen(text), NULL, 0);
+		rpc_send_frame(c, FRAME_REFUSAL, text, strlen(text), NULL, 0);
 }
 
 int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
@@ -750,14 +751,14 @@ int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head
 		return -EPIPE;
 	if (head_len > LIMIT_FRAME_BYTES || body_len > LIMIT_FRAME_BYTES - head_len)
 		return -EMSGSIZE;
-	if (queued_write_bytes(conn) + head_len + body_len > conn->max_queue) {
+	if (rpc_queued_write_bytes(conn) + head_len + body_len > conn->max_queue) {
 		rc = err_set(&err, ENOBUFS, "%s does not read: %zu bytes are waiting for it; the connection is dropped",
-			     conn->label, queued_write_bytes(conn));
+			     conn->label, rpc_queued_write_bytes(conn));
 		rpc__conn_fail(conn, rc, &err);
 		return rc;
 	}
-	rc = send_frame(conn, kind, head, head_len, body, body_len);
-	if (queued_write_bytes(conn) > RPC_LOW_WATER_BYTES)
+	rc = rpc_send_frame(conn, kind, head, head_len, body, body_len);
+	if (rpc_queued_write_bytes(conn) > RPC_LOW_WATER_BYTES)
 		conn->above_low_water = true;
 	return rc;
 }
@@ -780,7 +781,7 @@ int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const Protobuf
 
 size_t rpc_conn_queued_bytes(const struct rpc_conn *conn)
 {
-	return queued_write_bytes(conn);
+	return rpc_queued_write_bytes(conn);
 }
 
 /* ---- Listeners */
@@ -812,7 +813,7 @@ struct rpc_listener {
 	struct rpc_conn *oldest, *newest; /* running handshakes, in the order of their last data */
 };
 
-static void rpc_accept_waiting(struct rpc_listener *l);
+static void rpc_accept_waiting_clients(struct rpc_listener *l);
 
 static void rpc_listener_maybe_free(struct rpc_listener *l)
 {
@@ -848,7 +849,7 @@ static void rpc_on_listener_timer(uv_timer_t *timer)
 	if (l->retrying)
 		l->ticks++;
 	l->retrying = false;
-	rpc_accept_waiting(l);
+	rpc_accept_waiting_clients(l);
 }
 
 static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
@@ -859,7 +860,7 @@ static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
 	uv_timer_start(&l->timer, rpc_on_listener_timer, in_ms, 0);
 }
 
-static void rpc_handshake_link(struct rpc_listener *l, struct rpc_conn *c)
+static void rpc_handshake_list_add(struct rpc_listener *l, struct rpc_conn *c)
 {
 	c->heard_tick = l->ticks;
 	c->next_handshake = NULL;
@@ -871,7 +872,7 @@ static void rpc_handshake_link(struct rpc_listener *l, struct rpc_conn *c)
 	l->newest = c;
 }
 
-static void rpc_handshake_unlink(struct rpc_listener *l, struct rpc_conn *c)
+static void rpc_handshake_list_remove(struct rpc_listener *l, struct rpc_conn *c)
 {
 	if (c->prev_handshake)
 		c->prev_handshake->next_handshake = c->next_handshake;
@@ -888,29 +889,29 @@ static void rpc_handshake_begin(struct rpc_listener *l, struct rpc_conn *c)
 {
 	c->in_handshakes = true;
 	l->handshakes++;
-	rpc_handshake_link(l, c);
+	rpc_handshake_list_add(l, c);
 	rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 }
 
-static void listener_handshake_touch(struct rpc_conn *c)
+static void rpc_note_handshake_activity(struct rpc_conn *c)
 {
 	c->spoke = true;
-	rpc_handshake_unlink(c->listener, c);
-	rpc_handshake_link(c->listener, c);
+	rpc_handshake_list_remove(c->listener, c);
+	rpc_handshake_list_add(c->listener, c);
 }
 
-static void listener_handshake_done(struct rpc_conn *c)
+static void rpc_release_handshake_slot(struct rpc_conn *c)
 {
 	struct rpc_listener *l = c->listener;
 
 	c->in_handshakes = false;
-	rpc_handshake_unlink(l, c);
+	rpc_handshake_list_remove(l, c);
 	l->handshakes--;
 	rpc_schedule_accept(l, 0);
 }
 
 /* Returns false if there are too many peers without a certificate. */
-static bool listener_admit_anonymous(struct rpc_conn *c)
+static bool rpc_admit_anonymous_peer(struct rpc_conn *c)
 {
 	if (c->listener->anonymous >= LIMIT_RPC_ANONYMOUS)
 		return false;
@@ -929,7 +930,7 @@ void rpc_conn_trust(struct rpc_conn *conn)
 	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
 }
 
-static void listener_conn_gone(struct rpc_conn *c)
+static void rpc_listener_release_conn(struct rpc_conn *c)
 {
 	struct rpc_listener *l = c->listener;
 
@@ -944,7 +945,7 @@ static void listener_conn_gone(struct rpc_conn *c)
 void rpc_conn_leave_listener(struct rpc_conn *conn)
 {
 	if (conn->listener && !conn->in_handshakes)
-		listener_conn_gone(conn);
+		rpc_listener_release_conn(conn);
 }
 
 /* Returns the port of an accepted TCP peer, or a negative value if it has disconnected. */
@@ -964,7 +965,7 @@ static int rpc_peer_ip(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
 }
 
 /* "10.0.0.2:40112" */
-static char *rpc_peer_label(const uv_tcp_t *tcp)
+static char *rpc_format_peer_address(const uv_tcp_t *tcp)
 {
 	char ip[INET6_ADDRSTRLEN];
 	int port = rpc_peer_ip(tcp, ip);
@@ -974,7 +975,7 @@ static char *rpc_peer_label(const uv_tcp_t *tcp)
 	return str_printf(strchr(ip, ':') ? "[%s]:%d" : "%s:%d", ip, port);
 }
 
-static bool rpc_is_admitted(const struct rpc_listener *l, const struct rpc_conn *c)
+static bool rpc_is_peer_ip_allowed(const struct rpc_listener *l, const struct rpc_conn *c)
 {
 	char ip[INET6_ADDRSTRLEN];
 
@@ -1025,7 +1026,7 @@ static struct rpc_conn *rpc_accept_one(struct rpc_listener *l)
 		rpc__conn_fail(c, -ECONNABORTED, NULL);
 		return NULL;
 	}
-	c->label = l->tls ? rpc_peer_label(&c->tcp) : str_printf("the client of %s", l->path);
+	c->label = l->tls ? rpc_format_peer_address(&c->tcp) : str_printf("the client of %s", l->path);
 	return c;
 }
 
@@ -1047,13 +1048,13 @@ static bool rpc_is_handshake_idle(const struct rpc_conn *c)
 {
 	if (c->listener->ticks - c->heard_tick < LIMIT_RPC_HANDSHAKE_GRACE_MS / RPC_RETRY_MS)
 		return false;
-	return !conn_has_unread(c);
+	return !rpc_conn_has_unread_data(c);
 }
 
 /* Returns whether a peer has connected and sent nothing, including unread data. */
-static bool rpc_has_sent_nothing(const struct rpc_conn *c)
+static bool rpc_peer_has_sent_nothing(const struct rpc_conn *c)
 {
-	return !c->spoke && !conn_has_unread(c);
+	return !c->spoke && !rpc_conn_has_unread_data(c);
 }
 
 /* Labels are "ADDRESS:PORT". */
@@ -1071,7 +1072,7 @@ static struct rpc_conn *rpc_find_flooding_conn(const struct rpc_listener *l)
 	for (struct rpc_conn *first = l->oldest; first; first = first->next_handshake) {
 		unsigned n = 0;
 
-		if (!rpc_has_sent_nothing(first))
+		if (!rpc_peer_has_sent_nothing(first))
 			continue;
 		for (const struct rpc_conn *c = first; c && n < LIMIT_RPC_HANDSHAKES_MUTE; c = c->next_handshake)
 			n += !c->spoke && rpc_same_address(first, c);
@@ -1099,7 +1100,7 @@ static bool rpc_evict_idle_handshake(struct rpc_listener *l)
 	return true;
 }
 
-static void rpc_accept_waiting(struct rpc_listener *l)
+static void rpc_accept_waiting_clients(struct rpc_listener *l)
 {
 	struct err err = {0};
 	struct rpc_conn *c;
@@ -1114,7 +1115,7 @@ static void rpc_accept_waiting(struct rpc_listener *l)
 	c = rpc_accept_one(l);
 	if (!c)
 		return;
-	if (!rpc_is_admitted(l, c)) {
+	if (!rpc_is_peer_ip_allowed(l, c)) {
 		rpc__conn_fail(c, -EACCES, NULL);
 		return;
 	}
@@ -1141,7 +1142,7 @@ static void rpc_on_connection(uv_stream_t *stream, int status)
 	if (status < 0)
 		return;
 	l->waiting = true;
-	rpc_accept_waiting(l);
+	rpc_accept_waiting_clients(l);
 }
 
 static struct rpc_listener *rpc_listener_new(uv_loop_t *loop, uint32_t kinds, rpc_accept_cb cb, void *data)
@@ -1185,7 +1186,7 @@ static int rpc_remove_stale_socket(const struct sockaddr_un *address, struct err
 	return 0;
 }
 
-static int rpc_unix_socket(const char *path, struct err *err)
+static int rpc_bind_unix_socket(const char *path, struct err *err)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	_cleanup_close_ int fd = -1;
@@ -1210,7 +1211,7 @@ int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accep
 	struct rpc_listener *l;
 	int fd, rc;
 
-	fd = rpc_unix_socket(path, err);
+	fd = rpc_bind_unix_socket(path, err);
 	if (fd < 0)
 		return fd;
 	l = rpc_listener_new(loop, kinds, cb, data);

@@ -23,7 +23,7 @@ struct rpc_listener;
 struct tls_context; /* lib/rpc/tls.h */
 
 struct rpc_callbacks {
-	/* The connection is established (with TLS: after the handshake). For the peer's name see rpc_conn_peer().
+	/* The connection is established (with TLS: after the handshake). For the peer's name see rpc_conn_peer_name().
 	 * Optional. */
 	void (*on_open)(struct rpc_conn *conn, void *data);
 	/* A complete frame. The payload is valid during the call. May close the connection. */
@@ -58,8 +58,8 @@ typedef void (*rpc_accept_cb)(struct rpc_conn *conn, void *data);
 int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
 		    struct rpc_listener **ret, struct err *err);
 /* Listens for TLS connections. client_cert_required false: also accepts peers without a certificate (for join); their
- * rpc_conn_peer() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or listen(2). Owner of
- * *ret: caller. */
+ * rpc_conn_peer_name() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or listen(2). Owner
+ * of *ret: caller. */
 int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
 		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err);
 void rpc_listener_close(
@@ -91,7 +91,7 @@ void rpc_conn_trust(struct rpc_conn *conn);
 /* The connection no longer counts against LIMIT_RPC_CLIENTS of its listener. The caller has a limit of its own. */
 void rpc_conn_leave_listener(struct rpc_conn *conn);
 /* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
-const char *rpc_conn_peer(const struct rpc_conn *conn);
+const char *rpc_conn_peer_name(const struct rpc_conn *conn);
 /* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */
 uid_t rpc_conn_uid(const struct rpc_conn *conn);
 /* Sends a refusal text (optional), flushes the queue for at most 1 s, and closes; on_close comes later with rc 0. */
@@ -104,6 +104,7 @@ void rpc_conn_reject(struct rpc_conn *conn, const char *refusal);
  * must have agreed on this moment, and nothing may be in transit. The connection itself then ends silently (on_close,
  * rc 0). -EBUSY: there are unsent or unread data; -ENOTCONN: it is no open TLS connection; -EPROTO: the secret cannot
  * be derived; otherwise the errno of fcntl(2). */
-int rpc_conn_detach(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd, struct err *err);
+int rpc_conn_detach_socket(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd,
+			   struct err *err);
 /* Returns the other end for logs: "10.0.0.2:8001", "/run/gantry/ctl.sock". Never NULL. */
 const char *rpc_conn_address(const struct rpc_conn *conn);

@@ -21,12 +21,12 @@ struct rpc_call {
 	void *data;
 };
 
-static bool has_result(const struct rpc_call *call)
+static bool rpc_call_has_result(const struct rpc_call *call)
 {
 	return call->reply || call->rc < 0;
 }
 
-static void on_deadline_closed(uv_handle_t *handle)
+static void complete_rpc_call_on_close(uv_handle_t *handle)
 {
 	struct rpc_call *call = handle->data;
 
@@ -41,28 +41,28 @@ static void on_deadline_closed(uv_handle_t *handle)
 }
 
 /* Closes without waiting for the server, which may hang. An earlier result is kept. */
-static void abort_call(struct rpc_call *call, int error, const char *reason)
+static void abort_rpc_call(struct rpc_call *call, int error, const char *reason)
 {
-	if (!has_result(call))
+	if (!rpc_call_has_result(call))
 		call->rc = err_set(&call->err, error, "%s: %s", rpc_conn_address(call->conn), reason);
 	rpc_conn_reject(call->conn, NULL);
 }
 
-static void on_deadline(uv_timer_t *timer)
+static void on_rpc_call_deadline(uv_timer_t *timer)
 {
-	abort_call(timer->data, ETIMEDOUT, "no reply in time");
+	abort_rpc_call(timer->data, ETIMEDOUT, "no reply in time");
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void send_rpc_request_on_open(struct rpc_conn *conn, void *data)
 {
 	struct rpc_call *call = data;
 
 	/* After any other error the connection closes by itself. */
 	if (rpc_send(conn, FRAME_CTL, call->request.data, call->request.len) == -EMSGSIZE)
-		abort_call(call, EMSGSIZE, "the request is too large");
+		abort_rpc_call(call, EMSGSIZE, "the request is too large");
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_rpc_call_reply_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct rpc_call *call = data;
 
@@ -70,27 +70,29 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (call->reply)
 		rpc_conn_close(conn, NULL);
 	else
-		abort_call(call, EBADMSG, "invalid reply");
+		abort_rpc_call(call, EBADMSG, "invalid reply");
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_rpc_call_conn_closed(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct rpc_call *call = data;
 
-	if (!has_result(call))
+	if (!rpc_call_has_result(call))
 		call->rc = rc < 0 ? err_set(&call->err, -rc, "%s", err->text)
 				  : err_set(&call->err, ENODATA, "%s closed the connection", rpc_conn_address(conn));
 	call->conn = NULL;
-	uv_close((uv_handle_t *)&call->deadline, on_deadline_closed);
+	uv_close((uv_handle_t *)&call->deadline, complete_rpc_call_on_close);
 }
 
-static int call_connect(struct rpc_call *call, const struct rpc_call_options *o)
+static int rpc_call_connect(struct rpc_call *call, const struct rpc_call_options *o)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {.on_open = send_rpc_request_on_open,
+						       .on_frame = on_rpc_call_reply_frame,
+						       .on_close = on_rpc_call_conn_closed};
 	int rc = 0;
 
 	if (o->fingerprint)
-		rc = tls_context_for_peer(o->fingerprint, &call->own_tls, &call->err);
+		rc = tls_context_for_peer_cluster(o->fingerprint, &call->own_tls, &call->err);
 	else if (!o->tls)
 		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &call->own_tls, &call->err);
 	if (rc == 0)
@@ -113,16 +115,16 @@ struct rpc_call *rpc_call(uv_loop_t *loop, const struct rpc_call_options *option
 	pb_pack(&numbered.base, &call->request);
 	uv_timer_init(loop, &call->deadline);
 	call->deadline.data = call;
-	call->rc = call_connect(call, options);
+	call->rc = rpc_call_connect(call, options);
 	if (call->rc < 0)
-		uv_close((uv_handle_t *)&call->deadline, on_deadline_closed);
+		uv_close((uv_handle_t *)&call->deadline, complete_rpc_call_on_close);
 	else
-		uv_timer_start(&call->deadline, on_deadline, options->timeout_ms, 0);
+		uv_timer_start(&call->deadline, on_rpc_call_deadline, options->timeout_ms, 0);
 	return call;
 }
 
 void rpc_call_cancel(struct rpc_call *call)
 {
 	if (call && call->conn)
-		abort_call(call, ECANCELED, "the call was cancelled");
+		abort_rpc_call(call, ECANCELED, "the call was cancelled");
 }

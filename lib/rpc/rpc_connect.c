@@ -42,7 +42,7 @@ static void rpc_connect_failed(struct rpc_conn *c, int rc)
 static void rpc_try_next_address(uv_handle_t *tcp);
 
 /* Nobody may listen on some addresses of a name; IPv6 addresses come first. Each attempt needs a new socket. */
-static void rpc_attempt_failed(struct rpc_conn *c, struct rpc_connect *attempt, int rc)
+static void rpc_connect_attempt_failed(struct rpc_conn *c, struct rpc_connect *attempt, int rc)
 {
 	if (c->state == RPC_CONNECTING && attempt->left) {
 		c->connect_req.data = attempt;
@@ -61,7 +61,7 @@ static void rpc_on_connected(uv_connect_t *req, int status)
 	int rc;
 
 	if (status < 0) {
-		rpc_attempt_failed(c, attempt, status);
+		rpc_connect_attempt_failed(c, attempt, status);
 		return;
 	}
 	if (c->state == RPC_CONNECTING) {
@@ -139,7 +139,7 @@ static int rpc_connect_tcp(struct rpc_conn *c, struct rpc_connect *attempt)
 	return uv_tcp_connect(&c->connect_req, &c->tcp, (struct sockaddr *)&c->address, rpc_on_connected);
 }
 
-static void rpc_connect_remaining(struct rpc_conn *c, struct rpc_connect *attempt)
+static void rpc_try_remaining_addresses(struct rpc_conn *c, struct rpc_connect *attempt)
 {
 	const struct addrinfo *to = attempt->left;
 	int rc;
@@ -148,7 +148,7 @@ static void rpc_connect_remaining(struct rpc_conn *c, struct rpc_connect *attemp
 	memcpy(&c->address, to->ai_addr, to->ai_addrlen);
 	rc = rpc_connect_tcp(c, attempt);
 	if (rc < 0)
-		rpc_attempt_failed(c, attempt, rc);
+		rpc_connect_attempt_failed(c, attempt, rc);
 }
 
 static void rpc_try_next_address(uv_handle_t *tcp)
@@ -157,14 +157,14 @@ static void rpc_try_next_address(uv_handle_t *tcp)
 
 	if (c->state == RPC_CONNECTING) {
 		uv_tcp_init(c->loop, &c->tcp);
-		rpc_connect_remaining(c, c->connect_req.data);
+		rpc_try_remaining_addresses(c, c->connect_req.data);
 		return;
 	}
 	rpc_connect_free(c->connect_req.data);
 	rpc__conn_handle_closed(tcp);
 }
 
-static void rpc_on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *info)
+static void rpc_on_hostname_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *info)
 {
 	struct rpc_connect *attempt = req->data;
 	struct rpc_conn *c = (struct rpc_conn *)((char *)req - offsetof(struct rpc_conn, resolve_req));
@@ -172,14 +172,14 @@ static void rpc_on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *
 	attempt->found = info;
 	if (c->state == RPC_CONNECTING && status == 0) {
 		attempt->left = info;
-		rpc_connect_remaining(c, attempt);
+		rpc_try_remaining_addresses(c, attempt);
 	} else {
-		rpc_attempt_failed(c, attempt, status);
+		rpc_connect_attempt_failed(c, attempt, status);
 	}
 	rpc__conn_on_resolved(c);
 }
 
-static int rpc_resolve(struct rpc_conn *c, struct rpc_connect *attempt, const char *name, int port)
+static int rpc_resolve_hostname(struct rpc_conn *c, struct rpc_connect *attempt, const char *name, int port)
 {
 	struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
 	char service[8];
@@ -187,7 +187,7 @@ static int rpc_resolve(struct rpc_conn *c, struct rpc_connect *attempt, const ch
 
 	snprintf(service, sizeof(service), "%d", port);
 	c->resolve_req.data = attempt;
-	rc = uv_getaddrinfo(c->loop, &c->resolve_req, rpc_on_resolved, name, service, &hints);
+	rc = uv_getaddrinfo(c->loop, &c->resolve_req, rpc_on_hostname_resolved, name, service, &hints);
 	c->resolving = rc == 0;
 	return rc;
 }
@@ -216,7 +216,7 @@ int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_c
 	rpc__conn_handles_init(c);
 	attempt = mem_alloc(sizeof(*attempt));
 	*attempt = (struct rpc_connect){.tls = tls, .expected_name = str_dup(expected_name)};
-	rc = is_ip ? rpc_connect_tcp(c, attempt) : rpc_resolve(c, attempt, address, port);
+	rc = is_ip ? rpc_connect_tcp(c, attempt) : rpc_resolve_hostname(c, attempt, address, port);
 	if (rc < 0) {
 		/* Without callbacks the connection disappears silently. */
 		err_set(err, -rc, "cannot connect to %s: %s", c->label, uv_strerror(rc));

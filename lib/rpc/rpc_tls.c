@@ -19,7 +19,7 @@ struct rpc_tls {
 	SSL *ssl;
 	const struct tls_context *context;
 	BIO_METHOD *method;
-	const uint8_t *in; /* borrowed by rpc_tls_input() */
+	const uint8_t *in; /* borrowed by rpc_tls_feed_ciphertext() */
 	size_t in_len;
 	struct buf *out;
 	char *label, *expected_name, *peer;
@@ -120,13 +120,13 @@ struct rpc_tls *rpc_tls_free(struct rpc_tls *t)
 	return NULL;
 }
 
-void rpc_tls_input(struct rpc_tls *t, const void *data, size_t len)
+void rpc_tls_feed_ciphertext(struct rpc_tls *t, const void *data, size_t len)
 {
 	t->in = data;
 	t->in_len = len;
 }
 
-const char *rpc_tls_peer(const struct rpc_tls *t)
+const char *rpc_tls_peer_name(const struct rpc_tls *t)
 {
 	return t->peer;
 }
@@ -169,7 +169,7 @@ static int rpc_tls_explain_error(struct rpc_tls *t, struct err *err)
 }
 
 /* The chain is verified; now checks that the names belong to the expected host of this cluster. */
-static int rpc_tls_check_names(struct rpc_tls *t, X509 *cert, struct err *err)
+static int rpc_tls_check_cert_names(struct rpc_tls *t, X509 *cert, struct err *err)
 {
 	const char *wanted = t->context->cluster_uuid;
 	char *host = NULL, *uuid = NULL;
@@ -201,7 +201,7 @@ static int rpc_tls_check_peer(struct rpc_tls *t, struct err *err)
 	/* Without a certificate the handshake succeeds only if none is required. */
 	if (!cert)
 		return t->server ? 0 : err_set(err, EACCES, "%s: the server has no certificate", t->label);
-	rc = rpc_tls_check_names(t, cert, err);
+	rc = rpc_tls_check_cert_names(t, cert, err);
 	X509_free(cert);
 	return rc;
 }

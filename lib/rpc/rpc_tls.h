@@ -1,6 +1,6 @@
 /* A TLS session between byte buffers, without sockets or loop. Internal to rpc. Received data are borrowed by
- * rpc_tls_input() and used up by the next handshake or read; data to send are appended to the buffer from the start,
- * which the owner empties. Errors name the peer by `label`. */
+ * rpc_tls_feed_ciphertext() and used up by the next handshake or read; data to send are appended to the buffer from the
+ * start, which the owner empties. Errors name the peer by `label`. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,7 +18,7 @@ struct rpc_tls;
 int rpc_tls_new(const struct tls_context *tls, bool server, bool cert_required, const char *expected_name,
 		const char *label, struct buf *out, struct rpc_tls **ret, struct err *err);
 struct rpc_tls *rpc_tls_free(struct rpc_tls *t);
-void rpc_tls_input(struct rpc_tls *t, const void *data, size_t len);
+void rpc_tls_feed_ciphertext(struct rpc_tls *t, const void *data, size_t len);
 /* Returns 1 if the handshake is done and the peer is the expected one; 0 while waiting for the peer; -EACCES if one
  * side does not accept the other's certificate; -EPROTO for any other failure of TLS. *ret_can_refuse: the session
  * works (a refusal can be sent), only the peer's names are wrong. */
@@ -33,4 +33,4 @@ void rpc_tls_shutdown(struct rpc_tls *t);
 /* Exports keying material for other purposes (RFC 8446 section 7.5). -EPROTO: OpenSSL cannot derive it. */
 int rpc_tls_export_keys(struct rpc_tls *t, const char *label, void *out, size_t len);
 /* Returns the peer's host name; NULL without a certificate or before the handshake. */
-const char *rpc_tls_peer(const struct rpc_tls *t);
+const char *rpc_tls_peer_name(const struct rpc_tls *t);

@@ -20,7 +20,7 @@ static int tls_file_error(struct err *err, const char *what, const char *path)
 	return err_set(err, errnum, "cannot use %s %s: %s", what, path, reason ? reason : "not in PEM form");
 }
 
-static void tls_ctx_settings(SSL_CTX *ctx)
+static void tls_configure_context(SSL_CTX *ctx)
 {
 	SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION);
 	SSL_CTX_set_max_proto_version(ctx, TLS1_3_VERSION);
@@ -51,8 +51,8 @@ static int tls_load_ca(SSL_CTX *ctx, const char *path, struct err *err)
 	return rc;
 }
 
-static int tls_load_files(struct tls_context *tls, const char *ca_path, const char *cert_path, const char *key_path,
-			  struct err *err)
+static int tls_load_cert_key_and_ca(struct tls_context *tls, const char *ca_path, const char *cert_path,
+				    const char *key_path, struct err *err)
 {
 	char *host = NULL;
 	int rc;
@@ -85,7 +85,7 @@ static struct tls_context *tls_context_new(struct err *err)
 		free(tls);
 		return NULL;
 	}
-	tls_ctx_settings(tls->ctx);
+	tls_configure_context(tls->ctx);
 	return tls;
 }
 
@@ -97,7 +97,7 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
 
 	if (!tls)
 		return -EIO;
-	rc = tls_load_files(tls, ca_path, cert_path, key_path, err);
+	rc = tls_load_cert_key_and_ca(tls, ca_path, cert_path, key_path, err);
 	if (rc < 0) {
 		tls_context_free(tls);
 		return rc;
@@ -124,7 +124,7 @@ static int tls_fingerprint_parse(const char *hex, unsigned char out[32])
 }
 
 /* Replaces OpenSSL's verification: the chain must lead to the CA with the user's fingerprint. */
-static int tls_verify_join(X509_STORE_CTX *store_ctx, void *arg)
+static int tls_verify_ca_fingerprint(X509_STORE_CTX *store_ctx, void *arg)
 {
 	const struct tls_context *tls = arg;
 	STACK_OF(X509) *sent = X509_STORE_CTX_get0_untrusted(store_ctx);
@@ -152,7 +152,7 @@ static int tls_verify_join(X509_STORE_CTX *store_ctx, void *arg)
 	return ok > 0;
 }
 
-int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
+int tls_context_for_peer_cluster(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
 {
 	struct tls_context *tls = tls_context_new(err);
 
@@ -166,14 +166,14 @@ int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **re
 			ca_fingerprint_hex, TLS_FINGERPRINT_HEX);
 	}
 	tls->join = true;
-	SSL_CTX_set_cert_verify_callback(tls->ctx, tls_verify_join, tls);
+	SSL_CTX_set_cert_verify_callback(tls->ctx, tls_verify_ca_fingerprint, tls);
 	*ret = tls;
 	return 0;
 }
 
 int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
 {
-	int rc = tls_context_for_peer(ca_fingerprint_hex, ret, err);
+	int rc = tls_context_for_peer_cluster(ca_fingerprint_hex, ret, err);
 
 	if (rc == 0)
 		(*ret)->short_packets = true;

@@ -29,7 +29,7 @@ int tls_context_load(const char *ca_path, const char *cert_path, const char *key
  * caller. */
 int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
 /* The same for a host of a peer cluster. Fails like tls_context_for_join(). */
-int tls_context_for_peer(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
+int tls_context_for_peer_cluster(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err);
 void tls_context_free(struct tls_context *tls);
 
 /* ---- the CA; all PEM ---- */
@@ -41,8 +41,8 @@ int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *
 int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err);
 /* Signs a request for exactly this host name and cluster, and ignores everything else in it. Valid for 10 years.
  * -EINVAL: the host name or the request is invalid; -EIO: the CA is unusable, or OpenSSL has failed. */
-int pki_sign(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
-	     const char *cluster_uuid, struct buf *ret_cert, struct err *err);
+int pki_sign_host_csr(const struct buf *ca_cert, const struct buf *ca_key, const struct buf *csr, const char *host,
+		      const char *cluster_uuid, struct buf *ret_cert, struct err *err);
 /* Returns 0 if this is the key of that CA, otherwise -EBADMSG. */
 int pki_check_ca_key(const struct buf *ca_cert, const struct buf *ca_key, struct err *err);
 /* Computes the SHA-256 fingerprint of a certificate. -EINVAL: it is no certificate in PEM format. */

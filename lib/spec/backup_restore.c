@@ -11,7 +11,7 @@
 
 #define STATUS(x) GANTRY__STATUS__STATUS_##x
 
-static bool has_volume(Gantry__Volume *const *volumes, size_t n, const char *pool, const char *name)
+static bool is_restore_volume_name_taken(Gantry__Volume *const *volumes, size_t n, const char *pool, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(volumes[i]->pool, pool) == 0 && strcmp(volumes[i]->name, name) == 0)
@@ -20,8 +20,9 @@ static bool has_volume(Gantry__Volume *const *volumes, size_t n, const char *poo
 }
 
 /* Adds the volume of a disk. It is called as it was, or if there is such a volume, NAME-VDEV. */
-static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, uint32_t i,
-		      const struct restore_options *options, Gantry__CmdBackupRestore *c, struct err *err)
+static int add_volume_to_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, uint32_t i,
+				      const struct restore_options *options, Gantry__CmdBackupRestore *c,
+				      struct err *err)
 {
 	const Gantry__BackupDisk *from = b->disks[i];
 	const char *pool = options->pool ? options->pool : from->pool;
@@ -43,8 +44,8 @@ static int add_volume(const Gantry__ClusterModel *m, const Gantry__Backup *b, ui
 		if (!volume_name_allows_char(*at))
 			*at = '_';
 	for (size_t k = 0; k < ARRAY_SIZE(names) && !name; k++)
-		if (*names[k] && !has_volume(m->volumes, m->n_volumes, pool, names[k]) &&
-		    !has_volume(c->volumes, c->n_volumes, pool, names[k]))
+		if (*names[k] && !is_restore_volume_name_taken(m->volumes, m->n_volumes, pool, names[k]) &&
+		    !is_restore_volume_name_taken(c->volumes, c->n_volumes, pool, names[k]))
 			name = names[k];
 	if (!name)
 		return err_set_status(
@@ -79,7 +80,8 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		Gantry__Disk *disk = spec->disks[i];
 
-		if (!disk->cdrom || !*disk->volume || has_volume(m->volumes, m->n_volumes, disk->pool, disk->volume))
+		if (!disk->cdrom || !*disk->volume ||
+		    is_restore_volume_name_taken(m->volumes, m->n_volumes, disk->pool, disk->volume))
 			continue;
 		pb_set_string(&disk->pool, NULL);
 		pb_set_string(&disk->volume, NULL);
@@ -87,7 +89,7 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 	}
 }
 
-static int check_existing_domain(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
+static int check_restore_target_domain(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
 		const char *name = m->domains[i]->spec->name;
@@ -102,7 +104,7 @@ static int check_existing_domain(const Gantry__ClusterModel *m, const Gantry__Ba
 }
 
 /* Rules, plans and rights by label were not meant for another domain, nor was the policy. */
-static void restore_policy_and_labels(const Gantry__Backup *b, bool other, Gantry__CmdBackupRestore *c)
+static void restore_ha_policy_and_labels(const Gantry__Backup *b, bool other, Gantry__CmdBackupRestore *c)
 {
 	if (b->policy && other) {
 		c->policy = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
@@ -116,7 +118,7 @@ static void restore_policy_and_labels(const Gantry__Backup *b, bool other, Gantr
 		pb_strings_set(&c->labels, &c->n_labels, b->labels, b->n_labels);
 }
 
-static void assign_new_identity(Gantry__DomainSpec *spec, const char *name)
+static void renew_restored_domain_identity(Gantry__DomainSpec *spec, const char *name)
 {
 	pb_set_string(&spec->name, name);
 	pb_set_string(&spec->uuid, NULL);
@@ -132,7 +134,7 @@ int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, 
 			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err)
 {
 	Gantry__CmdBackupRestore *c;
-	int rc = options->as ? 0 : check_existing_domain(m, b, err);
+	int rc = options->as ? 0 : check_restore_target_domain(m, b, err);
 
 	if (rc == 0 && !b->spec)
 		rc = err_set(err, EBADMSG, "the backup has no configuration of the domain");
@@ -143,12 +145,12 @@ int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, 
 	c->start = options->start;
 	c->live = options->live;
 	if (options->as)
-		assign_new_identity(c->spec, options->as);
+		renew_restored_domain_identity(c->spec, options->as);
 	pb_set_string(&c->spec->uefi_vars_of, NULL);
-	restore_policy_and_labels(b, options->as != NULL, c);
+	restore_ha_policy_and_labels(b, options->as != NULL, c);
 	eject_missing_isos(m, c->spec);
 	for (uint32_t i = 0; rc == 0 && i < b->n_disks; i++)
-		rc = add_volume(m, b, i, options, c, err);
+		rc = add_volume_to_restore_plan(m, b, i, options, c, err);
 	if (rc == 0) {
 		spec_fill_defaults(c->spec, random);
 		rc = spec_check(c->spec, err);

@@ -13,7 +13,7 @@
 
 static const char *const families[] = {[VDEV_XVD] = "xvd", [VDEV_SD] = "sd", [VDEV_HD] = "hd"};
 
-const Gantry__Disk *boot_disk_of(const Gantry__DomainSpec *spec)
+const Gantry__Disk *boot_disk_of_spec(const Gantry__DomainSpec *spec)
 {
 	const Gantry__Disk *first = NULL;
 	struct vdev vdev, least = {0};
@@ -29,7 +29,7 @@ const Gantry__Disk *boot_disk_of(const Gantry__DomainSpec *spec)
 }
 
 /* "sd", 27: "sdab". Owner: caller. */
-static char *format_disk_name(const char *family, unsigned number)
+static char *format_vdev_name(const char *family, unsigned number)
 {
 	if (number < 26)
 		return str_printf("%s%c", family, 'a' + (char)number);
@@ -49,7 +49,7 @@ char *boot_disk_unused_name(const Gantry__DomainSpec *spec, const char *family, 
 	unsigned end = strcmp(family, "hd") == 0 ? HD_NAMES : LIMIT_DOMAIN_DISKS;
 
 	for (; number < end; number++) {
-		char *vdev = format_disk_name(family, number);
+		char *vdev = format_vdev_name(family, number);
 		if (!find_disk_by_name(spec, vdev))
 			return vdev;
 		free(vdev);
@@ -64,10 +64,10 @@ void boot_disk_set(Gantry__DomainSpec *spec, size_t i)
 
 	memmove(spec->disks + 1, spec->disks, i * sizeof(*spec->disks));
 	spec->disks[0] = disk;
-	if (boot_disk_of(spec) == disk || vdev_parse(disk->vdev, &vdev) < 0 || vdev.family == VDEV_PLAIN ||
+	if (boot_disk_of_spec(spec) == disk || vdev_parse(disk->vdev, &vdev) < 0 || vdev.family == VDEV_PLAIN ||
 	    vdev.partition != 0)
 		return;
-	_cleanup_free_ char *first = format_disk_name(families[vdev.family], 0), *old = str_dup(disk->vdev);
+	_cleanup_free_ char *first = format_vdev_name(families[vdev.family], 0), *old = str_dup(disk->vdev);
 	Gantry__Disk *holder = find_disk_by_name(spec, first);
 	if (holder)
 		pb_set_string(&holder->vdev, old);

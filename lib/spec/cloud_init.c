@@ -25,17 +25,17 @@ static const struct {
 	{"password", "password_hash"},	{"ip", "address"},	  {"gateway", "gateway"},  {"dns", "dns"},
 };
 
-static const ProtobufCFieldDescriptor *find_field(size_t part)
+static const ProtobufCFieldDescriptor *find_cloud_init_field(size_t part)
 {
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__cloud_init__descriptor, parts[part].field);
 }
 
-int cloud_init_add_item(Gantry__CloudInit *c, const char *item, struct err *err)
+int cloud_init_parse_option(Gantry__CloudInit *c, const char *item, struct err *err)
 {
 	size_t len = strcspn(item, "=");
 
 	for (size_t i = 0; item[len] == '=' && i < ARRAY_SIZE(parts); i++) {
-		const ProtobufCFieldDescriptor *f = find_field(i);
+		const ProtobufCFieldDescriptor *f = find_cloud_init_field(i);
 		char **text = (char **)((char *)c + f->offset);
 
 		if (strlen(parts[i].key) != len || strncmp(item, parts[i].key, len) != 0)
@@ -54,14 +54,14 @@ int cloud_init_add_item(Gantry__CloudInit *c, const char *item, struct err *err)
 		       item);
 }
 
-char **cloud_init_to_items(const Gantry__DomainSpec *spec, size_t *ret_n)
+char **cloud_init_to_option_list(const Gantry__DomainSpec *spec, size_t *ret_n)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	char **items = mem_alloc((ARRAY_SIZE(parts) + c->n_ssh_keys + c->n_dns) * sizeof(*items));
 
 	*ret_n = 0;
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		const ProtobufCFieldDescriptor *f = find_field(i);
+		const ProtobufCFieldDescriptor *f = find_cloud_init_field(i);
 		const char *at = (const char *)c + f->offset;
 		bool list = f->label == PROTOBUF_C_LABEL_REPEATED;
 		char *const *texts = list ? *(char *const *const *)at : (char *const *)at;
@@ -93,7 +93,7 @@ void cloud_init_fill_defaults(Gantry__DomainSpec *spec)
 			*p = '-';
 }
 
-void cloud_init_inherit(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+void cloud_init_inherit_unset_fields(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	if (!was->cloud_init)
 		return;
@@ -154,7 +154,7 @@ static bool is_single_line(const char *text)
 }
 
 /* Returns whether the line is valid in authorized_keys: options, if any, then the type of the key. */
-static bool is_public_key(const char *line)
+static bool is_ssh_public_key(const char *line)
 {
 	static const char *const kinds[] = {"ssh-", "ecdsa-", "sk-"};
 
@@ -166,7 +166,7 @@ static bool is_public_key(const char *line)
 	return false;
 }
 
-static int check_names(const Gantry__CloudInit *c, struct err *err)
+static int check_cloud_init_names_and_keys(const Gantry__CloudInit *c, struct err *err)
 {
 	size_t len = strlen(c->hostname);
 
@@ -180,7 +180,7 @@ static int check_names(const Gantry__CloudInit *c, struct err *err)
 				   "letter or digit",
 			       c->hostname);
 	for (size_t i = 0; i < c->n_ssh_keys; i++)
-		if (!is_public_key(c->ssh_keys[i]))
+		if (!is_ssh_public_key(c->ssh_keys[i]))
 			return err_set(
 				err, EINVAL,
 				KEY
@@ -198,12 +198,12 @@ static int check_names(const Gantry__CloudInit *c, struct err *err)
 	return 0;
 }
 
-static bool is_address(const char *text)
+static bool is_plain_ip_address(const char *text)
 {
 	return !strchr(text, '/') && ip_prefix_is_valid(text);
 }
 
-static int check_network(const Gantry__DomainSpec *spec, struct err *err)
+static int check_cloud_init_network(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 
@@ -215,12 +215,12 @@ static int check_network(const Gantry__DomainSpec *spec, struct err *err)
 		return err_set(err, EINVAL, KEY "ip '%.60s' must have the form 192.0.2.7/24", c->address);
 	if (spec->n_nics == 0)
 		return err_set(err, EINVAL, KEY "ip is for the first NIC, but the domain has none: add a vif");
-	if (c->gateway[0] != '\0' && !is_address(c->gateway))
+	if (c->gateway[0] != '\0' && !is_plain_ip_address(c->gateway))
 		return err_set(err, EINVAL, KEY "gateway '%.60s' is not an IP address", c->gateway);
 	if (strchr(c->gateway, '.') && !ip_prefix_contains(c->address, c->gateway))
 		return err_set(err, EINVAL, KEY "gateway %s is not in the network of %s", c->gateway, c->address);
 	for (size_t i = 0; i < c->n_dns; i++)
-		if (!is_address(c->dns[i]))
+		if (!is_plain_ip_address(c->dns[i]))
 			return err_set(err, EINVAL, KEY "dns '%.60s' is not an IP address", c->dns[i]);
 	return 0;
 }
@@ -229,10 +229,10 @@ int cloud_init_check(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	size_t size = c ? protobuf_c_message_get_packed_size(&c->base) : 0;
-	int rc = c ? check_names(c, err) : 0;
+	int rc = c ? check_cloud_init_names_and_keys(c, err) : 0;
 
 	if (rc == 0 && c)
-		rc = check_network(spec, err);
+		rc = check_cloud_init_network(spec, err);
 	if (rc == 0 && size > LIMIT_CLOUD_INIT_BYTES)
 		rc = err_set(err, EFBIG,
 			     "gantry_user_data: the data for cloud-init have %zu bytes, the limit is %u: let the guest "

@@ -6,15 +6,15 @@
 #include "lib/base/limits.h"
 #include "proto/model.pb-c.h"
 
-static uint64_t clamp_topology_count(uint32_t given)
+static uint64_t clamp_cpu_topology_count(uint32_t given)
 {
 	return given == 0 ? 1 : given <= LIMIT_DOMAIN_VCPUS ? given : LIMIT_DOMAIN_VCPUS + 1;
 }
 
 uint32_t cpu_topology_min_vcpus(const Gantry__DomainSpec *spec)
 {
-	uint64_t product = clamp_topology_count(spec->sockets) * clamp_topology_count(spec->cores) *
-			   clamp_topology_count(spec->threads);
+	uint64_t product = clamp_cpu_topology_count(spec->sockets) * clamp_cpu_topology_count(spec->cores) *
+			   clamp_cpu_topology_count(spec->threads);
 
 	return product <= LIMIT_DOMAIN_VCPUS ? (uint32_t)product : LIMIT_DOMAIN_VCPUS + 1;
 }

@@ -17,12 +17,12 @@ static const char *const keys[] = {
 	"iops-burst", "read-iops", "read-iops-burst", "write-iops",	"write-iops-burst", "burst-seconds"};
 enum { FIRST_OF_OPERATIONS = 6, SECONDS = 12 };
 
-static uint64_t *limit_field(const Gantry__DiskLimits *limits, size_t i)
+static uint64_t *disk_io_limit_field(const Gantry__DiskLimits *limits, size_t i)
 {
 	return (uint64_t *)((char *)limits + gantry__disk_limits__descriptor.fields[i].offset);
 }
 
-static size_t limit_key_index(const char *key)
+static size_t disk_io_limit_key_index(const char *key)
 {
 	size_t i = 0;
 
@@ -33,12 +33,12 @@ static size_t limit_key_index(const char *key)
 
 bool disk_limits_is_key(const char *key)
 {
-	return limit_key_index(key) < ARRAY_SIZE(keys);
+	return disk_io_limit_key_index(key) < ARRAY_SIZE(keys);
 }
 
 int disk_limits_set(Gantry__DiskLimits **limits, const char *key, const char *value, struct err *err)
 {
-	size_t i = limit_key_index(key);
+	size_t i = disk_io_limit_key_index(key);
 	uint64_t number = 0;
 	int rc;
 
@@ -52,7 +52,7 @@ int disk_limits_set(Gantry__DiskLimits **limits, const char *key, const char *va
 	if (rc == 0 && number != 0 && !*limits)
 		*limits = PB_NEW(Gantry__DiskLimits, gantry__disk_limits__init);
 	if (rc == 0 && *limits)
-		*limit_field(*limits, i) = number;
+		*disk_io_limit_field(*limits, i) = number;
 	return rc;
 }
 
@@ -61,7 +61,7 @@ char *disk_limits_to_string(const Gantry__DiskLimits *limits)
 	struct buf out = {0};
 
 	for (size_t i = 0; limits && i < ARRAY_SIZE(keys); i++) {
-		uint64_t value = *limit_field(limits, i);
+		uint64_t value = *disk_io_limit_field(limits, i);
 		int unit = 0;
 
 		if (value == 0)
@@ -87,7 +87,7 @@ int disk_limits_check(const Gantry__Disk *disk, struct err *err)
 	if (l->base.n_unknown_fields > 0)
 		return err_set(err, EINVAL, "it has a limit that this release does not know");
 	for (size_t i = 0; i < SECONDS; i += 2) {
-		uint64_t limit = *limit_field(l, i), burst = *limit_field(l, i + 1);
+		uint64_t limit = *disk_io_limit_field(l, i), burst = *disk_io_limit_field(l, i + 1);
 		size_t total = i < FIRST_OF_OPERATIONS ? 0 : FIRST_OF_OPERATIONS;
 
 		if (limit > LIMIT_DISK_RATE || burst > LIMIT_DISK_RATE)
@@ -95,7 +95,7 @@ int disk_limits_check(const Gantry__Disk *disk, struct err *err)
 		if (burst && (!limit || burst < limit))
 			return err_set(err, EINVAL, "%s needs %s, and must not be less than that", keys[i + 1],
 				       keys[i]);
-		if (limit && i != total && *limit_field(l, total))
+		if (limit && i != total && *disk_io_limit_field(l, total))
 			return err_set(err, EINVAL, "%s and %s exclude each other: limit the sum, or each direction",
 				       keys[total], keys[i]);
 		limited |= limit != 0;

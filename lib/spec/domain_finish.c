@@ -15,7 +15,7 @@
 
 /* ---- user-data ---- */
 
-static int check_cloud_config(const char *name, const char *text, struct err *err)
+static int check_cloud_config_yaml(const char *name, const char *text, struct err *err)
 {
 	struct yaml_tree tree;
 	const yaml_node_t *root;
@@ -38,7 +38,7 @@ int cloud_init_check_user_data(const char *name, const char *text, struct err *e
 	if (text[0] == '\0' || strncmp(text, "#!", 2) == 0)
 		return 0;
 	if (strncmp(text, CLOUD_CONFIG, begin) == 0 && (text[begin] == '\0' || strchr(" \t\r\n", text[begin])))
-		return check_cloud_config(name, text, err);
+		return check_cloud_config_yaml(name, text, err);
 	return err_set_status(err, EINVAL, BAD_DATA,
 			      "%s:1:1: the first line must be " CLOUD_CONFIG ", or that of a script, such as #!/bin/sh",
 			      name);
@@ -48,7 +48,7 @@ int cloud_init_check_user_data(const char *name, const char *text, struct err *e
 
 /* Copies what the file leaves open: uuid, MAC addresses and the older model of NICs; and the formats of
  * volumes, which the cluster decides. */
-static void inherit_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
+static void inherit_domain_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
 {
 	if (spec->uuid[0] == '\0')
 		pb_set_string(&spec->uuid, like->uuid);
@@ -65,7 +65,7 @@ static void inherit_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 			    strcmp(spec->disks[i]->volume, like->disks[k]->volume) == 0 &&
 			    strcmp(spec->disks[i]->pool, like->disks[k]->pool) == 0)
 				spec->disks[i]->format = like->disks[k]->format;
-	cloud_init_inherit(spec, like);
+	cloud_init_inherit_unset_fields(spec, like);
 }
 
 int domain_finish_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
@@ -75,7 +75,7 @@ int domain_finish_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like,
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "the system has no random numbers for the uuid");
 	if (like)
-		inherit_identity(spec, like);
+		inherit_domain_identity(spec, like);
 	/* A specification that is not from a file, and only names its system. */
 	if (spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->firmware[0] == '\0') {
 		spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;

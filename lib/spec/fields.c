@@ -146,7 +146,7 @@ static const struct {
 	PART(Display, display, keymap, "keymap", LIMIT_KEYWORD_CHARS, form_token),
 };
 
-const struct spec_field *spec_field_of(const ProtobufCMessageDescriptor *of, size_t offset)
+const struct spec_field *spec_field_at_offset(const ProtobufCMessageDescriptor *of, size_t offset)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		if (parts[i].of == of && parts[i].field.offset == offset)
@@ -165,7 +165,7 @@ const struct spec_field *spec_field_find(const char *key)
 	return NULL;
 }
 
-static const ProtobufCFieldDescriptor *descriptor_of(const struct spec_field *f)
+static const ProtobufCFieldDescriptor *spec_field_descriptor(const struct spec_field *f)
 {
 	const ProtobufCFieldDescriptor *d = gantry__domain_spec__descriptor.fields;
 
@@ -176,7 +176,7 @@ static const ProtobufCFieldDescriptor *descriptor_of(const struct spec_field *f)
 
 ProtobufCType spec_field_type(const struct spec_field *f)
 {
-	return descriptor_of(f)->type;
+	return spec_field_descriptor(f)->type;
 }
 
 bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret)
@@ -218,7 +218,7 @@ uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec)
 	uint32_t level = LEVEL_OLDEST;
 
 	for (const struct spec_field *f = spec_fields; spec && f->key; f++)
-		if (f->level > level && !pb_field_equal(spec, &nothing, descriptor_of(f)))
+		if (f->level > level && !pb_field_equal(spec, &nothing, spec_field_descriptor(f)))
 			level = f->level;
 	return level;
 }
@@ -236,29 +236,29 @@ char *spec_join_choices(const char *const *choices)
 	return text;
 }
 
-static bool is_in_list(const char *text, const char *const *choices)
+static bool is_in_string_list(const char *text, const char *const *choices)
 {
 	while (*choices && strcmp(*choices, text) != 0)
 		choices++;
 	return *choices;
 }
 
-static int check_text(const struct spec_field *f, const char *text, struct err *err)
+static int check_spec_text_field(const struct spec_field *f, const char *text, struct err *err)
 {
 	_cleanup_free_ char *choices = f->choices ? spec_join_choices(f->choices) : NULL;
 
 	if (strlen(text) > (size_t)f->max)
 		return err_set_status(err, BAD_DATA, "%s: has %zu characters, the limit is %lld", f->key, strlen(text),
 				      (long long)f->max);
-	if (choices ? *text && !is_in_list(text, f->choices) : !f->form->is(text))
+	if (choices ? *text && !is_in_string_list(text, f->choices) : !f->form->is(text))
 		return err_set_status(err, BAD_DATA, "%s: '%.60s' is not %s", f->key, text,
 				      choices ? choices : f->form->description);
 	return 0;
 }
 
-static int check_field(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f, struct err *err)
+static int check_spec_field(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f, struct err *err)
 {
-	const struct spec_field *field = spec_field_of(message->descriptor, f->offset);
+	const struct spec_field *field = spec_field_at_offset(message->descriptor, f->offset);
 	const char *at = (const char *)message + f->offset;
 	bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
 	size_t n = repeated ? *(const size_t *)((const char *)message + f->quantifier_offset) : 1;
@@ -271,7 +271,7 @@ static int check_field(const ProtobufCMessage *message, const ProtobufCFieldDesc
 	if (!field || (!field->form && !field->choices))
 		return err_set_status(err, BAD_DATA, "%s: has no rule for what it may be", f->name);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = check_text(field, repeated ? (*(char *const *const *)at)[i] : *(char *const *)at, err);
+		rc = check_spec_text_field(field, repeated ? (*(char *const *const *)at)[i] : *(char *const *)at, err);
 	return rc;
 }
 
@@ -283,6 +283,6 @@ int spec_fields_check(const ProtobufCMessage *message, struct err *err)
 		return err_set_status(err, BAD_DATA, "%s: has a field that this release does not know",
 				      message->descriptor->short_name);
 	for (unsigned i = 0; rc == 0 && i < message->descriptor->n_fields; i++)
-		rc = check_field(message, &message->descriptor->fields[i], err);
+		rc = check_spec_field(message, &message->descriptor->fields[i], err);
 	return rc;
 }

@@ -35,7 +35,7 @@ extern const struct spec_field spec_fields[];
 /* Returns the field with this key of xl.cfg, or NULL. */
 const struct spec_field *spec_field_find(const char *key);
 /* The row of a field of DomainSpec, or of a text in Disk, Nic or Display; NULL: it has none. */
-const struct spec_field *spec_field_of(const ProtobufCMessageDescriptor *message, size_t offset);
+const struct spec_field *spec_field_at_offset(const ProtobufCMessageDescriptor *message, size_t offset);
 ProtobufCType spec_field_type(const struct spec_field *f);
 /* A flag, a number or the place of a word, as the key has it. false: the field is a text or composed. */
 bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret);

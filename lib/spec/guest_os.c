@@ -8,33 +8,33 @@
 
 #define IS(field) (f->offset == offsetof(Gantry__DomainSpec, field))
 
-static bool is_windows(const Gantry__DomainSpec *spec)
+static bool is_windows_guest(const Gantry__DomainSpec *spec)
 {
 	return spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 }
 
 bool guest_os_can_boot_securely(const Gantry__DomainSpec *spec)
 {
-	return firmware_has_store(spec) && (spec->machine[0] == '\0' || strstr(spec->machine, "q35"));
+	return firmware_has_nvram_store(spec) && (spec->machine[0] == '\0' || strstr(spec->machine, "q35"));
 }
 
-static bool can_have_tpm(const Gantry__DomainSpec *spec)
+static bool guest_can_have_tpm(const Gantry__DomainSpec *spec)
 {
-	return firmware_has_store(spec) && !spec->no_acpi;
+	return firmware_has_nvram_store(spec) && !spec->no_acpi;
 }
 
 bool guest_os_enables_flag(const Gantry__DomainSpec *spec, const struct spec_field *f)
 {
-	return is_windows(spec) &&
+	return is_windows_guest(spec) &&
 	       (IS(viridian) || IS(localtime) || (IS(secure_boot) && guest_os_can_boot_securely(spec)) ||
-		(IS(tpm) && can_have_tpm(spec)));
+		(IS(tpm) && guest_can_have_tpm(spec)));
 }
 
 void guest_os_add_cdrom(Gantry__DomainSpec *spec)
 {
 	Gantry__Disk *drive;
 
-	if (!is_windows(spec) || spec->n_disks >= LIMIT_DOMAIN_DISKS)
+	if (!is_windows_guest(spec) || spec->n_disks >= LIMIT_DOMAIN_DISKS)
 		return;
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->vdev, GUEST_OS_DRIVE) == 0)
@@ -55,10 +55,10 @@ void guest_os_set_windows_defaults(Gantry__DomainSpec *spec)
 	guest_os_add_cdrom(spec);
 }
 
-const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was)
+const char *guest_os_complete_import(Gantry__DomainSpec *spec, const struct guest_os_import *was)
 {
 	spec->secure_boot = was->secure_boot && guest_os_can_boot_securely(spec);
-	spec->tpm = was->tpm && can_have_tpm(spec);
+	spec->tpm = was->tpm && guest_can_have_tpm(spec);
 	if (was->windows) {
 		/* Without a firmware, it would count as a new Windows and get UEFI. */
 		if (spec->firmware[0] == '\0')

@@ -29,4 +29,4 @@ struct guest_os_import {
 #define GUEST_OS_NEW_SECURE_BOOT                                                                                       \
 	"Windows gets Secure Boot, which it did not have: if it does not boot, set secure_boot=0"
 /* Completes a specification whose firmware and disks are read. Returns a warning for the user, or NULL. */
-const char *guest_os_import(Gantry__DomainSpec *spec, const struct guest_os_import *was);
+const char *guest_os_complete_import(Gantry__DomainSpec *spec, const struct guest_os_import *was);

@@ -34,7 +34,7 @@
 
 static_assert(RANDOM_UUID_BYTES + LIMIT_DOMAIN_NICS * RANDOM_MAC_BYTES <= 64, "the caller's random bytes suffice");
 
-static void complete_uuid(Gantry__DomainSpec *spec, const uint8_t random[64])
+static void generate_missing_domain_uuid(Gantry__DomainSpec *spec, const uint8_t random[64])
 {
 	char text[UUID_CHARS + 1];
 
@@ -44,7 +44,7 @@ static void complete_uuid(Gantry__DomainSpec *spec, const uint8_t random[64])
 	pb_set_string(&spec->uuid, text);
 }
 
-static bool has_mac(const Gantry__DomainSpec *spec, const char *mac)
+static bool spec_has_mac(const Gantry__DomainSpec *spec, const char *mac)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (strcmp(spec->nics[i]->mac, mac) == 0)
@@ -53,7 +53,7 @@ static bool has_mac(const Gantry__DomainSpec *spec, const char *mac)
 }
 
 /* Generates MAC addresses: Xen's prefix and three random octets, changed until the address is unique in the domain. */
-static void complete_macs(Gantry__DomainSpec *spec, const uint8_t random[64])
+static void generate_missing_macs(Gantry__DomainSpec *spec, const uint8_t random[64])
 {
 	for (size_t i = 0; i < spec->n_nics && i < LIMIT_DOMAIN_NICS; i++) {
 		const uint8_t *octets = random + RANDOM_UUID_BYTES + i * RANDOM_MAC_BYTES;
@@ -64,13 +64,13 @@ static void complete_macs(Gantry__DomainSpec *spec, const uint8_t random[64])
 			continue;
 		do
 			snprintf(mac, sizeof(mac), SPEC_MAC_PREFIX ":%02x:%02x:%02x", octets[0], octets[1], last++);
-		while (has_mac(spec, mac));
+		while (spec_has_mac(spec, mac));
 		pb_set_string(&spec->nics[i]->mac, mac);
 	}
 }
 
 /* on_crash and on_watchdog stay at their defaults: these depend on whether the domain is highly available. */
-static void default_lifecycle_actions(Gantry__DomainSpec *spec)
+static void set_default_lifecycle_actions(Gantry__DomainSpec *spec)
 {
 	if (spec->on_poweroff == GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DEFAULT)
 		spec->on_poweroff = GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY;
@@ -87,7 +87,7 @@ const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *ni
 	return spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM ? "e1000e" : "virtio";
 }
 
-uint32_t spec_queues_at_boot(const Gantry__DomainSpec *spec)
+uint32_t spec_nic_queues_at_boot(const Gantry__DomainSpec *spec)
 {
 	uint32_t vcpus = spec->max_vcpus > spec->vcpus ? spec->max_vcpus : spec->vcpus;
 
@@ -115,8 +115,8 @@ void spec_choose_accel(Gantry__DomainSpec *spec)
 
 void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 {
-	complete_uuid(spec, random);
-	complete_macs(spec, random);
+	generate_missing_domain_uuid(spec, random);
+	generate_missing_macs(spec, random);
 	if (spec->machine[0] == '\0')
 		pb_set_string(&spec->machine, SPEC_DEFAULT_MACHINE);
 	if (spec->boot_order[0] == '\0')
@@ -129,7 +129,7 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 		spec->max_memory_bytes = spec->memory_bytes;
 	if (spec->cpu_weight == 0)
 		spec->cpu_weight = SPEC_DEFAULT_WEIGHT;
-	default_lifecycle_actions(spec);
+	set_default_lifecycle_actions(spec);
 	cloud_init_fill_defaults(spec);
 }
 
@@ -153,20 +153,20 @@ static int fail_invalid_spec(struct check *c, const char *fmt, ...)
 	return err_set_status(c->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s", text);
 }
 
-static bool is_name(const char *p)
+static bool is_valid_spec_name(const char *p)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.+-";
 
 	return *p != '\0' && *p != '.' && *p != '-' && p[strspn(p, allowed)] == '\0' && strlen(p) <= LIMIT_NAME_CHARS;
 }
 
-static int check_name(struct check *c)
+static int check_spec_domain_name(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->name[0] == '\0')
 		return fail_invalid_spec(c, "name: is missing");
-	if (!is_name(spec->name))
+	if (!is_valid_spec_name(spec->name))
 		return fail_invalid_spec(
 			c,
 			"name: may have letters, digits and _ . + -, must not begin with . or -, and may have at "
@@ -179,11 +179,11 @@ static int check_name(struct check *c)
 	return 0;
 }
 
-static int check_identity(struct check *c)
+static int check_spec_name_and_uuid(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
-	if ((!c->was || strcmp(c->was->name, spec->name) != 0) && check_name(c) < 0)
+	if ((!c->was || strcmp(c->was->name, spec->name) != 0) && check_spec_domain_name(c) < 0)
 		return -EINVAL;
 	if (!uuid_is_valid(spec->uuid))
 		return fail_invalid_spec(c, "uuid: '%.60s' is not of the form 01234567-89ab-cdef-0123-456789abcdef",
@@ -191,7 +191,7 @@ static int check_identity(struct check *c)
 	return 0;
 }
 
-static int check_huge_pages(struct check *c)
+static int check_spec_huge_pages(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	uint64_t page = huge_page_bytes(spec->huge_pages);
@@ -207,7 +207,7 @@ static int check_huge_pages(struct check *c)
 	return 0;
 }
 
-static int check_memory_and_vcpus(struct check *c)
+static int check_spec_memory_and_vcpus(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
@@ -227,7 +227,7 @@ static int check_memory_and_vcpus(struct check *c)
 		return fail_invalid_spec(c, "maxmem: %" PRIu64 " MiB are less than memory, %" PRIu64 " MiB",
 					 (uint64_t)(spec->max_memory_bytes / MIB),
 					 (uint64_t)(spec->memory_bytes / MIB));
-	if (spec->huge_pages && check_huge_pages(c) < 0)
+	if (spec->huge_pages && check_spec_huge_pages(c) < 0)
 		return -EINVAL;
 	if (spec->vcpus == 0 || spec->vcpus > LIMIT_DOMAIN_VCPUS || spec->max_vcpus > LIMIT_DOMAIN_VCPUS)
 		return fail_invalid_spec(c, "vcpus: must be between 1 and %d", LIMIT_DOMAIN_VCPUS);
@@ -245,7 +245,7 @@ static bool has_control_chars(const char *text)
 	return false;
 }
 
-static int check_boot(struct check *c)
+static int check_spec_boot_options(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	const struct {
@@ -268,7 +268,7 @@ static int check_boot(struct check *c)
 	return 0;
 }
 
-static int check_topology(struct check *c)
+static int check_spec_cpu_topology(struct check *c)
 {
 	struct cpu_topology layout;
 	struct err why;
@@ -276,13 +276,13 @@ static int check_topology(struct check *c)
 	return cpu_topology_of(c->spec, &layout, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
-static int check_firmware(struct check *c)
+static int check_spec_firmware(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
 	if (spec->os != GANTRY__GUEST_OS__GUEST_OS_OTHER && spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
 		return fail_invalid_spec(c, "os: Windows needs type = \"hvm\"");
-	if ((spec->secure_boot || spec->tpm) && !firmware_has_store(spec))
+	if ((spec->secure_boot || spec->tpm) && !firmware_has_nvram_store(spec))
 		return fail_invalid_spec(c, "%s: needs firmware = \"uefi\"", spec->tpm ? "tpm" : "secure_boot");
 	if (spec->secure_boot && spec->machine[0] != '\0' && !strstr(spec->machine, "q35"))
 		return fail_invalid_spec(c, "secure_boot: needs a q35 machine, and gantry_machine is '%.60s'",
@@ -295,7 +295,7 @@ static int check_firmware(struct check *c)
 	return 0;
 }
 
-static int check_scripted_disk(struct check *c, const Gantry__Disk *disk)
+static int check_hotplug_script_disk(struct check *c, const Gantry__Disk *disk)
 {
 	if (disk->pool[0] != '\0' || disk->cdrom)
 		return fail_invalid_spec(c, "disk %s: a %s cannot have a script: remove script=", disk->vdev,
@@ -309,7 +309,7 @@ static int check_scripted_disk(struct check *c, const Gantry__Disk *disk)
 	return 0;
 }
 
-static int check_disk(struct check *c, const Gantry__Disk *disk)
+static int check_spec_disk(struct check *c, const Gantry__Disk *disk)
 {
 	struct vdev vdev;
 
@@ -320,14 +320,14 @@ static int check_disk(struct check *c, const Gantry__Disk *disk)
 		return fail_invalid_spec(c, "disk %s: has no target; only a cdrom may be empty", disk->vdev);
 	if ((disk->pool[0] == '\0') != (disk->volume[0] == '\0'))
 		return fail_invalid_spec(c, "disk %s: needs both pool and volume", disk->vdev);
-	if (disk->pool[0] != '\0' && (!is_name(disk->pool) || !is_name(disk->volume)))
+	if (disk->pool[0] != '\0' && (!is_valid_spec_name(disk->pool) || !is_valid_spec_name(disk->volume)))
 		return fail_invalid_spec(c, "disk %s: '%.60s/%.60s' is not a volume name", disk->vdev, disk->pool,
 					 disk->volume);
 	if (has_control_chars(disk->path))
 		return fail_invalid_spec(c, "disk %s: its target has a line break or another control character",
 					 disk->vdev);
 	if (disk->script[0] != '\0')
-		return check_scripted_disk(c, disk);
+		return check_hotplug_script_disk(c, disk);
 	if (disk->path[0] != '\0' && disk->path[0] != '/' && !strchr(disk->path, ':'))
 		return fail_invalid_spec(c, "disk %s: '%.120s' is not an absolute path", disk->vdev, disk->path);
 	if (disk->path[0] != '\0' && disk->path[0] != '/')
@@ -340,7 +340,7 @@ static int check_disk(struct check *c, const Gantry__Disk *disk)
 }
 
 /* Refuses two disks with the same name, and two with the same target unless both are read-only. */
-static int check_duplicate_disk(struct check *c, const Gantry__Disk *a, const Gantry__Disk *b)
+static int check_spec_duplicate_disk(struct check *c, const Gantry__Disk *a, const Gantry__Disk *b)
 {
 	struct vdev vdev_a, vdev_b;
 	bool same_store;
@@ -357,7 +357,7 @@ static int check_duplicate_disk(struct check *c, const Gantry__Disk *a, const Ga
 	return 0;
 }
 
-static int check_disks(struct check *c)
+static int check_spec_disks(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	int rc = 0;
@@ -366,14 +366,14 @@ static int check_disks(struct check *c)
 		return fail_invalid_spec(c, "disk: more than %d disks", LIMIT_DOMAIN_DISKS);
 	for (size_t i = 0; rc == 0 && i < spec->n_disks; i++) {
 		c->place.item = i;
-		rc = check_disk(c, spec->disks[i]);
+		rc = check_spec_disk(c, spec->disks[i]);
 		for (size_t j = 0; rc == 0 && j < i; j++)
-			rc = check_duplicate_disk(c, spec->disks[j], spec->disks[i]);
+			rc = check_spec_duplicate_disk(c, spec->disks[j], spec->disks[i]);
 	}
 	return rc;
 }
 
-static bool is_mac(const char *p)
+static bool is_valid_mac(const char *p)
 {
 	for (int i = 0; i < 17; i++)
 		if (i % 3 == 2 ? p[i] != ':' : p[i] == '\0' || !strchr("0123456789abcdef", p[i]))
@@ -382,12 +382,12 @@ static bool is_mac(const char *p)
 }
 
 /* Returns whether the text is a valid name of a bridge or tap, or empty. 15: IFNAMSIZ without the end. */
-static bool is_interface(const char *name)
+static bool is_valid_ifname_or_empty(const char *name)
 {
 	return strlen(name) <= 15 && !strpbrk(name, "/ ") && !has_control_chars(name);
 }
 
-static int check_nics(struct check *c)
+static int check_spec_nics(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 
@@ -396,14 +396,14 @@ static int check_nics(struct check *c)
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const Gantry__Nic *nic = spec->nics[i];
 		c->place.item = i;
-		if (!is_mac(nic->mac))
+		if (!is_valid_mac(nic->mac))
 			return fail_invalid_spec(c, "vif: mac '%.40s' must have the form 00:16:3e:01:02:03", nic->mac);
-		if (!is_interface(nic->bridge) || !is_interface(nic->ifname))
+		if (!is_valid_ifname_or_empty(nic->bridge) || !is_valid_ifname_or_empty(nic->ifname))
 			return fail_invalid_spec(
 				c,
 				"vif: '%.60s' is not an interface name: Linux allows 15 characters, without '/', "
 				"spaces and control characters",
-				is_interface(nic->bridge) ? nic->ifname : nic->bridge);
+				is_valid_ifname_or_empty(nic->bridge) ? nic->ifname : nic->bridge);
 		for (size_t j = 0; j < i; j++) {
 			if (strcmp(spec->nics[j]->mac, nic->mac) == 0)
 				return fail_invalid_spec(c, "vif: two NICs have the mac %s", nic->mac);
@@ -414,7 +414,7 @@ static int check_nics(struct check *c)
 	return 0;
 }
 
-static int check_io(struct check *c)
+static int check_spec_io_options(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	struct err why;
@@ -430,14 +430,14 @@ static int check_io(struct check *c)
 						   : 0;
 }
 
-static int check_cloud_init(struct check *c)
+static int check_spec_cloud_init(struct check *c)
 {
 	struct err why;
 
 	return cloud_init_check(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
-static int check_numbers(struct check *c)
+static int check_spec_number_ranges(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	int64_t value;
@@ -470,14 +470,14 @@ int spec_check_texts(const Gantry__DomainSpec *spec, struct err *err)
 	return rc;
 }
 
-static int check_texts(struct check *c)
+static int check_spec_text_fields(struct check *c)
 {
 	struct err why;
 
 	return spec_check_texts(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
-static int check_packed_size(struct check *c)
+static int check_spec_packed_size(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	size_t size = protobuf_c_message_get_packed_size(&spec->base);
@@ -498,9 +498,9 @@ static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainS
 			   struct err *err)
 {
 	static int (*const parts[])(struct check *) = {
-		check_identity,	  check_memory_and_vcpus, check_boot,  check_disks,   check_nics,
-		check_cloud_init, check_packed_size,	  check_texts, check_numbers, check_io,
-		check_topology,	  check_firmware};
+		check_spec_name_and_uuid, check_spec_memory_and_vcpus, check_spec_boot_options, check_spec_disks,
+		check_spec_nics,	  check_spec_cloud_init,       check_spec_packed_size,	check_spec_text_fields,
+		check_spec_number_ranges, check_spec_io_options,       check_spec_cpu_topology, check_spec_firmware};
 	struct check c = {.spec = spec, .was = was, .err = err};
 	int rc = 0;
 

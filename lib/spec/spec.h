@@ -42,7 +42,7 @@ bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec);
  * becomes root=/dev/vda1, and console=hvc0 or no console becomes console=ttyS0. Owner: caller. */
 char *spec_guest_cmdline(const Gantry__DomainSpec *spec);
 /* Returns nic_queues for a boot: one for each vCPU that the guest can get, at most LIMIT_NIC_QUEUES. */
-uint32_t spec_queues_at_boot(const Gantry__DomainSpec *spec);
+uint32_t spec_nic_queues_at_boot(const Gantry__DomainSpec *spec);
 /* Why the disks of a running domain with io_threads must not be exported or mirrored (docs/internals/agent.md). */
 #define SPEC_THREADS_KEEP_DISKS                                                                                        \
 	"it has I/O threads, with which QEMU can crash when disks are copied: shut it down first, or restart it with " \

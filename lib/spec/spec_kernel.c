@@ -11,7 +11,7 @@
 #define SPEC_CONSOLE "console=ttyS0"
 #define VIRTIO_LETTERS 26 /* disks beyond vdz keep Xen's name */
 
-static bool is_hvm(const Gantry__DomainSpec *spec)
+static bool is_hvm_domain(const Gantry__DomainSpec *spec)
 {
 	return spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 }
@@ -22,9 +22,9 @@ bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec)
 					      "grub-i386-xen_pvh"};
 	const char *slash = strrchr(spec->kernel, '/'), *file = slash ? slash + 1 : spec->kernel;
 
-	if (spec->kernel[0] == '\0' || (!is_hvm(spec) && spec->bootloader[0] != '\0'))
+	if (spec->kernel[0] == '\0' || (!is_hvm_domain(spec) && spec->bootloader[0] != '\0'))
 		return false;
-	for (size_t i = 0; !is_hvm(spec) && i < ARRAY_SIZE(loaders); i++)
+	for (size_t i = 0; !is_hvm_domain(spec) && i < ARRAY_SIZE(loaders); i++)
 		if (strncmp(file, loaders[i], strlen(loaders[i])) == 0)
 			return false;
 	return true;
@@ -43,7 +43,8 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 }
 
 /* Finds the disk of a device name: the disk with this name, or the one that has it as a partition. */
-static bool find_disk(const Gantry__DomainSpec *spec, const char *name, size_t *ret_place, uint32_t *ret_partition)
+static bool find_disk_of_guest_device(const Gantry__DomainSpec *spec, const char *name, size_t *ret_place,
+				      uint32_t *ret_partition)
 {
 	struct vdev wanted, have;
 
@@ -65,14 +66,15 @@ static bool find_disk(const Gantry__DomainSpec *spec, const char *name, size_t *
 }
 
 /* Appends a word of the command line, translated for the guest. */
-static void append_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
+static void append_kernel_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
 {
 	static const char root[] = "root=/dev/";
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, arg);
 	uint32_t partition;
 	size_t place;
 
-	if (strncmp(text, root, strlen(root)) == 0 && find_disk(spec, text + strlen(root), &place, &partition)) {
+	if (strncmp(text, root, strlen(root)) == 0 &&
+	    find_disk_of_guest_device(spec, text + strlen(root), &place, &partition)) {
 		buf_printf(out, "%svd%c", root, (char)('a' + place));
 		if (partition != 0)
 			buf_printf(out, "%u", partition);
@@ -88,12 +90,12 @@ char *spec_guest_cmdline(const Gantry__DomainSpec *spec)
 	struct buf out = {0};
 	const char *p = spec->cmdline;
 
-	if (is_hvm(spec))
+	if (is_hvm_domain(spec))
 		return str_dup(spec->cmdline);
 	while (*p != '\0') {
 		size_t blank = strspn(p, " \t"), arg = strcspn(p + blank, " \t");
 		buf_append(&out, p, blank);
-		append_cmdline_arg(spec, p + blank, arg, &out);
+		append_kernel_cmdline_arg(spec, p + blank, arg, &out);
 		p += blank + arg;
 	}
 	/* On Xen a guest without a display uses its console by default. */

@@ -20,7 +20,7 @@
 #define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS
 #define VLAN_MAX 4094
 
-static bool is_in_list(const char *text, const char *const *choices)
+static bool is_in_string_list(const char *text, const char *const *choices)
 {
 	while (*choices && strcmp(*choices, text) != 0)
 		choices++;
@@ -51,62 +51,62 @@ static bool accept_any_text(const char *text)
 	return true;
 }
 
-static bool is_valid_token(const char *text)
+static bool is_valid_spec_token(const char *text)
 {
 	return *text != '-' && text[strspn(text, ALNUM "._-")] == '\0';
 }
 
-static bool is_interface(const char *text)
+static bool is_valid_ifname(const char *text)
 {
 	return *text != '-' && strcmp(text, ".") && strcmp(text, "..") && text[strspn(text, ALNUM "._-:@+")] == '\0';
 }
 
-static bool is_path(const char *text)
+static bool is_valid_path(const char *text)
 {
 	return (!*text || *text == '/') && is_single_line(text);
 }
 
-static bool is_firmware(const char *text)
+static bool is_valid_firmware_option(const char *text)
 {
 	static const char *const choices[] = {"", "bios", "seabios", "uefi", "ovmf", NULL};
 
-	return is_in_list(text, choices) || is_path(text);
+	return is_in_string_list(text, choices) || is_valid_path(text);
 }
 
-static bool is_vga(const char *text)
+static bool is_valid_vga_model(const char *text)
 {
 	static const char *const choices[] = {"", "none", "std", "stdvga", "cirrus", "qxl", "virtio", NULL};
 
-	return is_in_list(text, choices);
+	return is_in_string_list(text, choices);
 }
 
 /* A model with features: "host,-vmx", "Skylake-Client-v1,+aes". */
-static bool is_cpu(const char *text)
+static bool is_valid_cpu_model(const char *text)
 {
 	return *text != '-' && text[strspn(text, ALNUM "._-+,=:")] == '\0';
 }
 
-static bool is_cpu_set(const char *text)
+static bool is_valid_cpuset(const char *text)
 {
 	return !cpu_mask_parse(text, NULL, NULL);
 }
 
-static bool is_mac(const char *text)
+static bool is_valid_mac(const char *text)
 {
 	return text[strspn(text, DIGITS "abcdefABCDEF:")] == '\0';
 }
 
-static bool is_uuid(const char *text)
+static bool is_valid_uuid(const char *text)
 {
 	return !*text || uuid_is_valid(text);
 }
 
-static bool is_listen_address(const char *text)
+static bool is_valid_listen_address(const char *text)
 {
 	return !*text || strcmp(text, "localhost") == 0 || (!strchr(text, '/') && ip_prefix_is_valid(text));
 }
 
-bool spec_text_is_addresses(const char *list)
+bool spec_text_is_ip_list(const char *list)
 {
 	for (const char *at = list + strspn(list, " "); *at; at += strspn(at, " ")) {
 		_cleanup_free_ char *one = str_printf("%.*s", (int)strcspn(at, " "), at);
@@ -126,7 +126,7 @@ static bool parse_vlan_id(const char **p)
 }
 
 /* Reads one part of the list and moves *p after it. */
-static bool parse_vlans(const char **p)
+static bool parse_vlan_list_item(const char **p)
 {
 	uint64_t first = strtoul(*p, NULL, 10), offset, count;
 	const char *last;
@@ -152,13 +152,13 @@ static bool parse_vlans(const char **p)
 
 bool spec_text_is_vlan(const char *text)
 {
-	for (const char *p = text; parse_vlans(&p); p++)
+	for (const char *p = text; parse_vlan_list_item(&p); p++)
 		if (*p != '/')
 			return !*p;
 	return false;
 }
 
-static bool is_vlan(const char *text)
+static bool is_valid_vlan_option(const char *text)
 {
 	return !*text || spec_text_is_vlan(text);
 }
@@ -167,28 +167,31 @@ const struct text_form form_any = {accept_any_text, "a text"},
 		       form_line = {is_single_line, "a text without line breaks and other control characters"},
 		       form_lines = {is_multiline_text,
 				     "a text without control characters other than line feeds and tabs"},
-		       form_token = {is_valid_token, "a word of letters, digits and . _ -"},
-		       form_path = {is_path, "an absolute path without control characters"},
-		       form_firmware = {is_firmware, "bios, uefi or an absolute path"},
-		       form_vga = {is_vga, "stdvga, cirrus, qxl, virtio or none"},
-		       form_cpu = {is_cpu, "a CPU model, with features after commas"},
-		       form_cpu_set = {is_cpu_set, "a set of CPUs, such as 0-3,^2"}, form_uuid = {is_uuid, "a uuid"},
-		       form_interface = {is_interface, "an interface's name: letters, digits and . _ - : @ +"},
-		       form_mac = {is_mac, "a MAC address"},
-		       form_listen = {is_listen_address, "an IP address or localhost"},
-		       form_addresses = {spec_text_is_addresses, "IPv4 or IPv6 addresses, separated by spaces"},
+		       form_token = {is_valid_spec_token, "a word of letters, digits and . _ -"},
+		       form_path = {is_valid_path, "an absolute path without control characters"},
+		       form_firmware = {is_valid_firmware_option, "bios, uefi or an absolute path"},
+		       form_vga = {is_valid_vga_model, "stdvga, cirrus, qxl, virtio or none"},
+		       form_cpu = {is_valid_cpu_model, "a CPU model, with features after commas"},
+		       form_cpu_set = {is_valid_cpuset, "a set of CPUs, such as 0-3,^2"},
+		       form_uuid = {is_valid_uuid, "a uuid"},
+		       form_interface = {is_valid_ifname, "an interface's name: letters, digits and . _ - : @ +"},
+		       form_mac = {is_valid_mac, "a MAC address"},
+		       form_listen = {is_valid_listen_address, "an IP address or localhost"},
+		       form_addresses = {spec_text_is_ip_list, "IPv4 or IPv6 addresses, separated by spaces"},
 		       form_script = {hotplug_script_is_valid, "the name of a file in " HOTPLUG_SCRIPTS},
-		       form_vlan = {is_vlan, "made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'"};
+		       form_vlan = {is_valid_vlan_option, "made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'"};
 
-static bool is_pci(const char *text)
+static bool is_valid_pci_passthrough(const char *text)
 {
-	return device_item_is_valid(DEVICE(PCI), text);
+	return device_passthrough_is_valid(DEVICE(PCI), text);
 }
 
-static bool is_usb(const char *text)
+static bool is_valid_usb_passthrough(const char *text)
 {
-	return device_item_is_valid(DEVICE(USB), text);
+	return device_passthrough_is_valid(DEVICE(USB), text);
 }
 
-const struct text_form form_pci = {is_pci, "the name of a device, or an address such as 0000:03:00.0"};
-const struct text_form form_usb = {is_usb, "the name of a device, hostbus=N,hostaddr=N, or an ID such as 046d:c52b"};
+const struct text_form form_pci = {is_valid_pci_passthrough,
+				   "the name of a device, or an address such as 0000:03:00.0"};
+const struct text_form form_usb = {is_valid_usb_passthrough,
+				   "the name of a device, hostbus=N,hostaddr=N, or an ID such as 046d:c52b"};

@@ -14,6 +14,6 @@ extern const struct text_form form_any, form_line, form_lines, form_token, form_
 
 /* Returns whether the text is a list of IPv4 and IPv6 addresses without prefixes, separated by blanks. It may be empty.
  */
-bool spec_text_is_addresses(const char *list);
+bool spec_text_is_ip_list(const char *list);
 /* Returns whether the text is valid as vlan= of a vif: V[p|u], A-B[u] or V+OFFSETxCOUNT[u], joined by '/'. */
 bool spec_text_is_vlan(const char *text);

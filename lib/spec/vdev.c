@@ -8,7 +8,7 @@
 #define VDEV_PARTITIONS_MAX 255u
 
 /* Reads digits without a sign or leading zero, and moves *p after them. Returns -1 if there are none. */
-static int64_t read_digits(const char **p, uint32_t max)
+static int64_t parse_vdev_digits(const char **p, uint32_t max)
 {
 	uint64_t value = 0;
 
@@ -36,7 +36,7 @@ static int parse_lettered_vdev(const char *p, enum vdev_family family, struct vd
 			return -EINVAL;
 	}
 	if (*p != '\0') {
-		partition = read_digits(&p, VDEV_PARTITIONS_MAX);
+		partition = parse_vdev_digits(&p, VDEV_PARTITIONS_MAX);
 		if (partition < 1 || *p != '\0')
 			return -EINVAL;
 	}
@@ -47,13 +47,13 @@ static int parse_lettered_vdev(const char *p, enum vdev_family family, struct vd
 /* dN[pM] */
 static int parse_disk_partition_vdev(const char *p, struct vdev *ret)
 {
-	int64_t disk = read_digits(&p, VDEV_DISKS_MAX - 1), partition = 0;
+	int64_t disk = parse_vdev_digits(&p, VDEV_DISKS_MAX - 1), partition = 0;
 
 	if (disk < 0)
 		return -EINVAL;
 	if (*p == 'p') {
 		p++;
-		partition = read_digits(&p, VDEV_PARTITIONS_MAX);
+		partition = parse_vdev_digits(&p, VDEV_PARTITIONS_MAX);
 		if (partition < 0)
 			return -EINVAL;
 	}
@@ -116,7 +116,7 @@ int vdev_compare(const struct vdev *a, const struct vdev *b)
 	return (int)a->family - (int)b->family;
 }
 
-uint32_t vdev_number(const struct vdev *v)
+uint32_t vdev_xenstore_number(const struct vdev *v)
 {
 	if (v->family == VDEV_HD && v->disk < 4 && v->partition < 64)
 		return (v->disk < 2 ? 3u : 22u) << 8 | (v->disk & 1) << 6 | v->partition;

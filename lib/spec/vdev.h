@@ -17,4 +17,4 @@ int vdev_parse(const char *text, struct vdev *ret);
 /* Order in which a guest meets its disks: by disk, then partition, then family. <0, 0, >0. Cannot fail. */
 int vdev_compare(const struct vdev *a, const struct vdev *b);
 /* Returns the number that stands for the disk in XenStore: 51712 for xvda. */
-uint32_t vdev_number(const struct vdev *v);
+uint32_t vdev_xenstore_number(const struct vdev *v);

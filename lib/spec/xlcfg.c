@@ -16,7 +16,7 @@
 #include "lib/spec/xm_settings.h"
 
 /* Warns if the kernel of a pv guest gets another command line than the file has. */
-static void warn_of_renamed_devices(struct xlcfg_reader *r)
+static void warn_of_rewritten_cmdline(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"cmdline", "root", "extra"};
 	_cleanup_free_ char *cmdline = spec_guest_cmdline(r->spec);
@@ -33,7 +33,7 @@ static void warn_of_renamed_devices(struct xlcfg_reader *r)
 
 /* Xen's pygrub could read a kernel from a disk that is a single partition; a PC's firmware needs a boot loader at the
  * beginning of the disk. */
-static void warn_of_partition(struct xlcfg_reader *r)
+static void warn_of_partition_boot_disk(struct xlcfg_reader *r)
 {
 	const Gantry__Disk *first = NULL;
 	struct vdev vdev, least;
@@ -54,7 +54,7 @@ static void warn_of_partition(struct xlcfg_reader *r)
 }
 
 /* For the check, relative paths count as absolute ones. */
-static void make_absolute(char **path)
+static void make_path_absolute(char **path)
 {
 	_cleanup_free_ char *whole = str_printf("/%s", *path);
 
@@ -63,18 +63,18 @@ static void make_absolute(char **path)
 }
 
 /* Runs spec_check(), and reports the fault with its position in the file. */
-static int check_spec(struct xlcfg_reader *r)
+static int check_xlcfg_spec(struct xlcfg_reader *r)
 {
 	static const uint8_t zeros[64];
 	Gantry__DomainSpec *whole = pb_clone(r->spec);
 	struct spec_place place;
 	struct err why = {0};
 
-	make_absolute(&whole->kernel);
-	make_absolute(&whole->ramdisk);
+	make_path_absolute(&whole->kernel);
+	make_path_absolute(&whole->ramdisk);
 	for (size_t i = 0; i < whole->n_disks; i++)
 		if (strncmp(whole->disks[i]->path, XLCFG_HERE, strlen(XLCFG_HERE)) == 0)
-			make_absolute(&whole->disks[i]->path);
+			make_path_absolute(&whole->disks[i]->path);
 	spec_fill_defaults(whole, zeros);
 	int rc = spec_locate_error(whole, &place, &why);
 	gantry__domain_spec__free_unpacked(whole, NULL);
@@ -88,13 +88,13 @@ static int check_spec(struct xlcfg_reader *r)
 			      "%s", why.text);
 }
 
-static int read_all_keys(struct xlcfg_reader *r)
+static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 {
 	static int (*const parts[])(struct xlcfg_reader *) = {
-		xlcfg__read_type,   xlcfg__check_keys,	 xlcfg__read_fields,	   xlcfg__default_memory_vcpus,
-		xlcfg__read_cpus,   xlcfg__read_boot,	 xlcfg__read_hvm_features, xlcfg__read_display,
-		xlcfg__read_usb,    xlcfg__read_disks,	 xlcfg__read_nics,	   xlcfg__read_cloud_init,
-		xlcfg__read_shares, xlcfg__read_devices, xlcfg__apply_os_defaults,
+		xlcfg__read_domain_type, xlcfg__check_keys,	  xlcfg__read_fields,	    xlcfg__default_memory_vcpus,
+		xlcfg__read_cpu_pinning, xlcfg__read_boot,	  xlcfg__read_hvm_features, xlcfg__read_display,
+		xlcfg__read_usb,	 xlcfg__read_disks,	  xlcfg__read_nics,	    xlcfg__read_cloud_init,
+		xlcfg__read_shares,	 xlcfg__read_passthrough, xlcfg__apply_os_defaults,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
@@ -103,14 +103,14 @@ static int read_all_keys(struct xlcfg_reader *r)
 			return rc;
 	}
 	spec_choose_accel(r->spec);
-	warn_of_renamed_devices(r);
-	warn_of_partition(r);
+	warn_of_rewritten_cmdline(r);
+	warn_of_partition_boot_disk(r);
 	return 0;
 }
 
 /* Turns an argument into a line of the file. The shell removes quotes, so they are added to a value that can only be a
  * text. xl refuses such arguments. */
-static char *argument_to_config_line(const char *argument)
+static char *cli_argument_to_xlcfg_line(const char *argument)
 {
 	size_t key = strcspn(argument, "=");
 	const char *value = argument[key] ? argument + key + 1 : "";
@@ -120,16 +120,16 @@ static char *argument_to_config_line(const char *argument)
 	return str_printf("%.*s=\"%s\"", (int)key, argument, value);
 }
 
-static int add_argument(struct xlcfg_file *file, const char *argument, struct err *err)
+static int add_xlcfg_cli_override(struct xlcfg_file *file, const char *argument, struct err *err)
 {
 	_cleanup_free_ char *source = str_printf("argument '%.80s'", argument);
-	_cleanup_free_ char *line = argument_to_config_line(argument);
+	_cleanup_free_ char *line = cli_argument_to_xlcfg_line(argument);
 
 	return xlcfg__file_parse_text(file, source, line, strlen(line), err);
 }
 
 /* The program's output has the lines of the file but other columns. */
-static void clear_column_numbers(struct xlcfg_file *file)
+static void clear_xlcfg_column_numbers(struct xlcfg_file *file)
 {
 	for (size_t i = 0; i < file->n_settings; i++) {
 		file->settings[i].pos.column = 0;
@@ -138,7 +138,7 @@ static void clear_column_numbers(struct xlcfg_file *file)
 	}
 }
 
-static bool is_item(const struct xlcfg_setting *list, const char *text)
+static bool xlcfg_list_contains(const struct xlcfg_setting *list, const char *text)
 {
 	for (size_t i = 0; i < list->n_items; i++)
 		if (list->items[i].text && strcmp(list->items[i].text, text) == 0)
@@ -148,37 +148,37 @@ static bool is_item(const struct xlcfg_setting *list, const char *text)
 
 /* Drops names that are not keys but that the program has read: they are its variables. Others are mistakes, and are
  * reported later. */
-static void drop_variables(struct xlcfg_file *file, const struct xlcfg_setting *variables)
+static void drop_xm_script_variables(struct xlcfg_file *file, const struct xlcfg_setting *variables)
 {
 	for (size_t i = 0; i < variables->n_items; i++)
 		if (variables->items[i].text && !xlcfg__key_has_effect(variables->items[i].text))
-			xlcfg__file_drop(file, variables->items[i].text);
+			xlcfg__file_drop_setting(file, variables->items[i].text);
 }
 
-static int read_xm(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
-		   size_t n_extra)
+static int parse_xm_config_settings(struct xlcfg_reader *r, const char *name, const char *text, size_t len,
+				    const char *const *extra, size_t n_extra)
 {
 	int rc = xlcfg__file_parse_text(&r->file, name, text, len, r->err);
-	struct xlcfg_setting read = xlcfg__file_take(&r->file, "xm_read");
+	struct xlcfg_setting read = xlcfg__file_take_setting(&r->file, "xm_read");
 
-	drop_variables(&r->file, &read);
-	clear_column_numbers(&r->file);
+	drop_xm_script_variables(&r->file, &read);
+	clear_xlcfg_column_numbers(&r->file);
 	for (size_t i = 0; rc == 0 && i < n_extra; i++) {
 		_cleanup_free_ char *key = str_printf("%.*s", (int)strcspn(extra[i], "+= "), extra[i]);
-		if (xlcfg__key_has_effect(key) || !is_item(&read, key))
-			rc = add_argument(&r->file, extra[i], r->err);
+		if (xlcfg__key_has_effect(key) || !xlcfg_list_contains(&read, key))
+			rc = add_xlcfg_cli_override(&r->file, extra[i], r->err);
 	}
 	xlcfg__setting_clear(&read);
-	return rc == 0 && !xlcfg__find(r, "type") ? xm__translate(r, name) : rc;
+	return rc == 0 && !xlcfg__find(r, "type") ? xm__translate_to_xlcfg(r, name) : rc;
 }
 
-static int read_xl(struct xlcfg_reader *r, const char *name, const char *text, size_t len, const char *const *extra,
-		   size_t n_extra)
+static int parse_xl_config_settings(struct xlcfg_reader *r, const char *name, const char *text, size_t len,
+				    const char *const *extra, size_t n_extra)
 {
 	int rc = xlcfg__file_parse_text(&r->file, name, text, len, r->err);
 
 	for (size_t i = 0; rc == 0 && i < n_extra; i++)
-		rc = add_argument(&r->file, extra[i], r->err);
+		rc = add_xlcfg_cli_override(&r->file, extra[i], r->err);
 	return rc;
 }
 
@@ -192,18 +192,18 @@ struct source {
 	bool exists; /* an existing domain, which is not checked */
 };
 
-static int parse_config(const struct source *source, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
-			struct err *err)
+static int parse_xen_config_to_spec(const struct source *source, Gantry__DomainSpec **ret,
+				    struct xlcfg_warnings *warnings, struct err *err)
 {
 	struct xlcfg_reader r = {.warnings = warnings, .err = err};
 	int rc = source->read(&r, source->name, source->text, source->len, source->extra, source->n_extra);
 
 	if (rc == 0) {
 		r.spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-		rc = read_all_keys(&r);
+		rc = read_xlcfg_keys_into_spec(&r);
 	}
 	if (rc == 0 && !source->exists)
-		rc = check_spec(&r);
+		rc = check_xlcfg_spec(&r);
 	if (r.warnings_dropped > 0 && warnings)
 		xlcfg_warnings_add(warnings, str_printf("%s: %zu more warnings", source->name, r.warnings_dropped));
 	xlcfg__file_free(&r.file);
@@ -219,16 +219,19 @@ static int parse_config(const struct source *source, Gantry__DomainSpec **ret, s
 int xlcfg_parse(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
 		Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
 {
-	return parse_config(&(struct source){read_xl, name, text, len, extra, n_extra, false}, ret, warnings, err);
+	return parse_xen_config_to_spec(
+		&(struct source){parse_xl_config_settings, name, text, len, extra, n_extra, false}, ret, warnings, err);
 }
 
 int xlcfg_parse_xm(const char *name, const char *text, size_t len, const char *const *extra, size_t n_extra,
 		   Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err)
 {
-	return parse_config(&(struct source){read_xm, name, text, len, extra, n_extra, false}, ret, warnings, err);
+	return parse_xen_config_to_spec(
+		&(struct source){parse_xm_config_settings, name, text, len, extra, n_extra, false}, ret, warnings, err);
 }
 
-int xlcfg_parse_existing(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err)
+int xlcfg_parse_existing_domain(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err)
 {
-	return parse_config(&(struct source){read_xl, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
+	return parse_xen_config_to_spec(
+		&(struct source){parse_xl_config_settings, name, text, strlen(text), NULL, 0, true}, ret, NULL, err);
 }

@@ -18,7 +18,7 @@ int xlcfg_parse(const char *name, const char *text, size_t len, const char *cons
 		Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings, struct err *err);
 /* Reads what xlcfg_write() wrote of an existing domain. spec_check() is not applied: older domains may not pass it.
  * Fails like xlcfg_parse(). Owner of *ret: caller. */
-int xlcfg_parse_existing(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err);
+int xlcfg_parse_existing_domain(const char *name, const char *text, Gantry__DomainSpec **ret, struct err *err);
 /* The same for a file of xm, with xm's keys and defaults. text: the program's variables as
  * clusterctl/import/xm_program.py prints them. Errors have lines but no columns. extra may set variables of the
  * program. Fails like xlcfg_parse(). Owner of *ret: caller. */

@@ -20,7 +20,7 @@ int xlcfg__read_cloud_init(struct xlcfg_reader *r)
 	if (user_data)
 		pb_set_string(&r->spec->cloud_init->user_data, user_data);
 	for (size_t i = 0; list && i < list->n_items; i++)
-		if (cloud_init_add_item(r->spec->cloud_init, list->items[i].text, &why) < 0)
+		if (cloud_init_parse_option(r->spec->cloud_init, list->items[i].text, &why) < 0)
 			return xlcfg__fail_at(&list->items[i].pos, r->err, "gantry_cloud_init: %s", why.text);
 	return 0;
 }

@@ -7,14 +7,14 @@
 #include "lib/pb/pb.h"
 #include "lib/spec/xlcfg_reader.h"
 
-static int add_item(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key, const struct xlcfg_pos *pos,
-		    const char *text)
+static int add_xlcfg_passthrough_device(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key,
+					const struct xlcfg_pos *pos, const char *text)
 {
 	char item[DEVICE_TEXT_BYTES];
 	const char *ignored;
 	struct err why;
 
-	if (device_item_parse(kind, text, item, &ignored, &why) < 0)
+	if (device_passthrough_parse(kind, text, item, &ignored, &why) < 0)
 		return xlcfg__fail_at(pos, r->err, "%s: %s", key, why.text);
 	if (ignored)
 		xlcfg__warn(r, pos, "%s: '%.60s' has no effect", key, ignored);
@@ -25,18 +25,18 @@ static int add_item(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char 
 	return 0;
 }
 
-static int read_items(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key)
+static int parse_xlcfg_passthrough_list(struct xlcfg_reader *r, Gantry__DeviceKind kind, const char *key)
 {
 	const struct xlcfg_setting *setting = NULL;
 	int rc = xlcfg__read_list(r, key, &setting);
 
 	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++)
-		rc = add_item(r, kind, key, &setting->items[i].pos, setting->items[i].text);
+		rc = add_xlcfg_passthrough_device(r, kind, key, &setting->items[i].pos, setting->items[i].text);
 	return rc;
 }
 
 /* "host:BUS.NUMBER" and "host:VENDOR:PRODUCT" are devices of the host. A domain with a display always has a tablet. */
-static int read_old_usb(struct xlcfg_reader *r, const struct xlcfg_item *item)
+static int parse_xlcfg_legacy_usb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 {
 	const char *device = strncmp(item->text, "host:", 5) ? NULL : item->text + 5;
 	const char *dot = device ? strchr(device, '.') : NULL;
@@ -44,22 +44,23 @@ static int read_old_usb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 		dot ? str_printf("hostbus=%.*s,hostaddr=%s", (int)(dot - device), device, dot + 1) : NULL;
 
 	if (device)
-		return add_item(r, DEVICE(USB), "usbdevice", &item->pos, numbers ? numbers : device);
+		return add_xlcfg_passthrough_device(r, DEVICE(USB), "usbdevice", &item->pos,
+						    numbers ? numbers : device);
 	if (*item->text && strcmp(item->text, "tablet"))
 		xlcfg__warn(r, &item->pos, "usbdevice '%.60s' has no effect: only a tablet is supported", item->text);
 	return 0;
 }
 
-int xlcfg__read_devices(struct xlcfg_reader *r)
+int xlcfg__read_passthrough(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *old = xlcfg__find(r, "usbdevice"), *controllers = xlcfg__find(r, "usbctrl");
 	bool hvm = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
-	int rc = read_items(r, DEVICE(PCI), "pci");
+	int rc = parse_xlcfg_passthrough_list(r, DEVICE(PCI), "pci");
 
 	if (rc == 0)
-		rc = read_items(r, DEVICE(USB), "usbdev");
+		rc = parse_xlcfg_passthrough_list(r, DEVICE(USB), "usbdev");
 	for (size_t i = 0; rc == 0 && hvm && old && i < old->n_items; i++)
-		rc = old->items[i].text ? read_old_usb(r, &old->items[i]) : 0;
+		rc = old->items[i].text ? parse_xlcfg_legacy_usb(r, &old->items[i]) : 0;
 	if (rc == 0 && controllers && !r->spec->n_usb)
 		xlcfg__warn(r, &controllers->pos, "'usbctrl' is not needed: each USB device brings its own controller");
 	return rc;

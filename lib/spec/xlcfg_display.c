@@ -18,8 +18,8 @@ struct display {
 	bool listen_has_display; /* vnclisten is ADDRESS:N */
 };
 
-static int set_number(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char *key, const char *value,
-		      int64_t max, int64_t *ret)
+static int parse_xlcfg_display_number(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char *key,
+				      const char *value, int64_t max, int64_t *ret)
 {
 	if (!xlcfg__is_number(value, ret) || *ret < 0 || *ret > max)
 		return xlcfg__fail_at(pos, r->err, "'%s' is '%.60s', but must be a number from 0 to %lld", key, value,
@@ -27,7 +27,7 @@ static int set_number(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const
 	return 0;
 }
 
-static int fail_two_displays(struct xlcfg_reader *r, const struct xlcfg_pos *pos)
+static int fail_vnc_display_conflict(struct xlcfg_reader *r, const struct xlcfg_pos *pos)
 {
 	return xlcfg__fail_at(
 		pos, r->err,
@@ -35,18 +35,19 @@ static int fail_two_displays(struct xlcfg_reader *r, const struct xlcfg_pos *pos
 }
 
 /* ADDRESS[:N]; an IPv6 address has brackets when N follows. */
-static int set_listen(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display, const char *value)
+static int parse_xlcfg_vnclisten(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display,
+				 const char *value)
 {
 	const char *colon = strrchr(value, ':');
 	bool bracket = value[0] == '[';
 	int64_t number;
 
 	if (colon && (bracket ? colon > value && colon[-1] == ']' : strchr(value, ':') == colon)) {
-		int rc = set_number(r, pos, "vnclisten", colon + 1, VNC_DISPLAY_MAX, &number);
+		int rc = parse_xlcfg_display_number(r, pos, "vnclisten", colon + 1, VNC_DISPLAY_MAX, &number);
 		if (rc < 0)
 			return rc;
 		if (display->display->vnc_display != 0)
-			return fail_two_displays(r, pos);
+			return fail_vnc_display_conflict(r, pos);
 		display->display->vnc_display = (uint32_t)number;
 		display->listen_has_display = true;
 	} else {
@@ -59,8 +60,8 @@ static int set_listen(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struc
 }
 
 /* Sets one key of a display. *ret_known: whether the key exists. */
-static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display, const char *key,
-		   const char *value, bool *ret_known)
+static int set_xlcfg_display_option(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct display *display,
+				    const char *key, const char *value, bool *ret_known)
 {
 	Gantry__Display *d = display->display;
 	int64_t number = 0;
@@ -68,19 +69,19 @@ static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct d
 
 	*ret_known = true;
 	if (strcmp(key, "vnc") == 0) {
-		rc = set_number(r, pos, key, value, INT32_MAX, &number);
+		rc = parse_xlcfg_display_number(r, pos, key, value, INT32_MAX, &number);
 		display->vnc = number != 0;
 	} else if (strcmp(key, "vncdisplay") == 0) {
-		rc = set_number(r, pos, key, value, VNC_DISPLAY_MAX, &number);
+		rc = parse_xlcfg_display_number(r, pos, key, value, VNC_DISPLAY_MAX, &number);
 		if (rc == 0 && number != 0 && display->listen_has_display)
-			return fail_two_displays(r, pos);
+			return fail_vnc_display_conflict(r, pos);
 		if (number != 0 || !display->listen_has_display)
 			d->vnc_display = (uint32_t)number;
 	} else if (strcmp(key, "vncunused") == 0) {
-		rc = set_number(r, pos, key, value, INT32_MAX, &number);
+		rc = parse_xlcfg_display_number(r, pos, key, value, INT32_MAX, &number);
 		d->vnc_unused = number != 0;
 	} else if (strcmp(key, "vnclisten") == 0) {
-		rc = set_listen(r, pos, display, value);
+		rc = parse_xlcfg_vnclisten(r, pos, display, value);
 	} else if (strcmp(key, "vncpasswd") == 0) {
 		pb_set_string(&d->vnc_password, value);
 	} else if (strcmp(key, "keymap") == 0) {
@@ -91,7 +92,7 @@ static int set_key(struct xlcfg_reader *r, const struct xlcfg_pos *pos, struct d
 	return rc;
 }
 
-static struct display display_new(bool vnc)
+static struct display new_display_spec(bool vnc)
 {
 	struct display display = {.display = PB_NEW(Gantry__Display, gantry__display__init), .vnc = vnc};
 
@@ -100,7 +101,7 @@ static struct display display_new(bool vnc)
 }
 
 /* Adds the display to the domain if VNC is on. Takes the display over. */
-static void add_display_if_enabled(struct xlcfg_reader *r, struct display *display)
+static void add_vnc_display_if_enabled(struct xlcfg_reader *r, struct display *display)
 {
 	if (!display->vnc) {
 		gantry__display__free_unpacked(display->display, NULL);
@@ -111,8 +112,8 @@ static void add_display_if_enabled(struct xlcfg_reader *r, struct display *displ
 }
 
 /* Reads one `k=v` of a vfb item. offset: its place in the item. */
-static int read_vfb_option(struct xlcfg_reader *r, struct display *display, const struct xlcfg_item *item,
-			   size_t offset, char *pair)
+static int parse_xlcfg_vfb_option(struct xlcfg_reader *r, struct display *display, const struct xlcfg_item *item,
+				  size_t offset, char *pair)
 {
 	struct xlcfg_pos pos = xlcfg__pos_in_string(item, offset);
 	char *value = strchr(pair, '=');
@@ -124,16 +125,16 @@ static int read_vfb_option(struct xlcfg_reader *r, struct display *display, cons
 	/* xl ignores blanks after numbers here. */
 	for (size_t n = strlen(value); n > 0 && value[n - 1] == ' '; n--)
 		value[n - 1] = '\0';
-	int rc = set_key(r, &pos, display, pair, value, &known);
+	int rc = set_xlcfg_display_option(r, &pos, display, pair, value, &known);
 	/* xm wrote type=vnc for vnc=1. */
 	if (rc == 0 && !known && strcmp(value, "0") != 0 && (strcmp(pair, "type") != 0 || strcmp(value, "vnc") != 0))
 		xlcfg__warn(r, &pos, "vfb: '%.60s' has no effect on this platform", pair);
 	return rc;
 }
 
-static int read_vfb(struct xlcfg_reader *r, const struct xlcfg_item *item)
+static int parse_xlcfg_vfb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 {
-	struct display display = display_new(true);
+	struct display display = new_display_spec(true);
 	_cleanup_free_ char *copy = str_dup(item->text);
 	char *p = copy;
 
@@ -142,39 +143,39 @@ static int read_vfb(struct xlcfg_reader *r, const struct xlcfg_item *item)
 		char *next = p + strcspn(p, ",");
 		bool last = *next == '\0';
 		*next = '\0';
-		int rc = *p == '\0' ? 0 : read_vfb_option(r, &display, item, (size_t)(p - copy), p);
+		int rc = *p == '\0' ? 0 : parse_xlcfg_vfb_option(r, &display, item, (size_t)(p - copy), p);
 		if (rc < 0) {
 			gantry__display__free_unpacked(display.display, NULL);
 			return rc;
 		}
 		p = last ? next : next + 1;
 	}
-	add_display_if_enabled(r, &display);
+	add_vnc_display_if_enabled(r, &display);
 	return 0;
 }
 
 /* An hvm domain has a display unless vnc=0; a pv domain only with vnc=1. */
-static int read_top_level_vnc(struct xlcfg_reader *r, bool hvm)
+static int parse_xlcfg_top_level_vnc(struct xlcfg_reader *r, bool hvm)
 {
-	struct display display = display_new(hvm);
+	struct display display = new_display_spec(hvm);
 
 	for (size_t i = 0; i < ARRAY_SIZE(top_keys); i++) {
 		const char *value = NULL;
 		bool known;
 		int rc = xlcfg__read_string(r, top_keys[i], &value);
 		if (rc == 0 && value)
-			rc = set_key(r, &xlcfg__find(r, top_keys[i])->items[0].pos, &display, top_keys[i], value,
-				     &known);
+			rc = set_xlcfg_display_option(r, &xlcfg__find(r, top_keys[i])->items[0].pos, &display,
+						      top_keys[i], value, &known);
 		if (rc < 0) {
 			gantry__display__free_unpacked(display.display, NULL);
 			return rc;
 		}
 	}
-	add_display_if_enabled(r, &display);
+	add_vnc_display_if_enabled(r, &display);
 	return 0;
 }
 
-static int read_vga(struct xlcfg_reader *r)
+static int parse_xlcfg_vga(struct xlcfg_reader *r)
 {
 	static const char *const names[] = {"none", "stdvga", "cirrus", "qxl", "virtio", NULL};
 	static const char *const qemu_names[] = {"none", "std", "cirrus", "qxl", "virtio"};
@@ -197,7 +198,7 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 	int rc = xlcfg__read_list(r, "vfb", &vfb);
 
 	if (rc == 0 && hvm)
-		rc = read_vga(r);
+		rc = parse_xlcfg_vga(r);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < ARRAY_SIZE(top_keys) && !top; i++)
@@ -208,14 +209,14 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 			    "'vfb' has no effect with type=\"hvm\"; write its keys on separate lines, such as "
 			    "vnclisten = \"0.0.0.0\"");
 	if (hvm || (!has_vfb && r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV))
-		return read_top_level_vnc(r, hvm);
+		return parse_xlcfg_top_level_vnc(r, hvm);
 	if (top)
 		xlcfg__warn(r, &top->pos, "'%s' has no effect %s", top->key,
 			    has_vfb ? "beside 'vfb'" : "with type=\"pvh\"; write vfb = [ 'vnc=1' ]");
 	if (has_vfb && vfb->n_items > 1)
 		xlcfg__warn(r, &vfb->items[1].pos, "only the first vfb is shown: the domain has one display");
 	for (size_t i = 0; rc == 0 && has_vfb && i < vfb->n_items; i++)
-		rc = read_vfb(r, &vfb->items[i]);
+		rc = parse_xlcfg_vfb(r, &vfb->items[i]);
 	return rc;
 }
 

@@ -17,18 +17,18 @@
 
 #define MIB (1024ull * 1024)
 
-static bool is_hvm(const struct xlcfg_reader *r)
+static bool is_hvm_domain(const struct xlcfg_reader *r)
 {
 	return r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 }
 
-static int fail_at_key(struct xlcfg_reader *r, const char *key, const char *text)
+static int fail_at_xlcfg_key(struct xlcfg_reader *r, const char *key, const char *text)
 {
 	return xlcfg__fail_at(&xlcfg__find(r, key)->pos, r->err, "%s", text);
 }
 
 /* Reads os, and type or the older builder. The default is pv, as in xl, but hvm for Windows. */
-int xlcfg__read_type(struct xlcfg_reader *r)
+int xlcfg__read_domain_type(struct xlcfg_reader *r)
 {
 	static const char *const builders[] = {"hvm", "generic", "linux", NULL};
 	const char *const *types = spec_field_find("type")->choices;
@@ -60,7 +60,7 @@ int xlcfg__read_type(struct xlcfg_reader *r)
 	return 0;
 }
 
-static int read_field(struct xlcfg_reader *r, const struct spec_field *f)
+static int parse_xlcfg_field(struct xlcfg_reader *r, const struct spec_field *f)
 {
 	ProtobufCType type = spec_field_type(f);
 	const char *text = NULL;
@@ -89,8 +89,8 @@ int xlcfg__read_fields(struct xlcfg_reader *r)
 	int rc = 0;
 
 	for (const struct spec_field *f = spec_fields; rc == 0 && f->key; f++)
-		if (!(f->flags & FIELD_COMPOSED) && (is_hvm(r) || !(f->flags & FIELD_HVM)))
-			rc = read_field(r, f);
+		if (!(f->flags & FIELD_COMPOSED) && (is_hvm_domain(r) || !(f->flags & FIELD_HVM)))
+			rc = parse_xlcfg_field(r, f);
 	if (rc < 0)
 		return rc;
 	if (r->spec->name[0] == '\0')
@@ -129,14 +129,14 @@ int xlcfg__default_memory_vcpus(struct xlcfg_reader *r)
 	return 0;
 }
 
-static void string_append(char ***array, size_t *n, const char *text)
+static void append_to_string_list(char ***array, size_t *n, const char *text)
 {
 	*array = mem_realloc(*array, (*n + 1) * sizeof(**array));
 	(*array)[(*n)++] = str_dup(text);
 }
 
 /* A single text pins all vCPUs. Item i of a list pins vCPU i; those without an item are not pinned. */
-static int read_affinity(struct xlcfg_reader *r, const char *key, char ***array, size_t *n)
+static int parse_xlcfg_cpu_affinity(struct xlcfg_reader *r, const char *key, char ***array, size_t *n)
 {
 	const struct xlcfg_setting *setting = xlcfg__find(r, key);
 
@@ -153,23 +153,23 @@ static int read_affinity(struct xlcfg_reader *r, const char *key, char ***array,
 			return xlcfg__fail_at(&item->pos, r->err, "'%s': '%.60s': %s", key,
 					      item->text ? item->text : "[", mistake);
 		if (i < r->spec->max_vcpus)
-			string_append(array, n, item->text);
+			append_to_string_list(array, n, item->text);
 	}
 	/* A list of one item must not be taken for the text that pins all. */
 	if (setting->is_list && *n == 1 && r->spec->max_vcpus > 1)
-		string_append(array, n, "all");
+		append_to_string_list(array, n, "all");
 	return 0;
 }
 
-int xlcfg__read_cpus(struct xlcfg_reader *r)
+int xlcfg__read_cpu_pinning(struct xlcfg_reader *r)
 {
-	int rc = read_affinity(r, "cpus", &r->spec->cpus, &r->spec->n_cpus);
+	int rc = parse_xlcfg_cpu_affinity(r, "cpus", &r->spec->cpus, &r->spec->n_cpus);
 
-	return rc == 0 ? read_affinity(r, "cpus_soft", &r->spec->cpus_soft, &r->spec->n_cpus_soft) : rc;
+	return rc == 0 ? parse_xlcfg_cpu_affinity(r, "cpus_soft", &r->spec->cpus_soft, &r->spec->n_cpus_soft) : rc;
 }
 
 /* cmdline replaces root and extra; without it they are joined. */
-static int read_cmdline(struct xlcfg_reader *r)
+static int parse_xlcfg_kernel_cmdline(struct xlcfg_reader *r)
 {
 	const char *cmdline = NULL, *root = NULL, *extra = NULL;
 	int rc = xlcfg__read_string(r, "cmdline", &cmdline);
@@ -194,7 +194,7 @@ static int read_cmdline(struct xlcfg_reader *r)
 }
 
 /* The firmware of a full PC: `firmware`, or the older `bios`. */
-static int read_pc_firmware(struct xlcfg_reader *r)
+static int parse_xlcfg_hvm_firmware(struct xlcfg_reader *r)
 {
 	static const struct {
 		const char *name, *meaning;
@@ -219,7 +219,7 @@ static int read_pc_firmware(struct xlcfg_reader *r)
 }
 
 /* In a pv or pvh domain `firmware` names a boot loader, which replaces the kernel. */
-static int read_pv_firmware(struct xlcfg_reader *r)
+static int parse_xlcfg_pv_firmware(struct xlcfg_reader *r)
 {
 	const char *value = NULL;
 	int rc = xlcfg__read_string(r, "firmware", &value);
@@ -240,7 +240,7 @@ static int read_pv_firmware(struct xlcfg_reader *r)
 	return 0;
 }
 
-static int read_boot_order(struct xlcfg_reader *r)
+static int parse_xlcfg_boot_order(struct xlcfg_reader *r)
 {
 	const char *order = NULL;
 	int rc = xlcfg__read_string(r, "boot", &order);
@@ -250,7 +250,8 @@ static int read_boot_order(struct xlcfg_reader *r)
 	if (rc < 0 || !order)
 		return rc;
 	if (order[strspn(order, "acdn")] != '\0' || strlen(order) >= sizeof(known))
-		return fail_at_key(r, "boot", "'boot' must consist of the letters c (disk), d (cdrom) and n (network)");
+		return fail_at_xlcfg_key(r, "boot",
+					 "'boot' must consist of the letters c (disk), d (cdrom) and n (network)");
 	if (strchr(order, 'a'))
 		xlcfg__warn(r, &xlcfg__find(r, "boot")->pos, "'boot': there is no floppy drive; 'a' is left out");
 	for (const char *p = order; *p != '\0'; p++)
@@ -261,7 +262,7 @@ static int read_boot_order(struct xlcfg_reader *r)
 }
 
 /* Older files name Xen's own firmware as the kernel of a full PC. */
-static void drop_hvmloader(struct xlcfg_reader *r)
+static void drop_xlcfg_hvmloader_kernel(struct xlcfg_reader *r)
 {
 	const char *slash = strrchr(r->spec->kernel, '/');
 
@@ -284,10 +285,10 @@ static void warn_of_unused_kernel_keys(struct xlcfg_reader *r)
 			xlcfg__warn(r, &loader->pos, "'bootloader' has no effect with type=\"hvm\"");
 		return;
 	}
-	if (!is_hvm(r) && loader)
+	if (!is_hvm_domain(r) && loader)
 		xlcfg__warn(r, &loader->pos,
 			    "'bootloader' is not run: the domain boots from the loader on its first disk");
-	else if (!is_hvm(r))
+	else if (!is_hvm_domain(r))
 		xlcfg__warn(r, kernel ? &kernel->pos : &xlcfg__find(r, "firmware")->pos,
 			    "Xen's boot loader is not run: the domain boots from the loader on its first disk");
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
@@ -300,24 +301,24 @@ static void warn_of_unused_kernel_keys(struct xlcfg_reader *r)
 
 int xlcfg__read_boot(struct xlcfg_reader *r)
 {
-	int rc = read_cmdline(r);
+	int rc = parse_xlcfg_kernel_cmdline(r);
 
-	if (rc == 0 && is_hvm(r)) {
-		drop_hvmloader(r);
-		rc = read_pc_firmware(r);
+	if (rc == 0 && is_hvm_domain(r)) {
+		drop_xlcfg_hvmloader_kernel(r);
+		rc = parse_xlcfg_hvm_firmware(r);
 		if (r->spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && r->spec->firmware[0] == '\0')
 			pb_set_string(&r->spec->firmware, "uefi");
 		if (rc == 0)
-			rc = read_boot_order(r);
+			rc = parse_xlcfg_boot_order(r);
 		if (rc == 0 && r->spec->uefi_vars[0] != '\0' &&
 		    (r->spec->firmware[0] == '\0' || strcmp(r->spec->firmware, "bios") == 0))
-			rc = fail_at_key(r, "gantry_uefi_vars", "'gantry_uefi_vars' needs firmware = \"uefi\"");
+			rc = fail_at_xlcfg_key(r, "gantry_uefi_vars", "'gantry_uefi_vars' needs firmware = \"uefi\"");
 	} else if (rc == 0) {
-		rc = read_pv_firmware(r);
+		rc = parse_xlcfg_pv_firmware(r);
 	}
 	if (rc < 0)
 		return rc;
-	if (!is_hvm(r) && r->spec->kernel[0] == '\0' && r->spec->bootloader[0] == '\0')
+	if (!is_hvm_domain(r) && r->spec->kernel[0] == '\0' && r->spec->bootloader[0] == '\0')
 		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "%s: a %s domain needs 'kernel' or 'bootloader'; to boot a whole PC from its "
 				      "disk write type = \"hvm\"",
@@ -328,12 +329,12 @@ int xlcfg__read_boot(struct xlcfg_reader *r)
 }
 
 /* Reads viridian = 1 or a list of enlightenments. QEMU always gets the same set. */
-static int read_viridian(struct xlcfg_reader *r)
+static int parse_xlcfg_viridian(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *setting = xlcfg__find(r, "viridian");
 
 	if (!setting || !setting->is_list)
-		return read_field(r, spec_field_find("viridian"));
+		return parse_xlcfg_field(r, spec_field_find("viridian"));
 	r->spec->viridian = setting->n_items > 0;
 	if (setting->n_items > 0 &&
 	    (setting->n_items > 1 || !setting->items[0].text || strcmp(setting->items[0].text, "defaults") != 0))
@@ -343,7 +344,7 @@ static int read_viridian(struct xlcfg_reader *r)
 
 int xlcfg__read_hvm_features(struct xlcfg_reader *r)
 {
-	return is_hvm(r) ? read_viridian(r) : 0;
+	return is_hvm_domain(r) ? parse_xlcfg_viridian(r) : 0;
 }
 
 /* Keys of the file come before what the operating system asks for. */

@@ -27,7 +27,7 @@ void xlcfg__file_free(struct xlcfg_file *file)
 	*file = (struct xlcfg_file){0};
 }
 
-const struct xlcfg_setting *xlcfg__file_find(const struct xlcfg_file *file, const char *key)
+const struct xlcfg_setting *xlcfg__file_find_setting(const struct xlcfg_file *file, const char *key)
 {
 	for (size_t i = 0; i < file->n_settings; i++)
 		if (strcmp(file->settings[i].key, key) == 0)
@@ -51,7 +51,7 @@ int xlcfg__item_append(struct xlcfg_setting *setting, const struct xlcfg_pos *po
 	return 0;
 }
 
-static const char *token_to_string(const struct xlcfg_lexeme *lexeme)
+static const char *xlcfg_token_to_string(const struct xlcfg_lexeme *lexeme)
 {
 	switch (lexeme->token) {
 	case XLCFG_END:
@@ -73,21 +73,21 @@ static const char *token_to_string(const struct xlcfg_lexeme *lexeme)
 	}
 }
 
-static int fail_value(const struct xlcfg_lexeme *lexeme, struct err *err)
+static int fail_xlcfg_value(const struct xlcfg_lexeme *lexeme, struct err *err)
 {
 	if (lexeme->token == XLCFG_IDENT)
 		return xlcfg__fail_at(&lexeme->pos, err,
 				      "'%.60s' is not a value: text must be quoted, true and false are 1 and 0",
 				      lexeme->text);
-	return xlcfg__fail_at(&lexeme->pos, err, "a value is missing before %s", token_to_string(lexeme));
+	return xlcfg__fail_at(&lexeme->pos, err, "a value is missing before %s", xlcfg_token_to_string(lexeme));
 }
 
 /* What is expected next inside a list. */
 enum list_want { WANT_VALUE_OR_CLOSE, WANT_COMMA_OR_CLOSE };
 
 /* Reads a lexeme inside a list. Nested lists are only counted: the grammar allows them, but no key does. */
-static int read_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *lexeme, unsigned *depth,
-			   enum list_want *want, struct err *err)
+static int parse_xlcfg_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *lexeme, unsigned *depth,
+				  enum list_want *want, struct err *err)
 {
 	enum list_want wanted = *want;
 
@@ -101,7 +101,7 @@ static int read_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *l
 	if (wanted == WANT_COMMA_OR_CLOSE) {
 		if (lexeme->token != XLCFG_COMMA)
 			return xlcfg__fail_at(&lexeme->pos, err, "',' or ']' is missing in the list before %.60s",
-					      token_to_string(lexeme));
+					      xlcfg_token_to_string(lexeme));
 		*want = WANT_VALUE_OR_CLOSE;
 		return 0;
 	}
@@ -116,7 +116,7 @@ static int read_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *l
 				      "'%.60s' is in the list that begins at line %u: is its ']' missing?",
 				      lexeme->text, setting->pos.line);
 	if (lexeme->token != XLCFG_STRING && lexeme->token != XLCFG_NUMBER)
-		return fail_value(lexeme, err);
+		return fail_xlcfg_value(lexeme, err);
 	*want = WANT_COMMA_OR_CLOSE;
 	if (*depth > 1)
 		return 0;
@@ -125,8 +125,8 @@ static int read_list_token(struct xlcfg_setting *setting, struct xlcfg_lexeme *l
 	return xlcfg__item_append(setting, &lexeme->pos, text, err);
 }
 
-static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, const struct xlcfg_pos *open,
-		     struct err *err)
+static int parse_xlcfg_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, const struct xlcfg_pos *open,
+			    struct err *err)
 {
 	enum list_want want = WANT_VALUE_OR_CLOSE;
 	unsigned depth = 1;
@@ -138,7 +138,7 @@ static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, c
 		if (rc == 0 && lexeme.token == XLCFG_END)
 			rc = xlcfg__fail_at(open, err, "the list has no closing ']'");
 		if (rc == 0)
-			rc = read_list_token(setting, &lexeme, &depth, &want, err);
+			rc = parse_xlcfg_list_token(setting, &lexeme, &depth, &want, err);
 		free(lexeme.text);
 		if (rc < 0)
 			return rc;
@@ -147,9 +147,9 @@ static int read_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, c
 }
 
 /* Replaces the older setting of the same key, or joins them for `+=`. Takes *fresh over. */
-static int store_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, bool add, struct err *err)
+static int store_xlcfg_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, bool add, struct err *err)
 {
-	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find(file, fresh->key);
+	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find_setting(file, fresh->key);
 	int rc = 0;
 
 	fresh->joined = add;
@@ -189,17 +189,17 @@ static int store_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, b
 	return rc;
 }
 
-int xlcfg__file_put(struct xlcfg_file *file, struct xlcfg_setting *fresh, struct err *err)
+int xlcfg__file_put_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, struct err *err)
 {
-	int rc = store_setting(file, fresh, false, err);
+	int rc = store_xlcfg_setting(file, fresh, false, err);
 
 	xlcfg__setting_clear(fresh);
 	return rc;
 }
 
-struct xlcfg_setting xlcfg__file_take(struct xlcfg_file *file, const char *key)
+struct xlcfg_setting xlcfg__file_take_setting(struct xlcfg_file *file, const char *key)
 {
-	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find(file, key), taken = {0};
+	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find_setting(file, key), taken = {0};
 
 	if (!old)
 		return taken;
@@ -208,9 +208,9 @@ struct xlcfg_setting xlcfg__file_take(struct xlcfg_file *file, const char *key)
 	return taken;
 }
 
-void xlcfg__file_drop(struct xlcfg_file *file, const char *key)
+void xlcfg__file_drop_setting(struct xlcfg_file *file, const char *key)
 {
-	struct xlcfg_setting old = xlcfg__file_take(file, key);
+	struct xlcfg_setting old = xlcfg__file_take_setting(file, key);
 
 	xlcfg__setting_clear(&old);
 }
@@ -222,7 +222,7 @@ const char *xlcfg__file_add_source_name(struct xlcfg_file *file, const char *nam
 	return file->sources[file->n_sources++];
 }
 
-static int read_value(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, struct err *err)
+static int parse_xlcfg_value(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, struct err *err)
 {
 	struct xlcfg_lexeme lexeme;
 	int rc = xlcfg__lex_next(lexer, &lexeme, err);
@@ -230,17 +230,17 @@ static int read_value(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, 
 	if (rc < 0)
 		return rc;
 	if (lexeme.token == XLCFG_OPEN)
-		return read_list(lexer, setting, &lexeme.pos, err);
+		return parse_xlcfg_list(lexer, setting, &lexeme.pos, err);
 	if (lexeme.token == XLCFG_STRING || lexeme.token == XLCFG_NUMBER)
 		return xlcfg__item_append(setting, &lexeme.pos, lexeme.text, err);
-	rc = fail_value(&lexeme, err);
+	rc = fail_xlcfg_value(&lexeme, err);
 	free(lexeme.text);
 	return rc;
 }
 
 /* Reads the rest of `KEY = VALUE` after the key. Takes key->text over. */
-static int read_assignment(struct xlcfg_file *file, struct xlcfg_lexer *lexer, struct xlcfg_lexeme *key,
-			   struct err *err)
+static int parse_xlcfg_assignment(struct xlcfg_file *file, struct xlcfg_lexer *lexer, struct xlcfg_lexeme *key,
+				  struct err *err)
 {
 	struct xlcfg_setting fresh = {.key = key->text, .pos = key->pos};
 	struct xlcfg_lexeme lexeme;
@@ -253,19 +253,19 @@ static int read_assignment(struct xlcfg_file *file, struct xlcfg_lexer *lexer, s
 		add = lexeme.token == XLCFG_ADD;
 		if (lexeme.token != XLCFG_ASSIGN && !add)
 			rc = xlcfg__fail_at(&lexeme.pos, err, "'=' is missing after '%.60s', before %.60s", fresh.key,
-					    token_to_string(&lexeme));
+					    xlcfg_token_to_string(&lexeme));
 		free(lexeme.text);
 	}
 	if (rc == 0)
-		rc = read_value(lexer, &fresh, err);
+		rc = parse_xlcfg_value(lexer, &fresh, err);
 	if (rc == 0)
-		rc = store_setting(file, &fresh, add, err);
+		rc = store_xlcfg_setting(file, &fresh, add, err);
 	xlcfg__setting_clear(&fresh);
 	return rc;
 }
 
 /* Reads one line, which is empty or an assignment. *ret_end: it was the last one. */
-static int read_line(struct xlcfg_file *file, struct xlcfg_lexer *lexer, bool *ret_end, struct err *err)
+static int parse_xlcfg_line(struct xlcfg_file *file, struct xlcfg_lexer *lexer, bool *ret_end, struct err *err)
 {
 	struct xlcfg_lexeme lexeme;
 	int rc = xlcfg__lex_next(lexer, &lexeme, err);
@@ -273,17 +273,17 @@ static int read_line(struct xlcfg_file *file, struct xlcfg_lexer *lexer, bool *r
 	if (rc < 0)
 		return rc;
 	if (lexeme.token == XLCFG_IDENT) {
-		rc = read_assignment(file, lexer, &lexeme, err);
+		rc = parse_xlcfg_assignment(file, lexer, &lexeme, err);
 		if (rc == 0)
 			rc = xlcfg__lex_next(lexer, &lexeme, err);
 		if (rc < 0)
 			return rc;
 		if (lexeme.token != XLCFG_NEWLINE && lexeme.token != XLCFG_END)
 			rc = xlcfg__fail_at(&lexeme.pos, err, "the line should end before %.60s",
-					    token_to_string(&lexeme));
+					    xlcfg_token_to_string(&lexeme));
 	} else if (lexeme.token != XLCFG_NEWLINE && lexeme.token != XLCFG_END) {
 		rc = xlcfg__fail_at(&lexeme.pos, err, "a line begins with a key, not with %.60s",
-				    token_to_string(&lexeme));
+				    xlcfg_token_to_string(&lexeme));
 	}
 	*ret_end = lexeme.token == XLCFG_END;
 	free(lexeme.text);
@@ -300,7 +300,7 @@ int xlcfg__file_parse_text(struct xlcfg_file *file, const char *source, const ch
 		return xlcfg__fail_at(&(struct xlcfg_pos){source, 1, 1}, err, "the file has %zu bytes, the limit is %u",
 				      len, LIMIT_XLCFG_BYTES);
 	while (!end) {
-		int rc = read_line(file, &lexer, &end, err);
+		int rc = parse_xlcfg_line(file, &lexer, &end, err);
 		if (rc < 0 && xlcfg__lex_is_python(&lexer)) {
 			size_t used = err ? strlen(err->text) : 0;
 			if (err)

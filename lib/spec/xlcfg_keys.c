@@ -83,7 +83,7 @@ static const char of_xm[] =
 	" nics cpu cpu_cap bootargs restart on_xend_start ip dhcp netmask gateway hostname interface "
 	"nfs_server nfs_root ";
 
-static struct key key_find(const char *name)
+static struct key find_xlcfg_key_definition(const char *name)
 {
 	const struct spec_field *field = spec_field_find(name);
 	_cleanup_free_ char *token = str_printf(" %s ", name);
@@ -100,13 +100,13 @@ static struct key key_find(const char *name)
 
 bool xlcfg__key_has_effect(const char *name)
 {
-	enum key_class class = key_find(name).class;
+	enum key_class class = find_xlcfg_key_definition(name).class;
 
 	return class == KEY_READ || class == KEY_HVM || class == KEY_XM;
 }
 
 /* Returns the key with an effect that differs from the name by one slip, or NULL. */
-static const char *find_similar_key(const char *name)
+static const char *find_similar_xlcfg_key(const char *name)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
 		if (str_is_typo_of(name, f->key))
@@ -118,13 +118,13 @@ static const char *find_similar_key(const char *name)
 }
 
 /* Refuses a probable misspelling of a key that has an effect: the guest could lack its disk. Others give a warning. */
-static int handle_unknown_key(struct xlcfg_reader *r, const struct xlcfg_setting *setting)
+static int handle_unknown_xlcfg_key(struct xlcfg_reader *r, const struct xlcfg_setting *setting)
 {
 	if (strcmp(setting->key, "gantry_ha") == 0) {
 		xlcfg__warn(r, &setting->pos, "key 'gantry_ha' has no effect in a file; use 'create --no-ha'");
 		return 0;
 	}
-	const char *meant = strlen(setting->key) > 2 ? find_similar_key(setting->key) : NULL;
+	const char *meant = strlen(setting->key) > 2 ? find_similar_xlcfg_key(setting->key) : NULL;
 	if (meant)
 		return xlcfg__fail_at(&setting->pos, r->err, "unknown key '%.60s'; did you mean '%s'?", setting->key,
 				      meant);
@@ -133,7 +133,7 @@ static int handle_unknown_key(struct xlcfg_reader *r, const struct xlcfg_setting
 }
 
 /* Returns whether all values of the setting equal the fixed one. Numbers are compared as numbers. */
-static bool has_fixed_value(const struct xlcfg_setting *setting, const char *fixed)
+static bool xlcfg_key_has_fixed_value(const struct xlcfg_setting *setting, const char *fixed)
 {
 	for (size_t i = 0; i < setting->n_items; i++) {
 		int64_t have, want;
@@ -153,10 +153,10 @@ int xlcfg__check_keys(struct xlcfg_reader *r)
 
 	for (size_t i = 0; rc == 0 && i < r->file.n_settings; i++) {
 		const struct xlcfg_setting *setting = &r->file.settings[i];
-		struct key key = key_find(setting->key);
+		struct key key = find_xlcfg_key_definition(setting->key);
 
 		if (key.class == KEY_UNKNOWN)
-			rc = handle_unknown_key(r, setting);
+			rc = handle_unknown_xlcfg_key(r, setting);
 		else if (key.class == KEY_XM)
 			xlcfg__warn(r, &setting->pos,
 				    "key '%s' belongs to xm's files and has no effect in xl's; 'create --python' reads "
@@ -164,7 +164,7 @@ int xlcfg__check_keys(struct xlcfg_reader *r)
 				    key.name);
 		else if (key.class == KEY_NO_EFFECT)
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform", key.name);
-		else if (key.class == KEY_DEFAULT && !has_fixed_value(setting, key.fixed))
+		else if (key.class == KEY_DEFAULT && !xlcfg_key_has_fixed_value(setting, key.fixed))
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform: it is always %s",
 				    key.name, key.fixed);
 		else if (key.class == KEY_HVM && r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)

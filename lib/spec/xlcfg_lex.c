@@ -33,7 +33,7 @@ void xlcfg__lex_init(struct xlcfg_lexer *lexer, const char *source, const char *
 	*lexer = (struct xlcfg_lexer){.source = source, .at = text, .end = text + len, .line_start = text, .line = 1};
 }
 
-static bool is_lower(char c)
+static bool is_lowercase_letter(char c)
 {
 	return c >= 'a' && c <= 'z';
 }
@@ -43,12 +43,12 @@ static bool is_digit(char c)
 	return c >= '0' && c <= '9';
 }
 
-static bool is_ident(char c)
+static bool is_xlcfg_identifier_char(char c)
 {
-	return is_lower(c) || is_digit(c) || c == '_' || c == '.';
+	return is_lowercase_letter(c) || is_digit(c) || c == '_' || c == '.';
 }
 
-static bool is_number(char c)
+static bool is_xlcfg_number_char(char c)
 {
 	return is_digit(c) || (c >= 'a' && c <= 'f') || c == 'x';
 }
@@ -63,7 +63,7 @@ static size_t count_matching_chars(const struct xlcfg_lexer *lexer, bool (*membe
 }
 
 /* Returns whether one of these characters comes next. */
-static bool is_next_char(const char *p, const char *end, const char *marks)
+static bool is_next_xlcfg_char_in(const char *p, const char *end, const char *marks)
 {
 	while (p < end && (*p == ' ' || *p == '\t'))
 		p++;
@@ -82,16 +82,16 @@ bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer)
 		size_t n = 0;
 		while (p < lexer->end && (*p == ' ' || *p == '\t'))
 			p++;
-		while (p + n < lexer->end && (is_ident(p[n]) || (p[n] >= 'A' && p[n] <= 'Z')))
+		while (p + n < lexer->end && (is_xlcfg_identifier_char(p[n]) || (p[n] >= 'A' && p[n] <= 'Z')))
 			n++;
 		for (size_t i = 0; i < ARRAY_SIZE(keywords); i++)
 			if (n == strlen(keywords[i]) && memcmp(p, keywords[i], n) == 0)
 				return true;
 		if (k == 0 && n > 0 && !is_digit(*p) &&
-		    is_next_char(p + n, lexer->end, "([,:")) /* a call, an index, several names */
+		    is_next_xlcfg_char_in(p + n, lexer->end, "([,:")) /* a call, an index, several names */
 			return true;
 	}
-	return is_next_char(lexer->at, lexer->end, "%+*/(");
+	return is_next_xlcfg_char_in(lexer->at, lexer->end, "%+*/(");
 }
 
 /* Texts have to be UTF-8 because they end up in JSON. */
@@ -112,7 +112,7 @@ size_t xlcfg__utf8_length(const char *p, const char *end)
 	return n;
 }
 
-static int escape_value(char c)
+static int decode_xlcfg_escape(char c)
 {
 	static const char from[] = "\"'\\abfnrtv", to[] = "\"'\\\a\b\f\n\r\t\v";
 	const char *found = c ? strchr(from, c) : NULL;
@@ -120,7 +120,7 @@ static int escape_value(char c)
 	return found ? to[found - from] : -1;
 }
 
-static int lex_string(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct err *err)
+static int lex_xlcfg_string(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct err *err)
 {
 	char quote = *lexer->at;
 	struct buf out = {0};
@@ -136,7 +136,7 @@ static int lex_string(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struc
 					    (unsigned char)*p);
 		} else if (*p == '\\') {
 			/* xl silently drops hexadecimal and octal escapes: refused. */
-			int value = p + 1 < lexer->end ? escape_value(p[1]) : -1;
+			int value = p + 1 < lexer->end ? decode_xlcfg_escape(p[1]) : -1;
 			char byte = (char)value;
 			if (value < 0)
 				rc = xlcfg__fail_at(&pos, err,
@@ -168,14 +168,14 @@ static int lex_string(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struc
 	return 0;
 }
 
-static int fail_unknown(const struct xlcfg_lexer *lexer, const struct xlcfg_pos *pos, struct err *err)
+static int fail_unknown_xlcfg_token(const struct xlcfg_lexer *lexer, const struct xlcfg_pos *pos, struct err *err)
 {
 	char c = *lexer->at;
 	int n = 0;
 
 	if (c >= 'A' && c <= 'Z') {
 		while (lexer->at + n < lexer->end && n < 40 &&
-		       (is_ident(lexer->at[n]) || (lexer->at[n] >= 'A' && lexer->at[n] <= 'Z')))
+		       (is_xlcfg_identifier_char(lexer->at[n]) || (lexer->at[n] >= 'A' && lexer->at[n] <= 'Z')))
 			n++;
 		if ((n == 4 && !memcmp(lexer->at, "True", 4)) || (n == 5 && !memcmp(lexer->at, "False", 5)) ||
 		    (n == 4 && !memcmp(lexer->at, "None", 4)))
@@ -194,7 +194,8 @@ static int fail_unknown(const struct xlcfg_lexer *lexer, const struct xlcfg_pos 
 }
 
 /* Refuses a letter after a number: it is probably a size with a unit, such as 2G. */
-static int check_number_end(const struct xlcfg_lexer *lexer, size_t n, const struct xlcfg_pos *pos, struct err *err)
+static int check_xlcfg_number_end(const struct xlcfg_lexer *lexer, size_t n, const struct xlcfg_pos *pos,
+				  struct err *err)
 {
 	const char *after = lexer->at + n;
 	size_t rest = 0;
@@ -210,7 +211,7 @@ static int check_number_end(const struct xlcfg_lexer *lexer, size_t n, const str
 		(int)(n + rest), lexer->at);
 }
 
-static void skip_blank(struct xlcfg_lexer *lexer)
+static void skip_xlcfg_whitespace(struct xlcfg_lexer *lexer)
 {
 	while (lexer->at < lexer->end && (*lexer->at == ' ' || *lexer->at == '\t'))
 		lexer->at++;
@@ -219,7 +220,7 @@ static void skip_blank(struct xlcfg_lexer *lexer)
 			lexer->at++;
 }
 
-static bool lex_punctuation(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret)
+static bool lex_xlcfg_punctuation(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret)
 {
 	static const struct {
 		char c;
@@ -252,27 +253,27 @@ int xlcfg__lex_next(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct 
 {
 	size_t n;
 
-	skip_blank(lexer);
+	skip_xlcfg_whitespace(lexer);
 	*ret = (struct xlcfg_lexeme){
 		.token = XLCFG_END,
 		.pos = {lexer->source, lexer->line, (uint32_t)(lexer->at - lexer->line_start) + 1},
 	};
 	if (lexer->at >= lexer->end)
 		return 0;
-	if (lex_punctuation(lexer, ret))
+	if (lex_xlcfg_punctuation(lexer, ret))
 		return 0;
 	if (*lexer->at == '\'' || *lexer->at == '"')
-		return lex_string(lexer, ret, err);
-	if (is_lower(*lexer->at)) {
-		n = count_matching_chars(lexer, is_ident);
+		return lex_xlcfg_string(lexer, ret, err);
+	if (is_lowercase_letter(*lexer->at)) {
+		n = count_matching_chars(lexer, is_xlcfg_identifier_char);
 		ret->token = XLCFG_IDENT;
 	} else if (is_digit(*lexer->at)) {
-		n = count_matching_chars(lexer, is_number);
+		n = count_matching_chars(lexer, is_xlcfg_number_char);
 		ret->token = XLCFG_NUMBER;
-		if (check_number_end(lexer, n, &ret->pos, err) < 0)
+		if (check_xlcfg_number_end(lexer, n, &ret->pos, err) < 0)
 			return -EINVAL;
 	} else {
-		return fail_unknown(lexer, &ret->pos, err);
+		return fail_unknown_xlcfg_token(lexer, &ret->pos, err);
 	}
 	ret->text = str_printf("%.*s", (int)n, lexer->at);
 	lexer->at += n;

@@ -40,10 +40,10 @@ void xlcfg__warn(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char
 
 const struct xlcfg_setting *xlcfg__find(const struct xlcfg_reader *r, const char *key)
 {
-	return xlcfg__file_find(&r->file, key);
+	return xlcfg__file_find_setting(&r->file, key);
 }
 
-static int read_scalar(struct xlcfg_reader *r, const char *key, const struct xlcfg_item **ret)
+static int find_xlcfg_scalar(struct xlcfg_reader *r, const char *key, const struct xlcfg_item **ret)
 {
 	const struct xlcfg_setting *setting = xlcfg__find(r, key);
 
@@ -58,7 +58,7 @@ static int read_scalar(struct xlcfg_reader *r, const char *key, const struct xlc
 int xlcfg__read_string(struct xlcfg_reader *r, const char *key, const char **ret)
 {
 	const struct xlcfg_item *item = NULL;
-	int rc = read_scalar(r, key, &item);
+	int rc = find_xlcfg_scalar(r, key, &item);
 
 	if (rc == 0 && item)
 		*ret = item->text;
@@ -78,10 +78,10 @@ bool xlcfg__is_number(const char *text, int64_t *ret)
 }
 
 /* xl ignores a value that is not a number; here it is an error. */
-static int read_number(struct xlcfg_reader *r, const char *key, const char *what, const struct xlcfg_item **ret_item,
-		       int64_t *ret)
+static int parse_xlcfg_number(struct xlcfg_reader *r, const char *key, const char *what,
+			      const struct xlcfg_item **ret_item, int64_t *ret)
 {
-	int rc = read_scalar(r, key, ret_item);
+	int rc = find_xlcfg_scalar(r, key, ret_item);
 
 	if (rc < 0 || !*ret_item)
 		return rc;
@@ -99,8 +99,8 @@ int xlcfg__read_number(struct xlcfg_reader *r, const char *key, int64_t min, int
 	bool is_size = strcmp(key, "memory") == 0 || strcmp(key, "maxmem") == 0;
 	const struct xlcfg_item *item = NULL;
 	int64_t value = 0;
-	int rc = read_number(r, key, is_size ? "a number of MiB, without a unit: 1024 for 1 GiB" : "a number", &item,
-			     &value);
+	int rc = parse_xlcfg_number(r, key, is_size ? "a number of MiB, without a unit: 1024 for 1 GiB" : "a number",
+				    &item, &value);
 
 	if (rc < 0 || !item)
 		return rc;
@@ -115,7 +115,7 @@ int xlcfg__read_bool(struct xlcfg_reader *r, const char *key, int64_t *ret)
 {
 	const struct xlcfg_item *item = NULL;
 	int64_t value = 0;
-	int rc = read_number(r, key, "1 for yes or 0 for no", &item, &value);
+	int rc = parse_xlcfg_number(r, key, "1 for yes or 0 for no", &item, &value);
 
 	if (rc == 0 && item)
 		*ret = value != 0;
@@ -141,7 +141,7 @@ int xlcfg__read_list(struct xlcfg_reader *r, const char *key, const struct xlcfg
 int xlcfg__read_choice(struct xlcfg_reader *r, const char *key, const char *const *choices, int64_t *ret)
 {
 	const struct xlcfg_item *item = NULL;
-	int rc = read_scalar(r, key, &item);
+	int rc = find_xlcfg_scalar(r, key, &item);
 
 	if (rc < 0 || !item)
 		return rc;

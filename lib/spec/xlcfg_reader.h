@@ -38,7 +38,7 @@ int xlcfg__read_choice(struct xlcfg_reader *r, const char *key, const char *cons
 bool xlcfg__is_number(const char *text, int64_t *ret);
 
 /* ---- the parts, in the order in which they are called ---- */
-int xlcfg__read_type(struct xlcfg_reader *r);
+int xlcfg__read_domain_type(struct xlcfg_reader *r);
 /* Whether the key has an effect on the domain. */
 bool xlcfg__key_has_effect(const char *name);
 /* Warns of keys that are unknown or have no effect. A probable misspelling is an error. */
@@ -46,7 +46,7 @@ int xlcfg__check_keys(struct xlcfg_reader *r);
 /* Reads the fields that are one flag, number, word or text (fields.h). */
 int xlcfg__read_fields(struct xlcfg_reader *r);
 int xlcfg__default_memory_vcpus(struct xlcfg_reader *r);
-int xlcfg__read_cpus(struct xlcfg_reader *r);
+int xlcfg__read_cpu_pinning(struct xlcfg_reader *r);
 int xlcfg__read_boot(struct xlcfg_reader *r);
 /* viridian. */
 int xlcfg__read_hvm_features(struct xlcfg_reader *r);
@@ -58,6 +58,6 @@ int xlcfg__read_shares(struct xlcfg_reader *r);
 int xlcfg__read_nics(struct xlcfg_reader *r);
 int xlcfg__read_cloud_init(struct xlcfg_reader *r);
 /* pci, usbdev, usbctrl and usbdevice. */
-int xlcfg__read_devices(struct xlcfg_reader *r);
+int xlcfg__read_passthrough(struct xlcfg_reader *r);
 /* Applies the defaults of the guest's operating system, after the firmware and the disks. */
 int xlcfg__apply_os_defaults(struct xlcfg_reader *r);

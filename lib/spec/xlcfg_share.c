@@ -7,7 +7,7 @@
 #include "lib/spec/shares.h"
 #include "lib/spec/xlcfg_reader.h"
 
-static bool parse_share_option(Gantry__Share *share, const char *option)
+static bool parse_xlcfg_share_option(Gantry__Share *share, const char *option)
 {
 	if (strncmp(option, "tag=", 4) == 0)
 		pb_set_string(&share->tag, option + 4);
@@ -20,7 +20,7 @@ static bool parse_share_option(Gantry__Share *share, const char *option)
 	return true;
 }
 
-static int read_share(struct xlcfg_reader *r, const struct xlcfg_item *item)
+static int parse_xlcfg_shared_directory(struct xlcfg_reader *r, const struct xlcfg_item *item)
 {
 	Gantry__Share *share = PB_NEW(Gantry__Share, gantry__share__init);
 	const char *at = item->text;
@@ -30,7 +30,7 @@ static int read_share(struct xlcfg_reader *r, const struct xlcfg_item *item)
 		struct xlcfg_pos pos = xlcfg__pos_in_string(item, (size_t)(at - item->text));
 		_cleanup_free_ char *option = str_printf("%.*s", (int)strcspn(at, ","), at);
 
-		if (!parse_share_option(share, option))
+		if (!parse_xlcfg_share_option(share, option))
 			return xlcfg__fail_at(&pos, r->err,
 					      "share: unknown parameter '%.60s'; known are tag=NAME, path=/DIRECTORY, "
 					      "access=ro and access=rw",
@@ -46,7 +46,7 @@ int xlcfg__read_shares(struct xlcfg_reader *r)
 	int rc = xlcfg__read_list(r, "share", &setting);
 
 	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++)
-		rc = read_share(r, &setting->items[i]);
+		rc = parse_xlcfg_shared_directory(r, &setting->items[i]);
 	if (rc == 0 && r->spec->n_shares > 0)
 		xlcfg__warn(r, &setting->pos,
 			    "the domain cannot be migrated or saved, and its snapshots cannot have its "

@@ -28,8 +28,8 @@ struct nic_state {
 	struct err *err;
 };
 
-static int fail_parse(struct err *err, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static int fail_parse(struct err *err, const char *fmt, ...)
+static int fail_vif_parse(struct err *err, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static int fail_vif_parse(struct err *err, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -40,7 +40,7 @@ static int fail_parse(struct err *err, const char *fmt, ...)
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "vif: %s", text);
 }
 
-static void emit_warning(struct nic_state *s, const char *key, const char *why)
+static void emit_vif_warning(struct nic_state *s, const char *key, const char *why)
 {
 	_cleanup_free_ char *text = str_printf("'%.60s' %s", key, why);
 
@@ -49,7 +49,7 @@ static void emit_warning(struct nic_state *s, const char *key, const char *why)
 }
 
 /* [0-9]+[mu]?s? in microseconds; a bare number is seconds. */
-static bool parse_interval_us(const char *p, uint64_t *ret)
+static bool parse_vif_rate_interval_us(const char *p, uint64_t *ret)
 {
 	uint64_t value, factor = 1000000;
 
@@ -67,30 +67,30 @@ int xlcfg_rate_parse(const char *text, uint64_t *ret_bytes_per_interval, uint32_
 	const char *p = text;
 
 	if (!str_parse_number(&p, &rate))
-		return fail_parse(err, "rate '%.60s' must have the form 10Mb/s or 250KB/s@20ms", text);
+		return fail_vif_parse(err, "rate '%.60s' must have the form 10Mb/s or 250KB/s@20ms", text);
 	if (*p == 'G' || *p == 'M' || *p == 'K')
 		factor = *p == 'G' ? 1000000000 : *p == 'M' ? 1000000 : 1000, p++;
 	if ((*p != 'b' && *p != 'B') || strncmp(p + 1, "/s", 2) != 0 || (p[3] != '\0' && p[3] != '@'))
-		return fail_parse(err, "rate '%.60s' must have the form 10Mb/s or 250KB/s@20ms", text);
+		return fail_vif_parse(err, "rate '%.60s' must have the form 10Mb/s or 250KB/s@20ms", text);
 	if (__builtin_mul_overflow(rate, factor, &rate))
-		return fail_parse(err, "rate '%.60s' is too large", text);
+		return fail_vif_parse(err, "rate '%.60s' is too large", text);
 	if (*p == 'b')
 		rate /= 8;
-	if (p[3] == '@' && !parse_interval_us(p + 4, &interval))
-		return fail_parse(
+	if (p[3] == '@' && !parse_vif_rate_interval_us(p + 4, &interval))
+		return fail_vif_parse(
 			err, "the interval of rate '%.60s' must have the form 20ms, 500us or 1s, up to 4294 s", text);
 	__uint128_t bytes = (__uint128_t)rate * interval / 1000000;
 	if (bytes == 0)
-		return fail_parse(err, "rate '%.60s' is less than a byte per interval", text);
+		return fail_vif_parse(err, "rate '%.60s' is less than a byte per interval", text);
 	if (bytes > UINT64_MAX)
-		return fail_parse(err, "rate '%.60s' is too large", text);
+		return fail_vif_parse(err, "rate '%.60s' is too large", text);
 	*ret_bytes_per_interval = (uint64_t)bytes;
 	*ret_interval_us = (uint32_t)interval;
 	return 0;
 }
 
 /* Reads six octets of one or two digits, as xl does: 0:16:3e:1:2:3. */
-static int set_mac(struct nic_state *s, const char *value)
+static int parse_vif_mac(struct nic_state *s, const char *value)
 {
 	char mac[18], *end;
 	const char *p = value;
@@ -99,17 +99,17 @@ static int set_mac(struct nic_state *s, const char *value)
 		unsigned long octet = strtoul(p, &end, 16);
 		bool whole = strchr("0123456789abcdefABCDEF", *p) && *p != '\0' && end - p <= 2;
 		if (!whole || (i < 5 ? *end != ':' && *end != '-' : *end != '\0'))
-			return fail_parse(s->err, "mac '%.60s' must have the form 00:16:3e:01:02:03", value);
+			return fail_vif_parse(s->err, "mac '%.60s' must have the form 00:16:3e:01:02:03", value);
 		snprintf(mac + 3 * i, sizeof(mac) - 3 * i, "%02lx%s", octet & 0xff, i < 5 ? ":" : "");
 		p = end + 1;
 	}
 	if (strchr("13579bdf", mac[1]))
-		return fail_parse(s->err, "mac %s is a multicast address; its first octet must be even", value);
+		return fail_vif_parse(s->err, "mac %s is a multicast address; its first octet must be even", value);
 	pb_set_string(&s->nic->mac, mac);
 	return 0;
 }
 
-static int set_rate(struct nic_state *s, const char *value)
+static int parse_vif_rate_limit(struct nic_state *s, const char *value)
 {
 	uint64_t bytes;
 	uint32_t interval;
@@ -122,41 +122,41 @@ static int set_rate(struct nic_state *s, const char *value)
 	return 0;
 }
 
-static int set_validated_option(struct nic_state *s, const char *key, const char *value)
+static int set_validated_vif_option(struct nic_state *s, const char *key, const char *value)
 {
 	int64_t number;
 
 	if (strcmp(key, "mac") == 0)
-		return set_mac(s, value);
+		return parse_vif_mac(s, value);
 	if (strcmp(key, "rate") == 0)
-		return set_rate(s, value);
+		return parse_vif_rate_limit(s, value);
 	if (strcmp(key, "type") == 0) {
 		s->nic->ioemu = strcmp(value, "ioemu") == 0;
 		/* xm wrote netfront for vif. */
 		s->paravirtual = strcmp(value, "vif") == 0 || strcmp(value, "netfront") == 0;
 		if (!s->nic->ioemu && !s->paravirtual)
-			emit_warning(s, value, "is not a type and is ignored; known are ioemu and vif");
+			emit_vif_warning(s, value, "is not a type and is ignored; known are ioemu and vif");
 		return 0;
 	}
 	if (strcmp(key, "mtu") == 0) {
 		if (value[strspn(value, "0123456789")] != '\0' || !xlcfg__is_number(value, &number) || number < 68 ||
 		    number > 65535)
-			return fail_parse(s->err, "mtu '%.60s' must be a number from 68 to 65535", value);
+			return fail_vif_parse(s->err, "mtu '%.60s' must be a number from 68 to 65535", value);
 		s->nic->mtu = (uint32_t)number;
 		return 0;
 	}
 	if (!spec_text_is_vlan(value))
-		return fail_parse(
+		return fail_vif_parse(
 			s->err,
 			"vlan '%.60s' is not made of V[p|u], A-B[u] or V+OFFSETxCOUNT[u], 1 to %d, joined by '/'",
 			value, VLAN_MAX);
 	if (vlan_parse_untagged(value) == 0)
-		emit_warning(s, "vlan", "is not applied: a NIC is in one VLAN, without tags, such as vlan=42p");
+		emit_vif_warning(s, "vlan", "is not applied: a NIC is in one VLAN, without tags, such as vlan=42p");
 	pb_set_string(&s->nic->vlan, value);
 	return 0;
 }
 
-static bool is_in_list(const char *name, const char *const *names, size_t n)
+static bool is_in_string_list(const char *name, const char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(names[i], name) == 0)
@@ -165,7 +165,7 @@ static bool is_in_list(const char *name, const char *const *names, size_t n)
 }
 
 /* Reads a parameter: key=value or a single word. The last one of a key counts, as in xl. */
-static int parse_parameter(struct nic_state *s, char *name)
+static int parse_vif_parameter(struct nic_state *s, char *name)
 {
 	static const char *const checked[] = {"mac", "rate", "type", "mtu", "vlan"};
 	static const char *const idle[] = {"devid", "trusted", "untrusted"};
@@ -175,10 +175,10 @@ static int parse_parameter(struct nic_state *s, char *name)
 
 	if (equals)
 		*equals = '\0';
-	if (is_in_list(name, idle, ARRAY_SIZE(idle)) || *name == '\0')
+	if (is_in_string_list(name, idle, ARRAY_SIZE(idle)) || *name == '\0')
 		return 0;
-	if (equals && is_in_list(name, checked, ARRAY_SIZE(checked)))
-		return set_validated_option(s, name, value);
+	if (equals && is_in_string_list(name, checked, ARRAY_SIZE(checked)))
+		return set_validated_vif_option(s, name, value);
 	const struct {
 		const char *key;
 		char **field;
@@ -189,14 +189,14 @@ static int parse_parameter(struct nic_state *s, char *name)
 		if (strcmp(name, texts[i].key) != 0)
 			continue;
 		if (strcmp(name, "backend") == 0 && strcmp(value, "0") != 0 && strcmp(value, "Domain-0") != 0)
-			emit_warning(s, name, "has no effect: each host serves its own NICs");
-		if (strcmp(name, "ip") == 0 && !spec_text_is_addresses(value))
-			return fail_parse(s->err, "ip '%.60s' must be IPv4 or IPv6 addresses, separated by spaces",
-					  value);
+			emit_vif_warning(s, name, "has no effect: each host serves its own NICs");
+		if (strcmp(name, "ip") == 0 && !spec_text_is_ip_list(value))
+			return fail_vif_parse(s->err, "ip '%.60s' must be IPv4 or IPv6 addresses, separated by spaces",
+					      value);
 		pb_set_string(texts[i].field, value);
 		return 0;
 	}
-	emit_warning(s, name, "is unknown and is ignored");
+	emit_vif_warning(s, name, "is unknown and is ignored");
 	return 0;
 }
 
@@ -218,7 +218,7 @@ int xlcfg_vif_parse(const char *text, Gantry__Nic **ret, size_t *ret_offset, xlc
 		/* xl keeps blanks before a comma, and then does not find the bridge. */
 		for (size_t n = len; n > 0 && (name[n - 1] == ' ' || name[n - 1] == '\t'); n--)
 			name[n - 1] = '\0';
-		rc = parse_parameter(&s, name);
+		rc = parse_vif_parameter(&s, name);
 		if (rc == 0)
 			s.at += len + (s.at[len] == ',');
 	}
@@ -239,7 +239,7 @@ struct nic_note {
 	const struct xlcfg_item *item;
 };
 
-static void on_parse_warning(void *data, size_t offset, const char *text)
+static void on_vif_parse_warning(void *data, size_t offset, const char *text)
 {
 	struct nic_note *n = data;
 	struct xlcfg_pos pos = xlcfg__pos_in_string(n->item, offset);
@@ -258,7 +258,7 @@ int xlcfg__read_nics(struct xlcfg_reader *r)
 		struct err err = {0};
 		size_t offset = 0;
 
-		rc = xlcfg_vif_parse(setting->items[i].text, &nic, &offset, on_parse_warning, &n, &err);
+		rc = xlcfg_vif_parse(setting->items[i].text, &nic, &offset, on_vif_parse_warning, &n, &err);
 		if (rc < 0) {
 			struct xlcfg_pos pos = xlcfg__pos_in_string(n.item, offset);
 			return xlcfg__fail_at(&pos, r->err, "%s", err.text);

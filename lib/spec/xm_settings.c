@@ -11,56 +11,56 @@
 #define FIELDS_MAX 6 /* of a disk; one more than allowed */
 
 /* Returns the text or number of a key, or "". Borrowed. */
-static const char *get_setting(const struct xlcfg_reader *r, const char *key)
+static const char *get_xm_setting(const struct xlcfg_reader *r, const char *key)
 {
 	const struct xlcfg_setting *s = xlcfg__find(r, key);
 
 	return s && !s->is_list ? s->items[0].text : "";
 }
 
-static int set_setting(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
+static int set_xm_setting(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
 {
 	struct xlcfg_setting fresh = {.key = str_dup(key), .pos = *pos};
 	int rc = xlcfg__item_append(&fresh, pos, str_dup(text), r->err);
 
 	if (rc == 0)
-		return xlcfg__file_put(&r->file, &fresh, r->err);
+		return xlcfg__file_put_setting(&r->file, &fresh, r->err);
 	xlcfg__setting_clear(&fresh);
 	return rc;
 }
 
 /* Sets a key that the file does not set. */
-static int set_default(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
+static int set_xm_default(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
 {
-	return xlcfg__find(r, key) ? 0 : set_setting(r, key, pos, text);
+	return xlcfg__find(r, key) ? 0 : set_xm_setting(r, key, pos, text);
 }
 
-static void remove_setting(struct xlcfg_reader *r, const char *const *keys, size_t n)
+static void remove_xm_setting(struct xlcfg_reader *r, const char *const *keys, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		xlcfg__file_drop(&r->file, keys[i]);
+		xlcfg__file_drop_setting(&r->file, keys[i]);
 }
 
 /* xm accepted y, yes, n and no as booleans. */
-static int translate_booleans(struct xlcfg_reader *r)
+static int translate_xm_booleans(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"localtime", "vnc",	"vncunused", "sdl",  "stdvga", "nographic", "usb",
 					   "acpi",	"apic", "pae",	     "hpet", "hap",    "opengl"};
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(keys); i++) {
-		const char *text = get_setting(r, keys[i]);
+		const char *text = get_xm_setting(r, keys[i]);
 		bool yes = strcmp(text, "y") == 0 || strcmp(text, "yes") == 0;
 		if (yes || strcmp(text, "n") == 0 || strcmp(text, "no") == 0) {
 			struct xlcfg_pos pos = xlcfg__find(r, keys[i])->items[0].pos;
-			rc = set_setting(r, keys[i], &pos, yes ? "1" : "0");
+			rc = set_xm_setting(r, keys[i], &pos, yes ? "1" : "0");
 		}
 	}
 	return rc;
 }
 
 /* Translates UNAME,DEV,MODE[,BACKEND[,PROTOCOL]] into named parameters of xl, with the target at the end. */
-static int translate_disk(struct xlcfg_reader *r, struct xlcfg_item *item)
+static int translate_xm_disk(struct xlcfg_reader *r, struct xlcfg_item *item)
 {
 	static const char *const formats[] = {"", "raw", "qcow", "qcow2", "vhd", "qed"};
 	_cleanup_free_ char *copy = str_dup(item->text);
@@ -100,24 +100,24 @@ static int translate_disk(struct xlcfg_reader *r, struct xlcfg_item *item)
 	return 0;
 }
 
-static int translate_disks(struct xlcfg_reader *r)
+static int translate_xm_disks(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *disks = xlcfg__find(r, "disk");
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && disks && disks->is_list && i < disks->n_items; i++)
 		if (disks->items[i].text)
-			rc = translate_disk(r, &disks->items[i]);
+			rc = translate_xm_disk(r, &disks->items[i]);
 	return rc;
 }
 
 /* nics=N adds NICs until there are N. */
-static int translate_nics(struct xlcfg_reader *r)
+static int translate_xm_nics(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *nics = xlcfg__find(r, "nics"), *vif = xlcfg__find(r, "vif");
 	int64_t wanted = 0;
 
-	if (!nics || !xlcfg__is_number(get_setting(r, "nics"), &wanted) || (vif && !vif->is_list))
+	if (!nics || !xlcfg__is_number(get_xm_setting(r, "nics"), &wanted) || (vif && !vif->is_list))
 		return 0;
 	if (wanted > LIMIT_DOMAIN_NICS)
 		return xlcfg__fail_at(&nics->pos, r->err, "'nics' is more than %d", LIMIT_DOMAIN_NICS);
@@ -129,13 +129,13 @@ static int translate_nics(struct xlcfg_reader *r)
 	while (rc == 0 && (int64_t)all.n_items < wanted)
 		rc = xlcfg__item_append(&all, &nics->pos, str_dup(""), r->err);
 	if (rc == 0)
-		return xlcfg__file_put(&r->file, &all, r->err);
+		return xlcfg__file_put_setting(&r->file, &all, r->err);
 	xlcfg__setting_clear(&all);
 	return rc;
 }
 
 /* Translates restart=, and sets xm's defaults. */
-static int translate_lifecycle_actions(struct xlcfg_reader *r, const struct xlcfg_pos *begin)
+static int translate_xm_lifecycle_actions(struct xlcfg_reader *r, const struct xlcfg_pos *begin)
 {
 	static const struct {
 		const char *name, *poweroff, *reboot, *crash;
@@ -144,35 +144,35 @@ static int translate_lifecycle_actions(struct xlcfg_reader *r, const struct xlcf
 		     {"never", "destroy", "destroy", "destroy"},
 		     {"", "destroy", "restart", "restart"}};
 	const struct xlcfg_setting *restart = xlcfg__find(r, "restart");
-	const char *text = get_setting(r, "restart");
+	const char *text = get_xm_setting(r, "restart");
 	struct xlcfg_pos pos = restart ? restart->pos : *begin;
 
 	for (size_t i = 0; i < ARRAY_SIZE(modes); i++) {
 		if (strcmp(modes[i].name, text) != 0)
 			continue;
-		int rc = set_default(r, "on_poweroff", &pos, modes[i].poweroff);
+		int rc = set_xm_default(r, "on_poweroff", &pos, modes[i].poweroff);
 		if (rc == 0)
-			rc = set_default(r, "on_reboot", &pos, modes[i].reboot);
-		return rc == 0 ? set_default(r, "on_crash", &pos, modes[i].crash) : rc;
+			rc = set_xm_default(r, "on_reboot", &pos, modes[i].reboot);
+		return rc == 0 ? set_xm_default(r, "on_crash", &pos, modes[i].crash) : rc;
 	}
 	return xlcfg__fail_at(&pos, r->err, "'restart' is '%.60s', but must be onreboot, always or never", text);
 }
 
-static const char *skip_prefix(const char *prefix, const char *text)
+static const char *skip_string_prefix(const char *prefix, const char *text)
 {
 	return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : text;
 }
 
 /* Builds the kernel's command line in xend's order: ip=, root=, nfsroot=, extra. */
-static int translate_cmdline(struct xlcfg_reader *r, const struct xlcfg_pos *begin)
+static int translate_xm_kernel_cmdline(struct xlcfg_reader *r, const struct xlcfg_pos *begin)
 {
-	const char *ip = skip_prefix("ip=", get_setting(r, "ip")), *dhcp = get_setting(r, "dhcp"),
-		   *server = get_setting(r, "nfs_server");
-	const char *nfs_root = get_setting(r, "nfs_root"), *root = skip_prefix("root=", get_setting(r, "root")),
-		   *extra = get_setting(r, "extra");
+	const char *ip = skip_string_prefix("ip=", get_xm_setting(r, "ip")), *dhcp = get_xm_setting(r, "dhcp"),
+		   *server = get_xm_setting(r, "nfs_server");
+	const char *nfs_root = get_xm_setting(r, "nfs_root"),
+		   *root = skip_string_prefix("root=", get_xm_setting(r, "root")), *extra = get_xm_setting(r, "extra");
 	static const char *const parts[] = {"nfs_root", "ip", "dhcp", "extra",
 					    "root"}; /* the last one gives the position for errors */
-	const char *interface = xlcfg__find(r, "interface") ? get_setting(r, "interface") : "eth0";
+	const char *interface = xlcfg__find(r, "interface") ? get_xm_setting(r, "interface") : "eth0";
 	struct buf line = {0};
 
 	if (dhcp[0] == '\0')
@@ -182,8 +182,8 @@ static int translate_cmdline(struct xlcfg_reader *r, const struct xlcfg_pos *beg
 				      "'nfs_root' needs 'nfs_server', the address of the NFS server");
 	if (ip[0] != '\0' || strcmp(dhcp, "off") != 0)
 		buf_printf(&line, " ip=%s:%s:%s:%s:%s:%s:%s", ip, server[0] ? server : "127.0.255.255",
-			   get_setting(r, "gateway"), get_setting(r, "netmask"), get_setting(r, "hostname"), interface,
-			   dhcp);
+			   get_xm_setting(r, "gateway"), get_xm_setting(r, "netmask"), get_xm_setting(r, "hostname"),
+			   interface, dhcp);
 	if (nfs_root[0] != '\0')
 		buf_printf(&line, " root=/dev/nfs nfsroot=%s:%s", server, nfs_root);
 	else if (root[0] != '\0')
@@ -194,78 +194,79 @@ static int translate_cmdline(struct xlcfg_reader *r, const struct xlcfg_pos *beg
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		if (xlcfg__find(r, parts[i]))
 			pos = xlcfg__find(r, parts[i])->pos;
-	int rc = line.len == 0 ? 0 : set_setting(r, "cmdline", &pos, buf_str(&line) + 1);
+	int rc = line.len == 0 ? 0 : set_xm_setting(r, "cmdline", &pos, buf_str(&line) + 1);
 	buf_free(&line);
-	xlcfg__file_drop(&r->file, "root");
-	xlcfg__file_drop(&r->file, "extra");
+	xlcfg__file_drop_setting(&r->file, "root");
+	xlcfg__file_drop_setting(&r->file, "extra");
 	return rc;
 }
 
 /* cpu pins vCPU 0; -1 leaves the choice to Xen. */
-static int translate_cpu(struct xlcfg_reader *r)
+static int translate_xm_cpu_pin(struct xlcfg_reader *r)
 {
 	static const char *const renamed[][2] = {{"cpu_cap", "cap"}, {"bootargs", "bootloader_args"}};
 	const struct xlcfg_setting *cpu = xlcfg__find(r, "cpu");
 	int rc = 0;
 
-	if (cpu && get_setting(r, "cpu")[0] != '-' && get_setting(r, "cpu")[0] != '\0' && !xlcfg__find(r, "cpus")) {
+	if (cpu && get_xm_setting(r, "cpu")[0] != '-' && get_xm_setting(r, "cpu")[0] != '\0' &&
+	    !xlcfg__find(r, "cpus")) {
 		struct xlcfg_setting list = {.key = str_dup("cpus"), .pos = cpu->pos, .is_list = true};
-		rc = xlcfg__item_append(&list, &cpu->pos, str_dup(get_setting(r, "cpu")), r->err);
+		rc = xlcfg__item_append(&list, &cpu->pos, str_dup(get_xm_setting(r, "cpu")), r->err);
 		if (rc == 0)
-			rc = xlcfg__file_put(&r->file, &list, r->err);
+			rc = xlcfg__file_put_setting(&r->file, &list, r->err);
 	}
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(renamed); i++) {
 		const struct xlcfg_setting *old = xlcfg__find(r, renamed[i][0]);
 		if (old)
-			rc = set_setting(r, renamed[i][1], &old->pos, get_setting(r, renamed[i][0]));
+			rc = set_xm_setting(r, renamed[i][1], &old->pos, get_xm_setting(r, renamed[i][0]));
 	}
 	return rc;
 }
 
 /* Translates builder into type, and sets xend's defaults. */
-static int translate_builder(struct xlcfg_reader *r, const struct xlcfg_pos *begin, const char *file_name)
+static int translate_xm_builder(struct xlcfg_reader *r, const struct xlcfg_pos *begin, const char *file_name)
 {
 	const struct xlcfg_setting *builder = xlcfg__find(r, "builder");
-	bool hvm = strcmp(get_setting(r, "builder"), "hvm") == 0;
+	bool hvm = strcmp(get_xm_setting(r, "builder"), "hvm") == 0;
 	const char *slash = strrchr(file_name, '/');
 	int rc = 0;
 
-	if (builder && !hvm && strcmp(get_setting(r, "builder"), "linux") != 0 &&
-	    strcmp(get_setting(r, "builder"), "generic") != 0)
+	if (builder && !hvm && strcmp(get_xm_setting(r, "builder"), "linux") != 0 &&
+	    strcmp(get_xm_setting(r, "builder"), "generic") != 0)
 		return xlcfg__fail_at(&builder->pos, r->err, "'builder' is '%.60s', but must be linux or hvm",
-				      get_setting(r, "builder"));
-	rc = set_setting(r, "type", builder ? &builder->pos : begin, hvm ? "hvm" : "pv");
+				      get_xm_setting(r, "builder"));
+	rc = set_xm_setting(r, "type", builder ? &builder->pos : begin, hvm ? "hvm" : "pv");
 	if (rc == 0 && hvm)
-		rc = set_default(r, "boot", begin, "c");
+		rc = set_xm_default(r, "boot", begin, "c");
 	if (rc == 0)
-		rc = set_default(r, "memory", begin, "128");
+		rc = set_xm_default(r, "memory", begin, "128");
 	if (rc == 0)
-		rc = set_default(r, "name", begin, slash ? slash + 1 : file_name);
-	if (rc == 0 && strcmp(get_setting(r, "on_xend_start"), "start") == 0)
-		rc = set_setting(r, "gantry_autostart", &xlcfg__find(r, "on_xend_start")->pos, "1");
+		rc = set_xm_default(r, "name", begin, slash ? slash + 1 : file_name);
+	if (rc == 0 && strcmp(get_xm_setting(r, "on_xend_start"), "start") == 0)
+		rc = set_xm_setting(r, "gantry_autostart", &xlcfg__find(r, "on_xend_start")->pos, "1");
 	return rc;
 }
 
-int xm__translate(struct xlcfg_reader *r, const char *file_name)
+int xm__translate_to_xlcfg(struct xlcfg_reader *r, const char *file_name)
 {
 	static const char *const done[] = {"builder", "nics",	       "cpu",	    "cpu_cap",	  "bootargs",
 					   "restart", "on_xend_start", "ip",	    "dhcp",	  "netmask",
 					   "gateway", "hostname",      "interface", "nfs_server", "nfs_root"};
 	const struct xlcfg_pos begin = {r->file.sources[0], 1, 1};
-	int rc = translate_booleans(r);
+	int rc = translate_xm_booleans(r);
 
 	if (rc == 0)
-		rc = translate_disks(r);
+		rc = translate_xm_disks(r);
 	if (rc == 0)
-		rc = translate_nics(r);
+		rc = translate_xm_nics(r);
 	if (rc == 0)
-		rc = translate_lifecycle_actions(r, &begin);
+		rc = translate_xm_lifecycle_actions(r, &begin);
 	if (rc == 0)
-		rc = translate_cmdline(r, &begin);
+		rc = translate_xm_kernel_cmdline(r, &begin);
 	if (rc == 0)
-		rc = translate_cpu(r);
+		rc = translate_xm_cpu_pin(r);
 	if (rc == 0)
-		rc = translate_builder(r, &begin, file_name);
-	remove_setting(r, done, ARRAY_SIZE(done));
+		rc = translate_xm_builder(r, &begin, file_name);
+	remove_xm_setting(r, done, ARRAY_SIZE(done));
 	return rc;
 }

@@ -5,4 +5,4 @@
 
 /* Translates nics, restart, dhcp, disks of three to five fields, and applies xm's defaults. -EINVAL: a setting is
  * invalid. */
-int xm__translate(struct xlcfg_reader *r, const char *file_name);
+int xm__translate_to_xlcfg(struct xlcfg_reader *r, const char *file_name);

@@ -9,7 +9,7 @@
 
 #define BAD_DATA GANTRY__STATUS__STATUS_BAD_DATA
 
-static int fail_syntax(const yaml_parser_t *parser, const char *path, struct err *err)
+static int fail_yaml_syntax(const yaml_parser_t *parser, const char *path, struct err *err)
 {
 	/* The parser has no line for bytes that are not UTF-8. */
 	if (parser->error == YAML_READER_ERROR)
@@ -32,10 +32,10 @@ int yaml_tree_read(struct yaml_tree *t, const char *path, const char *text, size
 	yaml_parser_set_input_string(&parser, (const unsigned char *)text, len);
 	t->path = path;
 	if (!yaml_parser_load(&parser, &t->document)) {
-		rc = fail_syntax(&parser, path, err);
+		rc = fail_yaml_syntax(&parser, path, err);
 	} else if (yaml_tree_root(t)) {
 		if (!yaml_parser_load(&parser, &second)) {
-			rc = fail_syntax(&parser, path, err);
+			rc = fail_yaml_syntax(&parser, path, err);
 		} else {
 			const yaml_node_t *root = yaml_document_get_root_node(&second);
 			if (root)
@@ -87,8 +87,8 @@ bool yaml_tree_is_null(const yaml_node_t *node)
 	       (text[0] == '\0' || strcmp(text, "null") == 0 || strcmp(text, "~") == 0);
 }
 
-bool yaml_tree_pair(struct yaml_tree *t, const yaml_node_t *map, size_t i, const yaml_node_t **ret_key,
-		    const yaml_node_t **ret_value)
+bool yaml_tree_mapping_pair(struct yaml_tree *t, const yaml_node_t *map, size_t i, const yaml_node_t **ret_key,
+			    const yaml_node_t **ret_value)
 {
 	const yaml_node_pair_t *pair;
 
@@ -101,7 +101,7 @@ bool yaml_tree_pair(struct yaml_tree *t, const yaml_node_t *map, size_t i, const
 	return true;
 }
 
-bool yaml_tree_item(struct yaml_tree *t, const yaml_node_t *list, size_t i, const yaml_node_t **ret)
+bool yaml_tree_list_item(struct yaml_tree *t, const yaml_node_t *list, size_t i, const yaml_node_t **ret)
 {
 	if (list->type != YAML_SEQUENCE_NODE ||
 	    i >= (size_t)(list->data.sequence.items.top - list->data.sequence.items.start))

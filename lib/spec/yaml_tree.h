@@ -27,6 +27,6 @@ const char *yaml_tree_scalar(const yaml_node_t *node);
 /* Returns whether the key has no value. */
 bool yaml_tree_is_null(const yaml_node_t *node);
 /* Returns the i-th KEY: VALUE of a mapping, or the i-th item of a list. False: there are no more. */
-bool yaml_tree_pair(struct yaml_tree *t, const yaml_node_t *map, size_t i, const yaml_node_t **ret_key,
-		    const yaml_node_t **ret_value);
-bool yaml_tree_item(struct yaml_tree *t, const yaml_node_t *list, size_t i, const yaml_node_t **ret);
+bool yaml_tree_mapping_pair(struct yaml_tree *t, const yaml_node_t *map, size_t i, const yaml_node_t **ret_key,
+			    const yaml_node_t **ret_value);
+bool yaml_tree_list_item(struct yaml_tree *t, const yaml_node_t *list, size_t i, const yaml_node_t **ret);

@@ -14,7 +14,7 @@ char *actor_view_origin(const Gantry__Actor *by)
 			    : str_printf("%s on %s", way, by->host);
 }
 
-char *actor_view_text(const Gantry__Actor *by)
+char *actor_view_user_and_origin(const Gantry__Actor *by)
 {
 	_cleanup_free_ char *origin = actor_view_origin(by);
 

@@ -57,7 +57,8 @@ static const Gantry__Volume *find_volume_replicated_on(const Gantry__ClusterMode
 	return NULL;
 }
 
-static void append_replica_warning(const Gantry__Domain *d, const Gantry__Volume *v, const char *host, struct buf *out)
+static void append_last_replica_warning(const Gantry__Domain *d, const Gantry__Volume *v, const char *host,
+					struct buf *out)
 {
 	bool first = strcmp(v->host, host) == 0;
 
@@ -69,7 +70,8 @@ static void append_replica_warning(const Gantry__Domain *d, const Gantry__Volume
 			   first ? v->replica->host : v->host);
 }
 
-void async_replica_view_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms, struct buf *ret_lines)
+void async_replica_view_warn_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms,
+				       struct buf *ret_lines)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
@@ -77,7 +79,7 @@ void async_replica_view_host_loss(const Gantry__CtlModel *m, const char *host, u
 		_cleanup_free_ char *text = d->replica ? async_replica_view_text(d, now_ms) : NULL;
 
 		if (v)
-			append_replica_warning(d, v, host, ret_lines);
+			append_last_replica_warning(d, v, host, ret_lines);
 		else if (d->replica && strcmp(d->replica->host, host) == 0)
 			buf_printf(ret_lines, "%s has one replica left while %s is away, on %s (%s)\n", d->spec->name,
 				   host, d->replica->from, text);

@@ -13,4 +13,5 @@ char *async_replica_view_text(const Gantry__Domain *d, uint64_t now_ms);
 json_t *async_replica_view_json(const Gantry__Domain *d, uint64_t now_ms);
 /* Appends a line for each domain that has only one replica of its disks left, of either kind, while the host is away.
  */
-void async_replica_view_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms, struct buf *ret_lines);
+void async_replica_view_warn_host_loss(const Gantry__CtlModel *m, const char *host, uint64_t now_ms,
+				       struct buf *ret_lines);

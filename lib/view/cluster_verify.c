@@ -73,32 +73,33 @@ json_t *findings_to_json(const struct findings *f)
 	return json_pack("{s:o}", "findings", list);
 }
 
-static char *host_subject(const Gantry__Host *h)
+static char *host_finding_subject(const Gantry__Host *h)
 {
 	return str_printf("host %s", h->name);
 }
 
-static char *cluster_subject(const struct verify_input *in)
+static char *cluster_finding_subject(const struct verify_input *in)
 {
 	return str_printf("cluster %s", in->m->model->cluster_name);
 }
 
 /* ---- hosts */
 
-static void check_host_mode(const Gantry__Host *h, struct findings *f)
+static void verify_host_maintenance_mode(const Gantry__Host *h, struct findings *f)
 {
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED)
-		add(f, WARNING, "cordoned", host_subject(h),
+		add(f, WARNING, "cordoned", host_finding_subject(h),
 		    str_printf("%sclusterctl host uncordon %s", h->mode_until_boot ? "reboot it, or " : "", h->name),
 		    "it accepts no new domains%s%s%s", h->mode_until_boot ? " until it has rebooted" : "",
 		    h->mode_reason[0] ? ": " : "", h->mode_reason);
 	else if (h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE)
-		add(f, WARNING, "maintenance", host_subject(h), str_printf("clusterctl host return %s", h->name),
+		add(f, WARNING, "maintenance", host_finding_subject(h),
+		    str_printf("clusterctl host return %s", h->name),
 		    "it is in maintenance and accepts no new domains%s%s", h->mode_reason[0] ? ": " : "",
 		    h->mode_reason);
 }
 
-static void check_host_state(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void verify_host_state(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	const char *name = pbjson_enum_to_string(&gantry__host_state__descriptor, h->state);
 
@@ -106,15 +107,15 @@ static void check_host_state(const struct verify_input *in, const Gantry__Host *
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 		return;
 	if (host_view_left_in_maintenance(in->m, h)) {
-		check_host_mode(h, f);
+		verify_host_maintenance_mode(h, f);
 		return;
 	}
 	if (h->state == HOST(JOINING))
-		add(f, WARNING, "host-not-seen", host_subject(h),
+		add(f, WARNING, "host-not-seen", host_finding_subject(h),
 		    str_printf("start it, or run 'clusterctl host delete %s'", h->name),
 		    "it was added but has never been online");
 	else if (h->state != HOST(ONLINE))
-		add(f, ERROR, "host-not-online", host_subject(h),
+		add(f, ERROR, "host-not-online", host_finding_subject(h),
 		    h->state == HOST(DEAD) ? str_printf("bring it back online, or if it is lost for good, run "
 							"'clusterctl host delete %s'",
 							h->name)
@@ -123,21 +124,21 @@ static void check_host_state(const struct verify_input *in, const Gantry__Host *
 							h->name),
 		    "%s%s%s", name, h->state_reason[0] ? ": " : "", h->state_reason);
 	else if (host_view_is_awaited(in->m, h))
-		add(f, ERROR, "host-awaited", host_subject(h),
+		add(f, ERROR, "host-awaited", host_finding_subject(h),
 		    str_printf("start it, or check why it cannot reach the other hosts (run 'clusterctl cluster "
 			       "status' there)"),
-		    "%s", host_view_reason(in->m, h));
+		    "%s", host_view_state_reason(in->m, h));
 	else if (!h->agent_connected)
-		add(f, ERROR, "agent-not-connected", host_subject(h),
+		add(f, ERROR, "agent-not-connected", host_finding_subject(h),
 		    str_printf("check the service gantry-agent on %s", h->name),
 		    "its agent is not connected: its domains keep running, but it accepts no new ones");
 	if (h->unguarded && h->state != HOST(ONLINE))
-		add(f, WARNING, "host-unguarded", host_subject(h),
+		add(f, WARNING, "host-unguarded", host_finding_subject(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
 		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
-	check_host_mode(h, f);
+	verify_host_maintenance_mode(h, f);
 	if (h->leftovers)
-		add(f, WARNING, "leftovers", host_subject(h),
+		add(f, WARNING, "leftovers", host_finding_subject(h),
 		    str_printf("its agent stops them; if they remain, check the journal of gantry-agent on %s",
 			       h->name),
 		    "%u unknown QEMU process%s there, so it accepts no new domains", h->leftovers,
@@ -145,41 +146,42 @@ static void check_host_state(const struct verify_input *in, const Gantry__Host *
 }
 
 /* Adds the problems that the hosts report about themselves. */
-static void check_host_problems(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void add_host_problem_findings(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++)
 		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_problems; k++) {
 			const Gantry__HostProblem *t = in->m->soft[i]->problems[k];
-			add(f, WARNING, t->kind, host_subject(h), str_dup(t->remedy), "%s", t->text);
+			add(f, WARNING, t->kind, host_finding_subject(h), str_dup(t->remedy), "%s", t->text);
 		}
 }
 
-static void check_fence(const Gantry__Host *h, struct findings *f)
+static void verify_host_fence_devices(const Gantry__Host *h, struct findings *f)
 {
 	size_t n_watchdog = 0;
 
 	for (size_t i = 0; i < h->n_fence; i++)
 		n_watchdog += strcmp(h->fence[i]->agent, WATCHDOG) == 0;
 	if (h->n_fence == 0)
-		add(f, ERROR, "no-fence-device", host_subject(h),
+		add(f, ERROR, "no-fence-device", host_finding_subject(h),
 		    str_printf("clusterctl fence set %s AGENT KEY=VALUE...", h->name),
 		    "no fence device: if it fails, its domains stay down until an administrator confirms that it is "
 		    "off");
 	else if (n_watchdog == h->n_fence && !h->watchdog[0])
-		add(f, ERROR, "no-watchdog", host_subject(h),
+		add(f, ERROR, "no-watchdog", host_finding_subject(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml, or run 'clusterctl fence set %s AGENT'",
 			       h->name),
 		    "its only fence device is a watchdog, but its agent does not report one: its failure cannot be "
 		    "confirmed");
 	else if (n_watchdog != 0 && !h->watchdog[0])
-		add(f, WARNING, "no-watchdog", host_subject(h),
+		add(f, WARNING, "no-watchdog", host_finding_subject(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml"),
 		    "one of its fence devices is a watchdog, but its agent does not report one: this level fails");
 }
 
 /* ---- pools */
 
-static const Gantry__PoolReport *pool_report(const Gantry__CtlModel *m, const Gantry__Host *h, const char *pool)
+static const Gantry__PoolReport *find_host_pool_report(const Gantry__CtlModel *m, const Gantry__Host *h,
+						       const char *pool)
 {
 	for (size_t i = 0; i < m->n_soft; i++)
 		for (size_t k = 0; m->soft[i]->node_id == h->node_id && k < m->soft[i]->n_pools; k++)
@@ -188,23 +190,23 @@ static const Gantry__PoolReport *pool_report(const Gantry__CtlModel *m, const Ga
 	return NULL;
 }
 
-static void check_pool_on_host(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
-			       struct findings *f)
+static void verify_pool_on_host(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
+				struct findings *f)
 {
-	const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
+	const Gantry__PoolReport *report = find_host_pool_report(in->m, h, pool->name);
 	bool lost = pb_strings_contain(h->lost_pools, h->n_lost_pools, pool->name);
 	bool reported = report && report->checked && !report->ok;
 	_cleanup_free_ char *place = pool_kind_to_string(pool);
 
 	if (lost || reported)
-		add(f, ERROR, "pool-lost", host_subject(h),
+		add(f, ERROR, "pool-lost", host_finding_subject(h),
 		    str_printf("repair the connection from %s to %s; see 'clusterctl pool list'", h->name, place),
 		    "it cannot use pool '%s'%s%s", pool->name, reported ? ": " : "", reported ? report->reason : "");
 }
 
 /* Warns before a guest has to wait for space. */
-static void check_pool_space(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__PoolReport *report,
-			     struct findings *f)
+static void verify_pool_free_space(const struct verify_input *in, const Gantry__Pool *pool,
+				   const Gantry__PoolReport *report, struct findings *f)
 {
 	uint64_t provisioned = pool_provisioned_bytes(in->m->model, pool->name);
 	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
@@ -219,17 +221,17 @@ static void check_pool_space(const struct verify_input *in, const Gantry__Pool *
 		    size, all);
 }
 
-static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, struct findings *f)
+static void verify_pool_health(const struct verify_input *in, const Gantry__Pool *pool, struct findings *f)
 {
 	const Gantry__Host *first = NULL;
 	uint64_t capacity = 0;
 
 	for (size_t i = 0; i < in->m->model->n_hosts; i++) {
 		const Gantry__Host *h = in->m->model->hosts[i];
-		const Gantry__PoolReport *report = pool_report(in->m, h, pool->name);
+		const Gantry__PoolReport *report = find_host_pool_report(in->m, h, pool->name);
 		if (h->state != HOST(ONLINE))
 			continue;
-		check_pool_on_host(in, pool, h, f);
+		verify_pool_on_host(in, pool, h, f);
 		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
 			continue;
 		if (first && report->capacity_bytes != capacity && !pool_kind_size_varies(pool))
@@ -239,7 +241,7 @@ static void check_pool(const struct verify_input *in, const Gantry__Pool *pool, 
 		if (!first) {
 			first = h;
 			capacity = report->capacity_bytes;
-			check_pool_space(in, pool, report, f);
+			verify_pool_free_space(in, pool, report, f);
 		}
 	}
 }
@@ -254,7 +256,7 @@ static const Gantry__Pool *find_pool(const Gantry__ClusterModel *s, const char *
 	return NULL;
 }
 
-static void check_disks(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+static void verify_disks_allow_failover(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
 	bool leave = d->policy && d->policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
 
@@ -289,7 +291,7 @@ static void check_disks(const struct verify_input *in, const Gantry__Domain *d, 
 	}
 }
 
-static void check_replicas(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+static void verify_domain_disk_replicas(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
 	const Gantry__Volume *v = replica_view_find_degraded(in->m, d);
 	_cleanup_free_ char *text = v ? replica_view_degraded_text(v) : NULL;
@@ -302,7 +304,7 @@ static void check_replicas(const struct verify_input *in, const Gantry__Domain *
 		    "%s", text);
 }
 
-static void check_domain(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
+static void verify_domain_health(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
 	char *subject = str_printf("domain %s", d->spec->name),
 	     *start = str_printf("clusterctl start %s", d->spec->name);
@@ -337,15 +339,15 @@ static void check_domain(const struct verify_input *in, const Gantry__Domain *d,
 			       d->last_host, start),
 		    "stopped: %s", reason);
 	if (d->ha)
-		check_disks(in, d, f);
-	check_replicas(in, d, f);
+		verify_disks_allow_failover(in, d, f);
+	verify_domain_disk_replicas(in, d, f);
 	free(subject);
 	free(start);
 }
 
 /* ---- properties that should be the same on all hosts */
 
-static const char *clusterd_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_clusterd_version(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < m->n_soft; i++)
 		if (m->soft[i]->node_id == h->node_id)
@@ -353,12 +355,12 @@ static const char *clusterd_version(const Gantry__CtlModel *m, const Gantry__Hos
 	return "";
 }
 
-static const char *agent_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_agent_version(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->agent_version;
 }
 
-static const char *qemu_version(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_qemu_version(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->qemu_version;
 }
@@ -368,25 +370,25 @@ static const char *host_accelerator(const Gantry__CtlModel *m, const Gantry__Hos
 	return h->accel;
 }
 
-static const char *migration_network(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_migration_network(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->migration_address[0] ? "a separate one" : "the cluster's";
 }
 
-static void check_hosts_consistent(const struct verify_input *in, struct findings *f)
+static void verify_hosts_consistent(const struct verify_input *in, struct findings *f)
 {
 	static const struct {
 		const char *what, *remedy;
 		const char *(*get)(const Gantry__CtlModel *m, const Gantry__Host *h);
 	} things[] = {
-		{"versions of clusterd", "finish the upgrade", clusterd_version},
-		{"versions of gantry-agent", "finish the upgrade", agent_version},
+		{"versions of clusterd", "finish the upgrade", host_clusterd_version},
+		{"versions of gantry-agent", "finish the upgrade", host_agent_version},
 		{"versions of QEMU", "finish the upgrade: domains may be unable to migrate to an older version",
-		 qemu_version},
+		 host_qemu_version},
 		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there",
 		 host_accelerator},
 		{"migration networks", "set migration_address in host.yaml on all hosts, or on none",
-		 migration_network},
+		 host_migration_network},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(things); i++) {
@@ -403,8 +405,8 @@ static void check_hosts_consistent(const struct verify_input *in, struct finding
 			buf_printf(&list, "%s%s %s", list.len ? ", " : "", h->name, value);
 		}
 		if (differ)
-			add(f, WARNING, "differ", cluster_subject(in), str_dup(things[i].remedy), "different %s: %s",
-			    things[i].what, buf_str(&list));
+			add(f, WARNING, "differ", cluster_finding_subject(in), str_dup(things[i].remedy),
+			    "different %s: %s", things[i].what, buf_str(&list));
 		buf_free(&list);
 	}
 }
@@ -421,13 +423,13 @@ static bool is_network_used(const Gantry__ClusterModel *s, const char *network)
 }
 
 /* Compares with the clock of the host that answers. Returns false if the host does not report its clock. */
-static bool get_clock_offset(const Gantry__HostSoft *soft, int64_t *ret_ms)
+static bool get_host_clock_offset(const Gantry__HostSoft *soft, int64_t *ret_ms)
 {
 	*ret_ms = (int64_t)(soft->clock_ms - soft->heard_ms);
 	return soft->clock_ms != 0;
 }
 
-static int compare_clocks(const void *a, const void *b)
+static int compare_clock_offsets(const void *a, const void *b)
 {
 	const int64_t *x = a, *y = b;
 
@@ -441,36 +443,36 @@ static int64_t median_clock_offset(const Gantry__CtlModel *m)
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->n_soft; i++)
-		n += get_clock_offset(m->soft[i], &ahead[n]);
-	qsort(ahead, n, sizeof(*ahead), compare_clocks);
+		n += get_host_clock_offset(m->soft[i], &ahead[n]);
+	qsort(ahead, n, sizeof(*ahead), compare_clock_offsets);
 	return n ? ahead[(n - 1) / 2] : 0;
 }
 
-static void check_clock(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void verify_host_clock_skew(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++) {
 		int64_t off;
 
-		if (in->m->soft[i]->node_id != h->node_id || !get_clock_offset(in->m->soft[i], &off))
+		if (in->m->soft[i]->node_id != h->node_id || !get_host_clock_offset(in->m->soft[i], &off))
 			continue;
 		off -= median_clock_offset(in->m);
 		if (llabs(off) < CLOCK_FAR_MS)
 			continue;
 		_cleanup_free_ char *text = units_format_ms((uint64_t)llabs(off));
-		add(f, WARNING, "clock-differs", host_subject(h),
+		add(f, WARNING, "clock-differs", host_finding_subject(h),
 		    str_dup("apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"),
 		    "its clock is %s %s those of the other hosts", text, off < 0 ? "behind" : "ahead of");
 	}
 }
 
-static void check_networks(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void verify_networks_on_hosts(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++) {
 		const Gantry__HostSoft *soft = in->m->soft[i];
 
 		for (size_t k = 0; soft->node_id == h->node_id && k < soft->n_networks; k++)
 			if (!soft->networks[k]->ok && is_network_used(in->m->model, soft->networks[k]->name))
-				add(f, WARNING, "network-lost", host_subject(h),
+				add(f, WARNING, "network-lost", host_finding_subject(h),
 				    str_printf("see 'clusterctl net check %s'", soft->networks[k]->name),
 				    "domains in network %s cannot run there: %s", soft->networks[k]->name,
 				    soft->networks[k]->reason);
@@ -479,12 +481,12 @@ static void check_networks(const struct verify_input *in, const Gantry__Host *h,
 
 /* ---- the cluster */
 
-static void check_quorum(const struct verify_input *in, struct findings *f)
+static void verify_cluster_quorum(const struct verify_input *in, struct findings *f)
 {
 	const Gantry__CtlStatus *s = in->status;
 
 	if (!s->quorate)
-		add(f, ERROR, "no-quorum", cluster_subject(in),
+		add(f, ERROR, "no-quorum", cluster_finding_subject(in),
 		    str_dup("bring hosts back online; see 'clusterctl cluster status'"), "no quorum: %s", s->log_state);
 	if (s->guests_end && s->guests_end_ms)
 		add(f, ERROR, "guests-end", str_printf("host %s", s->host),
@@ -496,7 +498,7 @@ static void check_quorum(const struct verify_input *in, struct findings *f)
 		    str_dup("bring hosts back online; the domains then restart"),
 		    "its HA domains were stopped because it has no quorum");
 	if (s->faults[0])
-		add(f, ERROR, "state-wrong", cluster_subject(in),
+		add(f, ERROR, "state-wrong", cluster_finding_subject(in),
 		    str_dup("report this bug with the journal of clusterd; domains keep running"),
 		    "its state is inconsistent: %s", s->faults);
 	for (size_t i = 0; i < s->n_members; i++)
@@ -506,27 +508,27 @@ static void check_quorum(const struct verify_input *in, struct findings *f)
 			    s->members[i]->synced ? "it has no vote yet" : "its log is not synchronized yet");
 }
 
-static void check_members(const struct verify_input *in, struct findings *f)
+static void warn_of_too_many_voters(const struct verify_input *in, struct findings *f)
 {
 	const Gantry__ClusterModel *s = in->m->model;
 
 	if (s->n_voters > LIMIT_MEMBERS_ADVISED)
-		add(f, WARNING, "many-members", cluster_subject(in),
+		add(f, WARNING, "many-members", cluster_finding_subject(in),
 		    str_dup("make the others workers with 'clusterctl host demote HOST'; their domains keep running"),
 		    "it has %zu members, and more than %d make commands and failovers slower", s->n_voters,
 		    LIMIT_MEMBERS_ADVISED);
 }
 
-static void check_ha_disarmed(const struct verify_input *in, struct findings *f)
+static void warn_if_ha_disarmed(const struct verify_input *in, struct findings *f)
 {
 	const Gantry__HaState *ha = in->m->model->ha;
 
 	if (ha && ha->disarmed)
-		add(f, WARNING, "disarmed", cluster_subject(in), str_dup("clusterctl ha arm"), "HA is disarmed%s%s",
-		    ha->reason[0] ? ": " : "", ha->reason);
+		add(f, WARNING, "disarmed", cluster_finding_subject(in), str_dup("clusterctl ha arm"),
+		    "HA is disarmed%s%s", ha->reason[0] ? ": " : "", ha->reason);
 }
 
-static void check_rules(const struct verify_input *in, struct findings *f)
+static void warn_of_broken_placement_rules(const struct verify_input *in, struct findings *f)
 {
 	for (size_t i = 0; in->rules && i < in->rules->n_breaches; i++) {
 		const Gantry__PlanBreach *b = in->rules->breaches[i];
@@ -538,7 +540,7 @@ static void check_rules(const struct verify_input *in, struct findings *f)
 }
 
 /* The limit protects against fencing many hosts at once. */
-static void check_fence_limit(const struct verify_input *in, struct findings *f)
+static void verify_fence_limit(const struct verify_input *in, struct findings *f)
 {
 	unsigned share = (unsigned)SETTING(in->m->model, FENCE_SHARE);
 	size_t online = 0;
@@ -546,7 +548,7 @@ static void check_fence_limit(const struct verify_input *in, struct findings *f)
 	for (size_t i = 0; i < in->m->model->n_hosts; i++)
 		online += in->m->model->hosts[i]->state == HOST(ONLINE);
 	if (online > 2 && (online - 1) * share < 100)
-		add(f, ERROR, "fence-share", cluster_subject(in),
+		add(f, ERROR, "fence-share", cluster_finding_subject(in),
 		    str_printf("run 'clusterctl cluster set fence-share=%zu', or a higher value",
 			       (99 + online - 1) / (online - 1)),
 		    "failed hosts are never fenced, because a single host exceeds the limit of %u %% of the %zu others",
@@ -561,7 +563,7 @@ static void check_fence_limit(const struct verify_input *in, struct findings *f)
 #define RUNS 2 /* that may fail or be left out */
 
 /* Returns the clock of the host that answers, or 0. */
-static uint64_t now_ms(const Gantry__CtlModel *m)
+static uint64_t queried_host_clock_ms(const Gantry__CtlModel *m)
 {
 	uint64_t now = 0;
 
@@ -571,15 +573,16 @@ static uint64_t now_ms(const Gantry__CtlModel *m)
 	return now;
 }
 
-static uint64_t later_time(uint64_t a, uint64_t b)
+static uint64_t max_timestamp(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
 }
 
 /* Checks the last good backup by this plan. Returns whether the plan has the domain. */
-static bool check_backup_plan(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now, struct findings *f)
+static bool verify_planned_backup_age(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now,
+				      struct findings *f)
 {
-	uint64_t since = later_time(plan->created_ms, d->created_ms), good = 0;
+	uint64_t since = max_timestamp(plan->created_ms, d->created_ms), good = 0;
 	const char *why = "";
 
 	if (!backup_plan_covers_domain(plan, d))
@@ -592,7 +595,7 @@ static bool check_backup_plan(const Gantry__BackupPlan *plan, const Gantry__Doma
 		good = r->good_ms;
 		why = r->reason;
 	}
-	since = later_time(since, good);
+	since = max_timestamp(since, good);
 	if (now < since || now - since <= RUNS * DAY_MS * (plan->n_weekdays ? 7 : 1))
 		return true;
 	_cleanup_free_ char *age = units_format_ms(now - since);
@@ -603,12 +606,12 @@ static bool check_backup_plan(const Gantry__BackupPlan *plan, const Gantry__Doma
 	return true;
 }
 
-static void check_objectives(const Gantry__ClusterModel *s, uint64_t now, struct findings *f)
+static void verify_recovery_objectives(const Gantry__ClusterModel *s, uint64_t now, struct findings *f)
 {
 	struct objective_breach list[OBJECTIVE_BREACHES];
 
 	for (size_t i = 0; s->n_objectives && i < s->n_domains; i++) {
-		size_t n = objective_breaches(s, s->domains[i], now, list);
+		size_t n = objective_find_breaches(s, s->domains[i], now, list);
 
 		for (size_t k = 0; k < n; k++)
 			findings_add(f, list[k].severity, list[k].kind,
@@ -631,10 +634,10 @@ static void check_objectives(const Gantry__ClusterModel *s, uint64_t now, struct
 }
 
 /* Checks that the repository's second site is up to date. */
-static void check_repository_sync(const Gantry__Repository *r, uint64_t now, struct findings *f)
+static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t now, struct findings *f)
 {
 	const Gantry__RepositorySync *sync = r->sync;
-	uint64_t since = later_time(sync->since_ms, sync->good_ms);
+	uint64_t since = max_timestamp(sync->since_ms, sync->good_ms);
 
 	if (now < since || now - since <= RUNS * 1000ull * sync->every_s)
 		return;
@@ -645,7 +648,7 @@ static void check_repository_sync(const Gantry__Repository *r, uint64_t now, str
 		     sync->reason);
 }
 
-static void check_async_replica(const Gantry__Domain *d, uint64_t now, struct findings *out)
+static void verify_async_replica_lag(const Gantry__Domain *d, uint64_t now, struct findings *out)
 {
 	const Gantry__AsyncReplica *c = d->replica;
 	uint64_t limit_ms = (c->rpo_s ?: (RUNS + 1) * (uint64_t)c->every_s) * 1000;
@@ -668,16 +671,16 @@ static void check_async_replica(const Gantry__Domain *d, uint64_t now, struct fi
 			     c->from, c->host);
 }
 
-void verify_backups(const struct verify_input *in, struct findings *out)
+void verify_backup_plans_and_repos(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
-	uint64_t now = now_ms(in->m);
+	uint64_t now = queried_host_clock_ms(in->m);
 	struct buf names = {0};
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_repositories; i++)
 		if (s->repositories[i]->sync)
-			check_repository_sync(s->repositories[i], now, out);
+			verify_offsite_repo_is_current(s->repositories[i], now, out);
 	for (size_t i = 0; s->n_plans && i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 		bool planned = false;
@@ -686,7 +689,7 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 		if (d->is_template || *d->restore_test_of || !*d->host || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
-			planned |= check_backup_plan(s->plans[k], d, now, out);
+			planned |= verify_planned_backup_age(s->plans[k], d, now, out);
 		if (!planned && n++ < NAMED)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
@@ -697,42 +700,42 @@ void verify_backups(const struct verify_input *in, struct findings *out)
 			     str_dup("add them to a plan ('clusterctl backup-plan set')"), "no backup plan has %s",
 			     buf_str(&names));
 	buf_free(&names);
-	check_objectives(s, now, out);
+	verify_recovery_objectives(s, now, out);
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (s->domains[i]->replica)
-			check_async_replica(s->domains[i], now, out);
+			verify_async_replica_lag(s->domains[i], now, out);
 }
 
 /* ---- the firewall: ways around its rules. */
 
-static void verify_nics(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
+static void warn_of_nic_bypassing_firewall(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
 	const Gantry__Nic *nic = firewall_unfiltered_nic(s, d);
 
-	if (nic && firewall_sets_of_domain(s, d, sets))
+	if (nic && firewall_rulesets_of_domain(s, d, sets))
 		findings_add(out, WARNING, "firewall-bypassed", str_printf("domain %s", d->spec->name),
 			     str_dup("put the NIC into a network of another kind, or filter it at the switch"),
 			     "it uses rule set %s, but the firewall cannot filter its NIC in the SR-IOV network %s",
 			     sets[0]->name, nic->bridge);
 }
 
-static int compare_by_id(const void *id, const void *item)
+static int compare_id_with_domain(const void *id, const void *item)
 {
 	uint32_t wanted = *(const uint32_t *)id, found = (*(const Gantry__Domain *const *)item)->id;
 
 	return (wanted > found) - (wanted < found);
 }
 
-static const Gantry__Domain *domain_of(const Gantry__ClusterModel *s, const struct firewall_owner *owner)
+static const Gantry__Domain *domain_of_address_owner(const Gantry__ClusterModel *s, const struct firewall_owner *owner)
 {
 	return *(Gantry__Domain **)bsearch(&owner->domain, s->domains, s->n_domains, sizeof(*s->domains),
-					   compare_by_id);
+					   compare_id_with_domain);
 }
 
 /* Returns a peer of a set in use that names only one of the two, or NULL. */
-static const char *find_distinguishing_peer(const Gantry__ClusterModel *s, const Gantry__Domain *a,
-					    const Gantry__Domain *b)
+static const char *find_firewall_peer_matching_one(const Gantry__ClusterModel *s, const Gantry__Domain *a,
+						   const Gantry__Domain *b)
 {
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
 		const Gantry__FirewallSet *set = s->firewall_sets[i];
@@ -748,24 +751,24 @@ static const char *find_distinguishing_peer(const Gantry__ClusterModel *s, const
 	return NULL;
 }
 
-static void verify_addresses(const Gantry__ClusterModel *s, struct findings *out)
+static void warn_of_shared_firewall_addresses(const Gantry__ClusterModel *s, struct findings *out)
 {
-	struct firewall_owners owners = firewall_owners_build(s);
+	struct firewall_owners owners = firewall_address_owners_build(s);
 
 	for (size_t i = 1; i < owners.n; i++) {
 		const struct firewall_owner *one = &owners.list[i - 1], *other = &owners.list[i];
 
 		if (memcmp(one->address, other->address, sizeof(one->address)) != 0)
 			continue;
-		const Gantry__Domain *a = domain_of(s, one), *b = domain_of(s, other);
-		const char *peer = find_distinguishing_peer(s, a, b);
+		const Gantry__Domain *a = domain_of_address_owner(s, one), *b = domain_of_address_owner(s, other);
+		const char *peer = find_firewall_peer_matching_one(s, a, b);
 		if (peer)
 			findings_add(out, WARNING, "firewall-same-address", str_printf("domain %s", b->spec->name),
 				     str_dup("give one of the two NICs another ip="),
 				     "it has an address of %s, so the rules for %s cannot tell the two apart",
 				     a->spec->name, peer);
 	}
-	firewall_owners_free(&owners);
+	firewall_address_owners_free(&owners);
 }
 
 void verify_firewall(const struct verify_input *in, struct findings *out)
@@ -775,13 +778,13 @@ void verify_firewall(const struct verify_input *in, struct findings *out)
 	if (!s->n_firewall_sets)
 		return;
 	for (size_t i = 0; i < s->n_domains; i++)
-		verify_nics(s, s->domains[i], out);
-	verify_addresses(s, out);
+		warn_of_nic_bypassing_firewall(s, s->domains[i], out);
+	warn_of_shared_firewall_addresses(s, out);
 }
 
 /* ---- notifications: targets that get no messages. */
 
-static void verify_notify(const struct verify_input *in, struct findings *out)
+static void verify_notification_targets(const struct verify_input *in, struct findings *out)
 {
 	for (size_t i = 0; i < in->m->model->n_notify_targets; i++) {
 		const Gantry__NotifyTarget *t = in->m->model->notify_targets[i];
@@ -798,18 +801,18 @@ static void verify_notify(const struct verify_input *in, struct findings *out)
 
 /* ---- effects of one more host failure */
 
-static void check_failover_capacity(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
-				    struct findings *f)
+static void verify_failover_capacity(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+				     struct findings *f)
 {
-	struct plan_sum sum = plan_count_outcomes(in->m, plan);
+	struct plan_sum sum = plan_count_failover_outcomes(in->m, plan);
 	struct buf list = {0};
 
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_lacks_capacity(in->m, plan->moves[i]))
+		if (plan_move_lacks_capacity(in->m, plan->moves[i]))
 			buf_printf(&list, "%s%s (%s)", list.len ? ", " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
 	if (sum.no_capacity)
-		add(f, WARNING, "no-capacity", host_subject(h),
+		add(f, WARNING, "no-capacity", host_finding_subject(h),
 		    str_dup("add memory or hosts, stop domains, or make others preemptible ('clusterctl ha set "
 			    "--preemptible')"),
 		    "if it fails, %zu HA domain%s cannot restart for lack of capacity: %s", sum.no_capacity,
@@ -818,7 +821,7 @@ static void check_failover_capacity(const struct verify_input *in, const Gantry_
 }
 
 /* Domains with a local disk already have a finding of their own. */
-static bool has_local_disk(const struct verify_input *in, const Gantry__Domain *d)
+static bool domain_has_local_disk(const struct verify_input *in, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
 		const Gantry__Pool *pool = find_pool(in->m->model, d->spec->disks[i]->pool);
@@ -828,20 +831,20 @@ static bool has_local_disk(const struct verify_input *in, const Gantry__Domain *
 	return d && replica_view_find_degraded(in->m, d);
 }
 
-static void check_host_bound_domains(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
-				     struct findings *f)
+static void warn_of_host_bound_domains(const struct verify_input *in, const Gantry__Host *h,
+				       const Gantry__CtlPlan *plan, struct findings *f)
 {
 	for (size_t i = 0; i < plan->n_moves; i++) {
 		const Gantry__PlanMove *move = plan->moves[i];
 		if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND &&
-		    !has_local_disk(in, plan_find_domain(in->m, move)))
+		    !domain_has_local_disk(in, plan_find_domain_of_move(in->m, move)))
 			add(f, WARNING, "no-other-host", str_printf("domain %s", move->domain),
 			    str_dup("provide what the other hosts lack"), "if %s fails, no other host can run it: %s",
 			    h->name, move->reason);
 	}
 }
 
-static void check_failover_plans(const struct verify_input *in, struct findings *f)
+static void verify_failover_plans(const struct verify_input *in, struct findings *f)
 {
 	struct buf names = {0};
 	const char *text = "";
@@ -850,15 +853,15 @@ static void check_failover_plans(const struct verify_input *in, struct findings 
 		const Gantry__Host *h = in->m->model->hosts[i];
 		if (!in->plans[i])
 			continue;
-		check_failover_capacity(in, h, in->plans[i], f);
-		check_host_bound_domains(in, h, in->plans[i], f);
+		verify_failover_capacity(in, h, in->plans[i], f);
+		warn_of_host_bound_domains(in, h, in->plans[i], f);
 		if (in->plans[i]->quorate)
 			continue;
 		buf_printf(&names, "%s%s", names.len ? ", " : "", h->name);
 		text = in->plans[i]->quorum_text;
 	}
 	if (names.len)
-		add(f, WARNING, "quorum-margin", cluster_subject(in),
+		add(f, WARNING, "quorum-margin", cluster_finding_subject(in),
 		    str_printf("%s or a quorum device, or bring missing hosts back online",
 			       in->status->workers ? "promote a worker, add a member" : "add a host"),
 		    "the quorum has no margin: if one of these hosts fails (%s), %s", buf_str(&names), text);
@@ -869,29 +872,29 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
 
-	check_quorum(in, out);
-	check_members(in, out);
-	check_ha_disarmed(in, out);
-	check_rules(in, out);
-	check_fence_limit(in, out);
+	verify_cluster_quorum(in, out);
+	warn_of_too_many_voters(in, out);
+	warn_if_ha_disarmed(in, out);
+	warn_of_broken_placement_rules(in, out);
+	verify_fence_limit(in, out);
 	for (size_t i = 0; i < s->n_hosts; i++) {
-		check_host_state(in, s->hosts[i], out);
-		check_host_problems(in, s->hosts[i], out);
-		check_clock(in, s->hosts[i], out);
+		verify_host_state(in, s->hosts[i], out);
+		add_host_problem_findings(in, s->hosts[i], out);
+		verify_host_clock_skew(in, s->hosts[i], out);
 		if (s->hosts[i]->state == HOST(ONLINE))
-			check_networks(in, s->hosts[i], out);
+			verify_networks_on_hosts(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */
 		if (s->n_hosts > 1)
-			check_fence(s->hosts[i], out);
+			verify_host_fence_devices(s->hosts[i], out);
 	}
 	for (size_t i = 0; i < s->n_pools; i++)
-		check_pool(in, s->pools[i], out);
+		verify_pool_health(in, s->pools[i], out);
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (!*s->domains[i]->restore_test_of)
-			check_domain(in, s->domains[i], out);
-	check_hosts_consistent(in, out);
-	check_failover_plans(in, out);
-	verify_backups(in, out);
-	verify_notify(in, out);
+			verify_domain_health(in, s->domains[i], out);
+	verify_hosts_consistent(in, out);
+	verify_failover_plans(in, out);
+	verify_backup_plans_and_repos(in, out);
+	verify_notification_targets(in, out);
 	verify_firewall(in, out);
 }

@@ -29,7 +29,7 @@ struct verify_input {
 
 void cluster_verify(const struct verify_input *in, struct findings *out);
 /* Adds the findings about repositories and backup plans, for cluster_verify(). */
-void verify_backups(const struct verify_input *in, struct findings *out);
+void verify_backup_plans_and_repos(const struct verify_input *in, struct findings *out);
 void verify_firewall(const struct verify_input *in, struct findings *out);
 /* Adds a finding; takes over subject and remedy. */
 void findings_add(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject, char *remedy,

@@ -12,7 +12,8 @@ static bool mapping_matches_device(const Gantry__Device *named, const Gantry__Ho
 }
 
 /* A domain is listed once for each instance of a mediated device. */
-static json_t *domains_to_json(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *device)
+static json_t *device_holders_to_json(const Gantry__ClusterModel *s, const Gantry__Host *h,
+				      const Gantry__HostDevice *device)
 {
 	json_t *domains = json_array();
 
@@ -31,7 +32,7 @@ static json_t *domains_to_json(const Gantry__ClusterModel *s, const Gantry__Host
 	return domains;
 }
 
-json_t *device_view_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *d)
+json_t *device_view_host_device_json(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *d)
 {
 	json_t *names = json_array();
 
@@ -42,17 +43,17 @@ json_t *device_view_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h
 			 "kind", device_kind_to_string(d->kind), "address", d->address, "id", d->id, "mdev_type",
 			 d->mdev_type, "instances", (json_int_t)(d->kind == DEVICE(MDEV) ? d->instances : 1), "serial",
 			 d->serial, "product", d->product, "nic", d->nic, "driver", d->driver, "group", d->group,
-			 "obstacle", d->obstacle, "names", names, "domains", domains_to_json(s, h, d));
+			 "obstacle", d->obstacle, "names", names, "domains", device_holders_to_json(s, h, d));
 }
 
-json_t *device_view_to_json(const Gantry__ClusterModel *s, const Gantry__Device *device)
+json_t *device_view_mapping_json(const Gantry__ClusterModel *s, const Gantry__Device *device)
 {
 	json_t *devices = json_array();
 
 	for (size_t i = 0; i < s->n_hosts; i++)
 		for (size_t k = 0; s->hosts[i]->facts && k < s->hosts[i]->facts->n_devices; k++)
 			if (mapping_matches_device(device, s->hosts[i], s->hosts[i]->facts->devices[k]))
-				json_array_append_new(
-					devices, device_view_of_host(s, s->hosts[i], s->hosts[i]->facts->devices[k]));
+				json_array_append_new(devices, device_view_host_device_json(
+								       s, s->hosts[i], s->hosts[i]->facts->devices[k]));
 	return json_pack("{s:s, s:s, s:o}", "name", device->name, "match", device->match, "devices", devices);
 }

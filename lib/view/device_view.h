@@ -7,6 +7,7 @@
 
 /* Returns a device of a host, with `names`, those of the cluster that stand for it, and `domains`, which have it or its
  * IOMMU group. Owner: caller. */
-json_t *device_view_of_host(const Gantry__ClusterModel *s, const Gantry__Host *h, const Gantry__HostDevice *device);
+json_t *device_view_host_device_json(const Gantry__ClusterModel *s, const Gantry__Host *h,
+				     const Gantry__HostDevice *device);
 /* Returns a device of the cluster with `devices`: all that it stands for, as above. Owner: caller. */
-json_t *device_view_to_json(const Gantry__ClusterModel *s, const Gantry__Device *device);
+json_t *device_view_mapping_json(const Gantry__ClusterModel *s, const Gantry__Device *device);

@@ -14,16 +14,16 @@ struct place {
 	uint64_t bytes;
 };
 
-static int compare_by_name(const void *a, const void *b)
+static int compare_host_sums_by_name(const void *a, const void *b)
 {
 	return strcmp(((const struct place *)a)->name, ((const struct place *)b)->name);
 }
 
-static int compare_fullest_first(const void *a, const void *b)
+static int compare_hosts_fullest_first(const void *a, const void *b)
 {
 	const struct place *x = a, *y = b;
 
-	return x->bytes == y->bytes ? compare_by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
+	return x->bytes == y->bytes ? compare_host_sums_by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
 }
 
 struct host_sum *host_sums_compute(const Gantry__CtlModel *m)
@@ -34,11 +34,11 @@ struct host_sum *host_sums_compute(const Gantry__CtlModel *m)
 
 	for (size_t i = 0; i < s->n_hosts; i++)
 		places[i] = (struct place){.name = s->hosts[i]->name, .at = i};
-	qsort(places, s->n_hosts, sizeof(*places), compare_by_name);
+	qsort(places, s->n_hosts, sizeof(*places), compare_host_sums_by_name);
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
-		const struct place *p =
-			bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places), compare_by_name);
+		const struct place *p = bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places),
+						compare_host_sums_by_name);
 
 		if (!p)
 			continue;
@@ -64,7 +64,7 @@ bool *host_sums_select_for_whatif(const Gantry__CtlModel *m)
 		else
 			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	}
-	qsort(workers, n, sizeof(*workers), compare_fullest_first);
+	qsort(workers, n, sizeof(*workers), compare_hosts_fullest_first);
 	for (size_t i = 0; i < n && i * (s->n_domains + HOST_AS_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS;
 	     i++)
 		predicted[workers[i].at] = true;

@@ -6,7 +6,7 @@
 #include "proto/ctl.pb-c.h"
 
 /* Returns whether the host is in the group of the host that answers. Workers never are. */
-bool host_view_in_group(const Gantry__CtlModel *m, const Gantry__Host *h);
+bool host_view_is_cluster_member(const Gantry__CtlModel *m, const Gantry__Host *h);
 bool host_view_is_voter(const Gantry__CtlModel *m, const Gantry__Host *h);
 /* Returns "member" or "worker", or on the way between them "promoting" or "demoting". */
 const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h);
@@ -19,8 +19,8 @@ bool host_view_left_in_maintenance(const Gantry__CtlModel *m, const Gantry__Host
  * "maintenance". */
 const char *host_view_state_name(const Gantry__CtlModel *m, const Gantry__Host *h);
 /* Returns the reason for this state; borrowed. */
-const char *host_view_reason(const Gantry__CtlModel *m, const Gantry__Host *h);
+const char *host_view_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h);
 /* Like host_view_state_name(), with the progress of a drain: "draining 3 of 11". Owner: caller. */
 char *host_view_state_with_progress(const Gantry__CtlModel *m, const Gantry__Host *h);
-/* Like host_view_reason(), with a note whether a host in maintenance can be switched off. Owner: caller. */
+/* Like host_view_state_reason(), with a note whether a host in maintenance can be switched off. Owner: caller. */
 char *host_view_detailed_reason(const Gantry__CtlModel *m, const Gantry__Host *h);

@@ -19,7 +19,7 @@ static void write_metric_family(struct buf *out, const char *name, const char *t
 }
 
 /* Escapes a label's value: backslash, quote and newline. */
-static void write_label(struct buf *out, const char *before, const char *name, const char *value)
+static void write_metric_label(struct buf *out, const char *before, const char *name, const char *value)
 {
 	buf_printf(out, "%s%s=\"", before, name);
 	for (; *value; value++) {
@@ -33,19 +33,19 @@ static void write_label(struct buf *out, const char *before, const char *name, c
 	buf_append(out, "\"", 1);
 }
 
-static void write_labelled_name(struct buf *out, const char *metric, const char *name, const char *value)
+static void write_labelled_metric_name(struct buf *out, const char *metric, const char *name, const char *value)
 {
 	buf_printf(out, "%s", metric);
-	write_label(out, "{", name, value);
+	write_metric_label(out, "{", name, value);
 	buf_append(out, "} ", 2);
 }
 
-static void write_number(struct buf *out, uint64_t n)
+static void write_metric_value(struct buf *out, uint64_t n)
 {
 	buf_printf(out, "%" PRIu64 "\n", n);
 }
 
-static void write_seconds(struct buf *out, uint64_t ms)
+static void write_metric_seconds(struct buf *out, uint64_t ms)
 {
 	buf_printf(out, "%" PRIu64 ".%03u\n", MS(ms));
 }
@@ -54,7 +54,7 @@ static void write_single_metric(struct buf *out, const char *name, const char *h
 {
 	write_metric_family(out, name, "gauge", help);
 	buf_printf(out, "%s ", name);
-	write_number(out, value);
+	write_metric_value(out, value);
 }
 
 /* ---- hosts and pools */
@@ -67,35 +67,35 @@ static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 	write_metric_family(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_state");
-		write_label(out, "{", "host", c->hosts[i]->name);
-		write_label(out, ",", "state",
-			    pbjson_enum_to_string(&gantry__host_state__descriptor, c->hosts[i]->state));
+		write_metric_label(out, "{", "host", c->hosts[i]->name);
+		write_metric_label(out, ",", "state",
+				   pbjson_enum_to_string(&gantry__host_state__descriptor, c->hosts[i]->state));
 		buf_printf(out, "} 1\n");
 	}
 	write_metric_family(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_role");
-		write_label(out, "{", "host", c->hosts[i]->name);
-		write_label(out, ",", "role", host_view_role(m, c->hosts[i]));
+		write_metric_label(out, "{", "host", c->hosts[i]->name);
+		write_metric_label(out, ",", "role", host_view_role(m, c->hosts[i]));
 		buf_printf(out, "} 1\n");
 	}
 	write_metric_family(out, "gantry_host_memory_bytes", "gauge",
 			    "Memory of the host that is available to domains.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		write_labelled_name(out, "gantry_host_memory_bytes", "host", c->hosts[i]->name);
-		write_number(out, c->hosts[i]->memory_bytes);
+		write_labelled_metric_name(out, "gantry_host_memory_bytes", "host", c->hosts[i]->name);
+		write_metric_value(out, c->hosts[i]->memory_bytes);
 	}
 	write_metric_family(out, "gantry_host_memory_free_bytes", "gauge", "Unassigned part of the memory.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		if (!view_find_host_report(m, c->hosts[i]->node_id))
 			continue;
-		write_labelled_name(out, "gantry_host_memory_free_bytes", "host", c->hosts[i]->name);
-		write_number(out, view_find_host_report(m, c->hosts[i]->node_id)->memory_free_bytes);
+		write_labelled_metric_name(out, "gantry_host_memory_free_bytes", "host", c->hosts[i]->name);
+		write_metric_value(out, view_find_host_report(m, c->hosts[i]->node_id)->memory_free_bytes);
 	}
 	write_metric_family(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		write_labelled_name(out, "gantry_host_domains", "host", c->hosts[i]->name);
-		write_number(out, sums[i].domains);
+		write_labelled_metric_name(out, "gantry_host_domains", "host", c->hosts[i]->name);
+		write_metric_value(out, sums[i].domains);
 	}
 }
 
@@ -112,20 +112,20 @@ static void write_pool_metrics(struct buf *out, const Gantry__CtlModel *m, const
 			if (!p->checked || !p->ok)
 				continue;
 			buf_printf(out, "%s", name);
-			write_label(out, "{", "pool", p->name);
-			write_label(out, ",", "host", m->model->hosts[i]->name);
+			write_metric_label(out, "{", "pool", p->name);
+			write_metric_label(out, ",", "host", m->model->hosts[i]->name);
 			buf_append(out, "} ", 2);
-			write_number(out, *(const uint64_t *)((const char *)p + offset));
+			write_metric_value(out, *(const uint64_t *)((const char *)p + offset));
 		}
 	}
 }
 
-static void write_provisioned_metrics(struct buf *out, const Gantry__ClusterModel *c)
+static void write_pool_provisioned_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
 	write_metric_family(out, "gantry_pool_provisioned_bytes", "gauge", "Maximum total size of the pool's volumes.");
 	for (size_t i = 0; i < c->n_pools; i++) {
-		write_labelled_name(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
-		write_number(out, pool_provisioned_bytes(c, c->pools[i]->name));
+		write_labelled_metric_name(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
+		write_metric_value(out, pool_provisioned_bytes(c, c->pools[i]->name));
 	}
 }
 
@@ -139,67 +139,68 @@ static void write_domain_metrics(struct buf *out, const Gantry__CtlModel *m)
 			    "State and host of the domain; the value is always 1.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		buf_printf(out, "gantry_domain_state");
-		write_label(out, "{", "domain", c->domains[i]->spec->name);
-		write_label(out, ",", "state",
-			    pbjson_enum_to_string(&gantry__domain_state__descriptor, c->domains[i]->state));
-		write_label(out, ",", "host", c->domains[i]->host);
+		write_metric_label(out, "{", "domain", c->domains[i]->spec->name);
+		write_metric_label(out, ",", "state",
+				   pbjson_enum_to_string(&gantry__domain_state__descriptor, c->domains[i]->state));
+		write_metric_label(out, ",", "host", c->domains[i]->host);
 		buf_printf(out, "} 1\n");
 	}
 	write_metric_family(out, "gantry_domain_memory_bytes", "gauge", "Memory of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		write_labelled_name(out, "gantry_domain_memory_bytes", "domain", c->domains[i]->spec->name);
-		write_number(out, c->domains[i]->spec->memory_bytes);
+		write_labelled_metric_name(out, "gantry_domain_memory_bytes", "domain", c->domains[i]->spec->name);
+		write_metric_value(out, c->domains[i]->spec->memory_bytes);
 	}
 	write_metric_family(out, "gantry_domain_starts", "counter",
 			    "Number of starts of the domain, including restarts by HA.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		write_labelled_name(out, "gantry_domain_starts_total", "domain", c->domains[i]->spec->name);
-		write_number(out, c->domains[i]->starts);
+		write_labelled_metric_name(out, "gantry_domain_starts_total", "domain", c->domains[i]->spec->name);
+		write_metric_value(out, c->domains[i]->starts);
 	}
 	write_metric_family(out, "gantry_domain_cpu_seconds", "counter",
 			    "CPU time of the domain's QEMU process; reset by restarts and migrations.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		const Gantry__DomainReport *r = view_domain_report(m, c->domains[i]);
+		const Gantry__DomainReport *r = view_find_domain_report(m, c->domains[i]);
 
 		if (!r)
 			continue;
-		write_labelled_name(out, "gantry_domain_cpu_seconds_total", "domain", c->domains[i]->spec->name);
-		write_seconds(out, r->cpu_time_ns / 1000000);
+		write_labelled_metric_name(out, "gantry_domain_cpu_seconds_total", "domain", c->domains[i]->spec->name);
+		write_metric_seconds(out, r->cpu_time_ns / 1000000);
 	}
 }
 
 /* ---- objectives */
 
-static void write_objective_metrics(struct buf *out, const Gantry__ClusterModel *c)
+static void write_rpo_rto_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
 	write_metric_family(out, "gantry_objective_met", "gauge",
 			    "0 if a loss now would violate the recovery objective of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->objective)
 			continue;
-		write_labelled_name(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
-		write_number(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
+		write_labelled_metric_name(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
+		write_metric_value(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
 	}
 	write_metric_family(out, "gantry_objective_restore_seconds", "gauge",
 			    "Duration of the last successful restore test of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->restore_test || !c->domains[i]->restore_test->good_ms)
 			continue;
-		write_labelled_name(out, "gantry_objective_restore_seconds", "domain", c->domains[i]->spec->name);
-		write_seconds(out, c->domains[i]->restore_test->took_ms);
+		write_labelled_metric_name(out, "gantry_objective_restore_seconds", "domain",
+					   c->domains[i]->spec->name);
+		write_metric_seconds(out, c->domains[i]->restore_test->took_ms);
 	}
 }
 
 /* ---- migrations */
 
-static void write_counter(struct buf *out, const char *name, const char *help, uint64_t value, bool is_ms)
+static void write_counter_metric(struct buf *out, const char *name, const char *help, uint64_t value, bool is_ms)
 {
 	write_metric_family(out, name, "counter", help);
 	buf_printf(out, "%s_total ", name);
 	if (is_ms)
-		write_seconds(out, value);
+		write_metric_seconds(out, value);
 	else
-		write_number(out, value);
+		write_metric_value(out, value);
 }
 
 static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel *c)
@@ -218,23 +219,25 @@ static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel 
 	write_single_metric(out, "gantry_migrations_running", "Number of running and waiting migrations.", running);
 	write_metric_family(out, "gantry_migrations", "counter", "Number of finished migrations, by result.");
 	for (size_t i = 0; i < sizeof(results) / sizeof(results[0]); i++) {
-		write_labelled_name(out, "gantry_migrations_total", "result", results[i].result);
-		write_number(out, results[i].n);
+		write_labelled_metric_name(out, "gantry_migrations_total", "result", results[i].result);
+		write_metric_value(out, results[i].n);
 	}
-	write_counter(out, "gantry_migration_bytes", "Total bytes sent by migrations.", t->transferred_bytes, false);
-	write_counter(out, "gantry_migration_seconds", "Total duration of migrations.", t->total_ms, true);
-	write_counter(out, "gantry_migration_downtime_seconds", "Total downtime of migrations.", t->downtime_ms, true);
-	write_counter(out, "gantry_migrations_predicted",
-		      "Number of migrations with a prediction; the next four metrics only include these.", t->predicted,
-		      false);
-	write_counter(out, "gantry_migration_predicted_seconds", "Total predicted duration.", t->predicted_total_ms,
-		      true);
-	write_counter(out, "gantry_migration_predicted_actual_seconds", "Total actual duration.",
-		      t->predicted_actual_total_ms, true);
-	write_counter(out, "gantry_migration_predicted_downtime_seconds", "Total predicted downtime.",
-		      t->predicted_downtime_ms, true);
-	write_counter(out, "gantry_migration_predicted_actual_downtime_seconds", "Total actual downtime.",
-		      t->predicted_actual_downtime_ms, true);
+	write_counter_metric(out, "gantry_migration_bytes", "Total bytes sent by migrations.", t->transferred_bytes,
+			     false);
+	write_counter_metric(out, "gantry_migration_seconds", "Total duration of migrations.", t->total_ms, true);
+	write_counter_metric(out, "gantry_migration_downtime_seconds", "Total downtime of migrations.", t->downtime_ms,
+			     true);
+	write_counter_metric(out, "gantry_migrations_predicted",
+			     "Number of migrations with a prediction; the next four metrics only include these.",
+			     t->predicted, false);
+	write_counter_metric(out, "gantry_migration_predicted_seconds", "Total predicted duration.",
+			     t->predicted_total_ms, true);
+	write_counter_metric(out, "gantry_migration_predicted_actual_seconds", "Total actual duration.",
+			     t->predicted_actual_total_ms, true);
+	write_counter_metric(out, "gantry_migration_predicted_downtime_seconds", "Total predicted downtime.",
+			     t->predicted_downtime_ms, true);
+	write_counter_metric(out, "gantry_migration_predicted_actual_downtime_seconds", "Total actual downtime.",
+			     t->predicted_actual_downtime_ms, true);
 }
 
 void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
@@ -242,8 +245,8 @@ void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 	/* The type is not 'info', because node_exporter does not support it. */
 	write_metric_family(out, "gantry_cluster_info", "gauge", "Who answers.");
 	buf_printf(out, "gantry_cluster_info");
-	write_label(out, "{", "cluster", m->model->cluster_name);
-	write_label(out, ",", "host", m->host);
+	write_metric_label(out, "{", "cluster", m->model->cluster_name);
+	write_metric_label(out, ",", "host", m->host);
 	buf_printf(out, "} 1\n");
 	write_single_metric(out, "gantry_quorate",
 			    "1 if the answering host has a quorum, so that the metrics are up to date.", m->quorate);
@@ -254,9 +257,9 @@ void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 			   offsetof(Gantry__PoolReport, capacity_bytes));
 	write_pool_metrics(out, m, "gantry_pool_free_bytes", "Free space of the pool as reported by the host.",
 			   offsetof(Gantry__PoolReport, free_bytes));
-	write_provisioned_metrics(out, m->model);
+	write_pool_provisioned_metrics(out, m->model);
 	write_domain_metrics(out, m);
-	write_objective_metrics(out, m->model);
+	write_rpo_rto_metrics(out, m->model);
 	write_migration_metrics(out, m->model);
 	buf_printf(out, "# EOF\n");
 }

@@ -8,7 +8,7 @@
 #include "lib/pb/pb.h"
 
 /* Moves all items of the lists in `from` to the end of those in `to`, a message of the same type. */
-static void move_lists(ProtobufCMessage *to, ProtobufCMessage *from)
+static void move_repeated_pb_fields(ProtobufCMessage *to, ProtobufCMessage *from)
 {
 	for (unsigned i = 0; i < to->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &to->descriptor->fields[i];
@@ -26,14 +26,14 @@ static void move_lists(ProtobufCMessage *to, ProtobufCMessage *from)
 }
 
 /* Merges a host's reports on the domains of this page with its other reports. */
-void model_pages_add(Gantry__CtlModel *all, Gantry__CtlModel *page)
+void model_pages_merge_page(Gantry__CtlModel *all, Gantry__CtlModel *page)
 {
-	move_lists(&all->model->base, &page->model->base);
+	move_repeated_pb_fields(&all->model->base, &page->model->base);
 	for (size_t i = 0; i < page->n_soft; i++) {
 		size_t at = derived_host_report_index(all, page->soft[i]->node_id);
 
 		if (at < all->n_soft && all->soft[at]->node_id == page->soft[i]->node_id)
-			move_lists(&all->soft[at]->base, &page->soft[i]->base);
+			move_repeated_pb_fields(&all->soft[at]->base, &page->soft[i]->base);
 		else
 			PB_INSERT(all, soft, at, TAKE_PTR(page->soft[i]));
 	}

@@ -3,13 +3,13 @@
 #include "lib/cluster/objective.h"
 #include "lib/base/cleanup.h"
 
-static json_t *domain_to_json(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms)
+static json_t *domain_rpo_rto_to_json(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms)
 {
 	static const Gantry__RestoreTest none = GANTRY__RESTORE_TEST__INIT;
 	const Gantry__BackupRecord *backup = objective_newest_backup(d);
 	const Gantry__RestoreTest *restore_test = d->restore_test ?: &none;
 	struct objective_breach list[OBJECTIVE_BREACHES];
-	size_t n = objective_breaches(s, d, now_ms, list);
+	size_t n = objective_find_breaches(s, d, now_ms, list);
 	json_t *breaches = json_array();
 
 	for (size_t i = 0; i < n; i++)
@@ -21,17 +21,18 @@ static json_t *domain_to_json(const Gantry__ClusterModel *s, const Gantry__Domai
 			 "test_running", restore_test->begun_ms != 0);
 }
 
-json_t *view_objective_json(const Gantry__ClusterModel *s, const Gantry__Objective *p, uint64_t now_ms)
+json_t *view_recovery_objective_json(const Gantry__ClusterModel *s, const Gantry__Objective *p, uint64_t now_ms)
 {
-	_cleanup_free_ char *at = objective_times_to_string(p);
+	_cleanup_free_ char *at = objective_test_times_to_string(p);
 	json_t *domains = json_array(), *domain;
 	struct objective_terms terms;
 	bool met = true;
 
 	for (size_t i = 0; i < s->n_domains; i++) {
-		if (!objective_covers_domain(p, s->domains[i]) || !objective_effective_limits(s, s->domains[i], &terms))
+		if (!objective_covers_domain(p, s->domains[i]) ||
+		    !objective_effective_rpo_rto(s, s->domains[i], &terms))
 			continue;
-		domain = domain_to_json(s, s->domains[i], now_ms);
+		domain = domain_rpo_rto_to_json(s, s->domains[i], now_ms);
 		met = met && json_is_true(json_object_get(domain, "met"));
 		json_array_append_new(domains, domain);
 	}

@@ -5,7 +5,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-const Gantry__Domain *plan_find_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+const Gantry__Domain *plan_find_domain_of_move(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (strcmp(m->model->domains[i]->spec->name, move->domain) == 0)
@@ -13,14 +13,14 @@ const Gantry__Domain *plan_find_domain(const Gantry__CtlModel *m, const Gantry__
 	return NULL;
 }
 
-bool plan_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+bool plan_move_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_find_domain(m, move);
+	const Gantry__Domain *d = plan_find_domain_of_move(m, move);
 
 	return move->to[0] == '\0' && d && d->ha && move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NONE;
 }
 
-struct plan_sum plan_count_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
+struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
 	struct plan_sum sum = {0};
 
@@ -31,7 +31,7 @@ struct plan_sum plan_count_outcomes(const Gantry__CtlModel *m, const Gantry__Ctl
 			sum.bound++;
 		else if (plan->moves[i]->to[0] != '\0')
 			sum.starts++;
-		else if (plan_lacks_capacity(m, plan->moves[i]))
+		else if (plan_move_lacks_capacity(m, plan->moves[i]))
 			sum.no_capacity++;
 		else
 			sum.down++;
@@ -55,7 +55,7 @@ bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *pl
 
 json_t *plan_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
 {
-	struct plan_sum sum = plan_count_outcomes(m, plan);
+	struct plan_sum sum = plan_count_failover_outcomes(m, plan);
 	json_t *json = pbjson_from_message(&plan->base, true), *names = json_array();
 
 	for (size_t i = 0; i < n; i++)

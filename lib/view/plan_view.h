@@ -15,10 +15,10 @@ struct plan_sum {
 };
 
 /* Returns the domain of a move (borrowed from m), or NULL. */
-const Gantry__Domain *plan_find_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
+const Gantry__Domain *plan_find_domain_of_move(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
 /* Returns whether an HA domain runs now and would not run afterwards. */
-bool plan_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
-struct plan_sum plan_count_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan);
+bool plan_move_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
+struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan);
 /* Returns whether the remaining hosts may start domains: they have the quorum, or they are half of the voters, which
  * are enough once the others are confirmed off. */
 bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,

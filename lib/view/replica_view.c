@@ -10,7 +10,7 @@
 
 #define CURRENT GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT
 
-char *replica_view_hosts(const Gantry__CtlModel *m, const Gantry__Volume *v)
+char *replica_view_hosts_text(const Gantry__CtlModel *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *pool = view_find_pool(m, v->pool);
 

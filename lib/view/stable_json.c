@@ -141,7 +141,7 @@ const struct stable_object stable_objects[STABLE_KINDS] = {
 };
 
 /* Returns a nested value such as "report.vnc", or NULL. Borrowed. */
-static json_t *find_by_path(const json_t *object, const char *path)
+static json_t *find_json_by_path(const json_t *object, const char *path)
 {
 	for (;;) {
 		size_t len = strcspn(path, ".");
@@ -154,7 +154,7 @@ static json_t *find_by_path(const json_t *object, const char *path)
 	}
 }
 
-static json_t *nested_to_json(enum stable_kind kind, json_t *value)
+static json_t *nested_value_to_stable_json(enum stable_kind kind, json_t *value)
 {
 	json_t *list, *item;
 	size_t i;
@@ -173,12 +173,12 @@ json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const 
 
 	for (const struct stable_key *k = stable_objects[kind].keys; json_is_object(computed) && k->key; k++) {
 		const char *path = k->from ? k->from : k->key;
-		json_t *value = json_incref(find_by_path(computed, path));
+		json_t *value = json_incref(find_json_by_path(computed, path));
 
 		if (!value && message)
-			value = pbjson_from_path(message, path);
+			value = pbjson_from_field_path(message, path);
 		if (value && k->inner != STABLE_DOMAIN)
-			json_object_set_new_nocheck(shown, k->key, nested_to_json(k->inner, value));
+			json_object_set_new_nocheck(shown, k->key, nested_value_to_stable_json(k->inner, value));
 		else
 			json_object_set_nocheck(shown, k->key, value ? value : json_null());
 		json_decref(value);

@@ -16,33 +16,33 @@ const char *task_stage_to_string(Gantry__MigrationStage stage)
 	return (size_t)stage < ARRAY_SIZE(names) ? names[stage] : "unknown";
 }
 
-const char *task_subject(const Gantry__Task *task)
+const char *task_subject_name(const Gantry__Task *task)
 {
 	return task->domain_name[0] ? task->domain_name : task->volume[0] ? task->volume : task->repository;
 }
 
-Gantry__MigrationStage task_stage(const Gantry__CtlTask *now)
+Gantry__MigrationStage task_migration_stage(const Gantry__CtlTask *now)
 {
 	return now->progress && now->progress->stage > now->task->stage ? now->progress->stage : now->task->stage;
 }
 
 /* ---- as text */
 
-static void append_bytes(struct buf *out, const char *before, uint64_t bytes, const char *after)
+static void append_formatted_size(struct buf *out, const char *before, uint64_t bytes, const char *after)
 {
 	_cleanup_free_ char *text = units_format_bytes(bytes);
 
 	buf_printf(out, "%s%s%s", before, text, after);
 }
 
-static void append_ms(struct buf *out, const char *before, uint64_t ms, const char *after)
+static void append_formatted_duration(struct buf *out, const char *before, uint64_t ms, const char *after)
 {
 	_cleanup_free_ char *text = units_format_ms(ms);
 
 	buf_printf(out, "%s%s%s", before, text, after);
 }
 
-static char *finish_string(struct buf *text)
+static char *take_buffer_string(struct buf *text)
 {
 	char *all = str_dup(buf_str(text));
 
@@ -57,7 +57,7 @@ bool task_text_starts_with_name(const char *name, const char *text)
 	return strncmp(text, name, len) == 0 && text[len] == ' ';
 }
 
-char *task_waiting_line(const Gantry__CtlTask *now)
+char *task_start_wait_reason(const Gantry__CtlTask *now)
 {
 	const Gantry__Domain *d = now->domain;
 	bool waits = d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
@@ -73,10 +73,10 @@ char *task_waiting_line(const Gantry__CtlTask *now)
 			  waits && d->start_failures > 0 ? "; trying another host" : "");
 }
 
-char *task_migration_line(const Gantry__CtlTask *now)
+char *task_migration_progress_text(const Gantry__CtlTask *now)
 {
 	const Gantry__MigrationProgress *p = now->progress;
-	Gantry__MigrationStage stage = task_stage(now);
+	Gantry__MigrationStage stage = task_migration_stage(now);
 	struct buf line = {0};
 
 	if (stage == GANTRY__MIGRATION_STAGE__STAGE_NONE || (now->task->remote && now->task->remote->error))
@@ -85,23 +85,23 @@ char *task_migration_line(const Gantry__CtlTask *now)
 	/* The last progress of the copy is outdated once the domain runs on its new host, unless post-copy continues.
 	 */
 	if (!p || p->total_bytes == 0 || (stage == GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION && !p->post_copy))
-		return finish_string(&line);
+		return take_buffer_string(&line);
 	if (p->post_copy)
 		buf_printf(&line, " (post-copy)");
 	else if (p->round != 0)
 		buf_printf(&line, ", round %u", p->round);
-	append_bytes(&line, ", ", p->remaining_bytes, " remaining");
-	append_bytes(&line, ", dirtied ", p->dirty_rate_bytes_per_s, "/s");
-	append_bytes(&line, ", sent ", p->throughput_bytes_per_s, "/s");
-	append_ms(&line, ", ", p->elapsed_ms, "");
+	append_formatted_size(&line, ", ", p->remaining_bytes, " remaining");
+	append_formatted_size(&line, ", dirtied ", p->dirty_rate_bytes_per_s, "/s");
+	append_formatted_size(&line, ", sent ", p->throughput_bytes_per_s, "/s");
+	append_formatted_duration(&line, ", ", p->elapsed_ms, "");
 	if (p->expected_ms != 0)
-		append_ms(&line, ", ends in ", p->expected_ms, "");
+		append_formatted_duration(&line, ", ends in ", p->expected_ms, "");
 	if (p->downtime_ms != 0)
-		append_ms(&line, ", downtime ", p->downtime_ms, "");
-	return finish_string(&line);
+		append_formatted_duration(&line, ", downtime ", p->downtime_ms, "");
+	return take_buffer_string(&line);
 }
 
-static void append_downtime(struct buf *out, const Gantry__MigrationFigures *f)
+static void append_migration_downtime(struct buf *out, const Gantry__MigrationFigures *f)
 {
 	const struct {
 		const char *name;
@@ -121,36 +121,36 @@ static void append_downtime(struct buf *out, const Gantry__MigrationFigures *f)
 	}
 }
 
-static void append_prediction(struct buf *out, const Gantry__MigrationPrediction *p)
+static void append_migration_prediction(struct buf *out, const Gantry__MigrationPrediction *p)
 {
 	if (!p)
 		return;
-	append_ms(out, "\n  predicted: ", p->total_ms, "");
+	append_formatted_duration(out, "\n  predicted: ", p->total_ms, "");
 	buf_printf(out, ", downtime %" PRIu64 " ms, %u round%s", p->downtime_ms, p->rounds, p->rounds == 1 ? "" : "s");
 }
 
-static char *migration_summary(const Gantry__Task *task)
+static char *format_migration_summary(const Gantry__Task *task)
 {
 	const Gantry__MigrationFigures *f = task->figures;
 	struct buf text = {0};
 
 	buf_printf(&text, "%s migrated from %s to %s", task->domain_name, task->source, task->destination);
 	if (!f)
-		return finish_string(&text);
-	append_ms(&text, " in ", f->total_ms, "");
+		return take_buffer_string(&text);
+	append_formatted_duration(&text, " in ", f->total_ms, "");
 	if (f->downtime_ms != 0)
 		buf_printf(&text, ", downtime %" PRIu64 " ms", f->downtime_ms);
 	else
 		buf_printf(&text, ", paused there");
 	buf_printf(&text, ", %u round%s%s", f->rounds, f->rounds == 1 ? "" : "s", f->post_copy ? " and post-copy" : "");
-	append_bytes(&text, ", ", f->transferred_bytes, " sent");
-	append_bytes(&text, " at ", f->throughput_bytes_per_s, "/s");
-	append_downtime(&text, f);
-	append_prediction(&text, f->prediction);
-	return finish_string(&text);
+	append_formatted_size(&text, ", ", f->transferred_bytes, " sent");
+	append_formatted_size(&text, " at ", f->throughput_bytes_per_s, "/s");
+	append_migration_downtime(&text, f);
+	append_migration_prediction(&text, f->prediction);
+	return take_buffer_string(&text);
 }
 
-static char *snapshot_summary(const Gantry__Task *task, const Gantry__Domain *d)
+static char *format_snapshot_task_summary(const Gantry__Task *task, const Gantry__Domain *d)
 {
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_SNAPSHOT_CREATE)
 		return str_printf("snapshot %s of %s is created", task->snapshot, task->domain_name);
@@ -163,17 +163,17 @@ static char *snapshot_summary(const Gantry__Task *task, const Gantry__Domain *d)
 
 /* ---- clones */
 
-char *task_failed_clones(const Gantry__Task *task)
+char *task_failed_clones_text(const Gantry__Task *task)
 {
 	struct buf text = {0};
 
 	for (size_t i = 0; i < task->n_clones; i++)
 		if (task->clones[i]->state == GANTRY__CLONE_STATE__CLONE_STATE_FAILED)
 			buf_printf(&text, "%s: %s\n", task->clones[i]->name, task->clones[i]->reason);
-	return finish_string(&text);
+	return take_buffer_string(&text);
 }
 
-char *task_clones_line(const Gantry__Task *task)
+char *task_clone_progress_text(const Gantry__Task *task)
 {
 	size_t done = 0;
 
@@ -182,7 +182,7 @@ char *task_clones_line(const Gantry__Task *task)
 	return str_printf("%zu of %zu clones are created", done, task->n_clones);
 }
 
-static char *clones_summary(const Gantry__Task *task)
+static char *format_clone_task_summary(const Gantry__Task *task)
 {
 	struct buf text = {0};
 
@@ -191,7 +191,7 @@ static char *clones_summary(const Gantry__Task *task)
 		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "made",
 			   clone->host);
 	}
-	return finish_string(&text);
+	return take_buffer_string(&text);
 }
 
 char *task_summary(const Gantry__CtlTask *end)
@@ -200,9 +200,9 @@ char *task_summary(const Gantry__CtlTask *end)
 	const Gantry__Domain *d = end->domain;
 
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
-		return migration_summary(task);
+		return format_migration_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE)
-		return clones_summary(task);
+		return format_clone_task_summary(task);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE && task->starts)
 		return str_printf("%s is restored, and runs on %s", task->domain_name, task->clones[0]->host);
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE)
@@ -218,7 +218,7 @@ char *task_summary(const Gantry__CtlTask *end)
 	    task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
 		return str_dup(task->reason);
 	if (task->snapshot[0] != '\0')
-		return snapshot_summary(task, d);
+		return format_snapshot_task_summary(task, d);
 	if (d && d->host[0] != '\0')
 		return str_printf("%s (ID %u) is %s on %s", d->spec->name, d->id,
 				  pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), d->host);
@@ -230,33 +230,33 @@ char *task_summary(const Gantry__CtlTask *end)
 
 /* ---- for programs */
 
-static void set_text(json_t *json, const char *key, const char *text)
+static void set_task_json_string(json_t *json, const char *key, const char *text)
 {
 	json_object_set_new(json, key, json_string(text));
 }
 
-static void set_number(json_t *json, const char *key, uint64_t number)
+static void set_task_json_number(json_t *json, const char *key, uint64_t number)
 {
 	json_object_set_new(json, key, json_integer((json_int_t)number));
 }
 
-static void set_progress(json_t *json, const Gantry__MigrationProgress *p)
+static void set_task_json_progress(json_t *json, const Gantry__MigrationProgress *p)
 {
 	static const Gantry__MigrationProgress none = GANTRY__MIGRATION_PROGRESS__INIT;
 
 	p = p ? p : &none;
-	set_number(json, "round", p->round);
-	set_number(json, "total_bytes", p->total_bytes);
-	set_number(json, "transferred_bytes", p->transferred_bytes);
-	set_number(json, "remaining_bytes", p->remaining_bytes);
-	set_number(json, "dirty_rate_bytes_per_s", p->dirty_rate_bytes_per_s);
-	set_number(json, "throughput_bytes_per_s", p->throughput_bytes_per_s);
-	set_number(json, "elapsed_ms", p->elapsed_ms);
+	set_task_json_number(json, "round", p->round);
+	set_task_json_number(json, "total_bytes", p->total_bytes);
+	set_task_json_number(json, "transferred_bytes", p->transferred_bytes);
+	set_task_json_number(json, "remaining_bytes", p->remaining_bytes);
+	set_task_json_number(json, "dirty_rate_bytes_per_s", p->dirty_rate_bytes_per_s);
+	set_task_json_number(json, "throughput_bytes_per_s", p->throughput_bytes_per_s);
+	set_task_json_number(json, "elapsed_ms", p->elapsed_ms);
 	json_object_set_new(json, "expected_ms",
 			    p->expected_ms ? json_integer((json_int_t)p->expected_ms) : json_null());
-	set_number(json, "downtime_ms", p->downtime_ms);
+	set_task_json_number(json, "downtime_ms", p->downtime_ms);
 	json_object_set_new(json, "post_copy", json_boolean(p->post_copy));
-	set_text(json, "note", p->note);
+	set_task_json_string(json, "note", p->note);
 }
 
 json_t *task_to_json(const Gantry__CtlTask *now)
@@ -264,23 +264,23 @@ json_t *task_to_json(const Gantry__CtlTask *now)
 	const Gantry__Task *task = now->task;
 	json_t *json = json_object();
 
-	set_number(json, "task", task->id);
-	set_text(json, "kind", pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind));
-	set_text(json, "domain", task->domain_name);
-	set_text(json, "source", task->source);
-	set_text(json, "destination", task->destination);
-	set_text(json, "state", pbjson_enum_to_string(&gantry__task_state__descriptor, task->state));
-	set_text(json, "reason", task->reason);
+	set_task_json_number(json, "task", task->id);
+	set_task_json_string(json, "kind", pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind));
+	set_task_json_string(json, "domain", task->domain_name);
+	set_task_json_string(json, "source", task->source);
+	set_task_json_string(json, "destination", task->destination);
+	set_task_json_string(json, "state", pbjson_enum_to_string(&gantry__task_state__descriptor, task->state));
+	set_task_json_string(json, "reason", task->reason);
 	if (task->snapshot[0] != '\0')
-		set_text(json, "snapshot", task->snapshot);
+		set_task_json_string(json, "snapshot", task->snapshot);
 	if (now->progress && !now->ended && task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
-		set_progress(json, now->progress);
+		set_task_json_progress(json, now->progress);
 	if (task->kind != GANTRY__TASK_KIND__TASK_KIND_MIGRATE)
 		return json;
-	set_text(json, "stage", task_stage_to_string(task_stage(now)));
-	set_number(json, "stage_number", (uint64_t)task_stage(now));
+	set_task_json_string(json, "stage", task_stage_to_string(task_migration_stage(now)));
+	set_task_json_number(json, "stage_number", (uint64_t)task_migration_stage(now));
 	if (!now->ended)
-		set_progress(json, now->progress);
+		set_task_json_progress(json, now->progress);
 	else if (task->figures)
 		json_object_set_new(json, "figures", pbjson_from_message(&task->figures->base, true));
 	return json;

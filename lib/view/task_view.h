@@ -10,18 +10,18 @@
 
 const char *task_stage_to_string(Gantry__MigrationStage stage);
 /* Returns the name of the domain, volume or repository that the task works on. The task owns it. */
-const char *task_subject(const Gantry__Task *task);
+const char *task_subject_name(const Gantry__Task *task);
 /* Returns the stage of a migration, from the latest report of the cluster or the agents. */
-Gantry__MigrationStage task_stage(const Gantry__CtlTask *now);
+Gantry__MigrationStage task_migration_stage(const Gantry__CtlTask *now);
 /* Returns "stage 3/6 pre-copy, round 2, 512 MiB remaining, ...", or the reason why it waits. Owner: caller. */
-char *task_migration_line(const Gantry__CtlTask *now);
+char *task_migration_progress_text(const Gantry__CtlTask *now);
 /* Returns a line such as "web3: no capacity" for each clone that failed, and "14 of 20 clones are created". Owner:
  * caller.
  */
-char *task_failed_clones(const Gantry__Task *task);
-char *task_clones_line(const Gantry__Task *task);
+char *task_failed_clones_text(const Gantry__Task *task);
+char *task_clone_progress_text(const Gantry__Task *task);
 /* Returns why a domain that is being started does not run yet, or "". Owner: caller. */
-char *task_waiting_line(const Gantry__CtlTask *now);
+char *task_start_wait_reason(const Gantry__CtlTask *now);
 /* Returns whether the text begins with this name, so that it needs no prefix. */
 bool task_text_starts_with_name(const char *name, const char *text);
 /* Returns "web1 migrated from hostA to hostB in 3.2 s, ..." for a migration, with lines for the parts of its downtime

@@ -34,7 +34,7 @@ int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, 
 }
 
 /* Short measurements have no peak of their own, but a peak is never below the average. */
-static struct usage shown_usage(const Gantry__UsageSample *sample)
+static struct usage usage_with_cpu_peak_floor(const Gantry__UsageSample *sample)
 {
 	struct usage u = usage_of_sample(sample);
 	uint64_t ms = u.sum[USAGE_MEASURED_MS];
@@ -46,7 +46,7 @@ static struct usage shown_usage(const Gantry__UsageSample *sample)
 }
 
 /* Rounds to three decimals, and from 1000 on to none. */
-static json_t *metric_to_json(const struct usage_figure *f, const struct usage *u)
+static json_t *rounded_metric_to_json(const struct usage_figure *f, const struct usage *u)
 {
 	double value = f->factor * (double)u->sum[f->of];
 
@@ -68,17 +68,17 @@ static const char *usage_object_name(const Gantry__UsageSample *sample)
 	return *sample->host ? sample->host : sample->domain;
 }
 
-static json_t *named_metrics_to_json(const Gantry__UsageSample *sample)
+static json_t *object_usage_to_json(const Gantry__UsageSample *sample)
 {
 	json_t *json = json_pack("{s:s}", "name", usage_object_name(sample));
-	struct usage u = shown_usage(sample);
+	struct usage u = usage_with_cpu_peak_floor(sample);
 
 	for (const struct usage_figure *f = usage_figures; f->key; f++)
-		json_object_set_new(json, f->key, metric_to_json(f, &u));
+		json_object_set_new(json, f->key, rounded_metric_to_json(f, &u));
 	return json;
 }
 
-json_t *usage_view_history(const Gantry__CtlUsage *usage)
+json_t *usage_view_history_json(const Gantry__CtlUsage *usage)
 {
 	json_t *times = json_array(), *lists[ARRAY_SIZE(usage_figures)];
 	json_t *json =
@@ -93,15 +93,15 @@ json_t *usage_view_history(const Gantry__CtlUsage *usage)
 		while (at < usage->n_samples && usage->samples[at]->time_s < time_s)
 			at++;
 		if (at < usage->n_samples && usage->samples[at]->time_s == time_s)
-			u = shown_usage(usage->samples[at]);
+			u = usage_with_cpu_peak_floor(usage->samples[at]);
 		json_array_append_new(times, json_integer((json_int_t)time_s * 1000));
 		for (size_t i = 0; usage_figures[i].key; i++)
-			json_array_append_new(lists[i], metric_to_json(&usage_figures[i], &u));
+			json_array_append_new(lists[i], rounded_metric_to_json(&usage_figures[i], &u));
 	}
 	return json;
 }
 
-static int compare_by_cpu_time(const void *x, const void *y)
+static int compare_usage_by_cpu_time(const void *x, const void *y)
 {
 	const Gantry__UsageSample *a = *(Gantry__UsageSample *const *)x, *b = *(Gantry__UsageSample *const *)y;
 	uint64_t of_a = usage_of_sample(a).sum[USAGE_CPU_MS], of_b = usage_of_sample(b).sum[USAGE_CPU_MS];
@@ -111,7 +111,7 @@ static int compare_by_cpu_time(const void *x, const void *y)
 	return strcmp(usage_object_name(a), usage_object_name(b));
 }
 
-json_t *usage_view_totals(const Gantry__CtlUsage *usage)
+json_t *usage_view_totals_json(const Gantry__CtlUsage *usage)
 {
 	_cleanup_free_ Gantry__UsageSample **measured = mem_alloc((usage->n_samples + 1) * sizeof(*measured));
 	json_t *hosts = json_array(), *domains = json_array();
@@ -120,9 +120,9 @@ json_t *usage_view_totals(const Gantry__CtlUsage *usage)
 	for (size_t i = 0; i < usage->n_samples; i++)
 		if (usage_of_sample(usage->samples[i]).sum[USAGE_MEASURED_MS] != 0)
 			measured[n++] = usage->samples[i];
-	qsort(measured, n, sizeof(*measured), compare_by_cpu_time);
+	qsort(measured, n, sizeof(*measured), compare_usage_by_cpu_time);
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(*measured[i]->host ? hosts : domains, named_metrics_to_json(measured[i]));
+		json_array_append_new(*measured[i]->host ? hosts : domains, object_usage_to_json(measured[i]));
 	return json_pack("{s:I, s:s, s:o, s:o}", "since_ms", (json_int_t)usage->first_s * 1000, "note", usage->note,
 			 "hosts", hosts, "domains", domains);
 }

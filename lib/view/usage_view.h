@@ -18,7 +18,7 @@ extern const struct usage_figure usage_figures[]; /* the last one has no key */
 int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, struct err *err);
 /* Returns a history: step_s, note, and the lists time_ms and one for each figure, with an item for each step. What was
  * not measured is null. Owner: caller. */
-json_t *usage_view_history(const Gantry__CtlUsage *usage);
+json_t *usage_view_history_json(const Gantry__CtlUsage *usage);
 /* Returns totals: since_ms, note, and the lists hosts and domains of those that were measured, the busiest first.
  * Owner: caller. */
-json_t *usage_view_totals(const Gantry__CtlUsage *usage);
+json_t *usage_view_totals_json(const Gantry__CtlUsage *usage);

@@ -16,7 +16,7 @@ const Gantry__Host *view_find_host(const Gantry__CtlModel *m, const char *name)
 	return NULL;
 }
 
-const Gantry__Host *view_host_by_node(const Gantry__CtlModel *m, uint32_t node_id)
+const Gantry__Host *view_host_by_node_id(const Gantry__CtlModel *m, uint32_t node_id)
 {
 	for (size_t i = 0; i < m->model->n_hosts; i++)
 		if (m->model->hosts[i]->node_id == node_id)
@@ -65,7 +65,7 @@ const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *na
 	return NULL;
 }
 
-const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const Gantry__DomainReport *view_find_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *host = view_find_host(m, d->host);
 	const Gantry__HostSoft *soft =
@@ -95,7 +95,7 @@ const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Doma
 	return pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state);
 }
 
-const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n)
+const Gantry__NetworkReport *view_find_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n)
 {
 	for (size_t i = 0; soft && i < soft->n_networks; i++)
 		if (strcmp(soft->networks[i]->name, n->name) == 0 && soft->networks[i]->number == n->number)
@@ -112,7 +112,7 @@ size_t view_count_host_domains(const Gantry__CtlModel *m, const char *host)
 	return n;
 }
 
-const Gantry__HostProblem *view_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
+const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
 {
 	const Gantry__HostSoft *soft = view_find_host_report(m, node_id);
 
@@ -122,7 +122,7 @@ const Gantry__HostProblem *view_host_problem(const Gantry__CtlModel *m, uint32_t
 	return NULL;
 }
 
-char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
+char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
 {
 	const Gantry__HostProblem *problem = NULL;
 	bool wanted = false;
@@ -130,7 +130,7 @@ char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *s
 	for (size_t i = 0; i < spec->n_nics; i++)
 		wanted = wanted || spec->nics[i]->bridge[0] == '\0';
 	for (size_t i = 0; wanted && i < m->model->n_hosts; i++) {
-		problem = view_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone");
+		problem = view_find_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone");
 		if (!problem && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			return NULL;
 	}

@@ -6,24 +6,24 @@
 #include "proto/ctl.pb-c.h"
 
 const Gantry__Host *view_find_host(const Gantry__CtlModel *m, const char *name);
-const Gantry__Host *view_host_by_node(const Gantry__CtlModel *m, uint32_t node_id);
+const Gantry__Host *view_host_by_node_id(const Gantry__CtlModel *m, uint32_t node_id);
 const Gantry__HostSoft *view_find_host_report(const Gantry__CtlModel *m, uint32_t node_id);
 const Gantry__Pool *view_find_pool(const Gantry__CtlModel *m, const char *name);
 const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *name);
 /* Finds a domain by name, UUID or ID. */
 const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *name);
 /* Finds the report of the domain's own host about its current generation. */
-const Gantry__DomainReport *view_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d);
+const Gantry__DomainReport *view_find_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the image that the domain is saved in and continues from. */
 const Gantry__SavedImage *view_find_saved_image(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Returns "running" and so on; "saved" for a stopped domain with saved memory. */
 const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds a host's report about this network, but not about an earlier one of the same name. */
-const Gantry__NetworkReport *view_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n);
+const Gantry__NetworkReport *view_find_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n);
 /* Finds a problem that the host reports about itself, by its kind. */
-const Gantry__HostProblem *view_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind);
+const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind);
 /* Returns a warning if a NIC names no bridge and no host's own bridge has an uplink; otherwise NULL. Owner:
  * caller. */
-char *view_bridge_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec);
+char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec);
 /* Returns the number of domains on this host. */
 size_t view_count_host_domains(const Gantry__CtlModel *m, const char *host);

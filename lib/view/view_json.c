@@ -25,7 +25,7 @@ json_t *view_pending_changes_json(const Gantry__Domain *d)
 }
 
 /* Keys are spelt as `set-data` takes them. Of a value that is no text, unprintable bytes are written as \xNN. */
-static json_t *data_to_json(const Gantry__DomainData *data)
+static json_t *xenstore_data_to_json(const Gantry__DomainData *data)
 {
 	json_t *json = json_object();
 
@@ -47,7 +47,7 @@ static json_t *data_to_json(const Gantry__DomainData *data)
 
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
-	const Gantry__DomainReport *report = m ? view_domain_report(m, d) : NULL;
+	const Gantry__DomainReport *report = m ? view_find_domain_report(m, d) : NULL;
 	json_t *json = whole ? pbjson_from_message(&d->base, true) : json_object();
 
 	if (whole) {
@@ -61,7 +61,7 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		return json;
 	if (m)
 		json_object_set_new(json, "state", json_string(view_domain_state_name(m, d)));
-	json_object_set_new(json, "data", data_to_json(d->data));
+	json_object_set_new(json, "data", xenstore_data_to_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
 	return stable_json_from_message(STABLE_DOMAIN, json, &d->base);
 }
@@ -83,7 +83,7 @@ json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool wh
 }
 
 /* Lists the domains that use it. */
-static json_t *volume_users(const Gantry__CtlModel *m, const Gantry__Volume *v)
+static json_t *domains_using_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v)
 {
 	json_t *users = json_array();
 
@@ -101,7 +101,7 @@ json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, boo
 {
 	json_t *item = pbjson_from_message(&v->base, true);
 
-	json_object_set_new(item, "used_by", volume_users(m, v));
+	json_object_set_new(item, "used_by", domains_using_volume_json(m, v));
 	return whole ? item : stable_json(STABLE_VOLUME, item);
 }
 
@@ -110,8 +110,8 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 	json_t *item = pbjson_from_message(&p->base, true), *hosts = json_array();
 
 	for (size_t i = 0; i < m->n_soft; i++) {
-		const Gantry__PoolReport *report = derived_pool_report(m->soft[i], p);
-		const Gantry__Host *host = view_host_by_node(m, m->soft[i]->node_id);
+		const Gantry__PoolReport *report = derived_host_pool_report(m->soft[i], p);
+		const Gantry__Host *host = view_host_by_node_id(m, m->soft[i]->node_id);
 		json_t *reported = report ? pbjson_from_message(&report->base, true) : NULL;
 
 		if (!reported)
@@ -126,7 +126,7 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 }
 
 /* Lists the network's domains with their addresses. */
-static json_t *network_members_to_json(const Gantry__CtlModel *m, const Gantry__Network *n)
+static json_t *network_domains_to_json(const Gantry__CtlModel *m, const Gantry__Network *n)
 {
 	json_t *all = json_array();
 
@@ -142,13 +142,14 @@ static json_t *network_members_to_json(const Gantry__CtlModel *m, const Gantry__
 }
 
 /* Lists the network's state on the hosts. */
-static json_t *network_hosts(const Gantry__CtlModel *m, const Gantry__Network *n)
+static json_t *network_host_states_json(const Gantry__CtlModel *m, const Gantry__Network *n)
 {
 	json_t *hosts = json_array();
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *reported = view_network_report(view_find_host_report(m, h->node_id), n);
+		const Gantry__NetworkReport *reported =
+			view_find_network_report(view_find_host_report(m, h->node_id), n);
 
 		if (reported)
 			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", reported->ok,
@@ -163,12 +164,12 @@ json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, b
 	_cleanup_free_ char *kind = network_kind_to_string(n);
 
 	json_object_set_new(item, "kind", json_string(kind));
-	json_object_set_new(item, "hosts", network_hosts(m, n));
-	json_object_set_new(item, "members", network_members_to_json(m, n));
+	json_object_set_new(item, "hosts", network_host_states_json(m, n));
+	json_object_set_new(item, "members", network_domains_to_json(m, n));
 	return whole ? item : stable_json(STABLE_NETWORK, item);
 }
 
-static bool has_disk(const Gantry__Domain *d, const char *pool, const char *volume)
+static bool domain_has_volume(const Gantry__Domain *d, const char *pool, const char *volume)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (strcmp(d->spec->disks[i]->pool, pool) == 0 && strcmp(d->spec->disks[i]->volume, volume) == 0)
@@ -177,12 +178,13 @@ static bool has_disk(const Gantry__Domain *d, const char *pool, const char *volu
 }
 
 /* Lists the volumes that use this one as their backing volume. */
-static json_t *users_to_json(const Gantry__ClusterModel *m, const Gantry__Domain *d)
+static json_t *linked_clones_to_json(const Gantry__ClusterModel *m, const Gantry__Domain *d)
 {
 	json_t *users = json_array();
 
 	for (size_t i = 0; i < m->n_volumes; i++)
-		if (m->volumes[i]->stands_on[0] != '\0' && has_disk(d, m->volumes[i]->pool, m->volumes[i]->stands_on))
+		if (m->volumes[i]->stands_on[0] != '\0' &&
+		    domain_has_volume(d, m->volumes[i]->pool, m->volumes[i]->stands_on))
 			json_array_append_new(users, json_sprintf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name));
 	return users;
 }
@@ -197,7 +199,7 @@ json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d)
 				disks, json_sprintf("%s/%s", d->spec->disks[i]->pool, d->spec->disks[i]->volume));
 	return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "name", d->spec->name, "uuid", d->spec->uuid, "memory_bytes",
 			 (json_int_t)d->spec->memory_bytes, "vcpus", (json_int_t)d->spec->vcpus, "volumes", disks,
-			 "used_by", users_to_json(m->model, d));
+			 "used_by", linked_clones_to_json(m->model, d));
 }
 
 static Gantry__MigrationProgress *find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)
@@ -218,7 +220,7 @@ json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool
 		return json;
 	json_object_set_new(json, "stage",
 			    task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE
-				    ? json_string(task_stage_to_string(task_stage(&now)))
+				    ? json_string(task_stage_to_string(task_migration_stage(&now)))
 				    : json_null());
 	if (now.progress && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 		json_object_set_new(json, "progress", pbjson_from_message(&now.progress->base, true));
@@ -245,7 +247,7 @@ json_t *view_backup_json(const Gantry__Backup *b, const char *repository, const 
 	return json;
 }
 
-json_t *view_rule_json(const Gantry__PlacementRule *r)
+json_t *view_placement_rule_json(const Gantry__PlacementRule *r)
 {
 	json_t *json = pbjson_from_message(&r->base, true);
 

@@ -16,7 +16,7 @@ json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, boo
 json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole);
 json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, bool whole);
 json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d);
-json_t *view_rule_json(const Gantry__PlacementRule *r);
+json_t *view_placement_rule_json(const Gantry__PlacementRule *r);
 /* Without the domain's configuration, which is long. damage: why it cannot be read, or NULL. */
 json_t *view_backup_json(const Gantry__Backup *b, const char *repository, const char *damage);
 /* Returns a task as JSON. m: NULL if the progress is not known */

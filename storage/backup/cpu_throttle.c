@@ -27,7 +27,7 @@ static double total_cpu_idle_s(void)
 }
 
 /* Waits for those that still compute, but not long: one may read a disk that does not answer. */
-static void set_max_active_threads(unsigned n)
+static void set_max_backup_threads(unsigned n)
 {
 	uint64_t now_us = clock_wall_us();
 	const struct timespec until = {.tv_sec = now_us / 1000000 + 1, .tv_nsec = now_us % 1000000 * 1000};
@@ -45,11 +45,11 @@ void cpu_throttle_adjust(void)
 	const struct timespec interval = {.tv_nsec = CPU_THROTTLE_SAMPLE_MS * 1000000};
 	double before, idle;
 
-	set_max_active_threads(0);
+	set_max_backup_threads(0);
 	before = total_cpu_idle_s();
 	nanosleep(&interval, NULL);
 	idle = (total_cpu_idle_s() - before) * 1000 / CPU_THROTTLE_SAMPLE_MS;
-	set_max_active_threads(idle < 1.5 ? 1 : (unsigned)(idle + 0.5));
+	set_max_backup_threads(idle < 1.5 ? 1 : (unsigned)(idle + 0.5));
 }
 
 void cpu_throttle_acquire(void)

@@ -17,7 +17,7 @@ struct disk_index {
 	struct chunk_name *to_read; /* names of the stored parts; NULL: none */
 };
 
-static struct disk_index *index_new(const struct repo *repo, uint64_t size_bytes)
+static struct disk_index *alloc_disk_index(const struct repo *repo, uint64_t size_bytes)
 {
 	struct disk_index *ix = mem_alloc(sizeof(*ix));
 	uint32_t chunk = repo_get_header(repo)->chunk_bytes;
@@ -27,21 +27,21 @@ static struct disk_index *index_new(const struct repo *repo, uint64_t size_bytes
 	return ix;
 }
 
-static size_t part_chunk_count(const struct disk_index *ix, size_t part)
+static size_t disk_index_part_chunk_count(const struct disk_index *ix, size_t part)
 {
 	uint64_t left = ix->n - (uint64_t)part * PART_NAMES;
 
 	return left < PART_NAMES ? (size_t)left : PART_NAMES;
 }
 
-static struct chunk_name *alloc_index_part(const struct disk_index *ix, size_t part)
+static struct chunk_name *alloc_disk_index_part(const struct disk_index *ix, size_t part)
 {
-	return mem_alloc(part_chunk_count(ix, part) * sizeof(struct chunk_name));
+	return mem_alloc(disk_index_part_chunk_count(ix, part) * sizeof(struct chunk_name));
 }
 
 struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes)
 {
-	struct disk_index *ix = index_new(repo, size_bytes);
+	struct disk_index *ix = alloc_disk_index(repo, size_bytes);
 
 	ix->parts = mem_alloc(ix->n_parts * sizeof(struct chunk_name *));
 	return ix;
@@ -49,7 +49,7 @@ struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes)
 
 int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret, struct err *err)
 {
-	struct disk_index *ix = index_new(repo, disk->size_bytes);
+	struct disk_index *ix = alloc_disk_index(repo, disk->size_bytes);
 
 	if (disk->index.len / REPO_NAME_BYTES != ix->n_parts || disk->index.len % REPO_NAME_BYTES != 0) {
 		free(ix);
@@ -77,51 +77,53 @@ uint64_t disk_index_chunk_count(const struct disk_index *ix)
 	return ix->n;
 }
 
-static int load_index_part(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
+static int load_disk_index_part(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
 {
-	struct chunk_name *names = alloc_index_part(ix, part);
-	int rc = repo_get_chunk(repo, &ix->to_read[part], names, part_chunk_count(ix, part) * sizeof(*names), err);
+	struct chunk_name *names = alloc_disk_index_part(ix, part);
+	int rc = repo_get_chunk(repo, &ix->to_read[part], names, disk_index_part_chunk_count(ix, part) * sizeof(*names),
+				err);
 
 	if (rc < 0) {
 		free(names);
 		return rc;
 	}
 	ix->parts[part] = names;
-	for (size_t i = 0; repo->run && i < part_chunk_count(ix, part); i++)
+	for (size_t i = 0; repo->run && i < disk_index_part_chunk_count(ix, part); i++)
 		if (repo_can_reuse_chunk(repo, &names[i]))
 			repo__mark_chunk_known(repo, &names[i], 1);
 	return 0;
 }
 
-int disk_index_get(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret, struct err *err)
+int disk_index_get_chunk_name(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret,
+			      struct err *err)
 {
 	size_t part = (size_t)(chunk / PART_NAMES);
-	int rc = ix->to_read && !ix->parts[part] ? load_index_part(ix, repo, part, err) : 0;
+	int rc = ix->to_read && !ix->parts[part] ? load_disk_index_part(ix, repo, part, err) : 0;
 
 	if (rc == 0)
 		*ret = ix->parts[part] ? ix->parts[part][chunk % PART_NAMES] : (struct chunk_name){0};
 	return rc;
 }
 
-void disk_index_set(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name)
+void disk_index_set_chunk_name(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name)
 {
 	size_t part = (size_t)(chunk / PART_NAMES);
 
 	if (!ix->parts[part])
-		ix->parts[part] = alloc_index_part(ix, part);
+		ix->parts[part] = alloc_disk_index_part(ix, part);
 	ix->parts[part][chunk % PART_NAMES] = *name;
 }
 
-int disk_index_store(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
-		     struct err *err)
+int disk_index_write_to_repo(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
+			     struct err *err)
 {
 	_cleanup_free_ struct chunk_name *names = mem_alloc(ix->n_parts * sizeof(*names));
 	int rc = 0;
 
 	for (size_t i = 0; i < ix->n_parts && rc == 0; i++)
 		if (ix->parts[i])
-			rc = repo_put_chunk(repo, ix->parts[i], part_chunk_count(ix, i) * sizeof(*names), &names[i],
-					    stored, err);
+			rc = repo_put_chunk(repo, ix->parts[i], disk_index_part_chunk_count(ix, i) * sizeof(*names),
+					    &names[i], stored, err);
 	if (rc == 0)
 		pb_set_bytes(&disk->index, names, ix->n_parts * sizeof(*names));
 	return rc;
@@ -136,12 +138,12 @@ int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk,
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < ix->n_parts && rc == 0; i++) {
-		name_set_add(used, &ix->to_read[i]);
-		if (!name_set_add(parts, &ix->to_read[i]))
+		name_set_add_chunk(used, &ix->to_read[i]);
+		if (!name_set_add_chunk(parts, &ix->to_read[i]))
 			continue;
-		rc = load_index_part(ix, repo, i, err);
-		for (size_t k = 0; rc == 0 && k < part_chunk_count(ix, i); k++)
-			name_set_add(used, &ix->parts[i][k]);
+		rc = load_disk_index_part(ix, repo, i, err);
+		for (size_t k = 0; rc == 0 && k < disk_index_part_chunk_count(ix, i); k++)
+			name_set_add_chunk(used, &ix->parts[i][k]);
 	}
 	disk_index_free(ix);
 	return rc;

@@ -14,8 +14,9 @@ int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct di
 void disk_index_free(struct disk_index *ix);
 uint64_t disk_index_chunk_count(const struct disk_index *ix);
 /* Finds the name of a chunk by its number. Fails like repo_get_chunk(). */
-int disk_index_get(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret, struct err *err);
-void disk_index_set(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name);
+int disk_index_get_chunk_name(struct disk_index *ix, struct repo *repo, uint64_t chunk, struct chunk_name *ret,
+			      struct err *err);
+void disk_index_set_chunk_name(struct disk_index *ix, uint64_t chunk, const struct chunk_name *name);
 /* Stores the list and sets disk->index. Fails like repo_put_chunk(). */
-int disk_index_store(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
-		     struct err *err);
+int disk_index_write_to_repo(struct disk_index *ix, struct repo *repo, Gantry__BackupDisk *disk, uint64_t *stored,
+			     struct err *err);

@@ -21,9 +21,9 @@ static uint32_t hash_chunk_name(const struct chunk_name *name)
 	return hash;
 }
 
-bool name_set_add(struct name_set *s, const struct chunk_name *name)
+bool name_set_add_chunk(struct name_set *s, const struct chunk_name *name)
 {
-	if (chunk_name_is_zero(name) || name_set_has(s, name))
+	if (chunk_name_is_zero(name) || name_set_has_chunk(s, name))
 		return false;
 	if (!s->names || s->n == mem_grow_array(s->n))
 		s->names = mem_realloc(s->names, mem_grow_array(s->n + 1) * sizeof(*s->names));
@@ -32,7 +32,7 @@ bool name_set_add(struct name_set *s, const struct chunk_name *name)
 	return true;
 }
 
-bool name_set_has(const struct name_set *s, const struct chunk_name *name)
+bool name_set_has_chunk(const struct name_set *s, const struct chunk_name *name)
 {
 	HASH_TABLE_EACH_MATCH (e, &s->positions, hash_chunk_name(name))
 		if (memcmp(&s->names[e->position], name, sizeof(*name)) == 0)

@@ -22,7 +22,7 @@ struct name_set {
 };
 
 /* Returns whether the name is new. */
-bool name_set_add(struct name_set *s, const struct chunk_name *name);
-bool name_set_has(const struct name_set *s, const struct chunk_name *name);
+bool name_set_add_chunk(struct name_set *s, const struct chunk_name *name);
+bool name_set_has_chunk(const struct name_set *s, const struct chunk_name *name);
 void name_set_free(struct name_set *s);
 bool chunk_name_is_zero(const struct chunk_name *name);

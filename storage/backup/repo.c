@@ -20,12 +20,12 @@
 #define CHUNK_BYTES (1u << 20)
 #define CHUNK_BYTES_MIN (256u << 10) /* disk_index.c divides lists into parts of this length */
 
-int repo__error(const struct repo *repo, int rc, struct err *err)
+int repo__prefix_error(const struct repo *repo, int rc, struct err *err)
 {
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", repo->address->name) : rc;
 }
 
-void repo__make_id(char ret[UUID_CHARS + 1])
+void repo__make_random_uuid(char ret[UUID_CHARS + 1])
 {
 	uint8_t random[16];
 
@@ -35,7 +35,7 @@ void repo__make_id(char ret[UUID_CHARS + 1])
 }
 
 /* Stores an object. What a backup needs gets the run's lock. */
-static int put_object(struct repo *repo, const char *path, const void *data, size_t len, struct err *err)
+static int put_repo_object(struct repo *repo, const char *path, const void *data, size_t len, struct err *err)
 {
 	bool kept = strncmp(path, "chunks/", 7) == 0 || strncmp(path, "backups/", 8) == 0 || !strchr(path, '/');
 	int rc;
@@ -48,7 +48,7 @@ static int put_object(struct repo *repo, const char *path, const void *data, siz
 
 /* ---- records ---- */
 
-int repo__put_record(struct repo *repo, const char *path, const void *message, struct err *err)
+int repo__put_sealed_message(struct repo *repo, const char *path, const void *message, struct err *err)
 {
 	struct buf packed = {0};
 	int rc;
@@ -58,13 +58,13 @@ int repo__put_record(struct repo *repo, const char *path, const void *message, s
 		rc = err_set(err, EFBIG, "'%s' would be larger than %u MiB", path, LIMIT_REPO_RECORD_BYTES >> 20);
 	} else {
 		repo_crypt_seal(repo->crypt, path, packed.data, packed.len, &repo->object);
-		rc = put_object(repo, path, repo->object.data, repo->object.len, err);
+		rc = put_repo_object(repo, path, repo->object.data, repo->object.len, err);
 	}
 	buf_free(&packed);
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }
 
-static int unpack_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void **ret)
+static int unseal_repo_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void **ret)
 {
 	uint64_t size;
 	void *content;
@@ -79,17 +79,17 @@ static int unpack_record(struct repo *repo, const char *path, const ProtobufCMes
 	return *ret ? 0 : -EBADMSG;
 }
 
-int repo__get_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
-		     struct err *err)
+int repo__get_sealed_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+			     struct err *err)
 {
 	int rc;
 
 	repo->object.len = 0;
 	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(LIMIT_REPO_RECORD_BYTES),
 				   &repo->object, err);
-	if (rc == 0 && unpack_record(repo, path, type, ret) < 0)
+	if (rc == 0 && unseal_repo_message(repo, path, type, ret) < 0)
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }
 
 struct listing {
@@ -97,7 +97,7 @@ struct listing {
 	size_t n;
 };
 
-static int listing_add(void *data, const char *name, uint64_t size)
+static int add_to_repo_listing(void *data, const char *name, uint64_t size)
 {
 	struct listing *l = data;
 
@@ -106,28 +106,28 @@ static int listing_add(void *data, const char *name, uint64_t size)
 	return 0;
 }
 
-static int compare_by_name(const void *a, const void *b)
+static int compare_repo_object_names(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-int repo__list(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err)
+int repo__list_objects(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err)
 {
 	struct listing l = {0};
-	int rc = repo->store->ops->list(repo->store, directory, listing_add, &l, err);
+	int rc = repo->store->ops->list(repo->store, directory, add_to_repo_listing, &l, err);
 
 	if (rc < 0) {
-		repo__free_list(l.names, l.n);
-		return repo__error(repo, rc, err);
+		repo__free_object_list(l.names, l.n);
+		return repo__prefix_error(repo, rc, err);
 	}
 	if (l.n)
-		qsort(l.names, l.n, sizeof(*l.names), compare_by_name);
+		qsort(l.names, l.n, sizeof(*l.names), compare_repo_object_names);
 	*ret = l.names;
 	*ret_n = l.n;
 	return 0;
 }
 
-void repo__free_list(char **list, size_t n)
+void repo__free_object_list(char **list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		free(list[i]);
@@ -136,10 +136,10 @@ void repo__free_list(char **list, size_t n)
 
 /* ---- The lists of chunks that are about to be deleted, or are damaged. */
 
-static int visit_avoid_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
+static int visit_chunk_avoid_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
-	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+	int rc = repo__get_sealed_message(repo, path, &gantry__repository_avoid__descriptor, &list, err);
 
 	if (rc == -ENOENT)
 		return 0;
@@ -153,17 +153,17 @@ static int visit_avoid_list(struct repo *repo, const char *path, repo_avoid_fn u
 	return rc;
 }
 
-int repo__foreach_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
+int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
 {
 	char **paths;
 	size_t n;
-	int rc = repo__list(repo, "avoid", &paths, &n, err);
+	int rc = repo__list_objects(repo, "avoid", &paths, &n, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = visit_avoid_list(repo, paths[i], use, data, err);
-	repo__free_list(paths, n);
+		rc = visit_chunk_avoid_list(repo, paths[i], use, data, err);
+	repo__free_object_list(paths, n);
 	return rc;
 }
 
@@ -174,17 +174,17 @@ static int collect_damaged_chunks(void *data, const char *path, const Gantry__Re
 	return 0;
 }
 
-int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err)
+int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err)
 {
 	_cleanup_free_ struct chunk_name *new = mem_alloc(n * sizeof(*new));
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 	char id[UUID_CHARS + 1], path[REPO_PATH_CHARS];
 	struct name_set listed = {0};
-	int rc = repo__foreach_avoid_list(repo, collect_damaged_chunks, &listed, err);
+	int rc = repo__foreach_chunk_avoid_list(repo, collect_damaged_chunks, &listed, err);
 
 	list.names.data = (uint8_t *)new;
 	for (size_t i = 0; i < n; i++) {
-		if (!name_set_add(&listed, &names[i]))
+		if (!name_set_add_chunk(&listed, &names[i]))
 			continue;
 		memcpy(list.names.data + list.names.len, &names[i], REPO_NAME_BYTES);
 		list.names.len += REPO_NAME_BYTES;
@@ -192,23 +192,23 @@ int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t
 	name_set_free(&listed);
 	if (rc < 0 || list.names.len == 0)
 		return rc;
-	repo__make_id(id);
+	repo__make_random_uuid(id);
 	snprintf(path, sizeof(path), "avoid/%s", id);
 	list.time_ms = clock_wall_ms();
 	list.damaged = true;
-	return repo__put_record(repo, path, &list, err);
+	return repo__put_sealed_message(repo, path, &list, err);
 }
 
 /* ---- Runs. runs/ID exists as long as the run does: it is written once, and whoever removes it ends the run. seen/ID
  * is what the run says about itself. It has an object of its own because it is written again and again: that must not
  * bring a run back that others have ended. */
 
-static void session_path(const struct repo *repo, const char *directory, char ret[REPO_PATH_CHARS])
+static void repo_session_path(const struct repo *repo, const char *directory, char ret[REPO_PATH_CHARS])
 {
 	snprintf(ret, REPO_PATH_CHARS, "%s/%s", directory, repo->run->id);
 }
 
-static void session_free(struct repo_run *run)
+static void repo_session_free(struct repo_run *run)
 {
 	gantry__repository_run__free_unpacked(run->state, NULL);
 	name_set_free(&run->avoid);
@@ -218,21 +218,21 @@ static void session_free(struct repo_run *run)
 	free(run);
 }
 
-static void session_unref(struct repo *repo)
+static void repo_session_unref(struct repo *repo)
 {
 	if (repo->run && --repo->run->users == 0)
-		session_free(repo->run);
+		repo_session_free(repo->run);
 	repo->run = NULL;
 }
 
-static int write_session_state(struct repo *repo, const char *directory, struct err *err)
+static int write_repo_session_state(struct repo *repo, const char *directory, struct err *err)
 {
 	Gantry__RepositoryRun now = *repo->run->state; /* other threads may read that */
 	char path[REPO_PATH_CHARS];
 
 	now.time_ms = clock_wall_ms();
-	session_path(repo, directory, path);
-	return repo__put_record(repo, path, &now, err);
+	repo_session_path(repo, directory, path);
+	return repo__put_sealed_message(repo, path, &now, err);
 }
 
 /* A list that is removed before it was read does not matter: nobody deletes its chunks any more. */
@@ -261,24 +261,24 @@ uint64_t repo_locked_until(const struct repo *repo)
 	return repo->run->locked_until_ms;
 }
 
-static int begin_session(struct repo *repo, const char *who, bool writes, struct err *err)
+static int begin_repo_session(struct repo *repo, const char *who, bool writes, struct err *err)
 {
 	int rc;
 
-	session_unref(repo);
+	repo_session_unref(repo);
 	repo->run = mem_alloc(sizeof(*repo->run));
 	repo->run->users = 1;
 	pthread_mutex_init(&repo->run->lock, NULL);
 	repo->run->state = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
 	pb_set_string(&repo->run->state->who, who);
-	repo__make_id(repo->run->id);
+	repo__make_random_uuid(repo->run->id);
 	begin_object_lock_period(repo);
-	rc = write_session_state(repo, "runs", err);
+	rc = write_repo_session_state(repo, "runs", err);
 	/* Only now, when every GC knows about the run. */
 	if (rc == 0 && writes)
-		rc = repo__foreach_avoid_list(repo, load_chunks_to_avoid, repo->run, err);
+		rc = repo__foreach_chunk_avoid_list(repo, load_chunks_to_avoid, repo->run, err);
 	if (rc == 0)
-		rc = write_session_state(repo, "seen", err);
+		rc = write_repo_session_state(repo, "seen", err);
 	if (rc < 0)
 		repo_session_end(repo, NULL);
 	return rc;
@@ -286,34 +286,34 @@ static int begin_session(struct repo *repo, const char *who, bool writes, struct
 
 int repo_session_begin(struct repo *repo, const char *who, struct err *err)
 {
-	return begin_session(repo, who, true, err);
+	return begin_repo_session(repo, who, true, err);
 }
 
 int repo_session_begin_read(struct repo *repo, const char *who, struct err *err)
 {
-	return begin_session(repo, who, false, err);
+	return begin_repo_session(repo, who, false, err);
 }
 
-int repo__session_check(struct repo *repo, struct err *err)
+int repo__session_check_alive(struct repo *repo, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc;
 
-	session_path(repo, "runs", path);
+	repo_session_path(repo, "runs", path);
 	rc = repo->store->ops->exists(repo->store, path, NULL, err);
 	if (rc == -ENOENT && MUTANT(publish_unchecked))
 		return 0;
 	if (rc == -ENOENT)
 		rc = err_set(err, ESTALE,
 			     "this run was taken for dead, as it was silent for a day; check the clocks of the hosts");
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }
 
 int repo_session_renew(struct repo *repo, struct err *err)
 {
-	int rc = repo__session_check(repo, err);
+	int rc = repo__session_check_alive(repo, err);
 
-	return rc < 0 ? rc : write_session_state(repo, "seen", err);
+	return rc < 0 ? rc : write_repo_session_state(repo, "seen", err);
 }
 
 int repo_session_end(struct repo *repo, struct err *err)
@@ -322,32 +322,32 @@ int repo_session_end(struct repo *repo, struct err *err)
 	int rc = 0;
 
 	if (repo->run && !repo->run->unsure) {
-		session_path(repo, "runs", path);
+		repo_session_path(repo, "runs", path);
 		rc = repo->store->ops->remove(repo->store, path, err);
-		session_path(repo, "seen", path);
+		repo_session_path(repo, "seen", path);
 		if (rc == 0)
 			rc = repo->store->ops->remove(repo->store, path, err);
 	}
-	session_unref(repo);
-	return repo__error(repo, rc, err);
+	repo_session_unref(repo);
+	return repo__prefix_error(repo, rc, err);
 }
 
 void repo__mark_chunk_known(struct repo *repo, const struct chunk_name *names, size_t n)
 {
 	pthread_mutex_lock(&repo->run->lock);
 	for (size_t i = 0; i < n; i++)
-		name_set_add(&repo->run->known, &names[i]);
+		name_set_add_chunk(&repo->run->known, &names[i]);
 	pthread_mutex_unlock(&repo->run->lock);
 }
 
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name)
 {
-	return !name_set_has(&repo->run->avoid, name) && !name_set_has(&repo->run->damaged, name);
+	return !name_set_has_chunk(&repo->run->avoid, name) && !name_set_has_chunk(&repo->run->damaged, name);
 }
 
 /* ---- opening ---- */
 
-static int on_object_found(void *data, const char *name, uint64_t size)
+static int on_repo_object_found(void *data, const char *name, uint64_t size)
 {
 	*(bool *)data = true;
 	return 0;
@@ -359,17 +359,17 @@ static int write_repo_header(struct repo *repo, const Gantry__RepositoryMark *ma
 	int rc;
 
 	pb_pack(mark, &packed);
-	rc = put_object(repo, MARK_PATH, packed.data, packed.len, err);
+	rc = put_repo_object(repo, MARK_PATH, packed.data, packed.len, err);
 	buf_free(&packed);
 	return rc;
 }
 
-int repo__lock_header(struct repo *repo, struct err *err)
+int repo__object_lock_header(struct repo *repo, struct err *err)
 {
-	return repo__error(repo, write_repo_header(repo, repo->mark, err), err);
+	return repo__prefix_error(repo, write_repo_header(repo, repo->mark, err), err);
 }
 
-static int object_lock_unsupported(const struct repo *repo, struct err *err)
+static int set_no_object_lock_error(const struct repo *repo, struct err *err)
 {
 	return err_set(err, ENOTSUP, "'%s' cannot lock objects: only S3 buckets can", repo->address->url);
 }
@@ -380,7 +380,7 @@ static int create_repo_header(struct repo *repo, struct err *err)
 	uint8_t check[REPO_DIGEST_BYTES];
 	char id[UUID_CHARS + 1];
 	bool used = false;
-	int rc = repo->store->ops->list(repo->store, "backups", on_object_found, &used, err);
+	int rc = repo->store->ops->list(repo->store, "backups", on_repo_object_found, &used, err);
 
 	if (rc < 0)
 		return rc;
@@ -389,10 +389,10 @@ static int create_repo_header(struct repo *repo, struct err *err)
 			       repo->address->url);
 	if (repo->address->lock_days)
 		rc = repo->store->ops->verify_lock ? repo->store->ops->verify_lock(repo->store, err)
-						   : object_lock_unsupported(repo, err);
+						   : set_no_object_lock_error(repo, err);
 	if (rc < 0)
 		return rc;
-	repo__make_id(id);
+	repo__make_random_uuid(id);
 	mark.version = FORMAT_VERSION;
 	mark.lock_days = repo->address->lock_days;
 	mark.id = id;
@@ -463,7 +463,7 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 		rc = err_set(err, EINVAL, "its key has %zu bytes instead of %d", r->key.len, REPO_KEY_BYTES);
 	}
 	if (rc < 0) {
-		repo__error(repo, rc, err);
+		repo__prefix_error(repo, rc, err);
 		repo_close(repo);
 		return rc;
 	}
@@ -479,7 +479,7 @@ int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struc
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : repo__open(store, r, create, ret, err);
 }
 
-int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
+int repo_recover_deleted_objects(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
 {
 	struct store *store;
 	int rc = repo_store_open(r, &store, err);
@@ -507,7 +507,7 @@ void repo_close(struct repo *repo)
 {
 	if (!repo)
 		return;
-	session_unref(repo);
+	repo_session_unref(repo);
 	repo->store->ops->close(repo->store);
 	OPENSSL_cleanse(repo->address->key.data, repo->address->key.len);
 	gantry__repository__free_unpacked(repo->address, NULL);
@@ -545,11 +545,11 @@ bool repo__parse_chunk_path(const char *path, struct chunk_name *ret)
 void repo__add_chunk_names(struct name_set *set, const ProtobufCBinaryData *names)
 {
 	for (size_t i = 0; i + REPO_NAME_BYTES <= names->len; i += REPO_NAME_BYTES)
-		name_set_add(set, (const struct chunk_name *)(names->data + i));
+		name_set_add_chunk(set, (const struct chunk_name *)(names->data + i));
 }
 
 /* The name under which this run stores content. A name that may be deleted at any time is not used. */
-static void choose_chunk_name(struct repo *repo, const void *data, size_t len, struct chunk_name *ret)
+static void choose_repo_chunk_name(struct repo *repo, const void *data, size_t len, struct chunk_name *ret)
 {
 	uint8_t digest[REPO_DIGEST_BYTES];
 	uint32_t round = repo->run->first_round;
@@ -557,15 +557,15 @@ static void choose_chunk_name(struct repo *repo, const void *data, size_t len, s
 	repo_crypt_digest(data, len, digest);
 	do
 		repo_crypt_chunk_name(repo->crypt, digest, round++, ret);
-	while (name_set_has(&repo->run->avoid, ret) && !MUTANT(round_ignored));
+	while (name_set_has_chunk(&repo->run->avoid, ret) && !MUTANT(round_ignored));
 }
 
-static bool is_chunk_known(struct repo_run *run, const struct chunk_name *name)
+static bool is_chunk_known_in_repo(struct repo_run *run, const struct chunk_name *name)
 {
 	bool known;
 
 	pthread_mutex_lock(&run->lock);
-	known = name_set_has(&run->known, name);
+	known = name_set_has_chunk(&run->known, name);
 	pthread_mutex_unlock(&run->lock);
 	return known;
 }
@@ -578,32 +578,32 @@ int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk
 	int rc = -ENOENT;
 
 	if (!repo->run || len > repo->mark->chunk_bytes)
-		return repo__error(repo, err_set(err, EINVAL, "no run has begun, or a chunk is too large"), err);
+		return repo__prefix_error(repo, err_set(err, EINVAL, "no run has begun, or a chunk is too large"), err);
 	*ret = (struct chunk_name){0};
 	if (mem_is_zero(data, len))
 		return 0;
 	cpu_throttle_acquire();
-	choose_chunk_name(repo, data, len, ret);
+	choose_repo_chunk_name(repo, data, len, ret);
 	cpu_throttle_release();
-	if (is_chunk_known(repo->run, ret))
+	if (is_chunk_known_in_repo(repo->run, ret))
 		return 0;
 	repo__chunk_path(ret, path);
-	if (!name_set_has(&repo->run->damaged, ret))
+	if (!name_set_has_chunk(&repo->run->damaged, ret))
 		rc = s->ops->exists(s, path, NULL, err);
 	if (rc == -ENOENT) {
 		cpu_throttle_acquire();
 		repo_crypt_seal(repo->crypt, path, data, len, &repo->object);
 		cpu_throttle_release();
-		rc = put_object(repo, path, repo->object.data, repo->object.len, err);
+		rc = put_repo_object(repo, path, repo->object.data, repo->object.len, err);
 		*stored += rc == 0 ? repo->object.len : 0;
 	}
 	if (rc == 0)
 		repo__mark_chunk_known(repo, ret, 1);
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }
 
 /* Reads an object into repo->object and decrypts it there. */
-static int fetch_chunk(struct repo *repo, const struct chunk_name *name, size_t max, struct err *err)
+static int fetch_and_decrypt_chunk(struct repo *repo, const struct chunk_name *name, size_t max, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	uint64_t size;
@@ -614,12 +614,12 @@ static int fetch_chunk(struct repo *repo, const struct chunk_name *name, size_t 
 	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(max), &repo->object, err);
 	if (rc == -EFBIG || (rc == 0 && repo_crypt_unseal(repo->crypt, path, &repo->object, &size) < 0))
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }
 
 int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct err *err)
 {
-	return fetch_chunk(repo, name, repo->mark->chunk_bytes, err);
+	return fetch_and_decrypt_chunk(repo, name, repo->mark->chunk_bytes, err);
 }
 
 int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err)
@@ -630,7 +630,7 @@ int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into,
 		memset(into, 0, len);
 		return 0;
 	}
-	rc = fetch_chunk(repo, name, len, err);
+	rc = fetch_and_decrypt_chunk(repo, name, len, err);
 	if (rc == 0 && repo_crypt_decompress(repo->crypt, &repo->object, into, len) < 0)
 		rc = err_set(err, EBADMSG, "repository '%s': a chunk has not the expected %zu bytes",
 			     repo->address->name, len);

@@ -51,7 +51,7 @@ int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk
 int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
 /* For a verification: the next backups that have the content of these damaged or missing chunks store them again.
  * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
-int repo_report_damage(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
+int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about
  * to be deleted, or damaged. */
 bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name);
@@ -74,7 +74,7 @@ int repo_list_backups(struct repo *repo, const char *domain_uuid,
 int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err);
 /* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. -ENOTSUP: it is no S3
  * bucket. Also fails like repo_store_open(). */
-int repo_recover(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
+int repo_recover_deleted_objects(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
 /* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later GC.
  * -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. Also -EBADMSG, and nothing is
  * deleted, if a backup is damaged. -ECANCELED: it took so long that others have declared it dead. */

@@ -11,11 +11,12 @@
 #include "lib/base/mutant.h"
 
 /* -EINVAL: it would lead elsewhere. */
-static int backup_path(const struct repo *repo, const char *domain_uuid, uint64_t time_ms, char ret[REPO_PATH_CHARS],
-		       struct err *err)
+static int backup_manifest_path(const struct repo *repo, const char *domain_uuid, uint64_t time_ms,
+				char ret[REPO_PATH_CHARS], struct err *err)
 {
 	if (!uuid_is_valid(domain_uuid))
-		return repo__error(repo, err_set(err, EINVAL, "'%.40s' is not the uuid of a domain", domain_uuid), err);
+		return repo__prefix_error(
+			repo, err_set(err, EINVAL, "'%.40s' is not the uuid of a domain", domain_uuid), err);
 	snprintf(ret, REPO_PATH_CHARS, "backups/%s/%" PRIu64, domain_uuid, time_ms);
 	return 0;
 }
@@ -34,27 +35,27 @@ int repo_publish_backup(struct repo *repo, const Gantry__Backup *b, struct err *
 {
 	struct store *s = repo->store;
 	char path[REPO_PATH_CHARS];
-	int rc = backup_path(repo, b->domain_uuid, b->time_ms, path, err);
+	int rc = backup_manifest_path(repo, b->domain_uuid, b->time_ms, path, err);
 
 	if (rc == 0)
-		rc = repo__session_check(repo, err);
+		rc = repo__session_check_alive(repo, err);
 	if (rc < 0)
 		return rc;
 	rc = s->ops->exists(s, path, NULL, err);
 	if (rc == 0)
 		err_set(err, EEXIST, "it has a backup of domain '%s' at the same time", b->domain_name);
 	if (rc != -ENOENT)
-		return repo__error(repo, rc == 0 ? -EEXIST : rc, err);
-	rc = repo__put_record(repo, path, b, err);
+		return repo__prefix_error(repo, rc == 0 ? -EEXIST : rc, err);
+	rc = repo__put_sealed_message(repo, path, b, err);
 	if (rc == 0 && repo->run->locked_until_ms)
-		rc = repo__lock_header(repo, err);
+		rc = repo__object_lock_header(repo, err);
 	if (rc < 0) {
 		/* If the storage has not answered, the backup may appear later, and needs its chunks then. */
 		repo->run->unsure = !MUTANT(unsure_run_ends) && rc != -ENOSPC && rc != -EDQUOT && rc != -EFBIG;
 		return rc;
 	}
 	/* If others have ended the run before that, chunks may be missing. */
-	rc = repo__session_check(repo, err);
+	rc = repo__session_check_alive(repo, err);
 	if (rc < 0)
 		s->ops->remove(s, path, NULL);
 	return rc;
@@ -64,9 +65,9 @@ int repo_read_manifest(struct repo *repo, const char *domain_uuid, uint64_t time
 		       struct err *err)
 {
 	char path[REPO_PATH_CHARS];
-	int rc = backup_path(repo, domain_uuid, time_ms, path, err);
+	int rc = backup_manifest_path(repo, domain_uuid, time_ms, path, err);
 
-	return rc < 0 ? rc : repo__get_record(repo, path, &gantry__backup__descriptor, ret, err);
+	return rc < 0 ? rc : repo__get_sealed_message(repo, path, &gantry__backup__descriptor, ret, err);
 }
 
 int repo_list_backups(struct repo *repo, const char *domain_uuid,
@@ -80,11 +81,11 @@ int repo_list_backups(struct repo *repo, const char *domain_uuid,
 	int rc = 0;
 
 	if (domain_uuid)
-		rc = backup_path(repo, domain_uuid, 0, directory, err);
+		rc = backup_manifest_path(repo, domain_uuid, 0, directory, err);
 	if (rc == 0 && domain_uuid)
 		*strrchr(directory, '/') = '\0';
 	if (rc == 0)
-		rc = repo__list(repo, directory, &paths, &n, err);
+		rc = repo__list_objects(repo, directory, &paths, &n, err);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++) {
@@ -100,24 +101,25 @@ int repo_list_backups(struct repo *repo, const char *domain_uuid,
 		if (b)
 			gantry__backup__free_unpacked(b, NULL);
 	}
-	repo__free_list(paths, n);
+	repo__free_object_list(paths, n);
 	return rc;
 }
 
 int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
-	int rc = backup_path(repo, domain_uuid, time_ms, path, err);
+	int rc = backup_manifest_path(repo, domain_uuid, time_ms, path, err);
 
 	if (rc < 0)
 		return rc;
 	if (time_ms + repo->mark->lock_days * UINT64_C(86400000) > clock_wall_ms())
-		return repo__error(repo,
-				   err_set(err, EPERM, "it locks backups for %" PRIu32 " days, and this one is younger",
-					   repo->mark->lock_days),
-				   err);
+		return repo__prefix_error(repo,
+					  err_set(err, EPERM,
+						  "it locks backups for %" PRIu32 " days, and this one is younger",
+						  repo->mark->lock_days),
+					  err);
 	rc = repo->store->ops->exists(repo->store, path, NULL, err);
 	if (rc == 0)
 		rc = repo->store->ops->remove(repo->store, path, err);
-	return repo__error(repo, rc, err);
+	return repo__prefix_error(repo, rc, err);
 }

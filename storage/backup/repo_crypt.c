@@ -25,7 +25,8 @@ struct repo_crypt {
 	ZSTD_DCtx *unpack;
 };
 
-static void keyed_hash(const uint8_t key[REPO_KEY_BYTES], const void *data, size_t len, uint8_t ret[REPO_DIGEST_BYTES])
+static void repo_hmac_sha256(const uint8_t key[REPO_KEY_BYTES], const void *data, size_t len,
+			     uint8_t ret[REPO_DIGEST_BYTES])
 {
 	if (!HMAC(EVP_sha256(), key, REPO_KEY_BYTES, data, len, ret, NULL))
 		abort();
@@ -36,8 +37,8 @@ struct repo_crypt *repo_crypt_new(const uint8_t key[REPO_KEY_BYTES])
 	static const char names[] = "gantry repository: names", objects[] = "gantry repository: objects";
 	struct repo_crypt *c = mem_alloc(sizeof(*c));
 
-	keyed_hash(key, names, strlen(names), c->name_key);
-	keyed_hash(key, objects, strlen(objects), c->object_key);
+	repo_hmac_sha256(key, names, strlen(names), c->name_key);
+	repo_hmac_sha256(key, objects, strlen(objects), c->object_key);
 	c->cipher = EVP_CIPHER_CTX_new();
 	c->pack = ZSTD_createCCtx();
 	c->unpack = ZSTD_createDCtx();
@@ -64,7 +65,7 @@ void repo_crypt_key_check_value(const uint8_t key[REPO_KEY_BYTES], const Gantry_
 	_cleanup_free_ char *text =
 		str_printf("gantry repository: %" PRIu32 " %s %" PRIu32, mark->version, mark->id, mark->chunk_bytes);
 
-	keyed_hash(key, text, strlen(text), ret);
+	repo_hmac_sha256(key, text, strlen(text), ret);
 }
 
 void repo_crypt_digest(const void *data, size_t len, uint8_t ret[REPO_DIGEST_BYTES])
@@ -80,17 +81,18 @@ void repo_crypt_chunk_name(const struct repo_crypt *c, const uint8_t digest[REPO
 					       (uint8_t)(round >> 24)};
 
 	memcpy(text + 4, digest, REPO_DIGEST_BYTES);
-	keyed_hash(c->name_key, text, sizeof(text), ret->bytes);
+	repo_hmac_sha256(c->name_key, text, sizeof(text), ret->bytes);
 }
 
 /* Each object has a key of its own, so the nonce is always zero. */
-static void begin_cipher(struct repo_crypt *c, const uint8_t salt[SALT_BYTES], const char *path, bool encrypt)
+static void init_repo_object_cipher(struct repo_crypt *c, const uint8_t salt[SALT_BYTES], const char *path,
+				    bool encrypt)
 {
 	static const uint8_t nonce[NONCE_BYTES];
 	uint8_t key[REPO_DIGEST_BYTES];
 	int n;
 
-	keyed_hash(c->object_key, salt, SALT_BYTES, key);
+	repo_hmac_sha256(c->object_key, salt, SALT_BYTES, key);
 	if (EVP_CipherInit_ex(c->cipher, EVP_aes_256_gcm(), NULL, key, nonce, encrypt) != 1 ||
 	    EVP_CipherUpdate(c->cipher, NULL, &n, (const uint8_t *)path, (int)strlen(path)) != 1)
 		abort();
@@ -109,7 +111,7 @@ void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, s
 	packed = ZSTD_compress2(c->pack, frame, capacity, data, len);
 	if (ZSTD_isError(packed) || RAND_bytes(object, SALT_BYTES) != 1)
 		abort();
-	begin_cipher(c, object, path, true);
+	init_repo_object_cipher(c, object, path, true);
 	if (EVP_CipherUpdate(c->cipher, frame, &n, frame, (int)packed) != 1 ||
 	    EVP_CipherFinal_ex(c->cipher, frame + n, &n) != 1 ||
 	    EVP_CIPHER_CTX_ctrl(c->cipher, EVP_CTRL_AEAD_GET_TAG, TAG_BYTES, frame + packed) != 1)
@@ -131,7 +133,7 @@ int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object
 
 	if (object->len <= SALT_BYTES + TAG_BYTES)
 		return -EBADMSG;
-	begin_cipher(c, object->data, path, false);
+	init_repo_object_cipher(c, object->data, path, false);
 	if (EVP_CipherUpdate(c->cipher, frame, &n, frame, (int)packed) != 1 ||
 	    EVP_CIPHER_CTX_ctrl(c->cipher, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, frame + packed) != 1)
 		abort();

@@ -36,7 +36,7 @@ struct gc {
 	uint64_t freed;
 };
 
-static void gc_free(struct gc *s)
+static void repo_gc_free(struct gc *s)
 {
 	if (s->list)
 		gantry__repository_avoid__free_unpacked(s->list, NULL);
@@ -45,30 +45,30 @@ static void gc_free(struct gc *s)
 	free(s->found);
 }
 
-static int remove_object(struct repo *repo, const char *path, struct err *err)
+static int remove_repo_object(struct repo *repo, const char *path, struct err *err)
 {
-	return repo__error(repo, repo->store->ops->remove(repo->store, path, err), err);
+	return repo__prefix_error(repo, repo->store->ops->remove(repo->store, path, err), err);
 }
 
-static int object_exists(struct repo *repo, const char *path, uint64_t *ret_size, struct err *err)
+static int repo_object_exists(struct repo *repo, const char *path, uint64_t *ret_size, struct err *err)
 {
-	return repo__error(repo, repo->store->ops->exists(repo->store, path, ret_size, err), err);
+	return repo__prefix_error(repo, repo->store->ops->exists(repo->store, path, ret_size, err), err);
 }
 
 /* ---- dead runs ---- */
 
 /* What a run has said last. Never NULL, except after an error of the storage. A damaged record is of a dead run, which
  * will notice if it is not. */
-static int read_session_state(struct repo *repo, const char *id, Gantry__RepositoryRun **ret, struct err *err)
+static int read_repo_session_state(struct repo *repo, const char *id, Gantry__RepositoryRun **ret, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc;
 
 	snprintf(path, sizeof(path), "seen/%.*s", UUID_CHARS, id);
-	rc = repo__get_record(repo, path, &gantry__repository_run__descriptor, ret, err);
+	rc = repo__get_sealed_message(repo, path, &gantry__repository_run__descriptor, ret, err);
 	if (rc == -ENOENT || rc == -EBADMSG) {
 		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, id);
-		rc = repo__get_record(repo, path, &gantry__repository_run__descriptor, ret, err);
+		rc = repo__get_sealed_message(repo, path, &gantry__repository_run__descriptor, ret, err);
 	}
 	if (rc != -ENOENT && rc != -EBADMSG)
 		return rc;
@@ -76,58 +76,58 @@ static int read_session_state(struct repo *repo, const char *id, Gantry__Reposit
 	return 0;
 }
 
-static int expire_session_if_dead(struct repo *repo, const char *path, struct err *err)
+static int expire_repo_session_if_dead(struct repo *repo, const char *path, struct err *err)
 {
 	Gantry__RepositoryRun *run;
-	int rc = read_session_state(repo, path + strlen("runs/"), &run, err);
+	int rc = read_repo_session_state(repo, path + strlen("runs/"), &run, err);
 
 	if (rc < 0)
 		return rc;
 	if (run->time_ms + RUN_SILENT_MS < clock_wall_ms())
-		rc = remove_object(repo, path, err);
+		rc = remove_repo_object(repo, path, err);
 	gantry__repository_run__free_unpacked(run, NULL);
 	return rc;
 }
 
 /* Removes what runs that are over have left in seen/. */
-static int remove_stale_session_state(struct repo *repo, struct err *err)
+static int remove_stale_repo_session_state(struct repo *repo, struct err *err)
 {
 	char **seen, path[REPO_PATH_CHARS];
 	size_t n;
-	int rc = repo__list(repo, "seen", &seen, &n, err);
+	int rc = repo__list_objects(repo, "seen", &seen, &n, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, seen[i] + strlen("seen/"));
-		rc = object_exists(repo, path, NULL, err);
+		rc = repo_object_exists(repo, path, NULL, err);
 		if (rc == -ENOENT)
-			rc = remove_object(repo, seen[i], err);
+			rc = remove_repo_object(repo, seen[i], err);
 	}
-	repo__free_list(seen, n);
+	repo__free_object_list(seen, n);
 	return rc;
 }
 
-static int expire_dead_sessions(struct repo *repo, struct err *err)
+static int expire_dead_repo_sessions(struct repo *repo, struct err *err)
 {
 	char **runs;
 	size_t n;
-	int rc = repo__list(repo, "runs", &runs, &n, err);
+	int rc = repo__list_objects(repo, "runs", &runs, &n, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = expire_session_if_dead(repo, runs[i], err);
-	repo__free_list(runs, n);
-	return rc == 0 ? remove_stale_session_state(repo, err) : rc;
+		rc = expire_repo_session_if_dead(repo, runs[i], err);
+	repo__free_object_list(runs, n);
+	return rc == 0 ? remove_stale_repo_session_state(repo, err) : rc;
 }
 
 /* ---- what is used ---- */
 
-static int read_backup(struct gc *s, const char *path, struct err *err)
+static int mark_backup_chunks_used(struct gc *s, const char *path, struct err *err)
 {
 	Gantry__Backup *b;
-	int rc = repo__get_record(s->repo, path, &gantry__backup__descriptor, &b, err);
+	int rc = repo__get_sealed_message(s->repo, path, &gantry__backup__descriptor, &b, err);
 
 	if (rc < 0)
 		return rc;
@@ -138,37 +138,37 @@ static int read_backup(struct gc *s, const char *path, struct err *err)
 }
 
 /* Nothing can be deleted while the chunks of a backup are not known. */
-static int read_backup_or_fail(struct gc *s, const char *path, struct err *err)
+static int mark_backup_chunks_or_fail(struct gc *s, const char *path, struct err *err)
 {
-	int rc = read_backup(s, path, err);
+	int rc = mark_backup_chunks_used(s, path, err);
 
 	if (rc != -ENOENT && rc != -EBADMSG)
 		return rc;
-	if (object_exists(s->repo, path, NULL, NULL) == -ENOENT)
+	if (repo_object_exists(s->repo, path, NULL, NULL) == -ENOENT)
 		return 0; /* deleted meanwhile */
-	return repo__error(s->repo,
-			   err_set(err, EBADMSG, "nothing was deleted, as '%s' is damaged; delete this backup", path),
-			   err);
+	return repo__prefix_error(
+		s->repo, err_set(err, EBADMSG, "nothing was deleted, as '%s' is damaged; delete this backup", path),
+		err);
 }
 
 /* Reads all backups each time: a copy may have been deleted and made again, with chunks of other names. */
-static int read_backups(struct gc *s, struct err *err)
+static int mark_chunks_of_all_backups(struct gc *s, struct err *err)
 {
 	char **paths, uuid[UUID_CHARS + 1];
 	uint64_t time_ms;
 	size_t n;
-	int rc = repo__list(s->repo, "backups", &paths, &n, err);
+	int rc = repo__list_objects(s->repo, "backups", &paths, &n, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		if (!repo__parse_backup_path(paths[i], uuid, &time_ms))
 			continue;
-		rc = read_backup_or_fail(s, paths[i], err);
+		rc = mark_backup_chunks_or_fail(s, paths[i], err);
 		if (time_ms > s->newest_ms)
 			s->newest_ms = time_ms;
 	}
-	repo__free_list(paths, n);
+	repo__free_object_list(paths, n);
 	return rc;
 }
 
@@ -179,7 +179,7 @@ static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 
 	if (!repo__parse_chunk_path(path, &f.name))
 		return 0;
-	if (name_set_has(&s->used, &f.name)) {
+	if (name_set_has_chunk(&s->used, &f.name)) {
 		s->n_there++;
 		return 0;
 	}
@@ -190,12 +190,12 @@ static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 
 /* ---- what is missing ---- */
 
-static int add_chunk(void *data, const char *path, uint64_t size)
+static int collect_stored_chunk_name(void *data, const char *path, uint64_t size)
 {
 	struct chunk_name name;
 
 	if (repo__parse_chunk_path(path, &name))
-		name_set_add(data, &name);
+		name_set_add_chunk(data, &name);
 	return 0;
 }
 
@@ -209,10 +209,10 @@ static int find_missing_chunks(struct repo *repo, const struct name_set *used, c
 	for (size_t i = 0; i < used->n && rc == 0; i++) {
 		const struct chunk_name *name = &used->names[i];
 
-		if (name_set_has(there, name))
+		if (name_set_has_chunk(there, name))
 			continue;
 		repo__chunk_path(name, path);
-		rc = object_exists(repo, path, NULL, err); /* it may be too new for the listing */
+		rc = repo_object_exists(repo, path, NULL, err); /* it may be too new for the listing */
 		if (rc != -ENOENT)
 			continue;
 		*ret = mem_realloc(*ret, mem_grow_array(*ret_n + 1) * sizeof(**ret));
@@ -229,50 +229,52 @@ static int report_missing_chunks(struct repo *repo, struct err *err)
 	struct name_set there = {0};
 	struct chunk_name *missing = NULL;
 	size_t n = 0;
-	int rc = read_backups(&now, err);
+	int rc = mark_chunks_of_all_backups(&now, err);
 
 	if (rc == 0)
-		rc = repo__error(repo, repo->store->ops->list(repo->store, "chunks", add_chunk, &there, err), err);
+		rc = repo__prefix_error(
+			repo, repo->store->ops->list(repo->store, "chunks", collect_stored_chunk_name, &there, err),
+			err);
 	if (rc == 0)
 		rc = find_missing_chunks(repo, &now.used, &there, &missing, &n, err);
 	if (rc == 0 && n > 0)
-		rc = repo_report_damage(repo, missing, n, err);
+		rc = repo_record_damaged_chunks(repo, missing, n, err);
 	if (rc == 0 && n > 0)
 		rc = err_set(err, EBADMSG, "repository '%s': %zu chunks of backups are missing; verify the backups",
 			     repo->address->name, n);
 	name_set_free(&there);
 	free(missing);
-	gc_free(&now);
+	repo_gc_free(&now);
 	return rc;
 }
 
 /* ---- which runs may use it ---- */
 
-static int write_deletion_list(struct gc *s, struct err *err)
+static int write_chunk_deletion_list(struct gc *s, struct err *err)
 {
 	s->list->time_ms = clock_wall_ms();
-	return repo__put_record(s->repo, s->path, s->list, err);
+	return repo__put_sealed_message(s->repo, s->path, s->list, err);
 }
 
-static int create_deletion_list(struct gc *s, struct err *err)
+static int create_chunk_deletion_list(struct gc *s, struct err *err)
 {
 	char id[UUID_CHARS + 1];
 
-	repo__make_id(id);
+	repo__make_random_uuid(id);
 	snprintf(s->path, sizeof(s->path), "avoid/%s", id);
 	s->list = PB_NEW(Gantry__RepositoryAvoid, gantry__repository_avoid__init);
 	s->list->names.len = s->n_found * REPO_NAME_BYTES;
 	s->list->names.data = mem_alloc(s->list->names.len);
 	for (size_t i = 0; i < s->n_found; i++)
 		memcpy(s->list->names.data + i * REPO_NAME_BYTES, &s->found[i].name, REPO_NAME_BYTES);
-	return write_deletion_list(s, err);
+	return write_chunk_deletion_list(s, err);
 }
 
 /* Adds the chunks that a run does not use because of this list. */
-static int add_avoided_chunks(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
+static int add_chunks_avoided_by_session(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
-	int rc = repo__get_record(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+	int rc = repo__get_sealed_message(repo, path, &gantry__repository_avoid__descriptor, &list, err);
 
 	if (rc < 0)
 		return rc == -ENOENT || rc == -EBADMSG ? 0 : rc;
@@ -283,20 +285,20 @@ static int add_avoided_chunks(struct repo *repo, const char *path, struct name_s
 }
 
 /* Puts the chunks that a run may use behind those that can be deleted. */
-static int defer_chunks_of_session(struct gc *s, const char *path, struct err *err)
+static int gc_defer_chunks_of_session(struct gc *s, const char *path, struct err *err)
 {
 	struct name_set avoided = {0};
 	Gantry__RepositoryRun *run;
-	int rc = read_session_state(s->repo, path + strlen("runs/"), &run, err);
+	int rc = read_repo_session_state(s->repo, path + strlen("runs/"), &run, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < run->n_seen && rc == 0; i++)
-		rc = add_avoided_chunks(s->repo, run->seen[i], &avoided, err);
+		rc = add_chunks_avoided_by_session(s->repo, run->seen[i], &avoided, err);
 	for (size_t i = 0; i < s->n_free;) {
 		struct found f = s->found[i];
 
-		if (name_set_has(&avoided, &f.name)) {
+		if (name_set_has_chunk(&avoided, &f.name)) {
 			i++;
 		} else {
 			s->found[i] = s->found[--s->n_free];
@@ -308,112 +310,112 @@ static int defer_chunks_of_session(struct gc *s, const char *path, struct err *e
 	return rc;
 }
 
-static int defer_chunks_in_use(struct gc *s, struct err *err)
+static int gc_defer_chunks_in_use(struct gc *s, struct err *err)
 {
 	char **runs;
 	size_t n;
-	int rc = repo__list(s->repo, "runs", &runs, &n, err);
+	int rc = repo__list_objects(s->repo, "runs", &runs, &n, err);
 
 	s->n_free = s->n_found;
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0 && !MUTANT(gc_ignores_runs); i++)
-		rc = defer_chunks_of_session(s, runs[i], err);
-	repo__free_list(runs, n);
+		rc = gc_defer_chunks_of_session(s, runs[i], err);
+	repo__free_object_list(runs, n);
 	return rc;
 }
 
 /* ---- deleting ---- */
 
-static int delete_chunk(struct gc *s, struct found *f, struct err *err)
+static int delete_repo_chunk(struct gc *s, struct found *f, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
 
 	repo__chunk_path(&f->name, path);
 	if (f->size == 0)
-		rc = object_exists(s->repo, path, &f->size, err);
+		rc = repo_object_exists(s->repo, path, &f->size, err);
 	if (rc == 0)
-		rc = remove_object(s->repo, path, err);
+		rc = remove_repo_object(s->repo, path, err);
 	if (rc == 0)
 		s->freed += f->size;
 	return rc == -ENOENT ? 0 : rc; /* another GC was faster */
 }
 
-static int delete_chunks(struct gc *s, struct err *err)
+static int delete_repo_chunks(struct gc *s, struct err *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; i < s->n_free && rc == 0; i++) {
 		if (i % CHECK_EVERY == 0)
-			rc = object_exists(s->repo, s->path, NULL, err);
+			rc = repo_object_exists(s->repo, s->path, NULL, err);
 		if (rc == -ENOENT)
 			return err_set(err, ECANCELED,
 				       "repository '%s': this GC was taken for dead, as it took more than 30 days",
 				       s->repo->address->name);
-		if (rc == 0 && !name_set_has(&s->used, &s->found[i].name))
-			rc = delete_chunk(s, &s->found[i], err);
+		if (rc == 0 && !name_set_has_chunk(&s->used, &s->found[i].name))
+			rc = delete_repo_chunk(s, &s->found[i], err);
 	}
 	return rc;
 }
 
 /* ---- old lists ---- */
 
-static bool has_unused_chunks(const struct gc *s, const Gantry__RepositoryAvoid *list)
+static bool avoid_list_has_unused_chunks(const struct gc *s, const Gantry__RepositoryAvoid *list)
 {
 	struct name_set names = {0};
 	bool has = false;
 
 	repo__add_chunk_names(&names, &list->names);
 	for (size_t i = 0; i < s->n_found && !has; i++)
-		has = name_set_has(&names, &s->found[i].name);
+		has = name_set_has_chunk(&names, &s->found[i].name);
 	name_set_free(&names);
 	return has;
 }
 
 /* Returns 1 if a chunk of the list that a backup has is damaged. */
-static int has_damaged_chunks(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int avoid_list_has_damaged_chunks(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct name_set names = {0};
 	int rc = 0;
 
 	repo__add_chunk_names(&names, &list->names);
 	for (size_t i = 0; i < names.n && rc == 0; i++)
-		if (name_set_has(&s->used, &names.names[i]))
+		if (name_set_has_chunk(&s->used, &names.names[i]))
 			rc = repo__check_chunk(s->repo, &names.names[i], err);
 	name_set_free(&names);
 	return rc == -ENOENT || rc == -EBADMSG ? 1 : rc;
 }
 
 /* Returns 1 if nobody needs the list any more. */
-static int is_list_obsolete(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int is_chunk_avoid_list_obsolete(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	uint64_t now = clock_wall_ms();
 	int rc;
 
 	if (list->damaged) {
-		rc = has_damaged_chunks(s, list, err);
+		rc = avoid_list_has_damaged_chunks(s, list, err);
 		return rc < 0 ? rc : !rc;
 	}
 	if (list->ended)
-		return list->time_ms + LIST_ENDED_MS < now && !has_unused_chunks(s, list);
+		return list->time_ms + LIST_ENDED_MS < now && !avoid_list_has_unused_chunks(s, list);
 	/* A host with a wrong clock must not remove it: the age has to show in the backups too. */
 	return list->time_ms + LIST_FAILED_MS < (now < s->newest_ms ? now : s->newest_ms);
 }
 
-static int remove_list_if_obsolete(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int prune_chunk_avoid_list(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct gc *s = data;
-	int rc = strcmp(path, s->path) == 0 ? 0 : is_list_obsolete(s, list, err);
+	int rc = strcmp(path, s->path) == 0 ? 0 : is_chunk_avoid_list_obsolete(s, list, err);
 
-	return rc == 1 ? remove_object(s->repo, path, err) : rc;
+	return rc == 1 ? remove_repo_object(s->repo, path, err) : rc;
 }
 
 /* ---- the steps ---- */
 
-static int find_chunks(struct gc *s, struct err *err)
+static int find_unused_repo_chunks(struct gc *s, struct err *err)
 {
-	int rc = read_backups(s, err);
+	int rc = mark_chunks_of_all_backups(s, err);
 
 	if (rc < 0)
 		return rc;
@@ -421,46 +423,46 @@ static int find_chunks(struct gc *s, struct err *err)
 	rc = s->repo->store->ops->list(s->repo->store, "chunks", collect_unused_chunk, s, err);
 	if (rc == -E2BIG)
 		s->n_there = SIZE_MAX; /* not known */
-	return rc == -E2BIG ? 0 : repo__error(s->repo, rc, err);
+	return rc == -E2BIG ? 0 : repo__prefix_error(s->repo, rc, err);
 }
 
 static int delete_unused_chunks(struct gc *s, struct err *err)
 {
 	uint32_t lag = s->repo->store->ops->list_lag_s;
-	int rc = create_deletion_list(s, err);
+	int rc = create_chunk_deletion_list(s, err);
 
 	if (rc < 0)
 		return rc;
 	sleep(2 * lag); /* a run that is not listed yet has to find the list */
-	rc = defer_chunks_in_use(s, err);
+	rc = gc_defer_chunks_in_use(s, err);
 	if (rc < 0)
 		return rc;
 	sleep(lag); /* runs that have ended have written their backups before */
 	if (!MUTANT(gc_reads_once))
-		rc = read_backups(s, err);
+		rc = mark_chunks_of_all_backups(s, err);
 	if (rc == 0)
-		rc = delete_chunks(s, err);
+		rc = delete_repo_chunks(s, err);
 	if (rc < 0)
 		return rc; /* the list stays, as a deletion that was not answered may still happen */
 	s->list->ended = true;
-	return write_deletion_list(s, err);
+	return write_chunk_deletion_list(s, err);
 }
 
 int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err)
 {
 	struct gc s = {.repo = repo};
-	int rc = expire_dead_sessions(repo, err);
+	int rc = expire_dead_repo_sessions(repo, err);
 
 	if (rc == 0)
-		rc = find_chunks(&s, err);
+		rc = find_unused_repo_chunks(&s, err);
 	if (rc == 0 && s.n_found > 0)
 		rc = delete_unused_chunks(&s, err);
 	if (rc == 0)
-		rc = repo__foreach_avoid_list(repo, remove_list_if_obsolete, &s, err);
+		rc = repo__foreach_chunk_avoid_list(repo, prune_chunk_avoid_list, &s, err);
 	if (rc == 0 && s.n_there < s.n_needed)
 		rc = report_missing_chunks(repo, err);
 	*ret_freed = s.freed;
 	*ret_waiting = s.n_found - s.n_free;
-	gc_free(&s);
+	repo_gc_free(&s);
 	return rc;
 }

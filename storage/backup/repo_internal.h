@@ -39,28 +39,28 @@ struct repo {
 /* Opens a repository in this store, which it owns from now on, even if it fails. Fails like repo_open(). */
 int repo__open(struct store *store, const Gantry__Repository *r, bool create, struct repo **ret, struct err *err);
 /* Puts the name of the repository before the reason, and returns rc. Cannot fail itself. */
-int repo__error(const struct repo *repo, int rc, struct err *err);
+int repo__prefix_error(const struct repo *repo, int rc, struct err *err);
 void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS]);
 bool repo__parse_chunk_path(const char *path, struct chunk_name *ret); /* false: not the path of a chunk */
 /* Splits the path of a backup's record. Returns false if it has another form. */
 bool repo__parse_backup_path(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms);
 void repo__add_chunk_names(struct name_set *set, const ProtobufCBinaryData *names);
-void repo__make_id(char ret[UUID_CHARS + 1]);
+void repo__make_random_uuid(char ret[UUID_CHARS + 1]);
 
 /* Stores the repository's mark again, with a lock as long as that of the run's backup. Fails with the errors of
  * store_ops.put(). */
-int repo__lock_header(struct repo *repo, struct err *err);
+int repo__object_lock_header(struct repo *repo, struct err *err);
 
 /* Stores a message, any struct of protobuf-c, as an object. -EFBIG: it is too large; otherwise the errors of
  * store_ops.put(). */
-int repo__put_record(struct repo *repo, const char *path, const void *message, struct err *err);
+int repo__put_sealed_message(struct repo *repo, const char *path, const void *message, struct err *err);
 /* Reads such an object. -ENOENT: there is none; -EBADMSG: it is damaged. Owner of *ret: caller. */
-int repo__get_record(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
-		     struct err *err);
+int repo__get_sealed_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+			     struct err *err);
 /* Lists the names of the objects below a directory, sorted. Fails with the errors of store_ops.list(). Owner: caller,
- * repo__free_list(). */
-int repo__list(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err);
-void repo__free_list(char **list, size_t n);
+ * repo__free_object_list(). */
+int repo__list_objects(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err);
+void repo__free_object_list(char **list, size_t n);
 
 /* Reads and verifies a chunk. -ENOENT: it is missing; -EBADMSG: it is damaged. */
 int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct err *err);
@@ -71,10 +71,10 @@ int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk,
 
 typedef int (*repo_avoid_fn)(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err);
 /* Calls use() for each list in avoid/, until it fails. -EBADMSG: a list is damaged; otherwise the errors of use() and
- * repo__list(). */
-int repo__foreach_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err);
+ * repo__list_objects(). */
+int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err);
 
 /* These chunks were stored or found in this run, or a backup has them. */
 void repo__mark_chunk_known(struct repo *repo, const struct chunk_name *names, size_t n);
 /* Checks that the run still exists. -ESTALE: others have ended the run. */
-int repo__session_check(struct repo *repo, struct err *err);
+int repo__session_check_alive(struct repo *repo, struct err *err);

@@ -9,9 +9,9 @@ static const struct {
 	const char *start;
 	int (*open)(const Gantry__Repository *r, struct store **ret, struct err *err);
 } kinds[] = {
-	{"dir:/", store_files_open},
-	{"nfs://", store_files_open},
-	{"s3://", store_s3_open},
+	{"dir:/", store_files_open_repo},
+	{"nfs://", store_files_open_repo},
+	{"s3://", store_s3_open_repo},
 };
 
 int repo_store_open(const Gantry__Repository *r, struct store **ret, struct err *err)

@@ -24,24 +24,24 @@ struct store_files {
 	uint64_t writer, written; /* make temporary names unique */
 };
 
-static struct pool_fs *store_pool_fs(struct store *s)
+static struct pool_fs *file_repo_pool_fs(struct store *s)
 {
 	return ((struct store_files *)s)->fs;
 }
 
-static int prefix_error_with_name(const char *name, int rc, struct err *err)
+static int prefix_error_with_object_name(const char *name, int rc, struct err *err)
 {
 	return rc < 0 ? err_prefix(err, rc == -ESTALE ? -EIO : rc, "'%s'", name) : 0;
 }
 
-static void files_close(struct store *s)
+static void file_repo_close(struct store *s)
 {
-	pool_fs_close(store_pool_fs(s));
+	pool_fs_close(file_repo_pool_fs(s));
 	free(s);
 }
 
 /* Makes the directories of a name that do not exist. */
-static int make_directories(struct pool_fs *fs, const char *name, struct err *err)
+static int make_repo_object_dirs(struct pool_fs *fs, const char *name, struct err *err)
 {
 	for (const char *slash = strchr(name, '/'); slash; slash = strchr(slash + 1, '/')) {
 		_cleanup_free_ char *directory = str_printf("%.*s", (int)(slash - name), name);
@@ -53,7 +53,8 @@ static int make_directories(struct pool_fs *fs, const char *name, struct err *er
 	return 0;
 }
 
-static int try_put_object(struct store_files *f, const char *name, const void *data, size_t len, struct err *err)
+static int file_repo_try_put_object(struct store_files *f, const char *name, const void *data, size_t len,
+				    struct err *err)
 {
 	_cleanup_free_ char *new = str_printf(NEW_DIRECTORY "/%" PRIu64 "-%016" PRIx64 "-%" PRIu64,
 					      (uint64_t)time(NULL), f->writer, f->written++);
@@ -63,7 +64,7 @@ static int try_put_object(struct store_files *f, const char *name, const void *d
 	if (rc == 0)
 		rc = fs->ops->rename(fs, new, name, err);
 	if (rc == -ENOENT) {
-		rc = make_directories(fs, name, err);
+		rc = make_repo_object_dirs(fs, name, err);
 		if (rc == 0)
 			rc = fs->ops->rename(fs, new, name, err);
 	}
@@ -73,22 +74,22 @@ static int try_put_object(struct store_files *f, const char *name, const void *d
 }
 
 /* -ENOENT: the first object. -EEXIST: an NFS server has created the file, but its answer was lost. */
-static int files_put(struct store *s, const char *name, const void *data, size_t len, struct err *err)
+static int file_repo_put_object(struct store *s, const char *name, const void *data, size_t len, struct err *err)
 {
 	struct store_files *f = (struct store_files *)s;
-	int rc = try_put_object(f, name, data, len, err);
+	int rc = file_repo_try_put_object(f, name, data, len, err);
 
 	for (int i = 1; i < PUT_TRIES && (rc == -ENOENT || rc == -EEXIST); i++) {
-		rc = make_directories(f->fs, NEW_DIRECTORY "/", err);
+		rc = make_repo_object_dirs(f->fs, NEW_DIRECTORY "/", err);
 		if (rc == 0)
-			rc = try_put_object(f, name, data, len, err);
+			rc = file_repo_try_put_object(f, name, data, len, err);
 	}
-	return prefix_error_with_name(name, rc, err);
+	return prefix_error_with_object_name(name, rc, err);
 }
 
-static int files_get(struct store *s, const char *name, size_t max, struct buf *ret, struct err *err)
+static int file_repo_get_object(struct store *s, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	struct pool_fs *fs = store_pool_fs(s);
+	struct pool_fs *fs = file_repo_pool_fs(s);
 	size_t before = ret->len;
 	int rc = fs->ops->read(fs, name, max + 1, ret, err);
 
@@ -96,24 +97,24 @@ static int files_get(struct store *s, const char *name, size_t max, struct buf *
 		rc = err_set(err, EFBIG, "it is larger than %zu bytes", max);
 	if (rc < 0)
 		ret->len = before;
-	return prefix_error_with_name(name, rc, err);
+	return prefix_error_with_object_name(name, rc, err);
 }
 
-static int files_exists(struct store *s, const char *name, uint64_t *ret_size, struct err *err)
+static int file_repo_object_exists(struct store *s, const char *name, uint64_t *ret_size, struct err *err)
 {
 	uint64_t size = 0;
-	int rc = store_pool_fs(s)->ops->size(store_pool_fs(s), name, &size, err);
+	int rc = file_repo_pool_fs(s)->ops->size(file_repo_pool_fs(s), name, &size, err);
 
 	if (rc == 0 && ret_size)
 		*ret_size = size;
-	return prefix_error_with_name(name, rc, err);
+	return prefix_error_with_object_name(name, rc, err);
 }
 
-static int files_remove(struct store *s, const char *name, struct err *err)
+static int file_repo_remove_object(struct store *s, const char *name, struct err *err)
 {
-	int rc = store_pool_fs(s)->ops->remove(store_pool_fs(s), name, err);
+	int rc = file_repo_pool_fs(s)->ops->remove(file_repo_pool_fs(s), name, err);
 
-	return rc == -ENOENT ? 0 : prefix_error_with_name(name, rc, err);
+	return rc == -ENOENT ? 0 : prefix_error_with_object_name(name, rc, err);
 }
 
 /* ---- listing ---- */
@@ -127,7 +128,7 @@ struct listing {
 	bool has_directories;
 };
 
-static int on_directory_entry(void *data, const char *name)
+static int on_repo_directory_entry(void *data, const char *name)
 {
 	struct listing *l = data;
 	char path[LIMIT_PATH_CHARS];
@@ -142,24 +143,25 @@ static int on_directory_entry(void *data, const char *name)
 }
 
 /* -ENOTDIR: a file of somebody else among the directories. */
-static int list_directory(struct pool_fs *fs, struct listing *l, struct err *err)
+static int list_repo_directory(struct pool_fs *fs, struct listing *l, struct err *err)
 {
-	int rc = fs->ops->list(fs, l->directory, on_directory_entry, l, err);
+	int rc = fs->ops->list(fs, l->directory, on_repo_directory_entry, l, err);
 
-	return rc == -ENOENT || rc == -ENOTDIR ? 0 : prefix_error_with_name(l->directory, rc, err);
+	return rc == -ENOENT || rc == -ENOTDIR ? 0 : prefix_error_with_object_name(l->directory, rc, err);
 }
 
-static int files_list(struct store *s, const char *directory, int (*add)(void *data, const char *name, uint64_t size),
-		      void *data, struct err *err)
+static int file_repo_list_objects(struct store *s, const char *directory,
+				  int (*add)(void *data, const char *name, uint64_t size), void *data, struct err *err)
 {
 	struct listing top = {.directory = directory, .add = add, .data = data};
 	int rc;
 
 	top.has_directories = strcmp(directory, "chunks") == 0 || strcmp(directory, "backups") == 0;
-	rc = list_directory(store_pool_fs(s), &top, err);
+	rc = list_repo_directory(file_repo_pool_fs(s), &top, err);
 	for (size_t i = 0; i < top.n_directories && rc == 0; i++)
-		rc = list_directory(store_pool_fs(s),
-				    &(struct listing){.directory = top.directories[i], .add = add, .data = data}, err);
+		rc = list_repo_directory(file_repo_pool_fs(s),
+					 &(struct listing){.directory = top.directories[i], .add = add, .data = data},
+					 err);
 	pool_fs_free_list(top.directories, top.n_directories);
 	return rc;
 }
@@ -167,22 +169,22 @@ static int files_list(struct store *s, const char *directory, int (*add)(void *d
 /* ---- opening ---- */
 
 static const struct store_ops files_ops = {
-	.close = files_close,
-	.put = files_put,
-	.get = files_get,
-	.exists = files_exists,
-	.remove = files_remove,
-	.list = files_list,
+	.close = file_repo_close,
+	.put = file_repo_put_object,
+	.get = file_repo_get_object,
+	.exists = file_repo_object_exists,
+	.remove = file_repo_remove_object,
+	.list = file_repo_list_objects,
 };
 
 /* Removes what writers that failed have left. */
-static void remove_stale_temp_files(struct store *s)
+static void remove_stale_repo_temp_files(struct store *s)
 {
-	struct pool_fs *fs = store_pool_fs(s);
+	struct pool_fs *fs = file_repo_pool_fs(s);
 	struct listing l = {.directory = NEW_DIRECTORY, .has_directories = true};
 	uint64_t now = (uint64_t)time(NULL), made;
 
-	fs->ops->list(fs, NEW_DIRECTORY, on_directory_entry, &l, NULL);
+	fs->ops->list(fs, NEW_DIRECTORY, on_repo_directory_entry, &l, NULL);
 	for (size_t i = 0; i < l.n_directories; i++) {
 		const char *name = l.directories[i] + strlen(NEW_DIRECTORY "/");
 
@@ -192,7 +194,7 @@ static void remove_stale_temp_files(struct store *s)
 	pool_fs_free_list(l.directories, l.n_directories);
 }
 
-int store_files_open(const Gantry__Repository *r, struct store **ret, struct err *err)
+int store_files_open_repo(const Gantry__Repository *r, struct store **ret, struct err *err)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 	bool is_directory = strncmp(r->url, "dir:", 4) == 0;
@@ -211,7 +213,7 @@ int store_files_open(const Gantry__Repository *r, struct store **ret, struct err
 	f->fs = fs;
 	if (RAND_bytes((uint8_t *)&f->writer, sizeof(f->writer)) != 1)
 		abort();
-	remove_stale_temp_files(&f->store);
+	remove_stale_repo_temp_files(&f->store);
 	*ret = &f->store;
 	return 0;
 }

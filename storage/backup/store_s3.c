@@ -124,7 +124,7 @@ static char *s3_xml_child_text(const xmlNode *node, const char *name)
 
 /* ---- Requests */
 
-static size_t s3_receive(char *data, size_t size, size_t n, void *arg)
+static size_t s3_receive_body(char *data, size_t size, size_t n, void *arg)
 {
 	struct s3_reply *a = arg;
 	long status = 0;
@@ -139,8 +139,8 @@ static size_t s3_receive(char *data, size_t size, size_t n, void *arg)
 	return n;
 }
 
-static int s3_fail_connection(const struct store_s3 *s, const struct s3_request *r, CURLcode code, const char *detail,
-			      struct err *err)
+static int s3_set_connection_error(const struct store_s3 *s, const struct s3_request *r, CURLcode code,
+				   const char *detail, struct err *err)
 {
 	const char *remedy = "";
 	int errnum = ECONNRESET;
@@ -160,8 +160,8 @@ static int s3_fail_connection(const struct store_s3 *s, const struct s3_request 
 }
 
 /* Explains an answer that is no success, with the server's own words if there are any: HEAD has none. */
-static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, long status, const struct s3_reply *a,
-			  struct err *err)
+static int s3_set_http_status_error(const struct store_s3 *s, const struct s3_request *r, long status,
+				    const struct s3_reply *a, struct err *err)
 {
 	xmlDoc *doc = s3_parse_xml(a->body, a->begin);
 	_cleanup_free_ char *code = doc ? s3_xml_child_text(xmlDocGetRootElement(doc), "Code") : str_dup("");
@@ -187,7 +187,8 @@ static int s3_fail_status(const struct store_s3 *s, const struct s3_request *r, 
 }
 
 /* Servers take a lock only with a checksum of the old kind. */
-static struct curl_slist *s3_lock_headers(struct curl_slist *headers, const struct s3_request *r, uint64_t until_s)
+static struct curl_slist *s3_object_lock_headers(struct curl_slist *headers, const struct s3_request *r,
+						 uint64_t until_s)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE];
 	char text[2 * MD5_BYTES], line[120], date[40];
@@ -220,7 +221,7 @@ static struct curl_slist *s3_build_headers(const struct s3_request *r, uint64_t 
 	if (!headers || !curl_slist_append(headers, "Content-Type: application/octet-stream"))
 		abort();
 	if (r->body && lock_until_s)
-		headers = s3_lock_headers(headers, r, lock_until_s);
+		headers = s3_object_lock_headers(headers, r, lock_until_s);
 	return headers;
 }
 
@@ -250,7 +251,7 @@ static void s3_prepare_request(struct store_s3 *s, const struct s3_request *r, s
 	curl_easy_setopt(s->curl, CURLOPT_AWS_SIGV4, s->signer);
 	curl_easy_setopt(s->curl, CURLOPT_USERNAME, s->access_key);
 	curl_easy_setopt(s->curl, CURLOPT_PASSWORD, s->secret_key);
-	curl_easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, s3_receive);
+	curl_easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, s3_receive_body);
 	curl_easy_setopt(s->curl, CURLOPT_WRITEDATA, a);
 	if (r->method && strcmp(r->method, "HEAD") == 0) {
 		curl_easy_setopt(s->curl, CURLOPT_NOBODY, 1L);
@@ -282,9 +283,9 @@ static int s3_request_once(struct store_s3 *s, const struct s3_request *r, struc
 	if (a.too_large)
 		rc = err_set(err, EFBIG, "%.200s: %.100s has more than %zu bytes", s->server, r->what, r->max);
 	else if (code != CURLE_OK)
-		rc = s3_fail_connection(s, r, code, detail, err);
+		rc = s3_set_connection_error(s, r, code, detail, err);
 	else if (status < 200 || status >= 300)
-		rc = s3_fail_status(s, r, status, &a, err);
+		rc = s3_set_http_status_error(s, r, status, &a, err);
 	if (rc < 0)
 		body->len = a.begin;
 	s->replied |= status != 0;
@@ -317,7 +318,7 @@ static int s3_request_with_retry(struct store_s3 *s, const struct s3_request *r,
 
 /* ---- one version */
 
-static int remove_version(struct store_s3 *s, const char *name, const char *version, struct err *err)
+static int s3_remove_object_version(struct store_s3 *s, const char *name, const char *version, struct err *err)
 {
 	struct buf query = {0}, reply = {0};
 	int rc;
@@ -337,7 +338,7 @@ static int remove_version(struct store_s3 *s, const char *name, const char *vers
 	return rc;
 }
 
-static int verify_lock(struct store *store, struct err *err)
+static int s3_verify_object_lock(struct store *store, struct err *err)
 {
 	static const char text[] = "proves that this bucket locks objects";
 	struct store_s3 *s = (struct store_s3 *)store;
@@ -352,7 +353,7 @@ static int verify_lock(struct store *store, struct err *err)
 		return err_prefix(err, rc, "the bucket may have no object locks");
 	if (curl_easy_header(s->curl, "x-amz-version-id", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
 		version = str_dup(header->value);
-	rc = version ? remove_version(s, PROBE_NAME, version, err) : 0;
+	rc = version ? s3_remove_object_version(s, PROBE_NAME, version, err) : 0;
 	store->ops->remove(store, PROBE_NAME, NULL);
 	if (rc == -EACCES)
 		return 0;
@@ -376,7 +377,7 @@ struct versions {
 	size_t n;
 };
 
-static void versions_free(struct versions *v)
+static void s3_object_versions_free(struct versions *v)
 {
 	for (size_t i = 0; i < v->n; i++) {
 		free(v->list[i].name);
@@ -385,7 +386,7 @@ static void versions_free(struct versions *v)
 	free(v->list);
 }
 
-static void add_versions(const struct store_s3 *s, const xmlDoc *page, struct versions *ret)
+static void s3_parse_object_versions(const struct store_s3 *s, const xmlDoc *page, struct versions *ret)
 {
 	size_t prefix_len = strlen(s->prefix);
 
@@ -408,7 +409,7 @@ static void add_versions(const struct store_s3 *s, const xmlDoc *page, struct ve
 }
 
 /* Lists the versions of all objects of the repository. */
-static int list_versions(struct store_s3 *s, struct versions *ret, struct err *err)
+static int s3_list_object_versions(struct store_s3 *s, struct versions *ret, struct err *err)
 {
 	_cleanup_free_ char *key = str_dup(""), *id = str_dup("");
 	bool more = true;
@@ -439,7 +440,7 @@ static int list_versions(struct store_s3 *s, struct versions *ret, struct err *e
 			_cleanup_free_ char *truncated = s3_xml_child_text(xmlDocGetRootElement(page), "IsTruncated");
 			_cleanup_free_ char *last = key;
 
-			add_versions(s, page, ret);
+			s3_parse_object_versions(s, page, ret);
 			key = s3_xml_child_text(xmlDocGetRootElement(page), "NextKeyMarker");
 			free(id);
 			id = s3_xml_child_text(xmlDocGetRootElement(page), "NextVersionIdMarker");
@@ -458,7 +459,7 @@ static int list_versions(struct store_s3 *s, struct versions *ret, struct err *e
 }
 
 /* By name; of each object the newest version first, and the deletion of a version before it. */
-static int compare_versions(const void *a, const void *b)
+static int s3_compare_object_versions(const void *a, const void *b)
 {
 	const struct version *x = a, *y = b;
 	int order = strcmp(x->name, y->name);
@@ -469,7 +470,7 @@ static int compare_versions(const void *a, const void *b)
 }
 
 /* Stores an old version again, because a newer one is locked, too. */
-static int reupload_version(struct store_s3 *s, const struct version *old, struct err *err)
+static int s3_reupload_object_version(struct store_s3 *s, const struct version *old, struct err *err)
 {
 	struct buf query = {0}, content = {0};
 	int rc;
@@ -491,8 +492,8 @@ static int reupload_version(struct store_s3 *s, const struct version *old, struc
 }
 
 /* Makes the version of that time the current one. v: all versions of an object. */
-static int recover_object(struct store_s3 *s, const struct version *v, size_t n, uint64_t since_s, uint64_t *ret_n,
-			  struct err *err)
+static int s3_recover_object_version(struct store_s3 *s, const struct version *v, size_t n, uint64_t since_s,
+				     uint64_t *ret_n, struct err *err)
 {
 	bool is_locked = false;
 	size_t newer = 0;
@@ -502,31 +503,31 @@ static int recover_object(struct store_s3 *s, const struct version *v, size_t n,
 	if (newer == 0 || newer == n || v[newer].is_marker)
 		return 0;
 	for (size_t i = 0; i < newer; i++) {
-		int rc = remove_version(s, v[i].name, v[i].id, err);
+		int rc = s3_remove_object_version(s, v[i].name, v[i].id, err);
 
 		if (rc < 0 && rc != -EACCES)
 			return rc;
 		is_locked |= rc < 0;
 	}
 	++*ret_n;
-	return is_locked ? reupload_version(s, &v[newer], err) : 0;
+	return is_locked ? s3_reupload_object_version(s, &v[newer], err) : 0;
 }
 
-static int s3_recover(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
+static int s3_recover_deleted_objects(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
 {
 	struct store_s3 *s = (struct store_s3 *)store;
 	struct versions v = {0};
-	int rc = list_versions(s, &v, err);
+	int rc = s3_list_object_versions(s, &v, err);
 
 	*ret_n = 0;
 	if (v.n)
-		qsort(v.list, v.n, sizeof(*v.list), compare_versions);
+		qsort(v.list, v.n, sizeof(*v.list), s3_compare_object_versions);
 	for (size_t i = 0, end; i < v.n && rc == 0; i = end) {
 		for (end = i + 1; end < v.n && strcmp(v.list[end].name, v.list[i].name) == 0;)
 			end++;
-		rc = recover_object(s, v.list + i, end - i, since_s, ret_n, err);
+		rc = s3_recover_object_version(s, v.list + i, end - i, since_s, ret_n, err);
 	}
-	versions_free(&v);
+	s3_object_versions_free(&v);
 	return rc;
 }
 
@@ -614,8 +615,8 @@ static int s3_list_page(struct store_s3 *s, const char *directory, const char *m
 }
 
 /* Calls add() for each object of a page. Sets *marker to the last key. */
-static int s3_list_add(const struct store_s3 *s, const xmlDoc *page, char **marker,
-		       int (*add)(void *data, const char *name, uint64_t size), void *data)
+static int s3_visit_listed_objects(const struct store_s3 *s, const xmlDoc *page, char **marker,
+				   int (*add)(void *data, const char *name, uint64_t size), void *data)
 {
 	size_t prefix_len = strlen(s->prefix);
 	int rc = 0;
@@ -649,7 +650,7 @@ static int s3_list(struct store *store, const char *directory, int (*add)(void *
 			break;
 		_cleanup_free_ char *truncated = s3_xml_child_text(xmlDocGetRootElement(page), "IsTruncated");
 		more = strcmp(truncated, "true") == 0;
-		rc = s3_list_add(s, page, &marker, add, data);
+		rc = s3_visit_listed_objects(s, page, &marker, add, data);
 		xmlFreeDoc(page);
 		if (rc == 0 && more && strcmp(marker, last) == 0)
 			rc = err_set(err, EPROTO, "%.200s: the server repeats a part of its list of objects",
@@ -679,8 +680,8 @@ static const struct store_ops s3_ops = {
 	.exists = s3_exists,
 	.remove = s3_remove,
 	.list = s3_list,
-	.verify_lock = verify_lock,
-	.recover = s3_recover,
+	.verify_lock = s3_verify_object_lock,
+	.recover = s3_recover_deleted_objects,
 };
 
 /* Returns the beginning of all keys for the rest of an address: "", "/" or "/PREFIX", maybe with a last '/'. */
@@ -695,7 +696,7 @@ static char *s3_key_prefix(const char *path)
 
 /* Reads a page of the list, so that a wrong address, key or region is reported now and with the server's reason. Learns
  * whether lists are late: those of Amazon and of most other servers are not. */
-static int s3_probe(struct store_s3 *s, struct err *err)
+static int s3_probe_bucket(struct store_s3 *s, struct err *err)
 {
 	struct curl_header *header;
 	xmlDoc *page = NULL;
@@ -707,7 +708,7 @@ static int s3_probe(struct store_s3 *s, struct err *err)
 	return rc;
 }
 
-int store_s3_open(const Gantry__Repository *r, struct store **ret, struct err *err)
+int store_s3_open_repo(const Gantry__Repository *r, struct store **ret, struct err *err)
 {
 	const char *server = r->url + strlen("s3://");
 	struct store_s3 *s;
@@ -730,7 +731,7 @@ int store_s3_open(const Gantry__Repository *r, struct store **ret, struct err *e
 	s->signer = str_printf("aws:amz:%s:s3", *r->region ? r->region : S3_REGION);
 	s->access_key = str_dup(r->access_key);
 	s->secret_key = str_dup(r->secret_key);
-	rc = s3_probe(s, err);
+	rc = s3_probe_bucket(s, err);
 	if (rc < 0)
 		s3_close(&s->store);
 	else

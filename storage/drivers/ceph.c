@@ -49,7 +49,7 @@ static char *ceph_conf_path(const Gantry__Pool *pool)
 /* ---- images ---- */
 
 /* *ret: 0 if the image has no such number. */
-static int get_image_meta_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t *ret)
+static int get_rbd_metadata_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t *ret)
 {
 	char text[NUMBER_CHARS] = "";
 	size_t len = sizeof(text) - 1;
@@ -59,34 +59,34 @@ static int get_image_meta_u64(struct ceph *c, rbd_image_t image, const char *key
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int set_image_meta_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t number)
+static int set_rbd_metadata_u64(struct ceph *c, rbd_image_t image, const char *key, uint64_t number)
 {
 	_cleanup_free_ char *text = str_printf("%" PRIu64, number);
 
 	return c->lib->rbd_metadata_set(image, key, text);
 }
 
-static int length_of_open_image(struct ceph *c, rbd_image_t image, uint64_t *ret)
+static int length_of_open_rbd_image(struct ceph *c, rbd_image_t image, uint64_t *ret)
 {
-	int rc = get_image_meta_u64(c, image, LENGTH, ret);
+	int rc = get_rbd_metadata_u64(c, image, LENGTH, ret);
 
 	return rc == 0 && *ret == 0 ? c->lib->rbd_get_size(image, ret) : rc;
 }
 
-static int image_length(struct ceph *c, const char *name, uint64_t *ret, struct err *err)
+static int get_rbd_image_length(struct ceph *c, const char *name, uint64_t *ret, struct err *err)
 {
 	rbd_image_t image;
 	int rc = ceph__open_image(c, name, false, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = length_of_open_image(c, image, ret);
+	rc = length_of_open_rbd_image(c, image, ret);
 	c->lib->rbd_close(image);
 	return rc < 0 ? ceph__error(err, rc, "learn its size") : 0;
 }
 
 /* Calls add() for each image. */
-static int list_images(struct ceph *c, int (*add)(void *data, const char *name), void *data, struct err *err)
+static int list_rbd_images(struct ceph *c, int (*add)(void *data, const char *name), void *data, struct err *err)
 {
 	size_t capacity = 256, n;
 	rbd_image_spec_t *images = mem_alloc(capacity * sizeof(*images));
@@ -109,13 +109,13 @@ static int list_images(struct ceph *c, int (*add)(void *data, const char *name),
 
 /* ---- large files ---- */
 
-static void stream_close(struct pool_fs *fs)
+static void ceph_stream_close(struct pool_fs *fs)
 {
 	to_ceph(fs)->lib->rbd_close(to_ceph(fs)->stream);
 	to_ceph(fs)->stream = NULL;
 }
 
-static int stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
+static int ceph_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	int order = 0, rc = create ? c->lib->rbd_create(c->io, name, 0, &order) : 0;
@@ -126,13 +126,13 @@ static int stream_open(struct pool_fs *fs, const char *name, bool create, struct
 	c->capacity = c->length = 0;
 	if (rc < 0 || create)
 		return rc;
-	rc = length_of_open_image(c, c->stream, &c->length);
+	rc = length_of_open_rbd_image(c, c->stream, &c->length);
 	if (rc < 0)
-		stream_close(fs);
+		ceph_stream_close(fs);
 	return rc < 0 ? ceph__error(err, rc, "learn its size") : 0;
 }
 
-static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
+static int ceph_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	int rc = 0;
@@ -152,17 +152,18 @@ static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, s
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
-static int stream_sync(struct pool_fs *fs, struct err *err)
+static int ceph_stream_flush(struct pool_fs *fs, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	int rc = c->lib->rbd_flush(c->stream);
 
 	if (rc == 0)
-		rc = set_image_meta_u64(c, c->stream, LENGTH, c->length);
+		rc = set_rbd_metadata_u64(c, c->stream, LENGTH, c->length);
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
-static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got, struct err *err)
+static int ceph_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
+			    struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	uint64_t left = offset < c->length ? c->length - offset : 0;
@@ -178,7 +179,7 @@ static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t m
 #define SNAPSHOTS_MAX 4096
 
 /* A snapshot that is the begin of a clone is protected. -EBUSY: the clone exists. */
-static int drop_snapshot(struct ceph *c, rbd_image_t image, const char *snapshot)
+static int remove_rbd_snapshot(struct ceph *c, rbd_image_t image, const char *snapshot)
 {
 	int rc = c->lib->rbd_snap_unprotect(image, snapshot);
 
@@ -189,7 +190,7 @@ static int drop_snapshot(struct ceph *c, rbd_image_t image, const char *snapshot
 }
 
 /* As volume_ops.clone(). */
-static int ceph_clone(struct ceph *c, const char *base, const char *name, struct err *err)
+static int clone_rbd_image(struct ceph *c, const char *base, const char *name, struct err *err)
 {
 	rbd_image_options_t options;
 	rbd_image_t image;
@@ -198,7 +199,7 @@ static int ceph_clone(struct ceph *c, const char *base, const char *name, struct
 	if (rc < 0)
 		return rc;
 	/* An attempt that was cut short has left one, which may be older than the content. */
-	rc = drop_snapshot(c, image, name);
+	rc = remove_rbd_snapshot(c, image, name);
 	if (rc == 0)
 		rc = c->lib->rbd_snap_create(image, name);
 	if (rc == 0)
@@ -212,13 +213,13 @@ static int ceph_clone(struct ceph *c, const char *base, const char *name, struct
 }
 
 /* Removes all snapshots of the open image. */
-static int drop_snapshots(struct ceph *c, rbd_image_t image)
+static int remove_all_rbd_snapshots(struct ceph *c, rbd_image_t image)
 {
 	rbd_snap_info_t *snapshots = mem_alloc(SNAPSHOTS_MAX * sizeof(*snapshots));
 	int max = SNAPSHOTS_MAX, n = c->lib->rbd_snap_list(image, snapshots, &max), rc = n < 0 ? n : 0;
 
 	for (int i = 0; i < n && rc == 0; i++)
-		rc = drop_snapshot(c, image, snapshots[i].name);
+		rc = remove_rbd_snapshot(c, image, snapshots[i].name);
 	if (n > 0)
 		c->lib->rbd_snap_list_end(snapshots);
 	free(snapshots);
@@ -226,7 +227,7 @@ static int drop_snapshots(struct ceph *c, rbd_image_t image)
 }
 
 /* Returns the image that this one is a clone of, and the snapshot there. Owner of both: caller. NULL: none. */
-static char *get_clone_parent(struct ceph *c, rbd_image_t image, char **ret_snapshot)
+static char *get_rbd_clone_parent(struct ceph *c, rbd_image_t image, char **ret_snapshot)
 {
 	rbd_linked_image_spec_t parent;
 	rbd_snap_spec_t snapshot;
@@ -242,7 +243,7 @@ static char *get_clone_parent(struct ceph *c, rbd_image_t image, char **ret_snap
 }
 
 /* Removes the image with its snapshots, and the one that it stands on. -EBUSY: it is open. */
-static int remove_image(struct ceph *c, const char *name, struct err *err)
+static int remove_rbd_image_and_snapshots(struct ceph *c, const char *name, struct err *err)
 {
 	_cleanup_free_ char *snapshot = NULL, *parent = NULL;
 	rbd_image_t image;
@@ -250,8 +251,8 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 
 	if (rc < 0)
 		return rc;
-	parent = get_clone_parent(c, image, &snapshot);
-	rc = drop_snapshots(c, image);
+	parent = get_rbd_clone_parent(c, image, &snapshot);
+	rc = remove_all_rbd_snapshots(c, image);
 	c->lib->rbd_close(image);
 	if (rc < 0)
 		return ceph__error(err, rc, "remove its snapshots");
@@ -260,7 +261,7 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 		return ceph__error(err, rc, "remove it");
 	/* If this is cut short, the snapshot goes with its image. */
 	if (parent && ceph__open_image(c, parent, true, &image, NULL) == 0) {
-		drop_snapshot(c, image, snapshot);
+		remove_rbd_snapshot(c, image, snapshot);
 		c->lib->rbd_close(image);
 	}
 	return 0;
@@ -269,7 +270,7 @@ static int remove_image(struct ceph *c, const char *name, struct err *err)
 /* ---- small files. One in a directory is a record, any other one an image. ---- */
 
 /* Returns the key of the record; NULL: it is an image. *ret_directory: owned by the caller. */
-static const char *split_record_path(const char *name, char **ret_directory)
+static const char *split_ceph_omap_path(const char *name, char **ret_directory)
 {
 	const char *slash = strrchr(name, '/');
 
@@ -277,58 +278,59 @@ static const char *split_record_path(const char *name, char **ret_directory)
 	return slash ? slash + 1 : NULL;
 }
 
-static int image_read(struct ceph *c, const char *name, size_t max, struct buf *ret, struct err *err)
+static int read_rbd_image(struct ceph *c, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	size_t got = 0;
-	int rc = stream_open(&c->fs, name, false, err);
+	int rc = ceph_stream_open(&c->fs, name, false, err);
 
 	if (rc < 0)
 		return rc;
 	for (uint64_t at = 0; rc == 0 && at < max; at += got) {
-		rc = stream_read(&c->fs, at, buf_reserve(ret, max - at), max - at, &got, err);
+		rc = ceph_stream_read(&c->fs, at, buf_reserve(ret, max - at), max - at, &got, err);
 		if (rc < 0 || got == 0)
 			break;
 		ret->len += got;
 	}
-	stream_close(&c->fs);
+	ceph_stream_close(&c->fs);
 	return rc;
 }
 
-static int ceph_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+static int ceph_read_file(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	_cleanup_free_ char *directory = NULL;
-	const char *key = split_record_path(name, &directory);
+	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__record_get(to_ceph(fs), directory, key, max, ret, err)
-		   : image_read(to_ceph(fs), name, max, ret, err);
+	return key ? ceph__omap_get(to_ceph(fs), directory, key, max, ret, err)
+		   : read_rbd_image(to_ceph(fs), name, max, ret, err);
 }
 
 /* No domain uses the image. A program that was killed, here or with its host, counts as a user for 30 s. */
-static int image_remove(struct ceph *c, const char *name, struct err *err)
+static int remove_unused_rbd_image(struct ceph *c, const char *name, struct err *err)
 {
-	int rc = remove_image(c, name, err);
+	int rc = remove_rbd_image_and_snapshots(c, name, err);
 
 	if (rc == -EBUSY && ceph__fence_image_clients(c, name, false, err) == 0)
-		rc = remove_image(c, name, err);
+		rc = remove_rbd_image_and_snapshots(c, name, err);
 	for (unsigned waited = 0; rc == -EBUSY && waited < CLOSED_WITHIN_MS; waited += TRY_EVERY_MS) {
 		command_retry_sleep(TRY_EVERY_MS);
-		rc = remove_image(c, name, err);
+		rc = remove_rbd_image_and_snapshots(c, name, err);
 	}
 	return rc == -EBUSY ? err_set(err, EBUSY, "a program has it open: 'rbd status %s/%s' shows its address",
 				      c->pool, name)
 			    : rc;
 }
 
-static int ceph_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int ceph_remove_file(struct pool_fs *fs, const char *name, struct err *err)
 {
 	_cleanup_free_ char *directory = NULL;
-	const char *key = split_record_path(name, &directory);
+	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__record_remove(to_ceph(fs), directory, key, err) : image_remove(to_ceph(fs), name, err);
+	return key ? ceph__omap_remove(to_ceph(fs), directory, key, err)
+		   : remove_unused_rbd_image(to_ceph(fs), name, err);
 }
 
 /* An image with exactly this content, as QEMU compares the length of UEFI variables. */
-static int image_create(struct ceph *c, const char *name, const void *data, size_t len, struct err *err)
+static int create_rbd_image_with_data(struct ceph *c, const char *name, const void *data, size_t len, struct err *err)
 {
 	int order = 0, rc = c->lib->rbd_create(c->io, name, len, &order);
 	rbd_image_t image;
@@ -345,34 +347,34 @@ static int image_create(struct ceph *c, const char *name, const void *data, size
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
-static int ceph_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int ceph_create_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	_cleanup_free_ char *directory = NULL;
-	const char *key = split_record_path(name, &directory);
+	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__record_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_NEW, err)
-		   : image_create(to_ceph(fs), name, data, len, err);
+	return key ? ceph__omap_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_NEW, err)
+		   : create_rbd_image_with_data(to_ceph(fs), name, data, len, err);
 }
 
-static int ceph_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int ceph_overwrite_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	_cleanup_free_ char *directory = NULL;
-	const char *key = split_record_path(name, &directory);
+	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__record_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_OLD, err)
+	return key ? ceph__omap_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_OLD, err)
 		   : err_set(err, ENOTSUP, "an image is not overwritten");
 }
 
-static int ceph_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int ceph_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
 	_cleanup_free_ char *directory = NULL;
-	const char *key = split_record_path(name, &directory);
+	const char *key = split_ceph_omap_path(name, &directory);
 	struct buf content = {0};
 	int rc;
 
 	if (!key)
-		return image_length(to_ceph(fs), name, ret, err);
-	rc = ceph__record_get(to_ceph(fs), directory, key, SIZE_MAX, &content, err);
+		return get_rbd_image_length(to_ceph(fs), name, ret, err);
+	rc = ceph__omap_get(to_ceph(fs), directory, key, SIZE_MAX, &content, err);
 	*ret = content.len;
 	buf_free(&content);
 	return rc;
@@ -383,39 +385,39 @@ struct listing {
 	void *data;
 };
 
-static int add_record(void *data, const char *key, const char *value, size_t len)
+static int add_omap_key_to_listing(void *data, const char *key, const char *value, size_t len)
 {
 	const struct listing *l = data;
 
 	return l->add(l->data, key);
 }
 
-static int ceph_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
-		     struct err *err)
+static int ceph_list_directory(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name),
+			       void *data, struct err *err)
 {
 	struct listing l = {add, data};
 
-	return strcmp(directory, ".") == 0 ? list_images(to_ceph(fs), add, data, err)
-					   : ceph__record_list(to_ceph(fs), directory, add_record, &l, err);
+	return strcmp(directory, ".") == 0 ? list_rbd_images(to_ceph(fs), add, data, err)
+					   : ceph__omap_list(to_ceph(fs), directory, add_omap_key_to_listing, &l, err);
 }
 
 static int ceph_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__directory_create(to_ceph(fs), name, err);
+	return ceph__omap_directory_create(to_ceph(fs), name, err);
 }
 
 static int ceph_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__directory_remove(to_ceph(fs), name, err);
+	return ceph__omap_directory_remove(to_ceph(fs), name, err);
 }
 
 /* Ceph has answered each write, so that it is durable. */
-static int ceph_sync(struct pool_fs *fs, const char *name, struct err *err)
+static int ceph_fsync_noop(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
 
-static int ceph_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
+static int ceph_rename_image(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
 	int rc = to_ceph(fs)->lib->rbd_rename(to_ceph(fs)->io, from, to);
 
@@ -425,7 +427,7 @@ static int ceph_rename(struct pool_fs *fs, const char *from, const char *to, str
 /* ---- space ---- */
 
 /* Asks the monitors. Owner of the result: caller. */
-static int run_mon_command(struct ceph *c, const char *command, json_t **ret, struct err *err)
+static int run_ceph_mon_command(struct ceph *c, const char *command, json_t **ret, struct err *err)
 {
 	char *reply = NULL, *status = NULL;
 	size_t reply_len = 0, status_len = 0;
@@ -440,15 +442,16 @@ static int run_mon_command(struct ceph *c, const char *command, json_t **ret, st
 }
 
 /* Reads how much space there is. Without an active manager Ceph does not know. */
-static int read_capacity(struct ceph *c, struct ceph_capacity *ret, struct err *err)
+static int query_ceph_capacity(struct ceph *c, struct ceph_capacity *ret, struct err *err)
 {
 	json_t *df = NULL, *health = NULL;
-	int rc = run_mon_command(c, "{\"prefix\": \"df\", \"detail\": \"detail\", \"format\": \"json\"}", &df, err);
+	int rc =
+		run_ceph_mon_command(c, "{\"prefix\": \"df\", \"detail\": \"detail\", \"format\": \"json\"}", &df, err);
 
 	if (rc == 0)
-		rc = run_mon_command(c, "{\"prefix\": \"health\", \"format\": \"json\"}", &health, err);
+		rc = run_ceph_mon_command(c, "{\"prefix\": \"health\", \"format\": \"json\"}", &health, err);
 	if (rc == 0)
-		ceph_capacity_read(df, health, c->pool, ret);
+		ceph_capacity_parse(df, health, c->pool, ret);
 	json_decref(df);
 	json_decref(health);
 	return rc;
@@ -456,19 +459,19 @@ static int read_capacity(struct ceph *c, struct ceph_capacity *ret, struct err *
 
 /* The monitors also answer while no OSD does. Then only hosts with guests would miss the pool, and the cluster would
  * end their domains to start them on the others. So each host asks for the object that it needs to open the pool. */
-static int check_osd(struct ceph *c, struct err *err)
+static int check_ceph_osd_responds(struct ceph *c, struct err *err)
 {
 	struct buf nothing = {0};
-	int rc = ceph__record_get(c, POOL_MARK_DIRECTORY, "-", 0, &nothing, NULL);
+	int rc = ceph__omap_get(c, POOL_MARK_DIRECTORY, "-", 0, &nothing, NULL);
 
 	buf_free(&nothing);
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "reach its OSDs") : 0;
 }
 
-static int ceph_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int ceph_get_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
-	int rc = check_osd(c, err) ?: read_capacity(c, &c->capacity_now, err);
+	int rc = check_ceph_osd_responds(c, err) ?: query_ceph_capacity(c, &c->capacity_now, err);
 
 	if (rc < 0)
 		return rc;
@@ -480,10 +483,10 @@ static int ceph_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_fre
 
 /* When Ceph is full, writes get neither an answer nor an error. So nothing begins that could fill it. Images take space
  * only as they are written, and all of them together may be larger than the pool. */
-static int check_free_space(struct ceph *c, uint64_t bytes, struct err *err)
+static int check_ceph_free_space(struct ceph *c, uint64_t bytes, struct err *err)
 {
 	struct ceph_capacity capacity;
-	int rc = read_capacity(c, &capacity, err);
+	int rc = query_ceph_capacity(c, &capacity, err);
 
 	if (rc < 0 || !capacity.known)
 		return rc;
@@ -499,17 +502,18 @@ static int check_free_space(struct ceph *c, uint64_t bytes, struct err *err)
 /* ---- volumes ---- */
 
 /* qemu-img creates the image. */
-static int image_prepare_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
+static int ceph_image_prepare_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task,
+				     struct err *err)
 {
 	uint64_t size;
-	int rc = image_length(to_ceph(fs), name, &size, err);
+	int rc = get_rbd_image_length(to_ceph(fs), name, &size, err);
 
 	if (rc == 0)
 		return err_set(err, EEXIST, "it exists");
-	return rc == -ENOENT ? check_free_space(to_ceph(fs), bytes, err) : rc;
+	return rc == -ENOENT ? check_ceph_free_space(to_ceph(fs), bytes, err) : rc;
 }
 
-static int image_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
+static int ceph_image_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
@@ -517,17 +521,17 @@ static int image_publish(struct pool_fs *fs, const char *half, const char *name,
 
 	if (rc < 0)
 		return rc;
-	rc = task ? set_image_meta_u64(c, image, MADE_BY, task) : 0;
+	rc = task ? set_rbd_metadata_u64(c, image, MADE_BY, task) : 0;
 	c->lib->rbd_close(image);
 	if (rc < 0)
 		return ceph__error(err, rc, "note who has created it");
 	/* Never replaces an image. */
-	rc = ceph_rename(fs, half, name, err);
+	rc = ceph_rename_image(fs, half, name, err);
 	fault_point("volume.named");
 	return rc;
 }
 
-static int image_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
+static int ceph_image_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
@@ -535,12 +539,12 @@ static int image_get_creator_task(struct pool_fs *fs, const char *name, uint64_t
 
 	if (rc < 0)
 		return rc;
-	rc = get_image_meta_u64(c, image, MADE_BY, ret_task);
+	rc = get_rbd_metadata_u64(c, image, MADE_BY, ret_task);
 	c->lib->rbd_close(image);
 	return rc < 0 ? ceph__error(err, rc, "learn who has created it") : 0;
 }
 
-static int image_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
+static int ceph_image_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
@@ -553,17 +557,18 @@ static int image_clear_creator_task(struct pool_fs *fs, const char *name, uint64
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "forget who has created it") : 0;
 }
 
-static int image_clone(struct pool_fs *fs, const char *base, const char *name, struct err *err)
+static int ceph_image_clone(struct pool_fs *fs, const char *base, const char *name, struct err *err)
 {
-	return ceph_clone(to_ceph(fs), base, name, err);
+	return clone_rbd_image(to_ceph(fs), base, name, err);
 }
 
-static int image_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
+static int ceph_check_space_for_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to,
+				       struct err *err)
 {
-	return *to > from ? check_free_space(to_ceph(fs), *to - from, err) : 0;
+	return *to > from ? check_ceph_free_space(to_ceph(fs), *to - from, err) : 0;
 }
 
-static int image_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
+static int ceph_image_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	struct ceph_capacity capacity;
@@ -580,17 +585,17 @@ static int image_activate(struct pool_fs *fs, const char *name, enum volume_use 
 		return ceph__fence_image_clients(c, name, true, err);
 	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_INCOMING))
 		return rc;
-	rc = read_capacity(c, &capacity, err);
+	rc = query_ceph_capacity(c, &capacity, err);
 	return rc == 0 && capacity.known && capacity.free_bytes == 0 ? err_set(err, ENOSPC, "%s", capacity.warning)
 								     : rc;
 }
 
-static int image_deactivate(struct pool_fs *fs, const char *name, struct err *err)
+static int ceph_image_deactivate(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
 
-static char *image_address(const Gantry__Pool *pool, const char *name)
+static char *ceph_image_uri(const Gantry__Pool *pool, const char *name)
 {
 	_cleanup_free_ char *conf = ceph_conf_path(pool);
 	struct ceph_location place;
@@ -602,28 +607,28 @@ static char *image_address(const Gantry__Pool *pool, const char *name)
 }
 
 const struct volume_ops ceph__volumes = {
-	.create = image_prepare_create,
-	.clone = image_clone,
-	.publish = image_publish,
-	.maker = image_get_creator_task,
-	.forget_maker = image_clear_creator_task,
-	.remove = ceph_remove,
-	.size = ceph_size,
-	.resize = image_resize,
-	.activate = image_activate,
-	.deactivate = image_deactivate,
-	.peek = ceph_read,
-	.address = image_address,
+	.create = ceph_image_prepare_create,
+	.clone = ceph_image_clone,
+	.publish = ceph_image_publish,
+	.maker = ceph_image_get_creator_task,
+	.forget_maker = ceph_image_clear_creator_task,
+	.remove = ceph_remove_file,
+	.size = ceph_file_size,
+	.resize = ceph_check_space_for_resize,
+	.activate = ceph_image_activate,
+	.deactivate = ceph_image_deactivate,
+	.peek = ceph_read_file,
+	.address = ceph_image_uri,
 	.facts = files__read_pool_facts,
 };
 
 /* ---- the connection ---- */
 
-static void ceph_close(struct pool_fs *fs)
+static void ceph_close_pool(struct pool_fs *fs)
 {
 	struct ceph *c = to_ceph(fs);
 
-	ceph__clients_close(c);
+	ceph__untrack_all_images(c);
 	if (c->io)
 		c->lib->rados_ioctx_destroy(c->io);
 	if (c->cluster)
@@ -633,33 +638,33 @@ static void ceph_close(struct pool_fs *fs)
 }
 
 static const struct pool_fs_ops ceph_ops = {
-	.close = ceph_close,
-	.read = ceph_read,
-	.create = ceph_create,
-	.overwrite = ceph_overwrite,
-	.remove = ceph_remove,
-	.size = ceph_size,
-	.list = ceph_list,
+	.close = ceph_close_pool,
+	.read = ceph_read_file,
+	.create = ceph_create_file,
+	.overwrite = ceph_overwrite_file,
+	.remove = ceph_remove_file,
+	.size = ceph_file_size,
+	.list = ceph_list_directory,
 	.mkdir = ceph_mkdir,
 	.rmdir = ceph_rmdir,
-	.sync = ceph_sync,
-	.space = ceph_space,
-	.rename = ceph_rename,
-	.stream_open = stream_open,
-	.stream_write = stream_write,
-	.stream_read = stream_read,
-	.stream_sync = stream_sync,
-	.stream_close = stream_close,
+	.sync = ceph_fsync_noop,
+	.space = ceph_get_pool_space,
+	.rename = ceph_rename_image,
+	.stream_open = ceph_stream_open,
+	.stream_write = ceph_stream_write,
+	.stream_read = ceph_stream_read,
+	.stream_sync = ceph_stream_flush,
+	.stream_close = ceph_stream_close,
 };
 
-static int write_file(const char *path, const char *text, mode_t mode, struct err *err)
+static int write_ceph_file_if_changed(const char *path, const char *text, mode_t mode, struct err *err)
 {
 	return atomic_file_has_content(path, text) ? 0 : atomic_file_write(path, text, strlen(text), mode, err);
 }
 
 /* Writes what librados reads, here, in qemu-img and in QEMU. Only root can read the key; a QEMU that has given up root
  * gets it from the agent (qemu_plug.c). */
-static int write_conf_and_keyring(const Gantry__Pool *pool, const char *monitors, struct err *err)
+static int write_ceph_conf_and_keyring(const Gantry__Pool *pool, const char *monitors, struct err *err)
 {
 	_cleanup_free_ char *conf = ceph_conf_path(pool), *keyring = ceph_keyring_path(conf);
 	_cleanup_free_ char *text = str_printf("[global]\nmon_host = %s\nkeyring = %s\n", monitors, keyring);
@@ -667,11 +672,11 @@ static int write_conf_and_keyring(const Gantry__Pool *pool, const char *monitors
 	int rc = path_make_dirs(CEPH_RUN_DIR, 0755, err);
 
 	if (rc == 0)
-		rc = write_file(keyring, key, 0600, err);
-	return rc == 0 ? write_file(conf, text, 0644, err) : rc;
+		rc = write_ceph_file_if_changed(keyring, key, 0600, err);
+	return rc == 0 ? write_ceph_file_if_changed(conf, text, 0644, err) : rc;
 }
 
-static int connect_to_cluster(struct ceph *c, const Gantry__Pool *pool, struct err *err)
+static int connect_to_ceph_cluster(struct ceph *c, const Gantry__Pool *pool, struct err *err)
 {
 	/* Without them a call waits as long as Ceph does. */
 	static const char *const timeouts[] = {"client_mount_timeout", "rados_mon_op_timeout", "rados_osd_op_timeout"};
@@ -698,7 +703,7 @@ static int connect_to_cluster(struct ceph *c, const Gantry__Pool *pool, struct e
 	return 0;
 }
 
-int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+int ceph__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	const struct ceph_lib *lib = ceph__load_library(err);
 	struct ceph_location place;
@@ -709,16 +714,16 @@ int ceph__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 		return -ENOTSUP;
 	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_is_valid(pool))
 		return err_set(err, EINVAL, "its target or account is invalid");
-	rc = write_conf_and_keyring(pool, place.monitors, err);
+	rc = write_ceph_conf_and_keyring(pool, place.monitors, err);
 	if (rc < 0)
 		return rc;
 	c = mem_alloc(sizeof(*c));
 	c->fs.ops = &ceph_ops;
 	c->lib = lib;
 	c->pool = str_dup(place.pool);
-	rc = connect_to_cluster(c, pool, err);
+	rc = connect_to_ceph_cluster(c, pool, err);
 	if (rc < 0)
-		ceph_close(&c->fs);
+		ceph_close_pool(&c->fs);
 	else
 		*ret = &c->fs;
 	return rc;

@@ -110,25 +110,25 @@ int ceph__open_image(struct ceph *c, const char *name, bool writes, rbd_image_t 
 /* Nobody may use the image: refuses the clients of this host that have it open, which were killed; others: all. Fails
  * like ceph__open_image(), rbd_watchers_list() or rados_break_lock(). */
 int ceph__fence_image_clients(struct ceph *c, const char *file, bool others, struct err *err);
-void ceph__clients_close(struct ceph *c);
+void ceph__untrack_all_images(struct ceph *c);
 
 /* ---- records: up to some hundred bytes, with a key in a directory. An object of RADOS is the directory, its omap the
  * records: so all of them are read at once, and nothing searches the whole pool. No content is empty. */
 enum ceph_put { CEPH_PUT_NEW, CEPH_PUT_OLD, CEPH_PUT_ANY }; /* -EEXIST; -ENOENT; creates the directory as well */
 /* Writes a record. -EEXIST: CEPH_PUT_NEW finds one; -ENOENT: CEPH_PUT_OLD finds none. Also fails like
  * rados_write_op_operate2(). */
-int ceph__record_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
-		     enum ceph_put how, struct err *err);
+int ceph__omap_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
+		   enum ceph_put how, struct err *err);
 /* Removes a record. -ENOENT: there is none. Also fails like rados_write_op_operate2(). */
-int ceph__record_remove(struct ceph *c, const char *directory, const char *key, struct err *err);
+int ceph__omap_remove(struct ceph *c, const char *directory, const char *key, struct err *err);
 /* Calls each() until it fails. -ENOENT: no such directory. */
-int ceph__record_list(struct ceph *c, const char *directory,
-		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
-		      struct err *err);
+int ceph__omap_list(struct ceph *c, const char *directory,
+		    int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
+		    struct err *err);
 /* Appends at most max bytes of a record to ret. -ENOENT: there is none. Also fails like rados_read_op_operate(). */
-int ceph__record_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret,
-		     struct err *err);
+int ceph__omap_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret,
+		   struct err *err);
 /* Creates a directory of records. -EEXIST: there is one. Also fails like rados_write_op_operate2(). */
-int ceph__directory_create(struct ceph *c, const char *directory, struct err *err);
+int ceph__omap_directory_create(struct ceph *c, const char *directory, struct err *err);
 /* Removes it. -ENOENT: there is none; -ENOTEMPTY: it has records. Also fails like rados_write_op_operate2(). */
-int ceph__directory_remove(struct ceph *c, const char *directory, struct err *err);
+int ceph__omap_directory_remove(struct ceph *c, const char *directory, struct err *err);

@@ -10,7 +10,7 @@ static uint64_t get_json_integer(const json_t *object, const char *key)
 	return n > 0 ? (uint64_t)n : 0;
 }
 
-static const json_t *pool_stats(const json_t *df, const char *name)
+static const json_t *find_ceph_pool_stats(const json_t *df, const char *name)
 {
 	const json_t *pools = json_object_get(df, "pools");
 
@@ -25,7 +25,7 @@ static const json_t *pool_stats(const json_t *df, const char *name)
 }
 
 /* Returns the message of a health check that has failed; NULL: it has not. Borrowed. */
-static const char *health_text(const json_t *health, const char *name)
+static const char *ceph_health(const json_t *health, const char *name)
 {
 	const json_t *check = json_object_get(json_object_get(health, "checks"), name);
 
@@ -37,14 +37,14 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-void ceph_capacity_read(const json_t *df, const json_t *health, const char *pool, struct ceph_capacity *ret)
+void ceph_capacity_parse(const json_t *df, const json_t *health, const char *pool, struct ceph_capacity *ret)
 {
-	const json_t *all = json_object_get(df, "stats"), *its = pool_stats(df, pool);
+	const json_t *all = json_object_get(df, "stats"), *its = find_ceph_pool_stats(df, pool);
 	uint64_t raw = get_json_integer(all, "total_bytes"), raw_free = get_json_integer(all, "total_avail_bytes");
 	uint64_t stored = get_json_integer(its, "stored"), quota = get_json_integer(its, "quota_bytes");
 	/* Not POOL_FULL: it is also about the quotas of other pools. */
-	const char *full = health_text(health, "OSD_FULL");
-	const char *filling = full ?: health_text(health, "OSD_BACKFILLFULL") ?: health_text(health, "OSD_NEARFULL");
+	const char *full = ceph_health(health, "OSD_FULL");
+	const char *filling = full ?: ceph_health(health, "OSD_BACKFILLFULL") ?: ceph_health(health, "OSD_NEARFULL");
 
 	*ret = (struct ceph_capacity){.known = raw > 0 && its, .free_bytes = get_json_integer(its, "max_avail")};
 	/* Other pools are on the same disks: the whole is to what is free here as it is for the disks. */

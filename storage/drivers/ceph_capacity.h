@@ -14,4 +14,4 @@ struct ceph_capacity {
 
 /* Ceph stops all writes when its fullest disk is full, however much space others have: when it warns of that, at most 5
  * % count as free. */
-void ceph_capacity_read(const json_t *df, const json_t *health, const char *pool, struct ceph_capacity *ret);
+void ceph_capacity_parse(const json_t *df, const json_t *health, const char *pool, struct ceph_capacity *ret);

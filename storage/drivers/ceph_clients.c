@@ -55,12 +55,12 @@ static struct ceph *to_ceph(struct pool_fs *fs)
 	return (struct ceph *)fs;
 }
 
-static time_t now_s(void)
+static time_t monotonic_seconds(void)
 {
 	return (time_t)(clock_monotonic_ms() / 1000);
 }
 
-static void clients_free(struct client *list)
+static void free_rbd_clients(struct client *list)
 {
 	while (list) {
 		struct client *next = list->next;
@@ -74,7 +74,7 @@ static void clients_free(struct client *list)
 /* ---- addresses ("192.0.2.5:0/1234567890") ---- */
 
 /* Some answers name the protocol ("v1:"). */
-static void set_address(struct client *client, const char *text)
+static void set_rbd_client_address(struct client *client, const char *text)
 {
 	const char *digits = *text == 'v' ? strchr(text, ':') : NULL;
 
@@ -91,7 +91,7 @@ static size_t ip_text_length(const char *address)
 }
 
 /* Whether a client is on this host: all have the same way to Ceph. */
-static bool is_local_client(struct ceph *c, const struct client *client)
+static bool is_local_rbd_client(struct ceph *c, const struct client *client)
 {
 	struct client self = {0};
 	char *text = NULL;
@@ -99,7 +99,7 @@ static bool is_local_client(struct ceph *c, const struct client *client)
 
 	if (c->lib->rados_getaddrs(c->cluster, &text) < 0)
 		return false;
-	set_address(&self, text + (*text == '['));
+	set_rbd_client_address(&self, text + (*text == '['));
 	c->lib->rados_buffer_free(text);
 	len = ip_text_length(self.address);
 	return len == ip_text_length(client->address) && strncmp(self.address, client->address, len) == 0;
@@ -107,21 +107,21 @@ static bool is_local_client(struct ceph *c, const struct client *client)
 
 /* ---- who uses an image ---- */
 
-static struct client *find_client(struct client *list, const char *file, const char *address)
+static struct client *find_rbd_client(struct client *list, const char *file, const char *address)
 {
 	while (list && (strcmp(list->address, address) != 0 || (list->file && strcmp(list->file, file) != 0)))
 		list = list->next;
 	return list;
 }
 
-static void add_image_client(struct client **list, const char *file, const char *text)
+static void add_rbd_image_client(struct client **list, const char *file, const char *text)
 {
 	struct client *client = mem_alloc(sizeof(*client));
 
 	client->file = str_dup(file);
-	set_address(client, text);
-	if (find_client(*list, file, client->address)) {
-		clients_free(client);
+	set_rbd_client_address(client, text);
+	if (find_rbd_client(*list, file, client->address)) {
+		free_rbd_clients(client);
 		return;
 	}
 	client->next = *list;
@@ -129,14 +129,14 @@ static void add_image_client(struct client **list, const char *file, const char 
 }
 
 /* Appends who has the open image open for writing. */
-static int add_watchers(struct ceph *c, rbd_image_t image, const char *file, struct client **list)
+static int collect_rbd_watchers(struct ceph *c, rbd_image_t image, const char *file, struct client **list)
 {
 	rbd_image_watcher_t watchers[WATCHERS_MAX];
 	size_t n = WATCHERS_MAX;
 	int rc = c->lib->rbd_watchers_list(image, watchers, &n);
 
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		add_image_client(list, file, watchers[i].addr);
+		add_rbd_image_client(list, file, watchers[i].addr);
 	if (rc == 0)
 		c->lib->rbd_watchers_list_cleanup(watchers, n);
 	return rc;
@@ -148,7 +148,7 @@ struct lock {
 	bool held;
 };
 
-static int read_lock_owner(struct ceph *c, rbd_image_t image, struct lock *ret)
+static int read_rbd_lock_owner(struct ceph *c, rbd_image_t image, struct lock *ret)
 {
 	char id[64] = "", tag[64];
 	size_t tag_len = sizeof(tag), client = sizeof(ret->client), cookie = sizeof(ret->cookie),
@@ -168,7 +168,7 @@ static int read_lock_owner(struct ceph *c, rbd_image_t image, struct lock *ret)
 
 /* ---- records ---- */
 
-static int add_record(void *data, const char *key, const char *value, size_t len)
+static int collect_rbd_client_record(void *data, const char *key, const char *value, size_t len)
 {
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, value);
 	const char *blank = strchr(key, ' ');
@@ -187,26 +187,26 @@ static int add_record(void *data, const char *key, const char *value, size_t len
 	return 0;
 }
 
-static int read_records(struct ceph *c, struct client **ret, struct err *err)
+static int read_rbd_client_records(struct ceph *c, struct client **ret, struct err *err)
 {
-	int rc = ceph__record_list(c, CLIENTS, add_record, ret, err);
+	int rc = ceph__omap_list(c, CLIENTS, collect_rbd_client_record, ret, err);
 
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int write_record(struct ceph *c, const struct client *client, struct err *err)
+static int write_rbd_client_record(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
 	_cleanup_free_ char *value = str_printf("%s %" PRIu64 " %s %s%s", client->uuid, client->generation,
 						client->host, client->boot, client->refused ? REFUSED_SUFFIX : "");
 
-	return ceph__record_put(c, CLIENTS, key, value, strlen(value), CEPH_PUT_ANY, err);
+	return ceph__omap_put(c, CLIENTS, key, value, strlen(value), CEPH_PUT_ANY, err);
 }
 
-static int remove_client_record(struct ceph *c, const struct client *client, struct err *err)
+static int remove_rbd_client_record(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
-	int rc = client->noted ? ceph__record_remove(c, CLIENTS, key, err) : 0;
+	int rc = client->noted ? ceph__omap_remove(c, CLIENTS, key, err) : 0;
 
 	return rc == -ENOENT ? 0 : rc;
 }
@@ -236,7 +236,7 @@ struct refusal {
 	int rc;
 };
 
-static void *blocklist_client(void *data)
+static void *blocklist_ceph_client(void *data)
 {
 	struct refusal *r = data;
 
@@ -245,17 +245,17 @@ static void *blocklist_client(void *data)
 	return NULL;
 }
 
-/* The host of the client removes the entry after its next boot (unblocklist_after_reboot()). */
-static int record_blocklisted(struct ceph *c, const struct client *client, struct err *err)
+/* The host of the client removes the entry after its next boot (ceph_unblocklist_after_reboot()). */
+static int record_blocklisted_ceph_client(struct ceph *c, const struct client *client, struct err *err)
 {
 	_cleanup_free_ char *value = str_printf("%s %s", client->host, client->boot);
 
-	return client->boot[0] ? ceph__record_put(c, REFUSED, client->address, value, strlen(value), CEPH_PUT_ANY, err)
+	return client->boot[0] ? ceph__omap_put(c, REFUSED, client->address, value, strlen(value), CEPH_PUT_ANY, err)
 			       : 0;
 }
 
 /* All at the same time: the monitors decide about once a second, however many ask. */
-static int blocklist_clients(struct ceph *c, struct client *list, struct err *err)
+static int blocklist_ceph_clients(struct ceph *c, struct client *list, struct err *err)
 {
 	struct refusal all[REFUSED_AT_ONCE];
 	int rc = 0;
@@ -265,10 +265,10 @@ static int blocklist_clients(struct ceph *c, struct client *list, struct err *er
 
 		for (; list && n < REFUSED_AT_ONCE && rc == 0; list = list->next) {
 			all[n] = (struct refusal){.c = c, .client = list};
-			rc = list->refused ? 0 : record_blocklisted(c, list, err);
+			rc = list->refused ? 0 : record_blocklisted_ceph_client(c, list, err);
 			if (rc < 0 || list->refused)
 				continue;
-			rc = -pthread_create(&all[n].thread, NULL, blocklist_client, &all[n]);
+			rc = -pthread_create(&all[n].thread, NULL, blocklist_ceph_client, &all[n]);
 			if (rc < 0)
 				ceph__error(err, rc, "have Ceph refuse the former host");
 			else
@@ -287,7 +287,7 @@ static int blocklist_clients(struct ceph *c, struct client *list, struct err *er
 
 /* Moves those of `all` that must not write any more to the result: the domain has a newer generation, or another domain
  * has the volume. With the other disks of the domain, as one round of the monitors is enough for all. */
-static struct client *extract_stale_clients(struct client **all, const struct volume_lock *l)
+static struct client *extract_stale_rbd_clients(struct client **all, const struct volume_lock *l)
 {
 	struct client *former = NULL;
 
@@ -309,27 +309,27 @@ static struct client *extract_stale_clients(struct client **all, const struct vo
 }
 
 /* Adds the clients of other hosts that have the image open and no record: their host died before it could note them. */
-static int add_unrecorded_clients(struct ceph *c, rbd_image_t image, const struct lock *lock, const char *file,
-				  const char *host, struct client **list)
+static int add_unrecorded_rbd_clients(struct ceph *c, rbd_image_t image, const struct lock *lock, const char *file,
+				      const char *host, struct client **list)
 {
 	struct client *users = NULL;
-	int rc = add_watchers(c, image, file, &users);
+	int rc = collect_rbd_watchers(c, image, file, &users);
 
 	if (lock->held)
-		add_image_client(&users, file, lock->address);
+		add_rbd_image_client(&users, file, lock->address);
 	for (struct client *user = users; user; user = user->next) {
-		if (is_local_client(c, user) || find_client(*list, file, user->address))
+		if (is_local_rbd_client(c, user) || find_rbd_client(*list, file, user->address))
 			continue;
-		add_image_client(list, file, user->address);
+		add_rbd_image_client(list, file, user->address);
 		snprintf((*list)->host, sizeof((*list)->host), "%s", host);
 	}
-	clients_free(users);
+	free_rbd_clients(users);
 	return rc;
 }
 
 /* Frees the image from the lock of a client that no longer writes: librbd would wait for its answer, and blocklist it
  * for an hour only. */
-static int break_lock(struct ceph *c, const struct lock *lock)
+static int break_rbd_exclusive_lock(struct ceph *c, const struct lock *lock)
 {
 	int rc = c->lib->rados_break_lock(c->io, lock->header, LOCK, lock->client, lock->cookie);
 
@@ -337,53 +337,53 @@ static int break_lock(struct ceph *c, const struct lock *lock)
 }
 
 /* The records of this file are no longer needed. Those of others wait for their lease. */
-static int remove_obsolete_records(struct ceph *c, const struct client *former, const char *file, struct err *err)
+static int prune_rbd_client_records(struct ceph *c, const struct client *former, const char *file, struct err *err)
 {
 	int rc = 0;
 
 	for (; former && rc == 0; former = former->next)
 		if (strcmp(former->file, file) == 0)
-			rc = remove_client_record(c, former, err);
+			rc = remove_rbd_client_record(c, former, err);
 		else
-			rc = write_record(c, former, err);
+			rc = write_rbd_client_record(c, former, err);
 	return rc;
 }
 
 /* After a migration the source has handed over its lease, and its QEMU is paused and has nothing left to write: it
  * needs not be refused. The guest waits meanwhile. */
-static int fence_previous_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
+static int fence_previous_rbd_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
 	struct client *all = NULL, *former = NULL, owner = {0};
 	struct lock lock;
-	int rc = read_records(c, &all, err);
+	int rc = read_rbd_client_records(c, &all, err);
 
 	if (rc == 0) {
-		former = extract_stale_clients(&all, l);
-		rc = read_lock_owner(c, image, &lock);
+		former = extract_stale_rbd_clients(&all, l);
+		rc = read_rbd_lock_owner(c, image, &lock);
 		if (rc == 0 && l->brk && !l->moved)
-			rc = add_unrecorded_clients(c, image, &lock, l->file, l->brk->host, &former);
+			rc = add_unrecorded_rbd_clients(c, image, &lock, l->file, l->brk->host, &former);
 		if (rc < 0)
 			ceph__error(err, rc, "learn who has it open");
 	}
 	if (rc == 0 && !l->moved)
-		rc = blocklist_clients(c, former, err);
+		rc = blocklist_ceph_clients(c, former, err);
 	if (rc == 0 && lock.held) {
-		set_address(&owner, lock.address);
-		if (find_client(former, l->file, owner.address) || (l->moved && !is_local_client(c, &owner)))
-			rc = break_lock(c, &lock);
+		set_rbd_client_address(&owner, lock.address);
+		if (find_rbd_client(former, l->file, owner.address) || (l->moved && !is_local_rbd_client(c, &owner)))
+			rc = break_rbd_exclusive_lock(c, &lock);
 		if (rc < 0)
 			ceph__error(err, rc, "break the lock of the former host");
 	}
 	if (rc == 0)
-		rc = remove_obsolete_records(c, former, l->file, err);
-	clients_free(all);
-	clients_free(former);
+		rc = prune_rbd_client_records(c, former, l->file, err);
+	free_rbd_clients(all);
+	free_rbd_clients(former);
 	return rc;
 }
 
 /* ---- the clients of this host ---- */
 
-static struct ceph_noted **find_tracked_image(struct ceph *c, const char *file)
+static struct ceph_noted **find_tracked_rbd_image(struct ceph *c, const char *file)
 {
 	struct ceph_noted **at = &c->noted;
 
@@ -392,7 +392,7 @@ static struct ceph_noted **find_tracked_image(struct ceph *c, const char *file)
 	return at;
 }
 
-static void untrack_image(struct ceph_noted **at)
+static void untrack_rbd_image(struct ceph_noted **at)
 {
 	struct ceph_noted *old = *at;
 
@@ -403,10 +403,10 @@ static void untrack_image(struct ceph_noted **at)
 	free(old);
 }
 
-void ceph__clients_close(struct ceph *c)
+void ceph__untrack_all_images(struct ceph *c)
 {
 	while (c->noted)
-		untrack_image(&c->noted);
+		untrack_rbd_image(&c->noted);
 }
 
 struct comeback {
@@ -415,7 +415,7 @@ struct comeback {
 	struct client *list;
 };
 
-static int collect_pre_reboot_client(void *data, const char *address, const char *value, size_t len)
+static int collect_pre_reboot_rbd_client(void *data, const char *address, const char *value, size_t len)
 {
 	struct comeback *b = data;
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, value);
@@ -423,18 +423,18 @@ static int collect_pre_reboot_client(void *data, const char *address, const char
 
 	if (boot && strncmp(text, b->host, (size_t)(boot - text)) == 0 && b->host[boot - text] == '\0' &&
 	    strcmp(boot + 1, b->boot) != 0)
-		add_image_client(&b->list, "", address);
+		add_rbd_image_client(&b->list, "", address);
 	return 0;
 }
 
 /* This host has booted since some of its clients were refused: none of them exists any more, and Ceph may forget them.
  * Without the right to say so, their entries stay until they expire. */
-static void unblocklist_after_reboot(struct ceph *c, const char *host, const char *boot)
+static void ceph_unblocklist_after_reboot(struct ceph *c, const char *host, const char *boot)
 {
 	struct comeback b = {.c = c, .host = host, .boot = boot};
 
 	if (!c->welcomed)
-		ceph__record_list(c, REFUSED, collect_pre_reboot_client, &b, NULL);
+		ceph__omap_list(c, REFUSED, collect_pre_reboot_rbd_client, &b, NULL);
 	c->welcomed = true;
 	for (const struct client *client = b.list; client; client = client->next) {
 		_cleanup_free_ char *command = str_printf(
@@ -442,46 +442,46 @@ static void unblocklist_after_reboot(struct ceph *c, const char *host, const cha
 		const char *text = command;
 
 		if (c->lib->rados_mon_command(c->cluster, &text, 1, "", 0, NULL, NULL, NULL, NULL) == 0)
-			ceph__record_remove(c, REFUSED, client->address, NULL);
+			ceph__omap_remove(c, REFUSED, client->address, NULL);
 	}
-	clients_free(b.list);
+	free_rbd_clients(b.list);
 }
 
 /* Notes which clients of this host have the image open. */
-static int record_local_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
+static int record_local_rbd_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
-	struct ceph_noted **at = find_tracked_image(c, l->file);
+	struct ceph_noted **at = find_tracked_rbd_image(c, l->file);
 	struct client *users = NULL;
 	char boot[BOOT_CHARS + 1];
 	bool any = false;
 	int rc = host_boot_id(boot, err);
 
-	if (rc == 0 && (rc = add_watchers(c, image, l->file, &users)) < 0)
+	if (rc == 0 && (rc = collect_rbd_watchers(c, image, l->file, &users)) < 0)
 		ceph__error(err, rc, "learn who has it open");
 	for (struct client *user = users; user && rc == 0; user = user->next) {
-		if (!is_local_client(c, user))
+		if (!is_local_rbd_client(c, user))
 			continue;
 		snprintf(user->uuid, sizeof(user->uuid), "%s", l->id->domain_uuid);
 		snprintf(user->host, sizeof(user->host), "%s", l->id->host);
 		memcpy(user->boot, boot, sizeof(boot));
 		user->generation = l->id->generation;
-		rc = write_record(c, user, err);
+		rc = write_rbd_client_record(c, user, err);
 		any = true;
 	}
-	clients_free(users);
+	free_rbd_clients(users);
 	if (rc < 0 || !any)
 		return rc;
 	if (!*at) {
 		*at = mem_alloc(sizeof(**at));
 		(*at)->file = str_dup(l->file);
 	}
-	(*at)->again_s = now_s() + NOTE_EVERY_S;
+	(*at)->again_s = monotonic_seconds() + NOTE_EVERY_S;
 	return 0;
 }
 
 /* ---- the locks ---- */
 
-static int with_open_image(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
+static int with_open_rbd_image(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
 {
 	struct ceph *c = to_ceph(fs);
 	rbd_image_t image;
@@ -490,9 +490,9 @@ static int with_open_image(struct pool_fs *fs, const struct volume_lock *l, bool
 	/* The file is created after this (storage_files.c). */
 	if (rc < 0)
 		return rc == -ENOENT && l->beside ? 0 : err_prefix(err, rc, "volume '%s'", l->id->volume);
-	rc = takes ? fence_previous_clients(c, l, image, err) : 0;
+	rc = takes ? fence_previous_rbd_clients(c, l, image, err) : 0;
 	if (rc == 0)
-		rc = record_local_clients(c, l, image, err);
+		rc = record_local_rbd_clients(c, l, image, err);
 	c->lib->rbd_close(image);
 	return rc < 0 ? err_prefix(err, rc, "volume '%s'", l->id->volume) : 0;
 }
@@ -502,55 +502,55 @@ static int ceph_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, st
 	int rc = lease_locks.take(fs, l, err);
 
 	/* Of a QEMU that has left this host. */
-	untrack_image(find_tracked_image(to_ceph(fs), l->file));
+	untrack_rbd_image(find_tracked_rbd_image(to_ceph(fs), l->file));
 	/* A new file has no domain yet. */
-	return rc < 0 || !l->id->domain_uuid ? rc : with_open_image(fs, l, true, err);
+	return rc < 0 || !l->id->domain_uuid ? rc : with_open_rbd_image(fs, l, true, err);
 }
 
 static int ceph_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct ceph_noted *noted = *find_tracked_image(to_ceph(fs), l->file);
+	struct ceph_noted *noted = *find_tracked_rbd_image(to_ceph(fs), l->file);
 	int rc = lease_locks.renew(fs, l, err);
 	char boot[BOOT_CHARS + 1];
 
-	if (rc < 0 || (noted && now_s() < noted->again_s))
+	if (rc < 0 || (noted && monotonic_seconds() < noted->again_s))
 		return rc;
-	rc = with_open_image(fs, l, false, err);
+	rc = with_open_rbd_image(fs, l, false, err);
 	if (rc == 0)
 		rc = host_boot_id(boot, err);
 	if (rc == 0)
-		unblocklist_after_reboot(to_ceph(fs), l->id->host, boot);
+		ceph_unblocklist_after_reboot(to_ceph(fs), l->id->host, boot);
 	return rc;
 }
 
 /* QEMU has ended. If it was killed, its lock is left, and the next owner refuses it. */
-static int remove_own_client_records(struct ceph *c, const struct volume_lock *l, struct err *err)
+static int remove_own_rbd_client_records(struct ceph *c, const struct volume_lock *l, struct err *err)
 {
 	struct client *all = NULL, owner = {0};
 	struct lock lock = {0};
 	rbd_image_t image;
 	int rc = ceph__open_image(c, l->file, false, &image, err);
 
-	untrack_image(find_tracked_image(c, l->file));
+	untrack_rbd_image(find_tracked_rbd_image(c, l->file));
 	if (rc < 0)
 		return rc;
-	rc = read_lock_owner(c, image, &lock);
+	rc = read_rbd_lock_owner(c, image, &lock);
 	c->lib->rbd_close(image);
 	if (rc == 0)
-		rc = read_records(c, &all, err);
-	set_address(&owner, lock.address);
+		rc = read_rbd_client_records(c, &all, err);
+	set_rbd_client_address(&owner, lock.address);
 	for (struct client *client = all; client && rc == 0; client = client->next)
 		if (strcmp(client->file, l->file) == 0 && strcmp(client->uuid, l->id->domain_uuid) == 0 &&
 		    client->generation == l->id->generation && strcmp(client->address, owner.address) != 0)
-			rc = remove_client_record(c, client, err);
-	clients_free(all);
+			rc = remove_rbd_client_record(c, client, err);
+	free_rbd_clients(all);
 	return rc;
 }
 
 static int ceph_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	/* A record that is left only makes the next owner more careful. */
-	remove_own_client_records(to_ceph(fs), l, NULL);
+	remove_own_rbd_client_records(to_ceph(fs), l, NULL);
 	return lease_locks.release(fs, l, err);
 }
 
@@ -583,11 +583,11 @@ static int ceph_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume
 	if (rc == 0 && volume->dead_holder[0])
 		rc = ceph__fence_image_clients(to_ceph(fs), file, true, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = read_records(to_ceph(fs), &all, err);
+		rc = read_rbd_client_records(to_ceph(fs), &all, err);
 	for (struct client *client = all; client && rc == 0; client = client->next)
 		if (strcmp(client->file, file) == 0)
-			rc = remove_client_record(to_ceph(fs), client, err);
-	clients_free(all);
+			rc = remove_rbd_client_record(to_ceph(fs), client, err);
+	free_rbd_clients(all);
 	return rc;
 }
 
@@ -614,22 +614,22 @@ int ceph__fence_image_clients(struct ceph *c, const char *file, bool others, str
 
 	if (rc < 0)
 		return rc;
-	rc = read_lock_owner(c, image, &lock);
+	rc = read_rbd_lock_owner(c, image, &lock);
 	if (rc == 0)
-		rc = add_watchers(c, image, file, &users);
+		rc = collect_rbd_watchers(c, image, file, &users);
 	c->lib->rbd_close(image);
 	if (rc == 0 && lock.held)
-		add_image_client(&users, file, lock.address);
+		add_rbd_image_client(&users, file, lock.address);
 	for (struct client *user = users; user && rc == 0; user = user->next)
-		if (others || is_local_client(c, user))
-			add_image_client(&wanted, file, user->address);
+		if (others || is_local_rbd_client(c, user))
+			add_rbd_image_client(&wanted, file, user->address);
 	if (rc < 0)
 		ceph__error(err, rc, "learn who has it open");
 	else
-		rc = blocklist_clients(c, wanted, err);
+		rc = blocklist_ceph_clients(c, wanted, err);
 	if (rc == 0 && lock.held && wanted)
-		rc = break_lock(c, &lock);
-	clients_free(users);
-	clients_free(wanted);
+		rc = break_rbd_exclusive_lock(c, &lock);
+	free_rbd_clients(users);
+	free_rbd_clients(wanted);
 	return rc;
 }

@@ -8,8 +8,8 @@
 #include "lib/base/limits.h"
 #include "storage/drivers/ceph.h"
 
-int ceph__record_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
-		     enum ceph_put how, struct err *err)
+int ceph__omap_put(struct ceph *c, const char *directory, const char *key, const void *data, size_t len,
+		   enum ceph_put how, struct err *err)
 {
 	const struct ceph_lib *lib = c->lib;
 	rados_write_op_t op = lib->rados_create_write_op();
@@ -29,8 +29,7 @@ int ceph__record_put(struct ceph *c, const char *directory, const char *key, con
 	return rc < 0 ? ceph__error(err, rc, "write it") : 0;
 }
 
-int ceph__record_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret,
-		     struct err *err)
+int ceph__omap_get(struct ceph *c, const char *directory, const char *key, size_t max, struct buf *ret, struct err *err)
 {
 	rados_read_op_t op = c->lib->rados_create_read_op();
 	char *found = NULL, *value = NULL;
@@ -51,7 +50,7 @@ int ceph__record_get(struct ceph *c, const char *directory, const char *key, siz
 	return rc < 0 ? ceph__error(err, rc, "read it") : 0;
 }
 
-int ceph__record_remove(struct ceph *c, const char *directory, const char *key, struct err *err)
+int ceph__omap_remove(struct ceph *c, const char *directory, const char *key, struct err *err)
 {
 	rados_write_op_t op = c->lib->rados_create_write_op();
 	int rc;
@@ -64,8 +63,8 @@ int ceph__record_remove(struct ceph *c, const char *directory, const char *key, 
 }
 
 /* Calls each() for the records behind `after`, as many as one answer of Ceph has. */
-static int list_records_page(struct ceph *c, const char *directory, char **after, bool *ret_more,
-			     int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
+static int list_ceph_omap_page(struct ceph *c, const char *directory, char **after, bool *ret_more,
+			       int (*each)(void *data, const char *key, const char *value, size_t len), void *data)
 {
 	rados_read_op_t op = c->lib->rados_create_read_op();
 	char *key = NULL, *value = NULL;
@@ -86,21 +85,21 @@ static int list_records_page(struct ceph *c, const char *directory, char **after
 	return rc;
 }
 
-int ceph__record_list(struct ceph *c, const char *directory,
-		      int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
-		      struct err *err)
+int ceph__omap_list(struct ceph *c, const char *directory,
+		    int (*each)(void *data, const char *key, const char *value, size_t len), void *data,
+		    struct err *err)
 {
 	char *after = str_dup("");
 	bool more = true;
 	int rc = 0;
 
 	while (rc == 0 && more)
-		rc = list_records_page(c, directory, &after, &more, each, data);
+		rc = list_ceph_omap_page(c, directory, &after, &more, each, data);
 	free(after);
 	return rc < 0 ? ceph__error(err, rc, "list it") : 0;
 }
 
-int ceph__directory_create(struct ceph *c, const char *directory, struct err *err)
+int ceph__omap_directory_create(struct ceph *c, const char *directory, struct err *err)
 {
 	rados_write_op_t op = c->lib->rados_create_write_op();
 	int rc;
@@ -111,14 +110,14 @@ int ceph__directory_create(struct ceph *c, const char *directory, struct err *er
 	return rc < 0 ? ceph__error(err, rc, "create it") : 0;
 }
 
-static int on_record_found(void *data, const char *key, const char *value, size_t len)
+static int on_ceph_omap_key_found(void *data, const char *key, const char *value, size_t len)
 {
 	return -ENOTEMPTY;
 }
 
-int ceph__directory_remove(struct ceph *c, const char *directory, struct err *err)
+int ceph__omap_directory_remove(struct ceph *c, const char *directory, struct err *err)
 {
-	int rc = ceph__record_list(c, directory, on_record_found, NULL, err);
+	int rc = ceph__omap_list(c, directory, on_ceph_omap_key_found, NULL, err);
 	rados_write_op_t op;
 
 	if (rc < 0)

@@ -29,7 +29,7 @@ static size_t count_disk_paths(const char *wwid)
 	return n;
 }
 
-void device_read_facts(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
+void device_read_disk_identity(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
 {
 	_cleanup_free_ char *real = realpath(d->name, NULL);
 	const char *name = real ? strrchr(real, '/') + 1 : "";
@@ -39,13 +39,13 @@ void device_read_facts(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
 	char line[SYSFS_LINE], path[SYSFS_LINE];
 	bool map = strncmp(sysfs_read_line(directory, "dm/uuid", line), "mpath-", 6) == 0;
 
-	pb_set_string(&d->wwid, sysfs_read_line(map ? sysfs_find(below, path) : directory, "device/wwid", line));
+	pb_set_string(&d->wwid, sysfs_read_line(map ? sysfs_glob_first(below, path) : directory, "device/wwid", line));
 	d->single_path = !map && d->wwid[0] && count_disk_paths(d->wwid) > 1;
 	if (map && command_run_first_line(table, COMMAND_MS, line, NULL, NULL) == 0 && !strstr(line, QUEUES))
 		facts->fails_without_path = true;
 }
 
-int device_check_empty(const char *device, struct err *err)
+int device_check_disk_empty(const char *device, struct err *err)
 {
 	const char *argv[] = {"wipefs", "--no-act", "--noheadings", "--output", "TYPE", device, NULL};
 	char found[COMMAND_LINE] = "";

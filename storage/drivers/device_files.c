@@ -29,7 +29,7 @@ static struct device_files *to_device_files(struct pool_fs *fs)
 
 /* ---- the open file ---- */
 
-static void file_close(struct pool_fs *fs)
+static void blockdev_file_close(struct pool_fs *fs)
 {
 	struct device_files *f = to_device_files(fs);
 
@@ -42,7 +42,7 @@ static void file_close(struct pool_fs *fs)
 	f->name = NULL;
 }
 
-static int read_capacity(struct device_files *f, struct err *err)
+static int read_blockdev_capacity(struct device_files *f, struct err *err)
 {
 	off_t size = lseek(f->fd, 0, SEEK_END);
 
@@ -52,7 +52,7 @@ static int read_capacity(struct device_files *f, struct err *err)
 	return 0;
 }
 
-static int read_length(struct device_files *f, struct err *err)
+static int read_blockdev_content_length(struct device_files *f, struct err *err)
 {
 	struct end end;
 	ssize_t n = pread(f->fd, &end, sizeof(end), (off_t)f->capacity);
@@ -66,7 +66,7 @@ static int read_length(struct device_files *f, struct err *err)
 }
 
 /* The device is active. */
-static int file_open(struct pool_fs *fs, const char *name, bool writes, struct err *err)
+static int blockdev_file_open(struct pool_fs *fs, const char *name, bool writes, struct err *err)
 {
 	struct device_files *f = to_device_files(fs);
 	_cleanup_free_ char *path = str_printf("%s/%s", f->target, name);
@@ -76,15 +76,15 @@ static int file_open(struct pool_fs *fs, const char *name, bool writes, struct e
 	f->length = 0;
 	f->writes = writes;
 	f->fd = open(path, (writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
-	rc = f->fd < 0 ? dir__sys_error(err, "open its device") : read_capacity(f, err);
+	rc = f->fd < 0 ? dir__sys_error(err, "open its device") : read_blockdev_capacity(f, err);
 	if (rc == 0 && !writes)
-		rc = read_length(f, err);
+		rc = read_blockdev_content_length(f, err);
 	if (rc < 0)
-		file_close(fs);
+		blockdev_file_close(fs);
 	return rc;
 }
 
-static int ensure_capacity(struct pool_fs *fs, uint64_t length, struct err *err)
+static int ensure_blockdev_capacity(struct pool_fs *fs, uint64_t length, struct err *err)
 {
 	struct device_files *f = to_device_files(fs);
 	uint64_t spare = length < MOST_SPARE_BYTES ? length : MOST_SPARE_BYTES;
@@ -92,13 +92,13 @@ static int ensure_capacity(struct pool_fs *fs, uint64_t length, struct err *err)
 
 	if (rc == -ENOSPC)
 		rc = fs->driver->volumes->grow(fs, f->name, length + END_BYTES, err);
-	return rc < 0 ? rc : read_capacity(f, err);
+	return rc < 0 ? rc : read_blockdev_capacity(f, err);
 }
 
-static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
+static int blockdev_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
 	struct device_files *f = to_device_files(fs);
-	int rc = offset + len > f->capacity ? ensure_capacity(fs, offset + len, err) : 0;
+	int rc = offset + len > f->capacity ? ensure_blockdev_capacity(fs, offset + len, err) : 0;
 
 	if (rc == 0)
 		rc = dir__write_at(f->fd, offset, data, len, err);
@@ -107,7 +107,7 @@ static int stream_write(struct pool_fs *fs, uint64_t offset, const void *data, s
 	return rc;
 }
 
-static int stream_sync(struct pool_fs *fs, struct err *err)
+static int blockdev_stream_fsync(struct pool_fs *fs, struct err *err)
 {
 	struct device_files *f = to_device_files(fs);
 	struct end end = {.mark = MARK, .length = f->length};
@@ -116,7 +116,8 @@ static int stream_sync(struct pool_fs *fs, struct err *err)
 	return rc == 0 && fsync(f->fd) < 0 ? dir__sys_error(err, "fsync") : rc;
 }
 
-static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got, struct err *err)
+static int blockdev_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
+				struct err *err)
 {
 	struct device_files *f = to_device_files(fs);
 	uint64_t left = offset < f->length ? f->length - offset : 0;
@@ -131,91 +132,91 @@ static int stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t m
 	return 0;
 }
 
-static int stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
+static int blockdev_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
 	const struct volume_ops *devices = fs->driver->volumes;
 	int rc =
 		create ? devices->create(fs, name, FIRST_BYTES, 0, err) : devices->activate(fs, name, VOLUME_READ, err);
 
-	return rc < 0 ? rc : file_open(fs, name, create, err);
+	return rc < 0 ? rc : blockdev_file_open(fs, name, create, err);
 }
 
 /* ---- whole files ---- */
 
-static int file_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+static int blockdev_file_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	size_t got = 0;
-	int rc = stream_open(fs, name, false, err);
+	int rc = blockdev_stream_open(fs, name, false, err);
 
 	/* A TPM writes behind the length that its store was created with. */
 	if (rc == 0 && volume_file_has_format(name, &FIRMWARE_STORE_END[1]) &&
 	    to_device_files(fs)->length == FIRMWARE_VARS_BYTES && to_device_files(fs)->capacity >= FIRMWARE_STORE_BYTES)
 		to_device_files(fs)->length = FIRMWARE_STORE_BYTES;
 	for (uint64_t at = 0; rc == 0 && at < max; at += got) {
-		rc = stream_read(fs, at, buf_reserve(ret, max - at), max - at, &got, err);
+		rc = blockdev_stream_read(fs, at, buf_reserve(ret, max - at), max - at, &got, err);
 		if (rc < 0 || got == 0)
 			break;
 		ret->len += got;
 	}
 	if (to_device_files(fs)->name)
-		file_close(fs);
+		blockdev_file_close(fs);
 	return rc;
 }
 
-static int file_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int blockdev_file_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	int rc = fs->driver->volumes->create(fs, name, len + END_BYTES, 0, err);
 
 	if (rc == 0)
-		rc = file_open(fs, name, true, err);
+		rc = blockdev_file_open(fs, name, true, err);
 	if (rc < 0)
 		return rc;
-	rc = stream_write(fs, 0, data, len, err);
+	rc = blockdev_stream_write(fs, 0, data, len, err);
 	if (rc == 0)
-		rc = stream_sync(fs, err);
-	file_close(fs);
+		rc = blockdev_stream_fsync(fs, err);
+	blockdev_file_close(fs);
 	return rc;
 }
 
-static int file_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int blockdev_file_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return fs->driver->volumes->remove(fs, name, err);
 }
 
 /* Returns the size of the device, not that of its content. */
-static int file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int blockdev_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
 	return fs->driver->volumes->size(fs, name, ret, err);
 }
 
-static int file_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
+static int blockdev_file_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
 	return fs->driver->volumes->publish(fs, from, to, 0, err);
 }
 
-/* stream_sync() has done it. */
-static int file_sync(struct pool_fs *fs, const char *name, struct err *err)
+/* blockdev_stream_fsync() has done it. */
+static int blockdev_file_fsync_noop(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
 
 static const struct pool_fs_ops device_ops = {
-	.read = file_read,
-	.create = file_create,
-	.remove = file_remove,
-	.size = file_size,
-	.sync = file_sync,
-	.rename = file_rename,
-	.stream_open = stream_open,
-	.stream_write = stream_write,
-	.stream_read = stream_read,
-	.stream_sync = stream_sync,
-	.stream_close = file_close,
+	.read = blockdev_file_read,
+	.create = blockdev_file_create,
+	.remove = blockdev_file_remove,
+	.size = blockdev_file_size,
+	.sync = blockdev_file_fsync_noop,
+	.rename = blockdev_file_rename,
+	.stream_open = blockdev_stream_open,
+	.stream_write = blockdev_stream_write,
+	.stream_read = blockdev_stream_read,
+	.stream_sync = blockdev_stream_fsync,
+	.stream_close = blockdev_file_close,
 };
 
 /* ---- volumes ---- */
 
-int device_files__resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
+int device_files__resize_volume(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
 {
 	const struct volume_ops *devices = fs->driver->volumes;
 	bool raw = volume_file_has_format(name, "raw");

@@ -35,39 +35,39 @@ int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct 
 	return write_all_at(fd, data, len, offset) < 0 ? dir__sys_error(err, "write") : 0;
 }
 
-static int dir_root(struct pool_fs *fs)
+static int dir_pool_root_fd(struct pool_fs *fs)
 {
 	return ((struct dir_fs *)fs)->root;
 }
 
 /* RESOLVE_BENEATH: a symbolic link in the pool cannot make us write elsewhere. */
-static int open_beneath(struct pool_fs *fs, const char *name, int flags, mode_t mode)
+static int open_beneath_pool_root(struct pool_fs *fs, const char *name, int flags, mode_t mode)
 {
 	struct open_how how = {.flags = (uint64_t)(flags | O_CLOEXEC), .mode = mode, .resolve = RESOLVE_BENEATH};
 
-	return (int)syscall(SYS_openat2, dir_root(fs), name, &how, sizeof(how));
+	return (int)syscall(SYS_openat2, dir_pool_root_fd(fs), name, &how, sizeof(how));
 }
 
 /* Opens the directory of the file; *ret_last: the last part of its name. */
-static int open_parent(struct pool_fs *fs, const char *name, const char **ret_last)
+static int open_parent_dir_in_pool(struct pool_fs *fs, const char *name, const char **ret_last)
 {
 	const char *slash = strrchr(name, '/');
 	_cleanup_free_ char *parent = slash ? str_printf("%.*s", (int)(slash - name), name) : str_dup(".");
 
 	*ret_last = slash ? slash + 1 : name;
-	return open_beneath(fs, parent, O_RDONLY | O_DIRECTORY, 0);
+	return open_beneath_pool_root(fs, parent, O_RDONLY | O_DIRECTORY, 0);
 }
 
-static int write_and_sync(int fd, const void *data, size_t len, struct err *err)
+static int write_and_fsync_pool_file(int fd, const void *data, size_t len, struct err *err)
 {
 	int rc = dir__write_at(fd, 0, data, len, err);
 
 	return rc == 0 && fsync(fd) < 0 ? dir__sys_error(err, "fsync") : rc;
 }
 
-static int dir_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+static int dir_pool_read_file(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	_cleanup_close_ int fd = open_beneath(fs, name, O_RDONLY, 0);
+	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_RDONLY, 0);
 
 	if (fd < 0)
 		return dir__sys_error(err, "open");
@@ -87,10 +87,10 @@ static int dir_read(struct pool_fs *fs, const char *name, size_t max, struct buf
 	return 0;
 }
 
-static int dir_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int dir_pool_create_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	const char *last;
-	_cleanup_close_ int parent = open_parent(fs, name, &last);
+	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 	_cleanup_close_ int fd = -1;
 	int rc;
 
@@ -99,23 +99,23 @@ static int dir_create(struct pool_fs *fs, const char *name, const void *data, si
 	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644);
 	if (fd < 0)
 		return dir__sys_error(err, "create");
-	rc = write_and_sync(fd, data, len, err);
+	rc = write_and_fsync_pool_file(fd, data, len, err);
 	if (rc < 0)
 		return rc;
 	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
-static int dir_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int dir_pool_overwrite_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	_cleanup_close_ int fd = open_beneath(fs, name, O_WRONLY, 0);
+	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_WRONLY, 0);
 
-	return fd < 0 ? dir__sys_error(err, "open") : write_and_sync(fd, data, len, err);
+	return fd < 0 ? dir__sys_error(err, "open") : write_and_fsync_pool_file(fd, data, len, err);
 }
 
-static int unlink_with_flags(struct pool_fs *fs, const char *name, int flags, struct err *err)
+static int dir_pool_unlinkat(struct pool_fs *fs, const char *name, int flags, struct err *err)
 {
 	const char *last;
-	_cleanup_close_ int parent = open_parent(fs, name, &last);
+	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
 		return dir__sys_error(err, "open the directory");
@@ -127,20 +127,20 @@ static int unlink_with_flags(struct pool_fs *fs, const char *name, int flags, st
 	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
-static int dir_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int dir_pool_remove_file(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return unlink_with_flags(fs, name, 0, err);
+	return dir_pool_unlinkat(fs, name, 0, err);
 }
 
-static int dir_rmdir(struct pool_fs *fs, const char *name, struct err *err)
+static int dir_pool_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return unlink_with_flags(fs, name, AT_REMOVEDIR, err);
+	return dir_pool_unlinkat(fs, name, AT_REMOVEDIR, err);
 }
 
-static int dir_mkdir(struct pool_fs *fs, const char *name, struct err *err)
+static int dir_pool_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
 	const char *last;
-	_cleanup_close_ int parent = open_parent(fs, name, &last);
+	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
 		return dir__sys_error(err, "open the directory");
@@ -149,9 +149,9 @@ static int dir_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
-static int dir_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int dir_pool_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	_cleanup_close_ int fd = open_beneath(fs, name, O_PATH, 0);
+	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_PATH, 0);
 	struct stat st;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
@@ -160,10 +160,10 @@ static int dir_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct 
 	return 0;
 }
 
-static int dir_list(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name), void *data,
-		    struct err *err)
+static int dir_pool_list_files(struct pool_fs *fs, const char *directory, int (*add)(void *data, const char *name),
+			       void *data, struct err *err)
 {
-	int fd = open_beneath(fs, directory, O_RDONLY | O_DIRECTORY, 0);
+	int fd = open_beneath_pool_root(fs, directory, O_RDONLY | O_DIRECTORY, 0);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *entry;
 	int rc = 0;
@@ -189,18 +189,18 @@ static int dir_list(struct pool_fs *fs, const char *directory, int (*add)(void *
 	return rc;
 }
 
-static int dir_sync(struct pool_fs *fs, const char *name, struct err *err)
+static int dir_pool_fsync_file(struct pool_fs *fs, const char *name, struct err *err)
 {
 	const char *last;
-	_cleanup_close_ int parent = open_parent(fs, name, &last);
-	_cleanup_close_ int fd = parent < 0 ? -1 : open_beneath(fs, name, O_RDONLY, 0);
+	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
+	_cleanup_close_ int fd = parent < 0 ? -1 : open_beneath_pool_root(fs, name, O_RDONLY, 0);
 
 	if (fd < 0)
 		return dir__sys_error(err, "open");
 	return fsync(fd) < 0 || fsync(parent) < 0 ? dir__sys_error(err, "fsync") : 0;
 }
 
-static int dir_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int dir_pool_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	const char *path = ((struct dir_fs *)fs)->path;
 	struct stat held, now;
@@ -209,23 +209,23 @@ static int dir_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_
 	/* If something was mounted there since we opened the directory, QEMU would open other files than those we
 	 * lease.
 	 */
-	if (fstat(dir_root(fs), &held) < 0 || stat(path, &now) < 0)
+	if (fstat(dir_pool_root_fd(fs), &held) < 0 || stat(path, &now) < 0)
 		return dir__sys_error(err, "look at its directory");
 	if (held.st_dev != now.st_dev || held.st_ino != now.st_ino)
 		return err_set(err, ENXIO, "directory '%s' is another one than before: was something mounted there?",
 			       path);
-	if (fstatvfs(dir_root(fs), &vfs) < 0)
+	if (fstatvfs(dir_pool_root_fd(fs), &vfs) < 0)
 		return dir__sys_error(err, "look at its space");
 	*ret_total = (uint64_t)vfs.f_blocks * vfs.f_frsize;
 	*ret_free = (uint64_t)vfs.f_bavail * vfs.f_frsize;
 	return 0;
 }
 
-static int dir_rename(struct pool_fs *fs, const char *from, const char *to, struct err *err)
+static int dir_pool_rename_file(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
 	const char *last_from, *last_to;
-	_cleanup_close_ int parent_from = open_parent(fs, from, &last_from);
-	_cleanup_close_ int parent_to = parent_from < 0 ? -1 : open_parent(fs, to, &last_to);
+	_cleanup_close_ int parent_from = open_parent_dir_in_pool(fs, from, &last_from);
+	_cleanup_close_ int parent_to = parent_from < 0 ? -1 : open_parent_dir_in_pool(fs, to, &last_to);
 
 	if (parent_to < 0)
 		return dir__sys_error(err, "open the directory");
@@ -234,18 +234,18 @@ static int dir_rename(struct pool_fs *fs, const char *from, const char *to, stru
 	return fsync(parent_to) < 0 || fsync(parent_from) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
 }
 
-static int dir_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
+static int dir_pool_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
 	struct dir_fs *d = (struct dir_fs *)fs;
 	const char *last;
-	_cleanup_close_ int parent = open_parent(fs, name, &last);
+	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
 		return dir__sys_error(err, "open the directory");
 	if (create)
 		d->stream = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	else
-		d->stream = open_beneath(fs, name, O_RDONLY, 0);
+		d->stream = open_beneath_pool_root(fs, name, O_RDONLY, 0);
 	if (d->stream < 0)
 		return dir__sys_error(err, create ? "create" : "open");
 	/* Drops the page cache, so that the disk is read. */
@@ -254,7 +254,7 @@ static int dir_stream_open(struct pool_fs *fs, const char *name, bool create, st
 	return 0;
 }
 
-static int dir_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
+static int dir_pool_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
 	int fd = ((struct dir_fs *)fs)->stream, rc = dir__write_at(fd, offset, data, len, err);
 
@@ -264,8 +264,8 @@ static int dir_stream_write(struct pool_fs *fs, uint64_t offset, const void *dat
 	return rc;
 }
 
-static int dir_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
-			   struct err *err)
+static int dir_pool_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
+				struct err *err)
 {
 	ssize_t n;
 
@@ -278,12 +278,12 @@ static int dir_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size
 	return 0;
 }
 
-static int dir_stream_sync(struct pool_fs *fs, struct err *err)
+static int dir_pool_stream_fsync(struct pool_fs *fs, struct err *err)
 {
 	return fsync(((struct dir_fs *)fs)->stream) < 0 ? dir__sys_error(err, "fsync") : 0;
 }
 
-static void dir_stream_close(struct pool_fs *fs)
+static void dir_pool_stream_close(struct pool_fs *fs)
 {
 	struct dir_fs *d = (struct dir_fs *)fs;
 
@@ -291,34 +291,34 @@ static void dir_stream_close(struct pool_fs *fs)
 	d->stream = -1;
 }
 
-static void dir_close(struct pool_fs *fs)
+static void dir_pool_close(struct pool_fs *fs)
 {
-	close(dir_root(fs));
+	close(dir_pool_root_fd(fs));
 	free(((struct dir_fs *)fs)->path);
 	free(fs);
 }
 
 static const struct pool_fs_ops dir_ops = {
-	.close = dir_close,
-	.read = dir_read,
-	.create = dir_create,
-	.overwrite = dir_overwrite,
-	.remove = dir_remove,
-	.size = dir_size,
-	.list = dir_list,
-	.mkdir = dir_mkdir,
-	.rmdir = dir_rmdir,
-	.sync = dir_sync,
-	.space = dir_get_space,
-	.rename = dir_rename,
-	.stream_open = dir_stream_open,
-	.stream_write = dir_stream_write,
-	.stream_read = dir_stream_read,
-	.stream_sync = dir_stream_sync,
-	.stream_close = dir_stream_close,
+	.close = dir_pool_close,
+	.read = dir_pool_read_file,
+	.create = dir_pool_create_file,
+	.overwrite = dir_pool_overwrite_file,
+	.remove = dir_pool_remove_file,
+	.size = dir_pool_file_size,
+	.list = dir_pool_list_files,
+	.mkdir = dir_pool_mkdir,
+	.rmdir = dir_pool_rmdir,
+	.sync = dir_pool_fsync_file,
+	.space = dir_pool_get_space,
+	.rename = dir_pool_rename_file,
+	.stream_open = dir_pool_stream_open,
+	.stream_write = dir_pool_stream_write,
+	.stream_read = dir_pool_stream_read,
+	.stream_sync = dir_pool_stream_fsync,
+	.stream_close = dir_pool_stream_close,
 };
 
-int dir__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	struct dir_fs *d;
 	int fd;

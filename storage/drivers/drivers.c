@@ -10,24 +10,25 @@
 
 #define TYPE(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
-static int open_unknown_pool_type(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+static int reject_unknown_pool_type(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	return err_set(err, ENOTSUP, "this release does not support pools of type %d", (int)pool->type);
 }
 
 static const struct pool_driver drivers[] = {
-	{TYPE(DIR), dir__open, NULL, &files__volumes, &lease_locks},
-	{TYPE(NFS), nfs__open, NULL, &files__volumes, &lease_locks},		/* by libnfs, without a mount */
-	{TYPE(NFS4), nfs4__open, nfs4__unmount, &files__volumes, &lease_locks}, /* mounted by the kernel */
-	{TYPE(LVM), lvm__open, NULL, &lvm__volumes, &lease_locks},
-	{TYPE(LVM_SHARED), lvm__open, lvm__clean_up_host, &lvm__volumes, &lvm__locks},
-	{TYPE(CEPH), ceph__open, ceph__remove_config, &ceph__volumes, &ceph__locks},
+	{TYPE(DIR), dir__open_pool, NULL, &files__volumes, &lease_locks},
+	{TYPE(NFS), nfs__open_pool, NULL, &files__volumes, &lease_locks}, /* by libnfs, without a mount */
+	{TYPE(NFS4), nfs4__mount_and_open_pool, nfs4__unmount, &files__volumes,
+	 &lease_locks}, /* mounted by the kernel */
+	{TYPE(LVM), lvm__open_pool, NULL, &lvm__volumes, &lease_locks},
+	{TYPE(LVM_SHARED), lvm__open_pool, lvm__clean_up_host, &lvm__volumes, &lvm__locks},
+	{TYPE(CEPH), ceph__open_pool, ceph__remove_config, &ceph__volumes, &ceph__locks},
 };
 
 const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 {
 	static const struct pool_driver unknown = {
-		.open = open_unknown_pool_type, .volumes = &files__volumes, .locks = &lease_locks};
+		.open = reject_unknown_pool_type, .volumes = &files__volumes, .locks = &lease_locks};
 
 	for (size_t i = 0; i < ARRAY_SIZE(drivers); i++)
 		if (drivers[i].type == pool->type)
@@ -35,9 +36,9 @@ const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 	return &unknown;
 }
 
-void pool_drivers_set_hosts(const Gantry__AgentGoals *goals)
+void pool_drivers_set_dead_hosts(const Gantry__AgentGoals *goals)
 {
-	sanlock_set_hosts(goals);
+	sanlock_set_own_and_dead_ids(goals);
 }
 
 bool pool_fs_needs_host_cleanup(const Gantry__Pool *pool)

@@ -19,36 +19,36 @@
 
 /* The task that has created a volume is noted in a file beside it until the cluster knows that the volume exists: if
  * agent or host die before, the next one finds that the volume is complete. */
-static char *creator_task_file(const char *name)
+static char *volume_creator_task_file(const char *name)
 {
 	return str_printf("%s.made", name);
 }
 
-static int files_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
+static int file_volume_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *file = creator_task_file(name);
+	_cleanup_free_ char *file = volume_creator_task_file(name);
 
 	fs->ops->remove(fs, file, NULL);
 	return 0;
 }
 
-static int files_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int file_volume_remove(struct pool_fs *fs, const char *name, struct err *err)
 {
 	int rc = fs->ops->remove(fs, name, err);
 
-	return rc == 0 || rc == -ENOENT ? files_clear_creator_task(fs, name, 0, NULL), rc : rc;
+	return rc == 0 || rc == -ENOENT ? file_volume_clear_creator_task(fs, name, 0, NULL), rc : rc;
 }
 
-static int files_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
+static int file_volume_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	_cleanup_free_ char *file = creator_task_file(name), *half = str_printf("%s" VOLUME_HALF, name);
+	_cleanup_free_ char *file = volume_creator_task_file(name), *half = str_printf("%s" VOLUME_HALF, name);
 	struct buf task = {0};
 	uint64_t size = 0, half_size;
 	int rc = fs->ops->size(fs, name, &size, err);
 
-	/* The agent died in files_publish(), between reserving the name and the rename. */
+	/* The agent died in file_volume_publish(), between reserving the name and the rename. */
 	if (rc == 0 && size == 0 && fs->ops->size(fs, half, &half_size, NULL) == 0) {
-		rc = files_remove(fs, name, err);
+		rc = file_volume_remove(fs, name, err);
 		return rc < 0 ? rc : -ENOENT;
 	}
 	if (rc == 0 && size > 0)
@@ -58,7 +58,7 @@ static int files_get_creator_task(struct pool_fs *fs, const char *name, uint64_t
 	return rc;
 }
 
-static int files_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
+static int file_volume_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
 {
 	uint64_t total, available;
 	int rc = fs->ops->space(fs, &total, &available, err);
@@ -70,9 +70,9 @@ static int files_create(struct pool_fs *fs, const char *name, uint64_t bytes, ui
 
 /* Reserves the name with an empty file first: of two callers only one gets it, and an existing file is never replaced.
  */
-static int files_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
+static int file_volume_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *file = creator_task_file(name), *maker = str_printf("%" PRIu64, task);
+	_cleanup_free_ char *file = volume_creator_task_file(name), *maker = str_printf("%" PRIu64, task);
 	int rc = fs->ops->sync(fs, half, err);
 
 	if (rc == 0)
@@ -89,13 +89,13 @@ static int files_publish(struct pool_fs *fs, const char *half, const char *name,
 	return rc;
 }
 
-static int files_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int file_volume_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
 	return fs->ops->size(fs, name, ret, err);
 }
 
 /* Files grow as the guest writes, but a raw volume is meant to have its space reserved. */
-static int files_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
+static int file_volume_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
 {
 	uint64_t total, available;
 	int rc = fs->ops->space(fs, &total, &available, err);
@@ -110,7 +110,7 @@ static int files_resize(struct pool_fs *fs, const char *name, uint64_t from, uin
  * that end after the destination has opened the file, the guest would read zeros there after the migration. So the file
  * is made as long as it can become meanwhile: the disk and each of its snapshots in full, and as much again, so that
  * nobody has written there when the length is set. */
-static int extend_for_incoming(struct pool_fs *fs, const char *name, const struct buf *head, struct err *err)
+static int extend_nfs_file_for_migration(struct pool_fs *fs, const char *name, const struct buf *head, struct err *err)
 {
 	uint64_t size, snapshots, length, has;
 	int rc;
@@ -123,14 +123,14 @@ static int extend_for_incoming(struct pool_fs *fs, const char *name, const struc
 	return rc < 0 || has >= length ? rc : fs->ops->extend(fs, name, length, err);
 }
 
-static int files_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
+static int file_volume_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
 	uint64_t total, available;
 	struct buf head = {0};
 	int rc = use == VOLUME_INCOMING_BESIDE ? 0 : fs->ops->read(fs, name, PROBE_BYTES, &head, err);
 
 	if (rc == 0 && use == VOLUME_INCOMING)
-		rc = extend_for_incoming(fs, name, &head, err);
+		rc = extend_nfs_file_for_migration(fs, name, &head, err);
 	buf_free(&head);
 	if (rc < 0 || (use != VOLUME_RUN && use != VOLUME_INCOMING))
 		return rc;
@@ -140,12 +140,12 @@ static int files_activate(struct pool_fs *fs, const char *name, enum volume_use 
 	return rc == 0 && available < LEASE_RESERVE_BYTES ? err_set(err, ENOSPC, "the pool is full") : rc;
 }
 
-static int files_deactivate(struct pool_fs *fs, const char *name, struct err *err)
+static int file_volume_deactivate(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
 
-static int files_read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+static int file_volume_read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
 	return fs->ops->read(fs, name, max, ret, err);
 }
@@ -158,16 +158,16 @@ char *files__volume_uri(const Gantry__Pool *pool, const char *name)
 }
 
 const struct volume_ops files__volumes = {
-	.create = files_create,
-	.publish = files_publish,
-	.maker = files_get_creator_task,
-	.forget_maker = files_clear_creator_task,
-	.remove = files_remove,
-	.size = files_size,
-	.resize = files_resize,
-	.activate = files_activate,
-	.deactivate = files_deactivate,
-	.peek = files_read_head,
+	.create = file_volume_create,
+	.publish = file_volume_publish,
+	.maker = file_volume_get_creator_task,
+	.forget_maker = file_volume_clear_creator_task,
+	.remove = file_volume_remove,
+	.size = file_volume_size,
+	.resize = file_volume_resize,
+	.activate = file_volume_activate,
+	.deactivate = file_volume_deactivate,
+	.peek = file_volume_read_head,
 	.address = files__volume_uri,
 	.facts = files__read_pool_facts,
 };

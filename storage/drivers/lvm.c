@@ -122,7 +122,7 @@ static void untrack_active_lv(struct pool_fs *fs, const char *name)
 }
 
 /* A host that had to join again has lost its locks: lvm_lock_renew() takes them anew. */
-static int join_lockspace(struct pool_fs *fs, struct err *err)
+static int join_vg_lockspace(struct pool_fs *fs, struct err *err)
 {
 	uint64_t before = to_lvm(fs)->joined;
 	int rc = lvm_lockspace_join(&to_lvm(fs)->scope, to_lvm(fs)->group, &to_lvm(fs)->joined, err);
@@ -134,15 +134,15 @@ static int join_lockspace(struct pool_fs *fs, struct err *err)
 }
 
 /* Without its lock space nothing in a shared group can be changed or activated. */
-static int start_lockspace(struct pool_fs *fs, struct err *err)
+static int start_vg_lockspace(struct pool_fs *fs, struct err *err)
 {
-	return to_lvm(fs)->joined ? 0 : join_lockspace(fs, err);
+	return to_lvm(fs)->joined ? 0 : join_vg_lockspace(fs, err);
 }
 
 /* Retries while another host or a dying QEMU uses the volume. */
-static int run_retrying_while_busy(struct pool_fs *fs, const char *const *argv, unsigned within_ms, struct err *err)
+static int run_lvm_retrying_while_busy(struct pool_fs *fs, const char *const *argv, unsigned within_ms, struct err *err)
 {
-	int rc = start_lockspace(fs, err);
+	int rc = start_vg_lockspace(fs, err);
 
 	if (rc == 0)
 		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
@@ -159,12 +159,12 @@ static int set_lv_activation(struct pool_fs *fs, const char *name, const char *h
 	_cleanup_free_ char *path = lv_path(fs, name);
 	const char *argv[] = {"lvchange", how, path, NULL};
 
-	return run_retrying_while_busy(fs, argv, within_ms, err);
+	return run_lvm_retrying_while_busy(fs, argv, within_ms, err);
 }
 
 /* ---- volumes ---- */
 
-static bool is_volume(const char *name)
+static bool is_raw_or_qcow2_name(const char *name)
 {
 	return volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2");
 }
@@ -187,7 +187,7 @@ static int zero_lv_range(struct pool_fs *fs, const char *name, uint64_t from, st
 }
 
 /* Returns a size in sectors, for LVM. Owner: caller. */
-static char *format_size_arg(uint64_t bytes)
+static char *format_lvm_size_arg(uint64_t bytes)
 {
 	return str_printf("%llus", (unsigned long long)(bytes / SECTOR_BYTES + (bytes % SECTOR_BYTES != 0)));
 }
@@ -198,9 +198,9 @@ static char *format_lv_tag(const char *begins, uint64_t number)
 	return str_printf("%s%" PRIu64, begins, number);
 }
 
-static int lvm_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
+static int lvm_create_volume(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *size = format_size_arg(bytes);
+	_cleanup_free_ char *size = format_lvm_size_arg(bytes);
 	_cleanup_free_ char *made_by = task ? format_lv_tag(MADE_BY, task) : str_dup(LVM_TAG);
 	const char *argv[] = {"lvcreate", to_lvm(fs)->scope.shared ? "-aey" : "-ay",
 			      "-y",	  "-Wy",
@@ -210,7 +210,7 @@ static int lvm_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint
 			      LVM_TAG,	  "--addtag",
 			      made_by,	  to_lvm(fs)->group,
 			      NULL};
-	int rc = start_lockspace(fs, err);
+	int rc = start_vg_lockspace(fs, err);
 
 	if (rc == 0)
 		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
@@ -231,7 +231,7 @@ static int activate_backing_lv(struct pool_fs *fs, const char *name, unsigned wi
 }
 
 /* A program that opens a volume also opens its backing volumes (volume.c). Nobody writes those, so all hosts may have
- * them active; deactivate_unused() notices when they are no longer needed. */
+ * them active; deactivate_unused_lvs() notices when they are no longer needed. */
 static int activate_backing_chain(struct pool_fs *fs, const char *name, struct err *err)
 {
 	_cleanup_free_ char *directory = str_printf(DEVICES "%s/", to_lvm(fs)->group);
@@ -270,7 +270,7 @@ static int refresh_lv(struct pool_fs *fs, const char *name, struct err *err)
 
 /* The other host may have extended the volume and written there after it was activated here: QEMU would see the old end
  * and read zeros behind it. The guest is paused meanwhile, so LVM is asked only if necessary. */
-static int refresh_if_extended(struct pool_fs *fs, const char *name, struct err *err)
+static int refresh_lv_if_extended(struct pool_fs *fs, const char *name, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
@@ -293,7 +293,7 @@ static int acquire_lv(struct pool_fs *fs, const char *name, bool confirmed, bool
 
 	if (confirmed && !both && to_lvm(fs)->scope.sanlock)
 		sanlock_release_dead_hosts(to_lvm(fs)->group);
-	rc = both ? refresh_if_extended(fs, name, err)
+	rc = both ? refresh_lv_if_extended(fs, name, err)
 		  : set_lv_activation(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
 		return err_set(err, EBUSY, "a domain on another host uses it");
@@ -314,7 +314,7 @@ static int release_lv(struct pool_fs *fs, const char *name, struct err *err)
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int lvm_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
+static int lvm_activate_volume(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
 	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = to_lvm(fs)->scope.shared;
 	int rc;
@@ -327,7 +327,7 @@ static int lvm_activate(struct pool_fs *fs, const char *name, enum volume_use us
 	return rc < 0 ? rc : activate_backing_chain(fs, name, err);
 }
 
-static int lvm_deactivate(struct pool_fs *fs, const char *name, struct err *err)
+static int lvm_deactivate_volume(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return to_lvm(fs)->scope.shared ? release_lv(fs, name, err) : 0;
 }
@@ -344,8 +344,8 @@ static int lvm_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, str
 	return rc < 0 ? err_prefix(err, rc, "volume '%s'", l->id->volume) : 0;
 }
 
-/* lvmlockd keeps the lock. This only makes it exclusive again, after a migration or join_lockspace(). An agent that has
- * restarted does not know whether it is, and asks once. */
+/* lvmlockd keeps the lock. This only makes it exclusive again, after a migration or join_vg_lockspace(). An agent that
+ * has restarted does not know whether it is, and asks once. */
 static int lvm_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	struct held *h = find_active_lv(fs, l->file);
@@ -407,7 +407,7 @@ static void tag_adopted_lv(struct pool_fs *fs, struct held *h)
 
 /* Deactivates volumes that a killed agent or a failed migration has left active: those that nobody had open at two
  * checks in a row. Other volumes in the group, which Gantry has never used, are left alone. */
-static int deactivate_unused(struct pool_fs *fs, struct err *err)
+static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 {
 	struct lvm_volume *volumes;
 	size_t n;
@@ -429,21 +429,21 @@ static int deactivate_unused(struct pool_fs *fs, struct err *err)
 			track_active_lv(fs, v->name)->unused = true;
 	}
 	if (rc == 0)
-		lvm_free_volumes(volumes, n);
+		lvm_free_volume_list(volumes, n);
 	return rc;
 }
 
 /* ---- the group ---- */
 
 /* This is called regularly while the host has the pool, so it also starts the lock space. */
-static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int lvm_poll_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct lvm_group g;
 	/* LVM would hang on a disk without a path, and could not be killed. */
-	int rc = to_lvm(fs)->san ? san_connect(to_lvm(fs)->san, err) : 0;
+	int rc = to_lvm(fs)->san ? san_connect_lun(to_lvm(fs)->san, err) : 0;
 
 	if (rc == 0)
-		rc = lvm_group_read(&to_lvm(fs)->scope, to_lvm(fs)->group, &g, err);
+		rc = lvm_read_volume_group(&to_lvm(fs)->scope, to_lvm(fs)->group, &g, err);
 	if (rc == -ENOENT && to_lvm(fs)->san)
 		return err_set(err, ENOENT,
 			       "the disk %s (LUN %u) has no volume group '%s': --create makes one on an empty disk, "
@@ -453,13 +453,13 @@ static int lvm_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free
 	if (rc == 0)
 		rc = lvm_lockspace_check(&to_lvm(fs)->scope, to_lvm(fs)->group, g.lock, to_lvm(fs)->pool->sanlock, err);
 	if (rc == 0)
-		rc = join_lockspace(fs, err);
+		rc = join_vg_lockspace(fs, err);
 	if (rc < 0)
 		return rc;
 	fs->sanlock = to_lvm(fs)->scope.sanlock;
 	*ret_total = g.size_bytes;
 	*ret_free = g.free_bytes;
-	return to_lvm(fs)->scope.shared ? deactivate_unused(fs, err) : 0;
+	return to_lvm(fs)->scope.shared ? deactivate_unused_lvs(fs, err) : 0;
 }
 
 static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
@@ -483,30 +483,30 @@ static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, str
 	for (size_t i = 0; i < n; i++)
 		argv[argc++] = devices[i];
 	for (size_t i = argc - (n ? n : 1); rc == 0 && i < argc; i++)
-		rc = device_check_empty(argv[i], err);
+		rc = device_check_disk_empty(argv[i], err);
 	return rc < 0 ? rc : lvm_run(&scope, argv, err);
 }
 
-static int lvm_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
+static int lvm_read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
 {
 	struct lvm_volume *volumes;
 	size_t n;
-	int rc = lvm_group_facts(&to_lvm(fs)->scope, to_lvm(fs)->group, facts, err);
+	int rc = lvm_read_vg_uuid_and_devices(&to_lvm(fs)->scope, to_lvm(fs)->group, facts, err);
 
 	if (rc == 0)
 		rc = lvm_list_volumes(&to_lvm(fs)->scope, to_lvm(fs)->group, &volumes, &n, err);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n; i++)
-		if (is_volume(volumes[i].name))
+		if (is_raw_or_qcow2_name(volumes[i].name))
 			pb_string_append(&facts->names, &facts->n_names, volumes[i].name);
-	lvm_free_volumes(volumes, n);
+	lvm_free_volume_list(volumes, n);
 	for (size_t i = 0; i < facts->n_devices; i++)
-		device_read_facts(facts->devices[i], facts);
+		device_read_disk_identity(facts->devices[i], facts);
 	if (to_lvm(fs)->scope.shared)
 		lvm_lockspace_facts(&to_lvm(fs)->scope, to_lvm(fs)->group, facts);
 	if (to_lvm(fs)->san)
-		san_facts(to_lvm(fs)->san, facts);
+		san_read_path_facts(to_lvm(fs)->san, facts);
 	return 0;
 }
 
@@ -530,18 +530,18 @@ static int lvm_leave_pool(struct pool_fs *fs, struct err *err)
 	return rc;
 }
 
-static int lvm_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int lvm_remove_volume(struct pool_fs *fs, const char *name, struct err *err)
 {
 	_cleanup_free_ char *path = lv_path(fs, name);
 	const char *argv[] = {"lvremove", "-y", path, NULL};
-	int rc = run_retrying_while_busy(fs, argv, to_lvm(fs)->scope.shared ? LET_GO_WITHIN_MS : 0, err);
+	int rc = run_lvm_retrying_while_busy(fs, argv, to_lvm(fs)->scope.shared ? LET_GO_WITHIN_MS : 0, err);
 
 	if (rc == 0)
 		untrack_active_lv(fs, name);
 	return rc;
 }
 
-static int lvm_publish(struct pool_fs *fs, const char *from, const char *to, uint64_t task, struct err *err)
+static int lvm_publish_volume(struct pool_fs *fs, const char *from, const char *to, uint64_t task, struct err *err)
 {
 	const char *argv[] = {"lvrename", to_lvm(fs)->group, from, to, NULL};
 	int rc = lvm_run(&to_lvm(fs)->scope, argv, err);
@@ -555,12 +555,12 @@ static int lvm_publish(struct pool_fs *fs, const char *from, const char *to, uin
 
 static int extend_lv(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name), *size = format_size_arg(bytes);
+	_cleanup_free_ char *path = lv_path(fs, name), *size = format_lvm_size_arg(bytes);
 	/* In a migration both hosts have the volume open. Its old part stays in place, so LVM needs no exclusive lock;
-	 * and the other host looks for itself (refresh_if_extended()), as it gets no notice from LVM. */
+	 * and the other host looks for itself (refresh_lv_if_extended()), as it gets no notice from LVM. */
 	const char *shared[] = {"lvextend", "--lockopt", "shupdate,norefresh", "-L", size, path, NULL};
 	const char *own[] = {"lvextend", "-L", size, path, NULL};
-	int rc = start_lockspace(fs, err);
+	int rc = start_vg_lockspace(fs, err);
 
 	if (rc == 0)
 		rc = lvm_run(&to_lvm(fs)->scope, to_lvm(fs)->scope.shared ? shared : own, err);
@@ -568,7 +568,7 @@ static int extend_lv(struct pool_fs *fs, const char *name, uint64_t bytes, struc
 	return rc == -EALREADY ? refresh_lv(fs, name, err) : rc;
 }
 
-static int change_tag(struct pool_fs *fs, const char *name, const char *how, uint64_t from, struct err *err)
+static int change_lv_tag(struct pool_fs *fs, const char *name, const char *how, uint64_t from, struct err *err)
 {
 	_cleanup_free_ char *path = lv_path(fs, name), *tag = format_lv_tag(GROWN_FROM, from);
 	const char *argv[] = {"lvchange", how, tag, path, NULL};
@@ -578,10 +578,11 @@ static int change_tag(struct pool_fs *fs, const char *name, const char *how, uin
 
 /* A guest must not read the data of another one in the new part. Nobody uses that part before this is done; the tag
  * says where it begins, in case this is interrupted. */
-static int extend_with_zeros(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
+static int extend_lv_with_zeros(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
 	uint64_t from = 0, size = 0;
-	int rc = lvm_volume_tag(&to_lvm(fs)->scope, to_lvm(fs)->group, name, GROWN_FROM, &from, err), zeroed;
+	int rc = lvm_read_volume_tag_number(&to_lvm(fs)->scope, to_lvm(fs)->group, name, GROWN_FROM, &from, err),
+	    zeroed;
 
 	if (rc == 0)
 		rc = lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, &size, err);
@@ -589,8 +590,8 @@ static int extend_with_zeros(struct pool_fs *fs, const char *name, uint64_t byte
 		return rc;
 	if (from == 0) {
 		from = size;
-		rc = start_lockspace(fs, err);
-		rc = rc < 0 ? rc : change_tag(fs, name, "--addtag", from, err);
+		rc = start_vg_lockspace(fs, err);
+		rc = rc < 0 ? rc : change_lv_tag(fs, name, "--addtag", from, err);
 	}
 	if (rc < 0)
 		return rc;
@@ -600,19 +601,19 @@ static int extend_with_zeros(struct pool_fs *fs, const char *name, uint64_t byte
 	/* Without space the size is unchanged, or was changed by an interrupted attempt. */
 	zeroed = zero_lv_range(fs, name, from, rc == 0 ? err : NULL);
 	if (zeroed == 0)
-		zeroed = change_tag(fs, name, "--deltag", from, rc == 0 ? err : NULL);
+		zeroed = change_lv_tag(fs, name, "--deltag", from, rc == 0 ? err : NULL);
 	return rc < 0 ? rc : zeroed;
 }
 
-static int lvm_grow(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
+static int lvm_grow_volume(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	return volume_file_has_format(name, "raw") ? extend_with_zeros(fs, name, bytes, err)
+	return volume_file_has_format(name, "raw") ? extend_lv_with_zeros(fs, name, bytes, err)
 						   : extend_lv(fs, name, bytes, err);
 }
 
 static int lvm_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	return lvm_volume_tag(&to_lvm(fs)->scope, to_lvm(fs)->group, name, MADE_BY, ret_task, err);
+	return lvm_read_volume_tag_number(&to_lvm(fs)->scope, to_lvm(fs)->group, name, MADE_BY, ret_task, err);
 }
 
 /* The domain may be starting on another host at this moment. LVM would take the lock of the volume from it, which is
@@ -625,30 +626,30 @@ static int lvm_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t
 	return lvm_run(&to_lvm(fs)->scope, argv, err);
 }
 
-static int lvm_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int lvm_get_lv_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
 	return lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, ret, err);
 }
 
 const struct volume_ops lvm__volumes = {
-	.create = lvm_create,
-	.publish = lvm_publish,
+	.create = lvm_create_volume,
+	.publish = lvm_publish_volume,
 	.maker = lvm_get_creator_task,
 	.forget_maker = lvm_clear_creator_task,
-	.remove = lvm_remove,
-	.size = lvm_size,
-	.resize = device_files__resize,
-	.grow = lvm_grow,
-	.activate = lvm_activate,
-	.deactivate = lvm_deactivate,
+	.remove = lvm_remove_volume,
+	.size = lvm_get_lv_size,
+	.resize = device_files__resize_volume,
+	.grow = lvm_grow_volume,
+	.activate = lvm_activate_volume,
+	.deactivate = lvm_deactivate_volume,
 	.peek = device_files__read_head,
 	.address = files__volume_uri,
-	.facts = lvm_facts,
+	.facts = lvm_read_pool_facts,
 	.make_pool = lvm_make_pool,
 	.leave_pool = lvm_leave_pool,
 };
 
-static void lvm_close(struct pool_fs *fs)
+static void lvm_close_pool(struct pool_fs *fs)
 {
 	while (to_lvm(fs)->held)
 		untrack_active_lv(fs, to_lvm(fs)->held->name);
@@ -660,21 +661,21 @@ static void lvm_close(struct pool_fs *fs)
 }
 
 /* Only this host has the group, so the leases can be in one of its directories. */
-static int open_lease_directory(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
+static int open_local_vg_lease_dir(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
 {
 	_cleanup_free_ char *directory = str_printf(PATH_POOLS "/%s", pool->name);
 	const Gantry__Pool files = {.target = directory};
 	int rc = path_make_dirs(directory, 0700, err);
 
 	if (rc == 0)
-		rc = dir__open(&files, &fs->leases, err);
+		rc = dir__open_pool(&files, &fs->leases, err);
 	if (rc == 0)
 		fs->leases->pool_name = str_dup(pool->name);
 	return rc;
 }
 
 /* The disk has to be there before anything asks for the group. */
-static int open_san(struct lvm *l, const Gantry__Pool *pool, struct err *err)
+static int connect_lvm_pool_lun(struct lvm *l, const Gantry__Pool *pool, struct err *err)
 {
 	int rc;
 
@@ -682,30 +683,30 @@ static int open_san(struct lvm *l, const Gantry__Pool *pool, struct err *err)
 	l->san->pool = l->pool;
 	rc = iscsi_lun_parse(pool->lun, &l->san->lun, err);
 	if (rc == 0)
-		rc = san_connect(l->san, err);
+		rc = san_connect_lun(l->san, err);
 	l->scope.device = l->san->device;
 	l->files.fs.warning = l->san->warning;
 	l->files.fs.wwid = l->san->wwid;
 	return rc;
 }
 
-int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	struct lvm *l = mem_alloc(sizeof(*l));
 	int rc;
 
 	device_files__init(&l->files, pool->target);
-	l->files.ops.close = lvm_close;
-	l->files.ops.space = lvm_space;
+	l->files.ops.close = lvm_close_pool;
+	l->files.ops.space = lvm_poll_pool_space;
 	l->pool = pb_clone(pool);
 	l->group = str_dup(pool->target + strlen(DEVICES));
 	l->scope.shared = pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
 	l->scope.sanlock = pool->sanlock;
-	rc = pool->lun[0] ? open_san(l, pool, err) : 0;
+	rc = pool->lun[0] ? connect_lvm_pool_lun(l, pool, err) : 0;
 	if (rc == 0 && !l->scope.shared)
-		rc = open_lease_directory(&l->files.fs, pool, err);
+		rc = open_local_vg_lease_dir(&l->files.fs, pool, err);
 	if (rc < 0)
-		lvm_close(&l->files.fs);
+		lvm_close_pool(&l->files.fs);
 	else
 		*ret = &l->files.fs;
 	return rc;
@@ -719,7 +720,7 @@ int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err)
 
 	if (rc < 0 || !pool->lun[0])
 		return rc;
-	rc = san_disconnect(&san, err);
+	rc = san_disconnect_lun(&san, err);
 	/* LVM cannot stop the lock space of a group whose disk was removed before. */
 	if (rc == 0)
 		command_run_first_line(drop, FORGET_MS, NULL, NULL, NULL);

@@ -52,7 +52,7 @@ static const struct {
 };
 
 /* Returns the first line that is not a warning: the later ones only tell what LVM could not do because of it. */
-static const char *first_error_line(char *text)
+static const char *first_lvm_error_line(char *text)
 {
 	char *line = strtok_r(text, "\n", &text);
 
@@ -68,7 +68,7 @@ static int classify_lvm_error(const struct subprocess_result *result, struct err
 
 	if (result->rc == 0 && result->exit_status == 0)
 		return 0;
-	line = first_error_line(text);
+	line = first_lvm_error_line(text);
 	if (result->rc < 0 || *line == '\0')
 		return subprocess_check_exit(result, "lvm", err);
 	for (size_t i = 0; i < ARRAY_SIZE(meanings); i++)
@@ -77,7 +77,7 @@ static int classify_lvm_error(const struct subprocess_result *result, struct err
 	return err_set(err, EIO, "LVM: %s", line);
 }
 
-static void on_command_exit(void *data, const struct subprocess_result *result)
+static void on_lvm_command_exit(void *data, const struct subprocess_result *result)
 {
 	struct run *r = data;
 
@@ -86,7 +86,7 @@ static void on_command_exit(void *data, const struct subprocess_result *result)
 		r->out = str_dup(result->out);
 }
 
-static int run_once(const char *const *argv, struct run *r)
+static int run_lvm_command_once(const char *const *argv, struct run *r)
 {
 	const char *whole[MOST_ARGS] = {"lvm"};
 	struct subprocess_options options = {.argv = whole,
@@ -108,18 +108,18 @@ static int run_once(const char *const *argv, struct run *r)
 	}
 	while (*argv && n + 1 < MOST_ARGS)
 		whole[n++] = *argv++;
-	rc = command_run(&options, on_command_exit, r, r->err);
+	rc = command_run_blocking(&options, on_lvm_command_exit, r, r->err);
 	return rc < 0 ? rc : r->rc;
 }
 
 /* A lock space takes some seconds to start. */
-static int run_with_retry(const char *const *argv, struct run *r)
+static int run_lvm_command_with_retry(const char *const *argv, struct run *r)
 {
-	int rc = run_once(argv, r);
+	int rc = run_lvm_command_once(argv, r);
 
 	for (unsigned waited = 0; rc == -EAGAIN && waited < LOCKS_WITHIN_MS; waited += TRY_EVERY_MS) {
 		command_retry_sleep(TRY_EVERY_MS);
-		rc = run_once(argv, r);
+		rc = run_lvm_command_once(argv, r);
 	}
 	return rc;
 }
@@ -128,7 +128,7 @@ int lvm_run(const struct lvm_scope *scope, const char *const *argv, struct err *
 {
 	struct run r = {.scope = scope, .err = err};
 
-	return run_with_retry(argv, &r);
+	return run_lvm_command_with_retry(argv, &r);
 }
 
 /* ---- reports ---- */
@@ -138,7 +138,7 @@ static int run_lvm_report(const struct lvm_scope *scope, const char *const *argv
 			  json_t **ret_rows, struct err *err)
 {
 	struct run r = {.scope = scope, .err = err, .keep = true};
-	int rc = run_with_retry(argv, &r);
+	int rc = run_lvm_command_with_retry(argv, &r);
 	_cleanup_free_ char *out = r.out;
 
 	if (rc < 0)
@@ -151,7 +151,7 @@ static int run_lvm_report(const struct lvm_scope *scope, const char *const *argv
 	return err_set(err, EBADMSG, "LVM's report cannot be read");
 }
 
-static const char *report_field(const json_t *row, const char *name)
+static const char *get_lvm_report_field(const json_t *row, const char *name)
 {
 	const char *text = json_string_value(json_object_get(row, name));
 
@@ -159,8 +159,8 @@ static const char *report_field(const json_t *row, const char *name)
 }
 
 /* Asks for some fields of a group or volume. */
-static int query_fields(const struct lvm_scope *scope, const char *command, const char *fields, const char *of,
-			const char *kind, json_t **ret_report, json_t **ret_rows, struct err *err)
+static int query_lvm_fields(const struct lvm_scope *scope, const char *command, const char *fields, const char *of,
+			    const char *kind, json_t **ret_report, json_t **ret_rows, struct err *err)
 {
 	const char *argv[] = {command, "--reportformat", "json", "--units", "b", "--nosuffix", "-o", fields, of, NULL};
 
@@ -168,7 +168,7 @@ static int query_fields(const struct lvm_scope *scope, const char *command, cons
 }
 
 /* Tags are separated by commas. */
-static bool has_tag(const char *tags)
+static bool has_lvm_tag(const char *tags)
 {
 	for (size_t len; *tags; tags += len + (tags[len] == ',')) {
 		len = strcspn(tags, ",");
@@ -178,34 +178,35 @@ static bool has_tag(const char *tags)
 	return false;
 }
 
-int lvm_group_read(const struct lvm_scope *scope, const char *group, struct lvm_group *ret, struct err *err)
+int lvm_read_volume_group(const struct lvm_scope *scope, const char *group, struct lvm_group *ret, struct err *err)
 {
 	json_t *whole, *rows;
-	int rc = query_fields(scope, "vgs", "vg_size,vg_free,vg_lock_type", group, "vg", &whole, &rows, err);
+	int rc = query_lvm_fields(scope, "vgs", "vg_size,vg_free,vg_lock_type", group, "vg", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	ret->size_bytes = strtoull(report_field(json_array_get(rows, 0), "vg_size"), NULL, 10);
-	ret->free_bytes = strtoull(report_field(json_array_get(rows, 0), "vg_free"), NULL, 10);
-	snprintf(ret->lock, sizeof(ret->lock), "%s", report_field(json_array_get(rows, 0), "vg_lock_type"));
+	ret->size_bytes = strtoull(get_lvm_report_field(json_array_get(rows, 0), "vg_size"), NULL, 10);
+	ret->free_bytes = strtoull(get_lvm_report_field(json_array_get(rows, 0), "vg_free"), NULL, 10);
+	snprintf(ret->lock, sizeof(ret->lock), "%s", get_lvm_report_field(json_array_get(rows, 0), "vg_lock_type"));
 	json_decref(whole);
 	return 0;
 }
 
-int lvm_group_facts(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts, struct err *err)
+int lvm_read_vg_uuid_and_devices(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts,
+				 struct err *err)
 {
 	json_t *whole, *rows, *row;
 	size_t i;
-	int rc = query_fields(scope, "vgs", "vg_uuid,pv_name,dev_size", group, "vg", &whole, &rows, err);
+	int rc = query_lvm_fields(scope, "vgs", "vg_uuid,pv_name,dev_size", group, "vg", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	pb_set_string(&facts->group_uuid, report_field(json_array_get(rows, 0), "vg_uuid"));
+	pb_set_string(&facts->group_uuid, get_lvm_report_field(json_array_get(rows, 0), "vg_uuid"));
 	json_array_foreach (rows, i, row) {
 		Gantry__PoolDevice *d = PB_NEW(Gantry__PoolDevice, gantry__pool_device__init);
 
-		pb_set_string(&d->name, report_field(row, "pv_name"));
-		d->size_bytes = strtoull(report_field(row, "dev_size"), NULL, 10);
+		pb_set_string(&d->name, get_lvm_report_field(row, "pv_name"));
+		d->size_bytes = strtoull(get_lvm_report_field(row, "dev_size"), NULL, 10);
 		PB_APPEND(facts, devices, d);
 	}
 	json_decref(whole);
@@ -217,8 +218,8 @@ int lvm_list_volumes(const struct lvm_scope *scope, const char *group, struct lv
 {
 	json_t *whole, *rows, *row;
 	size_t i;
-	int rc =
-		query_fields(scope, "lvs", "lv_name,lv_active,lv_device_open,lv_tags", group, "lv", &whole, &rows, err);
+	int rc = query_lvm_fields(scope, "lvs", "lv_name,lv_active,lv_device_open,lv_tags", group, "lv", &whole, &rows,
+				  err);
 
 	if (rc < 0)
 		return rc;
@@ -226,15 +227,15 @@ int lvm_list_volumes(const struct lvm_scope *scope, const char *group, struct lv
 	*ret_n = 0;
 	json_array_foreach (rows, i, row)
 		(*ret)[(*ret_n)++] =
-			(struct lvm_volume){.name = str_dup(report_field(row, "lv_name")),
-					    .active = strcmp(report_field(row, "lv_active"), "active") == 0,
-					    .open = strcmp(report_field(row, "lv_device_open"), "open") == 0,
-					    .ours = has_tag(report_field(row, "lv_tags"))};
+			(struct lvm_volume){.name = str_dup(get_lvm_report_field(row, "lv_name")),
+					    .active = strcmp(get_lvm_report_field(row, "lv_active"), "active") == 0,
+					    .open = strcmp(get_lvm_report_field(row, "lv_device_open"), "open") == 0,
+					    .ours = has_lvm_tag(get_lvm_report_field(row, "lv_tags"))};
 	json_decref(whole);
 	return 0;
 }
 
-void lvm_free_volumes(struct lvm_volume *volumes, size_t n)
+void lvm_free_volume_list(struct lvm_volume *volumes, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		free(volumes[i].name);
@@ -242,16 +243,16 @@ void lvm_free_volumes(struct lvm_volume *volumes, size_t n)
 }
 
 /* Reads one field of a volume. Owner of *ret: caller. */
-static int volume_field(const struct lvm_scope *scope, const char *group, const char *volume, const char *name,
-			char **ret, struct err *err)
+static int read_lv_field(const struct lvm_scope *scope, const char *group, const char *volume, const char *name,
+			 char **ret, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/%s", group, volume);
 	json_t *whole, *rows;
-	int rc = query_fields(scope, "lvs", name, path, "lv", &whole, &rows, err);
+	int rc = query_lvm_fields(scope, "lvs", name, path, "lv", &whole, &rows, err);
 
 	if (rc < 0)
 		return rc;
-	*ret = str_dup(report_field(json_array_get(rows, 0), name));
+	*ret = str_dup(get_lvm_report_field(json_array_get(rows, 0), name));
 	json_decref(whole);
 	return 0;
 }
@@ -260,18 +261,18 @@ int lvm_volume_size(const struct lvm_scope *scope, const char *group, const char
 		    struct err *err)
 {
 	_cleanup_free_ char *size = NULL;
-	int rc = volume_field(scope, group, volume, "lv_size", &size, err);
+	int rc = read_lv_field(scope, group, volume, "lv_size", &size, err);
 
 	if (rc == 0)
 		*ret = strtoull(size, NULL, 10);
 	return rc;
 }
 
-int lvm_volume_tag(const struct lvm_scope *scope, const char *group, const char *volume, const char *begins,
-		   uint64_t *ret, struct err *err)
+int lvm_read_volume_tag_number(const struct lvm_scope *scope, const char *group, const char *volume, const char *begins,
+			       uint64_t *ret, struct err *err)
 {
 	_cleanup_free_ char *tags = NULL;
-	int rc = volume_field(scope, group, volume, "lv_tags", &tags, err);
+	int rc = read_lv_field(scope, group, volume, "lv_tags", &tags, err);
 	const char *at = rc == 0 ? strstr(tags, begins) : NULL;
 
 	if (rc == 0)

@@ -36,17 +36,18 @@ struct lvm_group {
 int lvm_run(const struct lvm_scope *scope, const char *const *argv, struct err *err);
 /* Reads the properties of a volume group. -ENOENT: this host does not see it; -EBADMSG: LVM's report is invalid. Also
  * fails like lvm_run(). */
-int lvm_group_read(const struct lvm_scope *scope, const char *group, struct lvm_group *ret, struct err *err);
-/* Reads the UUID and the devices of a group. Fails like lvm_group_read(). */
-int lvm_group_facts(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts, struct err *err);
-/* Lists the logical volumes of a group. Fails like lvm_group_read(). Owner: caller, lvm_free_volumes(). */
+int lvm_read_volume_group(const struct lvm_scope *scope, const char *group, struct lvm_group *ret, struct err *err);
+/* Reads the UUID and the devices of a group. Fails like lvm_read_volume_group(). */
+int lvm_read_vg_uuid_and_devices(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts,
+				 struct err *err);
+/* Lists the logical volumes of a group. Fails like lvm_read_volume_group(). Owner: caller, lvm_free_volume_list(). */
 int lvm_list_volumes(const struct lvm_scope *scope, const char *group, struct lvm_volume **ret, size_t *ret_n,
 		     struct err *err);
-void lvm_free_volumes(struct lvm_volume *volumes, size_t n);
+void lvm_free_volume_list(struct lvm_volume *volumes, size_t n);
 /* Finds the tag that begins with `begins`, and returns the number after that; 0: no such tag. Fails like
- * lvm_group_read(). */
-int lvm_volume_tag(const struct lvm_scope *scope, const char *group, const char *volume, const char *begins,
-		   uint64_t *ret, struct err *err);
-/* Finds the size of a logical volume in bytes. -ENOENT: there is none. Also fails like lvm_group_read(). */
+ * lvm_read_volume_group(). */
+int lvm_read_volume_tag_number(const struct lvm_scope *scope, const char *group, const char *volume, const char *begins,
+			       uint64_t *ret, struct err *err);
+/* Finds the size of a logical volume in bytes. -ENOENT: there is none. Also fails like lvm_read_volume_group(). */
 int lvm_volume_size(const struct lvm_scope *scope, const char *group, const char *volume, uint64_t *ret,
 		    struct err *err);

@@ -49,7 +49,7 @@ int lvm_lockspace_join(const struct lvm_scope *scope, const char *group, uint64_
 	int rc;
 
 	if (scope->sanlock)
-		return sanlock_join(scope, group, joined, err);
+		return sanlock_join_lockspace(scope, group, joined, err);
 	/* A host that loses the locks of dlm is fenced. */
 	rc = scope->shared && !*joined ? lvm_run(scope, start, err) : 0;
 	*joined = rc == 0;
@@ -59,7 +59,7 @@ int lvm_lockspace_join(const struct lvm_scope *scope, const char *group, uint64_
 int lvm_lockspace_prepare(struct lvm_scope *scope, const char *group, struct err *err)
 {
 	struct err why = {0};
-	int rc = sanlock_check(group, &(struct sanlock_status){0}, &why);
+	int rc = sanlock_check_daemon(group, &(struct sanlock_status){0}, &why);
 
 	scope->host_id = sanlock_host_id();
 	scope->timeout_ms = CREATE_MS;

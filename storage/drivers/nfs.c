@@ -21,14 +21,14 @@ static struct nfs_server *pool_nfs_server(struct pool_fs *fs)
 	return &((struct nfs_fs *)fs)->server;
 }
 
-static int open_file(struct nfs_server *n, const char *path, int flags, struct err *err)
+static int open_nfs_file(struct nfs_server *n, const char *path, int flags, struct err *err)
 {
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 
-	return nfs_server_wait(n, &c, nfs_open_async(n->ctx, path, flags, nfs_call_done, &c), "open", err);
+	return nfs_server_wait_for_call(n, &c, nfs_open_async(n->ctx, path, flags, nfs_call_done, &c), "open", err);
 }
 
-static int close_file(struct nfs_server *n, int rc, struct err *err)
+static int close_nfs_file(struct nfs_server *n, int rc, struct err *err)
 {
 	struct nfs_call c = {0};
 	struct err ignored;
@@ -38,8 +38,8 @@ static int close_file(struct nfs_server *n, int rc, struct err *err)
 	if (rc == -EAGAIN || !fh)
 		return rc; /* closed with the connection */
 	n->fh = NULL;
-	closed = nfs_server_wait(n, &c, nfs_close_async(n->ctx, fh, nfs_call_done, &c), "close",
-				 rc < 0 ? &ignored : err);
+	closed = nfs_server_wait_for_call(n, &c, nfs_close_async(n->ctx, fh, nfs_call_done, &c), "close",
+					  rc < 0 ? &ignored : err);
 	return rc < 0 ? rc : closed;
 }
 
@@ -53,14 +53,14 @@ struct file_args {
 };
 
 /* Small files are opened with O_SYNC: each write is durable when it is answered, without a commit of its own. */
-static int write_file(struct nfs_server *n, struct file_args *a, struct err *err)
+static int write_nfs_file(struct nfs_server *n, struct file_args *a, struct err *err)
 {
 	for (size_t done = 0; done < a->len;) {
 		struct nfs_call c = {0};
-		int rc = nfs_server_wait(n, &c,
-					 nfs_pwrite_async(n->ctx, n->fh, a->offset + done, a->len - done,
-							  (const char *)a->data + done, nfs_call_done, &c),
-					 "write", err);
+		int rc = nfs_server_wait_for_call(n, &c,
+						  nfs_pwrite_async(n->ctx, n->fh, a->offset + done, a->len - done,
+								   (const char *)a->data + done, nfs_call_done, &c),
+						  "write", err);
 
 		if (rc < 0)
 			return rc;
@@ -71,13 +71,13 @@ static int write_file(struct nfs_server *n, struct file_args *a, struct err *err
 	return 0;
 }
 
-static void copy_read_result(struct nfs_call *c, void *data)
+static void copy_nfs_read_result(struct nfs_call *c, void *data)
 {
 	buf_append(c->into, data, (size_t)c->status);
 }
 
 /* A file that stays open costs nothing, neither here nor on the server (NFSv3 has no open files). */
-static void evict_file_handle(struct nfs_server *n, const char *path)
+static void evict_nfs_file_handle(struct nfs_server *n, const char *path)
 {
 	struct nfsfh *fh = nfs_handle_cache_take(&n->kept, path);
 
@@ -85,7 +85,7 @@ static void evict_file_handle(struct nfs_server *n, const char *path)
 		nfs_close_async(n->ctx, fh, nfs_call_done, NULL);
 }
 
-static int cache_file_handle(struct nfs_server *n, const char *path)
+static int cache_nfs_file_handle(struct nfs_server *n, const char *path)
 {
 	struct nfsfh *last = nfs_handle_cache_put(&n->kept, path, n->fh);
 
@@ -97,8 +97,9 @@ static int cache_file_handle(struct nfs_server *n, const char *path)
 
 /* Uses the file handle of the last operation, if there is one. If another host has removed that file since, it is
  * opened again by its name. */
-static int with_cached_handle(struct nfs_server *n, struct file_args *a, int flags,
-			      int (*act)(struct nfs_server *n, struct file_args *a, struct err *err), struct err *err)
+static int with_cached_nfs_handle(struct nfs_server *n, struct file_args *a, int flags,
+				  int (*act)(struct nfs_server *n, struct file_args *a, struct err *err),
+				  struct err *err)
 {
 	int rc = -ESTALE;
 
@@ -108,27 +109,27 @@ static int with_cached_handle(struct nfs_server *n, struct file_args *a, int fla
 		rc = act(n, a, err);
 	n->may_be_gone = false;
 	if (rc == 0)
-		return cache_file_handle(n, a->path);
+		return cache_nfs_file_handle(n, a->path);
 	if (rc == -ESTALE) {
-		close_file(n, rc, err);
-		rc = open_file(n, a->path, flags, err);
+		close_nfs_file(n, rc, err);
+		rc = open_nfs_file(n, a->path, flags, err);
 		if (rc == 0)
 			rc = act(n, a, err);
 	}
-	return rc == 0 && flags != O_RDONLY ? cache_file_handle(n, a->path) : close_file(n, rc, err);
+	return rc == 0 && flags != O_RDONLY ? cache_nfs_file_handle(n, a->path) : close_nfs_file(n, rc, err);
 }
 
-static int read_file(struct nfs_server *n, struct file_args *a, struct err *err)
+static int read_nfs_file(struct nfs_server *n, struct file_args *a, struct err *err)
 {
 	struct buf got = {0};
 	int rc = 0;
 
 	while (rc == 0 && got.len < a->len) {
 		size_t part = a->len - got.len < NFS_READ_CHUNK ? a->len - got.len : NFS_READ_CHUNK;
-		struct nfs_call c = {.take = copy_read_result, .into = &got};
+		struct nfs_call c = {.take = copy_nfs_read_result, .into = &got};
 
-		rc = nfs_server_wait(n, &c, nfs_pread_async(n->ctx, n->fh, got.len, part, nfs_call_done, &c), "read",
-				     err);
+		rc = nfs_server_wait_for_call(n, &c, nfs_pread_async(n->ctx, n->fh, got.len, part, nfs_call_done, &c),
+					      "read", err);
 		if (c.status == 0)
 			break;
 	}
@@ -138,71 +139,71 @@ static int read_file(struct nfs_server *n, struct file_args *a, struct err *err)
 	return rc;
 }
 
-static int attempt_read(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_read(struct nfs_server *n, void *data, struct err *err)
 {
-	return with_cached_handle(n, data, O_RDONLY, read_file, err);
+	return with_cached_nfs_handle(n, data, O_RDONLY, read_nfs_file, err);
 }
 
-static int attempt_create(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_create(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
-	int rc = nfs_server_wait(n, &c,
-				 nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0644, nfs_call_done, &c),
-				 "create", err);
+	int rc = nfs_server_wait_for_call(
+		n, &c, nfs_create_async(n->ctx, a->path, O_EXCL | O_RDWR | O_SYNC, 0644, nfs_call_done, &c), "create",
+		err);
 
 	if (rc == 0)
-		rc = write_file(n, a, err);
-	return rc == 0 && a->len ? cache_file_handle(n, a->path) : close_file(n, rc, err);
+		rc = write_nfs_file(n, a, err);
+	return rc == 0 && a->len ? cache_nfs_file_handle(n, a->path) : close_nfs_file(n, rc, err);
 }
 
-static int attempt_overwrite(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_overwrite(struct nfs_server *n, void *data, struct err *err)
 {
-	return with_cached_handle(n, data, O_RDWR | O_SYNC, write_file, err);
+	return with_cached_nfs_handle(n, data, O_RDWR | O_SYNC, write_nfs_file, err);
 }
 
-static int attempt_sync(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_fsync(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
-	int rc = open_file(n, a->path, O_WRONLY, err);
+	int rc = open_nfs_file(n, a->path, O_WRONLY, err);
 
 	if (rc == 0)
-		rc = nfs_server_wait(n, &c, nfs_fsync_async(n->ctx, n->fh, nfs_call_done, &c), "commit", err);
-	return close_file(n, rc, err);
+		rc = nfs_server_wait_for_call(n, &c, nfs_fsync_async(n->ctx, n->fh, nfs_call_done, &c), "commit", err);
+	return close_nfs_file(n, rc, err);
 }
 
-static int attempt_remove(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_unlink(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	evict_file_handle(n, a->path);
-	return nfs_server_wait(n, &c, nfs_unlink_async(n->ctx, a->path, nfs_call_done, &c), "remove", err);
+	evict_nfs_file_handle(n, a->path);
+	return nfs_server_wait_for_call(n, &c, nfs_unlink_async(n->ctx, a->path, nfs_call_done, &c), "remove", err);
 }
 
-static int attempt_rmdir(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_rmdir(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
-	int rc = nfs_server_wait(n, &c, nfs_rmdir_async(n->ctx, a->path, nfs_call_done, &c), "remove the directory",
-				 err);
+	int rc = nfs_server_wait_for_call(n, &c, nfs_rmdir_async(n->ctx, a->path, nfs_call_done, &c),
+					  "remove the directory", err);
 
 	/* Servers on some file systems return EEXIST for a directory that is not empty. */
 	return rc == -EEXIST ? err_set(err, ENOTEMPTY, "cannot remove the directory: %s", strerror(ENOTEMPTY)) : rc;
 }
 
-static int attempt_mkdir(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_mkdir(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	return nfs_server_wait(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0755, nfs_call_done, &c),
-			       "create the directory", err);
+	return nfs_server_wait_for_call(n, &c, nfs_mkdir2_async(n->ctx, a->path, 0755, nfs_call_done, &c),
+					"create the directory", err);
 }
 
-static int run_file_operation(struct pool_fs *fs, nfs_attempt attempt, const char *name, struct file_args *a,
-			      struct err *err)
+static int run_nfs_file_operation(struct pool_fs *fs, nfs_attempt attempt, const char *name, struct file_args *a,
+				  struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("/%s", name);
 
@@ -212,69 +213,69 @@ static int run_file_operation(struct pool_fs *fs, nfs_attempt attempt, const cha
 
 static int nfs_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	return run_file_operation(fs, attempt_read, name, &(struct file_args){.len = max, .into = ret}, err);
+	return run_nfs_file_operation(fs, try_nfs_read, name, &(struct file_args){.len = max, .into = ret}, err);
 }
 
-static int nfs_fs_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
+static int create_nfs_pool_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	return run_file_operation(fs, attempt_create, name, &(struct file_args){.data = data, .len = len}, err);
+	return run_nfs_file_operation(fs, try_nfs_create, name, &(struct file_args){.data = data, .len = len}, err);
 }
 
 static int nfs_fs_overwrite(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	return run_file_operation(fs, attempt_overwrite, name, &(struct file_args){.data = data, .len = len}, err);
+	return run_nfs_file_operation(fs, try_nfs_overwrite, name, &(struct file_args){.data = data, .len = len}, err);
 }
 
-static int nfs_fs_remove(struct pool_fs *fs, const char *name, struct err *err)
+static int remove_nfs_pool_file(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file_operation(fs, attempt_remove, name, &(struct file_args){0}, err);
+	return run_nfs_file_operation(fs, try_nfs_unlink, name, &(struct file_args){0}, err);
 }
 
 static int nfs_fs_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file_operation(fs, attempt_rmdir, name, &(struct file_args){0}, err);
+	return run_nfs_file_operation(fs, try_nfs_rmdir, name, &(struct file_args){0}, err);
 }
 
 static int nfs_fs_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file_operation(fs, attempt_mkdir, name, &(struct file_args){0}, err);
+	return run_nfs_file_operation(fs, try_nfs_mkdir, name, &(struct file_args){0}, err);
 }
 
-static int nfs_fs_sync(struct pool_fs *fs, const char *name, struct err *err)
+static int fsync_nfs_pool_file(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return run_file_operation(fs, attempt_sync, name, &(struct file_args){0}, err);
+	return run_nfs_file_operation(fs, try_nfs_fsync, name, &(struct file_args){0}, err);
 }
 
-static void copy_size_result(struct nfs_call *c, void *data)
+static void copy_nfs_size_result(struct nfs_call *c, void *data)
 {
 	*(uint64_t *)c->into = ((struct nfs_stat_64 *)data)->nfs_size;
 }
 
-static int attempt_size(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_get_file_size(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
-	struct nfs_call c = {.take = copy_size_result, .into = a->size};
+	struct nfs_call c = {.take = copy_nfs_size_result, .into = a->size};
 
-	return nfs_server_wait(n, &c, nfs_stat64_async(n->ctx, a->path, nfs_call_done, &c), "look at it", err);
+	return nfs_server_wait_for_call(n, &c, nfs_stat64_async(n->ctx, a->path, nfs_call_done, &c), "look at it", err);
 }
 
-static int nfs_fs_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
+static int get_nfs_pool_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	return run_file_operation(fs, attempt_size, name, &(struct file_args){.size = ret}, err);
+	return run_nfs_file_operation(fs, try_nfs_get_file_size, name, &(struct file_args){.size = ret}, err);
 }
 
-static int attempt_extend(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_extend_file(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
 	struct nfs_call c = {0};
 
-	return nfs_server_wait(n, &c, nfs_truncate_async(n->ctx, a->path, a->offset, nfs_call_done, &c), "extend it",
-			       err);
+	return nfs_server_wait_for_call(n, &c, nfs_truncate_async(n->ctx, a->path, a->offset, nfs_call_done, &c),
+					"extend it", err);
 }
 
-static int nfs_fs_extend(struct pool_fs *fs, const char *name, uint64_t length, struct err *err)
+static int extend_nfs_pool_file(struct pool_fs *fs, const char *name, uint64_t length, struct err *err)
 {
-	return run_file_operation(fs, attempt_extend, name, &(struct file_args){.offset = length}, err);
+	return run_nfs_file_operation(fs, try_nfs_extend_file, name, &(struct file_args){.offset = length}, err);
 }
 
 struct list_args {
@@ -284,13 +285,13 @@ struct list_args {
 };
 
 /* add() is called only after the whole directory was read, so a retry cannot report a name twice. */
-static int attempt_list(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_list_directory(struct nfs_server *n, void *data, struct err *err)
 {
 	struct list_args *a = data;
 	struct nfsdir *dir = NULL;
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &dir};
-	int rc = nfs_server_wait(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c), "read the directory",
-				 err);
+	int rc = nfs_server_wait_for_call(n, &c, nfs_opendir_async(n->ctx, a->path, nfs_call_done, &c),
+					  "read the directory", err);
 
 	if (rc < 0)
 		return rc;
@@ -307,26 +308,27 @@ static int nfs_fs_list(struct pool_fs *fs, const char *directory, int (*add)(voi
 {
 	_cleanup_free_ char *path = str_printf("/%s", directory);
 
-	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_list,
+	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_list_directory,
 					 &(struct list_args){.path = path, .add = add, .data = data}, err);
 }
 
-static void copy_statvfs_result(struct nfs_call *c, void *data)
+static void copy_nfs_statvfs_result(struct nfs_call *c, void *data)
 {
 	*(struct statvfs *)c->into = *(struct statvfs *)data;
 }
 
-static int attempt_space(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_statvfs(struct nfs_server *n, void *data, struct err *err)
 {
-	struct nfs_call c = {.take = copy_statvfs_result, .into = data};
+	struct nfs_call c = {.take = copy_nfs_statvfs_result, .into = data};
 
-	return nfs_server_wait(n, &c, nfs_statvfs_async(n->ctx, "/", nfs_call_done, &c), "look at its space", err);
+	return nfs_server_wait_for_call(n, &c, nfs_statvfs_async(n->ctx, "/", nfs_call_done, &c), "look at its space",
+					err);
 }
 
 static int nfs_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct statvfs vfs = {0};
-	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), attempt_space, &vfs, err);
+	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_statvfs, &vfs, err);
 
 	if (rc < 0)
 		return rc;
@@ -340,20 +342,21 @@ struct rename_args {
 	bool tried;
 };
 
-static int attempt_rename(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_rename(struct nfs_server *n, void *data, struct err *err)
 {
 	struct rename_args *a = data;
 	struct nfs_call c = {0};
 	uint64_t size;
 	int rc;
 
-	evict_file_handle(n, a->from);
-	evict_file_handle(n, a->to);
-	rc = nfs_server_wait(n, &c, nfs_rename_async(n->ctx, a->from, a->to, nfs_call_done, &c), "rename", err);
+	evict_nfs_file_handle(n, a->from);
+	evict_nfs_file_handle(n, a->to);
+	rc = nfs_server_wait_for_call(n, &c, nfs_rename_async(n->ctx, a->from, a->to, nfs_call_done, &c), "rename",
+				      err);
 
 	/* The first try may have succeeded, and only its answer was lost. */
 	if (rc == -ENOENT && a->tried)
-		return attempt_size(n, &(struct file_args){.path = a->to, .size = &size}, err);
+		return try_nfs_get_file_size(n, &(struct file_args){.path = a->to, .size = &size}, err);
 	a->tried = true;
 	return rc;
 }
@@ -362,23 +365,23 @@ static int nfs_fs_rename(struct pool_fs *fs, const char *from, const char *to, s
 {
 	_cleanup_free_ char *path_from = str_printf("/%s", from), *path_to = str_printf("/%s", to);
 
-	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_rename,
+	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_rename,
 					 &(struct rename_args){.from = path_from, .to = path_to}, err);
 }
 
 /* ---- one large file ---- */
 
-static int reopen_stream(struct nfs_server *n, void *nothing, struct err *err)
+static int reopen_nfs_stream(struct nfs_server *n, void *nothing, struct err *err)
 {
-	return n->fh ? 0 : open_file(n, n->stream, n->stream_flags, err);
+	return n->fh ? 0 : open_nfs_file(n, n->stream, n->stream_flags, err);
 }
 
-static int attempt_stream_create(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_stream_create(struct nfs_server *n, void *data, struct err *err)
 {
 	struct nfs_call c = {.take = nfs_call_store_pointer, .into = &n->fh};
 
-	return nfs_server_wait(n, &c, nfs_create_async(n->ctx, n->stream, O_EXCL | O_WRONLY, 0600, nfs_call_done, &c),
-			       "create", err);
+	return nfs_server_wait_for_call(
+		n, &c, nfs_create_async(n->ctx, n->stream, O_EXCL | O_WRONLY, 0600, nfs_call_done, &c), "create", err);
 }
 
 static void nfs_fs_stream_close(struct pool_fs *fs)
@@ -387,7 +390,7 @@ static void nfs_fs_stream_close(struct pool_fs *fs)
 
 	nfs_server_set_timeout(n, 0);
 	if (n->fh)
-		close_file(n, 0, NULL);
+		close_nfs_file(n, 0, NULL);
 	free(n->stream);
 	n->stream = NULL;
 }
@@ -399,42 +402,43 @@ static int nfs_fs_stream_open(struct pool_fs *fs, const char *name, bool create,
 
 	n->stream = str_printf("/%s", name);
 	n->stream_flags = create ? O_WRONLY : O_RDONLY;
-	rc = nfs_server_run_with_retry(n, create ? attempt_stream_create : reopen_stream, NULL, err);
+	rc = nfs_server_run_with_retry(n, create ? try_nfs_stream_create : reopen_nfs_stream, NULL, err);
 	if (rc < 0)
 		nfs_fs_stream_close(fs);
 	return rc;
 }
 
-static int attempt_stream_write(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_stream_write(struct nfs_server *n, void *data, struct err *err)
 {
-	int rc = reopen_stream(n, NULL, err);
+	int rc = reopen_nfs_stream(n, NULL, err);
 
-	return rc < 0 ? rc : write_file(n, data, err);
+	return rc < 0 ? rc : write_nfs_file(n, data, err);
 }
 
 static int nfs_fs_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_write,
+	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_write,
 					 &(struct file_args){.offset = offset, .data = data, .len = len}, err);
 }
 
-static int attempt_stream_read(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_stream_read(struct nfs_server *n, void *data, struct err *err)
 {
 	struct file_args *a = data;
-	struct nfs_call c = {.take = copy_read_result, .into = a->into};
-	int rc = reopen_stream(n, NULL, err);
+	struct nfs_call c = {.take = copy_nfs_read_result, .into = a->into};
+	int rc = reopen_nfs_stream(n, NULL, err);
 
 	a->into->len = 0;
 	return rc < 0 ? rc
-		      : nfs_server_wait(n, &c, nfs_pread_async(n->ctx, n->fh, a->offset, a->len, nfs_call_done, &c),
-					"read", err);
+		      : nfs_server_wait_for_call(n, &c,
+						 nfs_pread_async(n->ctx, n->fh, a->offset, a->len, nfs_call_done, &c),
+						 "read", err);
 }
 
 static int nfs_fs_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
 			      struct err *err)
 {
 	struct buf got = {0};
-	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_read,
+	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_read,
 					   &(struct file_args){.offset = offset, .len = max, .into = &got}, err);
 
 	if (rc == 0 && got.len)
@@ -444,19 +448,21 @@ static int nfs_fs_stream_read(struct pool_fs *fs, uint64_t offset, void *into, s
 	return rc;
 }
 
-static int attempt_stream_sync(struct nfs_server *n, void *data, struct err *err)
+static int try_nfs_stream_fsync(struct nfs_server *n, void *data, struct err *err)
 {
 	struct nfs_call c = {0};
-	int rc = reopen_stream(n, NULL, err);
+	int rc = reopen_nfs_stream(n, NULL, err);
 
 	nfs_server_set_timeout(n, NFS_STREAM_SYNC_MS);
-	return rc < 0 ? rc : nfs_server_wait(n, &c, nfs_fsync_async(n->ctx, n->fh, nfs_call_done, &c), "commit", err);
+	return rc < 0 ? rc
+		      : nfs_server_wait_for_call(n, &c, nfs_fsync_async(n->ctx, n->fh, nfs_call_done, &c), "commit",
+						 err);
 }
 
 /* A server that restarted may have lost what it had not written: read the file again to be sure (migrate/image.h). */
 static int nfs_fs_stream_sync(struct pool_fs *fs, struct err *err)
 {
-	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt_stream_sync, NULL, err);
+	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_fsync, NULL, err);
 }
 
 static bool nfs_fs_allows_insecure_port(struct pool_fs *fs)
@@ -477,15 +483,15 @@ static void nfs_fs_close(struct pool_fs *fs)
 static const struct pool_fs_ops nfs_ops = {
 	.close = nfs_fs_close,
 	.read = nfs_fs_read,
-	.create = nfs_fs_create,
+	.create = create_nfs_pool_file,
 	.overwrite = nfs_fs_overwrite,
-	.remove = nfs_fs_remove,
-	.size = nfs_fs_size,
-	.extend = nfs_fs_extend,
+	.remove = remove_nfs_pool_file,
+	.size = get_nfs_pool_file_size,
+	.extend = extend_nfs_pool_file,
 	.list = nfs_fs_list,
 	.mkdir = nfs_fs_mkdir,
 	.rmdir = nfs_fs_rmdir,
-	.sync = nfs_fs_sync,
+	.sync = fsync_nfs_pool_file,
 	.space = nfs_fs_space,
 	.takes_any_port = nfs_fs_allows_insecure_port,
 	.rename = nfs_fs_rename,
@@ -496,12 +502,12 @@ static const struct pool_fs_ops nfs_ops = {
 	.stream_close = nfs_fs_stream_close,
 };
 
-static int attempt_noop(struct nfs_server *n, void *args, struct err *err)
+static int try_nfs_noop(struct nfs_server *n, void *args, struct err *err)
 {
 	return 0;
 }
 
-int nfs__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
+int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 {
 	const char *address = strncmp(pool->target, "nfs://", 6) == 0 ? pool->target + 6 : NULL;
 	const char *slash = address ? strchr(address, '/') : NULL;
@@ -516,7 +522,7 @@ int nfs__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err)
 	n->fs.ops = &nfs_ops;
 	n->server.address = str_printf("%.*s", (int)(slash - address), address);
 	n->server.export = str_dup(slash);
-	rc = nfs_server_run_with_retry(&n->server, attempt_noop, NULL, err);
+	rc = nfs_server_run_with_retry(&n->server, try_nfs_noop, NULL, err);
 	if (rc < 0) {
 		nfs_fs_close(&n->fs);
 		return rc;

@@ -6,7 +6,7 @@
 
 #include "lib/base/buf.h"
 
-static struct nfsfh *remove_cache_entry(struct nfs_kept *k, size_t i)
+static struct nfsfh *remove_cached_nfs_handle(struct nfs_kept *k, size_t i)
 {
 	struct nfsfh *fh = k->files[i].fh;
 
@@ -20,7 +20,7 @@ struct nfsfh *nfs_handle_cache_take(struct nfs_kept *k, const char *path)
 {
 	for (size_t i = 0; i < NFS_KEPT_MAX; i++)
 		if (k->files[i].path && (!path || strcmp(k->files[i].path, path) == 0))
-			return remove_cache_entry(k, i);
+			return remove_cached_nfs_handle(k, i);
 	return NULL;
 }
 
@@ -33,7 +33,7 @@ struct nfsfh *nfs_handle_cache_put(struct nfs_kept *k, const char *path, struct 
 		if (!k->files[i].path || k->files[i].used < k->files[at].used)
 			at = i;
 	if (k->files[at].path)
-		old = remove_cache_entry(k, at);
+		old = remove_cached_nfs_handle(k, at);
 	k->files[at].path = str_dup(path);
 	k->files[at].fh = fh;
 	k->files[at].used = ++k->uses;

@@ -47,13 +47,13 @@ void nfs_server_close(struct nfs_server *n)
 }
 
 /* The errors of libnfs for a call that got no answer. ESTALE: the server has restarted and uses new handles. */
-static bool is_connection_error(int status)
+static bool is_nfs_connection_error(int status)
 {
 	return status == -EFAULT || status == -EINTR || status == -ETIMEDOUT || status == -ESTALE || status == -EAGAIN;
 }
 
 /* Closes a broken connection. At once, because a call without an answer still points to the stack of its caller. */
-static int drop_connection(struct nfs_server *n, const char *what, struct err *err)
+static int drop_nfs_connection(struct nfs_server *n, const char *what, struct err *err)
 {
 	const char *text = nfs_get_error(n->ctx);
 
@@ -62,28 +62,28 @@ static int drop_connection(struct nfs_server *n, const char *what, struct err *e
 	return -EAGAIN;
 }
 
-int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err)
+int nfs_server_wait_for_call(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err)
 {
 	if (queued < 0)
-		return drop_connection(n, what, err);
+		return drop_nfs_connection(n, what, err);
 	while (!c->done) {
 		int64_t left = n->deadline_ms - (int64_t)clock_monotonic_ms();
 		struct pollfd p = {.fd = nfs_get_fd(n->ctx), .events = (short)nfs_which_events(n->ctx)};
 
 		if (left <= 0 ||
 		    (poll(&p, 1, left < NFS_SERVICE_MS ? (int)left : NFS_SERVICE_MS) < 0 && errno != EINTR))
-			return drop_connection(n, what, err);
+			return drop_nfs_connection(n, what, err);
 		if (nfs_service(n->ctx, p.revents) < 0 && !c->done)
-			return drop_connection(n, what, err);
+			return drop_nfs_connection(n, what, err);
 	}
 	if (c->status >= 0)
 		return 0;
-	if (is_connection_error(c->status) && !(c->status == -ESTALE && n->may_be_gone))
-		return drop_connection(n, what, err);
+	if (is_nfs_connection_error(c->status) && !(c->status == -ESTALE && n->may_be_gone))
+		return drop_nfs_connection(n, what, err);
 	return err_set(err, -c->status, "cannot %s: %s", what, strerror(-c->status));
 }
 
-static int connect_server(struct nfs_server *n, struct err *err)
+static int connect_nfs_server(struct nfs_server *n, struct err *err)
 {
 	struct nfs_call c = {0};
 	int rc;
@@ -97,7 +97,8 @@ static int connect_server(struct nfs_server *n, struct err *err)
 	nfs_set_dircache(n->ctx, 0);	  /* a lease has to see what other hosts have just created */
 	nfs_set_pagecache(n->ctx, 0);
 	nfs_set_readahead(n->ctx, 0);
-	rc = nfs_server_wait(n, &c, nfs_mount_async(n->ctx, n->address, n->export, nfs_call_done, &c), "mount", err);
+	rc = nfs_server_wait_for_call(n, &c, nfs_mount_async(n->ctx, n->address, n->export, nfs_call_done, &c), "mount",
+				      err);
 	if (rc < 0 && rc != -EAGAIN) {
 		nfs_server_close(n);
 		return err_set(err, -rc, "NFS server %s refuses export '%s': %s; see its list of exports", n->address,
@@ -118,7 +119,7 @@ int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *a
 
 	nfs_server_set_timeout(n, 0);
 	for (;;) {
-		rc = connect_server(n, &last);
+		rc = connect_nfs_server(n, &last);
 		if (rc == 0)
 			rc = attempt(n, args, &last);
 		if (rc != -EAGAIN)
@@ -136,7 +137,7 @@ int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *a
 }
 
 /* libnfs uses a port below 1024 if it may. Only the calling thread loses that right, and gets it back. */
-static int allow_low_ports(bool allowed)
+static int allow_privileged_nfs_ports(bool allowed)
 {
 	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
 	struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
@@ -157,11 +158,11 @@ bool nfs_server_allows_insecure_port(const struct nfs_server *n)
 				   .export = n->export,
 				   .deadline_ms = (int64_t)clock_monotonic_ms() + NFS_PORT_DEADLINE_MS};
 	struct err ignored;
-	int rc = allow_low_ports(false);
+	int rc = allow_privileged_nfs_ports(false);
 
 	if (rc == 0)
-		rc = connect_server(&other, &ignored);
-	allow_low_ports(true);
+		rc = connect_nfs_server(&other, &ignored);
+	allow_privileged_nfs_ports(true);
 	nfs_server_close(&other);
 	return rc == 0;
 }

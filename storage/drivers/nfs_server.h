@@ -43,7 +43,7 @@ typedef int (*nfs_attempt)(struct nfs_server *n, void *args, struct err *err);
 int nfs_server_run_with_retry(struct nfs_server *n, nfs_attempt attempt, void *args, struct err *err);
 /* For an attempt: waits until the call is done. queued: the return value of its libnfs function; what: a verb, for the
  * message. After -EAGAIN the connection, the open file and all calls are gone. Any other error is the server's. */
-int nfs_server_wait(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err);
+int nfs_server_wait_for_call(struct nfs_server *n, struct nfs_call *c, int queued, const char *what, struct err *err);
 /* Sets the deadline to ms from now; 0: the default. */
 void nfs_server_set_timeout(struct nfs_server *n, int ms);
 /* Whether the server accepts clients with a port above 1023. False if that cannot be found out. */

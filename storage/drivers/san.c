@@ -42,7 +42,7 @@ static int run_san_command(const char *const *argv, char *line, struct err *err)
 	return command_run_first_line(argv, COMMAND_MS, line, NULL, err);
 }
 
-static int write_line(const char *path, const char *text)
+static int write_line_to_file(const char *path, const char *text)
 {
 	FILE *f = fopen(path, "we");
 	int rc = f && fputs(text, f) >= 0 ? 0 : -EIO;
@@ -66,7 +66,7 @@ static const char *find_iscsi_session(const struct san *san, size_t portal, char
 				str_printf("%s/device/connection*/iscsi_connection/connection*", session);
 
 			if (strcmp(sysfs_read_line(session, "targetname", line), san->lun.target) == 0 &&
-			    strcmp(sysfs_read_line(sysfs_find(inside, connection), "persistent_address", line),
+			    strcmp(sysfs_read_line(sysfs_glob_first(inside, connection), "persistent_address", line),
 				   san->lun.portals[portal].address) == 0)
 				snprintf(found, LINE, "%s", session);
 		}
@@ -74,7 +74,7 @@ static const char *find_iscsi_session(const struct san *san, size_t portal, char
 	return found;
 }
 
-static bool is_session_up(const struct san *san, size_t portal)
+static bool is_iscsi_session_up(const struct san *san, size_t portal)
 {
 	char session[LINE], line[LINE];
 
@@ -93,7 +93,7 @@ static int run_iscsiadm_node(const struct san *san, size_t portal, const char *c
 }
 
 /* iscsiadm can neither read nor replace a record that a power loss has left empty. */
-static void drop_empty_records(const struct san *san)
+static void drop_empty_iscsi_node_records(const struct san *san)
 {
 	_cleanup_free_ char *pattern = str_printf(RECORDS "/%s/*", san->lun.target);
 	glob_t records = {0};
@@ -133,7 +133,7 @@ static int write_chap_credentials(const char *path, const Gantry__Pool *pool, st
 }
 
 /* A record is a file, or a directory with a file for each network interface. */
-static int write_chap_to_records(const struct san *san, struct err *err)
+static int write_chap_to_iscsi_records(const struct san *san, struct err *err)
 {
 	_cleanup_free_ char *files = str_printf(RECORDS "/%s/*", san->lun.target);
 	_cleanup_free_ char *deeper = str_printf(RECORDS "/%s/*/*", san->lun.target);
@@ -165,17 +165,17 @@ static int start_iscsi_login(const struct san *san, size_t portal, struct err *e
 	};
 	int rc = 0;
 
-	drop_empty_records(san);
+	drop_empty_iscsi_node_records(san);
 	for (size_t i = 0; i < ARRAY_SIZE(settings) && rc == 0; i++) {
 		rc = run_iscsiadm_node(san, portal, settings[i], err);
 		if (rc == 0 && i == 0)
-			rc = write_chap_to_records(san, err);
+			rc = write_chap_to_iscsi_records(san, err);
 	}
 	return rc;
 }
 
 /* The login was not waited for, so it is repeated to learn the reason. */
-static int diagnose_login_failure(const struct san *san, struct err *err)
+static int diagnose_iscsi_login_failure(const struct san *san, struct err *err)
 {
 	const char *argv[] = {"iscsiadm", "-m", "node", "-T", san->lun.target, "-p", san->lun.portals[0].text,
 			      "--login",  NULL};
@@ -190,7 +190,7 @@ static int diagnose_login_failure(const struct san *san, struct err *err)
 }
 
 /* Returns the number of paths. */
-static size_t log_in_all_portals(struct san *san, struct err *err)
+static size_t log_in_all_iscsi_portals(struct san *san, struct err *err)
 {
 	char session[LINE];
 	size_t up = 0;
@@ -201,7 +201,7 @@ static size_t log_in_all_portals(struct san *san, struct err *err)
 	for (unsigned waited = 0; waited <= LOGIN_MS; waited += STEP_MS) {
 		up = 0;
 		for (size_t i = 0; i < san->lun.n_portals; i++)
-			up += is_session_up(san, i);
+			up += is_iscsi_session_up(san, i);
 		/* A disk that is in use does not wait for its other paths. */
 		if (up == san->lun.n_portals || (up > 0 && san->wwid[0]))
 			break;
@@ -209,7 +209,7 @@ static size_t log_in_all_portals(struct san *san, struct err *err)
 	}
 	san->warning[0] = '\0';
 	for (size_t i = 0; i < san->lun.n_portals; i++)
-		if (!is_session_up(san, i))
+		if (!is_iscsi_session_up(san, i))
 			snprintf(san->warning, sizeof(san->warning), "portal %s of the SAN does not answer",
 				 san->lun.portals[i].text);
 	return up;
@@ -218,7 +218,7 @@ static size_t log_in_all_portals(struct san *san, struct err *err)
 /* ---- the disk ---- */
 
 /* Finds the device of the disk by one portal: "sdb"; "": none. */
-static const char *find_disk(const struct san *san, size_t portal, char name[static LINE])
+static const char *find_lun_block_device(const struct san *san, size_t portal, char name[static LINE])
 {
 	char session[LINE], found[LINE];
 
@@ -227,7 +227,7 @@ static const char *find_disk(const struct san *san, size_t portal, char name[sta
 		_cleanup_free_ char *pattern =
 			str_printf("%s/device/target*/*:*:*:%u/block/*", session, san->lun.number);
 
-		if (*sysfs_find(pattern, found))
+		if (*sysfs_glob_first(pattern, found))
 			snprintf(name, LINE, "%s", strrchr(found, '/') + 1);
 	}
 	return name;
@@ -239,11 +239,11 @@ static int scan_for_lun(const struct san *san, size_t portal, char name[static L
 	_cleanup_free_ char *which = str_printf("- - %u", san->lun.number);
 	char session[LINE], host[LINE];
 
-	for (unsigned waited = 0; !*find_disk(san, portal, name) && waited < LOGIN_MS; waited += STEP_MS) {
+	for (unsigned waited = 0; !*find_lun_block_device(san, portal, name) && waited < LOGIN_MS; waited += STEP_MS) {
 		if (waited == 0 && *find_iscsi_session(san, portal, session)) {
 			_cleanup_free_ char *pattern = str_printf("%s/device/../scsi_host/host*/scan", session);
 
-			write_line(sysfs_find(pattern, host), which);
+			write_line_to_file(sysfs_glob_first(pattern, host), which);
 		}
 		command_retry_sleep(STEP_MS);
 	}
@@ -309,7 +309,7 @@ static const char *multipath_map_of_path(const char *disk, char map[static LINE]
 	char line[LINE] = "";
 
 	*wwid = '\0';
-	if (*sysfs_find(pattern, map) &&
+	if (*sysfs_glob_first(pattern, map) &&
 	    strncmp(sysfs_read_line(map, "dm/uuid", line), MAP_UUID, strlen(MAP_UUID)) == 0)
 		memcpy(wwid, line + strlen(MAP_UUID), LINE - strlen(MAP_UUID));
 	return wwid;
@@ -338,7 +338,7 @@ static int wait_for_multipath_map(struct san *san, const char *disk, struct err 
 }
 
 /* Checks the disk by one portal. A path that has just broken only causes a warning. */
-static int check_path(struct san *san, size_t portal, char disk[static LINE], struct err *err)
+static int check_iscsi_lun_path(struct san *san, size_t portal, char disk[static LINE], struct err *err)
 {
 	char wwid[LINE];
 	int rc = scan_for_lun(san, portal, disk, err);
@@ -362,17 +362,17 @@ static int check_path(struct san *san, size_t portal, char disk[static LINE], st
 	return 0;
 }
 
-int san_connect(struct san *san, struct err *err)
+int san_connect_lun(struct san *san, struct err *err)
 {
 	char disk[LINE], good[LINE] = "";
 	int rc = 0;
 
-	if (log_in_all_portals(san, err) == 0)
-		return diagnose_login_failure(san, err);
+	if (log_in_all_iscsi_portals(san, err) == 0)
+		return diagnose_iscsi_login_failure(san, err);
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
-		if (!is_session_up(san, i))
+		if (!is_iscsi_session_up(san, i))
 			continue;
-		rc = check_path(san, i, disk, err);
+		rc = check_iscsi_lun_path(san, i, disk, err);
 		if (rc == -ESTALE)
 			return rc;
 		if (rc == 0)
@@ -384,13 +384,13 @@ int san_connect(struct san *san, struct err *err)
 	return rc == 0 ? wait_for_multipath_map(san, good, err) : rc;
 }
 
-/* If san_connect() has failed early the identity is unknown; and a disk that was removed cannot be asked. */
-static void find_wwid(struct san *san)
+/* If san_connect_lun() has failed early the identity is unknown; and a disk that was removed cannot be asked. */
+static void find_lun_wwid(struct san *san)
 {
 	char disk[LINE], map[LINE], wwid[LINE];
 
 	for (size_t i = 0; i < san->lun.n_portals && !san->wwid[0]; i++)
-		if (*find_disk(san, i, disk) &&
+		if (*find_lun_block_device(san, i, disk) &&
 		    (*multipath_map_of_path(disk, map, wwid) || read_disk_wwid(disk, wwid, NULL) == 0))
 			snprintf(san->wwid, sizeof(san->wwid), "%.127s", wwid);
 }
@@ -400,17 +400,17 @@ static bool has_device_holders(const char *disk)
 	_cleanup_free_ char *holders = str_printf("/sys/block/%s/holders/*", disk);
 	char holder[LINE];
 
-	return *sysfs_find(holders, holder) != '\0';
+	return *sysfs_glob_first(holders, holder) != '\0';
 }
 
-void san_facts(const struct san *san, Gantry__PoolFacts *facts)
+void san_read_path_facts(const struct san *san, Gantry__PoolFacts *facts)
 {
 	char session[LINE], line[LINE];
 
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
 		unsigned held_s;
 
-		if (!is_session_up(san, i)) {
+		if (!is_iscsi_session_up(san, i)) {
 			pb_string_append(&facts->lost_portals, &facts->n_lost_portals, san->lun.portals[i].text);
 			continue;
 		}
@@ -430,14 +430,14 @@ void san_set_queue_if_no_path(const struct san *san, bool wait)
 		run_san_command(argv, NULL, NULL);
 }
 
-int san_disconnect(struct san *san, struct err *err)
+int san_disconnect_lun(struct san *san, struct err *err)
 {
 	static const char *const out[] = {"--logout", NULL}, *const forget[] = {"-o", "delete", NULL};
 	const char *flush[] = {"multipath", "-f", san->wwid, NULL}, *drop[] = {"multipath", "-w", san->wwid, NULL};
 	_cleanup_free_ char *settings = NULL, *map = NULL;
 	int rc;
 
-	find_wwid(san);
+	find_lun_wwid(san);
 	settings = multipath_conf_path(san->wwid);
 	map = str_printf("/dev/disk/by-id/dm-uuid-" MAP_UUID "%s", san->wwid);
 	san_set_queue_if_no_path(san, false); /* programs that wait for a removed disk get an error */
@@ -449,15 +449,15 @@ int san_disconnect(struct san *san, struct err *err)
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
 		char disk[LINE], session[LINE], other[LINE];
 
-		if (*find_disk(san, i, disk) && !has_device_holders(disk)) {
+		if (*find_lun_block_device(san, i, disk) && !has_device_holders(disk)) {
 			_cleanup_free_ char *remove = str_printf("/sys/block/%s/device/delete", disk);
 
-			write_line(remove, "1");
+			write_line_to_file(remove, "1");
 		}
 		if (*find_iscsi_session(san, i, session)) {
 			_cleanup_free_ char *others = str_printf("%s/device/target*/*:*:*:*/block/*", session);
 
-			if (*sysfs_find(others, other))
+			if (*sysfs_glob_first(others, other))
 				continue;
 			run_iscsiadm_node(san, i, out, err);
 		}

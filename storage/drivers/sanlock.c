@@ -28,7 +28,7 @@ static struct {
 	uint64_t since_ns;
 } hosts = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-void sanlock_set_hosts(const Gantry__AgentGoals *goals)
+void sanlock_set_own_and_dead_ids(const Gantry__AgentGoals *goals)
 {
 	pthread_mutex_lock(&hosts.lock);
 	free(hosts.dead);
@@ -86,13 +86,13 @@ static char *query_sanlock(const char *const *argv)
 		.argv = argv, .timeout_ms = COMMAND_MS, .output_bytes = OUTPUT_BYTES};
 	char *out = NULL;
 
-	command_run(&options, on_sanlock_output, &out, NULL);
+	command_run_blocking(&options, on_sanlock_output, &out, NULL);
 	return out;
 }
 
 /* Returns the lines about the group's lock space. They begin with "s NAME:", and each further one begins with
  * `mark`. NULL: there are none. Owner: caller. */
-static char *find_lockspace_lines(const char *text, const char *group, char mark)
+static char *find_sanlock_lockspace_lines(const char *text, const char *group, char mark)
 {
 	_cleanup_free_ char *all = str_printf("\n%s", text), *begin = str_printf("\ns lvm_%s:", group);
 	const char *first = strstr(all, begin), *end = first;
@@ -106,7 +106,7 @@ static char *find_lockspace_lines(const char *text, const char *group, char mark
 }
 
 /* Returns the number after `name`; 0: there is none. */
-static uint64_t parse_number_field(const char *text, const char *name)
+static uint64_t parse_sanlock_number_field(const char *text, const char *name)
 {
 	const char *at = strstr(text, name);
 
@@ -115,21 +115,21 @@ static uint64_t parse_number_field(const char *text, const char *name)
 
 void sanlock_parse_status(const char *text, const char *group, struct sanlock_status *ret)
 {
-	_cleanup_free_ char *space = find_lockspace_lines(text, group, ' ');
+	_cleanup_free_ char *space = find_sanlock_lockspace_lines(text, group, ' ');
 
-	*ret = (struct sanlock_status){.watchdog = parse_number_field(text, " use_watchdog=")};
+	*ret = (struct sanlock_status){.watchdog = parse_sanlock_number_field(text, " use_watchdog=")};
 	if (!space)
 		return;
-	ret->generation = parse_number_field(space, " host_generation=");
+	ret->generation = parse_sanlock_number_field(space, " host_generation=");
 	if (!strstr(space, " list=spaces"))
 		ret->space = SANLOCK_CHANGING;
 	else
-		ret->space = parse_number_field(space, " space_dead=") ? SANLOCK_EXPIRED : SANLOCK_JOINED;
+		ret->space = parse_sanlock_number_field(space, " space_dead=") ? SANLOCK_EXPIRED : SANLOCK_JOINED;
 }
 
 /* ---- this host's lease ---- */
 
-int sanlock_check(const char *group, struct sanlock_status *ret, struct err *err)
+int sanlock_check_daemon(const char *group, struct sanlock_status *ret, struct err *err)
 {
 	_cleanup_free_ char *text = query_sanlock((const char *[]){"sanlock", "client", "status", "-D", NULL});
 	uint32_t id = sanlock_host_id();
@@ -160,7 +160,7 @@ static int start_lockspace_join(const struct lvm_scope *scope, const char *group
 	const char *drop[] = {"lvmlockctl", "--drop", group, NULL};
 	const char *start[] = {"vgchange", "--lock-start", "--lockopt", "nowait", group, NULL};
 	struct lvm_scope with_id = *scope;
-	int rc = lvm_group_read(scope, group, &(struct lvm_group){0}, err);
+	int rc = lvm_read_volume_group(scope, group, &(struct lvm_group){0}, err);
 
 	/* Leaving disarms the watchdog, which has to reset this host if a write of LVM still waits for the disk. */
 	if (rc < 0)
@@ -171,10 +171,10 @@ static int start_lockspace_join(const struct lvm_scope *scope, const char *group
 	return lvm_run(&with_id, start, err);
 }
 
-int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret_generation, struct err *err)
+int sanlock_join_lockspace(const struct lvm_scope *scope, const char *group, uint64_t *ret_generation, struct err *err)
 {
 	struct sanlock_status s;
-	int rc = sanlock_check(group, &s, err);
+	int rc = sanlock_check_daemon(group, &s, err);
 
 	for (unsigned waited = 0; rc == 0 && s.space != SANLOCK_JOINED; waited += POLL_MS) {
 		if (waited >= JOINED_WITHIN_MS)
@@ -185,7 +185,7 @@ int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret
 		if (s.space != SANLOCK_CHANGING)
 			rc = start_lockspace_join(scope, group, err);
 		command_retry_sleep(POLL_MS);
-		rc = rc < 0 ? rc : sanlock_check(group, &s, err);
+		rc = rc < 0 ? rc : sanlock_check_daemon(group, &s, err);
 	}
 	if (rc == 0)
 		*ret_generation = s.generation;
@@ -194,7 +194,7 @@ int sanlock_join(const struct lvm_scope *scope, const char *group, uint64_t *ret
 
 /* ---- the leases of dead hosts ---- */
 
-static void release_host_lease(const char *group, uint32_t id)
+static void release_sanlock_host_lease(const char *group, uint32_t id)
 {
 	struct buf lease = {0};
 
@@ -211,13 +211,13 @@ void sanlock_release_dead_hosts(const char *group)
 {
 	const char *argv[] = {"sanlock", "client", "gets", "-h", "1", NULL};
 	_cleanup_free_ char *text = is_any_host_dead() ? query_sanlock(argv) : NULL;
-	_cleanup_free_ char *space = text ? find_lockspace_lines(text, group, 'h') : NULL;
+	_cleanup_free_ char *space = text ? find_sanlock_lockspace_lines(text, group, 'h') : NULL;
 
 	/* "h ID ..." for each host that has a lease. */
 	for (const char *at = space; at && (at = strstr(at, "\nh ")); at++) {
-		uint32_t id = (uint32_t)parse_number_field(at, "\nh ");
+		uint32_t id = (uint32_t)parse_sanlock_number_field(at, "\nh ");
 
 		if (id != sanlock_host_id() && is_host_dead(id, GOALS_COUNT_NS))
-			release_host_lease(group, id);
+			release_sanlock_host_lease(group, id);
 	}
 }

@@ -54,18 +54,18 @@ size_t replica_bitmap_bytes(uint64_t size)
 	return (size / PART_BYTES + (size % PART_BYTES != 0) + 7) / 8;
 }
 
-static size_t first_region(const struct request *r)
+static size_t request_first_bitmap_region(const struct request *r)
 {
 	return r->offset / PART_BYTES;
 }
 
 /* Behind the last one. */
-static size_t end_region(const struct request *r)
+static size_t request_end_bitmap_region(const struct request *r)
 {
-	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : first_region(r);
+	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : request_first_bitmap_region(r);
 }
 
-static void update_bitmap_bit(struct core *c, size_t part, bool set)
+static void update_replica_dirty_bit(struct core *c, size_t part, bool set)
 {
 	size_t byte = part / 8;
 
@@ -79,56 +79,56 @@ static void update_bitmap_bit(struct core *c, size_t part, bool set)
 	c->dirty_to = byte + 1 > c->dirty_to ? byte + 1 : c->dirty_to;
 }
 
-static void mark_region_sent(struct core *c, size_t part)
+static void mark_replica_region_sent(struct core *c, size_t part)
 {
 	c->unsent -= !!(c->parts[part] & PART_UNSENT);
 	c->parts[part] &= ~PART_UNSENT;
 }
 
-static void clear_region_dirty(struct core *c, size_t part)
+static void clear_replica_region_dirty(struct core *c, size_t part)
 {
 	if (!(c->parts[part] & PART_IN_MAP))
 		return;
 	c->parts[part] &= ~PART_IN_MAP;
-	update_bitmap_bit(c, part, false);
+	update_replica_dirty_bit(c, part, false);
 }
 
-static void mark_region_unsent(struct core *c, size_t part)
+static void mark_replica_region_unsent(struct core *c, size_t part)
 {
 	c->unsent += !(c->parts[part] & PART_UNSENT);
 	c->parts[part] |= PART_UNSENT;
 }
 
-static bool all_regions_have_flag(const struct core *c, const struct request *r, unsigned flag)
+static bool all_replica_regions_have_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = first_region(r); p < end_region(r); p++)
+	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++)
 		if (!(c->parts[p] & flag))
 			return false;
 	return true;
 }
 
-static bool any_region_has_flag(const struct core *c, const struct request *r, unsigned flag)
+static bool any_replica_region_has_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = first_region(r); p < end_region(r); p++)
+	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++)
 		if (c->parts[p] & flag)
 			return true;
 	return false;
 }
 
 /* Returns whether the map on the disk has all parts of the request; otherwise they will get there. */
-static bool ensure_marked_dirty(struct core *c, const struct request *r)
+static bool ensure_replica_regions_dirty(struct core *c, const struct request *r)
 {
-	for (size_t p = first_region(r); p < end_region(r); p++) {
+	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++) {
 		c->parts[p] |= PART_TOUCHED;
 		if (c->parts[p] & PART_IN_MAP)
 			continue;
 		c->parts[p] |= PART_WANTED;
-		update_bitmap_bit(c, p, true);
+		update_replica_dirty_bit(c, p, true);
 	}
-	return MUTANT(mark_not_awaited) || all_regions_have_flag(c, r, PART_MARKED);
+	return MUTANT(mark_not_awaited) || all_replica_regions_have_flag(c, r, PART_MARKED);
 }
 
-static void write_dirty_bitmap(struct core *c)
+static void write_replica_dirty_bitmap(struct core *c)
 {
 	if (c->dirty_from == c->dirty_to || c->writing_from != c->writing_to || c->map_failed)
 		return;
@@ -143,51 +143,51 @@ static void write_dirty_bitmap(struct core *c)
 
 /* ---- when a request may run ---- */
 
-static bool is_write_request(const struct request *r)
+static bool is_replica_write(const struct request *r)
 {
 	return r->kind == REQUEST_WRITE || r->kind == REQUEST_TRIM || r->kind == REQUEST_ZERO ||
 	       r->kind == REQUEST_RESYNC;
 }
 
 /* A request of the core itself: nobody is waiting for it. */
-static bool is_internal_request(const struct request *r)
+static bool is_internal_replica_io(const struct request *r)
 {
 	return !r->client && !r->peer && !r->orphan;
 }
 
 /* Returns whether everything that has to be done for the request is done. */
-static bool is_request_applied(const struct core *c, const struct request *r)
+static bool is_replica_io_applied(const struct core *c, const struct request *r)
 {
-	if (!c->link && is_internal_request(r) && r->local == SIDE_TO_DO)
+	if (!c->link && is_internal_replica_io(r) && r->local == SIDE_TO_DO)
 		return true;
 	if (r->local != SIDE_DONE)
 		return false;
 	if (r->peer || r->remote == SIDE_DONE)
 		return true;
-	return !c->link && (c->permitted || is_internal_request(r) || (r->orphan && c->serving) ||
+	return !c->link && (c->permitted || is_internal_replica_io(r) || (r->orphan && c->serving) ||
 			    MUTANT(alone_without_permission));
 }
 
 /* Returns whether a request has to wait for an earlier one. */
-static bool is_blocked_by_earlier(const struct core *c, const struct request *r)
+static bool is_blocked_by_earlier_io(const struct core *c, const struct request *r)
 {
 	for (const struct request *q = c->first; q != r; q = q->next) {
-		bool overlap = is_write_request(q) && is_write_request(r) && q->offset < r->offset + r->len &&
+		bool overlap = is_replica_write(q) && is_replica_write(r) && q->offset < r->offset + r->len &&
 			       r->offset < q->offset + q->len;
 
 		if (q->local == SIDE_RUNS && (q->orphan || r->kind == REQUEST_HELLO) && !MUTANT(orphans_forgotten))
 			return true;
 		/* What QEMU still wants of a secondary must not stop the primary. */
 		if (overlap && !MUTANT(ranges_not_locked) &&
-		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_request_applied(c, q)))
+		    (r->peer && !q->peer ? q->local == SIDE_RUNS : !is_replica_io_applied(c, q)))
 			return true;
 	}
 	return false;
 }
 
-static bool can_run_locally(struct core *c, const struct request *r)
+static bool can_run_replica_io_locally(struct core *c, const struct request *r)
 {
-	if (is_blocked_by_earlier(c, r))
+	if (is_blocked_by_earlier_io(c, r))
 		return false;
 	if (r->peer)
 		return c->serving;
@@ -195,10 +195,10 @@ static bool can_run_locally(struct core *c, const struct request *r)
 		return true;
 	if (c->serving || (!c->link && !c->permitted))
 		return false;
-	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_RESYNC || ensure_marked_dirty(c, r);
+	return r->kind == REQUEST_FLUSH || r->kind == REQUEST_RESYNC || ensure_replica_regions_dirty(c, r);
 }
 
-static bool can_run_on_peer(const struct core *c, const struct request *r)
+static bool can_run_replica_io_on_peer(const struct core *c, const struct request *r)
 {
 	if (r->peer || !c->link)
 		return false;
@@ -208,13 +208,13 @@ static bool can_run_on_peer(const struct core *c, const struct request *r)
 }
 
 /* The other side gets a request first, because it takes longer there. */
-static void dispatch_request(struct core *c, struct request *r)
+static void dispatch_replica_io(struct core *c, struct request *r)
 {
-	bool begins = r->local == SIDE_TO_DO && can_run_locally(c, r);
+	bool begins = r->local == SIDE_TO_DO && can_run_replica_io_locally(c, r);
 
 	if (begins)
 		r->local = r->kind == REQUEST_HELLO ? SIDE_DONE : SIDE_RUNS;
-	if (r->remote == SIDE_TO_DO && can_run_on_peer(c, r)) {
+	if (r->remote == SIDE_TO_DO && can_run_replica_io_on_peer(c, r)) {
 		r->remote = SIDE_RUNS;
 		r->ticks = 0;
 		c->io->remote(c->data, r);
@@ -224,17 +224,17 @@ static void dispatch_request(struct core *c, struct request *r)
 }
 
 /* A flush guarantees that its data survive the loss of either host. */
-static bool is_request_complete(const struct core *c, const struct request *r)
+static bool is_replica_io_complete(const struct core *c, const struct request *r)
 {
 	bool flushes = r->kind == REQUEST_FLUSH || r->durable;
 
-	return is_request_applied(c, r) &&
+	return is_replica_io_applied(c, r) &&
 	       (!flushes || !r->client || r->peer || c->permitted || c->equal || MUTANT(flush_not_held));
 }
 
 /* ---- the core's own requests ---- */
 
-static void enqueue_request(struct core *c, struct request *r)
+static void enqueue_replica_io(struct core *c, struct request *r)
 {
 	r->id = ++c->next_id;
 	r->next = NULL;
@@ -242,18 +242,18 @@ static void enqueue_request(struct core *c, struct request *r)
 	c->end = &r->next;
 }
 
-static struct request *enqueue_internal_request(struct core *c, enum request_kind kind)
+static struct request *enqueue_internal_replica_io(struct core *c, enum request_kind kind)
 {
 	struct request *r = mem_alloc(sizeof(*r));
 
 	r->kind = kind;
-	enqueue_request(c, r);
+	enqueue_replica_io(c, r);
 	return r;
 }
 
-static void resync_region(struct core *c, size_t part)
+static void resync_replica_region(struct core *c, size_t part)
 {
-	struct request *r = enqueue_internal_request(c, REQUEST_RESYNC);
+	struct request *r = enqueue_internal_replica_io(c, REQUEST_RESYNC);
 	uint64_t left = c->size - (uint64_t)part * PART_BYTES;
 
 	r->offset = (uint64_t)part * PART_BYTES;
@@ -263,19 +263,20 @@ static void resync_region(struct core *c, size_t part)
 }
 
 /* Flushes both sides. What is equal and durable then leaves the map. */
-static void start_checkpoint_flush(struct core *c)
+static void start_replica_checkpoint_flush(struct core *c)
 {
 	for (size_t p = 0; p < c->n_parts; p++)
 		c->parts[p] &= ~PART_TOUCHED;
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = first_region(r); is_write_request(r) && p < end_region(r); p++)
+		for (size_t p = request_first_bitmap_region(r); is_replica_write(r) && p < request_end_bitmap_region(r);
+		     p++)
 			c->parts[p] |= PART_TOUCHED;
-	c->settling = enqueue_internal_request(c, REQUEST_FLUSH);
+	c->settling = enqueue_internal_replica_io(c, REQUEST_FLUSH);
 	c->settling_link = c->links;
 }
 
 /* Returns whether it has added requests. */
-static bool schedule_resync(struct core *c)
+static bool schedule_replica_resync(struct core *c)
 {
 	unsigned before = c->resyncs;
 
@@ -283,18 +284,18 @@ static bool schedule_resync(struct core *c)
 		return false;
 	while (c->resyncs < RESYNCS && c->resyncs < c->unsent) {
 		if ((c->parts[c->resync_at] & (PART_UNSENT | PART_RESYNCING)) == PART_UNSENT)
-			resync_region(c, c->resync_at);
+			resync_replica_region(c, c->resync_at);
 		c->resync_at = (c->resync_at + 1) % c->n_parts;
 	}
 	if (c->settling || (c->unsent && !MUTANT(equal_too_early)))
 		return c->resyncs != before;
 	if (c->equal && c->marked <= MARKED_MAX && (!c->marked || c->idle_ticks < MARKED_IDLE_TICKS))
 		return false;
-	start_checkpoint_flush(c);
+	start_replica_checkpoint_flush(c);
 	return true;
 }
 
-static void on_checkpoint_flushed(struct core *c, const struct request *r)
+static void on_replica_checkpoint_flushed(struct core *c, const struct request *r)
 {
 	size_t before = c->marked;
 
@@ -306,26 +307,26 @@ static void on_checkpoint_flushed(struct core *c, const struct request *r)
 		return;
 	for (size_t p = 0; p < c->n_parts; p++)
 		if (!(c->parts[p] & (PART_TOUCHED | PART_SUSPECT)) || MUTANT(touched_cleared))
-			clear_region_dirty(c, p);
+			clear_replica_region_dirty(c, p);
 	if (c->equal) {
 		c->resting = c->marked == before;
 		return;
 	}
 	c->equal = true;
 	c->permitted = MUTANT(permission_kept) && c->permitted;
-	enqueue_internal_request(c, REQUEST_CLEAR)->local = SIDE_DONE;
+	enqueue_internal_replica_io(c, REQUEST_CLEAR)->local = SIDE_DONE;
 }
 
-static void on_region_resynced(struct core *c, const struct request *r)
+static void on_replica_region_resynced(struct core *c, const struct request *r)
 {
-	size_t part = first_region(r);
+	size_t part = request_first_bitmap_region(r);
 
 	c->resyncs--;
 	c->parts[part] &= ~PART_RESYNCING;
 	if (r->rc < 0)
 		c->resting = true;
 	else if (r->remote == SIDE_DONE)
-		mark_region_sent(c, part);
+		mark_replica_region_sent(c, part);
 }
 
 /* ---- steps ---- */
@@ -336,7 +337,7 @@ static void elide_flush_with_fua(struct core *c, struct request *r)
 {
 	if (r->kind == REQUEST_WRITE && c->equal && c->writes == 0 && c->writes_before == 1)
 		r->durable = true;
-	c->writes += is_write_request(r) && c->writes < 2;
+	c->writes += is_replica_write(r) && c->writes < 2;
 	if (r->kind != REQUEST_FLUSH)
 		return;
 	c->writes_before = c->writes;
@@ -346,32 +347,32 @@ static void elide_flush_with_fua(struct core *c, struct request *r)
 		r->local = r->remote = SIDE_DONE;
 }
 
-static void count_unflushed(struct core *c, const struct request *r)
+static void count_unflushed_replica_writes(struct core *c, const struct request *r)
 {
 	bool both = r->rc == 0 && r->local == SIDE_DONE && r->remote == SIDE_DONE;
 
-	if (is_write_request(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
+	if (is_replica_write(r) && !(both && r->kind == REQUEST_WRITE && (r->durable || MUTANT(flush_spared))))
 		c->unflushed++;
 	else if (both && r->kind == REQUEST_FLUSH && r->unflushed > c->flushed)
 		c->flushed = r->unflushed;
 }
 
-static void finish_request(struct core *c, struct request **at)
+static void finish_replica_io(struct core *c, struct request **at)
 {
 	struct request *r = *at;
 
 	*at = r->next;
 	if (c->end == &r->next)
 		c->end = at;
-	count_unflushed(c, r);
+	count_unflushed_replica_writes(c, r);
 	if (r == c->settling)
-		on_checkpoint_flushed(c, r);
+		on_replica_checkpoint_flushed(c, r);
 	else if (r->kind == REQUEST_RESYNC)
-		on_region_resynced(c, r);
-	else if (is_write_request(r) && !r->peer && r->local == SIDE_DONE)
-		for (size_t p = first_region(r); p < end_region(r); p++) {
+		on_replica_region_resynced(c, r);
+	else if (is_replica_write(r) && !r->peer && r->local == SIDE_DONE)
+		for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++) {
 			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
-				mark_region_unsent(c, p);
+				mark_replica_region_unsent(c, p);
 			if (r->rc < 0)
 				c->parts[p] |= PART_SUSPECT;
 		}
@@ -379,7 +380,7 @@ static void finish_request(struct core *c, struct request **at)
 	free(r);
 }
 
-static void notify_state_change(struct core *c)
+static void notify_replica_state_change(struct core *c)
 {
 	enum core_state state = replica_get_state(c);
 
@@ -393,65 +394,65 @@ static void notify_state_change(struct core *c)
 }
 
 /* Does everything that is possible now. */
-static void process_request_queue(struct core *c)
+static void process_replica_io_queue(struct core *c)
 {
 	bool again;
 
 	do {
 		again = false;
 		for (struct request **at = &c->first; *at;) {
-			dispatch_request(c, *at);
-			if (is_request_complete(c, *at)) {
-				finish_request(c, at);
+			dispatch_replica_io(c, *at);
+			if (is_replica_io_complete(c, *at)) {
+				finish_replica_io(c, at);
 				again = true;
 			} else {
 				at = &(*at)->next;
 			}
 		}
-		again |= schedule_resync(c);
+		again |= schedule_replica_resync(c);
 	} while (again);
-	write_dirty_bitmap(c);
-	notify_state_change(c);
+	write_replica_dirty_bitmap(c);
+	notify_replica_state_change(c);
 }
 
 void replica_submit_request(struct core *c, struct request *r)
 {
-	enqueue_request(c, r);
-	if (is_write_request(r))
+	enqueue_replica_io(c, r);
+	if (is_replica_write(r))
 		c->idle_ticks = 0;
 	if (!r->peer)
 		elide_flush_with_fua(c, r);
 	if (r->kind == REQUEST_CLEAR) {
 		for (size_t p = 0; p < c->n_parts; p++) {
-			clear_region_dirty(c, p);
-			mark_region_sent(c, p);
+			clear_replica_region_dirty(c, p);
+			mark_replica_region_sent(c, p);
 			c->parts[p] &= ~PART_SUSPECT;
 		}
 		r->local = SIDE_DONE;
 	}
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
-void replica_on_local_done(struct core *c, struct request *r, int rc)
+void replica_on_local_io_done(struct core *c, struct request *r, int rc)
 {
 	r->local = SIDE_DONE;
 	r->rc = rc;
-	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_region_has_flag(c, r, PART_UNSENT)))
+	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_replica_region_has_flag(c, r, PART_UNSENT)))
 		r->remote = SIDE_DONE;
 	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC) && rc < 0)
 		r->remote = SIDE_DONE;
 	/* Neither side has trimmed anything. */
 	if (r->kind == REQUEST_TRIM && rc == -EOPNOTSUPP)
 		r->rc = 0;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
-void replica_on_remote_done(struct core *c, struct request *r, int rc)
+void replica_on_remote_io_done(struct core *c, struct request *r, int rc)
 {
 	r->remote = SIDE_DONE;
 	if (r->kind == REQUEST_READ)
 		r->rc = rc;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 void replica_on_bitmap_written(struct core *c, int rc)
@@ -465,7 +466,7 @@ void replica_on_bitmap_written(struct core *c, int rc)
 		c->dirty_from = 0;
 	}
 	c->writing_from = c->writing_to = 0;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 void replica_drop_client(struct core *c, const void *client)
@@ -478,13 +479,13 @@ void replica_drop_client(struct core *c, const void *client)
 			r->orphan = true;
 			r->rc = -ECANCELED;
 			if (r->local == SIDE_TO_DO) {
-				finish_request(c, at);
+				finish_replica_io(c, at);
 				continue;
 			}
 		}
 		at = &r->next;
 	}
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 /* ---- the other side ---- */
@@ -506,8 +507,9 @@ struct core_hello replica_make_hello_reply(struct core *c, const struct core_hel
 	}
 	memset(map, 0, replica_bitmap_bytes(c->size));
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = first_region(r); is_write_request(r) && !r->peer && p < end_region(r); p++)
-			mark_region_unsent(c, p);
+		for (size_t p = request_first_bitmap_region(r);
+		     is_replica_write(r) && !r->peer && p < request_end_bitmap_region(r); p++)
+			mark_replica_region_unsent(c, p);
 	for (size_t p = 0; p < c->n_parts; p++)
 		if (c->parts[p] & (PART_UNSENT | PART_SUSPECT))
 			map[p / 8] |= 1u << p % 8;
@@ -523,11 +525,11 @@ void replica_link_up(struct core *c, const struct core_hello *secondary, const u
 	for (size_t p = 0; p < c->n_parts; p++)
 		if ((!secondary->same && c->parts[p] & PART_IN_MAP) ||
 		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))
-			mark_region_unsent(c, p);
-	process_request_queue(c);
+			mark_replica_region_unsent(c, p);
+	process_replica_io_queue(c);
 }
 
-static void reset_peer_link(struct core *c)
+static void reset_replica_peer_link(struct core *c)
 {
 	c->link = c->equal = false;
 	for (struct request *r = c->first; r; r = r->next)
@@ -537,23 +539,23 @@ static void reset_peer_link(struct core *c)
 
 void replica_link_down(struct core *c)
 {
-	reset_peer_link(c);
+	reset_replica_peer_link(c);
 	c->lost = true;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 void replica_become_secondary(struct core *c)
 {
-	reset_peer_link(c);
+	reset_replica_peer_link(c);
 	c->serving = true;
 	c->lost = c->permitted = false;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 void replica_become_primary(struct core *c)
 {
 	c->serving = false;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 bool replica_permit_standalone(struct core *c, uint64_t round)
@@ -562,7 +564,7 @@ bool replica_permit_standalone(struct core *c, uint64_t round)
 		return false;
 	c->serving = false;
 	c->permitted = true;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 	return true;
 }
 
@@ -572,13 +574,13 @@ void replica_tick(struct core *c)
 	c->resting = c->map_failed = false;
 	for (struct request *r = c->first; r; r = r->next)
 		r->ticks++;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 void replica_checkpoint_now(struct core *c)
 {
 	c->idle_ticks = MARKED_IDLE_TICKS;
-	process_request_queue(c);
+	process_replica_io_queue(c);
 }
 
 /* ---- the whole ---- */
@@ -666,7 +668,7 @@ unsigned replica_peer_wait_seconds(const struct core *c)
 unsigned replica_flush_wait_ticks(const struct core *c)
 {
 	for (const struct request *r = c->first; r; r = r->next)
-		if (is_request_applied(c, r) && !is_request_complete(c, r))
+		if (is_replica_io_applied(c, r) && !is_replica_io_complete(c, r))
 			return r->ticks;
 	return 0;
 }

@@ -55,9 +55,9 @@ struct request {
 
 /* What the core wants done. None of these functions calls the core before it returns. */
 struct core_io {
-	void (*local)(void *data, struct request *r); /* then replica_on_local_done() */
+	void (*local)(void *data, struct request *r); /* then replica_on_local_io_done() */
 	void (*remote)(void *data,
-		       struct request *r); /* then replica_on_remote_done(), or replica_link_down() for all */
+		       struct request *r); /* then replica_on_remote_io_done(), or replica_link_down() for all */
 	/* Makes these bytes of the map durable, which change meanwhile; then replica_on_bitmap_written(). */
 	void (*write_map)(void *data, const uint8_t *map, size_t from, size_t len);
 	/* rc is set; the core frees r afterwards. Of a REQUEST_HELLO: may call replica_make_hello_reply(). */
@@ -77,10 +77,10 @@ size_t replica_bitmap_bytes(uint64_t size);
 
 /* Takes ownership of r (malloc). The range must be inside the volume. */
 void replica_submit_request(struct core *c, struct request *r);
-void replica_on_local_done(struct core *c, struct request *r, int rc);
+void replica_on_local_io_done(struct core *c, struct request *r, int rc);
 /* Records that the other side has completed a request. rc: only reads may fail. If the other side cannot write, the
  * link has to be closed. */
-void replica_on_remote_done(struct core *c, struct request *r, int rc);
+void replica_on_remote_io_done(struct core *c, struct request *r, int rc);
 void replica_on_bitmap_written(struct core *c, int rc);
 /* The client is gone. What has not begun never will; its next requests see all that has. */
 void replica_drop_client(struct core *c, const void *client);

@@ -57,7 +57,7 @@ struct job {
 	void *data;
 };
 
-void *disk_alloc_buffer(size_t len)
+void *disk_alloc_io_buffer(size_t len)
 {
 	void *p = aligned_alloc(ALIGN_BYTES, len / ALIGN_BYTES * ALIGN_BYTES + ALIGN_BYTES);
 
@@ -68,7 +68,7 @@ void *disk_alloc_buffer(size_t len)
 
 /* ---- in the thread pool ---- */
 
-static int read_or_write(int fd, bool write, uint8_t *data, size_t len, uint64_t offset, int flags)
+static int read_or_write_replica_file(int fd, bool write, uint8_t *data, size_t len, uint64_t offset, int flags)
 {
 	while (len) {
 		struct iovec part = {.iov_base = data, .iov_len = len};
@@ -86,16 +86,16 @@ static int read_or_write(int fd, bool write, uint8_t *data, size_t len, uint64_t
 	return 0;
 }
 
-static int write_zeros(int fd, uint64_t offset, uint64_t len)
+static int write_zeros_to_replica(int fd, uint64_t offset, uint64_t len)
 {
-	void *zeros = disk_alloc_buffer(ZEROS_BYTES);
+	void *zeros = disk_alloc_io_buffer(ZEROS_BYTES);
 	int rc = 0;
 
 	memset(zeros, 0, ZEROS_BYTES);
 	while (len && rc == 0) {
 		size_t now = len < ZEROS_BYTES ? len : ZEROS_BYTES;
 
-		rc = read_or_write(fd, true, zeros, now, offset, 0);
+		rc = read_or_write_replica_file(fd, true, zeros, now, offset, 0);
 		offset += now;
 		len -= now;
 	}
@@ -111,7 +111,7 @@ static int punch_hole(int fd, const struct request *r)
 	return errno == ENODEV || errno == ENOSYS ? -EOPNOTSUPP : -errno;
 }
 
-static int zero_range(int fd, const struct request *r)
+static int zero_replica_range(int fd, const struct request *r)
 {
 	int rc = -EOPNOTSUPP;
 
@@ -122,28 +122,29 @@ static int zero_range(int fd, const struct request *r)
 	else if (fallocate(fd, FALLOC_FL_ZERO_RANGE, (off_t)r->offset, r->len) == 0)
 		rc = 0;
 	if (rc < 0)
-		rc = write_zeros(fd, r->offset, r->len);
+		rc = write_zeros_to_replica(fd, r->offset, r->len);
 	return rc == 0 && r->durable && fdatasync(fd) < 0 ? -errno : rc;
 }
 
-static int run_request(const struct disk *d, struct request *r)
+static int execute_replica_disk_io(const struct disk *d, struct request *r)
 {
 	int rc;
 
 	switch (r->kind) {
 	case REQUEST_WRITE:
-		return read_or_write(d->image, true, r->data, r->len, r->offset, r->durable ? RWF_DSYNC : 0);
+		return read_or_write_replica_file(d->image, true, r->data, r->len, r->offset,
+						  r->durable ? RWF_DSYNC : 0);
 	case REQUEST_TRIM:
 		return r->len ? punch_hole(d->image, r) : 0;
 	case REQUEST_ZERO:
-		return zero_range(d->image, r);
+		return zero_replica_range(d->image, r);
 	case REQUEST_FLUSH:
 		return fdatasync(d->image) < 0 ? -errno : 0;
 	case REQUEST_READ:
 	case REQUEST_RESYNC:
 		if (!r->data)
-			r->data = disk_alloc_buffer(r->len);
-		rc = read_or_write(d->image, false, r->data, r->len, r->offset, 0);
+			r->data = disk_alloc_io_buffer(r->len);
+		rc = read_or_write_replica_file(d->image, false, r->data, r->len, r->offset, 0);
 		if (rc == 0 && r->kind == REQUEST_RESYNC && mem_is_zero(r->data, r->len)) {
 			free(r->data);
 			r->data = NULL;
@@ -154,22 +155,22 @@ static int run_request(const struct disk *d, struct request *r)
 	}
 }
 
-static void run_io_in_thread(uv_work_t *work)
+static void run_replica_io_in_thread(uv_work_t *work)
 {
 	struct job *job = work->data;
 
 	if (job->request) {
-		job->rc = run_request(job->disk, job->request);
+		job->rc = execute_replica_disk_io(job->disk, job->request);
 		return;
 	}
-	job->rc = read_or_write(job->disk->map, true, job->bits, job->len, HEADER_BYTES + job->from, 0);
+	job->rc = read_or_write_replica_file(job->disk->map, true, job->bits, job->len, HEADER_BYTES + job->from, 0);
 	if (job->rc == 0 && fdatasync(job->disk->map) < 0)
 		job->rc = -errno;
 }
 
 /* ---- in the loop ---- */
 
-static void on_io_done(uv_work_t *work, int status)
+static void on_replica_disk_io_done(uv_work_t *work, int status)
 {
 	struct job *job = work->data;
 
@@ -181,16 +182,16 @@ static void on_io_done(uv_work_t *work, int status)
 	free(job);
 }
 
-static void queue_threaded_io(struct job *job)
+static void queue_threaded_replica_io(struct job *job)
 {
 	job->work.data = job;
-	if (uv_queue_work(job->disk->loop, &job->work, run_io_in_thread, on_io_done) < 0)
+	if (uv_queue_work(job->disk->loop, &job->work, run_replica_io_in_thread, on_replica_disk_io_done) < 0)
 		abort();
 }
 
 /* Gives a read or write to the kernel, which spares it two changes of threads. What the kernel cannot begin without
  * waiting, such as a write into a hole, it refuses: now, or later with EAGAIN. */
-static bool submit_aio(struct job *job)
+static bool submit_replica_aio(struct job *job)
 {
 	const struct disk *d = job->disk;
 	struct request *r = job->request;
@@ -199,7 +200,7 @@ static bool submit_aio(struct job *job)
 	if (!d->aio || (!write && r->kind != REQUEST_READ))
 		return false;
 	if (!r->data)
-		r->data = disk_alloc_buffer(r->len);
+		r->data = disk_alloc_io_buffer(r->len);
 	struct iocb block = {.aio_data = (uintptr_t)job,
 			     .aio_rw_flags = RWF_NOWAIT | (write && r->durable ? RWF_DSYNC : 0),
 			     .aio_lio_opcode = write ? IOCB_CMD_PWRITE : IOCB_CMD_PREAD,
@@ -212,18 +213,18 @@ static bool submit_aio(struct job *job)
 	return syscall(SYS_io_submit, d->aio, 1, &(struct iocb *){&block}) == 1;
 }
 
-static void on_aio_completed(struct job *job, int64_t result)
+static void on_replica_aio_completed(struct job *job, int64_t result)
 {
 	if (result == -EAGAIN || result == -EOPNOTSUPP || (result >= 0 && result < job->request->len)) {
-		queue_threaded_io(job);
+		queue_threaded_replica_io(job);
 		return;
 	}
 	job->rc = result < 0 ? (int)result : 0;
 	job->work.data = job;
-	on_io_done(&job->work, 0);
+	on_replica_disk_io_done(&job->work, 0);
 }
 
-static void on_aio_eventfd(uv_poll_t *poll, int status, int events)
+static void on_replica_aio_eventfd(uv_poll_t *poll, int status, int events)
 {
 	const struct disk *d = poll->data;
 	struct io_event done[AIO_REQUESTS];
@@ -234,12 +235,12 @@ static void on_aio_eventfd(uv_poll_t *poll, int status, int events)
 	do {
 		n = syscall(SYS_io_getevents, d->aio, 0, AIO_REQUESTS, done, &(struct timespec){0});
 		for (long i = 0; i < n; i++)
-			on_aio_completed((struct job *)(uintptr_t)done[i].data, done[i].res);
+			on_replica_aio_completed((struct job *)(uintptr_t)done[i].data, done[i].res);
 	} while (n == AIO_REQUESTS || (n < 0 && errno == EINTR));
 }
 
-void disk_submit_request(struct disk *d, struct request *r, void (*done)(void *data, struct request *r, int rc),
-			 void *data)
+void disk_submit_replica_io(struct disk *d, struct request *r, void (*done)(void *data, struct request *r, int rc),
+			    void *data)
 {
 	struct job *job = mem_alloc(sizeof(*job));
 
@@ -247,12 +248,12 @@ void disk_submit_request(struct disk *d, struct request *r, void (*done)(void *d
 	job->request = r;
 	job->done.request = done;
 	job->data = data;
-	if (!submit_aio(job))
-		queue_threaded_io(job);
+	if (!submit_replica_aio(job))
+		queue_threaded_replica_io(job);
 }
 
-void disk_write_bitmap(struct disk *d, const uint8_t *map, size_t from, size_t len, void (*done)(void *data, int rc),
-		       void *data)
+void disk_write_replica_bitmap(struct disk *d, const uint8_t *map, size_t from, size_t len,
+			       void (*done)(void *data, int rc), void *data)
 {
 	struct job *job = mem_alloc(sizeof(*job));
 
@@ -262,12 +263,12 @@ void disk_write_bitmap(struct disk *d, const uint8_t *map, size_t from, size_t l
 	job->len = len;
 	job->done.map = done;
 	job->data = data;
-	queue_threaded_io(job);
+	queue_threaded_replica_io(job);
 }
 
 /* ---- opening ---- */
 
-static int lock_bitmap_file(int fd, const char *path, unsigned wait_s, struct err *err)
+static int lock_replica_bitmap_file(int fd, const char *path, unsigned wait_s, struct err *err)
 {
 	for (unsigned tries = wait_s * 1000000 / LOCK_POLL_US; flock(fd, LOCK_EX | LOCK_NB) < 0; tries--) {
 		if (errno != EWOULDBLOCK && errno != EINTR)
@@ -280,7 +281,7 @@ static int lock_bitmap_file(int fd, const char *path, unsigned wait_s, struct er
 	return 0;
 }
 
-static int sync_directory(const char *path)
+static int fsync_parent_directory(const char *path)
 {
 	_cleanup_free_ char *copy = str_dup(path);
 	_cleanup_close_ int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -289,22 +290,24 @@ static int sync_directory(const char *path)
 }
 
 /* The header is written last, so that an incomplete map is not used. */
-static int create_bitmap_file(struct disk *d, const char *path, const struct map_header *header)
+static int create_replica_bitmap_file(struct disk *d, const char *path, const struct map_header *header)
 {
 	size_t len = replica_bitmap_bytes(d->size);
 	int rc = ftruncate(d->map, 0) < 0 ? -errno : 0;
 
 	memset(d->bits, 0xff, len);
 	if (rc == 0)
-		rc = read_or_write(d->map, true, d->bits, len, HEADER_BYTES, 0);
+		rc = read_or_write_replica_file(d->map, true, d->bits, len, HEADER_BYTES, 0);
 	if (rc == 0 && fsync(d->map) < 0)
 		rc = -errno;
 	if (rc == 0)
-		rc = read_or_write(d->map, true, (uint8_t *)(uintptr_t)header, sizeof(*header), 0, RWF_SYNC);
-	return rc ?: sync_directory(path);
+		rc = read_or_write_replica_file(d->map, true, (uint8_t *)(uintptr_t)header, sizeof(*header), 0,
+						RWF_SYNC);
+	return rc ?: fsync_parent_directory(path);
 }
 
-static int read_bitmap_file(struct disk *d, const char *path, const char *pair, unsigned wait_s, struct err *err)
+static int read_replica_bitmap_file(struct disk *d, const char *path, const char *pair, unsigned wait_s,
+				    struct err *err)
 {
 	struct map_header header = {.magic = MAGIC, .size = d->size, .part_bytes = PART_BYTES}, found;
 	size_t len = replica_bitmap_bytes(d->size);
@@ -314,22 +317,22 @@ static int read_bitmap_file(struct disk *d, const char *path, const char *pair, 
 	d->map = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (d->map < 0)
 		return err_set(err, errno, "cannot open the map %s: %s", path, strerror(errno));
-	rc = lock_bitmap_file(d->map, path, wait_s, err);
+	rc = lock_replica_bitmap_file(d->map, path, wait_s, err);
 	if (rc < 0)
 		return rc;
 	d->bits = mem_alloc(len + 1);
-	if (read_or_write(d->map, false, (uint8_t *)&found, sizeof(found), 0, 0) == 0 &&
+	if (read_or_write_replica_file(d->map, false, (uint8_t *)&found, sizeof(found), 0, 0) == 0 &&
 	    memcmp(&found, &header, sizeof(header)) == 0 &&
-	    read_or_write(d->map, false, d->bits, len, HEADER_BYTES, 0) == 0)
+	    read_or_write_replica_file(d->map, false, d->bits, len, HEADER_BYTES, 0) == 0)
 		return 0;
-	rc = create_bitmap_file(d, path, &header);
+	rc = create_replica_bitmap_file(d, path, &header);
 	return rc < 0 ? err_set(err, -rc, "cannot write the map %s: %s", path, strerror(-rc)) : 0;
 }
 
 /* Bypasses the page cache, so that an error is one of the request that has it. Not all file systems can do that. */
-static int open_image(struct disk *d, const char *path, struct err *err)
+static int open_replica_image(struct disk *d, const char *path, struct err *err)
 {
-	_cleanup_free_ void *block = disk_alloc_buffer(ALIGN_BYTES);
+	_cleanup_free_ void *block = disk_alloc_io_buffer(ALIGN_BYTES);
 	off_t size;
 
 	d->block = 1;
@@ -352,7 +355,7 @@ static int open_image(struct disk *d, const char *path, struct err *err)
 }
 
 /* Only direct I/O is asynchronous. A killed process keeps the lock on the map until its requests are complete. */
-static void open_aio(struct disk *d)
+static void set_up_replica_aio(struct disk *d)
 {
 	_cleanup_close_ int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 
@@ -361,11 +364,11 @@ static void open_aio(struct disk *d)
 	d->completions = TAKE_FD(fd);
 	d->poll.data = d;
 	if (uv_poll_init(d->loop, &d->poll, d->completions) < 0 ||
-	    uv_poll_start(&d->poll, UV_READABLE, on_aio_eventfd) < 0)
+	    uv_poll_start(&d->poll, UV_READABLE, on_replica_aio_eventfd) < 0)
 		abort();
 }
 
-static void close_disk(struct disk *d)
+static void close_replica_disk(struct disk *d)
 {
 	if (d->image >= 0)
 		close(d->image);
@@ -375,22 +378,22 @@ static void close_disk(struct disk *d)
 	free(d);
 }
 
-int disk_open(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s, struct disk **ret,
-	      struct err *err)
+int disk_open_replica(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s,
+		      struct disk **ret, struct err *err)
 {
 	struct disk *d = mem_alloc(sizeof(*d));
 	int rc;
 
 	d->loop = loop;
 	d->map = -1;
-	rc = open_image(d, image, err);
+	rc = open_replica_image(d, image, err);
 	if (rc == 0)
-		rc = read_bitmap_file(d, map, pair, wait_s, err);
+		rc = read_replica_bitmap_file(d, map, pair, wait_s, err);
 	if (rc < 0) {
-		close_disk(d);
+		close_replica_disk(d);
 		return rc;
 	}
-	open_aio(d);
+	set_up_replica_aio(d);
 	*ret = d;
 	return 0;
 }
@@ -400,12 +403,12 @@ uint64_t disk_size(const struct disk *d)
 	return d->size;
 }
 
-uint32_t disk_block_bytes(const struct disk *d)
+uint32_t disk_replica_block_bytes(const struct disk *d)
 {
 	return d->block;
 }
 
-const uint8_t *disk_dirty_bitmap(const struct disk *d)
+const uint8_t *disk_replica_dirty_bitmap(const struct disk *d)
 {
 	return d->bits;
 }

@@ -53,7 +53,8 @@ struct link {
 	char reason[ERR_TEXT_MAX];
 };
 
-static void send_frame_header(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
+static void send_replica_frame_header(struct link *l, const struct request *r, uint32_t kind, const void *data,
+				      size_t len)
 {
 	struct head head = {.kind = htobe32(kind)};
 
@@ -69,7 +70,7 @@ static void send_frame_header(struct link *l, const struct request *r, uint32_t 
 	(void)rpc_send_parts(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
 }
 
-static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
+static void send_replica_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
 {
 	Gantry__ReplicaHello message = GANTRY__REPLICA_HELLO__INIT;
 	struct buf out = {0};
@@ -83,13 +84,13 @@ static void send_hello(struct link *l, const struct core_hello *hello, uint8_t *
 	message.map.data = map;
 	message.map.len = map_len;
 	pb_pack(&message, &out);
-	send_frame_header(l, NULL, REQUEST_HELLO, out.data, out.len);
+	send_replica_frame_header(l, NULL, REQUEST_HELLO, out.data, out.len);
 	buf_free(&out);
 }
 
 /* Returns the hello if it is about this volume. */
-static Gantry__ReplicaHello *read_hello(const struct link *l, const uint8_t *data, size_t len, uint64_t generation,
-					struct err *err)
+static Gantry__ReplicaHello *parse_replica_hello(const struct link *l, const uint8_t *data, size_t len,
+						 uint64_t generation, struct err *err)
 {
 	Gantry__ReplicaHello *hello = pb_unpack(&gantry__replica_hello__descriptor, len, data);
 
@@ -109,13 +110,13 @@ static Gantry__ReplicaHello *read_hello(const struct link *l, const uint8_t *dat
 	return NULL;
 }
 
-static struct core_hello hello_from_message(const Gantry__ReplicaHello *hello)
+static struct core_hello replica_hello_from_message(const Gantry__ReplicaHello *hello)
 {
 	return (struct core_hello){.instance = hello->instance, .last = hello->last, .same = hello->same};
 }
 
 /* Fills in the digests of the request's data, and returns their number. */
-static size_t digest_blocks(const struct link *l, const struct request *r, digest_t ret[BLOCKS])
+static size_t hash_replica_blocks(const struct link *l, const struct request *r, digest_t ret[BLOCKS])
 {
 	size_t n = 0;
 
@@ -129,18 +130,18 @@ static size_t digest_blocks(const struct link *l, const struct request *r, diges
 
 /* ---- the primary ---- */
 
-static void try_to_connect(struct link *l);
+static void connect_to_secondary_replica(struct link *l);
 
-static void on_reconnect_timer(uv_timer_t *timer)
+static void on_replica_reconnect_timer(uv_timer_t *timer)
 {
 	struct link *l = timer->data;
 
 	if (l->connect && !l->conn)
-		try_to_connect(l);
+		connect_to_secondary_replica(l);
 }
 
 /* The primary tries again at the next tick, if not sooner. */
-static void drop_secondary(struct link *l, const char *why)
+static void disconnect_secondary_replica(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
 
@@ -152,12 +153,12 @@ static void drop_secondary(struct link *l, const char *why)
 		rpc_conn_reject(conn, "the primary has ended the connection");
 	if (l->soon_tries) {
 		l->soon_tries--;
-		uv_timer_start(&l->soon, on_reconnect_timer, SOON_MS, 0);
+		uv_timer_start(&l->soon, on_replica_reconnect_timer, SOON_MS, 0);
 	}
 	replica_link_down(l->core);
 }
 
-static void on_secondary_open(struct rpc_conn *conn, void *data)
+static void on_secondary_replica_connected(struct rpc_conn *conn, void *data)
 {
 	struct link *l = data;
 	struct core_hello hello = replica_make_hello(l->core);
@@ -165,14 +166,14 @@ static void on_secondary_open(struct rpc_conn *conn, void *data)
 	if (conn != l->conn)
 		return;
 	l->seed = hello.instance;
-	send_hello(l, &hello, NULL, 0);
+	send_replica_hello(l, &hello, NULL, 0);
 }
 
 /* Sends each run of blocks that differ as a write. If the secondary could not read its part, all of them do. */
-static void send_differing_blocks(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
+static void send_differing_replica_blocks(struct link *l, struct request *r, const uint8_t *theirs, size_t len)
 {
 	digest_t ours[BLOCKS];
-	size_t n = digest_blocks(l, r, ours), from = 0;
+	size_t n = hash_replica_blocks(l, r, ours), from = 0;
 
 	for (size_t i = 0; i <= n; i++) {
 		struct request piece = {.id = r->id, .offset = r->offset + from * BLOCK_BYTES};
@@ -182,16 +183,17 @@ static void send_differing_blocks(struct link *l, struct request *r, const uint8
 			continue;
 		if (from < i) {
 			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
-			send_frame_header(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES, piece.len);
+			send_replica_frame_header(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES,
+						  piece.len);
 			r->pieces++;
 		}
 		from = i + 1;
 	}
 	if (!r->pieces)
-		replica_on_remote_done(l->core, r, 0);
+		replica_on_remote_io_done(l->core, r, 0);
 }
 
-static void handle_secondary_reply(struct link *l, const struct head *head, const uint8_t *data, size_t len)
+static void handle_secondary_replica_reply(struct link *l, const struct head *head, const uint8_t *data, size_t len)
 {
 	struct request *r = replica_find_remote_request(l->core, be64toh(head->id));
 	int rc = -(int)be32toh(head->rc);
@@ -200,7 +202,7 @@ static void handle_secondary_reply(struct link *l, const struct head *head, cons
 	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
 		return;
 	if (r->kind == REQUEST_RESYNC && r->data && !r->pieces) {
-		send_differing_blocks(l, r, data, len);
+		send_differing_replica_blocks(l, r, data, len);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0 && len != r->len)
@@ -208,16 +210,16 @@ static void handle_secondary_reply(struct link *l, const struct head *head, cons
 	if (rc < 0 && r->kind != REQUEST_READ) {
 		snprintf(why, sizeof(why), "host %s cannot write to its replica of volume %s: %s", l->connect->host,
 			 l->volume, strerror(-rc));
-		drop_secondary(l, why);
+		disconnect_secondary_replica(l, why);
 		return;
 	}
 	if (r->kind == REQUEST_READ && rc == 0)
 		memcpy(r->data, data, len);
 	if (!r->pieces || !--r->pieces)
-		replica_on_remote_done(l->core, r, rc);
+		replica_on_remote_io_done(l->core, r, rc);
 }
 
-static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_secondary_replica_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct link *l = data;
 	struct head head;
@@ -229,21 +231,22 @@ static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame,
 		return;
 	l->silent_s = 0;
 	if (frame->len < sizeof(head)) {
-		drop_secondary(l, "its answer cannot be read");
+		disconnect_secondary_replica(l, "its answer cannot be read");
 		return;
 	}
 	memcpy(&head, frame->payload, sizeof(head));
 	if (l->open) {
-		handle_secondary_reply(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
+		handle_secondary_replica_reply(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
 		return;
 	}
 	if (be32toh(head.kind) == KIND_ARE_YOU_THERE)
 		return;
-	hello = read_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation, &err);
+	hello = parse_replica_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation,
+				    &err);
 	if (!hello || hello->map.len != replica_bitmap_bytes(l->size)) {
-		drop_secondary(l, hello ? "its map has a wrong size" : err.text);
+		disconnect_secondary_replica(l, hello ? "its map has a wrong size" : err.text);
 	} else {
-		parsed = hello_from_message(hello);
+		parsed = replica_hello_from_message(hello);
 		l->open = true;
 		l->soon_tries = 0;
 		l->reason[0] = '\0';
@@ -254,17 +257,17 @@ static void on_secondary_frame(struct rpc_conn *conn, const struct frame *frame,
 		gantry__replica_hello__free_unpacked(hello, NULL);
 }
 
-static void on_secondary_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_secondary_replica_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
 	if (conn != l->conn)
 		return;
 	l->conn = NULL;
-	drop_secondary(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
+	disconnect_secondary_replica(l, rc < 0 && err->text[0] ? err->text : "it has closed the connection");
 }
 
-static int load_tls(struct link *l, struct err *err)
+static int load_replica_tls_context(struct link *l, struct err *err)
 {
 	_cleanup_free_ char *ca = str_printf("%s/ca.crt", l->pki), *cert = str_printf("%s/host.crt", l->pki),
 			    *key = str_printf("%s/host.key", l->pki);
@@ -273,20 +276,21 @@ static int load_tls(struct link *l, struct err *err)
 	return l->tls ? 0 : tls_context_load(ca, cert, key, &l->tls, err);
 }
 
-static void try_to_connect(struct link *l)
+static void connect_to_secondary_replica(struct link *l)
 {
-	static const struct rpc_callbacks cb = {
-		.on_open = on_secondary_open, .on_frame = on_secondary_frame, .on_close = on_secondary_close};
+	static const struct rpc_callbacks cb = {.on_open = on_secondary_replica_connected,
+						.on_frame = on_secondary_replica_frame,
+						.on_close = on_secondary_replica_close};
 	const Gantry__ReplicaConnect *to = l->connect;
 	struct err err = {0};
-	int rc = load_tls(l, &err);
+	int rc = load_replica_tls_context(l, &err);
 
 	l->silent_s = 0;
 	if (rc == 0)
 		rc = rpc_connect_tls(l->loop, to->address, (int)to->port, l->tls, to->host, CONNECT_MS, KINDS, &cb, l,
 				     &l->conn, &err);
 	if (rc < 0)
-		drop_secondary(l, err.text);
+		disconnect_secondary_replica(l, err.text);
 	else
 		rpc_conn_set_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
@@ -302,13 +306,13 @@ void replica_link_send(struct link *l, struct request *r)
 		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
-	send_frame_header(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+	send_replica_frame_header(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 }
 
 /* ---- the secondary ---- */
 
 /* The primary may be another one now, or connect again. */
-static void drop_primary(struct link *l, const char *why)
+static void disconnect_primary_replica(struct link *l, const char *why)
 {
 	struct rpc_conn *conn = TAKE_PTR(l->conn);
 
@@ -318,18 +322,19 @@ static void drop_primary(struct link *l, const char *why)
 	rpc_conn_reject(conn, why);
 }
 
-static void reject_primary(struct link *l, struct rpc_conn *conn, const char *why)
+static void reject_primary_replica(struct link *l, struct rpc_conn *conn, const char *why)
 {
 	log_warning("refused %s: %s", rpc_conn_address(conn), why);
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	if (conn == l->conn)
-		drop_primary(l, why);
+		disconnect_primary_replica(l, why);
 	else
 		rpc_conn_close(conn, why);
 }
 
 /* Checks a request of the primary, whose kind has the same number here. */
-static struct request *read_request(const struct link *l, const struct head *head, const uint8_t *data, size_t len)
+static struct request *parse_primary_replica_request(const struct link *l, const struct head *head, const uint8_t *data,
+						     size_t len)
 {
 	struct request *r = mem_alloc(sizeof(*r));
 	bool has_data;
@@ -351,34 +356,34 @@ static struct request *read_request(const struct link *l, const struct head *hea
 		return NULL;
 	}
 	if (r->kind == REQUEST_WRITE) {
-		r->data = disk_alloc_buffer(len);
+		r->data = disk_alloc_io_buffer(len);
 		memcpy(r->data, data, len);
 	}
 	return r;
 }
 
 /* The first message of a connection. The answer follows when nothing of a former primary is running. */
-static void handle_primary_hello(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
+static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, const uint8_t *data, size_t len)
 {
 	struct err err = {0};
-	Gantry__ReplicaHello *hello = read_hello(l, data, len, l->serve->generation, &err);
+	Gantry__ReplicaHello *hello = parse_replica_hello(l, data, len, l->serve->generation, &err);
 	struct core_hello *parsed;
 	struct request *r;
 
-	if (hello && strcmp(rpc_conn_peer(conn), l->serve->host) != 0) {
+	if (hello && strcmp(rpc_conn_peer_name(conn), l->serve->host) != 0) {
 		err_set(&err, EACCES, "volume %s is served to host %s, not to %s", l->volume, l->serve->host,
-			rpc_conn_peer(conn));
+			rpc_conn_peer_name(conn));
 		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
 	}
 	if (!hello) {
-		reject_primary(l, conn, err.text);
+		reject_primary_replica(l, conn, err.text);
 		return;
 	}
-	drop_primary(l, "the same host has connected again");
+	disconnect_primary_replica(l, "the same host has connected again");
 	l->conn = conn;
 	l->reason[0] = '\0';
 	parsed = mem_alloc(sizeof(*parsed));
-	*parsed = hello_from_message(hello);
+	*parsed = replica_hello_from_message(hello);
 	l->seed = hello->instance;
 	gantry__replica_hello__free_unpacked(hello, NULL);
 	r = mem_alloc(sizeof(*r));
@@ -389,7 +394,7 @@ static void handle_primary_hello(struct link *l, struct rpc_conn *conn, const ui
 	replica_submit_request(l->core, r);
 }
 
-static void on_primary_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_primary_replica_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct link *l = data;
 	const uint8_t *rest = frame->payload + sizeof(struct head);
@@ -402,23 +407,23 @@ static void on_primary_frame(struct rpc_conn *conn, const struct frame *frame, v
 	}
 	memcpy(&head, frame->payload, sizeof(head));
 	if (be32toh(head.kind) == REQUEST_HELLO) {
-		handle_primary_hello(l, conn, rest, frame->len - sizeof(head));
+		handle_primary_replica_hello(l, conn, rest, frame->len - sizeof(head));
 		return;
 	}
 	if (conn != l->conn)
 		return;
 	if (be32toh(head.kind) == KIND_ARE_YOU_THERE) {
-		send_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		send_replica_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
 		return;
 	}
-	r = read_request(l, &head, rest, frame->len - sizeof(head));
+	r = parse_primary_replica_request(l, &head, rest, frame->len - sizeof(head));
 	if (r)
 		replica_submit_request(l->core, r);
 	else
-		reject_primary(l, conn, "a request is not valid");
+		reject_primary_replica(l, conn, "a request is not valid");
 }
 
-static void on_primary_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_primary_replica_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct link *l = data;
 
@@ -428,9 +433,10 @@ static void on_primary_close(struct rpc_conn *conn, int rc, const struct err *er
 	replica_drop_client(l->core, conn);
 }
 
-static void on_primary_connected(struct rpc_conn *conn, void *data)
+static void on_primary_replica_connected(struct rpc_conn *conn, void *data)
 {
-	static const struct rpc_callbacks cb = {.on_frame = on_primary_frame, .on_close = on_primary_close};
+	static const struct rpc_callbacks cb = {.on_frame = on_primary_replica_frame,
+						.on_close = on_primary_replica_close};
 
 	rpc_conn_set_callbacks(conn, &cb, data);
 	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
@@ -446,16 +452,17 @@ void replica_link_reply(struct link *l, struct request *r)
 	if (r->client != l->conn || !l->serve)
 		return;
 	if (has_data && r->digests) {
-		send_frame_header(l, r, r->kind, digests, digest_blocks(l, r, digests) * sizeof(digest_t));
+		send_replica_frame_header(l, r, r->kind, digests,
+					  hash_replica_blocks(l, r, digests) * sizeof(digest_t));
 		return;
 	}
 	if (r->kind != REQUEST_HELLO) {
-		send_frame_header(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+		send_replica_frame_header(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 		return;
 	}
 	map = mem_alloc(replica_bitmap_bytes(l->size));
 	reply = replica_make_hello_reply(l->core, r->data, map);
-	send_hello(l, &reply, map, replica_bitmap_bytes(l->size));
+	send_replica_hello(l, &reply, map, replica_bitmap_bytes(l->size));
 	free(map);
 }
 
@@ -466,7 +473,7 @@ void replica_link_close(struct link *l)
 	struct rpc_conn *conn = l->conn;
 
 	if (l->serve) {
-		drop_primary(l, "this host does not serve the volume any more");
+		disconnect_primary_replica(l, "this host does not serve the volume any more");
 	} else if (conn) {
 		l->conn = NULL;
 		rpc_conn_reject(conn, "the primary has ended the connection");
@@ -494,18 +501,18 @@ void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 	}
 	l->soon_tries = SOON_TRIES;
 	l->connect = pb_clone(order);
-	try_to_connect(l);
+	connect_to_secondary_replica(l);
 }
 
 /* If this fails, each tick tries again: the address may not be up yet. */
-static int listen_to_primary(struct link *l, struct err *err)
+static int listen_for_primary_replica(struct link *l, struct err *err)
 {
 	const Gantry__ReplicaServe *order = l->serve;
-	int rc = load_tls(l, err);
+	int rc = load_replica_tls_context(l, err);
 
 	if (rc == 0)
 		rc = rpc_listen_tls(l->loop, order->address, (int)order->port, l->tls, true, KINDS,
-				    on_primary_connected, l, &l->listener, err);
+				    on_primary_replica_connected, l, &l->listener, err);
 	snprintf(l->reason, sizeof(l->reason), "%s", rc < 0 ? err->text : "");
 	return rc;
 }
@@ -517,7 +524,7 @@ int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struc
 	replica_link_close(l);
 	replica_become_secondary(l->core);
 	l->serve = pb_clone(order);
-	return listen_to_primary(l, err);
+	return listen_for_primary_replica(l, err);
 }
 
 void replica_link_tick(struct link *l)
@@ -526,11 +533,11 @@ void replica_link_tick(struct link *l)
 	struct err err;
 
 	if (l->serve && !l->listener)
-		(void)listen_to_primary(l, &err);
+		(void)listen_for_primary_replica(l, &err);
 	if (!l->connect)
 		return;
 	if (!l->conn) {
-		try_to_connect(l);
+		connect_to_secondary_replica(l);
 		return;
 	}
 	/* The first answer waits until the secondary has completed what it was doing. */
@@ -542,9 +549,9 @@ void replica_link_tick(struct link *l)
 	else
 		why[0] = '\0';
 	if (why[0])
-		drop_secondary(l, why);
+		disconnect_secondary_replica(l, why);
 	else if (l->open)
-		send_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		send_replica_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
 }
 
 struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)

@@ -54,7 +54,7 @@ static const Gantry__ReplicaState states[] = {
 	[CORE_SERVING] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
 };
 
-static void send_status_to_agent(struct rpc_conn *agent)
+static void send_replica_status_to_agent(struct rpc_conn *agent)
 {
 	Gantry__ReplicaReport report = GANTRY__REPLICA_REPORT__INIT;
 	enum core_state state = replica_get_state(replica.core);
@@ -73,16 +73,16 @@ static void send_status_to_agent(struct rpc_conn *agent)
 	rpc_send_message(agent, FRAME_REPLICA, &report.base);
 }
 
-static void broadcast_status(void)
+static void broadcast_replica_status(void)
 {
 	for (unsigned i = 0; i < AGENTS_MAX; i++)
 		if (replica.agents[i])
-			send_status_to_agent(replica.agents[i]);
+			send_replica_status_to_agent(replica.agents[i]);
 }
 
 /* ---- what the core wants ---- */
 
-static void on_local_done(void *data, struct request *r, int rc)
+static void on_local_replica_io_done(void *data, struct request *r, int rc)
 {
 	static const char *const names[] = {"read", "write", "trim", "zero", "flush", "read"};
 
@@ -90,37 +90,37 @@ static void on_local_done(void *data, struct request *r, int rc)
 		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot %s %u bytes at %llu: %s",
 			 names[r->kind], r->len, (unsigned long long)r->offset, strerror(-rc));
 		log_error("%s", replica.disk_error);
-		broadcast_status();
+		broadcast_replica_status();
 	}
-	replica_on_local_done(replica.core, r, rc);
+	replica_on_local_io_done(replica.core, r, rc);
 }
 
-static void submit_to_local_disk(void *data, struct request *r)
+static void submit_io_to_local_replica(void *data, struct request *r)
 {
-	disk_submit_request(replica.disk, r, on_local_done, NULL);
+	disk_submit_replica_io(replica.disk, r, on_local_replica_io_done, NULL);
 }
 
-static void submit_to_peer(void *data, struct request *r)
+static void submit_io_to_peer_replica(void *data, struct request *r)
 {
 	replica_link_send(replica.link, r);
 }
 
-static void on_bitmap_written(void *data, int rc)
+static void on_replica_bitmap_written(void *data, int rc)
 {
 	if (rc < 0) {
 		snprintf(replica.disk_error, sizeof(replica.disk_error), "cannot write the map: %s", strerror(-rc));
 		log_error("%s", replica.disk_error);
-		broadcast_status();
+		broadcast_replica_status();
 	}
 	replica_on_bitmap_written(replica.core, rc);
 }
 
-static void write_dirty_bitmap(void *data, const uint8_t *map, size_t from, size_t len)
+static void submit_replica_bitmap_write(void *data, const uint8_t *map, size_t from, size_t len)
 {
-	disk_write_bitmap(replica.disk, map, from, len, on_bitmap_written, NULL);
+	disk_write_replica_bitmap(replica.disk, map, from, len, on_replica_bitmap_written, NULL);
 }
 
-static void on_request_done(void *data, struct request *r)
+static void reply_to_finished_replica_io(void *data, struct request *r)
 {
 	if (r->client && r->peer)
 		replica_link_reply(replica.link, r);
@@ -129,18 +129,18 @@ static void on_request_done(void *data, struct request *r)
 	free(r->data);
 }
 
-static void on_state_changed(void *data)
+static void on_replica_state_changed(void *data)
 {
 	static const char *const names[] = {"new",    "lost: the guest's writes wait", "alone", "catching up", "equal",
 					    "serving"};
 
 	log_notice("the volume is %s", names[replica_get_state(replica.core)]);
-	broadcast_status();
+	broadcast_replica_status();
 }
 
 /* ---- QEMU ---- */
 
-static void on_nbd_request(void *data, struct request *r)
+static void on_replica_nbd_request(void *data, struct request *r)
 {
 	replica_submit_request(replica.core, r);
 }
@@ -153,23 +153,23 @@ static void on_nbd_client_gone(void *data, const void *client)
 /* ---- the agent ---- */
 
 /* A guest waits for the next process. */
-static void exit_if_idle(uv_prepare_t *handle)
+static void exit_replica_if_idle(uv_prepare_t *handle)
 {
 	if (replica_is_idle(replica.core))
 		uv_stop(replica.loop);
 }
 
-static void begin_shutdown(void)
+static void begin_replica_shutdown(void)
 {
 	if (replica.end_ticks)
 		return;
 	replica.end_ticks = 1;
 	replica_checkpoint_now(replica.core);
 	uv_prepare_init(replica.loop, &replica.ending);
-	uv_prepare_start(&replica.ending, exit_if_idle);
+	uv_prepare_start(&replica.ending, exit_replica_if_idle);
 }
 
-static void handle_agent_command(const Gantry__ReplicaOrder *order)
+static void handle_replica_control_command(const Gantry__ReplicaOrder *order)
 {
 	bool served = replica_get_state(replica.core) == CORE_SERVING;
 	struct err err = {0};
@@ -189,15 +189,15 @@ static void handle_agent_command(const Gantry__ReplicaOrder *order)
 			log_error("%s", err.text);
 		break;
 	case GANTRY__REPLICA_ORDER__BODY_END:
-		begin_shutdown();
+		begin_replica_shutdown();
 		break;
 	default:
 		log_warning("the agent sent an unknown order");
 	}
-	broadcast_status();
+	broadcast_replica_status();
 }
 
-static void on_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_replica_control_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__ReplicaOrder *order = pb_unpack(&gantry__replica_order__descriptor, frame->len, frame->payload);
 
@@ -205,61 +205,63 @@ static void on_agent_frame(struct rpc_conn *conn, const struct frame *frame, voi
 		rpc_conn_close(conn, "the order cannot be read");
 		return;
 	}
-	handle_agent_command(order);
+	handle_replica_control_command(order);
 	gantry__replica_order__free_unpacked(order, NULL);
 }
 
-static void on_agent_open(struct rpc_conn *conn, void *data)
+static void on_replica_control_open(struct rpc_conn *conn, void *data)
 {
 	for (unsigned i = 0; i < AGENTS_MAX; i++)
 		if (!replica.agents[i]) {
 			replica.agents[i] = conn;
-			send_status_to_agent(conn);
+			send_replica_status_to_agent(conn);
 			return;
 		}
 	rpc_conn_close(conn, "too many connections");
 }
 
-static void on_agent_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_replica_control_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	for (unsigned i = 0; i < AGENTS_MAX; i++)
 		if (replica.agents[i] == conn)
 			replica.agents[i] = NULL;
 }
 
-static void on_agent_connected(struct rpc_conn *conn, void *data)
+static void on_replica_control_accepted(struct rpc_conn *conn, void *data)
 {
-	static const struct rpc_callbacks cb = {
-		.on_open = on_agent_open, .on_frame = on_agent_frame, .on_close = on_agent_close};
+	static const struct rpc_callbacks cb = {.on_open = on_replica_control_open,
+						.on_frame = on_replica_control_frame,
+						.on_close = on_replica_control_close};
 
 	rpc_conn_set_callbacks(conn, &cb, NULL);
 }
 
 /* ---- the process ---- */
 
-static void on_tick(uv_timer_t *timer)
+static void on_replica_daemon_tick(uv_timer_t *timer)
 {
 	replica_tick(replica.core);
 	replica_link_tick(replica.link);
-	broadcast_status();
+	broadcast_replica_status();
 	if (replica.end_ticks && replica.end_ticks++ > END_TICKS)
 		uv_stop(replica.loop);
 }
 
-static void on_sigterm(uv_signal_t *signal, int number)
+static void stop_replica_on_sigterm(uv_signal_t *signal, int number)
 {
-	begin_shutdown();
+	begin_replica_shutdown();
 }
 
-static int start_replica(const struct replica_paths *paths, const char *pki, struct err *err)
+static int start_replica_daemon(const struct replica_paths *paths, const char *pki, struct err *err)
 {
-	static const struct core_io io = {submit_to_local_disk, submit_to_peer, write_dirty_bitmap, on_request_done,
-					  on_state_changed};
-	static const struct nbd_callbacks nbd = {on_nbd_request, on_nbd_client_gone};
+	static const struct core_io io = {submit_io_to_local_replica, submit_io_to_peer_replica,
+					  submit_replica_bitmap_write, reply_to_finished_replica_io,
+					  on_replica_state_changed};
+	static const struct nbd_callbacks nbd = {on_replica_nbd_request, on_nbd_client_gone};
 	uint64_t instance, size;
 	int rc;
 
-	rc = disk_open(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
+	rc = disk_open_replica(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
 	if (rc < 0)
 		return rc;
 	size = disk_size(replica.disk);
@@ -268,16 +270,18 @@ static int start_replica(const struct replica_paths *paths, const char *pki, str
 			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);
 	if (getrandom(&instance, sizeof(instance), 0) != sizeof(instance))
 		return err_set(err, errno, "no random numbers: %s", strerror(errno));
-	replica.core = replica_core_new(size, disk_dirty_bitmap(replica.disk), clock_wall_ms(), instance, &io, NULL);
+	replica.core =
+		replica_core_new(size, disk_replica_dirty_bitmap(replica.disk), clock_wall_ms(), instance, &io, NULL);
 	replica.link = replica_link_new(replica.loop, pki, paths->volume, size, replica.core);
-	rc = nbd_listen(replica.loop, paths->disk, size, disk_block_bytes(replica.disk), &nbd, NULL, &replica.nbd, err);
+	rc = nbd_listen(replica.loop, paths->disk, size, disk_replica_block_bytes(replica.disk), &nbd, NULL,
+			&replica.nbd, err);
 	if (rc < 0)
 		return rc;
-	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_agent_connected, NULL,
+	return rpc_listen_unix(replica.loop, paths->control, 1u << FRAME_REPLICA, on_replica_control_accepted, NULL,
 			       &replica.control, err);
 }
 
-static bool read_options(int argc, char **argv, struct replica_paths *paths, const char **pki)
+static bool parse_replica_command_line(int argc, char **argv, struct replica_paths *paths, const char **pki)
 {
 	static const struct option options[] = {
 		{"image", required_argument, NULL, 'i'},  {"map", required_argument, NULL, 'm'},
@@ -311,7 +315,7 @@ int main(int argc, char **argv)
 	struct replica_paths paths = {0};
 	struct err err = {0};
 
-	if (!read_options(argc, argv, &paths, &pki)) {
+	if (!parse_replica_command_line(argc, argv, &paths, &pki)) {
 		fputs("gantry-replica is started by gantry-agent; see 'clusterctl pool create --replicas'\n", stderr);
 		return 64;
 	}
@@ -320,14 +324,14 @@ int main(int argc, char **argv)
 	log_open(REPLICA_PROGRAM, 0, NULL);
 	replica.loop = uv_default_loop();
 	replica.pair = paths.pair;
-	if (start_replica(&paths, pki, &err) < 0) {
+	if (start_replica_daemon(&paths, pki, &err) < 0) {
 		log_error("%s", err.text);
 		return 1;
 	}
 	uv_timer_init(replica.loop, &replica.tick);
-	uv_timer_start(&replica.tick, on_tick, 1000, 1000);
+	uv_timer_start(&replica.tick, on_replica_daemon_tick, 1000, 1000);
 	uv_signal_init(replica.loop, &replica.term);
-	uv_signal_start(&replica.term, on_sigterm, SIGTERM);
+	uv_signal_start(&replica.term, stop_replica_on_sigterm, SIGTERM);
 	uv_run(replica.loop, UV_RUN_DEFAULT);
 	replica_link_close(replica.link);
 	/* While the map is locked, they are not those of the next process. */

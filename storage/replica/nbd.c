@@ -85,7 +85,7 @@ struct output {
 	void *body;
 };
 
-static void on_written(uv_write_t *write, int status)
+static void on_nbd_reply_written(uv_write_t *write, int status)
 {
 	struct output *o = write->data;
 
@@ -94,7 +94,7 @@ static void on_written(uv_write_t *write, int status)
 }
 
 /* Takes the body. A client that cannot be written to is found by reading. */
-static void send_to_client(struct client *c, const void *head, size_t len, void *body, size_t body_len)
+static void send_to_nbd_client(struct client *c, const void *head, size_t len, void *body, size_t body_len)
 {
 	uv_buf_t bufs[2] = {uv_buf_init((char *)(uintptr_t)head, (unsigned)len), uv_buf_init(body, (unsigned)body_len)};
 	/* uv_write() costs a turn of the loop and an epoll_ctl(), even if the socket takes everything. */
@@ -113,18 +113,18 @@ static void send_to_client(struct client *c, const void *head, size_t len, void 
 	bufs[0] = uv_buf_init((char *)o->head + of_head, (unsigned)(len - of_head));
 	if (body)
 		bufs[1] = uv_buf_init((char *)body + of_body, (unsigned)(body_len - of_body));
-	if (uv_write(&o->write, (uv_stream_t *)&c->pipe, bufs, body_len ? 2 : 1, on_written) < 0)
-		on_written(&o->write, 0);
+	if (uv_write(&o->write, (uv_stream_t *)&c->pipe, bufs, body_len ? 2 : 1, on_nbd_reply_written) < 0)
+		on_nbd_reply_written(&o->write, 0);
 }
 
 /* ---- the end of a client ---- */
 
-static void on_client_closed(uv_handle_t *handle)
+static void on_nbd_client_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static void drop_client(struct client *c)
+static void drop_nbd_client(struct client *c)
 {
 	struct client **at = &c->nbd->clients;
 
@@ -138,19 +138,19 @@ static void drop_client(struct client *c)
 		free(c->request->data);
 	free(c->request);
 	c->nbd->cb->on_gone(c->nbd->data, c);
-	uv_close((uv_handle_t *)&c->pipe, on_client_closed);
+	uv_close((uv_handle_t *)&c->pipe, on_nbd_client_closed);
 }
 
 /* ---- the handshake ---- */
 
-static void expect_input(struct client *c, enum stage stage, size_t len)
+static void expect_nbd_input(struct client *c, enum stage stage, size_t len)
 {
 	c->stage = stage;
 	c->want = len;
 	c->have = 0;
 }
 
-static void reply_option(struct client *c, uint32_t type, const void *data, size_t len)
+static void send_nbd_option_reply(struct client *c, uint32_t type, const void *data, size_t len)
 {
 	uint8_t out[sizeof(struct option_reply) + 16];
 	struct option_reply head = {.magic = htobe64(MAGIC_OPTION_REPLY),
@@ -161,11 +161,11 @@ static void reply_option(struct client *c, uint32_t type, const void *data, size
 	memcpy(out, &head, sizeof(head));
 	if (len)
 		memcpy(out + sizeof(head), data, len);
-	send_to_client(c, out, sizeof(head) + len, NULL, 0);
+	send_to_nbd_client(c, out, sizeof(head) + len, NULL, 0);
 }
 
 /* The data are a name and a list of wishes; every name means this volume, and everything is told. */
-static void send_export_info(struct client *c)
+static void send_nbd_export_info(struct client *c)
 {
 	const struct nbd *n = c->nbd;
 	struct __attribute__((packed)) {
@@ -178,40 +178,40 @@ static void send_export_info(struct client *c)
 		uint32_t min, preferred, max;
 	} block = {htobe16(INFO_BLOCK_SIZE), htobe32(n->block), htobe32(4096), htobe32(DATA_BYTES)};
 
-	reply_option(c, REPLY_INFO, &export, sizeof(export));
-	reply_option(c, REPLY_INFO, &block, sizeof(block));
-	reply_option(c, REPLY_ACK, NULL, 0);
+	send_nbd_option_reply(c, REPLY_INFO, &export, sizeof(export));
+	send_nbd_option_reply(c, REPLY_INFO, &block, sizeof(block));
+	send_nbd_option_reply(c, REPLY_ACK, NULL, 0);
 }
 
-static void handle_option(struct client *c)
+static void handle_nbd_option(struct client *c)
 {
 	struct __attribute__((packed)) {
 		uint64_t size;
 		uint16_t flags;
 	} old = {.size = htobe64(c->nbd->size), .flags = htobe16(EXPORT_FLAGS)};
 
-	expect_input(c, STAGE_OPTION, sizeof(struct option));
+	expect_nbd_input(c, STAGE_OPTION, sizeof(struct option));
 	switch (c->option.option) {
 	case OPTION_EXPORT_NAME:
-		send_to_client(c, &old, sizeof(old), c->no_zeroes ? NULL : mem_alloc(124), c->no_zeroes ? 0 : 124);
-		expect_input(c, STAGE_COMMAND, sizeof(struct command));
+		send_to_nbd_client(c, &old, sizeof(old), c->no_zeroes ? NULL : mem_alloc(124), c->no_zeroes ? 0 : 124);
+		expect_nbd_input(c, STAGE_COMMAND, sizeof(struct command));
 		break;
 	case OPTION_ABORT:
-		reply_option(c, REPLY_ACK, NULL, 0);
-		drop_client(c);
+		send_nbd_option_reply(c, REPLY_ACK, NULL, 0);
+		drop_nbd_client(c);
 		break;
 	case OPTION_INFO:
 	case OPTION_GO:
-		send_export_info(c);
+		send_nbd_export_info(c);
 		if (c->option.option == OPTION_GO)
-			expect_input(c, STAGE_COMMAND, sizeof(struct command));
+			expect_nbd_input(c, STAGE_COMMAND, sizeof(struct command));
 		break;
 	default:
-		reply_option(c, REPLY_UNSUPPORTED, NULL, 0);
+		send_nbd_option_reply(c, REPLY_UNSUPPORTED, NULL, 0);
 	}
 }
 
-static int handle_option_header(struct client *c)
+static int handle_nbd_option_header(struct client *c)
 {
 	memcpy(&c->option, c->head, sizeof(c->option));
 	c->option.option = be32toh(c->option.option);
@@ -219,15 +219,15 @@ static int handle_option_header(struct client *c)
 	if (be64toh(c->option.magic) != MAGIC_OPTION || c->option.len > OPTION_BYTES)
 		return -EPROTO;
 	if (c->option.len)
-		expect_input(c, STAGE_OPTION_DATA, c->option.len);
+		expect_nbd_input(c, STAGE_OPTION_DATA, c->option.len);
 	else
-		handle_option(c);
+		handle_nbd_option(c);
 	return 0;
 }
 
 /* ---- requests ---- */
 
-static void submit_request(struct client *c, struct request *r)
+static void submit_nbd_request(struct client *c, struct request *r)
 {
 	c->requests++;
 	if (c->requests == REQUESTS_MAX) {
@@ -237,7 +237,7 @@ static void submit_request(struct client *c, struct request *r)
 	c->nbd->cb->on_request(c->nbd->data, r);
 }
 
-static int command_to_request_kind(unsigned type)
+static int request_kind_of_nbd_command(unsigned type)
 {
 	switch (type) {
 	case COMMAND_READ:
@@ -255,7 +255,7 @@ static int command_to_request_kind(unsigned type)
 	}
 }
 
-static bool is_valid_request(const struct nbd *n, const struct request *r)
+static bool is_valid_nbd_request(const struct nbd *n, const struct request *r)
 {
 	bool has_data = r->kind == REQUEST_READ || r->kind == REQUEST_WRITE;
 
@@ -265,15 +265,15 @@ static bool is_valid_request(const struct nbd *n, const struct request *r)
 	       r->offset % n->block == 0 && r->len % n->block == 0;
 }
 
-static int handle_command(struct client *c)
+static int handle_nbd_command(struct client *c)
 {
 	struct command head;
 	struct request *r;
 	int kind;
 
 	memcpy(&head, c->head, sizeof(head));
-	kind = command_to_request_kind(be16toh(head.type));
-	expect_input(c, STAGE_COMMAND, sizeof(head));
+	kind = request_kind_of_nbd_command(be16toh(head.type));
+	expect_nbd_input(c, STAGE_COMMAND, sizeof(head));
 	if (be32toh(head.magic) != MAGIC_REQUEST || kind < 0)
 		return -EPROTO; /* including COMMAND_DISCONNECT */
 	r = mem_alloc(sizeof(*r));
@@ -285,13 +285,13 @@ static int handle_command(struct client *c)
 	r->durable = be16toh(head.flags) & FLAG_FUA && kind != REQUEST_READ && kind != REQUEST_FLUSH;
 	r->solid = be16toh(head.flags) & FLAG_NO_HOLE;
 	if (kind == REQUEST_WRITE && r->len <= DATA_BYTES && r->len) {
-		r->data = disk_alloc_buffer(r->len);
+		r->data = disk_alloc_io_buffer(r->len);
 		c->request = r;
-		expect_input(c, STAGE_DATA, r->len);
+		expect_nbd_input(c, STAGE_DATA, r->len);
 		return 0;
 	}
-	if (is_valid_request(c->nbd, r)) {
-		submit_request(c, r);
+	if (is_valid_nbd_request(c->nbd, r)) {
+		submit_nbd_request(c, r);
 		return 0;
 	}
 	c->requests++;
@@ -302,14 +302,14 @@ static int handle_command(struct client *c)
 	return kind == REQUEST_WRITE ? -EPROTO : 0;
 }
 
-static void handle_write_payload(struct client *c)
+static void handle_nbd_write_payload(struct client *c)
 {
 	struct request *r = c->request;
 
 	c->request = NULL;
-	expect_input(c, STAGE_COMMAND, sizeof(struct command));
-	if (is_valid_request(c->nbd, r)) {
-		submit_request(c, r);
+	expect_nbd_input(c, STAGE_COMMAND, sizeof(struct command));
+	if (is_valid_nbd_request(c->nbd, r)) {
+		submit_nbd_request(c, r);
 		return;
 	}
 	c->requests++;
@@ -318,8 +318,8 @@ static void handle_write_payload(struct client *c)
 	free(r);
 }
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret);
-static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf);
+static void provide_nbd_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret);
+static void on_nbd_socket_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf);
 
 /* NBD's numbers are Linux's. */
 static uint32_t to_nbd_errno(int rc)
@@ -335,18 +335,18 @@ void nbd_send_reply(struct request *r)
 
 	if (!has_data)
 		free(r->data);
-	send_to_client(c, &head, sizeof(head), has_data ? r->data : NULL, has_data ? r->len : 0);
+	send_to_nbd_client(c, &head, sizeof(head), has_data ? r->data : NULL, has_data ? r->len : 0);
 	r->data = NULL;
 	c->requests--;
 	if (c->paused) {
 		c->paused = false;
-		uv_read_start((uv_stream_t *)&c->pipe, on_alloc, on_read);
+		uv_read_start((uv_stream_t *)&c->pipe, provide_nbd_read_buffer, on_nbd_socket_read);
 	}
 }
 
 /* ---- input ---- */
 
-static int handle_input(struct client *c)
+static int handle_nbd_input(struct client *c)
 {
 	uint32_t flags;
 
@@ -354,24 +354,24 @@ static int handle_input(struct client *c)
 	case STAGE_FLAGS:
 		memcpy(&flags, c->head, sizeof(flags));
 		c->no_zeroes = be32toh(flags) & NO_ZEROES;
-		expect_input(c, STAGE_OPTION, sizeof(struct option));
+		expect_nbd_input(c, STAGE_OPTION, sizeof(struct option));
 		return be32toh(flags) & FIXED_NEWSTYLE ? 0 : -EPROTO;
 	case STAGE_OPTION:
-		return handle_option_header(c);
+		return handle_nbd_option_header(c);
 	case STAGE_OPTION_DATA:
-		handle_option(c);
+		handle_nbd_option(c);
 		return 0;
 	case STAGE_COMMAND:
-		return handle_command(c);
+		return handle_nbd_command(c);
 	case STAGE_DATA:
-		handle_write_payload(c);
+		handle_nbd_write_payload(c);
 		return 0;
 	}
 	return -EPROTO;
 }
 
 /* Only what is expected next is read, so that data get into their place without a copy. */
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+static void provide_nbd_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 {
 	struct client *c = handle->data;
 	uint8_t *to = c->stage == STAGE_DATA ? c->request->data : c->head;
@@ -379,17 +379,17 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 	*ret = uv_buf_init((char *)to + c->have, (unsigned)(c->want - c->have));
 }
 
-static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+static void on_nbd_socket_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
 	struct client *c = stream->data;
 
 	if (n > 0)
 		c->have += (size_t)n;
-	if (n < 0 || (c->have == c->want && handle_input(c) < 0))
-		drop_client(c);
+	if (n < 0 || (c->have == c->want && handle_nbd_input(c) < 0))
+		drop_nbd_client(c);
 }
 
-static void on_connection(uv_stream_t *stream, int status)
+static void accept_nbd_client(uv_stream_t *stream, int status)
 {
 	struct nbd *n = stream->data;
 	struct client *c = mem_alloc(sizeof(*c));
@@ -405,15 +405,15 @@ static void on_connection(uv_stream_t *stream, int status)
 	n->clients = c;
 	n->n_clients++;
 	if (uv_accept(stream, (uv_stream_t *)&c->pipe) < 0 || n->n_clients > CLIENTS_MAX) {
-		drop_client(c);
+		drop_nbd_client(c);
 		return;
 	}
-	expect_input(c, STAGE_FLAGS, sizeof(uint32_t));
-	send_to_client(c, &hello, sizeof(hello), NULL, 0);
-	uv_read_start((uv_stream_t *)&c->pipe, on_alloc, on_read);
+	expect_nbd_input(c, STAGE_FLAGS, sizeof(uint32_t));
+	send_to_nbd_client(c, &hello, sizeof(hello), NULL, 0);
+	uv_read_start((uv_stream_t *)&c->pipe, provide_nbd_read_buffer, on_nbd_socket_read);
 }
 
-static void on_closed(uv_handle_t *handle)
+static void on_nbd_listener_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
@@ -440,9 +440,9 @@ int nbd_listen(uv_loop_t *loop, const char *path, uint64_t size, uint32_t block,
 	if (rc == 0 && chmod(path, 0600) < 0)
 		rc = -errno;
 	if (rc == 0)
-		rc = uv_listen((uv_stream_t *)&n->pipe, CLIENTS_MAX, on_connection);
+		rc = uv_listen((uv_stream_t *)&n->pipe, CLIENTS_MAX, accept_nbd_client);
 	if (rc < 0) {
-		uv_close((uv_handle_t *)&n->pipe, on_closed);
+		uv_close((uv_handle_t *)&n->pipe, on_nbd_listener_closed);
 		return err_set(err, -rc, "cannot listen on %s: %s", path, uv_strerror(rc));
 	}
 	*ret = n;

@@ -16,8 +16,8 @@ char **replica_build_argv(const struct replica_paths *paths)
 	return ret;
 }
 
-int replica_connect(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
-		    struct rpc_conn **ret, struct err *err)
+int replica_connect_control_socket(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
+				   struct rpc_conn **ret, struct err *err)
 {
 	return rpc_connect_unix(loop, control, 1u << FRAME_REPLICA, cb, data, ret, err);
 }

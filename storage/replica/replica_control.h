@@ -42,7 +42,7 @@ char **replica_build_argv(const struct replica_paths *paths);
 
 /* Connects to a running process: reports arrive by cb->on_frame, replica_parse_report() reads them. Orders are sent
  * with rpc_send_message(conn, FRAME_REPLICA, &order->base). Fails like rpc_connect_unix(). */
-int replica_connect(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
-		    struct rpc_conn **ret, struct err *err);
+int replica_connect_control_socket(uv_loop_t *loop, const char *control, const struct rpc_callbacks *cb, void *data,
+				   struct rpc_conn **ret, struct err *err);
 /* Returns the report in a frame; NULL: it cannot be read. Owner: caller (gantry__replica_report__free_unpacked). */
 Gantry__ReplicaReport *replica_parse_report(const struct frame *frame);

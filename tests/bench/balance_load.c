@@ -103,7 +103,7 @@ static double place_ms(struct test_cluster *t)
 	for (int i = 0; i < ROUNDS; i++) {
 		struct sched *s = sched_new(&t->c);
 
-		if (!s || sched_place(s, 0, NULL) < 0)
+		if (!s || sched_place_domain(s, 0, NULL) < 0)
 			abort();
 		sched_free(s);
 	}
@@ -119,7 +119,7 @@ static double reserve_ms(struct test_cluster *t, size_t *ret_without)
 	for (int i = 0; i < ROUNDS; i++) {
 		struct sched *s = sched_new(&t->c);
 
-		*ret_without = sched_check_reserve(s, NULL, 0);
+		*ret_without = sched_check_failover_reserve(s, NULL, 0);
 		sched_free(s);
 	}
 	return (cpu_ms() - began) / ROUNDS;

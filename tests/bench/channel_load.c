@@ -144,8 +144,8 @@ static void connect_net(int ret[2])
 	if (connect(ret[0], (struct sockaddr *)&address, len) < 0 || (ret[1] = accept(listener, NULL, NULL)) < 0)
 		die("connect");
 	close(listener);
-	qemu_channel_set_window(ret[0]);
-	qemu_channel_set_window(ret[1]);
+	qemu_channel_set_tcp_window(ret[0]);
+	qemu_channel_set_tcp_window(ret[1]);
 }
 
 /* One of four processes that has only its own sockets; *ret_cpu_s is shared with it. */

@@ -91,7 +91,7 @@ static void attach(size_t i)
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
 	must(tap_create(ports[i].ifname, BRIDGE, 0, 1, &err), &err);
 	text = port_guard_build_ruleset(ports, i + 1, GUARD_BRIDGE);
-	must(nft_table_set(&table, text, &err), &err);
+	must(nft_table_replace(&table, text, &err), &err);
 	free(text);
 }
 
@@ -116,7 +116,7 @@ static double attach_ms(void)
 		took[i] = (now() - since) * 1000;
 		must(tap_delete(ports[OTHERS].ifname, &err), &err);
 		text = port_guard_build_ruleset(ports, OTHERS, GUARD_BRIDGE);
-		must(nft_table_set(&table, text, &err), &err);
+		must(nft_table_replace(&table, text, &err), &err);
 		free(text);
 	}
 	return median(took, ATTACHED);
@@ -222,7 +222,7 @@ static void set_guard(bool on)
 	char *text = on ? port_guard_build_ruleset(&guest, 1, GUARD_BRIDGE) : NULL;
 	struct err err = {0};
 
-	must(nft_table_set(&table, text, &err), &err);
+	must(nft_table_replace(&table, text, &err), &err);
 	free(text);
 }
 
@@ -276,7 +276,7 @@ static void set_firewall(bool on)
 	struct err err = {0};
 
 	if (!on)
-		port_filter_remove(nics, 2);
+		port_filter_detach_from_taps(nics, 2);
 	must(port_filter_set_rules(filter, &goals, nics, on ? 2 : 0, &err), &err);
 }
 

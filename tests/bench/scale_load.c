@@ -163,7 +163,7 @@ static double check_reserve(struct large *l)
 	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "3"), 0);
 	took = -cpu_us();
 	p = planner_new(&l->f.m);
-	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
 	planner_free(p);
 	took += cpu_us();
 	assert_int_equal(fixture_set(&l->f, "reserve-hosts", "1"), 0);
@@ -194,7 +194,7 @@ static double what_if(struct large *l)
 	Gantry__CtlPlan *plan = NULL;
 	double began = cpu_us();
 
-	assert_int_equal(whatif_fail(&l->f.m, &l->f.m.state->hosts[LARGE_FULL_HOST]->name, 1, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts(&l->f.m, &l->f.m.state->hosts[LARGE_FULL_HOST]->name, 1, &plan, NULL), 0);
 	assert_int_equal(plan->n_moves, 2 * DOMAINS_PER_HOST);
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 	return cpu_us() - began;
@@ -220,8 +220,8 @@ static double snapshot(struct large *l)
 	struct buf packed = {0}, faults = {0};
 	double began = cpu_us();
 
-	assert_int_equal(model_check_state(&l->f.m, &faults), 0);
-	model_snapshot(&l->f.m, &packed);
+	assert_int_equal(model_check_invariants(&l->f.m, &faults), 0);
+	model_serialize(&l->f.m, &packed);
 	buf_free(&packed);
 	return cpu_us() - began;
 }

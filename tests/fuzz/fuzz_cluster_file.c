@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (!now)
 		now = cluster();
-	if (cluster_file_read(&file, now, &plan, &err) < 0) {
+	if (cluster_file_plan_changes(&file, now, &plan, &err) < 0) {
 		if (strncmp(err.text, "fuzz:", 5) != 0)
 			abort();
 		return 0;

@@ -18,7 +18,7 @@ static Gantry__FirewallRule *read_rule(char *text)
 	struct err err = {0};
 	size_t n = 0;
 
-	for (const char *list = text; firewall_ip_next(&list, address);)
+	for (const char *list = text; firewall_parse_next_nic_ip(&list, address);)
 		;
 	while (text && n < TOKENS_MAX) {
 		tokens[n] = strsep(&text, " ");

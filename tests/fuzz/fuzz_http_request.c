@@ -20,7 +20,7 @@ static void try_message(const struct route_match *match, const char *body)
 	struct buf packed = {0};
 	struct err err = {0};
 
-	if (route_build_message(match, json, &m, &err) == 0) {
+	if (route_build_clusterd_message(match, json, &m, &err) == 0) {
 		pb_pack(m, &packed);
 		again = gantry__ctl_message__unpack(NULL, packed.len, packed.data);
 		if (!again || !pb_equal(m, again))
@@ -42,7 +42,8 @@ static void try_filter(const struct route_match *match, const char *text)
 	struct err err = {0};
 
 	for (size_t i = 0; i < ARRAY_SIZE(queries); i++) {
-		if (item_filter_set(&f, match->collection->keys, match->names, match->n_names, &queries[i], &err) == 0)
+		if (item_filter_from_request(&f, match->collection->keys, match->names, match->n_names, &queries[i],
+					     &err) == 0)
 			json_decref(item_filter_apply(&f, json_pack("[{s:s, s:i}]", "name", "a", "id", 1), &err));
 		item_filter_clear(&f);
 	}
@@ -74,7 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		*path++ = '\0';
 	if (route_is_file_transfer(text, path))
 		try_range(body);
-	if (route_find(text, path, &match) && match.route)
+	if (route_find_by_url_path(text, path, &match) && match.route)
 		try_message(&match, body);
 	else if (match.collection)
 		try_filter(&match, body);

@@ -43,7 +43,7 @@ static void read_all(const uint8_t *data, size_t len)
 			abort();
 		return;
 	}
-	while ((rc = image_reader_next(r, &bytes, &n, &err)) > 0) {
+	while ((rc = image_reader_next_chunk(r, &bytes, &n, &err)) > 0) {
 		if (n == 0 || n > LIMIT_IMAGE_RECORD_BYTES)
 			abort();
 		sum += bytes[0] + bytes[n - 1];

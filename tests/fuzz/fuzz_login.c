@@ -21,7 +21,8 @@ static void as_claims(const char *text)
 	p.user_claim = (char *)"name";
 	p.groups_claim = (char *)"realm.groups";
 	oidc_token_count_keys(claims);
-	if (oidc_token_check(claims, &p, "n", 1000, &err) == 0 && oidc_token_user(claims, &p, &user, &err) == 0 &&
+	if (oidc_token_check_claims(claims, &p, "n", 1000, &err) == 0 &&
+	    oidc_token_user(claims, &p, &user, &err) == 0 &&
 	    (!user || json_string_length(json_object_get(user, "name")) > LIMIT_NAME_CHARS))
 		abort();
 }

@@ -20,7 +20,7 @@ static void expand(const struct stream_chunk *chunk)
 	if (c)
 		rc = compressor_decompress(c, chunk->data, chunk->len, plain, chunk->plain_len, &err);
 	if (rc == 0 && !chunk->end)
-		rc = stream_chunk_check(chunk, c ? plain : chunk->data, c ? chunk->plain_len : chunk->len, &err);
+		rc = stream_chunk_check_crc(chunk, c ? plain : chunk->data, c ? chunk->plain_len : chunk->len, &err);
 	if (rc == 0)
 		rc = stream_digest_add(&sum, chunk, &err);
 	if (rc < 0 && !*err.text)

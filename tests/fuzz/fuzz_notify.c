@@ -50,7 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (!pb_texts_are_utf8(&job) || notify_target_check(&t, NULL) < 0)
 		return 0;
 	job.target = complete = pb_clone(&t);
-	notify_target_complete(complete);
+	notify_target_derive_fields(complete);
 	if (t.n_to)
 		check_mail(&job);
 	_cleanup_free_ char *body = notify_message_json(&job),

@@ -45,7 +45,7 @@ static void must(bool holds, const char *what)
 static void check_state(const struct model *m)
 {
 	struct buf faults = {0};
-	size_t n = model_check_state(m, &faults);
+	size_t n = model_check_invariants(m, &faults);
 
 	must(!n, buf_str(&faults));
 	buf_free(&faults);

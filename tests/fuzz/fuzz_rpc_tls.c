@@ -22,7 +22,7 @@ static void fuzz_set_up(void)
 	if (tls_context_for_join("0000000000000000000000000000000000000000000000000000000000000000", &fuzz_context,
 				 NULL) < 0 ||
 	    pki_make_ca("c", "u", &ca, &ca_key, NULL) < 0 || pki_make_csr("h", &csr, &key, NULL) < 0 ||
-	    pki_sign(&ca, &ca_key, &csr, "h", "u", &cert, NULL) < 0)
+	    pki_sign_host_csr(&ca, &ca_key, &csr, "h", "u", &cert, NULL) < 0)
 		abort();
 	bio = BIO_new_mem_buf(cert.data, (int)cert.len);
 	x = PEM_read_bio_X509(bio, NULL, NULL, NULL);
@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		fuzz_set_up();
 	if (rpc_tls_new(fuzz_context, true, true, NULL, "fuzz", &out, &server, &err) < 0)
 		abort();
-	rpc_tls_input(server, data, size);
+	rpc_tls_feed_ciphertext(server, data, size);
 	rc = rpc_tls_handshake(server, &can_refuse, &err);
 	if (rc > 0 || can_refuse || (rc < 0) != (err.text[0] != '\0') || out.len > LIMIT_RPC_QUEUE_BYTES)
 		abort();

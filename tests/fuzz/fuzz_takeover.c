@@ -64,7 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	model.model = &cluster;
 	int rc = takeover_read_machines(&s, &model);
 	for (size_t i = 0; rc == 0 && i < s.n_machines; i++) {
-		rc = takeover_plan(&s, s.machines[i], &model, &choices);
+		rc = takeover_plan_machine(&s, s.machines[i], &model, &choices);
 		if (rc == 0 && s.machines[i]->obstacles.n == 0)
 			check_plan(&s, s.machines[i]);
 	}

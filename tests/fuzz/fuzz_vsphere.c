@@ -32,8 +32,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	else if (err.text[0] == '\0')
 		abort();
 	vsphere_machine_clear(&m);
-	vsphere_list_read(text, size, &list, &token, &err);
-	vsphere_list_clear(&list);
+	vsphere_vm_list_read(text, size, &list, &token, &err);
+	vsphere_vm_list_clear(&list);
 	free(token);
 	vsphere_has_autostart(text, size, "1");
 	return 0;

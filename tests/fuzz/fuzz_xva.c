@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uint64_t *bytes = NULL;
 	struct err err = {0};
 
-	int rc = xva_read("fuzz", (const char *)data, size, &spec, &bytes, &warnings, &err);
+	int rc = xva_parse_ova_xml("fuzz", (const char *)data, size, &spec, &bytes, &warnings, &err);
 	if (rc < 0 && (err.text[0] == '\0' || spec || bytes))
 		abort();
 	xlcfg_warnings_free(&warnings);

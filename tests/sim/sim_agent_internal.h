@@ -343,7 +343,7 @@ bool migration_stream_is_flowing(struct sim *s, const struct sim_vm *source, str
 /* The destination QEMU that a page of this source would reach now; NULL: none. */
 struct sim_vm *post_copy_destination(struct sim *s, const struct sim_vm *source);
 bool post_copy_is_receiving(struct sim *s, const struct sim_vm *destination);
-/* The source, as long as migration_rule_decision() says MIGRATION_SERVES. */
+/* The source, as long as migration_rule_commit_or_abort() says MIGRATION_SERVES. */
 void post_copy_serve(struct sim *s, struct sim_migration *m);
 /* The destination, whose agent has found the QEMU d: until it speaks. */
 void post_copy_watch_silent_vm(struct sim *s, struct sim_migration *m, const struct sim_domain *d);

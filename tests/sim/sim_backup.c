@@ -190,7 +190,8 @@ void check_no_backup(struct sim *s, const struct sim_domain *d, enum job_kind be
 {
 	if (d->backup_job)
 		sim_violation(s, "one-job", "%s: a %s of %s begins while QEMU still has the backup of task %llu",
-			      d->agent->host->name, job_name(begins), d->shape.name, (unsigned long long)d->backup_job);
+			      d->agent->host->name, job_kind_name(begins), d->shape.name,
+			      (unsigned long long)d->backup_job);
 }
 
 void backup_report(const struct sim *s, const struct sim_domain *d, Gantry__DomainReport *r)

@@ -363,7 +363,7 @@ static void check_state(struct sim *s, const struct model *m, const Gantry__Comm
 {
 	struct buf faults = {0};
 
-	if (cmd ? model_check_changed(m, cmd, &faults) : model_check_state(m, &faults))
+	if (cmd ? model_check_changed_invariants(m, cmd, &faults) : model_check_invariants(m, &faults))
 		sim_violation(s, "state", "%.400s", buf_str(&faults));
 	buf_free(&faults);
 }
@@ -386,7 +386,7 @@ static uint64_t check_new_command(struct sim *s, struct sim_host *h, const struc
 	if (result->status == GANTRY__STATUS__STATUS_OK)
 		check_migration_outcomes(s, node_model(host_node(h))->state, cmd, result);
 	/* What was on its way when a quorum was lost is committed with the next epoch, however much later. */
-	node_log_status(host_node(h), &st);
+	node_clog_status(host_node(h), &st);
 	check_model(s, node_model(host_node(h))->state, cmd, result, a->u.applied.epoch == st.epoch);
 	if (!result->status)
 		check_workers(s, node_model(host_node(h))->state, cmd, a->u.applied.epoch == st.epoch);

@@ -63,7 +63,7 @@ static void schedule_hosts_return(struct sim *s)
 static void finish_recovery(struct sim *s, const struct node *left)
 {
 	s->disaster->recovered = true;
-	s->r->recoveries += model_last_recovery(node_model(left)) != 0;
+	s->r->recoveries += model_last_quorum_recovery(node_model(left)) != 0;
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const Gantry__Host *h = model_host(node_model(left), s->host[i].name);
 

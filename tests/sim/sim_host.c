@@ -458,7 +458,7 @@ static void member_begin(struct sim *s, struct sim_host *h)
 		forgetful = true;
 	}
 	if (snapshot.len)
-		rc = node_load_snapshot(m->node, snapshot.data, snapshot.len, &err);
+		rc = node_load_model_snapshot(m->node, snapshot.data, snapshot.len, &err);
 	if (rc == -ENOTSUP)
 		node_stop(m->node, err.text);
 	else if (rc < 0)

@@ -507,7 +507,7 @@ static void read_decision(struct sim *s, struct sim_migration *m)
 
 	if (m->decided)
 		return;
-	decision = migration_rule_decision(&(struct migration_facts){
+	decision = migration_rule_commit_or_abort(&(struct migration_facts){
 		.task_id = m->task.id,
 		.incoming = m->incoming,
 		.source_generation = m->goal.source_generation,

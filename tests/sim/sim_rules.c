@@ -150,8 +150,8 @@ void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char
 			sim_violation(s, "sleep", "%s is to be switched off to save power, and has %s", host,
 				      m->domains[i]->spec->name);
 	for (size_t i = 0; i < m->n_hosts; i++)
-		on += m->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && !model_is_asleep(m->hosts[i]) &&
-		      !m->hosts[i]->worker;
+		on += m->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
+		      !model_is_host_asleep(m->hosts[i]) && !m->hosts[i]->worker;
 	if (on < m->n_voters / 2 + 2 && !model_host(&(struct model){.state = (Gantry__ClusterModel *)m}, host)->worker)
 		sim_violation(s, "sleep", "%s is to be switched off to save power: only %zu of %zu stay on", host, on,
 			      m->n_voters);

@@ -69,7 +69,7 @@ static const void *find_object(const struct model *m, const char *kind, const ch
 static int match_field(const ProtobufCMessage *object, const char *wanted, struct err *why)
 {
 	_cleanup_free_ char *path = strndup(wanted, strcspn(wanted, "="));
-	json_t *json = pbjson_from_path(object, path);
+	json_t *json = pbjson_from_field_path(object, path);
 	_cleanup_free_ char *value = json_is_string(json) ? str_dup(json_string_value(json))
 							  : json_dumps(json, JSON_ENCODE_ANY | JSON_COMPACT);
 

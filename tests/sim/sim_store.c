@@ -130,7 +130,7 @@ int store_create_volume(struct sim *s, struct sim_host *h, const char *pool, con
 int store_delete(struct sim *s, struct sim_host *h, const char *pool, const char *name)
 {
 	struct sim_volume *v = store_volume(s, pool, name);
-	int rc = can_reach_storage(s, h) ? lease_remove_all(&v->mem.fs, name, NULL, NULL) : -ETIMEDOUT;
+	int rc = can_reach_storage(s, h) ? lease_remove_all_of_volume(&v->mem.fs, name, NULL, NULL) : -ETIMEDOUT;
 
 	if (rc == 0)
 		v->exists = false;
@@ -145,7 +145,7 @@ bool store_is_held_by(struct sim_volume *v, const char *host, uint64_t generatio
 
 	snprintf(wanted, sizeof(wanted), "held by %s for ", host);
 	snprintf(number, sizeof(number), "(generation %llu)", (unsigned long long)generation);
-	held = lease_describe(&v->mem.fs, v->name, &text, NULL) == 0 && strstr(buf_str(&text), wanted) &&
+	held = lease_describe_for_volume(&v->mem.fs, v->name, &text, NULL) == 0 && strstr(buf_str(&text), wanted) &&
 	       strstr(buf_str(&text), number);
 	buf_free(&text);
 	return held;
@@ -165,7 +165,7 @@ static void try_steal_lease(struct sim *s, struct sim_volume *v, const struct si
 		return;
 	for (int newer = 0; newer <= 1; newer++) {
 		id.generation = newer ? vm->q.generation + 1 : vm->q.generation - 1;
-		if (id.generation && lease_acquire(&v->mem.fs, &id, NULL, NULL) == 0)
+		if (id.generation && lease_acquire_on_volume(&v->mem.fs, &id, NULL, NULL) == 0)
 			sim_violation(s, newer ? "two-writers" : "stale-generation",
 				      "%s is given the lease of %s for generation %llu without a fence confirmation; "
 				      "%s holds it with %llu",
@@ -229,7 +229,7 @@ static int release_all_leases(const struct sim_domain *d, uint64_t generation)
 
 	for (size_t i = 0; i < d->shape.n_volumes; i++) {
 		struct lease_id id = make_lease_id(d, d->shape.volumes[i], generation);
-		int one = lease_release(&d->shape.volumes[i]->mem.fs, &id, NULL);
+		int one = lease_release_on_volume(&d->shape.volumes[i]->mem.fs, &id, NULL);
 
 		rc = rc ? rc : one;
 	}
@@ -248,7 +248,7 @@ static int acquire_all_leases(struct sim *s, const struct sim_domain *d, struct 
 		struct sim_volume *v = d->shape.volumes[i];
 		struct lease_id id = make_lease_id(d, v, c->generation);
 
-		rc = lease_acquire(&v->mem.fs, &id, c->break_host[0] ? &brk : NULL, &err);
+		rc = lease_acquire_on_volume(&v->mem.fs, &id, c->break_host[0] ? &brk : NULL, &err);
 		if (rc == 0)
 			check_lease_taken(s, d->agent->host, v->name, d->shape.uuid, c->generation);
 	}
@@ -270,7 +270,7 @@ static int hand_over_all_leases(struct sim *s, const struct sim_domain *d, struc
 	for (size_t i = 0; i < d->shape.n_volumes && rc == 0; i++) {
 		struct lease_id id = make_lease_id(d, d->shape.volumes[i], c->generation);
 
-		rc = lease_hand_over(&d->shape.volumes[i]->mem.fs, &id, c->next_host, c->next_generation, &err);
+		rc = lease_hand_over_volume(&d->shape.volumes[i]->mem.fs, &id, c->next_host, c->next_generation, &err);
 	}
 	if (rc < 0)
 		stable_error_text(c, rc, &err);
@@ -394,7 +394,7 @@ static void on_renewal(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 		/* Nobody has written since: the answer is known. */
 		if (v->files.version == d->leases->seen[i])
 			continue;
-		rc = lease_renew(&v->mem.fs, &id, &err);
+		rc = lease_renew_on_volume(&v->mem.fs, &id, &err);
 		d->leases->seen[i] = v->files.version;
 		if (rc != -ESTALE)
 			continue;

@@ -36,7 +36,7 @@ static void upgrade_host(struct sim *s, struct sim_host *none, uint64_t id, void
 {
 	if (defer_if_frozen(s, id, upgrade_host))
 		return;
-	install_release(s, &s->host[id], feature_level_supported());
+	install_release(s, &s->host[id], feature_level_newest_supported());
 }
 
 static void downgrade_host(struct sim *s, struct sim_host *none, uint64_t id, void *p)
@@ -71,7 +71,7 @@ void upgrades_new(struct sim *s)
 void upgrades_end(struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
-		if (s->host[i].max_level != feature_level_supported())
+		if (s->host[i].max_level != feature_level_newest_supported())
 			upgrade_host(s, NULL, i, NULL);
 }
 
@@ -90,8 +90,8 @@ void check_level_settled(struct sim *s)
 		return;
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (host_node(&s->host[i]) &&
-		    model_feature_level(node_model(host_node(&s->host[i]))) != feature_level_supported())
+		    model_feature_level(node_model(host_node(&s->host[i]))) != feature_level_newest_supported())
 			sim_violation(s, "liveness", "every host has %s, and the cluster stays at level %u",
-				      feature_level_first_release(feature_level_supported()),
+				      feature_level_first_release(feature_level_newest_supported()),
 				      model_feature_level(node_model(host_node(&s->host[i]))));
 }

@@ -190,7 +190,7 @@ void check_lease(struct sim *s, const struct sim_host *h)
 
 	if (!h->worker)
 		return;
-	node_log_status(host_node(h), &st);
+	node_clog_status(host_node(h), &st);
 	if (host_apply_lag_us(s, h) > LEASE_US)
 		sim_violation(s, "worker-lease", "%s has a lease, and lacks a command of %lu ms ago", h->name,
 			      host_apply_lag_us(s, h) / 1000);

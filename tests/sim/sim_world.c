@@ -27,7 +27,7 @@ static void hosts_new(struct sim *s)
 		h->wall_skew_ms = (int64_t)sim_random(sim_rng(s, RNG_HOST, i), 2000) - 1000;
 		/* All domains have capacity on all hosts but two; a domain takes 1 GiB. */
 		h->memory_bytes = (s->o.domains / usable_hosts + 4) << 30;
-		h->max_level = upgrade_is_enabled(s) ? LEVEL_NEWEST : feature_level_supported();
+		h->max_level = upgrade_is_enabled(s) ? LEVEL_NEWEST : feature_level_newest_supported();
 		h->worker = i + s->o.workers > s->o.hosts;
 		host_new(s, h);
 	}

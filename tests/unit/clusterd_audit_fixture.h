@@ -77,7 +77,7 @@ static int read_log(void)
 	page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	audit_log_queue_job(audit, query, on_queried, &rc);
 	UNTIL(rc <= 0);
-	audit_log_missing(audit, &page->missing, &page->n_missing);
+	audit_log_describe_gaps(audit, &page->missing, &page->n_missing);
 	return rc;
 }
 

@@ -210,10 +210,10 @@ static inline void large_start(struct large *l, size_t hosts, size_t domains)
 	*l = (struct large){.mgr = manager_new(), .now_ms = 1000000};
 	large_first(&l->f);
 	large_multiply(l->f.m.state, hosts, domains);
-	model_snapshot(&l->f.m, &snapshot);
+	model_serialize(&l->f.m, &snapshot);
 	assert_int_equal(model_load_snapshot(&l->f.m, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
-	if (model_check_state(&l->f.m, &faults))
+	if (model_check_invariants(&l->f.m, &faults))
 		fail_msg("%s", buf_str(&faults));
 	l->f.m.own_host = "host0";
 	large_members(l, SIZE_MAX);

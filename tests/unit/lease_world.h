@@ -312,7 +312,7 @@ static int host_acquire(struct host *h, uint64_t generation, const struct lease_
 	brk = brk && brk->host ? brk : NULL;
 	with_confirmation = brk != NULL;
 	h->world->breaking += with_confirmation;
-	rc = lease_acquire(&h->fs, &id, brk, NULL);
+	rc = lease_acquire_on_volume(&h->fs, &id, brk, NULL);
 	h->world->breaking -= with_confirmation;
 	TRACE(h, "acquired generation %d: %d\n", (int)generation, rc);
 	h->generation = generation;

@@ -189,9 +189,9 @@ static inline void begin(struct world *w, size_t id)
 	member[id] = (struct member){w, id};
 	for (size_t i = 0; i < w->voters; i++)
 		disk.voters[i] = (uint32_t)i + 1;
-	model_snapshot(&w->f.m, &snapshot);
+	model_serialize(&w->f.m, &snapshot);
 	w->node[id] = node_new(&o);
-	assert_int_equal(node_load_snapshot(w->node[id], snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_model_snapshot(w->node[id], snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w->node[id], (uint32_t)id, &disk, false, w->now_ms);
 	step(w, id, &(struct node_event){.type = NODE_EVENT_CONNECTED});

@@ -20,7 +20,7 @@ dep_conform_fence = declare_dependency(sources : files('sim/conform_fence_real.c
   dependencies : [dep_clusterd_daemon, dep_sim_fence])
 # The rules of repositories with the planted bugs (lib/base/mutant.h), and with the test's clock.
 dep_repo_mutants = declare_dependency(sources : backup_sources, compile_args : '-DGANTRY_MUTANTS',
-  link_args : ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=repo__make_id'],
+  link_args : ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=repo__make_random_uuid'],
   dependencies : [dep_storage, dep_openssl, dep_zstd, dep_curl, dep_libxml])
 dep_replica_mutants = declare_dependency(sources : files('../../storage/replica/core.c'),
   compile_args : '-DGANTRY_MUTANTS',
@@ -105,7 +105,7 @@ unit_tests = {
   'storage/test_pool_fs': [dep_storage, dep_mem_pool],
   'storage/test_pool_mark': [dep_storage],
   'storage/test_run_command': [dep_storage],
-  'storage/test_sanlock': [dep_storage, declare_dependency(link_args : '-Wl,--wrap=command_run')],
+  'storage/test_sanlock': [dep_storage, declare_dependency(link_args : '-Wl,--wrap=command_run_blocking')],
   'storage/test_storage_async': [dep_storage],
   'storage/test_storage_leases': [dep_storage],
   'storage/test_storage_snapshots': [dep_storage],

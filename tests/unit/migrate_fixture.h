@@ -104,7 +104,7 @@ static struct tls_context *fixture_tls(const char *dir, const char *host)
 	struct err err;
 
 	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
-	assert_int_equal(pki_sign(&fixture_ca, &fixture_ca_key, &csr, host, FIXTURE_CLUSTER, &cert, &err), 0);
+	assert_int_equal(pki_sign_host_csr(&fixture_ca, &fixture_ca_key, &csr, host, FIXTURE_CLUSTER, &cert, &err), 0);
 	for (int i = 0; i < 3; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s.%d.pem", dir, host, i);
 		FILE *f = fopen(paths[i], "w");
@@ -134,7 +134,7 @@ static void side_on_event(void *data, struct qemu_process *qp, const char *event
 	struct side *s = data;
 
 	if (s->engine)
-		engine_qemu_event(s->engine, event, event_data);
+		engine_on_qemu_event(s->engine, event, event_data);
 }
 
 static void side_on_exit(void *data, struct qemu_process *qp, int exit_status, const char *log_tail)
@@ -354,7 +354,8 @@ static void side_make_engine(struct side *s)
 		rc = engine_destination_new(&s->pair->loop, &o, s->follow ? s->qemu : NULL, &side_engine_callbacks, s,
 					    &s->engine, &err);
 	else
-		rc = engine_source_start(&s->pair->loop, &o, s->qemu, &side_engine_callbacks, s, &s->engine, &err);
+		rc = engine_source_start_migration(&s->pair->loop, &o, s->qemu, &side_engine_callbacks, s, &s->engine,
+						   &err);
 	if (rc < 0)
 		fail_msg("%s", err.text);
 }
@@ -453,7 +454,7 @@ static void pair_start(struct pair *p)
 
 static void side_decide(struct side *s, bool commit)
 {
-	engine_commit_or_abort(s->engine, commit);
+	engine_commit_or_abort_migration(s->engine, commit);
 	RUN_UNTIL(s->pair, s->settled);
 	assert_int_equal(s->settled, 1);
 }
@@ -461,7 +462,7 @@ static void side_decide(struct side *s, bool commit)
 static void side_free_engine(struct side *s)
 {
 	if (s->engine)
-		engine_free(s->engine);
+		engine_free_migration(s->engine);
 	s->engine = NULL;
 }
 
@@ -609,7 +610,7 @@ static void rescue(struct side *s)
 {
 	struct err err;
 
-	assert_int_equal(engine_recover_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
+	assert_int_equal(engine_recover_migration_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
 	RUN_UNTIL(s->pair, s->settled);
 	if (s->settle_rc < 0)
 		fail_msg("%s", s->settle_err.text);

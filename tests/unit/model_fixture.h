@@ -150,14 +150,14 @@ static inline void fixture_refused(struct fixture *f, int status, const char *ex
 		if (*p == '\'')
 			*p = '"';
 	json = fixture_json(copy);
-	model_snapshot(&f->m, &before);
+	model_serialize(&f->m, &before);
 	assert_int_equal(fixture_apply_json(f, json), status);
 	if (!strstr(f->result->text, expected))
 		fail_msg("'%s' is not in: %s", expected, f->result->text);
 	/* A refusal leaves no trace but its place in the log. */
 	f->m.state->applied_index = index;
 	f->m.state->applied_epoch = epoch;
-	model_snapshot(&f->m, &after);
+	model_serialize(&f->m, &after);
 	f->m.state->applied_index = f->index;
 	f->m.state->applied_epoch = f->epoch;
 	assert_int_equal(before.len, after.len);

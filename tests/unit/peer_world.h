@@ -46,6 +46,6 @@ static inline Gantry__PeerReply *peer_take(struct fixture *f, Gantry__PeerReques
 	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
 	command.peer_request = &body;
 	if (fixture_apply(f, &command))
-		return peer_refusal(&f->m, request, f->result->text);
-	return peer_reply(&f->m, model_peer(&f->m, "other"), request->id);
+		return peer_build_refusal(&f->m, request, f->result->text);
+	return peer_build_reply(&f->m, model_peer_cluster(&f->m, "other"), request->id);
 }

@@ -65,9 +65,9 @@ int __wrap_clock_gettime(clockid_t id, struct timespec *ret)
 	return 0;
 }
 
-/* The order of a listing must not depend on chance (--wrap=repo__make_id). */
-void __wrap_repo__make_id(char ret[UUID_CHARS + 1]);
-void __wrap_repo__make_id(char ret[UUID_CHARS + 1])
+/* The order of a listing must not depend on chance (--wrap=repo__make_random_uuid). */
+void __wrap_repo__make_random_uuid(char ret[UUID_CHARS + 1]);
+void __wrap_repo__make_random_uuid(char ret[UUID_CHARS + 1])
 {
 	snprintf(ret, UUID_CHARS + 1, "%08x-0000-4000-8000-000000000000", ++world_ids);
 }

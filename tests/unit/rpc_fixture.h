@@ -51,7 +51,7 @@ static void fixture_on_open(struct rpc_conn *conn, void *data)
 	struct end *e = data;
 
 	e->opens++;
-	snprintf(e->peer, sizeof(e->peer), "%s", rpc_conn_peer(conn) ? rpc_conn_peer(conn) : "");
+	snprintf(e->peer, sizeof(e->peer), "%s", rpc_conn_peer_name(conn) ? rpc_conn_peer_name(conn) : "");
 	if (e->pause_at_open)
 		rpc_conn_pause_reading(conn, true);
 }

@@ -18,7 +18,7 @@ void client_send_error(struct client *c, Gantry__Status status, const char *text
 	client_send(c, &message);
 }
 
-void client_begin_check(struct client *c, struct check *check, enum check_kind kind)
+void client_begin_check_request(struct client *c, struct check *check, enum check_kind kind)
 {
 	*check = (struct check){.client = c, .kind = kind};
 	c->checks[kind] = check;
@@ -32,7 +32,7 @@ void client_send_check_result(struct check *check, const Gantry__AgentMessage *m
 	client_send(check->client, message);
 }
 
-void client_broadcast(struct host *h, const Gantry__AgentMessage *message)
+void client_broadcast_to_clusterd(struct host *h, const Gantry__AgentMessage *message)
 {
 	for (struct client *c = h->clients; c; c = c->next)
 		if (c->wants_reports)

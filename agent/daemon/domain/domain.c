@@ -83,7 +83,7 @@ const Gantry__DomainGoal *host_find_domain_goal(const struct host *h, const char
 	return NULL;
 }
 
-const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid)
+const Gantry__MigrationGoal *host_find_migration_goal(const struct host *h, const char *uuid)
 {
 	if (!h->goals)
 		return NULL;
@@ -95,7 +95,7 @@ const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const cha
 
 bool domain_is_from_peer_cluster(const struct domain *d)
 {
-	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
 
 	return d->life.run.incoming && migration && migration->task->remote;
 }
@@ -108,7 +108,7 @@ static const Gantry__Volume *find_disk_volume(Gantry__Volume *const *list, size_
 	return NULL;
 }
 
-const Gantry__Volume *host_live_restore_goal(const struct host *h, const Gantry__Disk *disk)
+const Gantry__Volume *host_live_restore_volume(const struct host *h, const Gantry__Disk *disk)
 {
 	return h->goals ? find_disk_volume(h->goals->fills, h->goals->n_fills, disk) : NULL;
 }

@@ -227,11 +227,11 @@ static inline bool domain_has_inactive_disks(const struct domain *d)
 
 /* The goal in force for this uuid; borrowed, NULL: none. */
 const Gantry__DomainGoal *host_find_domain_goal(const struct host *h, const char *uuid);
-const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid);
+const Gantry__MigrationGoal *host_find_migration_goal(const struct host *h, const char *uuid);
 /* Whether the domain is the destination of a guest that comes from another cluster. */
 bool domain_is_from_peer_cluster(const struct domain *d);
 /* Returns the volume of a disk that is filled from a backup while its domain runs, or NULL. */
-const Gantry__Volume *host_live_restore_goal(const struct host *h, const Gantry__Disk *disk);
+const Gantry__Volume *host_live_restore_volume(const struct host *h, const Gantry__Disk *disk);
 
 /* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
 char *volume_replica_socket(const char *pool, const char *volume);

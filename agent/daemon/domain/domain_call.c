@@ -34,7 +34,7 @@ struct domain_call *domain_call_new_qmp(struct domain *d, enum job_kind job, qmp
 	return call;
 }
 
-static void call_free(struct domain_call *call)
+static void domain_call_free(struct domain_call *call)
 {
 	struct domain_call **p = &call->domain->calls;
 
@@ -45,10 +45,10 @@ static void call_free(struct domain_call *call)
 	free(call);
 }
 
-int domain_call_started(struct domain_call *call, int rc)
+int domain_call_end_if_start_failed(struct domain_call *call, int rc)
 {
 	if (rc < 0)
-		call_free(call);
+		domain_call_free(call);
 	return rc;
 }
 
@@ -59,7 +59,7 @@ struct domain *domain_call_end(struct domain_call *call)
 
 	if (call->job != JOB_NONE || !call->qmp_cb || !domain_is_alive(d))
 		host_schedule_reconcile(d->host);
-	call_free(call);
+	domain_call_free(call);
 	return skipped ? NULL : d;
 }
 
@@ -91,9 +91,9 @@ int domain_job_qmp_fd(struct domain *d, enum job_kind job, const char *command, 
 		return -ENOTCONN;
 	}
 	call = domain_call_new_qmp(d, job, cb);
-	return domain_call_started(call,
-				   fd < 0 ? qmp_execute(qmp, command, args, domain_call_done_qmp, call)
-					  : qmp_execute_with_fd(qmp, command, args, fd, domain_call_done_qmp, call));
+	return domain_call_end_if_start_failed(
+		call, fd < 0 ? qmp_execute(qmp, command, args, domain_call_done_qmp, call)
+			     : qmp_execute_with_fd(qmp, command, args, fd, domain_call_done_qmp, call));
 }
 
 int domain_job_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)
@@ -114,7 +114,7 @@ void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *e
 		log_warning("domain %s: %s", d->name, err->text);
 }
 
-bool domain_job_is_busy(const struct domain *d, enum job_kind job)
+bool domain_job_has_pending_call(const struct domain *d, enum job_kind job)
 {
 	for (const struct domain_call *call = d->calls; call; call = call->next)
 		if (call->job == job && !call->abandoned)

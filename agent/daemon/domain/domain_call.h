@@ -10,12 +10,13 @@
 /* Returns a pending call, which one of the next four functions ends and frees. job: or JOB_NONE. cb may be NULL.
  *
  *     call = domain_call_new(d, JOB_CHANGE, on_lease);
- *     rc = domain_call_started(call, storage_leases_add(d->leases, disk, domain_call_done, call, err)); */
+ *     rc = domain_call_end_if_start_failed(call, storage_leases_add_disk(d->leases, disk, domain_call_done, call,
+ * err)); */
 struct domain_call *domain_call_new(struct domain *d, enum job_kind job, storage_cb cb);
 struct domain_call *domain_call_new_qmp(struct domain *d, enum job_kind job, qmp_reply_cb cb);
 /* Returns rc, the result of starting the work. If it is negative, ends the call without its callback. Cannot fail by
  * itself. */
-int domain_call_started(struct domain_call *call, int rc);
+int domain_call_end_if_start_failed(struct domain_call *call, int rc);
 /* End a call of domain_call_new() or domain_call_new_qmp(), and run its callback. */
 void domain_call_done(void *call, int rc, const struct err *err);
 void domain_call_done_qmp(void *call, int rc, json_t *ret, const struct err *err);
@@ -34,6 +35,6 @@ int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_
 void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *err);
 
 /* Returns whether a call of this job is pending. */
-bool domain_job_is_busy(const struct domain *d, enum job_kind job);
+bool domain_job_has_pending_call(const struct domain *d, enum job_kind job);
 /* The pending calls of this job no longer belong to it, and their callbacks are skipped. */
 void domain_calls_abandon(struct domain *d, enum job_kind job);

@@ -7,7 +7,7 @@
 
 enum pool_is { POOL_UNKNOWN, POOL_LOST, POOL_WELL, POOL_STATES };
 
-static enum pool_is find_pool_report(const struct host *h, const char *name)
+static enum pool_is find_iso_pool_report(const struct host *h, const char *name)
 {
 	Gantry__PoolReport *const *pools;
 	size_t n = storage_pool_reports(h->storage, &pools);
@@ -25,10 +25,10 @@ bool domain_cdrom_is_pool_iso(const Gantry__Disk *disk)
 
 bool domain_cdrom_is_pool_lost(const struct host *h, const char *pool)
 {
-	return !storage_find_pool(h->storage, pool) || find_pool_report(h, pool) == POOL_LOST;
+	return !storage_find_pool(h->storage, pool) || find_iso_pool_report(h, pool) == POOL_LOST;
 }
 
-static void eject_in_spec(Gantry__Disk *disk)
+static void eject_cdrom_in_spec(Gantry__Disk *disk)
 {
 	disk->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 	disk->empty = true;
@@ -37,7 +37,7 @@ static void eject_in_spec(Gantry__Disk *disk)
 void domain_cdrom_start_empty(const struct domain *d, Gantry__Disk *disk, bool deleted, const char *why)
 {
 	log_warning("domain %s: it starts with an empty drive %s: %s", d->name, disk->vdev, why);
-	eject_in_spec(disk);
+	eject_cdrom_in_spec(disk);
 	if (!deleted)
 		return;
 	pb_set_string(&disk->path, NULL);
@@ -55,14 +55,14 @@ static const Gantry__Disk *find_cdrom_drive(const Gantry__DomainSpec *spec, cons
 
 /* A change that a user waits for does not wait for a guest that has locked its drive, and reports why an ISO image
  * cannot be inserted. */
-static bool should_eject(const struct domain *d, const Gantry__DomainGoal *goal, const Gantry__Disk *disk)
+static bool should_eject_cdrom(const struct domain *d, const Gantry__DomainGoal *goal, const Gantry__Disk *disk)
 {
 	const Gantry__Disk *have = find_cdrom_drive(d->spec, disk->vdev);
 	bool same = have && strcmp(have->pool, disk->pool) == 0 && strcmp(have->volume, disk->volume) == 0;
 
 	if (same && have->empty)
-		return find_pool_report(d->host, disk->pool) != POOL_WELL;
-	return goal->change_task == 0 && find_pool_report(d->host, disk->pool) == POOL_LOST;
+		return find_iso_pool_report(d->host, disk->pool) != POOL_WELL;
+	return goal->change_task == 0 && find_iso_pool_report(d->host, disk->pool) == POOL_LOST;
 }
 
 Gantry__DomainSpec *domain_cdrom_effective_spec(const struct domain *d, const Gantry__DomainGoal *goal)
@@ -70,8 +70,8 @@ Gantry__DomainSpec *domain_cdrom_effective_spec(const struct domain *d, const Ga
 	Gantry__DomainSpec *want = pb_clone(goal->spec);
 
 	for (size_t i = 0; i < want->n_disks; i++)
-		if (domain_cdrom_is_pool_iso(want->disks[i]) && should_eject(d, goal, want->disks[i]))
-			eject_in_spec(want->disks[i]);
+		if (domain_cdrom_is_pool_iso(want->disks[i]) && should_eject_cdrom(d, goal, want->disks[i]))
+			eject_cdrom_in_spec(want->disks[i]);
 	return want;
 }
 
@@ -81,6 +81,6 @@ uint64_t domain_cdrom_change_stamp(const struct host *h, const Gantry__DomainSpe
 
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (domain_cdrom_is_pool_iso(spec->disks[i]))
-			seen = seen * POOL_STATES + find_pool_report(h, spec->disks[i]->pool);
+			seen = seen * POOL_STATES + find_iso_pool_report(h, spec->disks[i]->pool);
 	return seen;
 }

@@ -53,14 +53,14 @@ struct host_devices {
 	char *problem;		  /* that was logged last */
 };
 
-static int run_helper_command(const char *const *argv, struct err *err)
+static int run_hostdev_helper_command(const char *const *argv, struct err *err)
 {
 	struct err ignored;
 
 	return command_run_first_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
 }
 
-static const struct device_tree tree = {.root = "", .run = run_helper_command};
+static const struct device_tree tree = {.root = "", .run = run_hostdev_helper_command};
 
 static struct host_devices *get_hostdev_state(struct host *h)
 {
@@ -69,7 +69,7 @@ static struct host_devices *get_hostdev_state(struct host *h)
 	return h->devices;
 }
 
-static void owners_add(struct owners *all, const struct domain *d, const Gantry__DomainSpec *spec)
+static void hostdev_owners_add(struct owners *all, const struct domain *d, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; spec && i < spec->n_held; i++) {
 		if (!spec->held[i]->n_addresses)
@@ -79,7 +79,7 @@ static void owners_add(struct owners *all, const struct domain *d, const Gantry_
 	}
 }
 
-static void owners_free(struct owners *all)
+static void hostdev_owners_free(struct owners *all)
 {
 	for (size_t i = 0; i < all->n; i++) {
 		free((char *)all->v[i].uuid);
@@ -121,8 +121,8 @@ static void on_hostdev_job_done(uv_work_t *w, int status)
 		domain_call_done(j->call, j->rc, &j->err);
 	if (j->domain || s->changed || s->waiting || !s->check_ms)
 		host_schedule_reconcile(j->host);
-	owners_free(&j->take);
-	owners_free(&j->keep);
+	hostdev_owners_free(&j->take);
+	hostdev_owners_free(&j->keep);
 	pb_strings_set(&j->nics, &j->n_nics, NULL, 0);
 	free(j->nics);
 	free(j);
@@ -135,9 +135,9 @@ static void start_hostdev_job(struct host *h, struct job *j)
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		if (!d->qemu && d->life.actual != ACTUAL_STARTING)
 			continue;
-		owners_add(&j->keep, d, d->spec);
+		hostdev_owners_add(&j->keep, d, d->spec);
 		if (d->life.goal && d->life.goal->generation == d->life.generation)
-			owners_add(&j->keep, d, d->life.goal->spec);
+			hostdev_owners_add(&j->keep, d, d->life.goal->spec);
 	}
 	for (size_t i = 0; h->goals && i < h->goals->n_networks; i++)
 		if (network_is_sriov(h->goals->networks[i]))
@@ -151,7 +151,7 @@ static void start_hostdev_job(struct host *h, struct job *j)
 }
 
 /* The first goals say what can be given back, and a new network may need virtual functions. */
-static void detect_goal_changes(const struct host *h, struct host_devices *s)
+static void detect_hostdev_goal_changes(const struct host *h, struct host_devices *s)
 {
 	ssize_t networks = h->goals ? (ssize_t)h->goals->n_networks : -1;
 	uint64_t events = s->events;
@@ -169,12 +169,12 @@ static void detect_goal_changes(const struct host *h, struct host_devices *s)
 	s->networks = networks;
 }
 
-void domain_devices_update(struct host *h)
+void domain_devices_run_hostdev_job(struct host *h)
 {
 	struct host_devices *s = get_hostdev_state(h);
 	struct job *j = s->waiting;
 
-	detect_goal_changes(h, s);
+	detect_hostdev_goal_changes(h, s);
 	if (s->busy || (!j && host_now_ms(h) < s->check_ms))
 		return;
 	if (j)
@@ -182,13 +182,13 @@ void domain_devices_update(struct host *h)
 	start_hostdev_job(h, j ? j : mem_alloc(sizeof(*j)));
 }
 
-void domain_devices_acquire(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
+void domain_devices_acquire_hostdevs(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
 {
 	struct job *j = mem_alloc(sizeof(*j)), **end = &get_hostdev_state(d->host)->waiting;
 
 	j->domain = d;
 	j->call = domain_call_new(d, job, cb);
-	owners_add(&j->take, d, spec);
+	hostdev_owners_add(&j->take, d, spec);
 	while (*end)
 		end = &(*end)->next;
 	*end = j;
@@ -221,12 +221,12 @@ bool domain_devices_are_scanned(const struct host *h)
 	return h->devices && h->devices->found;
 }
 
-bool domain_devices_changed(const struct host *h)
+bool domain_devices_hostdevs_changed(const struct host *h)
 {
 	return h->devices && h->devices->changed;
 }
 
-void domain_devices_report(struct host *h, Gantry__HostFacts *facts)
+void domain_devices_report_hostdevs(struct host *h, Gantry__HostFacts *facts)
 {
 	struct host_devices *s = get_hostdev_state(h);
 

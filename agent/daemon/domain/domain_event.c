@@ -6,7 +6,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 
-static int run_actions(struct domain *d, const struct life_todo *todo, const struct life_event *e, struct err *err)
+static int run_lifecycle_actions(struct domain *d, const struct life_todo *todo, const struct life_event *e,
+				 struct err *err)
 {
 	int rc = 0;
 
@@ -42,7 +43,7 @@ void domain_reconcile(struct domain *d, const struct life_host *host)
 	struct life_todo todo = domain_life_reconcile(&d->life, host);
 
 	persist_domain_state(d, was, end);
-	run_actions(d, &todo, &(struct life_event){0}, NULL);
+	run_lifecycle_actions(d, &todo, &(struct life_event){0}, NULL);
 }
 
 int domain_handle_event(struct domain *d, struct life_event e, struct err *err)
@@ -58,7 +59,7 @@ int domain_handle_event(struct domain *d, struct life_event e, struct err *err)
 	/* A domain that is ending is checked in each pass anyway: a step without news needs no further pass. */
 	if (e.kind != LIFE_REAP)
 		host_schedule_reconcile(d->host);
-	return run_actions(d, &todo, &e, err);
+	return run_lifecycle_actions(d, &todo, &e, err);
 }
 
 void domain_terminate(struct domain *d, enum domain_end end, const char *reason)

@@ -14,7 +14,7 @@
 struct host_firewall {
 	struct port_filter *filter; /* NULL: the cluster has no rule set, or the kernel has refused the program */
 	struct flow_log log;
-	Gantry__FirewallGoals *goals; /* of the last domain_firewall_set() */
+	Gantry__FirewallGoals *goals; /* of the last domain_firewall_set_rules() */
 	uint64_t goals_count;	      /* host.goals_count when they were last compared */
 	bool removed;		      /* no tap has a program, not even that of an earlier agent */
 	char *problem;
@@ -50,17 +50,17 @@ bool domain_firewall_is_stale(struct host *h)
 	return false;
 }
 
-static void set_error(struct host_firewall *fw, const char *text)
+static void set_firewall_error(struct host_firewall *fw, const char *text)
 {
 	if (text && (!fw->problem || strcmp(fw->problem, text) != 0))
 		log_error("the guests' firewall is not in force: %s", text);
 	str_set(&fw->problem, text);
 }
 
-static void disable_firewall(struct host_firewall *fw, const struct filter_port *ports, size_t n)
+static void disable_domain_firewall(struct host_firewall *fw, const struct filter_port *ports, size_t n)
 {
 	if (!fw->removed)
-		port_filter_remove(ports, n);
+		port_filter_detach_from_taps(ports, n);
 	port_filter_free(TAKE_PTR(fw->filter));
 	flow_log_free(&fw->log);
 }
@@ -78,8 +78,8 @@ static int apply_firewall_rules(struct host_firewall *fw, const struct filter_po
 	return rc;
 }
 
-int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
-			struct err *err)
+int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
+			      struct err *err)
 {
 	struct host_firewall *fw = get_firewall_state(h);
 	int rc = 0;
@@ -95,9 +95,9 @@ int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t 
 	if (fw->goals)
 		rc = apply_firewall_rules(fw, ports, n, err);
 	else
-		disable_firewall(fw, ports, n);
+		disable_domain_firewall(fw, ports, n);
 	fw->removed = !fw->goals;
-	set_error(fw, rc < 0 ? err->text : unfiltered);
+	set_firewall_error(fw, rc < 0 ? err->text : unfiltered);
 	return rc < 0 && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0) ? rc : 0;
 }
 
@@ -108,7 +108,7 @@ void domain_firewall_reattach(struct host *h)
 	bool mended = false;
 
 	if (fw->filter && port_filter_reattach(fw->filter, &mended, &err) < 0)
-		set_error(fw, err.text);
+		set_firewall_error(fw, err.text);
 	else if (mended)
 		log_warning("the guests' firewall was removed from a tap externally; restored");
 }

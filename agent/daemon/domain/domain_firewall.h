@@ -7,13 +7,13 @@
 
 /* Whether the goals have a rule set for the domain. */
 bool domain_firewall_is_enabled(const struct domain *d);
-/* Whether the goals have other rules than those of the last domain_firewall_set(). */
+/* Whether the goals have other rules than those of the last domain_firewall_set_rules(). */
 bool domain_firewall_is_stale(struct host *h);
 /* Sets the rules for all taps of the host. unfiltered: why a protected domain is not; NULL: all are. A failure is
  * logged and reported, and is returned unless no rule set is in use. No guest may get a new tap then. Fails like
  * port_filter_new() or port_filter_set_rules(). */
-int domain_firewall_set(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
-			struct err *err);
+int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, size_t n, const char *unfiltered,
+			      struct err *err);
 /* Attaches the filter again where somebody has removed it. */
 void domain_firewall_reattach(struct host *h);
 void domain_firewall_report(const struct host *h, Gantry__AgentReport *report);

@@ -30,12 +30,12 @@ static char *domain_firmware_name(const struct domain *d)
 	return str_printf("%s" FIRMWARE_STORE_END, d->uuid);
 }
 
-char *domain_firmware_uri(const struct domain *d)
+char *domain_firmware_nvram_uri(const struct domain *d)
 {
-	const char *pool = firmware_store_pool(d->spec);
+	const char *pool = firmware_nvram_pool_name(d->spec);
 	_cleanup_free_ char *name = domain_firmware_name(d);
 
-	if (!firmware_has_store(d->spec))
+	if (!firmware_has_nvram_store(d->spec))
 		return NULL;
 	return pool[0] != '\0' ? storage_file_uri(d->host->storage, pool, name) : str_printf(PATH_UEFI "/%s", name);
 }
@@ -47,7 +47,8 @@ char *domain_firmware_uri_in_pool(const struct domain *d, const char *pool)
 	return storage_file_uri(d->host->storage, pool, name);
 }
 
-int domain_firmware_copy(struct domain *d, const char *from, const char *to, storage_cb cb, void *data, struct err *err)
+int domain_firmware_copy_nvram(struct domain *d, const char *from, const char *to, storage_cb cb, void *data,
+			       struct err *err)
 {
 	_cleanup_free_ char *name = domain_firmware_name(d);
 
@@ -58,16 +59,16 @@ int domain_firmware_copy(struct domain *d, const char *from, const char *to, sto
 int domain_firmware_save_snapshot(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
 				  void *data, struct err *err)
 {
-	_cleanup_free_ char *kept = firmware_store_of_snapshot(d->uuid, tag);
+	_cleanup_free_ char *kept = firmware_store_snapshot_name(d->uuid, tag);
 
-	return storage_file_put(d->host->storage, firmware_store_pool(d->spec), kept, content->data, content->len, cb,
-				data, err);
+	return storage_file_put(d->host->storage, firmware_nvram_pool_name(d->spec), kept, content->data, content->len,
+				cb, data, err);
 }
 
-int domain_firmware_revert(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err)
+int domain_firmware_revert_nvram(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err)
 {
-	_cleanup_free_ char *name = domain_firmware_name(d), *kept = firmware_store_of_snapshot(d->uuid, tag);
-	const char *pool = firmware_store_pool(d->spec);
+	_cleanup_free_ char *name = domain_firmware_name(d), *kept = firmware_store_snapshot_name(d->uuid, tag);
+	const char *pool = firmware_nvram_pool_name(d->spec);
 
 	return storage_file_copy(d->host->storage, &(struct storage_file){pool, kept, false},
 				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
@@ -87,7 +88,7 @@ json_t *domain_firmware_tpm_key(const struct domain *d)
 	return to_hex_json(d->spec->tpm_key.data, d->spec->tpm_key.len);
 }
 
-int domain_firmware_write_job(const struct domain *d, struct err *err)
+int domain_firmware_write_helper_job(const struct domain *d, struct err *err)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	bool boots = !d->life.run.incoming && !d->life.run.from_image;
@@ -95,7 +96,8 @@ int domain_firmware_write_job(const struct domain *d, struct err *err)
 	if (!spec->secure_boot && !spec->tpm)
 		return 0;
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/" QEMU_FIRMWARE_JOB, d->uuid);
-	_cleanup_free_ char *uri = domain_firmware_uri(d), *store = uri ? qemu_args_firmware_image_name(uri) : NULL;
+	_cleanup_free_ char *uri = domain_firmware_nvram_uri(d),
+			    *store = uri ? qemu_args_firmware_image_name(uri) : NULL;
 	if (!store)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
 	if (spec->tpm && !firmware_tpm_has_keys(spec))
@@ -131,7 +133,7 @@ static int read_nvram_template(const struct domain *d, struct buf *ret, struct e
 	return rc;
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_nvram_timer_closed(uv_handle_t *handle)
 {
 	struct local_store *store = handle->data;
 
@@ -139,7 +141,7 @@ static void on_timer_closed(uv_handle_t *handle)
 	free(store);
 }
 
-static void on_firmware_store_ready(uv_timer_t *timer)
+static void on_nvram_ready(uv_timer_t *timer)
 {
 	struct local_store *store = timer->data;
 
@@ -147,36 +149,36 @@ static void on_firmware_store_ready(uv_timer_t *timer)
 		store->read(store->data, store->rc, &store->content, store->rc < 0 ? &store->err : NULL);
 	else
 		store->cb(store->data, 0, NULL);
-	uv_close((uv_handle_t *)timer, on_timer_closed);
+	uv_close((uv_handle_t *)timer, on_nvram_timer_closed);
 }
 
-static struct local_store *defer_callback(struct domain *d, void *data)
+static struct local_store *defer_nvram_callback(struct domain *d, void *data)
 {
 	struct local_store *store = mem_alloc(sizeof(*store));
 
 	store->data = data;
 	uv_timer_init(d->host->loop, &store->turn);
 	store->turn.data = store;
-	uv_timer_start(&store->turn, on_firmware_store_ready, 0, 0);
+	uv_timer_start(&store->turn, on_nvram_ready, 0, 0);
 	return store;
 }
 
 static int ensure_local_nvram(struct domain *d, const struct buf *content, storage_cb cb, void *data, struct err *err)
 {
-	_cleanup_free_ char *path = domain_firmware_uri(d);
+	_cleanup_free_ char *path = domain_firmware_nvram_uri(d);
 	int rc = path_make_dirs(PATH_UEFI, 0700, err);
 
 	if (rc == 0 && access(path, F_OK) < 0)
 		rc = atomic_file_write(path, content->data, content->len, 0600, err);
 	if (rc < 0)
 		return rc;
-	defer_callback(d, data)->cb = cb;
+	defer_nvram_callback(d, data)->cb = cb;
 	return 0;
 }
 
-int domain_firmware_ensure(struct domain *d, storage_cb cb, void *data, struct err *err)
+int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
-	const char *pool = firmware_store_pool(d->spec);
+	const char *pool = firmware_nvram_pool_name(d->spec);
 	_cleanup_free_ char *name = domain_firmware_name(d);
 	_cleanup_free_ char *like =
 		d->spec->uefi_vars_of[0] != '\0' ? str_printf("%s" FIRMWARE_STORE_END, d->spec->uefi_vars_of) : NULL;
@@ -191,16 +193,16 @@ int domain_firmware_ensure(struct domain *d, storage_cb cb, void *data, struct e
 	return rc;
 }
 
-int domain_firmware_read(struct domain *d, storage_read_cb cb, void *data, struct err *err)
+int domain_firmware_read_nvram(struct domain *d, storage_read_cb cb, void *data, struct err *err)
 {
-	const char *pool = firmware_store_pool(d->spec);
-	_cleanup_free_ char *name = domain_firmware_name(d), *path = domain_firmware_uri(d);
+	const char *pool = firmware_nvram_pool_name(d->spec);
+	_cleanup_free_ char *name = domain_firmware_name(d), *path = domain_firmware_nvram_uri(d);
 	struct local_store *store;
 
 	if (pool[0] != '\0')
 		return storage_file_read(d->host->storage, pool, name, FIRMWARE_STORE_BYTES, domain_has_qemu(d), cb,
 					 data, err);
-	store = defer_callback(d, data);
+	store = defer_nvram_callback(d, data);
 	store->read = cb;
 	store->rc = atomic_file_read(path, FIRMWARE_STORE_BYTES, &store->content, &store->err);
 	if (store->rc == 0 && !firmware_store_is_valid_size(store->content.len))

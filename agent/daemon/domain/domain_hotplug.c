@@ -41,57 +41,57 @@ struct work {
 
 DOMAIN_PART_DATA(struct work, work_of, domain_hotplug)
 
-static void run_next_script(struct domain *d);
+static void run_next_hotplug_script(struct domain *d);
 
 /* ---- the backend in XenStore ---- */
 
-static const char *backend_type(const struct plug *p)
+static const char *xenstore_backend_type(const struct plug *p)
 {
 	return hotplug_dev_is_disk(p) ? "vbd" : "vif";
 }
 
-static char *backend_path(const struct plug *p)
+static char *xenstore_backend_path(const struct plug *p)
 {
-	return xen_tree_backend_path(p->domid, backend_type(p), p->number);
+	return xen_tree_backend_path(p->domid, xenstore_backend_type(p), p->number);
 }
 
-static void write_backend_key(const struct domain *d, const struct plug *p, const char *key, const char *text)
+static void write_xenstore_backend_key(const struct domain *d, const struct plug *p, const char *key, const char *text)
 {
-	_cleanup_free_ char *directory = backend_path(p), *path = str_printf("%s/%s", directory, key);
+	_cleanup_free_ char *directory = xenstore_backend_path(p), *path = str_printf("%s/%s", directory, key);
 
 	xs_client_write(domain_xenstore_client(d->host), 0, path, text, strlen(text), NULL, NULL);
 }
 
-static void write_backend_keys(const struct domain *d, const struct plug *p, json_t *nodes)
+static void write_xenstore_backend_keys(const struct domain *d, const struct plug *p, json_t *nodes)
 {
-	_cleanup_free_ char *directory = backend_path(p), *readable = str_printf("n0 r%u", p->domid);
+	_cleanup_free_ char *directory = xenstore_backend_path(p), *readable = str_printf("n0 r%u", p->domid);
 	const char *key;
 	json_t *node;
 
 	xs_client_mkdir(domain_xenstore_client(d->host), 0, directory, NULL, NULL);
 	xs_client_set_permissions(domain_xenstore_client(d->host), 0, directory, readable, NULL, NULL);
 	json_object_foreach (nodes, key, node)
-		write_backend_key(d, p, key, hotplug_node_value(nodes, key));
+		write_xenstore_backend_key(d, p, key, hotplug_xenstore_value(nodes, key));
 }
 
 /* A new daemon has an empty store, and the domain's tree does not have what scripts wrote. */
-static void on_xenstore_connected(void *data, const char *path)
+static void on_hotplug_xenstore_connected(void *data, const char *path)
 {
 	const struct domain *d = data;
 
 	for (const struct plug *p = hotplug_devs(d); p; p = p->next)
 		if (p->state == PLUG_ADDED)
-			write_backend_keys(d, p, p->left);
+			write_xenstore_backend_keys(d, p, p->left);
 }
 
 /* ---- the end of a script ---- */
 
 /* Returns 0 if the script has done its work. What it wrote about a failure says more than how it ended. */
-static int check_script_result(const struct domain *d, struct err *err)
+static int check_hotplug_script_result(const struct domain *d, struct err *err)
 {
 	const struct work *w = work_of(d);
-	const char *status = hotplug_node_value(w->read, "hotplug-status");
-	_cleanup_free_ char *output = str_dup(hotplug_node_value(w->read, "hotplug-error")), *device = NULL;
+	const char *status = hotplug_xenstore_value(w->read, "hotplug-status");
+	_cleanup_free_ char *output = str_dup(hotplug_xenstore_value(w->read, "hotplug-error")), *device = NULL;
 
 	for (char *c = output; *c; c++)
 		if ((unsigned char)*c < ' ' || (unsigned char)*c > '~')
@@ -115,7 +115,7 @@ static void persist_hotplug_state(const struct domain *d)
 		log_error("domain %s: %s", d->name, err.text);
 }
 
-static void drop_pending_adds(struct domain *d)
+static void drop_pending_hotplug_adds(struct domain *d)
 {
 	for (struct plug *p = hotplug_devs(d), *next; p; p = next) {
 		next = p->next;
@@ -124,7 +124,7 @@ static void drop_pending_adds(struct domain *d)
 	}
 }
 
-static void on_device_added(struct domain *d, int rc, const struct err *err)
+static void on_hotplug_device_added(struct domain *d, int rc, const struct err *err)
 {
 	struct work *w = work_of(d);
 
@@ -135,22 +135,22 @@ static void on_device_added(struct domain *d, int rc, const struct err *err)
 	w->rc = rc;
 	w->err = *err;
 	w->plug->wanted = false;
-	drop_pending_adds(d);
+	drop_pending_hotplug_adds(d);
 }
 
-static void on_device_removed(struct domain *d, int rc, const struct err *err)
+static void on_hotplug_device_removed(struct domain *d, int rc, const struct err *err)
 {
 	struct plug *p = work_of(d)->plug;
-	_cleanup_free_ char *backend = backend_path(p);
+	_cleanup_free_ char *backend = xenstore_backend_path(p);
 
 	if (rc < 0)
 		log_warning("domain %s: %s", d->name, err->text);
 	xs_client_rm(domain_xenstore_client(d->host), 0, backend, NULL, NULL);
-	xs_client_rm(domain_xenstore_client(d->host), 0, hotplug_node_value(p->given, "frontend"), NULL, NULL);
+	xs_client_rm(domain_xenstore_client(d->host), 0, hotplug_xenstore_value(p->given, "frontend"), NULL, NULL);
 	hotplug_devs_remove(d, p);
 }
 
-static void finish_script(struct domain *d)
+static void finish_hotplug_script(struct domain *d)
 {
 	struct work *w = work_of(d);
 	struct err err;
@@ -165,18 +165,18 @@ static void finish_script(struct domain *d)
 			if (strcmp(key, "state") != 0 && !json_object_get(w->plug->given, key))
 				json_object_set(w->plug->left, key, node);
 	}
-	rc = check_script_result(d, &err);
+	rc = check_hotplug_script_result(d, &err);
 	if (rc < 0)
 		err_prefix(&err, rc, "%s failed", w->doing);
-	(w->adds ? on_device_added : on_device_removed)(d, rc, &err);
+	(w->adds ? on_hotplug_device_added : on_hotplug_device_removed)(d, rc, &err);
 	json_decref(TAKE_PTR(w->unread));
 	json_decref(TAKE_PTR(w->read));
 	w->plug = NULL;
 	persist_hotplug_state(d);
-	run_next_script(d);
+	run_next_hotplug_script(d);
 }
 
-static void on_backend_value(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_backend_value(void *data, int rc, const char *reply, size_t len)
 {
 	struct work *w = work_of(data);
 
@@ -184,14 +184,14 @@ static void on_backend_value(void *data, int rc, const char *reply, size_t len)
 		json_object_set_new(w->read, json_string_value(json_array_get(w->unread, 0)), json_string(reply));
 	json_array_remove(w->unread, 0);
 	if (json_array_size(w->unread) == 0)
-		finish_script(data);
+		finish_hotplug_script(data);
 }
 
-static void on_backend_keys(void *data, int rc, const char *keys, size_t len)
+static void on_xenstore_backend_keys(void *data, int rc, const char *keys, size_t len)
 {
 	struct domain *d = data;
 	struct work *w = work_of(d);
-	_cleanup_free_ char *directory = backend_path(w->plug);
+	_cleanup_free_ char *directory = xenstore_backend_path(w->plug);
 
 	w->unread = json_array();
 	w->read = json_object();
@@ -200,31 +200,31 @@ static void on_backend_keys(void *data, int rc, const char *keys, size_t len)
 		_cleanup_free_ char *path = str_printf("%s/%s", directory, key);
 
 		json_array_append_new(w->unread, json_string(key));
-		xs_client_read(domain_xenstore_client(d->host), 0, path, on_backend_value, d);
+		xs_client_read(domain_xenstore_client(d->host), 0, path, on_xenstore_backend_value, d);
 	}
 	if (json_array_size(w->unread) == 0)
-		finish_script(d);
+		finish_hotplug_script(d);
 }
 
-static void read_backend(struct domain *d)
+static void read_xenstore_backend(struct domain *d)
 {
-	_cleanup_free_ char *directory = backend_path(work_of(d)->plug);
+	_cleanup_free_ char *directory = xenstore_backend_path(work_of(d)->plug);
 
-	xs_client_directory(domain_xenstore_client(d->host), 0, directory, on_backend_keys, d);
+	xs_client_directory(domain_xenstore_client(d->host), 0, directory, on_xenstore_backend_keys, d);
 }
 
-static void on_script_exit(void *data, const struct subprocess_result *result)
+static void on_hotplug_script_exit(void *data, const struct subprocess_result *result)
 {
 	struct work *w = work_of(data);
 
 	w->process = NULL;
 	w->script_rc = subprocess_check_exit(result, "it", &w->script_err);
-	read_backend(data);
+	read_xenstore_backend(data);
 }
 
 /* ---- the start of a script ---- */
 
-static const char *script_action_arg(const struct work *w)
+static const char *hotplug_script_action_arg(const struct work *w)
 {
 	if (hotplug_dev_is_disk(w->plug))
 		return w->adds ? "add" : "remove";
@@ -236,10 +236,11 @@ static int spawn_hotplug_script(struct domain *d, struct err *err)
 {
 	struct work *w = work_of(d);
 	const struct plug *p = w->plug;
-	const char *socket = getenv("XENSTORED_PATH"), *netdev = hotplug_node_value(p->given, "gatewaydev");
+	const char *socket = getenv("XENSTORED_PATH"), *netdev = hotplug_xenstore_value(p->given, "gatewaydev");
 	const char *type = hotplug_dev_is_disk(p) ? NULL : "type_if=vif";
 	_cleanup_free_ char *lock = domain_run_dir(d->uuid);
-	const char *argv[] = {"timeout", "-sKILL", ORPHAN_S, "flock", "-o", lock, p->script, script_action_arg(w),
+	const char *argv[] = {"timeout", "-sKILL", ORPHAN_S,  "flock",
+			      "-o",	 lock,	   p->script, hotplug_script_action_arg(w),
 			      type,	 NULL};
 	char **env = mem_alloc(9 * sizeof(*env)), **e = env;
 	int rc;
@@ -247,8 +248,8 @@ static int spawn_hotplug_script(struct domain *d, struct err *err)
 	*e++ = str_dup("PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
 	*e++ = str_printf("script=%s", p->script);
 	*e++ = str_dup("XENBUS_BASE_PATH=backend");
-	*e++ = str_printf("XENBUS_TYPE=%s", backend_type(p));
-	*e++ = str_printf("XENBUS_PATH=backend/%s/%u/%u", backend_type(p), p->domid, p->number);
+	*e++ = str_printf("XENBUS_TYPE=%s", xenstore_backend_type(p));
+	*e++ = str_printf("XENBUS_PATH=backend/%s/%u/%u", xenstore_backend_type(p), p->domid, p->number);
 	if (!hotplug_dev_is_disk(p)) {
 		*e++ = str_printf("vif=%s", p->tap);
 		*e++ = str_printf("netdev=%s", netdev);
@@ -258,12 +259,12 @@ static int spawn_hotplug_script(struct domain *d, struct err *err)
 	rc = subprocess_run(
 		d->host->loop,
 		&(struct subprocess_options){.argv = argv, .env = (const char *const *)env, .timeout_ms = SCRIPT_MS},
-		on_script_exit, d, &w->process, err);
+		on_hotplug_script_exit, d, &w->process, err);
 	strv_free(env);
 	return rc;
 }
 
-static void on_backend_written(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_backend_written(void *data, int rc, const char *reply, size_t len)
 {
 	struct domain *d = data;
 	struct work *w = work_of(d);
@@ -281,34 +282,34 @@ static void on_backend_written(void *data, int rc, const char *reply, size_t len
 		rc = spawn_hotplug_script(d, err);
 	w->script_rc = rc;
 	if (rc < 0)
-		read_backend(d);
+		read_xenstore_backend(d);
 }
 
 static void begin_hotplug_script(struct domain *d, struct plug *p)
 {
 	struct work *w = work_of(d);
-	_cleanup_free_ char *directory = backend_path(p), *error = str_printf("%s/hotplug-error", directory);
+	_cleanup_free_ char *directory = xenstore_backend_path(p), *error = str_printf("%s/hotplug-error", directory);
 
 	w->plug = p;
 	w->adds = p->wanted;
 	p->state = PLUG_BEGUN;
 	snprintf(w->doing, sizeof(w->doing), "%s %s: '%s %s'", hotplug_dev_is_disk(p) ? "disk" : "vif", p->key,
-		 p->script, script_action_arg(w));
+		 p->script, hotplug_script_action_arg(w));
 	log_info("domain %s: %s", d->name, w->doing);
-	write_backend_keys(d, p, p->given);
-	write_backend_keys(d, p, p->left);
-	write_backend_key(d, p, "state", w->adds ? INIT_WAIT : CLOSED);
+	write_xenstore_backend_keys(d, p, p->given);
+	write_xenstore_backend_keys(d, p, p->left);
+	write_xenstore_backend_key(d, p, "state", w->adds ? INIT_WAIT : CLOSED);
 	if (!w->adds) {
-		write_backend_key(d, p, "online", "0");
-		write_backend_key(d, p, "hotplug-status", "");
+		write_xenstore_backend_key(d, p, "online", "0");
+		write_xenstore_backend_key(d, p, "hotplug-status", "");
 	}
-	xs_client_rm(domain_xenstore_client(d->host), 0, error, on_backend_written, d);
+	xs_client_rm(domain_xenstore_client(d->host), 0, error, on_xenstore_backend_written, d);
 }
 
 /* ---- the work ---- */
 
 /* Returns the plug whose script comes next. What was added last is removed first. */
-static struct plug *next_pending_device(const struct domain *d)
+static struct plug *next_pending_hotplug_device(const struct domain *d)
 {
 	struct plug *unwanted = NULL, *new = NULL;
 
@@ -320,15 +321,15 @@ static struct plug *next_pending_device(const struct domain *d)
 	return unwanted ? unwanted : new;
 }
 
-static void run_next_script(struct domain *d)
+static void run_next_hotplug_script(struct domain *d)
 {
 	struct work *w = work_of(d);
-	struct plug *p = next_pending_device(d);
+	struct plug *p = next_pending_hotplug_device(d);
 	struct err err;
 
 	if (p && p->wanted && d->life.actual == ACTUAL_STOPPING) {
 		w->rc = err_set(&w->err, ECANCELED, "the domain ends");
-		drop_pending_adds(d);
+		drop_pending_hotplug_adds(d);
 	} else if (p) {
 		begin_hotplug_script(d, p);
 		return;
@@ -341,7 +342,7 @@ bool domain_hotplug_run_scripts(struct domain *d, enum job_kind job, storage_cb 
 {
 	struct work *w = work_of(d);
 
-	if (!next_pending_device(d))
+	if (!next_pending_hotplug_device(d))
 		return false;
 	*w = (struct work){
 		.call = domain_call_new(d, job, cb), .until_ms = host_now_ms(d->host) + STORE_MS, .watch = w->watch};
@@ -356,17 +357,17 @@ static bool is_xenstore_ready(const struct domain *d)
 	       (domain_xenstore_has_tree(d) || d->life.actual == ACTUAL_STOPPING);
 }
 
-static void reconcile_hotplug(struct domain *d)
+static void reconcile_hotplug_scripts(struct domain *d)
 {
 	struct work *w = work_of(d);
 
 	/* Nobody writes this node: the watch fires once for each connection. */
 	if (hotplug_devs(d) && !w->watch)
 		w->watch = xs_client_watch(domain_xenstore_client(d->host), "/tool/gantry-hotplug",
-					   on_xenstore_connected, d);
+					   on_hotplug_xenstore_connected, d);
 	if (w->until_ms && (is_xenstore_ready(d) || host_now_ms(d->host) >= w->until_ms)) {
 		w->until_ms = 0;
-		run_next_script(d);
+		run_next_hotplug_script(d);
 	}
 	if (w->process && w->adds && d->life.actual == ACTUAL_STOPPING)
 		subprocess_cancel(TAKE_PTR(w->process));
@@ -388,6 +389,6 @@ static void clear_hotplug_state(struct domain *d)
 }
 
 const struct domain_part domain_hotplug_part = {.size = sizeof(struct work),
-						.reconcile = reconcile_hotplug,
+						.reconcile = reconcile_hotplug_scripts,
 						.reason = hotplug_status_reason,
 						.forget = clear_hotplug_state};

@@ -37,7 +37,8 @@
 #include "hypervisor/qemu/qemu_profile.h"
 #include "lib/spec/spec.h"
 
-static int check_file(const struct domain *d, const char *what, const char *path, int mode, struct err *err)
+static int check_domain_file_access(const struct domain *d, const char *what, const char *path, int mode,
+				    struct err *err)
 {
 	if (!path || path[0] == '\0' || access(path, mode) == 0)
 		return 0;
@@ -55,7 +56,7 @@ int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, s
 	if (disk->pool[0] != '\0' || disk->path[0] == '\0' || disk->empty)
 		return 0;
 	rc = disk->path[0] == '/' && !*disk->script
-		     ? check_file(d, "disk", disk->path, writes ? R_OK | W_OK : R_OK, err)
+		     ? check_domain_file_access(d, "disk", disk->path, writes ? R_OK | W_OK : R_OK, err)
 		     : 0;
 	if (rc < 0)
 		return rc;
@@ -75,32 +76,32 @@ int domain_launch_check_disk(const struct domain *d, const Gantry__Disk *disk, s
 }
 
 /* Checks what QEMU would only complain about in its log. */
-static int check_files(const struct domain *d, struct err *err)
+static int check_domain_launch_files(const struct domain *d, struct err *err)
 {
 	bool direct = spec_is_direct_kernel_boot(d->spec);
-	int rc = direct ? check_file(d, "kernel", d->spec->kernel, R_OK, err) : 0;
+	int rc = direct ? check_domain_file_access(d, "kernel", d->spec->kernel, R_OK, err) : 0;
 
 	if (rc == 0 && direct)
-		rc = check_file(d, "ramdisk", d->spec->ramdisk, R_OK, err);
+		rc = check_domain_file_access(d, "ramdisk", d->spec->ramdisk, R_OK, err);
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++)
 		rc = domain_launch_check_disk(d, d->spec->disks[i], err);
 	return rc;
 }
 
-static int create_taps(struct domain *d, struct err *err)
+static int create_domain_taps(struct domain *d, struct err *err)
 {
 	int rc = 0;
 
 	d->taps = mem_alloc((d->spec->n_nics + 1) * sizeof(char *));
 	for (size_t i = 0, n = 0; i < d->spec->n_nics && !d->spec->isolated && rc == 0; i++)
-		if (!device_of_nic(d->spec, d->spec->nics[i]->mac))
+		if (!device_assigned_to_nic(d->spec, d->spec->nics[i]->mac))
 			rc = domain_tap_create(d, d->spec, i, &d->taps[n++], err);
 	if (rc == 0)
-		rc = domain_ports_update_rules(d->host, err);
+		rc = domain_ports_update_tap_rules(d->host, err);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
 }
 
-static void free_uris(char **uris, size_t n)
+static void free_disk_uris(char **uris, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		free(uris[i]);
@@ -108,7 +109,7 @@ static void free_uris(char **uris, size_t n)
 }
 
 /* Returns the AppArmor profile for QEMU; NULL: this host has none, which is logged once. */
-static const char *apparmor_profile(struct host *h)
+static const char *qemu_apparmor_profile(struct host *h)
 {
 	struct err err;
 
@@ -126,12 +127,12 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 	char **uris = mem_alloc((n_disks + 1) * sizeof(*uris)), **filled = mem_alloc((n_disks + 1) * sizeof(*filled));
 	struct qemu_args_disk *disks = mem_alloc((n_disks + 1) * sizeof(*disks));
 	struct qemu_args_nic *nics = mem_alloc((n_nics + 1) * sizeof(*nics));
-	_cleanup_free_ char *uefi_vars = domain_firmware_uri(d);
+	_cleanup_free_ char *uefi_vars = domain_firmware_nvram_uri(d);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		if (host_live_restore_goal(d->host, disk))
+		if (host_live_restore_volume(d->host, disk))
 			disks[i].filled = filled[i] = qemu_live_restore_socket(run_dir, disk);
 		if (*disk->script)
 			uris[i] = hotplug_devs_block_device(d, disk->vdev);
@@ -143,7 +144,7 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 		domain_tuning_for_disk(d, disk, &disks[i]);
 	}
 	for (size_t i = 0, n = 0, last = 0; i < n_nics && !d->spec->isolated; i++) {
-		if (device_of_nic(d->spec, d->spec->nics[i]->mac))
+		if (device_assigned_to_nic(d->spec, d->spec->nics[i]->mac))
 			continue;
 		nics[i] = n ? nics[last] : domain_tuning_for_nic(d);
 		nics[i].ifname = d->taps[n++];
@@ -153,7 +154,7 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 		rc = qemu_args_build(d->spec,
 				     &(struct qemu_args_host){
 					     .binary = d->host->conf.qemu_binary,
-					     .profile = apparmor_profile(d->host),
+					     .profile = qemu_apparmor_profile(d->host),
 					     .accel = accel,
 					     .qemu_version = d->host->accel.qemu_version,
 					     .run_dir = run_dir,
@@ -166,8 +167,8 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 					     .now_s = time(NULL),
 				     },
 				     ret, err);
-	free_uris(uris, n_disks);
-	free_uris(filled, n_disks);
+	free_disk_uris(uris, n_disks);
+	free_disk_uris(filled, n_disks);
 	free(disks);
 	free(nics);
 	return rc < 0 ? err_prefix(err, rc, "domain '%s'", d->name) : 0;
@@ -195,7 +196,7 @@ bool domain_launch_disk_needs_root(const struct domain *d, const Gantry__Disk *d
 
 /* Whether QEMU can run as another user: that user must be able to reconnect to a disk's server, and to receive memory
  * by post-copy. */
-static bool can_drop_root(const struct domain *d)
+static bool qemu_can_drop_root(const struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (domain_launch_disk_needs_root(d, d->spec->disks[i]))
@@ -207,7 +208,7 @@ static bool can_drop_root(const struct domain *d)
 /* Usually the same on every host, and never a uid that another QEMU here has. */
 static uint32_t choose_qemu_uid(const struct domain *d)
 {
-	uint32_t first = can_drop_root(d) ? d->host->conf.qemu_uid_first : 0, place = 0;
+	uint32_t first = qemu_can_drop_root(d) ? d->host->conf.qemu_uid_first : 0, place = 0;
 	bool taken = true;
 
 	for (const char *c = d->uuid; *c != '\0'; c++)
@@ -244,11 +245,11 @@ static int spawn_qemu(struct domain *d, struct err *err)
 		d->uid = choose_qemu_uid(d);
 	domain_resources_set_numa(d);
 	if (rc == 0)
-		rc = domain_record_make_dir(d->uuid, d->uid, err);
+		rc = domain_record_make_run_dir(d->uuid, d->uid, err);
 	if (rc == 0)
 		rc = domain_record_write(d, err);
 	if (rc == 0)
-		rc = domain_firmware_write_job(d, err);
+		rc = domain_firmware_write_helper_job(d, err);
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0755, err);
 	if (rc == 0)
@@ -256,7 +257,7 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = build_qemu_args(d, accel, run_dir, &argv, err);
 	if (rc == 0)
-		rc = domain_shares_start(d, err);
+		rc = domain_shares_start_virtiofsd(d, err);
 	if (rc == 0)
 		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
 					err);
@@ -269,7 +270,7 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	return rc;
 }
 
-static void post_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void post_launch_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
@@ -283,7 +284,7 @@ static void on_hostdevs_ready(void *data, int rc, const struct err *err)
 		return;
 	if (rc < 0)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
-	post_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
+	post_launch_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
 }
 
 /* The devices of the host are given to the user of its QEMU. */
@@ -296,7 +297,7 @@ static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
 		return;
 	}
 	d->uid = choose_qemu_uid(d);
-	domain_devices_acquire(d, JOB_NONE, d->spec, on_hostdevs_ready);
+	domain_devices_acquire_hostdevs(d, JOB_NONE, d->spec, on_hostdevs_ready);
 }
 
 static int register_scripted_devices(struct domain *d, struct err *err)
@@ -308,21 +309,21 @@ static int register_scripted_devices(struct domain *d, struct err *err)
 			rc = hotplug_devs_add_disk(d, d->spec, i, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "domain '%s'", d->name);
-	rc = create_taps(d, err);
+	rc = create_domain_taps(d, err);
 	/* If the agent is killed while a script runs, the next one finds the domain. */
 	if (rc == 0 && hotplug_devs(d))
-		rc = domain_record_make_dir(d->uuid, 0, err);
+		rc = domain_record_make_run_dir(d->uuid, 0, err);
 	return rc == 0 && hotplug_devs(d) ? domain_record_write(d, err) : rc;
 }
 
 /* Creates the taps, and has scripts provide their devices. */
-static void set_up_backends(struct domain *d)
+static void set_up_device_backends(struct domain *d)
 {
 	struct err err;
 	int rc = register_scripted_devices(d, &err);
 
 	if (rc < 0)
-		post_result_event(d, LIFE_LAUNCHED, rc, &err);
+		post_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
 	else if (!domain_hotplug_run_scripts(d, JOB_NONE, on_hotplug_scripts_done))
 		on_hotplug_scripts_done(d, 0, NULL);
 }
@@ -332,49 +333,49 @@ static void on_boot_files_ready(void *data, int rc, const struct err *err)
 	struct domain *d = data;
 
 	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
-		set_up_backends(d);
+		set_up_device_backends(d);
 	else if (d->life.actual == ACTUAL_STARTING)
-		post_result_event(d, LIFE_LAUNCHED, rc, err);
+		post_launch_result_event(d, LIFE_LAUNCHED, rc, err);
 	host_schedule_reconcile(d->host);
 }
 
 /* Creates the files that QEMU opens, then calls `then`. */
-static void create_boot_files(struct domain *d,
-			      int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
-			      storage_cb then)
+static void create_domain_boot_files(struct domain *d,
+				     int (*begin)(struct domain *d, storage_cb cb, void *data, struct err *err),
+				     storage_cb then)
 {
 	struct domain_call *call;
 	struct err err;
 	int rc;
 
 	call = domain_call_new(d, JOB_NONE, then);
-	rc = domain_call_started(call, begin(d, domain_call_done, call, &err));
+	rc = domain_call_end_if_start_failed(call, begin(d, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	post_result_event(d, LIFE_LAUNCHED, rc, &err);
+	post_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
 }
 
 static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (rc < 0 || d->life.actual != ACTUAL_STARTING || !firmware_has_store(d->spec)) {
+	if (rc < 0 || d->life.actual != ACTUAL_STARTING || !firmware_has_nvram_store(d->spec)) {
 		on_boot_files_ready(data, rc, err);
 		return;
 	}
-	create_boot_files(d, domain_firmware_ensure, on_boot_files_ready);
+	create_domain_boot_files(d, domain_firmware_ensure_nvram, on_boot_files_ready);
 	host_schedule_reconcile(d->host);
 }
 
 void domain_launch(struct domain *d)
 {
 	if (d->spec->cloud_init)
-		create_boot_files(d, domain_seed_create_iso, on_cloud_init_seed_ready);
-	else if (firmware_has_store(d->spec))
-		create_boot_files(d, domain_firmware_ensure, on_boot_files_ready);
+		create_domain_boot_files(d, domain_seed_create_iso, on_cloud_init_seed_ready);
+	else if (firmware_has_nvram_store(d->spec))
+		create_domain_boot_files(d, domain_firmware_ensure_nvram, on_boot_files_ready);
 	else
-		set_up_backends(d);
+		set_up_device_backends(d);
 }
 
 void domain_launch_cleanup(struct domain *d)
@@ -386,8 +387,8 @@ void domain_launch_cleanup(struct domain *d)
 			log_warning("domain %s: %s", d->name, err.text);
 	strv_free(d->taps);
 	d->taps = NULL;
-	domain_shares_stop(d);
-	domain_record_remove_dir(d->uuid);
+	domain_shares_stop_virtiofsd(d);
+	domain_record_remove_run_dir(d->uuid);
 }
 
 /* An ISO image that stayed on the previous host, or was deleted there, must not prevent a restart. A first start
@@ -411,36 +412,37 @@ void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec)
 	str_set(&d->name, spec->name);
 }
 
-static void on_disks_checked(void *data, int rc, const struct err *err)
+static void on_launch_disks_checked(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	post_result_event(d, LIFE_CHECKED, rc, err);
+	post_launch_result_event(d, LIFE_CHECKED, rc, err);
 }
 
 /* Files that QEMU needs. */
-static void check_disks(struct domain *d)
+static void check_disks_before_launch(struct domain *d)
 {
 	struct domain_call *call;
 	Gantry__DomainSpec present = *d->spec;
 	bool incoming = d->life.run.incoming;
 	struct err err;
-	int rc = check_files(d, &err);
+	int rc = check_domain_launch_files(d, &err);
 
 	/* Its firmware store is created later, as for a first start. */
 	if (domain_is_from_peer_cluster(d))
 		present.firmware = (char *)"";
 	if (rc == 0) {
-		call = domain_call_new(d, JOB_NONE, on_disks_checked);
-		rc = domain_call_started(call, (incoming ? storage_check_incoming_volumes : storage_check_volumes)(
-						       d->host->storage, &present, domain_call_done, call, &err));
+		call = domain_call_new(d, JOB_NONE, on_launch_disks_checked);
+		rc = domain_call_end_if_start_failed(
+			call, (incoming ? storage_activate_incoming_volumes : storage_activate_volumes)(
+				      d->host->storage, &present, domain_call_done, call, &err));
 		if (rc == 0)
 			return;
 	}
-	post_result_event(d, LIFE_CHECKED, rc, &err);
+	post_launch_result_event(d, LIFE_CHECKED, rc, &err);
 }
 
-static void check_cdroms(struct domain *d);
+static void check_cdrom_images_exist(struct domain *d);
 
 static void on_cdrom_checked(void *data, int rc, const struct err *err)
 {
@@ -449,11 +451,11 @@ static void on_cdrom_checked(void *data, int rc, const struct err *err)
 	if (rc < 0)
 		domain_cdrom_start_empty(d, d->spec->disks[d->cdroms_checked], rc == -ENOENT, err->text);
 	d->cdroms_checked++;
-	check_cdroms(d);
+	check_cdrom_images_exist(d);
 }
 
 /* Checks one image after the other, because each may be missing. */
-static void check_cdroms(struct domain *d)
+static void check_cdrom_images_exist(struct domain *d)
 {
 	for (; d->cdroms_checked < d->spec->n_disks; d->cdroms_checked++) {
 		Gantry__DomainSpec alone = GANTRY__DOMAIN_SPEC__INIT;
@@ -471,15 +473,15 @@ static void check_cdroms(struct domain *d)
 		alone.disks = &disk;
 		alone.n_disks = 1;
 		call = domain_call_new(d, JOB_NONE, on_cdrom_checked);
-		if (domain_call_started(
-			    call, storage_check_volumes(d->host->storage, &alone, domain_call_done, call, &err)) == 0)
+		if (domain_call_end_if_start_failed(call, storage_activate_volumes(d->host->storage, &alone,
+										   domain_call_done, call, &err)) == 0)
 			return;
 		domain_cdrom_start_empty(d, disk, false, err.text);
 	}
-	check_disks(d);
+	check_disks_before_launch(d);
 }
 
-void domain_launch_check(struct domain *d)
+void domain_launch_precheck(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	bool incoming = d->life.run.incoming;
@@ -492,9 +494,9 @@ void domain_launch_check(struct domain *d)
 	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "capacity is freed for" : "start of",
 		   d->life.generation);
 	if (spec_check_texts(d->spec, &err) < 0) {
-		post_result_event(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
+		post_launch_result_event(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
 		return;
 	}
 	d->cdroms_checked = 0;
-	check_cdroms(d);
+	check_cdrom_images_exist(d);
 }

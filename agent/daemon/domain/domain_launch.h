@@ -7,7 +7,7 @@
 /* Sets what the next QEMU is made from; a copy of spec is kept. */
 void domain_launch_set_spec(struct domain *d, const Gantry__DomainSpec *spec);
 /* Results in LIFE_CHECKED. */
-void domain_launch_check(struct domain *d);
+void domain_launch_precheck(struct domain *d);
 /* Results in LIFE_LAUNCHED. */
 void domain_launch(struct domain *d);
 /* Removes what was created for a QEMU that has ended. */

@@ -9,12 +9,12 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 
-static void post_lease_result(struct domain *d, int rc, const struct err *err)
+static void post_disk_lease_result(struct domain *d, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = err ? err->text : ""}, NULL);
 }
 
-static void on_leases_lost(void *data, int rc, const struct err *err)
+static void on_disk_leases_lost(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -24,7 +24,7 @@ static void on_leases_lost(void *data, int rc, const struct err *err)
 		log_warning("domain %s: %s", d->name, err->text);
 }
 
-static void on_leases_acquired(void *data, int rc, const struct err *err)
+static void on_disk_leases_acquired(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -32,11 +32,11 @@ static void on_leases_acquired(void *data, int rc, const struct err *err)
 		d->leases = d->leases_new;
 	d->leases_new = NULL;
 	if (rc == 0 && d->leases)
-		storage_leases_on_lost(d->leases, on_leases_lost, d);
+		storage_leases_set_lost_callback(d->leases, on_disk_leases_lost, d);
 	if (rc == 0)
 		log_info("domain %s: it has its volumes, after %" PRIu64 " ms", d->name,
 			 host_now_ms(d->host) - d->leases_requested_ms);
-	post_lease_result(d, rc, err);
+	post_disk_lease_result(d, rc, err);
 }
 
 void domain_leases_acquire(struct domain *d)
@@ -54,21 +54,21 @@ void domain_leases_acquire(struct domain *d)
 		rq.break_confirmation = goal->lease_confirmation;
 	}
 	d->leases_requested_ms = host_now_ms(d->host);
-	call = domain_call_new(d, JOB_NONE, on_leases_acquired);
-	rc = domain_call_started(
+	call = domain_call_new(d, JOB_NONE, on_disk_leases_acquired);
+	rc = domain_call_end_if_start_failed(
 		call, storage_leases_acquire(d->host->storage, &rq, domain_call_done, call, &d->leases_new, &err));
 	if (rc == 0)
 		return;
 	d->leases_new = NULL;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	post_lease_result(d, rc, &err);
+	post_disk_lease_result(d, rc, &err);
 }
 
-static void on_leases_reclaimed(void *data, int rc, const struct err *err)
+static void on_disk_leases_reclaimed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	post_lease_result(d, rc, err);
+	post_disk_lease_result(d, rc, err);
 }
 
 void domain_leases_reclaim(struct domain *d)
@@ -77,15 +77,15 @@ void domain_leases_reclaim(struct domain *d)
 	struct err err;
 	int rc;
 
-	call = domain_call_new(d, JOB_NONE, on_leases_reclaimed);
-	rc = domain_call_started(call, storage_leases_reclaim(d->leases, domain_call_done, call));
+	call = domain_call_new(d, JOB_NONE, on_disk_leases_reclaimed);
+	rc = domain_call_end_if_start_failed(call, storage_leases_reclaim(d->leases, domain_call_done, call));
 	if (rc == 0)
 		return;
 	err_set(&err, -rc, "domain '%s': its leases cannot be taken back: %s", d->name, strerror(-rc));
-	post_lease_result(d, rc, &err);
+	post_disk_lease_result(d, rc, &err);
 }
 
-static void on_leases_released(void *data, int rc, const struct err *err)
+static void on_disk_leases_released(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -98,7 +98,7 @@ void domain_leases_release(struct domain *d, bool drop)
 {
 	if (d->leases && !drop) {
 		storage_leases_release(TAKE_PTR(d->leases), domain_call_done,
-				       domain_call_new(d, JOB_NONE, on_leases_released));
+				       domain_call_new(d, JOB_NONE, on_disk_leases_released));
 		return;
 	}
 	if (d->leases)

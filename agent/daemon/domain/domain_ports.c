@@ -75,7 +75,7 @@ bool host_resolve_bridge(const struct host *h, const Gantry__Nic *nic, char ret[
 }
 
 /* With the userspace datapath packets do not pass the rules. */
-static int check_ovs(const Gantry__Network *network, const Gantry__Nic *nic, struct err *err)
+static int check_ovs_enforces_nic_rules(const Gantry__Network *network, const Gantry__Nic *nic, struct err *err)
 {
 	if ((nic->ip[0] == '\0' && nic->rate_interval_us == 0) || !ovs_is_userspace(network->bridge))
 		return 0;
@@ -86,7 +86,7 @@ static int check_ovs(const Gantry__Network *network, const Gantry__Nic *nic, str
 		network->bridge, network->bridge);
 }
 
-static int check_firewall(const struct domain *d, const Gantry__Network *network, struct err *err)
+static int check_ovs_enforces_firewall(const struct domain *d, const Gantry__Network *network, struct err *err)
 {
 	if (!network_is_ovs(network) || !domain_firewall_is_enabled(d) || !ovs_is_userspace(network->bridge))
 		return 0;
@@ -112,9 +112,9 @@ int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t n
 	else if (!scripted || link_mtu(bridge) == 0 || bridge_exists(bridge)) /* a script may know other kinds */
 		rc = bridge_ensure(bridge, strcmp(bridge, conf->bridge) == 0 ? conf->uplink : NULL, err);
 	if (rc == 0 && network_is_ovs(&network))
-		rc = check_ovs(&network, spec->nics[nic], err);
+		rc = check_ovs_enforces_nic_rules(&network, spec->nics[nic], err);
 	if (rc == 0)
-		rc = check_firewall(d, &network, err);
+		rc = check_ovs_enforces_firewall(d, &network, err);
 	if (rc == 0 && scripted)
 		rc = hotplug_devs_add_nic(d, spec, nic, name, bridge, err);
 	if (rc == 0)
@@ -149,7 +149,7 @@ struct port_list {
 	size_t n, n_ovs;
 };
 
-static void port_list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
+static void tap_port_list_add(struct port_list *list, const char *tap, const Gantry__Nic *nic)
 {
 	list->ports = mem_realloc(list->ports, (list->n + 1) * sizeof(*list->ports));
 	list->ports[list->n++] = (struct port_guard){
@@ -162,18 +162,18 @@ static void port_list_add(struct port_list *list, const char *tap, const Gantry_
 	};
 }
 
-static int set_nft_rules(struct nft_table *table, const char *family, const struct port_list *list,
-			 enum port_guard_family guard, struct err *err)
+static int set_port_guard_nft_rules(struct nft_table *table, const char *family, const struct port_list *list,
+				    enum port_guard_family guard, struct err *err)
 {
 	_cleanup_free_ char *text = port_guard_build_ruleset(list->ports, list->n, guard);
 
 	table->family = family;
 	table->name = "gantry";
-	return nft_table_set(table, text, err);
+	return nft_table_replace(table, text, err);
 }
 
 /* Returns the Open vSwitch port of a tap. */
-static void port_list_add_ovs(struct port_list *list, const struct host *h, const char *tap, const Gantry__Nic *nic)
+static void tap_port_list_add_ovs(struct port_list *list, const struct host *h, const char *tap, const Gantry__Nic *nic)
 {
 	char name[NETWORK_IFNAME_BYTES];
 	const Gantry__Network network = resolve_nic_network(h, nic, name);
@@ -183,10 +183,10 @@ static void port_list_add_ovs(struct port_list *list, const struct host *h, cons
 	port = &list->ovs[list->n_ovs++];
 	*port = (struct ovs_port){.tap = tap, .vlan = network.vlan, .trunk = network.trunk};
 	memcpy(port->bridge, name, sizeof(name));
-	port_list_add(list, tap, nic);
+	tap_port_list_add(list, tap, nic);
 }
 
-static int set_firewall(struct host *h, struct err *err)
+static int set_tap_firewall_rules(struct host *h, struct err *err)
 {
 	_cleanup_free_ struct filter_port *ports = NULL;
 	char name[NETWORK_IFNAME_BYTES];
@@ -203,14 +203,14 @@ static int set_firewall(struct host *h, struct err *err)
 			if (!nic || unfiltered.text[0] != '\0')
 				continue;
 			network = resolve_nic_network(h, nic, name);
-			if (check_firewall(d, &network, &unfiltered) < 0)
+			if (check_ovs_enforces_firewall(d, &network, &unfiltered) < 0)
 				err_prefix(&unfiltered, 0, "domain '%s'", d->name);
 		}
 	}
-	return domain_firewall_set(h, ports, n, unfiltered.text[0] != '\0' ? unfiltered.text : NULL, err);
+	return domain_firewall_set_rules(h, ports, n, unfiltered.text[0] != '\0' ? unfiltered.text : NULL, err);
 }
 
-static int apply_port_rules(struct host *h, struct err *err)
+static int apply_tap_port_rules(struct host *h, struct err *err)
 {
 	struct port_list in_bridges = {0}, in_ovs = {0};
 	char bridge[NETWORK_IFNAME_BYTES];
@@ -223,16 +223,16 @@ static int apply_port_rules(struct host *h, struct err *err)
 			/* The rules for Open vSwitch hold for any tap, wherever a script has put it. */
 			if (nic && hotplug_devs_find(d, nic->mac) &&
 			    strcmp(hotplug_script_name(nic->script), "vif-bridge") != 0)
-				port_list_add(&in_ovs, *tap, nic);
+				tap_port_list_add(&in_ovs, *tap, nic);
 			else if (nic && host_resolve_bridge(h, nic, bridge))
-				port_list_add(&in_bridges, *tap, nic);
+				tap_port_list_add(&in_bridges, *tap, nic);
 			else if (nic)
-				port_list_add_ovs(&in_ovs, h, *tap, nic);
+				tap_port_list_add_ovs(&in_ovs, h, *tap, nic);
 		}
 	}
-	rc = set_nft_rules(&h->ports, "bridge", &in_bridges, GUARD_BRIDGE, err);
+	rc = set_port_guard_nft_rules(&h->ports, "bridge", &in_bridges, GUARD_BRIDGE, err);
 	if (rc == 0)
-		rc = set_nft_rules(&h->ovs_rules, "netdev", &in_ovs, GUARD_NETDEV, err);
+		rc = set_port_guard_nft_rules(&h->ovs_rules, "netdev", &in_ovs, GUARD_NETDEV, err);
 	/* The port is added after its rules: what a guest sends before that goes nowhere. */
 	if (rc == 0) {
 		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop);
@@ -244,11 +244,11 @@ static int apply_port_rules(struct host *h, struct err *err)
 	return rc;
 }
 
-int domain_ports_update_rules(struct host *h, struct err *err)
+int domain_ports_update_tap_rules(struct host *h, struct err *err)
 {
-	int rc = set_firewall(h, err);
+	int rc = set_tap_firewall_rules(h, err);
 
-	return rc < 0 ? rc : apply_port_rules(h, err);
+	return rc < 0 ? rc : apply_tap_port_rules(h, err);
 }
 
 static int repair_nft_table(struct nft_table *table, struct err *err)
@@ -263,7 +263,7 @@ static int repair_nft_table(struct nft_table *table, struct err *err)
 	return rc;
 }
 
-void domain_ports_reconcile(struct host *h)
+void domain_ports_reconcile_tap_rules(struct host *h)
 {
 	uint64_t now = host_now_ms(h);
 	struct err err;
@@ -272,12 +272,12 @@ void domain_ports_reconcile(struct host *h)
 	if (!h->goals)
 		return;
 	if (now >= h->ports_check_ms || domain_firewall_is_stale(h))
-		(void)set_firewall(h, &err); /* reports a failure itself */
+		(void)set_tap_firewall_rules(h, &err); /* reports a failure itself */
 	if (now < h->ports_check_ms)
 		return;
 	h->ports_check_ms = now + RECONCILE_EVERY_MS;
 	domain_firewall_reattach(h);
-	if (apply_port_rules(h, &err) < 0 || repair_nft_table(&h->ports, &err) < 0 ||
+	if (apply_tap_port_rules(h, &err) < 0 || repair_nft_table(&h->ports, &err) < 0 ||
 	    repair_nft_table(&h->ovs_rules, &err) < 0)
 		log_error("guests are not restricted in what they may send: %s", err.text);
 }

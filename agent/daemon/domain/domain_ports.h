@@ -16,8 +16,8 @@ bool host_resolve_bridge(const struct host *h, const Gantry__Nic *nic, char ret[
  * network_up(), bridge_ensure(), tap_create() or hotplug_devs_add_nic(). */
 int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
 /* Updates the rules for the taps of all domains. -ENOTSUP: a bridge cannot enforce the firewall. Also fails like
- * domain_firewall_set() or nft_table_set(). */
-int domain_ports_update_rules(struct host *h, struct err *err);
+ * domain_firewall_set_rules() or nft_table_replace(). */
+int domain_ports_update_tap_rules(struct host *h, struct err *err);
 /* Repeats that from time to time, in case somebody has flushed the rules, and follows changes of the firewall at once.
  */
-void domain_ports_reconcile(struct host *h);
+void domain_ports_reconcile_tap_rules(struct host *h);

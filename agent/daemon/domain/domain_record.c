@@ -24,7 +24,7 @@ static const char *const stage_names[] = {
 	[RECORD_COMPLETE] = "complete", [RECORD_OUTGOING] = "outgoing", [RECORD_SERVING] = "serving",
 };
 
-int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err)
+int domain_record_make_run_dir(const char *uuid, uint32_t uid, struct err *err)
 {
 	_cleanup_free_ char *dir = domain_run_dir(uuid), *own = str_printf("%s/" QEMU_OWN_DIRECTORY, dir);
 	int rc = path_make_dirs(dir, 0700, err);
@@ -39,7 +39,7 @@ int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err)
 }
 
 /* Removes the directory of QEMU or swtpm, with what they left in it. */
-static void remove_run_subdirectory(int run_dir, const char *directory)
+static void remove_domain_run_subdir(int run_dir, const char *directory)
 {
 	int fd = openat(run_dir, directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
@@ -52,7 +52,7 @@ static void remove_run_subdirectory(int run_dir, const char *directory)
 	unlinkat(run_dir, directory, AT_REMOVEDIR);
 }
 
-void domain_record_remove_dir(const char *uuid)
+void domain_record_remove_run_dir(const char *uuid)
 {
 	_cleanup_free_ char *path = domain_run_dir(uuid);
 	DIR *dir = opendir(path);
@@ -60,8 +60,8 @@ void domain_record_remove_dir(const char *uuid)
 
 	if (!dir)
 		return;
-	remove_run_subdirectory(dirfd(dir), QEMU_OWN_DIRECTORY);
-	remove_run_subdirectory(dirfd(dir), QEMU_TPM_DIRECTORY);
+	remove_domain_run_subdir(dirfd(dir), QEMU_OWN_DIRECTORY);
+	remove_domain_run_subdir(dirfd(dir), QEMU_TPM_DIRECTORY);
 	while ((e = readdir(dir)))
 		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
 			unlinkat(dirfd(dir), e->d_name, 0);

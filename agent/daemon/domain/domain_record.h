@@ -28,5 +28,5 @@ int domain_record_read(const char *uuid, struct domain_record *ret, struct err *
 void domain_record_free(struct domain_record *note);
 /* Creates the run directory (0700), and removes it with its content. uid not 0: that user may pass through it into a
  * directory of its own. Fails like path_make_dirs(), or with the errno of chown(2). */
-int domain_record_make_dir(const char *uuid, uint32_t uid, struct err *err);
-void domain_record_remove_dir(const char *uuid);
+int domain_record_make_run_dir(const char *uuid, uint32_t uid, struct err *err);
+void domain_record_remove_run_dir(const char *uuid);

@@ -76,7 +76,7 @@ void domain_resources_init(struct host *h)
 	}
 	host->scopes = (struct domain_scopes){.loop = h->loop, .address = DOMAIN_SCOPE_SYSTEMD};
 	host->systemd = sd_booted() > 0;
-	host->cgroups = !host->systemd && domain_cgroup_prepare(PATH_CGROUP, &err) == 0;
+	host->cgroups = !host->systemd && domain_cgroup_prepare_root(PATH_CGROUP, &err) == 0;
 	if (!host->systemd && !host->cgroups)
 		log_notice("no control groups available, so weight, cap and memory limit of domains have no effect: %s",
 			   err.text);
@@ -102,7 +102,7 @@ static uint64_t numa_node_used_memory(const struct domain *d, size_t node)
 }
 
 /* The processors that all vCPUs may use together. */
-static void allowed_cpus(const struct domain *d, struct cpu_mask *ret)
+static void domain_allowed_host_cpus(const struct domain *d, struct cpu_mask *ret)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
 
@@ -133,7 +133,7 @@ void domain_resources_set_numa(struct domain *d)
 			.memory_bytes = bytes, .used_bytes = numa_node_used_memory(d, i), .cpus = host->cpus.nodes[i]};
 		nodes[i].used_bytes += d->spec->huge_pages ? 0 : reserve / n;
 	}
-	allowed_cpus(d, &allowed);
+	domain_allowed_host_cpus(d, &allowed);
 	d->nodes = numa_choose_nodes(nodes, n, d->spec->memory_bytes, d->spec->vcpus, &allowed);
 	free(nodes);
 	int rc = host_numa_set_preferred(d->nodes);
@@ -165,7 +165,7 @@ static bool soft_affinity_cpus(const struct domain *d, const Gantry__DomainSpec 
 
 /* ---- one domain ---- */
 
-static void log_error_once(struct domain *d, const char *text)
+static void log_resource_error_once(struct domain *d, const char *text)
 {
 	if (resources_of(d)->last_error && strcmp(resources_of(d)->last_error, text) == 0)
 		return;
@@ -173,7 +173,7 @@ static void log_error_once(struct domain *d, const char *text)
 	log_warning("domain %s: %s", d->name, text);
 }
 
-static void on_vcpu_threads(void *data, int rc, json_t *ret, const struct err *err)
+static void on_vcpu_threads_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_resources *r = resources_of(d);
@@ -198,7 +198,7 @@ static void on_vcpu_threads(void *data, int rc, json_t *ret, const struct err *e
 	host_schedule_reconcile(d->host);
 }
 
-static int pin_thread(pid_t thread, const struct cpu_mask *mask)
+static int pin_thread_to_cpus(pid_t thread, const struct cpu_mask *mask)
 {
 	cpu_set_t *want = CPU_ALLOC(LIMIT_HOST_CPUS), *have = CPU_ALLOC(LIMIT_HOST_CPUS);
 	int rc = !want || !have ? -ENOMEM : 0;
@@ -246,17 +246,17 @@ static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 		gathering |= enforce_soft_affinity(d, spec, i, &mask);
 		/* A vCPU on the wrong processors is better than none: the domain may be here because its own host
 		 * died. */
-		int rc = r->threads[i] != 0 ? pin_thread(r->threads[i], &mask) : 0;
+		int rc = r->threads[i] != 0 ? pin_thread_to_cpus(r->threads[i], &mask) : 0;
 		if (!mistake && (rc == 0 || rc == -ESRCH))
 			continue;
 		_cleanup_free_ char *why = str_printf("vCPU %zu is not pinned to '%.60s' on host '%s': %s", i, text,
 						      d->host->conf.name, mistake ? mistake : strerror(-rc));
-		log_error_once(d, why);
+		log_resource_error_once(d, why);
 	}
 	return gathering;
 }
 
-static char *cgroup_name(const struct domain *d)
+static char *domain_cgroup_name(const struct domain *d)
 {
 	/* Both sides of a migration may run on one kernel. */
 	return str_printf("%s-%" PRIu64, d->uuid, d->life.generation);
@@ -264,7 +264,7 @@ static char *cgroup_name(const struct domain *d)
 
 static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec, bool moving)
 {
-	_cleanup_free_ char *group = cgroup_name(d);
+	_cleanup_free_ char *group = domain_cgroup_name(d);
 	struct host_resources *host = d->host->resources;
 	struct domain_resources *r = resources_of(d);
 	pid_t pid = qemu_process_pid(d->qemu);
@@ -274,17 +274,17 @@ static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec
 	if (!host->systemd && !host->cgroups)
 		return;
 	host_choose_accel(d->host, d->spec, &accel, NULL);
-	struct resource_limits limits = resource_compute_limits(spec, moving, strcmp(accel, "tcg") == 0);
+	struct resource_limits limits = resource_compute_cgroup_limits(spec, moving, strcmp(accel, "tcg") == 0);
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
 	if (host->systemd && !r->scope)
 		r->scope = domain_scope_new(&host->scopes, d->uuid, d->name, pid);
-	int rc = r->scope ? domain_scope_set(r->scope, &want, &err)
-			  : domain_cgroup_set(PATH_CGROUP, group, pid, &want, &err);
+	int rc = r->scope ? domain_scope_set_limits(r->scope, &want, &err)
+			  : domain_cgroup_set_limits(PATH_CGROUP, group, pid, &want, &err);
 	if (rc < 0)
-		log_error_once(d, err.text);
+		log_resource_error_once(d, err.text);
 }
 
-static void reconcile_resources(struct domain *d)
+static void reconcile_cgroup_and_pinning(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__DomainSpec *spec = goal && goal->generation == d->life.generation ? goal->spec : d->spec;
@@ -298,7 +298,7 @@ static void reconcile_resources(struct domain *d)
 	/* vCPUs are added and removed while the domain runs. */
 	if (r->n_threads != spec->vcpus && now >= r->query_at_ms && !moving && d->life.pending == 0) {
 		r->query_at_ms = now + QUERY_EVERY_MS;
-		domain_qmp_execute(d, "query-cpus-fast", NULL, on_vcpu_threads);
+		domain_qmp_execute(d, "query-cpus-fast", NULL, on_vcpu_threads_reply);
 	}
 	if (now < r->check_at_ms && r->goals_index == index && r->moving == moving)
 		return;
@@ -309,9 +309,9 @@ static void reconcile_resources(struct domain *d)
 	r->check_at_ms = now + (r->gathering ? GATHER_MS : POLL_MS);
 }
 
-static void clear_resources_state(struct domain *d)
+static void clear_domain_resources_state(struct domain *d)
 {
-	_cleanup_free_ char *group = cgroup_name(d);
+	_cleanup_free_ char *group = domain_cgroup_name(d);
 
 	if (d->host->resources->cgroups)
 		domain_cgroup_remove(PATH_CGROUP, group);
@@ -320,10 +320,11 @@ static void clear_resources_state(struct domain *d)
 	free(resources_of(d)->last_error);
 }
 
-const struct domain_part domain_resources_part = {
-	.size = sizeof(struct domain_resources), .reconcile = reconcile_resources, .forget = clear_resources_state};
+const struct domain_part domain_resources_part = {.size = sizeof(struct domain_resources),
+						  .reconcile = reconcile_cgroup_and_pinning,
+						  .forget = clear_domain_resources_state};
 
-void domain_resources_report(const struct domain *d, Gantry__DomainReport *r)
+void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r)
 {
 	const struct domain_resources *own = resources_of(d);
 

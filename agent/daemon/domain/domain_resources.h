@@ -12,4 +12,4 @@ void domain_resources_init(struct host *h);
 void domain_resources_set_numa(struct domain *d);
 void domain_resources_reset_numa(struct domain *d);
 /* Reports where each vCPU is and how long it ran. */
-void domain_resources_report(const struct domain *d, Gantry__DomainReport *r);
+void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r);

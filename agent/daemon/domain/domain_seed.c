@@ -22,20 +22,20 @@ struct seed {
 };
 
 /* The file is in the run directory, which is emptied after its QEMU has ended even if this agent restarts. */
-static char *file_path(const char *run_dir, size_t i)
+static char *cloud_init_file_path(const char *run_dir, size_t i)
 {
 	return str_printf("%s/cloud-init.%s", run_dir, cloud_init_seed_file_name(i));
 }
 
-static void remove_seed_files(const char *run_dir)
+static void remove_cloud_init_seed_files(const char *run_dir)
 {
 	for (size_t i = 0; cloud_init_seed_file_name(i); i++) {
-		_cleanup_free_ char *path = file_path(run_dir, i);
+		_cleanup_free_ char *path = cloud_init_file_path(run_dir, i);
 		unlink(path);
 	}
 }
 
-static void on_seed_iso_created(void *data, const struct subprocess_result *result)
+static void on_cloud_init_iso_created(void *data, const struct subprocess_result *result)
 {
 	struct seed *seed = data;
 	struct subprocess_result last_line = *result;
@@ -48,19 +48,20 @@ static void on_seed_iso_created(void *data, const struct subprocess_result *resu
 	int rc = subprocess_check_exit(&last_line, "xorriso", &err);
 	if (rc < 0)
 		err_prefix(&err, rc, "the cloud-init image cannot be created");
-	remove_seed_files(seed->run_dir);
+	remove_cloud_init_seed_files(seed->run_dir);
 	seed->cb(seed->data, rc, &err);
 	free(seed->run_dir);
 	free(seed);
 }
 
 /* The image's files in xorriso's form NAME=PATH, after the other arguments. */
-static int write_seed_files(const struct domain *d, const char *run_dir, char ***argv, size_t *n, struct err *err)
+static int write_cloud_init_seed_files(const struct domain *d, const char *run_dir, char ***argv, size_t *n,
+				       struct err *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && cloud_init_seed_file_name(i); i++) {
-		_cleanup_free_ char *path = file_path(run_dir, i), *text = cloud_init_seed_text(d->spec, i);
+		_cleanup_free_ char *path = cloud_init_file_path(run_dir, i), *text = cloud_init_seed_text(d->spec, i);
 		_cleanup_free_ char *graft = str_printf("%s=%s", cloud_init_seed_file_name(i), path);
 		if (!text)
 			continue;
@@ -98,13 +99,13 @@ int domain_seed_create_iso(struct domain *d, storage_cb cb, void *data, struct e
 	struct seed *seed = mem_alloc(sizeof(*seed));
 	char **argv = NULL;
 	size_t n = 0;
-	int rc = domain_record_make_dir(d->uuid, 0, err);
+	int rc = domain_record_make_run_dir(d->uuid, 0, err);
 
 	for (size_t i = 0; i < ARRAY_SIZE(fixed); i++)
 		pb_string_append(&argv, &n, fixed[i]);
 	unlink(image);
 	if (rc == 0)
-		rc = write_seed_files(d, run_dir, &argv, &n, err);
+		rc = write_cloud_init_seed_files(d, run_dir, &argv, &n, err);
 	argv = mem_realloc(argv, (n + 1) * sizeof(*argv));
 	argv[n] = NULL;
 	*seed = (struct seed){.run_dir = str_dup(run_dir), .cb = cb, .data = data};
@@ -112,10 +113,10 @@ int domain_seed_create_iso(struct domain *d, storage_cb cb, void *data, struct e
 		rc = subprocess_run(d->host->loop,
 				    &(struct subprocess_options){
 					    .argv = (const char *const *)argv, .env = env, .timeout_ms = TIMEOUT_MS},
-				    on_seed_iso_created, seed, NULL, err);
+				    on_cloud_init_iso_created, seed, NULL, err);
 	strv_free(argv);
 	if (rc < 0) {
-		remove_seed_files(run_dir);
+		remove_cloud_init_seed_files(run_dir);
 		free(seed->run_dir);
 		free(seed);
 	}

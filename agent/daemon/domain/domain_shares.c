@@ -30,7 +30,7 @@
 /* ---- which directories ---- */
 
 /* A guest's root can make programs that are setuid root. Other users of the host must not be able to run them. */
-static bool is_private_to_root(int allowed, int directory)
+static bool is_dir_private_to_root(int allowed, int directory)
 {
 	struct statvfs fs;
 	struct stat st;
@@ -40,7 +40,7 @@ static bool is_private_to_root(int allowed, int directory)
 }
 
 /* Follows no link: the guest of a directory above may have made it. Returns a descriptor. */
-static int open_beneath(const char *allowed, const char *rest, bool readonly, struct err *err)
+static int open_share_dir_beneath(const char *allowed, const char *rest, bool readonly, struct err *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
@@ -52,7 +52,7 @@ static int open_beneath(const char *allowed, const char *rest, bool readonly, st
 			       allowed);
 	if (fd < 0)
 		return err_set(err, errno, "%s; it must exist on every host that may run the domain", strerror(errno));
-	if (readonly || is_private_to_root(above, fd))
+	if (readonly || is_dir_private_to_root(above, fd))
 		return fd;
 	close(fd);
 	return err_set(err, EACCES,
@@ -61,13 +61,13 @@ static int open_beneath(const char *allowed, const char *rest, bool readonly, st
 		       allowed, allowed);
 }
 
-static int open_directory(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
+static int open_virtiofs_directory(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
 {
 	for (unsigned i = 0; i < conf->share_directories_count; i++) {
 		const char *rest = shares_relative_path(conf->share_directories[i], share->path);
 
 		if (rest)
-			return open_beneath(conf->share_directories[i], rest, share->readonly, err);
+			return open_share_dir_beneath(conf->share_directories[i], rest, share->readonly, err);
 	}
 	return err_set(
 		err, EACCES,
@@ -85,7 +85,7 @@ struct server {
 
 /* virtiofsd of QEMU 7.2 has no read-only mode, so the mount has it. It confines itself to that mount, with namespaces
  * and seccomp. The directory is entered first, because unshare() takes the working directory into the new namespace. */
-static const char *mount_share(const void *data)
+static const char *mount_virtiofs_share(const void *data)
 {
 	const struct server *s = data;
 	struct mount_attr limits = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV |
@@ -99,7 +99,7 @@ static const char *mount_share(const void *data)
 }
 
 /* It listens before the server runs, so that QEMU need not wait. Only root can connect. */
-static int listen_at(const char *path)
+static int listen_on_virtiofs_socket(const char *path)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -113,26 +113,28 @@ static int listen_at(const char *path)
 	return -1;
 }
 
-static char *share_file_path(const struct domain *d, size_t i, const char *ending)
+static char *virtiofs_share_file_path(const struct domain *d, size_t i, const char *ending)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
 	return qemu_args_share_path(run_dir, i, ending);
 }
 
-static int start_share(const struct domain *d, size_t i, struct err *err)
+static int start_virtiofs_share(const struct domain *d, size_t i, struct err *err)
 {
 	/* Debian 12 has it with QEMU, later releases have a package of its own. */
 	static const char *const own = "/usr/libexec/virtiofsd", *const of_qemu = "/usr/lib/qemu/virtiofsd";
-	_cleanup_free_ char *place = share_file_path(d, i, ""), *socket_path = share_file_path(d, i, ".sock"),
-			    *pid_path = share_file_path(d, i, ".pid"), *log_path = domain_log_path(d->name),
+	_cleanup_free_ char *place = virtiofs_share_file_path(d, i, ""),
+			    *socket_path = virtiofs_share_file_path(d, i, ".sock"),
+			    *pid_path = virtiofs_share_file_path(d, i, ".pid"), *log_path = domain_log_path(d->name),
 			    *source = str_printf("source=%s", place);
-	_cleanup_close_ int directory = open_directory(&d->host->conf, d->spec->shares[i], err), socket = -1, log = -1;
+	_cleanup_close_ int directory = open_virtiofs_directory(&d->host->conf, d->spec->shares[i], err), socket = -1,
+			    log = -1;
 	pid_t pid = 0;
 
 	if (directory < 0)
 		return directory;
-	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_at(socket_path)) < 0 ||
+	if ((mkdir(place, 0700) < 0 && errno != EEXIST) || (socket = listen_on_virtiofs_socket(socket_path)) < 0 ||
 	    (log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640)) < 0)
 		return err_set(err, errno, "cannot prepare for virtiofsd: %s", strerror(errno));
 	const struct server server = {.place = place, .readonly = d->spec->shares[i]->readonly, .directory = directory};
@@ -142,7 +144,7 @@ static int start_share(const struct domain *d, size_t i, struct err *err)
 		.env = (const char *[]){NULL},
 		SPAWN_FDS(socket, log, log),
 		.daemon = true,
-		.setup = mount_share,
+		.setup = mount_virtiofs_share,
 		.setup_data = &server,
 	};
 	int rc = spawn_start(&options, &pid, err);
@@ -154,13 +156,13 @@ static int start_share(const struct domain *d, size_t i, struct err *err)
 	return rc;
 }
 
-int domain_shares_start(struct domain *d, struct err *err)
+int domain_shares_start_virtiofsd(struct domain *d, struct err *err)
 {
 	for (size_t i = 0; i < d->spec->n_shares; i++) {
 		int rc = shares_check(d->spec, i, err);
 
 		if (rc == 0)
-			rc = start_share(d, i, err);
+			rc = start_virtiofs_share(d, i, err);
 		if (rc < 0)
 			return err_prefix(err, rc, "domain '%s': share '%.200s' on host '%s'", d->name,
 					  d->spec->shares[i]->path, d->host->conf.name);
@@ -171,17 +173,17 @@ int domain_shares_start(struct domain *d, struct err *err)
 /* Returns a pidfd, or -1 if it does not run. */
 static int find_virtiofsd(const struct domain *d, size_t i)
 {
-	_cleanup_free_ char *path = share_file_path(d, i, ".pid");
+	_cleanup_free_ char *path = virtiofs_share_file_path(d, i, ".pid");
 	int pidfd;
 	pid_t pid;
 
 	return pidfile_find_process(path, &pid, &pidfd, NULL) == 0 ? pidfd : -1;
 }
 
-void domain_shares_stop(const struct domain *d)
+void domain_shares_stop_virtiofsd(const struct domain *d)
 {
 	for (size_t i = 0; d->spec && i < d->spec->n_shares; i++) {
-		_cleanup_free_ char *place = share_file_path(d, i, "");
+		_cleanup_free_ char *place = virtiofs_share_file_path(d, i, "");
 		_cleanup_close_ int pidfd = find_virtiofsd(d, i);
 
 		if (pidfd >= 0)
@@ -200,7 +202,7 @@ struct shares {
 DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
 
 /* A new virtiofsd would not know the guest's open files. */
-static void reconcile_shares(struct domain *d)
+static void reconcile_virtiofs_shares(struct domain *d)
 {
 	struct shares *s = shares_of(d);
 
@@ -219,17 +221,17 @@ static void reconcile_shares(struct domain *d)
 		log_error("domain %s: %s", d->name, s->lost);
 }
 
-static const char *shares_status_reason(const struct domain *d)
+static const char *virtiofs_status_reason(const struct domain *d)
 {
 	return shares_of(d)->lost;
 }
 
-static void clear_shares_state(struct domain *d)
+static void clear_virtiofs_state(struct domain *d)
 {
 	free(shares_of(d)->lost);
 }
 
 const struct domain_part domain_shares_part = {.size = sizeof(struct shares),
-					       .reconcile = reconcile_shares,
-					       .reason = shares_status_reason,
-					       .forget = clear_shares_state};
+					       .reconcile = reconcile_virtiofs_shares,
+					       .reason = virtiofs_status_reason,
+					       .forget = clear_virtiofs_state};

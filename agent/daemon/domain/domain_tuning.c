@@ -28,7 +28,7 @@ static bool io_uring_works(void)
 
 /* The kernel may complete the requests of a ring after its process has ended. So no file that another host could open
  * next gets one. */
-static bool is_local_file(const struct domain *d, const Gantry__Disk *disk, const char *uri)
+static bool is_disk_local_file(const struct domain *d, const Gantry__Disk *disk, const char *uri)
 {
 	struct statfs fs;
 
@@ -40,7 +40,7 @@ static bool is_local_file(const struct domain *d, const Gantry__Disk *disk, cons
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
-static bool is_emulated(const struct domain *d)
+static bool is_domain_emulated(const struct domain *d)
 {
 	const char *accel = "";
 
@@ -55,15 +55,15 @@ void domain_tuning_for_disk(const struct domain *d, const Gantry__Disk *disk, st
 	/* The job that fills a disk changes its nodes while the guest runs, which QEMU 7.2 does not survive in a
 	 * thread. */
 	choice->thread = d->spec->io_threads && strcmp(conf->io_threads, "off") != 0 && !choice->filled;
-	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom && is_local_file(d, disk, choice->uri) &&
-			   io_uring_works();
+	choice->io_uring = strcmp(conf->io_uring, "off") != 0 && !disk->cdrom &&
+			   is_disk_local_file(d, disk, choice->uri) && io_uring_works();
 }
 
-static bool has_vhost(const struct domain *d)
+static bool has_vhost_net(const struct domain *d)
 {
 	const char *wanted = d->host->conf.vhost_net;
 
-	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && is_emulated(d)))
+	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && is_domain_emulated(d)))
 		return false;
 	_cleanup_close_ int fd = open(QEMU_VHOST_NET, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
@@ -75,5 +75,5 @@ static bool has_vhost(const struct domain *d)
 
 struct qemu_args_nic domain_tuning_for_nic(const struct domain *d)
 {
-	return (struct qemu_args_nic){.vhost = has_vhost(d)};
+	return (struct qemu_args_nic){.vhost = has_vhost_net(d)};
 }

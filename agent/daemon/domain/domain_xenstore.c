@@ -73,12 +73,12 @@ struct host_store {
 	uint64_t logged_ms;
 };
 
-static void reconcile_guest_data(struct stay *s, const struct domain *d);
-static bool finalize_guest_data(struct stay *s);
-static void send_guest_data_reports(struct host *h);
-static void reconcile_control_keys(struct stay *s, const struct domain *d);
-static bool is_requested_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path);
-static char *pop_shutdown_request(struct stay *s);
+static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d);
+static bool finalize_guest_xenstore_data(struct stay *s);
+static void send_xenstore_data_reports(struct host *h);
+static void reconcile_xenstore_control_keys(struct stay *s, const struct domain *d);
+static bool is_requested_xenstore_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path);
+static char *pop_xenstore_shutdown_request(struct stay *s);
 
 #define MARK "/libxl/%u/gantry" /* "DOMID UUID GENERATION HAS_DATA WRITTEN" */
 #define DRAW_EVERY_MS 1000
@@ -98,7 +98,7 @@ static void on_xenstore_written(void *data, int rc, const char *reply, size_t le
 }
 
 /* Writes a text below /local/domain/ID. */
-static void write_domain_key(struct stay *s, const char *key, const char *value)
+static void write_domain_xenstore_key(struct stay *s, const char *key, const char *value)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
 
@@ -106,7 +106,7 @@ static void write_domain_key(struct stay *s, const char *key, const char *value)
 }
 
 /* Records in the store how far the tree is, for the next agent. */
-static void write_progress_marker(struct stay *s)
+static void write_xenstore_progress_marker(struct stay *s)
 {
 	_cleanup_free_ char *path = str_printf(MARK, s->domid);
 	_cleanup_free_ char *text = str_printf("%u %s %" PRIu64 " %d %" PRIu64, s->domid, s->uuid, s->generation,
@@ -172,7 +172,7 @@ static void xs_domain_free(struct stay *s)
 }
 
 /* Returns the generation whose guest continues here, or has just ended here; 0: none. */
-static uint64_t previous_generation(const struct domain *d)
+static uint64_t previous_domain_generation(const struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
@@ -186,7 +186,7 @@ static uint64_t previous_generation(const struct domain *d)
 	return goal && goal->restore && !goal->restore->domain_stays ? goal->restore->generation : 0;
 }
 
-static void xs_domain_begin(struct domain *d)
+static void xs_domain_begin_tracking(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	uint32_t domid;
@@ -202,7 +202,7 @@ static void xs_domain_begin(struct domain *d)
 	for (const struct stay *s = d->host->store->stays; s; s = s->next)
 		if (!s->removed && s->domid == domid)
 			return;
-	awaited = previous_generation(d);
+	awaited = previous_domain_generation(d);
 	if (domid)
 		xs_domain_new(d->host, d->uuid, domid, d->life.generation)->awaited = awaited;
 }
@@ -225,7 +225,7 @@ struct redraw {
 	const Gantry__DomainSpec *spec;
 };
 
-static void on_tree_difference(void *data, const struct xen_node *was, const struct xen_node *is)
+static void on_xenstore_tree_difference(void *data, const struct xen_node *was, const struct xen_node *is)
 {
 	const struct redraw *r = data;
 	struct stay *s = r->stay;
@@ -233,11 +233,11 @@ static void on_tree_difference(void *data, const struct xen_node *was, const str
 
 	if (!is)
 		xs_client_rm(s->host->store->client, 0, was->path, on_xenstore_written, s->host);
-	else if (!was || !is_requested_value(s, r->spec, is->path))
+	else if (!was || !is_requested_xenstore_value(s, r->spec, is->path))
 		write_xenstore_node(s->host, is, !was && !is_old);
 }
 
-static void collect_tree_facts(const struct stay *s, const struct domain *d, struct xen_facts *f)
+static void collect_xenstore_tree_facts(const struct stay *s, const struct domain *d, struct xen_facts *f)
 {
 	memset(f, 0, sizeof(*f));
 	f->domid = s->domid;
@@ -256,7 +256,7 @@ static void collect_tree_facts(const struct stay *s, const struct domain *d, str
 }
 
 /* Returns whether anything that the tree is derived from has changed. */
-static bool have_tree_inputs_changed(struct stay *s, const struct domain *d, struct xen_facts *f)
+static bool have_xenstore_inputs_changed(struct stay *s, const struct domain *d, struct xen_facts *f)
 {
 	struct buf now = {0};
 	bool same;
@@ -264,7 +264,7 @@ static bool have_tree_inputs_changed(struct stay *s, const struct domain *d, str
 	s->drawn_ms = host_now_ms(s->host);
 	s->drawn_goals = s->host->goals_count;
 	s->drawn_actual = d->life.actual;
-	collect_tree_facts(s, d, f);
+	collect_xenstore_tree_facts(s, d, f);
 	buf_append(&now, f, sizeof(*f));
 	f->name = d->life.goal ? d->life.goal->spec->name : d->name;
 	f->vnc = d->vnc;
@@ -276,7 +276,7 @@ static bool have_tree_inputs_changed(struct stay *s, const struct domain *d, str
 	return !same;
 }
 
-static void write_domain_tree(struct stay *s, const struct domain *d)
+static void write_domain_xenstore_tree(struct stay *s, const struct domain *d)
 {
 	bool first = !s->store.tree.n;
 	struct xen_facts facts;
@@ -285,22 +285,22 @@ static void write_domain_tree(struct stay *s, const struct domain *d)
 	if (!first && !d->change && s->drawn_goals == s->host->goals_count && s->drawn_actual == d->life.actual &&
 	    host_now_ms(s->host) < s->drawn_ms + DRAW_EVERY_MS)
 		return;
-	if (!have_tree_inputs_changed(s, d, &facts))
+	if (!have_xenstore_inputs_changed(s, d, &facts))
 		return;
 	tree = xen_tree_of_domain(d->spec, &facts);
-	xen_tree_diff(&s->store.tree, &tree, on_tree_difference, &(struct redraw){s, d->spec});
+	xen_tree_diff(&s->store.tree, &tree, on_xenstore_tree_difference, &(struct redraw){s, d->spec});
 	xen_tree_free(&s->store.tree);
 	s->store.tree = tree;
 	s->values_are_new = s->store.seen = false;
 	if (!first)
 		return;
-	write_progress_marker(s);
+	write_xenstore_progress_marker(s);
 	xs_client_introduce(s->host->store->client, s->domid, on_xenstore_written, s->host);
 }
 
-static void remove_domain_tree(struct stay *s)
+static void remove_domain_xenstore_tree(struct stay *s)
 {
-	struct xen_tree roots = xen_tree_roots(s->domid, s->uuid);
+	struct xen_tree roots = xen_tree_domain_root_paths(s->domid, s->uuid);
 
 	xs_domain_reset_cache(s);
 	for (size_t i = 0; i < roots.n; i++)
@@ -351,22 +351,22 @@ static void reconcile_xenstore(struct stay *s, const struct domain *d)
 	}
 	if (s->store.scanning)
 		return;
-	if (s->over_ms && !finalize_guest_data(s))
+	if (s->over_ms && !finalize_guest_xenstore_data(s))
 		return;
 	/* A start that is tried again has the same generation. */
 	if (s->over_ms && (!d || (d->life.actual == ACTUAL_STARTING && owned))) {
-		remove_domain_tree(s);
+		remove_domain_xenstore_tree(s);
 		return;
 	}
 	if (!s->host->store->known)
 		return;
-	write_domain_tree(s, d);
+	write_domain_xenstore_tree(s, d);
 	if (!owned || s->over_ms)
 		return;
 	if (!s->await_ms)
 		s->await_ms = now + AWAIT_MS;
-	reconcile_control_keys(s, d);
-	reconcile_guest_data(s, d);
+	reconcile_xenstore_control_keys(s, d);
+	reconcile_guest_xenstore_data(s, d);
 	attach_guest_to_xenstore(s, d);
 }
 
@@ -375,7 +375,7 @@ void domain_xenstore_update(struct host *h)
 	if (!h->goals)
 		return;
 	for (struct domain *d = h->domains; d && h->store->known; d = d->next)
-		xs_domain_begin(d);
+		xs_domain_begin_tracking(d);
 	for (struct stay **p = &h->store->stays; *p;) {
 		struct stay *s = *p;
 
@@ -388,12 +388,12 @@ void domain_xenstore_update(struct host *h)
 			p = &s->next;
 		}
 	}
-	send_guest_data_reports(h);
+	send_xenstore_data_reports(h);
 }
 
 /* ---- the connection ---- */
 
-static void finish_tree_discovery(struct host *h)
+static void finish_xenstore_discovery(struct host *h)
 {
 	struct xen_tree tree;
 
@@ -408,7 +408,7 @@ static void finish_tree_discovery(struct host *h)
 }
 
 /* Takes over a tree from an earlier agent or connection. If its domain has gone meanwhile, the next pass sees that. */
-static void on_progress_marker(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_progress_marker(void *data, int rc, const char *reply, size_t len)
 {
 	struct host *h = data;
 	uint64_t generation, written;
@@ -424,10 +424,10 @@ static void on_progress_marker(void *data, int rc, const char *reply, size_t len
 		if (s->domid == domid && s->generation == generation)
 			s->store = (struct stay_in_store){.found = true, .has_data = has_data, .written = written};
 	}
-	finish_tree_discovery(h);
+	finish_xenstore_discovery(h);
 }
 
-static void on_domains_listed(void *data, int rc, const char *names, size_t len)
+static void on_xenstore_domains_listed(void *data, int rc, const char *names, size_t len)
 {
 	struct host *h = data;
 
@@ -435,12 +435,12 @@ static void on_domains_listed(void *data, int rc, const char *names, size_t len)
 		_cleanup_free_ char *path = str_printf(MARK, (unsigned)strtoul(name, NULL, 10));
 
 		h->store->outstanding++;
-		xs_client_read(h->store->client, 0, path, on_progress_marker, h);
+		xs_client_read(h->store->client, 0, path, on_xenstore_progress_marker, h);
 	}
-	finish_tree_discovery(h);
+	finish_xenstore_discovery(h);
 }
 
-static void on_connection(void *data, bool connected)
+static void on_xenstore_connection(void *data, bool connected)
 {
 	struct host *h = data;
 
@@ -451,18 +451,18 @@ static void on_connection(void *data, bool connected)
 	if (!connected)
 		return;
 	h->store->outstanding++;
-	xs_client_directory(h->store->client, 0, "/libxl", on_domains_listed, h);
+	xs_client_directory(h->store->client, 0, "/libxl", on_xenstore_domains_listed, h);
 }
 
 void domain_xenstore_init(struct host *h)
 {
 	h->store = mem_alloc(sizeof(*h->store));
-	h->store->client = xs_client_new(h->loop, on_connection, h);
+	h->store->client = xs_client_new(h->loop, on_xenstore_connection, h);
 }
 
 /* ---- for other parts of the agent ---- */
 
-static void report_guest_data(const struct host *h, Gantry__AgentReport *report, bool old, size_t *bytes)
+static void report_guest_xenstore_data(const struct host *h, Gantry__AgentReport *report, bool old, size_t *bytes)
 {
 	for (const struct stay *s = h->store->stays; s && *bytes < LIMIT_DATA_REPORT_BYTES; s = s->next) {
 		if (!s->report || !(s->report->last || s->report_is_news) ||
@@ -481,8 +481,8 @@ void domain_xenstore_report(const struct host *h, Gantry__AgentReport *report)
 		if (s->request && !s->over_ms)
 			PB_APPEND(report, data_requests, pb_clone(s->request));
 	/* Last reports that are only repeated get the capacity that is left. */
-	report_guest_data(h, report, false, &bytes);
-	report_guest_data(h, report, true, &bytes);
+	report_guest_xenstore_data(h, report, false, &bytes);
+	report_guest_xenstore_data(h, report, true, &bytes);
 }
 
 struct xs_client *domain_xenstore_client(const struct host *h)
@@ -492,7 +492,7 @@ struct xs_client *domain_xenstore_client(const struct host *h)
 
 uint32_t domain_xenstore_domid(const struct domain *d)
 {
-	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
 	const struct stay *s = xs_domain_get(d);
 
 	if (s && s->generation == d->life.generation)
@@ -511,7 +511,7 @@ char *domain_xenstore_pop_shutdown(struct domain *d)
 {
 	struct stay *s = xs_domain_get(d);
 
-	return s && !s->over_ms ? pop_shutdown_request(s) : NULL;
+	return s && !s->over_ms ? pop_xenstore_shutdown_request(s) : NULL;
 }
 
 /* Writes that ask for something: memory/target and cpu/N/availability, which only domain 0 can write, and
@@ -523,7 +523,7 @@ char *domain_xenstore_pop_shutdown(struct domain *d)
 #define REQUEST_WITHIN_MS 60000 /* the cluster waits while another task works on the domain */
 
 /* Takes the values of a scan. */
-static void record_control_keys(struct stay *s, const struct store_found *found)
+static void record_xenstore_control_keys(struct stay *s, const struct store_found *found)
 {
 	if (!*found->shutdown)
 		s->shutdown_ms = 0;
@@ -535,17 +535,17 @@ static void record_control_keys(struct stay *s, const struct store_found *found)
 }
 
 /* Empties control/shutdown and returns what it had, if that is due. Owner: caller. */
-static char *pop_shutdown_request(struct stay *s)
+static char *pop_xenstore_shutdown_request(struct stay *s)
 {
 	if (!s->shutdown_ms || s->store.scanning || host_now_ms(s->host) < s->shutdown_ms + SHUTDOWN_AFTER_MS)
 		return NULL;
 	s->shutdown_ms = 0;
-	write_domain_key(s, "control/shutdown", "");
+	write_domain_xenstore_key(s, "control/shutdown", "");
 	return str_dup(s->values.shutdown);
 }
 
 /* Returns whether the node's new value is what was requested: the store has it, or an even newer request. */
-static bool is_requested_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path)
+static bool is_requested_xenstore_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path)
 {
 	if (!s->request)
 		return false;
@@ -554,22 +554,22 @@ static bool is_requested_value(const struct stay *s, const Gantry__DomainSpec *s
 	return strstr(path, "/availability") && s->request->vcpus == spec->vcpus;
 }
 
-static void restore_control_keys(struct stay *s, const Gantry__DomainSpec *spec, bool memory)
+static void restore_xenstore_control_keys(struct stay *s, const Gantry__DomainSpec *spec, bool memory)
 {
 	_cleanup_free_ char *kib = str_printf("%" PRIu64, spec->memory_bytes >> 10);
 
 	if (memory)
-		write_domain_key(s, "memory/target", kib);
+		write_domain_xenstore_key(s, "memory/target", kib);
 	for (uint32_t i = 0; !memory && i < spec->max_vcpus; i++) {
 		_cleanup_free_ char *key = str_printf("cpu/%u/availability", i);
 
-		write_domain_key(s, key, i < spec->vcpus ? "online" : "offline");
+		write_domain_xenstore_key(s, key, i < spec->vcpus ? "online" : "offline");
 	}
 	s->values_are_new = s->store.seen = false;
 	s->invalid_ms = 0;
 }
 
-static void request_resource_change(struct stay *s, uint64_t memory_kib, uint32_t vcpus)
+static void request_memory_vcpu_change(struct stay *s, uint64_t memory_kib, uint32_t vcpus)
 {
 	s->request = PB_NEW(Gantry__CmdDataRequest, gantry__cmd_data_request__init);
 	pb_set_string(&s->request->uuid, s->uuid);
@@ -580,7 +580,7 @@ static void request_resource_change(struct stay *s, uint64_t memory_kib, uint32_
 	s->request_ms = host_now_ms(s->host);
 }
 
-static void finish_resource_request(struct stay *s, const struct domain *d)
+static void finish_memory_vcpu_request(struct stay *s, const struct domain *d)
 {
 	const Gantry__DomainData *known = d->life.goal->data;
 	const Gantry__CmdDataRequest *r = s->request;
@@ -589,11 +589,11 @@ static void finish_resource_request(struct stay *s, const struct domain *d)
 		return;
 	if (r->memory_bytes ? r->memory_bytes == s->values.memory_kib << 10 && r->memory_bytes != d->spec->memory_bytes
 			    : r->vcpus == s->values.vcpus && r->vcpus != d->spec->vcpus)
-		restore_control_keys(s, d->spec, r->memory_bytes != 0);
+		restore_xenstore_control_keys(s, d->spec, r->memory_bytes != 0);
 	gantry__cmd_data_request__free_unpacked(TAKE_PTR(s->request), NULL);
 }
 
-static void reconcile_control_keys(struct stay *s, const struct domain *d)
+static void reconcile_xenstore_control_keys(struct stay *s, const struct domain *d)
 {
 	const struct store_found *v = &s->values;
 	uint64_t now = host_now_ms(s->host);
@@ -601,11 +601,11 @@ static void reconcile_control_keys(struct stay *s, const struct domain *d)
 	if (!s->values_are_new || d->change || d->life.goal->change_task)
 		return;
 	if (s->request) {
-		finish_resource_request(s, d);
+		finish_memory_vcpu_request(s, d);
 	} else if (v->memory_kib && v->memory_kib != d->spec->memory_bytes >> 10) {
-		request_resource_change(s, v->memory_kib, 0);
+		request_memory_vcpu_change(s, v->memory_kib, 0);
 	} else if (v->vcpus && v->vcpus != d->spec->vcpus) {
-		request_resource_change(s, 0, v->vcpus);
+		request_memory_vcpu_change(s, 0, v->vcpus);
 	} else if (v->memory_kib && v->vcpus) {
 		s->invalid_ms = 0;
 	} else if (!s->invalid_ms) {
@@ -614,7 +614,7 @@ static void reconcile_control_keys(struct stay *s, const struct domain *d)
 		log_warning("domain %s: a write to XenStore is undone: %s", d->name,
 			    v->memory_kib ? "the vCPUs that are online must be the first ones"
 					  : "memory/target must be a number of KiB");
-		restore_control_keys(s, d->spec, !v->memory_kib);
+		restore_xenstore_control_keys(s, d->spec, !v->memory_kib);
 	}
 }
 
@@ -634,7 +634,7 @@ static void reconcile_control_keys(struct stay *s, const struct domain *d)
 
 /* ---- into the store ---- */
 
-static void write_data_node(struct stay *s, const Gantry__DataNode *node, bool with_permissions)
+static void write_xenstore_data_node(struct stay *s, const Gantry__DataNode *node, bool with_permissions)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, node->key);
 	ProtobufCBinaryData value = domain_data_value(node);
@@ -645,60 +645,60 @@ static void write_data_node(struct stay *s, const Gantry__DataNode *node, bool w
 		xs_client_set_permissions(c, 0, path, node->permissions, on_xenstore_written, s->host);
 }
 
-static void remove_data_node(struct stay *s, const char *key)
+static void remove_xenstore_data_node(struct stay *s, const char *key)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
 
 	xs_client_rm(s->host->store->client, 0, path, on_xenstore_written, s->host);
 }
 
-static void write_guest_data(struct stay *s, const Gantry__DomainData *known)
+static void write_guest_xenstore_data(struct stay *s, const Gantry__DomainData *known)
 {
 	/* After a restart of the daemon, the last scan may be newer than what the cluster has. */
-	Gantry__DomainData *merged = s->latest ? domain_data_merge(known, s->latest) : NULL;
+	Gantry__DomainData *merged = s->latest ? domain_data_merge_host_report(known, s->latest) : NULL;
 	const Gantry__DomainData *data = merged ? merged : known;
 
 	for (size_t i = 0; data && i < data->n_nodes; i++)
-		write_data_node(s, data->nodes[i], true);
+		write_xenstore_data_node(s, data->nodes[i], true);
 	if (merged)
 		gantry__domain_data__free_unpacked(merged, NULL);
 	else if (!s->store.given)
 		s->store.given = known ? pb_clone(known) : PB_NEW(Gantry__DomainData, gantry__domain_data__init);
 }
 
-static void apply_pending_writes(struct stay *s, const Gantry__DomainData *known)
+static void apply_pending_xenstore_writes(struct stay *s, const Gantry__DomainData *known)
 {
 	for (size_t i = 0; i < known->n_writes; i++) {
 		const Gantry__DataWrite *write = known->writes[i];
-		const Gantry__DataNode *node = domain_data_find(known, write->key);
+		const Gantry__DataNode *node = domain_data_find_key(known, write->key);
 
 		if (write->number <= s->store.written)
 			continue;
 		if (write->remove)
-			remove_data_node(s, write->key);
+			remove_xenstore_data_node(s, write->key);
 		else if (node)
-			write_data_node(s, node, false);
+			write_xenstore_data_node(s, node, false);
 	}
 }
 
 /* Returns whether the previous host's last report has come after the own part was written. A start does not wait for
  * it, and a guest that continues only for a while. */
-static bool has_late_guest_data(const struct stay *s, const Gantry__DomainData *known)
+static bool has_late_xenstore_data(const struct stay *s, const Gantry__DomainData *known)
 {
 	return s->store.given && known && known->generation < s->generation &&
 	       known->closed_generation > s->store.given->closed_generation;
 }
 
-static void merge_late_guest_data(struct stay *s, const Gantry__DomainData *known)
+static void merge_late_xenstore_data(struct stay *s, const Gantry__DomainData *known)
 {
 	const Gantry__DomainData *given = s->store.given;
 
 	for (size_t i = 0; i < given->n_nodes; i++)
-		if (!domain_data_find(known, given->nodes[i]->key) &&
+		if (!domain_data_find_key(known, given->nodes[i]->key) &&
 		    !domain_data_is_guest_directory(given->nodes[i]->key))
-			remove_data_node(s, given->nodes[i]->key);
+			remove_xenstore_data_node(s, given->nodes[i]->key);
 	for (size_t i = 0; i < known->n_nodes; i++)
-		write_data_node(s, known->nodes[i], true);
+		write_xenstore_data_node(s, known->nodes[i], true);
 	/* What was read before would undo that report. */
 	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->latest), NULL);
 	protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->report), NULL);
@@ -709,7 +709,7 @@ static void merge_late_guest_data(struct stay *s, const Gantry__DomainData *know
 
 /* ---- out of the store ---- */
 
-static void on_watch_event(void *data, const char *path)
+static void on_xenstore_watch_event(void *data, const char *path)
 {
 	struct stay *s = data;
 
@@ -720,14 +720,14 @@ static void on_watch_event(void *data, const char *path)
 	host_schedule_reconcile(s->host);
 }
 
-static void on_scan_started(void *data)
+static void on_xenstore_scan_started(void *data)
 {
 	struct stay *s = data;
 
 	s->store.armed = s->store.seen = true;
 }
 
-static void on_scan_done(void *data, struct store_found *found)
+static void on_xenstore_scan_done(void *data, struct store_found *found)
 {
 	struct stay *s = data;
 	uint64_t now = host_now_ms(s->host);
@@ -743,7 +743,7 @@ static void on_scan_done(void *data, struct store_found *found)
 	}
 	if (!found)
 		return;
-	record_control_keys(s, found);
+	record_xenstore_control_keys(s, found);
 	found->data->written = s->store.written;
 	if (s->latest && pb_equal(s->latest, found->data))
 		return;
@@ -754,48 +754,49 @@ static void on_scan_done(void *data, struct store_found *found)
 		s->unsent_ms = now;
 }
 
-static void scan_guest_data(struct stay *s, uint32_t max_vcpus)
+static void scan_guest_xenstore_data(struct stay *s, uint32_t max_vcpus)
 {
-	static const struct store_scan_callbacks callbacks = {.begun = on_scan_started, .done = on_scan_done};
+	static const struct store_scan_callbacks callbacks = {.begun = on_xenstore_scan_started,
+							      .done = on_xenstore_scan_done};
 	_cleanup_free_ char *home = str_printf("/local/domain/%u", s->domid);
 
 	s->store.armed = false;
 	s->store.scanning = true;
 	if (!s->store.watch)
-		s->store.watch = xs_client_watch(s->host->store->client, home, on_watch_event, s);
+		s->store.watch = xs_client_watch(s->host->store->client, home, on_xenstore_watch_event, s);
 	xenstore_scan_domain(s->host->store->client, s->domid, max_vcpus, &callbacks, s);
 }
 
 /* Brings the own part into the store, and reads it when it has changed. */
-static void reconcile_guest_data(struct stay *s, const struct domain *d)
+static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d)
 {
 	const Gantry__DomainData *known = d->life.goal->data;
-	uint64_t now = host_now_ms(s->host), last = domain_data_last_write(known);
+	uint64_t now = host_now_ms(s->host), last = domain_data_last_write_number(known);
 
 	if (!s->store.has_data && s->awaited > (known ? known->closed_generation : 0) && now < s->await_ms)
 		return;
 	if (!s->store.has_data || s->store.written != last) {
 		if (s->store.has_data && s->store.written < last)
-			apply_pending_writes(s, known);
+			apply_pending_xenstore_writes(s, known);
 		else
-			write_guest_data(s, known);
+			write_guest_xenstore_data(s, known);
 		s->store.has_data = true;
 		s->store.written = last;
 		s->store.seen = false;
-		write_progress_marker(s);
+		write_xenstore_progress_marker(s);
 	}
-	if (has_late_guest_data(s, known))
-		merge_late_guest_data(s, known);
+	if (has_late_xenstore_data(s, known))
+		merge_late_xenstore_data(s, known);
 	/* After either report the cluster takes none of an earlier host. */
 	if (known && (known->generation == s->generation || known->closed_generation + 1 == s->generation))
 		protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->store.given), NULL);
 	if (!s->store.seen && now >= s->scan_ms)
-		scan_guest_data(s, d->spec->max_vcpus);
+		scan_guest_xenstore_data(s, d->spec->max_vcpus);
 }
 
 /* ---- to the cluster ---- */
 
-static void make_report(struct stay *s)
+static void make_xenstore_data_report(struct stay *s)
 {
 	if (!s->report)
 		s->report = PB_NEW(Gantry__CmdDataReport, gantry__cmd_data_report__init);
@@ -809,33 +810,33 @@ static void make_report(struct stay *s)
 }
 
 /* Reads the own part once more, and makes the last report. Returns true when that is done. */
-static bool finalize_guest_data(struct stay *s)
+static bool finalize_guest_xenstore_data(struct stay *s)
 {
 	if (s->host->store->known && s->store.has_data && !s->last_scan) {
 		s->last_scan = true;
-		scan_guest_data(s, 0);
+		scan_guest_xenstore_data(s, 0);
 		return false;
 	}
 	if (s->latest && (!s->report || !s->report->last || s->unsent_ms))
-		make_report(s);
+		make_xenstore_data_report(s);
 	/* The search for trees may still find this one. */
 	return s->host->store->known || !xs_client_is_connected(s->host->store->client);
 }
 
-static bool has_unreported_data(const struct stay *s, const Gantry__DomainData *data)
+static bool has_unreported_xenstore_data(const struct stay *s, const Gantry__DomainData *data)
 {
 	const Gantry__DomainGoal *goal = s->domain ? s->domain->life.goal : NULL;
 
-	return goal && !has_late_guest_data(s, goal->data) && domain_data_has_changed(goal->data, data);
+	return goal && !has_late_xenstore_data(s, goal->data) && domain_data_has_changed(goal->data, data);
 }
 
 /* A token bucket: *at_ms is when the next use is allowed. */
-static void consume_rate_token(uint64_t *at_ms, uint64_t now, uint64_t cost_ms, uint64_t burst_ms)
+static void consume_rate_limit_token(uint64_t *at_ms, uint64_t now, uint64_t cost_ms, uint64_t burst_ms)
 {
 	*at_ms = (*at_ms + burst_ms < now ? now - burst_ms : *at_ms) + cost_ms;
 }
 
-static void report_oldest_scan(struct host *h)
+static void report_oldest_xenstore_scan(struct host *h)
 {
 	uint64_t now = host_now_ms(h), bytes = 0;
 	struct stay *oldest = NULL;
@@ -845,26 +846,27 @@ static void report_oldest_scan(struct host *h)
 			oldest = s;
 	if (!oldest || now < h->store->send_ms)
 		return;
-	make_report(oldest);
+	make_xenstore_data_report(oldest);
 	host_schedule_reconcile(h);
-	if (!has_unreported_data(oldest, oldest->latest))
+	if (!has_unreported_xenstore_data(oldest, oldest->latest))
 		return;
 	for (size_t i = 0; i < h->goals->n_domains; i++)
 		bytes += domain_data_bytes(h->goals->domains[i]->data);
-	consume_rate_token(&oldest->send_ms, now, SEND_MS + domain_data_bytes(oldest->latest) / SEND_BYTES_PER_MS,
-			   SEND_BURST_MS);
-	consume_rate_token(&h->store->send_ms, now, HOST_SEND_MS + bytes / HOST_SEND_BYTES_PER_MS, HOST_SEND_BURST_MS);
+	consume_rate_limit_token(&oldest->send_ms, now, SEND_MS + domain_data_bytes(oldest->latest) / SEND_BYTES_PER_MS,
+				 SEND_BURST_MS);
+	consume_rate_limit_token(&h->store->send_ms, now, HOST_SEND_MS + bytes / HOST_SEND_BYTES_PER_MS,
+				 HOST_SEND_BURST_MS);
 }
 
 /* Turns scans into reports, as fast as the limits allow. */
-static void send_guest_data_reports(struct host *h)
+static void send_xenstore_data_reports(struct host *h)
 {
-	report_oldest_scan(h);
+	report_oldest_xenstore_scan(h);
 	for (struct stay *s = h->store->stays; s; s = s->next) {
 		/* A report becomes news if an earlier one was still on its way. */
 		if (!s->report || s->report->last || s->report_goals == h->goals_count)
 			continue;
 		s->report_goals = h->goals_count;
-		s->report_is_news = has_unreported_data(s, s->report->data);
+		s->report_is_news = has_unreported_xenstore_data(s, s->report->data);
 	}
 }

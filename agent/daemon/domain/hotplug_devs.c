@@ -21,7 +21,7 @@
 
 DOMAIN_PART_DATA(struct plug *, list_of, hotplug_devs)
 
-const char *hotplug_node_value(const json_t *nodes, const char *key)
+const char *hotplug_xenstore_value(const json_t *nodes, const char *key)
 {
 	const char *text = json_string_value(json_object_get(nodes, key));
 
@@ -99,14 +99,14 @@ const struct domain_part hotplug_devs_part = {.size = sizeof(struct plug *), .fo
 
 /* ---- what a domain wants ---- */
 
-static char *script_path(const char *script)
+static char *hotplug_script_path(const char *script)
 {
 	return str_printf(HOTPLUG_SCRIPTS "/%s", hotplug_script_name(script));
 }
 
 static uint32_t get_domid(const struct domain *d)
 {
-	const Gantry__MigrationGoal *migration = host_migration_goal(d->host, d->uuid);
+	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
 
 	return d->life.goal ? d->life.goal->domid : migration ? migration->domid : 0;
 }
@@ -152,14 +152,15 @@ char *hotplug_devs_tap_name(const struct domain *d, const Gantry__DomainSpec *sp
 	for (char **tap = d->taps; tap && *tap; tap++)
 		if (!strcmp(*tap, plain))
 			return NULL;
-	path = script_path(vif->script);
+	path = hotplug_script_path(vif->script);
 	if (hotplug_script_is_built_in(vif->script) && (access(path, F_OK) < 0 || is_in_ovs_network(d->host, vif)))
 		return NULL;
 	return *vif->ifname ? TAKE_PTR(plain) : str_printf("vif%u.%u", get_domid(d), number);
 }
 
 /* Returns the backend's nodes as the domain's tree has them, without the state, which changes. */
-static json_t *backend_nodes(const Gantry__DomainSpec *spec, const struct xen_facts *facts, const struct plug *p)
+static json_t *xenstore_backend_nodes(const Gantry__DomainSpec *spec, const struct xen_facts *facts,
+				      const struct plug *p)
 {
 	_cleanup_free_ char *directory =
 		xen_tree_backend_path(p->domid, hotplug_dev_is_disk(p) ? "vbd" : "vif", p->number);
@@ -178,7 +179,7 @@ static json_t *backend_nodes(const Gantry__DomainSpec *spec, const struct xen_fa
 static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec, struct xen_facts *facts,
 				struct plug plug, struct err *err)
 {
-	_cleanup_free_ char *path = script_path(plug.script);
+	_cleanup_free_ char *path = hotplug_script_path(plug.script);
 	const struct plug *old = find_hotplug_dev(d, plug.key);
 	int rc = hotplug_devs_check_script(d, path, err);
 
@@ -187,7 +188,7 @@ static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec
 	facts->name = d->name;
 	facts->state = XEN_INITIALISING;
 	facts->domid = plug.domid = get_domid(d);
-	plug.given = backend_nodes(spec, facts, &plug);
+	plug.given = xenstore_backend_nodes(spec, facts, &plug);
 	if (old && json_equal(old->given, plug.given)) {
 		json_decref(plug.given);
 		return 0;
@@ -210,7 +211,7 @@ int hotplug_devs_add_disk(struct domain *d, const Gantry__DomainSpec *spec, size
 	if (vdev_parse(it->vdev, &vdev) < 0 || *it->pool || it->cdrom || !hotplug_script_is_safe_target(it->path))
 		return err_set(err, EINVAL,
 			       "disk %s: its script cannot be given this target: remove script=", it->vdev);
-	plug.number = vdev_number(&vdev);
+	plug.number = vdev_xenstore_number(&vdev);
 	return register_hotplug_dev(d, spec, &facts, plug, err);
 }
 
@@ -236,10 +237,10 @@ char *hotplug_devs_block_device(const struct domain *d, const char *vdev)
 
 	if (!p)
 		return NULL;
-	if (*hotplug_node_value(p->left, "physical-device-path") == '/')
-		return str_dup(hotplug_node_value(p->left, "physical-device-path"));
+	if (*hotplug_xenstore_value(p->left, "physical-device-path") == '/')
+		return str_dup(hotplug_xenstore_value(p->left, "physical-device-path"));
 	/* Scripts for Xen before 4.7 write only the numbers, in hexadecimal. */
-	if (sscanf(hotplug_node_value(p->left, "physical-device"), "%x:%x", &major, &minor) != 2)
+	if (sscanf(hotplug_xenstore_value(p->left, "physical-device"), "%x:%x", &major, &minor) != 2)
 		return NULL;
 	link = str_printf(PATH_SYS "/dev/block/%u:%u", major, minor);
 	real = realpath(link, NULL);

@@ -28,7 +28,7 @@ static inline bool hotplug_dev_is_disk(const struct plug *p)
 	return !*p->tap;
 }
 /* Returns the text of a node of `given` or `left`; "": there is none. */
-const char *hotplug_node_value(const json_t *nodes, const char *key);
+const char *hotplug_xenstore_value(const json_t *nodes, const char *key);
 
 /* Returns the first of the domain's plugs, in the order in which they were wanted. */
 struct plug *hotplug_devs(const struct domain *d);

@@ -35,14 +35,15 @@ struct scan {
 	Gantry__DataNode *node; /* of `now` */
 };
 
-static char *absolute_key_path(const struct scan *s, const char *key)
+static char *absolute_xenstore_path(const struct scan *s, const char *key)
 {
 	return str_printf("/local/domain/%u%s%s", s->domid, *key ? "/" : "", key);
 }
 
-static void send_scan_request(struct scan *s, __typeof__(xs_client_read) *request, const char *key, xs_reply_cb cb)
+static void send_xenstore_scan_request(struct scan *s, __typeof__(xs_client_read) *request, const char *key,
+				       xs_reply_cb cb)
 {
-	_cleanup_free_ char *path = absolute_key_path(s, key);
+	_cleanup_free_ char *path = absolute_xenstore_path(s, key);
 
 	s->found.requests++;
 	request(s->client, s->tx, path, cb, s);
@@ -50,14 +51,14 @@ static void send_scan_request(struct scan *s, __typeof__(xs_client_read) *reques
 
 /* ---- keys that request something ---- */
 
-static void on_shutdown_key(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_shutdown_key(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 
 	snprintf(s->found.shutdown, sizeof(s->found.shutdown), "%s", reply);
 }
 
-static void on_memory_target_key(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_memory_target_key(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 	uint64_t kib;
@@ -66,7 +67,7 @@ static void on_memory_target_key(void *data, int rc, const char *reply, size_t l
 		s->found.memory_kib = kib;
 }
 
-static void on_vcpu_key(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_vcpu_key(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 
@@ -79,7 +80,7 @@ static void on_vcpu_key(void *data, int rc, const char *reply, size_t len)
 
 /* ---- the own part ---- */
 
-static void push_node_to_visit(struct scan *s, char *key, const char *inherited, bool given)
+static void push_xenstore_node_to_visit(struct scan *s, char *key, const char *inherited, bool given)
 {
 	struct visit *v = mem_alloc(sizeof(*v));
 
@@ -87,7 +88,7 @@ static void push_node_to_visit(struct scan *s, char *key, const char *inherited,
 	s->stack = v;
 }
 
-static struct visit *visit_free(struct visit *v)
+static struct visit *xenstore_visit_free(struct visit *v)
 {
 	struct visit *next = v->next;
 
@@ -98,7 +99,7 @@ static struct visit *visit_free(struct visit *v)
 }
 
 /* The guest's directories are read last, so that they cannot crowd out those that only its administrator writes. */
-static void push_top_level_nodes(struct scan *s, const char *names, size_t len, const char *permissions)
+static void push_top_level_xenstore_nodes(struct scan *s, const char *names, size_t len, const char *permissions)
 {
 	_cleanup_free_ char *own = str_printf("n%u", s->domid);
 	size_t n = 0;
@@ -106,14 +107,14 @@ static void push_top_level_nodes(struct scan *s, const char *names, size_t len, 
 	while (domain_data_guest_directories[n])
 		n++;
 	while (n--)
-		push_node_to_visit(s, str_dup(domain_data_guest_directories[n]), own, true);
+		push_xenstore_node_to_visit(s, str_dup(domain_data_guest_directories[n]), own, true);
 	for (const char *name = names; name < names + len; name += strlen(name) + 1)
 		if (!domain_data_is_guest_directory(name) && !domain_data_key_error(name))
-			push_node_to_visit(s, str_dup(name), permissions, false);
+			push_xenstore_node_to_visit(s, str_dup(name), permissions, false);
 }
 
 /* Returns false if there is no capacity for the node. */
-static bool add_scanned_node(struct scan *s, bool has_children)
+static bool add_scanned_xenstore_node(struct scan *s, bool has_children)
 {
 	Gantry__DataNode *node = s->node;
 
@@ -125,27 +126,27 @@ static bool add_scanned_node(struct scan *s, bool has_children)
 	if (s->bytes > LIMIT_DATA_BYTES || s->found.data->n_nodes == LIMIT_DATA_NODES ||
 	    domain_data_key_error(node->key) || strlen(node->permissions) > DOMAIN_DATA_PERMISSIONS_CHARS)
 		return false;
-	domain_data_put(s->found.data, TAKE_PTR(s->node));
+	domain_data_put_key(s->found.data, TAKE_PTR(s->node));
 	return true;
 }
 
-static void on_node_value(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_node_value(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 
 	s->node = domain_data_node_new(s->now->key, reply, len);
 }
 
-static void on_node_permissions(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_node_permissions(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 
 	pb_set_string(&s->node->permissions, reply);
 }
 
-static void continue_scan(struct scan *s);
+static void continue_xenstore_scan(struct scan *s);
 
-static void on_node_children(void *data, int rc, const char *names, size_t len)
+static void on_xenstore_node_children(void *data, int rc, const char *names, size_t len)
 {
 	struct scan *s = data;
 	_cleanup_free_ char *permissions = str_dup(s->node->permissions);
@@ -156,19 +157,19 @@ static void on_node_children(void *data, int rc, const char *names, size_t len)
 	else if (rc < 0)
 		s->failed = rc != -ENOENT || !*s->now->key;
 	else if (!*s->now->key)
-		push_top_level_nodes(s, names, len, permissions);
-	else if (!add_scanned_node(s, len > 0))
+		push_top_level_xenstore_nodes(s, names, len, permissions);
+	else if (!add_scanned_xenstore_node(s, len > 0))
 		s->found.data->cut = true;
 	else
 		for (const char *name = names; name < names + len; name += strlen(name) + 1)
-			push_node_to_visit(s, str_printf("%s/%s", s->now->key, name), permissions, false);
+			push_xenstore_node_to_visit(s, str_printf("%s/%s", s->now->key, name), permissions, false);
 	if (s->node)
 		gantry__data_node__free_unpacked(TAKE_PTR(s->node), NULL);
-	visit_free(TAKE_PTR(s->now));
-	continue_scan(s);
+	xenstore_visit_free(TAKE_PTR(s->now));
+	continue_xenstore_scan(s);
 }
 
-static void finish_scan(struct scan *s)
+static void finish_xenstore_scan(struct scan *s)
 {
 	if (s->tx && xs_client_is_connected(s->client))
 		xs_client_transaction_end(s->client, s->tx, false, NULL, NULL);
@@ -176,47 +177,47 @@ static void finish_scan(struct scan *s)
 		s->found.vcpus = 0;
 	s->cb->done(s->data, s->failed ? NULL : &s->found);
 	while (s->stack)
-		s->stack = visit_free(s->stack);
+		s->stack = xenstore_visit_free(s->stack);
 	if (s->found.data)
 		gantry__domain_data__free_unpacked(s->found.data, NULL);
 	free(s);
 }
 
-static void continue_scan(struct scan *s)
+static void continue_xenstore_scan(struct scan *s)
 {
 	if (s->stack && s->visits++ == VISITS_MAX)
 		s->found.data->cut = true;
 	if (s->failed || s->found.data->cut || !s->stack) {
-		finish_scan(s);
+		finish_xenstore_scan(s);
 		return;
 	}
 	s->now = s->stack;
 	s->stack = s->now->next;
-	send_scan_request(s, xs_client_read, s->now->key, on_node_value);
-	send_scan_request(s, xs_client_get_permissions, s->now->key, on_node_permissions);
-	send_scan_request(s, xs_client_directory, s->now->key, on_node_children);
+	send_xenstore_scan_request(s, xs_client_read, s->now->key, on_xenstore_node_value);
+	send_xenstore_scan_request(s, xs_client_get_permissions, s->now->key, on_xenstore_node_permissions);
+	send_xenstore_scan_request(s, xs_client_directory, s->now->key, on_xenstore_node_children);
 }
 
-static void on_transaction_started(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_transaction_started(void *data, int rc, const char *reply, size_t len)
 {
 	struct scan *s = data;
 
 	s->tx = (uint32_t)strtoul(reply, NULL, 10);
 	s->failed = rc < 0;
 	if (s->failed) {
-		finish_scan(s);
+		finish_xenstore_scan(s);
 		return;
 	}
 	s->cb->begun(s->data);
-	send_scan_request(s, xs_client_read, "control/shutdown", on_shutdown_key);
-	send_scan_request(s, xs_client_read, "memory/target", on_memory_target_key);
+	send_xenstore_scan_request(s, xs_client_read, "control/shutdown", on_xenstore_shutdown_key);
+	send_xenstore_scan_request(s, xs_client_read, "memory/target", on_xenstore_memory_target_key);
 	for (uint32_t i = 0; i < s->max_vcpus; i++) {
 		_cleanup_free_ char *key = str_printf("cpu/%u/availability", i);
 
-		send_scan_request(s, xs_client_read, key, on_vcpu_key);
+		send_xenstore_scan_request(s, xs_client_read, key, on_xenstore_vcpu_key);
 	}
-	push_node_to_visit(s, str_dup(""), "", true);
-	continue_scan(s);
+	push_xenstore_node_to_visit(s, str_dup(""), "", true);
+	continue_xenstore_scan(s);
 }
 
 void xenstore_scan_domain(struct xs_client *c, uint32_t domid, uint32_t max_vcpus,
@@ -226,5 +227,5 @@ void xenstore_scan_domain(struct xs_client *c, uint32_t domid, uint32_t max_vcpu
 
 	*s = (struct scan){.client = c, .cb = cb, .data = data, .domid = domid, .max_vcpus = max_vcpus};
 	s->found.data = PB_NEW(Gantry__DomainData, gantry__domain_data__init);
-	xs_client_transaction_start(c, on_transaction_started, s);
+	xs_client_transaction_start(c, on_xenstore_transaction_started, s);
 }

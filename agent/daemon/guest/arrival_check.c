@@ -19,7 +19,7 @@ struct arrival {
 DOMAIN_PART_DATA(struct arrival, arrival_of, arrival_check)
 
 /* Reads the first line of a small file in /proc; false: it does not exist. */
-static bool read_first_line(pid_t pid, const char *thread, const char *file, char *ret, size_t size)
+static bool read_proc_first_line(pid_t pid, const char *thread, const char *file, char *ret, size_t size)
 {
 	char path[128];
 	bool there;
@@ -43,9 +43,9 @@ static uint64_t vcpu_time_ns(pid_t pid)
 	snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
 	dir = opendir(path);
 	while (dir && (entry = readdir(dir)))
-		if (read_first_line(pid, entry->d_name, "comm", line, sizeof(line)) &&
+		if (read_proc_first_line(pid, entry->d_name, "comm", line, sizeof(line)) &&
 		    strncmp(line, VCPU_THREAD, strlen(VCPU_THREAD)) == 0 &&
-		    read_first_line(pid, entry->d_name, "schedstat", line, sizeof(line)) &&
+		    read_proc_first_line(pid, entry->d_name, "schedstat", line, sizeof(line)) &&
 		    sscanf(line, "%" SCNu64, &ns) == 1)
 			sum += ns;
 	if (dir)
@@ -61,12 +61,12 @@ void arrival_announce_macs(struct domain *d)
 			   domain_log_qmp_failure);
 }
 
-void arrival_check_begin(struct domain *d)
+void arrival_check_watch_resumed_guest(struct domain *d)
 {
 	*arrival_of(d) = (struct arrival){.check_ms = host_now_ms(d->host) + ANNOUNCE_AGAIN_MS};
 }
 
-static void reconcile_arrival_check(struct domain *d)
+static void reconcile_post_migration_check(struct domain *d)
 {
 	struct arrival *a = arrival_of(d);
 	uint64_t now = host_now_ms(d->host), ran_ns;
@@ -89,18 +89,18 @@ static void reconcile_arrival_check(struct domain *d)
 		host_schedule_reconcile(d->host);
 }
 
-static const char *arrival_check_status_reason(const struct domain *d)
+static const char *post_migration_status_reason(const struct domain *d)
 {
 	return arrival_of(d)->still ? "its processors have done nothing since it arrived here: look at its console"
 				    : NULL;
 }
 
-static void report_arrival_check_status(const struct domain *d, Gantry__DomainReport *report)
+static void report_post_migration_check(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->still |= arrival_of(d)->still;
 }
 
 const struct domain_part arrival_check_part = {.size = sizeof(struct arrival),
-					       .reconcile = reconcile_arrival_check,
-					       .reason = arrival_check_status_reason,
-					       .report = report_arrival_check_status};
+					       .reconcile = reconcile_post_migration_check,
+					       .reason = post_migration_status_reason,
+					       .report = report_post_migration_check};

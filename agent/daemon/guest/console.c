@@ -17,7 +17,7 @@
 	(64u << 10) /* typed, but not yet accepted by QEMU; beyond this the writer's input is not read */
 
 struct console {
-	struct domain *domain; /* NULL after console_detach(); freed when the pipe is closed */
+	struct domain *domain; /* NULL after console_detach_from_qemu(); freed when the pipe is closed */
 	uv_pipe_t pipe;
 	uv_connect_t connect;
 	bool up, writer_paused;
@@ -131,7 +131,7 @@ static void console_load_history(struct console *con)
 	}
 }
 
-void console_attach(struct domain *d, bool from_log)
+void console_connect_to_qemu(struct domain *d, bool from_log)
 {
 	_cleanup_free_ char *run_dir = NULL, *path = NULL;
 	struct console *con;
@@ -151,7 +151,7 @@ void console_attach(struct domain *d, bool from_log)
 	uv_pipe_connect(&con->connect, &con->pipe, path, console_on_connected);
 }
 
-void console_detach(struct domain *d, const char *why)
+void console_detach_from_qemu(struct domain *d, const char *why)
 {
 	struct console *con = d->console;
 
@@ -169,7 +169,7 @@ void console_detach(struct domain *d, const char *why)
 	uv_close((uv_handle_t *)&con->pipe, console_on_closed);
 }
 
-int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)
+int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)
 {
 	struct domain *d = host_find_domain_named(c->host, open->domain);
 	size_t want, have;
@@ -180,7 +180,7 @@ int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *
 	/* The cluster sends users here from COMMIT on, and that is before the guest's arrival attaches its console. */
 	if (domain_has_qemu(d) &&
 	    (d->life.actual == ACTUAL_COMPLETE || (d->life.actual == ACTUAL_STARTING && d->life.run.activating)))
-		console_attach(d, false);
+		console_connect_to_qemu(d, false);
 	if (!d || !d->console)
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
 	if (!open->read_only && find_console_writer(d->console))
@@ -210,7 +210,7 @@ static void console_on_written(uv_write_t *write, int status)
 	free(w);
 }
 
-static int send_to_guest(struct console *con, const void *data, size_t len)
+static int send_console_input_to_guest(struct console *con, const void *data, size_t len)
 {
 	struct console_write *w = mem_alloc(sizeof(*w) + len);
 	uv_buf_t buf;
@@ -229,14 +229,14 @@ static int send_to_guest(struct console *con, const void *data, size_t len)
 void console_send_keys(struct domain *d, const void *data, size_t len)
 {
 	if (d->console && d->console->up)
-		send_to_guest(d->console, data, len);
+		send_console_input_to_guest(d->console, data, len);
 }
 
 void console_input(struct client *c, const uint8_t *data, size_t len)
 {
 	struct console *con = c->console;
 
-	if (!con || !c->console_writer || !con->up || len == 0 || send_to_guest(con, data, len) < 0)
+	if (!con || !c->console_writer || !con->up || len == 0 || send_console_input_to_guest(con, data, len) < 0)
 		return;
 	if (uv_stream_get_write_queue_size((uv_stream_t *)&con->pipe) >= CONSOLE_INPUT_QUEUE_BYTES &&
 	    !con->writer_paused) {

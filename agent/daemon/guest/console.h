@@ -10,12 +10,12 @@
 
 /* Connects once QEMU is up. from_log: the history begins with the end of the console's log (after a restart of the
  * agent). Idempotent. */
-void console_attach(struct domain *d, bool from_log);
+void console_connect_to_qemu(struct domain *d, bool from_log);
 /* Tells the watchers why QEMU has ended. */
-void console_detach(struct domain *d, const char *why);
+void console_detach_from_qemu(struct domain *d, const char *why);
 /* Attaches a client to a domain's console, and sends the history first. -ENOENT: no such domain here; -EBUSY: the
  * console has a writer already, or the client has a console. */
-int console_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
+int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 /* Sends keystrokes without becoming the writer. */
 void console_send_keys(struct domain *d, const void *data, size_t len);
 void console_input(struct client *c, const uint8_t *data, size_t len);

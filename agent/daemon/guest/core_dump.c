@@ -148,7 +148,7 @@ int core_dump_write(struct domain *d, int fd, core_file_cb cb, void *data, struc
 	return 0;
 }
 
-static void on_dump_completed(struct domain *d, json_t *event_data)
+static void on_core_dump_completed(struct domain *d, json_t *event_data)
 {
 	const char *status = json_string_value(json_object_get(json_object_get(event_data, "result"), "status"));
 	const char *why = json_string_value(json_object_get(event_data, "error"));
@@ -172,4 +172,4 @@ void core_dump_on_qemu_lost(struct domain *d, const char *why)
 
 const struct domain_part core_file_part = {
 	.size = sizeof(struct core_file),
-	.events = (const struct qemu_event[]){{"DUMP_COMPLETED", on_dump_completed}, {0}}};
+	.events = (const struct qemu_event[]){{"DUMP_COMPLETED", on_core_dump_completed}, {0}}};

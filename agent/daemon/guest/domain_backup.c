@@ -193,7 +193,8 @@ static void backup_fail(struct domain *d, const char *reason)
 		return;
 	err_set(&b->err, EIO, "%s", reason);
 	if (backup_is_replication(b))
-		domain_replication_ended(d, b->job, NULL, domain_replication_can_continue(d, b->job) ? reason : NULL);
+		domain_replication_round_ended(d, b->job, NULL,
+					       domain_replication_can_continue(d, b->job) ? reason : NULL);
 	else
 		log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
 	guest_agent_thaw(d);
@@ -222,7 +223,7 @@ static void backup_on_qmp_reply(void *data, int rc, json_t *ret, const struct er
 {
 	struct domain *d = data;
 
-	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && !domain_job_is_busy(d, d->backup->kind))
+	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && !domain_job_has_pending_call(d, d->backup->kind))
 		backup_on_guest_resumed(d);
 	if (rc == 0)
 		return;
@@ -258,7 +259,7 @@ static void backup_send_fd(struct domain *d, const char *command, json_t *args, 
 
 /* ---- LOOK ---- */
 
-static void backup_on_block_nodes(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_block_nodes_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -300,7 +301,7 @@ static bool backup_has_scratch_space(struct domain *d)
 	return false;
 }
 
-static int backup_open_scratch(const struct domain *d, const Gantry__Disk *disk, uint64_t size, struct err *err)
+static int backup_open_scratch_file(const struct domain *d, const Gantry__Disk *disk, uint64_t size, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_SCRATCH "/%s-%s", d->uuid, disk->vdev);
 	int rc, fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -323,7 +324,7 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 		backup_fail(d, why);
 		return;
 	}
-	_cleanup_close_ int fd = backup_open_scratch(d, d->spec->disks[i], size, &err);
+	_cleanup_close_ int fd = backup_open_scratch_file(d, d->spec->disks[i], size, &err);
 	if (fd < 0) {
 		backup_fail(d, err.text);
 		return;
@@ -358,7 +359,7 @@ static void backup_prepare(struct domain *d)
 
 /* ---- the firmware store, of the same moment as the disks (firmware_moment.h) ---- */
 
-static void firmware_changed(struct domain *d)
+static void backup_nvram_changed(struct domain *d)
 {
 	d->backup->again = ++d->backup_tries < FIRMWARE_MOMENT_TRIES;
 	if (!d->backup->again)
@@ -368,7 +369,7 @@ static void firmware_changed(struct domain *d)
 					: FIRMWARE_MOMENT_FAILED);
 }
 
-static void on_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_backup_nvram_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
 	struct domain *d = domain_call_end(data);
 	struct domain_backup *b = d ? d->backup : NULL;
@@ -382,7 +383,7 @@ static void on_firmware_read(void *data, int rc, const struct buf *content, cons
 	}
 	ProtobufCBinaryData *kept = &b->job->backup->firmware;
 	if (b->firmware_read && !firmware_copy_is_consistent(kept->data, kept->len, content)) {
-		firmware_changed(d);
+		backup_nvram_changed(d);
 		return;
 	}
 	pb_set_bytes(kept, content->data, content->len);
@@ -393,21 +394,21 @@ static void on_firmware_read(void *data, int rc, const struct buf *content, cons
 	}
 }
 
-static void read_firmware(struct domain *d)
+static void backup_read_nvram(struct domain *d)
 {
 	struct domain_call *call = domain_call_new(d, d->backup->kind, NULL);
 	struct err err;
 
-	if (domain_call_started(call, domain_firmware_read(d, on_firmware_read, call, &err)) < 0)
+	if (domain_call_end_if_start_failed(call, domain_firmware_read_nvram(d, on_backup_nvram_read, call, &err)) < 0)
 		backup_fail(d, err.text);
 }
 
 /* Reads the firmware store just before the moment. Returns false until that is done. */
-static bool backup_preread_firmware(struct domain *d)
+static bool backup_preread_nvram(struct domain *d)
 {
-	if (!firmware_has_store(d->spec) || d->backup->firmware_read)
+	if (!firmware_has_nvram_store(d->spec) || d->backup->firmware_read)
 		return true;
-	read_firmware(d);
+	backup_read_nvram(d);
 	return false;
 }
 
@@ -415,8 +416,8 @@ static bool backup_preread_firmware(struct domain *d)
 static void backup_start_transfer(struct domain *d)
 {
 	backup_set_phase(d, BACKUP_READ);
-	if (firmware_has_store(d->spec))
-		read_firmware(d);
+	if (firmware_has_nvram_store(d->spec))
+		backup_read_nvram(d);
 	else
 		backup_start_helper(d);
 }
@@ -438,7 +439,7 @@ static void backup_take_point_in_time(struct domain *d)
 		d, qemu_backup_start_point_in_time(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
 }
 
-static void backup_freeze(struct domain *d)
+static void backup_freeze_guest_fs(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 	enum guest_freeze freeze;
@@ -452,7 +453,7 @@ static void backup_freeze(struct domain *d)
 	freeze = guest_agent_freeze_state(d);
 	if (freeze == GUEST_FREEZE_REQUESTED && host_now_ms(d->host) - b->paused_ms < FREEZE_MS)
 		return;
-	if (!backup_preread_firmware(d))
+	if (!backup_preread_nvram(d))
 		return;
 	b->job->backup->guest_frozen = freeze == GUEST_FREEZE_DONE;
 	fault_point("backup.frozen");
@@ -462,7 +463,7 @@ static void backup_freeze(struct domain *d)
 /* ---- EXPORT ---- */
 
 /* Only root can connect: QEMU gets the socket, which it could not create itself. */
-static int backup_create_socket(const struct domain *d, const char *path, struct err *err)
+static int backup_create_nbd_socket(const struct domain *d, const char *path, struct err *err)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -479,16 +480,16 @@ static int backup_create_socket(const struct domain *d, const char *path, struct
 	return -1;
 }
 
-static char *backup_socket_path(const struct domain *d)
+static char *backup_nbd_socket_path(const struct domain *d)
 {
 	return str_printf(PATH_DOMAINS "/%s/backup.sock", d->uuid);
 }
 
 static void backup_start_nbd_server(struct domain *d)
 {
-	_cleanup_free_ char *path = backup_socket_path(d);
+	_cleanup_free_ char *path = backup_nbd_socket_path(d);
 	struct err err;
-	_cleanup_close_ int fd = backup_create_socket(d, path, &err);
+	_cleanup_close_ int fd = backup_create_nbd_socket(d, path, &err);
 
 	if (fd < 0) {
 		backup_fail(d, err.text);
@@ -521,7 +522,7 @@ static void backup_add_disk(struct domain *d, size_t i, uint64_t size, const cha
 static void backup_export_disk(struct domain *d, size_t i)
 {
 	const struct domain_backup *b = d->backup;
-	_cleanup_free_ char *path = backup_socket_path(d),
+	_cleanup_free_ char *path = backup_nbd_socket_path(d),
 			    *base = qemu_backup_bitmap_name(d->spec, i, b->moment.repository, b->job->base_ms,
 							    b->nodes);
 
@@ -531,7 +532,7 @@ static void backup_export_disk(struct domain *d, size_t i)
 	backup_send_qmp(d, qemu_backup_export(d->spec, i, base));
 }
 
-static void backup_export(struct domain *d)
+static void backup_export_disks_over_nbd(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 	size_t i = backup_next_disk(d, b->at);
@@ -606,7 +607,7 @@ static void backup_on_helper_exit(void *data, int rc, const Gantry__BackupStep *
 		pb_set_bytes(&b->result->disks[i]->index, NULL, 0);
 	pb_set_bytes(&b->result->firmware, NULL, 0);
 	if (backup_is_replication(b))
-		domain_replication_ended(d, b->job, b->result, NULL);
+		domain_replication_round_ended(d, b->job, b->result, NULL);
 	else
 		log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64
 			   " MiB stored",
@@ -628,7 +629,7 @@ static void backup_start_helper(struct domain *d)
 
 /* ---- TIDY ---- */
 
-static void backup_on_leftover_nodes(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_on_leftover_block_nodes(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -646,7 +647,7 @@ static void backup_on_cleanup_devices(void *data, int rc, json_t *ret, const str
 	b->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
 	if (rc < 0 || !b->nodes)
 		return;
-	_cleanup_free_ char *path = backup_socket_path(d);
+	_cleanup_free_ char *path = backup_nbd_socket_path(d);
 	unlink(path); /* nobody connects any more */
 	clients = unix_clients_exist(path);
 	commands = part_of(d)->leaves
@@ -708,7 +709,7 @@ static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 
 static void backup_begin_replication(struct domain *d)
 {
-	Gantry__BackupJob *job = domain_replication_begin(d);
+	Gantry__BackupJob *job = domain_replication_begin_round(d);
 
 	if (job)
 		backup_new(d, 0, job);
@@ -716,7 +717,7 @@ static void backup_begin_replication(struct domain *d)
 
 /* A QEMU that was found may have the filters of a backup whose agent is gone; one whose migration has failed has
  * bitmaps. */
-static void backup_check_leftovers(struct domain *d, const Gantry__Task *task)
+static void backup_check_leftover_filters(struct domain *d, const Gantry__Task *task)
 {
 	struct domain_backup *b = d->backup = mem_alloc(sizeof(*b));
 
@@ -746,7 +747,7 @@ static bool backup_has_bandwidth(const struct domain *d, uint64_t wanted)
 /* A backup of a domain that runs nowhere: OPEN -> READ -> TIDY -> ENDED. This host has its leases and volumes, as for a
  * start, but another program than QEMU has the disks open, and only reads. */
 
-static char *scratch_file_path(const struct domain *d, const char *end)
+static char *backup_scratch_file_path(const struct domain *d, const char *end)
 {
 	return str_printf(PATH_SCRATCH "/%s%s", d->uuid, end);
 }
@@ -756,7 +757,7 @@ struct arg_list {
 	size_t n;
 };
 
-static void add_arg(struct arg_list *w, char *arg)
+static void add_offline_export_arg(struct arg_list *w, char *arg)
 {
 	w->v = mem_realloc(w->v, mem_grow_array(w->n + 2) * sizeof(*w->v));
 	w->v[w->n++] = arg;
@@ -764,7 +765,7 @@ static void add_arg(struct arg_list *w, char *arg)
 }
 
 /* Opens the disk as QEMU would, but does not write. */
-static int add_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
+static int add_offline_export_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 	struct qemu_args_disk *disks = mem_alloc(spec->n_disks * sizeof(*disks));
@@ -777,12 +778,12 @@ static int add_disk(const struct domain *d, size_t i, struct arg_list *w, struct
 	if (rc == 0)
 		rc = qemu_plug_block_nodes(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
 	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
-		add_arg(w, str_dup("--blockdev"));
-		add_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
+		add_offline_export_arg(w, str_dup("--blockdev"));
+		add_offline_export_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
 	}
-	add_arg(w, str_dup("--export"));
-	add_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev, spec->disks[i]->vdev,
-			      spec->disks[i]->vdev));
+	add_offline_export_arg(w, str_dup("--export"));
+	add_offline_export_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev,
+					     spec->disks[i]->vdev, spec->disks[i]->vdev));
 	qemu_steps_clear(&steps);
 	free(disks);
 	gantry__domain_spec__free_unpacked(spec, NULL);
@@ -801,10 +802,10 @@ static void on_offline_export_exit(void *data, const struct subprocess_result *r
 	backup_fail(d, err.text);
 }
 
-static void export_offline_disks(struct domain *d)
+static void export_offline_backup_disks(struct domain *d)
 {
 	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
-	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
 	struct domain_call *call = domain_call_new(d, JOB_NONE, NULL); /* the leases stay until it has ended */
 	struct arg_list w = {0};
 	struct err err;
@@ -815,23 +816,23 @@ static void export_offline_disks(struct domain *d)
 	unlink(pid);
 	/* If this agent dies, nobody else would close the disks. */
 	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
-		add_arg(&w, str_dup(begin[i]));
-	add_arg(&w, str_dup("--nbd-server"));
-	add_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
+		add_offline_export_arg(&w, str_dup(begin[i]));
+	add_offline_export_arg(&w, str_dup("--nbd-server"));
+	add_offline_export_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
 	for (size_t i = backup_next_disk(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
-		rc = add_disk(d, i, &w, &err);
+		rc = add_offline_export_disk(d, i, &w, &err);
 	/* Written when all disks are served. */
-	add_arg(&w, str_dup("--pidfile"));
-	add_arg(&w, str_dup(pid));
+	add_offline_export_arg(&w, str_dup("--pidfile"));
+	add_offline_export_arg(&w, str_dup(pid));
 	if (rc == 0)
 		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
 				    on_offline_export_exit, call, &d->backup->server, &err);
 	strv_free(w.v);
-	if (domain_call_started(call, rc) < 0)
+	if (domain_call_end_if_start_failed(call, rc) < 0)
 		backup_fail(d, err.text);
 }
 
-bool domain_backup_before_start(struct domain *d)
+bool domain_backup_begin_if_offline(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
@@ -841,13 +842,13 @@ bool domain_backup_before_start(struct domain *d)
 	backup_begin(d, goal);
 	d->backup->on_disks = true;
 	if (d->backup->phase < BACKUP_TIDY)
-		export_offline_disks(d);
+		export_offline_backup_disks(d);
 	return true;
 }
 
 static void back_up_offline_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
 
 	if (access(pid, F_OK) < 0)
 		return;
@@ -858,9 +859,9 @@ static void back_up_offline_disks(struct domain *d)
 	backup_start_transfer(d);
 }
 
-static void close_offline_disks(struct domain *d)
+static void close_offline_backup_disks(struct domain *d)
 {
-	_cleanup_free_ char *socket = scratch_file_path(d, ".sock"), *pid = scratch_file_path(d, ".pid");
+	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
 
 	if (!d->backup->server) {
 		unlink(socket);
@@ -895,36 +896,36 @@ static void backup_reconcile_offline(struct domain *d)
 	if (b->phase == BACKUP_OPEN && backup_has_bandwidth(d, b->job->bandwidth_bytes_per_s))
 		back_up_offline_disks(d);
 	else if (b->phase == BACKUP_TIDY)
-		close_offline_disks(d);
+		close_offline_backup_disks(d);
 	else if (b->phase == BACKUP_ENDED && starts)
 		finish_offline_backup(d, goal);
 }
 
 /* ---- once per pass ---- */
 
-static void backup_advance(struct domain *d)
+static void backup_advance_phase(struct domain *d)
 {
 	switch (d->backup->phase) {
 	case BACKUP_CHECK:
 		if (d->spec->io_threads)
 			backup_fail(d, SPEC_THREADS_KEEP_DISKS);
 		else
-			backup_query_block_nodes(d, backup_on_block_nodes);
+			backup_query_block_nodes(d, backup_on_block_nodes_reply);
 		break;
 	case BACKUP_PREPARE:
 		backup_prepare(d);
 		break;
 	case BACKUP_FREEZE:
-		backup_freeze(d);
+		backup_freeze_guest_fs(d);
 		break;
 	case BACKUP_EXPORT:
-		backup_export(d);
+		backup_export_disks_over_nbd(d);
 		break;
 	case BACKUP_READ:
 		backup_poll_guest_io(d);
 		break;
 	case BACKUP_TIDY:
-		backup_query_block_nodes(d, backup_on_leftover_nodes);
+		backup_query_block_nodes(d, backup_on_leftover_block_nodes);
 		backup_query_qemu(d, "query-blockstats", NULL, backup_on_cleanup_devices);
 		break;
 	default:
@@ -932,7 +933,7 @@ static void backup_advance(struct domain *d)
 	}
 }
 
-static void reconcile_backup(struct domain *d)
+static void reconcile_domain_backup(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__Task *task = goal && goal->generation == d->life.generation ? goal->backup : NULL;
@@ -957,10 +958,10 @@ static void reconcile_backup(struct domain *d)
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
 		return;
-	if (b && !domain_job_is_busy(d, b->kind) && host_now_ms(d->host) >= b->again_ms)
-		backup_advance(d);
+	if (b && !domain_job_has_pending_call(d, b->kind) && host_now_ms(d->host) >= b->again_ms)
+		backup_advance_phase(d);
 	else if (!b && domain_job_is_active(d, JOB_CLEANUP))
-		backup_check_leftovers(d, d->life.run.adopted && !part_of(d)->checked ? task : NULL);
+		backup_check_leftover_filters(d, d->life.run.adopted && !part_of(d)->checked ? task : NULL);
 	else if (admitted && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
 		backup_begin(d, goal);
 	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error(d)))
@@ -1005,7 +1006,7 @@ void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport 
 }
 
 const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part),
-					       .reconcile = reconcile_backup,
+					       .reconcile = reconcile_domain_backup,
 					       .reason = backup_status_reason,
 					       .report = report_backup_status,
 					       .forget = backup_discard};

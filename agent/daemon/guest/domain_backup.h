@@ -7,7 +7,7 @@
 
 /* At a start that has its leases. Returns true if the domain runs nowhere and this host has to back it up: the start
  * continues (domain_launch) when that is done and recorded, unless the domain is to stay stopped. */
-bool domain_backup_before_start(struct domain *d);
+bool domain_backup_begin_if_offline(struct domain *d);
 /* Whether the guest is paused for the moment of a backup, and is about to continue. */
 bool domain_backup_pauses_guest(const struct domain *d);
 /* Adds the figures that differ in each report. */

@@ -77,7 +77,7 @@ struct past {
 DOMAIN_PART_DATA(struct past, past_of, domain_change)
 
 /* Compares the domain with its goal again, although the goal has not changed. */
-static void request_spec_recheck(struct domain *d)
+static void request_domain_spec_recheck(struct domain *d)
 {
 	past_of(d)->alike_goals = 0;
 }
@@ -189,7 +189,7 @@ static json_t *next_vcpu_to_hotplug(json_t *cpus, bool more)
 	return best;
 }
 
-static uint32_t count_cpus(json_t *cpus)
+static uint32_t count_plugged_vcpus(json_t *cpus)
 {
 	uint32_t there = 0;
 	json_t *cpu;
@@ -228,7 +228,7 @@ static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct e
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
-	uint32_t there = rc == 0 ? count_cpus(ret) : 0;
+	uint32_t there = rc == 0 ? count_plugged_vcpus(ret) : 0;
 	bool more = there < c->want->vcpus;
 	uint64_t now = host_now_ms(d->host);
 
@@ -250,13 +250,13 @@ static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct e
 	/* Those that it did release are added again when the goal returns to the old number. */
 	if (rc == 0) {
 		d->spec->vcpus = there;
-		request_spec_recheck(d);
+		request_domain_spec_recheck(d);
 	}
 	fail_live_change(d, text);
 }
 
 /* Whether this QEMU supports the change at all. */
-static int check_vcpu_hotplug(const struct domain *d, struct err *err)
+static int check_vcpu_hotplug_support(const struct domain *d, struct err *err)
 {
 	const char *accel = "tcg";
 
@@ -296,7 +296,7 @@ static bool is_disk_unused_by_guest(struct domain *d)
 	c->check_until_ms = 0;
 	/* One file system that does not answer can block the guest agent: the guest does not hang. */
 	if (prefix_len == QGA_DISK_PENDING)
-		guest_watch_reset(guest_agent_liveness(d));
+		guest_watch_reset_liveness(guest_agent_liveness(d));
 	if (prefix_len != QGA_DISK_MOUNTED)
 		return true;
 	_cleanup_free_ char *text =
@@ -326,7 +326,7 @@ static void clear_live_change_state(struct domain *d)
 	free(past_of(d)->reason);
 }
 
-static void drop_tap(struct domain *d, const char *name)
+static void drop_nic_tap(struct domain *d, const char *name)
 {
 	struct err err;
 
@@ -349,7 +349,7 @@ static void finish_live_change(struct domain *d)
 
 	fault_point("change.applied");
 	if (c->diff.op == DIFF_NIC_OUT)
-		drop_tap(d, c->tap);
+		drop_nic_tap(d, c->tap);
 	if (c->diff.op == DIFF_DEVICE_OUT)
 		domain_devices_request_rescan(d->host);
 	domain_diff_apply(d->spec, c->want, &c->diff);
@@ -362,12 +362,12 @@ static void finish_live_change(struct domain *d)
 }
 
 /* Everything is as before. */
-static void on_change_rolled_back(struct domain *d)
+static void on_live_change_rolled_back(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
 	if (c->diff.op == DIFF_NIC_IN && c->tap)
-		drop_tap(d, c->tap);
+		drop_nic_tap(d, c->tap);
 	log_warning("domain %s: %s", d->name, c->err.text);
 	if (c->task_id != 0) {
 		past_of(d)->task = c->task_id;
@@ -383,7 +383,7 @@ static void on_change_rolled_back(struct domain *d)
 
 /* ---- leases ---- */
 
-static void on_lease_removed(void *data, int rc, const struct err *err)
+static void on_disk_lease_removed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -399,7 +399,7 @@ static void on_lease_removed(void *data, int rc, const struct err *err)
 	c->leased = false;
 }
 
-static const Gantry__Disk *leased_disk(const struct domain *d)
+static const Gantry__Disk *live_change_leased_disk(const struct domain *d)
 {
 	const struct domain_change *c = d->change;
 
@@ -407,16 +407,17 @@ static const Gantry__Disk *leased_disk(const struct domain *d)
 }
 
 /* QEMU no longer uses the disk: its volume is available to others. */
-static bool release_lease(struct domain *d)
+static bool release_detached_disk_lease(struct domain *d)
 {
 	struct domain_call *call;
 	struct domain_change *c = d->change;
 
 	if (!c->leased)
 		return true;
-	call = domain_call_new(d, JOB_CHANGE, on_lease_removed);
-	c->leased = domain_call_started(call,
-					storage_leases_remove(d->leases, leased_disk(d), domain_call_done, call)) == 0;
+	call = domain_call_new(d, JOB_CHANGE, on_disk_lease_removed);
+	c->leased =
+		domain_call_end_if_start_failed(call, storage_leases_remove_disk(d->leases, live_change_leased_disk(d),
+										 domain_call_done, call)) == 0;
 	return !c->leased;
 }
 
@@ -441,13 +442,13 @@ static bool remove_device_backend(struct domain *d)
 
 /* ---- QEMU's steps ---- */
 
-static const char *guest_refusal_reason(enum qemu_step_kind kind)
+static const char *unplug_refusal_reason(enum qemu_step_kind kind)
 {
 	return kind == QEMU_STEP_TRAY ? "the guest has locked the drive: unmount the medium there first"
 				      : "the guest does not release it: has it booted, and does it support hot-plug?";
 }
 
-static void on_qmp_step_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -471,12 +472,12 @@ static void on_qmp_step_reply(void *data, int rc, json_t *ret, const struct err 
 		/* A drive that could not be opened keeps its medium. */
 		if (step->kind != QEMU_STEP_DO)
 			qemu_steps_clear(&c->undo);
-		fail_live_change(d, result == QEMU_STEP_AGAIN ? guest_refusal_reason(step->kind) : err->text);
+		fail_live_change(d, result == QEMU_STEP_AGAIN ? unplug_refusal_reason(step->kind) : err->text);
 	}
 }
 
 /* The file is opened by the agent, with its rights. */
-static void send_step_with_fd(struct domain *d, const struct qemu_step *step)
+static void send_qmp_step_with_fd(struct domain *d, const struct qemu_step *step)
 {
 	const struct domain_change *c = d->change;
 	_cleanup_close_ int fd = step->tap ? tap_open(step->opens, qemu_args_nic_queues(c->want, c->diff.at), NULL)
@@ -484,7 +485,7 @@ static void send_step_with_fd(struct domain *d, const struct qemu_step *step)
 	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)
-		domain_job_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_qmp_step_reply);
+		domain_job_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_hotplug_qmp_step_reply);
 	else if (!d->change->failed)
 		fail_live_change(d, why);
 	else
@@ -492,7 +493,7 @@ static void send_step_with_fd(struct domain *d, const struct qemu_step *step)
 }
 
 /* Returns true if all steps are done. */
-static bool run_next_qmp_step(struct domain *d, struct qemu_steps *steps)
+static bool run_next_hotplug_qmp_step(struct domain *d, struct qemu_steps *steps)
 {
 	struct domain_change *c = d->change;
 	const struct qemu_step *step = &steps->v[c->step];
@@ -500,9 +501,9 @@ static bool run_next_qmp_step(struct domain *d, struct qemu_steps *steps)
 	if (c->step >= steps->n)
 		return true;
 	if (step->opens)
-		send_step_with_fd(d, step);
+		send_qmp_step_with_fd(d, step);
 	else
-		domain_job_qmp(d, JOB_CHANGE, step->command, qemu_step_args(step), on_qmp_step_reply);
+		domain_job_qmp(d, JOB_CHANGE, step->command, qemu_step_args(step), on_hotplug_qmp_step_reply);
 	return false;
 }
 
@@ -510,14 +511,14 @@ static void advance_live_change(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
-	if (domain_job_is_busy(d, JOB_CHANGE) || host_now_ms(d->host) < c->again_ms)
+	if (domain_job_has_pending_call(d, JOB_CHANGE) || host_now_ms(d->host) < c->again_ms)
 		return;
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
 		fail_live_change(d, "QEMU does not answer");
 	if (c->failed) {
-		if (run_next_qmp_step(d, &c->undo) && (c->diff.op == DIFF_DISK_OUT || release_lease(d)) &&
-		    remove_device_backend(d))
-			on_change_rolled_back(d);
+		if (run_next_hotplug_qmp_step(d, &c->undo) &&
+		    (c->diff.op == DIFF_DISK_OUT || release_detached_disk_lease(d)) && remove_device_backend(d))
+			on_live_change_rolled_back(d);
 		return;
 	}
 	if (c->diff.op == DIFF_MEMORY) {
@@ -526,8 +527,8 @@ static void advance_live_change(struct domain *d)
 	} else if (c->diff.op == DIFF_VCPUS) {
 		if (change_vcpus(d))
 			finish_live_change(d);
-	} else if (is_disk_unused_by_guest(d) && run_next_qmp_step(d, &c->steps) &&
-		   (c->diff.op != DIFF_DISK_OUT || release_lease(d)) && remove_device_backend(d)) {
+	} else if (is_disk_unused_by_guest(d) && run_next_hotplug_qmp_step(d, &c->steps) &&
+		   (c->diff.op != DIFF_DISK_OUT || release_detached_disk_lease(d)) && remove_device_backend(d)) {
 		finish_live_change(d);
 	}
 }
@@ -563,7 +564,7 @@ static int plan_disk_change(struct domain *d, const Gantry__DomainSpec *spec, si
 	return rc;
 }
 
-static size_t disk_index(const Gantry__DomainSpec *spec, const char *vdev)
+static size_t disk_index_in_spec(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
@@ -573,7 +574,7 @@ static size_t disk_index(const Gantry__DomainSpec *spec, const char *vdev)
 }
 
 /* The device's script has run, or it has none that has to; or a device was taken from the host. */
-static void on_backend_ready(void *data, int rc, const struct err *err)
+static void on_device_backend_ready(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_change *c = d->change;
@@ -599,8 +600,8 @@ static int plan_scripted_disk_attach(struct domain *d, struct domain_change *c, 
 		rc = hotplug_devs_add_disk(d, c->want, c->diff.at, err);
 	if (rc < 0)
 		return rc;
-	if (!domain_hotplug_run_scripts(d, JOB_CHANGE, on_backend_ready))
-		on_backend_ready(d, 0, NULL);
+	if (!domain_hotplug_run_scripts(d, JOB_CHANGE, on_device_backend_ready))
+		on_device_backend_ready(d, 0, NULL);
 	return 0;
 }
 
@@ -633,9 +634,9 @@ static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err
 	}
 	/* If the agent is killed now, the next one finds the change in the record. */
 	domain_record_update(d);
-	rc = domain_ports_update_rules(d->host, err);
+	rc = domain_ports_update_tap_rules(d->host, err);
 	if (rc == 0)
-		domain_hotplug_run_scripts(d, JOB_CHANGE, on_backend_ready);
+		domain_hotplug_run_scripts(d, JOB_CHANGE, on_device_backend_ready);
 	return rc;
 }
 
@@ -645,7 +646,7 @@ static int plan_nic_detach(struct domain *d, struct domain_change *c, struct err
 	return qemu_unplug_nic(d->spec, c->diff.at, &c->steps, err);
 }
 
-static void on_lease_added(void *data, int rc, const struct err *err)
+static void on_disk_lease_added(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -671,8 +672,9 @@ static int plan_disk_attach(struct domain *d, struct domain_change *c, struct er
 		rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
 	if (rc < 0 || !storage_disk_needs_lease(disk))
 		return rc;
-	call = domain_call_new(d, JOB_CHANGE, on_lease_added);
-	return domain_call_started(call, storage_leases_add(d->leases, disk, domain_call_done, call, err));
+	call = domain_call_new(d, JOB_CHANGE, on_disk_lease_added);
+	return domain_call_end_if_start_failed(call,
+					       storage_leases_add_disk(d->leases, disk, domain_call_done, call, err));
 }
 
 static int plan_hostdev_attach(struct domain *d, struct domain_change *c, struct err *err)
@@ -686,7 +688,7 @@ static int plan_hostdev_attach(struct domain *d, struct domain_change *c, struct
 	only.held = c->want->held + c->diff.at;
 	only.n_held = 1;
 	domain_devices_raise_memlock(d);
-	domain_devices_acquire(d, JOB_CHANGE, &only, on_backend_ready);
+	domain_devices_acquire_hostdevs(d, JOB_CHANGE, &only, on_device_backend_ready);
 	return 0;
 }
 
@@ -710,7 +712,8 @@ static int plan_live_change(struct domain *d, struct domain_change *c, struct er
 		if (rc == 0)
 			rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, err);
 		return rc < 0 ? rc
-			      : plan_disk_change(d, d->spec, disk_index(d->spec, c->want->disks[c->diff.at]->vdev),
+			      : plan_disk_change(d, d->spec,
+						 disk_index_in_spec(d->spec, c->want->disks[c->diff.at]->vdev),
 						 &c->undo, err);
 	case DIFF_LIMITS:
 		qemu_plug_set_io_limits(c->want, c->diff.at, &c->steps);
@@ -720,7 +723,7 @@ static int plan_live_change(struct domain *d, struct domain_change *c, struct er
 	case DIFF_NIC_IN:
 		return plan_nic_attach(d, c, err);
 	case DIFF_VCPUS:
-		return check_vcpu_hotplug(d, err);
+		return check_vcpu_hotplug_support(d, err);
 	default:
 		return 0;
 	}
@@ -749,7 +752,7 @@ static void begin_live_change(struct domain *d, const Gantry__DomainGoal *goal, 
 }
 
 /* NULL: the domain matched its goal, and nothing has changed since. */
-static Gantry__DomainSpec *next_desired_spec(struct domain *d, const Gantry__DomainGoal *goal)
+static Gantry__DomainSpec *next_desired_domain_spec(struct domain *d, const Gantry__DomainGoal *goal)
 {
 	uint64_t cdroms = domain_cdrom_change_stamp(d->host, goal->spec);
 
@@ -776,7 +779,7 @@ static void reconcile_live_change(struct domain *d)
 	if (past_of(d)->task != 0 || host_now_ms(d->host) < past_of(d)->again_ms ||
 	    !domain_job_may_begin(d, JOB_CHANGE, domain_io_error(d)))
 		return;
-	want = next_desired_spec(d, goal);
+	want = next_desired_domain_spec(d, goal);
 	if (want)
 		diff = domain_diff(d->spec, want);
 	if (diff.op == DIFF_METADATA) {
@@ -820,13 +823,13 @@ static void remove_device_from_spec(struct domain *d, const char *id)
 		log_warning("domain %s: the guest released device %s unasked or too late: it is attached again",
 			    d->name, d->spec->held[i]->item);
 		domain_diff_apply(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
-		request_spec_recheck(d);
+		request_domain_spec_recheck(d);
 		return;
 	}
 }
 
 /* A device that was removed without a request is given back to the guest. */
-static void on_device_deleted(struct domain *d, json_t *event_data)
+static void on_qemu_device_deleted(struct domain *d, json_t *event_data)
 {
 	const char *device = json_string_value(json_object_get(event_data, "device"));
 
@@ -834,17 +837,17 @@ static void on_device_deleted(struct domain *d, json_t *event_data)
 		remove_device_from_spec(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
-	size_t i = disk_index(d->spec, device + 5);
+	size_t i = disk_index_in_spec(d->spec, device + 5);
 	if (i == d->spec->n_disks)
 		return;
 	log_warning("domain %s: the guest released disk %s too late: it is attached again", d->name, device + 5);
 	PB_REMOVE(d->spec, disks, i);
-	request_spec_recheck(d);
+	request_domain_spec_recheck(d);
 }
 
 const struct domain_part domain_change_part = {
 	.size = sizeof(struct past),
-	.events = (const struct qemu_event[]){{"DEVICE_DELETED", on_device_deleted}, {0}},
+	.events = (const struct qemu_event[]){{"DEVICE_DELETED", on_qemu_device_deleted}, {0}},
 	.reconcile = reconcile_live_change,
 	.report = report_live_change_status,
 	.forget = clear_live_change_state,

@@ -54,14 +54,14 @@ static struct growing_disk *get_growing_disk(struct domain *d, const char *vdev)
 	return g;
 }
 
-static const Gantry__Disk *disk_of_node(const struct domain *d, const char *node)
+static const Gantry__Disk *disk_of_block_node(const struct domain *d, const char *node)
 {
-	int i = domain_io_find_disk_by_node(d, node);
+	int i = domain_io_find_disk_by_block_node(d, node);
 
 	return i < 0 ? NULL : d->spec->disks[i];
 }
 
-void domain_growth_request_check(struct domain *d)
+void domain_growth_request_disk_check(struct domain *d)
 {
 	growth_of(d)->check_ms = 0;
 	host_schedule_reconcile(d->host);
@@ -78,11 +78,11 @@ static void wait_for_disk_space(struct domain *d, const Gantry__Disk *disk, bool
 	domain_io_wait_for_space(d, text);
 }
 
-static void on_extend_succeeded(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk)
+static void on_disk_extend_succeeded(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk)
 {
 	uint64_t now = host_now_ms(d->host), bytes = storage_disk_device_bytes(d->host->storage, disk);
 
-	disk_growth_record_duration(&g->growth, now - g->since_ms);
+	disk_growth_record_extend_time(&g->growth, now - g->since_ms);
 	g->full = false;
 	/* The image has its largest possible size: nothing more is requested before the next check, which may find a
 	 * snapshot. */
@@ -93,11 +93,11 @@ static void on_extend_succeeded(struct domain *d, struct growing_disk *g, const 
 	if (g->stuck)
 		domain_io_on_space_available(d);
 	g->stuck = false;
-	domain_growth_request_check(d);
+	domain_growth_request_disk_check(d);
 }
 
-static void on_extend_failed(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, int rc,
-			     const struct err *err)
+static void on_disk_extend_failed(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, int rc,
+				  const struct err *err)
 {
 	if (!g->full)
 		log_error("domain %s: volume '%s/%s' cannot grow: %s", d->name, disk->pool, disk->volume, err->text);
@@ -108,19 +108,19 @@ static void on_extend_failed(struct domain *d, struct growing_disk *g, const Gan
 		growth_of(d)->check_ms = host_now_ms(d->host) + FULL_AGAIN_MS;
 }
 
-static void on_extend_done(void *data, int rc, const struct err *err)
+static void on_disk_extend_done(void *data, int rc, const struct err *err)
 {
 	struct extension *e = data;
 	struct domain *d = host_find_domain(e->host, e->uuid);
 	_cleanup_free_ char *node = str_printf("disk-%s", e->vdev);
-	const Gantry__Disk *disk = d ? disk_of_node(d, node) : NULL;
+	const Gantry__Disk *disk = d ? disk_of_block_node(d, node) : NULL;
 	struct growing_disk *g = disk ? get_growing_disk(d, e->vdev) : NULL;
 
 	if (g && g->since_ms != 0) {
 		if (rc == 0)
-			on_extend_succeeded(d, g, disk);
+			on_disk_extend_succeeded(d, g, disk);
 		else
-			on_extend_failed(d, g, disk, rc, err);
+			on_disk_extend_failed(d, g, disk, rc, err);
 		g->since_ms = 0;
 	}
 	free(e->uuid);
@@ -128,7 +128,7 @@ static void on_extend_done(void *data, int rc, const struct err *err)
 	free(e);
 }
 
-static void extend_disk(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, uint64_t bytes)
+static void extend_thin_disk(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, uint64_t bytes)
 {
 	struct extension *e = mem_alloc(sizeof(*e));
 	struct err err;
@@ -136,9 +136,9 @@ static void extend_disk(struct domain *d, struct growing_disk *g, const Gantry__
 
 	*e = (struct extension){.host = d->host, .uuid = str_dup(d->uuid), .vdev = str_dup(g->vdev)};
 	g->since_ms = host_now_ms(d->host);
-	rc = storage_disk_extend(d->host->storage, disk, bytes, g->stuck, on_extend_done, e, &err);
+	rc = storage_disk_extend_device(d->host->storage, disk, bytes, g->stuck, on_disk_extend_done, e, &err);
 	if (rc < 0)
-		on_extend_done(e, rc, &err);
+		on_disk_extend_done(e, rc, &err);
 }
 
 /* ---- a check ---- */
@@ -159,7 +159,7 @@ static void check_disk_allocation(struct domain *d, const Gantry__Disk *disk, ui
 		return;
 	if (plan.grow_to != 0) {
 		g->device_bytes = capacity.device_bytes;
-		extend_disk(d, g, disk, plan.grow_to);
+		extend_thin_disk(d, g, disk, plan.grow_to);
 		return;
 	}
 	domain_qmp_execute(d, "block-set-write-threshold",
@@ -168,7 +168,7 @@ static void check_disk_allocation(struct domain *d, const Gantry__Disk *disk, ui
 			   domain_log_qmp_failure);
 }
 
-static void on_blockstats(void *data, int rc, json_t *ret, const struct err *err)
+static void on_disk_growth_blockstats(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	json_t *one;
@@ -177,7 +177,7 @@ static void on_blockstats(void *data, int rc, json_t *ret, const struct err *err
 	if (rc < 0 || !domain_has_qemu(d))
 		return;
 	json_array_foreach (ret, i, one) {
-		const Gantry__Disk *disk = disk_of_node(d, json_string_value(json_object_get(one, "node-name")));
+		const Gantry__Disk *disk = disk_of_block_node(d, json_string_value(json_object_get(one, "node-name")));
 		json_t *file = one, *below;
 
 		/* The file is below the image, and that may be below the filter of a job. */
@@ -209,13 +209,13 @@ static void reconcile_disk_growth(struct domain *d)
 		return;
 	growth_of(d)->check_ms = now + POLL_MS;
 	if (has_growable_disks(d))
-		domain_qmp_execute(d, "query-blockstats", NULL, on_blockstats);
+		domain_qmp_execute(d, "query-blockstats", NULL, on_disk_growth_blockstats);
 }
 
 /* A guest that is paused for lack of space waits for an extension, and continues at once after it. */
-static void on_block_io_error(struct domain *d, json_t *event_data)
+static void grow_disk_on_io_error(struct domain *d, json_t *event_data)
 {
-	const Gantry__Disk *disk = disk_of_node(d, json_string_value(json_object_get(event_data, "node-name")));
+	const Gantry__Disk *disk = disk_of_block_node(d, json_string_value(json_object_get(event_data, "node-name")));
 	struct growing_disk *g;
 
 	if (!disk || !json_is_true(json_object_get(event_data, "nospace")) ||
@@ -224,12 +224,12 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 	g = get_growing_disk(d, disk->vdev);
 	g->stuck = true;
 	wait_for_disk_space(d, disk, g->full);
-	domain_growth_request_check(d);
+	domain_growth_request_disk_check(d);
 }
 
-static void on_write_threshold(struct domain *d, json_t *event_data)
+static void on_block_write_threshold(struct domain *d, json_t *event_data)
 {
-	domain_growth_request_check(d);
+	domain_growth_request_disk_check(d);
 }
 
 static void clear_disk_growth_state(struct domain *d)
@@ -245,8 +245,8 @@ static void clear_disk_growth_state(struct domain *d)
 
 const struct domain_part domain_growth_part = {
 	.size = sizeof(struct growth),
-	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_block_io_error},
-					      {"BLOCK_WRITE_THRESHOLD", on_write_threshold},
+	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", grow_disk_on_io_error},
+					      {"BLOCK_WRITE_THRESHOLD", on_block_write_threshold},
 					      {0}},
 	.reconcile = reconcile_disk_growth,
 	.forget = clear_disk_growth_state};

@@ -8,7 +8,8 @@
 #include "migrate/qemu_channel.h"
 #include "lib/pb/pb.h"
 
-int domain_image_pass_socket(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb, struct err *err)
+int domain_image_pass_socket_to_qemu(struct domain *d, enum job_kind job, const char *name, qmp_reply_cb cb,
+				     struct err *err)
 {
 	int fds[2], rc = domain_qmp(d) ? qemu_channel_socketpair(NULL, fds, err)
 				       : err_set(err, ENOTCONN, "QEMU does not answer");
@@ -23,8 +24,8 @@ int domain_image_pass_socket(struct domain *d, enum job_kind job, const char *na
 	return err_set(err, -rc, "QEMU takes no socket: %s", strerror(-rc));
 }
 
-Gantry__MigrationProgress *domain_image_progress(const struct domain *d, uint64_t task_id, uint64_t moved,
-						 uint64_t began_ms, const char *note)
+Gantry__MigrationProgress *domain_image_save_restore_progress(const struct domain *d, uint64_t task_id, uint64_t moved,
+							      uint64_t began_ms, const char *note)
 {
 	Gantry__MigrationProgress *p = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 

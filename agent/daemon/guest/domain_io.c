@@ -24,7 +24,7 @@ const char *domain_io_error(const struct domain *d)
 	return io_of(d)->error;
 }
 
-static void begin_io_error(struct domain *d, int disk, const char *text)
+static void record_disk_io_error(struct domain *d, int disk, const char *text)
 {
 	struct io *io = io_of(d);
 
@@ -37,7 +37,7 @@ static void begin_io_error(struct domain *d, int disk, const char *text)
 	host_schedule_reconcile(d->host);
 }
 
-static bool is_node_of_disk(const char *node, const char *vdev)
+static bool is_block_node_of_disk(const char *node, const char *vdev)
 {
 	size_t len = strlen(vdev);
 
@@ -46,10 +46,10 @@ static bool is_node_of_disk(const char *node, const char *vdev)
 	       (node[5 + len] == '\0' || node[5 + len] == '-');
 }
 
-int domain_io_find_disk_by_node(const struct domain *d, const char *node)
+int domain_io_find_disk_by_block_node(const struct domain *d, const char *node)
 {
 	for (size_t i = 0; node && d->spec && i < d->spec->n_disks; i++)
-		if (is_node_of_disk(node, d->spec->disks[i]->vdev))
+		if (is_block_node_of_disk(node, d->spec->disks[i]->vdev))
 			return (int)i;
 	return -1;
 }
@@ -71,18 +71,18 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 	const char *operation = json_string_value(json_object_get(event_data, "operation"));
 	const char *reason = json_string_value(json_object_get(event_data, "reason"));
 	_cleanup_free_ char *text = NULL;
-	int disk = domain_io_find_disk_by_node(d, node);
+	int disk = domain_io_find_disk_by_block_node(d, node);
 
 	if (!action || strcmp(action, "stop") != 0)
 		return;
 	if (disk < 0) {
-		domain_io_error_found(d);
+		domain_io_record_missed_error(d);
 		return;
 	}
 	const Gantry__Disk *on = d->spec->disks[disk];
 	if (json_is_true(json_object_get(event_data, "nospace"))) {
 		text = domain_io_disk_full_message(on);
-		begin_io_error(d, disk, text);
+		record_disk_io_error(d, disk, text);
 		io_of(d)->again_ms = host_now_ms(d->host) + IO_NO_SPACE_RETRY_MS;
 		return;
 	}
@@ -90,13 +90,13 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 			  on->pool[0] != '\0' ? "volume" : "disk", on->pool[0] != '\0' ? on->pool : on->path,
 			  on->pool[0] != '\0' ? "/" : "", on->pool[0] != '\0' ? on->volume : "", on->vdev,
 			  reason ? reason : "no reason given");
-	begin_io_error(d, disk, text);
+	record_disk_io_error(d, disk, text);
 }
 
-void domain_io_error_found(struct domain *d)
+void domain_io_record_missed_error(struct domain *d)
 {
 	if (!domain_io_error(d))
-		begin_io_error(d, -1, "storage error on an unknown disk");
+		record_disk_io_error(d, -1, "storage error on an unknown disk");
 }
 
 static bool is_pool_healthy(const struct domain *d, const char *pool)
@@ -137,7 +137,7 @@ void domain_io_wait_for_space(struct domain *d, const char *text)
 {
 	if (!domain_io_error(d))
 		return;
-	begin_io_error(d, io_of(d)->disk, text);
+	record_disk_io_error(d, io_of(d)->disk, text);
 	io_of(d)->again_ms = UINT64_MAX;
 }
 
@@ -166,7 +166,7 @@ static void clear_io_error_state(struct domain *d)
 }
 
 /* Forgets an error that is over. */
-static void reconcile_io_error(struct domain *d)
+static void reconcile_disk_io_error(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -184,7 +184,7 @@ static void reconcile_io_error(struct domain *d)
 const struct domain_part domain_io_part = {
 	.size = sizeof(struct io),
 	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_block_io_error}, {0}},
-	.reconcile = reconcile_io_error,
+	.reconcile = reconcile_disk_io_error,
 	.reason = domain_io_error,
 	.forget = clear_io_error_state,
 };

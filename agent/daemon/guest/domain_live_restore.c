@@ -91,7 +91,7 @@ static void clear_live_restore_state(struct domain *d)
 
 /* ---- servers ---- */
 
-static char *live_restore_socket(const struct domain *d, const char *vdev)
+static char *live_restore_socket_path(const struct domain *d, const char *vdev)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
@@ -102,7 +102,7 @@ static char *live_restore_socket(const struct domain *d, const char *vdev)
 static const char *live_restore_repository(const struct fill *f)
 {
 	const Gantry__Disk disk = {.pool = f->volume->pool, .volume = f->volume->name};
-	const Gantry__Volume *goal = host_live_restore_goal(f->domain->host, &disk);
+	const Gantry__Volume *goal = host_live_restore_volume(f->domain->host, &disk);
 
 	return goal ? goal->backup->repository : f->volume->backup->repository;
 }
@@ -153,7 +153,7 @@ static void live_restore_on_progress(void *data, const Gantry__BackupStep *step)
 	if (!step->ready)
 		return;
 	/* Only root and this QEMU, which may be another user, can enter the directory. */
-	_cleanup_free_ char *socket = live_restore_socket(f->domain, f->vdev);
+	_cleanup_free_ char *socket = live_restore_socket_path(f->domain, f->vdev);
 	if (chmod(socket, 0666) < 0)
 		log_warning("%s: %s", socket, strerror(errno));
 	f->serves = true;
@@ -181,7 +181,7 @@ static void live_restore_start_server(struct fill *f)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = live_restore_on_progress,
 								  .on_end = live_restore_on_server_exit};
-	_cleanup_free_ char *socket = live_restore_socket(f->domain, f->vdev);
+	_cleanup_free_ char *socket = live_restore_socket_path(f->domain, f->vdev);
 	struct err err;
 
 	f->moved_ms = host_now_ms(f->domain->host);
@@ -195,7 +195,7 @@ static void live_restore_start_server(struct fill *f)
 }
 
 /* QEMU waits for a hung server without a limit, and may not even answer. */
-static void live_restore_check_progress(struct fill *f, uint64_t still_ms)
+static void live_restore_check_stall(struct fill *f, uint64_t still_ms)
 {
 	if (still_ms >= SILENT_MS && !f->error)
 		live_restore_failed(f, "it does not answer", false);
@@ -251,8 +251,8 @@ static void live_restore_on_flushed(void *data, int rc, json_t *ret, const struc
 	fault_point("fill.complete");
 }
 
-static void live_restore_check_job(struct fill *f, const Gantry__Disk *disk, struct block_jobs *jobs,
-				   struct block_job *job)
+static void live_restore_check_block_job(struct fill *f, const Gantry__Disk *disk, struct block_jobs *jobs,
+					 struct block_job *job)
 {
 	uint64_t done = job->done_bytes;
 	bool ended = job->state == BLOCK_JOB_CONCLUDED;
@@ -287,7 +287,7 @@ static void live_restore_reconcile_disk(struct domain *d, const Gantry__Disk *di
 	struct fill *f = live_restore_find(d, disk->vdev);
 
 	if (f && job)
-		live_restore_check_job(f, disk, jobs, job);
+		live_restore_check_block_job(f, disk, jobs, job);
 	else if (f)
 		domain_job_qmp(d, JOB_LIVE_RESTORE, "block-stream", qemu_live_restore_stream_args(disk),
 			       domain_log_qmp_failure);
@@ -304,8 +304,8 @@ static void live_restore_apply_goals(struct domain *d)
 
 	for (struct fill **p = &fills->first; *p;) {
 		struct fill *f = *p;
-		if (host_live_restore_goal(d->host,
-					   &(const Gantry__Disk){.pool = f->volume->pool, .volume = f->volume->name})) {
+		if (host_live_restore_volume(
+			    d->host, &(const Gantry__Disk){.pool = f->volume->pool, .volume = f->volume->name})) {
 			p = &f->next;
 			continue;
 		}
@@ -316,7 +316,7 @@ static void live_restore_apply_goals(struct domain *d)
 			domain_job_end(d, JOB_LIVE_RESTORE);
 	}
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		const Gantry__Volume *v = host_live_restore_goal(d->host, d->spec->disks[i]);
+		const Gantry__Volume *v = host_live_restore_volume(d->host, d->spec->disks[i]);
 		struct fill *f;
 
 		if (!v || live_restore_find(d, d->spec->disks[i]->vdev))
@@ -341,7 +341,7 @@ bool domain_live_restore_prepare(struct domain *d)
 	if (!fills_of(d)->first)
 		return false;
 	fills_of(d)->launches = true;
-	if (domain_record_make_dir(d->uuid, 0, &err) < 0)
+	if (domain_record_make_run_dir(d->uuid, 0, &err) < 0)
 		log_error("domain %s: %s", d->name, err.text);
 	host_schedule_reconcile(d->host);
 	return true;
@@ -374,7 +374,7 @@ static void reconcile_live_restore(struct domain *d)
 		if (!f->server && !f->complete && now >= f->again_ms)
 			live_restore_start_server(f);
 		else if (f->server && !f->complete && !(f->serves && fills->launches))
-			live_restore_check_progress(f, now - f->moved_ms);
+			live_restore_check_stall(f, now - f->moved_ms);
 		live_restore_report_error(f, now);
 	}
 	if (fills->launches) {
@@ -382,7 +382,7 @@ static void reconcile_live_restore(struct domain *d)
 		return;
 	}
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
-	    domain_job_is_busy(d, JOB_LIVE_RESTORE))
+	    domain_job_has_pending_call(d, JOB_LIVE_RESTORE))
 		return;
 	jobs = qemu_process_block_jobs(d->qemu);
 	if (fills->first)

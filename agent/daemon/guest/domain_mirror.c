@@ -194,7 +194,7 @@ static void mirror_schedule_retry(struct domain *d)
 
 /* ---- the record: it exists while QEMU may have the job, or both volumes ---- */
 
-static char *mirror_record_path(const struct domain *d)
+static char *mirror_record_file_path(const struct domain *d)
 {
 	return str_printf(PATH_DOMAINS "/%s/move", d->uuid);
 }
@@ -205,7 +205,7 @@ static int mirror_record_write(const struct domain *d, struct err *err)
 	json_t *record =
 		json_pack("{s:I, s:I, s:s, s:s, s:s}", "task", (json_int_t)m->task_id, "speed", (json_int_t)m->speed,
 			  "from", m->from->pool, "volume", m->from->volume, "to", m->to->pool);
-	_cleanup_free_ char *path = mirror_record_path(d), *text = json_dumps(record, 0);
+	_cleanup_free_ char *path = mirror_record_file_path(d), *text = json_dumps(record, 0);
 
 	json_decref(record);
 	return atomic_file_write(path, text, strlen(text), 0600, err);
@@ -213,7 +213,7 @@ static int mirror_record_write(const struct domain *d, struct err *err)
 
 static void mirror_record_remove(const struct domain *d)
 {
-	_cleanup_free_ char *path = mirror_record_path(d);
+	_cleanup_free_ char *path = mirror_record_file_path(d);
 
 	unlink(path);
 }
@@ -298,7 +298,7 @@ static bool mirror_has_pivoted(const struct domain *d)
 }
 
 /* After the disk's lease follows that of the UEFI variables, if they move too. */
-static bool mirror_firmware_is_next(struct domain *d)
+static bool mirror_firmware_lease_is_next(struct domain *d)
 {
 	struct domain_mirror *m = d->mirror;
 
@@ -309,11 +309,11 @@ static bool mirror_firmware_is_next(struct domain *d)
 	return true;
 }
 
-static void mirror_on_lease(void *data, int rc, const struct err *err)
+static void mirror_on_lease_acquired(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	if (rc == 0 && mirror_firmware_is_next(d))
+	if (rc == 0 && mirror_firmware_lease_is_next(d))
 		return;
 	if (rc == 0)
 		mirror_set_phase(d, mirror_has_pivoted(d)   ? PHASE_FORGET
@@ -325,7 +325,7 @@ static void mirror_on_lease(void *data, int rc, const struct err *err)
 		mirror_schedule_retry(d);
 }
 
-static void mirror_acquire_lease(struct domain *d)
+static void mirror_acquire_disk_lease(struct domain *d)
 {
 	struct domain_call *call;
 	struct domain_mirror *m = d->mirror;
@@ -335,11 +335,11 @@ static void mirror_acquire_lease(struct domain *d)
 	/* If the previous agent ended after the switch, the lease of the old volume is left, which this agent never
 	 * took. */
 	const Gantry__Disk *disk = mirror_has_pivoted(d) ? m->from : m->to;
-	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease);
-	rc = domain_call_started(
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease_acquired);
+	rc = domain_call_end_if_start_failed(
 		call, m->firmware_turn
 			      ? storage_leases_add_firmware(d->leases, disk->pool, domain_call_done, call, &err)
-			      : storage_leases_add(d->leases, disk, domain_call_done, call, &err));
+			      : storage_leases_add_disk(d->leases, disk, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
 	if (rc == -EBUSY || d->mirrored_task != 0)
@@ -350,7 +350,7 @@ static void mirror_acquire_lease(struct domain *d)
 
 static void mirror_finish_lease_release(struct domain *d)
 {
-	if (mirror_firmware_is_next(d))
+	if (mirror_firmware_lease_is_next(d))
 		return;
 	mirror_record_remove(d);
 	mirror_set_phase(d, d->mirror->phase == PHASE_RELEASE ? PHASE_SWITCHED : PHASE_FAILED);
@@ -370,16 +370,16 @@ static void mirror_on_lease_released(void *data, int rc, const struct err *err)
 	mirror_schedule_retry(d);
 }
 
-static void mirror_release_lease(struct domain *d, const Gantry__Disk *disk)
+static void mirror_release_disk_lease(struct domain *d, const Gantry__Disk *disk)
 {
 	struct domain_call *call;
 	int rc;
 
 	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_lease_released);
-	rc = domain_call_started(call,
-				 d->mirror->firmware_turn
-					 ? storage_leases_remove_firmware(d->leases, disk->pool, domain_call_done, call)
-					 : storage_leases_remove(d->leases, disk, domain_call_done, call));
+	rc = domain_call_end_if_start_failed(
+		call, d->mirror->firmware_turn
+			      ? storage_leases_remove_firmware(d->leases, disk->pool, domain_call_done, call)
+			      : storage_leases_remove_disk(d->leases, disk, domain_call_done, call));
 	if (rc == 0)
 		return;
 	mirror_finish_lease_release(d);
@@ -443,7 +443,7 @@ static void mirror_on_job_ready(struct domain *d)
 	mirror_set_phase(d, PHASE_STOP);
 }
 
-static void mirror_poll_job(struct domain *d, struct block_jobs *jobs)
+static void mirror_poll_block_job(struct domain *d, struct block_jobs *jobs)
 {
 	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 
@@ -480,7 +480,7 @@ static void mirror_complete_job(struct domain *d, struct block_jobs *jobs)
 	if (!job || job->error || (!m->ending && job->state != BLOCK_JOB_READY)) {
 		mirror_job_failed(d, job);
 	} else if (!m->ending) {
-		m->ending = block_job_finish(jobs, job) == 0;
+		m->ending = block_job_finish_mirror(jobs, job) == 0;
 	} else if (job->state != BLOCK_JOB_CONCLUDED) {
 		block_jobs_poll(jobs, host_now_ms(d->host), POLL_MS);
 	} else if (block_job_dismiss(jobs, job) == 0) {
@@ -503,7 +503,7 @@ static void mirror_on_target_closed(struct domain *d)
 	mirror_fail(d, err.text);
 }
 
-static void mirror_on_firmware_copied(void *data, int rc, const struct err *err)
+static void mirror_on_nvram_copied(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -513,7 +513,7 @@ static void mirror_on_firmware_copied(void *data, int rc, const struct err *err)
 		mirror_fail(d, err->text);
 }
 
-static void mirror_copy_firmware(struct domain *d)
+static void mirror_copy_nvram(struct domain *d)
 {
 	struct domain_call *call;
 	struct domain_mirror *m = d->mirror;
@@ -523,9 +523,9 @@ static void mirror_copy_firmware(struct domain *d)
 		mirror_on_target_closed(d);
 		return;
 	}
-	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_firmware_copied);
-	if (domain_call_started(call,
-				domain_firmware_copy(d, m->from->pool, m->to->pool, domain_call_done, call, &err)) < 0)
+	call = domain_call_new(d, JOB_VOLUME_MOVE, mirror_on_nvram_copied);
+	if (domain_call_end_if_start_failed(
+		    call, domain_firmware_copy_nvram(d, m->from->pool, m->to->pool, domain_call_done, call, &err)) < 0)
 		mirror_fail(d, err.text);
 }
 
@@ -578,7 +578,7 @@ static void mirror_on_pivoted(struct domain *d)
 	fault_point("move.switched");
 	pb_set_string(&d->spec->disks[at]->pool, d->mirror->to->pool);
 	d->spec->disks[at]->format = d->mirror->to->format;
-	if (d->mirror->firmware && domain_firmware_write_job(d, &err) < 0)
+	if (d->mirror->firmware && domain_firmware_write_helper_job(d, &err) < 0)
 		log_error("domain %s: its TPM cannot follow the disk: %s", d->name, err.text);
 	mirror_end_guest_pause(d);
 	mirror_set_phase(d, PHASE_FORGET);
@@ -597,7 +597,7 @@ static void mirror_close_passed_fds(struct domain *d, const Gantry__Disk *disk)
 }
 
 /* QEMU closes the old files once the guest runs. For a guest that a user has paused it may keep them open. */
-static void mirror_on_status(void *data, int rc, json_t *ret, const struct err *err)
+static void mirror_on_run_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -616,14 +616,14 @@ static void mirror_on_status(void *data, int rc, json_t *ret, const struct err *
 static void mirror_close_source(struct domain *d)
 {
 	if (d->mirror->steps.n == 0)
-		domain_job_qmp(d, JOB_VOLUME_MOVE, "query-status", NULL, mirror_on_status);
+		domain_job_qmp(d, JOB_VOLUME_MOVE, "query-status", NULL, mirror_on_run_status);
 	else if (mirror_run_qmp_steps(d))
 		mirror_set_phase(d, PHASE_RELEASE);
 }
 
 /* ---- the way back ------------------------------------------------------------------------------------ */
 
-static void mirror_cancel(struct domain *d, struct block_jobs *jobs)
+static void disk_mirror_cancel(struct domain *d, struct block_jobs *jobs)
 {
 	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
 
@@ -642,10 +642,10 @@ static void mirror_prepare(struct domain *d, const Gantry__DomainGoal *goal)
 	/* The guest must not wait for the target of a move that was aborted while no agent ran. */
 	if (d->mirrored_task != 0 && !mirror_has_task(d, goal) && !mirror_is_committed(d, goal))
 		mirror_end_guest_pause(d);
-	mirror_acquire_lease(d);
+	mirror_acquire_disk_lease(d);
 }
 
-static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
+static void mirror_advance_phase(struct domain *d, const Gantry__DomainGoal *goal, struct block_jobs *jobs)
 {
 	struct domain_mirror *m = d->mirror;
 	bool cancelled = goal && (!mirror_has_task(d, goal) || goal->volume_move->cancel_requested);
@@ -670,7 +670,7 @@ static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, str
 		if (cancelled)
 			mirror_fail(d, "it was cancelled");
 		else
-			mirror_poll_job(d, jobs);
+			mirror_poll_block_job(d, jobs);
 		break;
 	case PHASE_STOP:
 		m->stopped_ms = host_now_ms(d->host);
@@ -684,7 +684,7 @@ static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, str
 			mirror_set_phase(d, PHASE_FIRMWARE);
 		break;
 	case PHASE_FIRMWARE:
-		mirror_copy_firmware(d);
+		mirror_copy_nvram(d);
 		break;
 	case PHASE_WHOLE:
 		mirror_await_commit(d, goal);
@@ -701,17 +701,17 @@ static void mirror_advance(struct domain *d, const Gantry__DomainGoal *goal, str
 		mirror_close_source(d);
 		break;
 	case PHASE_RELEASE:
-		mirror_release_lease(d, m->from);
+		mirror_release_disk_lease(d, m->from);
 		break;
 	case PHASE_CANCEL:
-		mirror_cancel(d, jobs);
+		disk_mirror_cancel(d, jobs);
 		break;
 	case PHASE_SHUT:
 		if (mirror_run_qmp_steps(d))
 			mirror_set_phase(d, PHASE_RETURN);
 		break;
 	case PHASE_RETURN:
-		mirror_release_lease(d, m->to);
+		mirror_release_disk_lease(d, m->to);
 		break;
 	default:
 		if (!mirror_has_task(d, goal))
@@ -734,7 +734,7 @@ static bool mirror_resolve_disks(struct domain *d, const char *old, const char *
 		pb_set_string(&d->mirror->from->pool, old);
 		pb_set_string(&d->mirror->to->pool, new);
 		d->mirror->to->format = pool_kind_volume_format(storage_find_pool(d->host->storage, new), disk->format);
-		d->mirror->firmware = firmware_has_store(d->spec) && firmware_store_disk(d->spec) == disk;
+		d->mirror->firmware = firmware_has_nvram_store(d->spec) && firmware_disk_in_nvram_pool(d->spec) == disk;
 		d->mirror->began_ms = host_now_ms(d->host);
 		return true;
 	}
@@ -743,9 +743,9 @@ static bool mirror_resolve_disks(struct domain *d, const char *old, const char *
 
 /* Continues the move of a previous agent, also if its task has ended meanwhile. Otherwise its job would stay in QEMU,
  * and the next move would take it for its own. */
-static void mirror_recover(struct domain *d)
+static void mirror_recover_after_restart(struct domain *d)
 {
-	_cleanup_free_ char *path = mirror_record_path(d);
+	_cleanup_free_ char *path = mirror_record_file_path(d);
 	json_t *record = json_load_file(path, 0, NULL);
 	const char *from, *volume, *to;
 	json_int_t task, speed;
@@ -761,7 +761,7 @@ static void mirror_recover(struct domain *d)
 	json_decref(record);
 }
 
-static void mirror_begin(struct domain *d, const Gantry__Task *task)
+static void disk_mirror_begin(struct domain *d, const Gantry__Task *task)
 {
 	_cleanup_free_ char *old = str_dup(task->volume);
 	char *name = strchr(old, '/');
@@ -780,7 +780,7 @@ static void reconcile_disk_mirror(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
-	if (domain_job_is_busy(d, JOB_VOLUME_MOVE))
+	if (domain_job_has_pending_call(d, JOB_VOLUME_MOVE))
 		return;
 	if (!domain_has_qemu(d)) {
 		d->mirrored_task = 0;
@@ -788,14 +788,14 @@ static void reconcile_disk_mirror(struct domain *d)
 		return;
 	}
 	if (!d->mirror && domain_job_is_active(d, JOB_CLEANUP))
-		mirror_recover(d);
+		mirror_recover_after_restart(d);
 	if (!d->mirror && goal && goal->volume_move && domain_job_may_begin(d, JOB_VOLUME_MOVE, domain_io_error(d)))
-		mirror_begin(d, goal->volume_move);
+		disk_mirror_begin(d, goal->volume_move);
 	/* An I/O error of the guest does not hold up a move that has begun. */
 	if (d->mirror && host_now_ms(d->host) >= d->mirror->again_ms &&
 	    domain_life_is_ready_for_job(&d->life, JOB_VOLUME_MOVE, d->qmp_ready && domain_qmp(d), false) &&
 	    block_jobs_load(qemu_process_block_jobs(d->qemu)))
-		mirror_advance(d, goal, qemu_process_block_jobs(d->qemu));
+		mirror_advance_phase(d, goal, qemu_process_block_jobs(d->qemu));
 }
 
 bool domain_mirror_pauses_guest(const struct domain *d)

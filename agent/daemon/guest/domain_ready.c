@@ -45,7 +45,7 @@ static void domain_ready_on_probe_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-static void domain_ready_end_probe(struct domain *d)
+static void domain_ready_end_port_probe(struct domain *d)
 {
 	struct port_probe *probe = ready_of(d)->probe;
 
@@ -56,7 +56,7 @@ static void domain_ready_end_probe(struct domain *d)
 	uv_close((uv_handle_t *)&probe->tcp, domain_ready_on_probe_closed);
 }
 
-static void on_port_probe_failed(struct domain *d, const Gantry__HaPolicy *policy, const char *why)
+static void on_readiness_probe_failed(struct domain *d, const Gantry__HaPolicy *policy, const char *why)
 {
 	_cleanup_free_ char *text =
 		str_printf("not ready: port %u at %s: %s", policy->ready_port,
@@ -65,7 +65,7 @@ static void on_port_probe_failed(struct domain *d, const Gantry__HaPolicy *polic
 	str_set(&ready_of(d)->error, text);
 }
 
-static void domain_ready_on_connected(uv_connect_t *connect, int status)
+static void domain_ready_on_probe_connected(uv_connect_t *connect, int status)
 {
 	struct port_probe *probe = connect->data;
 	struct domain *d = probe->domain;
@@ -74,14 +74,14 @@ static void domain_ready_on_connected(uv_connect_t *connect, int status)
 	if (!d)
 		return;
 	goal = d->life.goal;
-	domain_ready_end_probe(d);
+	domain_ready_end_port_probe(d);
 	if (status == 0)
 		mark_domain_ready(d);
 	else if (goal && goal->policy)
-		on_port_probe_failed(d, goal->policy, uv_strerror(status));
+		on_readiness_probe_failed(d, goal->policy, uv_strerror(status));
 }
 
-static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
+static void domain_ready_begin_port_probe(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	struct port_probe *probe;
 	union {
@@ -95,7 +95,7 @@ static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *p
 	if (policy->ready_port == 0 || policy->ready_port > UINT16_MAX ||
 	    (uv_ip4_addr(policy->ready_address, (int)policy->ready_port, &to.v4) < 0 &&
 	     uv_ip6_addr(policy->ready_address, (int)policy->ready_port, &to.v6) < 0)) {
-		on_port_probe_failed(d, policy, "its policy has no valid IP address and port of the guest");
+		on_readiness_probe_failed(d, policy, "its policy has no valid IP address and port of the guest");
 		return;
 	}
 	probe = ready_of(d)->probe = mem_alloc(sizeof(*probe));
@@ -103,32 +103,32 @@ static void domain_ready_begin_probe(struct domain *d, const Gantry__HaPolicy *p
 	probe->since_ms = now;
 	probe->tcp.data = probe->connect.data = probe;
 	uv_tcp_init(d->host->loop, &probe->tcp);
-	rc = uv_tcp_connect(&probe->connect, &probe->tcp, &to.any, domain_ready_on_connected);
+	rc = uv_tcp_connect(&probe->connect, &probe->tcp, &to.any, domain_ready_on_probe_connected);
 	if (rc < 0) {
-		domain_ready_end_probe(d);
-		on_port_probe_failed(d, policy, uv_strerror(rc));
+		domain_ready_end_port_probe(d);
+		on_readiness_probe_failed(d, policy, uv_strerror(rc));
 	}
 }
 
 static void probe_readiness_port(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	if (ready_of(d)->probe && now - ready_of(d)->probe->since_ms >= PROBE_TAKES_MS) {
-		domain_ready_end_probe(d);
-		on_port_probe_failed(d, policy, "no answer; does this host reach the guest's network?");
+		domain_ready_end_port_probe(d);
+		on_readiness_probe_failed(d, policy, "no answer; does this host reach the guest's network?");
 	}
 	if (!ready_of(d)->probe && d->life.actual == ACTUAL_RUNNING &&
 	    (ready_of(d)->probe_at_ms == 0 || now - ready_of(d)->probe_at_ms >= PROBE_EVERY_MS))
-		domain_ready_begin_probe(d, policy, now);
+		domain_ready_begin_port_probe(d, policy, now);
 }
 
 /* ---- the policy ---- */
 
-static void check_readiness(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
+static void check_guest_readiness(struct domain *d, const Gantry__HaPolicy *policy, uint64_t now)
 {
 	Gantry__ReadyBy by = policy ? policy->ready_by : GANTRY__READY_BY__READY_BY_RUNNING;
 
 	if (by != GANTRY__READY_BY__READY_BY_PORT)
-		domain_ready_end_probe(d);
+		domain_ready_end_port_probe(d);
 	if (d->life.run.incoming) {
 		mark_domain_ready(d);
 		return;
@@ -162,13 +162,13 @@ static void on_guest_hung(struct domain *d, uint32_t hung_s)
 	guest_exit_handle(d, GUEST_END_WATCHDOG, why);
 }
 
-static void reconcile_readiness(struct domain *d)
+static void reconcile_guest_readiness(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__HaPolicy *policy = goal && goal->generation == d->life.generation ? goal->policy : NULL;
 	uint32_t hung_s = policy ? policy->hung_s : 0;
 	bool runs = d->life.actual == ACTUAL_RUNNING &&
-		    !migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid)) &&
+		    !migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid)) &&
 		    !domain_live_restore_is_stalled(d);
 	uint64_t now = host_now_ms(d->host);
 
@@ -176,14 +176,14 @@ static void reconcile_readiness(struct domain *d)
 	    d->life.actual != ACTUAL_OUTGOING_HELD)
 		return;
 	guest_agent_reconcile(d, hung_s);
-	if (guest_watch_tick(guest_agent_liveness(d), now, runs, hung_s)) {
+	if (guest_watch_check_hung(guest_agent_liveness(d), now, runs, hung_s)) {
 		on_guest_hung(d, hung_s);
 		return;
 	}
 	if (d->run_at_ms == 0 && d->life.actual == ACTUAL_RUNNING)
 		d->run_at_ms = now;
 	if (!ready_of(d)->is && d->run_at_ms != 0 && goal && goal->generation == d->life.generation)
-		check_readiness(d, policy, now);
+		check_guest_readiness(d, policy, now);
 }
 
 static const char *readiness_status_reason(const struct domain *d)
@@ -191,20 +191,20 @@ static const char *readiness_status_reason(const struct domain *d)
 	return ready_of(d)->is ? NULL : ready_of(d)->error;
 }
 
-static void report_readiness_status(const struct domain *d, Gantry__DomainReport *report)
+static void report_guest_readiness(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->ready = ready_of(d)->is;
 }
 
-static void clear_readiness_state(struct domain *d)
+static void clear_guest_readiness_state(struct domain *d)
 {
-	domain_ready_end_probe(d);
+	domain_ready_end_port_probe(d);
 	free(ready_of(d)->error);
 	d->run_at_ms = 0;
 }
 
 const struct domain_part domain_ready_part = {.size = sizeof(struct ready),
-					      .reconcile = reconcile_readiness,
+					      .reconcile = reconcile_guest_readiness,
 					      .reason = readiness_status_reason,
-					      .report = report_readiness_status,
-					      .forget = clear_readiness_state};
+					      .report = report_guest_readiness,
+					      .forget = clear_guest_readiness_state};

@@ -29,7 +29,7 @@ const Gantry__ReplicationGoal *domain_replication_goal(const struct host *h, con
 }
 
 /* Returns the receiver's address, in the migration network if it has one. */
-static const char *receiver_address(const struct host *h, const Gantry__ReplicationGoal *goal)
+static const char *replica_receiver_address(const struct host *h, const Gantry__ReplicationGoal *goal)
 {
 	if (goal->role != SEND)
 		return *h->conf.migration_address ? h->conf.migration_address : h->conf.address;
@@ -49,7 +49,7 @@ Gantry__RoundJob *domain_replication_new_job(const struct host *h, const Gantry_
 	job->id = goal->id;
 	job->port = goal->port;
 	pb_set_string(&job->peer, goal->peer);
-	pb_set_string(&job->address, receiver_address(h, goal));
+	pb_set_string(&job->address, replica_receiver_address(h, goal));
 	pb_set_string(&job->pki, PATH_CONFIG "/pki");
 	return job;
 }
@@ -73,7 +73,7 @@ static bool replica_has_same_disks(const struct domain *d, const Gantry__Replica
 }
 
 /* QEMU cannot resize a disk below the filter of a round. */
-static bool is_resize_pending(const struct domain *d)
+static bool is_disk_resize_pending(const struct domain *d)
 {
 	for (size_t i = 0; i < d->host->goals->n_volumes; i++)
 		if (derived_disk_of_volume(d->spec, d->host->goals->volumes[i]->volume))
@@ -88,9 +88,9 @@ static const Gantry__ReplicationGoal *replication_goal_if_idle(const struct doma
 	const Gantry__ReplicationGoal *replica = domain_replication_goal(d->host, d->uuid, SEND);
 
 	if (!replica || !goal || goal->generation != d->life.generation ||
-	    job_is_preempted(domain_job_requests(d), JOB_REPLICATION))
+	    job_is_preempted(domain_job_goals(d), JOB_REPLICATION))
 		return NULL;
-	return replica_has_same_disks(d, replica) && !is_resize_pending(d) ? replica : NULL;
+	return replica_has_same_disks(d, replica) && !is_disk_resize_pending(d) ? replica : NULL;
 }
 
 bool domain_replication_can_continue(const struct domain *d, const Gantry__BackupJob *job)
@@ -100,7 +100,7 @@ bool domain_replication_can_continue(const struct domain *d, const Gantry__Backu
 	return replica && replica->id == job->round->id;
 }
 
-Gantry__BackupJob *domain_replication_begin(struct domain *d)
+Gantry__BackupJob *domain_replication_begin_round(struct domain *d)
 {
 	const Gantry__ReplicationGoal *replica = replication_goal_if_idle(d);
 	struct rounds *r = rounds_of(d);
@@ -126,8 +126,8 @@ static void clear_replication_state(struct domain *d)
 	gantry__cmd_replication_report__free_unpacked(TAKE_PTR(rounds_of(d)->last), NULL);
 }
 
-void domain_replication_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
-			      const char *reason)
+void domain_replication_round_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
+				    const char *reason)
 {
 	struct rounds *r = rounds_of(d);
 

@@ -38,7 +38,7 @@ struct restore {
 	uint64_t began_ms, moved, moved_at_ms, requested_at_ms;
 };
 
-static void clear_restore_state(struct domain *d)
+static void clear_domain_restore_state(struct domain *d)
 {
 	if (!d->restore)
 		return;
@@ -53,7 +53,7 @@ void domain_restore_plan(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
-	clear_restore_state(d);
+	clear_domain_restore_state(d);
 	if (!d->life.run.from_image)
 		return;
 	d->restore = mem_alloc(sizeof(*d->restore));
@@ -92,7 +92,7 @@ static bool is_same_saved_spec(const Gantry__DomainSpec *saved, const Gantry__Do
 	return same;
 }
 
-static int domain_restore_check(const struct domain *d, const Gantry__ImageHeader *h, struct err *err)
+static int domain_restore_check_image(const struct domain *d, const Gantry__ImageHeader *h, struct err *err)
 {
 	const Gantry__SavedImage *image = d->restore->image;
 
@@ -114,7 +114,7 @@ static void domain_restore_on_qmp_reply(void *data, int rc, json_t *ret, const s
 
 static int domain_restore_stream_image(struct domain *d, struct err *err)
 {
-	int fd = domain_image_pass_socket(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_qmp_reply, err), rc;
+	int fd = domain_image_pass_socket_to_qemu(d, JOB_RESTORE, RESTORE_FD, domain_restore_on_qmp_reply, err), rc;
 
 	if (fd < 0)
 		return fd;
@@ -126,11 +126,11 @@ static int domain_restore_stream_image(struct domain *d, struct err *err)
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));
 	}
 	d->restore->phase = RESTORE_FEEDING;
-	image_io_stream_out(d->restore->io, fd);
+	image_io_stream_out_save_file(d->restore->io, fd);
 	return 0;
 }
 
-static void domain_restore_on_io(void *data, int rc, const struct err *err)
+static void domain_restore_on_image_io(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct restore *r = d->restore;
@@ -141,7 +141,7 @@ static void domain_restore_on_io(void *data, int rc, const struct err *err)
 		return;
 	if (rc == 0 && r->phase == RESTORE_OPENING) {
 		err = &local;
-		rc = domain_restore_check(d, image_io_header(r->io), &local);
+		rc = domain_restore_check_image(d, image_io_save_file_header(r->io), &local);
 		if (rc == 0)
 			rc = domain_restore_stream_image(d, &local);
 		fault_point("restore.feed");
@@ -169,8 +169,8 @@ void domain_restore_begin(struct domain *d)
 	}
 	log_notice("domain %s: task %" PRIu64 " restores it from %s", d->name, r->task_id, r->image->place);
 	r->phase = RESTORE_OPENING;
-	r->io = image_io_new(d->host->loop, r->image, pool, domain_restore_on_io, d);
-	image_io_open(r->io);
+	r->io = image_io_new(d->host->loop, r->image, pool, domain_restore_on_image_io, d);
+	image_io_open_save_file(r->io);
 }
 
 /* ---- once per pass ---- */
@@ -203,7 +203,7 @@ static void domain_restore_check_stall(struct domain *d)
 }
 
 /* Resumes the guest, and gives up a restore that makes no progress. */
-static void reconcile_restore(struct domain *d)
+static void reconcile_saved_image_restore(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct restore *r = d->restore;
@@ -216,7 +216,7 @@ static void reconcile_restore(struct domain *d)
 		domain_terminate(d, END_STOPPED, "its restore was cancelled");
 	} else if (r->phase != RESTORE_LOADED) {
 		domain_restore_check_stall(d);
-		if (r->phase == RESTORE_QUERYING && !domain_job_is_busy(d, JOB_RESTORE) &&
+		if (r->phase == RESTORE_QUERYING && !domain_job_has_pending_call(d, JOB_RESTORE) &&
 		    now - r->requested_at_ms >= QUERY_EVERY_MS) {
 			r->requested_at_ms = now;
 			domain_job_qmp(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_complete);
@@ -226,7 +226,7 @@ static void reconcile_restore(struct domain *d)
 		d->life.stage = RECORD_RUNNING;
 		domain_record_update(d);
 		fault_point("restore.used");
-		clear_restore_state(d);
+		clear_domain_restore_state(d);
 		domain_handle_event(d, (struct life_event){.kind = LIFE_RESTORED}, NULL);
 	}
 }
@@ -242,9 +242,10 @@ void domain_restore_report(const struct domain *d, Gantry__AgentReport *report, 
 	image_report->task_id = r->task_id;
 	image_report->loaded = r->phase == RESTORE_LOADED;
 	if (changing && r->io)
-		image_report->progress =
-			domain_image_progress(d, r->task_id, image_io_bytes_done(r->io), r->began_ms, "restoring");
+		image_report->progress = domain_image_save_restore_progress(d, r->task_id, image_io_bytes_done(r->io),
+									    r->began_ms, "restoring");
 	PB_APPEND(report, images, image_report);
 }
 
-const struct domain_part domain_restore_part = {.reconcile = reconcile_restore, .forget = clear_restore_state};
+const struct domain_part domain_restore_part = {.reconcile = reconcile_saved_image_restore,
+						.forget = clear_domain_restore_state};

@@ -110,7 +110,7 @@ static void domain_save_on_complete(void *data, int rc, json_t *ret, const struc
 	if (strcmp(status, "completed") == 0) {
 		d->save->phase = SAVE_FINISHING;
 		fault_point("save.finish");
-		image_io_finish(d->save->io);
+		image_io_finish_save_file(d->save->io);
 		return;
 	}
 	why = json_string_value(json_object_get(ret, "error-desc"));
@@ -120,7 +120,7 @@ static void domain_save_on_complete(void *data, int rc, json_t *ret, const struc
 
 static void domain_save_begin_stream(struct domain *d);
 
-static void domain_save_on_io(void *data, int rc, const struct err *err)
+static void domain_save_on_image_io(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct save *s = d->save;
@@ -166,22 +166,22 @@ static json_t *disabled_migration_caps(json_t *capabilities)
 	return json_pack("{s:o}", "capabilities", list);
 }
 
-static void domain_save_on_step(void *data, int rc, json_t *ret, const struct err *err);
+static void domain_save_on_qmp_step(void *data, int rc, json_t *ret, const struct err *err);
 
 /* The socket is created last: from then on QEMU holds one end, and the thread the other. */
-static int domain_save_connect(struct domain *d, struct err *err)
+static int domain_save_connect_stream(struct domain *d, struct err *err)
 {
-	int fd = domain_image_pass_socket(d, JOB_SAVE, SAVE_FD, domain_save_on_step, err);
+	int fd = domain_image_pass_socket_to_qemu(d, JOB_SAVE, SAVE_FD, domain_save_on_qmp_step, err);
 
 	if (fd < 0)
 		return fd;
-	image_io_write(d->save->io, fd);
+	image_io_write_save_file(d->save->io, fd);
 	return 0;
 }
 
 enum { STEP_QUERY, STEP_CAPABILITIES, STEP_PARAMETERS, STEP_STOP, STEP_DISKS, STEP_FD, STEP_MIGRATE };
 
-static void domain_save_do_step(struct domain *d, json_t *reply)
+static void domain_save_send_qmp_step(struct domain *d, json_t *reply)
 {
 	struct save *s = d->save;
 	struct err err = {0};
@@ -189,32 +189,32 @@ static void domain_save_do_step(struct domain *d, json_t *reply)
 
 	switch (s->step) {
 	case STEP_QUERY:
-		rc = domain_job_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_qmp_step);
 		break;
 	case STEP_CAPABILITIES:
 		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-capabilities", disabled_migration_caps(reply),
-				    domain_save_on_step);
+				    domain_save_on_qmp_step);
 		break;
 	case STEP_PARAMETERS:
 		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-parameters",
 				    json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
-				    domain_save_on_step);
+				    domain_save_on_qmp_step);
 		break;
 	case STEP_STOP:
-		rc = domain_job_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_step);
+		rc = domain_job_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_qmp_step);
 		break;
 	case STEP_DISKS:
 		/* Recorded now, because QEMU releases its disks at the end of its stream. Operations on them before
 		 * that have no effect. */
-		rc = domain_snapshot_take(d, JOB_SAVE, s->image->tag, domain_save_on_step);
+		rc = domain_snapshot_take(d, JOB_SAVE, s->image->tag, domain_save_on_qmp_step);
 		break;
 	case STEP_FD:
 		s->phase = SAVE_COPYING;
-		rc = domain_save_connect(d, &err);
+		rc = domain_save_connect_stream(d, &err);
 		break;
 	case STEP_MIGRATE:
 		rc = domain_job_qmp(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
-				    domain_save_on_step);
+				    domain_save_on_qmp_step);
 		break;
 	default:
 		fault_point("save.copy");
@@ -226,7 +226,7 @@ static void domain_save_do_step(struct domain *d, json_t *reply)
 		domain_save_failed(d, &err);
 }
 
-static void domain_save_on_step(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_save_on_qmp_step(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -239,13 +239,13 @@ static void domain_save_on_step(void *data, int rc, json_t *ret, const struct er
 	d->save->step++;
 	if (d->save->step == STEP_DISKS && d->save->image->tag[0] == '\0')
 		d->save->step++;
-	domain_save_do_step(d, ret);
+	domain_save_send_qmp_step(d, ret);
 }
 
 static void domain_save_begin_stream(struct domain *d)
 {
 	d->save->step = STEP_QUERY;
-	domain_save_do_step(d, NULL);
+	domain_save_send_qmp_step(d, NULL);
 }
 
 /* ---- beginning ---- */
@@ -285,8 +285,8 @@ static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 	header.qemu_version = version;
 	header.accel = (char *)accel;
 	header.created_ms = clock_wall_ms();
-	s->io = image_io_new(d->host->loop, s->image, pool, domain_save_on_io, d);
-	image_io_create(s->io, &header);
+	s->io = image_io_new(d->host->loop, s->image, pool, domain_save_on_image_io, d);
+	image_io_create_save_file(s->io, &header);
 }
 
 static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
@@ -343,7 +343,7 @@ static void domain_save_query_status(struct domain *d)
 	uint64_t now = host_now_ms(d->host);
 	struct save *s = d->save;
 
-	if ((s->phase != SAVE_QUERYING && s->phase != SAVE_UNDOING) || domain_job_is_busy(d, JOB_SAVE) ||
+	if ((s->phase != SAVE_QUERYING && s->phase != SAVE_UNDOING) || domain_job_has_pending_call(d, JOB_SAVE) ||
 	    d->life.actual != ACTUAL_SAVING || now - s->requested_at_ms < QUERY_EVERY_MS)
 		return;
 	s->requested_at_ms = now;
@@ -371,7 +371,7 @@ static void domain_save_end(struct domain *d)
 }
 
 /* Before the domain is compared with its goal: begins, completes, or gives up a save that makes no progress. */
-static void reconcile_save(struct domain *d)
+static void reconcile_domain_save(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__SavedImage *wanted = goal && goal->generation == d->life.generation ? goal->save : NULL;
@@ -415,8 +415,8 @@ static void domain_save_report_one(const struct domain *d, Gantry__AgentReport *
 	if (r->failed)
 		pb_set_string(&r->reason, s->err.text);
 	else if (changing && s->io)
-		r->progress = domain_image_progress(d, r->task_id, image_io_bytes_done(s->io), s->began_ms,
-						    s->phase == SAVE_FINISHING ? "checking" : "saving");
+		r->progress = domain_image_save_restore_progress(d, r->task_id, image_io_bytes_done(s->io), s->began_ms,
+								 s->phase == SAVE_FINISHING ? "checking" : "saving");
 	PB_APPEND(report, images, r);
 }
 
@@ -437,4 +437,4 @@ bool domain_save_active(const struct host *h)
 	return false;
 }
 
-const struct domain_part domain_save_part = {.reconcile = reconcile_save};
+const struct domain_part domain_save_part = {.reconcile = reconcile_domain_save};

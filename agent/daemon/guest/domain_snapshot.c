@@ -109,7 +109,7 @@ static void on_disks_snapshotted(void *data, int rc, json_t *ret, const struct e
 
 	if (rc < 0)
 		finish_snapshot(t, rc, err);
-	else if ((rc = domain_firmware_read(t->domain, on_snapshot_firmware_read, t, &why)) < 0)
+	else if ((rc = domain_firmware_read_nvram(t->domain, on_snapshot_firmware_read, t, &why)) < 0)
 		finish_snapshot(t, rc, &why);
 }
 
@@ -142,10 +142,10 @@ int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, q
 	struct taking *t;
 	int rc;
 
-	if (*firmware_store_pool(d->spec)) {
+	if (*firmware_nvram_pool_name(d->spec)) {
 		t = mem_alloc(sizeof(*t));
 		*t = (struct taking){.domain = d, .tag = str_dup(tag), .call = call};
-		rc = domain_firmware_read(d, on_snapshot_firmware_read, t, NULL);
+		rc = domain_firmware_read_nvram(d, on_snapshot_firmware_read, t, NULL);
 		if (rc < 0) {
 			free(t->tag);
 			free(t);
@@ -153,24 +153,24 @@ int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, q
 	} else {
 		rc = snapshot_disks(d, tag, domain_call_done_qmp, call);
 	}
-	return domain_call_started(call, rc);
+	return domain_call_end_if_start_failed(call, rc);
 }
 
-static void finish_job_if_done(struct domain *d)
+static void finish_snapshot_job_if_done(struct domain *d)
 {
-	if (domain_job_is_busy(d, JOB_SNAPSHOT))
+	if (domain_job_has_pending_call(d, JOB_SNAPSHOT))
 		return;
 	fault_point("snapshot.live");
 	snapshot_of(d)->done = true;
 	domain_job_end(d, JOB_SNAPSHOT);
 }
 
-static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_snapshot_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	domain_growth_request_check(d); /* the next writes of the guest need new space */
+	domain_growth_request_disk_check(d); /* the next writes of the guest need new space */
 	if (s->work == WORK(DELETE) && rc == -ENOENT)
 		rc = 0;
 	if (rc < 0 && s->rc == 0) {
@@ -178,7 +178,7 @@ static void on_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 		s->err = *err;
 		log_error("domain %s: task %" PRIu64 ": %s", d->name, s->task_id, err->text);
 	}
-	finish_job_if_done(d);
+	finish_snapshot_job_if_done(d);
 }
 
 static void run_live_snapshot_job(struct domain *d, const Gantry__DomainGoal *goal)
@@ -189,16 +189,16 @@ static void run_live_snapshot_job(struct domain *d, const Gantry__DomainGoal *go
 	begin_snapshot_job(d, goal, true);
 	s = snapshot_of(d);
 	if (s->work == WORK(CREATE))
-		rc = domain_snapshot_take(d, JOB_SNAPSHOT, goal->snapshot_tag, on_qmp_reply);
+		rc = domain_snapshot_take(d, JOB_SNAPSHOT, goal->snapshot_tag, on_snapshot_qmp_reply);
 	for (size_t i = 0; rc == 0 && s->work == WORK(DELETE) && i < d->spec->n_disks; i++) {
 		if (!storage_disk_can_snapshot(d->host->storage, d->spec->disks[i]))
 			continue;
 		rc = domain_job_qmp(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
-				    disk_snapshot_args(d->spec->disks[i], goal->snapshot_tag), on_qmp_reply);
+				    disk_snapshot_args(d->spec->disks[i], goal->snapshot_tag), on_snapshot_qmp_reply);
 	}
 	if (rc < 0 && s->rc == 0)
 		s->rc = err_set(&s->err, -rc, "QEMU does not answer");
-	finish_job_if_done(d);
+	finish_snapshot_job_if_done(d);
 }
 
 /* ---- before a start ---- */
@@ -220,40 +220,41 @@ static void on_offline_snapshot_done(void *data, int rc, const struct err *err)
 }
 
 /* A domain that had never run has no store. */
-static void on_firmware_done(void *data, int rc, const struct err *err)
+static void on_snapshot_nvram_done(void *data, int rc, const struct err *err)
 {
 	on_offline_snapshot_done(data, rc == -ENOENT ? 0 : rc, err);
 }
 
-static void on_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_offline_snapshot_nvram_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
 	struct domain *d = data;
 	struct err why;
 
 	if (rc < 0)
-		on_firmware_done(d, rc, err);
+		on_snapshot_nvram_done(d, rc, err);
 	else if (domain_firmware_save_snapshot(d, snapshot_of(d)->tag, content, on_offline_snapshot_done, d, &why) < 0)
 		on_offline_snapshot_done(d, -EIO, &why);
 }
 
 /* The firmware store follows the disks. The cluster has the copy of a deleted snapshot deleted. */
-static void on_offline_disks_done(void *data, int rc, const struct err *err)
+static void on_offline_snapshot_disks_done(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 	struct err why;
 
 	s->disks = NULL;
-	if (rc < 0 || s->work == WORK(DELETE) || !*firmware_store_pool(d->spec))
+	if (rc < 0 || s->work == WORK(DELETE) || !*firmware_nvram_pool_name(d->spec))
 		on_offline_snapshot_done(d, rc, err);
 	else if (d->life.actual != ACTUAL_STARTING)
 		on_offline_snapshot_done(d, err_set(&why, ECANCELED, "it was cancelled"), &why);
-	else if ((s->work == WORK(CREATE) ? domain_firmware_read(d, on_firmware_read, d, &why)
-					  : domain_firmware_revert(d, s->tag, on_firmware_done, d, &why)) < 0)
+	else if ((s->work == WORK(CREATE)
+			  ? domain_firmware_read_nvram(d, on_offline_snapshot_nvram_read, d, &why)
+			  : domain_firmware_revert_nvram(d, s->tag, on_snapshot_nvram_done, d, &why)) < 0)
 		on_offline_snapshot_done(d, -EIO, &why);
 }
 
-bool domain_snapshot_before_start(struct domain *d)
+bool domain_snapshot_begin_offline_job(struct domain *d)
 {
 	static const enum storage_snapshot_op ops[] = {[WORK(CREATE)] = STORAGE_SNAPSHOT_TAKE,
 						       [WORK(REVERT)] = STORAGE_SNAPSHOT_APPLY,
@@ -270,8 +271,8 @@ bool domain_snapshot_before_start(struct domain *d)
 	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
 	s->call = domain_call_new(d, JOB_SNAPSHOT, NULL);
 	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag,
-				       on_offline_disks_done, d, &s->disks, &s->err);
-	if (domain_call_started(s->call, s->rc) == 0)
+				       on_offline_snapshot_disks_done, d, &s->disks, &s->err);
+	if (domain_call_end_if_start_failed(s->call, s->rc) == 0)
 		return true;
 	/* A domain without such disks has nothing that could be inconsistent. */
 	s->done = s->rc == -ENODATA;
@@ -310,7 +311,7 @@ static void reconcile_snapshot(struct domain *d)
 		advance_offline_snapshot(d, goal);
 		return;
 	}
-	if (!domain_job_is_busy(d, JOB_SNAPSHOT) && (!goal || goal->snapshot_task != s->task_id))
+	if (!domain_job_has_pending_call(d, JOB_SNAPSHOT) && (!goal || goal->snapshot_task != s->task_id))
 		clear_snapshot_state(d);
 	if (s->work == WORK(NONE) && goal && goal->snapshot_work != WORK(NONE) &&
 	    domain_job_may_begin(d, JOB_SNAPSHOT, domain_io_error(d)))

@@ -128,7 +128,7 @@ static void on_fsfreeze_status(struct domain *d, enum qga_freeze status)
 }
 
 /* Returns whether the bytes complete a sign of life. */
-static bool parse_ping_reply(struct guest_agent *ga, const char *bytes, size_t n)
+static bool parse_guest_ping_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
 	struct domain *d = ga->domain;
 
@@ -143,7 +143,7 @@ static bool parse_ping_reply(struct guest_agent *ga, const char *bytes, size_t n
 }
 
 /* Takes the bytes up to the end of a line, and returns their number. */
-static size_t parse_addresses_reply(struct guest_agent *ga, const char *bytes, size_t n)
+static size_t parse_guest_addresses_reply(struct guest_agent *ga, const char *bytes, size_t n)
 {
 	const char *end = memchr(bytes, '\n', n);
 	size_t part = end ? (size_t)(end - bytes) + 1 : n;
@@ -151,7 +151,7 @@ static size_t parse_addresses_reply(struct guest_agent *ga, const char *bytes, s
 
 	if (line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		buf_append(line, bytes, part);
-	ga->addresses.open = !parse_ping_reply(ga, bytes, part);
+	ga->addresses.open = !parse_guest_ping_reply(ga, bytes, part);
 	ga->parser.freeze = QGA_FREEZE_UNSAID;
 	if (end && line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		qga_addresses_parse(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.result);
@@ -191,9 +191,9 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 		return;
 	}
 	while (ga->addresses.open && used < (size_t)n)
-		used += parse_addresses_reply(ga, chunk->base + used, (size_t)n - used);
+		used += parse_guest_addresses_reply(ga, chunk->base + used, (size_t)n - used);
 	parse_fsinfo_reply(ga, chunk->base + used, (size_t)n - used);
-	parse_ping_reply(ga, chunk->base + used, (size_t)n - used);
+	parse_guest_ping_reply(ga, chunk->base + used, (size_t)n - used);
 	on_fsfreeze_status(d, ga->parser.freeze);
 	ga->parser.freeze = QGA_FREEZE_UNSAID;
 	ga->budget -= (size_t)n < ga->budget ? (size_t)n : ga->budget;
@@ -219,7 +219,7 @@ static void guest_agent_set_port_open(struct domain *d, bool open)
 		return;
 	/* A guest that closes the port does not hang: its agent was stopped, or the guest shuts down. */
 	if (!open) {
-		guest_watch_reset(guest_agent_liveness(d));
+		guest_watch_reset_liveness(guest_agent_liveness(d));
 		clear_guest_addresses(port_of(d)->agent);
 	}
 	if (open && !port_of(d)->agent->open)
@@ -250,7 +250,7 @@ static void guest_agent_on_chardevs(void *data, int rc, json_t *ret, const struc
 	}
 }
 
-void guest_agent_query_port(struct domain *d)
+void guest_agent_query_port_open(struct domain *d)
 {
 	if (port_of(d)->agent)
 		domain_qmp_execute(d, "query-chardev", NULL, guest_agent_on_chardevs);
@@ -271,11 +271,11 @@ static void guest_agent_attach(struct domain *d)
 	uv_pipe_init(d->host->loop, &ga->pipe, 0);
 	port_of(d)->agent = ga;
 	uv_pipe_connect(&ga->connect, &ga->pipe, path, guest_agent_on_connected);
-	guest_agent_query_port(d);
+	guest_agent_query_port_open(d);
 }
 
 /* The agent must have answered everything before, or those answers would be taken for this one's. */
-static bool is_address_query_due(const struct guest_agent *ga, uint64_t now)
+static bool is_guest_address_query_due(const struct guest_agent *ga, uint64_t now)
 {
 	const struct port *port = port_of(ga->domain);
 
@@ -287,7 +287,7 @@ static bool is_address_query_due(const struct guest_agent *ga, uint64_t now)
 
 static void guest_agent_ping(struct guest_agent *ga, uint64_t now)
 {
-	bool addresses = is_address_query_due(ga, now);
+	bool addresses = is_guest_address_query_due(ga, now);
 	char text[sizeof(QGA_ADDRESSES_QUERY) + QGA_QUERY_MAX] = QGA_ADDRESSES_QUERY;
 	size_t at = addresses ? strlen(text) : 0, budget = GUEST_AGENT_READ_BYTES;
 	uv_buf_t buf;
@@ -408,9 +408,9 @@ void guest_agent_reconcile(struct domain *d, uint32_t hung_s)
 }
 
 /* The guest restarts. */
-static void on_reset(struct domain *d, json_t *event_data)
+static void guest_agent_on_guest_reset(struct domain *d, json_t *event_data)
 {
-	guest_watch_reset(guest_agent_liveness(d));
+	guest_watch_reset_liveness(guest_agent_liveness(d));
 	clear_guest_addresses(port_of(d)->agent);
 	finish_fsfreeze(d);
 }
@@ -431,7 +431,9 @@ static void clear_guest_agent_state(struct domain *d)
 
 const struct domain_part guest_agent_part = {
 	.size = sizeof(struct port),
-	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_vserport_change}, {"RESET", on_reset}, {0}},
+	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_vserport_change},
+					      {"RESET", guest_agent_on_guest_reset},
+					      {0}},
 	.report = report_guest_agent_status,
 	.forget = clear_guest_agent_state};
 

@@ -14,7 +14,7 @@ struct guest_watch *guest_agent_liveness(const struct domain *d);
 /* Called once per pass while the domain's guest is here: connects (again), asks. */
 void guest_agent_reconcile(struct domain *d, uint32_t hung_s);
 /* Called after a lost QMP session is back: events were missed. */
-void guest_agent_query_port(struct domain *d);
+void guest_agent_query_port_open(struct domain *d);
 /* Asks which file systems are on the disk with this serial. False: no agent answers. */
 bool guest_agent_query_disk_use(struct domain *d, const char *serial);
 /* Returns the answer to the last question; QGA_DISK_UNKNOWN: none yet. *ret_where: the mount points, until the next

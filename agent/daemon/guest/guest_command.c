@@ -101,8 +101,8 @@ static void guest_command_fail(struct guest_command *guest_command, int rc, cons
 
 /* ---- QEMU ---- */
 
-static int guest_command_qmp(struct guest_command *guest_command, struct domain *d, const char *command, json_t *args,
-			     qmp_reply_cb cb)
+static int guest_command_send_qmp(struct guest_command *guest_command, struct domain *d, const char *command,
+				  json_t *args, qmp_reply_cb cb)
 {
 	struct qmp *qmp = domain_qmp(d);
 	int rc;
@@ -147,8 +147,8 @@ static int guest_command_run_simple(struct guest_command *guest_command, struct 
 					       [GUEST_COMMAND(WAKE)] = "system_wakeup",
 					       [GUEST_COMMAND(NMI)] = "inject-nmi"};
 
-	return guest_command_qmp(guest_command, d, commands[guest_command->request->guest_command], NULL,
-				 guest_command_done);
+	return guest_command_send_qmp(guest_command, d, commands[guest_command->request->guest_command], NULL,
+				      guest_command_done);
 }
 
 /* ---- keys ---- */
@@ -183,17 +183,17 @@ static void guest_command_on_key_sent(void *data, int rc, json_t *ret, const str
 		return;
 	if (guest_command->next_key >= guest_command->request->n_keys)
 		guest_command_send_reply(guest_command, NULL, 0, true, "");
-	else if (guest_command_qmp(guest_command, d, "send-key",
-				   parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
-				   guest_command_on_key_sent) < 0)
+	else if (guest_command_send_qmp(guest_command, d, "send-key",
+					parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
+					guest_command_on_key_sent) < 0)
 		guest_command_fail(guest_command, -ENOTCONN, (err_set(&lost, ENOTCONN, "QEMU does not answer"), &lost));
 }
 
 static int guest_command_send_keys(struct guest_command *guest_command, struct domain *d)
 {
-	return guest_command_qmp(guest_command, d, "send-key",
-				 parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
-				 guest_command_on_key_sent);
+	return guest_command_send_qmp(guest_command, d, "send-key",
+				      parse_key_combination(guest_command->request->keys[guest_command->next_key++]),
+				      guest_command_on_key_sent);
 }
 
 /* A break on a serial line turns the next character into a command to the kernel, as Alt-SysRq does on a keyboard. */
@@ -216,10 +216,11 @@ static int guest_command_sysrq(struct guest_command *guest_command, struct domai
 	for (size_t i = 0; i < d->spec->n_displays; i++)
 		has_display |= d->spec->displays[i]->vnc;
 	if (!has_display)
-		return guest_command_qmp(guest_command, d, "chardev-send-break", json_pack("{s:s}", "id", "console"),
-					 guest_command_on_break_sent);
+		return guest_command_send_qmp(guest_command, d, "chardev-send-break",
+					      json_pack("{s:s}", "id", "console"), guest_command_on_break_sent);
 	guest_command->next_key = guest_command->request->n_keys;
-	return guest_command_qmp(guest_command, d, "send-key", parse_key_combination(chord), guest_command_on_key_sent);
+	return guest_command_send_qmp(guest_command, d, "send-key", parse_key_combination(chord),
+				      guest_command_on_key_sent);
 }
 
 /* ---- files that are sent ---- */
@@ -298,9 +299,9 @@ static int guest_command_screenshot(struct guest_command *guest_command, struct 
 	/* A directory in which QEMU may write, whatever its user is. */
 	guest_command->path = str_printf("%s/%sscreen-%" PRIxPTR ".png", run_dir,
 					 d->uid != 0 ? QEMU_OWN_DIRECTORY "/" : "", (uintptr_t)guest_command);
-	return guest_command_qmp(guest_command, d, "screendump",
-				 json_pack("{s:s, s:s}", "filename", guest_command->path, "format", "png"),
-				 guest_command_on_screenshot);
+	return guest_command_send_qmp(guest_command, d, "screendump",
+				      json_pack("{s:s, s:s}", "filename", guest_command->path, "format", "png"),
+				      guest_command_on_screenshot);
 }
 
 static void guest_command_on_core_dumped(void *data, int rc, const struct err *err)
@@ -349,7 +350,7 @@ static void guest_command_poll_reboot(struct guest_command *guest_command)
 				    &err));
 }
 
-void guest_command_update(struct host *h)
+void guest_command_poll_all_reboots(struct host *h)
 {
 	for (struct client *c = h->clients, *next; c; c = next) {
 		next = c->next;
@@ -389,8 +390,8 @@ static int guest_command_dispatch(struct guest_command *guest_command, struct do
 		rc = guest_command_run_simple(guest_command, d);
 		break;
 	case GUEST_COMMAND(SLEEP):
-		rc = guest_command_qmp(guest_command, d, "send-key", parse_key_combination("sleep"),
-				       guest_command_done);
+		rc = guest_command_send_qmp(guest_command, d, "send-key", parse_key_combination("sleep"),
+					    guest_command_done);
 		break;
 	case GUEST_COMMAND(SYSRQ):
 		rc = guest_command_sysrq(guest_command, d);
@@ -408,8 +409,8 @@ static int guest_command_dispatch(struct guest_command *guest_command, struct do
 	return rc < 0 ? err_set(err, -rc, "domain '%s': its QEMU does not answer", d->name) : 0;
 }
 
-static int guest_command_check(const struct client *c, const struct domain *d, const Gantry__DomainAct *act,
-			       struct err *err)
+static int guest_command_check_allowed(const struct client *c, const struct domain *d, const Gantry__DomainAct *act,
+				       struct err *err)
 {
 	bool takes = act->guest_command == GUEST_COMMAND(CORE) || act->guest_command == GUEST_COMMAND(SCREENSHOT),
 	     keys = act->guest_command == GUEST_COMMAND(KEYS) || act->guest_command == GUEST_COMMAND(SYSRQ);
@@ -440,7 +441,7 @@ int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct e
 	struct domain *d = host_find_domain_named(c->host, act->domain);
 	struct guest_command *guest_command;
 	int rc = c->guest_command ? err_set(err, EBUSY, "this connection has a command in progress already")
-				  : guest_command_check(c, d, act, err);
+				  : guest_command_check_allowed(c, d, act, err);
 
 	if (rc < 0)
 		return rc;

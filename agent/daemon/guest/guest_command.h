@@ -12,5 +12,5 @@ int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct e
 /* Sends the next part of the file. */
 void guest_command_send_next_chunk(struct client *c);
 /* Called once per pass: checks the guests that were asked to restart. */
-void guest_command_update(struct host *h);
+void guest_command_poll_all_reboots(struct host *h);
 void guest_command_client_gone(struct client *c);

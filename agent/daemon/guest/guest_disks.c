@@ -14,7 +14,7 @@ static void clear_disk_activation_state(struct domain *d)
 
 const struct domain_part guest_disks_part = {.size = sizeof(char *), .forget = clear_disk_activation_state};
 
-static void record_error(struct domain *d, const char *text)
+static void record_disk_activation_error(struct domain *d, const char *text)
 {
 	_cleanup_free_ char *why = str_printf("QEMU cannot use its disks again while the guest is paused: %s", text);
 
@@ -24,12 +24,12 @@ static void record_error(struct domain *d, const char *text)
 		*error = TAKE_PTR(why);
 }
 
-static void on_disk_exported(void *data, int rc, json_t *ret, const struct err *err)
+static void on_activation_disk_exported(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
 	if (rc < 0)
-		record_error(d, err->text);
+		record_disk_activation_error(d, err->text);
 }
 
 static void finish_disk_activation(struct domain *d)
@@ -39,16 +39,16 @@ static void finish_disk_activation(struct domain *d)
 	domain_handle_event(d, (struct life_event){.kind = LIFE_DISKS_TAKEN, .rc = why ? -EIO : 0, .text = why}, NULL);
 }
 
-static void on_nbd_server_stopped(void *data, int rc, json_t *ret, const struct err *err)
+static void on_activation_nbd_stopped(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
-		record_error(data, err->text);
+		record_disk_activation_error(data, err->text);
 	if (domain_is_alive(data))
 		finish_disk_activation(data);
 }
 
 /* Nobody connects: the socket is in a directory that is closed to others, and exists only for a moment. */
-static void on_query_block(void *data, int rc, json_t *ret, const struct err *err)
+static void activate_disks_on_query_block(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
@@ -58,12 +58,12 @@ static void on_query_block(void *data, int rc, json_t *ret, const struct err *er
 	if (!domain_is_alive(d))
 		return;
 	if (rc < 0)
-		record_error(d, err->text);
+		record_disk_activation_error(d, err->text);
 	domain_qmp_execute(d, "nbd-server-stop", NULL, NULL); /* a previous agent may have left an export */
 	domain_qmp_execute(d, "nbd-server-start",
 			   json_pack("{s:{s:s, s:{s:s++}}}", "addr", "type", "unix", "data", "path", run_dir,
 				     d->uid != 0 ? "/" QEMU_OWN_DIRECTORY : "", "/disks.sock"),
-			   on_disk_exported);
+			   on_activation_disk_exported);
 	json_array_foreach (ret, i, block) {
 		json_t *node = json_object_get(json_object_get(block, "inserted"), "node-name");
 		_cleanup_free_ char *id = str_printf("active-%zu", i);
@@ -71,18 +71,18 @@ static void on_query_block(void *data, int rc, json_t *ret, const struct err *er
 		if (node)
 			domain_qmp_execute(d, "block-export-add",
 					   json_pack("{s:s, s:s, s:O}", "type", "nbd", "id", id, "node-name", node),
-					   on_disk_exported);
+					   on_activation_disk_exported);
 	}
-	if (domain_qmp_execute(d, "nbd-server-stop", NULL, on_nbd_server_stopped) < 0) {
-		record_error(d, "it does not answer");
+	if (domain_qmp_execute(d, "nbd-server-stop", NULL, on_activation_nbd_stopped) < 0) {
+		record_disk_activation_error(d, "it does not answer");
 		finish_disk_activation(d);
 	}
 }
 
 void guest_disks_activate(struct domain *d)
 {
-	if (domain_qmp_execute(d, "query-block", NULL, on_query_block) == 0)
+	if (domain_qmp_execute(d, "query-block", NULL, activate_disks_on_query_block) == 0)
 		return;
-	record_error(d, "it does not answer");
+	record_disk_activation_error(d, "it does not answer");
 	finish_disk_activation(d);
 }

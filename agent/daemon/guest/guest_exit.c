@@ -101,7 +101,7 @@ static void guest_exit_dump_core(struct domain *d, enum guest_end end, const cha
 	guest_exit_finish(d, end, text);
 }
 
-static void guest_exit_preserve(struct domain *d, enum guest_end end, const char *reason)
+static void guest_exit_preserve_domain(struct domain *d, enum guest_end end, const char *reason)
 {
 	log_notice("domain %s: %s; it is kept as it is", d->name, reason);
 	str_set(&last_of(d)->kept, guest_end_to_string(end));
@@ -131,13 +131,13 @@ void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason)
 		guest_exit_dump_core(d, end, reason);
 		return;
 	case GUEST_END_KEEP:
-		guest_exit_preserve(d, end, reason);
+		guest_exit_preserve_domain(d, end, reason);
 		return;
 	}
 }
 
 /* The guest has shut down. Returns true if it was asked to restart, and does. */
-static bool reboot_if_requested(struct domain *d)
+static bool reboot_guest_if_requested(struct domain *d)
 {
 	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.run.stop_requested)
 		return false;
@@ -163,7 +163,7 @@ void guest_exit_detect_from_status(struct domain *d, const char *status)
 		 * agent had requested it. */
 		if (!guest_end_pauses_qemu(d->spec))
 			last_of(d)->reboot = REBOOT_REQUESTED;
-		if (reboot_if_requested(d))
+		if (reboot_guest_if_requested(d))
 			return;
 		d->life.run.guest_shutdown = true;
 		guest_exit_handle(d, GUEST_END_POWEROFF, NULL);
@@ -193,7 +193,7 @@ unsigned guest_reset_count(const struct domain *d)
 
 /* ---- restart ---- */
 
-static int set_shutdown_action(struct domain *d, const char *action)
+static int set_qemu_shutdown_action(struct domain *d, const char *action)
 {
 	return domain_qmp_execute(d, "set-action", json_pack("{s:s}", "shutdown", action), domain_log_qmp_failure);
 }
@@ -205,7 +205,7 @@ int guest_request_reboot(struct domain *d, struct err *err)
 			       "domain '%s' is %s on host '%s': only a running guest can be asked to restart", d->name,
 			       reconcile_state_to_string(d->life.actual), d->host->conf.name);
 	/* In this order: QEMU must not exit when the guest has shut down. */
-	if (set_shutdown_action(d, "pause") < 0 ||
+	if (set_qemu_shutdown_action(d, "pause") < 0 ||
 	    domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure) < 0)
 		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
 	last_of(d)->reboot = REBOOT_REQUESTED;
@@ -220,7 +220,7 @@ static void reconcile_guest_exit(struct domain *d)
 
 	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED)
 		return;
-	guest_restarts_tick(&last_of(d)->restarts, now, clock_wall_ms());
+	guest_restarts_report_due(&last_of(d)->restarts, now, clock_wall_ms());
 	if (last_of(d)->reboot == REBOOT_NONE && d->life.actual == ACTUAL_RUNNING)
 		last_of(d)->restarting = false;
 	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.actual != ACTUAL_RUNNING || d->life.run.stop_requested ||
@@ -231,21 +231,21 @@ static void reconcile_guest_exit(struct domain *d)
 }
 
 /* The guest restarts, whoever caused it. */
-static void on_reset(struct domain *d, json_t *event)
+static void on_guest_reset_event(struct domain *d, json_t *event)
 {
 	bool by_guest = json_is_true(json_object_get(event, "guest"));
 
 	last_of(d)->resets++;
 	guest_restarts_count_reset(&last_of(d)->restarts, by_guest, host_now_ms(d->host), clock_wall_ms());
 	if (last_of(d)->reboot != REBOOT_NONE && !guest_end_pauses_qemu(d->spec))
-		set_shutdown_action(d, "poweroff");
+		set_qemu_shutdown_action(d, "poweroff");
 	last_of(d)->reboot = REBOOT_NONE;
 	d->life.run.cont_at_ms = d->life.run.powerdown_at_ms = 0;
 }
 
 /* ---- QEMU's events ---- */
 
-static void on_shutdown(struct domain *d, json_t *event)
+static void on_guest_shutdown_event(struct domain *d, json_t *event)
 {
 	const char *reason = json_string_value(json_object_get(event, "reason"));
 	bool reboot = reason && (strcmp(reason, "guest-reset") == 0 || strcmp(reason, "host-qmp-system-reset") == 0);
@@ -254,7 +254,7 @@ static void on_shutdown(struct domain *d, json_t *event)
 
 	if (!reason || (!reboot && !json_is_true(json_object_get(event, "guest"))))
 		return;
-	if (!reboot && !panic && reboot_if_requested(d))
+	if (!reboot && !panic && reboot_guest_if_requested(d))
 		return;
 	d->life.run.guest_reboot |= reboot;
 	d->life.run.guest_panicked |= panic;
@@ -263,7 +263,7 @@ static void on_shutdown(struct domain *d, json_t *event)
 		guest_exit_handle(d, panic ? GUEST_END_CRASH : reboot ? GUEST_END_REBOOT : GUEST_END_POWEROFF, NULL);
 }
 
-static void on_panic(struct domain *d, json_t *event)
+static void on_guest_panic(struct domain *d, json_t *event)
 {
 	d->life.run.guest_panicked = true;
 	if (guest_end_pauses_qemu(d->spec))
@@ -272,9 +272,9 @@ static void on_panic(struct domain *d, json_t *event)
 
 /* A watchdog that fires while the guest waits for its memory or its backup proves nothing, and the guest is resumed.
  */
-static void on_watchdog(struct domain *d, json_t *event)
+static void on_guest_watchdog_fired(struct domain *d, json_t *event)
 {
-	if (!migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid)) &&
+	if (!migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid)) &&
 	    !domain_live_restore_is_stalled(d))
 		guest_exit_handle(d, GUEST_END_WATCHDOG, NULL);
 }
@@ -282,14 +282,14 @@ static void on_watchdog(struct domain *d, json_t *event)
 /* ---- the part ---- */
 
 /* Whether the guest is down, and begins again in the same QEMU. */
-static bool is_restarting(const struct domain *d)
+static bool is_guest_restarting(const struct domain *d)
 {
 	return last_of(d)->restarting && d->life.actual == ACTUAL_PAUSED;
 }
 
 static const char *guest_exit_status_reason(const struct domain *d)
 {
-	return is_restarting(d) ? "its guest restarts" : NULL;
+	return is_guest_restarting(d) ? "its guest restarts" : NULL;
 }
 
 static void report_guest_exit_status(const struct domain *d, Gantry__DomainReport *report)
@@ -299,7 +299,7 @@ static void report_guest_exit_status(const struct domain *d, Gantry__DomainRepor
 	report->guest_restarts = last->restarts.reported;
 	report->guest_restarts_ms = last->restarts.reported_wall;
 	pb_set_string(&report->kept, last->kept);
-	report->restarting = is_restarting(d);
+	report->restarting = is_guest_restarting(d);
 }
 
 static void clear_guest_exit_state(struct domain *d)
@@ -307,8 +307,11 @@ static void clear_guest_exit_state(struct domain *d)
 	free(last_of(d)->kept);
 }
 
-static const struct qemu_event events[] = {
-	{"SHUTDOWN", on_shutdown}, {"GUEST_PANICKED", on_panic}, {"WATCHDOG", on_watchdog}, {"RESET", on_reset}, {0}};
+static const struct qemu_event events[] = {{"SHUTDOWN", on_guest_shutdown_event},
+					   {"GUEST_PANICKED", on_guest_panic},
+					   {"WATCHDOG", on_guest_watchdog_fired},
+					   {"RESET", on_guest_reset_event},
+					   {0}};
 
 const struct domain_part domain_last_part = {
 	.size = sizeof(struct last),

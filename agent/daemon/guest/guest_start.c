@@ -30,7 +30,7 @@ void guest_start_query_vnc(struct domain *d)
 		}
 }
 
-static void on_password_set(void *data, int rc, json_t *ret, const struct err *err)
+static void on_vnc_password_set(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -38,7 +38,7 @@ static void on_password_set(void *data, int rc, json_t *ret, const struct err *e
 		log_warning("domain %s: the VNC password was not set, nobody can log in: %s", d->name, err->text);
 }
 
-static void set_passwords(struct domain *d)
+static void set_vnc_passwords(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_displays; i++) {
 		const Gantry__Display *display = d->spec->displays[i];
@@ -46,11 +46,11 @@ static void set_passwords(struct domain *d)
 			domain_qmp_execute(
 				d, "set_password",
 				json_pack("{s:s, s:s}", "protocol", "vnc", "password", display->vnc_password),
-				on_password_set);
+				on_vnc_password_set);
 	}
 }
 
-static void set_io_limits(struct domain *d)
+static void set_disk_io_limits(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (d->spec->disks[i]->limits)
@@ -61,9 +61,9 @@ static void set_io_limits(struct domain *d)
 void guest_start_prepare(struct domain *d)
 {
 	if (!d->life.run.incoming)
-		console_attach(d, false);
-	set_passwords(d);
-	set_io_limits(d);
+		console_connect_to_qemu(d, false);
+	set_vnc_passwords(d);
+	set_disk_io_limits(d);
 	if (d->leases)
 		storage_leases_on_disks_open(d->leases);
 	if (!d->life.run.incoming)
@@ -76,9 +76,9 @@ void guest_start_on_running(struct domain *d)
 
 	if ((run->incoming || run->from_image) && d->life.actual == ACTUAL_RUNNING) {
 		arrival_announce_macs(d);
-		arrival_check_begin(d);
+		arrival_check_watch_resumed_guest(d);
 	}
 	guest_start_query_vnc(d);
 	if (run->incoming)
-		console_attach(d, false);
+		console_connect_to_qemu(d, false);
 }

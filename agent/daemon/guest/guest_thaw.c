@@ -59,7 +59,7 @@ void guest_thaw_stop_helper(struct guest_thaw *guard)
 /* ---- the process ---- */
 
 /* QEMU accepts the connection when that of the dead agent is closed. */
-static bool thaw_try(int fd, struct qga_parser *replies)
+static bool try_thaw_guest_fs(int fd, struct qga_parser *replies)
 {
 	static const char text[] = QGA_THAW QGA_FREEZE_STATUS;
 	struct pollfd wait = {.fd = fd, .events = POLLIN};
@@ -89,7 +89,7 @@ int guest_thaw_helper_main(const char *socket_path)
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
 		return 1;
 	for (int i = 0; i < TRIES; i++)
-		if (thaw_try(fd, &replies))
+		if (try_thaw_guest_fs(fd, &replies))
 			return 0;
 	return 1;
 }

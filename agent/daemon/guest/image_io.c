@@ -115,12 +115,12 @@ static int image_io_step_close(struct image_io *io, struct err *err)
 }
 
 /* An incomplete file is of no use. */
-static int image_io_discard(struct image_io *io, int rc)
+static int image_io_discard_partial_file(struct image_io *io, int rc)
 {
 	if (io->stream) {
 		pool_stream_close(io->stream);
 		io->stream = NULL;
-		pool_fs_remove(io->fs, io->part, NULL);
+		pool_fs_remove_file(io->fs, io->part, NULL);
 	}
 	image_io_close(io);
 	return rc;
@@ -129,7 +129,7 @@ static int image_io_discard(struct image_io *io, int rc)
 /* Nobody will complete it. */
 static int image_io_step_abandon(struct image_io *io, struct err *err)
 {
-	return image_io_discard(io, 0);
+	return image_io_discard_partial_file(io, 0);
 }
 
 static int image_io_create_temp_file(struct image_io *io, struct err *err)
@@ -141,7 +141,7 @@ static int image_io_create_temp_file(struct image_io *io, struct err *err)
 			       io->header->host, io->pool->name, strerror(-rc));
 	if (rc < 0)
 		return rc;
-	rc = pool_fs_exists(io->fs, io->file, NULL, err);
+	rc = pool_fs_file_exists(io->fs, io->file, NULL, err);
 	if (rc == 0)
 		return err_set(err, EEXIST,
 			       "pool '%s': the file '%s' already exists; delete it, or choose another name",
@@ -149,7 +149,7 @@ static int image_io_create_temp_file(struct image_io *io, struct err *err)
 	if (rc != -ENOENT)
 		return rc;
 	/* Left by an agent that was killed. */
-	rc = pool_fs_remove(io->fs, io->part, err);
+	rc = pool_fs_remove_file(io->fs, io->part, err);
 	if (rc < 0 && rc != -ENOENT)
 		return rc;
 	return pool_stream_create(io->fs, io->part, &io->stream, err);
@@ -161,10 +161,10 @@ static int image_io_step_create(struct image_io *io, struct err *err)
 
 	if (rc == 0)
 		rc = image_writer_new(io->header, true, image_io_write_cb, io, &io->writer, err);
-	return rc < 0 ? image_io_discard(io, rc) : 0;
+	return rc < 0 ? image_io_discard_partial_file(io, rc) : 0;
 }
 
-static int image_io_copy(struct image_io *io, uint8_t *chunk, struct err *err)
+static int image_io_copy_from_qemu(struct image_io *io, uint8_t *chunk, struct err *err)
 {
 	for (;;) {
 		ssize_t n = recv(io->fd, chunk, LIMIT_IMAGE_RECORD_BYTES, MSG_WAITALL);
@@ -188,15 +188,15 @@ static int image_io_copy(struct image_io *io, uint8_t *chunk, struct err *err)
 static int image_io_step_write(struct image_io *io, struct err *err)
 {
 	uint8_t *chunk = mem_alloc(LIMIT_IMAGE_RECORD_BYTES);
-	int rc = image_io_copy(io, chunk, err);
+	int rc = image_io_copy_from_qemu(io, chunk, err);
 
 	free(chunk);
 	/* QEMU must not wait for the pool: a stalled stream would block it. */
 	shutdown(io->fd, SHUT_RDWR);
-	return rc < 0 ? image_io_discard(io, rc) : 0;
+	return rc < 0 ? image_io_discard_partial_file(io, rc) : 0;
 }
 
-static int image_io_send(struct image_io *io, const uint8_t *bytes, size_t len, struct err *err)
+static int image_io_send_to_qemu(struct image_io *io, const uint8_t *bytes, size_t len, struct err *err)
 {
 	while (len > 0) {
 		ssize_t n = send(io->fd, bytes, len, MSG_NOSIGNAL);
@@ -213,14 +213,14 @@ static int image_io_send(struct image_io *io, const uint8_t *bytes, size_t len, 
 	return 0;
 }
 
-static int image_io_read_all(struct image_io *io, struct err *err)
+static int image_io_read_all_chunks(struct image_io *io, struct err *err)
 {
 	const uint8_t *bytes;
 	size_t len;
 	int rc;
 
-	while ((rc = image_reader_next(io->reader, &bytes, &len, err)) > 0) {
-		rc = io->fd >= 0 ? image_io_send(io, bytes, len, err) : 0;
+	while ((rc = image_reader_next_chunk(io->reader, &bytes, &len, err)) > 0) {
+		rc = io->fd >= 0 ? image_io_send_to_qemu(io, bytes, len, err) : 0;
 		if (rc < 0)
 			return rc;
 		io->moved += len;
@@ -243,7 +243,7 @@ static int image_io_verify_written(struct image_io *io, struct err *err)
 		rc = image_reader_new(image_io_read_cb, io, &io->reader, err);
 	io->moved = io->chunks = 0;
 	if (rc == 0)
-		rc = image_io_read_all(io, err);
+		rc = image_io_read_all_chunks(io, err);
 	return rc < 0 ? err_prefix(err, rc, "it was written, but cannot be read back") : 0;
 }
 
@@ -259,15 +259,15 @@ static int image_io_step_finish(struct image_io *io, struct err *err)
 		rc = image_io_verify_written(io, err);
 	if (rc < 0) {
 		if (!io->stream)
-			pool_fs_remove(io->fs, io->part, NULL);
-		return image_io_discard(io, rc);
+			pool_fs_remove_file(io->fs, io->part, NULL);
+		return image_io_discard_partial_file(io, rc);
 	}
 	pool_stream_close(io->stream);
 	io->stream = NULL;
 	/* Cancelled in the meantime: its name may be in use again. */
 	rc = io->stop ? err_set(err, ECANCELED, "it was cancelled") : pool_fs_rename(io->fs, io->part, io->file, err);
 	if (rc < 0)
-		pool_fs_remove(io->fs, io->part, NULL);
+		pool_fs_remove_file(io->fs, io->part, NULL);
 	image_io_close(io);
 	return rc;
 }
@@ -278,7 +278,7 @@ static int image_io_step_open(struct image_io *io, struct err *err)
 	int rc = pool_fs_open(io->pool, &io->fs, err);
 
 	if (rc == 0)
-		rc = pool_fs_exists(io->fs, io->file, &size, err);
+		rc = pool_fs_file_exists(io->fs, io->file, &size, err);
 	if (rc == 0)
 		rc = pool_stream_open(io->fs, io->file, &io->stream, err);
 	if (rc == 0)
@@ -292,7 +292,7 @@ static int image_io_step_open(struct image_io *io, struct err *err)
 /* The header is still needed afterwards: the reader stays until the end. */
 static int image_io_step_stream_out(struct image_io *io, struct err *err)
 {
-	int rc = image_io_read_all(io, err);
+	int rc = image_io_read_all_chunks(io, err);
 
 	if (io->fd >= 0)
 		shutdown(io->fd, rc < 0 ? SHUT_RDWR : SHUT_WR);
@@ -307,9 +307,9 @@ static int image_io_step_remove(struct image_io *io, struct err *err)
 	 * not mounted. */
 	if (rc < 0)
 		return rc == -ENOENT && image_io_is_local_file(io) ? 0 : rc;
-	rc = pool_fs_remove(io->fs, io->part, err);
+	rc = pool_fs_remove_file(io->fs, io->part, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = pool_fs_remove(io->fs, io->file, err);
+		rc = pool_fs_remove_file(io->fs, io->file, err);
 	image_io_close(io);
 	return rc == -ENOENT ? 0 : rc;
 }
@@ -350,7 +350,7 @@ static void image_io_on_closed(uv_handle_t *handle)
 	free(io);
 }
 
-static void image_io_on_done(uv_async_t *done)
+static void image_io_on_step_done(uv_async_t *done)
 {
 	struct image_io *io = done->data;
 
@@ -404,42 +404,42 @@ struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, 
 	io->fd = -1;
 	io->done.data = io;
 	image_io_resolve_location(io, image, pool);
-	uv_async_init(loop, &io->done, image_io_on_done);
+	uv_async_init(loop, &io->done, image_io_on_step_done);
 	return io;
 }
 
-void image_io_create(struct image_io *io, const Gantry__ImageHeader *header)
+void image_io_create_save_file(struct image_io *io, const Gantry__ImageHeader *header)
 {
 	io->header = pb_clone(header);
 	image_io_start_step(io, image_io_step_create, -1);
 }
 
-void image_io_write(struct image_io *io, int fd)
+void image_io_write_save_file(struct image_io *io, int fd)
 {
 	image_io_start_step(io, image_io_step_write, fd);
 }
 
-void image_io_finish(struct image_io *io)
+void image_io_finish_save_file(struct image_io *io)
 {
 	image_io_start_step(io, image_io_step_finish, -1);
 }
 
-void image_io_open(struct image_io *io)
+void image_io_open_save_file(struct image_io *io)
 {
 	image_io_start_step(io, image_io_step_open, -1);
 }
 
-const Gantry__ImageHeader *image_io_header(const struct image_io *io)
+const Gantry__ImageHeader *image_io_save_file_header(const struct image_io *io)
 {
 	return image_reader_header(io->reader);
 }
 
-void image_io_stream_out(struct image_io *io, int fd)
+void image_io_stream_out_save_file(struct image_io *io, int fd)
 {
 	image_io_start_step(io, image_io_step_stream_out, fd);
 }
 
-void image_io_remove(struct image_io *io)
+void image_io_remove_save_file(struct image_io *io)
 {
 	image_io_start_step(io, image_io_step_remove, -1);
 }

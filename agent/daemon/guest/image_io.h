@@ -3,8 +3,9 @@
  * then there is no callback and the thread ends by itself (one that hangs on a dead mount stays, and does no harm).
  * Memory: some 20 MiB, whatever the guest's size.
  *
- *   writing: image_io_create, image_io_write, image_io_finish. The file gets its name only when it is complete, durable
- * and read back; a failure leaves no file. reading: image_io_open, image_io_stream_out. deleting: image_io_remove. */
+ *   writing: image_io_create_save_file, image_io_write_save_file, image_io_finish_save_file. The file gets its name
+ * only when it is complete, durable and read back; a failure leaves no file. reading: image_io_open_save_file,
+ * image_io_stream_out_save_file. deleting: image_io_remove_save_file. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,18 +22,18 @@ typedef void (*image_io_cb)(void *data, int rc, const struct err *err);
  * Neither is kept. */
 struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
 			      image_io_cb cb, void *data);
-void image_io_create(struct image_io *io, const Gantry__ImageHeader *header);
+void image_io_create_save_file(struct image_io *io, const Gantry__ImageHeader *header);
 /* Writes until QEMU closes its end. fd: taken over. */
-void image_io_write(struct image_io *io, int fd);
-void image_io_finish(struct image_io *io);
+void image_io_write_save_file(struct image_io *io, int fd);
+void image_io_finish_save_file(struct image_io *io);
 /* Reads and checks the header. */
-void image_io_open(struct image_io *io);
-const Gantry__ImageHeader *image_io_header(const struct image_io *io);
+void image_io_open_save_file(struct image_io *io);
+const Gantry__ImageHeader *image_io_save_file_header(const struct image_io *io);
 /* Checks each chunk, then writes it to fd (taken over; -1: nowhere). 0 only if the whole file is valid. -EPIPE: QEMU
  * read no more. */
-void image_io_stream_out(struct image_io *io, int fd);
+void image_io_stream_out_save_file(struct image_io *io, int fd);
 /* A missing file is success. */
-void image_io_remove(struct image_io *io);
+void image_io_remove_save_file(struct image_io *io);
 /* Makes the current step fail soon, with -ECANCELED. */
 void image_io_cancel(struct image_io *io);
 /* Bytes and chunks of guest memory that were moved or checked so far, also during a step. */

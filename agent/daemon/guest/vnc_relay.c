@@ -57,7 +57,7 @@ static void vnc_relay_end(struct vnc_relay *r, const char *why)
 	client_send(c, &message);
 }
 
-void vnc_relay_detach(struct domain *d, const char *why)
+void vnc_relay_detach_viewers(struct domain *d, const char *why)
 {
 	for (struct client *c = d->host->clients, *next; c; c = next) {
 		next = c->next;
@@ -105,7 +105,7 @@ static void vnc_relay_on_written(uv_write_t *write, int status)
 	free(write->data);
 }
 
-static void vnc_relay_send(struct vnc_relay *r, const uint8_t *data, size_t len)
+static void vnc_relay_send_to_qemu(struct vnc_relay *r, const uint8_t *data, size_t len)
 {
 	struct vnc_write *w = mem_alloc(sizeof(*w) + len);
 	uv_buf_t buf;
@@ -117,14 +117,14 @@ static void vnc_relay_send(struct vnc_relay *r, const uint8_t *data, size_t len)
 		free(w);
 }
 
-void vnc_relay_input(struct client *c, const uint8_t *data, size_t len)
+void vnc_relay_client_input(struct client *c, const uint8_t *data, size_t len)
 {
 	struct vnc_relay *r = c->vnc;
 
 	if (!r || len == 0)
 		return;
 	if (r->up)
-		vnc_relay_send(r, data, len);
+		vnc_relay_send_to_qemu(r, data, len);
 	else if (r->early.len + len <= LIMIT_CONSOLE_QUEUE_BYTES)
 		buf_append(&r->early, data, len);
 }
@@ -141,7 +141,7 @@ static void vnc_relay_on_connected(uv_connect_t *connect, int status)
 	}
 	r->up = true;
 	if (r->early.len > 0)
-		vnc_relay_send(r, r->early.data, r->early.len);
+		vnc_relay_send_to_qemu(r, r->early.data, r->early.len);
 	buf_free(&r->early);
 	vnc_relay_client_drained(r->client);
 }

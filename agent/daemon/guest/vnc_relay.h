@@ -7,8 +7,8 @@
 /* Sends the display's bytes as ConsoleData. -ENOENT: the domain is not here, or has no VNC display. -EBUSY: the client
  * has a display already; otherwise the errno of connect(2). */
 int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
-void vnc_relay_input(struct client *c, const uint8_t *data, size_t len);
+void vnc_relay_client_input(struct client *c, const uint8_t *data, size_t len);
 void vnc_relay_client_drained(struct client *c);
 void vnc_relay_client_gone(struct client *c);
 /* Tells the viewers that the guest continues elsewhere, and that this display is outdated. */
-void vnc_relay_detach(struct domain *d, const char *why);
+void vnc_relay_detach_viewers(struct domain *d, const char *why);

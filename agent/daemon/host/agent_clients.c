@@ -57,10 +57,10 @@ static void agent_clients_free(struct client *c)
 
 /* The certificate of a removed host is still signed by the cluster, but gives no access. Without goals no host is
  * known. */
-static bool is_cluster_member(const struct client *c)
+static bool is_client_cluster_member(const struct client *c)
 {
 	const Gantry__AgentGoals *goals = c->host->goals;
-	const char *peer = c->conn ? rpc_conn_peer(c->conn) : NULL;
+	const char *peer = c->conn ? rpc_conn_peer_name(c->conn) : NULL;
 	bool member = goals && peer && strcmp(peer, c->host->conf.name) == 0;
 
 	for (size_t i = 0; goals && peer && i < goals->n_peers; i++)
@@ -69,17 +69,17 @@ static bool is_cluster_member(const struct client *c)
 }
 
 /* A host of another cluster has no certificate. It may only open the channels of a migration, with its token. */
-static bool is_from_other_cluster(const struct client *c)
+static bool is_client_from_other_cluster(const struct client *c)
 {
-	return c->remote && c->conn && !rpc_conn_peer(c->conn);
+	return c->remote && c->conn && !rpc_conn_peer_name(c->conn);
 }
 
-static bool expects_other_cluster(const struct host *h)
+static bool expects_cross_cluster_migration(const struct host *h)
 {
 	return h->goals && h->goals->other_clusters;
 }
 
-static void reject_non_member(struct client *c)
+static void reject_non_member_client(struct client *c)
 {
 	rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
 					       : "this agent does not know the cluster's hosts yet: try again");
@@ -88,11 +88,11 @@ static void reject_non_member(struct client *c)
 void agent_clients_drop_non_members(struct agent *a)
 {
 	for (struct client *c = a->host.clients; c; c = c->next)
-		if (c->remote && c->conn && !c->hello && rpc_conn_peer(c->conn) && !is_cluster_member(c))
-			reject_non_member(c);
+		if (c->remote && c->conn && !c->hello && rpc_conn_peer_name(c->conn) && !is_client_cluster_member(c))
+			reject_non_member_client(c);
 }
 
-static void handle_hello(struct client *c, const Gantry__AgentHello *hello)
+static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello *hello)
 {
 	Gantry__AgentHello mine = GANTRY__AGENT_HELLO__INIT;
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
@@ -100,7 +100,7 @@ static void handle_hello(struct client *c, const Gantry__AgentHello *hello)
 	mine.program = "gantry-agent";
 	mine.version = GANTRY_VERSION;
 	mine.host = c->host->conf.name;
-	mine.level = feature_level_supported();
+	mine.level = feature_level_newest_supported();
 	message.body_case = BODY(HELLO);
 	message.hello = &mine;
 	client_send(c, &message);
@@ -109,7 +109,7 @@ static void handle_hello(struct client *c, const Gantry__AgentHello *hello)
 		c->wants_reports = true;
 		agent_from_host(c->host)->facts_reported = false;
 		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, true, clock_boot_ms());
-		reporter_send_now(agent_from_host(c->host));
+		reporter_force_next_report(agent_from_host(c->host));
 	}
 }
 
@@ -162,21 +162,21 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 	struct err err;
 	int rc = 0;
 
-	if (c->remote && message->body_case != BODY(HELLO) && !is_cluster_member(c)) {
-		reject_non_member(c);
+	if (c->remote && message->body_case != BODY(HELLO) && !is_client_cluster_member(c)) {
+		reject_non_member_client(c);
 		return;
 	}
 	switch (message->body_case) {
 	case BODY(HELLO):
-		handle_hello(c, message->hello);
+		handle_agent_client_hello(c, message->hello);
 		break;
 	case BODY(CONSOLE_OPEN):
 		rc = message->console_open->vnc ? vnc_relay_open(c, message->console_open, &err)
-						: console_open(c, message->console_open, &err);
+						: console_open_for_client(c, message->console_open, &err);
 		break;
 	case BODY(CONSOLE_DATA):
 		if (c->vnc)
-			vnc_relay_input(c, message->console_data->data.data, message->console_data->data.len);
+			vnc_relay_client_input(c, message->console_data->data.data, message->console_data->data.len);
 		else
 			console_input(c, message->console_data->data.data, message->console_data->data.len);
 		break;
@@ -194,13 +194,13 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		rc = migration_facts_collect(c, message->migration_check, &err);
 		break;
 	case BODY(IMAGE_READ):
-		rc = image_task_read(c, message->image_read, &err);
+		rc = image_task_read_saved_image(c, message->image_read, &err);
 		break;
 	case BODY(POOL_CHECK):
-		rc = pool_task_check(c, message->pool_check, &err);
+		rc = pool_task_probe_pool(c, message->pool_check, &err);
 		break;
 	case BODY(NETWORK_CHECK):
-		rc = network_task_check(c, message->network_check, &err);
+		rc = network_task_probe_network(c, message->network_check, &err);
 		break;
 	case BODY(FIREWALL_REQUEST):
 		domain_firewall_handle_query(c, message->firewall_request);
@@ -216,7 +216,7 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 static int accept_migration_channel(struct client *c, struct err *err)
 {
 	/* The source's goals may be newer than those of this host. */
-	int rc = is_cluster_member(c) || is_from_other_cluster(c)
+	int rc = is_client_cluster_member(c) || is_client_from_other_cluster(c)
 			 ? migration_host_accept_channel(c->host, c->conn, c->hello, err)
 			 : 1;
 
@@ -229,27 +229,27 @@ static int accept_migration_channel(struct client *c, struct err *err)
 }
 
 /* A refused channel is closing: it is not offered to an engine again. */
-static void agent_clients_refuse_channel(struct client *c, const char *why)
+static void refuse_migration_channel(struct client *c, const char *why)
 {
 	c->hello_until_ms = 0;
 	rpc_conn_close(c->conn, why);
 }
 
 /* Counts the waiting channels of the same kind, so that strangers do not take the places of the cluster's hosts. */
-static size_t count_waiting_channels(const struct client *like)
+static size_t count_waiting_migration_channels(const struct client *like)
 {
 	size_t n = 0;
 
 	for (struct client *c = like->host->clients; c; c = c->next)
-		n += c->hello && is_from_other_cluster(c) == is_from_other_cluster(like);
+		n += c->hello && is_client_from_other_cluster(c) == is_client_from_other_cluster(like);
 	return n;
 }
 
 /* c may be freed afterwards. */
 static void accept_bandwidth_probe(struct client *c)
 {
-	if (!is_cluster_member(c)) {
-		agent_clients_refuse_channel(c, "the bandwidth is measured for hosts of the cluster only");
+	if (!is_client_cluster_member(c)) {
+		refuse_migration_channel(c, "the bandwidth is measured for hosts of the cluster only");
 		return;
 	}
 	bandwidth_probe_receive(c->host->loop, TAKE_PTR(c->conn));
@@ -266,21 +266,21 @@ static void on_migration_message(struct client *c, const struct frame *frame)
 	if (message && message->body_case == GANTRY__MIGRATION_MESSAGE__BODY_PROBE && !c->hello) {
 		accept_bandwidth_probe(c);
 	} else if (!message || message->body_case != GANTRY__MIGRATION_MESSAGE__BODY_HELLO || c->hello) {
-		agent_clients_refuse_channel(c, "a migration channel begins with its hello and waits for the answer");
-	} else if (count_waiting_channels(c) >= LIMIT_AGENT_CHANNELS_HELD) {
-		agent_clients_refuse_channel(c, "too many migration channels are waiting here; try again");
+		refuse_migration_channel(c, "a migration channel begins with its hello and waits for the answer");
+	} else if (count_waiting_migration_channels(c) >= LIMIT_AGENT_CHANNELS_HELD) {
+		refuse_migration_channel(c, "too many migration channels are waiting here; try again");
 	} else {
 		c->hello = TAKE_PTR(message->hello);
 		message->body_case = GANTRY__MIGRATION_MESSAGE__BODY__NOT_SET;
 		c->hello_until_ms = host_now_ms(c->host) + CHANNEL_HELD_MS;
 		if (accept_migration_channel(c, &err) < 0)
-			agent_clients_refuse_channel(c, err.text);
+			refuse_migration_channel(c, err.text);
 	}
 	if (message)
 		gantry__migration_message__free_unpacked(message, NULL);
 }
 
-void agent_clients_retry_channels(struct agent *a)
+void agent_clients_retry_migration_channels(struct agent *a)
 {
 	struct err err;
 
@@ -292,7 +292,7 @@ void agent_clients_retry_channels(struct agent *a)
 		if (rc > 0 && host_now_ms(&a->host) >= c->hello_until_ms)
 			rc = err_set(&err, ENOENT, "host '%s' has no such migration task", a->host.conf.name);
 		if (rc < 0)
-			agent_clients_refuse_channel(c, err.text);
+			refuse_migration_channel(c, err.text);
 	}
 }
 
@@ -305,7 +305,7 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 		on_migration_message(c, frame);
 		return;
 	}
-	if (frame->kind != FRAME_AGENT || is_from_other_cluster(c)) {
+	if (frame->kind != FRAME_AGENT || is_client_from_other_cluster(c)) {
 		rpc_conn_close(conn, "this kind of frame is not valid here");
 		return;
 	}
@@ -321,7 +321,7 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 	gantry__agent_message__free_unpacked(message, NULL);
 }
 
-static bool has_other_clusterd(const struct client *gone)
+static bool has_other_clusterd_client(const struct client *gone)
 {
 	for (const struct client *c = gone->host->clients; c; c = c->next)
 		if (c != gone && c->wants_reports)
@@ -339,7 +339,7 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	else if (rc < 0)
 		log_info("a client was disconnected: %s", err->text);
 	if (c->wants_reports)
-		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, has_other_clusterd(c),
+		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, has_other_clusterd_client(c),
 					       clock_boot_ms());
 	c->conn = NULL;
 	agent_clients_free(c);
@@ -354,7 +354,7 @@ static void agent_clients_on_open(struct rpc_conn *conn, void *data)
 {
 	const struct client *c = data;
 
-	if (is_from_other_cluster(c) && !expects_other_cluster(c->host))
+	if (is_client_from_other_cluster(c) && !expects_cross_cluster_migration(c->host))
 		rpc_conn_reject(conn, "this host requires a certificate of its cluster");
 }
 
@@ -378,25 +378,25 @@ static void agent_clients_add(struct agent *a, struct rpc_conn *conn, bool remot
 	rpc_conn_set_callbacks(conn, &client_callbacks, c);
 }
 
-static void on_local_connection(struct rpc_conn *conn, void *data)
+static void on_local_agent_connection(struct rpc_conn *conn, void *data)
 {
 	agent_clients_add(data, conn, false);
 }
 
-static void on_remote_connection(struct rpc_conn *conn, void *data)
+static void on_remote_agent_connection(struct rpc_conn *conn, void *data)
 {
 	agent_clients_add(data, conn, true);
 }
 
 int agent_clients_listen(struct agent *a, struct err *err)
 {
-	return rpc_listen_unix(a->host.loop, PATH_AGENT_SOCKET, 1u << FRAME_AGENT, on_local_connection, a, &a->local,
-			       err);
+	return rpc_listen_unix(a->host.loop, PATH_AGENT_SOCKET, 1u << FRAME_AGENT, on_local_agent_connection, a,
+			       &a->local, err);
 }
 
 /* Without a configured list the hosts of the cluster are allowed. As long as the goals name none, or if other
  * clusters may send domains, the certificates and tokens alone decide. */
-static bool agent_clients_is_allowed(const struct agent *a, const char *ip)
+static bool agent_clients_is_ip_allowed(const struct agent *a, const char *ip)
 {
 	const struct hostconf *conf = &a->host.conf;
 
@@ -411,15 +411,15 @@ static bool agent_clients_is_allowed(const struct agent *a, const char *ip)
 		if (ip_prefix_contains(a->host.goals->peers[i]->address, ip) ||
 		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip))
 			return true;
-	return !a->host.goals || a->host.goals->n_peers == 0 || expects_other_cluster(&a->host);
+	return !a->host.goals || a->host.goals->n_peers == 0 || expects_cross_cluster_migration(&a->host);
 }
 
-static bool agent_clients_admit(void *data, const char *ip)
+static bool agent_clients_admit_ip(void *data, const char *ip)
 {
 	struct agent *a = data;
 	uint64_t now = host_now_ms(&a->host);
 
-	if (agent_clients_is_allowed(a, ip))
+	if (agent_clients_is_ip_allowed(a, ip))
 		return true;
 	if (a->refusal_logged_ms == 0 || now - a->refusal_logged_ms >= REFUSAL_LOG_INTERVAL_MS) {
 		log_warning("%s tried to connect and was refused: it is %s; see migration_hosts_allow in %s", ip,
@@ -438,11 +438,11 @@ static int agent_clients_listen_at(struct agent *a, const char *address, struct 
 
 	if (*ret || *address == '\0')
 		return 0;
-	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds, on_remote_connection, a,
-			    ret, err);
+	rc = rpc_listen_tls(a->host.loop, address, PORT_MIGRATION, a->host.tls, false, kinds,
+			    on_remote_agent_connection, a, ret, err);
 	if (rc < 0)
 		return rc;
-	rpc_listener_set_ip_filter(*ret, agent_clients_admit);
+	rpc_listener_set_ip_filter(*ret, agent_clients_admit_ip);
 	log_notice("listening for migrations at %s port %d", address, PORT_MIGRATION);
 	return 0;
 }

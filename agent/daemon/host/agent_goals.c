@@ -63,7 +63,7 @@ int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *er
 		gantry__agent_goals__free_unpacked(a->host.goals, NULL);
 	a->host.goals = goals;
 	a->host.goals_count++;
-	agent_link_goals(a);
+	agent_link_goals_to_domains(a);
 	goals_record_update(a, goals);
 	storage_set_cluster_info(a->host.storage, goals);
 	storage_set_pools(a->host.storage, goals->pools, goals->n_pools);
@@ -81,7 +81,7 @@ void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
 	selffence_heartbeat(&a->selffence, quorum->quorate, now);
 	if (!quorum->quorate)
 		return;
-	goals_record_quorum_store(now);
+	goals_record_save_quorum_time(now);
 	if (a->fenced) {
 		log_notice("quorum is back");
 		host_schedule_reconcile(&a->host);

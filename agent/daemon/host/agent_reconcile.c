@@ -35,7 +35,7 @@
 #include "lib/base/log.h"
 #include "hypervisor/network/bridge.h"
 
-static void reconcile_lifecycle(struct domain *d)
+static void reconcile_domain_lifecycle(struct domain *d)
 {
 	struct agent *a = agent_from_host(d->host);
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -44,13 +44,13 @@ static void reconcile_lifecycle(struct domain *d)
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
 		.may_start = a->host.accel_known && (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
-			     (d->qemu || !replica_receivers_start_blocker(a, d->uuid)),
+			     (d->qemu || !replica_receivers_domain_start_blocker(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
 		.qmp_connected = domain_qmp(d) != NULL,
 		.held = guest_exit_blocks_resume(d) || !domain_io_can_resume(d) || domain_mirror_pauses_guest(d) ||
 			domain_backup_pauses_guest(d),
-		.migration = host_migration_goal(&a->host, d->uuid),
+		.migration = host_find_migration_goal(&a->host, d->uuid),
 	};
 
 	if (guest_exit_is_preserved(d) && d->life.actual == ACTUAL_PAUSED && goal &&
@@ -59,13 +59,13 @@ static void reconcile_lifecycle(struct domain *d)
 	domain_reconcile(d, &host);
 }
 
-const struct domain_part agent_reconcile_part = {.reconcile = reconcile_lifecycle};
+const struct domain_part agent_reconcile_part = {.reconcile = reconcile_domain_lifecycle};
 
 static void reconcile_one_domain(struct domain *d)
 {
 	domain_qemu_reap(d);
 	if (!d->host->goals) {
-		reconcile_lifecycle(d);
+		reconcile_domain_lifecycle(d);
 		return;
 	}
 	for (size_t i = 0; i < N_DOMAIN_PARTS; i++)
@@ -108,7 +108,7 @@ static unsigned count_domains_to_fence(const struct agent *a)
 	for (const struct domain *d = a->host.domains; d; d = d->next) {
 		const struct reconcile_input in = {
 			.goal = d->life.goal, .fenced = true, .guarded = a->selffence.strict};
-		n += d->qemu && reconcile_is_fenced(&in);
+		n += d->qemu && reconcile_is_domain_fenced(&in);
 	}
 	return n;
 }
@@ -131,28 +131,28 @@ void agent_reconcile(struct agent *a)
 	update_self_fence(a);
 	host_watchdog_update(a);
 	host_info_probe(a);
-	host_bridge_check(a);
+	host_bridge_check_uplink(a);
 	host_networks_update(a);
-	domain_ports_reconcile(&a->host);
+	domain_ports_reconcile_tap_rules(&a->host);
 	agent_clients_listen_remote(a);
 	if (a->goals_short)
-		agent_link_goals(a);
+		agent_link_goals_to_domains(a);
 	remove_orphaned_taps(a);
 	migration_host_update(&a->host);
-	agent_clients_retry_channels(a);
+	agent_clients_retry_migration_channels(a);
 	volume_replicas_update(a);
 	replica_receivers_update(a);
 	for (struct domain *d = a->host.domains; d; d = d->next)
 		reconcile_one_domain(d);
 	domain_xenstore_update(&a->host);
-	domain_devices_update(&a->host);
-	dirty_rate_tick(&a->host);
+	domain_devices_run_hostdev_job(&a->host);
+	dirty_rate_measure_next_due(&a->host);
 	fence_keys_update(a);
-	volume_task_update(a);
-	image_task_update(a);
-	maintenance_update(a);
-	guest_command_update(&a->host);
-	reporter_update(a->reporter);
+	volume_task_reconcile_all(a);
+	image_task_delete_saved_images(a);
+	maintenance_apply_goals(a);
+	guest_command_poll_all_reboots(&a->host);
+	reporter_send_if_due(a->reporter);
 	usage_meter_update(a);
 	agent_free_unused_domains(a);
 }

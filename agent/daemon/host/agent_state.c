@@ -37,7 +37,7 @@ void agent_set_reconcile_cb(struct agent *a, void (*pass)(struct agent *a))
 	a->wake.data = a;
 }
 
-void agent_link_goals(struct agent *a)
+void agent_link_goals_to_domains(struct agent *a)
 {
 	struct domain *d;
 	struct err err;
@@ -74,7 +74,7 @@ void agent_free_unused_domains(struct agent *a)
 	for (struct domain **p = &a->host.domains; *p;) {
 		struct domain *d = *p;
 		if (d->life.actual != ACTUAL_ABSENT || d->life.pending > 0 || d->qemu || d->console || d->save ||
-		    d->life.goal || host_migration_goal(&a->host, d->uuid) ||
+		    d->life.goal || host_find_migration_goal(&a->host, d->uuid) ||
 		    (!a->host.goals && d->life.ended.generation != 0)) {
 			p = &d->next;
 			continue;

@@ -87,6 +87,6 @@ static inline struct agent *agent_from_host(struct host *h)
 /* Sets the function that runs in the next iteration of the loop after host_schedule_reconcile(). */
 void agent_set_reconcile_cb(struct agent *a, void (*pass)(struct agent *a));
 /* Creates the domains of new goals, and links each to its goal. Must come first: the old goals are freed. */
-void agent_link_goals(struct agent *a);
+void agent_link_goals_to_domains(struct agent *a);
 /* Frees the domains that nothing refers to any more. */
 void agent_free_unused_domains(struct agent *a);

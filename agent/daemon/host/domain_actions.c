@@ -33,79 +33,80 @@
 static void do_prelaunch_check(struct domain *d)
 {
 	domain_restore_plan(d);
-	domain_launch_check(d);
+	domain_launch_precheck(d);
 }
 
 /* The disks may have to be reverted, backed up or served first. */
-static void do_launch(struct domain *d)
+static void do_launch_domain(struct domain *d)
 {
-	if (d->life.run.incoming ||
-	    (!domain_snapshot_before_start(d) && !domain_backup_before_start(d) && !domain_live_restore_prepare(d)))
+	if (d->life.run.incoming || (!domain_snapshot_begin_offline_job(d) && !domain_backup_begin_if_offline(d) &&
+				     !domain_live_restore_prepare(d)))
 		domain_launch(d);
 }
 
 /* ---- run and pause ---- */
 
-static void post_qmp_result(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void post_qmp_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void send_qmp_command(struct domain *d, const char *command, enum life_event_kind kind, qmp_reply_cb cb)
+static void send_lifecycle_qmp_command(struct domain *d, const char *command, enum life_event_kind kind,
+				       qmp_reply_cb cb)
 {
 	struct err err;
 	int rc = domain_qmp_execute(d, command, NULL, cb);
 
 	if (rc < 0)
-		post_qmp_result(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
+		post_qmp_result_event(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
 }
 
-static void on_cont_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_cont_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		post_qmp_result(data, LIFE_RUNS, rc, err);
+		post_qmp_result_event(data, LIFE_RUNS, rc, err);
 }
 
-static void do_cont(struct domain *d)
+static void do_resume_guest(struct domain *d)
 {
-	send_qmp_command(d, "cont", LIFE_RUNS, on_cont_reply);
+	send_lifecycle_qmp_command(d, "cont", LIFE_RUNS, on_qmp_cont_reply);
 	domain_io_on_resumed(d);
 }
 
-static void on_stop_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_stop_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		post_qmp_result(data, LIFE_STOPPED, rc, err);
+		post_qmp_result_event(data, LIFE_STOPPED, rc, err);
 }
 
-static void do_pause(struct domain *d)
+static void do_pause_guest(struct domain *d)
 {
-	send_qmp_command(d, "stop", LIFE_STOPPED, on_stop_reply);
+	send_lifecycle_qmp_command(d, "stop", LIFE_STOPPED, on_qmp_stop_reply);
 }
 
-static void do_pause_again(struct domain *d)
+static void do_repause_migration_source(struct domain *d)
 {
 	log_error("domain %s: QEMU resumed an undecided source: stopped again", d->name);
 	domain_qmp_execute(d, "stop", NULL, domain_log_qmp_failure);
 }
 
-static void do_powerdown(struct domain *d)
+static void do_acpi_powerdown(struct domain *d)
 {
 	domain_qmp_execute(d, "system_powerdown", NULL, domain_log_qmp_failure);
 }
 
-static void do_kill(struct domain *d)
+static void do_kill_qemu(struct domain *d)
 {
 	if (domain_has_qemu(d))
 		qemu_process_kill(d->qemu, SIGKILL);
 }
 
-static void do_quit(struct domain *d)
+static void do_quit_qemu(struct domain *d)
 {
 	struct qmp *qmp = domain_qmp(d);
 
 	if (!qmp || qmp_execute(qmp, "quit", NULL, NULL, NULL) < 0)
-		do_kill(d);
+		do_kill_qemu(d);
 }
 
 /* ---- QEMU's status ---- */
@@ -114,13 +115,13 @@ static void do_quit(struct domain *d)
 static void apply_qemu_status(struct domain *d, const char *status)
 {
 	if (strcmp(status, "io-error") == 0)
-		domain_io_error_found(d);
+		domain_io_record_missed_error(d);
 	else if (d->life.actual == ACTUAL_PAUSED &&
 		 (strcmp(status, "watchdog") != 0 || !migration_host_awaits_memory(d)))
 		guest_exit_detect_from_status(d, status);
 }
 
-static void on_status(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qemu_run_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
@@ -138,12 +139,12 @@ static void on_status(void *data, int rc, json_t *ret, const struct err *err)
 		apply_qemu_status(d, status);
 }
 
-static void do_query_status(struct domain *d)
+static void do_query_qemu_status(struct domain *d)
 {
-	domain_qmp_execute(d, "query-status", NULL, on_status);
+	domain_qmp_execute(d, "query-status", NULL, on_qemu_run_status);
 }
 
-static void on_adopted_status(void *data, int rc, json_t *ret, const struct err *err)
+static void on_adopted_qemu_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
@@ -163,32 +164,32 @@ static void on_adopted_status(void *data, int rc, json_t *ret, const struct err 
 		guest_start_query_vnc(d);
 }
 
-static void do_query_adopted_status(struct domain *d)
+static void do_query_adopted_qemu_status(struct domain *d)
 {
-	send_qmp_command(d, "query-status", LIFE_FOUND, on_adopted_status);
+	send_lifecycle_qmp_command(d, "query-status", LIFE_FOUND, on_adopted_qemu_status);
 }
 
 /* ---- migration ---- */
 
-static void do_report_activating(struct domain *d)
+static void do_report_migration_activating(struct domain *d)
 {
 	fault_point("migrate.destination.activation");
 	migration_host_on_activating(d);
 }
 
-static void do_detach_migrated_clients(struct domain *d)
+static void do_detach_migrated_consoles(struct domain *d)
 {
-	const Gantry__MigrationGoal *goal = host_migration_goal(d->host, d->uuid);
+	const Gantry__MigrationGoal *goal = host_find_migration_goal(d->host, d->uuid);
 	_cleanup_free_ char *why = str_printf("the domain has moved to %s", goal ? goal->peer_host : "its host");
 
-	console_detach(d, why);
-	vnc_relay_detach(d, why);
+	console_detach_from_qemu(d, why);
+	vnc_relay_detach_viewers(d, why);
 	log_notice("domain %s: %s; its QEMU stays here until all of its memory has arrived there", d->name, why);
 }
 
 /* ---- records and the end ---- */
 
-static int do_write_record(struct domain *d, const struct life_event *e, struct err *err)
+static int do_write_domain_record(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err local;
 	int rc = domain_record_write(d, &local);
@@ -200,7 +201,7 @@ static int do_write_record(struct domain *d, const struct life_event *e, struct 
 	return rc;
 }
 
-static int do_write_exit_record(struct domain *d, const struct life_event *e, struct err *err)
+static int do_write_domain_exit_record(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err local;
 
@@ -218,10 +219,10 @@ static void do_detach_console(struct domain *d)
 	_cleanup_free_ char *why = !d->life.goal ? str_dup("the domain is no longer on this host")
 						 : str_printf("the domain ended: %s", d->life.run.end_reason);
 
-	console_detach(d, why);
+	console_detach_from_qemu(d, why);
 }
 
-static void do_cleanup(struct domain *d)
+static void do_clean_up_ended_domain(struct domain *d)
 {
 	domain_launch_cleanup(d);
 	str_set(&d->vnc, NULL);
@@ -231,12 +232,12 @@ static void do_cleanup(struct domain *d)
 
 /* ---- the table ---- */
 
-static void release_leases(void *d, int rc, const struct err *err)
+static void release_disk_leases(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, false);
 }
 
-static void drop_leases(void *d, int rc, const struct err *err)
+static void drop_stale_disk_leases(void *d, int rc, const struct err *err)
 {
 	domain_leases_release(d, true);
 }
@@ -249,17 +250,17 @@ static void run_unplug_scripts(struct domain *d, storage_cb then)
 		then(d, 0, NULL);
 }
 
-static void do_release_leases(struct domain *d)
+static void do_release_disk_leases(struct domain *d)
 {
-	run_unplug_scripts(d, release_leases);
+	run_unplug_scripts(d, release_disk_leases);
 }
 
-static void do_drop_leases(struct domain *d)
+static void do_drop_stale_disk_leases(struct domain *d)
 {
-	run_unplug_scripts(d, drop_leases);
+	run_unplug_scripts(d, drop_stale_disk_leases);
 }
 
-static int do_report_reserved(struct domain *d, const struct life_event *e, struct err *err)
+static int do_report_destination_reserved(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err why = {0};
 
@@ -276,30 +277,30 @@ static const struct {
 	[DO_CHECK] = {do_prelaunch_check},
 	[DO_TAKE_LEASES] = {domain_leases_acquire},
 	[DO_TAKE_LEASES_BACK] = {domain_leases_reclaim},
-	[DO_RELEASE_LEASES] = {do_release_leases},
-	[DO_DROP_LEASES] = {do_drop_leases},
-	[DO_LAUNCH] = {do_launch},
+	[DO_RELEASE_LEASES] = {do_release_disk_leases},
+	[DO_DROP_LEASES] = {do_drop_stale_disk_leases},
+	[DO_LAUNCH] = {do_launch_domain},
 	[DO_RESTORE] = {domain_restore_begin},
 	[DO_PREPARE] = {guest_start_prepare},
-	[DO_CONT] = {do_cont},
-	[DO_STOP] = {do_pause},
-	[DO_STOP_AGAIN] = {do_pause_again},
-	[DO_POWERDOWN] = {do_powerdown},
-	[DO_QUIT] = {do_quit},
-	[DO_KILL] = {do_kill},
-	[DO_QUERY_STATUS] = {do_query_status},
-	[DO_QUERY_ADOPTED] = {do_query_adopted_status},
+	[DO_CONT] = {do_resume_guest},
+	[DO_STOP] = {do_pause_guest},
+	[DO_STOP_AGAIN] = {do_repause_migration_source},
+	[DO_POWERDOWN] = {do_acpi_powerdown},
+	[DO_QUIT] = {do_quit_qemu},
+	[DO_KILL] = {do_kill_qemu},
+	[DO_QUERY_STATUS] = {do_query_qemu_status},
+	[DO_QUERY_ADOPTED] = {do_query_adopted_qemu_status},
 	[DO_TAKE_DISKS] = {guest_disks_activate},
 	[DO_ARRIVED] = {guest_start_on_running},
-	[DO_RECORD] = {.with = do_write_record},
-	[DO_RECORD_END] = {.with = do_write_exit_record},
+	[DO_RECORD] = {.with = do_write_domain_record},
+	[DO_RECORD_END] = {.with = do_write_domain_exit_record},
 	[DO_DETACH] = {do_detach_console},
-	[DO_REMOVE] = {do_cleanup},
-	[DO_REPORT_RESERVED] = {.with = do_report_reserved},
-	[DO_REPORT_ACTIVATING] = {do_report_activating},
+	[DO_REMOVE] = {do_clean_up_ended_domain},
+	[DO_REPORT_RESERVED] = {.with = do_report_destination_reserved},
+	[DO_REPORT_ACTIVATING] = {do_report_migration_activating},
 	[DO_REPORT_ACTIVATED] = {migration_host_on_activated},
 	[DO_UNDO_MIGRATION] = {migration_host_abort_source},
-	[DO_LEAVE] = {do_detach_migrated_clients},
+	[DO_LEAVE] = {do_detach_migrated_consoles},
 };
 
 int domain_actions_execute(struct domain *d, enum life_action action, const struct life_event *e, struct err *err)

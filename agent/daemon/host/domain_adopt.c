@@ -52,7 +52,7 @@ static bool is_qemu_of_run_dir(pid_t pid, const char *run_dir)
 
 /* Kills a QEMU without a pid file: an agent that was killed right after starting the process leaves one. It has never
  * run a guest, but it holds taps and images. Blocks for STRAY_DIES_MS at most, at the agent's start. */
-static void domain_adopt_kill_strays(const struct domain *d, const char *run_dir)
+static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *run_dir)
 {
 	DIR *proc = opendir("/proc");
 	struct dirent *e;
@@ -108,7 +108,7 @@ static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
 		log_notice("domain %s: no QEMU is left of generation %" PRIu64 ": %s", d->name, d->life.generation,
 			   err.text);
 		d->qemu = NULL;
-		domain_adopt_kill_strays(d, run_dir);
+		domain_adopt_kill_stray_qemus(d, run_dir);
 		return;
 	}
 	(*found)++;

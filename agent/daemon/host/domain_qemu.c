@@ -22,13 +22,13 @@
 /* ---- events ---- */
 
 /* The guest may come from another host, where its disks had thresholds. */
-static void on_resume(struct domain *d, json_t *event_data)
+static void on_qemu_resume_event(struct domain *d, json_t *event_data)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_GUEST_RESUMES}, NULL);
-	domain_growth_request_check(d);
+	domain_growth_request_disk_check(d);
 }
 
-static void on_stop(struct domain *d, json_t *event_data)
+static void on_qemu_stop_event(struct domain *d, json_t *event_data)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_GUEST_STOPS}, NULL);
 }
@@ -51,16 +51,16 @@ static void on_qmp_ready(void *data, struct qemu_process *qp)
 	bool first = !d->qmp_ready;
 
 	d->qmp_ready = true;
-	domain_growth_request_check(d);
+	domain_growth_request_disk_check(d);
 	str_set(&d->life.error, NULL);
 	host_schedule_reconcile(d->host);
 	if (!first) {
 		d->status_at_ms = 0;
-		guest_agent_query_port(d);
+		guest_agent_query_port_open(d);
 		return;
 	}
 	if (d->life.run.adopted && d->life.actual != ACTUAL_SERVING && d->life.actual != ACTUAL_STOPPING)
-		console_attach(d, true);
+		console_connect_to_qemu(d, true);
 	domain_handle_event(d, (struct life_event){.kind = LIFE_READY}, NULL);
 }
 
@@ -101,18 +101,18 @@ static char *describe_qemu_exit(int status, const char *log_tail)
 /* Whether QEMU exited because of a locked image. The leases are held here, so the lock belongs to an older QEMU that is
  * ending, or the server still remembers one of a host that died (an NFS server keeps such locks for a while). Only
  * QEMU's output tells. */
-static bool was_image_locked(const struct domain *d, const char *log_tail)
+static bool was_disk_image_locked(const struct domain *d, const char *log_tail)
 {
 	const struct life_run *run = &d->life.run;
 
 	return !run->incoming && !run->has_run && run->end == END_NONE && d->life.actual == ACTUAL_STARTING &&
-	       qemu_errno(log_tail) == EAGAIN;
+	       qemu_error_to_errno(log_tail) == EAGAIN;
 }
 
 static void on_qemu_exit(void *data, struct qemu_process *qp, int exit_status, const char *log_tail)
 {
 	struct domain *d = data;
-	bool busy = was_image_locked(d, log_tail);
+	bool busy = was_disk_image_locked(d, log_tail);
 	_cleanup_free_ char *text =
 		busy ? str_printf("domain '%s': another process still holds an image of it: %s", d->name, log_tail)
 		     : describe_qemu_exit(exit_status, log_tail);
@@ -163,6 +163,6 @@ static const char *qemu_status_reason(const struct domain *d)
 }
 
 const struct domain_part domain_qemu_part = {
-	.events = (const struct qemu_event[]){{"STOP", on_stop}, {"RESUME", on_resume}, {0}},
+	.events = (const struct qemu_event[]){{"STOP", on_qemu_stop_event}, {"RESUME", on_qemu_resume_event}, {0}},
 	.reconcile = poll_qemu_status,
 	.reason = qemu_status_reason};

@@ -112,7 +112,7 @@ static void fence_keys_run_helper(struct disk_key *k)
 static bool has_stale_qemu(const struct agent *a)
 {
 	for (const struct domain *d = a->host.domains; d; d = d->next)
-		if (d->qemu && !host_migration_goal(&a->host, d->uuid) &&
+		if (d->qemu && !host_find_migration_goal(&a->host, d->uuid) &&
 		    (!d->life.goal || d->life.goal->generation != d->life.generation))
 			return true;
 	return false;

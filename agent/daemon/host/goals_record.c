@@ -137,7 +137,7 @@ void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals)
 
 /* /run is empty after a boot, and the boot clock never goes back within one. A time in the future is not from this
  * agent. */
-uint64_t goals_record_quorum_load(uint64_t now_boot_ms)
+uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms)
 {
 	struct buf text = {0};
 	uint64_t then = now_boot_ms;
@@ -152,7 +152,7 @@ uint64_t goals_record_quorum_load(uint64_t now_boot_ms)
 }
 
 /* Written in place with a fixed length: a write within one page of a tmpfs is never torn. */
-void goals_record_quorum_store(uint64_t boot_ms)
+void goals_record_save_quorum_time(uint64_t boot_ms)
 {
 	_cleanup_close_ int fd = open(QUORUM_NOTE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	char text[32];

@@ -12,5 +12,5 @@ int goals_record_load(struct agent *a, struct err *err);
 int goals_record_check_stale(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
 /* Remembers the goals at once, and writes the newest ones a moment later, in the thread pool. */
 void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals);
-uint64_t goals_record_quorum_load(uint64_t now_boot_ms);
-void goals_record_quorum_store(uint64_t boot_ms);
+uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms);
+void goals_record_save_quorum_time(uint64_t boot_ms);

@@ -15,10 +15,10 @@ void host_bridge_init(struct agent *a)
 
 	if (a->host.conf.uplink[0] != '\0' && bridge_ensure(a->host.conf.bridge, a->host.conf.uplink, &err) < 0)
 		log_error("bridge '%s': %s", a->host.conf.bridge, err.text);
-	host_bridge_check(a);
+	host_bridge_check_uplink(a);
 }
 
-void host_bridge_check(struct agent *a)
+void host_bridge_check_uplink(struct agent *a)
 {
 	uint64_t now = host_now_ms(&a->host);
 

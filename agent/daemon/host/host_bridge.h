@@ -6,5 +6,5 @@
 /* At the start of the agent: adds the uplink to the bridge, as the first domain would do. */
 void host_bridge_init(struct agent *a);
 /* Checks regularly what is behind the bridge. */
-void host_bridge_check(struct agent *a);
+void host_bridge_check_uplink(struct agent *a);
 void host_bridge_report(const struct agent *a, Gantry__AgentReport *report);

@@ -33,7 +33,7 @@ static void on_accel_probed(void *data, int rc, const struct accel_info *info, c
 	log_notice("QEMU %s with %s (%s)", info->qemu_version_text, info->accel, info->why);
 }
 
-static void on_qemu_facts(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
+static void on_qemu_facts_probed(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
 {
 	struct agent *a = data;
 
@@ -49,7 +49,7 @@ static void on_qemu_facts(void *data, int rc, Gantry__HostFacts *facts, const st
 }
 
 /* Domains do not wait for it: until it is known every host counts as suitable. */
-static void host_info_probe_facts(struct agent *a)
+static void host_info_probe_qemu_facts(struct agent *a)
 {
 	struct err err;
 	int rc;
@@ -57,9 +57,9 @@ static void host_info_probe_facts(struct agent *a)
 	if (a->facts || a->facts_busy || host_now_ms(&a->host) < a->facts_retry_ms)
 		return;
 	a->facts_busy = true;
-	rc = qemu_facts_probe(a->host.loop, a->host.conf.qemu_binary, &a->host.accel, on_qemu_facts, a, &err);
+	rc = qemu_facts_probe(a->host.loop, a->host.conf.qemu_binary, &a->host.accel, on_qemu_facts_probed, a, &err);
 	if (rc < 0)
-		on_qemu_facts(a, rc, NULL, &err);
+		on_qemu_facts_probed(a, rc, NULL, &err);
 }
 
 static void read_host_capacity(struct agent *a)
@@ -82,7 +82,7 @@ void host_info_probe(struct agent *a)
 
 	read_host_capacity(a);
 	if (a->host.accel_known)
-		host_info_probe_facts(a);
+		host_info_probe_qemu_facts(a);
 	if (a->host.accel_known || a->accel_busy || host_now_ms(&a->host) < a->accel_retry_ms)
 		return;
 	a->accel_busy = true;
@@ -100,7 +100,7 @@ static uint32_t report_orphaned_domains(const struct agent *a)
 	for (const struct domain *d = a->host.domains; a->host.goals && d; d = d->next) {
 		const Gantry__DomainGoal *goal = d->life.goal;
 		bool owned = goal && goal->generation == d->life.generation;
-		n += d->qemu && !owned && !host_migration_goal(&a->host, d->uuid);
+		n += d->qemu && !owned && !host_find_migration_goal(&a->host, d->uuid);
 	}
 	return n;
 }
@@ -112,7 +112,7 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	pb_set_string(&host->name, a->host.conf.name);
 	pb_set_string(&host->address, a->host.conf.address);
 	pb_set_string(&host->agent_version, GANTRY_VERSION);
-	host->level = feature_level_supported();
+	host->level = feature_level_newest_supported();
 	pb_set_string(&host->default_bridge, a->host.conf.bridge);
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
 	pb_set_string(&host->watchdog, host_watchdog_armed_path(a));

@@ -93,7 +93,7 @@ static void start_dnsmasq(struct made *m)
 }
 
 /* Sets *changed if the text is new. Takes the text over. */
-static int write_file(const struct made *m, const char *end, char *text, bool *changed, struct err *err)
+static int write_dnsmasq_file(const struct made *m, const char *end, char *text, bool *changed, struct err *err)
 {
 	_cleanup_free_ char *path = dnsmasq_file_path(m, end), *now = text;
 
@@ -120,7 +120,7 @@ static void release_stale_dhcp_leases(const struct made *m)
 	buf_str(&text);
 	for (char *line = strtok_r((char *)text.data, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest))
 		if (sscanf(line, "%*s %17s %15s", mac, ip) == 2 &&
-		    gateway_lease_is_stale(m->network, goals->leases, goals->n_leases, mac, ip) &&
+		    gateway_dhcp_lease_is_stale(m->network, goals->leases, goals->n_leases, mac, ip) &&
 		    dhcp_release(bridge, router, mac, ip, &err) < 0)
 			log_warning("network %s: %s", m->network->name, err.text);
 	buf_free(&text);
@@ -137,13 +137,14 @@ static void ensure_dnsmasq(struct made *m)
 	if (m->starting)
 		return;
 	if (rc == 0)
-		rc = write_file(m, ".conf", gateway_dnsmasq_config(m->network), &other, &err);
+		rc = write_dnsmasq_file(m, ".conf", gateway_dnsmasq_config(m->network), &other, &err);
 	if (rc == 0)
-		rc = write_file(m, ".hosts", gateway_dhcp_hosts(m->network, goals->leases, goals->n_leases), &more,
-				&err);
+		rc = write_dnsmasq_file(m, ".hosts",
+					gateway_format_dhcp_hosts(m->network, goals->leases, goals->n_leases), &more,
+					&err);
 	if (rc == 0)
-		rc = write_file(m, ".names", gateway_dns_names(m->network, goals->leases, goals->n_leases), &more,
-				&err);
+		rc = write_dnsmasq_file(
+			m, ".names", gateway_format_dns_names(m->network, goals->leases, goals->n_leases), &more, &err);
 	if (rc < 0) {
 		log_error("network %s: %s", m->network->name, err.text);
 		return;
@@ -178,7 +179,7 @@ static void enable_sysctl(const char *path)
 		log_warning("%s: %s", path, strerror(errno));
 }
 
-static void set_gateway_rules(struct agent *a)
+static void set_gateway_nft_rules(struct agent *a)
 {
 	struct host_networks *all = a->networks;
 	struct gateway_rules rules = {0};
@@ -189,11 +190,11 @@ static void set_gateway_rules(struct agent *a)
 	for (const struct made *m = all->made; m; m = m->next) {
 		if (!m->serves || m->unwanted)
 			continue;
-		gateway_rules_add(&rules, m->network);
+		gateway_nft_rules_add(&rules, m->network);
 		routes |= m->network->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	}
-	text = gateway_rules_finish(&rules);
-	if (nft_table_set(&all->rules, text, &err) < 0 || nft_table_repair(&all->rules, &mended, &err) < 0)
+	text = gateway_nft_rules_finish(&rules);
+	if (nft_table_replace(&all->rules, text, &err) < 0 || nft_table_repair(&all->rules, &mended, &err) < 0)
 		log_error("networks: %s", err.text);
 	else if (mended)
 		log_warning("the nftables table 'ip gantry_networks' was modified externally; restored");
@@ -203,7 +204,7 @@ static void set_gateway_rules(struct agent *a)
 
 /* ---- networks */
 
-static struct made *find_network(struct agent *a, const Gantry__Network *n)
+static struct made *find_host_network(struct agent *a, const Gantry__Network *n)
 {
 	struct made *m = a->networks->made;
 
@@ -219,7 +220,7 @@ static struct made *find_network(struct agent *a, const Gantry__Network *n)
 	return m;
 }
 
-static bool is_gateway(const struct agent *a, const Gantry__Network *n)
+static bool is_network_gateway_host(const struct agent *a, const Gantry__Network *n)
 {
 	return strcmp(n->gateway, a->host.conf.name) == 0 && !a->fenced;
 }
@@ -232,7 +233,7 @@ static void reconcile_network(struct made *m, const Gantry__Network *n)
 		.host = a->host.conf.name,
 		.bridge = a->host.conf.bridge,
 		.uplink = a->host.conf.uplink,
-		.gateway = is_gateway(a, n),
+		.gateway = is_network_gateway_host(a, n),
 	};
 	const char **peers = mem_alloc((goals->n_peers + 1) * sizeof(*peers));
 	struct err err = {0};
@@ -301,13 +302,13 @@ static void remove_orphaned_networks(struct agent *a)
 		left.type = GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 		left.number = numbers[i];
 		if (!known)
-			find_network(a, &left)->unwanted = true;
+			find_host_network(a, &left)->unwanted = true;
 	}
 	free(numbers);
 }
 
 /* New goals arrive whenever a domain starts or ends: most of them do not change the networks. */
-static bool has_new_goals(struct host_networks *all, const Gantry__AgentGoals *goals)
+static bool has_new_network_goals(struct host_networks *all, const Gantry__AgentGoals *goals)
 {
 	Gantry__AgentGoals part = GANTRY__AGENT_GOALS__INIT;
 	struct buf packed = {0};
@@ -342,17 +343,17 @@ void host_networks_update(struct agent *a)
 		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
 		remove_orphaned_networks(a);
 	}
-	if (!has_new_goals(a->networks, goals) && now < a->networks->check_ms)
+	if (!has_new_network_goals(a->networks, goals) && now < a->networks->check_ms)
 		return;
 	a->networks->check_ms = now + POLL_MS;
 	for (struct made *m = a->networks->made; m; m = m->next)
 		m->unwanted = true;
 	for (size_t i = 0; i < goals->n_networks; i++)
-		find_network(a, goals->networks[i])->unwanted = false;
+		find_host_network(a, goals->networks[i])->unwanted = false;
 	tear_down_network(a);
 	for (size_t i = 0; i < goals->n_networks; i++)
-		reconcile_network(find_network(a, goals->networks[i]), goals->networks[i]);
-	set_gateway_rules(a);
+		reconcile_network(find_host_network(a, goals->networks[i]), goals->networks[i]);
+	set_gateway_nft_rules(a);
 }
 
 const char *host_networks_error(const struct agent *a, const Gantry__Network *n)

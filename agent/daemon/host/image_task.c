@@ -25,7 +25,7 @@ struct image_removal {
 	uint64_t again_ms;
 };
 
-static void image_task_on_removed(void *data, int rc, const struct err *err)
+static void on_saved_image_removed(void *data, int rc, const struct err *err)
 {
 	struct image_removal *r = data;
 
@@ -39,7 +39,7 @@ static void image_task_on_removed(void *data, int rc, const struct err *err)
 	host_schedule_reconcile(&r->agent->host);
 }
 
-static void image_task_remove(struct image_removal *r)
+static void remove_saved_image(struct image_removal *r)
 {
 	const Gantry__Pool *pool =
 		r->image->pool[0] != '\0' ? storage_find_pool(r->agent->host.storage, r->image->pool) : NULL;
@@ -51,22 +51,22 @@ static void image_task_remove(struct image_removal *r)
 		r->gone = true;
 		return;
 	}
-	r->io = image_io_new(r->agent->host.loop, r->image, pool, image_task_on_removed, r);
-	image_io_remove(r->io);
+	r->io = image_io_new(r->agent->host.loop, r->image, pool, on_saved_image_removed, r);
+	image_io_remove_save_file(r->io);
 }
 
-static bool image_task_matches(const struct image_removal *r, const Gantry__SavedImage *image)
+static bool saved_image_removal_matches(const struct image_removal *r, const Gantry__SavedImage *image)
 {
 	return r->image->task_id == image->task_id && strcmp(r->image->place, image->place) == 0;
 }
 
-static void image_task_prune(struct agent *a)
+static void prune_saved_image_removals(struct agent *a)
 {
 	for (struct image_removal **p = &a->removals; *p;) {
 		struct image_removal *r = *p;
 		bool wanted = false;
 		for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++)
-			wanted |= image_task_matches(r, a->host.goals->images_to_remove[i]);
+			wanted |= saved_image_removal_matches(r, a->host.goals->images_to_remove[i]);
 		if (wanted || r->io) {
 			p = &r->next;
 			continue;
@@ -78,7 +78,7 @@ static void image_task_prune(struct agent *a)
 }
 
 /* A save of this host that still writes the file has to end first. */
-static bool image_task_is_being_written(const struct agent *a, const Gantry__SavedImage *image)
+static bool is_saved_image_being_written(const struct agent *a, const Gantry__SavedImage *image)
 {
 	for (const struct domain *d = a->host.domains; d; d = d->next)
 		if (d->save && strcmp(d->uuid, image->domain_uuid) == 0)
@@ -86,15 +86,15 @@ static bool image_task_is_being_written(const struct agent *a, const Gantry__Sav
 	return false;
 }
 
-void image_task_update(struct agent *a)
+void image_task_delete_saved_images(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
-	image_task_prune(a);
+	prune_saved_image_removals(a);
 	for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++) {
 		const Gantry__SavedImage *image = a->host.goals->images_to_remove[i];
 		struct image_removal *r = a->removals;
-		while (r && !image_task_matches(r, image))
+		while (r && !saved_image_removal_matches(r, image))
 			r = r->next;
 		if (!r) {
 			r = mem_alloc(sizeof(*r));
@@ -103,12 +103,12 @@ void image_task_update(struct agent *a)
 			r->next = a->removals;
 			a->removals = r;
 		}
-		if (!image_task_is_being_written(a, image))
-			image_task_remove(r);
+		if (!is_saved_image_being_written(a, image))
+			remove_saved_image(r);
 	}
 }
 
-void image_task_report(const struct agent *a, Gantry__AgentReport *report)
+void image_task_report_removals(const struct agent *a, Gantry__AgentReport *report)
 {
 	for (const struct image_removal *r = a->removals; r; r = r->next) {
 		if (!r->gone)
@@ -130,12 +130,12 @@ struct image_query {
 	bool whole, opened;
 };
 
-static void image_task_send_progress(const struct image_query *q, bool ended)
+static void send_saved_image_read_progress(const struct image_query *q, bool ended)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__ImageIs is = GANTRY__IMAGE_IS__INIT;
 
-	is.header = (Gantry__ImageHeader *)image_io_header(q->io);
+	is.header = (Gantry__ImageHeader *)image_io_save_file_header(q->io);
 	is.file_bytes = image_io_file_bytes(q->io);
 	is.memory_bytes = image_io_bytes_done(q->io);
 	is.chunks = image_io_chunks_done(q->io);
@@ -145,15 +145,15 @@ static void image_task_send_progress(const struct image_query *q, bool ended)
 	client_send(q->client, &message);
 }
 
-static void image_task_on_tick(uv_timer_t *timer)
+static void on_saved_image_read_tick(uv_timer_t *timer)
 {
 	const struct image_query *q = timer->data;
 
 	if (q->opened)
-		image_task_send_progress(q, false);
+		send_saved_image_read_progress(q, false);
 }
 
-static void image_task_on_closed(uv_handle_t *handle)
+static void on_saved_image_timer_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
@@ -167,26 +167,26 @@ void image_task_client_gone(struct client *c)
 	c->query = NULL;
 	agent_from_host(c->host)->n_queries--;
 	image_io_free(q->io);
-	uv_close((uv_handle_t *)&q->timer, image_task_on_closed);
+	uv_close((uv_handle_t *)&q->timer, on_saved_image_timer_closed);
 }
 
-static void image_task_on_read(void *data, int rc, const struct err *err)
+static void on_saved_image_read(void *data, int rc, const struct err *err)
 {
 	struct image_query *q = data;
 
 	if (rc == 0 && q->whole && !q->opened) {
 		q->opened = true;
-		image_io_stream_out(q->io, -1);
+		image_io_stream_out_save_file(q->io, -1);
 		return;
 	}
 	if (rc == 0)
-		image_task_send_progress(q, true);
+		send_saved_image_read_progress(q, true);
 	else
 		client_send_error(q->client, (Gantry__Status)err_exit_status(err, rc), err->text);
 	image_task_client_gone(q->client);
 }
 
-int image_task_read(struct client *c, const Gantry__ImageRead *request, struct err *err)
+int image_task_read_saved_image(struct client *c, const Gantry__ImageRead *request, struct err *err)
 {
 	const Gantry__SavedImage *image = request->image;
 	const Gantry__Pool *pool =
@@ -206,8 +206,8 @@ int image_task_read(struct client *c, const Gantry__ImageRead *request, struct e
 	q->whole = request->whole;
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
-	uv_timer_start(&q->timer, image_task_on_tick, REPORT_EVERY_MS, REPORT_EVERY_MS);
-	q->io = image_io_new(c->host->loop, image, pool, image_task_on_read, q);
-	image_io_open(q->io);
+	uv_timer_start(&q->timer, on_saved_image_read_tick, REPORT_EVERY_MS, REPORT_EVERY_MS);
+	q->io = image_io_new(c->host->loop, image, pool, on_saved_image_read, q);
+	image_io_open_save_file(q->io);
 	return 0;
 }

@@ -52,7 +52,7 @@ struct main_options {
 	int debug;
 };
 
-static int read_options(int argc, char **argv, struct main_options *o)
+static int parse_agent_options(int argc, char **argv, struct main_options *o)
 {
 	static const struct option long_options[] = {
 		{"config", required_argument, NULL, 'c'},
@@ -96,7 +96,7 @@ static int read_options(int argc, char **argv, struct main_options *o)
 	return 0;
 }
 
-static void main_on_tick(uv_timer_t *timer)
+static void reconcile_agent_on_tick(uv_timer_t *timer)
 {
 	agent_reconcile(timer->data);
 }
@@ -117,12 +117,12 @@ static void start_systemd_watchdog(uv_loop_t *loop, uv_timer_t *timer)
 		uv_timer_start(timer, on_systemd_watchdog, 0, interval_us / 3000);
 }
 
-static void on_shutdown_deadline(uv_timer_t *timer)
+static void on_agent_shutdown_deadline(uv_timer_t *timer)
 {
 	uv_stop(timer->loop);
 }
 
-static void main_on_signal(uv_signal_t *signal, int number)
+static void stop_agent_on_signal(uv_signal_t *signal, int number)
 {
 	struct agent *a = signal->data;
 
@@ -133,10 +133,10 @@ static void main_on_signal(uv_signal_t *signal, int number)
 	a->stopping = true;
 	host_watchdog_shutdown(a);
 	agent_clients_close(a);
-	uv_timer_start(&a->tick, on_shutdown_deadline, a->n_clients > 0 ? STOP_TAKES_MS : 0, 0);
+	uv_timer_start(&a->tick, on_agent_shutdown_deadline, a->n_clients > 0 ? STOP_TAKES_MS : 0, 0);
 }
 
-static void on_dump_signal(uv_signal_t *signal, int number)
+static void dump_log_blackbox_on_signal(uv_signal_t *signal, int number)
 {
 	log_dump_blackbox();
 }
@@ -146,7 +146,9 @@ static int install_signal_handlers(struct agent *a, uv_signal_t *signals)
 	static const struct {
 		int number;
 		uv_signal_cb cb;
-	} wanted[SIGNALS] = {{SIGTERM, main_on_signal}, {SIGINT, main_on_signal}, {SIGUSR1, on_dump_signal}};
+	} wanted[SIGNALS] = {{SIGTERM, stop_agent_on_signal},
+			     {SIGINT, stop_agent_on_signal},
+			     {SIGUSR1, dump_log_blackbox_on_signal}};
 
 	for (size_t i = 0; i < SIGNALS; i++) {
 		uv_signal_init(a->host.loop, &signals[i]);
@@ -177,7 +179,7 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));
-	selffence_init(&a->selffence, goals_record_quorum_load(now));
+	selffence_init(&a->selffence, goals_record_load_quorum_time(now));
 	selffence_set_clusterd_present(&a->selffence, false, clock_boot_ms());
 	a->reporter = reporter_new(a);
 	a->usage = usage_meter_new();
@@ -205,7 +207,7 @@ int main(int argc, char **argv)
 	uv_timer_t alive;
 	struct agent a = {0};
 	struct err err;
-	int rc = read_options(argc, argv, &options);
+	int rc = parse_agent_options(argc, argv, &options);
 
 	if (rc != 0)
 		return rc;
@@ -231,7 +233,7 @@ int main(int argc, char **argv)
 	}
 	log_notice("gantry-agent " GANTRY_VERSION " on host %s: %u domains found", a.host.conf.name,
 		   domain_adopt_all(&a));
-	uv_timer_start(&a.tick, main_on_tick, 0, AGENT_TICK_MS);
+	uv_timer_start(&a.tick, reconcile_agent_on_tick, 0, AGENT_TICK_MS);
 	start_systemd_watchdog(a.host.loop, &alive);
 	sd_notify(0, "READY=1");
 	uv_run(a.host.loop, UV_RUN_DEFAULT);

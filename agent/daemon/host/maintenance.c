@@ -26,7 +26,7 @@
 /* ---- steps ------------------------------------------------------------------------------ */
 
 /* Reads the result of the run with this number, "ID ok TEXT" or "ID failed TEXT" (maintenance_run.c). */
-static bool maintenance_read_result(uint64_t id, Gantry__MaintenanceReport *ret)
+static bool maintenance_read_hook_result(uint64_t id, Gantry__MaintenanceReport *ret)
 {
 	struct buf text = {0};
 	uint64_t of = 0;
@@ -63,7 +63,7 @@ static bool maintenance_is_running(void)
 	return held;
 }
 
-static int maintenance_spawn(struct agent *a, uint64_t id, struct err *err)
+static int maintenance_spawn_hook_runner(struct agent *a, uint64_t id, struct err *err)
 {
 	_cleanup_free_ char *number = str_printf("%" PRIu64, id);
 	const char *argv[] = {"gantry-agent", "--maintenance", number, NULL};
@@ -92,7 +92,7 @@ static void maintenance_run_hooks(struct agent *a, uint64_t id)
 
 	if (a->maintenance.child || maintenance_is_running())
 		return;
-	if (maintenance_read_result(id, &result)) {
+	if (maintenance_read_hook_result(id, &result)) {
 		log_notice("maintenance: %s", result.text);
 		maintenance_set_report(a, id, result.ok, result.text);
 		pb_set_string(&result.text, NULL);
@@ -105,7 +105,7 @@ static void maintenance_run_hooks(struct agent *a, uint64_t id)
 				       "/log there");
 		return;
 	}
-	if (maintenance_spawn(a, id, &err) < 0)
+	if (maintenance_spawn_hook_runner(a, id, &err) < 0)
 		maintenance_set_report(a, id, false, err.text);
 }
 
@@ -123,7 +123,7 @@ static void maintenance_on_reboot_sent(void *data, const struct subprocess_resul
 	maintenance_set_report(a, a->host.goals->maintenance->id, false, err.text);
 }
 
-static void maintenance_reboot(struct agent *a, const Gantry__MaintenanceGoal *goal)
+static void maintenance_reboot_host(struct agent *a, const Gantry__MaintenanceGoal *goal)
 {
 	static const char *const argv[] = {"systemctl", "reboot", NULL};
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = REBOOT_TAKES_MS};
@@ -140,7 +140,7 @@ static void maintenance_reboot(struct agent *a, const Gantry__MaintenanceGoal *g
 
 /* ---- the goals ------------------------------------------------------------------------------------ */
 
-void maintenance_update(struct agent *a)
+void maintenance_apply_goals(struct agent *a)
 {
 	const Gantry__MaintenanceGoal *goal = a->host.goals ? a->host.goals->maintenance : NULL;
 	uint64_t now = host_now_ms(&a->host);
@@ -153,7 +153,7 @@ void maintenance_update(struct agent *a)
 		return;
 	a->maintenance.check_ms = now + POLL_MS;
 	if (goal->reboot[0] != '\0')
-		maintenance_reboot(a, goal);
+		maintenance_reboot_host(a, goal);
 	else
 		maintenance_run_hooks(a, goal->id);
 }

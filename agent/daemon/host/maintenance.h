@@ -8,7 +8,7 @@
 #include "agent/daemon/host/agent_state.h"
 
 /* Called in each pass: begins what the goals request, and checks whether it has ended. */
-void maintenance_update(struct agent *a);
+void maintenance_apply_goals(struct agent *a);
 void maintenance_report(const struct agent *a, Gantry__AgentReport *report);
 /* The process of one run, `gantry-agent --maintenance ID`. Returns its exit status, EXIT_SUCCESS or EXIT_FAILURE. */
 int maintenance_run(const char *id);

@@ -21,7 +21,7 @@
 #define LOG_TAIL_BYTES 300
 
 /* Skips files that editors and packages leave behind. */
-static int is_hook_file(const struct dirent *e)
+static int is_maintenance_hook_file(const struct dirent *e)
 {
 	size_t len = strlen(e->d_name);
 
@@ -29,9 +29,9 @@ static int is_hook_file(const struct dirent *e)
 }
 
 /* Lists the steps by name, without files that are not executable. A missing directory has none. */
-static int list_hooks(struct dirent ***ret)
+static int list_maintenance_hooks(struct dirent ***ret)
 {
-	int n = scandir(PATH_MAINTENANCE, ret, is_hook_file, alphasort), kept = 0;
+	int n = scandir(PATH_MAINTENANCE, ret, is_maintenance_hook_file, alphasort), kept = 0;
 
 	for (int i = 0; i < n; i++) {
 		_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", (*ret)[i]->d_name);
@@ -46,7 +46,7 @@ static int list_hooks(struct dirent ***ret)
 }
 
 /* Returns the exit status (waitpid), or -errno. */
-static int run_hook(const char *name, int log)
+static int run_maintenance_hook(const char *name, int log)
 {
 	_cleanup_free_ char *path = str_printf(PATH_MAINTENANCE "/%s", name);
 	const char *argv[] = {path, NULL};
@@ -56,7 +56,7 @@ static int run_hook(const char *name, int log)
 }
 
 /* Returns the end of the log from an offset on, as one line of plain text. */
-static void read_log_tail(int log, off_t from, struct buf *ret)
+static void read_maintenance_log_tail(int log, off_t from, struct buf *ret)
 {
 	char text[LOG_TAIL_BYTES + 1];
 	off_t end = lseek(log, 0, SEEK_END), at = end - LOG_TAIL_BYTES > from ? end - LOG_TAIL_BYTES : from;
@@ -71,10 +71,10 @@ static void read_log_tail(int log, off_t from, struct buf *ret)
 			buf_printf(ret, "%c", text[i] < ' ' || text[i] > '~' ? '?' : text[i]);
 }
 
-static bool run_all_hooks(int log, struct buf *ret)
+static bool run_all_maintenance_hooks(int log, struct buf *ret)
 {
 	struct dirent **steps;
-	int n = list_hooks(&steps), status = 0, i = 0;
+	int n = list_maintenance_hooks(&steps), status = 0, i = 0;
 	struct buf tail = {0};
 
 	for (; i < n && status == 0; i++) {
@@ -83,9 +83,9 @@ static bool run_all_hooks(int log, struct buf *ret)
 
 		dprintf(log, "\n");
 		from = lseek(log, 0, SEEK_END) + (off_t)strlen("---- \n") + (off_t)strlen(name);
-		status = run_hook(name, log);
+		status = run_maintenance_hook(name, log);
 		tail.len = 0;
-		read_log_tail(log, from, &tail);
+		read_maintenance_log_tail(log, from, &tail);
 		if (status < 0)
 			buf_printf(ret, "%s could not be run: %s", name, strerror(-status));
 		else if (WIFSIGNALED(status))
@@ -107,7 +107,7 @@ static bool run_all_hooks(int log, struct buf *ret)
 	return status == 0;
 }
 
-static bool claim_new_run(const char *id)
+static bool claim_new_maintenance_run(const char *id)
 {
 	struct buf begun = {0};
 	bool new = atomic_file_read(PATH_MAINTENANCE_STATE "/begun", 64, &begun, NULL) < 0 ||
@@ -127,12 +127,12 @@ int maintenance_run(const char *id)
 		return EXIT_FAILURE;
 	/* The lock is held until this process ends, and not inherited by the steps. */
 	lock = open(PATH_MAINTENANCE_STATE "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !claim_new_run(id))
+	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !claim_new_maintenance_run(id))
 		return EXIT_FAILURE;
 	log = open(PATH_MAINTENANCE_STATE "/log", O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
 	if (log < 0)
 		return EXIT_FAILURE;
-	ok = run_all_hooks(log, &text);
+	ok = run_all_maintenance_hooks(log, &text);
 	buf_printf(&result, "%s %s %s", id, ok ? "ok" : "failed", buf_str(&text));
 	rc = atomic_file_write(PATH_MAINTENANCE_STATE "/result", result.data, result.len, 0600, NULL);
 	buf_free(&text);

@@ -39,7 +39,7 @@ struct mark {
 };
 _Static_assert(sizeof(struct mark) == SEGMENT_MARK_BYTES, "a mark has its place in a frame");
 
-static void on_closed(uv_handle_t *handle)
+static void on_network_check_closed(uv_handle_t *handle)
 {
 	struct network_query *q = handle->data;
 
@@ -48,7 +48,7 @@ static void on_closed(uv_handle_t *handle)
 	free(q);
 }
 
-static void send_check_result(struct network_query *q)
+static void send_network_check_result(struct network_query *q)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 
@@ -59,7 +59,7 @@ static void send_check_result(struct network_query *q)
 		close(q->marks);
 	if (q->owners >= 0)
 		close(q->owners);
-	uv_close((uv_handle_t *)&q->timer, on_closed);
+	uv_close((uv_handle_t *)&q->timer, on_network_check_closed);
 }
 
 static void send_l2_probes(struct network_query *q)
@@ -116,12 +116,12 @@ static void receive_arp_replies(struct network_query *q)
 	}
 }
 
-static void on_probe_tick(uv_timer_t *timer)
+static void on_network_probe_tick(uv_timer_t *timer)
 {
 	struct network_query *q = timer->data;
 
 	if (q->marks < 0 || q->owners < 0 || q->turn == TURNS) {
-		send_check_result(q);
+		send_network_check_result(q);
 		return;
 	}
 	for (size_t i = 0; q->turn % QUERY_TURNS == 0 && i < q->check->n_addresses; i++)
@@ -134,7 +134,7 @@ static void on_probe_tick(uv_timer_t *timer)
 
 /* The internal port of an Open vSwitch bridge is in all VLANs, tagged. Address owners are queried untagged: in a VLAN
  * they would be others. */
-static void use_ovs_bridge(struct network_query *q, const Gantry__Network *n)
+static void use_ovs_bridge_for_probes(struct network_query *q, const Gantry__Network *n)
 {
 	const char *trunk = n->trunk;
 	uint32_t last;
@@ -148,7 +148,7 @@ static void use_ovs_bridge(struct network_query *q, const Gantry__Network *n)
 }
 
 /* Finds the network's bridge here, and whether it works. */
-static int find_network(struct host *h, struct network_query *q, struct err *err)
+static int find_network_bridge_to_probe(struct host *h, struct network_query *q, struct err *err)
 {
 	Gantry__NetworkFacts *f = q->facts;
 	const Gantry__Network *n = NULL;
@@ -176,14 +176,14 @@ static int find_network(struct host *h, struct network_query *q, struct err *err
 	f->way_mtu = link_mtu_by_address(h->conf.address);
 	q->longest = n && network_is_overlay(n) ? NETWORK_OVERLAY_MTU : f->mtu;
 	if (n && network_is_ovs(n))
-		use_ovs_bridge(q, n);
+		use_ovs_bridge_for_probes(q, n);
 	if (n && strcmp(n->gateway, h->conf.name) == 0 &&
 	    nft_list_forward_drop_chains(bridge, &f->dropped_by, &f->n_dropped_by, &why) < 0)
 		log_warning("network %s: %s", n->name, why.text);
 	return 0;
 }
 
-int network_task_check(struct client *c, const Gantry__NetworkCheck *check, struct err *err)
+int network_task_probe_network(struct client *c, const Gantry__NetworkCheck *check, struct err *err)
 {
 	struct network_query *q;
 	int rc;
@@ -197,16 +197,16 @@ int network_task_check(struct client *c, const Gantry__NetworkCheck *check, stru
 	q->facts = PB_NEW(Gantry__NetworkFacts, gantry__network_facts__init);
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
-	rc = find_network(c->host, q, err);
+	rc = find_network_bridge_to_probe(c->host, q, err);
 	if (rc < 0) {
-		uv_close((uv_handle_t *)&q->timer, on_closed);
+		uv_close((uv_handle_t *)&q->timer, on_network_check_closed);
 		return rc;
 	}
 	if (q->facts->error[0] == '\0') {
 		q->marks = l2_probe_open(q->facts->bridge, NULL);
 		q->owners = arp_probe_open(q->facts->bridge, NULL);
 	}
-	client_begin_check(c, &q->base, CHECK_NETWORK);
-	uv_timer_start(&q->timer, on_probe_tick, 0, TURN_MS);
+	client_begin_check_request(c, &q->base, CHECK_NETWORK);
+	uv_timer_start(&q->timer, on_network_probe_tick, 0, TURN_MS);
 	return 0;
 }

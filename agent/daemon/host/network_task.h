@@ -7,4 +7,4 @@
 
 /* Answers after 2 s with NetworkFacts. One check for each client: -EBUSY. -EINVAL: the request has no mark; -ENOENT:
  * the network is unknown. */
-int network_task_check(struct client *c, const Gantry__NetworkCheck *check, struct err *err);
+int network_task_probe_network(struct client *c, const Gantry__NetworkCheck *check, struct err *err);

@@ -17,7 +17,7 @@ static void on_pool_probed(void *data, const Gantry__PoolReport *report)
 	free(data);
 }
 
-int pool_task_check(struct client *c, const Gantry__PoolCheck *check, struct err *err)
+int pool_task_probe_pool(struct client *c, const Gantry__PoolCheck *check, struct err *err)
 {
 	struct check *q;
 	int rc = 0;
@@ -36,6 +36,6 @@ int pool_task_check(struct client *c, const Gantry__PoolCheck *check, struct err
 	if (rc < 0)
 		free(q);
 	else
-		client_begin_check(c, q, CHECK_POOL);
+		client_begin_check_request(c, q, CHECK_POOL);
 	return rc;
 }

@@ -7,4 +7,4 @@
 /* Answers with a PoolReport, or an error, when the pool has answered or its time is over. One test for each client:
  * -EBUSY. -EINVAL: the pool has no name; -EPERM: a remote client tests a new pool. Also fails like
  * storage_pool_inspect(). */
-int pool_task_check(struct client *c, const Gantry__PoolCheck *check, struct err *err);
+int pool_task_probe_pool(struct client *c, const Gantry__PoolCheck *check, struct err *err);

@@ -18,8 +18,8 @@
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x
 
-/* One try goes from check_volumes() over extend_replica_volumes() to start_receiver(). A domain has one receiver at a
- * time. */
+/* One try goes from check_replica_volumes() over extend_replica_volumes() to start_replica_receiver(). A domain has one
+ * receiver at a time. */
 struct replica_receiver {
 	struct replica_receiver *next;
 	struct agent *agent;
@@ -34,12 +34,12 @@ struct replica_receiver {
 	uint64_t again_ms;
 };
 
-static char *directory_name(const Gantry__ReplicationGoal *goal)
+static char *replica_directory_name(const Gantry__ReplicationGoal *goal)
 {
 	return str_printf("%s.%" PRIu64, goal->uuid, goal->id);
 }
 
-static void finish_receive_attempt(void *data, int rc, const struct err *err)
+static void finish_replica_receive_attempt(void *data, int rc, const struct err *err)
 {
 	struct replica_receiver *r = data;
 
@@ -58,7 +58,7 @@ static void finish_receive_attempt(void *data, int rc, const struct err *err)
 
 /* ---- gantry-backup ---- */
 
-static void on_receiver_progress(void *data, const Gantry__BackupStep *step)
+static void on_replica_receiver_progress(void *data, const Gantry__BackupStep *step)
 {
 	const struct replica_receiver *r = data;
 
@@ -67,7 +67,7 @@ static void on_receiver_progress(void *data, const Gantry__BackupStep *step)
 			    step->damage[0]);
 }
 
-static void on_receiver_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_replica_receiver_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct replica_receiver *r = data;
 	const ProtobufCBinaryData *firmware = rc == 0 && last->backup ? &last->backup->firmware : NULL;
@@ -77,16 +77,16 @@ static void on_receiver_exit(void *data, int rc, const Gantry__BackupStep *last,
 	r->program = NULL;
 	if (firmware && firmware_store_is_valid_size(firmware->len) && *r->goal->firmware_pool) {
 		rc = storage_file_put(r->agent->host.storage, r->goal->firmware_pool, name, firmware->data,
-				      firmware->len, finish_receive_attempt, r, &why);
+				      firmware->len, finish_replica_receive_attempt, r, &why);
 		if (rc == 0)
 			return;
 		err = &why;
 	}
-	finish_receive_attempt(r, rc, err);
+	finish_replica_receive_attempt(r, rc, err);
 }
 
-static int add_volume(const struct replica_receiver *r, const Gantry__Disk *disk, Gantry__RoundJob *job,
-		      struct err *err)
+static int add_volume_to_replication_job(const struct replica_receiver *r, const Gantry__Disk *disk,
+					 Gantry__RoundJob *job, struct err *err)
 {
 	Gantry__RoundVolume *v = PB_NEW(Gantry__RoundVolume, gantry__round_volume__init);
 
@@ -96,12 +96,12 @@ static int add_volume(const struct replica_receiver *r, const Gantry__Disk *disk
 	return storage_disk_uri(r->agent->host.storage, disk, &v->path, err);
 }
 
-static int start_receiver(struct replica_receiver *r, struct err *err)
+static int start_replica_receiver(struct replica_receiver *r, struct err *err)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_receiver_progress,
-								  .on_end = on_receiver_exit};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_replica_receiver_progress,
+								  .on_end = on_replica_receiver_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
-	_cleanup_free_ char *name = directory_name(r->goal);
+	_cleanup_free_ char *name = replica_directory_name(r->goal);
 	int rc = 0;
 
 	job.verb = r->goal->role == ROLE(FINISH) ? GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH
@@ -110,7 +110,7 @@ static int start_receiver(struct replica_receiver *r, struct err *err)
 	job.round->directory = str_printf(PATH_ASYNC_REPLICA "/%s", name);
 	job.round->complete = r->goal->complete;
 	for (size_t i = 0; rc == 0 && i < r->spec->n_disks; i++)
-		rc = add_volume(r, r->spec->disks[i], job.round, err);
+		rc = add_volume_to_replication_job(r, r->spec->disks[i], job.round, err);
 	if (rc == 0)
 		rc = backup_program_start(r->agent->host.loop, &job, &callbacks, r, &r->program, err);
 	gantry__round_job__free_unpacked(job.round, NULL);
@@ -126,7 +126,7 @@ static void extend_replica_volumes(void *data, int rc, const struct err *err)
 	struct err why;
 
 	if (rc < 0 || r->unwanted) {
-		finish_receive_attempt(r, rc, err);
+		finish_replica_receive_attempt(r, rc, err);
 		return;
 	}
 	while (r->at < r->goal->n_volumes && r->goal->volumes[r->at]->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
@@ -134,17 +134,18 @@ static void extend_replica_volumes(void *data, int rc, const struct err *err)
 	if (r->at < r->goal->n_volumes) {
 		size_t i = r->at++;
 
-		rc = storage_disk_extend(r->agent->host.storage, r->spec->disks[i],
-					 volume_qcow2_max_bytes(r->goal->volumes[i]->size_bytes, 0), false,
-					 extend_replica_volumes, r, &why);
+		rc = storage_disk_extend_device(r->agent->host.storage, r->spec->disks[i],
+						volume_qcow2_max_bytes(r->goal->volumes[i]->size_bytes, 0), false,
+						extend_replica_volumes, r, &why);
 	} else {
-		rc = start_receiver(r, &why);
+		rc = start_replica_receiver(r, &why);
 	}
 	if (rc < 0)
-		finish_receive_attempt(r, rc, &why);
+		finish_replica_receive_attempt(r, rc, &why);
 }
 
-static void add_disk(Gantry__DomainSpec *spec, const char *pool, const char *volume, Gantry__DiskFormat format)
+static void add_replica_disk_to_spec(Gantry__DomainSpec *spec, const char *pool, const char *volume,
+				     Gantry__DiskFormat format)
 {
 	Gantry__Disk *disk = PB_NEW(Gantry__Disk, gantry__disk__init);
 
@@ -155,7 +156,7 @@ static void add_disk(Gantry__DomainSpec *spec, const char *pool, const char *vol
 	PB_APPEND(spec, disks, disk);
 }
 
-static void check_volumes(struct replica_receiver *r)
+static void check_replica_volumes(struct replica_receiver *r)
 {
 	struct err err;
 	int rc;
@@ -163,20 +164,21 @@ static void check_volumes(struct replica_receiver *r)
 	gantry__domain_spec__free_unpacked(r->spec, NULL);
 	r->spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
 	for (size_t i = 0; i < r->goal->n_volumes; i++)
-		add_disk(r->spec, r->goal->volumes[i]->pool, r->goal->volumes[i]->name, r->goal->volumes[i]->format);
+		add_replica_disk_to_spec(r->spec, r->goal->volumes[i]->pool, r->goal->volumes[i]->name,
+					 r->goal->volumes[i]->format);
 	r->busy = true;
 	r->at = 0;
-	rc = storage_check_volumes(r->agent->host.storage, r->spec, extend_replica_volumes, r, &err);
+	rc = storage_activate_volumes(r->agent->host.storage, r->spec, extend_replica_volumes, r, &err);
 	if (rc < 0)
-		finish_receive_attempt(r, rc, &err);
+		finish_replica_receive_attempt(r, rc, &err);
 }
 
 /* ---- directories that no replica needs ---- */
 
-static bool is_directory_needed(const struct agent *a, const char *name)
+static bool is_replica_directory_needed(const struct agent *a, const char *name)
 {
 	for (const struct replica_receiver *r = a->receivers; r; r = r->next) {
-		_cleanup_free_ char *its = directory_name(r->goal);
+		_cleanup_free_ char *its = replica_directory_name(r->goal);
 
 		if (strcmp(its, name) == 0)
 			return true;
@@ -184,7 +186,7 @@ static bool is_directory_needed(const struct agent *a, const char *name)
 	return false;
 }
 
-static void remove_directory(int above, const char *name)
+static void remove_replica_directory(int above, const char *name)
 {
 	DIR *directory = fdopendir(openat(above, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 
@@ -201,15 +203,15 @@ static void prune_replica_directories(const struct agent *a)
 	DIR *all = opendir(PATH_ASYNC_REPLICA);
 
 	for (const struct dirent *e; all && (e = readdir(all));)
-		if (e->d_name[0] != '.' && !is_directory_needed(a, e->d_name))
-			remove_directory(dirfd(all), e->d_name);
+		if (e->d_name[0] != '.' && !is_replica_directory_needed(a, e->d_name))
+			remove_replica_directory(dirfd(all), e->d_name);
 	if (all)
 		closedir(all);
 }
 
 /* ---- once per pass ---- */
 
-static struct replica_receiver *find_receiver(const struct agent *a, const char *uuid)
+static struct replica_receiver *find_replica_receiver(const struct agent *a, const char *uuid)
 {
 	struct replica_receiver *r = a->receivers;
 
@@ -219,7 +221,7 @@ static struct replica_receiver *find_receiver(const struct agent *a, const char 
 }
 
 /* Returns whether one has gone. */
-static bool stop_unwanted_receivers(struct agent *a)
+static bool stop_unwanted_replica_receivers(struct agent *a)
 {
 	bool any = false;
 
@@ -247,13 +249,13 @@ static bool stop_unwanted_receivers(struct agent *a)
 	return any;
 }
 
-static void add_missing_receivers(struct agent *a)
+static void add_missing_replica_receivers(struct agent *a)
 {
 	for (size_t i = 0; i < a->host.goals->n_replications; i++) {
 		const Gantry__ReplicationGoal *goal = a->host.goals->replications[i];
 		struct replica_receiver *r;
 
-		if (goal->role == ROLE(SEND) || find_receiver(a, goal->uuid))
+		if (goal->role == ROLE(SEND) || find_replica_receiver(a, goal->uuid))
 			continue;
 		r = mem_alloc(sizeof(*r));
 		*r = (struct replica_receiver){.next = a->receivers, .agent = a, .goal = pb_clone(goal)};
@@ -267,8 +269,8 @@ void replica_receivers_update(struct agent *a)
 
 	if (!a->host.goals)
 		return;
-	gone = stop_unwanted_receivers(a);
-	add_missing_receivers(a);
+	gone = stop_unwanted_replica_receivers(a);
+	add_missing_replica_receivers(a);
 	if (gone || !a->receivers_pruned)
 		prune_replica_directories(a);
 	a->receivers_pruned = true;
@@ -277,13 +279,13 @@ void replica_receivers_update(struct agent *a)
 
 		/* A QEMU is either one from before the failover, which is being ended, or has the finished disks. */
 		if (!r->busy && !r->finished && !domain_has_qemu(d) && host_now_ms(&a->host) >= r->again_ms)
-			check_volumes(r);
+			check_replica_volumes(r);
 	}
 }
 
-const char *replica_receivers_start_blocker(const struct agent *a, const char *uuid)
+const char *replica_receivers_domain_start_blocker(const struct agent *a, const char *uuid)
 {
-	const struct replica_receiver *r = find_receiver(a, uuid);
+	const struct replica_receiver *r = find_replica_receiver(a, uuid);
 
 	if (!domain_replication_goal(&a->host, uuid, ROLE(FINISH)) || (r && r->finished && !r->unwanted))
 		return NULL;
@@ -292,7 +294,7 @@ const char *replica_receivers_start_blocker(const struct agent *a, const char *u
 
 static const char *replica_status_reason(const struct domain *d)
 {
-	return d->qemu ? NULL : replica_receivers_start_blocker(agent_from_host(d->host), d->uuid);
+	return d->qemu ? NULL : replica_receivers_domain_start_blocker(agent_from_host(d->host), d->uuid);
 }
 
 const struct domain_part replica_receivers_part = {.reason = replica_status_reason};

@@ -53,7 +53,7 @@ struct reporter *reporter_new(struct agent *a)
 	return r;
 }
 
-void reporter_send_now(struct agent *a)
+void reporter_force_next_report(struct agent *a)
 {
 	a->reporter->now = true;
 	host_schedule_reconcile(&a->host);
@@ -86,7 +86,7 @@ static void sample_cpu_stats(struct domain *d, uint64_t now, const struct proc_s
 	f->cpu_time_ns = stat->cpu_ns;
 	if (before != 0 && now > figures->at_ms)
 		f->cpu_permille = (uint32_t)((stat->cpu_ns - before) / 1000 / (now - figures->at_ms));
-	domain_resources_report(d, f);
+	domain_resources_report_vcpus(d, f);
 	if (figures->last)
 		gantry__domain_report__free_unpacked(figures->last, NULL);
 	figures->last = f;
@@ -204,7 +204,7 @@ static Gantry__DomainReport *build_domain_report(struct domain *d, const Gantry_
 	return r;
 }
 
-static void report_pools(const struct agent *a, Gantry__AgentReport *report, bool changing)
+static void report_storage_pools(const struct agent *a, Gantry__AgentReport *report, bool changing)
 {
 	Gantry__PoolReport *const *pools;
 	size_t n = storage_pool_reports(a->host.storage, &pools);
@@ -218,7 +218,7 @@ static void report_pools(const struct agent *a, Gantry__AgentReport *report, boo
 }
 
 /* changing: includes the figures that differ each time; those alone are no reason to send a report at once. */
-static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
+static Gantry__AgentReport *build_agent_report(const struct agent *a, bool changing)
 {
 	Gantry__AgentReport *report = PB_NEW(Gantry__AgentReport, gantry__agent_report__init);
 
@@ -244,9 +244,9 @@ static Gantry__AgentReport *reporter_build(const struct agent *a, bool changing)
 	domain_mirror_report_progress(&a->host, report, changing);
 	domain_live_restore_report(&a->host, report, changing);
 	domain_xenstore_report(&a->host, report);
-	image_task_report(a, report);
+	image_task_report_removals(a, report);
 	maintenance_report(a, report);
-	report_pools(a, report, changing);
+	report_storage_pools(a, report, changing);
 	host_bridge_report(a, report);
 	domain_firewall_report(&a->host, report);
 	host_networks_report(a, report);
@@ -258,9 +258,9 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 	Gantry__HostLoad *load = PB_NEW(Gantry__HostLoad, gantry__host_load__init);
 	uint64_t now = host_now_ms(&r->agent->host), cpu_ns;
 
-	if (now - r->load.at_ms >= FIGURES_EVERY_MS && cpu_load_read(&cpu_ns) == 0) {
+	if (now - r->load.at_ms >= FIGURES_EVERY_MS && cpu_load_read_proc_stat(&cpu_ns) == 0) {
 		cpu_load_add_sample(&r->load, cpu_ns, now);
-		r->pressure = cpu_load_pressure();
+		r->pressure = cpu_load_read_pressure();
 	}
 	load->load_1m_permille = (uint32_t)(r->load.load_1m * 1000);
 	load->load_10m_permille = (uint32_t)(r->load.load_10m * 1000);
@@ -270,36 +270,36 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 }
 
 /* Facts without the devices would tell the cluster that the host has none. */
-static bool has_new_facts(const struct agent *a)
+static bool has_new_host_facts(const struct agent *a)
 {
 	return a->facts && domain_devices_are_scanned(&a->host) &&
-	       (!a->facts_reported || domain_devices_changed(&a->host));
+	       (!a->facts_reported || domain_devices_hostdevs_changed(&a->host));
 }
 
-static void reporter_send(struct reporter *r)
+static void send_agent_report(struct reporter *r)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_REPORT;
-	message.report = reporter_build(r->agent, true);
+	message.report = build_agent_report(r->agent, true);
 	message.report->load = report_host_load(r);
-	if (has_new_facts(r->agent)) {
+	if (has_new_host_facts(r->agent)) {
 		message.report->host->facts = pb_clone(r->agent->facts);
-		domain_devices_report(&r->agent->host, message.report->host->facts);
+		domain_devices_report_hostdevs(&r->agent->host, message.report->host->facts);
 		r->agent->facts_reported = true;
 	}
-	client_broadcast(&r->agent->host, &message);
+	client_broadcast_to_clusterd(&r->agent->host, &message);
 	gantry__agent_report__free_unpacked(message.report, NULL);
 	r->sent_ms = host_now_ms(&r->agent->host);
 	r->now = false;
 }
 
-void reporter_update(struct reporter *r)
+void reporter_send_if_due(struct reporter *r)
 {
 	uint64_t now = host_now_ms(&r->agent->host);
 	bool moving = migration_host_is_active(&r->agent->host) || domain_save_active(&r->agent->host) ||
 		      domain_mirror_active(&r->agent->host) || domain_backups_active(&r->agent->host);
-	bool due = r->now || has_new_facts(r->agent) ||
+	bool due = r->now || has_new_host_facts(r->agent) ||
 		   now - r->sent_ms >= (moving ? REPORT_MIGRATING_MS : REPORT_EVERY_MS);
 	struct buf packed = {0};
 
@@ -307,7 +307,7 @@ void reporter_update(struct reporter *r)
 		return;
 	r->agent->woken = false;
 	r->compared_ms = now;
-	Gantry__AgentReport *report = reporter_build(r->agent, false);
+	Gantry__AgentReport *report = build_agent_report(r->agent, false);
 	pb_pack(report, &packed);
 	gantry__agent_report__free_unpacked(report, NULL);
 	bool same = packed.len == r->last.len && memcmp(packed.data, r->last.data, packed.len) == 0;
@@ -317,5 +317,5 @@ void reporter_update(struct reporter *r)
 	}
 	buf_free(&r->last);
 	r->last = packed;
-	reporter_send(r);
+	send_agent_report(r);
 }

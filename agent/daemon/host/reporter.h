@@ -7,6 +7,6 @@
 struct reporter;
 struct reporter *reporter_new(struct agent *a);
 /* Sends a report if one is due. Called at the end of every pass. */
-void reporter_update(struct reporter *r);
+void reporter_send_if_due(struct reporter *r);
 /* Makes the next update send a report even if nothing has changed. */
-void reporter_send_now(struct agent *a);
+void reporter_force_next_report(struct agent *a);

@@ -50,7 +50,7 @@ struct usage_meter *usage_meter_new(void)
 	return m;
 }
 
-static void set_disk_counters(struct usage_reading *r, const struct sys_disks *disks)
+static void set_disk_usage_counters(struct usage_reading *r, const struct sys_disks *disks)
 {
 	r->value[USAGE_READ_BYTES] = disks->read_bytes;
 	r->value[USAGE_WRITTEN_BYTES] = disks->written_bytes;
@@ -61,8 +61,8 @@ static void set_disk_counters(struct usage_reading *r, const struct sys_disks *d
 }
 
 /* Makes a sample of the time since the last reading, for the step in which most of that time lies. */
-static void add_sample(struct usage_meter *m, const char *uuid, struct usage_reading *last,
-		       const struct usage_reading *now)
+static void add_usage_sample(struct usage_meter *m, const char *uuid, struct usage_reading *last,
+			     const struct usage_reading *now)
 {
 	if (last->at_ms != 0 && now->at_ms > last->at_ms) {
 		struct usage used = usage_delta(last, now);
@@ -89,16 +89,16 @@ static void sample_domain_usage(struct domain *d)
 	if (proc_stat_read(pid, 0, &stat) < 0)
 		return;
 	for (char **tap = d->taps; tap && *tap; tap++)
-		sys_usage_interface(PATH_SYS, *tap, &taps);
+		sys_usage_add_nic_traffic(PATH_SYS, *tap, &taps);
 	now.value[USAGE_CPUS] = d->spec->vcpus;
 	now.value[USAGE_MEMORY_MIB] = d->spec->memory_bytes >> 20;
-	now.value[USAGE_MEMORY_USED_MIB] = sys_usage_process_bytes(pid) >> 20;
+	now.value[USAGE_MEMORY_USED_MIB] = sys_usage_process_memory(pid) >> 20;
 	now.value[USAGE_CPU_MS] = stat.cpu_ns / 1000000;
 	/* A tap receives what the guest sends. */
 	now.value[USAGE_RECEIVED_BYTES] = taps.sent_bytes;
 	now.value[USAGE_SENT_BYTES] = taps.received_bytes;
-	set_disk_counters(&now, &meter_of(d)->disks);
-	add_sample(agent_from_host(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
+	set_disk_usage_counters(&now, &meter_of(d)->disks);
+	add_usage_sample(agent_from_host(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
 }
 
 static uint64_t sum_blockstats(json_t *disks, const char *key)
@@ -122,11 +122,11 @@ static void parse_blockstats(struct domain_meter *m, json_t *disks)
 				      .write_us = sum_blockstats(disks, "wr_total_time_ns") / 1000};
 	/* The first answer of an adopted QEMU has all that it did before. */
 	if (!m->disks_known)
-		set_disk_counters(&m->last, &m->disks);
+		set_disk_usage_counters(&m->last, &m->disks);
 	m->disks_known = true;
 }
 
-static void on_blockstats(void *data, int rc, json_t *ret, const struct err *err)
+static void on_usage_blockstats(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct disk_query *query = data;
 	struct domain *d = host_find_domain(query->host, query->uuid);
@@ -150,7 +150,7 @@ static bool query_blockstats(struct domain *d)
 	if (d->spec->n_disks == 0 || meter_of(d)->query || !domain_qmp(d) || d->life.actual == ACTUAL_OUTGOING_HELD)
 		return false;
 	query = mem_alloc(sizeof(*query));
-	if (qmp_execute(domain_qmp(d), "query-blockstats", NULL, on_blockstats, query) < 0) {
+	if (qmp_execute(domain_qmp(d), "query-blockstats", NULL, on_usage_blockstats, query) < 0) {
 		free(query);
 		return false;
 	}
@@ -188,11 +188,11 @@ const struct domain_part usage_meter_part = {.size = sizeof(struct domain_meter)
 static void sample_host_usage(struct agent *a)
 {
 	struct usage_reading now = {.at_ms = host_now_ms(&a->host)};
-	struct sys_traffic nics = sys_usage_nics(PATH_SYS, a->host.conf.uplink);
-	struct sys_disks disks = sys_usage_disks(PATH_SYS);
+	struct sys_traffic nics = sys_usage_sum_nic_traffic(PATH_SYS, a->host.conf.uplink);
+	struct sys_disks disks = sys_usage_sum_disk_io(PATH_SYS);
 	uint64_t cpu_ns, memory_bytes, used_bytes;
 
-	if (cpu_load_read(&cpu_ns) < 0)
+	if (cpu_load_read_proc_stat(&cpu_ns) < 0)
 		return;
 	sys_usage_memory(&memory_bytes, &used_bytes);
 	now.value[USAGE_CPUS] = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
@@ -201,11 +201,11 @@ static void sample_host_usage(struct agent *a)
 	now.value[USAGE_CPU_MS] = cpu_ns / 1000000;
 	now.value[USAGE_RECEIVED_BYTES] = nics.received_bytes;
 	now.value[USAGE_SENT_BYTES] = nics.sent_bytes;
-	set_disk_counters(&now, &disks);
-	add_sample(a->usage, "", &a->usage->last, &now);
+	set_disk_usage_counters(&now, &disks);
+	add_usage_sample(a->usage, "", &a->usage->last, &now);
 }
 
-static bool has_clusterd(const struct host *h)
+static bool has_clusterd_client(const struct host *h)
 {
 	for (const struct client *c = h->clients; c; c = c->next)
 		if (c->wants_reports)
@@ -213,14 +213,14 @@ static bool has_clusterd(const struct host *h)
 	return false;
 }
 
-static void send_samples(struct agent *a)
+static void send_usage_samples(struct agent *a)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__UsageSamples *unsent = &a->usage->unsent;
 
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_USAGE;
 	message.usage = unsent;
-	client_broadcast(&a->host, &message);
+	client_broadcast_to_clusterd(&a->host, &message);
 	for (size_t i = 0; i < unsent->n_samples; i++)
 		gantry__usage_sample__free_unpacked(unsent->samples[i], NULL);
 	free(unsent->samples);
@@ -236,9 +236,9 @@ void usage_meter_update(struct agent *a)
 		m->measured_step = wall_ms / STEP_MS;
 		sample_host_usage(a);
 	}
-	if (m->sent_step != (wall_ms - SEND_AFTER_MS) / STEP_MS && has_clusterd(&a->host)) {
+	if (m->sent_step != (wall_ms - SEND_AFTER_MS) / STEP_MS && has_clusterd_client(&a->host)) {
 		m->sent_step = (wall_ms - SEND_AFTER_MS) / STEP_MS;
 		if (m->unsent.n_samples > 0)
-			send_samples(a);
+			send_usage_samples(a);
 	}
 }

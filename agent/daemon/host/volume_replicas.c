@@ -43,7 +43,7 @@ struct volume_replica {
 	uint64_t again_ms; /* not before this is a gantry-replica started */
 };
 
-static void reset_connection(struct volume_replica *c)
+static void reset_replica_connection(struct volume_replica *c)
 {
 	if (c->report)
 		gantry__replica_report__free_unpacked(TAKE_PTR(c->report), NULL);
@@ -54,7 +54,7 @@ static void reset_connection(struct volume_replica *c)
 static void replica_free(struct volume_replica *c)
 {
 	gantry__volume__free_unpacked(c->volume, NULL);
-	reset_connection(c);
+	reset_replica_connection(c);
 	free(c->error);
 	free(c->name);
 	free(c);
@@ -66,7 +66,7 @@ static char *replica_pair_id(const Gantry__Volume *v)
 	return str_printf("%" PRIu64, v->replica ? v->replica->id : 0);
 }
 
-static char *replica_control_path(const struct volume_replica *c)
+static char *replica_control_socket_path(const struct volume_replica *c)
 {
 	return str_printf(PATH_REPLICAS "/%s" CONTROL, c->name);
 }
@@ -79,7 +79,7 @@ static uint32_t replica_port(const struct volume_replica *c)
 
 /* ---- its gantry-replica ---- */
 
-static const char *state_text(Gantry__ReplicaState state)
+static const char *replica_state_text(Gantry__ReplicaState state)
 {
 	static const char *const texts[] = {
 		[GANTRY__REPLICA_STATE__REPLICA_STATE_NEW] = "its replica here is served",
@@ -95,7 +95,7 @@ static const char *state_text(Gantry__ReplicaState state)
 }
 
 /* Each gantry-replica has a new socket, which belongs to the QEMU that uses the volume. */
-static void chown_socket_to_qemu(const struct volume_replica *c)
+static void chown_replica_socket_to_qemu(const struct volume_replica *c)
 {
 	struct err err;
 
@@ -108,7 +108,7 @@ static void chown_socket_to_qemu(const struct volume_replica *c)
 	}
 }
 
-static void replica_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void replica_on_control_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__ReplicaReport *report = replica_parse_report(frame);
 	struct volume_replica *c = data;
@@ -116,17 +116,17 @@ static void replica_on_frame(struct rpc_conn *conn, const struct frame *frame, v
 	if (!report)
 		return;
 	if (!c->report || c->report->state != report->state)
-		log_notice("volume %s: %s%s%s", c->name, state_text(report->state), *report->reason ? ": " : "",
+		log_notice("volume %s: %s%s%s", c->name, replica_state_text(report->state), *report->reason ? ": " : "",
 			   report->reason);
 	if (!c->report)
-		chown_socket_to_qemu(c);
+		chown_replica_socket_to_qemu(c);
 	else
 		gantry__replica_report__free_unpacked(c->report, NULL);
 	c->report = report;
 	host_schedule_reconcile(&c->agent->host);
 }
 
-static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void replica_on_control_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct volume_replica *c = data;
 
@@ -135,7 +135,7 @@ static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *er
 	c->ends = false;
 	if (c->report)
 		c->again_ms = 0; /* it has worked, and a guest may wait for the next one */
-	reset_connection(c);
+	reset_replica_connection(c);
 	if (!c->wanted && !c->opens)
 		replica_free(c);
 	else
@@ -143,7 +143,7 @@ static void replica_on_close(struct rpc_conn *conn, int rc, const struct err *er
 }
 
 /* A daemon, as it outlives this agent. */
-static int replica_spawn(const struct volume_replica *c, const struct replica_paths *paths, struct err *err)
+static int replica_spawn_daemon(const struct volume_replica *c, const struct replica_paths *paths, struct err *err)
 {
 	_cleanup_free_ char *log = str_printf(PATH_LOG "/replica-%s-%s.log", c->volume->pool, c->volume->name);
 	_cleanup_close_ int fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
@@ -159,7 +159,7 @@ static int replica_spawn(const struct volume_replica *c, const struct replica_pa
 	return rc;
 }
 
-static Gantry__Disk replica_disk(const struct volume_replica *c)
+static Gantry__Disk replica_volume_as_disk(const struct volume_replica *c)
 {
 	Gantry__Disk disk = GANTRY__DISK__INIT;
 
@@ -170,13 +170,13 @@ static Gantry__Disk replica_disk(const struct volume_replica *c)
 	return disk;
 }
 
-static int replica_start(const struct volume_replica *c, const char *control, struct err *err)
+static int replica_start_daemon(const struct volume_replica *c, const char *control, struct err *err)
 {
 	_cleanup_free_ char *directory = str_printf(PATH_REPLICAS_STATE "/%s", c->volume->pool);
 	_cleanup_free_ char *map = str_printf("%s/%s", directory, c->volume->name), *pair = replica_pair_id(c->volume);
 	_cleanup_free_ char *sockets = str_printf(PATH_REPLICAS "/%s", c->volume->pool), *image = NULL;
 	_cleanup_free_ char *disk = volume_replica_socket(c->volume->pool, c->volume->name);
-	const Gantry__Disk as_disk = replica_disk(c);
+	const Gantry__Disk as_disk = replica_volume_as_disk(c);
 	int rc = storage_disk_uri(c->agent->host.storage, &as_disk, &image, err);
 
 	if (rc == 0)
@@ -184,14 +184,14 @@ static int replica_start(const struct volume_replica *c, const char *control, st
 	if (rc == 0)
 		rc = path_make_dirs(sockets, 0711, err); /* a QEMU opens the one that belongs to it */
 	return rc
-		       ?: replica_spawn(c,
-					&(struct replica_paths){.image = image,
-								.map = map,
-								.volume = c->name,
-								.control = control,
-								.disk = disk,
-								.pair = pair},
-					err);
+		       ?: replica_spawn_daemon(c,
+					       &(struct replica_paths){.image = image,
+								       .map = map,
+								       .volume = c->name,
+								       .control = control,
+								       .disk = disk,
+								       .pair = pair},
+					       err);
 }
 
 /* The volume is available here. */
@@ -207,9 +207,9 @@ static void replica_on_volume_active(void *data, int rc, const struct err *err)
 			replica_free(c);
 		return;
 	}
-	control = replica_control_path(c);
+	control = replica_control_socket_path(c);
 	if (rc == 0) {
-		rc = replica_start(c, control, &why);
+		rc = replica_start_daemon(c, control, &why);
 		err = &why;
 	}
 	if (rc < 0 && (!c->error || strcmp(c->error, err->text) != 0))
@@ -221,14 +221,15 @@ static void replica_on_volume_active(void *data, int rc, const struct err *err)
 
 static void replica_connect_or_start(struct volume_replica *c)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = replica_on_frame, .on_close = replica_on_close};
-	_cleanup_free_ char *control = replica_control_path(c);
+	static const struct rpc_callbacks callbacks = {.on_frame = replica_on_control_frame,
+						       .on_close = replica_on_control_close};
+	_cleanup_free_ char *control = replica_control_socket_path(c);
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
-	Gantry__Disk disk = replica_disk(c), *disks = &disk;
+	Gantry__Disk disk = replica_volume_as_disk(c), *disks = &disk;
 	struct err err;
 
 	if (!c->refused && access(control, F_OK) == 0 &&
-	    replica_connect(c->agent->host.loop, control, &callbacks, c, &c->conn, &err) == 0)
+	    replica_connect_control_socket(c->agent->host.loop, control, &callbacks, c, &c->conn, &err) == 0)
 		return;
 	c->conn = NULL;
 	c->refused = false;
@@ -237,7 +238,7 @@ static void replica_connect_or_start(struct volume_replica *c)
 	c->again_ms = host_now_ms(&c->agent->host) + AGAIN_MS;
 	spec.disks = &disks;
 	spec.n_disks = 1;
-	c->opens = storage_check_volumes(c->agent->host.storage, &spec, replica_on_volume_active, c, &err) == 0;
+	c->opens = storage_activate_volumes(c->agent->host.storage, &spec, replica_on_volume_active, c, &err) == 0;
 	if (!c->opens)
 		str_set(&c->error, err.text);
 }
@@ -271,7 +272,7 @@ static const Gantry__PeerHost *replica_peer_host(const struct volume_replica *c)
 }
 
 /* The cluster notices a lost host sooner than a connection does. */
-static void connect_secondary(struct volume_replica *c)
+static void connect_secondary_replica(struct volume_replica *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
 	const Gantry__PeerHost *peer = replica_peer_host(c);
@@ -316,7 +317,7 @@ static void replica_order_exit(struct volume_replica *c)
 
 /* ---- once per pass ---- */
 
-static bool is_being_created(const struct volume_replica *c)
+static bool is_replica_being_created(const struct volume_replica *c)
 {
 	const Gantry__VolumeReplica *replica = c->volume->replica;
 
@@ -332,7 +333,7 @@ static void replica_reconcile(struct volume_replica *c)
 	if (c->ends || (c->conn && !c->report))
 		return;
 	if (!c->conn) {
-		if (!c->opens && !is_being_created(c))
+		if (!c->opens && !is_replica_being_created(c))
 			replica_connect_or_start(c);
 		return;
 	}
@@ -346,7 +347,7 @@ static void replica_reconcile(struct volume_replica *c)
 	if (c->step.order == REPLICA_GO_ALONE)
 		replica_order_standalone(c);
 	else if (c->step.order == REPLICA_CONNECT)
-		connect_secondary(c);
+		connect_secondary_replica(c);
 	else if (c->step.order == REPLICA_SERVE)
 		replica_order_secondary(c);
 }
@@ -412,7 +413,7 @@ static size_t count_replicas(const struct agent *a)
 	return n;
 }
 
-static void on_orphan_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_orphan_replica_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__ReplicaOrder order = GANTRY__REPLICA_ORDER__INIT;
 	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
@@ -422,14 +423,14 @@ static void on_orphan_frame(struct rpc_conn *conn, const struct frame *frame, vo
 	rpc_send_message(conn, FRAME_REPLICA, &order.base);
 }
 
-static void on_orphan_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_orphan_replica_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 }
 
-static bool is_known_control_socket(const struct agent *a, const char *path)
+static bool is_known_replica_socket(const struct agent *a, const char *path)
 {
 	for (const struct volume_replica *c = a->replicas; c; c = c->next) {
-		_cleanup_free_ char *control = replica_control_path(c);
+		_cleanup_free_ char *control = replica_control_socket_path(c);
 
 		if (strcmp(control, path) == 0)
 			return true;
@@ -441,7 +442,8 @@ static bool is_known_control_socket(const struct agent *a, const char *path)
  * their images open. */
 static void stop_orphaned_replicas(struct agent *a)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_orphan_frame, .on_close = on_orphan_close};
+	static const struct rpc_callbacks callbacks = {.on_frame = on_orphan_replica_frame,
+						       .on_close = on_orphan_replica_close};
 	struct rpc_conn *conn;
 	struct err err;
 	glob_t found;
@@ -449,8 +451,9 @@ static void stop_orphaned_replicas(struct agent *a)
 	if (glob(PATH_REPLICAS "/*/*" CONTROL, 0, NULL, &found) != 0)
 		return;
 	for (size_t i = 0; i < found.gl_pathc; i++)
-		if (!is_known_control_socket(a, found.gl_pathv[i]))
-			(void)replica_connect(a->host.loop, found.gl_pathv[i], &callbacks, NULL, &conn, &err);
+		if (!is_known_replica_socket(a, found.gl_pathv[i]))
+			(void)replica_connect_control_socket(a->host.loop, found.gl_pathv[i], &callbacks, NULL, &conn,
+							     &err);
 	globfree(&found);
 }
 

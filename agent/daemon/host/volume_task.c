@@ -87,7 +87,7 @@ static void volume_task_create_volume(struct volume_task *t)
 {
 	struct storage *st = t->agent->host.storage;
 	struct err err;
-	int rc = storage_volume_run_op(st, t->volume->file ? volume_copy_file : volume_create, t->volume,
+	int rc = storage_volume_run_op(st, t->volume->file ? volume_import_or_export_file : volume_create, t->volume,
 				       volume_task_done, t, &err);
 
 	if (rc < 0)
@@ -96,7 +96,7 @@ static void volume_task_create_volume(struct volume_task *t)
 
 /* ---- a volume that is created from a backup ---- */
 
-static void on_backup_served(void *data, const Gantry__BackupStep *step)
+static void on_backup_server_ready(void *data, const Gantry__BackupStep *step)
 {
 	struct volume_task *t = data;
 
@@ -173,7 +173,7 @@ static void volume_task_restore_raw(struct volume_task *t)
 
 static void volume_task_serve_backup(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_backup_served,
+	static const struct backup_program_callbacks callbacks = {.on_step = on_backup_server_ready,
 								  .on_end = on_backup_server_exit};
 	const Gantry__Pool *pool = storage_find_pool(t->agent->host.storage, t->volume->pool);
 	_cleanup_free_ char *path = pool ? volume_partial_path(pool, t->volume) : NULL;
@@ -189,7 +189,7 @@ static void volume_task_serve_backup(struct volume_task *t)
 		volume_task_done(t, rc, &err);
 }
 
-static void on_firmware_restored(void *data, int rc, const struct err *err)
+static void on_nvram_restored(void *data, int rc, const struct err *err)
 {
 	if (rc == 0)
 		volume_task_serve_backup(data);
@@ -198,7 +198,7 @@ static void on_firmware_restored(void *data, int rc, const struct err *err)
 }
 
 /* The UEFI variables come first, as for a copy. */
-static void on_backup_manifest(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_restore_backup_manifest(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, t->volume->firmware_of);
@@ -208,7 +208,7 @@ static void on_backup_manifest(void *data, int rc, const Gantry__BackupStep *las
 	t->server = NULL;
 	if (firmware && firmware_store_is_valid_size(firmware->len)) {
 		rc = storage_file_put(t->agent->host.storage, t->volume->pool, name, firmware->data, firmware->len,
-				      on_firmware_restored, t, &why);
+				      on_nvram_restored, t, &why);
 		err = &why;
 	} else if (rc == 0) {
 		volume_task_serve_backup(t);
@@ -217,9 +217,9 @@ static void on_backup_manifest(void *data, int rc, const Gantry__BackupStep *las
 		volume_task_done(t, rc, err);
 }
 
-static void volume_task_restore(struct volume_task *t)
+static void volume_task_restore_backup(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_end = on_backup_manifest};
+	static const struct backup_program_callbacks callbacks = {.on_end = on_restore_backup_manifest};
 	struct err err;
 	int rc;
 
@@ -234,7 +234,7 @@ static void volume_task_restore(struct volume_task *t)
 
 /* ---- */
 
-static void on_firmware_copied(void *data, int rc, const struct err *err)
+static void on_volume_nvram_copied(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -246,7 +246,7 @@ static void on_firmware_copied(void *data, int rc, const struct err *err)
 }
 
 /* The UEFI variables come first: copying them again does no harm. */
-static void volume_task_create(struct volume_task *t)
+static void volume_task_create_with_nvram(struct volume_task *t)
 {
 	const Gantry__Volume *v = t->volume;
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, v->firmware_of);
@@ -254,7 +254,7 @@ static void volume_task_create(struct volume_task *t)
 	int rc;
 
 	if (v->backup) {
-		volume_task_restore(t);
+		volume_task_restore_backup(t);
 		return;
 	}
 	if (v->firmware_of[0] == '\0') {
@@ -262,7 +262,7 @@ static void volume_task_create(struct volume_task *t)
 		return;
 	}
 	rc = storage_file_copy(t->agent->host.storage, &(struct storage_file){v->copy_from, name},
-			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, on_firmware_copied, t,
+			       &(struct storage_file){v->pool, name}, FIRMWARE_STORE_BYTES, on_volume_nvram_copied, t,
 			       &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
@@ -378,12 +378,12 @@ static void volume_task_begin(struct volume_task *t)
 	if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume, volume_task_done, t, &err);
 	else if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING)
-		rc = storage_volume_run_op(t->agent->host.storage, volume_copy_file, t->volume, volume_task_on_exported,
-					   t, &err);
+		rc = storage_volume_run_op(t->agent->host.storage, volume_import_or_export_file, t->volume,
+					   volume_task_on_exported, t, &err);
 	else if (t->volume->adopt)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
 	else
-		volume_task_create(t);
+		volume_task_create_with_nvram(t);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -396,7 +396,7 @@ static bool volume_task_is_wanted(const struct agent *a, const struct volume_tas
 	return false;
 }
 
-static void ignore_result(void *data, int rc, const struct err *err)
+static void ignore_volume_op_result(void *data, int rc, const struct err *err)
 {
 }
 
@@ -433,7 +433,7 @@ static void volume_task_prune(struct agent *a)
 		if (t->done && t->rc == 0 && t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING &&
 		    !volume_task_is_rolled_back(a, t))
 			(void)storage_volume_run_op(a->host.storage, volume_clear_creator_task, t->volume,
-						    ignore_result, NULL, NULL);
+						    ignore_volume_op_result, NULL, NULL);
 		*p = t->next;
 		gantry__volume__free_unpacked(t->volume, NULL);
 		free(t->domain);
@@ -453,7 +453,7 @@ static bool volume_task_is_blocked(const struct agent *a, const Gantry__Volume *
 	return domain_mirror_uses_volume(&a->host, v);
 }
 
-void volume_task_update(struct agent *a)
+void volume_task_reconcile_all(struct agent *a)
 {
 	if (!a->host.goals)
 		return;

@@ -4,6 +4,6 @@
 
 #include "agent/daemon/host/agent_state.h"
 
-void volume_task_update(struct agent *a);
+void volume_task_reconcile_all(struct agent *a);
 /* Appends to the report, which owns the messages. */
 void volume_task_report(const struct agent *a, Gantry__AgentReport *report);

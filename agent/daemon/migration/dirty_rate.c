@@ -53,7 +53,7 @@ struct measure {
 	void *data;
 };
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_dirty_rate_timer_closed(uv_handle_t *handle)
 {
 	struct measure *m = handle->data;
 
@@ -96,7 +96,7 @@ static void dirty_rate_finish(struct measure *m, int rc, const struct err *err)
 	}
 	if (m->cb)
 		m->cb(m->data, rc, err);
-	uv_close((uv_handle_t *)&m->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&m->timer, on_dirty_rate_timer_closed);
 }
 
 static void dirty_rate_on_result(void *data, int rc, json_t *ret, const struct err *err);
@@ -225,7 +225,7 @@ static bool dirty_rate_is_due(const struct domain *d, uint64_t now)
 	return dirty_rate_is_current(d) ? now - measured(d)->at_ms >= DUE_AGAIN_MS : now - d->run_at_ms >= DUE_FIRST_MS;
 }
 
-void dirty_rate_tick(struct host *h)
+void dirty_rate_measure_next_due(struct host *h)
 {
 	uint64_t now = host_now_ms(h);
 	struct domain *next = NULL;

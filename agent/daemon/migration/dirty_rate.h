@@ -13,7 +13,7 @@ typedef void (*guest_measure_cb)(void *data, int rc, const struct err *err);
  * qmp_execute(). */
 int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err);
 /* Called in every pass: measures the next guest that is due. */
-void dirty_rate_tick(struct host *h);
+void dirty_rate_measure_next_due(struct host *h);
 /* Whether the guest has touched nine tenths of its memory. */
 bool guest_memory_is_resident(const struct domain *d);
 /* Predicts a migration of this guest from its last measurement; NULL: there is none. limit: the share of the

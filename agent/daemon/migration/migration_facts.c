@@ -38,7 +38,7 @@ struct migration_facts {
 
 /* ---- the answer */
 
-static void on_precheck_closed(uv_handle_t *handle)
+static void on_migration_precheck_closed(uv_handle_t *handle)
 {
 	struct migration_facts *f = handle->data;
 
@@ -49,7 +49,7 @@ static void on_precheck_closed(uv_handle_t *handle)
 	free(f);
 }
 
-static void finish_precheck_part(struct migration_facts *f)
+static void finish_migration_precheck_step(struct migration_facts *f)
 {
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
 	const struct domain *d;
@@ -63,7 +63,7 @@ static void finish_precheck_part(struct migration_facts *f)
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED;
 	message.migration_checked = f->reply;
 	client_send_check_result(&f->base, &message);
-	uv_close((uv_handle_t *)&f->marks, on_precheck_closed);
+	uv_close((uv_handle_t *)&f->marks, on_migration_precheck_closed);
 }
 
 /* ---- files: on a thread, because the file system may not answer */
@@ -100,12 +100,12 @@ static void migration_facts_stat_files(uv_work_t *work)
 	}
 }
 
-static void on_files_checked(uv_work_t *work, int status)
+static void on_migration_files_checked(uv_work_t *work, int status)
 {
-	finish_precheck_part(work->data);
+	finish_migration_precheck_step(work->data);
 }
 
-static void check_files(struct migration_facts *f)
+static void precheck_migration_files(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
@@ -117,7 +117,7 @@ static void check_files(struct migration_facts *f)
 			migration_facts_add_file(f->reply, spec->disks[i]->path);
 	f->files.data = f;
 	f->pending++;
-	if (uv_queue_work(f->host->loop, &f->files, migration_facts_stat_files, on_files_checked) < 0)
+	if (uv_queue_work(f->host->loop, &f->files, migration_facts_stat_files, on_migration_files_checked) < 0)
 		f->pending--;
 }
 
@@ -140,7 +140,7 @@ static void migration_facts_add_bridge(struct migration_facts *f, const char *na
 	PB_APPEND(f->reply, bridges, fact);
 }
 
-static void on_l2_probe(uv_timer_t *timer)
+static void on_precheck_l2_probe(uv_timer_t *timer)
 {
 	struct migration_facts *f = timer->data;
 	bool last = ++f->marked == MARK_TIMES;
@@ -158,11 +158,11 @@ static void on_l2_probe(uv_timer_t *timer)
 	if (!last)
 		return;
 	uv_timer_stop(timer);
-	finish_precheck_part(f);
+	finish_migration_precheck_step(f);
 }
 
 /* Each host has a default bridge of its own: the hosts only have to be connected. */
-static void check_bridges(struct migration_facts *f)
+static void precheck_migration_bridges(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
@@ -178,7 +178,7 @@ static void check_bridges(struct migration_facts *f)
 	for (size_t i = 0; i < f->reply->n_bridges; i++)
 		f->sockets[i] = l2_probe_open(f->reply->bridges[i]->name, NULL);
 	f->pending++;
-	uv_timer_start(&f->marks, on_l2_probe, f->check->incoming ? MARK_EVERY_MS : 0, MARK_EVERY_MS);
+	uv_timer_start(&f->marks, on_precheck_l2_probe, f->check->incoming ? MARK_EVERY_MS : 0, MARK_EVERY_MS);
 }
 
 /* ---- certificate */
@@ -214,7 +214,7 @@ static void on_migration_blockers(void *data, int rc, json_t *ret, const struct 
 			if (json_is_string(reason))
 				pb_string_append(&f->reply->blockers, &f->reply->n_blockers, json_string_value(reason));
 	}
-	finish_precheck_part(f);
+	finish_migration_precheck_step(f);
 }
 
 static void query_migration_blockers(struct migration_facts *f)
@@ -231,7 +231,7 @@ static void query_migration_blockers(struct migration_facts *f)
 
 /* ---- prediction */
 
-static void set_prediction_error(struct migration_facts *f, const char *why)
+static void set_migration_prediction_error(struct migration_facts *f, const char *why)
 {
 	if (*f->reply->no_prediction == '\0')
 		pb_set_string(&f->reply->no_prediction, why);
@@ -243,8 +243,8 @@ static void on_dirty_rate_measured(void *data, int rc, const struct err *err)
 
 	f->measured = rc == 0;
 	if (rc < 0)
-		set_prediction_error(f, err->text);
-	finish_precheck_part(f);
+		set_migration_prediction_error(f, err->text);
+	finish_migration_precheck_step(f);
 }
 
 static void on_bandwidth_measured(void *data, int rc, uint64_t bytes_per_s, const struct err *err)
@@ -253,11 +253,11 @@ static void on_bandwidth_measured(void *data, int rc, uint64_t bytes_per_s, cons
 
 	f->bytes_per_s = bytes_per_s;
 	if (rc < 0)
-		set_prediction_error(f, err->text);
-	finish_precheck_part(f);
+		set_migration_prediction_error(f, err->text);
+	finish_migration_precheck_step(f);
 }
 
-static void start_prediction(struct migration_facts *f)
+static void start_migration_prediction(struct migration_facts *f)
 {
 	struct err err;
 	int rc;
@@ -296,14 +296,14 @@ int migration_facts_collect(struct client *c, const Gantry__MigrationCheck *chec
 	f->reply->clock_ms = clock_wall_ms();
 	uv_timer_init(h->loop, &f->marks);
 	f->marks.data = f;
-	client_begin_check(c, &f->base, CHECK_MIGRATION);
+	client_begin_check_request(c, &f->base, CHECK_MIGRATION);
 	h->n_checks++;
 	migration_facts_read_certificate(f);
-	check_files(f);
-	check_bridges(f);
+	precheck_migration_files(f);
+	precheck_migration_bridges(f);
 	query_migration_blockers(f);
 	if (check->predict && !check->incoming)
-		start_prediction(f);
-	finish_precheck_part(f);
+		start_migration_prediction(f);
+	finish_migration_precheck_step(f);
 	return 0;
 }

@@ -35,7 +35,7 @@ struct migration {
 	bool tried;			 /* the engine was created, or that has failed: there is never a second one */
 	bool reserve_wanted, hand_over_wanted;
 	uint64_t reserve_ms;		/* the engine has requested capacity for the guest */
-	bool decided, settled;		/* engine_commit_or_abort() was called; on_settled was called */
+	bool decided, settled;		/* engine_commit_or_abort_migration() was called; on_settled was called */
 	bool aborting;			/* the domain waits for on_settled */
 	uint64_t waits_ms;		/* since when it waits for the job slot */
 	uint64_t checked_ms, silent_ms; /* the QEMU was found by this agent, and QMP has not answered yet */
@@ -78,7 +78,7 @@ static void fail_migration(struct migration *m, const char *reason)
 
 /* ---- callbacks of the engine: they only record what happened; the pass acts on it ---- */
 
-static int record_transfer_complete(struct domain *d, bool post_copy, struct err *err)
+static int record_migration_transfer_done(struct domain *d, bool post_copy, struct err *err)
 {
 	if (!d || d->life.actual == ACTUAL_STOPPING || d->life.actual == ACTUAL_ENDED ||
 	    d->life.actual == ACTUAL_ABSENT)
@@ -86,7 +86,7 @@ static int record_transfer_complete(struct domain *d, bool post_copy, struct err
 	return domain_handle_event(d, (struct life_event){.kind = LIFE_INCOMING_COMPLETE, .post_copy = post_copy}, err);
 }
 
-static void on_engine_report(void *data, struct engine *en, const Gantry__MigrationReport *report)
+static void on_migration_engine_report(void *data, struct engine *en, const Gantry__MigrationReport *report)
 {
 	struct migration *m = data;
 	struct domain *d = domain_of_migration(m);
@@ -101,7 +101,7 @@ static void on_engine_report(void *data, struct engine *en, const Gantry__Migrat
 	copy->running |= running;
 	/* The record comes before the report: after the report COMMIT may be applied at any time, also while this agent
 	 * restarts. */
-	if (copy->ready_to_commit && record_transfer_complete(d, copy->post_copy, &err) < 0) {
+	if (copy->ready_to_commit && record_migration_transfer_done(d, copy->post_copy, &err) < 0) {
 		copy->ready_to_commit = false;
 		copy->failed = true;
 		pb_set_string(&copy->reason, err.text);
@@ -113,7 +113,7 @@ static void on_engine_report(void *data, struct engine *en, const Gantry__Migrat
 	host_schedule_reconcile(m->host);
 }
 
-static void on_lease_handover_due(void *data, struct engine *en)
+static void on_disk_lease_handover_due(void *data, struct engine *en)
 {
 	struct migration *m = data;
 
@@ -121,7 +121,7 @@ static void on_lease_handover_due(void *data, struct engine *en)
 	host_schedule_reconcile(m->host);
 }
 
-static void on_reserve_request(void *data, struct engine *en)
+static void on_migration_reserve_request(void *data, struct engine *en)
 {
 	struct migration *m = data;
 
@@ -130,7 +130,7 @@ static void on_reserve_request(void *data, struct engine *en)
 	host_schedule_reconcile(m->host);
 }
 
-static void on_engine_finished(void *data, struct engine *en, int rc, const struct err *err)
+static void on_migration_engine_finished(void *data, struct engine *en, int rc, const struct err *err)
 {
 	struct migration *m = data;
 
@@ -155,16 +155,16 @@ static void on_conntrack_received(void *data, struct engine *en, const Gantry__M
 }
 
 static const struct engine_callbacks engine_callbacks = {
-	.on_report = on_engine_report,
-	.on_hand_over = on_lease_handover_due,
-	.on_reserve = on_reserve_request,
+	.on_report = on_migration_engine_report,
+	.on_hand_over = on_disk_lease_handover_due,
+	.on_reserve = on_migration_reserve_request,
 	.on_connections = on_conntrack_received,
-	.on_settled = on_engine_finished,
+	.on_settled = on_migration_engine_finished,
 };
 
 /* ---- engines ---- */
 
-static struct engine_options build_engine_options(const struct migration *m)
+static struct engine_options build_migration_engine_options(const struct migration *m)
 {
 	const char *accel = "";
 
@@ -181,7 +181,7 @@ static struct engine_options build_engine_options(const struct migration *m)
 
 /* Returns 0 if the source can begin, -EAGAIN if it has to wait, or another error with err. It does not wait for ever: a
  * migration has a place in the cluster's queue, and reserves memory. */
-static int check_source_can_start(struct migration *m, struct domain *d, struct err *err)
+static int check_migration_source_can_start(struct migration *m, struct domain *d, struct err *err)
 {
 	enum job_kind blocker;
 
@@ -201,7 +201,7 @@ static int check_source_can_start(struct migration *m, struct domain *d, struct 
 		if (host_now_ms(m->host) - m->waits_ms < JOB_SLOT_MS)
 			return -EAGAIN;
 		return err_set(err, EBUSY, "an earlier %s has not ended within %d s: check the domain's storage",
-			       job_name(blocker), JOB_SLOT_MS / 1000);
+			       job_kind_name(blocker), JOB_SLOT_MS / 1000);
 	}
 	/* Without a QMP session the engine fails at once. */
 	if (!domain_life_is_ready_for_job(&d->life, JOB_MIGRATION, true, false))
@@ -215,24 +215,25 @@ static void migration_host_start_source(struct migration *m)
 	struct engine_options options;
 	Gantry__MigrationPrediction *prediction;
 	struct err err;
-	int rc = check_source_can_start(m, d, &err);
+	int rc = check_migration_source_can_start(m, d, &err);
 
 	if (rc == -EAGAIN)
 		return;
 	m->tried = true;
 	if (rc == 0 && m->goal->task->remote)
-		rc = tls_context_for_peer(m->goal->peer_fingerprint, &m->peer_tls, &err);
+		rc = tls_context_for_peer_cluster(m->goal->peer_fingerprint, &m->peer_tls, &err);
 	if (rc < 0) {
 		fail_migration(m, err.text);
 		return;
 	}
-	options = build_engine_options(m);
+	options = build_migration_engine_options(m);
 	options.full = guest_memory_is_resident(d);
 	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
 		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options);
 	if (rc == 0)
-		rc = engine_source_start(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine, &err);
+		rc = engine_source_start_migration(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine,
+						   &err);
 	gantry__migration_prediction__free_unpacked(prediction, NULL);
 	if (rc < 0) {
 		m->engine = NULL;
@@ -247,7 +248,7 @@ static void migration_host_start_source(struct migration *m)
 
 /* A destination QEMU that this agent has found instead of creating: its report depends on how far the previous agent
  * came. */
-static void report_adopted_destination(struct migration *m, const struct domain *d)
+static void report_adopted_incoming_qemu(struct migration *m, const struct domain *d)
 {
 	/* Found by its record; QMP has not reported its status yet. */
 	if (d->life.actual == ACTUAL_STARTING)
@@ -262,14 +263,14 @@ static void report_adopted_destination(struct migration *m, const struct domain 
 	}
 }
 
-static void create_destination_engine(struct migration *m)
+static void create_incoming_migration_engine(struct migration *m)
 {
-	struct engine_options options = build_engine_options(m);
+	struct engine_options options = build_migration_engine_options(m);
 	struct domain *d = domain_of_migration(m);
 	struct err err;
 
 	if (d && d->life.run.adopted && d->life.actual != ACTUAL_ABSENT) {
-		report_adopted_destination(m, d);
+		report_adopted_incoming_qemu(m, d);
 		return;
 	}
 	m->tried = true;
@@ -304,7 +305,7 @@ static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *go
 				   err);
 }
 
-static void reserve_destination(struct migration *m)
+static void reserve_migration_destination(struct migration *m)
 {
 	struct domain *d;
 	struct err err;
@@ -331,7 +332,7 @@ void migration_host_on_reserved(struct domain *d, int rc, const struct err *err)
 	engine_on_destination_reserved(m->engine, rc, rc == 0 ? d->qemu : NULL, err);
 }
 
-static void on_leases_handed_over(void *data, int rc, const struct err *err)
+static void on_disk_leases_handed_over(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 	struct migration *m = migration_of_domain(d);
@@ -340,7 +341,7 @@ static void on_leases_handed_over(void *data, int rc, const struct err *err)
 		engine_on_leases_handed_over(m->engine, rc, err);
 }
 
-static void send_conntrack(struct migration *m, const struct domain *d)
+static void send_migration_conntrack(struct migration *m, const struct domain *d)
 {
 	char **taps = domain_tap_names(d);
 	Gantry__MigrationConnections *list = domain_firewall_export_conntrack(d, taps);
@@ -352,7 +353,7 @@ static void send_conntrack(struct migration *m, const struct domain *d)
 	gantry__migration_connections__free_unpacked(list, NULL);
 }
 
-static void hand_over_leases(struct migration *m)
+static void hand_over_disk_leases(struct migration *m)
 {
 	struct domain_call *call;
 	struct domain *d = domain_of_migration(m);
@@ -369,11 +370,12 @@ static void hand_over_leases(struct migration *m)
 		const char *next = m->goal->task->remote ? m->host->conf.name : m->goal->peer_host;
 
 		domain_handle_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
-		call = domain_call_new(d, JOB_NONE, on_leases_handed_over);
-		rc = domain_call_started(call, storage_leases_hand_over(d->leases, next, m->goal->task->generation,
-									domain_call_done, call));
+		call = domain_call_new(d, JOB_NONE, on_disk_leases_handed_over);
+		rc = domain_call_end_if_start_failed(
+			call,
+			storage_leases_hand_over(d->leases, next, m->goal->task->generation, domain_call_done, call));
 		if (rc == 0) {
-			send_conntrack(m, d); /* while the storage works */
+			send_migration_conntrack(m, d); /* while the storage works */
 			return;
 		}
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));
@@ -383,14 +385,14 @@ static void hand_over_leases(struct migration *m)
 
 /* ---- decisions ---- */
 
-static void apply_commit_or_abort(struct migration *m, bool commit)
+static void commit_or_abort_migration(struct migration *m, bool commit)
 {
 	if (m->decided)
 		return;
 	m->decided = true;
 	log_notice("task %" PRIu64 ": %s", m->task_id, commit ? "committed" : "aborted");
 	if (m->engine)
-		engine_commit_or_abort(m->engine, commit);
+		engine_commit_or_abort_migration(m->engine, commit);
 	else
 		m->settled = true;
 }
@@ -411,22 +413,22 @@ void migration_host_on_activated(struct domain *d)
 		return;
 	m->report->running = true;
 	m->report->stage = GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION;
-	apply_commit_or_abort(m, true);
+	commit_or_abort_migration(m, true);
 	host_schedule_reconcile(d->host);
 }
 
-static void finish_rollback(struct domain *d, int rc, const struct err *err)
+static void finish_migration_rollback(struct domain *d, int rc, const struct err *err)
 {
 	if (d->qemu)
 		domain_handle_event(
 			d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
 
-static void on_source_recovered(void *data, int rc, const struct err *err)
+static void on_migration_source_recovered(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	finish_rollback(d, rc, err);
+	finish_migration_rollback(d, rc, err);
 }
 
 void migration_host_abort_source(struct domain *d)
@@ -438,14 +440,15 @@ void migration_host_abort_source(struct domain *d)
 
 	if (m && m->engine) {
 		m->aborting = true;
-		apply_commit_or_abort(m, false);
+		commit_or_abort_migration(m, false);
 		return;
 	}
-	call = domain_call_new(d, JOB_NONE, on_source_recovered);
-	rc = domain_call_started(call, engine_recover_source(d->host->loop, d->qemu, domain_call_done, call, &err));
+	call = domain_call_new(d, JOB_NONE, on_migration_source_recovered);
+	rc = domain_call_end_if_start_failed(
+		call, engine_recover_migration_source(d->host->loop, d->qemu, domain_call_done, call, &err));
 	if (rc == 0)
 		return;
-	finish_rollback(d, rc, &err);
+	finish_migration_rollback(d, rc, &err);
 }
 
 /* The destination's engine learns of COMMIT when the guest runs (migration_host_on_activated): nothing may delay that.
@@ -456,16 +459,16 @@ static void migration_host_read_decision(struct migration *m)
 
 	if (m->decided)
 		return;
-	decision = migration_rule_decision(&(struct migration_facts){
+	decision = migration_rule_commit_or_abort(&(struct migration_facts){
 		.task_id = m->task_id,
 		.incoming = m->incoming,
 		.source_generation = m->goal->source_generation,
 		.domain_here = domain_of_migration(m) != NULL,
-		.goal = host_migration_goal(m->host, m->uuid),
+		.goal = host_find_migration_goal(m->host, m->uuid),
 		.owner = host_find_domain_goal(m->host, m->uuid),
 	});
 	if (decision == MIGRATION_COMMITTED || decision == MIGRATION_ABORTED)
-		apply_commit_or_abort(m, decision == MIGRATION_COMMITTED);
+		commit_or_abort_migration(m, decision == MIGRATION_COMMITTED);
 	else if (decision == MIGRATION_SERVES && m->engine)
 		engine_serve_post_copy(m->engine);
 }
@@ -475,7 +478,7 @@ static void migration_host_read_decision(struct migration *m)
 /* The engine of this task ended with the previous agent. */
 static void resume_post_copy(struct migration *m, struct domain *d)
 {
-	struct engine_options options = build_engine_options(m);
+	struct engine_options options = build_migration_engine_options(m);
 	struct err err;
 	int rc;
 
@@ -487,7 +490,8 @@ static void resume_post_copy(struct migration *m, struct domain *d)
 	if (m->incoming)
 		rc = engine_destination_new(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine, &err);
 	else
-		rc = engine_source_start(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine, &err);
+		rc = engine_source_start_migration(m->host->loop, &options, d->qemu, &engine_callbacks, m, &m->engine,
+						   &err);
 	if (rc < 0) {
 		m->engine = NULL;
 		log_error("task %" PRIu64 ": the rest of the memory cannot follow: %s", m->task_id, err.text);
@@ -537,14 +541,14 @@ static void finalize_migration(struct migration *m)
 	struct domain *d = domain_of_migration(m);
 
 	if (m->engine) {
-		engine_free(m->engine);
+		engine_free_migration(m->engine);
 		m->engine = NULL;
 		m->report->settled = true;
 	}
 	if (m->aborting) {
 		m->aborting = false;
 		if (d)
-			finish_rollback(d, m->settle_rc, &m->settle_err);
+			finish_migration_rollback(d, m->settle_rc, &m->settle_err);
 	} else if (m->settle_rc < 0) {
 		log_warning("task %" PRIu64 ": %s", m->task_id, m->settle_err.text);
 	}
@@ -572,7 +576,7 @@ static void apply_migration_goal(struct host *h, const Gantry__MigrationGoal *go
 	}
 	m->goal = pb_clone(goal);
 	if (m->engine)
-		engine_set_bandwidth(m->engine, goal->bandwidth_bytes_per_s);
+		engine_set_migration_bandwidth(m->engine, goal->bandwidth_bytes_per_s);
 }
 
 static void migration_host_begin(struct migration *m)
@@ -582,16 +586,16 @@ static void migration_host_begin(struct migration *m)
 	if (m->goal->task->committed || m->goal->task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING) {
 		struct domain *d = domain_of_migration(m);
 		if (m->incoming && d && d->life.run.adopted)
-			report_adopted_destination(m, d);
+			report_adopted_incoming_qemu(m, d);
 		return;
 	}
 	if (m->incoming)
-		create_destination_engine(m);
+		create_incoming_migration_engine(m);
 	else
 		migration_host_start_source(m);
 }
 
-static void check_destination_lost(struct migration *m)
+static void check_migration_destination_lost(struct migration *m)
 {
 	if (m->incoming && m->engine && !m->decided && !m->report->failed &&
 	    migration_rule_destination_is_lost(m->goal->task, m->report->stage))
@@ -601,7 +605,7 @@ static void check_destination_lost(struct migration *m)
 static void migration_host_free(struct migration *m)
 {
 	if (m->engine)
-		engine_free(m->engine);
+		engine_free_migration(m->engine);
 	tls_context_free(m->peer_tls);
 	gantry__migration_goal__free_unpacked(m->goal, NULL);
 	gantry__migration_report__free_unpacked(m->report, NULL);
@@ -617,15 +621,15 @@ void migration_host_update(struct host *h)
 		apply_migration_goal(h, h->goals->migrations[i]);
 	for (struct migration **p = &h->migrations; *p;) {
 		struct migration *m = *p;
-		const Gantry__MigrationGoal *goal = host_migration_goal(h, m->uuid);
+		const Gantry__MigrationGoal *goal = host_find_migration_goal(h, m->uuid);
 		bool listed = goal && goal->task->id == m->task_id;
 		if (listed)
 			migration_host_begin(m);
-		check_destination_lost(m);
+		check_migration_destination_lost(m);
 		if (m->reserve_wanted)
-			reserve_destination(m);
+			reserve_migration_destination(m);
 		if (m->hand_over_wanted)
-			hand_over_leases(m);
+			hand_over_disk_leases(m);
 		migration_host_read_decision(m);
 		if (listed)
 			reconcile_post_copy(m);
@@ -670,7 +674,7 @@ int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const G
 	struct migration *m = find_migration(h, hello->task_id);
 
 	/* A host without a certificate learns nothing about the migrations within this cluster. */
-	if (!m || (!m->tried && m->incoming) || (!rpc_conn_peer(conn) && !m->goal->task->remote))
+	if (!m || (!m->tried && m->incoming) || (!rpc_conn_peer_name(conn) && !m->goal->task->remote))
 		return 1;
 	if (!m->engine || !m->incoming || (m->decided && !m->goal->task->post_copy))
 		return err_set(err, ENOENT, "task %" PRIu64 " is not (or no longer) to be received by host '%s'",
@@ -680,7 +684,7 @@ int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const G
 
 bool migration_host_awaits_memory(const struct domain *d)
 {
-	return migration_rule_memory_is_awaited(host_migration_goal(d->host, d->uuid));
+	return migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid));
 }
 
 void migration_host_qemu_event(struct domain *d, const char *event, json_t *event_data)
@@ -688,7 +692,7 @@ void migration_host_qemu_event(struct domain *d, const char *event, json_t *even
 	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine)
-		engine_qemu_event(m->engine, event, event_data);
+		engine_on_qemu_event(m->engine, event, event_data);
 }
 
 void migration_host_qemu_died(struct domain *d, const char *why)

@@ -33,7 +33,7 @@ static int read_and_hash_password(struct invocation *inv, char **ret)
 }
 
 /* Stores how the password is checked: by PAM, not at all, or against a hash in the cluster. */
-static int set_user(struct invocation *inv, bool is_new, const char *done)
+static int set_user_authentication(struct invocation *inv, bool is_new, const char *done)
 {
 	bool pam = invocation_option(inv, "pam") != NULL, none = is_new && invocation_option(inv, "no-password");
 	Gantry__CmdUserSet body = GANTRY__CMD_USER_SET__INIT;
@@ -61,14 +61,14 @@ int cmd_user_create(struct invocation *inv)
 		str_printf("user %s is created but has no rights yet; 'clusterctl grant %s ROLE' gives it some",
 			   inv->args[0], inv->args[0]);
 
-	return set_user(inv, true, done);
+	return set_user_authentication(inv, true, done);
 }
 
 int cmd_user_passwd(struct invocation *inv)
 {
 	_cleanup_free_ char *done = str_printf("the password of user %s is changed", inv->args[0]);
 
-	return set_user(inv, false, done);
+	return set_user_authentication(inv, false, done);
 }
 
 int cmd_user_delete(struct invocation *inv)
@@ -93,7 +93,7 @@ static int query_users_and_roles(struct invocation *inv, Gantry__CtlModel **ret)
 }
 
 /* Returns a grant as "operator on pool vms". Owner: caller. */
-static char *grant_to_string(const Gantry__CtlModel *m, const Gantry__Grant *g)
+static char *role_grant_to_string(const Gantry__CtlModel *m, const Gantry__Grant *g)
 {
 	const Gantry__Domain *d = g->domain_uuid[0] != '\0' ? view_find_domain(m, g->domain_uuid) : NULL;
 
@@ -124,7 +124,7 @@ int cmd_user_list(struct invocation *inv)
 		struct buf text = {0};
 
 		for (size_t k = 0; k < u->n_grants; k++) {
-			_cleanup_free_ char *grant = grant_to_string(m, u->grants[k]);
+			_cleanup_free_ char *grant = role_grant_to_string(m, u->grants[k]);
 
 			buf_printf(&text, "%s%s", k ? ", " : "", grant);
 			if (*u->grants[k]->group)
@@ -133,12 +133,12 @@ int cmd_user_list(struct invocation *inv)
 		}
 		char *const cells[] = {str_dup(u->name), str_dup(pam ? "yes" : "-"),
 				       str_dup(text.len ? buf_str(&text) : "-")};
-		output_table_row(t, cells,
-				 stable_json(STABLE_USER, json_pack("{s:s, s:o, s:b}", "name", u->name, "roles", roles,
-								    "pam", pam)));
+		output_table_add_row(t, cells,
+				     stable_json(STABLE_USER, json_pack("{s:s, s:o, s:b}", "name", u->name, "roles",
+									roles, "pam", pam)));
 		buf_free(&text);
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -179,7 +179,7 @@ static void add_role_row(struct output_table *t, const char *name, unsigned righ
 		json_array_append_new(list, json_string(right_to_string((enum right)r)));
 	}
 	char *const cells[] = {str_dup(name), str_dup(buf_str(&text))};
-	output_table_row(t, cells, json_pack("{s:s, s:o}", "name", name, "rights", list));
+	output_table_add_row(t, cells, json_pack("{s:s, s:o}", "name", name, "rights", list));
 	buf_free(&text);
 }
 
@@ -198,7 +198,7 @@ int cmd_role_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->access->n_roles; i++)
 		add_role_row(t, m->model->access->roles[i]->name,
 			     access_role_rights(&model, m->model->access->roles[i]->name));
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -250,7 +250,7 @@ int cmd_token_create(struct invocation *inv)
 			&inv->err, EINVAL, STATUS(USAGE),
 			"--user is missing: it names the user that the token acts as; see 'clusterctl user list'");
 	if (rc == 0)
-		rc = credential_new(secret, &inv->err);
+		rc = credential_generate(secret, &inv->err);
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
 	if (rc < 0)
@@ -261,7 +261,7 @@ int cmd_token_create(struct invocation *inv)
 	token.hash = hash;
 	body.token = &token;
 	body.valid_ms = days * CREDENTIAL_DAY_MS;
-	rc = ctl_propose(c, &body.base, NULL, &inv->err);
+	rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
 	if (rc == 0 && (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML))
 		return output_object(inv->format, json_pack("{s:s, s:s}", "name", token.name, "token", secret),
 				     &inv->err);
@@ -292,11 +292,11 @@ int cmd_token_list(struct invocation *inv)
 		const Gantry__Token *token = m->model->access->tokens[i];
 		char *const cells[] = {str_dup(token->name), str_dup(token->user), cmd_format_time(token->expires_ms)};
 
-		output_table_row(t, cells,
-				 json_pack("{s:s, s:s, s:I, s:b}", "name", token->name, "user", token->user,
-					   "expires_ms", (json_int_t)token->expires_ms, "login", token->session));
+		output_table_add_row(t, cells,
+				     json_pack("{s:s, s:s, s:I, s:b}", "name", token->name, "user", token->user,
+					       "expires_ms", (json_int_t)token->expires_ms, "login", token->session));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -23,7 +23,7 @@ static char *string_or_dash(const char *text)
 	return str_dup(*text ? text : "-");
 }
 
-static int parse_time(struct invocation *inv, const char *option, uint64_t *ret_ms)
+static int parse_audit_time_option(struct invocation *inv, const char *option, uint64_t *ret_ms)
 {
 	const char *text = invocation_option(inv, option);
 	int rc = text ? event_filter_parse_since(text, (uint64_t)time(NULL), ret_ms, NULL) : 0;
@@ -36,14 +36,14 @@ static int parse_time(struct invocation *inv, const char *option, uint64_t *ret_
 		      : 0;
 }
 
-static void print_warning(char *const *texts, size_t n)
+static void print_audit_warning(char *const *texts, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", texts[i]);
 }
 
 /* Refuses the options that belong to the other form of the command. */
-static int check_options(struct invocation *inv, bool verify)
+static int check_audit_options(struct invocation *inv, bool verify)
 {
 	for (size_t i = 0; inv->command->options[i].name; i++) {
 		const char *name = inv->command->options[i].name;
@@ -57,7 +57,7 @@ static int check_options(struct invocation *inv, bool verify)
 
 /* ---- audit */
 
-static char *entry_result_to_string(const Gantry__AuditEntry *e)
+static char *audit_entry_result_to_string(const Gantry__AuditEntry *e)
 {
 	struct buf text = {0};
 
@@ -72,7 +72,7 @@ static char *entry_result_to_string(const Gantry__AuditEntry *e)
 }
 
 /* entries: the newest first. */
-static int print_entries(struct invocation *inv, const Gantry__AuditPage *all)
+static int print_audit_entries(struct invocation *inv, const Gantry__AuditPage *all)
 {
 	static const struct output_column columns[] = {{"Time", false},	  {"User", false},   {"From", false},
 						       {"Action", false}, {"Object", false}, {"Result", false},
@@ -87,19 +87,20 @@ static int print_entries(struct invocation *inv, const Gantry__AuditPage *all)
 				       e->by ? actor_view_origin(e->by) : string_or_dash(""),
 				       str_dup(e->action),
 				       string_or_dash(e->object),
-				       entry_result_to_string(e),
+				       audit_entry_result_to_string(e),
 				       string_or_dash(e->by ? e->by->token : ""),
 				       string_or_dash(e->details)};
 
-		output_table_row(t, cells, pbjson_from_message(&e->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&e->base, true));
 		for (size_t k = n_columns; k < ARRAY_SIZE(cells); k++)
 			free(cells[k]);
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 /* Appends pages to `all` until it has so many entries. all->next tells whether there may be more. */
-static int read_pages(struct invocation *inv, Gantry__AuditQuery *query, uint64_t lines, Gantry__AuditPage *all)
+static int fetch_audit_log_pages(struct invocation *inv, Gantry__AuditQuery *query, uint64_t lines,
+				 Gantry__AuditPage *all)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	struct ctl_client *c;
@@ -128,7 +129,7 @@ static int read_pages(struct invocation *inv, Gantry__AuditQuery *query, uint64_
 	return rc;
 }
 
-static char *text_option(const struct invocation *inv, const char *name)
+static char *cli_option_text(const struct invocation *inv, const char *name)
 {
 	return (char *)(invocation_option(inv, name) ? invocation_option(inv, name) : "");
 }
@@ -140,34 +141,34 @@ static int list_audit_entries(struct invocation *inv)
 	bool capped = !last && !invocation_option(inv, "since");
 	uint64_t lines = capped ? DEFAULT_LINES : UINT64_MAX;
 	Gantry__AuditPage *all;
-	int rc = parse_time(inv, "since", &query.since_ms);
+	int rc = parse_audit_time_option(inv, "since", &query.since_ms);
 
 	if (rc == 0)
-		rc = parse_time(inv, "until", &query.until_ms);
+		rc = parse_audit_time_option(inv, "until", &query.until_ms);
 	if (rc == 0 && last)
 		rc = units_parse_number("--lines", last, 1, UINT32_MAX, &lines, &inv->err);
 	if (rc < 0)
 		return rc;
-	query.user = text_option(inv, "user");
-	query.object = text_option(inv, "object");
-	query.action = text_option(inv, "action");
+	query.user = cli_option_text(inv, "user");
+	query.object = cli_option_text(inv, "object");
+	query.action = cli_option_text(inv, "action");
 	if (invocation_option(inv, "refused"))
 		query.outcome = GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_REFUSED;
 	all = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
-	rc = read_pages(inv, &query, lines, all);
+	rc = fetch_audit_log_pages(inv, &query, lines, all);
 	if (rc == 0)
-		rc = print_entries(inv, all);
+		rc = print_audit_entries(inv, all);
 	if (rc == 0 && capped && *all->next)
 		fprintf(stderr, "clusterctl: these are the last %d entries; --since and --lines show older ones\n",
 			DEFAULT_LINES);
-	print_warning(all->missing, all->n_missing);
+	print_audit_warning(all->missing, all->n_missing);
 	gantry__audit_page__free_unpacked(all, NULL);
 	return rc;
 }
 
 /* ---- audit verify */
 
-static int print_hash_chains(struct invocation *inv, const Gantry__AuditVerified *found)
+static int print_audit_hash_chains(struct invocation *inv, const Gantry__AuditVerified *found)
 {
 	static const struct output_column columns[] = {
 		{"Host", false}, {"Chain", true}, {"Entries", true}, {"Newest", false}, {"Hash", false}};
@@ -180,9 +181,9 @@ static int print_hash_chains(struct invocation *inv, const Gantry__AuditVerified
 				       str_printf("%" PRIu64, h->number), cmd_format_time(h->time_ms),
 				       str_dup(h->hash)};
 
-		output_table_row(t, cells, json_object());
+		output_table_add_row(t, cells, json_object());
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	for (size_t i = 0; i < found->n_faults; i++)
 		printf("FAULT: %s\n", found->faults[i]);
 	if (!found->n_faults)
@@ -197,9 +198,9 @@ static int verify_audit_log(struct invocation *inv)
 	Gantry__AuditVerify body = GANTRY__AUDIT_VERIFY__INIT;
 	const Gantry__AuditVerified *found;
 	struct ctl_client *c;
-	int rc = parse_time(inv, "since", &body.since_ms);
+	int rc = parse_audit_time_option(inv, "since", &body.since_ms);
 
-	body.hash = text_option(inv, "hash");
+	body.hash = cli_option_text(inv, "hash");
 	if (rc == 0 && invocation_option(inv, "hash") &&
 	    (strlen(body.hash) != CREDENTIAL_HEX || body.hash[strspn(body.hash, "0123456789abcdef")]))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -218,9 +219,9 @@ static int verify_audit_log(struct invocation *inv)
 		return rc;
 	found = reply->audit_verified;
 	rc = inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME
-		     ? print_hash_chains(inv, found)
+		     ? print_audit_hash_chains(inv, found)
 		     : output_object(inv->format, pbjson_from_message(&found->base, true), &inv->err);
-	print_warning(found->missing, found->n_missing);
+	print_audit_warning(found->missing, found->n_missing);
 	if (rc == 0 && found->n_faults)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(FAILED),
 				    "the audit log is not intact; see 'Repair' in audit.md");
@@ -239,7 +240,7 @@ int cmd_audit(struct invocation *inv)
 			"unknown command 'audit %.40s': use 'audit verify', or select entries with --user or "
 			"--object",
 			inv->args[0]);
-	rc = check_options(inv, verifies);
+	rc = check_audit_options(inv, verifies);
 	if (rc < 0)
 		return rc;
 	return verifies ? verify_audit_log(inv) : list_audit_entries(inv);

@@ -47,7 +47,7 @@ static int change_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, 
 	if (rc < 0)
 		return rc;
 	result = reply->result->result;
-	rc = result->status == STATUS(OK) ? task_print_result(inv, result, done)
+	rc = result->status == STATUS(OK) ? task_print_command_result(inv, result, done)
 					  : err_set_status(&inv->err, EREMOTEIO, result->status, "%s", result->text);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
@@ -59,7 +59,7 @@ static bool is_qr_module_dark(const char *qr, int width, int x, int y)
 }
 
 /* Draws black on white, with two rows in each line. */
-static void draw_qr(const char *qr)
+static void draw_qr_code(const char *qr)
 {
 	static const char *const blocks[] = {" ", "\u2580", "\u2584", "\u2588"};
 	int width = (int)strcspn(qr, "\n");
@@ -87,7 +87,7 @@ int cmd_mfa_create(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	if (isatty(STDERR_FILENO))
-		draw_qr(offer->factor_offer->qr);
+		draw_qr_code(offer->factor_offer->qr);
 	fprintf(stderr,
 		"Secret for the authenticator app: %s\nCode that the app shows: ", offer->factor_offer->totp_secret);
 	if (fgets(code, sizeof(code), stdin)) {
@@ -136,10 +136,10 @@ int cmd_mfa_list(struct invocation *inv)
 		char *const cells[] = {str_dup(f->name), str_dup(f->kind), cmd_format_time(f->created_ms),
 				       str_dup(*f->origin ? f->origin : "all hosts")};
 
-		output_table_row(t, cells, pbjson_from_message(&f->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&f->base, true));
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 /* ---- the OpenID provider */
@@ -197,7 +197,7 @@ int cmd_oidc_delete(struct invocation *inv)
 	return task_run(inv, &body.base, "the OpenID provider is removed, with its users");
 }
 
-static int query_oidc(struct invocation *inv, bool test, Gantry__CtlMessage **ret)
+static int query_oidc_provider(struct invocation *inv, bool test, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlOidcRequest query = GANTRY__CTL_OIDC_REQUEST__INIT;
@@ -211,7 +211,7 @@ static int query_oidc(struct invocation *inv, bool test, Gantry__CtlMessage **re
 int cmd_oidc_show(struct invocation *inv)
 {
 	Gantry__CtlMessage *reply = NULL;
-	int rc = query_oidc(inv, false, &reply);
+	int rc = query_oidc_provider(inv, false, &reply);
 	json_t *shown;
 
 	if (rc < 0)
@@ -228,7 +228,7 @@ int cmd_oidc_test(struct invocation *inv)
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	Gantry__CtlMessage *reply = NULL;
 	_cleanup_free_ char *done = NULL;
-	int rc = query_oidc(inv, true, &reply);
+	int rc = query_oidc_provider(inv, true, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -237,5 +237,5 @@ int cmd_oidc_test(struct invocation *inv)
 		reply->oidc_is->keys == 1 ? "" : "s",
 		reply->oidc_is->n_group_grants > 0 ? "" : ", but no group has a role: see 'clusterctl grant --group'");
 	gantry__ctl_message__free_unpacked(reply, NULL);
-	return task_print_result(inv, &result, done);
+	return task_print_command_result(inv, &result, done);
 }

@@ -15,9 +15,9 @@
 
 /* ---- asking ---------------------------------------------------------------------- */
 
-int repository_request(struct invocation *inv, Gantry__CtlRepositoryRequest *query,
-		       void (*each)(void *data, const Gantry__BackupStep *step), void *data,
-		       Gantry__BackupStep **ret_last)
+int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest *query,
+			    void (*each)(void *data, const Gantry__BackupStep *step), void *data,
+			    Gantry__BackupStep **ret_last)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	struct ctl_client *c;
@@ -72,7 +72,7 @@ static void collect_backups(void *data, const Gantry__BackupStep *step)
 				      .damage = step->n_damage ? str_dup(step->damage[0]) : NULL};
 }
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_backups_newest_first(const void *a, const void *b)
 {
 	const struct found_backup *x = a, *y = b;
 
@@ -82,7 +82,7 @@ static int compare_newest_first(const void *a, const void *b)
 }
 
 /* Returns how many of the first backups are one and the same, in several repositories. */
-static size_t count_copies(const struct found_backups *f)
+static size_t count_backup_copies(const struct found_backups *f)
 {
 	size_t n = 1;
 
@@ -103,7 +103,7 @@ static void truncate_backup_list(struct found_backups *f, size_t n)
 	}
 }
 
-static int search_all_repositories(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
+static int find_backups_in_all_repos(struct invocation *inv, const Gantry__ClusterModel *m, struct search *s)
 {
 	const char *only = invocation_option(inv, "repo");
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
@@ -114,20 +114,20 @@ static int search_all_repositories(struct invocation *inv, const Gantry__Cluster
 		request.domain = s->found->uuid;
 	if (only) {
 		request.repository = (char *)(s->repository = only);
-		return repository_request(inv, &request, collect_backups, s, NULL);
+		return repository_send_request(inv, &request, collect_backups, s, NULL);
 	}
 	if (!m->n_repositories)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				      "there is no repository for backups: add one with 'clusterctl repo create'");
 	for (size_t i = 0; rc == 0 && i < m->n_repositories; i++) {
 		request.repository = (char *)(s->repository = m->repositories[i]->name);
-		rc = repository_request(inv, &request, collect_backups, s, NULL);
+		rc = repository_send_request(inv, &request, collect_backups, s, NULL);
 	}
 	return rc;
 }
 
 /* A name may contain '@', too: a time begins with a digit. */
-static char *split_name_and_time(const char *what, const char **ret_time)
+static char *split_backup_name_and_time(const char *what, const char **ret_time)
 {
 	const char *at = strrchr(what, '@');
 	bool has_time = at && ((at[1] >= '0' && at[1] <= '9') || strcmp(at + 1, LAST) == 0);
@@ -139,7 +139,7 @@ static char *split_name_and_time(const char *what, const char **ret_time)
 int backups_find(struct invocation *inv, const char *what, struct found_backups *ret)
 {
 	struct search s = {.found = ret};
-	_cleanup_free_ char *name = split_name_and_time(what, &s.time);
+	_cleanup_free_ char *name = split_backup_name_and_time(what, &s.time);
 	const char *const names[] = {name};
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
@@ -153,16 +153,16 @@ int backups_find(struct invocation *inv, const char *what, struct found_backups 
 	s.name = name;
 	d = view_find_domain(m, name);
 	ret->uuid = d ? str_dup(d->spec->uuid) : NULL;
-	rc = search_all_repositories(inv, m->model, &s);
+	rc = find_backups_in_all_repos(inv, m->model, &s);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc == 0 && !ret->n)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				    "no backup '%.100s'; see 'clusterctl backup list %.60s'", what, name);
 	if (rc < 0)
 		return rc;
-	qsort(ret->list, ret->n, sizeof(*ret->list), compare_newest_first);
+	qsort(ret->list, ret->n, sizeof(*ret->list), compare_backups_newest_first);
 	if (strcmp(s.time, LAST) == 0)
-		truncate_backup_list(ret, count_copies(ret));
+		truncate_backup_list(ret, count_backup_copies(ret));
 	return 0;
 }
 
@@ -180,7 +180,7 @@ int backup_find_one(struct invocation *inv, const char *what, struct found_backu
 {
 	int rc = backups_find(inv, what, ret);
 
-	if (rc == 0 && count_copies(ret) == ret->n)
+	if (rc == 0 && count_backup_copies(ret) == ret->n)
 		truncate_backup_list(ret, 1);
 	return rc == 0 ? backup_check_unambiguous(inv, what, ret) : rc;
 }

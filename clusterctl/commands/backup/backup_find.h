@@ -17,12 +17,12 @@ struct found_backups {
 
 /* Asks a repository. each: called for each answer, also the last one; may be NULL. Fails like ctl_connect() or
  * ctl_receive(). Owner of *ret_last: caller; it may be NULL. */
-int repository_request(struct invocation *inv, Gantry__CtlRepositoryRequest *request,
-		       void (*each)(void *data, const Gantry__BackupStep *step), void *data,
-		       Gantry__BackupStep **ret_last);
+int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest *request,
+			    void (*each)(void *data, const Gantry__BackupStep *step), void *data,
+			    Gantry__BackupStep **ret_last);
 /* Finds the backups of "web1", or those of "web1@TIME", of which the beginning is enough, or the newest one with
  * "web1@last". Looks in all repositories, or in the one of --repo. The domain may no longer exist. -ENOENT: there are
- * none. Free *ret in any case. Also fails like repository_request(). */
+ * none. Free *ret in any case. Also fails like repository_send_request(). */
 int backups_find(struct invocation *inv, const char *what, struct found_backups *ret);
 /* The same for exactly one backup. If several repositories have it, returns one that is not damaged. Fails like
  * backups_find() or backup_check_unambiguous(). */

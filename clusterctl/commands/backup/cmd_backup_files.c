@@ -21,7 +21,7 @@ struct arrival {
 	int rc;
 };
 
-static int open_output_file(struct arrival *a)
+static int open_restored_file(struct arrival *a)
 {
 	const char *path = a->inv->n_args > 2 ? a->inv->args[2] : "-";
 	int rc = file_target_open(a->inv, path, invocation_option(a->inv, "force") != NULL, &a->target);
@@ -32,17 +32,17 @@ static int open_output_file(struct arrival *a)
 	return a->fd < 0 ? file_target_fail(a->inv, "open", a->target.file) : 0;
 }
 
-static void write_file_chunk(void *data, const Gantry__BackupStep *step)
+static void write_restored_file_chunk(void *data, const Gantry__BackupStep *step)
 {
 	struct arrival *a = data;
 
 	if (step->ready && a->fd < 0 && a->rc == 0)
-		a->rc = open_output_file(a);
+		a->rc = open_restored_file(a);
 	if (a->rc == 0 && a->fd >= 0 && write_all(a->fd, step->data.data, step->data.len) < 0)
 		a->rc = file_target_fail(a->inv, "write to", a->target.file);
 }
 
-static int show_file_systems(struct invocation *inv, const Gantry__BackupStep *last)
+static int show_backup_file_systems(struct invocation *inv, const Gantry__BackupStep *last)
 {
 	static const struct output_column columns[] = {{"File system", false}, {"Type", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
@@ -51,12 +51,12 @@ static int show_file_systems(struct invocation *inv, const Gantry__BackupStep *l
 		const Gantry__BackupFileSystem *f = last->file_systems[i];
 		char *const cells[] = {str_dup(f->name), str_dup(f->type)};
 
-		output_table_row(t, cells, pbjson_from_message(&f->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&f->base, true));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int show_directory(struct invocation *inv, const Gantry__BackupStep *last)
+static int show_backup_directory(struct invocation *inv, const Gantry__BackupStep *last)
 {
 	static const struct output_column columns[] = {
 		{"Mode", false}, {"Size", true}, {"Changed", false}, {"Name", false}};
@@ -67,12 +67,12 @@ static int show_directory(struct invocation *inv, const Gantry__BackupStep *last
 		char *const cells[] = {str_dup(f->mode), units_format_bytes(f->size_bytes), str_dup(f->changed),
 				       str_dup(f->name)};
 
-		output_table_row(t, cells, pbjson_from_message(&f->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&f->base, true));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int read_backup(struct invocation *inv, const struct found_backups *found, struct arrival *a)
+static int fetch_path_from_backup(struct invocation *inv, const struct found_backups *found, struct arrival *a)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	const char *on = invocation_option(inv, "on");
@@ -83,12 +83,12 @@ static int read_backup(struct invocation *inv, const struct found_backups *found
 	request.path = (char *)(inv->n_args > 1 ? inv->args[1] : "");
 	request.file_system = (char *)(on ? on : "");
 	backup_fill_query(found, &found->list[0], &request);
-	rc = repository_request(inv, &request, write_file_chunk, a, &last);
+	rc = repository_send_request(inv, &request, write_restored_file_chunk, a, &last);
 	rc = rc ?: a->rc;
 	if (rc == 0 && a->fd >= 0)
 		rc = file_target_commit(inv, &a->target);
 	else if (rc == 0)
-		rc = *request.path ? show_directory(inv, last) : show_file_systems(inv, last);
+		rc = *request.path ? show_backup_directory(inv, last) : show_backup_file_systems(inv, last);
 	if (last)
 		gantry__backup_step__free_unpacked(last, NULL);
 	return rc;
@@ -104,7 +104,7 @@ int cmd_backup_files(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "the path in the backup begins with '/'");
 	rc = backup_find_one(inv, inv->args[0], &found);
 	if (rc == 0)
-		rc = read_backup(inv, &found, &a);
+		rc = fetch_path_from_backup(inv, &found, &a);
 	if (a.fd >= 0)
 		close(a.fd);
 	file_target_clear(&a.target);

@@ -19,7 +19,7 @@ int cmd_backup_plan_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static int read_plan(struct invocation *inv, Gantry__BackupPlan *plan)
+static int read_backup_plan_options(struct invocation *inv, Gantry__BackupPlan *plan)
 {
 	const char *who = invocation_option(inv, "for"), *at = invocation_option(inv, "at"),
 		   *on = invocation_option(inv, "on"), *keep = invocation_option(inv, "keep");
@@ -28,7 +28,7 @@ static int read_plan(struct invocation *inv, Gantry__BackupPlan *plan)
 	if (!who || !at)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "a plan needs domains and a time: --for web1,@tier=db --at 02:00");
-	cmd_split_list(who, &plan->who, &plan->n_who);
+	cmd_split_comma_list(who, &plan->who, &plan->n_who);
 	pb_set_string(&plan->repository, invocation_option(inv, "to"));
 	rc = backup_times_parse(at, &plan->at_minutes, &plan->n_at_minutes, &inv->err);
 	if (rc == 0 && on)
@@ -47,7 +47,7 @@ int cmd_backup_plan_set(struct invocation *inv)
 	plan = PB_NEW(Gantry__BackupPlan, gantry__backup_plan__init);
 	pb_set_string(&plan->name, inv->args[0]);
 	body.plan = plan;
-	rc = read_plan(inv, plan);
+	rc = read_backup_plan_options(inv, plan);
 	if (rc == 0) {
 		_cleanup_free_ char *when = backup_schedule_to_string(plan);
 		_cleanup_free_ char *done = str_printf("plan %s runs at %s", plan->name, when);
@@ -73,9 +73,9 @@ int cmd_backup_plan_list(struct invocation *inv)
 		char *const cells[] = {str_dup(p->name), strings_join(p->who, p->n_who), backup_schedule_to_string(p),
 				       str_dup(p->repository), backup_retention_to_string(p->keep)};
 
-		output_table_row(t, cells, pbjson_from_message(&p->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&p->base, true));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -40,11 +40,11 @@ static void add_backup_row(struct output_table *t, const Gantry__Domain *d, cons
 	};
 
 	json_object_set_new(json, "domain", json_string(d->spec->name));
-	output_table_row(t, cells, json);
+	output_table_add_row(t, cells, json);
 }
 
 /* Of all domains, as the cluster knows them. */
-static int list_backup_records(struct invocation *inv)
+static int list_backups_of_all_domains(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Domain", false}, {"Repository", false},
 						       {"Plan", false},	  {"Last backup", false},
@@ -58,7 +58,7 @@ static int list_backup_records(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		for (size_t k = 0; k < m->model->domains[i]->n_backups; k++)
 			add_backup_row(t, m->model->domains[i], m->model->domains[i]->backups[k]);
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -71,7 +71,7 @@ int cmd_backup_list(struct invocation *inv)
 	int rc;
 
 	if (inv->n_args == 0)
-		return list_backup_records(inv);
+		return list_backups_of_all_domains(inv);
 	rc = backups_find(inv, inv->args[0], &found);
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
@@ -91,9 +91,10 @@ int cmd_backup_list(struct invocation *inv)
 				units_format_bytes(b->stored_bytes),
 				str_dup(found.list[i].damage ? found.list[i].damage : "ok"),
 			};
-			output_table_row(t, cells, view_backup_json(b, found.list[i].repository, found.list[i].damage));
+			output_table_add_row(t, cells,
+					     view_backup_json(b, found.list[i].repository, found.list[i].damage));
 		}
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 	}
 	found_backups_free(&found);
 	return rc;
@@ -114,7 +115,7 @@ int cmd_backup_show(struct invocation *inv)
 
 /* ---- verify, delete -------------------------------------------------------------- */
 
-static void print_damage(void *data, const Gantry__BackupStep *step)
+static void print_backup_damage(void *data, const Gantry__BackupStep *step)
 {
 	size_t *damaged = data;
 	_cleanup_free_ char *time = step->backup ? utc_to_string(step->backup->time_ms) : NULL;
@@ -140,7 +141,7 @@ static int verify_all_backups(struct invocation *inv, size_t *damaged)
 	for (size_t i = 0; rc == 0 && i < m->model->n_repositories; i++) {
 		request.repository = m->model->repositories[i]->name;
 		if (!only || strcmp(only, request.repository) == 0)
-			rc = repository_request(inv, &request, print_damage, damaged, NULL);
+			rc = repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -157,7 +158,7 @@ int cmd_backup_verify(struct invocation *inv)
 
 		request.verb = VERB(VERIFY);
 		backup_fill_query(&found, &found.list[i], &request);
-		rc = repository_request(inv, &request, print_damage, &damaged, NULL);
+		rc = repository_send_request(inv, &request, print_backup_damage, &damaged, NULL);
 	}
 	found_backups_free(&found);
 	if (rc == 0 && damaged)
@@ -183,7 +184,7 @@ int cmd_backup_delete(struct invocation *inv)
 	if (rc == 0) {
 		request.verb = VERB(DELETE);
 		backup_fill_query(&found, &found.list[0], &request);
-		rc = repository_request(inv, &request, NULL, NULL, NULL);
+		rc = repository_send_request(inv, &request, NULL, NULL, NULL);
 	}
 	if (rc == 0 && !inv->quiet)
 		puts("the backup is deleted; the next garbage collection of the repository frees its space");
@@ -199,7 +200,7 @@ int cmd_repo_gc(struct invocation *inv)
 
 	request.verb = VERB(GC);
 	request.repository = (char *)inv->args[0];
-	rc = repository_request(inv, &request, NULL, NULL, &last);
+	rc = repository_send_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *freed = units_format_bytes(last->freed_bytes);

@@ -63,7 +63,8 @@ static char *objective_state_to_string(const json_t *domain, uint64_t now_ms)
 }
 
 /* domain: NULL if the recovery objective is for none. Takes ownership of state. */
-static void add_row(struct output_table *t, const Gantry__Objective *p, const json_t *domain, char *state)
+static void add_recovery_objective_row(struct output_table *t, const Gantry__Objective *p, const json_t *domain,
+				       char *state)
 {
 	const char *name = json_string_value(json_object_get(domain, "domain"));
 	char *const cells[] = {str_dup(p->who), str_dup(name ? name : "-"), units_format_ms(p->rpo_s * 1000),
@@ -73,19 +74,19 @@ static void add_row(struct output_table *t, const Gantry__Objective *p, const js
 
 	if (domain)
 		json_object_update(row, (json_t *)domain);
-	output_table_row(t, cells, row);
+	output_table_add_row(t, cells, row);
 }
 
-static void add_objective(struct output_table *t, const Gantry__ClusterModel *s, const Gantry__Objective *p,
-			  uint64_t now_ms)
+static void add_objective_domain_rows(struct output_table *t, const Gantry__ClusterModel *s, const Gantry__Objective *p,
+				      uint64_t now_ms)
 {
-	json_t *json = view_objective_json(s, p, now_ms), *domains = json_object_get(json, "domains"), *domain;
+	json_t *json = view_recovery_objective_json(s, p, now_ms), *domains = json_object_get(json, "domains"), *domain;
 	size_t i;
 
 	json_array_foreach (domains, i, domain)
-		add_row(t, p, domain, objective_state_to_string(domain, now_ms));
+		add_recovery_objective_row(t, p, domain, objective_state_to_string(domain, now_ms));
 	if (json_array_size(domains) == 0)
-		add_row(t, p, NULL, str_dup("there is no such domain with a disk"));
+		add_recovery_objective_row(t, p, NULL, str_dup("there is no such domain with a disk"));
 	json_decref(json);
 }
 
@@ -101,8 +102,8 @@ int cmd_objective_list(struct invocation *inv)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_objectives; i++)
-		add_objective(t, m->model, m->model->objectives[i], now_ms);
-	rc = output_table_finish(t, &inv->err);
+		add_objective_domain_rows(t, m->model, m->model->objectives[i], now_ms);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -118,7 +119,7 @@ int cmd_objective_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static int read_objective(struct invocation *inv, Gantry__Objective *p)
+static int read_objective_options(struct invocation *inv, Gantry__Objective *p)
 {
 	const char *rpo = invocation_option(inv, "rpo"), *rto = invocation_option(inv, "rto"),
 		   *at = invocation_option(inv, "at");
@@ -144,7 +145,7 @@ int cmd_objective_set(struct invocation *inv)
 
 	p = PB_NEW(Gantry__Objective, gantry__objective__init);
 	body.objective = p;
-	rc = read_objective(inv, p);
+	rc = read_objective_options(inv, p);
 	if (rc == 0) {
 		_cleanup_free_ char *done = str_printf(
 			"the recovery objective for %s is set; 'clusterctl objective list' shows whether it is met",

@@ -34,11 +34,11 @@ static int read_token_file(const char *path, char **ret, struct err *err)
 	return rc;
 }
 
-static int write_new_key(const char *path, char **ret, struct err *err)
+static int write_new_repo_key(const char *path, char **ret, struct err *err)
 {
 	char key[CREDENTIAL_HEX + 1];
 	_cleanup_free_ char *line = NULL;
-	int rc = credential_new(key, err);
+	int rc = credential_generate(key, err);
 
 	if (rc < 0)
 		return rc;
@@ -50,7 +50,7 @@ static int write_new_key(const char *path, char **ret, struct err *err)
 }
 
 /* Reads the key, or creates the file with a new one. */
-static int read_key(struct invocation *inv, ProtobufCBinaryData *key, bool *ret_new)
+static int read_or_create_repo_key(struct invocation *inv, ProtobufCBinaryData *key, bool *ret_new)
 {
 	const char *path = invocation_option(inv, "key-file");
 	_cleanup_free_ char *digits = NULL;
@@ -63,7 +63,7 @@ static int read_key(struct invocation *inv, ProtobufCBinaryData *key, bool *ret_
 	rc = read_token_file(path, &digits, &inv->err);
 	*ret_new = rc == -ENOENT;
 	if (*ret_new)
-		rc = write_new_key(path, &digits, &inv->err);
+		rc = write_new_repo_key(path, &digits, &inv->err);
 	if (rc < 0)
 		return rc;
 	if (pb_set_hex(key, digits) < 0 || key->len != REPOSITORY_KEY_BYTES)
@@ -97,12 +97,12 @@ static int read_s3_options(struct invocation *inv, Gantry__Repository *r)
 }
 
 /* Checks the rest before a file for the key is created. */
-static int check_without_key(struct invocation *inv, Gantry__Repository *r)
+static int check_repo_without_key(struct invocation *inv, Gantry__Repository *r)
 {
 	uint8_t none[REPOSITORY_KEY_BYTES] = {0};
 
 	pb_set_bytes(&r->key, none, sizeof(none));
-	return repository_check(r, &inv->err);
+	return repository_check_config(r, &inv->err);
 }
 
 int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r)
@@ -113,7 +113,7 @@ int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r)
 
 	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE;
 	request.probe = r;
-	rc = repository_request(inv, &request, NULL, NULL, &last);
+	rc = repository_send_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "repository %s cannot be used", r->name);
 	if (last->mark) {
@@ -136,9 +136,9 @@ int cmd_repo_create(struct invocation *inv)
 	pb_set_string(&r->url, inv->args[1]);
 	rc = read_s3_options(inv, r);
 	if (rc == 0)
-		rc = check_without_key(inv, r);
+		rc = check_repo_without_key(inv, r);
 	if (rc == 0)
-		rc = read_key(inv, &r->key, &is_new);
+		rc = read_or_create_repo_key(inv, &r->key, &is_new);
 	if (rc == 0)
 		rc = cmd_probe_repository(inv, r);
 	body.repository = r;
@@ -167,7 +167,7 @@ int cmd_repo_recover(struct invocation *inv)
 	else
 		err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the time before the damage with --since TIME");
 	if (rc == 0)
-		rc = repository_request(inv, &request, NULL, NULL, &last);
+		rc = repository_send_request(inv, &request, NULL, NULL, &last);
 	if (rc < 0)
 		return rc;
 	printf("%llu objects are as they were then; read them with 'clusterctl backup verify --repo %s'\n",
@@ -217,7 +217,7 @@ int cmd_repo_sync(struct invocation *inv)
 }
 
 /* Returns where the repository is synced, and when the last complete sync began. */
-static char *sync_status_to_string(const Gantry__RepositorySync *sync)
+static char *repo_sync_status_to_string(const Gantry__RepositorySync *sync)
 {
 	_cleanup_free_ char *time = sync ? cmd_format_time(sync->good_ms) : NULL;
 
@@ -225,7 +225,7 @@ static char *sync_status_to_string(const Gantry__RepositorySync *sync)
 }
 
 /* Counts the domains with a backup in the repository, and finds the time of the last one. */
-static size_t count_domains(const Gantry__ClusterModel *m, const char *repository, uint64_t *ret_last_ms)
+static size_t count_domains_in_repository(const Gantry__ClusterModel *m, const char *repository, uint64_t *ret_last_ms)
 {
 	size_t n = 0;
 
@@ -259,13 +259,13 @@ int cmd_repo_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_repositories; i++) {
 		const Gantry__Repository *r = m->model->repositories[i];
 		uint64_t last_ms;
-		size_t domains = count_domains(m->model, r->name, &last_ms);
+		size_t domains = count_domains_in_repository(m->model, r->name, &last_ms);
 		char *const cells[] = {str_dup(r->name), str_dup(r->url), str_printf("%zu", domains),
-				       cmd_format_time(last_ms), sync_status_to_string(r->sync)};
+				       cmd_format_time(last_ms), repo_sync_status_to_string(r->sync)};
 
-		output_table_row(t, cells, pbjson_from_message(&r->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&r->base, true));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -48,7 +48,7 @@ int restore_backup_run(struct invocation *inv, const char *what)
 	if (rc == 0) {
 		request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
 		backup_fill_query(&found, &found.list[0], &request);
-		rc = repository_request(inv, &request, NULL, NULL, &shown);
+		rc = repository_send_request(inv, &request, NULL, NULL, &shown);
 	}
 	if (rc == 0 && !shown->backup)
 		rc = err_set(&inv->err, EIO, "the repository did not show the backup");

@@ -17,7 +17,7 @@
 #include "lib/pb/pbjson.h"
 
 /* Prints everything that the planner needs. */
-static int export_state(struct invocation *inv)
+static int export_cluster_state(struct invocation *inv)
 {
 	const struct model_needs needs = {.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(TASK) | NEEDS(DOMAIN) |
 						   NEEDS(IMAGE) | NEEDS(SNAPSHOT) | NEEDS(VOLUME),
@@ -39,12 +39,12 @@ int cmd_cluster_export(struct invocation *inv)
 	int rc;
 
 	if (invocation_option(inv, "state"))
-		return export_state(inv);
+		return export_cluster_state(inv);
 	rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	json_t *json = cluster_file_write(m->model);
+	json_t *json = cluster_file_from_model(m->model);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (inv->format == OUTPUT_JSON)
 		return output_object(OUTPUT_JSON, json, &inv->err);
@@ -57,7 +57,7 @@ int cmd_cluster_export(struct invocation *inv)
 
 /* ---- apply */
 
-static int print_plan(struct invocation *inv, const struct cluster_plan *plan)
+static int print_cluster_file_diff(struct invocation *inv, const struct cluster_plan *plan)
 {
 	static const struct output_column columns[] = {
 		{"Change", false}, {"What", false}, {"From", false}, {"To", false}};
@@ -73,16 +73,16 @@ static int print_plan(struct invocation *inv, const struct cluster_plan *plan)
 		const char *name = cluster_plan_action_to_string(l->action);
 		char *const cells[] = {str_dup(name), str_dup(l->what), str_dup(l->from[0] ? l->from : "-"),
 				       str_dup(l->to[0] ? l->to : "-")};
-		output_table_row(t, cells,
-				 json_pack("{s:s, s:s, s:s, s:s}", "change", name, "what", l->what, "from", l->from,
-					   "to", l->to));
+		output_table_add_row(t, cells,
+				     json_pack("{s:s, s:s, s:s, s:s}", "change", name, "what", l->what, "from", l->from,
+					       "to", l->to));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 /* Prints the error, which begins with the place in the file. */
-static int print_file_error(struct invocation *inv, const char *path, const struct cluster_plan *plan, size_t change,
-			    int rc)
+static int print_cluster_file_error(struct invocation *inv, const char *path, const struct cluster_plan *plan,
+				    size_t change, int rc)
 {
 	const struct cluster_plan_place *place = &plan->places[change];
 
@@ -105,13 +105,13 @@ static int probe_new_storage(struct invocation *inv, const char *path, const str
 			rc = cmd_probe_repository(inv, c->repository_add->repository);
 		}
 		if (rc < 0)
-			rc = print_file_error(inv, path, plan, i, rc);
+			rc = print_cluster_file_error(inv, path, plan, i, rc);
 	}
 	return rc;
 }
 
 /* With an old revision in the file the next 'apply' would be refused, as if somebody else had changed the cluster. */
-static void print_apply_result(const char *path, const struct cluster_plan *plan, uint64_t revision)
+static void print_cluster_apply_result(const char *path, const struct cluster_plan *plan, uint64_t revision)
 {
 	printf("\ndone; the cluster is at revision %" PRIu64 " now", revision);
 	if (plan->revision_line > 0)
@@ -119,7 +119,8 @@ static void print_apply_result(const char *path, const struct cluster_plan *plan
 	puts("");
 }
 
-static int propose_changes(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
+static int propose_cluster_changes(struct invocation *inv, const char *path, const struct cluster_plan *plan,
+				   bool dry_run)
 {
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
@@ -128,24 +129,24 @@ static int propose_changes(struct invocation *inv, const char *path, const struc
 	plan->command->check = dry_run;
 	if (rc < 0)
 		return rc;
-	rc = ctl_propose(c, &plan->command->base, &result, &inv->err);
+	rc = ctl_propose_command(c, &plan->command->base, &result, &inv->err);
 	if (rc < 0 && ctl_refused_change_index(c) > 0 && ctl_refused_change_index(c) <= plan->command->n_changes)
-		return print_file_error(inv, path, plan, ctl_refused_change_index(c) - 1, rc);
+		return print_cluster_file_error(inv, path, plan, ctl_refused_change_index(c) - 1, rc);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE && !inv->quiet && dry_run)
 		puts("\nthe cluster accepts these changes; nothing was changed");
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
-		print_apply_result(path, plan, result->log_index);
+		print_cluster_apply_result(path, plan, result->log_index);
 	gantry__command_result__free_unpacked(result, NULL);
 	return 0;
 }
 
-static int apply_plan(struct invocation *inv, const char *path, const struct cluster_plan *plan)
+static int apply_cluster_file_plan(struct invocation *inv, const char *path, const struct cluster_plan *plan)
 {
 	bool dry_run = invocation_option(inv, "dry-run") != NULL;
-	size_t n = cluster_plan_count(plan, PLAN_REMOVE);
-	int rc = print_plan(inv, plan);
+	size_t n = cluster_plan_count_diff_lines(plan, PLAN_REMOVE);
+	int rc = print_cluster_file_diff(inv, plan);
 
 	if (rc < 0 || plan->n_lines == 0)
 		return rc;
@@ -158,7 +159,7 @@ static int apply_plan(struct invocation *inv, const char *path, const struct clu
 				      "nothing was changed: this would remove %zu of these; confirm with --yes", n);
 	if (!invocation_option(inv, "force"))
 		rc = probe_new_storage(inv, path, plan, dry_run);
-	return rc < 0 ? rc : propose_changes(inv, path, plan, dry_run);
+	return rc < 0 ? rc : propose_cluster_changes(inv, path, plan, dry_run);
 }
 
 int cmd_cluster_apply(struct invocation *inv)
@@ -178,10 +179,10 @@ int cmd_cluster_apply(struct invocation *inv)
 	if (rc == 0) {
 		file.text = buf_str(&text);
 		file.len = text.len;
-		rc = cluster_file_read(&file, m->model, &plan, &inv->err);
+		rc = cluster_file_plan_changes(&file, m->model, &plan, &inv->err);
 	}
 	if (rc == 0) {
-		rc = apply_plan(inv, path, &plan);
+		rc = apply_cluster_file_plan(inv, path, &plan);
 		cluster_plan_free(&plan);
 	}
 	if (m)

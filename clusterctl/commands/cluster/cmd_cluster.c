@@ -28,17 +28,17 @@
 #define QUERY_PAUSE_MS 200
 #define AGENT_WAIT_MS 15000
 
-static uint64_t start_deadline(const struct invocation *inv)
+static uint64_t service_start_deadline(const struct invocation *inv)
 {
 	return clock_monotonic_ms() + (inv->timeout_s ? inv->timeout_s * 1000ull : START_TIMEOUT_MS);
 }
 
 /* Waits until the newly started daemon answers. */
-static int wait_for_daemon(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
+static int wait_for_clusterd(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
 {
 	for (;;) {
 		Gantry__CtlStatus *status = NULL;
-		int rc = cmd_query_status(c, &status, &inv->err);
+		int rc = cmd_query_cluster_status(c, &status, &inv->err);
 
 		if (rc == 0)
 			gantry__ctl_status__free_unpacked(status, NULL);
@@ -63,7 +63,7 @@ static void query_local_host_state(struct invocation *inv, struct ctl_client *c,
 
 	*ret_online = *ret_agent = false;
 	snprintf(ret_state, 160, "clusterd is still receiving the cluster's log");
-	if (cmd_query_status(c, &status, &inv->err) < 0)
+	if (cmd_query_cluster_status(c, &status, &inv->err) < 0)
 		return;
 	if (status->quorate && cmd_fetch_lists(inv, NEEDS(HOST), &m) == 0) {
 		const Gantry__Host *h = view_find_host(m, name);
@@ -80,7 +80,7 @@ static void query_local_host_state(struct invocation *inv, struct ctl_client *c,
 
 /* Waits until this host's own clusterd has the log and reports the host as online, and until its agent is connected.
  * The host is a member even without its agent, so that is only a warning. */
-static int wait_until_online(struct invocation *inv, struct ctl_client *c, const char *name, uint64_t deadline)
+static int wait_until_host_online(struct invocation *inv, struct ctl_client *c, const char *name, uint64_t deadline)
 {
 	uint64_t online_at = 0;
 
@@ -132,7 +132,7 @@ static int request_join_token(struct invocation *inv, char **ret)
 }
 
 /* Returns the address at which other hosts reach the host that answers. */
-static char *own_address(void)
+static char *connected_host_address(void)
 {
 	struct hostconf conf = {0};
 	char *address = NULL;
@@ -143,9 +143,9 @@ static char *own_address(void)
 	return address ? address : str_dup("ADDRESS");
 }
 
-static int print_token(struct invocation *inv, const char *token)
+static int print_join_token(struct invocation *inv, const char *token)
 {
-	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : own_address();
+	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : connected_host_address();
 
 	if (inv->format == OUTPUT_NAME) {
 		puts(token);
@@ -165,7 +165,7 @@ int cmd_cluster_token(struct invocation *inv)
 	_cleanup_free_ char *token = NULL;
 	int rc = request_join_token(inv, &token);
 
-	return rc < 0 ? rc : print_token(inv, token);
+	return rc < 0 ? rc : print_join_token(inv, token);
 }
 
 /* ---- init */
@@ -180,14 +180,14 @@ static int write_first_host_config(struct invocation *inv, const struct host_set
 	if (rc == 0)
 		rc = host_setup_move_corosync_aside(&inv->err);
 	if (rc == 0)
-		rc = host_setup_write(s, &id, &inv->err);
+		rc = host_setup_write_config_files(s, &id, &inv->err);
 	host_identity_free(&id);
 	return rc;
 }
 
 /* Proposes the first command of the log. It uses the name and address in host.yaml and the UUID in the certificate, so
  * that an interrupted init can be repeated. */
-static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
+static int propose_cluster_init(struct invocation *inv, struct ctl_client *c, uint64_t deadline)
 {
 	Gantry__CmdClusterInit body = GANTRY__CMD_CLUSTER_INIT__INIT;
 	Gantry__Host host = GANTRY__HOST__INIT;
@@ -206,14 +206,14 @@ static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t d
 		body.host = &host;
 		/* corosync may need a while to start; until then clusterd refuses. */
 		do
-			rc = ctl_propose(c, &body.base, NULL, &inv->err);
+			rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
 		while (rc < 0 && rc != -EINTR &&
 		       (rc == -EAGAIN || inv->err.status == STATUS(UNAVAILABLE) ||
 			inv->err.status == STATUS(NO_QUORUM)) &&
 		       clock_monotonic_ms() < deadline && ctl_sleep(c, QUERY_PAUSE_MS, NULL) == 0);
 	}
 	if (rc == 0)
-		rc = wait_until_online(inv, c, conf.name, deadline);
+		rc = wait_until_host_online(inv, c, conf.name, deadline);
 	tls_context_free(tls);
 	hostconf_free(&conf);
 	return rc;
@@ -222,7 +222,7 @@ static int propose_init(struct invocation *inv, struct ctl_client *c, uint64_t d
 int cluster_check_not_member(struct invocation *inv, struct ctl_client *c, bool force)
 {
 	Gantry__CtlStatus *status = NULL;
-	int rc = cmd_query_status(c, &status, NULL);
+	int rc = cmd_query_cluster_status(c, &status, NULL);
 
 	if (rc == -EINTR)
 		return rc;
@@ -245,15 +245,15 @@ int cluster_check_not_member(struct invocation *inv, struct ctl_client *c, bool 
 }
 
 /* Returns whether an init was interrupted: it writes host.yaml last. */
-static bool is_interrupted_init(const struct host_setup *s)
+static bool is_interrupted_cluster_init(const struct host_setup *s)
 {
-	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_has_other_nodes())
+	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_has_corosync_peers())
 		return false;
 	fprintf(stderr, "clusterctl: continuing with the existing files of this host (--force replaces them)\n");
 	return true;
 }
 
-int cluster_read_first_host(struct invocation *inv, struct host_setup *ret)
+int cluster_read_first_host_options(struct invocation *inv, struct host_setup *ret)
 {
 	const char *token = invocation_option(inv, "token");
 	uint64_t token_ms = 0;
@@ -263,7 +263,7 @@ int cluster_read_first_host(struct invocation *inv, struct host_setup *ret)
 		rc = units_parse_number("--token", token, COROSYNC_CONF_TOKEN_MIN_MS, COROSYNC_CONF_TOKEN_MAX_MS,
 					&token_ms, &inv->err);
 	if (rc == 0)
-		rc = host_setup_read(inv, NULL, ret);
+		rc = host_setup_read_options(inv, NULL, ret);
 	if (rc == 0)
 		ret->token_ms = (uint32_t)token_ms;
 	return rc;
@@ -272,13 +272,13 @@ int cluster_read_first_host(struct invocation *inv, struct host_setup *ret)
 static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
 {
 	struct host_setup s = {0};
-	int rc = cluster_read_first_host(inv, &s);
+	int rc = cluster_read_first_host_options(inv, &s);
 
 	if (rc < 0)
 		return rc;
 	rc = cluster_check_not_member(inv, c, s.force);
-	if (rc == 0 && !is_interrupted_init(&s)) {
-		rc = cmd_check_setup(inv, &s, NULL);
+	if (rc == 0 && !is_interrupted_cluster_init(&s)) {
+		rc = cmd_check_host_setup(inv, &s, NULL);
 		if (rc == 0)
 			rc = write_first_host_config(inv, &s);
 	}
@@ -288,7 +288,7 @@ static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
 
 static void print_web_console_url(void)
 {
-	_cleanup_free_ char *address = own_address();
+	_cleanup_free_ char *address = connected_host_address();
 	bool ipv6 = strchr(address, ':') != NULL;
 
 	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
@@ -308,26 +308,26 @@ int cmd_cluster_init(struct invocation *inv)
 		rc = host_services_start(inv, invocation_option(inv, "no-start") != NULL);
 	if (rc < 0)
 		return rc;
-	uint64_t deadline = start_deadline(inv);
-	rc = wait_for_daemon(inv, c, deadline);
+	uint64_t deadline = service_start_deadline(inv);
+	rc = wait_for_clusterd(inv, c, deadline);
 	if (rc == 0)
-		rc = propose_init(inv, c, deadline);
+		rc = propose_cluster_init(inv, c, deadline);
 	if (rc == 0)
 		rc = request_join_token(inv, &token);
 	if (rc < 0)
 		return rc;
 	if (inv->format != OUTPUT_TABLE)
-		return print_token(inv, token);
+		return print_join_token(inv, token);
 	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
-	rc = print_token(inv, token);
+	rc = print_join_token(inv, token);
 	print_web_console_url();
 	return rc;
 }
 
 /* ---- join */
 
-static int request_join(struct invocation *inv, const struct host_setup *s, const char *token, const struct buf *csr,
-			Gantry__CtlMessage **ret)
+static int request_cluster_join(struct invocation *inv, const struct host_setup *s, const char *token,
+				const struct buf *csr, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlJoin body = GANTRY__CTL_JOIN__INIT;
@@ -341,7 +341,7 @@ static int request_join(struct invocation *inv, const struct host_setup *s, cons
 		body.address = s->address;
 		body.replace = s->replace;
 		body.worker = s->worker;
-		body.level = feature_level_supported();
+		body.level = feature_level_newest_supported();
 		body.certificate_request.data = csr->data;
 		body.certificate_request.len = csr->len;
 		request.body_case = GANTRY__CTL_MESSAGE__BODY_JOIN;
@@ -368,7 +368,7 @@ static int join_and_write_config(struct invocation *inv, const struct host_setup
 	int rc = pki_make_csr(s->name, &csr, &id.key, &inv->err);
 
 	if (rc == 0)
-		rc = request_join(inv, s, token, &csr, &reply);
+		rc = request_cluster_join(inv, s, token, &csr, &reply);
 	buf_free(&csr);
 	if (rc == 0 && s->worker && !*reply->joined->worker_file)
 		rc = err_set_status(
@@ -387,7 +387,7 @@ static int join_and_write_config(struct invocation *inv, const struct host_setup
 		if (rc == 0)
 			rc = host_setup_move_corosync_aside(&inv->err);
 		if (rc == 0)
-			rc = host_setup_write(s, &id, &inv->err);
+			rc = host_setup_write_config_files(s, &id, &inv->err);
 		if (rc == 0)
 			fprintf(stderr, "clusterctl: host %s joins cluster '%s' as node %u%s\n", s->name,
 				j->cluster_name, j->node_id, s->worker ? ", a worker" : "");
@@ -403,15 +403,15 @@ static int join_and_write_config(struct invocation *inv, const struct host_setup
 	return rc;
 }
 
-int cluster_bring_online(struct invocation *inv, struct ctl_client *c, const char *name)
+int cluster_bring_host_online(struct invocation *inv, struct ctl_client *c, const char *name)
 {
 	int rc = host_services_start(inv, invocation_option(inv, "no-start") != NULL);
-	uint64_t deadline = start_deadline(inv);
+	uint64_t deadline = service_start_deadline(inv);
 
 	if (rc == 0)
-		rc = wait_for_daemon(inv, c, deadline);
+		rc = wait_for_clusterd(inv, c, deadline);
 	if (rc == 0)
-		rc = wait_until_online(inv, c, name, deadline);
+		rc = wait_until_host_online(inv, c, name, deadline);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("Host %s is online.\n", name);
 	return rc;
@@ -421,7 +421,7 @@ int cluster_bring_online(struct invocation *inv, struct ctl_client *c, const cha
 static bool is_removed_from_cluster(struct ctl_client *c)
 {
 	Gantry__CtlStatus *status = NULL;
-	bool out = cmd_query_status(c, &status, NULL) == 0 && status->out;
+	bool out = cmd_query_cluster_status(c, &status, NULL) == 0 && status->out;
 
 	if (status)
 		gantry__ctl_status__free_unpacked(status, NULL);
@@ -441,18 +441,18 @@ int cmd_cluster_join(struct invocation *inv)
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
 	if (rc == 0)
-		rc = host_setup_read(inv, inv->args[0], &s);
+		rc = host_setup_read_options(inv, inv->args[0], &s);
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
 	rc = is_removed_from_cluster(c) ? host_rejoin_prepare(inv, &s) : cluster_check_not_member(inv, c, s.force);
 	if (rc == 0)
-		rc = cmd_check_setup(inv, &s, invocation_option(inv, "token"));
+		rc = cmd_check_host_setup(inv, &s, invocation_option(inv, "token"));
 	if (rc == 0)
 		rc = join_and_write_config(inv, &s);
 	if (rc == 0)
-		rc = cluster_bring_online(inv, c, s.name);
+		rc = cluster_bring_host_online(inv, c, s.name);
 	host_setup_clear(&s);
 	return rc;
 }

@@ -55,7 +55,7 @@ static void warn_if_no_quorum(struct invocation *inv)
 	Gantry__CtlStatus *status = NULL;
 	struct ctl_client *c;
 
-	if (invocation_client(inv, &c) < 0 || cmd_query_status(c, &status, NULL) < 0)
+	if (invocation_client(inv, &c) < 0 || cmd_query_cluster_status(c, &status, NULL) < 0)
 		return;
 	if (!status->quorate) {
 		_cleanup_free_ char *until = cmd_format_time(status->current_ms);
@@ -74,7 +74,7 @@ int cmd_cluster_backup(struct invocation *inv)
 	if (rc == 0)
 		rc = fetch_cluster_backup(inv, &packed);
 	if (rc == 0) {
-		backup_file_write(&packed, &file);
+		backup_file_pack_cluster_state(&packed, &file);
 		rc = atomic_file_write(t.file, file.data, file.len, 0600, &inv->err);
 	}
 	if (rc == 0)
@@ -102,13 +102,13 @@ struct restore {
 	struct buf ran; /* names of the domains that ran at the time of the backup */
 };
 
-static int read_backup(struct invocation *inv, struct restore *r)
+static int read_cluster_backup_file(struct invocation *inv, struct restore *r)
 {
 	struct buf file = {0};
 	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_STATE_BYTES, &file, &inv->err);
 
 	if (rc == 0)
-		rc = backup_file_read(&file, inv->args[0], &r->backup, &inv->err);
+		rc = backup_file_parse_cluster_state(&file, inv->args[0], &r->backup, &inv->err);
 	wipe_buffer(&file);
 	if (rc == 0)
 		rc = model_load_snapshot(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
@@ -162,7 +162,7 @@ static int write_initial_log_snapshot(const struct restore *r, struct err *err)
 		rc = store_db_open(PATH_CLUSTER_DB, &db, err);
 	if (rc < 0)
 		return rc;
-	model_snapshot(&r->model, &packed);
+	model_serialize(&r->model, &packed);
 	batch.snapshot = packed.data;
 	batch.snapshot_len = packed.len;
 	op = store_op_from_batch(&batch);
@@ -175,7 +175,7 @@ static int write_initial_log_snapshot(const struct restore *r, struct err *err)
 	return rc;
 }
 
-static int write_host_config(struct invocation *inv, const struct restore *r)
+static int write_restored_host_config(struct invocation *inv, const struct restore *r)
 {
 	int rc = r->setup.force ? host_setup_archive_old_state(&inv->err) : 0;
 
@@ -183,10 +183,10 @@ static int write_host_config(struct invocation *inv, const struct restore *r)
 		rc = host_setup_move_corosync_aside(&inv->err);
 	if (rc == 0)
 		rc = write_initial_log_snapshot(r, &inv->err);
-	return rc < 0 ? rc : host_setup_write(&r->setup, &r->identity, &inv->err);
+	return rc < 0 ? rc : host_setup_write_config_files(&r->setup, &r->identity, &inv->err);
 }
 
-static void print_restore_summary(struct restore *r)
+static void print_cluster_restore_summary(struct restore *r)
 {
 	_cleanup_free_ char *saved = cmd_format_time(r->backup->saved_ms);
 
@@ -210,21 +210,21 @@ int cmd_cluster_restore(struct invocation *inv)
 
 	model_init(&r.model);
 	if (rc == 0)
-		rc = cluster_read_first_host(inv, &r.setup);
+		rc = cluster_read_first_host_options(inv, &r.setup);
 	if (rc == 0)
 		rc = cluster_check_not_member(inv, c, r.setup.force);
 	if (rc == 0)
-		rc = read_backup(inv, &r);
+		rc = read_cluster_backup_file(inv, &r);
 	if (rc == 0)
-		rc = cmd_check_setup(inv, &r.setup, NULL);
+		rc = cmd_check_host_setup(inv, &r.setup, NULL);
 	if (rc == 0)
 		rc = prepare_cluster_restore(inv, &r);
 	if (rc == 0)
-		rc = write_host_config(inv, &r);
+		rc = write_restored_host_config(inv, &r);
 	if (rc == 0)
-		rc = cluster_bring_online(inv, c, r.setup.name);
+		rc = cluster_bring_host_online(inv, c, r.setup.name);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
-		print_restore_summary(&r);
+		print_cluster_restore_summary(&r);
 	host_setup_clear(&r.setup);
 	host_identity_free(&r.identity);
 	if (r.backup)

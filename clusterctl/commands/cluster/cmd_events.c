@@ -21,7 +21,7 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME) {
 		_cleanup_free_ char *time = cmd_format_time(e->time_ms);
-		_cleanup_free_ char *who = e->by ? actor_view_text(e->by) : NULL;
+		_cleanup_free_ char *who = e->by ? actor_view_user_and_origin(e->by) : NULL;
 		_cleanup_free_ char *by = who ? str_printf(" [%s]", who) : str_dup("");
 		_cleanup_free_ char *line =
 			str_printf("%s  %s: %s%s%s\n", time, e->subject,
@@ -32,7 +32,7 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 		buf_free(&text);
 		return;
 	}
-	output_record(inv->format, view_event_json(e, inv->whole));
+	output_streamed_object(inv->format, view_event_json(e, inv->whole));
 }
 
 struct follow {
@@ -42,7 +42,7 @@ struct follow {
 	bool ended;
 };
 
-static void handle_event_message(struct follow *f, const Gantry__CtlMessage *message)
+static void handle_cluster_event_message(struct follow *f, const Gantry__CtlMessage *message)
 {
 	if (message->body_case != GANTRY__CTL_MESSAGE__BODY_EVENTS)
 		return;
@@ -53,8 +53,8 @@ static void handle_event_message(struct follow *f, const Gantry__CtlMessage *mes
 }
 
 /* Receives events until the connection ends or the callback stops. */
-static int follow_events(struct invocation *inv, struct ctl_client *c, bool go_on, uint64_t deadline_ms,
-			 struct follow *f)
+static int follow_cluster_events(struct invocation *inv, struct ctl_client *c, bool go_on, uint64_t deadline_ms,
+				 struct follow *f)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *message;
 	Gantry__CtlWatchEvents body = GANTRY__CTL_WATCH_EVENTS__INIT;
@@ -71,7 +71,7 @@ static int follow_events(struct invocation *inv, struct ctl_client *c, bool go_o
 		rc = ctl_receive(c, id, deadline_ms, &message, &inv->err);
 		if (rc < 0)
 			return rc;
-		handle_event_message(f, message);
+		handle_cluster_event_message(f, message);
 		gantry__ctl_message__free_unpacked(message, NULL);
 		if (fflush(stdout) != 0)
 			return err_set(&inv->err, EPIPE, "cannot write the output");
@@ -93,7 +93,7 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 		return rc;
 	for (;;) {
 		uint64_t before = *after_id;
-		rc = follow_events(inv, c, go_on, deadline_ms, &f);
+		rc = follow_cluster_events(inv, c, go_on, deadline_ms, &f);
 		if (!go_on || f.ended || rc == -EINTR || rc == -ETIMEDOUT || rc == -EREMOTEIO || rc == -EPIPE ||
 		    (before == 0 && *after_id == 0))
 			return rc;
@@ -118,7 +118,7 @@ struct wanted {
 };
 
 /* The last events are known only after all have been received. */
-static bool buffer_event(void *data, const Gantry__Event *e)
+static bool buffer_cluster_event(void *data, const Gantry__Event *e)
 {
 	struct wanted *w = data;
 
@@ -161,8 +161,8 @@ int cmd_events(struct invocation *inv)
 	if (rc == 0 && last)
 		rc = units_parse_number("--lines", last, 1, 1000000, &w.last, &inv->err);
 	if (rc == 0)
-		rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id, buffer_event,
-				      &w);
+		rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id,
+				      buffer_cluster_event, &w);
 	if (rc == 0 && w.n_kept == 0 && inv->n_args > 0 && !go_on)
 		fprintf(stderr, "clusterctl: no events%s about %s%s\n", since ? " since then" : "", inv->args[0],
 			inv->n_args > 1 ? " or the others" : "");

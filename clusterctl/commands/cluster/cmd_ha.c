@@ -19,7 +19,7 @@
 
 /* ---- set */
 
-static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Gantry__HaPolicy *p)
+static int show_ha_policy(struct invocation *inv, const Gantry__Domain *d, const Gantry__HaPolicy *p)
 {
 	_cleanup_free_ char *text = ha_policy_to_string(p);
 
@@ -33,7 +33,7 @@ static int show_policy(struct invocation *inv, const Gantry__Domain *d, const Ga
 }
 
 /* The policy is written as a whole, so this is refused if somebody else has changed the domain since it was read. */
-static int write_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p)
+static int propose_ha_policy(struct invocation *inv, const Gantry__Domain *d, Gantry__HaPolicy *p)
 {
 	_cleanup_free_ char *text = ha_policy_to_string(p), *done = str_printf("%s: %s", d->spec->name, text);
 	Gantry__CmdDomainEdit edit = GANTRY__CMD_DOMAIN_EDIT__INIT;
@@ -66,11 +66,11 @@ static int set_or_show_ha_policy(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no domain '%.60s'; see 'clusterctl list'",
 				    inv->args[0]);
 	} else {
-		p = ha_policy_of(d);
-		rc = ha_policy_change(inv, p, &changed, &inv->err);
+		p = ha_policy_of_domain(d);
+		rc = ha_policy_apply_options(inv, p, &changed, &inv->err);
 	}
 	if (rc == 0)
-		rc = changed ? write_policy(inv, d, p) : show_policy(inv, d, p);
+		rc = changed ? propose_ha_policy(inv, d, p) : show_ha_policy(inv, d, p);
 	if (p)
 		gantry__ha_policy__free_unpacked(p, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -79,7 +79,7 @@ static int set_or_show_ha_policy(struct invocation *inv)
 
 int cmd_ha_set(struct invocation *inv)
 {
-	return settings_write(inv, set_or_show_ha_policy);
+	return settings_write_with_retry(inv, set_or_show_ha_policy);
 }
 
 /* ---- arm, disarm */
@@ -97,7 +97,7 @@ char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m)
 }
 
 /* Says who disarmed the cluster, so that others know whom to ask. */
-static char *format_disarm_reason(const char *reason)
+static char *format_ha_disarm_reason(const char *reason)
 {
 	const char *user = getenv("SUDO_USER");
 	char host[65] = "";
@@ -116,7 +116,7 @@ static int propose_ha_armed_state(struct invocation *inv, Gantry__CmdHaArm *body
 int cmd_ha_disarm(struct invocation *inv)
 {
 	const char *text = invocation_option(inv, "for");
-	_cleanup_free_ char *reason = format_disarm_reason(invocation_option(inv, "reason"));
+	_cleanup_free_ char *reason = format_ha_disarm_reason(invocation_option(inv, "reason"));
 	Gantry__CmdHaArm body = GANTRY__CMD_HA_ARM__INIT;
 	uint64_t seconds = HA_DISARM_MS_DEFAULT / 1000;
 	int rc = text ? units_parse_seconds("--for", text, 1, HA_DISARM_MS_MAX / 1000, &seconds, &inv->err) : 0;

@@ -18,7 +18,7 @@
 
 /* Returns where the domain's disks have a secondary replica, and how good that is; NULL: they are not meant to have
  * one. */
-static char *replicas_to_string(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static char *domain_replicas_to_string(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__Volume *lone = replica_view_find_degraded(m, d);
 
@@ -32,9 +32,9 @@ static char *replicas_to_string(const Gantry__CtlModel *m, const Gantry__Domain 
 	return NULL;
 }
 
-static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static char *format_domain_ha_notes(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	_cleanup_free_ char *replicas = replicas_to_string(m, d);
+	_cleanup_free_ char *replicas = domain_replicas_to_string(m, d);
 	struct buf text = {0};
 
 	if (d->quarantined)
@@ -49,9 +49,9 @@ static char *domain_records(const Gantry__CtlModel *m, const Gantry__Domain *d)
 	return notes;
 }
 
-static void add_domain_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Domain *d)
+static void add_domain_ha_status_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	Gantry__HaPolicy *p = ha_policy_of(d);
+	Gantry__HaPolicy *p = ha_policy_of_domain(d);
 	_cleanup_free_ char *by = ha_policy_ready_to_string(p);
 	char *const cells[] = {
 		str_dup(d->spec->name),
@@ -61,16 +61,16 @@ static void add_domain_row(struct output_table *t, const Gantry__CtlModel *m, co
 		str_printf("%u", p->order),
 		str_printf("%s, by %s", d->ready ? "yes" : "no", by),
 		str_printf("%u/%u", d->restart_failures, p->restarts),
-		domain_records(m, d),
+		format_domain_ha_notes(m, d),
 	};
 
-	output_table_row(t, cells, json_null());
+	output_table_add_row(t, cells, json_null());
 	gantry__ha_policy__free_unpacked(p, NULL);
 }
 
-static json_t *domain_to_json(const Gantry__Domain *d)
+static json_t *domain_ha_status_to_json(const Gantry__Domain *d)
 {
-	Gantry__HaPolicy *p = ha_policy_of(d);
+	Gantry__HaPolicy *p = ha_policy_of_domain(d);
 	json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:b, s:b, s:i, s:o}", "name", d->spec->name, "host", d->host,
 				 "state", pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state), "reason",
 				 d->reason, "ready", d->ready, "quarantined", d->quarantined, "restarts_used",
@@ -88,11 +88,11 @@ static char *failover_plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlP
 {
 	struct buf text = {0};
 
-	if (plan_count_outcomes(m, plan).no_quorum)
+	if (plan_count_failover_outcomes(m, plan).no_quorum)
 		buf_printf(&text, "%zu HA domains would be down because the quorum is lost",
-			   plan_count_outcomes(m, plan).no_quorum);
+			   plan_count_failover_outcomes(m, plan).no_quorum);
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_lacks_capacity(m, plan->moves[i]) ||
+		if (plan_move_lacks_capacity(m, plan->moves[i]) ||
 		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
@@ -103,10 +103,10 @@ static char *failover_plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlP
 	return outcome;
 }
 
-static void add_host_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Host *h,
-			 const Gantry__CtlPlan *plan)
+static void add_host_failover_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Host *h,
+				  const Gantry__CtlPlan *plan)
 {
-	struct plan_sum sum = plan_count_outcomes(m, plan);
+	struct plan_sum sum = plan_count_failover_outcomes(m, plan);
 	char *const cells[] = {
 		str_dup(h->name),
 		str_printf("%zu", sum.starts),
@@ -116,10 +116,10 @@ static void add_host_row(struct output_table *t, const Gantry__CtlModel *m, cons
 		failover_plan_outcome(m, plan),
 	};
 
-	output_table_row(t, cells, json_null());
+	output_table_add_row(t, cells, json_null());
 }
 
-static int print_hosts(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
+static int print_host_failover_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
 {
 	static const struct output_column columns[] = {{"If it failed now", false}, {"Start elsewhere", true},
 						       {"Without capacity", true},  {"Not HA", true},
@@ -128,12 +128,12 @@ static int print_hosts(struct invocation *inv, const Gantry__CtlModel *m, Gantry
 
 	for (size_t i = 0; i < m->model->n_hosts; i++)
 		if (plans[i])
-			add_host_row(t, m, m->model->hosts[i], plans[i]);
+			add_host_failover_row(t, m, m->model->hosts[i], plans[i]);
 	putchar('\n');
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int print_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
+static int print_ha_status_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
 {
 	static const struct output_column columns[] = {{"Domain", false},  {"Host", false}, {"State", false},
 						       {"Priority", true}, {"Order", true}, {"Ready", false},
@@ -144,19 +144,19 @@ static int print_table(struct invocation *inv, const Gantry__CtlModel *m, Gantry
 	printf("%s\n\n", disarmed ? disarmed : "HA is armed");
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->ha)
-			add_domain_row(t, m, m->model->domains[i]);
-	int rc = output_table_finish(t, &inv->err);
-	return rc < 0 || !plans ? rc : print_hosts(inv, m, plans);
+			add_domain_ha_status_row(t, m, m->model->domains[i]);
+	int rc = output_table_print_and_free(t, &inv->err);
+	return rc < 0 || !plans ? rc : print_host_failover_table(inv, m, plans);
 }
 
-static int print_json(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
+static int print_ha_status_json(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan *const *plans)
 {
 	json_t *domains = json_array(), *hosts = json_array();
 	bool disarmed = m->model->ha && m->model->ha->disarmed;
 
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->ha)
-			json_array_append_new(domains, domain_to_json(m->model->domains[i]));
+			json_array_append_new(domains, domain_ha_status_to_json(m->model->domains[i]));
 	for (size_t i = 0; plans && i < m->model->n_hosts; i++) {
 		const char *name = m->model->hosts[i]->name;
 		if (!plans[i])
@@ -183,7 +183,8 @@ int cmd_ha_status(struct invocation *inv)
 	if (m->quorate)
 		rc = cmd_fetch_failover_plans(inv, m, &plans);
 	if (rc == 0)
-		rc = inv->format == OUTPUT_TABLE ? print_table(inv, m, plans) : print_json(inv, m, plans);
+		rc = inv->format == OUTPUT_TABLE ? print_ha_status_table(inv, m, plans)
+						 : print_ha_status_json(inv, m, plans);
 	cmd_free_failover_plans(plans, m->model->n_hosts);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

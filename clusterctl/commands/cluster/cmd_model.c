@@ -49,7 +49,7 @@ static int query_all_model_pages(struct invocation *inv, Gantry__CtlModelRequest
 			rc = err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED),
 					    "clusterd does not stop sending pages");
 		if (rc == 0)
-			model_pages_add(all, page);
+			model_pages_merge_page(all, page);
 		else
 			gantry__ctl_model__free_unpacked(page, NULL);
 	}
@@ -101,7 +101,7 @@ int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__C
 				       ret);
 }
 
-int cmd_fetch_model_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
+int cmd_fetch_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
 {
 	return cmd_fetch_partial_model(inv,
 				       &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),

@@ -16,7 +16,7 @@
 #define MAIL "mail:"
 
 /* Reads a secret from a file; path NULL: there is none. */
-static int read_secret(struct invocation *inv, const char *path, char **field)
+static int read_notify_secret_file(struct invocation *inv, const char *path, char **field)
 {
 	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : NULL, *secret = NULL;
 	int rc = path ? cmd_get_password(NULL, "", how, &secret, &inv->err) : 0;
@@ -27,7 +27,7 @@ static int read_secret(struct invocation *inv, const char *path, char **field)
 	return rc;
 }
 
-static int read_ca(struct invocation *inv, Gantry__NotifyTarget *t)
+static int read_notify_ca_file(struct invocation *inv, Gantry__NotifyTarget *t)
 {
 	const char *path = invocation_option(inv, "ca-file");
 	struct buf pem = {0};
@@ -40,7 +40,7 @@ static int read_ca(struct invocation *inv, Gantry__NotifyTarget *t)
 	return rc;
 }
 
-static int read_target(struct invocation *inv, Gantry__NotifyTarget *t)
+static int read_notify_target_options(struct invocation *inv, Gantry__NotifyTarget *t)
 {
 	const char *where = inv->args[1], *wanted = invocation_option(inv, "for") ?: "all";
 	int rc = 0;
@@ -55,18 +55,18 @@ static int read_target(struct invocation *inv, Gantry__NotifyTarget *t)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--for must be all or errors, not '%.40s'",
 				      wanted);
 	if (strncmp(where, MAIL, strlen(MAIL)) == 0)
-		cmd_split_list(where + strlen(MAIL), &t->to, &t->n_to);
+		cmd_split_comma_list(where + strlen(MAIL), &t->to, &t->n_to);
 	else if (strncmp(where, CLUSTER_FILE_FILE, strlen(CLUSTER_FILE_FILE)) == 0)
-		rc = read_secret(inv, where + strlen(CLUSTER_FILE_FILE), &t->url);
+		rc = read_notify_secret_file(inv, where + strlen(CLUSTER_FILE_FILE), &t->url);
 	else if (strncmp(where, "http", strlen("http")) == 0)
 		pb_set_string(&t->url, where);
 	else
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "the target must be mail:ADDRESS, https://HOST/PATH or file:PATH");
-	rc = rc ?: read_secret(inv, invocation_option(inv, "password-file"), &t->password);
-	rc = rc ?: read_secret(inv, invocation_option(inv, "signing-key-file"), &t->signing_key);
-	rc = rc ?: read_secret(inv, invocation_option(inv, "header-file"), &t->header);
-	return rc ?: read_ca(inv, t);
+	rc = rc ?: read_notify_secret_file(inv, invocation_option(inv, "password-file"), &t->password);
+	rc = rc ?: read_notify_secret_file(inv, invocation_option(inv, "signing-key-file"), &t->signing_key);
+	rc = rc ?: read_notify_secret_file(inv, invocation_option(inv, "header-file"), &t->header);
+	return rc ?: read_notify_ca_file(inv, t);
 }
 
 static int cmd_notify_create(struct invocation *inv)
@@ -78,7 +78,7 @@ static int cmd_notify_create(struct invocation *inv)
 
 	body.target = PB_NEW(Gantry__NotifyTarget, gantry__notify_target__init);
 	body.change = invocation_option(inv, "change") != NULL;
-	rc = read_target(inv, body.target);
+	rc = read_notify_target_options(inv, body.target);
 	if (rc == 0)
 		rc = task_run(inv, &body.base, done);
 	gantry__notify_target__free_unpacked(body.target, NULL);
@@ -94,7 +94,7 @@ static int cmd_notify_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static char *state_to_string(const Gantry__NotifyProgress *p)
+static char *notify_target_state_to_string(const Gantry__NotifyProgress *p)
 {
 	_cleanup_free_ char *since = cmd_format_time(p->failing_ms);
 	_cleanup_free_ char *dropped = p->dropped ? str_printf(" (%u dropped)", p->dropped) : str_dup("");
@@ -120,12 +120,12 @@ static int cmd_notify_list(struct invocation *inv)
 				       str_dup(t->errors_only ? "errors" : "all"),
 				       cmd_format_time(t->progress->sent_ms),
 				       str_printf("%u", t->progress->waiting),
-				       state_to_string(t->progress)};
+				       notify_target_state_to_string(t->progress)};
 
-		output_table_row(table, cells, pbjson_from_message(&t->base, true));
+		output_table_add_row(table, cells, pbjson_from_message(&t->base, true));
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return output_table_finish(table, &inv->err);
+	return output_table_print_and_free(table, &inv->err);
 }
 
 static int cmd_notify_test(struct invocation *inv)

@@ -31,7 +31,7 @@ int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gan
 }
 
 /* With --state it reads the cluster's state from a file. */
-static int query_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret)
+static int query_placement_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret)
 {
 	const char *state = invocation_option(inv, "state");
 
@@ -46,7 +46,7 @@ int cmd_rule_check(struct invocation *inv)
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	bool hard = false;
-	int rc = query_planner(inv, &request, &plan);
+	int rc = query_placement_planner(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -60,16 +60,16 @@ int cmd_rule_check(struct invocation *inv)
 		};
 
 		hard = hard || !b->soft;
-		output_table_row(t, cells, pbjson_from_message(&b->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&b->base, true));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc == 0 && hard ? STATUS(CONSTRAINT) : rc;
 }
 
 /* ---- plan start */
 
-static char *score_parts_to_string(const Gantry__PlanVerdict *v)
+static char *placement_scores_to_string(const Gantry__PlanVerdict *v)
 {
 	struct buf text = {0};
 	char *ret;
@@ -93,7 +93,7 @@ static int query_start_placement(struct invocation *inv, Gantry__CtlPlanned **re
 	else
 		request.name = (char *)inv->args[0];
 	if (rc == 0)
-		rc = query_planner(inv, &request, ret);
+		rc = query_placement_planner(inv, &request, ret);
 	if (request.spec)
 		gantry__domain_spec__free_unpacked(request.spec, NULL);
 	return rc;
@@ -119,12 +119,12 @@ int cmd_plan_start(struct invocation *inv)
 			char *const cells[] = {
 				str_dup(v->host),
 				can ? str_printf("%.2f", v->score) : str_dup("-"),
-				can ? score_parts_to_string(v) : str_printf("%s: %s", v->filter, v->why),
+				can ? placement_scores_to_string(v) : str_printf("%s: %s", v->filter, v->why),
 			};
 
-			output_table_row(t, cells, json_null());
+			output_table_add_row(t, cells, json_null());
 		}
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 		if (rc == 0 && inv->format == OUTPUT_TABLE)
 			printf("\n%s%s\n", nowhere ? "No host is possible" : "It would run on ", plan->host);
 	}
@@ -134,7 +134,7 @@ int cmd_plan_start(struct invocation *inv)
 
 /* ---- plan drain, plan balance */
 
-static int print_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
+static int print_migration_plan_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
 {
 	static const struct output_column columns[] = {{"Step", true},	  {"After", true}, {"Does", false},
 						       {"Domain", false}, {"From", false}, {"To", false},
@@ -157,9 +157,9 @@ static int print_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
 			str_dup(s->reason),
 		};
 
-		output_table_row(t, cells, json_null());
+		output_table_add_row(t, cells, json_null());
 	}
-	int rc = output_table_finish(t, &inv->err);
+	int rc = output_table_print_and_free(t, &inv->err);
 	for (size_t i = 0; rc == 0 && inv->format == OUTPUT_TABLE && i < plan->n_blocked && !stops; i++)
 		printf("%s%s stays: %s\n", i ? "" : "\n", plan->blocked[i]->domain, plan->blocked[i]->why);
 	if (rc == 0 && inv->format == OUTPUT_TABLE && plan->waits[0] != '\0')
@@ -167,7 +167,7 @@ static int print_steps(struct invocation *inv, const Gantry__CtlPlanned *plan)
 	return rc;
 }
 
-static int show_plan(struct invocation *inv, Gantry__PlanQuery query, const char *name)
+static int show_drain_or_balance_plan(struct invocation *inv, Gantry__PlanQuery query, const char *name)
 {
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
@@ -175,11 +175,11 @@ static int show_plan(struct invocation *inv, Gantry__PlanQuery query, const char
 
 	request.query = query;
 	request.name = (char *)name;
-	rc = query_planner(inv, &request, &plan);
+	rc = query_placement_planner(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
-	rc = print_steps(inv, plan);
+	rc = print_migration_plan_steps(inv, plan);
 	if (rc == 0 && plan->n_blocked)
 		rc = STATUS(CONSTRAINT);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
@@ -188,10 +188,10 @@ static int show_plan(struct invocation *inv, Gantry__PlanQuery query, const char
 
 int cmd_plan_drain(struct invocation *inv)
 {
-	return show_plan(inv, QUERY(DRAIN), inv->args[0]);
+	return show_drain_or_balance_plan(inv, QUERY(DRAIN), inv->args[0]);
 }
 
 int cmd_plan_balance(struct invocation *inv)
 {
-	return show_plan(inv, QUERY(BALANCE), "");
+	return show_drain_or_balance_plan(inv, QUERY(BALANCE), "");
 }

@@ -19,7 +19,7 @@ static char *join_host_names(const Gantry__CtlStatus *s, bool here, const char *
 	return result;
 }
 
-static int explain_recovery_risk(struct invocation *inv, const Gantry__CtlStatus *s)
+static int explain_quorum_recovery_risk(struct invocation *inv, const Gantry__CtlStatus *s)
 {
 	_cleanup_free_ char *gone = join_host_names(s, false, " "), *left = join_host_names(s, true, ", "),
 			    *until = cmd_format_time(s->current_ms);
@@ -48,7 +48,7 @@ static int explain_recovery_risk(struct invocation *inv, const Gantry__CtlStatus
 		"nothing was changed; if these hosts are off for good: clusterctl cluster recover %s --yes", gone);
 }
 
-static int request_recovery(struct invocation *inv, struct ctl_client *c)
+static int request_quorum_recovery(struct invocation *inv, struct ctl_client *c)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlRecover body = GANTRY__CTL_RECOVER__INIT;
@@ -74,15 +74,15 @@ int cmd_cluster_recover(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0 && (!invocation_option(inv, "yes") || inv->n_args == 0)) {
-		rc = cmd_query_status(c, &status, &inv->err);
+		rc = cmd_query_cluster_status(c, &status, &inv->err);
 		if (rc == 0)
-			rc = explain_recovery_risk(inv, status);
+			rc = explain_quorum_recovery_risk(inv, status);
 		if (status)
 			gantry__ctl_status__free_unpacked(status, NULL);
 		return rc;
 	}
 	if (rc == 0)
-		rc = request_recovery(inv, c);
+		rc = request_quorum_recovery(inv, c);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("The cluster is running again. Check it with 'clusterctl list' and 'clusterctl cluster verify'; "
 		       "'clusterctl events' shows what happened.\nLost hosts join again with 'cluster join --replace', "

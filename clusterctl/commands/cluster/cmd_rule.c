@@ -11,7 +11,7 @@
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
 
-static int read_rule_arguments(struct invocation *inv, Gantry__PlacementRule *rule)
+static int read_placement_rule_arguments(struct invocation *inv, Gantry__PlacementRule *rule)
 {
 	const char *whom = invocation_option(inv, "for"), *across = invocation_option(inv, "across");
 	int rc = rule_kind_parse(inv->args[1], &rule->kind, &inv->err);
@@ -34,7 +34,7 @@ static int read_rule_arguments(struct invocation *inv, Gantry__PlacementRule *ru
 		else
 			pb_string_append(&rule->who, &rule->n_who, inv->args[i]);
 	if (by_host)
-		cmd_split_list(whom, &rule->who, &rule->n_who);
+		cmd_split_comma_list(whom, &rule->who, &rule->n_who);
 	return 0;
 }
 
@@ -45,7 +45,7 @@ int cmd_rule_create(struct invocation *inv)
 	int rc;
 
 	body.rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
-	rc = read_rule_arguments(inv, body.rule);
+	rc = read_placement_rule_arguments(inv, body.rule);
 	if (rc == 0)
 		rc = task_run(inv, &body.base, done);
 	gantry__placement_rule__free_unpacked(body.rule, NULL);
@@ -80,14 +80,14 @@ int cmd_rule_list(struct invocation *inv)
 			strings_join(r->hosts, r->n_hosts),
 			str_dup(r->across),
 		};
-		output_table_row(t, cells, view_rule_json(r));
+		output_table_add_row(t, cells, view_placement_rule_json(r));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
-static int set_labels(struct invocation *inv, Gantry__CmdLabelSet *body)
+static int set_domain_or_host_labels(struct invocation *inv, Gantry__CmdLabelSet *body)
 {
 	_cleanup_free_ char *done = str_printf("the labels of %s are set", inv->args[0]);
 
@@ -101,7 +101,7 @@ int cmd_label(struct invocation *inv)
 	Gantry__CmdLabelSet body = GANTRY__CMD_LABEL_SET__INIT;
 
 	body.domain = (char *)inv->args[0];
-	return set_labels(inv, &body);
+	return set_domain_or_host_labels(inv, &body);
 }
 
 int cmd_host_label(struct invocation *inv)
@@ -109,5 +109,5 @@ int cmd_host_label(struct invocation *inv)
 	Gantry__CmdLabelSet body = GANTRY__CMD_LABEL_SET__INIT;
 
 	body.host = (char *)inv->args[0];
-	return set_labels(inv, &body);
+	return set_domain_or_host_labels(inv, &body);
 }

@@ -7,18 +7,18 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-static int show_settings(struct invocation *inv, const Gantry__ClusterModel *m)
+static int show_cluster_settings(struct invocation *inv, const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *value = settings_to_string(m, key);
 
 		if (inv->format == OUTPUT_TABLE)
-			printf("%s=%s\n", settings_name(key), value);
+			printf("%s=%s\n", settings_key_name(key), value);
 		else if (inv->format == OUTPUT_NAME)
-			puts(settings_name(key));
-		json_object_set_new(json, settings_name(key), json_string(value));
+			puts(settings_key_name(key));
+		json_object_set_new(json, settings_key_name(key), json_string(value));
 	}
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		return output_object(inv->format, json, &inv->err);
@@ -26,12 +26,12 @@ static int show_settings(struct invocation *inv, const Gantry__ClusterModel *m)
 	return 0;
 }
 
-static int read_arguments(struct invocation *inv, Gantry__CmdClusterSet *body)
+static int parse_cluster_setting_args(struct invocation *inv, Gantry__CmdClusterSet *body)
 {
 	for (size_t i = 0; i < inv->n_args; i++) {
 		_cleanup_free_ char *name = NULL, *value = NULL;
 		Gantry__Setting *s;
-		int rc = cmd_split_pair(inv, inv->args[i], &name, &value);
+		int rc = cmd_split_key_value(inv, inv->args[i], &name, &value);
 
 		if (rc == 0)
 			rc = settings_parse(name, value, &s, &inv->err);
@@ -46,17 +46,17 @@ static int read_arguments(struct invocation *inv, Gantry__CmdClusterSet *body)
 	return 0;
 }
 
-static int set_or_show_settings(struct invocation *inv)
+static int set_or_show_cluster_settings(struct invocation *inv)
 {
 	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	Gantry__CtlModel *m = NULL;
 	struct buf done = {0};
-	int rc = read_arguments(inv, body);
+	int rc = parse_cluster_setting_args(inv, body);
 
 	if (rc == 0 && !inv->n_args)
 		rc = cmd_fetch_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
 	if (rc == 0 && !inv->n_args) {
-		rc = show_settings(inv, m->model);
+		rc = show_cluster_settings(inv, m->model);
 	} else if (rc == 0) {
 		for (size_t i = 0; i < inv->n_args; i++)
 			buf_printf(&done, "%s%s", i ? "\n" : "", inv->args[i]);
@@ -70,5 +70,5 @@ static int set_or_show_settings(struct invocation *inv)
 
 int cmd_cluster_set(struct invocation *inv)
 {
-	return settings_write(inv, set_or_show_settings);
+	return settings_write_with_retry(inv, set_or_show_cluster_settings);
 }

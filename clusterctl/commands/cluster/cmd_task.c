@@ -28,18 +28,18 @@ static void add_task_row(const struct invocation *inv, struct output_table *t, c
 	char *const cells[] = {
 		str_printf("%" PRIu64, j->id),
 		str_dup(pbjson_enum_to_string(&gantry__task_kind__descriptor, j->kind)),
-		str_dup(task_subject(j)),
+		str_dup(task_subject_name(j)),
 		migration && j->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING
 			? str_printf("%s", task_stage_to_string(j->stage))
 			: str_dup(state),
 		str_dup(j->source[0] ? j->source : "-"),
 		str_dup(j->destination[0] ? j->destination : "-"),
 		cmd_format_time(j->created_ms),
-		j->by ? actor_view_text(j->by) : str_dup("-"),
+		j->by ? actor_view_user_and_origin(j->by) : str_dup("-"),
 		str_dup(j->reason),
 	};
 
-	output_table_row(t, cells, view_task_json(m, j, inv->whole));
+	output_table_add_row(t, cells, view_task_json(m, j, inv->whole));
 }
 
 int cmd_task_list(struct invocation *inv)
@@ -57,7 +57,7 @@ int cmd_task_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_tasks; i++)
 		if (!running || m->model->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			add_task_row(inv, t, m, m->model->tasks[i]);
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -72,7 +72,7 @@ int cmd_task_watch(struct invocation *inv)
 		rc = task_wait(inv, id, &end);
 	if (rc != 0)
 		return rc;
-	rc = task_print_end(inv, end, NULL);
+	rc = task_print_outcome(inv, end, NULL);
 	gantry__ctl_task__free_unpacked(end, NULL);
 	return rc;
 }
@@ -87,13 +87,13 @@ static int cancel_task(struct invocation *inv, const char *text)
 	if (rc == 0)
 		rc = invocation_client(inv, &c);
 	if (rc == 0)
-		rc = ctl_propose(c, &body.base, &result, &inv->err);
+		rc = ctl_propose_command(c, &body.base, &result, &inv->err);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME)
 		printf(inv->format == OUTPUT_NAME ? "%s\n" : "task %s is being cancelled\n", text);
 	else
-		output_record(inv->format, pbjson_from_message(&result->base, true));
+		output_streamed_object(inv->format, pbjson_from_message(&result->base, true));
 	gantry__command_result__free_unpacked(result, NULL);
 	return 0;
 }

@@ -44,7 +44,7 @@ static char *format_usage_cell(const json_t *json, enum form form)
 	return str_printf("%.*f", value < 1000, value);
 }
 
-static struct output_table *table_new(enum output_format format, const char *first)
+static struct output_table *resource_usage_table_new(enum output_format format, const char *first)
 {
 	static struct output_column columns[1 + ARRAY_SIZE(figures)];
 
@@ -55,7 +55,7 @@ static struct output_table *table_new(enum output_format format, const char *fir
 }
 
 /* Takes ownership of first. The figures of a history are lists, of which the row shows the item `at`. */
-static void add_row(struct output_table *t, char *first, const json_t *json, size_t at)
+static void add_resource_usage_row(struct output_table *t, char *first, const json_t *json, size_t at)
 {
 	char *cells[1 + ARRAY_SIZE(figures)] = {first};
 
@@ -65,36 +65,36 @@ static void add_row(struct output_table *t, char *first, const json_t *json, siz
 		cells[1 + i] =
 			format_usage_cell(json_is_array(value) ? json_array_get(value, at) : value, figures[i].form);
 	}
-	output_table_row(t, cells, json_object());
+	output_table_add_row(t, cells, json_object());
 }
 
-static int print_list(struct invocation *inv, const char *title, const json_t *list)
+static int print_resource_usage_list(struct invocation *inv, const char *title, const json_t *list)
 {
-	struct output_table *t = table_new(inv->format, title);
+	struct output_table *t = resource_usage_table_new(inv->format, title);
 	json_t *one;
 	size_t i;
 
 	json_array_foreach (list, i, one)
-		add_row(t, str_dup(json_string_value(json_object_get(one, "name"))), one, 0);
-	return output_table_finish(t, &inv->err);
+		add_resource_usage_row(t, str_dup(json_string_value(json_object_get(one, "name"))), one, 0);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int print_totals(struct invocation *inv, const json_t *totals)
+static int print_resource_usage_totals(struct invocation *inv, const json_t *totals)
 {
 	const json_t *hosts = json_object_get(totals, "hosts");
 	int rc = 0;
 
 	if (inv->format == OUTPUT_TABLE && json_array_size(hosts) > 0) {
-		rc = print_list(inv, "Host", hosts);
+		rc = print_resource_usage_list(inv, "Host", hosts);
 		putchar('\n');
 	}
-	return rc < 0 ? rc : print_list(inv, "Name", json_object_get(totals, "domains"));
+	return rc < 0 ? rc : print_resource_usage_list(inv, "Name", json_object_get(totals, "domains"));
 }
 
 /* Begins with the first step that was measured. Later gaps are shown. */
-static int print_history(struct invocation *inv, const json_t *history)
+static int print_resource_usage_history(struct invocation *inv, const json_t *history)
 {
-	struct output_table *t = table_new(inv->format, "Time");
+	struct output_table *t = resource_usage_table_new(inv->format, "Time");
 	bool begun = false;
 	json_t *time_ms;
 	size_t i;
@@ -107,22 +107,22 @@ static int print_history(struct invocation *inv, const json_t *history)
 		begun |= json_is_number(json_array_get(json_object_get(history, "measured_s"), i));
 		strftime(text, sizeof(text), "%Y-%m-%d %H:%M:%S", localtime_r(&time_s, &tm));
 		if (begun)
-			add_row(t, str_dup(text), history, i);
+			add_resource_usage_row(t, str_dup(text), history, i);
 	}
 	if (!begun)
 		fputs("nothing was measured in this time\n", stderr);
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int print_usage(struct invocation *inv, const Gantry__CtlUsage *usage, bool of_one)
+static int print_resource_usage(struct invocation *inv, const Gantry__CtlUsage *usage, bool of_one)
 {
-	json_t *json = of_one ? usage_view_history(usage) : usage_view_totals(usage);
+	json_t *json = of_one ? usage_view_history_json(usage) : usage_view_totals_json(usage);
 	int rc = 0;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		output_record(inv->format, json_incref(json));
+		output_streamed_object(inv->format, json_incref(json));
 	else
-		rc = of_one ? print_history(inv, json) : print_totals(inv, json);
+		rc = of_one ? print_resource_usage_history(inv, json) : print_resource_usage_totals(inv, json);
 	json_decref(json);
 	fflush(stdout);
 	if (*usage->note)
@@ -153,7 +153,7 @@ int cmd_top_history(struct invocation *inv)
 		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_USAGE, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = print_usage(inv, reply->usage, *query.domain || *query.host);
+	rc = print_resource_usage(inv, reply->usage, *query.domain || *query.host);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }

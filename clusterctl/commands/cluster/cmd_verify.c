@@ -40,7 +40,7 @@ int cmd_cluster_verify(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_query_status(c, &status, &inv->err);
+		rc = cmd_query_cluster_status(c, &status, &inv->err);
 	if (rc == 0)
 		rc = cmd_fetch_model(inv, &m);
 	if (rc == 0 && m->quorate)

@@ -46,7 +46,7 @@ static bool has_files_outside_pools(const Gantry__Domain *d)
 }
 
 /* *ret_lacks: what the host lacks for the domain; NULL if it lacks nothing or does not answer. Owner: caller. */
-static int query_missing_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
+static int query_missing_domain_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
 {
 	Gantry__CtlMessage *reply = NULL;
 	int rc = migrate_check_query(inv, domain, host, NULL, false, &reply);
@@ -75,7 +75,7 @@ static int predict_host_with_files(struct invocation *inv, const Gantry__CtlMode
 		if (h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE ||
 		    pb_strings_contain((char *const *)failed, n, h->name))
 			continue;
-		rc = query_missing_files(inv, move->domain, h->name, &lacks);
+		rc = query_missing_domain_files(inv, move->domain, h->name, &lacks);
 		if (rc == 0 && !lacks) {
 			pb_set_string(&move->to, h->name);
 			buf_free(&why);
@@ -92,13 +92,14 @@ static int predict_host_with_files(struct invocation *inv, const Gantry__CtlMode
 	return rc;
 }
 
-static int adjust_plan_for_local_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
-				       size_t n, Gantry__CtlPlan *plan)
+static int adjust_failover_for_local_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
+					   size_t n, Gantry__CtlPlan *plan)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < plan->n_moves; i++)
-		if (plan->moves[i]->to[0] != '\0' && has_files_outside_pools(plan_find_domain(m, plan->moves[i])))
+		if (plan->moves[i]->to[0] != '\0' &&
+		    has_files_outside_pools(plan_find_domain_of_move(m, plan->moves[i])))
 			rc = predict_host_with_files(inv, m, failed, n, plan->moves[i]);
 	return rc;
 }
@@ -116,7 +117,7 @@ int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, 
 		if (predicted[i])
 			rc = query_failover_plan(inv, &name, 1, &plans[i]);
 		if (rc == 0 && plans[i])
-			rc = adjust_plan_for_local_files(inv, m, &name, 1, plans[i]);
+			rc = adjust_failover_for_local_files(inv, m, &name, 1, plans[i]);
 	}
 	if (rc < 0) {
 		cmd_free_failover_plans(plans, m->model->n_hosts);
@@ -141,31 +142,31 @@ void cmd_free_failover_plans(Gantry__CtlPlan **plans, size_t n)
 
 /* ---- whatif fail */
 
-static const char *unplaced_reason(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+static const char *domain_unplaced_reason(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
 	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NO_QUORUM)
 		return "NO QUORUM";
 	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 		return "NO HOST";
-	return plan_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
+	return plan_move_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
 }
 
-static void add_move_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+static void add_failover_move_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_find_domain(m, move);
+	const Gantry__Domain *d = plan_find_domain_of_move(m, move);
 	bool stays_down = move->to[0] == '\0' && d && !d->ha;
 	char *const cells[] = {
 		str_dup(move->domain),
 		str_dup(move->from),
-		str_dup(move->to[0] ? move->to : unplaced_reason(m, move)),
+		str_dup(move->to[0] ? move->to : domain_unplaced_reason(m, move)),
 		d && d->ha ? str_printf("%u", move->priority) : str_dup("-"),
 		stays_down ? str_dup("not HA: it stays off until somebody starts it") : str_dup(move->reason),
 	};
 
-	output_table_row(t, cells, json_null());
+	output_table_add_row(t, cells, json_null());
 }
 
-static int print_plan(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
+static int print_failover_plan(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
 	static const struct output_column columns[] = {
 		{"Domain", false}, {"From", false}, {"To", false}, {"Priority", true}, {"Why", false}};
@@ -174,8 +175,8 @@ static int print_plan(struct invocation *inv, const Gantry__CtlModel *m, const G
 		return output_object(inv->format, plan_to_json(m, plan, inv->args, inv->n_args), &inv->err);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < plan->n_moves; i++)
-		add_move_row(t, m, plan->moves[i]);
-	int rc = output_table_finish(t, &inv->err);
+		add_failover_move_row(t, m, plan->moves[i]);
+	int rc = output_table_print_and_free(t, &inv->err);
 	if (rc < 0 || inv->format == OUTPUT_NAME)
 		return rc;
 	printf("\nQuorum: %s\n", plan->quorum_text);
@@ -188,7 +189,7 @@ static int print_plan(struct invocation *inv, const Gantry__CtlModel *m, const G
 static int check_failover_feasible(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
 				   size_t n)
 {
-	struct plan_sum sum = plan_count_outcomes(m, plan);
+	struct plan_sum sum = plan_count_failover_outcomes(m, plan);
 
 	if (sum.no_quorum != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s would be down because the quorum is lost\n", sum.no_quorum,
@@ -216,9 +217,9 @@ int cmd_whatif_fail(struct invocation *inv)
 	if (rc == 0)
 		rc = query_failover_plan(inv, inv->args, inv->n_args, &plan);
 	if (rc == 0)
-		rc = adjust_plan_for_local_files(inv, m, inv->args, inv->n_args, plan);
+		rc = adjust_failover_for_local_files(inv, m, inv->args, inv->n_args, plan);
 	if (rc == 0)
-		rc = print_plan(inv, m, plan);
+		rc = print_failover_plan(inv, m, plan);
 	if (rc == 0)
 		rc = check_failover_feasible(m, plan, inv->args, inv->n_args);
 	if (plan)

@@ -9,19 +9,19 @@
 #include "lib/base/cleanup.h"
 
 /* characters of names: an event about web1-data or web12 is not about web1 */
-static bool is_name_char(char c)
+static bool is_object_name_char(char c)
 {
 	return isalnum((unsigned char)c) || (c != '\0' && strchr("._-+@", c));
 }
 
-static bool mentions_name(const char *text, const char *name)
+static bool text_mentions_name(const char *text, const char *name)
 {
 	size_t len = strlen(name);
 
 	for (const char *at = text; len > 0 && (at = strstr(at, name)); at++) {
 		/* A full stop may be the end of a sentence. */
-		bool ends = !is_name_char(at[len]) || (at[len] == '.' && !is_name_char(at[len + 1]));
-		if (ends && (at == text || !is_name_char(at[-1])))
+		bool ends = !is_object_name_char(at[len]) || (at[len] == '.' && !is_object_name_char(at[len + 1]));
+		if (ends && (at == text || !is_object_name_char(at[-1])))
 			return true;
 	}
 	return false;
@@ -32,7 +32,7 @@ bool event_filter_matches(const struct event_filter *filter, const Gantry__Event
 	if (e->time_ms < filter->since_ms)
 		return false;
 	for (size_t i = 0; i < filter->n_names; i++)
-		if (mentions_name(e->subject, filter->names[i]) || mentions_name(e->text, filter->names[i]))
+		if (text_mentions_name(e->subject, filter->names[i]) || text_mentions_name(e->text, filter->names[i]))
 			return true;
 	return filter->n_names == 0;
 }

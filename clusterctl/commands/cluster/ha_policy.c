@@ -14,7 +14,7 @@
 #define LEAVE GANTRY__ISOLATION__ISOLATION_LEAVE
 #define STOP GANTRY__ISOLATION__ISOLATION_STOP
 
-Gantry__HaPolicy *ha_policy_of(const Gantry__Domain *d)
+Gantry__HaPolicy *ha_policy_of_domain(const Gantry__Domain *d)
 {
 	Gantry__HaPolicy *p;
 
@@ -44,8 +44,8 @@ static const struct figure {
 	{"hung", units_parse_seconds, HA_SECONDS_MAX, offsetof(Gantry__HaPolicy, hung_s)},
 };
 
-static int set_numeric_field(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p,
-			     struct err *err)
+static int set_ha_policy_number(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p,
+				struct err *err)
 {
 	uint64_t figure;
 	int rc = f->parse(what, text, 0, f->max, &figure, err);
@@ -62,7 +62,8 @@ static int set_numeric_field(const struct figure *f, const char *what, const cha
 }
 
 /* Parses one of two words. */
-static int parse_choice(const char *what, const char *text, const char *no, const char *yes, bool *ret, struct err *err)
+static int parse_ha_policy_choice(const char *what, const char *text, const char *no, const char *yes, bool *ret,
+				  struct err *err)
 {
 	if (strcmp(text, no) != 0 && strcmp(text, yes) != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "invalid %s '%.40s': use '%s' or '%s'", what, text,
@@ -73,7 +74,7 @@ static int parse_choice(const char *what, const char *text, const char *no, cons
 
 /* Parses ADDRESS:PORT, with IPv6 addresses in brackets. Names are not allowed, because the agent connects and a host
  * may be unable to resolve them. */
-static int set_readiness_port(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_ha_readiness_port(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	const char *colon = strrchr(text, ':');
 	struct in6_addr ignored;
@@ -100,10 +101,10 @@ static int set_readiness_port(const char *what, const char *text, Gantry__HaPoli
 	return 0;
 }
 
-static int set_readiness_check(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_ha_readiness_check(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	if (strncmp(text, "port:", 5) == 0)
-		return set_readiness_port(what, text + 5, p, err);
+		return set_ha_readiness_port(what, text + 5, p, err);
 	if (strcmp(text, "running") == 0)
 		p->ready_by = READY(RUNNING);
 	else if (strcmp(text, "agent") == 0)
@@ -118,27 +119,27 @@ static int set_readiness_check(const char *what, const char *text, Gantry__HaPol
 	return 0;
 }
 
-static int set_isolation(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_ha_isolation_response(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	bool leave = false;
-	int rc = parse_choice(what, text, "stop", "leave", &leave, err);
+	int rc = parse_ha_policy_choice(what, text, "stop", "leave", &leave, err);
 
 	if (rc == 0)
 		p->isolation = leave ? LEAVE : STOP;
 	return rc;
 }
 
-static int set_preemptible(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
+static int set_ha_preemptible(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err)
 {
 	bool way = false;
-	int rc = parse_choice(what, text, "no", "yes", &way, err);
+	int rc = parse_ha_policy_choice(what, text, "no", "yes", &way, err);
 
 	if (rc == 0)
 		p->preemptible = way;
 	return rc;
 }
 
-static char *get_readiness_check(const Gantry__HaPolicy *p)
+static char *get_ha_readiness_check(const Gantry__HaPolicy *p)
 {
 	static const char *const names[] = {
 		[READY(RUNNING)] = "running", [READY(AGENT)] = "agent", [READY(TIME)] = "time"};
@@ -149,12 +150,12 @@ static char *get_readiness_check(const Gantry__HaPolicy *p)
 			  p->ready_port);
 }
 
-static char *get_isolation(const Gantry__HaPolicy *p)
+static char *get_ha_isolation_response(const Gantry__HaPolicy *p)
 {
 	return str_dup(p->isolation == LEAVE ? "leave" : "stop");
 }
 
-static char *get_preemptible(const Gantry__HaPolicy *p)
+static char *get_ha_preemptible(const Gantry__HaPolicy *p)
 {
 	return str_dup(p->preemptible ? "yes" : "no");
 }
@@ -165,12 +166,12 @@ static const struct {
 	int (*set)(const char *what, const char *text, Gantry__HaPolicy *p, struct err *err);
 	char *(*get)(const Gantry__HaPolicy *p);
 } names[] = {
-	{"ready", set_readiness_check, get_readiness_check},
-	{"isolation", set_isolation, get_isolation},
-	{"preemptible", set_preemptible, get_preemptible},
+	{"ready", set_ha_readiness_check, get_ha_readiness_check},
+	{"isolation", set_ha_isolation_response, get_ha_isolation_response},
+	{"preemptible", set_ha_preemptible, get_ha_preemptible},
 };
 
-const char *ha_policy_key(size_t i)
+const char *ha_policy_field_name(size_t i)
 {
 	if (i < ARRAY_SIZE(figures))
 		return figures[i].key;
@@ -178,14 +179,14 @@ const char *ha_policy_key(size_t i)
 	return i < ARRAY_SIZE(names) ? names[i].key : NULL;
 }
 
-int ha_policy_set(Gantry__HaPolicy *p, size_t i, const char *what, const char *text, struct err *err)
+int ha_policy_set_field(Gantry__HaPolicy *p, size_t i, const char *what, const char *text, struct err *err)
 {
 	if (i < ARRAY_SIZE(figures))
-		return set_numeric_field(&figures[i], what, text, p, err);
+		return set_ha_policy_number(&figures[i], what, text, p, err);
 	return names[i - ARRAY_SIZE(figures)].set(what, text, p, err);
 }
 
-char *ha_policy_get(const Gantry__HaPolicy *p, size_t i)
+char *ha_policy_get_field(const Gantry__HaPolicy *p, size_t i)
 {
 	if (i >= ARRAY_SIZE(figures))
 		return names[i - ARRAY_SIZE(figures)].get(p);
@@ -193,18 +194,18 @@ char *ha_policy_get(const Gantry__HaPolicy *p, size_t i)
 			  *(const uint32_t *)((const char *)p + figures[i].field));
 }
 
-int ha_policy_change(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err)
+int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, bool *ret_changed, struct err *err)
 {
 	bool changed = false;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && ha_policy_key(i); i++) {
-		const char *text = invocation_option(inv, ha_policy_key(i));
-		_cleanup_free_ char *what = str_printf("--%s", ha_policy_key(i));
+	for (size_t i = 0; rc == 0 && ha_policy_field_name(i); i++) {
+		const char *text = invocation_option(inv, ha_policy_field_name(i));
+		_cleanup_free_ char *what = str_printf("--%s", ha_policy_field_name(i));
 
 		if (!text)
 			continue;
-		rc = ha_policy_set(p, i, what, text, err);
+		rc = ha_policy_set_field(p, i, what, text, err);
 		changed = true;
 	}
 	if (rc == 0)

@@ -74,7 +74,7 @@ int cmd_vcpu_set(struct invocation *inv)
 /* ---- disks ---- */
 
 /* Joins the arguments of one device, which may be one word or several. */
-static char *join_arguments(struct invocation *inv, size_t first)
+static char *join_device_arguments(struct invocation *inv, size_t first)
 {
 	struct buf text = {0};
 
@@ -85,12 +85,12 @@ static char *join_arguments(struct invocation *inv, size_t first)
 	return joined;
 }
 
-static void print_note(void *data, size_t offset, const char *text)
+static void print_device_spec_note(void *data, size_t offset, const char *text)
 {
 	fprintf(stderr, "clusterctl: warning: %s\n", text);
 }
 
-static int fail_invalid_spec(struct invocation *inv, const char *what, const char *text)
+static int fail_invalid_device_spec(struct invocation *inv, const char *what, const char *text)
 {
 	struct err why = inv->err;
 
@@ -113,7 +113,7 @@ char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec)
 }
 
 /* Adds the next free device name if the disk has none. */
-static int parse_without_vdev(struct invocation *inv, const char *text, Gantry__Disk **ret)
+static int parse_disk_without_vdev(struct invocation *inv, const char *text, Gantry__Disk **ret)
 {
 	struct err first = inv->err;
 	Gantry__CtlModel *m = NULL;
@@ -129,21 +129,21 @@ static int parse_without_vdev(struct invocation *inv, const char *text, Gantry__
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc < 0)
 		return rc;
-	if (whole && xlcfg_disk_parse(whole, ret, &offset, print_note, NULL, NULL) == 0)
+	if (whole && xlcfg_disk_parse(whole, ret, &offset, print_device_spec_note, NULL, NULL) == 0)
 		return 0;
 	inv->err = first;
-	return fail_invalid_spec(inv, "disk", text);
+	return fail_invalid_device_spec(inv, "disk", text);
 }
 
 int cmd_block_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
-	_cleanup_free_ char *text = join_arguments(inv, 1);
+	_cleanup_free_ char *text = join_device_arguments(inv, 1);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, print_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, print_device_spec_note, NULL, &inv->err);
 
 	if (rc < 0)
-		rc = parse_without_vdev(inv, text, &body.attach_disk);
+		rc = parse_disk_without_vdev(inv, text, &body.attach_disk);
 	if (rc < 0)
 		return rc;
 	body.what_case = WHAT(ATTACH_DISK);
@@ -191,9 +191,9 @@ int cmd_block_detach(struct invocation *inv)
 	return rc < 0 ? rc : run_domain_change(inv, &body);
 }
 
-static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
+static int parse_disk_io_limits(struct invocation *inv, Gantry__DiskLimits **ret)
 {
-	_cleanup_free_ char *text = join_arguments(inv, 2);
+	_cleanup_free_ char *text = join_device_arguments(inv, 2);
 	int rc = 0;
 
 	for (char *rest = strcmp(text, "none") == 0 ? NULL : text; rc == 0 && rest;) {
@@ -201,7 +201,7 @@ static int read_limits(struct invocation *inv, Gantry__DiskLimits **ret)
 
 		rc = disk_limits_set(ret, key, value ? value : "", &inv->err);
 	}
-	return rc < 0 ? fail_invalid_spec(inv, "disk", inv->args[1]) : 0;
+	return rc < 0 ? fail_invalid_device_spec(inv, "disk", inv->args[1]) : 0;
 }
 
 int cmd_block_limit(struct invocation *inv)
@@ -209,7 +209,7 @@ int cmd_block_limit(struct invocation *inv)
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	Gantry__Disk disk = GANTRY__DISK__INIT;
 	_cleanup_free_ char *vdev = NULL;
-	int rc = read_limits(inv, &disk.limits);
+	int rc = parse_disk_io_limits(inv, &disk.limits);
 
 	if (rc == 0)
 		rc = resolve_disk_name(inv, inv->args[1], &vdev);
@@ -231,10 +231,10 @@ int cmd_cd_insert(struct invocation *inv)
 	_cleanup_free_ char *text =
 		str_printf("vdev=%s,devtype=cdrom,access=ro,target=%s", inv->args[1], prefixed ? path + 1 : target);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.medium, &offset, print_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.medium, &offset, print_device_spec_note, NULL, &inv->err);
 
 	if (rc < 0)
-		return fail_invalid_spec(inv, "ISO image", inv->args[2]);
+		return fail_invalid_device_spec(inv, "ISO image", inv->args[2]);
 	body.what_case = WHAT(MEDIUM);
 	rc = run_domain_change(inv, &body);
 	gantry__disk__free_unpacked(body.medium, NULL);
@@ -259,14 +259,14 @@ int cmd_network_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	_cleanup_free_ char *text = join_arguments(inv, 1);
+	_cleanup_free_ char *text = join_device_arguments(inv, 1);
 	Gantry__Nic *nic = NULL;
 	uint8_t random[64];
 	size_t offset;
-	int rc = xlcfg_vif_parse(text, &nic, &offset, print_note, NULL, &inv->err);
+	int rc = xlcfg_vif_parse(text, &nic, &offset, print_device_spec_note, NULL, &inv->err);
 
 	if (rc < 0)
-		rc = fail_invalid_spec(inv, "NIC", text);
+		rc = fail_invalid_device_spec(inv, "NIC", text);
 	else if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&inv->err, EIO, "cannot get random numbers: %s", strerror(errno));
 	if (nic)
@@ -306,7 +306,7 @@ static int fetch_domain(struct invocation *inv, Gantry__CtlModel **ret_model, co
 				     inv->args[0]);
 }
 
-static void add_disk_row(struct output_table *t, const Gantry__Disk *disk)
+static void add_disk_table_row(struct output_table *t, const Gantry__Disk *disk)
 {
 	char *const cells[] = {
 		str_dup(disk->vdev),
@@ -320,7 +320,7 @@ static void add_disk_row(struct output_table *t, const Gantry__Disk *disk)
 		disk->limits ? disk_limits_to_string(disk->limits) : str_dup("-"),
 	};
 
-	output_table_row(t, cells, pbjson_from_message(&disk->base, true));
+	output_table_add_row(t, cells, pbjson_from_message(&disk->base, true));
 }
 
 int cmd_block_list(struct invocation *inv)
@@ -334,8 +334,8 @@ int cmd_block_list(struct invocation *inv)
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < d->spec->n_disks; i++)
-			add_disk_row(t, d->spec->disks[i]);
-		rc = output_table_finish(t, &inv->err);
+			add_disk_table_row(t, d->spec->disks[i]);
+		rc = output_table_print_and_free(t, &inv->err);
 	}
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
@@ -354,7 +354,7 @@ static void add_nic_row(struct output_table *t, const Gantry__Nic *nic, size_t i
 	json_t *json = pbjson_from_message(&nic->base, true);
 
 	json_object_set_new(json, "idx", json_integer(number));
-	output_table_row(t, cells, json);
+	output_table_add_row(t, cells, json);
 }
 
 int cmd_network_list(struct invocation *inv)
@@ -369,7 +369,7 @@ int cmd_network_list(struct invocation *inv)
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < d->spec->n_nics; i++)
 			add_nic_row(t, d->spec->nics[i], i);
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 	}
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);

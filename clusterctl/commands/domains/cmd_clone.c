@@ -53,7 +53,7 @@ static int make_clone_spec(struct invocation *inv, const Gantry__DomainSpec *lik
 }
 
 /* In --set memory=2048 vcpus=2 the second setting is an argument. */
-static int parse_settings(struct invocation *inv, Gantry__DomainSpec *spec)
+static int parse_clone_settings(struct invocation *inv, Gantry__DomainSpec *spec)
 {
 	static const char *const own[] = {"name=", "uuid=", "disk="};
 	const char *first = invocation_option(inv, "set"), *settings[COMMAND_OPTIONS_MAX];
@@ -78,7 +78,7 @@ static int parse_settings(struct invocation *inv, Gantry__DomainSpec *spec)
 	return cmd_spec_change(inv, spec, settings, n);
 }
 
-static int propose_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
+static int propose_domain_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
 {
 	body->source = d->spec->uuid;
 	body->full = invocation_option(inv, "full") != NULL;
@@ -104,7 +104,7 @@ static int expand_per_clone_option(struct invocation *inv, const char *option, s
 }
 
 /* Adds the cloud-init data of each clone. */
-static int parse_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct own_values *own)
+static int parse_clone_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct own_values *own)
 {
 	int rc = expand_per_clone_option(inv, "ip", own->n_names, &own->addresses, &own->n_addresses);
 
@@ -130,11 +130,11 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 	int rc;
 
 	like->protected_ = false;
-	rc = parse_settings(inv, like);
+	rc = parse_clone_settings(inv, like);
 	if (rc == 0)
 		rc = name_range_expand(inv->args[1], &own.names, &own.n_names, &inv->err);
 	if (rc == 0)
-		rc = parse_cloud_init(inv, like, &own);
+		rc = parse_clone_cloud_init(inv, like, &own);
 	for (size_t i = 0; rc == 0 && i < own.n_names; i++) {
 		rc = set_per_clone_cloud_init(inv, &own, i, like);
 		if (rc == 0)
@@ -143,7 +143,7 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 			PB_APPEND(&body, clones, spec);
 	}
 	if (rc == 0)
-		rc = propose_clone(inv, d, &body);
+		rc = propose_domain_clone(inv, d, &body);
 	while (body.n_clones > 0)
 		PB_REMOVE(&body, clones, body.n_clones - 1);
 	free(body.clones);
@@ -157,7 +157,7 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 int cmd_clone(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_model_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_model_with_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;

@@ -18,7 +18,7 @@ static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpe
 
 	if (inv->format != OUTPUT_TABLE)
 		return output_object(inv->format, pbjson_from_message(&spec->cloud_init->base, true), err);
-	char **items = cloud_init_to_items(spec, &n);
+	char **items = cloud_init_to_option_list(spec, &n);
 	for (size_t i = 0; i < n; i++) {
 		puts(items[i]);
 		free(items[i]);

@@ -38,7 +38,7 @@ struct console {
 	char *host, *closed; /* closed: reason why the console was closed, or NULL */
 };
 
-static int send_data(struct console *con, const uint8_t *data, size_t len)
+static int send_console_data(struct console *con, const uint8_t *data, size_t len)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
@@ -52,7 +52,7 @@ static int send_data(struct console *con, const uint8_t *data, size_t len)
 }
 
 /* Returns false at the end of the output. */
-static bool read_input(struct console *con)
+static bool read_console_input(struct console *con)
 {
 	uint8_t data[READ_BYTES];
 	ssize_t n = read(STDIN_FILENO, data, sizeof(data));
@@ -62,16 +62,16 @@ static bool read_input(struct console *con)
 	uint8_t *escape = con->tty ? memchr(data, ESCAPE_KEY, (size_t)n) : NULL;
 	size_t len = escape ? (size_t)(escape - data) : (size_t)n;
 	if (len > 0)
-		send_data(con, data, len);
+		send_console_data(con, data, len);
 	con->left = con->left || escape;
 	return n > 0 && !escape;
 }
 
-static void on_input(uv_poll_t *handle, int status, int events)
+static void on_console_input(uv_poll_t *handle, int status, int events)
 {
 	struct console *con = handle->data;
 
-	if (status == 0 && read_input(con))
+	if (status == 0 && read_console_input(con))
 		return;
 	uv_poll_stop(handle);
 	con->input_ended = true;
@@ -80,12 +80,12 @@ static void on_input(uv_poll_t *handle, int status, int events)
 }
 
 /* Regular files cannot be polled; each read is at most what a console accepts at once. */
-static int open_input(struct console *con, struct err *err)
+static int open_console_input(struct console *con, struct err *err)
 {
 	struct stat st;
 
 	if (fstat(STDIN_FILENO, &st) < 0 || S_ISREG(st.st_mode)) {
-		while (read_input(con))
+		while (read_console_input(con))
 			;
 		con->input_ended = true;
 		return 0;
@@ -99,11 +99,11 @@ static int open_input(struct console *con, struct err *err)
 		return err_set(err, -rc, "cannot poll stdin: %s", strerror(-rc));
 	con->input.data = con;
 	con->input_open = true;
-	uv_poll_start(&con->input, UV_READABLE, on_input);
+	uv_poll_start(&con->input, UV_READABLE, on_console_input);
 	return 0;
 }
 
-static void set_input_paused(struct console *con, bool hold)
+static void set_console_input_paused(struct console *con, bool hold)
 {
 	con->settling = hold;
 	if (!con->input_open || con->input_ended)
@@ -111,7 +111,7 @@ static void set_input_paused(struct console *con, bool hold)
 	if (hold)
 		uv_poll_stop(&con->input);
 	else
-		uv_poll_start(&con->input, UV_READABLE, on_input);
+		uv_poll_start(&con->input, UV_READABLE, on_console_input);
 }
 
 /* Runs until the console is closed (con->closed has the reason), the user detaches, or, without a terminal, the output
@@ -127,7 +127,7 @@ static int relay_console(struct console *con, uint64_t id, struct err *err)
 		int rc = ctl_receive(con->client, id, deadline, &message, err);
 
 		if (con->settling && (rc == 0 || rc == -ETIMEDOUT)) {
-			set_input_paused(con, false);
+			set_console_input_paused(con, false);
 			if (rc < 0)
 				continue;
 		}
@@ -187,7 +187,7 @@ static bool is_guest_still_running(struct invocation *inv, struct console *con)
 	return lives;
 }
 
-static int relay_with_reconnect(struct invocation *inv, struct console *con)
+static int relay_console_with_reconnect(struct invocation *inv, struct console *con)
 {
 	bool known = is_guest_still_running(inv, con);
 	uint64_t id;
@@ -195,7 +195,7 @@ static int relay_with_reconnect(struct invocation *inv, struct console *con)
 
 	/* Input that is sent before the console is open would be lost. */
 	if (rc == 0 && (!con->read_only || con->tty))
-		rc = open_input(con, &inv->err);
+		rc = open_console_input(con, &inv->err);
 	if (rc == 0)
 		rc = relay_console(con, id, &inv->err);
 	if (rc < 0 && con->tty && !con->read_only && inv->err.status == STATUS(EXISTS)) {
@@ -212,7 +212,7 @@ static int relay_with_reconnect(struct invocation *inv, struct console *con)
 		_cleanup_free_ char *closed = TAKE_PTR(con->closed);
 		struct err ignored;
 
-		set_input_paused(con, true);
+		set_console_input_paused(con, true);
 		rc = open_console(inv, con, &id);
 		if (rc == 0)
 			rc = relay_console(con, id, &ignored);
@@ -226,7 +226,7 @@ static int relay_with_reconnect(struct invocation *inv, struct console *con)
 	return con->closed ? 0 : rc;
 }
 
-static int run_in_raw_terminal(struct invocation *inv, struct console *con)
+static int run_console_in_raw_terminal(struct invocation *inv, struct console *con)
 {
 	struct termios before, raw;
 	int rc;
@@ -238,7 +238,7 @@ static int run_in_raw_terminal(struct invocation *inv, struct console *con)
 		cfmakeraw(&raw);
 		tcsetattr(STDIN_FILENO, TCSAFLUSH, &raw);
 	}
-	rc = relay_with_reconnect(inv, con);
+	rc = relay_console_with_reconnect(inv, con);
 	if (con->tty) {
 		tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
 		fputc('\n', stderr);
@@ -252,7 +252,7 @@ static int run_console(struct invocation *inv, struct console *con)
 
 	if (rc < 0)
 		return rc;
-	rc = run_in_raw_terminal(inv, con);
+	rc = run_console_in_raw_terminal(inv, con);
 	if (con->input_open)
 		uv_close((uv_handle_t *)&con->input, NULL);
 	/* The handle is on the caller's stack, so the loop has to finish with it first. */

@@ -31,7 +31,7 @@ static const char *find_host_local_disk(const Gantry__DomainSpec *spec)
 }
 
 /* Finds the first file that this host lacks for the domain, with the reason; returns false if nothing is missing. */
-static bool find_missing_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
+static bool find_missing_domain_file(const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	const struct {
 		const char *key, *path;
@@ -59,14 +59,14 @@ static bool find_missing_file(const Gantry__DomainSpec *spec, char *buf, size_t 
 
 /* Refuses a start that would fail, because it would leave a failed domain behind. Only files of this host can be
  * checked; the agents of other hosts check theirs. */
-static int check_files(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
-		       const struct domain_file_way *way)
+static int check_domain_files_exist(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
+				    const struct domain_file_way *way)
 {
 	bool is_requested = !way->host && !inv->host && !inv->socket;
 	char why[ERR_TEXT_MAX / 2];
 
 	if (!conf->name || (!is_requested && (!way->host || strcmp(way->host, conf->name) != 0)) ||
-	    !find_missing_file(spec, why, sizeof(why)))
+	    !find_missing_domain_file(spec, why, sizeof(why)))
 		return 0;
 	if (way->start)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "domain '%s': %s on this host, %s%s",
@@ -82,7 +82,7 @@ static int check_files(struct invocation *inv, const Gantry__DomainSpec *spec, c
 int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	struct hostconf conf = {0};
-	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0 ? 0 : check_files(inv, spec, &conf, way);
+	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0 ? 0 : check_domain_files_exist(inv, spec, &conf, way);
 
 	hostconf_free(&conf);
 	return rc;
@@ -90,8 +90,8 @@ int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spe
 
 /* Starts a domain whose disk is on this host here, as xl does, unless --host is given. *way may then borrow from conf.
  */
-static void choose_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
-			struct domain_file_way *way)
+static void choose_start_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
+			      struct domain_file_way *way)
 {
 	const char *disk = !inv->host && !inv->socket ? find_host_local_disk(spec) : NULL;
 
@@ -110,7 +110,7 @@ static bool has_same_disk_target(const Gantry__Disk *a, const Gantry__Disk *b)
 }
 
 /* Two files can have the same name by mistake; the disks identify the domain. */
-static bool is_same_machine(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool is_same_domain_by_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool a_writes = false, b_writes = false;
 
@@ -126,8 +126,8 @@ static bool is_same_machine(const Gantry__DomainSpec *a, const Gantry__DomainSpe
 	return !a_writes || !b_writes;
 }
 
-static int check_can_recreate(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
-			      const Gantry__DomainSpec *spec, bool no_ha)
+static int check_can_recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+				     const Gantry__DomainSpec *spec, bool no_ha)
 {
 	const char *name = d->spec->name;
 
@@ -142,7 +142,7 @@ static int check_can_recreate(struct invocation *inv, const Gantry__CtlModel *m,
 				      "domain '%s' is saved: continue it with 'clusterctl restore %s', or boot it with "
 				      "'clusterctl start %s --discard'",
 				      name, name, name);
-	if (strcmp(d->spec->uuid, spec->uuid) != 0 || !is_same_machine(d->spec, spec))
+	if (strcmp(d->spec->uuid, spec->uuid) != 0 || !is_same_domain_by_disks(d->spec, spec))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists, with %s: use another name, or undefine it first",
 				      name, strcmp(d->spec->uuid, spec->uuid) != 0 ? "another uuid" : "other disks");
@@ -162,7 +162,7 @@ static int recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, co
 	int rc = domain_finish_spec(spec, seen, &inv->err);
 
 	if (rc == 0)
-		rc = check_can_recreate(inv, m, d, spec, way->no_ha);
+		rc = check_can_recreate_domain(inv, m, d, spec, way->no_ha);
 	if (rc == 0)
 		rc = domain_file_check_host(inv, spec, way);
 	if (rc == 0)
@@ -211,10 +211,10 @@ static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struc
 	int rc = 0;
 
 	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) == 0)
-		choose_host(inv, spec, &conf, way);
+		choose_start_host(inv, spec, &conf, way);
 	cmd_warn_of_bridges(inv, spec);
 	if (way->start)
-		rc = cmd_fetch_model_secrets(inv, spec->name, &m);
+		rc = cmd_fetch_model_with_secrets(inv, spec->name, &m);
 	if (m)
 		cmd_warn_of_default_bridge(inv, m, spec);
 	const Gantry__Domain *known = m ? domain_of_name(m, spec->name) : NULL;
@@ -223,7 +223,7 @@ static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struc
 	} else if (rc == 0) {
 		rc = domain_finish_spec(spec, NULL, &inv->err);
 		rc = rc < 0 ? rc : domain_file_check_host(inv, spec, way);
-		rc = rc < 0 ? rc : domain_file_propose(inv, spec, way);
+		rc = rc < 0 ? rc : domain_file_define_in_cluster(inv, spec, way);
 	}
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
@@ -231,7 +231,7 @@ static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struc
 	return rc;
 }
 
-static int dry_run(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
+static int dry_run_domain_create(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	int rc = domain_finish_spec(spec, NULL, &inv->err);
 
@@ -243,7 +243,7 @@ static int dry_run(struct invocation *inv, Gantry__DomainSpec *spec, const struc
 }
 
 /* xl accepts KEY=VALUE also before the file. Moves the file to the front. */
-static void put_file_first(const char **args, size_t n)
+static void move_config_file_arg_first(const char **args, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *file = args[i];
@@ -283,13 +283,13 @@ int cmd_create(struct invocation *inv)
 	if (console && inv->no_wait)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--console and --no-wait exclude each other");
 	if (!file)
-		put_file_first(inv->args, inv->n_args);
+		move_config_file_arg_first(inv->args, inv->n_args);
 	int rc = domain_file_parse(inv, file ? file : inv->args[0], inv->args + first, inv->n_args - first, &spec);
 	if (rc < 0)
 		return rc;
 	rc = cloud_init_options_apply(inv, spec);
 	if (rc == 0)
-		rc = dry ? dry_run(inv, spec, &way) : define_domain(inv, spec, &way);
+		rc = dry ? dry_run_domain_create(inv, spec, &way) : define_domain(inv, spec, &way);
 	if (rc == 0 && console && !dry)
 		rc = attach_console(inv, spec->name);
 	gantry__domain_spec__free_unpacked(spec, NULL);

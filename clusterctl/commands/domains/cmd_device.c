@@ -12,7 +12,7 @@
 
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
 
-static int read_model(struct invocation *inv, Gantry__CtlModel **ret)
+static int fetch_model_with_host_devices(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	return cmd_fetch_partial_model(
 		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .host_facts = true}, ret);
@@ -45,7 +45,7 @@ static char *format_list_cell(const json_t *list)
 /* ---- the cluster's devices ---- */
 
 /* Returns "hostA: 1 of 2 free; hostB: ...". The functions of an IOMMU group count once. Owner: caller. */
-static char *format_hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
+static char *format_device_hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
 {
 	struct buf text = {0};
 	char *joined;
@@ -91,13 +91,13 @@ static int list_device_mappings(struct invocation *inv, const Gantry__ClusterMod
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < s->n_devices; i++) {
-		json_t *json = device_view_to_json(s, s->devices[i]);
+		json_t *json = device_view_mapping_json(s, s->devices[i]);
 		char *const cells[] = {str_dup(s->devices[i]->name), str_dup(s->devices[i]->match),
-				       format_hosts_cell(s, json)};
+				       format_device_hosts_cell(s, json)};
 
-		output_table_row(t, cells, json);
+		output_table_add_row(t, cells, json);
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 /* The second column is what 'device create' takes. */
@@ -110,7 +110,7 @@ static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel 
 
 	for (size_t i = 0; h->facts && i < h->facts->n_devices; i++) {
 		const Gantry__HostDevice *d = h->facts->devices[i];
-		json_t *json = device_view_of_host(s, h, d);
+		json_t *json = device_view_host_device_json(s, h, d);
 		char *const cells[] = {
 			str_dup(d->address),
 			str_printf("%s:%s%s%s", device_kind_to_string(d->kind), *d->mdev_type ? d->mdev_type : d->id,
@@ -123,16 +123,16 @@ static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel 
 				   *d->obstacle ? "; not for domains: " : "", d->obstacle),
 		};
 
-		output_table_row(t, cells, json);
+		output_table_add_row(t, cells, json);
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int device_list(struct invocation *inv)
+static int cmd_device_list(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h = NULL;
-	int rc = read_model(inv, &m);
+	int rc = fetch_model_with_host_devices(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -144,7 +144,7 @@ static int device_list(struct invocation *inv)
 	return rc;
 }
 
-static int device_add(struct invocation *inv)
+static int cmd_device_create(struct invocation *inv)
 {
 	Gantry__CmdDeviceAdd body = GANTRY__CMD_DEVICE_ADD__INIT;
 	Gantry__Device device = GANTRY__DEVICE__INIT;
@@ -153,7 +153,7 @@ static int device_add(struct invocation *inv)
 	int rc = device_match_parse(inv->args[1], &match, &inv->err);
 
 	if (rc == 0)
-		rc = read_model(inv, &m);
+		rc = fetch_model_with_host_devices(inv, &m);
 	if (rc < 0)
 		return rc;
 	device.name = (char *)inv->args[0];
@@ -161,8 +161,8 @@ static int device_add(struct invocation *inv)
 	body.device = &device;
 	body.change = invocation_option(inv, "change") != NULL;
 
-	json_t *json = device_view_to_json(m->model, &device);
-	_cleanup_free_ char *hosts = format_hosts_cell(m->model, json);
+	json_t *json = device_view_mapping_json(m->model, &device);
+	_cleanup_free_ char *hosts = format_device_hosts_cell(m->model, json);
 	_cleanup_free_ char *done =
 		str_printf("device %s is added (%s); domains use it with %s = [ '%s' ]", device.name, hosts,
 			   match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
@@ -172,7 +172,7 @@ static int device_add(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static int device_delete(struct invocation *inv)
+static int cmd_device_delete(struct invocation *inv)
 {
 	Gantry__CmdDeviceRemove body = GANTRY__CMD_DEVICE_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("device %s is deleted", inv->args[0]);
@@ -194,7 +194,7 @@ static int change_domain_device(struct invocation *inv, Gantry__DeviceKind kind,
 
 	for (size_t i = 1; i < inv->n_args; i++)
 		buf_printf(&text, "%s%s", i > 1 ? "," : "", inv->args[i]);
-	rc = device_item_parse(kind, buf_str(&text), item, &ignored, &inv->err);
+	rc = device_passthrough_parse(kind, buf_str(&text), item, &ignored, &inv->err);
 	if (rc == 0 && ignored)
 		fprintf(stderr, "clusterctl: warning: '%s' has no effect\n", ignored);
 	buf_free(&text);
@@ -204,22 +204,22 @@ static int change_domain_device(struct invocation *inv, Gantry__DeviceKind kind,
 	return rc < 0 ? rc : task_run(inv, &body.base, NULL);
 }
 
-static int pci_attach(struct invocation *inv)
+static int cmd_pci_attach(struct invocation *inv)
 {
 	return change_domain_device(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
 }
 
-static int pci_detach(struct invocation *inv)
+static int cmd_pci_detach(struct invocation *inv)
 {
 	return change_domain_device(inv, DEVICE(PCI), WHAT(DETACH_PCI));
 }
 
-static int usb_attach(struct invocation *inv)
+static int cmd_usb_attach(struct invocation *inv)
 {
 	return change_domain_device(inv, DEVICE(USB), WHAT(ATTACH_USB));
 }
 
-static int usb_detach(struct invocation *inv)
+static int cmd_usb_detach(struct invocation *inv)
 {
 	return change_domain_device(inv, DEVICE(USB), WHAT(DETACH_USB));
 }
@@ -237,24 +237,24 @@ static const Gantry__HeldDevice *find_assigned_device(const Gantry__DomainSpec *
 	return NULL;
 }
 
-static int list_passthrough_items(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
+static int list_passthrough_devices(struct invocation *inv, const Gantry__Domain *d, char *const *items, size_t n)
 {
 	static const struct output_column columns[] = {{"Device", false}, {"Host", false}, {"Addresses", false}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__HeldDevice *held = find_assigned_device(d->spec, items, i);
-		const char *host = held ? d->host : device_is_name(items[i]) ? "" : d->spec->device_host;
+		const char *host = held ? d->host : device_name_is_valid(items[i]) ? "" : d->spec->device_host;
 		json_t *addresses = json_array();
 
 		for (size_t k = 0; held && k < held->n_addresses; k++)
 			json_array_append_new(addresses, json_string(held->addresses[k]));
 		char *const cells[] = {str_dup(items[i]), cell_or_dash(host), format_list_cell(addresses)};
 
-		output_table_row(t, cells,
-				 json_pack("{s:s, s:s, s:o}", "name", items[i], "host", host, "addresses", addresses));
+		output_table_add_row(
+			t, cells, json_pack("{s:s, s:s, s:o}", "name", items[i], "host", host, "addresses", addresses));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 static int list_domain_devices(struct invocation *inv)
@@ -268,8 +268,8 @@ static int list_domain_devices(struct invocation *inv)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = list_passthrough_items(inv, d, usb ? d->spec->usb : d->spec->pci,
-					    usb ? d->spec->n_usb : d->spec->n_pci);
+		rc = list_passthrough_devices(inv, d, usb ? d->spec->usb : d->spec->pci,
+					      usb ? d->spec->n_usb : d->spec->n_pci);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -283,14 +283,14 @@ const struct command commands_device[] = {
 	 .arguments = "[HOST]",
 	 .max_args = 1,
 	 .kinds = {ARG_HOST},
-	 .run = device_list,
+	 .run = cmd_device_list,
 	 .summary = "List the cluster's devices, or all PCI and USB devices of a host"},
 	{.name = "device create",
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = device_add,
+	 .run = cmd_device_create,
 	 .summary = "Give a name to devices of the hosts that can replace each other",
 	 .details = "MATCH is pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or mdev:TYPE, as 'clusterctl device "
 		    "list HOST' shows it; ,host=HOST and ,address=ADDRESS narrow it. A domain with pci = [ 'NAME' ] or "
@@ -301,17 +301,17 @@ const struct command commands_device[] = {
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_TEXT},
-	 .run = device_delete,
+	 .run = cmd_device_delete,
 	 .summary = "Delete the name of a device that no domain has"},
-	{OF_DOMAIN("pci-attach", "DOMAIN NAME|ADDRESS", 2, 2, pci_attach),
+	{OF_DOMAIN("pci-attach", "DOMAIN NAME|ADDRESS", 2, 2, cmd_pci_attach),
 	 .summary = "Attach a PCI device or mediated device of the host to a domain"},
-	{OF_DOMAIN("pci-detach", "DOMAIN NAME|ADDRESS", 2, 2, pci_detach),
+	{OF_DOMAIN("pci-detach", "DOMAIN NAME|ADDRESS", 2, 2, cmd_pci_detach),
 	 .summary = "Detach a PCI device from a domain, and give it back to the host"},
 	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's PCI devices"},
-	{OF_DOMAIN("usbdev-attach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_attach),
+	{OF_DOMAIN("usbdev-attach", "DOMAIN NAME|ADDRESS...", 2, 6, cmd_usb_attach),
 	 .summary = "Attach a USB device of the host to a domain",
 	 .details = "ADDRESS is hostbus=N hostaddr=N, or VENDOR:PRODUCT, as lsusb shows them."},
-	{OF_DOMAIN("usbdev-detach", "DOMAIN NAME|ADDRESS...", 2, 6, usb_detach),
+	{OF_DOMAIN("usbdev-detach", "DOMAIN NAME|ADDRESS...", 2, 6, cmd_usb_detach),
 	 .summary = "Detach a USB device from a domain, and give it back to the host"},
 	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's USB devices"},
 	{NULL},

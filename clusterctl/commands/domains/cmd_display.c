@@ -31,7 +31,7 @@ struct display {
 	char *uuid;
 };
 
-static void flush_to_viewer(struct display *s)
+static void flush_to_vnc_viewer(struct display *s)
 {
 	struct buf *out = &s->relay.to_viewer;
 
@@ -41,7 +41,7 @@ static void flush_to_viewer(struct display *s)
 	out->len = 0;
 }
 
-static void flush_to_display(struct display *s)
+static void flush_to_vnc_server(struct display *s)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
@@ -55,7 +55,7 @@ static void flush_to_display(struct display *s)
 	s->relay.to_display.len = 0;
 }
 
-static void on_viewer_readable(uv_poll_t *handle, int status, int events)
+static void on_vnc_viewer_readable(uv_poll_t *handle, int status, int events)
 {
 	struct display *s = handle->data;
 	uint8_t data[READ_BYTES];
@@ -65,8 +65,8 @@ static void on_viewer_readable(uv_poll_t *handle, int status, int events)
 		return;
 	if (n <= 0 || rfb_relay_from_viewer(&s->relay, data, (size_t)n, &s->broken) < 0)
 		s->left = true;
-	flush_to_viewer(s);
-	flush_to_display(s);
+	flush_to_vnc_viewer(s);
+	flush_to_vnc_server(s);
 	if (!s->left)
 		return;
 	uv_poll_stop(handle);
@@ -84,12 +84,12 @@ static const char *vnc_password_of(const Gantry__Domain *d)
 }
 
 /* Returns the display's current password, or NULL if it has none. Owner: caller. */
-static char *find_domain(struct display *s)
+static char *fetch_domain_vnc_password(struct display *s)
 {
 	Gantry__CtlModel *m = NULL;
 	char *password = NULL;
 	const char *name = s->uuid ? s->uuid : s->inv->args[0];
-	int rc = cmd_fetch_model_secrets(s->inv, name, &m);
+	int rc = cmd_fetch_model_with_secrets(s->inv, name, &m);
 	const Gantry__Domain *d = rc == 0 ? view_find_domain(m, name) : NULL;
 
 	/* A clusterd that does not answer does not mean that the domain has ended. */
@@ -106,7 +106,7 @@ static char *find_domain(struct display *s)
 	return password;
 }
 
-static int attach_display(struct display *s, uint64_t *ret_id, struct err *err)
+static int attach_vnc_display(struct display *s, uint64_t *ret_id, struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleOpen body = GANTRY__CONSOLE_OPEN__INIT;
@@ -120,12 +120,12 @@ static int attach_display(struct display *s, uint64_t *ret_id, struct err *err)
 }
 
 /* Relays until the display is gone. Returns true if it was connected completely. */
-static bool relay_display(struct display *s, const char *password)
+static bool relay_vnc_display(struct display *s, const char *password)
 {
 	struct err err;
 	uint64_t id;
 	bool was_open = false;
-	int rc = attach_display(s, &id, &err);
+	int rc = attach_vnc_display(s, &id, &err);
 
 	s->attached = rc == 0;
 	if (rc == 0)
@@ -148,8 +148,8 @@ static bool relay_display(struct display *s, const char *password)
 			s->broken = err;
 			s->left = true;
 		}
-		flush_to_viewer(s);
-		flush_to_display(s);
+		flush_to_vnc_viewer(s);
+		flush_to_vnc_server(s);
 	}
 	s->attached = false;
 	rfb_relay_display_closed(&s->relay);
@@ -158,17 +158,17 @@ static bool relay_display(struct display *s, const char *password)
 	return was_open;
 }
 
-static void relay_with_reconnect(struct display *s)
+static void relay_vnc_with_reconnect(struct display *s)
 {
 	uint64_t since = clock_monotonic_ms();
 	struct err ignored;
 
 	for (int tries = 0; !s->left && clock_monotonic_ms() - since < DISPLAY_GONE_MS; tries++) {
-		char *password = find_domain(s);
+		char *password = fetch_domain_vnc_password(s);
 
 		if (!password)
 			return;
-		if (relay_display(s, password)) {
+		if (relay_vnc_display(s, password)) {
 			since = clock_monotonic_ms();
 			tries = 0;
 		}
@@ -179,7 +179,7 @@ static void relay_with_reconnect(struct display *s)
 	}
 }
 
-int cmd_display_serve(struct invocation *inv, int viewer)
+int cmd_serve_vnc_viewer(struct invocation *inv, int viewer)
 {
 	struct display s = {.inv = inv, .viewer = viewer};
 	uint8_t challenge[RFB_CHALLENGE_BYTES];
@@ -190,17 +190,17 @@ int cmd_display_serve(struct invocation *inv, int viewer)
 		return rc;
 	if (getrandom(challenge, sizeof(challenge), 0) != sizeof(challenge))
 		return err_set(&inv->err, EIO, "cannot get random numbers");
-	password = find_domain(&s);
+	password = fetch_domain_vnc_password(&s);
 	if (!password)
 		return err_set(&inv->err, ENOENT, "domain '%s' is not running", inv->args[0]);
 	rfb_relay_init(&s.relay, password, challenge);
 	free(password);
-	flush_to_viewer(&s);
+	flush_to_vnc_viewer(&s);
 	rc = uv_poll_init(ctl_client_loop(s.client), &s.poll, viewer);
 	if (rc == 0) {
 		s.poll.data = &s;
-		uv_poll_start(&s.poll, UV_READABLE, on_viewer_readable);
-		relay_with_reconnect(&s);
+		uv_poll_start(&s.poll, UV_READABLE, on_vnc_viewer_readable);
+		relay_vnc_with_reconnect(&s);
 		uv_close((uv_handle_t *)&s.poll, NULL);
 	}
 	/* The handle is on this function's stack, so the loop has to finish with it first. */

@@ -4,7 +4,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-static int set_desired_state(struct invocation *inv, Gantry__DomainGoalState goal)
+static int set_domain_desired_state(struct invocation *inv, Gantry__DomainGoalState goal)
 {
 	Gantry__CmdDomainGoal body = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
@@ -15,12 +15,12 @@ static int set_desired_state(struct invocation *inv, Gantry__DomainGoalState goa
 
 int cmd_pause(struct invocation *inv)
 {
-	return set_desired_state(inv, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED);
+	return set_domain_desired_state(inv, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED);
 }
 
 int cmd_unpause(struct invocation *inv)
 {
-	return set_desired_state(inv, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING);
+	return set_domain_desired_state(inv, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING);
 }
 
 int cmd_start(struct invocation *inv)

@@ -37,7 +37,8 @@ int cmd_rename(struct invocation *inv)
 
 /* ---- edit ---- */
 
-static int propose_edit(struct invocation *inv, const char *uuid, Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+static int propose_domain_edit(struct invocation *inv, const char *uuid, Gantry__DomainSpec *seen,
+			       Gantry__DomainSpec *spec)
 {
 	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
 
@@ -51,7 +52,7 @@ int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_model_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_model_with_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
@@ -77,7 +78,7 @@ static char *spec_to_xlcfg(const Gantry__DomainSpec *seen)
 }
 
 /* The file may contain a VNC password, so only its owner may read it. */
-static int write_file(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
+static int write_domain_config_to_edit(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
 {
 	const char *directory = getenv("TMPDIR");
 	_cleanup_free_ char *path =
@@ -134,7 +135,7 @@ static int parse_domain_config(struct invocation *inv, const Gantry__DomainSpec 
 {
 	static const uint8_t zeros[64];
 	_cleanup_free_ char *text = spec_to_xlcfg(seen);
-	int rc = xlcfg_parse_existing(seen->name, text, ret, &inv->err);
+	int rc = xlcfg_parse_existing_domain(seen->name, text, ret, &inv->err);
 
 	if (rc == 0)
 		spec_fill_defaults(*ret, zeros);
@@ -169,7 +170,7 @@ int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char
 	return rc;
 }
 
-static int edit_file(struct invocation *inv, char *path, Gantry__DomainSpec *spec)
+static int edit_domain_config_file(struct invocation *inv, char *path, Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *before = NULL, *after = NULL;
 	int rc = parse_domain_config(inv, spec, &before);
@@ -211,7 +212,7 @@ int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gan
 	body.seen = (Gantry__DomainSpec *)seen;
 	body.spec = spec;
 	if (rc == 0 && !pb_equal(seen, spec)) {
-		rc = ctl_propose(c, &body.base, &result, &inv->err);
+		rc = ctl_propose_command(c, &body.base, &result, &inv->err);
 		*ret_text = rc == 0 ? str_dup(result->text) : NULL;
 	}
 	if (result)
@@ -221,7 +222,7 @@ int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gan
 }
 
 /* xl config-update DOMAIN FILE [KEY=VALUE...] */
-static int edit_by_file(struct invocation *inv)
+static int update_domain_from_file(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *wanted = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -245,7 +246,7 @@ static int edit_by_file(struct invocation *inv)
 	return rc;
 }
 
-static int edit_in_editor(struct invocation *inv)
+static int edit_domain_in_editor(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
 	_cleanup_free_ char *path = NULL;
@@ -254,11 +255,11 @@ static int edit_in_editor(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
-	rc = write_file(inv, seen, &path);
+	rc = write_domain_config_to_edit(inv, seen, &path);
 	if (rc == 0)
-		rc = edit_file(inv, path, spec);
+		rc = edit_domain_config_file(inv, path, spec);
 	if (rc == 0)
-		rc = propose_edit(inv, seen->uuid, seen, spec);
+		rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	/* Keeps the user's text if it has an error. */
 	if (rc < 0 && inv->n_args == 1 && path)
 		fprintf(stderr, "clusterctl: your changes are kept in %s\n", path);
@@ -271,7 +272,8 @@ static int edit_in_editor(struct invocation *inv)
 
 int cmd_edit(struct invocation *inv)
 {
-	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? edit_by_file(inv) : edit_in_editor(inv);
+	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? update_domain_from_file(inv)
+							     : edit_domain_in_editor(inv);
 }
 
 int cmd_set_data(struct invocation *inv)
@@ -290,7 +292,7 @@ int cmd_set_data(struct invocation *inv)
 }
 
 /* Sets the flag at this offset of the specification to "on" or "off". */
-static int set_flag(struct invocation *inv, size_t offset)
+static int set_domain_spec_flag(struct invocation *inv, size_t offset)
 {
 	bool on = strcmp(inv->args[1], "on") == 0;
 	Gantry__DomainSpec *seen = NULL, *spec;
@@ -303,7 +305,7 @@ static int set_flag(struct invocation *inv, size_t offset)
 		return rc;
 	spec = pb_clone(seen);
 	*(protobuf_c_boolean *)((char *)spec + offset) = on;
-	rc = propose_edit(inv, seen->uuid, seen, spec);
+	rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -311,15 +313,15 @@ static int set_flag(struct invocation *inv, size_t offset)
 
 int cmd_autostart(struct invocation *inv)
 {
-	return set_flag(inv, offsetof(Gantry__DomainSpec, autostart));
+	return set_domain_spec_flag(inv, offsetof(Gantry__DomainSpec, autostart));
 }
 
 int cmd_protect(struct invocation *inv)
 {
-	return set_flag(inv, offsetof(Gantry__DomainSpec, protected_));
+	return set_domain_spec_flag(inv, offsetof(Gantry__DomainSpec, protected_));
 }
 
-static int print_notes(struct invocation *inv)
+static int print_domain_notes(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
@@ -341,7 +343,7 @@ int cmd_notes(struct invocation *inv)
 	Gantry__DomainSpec *seen = NULL, *spec;
 
 	if (inv->n_args == 1)
-		return print_notes(inv);
+		return print_domain_notes(inv);
 	int rc = cmd_fetch_pending_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
@@ -349,7 +351,7 @@ int cmd_notes(struct invocation *inv)
 	pb_set_string(&spec->notes, inv->args[1]);
 	rc = spec_check_edited(spec, seen, &inv->err);
 	if (rc == 0)
-		rc = propose_edit(inv, seen->uuid, seen, spec);
+		rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -379,7 +381,7 @@ int cmd_enroll_keys(struct invocation *inv)
 	if (rc == 0 && !pb_equal(spec, seen) && !inv->quiet)
 		fprintf(stderr, "clusterctl: the keys are enrolled at the next start. " BITLOCKER_WARNING "\n");
 	if (rc == 0)
-		rc = propose_edit(inv, seen->uuid, seen, spec);
+		rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -418,11 +420,11 @@ int cmd_uptime(struct invocation *inv)
 				continue;
 			char *const cells[] = {str_dup(d->spec->name), str_printf("%u", d->id),
 					       d->up_since_ms ? format_uptime(up) : str_dup("-")};
-			output_table_row(t, cells,
-					 json_pack("{s:s, s:i, s:I}", "name", d->spec->name, "id", (int)d->id,
-						   "uptime_s", (json_int_t)up));
+			output_table_add_row(t, cells,
+					     json_pack("{s:s, s:i, s:I}", "name", d->spec->name, "id", (int)d->id,
+						       "uptime_s", (json_int_t)up));
 		}
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 	}
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);

@@ -21,7 +21,7 @@
 
 /* Returns the specification of DOMAIN|FILE. *ret_model: the model that has the domain, or NULL for a file. Owner of
  * both: caller. */
-static int find_spec(struct invocation *inv, Gantry__DomainSpec **ret, Gantry__CtlModel **ret_model)
+static int load_spec_of_domain_or_file(struct invocation *inv, Gantry__DomainSpec **ret, Gantry__CtlModel **ret_model)
 {
 	int rc;
 
@@ -47,7 +47,7 @@ static int find_spec(struct invocation *inv, Gantry__DomainSpec **ret, Gantry__C
 	return 0;
 }
 
-static void free_spec(Gantry__DomainSpec *spec, Gantry__CtlModel *model)
+static void free_domain_spec(Gantry__DomainSpec *spec, Gantry__CtlModel *model)
 {
 	if (spec)
 		gantry__domain_spec__free_unpacked(spec, NULL);
@@ -71,12 +71,12 @@ int cmd_export(struct invocation *inv)
 	if (strcmp(format, "ova") != 0 && invocation_option(inv, "to"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--to is only for --format ova; redirect the output with '>' instead");
-	rc = find_spec(inv, &spec, &model);
+	rc = load_spec_of_domain_or_file(inv, &spec, &model);
 	if (rc == 0 && strcmp(format, "ova") == 0) {
 		rc = model ? cmd_export_ova(inv, view_find_domain(model, inv->args[0]))
 			   : err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 					    "an OVA contains disks: export a domain, not a file");
-		free_spec(spec, model);
+		free_domain_spec(spec, model);
 		return rc;
 	}
 	if (rc == 0 && model)
@@ -87,13 +87,13 @@ int cmd_export(struct invocation *inv)
 		_cleanup_free_ char *text = strcmp(format, "xl") == 0 ? xlcfg_write(spec) : libvirt_xml_write(spec);
 		fputs(text, stdout);
 	}
-	free_spec(spec, model);
+	free_domain_spec(spec, model);
 	return rc;
 }
 
 /* Returns the path that QEMU opens for a disk. Without the cluster the pool's location is unknown, so its name is used.
  */
-static char *disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
+static char *qemu_disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
 {
 	const char *suffix = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW ? "raw" : "qcow2";
 
@@ -112,7 +112,7 @@ static char *disk_uri(const Gantry__CtlModel *model, const Gantry__Disk *disk)
 }
 
 /* Uses the host's settings if there are any, and KVM if it is available. */
-static const char *choose_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
+static const char *choose_qemu_accelerator(const Gantry__DomainSpec *spec, const struct hostconf *conf)
 {
 	const char *accel = spec->accel[0] != '\0' && strcmp(spec->accel, "auto") != 0 ? spec->accel
 			    : conf->accel					       ? conf->accel
@@ -124,7 +124,8 @@ static const char *choose_accelerator(const Gantry__DomainSpec *spec, const stru
 }
 
 /* Uses the QEMU version of the domain's host. A domain with huge pages needs a QEMU that supports them. */
-static uint32_t qemu_version_for(const char *domain, const Gantry__DomainSpec *spec, const Gantry__CtlModel *model)
+static uint32_t qemu_version_for_domain(const char *domain, const Gantry__DomainSpec *spec,
+					const Gantry__CtlModel *model)
 {
 	const Gantry__Domain *d = model ? view_find_domain(model, domain) : NULL;
 	const Gantry__Host *host = d ? view_find_host(model, d->host) : NULL;
@@ -146,15 +147,15 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0)
 		conf = (struct hostconf){0};
 	for (size_t i = 0; i < spec->n_disks; i++)
-		disks[i].uri = disk_uri(model, spec->disks[i]);
+		disks[i].uri = qemu_disk_uri(model, spec->disks[i]);
 	for (size_t i = 0; i < spec->n_nics; i++)
 		nics[i].ifname =
 			spec->nics[i]->ifname[0] != '\0' ? str_dup(spec->nics[i]->ifname) : str_printf("tap%zu", i);
 	int rc = qemu_args_build(spec,
 				 &(struct qemu_args_host){
 					 .binary = conf.qemu_binary ? conf.qemu_binary : "qemu-system-x86_64",
-					 .accel = choose_accelerator(spec, &conf),
-					 .qemu_version = qemu_version_for(inv->args[0], spec, model),
+					 .accel = choose_qemu_accelerator(spec, &conf),
+					 .qemu_version = qemu_version_for_domain(inv->args[0], spec, model),
 					 .run_dir = run_dir,
 					 .log_dir = PATH_LOG,
 					 .disks = disks,
@@ -173,7 +174,7 @@ static int build_qemu_arguments(struct invocation *inv, const Gantry__DomainSpec
 }
 
 /* Quotes a word for a shell. */
-static void append_quoted(struct buf *out, const char *arg)
+static void append_shell_quoted(struct buf *out, const char *arg)
 {
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-";
 
@@ -187,7 +188,7 @@ static void append_quoted(struct buf *out, const char *arg)
 	buf_append(out, "'", 1);
 }
 
-static int print_arguments(struct invocation *inv, char *const *v)
+static int print_qemu_arguments(struct invocation *inv, char *const *v)
 {
 	json_t *list = json_array();
 	struct buf line = {0};
@@ -195,7 +196,7 @@ static int print_arguments(struct invocation *inv, char *const *v)
 	for (size_t i = 0; v[i]; i++) {
 		json_array_append_new(list, json_string(v[i]));
 		buf_append(&line, " ", i > 0);
-		append_quoted(&line, v[i]);
+		append_shell_quoted(&line, v[i]);
 	}
 	int rc = 0;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
@@ -215,13 +216,13 @@ int cmd_showcmd(struct invocation *inv)
 	Gantry__DomainSpec *spec = NULL;
 	Gantry__CtlModel *model;
 	char **v = NULL;
-	int rc = find_spec(inv, &spec, &model);
+	int rc = load_spec_of_domain_or_file(inv, &spec, &model);
 
 	if (rc == 0)
 		rc = build_qemu_arguments(inv, spec, model, &v);
 	if (rc == 0)
-		rc = print_arguments(inv, v);
+		rc = print_qemu_arguments(inv, v);
 	strv_free(v);
-	free_spec(spec, model);
+	free_domain_spec(spec, model);
 	return rc;
 }

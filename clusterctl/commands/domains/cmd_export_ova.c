@@ -23,7 +23,7 @@ struct package {
 	struct buf manifest;
 };
 
-static int check_disks(struct invocation *inv, const Gantry__DomainSpec *spec)
+static int check_disks_exportable_to_ova(struct invocation *inv, const Gantry__DomainSpec *spec)
 {
 	size_t n = 0;
 
@@ -42,12 +42,13 @@ static int check_disks(struct invocation *inv, const Gantry__DomainSpec *spec)
 						   spec->name, n, OVF_DISKS_MAX);
 }
 
-static void add_manifest_checksum(struct package *p, const char *name, const char *sum)
+static void add_ova_manifest_checksum(struct package *p, const char *name, const char *sum)
 {
 	buf_printf(&p->manifest, "SHA256(%s)= %s\n", name, sum);
 }
 
-static int add_disk(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__Disk *disk, struct package *p)
+static int export_disk_for_ova(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__Disk *disk,
+			       struct package *p)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	struct ovf_file *d = &p->disks[p->n];
@@ -59,7 +60,7 @@ static int add_disk(struct invocation *inv, const Gantry__DomainSpec *spec, cons
 	_cleanup_free_ char *path = str_printf("%s/%s", p->target.directory, d->name);
 	file.format = "vmdk";
 	file.compress = true;
-	int rc = file_target_make(inv, path);
+	int rc = file_target_create_empty(inv, path);
 	if (rc == 0)
 		rc = cmd_volume_to_file(inv, disk->pool, disk->volume, &p->target, path, &file);
 	int fd = p->fds[p->n - 1] = rc == 0 ? open(path, O_RDONLY | O_CLOEXEC) : -1;
@@ -69,15 +70,15 @@ static int add_disk(struct invocation *inv, const Gantry__DomainSpec *spec, cons
 	if (fd < 0 || fstat(fd, &st) < 0)
 		return file_target_fail(inv, "read", path);
 	d->file_bytes = (uint64_t)st.st_size;
-	d->disk_bytes = ova_disk_bytes(&(struct ova_part){.fd = fd, .size = d->file_bytes});
-	rc = ova_checksum(d->name, fd, d->file_bytes, sum, &inv->err);
+	d->disk_bytes = ova_disk_virtual_size(&(struct ova_part){.fd = fd, .size = d->file_bytes});
+	rc = ova_file_sha256(d->name, fd, d->file_bytes, sum, &inv->err);
 	if (rc == 0)
-		add_manifest_checksum(p, d->name, sum);
+		add_ova_manifest_checksum(p, d->name, sum);
 	return rc;
 }
 
 /* The format prescribes the order: the envelope, the manifest, then the files as listed in the envelope. */
-static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec, struct package *p)
+static int write_ova_archive(struct invocation *inv, const Gantry__DomainSpec *spec, struct package *p)
 {
 	_cleanup_free_ char *envelope = ovf_write(spec, p->disks, p->n),
 			    *name = str_printf("%.*s.ovf", NAME_CHARS, spec->name),
@@ -91,10 +92,10 @@ static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec,
 	if (rc == 0 && write(text, envelope, strlen(envelope)) != (ssize_t)strlen(envelope))
 		rc = file_target_fail(inv, "write", name);
 	if (rc == 0)
-		rc = ova_checksum(name, text, strlen(envelope), sum, &inv->err);
+		rc = ova_file_sha256(name, text, strlen(envelope), sum, &inv->err);
 	if (rc != 0)
 		return rc;
-	add_manifest_checksum(p, name, sum);
+	add_ova_manifest_checksum(p, name, sum);
 	if (write(text, p->manifest.data, p->manifest.len) != (ssize_t)p->manifest.len)
 		return file_target_fail(inv, "write", manifest);
 	struct ova_part parts[2 + OVF_DISKS_MAX] = {
@@ -107,7 +108,7 @@ static int write_archive(struct invocation *inv, const Gantry__DomainSpec *spec,
 	return ova_write(out, parts, 2 + p->n, &inv->err);
 }
 
-static void clear_export(struct package *p)
+static void clear_ova_export(struct package *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
 		free(p->disks[i].name);
@@ -130,19 +131,19 @@ int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d)
 	if (d->host[0] != '\0')
 		return err_set_status(&inv->err, EBUSY, STATUS(CONSTRAINT),
 				      "%s is running on %s: shut it down before the export", spec->name, d->host);
-	int rc = check_disks(inv, spec);
+	int rc = check_disks_exportable_to_ova(inv, spec);
 	if (rc == 0)
 		rc = file_target_open(inv, path, invocation_option(inv, "force") != NULL, &p.target);
 	inv->quiet = true;
 	for (size_t i = 0; i < spec->n_disks && rc == 0; i++)
 		if (!spec->disks[i]->cdrom)
-			rc = add_disk(inv, spec, spec->disks[i], &p);
+			rc = export_disk_for_ova(inv, spec, spec->disks[i], &p);
 	if (rc == 0)
-		rc = write_archive(inv, spec, &p);
+		rc = write_ova_archive(inv, spec, &p);
 	if (rc == 0)
 		rc = file_target_commit(inv, &p.target);
 	if (rc == 0 && inv->format == OUTPUT_TABLE && strcmp(path, "-") != 0)
 		printf("%s is exported\n", spec->name);
-	clear_export(&p);
+	clear_ova_export(&p);
 	return rc;
 }

@@ -22,7 +22,7 @@ struct taken {
 	uint64_t bytes;
 };
 
-static int write_output_chunk(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
+static int write_guest_capture_chunk(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
 {
 	if (t->fd < 0)
 		t->fd = strcmp(t->path, "-") == 0 ? dup(STDOUT_FILENO)
@@ -33,7 +33,7 @@ static int write_output_chunk(struct taken *t, const ProtobufCBinaryData *part, 
 	return 0;
 }
 
-static int request_next_chunk(struct ctl_client *c, struct err *err)
+static int request_guest_capture_chunk(struct ctl_client *c, struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__DomainActMore more = GANTRY__DOMAIN_ACT_MORE__INIT;
@@ -45,7 +45,7 @@ static int request_next_chunk(struct ctl_client *c, struct err *err)
 }
 
 /* Handles one answer; *ended is set by the last one. */
-static int handle_reply(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
+static int handle_guest_command_reply(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
 {
 	uint64_t deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	Gantry__CtlMessage *reply = NULL;
@@ -55,9 +55,9 @@ static int handle_reply(struct invocation *inv, uint64_t id, struct taken *taken
 		return rc;
 	*ended = reply->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED || reply->domain_acted->ended;
 	if (taken && reply->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED)
-		rc = write_output_chunk(taken, &reply->domain_acted->data, &inv->err);
+		rc = write_guest_capture_chunk(taken, &reply->domain_acted->data, &inv->err);
 	if (rc == 0 && !*ended)
-		rc = request_next_chunk(inv->client, &inv->err);
+		rc = request_guest_capture_chunk(inv->client, &inv->err);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
@@ -79,11 +79,11 @@ static int run_guest_command(struct invocation *inv, Gantry__DomainAct *act, str
 	if (rc == 0)
 		rc = ctl_send(c, &message, &id, &inv->err);
 	while (rc == 0 && !ended)
-		rc = handle_reply(inv, id, taken, &ended);
+		rc = handle_guest_command_reply(inv, id, taken, &ended);
 	return rc;
 }
 
-static int print_result(struct invocation *inv, const char *done)
+static int print_guest_command_result(struct invocation *inv, const char *done)
 {
 	if (inv->format == OUTPUT_TABLE)
 		puts(done);
@@ -104,7 +104,7 @@ int cmd_reboot(struct invocation *inv)
 
 	act.guest_command = force ? GUEST_COMMAND(RESET) : GUEST_COMMAND(REBOOT);
 	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 ? rc : print_result(inv, done);
+	return rc < 0 ? rc : print_guest_command_result(inv, done);
 }
 
 int cmd_trigger(struct invocation *inv)
@@ -128,13 +128,13 @@ int cmd_trigger(struct invocation *inv)
 		_cleanup_free_ char *done = str_printf("%s %s", inv->args[0], triggers[i].done);
 		act.guest_command = triggers[i].guest_command;
 		int rc = run_guest_command(inv, &act, NULL);
-		return rc < 0 ? rc : print_result(inv, done);
+		return rc < 0 ? rc : print_guest_command_result(inv, done);
 	}
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      "invalid trigger '%.20s': use nmi, reset, power, sleep or s3resume", inv->args[1]);
 }
 
-static int send_keys(struct invocation *inv, Gantry__DomainGuestCommand guest_command)
+static int send_keys_to_guest(struct invocation *inv, Gantry__DomainGuestCommand guest_command)
 {
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 
@@ -142,7 +142,7 @@ static int send_keys(struct invocation *inv, Gantry__DomainGuestCommand guest_co
 	act.keys = (char **)(inv->args + 1);
 	act.n_keys = inv->n_args - 1;
 	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : print_result(inv, "");
+	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : print_guest_command_result(inv, "");
 }
 
 int cmd_sysrq(struct invocation *inv)
@@ -152,15 +152,16 @@ int cmd_sysrq(struct invocation *inv)
 			&inv->err, EINVAL, STATUS(USAGE),
 			"invalid SysRq key '%.20s': use one letter, such as h for help or s to sync the disks",
 			inv->args[1]);
-	return send_keys(inv, GUEST_COMMAND(SYSRQ));
+	return send_keys_to_guest(inv, GUEST_COMMAND(SYSRQ));
 }
 
 int cmd_send_key(struct invocation *inv)
 {
-	return send_keys(inv, GUEST_COMMAND(KEYS));
+	return send_keys_to_guest(inv, GUEST_COMMAND(KEYS));
 }
 
-static int capture_to_file(struct invocation *inv, Gantry__DomainGuestCommand guest_command, const char *what)
+static int save_screenshot_or_core_dump(struct invocation *inv, Gantry__DomainGuestCommand guest_command,
+					const char *what)
 {
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 	_cleanup_free_ char *here = str_printf("%s.core", inv->args[0]);
@@ -177,15 +178,15 @@ static int capture_to_file(struct invocation *inv, Gantry__DomainGuestCommand gu
 		return rc;
 	_cleanup_free_ char *size = units_format_bytes(taken.bytes),
 			    *done = str_printf("%s of %s is saved to %s (%s)", what, inv->args[0], taken.path, size);
-	return print_result(inv, done);
+	return print_guest_command_result(inv, done);
 }
 
 int cmd_screenshot(struct invocation *inv)
 {
-	return capture_to_file(inv, GUEST_COMMAND(SCREENSHOT), "the display");
+	return save_screenshot_or_core_dump(inv, GUEST_COMMAND(SCREENSHOT), "the display");
 }
 
 int cmd_dump_core(struct invocation *inv)
 {
-	return capture_to_file(inv, GUEST_COMMAND(CORE), "the memory");
+	return save_screenshot_or_core_dump(inv, GUEST_COMMAND(CORE), "the memory");
 }

@@ -53,7 +53,7 @@ static int check_iso_magic(struct invocation *inv, int fd, char *ret_sum, uint64
 			"%s is not an ISO image (ISO 9660, UDF); to import a disk image use 'clusterctl vol import'",
 			file);
 	*ret_bytes = (uint64_t)st.st_size;
-	return ova_checksum(file, fd, *ret_bytes, ret_sum, &inv->err);
+	return ova_file_sha256(file, fd, *ret_bytes, ret_sum, &inv->err);
 }
 
 int cmd_image_create(struct invocation *inv)
@@ -118,7 +118,7 @@ static void add_iso_row(struct output_table *t, const Gantry__ClusterModel *m, c
 		str_dup(v->state == GANTRY__VOLUME_STATE__VOLUME_STATE_READY ? "ISO image" : "ISO image, busy"),
 		str_dup("-")};
 
-	output_table_row(t, cells, json);
+	output_table_add_row(t, cells, json);
 }
 
 static void add_saved_image_row(struct output_table *t, const Gantry__SavedImage *image)
@@ -134,7 +134,7 @@ static void add_saved_image_row(struct output_table *t, const Gantry__SavedImage
 		cmd_format_time(image->created_ms),
 	};
 
-	output_table_row(t, cells, pbjson_from_message(&image->base, true));
+	output_table_add_row(t, cells, pbjson_from_message(&image->base, true));
 }
 
 int cmd_image_list(struct invocation *inv)
@@ -152,14 +152,14 @@ int cmd_image_list(struct invocation *inv)
 			add_iso_row(t, m->model, m->model->volumes[i]);
 	for (size_t i = 0; i < m->model->n_images; i++)
 		add_saved_image_row(t, m->model->images[i]);
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
 /* ---- check ---- */
 
-static const Gantry__Volume *find_iso(const Gantry__ClusterModel *m, const char *place)
+static const Gantry__Volume *find_iso_volume(const Gantry__ClusterModel *m, const char *place)
 {
 	for (size_t i = 0; i < m->n_volumes; i++) {
 		_cleanup_free_ char *own = str_printf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name);
@@ -170,7 +170,7 @@ static const Gantry__Volume *find_iso(const Gantry__ClusterModel *m, const char 
 }
 
 /* Copies the volume to a file, because only QEMU's tools can read some pools. */
-static int read_iso_volume(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
+static int copy_iso_volume_to_file(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	struct file_target t = {.fd = -1};
@@ -184,7 +184,7 @@ static int read_iso_volume(struct invocation *inv, const Gantry__Volume *v, char
 	if (rc == 0 && (fd = open(t.file, O_RDONLY | O_CLOEXEC)) < 0)
 		rc = file_target_fail(inv, "read", t.file);
 	if (rc == 0)
-		rc = ova_checksum(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
+		rc = ova_file_sha256(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
 	file_target_clear(&t);
 	return rc;
 }
@@ -199,7 +199,7 @@ int cmd_image_check(struct invocation *inv)
 
 	if (rc < 0)
 		return rc;
-	v = find_iso(m->model, place);
+	v = find_iso_volume(m->model, place);
 	if (!v)
 		rc = err_set_status(
 			&inv->err, ENOENT, STATUS(NO_SUCH),
@@ -211,7 +211,7 @@ int cmd_image_check(struct invocation *inv)
 				    "with that command",
 				    place);
 	else
-		rc = read_iso_volume(inv, v, sum);
+		rc = copy_iso_volume_to_file(inv, v, sum);
 	if (rc == 0 && strcmp(sum, v->sha256) != 0)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(BAD_DATA),
 				    "%s is corrupt: its SHA-256 is %s instead of %s; delete it and add it again", place,
@@ -235,7 +235,7 @@ int cmd_image_delete(struct invocation *inv)
 
 	if (rc < 0)
 		return rc;
-	bool iso = find_iso(m->model, inv->args[0]) != NULL;
+	bool iso = find_iso_volume(m->model, inv->args[0]) != NULL;
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (iso)
 		return cmd_vol_delete(inv);

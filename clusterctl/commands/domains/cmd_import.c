@@ -18,7 +18,7 @@
 
 /* ---- arguments ---- */
 
-static int parse_options(struct invocation *inv, const char **settings, struct import_options *w)
+static int parse_import_options(struct invocation *inv, const char **settings, struct import_options *w)
 {
 	const char *networks = invocation_option(inv, "network"), *disks = invocation_option(inv, "disk"),
 		   *first = invocation_option(inv, "set");
@@ -31,9 +31,9 @@ static int parse_options(struct invocation *inv, const char **settings, struct i
 			"unexpected argument '%.60s': import one file or directory at a time; settings follow --set",
 			inv->args[1]);
 	if (networks)
-		cmd_split_list(networks, &w->networks, &w->n_networks);
+		cmd_split_comma_list(networks, &w->networks, &w->n_networks);
 	if (disks)
-		cmd_split_list(disks, &w->disks, &w->n_disks);
+		cmd_split_comma_list(disks, &w->disks, &w->n_disks);
 	if (first)
 		settings[w->n_settings++] = first;
 	for (size_t i = 1; i < inv->n_args && w->n_settings < SETTINGS_MAX; i++)
@@ -67,7 +67,7 @@ static int create_imported_domain(struct invocation *inv, const struct import_op
 		rc = import_machine_create_volumes(inv, w->pool, m);
 	if (rc != 0)
 		return rc;
-	rc = domain_file_propose(inv, m->spec, &way);
+	rc = domain_file_define_in_cluster(inv, m->spec, &way);
 	/* A domain that is created but does not start is kept, with its disks. */
 	if (rc < 0 && !way.start)
 		import_machine_delete_volumes(inv, w->pool, m);
@@ -75,8 +75,8 @@ static int create_imported_domain(struct invocation *inv, const struct import_op
 }
 
 /* *ret_name: the machine's name, if known; owner: caller. *ret_here: it was imported before */
-static int import_file(struct invocation *inv, const char *path, struct import_options *w, char **ret_name,
-		       bool *ret_here)
+static int import_vm_from_file(struct invocation *inv, const char *path, struct import_options *w, char **ret_name,
+			       bool *ret_here)
 {
 	bool dry = invocation_option(inv, "dry-run") != NULL;
 	struct import_machine m;
@@ -85,13 +85,13 @@ static int import_file(struct invocation *inv, const char *path, struct import_o
 	*ret_name = m.spec ? str_dup(m.spec->name) : NULL;
 	*ret_here = rc == 0 && w->model && import_machine_exists(w, &m);
 	if (rc == 0 && !*ret_here)
-		rc = import_machine_check(inv, w, &m);
+		rc = import_machine_check_conflicts(inv, w, &m);
 	if (dry && (m.spec || w->many))
-		import_view_print(inv, w->pool, &m,
-				  !w->many    ? NULL
-				  : *ret_here ? "it already exists"
-				  : rc < 0    ? inv->err.text
-					      : NULL);
+		import_view_print_plan(inv, w->pool, &m,
+				       !w->many	   ? NULL
+				       : *ret_here ? "it already exists"
+				       : rc < 0	   ? inv->err.text
+						   : NULL);
 	else if (rc == 0 && !*ret_here)
 		rc = create_imported_domain(inv, w, &m);
 	for (size_t i = 0; rc == 0 && i < m.spec->n_nics; i++)
@@ -100,11 +100,11 @@ static int import_file(struct invocation *inv, const char *path, struct import_o
 	return rc;
 }
 
-static int import_single(struct invocation *inv, struct import_options *w)
+static int import_single_vm(struct invocation *inv, struct import_options *w)
 {
 	_cleanup_free_ char *name = NULL;
 	bool here;
-	int rc = import_file(inv, inv->args[0], w, &name, &here);
+	int rc = import_vm_from_file(inv, inv->args[0], w, &name, &here);
 
 	if (here)
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
@@ -128,7 +128,7 @@ static int is_vm_config_file(const struct dirent *entry)
 }
 
 /* Imports each machine on its own; errors do not stop the others. Returns the status of the first one that failed. */
-static int import_each_file(struct invocation *inv, struct dirent *const *entries, int n, struct import_options *w)
+static int import_each_vm_file(struct invocation *inv, struct dirent *const *entries, int n, struct import_options *w)
 {
 	static const struct output_column columns[] = {{"Machine", false}, {"File", false}, {"Result", false}};
 	bool dry = invocation_option(inv, "dry-run") != NULL, here, quiet = inv->quiet;
@@ -140,7 +140,7 @@ static int import_each_file(struct invocation *inv, struct dirent *const *entrie
 		_cleanup_free_ char *path = str_printf("%s/%s", inv->args[0], entries[i]->d_name), *name = NULL;
 		inv->quiet = true;
 		inv->err = (struct err){0};
-		rc = import_file(inv, path, w, &name, &here);
+		rc = import_vm_from_file(inv, path, w, &name, &here);
 		inv->quiet = quiet;
 		if (rc == 0)
 			pb_string_append(&w->taken, &w->n_taken, name);
@@ -151,7 +151,7 @@ static int import_each_file(struct invocation *inv, struct dirent *const *entrie
 							: "imported")};
 		json_t *row = json_pack("{s:s?, s:s, s:s, s:b}", "name", name, "file", path, "result", cells[2], "ok",
 					rc == 0);
-		output_table_row(t, cells, row);
+		output_table_add_row(t, cells, row);
 		if (first == 0 && rc != 0)
 			first = rc < 0 ? err_exit_status(&inv->err, rc) : rc;
 	}
@@ -159,11 +159,11 @@ static int import_each_file(struct invocation *inv, struct dirent *const *entrie
 	if (dry)
 		output_table_free(t);
 	else
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 	return first != 0 ? first : dry ? 0 : rc;
 }
 
-static int import_directory(struct invocation *inv, struct import_options *w)
+static int import_vms_from_directory(struct invocation *inv, struct import_options *w)
 {
 	struct dirent **entries = NULL;
 	int n, rc;
@@ -175,7 +175,7 @@ static int import_directory(struct invocation *inv, struct import_options *w)
 	n = scandir(inv->args[0], &entries, is_vm_config_file, alphasort);
 	if (n < 0)
 		return err_set(&inv->err, errno, "cannot read %s: %s", inv->args[0], strerror(errno));
-	rc = n > 0 ? import_each_file(inv, entries, n, w)
+	rc = n > 0 ? import_each_vm_file(inv, entries, n, w)
 		   : err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA),
 				    "%s contains no machines: no file ends in .cfg, .conf, .xml, .ova or .ovf",
 				    inv->args[0]);
@@ -185,7 +185,7 @@ static int import_directory(struct invocation *inv, struct import_options *w)
 	return rc;
 }
 
-static int import_local(struct invocation *inv, struct import_options *w)
+static int import_vms_from_local_path(struct invocation *inv, struct import_options *w)
 {
 	const char *misplaced = esxi_option_given(inv);
 	Gantry__CtlModel *model = NULL;
@@ -196,8 +196,8 @@ static int import_local(struct invocation *inv, struct import_options *w)
 	int rc = fetch_cluster_model(inv, invocation_option(inv, "dry-run") != NULL, &model);
 	w->model = model;
 	if (rc == 0)
-		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_directory(inv, w)
-									 : import_single(inv, w);
+		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_vms_from_directory(inv, w)
+									 : import_single_vm(inv, w);
 	if (model)
 		gantry__ctl_model__free_unpacked(model, NULL);
 	return rc;
@@ -207,10 +207,11 @@ int cmd_import(struct invocation *inv)
 {
 	const char *settings[SETTINGS_MAX];
 	struct import_options options = {0};
-	int rc = parse_options(inv, settings, &options);
+	int rc = parse_import_options(inv, settings, &options);
 
 	if (rc == 0)
-		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options) : import_local(inv, &options);
+		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options)
+						   : import_vms_from_local_path(inv, &options);
 	pb_strings_set(&options.networks, &options.n_networks, NULL, 0);
 	pb_strings_set(&options.taken, &options.n_taken, NULL, 0);
 	pb_strings_set(&options.disks, &options.n_disks, NULL, 0);

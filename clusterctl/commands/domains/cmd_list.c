@@ -16,7 +16,7 @@
 /* Returns xl's letters: running, blocked, paused, shutdown, crashed, dying. A nearly idle guest is blocked. */
 char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__DomainReport *report = view_domain_report(m, d);
+	const Gantry__DomainReport *report = view_find_domain_report(m, d);
 	char letters[] = "------";
 
 	switch (d->state) {
@@ -46,7 +46,7 @@ char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d)
 	return str_dup(letters);
 }
 
-char *cmd_why_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d)
+char *cmd_why_domain_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__SavedImage *image = view_find_saved_image(m, d);
 
@@ -74,7 +74,7 @@ static json_t *domain_details_to_json(const struct invocation *inv, const Gantry
 	return json;
 }
 
-static char *addresses_to_string(const Gantry__DomainReport *report)
+static char *guest_addresses_to_string(const Gantry__DomainReport *report)
 {
 	struct buf text = {0};
 
@@ -84,12 +84,12 @@ static char *addresses_to_string(const Gantry__DomainReport *report)
 }
 
 /* The table ignores cells beyond its columns. */
-static void add_row(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
-		    const Gantry__Domain *d)
+static void add_domain_list_row(const struct invocation *inv, struct output_table *t, const Gantry__CtlModel *m,
+				const Gantry__Domain *d)
 {
 	bool verbose = invocation_option(inv, "verbose") != NULL, all = invocation_option(inv, "long") != NULL;
-	const Gantry__DomainReport *report = view_domain_report(m, d);
-	_cleanup_free_ char *why = cmd_why_not_running(m, d);
+	const Gantry__DomainReport *report = view_find_domain_report(m, d);
+	_cleanup_free_ char *why = cmd_why_domain_not_running(m, d);
 	uint64_t cpu_ms = report ? report->cpu_time_ns / 1000000 : 0;
 	char *const cells[] = {
 		str_dup(d->spec->name),
@@ -101,11 +101,11 @@ static void add_row(const struct invocation *inv, struct output_table *t, const 
 		str_dup(d->host[0] ? d->host : "-"),
 		str_dup(view_domain_state_name(m, d)),
 		verbose ? str_dup(d->spec->uuid) : NULL,
-		verbose ? addresses_to_string(report) : NULL,
+		verbose ? guest_addresses_to_string(report) : NULL,
 		verbose ? why ? TAKE_PTR(why) : str_dup(d->reason) : NULL,
 	};
 
-	output_table_row(t, cells, all ? domain_details_to_json(inv, m, d) : view_domain_json(m, d, inv->whole));
+	output_table_add_row(t, cells, all ? domain_details_to_json(inv, m, d) : view_domain_json(m, d, inv->whole));
 }
 
 static void warn_if_ha_disarmed(const struct invocation *inv, const Gantry__ClusterModel *m)
@@ -117,13 +117,13 @@ static void warn_if_ha_disarmed(const struct invocation *inv, const Gantry__Clus
 }
 
 /* Reasons are printed below the table, because a column for them would nearly always be empty. */
-static void print_state_reasons(const struct invocation *inv, const Gantry__CtlModel *m)
+static void print_domain_state_reasons(const struct invocation *inv, const Gantry__CtlModel *m)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
-		_cleanup_free_ char *why = cmd_why_not_running(m, d);
+		_cleanup_free_ char *why = cmd_why_domain_not_running(m, d);
 		bool requested = inv->n_args == 0;
 		for (size_t k = 0; k < inv->n_args; k++)
 			requested |= view_find_domain(m, inv->args[k]) == d;
@@ -139,18 +139,18 @@ static void print_state_reasons(const struct invocation *inv, const Gantry__CtlM
 }
 
 /* Lists the named domains, or all; an unknown name is an error. */
-static int add_rows(struct invocation *inv, const Gantry__CtlModel *m, struct output_table *t)
+static int add_domain_list_rows(struct invocation *inv, const Gantry__CtlModel *m, struct output_table *t)
 {
 	for (size_t i = 0; i < inv->n_args; i++) {
 		const Gantry__Domain *d = view_find_domain(m, inv->args[i]);
 		if (!d)
 			return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 					      "no domain '%.60s'; see 'clusterctl list'", inv->args[i]);
-		add_row(inv, t, m, d);
+		add_domain_list_row(inv, t, m, d);
 	}
 	for (size_t i = 0; inv->n_args == 0 && i < m->model->n_domains; i++)
 		if (!m->model->domains[i]->is_template)
-			add_row(inv, t, m, m->model->domains[i]);
+			add_domain_list_row(inv, t, m, m->model->domains[i]);
 	return 0;
 }
 
@@ -182,11 +182,11 @@ int cmd_list(struct invocation *inv)
 	if (invocation_option(inv, "long") && !inv->format_given)
 		inv->format = OUTPUT_JSON;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns) - (verbose ? 0 : 3));
-	rc = add_rows(inv, m, t);
+	rc = add_domain_list_rows(inv, m, t);
 	if (rc == 0) {
-		rc = output_table_finish(t, &inv->err);
+		rc = output_table_print_and_free(t, &inv->err);
 		if (!invocation_option(inv, "verbose"))
-			print_state_reasons(inv, m);
+			print_domain_state_reasons(inv, m);
 		warn_if_ha_disarmed(inv, m->model);
 	} else {
 		output_table_free(t);

@@ -60,7 +60,7 @@ static const Gantry__SavedImage *find_saved_image(const Gantry__CtlModel *m, con
 }
 
 /* A path is on the host that answers the command, or on the one where the domain was saved to it. */
-static char *resolve_image_location(const Gantry__CtlModel *m, const char *text)
+static char *resolve_saved_image_location(const Gantry__CtlModel *m, const char *text)
 {
 	_cleanup_free_ char *path = text[0] == '/' ? str_dup(text) : absolute_file_path(text);
 	_cleanup_free_ char *here = path ? str_printf("%s:%s", m->host, path) : NULL;
@@ -77,7 +77,7 @@ static char *resolve_image_location(const Gantry__CtlModel *m, const char *text)
 
 /* ---- contents of the image ---- */
 
-static void show_read_progress(const Gantry__ImageIs *is, uint64_t *shown)
+static void show_saved_image_read_progress(const Gantry__ImageIs *is, uint64_t *shown)
 {
 	/* Reports the progress after each GiB. */
 	if (is->ended || is->memory_bytes >> 30 == *shown)
@@ -88,7 +88,7 @@ static void show_read_progress(const Gantry__ImageIs *is, uint64_t *shown)
 }
 
 /* Repeats the query until the last answer. Owner of *ret: caller. */
-static int read_image(struct invocation *inv, const char *place, bool whole, Gantry__ImageIs **ret)
+static int read_saved_image(struct invocation *inv, const char *place, bool whole, Gantry__ImageIs **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	Gantry__CtlImageRead body = GANTRY__CTL_IMAGE_READ__INIT;
@@ -112,7 +112,7 @@ static int read_image(struct invocation *inv, const char *place, bool whole, Gan
 		bool is = reply->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_IS && reply->image_is->header &&
 			  reply->image_is->header->spec;
 		if (is)
-			show_read_progress(reply->image_is, &shown);
+			show_saved_image_read_progress(reply->image_is, &shown);
 		if (is && reply->image_is->ended) {
 			*ret = reply->image_is;
 			reply->image_is = NULL;
@@ -128,7 +128,7 @@ static int read_image(struct invocation *inv, const char *place, bool whole, Gan
 static int verify_saved_image(struct invocation *inv, const char *place)
 {
 	Gantry__ImageIs *is = NULL;
-	int rc = read_image(inv, place, true, &is);
+	int rc = read_saved_image(inv, place, true, &is);
 
 	if (rc < 0)
 		return rc;
@@ -176,7 +176,7 @@ static Gantry__SavedImage *saved_image_from_header(const char *place, const Gant
 static int restore_saved_image(struct invocation *inv, Gantry__CmdDomainRestore *body, bool known)
 {
 	Gantry__ImageIs *is = NULL;
-	int rc = known ? 0 : read_image(inv, body->image, false, &is);
+	int rc = known ? 0 : read_saved_image(inv, body->image, false, &is);
 
 	if (rc < 0)
 		return rc;
@@ -212,7 +212,7 @@ int cmd_restore(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	image = view_find_saved_image(m, view_find_domain(m, inv->args[0]));
-	_cleanup_free_ char *place = image ? str_dup(image->place) : resolve_image_location(m, inv->args[0]);
+	_cleanup_free_ char *place = image ? str_dup(image->place) : resolve_saved_image_location(m, inv->args[0]);
 	image = find_saved_image(m, place);
 	/* A name without a slash is a domain; the cluster reports what is wrong with it. */
 	bool known = !strchr(place, '/') || (image && view_find_domain(m, image->domain_uuid));

@@ -80,9 +80,9 @@ int cmd_snapshot_list(struct invocation *inv)
 			str_dup(pbjson_enum_to_string(&gantry__snapshot_state__descriptor, s->state)),
 			cmd_format_time(s->created_ms),
 		};
-		output_table_row(t, cells, snapshot_to_json(s, d->spec->name));
+		output_table_add_row(t, cells, snapshot_to_json(s, d->spec->name));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

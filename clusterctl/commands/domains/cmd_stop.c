@@ -20,7 +20,7 @@ struct stopping {
 	size_t n, n_ids, failed;
 };
 
-static Gantry__CmdDomainGoal build_stop_command(const char *name, const char *how)
+static Gantry__CmdDomainGoal build_domain_stop_command(const char *name, const char *how)
 {
 	Gantry__CmdDomainGoal body = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
@@ -32,12 +32,12 @@ static Gantry__CmdDomainGoal build_stop_command(const char *name, const char *ho
 
 static int stop_domain(struct invocation *inv, const char *how)
 {
-	Gantry__CmdDomainGoal body = build_stop_command(inv->args[0], how);
+	Gantry__CmdDomainGoal body = build_domain_stop_command(inv->args[0], how);
 
 	return task_run(inv, &body.base, NULL);
 }
 
-static void print_stop_error(struct stopping *s, const char *text)
+static void print_domain_stop_error(struct stopping *s, const char *text)
 {
 	fprintf(stderr, "clusterctl: %s\n", text);
 	s->failed++;
@@ -46,7 +46,7 @@ static void print_stop_error(struct stopping *s, const char *text)
 /* Reports a domain that cannot be stopped, and stops the others anyway. */
 static int begin_domain_stop(struct stopping *s, const char *name, const char *how)
 {
-	Gantry__CmdDomainGoal body = build_stop_command(name, how);
+	Gantry__CmdDomainGoal body = build_domain_stop_command(name, how);
 	Gantry__CommandResult *result = NULL;
 	struct err err = {0};
 	struct ctl_client *c;
@@ -54,9 +54,9 @@ static int begin_domain_stop(struct stopping *s, const char *name, const char *h
 
 	if (rc < 0)
 		return rc;
-	rc = ctl_propose(c, &body.base, &result, &err);
+	rc = ctl_propose_command(c, &body.base, &result, &err);
 	if (rc == -EREMOTEIO && err.status != STATUS(NO_QUORUM)) {
-		print_stop_error(s, err.text);
+		print_domain_stop_error(s, err.text);
 		return 0;
 	}
 	if (rc < 0) {
@@ -65,24 +65,24 @@ static int begin_domain_stop(struct stopping *s, const char *name, const char *h
 	}
 	s->ids[s->n_ids++] = result->task_id;
 	if (s->inv->no_wait)
-		rc = task_print_result(s->inv, result, NULL);
+		rc = task_print_command_result(s->inv, result, NULL);
 	gantry__command_result__free_unpacked(result, NULL);
 	return rc;
 }
 
-static void on_task_update(void *data, size_t which, const Gantry__CtlTask *news)
+static void on_stop_task_update(void *data, size_t which, const Gantry__CtlTask *news)
 {
 	struct stopping *s = data;
 
 	if (!news->ended)
 		return;
 	if (news->task->state == GANTRY__TASK_STATE__TASK_STATE_DONE) {
-		task_print_end(s->inv, news, NULL);
+		task_print_outcome(s->inv, news, NULL);
 		fflush(stdout);
 		return;
 	}
 	_cleanup_free_ char *text = str_printf("%s was not stopped: %s", news->task->domain_name, news->task->reason);
-	print_stop_error(s, text);
+	print_domain_stop_error(s, text);
 }
 
 static int stop_domains(struct stopping *s, const char *how)
@@ -93,7 +93,7 @@ static int stop_domains(struct stopping *s, const char *how)
 	for (size_t i = 0; rc == 0 && i < s->n; i++)
 		rc = begin_domain_stop(s, s->names[i], how);
 	if (rc == 0 && s->n_ids > 0 && !s->inv->no_wait)
-		rc = task_watch(s->inv, s->ids, s->n_ids, on_task_update, s);
+		rc = task_watch(s->inv, s->ids, s->n_ids, on_stop_task_update, s);
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr, "clusterctl: this continues in the background; see 'clusterctl task list --running'\n");
 		return rc == -EINTR ? 130 : STATUS(TIMEOUT);
@@ -126,7 +126,7 @@ static int find_domains_on_host(struct stopping *s)
 	return rc;
 }
 
-static int run_stop_command(struct invocation *inv, const char *how, bool all)
+static int run_domain_stop_command(struct invocation *inv, const char *how, bool all)
 {
 	struct stopping s = {.inv = inv};
 	int rc = 0;
@@ -152,10 +152,10 @@ static int run_stop_command(struct invocation *inv, const char *how, bool all)
 
 int cmd_shutdown(struct invocation *inv)
 {
-	return run_stop_command(inv, "shutdown", invocation_option(inv, "all") != NULL);
+	return run_domain_stop_command(inv, "shutdown", invocation_option(inv, "all") != NULL);
 }
 
 int cmd_destroy(struct invocation *inv)
 {
-	return run_stop_command(inv, "destroy", false);
+	return run_domain_stop_command(inv, "destroy", false);
 }

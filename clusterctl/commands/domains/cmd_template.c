@@ -15,14 +15,14 @@
 
 /* ---- create ---- */
 
-static int propose_template(struct invocation *inv, Gantry__CmdTemplateCreate *body)
+static int propose_template_create(struct invocation *inv, Gantry__CmdTemplateCreate *body)
 {
 	_cleanup_free_ char *done = str_printf("%s is now a template", body->name);
 
 	return task_run(inv, &body->base, done);
 }
 
-static int import_image(struct invocation *inv, const char *pool, const char *name, const char *file)
+static int import_template_image(struct invocation *inv, const char *pool, const char *name, const char *file)
 {
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_close_ int fd = -1;
@@ -54,7 +54,7 @@ static int default_spec_for_image(struct invocation *inv, const char *name, cons
 	return rc;
 }
 
-static int check_name(struct invocation *inv, const char *name)
+static int check_template_name_unused(struct invocation *inv, const char *name)
 {
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_domain_model(inv, name, &m);
@@ -67,7 +67,7 @@ static int check_name(struct invocation *inv, const char *name)
 	return rc;
 }
 
-static int create_from_image(struct invocation *inv, const char *file)
+static int create_template_from_image(struct invocation *inv, const char *file)
 {
 	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
 	const char *pool = invocation_option(inv, "pool"), *name = inv->args[0];
@@ -80,18 +80,18 @@ static int create_from_image(struct invocation *inv, const char *file)
 	rc = default_spec_for_image(inv, name, place, &body.spec);
 	if (rc < 0)
 		return rc;
-	rc = check_name(inv, name);
+	rc = check_template_name_unused(inv, name);
 	if (rc == 0)
-		rc = import_image(inv, pool, name, file);
+		rc = import_template_image(inv, pool, name, file);
 	body.name = (char *)name;
-	if (rc == 0 && (rc = propose_template(inv, &body)) < 0)
+	if (rc == 0 && (rc = propose_template_create(inv, &body)) < 0)
 		cmd_volume_drop(inv, pool, name);
 	gantry__domain_spec__free_unpacked(body.spec, NULL);
 	return rc;
 }
 
 /* An OVA or OVF says itself what machine it is. */
-static int create_from_ova(struct invocation *inv, const char *file)
+static int create_template_from_ova(struct invocation *inv, const char *file)
 {
 	Gantry__CmdTemplateCreate body = GANTRY__CMD_TEMPLATE_CREATE__INIT;
 	struct import_options options = {.name = inv->args[0],
@@ -107,12 +107,12 @@ static int create_from_ova(struct invocation *inv, const char *file)
 	options.model = model;
 	rc = import_machine_read(inv, file, &options, &m);
 	if (rc == 0)
-		rc = import_machine_check(inv, &options, &m);
+		rc = import_machine_check_conflicts(inv, &options, &m);
 	if (rc == 0)
 		rc = import_machine_create_volumes(inv, options.pool, &m);
 	body.name = (char *)inv->args[0];
 	body.spec = m.spec;
-	if (rc == 0 && (rc = propose_template(inv, &body)) < 0)
+	if (rc == 0 && (rc = propose_template_create(inv, &body)) < 0)
 		import_machine_delete_volumes(inv, options.pool, &m);
 	import_machine_clear(&m);
 	gantry__ctl_model__free_unpacked(model, NULL);
@@ -127,11 +127,12 @@ int cmd_template_create(struct invocation *inv)
 	if (!from)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "the source is missing: use --from DOMAIN, or --from FILE --pool POOL");
-	if (invocation_option(inv, "format") && (!cmd_is_file(from) || import_is_package(from)))
+	if (invocation_option(inv, "format") && (!cmd_is_file(from) || import_is_ovf_package(from)))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--format is only for images, but %.60s is not one", from);
 	if (cmd_is_file(from))
-		return import_is_package(from) ? create_from_ova(inv, from) : create_from_image(inv, from);
+		return import_is_ovf_package(from) ? create_template_from_ova(inv, from)
+						   : create_template_from_image(inv, from);
 	if (inv->n_args > 1 || invocation_option(inv, "pool"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "'%.60s' is not a file on this host; --pool and --format do not apply to a "
@@ -139,7 +140,7 @@ int cmd_template_create(struct invocation *inv)
 				      from);
 	body.domain = (char *)from;
 	body.name = (char *)inv->args[0];
-	return propose_template(inv, &body);
+	return propose_template_create(inv, &body);
 }
 
 /* ---- the others ---- */
@@ -166,9 +167,9 @@ int cmd_template_list(struct invocation *inv)
 			str_printf("%zu", json_array_size(json_object_get(json, "volumes"))),
 			str_printf("%zu", json_array_size(json_object_get(json, "used_by"))),
 		};
-		output_table_row(t, cells, json);
+		output_table_add_row(t, cells, json);
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -36,14 +36,15 @@ static int compare_by_cpu_load(const void *x, const void *y)
 }
 
 /* Returns the domains that a host runs. */
-static struct row *collect_domain_rows(const Gantry__CtlModel *m, size_t *ret_n)
+static struct row *collect_top_domain_rows(const Gantry__CtlModel *m, size_t *ret_n)
 {
 	struct row *rows = mem_alloc((m->model->n_domains + 1) * sizeof(*rows));
 	size_t n = 0;
 
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->host[0] != '\0')
-			rows[n++] = (struct row){m->model->domains[i], view_domain_report(m, m->model->domains[i])};
+			rows[n++] =
+				(struct row){m->model->domains[i], view_find_domain_report(m, m->model->domains[i])};
 	qsort(rows, n, sizeof(*rows), compare_by_cpu_load);
 	*ret_n = n;
 	return rows;
@@ -54,8 +55,8 @@ static char *format_percent(uint64_t permille)
 	return str_printf("%" PRIu64 ".%" PRIu64, permille / 10, permille % 10);
 }
 
-static struct output_table *hosts_table(enum output_format format, const Gantry__CtlModel *m, const struct row *rows,
-					size_t n, json_t *list)
+static struct output_table *build_top_hosts_table(enum output_format format, const Gantry__CtlModel *m,
+						  const struct row *rows, size_t n, json_t *list)
 {
 	static const struct output_column columns[] = {{"Host", false},	 {"State", false}, {"CPU%", true},
 						       {"CPUs", true},	 {"Mem", true},	   {"of", true},
@@ -86,13 +87,13 @@ static struct output_table *hosts_table(enum output_format format, const Gantry_
 				  (double)permille / 10, "cpus", (int)h->cpus, "memory_used_bytes", (json_int_t)memory,
 				  "memory_bytes", (json_int_t)h->memory_bytes, "domains", (json_int_t)domains);
 		json_array_append(list, item);
-		output_table_row(t, cells, item);
+		output_table_add_row(t, cells, item);
 	}
 	return t;
 }
 
-static struct output_table *domains_table(enum output_format format, const Gantry__CtlModel *m, const struct row *rows,
-					  size_t n, json_t *list)
+static struct output_table *build_top_domains_table(enum output_format format, const Gantry__CtlModel *m,
+						    const struct row *rows, size_t n, json_t *list)
 {
 	static const struct output_column columns[] = {{"Name", false}, {"ID", true},	   {"State", false},
 						       {"CPU%", true},	{"Time(s)", true}, {"VCPUs", true},
@@ -117,7 +118,7 @@ static struct output_table *domains_table(enum output_format format, const Gantr
 				       str_printf("%" PRIu64, MIB(d->spec->memory_bytes)),
 				       str_dup(d->host)};
 		json_array_append(list, item);
-		output_table_row(t, cells, item);
+		output_table_add_row(t, cells, item);
 	}
 	return t;
 }
@@ -131,23 +132,25 @@ static int print_top_frame(struct invocation *inv, bool clear)
 	size_t n = 0;
 
 	if (rc == 0) {
-		_cleanup_free_ struct row *rows = collect_domain_rows(m, &n);
-		first = hosts_table(OUTPUT_TABLE, m, rows, n, hosts);
-		second = domains_table(inv->format == OUTPUT_NAME ? OUTPUT_NAME : OUTPUT_TABLE, m, rows, n, domains);
+		_cleanup_free_ struct row *rows = collect_top_domain_rows(m, &n);
+		first = build_top_hosts_table(OUTPUT_TABLE, m, rows, n, hosts);
+		second = build_top_domains_table(inv->format == OUTPUT_NAME ? OUTPUT_NAME : OUTPUT_TABLE, m, rows, n,
+						 domains);
 		if (clear)
 			fputs("\033[H\033[J", stdout);
 		if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-			output_record(inv->format, json_pack("{s:O, s:O}", "hosts", hosts, "domains", domains));
+			output_streamed_object(inv->format,
+					       json_pack("{s:O, s:O}", "hosts", hosts, "domains", domains));
 			output_table_free(first);
 			output_table_free(second);
 		} else {
 			if (inv->format == OUTPUT_TABLE) {
-				rc = output_table_finish(first, &inv->err);
+				rc = output_table_print_and_free(first, &inv->err);
 				putchar('\n');
 			} else {
 				output_table_free(first);
 			}
-			int end = output_table_finish(second, &inv->err);
+			int end = output_table_print_and_free(second, &inv->err);
 			rc = rc < 0 ? rc : end;
 		}
 		gantry__ctl_model__free_unpacked(m, NULL);

@@ -48,11 +48,11 @@ static void add_vcpu_row(struct output_table *t, const Gantry__Domain *d, const 
 		str_printf("%s / %s", hard, soft),
 	};
 
-	output_table_row(t, cells,
-			 json_pack("{s:s, s:i, s:i, s:o, s:s, s:I, s:s, s:s, s:s}", "name", d->spec->name, "id",
-				   (int)d->id, "vcpu", (int)i, "cpu", vcpu ? json_integer(vcpu->cpu) : json_null(),
-				   "state", state, "time_ms", (json_int_t)time_ms, "hard", hard, "soft", soft, "host",
-				   d->host));
+	output_table_add_row(t, cells,
+			     json_pack("{s:s, s:i, s:i, s:o, s:s, s:I, s:s, s:s, s:s}", "name", d->spec->name, "id",
+				       (int)d->id, "vcpu", (int)i, "cpu", vcpu ? json_integer(vcpu->cpu) : json_null(),
+				       "state", state, "time_ms", (json_int_t)time_ms, "hard", hard, "soft", soft,
+				       "host", d->host));
 }
 
 int cmd_vcpu_list(struct invocation *inv)
@@ -73,12 +73,12 @@ int cmd_vcpu_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
-		const Gantry__DomainReport *report = view_domain_report(m, d);
+		const Gantry__DomainReport *report = view_find_domain_report(m, d);
 		for (uint32_t k = 0;
 		     (!one || one == d) && k < (d->spec->max_vcpus ? d->spec->max_vcpus : d->spec->vcpus); k++)
 			add_vcpu_row(t, d, report, k);
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -120,11 +120,11 @@ static int list_cpu_shares(struct invocation *inv, const Gantry__CtlModel *m, co
 			continue;
 		char *const cells[] = {str_dup(d->spec->name), str_printf("%u", d->id),
 				       str_printf("%u", d->spec->cpu_weight), str_printf("%u", d->spec->cap_percent)};
-		output_table_row(t, cells,
-				 json_pack("{s:s, s:i, s:i, s:i}", "name", d->spec->name, "id", (int)d->id, "weight",
-					   (int)d->spec->cpu_weight, "cap", (int)d->spec->cap_percent));
+		output_table_add_row(t, cells,
+				     json_pack("{s:s, s:i, s:i, s:i}", "name", d->spec->name, "id", (int)d->id,
+					       "weight", (int)d->spec->cpu_weight, "cap", (int)d->spec->cap_percent));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 static int set_cpu_share(struct invocation *inv, const Gantry__Domain *d, const char *weight, const char *cap)

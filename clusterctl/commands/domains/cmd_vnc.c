@@ -19,7 +19,7 @@
 #define DISPLAY_WAIT_MS 5000 /* agents report their domains every half second */
 #define DISPLAY_PAUSE_MS 200
 
-static bool has_display(const Gantry__DomainSpec *spec)
+static bool has_vnc_display(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_displays; i++)
 		if (spec->displays[i]->vnc)
@@ -28,25 +28,25 @@ static bool has_display(const Gantry__DomainSpec *spec)
 }
 
 /* The domain was just assigned to its host, which has not reported it yet. */
-static bool is_display_pending(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static bool is_vnc_display_pending(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__DomainReport *report = view_domain_report(m, d);
+	const Gantry__DomainReport *report = view_find_domain_report(m, d);
 
 	return d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED &&
 	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED &&
-	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING && has_display(d->spec) &&
+	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING && has_vnc_display(d->spec) &&
 	       (!report || report->vnc[0] == '\0');
 }
 
 /* Waits until the domain has a display, or will not get one, and returns the model. */
-static int wait_for_display(struct invocation *inv, Gantry__CtlModel **ret)
+static int wait_for_vnc_display(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	uint64_t deadline = 0;
 
 	for (;;) {
 		int rc = cmd_fetch_domain_model(inv, inv->args[0], ret);
 		const Gantry__Domain *d = rc == 0 ? view_find_domain(*ret, inv->args[0]) : NULL;
-		if (!d || !is_display_pending(*ret, d))
+		if (!d || !is_vnc_display_pending(*ret, d))
 			return rc;
 		deadline = deadline ? deadline : clock_monotonic_ms() + DISPLAY_WAIT_MS;
 		if (clock_monotonic_ms() >= deadline)
@@ -59,17 +59,17 @@ static int wait_for_display(struct invocation *inv, Gantry__CtlModel **ret)
 	}
 }
 
-static int find_display(struct invocation *inv, char **ret_address, char **ret_host)
+static int find_vnc_display(struct invocation *inv, char **ret_address, char **ret_host)
 {
 	const Gantry__DomainReport *report;
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = wait_for_display(inv, &m);
+	int rc = wait_for_vnc_display(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
-	report = rc == 0 ? view_domain_report(m, d) : NULL;
+	report = rc == 0 ? view_find_domain_report(m, d) : NULL;
 	if (rc == 0 && !report)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(CONSTRAINT), "domain '%s' is not running", d->spec->name);
 	else if (rc == 0 && report->vnc[0] == '\0')
@@ -85,7 +85,7 @@ static int find_display(struct invocation *inv, char **ret_address, char **ret_h
 	return rc;
 }
 
-static int listen_for_viewers(struct invocation *inv, const char *text, int *ret_port)
+static int listen_for_vnc_viewers(struct invocation *inv, const char *text, int *ret_port)
 {
 	struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t len = sizeof(at);
@@ -113,17 +113,17 @@ struct viewer {
 	int fd;
 };
 
-static int serve_viewer(void *data)
+static int serve_vnc_viewer(void *data)
 {
 	const struct viewer *viewer = data;
-	int rc = cmd_display_serve(viewer->inv, viewer->fd);
+	int rc = cmd_serve_vnc_viewer(viewer->inv, viewer->fd);
 
 	if (rc < 0)
 		fprintf(stderr, "clusterctl: %s\n", viewer->inv->err.text);
 	return rc != 0;
 }
 
-static int accept_viewers(struct invocation *inv, int fd)
+static int accept_vnc_viewers(struct invocation *inv, int fd)
 {
 	/* Their exit status does not matter. */
 	signal(SIGCHLD, SIG_IGN);
@@ -133,7 +133,7 @@ static int accept_viewers(struct invocation *inv, int fd)
 			continue;
 		if (viewer < 0)
 			return err_set(&inv->err, errno, "no more viewers can connect: %s", strerror(errno));
-		spawn_function(serve_viewer, &(struct viewer){inv, viewer});
+		spawn_function_in_child(serve_vnc_viewer, &(struct viewer){inv, viewer});
 		close(viewer);
 	}
 }
@@ -142,7 +142,7 @@ int cmd_vnc(struct invocation *inv)
 {
 	const char *port_text = invocation_option(inv, "listen");
 	_cleanup_free_ char *address = NULL, *host = NULL;
-	int port = 0, rc = find_display(inv, &address, &host);
+	int port = 0, rc = find_vnc_display(inv, &address, &host);
 
 	if (rc < 0)
 		return rc;
@@ -155,7 +155,7 @@ int cmd_vnc(struct invocation *inv)
 				     json_pack("{s:s, s:s, s:s}", "name", inv->args[0], "vnc", address, "host", host),
 				     &inv->err);
 	}
-	_cleanup_close_ int fd = listen_for_viewers(inv, port_text, &port);
+	_cleanup_close_ int fd = listen_for_vnc_viewers(inv, port_text, &port);
 	if (fd < 0)
 		return fd;
 	/* Each viewer's process opens its own connection. */
@@ -163,5 +163,5 @@ int cmd_vnc(struct invocation *inv)
 	inv->client = NULL;
 	printf("127.0.0.1:%d shows the display of %s; press Ctrl-C to stop\n", port, inv->args[0]);
 	fflush(stdout);
-	return accept_viewers(inv, fd);
+	return accept_vnc_viewers(inv, fd);
 }

@@ -16,22 +16,22 @@ static int print_domain_property(struct invocation *inv, void (*print)(const Gan
 	return rc;
 }
 
-static void print_id(const Gantry__Domain *d)
+static void print_domain_id(const Gantry__Domain *d)
 {
 	printf("%u\n", d->id);
 }
 
-static void print_name(const Gantry__Domain *d)
+static void print_domain_name(const Gantry__Domain *d)
 {
 	puts(d->spec->name);
 }
 
 int cmd_domid(struct invocation *inv)
 {
-	return print_domain_property(inv, print_id);
+	return print_domain_property(inv, print_domain_id);
 }
 
 int cmd_domname(struct invocation *inv)
 {
-	return print_domain_property(inv, print_name);
+	return print_domain_property(inv, print_domain_name);
 }

@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-char *image_progress_to_string(const Gantry__CtlTask *now)
+char *image_save_progress_to_string(const Gantry__CtlTask *now)
 {
 	const Gantry__MigrationProgress *p = now->progress;
 

@@ -15,16 +15,16 @@ static int run_host_checks(struct invocation *inv, const struct host_setup *s, c
 
 	host_facts_gather(s, token ? inv->args[0] : NULL, &facts);
 	if (token && !facts.peer_is_self) {
-		rc = host_peer_run_check(inv, s, token, &reply);
+		rc = host_peer_run_prejoin_check(inv, s, token, &reply);
 		facts.reply = &reply;
 	}
 	if (rc == 0)
-		host_check(&facts, found);
+		host_check_prerequisites(&facts, found);
 	host_peer_free(&reply);
 	return rc;
 }
 
-int cmd_check_setup(struct invocation *inv, const struct host_setup *s, const char *token)
+int cmd_check_host_setup(struct invocation *inv, const struct host_setup *s, const char *token)
 {
 	struct findings found = {0};
 	size_t errors = 0;
@@ -56,7 +56,7 @@ int cmd_cluster_check_host(struct invocation *inv)
 	if (rc == 0 && token)
 		rc = host_setup_require_root(&inv->err);
 	if (rc == 0)
-		rc = host_setup_read(inv, peer, &s);
+		rc = host_setup_read_options(inv, peer, &s);
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;

@@ -16,7 +16,7 @@
 #define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
 #define STORAGE "storage:"  /* Expands storage:POOL to fence_pool pool=POOL. */
 
-static char *params_to_string(const Gantry__Host *h, const Gantry__FenceDevice *d)
+static char *fence_params_to_string(const Gantry__Host *h, const Gantry__FenceDevice *d)
 {
 	struct buf text = {0};
 
@@ -47,25 +47,25 @@ int cmd_fence_list(struct invocation *inv)
 			const Gantry__FenceDevice *d = h->fence[j];
 			json_t *item = pbjson_from_message(&d->base, true);
 			char *const cells[] = {str_dup(h->name), str_printf("%u", d->level), str_dup(d->agent),
-					       params_to_string(h, d)};
+					       fence_params_to_string(h, d)};
 			json_object_set_new(item, "host", json_string(h->name));
-			output_table_row(t, cells, item);
+			output_table_add_row(t, cells, item);
 		}
 		if (h->n_fence == 0) {
 			char *const cells[] = {str_dup(h->name), str_dup("-"), str_dup("none"),
 					       str_dup("no fence device; see 'clusterctl help fence set'")};
-			output_table_row(t, cells, json_pack("{s:s, s:n}", "host", h->name, "agent"));
+			output_table_add_row(t, cells, json_pack("{s:s, s:n}", "host", h->name, "agent"));
 		}
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
-static int add_param(struct invocation *inv, Gantry__FenceDevice *d, const char *text)
+static int add_fence_param(struct invocation *inv, Gantry__FenceDevice *d, const char *text)
 {
 	_cleanup_free_ char *key = NULL, *value = NULL;
-	int rc = cmd_split_pair(inv, text, &key, &value);
+	int rc = cmd_split_key_value(inv, text, &key, &value);
 
 	if (rc < 0)
 		return rc;
@@ -97,11 +97,11 @@ static int new_fence_device(struct invocation *inv, const char *arg, uint32_t le
 	if (!is_storage_fence_agent(arg))
 		return 0;
 	_cleanup_free_ char *pool = str_printf("pool=%s", arg + strlen(STORAGE));
-	return add_param(inv, d, pool);
+	return add_fence_param(inv, d, pool);
 }
 
 /* Parses AGENT k=v... [+ AGENT k=v...]..., with one device a level, beginning with `level`. */
-static int read_devices(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
+static int parse_fence_device_args(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
 {
 	bool begin = true;
 	int rc = 0;
@@ -119,7 +119,7 @@ static int read_devices(struct invocation *inv, uint32_t level, Gantry__CmdFence
 						      "'%.60s': the watchdog has no parameters here; the host's "
 						      "host.yaml selects the device",
 						      inv->args[i]);
-			rc = add_param(inv, d, inv->args[i]);
+			rc = add_fence_param(inv, d, inv->args[i]);
 		}
 	}
 	if (rc == 0 && begin)
@@ -129,7 +129,8 @@ static int read_devices(struct invocation *inv, uint32_t level, Gantry__CmdFence
 
 /* Adds the current devices of the other levels. Users without the right to read their secrets have to specify all
  * levels again. */
-static int keep_other_levels(struct invocation *inv, const Gantry__Host *h, uint32_t level, Gantry__CmdFenceSet *body)
+static int keep_other_fence_levels(struct invocation *inv, const Gantry__Host *h, uint32_t level,
+				   Gantry__CmdFenceSet *body)
 {
 	for (size_t i = 0; i < h->n_fence; i++) {
 		const Gantry__FenceDevice *d = h->fence[i];
@@ -147,7 +148,7 @@ static int keep_other_levels(struct invocation *inv, const Gantry__Host *h, uint
 	return 0;
 }
 
-static char *devices_to_string(const struct invocation *inv, const Gantry__CmdFenceSet *body)
+static char *fence_devices_to_string(const struct invocation *inv, const Gantry__CmdFenceSet *body)
 {
 	return str_printf("host %s has %zu fence device%s", inv->args[0], body->n_devices,
 			  body->n_devices == 1 ? "" : "s");
@@ -168,11 +169,11 @@ static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFe
 		return rc;
 	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
-		rc = keep_other_levels(inv, h, level, body);
+		rc = keep_other_fence_levels(inv, h, level, body);
 	if (rc == 0) {
-		_cleanup_free_ char *done = devices_to_string(inv, body);
+		_cleanup_free_ char *done = fence_devices_to_string(inv, body);
 		pb_set_string(&body->host, inv->args[0]);
-		rc = settings_propose(inv, m, body, done);
+		rc = settings_propose_fence_devices(inv, m, body, done);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -180,13 +181,13 @@ static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFe
 
 static int propose_fence_devices(struct invocation *inv, Gantry__CmdFenceSet *body)
 {
-	_cleanup_free_ char *done = devices_to_string(inv, body);
+	_cleanup_free_ char *done = fence_devices_to_string(inv, body);
 
 	pb_set_string(&body->host, inv->args[0]);
 	return task_run(inv, &body->base, done);
 }
 
-static int fence_set(struct invocation *inv)
+static int try_set_fence_devices(struct invocation *inv)
 {
 	const char *level_text = invocation_option(inv, "level");
 	Gantry__CmdFenceSet *body = PB_NEW(Gantry__CmdFenceSet, gantry__cmd_fence_set__init);
@@ -194,7 +195,7 @@ static int fence_set(struct invocation *inv)
 	int rc = level_text ? units_parse_number("--level", level_text, 1, LEVEL_MAX, &level, &inv->err) : 0;
 
 	if (rc == 0)
-		rc = read_devices(inv, (uint32_t)level, body);
+		rc = parse_fence_device_args(inv, (uint32_t)level, body);
 	if (rc == 0)
 		rc = level_text ? set_fence_level(inv, (uint32_t)level, body) : propose_fence_devices(inv, body);
 	gantry__cmd_fence_set__free_unpacked(body, NULL);
@@ -203,7 +204,7 @@ static int fence_set(struct invocation *inv)
 
 int cmd_fence_set(struct invocation *inv)
 {
-	return settings_write(inv, fence_set);
+	return settings_write_with_retry(inv, try_set_fence_devices);
 }
 
 int cmd_fence_delete(struct invocation *inv)

@@ -15,7 +15,7 @@
 
 /* ---- test */
 
-static void print_step(const struct invocation *inv, const Gantry__CtlFenceTested *t)
+static void print_fence_test_step(const struct invocation *inv, const Gantry__CtlFenceTested *t)
 {
 	_cleanup_free_ char *took = units_format_ms(t->took_ms);
 
@@ -24,10 +24,10 @@ static void print_step(const struct invocation *inv, const Gantry__CtlFenceTeste
 		       t->ok ? "ok" : "FAILED", took, t->text[0] ? "  " : "", t->text);
 		return;
 	}
-	output_record(inv->format, pbjson_from_message(&t->base, true));
+	output_streamed_object(inv->format, pbjson_from_message(&t->base, true));
 }
 
-static int run_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request, bool *ret_ok)
+static int run_fence_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request, bool *ret_ok)
 {
 	uint64_t id, deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	bool ended = false;
@@ -44,7 +44,7 @@ static int run_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMes
 			ended = m->fence_tested->ended;
 			*ret_ok = m->fence_tested->ok;
 			if (!ended)
-				print_step(inv, m->fence_tested);
+				print_fence_test_step(inv, m->fence_tested);
 		}
 		gantry__ctl_message__free_unpacked(m, NULL);
 		if (fflush(stdout) != 0)
@@ -74,7 +74,7 @@ int cmd_fence_test(struct invocation *inv)
 	body.really = really;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_FENCE_TEST;
 	request.fence_test = &body;
-	rc = run_test(inv, c, &request, &ok);
+	rc = run_fence_test(inv, c, &request, &ok);
 	if (really && (rc == -EINTR || rc == -ETIMEDOUT))
 		fprintf(stderr, "clusterctl: the host is switched on again anyway; see 'clusterctl fence history %s'\n",
 			inv->args[0]);
@@ -187,7 +187,7 @@ int cmd_fence_run(struct invocation *inv)
 		_cleanup_free_ char *done = str_printf("host %s is being fenced", inv->args[0]);
 		return task_run(inv, &body.base, done);
 	}
-	rc = ctl_propose(c, &body.base, NULL, &inv->err);
+	rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
 	return rc < 0 ? rc : wait_until_fenced(inv, after_id);
 }
 
@@ -203,7 +203,7 @@ struct awaited {
 	char *lives; /* the name of a host that is back but has lost its locks; owned */
 };
 
-static const Gantry__Host *awaited_host(const struct awaited *a, const Gantry__CtlModel *m)
+static const Gantry__Host *host_awaiting_fence(const struct awaited *a, const Gantry__CtlModel *m)
 {
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
@@ -229,7 +229,7 @@ static bool has_host_returned(const struct awaited *a)
 static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 {
 	struct awaited *a = *(struct awaited *const *)data;
-	const Gantry__Host *h = awaited_host(a, m);
+	const Gantry__Host *h = host_awaiting_fence(a, m);
 
 	if (h && !a->boot)
 		a->boot = str_dup(h->boot);
@@ -246,7 +246,7 @@ static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 static int on_fence_wait_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	struct awaited *a = *(struct awaited *const *)data;
-	const Gantry__Host *h = awaited_host(a, m);
+	const Gantry__Host *h = host_awaiting_fence(a, m);
 
 	if (!h)
 		printf("host %s is not a member of the cluster\n", a->who);
@@ -266,7 +266,7 @@ static int fence_returned_host(struct invocation *inv, char *host)
 
 	body.host = host;
 	body.reason = (char *)"it left the cluster for a moment and lost its locks on shared volume groups";
-	return ctl_propose(inv->client, &body.base, NULL, &inv->err);
+	return ctl_propose_command(inv->client, &body.base, NULL, &inv->err);
 }
 
 int cmd_fence_wait(struct invocation *inv)
@@ -277,13 +277,13 @@ int cmd_fence_wait(struct invocation *inv)
 					  .progress = fence_wait_progress,
 					  .over = on_fence_wait_done,
 					  .left = "the wait was interrupted"};
-	int rc = model_watch(inv, &watch);
+	int rc = model_watch_until_done(inv, &watch);
 
 	if (rc == 0 && a.lives) {
 		a.may_stay = true;
 		rc = fence_returned_host(inv, a.lives);
 		if (rc == 0)
-			rc = model_watch(inv, &watch);
+			rc = model_watch_until_done(inv, &watch);
 	}
 	free(a.boot);
 	free(a.lives);
@@ -292,7 +292,7 @@ int cmd_fence_wait(struct invocation *inv)
 
 /* ---- history */
 
-static bool on_history_event(void *data, const Gantry__Event *e)
+static bool on_fence_history_event(void *data, const Gantry__Event *e)
 {
 	struct invocation *inv = data;
 	bool wanted = strncmp(e->kind, "fence-", 6) == 0 || strncmp(e->kind, "host-", 5) == 0;
@@ -306,8 +306,8 @@ static bool on_history_event(void *data, const Gantry__Event *e)
 int cmd_fence_history(struct invocation *inv)
 {
 	uint64_t after_id = 0;
-	int rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id, on_history_event,
-				  inv);
+	int rc = cmd_watch_events(inv, false, clock_monotonic_ms() + CTL_REPLY_TIMEOUT_MS, &after_id,
+				  on_fence_history_event, inv);
 
 	return rc == -EINTR ? 130 : rc;
 }

@@ -48,9 +48,9 @@ int cmd_host_list(struct invocation *inv)
 			str_dup(host_view_role(m, h)),
 			host_view_detailed_reason(m, h),
 		};
-		output_table_row(t, cells, view_host_json(m, h, inv->whole));
+		output_table_add_row(t, cells, view_host_json(m, h, inv->whole));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -93,7 +93,7 @@ int cmd_host_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static void print_migrations(const Gantry__ClusterModel *m)
+static void print_migration_counts(const Gantry__ClusterModel *m)
 {
 	size_t under_way = 0, waiting = 0;
 
@@ -109,16 +109,16 @@ static void print_migrations(const Gantry__ClusterModel *m)
 }
 
 /* Prints the settings that differ from their defaults. */
-static void print_settings(const Gantry__ClusterModel *m)
+static void print_nondefault_settings(const Gantry__ClusterModel *m)
 {
 	static const Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
 	size_t n = 0;
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *value = settings_to_string(m, key), *usual = settings_to_string(&unset, key);
 
 		if (strcmp(value, usual) != 0)
-			printf("%s%s=%s", n++ ? " " : "Settings     ", settings_name(key), value);
+			printf("%s%s=%s", n++ ? " " : "Settings     ", settings_key_name(key), value);
 	}
 	if (n)
 		putchar('\n');
@@ -134,12 +134,12 @@ static void print_cluster_summary(struct invocation *inv, const Gantry__CtlStatu
 	disarmed = cmd_ha_disarmed_notice(m->model);
 	if (disarmed)
 		printf("%s\n", disarmed);
-	print_migrations(m->model);
-	print_settings(m->model);
+	print_migration_counts(m->model);
+	print_nondefault_settings(m->model);
 	gantry__ctl_model__free_unpacked(m, NULL);
 }
 
-static void print_status(struct invocation *inv, const Gantry__CtlStatus *s)
+static void print_cluster_status(struct invocation *inv, const Gantry__CtlStatus *s)
 {
 	if (s->cluster_name[0] != '\0')
 		printf("Cluster      %s (%s)\n", s->cluster_name, s->cluster_uuid);
@@ -168,7 +168,7 @@ static void print_status(struct invocation *inv, const Gantry__CtlStatus *s)
 	putchar('\n');
 }
 
-static void add_member_row(struct output_table *t, const Gantry__MemberInfo *m)
+static void add_cluster_member_row(struct output_table *t, const Gantry__MemberInfo *m)
 {
 	char *const cells[] = {
 		str_dup(m->name),
@@ -180,7 +180,7 @@ static void add_member_row(struct output_table *t, const Gantry__MemberInfo *m)
 		str_dup(m->leader ? "leader" : ""),
 	};
 
-	output_table_row(t, cells, json_null());
+	output_table_add_row(t, cells, json_null());
 }
 
 int cmd_cluster_status(struct invocation *inv)
@@ -193,15 +193,15 @@ int cmd_cluster_status(struct invocation *inv)
 	int rc = invocation_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_query_status(c, &s, &inv->err);
+		rc = cmd_query_cluster_status(c, &s, &inv->err);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE) {
 		struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
-		print_status(inv, s);
+		print_cluster_status(inv, s);
 		for (size_t i = 0; i < s->n_members; i++)
-			add_member_row(t, s->members[i]);
-		rc = output_table_finish(t, &inv->err);
+			add_cluster_member_row(t, s->members[i]);
+		rc = output_table_print_and_free(t, &inv->err);
 	} else if (inv->format == OUTPUT_NAME) {
 		puts(s->cluster_name);
 	} else {

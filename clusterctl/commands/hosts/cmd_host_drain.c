@@ -22,7 +22,7 @@
 
 /* ---- prediction */
 
-static void print_predicted_stop(const char *domain, const char *host, bool save, const char *why)
+static void print_predicted_drain_stop(const char *domain, const char *host, bool save, const char *why)
 {
 	fprintf(stderr, "%s%s%s will be %s%s%s\n", domain, host[0] != '\0' ? " on " : "", host,
 		save ? "saved" : "shut down", why[0] != '\0' ? ", because " : "", why);
@@ -30,7 +30,7 @@ static void print_predicted_stop(const char *domain, const char *host, bool save
 
 /* Plans a new drain with these options, or (NULL) the host's current or default one. One query covers all domains:
  * checking each like a migration would delay the drain of a large host by minutes. */
-static int plan_drain(struct invocation *inv, const char *host, Gantry__HostDrain *how, Gantry__CtlPlanned **ret)
+static int plan_host_drain(struct invocation *inv, const char *host, Gantry__HostDrain *how, Gantry__CtlPlanned **ret)
 {
 	Gantry__CtlPlanRequest query = GANTRY__CTL_PLAN_REQUEST__INIT;
 
@@ -42,7 +42,7 @@ static int plan_drain(struct invocation *inv, const char *host, Gantry__HostDrai
 }
 
 /* Returns the number of domains that stop. */
-static size_t print_predicted_stops(const Gantry__CtlPlanned *plan, bool name_host)
+static size_t print_predicted_drain_stops(const Gantry__CtlPlanned *plan, bool name_host)
 {
 	size_t n = 0;
 
@@ -55,8 +55,8 @@ static size_t print_predicted_stops(const Gantry__CtlPlanned *plan, bool name_ho
 			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain,
 				s->from, s->to, s->reason);
 		else
-			print_predicted_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0,
-					     s->reason);
+			print_predicted_drain_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0,
+						   s->reason);
 		n++;
 	}
 	return n;
@@ -65,10 +65,10 @@ static size_t print_predicted_stops(const Gantry__CtlPlanned *plan, bool name_ho
 int host_drain_predict_stops(struct invocation *inv, const char *host, size_t *ret_n)
 {
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = plan_drain(inv, host, NULL, &plan);
+	int rc = plan_host_drain(inv, host, NULL, &plan);
 
 	if (rc == 0)
-		*ret_n += print_predicted_stops(plan, true);
+		*ret_n += print_predicted_drain_stops(plan, true);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc;
 }
@@ -77,12 +77,12 @@ static void warn_of_reduced_redundancy(const Gantry__CtlModel *m, const char *ho
 {
 	struct buf lines = {0};
 
-	async_replica_view_host_loss(m, host, (uint64_t)time(NULL) * 1000, &lines);
+	async_replica_view_warn_host_loss(m, host, (uint64_t)time(NULL) * 1000, &lines);
 	fputs(buf_str(&lines), stderr);
 	buf_free(&lines);
 }
 
-static int fail_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
+static int fail_drain_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
 {
 	for (size_t i = 0; i < plan->n_blocked; i++)
 		fprintf(stderr, "%s stays: %s\n", plan->blocked[i]->domain, plan->blocked[i]->why);
@@ -90,7 +90,7 @@ static int fail_blocked(struct invocation *inv, const char *host, const Gantry__
 			      plan->n_blocked == 1 ? "" : "s", host);
 }
 
-static int print_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body, const Gantry__CtlPlanned *plan)
+static int print_drain_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body, const Gantry__CtlPlanned *plan)
 {
 	int rc = 0;
 
@@ -99,7 +99,7 @@ static int print_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body
 	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
 		if (strcmp(plan->steps[i]->action, "migrate") == 0)
 			printf("%s would migrate to %s\n", plan->steps[i]->domain, plan->steps[i]->to);
-	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_blocked(inv, body->host, plan) : rc;
+	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_drain_blocked(inv, body->host, plan) : rc;
 }
 
 /* ---- watching */
@@ -111,28 +111,28 @@ struct drain {
 	Gantry__CtlPlanned **stalled; /* set when only domains are left that cannot migrate and must not stop */
 };
 
-static bool is_stalled(const struct drain *d, const Gantry__Host *h)
+static bool is_drain_stalled(const struct drain *d, const Gantry__Host *h)
 {
 	Gantry__CtlPlanned *plan = NULL;
 
-	if (h->drain && h->drain->move_only && plan_drain(d->inv, d->host, NULL, &plan) == 0 && plan->n_blocked &&
+	if (h->drain && h->drain->move_only && plan_host_drain(d->inv, d->host, NULL, &plan) == 0 && plan->n_blocked &&
 	    !plan->n_steps && !*plan->waits)
 		*d->stalled = TAKE_PTR(plan);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return *d->stalled;
 }
 
-static char *drain_progress(const void *data, const Gantry__CtlModel *m)
+static char *host_drain_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
 	const Gantry__Host *h = view_find_host(m, d->host);
 	_cleanup_free_ char *state =
-		h && h->mode == MODE(DRAINING) && !is_stalled(d, h) ? host_view_state_with_progress(m, h) : NULL;
+		h && h->mode == MODE(DRAINING) && !is_drain_stalled(d, h) ? host_view_state_with_progress(m, h) : NULL;
 
 	return state ? str_printf("%s: %s", h->name, state) : NULL;
 }
 
-static json_t *result_to_json(const struct drain *d, const Gantry__CtlModel *m)
+static json_t *drain_result_to_json(const struct drain *d, const Gantry__CtlModel *m)
 {
 	const Gantry__CtlPlanned *plan = *d->stalled;
 	json_t *moved = json_array(), *stay = json_array();
@@ -152,7 +152,7 @@ static json_t *result_to_json(const struct drain *d, const Gantry__CtlModel *m)
 	return json_pack("{s:s, s:o, s:o}", "host", d->host, "moved", moved, "stay", stay);
 }
 
-static int on_drain_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_host_drain_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
 	const Gantry__Host *h = view_find_host(m, d->host);
@@ -162,22 +162,23 @@ static int on_drain_done(const void *data, struct invocation *inv, const Gantry_
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, result_to_json(d, m), &inv->err);
+		rc = output_object(inv->format, drain_result_to_json(d, m), &inv->err);
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
 		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
-	return *d->stalled ? fail_blocked(inv, d->host, *d->stalled) : rc;
+	return *d->stalled ? fail_drain_blocked(inv, d->host, *d->stalled) : rc;
 }
 
-static int watch_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
+static int watch_host_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
 {
 	_cleanup_free_ char *left = str_printf("the drain of %s continues in the background; 'clusterctl host list' "
 					       "shows the progress, 'clusterctl host return %s' cancels it",
 					       host, host);
 	Gantry__CtlPlanned *stalled = NULL;
 	const struct drain d = {.inv = inv, .host = host, .before = before, .stalled = &stalled};
-	int rc = model_watch(inv, &(struct model_watch){
-					  .data = &d, .progress = drain_progress, .over = on_drain_done, .left = left});
+	int rc = model_watch_until_done(
+		inv, &(struct model_watch){
+			     .data = &d, .progress = host_drain_progress, .over = on_host_drain_done, .left = left});
 
 	gantry__ctl_planned__free_unpacked(stalled, NULL);
 	return rc;
@@ -185,7 +186,7 @@ static int watch_drain(struct invocation *inv, const char *host, const Gantry__C
 
 /* ---- the commands */
 
-static int read_duration(struct invocation *inv, const char *option, uint32_t *ret_s)
+static int read_duration_option(struct invocation *inv, const char *option, uint32_t *ret_s)
 {
 	const char *text = invocation_option(inv, option);
 	_cleanup_free_ char *what = str_printf("--%s", option);
@@ -196,7 +197,7 @@ static int read_duration(struct invocation *inv, const char *option, uint32_t *r
 	return rc;
 }
 
-static int read_options(struct invocation *inv, Gantry__HostDrain *how)
+static int read_drain_options(struct invocation *inv, Gantry__HostDrain *how)
 {
 	how->destination = (char *)(invocation_option(inv, "to") ?: "");
 	how->move_only = *how->destination || invocation_option(inv, "migrate-only");
@@ -208,23 +209,25 @@ static int read_options(struct invocation *inv, Gantry__HostDrain *how)
 				      "--migrate-only and --to stop no domain: leave out --no-migrate and --no-save");
 	if (invocation_option(inv, "force") && !*how->destination)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--force needs a destination: add --to HOST");
-	int rc = read_duration(inv, "time", &how->shutdown_s) ?: read_duration(inv, "save-time", &how->save_s);
+	int rc = read_duration_option(inv, "time", &how->shutdown_s)
+			 ?: read_duration_option(inv, "save-time", &how->save_s);
 	return rc ?: migrate_options_read_common(inv, how->migration, &inv->err);
 }
 
-static int run_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdHostMode *body)
+static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CmdHostMode *body)
 {
 	bool dry_run = invocation_option(inv, "dry-run");
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = plan_drain(inv, body->host, body->drain, &plan);
+	int rc = plan_host_drain(inv, body->host, body->drain, &plan);
 
 	if (rc < 0)
 		return rc;
 	warn_of_reduced_redundancy(m, body->host);
-	print_predicted_stops(plan, false);
-	rc = dry_run ? print_dry_run(inv, body, plan) : ctl_propose(inv->client, &body->base, NULL, &inv->err);
+	print_predicted_drain_stops(plan, false);
+	rc = dry_run ? print_drain_dry_run(inv, body, plan)
+		     : ctl_propose_command(inv->client, &body->base, NULL, &inv->err);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
-	return rc < 0 || dry_run || inv->no_wait ? rc : watch_drain(inv, body->host, m);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch_host_drain(inv, body->host, m);
 }
 
 int cmd_host_drain(struct invocation *inv)
@@ -237,7 +240,7 @@ int cmd_host_drain(struct invocation *inv)
 	int rc;
 
 	how.migration = &migration;
-	rc = read_options(inv, &how) ?: cmd_fetch_model(inv, &m);
+	rc = read_drain_options(inv, &how) ?: cmd_fetch_model(inv, &m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(inv->args[0], ".") != 0)
@@ -248,7 +251,7 @@ int cmd_host_drain(struct invocation *inv)
 	body.until_boot = invocation_option(inv, "until-boot") != NULL;
 	body.reason = (char *)(invocation_option(inv, "reason") ?: body.until_boot ? "it is shutting down" : "");
 	if (rc == 0)
-		rc = run_drain(inv, m, &body);
+		rc = run_host_drain(inv, m, &body);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

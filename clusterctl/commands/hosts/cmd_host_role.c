@@ -13,7 +13,7 @@
 #define ONLINE GANTRY__HOST_STATE__HOST_STATE_ONLINE
 
 /* Returns why the host says that it cannot take its new role, or NULL. */
-static const char *role_change_error(const Gantry__HostSoft *soft)
+static const char *host_role_change_error(const Gantry__HostSoft *soft)
 {
 	for (size_t i = 0; soft && i < soft->n_problems; i++)
 		if (strcmp(soft->problems[i]->kind, "role") == 0)
@@ -22,8 +22,8 @@ static const char *role_change_error(const Gantry__HostSoft *soft)
 }
 
 /* Returns what is being waited for, or NULL if the change is complete or was overtaken. */
-static const char *pending_role_step(const Gantry__CmdHostRole *request, const Gantry__CtlModel *m,
-				     const Gantry__Host *h)
+static const char *pending_host_role_step(const Gantry__CmdHostRole *request, const Gantry__CtlModel *m,
+					  const Gantry__Host *h)
 {
 	const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
 
@@ -34,13 +34,13 @@ static const char *pending_role_step(const Gantry__CmdHostRole *request, const G
 	if (h->state != ONLINE)
 		return NULL;
 	if (!request->worker && (!host_view_is_voter(m, h) || !m->quorate))
-		return host_view_in_group(m, h) ? "copying the log" : "starting corosync";
-	if (request->worker && (host_view_in_group(m, h) || !m->quorate || (soft && !soft->follows)))
+		return host_view_is_cluster_member(m, h) ? "copying the log" : "starting corosync";
+	if (request->worker && (host_view_is_cluster_member(m, h) || !m->quorate || (soft && !soft->follows)))
 		return "leaving corosync's ring";
 	return NULL;
 }
 
-static char *role_change_progress(const void *data, const Gantry__CtlModel *m)
+static char *host_role_change_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const Gantry__CmdHostRole *request = data;
 	const Gantry__Host *h = view_find_host(m, request->name);
@@ -49,12 +49,12 @@ static char *role_change_progress(const void *data, const Gantry__CtlModel *m)
 	/* A host that answers for itself begins its new role without the cluster's state. */
 	if (!h)
 		return m->quorate ? NULL : str_printf("%s: receiving the cluster's state", m->host);
-	step = pending_role_step(request, m, h);
-	error = role_change_error(view_find_host_report(m, h->node_id));
+	step = pending_host_role_step(request, m, h);
+	error = host_role_change_error(view_find_host_report(m, h->node_id));
 	return step ? str_printf("%s: %s", h->name, error ? error : step) : NULL;
 }
 
-static int on_role_change_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_host_role_change_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const Gantry__CmdHostRole *request = data;
 	const Gantry__Host *h = view_find_host(m, request->name);
@@ -82,13 +82,13 @@ static int on_role_change_done(const void *data, struct invocation *inv, const G
 	return 0;
 }
 
-static int set_role(struct invocation *inv, bool worker)
+static int promote_or_demote_host(struct invocation *inv, bool worker)
 {
 	Gantry__CmdHostRole request = GANTRY__CMD_HOST_ROLE__INIT;
 	const struct model_watch watch = {.data = &request,
 					  .kinds = NEEDS(HOST),
-					  .progress = role_change_progress,
-					  .over = on_role_change_done,
+					  .progress = host_role_change_progress,
+					  .over = on_host_role_change_done,
 					  .left = "the change of the role continues; see 'clusterctl host list'"};
 	_cleanup_free_ char *begun = str_printf("%s is to become a %s", inv->args[0], worker ? "worker" : "member");
 	struct ctl_client *c;
@@ -99,16 +99,16 @@ static int set_role(struct invocation *inv, bool worker)
 	if (rc == 0 && inv->no_wait)
 		return task_run(inv, &request.base, begun);
 	if (rc == 0)
-		rc = ctl_propose(c, &request.base, NULL, &inv->err);
-	return rc < 0 ? rc : model_watch(inv, &watch);
+		rc = ctl_propose_command(c, &request.base, NULL, &inv->err);
+	return rc < 0 ? rc : model_watch_until_done(inv, &watch);
 }
 
 int cmd_host_promote(struct invocation *inv)
 {
-	return set_role(inv, false);
+	return promote_or_demote_host(inv, false);
 }
 
 int cmd_host_demote(struct invocation *inv)
 {
-	return set_role(inv, true);
+	return promote_or_demote_host(inv, true);
 }

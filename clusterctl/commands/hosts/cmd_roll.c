@@ -24,13 +24,13 @@
 /* ---- progress */
 
 /* "hostA, hostB". Owner: caller. */
-static char *join_roll_host_names(const Gantry__Roll *roll)
+static char *join_maintenance_host_names(const Gantry__Roll *roll)
 {
 	return strings_join(roll->hosts + roll->at, derived_roll_batch_size(roll));
 }
 
 /* Owner: caller. */
-static char *drain_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *drain_progress_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
 	struct buf out = {0};
 
@@ -46,13 +46,13 @@ static char *drain_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll
 }
 
 /* Owner: caller. */
-static char *step_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *maintenance_step_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
 	bool one = derived_roll_batch_size(roll) == 1;
 
 	switch (roll->step) {
 	case STEP(DRAIN):
-		return drain_to_string(m, roll);
+		return drain_progress_to_string(m, roll);
 	case STEP(WORK):
 		return str_dup(one ? "running its maintenance steps" : "running their maintenance steps");
 	case STEP(REBOOT):
@@ -67,9 +67,10 @@ static char *step_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 }
 
 /* Owner: caller. */
-static char *roll_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
+static char *rolling_maintenance_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
-	_cleanup_free_ char *step = step_to_string(m, roll), *hosts = join_roll_host_names(roll), *at = NULL;
+	_cleanup_free_ char *step = maintenance_step_to_string(m, roll), *hosts = join_maintenance_host_names(roll),
+			    *at = NULL;
 
 	if (roll->step == STEP(DONE))
 		return str_printf("finished: %zu host%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s");
@@ -83,12 +84,12 @@ static char *roll_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 	return str_printf("%s: %s", at, step);
 }
 
-static json_t *roll_to_json(const struct invocation *inv, const Gantry__Roll *roll)
+static json_t *rolling_maintenance_to_json(const struct invocation *inv, const Gantry__Roll *roll)
 {
 	json_t *json = pbjson_from_message(&roll->base, true);
 
 	static const char *const inner[] = {"at", "step_index", "failed", "boots", "in_hand", "worked"};
-	_cleanup_free_ char *hosts = join_roll_host_names(roll);
+	_cleanup_free_ char *hosts = join_maintenance_host_names(roll);
 
 	json_object_set_new(json, "host", json_string(hosts));
 	for (size_t i = 0; i < ARRAY_SIZE(inner) && !inv->whole; i++)
@@ -96,7 +97,7 @@ static json_t *roll_to_json(const struct invocation *inv, const Gantry__Roll *ro
 	return json;
 }
 
-static int show_roll_status(struct invocation *inv)
+static int show_rolling_maintenance(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_model(inv, &m);
@@ -107,9 +108,9 @@ static int show_roll_status(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				    "no maintenance has been run yet; start one with 'clusterctl cluster roll'");
 	} else if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, roll_to_json(inv, m->model->roll), &inv->err);
+		rc = output_object(inv->format, rolling_maintenance_to_json(inv, m->model->roll), &inv->err);
 	} else {
-		_cleanup_free_ char *text = roll_to_string(m, m->model->roll);
+		_cleanup_free_ char *text = rolling_maintenance_to_string(m, m->model->roll);
 		puts(text);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -118,15 +119,15 @@ static int show_roll_status(struct invocation *inv)
 
 /* ---- watching */
 
-static char *roll_progress(const void *data, const Gantry__CtlModel *m)
+static char *rolling_maintenance_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const Gantry__Roll *roll = m->model->roll;
 	bool goes_on = roll && !roll->paused && roll->step != STEP(DONE) && roll->step != STEP(ABORTED);
 
-	return goes_on ? roll_to_string(m, roll) : NULL;
+	return goes_on ? rolling_maintenance_to_string(m, roll) : NULL;
 }
 
-static int on_roll_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
+static int on_rolling_maintenance_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
 	const Gantry__Roll *roll = m->model->roll;
 
@@ -136,7 +137,7 @@ static int on_roll_done(const void *data, struct invocation *inv, const Gantry__
 		return 0;
 	}
 	if (roll && roll->paused) {
-		_cleanup_free_ char *hosts = join_roll_host_names(roll);
+		_cleanup_free_ char *hosts = join_maintenance_host_names(roll);
 
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "the maintenance is paused at %s: %s; continue with 'clusterctl cluster roll "
@@ -147,23 +148,23 @@ static int on_roll_done(const void *data, struct invocation *inv, const Gantry__
 			      "the maintenance was aborted; see 'clusterctl events'");
 }
 
-static int watch_roll(struct invocation *inv)
+static int watch_rolling_maintenance(struct invocation *inv)
 {
 	const struct model_watch w = {
-		.progress = roll_progress,
-		.over = on_roll_done,
+		.progress = rolling_maintenance_progress,
+		.over = on_rolling_maintenance_done,
 		.left = "the maintenance continues in the background; 'clusterctl cluster roll status' shows the "
 			"progress, 'clusterctl cluster roll pause' and 'abort' stop it",
 	};
 
-	return model_watch(inv, &w);
+	return model_watch_until_done(inv, &w);
 }
 
 /* ---- beforehand */
 
 /* Lists the domains that would be saved or shut down on each host. */
-static int predict_stops(struct invocation *inv, const Gantry__CmdRollStart *roll, const Gantry__CtlModel *m,
-			 size_t *ret_n)
+static int predict_drain_domain_stops(struct invocation *inv, const Gantry__CmdRollStart *roll,
+				      const Gantry__CtlModel *m, size_t *ret_n)
 {
 	int rc = 0;
 
@@ -174,14 +175,14 @@ static int predict_stops(struct invocation *inv, const Gantry__CmdRollStart *rol
 	return rc;
 }
 
-static int fetch_and_predict_stops(struct invocation *inv, const Gantry__CmdRollStart *roll)
+static int fetch_and_predict_domain_stops(struct invocation *inv, const Gantry__CmdRollStart *roll)
 {
 	Gantry__CtlModel *m = NULL;
 	size_t stops = 0;
 	int rc = roll->may_stop ? cmd_fetch_model(inv, &m) : 0;
 
 	if (rc == 0 && m)
-		rc = predict_stops(inv, roll, m, &stops);
+		rc = predict_drain_domain_stops(inv, roll, m, &stops);
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc == 0 && roll->dry_run && !inv->quiet)
@@ -204,7 +205,7 @@ static int start_rolling_maintenance(struct invocation *inv)
 		rc = units_parse_number("--at-once", at_once, 1, LIMIT_HOSTS, &n, &inv->err);
 	body->at_once = (uint32_t)n;
 	if (hosts)
-		cmd_split_list(hosts, &body->hosts, &body->n_hosts);
+		cmd_split_comma_list(hosts, &body->hosts, &body->n_hosts);
 	body->reboot = invocation_option(inv, "reboot") != NULL;
 	body->may_stop = invocation_option(inv, "may-stop") != NULL;
 	body->dry_run = dry_run;
@@ -212,14 +213,14 @@ static int start_rolling_maintenance(struct invocation *inv)
 	/* Lists the domains that would be stopped before anything happens. */
 	body->dry_run = dry_run || body->may_stop;
 	if (rc == 0 && body->dry_run)
-		rc = ctl_propose(c, &body->base, NULL, &inv->err);
+		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	body->dry_run = dry_run;
 	if (rc == 0)
-		rc = fetch_and_predict_stops(inv, body);
+		rc = fetch_and_predict_domain_stops(inv, body);
 	if (rc == 0 && !dry_run)
-		rc = ctl_propose(c, &body->base, NULL, &inv->err);
+		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	gantry__cmd_roll_start__free_unpacked(body, NULL);
-	return rc < 0 || dry_run || inv->no_wait ? rc : watch_roll(inv);
+	return rc < 0 || dry_run || inv->no_wait ? rc : watch_rolling_maintenance(inv);
 }
 
 static int control_rolling_maintenance(struct invocation *inv, Gantry__RollVerb verb)
@@ -233,10 +234,10 @@ static int control_rolling_maintenance(struct invocation *inv, Gantry__RollVerb 
 	if (reason)
 		body.reason = (char *)reason;
 	if (rc == 0)
-		rc = ctl_propose(c, &body.base, NULL, &inv->err);
+		rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
 	if (rc < 0 || verb != VERB(RESUME))
-		return rc < 0 ? rc : show_roll_status(inv);
-	return inv->no_wait ? 0 : watch_roll(inv);
+		return rc < 0 ? rc : show_rolling_maintenance(inv);
+	return inv->no_wait ? 0 : watch_rolling_maintenance(inv);
 }
 
 int cmd_cluster_roll(struct invocation *inv)
@@ -246,7 +247,7 @@ int cmd_cluster_roll(struct invocation *inv)
 	if (!verb)
 		return start_rolling_maintenance(inv);
 	if (strcmp(verb, "status") == 0)
-		return show_roll_status(inv);
+		return show_rolling_maintenance(inv);
 	if (strcmp(verb, "pause") == 0)
 		return control_rolling_maintenance(inv, VERB(PAUSE));
 	if (strcmp(verb, "resume") == 0)

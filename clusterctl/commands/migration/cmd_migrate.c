@@ -14,7 +14,7 @@
 #include "lib/pb/pb.h"
 
 /* Accepts xl's options, so that old scripts work; options with a different meaning are an error. */
-static int parse_xl_options(struct invocation *inv)
+static int parse_xl_migrate_options(struct invocation *inv)
 {
 	if (invocation_option(inv, "config"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -67,11 +67,11 @@ static int migrate_to_peer_cluster(struct invocation *inv, const Gantry__Migrati
 	pb_set_string(&o->cluster, invocation_option(inv, "to-cluster"));
 	o->without_firewall = invocation_option(inv, "without-firewall") != NULL;
 	if (invocation_option(inv, "storage"))
-		cmd_split_list(invocation_option(inv, "storage"), &o->pools, &o->n_pools);
+		cmd_split_comma_list(invocation_option(inv, "storage"), &o->pools, &o->n_pools);
 	if (invocation_option(inv, "network"))
-		cmd_split_list(invocation_option(inv, "network"), &o->networks, &o->n_networks);
+		cmd_split_comma_list(invocation_option(inv, "network"), &o->networks, &o->n_networks);
 	if (invocation_option(inv, "iso"))
-		cmd_split_list(invocation_option(inv, "iso"), &o->isos, &o->n_isos);
+		cmd_split_comma_list(invocation_option(inv, "iso"), &o->isos, &o->n_isos);
 	rc = invocation_option(inv, "dry-run") ? migrate_check_run(inv, inv->args[0], host, o)
 					       : run_live_migration(inv, inv->args[0], host, o);
 	gantry__migration_options__free_unpacked(o, NULL);
@@ -79,7 +79,7 @@ static int migrate_to_peer_cluster(struct invocation *inv, const Gantry__Migrati
 }
 
 /* xl's users name hosts as ssh does, by address or with a domain. Owner of *ret: caller. */
-static int resolve_host_name(struct invocation *inv, const char *text, char **ret)
+static int resolve_migration_target_host(struct invocation *inv, const char *text, char **ret)
 {
 	size_t first = strcspn(text, ".");
 	Gantry__CtlModel *m = NULL;
@@ -113,7 +113,7 @@ int cmd_migrate(struct invocation *inv)
 	int rc = migrate_options_read(inv, &options, &inv->err);
 
 	if (rc == 0)
-		rc = parse_xl_options(inv);
+		rc = parse_xl_migrate_options(inv);
 	if (rc == 0 && invocation_option(inv, "to-cluster"))
 		return migrate_to_peer_cluster(inv, &options);
 	if (rc == 0 && (invocation_option(inv, "network") || invocation_option(inv, "iso") ||
@@ -121,7 +121,7 @@ int cmd_migrate(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--network, --iso and --without-firewall are only for --to-cluster");
 	if (rc == 0)
-		rc = resolve_host_name(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
+		rc = resolve_migration_target_host(inv, inv->n_args > 1 ? inv->args[1] : "", &host);
 	if (rc < 0)
 		return rc;
 	if (storage && (invocation_option(inv, "dry-run") || invocation_option(inv, "cold")))

@@ -11,14 +11,14 @@
 
 static const char *const result_names[] = {"ok", "warning", "FAILED"};
 
-static const char *result_to_string(Gantry__CheckResult result)
+static const char *migrate_check_result_to_string(Gantry__CheckResult result)
 {
 	return (size_t)result < ARRAY_SIZE(result_names) ? result_names[result] : "?";
 }
 
 /* ---- as JSON */
 
-static json_t *prediction_to_json(const Gantry__MigrationPrediction *p)
+static json_t *migration_prediction_to_json(const Gantry__MigrationPrediction *p)
 {
 	if (!p)
 		return json_null();
@@ -30,24 +30,25 @@ static json_t *prediction_to_json(const Gantry__MigrationPrediction *p)
 			 p->text);
 }
 
-static json_t *check_results_to_json(const Gantry__CtlMigrateChecked *c)
+static json_t *migration_checks_to_json(const Gantry__CtlMigrateChecked *c)
 {
 	json_t *findings = json_array();
 
 	for (size_t i = 0; i < c->n_findings; i++)
-		json_array_append_new(findings, json_pack("{s:s, s:s, s:s}", "check", c->findings[i]->check, "result",
-							  c->findings[i]->result == GANTRY__CHECK_RESULT__CHECK_FAILED
-								  ? "failed"
-								  : result_to_string(c->findings[i]->result),
-							  "text", c->findings[i]->text));
+		json_array_append_new(findings,
+				      json_pack("{s:s, s:s, s:s}", "check", c->findings[i]->check, "result",
+						c->findings[i]->result == GANTRY__CHECK_RESULT__CHECK_FAILED
+							? "failed"
+							: migrate_check_result_to_string(c->findings[i]->result),
+						"text", c->findings[i]->text));
 	return json_pack("{s:s, s:s, s:s, s:b, s:o, s:o}", "domain", c->domain, "source", c->source, "destination",
 			 c->destination, "failed", c->failed, "findings", findings, "prediction",
-			 prediction_to_json(c->prediction));
+			 migration_prediction_to_json(c->prediction));
 }
 
 /* ---- as text */
 
-static void print_prediction(const Gantry__MigrationPrediction *p)
+static void print_migration_prediction(const Gantry__MigrationPrediction *p)
 {
 	_cleanup_free_ char *total = units_format_ms(p->total_ms), *downtime = units_format_ms(p->downtime_ms);
 	_cleanup_free_ char *way = units_format_bytes(p->bandwidth_bytes_per_s),
@@ -61,24 +62,24 @@ static void print_prediction(const Gantry__MigrationPrediction *p)
 	printf("Measured: %s/s bandwidth to the other host; the guest dirties %s/s\n", way, writes);
 }
 
-static int print_check_results(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
+static int print_migration_check_results(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
 {
 	static const struct output_column columns[] = {{"Check", false}, {"Result", false}, {"Result", false}};
 	struct output_table *t;
 	int rc;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, check_results_to_json(c), &inv->err);
+		return output_object(inv->format, migration_checks_to_json(c), &inv->err);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < c->n_findings; i++) {
 		char *const cells[] = {str_dup(c->findings[i]->check),
-				       str_dup(result_to_string(c->findings[i]->result)),
+				       str_dup(migrate_check_result_to_string(c->findings[i]->result)),
 				       str_dup(c->findings[i]->text)};
-		output_table_row(t, cells, json_null());
+		output_table_add_row(t, cells, json_null());
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	if (rc == 0 && inv->format == OUTPUT_TABLE && c->prediction)
-		print_prediction(c->prediction);
+		print_migration_prediction(c->prediction);
 	return rc;
 }
 
@@ -107,7 +108,7 @@ int migrate_check_run(struct invocation *inv, const char *domain, const char *ho
 
 	if (rc < 0)
 		return rc;
-	rc = print_check_results(inv, reply->migrate_checked);
+	rc = print_migration_check_results(inv, reply->migrate_checked);
 	if (rc == 0 && reply->migrate_checked->failed)
 		rc = STATUS(CONSTRAINT);
 	gantry__ctl_message__free_unpacked(reply, NULL);
@@ -116,7 +117,7 @@ int migrate_check_run(struct invocation *inv, const char *domain, const char *ho
 
 /* ---- cpu-baseline */
 
-static json_t *baseline_to_json(const Gantry__CpuBaseline *b)
+static json_t *cpu_baseline_to_json(const Gantry__CpuBaseline *b)
 {
 	json_t *hosts = json_array();
 
@@ -138,11 +139,11 @@ static void add_cpu_baseline_row(struct output_table *t, const Gantry__CpuBaseli
 			: *h->missing ? str_printf("%s: lacks %s", b->best, h->missing)
 				      : str_dup("-"),
 		};
-		output_table_row(t, cells, json_null());
+		output_table_add_row(t, cells, json_null());
 	}
 }
 
-static int print_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineIs *is)
+static int print_cpu_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineIs *is)
 {
 	static const struct output_column columns[] = {
 		{"Host", false}, {"Accel", false}, {"Guests get", false}, {"Limited by", false}};
@@ -151,14 +152,14 @@ static int print_baselines(struct invocation *inv, const Gantry__CtlCpuBaselineI
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
 		for (size_t i = 0; i < is->n_baselines; i++)
-			json_array_append_new(all, baseline_to_json(is->baselines[i]));
+			json_array_append_new(all, cpu_baseline_to_json(is->baselines[i]));
 		return output_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
 	}
 	json_decref(all);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < is->n_baselines; i++)
 		add_cpu_baseline_row(t, is->baselines[i]);
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 int cmd_cpu_baseline(struct invocation *inv)
@@ -174,7 +175,7 @@ int cmd_cpu_baseline(struct invocation *inv)
 		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS, &reply, &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = print_baselines(inv, reply->cpu_baseline_is);
+	rc = print_cpu_baselines(inv, reply->cpu_baseline_is);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }

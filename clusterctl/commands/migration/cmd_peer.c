@@ -20,11 +20,11 @@ static int cmd_peer_allow(struct invocation *inv)
 
 	pb_set_string(&allow->name, inv->args[0]);
 	if (invocation_option(inv, "pool"))
-		cmd_split_list(invocation_option(inv, "pool"), &allow->pools, &allow->n_pools);
+		cmd_split_comma_list(invocation_option(inv, "pool"), &allow->pools, &allow->n_pools);
 	if (invocation_option(inv, "network"))
-		cmd_split_list(invocation_option(inv, "network"), &allow->networks, &allow->n_networks);
+		cmd_split_comma_list(invocation_option(inv, "network"), &allow->networks, &allow->n_networks);
 	if (invocation_option(inv, "label"))
-		cmd_split_list(invocation_option(inv, "label"), &allow->labels, &allow->n_labels);
+		cmd_split_comma_list(invocation_option(inv, "label"), &allow->labels, &allow->n_labels);
 	allow->change = invocation_option(inv, "change") != NULL;
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN;
 	request.peer_allow_token = allow;
@@ -63,7 +63,7 @@ static int cmd_peer_create(struct invocation *inv)
 	token.len = strcspn(buf_str(&token), " \t\r\n");
 	pb_set_string(&body->token, buf_str(&token));
 	pb_set_string(&body->name, inv->args[0]);
-	cmd_split_list(inv->args[1], &body->addresses, &body->n_addresses);
+	cmd_split_comma_list(inv->args[1], &body->addresses, &body->n_addresses);
 	body->change = invocation_option(inv, "change") != NULL;
 	if (rc == 0)
 		rc = task_run(inv, &body->base, done);
@@ -72,7 +72,7 @@ static int cmd_peer_create(struct invocation *inv)
 	return rc;
 }
 
-static char *list_to_string(char *const *items, size_t n)
+static char *join_string_list(char *const *items, size_t n)
 {
 	struct buf text = {0};
 
@@ -95,16 +95,16 @@ static int cmd_peer_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_peers; i++) {
 		const Gantry__Peer *p = m->model->peers[i];
 		char *const cells[] = {str_dup(p->name),
-				       list_to_string(p->addresses, p->n_addresses),
+				       join_string_list(p->addresses, p->n_addresses),
 				       str_dup(p->allowed ? "yes" : "no"),
-				       list_to_string(p->pools, p->n_pools),
-				       list_to_string(p->networks, p->n_networks),
-				       list_to_string(p->labels, p->n_labels)};
+				       join_string_list(p->pools, p->n_pools),
+				       join_string_list(p->networks, p->n_networks),
+				       join_string_list(p->labels, p->n_labels)};
 
-		output_table_row(table, cells, pbjson_from_message(&p->base, true));
+		output_table_add_row(table, cells, pbjson_from_message(&p->base, true));
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return output_table_finish(table, &inv->err);
+	return output_table_print_and_free(table, &inv->err);
 }
 
 static int cmd_peer_delete(struct invocation *inv)

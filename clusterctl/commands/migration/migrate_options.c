@@ -11,7 +11,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 
-static int read_time_limits(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
+static int read_migration_time_limits(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
 {
 	const char *downtime = invocation_option(inv, "max-downtime"), *deadline = invocation_option(inv, "deadline");
 	const char *pause = invocation_option(inv, "max-pause");
@@ -31,7 +31,7 @@ static int read_time_limits(const struct invocation *inv, Gantry__MigrationOptio
 	return rc;
 }
 
-static int read_transport_options(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
+static int read_migration_transport_options(const struct invocation *inv, Gantry__MigrationOptions *o, struct err *err)
 {
 	const char *bandwidth = invocation_option(inv, "bandwidth"), *plane = invocation_option(inv, "plane");
 	const char *compression = invocation_option(inv, "compression"), *channels = invocation_option(inv, "channels");
@@ -46,9 +46,9 @@ static int read_transport_options(const struct invocation *inv, Gantry__Migratio
 				    "guest take too long",
 				    bandwidth);
 	if (rc == 0 && plane)
-		rc = data_plane_parse("--plane", plane, &o->plane, err);
+		rc = data_plane_mode_parse("--plane", plane, &o->plane, err);
 	if (rc == 0 && compression)
-		rc = compression_parse("--compression", compression, &o->compression, err);
+		rc = compression_mode_parse("--compression", compression, &o->compression, err);
 	if (rc == 0 && channels)
 		rc = units_parse_number("--channels", channels, 1, LIMIT_MIGRATION_CHANNELS, &number, err);
 	o->channels = (uint32_t)number;
@@ -77,7 +77,8 @@ static int check_migration_mode(const struct invocation *inv, struct err *err)
 		       ?: check_option_conflict(inv, "cold", running, "a stopped domain has no memory to migrate", err);
 }
 
-static int check_option_conflicts(const struct invocation *inv, const Gantry__MigrationOptions *o, struct err *err)
+static int check_migrate_option_conflicts(const struct invocation *inv, const Gantry__MigrationOptions *o,
+					  struct err *err)
 {
 	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", NULL};
 	uint64_t downtime = o->max_downtime_ms ? o->max_downtime_ms : MIGRATION_DOWNTIME_MS_DEFAULT;
@@ -95,12 +96,12 @@ static int check_option_conflicts(const struct invocation *inv, const Gantry__Mi
 int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
 	Gantry__MigrationOptions o = GANTRY__MIGRATION_OPTIONS__INIT;
-	int rc = read_time_limits(inv, &o, err);
+	int rc = read_migration_time_limits(inv, &o, err);
 
 	if (rc == 0)
-		rc = read_transport_options(inv, &o, err);
+		rc = read_migration_transport_options(inv, &o, err);
 	if (rc == 0)
-		rc = check_option_conflicts(inv, &o, err);
+		rc = check_migrate_option_conflicts(inv, &o, err);
 	if (rc < 0)
 		return rc;
 	if (invocation_option(inv, "no-post-copy"))

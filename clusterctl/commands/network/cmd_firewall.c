@@ -35,12 +35,12 @@ static bool is_structured_output(const struct invocation *inv)
 	return inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML;
 }
 
-static int print_message_object(struct invocation *inv, const void *reply)
+static int print_protobuf_message(struct invocation *inv, const void *reply)
 {
 	return output_object(inv->format, pbjson_from_message(reply, true), &inv->err);
 }
 
-static void print_notes(char *const *notes, size_t n)
+static void print_firewall_notes(char *const *notes, size_t n)
 {
 	fflush(stdout);
 	for (size_t i = 0; i < n; i++)
@@ -49,14 +49,14 @@ static void print_notes(char *const *notes, size_t n)
 
 /* ---- flows --------------------------------------------------------------------- */
 
-static char *peer_to_string(const Gantry__FirewallDomainFlow *f)
+static char *firewall_peer_to_string(const Gantry__FirewallDomainFlow *f)
 {
 	const char *address = *f->peer_ip ? f->peer_ip : f->peer_mac;
 
 	return *f->peer_domain ? str_printf("%s (%s)", f->peer_domain, address) : str_dup(address);
 }
 
-static int print_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *flows, bool dry)
+static int print_firewall_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *flows, bool dry)
 {
 	static const struct output_column columns[] = {{"Domain", false}, {"Direction", false}, {"Service", false},
 						       {"Peer", false},	  {"Count", true},	{"Last", false},
@@ -69,18 +69,18 @@ static int print_flows(struct invocation *inv, const Gantry__CtlFirewallFlows *f
 			str_dup(f->domain),
 			str_dup(firewall_direction_to_string(f->direction)),
 			str_dup(f->service),
-			peer_to_string(f),
+			firewall_peer_to_string(f),
 			str_printf("%" PRIu64, f->count),
 			cmd_format_time(f->last_ms),
 			str_printf("%s%s%s", dry ? "would be " : "", f->refused ? "refused" : "allowed",
 				   f->spoofed ? ": it posed as this peer" : ""),
 		};
-		output_table_row(t, cells, NULL);
+		output_table_add_row(t, cells, NULL);
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static void print_dry_run_summary(const Gantry__CtlFirewallFlows *flows)
+static void print_firewall_dry_run_summary(const Gantry__CtlFirewallFlows *flows)
 {
 	_cleanup_free_ char *since = cmd_format_time(flows->since_ms);
 	size_t refused = 0;
@@ -95,7 +95,7 @@ static void print_dry_run_summary(const Gantry__CtlFirewallFlows *flows)
 	puts("nothing was changed");
 }
 
-static int query_flows(struct invocation *inv, Gantry__CtlMessage__BodyCase request_type, void *body)
+static int query_firewall_flows(struct invocation *inv, Gantry__CtlMessage__BodyCase request_type, void *body)
 {
 	bool dry = request_type == BODY(FIREWALL_TRY);
 	Gantry__CtlMessage *reply = NULL;
@@ -105,13 +105,13 @@ static int query_flows(struct invocation *inv, Gantry__CtlMessage__BodyCase requ
 		return rc;
 	const Gantry__CtlFirewallFlows *flows = reply->firewall_flows;
 	if (is_structured_output(inv)) {
-		rc = print_message_object(inv, flows);
+		rc = print_protobuf_message(inv, flows);
 	} else {
 		if (flows->n_flows || !dry)
-			rc = print_flows(inv, flows, dry);
+			rc = print_firewall_flows(inv, flows, dry);
 		if (dry && inv->format == OUTPUT_TABLE)
-			print_dry_run_summary(flows);
-		print_notes(flows->notes, flows->n_notes);
+			print_firewall_dry_run_summary(flows);
+		print_firewall_notes(flows->notes, flows->n_notes);
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
@@ -123,7 +123,7 @@ static int cmd_fw_log(struct invocation *inv)
 
 	if (inv->n_args)
 		body.domain = (char *)inv->args[0];
-	return query_flows(inv, BODY(FIREWALL_LOG), &body);
+	return query_firewall_flows(inv, BODY(FIREWALL_LOG), &body);
 }
 
 /* ---- changes ------------------------------------------------------------------- */
@@ -139,11 +139,11 @@ static int apply_firewall_change(struct invocation *inv, Gantry__Command__BodyCa
 	command.body_case = which;
 	command.firewall_add = body; /* a union: each body has this place */
 	try.command = &command;
-	return query_flows(inv, BODY(FIREWALL_TRY), &try);
+	return query_firewall_flows(inv, BODY(FIREWALL_TRY), &try);
 }
 
 /* Reads the rule behind the name of the set. */
-static int read_rule(struct invocation *inv, Gantry__FirewallRule **ret)
+static int parse_firewall_rule_args(struct invocation *inv, Gantry__FirewallRule **ret)
 {
 	int rc = firewall_rule_parse(inv->args + 1, inv->n_args - 1, ret, &inv->err);
 
@@ -155,7 +155,7 @@ static int read_rule(struct invocation *inv, Gantry__FirewallRule **ret)
 static int cmd_fw_add(struct invocation *inv)
 {
 	Gantry__CmdFirewallAdd body = GANTRY__CMD_FIREWALL_ADD__INIT;
-	int rc = read_rule(inv, &body.rule);
+	int rc = parse_firewall_rule_args(inv, &body.rule);
 
 	if (rc < 0)
 		return rc;
@@ -166,7 +166,7 @@ static int cmd_fw_add(struct invocation *inv)
 	return rc;
 }
 
-static int query_status(struct invocation *inv, const char *set, bool counters, Gantry__CtlMessage **ret)
+static int query_firewall_status(struct invocation *inv, const char *set, bool counters, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlFirewallStatus body = GANTRY__CTL_FIREWALL_STATUS__INIT;
 
@@ -176,17 +176,17 @@ static int query_status(struct invocation *inv, const char *set, bool counters, 
 }
 
 /* Finds the id of the rule that the arguments spell out. */
-static int find_rule(struct invocation *inv, uint64_t *ret)
+static int find_firewall_rule_id(struct invocation *inv, uint64_t *ret)
 {
 	Gantry__CtlMessage *reply = NULL;
 	Gantry__FirewallRule *rule;
-	int rc = read_rule(inv, &rule);
+	int rc = parse_firewall_rule_args(inv, &rule);
 
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *text = firewall_rule_to_string(rule);
 	gantry__firewall_rule__free_unpacked(rule, NULL);
-	rc = query_status(inv, inv->args[0], false, &reply);
+	rc = query_firewall_status(inv, inv->args[0], false, &reply);
 	if (rc < 0)
 		return rc;
 	const Gantry__FirewallSetStatus *set = *inv->args[0] ? reply->firewall_sets->sets[0] : NULL;
@@ -205,7 +205,7 @@ static int cmd_fw_remove(struct invocation *inv)
 	Gantry__CmdFirewallRemove body = GANTRY__CMD_FIREWALL_REMOVE__INIT;
 	uint64_t id;
 	int rc = inv->n_args == 2 ? units_parse_number("the rule's ID", inv->args[1], 1, UINT32_MAX, &id, &inv->err)
-				  : find_rule(inv, &id);
+				  : find_firewall_rule_id(inv, &id);
 
 	if (rc < 0)
 		return rc;
@@ -214,7 +214,7 @@ static int cmd_fw_remove(struct invocation *inv)
 	return apply_firewall_change(inv, COMMAND(FIREWALL_REMOVE), &body, NULL);
 }
 
-static int set_rule_set_members(struct invocation *inv, bool stop)
+static int change_firewall_set_members(struct invocation *inv, bool stop)
 {
 	const char *who = invocation_option(inv, "for");
 	Gantry__CmdFirewallUse *body;
@@ -225,7 +225,7 @@ static int set_rule_set_members(struct invocation *inv, bool stop)
 				      "--for is missing: name the domains with --for DOMAIN or --for @LABEL");
 	body = PB_NEW(Gantry__CmdFirewallUse, gantry__cmd_firewall_use__init);
 	pb_set_string(&body->set, inv->args[0]);
-	cmd_split_list(who, &body->who, &body->n_who);
+	cmd_split_comma_list(who, &body->who, &body->n_who);
 	body->stop = stop;
 	rc = apply_firewall_change(inv, COMMAND(FIREWALL_USE), body, NULL);
 	gantry__cmd_firewall_use__free_unpacked(body, NULL);
@@ -234,12 +234,12 @@ static int set_rule_set_members(struct invocation *inv, bool stop)
 
 static int cmd_fw_use(struct invocation *inv)
 {
-	return set_rule_set_members(inv, false);
+	return change_firewall_set_members(inv, false);
 }
 
 static int cmd_fw_unuse(struct invocation *inv)
 {
-	return set_rule_set_members(inv, true);
+	return change_firewall_set_members(inv, true);
 }
 
 static int cmd_fw_delete(struct invocation *inv)
@@ -259,7 +259,7 @@ static int cmd_fw_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Set", false}, {"Rules", true}, {"Used for", false}, {"Domains", true}};
 	Gantry__CtlMessage *reply = NULL;
-	int rc = query_status(inv, "", false, &reply);
+	int rc = query_firewall_status(inv, "", false, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -271,9 +271,9 @@ static int cmd_fw_list(struct invocation *inv)
 				       set->n_who ? strings_join(set->who, set->n_who) : str_dup("-"),
 				       str_printf("%u", set->domain_count)};
 
-		output_table_row(t, cells, pbjson_from_message(&set->base, true));
+		output_table_add_row(t, cells, pbjson_from_message(&set->base, true));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	if (inv->format == OUTPUT_TABLE && all->unprotected)
 		printf("%u domain%s no set, and accept%s all connections\n", all->unprotected,
 		       all->unprotected == 1 ? " uses" : "s use", all->unprotected == 1 ? "s" : "");
@@ -281,7 +281,7 @@ static int cmd_fw_list(struct invocation *inv)
 	return rc;
 }
 
-static int print_rule_set(struct invocation *inv, const Gantry__FirewallSetStatus *set)
+static int print_firewall_rule_set(struct invocation *inv, const Gantry__FirewallSetStatus *set)
 {
 	static const struct output_column columns[] = {
 		{"ID", true}, {"Allows", false}, {"Connections", true}, {"Comment", false}};
@@ -299,28 +299,28 @@ static int print_rule_set(struct invocation *inv, const Gantry__FirewallSetStatu
 		char *const cells[] = {str_printf("%u", rule->id), str_dup(rule->text),
 				       str_printf("%" PRIu64, rule->connections), str_dup(rule->comment)};
 
-		output_table_row(t, cells, NULL);
+		output_table_add_row(t, cells, NULL);
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
 static int cmd_fw_show(struct invocation *inv)
 {
 	Gantry__CtlMessage *reply = NULL;
-	int rc = query_status(inv, inv->n_args ? inv->args[0] : "", true, &reply);
+	int rc = query_firewall_status(inv, inv->n_args ? inv->args[0] : "", true, &reply);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__CtlFirewallSets *all = reply->firewall_sets;
 	if (is_structured_output(inv)) {
-		rc = print_message_object(inv, all);
+		rc = print_protobuf_message(inv, all);
 	} else {
 		for (size_t i = 0; rc == 0 && i < all->n_sets; i++) {
 			if (i && inv->format == OUTPUT_TABLE)
 				putchar('\n');
-			rc = print_rule_set(inv, all->sets[i]);
+			rc = print_firewall_rule_set(inv, all->sets[i]);
 		}
-		print_notes(all->notes, all->n_notes);
+		print_firewall_notes(all->notes, all->n_notes);
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
@@ -348,13 +348,13 @@ static int cmd_fw_test(struct invocation *inv)
 		return rc;
 	const Gantry__CtlFirewallTested *tested = reply->firewall_tested;
 	if (is_structured_output(inv)) {
-		rc = print_message_object(inv, tested);
+		rc = print_protobuf_message(inv, tested);
 	} else {
 		puts(tested->allowed ? "allowed" : "refused");
 		for (size_t i = 0; i < tested->n_verdicts; i++)
 			printf("  %s, %s: %s\n", tested->verdicts[i]->domain,
 			       firewall_direction_to_string(tested->verdicts[i]->direction), tested->verdicts[i]->why);
-		print_notes(tested->notes, tested->n_notes);
+		print_firewall_notes(tested->notes, tested->n_notes);
 	}
 	if (rc == 0 && !tested->allowed)
 		rc = STATUS(FAILED);

@@ -45,7 +45,7 @@ static void bring_interface_down(const char *file, const char *interface)
 
 /* ---- the background process ---- */
 
-static void roll_back_network(const char *bridge, const char *nic)
+static void roll_back_host_network_config(const char *bridge, const char *nic)
 {
 	if (rename(WAITING, TAKEN_BACK) < 0)
 		return;
@@ -61,7 +61,7 @@ struct change {
 	int result_fd; /* receives one byte, whether the bridge is up */
 };
 
-static int apply_and_await_confirm(void *data)
+static int apply_bridge_and_await_confirm(void *data)
 {
 	const struct change *c = data;
 	int log = open(LOG, O_WRONLY | O_CREAT | O_TRUNC, 0640), null = open("/dev/null", O_RDONLY);
@@ -77,14 +77,14 @@ static int apply_and_await_confirm(void *data)
 	bring_interface_down(INTERFACES, c->nic);
 	up = bring_interface_up(WAITING, c->bridge);
 	if (!up)
-		roll_back_network(c->bridge, c->nic);
+		roll_back_host_network_config(c->bridge, c->nic);
 	/* The caller may have ended. */
 	if (write(c->result_fd, &up, 1) < 0)
 		fprintf(stderr, "the caller has ended\n");
 	if (!up)
 		return 1;
 	sleep(WITHIN_S);
-	roll_back_network(c->bridge, c->nic);
+	roll_back_host_network_config(c->bridge, c->nic);
 	return 0;
 }
 
@@ -107,7 +107,7 @@ static int check_bridge_and_nic(struct invocation *inv, const char *bridge, cons
 	return 0;
 }
 
-static int write_pending_interfaces(struct invocation *inv, const char *bridge, const char *nic)
+static int write_pending_interfaces_file(struct invocation *inv, const char *bridge, const char *nic)
 {
 	struct buf before = {0}, after = {0};
 	int rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
@@ -125,17 +125,17 @@ static int write_pending_interfaces(struct invocation *inv, const char *bridge, 
 	return rc;
 }
 
-static int make_bridge(struct invocation *inv, const char *bridge, const char *nic)
+static int make_host_bridge(struct invocation *inv, const char *bridge, const char *nic)
 {
 	int ends[2], rc = check_bridge_and_nic(inv, bridge, nic);
 	char up = 0;
 
 	if (rc == 0)
-		rc = write_pending_interfaces(inv, bridge, nic);
+		rc = write_pending_interfaces_file(inv, bridge, nic);
 	if (rc < 0)
 		return rc;
 	if (pipe2(ends, O_CLOEXEC) < 0 ||
-	    spawn_function(apply_and_await_confirm, &(struct change){bridge, nic, ends[1]}) < 0)
+	    spawn_function_in_child(apply_bridge_and_await_confirm, &(struct change){bridge, nic, ends[1]}) < 0)
 		return err_set(&inv->err, errno, "cannot start a process: %s", strerror(errno));
 	close(ends[1]);
 	if (read(ends[0], &up, 1) != 1)
@@ -150,7 +150,7 @@ static int make_bridge(struct invocation *inv, const char *bridge, const char *n
 	return 0;
 }
 
-static int confirm_bridge(struct invocation *inv)
+static int confirm_host_bridge(struct invocation *inv)
 {
 	struct buf before = {0}, after = {0};
 	int rc = host_setup_require_root(&inv->err);
@@ -184,5 +184,5 @@ int cmd_cluster_make_bridge(struct invocation *inv)
 	if (kept != (inv->n_args == 0) || inv->n_args == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "specify either a bridge and its NIC, or --keep");
-	return kept ? confirm_bridge(inv) : make_bridge(inv, inv->args[0], inv->args[1]);
+	return kept ? confirm_host_bridge(inv) : make_host_bridge(inv, inv->args[0], inv->args[1]);
 }

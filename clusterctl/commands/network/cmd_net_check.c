@@ -25,7 +25,8 @@ struct host_query {
 };
 
 /* Returns the hosts that can answer. Owner of *ret: caller. */
-static void list_addresses(const Gantry__ClusterModel *s, const Gantry__Network *network, Gantry__NetworkCheck *ret)
+static void list_host_addresses(const Gantry__ClusterModel *s, const Gantry__Network *network,
+				Gantry__NetworkCheck *ret)
 {
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__DomainSpec *spec = s->domains[i]->spec;
@@ -70,8 +71,8 @@ static void receive_network_check(uint64_t deadline_ms, struct host_query *query
 }
 
 /* network: NULL for the hosts' own bridges */
-static int check_network(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Network *network,
-			 struct findings *found)
+static int check_network_on_all_hosts(struct invocation *inv, const Gantry__ClusterModel *s,
+				      const Gantry__Network *network, struct findings *found)
 {
 	Gantry__NetworkCheck *body = PB_NEW(Gantry__NetworkCheck, gantry__network_check__init);
 	struct network_reply *result = mem_alloc(s->n_hosts * sizeof(*result));
@@ -84,7 +85,7 @@ static int check_network(struct invocation *inv, const Gantry__ClusterModel *s, 
 
 	pb_set_bytes(&body->run, run, sizeof(run));
 	pb_set_string(&body->network, network ? network->name : NULL);
-	list_addresses(s, network, body);
+	list_host_addresses(s, network, body);
 	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
 		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
@@ -95,7 +96,7 @@ static int check_network(struct invocation *inv, const Gantry__ClusterModel *s, 
 	}
 	for (size_t i = 0; i < n; i++)
 		receive_network_check(clock_monotonic_ms() + REPLY_MS, &query[i], &result[i]);
-	network_compare(s, network, result, n, found);
+	network_compare_hosts(s, network, result, n, found);
 	for (size_t i = 0; i < n; i++) {
 		if (query[i].reply)
 			gantry__ctl_message__free_unpacked(query[i].reply, NULL);
@@ -118,12 +119,12 @@ int cmd_net_check(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	if (!name)
-		rc = check_network(inv, m->model, NULL, &found);
+		rc = check_network_on_all_hosts(inv, m->model, NULL, &found);
 	for (size_t i = 0; rc == 0 && i < m->model->n_networks; i++) {
 		if (name && strcmp(m->model->networks[i]->name, name) != 0)
 			continue;
 		known = true;
-		rc = check_network(inv, m->model, m->model->networks[i], &found);
+		rc = check_network_on_all_hosts(inv, m->model, m->model->networks[i], &found);
 	}
 	if (!known)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no network '%.60s'; see 'clusterctl net list'",

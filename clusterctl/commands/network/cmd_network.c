@@ -44,7 +44,7 @@ static char *network_status_to_string(const Gantry__CtlModel *m, const Gantry__N
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *report = view_network_report(view_find_host_report(m, h->node_id), n);
+		const Gantry__NetworkReport *report = view_find_network_report(view_find_host_report(m, h->node_id), n);
 
 		if (!report)
 			continue;
@@ -79,9 +79,9 @@ int cmd_net_list(struct invocation *inv)
 			str_printf("%zu", json_array_size(json_object_get(json, "members"))),
 			network_status_to_string(m, n),
 		};
-		output_table_row(t, cells, json);
+		output_table_add_row(t, cells, json);
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

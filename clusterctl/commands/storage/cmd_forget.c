@@ -28,7 +28,7 @@ static void describe_pool_contents(const Gantry__ClusterModel *s, const char *po
 		buf_printf(ret, "%s%zu saved image%s", volumes ? ", " : "", images, images == 1 ? "" : "s");
 }
 
-static int require_confirmation(struct invocation *inv, const char *pool)
+static int require_pool_forget_confirmation(struct invocation *inv, const char *pool)
 {
 	Gantry__CtlModel *m = NULL;
 	struct buf lost = {0};
@@ -57,7 +57,7 @@ int cmd_pool_forget(struct invocation *inv)
 	_cleanup_free_ char *done = str_printf("pool %s is removed, with everything in it", inv->args[0]);
 
 	if (!invocation_option(inv, "yes"))
-		return require_confirmation(inv, inv->args[0]);
+		return require_pool_forget_confirmation(inv, inv->args[0]);
 	body.name = (char *)inv->args[0];
 	body.forget = true;
 	return task_run(inv, &body.base, done);

@@ -30,7 +30,7 @@ static void query_pool_on_host(struct ctl_client *c, const Gantry__Pool *pool, c
 		.host = host, .report = rc == 0 ? ret->message->pool_checked : NULL, .no_reply = ret->err.text};
 }
 
-static int check_pool(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Pool *pool)
+static int check_pool_on_all_hosts(struct invocation *inv, const Gantry__ClusterModel *s, const Gantry__Pool *pool)
 {
 	struct reply *replies = mem_alloc((s->n_hosts + 1) * sizeof(*replies));
 	struct pool_reply *result = mem_alloc((s->n_hosts + 1) * sizeof(*result));
@@ -72,7 +72,7 @@ int cmd_pool_check(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	pool = view_find_pool(m, inv->args[0]);
-	rc = pool ? check_pool(inv, m->model, pool)
+	rc = pool ? check_pool_on_all_hosts(inv, m->model, pool)
 		  : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'",
 				   inv->args[0]);
 	gantry__ctl_model__free_unpacked(m, NULL);

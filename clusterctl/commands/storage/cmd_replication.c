@@ -19,7 +19,7 @@ static char *replica_state_to_string(const Gantry__Domain *d, uint64_t now_ms)
 	return str_dup(strstr(text, ": ") + 2);
 }
 
-static void add_row(struct output_table *t, const Gantry__Domain *d, uint64_t now_ms)
+static void add_replica_table_row(struct output_table *t, const Gantry__Domain *d, uint64_t now_ms)
 {
 	const Gantry__AsyncReplica *c = d->replica;
 	char *const cells[] = {str_dup(d->spec->name),
@@ -30,7 +30,7 @@ static void add_row(struct output_table *t, const Gantry__Domain *d, uint64_t no
 			       c->time_ms ? units_format_bytes(c->sent_bytes) : str_dup("-"),
 			       replica_state_to_string(d, now_ms)};
 
-	output_table_row(t, cells, async_replica_view_json(d, now_ms));
+	output_table_add_row(t, cells, async_replica_view_json(d, now_ms));
 }
 
 /* only: NULL for all. */
@@ -43,11 +43,11 @@ static int list_replicas(struct invocation *inv, const Gantry__CtlModel *m, cons
 
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->replica && (!only || only == m->model->domains[i]))
-			add_row(t, m->model->domains[i], (uint64_t)time(NULL) * 1000);
-	return output_table_finish(t, &inv->err);
+			add_replica_table_row(t, m->model->domains[i], (uint64_t)time(NULL) * 1000);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int read_duration(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)
+static int read_duration_option(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)
 {
 	const char *text = invocation_option(inv, option);
 	_cleanup_free_ char *what = str_printf("--%s", option);
@@ -59,7 +59,7 @@ static int read_duration(struct invocation *inv, const char *option, uint64_t mi
 }
 
 /* What the options do not name stays as it is. */
-static int set_replication(struct invocation *inv, const Gantry__Domain *d)
+static int set_domain_replication(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationSet body = GANTRY__CMD_REPLICATION_SET__INIT;
 	const char *to = invocation_option(inv, "to");
@@ -74,8 +74,8 @@ static int set_replication(struct invocation *inv, const Gantry__Domain *d)
 	body.host = to ? (char *)to : d->replica->host;
 	body.every_s = d->replica ? d->replica->every_s : EVERY_S;
 	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
-	rc = read_duration(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s)
-		     ?: read_duration(inv, "rpo", 0, &body.rpo_s);
+	rc = read_duration_option(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s)
+		     ?: read_duration_option(inv, "rpo", 0, &body.rpo_s);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *every = units_format_seconds(body.every_s);
@@ -112,7 +112,8 @@ static int promote_replica(struct invocation *inv, const Gantry__Domain *d)
 }
 
 /* Runs an action on the domain that the first argument names. */
-static int run_on_domain(struct invocation *inv, int (*action)(struct invocation *inv, const Gantry__Domain *d))
+static int run_domain_replication_action(struct invocation *inv,
+					 int (*action)(struct invocation *inv, const Gantry__Domain *d))
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
@@ -143,15 +144,15 @@ int cmd_replication_list(struct invocation *inv)
 
 int cmd_replication_set(struct invocation *inv)
 {
-	return run_on_domain(inv, set_replication);
+	return run_domain_replication_action(inv, set_domain_replication);
 }
 
 int cmd_replication_delete(struct invocation *inv)
 {
-	return run_on_domain(inv, delete_replica);
+	return run_domain_replication_action(inv, delete_replica);
 }
 
 int cmd_replication_promote(struct invocation *inv)
 {
-	return run_on_domain(inv, promote_replica);
+	return run_domain_replication_action(inv, promote_replica);
 }

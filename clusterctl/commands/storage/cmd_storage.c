@@ -22,7 +22,7 @@
 #define KEY_IS "key = " /* in a keyring */
 
 /* Splits POOL/NAME for a new volume. */
-static int split_new_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
+static int split_new_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
 {
 	int rc = cmd_split_volume_name(inv, text, ret_pool, ret_name);
 
@@ -50,7 +50,7 @@ int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *re
 int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_pool, char **ret_name,
 			 Gantry__Volume *ret)
 {
-	int rc = split_new_volume(inv, inv->args[0], ret_pool, ret_name);
+	int rc = split_new_volume_name(inv, inv->args[0], ret_pool, ret_name);
 
 	if (rc == 0 && format && strcmp(format, "raw") != 0 && strcmp(format, "qcow2") != 0)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "invalid format '%.40s': use raw or qcow2",
@@ -87,7 +87,7 @@ int cmd_vol_clone(struct invocation *inv)
 	int rc = cmd_split_volume_name(inv, inv->args[0], &from, &source);
 
 	if (rc == 0)
-		rc = split_new_volume(inv, inv->args[1], &pool, &name);
+		rc = split_new_volume_name(inv, inv->args[1], &pool, &name);
 	if (rc < 0)
 		return rc;
 	done = str_printf("%s is a copy of %s", inv->args[1], inv->args[0]);
@@ -105,7 +105,7 @@ int cmd_vol_adopt(struct invocation *inv)
 {
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = NULL;
-	int rc = split_new_volume(inv, inv->args[0], &pool, &name);
+	int rc = split_new_volume_name(inv, inv->args[0], &pool, &name);
 	char *end;
 
 	if (rc < 0)
@@ -129,7 +129,7 @@ void cmd_volume_drop(struct invocation *inv, const char *pool, const char *name)
 
 	body.pool = (char *)pool;
 	body.name = (char *)name;
-	if (ctl_propose(inv->client, &body.base, &result, &err) < 0)
+	if (ctl_propose_command(inv->client, &body.base, &result, &err) < 0)
 		fprintf(stderr, "clusterctl: volume %s/%s still exists; delete it with 'clusterctl vol delete'\n", pool,
 			name);
 	else
@@ -206,12 +206,12 @@ int cmd_vol_list(struct invocation *inv)
 			str_dup(pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format)),
 			units_format_bytes(v->size_bytes),
 			str_dup(pbjson_enum_to_string(&gantry__volume_state__descriptor, v->state)),
-			replica_view_hosts(m, v),
+			replica_view_hosts_text(m, v),
 			join_names(json_object_get(json, "used_by")),
 		};
-		output_table_row(t, cells, json);
+		output_table_add_row(t, cells, json);
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -355,7 +355,7 @@ int cmd_pool_create(struct invocation *inv)
 	pb_set_string(&pool->name, inv->args[0]);
 	rc = pool_kind_parse(text, invocation_option(inv, "shared") != NULL, pool, &inv->err);
 	if (rc == 0 && replicas)
-		rc = pool_kind_parse_replicas(replicas, pool, &inv->err);
+		rc = pool_kind_parse_replica_count(replicas, pool, &inv->err);
 	if (rc == 0)
 		rc = read_chap_credentials(inv, pool);
 	if (rc == 0)
@@ -390,8 +390,8 @@ static char *pool_status_to_string(const Gantry__CtlModel *m, const Gantry__Pool
 	size_t ok = 0;
 
 	for (size_t i = 0; i < m->n_soft; i++) {
-		const Gantry__PoolReport *report = derived_pool_report(m->soft[i], p);
-		const Gantry__Host *host = view_host_by_node(m, m->soft[i]->node_id);
+		const Gantry__PoolReport *report = derived_host_pool_report(m->soft[i], p);
+		const Gantry__Host *host = view_host_by_node_id(m, m->soft[i]->node_id);
 
 		if (!report)
 			continue;
@@ -436,9 +436,9 @@ int cmd_pool_list(struct invocation *inv)
 			str_dup(p->target),
 			condition,
 		};
-		output_table_row(t, cells, view_pool_json(m, p, inv->whole));
+		output_table_add_row(t, cells, view_pool_json(m, p, inv->whole));
 	}
-	rc = output_table_finish(t, &inv->err);
+	rc = output_table_print_and_free(t, &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -25,8 +25,8 @@ int cmd_vol_resize(struct invocation *inv)
 }
 
 /* Runs another command with these arguments. */
-static int run_other_command(struct invocation *inv, int (*run)(struct invocation *inv), const char *domain,
-			     const char *disk)
+static int run_other_cli_command(struct invocation *inv, int (*run)(struct invocation *inv), const char *domain,
+				 const char *disk)
 {
 	const char *args[] = {domain, disk, NULL}, **given = inv->args;
 	size_t n = inv->n_args;
@@ -50,12 +50,12 @@ int cmd_vol_attach(struct invocation *inv)
 		return rc;
 	disk = str_printf("%s/%s%s%s%s", pool, name, vdev ? ",vdev=" : "", vdev ? vdev : "",
 			  invocation_option(inv, "read-only") ? ",access=ro" : "");
-	return run_other_command(inv, cmd_block_attach, inv->args[1], disk);
+	return run_other_cli_command(inv, cmd_block_attach, inv->args[1], disk);
 }
 
 /* Finds the domain's disk that uses this volume; without a domain, the only disk that does. */
-static int find_disk(struct invocation *inv, const Gantry__CtlModel *m, const char *pool, const char *name,
-		     const Gantry__Domain **ret, const char **ret_vdev)
+static int find_disk_using_volume(struct invocation *inv, const Gantry__CtlModel *m, const char *pool, const char *name,
+				  const Gantry__Domain **ret, const char **ret_vdev)
 {
 	const Gantry__Domain *only = inv->n_args > 1 ? view_find_domain(m, inv->args[1]) : NULL;
 	size_t found = 0;
@@ -98,11 +98,11 @@ int cmd_vol_detach(struct invocation *inv)
 		rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
-	rc = find_disk(inv, m, pool, name, &d, &vdev);
+	rc = find_disk_using_volume(inv, m, pool, name, &d, &vdev);
 	if (rc == 0) {
 		domain = str_dup(d->spec->name);
 		disk = str_dup(vdev);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return rc < 0 ? rc : run_other_command(inv, cmd_block_detach, domain, disk);
+	return rc < 0 ? rc : run_other_cli_command(inv, cmd_block_detach, domain, disk);
 }

@@ -15,7 +15,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/cleanup_fd.h"
 
-static int check_arguments(struct invocation *inv, const char *format)
+static int check_volume_file_arguments(struct invocation *inv, const char *format)
 {
 	if (format && !image_file_format_is_valid(format))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -31,7 +31,7 @@ static int check_arguments(struct invocation *inv, const char *format)
 /* ---- import ---- */
 
 /* qemu-img needs to seek, so input from a pipe is first written to a file. */
-static int open_stdin(struct invocation *inv, int *ret)
+static int open_seekable_stdin(struct invocation *inv, int *ret)
 {
 	struct stat st;
 	int fd, rc;
@@ -59,7 +59,7 @@ int cmd_open_image(struct invocation *inv, const char *path, int *ret)
 	struct stat st;
 
 	if (strcmp(path, "-") == 0)
-		return open_stdin(inv, ret);
+		return open_seekable_stdin(inv, ret);
 	*ret = open(path, O_RDONLY | O_CLOEXEC);
 	if (*ret < 0)
 		return file_target_fail(inv, "open", path);
@@ -75,7 +75,7 @@ int cmd_volume_from_file(struct invocation *inv, Gantry__Volume *volume, int fd,
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	_cleanup_free_ char *path = str_printf("/proc/%d/fd/%d", (int)getpid(), fd),
 			    *done = str_printf("%s/%s is imported", volume->pool, volume->name);
-	int rc = check_arguments(inv, format);
+	int rc = check_volume_file_arguments(inv, format);
 
 	if (rc < 0)
 		return rc;
@@ -92,7 +92,7 @@ int cmd_vol_import(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	_cleanup_close_ int fd = -1;
-	int rc = check_arguments(inv, format);
+	int rc = check_volume_file_arguments(inv, format);
 
 	if (rc == 0)
 		rc = cmd_parse_new_volume(inv, invocation_option(inv, "to"), &pool, &name, &volume);
@@ -122,7 +122,7 @@ int cmd_vol_export(struct invocation *inv)
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	const char *format = invocation_option(inv, "format");
 	struct file_target t = {.fd = -1};
-	int rc = check_arguments(inv, format);
+	int rc = check_volume_file_arguments(inv, format);
 
 	file.format = (char *)(format ? format : "qcow2");
 	file.compress = invocation_option(inv, "compress") != NULL;

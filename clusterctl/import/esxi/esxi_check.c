@@ -22,7 +22,7 @@
 #define find(job, severity, kind, subject, remedy, ...)                                                                \
 	findings_add(&(job)->findings, severity, kind, str_dup(subject), str_dup(remedy), __VA_ARGS__)
 
-static bool is_source_running(const struct esxi_job *job)
+static bool is_esxi_vm_running(const struct esxi_job *job)
 {
 	return job->source.summary.power == VSPHERE_ON;
 }
@@ -30,7 +30,7 @@ static bool is_source_running(const struct esxi_job *job)
 /* ---- the plan ---- */
 
 /* Returns the network or bridge for a port group; "": the hosts' own bridge; NULL: there is none. */
-static const char *map_port_group(const struct esxi_job *job, const char *group)
+static const char *map_esxi_port_group(const struct esxi_job *job, const char *group)
 {
 	const char *chosen = key_value_find(job->options.networks, job->options.n_networks, group);
 
@@ -38,12 +38,12 @@ static const char *map_port_group(const struct esxi_job *job, const char *group)
 }
 
 /* A guess could put the guest into a wrong VLAN. */
-static void plan_nic(struct esxi_job *job, Gantry__Nic *nic)
+static void plan_esxi_nic_import(struct esxi_job *job, Gantry__Nic *nic)
 {
 	_cleanup_free_ char *group = str_dup(nic->bridge), *subject = str_printf("NIC %s", nic->mac),
 			    *remedy = str_printf("use --network '%s=NETWORK', or '%s=' for the hosts' own bridge",
 						 group, group);
-	const char *network = map_port_group(job, group);
+	const char *network = map_esxi_port_group(job, group);
 
 	if (!network)
 		find(job, ERROR, "network", subject, remedy, "the cluster has no network '%s'", group);
@@ -66,7 +66,7 @@ static void plan_nic(struct esxi_job *job, Gantry__Nic *nic)
 	}
 }
 
-static int plan_import(struct esxi_job *job)
+static int plan_esxi_import(struct esxi_job *job)
 {
 	_cleanup_free_ char *name = str_printf("%s%s", job->name, job->trial ? "-trial" : "");
 	Gantry__Display *display = PB_NEW(Gantry__Display, gantry__display__init);
@@ -85,7 +85,7 @@ static int plan_import(struct esxi_job *job)
 		pb_set_string(&m->spec->disks[i]->vdev, vdev);
 	}
 	for (size_t i = 0; i < m->spec->n_nics; i++)
-		plan_nic(job, m->spec->nics[i]);
+		plan_esxi_nic_import(job, m->spec->nics[i]);
 	for (size_t i = 0; i < job->source.notes.n; i++)
 		xlcfg_warnings_add(&m->notes, str_dup(job->source.notes.lines[i]));
 	options.name = name;
@@ -100,7 +100,7 @@ static int plan_import(struct esxi_job *job)
 
 /* ---- the source ---- */
 
-static void check_power(struct esxi_job *job)
+static void check_esxi_vm_power(struct esxi_job *job)
 {
 	const char *name = job->source.summary.name;
 	bool frozen = false;
@@ -109,12 +109,12 @@ static void check_power(struct esxi_job *job)
 		frozen |= job->source.disks[i].n_layers > 1;
 	if (job->source.summary.power == VSPHERE_SUSPENDED)
 		find(job, ERROR, "suspended", name, "resume it on ESXi, or shut it down", "it is suspended");
-	if (is_source_running(job) && !job->warm && !job->trial && !job->copy_only)
+	if (is_esxi_vm_running(job) && !job->warm && !job->trial && !job->copy_only)
 		find(job, ERROR, "running", name, "shut it down, or use --warm", "it is running");
-	else if (is_source_running(job) && !frozen && job->source.n_disks > 0)
+	else if (is_esxi_vm_running(job) && !frozen && job->source.n_disks > 0)
 		find(job, ERROR, "snapshot", name, "take a snapshot on ESXi, without memory; or shut the machine down",
 		     "it has no snapshot, so its disks are locked and change while it runs");
-	for (size_t i = 0; is_source_running(job) && frozen && i < job->source.n_disks; i++)
+	for (size_t i = 0; is_esxi_vm_running(job) && frozen && i < job->source.n_disks; i++)
 		if (job->source.disks[i].n_layers == 1)
 			find(job, WARNING, "not-in-snapshot", job->source.disks[i].label,
 			     "take a new snapshot, unless the disk is independent",
@@ -123,13 +123,13 @@ static void check_power(struct esxi_job *job)
 }
 
 /* Turns the error of a disk into a finding, unless the host cannot be reached or the user has given up. */
-static int record_disk_error(struct esxi_job *job, size_t i, int rc)
+static int record_esxi_disk_error(struct esxi_job *job, size_t i, int rc)
 {
 	const char *remedy = "repair it on ESXi, or move it to a VMFS or NFS datastore";
 
 	if (rc == 0 || rc == -EINTR || rc == -EAGAIN)
 		return rc;
-	if (rc == -EBUSY && is_source_running(job))
+	if (rc == -EBUSY && is_esxi_vm_running(job))
 		remedy = "ESXi locks it while the machine runs: use --vddk, or --datastore for an NFS datastore; or "
 			 "shut the machine down";
 	else if (rc == -EBUSY)
@@ -144,7 +144,7 @@ static int record_disk_error(struct esxi_job *job, size_t i, int rc)
 	return 0;
 }
 
-static int check_disks(struct esxi_job *job)
+static int check_esxi_vm_disks(struct esxi_job *job)
 {
 	size_t before = job->findings.n, n = job->source.n_disks;
 	int rc = 0;
@@ -157,19 +157,19 @@ static int check_disks(struct esxi_job *job)
 			     "convert it to a plain disk on ESXi, or detach it there", "%s",
 			     job->source.disks[i].obstacle);
 		else
-			rc = record_disk_error(job, i, esxi__layers_read(job, i));
+			rc = record_esxi_disk_error(job, i, esxi__read_vmdk_chain(job, i));
 	/* A descriptor that cannot be read just now is no reason to forget the work of hours. */
 	if (rc < 0 || job->findings.n > before)
 		return rc;
 	esxi__reset_stale_copies(job);
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = record_disk_error(job, i, esxi__layers_probe(job, i));
+		rc = record_esxi_disk_error(job, i, esxi__probe_vmdk_layers(job, i));
 	return rc;
 }
 
 /* ---- this host ---- */
 
-static bool has_program(const char *name)
+static bool is_program_installed(const char *name)
 {
 	_cleanup_free_ char *directories = str_dup(getenv("PATH") ?: "/usr/bin");
 
@@ -185,11 +185,11 @@ static void require_program(struct esxi_job *job, const char *program, const cha
 {
 	_cleanup_free_ char *remedy = str_printf("install the package %s", package);
 
-	if (!has_program(program))
+	if (!is_program_installed(program))
 		find(job, ERROR, "package", "this host", remedy, "it does not have %s", program);
 }
 
-static void check_windows(struct esxi_job *job)
+static void check_windows_virtio_drivers(struct esxi_job *job)
 {
 	const char *drivers = invocation_option(job->inv, "virtio-win") ?: ESXI_VIRTIO_WIN,
 		   *tools = getenv("VIRT_TOOLS_DATA_DIR") ?: VIRT_TOOLS;
@@ -209,7 +209,7 @@ static void check_windows(struct esxi_job *job)
 		     "ESXi reports no static IPv4 address, so its NICs will use DHCP");
 }
 
-static void check_conversion(struct esxi_job *job)
+static void check_guest_conversion_tools(struct esxi_job *job)
 {
 	static const char *const foreign[] = {"freebsd", "solaris", "darwin", "vmkernel", "netware", "os2", "dos"};
 	const char *name = job->source.summary.name, *guest = job->source.summary.guest;
@@ -227,7 +227,7 @@ static void check_conversion(struct esxi_job *job)
 			find(job, ERROR, "guest", name, "use --no-convert",
 			     "virt-v2v converts only Linux and Windows, not %s", guest);
 	if (job->source.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS)
-		check_windows(job);
+		check_windows_virtio_drivers(job);
 }
 
 /* ---- the cluster ---- */
@@ -243,7 +243,7 @@ const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i)
 	return NULL;
 }
 
-static void check_names(struct esxi_job *job)
+static void check_import_name_conflicts(struct esxi_job *job)
 {
 	_cleanup_free_ struct import_disk *disks = mem_alloc((job->plan.n_disks + 1) * sizeof(*disks));
 	struct import_options options = {.pool = job->options.pool, .model = job->model};
@@ -261,7 +261,7 @@ static void check_names(struct esxi_job *job)
 			find(job, ERROR, "name", file, "delete it, or choose another name with --name",
 			     "the file is in the pool already");
 	}
-	if (import_machine_check(job->inv, &options, &others) < 0)
+	if (import_machine_check_conflicts(job->inv, &options, &others) < 0)
 		find(job, ERROR, "name", job->source.summary.name, "", "%s", job->inv->err.text);
 	job->inv->err = (struct err){0};
 }
@@ -293,13 +293,13 @@ static void check_pool_space(struct esxi_job *job, const Gantry__Pool *pool, uin
 	if (known)
 		require_free_space(job, subject, needed, most,
 				   "free some space, or use --force if the disks are mostly empty");
-	if (job->warm && is_source_running(job))
+	if (job->warm && is_esxi_vm_running(job))
 		find(job, WARNING, "slow-pool", subject,
 		     "import into a dir: or nfs4: pool, and move the volumes afterwards with 'clusterctl vol move'",
 		     "its volumes are no files of this host, so the downtime includes a local copy of all data");
 }
 
-static void check_free_space(struct esxi_job *job)
+static void check_esxi_import_free_space(struct esxi_job *job)
 {
 	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
 	const char *directory = job->pool_directory ?: file_target_spool_directory();
@@ -326,7 +326,7 @@ static void check_free_space(struct esxi_job *job)
 
 /* ---- all ---- */
 
-static int read_source_and_cluster(struct esxi_job *job)
+static int read_esxi_vm_and_cluster(struct esxi_job *job)
 {
 	struct vsphere_machine now;
 	Gantry__CtlModel *model;
@@ -352,7 +352,7 @@ int esxi__run_preflight_checks(struct esxi_job *job)
 	findings_free(&job->findings);
 	job->findings = (struct findings){0};
 	/* The plan checks the name, which is part of the directory's. */
-	int rc = read_source_and_cluster(job) ?: plan_import(job);
+	int rc = read_esxi_vm_and_cluster(job) ?: plan_esxi_import(job);
 	if (rc == 0 && !job->directory)
 		rc = esxi__find_work_dir(job);
 	if (rc != 0)
@@ -363,16 +363,16 @@ int esxi__run_preflight_checks(struct esxi_job *job)
 					    json_string(job->source.nics[i].address));
 	if (import_machine_exists(&(struct import_options){.model = job->model}, &job->plan))
 		return -EALREADY;
-	check_power(job);
-	rc = check_disks(job);
+	check_esxi_vm_power(job);
+	rc = check_esxi_vm_disks(job);
 	if (rc < 0)
 		return rc;
-	check_conversion(job);
-	check_names(job);
+	check_guest_conversion_tools(job);
+	check_import_name_conflicts(job);
 	/* An estimate is no reason to stop in the middle of the downtime. */
 	if (job->begun)
 		return 0;
-	check_free_space(job);
+	check_esxi_import_free_space(job);
 	if (esxi_has_autostart(job->esxi, job->id))
 		find(job, WARNING, "autostart", job->source.summary.name, "disable its autostart on ESXi",
 		     "ESXi starts it at its next boot, and it would then run twice");

@@ -32,7 +32,7 @@ static void __attribute__((format(printf, 2, 3))) add(struct arg_list *w, const 
 }
 
 /* Frees the words. */
-static int run_command(struct esxi_job *job, struct arg_list *w, struct buf *output)
+static int run_conversion_command(struct esxi_job *job, struct arg_list *w, struct buf *output)
 {
 	_cleanup_free_ const char **argv = mem_alloc((w->n + 1) * sizeof(*argv));
 	int rc = esxi__run_sandboxed(job, memcpy(argv, w->list, w->n * sizeof(*argv)), output);
@@ -54,7 +54,7 @@ static int make_sandbox_directory(struct esxi_job *job, const char *name, bool e
 }
 
 /* Frees the text. */
-static int write_work_file(struct esxi_job *job, const char *name, struct buf *text)
+static int write_conversion_work_file(struct esxi_job *job, const char *name, struct buf *text)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
 	int rc = atomic_file_write(path, text->data, text->len, 0644, &job->inv->err);
@@ -83,14 +83,14 @@ int esxi__convert_prepare(struct esxi_job *job)
 	if (whole)
 		add(&w, "--inspector");
 	add(&w, whole ? "mounts" : "run");
-	rc = run_command(job, &w, NULL);
+	rc = run_conversion_command(job, &w, NULL);
 	return rc == -EIO ? err_prefix(&job->inv->err, rc, "the guest cannot be converted (see --no-convert)") : rc;
 }
 
 /* udev names a NIC after its PCI slot, which is another one here. The rules run after udev has chosen, and replace
  * only such names: eth0 (net.ifnames=0) and the names of the guest's own rules stay. The second rule is for a NIC that
  * the initramfs has renamed already. */
-static int keep_nic_names(struct esxi_job *job)
+static int keep_guest_nic_names(struct esxi_job *job)
 {
 	static const char *const chosen[] = {"NAME==\"en[ops]*\"", "NAME==\"\", KERNEL==\"en[ops]*\""};
 	const Gantry__DomainSpec *spec = job->source.spec;
@@ -104,7 +104,7 @@ static int keep_nic_names(struct esxi_job *job)
 				   "SUBSYSTEM==\"net\", ACTION==\"add\", DRIVERS==\"?*\", ATTR{address}==\"%s\", %s, "
 				   "NAME=\"ens%u\"\n",
 				   spec->nics[i]->mac, chosen[k], job->source.nics[i].slot);
-	int rc = write_work_file(job, RULES, &rules);
+	int rc = write_conversion_work_file(job, RULES, &rules);
 	if (rc < 0)
 		return rc;
 	add(&w, "guestfish");
@@ -115,10 +115,10 @@ static int keep_nic_names(struct esxi_job *job)
 					       "upload",      RULES,	 "/etc/udev/rules.d/" RULES};
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		add(&w, "%s", commands[i]);
-	return run_command(job, &w, NULL);
+	return run_conversion_command(job, &w, NULL);
 }
 
-static int describe_machine(struct esxi_job *job)
+static int write_virt_v2v_domain_xml(struct esxi_job *job)
 {
 	struct buf xml = {0};
 
@@ -130,17 +130,17 @@ static int describe_machine(struct esxi_job *job)
 			   "file='" ESXI_SANDBOX "/" OVERLAY "'/><target dev='sd%c' bus='scsi'/></disk>\n",
 			   i, 'a' + (int)i);
 	buf_printf(&xml, "</devices></domain>\n");
-	return write_work_file(job, "machine.xml", &xml);
+	return write_conversion_work_file(job, "machine.xml", &xml);
 }
 
-static int install_drivers(struct esxi_job *job, bool windows)
+static int install_guest_drivers(struct esxi_job *job, bool windows)
 {
 	static const char *const begin[] = {"virt-v2v-in-place", "--root", "single", "-i", "libvirtxml", "machine.xml"};
 	struct buf output = {0};
 	struct arg_list w = {0};
 	const char *mac;
 	json_t *address;
-	int rc = describe_machine(job);
+	int rc = write_virt_v2v_domain_xml(job);
 
 	if (rc < 0)
 		return rc;
@@ -150,7 +150,7 @@ static int install_drivers(struct esxi_job *job, bool windows)
 	json_object_foreach (job->addresses, mac, address)
 		if (windows && json_is_string(address))
 			add(&w, "--mac=%s:ip:%s", mac, json_string_value(address));
-	rc = run_command(job, &w, &output);
+	rc = run_conversion_command(job, &w, &output);
 	for (const char *p = buf_str(&output); (p = strstr(p, V2V_WARNING)); p++)
 		fprintf(stderr, "%.*s\n", (int)strcspn(p, "\n"), p);
 	if (rc == 0 && !strstr(buf_str(&output), V2V_SUCCESS))
@@ -161,7 +161,7 @@ static int install_drivers(struct esxi_job *job, bool windows)
 	return rc;
 }
 
-static int make_overlays(struct esxi_job *job)
+static int make_v2v_overlays(struct esxi_job *job)
 {
 	bool windows = job->source.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
 	int rc = make_sandbox_directory(job, "scratch", true) ?: make_sandbox_directory(job, "cache", false);
@@ -176,11 +176,11 @@ static int make_overlays(struct esxi_job *job)
 	esxi__print_status(job, "installing the virtio drivers");
 	/* The rules come first, so that virt-v2v gives them their SELinux label. */
 	if (!windows && job->source.spec->n_nics > 0)
-		rc = keep_nic_names(job);
-	return rc ?: install_drivers(job, windows);
+		rc = keep_guest_nic_names(job);
+	return rc ?: install_guest_drivers(job, windows);
 }
 
-int esxi__open_result(struct esxi_job *job, const char *name, int *ret)
+int esxi__open_conversion_output(struct esxi_job *job, const char *name, int *ret)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -196,43 +196,43 @@ int esxi__open_result(struct esxi_job *job, const char *name, int *ret)
 	return 0;
 }
 
-static int sync_overlays(struct esxi_job *job)
+static int fsync_v2v_overlays(struct esxi_job *job)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i);
 		_cleanup_close_ int fd = -1;
-		rc = esxi__open_result(job, overlay, &fd);
+		rc = esxi__open_conversion_output(job, overlay, &fd);
 	}
 	return rc;
 }
 
-static int enter_stage(struct esxi_job *job, enum esxi_stage stage)
+static int enter_conversion_stage(struct esxi_job *job, enum esxi_stage stage)
 {
 	job->stage = stage;
 	job->converted = job->convert;
-	return esxi__state_save(job);
+	return esxi__save_import_state(job);
 }
 
-int esxi__convert(struct esxi_job *job)
+int esxi__convert_guest(struct esxi_job *job)
 {
 	int rc = 0;
 
 	if (job->stage == ESXI_COPYING && job->convert)
-		rc = make_overlays(job) ?: sync_overlays(job) ?: enter_stage(job, ESXI_MERGING);
+		rc = make_v2v_overlays(job) ?: fsync_v2v_overlays(job) ?: enter_conversion_stage(job, ESXI_MERGING);
 	/* -d keeps the overlay, so this can be repeated after a crash. */
 	for (size_t i = 0; rc == 0 && job->stage == ESXI_MERGING && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i);
-		rc = esxi__run_on_copy(job, i,
-				       (const char *[]){"qemu-img", "commit", "-q", "-d", "-fqcow2", overlay, NULL});
+		rc = esxi__run_tool_on_disk_copy(
+			job, i, (const char *[]){"qemu-img", "commit", "-q", "-d", "-fqcow2", overlay, NULL});
 	}
-	return rc ?: enter_stage(job, ESXI_READY);
+	return rc ?: enter_conversion_stage(job, ESXI_READY);
 }
 
 int esxi__convert_trial(struct esxi_job *job)
 {
-	int rc = make_overlays(job);
+	int rc = make_v2v_overlays(job);
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i), *trial = str_printf(ESXI_TRIAL, i);

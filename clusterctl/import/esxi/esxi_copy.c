@@ -50,8 +50,8 @@ static char *datastore_mount_path(const struct esxi_job *job, const char *datast
 	return NULL;
 }
 
-static int read_mounted(struct esxi_job *job, const char *directory, const char *file, uint64_t offset, size_t len,
-			struct buf *out, uint64_t *ret_size)
+static int read_mounted_datastore_file(struct esxi_job *job, const char *directory, const char *file, uint64_t offset,
+				       size_t len, struct buf *out, uint64_t *ret_size)
 {
 	/* ESXi names the file, and must not lead this host to any outside of the directory. */
 	struct open_how how = {.flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK, .resolve = RESOLVE_BENEATH};
@@ -73,22 +73,22 @@ static int read_mounted(struct esxi_job *job, const char *directory, const char 
 	return 0;
 }
 
-/* Like esxi_read_file(), but from the datastore's mount if there is one. */
-static int read_file(struct esxi_job *job, const char *path, uint64_t offset, size_t len, struct buf *out,
-		     uint64_t *ret_size)
+/* Like esxi_read_datastore_file(), but from the datastore's mount if there is one. */
+static int read_datastore_file(struct esxi_job *job, const char *path, uint64_t offset, size_t len, struct buf *out,
+			       uint64_t *ret_size)
 {
 	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	const char *file;
-	int rc = esxi_path_split(path, &datastore, &file, &job->inv->err);
+	int rc = esxi_datastore_path_split(path, &datastore, &file, &job->inv->err);
 
 	if (rc < 0)
 		return rc;
 	directory = datastore_mount_path(job, datastore);
-	return directory ? read_mounted(job, directory, file, offset, len, out, ret_size)
-			 : esxi_read_file(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
+	return directory ? read_mounted_datastore_file(job, directory, file, offset, len, out, ret_size)
+			 : esxi_read_datastore_file(job->esxi, path, offset, len, out, ret_size, &job->inv->err);
 }
 
-static char *extent_path(const struct esxi_job *job, size_t disk, size_t layer)
+static char *vmdk_extent_path(const struct esxi_job *job, size_t disk, size_t layer)
 {
 	const char *path = job->source.disks[disk].layers[layer], *file = strstr(path, "] ") + 2,
 		   *slash = strrchr(file, '/');
@@ -98,21 +98,21 @@ static char *extent_path(const struct esxi_job *job, size_t disk, size_t layer)
 }
 
 /* The host's own descriptor decides. A mount has to show the same one: it might be that of an old replica. */
-static int read_descriptor(struct esxi_job *job, const char *path, struct vmdk_descriptor *ret)
+static int read_vmdk_descriptor(struct esxi_job *job, const char *path, struct vmdk_descriptor *ret)
 {
 	_cleanup_free_ char *datastore = NULL, *directory = NULL;
 	struct buf text = {0}, mounted = {0};
 	struct err *err = &job->inv->err;
 	const char *file;
 	uint64_t size;
-	int rc = esxi_path_split(path, &datastore, &file, err);
+	int rc = esxi_datastore_path_split(path, &datastore, &file, err);
 
-	rc = rc ?: esxi_read_file(job->esxi, path, 0, DESCRIPTOR_BYTES, &text, &size, err);
+	rc = rc ?: esxi_read_datastore_file(job->esxi, path, 0, DESCRIPTOR_BYTES, &text, &size, err);
 	if (rc == 0 && (rc = vmdk_descriptor_read(buf_str(&text), text.len, ret, err)) < 0)
 		err_prefix(err, rc, "%.200s", path);
 	directory = rc == 0 ? datastore_mount_path(job, datastore) : NULL;
 	if (directory)
-		rc = read_mounted(job, directory, file, 0, DESCRIPTOR_BYTES, &mounted, &size);
+		rc = read_mounted_datastore_file(job, directory, file, 0, DESCRIPTOR_BYTES, &mounted, &size);
 	if (directory && rc == 0 && strcmp(buf_str(&text), buf_str(&mounted)) != 0)
 		rc = err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s/%.200s is not the file that ESXi has", directory,
 				    file);
@@ -121,14 +121,14 @@ static int read_descriptor(struct esxi_job *job, const char *path, struct vmdk_d
 	return rc;
 }
 
-int esxi__layers_read(struct esxi_job *job, size_t i)
+int esxi__read_vmdk_chain(struct esxi_job *job, size_t i)
 {
 	const struct vsphere_disk *disk = &job->source.disks[i];
 	size_t n = disk->n_layers - (job->source.summary.power != VSPHERE_OFF);
 	struct vmdk_descriptor *list = job->layers[i].list;
 
 	for (size_t k = 0; k < n; k++) {
-		int rc = read_descriptor(job, disk->layers[k], &list[k]);
+		int rc = read_vmdk_descriptor(job, disk->layers[k], &list[k]);
 		if (rc < 0)
 			return rc;
 		if (list[k].size_bytes != disk->size_bytes || (list[k].kind == VMDK_FLAT) != (k == 0) ||
@@ -150,7 +150,7 @@ static bool uses_vddk(const struct esxi_job *job)
 
 /* Returns how many layers the copy has after its next step. VDDK shows all layers of a snapshot as one disk, so it is
  * only of use for the first step. */
-static size_t next_layer_count(const struct esxi_job *job, size_t i)
+static size_t next_vmdk_layer_count(const struct esxi_job *job, size_t i)
 {
 	size_t done = job->copies[i].done, n = job->layers[i].n;
 
@@ -159,7 +159,7 @@ static size_t next_layer_count(const struct esxi_job *job, size_t i)
 	return done < n ? done + 1 : done;
 }
 
-static char *layer_chain_id(const struct esxi_job *job, size_t i, size_t n)
+static char *vmdk_layer_chain_id(const struct esxi_job *job, size_t i, size_t n)
 {
 	struct buf b = {0};
 
@@ -171,11 +171,11 @@ static char *layer_chain_id(const struct esxi_job *job, size_t i, size_t n)
 	return chain;
 }
 
-static bool is_copy_current(const struct esxi_job *job, size_t i)
+static bool is_esxi_disk_copy_current(const struct esxi_job *job, size_t i)
 {
 	const struct esxi_copy *c = &job->copies[i];
-	_cleanup_free_ char *done = layer_chain_id(job, i, c->done),
-			    *next = layer_chain_id(job, i, next_layer_count(job, i));
+	_cleanup_free_ char *done = vmdk_layer_chain_id(job, i, c->done),
+			    *next = vmdk_layer_chain_id(job, i, next_vmdk_layer_count(job, i));
 
 	if (job->stage != ESXI_COPYING && c->done != job->source.disks[i].n_layers)
 		return false;
@@ -183,7 +183,7 @@ static bool is_copy_current(const struct esxi_job *job, size_t i)
 }
 
 /* To delete a snapshot, ESXi writes its delta into the layer below. */
-static bool was_snapshot_deleted(const struct esxi_job *job)
+static bool was_esxi_snapshot_deleted(const struct esxi_job *job)
 {
 	json_t *id;
 	size_t i;
@@ -196,11 +196,11 @@ static bool was_snapshot_deleted(const struct esxi_job *job)
 
 void esxi__reset_stale_copies(struct esxi_job *job)
 {
-	bool all = job->n_copies != job->source.n_disks || was_snapshot_deleted(job), had = false;
+	bool all = job->n_copies != job->source.n_disks || was_esxi_snapshot_deleted(job), had = false;
 
 	for (size_t i = 0; i < job->n_copies; i++) {
 		struct esxi_copy *c = &job->copies[i];
-		if (!all && is_copy_current(job, i))
+		if (!all && is_esxi_disk_copy_current(job, i))
 			continue;
 		had |= c->chain[0] != '\0';
 		all |= job->stage != ESXI_COPYING; /* a conversion is one for all disks */
@@ -208,7 +208,7 @@ void esxi__reset_stale_copies(struct esxi_job *job)
 		*c = (struct esxi_copy){.chain = str_dup("")};
 	}
 	if (all)
-		esxi__state_reset(job, job->source.n_disks);
+		esxi__reset_import_state(job, job->source.n_disks);
 	if (had)
 		esxi__print_status(job, "%s has changed on ESXi since it was copied: its copy begins again", job->name);
 	json_array_clear(job->snapshots);
@@ -219,14 +219,14 @@ void esxi__reset_stale_copies(struct esxi_job *job)
 bool esxi__are_copies_complete(const struct esxi_job *job)
 {
 	for (size_t i = 0; i < job->n_copies; i++)
-		if (next_layer_count(job, i) != job->copies[i].done)
+		if (next_vmdk_layer_count(job, i) != job->copies[i].done)
 			return false;
 	return true;
 }
 
 /* ---- NBD ---- */
 
-static int fail_nbd(struct esxi_job *job, const char *what)
+static int fail_with_nbd_error(struct esxi_job *job, const char *what)
 {
 	_cleanup_free_ char *why = str_dup(libnbd.get_error() ?: "no reason");
 
@@ -241,11 +241,11 @@ static int start_nbd_server(struct esxi_job *job, char **argv, struct nbd_handle
 	_cleanup_free_ char *what = str_printf("open the disk with %s", argv[0]);
 
 	*ret = libnbd.create();
-	return *ret && libnbd.connect_systemd_socket_activation(*ret, argv) == 0 ? 0 : fail_nbd(job, what);
+	return *ret && libnbd.connect_systemd_socket_activation(*ret, argv) == 0 ? 0 : fail_with_nbd_error(job, what);
 }
 
 /* Opens the disk as it was at the current snapshot. */
-static int open_vddk(struct esxi_job *job, size_t i, struct nbd_handle **ret)
+static int open_vddk_disk(struct esxi_job *job, size_t i, struct nbd_handle **ret)
 {
 	const char *password = esxi_password(job->esxi);
 	_cleanup_close_ int secret = memfd_create("password", 0);
@@ -270,18 +270,18 @@ static int open_vddk(struct esxi_job *job, size_t i, struct nbd_handle **ret)
 	return rc;
 }
 
-int esxi__layers_probe(struct esxi_job *job, size_t i)
+int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i)
 {
 	struct nbd_handle *vddk = NULL;
 	struct buf data = {0};
 	uint64_t size;
 	int rc = 0;
 
-	if (uses_vddk(job) && next_layer_count(job, i) != job->copies[i].done)
-		rc = open_vddk(job, i, &vddk);
+	if (uses_vddk(job) && next_vmdk_layer_count(job, i) != job->copies[i].done)
+		rc = open_vddk_disk(job, i, &vddk);
 	for (size_t k = job->copies[i].done; rc == 0 && !uses_vddk(job) && k < job->layers[i].n; k++) {
-		_cleanup_free_ char *path = extent_path(job, i, k);
-		rc = read_file(job, path, 0, 1, &data, &size);
+		_cleanup_free_ char *path = vmdk_extent_path(job, i, k);
+		rc = read_datastore_file(job, path, 0, 1, &data, &size);
 	}
 	libnbd.close(vddk);
 	buf_free(&data);
@@ -290,16 +290,16 @@ int esxi__layers_probe(struct esxi_job *job, size_t i)
 
 /* ---- one step ---- */
 
-static int write_target(void *user, uint64_t offset, const void *data, size_t len)
+static int write_esxi_copy_target(void *user, uint64_t offset, const void *data, size_t len)
 {
 	struct transfer *t = user;
 	int rc = data ? libnbd.pwrite(t->target, data, len, offset, 0) : libnbd.zero(t->target, len, offset, 0);
 
-	return rc < 0 ? fail_nbd(t->job, "write to the copy") : esxi__check_interrupt(t->job);
+	return rc < 0 ? fail_with_nbd_error(t->job, "write to the copy") : esxi__check_interrupt(t->job);
 }
 
 /* A new copy has zeros everywhere, and stays thin if they are not written. */
-static int write_base_layer(struct transfer *t, const struct buf *part)
+static int write_vmdk_base_layer(struct transfer *t, const struct buf *part)
 {
 	size_t from = 0;
 	int rc = 0;
@@ -309,14 +309,15 @@ static int write_base_layer(struct transfer *t, const struct buf *part)
 		if (!mem_is_zero(part->data + at, len))
 			continue;
 		if (at > from)
-			rc = write_target(t, t->offset + from, part->data + from, at - from);
+			rc = write_esxi_copy_target(t, t->offset + from, part->data + from, at - from);
 		from = at + len;
 	}
-	return rc == 0 && from < part->len ? write_target(t, t->offset + from, part->data + from, part->len - from)
-					   : rc;
+	return rc == 0 && from < part->len
+		       ? write_esxi_copy_target(t, t->offset + from, part->data + from, part->len - from)
+		       : rc;
 }
 
-static int write_delta(struct transfer *t, const struct buf *part)
+static int write_vmdk_delta(struct transfer *t, const struct buf *part)
 {
 	errno = ENOSPC; /* of a short write */
 	if (write_all_at(t->delta, part->data, part->len, t->offset) < 0)
@@ -324,7 +325,7 @@ static int write_delta(struct transfer *t, const struct buf *part)
 	return 0;
 }
 
-static int read_part(struct transfer *t, struct buf *part)
+static int read_vmdk_extent_chunk(struct transfer *t, struct buf *part)
 {
 	uint64_t disk_bytes = t->job->source.disks[t->disk].size_bytes, before = t->size;
 	int rc;
@@ -335,9 +336,9 @@ static int read_part(struct transfer *t, struct buf *part)
 		part->len = 0;
 		rc = libnbd.pread(t->vddk, buf_reserve(part, len), len, t->offset, 0);
 		part->len = len;
-		return rc < 0 ? fail_nbd(t->job, "read with VDDK") : 0;
+		return rc < 0 ? fail_with_nbd_error(t->job, "read with VDDK") : 0;
 	}
-	rc = read_file(t->job, t->path, t->offset, PART_BYTES, part, &t->size);
+	rc = read_datastore_file(t->job, t->path, t->offset, PART_BYTES, part, &t->size);
 	/* The tables of a delta need far less than its disk. */
 	if (rc == 0 && ((before && t->size != before) ||
 			(t->delta < 0 ? t->size != disk_bytes : t->size > 2 * disk_bytes + (1u << 30))))
@@ -346,18 +347,18 @@ static int read_part(struct transfer *t, struct buf *part)
 	return rc;
 }
 
-static int save_progress(struct transfer *t)
+static int save_esxi_copy_progress(struct transfer *t)
 {
 	if (t->delta >= 0 && fdatasync(t->delta) < 0)
 		return esxi__fail(t->job, "write to", t->job->directory);
 	if (libnbd.flush(t->target, 0) < 0)
-		return fail_nbd(t->job, "write to the copy");
+		return fail_with_nbd_error(t->job, "write to the copy");
 	t->copy->offset = t->offset;
 	t->saved_ms = clock_monotonic_ms();
-	return esxi__state_save(t->job);
+	return esxi__save_import_state(t->job);
 }
 
-static void show_progress(struct transfer *t, uint64_t before)
+static void show_esxi_copy_progress(struct transfer *t, uint64_t before)
 {
 	uint64_t rate = (t->offset - t->first_offset) * 1000 / (clock_monotonic_ms() - t->began_ms + 1) + 1;
 	_cleanup_free_ char *done = units_format_bytes(t->offset), *all = units_format_bytes(t->size),
@@ -373,7 +374,7 @@ static void show_progress(struct transfer *t, uint64_t before)
 }
 
 /* The saved offset stays before the last part, so that a next run has something to ask for and learns the size. */
-static int download_extent(struct transfer *t)
+static int download_vmdk_extent(struct transfer *t)
 {
 	struct buf part = {0};
 	int rc = 0;
@@ -382,25 +383,26 @@ static int download_extent(struct transfer *t)
 	t->size = 0;
 	t->began_ms = t->saved_ms = clock_monotonic_ms();
 	while (rc == 0 && (t->size == 0 || t->offset < t->size)) {
-		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_progress(t) : esxi__check_interrupt(t->job);
-		rc = rc ?: read_part(t, &part);
-		rc = rc ?: t->delta < 0 ? write_base_layer(t, &part) : write_delta(t, &part);
+		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_esxi_copy_progress(t)
+								   : esxi__check_interrupt(t->job);
+		rc = rc ?: read_vmdk_extent_chunk(t, &part);
+		rc = rc ?: t->delta < 0 ? write_vmdk_base_layer(t, &part) : write_vmdk_delta(t, &part);
 		if (rc == 0) {
 			t->offset += part.len;
-			show_progress(t, t->offset - part.len);
+			show_esxi_copy_progress(t, t->offset - part.len);
 		}
 	}
 	buf_free(&part);
 	if (rc < 0) {
 		struct err why = t->job->inv->err;
-		save_progress(t);
+		save_esxi_copy_progress(t);
 		t->job->inv->err = why;
 	}
 	return rc;
 }
 
 /* A delta is fetched whole, because its grains lie in the order in which the guest wrote them. */
-static int fetch_delta(struct transfer *t)
+static int fetch_vmdk_delta(struct transfer *t)
 {
 	_cleanup_free_ char *path = esxi__work_path(t->job, "delta%zu", t->disk);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -409,68 +411,69 @@ static int fetch_delta(struct transfer *t)
 	if (fd < 0 || ftruncate(fd, (off_t)t->copy->offset) < 0)
 		return esxi__fail(t->job, "create", path);
 	t->delta = fd;
-	int rc = download_extent(t);
+	int rc = download_vmdk_extent(t);
 	t->delta = -1;
 	if (rc < 0)
 		return rc;
-	rc = vmdk_delta_walk(fd, &t->job->layers[t->disk].list[t->copy->done], write_target, t, err);
+	rc = vmdk_delta_walk(fd, &t->job->layers[t->disk].list[t->copy->done], write_esxi_copy_target, t, err);
 	/* The file is of no more use, whatever the result: a next run fetches it again. */
 	t->copy->offset = 0;
-	int saved = esxi__state_save(t->job);
+	int saved = esxi__save_import_state(t->job);
 	if (saved == 0)
 		unlink(path);
 	return rc == -EINVAL ? err_prefix(err, rc, "%.200s", t->path) : rc ?: saved;
 }
 
-static int copy_next_layer(struct transfer *t)
+static int copy_next_vmdk_layer(struct transfer *t)
 {
 	struct esxi_job *job = t->job;
-	size_t aim = next_layer_count(job, t->disk);
-	_cleanup_free_ char *path = t->path = extent_path(job, t->disk, aim - 1);
+	size_t aim = next_vmdk_layer_count(job, t->disk);
+	_cleanup_free_ char *path = t->path = vmdk_extent_path(job, t->disk, aim - 1);
 
 	esxi__print_status(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
 			   uses_vddk(job) ? " and the layers below it with VDDK" : "");
 	free(t->copy->chain);
-	t->copy->chain = layer_chain_id(job, t->disk, aim);
-	int rc = esxi__state_save(job);
+	t->copy->chain = vmdk_layer_chain_id(job, t->disk, aim);
+	int rc = esxi__save_import_state(job);
 	if (rc == 0 && uses_vddk(job))
-		rc = open_vddk(job, t->disk, &t->vddk);
-	rc = rc ?: t->copy->done == 0 ? download_extent(t) : fetch_delta(t);
+		rc = open_vddk_disk(job, t->disk, &t->vddk);
+	rc = rc ?: t->copy->done == 0 ? download_vmdk_extent(t) : fetch_vmdk_delta(t);
 	libnbd.close(TAKE_PTR(t->vddk));
 	if (rc < 0)
 		return rc;
 	t->copy->done = aim;
 	t->offset = 0;
-	return save_progress(t);
+	return save_esxi_copy_progress(t);
 }
 
 /* The old file may still be a volume's, so it is not overwritten. */
-static int create_copy(struct esxi_job *job, size_t i, const char *path)
+static int create_esxi_disk_copy(struct esxi_job *job, size_t i, const char *path)
 {
 	_cleanup_free_ char *name = str_printf(ESXI_COPY, i),
 			    *size = str_printf("%" PRIu64, job->source.disks[i].size_bytes);
-	int rc = esxi__state_save(job);
+	int rc = esxi__save_import_state(job);
 
 	if (rc < 0)
 		return rc;
 	unlink(path);
 	if (mknod(path, S_IFREG | 0600, 0) < 0)
 		return esxi__fail(job, "create", path);
-	return esxi__run_on_copy(job, i, (const char *[]){"qemu-img", "create", "-q", "-f", "qcow2", name, size, NULL});
+	return esxi__run_tool_on_disk_copy(
+		job, i, (const char *[]){"qemu-img", "create", "-q", "-f", "qcow2", name, size, NULL});
 }
 
-static int copy_disk(struct esxi_job *job, size_t i)
+static int copy_esxi_disk(struct esxi_job *job, size_t i)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
 	struct transfer t = {.job = job, .disk = i, .copy = &job->copies[i], .delta = -1};
-	int rc = t.copy->chain[0] == '\0' ? create_copy(job, i, path) : 0;
+	int rc = t.copy->chain[0] == '\0' ? create_esxi_disk_copy(job, i, path) : 0;
 
-	if (rc < 0 || next_layer_count(job, i) == t.copy->done)
+	if (rc < 0 || next_vmdk_layer_count(job, i) == t.copy->done)
 		return rc;
 	/* No program that reads the guest's data has written this file yet. */
 	rc = start_nbd_server(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
-	while (rc == 0 && next_layer_count(job, i) != t.copy->done)
-		rc = copy_next_layer(&t);
+	while (rc == 0 && next_vmdk_layer_count(job, i) != t.copy->done)
+		rc = copy_next_vmdk_layer(&t);
 	libnbd.close(t.target);
 	return rc;
 }
@@ -480,6 +483,6 @@ int esxi__copy_disks(struct esxi_job *job)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++)
-		rc = copy_disk(job, i);
+		rc = copy_esxi_disk(job, i);
 	return rc;
 }

@@ -40,7 +40,7 @@ const char *esxi_option_given(const struct invocation *inv)
 
 /* ---- the host ---- */
 
-static int log_in(struct esxi_job *job)
+static int connect_and_log_in_to_esxi(struct esxi_job *job)
 {
 	struct invocation *inv = job->inv;
 	const char *file = invocation_option(inv, "password-file");
@@ -60,7 +60,7 @@ static int log_in(struct esxi_job *job)
 	return rc;
 }
 
-static int print_list(struct invocation *inv, const struct vsphere_list *list)
+static int print_esxi_vms(struct invocation *inv, const struct vsphere_list *list)
 {
 	static const char *const states[] = {[VSPHERE_UNKNOWN] = "unknown",
 					     [VSPHERE_OFF] = "off",
@@ -80,19 +80,20 @@ static int print_list(struct invocation *inv, const struct vsphere_list *list)
 				       units_format_bytes(s->storage_bytes),
 				       str_dup(s->has_snapshot ? "yes" : "no"),
 				       str_dup(s->guest)};
-		output_table_row(t, cells,
-				 json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b, s:s}", "name", s->name, "id", s->id,
-					   "state", states[s->power], "vcpus", (json_int_t)s->vcpus, "memory_bytes",
-					   (json_int_t)s->memory_bytes, "storage_bytes", (json_int_t)s->storage_bytes,
-					   "snapshot", s->has_snapshot, "guest", s->guest));
+		output_table_add_row(t, cells,
+				     json_pack("{s:s, s:s, s:s, s:I, s:I, s:I, s:b, s:s}", "name", s->name, "id", s->id,
+					       "state", states[s->power], "vcpus", (json_int_t)s->vcpus, "memory_bytes",
+					       (json_int_t)s->memory_bytes, "storage_bytes",
+					       (json_int_t)s->storage_bytes, "snapshot", s->has_snapshot, "guest",
+					       s->guest));
 	}
-	return output_table_finish(t, &inv->err);
+	return output_table_print_and_free(t, &inv->err);
 }
 
-static int choose_machine(struct esxi_job *job, const struct vsphere_list *list)
+static int choose_esxi_vm(struct esxi_job *job, const struct vsphere_list *list)
 {
 	const char *wanted = job->address.machine;
-	_cleanup_free_ char *decoded = foreign_text_decode(wanted);
+	_cleanup_free_ char *decoded = foreign_text_percent_decode(wanted);
 	size_t found = 0;
 
 	for (const struct vsphere_summary *s = list->machines; s < list->machines + list->n; s++)
@@ -111,7 +112,7 @@ static int choose_machine(struct esxi_job *job, const struct vsphere_list *list)
 
 /* ---- checks ---- */
 
-static size_t count_errors(const struct findings *f)
+static size_t count_preflight_errors(const struct findings *f)
 {
 	size_t n = 0;
 
@@ -120,16 +121,16 @@ static size_t count_errors(const struct findings *f)
 	return n;
 }
 
-static int fail_if_check_errors(struct esxi_job *job)
+static int fail_on_preflight_errors(struct esxi_job *job)
 {
-	size_t n = count_errors(&job->findings);
+	size_t n = count_preflight_errors(&job->findings);
 
 	return n == 0 ? 0
 		      : err_set_status(&job->inv->err, EINVAL, STATUS(CONSTRAINT),
 				       "%s cannot be imported yet: %zu error%s", job->name, n, n == 1 ? "" : "s");
 }
 
-static int fail_exists(struct esxi_job *job)
+static int fail_domain_exists(struct esxi_job *job)
 {
 	return err_set_status(&job->inv->err, EEXIST, STATUS(EXISTS), "domain '%s' already exists, with these disks",
 			      job->plan.spec->name);
@@ -140,15 +141,15 @@ static int repeat_preflight_checks(struct esxi_job *job)
 {
 	int rc = esxi__run_preflight_checks(job);
 
-	if (rc == 0 && count_errors(&job->findings) > 0)
+	if (rc == 0 && count_preflight_errors(&job->findings) > 0)
 		cmd_write_findings(stderr, &job->findings);
-	return rc == -EALREADY ? fail_exists(job) : rc ?: fail_if_check_errors(job);
+	return rc == -EALREADY ? fail_domain_exists(job) : rc ?: fail_on_preflight_errors(job);
 }
 
 /* ---- the source ---- */
 
 /* Copies all that stands still, until a look afterwards finds that it has not changed. */
-static int copy_until_current(struct esxi_job *job)
+static int copy_esxi_disks_until_current(struct esxi_job *job)
 {
 	for (int round = 0; round < ROUNDS_MAX; round++) {
 		int rc = esxi__copy_disks(job) ?: repeat_preflight_checks(job);
@@ -160,7 +161,7 @@ static int copy_until_current(struct esxi_job *job)
 			      job->name);
 }
 
-static int is_powered_off(struct esxi_job *job, bool *ret)
+static int is_esxi_vm_powered_off(struct esxi_job *job, bool *ret)
 {
 	struct vsphere_machine now;
 	int rc = esxi_get_machine(job->esxi, job->id, &now, &job->inv->err);
@@ -171,7 +172,7 @@ static int is_powered_off(struct esxi_job *job, bool *ret)
 }
 
 /* Never switches the machine off: it might lose what it has not written yet. */
-static int shut_down_source(struct esxi_job *job)
+static int shut_down_esxi_vm(struct esxi_job *job)
 {
 	uint64_t began = clock_monotonic_ms(), reminded = began;
 	struct err *err = &job->inv->err;
@@ -182,14 +183,14 @@ static int shut_down_source(struct esxi_job *job)
 		return rc;
 	esxi__print_status(job, "shutting down %s on ESXi", job->name);
 	job->down_ms = began;
-	rc = esxi_shut_down(job->esxi, job->id, err);
+	rc = esxi_shut_down_guest(job->esxi, job->id, err);
 	if (rc == -EREMOTEIO || rc == -EACCES) {
 		fprintf(stderr, "clusterctl: %s\nclusterctl: shut down %s yourself now; the import waits for it\n",
 			err->text, job->name);
 		*err = (struct err){0};
 		rc = 0;
 	}
-	while (rc == 0 && (rc = is_powered_off(job, &off)) == 0 && !off) {
+	while (rc == 0 && (rc = is_esxi_vm_powered_off(job, &off)) == 0 && !off) {
 		if (job->inv->timeout_s > 0 && clock_monotonic_ms() - began > job->inv->timeout_s * 1000ull)
 			return err_set_status(err, ETIMEDOUT, STATUS(TIMEOUT), "%s has not shut down within %u s",
 					      job->name, job->inv->timeout_s);
@@ -203,7 +204,7 @@ static int shut_down_source(struct esxi_job *job)
 }
 
 /* The source has to be off, and as it was copied, until the domain exists. */
-static int check_source_unchanged(struct esxi_job *job)
+static int check_esxi_vm_unchanged(struct esxi_job *job)
 {
 	if (job->source.summary.power == VSPHERE_OFF && esxi__are_copies_complete(job))
 		return 0;
@@ -215,7 +216,7 @@ static int check_source_unchanged(struct esxi_job *job)
 /* ---- the domain ---- */
 
 /* A second name for the file takes no time, and leaves the work directory complete until the domain exists. */
-static int adopt_as_volume(struct esxi_job *job, const char *name, int fd)
+static int adopt_disk_copy_as_volume(struct esxi_job *job, const char *name, int fd)
 {
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	_cleanup_free_ char *from = str_printf("/proc/self/fd/%d", fd),
@@ -233,7 +234,7 @@ static int adopt_as_volume(struct esxi_job *job, const char *name, int fd)
 	return task_run(job->inv, &body.base, NULL);
 }
 
-static int make_volume(struct esxi_job *job, size_t i)
+static int make_esxi_import_volume(struct esxi_job *job, size_t i)
 {
 	_cleanup_free_ char *file = job->trial ? str_printf(ESXI_TRIAL, i) : str_printf(ESXI_COPY, i);
 	const Gantry__Volume *made = esxi__find_volume(job, i);
@@ -250,27 +251,27 @@ static int make_volume(struct esxi_job *job, size_t i)
 				      volume.pool, volume.name);
 	esxi__print_status(job, "creating the volume %s/%s", volume.pool, volume.name);
 	job->copies[i].volume = !job->trial;
-	int rc = esxi__state_save(job) ?: esxi__open_result(job, file, &fd);
+	int rc = esxi__save_import_state(job) ?: esxi__open_conversion_output(job, file, &fd);
 	if (rc < 0)
 		return rc;
 	job->inv->quiet = true;
-	rc = job->pool_directory ? adopt_as_volume(job, volume.name, fd)
+	rc = job->pool_directory ? adopt_disk_copy_as_volume(job, volume.name, fd)
 				 : cmd_volume_from_file(job->inv, &volume, fd, "qcow2");
 	job->inv->quiet = false;
 	/* Somebody else has taken the name in this very moment. */
 	if (rc < 0 && err_exit_status(&job->inv->err, rc) == STATUS(EXISTS)) {
 		job->copies[i].volume = false;
-		esxi__state_save(job);
+		esxi__save_import_state(job);
 	}
 	return rc;
 }
 
-static int make_volumes(struct esxi_job *job)
+static int make_esxi_import_volumes(struct esxi_job *job)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
-		rc = make_volume(job, i);
+		rc = make_esxi_import_volume(job, i);
 		for (size_t k = 0; rc != 0 && job->trial && k < i; k++)
 			cmd_volume_drop(job->inv, job->options.pool, job->plan.disks[k].volume);
 	}
@@ -279,36 +280,36 @@ static int make_volumes(struct esxi_job *job)
 
 /* ---- the ways ---- */
 
-static int run_trial_import(struct esxi_job *job)
+static int run_esxi_trial_import(struct esxi_job *job)
 {
 	_cleanup_free_ char *scratch = esxi__work_path(job, "guest/scratch");
-	int rc = esxi__convert_trial(job) ?: make_volumes(job);
+	int rc = esxi__convert_trial(job) ?: make_esxi_import_volumes(job);
 
 	esxi__remove_tree(scratch);
 	rc = rc
-		     ?: domain_file_propose(job->inv, job->plan.spec,
-					    &(struct domain_file_way){.start = true, .no_ha = true});
+		     ?: domain_file_define_in_cluster(job->inv, job->plan.spec,
+						      &(struct domain_file_way){.start = true, .no_ha = true});
 	if (rc == 0)
 		esxi__print_status(job, "its NICs are connected to nothing; see it with 'clusterctl vnc %s'",
 				   job->plan.spec->name);
 	return rc;
 }
 
-static int run_cutover(struct esxi_job *job)
+static int run_esxi_cutover(struct esxi_job *job)
 {
 	struct domain_file_way way = {.start = invocation_option(job->inv, "start") != NULL};
 	int rc = 0;
 
 	if (job->source.summary.power != VSPHERE_OFF && job->convert)
-		rc = esxi__convert_prepare(job) ?: copy_until_current(job);
+		rc = esxi__convert_prepare(job) ?: copy_esxi_disks_until_current(job);
 	if (rc == 0 && job->source.summary.power != VSPHERE_OFF)
-		rc = shut_down_source(job) ?: repeat_preflight_checks(job) ?: copy_until_current(job);
-	rc = rc ?: check_source_unchanged(job);
-	rc = rc ?: esxi__convert(job);
-	rc = rc ?: make_volumes(job);
+		rc = shut_down_esxi_vm(job) ?: repeat_preflight_checks(job) ?: copy_esxi_disks_until_current(job);
+	rc = rc ?: check_esxi_vm_unchanged(job);
+	rc = rc ?: esxi__convert_guest(job);
+	rc = rc ?: make_esxi_import_volumes(job);
 	rc = rc ?: repeat_preflight_checks(job);
-	rc = rc ?: check_source_unchanged(job);
-	rc = rc ?: domain_file_propose(job->inv, job->plan.spec, &way);
+	rc = rc ?: check_esxi_vm_unchanged(job);
+	rc = rc ?: domain_file_define_in_cluster(job->inv, job->plan.spec, &way);
 	if (rc != 0)
 		return rc;
 	_cleanup_free_ char *down = units_format_ms(clock_monotonic_ms() - job->down_ms);
@@ -318,7 +319,7 @@ static int run_cutover(struct esxi_job *job)
 	return 0;
 }
 
-static void remove_directory(struct esxi_job *job)
+static void remove_esxi_work_directory(struct esxi_job *job)
 {
 	_cleanup_free_ char *state = esxi__work_path(job, "state.json");
 
@@ -327,7 +328,7 @@ static void remove_directory(struct esxi_job *job)
 	esxi__remove_tree(job->directory);
 }
 
-static void explain_failure(const struct esxi_job *job)
+static void explain_esxi_import_failure(const struct esxi_job *job)
 {
 	fprintf(stderr, "clusterctl: the same command continues the import; to give it up, delete %s%s\n",
 		job->directory, job->stage == ESXI_READY ? " and the new volumes" : "");
@@ -338,46 +339,46 @@ static void explain_failure(const struct esxi_job *job)
 			job->name);
 }
 
-static int transfer_machine(struct esxi_job *job)
+static int transfer_esxi_vm(struct esxi_job *job)
 {
 	int rc = esxi__create_work_dir(job);
 
 	if (rc < 0)
 		return rc;
 	job->begun = true;
-	rc = copy_until_current(job);
+	rc = copy_esxi_disks_until_current(job);
 	if (rc == 0 && job->copy_only)
 		esxi__print_status(job, "the copy of %s is kept in %s", job->name, job->directory);
 	else if (rc == 0)
-		rc = job->trial ? run_trial_import(job) : run_cutover(job);
+		rc = job->trial ? run_esxi_trial_import(job) : run_esxi_cutover(job);
 	progress_line_break(&job->progress);
 	if (rc != 0)
-		explain_failure(job);
+		explain_esxi_import_failure(job);
 	else if (!job->trial && !job->copy_only)
-		remove_directory(job);
+		remove_esxi_work_directory(job);
 	return rc;
 }
 
-static int run_import(struct esxi_job *job)
+static int run_esxi_import(struct esxi_job *job)
 {
 	int rc = esxi__run_preflight_checks(job);
 
 	/* An earlier run has ended just before it deleted the directory. */
 	if (rc == -EALREADY && job->stage == ESXI_READY && !job->trial && !job->dry)
-		remove_directory(job);
+		remove_esxi_work_directory(job);
 	if (rc != 0)
-		return rc == -EALREADY ? fail_exists(job) : rc;
+		return rc == -EALREADY ? fail_domain_exists(job) : rc;
 	if (job->dry) {
-		import_view_print(job->inv, job->options.pool, &job->plan, NULL);
-		return cmd_print_findings(job->inv, &job->findings) ?: fail_if_check_errors(job);
+		import_view_print_plan(job->inv, job->options.pool, &job->plan, NULL);
+		return cmd_print_findings(job->inv, &job->findings) ?: fail_on_preflight_errors(job);
 	}
 	for (size_t i = 0; i < job->plan.notes.n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", job->plan.notes.lines[i]);
 	cmd_write_findings(stderr, &job->findings);
-	return fail_if_check_errors(job) ?: transfer_machine(job);
+	return fail_on_preflight_errors(job) ?: transfer_esxi_vm(job);
 }
 
-static int check_arguments(const struct esxi_job *job, bool list)
+static int check_esxi_import_arguments(const struct esxi_job *job, bool list)
 {
 	struct invocation *inv = job->inv;
 	const char *wrong = NULL;
@@ -417,19 +418,19 @@ int esxi_import(struct invocation *inv, const struct import_options *options)
 	int rc = esxi_address_parse(inv->args[0], &job.address, &inv->err);
 
 	progress_line_begin(&job.progress, inv);
-	rc = rc ?: check_arguments(&job, list);
+	rc = rc ?: check_esxi_import_arguments(&job, list);
 	rc = rc ?: esxi_libs_load(&inv->err);
-	rc = rc ?: log_in(&job);
+	rc = rc ?: connect_and_log_in_to_esxi(&job);
 	rc = rc ?: esxi_list_machines(job.esxi, &machines, &inv->err);
 	if (rc == 0)
-		rc = list ? print_list(inv, &machines) : choose_machine(&job, &machines) ?: run_import(&job);
+		rc = list ? print_esxi_vms(inv, &machines) : choose_esxi_vm(&job, &machines) ?: run_esxi_import(&job);
 	progress_line_end(&job.progress);
 	esxi_close(job.esxi);
-	vsphere_list_clear(&machines);
+	vsphere_vm_list_clear(&machines);
 	vsphere_machine_clear(&job.source);
 	import_machine_clear(&job.plan);
 	findings_free(&job.findings);
-	esxi__state_reset(&job, 0);
+	esxi__reset_import_state(&job, 0);
 	esxi_address_clear(&job.address);
 	if (job.model)
 		gantry__ctl_model__free_unpacked(job.model, NULL);

@@ -11,5 +11,5 @@ const char *esxi_option_given(const struct invocation *inv);
 /* Carries out `import esxi://...`, and returns as a command does. Reads the cluster's state itself. -EINVAL: an
  * argument is invalid, or the machine cannot be imported yet; -EPERM: the user is not root; -ENOENT: there is no such
  * machine; -EEXIST: it is imported already; -EAGAIN, -EBUSY: it changes meanwhile; -ETIMEDOUT: it does not shut down.
- * Also fails like esxi_connect(), esxi__copy_disks(), esxi__convert() or task_run(). */
+ * Also fails like esxi_connect(), esxi__copy_disks(), esxi__convert_guest() or task_run(). */
 int esxi_import(struct invocation *inv, const struct import_options *options);

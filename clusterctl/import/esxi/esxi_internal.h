@@ -91,9 +91,9 @@ int esxi__find_work_dir(struct esxi_job *job);
 /* Creates and locks it, unless it exists. -EPERM, -EBUSY: as above; otherwise the errno of mkdir(2) or open(2). */
 int esxi__create_work_dir(struct esxi_job *job);
 /* Writes the state of the import into its directory. Fails like atomic_file_write(). */
-int esxi__state_save(struct esxi_job *job);
+int esxi__save_import_state(struct esxi_job *job);
 /* Forgets all progress, and frees capacity for n disks. */
-void esxi__state_reset(struct esxi_job *job, size_t n);
+void esxi__reset_import_state(struct esxi_job *job, size_t n);
 /* Deletes a directory and all in it, without following links. */
 void esxi__remove_tree(const char *directory);
 
@@ -109,17 +109,17 @@ const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i);
 /* ---- esxi_copy.c ---- */
 
 /* Reads the descriptors of disk i into job->layers[i]. -EINVAL: the files do not fit together. Also fails like
- * esxi_read_file() or vmdk_descriptor_read(). */
-int esxi__layers_read(struct esxi_job *job, size_t i);
+ * esxi_read_datastore_file() or vmdk_descriptor_read(). */
+int esxi__read_vmdk_chain(struct esxi_job *job, size_t i);
 /* Tries to read the data of those layers that are not copied yet; -EBUSY if ESXi locks them. -EIO: VDDK cannot read
- * them. Also fails like esxi_read_file(). */
-int esxi__layers_probe(struct esxi_job *job, size_t i);
+ * them. Also fails like esxi_read_datastore_file(). */
+int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i);
 /* Forgets the copies of layers that have changed on the source. */
 void esxi__reset_stale_copies(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
 bool esxi__are_copies_complete(const struct esxi_job *job);
 /* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
- * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read_file() and
+ * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
  * esxi__run_sandboxed(). */
 int esxi__copy_disks(struct esxi_job *job);
 
@@ -130,7 +130,7 @@ int esxi__copy_disks(struct esxi_job *job);
  * -EINTR: Ctrl-C. Also fails like spawn_start(). */
 int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output);
 /* The same with the right to write the copy of disk i, which it also syncs. Fails like esxi__run_sandboxed(). */
-int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv);
+int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *const *argv);
 
 /* ---- esxi_convert.c ---- */
 
@@ -138,10 +138,12 @@ int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv);
  * esxi__run_sandboxed(). */
 int esxi__convert_prepare(struct esxi_job *job);
 /* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. -ENOTSUP: there are no virtio
- * drivers for the guest. Also fails like esxi__run_sandboxed(), esxi__open_result() or atomic_file_write(). */
-int esxi__convert(struct esxi_job *job);
-/* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. Fails like esxi__convert(). */
+ * drivers for the guest. Also fails like esxi__run_sandboxed(), esxi__open_conversion_output() or atomic_file_write().
+ */
+int esxi__convert_guest(struct esxi_job *job);
+/* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. Fails like esxi__convert_guest().
+ */
 int esxi__convert_trial(struct esxi_job *job);
 /* Opens and syncs a file in "guest" that the sandbox has written, or could have replaced. -EINVAL: it is no regular
  * file; otherwise the errno of open(2) or fsync(2). Owner of *ret: caller. */
-int esxi__open_result(struct esxi_job *job, const char *name, int *ret);
+int esxi__open_conversion_output(struct esxi_job *job, const char *name, int *ret);

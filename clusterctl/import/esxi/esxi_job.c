@@ -31,7 +31,8 @@ void esxi__print_status(struct esxi_job *job, const char *fmt, ...)
 	va_end(args);
 	progress_line_break(&job->progress);
 	if (job->progress.form == PROGRESS_JSON) {
-		output_record(OUTPUT_JSON, json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
+		output_streamed_object(OUTPUT_JSON,
+				       json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
 		fflush(stdout);
 	} else if (job->progress.form != PROGRESS_NONE) {
 		fprintf(stderr, "%s\n", text);
@@ -75,7 +76,7 @@ char *esxi__work_path(const struct esxi_job *job, const char *fmt, ...)
 	return str_printf("%s/%s", job->directory, name);
 }
 
-void esxi__state_reset(struct esxi_job *job, size_t n)
+void esxi__reset_import_state(struct esxi_job *job, size_t n)
 {
 	for (size_t i = 0; i < job->n_copies; i++)
 		free(job->copies[i].chain);
@@ -88,7 +89,7 @@ void esxi__state_reset(struct esxi_job *job, size_t n)
 	job->converted = false;
 }
 
-int esxi__state_save(struct esxi_job *job)
+int esxi__save_import_state(struct esxi_job *job)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "state.json"), *text = NULL;
 	json_t *disks = json_array();
@@ -104,7 +105,7 @@ int esxi__state_save(struct esxi_job *job)
 	return atomic_file_write(path, text, strlen(text), 0600, &job->inv->err);
 }
 
-static bool state_from_json(struct esxi_job *job, json_t *state, const char **ret_uuid)
+static bool esxi_import_state_from_json(struct esxi_job *job, json_t *state, const char **ret_uuid)
 {
 	json_t *disks, *disk, *snapshots, *addresses;
 	int stage, converted;
@@ -113,7 +114,7 @@ static bool state_from_json(struct esxi_job *job, json_t *state, const char **re
 	if (json_unpack(state, "{s:s, s:i, s:b, s:o, s:o, s:o}", "uuid", ret_uuid, "stage", &stage, "converted",
 			&converted, "snapshots", &snapshots, "addresses", &addresses, "disks", &disks) < 0)
 		return false;
-	esxi__state_reset(job, json_array_size(disks));
+	esxi__reset_import_state(job, json_array_size(disks));
 	job->stage = (enum esxi_stage)stage;
 	job->converted = converted;
 	json_array_extend(job->snapshots, snapshots);
@@ -131,7 +132,7 @@ static bool state_from_json(struct esxi_job *job, json_t *state, const char **re
 	return true;
 }
 
-static int state_load(struct esxi_job *job)
+static int load_esxi_import_state(struct esxi_job *job)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "state.json");
 	json_t *state = json_load_file(path, 0, NULL);
@@ -140,7 +141,7 @@ static int state_load(struct esxi_job *job)
 
 	if (!state && access(path, F_OK) < 0)
 		return 0;
-	if (!state || !state_from_json(job, state, &uuid))
+	if (!state || !esxi_import_state_from_json(job, state, &uuid))
 		rc = err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is damaged: delete its directory",
 				    path);
 	else if (strcmp(uuid, job->source.spec->uuid) != 0)
@@ -153,7 +154,7 @@ static int state_load(struct esxi_job *job)
 
 /* ---- the directory ---- */
 
-static int take_lock(struct esxi_job *job)
+static int lock_esxi_work_directory(struct esxi_job *job)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "lock");
 	struct stat st;
@@ -187,7 +188,7 @@ int esxi__find_work_dir(struct esxi_job *job)
 		str_printf("%s/.gantry-import-%s", job->pool_directory ?: file_target_spool_directory(), job->name);
 	if (lstat(job->directory, &st) < 0)
 		return 0;
-	return take_lock(job) ?: state_load(job);
+	return lock_esxi_work_directory(job) ?: load_esxi_import_state(job);
 }
 
 int esxi__create_work_dir(struct esxi_job *job)
@@ -196,13 +197,14 @@ int esxi__create_work_dir(struct esxi_job *job)
 	int rc = 0;
 
 	if (job->lock < 0)
-		rc = mkdir(job->directory, 0700) < 0 ? esxi__fail(job, "create", job->directory) : take_lock(job);
+		rc = mkdir(job->directory, 0700) < 0 ? esxi__fail(job, "create", job->directory)
+						     : lock_esxi_work_directory(job);
 	if (rc == 0 && ((mkdir(guest, 0755) < 0 && errno != EEXIST) || chmod(guest, 0755) < 0))
 		rc = esxi__fail(job, "create", guest);
 	return rc;
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *place)
+static int remove_directory_entry(const char *path, const struct stat *st, int type, struct FTW *place)
 {
 	remove(path);
 	return 0;
@@ -210,5 +212,5 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 
 void esxi__remove_tree(const char *directory)
 {
-	nftw(directory, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+	nftw(directory, remove_directory_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }

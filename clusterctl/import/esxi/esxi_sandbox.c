@@ -32,7 +32,7 @@ struct sandbox {
 /* ---- the child ---- */
 
 /* The directories above both may be closed to the sandbox's user. */
-static const char *setup_sandbox(const void *data)
+static const char *setup_conversion_sandbox(const void *data)
 {
 	const struct sandbox *s = data;
 	int drivers = s->drivers ? open(s->drivers, O_PATH | O_CLOEXEC) : -1;
@@ -79,7 +79,7 @@ static bool host_uses_tcg(void)
 	return tcg;
 }
 
-static void set_environment(struct sandbox *s)
+static void set_sandbox_environment(struct sandbox *s)
 {
 	static const char *const kept[] = {"PATH=", "VIRT_TOOLS_DATA_DIR="};
 	const char **next = s->environment;
@@ -103,7 +103,7 @@ static void set_environment(struct sandbox *s)
 }
 
 /* Keeps the end of the output, without what a guest could use to control the terminal. */
-static int collect_output(struct esxi_job *job, const char *program, int fd, struct buf *out)
+static int collect_sandbox_output(struct esxi_job *job, const char *program, int fd, struct buf *out)
 {
 	uint64_t began = clock_monotonic_ms();
 	int rc = 0;
@@ -128,7 +128,7 @@ static int collect_output(struct esxi_job *job, const char *program, int fd, str
 	return rc;
 }
 
-static int fail_program(struct esxi_job *job, const char *program, const char *output, const char *log)
+static int fail_sandboxed_program(struct esxi_job *job, const char *program, const char *output, const char *log)
 {
 	const char *error = strstr(output, "error: "), *why = error ? error + strlen("error: ") : output;
 	int len = (int)strcspn(why, "\n");
@@ -138,7 +138,7 @@ static int fail_program(struct esxi_job *job, const char *program, const char *o
 }
 
 /* The program is the first process of its namespace: all others end with it. It holds the job's lock until then. */
-static int start_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
+static int start_sandboxed_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
 {
 	_cleanup_free_ char *directory = esxi__work_path(job, "guest");
 	struct sandbox s = {.directory = directory, .drivers = invocation_option(job->inv, "virtio-win")};
@@ -153,12 +153,12 @@ static int start_program(struct esxi_job *job, const char *const *argv, int outp
 		.user = &user,
 		.no_new_privileges = true,
 		.parent_death_signal = SIGKILL,
-		.setup = setup_sandbox,
+		.setup = setup_conversion_sandbox,
 		.setup_data = &s,
 	};
 	struct err err;
 
-	set_environment(&s);
+	set_sandbox_environment(&s);
 	if (spawn_start(&options, ret, &err) < 0)
 		return err_set_status(&job->inv->err, EIO, STATUS(FAILED), "%s", err.text);
 	return 0;
@@ -173,9 +173,9 @@ int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct bu
 
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return esxi__fail(job, "start", argv[0]);
-	int rc = start_program(job, argv, ends[1], &pid);
+	int rc = start_sandboxed_program(job, argv, ends[1], &pid);
 	close(ends[1]);
-	rc = rc ?: collect_output(job, argv[0], ends[0], out);
+	rc = rc ?: collect_sandbox_output(job, argv[0], ends[0], out);
 	close(ends[0]);
 	while (rc == 0 && waitpid(pid, &status, WNOHANG) == 0)
 		rc = esxi__sleep(job, 0, &job->inv->err);
@@ -184,12 +184,12 @@ int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct bu
 	if (out->len > 0)
 		atomic_file_write(log, out->data, out->len, 0600, NULL);
 	if (rc == 0 && status != 0)
-		rc = fail_program(job, argv[0], buf_str(out), log);
+		rc = fail_sandboxed_program(job, argv[0], buf_str(out), log);
 	buf_free(&own);
 	return rc;
 }
 
-int esxi__run_on_copy(struct esxi_job *job, size_t i, const char *const *argv)
+int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *const *argv)
 {
 	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);

@@ -75,7 +75,7 @@ void esxi_address_clear(struct esxi_address *a)
 	*a = (struct esxi_address){0};
 }
 
-int esxi_path_split(const char *path, char **ret_datastore, const char **ret_file, struct err *err)
+int esxi_datastore_path_split(const char *path, char **ret_datastore, const char **ret_file, struct err *err)
 {
 	const char *end = strstr(path, "] ");
 
@@ -88,7 +88,7 @@ int esxi_path_split(const char *path, char **ret_datastore, const char **ret_fil
 
 /* ---- HTTPS ---- */
 
-static void thumbprint_of(X509 *certificate, const EVP_MD *digest, char ret[THUMBPRINT_CHARS])
+static void certificate_thumbprint(X509 *certificate, const EVP_MD *digest, char ret[THUMBPRINT_CHARS])
 {
 	unsigned char bytes[EVP_MAX_MD_SIZE];
 	unsigned n = 0;
@@ -108,12 +108,12 @@ static bool is_same_thumbprint(const char *a, const char *b)
 	}
 }
 
-static int verify_certificate(X509_STORE_CTX *store, void *data)
+static int verify_esxi_certificate(X509_STORE_CTX *store, void *data)
 {
 	struct esxi *e = data;
 
-	thumbprint_of(X509_STORE_CTX_get0_cert(store), EVP_sha256(), e->sha256);
-	thumbprint_of(X509_STORE_CTX_get0_cert(store), EVP_sha1(), e->sha1);
+	certificate_thumbprint(X509_STORE_CTX_get0_cert(store), EVP_sha256(), e->sha256);
+	certificate_thumbprint(X509_STORE_CTX_get0_cert(store), EVP_sha1(), e->sha1);
 	if (!e->options.thumbprint)
 		return X509_verify_cert(store) == 1;
 	if (e->sha256[0] && is_same_thumbprint(e->options.thumbprint, e->sha256))
@@ -122,13 +122,13 @@ static int verify_certificate(X509_STORE_CTX *store, void *data)
 	return 0;
 }
 
-static CURLcode on_tls_context(CURL *curl, void *context, void *data)
+static CURLcode set_esxi_tls_verify_callback(CURL *curl, void *context, void *data)
 {
-	SSL_CTX_set_cert_verify_callback(context, verify_certificate, data);
+	SSL_CTX_set_cert_verify_callback(context, verify_esxi_certificate, data);
 	return CURLE_OK;
 }
 
-static size_t on_data(char *data, size_t size, size_t n, void *user)
+static size_t on_esxi_http_data(char *data, size_t size, size_t n, void *user)
 {
 	struct esxi *e = user;
 	long status = 0;
@@ -142,7 +142,7 @@ static size_t on_data(char *data, size_t size, size_t n, void *user)
 }
 
 /* libcurl calls this for each part that arrives, and once a second if none does. */
-static int on_progress(void *data, curl_off_t total, curl_off_t now, curl_off_t up_total, curl_off_t up_now)
+static int on_esxi_http_progress(void *data, curl_off_t total, curl_off_t now, curl_off_t up_total, curl_off_t up_now)
 {
 	struct esxi *e = data;
 	curl_off_t us = 0;
@@ -163,11 +163,11 @@ static void set_soap_version(struct esxi *e, const char *version)
 	e->soap_headers = libcurl.slist_append(e->soap_headers, action);
 }
 
-static int set_up_curl(struct esxi *e, struct err *err)
+static int set_up_esxi_curl(struct esxi *e, struct err *err)
 {
 	CURL *c = e->curl = libcurl.easy_init();
 
-	if (!c || libcurl.easy_setopt(c, CURLOPT_SSL_CTX_FUNCTION, on_tls_context) != CURLE_OK)
+	if (!c || libcurl.easy_setopt(c, CURLOPT_SSL_CTX_FUNCTION, set_esxi_tls_verify_callback) != CURLE_OK)
 		return err_set(err, ENOTSUP, "libcurl cannot be used: it has to be built with OpenSSL");
 	libcurl.easy_setopt(c, CURLOPT_SSL_CTX_DATA, e);
 	libcurl.easy_setopt(c, CURLOPT_SSL_VERIFYHOST, e->options.thumbprint ? 0L : 2L);
@@ -185,16 +185,16 @@ static int set_up_curl(struct esxi *e, struct err *err)
 	libcurl.easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
 	libcurl.easy_setopt(c, CURLOPT_BUFFERSIZE, 512L << 10);
 	libcurl.easy_setopt(c, CURLOPT_ERRORBUFFER, e->problem);
-	libcurl.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_data);
+	libcurl.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_esxi_http_data);
 	libcurl.easy_setopt(c, CURLOPT_WRITEDATA, e);
-	libcurl.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
+	libcurl.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_esxi_http_progress);
 	libcurl.easy_setopt(c, CURLOPT_XFERINFODATA, e);
 	libcurl.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
 	set_soap_version(e, API_OLDEST);
 	return 0;
 }
 
-static int fail_certificate(struct esxi *e, struct err *err)
+static int fail_esxi_certificate(struct esxi *e, struct err *err)
 {
 	const char *host = e->options.address->host;
 
@@ -208,7 +208,7 @@ static int fail_certificate(struct esxi *e, struct err *err)
 }
 
 /* Returns -EAGAIN if another try may succeed. */
-static int http_request_once(struct esxi *e, struct err *err)
+static int esxi_http_request_once(struct esxi *e, struct err *err)
 {
 	const char *host = e->options.address->host;
 
@@ -220,7 +220,7 @@ static int http_request_once(struct esxi *e, struct err *err)
 	if (code == CURLE_ABORTED_BY_CALLBACK)
 		return e->options.pause(e->options.data, 0, err);
 	if (code == CURLE_PEER_FAILED_VERIFICATION)
-		return fail_certificate(e, err);
+		return fail_esxi_certificate(e, err);
 	if (code == CURLE_WRITE_ERROR)
 		return err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "%s sends more than the %zu bytes expected",
 				      host, e->reply_max);
@@ -232,17 +232,17 @@ static int http_request_once(struct esxi *e, struct err *err)
 				: 0;
 }
 
-static int http_request_with_retry(struct esxi *e, const char *url, struct buf *reply, size_t max, struct err *err)
+static int esxi_http_request_with_retry(struct esxi *e, const char *url, struct buf *reply, size_t max, struct err *err)
 {
 	int rc;
 
 	e->reply = reply;
 	e->reply_max = max;
 	libcurl.easy_setopt(e->curl, CURLOPT_URL, url);
-	rc = http_request_once(e, err);
+	rc = esxi_http_request_once(e, err);
 	/* Before the login, the address is probably wrong. */
 	for (unsigned i = 0; rc == -EAGAIN && e->logged_in && !e->closing && i + 1 < TRIES; i++)
-		rc = e->options.pause(e->options.data, FIRST_PAUSE_MS << i, err) ?: http_request_once(e, err);
+		rc = e->options.pause(e->options.data, FIRST_PAUSE_MS << i, err) ?: esxi_http_request_once(e, err);
 	return rc;
 }
 
@@ -255,7 +255,7 @@ static void wipe_buffer(struct buf *b)
 	buf_free(b);
 }
 
-static void add_escaped(struct buf *b, const char *before, const char *text, const char *after)
+static void append_xml_escaped(struct buf *b, const char *before, const char *text, const char *after)
 {
 	buf_printf(b, "%s", before);
 	for (; *text; text++)
@@ -266,7 +266,8 @@ static void add_escaped(struct buf *b, const char *before, const char *text, con
 	buf_printf(b, "%s", after);
 }
 
-static int soap_call_once(struct esxi *e, const char *method, const char *arguments, struct buf *reply, struct err *err)
+static int esxi_soap_call_once(struct esxi *e, const char *method, const char *arguments, struct buf *reply,
+			       struct err *err)
 {
 	_cleanup_free_ char *url = str_printf("%s/sdk", e->origin);
 	struct buf body = {0};
@@ -280,7 +281,7 @@ static int soap_call_once(struct esxi *e, const char *method, const char *argume
 	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, NULL);
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, e->soap_headers);
 	libcurl.easy_setopt(e->curl, CURLOPT_POSTFIELDS, buf_str(&body));
-	int rc = http_request_with_retry(e, url, reply, LIMIT_XLCFG_BYTES, err);
+	int rc = esxi_http_request_with_retry(e, url, reply, LIMIT_XLCFG_BYTES, err);
 	wipe_buffer(&body);
 	if (rc == 0 && e->status != 200 && e->status != 500)
 		return err_set_status(err, EPROTO, STATUS(UNAVAILABLE), "%s answers with HTTP %ld: is it an ESXi host?",
@@ -291,13 +292,13 @@ static int soap_call_once(struct esxi *e, const char *method, const char *argume
 	return rc < 0 ? err_prefix(err, rc, "%s", e->options.address->host) : 0;
 }
 
-static int log_in(struct esxi *e, struct err *err)
+static int send_esxi_soap_login(struct esxi *e, struct err *err)
 {
 	struct buf arguments = {0}, reply = {0};
 
-	add_escaped(&arguments, SESSIONS "<userName>", e->options.address->user, "</userName>");
-	add_escaped(&arguments, "<password>", e->password, "</password>");
-	int rc = soap_call_once(e, "Login", buf_str(&arguments), &reply, err);
+	append_xml_escaped(&arguments, SESSIONS "<userName>", e->options.address->user, "</userName>");
+	append_xml_escaped(&arguments, "<password>", e->password, "</password>");
+	int rc = esxi_soap_call_once(e, "Login", buf_str(&arguments), &reply, err);
 	e->logged_in |= rc == 0;
 	wipe_buffer(&arguments);
 	buf_free(&reply);
@@ -305,12 +306,12 @@ static int log_in(struct esxi *e, struct err *err)
 }
 
 /* Frees the arguments. */
-static int soap_call(struct esxi *e, const char *method, struct buf *arguments, struct buf *reply, struct err *err)
+static int esxi_soap_call(struct esxi *e, const char *method, struct buf *arguments, struct buf *reply, struct err *err)
 {
-	int rc = soap_call_once(e, method, buf_str(arguments), reply, err);
+	int rc = esxi_soap_call_once(e, method, buf_str(arguments), reply, err);
 
 	if (rc == -EKEYEXPIRED)
-		rc = log_in(e, err) ?: soap_call_once(e, method, buf_str(arguments), reply, err);
+		rc = send_esxi_soap_login(e, err) ?: esxi_soap_call_once(e, method, buf_str(arguments), reply, err);
 	buf_free(arguments);
 	return rc;
 }
@@ -323,10 +324,10 @@ int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct e
 
 	e->options = *options;
 	e->origin = str_printf("https://%s:%s", options->address->host, options->address->port);
-	int rc = set_up_curl(e, err);
+	int rc = set_up_esxi_curl(e, err);
 	rc = rc
-		     ?: soap_call_once(e, "RetrieveServiceContent",
-				       "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &reply, err);
+		     ?: esxi_soap_call_once(e, "RetrieveServiceContent",
+					    "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &reply, err);
 	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiType", &type, err);
 	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiVersion", &version, err);
 	buf_free(&reply);
@@ -342,7 +343,7 @@ int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct e
 int esxi_login(struct esxi *e, const char *password, struct err *err)
 {
 	e->password = str_dup(password);
-	return log_in(e, err);
+	return send_esxi_soap_login(e, err);
 }
 
 void esxi_close(struct esxi *e)
@@ -354,7 +355,7 @@ void esxi_close(struct esxi *e)
 	e->closing = true;
 	if (e->logged_in) {
 		libcurl.easy_setopt(e->curl, CURLOPT_TIMEOUT, LOGOUT_S);
-		soap_call_once(e, "Logout", SESSIONS, &reply, NULL);
+		esxi_soap_call_once(e, "Logout", SESSIONS, &reply, NULL);
 	}
 	buf_free(&reply);
 	libcurl.easy_cleanup(e->curl);
@@ -377,8 +378,8 @@ const char *esxi_sha1_thumbprint(const struct esxi *e)
 }
 
 /* Asks for properties of an object, or, for a ContainerView, of the objects in it. */
-static int retrieve_properties(struct esxi *e, const char *type, const char *id, const char *const *properties,
-			       struct buf *reply, struct err *err)
+static int retrieve_vsphere_properties(struct esxi *e, const char *type, const char *id, const char *const *properties,
+				       struct buf *reply, struct err *err)
 {
 	bool view = strcmp(type, "ContainerView") == 0;
 	struct buf b = {0};
@@ -387,12 +388,12 @@ static int retrieve_properties(struct esxi *e, const char *type, const char *id,
 	for (; *properties; properties++)
 		buf_printf(&b, "<pathSet>%s</pathSet>", *properties);
 	buf_printf(&b, "</propSet><objectSet><obj type=\"%s\">", type);
-	add_escaped(&b, "", id, "</obj>");
+	append_xml_escaped(&b, "", id, "</obj>");
 	if (view)
 		buf_printf(&b, "<skip>true</skip><selectSet xsi:type=\"TraversalSpec\"><type>ContainerView</type>"
 			       "<path>view</path><skip>false</skip></selectSet>");
 	buf_printf(&b, "</objectSet></specSet><options><maxObjects>%d</maxObjects></options>", PAGE_MACHINES);
-	return soap_call(e, "RetrievePropertiesEx", &b, reply, err);
+	return esxi_soap_call(e, "RetrievePropertiesEx", &b, reply, err);
 }
 
 int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err)
@@ -403,17 +404,17 @@ int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err
 	/* A view belongs to the session, and ends with it. */
 	buf_printf(&b, "<_this type=\"ViewManager\">ViewManager</_this><container type=\"Folder\">ha-folder-root"
 		       "</container><type>VirtualMachine</type><recursive>true</recursive>");
-	int rc = soap_call(e, "CreateContainerView", &b, &reply, err);
+	int rc = esxi_soap_call(e, "CreateContainerView", &b, &reply, err);
 	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "", &view, err);
-	rc = rc ?: retrieve_properties(e, "ContainerView", view, vsphere_summary_properties, &reply, err);
+	rc = rc ?: retrieve_vsphere_properties(e, "ContainerView", view, vsphere_summary_properties, &reply, err);
 	while (rc == 0) {
 		_cleanup_free_ char *token = NULL;
 		size_t before = ret->n;
-		rc = vsphere_list_read(buf_str(&reply), reply.len, ret, &token, err);
+		rc = vsphere_vm_list_read(buf_str(&reply), reply.len, ret, &token, err);
 		if (rc < 0 || !*token || ret->n == before)
 			break;
-		add_escaped(&b, COLLECTOR "<token>", token, "</token>");
-		rc = soap_call(e, "ContinueRetrievePropertiesEx", &b, &reply, err);
+		append_xml_escaped(&b, COLLECTOR "<token>", token, "</token>");
+		rc = esxi_soap_call(e, "ContinueRetrievePropertiesEx", &b, &reply, err);
 	}
 	buf_free(&reply);
 	return rc;
@@ -422,7 +423,7 @@ int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err
 int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err)
 {
 	struct buf reply = {0};
-	int rc = retrieve_properties(e, "VirtualMachine", id, vsphere_machine_properties, &reply, err);
+	int rc = retrieve_vsphere_properties(e, "VirtualMachine", id, vsphere_machine_properties, &reply, err);
 
 	*ret = (struct vsphere_machine){0};
 	rc = rc ?: vsphere_machine_read(buf_str(&reply), reply.len, ret, err);
@@ -434,20 +435,20 @@ bool esxi_has_autostart(struct esxi *e, const char *id)
 {
 	static const char *const properties[] = {"config", NULL};
 	struct buf reply = {0};
-	bool starts =
-		retrieve_properties(e, "HostAutoStartManager", "ha-autostart-mgr", properties, &reply, NULL) == 0 &&
-		vsphere_has_autostart(buf_str(&reply), reply.len, id);
+	bool starts = retrieve_vsphere_properties(e, "HostAutoStartManager", "ha-autostart-mgr", properties, &reply,
+						  NULL) == 0 &&
+		      vsphere_has_autostart(buf_str(&reply), reply.len, id);
 
 	buf_free(&reply);
 	return starts;
 }
 
-int esxi_shut_down(struct esxi *e, const char *id, struct err *err)
+int esxi_shut_down_guest(struct esxi *e, const char *id, struct err *err)
 {
 	struct buf b = {0}, reply = {0};
 
-	add_escaped(&b, "<_this type=\"VirtualMachine\">", id, "</_this>");
-	int rc = soap_call(e, "ShutdownGuest", &b, &reply, err);
+	append_xml_escaped(&b, "<_this type=\"VirtualMachine\">", id, "</_this>");
+	int rc = esxi_soap_call(e, "ShutdownGuest", &b, &reply, err);
 	buf_free(&reply);
 	return rc;
 }
@@ -460,18 +461,20 @@ static void append_url_encoded(struct buf *b, const char *text, const char *also
 		buf_printf(b, isalnum(*p) || strchr("-_.", *p) || strchr(also_plain, *p) ? "%c" : "%%%02X", *p);
 }
 
-static int get_range(struct esxi *e, const char *url, uint64_t offset, size_t len, struct buf *out, struct err *err)
+static int get_esxi_http_range(struct esxi *e, const char *url, uint64_t offset, size_t len, struct buf *out,
+			       struct err *err)
 {
 	_cleanup_free_ char *range = str_printf("%" PRIu64 "-%" PRIu64, offset, offset + len - 1);
 
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPGET, 1L);
 	libcurl.easy_setopt(e->curl, CURLOPT_HTTPHEADER, NULL);
 	libcurl.easy_setopt(e->curl, CURLOPT_RANGE, range);
-	return http_request_with_retry(e, url, out, len, err);
+	return esxi_http_request_with_retry(e, url, out, len, err);
 }
 
 /* Checks that the answer has exactly the bytes that were asked for. */
-static int check_range(struct esxi *e, uint64_t offset, size_t len, size_t got, uint64_t *ret_size, struct err *err)
+static int check_esxi_http_range(struct esxi *e, uint64_t offset, size_t len, size_t got, uint64_t *ret_size,
+				 struct err *err)
 {
 	uint64_t first = 0, size = got;
 	struct curl_header *range;
@@ -495,13 +498,13 @@ static int check_range(struct esxi *e, uint64_t offset, size_t len, size_t got, 
 	return 0;
 }
 
-int esxi_read_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
-		   struct err *err)
+int esxi_read_datastore_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out,
+			     uint64_t *ret_size, struct err *err)
 {
 	_cleanup_free_ char *datastore = NULL;
 	struct buf url = {0};
 	const char *file;
-	int rc = esxi_path_split(path, &datastore, &file, err);
+	int rc = esxi_datastore_path_split(path, &datastore, &file, err);
 
 	if (rc < 0)
 		return rc;
@@ -509,10 +512,10 @@ int esxi_read_file(struct esxi *e, const char *path, uint64_t offset, size_t len
 	append_url_encoded(&url, file, "/");
 	buf_printf(&url, "?dcPath=ha-datacenter&dsName=");
 	append_url_encoded(&url, datastore, "");
-	rc = get_range(e, buf_str(&url), offset, len, out, err);
+	rc = get_esxi_http_range(e, buf_str(&url), offset, len, out, err);
 	if (rc == 0 && e->status == 401)
-		rc = log_in(e, err) ?: get_range(e, buf_str(&url), offset, len, out, err);
-	rc = rc ?: check_range(e, offset, len, out->len, ret_size, err);
+		rc = send_esxi_soap_login(e, err) ?: get_esxi_http_range(e, buf_str(&url), offset, len, out, err);
+	rc = rc ?: check_esxi_http_range(e, offset, len, out->len, ret_size, err);
 	buf_free(&url);
 	return rc < 0 && rc != -EINTR ? err_prefix(err, rc, "%.200s", path) : rc;
 }

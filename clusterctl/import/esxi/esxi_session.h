@@ -1,5 +1,5 @@
 /* A session with an ESXi host over HTTPS: its SOAP API (/sdk) and the files of its datastores (/directory). These are
- * all the requests that an import sends; only esxi_shut_down() changes anything on the host.
+ * all the requests that an import sends; only esxi_shut_down_guest() changes anything on the host.
  *
  * Calls block. They repeat requests that fail on the way, log in again if the session has ended, and return -EINTR if
  * pause() does. */
@@ -58,13 +58,13 @@ int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret
 /* Returns false if the host does not tell. */
 bool esxi_has_autostart(struct esxi *e, const char *id);
 /* Asks the guest to shut down, through VMware Tools, and does not wait. Fails like esxi_login(). */
-int esxi_shut_down(struct esxi *e, const char *id, struct err *err);
+int esxi_shut_down_guest(struct esxi *e, const char *id, struct err *err);
 
 /* Splits "[datastore1] web1/web1.vmdk". *ret_file points into the path. -EINVAL: it has another form. Owner of
  * *ret_datastore: caller. */
-int esxi_path_split(const char *path, char **ret_datastore, const char **ret_file, struct err *err);
+int esxi_datastore_path_split(const char *path, char **ret_datastore, const char **ret_file, struct err *err);
 /* Replaces the contents of `out` by len bytes of a file from this offset on; by fewer only at its end. *ret_size: of
  * the file. -EBUSY if the host does not release the file, as it does with those of running machines. -ENOENT: there is
  * no such file; -EACCES: the user may not read it. Also fails like esxi_login(). */
-int esxi_read_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out, uint64_t *ret_size,
-		   struct err *err);
+int esxi_read_datastore_file(struct esxi *e, const char *path, uint64_t offset, size_t len, struct buf *out,
+			     uint64_t *ret_size, struct err *err);

@@ -38,20 +38,20 @@ struct action {
 
 /* ---- the source ---- */
 
-static int parse_mappings(struct invocation *inv, const char *option, char ***ret, size_t *ret_n)
+static int parse_takeover_mappings(struct invocation *inv, const char *option, char ***ret, size_t *ret_n)
 {
 	int rc = 0;
 
 	if (invocation_option(inv, option))
-		cmd_split_list(invocation_option(inv, option), ret, ret_n);
+		cmd_split_comma_list(invocation_option(inv, option), ret, ret_n);
 	for (size_t i = 0; rc == 0 && i < *ret_n; i++) {
 		_cleanup_free_ char *key = NULL, *value = NULL;
-		rc = cmd_split_pair(inv, (*ret)[i], &key, &value);
+		rc = cmd_split_key_value(inv, (*ret)[i], &key, &value);
 	}
 	return rc;
 }
 
-static int parse_timeout(struct invocation *inv, uint32_t *ret)
+static int parse_takeover_timeout(struct invocation *inv, uint32_t *ret)
 {
 	const char *text = invocation_option(inv, "shutdown-timeout");
 	uint64_t seconds = SHUTDOWN_S;
@@ -63,7 +63,7 @@ static int parse_timeout(struct invocation *inv, uint32_t *ret)
 	return 0;
 }
 
-static int open_source(struct run *r)
+static int open_takeover_source(struct run *r)
 {
 	static const struct source_kind *const kinds[] = {&source_pve, &source_xen, &source_libvirt};
 	struct invocation *inv = r->t.inv;
@@ -92,7 +92,7 @@ static int open_source(struct run *r)
 
 /* ---- which machines ---- */
 
-static void select_machine(struct run *r, struct machine *m)
+static void select_takeover_vm(struct run *r, struct machine *m)
 {
 	for (size_t i = 0; i < r->n_results; i++)
 		if (r->results[i].machine == m)
@@ -100,7 +100,7 @@ static void select_machine(struct run *r, struct machine *m)
 	r->results[r->n_results++].machine = m;
 }
 
-static int choose_named(struct run *r, const char *name)
+static int choose_takeover_vms_by_name(struct run *r, const char *name)
 {
 	const struct source *s = &r->t.source;
 	struct machine *found = source_find_machine(s, name);
@@ -118,11 +118,11 @@ static int choose_named(struct run *r, const char *name)
 	if (!found)
 		return err_set_status(s->err, ENOENT, STATUS(NO_SUCH),
 				      "no machine '%.60s'; see 'clusterctl takeover %s'", name, s->url);
-	select_machine(r, found);
+	select_takeover_vm(r, found);
 	return 0;
 }
 
-static int choose_machines(struct run *r, bool only_taken)
+static int choose_takeover_vms(struct run *r, bool only_taken)
 {
 	struct invocation *inv = r->t.inv;
 	const struct source *s = &r->t.source;
@@ -132,14 +132,14 @@ static int choose_machines(struct run *r, bool only_taken)
 
 	r->results = mem_alloc((s->n_machines + 1) * sizeof(*r->results));
 	for (size_t i = 1; rc == 0 && i < inv->n_args; i++)
-		rc = choose_named(r, inv->args[i]);
+		rc = choose_takeover_vms_by_name(r, inv->args[i]);
 	for (size_t i = 0; inv->n_args == 1 && i < s->n_machines; i++) {
 		struct machine *m = s->machines[i];
 		if (node && strcmp(m->place, node) != 0)
 			continue;
 		node_found = true;
 		if (!only_taken || m->record || m->old_uuid)
-			select_machine(r, m);
+			select_takeover_vm(r, m);
 	}
 	if (node && !node_found)
 		return err_set_status(&inv->err, ENOENT, STATUS(BAD_DATA), "%s has no machines on a node '%.60s'",
@@ -157,7 +157,7 @@ static int plan_takeover(struct run *r, struct machine *m, const char **ret_stat
 		machine_add_blocker(m, "it is being handed back: run 'clusterctl hand-back' again");
 	if (m->record && m->obstacles.n == 0 && (!d || takeover_stage_of(d) == STAGE_DONE))
 		*ret_status = d ? "already taken over" : "taken over and deleted";
-	int rc = takeover_plan(&r->t.source, m, r->t.model, &r->choices);
+	int rc = takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 	if (!m->record && !m->running && !r->t.source.kind->is_cluster && r->t.inv->n_args == 1)
 		machine_add_blocker(m,
 				    "it is stopped, so another host may run it: if none does, name it in the command");
@@ -168,16 +168,16 @@ static int plan_takeover(struct run *r, struct machine *m, const char **ret_stat
 	return rc;
 }
 
-static int plan_rehearsal(struct run *r, struct machine *m, const char **ret_status)
+static int plan_takeover_rehearsal(struct run *r, struct machine *m, const char **ret_status)
 {
 	if (m->record)
 		*ret_status = "already taken over";
-	return takeover_plan(&r->t.source, m, r->t.model, &r->choices);
+	return takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 }
 
-static int plan_end_of_rehearsal(struct run *r, struct machine *m, const char **ret_status)
+static int plan_takeover_rehearsal_end(struct run *r, struct machine *m, const char **ret_status)
 {
-	int rc = takeover_plan(&r->t.source, m, r->t.model, &r->choices);
+	int rc = takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 
 	xlcfg_warnings_free(&m->obstacles);
 	xlcfg_warnings_free(&m->losses);
@@ -186,7 +186,7 @@ static int plan_end_of_rehearsal(struct run *r, struct machine *m, const char **
 	return rc;
 }
 
-static int plan_hand_back(struct run *r, struct machine *m, const char **ret_status)
+static int plan_vm_hand_back(struct run *r, struct machine *m, const char **ret_status)
 {
 	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
 
@@ -214,12 +214,12 @@ static int plan_hand_back(struct run *r, struct machine *m, const char **ret_sta
 }
 
 static const struct action take = {plan_takeover, takeover_run, "taken over"},
-			   rehearse = {plan_rehearsal, takeover_rehearse, "rehearsal runs"},
-			   end_rehearsal = {plan_end_of_rehearsal, takeover_end_rehearsal, "rehearsal deleted"},
-			   hand_back = {plan_hand_back, takeover_hand_back, "handed back"};
+			   rehearse = {plan_takeover_rehearsal, takeover_rehearse, "rehearsal runs"},
+			   end_rehearsal = {plan_takeover_rehearsal_end, takeover_end_rehearsal, "rehearsal deleted"},
+			   hand_back = {plan_vm_hand_back, takeover_hand_back, "handed back"};
 
 /* Returns whether the command has to stop where it is, because it cannot know what has happened. */
-static bool must_abort(const struct invocation *inv, int rc)
+static bool takeover_must_abort(const struct invocation *inv, int rc)
 {
 	int status = rc < 0 ? err_exit_status(&inv->err, rc) : 0;
 
@@ -247,7 +247,7 @@ static int roll_back_takeover(struct run *r, const char *id)
 }
 
 /* Says what has failed and where the machine is. Returns the exit status. */
-static int report_failure(struct run *r, const struct action *action, struct takeover_result *result, int rc)
+static int report_takeover_failure(struct run *r, const struct action *action, struct takeover_result *result, int rc)
 {
 	struct invocation *inv = r->t.inv;
 	const char *name = machine_name(result->machine);
@@ -255,8 +255,8 @@ static int report_failure(struct run *r, const struct action *action, struct tak
 
 	if (rc < 0)
 		fprintf(stderr, "clusterctl: %s: %s\n", name, source_sanitize_text(inv->err.text));
-	result->status = must_abort(inv, rc) ? "interrupted" : "failed";
-	if (action == &take && !must_abort(inv, rc)) {
+	result->status = takeover_must_abort(inv, rc) ? "interrupted" : "failed";
+	if (action == &take && !takeover_must_abort(inv, rc)) {
 		rc = roll_back_takeover(r, result->machine->id);
 		result->status = rc == 0 ? "failed, undone" : "interrupted";
 		if (rc < 0)
@@ -270,7 +270,7 @@ static int report_failure(struct run *r, const struct action *action, struct tak
 }
 
 /* Goes past machines with obstacles, but not past a failure, whose cause may concern all. */
-static int run_for_each_machine(struct run *r, const struct action *action)
+static int run_takeover_action_per_vm(struct run *r, const struct action *action)
 {
 	int status = 0;
 	bool failed = false;
@@ -292,12 +292,12 @@ static int run_for_each_machine(struct run *r, const struct action *action)
 		result->down_ms = r->t.down_ms;
 		failed = result->refused = rc != 0;
 		if (failed)
-			status = report_failure(r, action, result, rc);
+			status = report_takeover_failure(r, action, result, rc);
 	}
 	return status;
 }
 
-static int plan_and_run(struct run *r, const struct action *action)
+static int plan_and_run_takeover(struct run *r, const struct action *action)
 {
 	struct invocation *inv = r->t.inv;
 	int selections = (inv->n_args > 1) + !!invocation_option(inv, "all") + !!invocation_option(inv, "node");
@@ -307,11 +307,11 @@ static int plan_and_run(struct run *r, const struct action *action)
 	if (selections == 0 && (action == &rehearse || action == &end_rehearsal))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "name the machines, or use --node or --all");
 	r->acts = selections > 0 && !invocation_option(inv, "dry-run");
-	int rc = parse_timeout(inv, &r->t.shutdown_s);
+	int rc = parse_takeover_timeout(inv, &r->t.shutdown_s);
 	if (rc == 0)
-		rc = open_source(r);
+		rc = open_takeover_source(r);
 	if (rc == 0)
-		rc = choose_machines(r, action == &hand_back);
+		rc = choose_takeover_vms(r, action == &hand_back);
 	for (struct takeover_result *result = r->results; rc == 0 && result < r->results + r->n_results; result++) {
 		rc = action->plan(r, result->machine, &result->status);
 		result->refused = !result->status && result->machine->obstacles.n > 0;
@@ -319,14 +319,14 @@ static int plan_and_run(struct run *r, const struct action *action)
 	}
 	if (rc < 0)
 		return rc == -EINTR ? EXIT_INTERRUPTED : rc;
-	int status = run_for_each_machine(r, action);
+	int status = run_takeover_action_per_vm(r, action);
 	inv->err = (struct err){0};
-	rc = takeover_report(inv, &r->t.source, r->results, r->n_results, r->acts);
+	rc = takeover_print_results(inv, &r->t.source, r->results, r->n_results, r->acts);
 	return status != 0 ? status : rc;
 }
 
 /* rc: of reading the options. */
-static int run_and_free(struct run *r, const struct action *action, int rc)
+static int run_takeover_and_free(struct run *r, const struct action *action, int rc)
 {
 	struct invocation *inv = r->t.inv;
 
@@ -337,7 +337,7 @@ static int run_and_free(struct run *r, const struct action *action, int rc)
 	inv->progress = PROGRESS_NONE;
 	inv->quiet = inv->committed = true;
 	if (rc == 0)
-		rc = plan_and_run(r, action);
+		rc = plan_and_run_takeover(r, action);
 	source_sanitize_text(inv->err.text);
 	source_ssh_close(r->ssh);
 	source_clear(&r->t.source);
@@ -353,22 +353,22 @@ static int cmd_takeover(struct invocation *inv)
 {
 	struct run r = {.t.inv = inv, .choices.name = invocation_option(inv, "name")};
 	bool begins = invocation_option(inv, "rehearse"), ends = invocation_option(inv, "end-rehearsal");
-	int rc = parse_mappings(inv, "pool", &r.choices.pools, &r.choices.n_pools);
+	int rc = parse_takeover_mappings(inv, "pool", &r.choices.pools, &r.choices.n_pools);
 
 	if (rc == 0)
-		rc = parse_mappings(inv, "network", &r.choices.networks, &r.choices.n_networks);
+		rc = parse_takeover_mappings(inv, "network", &r.choices.networks, &r.choices.n_networks);
 	if (rc == 0 && r.choices.name && inv->n_args != 2)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--name is for a single machine");
 	if (rc == 0 && begins && ends)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "use either --rehearse or --end-rehearsal");
-	return run_and_free(&r, begins ? &rehearse : ends ? &end_rehearsal : &take, rc);
+	return run_takeover_and_free(&r, begins ? &rehearse : ends ? &end_rehearsal : &take, rc);
 }
 
 static int cmd_hand_back(struct invocation *inv)
 {
 	struct run r = {.t.inv = inv};
 
-	return run_and_free(&r, &hand_back, 0);
+	return run_takeover_and_free(&r, &hand_back, 0);
 }
 
 /* clang-format off */

@@ -16,7 +16,7 @@
 
 enum place { PLACE_FILE, PLACE_LVM, PLACE_CEPH };
 
-static enum place storage_type_of(const char *address)
+static enum place storage_type_of_address(const char *address)
 {
 	return source_has_prefix(address, CEPH)	     ? PLACE_CEPH
 	       : source_has_prefix(address, DEVICES) ? PLACE_LVM
@@ -29,9 +29,9 @@ static enum place storage_type_of_pool(const Gantry__Pool *pool)
 }
 
 /* Returns the address without its beginning, as rbd and LVM name things: "POOL/IMAGE", "VG/LV". */
-static const char *short_name(const char *address)
+static const char *rbd_or_lvm_short_name(const char *address)
 {
-	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[storage_type_of(address)];
+	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[storage_type_of_address(address)];
 }
 
 static const char *path_basename(const char *address)
@@ -85,7 +85,7 @@ static int run_rbd(struct source *s, const json_t *disk, const char *const *args
 /* Runs lvs. *ret_rows is borrowed from *ret, a new reference. */
 static int run_lvs(struct source *s, const char *field, const char *what, json_t **ret, const json_t **ret_rows)
 {
-	int rc = source_run_json(
+	int rc = source_run_json_command(
 		s, ARGV("lvm", "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "-o", field, what), ret);
 
 	*ret_rows = json_object_get(json_array_get(json_object_get(*ret, "report"), 0), "lv");
@@ -95,14 +95,15 @@ static int run_lvs(struct source *s, const char *field, const char *what, json_t
 int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret)
 {
 	const char *address = source_json_string(disk, key);
-	_cleanup_free_ char *directory = path_dirname(short_name(address)), *images = NULL;
+	_cleanup_free_ char *directory = path_dirname(rbd_or_lvm_short_name(address)), *images = NULL;
 	json_auto_t *report = NULL;
 	const json_t *rows = NULL;
 
-	if (storage_type_of(address) == PLACE_FILE)
-		return source_has_file(s, address, ret);
-	int rc = storage_type_of(address) == PLACE_LVM ? run_lvs(s, "lv_name", directory, &report, &rows)
-						       : run_rbd(s, disk, ARGV("rbd", "ls", directory), &images);
+	if (storage_type_of_address(address) == PLACE_FILE)
+		return source_has_remote_file(s, address, ret);
+	int rc = storage_type_of_address(address) == PLACE_LVM
+			 ? run_lvs(s, "lv_name", directory, &report, &rows)
+			 : run_rbd(s, disk, ARGV("rbd", "ls", directory), &images);
 	*ret = false;
 	for (size_t i = 0; i < json_array_size(rows); i++)
 		*ret = *ret ||
@@ -113,13 +114,14 @@ int disk_location_exists(struct source *s, const json_t *disk, const char *key, 
 	return rc;
 }
 
-static int rename_disk(struct source *s, const json_t *disk, const char *from, const char *to)
+static int rename_source_disk(struct source *s, const json_t *disk, const char *from, const char *to)
 {
-	_cleanup_free_ char *group = path_dirname(short_name(from));
+	_cleanup_free_ char *group = path_dirname(rbd_or_lvm_short_name(from));
 
-	if (storage_type_of(from) == PLACE_CEPH)
-		return run_rbd(s, disk, ARGV("rbd", "rename", short_name(from), short_name(to)), NULL);
-	if (storage_type_of(from) == PLACE_LVM)
+	if (storage_type_of_address(from) == PLACE_CEPH)
+		return run_rbd(s, disk, ARGV("rbd", "rename", rbd_or_lvm_short_name(from), rbd_or_lvm_short_name(to)),
+			       NULL);
+	if (storage_type_of_address(from) == PLACE_LVM)
 		return source_run(s, ARGV("lvm", "lvrename", group, path_basename(from), path_basename(to)), NULL);
 	/* Proxmox removes a machine's directory when it is empty. */
 	_cleanup_free_ char *directory = path_dirname(to);
@@ -130,9 +132,9 @@ static int rename_disk(struct source *s, const json_t *disk, const char *from, c
 /* Fails if the source can tell that a program still writes to the disk, such as a QEMU on another of its hosts. */
 static int release_source_disk(struct source *s, const char *address)
 {
-	if (storage_type_of(address) == PLACE_LVM)
-		return source_run(s, ARGV("lvm", "lvchange", "-an", short_name(address)), NULL);
-	if (storage_type_of(address) == PLACE_CEPH)
+	if (storage_type_of_address(address) == PLACE_LVM)
+		return source_run(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(address)), NULL);
+	if (storage_type_of_address(address) == PLACE_CEPH)
 		return 0;
 	/* qemu-io only takes the lock. A Xen host may not have it. */
 	int rc = source_run(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
@@ -160,9 +162,9 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 	if (rc == 0 && has_from && !back)
 		rc = release_source_disk(s, from);
 	if (rc == 0 && has_from)
-		rc = rename_disk(s, disk, from, to);
-	if (rc == 0 && back && storage_type_of(to) == PLACE_LVM)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(to)), NULL);
+		rc = rename_source_disk(s, disk, from, to);
+	if (rc == 0 && back && storage_type_of_address(to) == PLACE_LVM)
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(to)), NULL);
 	return rc;
 }
 
@@ -170,27 +172,30 @@ static int copy_logical_volume(struct source *s, const char *from, const char *t
 {
 	json_auto_t *report = NULL;
 	const json_t *rows;
-	int rc = run_lvs(s, "lv_size", short_name(from), &report, &rows);
+	int rc = run_lvs(s, "lv_size", rbd_or_lvm_short_name(from), &report, &rows);
 	_cleanup_free_ char *size = str_printf("%sb", source_json_string(json_array_get(rows, 0), "lv_size")),
-			    *group = path_dirname(short_name(to)), *in = str_printf("if=%s", from),
+			    *group = path_dirname(rbd_or_lvm_short_name(to)), *in = str_printf("if=%s", from),
 			    *out = str_printf("of=%s", to);
 
 	if (rc == 0)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(from)), NULL);
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
 	if (rc == 0)
 		rc = source_run(s, ARGV("lvm", "lvcreate", "-y", "-L", size, "-n", path_basename(to), group), NULL);
 	if (rc == 0)
 		rc = source_run_with_timeout(s, ARGV("dd", in, out, "bs=4M", "iflag=direct", "conv=nocreat,fsync"), 0);
-	return rc == 0 ? source_run(s, ARGV("lvm", "lvchange", "-an", short_name(to)), NULL) : rc;
+	return rc == 0 ? source_run(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(to)), NULL) : rc;
 }
 
 int disk_location_copy(struct source *s, const json_t *disk)
 {
 	const char *from = source_json_string(disk, "from"), *to = source_json_string(disk, "to");
 
-	if (storage_type_of(from) == PLACE_CEPH)
-		return run_rbd(s, disk, ARGV("rbd", "copy", "--no-progress", short_name(from), short_name(to)), NULL);
-	if (storage_type_of(from) == PLACE_LVM)
+	if (storage_type_of_address(from) == PLACE_CEPH)
+		return run_rbd(
+			s, disk,
+			ARGV("rbd", "copy", "--no-progress", rbd_or_lvm_short_name(from), rbd_or_lvm_short_name(to)),
+			NULL);
+	if (storage_type_of_address(from) == PLACE_LVM)
 		return copy_logical_volume(s, from, to);
 	return source_run_with_timeout(s, ARGV("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
 }
@@ -203,11 +208,12 @@ int disk_location_drop_copy(struct source *s, const json_t *disk)
 
 	if (rc < 0 || !exists)
 		return rc;
-	if (storage_type_of(to) == PLACE_CEPH)
-		return run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", short_name(to)), NULL);
+	if (storage_type_of_address(to) == PLACE_CEPH)
+		return run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", rbd_or_lvm_short_name(to)), NULL);
 	return source_run(s,
-			  storage_type_of(to) == PLACE_LVM ? ARGV("lvm", "lvremove", "-y", short_name(to))
-							   : ARGV("rm", "-f", "--", to),
+			  storage_type_of_address(to) == PLACE_LVM
+				  ? ARGV("lvm", "lvremove", "-y", rbd_or_lvm_short_name(to))
+				  : ARGV("rm", "-f", "--", to),
 			  NULL);
 }
 
@@ -233,21 +239,22 @@ static int decode_base64(const char *text, struct buf *ret, struct err *err)
 	return 0;
 }
 
-int disk_location_read(struct source *s, const json_t *image, struct buf *ret)
+int disk_location_read_head(struct source *s, const json_t *image, struct buf *ret)
 {
 	const char *from = source_json_string(image, "from");
 	_cleanup_free_ char *text = NULL;
 	bool exists = true;
-	int rc = storage_type_of(from) == PLACE_CEPH ? 0 : source_has_file(s, from, &exists);
+	int rc = storage_type_of_address(from) == PLACE_CEPH ? 0 : source_has_remote_file(s, from, &exists);
 
-	if (rc == 0 && !exists && storage_type_of(from) == PLACE_FILE)
+	if (rc == 0 && !exists && storage_type_of_address(from) == PLACE_FILE)
 		return err_set(s->err, ENOENT, "it does not exist");
 	/* Proxmox deactivates the logical volumes of a machine that is stopped. */
 	if (rc == 0 && !exists)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", short_name(from)), NULL);
-	if (rc == 0 && storage_type_of(from) == PLACE_CEPH)
+		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
+	if (rc == 0 && storage_type_of_address(from) == PLACE_CEPH)
 		rc = run_rbd(s, image,
-			     ARGV("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress", short_name(from)),
+			     ARGV("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress",
+				  rbd_or_lvm_short_name(from)),
 			     &text);
 	else if (rc == 0)
 		rc = source_run(s,
@@ -267,22 +274,23 @@ json_t *disk_location_sibling(const json_t *disk, const char *name)
 
 bool disk_location_is_writable(const json_t *disk)
 {
-	return storage_type_of(source_json_string(disk, "to")) != PLACE_LVM;
+	return storage_type_of_address(source_json_string(disk, "to")) != PLACE_LVM;
 }
 
-int disk_location_write(struct source *s, const json_t *disk, const void *data, size_t len)
+int disk_location_create_image(struct source *s, const json_t *disk, const void *data, size_t len)
 {
 	const char *to = source_json_string(disk, "to"), *argv[RBD_ARGS_MAX + 1];
 	_cleanup_free_ char *text = mem_alloc(len / 3 * 4 + 5), *out = str_printf("of=%s", to);
 
 	EVP_EncodeBlock((uint8_t *)text, data, (int)len);
-	if (storage_type_of(to) == PLACE_FILE)
+	if (storage_type_of_address(to) == PLACE_FILE)
 		return source_run_with_stdin(s,
 					     ARGV("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M", "iflag=fullblock",
 						  "conv=excl,fsync", "status=none"),
 					     text);
-	build_rbd_argv(argv, disk,
-		       ARGV("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", short_name(to)));
+	build_rbd_argv(
+		argv, disk,
+		ARGV("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", rbd_or_lvm_short_name(to)));
 	return source_run_with_stdin(s, argv, text);
 }
 
@@ -297,12 +305,12 @@ struct search {
 };
 
 /* Returns whether the source sees this cluster's marker in a directory, which proves that it is a pool's. */
-static int has_cluster_marker(struct source *s, const Gantry__Pool *pool, const char *directory, bool *ret)
+static int directory_has_cluster_marker(struct source *s, const Gantry__Pool *pool, const char *directory, bool *ret)
 {
 	_cleanup_free_ char *path =
 		str_printf("%s/" POOL_MARKS "/%.*s", directory, (int)strcspn(pool->mark, "/"), pool->mark);
 
-	return source_has_file(s, path, ret);
+	return source_has_remote_file(s, path, ret);
 }
 
 static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
@@ -322,11 +330,12 @@ static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
 	if (!name)
 		return 0;
 	f->pool = view_find_pool(f->model, name);
-	if (!f->pool || storage_type_of_pool(f->pool) != storage_type_of(f->address) || pool_is_replicated(f->pool))
+	if (!f->pool || storage_type_of_pool(f->pool) != storage_type_of_address(f->address) ||
+	    pool_is_replicated(f->pool))
 		return err_set(f->s->err, EINVAL, "--pool: there is no pool '%s' of the kind that has %s", name,
 			       f->address);
 	if (f->pool->mark[0] != '\0')
-		rc = has_cluster_marker(f->s, f->pool, f->root, &marked);
+		rc = directory_has_cluster_marker(f->s, f->pool, f->root, &marked);
 	if (rc == 0 && !marked)
 		return err_set(f->s->err, EINVAL, "--pool: %s at the source is not the pool '%s': it lacks its marker",
 			       f->root, name);
@@ -334,7 +343,7 @@ static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
 }
 
 /* mount: findmnt's description of the file system that has the disk. Server names may differ, so the marker decides. */
-static int find_export(struct search *f, const json_t *mount)
+static int find_pool_of_nfs_export(struct search *f, const json_t *mount)
 {
 	const char *from = source_json_string(mount, "source"), *export = strstr(from, ":/"),
 		   *target = source_json_string(mount, "target");
@@ -355,7 +364,7 @@ static int find_export(struct search *f, const json_t *mount)
 			continue;
 		free(f->root);
 		f->root = str_printf("%s%s", target, path + strlen(export) - (export[strlen(export) - 1] == '/'));
-		rc = has_cluster_marker(f->s, pool, f->root, &marked);
+		rc = directory_has_cluster_marker(f->s, pool, f->root, &marked);
 		f->pool = marked ? pool : NULL;
 	}
 	if (rc < 0 || f->pool)
@@ -364,10 +373,11 @@ static int find_export(struct search *f, const json_t *mount)
 		       (int)(export - from - 1), from, export);
 }
 
-static int find_mount(struct source *s, const char *path, json_t **ret)
+static int find_source_disk_mount(struct source *s, const char *path, json_t **ret)
 {
 	json_auto_t *reply = NULL;
-	int rc = source_run_json(s, ARGV("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path), &reply);
+	int rc = source_run_json_command(s, ARGV("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path),
+					 &reply);
 	const json_t *list = json_object_get(reply, "filesystems");
 
 	*ret = json_incref(json_array_get(list, json_array_size(list) - 1));
@@ -377,12 +387,12 @@ static int find_mount(struct source *s, const char *path, json_t **ret)
 static int find_directory_pool(struct search *f)
 {
 	json_auto_t *mount = NULL, *other = NULL;
-	int rc = find_mount(f->s, f->address, &mount);
+	int rc = find_source_disk_mount(f->s, f->address, &mount);
 
 	if (rc == 0 && !f->pool)
-		rc = find_export(f, mount);
+		rc = find_pool_of_nfs_export(f, mount);
 	if (rc == 0)
-		rc = find_mount(f->s, f->root, &other);
+		rc = find_source_disk_mount(f->s, f->root, &other);
 	if (rc == 0 && !json_equal(mount, other))
 		return err_set(f->s->err, EXDEV, "%s is on another file system than %s, so it cannot be renamed",
 			       f->address, f->root);
@@ -406,7 +416,7 @@ static int find_ceph_pool(struct search *f)
 
 /* ---- can it be a volume ---- */
 
-static int check_file(struct source *s, const char *path, const char *format)
+static int check_source_disk_file(struct source *s, const char *path, const char *format)
 {
 	_cleanup_free_ char *type = NULL;
 	json_auto_t *info = NULL;
@@ -417,7 +427,7 @@ static int check_file(struct source *s, const char *path, const char *format)
 			       "%s is a link or a device: put the image's own path into the configuration", path);
 	if (rc < 0 || strcmp(format, "qcow2") != 0)
 		return rc;
-	rc = source_run_json(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
+	rc = source_run_json_command(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
 	if (json_object_get(info, "backing-filename"))
 		return err_set(s->err, EINVAL, "%s has a backing file: merge them first ('virsh blockpull')", path);
 	if (json_array_size(json_object_get(info, "snapshots")) > 0)
@@ -425,14 +435,14 @@ static int check_file(struct source *s, const char *path, const char *format)
 	return rc;
 }
 
-static int find_pool(struct search *f, const char *format)
+static int find_pool_of_source_disk(struct search *f, const char *format)
 {
-	enum place place = storage_type_of(f->address);
+	enum place place = storage_type_of_address(f->address);
 	_cleanup_free_ char *directory = path_dirname(f->address);
 	int rc;
 
 	if (place == PLACE_FILE)
-		return (rc = check_file(f->s, f->address, format)) < 0 ? rc : find_directory_pool(f);
+		return (rc = check_source_disk_file(f->s, f->address, format)) < 0 ? rc : find_directory_pool(f);
 	str_set(&f->root, directory);
 	if (place == PLACE_CEPH)
 		return find_ceph_pool(f);
@@ -451,7 +461,7 @@ int disk_location_plan(struct source *s, const struct machine *m, const Gantry__
 	bool qcow2 = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, exists = false;
 	const char *format = qcow2 ? "qcow2" : "raw";
 
-	if (disk->path[0] != '/' && storage_type_of(disk->path) != PLACE_CEPH)
+	if (disk->path[0] != '/' && storage_type_of_address(disk->path) != PLACE_CEPH)
 		return err_set(s->err, EINVAL, "disk %s is neither a file with an absolute path nor a device",
 			       disk->vdev);
 	if (!qcow2 && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
@@ -459,7 +469,7 @@ int disk_location_plan(struct source *s, const struct machine *m, const Gantry__
 			       disk->path);
 	int rc = apply_pool_mapping(&f, pools, n);
 	if (rc == 0)
-		rc = find_pool(&f, format);
+		rc = find_pool_of_source_disk(&f, format);
 	_cleanup_free_ char *root = f.root;
 	if (rc < 0)
 		return rc;

@@ -25,11 +25,12 @@ int disk_location_drop_copy(struct source *s, const json_t *disk);
 
 /* Appends the first 704 KiB of an image, which a guest may have open: an object with "from", "format" and "options".
  * -ENOENT: it is a file that does not exist. -EPROTO: the reply is not base64. Also fails like source_run(). */
-int disk_location_read(struct source *s, const json_t *image, struct buf *ret);
+int disk_location_read_head(struct source *s, const json_t *image, struct buf *ret);
 /* Returns an object whose "to" has this name in the pool of a planned disk. New reference. */
 json_t *disk_location_sibling(const json_t *disk, const char *name);
-/* Returns whether disk_location_write() works in its pool. A pool of logical volumes has a format of its own for files.
+/* Returns whether disk_location_create_image() works in its pool. A pool of logical volumes has a format of its own for
+ * files.
  */
 bool disk_location_is_writable(const json_t *disk);
 /* Creates its "to", which must not exist. An interrupted call may leave a part. Fails like source_run(). */
-int disk_location_write(struct source *s, const json_t *disk, const void *data, size_t len);
+int disk_location_create_image(struct source *s, const json_t *disk, const void *data, size_t len);

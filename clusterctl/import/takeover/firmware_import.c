@@ -21,7 +21,7 @@ struct store {
 };
 
 /* Begins with the variables of a new domain. Owner of ret->content: caller, also after an error. */
-static int init_store(struct store *ret, struct err *err)
+static int init_firmware_store(struct store *ret, struct err *err)
 {
 	struct buf template = {0};
 	int rc = atomic_file_read(FIRMWARE_VARS_TEMPLATE, FIRMWARE_VARS_BYTES, &template, err);
@@ -43,7 +43,7 @@ static int store_tpm_state(struct store *store, const struct buf *file, struct e
 	int rc = swtpm_file_read(file->data, file->len, &state, err);
 
 	if (rc == 0 && state.len > 0) {
-		rc = tpm_slots_write(store->content, TPM_SLOTS_NO_KEY, &state, &at, &len, err);
+		rc = tpm_slots_write_state(store->content, TPM_SLOTS_NO_KEY, &state, &at, &len, err);
 		store->len = FIRMWARE_STORE_BYTES;
 	}
 	buf_free(&state);
@@ -51,11 +51,12 @@ static int store_tpm_state(struct store *store, const struct buf *file, struct e
 }
 
 /* Puts one part into the store, if the machine has it. -ENOTSUP and -EBADMSG: its content is of no use. */
-static int fetch_part(struct source *s, const struct machine *m, const char *part, struct store *store)
+static int fetch_uefi_vars_or_tpm_state(struct source *s, const struct machine *m, const char *part,
+					struct store *store)
 {
 	const json_t *image = json_object_get(m->facts, part);
 	struct buf file = {0};
-	int rc = image ? disk_location_read(s, image, &file) : 0;
+	int rc = image ? disk_location_read_head(s, image, &file) : 0;
 
 	if (rc == 0 && image)
 		rc = strcmp(part, MACHINE_TPM) == 0
@@ -73,13 +74,13 @@ static json_t *firmware_store_location(const struct machine *m, const char *uuid
 	return disk_location_sibling(json_array_get(m->disks, 0), name);
 }
 
-static int plan_firmware_part(struct source *s, struct machine *m, const char *part, struct store *store)
+static int plan_uefi_or_tpm_import(struct source *s, struct machine *m, const char *part, struct store *store)
 {
 	bool has_place = json_array_size(m->disks) > 0 && disk_location_is_writable(json_array_get(m->disks, 0));
 
 	if (!json_object_get(m->facts, part))
 		return 0;
-	int rc = has_place ? fetch_part(s, m, part, store)
+	int rc = has_place ? fetch_uefi_vars_or_tpm_state(s, m, part, store)
 			   : err_set(s->err, ENOTSUP, "the first disk has to be a file, or an image in Ceph");
 	/* What cannot be read just now is no reason to do without it. */
 	if (rc != -ENOTSUP && rc != -EBADMSG && rc != -ENOENT)
@@ -108,17 +109,18 @@ int firmware_import_plan(struct source *s, struct machine *m)
 
 	if (!m->spec->tpm)
 		json_object_del(m->facts, MACHINE_TPM);
-	if (!firmware_has_store(m->spec))
+	if (!firmware_has_nvram_store(m->spec))
 		json_object_del(m->facts, MACHINE_UEFI_VARS);
 	if (!firmware_import_is_needed(m))
 		return 0;
 	if (json_object_get(m->facts, MACHINE_TPM))
 		machine_remove_loss_warning(m, GUEST_OS_EMPTY_TPM);
-	int rc = init_store(&store, s->err);
+	int rc = init_firmware_store(&store, s->err);
 	_cleanup_free_ uint8_t *content = store.content;
 	if (rc < 0)
 		return machine_block_on_error(s, m, rc);
-	rc = plan_firmware_part(s, m, MACHINE_UEFI_VARS, &store) ?: plan_firmware_part(s, m, MACHINE_TPM, &store);
+	rc = plan_uefi_or_tpm_import(s, m, MACHINE_UEFI_VARS, &store)
+		     ?: plan_uefi_or_tpm_import(s, m, MACHINE_TPM, &store);
 	if (json_object_get(m->facts, MACHINE_UEFI_VARS))
 		keep_secure_boot_keys(m, &store);
 	if (json_object_get(m->facts, MACHINE_TPM) && !uefi_keys_get(content, "PK", &len))
@@ -136,21 +138,21 @@ bool firmware_import_is_needed(const struct machine *m)
 int firmware_import_run(struct source *s, const struct machine *m, const char *uuid)
 {
 	struct store store;
-	int rc = firmware_import_delete(s, m, uuid);
+	int rc = firmware_import_delete_store(s, m, uuid);
 
 	if (rc < 0 || !firmware_import_is_needed(m))
 		return rc;
 	json_auto_t *place = firmware_store_location(m, uuid);
-	rc = init_store(&store, s->err) ?: fetch_part(s, m, MACHINE_UEFI_VARS, &store);
-	rc = rc ?: fetch_part(s, m, MACHINE_TPM, &store);
-	rc = rc ?: disk_location_write(s, place, store.content, store.len);
+	rc = init_firmware_store(&store, s->err) ?: fetch_uefi_vars_or_tpm_state(s, m, MACHINE_UEFI_VARS, &store);
+	rc = rc ?: fetch_uefi_vars_or_tpm_state(s, m, MACHINE_TPM, &store);
+	rc = rc ?: disk_location_create_image(s, place, store.content, store.len);
 	free(store.content);
 	return rc;
 }
 
-int firmware_import_delete(struct source *s, const struct machine *m, const char *uuid)
+int firmware_import_delete_store(struct source *s, const struct machine *m, const char *uuid)
 {
-	if (!firmware_has_store(m->spec) || json_array_size(m->disks) == 0)
+	if (!firmware_has_nvram_store(m->spec) || json_array_size(m->disks) == 0)
 		return 0;
 	json_auto_t *place = firmware_store_location(m, uuid);
 	return disk_location_drop_copy(s, place);

@@ -17,4 +17,4 @@ bool firmware_import_is_needed(const struct machine *m);
 int firmware_import_run(struct source *s, const struct machine *m, const char *uuid);
 /* Deletes that store if it exists. The cluster does not, because the domain loses its disks before it is undefined.
  * Fails like source_run(). */
-int firmware_import_delete(struct source *s, const struct machine *m, const char *uuid);
+int firmware_import_delete_store(struct source *s, const struct machine *m, const char *uuid);

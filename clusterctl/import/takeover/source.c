@@ -45,7 +45,7 @@ int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t 
 	return s->run(s->data, argv, NULL, timeout_s, &out, s->err);
 }
 
-int source_run_json(struct source *s, const char *const *argv, json_t **ret)
+int source_run_json_command(struct source *s, const char *const *argv, json_t **ret)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = source_run(s, argv, &out);
@@ -56,7 +56,7 @@ int source_run_json(struct source *s, const char *const *argv, json_t **ret)
 	return rc;
 }
 
-int source_write_file(struct source *s, const struct machine *m, const char *path, const char *text)
+int source_write_remote_file(struct source *s, const struct machine *m, const char *path, const char *text)
 {
 	const char *slash = strrchr(path, '/');
 	_cleanup_free_ char *fresh = str_printf("%.*s/gantry-%08x.tmp", slash ? (int)(slash - path) : 0, path,
@@ -68,7 +68,7 @@ int source_write_file(struct source *s, const struct machine *m, const char *pat
 	return rc == 0 ? source_run(s, ARGV("mv", "-fT", fresh, path), NULL) : rc;
 }
 
-int source_has_file(struct source *s, const char *path, bool *ret)
+int source_has_remote_file(struct source *s, const char *path, bool *ret)
 {
 	int rc = source_run(s, ARGV("test", "-e", path), NULL);
 

@@ -87,12 +87,12 @@ int source_run_with_stdin(struct source *s, const char *const *argv, const char 
 int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s);
 /* The same for a command that prints JSON. *ret: a new reference. -EINVAL: the output is not JSON. Also fails like
  * source_run(). */
-int source_run_json(struct source *s, const char *const *argv, json_t **ret);
+int source_run_json_command(struct source *s, const char *const *argv, json_t **ret);
 /* Replaces a machine's file in one step. An interrupted call leaves a temporary file, which the next one reuses. Fails
  * like source_run(). */
-int source_write_file(struct source *s, const struct machine *m, const char *path, const char *text);
+int source_write_remote_file(struct source *s, const struct machine *m, const char *path, const char *text);
 /* Sets *ret to whether the path exists at the source. Fails like source_run(). */
-int source_has_file(struct source *s, const char *path, bool *ret);
+int source_has_remote_file(struct source *s, const char *path, bool *ret);
 /* Adds a machine. *ret is borrowed from the source. -E2BIG: there are more machines than a cluster can have. */
 int source_add_machine(struct source *s, const char *id, const char *place, struct machine **ret);
 /* Returns the machine with this id, or NULL. */
@@ -106,7 +106,7 @@ void machine_add_loss_warning(struct machine *m, const char *fmt, ...) __attribu
 /* Removes the losses that contain this text. */
 void machine_remove_loss_warning(struct machine *m, const char *text);
 
-/* The parts of its firmware: keys of its facts, whose values are images for disk_location_read(). */
+/* The parts of its firmware: keys of its facts, whose values are images for disk_location_read_head(). */
 #define MACHINE_UEFI_VARS "uefi-vars"
 #define MACHINE_TPM "tpm-state"
 /* Notes where the source has a part. The options of rbd are those that the facts have for the address. */

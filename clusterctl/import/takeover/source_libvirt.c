@@ -20,7 +20,7 @@
 
 /* Returns the names of the domains that `virsh list` selects by these options, as the keys of an object. *ret: a new
  * reference. */
-static int list_domain_names(struct source *s, const char *state, const char *more, json_t **ret)
+static int list_libvirt_domain_names(struct source *s, const char *state, const char *more, json_t **ret)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = source_run(s, VIRSH("list", "--name", state, more), &out);
@@ -33,25 +33,25 @@ static int list_domain_names(struct source *s, const char *state, const char *mo
 	return rc;
 }
 
-static int read_config(struct source *s, const struct machine *m, char **ret)
+static int read_libvirt_domain_xml(struct source *s, const struct machine *m, char **ret)
 {
 	return source_run(s, VIRSH("dumpxml", "--inactive", "--security-info", "--domain", m->id), ret);
 }
 
-static int list_machines(struct source *s)
+static int list_libvirt_domains(struct source *s)
 {
 	static const char *const groups[] = {"--transient", "--autostart", "--with-snapshot", "--with-managed-save"};
 	json_auto_t *all = NULL, *active = NULL;
 	const char *name;
 	struct machine *m;
 	json_t *value;
-	int rc = list_domain_names(s, "--all", NULL, &all);
+	int rc = list_libvirt_domain_names(s, "--all", NULL, &all);
 
 	s->facts = json_object();
 	if (rc == 0)
-		rc = list_domain_names(s, NULL, NULL, &active);
+		rc = list_libvirt_domain_names(s, NULL, NULL, &active);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(groups); i++) {
-		rc = list_domain_names(s, "--all", groups[i], &value);
+		rc = list_libvirt_domain_names(s, "--all", groups[i], &value);
 		json_object_set_new(s->facts, groups[i], value);
 	}
 	json_object_foreach (all, name, value) {
@@ -62,7 +62,7 @@ static int list_machines(struct source *s)
 		if (m->held)
 			machine_add_blocker(m, "it is transient, so another program may manage it: define it first");
 		else
-			rc = machine_block_on_error(s, m, read_config(s, m, &m->config));
+			rc = machine_block_on_error(s, m, read_libvirt_domain_xml(s, m, &m->config));
 		m->held |= m->config && strstr(m->config, "<kernel>" NO_KERNEL);
 	}
 	return rc;
@@ -70,7 +70,7 @@ static int list_machines(struct source *s)
 
 /* ---- what a machine has ---- */
 
-static int find_volume(struct source *s, Gantry__Disk *disk)
+static int resolve_libvirt_volume_path(struct source *s, Gantry__Disk *disk)
 {
 	_cleanup_free_ char *path = NULL;
 	int rc = source_run(s, VIRSH("vol-path", "--pool", disk->pool, "--vol", disk->volume), &path);
@@ -85,7 +85,7 @@ static int find_volume(struct source *s, Gantry__Disk *disk)
 }
 
 /* Looks at what libvirt_xml_read() leaves out. */
-static void examine_devices(struct machine *m, const xmlNode *devices)
+static void examine_libvirt_devices(struct machine *m, const xmlNode *devices)
 {
 	for (const xmlNode *device = devices ? devices->children : NULL; device; device = device->next) {
 		const char *mac = xmlfile__attribute(xmlfile__child(device, "mac"), "address"),
@@ -108,7 +108,7 @@ static void examine_devices(struct machine *m, const xmlNode *devices)
 }
 
 /* Before its first start, and in older releases, the definition does not name the file. */
-static void examine_uefi_variables(struct machine *m, const xmlNode *nvram)
+static void examine_libvirt_uefi_variables(struct machine *m, const xmlNode *nvram)
 {
 	const char *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
 	_cleanup_free_ char *text = xmlfile__text(nvram), *usual = str_printf(VARIABLES, m->id);
@@ -120,7 +120,7 @@ static void examine_uefi_variables(struct machine *m, const xmlNode *nvram)
 				      strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
 }
 
-static void examine_tpm(struct machine *m, const xmlNode *backend)
+static void examine_libvirt_tpm(struct machine *m, const xmlNode *backend)
 {
 	const xmlNode *own = xmlfile__child(backend, "source");
 	const char *path = xmlfile__attribute(own, "path");
@@ -132,7 +132,7 @@ static void examine_tpm(struct machine *m, const xmlNode *backend)
 		machine_set_firmware_location(m, MACHINE_TPM, file, false);
 }
 
-static int inspect_machine(struct source *s, struct machine *m)
+static int inspect_libvirt_domain(struct source *s, struct machine *m)
 {
 	xmlDoc *doc = NULL;
 	int rc = libvirt_xml_read(m->id, m->config, strlen(m->config), &m->spec, &m->losses, s->err);
@@ -142,27 +142,28 @@ static int inspect_machine(struct source *s, struct machine *m)
 	if (json_object_get(json_object_get(s->facts, "--with-managed-save"), m->id))
 		machine_add_blocker(m, "it is saved: start it first");
 	if (rc == 0)
-		rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
+		rc = xmlfile__parse_document(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc,
+					     s->err);
 	if (rc < 0)
 		return machine_block_on_error(s, m, rc);
 	const xmlNode *root = xmlDocGetRootElement(doc), *devices = xmlfile__child(root, "devices");
-	examine_devices(m, devices);
-	examine_uefi_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
-	examine_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
+	examine_libvirt_devices(m, devices);
+	examine_libvirt_uefi_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
+	examine_libvirt_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
 	xmlFreeDoc(doc);
 	m->spec->autostart = json_object_get(json_object_get(s->facts, "--autostart"), m->id) != NULL;
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++)
 		if (m->spec->disks[i]->pool[0] != '\0' && !m->spec->disks[i]->cdrom)
-			rc = find_volume(s, m->spec->disks[i]);
+			rc = resolve_libvirt_volume_path(s, m->spec->disks[i]);
 	return machine_block_on_error(s, m, rc);
 }
 
 /* ---- taking it, and giving it back ---- */
 
-static int is_running(struct source *s, const struct machine *m, bool *ret)
+static int is_libvirt_domain_running(struct source *s, const struct machine *m, bool *ret)
 {
 	json_auto_t *active = NULL;
-	int rc = list_domain_names(s, NULL, NULL, &active);
+	int rc = list_libvirt_domain_names(s, NULL, NULL, &active);
 
 	*ret = json_object_get(active, m->id) != NULL;
 	return rc;
@@ -187,28 +188,29 @@ static char *xml_to_string(xmlDoc *doc)
 	return config;
 }
 
-static int define_domain(struct source *s, const struct machine *m, const char *config)
+static int define_libvirt_domain(struct source *s, const struct machine *m, const char *config)
 {
 	return source_run_with_stdin(s, VIRSH("define", "/dev/stdin"), config);
 }
 
-static int lock_machine(struct source *s, const struct machine *m)
+static int lock_libvirt_domain(struct source *s, const struct machine *m)
 {
 	xmlDoc *doc = NULL;
 
 	if (m->held)
 		return 0;
-	int rc = xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, s->err);
+	int rc = xmlfile__parse_document(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc,
+					 s->err);
 	if (rc < 0)
 		return rc;
 	xmlNode *os = (xmlNode *)xmlfile__child(xmlDocGetRootElement(doc), "os");
 	remove_xml_node(xmlfile__child(os, "kernel"));
 	xmlNewTextChild(os, NULL, BAD_CAST "kernel", BAD_CAST NO_KERNEL);
 	_cleanup_free_ char *config = xml_to_string(doc);
-	return define_domain(s, m, config);
+	return define_libvirt_domain(s, m, config);
 }
 
-static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
+static int shut_down_libvirt_domain(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
 	return source_run(s, VIRSH("shutdown", "--domain", m->id), NULL);
 }
@@ -224,8 +226,8 @@ static xmlNode *replace_xml_child(xmlNode *parent, const char *name, const char 
 }
 
 /* networks: the names of libvirt's own networks, as the keys of an object. */
-static void connect_nic(xmlNode *interface, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
-			const json_t *networks)
+static void set_libvirt_nic_source(xmlNode *interface, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+				   const json_t *networks)
 {
 	const char *type = nic->bridge[0] == '\0' || json_object_get(networks, nic->bridge) ? "network" : "bridge";
 	_cleanup_free_ char *tag = str_printf("%u", vlan_parse_untagged(nic->vlan));
@@ -239,7 +241,7 @@ static void connect_nic(xmlNode *interface, const Gantry__DomainSpec *spec, cons
 		replace_xml_child(xmlNewChild(interface, NULL, BAD_CAST "vlan", NULL), "tag", "id", tag, NULL);
 }
 
-static void rewrite_nics(xmlNode *devices, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static void rewrite_libvirt_nics(xmlNode *devices, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	json_auto_t *networks = json_object();
 
@@ -253,24 +255,25 @@ static void rewrite_nics(xmlNode *devices, const Gantry__DomainSpec *was, const 
 		    machine_is_nic_unchanged(was, now, mac))
 			continue;
 		if (machine_find_nic(now, mac))
-			connect_nic(nic, now, machine_find_nic(now, mac), networks);
+			set_libvirt_nic_source(nic, now, machine_find_nic(now, mac), networks);
 		else
 			remove_xml_node(nic);
 	}
 	for (size_t i = 0; i < now->n_nics; i++)
 		if (!machine_find_nic(was, now->nics[i]->mac))
-			connect_nic(xmlNewChild(devices, NULL, BAD_CAST "interface", NULL), now, now->nics[i],
-				    networks);
+			set_libvirt_nic_source(xmlNewChild(devices, NULL, BAD_CAST "interface", NULL), now,
+					       now->nics[i], networks);
 }
 
-static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_libvirt_domain_xml(const struct machine *m, const Gantry__DomainSpec *was,
+					const Gantry__DomainSpec *now)
 {
 	_cleanup_free_ char *memory = str_printf("%" PRIu64, now->memory_bytes >> 10),
 			    *most = str_printf("%" PRIu64, now->max_memory_bytes >> 10),
 			    *vcpus = str_printf("%u", now->vcpus), *max_vcpus = str_printf("%u", now->max_vcpus);
 	xmlDoc *doc = NULL;
 
-	if (xmlfile__open(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, NULL) < 0)
+	if (xmlfile__parse_document(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc, NULL) < 0)
 		return str_dup(m->config);
 	xmlNode *root = xmlDocGetRootElement(doc), *devices = (xmlNode *)xmlfile__child(root, "devices");
 	if (was->memory_bytes != now->memory_bytes || was->max_memory_bytes != now->max_memory_bytes) {
@@ -282,16 +285,16 @@ static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *w
 	if (was->max_vcpus != now->max_vcpus)
 		remove_xml_node(xmlfile__child(xmlfile__child(root, "cpu"), "topology"));
 	if (devices)
-		rewrite_nics(devices, was, now);
+		rewrite_libvirt_nics(devices, was, now);
 	return xml_to_string(doc);
 }
 
-static int start_machine(struct source *s, const struct machine *m)
+static int start_libvirt_domain(struct source *s, const struct machine *m)
 {
 	return source_run(s, VIRSH("start", "--domain", m->id), NULL);
 }
 
-static int restore_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_libvirt_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	return source_run(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
 }
@@ -299,14 +302,14 @@ static int restore_autostart(struct source *s, const struct machine *m, bool aut
 const struct source_kind source_libvirt = {
 	.scheme = "qemu+ssh://",
 	.records = "/var/lib/gantry-takeover",
-	.list = list_machines,
-	.read_config = read_config,
-	.examine = inspect_machine,
-	.is_running = is_running,
-	.hold = lock_machine,
-	.shut_down = shut_down,
-	.rewrite = rewrite_config,
-	.release = define_domain,
-	.start = start_machine,
-	.resume = restore_autostart,
+	.list = list_libvirt_domains,
+	.read_config = read_libvirt_domain_xml,
+	.examine = inspect_libvirt_domain,
+	.is_running = is_libvirt_domain_running,
+	.hold = lock_libvirt_domain,
+	.shut_down = shut_down_libvirt_domain,
+	.rewrite = rewrite_libvirt_domain_xml,
+	.release = define_libvirt_domain,
+	.start = start_libvirt_domain,
+	.resume = restore_libvirt_autostart,
 };

@@ -19,23 +19,23 @@
 
 static int pvesh_get(struct source *s, const char *path, json_t **ret)
 {
-	return source_run_json(s, ARGV("pvesh", "get", path, "--output-format", "json"), ret);
+	return source_run_json_command(s, ARGV("pvesh", "get", path, "--output-format", "json"), ret);
 }
 
 /* Owner: caller. */
-static char *api_path(const struct machine *m, const char *end)
+static char *proxmox_vm_api_path(const struct machine *m, const char *end)
 {
 	return str_printf("/nodes/%s/qemu/%s/%s", m->place, m->id, end);
 }
 
-static char *config_path(const struct machine *m)
+static char *proxmox_vm_config_path(const struct machine *m)
 {
 	return str_printf("/etc/pve/nodes/%s/qemu-server/%s.conf", m->place, m->id);
 }
 
-static int read_config(struct source *s, const struct machine *m, char **ret)
+static int read_proxmox_vm_config(struct source *s, const struct machine *m, char **ret)
 {
-	_cleanup_free_ char *path = config_path(m);
+	_cleanup_free_ char *path = proxmox_vm_config_path(m);
 
 	return source_run(s, ARGV("cat", path), ret);
 }
@@ -52,7 +52,7 @@ static json_t *find_json_object(const json_t *list, const char *key, const char 
 	return NULL;
 }
 
-static int add_guest(struct source *s, const json_t *guest, const json_t *ha)
+static int add_listed_proxmox_guest(struct source *s, const json_t *guest, const json_t *ha)
 {
 	const char *type = source_json_string(guest, "type"), *status = source_json_string(guest, "status");
 	_cleanup_free_ char *id = str_printf("%lld", json_integer_value(json_object_get(guest, "vmid"))),
@@ -74,12 +74,12 @@ static int add_guest(struct source *s, const json_t *guest, const json_t *ha)
 		machine_add_blocker(m, "its node %s does not answer, so the machine may run there", m->place);
 	if (resource)
 		json_object_set_new(m->facts, "ha", json_string(source_json_string(resource, "state")));
-	rc = read_config(s, m, &m->config);
+	rc = read_proxmox_vm_config(s, m, &m->config);
 	m->held = rc == 0 && strstr(m->config, "#" MARK);
 	return machine_block_on_error(s, m, rc);
 }
 
-static int list_machines(struct source *s)
+static int list_proxmox_vms(struct source *s)
 {
 	json_auto_t *resources = NULL, *ha = NULL, *storages = NULL;
 	_cleanup_free_ char *node = NULL;
@@ -94,14 +94,14 @@ static int list_machines(struct source *s)
 	if (rc == 0)
 		s->facts = json_pack("{s:O, s:s%}", "storages", storages, "node", node, strcspn(node, ".\n"));
 	for (size_t i = 0; rc == 0 && i < json_array_size(resources); i++)
-		rc = add_guest(s, json_array_get(resources, i), ha);
+		rc = add_listed_proxmox_guest(s, json_array_get(resources, i), ha);
 	return rc;
 }
 
 /* ---- what a machine has ---- */
 
 /* Returns whether the line has this key with a number: "scsi0: ...". */
-static bool is_numbered_key(const char *line, const char *key)
+static bool is_numbered_proxmox_key(const char *line, const char *key)
 {
 	size_t len = strlen(key);
 
@@ -110,7 +110,7 @@ static bool is_numbered_key(const char *line, const char *key)
 }
 
 /* Notes how rbd reaches a Ceph cluster that is not that of the nodes. */
-static void record_ceph_options(struct machine *m, const json_t *storage, const char *address)
+static void record_proxmox_ceph_options(struct machine *m, const json_t *storage, const char *address)
 {
 	const char *monitors = source_json_string(storage, "monhost"), *user = source_json_string(storage, "username");
 	_cleanup_free_ char *keyring =
@@ -123,7 +123,7 @@ static void record_ceph_options(struct machine *m, const json_t *storage, const 
 }
 
 /* Returns the volume in the line of a disk, such as "nas:100/vm-100-disk-0.qcow2". Owner: caller. */
-static char *parse_volume_id(const char *line)
+static char *parse_proxmox_volume_id(const char *line)
 {
 	const char *value = line + strcspn(line, ":") + 1;
 
@@ -140,7 +140,8 @@ static bool has_extension(const char *name, const char *extension)
 }
 
 /* Finds the address of a volume. stays: it is only read, so its storage need not be a pool. Owner of *ret: caller. */
-static int resolve_volume_address(struct source *s, struct machine *m, const char *volume, bool stays, char **ret)
+static int resolve_proxmox_volume_address(struct source *s, struct machine *m, const char *volume, bool stays,
+					  char **ret)
 {
 	_cleanup_free_ char *id = str_printf("%.*s", (int)strcspn(volume, ":"), volume);
 	const json_t *storage = find_json_object(json_object_get(s->facts, "storages"), "storage", id);
@@ -172,46 +173,46 @@ static int resolve_volume_address(struct source *s, struct machine *m, const cha
 			       "%s is in a storage of type %s, which cannot be a pool: move it ('qm disk move')",
 			       volume, type);
 	if (is_ceph)
-		record_ceph_options(m, storage, *ret);
+		record_proxmox_ceph_options(m, storage, *ret);
 	return 0;
 }
 
 /* Appends "scsi0=ADDRESS" if the line is a disk. */
-static void examine_disk(struct source *s, struct machine *m, const char *line, char ***disks, size_t *n)
+static void examine_proxmox_disk(struct source *s, struct machine *m, const char *line, char ***disks, size_t *n)
 {
-	_cleanup_free_ char *volume = parse_volume_id(line), *address = NULL;
+	_cleanup_free_ char *volume = parse_proxmox_volume_id(line), *address = NULL;
 
 	if (strstr(line, "media=cdrom"))
 		return;
-	machine_block_on_error(s, m, resolve_volume_address(s, m, volume, false, &address));
+	machine_block_on_error(s, m, resolve_proxmox_volume_address(s, m, volume, false, &address));
 	if (strstr(line, ",shared=1"))
 		machine_add_blocker(m, "%s may be shared with other machines, but a volume has one writer", volume);
 	_cleanup_free_ char *disk = str_printf("%.*s=%s", (int)strcspn(line, ":"), line, address ? address : "");
 	pb_string_append(disks, n, disk);
 }
 
-static void examine_firmware(struct source *s, struct machine *m, const char *line, const char *part)
+static void examine_proxmox_firmware(struct source *s, struct machine *m, const char *line, const char *part)
 {
-	_cleanup_free_ char *volume = parse_volume_id(line), *address = NULL;
+	_cleanup_free_ char *volume = parse_proxmox_volume_id(line), *address = NULL;
 
-	if (resolve_volume_address(s, m, volume, true, &address) == 0)
+	if (resolve_proxmox_volume_address(s, m, volume, true, &address) == 0)
 		machine_set_firmware_location(m, part, address, has_extension(volume, ".qcow2"));
 	else
 		machine_warn_firmware_lost(m, part, s->err->text);
 	*s->err = (struct err){0};
 }
 
-static void examine_line(struct machine *m, const char *line)
+static void examine_proxmox_config_line(struct machine *m, const char *line)
 {
 	if (source_has_prefix(line, "lock:"))
 		machine_add_blocker(m, "it is locked (%s): wait for that task, or resume the machine", line);
 	else if (source_has_prefix(line, "template: 1"))
 		machine_add_blocker(m, "it is a template: copy it with 'clusterctl import'");
-	else if (is_numbered_key(line, "hostpci") || is_numbered_key(line, "virtiofs") ||
-		 (is_numbered_key(line, "usb") && !strstr(line, "spice")))
+	else if (is_numbered_proxmox_key(line, "hostpci") || is_numbered_proxmox_key(line, "virtiofs") ||
+		 (is_numbered_proxmox_key(line, "usb") && !strstr(line, "spice")))
 		machine_add_blocker(
 			m, "it uses a device or directory of its host (%s): remove that, and add it again here", line);
-	else if (is_numbered_key(line, "net") && strstr(line, "firewall=1"))
+	else if (is_numbered_proxmox_key(line, "net") && strstr(line, "firewall=1"))
 		machine_add_loss_warning(m, "the rules of Proxmox's firewall");
 	else if (source_has_prefix(line, "vga: none") || source_has_prefix(line, "vga: serial"))
 		json_object_set_new(m->facts, "headless", json_true());
@@ -238,7 +239,7 @@ static void apply_proxmox_defaults(struct machine *m)
 	PB_APPEND(m->spec, displays, display);
 }
 
-static int inspect_machine(struct source *s, struct machine *m)
+static int inspect_proxmox_vm(struct source *s, struct machine *m)
 {
 	_cleanup_free_ char *copy = str_dup(m->config), *file = str_printf("%s.conf", m->id);
 	const char *sections = strstr(m->config, "\n[");
@@ -252,13 +253,13 @@ static int inspect_machine(struct source *s, struct machine *m)
 			machine_add_blocker(m, "it has the snapshot %s: delete it ('qm delsnapshot')", line);
 		else if ((size_t)(line - copy) >= len)
 			continue;
-		else if (is_numbered_key(line, "scsi") || is_numbered_key(line, "virtio") ||
-			 is_numbered_key(line, "sata") || is_numbered_key(line, "ide"))
-			examine_disk(s, m, line, &disks, &n_disks);
-		else if (is_numbered_key(line, "efidisk") || is_numbered_key(line, "tpmstate"))
-			examine_firmware(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
+		else if (is_numbered_proxmox_key(line, "scsi") || is_numbered_proxmox_key(line, "virtio") ||
+			 is_numbered_proxmox_key(line, "sata") || is_numbered_proxmox_key(line, "ide"))
+			examine_proxmox_disk(s, m, line, &disks, &n_disks);
+		else if (is_numbered_proxmox_key(line, "efidisk") || is_numbered_proxmox_key(line, "tpmstate"))
+			examine_proxmox_firmware(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
 		else
-			examine_line(m, line);
+			examine_proxmox_config_line(m, line);
 	}
 	int rc = qm_config_read(file, m->config, len, disks, n_disks, &m->spec, &m->losses, s->err);
 	pb_strings_set(&disks, &n_disks, NULL, 0);
@@ -269,9 +270,9 @@ static int inspect_machine(struct source *s, struct machine *m)
 
 /* ---- taking it, and giving it back ---- */
 
-static int is_running(struct source *s, const struct machine *m, bool *ret)
+static int is_proxmox_vm_running(struct source *s, const struct machine *m, bool *ret)
 {
-	_cleanup_free_ char *path = api_path(m, "status/current");
+	_cleanup_free_ char *path = proxmox_vm_api_path(m, "status/current");
 	json_auto_t *status = NULL;
 	int rc = pvesh_get(s, path, &status);
 
@@ -279,7 +280,7 @@ static int is_running(struct source *s, const struct machine *m, bool *ret)
 	return rc;
 }
 
-static int set_ha(struct source *s, const struct machine *m, const char *state)
+static int set_proxmox_ha_state(struct source *s, const struct machine *m, const char *state)
 {
 	_cleanup_free_ char *path = str_printf("/cluster/ha/resources/vm:%s", m->id);
 
@@ -289,9 +290,9 @@ static int set_ha(struct source *s, const struct machine *m, const char *state)
 }
 
 /* With the lock Proxmox refuses to start, migrate, change, back up or destroy the machine. */
-static int lock_machine(struct source *s, const struct machine *m)
+static int lock_proxmox_vm(struct source *s, const struct machine *m)
 {
-	_cleanup_free_ char *path = api_path(m, "config");
+	_cleanup_free_ char *path = proxmox_vm_api_path(m, "config");
 	const char *note = MARK ", which has its disks now. Use clusterctl hand-back to return it.";
 	/* Only the own lock may be skipped: a backup that has just begun has one, too. */
 	int rc = source_run(s,
@@ -299,19 +300,19 @@ static int lock_machine(struct source *s, const struct machine *m)
 				 "--skiplock", m->held ? "1" : "0"),
 			    NULL);
 
-	return rc == 0 ? set_ha(s, m, "ignored") : rc;
+	return rc == 0 ? set_proxmox_ha_state(s, m, "ignored") : rc;
 }
 
-static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
+static int shut_down_proxmox_vm(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
-	_cleanup_free_ char *path = api_path(m, "status/shutdown"), *timeout = str_printf("%u", timeout_s);
+	_cleanup_free_ char *path = proxmox_vm_api_path(m, "status/shutdown"), *timeout = str_printf("%u", timeout_s);
 
 	return source_run_with_timeout(s, ARGV("pvesh", "create", path, "--skiplock", "1", "--timeout", timeout),
 				       timeout_s + SOURCE_TIMEOUT_S);
 }
 
 /* Returns the MAC address in "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0". Owner: caller. */
-static char *mac_of(const char *line)
+static char *parse_proxmox_nic_mac(const char *line)
 {
 	const char *equals = strchr(line, '=');
 
@@ -319,7 +320,7 @@ static char *mac_of(const char *line)
 }
 
 /* Returns the lowest number that no NIC has in either text. */
-static unsigned unused_nic_index(const char *a, const char *b)
+static unsigned unused_proxmox_nic_index(const char *a, const char *b)
 {
 	for (unsigned i = 0;; i++) {
 		_cleanup_free_ char *key = str_printf("net%u:", i);
@@ -329,7 +330,7 @@ static unsigned unused_nic_index(const char *a, const char *b)
 }
 
 /* Appends the value of a NIC's line. old: its former line, or "". */
-static void write_nic(struct buf *out, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const char *old)
+static void format_proxmox_nic(struct buf *out, const Gantry__DomainSpec *spec, const Gantry__Nic *nic, const char *old)
 {
 	buf_printf(out, " %s=%s", spec_nic_model(spec, nic), nic->mac);
 	if (nic->bridge[0] != '\0')
@@ -342,19 +343,21 @@ static void write_nic(struct buf *out, const Gantry__DomainSpec *spec, const Gan
 	buf_printf(out, "\n");
 }
 
-static void rewrite_nic(struct buf *out, const char *line, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static void rewrite_proxmox_nic(struct buf *out, const char *line, const Gantry__DomainSpec *was,
+				const Gantry__DomainSpec *now)
 {
-	_cleanup_free_ char *mac = mac_of(line);
+	_cleanup_free_ char *mac = parse_proxmox_nic_mac(line);
 
 	if (!machine_find_nic(was, mac) || machine_is_nic_unchanged(was, now, mac)) {
 		buf_printf(out, "%s\n", line);
 	} else if (machine_find_nic(now, mac)) {
 		buf_append(out, line, strcspn(line, ":") + 1);
-		write_nic(out, now, machine_find_nic(now, mac), line);
+		format_proxmox_nic(out, now, machine_find_nic(now, mac), line);
 	}
 }
 
-static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_proxmox_vm_config(const struct machine *m, const Gantry__DomainSpec *was,
+				       const Gantry__DomainSpec *now)
 {
 	const char *sections = strstr(m->config, "\n[") ?: m->config + strlen(m->config);
 	_cleanup_free_ char *copy = str_printf("%.*s", (int)(sections - m->config), m->config);
@@ -369,8 +372,8 @@ static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *w
 		    (cpus && (source_has_prefix(line, "cores:") || source_has_prefix(line, "sockets:") ||
 			      source_has_prefix(line, "vcpus:"))))
 			continue;
-		if (is_numbered_key(line, "net"))
-			rewrite_nic(&out, line, was, now);
+		if (is_numbered_proxmox_key(line, "net"))
+			rewrite_proxmox_nic(&out, line, was, now);
 		else
 			buf_printf(&out, "%s\n", line);
 	}
@@ -383,48 +386,48 @@ static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *w
 	for (size_t i = 0; i < now->n_nics; i++) {
 		if (machine_find_nic(was, now->nics[i]->mac))
 			continue;
-		buf_printf(&out, "net%u:", unused_nic_index(m->config, buf_str(&out)));
-		write_nic(&out, now, now->nics[i], "");
+		buf_printf(&out, "net%u:", unused_proxmox_nic_index(m->config, buf_str(&out)));
+		format_proxmox_nic(&out, now, now->nics[i], "");
 	}
 	buf_printf(&out, "%s", sections);
 	return source_buf_to_string(&out);
 }
 
-static int unlock_machine(struct source *s, const struct machine *m, const char *config)
+static int unlock_proxmox_vm(struct source *s, const struct machine *m, const char *config)
 {
-	_cleanup_free_ char *path = config_path(m);
+	_cleanup_free_ char *path = proxmox_vm_config_path(m);
 
-	return source_write_file(s, m, path, config);
+	return source_write_remote_file(s, m, path, config);
 }
 
-static int start_machine(struct source *s, const struct machine *m)
+static int start_proxmox_vm(struct source *s, const struct machine *m)
 {
-	_cleanup_free_ char *path = api_path(m, "status/start");
+	_cleanup_free_ char *path = proxmox_vm_api_path(m, "status/start");
 
 	return source_run(s, ARGV("pvesh", "create", path), NULL);
 }
 
-static int restore_ha_state(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_proxmox_ha_state(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	const char *state = source_json_string(m->facts, "ha");
 
 	if (strcmp(state, "ignored") == 0 || (strcmp(state, "disabled") == 0 && !running))
-		return set_ha(s, m, state);
-	return set_ha(s, m, running ? "started" : "stopped");
+		return set_proxmox_ha_state(s, m, state);
+	return set_proxmox_ha_state(s, m, running ? "started" : "stopped");
 }
 
 const struct source_kind source_pve = {
 	.scheme = "pve://",
 	.records = "/etc/pve/priv/gantry-takeover",
 	.is_cluster = true,
-	.list = list_machines,
-	.read_config = read_config,
-	.examine = inspect_machine,
-	.is_running = is_running,
-	.hold = lock_machine,
-	.shut_down = shut_down,
-	.rewrite = rewrite_config,
-	.release = unlock_machine,
-	.start = start_machine,
-	.resume = restore_ha_state,
+	.list = list_proxmox_vms,
+	.read_config = read_proxmox_vm_config,
+	.examine = inspect_proxmox_vm,
+	.is_running = is_proxmox_vm_running,
+	.hold = lock_proxmox_vm,
+	.shut_down = shut_down_proxmox_vm,
+	.rewrite = rewrite_proxmox_vm_config,
+	.release = unlock_proxmox_vm,
+	.start = start_proxmox_vm,
+	.resume = restore_proxmox_ha_state,
 };

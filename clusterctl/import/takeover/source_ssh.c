@@ -36,7 +36,7 @@ struct source_ssh {
 	struct job master; /* holds the connection; it ends with its input, so also when clusterctl is killed */
 };
 
-static void on_process_exit(void *data, const struct subprocess_result *result)
+static void on_ssh_process_exit(void *data, const struct subprocess_result *result)
 {
 	struct job *job = data;
 	const char *output = result->err_out ? result->err_out : "";
@@ -55,12 +55,12 @@ static void on_process_exit(void *data, const struct subprocess_result *result)
 		err_set(&job->err, EIO, "%.*s", (int)(end - begin), output + begin);
 }
 
-static void on_ready(void *data, const char *text, size_t len)
+static void on_ssh_master_ready(void *data, const char *text, size_t len)
 {
 	((struct job *)data)->ready = true;
 }
 
-static void cancel_process(struct source_ssh *s, struct job *job)
+static void cancel_ssh_process(struct source_ssh *s, struct job *job)
 {
 	if (job->process)
 		subprocess_cancel(job->process);
@@ -72,12 +72,12 @@ static void cancel_process(struct source_ssh *s, struct job *job)
 static int run_local_program(struct source_ssh *s, const struct subprocess_options *options, struct job *job,
 			     struct err *err)
 {
-	int rc = subprocess_run(ctl_client_loop(s->client), options, on_process_exit, job, &job->process, err);
+	int rc = subprocess_run(ctl_client_loop(s->client), options, on_ssh_process_exit, job, &job->process, err);
 
 	while (rc == 0 && job->process && !job->ready)
 		rc = ctl_sleep(s->client, POLL_MS, err);
 	if (rc < 0)
-		cancel_process(s, job);
+		cancel_ssh_process(s, job);
 	return rc;
 }
 
@@ -99,12 +99,12 @@ static void add_ssh_argument(struct source_ssh *s, const char *begin, const char
 	pb_string_append(&s->args, &s->n_args, arg);
 }
 
-static bool consists_of(const char *text, const char *chars)
+static bool has_only_chars(const char *text, const char *chars)
 {
 	return text[0] != '\0' && text[0] != '-' && text[strspn(text, chars)] == '\0';
 }
 
-static int parse_address(struct source_ssh *s, const char *address, struct err *err)
+static int parse_ssh_address(struct source_ssh *s, const char *address, struct err *err)
 {
 	const char *at = strchr(address, '@'), *host = at ? at + 1 : address;
 	bool bracket = host[0] == '[' && strchr(host, ']');
@@ -113,14 +113,14 @@ static int parse_address(struct source_ssh *s, const char *address, struct err *
 	s->user = at ? str_printf("%.*s", (int)(at - address), address) : str_dup("root");
 	s->host = str_printf("%.*s", (int)len - 2 * bracket, host + bracket);
 	s->port = host[len] != '\0' ? str_dup(host + len + 1) : NULL;
-	if (consists_of(s->user, NAME_CHARS) && consists_of(s->host, NAME_CHARS ":") &&
-	    (!s->port || (host[len] == ':' && consists_of(s->port, "0123456789"))))
+	if (has_only_chars(s->user, NAME_CHARS) && has_only_chars(s->host, NAME_CHARS ":") &&
+	    (!s->port || (host[len] == ':' && has_only_chars(s->port, "0123456789"))))
 		return 0;
 	return err_set_status(err, EINVAL, STATUS(USAGE), "invalid address of the source: use [USER@]HOST[:PORT]");
 }
 
 /* Trusts the key in a line of ssh-keyscan if it has the fingerprint. Returns 1 if so. */
-static int trust_key(struct source_ssh *s, const char *line, const char *fingerprint, struct err *err)
+static int trust_ssh_host_key(struct source_ssh *s, const char *line, const char *fingerprint, struct err *err)
 {
 	const char *argv[] = {"ssh-keygen", "-l", "-f", "-", NULL};
 	_cleanup_free_ char *key = str_printf(KEY_ALIAS "%s\n", line + strcspn(line, " ")),
@@ -139,7 +139,7 @@ static int trust_key(struct source_ssh *s, const char *line, const char *fingerp
 	return rc < 0 ? rc : 1;
 }
 
-static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, struct err *err)
+static int trust_ssh_fingerprint(struct source_ssh *s, const char *fingerprint, struct err *err)
 {
 	const char *argv[] = {"ssh-keyscan", "-p", s->port ? s->port : "22", s->host, NULL};
 	struct job job = {0};
@@ -151,7 +151,7 @@ static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, stru
 	if (rc == 0 && keys[0] == '\0')
 		return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "no SSH server answers at %s", s->host);
 	while (rc == 0 && rest)
-		rc = trust_key(s, strsep(&rest, "\n"), fingerprint, err);
+		rc = trust_ssh_host_key(s, strsep(&rest, "\n"), fingerprint, err);
 	if (rc != 0)
 		return rc < 0 ? rc : 0;
 	return err_set_status(err, EPERM, STATUS(PERMISSION),
@@ -160,11 +160,11 @@ static int trust_fingerprint(struct source_ssh *s, const char *fingerprint, stru
 			      s->host, fingerprint);
 }
 
-static int connect_master(struct source_ssh *s, struct err *err)
+static int connect_ssh_master(struct source_ssh *s, struct err *err)
 {
 	_cleanup_free_ const char **argv = ssh_argv(s, "-oControlMaster=yes", "echo ready; exec cat");
 	struct subprocess_options options = {
-		.argv = argv, .stdin_text = "", .stdin_stays = true, .on_output = on_ready};
+		.argv = argv, .stdin_text = "", .stdin_stays = true, .on_output = on_ssh_master_ready};
 	int rc = run_local_program(s, &options, &s->master, err);
 
 	if (rc < 0 || s->master.process)
@@ -184,7 +184,7 @@ static int connect_master(struct source_ssh *s, struct err *err)
 }
 
 /* What the shell's start-up files print would become part of every file that is read. */
-static int check_shell_is_quiet(struct source_ssh *s, struct err *err)
+static int check_remote_shell_is_quiet(struct source_ssh *s, struct err *err)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = source_ssh_run(s, (const char *const[]){"true", NULL}, NULL, CONNECT_TIMEOUT_MS / 1000, &out, err);
@@ -212,7 +212,7 @@ int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *
 					     "-oServerAliveInterval=5"};
 	struct source_ssh *s = *ret = mem_alloc(sizeof(*s));
 	_cleanup_free_ char *directory = str_printf("%s/gantry-ssh-XXXXXX", geteuid() == 0 ? "/run" : "/tmp");
-	int rc = parse_address(s, options->address, err);
+	int rc = parse_ssh_address(s, options->address, err);
 
 	s->client = client;
 	if (rc < 0)
@@ -232,17 +232,17 @@ int source_ssh_open(struct ctl_client *client, const struct source_ssh_options *
 		add_ssh_argument(s, "-i", "");
 		add_ssh_argument(s, options->identity, "");
 	}
-	rc = options->fingerprint ? trust_fingerprint(s, options->fingerprint, err) : 0;
+	rc = options->fingerprint ? trust_ssh_fingerprint(s, options->fingerprint, err) : 0;
 	if (rc == 0)
-		rc = connect_master(s, err);
-	return rc == 0 ? check_shell_is_quiet(s, err) : rc;
+		rc = connect_ssh_master(s, err);
+	return rc == 0 ? check_remote_shell_is_quiet(s, err) : rc;
 }
 
 void source_ssh_close(struct source_ssh *s)
 {
 	if (!s)
 		return;
-	cancel_process(s, &s->master);
+	cancel_ssh_process(s, &s->master);
 	if (s->directory) {
 		unlink(s->socket);
 		unlink(s->known_hosts);

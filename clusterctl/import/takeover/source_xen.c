@@ -21,13 +21,13 @@ static const char *base_name(const char *path)
 	return slash ? slash + 1 : path;
 }
 
-static int read_config(struct source *s, const struct machine *m, char **ret)
+static int read_xen_config(struct source *s, const struct machine *m, char **ret)
 {
 	return source_run(s, ARGV("cat", "--", m->place), ret);
 }
 
 /* Returns the names of the running domains as the keys of an object. *ret: a new reference. */
-static int running_domains(struct source *s, json_t **ret)
+static int list_running_xen_domains(struct source *s, json_t **ret)
 {
 	_cleanup_free_ char *table = NULL;
 	int rc = source_run(s, ARGV("xl", "list"), &table);
@@ -50,7 +50,7 @@ static int running_domains(struct source *s, json_t **ret)
 }
 
 /* Adds the machine of a file. Its name is in the file, so the file is parsed now. */
-static int add_file(struct source *s, const char *path)
+static int add_xen_domain_from_config(struct source *s, const char *path)
 {
 	_cleanup_free_ char *config = NULL;
 	struct xlcfg_warnings losses = {0};
@@ -79,7 +79,7 @@ static int add_file(struct source *s, const char *path)
 }
 
 /* links: lines of "LINK\tTARGET". */
-static void record_autostart_links(struct source *s, char *links)
+static void record_xen_autostart_links(struct source *s, char *links)
 {
 	FOR_LINES (line, links) {
 		const char *link = strsep(&line, "\t");
@@ -89,14 +89,14 @@ static void record_autostart_links(struct source *s, char *links)
 	}
 }
 
-static int list_machines(struct source *s)
+static int list_xen_domains(struct source *s)
 {
 	_cleanup_free_ char *files = NULL, *links = NULL;
 	json_auto_t *running = NULL;
 	const char *name;
 	struct machine *m;
 	json_t *value;
-	int rc = running_domains(s, &running);
+	int rc = list_running_xen_domains(s, &running);
 
 	if (rc == 0)
 		rc = source_run(s,
@@ -109,9 +109,9 @@ static int list_machines(struct source *s)
 				&links);
 	FOR_LINES (path, files) {
 		if (rc == 0 && path[0] != '\0')
-			rc = add_file(s, path);
+			rc = add_xen_domain_from_config(s, path);
 	}
-	record_autostart_links(s, links);
+	record_xen_autostart_links(s, links);
 	json_object_foreach (running, name, value) {
 		if (rc == 0 && !(m = source_find_machine(s, name)) && (rc = source_add_machine(s, name, "", &m)) == 0) {
 			m->held = true;
@@ -124,11 +124,11 @@ static int list_machines(struct source *s)
 	return rc;
 }
 
-static int inspect_machine(struct source *s, struct machine *m)
+static int inspect_xen_domain(struct source *s, struct machine *m)
 {
 	_cleanup_free_ char *image = str_printf(SAVED "/%s", m->id);
 	bool saved;
-	int rc = source_has_file(s, image, &saved);
+	int rc = source_has_remote_file(s, image, &saved);
 
 	if (saved)
 		machine_add_blocker(m, "it is saved in %s, and would continue from there: restore it first", image);
@@ -144,24 +144,24 @@ static int inspect_machine(struct source *s, struct machine *m)
 	return rc;
 }
 
-static int is_running(struct source *s, const struct machine *m, bool *ret)
+static int is_xen_domain_running(struct source *s, const struct machine *m, bool *ret)
 {
 	json_auto_t *running = NULL;
-	int rc = running_domains(s, &running);
+	int rc = list_running_xen_domains(s, &running);
 
 	*ret = json_object_get(running, m->id) != NULL;
 	return rc;
 }
 
 /* Owner: caller. */
-static char *locked_config_path(const struct machine *m)
+static char *locked_xen_config_path(const struct machine *m)
 {
 	return str_printf(XEN_CONFIG_DIR "/%s.taken-over", base_name(m->place));
 }
 
-static int lock_machine(struct source *s, const struct machine *m)
+static int lock_xen_domain(struct source *s, const struct machine *m)
 {
-	_cleanup_free_ char *away = locked_config_path(m);
+	_cleanup_free_ char *away = locked_xen_config_path(m);
 	const char *link = source_json_string(m->facts, "link");
 	int rc = m->held ? 0 : source_run(s, ARGV("mv", "-T", "--", m->place, away), NULL);
 
@@ -169,13 +169,13 @@ static int lock_machine(struct source *s, const struct machine *m)
 }
 
 /* -F: a guest without Xen's drivers gets the ACPI power button. */
-static int shut_down(struct source *s, const struct machine *m, uint32_t timeout_s)
+static int shut_down_xen_domain(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
 	return source_run(s, ARGV("xl", "shutdown", "-F", m->id), NULL);
 }
 
 /* In xl.cfg the last assignment of a key counts, so the file keeps its lines and its comments. */
-static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
+static char *rewrite_xen_config(const struct machine *m, const Gantry__DomainSpec *was, const Gantry__DomainSpec *now)
 {
 	_cleanup_free_ char *whole = xlcfg_write(now), *changes = NULL;
 	const char *nics = strstr(whole, "\nvif = [\n"), *end = nics ? strstr(nics, "\n]\n") : NULL;
@@ -198,25 +198,25 @@ static char *rewrite_config(const struct machine *m, const Gantry__DomainSpec *w
 				  : str_printf("%s\n# Changed while it ran on Gantry:\n%s", m->config, changes);
 }
 
-static int unlock_machine(struct source *s, const struct machine *m, const char *config)
+static int unlock_xen_domain(struct source *s, const struct machine *m, const char *config)
 {
-	_cleanup_free_ char *away = locked_config_path(m);
+	_cleanup_free_ char *away = locked_xen_config_path(m);
 	bool taken;
-	int rc = source_has_file(s, m->place, &taken);
+	int rc = source_has_remote_file(s, m->place, &taken);
 
 	if (rc == 0 && taken)
 		return err_set(s->err, EEXIST, "the source has a new %s: rename that", m->place);
 	if (rc == 0)
-		rc = source_write_file(s, m, away, config);
+		rc = source_write_remote_file(s, m, away, config);
 	return rc == 0 ? source_run(s, ARGV("mv", "-T", "--", away, m->place), NULL) : rc;
 }
 
-static int start_machine(struct source *s, const struct machine *m)
+static int start_xen_domain(struct source *s, const struct machine *m)
 {
 	return source_run(s, ARGV("xl", "create", m->place), NULL);
 }
 
-static int restore_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
+static int restore_xen_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	_cleanup_free_ char *usual = str_printf(AUTO "/%s", base_name(m->place));
 	const char *link = source_json_string(m->facts, "link");
@@ -230,14 +230,14 @@ static int restore_autostart(struct source *s, const struct machine *m, bool aut
 const struct source_kind source_xen = {
 	.scheme = "xen://",
 	.records = "/var/lib/gantry-takeover",
-	.list = list_machines,
-	.read_config = read_config,
-	.examine = inspect_machine,
-	.is_running = is_running,
-	.hold = lock_machine,
-	.shut_down = shut_down,
-	.rewrite = rewrite_config,
-	.release = unlock_machine,
-	.start = start_machine,
-	.resume = restore_autostart,
+	.list = list_xen_domains,
+	.read_config = read_xen_config,
+	.examine = inspect_xen_domain,
+	.is_running = is_xen_domain_running,
+	.hold = lock_xen_domain,
+	.shut_down = shut_down_xen_domain,
+	.rewrite = rewrite_xen_config,
+	.release = unlock_xen_domain,
+	.start = start_xen_domain,
+	.resume = restore_xen_autostart,
 };

@@ -22,7 +22,7 @@
 
 /* ---- the source as a whole ---- */
 
-static int compare_by_host(const void *a, const void *b)
+static int compare_source_vms_by_host(const void *a, const void *b)
 {
 	const struct machine *x = *(struct machine *const *)a, *y = *(struct machine *const *)b;
 
@@ -30,7 +30,7 @@ static int compare_by_host(const void *a, const void *b)
 }
 
 /* A machine that shares a disk with another one would lose it, or write to it at the same time. */
-static void check_shared_disks(struct source *s)
+static void check_takeover_shared_disks(struct source *s)
 {
 	json_auto_t *users = json_object();
 
@@ -62,8 +62,8 @@ int takeover_read_machines(struct source *s, const Gantry__CtlModel *model)
 			rc = s->kind->examine(s, s->machines[i]);
 	s->listing = false;
 	if (s->n_machines > 0)
-		qsort(s->machines, s->n_machines, sizeof(*s->machines), compare_by_host);
-	check_shared_disks(s);
+		qsort(s->machines, s->n_machines, sizeof(*s->machines), compare_source_vms_by_host);
+	check_takeover_shared_disks(s);
 	return rc;
 }
 
@@ -77,7 +77,7 @@ bool takeover_machine_has_name(const Gantry__CtlModel *model, const struct machi
 
 /* ---- one machine ---- */
 
-static void check_kernel(struct machine *m, const char *path)
+static void check_takeover_kernel(struct machine *m, const char *path)
 {
 	if (path[0] != '\0' && (!source_has_prefix(path, KERNELS) || strstr(path, "/../")))
 		machine_add_blocker(m, "it boots %s, a file of its host: only those in " KERNELS " are accepted", path);
@@ -95,8 +95,8 @@ static void strip_host_specific_settings(struct machine *m)
 	if (strchr(spec->firmware, '/'))
 		machine_add_blocker(m, "its firmware %s is a file of its host: use the standard one", spec->firmware);
 	if (spec_is_direct_kernel_boot(spec)) {
-		check_kernel(m, spec->kernel);
-		check_kernel(m, spec->ramdisk);
+		check_takeover_kernel(m, spec->kernel);
+		check_takeover_kernel(m, spec->ramdisk);
 	}
 	pb_set_string(&spec->uefi_vars, NULL);
 	pb_set_string(&spec->uefi_vars_of, NULL);
@@ -119,7 +119,8 @@ static void strip_host_specific_settings(struct machine *m)
 }
 
 /* Returns the user's choice, or the cluster's network with this name or on this bridge; NULL: there is none. */
-static const char *map_network(const char *theirs, const Gantry__CtlModel *model, const struct takeover_choices *c)
+static const char *map_takeover_network(const char *theirs, const Gantry__CtlModel *model,
+					const struct takeover_choices *c)
 {
 	const char *chosen = key_value_find(c->networks, c->n_networks, theirs);
 
@@ -135,12 +136,12 @@ static const char *map_network(const char *theirs, const Gantry__CtlModel *model
 	return NULL;
 }
 
-static void plan_networks(struct machine *m, const Gantry__CtlModel *model, const struct takeover_choices *c)
+static void plan_takeover_networks(struct machine *m, const Gantry__CtlModel *model, const struct takeover_choices *c)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
 		_cleanup_free_ char *theirs = str_dup(nic->bridge[0] != '\0' ? nic->bridge : "none");
-		const char *ours = map_network(theirs, model, c);
+		const char *ours = map_takeover_network(theirs, model, c);
 		if (!ours)
 			machine_add_blocker(
 				m,
@@ -153,7 +154,7 @@ static void plan_networks(struct machine *m, const Gantry__CtlModel *model, cons
 	}
 }
 
-static void eject_cdrom(struct machine *m, Gantry__Disk *disk)
+static void drop_cdrom_media_for_takeover(struct machine *m, Gantry__Disk *disk)
 {
 	if (!disk->empty)
 		machine_add_loss_warning(m, "the medium in drive %s", disk->vdev);
@@ -163,11 +164,12 @@ static void eject_cdrom(struct machine *m, Gantry__Disk *disk)
 	disk->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 }
 
-static int plan_disk(struct source *s, struct machine *m, Gantry__Disk *disk, const Gantry__CtlModel *model,
-		     const struct takeover_choices *c)
+static int plan_takeover_disk(struct source *s, struct machine *m, Gantry__Disk *disk, const Gantry__CtlModel *model,
+			      const struct takeover_choices *c)
 {
-	_cleanup_free_ char *volume =
-		disk == boot_disk_of(m->spec) ? str_dup(m->spec->name) : str_printf("%s-%s", m->spec->name, disk->vdev);
+	_cleanup_free_ char *volume = disk == boot_disk_of_spec(m->spec)
+					      ? str_dup(m->spec->name)
+					      : str_printf("%s-%s", m->spec->name, disk->vdev);
 	json_t *planned = NULL;
 	bool taken = false;
 
@@ -205,7 +207,7 @@ const Gantry__Volume *takeover_find_volume(const Gantry__CtlModel *model, const 
 	return NULL;
 }
 
-void takeover_check_names(struct machine *m, const Gantry__CtlModel *model)
+void takeover_check_name_conflicts(struct machine *m, const Gantry__CtlModel *model)
 {
 	const Gantry__Domain *rehearsal = takeover_rehearsal_of(model, m);
 
@@ -231,7 +233,7 @@ void takeover_check_names(struct machine *m, const Gantry__CtlModel *model)
 }
 
 /* The UUID names the record at the source, and the firmware store in the pool. */
-static void check_uuid(const struct source *s, struct machine *m, const Gantry__CtlModel *model)
+static void check_takeover_uuid(const struct source *s, struct machine *m, const Gantry__CtlModel *model)
 {
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (s->machines[i]->record && strcmp(s->machines[i]->spec->uuid, m->spec->uuid) == 0)
@@ -244,7 +246,8 @@ static void check_uuid(const struct source *s, struct machine *m, const Gantry__
 	}
 }
 
-int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *model, const struct takeover_choices *c)
+int takeover_plan_machine(struct source *s, struct machine *m, const Gantry__CtlModel *model,
+			  const struct takeover_choices *c)
 {
 	int rc = 0;
 
@@ -256,20 +259,20 @@ int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *m
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++) {
 		Gantry__Disk *disk = m->spec->disks[i];
 		if (disk->cdrom)
-			eject_cdrom(m, disk);
+			drop_cdrom_media_for_takeover(m, disk);
 		else
-			rc = plan_disk(s, m, disk, model, c);
+			rc = plan_takeover_disk(s, m, disk, model, c);
 		pb_set_string(&disk->path, NULL);
 		pb_set_string(&disk->script, NULL);
 	}
 	strip_host_specific_settings(m);
-	plan_networks(m, model, c);
+	plan_takeover_networks(m, model, c);
 	if (rc == 0 && m->obstacles.n == 0)
 		rc = firmware_import_plan(s, m);
 	if (rc == 0 && m->obstacles.n == 0)
 		rc = machine_block_on_error(s, m, domain_finish_spec(m->spec, NULL, s->err));
-	check_uuid(s, m, model);
-	takeover_check_names(m, model);
+	check_takeover_uuid(s, m, model);
+	takeover_check_name_conflicts(m, model);
 	return rc;
 }
 
@@ -300,12 +303,12 @@ char *takeover_hand_back_config(const struct source *s, struct machine *m, const
 	char *config = s->kind->rewrite(m, was, now);
 
 	for (unsigned i = 0; i < kind->n_fields; i++) {
-		const struct spec_field *f = spec_field_of(kind, kind->fields[i].offset);
+		const struct spec_field *f = spec_field_at_offset(kind, kind->fields[i].offset);
 		if (f && !pb_strings_contain(known, ARRAY_SIZE(known), f->key) &&
 		    !pb_field_equal(was, now, &kind->fields[i]))
 			machine_add_loss_warning(m, "the change of '%s'", f->key);
 	}
-	if (firmware_has_store(spec))
+	if (firmware_has_nvram_store(spec))
 		machine_add_loss_warning(
 			m, "what the guest has written to its UEFI variables and its TPM here: the source has the "
 			   "old ones");

@@ -16,10 +16,10 @@ int takeover_read_machines(struct source *s, const Gantry__CtlModel *model);
 bool takeover_machine_has_name(const Gantry__CtlModel *model, const struct machine *m, const char *name);
 /* Completes the specification of a machine without a record, and plans its disks. What keeps it from being taken over
  * becomes an obstacle; only errors of the connection (-ENOTCONN, -EINTR) are errors. */
-int takeover_plan(struct source *s, struct machine *m, const Gantry__CtlModel *model,
-		  const struct takeover_choices *choices);
+int takeover_plan_machine(struct source *s, struct machine *m, const Gantry__CtlModel *model,
+			  const struct takeover_choices *choices);
 /* Adds an obstacle for each name or address of a planned machine that the cluster already uses. */
-void takeover_check_names(struct machine *m, const Gantry__CtlModel *model);
+void takeover_check_name_conflicts(struct machine *m, const Gantry__CtlModel *model);
 /* Returns the volume of a planned disk, or NULL. */
 const Gantry__Volume *takeover_find_volume(const Gantry__CtlModel *model, const json_t *disk);
 /* Returns the source's configuration for a hand-back. now: the domain's specification. Adds the changes that the source

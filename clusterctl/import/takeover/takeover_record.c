@@ -18,7 +18,7 @@
 
 static const char *const stages[] = {"", "arriving", "starting", "done", "leaving", "leaving-stopped"};
 
-static const char *label_of(const Gantry__Domain *d, const char *key)
+static const char *domain_label_value(const Gantry__Domain *d, const char *key)
 {
 	return (d ? key_value_find(d->labels, d->n_labels, key) : NULL) ?: "";
 }
@@ -26,7 +26,7 @@ static const char *label_of(const Gantry__Domain *d, const char *key)
 enum takeover_stage takeover_stage_of(const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(stages); i++)
-		if (strcmp(label_of(d, TAKEOVER_LABEL), stages[i]) == 0)
+		if (strcmp(domain_label_value(d, TAKEOVER_LABEL), stages[i]) == 0)
 			return (enum takeover_stage)i;
 	return STAGE_NONE;
 }
@@ -53,7 +53,7 @@ const Gantry__Domain *takeover_rehearsal_of(const Gantry__CtlModel *model, const
 }
 
 /* Owner: caller. */
-static char *digest_of(const char *text)
+static char *short_sha256_hex(const char *text)
 {
 	uint8_t sum[SHA256_DIGEST_LENGTH];
 	struct buf digits = {0};
@@ -64,7 +64,7 @@ static char *digest_of(const char *text)
 	return source_buf_to_string(&digits);
 }
 
-static char *record_path(const struct source *s, const char *uuid)
+static char *takeover_record_path(const struct source *s, const char *uuid)
 {
 	return str_printf("%s/%s.json", s->kind->records, uuid);
 }
@@ -76,21 +76,21 @@ int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struc
 			  model->model->cluster_uuid, "id", m->id, "place", m->place, "running", m->running, "config",
 			  m->config, "facts", m->facts, "disks", m->disks, "networks", m->networks, "spec",
 			  pbjson_from_message(&m->spec->base, false));
-	_cleanup_free_ char *text = json_dumps(record, JSON_INDENT(1)), *path = record_path(s, m->spec->uuid);
+	_cleanup_free_ char *text = json_dumps(record, JSON_INDENT(1)), *path = takeover_record_path(s, m->spec->uuid);
 
 	if (!text || strlen(text) > LIMIT_XLCFG_BYTES)
 		return err_set_status(s->err, EFBIG, STATUS(BAD_DATA), "its configuration is too large");
 	int rc = source_run(s, ARGV("mkdir", "-p", s->kind->records), NULL);
 	if (rc == 0)
-		rc = source_write_file(s, m, path, text);
+		rc = source_write_remote_file(s, m, path, text);
 	if (rc == 0)
-		m->record = digest_of(text);
+		m->record = short_sha256_hex(text);
 	return rc;
 }
 
 int takeover_record_delete(struct source *s, const char *uuid)
 {
-	_cleanup_free_ char *path = record_path(s, uuid);
+	_cleanup_free_ char *path = takeover_record_path(s, uuid);
 
 	return source_run(s, ARGV("rm", "-f", path), NULL);
 }
@@ -102,7 +102,7 @@ static void replace_json_ref(json_t **field, const json_t *record, const char *k
 }
 
 /* Takes spec over. */
-static void apply_record(struct machine *m, const json_t *record, Gantry__DomainSpec *spec)
+static void apply_takeover_record(struct machine *m, const json_t *record, Gantry__DomainSpec *spec)
 {
 	if (m->spec)
 		gantry__domain_spec__free_unpacked(m->spec, NULL);
@@ -118,14 +118,14 @@ static void apply_record(struct machine *m, const json_t *record, Gantry__Domain
 	xlcfg_warnings_free(&m->obstacles);
 }
 
-static void check_record(struct machine *m, const json_t *record, const Gantry__CtlModel *model)
+static void check_takeover_record(struct machine *m, const json_t *record, const Gantry__CtlModel *model)
 {
 	const Gantry__Domain *d = view_find_domain(model, m->spec->uuid);
 	enum takeover_stage stage = takeover_stage_of(d);
 
 	if (strcmp(source_json_string(record, "cluster"), model->model->cluster_uuid) != 0)
 		machine_add_blocker(m, "another cluster has taken it over (%s)", source_json_string(record, "cluster"));
-	else if (d && (stage == STAGE_NONE || strcmp(label_of(d, TAKEOVER_RECORD_LABEL), m->record) != 0))
+	else if (d && (stage == STAGE_NONE || strcmp(domain_label_value(d, TAKEOVER_RECORD_LABEL), m->record) != 0))
 		machine_add_blocker(
 			m,
 			"its record at the source or the labels of domain '%s' were changed: if you trust the "
@@ -136,7 +136,7 @@ static void check_record(struct machine *m, const json_t *record, const Gantry__
 }
 
 /* Returns the specification if the record has everything, else NULL. Owner: caller. */
-static Gantry__DomainSpec *spec_from_record(const json_t *record)
+static Gantry__DomainSpec *spec_from_takeover_record(const json_t *record)
 {
 	const json_t *disks = json_object_get(record, "disks");
 	ProtobufCMessage *spec = NULL;
@@ -157,15 +157,15 @@ static Gantry__DomainSpec *spec_from_record(const json_t *record)
 }
 
 /* Returns whether the domain is the empty one of an attempt with this record, and not that of another takeover. */
-static bool is_placeholder_of_record(const Gantry__Domain *d, const char *digest)
+static bool is_placeholder_of_takeover(const Gantry__Domain *d, const char *digest)
 {
 	enum takeover_stage stage = takeover_stage_of(d);
 
 	return takeover_is_placeholder(d) && stage < STAGE_LEAVING &&
-	       (stage == STAGE_NONE || strcmp(label_of(d, TAKEOVER_RECORD_LABEL), digest) == 0);
+	       (stage == STAGE_NONE || strcmp(domain_label_value(d, TAKEOVER_RECORD_LABEL), digest) == 0);
 }
 
-static int read_record(struct source *s, const Gantry__CtlModel *model, const char *path)
+static int read_takeover_record(struct source *s, const Gantry__CtlModel *model, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
 	int rc = source_run(s, ARGV("cat", "--", path), &text);
@@ -173,15 +173,15 @@ static int read_record(struct source *s, const Gantry__CtlModel *model, const ch
 	if (rc < 0)
 		return rc;
 	json_auto_t *record = json_loads(text, 0, NULL);
-	Gantry__DomainSpec *spec = spec_from_record(record);
+	Gantry__DomainSpec *spec = spec_from_takeover_record(record);
 	if (!spec)
 		return err_set_status(s->err, EINVAL, STATUS(BAD_DATA),
 				      "a record in %s at the source is damaged, or of a newer release",
 				      s->kind->records);
 	const Gantry__Domain *d = view_find_domain(model, spec->uuid);
 	struct machine *m = source_find_machine(s, source_json_string(record, "id"));
-	_cleanup_free_ char *digest = digest_of(text);
-	bool unused = m && !m->held && (!d || is_placeholder_of_record(d, digest));
+	_cleanup_free_ char *digest = short_sha256_hex(text);
+	bool unused = m && !m->held && (!d || is_placeholder_of_takeover(d, digest));
 	if (unused)
 		str_set(&m->old_uuid, spec->uuid);
 	else if (!m && (rc = source_add_machine(s, source_json_string(record, "id"), "", &m)) == 0)
@@ -190,9 +190,9 @@ static int read_record(struct source *s, const Gantry__CtlModel *model, const ch
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		return rc;
 	}
-	apply_record(m, record, spec);
+	apply_takeover_record(m, record, spec);
 	str_set(&m->record, digest);
-	check_record(m, record, model);
+	check_takeover_record(m, record, model);
 	return 0;
 }
 
@@ -200,12 +200,12 @@ int takeover_records_read(struct source *s, const Gantry__CtlModel *model)
 {
 	_cleanup_free_ char *paths = NULL;
 	bool any;
-	int rc = source_has_file(s, s->kind->records, &any);
+	int rc = source_has_remote_file(s, s->kind->records, &any);
 
 	if (rc == 0 && any)
 		rc = source_run(s, ARGV("find", s->kind->records, "-name", "*.json"), &paths);
 	FOR_LINES (path, paths)
 		if (rc == 0 && path[0] != '\0')
-			rc = read_record(s, model, path);
+			rc = read_takeover_record(s, model, path);
 	return rc;
 }

@@ -18,7 +18,7 @@ static json_t *seconds_to_json(uint64_t ms)
 	return ms != 0 ? json_real((double)ms / 1000) : json_null();
 }
 
-static json_t *result_to_json(const struct source *s, const struct takeover_result *r)
+static json_t *takeover_result_to_json(const struct source *s, const struct takeover_result *r)
 {
 	const struct machine *m = r->machine;
 
@@ -30,14 +30,14 @@ static json_t *result_to_json(const struct source *s, const struct takeover_resu
 }
 
 /* Names come from the source. */
-static void print_line(const char *kind, const char *a, const char *b)
+static void print_sanitized_line(const char *kind, const char *a, const char *b)
 {
 	_cleanup_free_ char *line = str_printf("  %-8s %s%s%s", kind, a, b ? " -> " : "", b ? b : "");
 
 	puts(source_sanitize_text(line));
 }
 
-static void print_details(const struct machine *m)
+static void print_takeover_details(const struct machine *m)
 {
 	_cleanup_free_ char *name = str_dup(machine_name(m));
 	const char *ours;
@@ -48,14 +48,14 @@ static void print_details(const struct machine *m)
 	json_array_foreach (m->disks, i, item) {
 		_cleanup_free_ char *volume =
 			str_printf("%s/%s", source_json_string(item, "pool"), source_json_string(item, "volume"));
-		print_line("disk", source_json_string(item, "from"), volume);
+		print_sanitized_line("disk", source_json_string(item, "from"), volume);
 	}
 	json_object_foreach (m->networks, ours, item)
-		print_line("network", source_json_string(m->networks, ours), ours);
+		print_sanitized_line("network", source_json_string(m->networks, ours), ours);
 	for (i = 0; i < m->losses.n; i++)
-		print_line("lost", m->losses.lines[i], NULL);
+		print_sanitized_line("lost", m->losses.lines[i], NULL);
 	for (i = 0; i < m->obstacles.n; i++)
-		print_line("blocked", m->obstacles.lines[i], NULL);
+		print_sanitized_line("blocked", m->obstacles.lines[i], NULL);
 }
 
 static char *seconds_to_string(uint64_t ms)
@@ -63,8 +63,8 @@ static char *seconds_to_string(uint64_t ms)
 	return ms != 0 ? str_printf("%.1f s", (double)ms / 1000) : str_dup("-");
 }
 
-int takeover_report(struct invocation *inv, const struct source *s, const struct takeover_result *results, size_t n,
-		    bool timed)
+int takeover_print_results(struct invocation *inv, const struct source *s, const struct takeover_result *results,
+			   size_t n, bool timed)
 {
 	static const struct output_column columns[] = {{"Machine", false}, {"At the source", false}, {"Was", false},
 						       {"Result", false},  {"Time", true},	     {"Down", true}};
@@ -80,10 +80,10 @@ int takeover_report(struct invocation *inv, const struct source *s, const struct
 				       str_dup(r->status),
 				       timed ? seconds_to_string(r->ms) : NULL,
 				       timed ? seconds_to_string(r->down_ms) : NULL};
-		output_table_row(t, cells, result_to_json(s, r));
+		output_table_add_row(t, cells, takeover_result_to_json(s, r));
 	}
-	int rc = output_table_finish(t, &inv->err);
+	int rc = output_table_print_and_free(t, &inv->err);
 	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < n; i++)
-		print_details(results[i].machine);
+		print_takeover_details(results[i].machine);
 	return rc;
 }

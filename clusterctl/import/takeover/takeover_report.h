@@ -11,6 +11,6 @@ struct takeover_result {
 	uint64_t ms, down_ms; /* 0: not measured */
 };
 
-/* Prints the table of the results. timed: with the columns of the times. Fails like output_table_finish(). */
-int takeover_report(struct invocation *inv, const struct source *s, const struct takeover_result *results, size_t n,
-		    bool timed);
+/* Prints the table of the results. timed: with the columns of the times. Fails like output_table_print_and_free(). */
+int takeover_print_results(struct invocation *inv, const struct source *s, const struct takeover_result *results,
+			   size_t n, bool timed);

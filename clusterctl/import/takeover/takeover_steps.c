@@ -21,14 +21,14 @@
 #define POLL_MS 200
 #define RUNS GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING
 
-static void free_spec(Gantry__DomainSpec **spec)
+static void free_domain_spec(Gantry__DomainSpec **spec)
 {
 	if (*spec)
 		gantry__domain_spec__free_unpacked(*spec, NULL);
 }
-#define _cleanup_spec_ __attribute__((cleanup(free_spec)))
+#define _cleanup_spec_ __attribute__((cleanup(free_domain_spec)))
 
-static void print_step(const struct takeover *t, const struct machine *m, const char *step)
+static void print_takeover_step(const struct takeover *t, const struct machine *m, const char *step)
 {
 	if (t->verbose)
 		fprintf(stderr, "%s: %s\n", machine_name(m), step);
@@ -76,7 +76,7 @@ static const Gantry__Domain *find_domain(const struct takeover *t, const char *u
 }
 
 /* Removes the disks and the network, so that the domain does no harm if somebody starts it. A TPM needs a disk. */
-static void make_placeholder(Gantry__DomainSpec *spec)
+static void strip_spec_to_placeholder(Gantry__DomainSpec *spec)
 {
 	for (size_t i = spec->n_disks; i-- > 0;)
 		PB_REMOVE(spec, disks, i);
@@ -84,12 +84,12 @@ static void make_placeholder(Gantry__DomainSpec *spec)
 	spec->protected_ = spec->tpm = false;
 }
 
-static int create_placeholder(struct takeover *t, const Gantry__DomainSpec *whole)
+static int create_placeholder_domain(struct takeover *t, const Gantry__DomainSpec *whole)
 {
 	Gantry__CmdDomainCreate body = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	_cleanup_spec_ Gantry__DomainSpec *spec = pb_clone(whole);
 
-	make_placeholder(spec);
+	strip_spec_to_placeholder(spec);
 	body.spec = spec;
 	return run_cluster_command(t, &body.base);
 }
@@ -98,8 +98,8 @@ enum edit { EDIT_NOTHING, EDIT_FILL, EDIT_EMPTY };
 
 /* Changes the domain of `whole` and its labels in one command. The cluster refuses it if the domain is no longer as the
  * model has it, so of a takeover and a hand-back at the same time only one goes on. record NULL: no labels. */
-static int edit_domain(struct takeover *t, const Gantry__DomainSpec *whole, enum edit what, enum takeover_stage stage,
-		       const char *record)
+static int edit_domain_spec_and_labels(struct takeover *t, const Gantry__DomainSpec *whole, enum edit what,
+				       enum takeover_stage stage, const char *record)
 {
 	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
 	const Gantry__Domain *d = find_domain(t, whole->uuid);
@@ -111,7 +111,7 @@ static int edit_domain(struct takeover *t, const Gantry__DomainSpec *whole, enum
 	_cleanup_free_ char *first = str_printf(TAKEOVER_LABEL "=%s", takeover_stage_to_string(stage)),
 			    *second = str_printf(TAKEOVER_RECORD_LABEL "=%s", record ? record : "");
 	if (what != EDIT_NOTHING)
-		make_placeholder(spec);
+		strip_spec_to_placeholder(spec);
 	for (size_t i = 0; what == EDIT_FILL && i < whole->n_disks; i++)
 		PB_APPEND(spec, disks, pb_clone(whole->disks[i]));
 	if (what == EDIT_FILL) {
@@ -129,7 +129,7 @@ static int edit_domain(struct takeover *t, const Gantry__DomainSpec *whole, enum
 	return run_cluster_command(t, &body.base);
 }
 
-static int start_in_cluster(struct takeover *t, const char *uuid)
+static int start_domain_in_cluster(struct takeover *t, const char *uuid)
 {
 	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
 	const Gantry__Domain *d = find_domain(t, uuid);
@@ -141,7 +141,7 @@ static int start_in_cluster(struct takeover *t, const char *uuid)
 }
 
 /* how: "shutdown" or "destroy". */
-static int stop_in_cluster(struct takeover *t, const char *uuid, const char *how)
+static int stop_domain_in_cluster(struct takeover *t, const char *uuid, const char *how)
 {
 	Gantry__CmdDomainGoal body = GANTRY__CMD_DOMAIN_GOAL__INIT;
 	const Gantry__Domain *d = find_domain(t, uuid);
@@ -168,7 +168,7 @@ static int stop_in_cluster(struct takeover *t, const char *uuid, const char *how
 static int undefine_domain(struct takeover *t, const char *uuid)
 {
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
-	int rc = stop_in_cluster(t, uuid, "destroy");
+	int rc = stop_domain_in_cluster(t, uuid, "destroy");
 
 	body.domain = (char *)uuid;
 	return rc == 0 && find_domain(t, uuid) ? run_cluster_command(t, &body.base) : rc;
@@ -181,7 +181,7 @@ static int wait_for_volume(struct takeover *t, const json_t *disk)
 	return wait_for_task(t, v ? v->task_id : 0);
 }
 
-static int adopt_volume(struct takeover *t, const json_t *disk)
+static int adopt_takeover_volume(struct takeover *t, const json_t *disk)
 {
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	int rc = wait_for_volume(t, disk);
@@ -192,7 +192,7 @@ static int adopt_volume(struct takeover *t, const json_t *disk)
 }
 
 /* The cluster refuses this while a domain has the volume. forget: the data stay. */
-static int drop_volume(struct takeover *t, const json_t *disk, bool forget)
+static int drop_takeover_volume(struct takeover *t, const json_t *disk, bool forget)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	int rc = wait_for_volume(t, disk);
@@ -204,7 +204,7 @@ static int drop_volume(struct takeover *t, const json_t *disk, bool forget)
 }
 
 /* Removes what an attempt has left that ended before it changed the source. */
-static int drop_old_attempt(struct takeover *t, struct machine *m)
+static int drop_old_takeover_attempt(struct takeover *t, struct machine *m)
 {
 	int rc = m->old_uuid ? undefine_domain(t, m->old_uuid) : 0;
 
@@ -214,7 +214,7 @@ static int drop_old_attempt(struct takeover *t, struct machine *m)
 /* ---- the rehearsal ---- */
 
 /* Returns the planned disks with the names of their copies. New reference. */
-static json_t *rehearsal_disks(const struct machine *m)
+static json_t *takeover_rehearsal_disks(const struct machine *m)
 {
 	json_t *copies = json_deep_copy(m->disks), *disk;
 	size_t i;
@@ -236,23 +236,23 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 	if (!d)
 		return 0;
 	_cleanup_spec_ Gantry__DomainSpec *spec = pb_clone(d->spec);
-	json_auto_t *copies = rehearsal_disks(m);
-	print_step(t, m, "deleting its rehearsal");
-	int rc = stop_in_cluster(t, spec->uuid, "destroy");
+	json_auto_t *copies = takeover_rehearsal_disks(m);
+	print_takeover_step(t, m, "deleting its rehearsal");
+	int rc = stop_domain_in_cluster(t, spec->uuid, "destroy");
 	if (rc == 0)
-		rc = edit_domain(t, spec, EDIT_EMPTY, STAGE_NONE, NULL);
+		rc = edit_domain_spec_and_labels(t, spec, EDIT_EMPTY, STAGE_NONE, NULL);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		bool adopted = takeover_find_volume(t->model, json_array_get(copies, i)) != NULL;
-		rc = adopted ? drop_volume(t, json_array_get(copies, i), false)
+		rc = adopted ? drop_takeover_volume(t, json_array_get(copies, i), false)
 			     : disk_location_drop_copy(&t->source, json_array_get(copies, i));
 	}
 	if (rc == 0)
-		rc = firmware_import_delete(&t->source, m, spec->uuid);
+		rc = firmware_import_delete_store(&t->source, m, spec->uuid);
 	/* The domain goes last: it is the proof that the copies are a rehearsal's. */
 	return rc == 0 ? undefine_domain(t, spec->uuid) : rc;
 }
 
-static void append_text(char **field, const char *end)
+static void append_to_string_field(char **field, const char *end)
 {
 	_cleanup_free_ char *text = str_printf("%s%s", *field, end);
 
@@ -260,30 +260,30 @@ static void append_text(char **field, const char *end)
 }
 
 /* The copy keeps the MAC addresses, by which a guest knows its NICs. Owner: caller. */
-static Gantry__DomainSpec *rehearsal_spec(const struct machine *m)
+static Gantry__DomainSpec *takeover_rehearsal_spec(const struct machine *m)
 {
 	Gantry__DomainSpec *spec = pb_clone(m->spec);
 
-	append_text(&spec->name, TAKEOVER_REHEARSAL);
+	append_to_string_field(&spec->name, TAKEOVER_REHEARSAL);
 	pb_set_string(&spec->uuid, NULL);
 	pb_set_string(&spec->notes, TAKEOVER_REHEARSAL_NOTES ", on copies of the disks. The takeover deletes it.");
 	spec->isolated = true;
 	spec->autostart = spec->protected_ = false;
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (spec->disks[i]->volume[0] != '\0')
-			append_text(&spec->disks[i]->volume, TAKEOVER_REHEARSAL);
+			append_to_string_field(&spec->disks[i]->volume, TAKEOVER_REHEARSAL);
 	return spec;
 }
 
 int takeover_rehearse(struct takeover *t, struct machine *m)
 {
-	_cleanup_spec_ Gantry__DomainSpec *spec = rehearsal_spec(m);
-	json_auto_t *copies = rehearsal_disks(m);
+	_cleanup_spec_ Gantry__DomainSpec *spec = takeover_rehearsal_spec(m);
+	json_auto_t *copies = takeover_rehearsal_disks(m);
 	bool exists = false;
 	int rc = takeover_end_rehearsal(t, m);
 
 	if (rc == 0)
-		rc = drop_old_attempt(t, m);
+		rc = drop_old_takeover_attempt(t, m);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		const json_t *copy = json_array_get(copies, i);
 		rc = disk_location_exists(&t->source, copy, "to", &exists);
@@ -294,24 +294,24 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 	if (rc == 0)
 		rc = domain_finish_spec(spec, NULL, &t->inv->err);
 	if (rc == 0)
-		rc = create_placeholder(t, spec);
+		rc = create_placeholder_domain(t, spec);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
-		print_step(t, m, "copying a disk");
+		print_takeover_step(t, m, "copying a disk");
 		rc = disk_location_copy(&t->source, json_array_get(copies, i));
 		if (rc == 0)
-			rc = adopt_volume(t, json_array_get(copies, i));
+			rc = adopt_takeover_volume(t, json_array_get(copies, i));
 	}
 	if (rc == 0)
 		rc = firmware_import_run(&t->source, m, spec->uuid);
 	if (rc == 0)
-		rc = edit_domain(t, spec, EDIT_FILL, STAGE_NONE, NULL);
-	return rc == 0 ? start_in_cluster(t, spec->uuid) : rc;
+		rc = edit_domain_spec_and_labels(t, spec, EDIT_FILL, STAGE_NONE, NULL);
+	return rc == 0 ? start_domain_in_cluster(t, spec->uuid) : rc;
 }
 
 /* ---- the takeover ---- */
 
 /* The plan may be an hour old when a machine's turn comes. */
-static int check_plan(struct takeover *t, struct machine *m)
+static int recheck_takeover_plan(struct takeover *t, struct machine *m)
 {
 	struct source *s = &t->source;
 	_cleanup_free_ char *config = NULL;
@@ -321,7 +321,7 @@ static int check_plan(struct takeover *t, struct machine *m)
 		return err_set(s->err, EAGAIN, "it was changed at the source after the plan was made");
 	if (rc == 0)
 		rc = takeover_refresh_model(t);
-	takeover_check_names(m, t->model);
+	takeover_check_name_conflicts(m, t->model);
 	if (rc == 0 && m->obstacles.n > 0)
 		return err_set_status(s->err, EEXIST, STATUS(EXISTS), "%s", m->obstacles.lines[0]);
 	return rc == 0 ? s->kind->is_running(s, m, &m->running) : rc;
@@ -333,22 +333,22 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 	_cleanup_free_ char *notes = str_printf(TAKEOVER_NOTES "%s (%s). Its volumes are the machine's only disks. "
 							       "'clusterctl hand-back' returns them.",
 						t->source.url, m->id);
-	int rc = check_plan(t, m);
+	int rc = recheck_takeover_plan(t, m);
 
 	pb_set_string(&m->spec->notes, notes);
 	m->spec->protected_ = true;
 	if (rc == 0)
 		rc = takeover_end_rehearsal(t, m);
 	if (rc == 0)
-		rc = drop_old_attempt(t, m);
+		rc = drop_old_takeover_attempt(t, m);
 	if (rc == 0)
 		rc = takeover_record_write(&t->source, t->model, m);
 	if (rc == 0)
-		rc = create_placeholder(t, m->spec);
-	return rc == 0 ? edit_domain(t, m->spec, EDIT_NOTHING, STAGE_ARRIVING, m->record) : rc;
+		rc = create_placeholder_domain(t, m->spec);
+	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, STAGE_ARRIVING, m->record) : rc;
 }
 
-static int expect_stage(struct takeover *t, const struct machine *m, enum takeover_stage stage)
+static int expect_takeover_stage(struct takeover *t, const struct machine *m, enum takeover_stage stage)
 {
 	int rc = takeover_refresh_model(t);
 
@@ -358,7 +358,7 @@ static int expect_stage(struct takeover *t, const struct machine *m, enum takeov
 	return rc;
 }
 
-static int shut_down_at_source(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
+static int shut_down_source_vm(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	struct source *s = &t->source;
 	uint64_t deadline = clock_monotonic_ms() + t->shutdown_s * 1000ull;
@@ -367,7 +367,7 @@ static int shut_down_at_source(struct takeover *t, struct machine *m, uint64_t *
 
 	if (rc < 0 || !running)
 		return rc;
-	print_step(t, m, "shutting down at the source");
+	print_takeover_step(t, m, "shutting down at the source");
 	*ret_requested_ms = clock_monotonic_ms();
 	rc = s->kind->shut_down(s, m, t->shutdown_s);
 	/* The request fails if the machine has just ended, or is paused. */
@@ -389,7 +389,7 @@ static int shut_down_at_source(struct takeover *t, struct machine *m, uint64_t *
 
 /* Xen does not list a guest for a moment while it restarts. Now that the disks are renamed, no restart can open them.
  */
-static int check_still_stopped(struct source *s, const struct machine *m)
+static int check_source_vm_still_stopped(struct source *s, const struct machine *m)
 {
 	bool running;
 	int rc = s->kind->is_running(s, m, &running);
@@ -397,30 +397,30 @@ static int check_still_stopped(struct source *s, const struct machine *m)
 	return rc == 0 && running ? err_set(s->err, EIO, "the source has started it again after its shutdown") : rc;
 }
 
-static int move_into_cluster(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
+static int move_source_vm_into_cluster(struct takeover *t, struct machine *m, uint64_t *ret_requested_ms)
 {
 	int rc = t->source.kind->hold(&t->source, m);
 
 	if (rc == 0)
-		rc = shut_down_at_source(t, m, ret_requested_ms);
+		rc = shut_down_source_vm(t, m, ret_requested_ms);
 	if (rc == 0)
-		print_step(t, m, "adopting its disks");
+		print_takeover_step(t, m, "adopting its disks");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
-		rc = expect_stage(t, m, STAGE_ARRIVING);
+		rc = expect_takeover_stage(t, m, STAGE_ARRIVING);
 		if (rc == 0)
 			rc = disk_location_move(&t->source, json_array_get(m->disks, i), false);
 		if (rc == 0)
-			rc = adopt_volume(t, json_array_get(m->disks, i));
+			rc = adopt_takeover_volume(t, json_array_get(m->disks, i));
 	}
 	if (rc == 0)
-		rc = check_still_stopped(&t->source, m);
+		rc = check_source_vm_still_stopped(&t->source, m);
 	if (rc == 0)
-		rc = stop_in_cluster(t, m->spec->uuid, "destroy");
+		rc = stop_domain_in_cluster(t, m->spec->uuid, "destroy");
 	if (rc == 0)
-		rc = expect_stage(t, m, STAGE_ARRIVING);
+		rc = expect_takeover_stage(t, m, STAGE_ARRIVING);
 	if (rc == 0)
 		rc = firmware_import_run(&t->source, m, m->spec->uuid);
-	return rc == 0 ? edit_domain(t, m->spec, EDIT_FILL, STAGE_STARTING, m->record) : rc;
+	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_FILL, STAGE_STARTING, m->record) : rc;
 }
 
 int takeover_run(struct takeover *t, struct machine *m)
@@ -429,18 +429,18 @@ int takeover_run(struct takeover *t, struct machine *m)
 	int rc = m->record ? takeover_refresh_model(t) : begin_takeover(t, m);
 
 	if (rc == 0 && takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_ARRIVING)
-		rc = move_into_cluster(t, m, &requested_ms);
+		rc = move_source_vm_into_cluster(t, m, &requested_ms);
 	if (rc != 0 || takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_DONE)
 		return rc;
-	rc = expect_stage(t, m, STAGE_STARTING);
+	rc = expect_takeover_stage(t, m, STAGE_STARTING);
 	if (rc == 0 && m->running) {
-		print_step(t, m, "starting");
-		rc = start_in_cluster(t, m->spec->uuid);
+		print_takeover_step(t, m, "starting");
+		rc = start_domain_in_cluster(t, m->spec->uuid);
 		t->down_ms = rc == 0 && requested_ms != 0 ? clock_monotonic_ms() - requested_ms : 0;
 	}
 	if (rc == 0)
-		rc = expect_stage(t, m, STAGE_STARTING);
-	return rc == 0 ? edit_domain(t, m->spec, EDIT_NOTHING, STAGE_DONE, m->record) : rc;
+		rc = expect_takeover_stage(t, m, STAGE_STARTING);
+	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, STAGE_DONE, m->record) : rc;
 }
 
 /* ---- the hand-back ---- */
@@ -454,7 +454,7 @@ static bool is_imported_volume(const struct machine *m, const char *pool, const 
 	return false;
 }
 
-static void check_domains(struct machine *m, const Gantry__CtlModel *model, const Gantry__Domain *own)
+static void check_hand_back_volume_use(struct machine *m, const Gantry__CtlModel *model, const Gantry__Domain *own)
 {
 	for (size_t i = 0; i < model->model->n_domains; i++) {
 		const Gantry__Domain *d = model->model->domains[i];
@@ -487,7 +487,7 @@ int takeover_check_hand_back(struct takeover *t, struct machine *m)
 {
 	int rc = 0;
 
-	check_domains(m, t->model, find_domain(t, m->spec->uuid));
+	check_hand_back_volume_use(m, t->model, find_domain(t, m->spec->uuid));
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		const json_t *disk = json_array_get(m->disks, i);
 		bool here = false, there = false;
@@ -505,7 +505,7 @@ int takeover_check_hand_back(struct takeover *t, struct machine *m)
 }
 
 /* Takes the disks from the domain. *ret_start: the machine has to run afterwards. */
-static int detach_from_cluster(struct takeover *t, struct machine *m, bool *ret_start)
+static int detach_disks_for_hand_back(struct takeover *t, struct machine *m, bool *ret_start)
 {
 	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
 	enum takeover_stage stage = takeover_stage_of(d);
@@ -514,14 +514,15 @@ static int detach_from_cluster(struct takeover *t, struct machine *m, bool *ret_
 	*ret_start = stage < STAGE_DONE ? m->running : stage == STAGE_DONE ? d->goal == RUNS : stage == STAGE_LEAVING;
 	stage = *ret_start ? STAGE_LEAVING : STAGE_LEAVING_STOPPED;
 	if (d->host[0] != '\0')
-		print_step(t, m, "shutting down");
-	int rc = stage != takeover_stage_of(d) ? edit_domain(t, m->spec, EDIT_NOTHING, stage, m->record) : 0;
+		print_takeover_step(t, m, "shutting down");
+	int rc = stage != takeover_stage_of(d) ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, stage, m->record)
+					       : 0;
 	if (rc == 0)
-		rc = stop_in_cluster(t, m->spec->uuid, how);
-	return rc == 0 ? edit_domain(t, m->spec, EDIT_EMPTY, stage, m->record) : rc;
+		rc = stop_domain_in_cluster(t, m->spec->uuid, how);
+	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_EMPTY, stage, m->record) : rc;
 }
 
-static int restore_at_source(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now, bool start)
+static int restore_vm_at_source(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now, bool start)
 {
 	struct source *s = &t->source;
 	_cleanup_free_ char *config = takeover_hand_back_config(s, m, now);
@@ -531,7 +532,7 @@ static int restore_at_source(struct takeover *t, struct machine *m, const Gantry
 	if (rc == 0)
 		rc = s->kind->is_running(s, m, &running);
 	if (rc == 0 && start && !running) {
-		print_step(t, m, "starting at the source");
+		print_takeover_step(t, m, "starting at the source");
 		rc = s->kind->start(s, m) ?: s->kind->is_running(s, m, &running);
 	}
 	/* pvesh succeeds even if the task that it has started fails. */
@@ -548,24 +549,24 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 	int rc = takeover_refresh_model(t);
 
 	if (rc < 0 || !m->record)
-		return rc < 0 ? rc : drop_old_attempt(t, m);
+		return rc < 0 ? rc : drop_old_takeover_attempt(t, m);
 	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
 	_cleanup_spec_ Gantry__DomainSpec *now = d ? next_spec_of_domain(d) : pb_clone(m->spec);
 	bool ran = d && d->host[0] != '\0';
 	if (d)
-		rc = detach_from_cluster(t, m, &start);
+		rc = detach_disks_for_hand_back(t, m, &start);
 	if (rc == 0)
-		print_step(t, m, "returning its disks");
+		print_takeover_step(t, m, "returning its disks");
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
-		rc = drop_volume(t, json_array_get(m->disks, i), true);
+		rc = drop_takeover_volume(t, json_array_get(m->disks, i), true);
 		if (rc == 0)
 			rc = disk_location_move(&t->source, json_array_get(m->disks, i), true);
 	}
 	if (rc == 0)
-		rc = restore_at_source(t, m, now, start);
+		rc = restore_vm_at_source(t, m, now, start);
 	t->down_ms = rc == 0 && ran && start ? clock_monotonic_ms() - began_ms : 0;
 	if (rc == 0)
-		rc = firmware_import_delete(&t->source, m, m->spec->uuid);
+		rc = firmware_import_delete_store(&t->source, m, m->spec->uuid);
 	if (rc == 0)
 		rc = undefine_domain(t, m->spec->uuid);
 	return rc == 0 ? takeover_record_delete(&t->source, m->spec->uuid) : rc;

@@ -8,7 +8,7 @@
 
 #include "clusterd/core/log/clog_internal.h"
 
-static void *arena_alloc(void *data, size_t size)
+static void *clog_arena_alloc(void *data, size_t size)
 {
 	struct clog_arena *a = data;
 	size_t n_qwords = (size + sizeof(uint64_t) - 1) / sizeof(uint64_t);
@@ -20,7 +20,7 @@ static void *arena_alloc(void *data, size_t size)
 	return p;
 }
 
-static void arena_free(void *data, void *p)
+static void clog_arena_free(void *data, void *p)
 {
 	struct clog_arena *a = data;
 
@@ -35,7 +35,7 @@ struct clog *clog_new(uint32_t node, struct clog_disk_state *disk, clog_voters_f
 	c->node = node;
 	c->voters_of = voters_of;
 	c->arena.allocator =
-		(ProtobufCAllocator){.alloc = arena_alloc, .free = arena_free, .allocator_data = &c->arena};
+		(ProtobufCAllocator){.alloc = clog_arena_alloc, .free = clog_arena_free, .allocator_data = &c->arena};
 	c->kept = disk->kept_entries ? disk->kept_entries : LIMIT_CLOG_KEPT_ENTRIES;
 	c->accepted = disk->accepted_epoch;
 	c->snapshot_index = disk->snapshot_index;
@@ -99,7 +99,7 @@ void clog_free(struct clog *c)
 	free(c);
 }
 
-static void on_disk_done(struct clog *c, uint64_t serial, int rc)
+static void on_clog_disk_done(struct clog *c, uint64_t serial, int rc)
 {
 	struct clog_batch_note note;
 
@@ -139,7 +139,7 @@ static bool is_allowed_on_direct_link(const Gantry__ClogMessage *m)
 	       m->body_case == GANTRY__CLOG_MESSAGE__BODY_SOFT;
 }
 
-static void handle_message(struct clog *c, uint32_t sender, const Gantry__ClogMessage *m, bool direct)
+static void dispatch_clog_message(struct clog *c, uint32_t sender, const Gantry__ClogMessage *m, bool direct)
 {
 	switch (m->body_case) {
 	case GANTRY__CLOG_MESSAGE__BODY_PROPOSE:
@@ -152,16 +152,16 @@ static void handle_message(struct clog *c, uint32_t sender, const Gantry__ClogMe
 		clog__on_ack(c, sender, m->ack, direct);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SYNC:
-		clog__on_sync(c, sender, m->sync);
+		clog__on_election_sync(c, sender, m->sync);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_ADOPTED:
 		clog__on_adopted(c, sender, m->adopted);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_CATCHUP:
-		clog__on_catchup(c, sender, m->catchup);
+		clog__on_catchup_request(c, sender, m->catchup);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_ENTRIES:
-		clog__on_entries(c, sender, m->entries);
+		clog__on_catchup_entries(c, sender, m->entries);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT:
 		clog__on_snapshot(c, sender, m->snapshot);
@@ -180,7 +180,7 @@ static void handle_message(struct clog *c, uint32_t sender, const Gantry__ClogMe
 	}
 }
 
-static void on_message(struct clog *c, const struct clog_event *event)
+static void on_clog_message(struct clog *c, const struct clog_event *event)
 {
 	uint32_t sender = event->u.message.sender;
 	struct clog_peer *p = clog__find_peer(c, sender);
@@ -203,12 +203,12 @@ static void on_message(struct clog *c, const struct clog_event *event)
 		clog__fail(c, "the cluster's log uses a newer protocol than this program: install the cluster's "
 			      "release on this host");
 	else if (m->sender == sender && (!event->u.message.direct || is_allowed_on_direct_link(m)))
-		handle_message(c, sender, m, event->u.message.direct);
+		dispatch_clog_message(c, sender, m, event->u.message.direct);
 	if (own)
 		gantry__clog_message__free_unpacked(own, &c->arena.allocator);
 }
 
-static void on_gossip(struct clog *c, uint32_t kind, const uint8_t *data, size_t len, bool direct)
+static void send_clog_gossip(struct clog *c, uint32_t kind, const uint8_t *data, size_t len, bool direct)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSoft soft = GANTRY__CLOG_SOFT__INIT;
@@ -225,7 +225,7 @@ static void on_gossip(struct clog *c, uint32_t kind, const uint8_t *data, size_t
 		clog__send(c, &m, "gossip");
 }
 
-static void begin_step(struct clog *c, uint64_t now_ms)
+static void begin_clog_step(struct clog *c, uint64_t now_ms)
 {
 	for (size_t i = 0; i < c->n_garbage; i++)
 		free(c->garbage[i]);
@@ -243,10 +243,10 @@ static void begin_step(struct clog *c, uint64_t now_ms)
 
 void clog_step(struct clog *c, const struct clog_event *event, const struct clog_action **ret, size_t *ret_n)
 {
-	begin_step(c, event->now_ms);
+	begin_clog_step(c, event->now_ms);
 	if (c->phase == CLOG_FAULTY) {
 		if (event->type == CLOG_EVENT_PROPOSE)
-			clog__report_dropped(c, event->u.propose.cookie, -EIO, "this host's log is faulty");
+			clog__report_dropped_proposal(c, event->u.propose.cookie, -EIO, "this host's log is faulty");
 		*ret = c->actions;
 		*ret_n = c->n_actions;
 		return;
@@ -260,13 +260,13 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 		clog__on_view_change(c, 0, NULL, 0);
 		break;
 	case CLOG_EVENT_MESSAGE:
-		on_message(c, event);
+		on_clog_message(c, event);
 		break;
 	case CLOG_EVENT_LINK:
 		clog__on_link_change(c, event->u.link.node, event->u.link.up);
 		break;
 	case CLOG_EVENT_DISK_DONE:
-		on_disk_done(c, event->u.disk_done.serial, event->u.disk_done.rc);
+		on_clog_disk_done(c, event->u.disk_done.serial, event->u.disk_done.rc);
 		break;
 	case CLOG_EVENT_PROPOSE:
 		clog__propose(c, event->u.propose.command, event->u.propose.len, event->u.propose.cookie);
@@ -279,13 +279,13 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 		clog__log_compact(c, event->u.compact.index);
 		break;
 	case CLOG_EVENT_SOFT:
-		on_gossip(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
+		send_clog_gossip(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
 		break;
 	case CLOG_EVENT_FENCED:
 		clog__on_fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
 		break;
 	case CLOG_EVENT_TICK:
-		clog__sync_tick(c);
+		clog__election_tick(c);
 		clog__catchup_tick(c);
 		clog__replication_tick(c);
 		break;
@@ -295,12 +295,12 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	*ret_n = c->n_actions;
 }
 
-void clog_set_level(struct clog *c, uint32_t level)
+void clog_set_feature_level(struct clog *c, uint32_t level)
 {
 	c->level = level;
 }
 
-uint32_t clog_member_level(struct clog *c, uint32_t node)
+uint32_t clog_member_feature_level(struct clog *c, uint32_t node)
 {
 	const struct clog_peer *p = clog__find_peer(c, node);
 

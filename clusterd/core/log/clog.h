@@ -214,9 +214,9 @@ const Gantry__LogEntry *clog_entry_at(const struct clog *clog, uint64_t index);
 /* Returns the epoch of the entry or of the snapshot that ends with it; 0: unknown. */
 uint64_t clog_epoch_at(const struct clog *clog, uint64_t index);
 /* Sets the newest feature level that this program supports (lib/cluster/feature_level.h). Each message contains it. */
-void clog_set_level(struct clog *clog, uint32_t level);
+void clog_set_feature_level(struct clog *clog, uint32_t level);
 /* Returns the level that a member last sent in this view; 0: none yet, or not a member. */
-uint32_t clog_member_level(struct clog *clog, uint32_t node);
+uint32_t clog_member_feature_level(struct clog *clog, uint32_t node);
 /* A muted member sends no statement until it has adopted a log. After it has lost its own log, it must not outvote a
  * host that has entries which both acknowledged. */
 void clog_mute(struct clog *clog, bool mute);

@@ -24,7 +24,7 @@ void *clog__keep_until_next_step(struct clog *c, void *p)
 	return c->garbage[c->n_garbage++] = p;
 }
 
-void clog__report_dropped(struct clog *c, uint64_t cookie, int rc, const char *reason)
+void clog__report_dropped_proposal(struct clog *c, uint64_t cookie, int rc, const char *reason)
 {
 	struct clog_action *a = clog__add_action(c, CLOG_ACTION_DROPPED, reason);
 
@@ -32,7 +32,7 @@ void clog__report_dropped(struct clog *c, uint64_t cookie, int rc, const char *r
 	a->u.dropped.rc = rc;
 }
 
-static struct buf pack_message(struct clog *c, Gantry__ClogMessage *message)
+static struct buf pack_clog_message(struct clog *c, Gantry__ClogMessage *message)
 {
 	struct buf packed = {0};
 
@@ -44,7 +44,7 @@ static struct buf pack_message(struct clog *c, Gantry__ClogMessage *message)
 	return packed;
 }
 
-static void send_to(struct clog *c, uint32_t to, const struct buf *packed, const char *reason)
+static void queue_clog_send(struct clog *c, uint32_t to, const struct buf *packed, const char *reason)
 {
 	struct clog_action *a = clog__add_action(c, CLOG_ACTION_SEND, reason);
 
@@ -55,18 +55,18 @@ static void send_to(struct clog *c, uint32_t to, const struct buf *packed, const
 
 void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason)
 {
-	struct buf packed = pack_message(c, message);
+	struct buf packed = pack_clog_message(c, message);
 
-	send_to(c, 0, &packed, reason);
+	queue_clog_send(c, 0, &packed, reason);
 }
 
 void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason)
 {
-	struct buf packed = pack_message(c, message);
+	struct buf packed = pack_clog_message(c, message);
 
 	for (size_t i = 0; i < c->n_members; i++)
 		if (c->members[i] != c->node && (!to || c->members[i] == to))
-			send_to(c, c->members[i], &packed, reason);
+			queue_clog_send(c, c->members[i], &packed, reason);
 }
 
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason)

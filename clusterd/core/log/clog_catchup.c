@@ -7,24 +7,24 @@
 #include <string.h>
 
 /* Returns the last index needed before newly delivered entries can be appended. */
-static uint64_t last_needed_index(const struct clog *c)
+static uint64_t last_needed_log_index(const struct clog *c)
 {
 	return c->established ? c->tail_from - 1 : c->base_index;
 }
 
-static uint64_t last_received_index(const struct clog *c)
+static uint64_t last_received_log_index(const struct clog *c)
 {
 	if (!c->in.wanted)
 		return clog__last_index(c);
 	return c->in.n_entries ? c->in.entries[c->in.n_entries - 1].e->index : c->in.index;
 }
 
-static bool is_snapshot_complete(const struct clog *c)
+static bool is_log_snapshot_received(const struct clog *c)
 {
 	return c->in.total && c->in.data.len == c->in.total;
 }
 
-static void request_missing_entries(struct clog *c, uint32_t whom)
+static void request_missing_log_entries(struct clog *c, uint32_t whom)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogCatchup catchup = GANTRY__CLOG_CATCHUP__INIT;
@@ -35,8 +35,8 @@ static void request_missing_entries(struct clog *c, uint32_t whom)
 	catchup.round = c->round;
 	catchup.epoch = c->epoch;
 	catchup.to = whom;
-	catchup.snapshot = c->in.wanted && !is_snapshot_complete(c);
-	catchup.from_index = last_received_index(c) + 1;
+	catchup.snapshot = c->in.wanted && !is_log_snapshot_received(c);
+	catchup.from_index = last_received_log_index(c) + 1;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_CATCHUP;
 	m.catchup = &catchup;
 	clog__send(c, &m, "behind the winner's log");
@@ -52,7 +52,7 @@ static void adopt_commit_index(struct clog *c)
 		c->commit = commit;
 }
 
-static void append_buffered_entries(struct clog *c)
+static void append_buffered_log_entries(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_tail; i++)
 		clog__log_append(c, c->tail[i]);
@@ -72,7 +72,7 @@ static void persist_adopted_log(struct clog *c, uint64_t from)
 		for (size_t i = 0; i < c->in.n_entries; i++)
 			clog__log_append(c, c->in.entries[i]);
 		c->in.n_entries = 0;
-		append_buffered_entries(c);
+		append_buffered_log_entries(c);
 		b = clog__persist_entries_from(c, c->first_index, "the winner's snapshot and log");
 		note = clog__track_disk_batch(c);
 		note->install = true;
@@ -89,7 +89,7 @@ static void persist_adopted_log(struct clog *c, uint64_t from)
 		b->n_snapshot_voters = c->voters[0].n;
 		c->in.wanted = false;
 	} else {
-		append_buffered_entries(c);
+		append_buffered_log_entries(c);
 		adopt_commit_index(c);
 		b = clog__persist_entries_from(c, from, "own log is the winner's");
 	}
@@ -102,7 +102,7 @@ static void persist_adopted_log(struct clog *c, uint64_t from)
 
 /* Returns the highest index at which both logs have the same epoch. They are equal up to there
  * (docs/internals/log.md). */
-static uint64_t last_matching_index(const struct clog *c, const Gantry__ClogSync *winner)
+static uint64_t last_matching_log_index(const struct clog *c, const Gantry__ClogSync *winner)
 {
 	uint64_t i = clog__last_index(c) < winner->last_index ? clog__last_index(c) : winner->last_index;
 	size_t mark = winner->n_marks;
@@ -136,10 +136,10 @@ void clog__catchup_begin(struct clog *c)
 	clog__set_phase(c, CLOG_ADOPT, "the sync is decided");
 	if (!MUTANT(accepted_epoch_not_raised))
 		c->accepted = c->epoch;
-	match = c->winner == c->node ? last : last_matching_index(c, winner);
+	match = c->winner == c->node ? last : last_matching_log_index(c, winner);
 	if (match + 1 < winner->first_index) {
 		c->in.wanted = true;
-		request_missing_entries(c, c->winner);
+		request_missing_log_entries(c, c->winner);
 		return;
 	}
 	if (MUTANT(tail_not_cut) && last > match && last <= c->base_index)
@@ -152,7 +152,7 @@ void clog__catchup_begin(struct clog *c)
 		persist_adopted_log(c, match + 1);
 	} else {
 		clog__add_disk_batch(c, "the new epoch");
-		request_missing_entries(c, c->winner);
+		request_missing_log_entries(c, c->winner);
 	}
 	if (cut) {
 		struct clog_action *disk = &c->actions[c->n_actions - 1];
@@ -203,16 +203,16 @@ void clog__catchup_tick(struct clog *c)
 
 		if (other == c->node)
 			continue;
-		request_missing_entries(c, other);
+		request_missing_log_entries(c, other);
 		return;
 	}
 	if (c->mute)
-		request_missing_entries(c, c->querying);
+		request_missing_log_entries(c, c->querying);
 	else if (!c->established)
 		clog__restart_election(c, "the winner of the sync is silent");
 }
 
-static bool same_round(const struct clog *c, uint64_t view, uint32_t round, uint64_t epoch, uint32_t to)
+static bool is_same_election_round(const struct clog *c, uint64_t view, uint32_t round, uint64_t epoch, uint32_t to)
 {
 	return c->decided && view == c->view && round == c->round && epoch == c->epoch && to == c->node;
 }
@@ -224,23 +224,23 @@ static bool is_catchup_throttled(const struct clog *c)
 	return c->n_members - 1 > clog__voters(c)->n / 2;
 }
 
-static size_t chunk_bytes(const struct clog *c)
+static size_t catchup_chunk_bytes(const struct clog *c)
 {
 	return is_catchup_throttled(c) ? CLOG_PACED_CHUNK_BYTES : CLOG_CHUNK_BYTES;
 }
 
-static uint64_t send_chunk(struct clog *c, uint32_t to, uint64_t from, bool last_of_reply, uint64_t reply_end)
+static uint64_t send_catchup_chunk(struct clog *c, uint32_t to, uint64_t from, bool last_of_reply, uint64_t reply_end)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogEntries entries = GANTRY__CLOG_ENTRIES__INIT;
 	Gantry__LogEntry **list = NULL;
 	size_t n = 0, bytes = 0;
 
-	while (from <= reply_end && (!n || bytes < chunk_bytes(c))) {
+	while (from <= reply_end && (!n || bytes < catchup_chunk_bytes(c))) {
 		struct clog_entry *entry = clog__entry(c, from);
 
 		bytes += entry->e->command.len + 32;
-		if (n && bytes > chunk_bytes(c))
+		if (n && bytes > catchup_chunk_bytes(c))
 			break;
 		list = mem_realloc(list, (n + 1) * sizeof(*list));
 		list[n++] = entry->e;
@@ -262,12 +262,12 @@ static uint64_t send_chunk(struct clog *c, uint32_t to, uint64_t from, bool last
 	return from;
 }
 
-void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m)
+void clog__on_catchup_request(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m)
 {
 	int chunks = is_catchup_throttled(c) ? 1 : CLOG_CHUNKS_PER_REQUEST;
 	uint64_t from = m->from_index;
 
-	if (!same_round(c, m->view, m->round, m->epoch, m->to) || !c->caught_up)
+	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || !c->caught_up)
 		return;
 	if (m->snapshot || from < c->first_index) {
 		c->snapshot_for = sender;
@@ -275,38 +275,39 @@ void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup
 		return;
 	}
 	for (int i = 0; i < chunks && from <= clog__last_index(c); i++)
-		from = send_chunk(c, sender, from, i == chunks - 1, clog__last_index(c));
+		from = send_catchup_chunk(c, sender, from, i == chunks - 1, clog__last_index(c));
 }
 
 /* Requests the next entries, or finishes when none is missing. */
-static void continue_catchup(struct clog *c, uint64_t from, bool reply_ended)
+static void continue_log_catchup(struct clog *c, uint64_t from, bool reply_ended)
 {
-	if (c->in.wanted && !is_snapshot_complete(c))
+	if (c->in.wanted && !is_log_snapshot_received(c))
 		return;
-	if (last_received_index(c) == last_needed_index(c)) {
+	if (last_received_log_index(c) == last_needed_log_index(c)) {
 		persist_adopted_log(c, from);
 		return;
 	}
-	assert(last_received_index(c) < last_needed_index(c));
+	assert(last_received_log_index(c) < last_needed_log_index(c));
 	if (!c->in.wanted && clog__last_index(c) >= from)
 		clog__persist_entries_from(c, from, "entries from the winner");
 	if (reply_ended)
-		request_missing_entries(c, c->querying);
+		request_missing_log_entries(c, c->querying);
 }
 
-void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m)
+void clog__on_catchup_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m)
 {
 	uint64_t from = clog__last_index(c) + 1;
 
-	if (!same_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || !c->querying || sender != c->querying)
+	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || !c->querying ||
+	    sender != c->querying)
 		return;
-	if (c->in.wanted && !is_snapshot_complete(c))
+	if (c->in.wanted && !is_log_snapshot_received(c))
 		return;
 	for (size_t i = 0; i < m->n_entries; i++) {
 		const Gantry__LogEntry *e = m->entries[i];
 		struct clog_entry entry = {0};
 
-		if (e->index != last_received_index(c) + 1 || e->index > last_needed_index(c))
+		if (e->index != last_received_log_index(c) + 1 || e->index > last_needed_log_index(c))
 			continue;
 		entry.e = clog__entry_new(e->index, e->epoch, e->command.data, e->command.len);
 		if (c->in.wanted)
@@ -315,11 +316,11 @@ void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries
 			clog__log_append(c, entry);
 	}
 	c->requested_ms = c->now_ms;
-	continue_catchup(c, from, m->last_index && m->last_index <= last_received_index(c));
+	continue_log_catchup(c, from, m->last_index && m->last_index <= last_received_log_index(c));
 }
 
 /* Returns the link to the snapshot that this member is getting; to NULL if there is none. */
-static struct clog_outgoing **find_outgoing_snapshot(struct clog *c, uint32_t to)
+static struct clog_outgoing **find_outgoing_log_snapshot(struct clog *c, uint32_t to)
 {
 	struct clog_outgoing **at = &c->outgoing;
 
@@ -328,14 +329,14 @@ static struct clog_outgoing **find_outgoing_snapshot(struct clog *c, uint32_t to
 	return at;
 }
 
-static void send_snapshot_chunk(struct clog *c, const struct clog_outgoing *o)
+static void send_log_snapshot_chunk(struct clog *c, const struct clog_outgoing *o)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSnapshot chunk = *o->chunk;
 	size_t rest = o->data.len - chunk.offset;
 
 	chunk.data.data = o->data.data + chunk.offset;
-	chunk.data.len = rest < chunk_bytes(c) ? rest : chunk_bytes(c);
+	chunk.data.len = rest < catchup_chunk_bytes(c) ? rest : catchup_chunk_bytes(c);
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT;
 	m.snapshot = &chunk;
 	clog__send(c, &m, "a snapshot for a member that is behind");
@@ -361,7 +362,7 @@ void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, c
 	first.voters = voters->ids;
 	first.n_voters = voters->n;
 	first.voters_index = voters->index;
-	at = find_outgoing_snapshot(c, first.to);
+	at = find_outgoing_log_snapshot(c, first.to);
 	if (*at)
 		clog__end_snapshot_send(at);
 	o = mem_alloc(sizeof(*o));
@@ -369,25 +370,25 @@ void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, c
 	buf_append(&o->data, data, len);
 	o->next = c->outgoing;
 	c->outgoing = o;
-	send_snapshot_chunk(c, o);
+	send_log_snapshot_chunk(c, o);
 }
 
-static void on_own_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
+static void on_own_snapshot_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
 {
-	struct clog_outgoing **at = find_outgoing_snapshot(c, m->to), *o = *at;
+	struct clog_outgoing **at = find_outgoing_log_snapshot(c, m->to), *o = *at;
 
 	if (!o || m->view != c->view || m->round != c->round || m->index != o->chunk->index ||
 	    m->offset != o->chunk->offset)
 		return;
 	o->chunk->offset += m->data.len;
 	if (o->chunk->offset < o->data.len)
-		send_snapshot_chunk(c, o);
+		send_log_snapshot_chunk(c, o);
 	else
 		clog__end_snapshot_send(at);
 }
 
 /* Drops buffered entries that the snapshot includes. */
-static void drop_buffered_until(struct clog *c, uint64_t index)
+static void drop_buffered_entries_until(struct clog *c, uint64_t index)
 {
 	size_t drop = 0;
 
@@ -403,8 +404,8 @@ static void drop_buffered_until(struct clog *c, uint64_t index)
 void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m)
 {
 	if (sender == c->node)
-		on_own_chunk(c, m);
-	if (!same_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || sender != c->querying)
+		on_own_snapshot_chunk(c, m);
+	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || sender != c->querying)
 		return;
 	if (!c->in.wanted) {
 		/* The sender has compacted its log since our request. */
@@ -427,9 +428,9 @@ void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapsh
 		return;
 	buf_append(&c->in.data, m->data.data, m->data.len);
 	c->requested_ms = c->now_ms;
-	if (!is_snapshot_complete(c))
+	if (!is_log_snapshot_received(c))
 		return;
 	/* Our own log may be newer than the snapshot by now. */
-	drop_buffered_until(c, c->in.index);
-	continue_catchup(c, 0, true);
+	drop_buffered_entries_until(c, c->in.index);
+	continue_log_catchup(c, 0, true);
 }

@@ -241,16 +241,16 @@ void clog__buffer_entry(struct clog *c, struct clog_entry entry);
 
 /* ---- clog_sync.c */
 void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
-void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
-void clog__sync_tick(struct clog *c);
+void clog__on_election_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
+void clog__election_tick(struct clog *c);
 void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
 
 /* ---- clog_catchup.c */
 void clog__catchup_begin(struct clog *c);
 void clog__on_catchup_durable(struct clog *c);
 void clog__catchup_tick(struct clog *c);
-void clog__on_catchup(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m);
-void clog__on_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m);
+void clog__on_catchup_request(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m);
+void clog__on_catchup_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m);
 void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m);
 void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len);
 
@@ -276,7 +276,7 @@ void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason
 /* Sends over the direct connection to one member; 0: to each. */
 void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
-void clog__report_dropped(struct clog *c, uint64_t cookie, int rc, const char *reason);
+void clog__report_dropped_proposal(struct clog *c, uint64_t cookie, int rc, const char *reason);
 /* Returns the member with this node id, or NULL. */
 struct clog_peer *clog__find_peer(struct clog *c, uint32_t node);
 
@@ -286,10 +286,10 @@ void clog__restart_election(struct clog *c, const char *reason);
 /* Appends the first entry of a new cluster. Returns false if a member has a log already, or if the command does not
  * make this node the only voter. */
 bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
-void clog__send_sync(struct clog *c);
+void clog__send_election_sync(struct clog *c);
 void clog__catchup_reset(struct clog *c);
 void clog__end_snapshot_send(struct clog_outgoing **at);
 void clog__drop_proposals(struct clog *c);
 void clog__reset_direct_links(struct clog *c); /* in a new view or round */
-bool clog__has_link(const struct clog *c, uint32_t node);
+bool clog__has_direct_link(const struct clog *c, uint32_t node);
 void clog__fail(struct clog *c, const char *why);

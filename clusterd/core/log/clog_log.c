@@ -118,10 +118,10 @@ void clog__log_append(struct clog *c, struct clog_entry entry)
 		clog__voters_add(c, entry.e->index, ids, n);
 }
 
-static void discard_entry(struct clog *c, struct clog_entry *entry)
+static void discard_log_entry(struct clog *c, struct clog_entry *entry)
 {
 	if (entry->own)
-		clog__report_dropped(c, entry->cookie, -EAGAIN, "cut from the log");
+		clog__report_dropped_proposal(c, entry->cookie, -EAGAIN, "cut from the log");
 	if (c->n_dropped == c->cap_dropped) {
 		c->cap_dropped = c->cap_dropped ? 2 * c->cap_dropped : 64;
 		c->dropped_entries = mem_realloc(c->dropped_entries, c->cap_dropped * sizeof(*c->dropped_entries));
@@ -134,7 +134,7 @@ void clog__log_truncate(struct clog *c, uint64_t from)
 {
 	assert(from > c->commit && from >= c->first_index);
 	while (c->n_log && clog__last_index(c) >= from)
-		discard_entry(c, &c->log[--c->n_log]);
+		discard_log_entry(c, &c->log[--c->n_log]);
 	while (c->n_voters > 1 && clog__voters(c)->index >= from)
 		free(c->voters[--c->n_voters].ids);
 }
@@ -143,7 +143,7 @@ void clog__log_replace(struct clog *c, uint64_t snapshot_index, uint64_t snapsho
 		       size_t n, uint64_t voters_index)
 {
 	while (c->n_log)
-		discard_entry(c, &c->log[--c->n_log]);
+		discard_log_entry(c, &c->log[--c->n_log]);
 	while (c->n_voters)
 		free(c->voters[--c->n_voters].ids);
 	clog__voters_add(c, voters_index, n ? mem_dup(voters, n * sizeof(*voters)) : NULL, n);

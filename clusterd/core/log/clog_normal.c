@@ -10,7 +10,7 @@
 #include "proto/command.pb-c.h"
 
 /* Sends an ACK to one member over its connection; 0: to the group. */
-static void send_ack(struct clog *c, uint32_t to)
+static void send_log_ack(struct clog *c, uint32_t to)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAck ack = GANTRY__CLOG_ACK__INIT;
@@ -30,10 +30,11 @@ static void send_ack(struct clog *c, uint32_t to)
 	c->ack_ms = c->now_ms;
 }
 
-static bool can_append_directly(struct clog *c);
+static bool can_send_append_directly(struct clog *c);
 
 /* The leader assigns indices to the commands and sends them to all members, itself included. */
-static void sequence_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin, uint64_t serial)
+static void sequence_log_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin,
+				  uint64_t serial)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
@@ -50,7 +51,7 @@ static void sequence_commands(struct clog *c, ProtobufCBinaryData *commands, siz
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
 	m.append = &append;
 	c->next_index += n;
-	if (!can_append_directly(c)) {
+	if (!can_send_append_directly(c)) {
 		clog__send(c, &m, "the leader orders commands");
 		return;
 	}
@@ -59,7 +60,7 @@ static void sequence_commands(struct clog *c, ProtobufCBinaryData *commands, siz
 	clog__on_append(c, c->node, &append, true);
 }
 
-static int compare_by_node(const void *a, const void *b)
+static int compare_by_node_id(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
@@ -75,7 +76,7 @@ static void append_epoch_start(struct clog *c)
 	uint32_t *synced = mem_dup(c->synced, c->n_synced * sizeof(*synced));
 	struct buf packed = {0};
 
-	qsort(synced, c->n_synced, sizeof(*synced), compare_by_node);
+	qsort(synced, c->n_synced, sizeof(*synced), compare_by_node_id);
 	start.epoch = c->epoch;
 	start.leader = c->leader;
 	start.synced = synced;
@@ -91,12 +92,12 @@ static void append_epoch_start(struct clog *c)
 	command.body_case = GANTRY__COMMAND__BODY_EPOCH_START;
 	command.epoch_start = &start;
 	pb_pack(&command, &packed);
-	sequence_commands(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
+	sequence_log_commands(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
 	buf_free(&packed);
 	free(synced);
 }
 
-static void establish_epoch(struct clog *c)
+static void establish_log_epoch(struct clog *c)
 {
 	c->established = true;
 	c->leader = c->winner;
@@ -107,7 +108,7 @@ static void establish_epoch(struct clog *c)
 	clog__enter_normal_phase(c);
 }
 
-static bool is_adopted_by(const struct clog *c, const uint32_t *voters, size_t n)
+static bool is_log_adopted_by_voters(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	size_t votes = 0;
 
@@ -127,10 +128,10 @@ void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted
 	p->adopted = true;
 	c->synced[c->n_synced++] = sender;
 	/* The winner leads, so it must have adopted, too. */
-	if (!c->established && is_adopted_by(c, c->deciding_voters, c->n_deciding_voters) &&
-	    (!c->n_deciding_old || is_adopted_by(c, c->deciding_old, c->n_deciding_old)) &&
+	if (!c->established && is_log_adopted_by_voters(c, c->deciding_voters, c->n_deciding_voters) &&
+	    (!c->n_deciding_old || is_log_adopted_by_voters(c, c->deciding_old, c->n_deciding_old)) &&
 	    clog__find_peer(c, c->winner)->adopted)
-		establish_epoch(c);
+		establish_log_epoch(c);
 	else if (c->established)
 		clog__add_action(c, CLOG_ACTION_PHASE, "a member has caught up");
 }
@@ -177,7 +178,7 @@ static void send_next_proposal(struct clog *c)
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_PROPOSE;
 	m.propose = &propose;
 	if (c->leader == c->node)
-		sequence_commands(c, propose.commands, propose.n_commands, c->node, sent.serial);
+		sequence_log_commands(c, propose.commands, propose.n_commands, c->node, sent.serial);
 	else if (sent.direct_ms)
 		clog__send_direct(c, c->leader, &m, "commands of this node's clients");
 	else
@@ -187,7 +188,7 @@ static void send_next_proposal(struct clog *c)
 	free(propose.commands);
 }
 
-static void flush_proposals(struct clog *c)
+static void flush_log_proposals(struct clog *c)
 {
 	while (c->n_queue && c->n_sent < CLOG_WINDOW)
 		send_next_proposal(c);
@@ -204,7 +205,7 @@ void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t 
 	if (c->phase != CLOG_NORMAL || len > LIMIT_CLOG_COMMAND_BYTES || pending >= LIMIT_CLOG_PENDING) {
 		int rc = c->phase != CLOG_NORMAL ? -ENOTCONN : len > LIMIT_CLOG_COMMAND_BYTES ? -E2BIG : -EBUSY;
 
-		clog__report_dropped(c, cookie, rc, "not accepted");
+		clog__report_dropped_proposal(c, cookie, rc, "not accepted");
 		return;
 	}
 	if (c->n_queue == c->cap_queue) {
@@ -212,14 +213,14 @@ void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t 
 		c->queue = mem_realloc(c->queue, c->cap_queue * sizeof(*c->queue));
 	}
 	c->queue[c->n_queue++] = (struct clog_proposal){.data = mem_dup(command, len), .len = len, .cookie = cookie};
-	flush_proposals(c);
+	flush_log_proposals(c);
 }
 
 void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose *m)
 {
 	if (c->phase == CLOG_NORMAL && c->leader == c->node && (m->epoch == c->epoch || MUTANT(stale_epoch_obeyed)) &&
 	    m->n_commands)
-		sequence_commands(c, m->commands, m->n_commands, sender, m->serial);
+		sequence_log_commands(c, m->commands, m->n_commands, sender, m->serial);
 }
 
 static struct clog_sent pop_sent_proposal(struct clog *c, const Gantry__ClogAppend *m)
@@ -238,7 +239,7 @@ static struct clog_sent pop_sent_proposal(struct clog *c, const Gantry__ClogAppe
 }
 
 /* Appends the commands from `skip` on; the log has the previous ones. */
-static void append_commands(struct clog *c, const Gantry__ClogAppend *m, size_t skip)
+static void append_commands_to_log(struct clog *c, const Gantry__ClogAppend *m, size_t skip)
 {
 	struct clog_sent mine = pop_sent_proposal(c, m);
 
@@ -260,8 +261,8 @@ static void append_commands(struct clog *c, const Gantry__ClogAppend *m, size_t 
 		clog__persist_entries_from(c, m->first_index + skip, "commands in their order");
 }
 
-static void buffer_early_append(struct clog *c, const Gantry__ClogAppend *append);
-static void apply_early_appends(struct clog *c);
+static void buffer_early_log_append(struct clog *c, const Gantry__ClogAppend *append);
+static void apply_early_log_appends(struct clog *c);
 
 void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *m, bool direct)
 {
@@ -273,7 +274,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 		return;
 	/* The leader has seen a quorum adopt its log. */
 	if (!c->established)
-		establish_epoch(c);
+		establish_log_epoch(c);
 	/* The leader has changed between group and connections; late messages of an old connection do not count. */
 	if (c->leader != c->node && c->direct != direct && (!direct || end > clog__last_index(c) + 1)) {
 		c->direct = direct;
@@ -282,20 +283,20 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (m->commit_index > c->leader_commit)
 		c->leader_commit = m->commit_index;
 	if (c->caught_up && m->first_index > clog__last_index(c) + 1) {
-		buffer_early_append(c, m);
+		buffer_early_log_append(c, m);
 		return;
 	}
 	/* It may have arrived over the other way before. */
 	if (c->caught_up)
 		skip = clog__last_index(c) + 1 - m->first_index;
 	if (skip < m->n_commands)
-		append_commands(c, m, skip);
+		append_commands_to_log(c, m, skip);
 	if (MUTANT(ack_before_fsync) && c->phase == CLOG_NORMAL)
-		send_ack(c, c->direct ? c->leader : 0);
+		send_log_ack(c, c->direct ? c->leader : 0);
 	clog__on_entries_durable(c);
-	apply_early_appends(c);
+	apply_early_log_appends(c);
 	if (m->origin == c->node)
-		flush_proposals(c);
+		flush_log_proposals(c);
 }
 
 void clog__apply_committed(struct clog *c)
@@ -372,7 +373,7 @@ static uint64_t quorum_durable_index(struct clog *c, uint64_t least, bool common
 	return best > least && best > c->base_index ? best : 0;
 }
 
-static void advance_commit(struct clog *c)
+static void advance_commit_index(struct clog *c)
 {
 	uint64_t best = quorum_durable_index(c, c->commit, false), last = clog__last_index(c);
 	uint64_t leader_commit = c->leader_commit < last ? c->leader_commit : last;
@@ -384,11 +385,11 @@ static void advance_commit(struct clog *c)
 	clog__apply_committed(c);
 }
 
-static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last);
+static bool has_proposed_log_entry(const struct clog *c, uint32_t node, uint64_t after, uint64_t last);
 
 /* Acks to the leader, and to the followers whose commands have become durable. These count the ACKs themselves, which
  * saves them the wait for the leader's announcement. Of three voters the leader and the proposer are a quorum. */
-static void send_direct_acks(struct clog *c)
+static void send_direct_log_acks(struct clog *c)
 {
 	uint64_t after = c->ack_sent > c->commit ? c->ack_sent : c->commit;
 	bool proposers_need_it = c->leader == c->node || clog__voters(c)->n > 3;
@@ -396,8 +397,9 @@ static void send_direct_acks(struct clog *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		uint32_t to = c->members[i];
 
-		if (to != c->node && (to == c->leader || (proposers_need_it && has_proposed(c, to, after, c->durable))))
-			send_ack(c, to);
+		if (to != c->node &&
+		    (to == c->leader || (proposers_need_it && has_proposed_log_entry(c, to, after, c->durable))))
+			send_log_ack(c, to);
 	}
 	c->ack_sent = c->durable;
 }
@@ -410,12 +412,12 @@ void clog__on_entries_durable(struct clog *c)
 	 * that the ACKs of others have committed need none, because all members count the same ACKs. */
 	if (c->direct) {
 		if (c->durable > c->ack_sent)
-			send_direct_acks(c);
+			send_direct_log_acks(c);
 	} else if (!c->ack_flying && c->durable > c->ack_sent && c->durable > c->common) {
-		send_ack(c, 0);
+		send_log_ack(c, 0);
 	}
 	if (c->durable > c->commit || c->leader_commit > c->commit)
-		advance_commit(c);
+		advance_commit_index(c);
 }
 
 void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, bool direct)
@@ -441,12 +443,12 @@ void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, boo
 		c->common = common ? common : c->common;
 	}
 	if (m->index > c->commit || c->leader_commit > c->commit)
-		advance_commit(c);
+		advance_commit_index(c);
 	if (sender == c->node)
 		clog__on_entries_durable(c);
 }
 
-static void check_direct_links(struct clog *c);
+static void check_clog_direct_links(struct clog *c);
 
 void clog__replication_tick(struct clog *c)
 {
@@ -455,8 +457,8 @@ void clog__replication_tick(struct clog *c)
 	if (c->phase != CLOG_NORMAL)
 		return;
 	if (c->now_ms - c->ack_ms >= CLOG_HEARTBEAT_MS && !c->ack_flying)
-		send_ack(c, 0);
-	check_direct_links(c);
+		send_log_ack(c, 0);
+	check_clog_direct_links(c);
 	if (leader && c->leader != c->node && c->now_ms - leader->heard_ms >= CLOG_LEADER_SILENT_MS)
 		clog__restart_election(c, "the leader is silent");
 }
@@ -471,7 +473,7 @@ void clog__replication_tick(struct clog *c)
  * index) identifies one command. */
 
 /* Returns whether the leader sends its next APPEND over the direct connections. */
-static bool can_append_directly(struct clog *c)
+static bool can_send_append_directly(struct clog *c)
 {
 	if (c->phase == CLOG_NORMAL && c->n_linked + 1 == c->n_members && c->n_synced == c->n_members &&
 	    c->now_ms >= c->direct_not_before_ms)
@@ -482,11 +484,11 @@ static bool can_append_directly(struct clog *c)
 /* Returns whether this member can send its PROPOSE to the leader alone. */
 static bool can_propose_directly(const struct clog *c)
 {
-	return clog__has_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
+	return clog__has_direct_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
 }
 
 /* Returns whether the node has proposed one of the entries (after, last]. */
-static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, uint64_t last)
+static bool has_proposed_log_entry(const struct clog *c, uint32_t node, uint64_t after, uint64_t last)
 {
 	const struct clog_entry *e;
 
@@ -499,7 +501,7 @@ static bool has_proposed(const struct clog *c, uint32_t node, uint64_t after, ui
 /* ---- order of messages that arrive over two ways */
 
 /* Keeps an APPEND that arrived before its predecessors. */
-static void buffer_early_append(struct clog *c, const Gantry__ClogAppend *append)
+static void buffer_early_log_append(struct clog *c, const Gantry__ClogAppend *append)
 {
 	if (!c->n_early)
 		c->early_ms = c->now_ms;
@@ -512,7 +514,7 @@ static void buffer_early_append(struct clog *c, const Gantry__ClogAppend *append
 }
 
 /* Appends those kept APPENDs that follow the log's end. */
-static void apply_early_appends(struct clog *c)
+static void apply_early_log_appends(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early;) {
 		Gantry__ClogAppend *append = c->early[i];
@@ -532,7 +534,7 @@ static void apply_early_appends(struct clog *c)
 
 /* ---- back to the group */
 
-static void send_append(struct clog *c, Gantry__ClogAppend *append)
+static void send_log_append(struct clog *c, Gantry__ClogAppend *append)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 
@@ -543,7 +545,7 @@ static void send_append(struct clog *c, Gantry__ClogAppend *append)
 }
 
 /* Repeats the entries from `at` on that one APPEND contained. Returns the index after them. */
-static uint64_t resend_entries(struct clog *c, uint64_t at)
+static uint64_t resend_log_entries(struct clog *c, uint64_t at)
 {
 	const struct clog_entry *first = clog__entry(c, at), *e = first;
 	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
@@ -557,13 +559,13 @@ static uint64_t resend_entries(struct clog *c, uint64_t at)
 	append.commands = mem_alloc((clog__last_index(c) - at + 1) * sizeof(*append.commands));
 	for (; e && e->origin == first->origin && e->serial == first->serial; e = clog__entry(c, ++at))
 		append.commands[append.n_commands++] = e->e->command;
-	send_append(c, &append);
+	send_log_append(c, &append);
 	free(append.commands);
 	return at;
 }
 
 /* Returns the highest index that every member has acked. */
-static uint64_t min_acked_index(const struct clog *c)
+static uint64_t min_acked_log_index(const struct clog *c)
 {
 	uint64_t all = clog__last_index(c);
 
@@ -575,16 +577,16 @@ static uint64_t min_acked_index(const struct clog *c)
 
 static void fall_back_to_multicast(struct clog *c)
 {
-	uint64_t at = min_acked_index(c) + 1;
+	uint64_t at = min_acked_log_index(c) + 1;
 
 	c->direct = false;
 	c->waits_for = 0;
 	/* A member that needs older entries finds the gap and requests a new round. */
 	at = at < c->first_index ? c->first_index : at;
 	while (at <= clog__last_index(c))
-		at = resend_entries(c, at);
+		at = resend_log_entries(c, at);
 	for (size_t i = 0; i < c->n_early; i++)
-		send_append(c, c->early[i]);
+		send_log_append(c, c->early[i]);
 	/* The ACK must be repeated, because the other members count it, too, from now on. */
 	c->ack_sent = 0;
 	clog__on_entries_durable(c);
@@ -603,14 +605,14 @@ static void drop_sent_proposals(struct clog *c)
 			continue;
 		}
 		for (size_t k = 0; k < sent->n; k++)
-			clog__report_dropped(c, sent->cookies[k], -EAGAIN,
-					     "sent, but the connection to the leader ended");
+			clog__report_dropped_proposal(c, sent->cookies[k], -EAGAIN,
+						      "sent, but the connection to the leader ended");
 		free(sent->cookies);
 	}
 	c->n_sent = kept;
 }
 
-static void on_link_lost(struct clog *c, uint32_t node)
+static void on_clog_link_lost(struct clog *c, uint32_t node)
 {
 	if (c->leader == c->node) {
 		if (c->direct)
@@ -645,7 +647,7 @@ void clog__on_link_change(struct clog *c, uint32_t node, bool up)
 		return;
 	c->n_linked = up ? c->n_linked + 1 : c->n_linked - 1;
 	if (!up && c->established)
-		on_link_lost(c, node);
+		on_clog_link_lost(c, node);
 }
 
 /* ---- commit announcements and timeouts */
@@ -666,13 +668,14 @@ void clog__send_commit(struct clog *c)
 	m.ack = &ack;
 	clog__send_direct(c, 0, &m, "committed");
 	for (size_t i = first; i < c->n_actions && c->now_ms - c->announced_ms <= CLOG_STREAM_MS; i++)
-		c->actions[i].u.send.may_wait = !has_proposed(c, c->actions[i].u.send.to, c->commit_sent, c->commit);
+		c->actions[i].u.send.may_wait =
+			!has_proposed_log_entry(c, c->actions[i].u.send.to, c->commit_sent, c->commit);
 	c->commit_sent = c->commit;
 	c->announced_ms = c->now_ms;
 }
 
 /* Detects a silent connection earlier than its own timeouts do. */
-static bool is_link_stalled(struct clog *c)
+static bool is_clog_link_stalled(struct clog *c)
 {
 	uint64_t all;
 
@@ -680,7 +683,7 @@ static bool is_link_stalled(struct clog *c)
 		return c->n_sent && c->sent[0].direct_ms && c->now_ms - c->sent[0].direct_ms >= CLOG_DIRECT_WAIT_MS;
 	if (!c->direct)
 		return false;
-	all = min_acked_index(c);
+	all = min_acked_log_index(c);
 	if (c->waits_for <= all) {
 		c->waits_for = all < clog__last_index(c) ? clog__last_index(c) : 0;
 		c->waits_since_ms = c->now_ms;
@@ -688,13 +691,13 @@ static bool is_link_stalled(struct clog *c)
 	return c->waits_for && c->now_ms - c->waits_since_ms >= CLOG_DIRECT_WAIT_MS;
 }
 
-static void check_direct_links(struct clog *c)
+static void check_clog_direct_links(struct clog *c)
 {
 	if (c->n_early && c->now_ms - c->early_ms >= CLOG_EARLY_MS) {
 		clog__restart_election(c, "an APPEND was missed");
 		return;
 	}
-	if (!is_link_stalled(c))
+	if (!is_clog_link_stalled(c))
 		return;
 	c->direct_not_before_ms = c->now_ms + CLOG_DIRECT_AGAIN_MS;
 	if (c->leader == c->node)

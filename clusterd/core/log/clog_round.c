@@ -6,18 +6,18 @@
 #include "lib/base/sorted.h"
 #include "proto/command.pb-c.h"
 
-static uint64_t epoch_at(const void *list, size_t at)
+static uint64_t log_entry_epoch_at(const void *list, size_t at)
 {
 	return ((const struct clog_entry *)list)[at].e->epoch;
 }
 
 /* Returns the position behind the last entry that has the epoch of this one. Epochs never decrease in a log. */
-static size_t end_of_epoch(const struct clog *c, size_t at)
+static size_t end_of_log_epoch(const struct clog *c, size_t at)
 {
-	return sorted_position(c->log, c->n_log, epoch_at, c->log[at].e->epoch + 1);
+	return sorted_lower_bound(c->log, c->n_log, log_entry_epoch_at, c->log[at].e->epoch + 1);
 }
 
-void clog__send_sync(struct clog *c)
+void clog__send_election_sync(struct clog *c)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSync sync = GANTRY__CLOG_SYNC__INIT;
@@ -28,7 +28,7 @@ void clog__send_sync(struct clog *c)
 	c->sync_sent_ms = c->now_ms;
 	if (c->mute && !MUTANT(incomplete_log_votes))
 		return;
-	for (size_t i = 0; i < c->n_log; i = end_of_epoch(c, i)) {
+	for (size_t i = 0; i < c->n_log; i = end_of_log_epoch(c, i)) {
 		marks = mem_realloc(marks, (n + 1) * sizeof(*marks));
 		gantry__epoch_mark__init(&marks[n]);
 		marks[n].epoch = c->log[i].e->epoch;
@@ -87,7 +87,7 @@ void clog__begin_election_round(struct clog *c, uint32_t round, const char *reas
 	clog__drop_proposals(c);
 	clog__set_phase(c, CLOG_SYNC, reason);
 	c->sync_since_ms = c->now_ms;
-	clog__send_sync(c);
+	clog__send_election_sync(c);
 }
 
 /* Begins a new round on this member's initiative. A muted member cannot: the others would not receive its statement,
@@ -154,22 +154,24 @@ void clog__drop_proposals(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_sent; i++) {
 		for (size_t k = 0; k < c->sent[i].n; k++)
-			clog__report_dropped(c, c->sent[i].cookies[k], -EAGAIN, "sent, but the configuration changed");
+			clog__report_dropped_proposal(c, c->sent[i].cookies[k], -EAGAIN,
+						      "sent, but the configuration changed");
 		free(c->sent[i].cookies);
 	}
 	for (size_t i = 0; i < c->n_queue; i++) {
-		clog__report_dropped(c, c->queue[i].cookie, -ENOTCONN, "not sent before the configuration changed");
+		clog__report_dropped_proposal(c, c->queue[i].cookie, -ENOTCONN,
+					      "not sent before the configuration changed");
 		free(c->queue[i].data);
 	}
 	c->n_sent = c->n_queue = 0;
 }
 
-bool clog__has_link(const struct clog *c, uint32_t node)
+bool clog__has_direct_link(const struct clog *c, uint32_t node)
 {
 	return clog__is_voter(c->links, c->n_links, node);
 }
 
-static void drop_early_append(struct clog *c)
+static void drop_early_log_append(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early; i++)
 		gantry__clog_append__free_unpacked(c->early[i], NULL);
@@ -182,8 +184,8 @@ void clog__reset_direct_links(struct clog *c)
 	c->leader_commit = c->commit_sent = c->waits_for = 0;
 	c->n_linked = 0;
 	for (size_t i = 0; i < c->n_members; i++)
-		c->n_linked += clog__has_link(c, c->members[i]);
-	drop_early_append(c);
+		c->n_linked += clog__has_direct_link(c, c->members[i]);
+	drop_early_log_append(c);
 }
 
 void clog__fail(struct clog *c, const char *why)

@@ -60,7 +60,7 @@ static bool is_log_newer(const Gantry__ClogSync *a, uint32_t a_node, const Gantr
 	return a_node < b_node;
 }
 
-static size_t count_sync_votes(const struct clog *c, const uint32_t *voters, size_t n)
+static size_t count_election_votes(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	size_t votes = 0;
 
@@ -69,16 +69,16 @@ static size_t count_sync_votes(const struct clog *c, const uint32_t *voters, siz
 	return votes;
 }
 
-static bool is_majority(const struct clog *c, const uint32_t *voters, size_t n)
+static bool has_election_majority(const struct clog *c, const uint32_t *voters, size_t n)
 {
-	return count_sync_votes(c, voters, n) >= n / 2 + !MUTANT(sync_one_vote_short);
+	return count_election_votes(c, voters, n) >= n / 2 + !MUTANT(sync_one_vote_short);
 }
 
 /* Returns whether at least half of the voters have stated. That is sufficient in a cluster this small. */
-static bool is_half_or_more(const struct clog *c, const uint32_t *voters, size_t n)
+static bool has_half_of_voters(const struct clog *c, const uint32_t *voters, size_t n)
 {
-	return !n || is_majority(c, voters, n) ||
-	       (n <= CLOG_ALONE_VOTERS_MAX && 2 * count_sync_votes(c, voters, n) == n);
+	return !n || has_election_majority(c, voters, n) ||
+	       (n <= CLOG_ALONE_VOTERS_MAX && 2 * count_election_votes(c, voters, n) == n);
 }
 
 /* Returns whether the other voters are confirmed dead. */
@@ -108,8 +108,8 @@ static bool can_half_form_quorum(const struct clog *c, const Gantry__ClogSync *b
 {
 	if (best->voters_index > best->commit_index && !best->n_old_voters)
 		return false;
-	return is_half_or_more(c, best->voters, best->n_voters) &&
-	       is_half_or_more(c, best->old_voters, best->n_old_voters);
+	return has_half_of_voters(c, best->voters, best->n_voters) &&
+	       has_half_of_voters(c, best->old_voters, best->n_old_voters);
 }
 
 /* Returns the newest request of an administrator, among the statements, to continue without the missing voters; 0:
@@ -131,14 +131,14 @@ static uint64_t newest_recovery_request(const struct clog *c)
 static bool can_minority_recover(const struct clog *c, const Gantry__ClogSync *best)
 {
 	bool enough = newest_recovery_request(c)
-			      ? count_sync_votes(c, best->voters, best->n_voters) || c->n_statements == c->n_members
+			      ? count_election_votes(c, best->voters, best->n_voters) || c->n_statements == c->n_members
 			      : can_half_form_quorum(c, best);
 
 	return enough && are_other_voters_fenced(c, best->voters, best->n_voters) &&
 	       are_other_voters_fenced(c, best->old_voters, best->n_old_voters);
 }
 
-static void add_sorted(uint32_t *nodes, size_t n, uint32_t node)
+static void insert_sorted_node_id(uint32_t *nodes, size_t n, uint32_t node)
 {
 	for (; n && nodes[n - 1] > node; n--)
 		nodes[n] = nodes[n - 1];
@@ -158,13 +158,13 @@ static void set_deciding_voters(struct clog *c, const Gantry__ClogSync *best, bo
 	/* No voter is left: every member with a log becomes one. */
 	for (size_t i = 0, none = !c->n_deciding_voters; none && i < c->n_statements; i++)
 		if (clog__find_peer(c, c->statements[i])->sync->last_index)
-			add_sorted(c->deciding_voters, c->n_deciding_voters++, c->statements[i]);
+			insert_sorted_node_id(c->deciding_voters, c->n_deciding_voters++, c->statements[i]);
 	for (size_t i = 0; i < best->n_old_voters && !alone; i++)
 		c->deciding_old[c->n_deciding_old++] = best->old_voters[i];
 }
 
 /* Returns the most advanced statement so far, or NULL. */
-static const Gantry__ClogSync *most_advanced_sync(struct clog *c, uint32_t *ret_node)
+static const Gantry__ClogSync *most_advanced_log_state(struct clog *c, uint32_t *ret_node)
 {
 	const Gantry__ClogSync *best = NULL;
 
@@ -182,7 +182,7 @@ static const Gantry__ClogSync *most_advanced_sync(struct clog *c, uint32_t *ret_
 bool clog_is_even_split(struct clog *c)
 {
 	uint32_t node;
-	const Gantry__ClogSync *best = c->phase == CLOG_SYNC && !c->decided ? most_advanced_sync(c, &node) : NULL;
+	const Gantry__ClogSync *best = c->phase == CLOG_SYNC && !c->decided ? most_advanced_log_state(c, &node) : NULL;
 
 	return best && best->n_voters && can_half_form_quorum(c, best);
 }
@@ -190,15 +190,15 @@ bool clog_is_even_split(struct clog *c)
 /* Decides if the statements so far, in the order of their delivery, form a quorum. */
 static void try_elect_leader(struct clog *c)
 {
-	const Gantry__ClogSync *best = most_advanced_sync(c, &c->winner);
+	const Gantry__ClogSync *best = most_advanced_log_state(c, &c->winner);
 	uint64_t accepted = 0;
 	bool quorum, alone = false;
 
 	if (!best->n_voters)
 		return;
-	quorum = is_majority(c, best->voters, best->n_voters) &&
+	quorum = has_election_majority(c, best->voters, best->n_voters) &&
 		 (!best->n_old_voters ||
-		  count_sync_votes(c, best->old_voters, best->n_old_voters) >= best->n_old_voters / 2 + 1);
+		  count_election_votes(c, best->old_voters, best->n_old_voters) >= best->n_old_voters / 2 + 1);
 	if (!quorum)
 		alone = can_minority_recover(c, best);
 	if (!quorum && !alone)
@@ -216,7 +216,7 @@ static void try_elect_leader(struct clog *c)
 	clog__catchup_begin(c);
 }
 
-void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync)
+void clog__on_election_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync)
 {
 	struct clog_peer *p = clog__find_peer(c, sender);
 
@@ -233,7 +233,7 @@ void clog__on_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync
 	try_elect_leader(c);
 }
 
-void clog__sync_tick(struct clog *c)
+void clog__election_tick(struct clog *c)
 {
 	struct clog_status status;
 
@@ -243,7 +243,7 @@ void clog__sync_tick(struct clog *c)
 	if (status.phase == CLOG_SYNC && status.n_voters && c->now_ms - c->sync_since_ms >= CLOG_SYNC_STUCK_MS)
 		clog__restart_election(c, "the sync does not come to a decision");
 	else if (c->now_ms - c->sync_sent_ms >= CLOG_SYNC_REPEAT_MS)
-		clog__send_sync(c);
+		clog__send_election_sync(c);
 }
 
 void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)

@@ -9,7 +9,7 @@
 
 #define QUERY(x) GANTRY__PLAN_QUERY__PLAN_QUERY_##x
 
-static const char *host_at(const struct model *m, int i)
+static const char *host_name_at(const struct model *m, int i)
 {
 	return i >= 0 ? m->state->hosts[i]->name : NULL;
 }
@@ -31,11 +31,12 @@ static void add_rule_violations(const struct model *m, struct sched *s, Gantry__
 	}
 }
 
-static void add_host_scores(const struct model *m, struct sched *s, size_t domain, Gantry__CtlPlanned *planned)
+static void add_host_placement_scores(const struct model *m, struct sched *s, size_t domain,
+				      Gantry__CtlPlanned *planned)
 {
 	_cleanup_free_ struct sched_result *verdicts = mem_alloc(m->state->n_hosts * sizeof(*verdicts));
 
-	pb_set_string(&planned->host, host_at(m, sched_place(s, domain, verdicts)));
+	pb_set_string(&planned->host, host_name_at(m, sched_place_domain(s, domain, verdicts)));
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		Gantry__PlanVerdict *v = PB_NEW(Gantry__PlanVerdict, gantry__plan_verdict__init);
 
@@ -54,7 +55,7 @@ static void add_host_scores(const struct model *m, struct sched *s, size_t domai
 	}
 }
 
-static void add_plan(const struct model *m, const struct sched_plan *plan, Gantry__CtlPlanned *planned)
+static void add_planned_migrations(const struct model *m, const struct sched_plan *plan, Gantry__CtlPlanned *planned)
 {
 	for (size_t i = 0; i < plan->n_steps; i++) {
 		const struct sched_step *is = &plan->steps[i];
@@ -62,8 +63,8 @@ static void add_plan(const struct model *m, const struct sched_plan *plan, Gantr
 
 		pb_set_string(&step->action, "migrate");
 		pb_set_string(&step->domain, m->state->domains[is->domain]->spec->name);
-		pb_set_string(&step->from, host_at(m, is->from));
-		pb_set_string(&step->to, host_at(m, is->to));
+		pb_set_string(&step->from, host_name_at(m, is->from));
+		pb_set_string(&step->to, host_name_at(m, is->to));
 		pb_set_string(&step->reason, is->reason);
 		step->after = is->after;
 		PB_APPEND(planned, steps, step);
@@ -71,20 +72,20 @@ static void add_plan(const struct model *m, const struct sched_plan *plan, Gantr
 }
 
 /* Uses the same functions as the leader. */
-static int explain_balance(const struct model *m, struct planner *p, const struct planner_loads *loads,
-			   Gantry__CtlPlanned *planned)
+static int explain_balance_plan(const struct model *m, struct planner *p, const struct planner_loads *loads,
+				Gantry__CtlPlanned *planned)
 {
 	struct sched_plan found = {0};
 	int rc = manager_balance_plan(m, p, &found);
 
-	add_plan(m, &found, planned);
+	add_planned_migrations(m, &found, planned);
 	pb_set_string(&planned->waits, manager_balance_wait_reason(m, loads));
 	sched_plan_clear(&found);
 	return rc;
 }
 
-static int explain_query(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
-			 Gantry__CtlPlanned **ret, struct err *err)
+static int explain_scheduler_query(const struct model *m, const struct explain_by *by,
+				   const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret, struct err *err)
 {
 	const Gantry__Domain *d = request->query == QUERY(START) ? model_domain(m, request->name) : NULL;
 	Gantry__CtlPlanned *planned;
@@ -97,18 +98,18 @@ static int explain_query(const struct model *m, const struct explain_by *by, con
 	if ((request->query == QUERY(DRAIN) || request->query == QUERY(MODE)) && !model_host(m, request->name))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'",
 				      request->name);
-	p = planner_new_measured(m, NULL, &by->loads, by->wall_ms);
+	p = planner_new_with_loads(m, NULL, &by->loads, by->wall_ms);
 	planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
 	if (request->query == QUERY(RULES))
-		add_rule_violations(m, planner_sched(p), planned);
+		add_rule_violations(m, planner_get_scheduler(p), planned);
 	else if (d)
-		add_host_scores(m, planner_sched(p), model_domain_position(m, d->id), planned);
+		add_host_placement_scores(m, planner_get_scheduler(p), model_domain_position(m, d->id), planned);
 	else if (request->query == QUERY(DRAIN))
 		manager_drain_predict(m, p, model_host(m, request->name), planned);
 	else if (request->query == QUERY(MODE))
-		manager_mode_predict(m, p, model_host(m, request->name), planned);
+		manager_predict_host_mode(m, p, model_host(m, request->name), planned);
 	else
-		rc = explain_balance(m, p, &by->loads, planned);
+		rc = explain_balance_plan(m, p, &by->loads, planned);
 	planner_free(p);
 	if (rc < 0) {
 		gantry__ctl_planned__free_unpacked(planned, NULL);
@@ -141,12 +142,12 @@ int explain(const struct model *m, const struct explain_by *by, const Gantry__Ct
 		command.body_case = GANTRY__COMMAND__BODY_DOMAIN_CREATE;
 		command.domain_create = &create;
 	} else {
-		return explain_query(m, by, request, ret, err);
+		return explain_scheduler_query(m, by, request, ret, err);
 	}
 	rc = model_copy_after_command(m, &command, &with, err);
 	if (rc < 0)
 		return rc;
-	rc = explain_query(&with, by, &by_name, ret, err);
+	rc = explain_scheduler_query(&with, by, &by_name, ret, err);
 	model_free(&with);
 	return rc;
 }

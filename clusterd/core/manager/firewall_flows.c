@@ -29,9 +29,9 @@ struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantr
 	size_t n = 0;
 
 	f->out = PB_NEW(Gantry__CtlFirewallFlows, gantry__ctl_firewall_flows__init);
-	f->owners = firewall_owners_build(m->state);
+	f->owners = firewall_address_owners_build(m->state);
 	for (size_t i = 0; i < f->owners.n; i++)
-		if (access_sees(m, user, domain_by_id(m, f->owners.list[i].domain)))
+		if (access_sees_item(m, user, domain_by_id(m, f->owners.list[i].domain)))
 			f->owners.list[n++] = f->owners.list[i];
 	f->owners.n = n;
 	return f;
@@ -85,17 +85,18 @@ struct peers {
 	size_t n;
 };
 
-static void add_peers(struct peers *peers, const struct firewall_flows *f, const struct model *m, const char *address)
+static void add_flow_peers(struct peers *peers, const struct firewall_flows *f, const struct model *m,
+			   const char *address)
 {
 	const struct firewall_owner *owners = NULL;
-	size_t n = firewall_owners_find(&f->owners, address, &owners);
+	size_t n = firewall_address_owners_find(&f->owners, address, &owners);
 
 	for (size_t i = 0; i < n && peers->n < PEERS_MAX; i++)
 		if ((peers->list[peers->n] = domain_by_id(m, owners[i].domain)))
 			peers->n++;
 }
 
-static bool peer_matches(void *data, const char *name)
+static bool flow_peer_matches_rule(void *data, const char *name)
 {
 	const struct peers *peers = data;
 
@@ -114,17 +115,17 @@ static bool is_flow_allowed(const struct sets *sets, const Gantry__FirewallFlow 
 {
 	uint8_t ip[FIREWALL_IP_BYTES];
 	const struct firewall_packet packet = {
-		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, peer_matches, peers};
+		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, flow_peer_matches_rule, peers};
 
 	/* No rule allows a frame that is not IP. */
 	if (!firewall_ip_parse(flow->peer_ip, ip))
 		return !firewall_is_default_deny(sets->list, sets->n, flow->direction);
-	return firewall_decide(sets->list, sets->n, &packet).allowed;
+	return firewall_packet_verdict(sets->list, sets->n, &packet).allowed;
 }
 
 /* ---- the list ------------------------------------------------------------------ */
 
-static int compare_by_flow(const void *a, const void *b)
+static int compare_firewall_flows(const void *a, const void *b)
 {
 	const Gantry__FirewallDomainFlow *x = *(Gantry__FirewallDomainFlow *const *)a,
 					 *y = *(Gantry__FirewallDomainFlow *const *)b;
@@ -135,11 +136,11 @@ static int compare_by_flow(const void *a, const void *b)
 	return order ?: COMPARE(x->spoofed, y->spoofed);
 }
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_flows_newest_first(const void *a, const void *b)
 {
 	return COMPARE((*(Gantry__FirewallDomainFlow *const *)b)->last_ms,
 		       (*(Gantry__FirewallDomainFlow *const *)a)->last_ms)
-		       ?: compare_by_flow(a, b);
+		       ?: compare_firewall_flows(a, b);
 }
 
 /* Adds up equal flows, sorts them, and drops the oldest ones beyond the limit. */
@@ -149,24 +150,24 @@ static void merge_and_trim_flows(struct firewall_flows *f)
 
 	if (!out->n_flows)
 		return;
-	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_by_flow);
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_firewall_flows);
 	for (size_t i = out->n_flows - 1; i > 0; i--) {
 		Gantry__FirewallDomainFlow *kept = out->flows[i - 1], *same = out->flows[i];
 
-		if (compare_by_flow(&kept, &same) != 0)
+		if (compare_firewall_flows(&kept, &same) != 0)
 			continue;
 		kept->count += same->count;
 		kept->last_ms = same->last_ms > kept->last_ms ? same->last_ms : kept->last_ms;
 		PB_REMOVE(out, flows, i);
 	}
-	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_newest_first);
+	qsort(out->flows, out->n_flows, sizeof(*out->flows), compare_flows_newest_first);
 	f->cut = f->cut || out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS;
 	while (out->n_flows > LIMIT_FIREWALL_SHOWN_FLOWS)
 		PB_REMOVE(out, flows, out->n_flows - 1);
 }
 
-static void add_flow(struct firewall_flows *f, const Gantry__Domain *d, const Gantry__FirewallFlow *flow,
-		     const struct peers *peers, bool refused)
+static void add_firewall_flow(struct firewall_flows *f, const Gantry__Domain *d, const Gantry__FirewallFlow *flow,
+			      const struct peers *peers, bool refused)
 {
 	Gantry__FirewallDomainFlow *row = PB_NEW(Gantry__FirewallDomainFlow, gantry__firewall_domain_flow__init);
 
@@ -202,18 +203,18 @@ size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m,
 		f->out->since_ms = seen->since_ms;
 	f->incomplete = f->incomplete || seen->incomplete;
 	f->out->judged += end - from;
-	now.n = f->after ? firewall_sets_of_domain(m->state, d, now.list) : 0;
-	then.n = f->after ? firewall_sets_of_domain(f->after, d, then.list) : 0;
+	now.n = f->after ? firewall_rulesets_of_domain(m->state, d, now.list) : 0;
+	then.n = f->after ? firewall_rulesets_of_domain(f->after, d, then.list) : 0;
 	for (size_t i = from; i < end; i++) {
 		const Gantry__FirewallFlow *flow = seen->flows[i];
 		struct peers peers = {0};
 		bool refused;
 
-		add_peers(&peers, f, m, flow->peer_ip);
-		add_peers(&peers, f, m, flow->peer_mac);
+		add_flow_peers(&peers, f, m, flow->peer_ip);
+		add_flow_peers(&peers, f, m, flow->peer_mac);
 		refused = f->after ? !is_flow_allowed(&then, flow, &peers) : flow->refused;
 		if (f->after ? !flow->spoofed && refused == is_flow_allowed(&now, flow, &peers) : refused)
-			add_flow(f, d, flow, &peers, refused);
+			add_firewall_flow(f, d, flow, &peers, refused);
 	}
 	return end;
 }
@@ -231,7 +232,7 @@ Gantry__CtlFirewallFlows *firewall_flows_finish(struct firewall_flows *f, uint64
 	if (f->incomplete)
 		pb_string_append(&out->notes, &out->n_notes,
 				 "a domain has had more flows than its host keeps, so some are missing");
-	firewall_owners_free(&f->owners);
+	firewall_address_owners_free(&f->owners);
 	if (f->after)
 		gantry__cluster_model__free_unpacked(f->after, NULL);
 	free(f);

@@ -6,30 +6,30 @@
 #include "lib/cluster/firewall.h"
 #include "clusterd/core/model/model_internal.h"
 
-static int compare_by_name(const void *a, const void *b)
+static int compare_name_strings(const void *a, const void *b)
 {
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
 /* covered: by the position of a domain; is set for those that use the set. */
-static void add_domains(const Gantry__ClusterModel *s, const Gantry__FirewallSet *set, bool *covered,
-			Gantry__FirewallSetStatus *status, size_t shown)
+static void add_rule_set_domains(const Gantry__ClusterModel *s, const Gantry__FirewallSet *set, bool *covered,
+				 Gantry__FirewallSetStatus *status, size_t shown)
 {
 	char **names = mem_alloc((s->n_domains + 1) * sizeof(*names));
 
 	for (size_t i = 0; set->n_who && i < s->n_domains; i++) {
-		if (s->domains[i]->is_template || !firewall_set_protects(set, s->domains[i]))
+		if (s->domains[i]->is_template || !firewall_ruleset_protects(set, s->domains[i]))
 			continue;
 		covered[i] = true;
 		names[status->domain_count++] = s->domains[i]->spec->name;
 	}
-	qsort(names, status->domain_count, sizeof(*names), compare_by_name);
+	qsort(names, status->domain_count, sizeof(*names), compare_name_strings);
 	pb_strings_set(&status->domains, &status->n_domains, names,
 		       status->domain_count < shown ? status->domain_count : shown);
 	free(names);
 }
 
-static Gantry__FirewallSetStatus *rule_set_status_new(const Gantry__FirewallSet *set)
+static Gantry__FirewallSetStatus *firewall_rule_set_status_new(const Gantry__FirewallSet *set)
 {
 	Gantry__FirewallSetStatus *status = PB_NEW(Gantry__FirewallSetStatus, gantry__firewall_set_status__init);
 
@@ -53,16 +53,16 @@ int firewall_status_new(const struct model *m, const char *only, Gantry__CtlFire
 	Gantry__CtlFirewallSets *all;
 	bool *covered;
 
-	if (*only && !firewall_find_set(s, only))
+	if (*only && !firewall_find_ruleset(s, only))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no rule set '%.200s'; see 'clusterctl fw list'",
 				      only);
 	all = PB_NEW(Gantry__CtlFirewallSets, gantry__ctl_firewall_sets__init);
 	covered = mem_alloc(s->n_domains + 1);
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
-		Gantry__FirewallSetStatus *status = rule_set_status_new(s->firewall_sets[i]);
+		Gantry__FirewallSetStatus *status = firewall_rule_set_status_new(s->firewall_sets[i]);
 
-		add_domains(s, s->firewall_sets[i], covered, status,
-			    LIMIT_FIREWALL_SHOWN_DOMAINS / (*only ? 1 : s->n_firewall_sets));
+		add_rule_set_domains(s, s->firewall_sets[i], covered, status,
+				     LIMIT_FIREWALL_SHOWN_DOMAINS / (*only ? 1 : s->n_firewall_sets));
 		if (!*only || model_str_equal(status->name, only))
 			PB_APPEND(all, sets, status);
 		else
@@ -75,25 +75,26 @@ int firewall_status_new(const struct model *m, const char *only, Gantry__CtlFire
 	return 0;
 }
 
-static void count_rule(Gantry__FirewallSetStatus *status, const Gantry__FirewallCounter *counter)
+static void add_firewall_rule_counters(Gantry__FirewallSetStatus *status, const Gantry__FirewallCounter *counter)
 {
 	for (size_t i = 0; i < status->n_rules; i++)
 		if (status->rules[i]->id == counter->rule_id)
 			status->rules[i]->connections += counter->connections;
 }
 
-void firewall_status_count(Gantry__CtlFirewallSets *status, const struct model *m, const Gantry__FirewallSeen *seen)
+void firewall_status_add_counters(Gantry__CtlFirewallSets *status, const struct model *m,
+				  const Gantry__FirewallSeen *seen)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, seen->uuid);
 
 	for (size_t i = 0; d && i < status->n_sets; i++) {
 		const Gantry__FirewallSet set = {.who = status->sets[i]->who, .n_who = status->sets[i]->n_who};
 
-		if (!firewall_set_protects(&set, d))
+		if (!firewall_ruleset_protects(&set, d))
 			continue;
 		status->sets[i]->refused_in += seen->refused_in;
 		status->sets[i]->refused_out += seen->refused_out;
 		for (size_t k = 0; k < seen->n_counters; k++)
-			count_rule(status->sets[i], seen->counters[k]);
+			add_firewall_rule_counters(status->sets[i], seen->counters[k]);
 	}
 }

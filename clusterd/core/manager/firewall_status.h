@@ -7,4 +7,5 @@
  * of *ret: caller. */
 int firewall_status_new(const struct model *m, const char *only, Gantry__CtlFirewallSets **ret, struct err *err);
 /* Adds what one host has counted for one domain. The model may have changed meanwhile. */
-void firewall_status_count(Gantry__CtlFirewallSets *status, const struct model *m, const Gantry__FirewallSeen *seen);
+void firewall_status_add_counters(Gantry__CtlFirewallSets *status, const struct model *m,
+				  const Gantry__FirewallSeen *seen);

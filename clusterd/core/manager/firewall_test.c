@@ -27,13 +27,13 @@ static bool nic_has_address(const Gantry__Nic *nic, const uint8_t *ip)
 {
 	uint8_t own[FIREWALL_IP_BYTES];
 
-	for (const char *list = nic->ip; firewall_ip_next(&list, own);)
+	for (const char *list = nic->ip; firewall_parse_next_nic_ip(&list, own);)
 		if (memcmp(own, ip, sizeof(own)) == 0)
 			return true;
 	return false;
 }
 
-static int resolve_endpoint(const struct model *m, const char *text, struct side *ret, struct err *err)
+static int resolve_firewall_endpoint(const struct model *m, const char *text, struct side *ret, struct err *err)
 {
 	struct firewall_owners owners;
 	const struct firewall_owner *owner;
@@ -45,10 +45,10 @@ static int resolve_endpoint(const struct model *m, const char *text, struct side
 			      : err_set_status(err, ENOENT, STATUS(NO_SUCH),
 					       "'%.200s' is no domain and no IP address; see 'clusterctl list'", text);
 	}
-	owners = firewall_owners_build(m->state);
-	if (firewall_owners_find(&owners, text, &owner))
+	owners = firewall_address_owners_build(m->state);
+	if (firewall_address_owners_find(&owners, text, &owner))
 		ret->d = m->state->domains[model_domain_position(m, owner->domain)];
-	firewall_owners_free(&owners);
+	firewall_address_owners_free(&owners);
 	return 0;
 }
 
@@ -62,20 +62,20 @@ static const Gantry__Nic *usable_nic_at(const struct side *side, size_t i)
 	return !side->by_address || nic_has_address(nic, side->ip) ? nic : NULL;
 }
 
-static size_t count_nics(const struct side *side)
+static size_t count_endpoint_nics(const struct side *side)
 {
 	return side->d ? side->d->spec->n_nics : 0;
 }
 
 /* Chooses two NICs in the same Ethernet segment, and returns true; otherwise the first NIC of each side. */
-static bool choose_nics(struct side *from, struct side *to)
+static bool choose_endpoint_nics(struct side *from, struct side *to)
 {
-	for (size_t i = count_nics(from); i-- > 0;)
+	for (size_t i = count_endpoint_nics(from); i-- > 0;)
 		from->nic = usable_nic_at(from, i) ?: from->nic;
-	for (size_t k = count_nics(to); k-- > 0;)
+	for (size_t k = count_endpoint_nics(to); k-- > 0;)
 		to->nic = usable_nic_at(to, k) ?: to->nic;
-	for (size_t i = 0; i < count_nics(from); i++) {
-		for (size_t k = 0; k < count_nics(to); k++) {
+	for (size_t i = 0; i < count_endpoint_nics(from); i++) {
+		for (size_t k = 0; k < count_endpoint_nics(to); k++) {
 			const Gantry__Nic *a = usable_nic_at(from, i), *b = usable_nic_at(to, k);
 
 			if (!a || !b || !model_str_equal(a->bridge, b->bridge) || !model_str_equal(a->vlan, b->vlan))
@@ -88,11 +88,11 @@ static bool choose_nics(struct side *from, struct side *to)
 	return false;
 }
 
-static void identify_endpoint(struct side *side, bool neighbours)
+static void identify_firewall_endpoint(struct side *side, bool neighbours)
 {
 	const char *list = side->nic ? side->nic->ip : "";
 
-	side->has_ip = side->by_address || firewall_ip_next(&list, side->ip);
+	side->has_ip = side->by_address || firewall_parse_next_nic_ip(&list, side->ip);
 	/* For a domain that has no NIC yet, the user wants to know what the rules say of it. */
 	side->known = side->d && (neighbours || side->has_ip || !side->nic);
 }
@@ -101,11 +101,11 @@ static void identify_endpoint(struct side *side, bool neighbours)
 static void resolve_packet_path(const struct model *m, struct side *from, struct side *to,
 				Gantry__CtlFirewallTested *out)
 {
-	bool neighbours = choose_nics(from, to);
+	bool neighbours = choose_endpoint_nics(from, to);
 	const Gantry__Network *n = from->nic ? model_network(m, from->nic->bridge) : NULL;
 
-	identify_endpoint(from, neighbours);
-	identify_endpoint(to, neighbours);
+	identify_firewall_endpoint(from, neighbours);
+	identify_firewall_endpoint(to, neighbours);
 	if (!neighbours && to->d && n && n->type == GANTRY__NETWORK_TYPE__NETWORK_TYPE_NAT) {
 		from->has_ip = from->known = false;
 		NOTE(out, "%s is behind the NAT of network %s, so %s sees the address of a host instead",
@@ -115,7 +115,7 @@ static void resolve_packet_path(const struct model *m, struct side *from, struct
 
 /* ---- verdicts ------------------------------------------------------------------ */
 
-static bool peer_matches(void *data, const char *name)
+static bool test_peer_matches_rule(void *data, const char *name)
 {
 	const struct side *peer = data;
 
@@ -123,8 +123,8 @@ static bool peer_matches(void *data, const char *name)
 }
 
 /* Says what the set allows of the packet's service, and notes rules that would match if more were known of the peer. */
-static void explain_denial(const Gantry__FirewallSet *set, const struct firewall_packet *packet, struct buf *why,
-			   bool *ret_unsure)
+static void explain_firewall_denial(const Gantry__FirewallSet *set, const struct firewall_packet *packet,
+				    struct buf *why, bool *ret_unsure)
 {
 	_cleanup_free_ char *service = firewall_service_to_string(packet->ip_protocol, packet->port);
 	const struct side *peer = packet->data;
@@ -134,7 +134,7 @@ static void explain_denial(const Gantry__FirewallSet *set, const struct firewall
 	for (size_t i = 0; i < set->n_rules; i++) {
 		const char *name = set->rules[i]->peer;
 
-		if (!firewall_rule_covers(set->rules[i], packet))
+		if (!firewall_rule_covers_service(set->rules[i], packet))
 			continue;
 		*ret_unsure = *ret_unsure ||
 			      (firewall_is_domain_selector(name) ? peer->d && firewall_selects_domain(name, peer->d)
@@ -149,10 +149,11 @@ static void explain_denial(const Gantry__FirewallSet *set, const struct firewall
 		buf_printf(why, "has no '%s' rule for %s", firewall_direction_to_string(packet->direction), service);
 }
 
-static char *explain_verdict(const Gantry__FirewallSet *const *sets, size_t n, const struct firewall_packet *packet,
-			     Gantry__FirewallVerdict *verdict, bool *ret_unsure)
+static char *explain_firewall_verdict(const Gantry__FirewallSet *const *sets, size_t n,
+				      const struct firewall_packet *packet, Gantry__FirewallVerdict *verdict,
+				      bool *ret_unsure)
 {
-	struct firewall_verdict decided = firewall_decide(sets, n, packet);
+	struct firewall_verdict decided = firewall_packet_verdict(sets, n, packet);
 	struct buf why = {0};
 
 	verdict->allowed = decided.allowed;
@@ -169,26 +170,26 @@ static char *explain_verdict(const Gantry__FirewallSet *const *sets, size_t n, c
 		return str_dup(n ? "allowed, because its sets have no 'out' rule" : "allowed, because it uses no set");
 	for (size_t i = 0; i < n; i++)
 		if (firewall_is_default_deny(&sets[i], 1, packet->direction))
-			explain_denial(sets[i], packet, &why, ret_unsure);
+			explain_firewall_denial(sets[i], packet, &why, ret_unsure);
 	return (char *)buf_str(&why);
 }
 
-static void evaluate_endpoint(const struct model *m, const struct side *side, struct side *peer,
-			      struct firewall_packet packet, Gantry__CtlFirewallTested *out)
+static void evaluate_endpoint_firewall(const struct model *m, const struct side *side, struct side *peer,
+				       struct firewall_packet packet, Gantry__CtlFirewallTested *out)
 {
 	Gantry__FirewallVerdict *verdict = PB_NEW(Gantry__FirewallVerdict, gantry__firewall_verdict__init);
 	const Gantry__Nic *unfiltered = firewall_unfiltered_nic(m->state, side->d);
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	size_t n = firewall_sets_of_domain(m->state, side->d, sets);
+	size_t n = firewall_rulesets_of_domain(m->state, side->d, sets);
 	const char *name = side->d->spec->name;
 	bool unsure = false;
 
 	packet.peer_ip = peer->has_ip ? peer->ip : NULL;
-	packet.peer_is = peer_matches;
+	packet.peer_is = test_peer_matches_rule;
 	packet.data = peer;
 	pb_set_string(&verdict->domain, name);
 	verdict->direction = packet.direction;
-	verdict->why = explain_verdict(sets, n, &packet, verdict, &unsure);
+	verdict->why = explain_firewall_verdict(sets, n, &packet, verdict, &unsure);
 	PB_APPEND(out, verdicts, verdict);
 	out->allowed = out->allowed && verdict->allowed;
 	if (unsure && peer->nic && !*peer->nic->ip)
@@ -202,14 +203,15 @@ static void evaluate_endpoint(const struct model *m, const struct side *side, st
 		     unfiltered->bridge);
 }
 
-int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Gantry__CtlFirewallTested **ret,
-		  struct err *err)
+int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTest *test,
+			     Gantry__CtlFirewallTested **ret, struct err *err)
 {
 	struct firewall_packet packet = {0};
 	struct side from = {0}, to = {0};
 	int rc = firewall_service_parse(test->service, &packet, err);
 
-	rc = rc ?: resolve_endpoint(m, test->from, &from, err) ?: resolve_endpoint(m, test->to, &to, err);
+	rc = rc ?: resolve_firewall_endpoint(m, test->from, &from, err);
+	rc = rc ?: resolve_firewall_endpoint(m, test->to, &to, err);
 	if (rc < 0)
 		return rc;
 	if (from.d == to.d)
@@ -221,9 +223,9 @@ int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Ga
 	resolve_packet_path(m, &from, &to, *ret);
 	packet.direction = OUT;
 	if (from.d)
-		evaluate_endpoint(m, &from, &to, packet, *ret);
+		evaluate_endpoint_firewall(m, &from, &to, packet, *ret);
 	packet.direction = IN;
 	if (to.d)
-		evaluate_endpoint(m, &to, &from, packet, *ret);
+		evaluate_endpoint_firewall(m, &to, &from, packet, *ret);
 	return 0;
 }

@@ -6,5 +6,5 @@
 
 /* Finds the firewall's verdict on a connection. -ENOENT: a side is neither a domain nor an address; -EINVAL: the
  * service is invalid, or the connection does not pass the firewall. Owner of *ret: caller. */
-int firewall_test(const struct model *m, const Gantry__CtlFirewallTest *test, Gantry__CtlFirewallTested **ret,
-		  struct err *err);
+int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTest *test,
+			     Gantry__CtlFirewallTested **ret, struct err *err);

@@ -17,7 +17,7 @@ struct manager *manager_new(void)
 	return mem_alloc(sizeof(struct manager));
 }
 
-static void step_clear(struct manager *mgr)
+static void clear_manager_step(struct manager *mgr)
 {
 	for (size_t i = 0; i < mgr->n_commands; i++)
 		gantry__command__free_unpacked(mgr->commands[i], NULL);
@@ -43,7 +43,7 @@ static void clear_host_loads(struct manager *mgr)
 	mgr->loads = (struct planner_loads){0};
 }
 
-static void pending_free(struct pending *p)
+static void free_pending_decision(struct pending *p)
 {
 	free(p->name);
 	free(p);
@@ -53,7 +53,7 @@ void manager_free(struct manager *mgr)
 {
 	if (!mgr)
 		return;
-	step_clear(mgr);
+	clear_manager_step(mgr);
 	planner_free(mgr->planner);
 	clear_host_loads(mgr);
 	free(mgr->watched);
@@ -63,7 +63,7 @@ void manager_free(struct manager *mgr)
 	free(mgr->returning);
 	free(mgr->synced);
 	HASH_TABLE_EACH (e, &mgr->pending)
-		pending_free(e->item);
+		free_pending_decision(e->item);
 	hash_table_free(&mgr->pending);
 	free(mgr->fences);
 	free(mgr->actions);
@@ -73,7 +73,7 @@ void manager_free(struct manager *mgr)
 }
 
 /* Removes expired entries; otherwise those of deleted objects would accumulate. */
-static void pending_prune(struct manager *mgr)
+static void prune_pending_decisions(struct manager *mgr)
 {
 	struct hash_table kept = {0};
 
@@ -87,7 +87,7 @@ static void pending_prune(struct manager *mgr)
 		if (p->again_ms > mgr->now_ms || mgr->now_ms - p->again_ms < PENDING_KEPT_MS)
 			hash_table_add(&kept, e->hash)->item = p;
 		else
-			pending_free(p);
+			free_pending_decision(p);
 	}
 	hash_table_free(&mgr->pending);
 	mgr->pending = kept;
@@ -99,10 +99,10 @@ static void pending_prune(struct manager *mgr)
 static bool host_needs_watching(const struct manager *mgr, const Gantry__Host *h)
 {
 	return h->state != HOST(ONLINE) || h->mode != MODE(ACTIVE) || h->waking || h->n_lost_pools ||
-	       !manager__contains_id(mgr->members, mgr->n_members, h->node_id);
+	       !manager__contains_node_id(mgr->members, mgr->n_members, h->node_id);
 }
 
-static void watch_hosts(struct manager *mgr, const struct model *m)
+static void update_watched_hosts(struct manager *mgr, const struct model *m)
 {
 	if (mgr->layout && mgr->layout == model_layout_version(m))
 		return;
@@ -121,7 +121,7 @@ bool manager_cache_is_valid(struct manager *mgr, const struct model *m)
 	size_t n = 0;
 	bool right = true;
 
-	watch_hosts(mgr, m);
+	update_watched_hosts(mgr, m);
 	for (size_t i = 0; right && i < m->state->n_hosts; i++)
 		if (host_needs_watching(mgr, m->state->hosts[i]))
 			right = n < mgr->n_watched && mgr->watched[n++] == m->state->hosts[i];
@@ -136,7 +136,7 @@ bool manager_cache_is_valid(struct manager *mgr, const struct model *m)
 
 /* ---- migrations ------------------------------------------------------------ */
 
-static void propose_abort(struct manager *mgr, const Gantry__Task *j, bool cancelled, const char *reason)
+static void propose_migration_abort(struct manager *mgr, const Gantry__Task *j, bool cancelled, const char *reason)
 {
 	char id[24];
 	Gantry__Command *c;
@@ -154,7 +154,7 @@ static void propose_abort(struct manager *mgr, const Gantry__Task *j, bool cance
 
 /* Explains a cancelled migration. A user, the end of a drain or the beginning of another one can request it
  * (host_mode.c). */
-static void describe_cancellation(const struct model *m, const Gantry__Task *j, char *buf, size_t size)
+static void describe_migration_cancel(const struct model *m, const Gantry__Task *j, char *buf, size_t size)
 {
 	const Gantry__Host *source = model_host(m, j->source), *destination = model_host(m, j->destination);
 
@@ -166,17 +166,17 @@ static void describe_cancellation(const struct model *m, const Gantry__Task *j, 
 		snprintf(buf, size, "cancelled by the user");
 }
 
-static void decide_task(struct manager *mgr, const struct model *m, const Gantry__Task *j)
+static void decide_migration_abort(struct manager *mgr, const struct model *m, const Gantry__Task *j)
 {
 	const Gantry__Host *source, *destination;
 	char reason[2 * LIMIT_NAME_CHARS];
 	bool source_ok, destination_ok;
 
-	if (j->kind != KIND(MIGRATE) || j->state != TASK(RUNNING) || j->committed || peer_in_doubt(j))
+	if (j->kind != KIND(MIGRATE) || j->state != TASK(RUNNING) || j->committed || peer_migration_in_doubt(j))
 		return;
 	if (j->cancel_requested) {
-		describe_cancellation(m, j, reason, sizeof(reason));
-		propose_abort(mgr, j, true, reason);
+		describe_migration_cancel(m, j, reason, sizeof(reason));
+		propose_migration_abort(mgr, j, true, reason);
 		return;
 	}
 	source = model_host(m, j->source);
@@ -192,7 +192,7 @@ static void decide_task(struct manager *mgr, const struct model *m, const Gantry
 	else
 		snprintf(reason, sizeof(reason), "the source %s is %s", j->source,
 			 source ? model_host_state_string(source->state) : "removed");
-	propose_abort(mgr, j, false, reason);
+	propose_migration_abort(mgr, j, false, reason);
 }
 
 /* ---- automatic action ------------------------------------------------------- */
@@ -225,10 +225,10 @@ static void copy_node_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_
 	free(*ids);
 	*ids = mem_dup(from, n_from * sizeof(*from));
 	*n = n_from;
-	qsort(*ids, *n, sizeof(**ids), manager__compare_ids);
+	qsort(*ids, *n, sizeof(**ids), manager__compare_node_ids);
 }
 
-static void update_members(struct manager *mgr, const struct manager_event *event)
+static void update_manager_members(struct manager *mgr, const struct manager_event *event)
 {
 	copy_node_ids(&mgr->members, &mgr->n_members, event->u.members.members, event->u.members.n_members);
 	copy_node_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
@@ -259,17 +259,17 @@ static void decide_placements(struct manager *mgr, const struct model *m, enum m
 	mgr->postponed = event == MANAGER_EVENT_MODEL && mgr->now_ms < mgr->rest_until_ms;
 	if (mgr->postponed)
 		return;
-	manager__decide_domains(mgr, m);
+	manager__place_waiting_domains(mgr, m);
 	manager__decide_drains(mgr, m);
 	manager__decide_roll(mgr, m);
 	/* One per plan and second. */
 	if (event == MANAGER_EVENT_TICK) {
 		manager__decide_backups(mgr, m);
-		manager__decide_objectives(mgr, m);
+		manager__decide_backup_objectives(mgr, m);
 	}
 	if (event == MANAGER_EVENT_LOADS)
 		manager__decide_balance(mgr, m);
-	manager__decide_power(mgr, m, event == MANAGER_EVENT_LOADS);
+	manager__decide_host_power(mgr, m, event == MANAGER_EVENT_LOADS);
 }
 
 uint64_t manager_due_ms(const struct manager *mgr)
@@ -280,15 +280,15 @@ uint64_t manager_due_ms(const struct manager *mgr)
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n)
 {
-	step_clear(mgr);
+	clear_manager_step(mgr);
 	mgr->now_ms = event->now_ms;
 	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
 	mgr->zone_s = event->zone_s;
-	pending_prune(mgr);
+	prune_pending_decisions(mgr);
 	mgr->epoch = event->epoch;
 	if (event->type == MANAGER_EVENT_MEMBERS)
-		update_members(mgr, event);
+		update_manager_members(mgr, event);
 	if (event->type == MANAGER_EVENT_LOADS)
 		update_host_loads(mgr, &event->u.loads);
 	if (event->type == MANAGER_EVENT_FENCED)
@@ -304,13 +304,13 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	/* Without members no host is lost yet. And the model must have a command of this epoch; otherwise the previous
 	 * leader's last commands may not be applied yet. */
 	if (mgr->n_members && m->state->applied_epoch == mgr->epoch) {
-		watch_hosts(mgr, m);
+		update_watched_hosts(mgr, m);
 		rearm_ha_if_due(mgr, m);
 		manager__decide_hosts(mgr, m);
 		MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
-			decide_task(mgr, m, m->state->tasks[i]);
+			decide_migration_abort(mgr, m, m->state->tasks[i]);
 		manager__decide_volumes(mgr, m);
-		manager__decide_networks(mgr, m);
+		manager__assign_gateways(mgr, m);
 		decide_placements(mgr, m, event->type);
 	}
 	*ret = mgr->actions;

@@ -84,8 +84,8 @@ bool manager_cache_is_valid(struct manager *mgr, const struct model *m);
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
 			   Gantry__CtlPlanned *planned);
 /* Lists what the host's present mode means for its domains. */
-void manager_mode_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			  Gantry__CtlPlanned *planned);
+void manager_predict_host_mode(const struct model *m, struct planner *planner, const Gantry__Host *h,
+			       Gantry__CtlPlanned *planned);
 /* Plans the moves that the cluster's balancing policy requires now. plan: must be empty. Returns 0 or -ENOMEM. */
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan);
 /* Returns why the leader does not balance now, for users, or NULL. */

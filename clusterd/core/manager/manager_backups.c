@@ -40,7 +40,7 @@ static bool is_backup_due(const struct manager *mgr, const struct model *m, cons
 	       derived_first_writable_disk(d->spec);
 }
 
-static uint64_t last_attempt_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
+static uint64_t last_backup_attempt_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
 	const Gantry__BackupRecord *r = model_backup_record(d, plan->repository, plan->name);
 
@@ -58,10 +58,10 @@ static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const s
 		const struct pending *refused;
 
 		if (!is_backup_due(mgr, m, plan, d, moment) ||
-		    (next && last_attempt_ms(plan, d) >= last_attempt_ms(plan, next)) ||
+		    (next && last_backup_attempt_ms(plan, d) >= last_backup_attempt_ms(plan, next)) ||
 		    count_running_backups(m, d->host, NULL) >= SETTING(m->state, BACKUP_PER_HOST))
 			continue;
-		refused = manager__get_pending_entry(mgr, "retry backup", d->spec->uuid);
+		refused = manager__get_pending_decision(mgr, "retry backup", d->spec->uuid);
 		if (refused->state != moment || mgr->now_ms >= refused->again_ms)
 			next = d;
 	}
@@ -78,7 +78,7 @@ static void schedule_plan_backups(struct manager *mgr, const struct model *m, co
 	    count_running_backups(m, NULL, plan->repository) >= SETTING(m->state, BACKUP_PER_REPOSITORY))
 		return;
 	d = next_domain_to_back_up(mgr, m, plan, moment);
-	if (!d || !manager__may_repeat(mgr, "retry backup", d->spec->uuid, moment, RETRY_MS))
+	if (!d || !manager__may_repeat_decision(mgr, "retry backup", d->spec->uuid, moment, RETRY_MS))
 		return;
 	c = manager__propose(mgr, "%s is backed up, as plan %s says", d->spec->name, plan->name);
 	c->body_case = GANTRY__COMMAND__BODY_BACKUP_CREATE;

@@ -19,7 +19,7 @@ static const char *host_unstable_reason(const struct model *m, const Gantry__Hos
 {
 	if ((h->state == HOST(LOST) && !manager__is_down_for_maintenance(m, h)) || h->state == HOST(FENCING))
 		return "a host is lost";
-	if (model_is_asleep(h) && (h->waking || h->state == HOST(ONLINE)))
+	if (model_is_host_asleep(h) && (h->waking || h->state == HOST(ONLINE)))
 		return "a host is being switched off or on";
 	if (h->state != HOST(ONLINE))
 		return NULL;
@@ -32,7 +32,7 @@ static const char *host_unstable_reason(const struct model *m, const Gantry__Hos
 }
 
 /* A requested migration uses enough of the network; a failover or a return from maintenance moves domains itself. */
-static bool is_cluster_busy(const struct model *m)
+static bool is_too_busy_to_balance(const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_RUNNING) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -54,7 +54,7 @@ static bool is_cluster_busy(const struct model *m)
 	return false;
 }
 
-static bool is_rules_only(const struct model *m)
+static bool is_balancing_rules_only(const struct model *m)
 {
 	return SETTING(m->state, BALANCE) == POLICY(RULES);
 }
@@ -67,7 +67,7 @@ static const char *cluster_unstable_reason(const struct model *m)
 		return "automatic action is off ('clusterctl ha arm')";
 	if (model_roll_is_active(m))
 		return "a roll is under way";
-	if (is_cluster_busy(m))
+	if (is_too_busy_to_balance(m))
 		return "domains are being moved already, or wait for their way home";
 	for (size_t i = 0; !why && i < m->state->n_hosts; i++)
 		why = host_unstable_reason(m, m->state->hosts[i]);
@@ -78,7 +78,7 @@ const char *manager_balance_wait_reason(const struct model *m, const struct plan
 {
 	const char *why = cluster_unstable_reason(m);
 
-	if (!why && !is_rules_only(m) && !planner_has_load_data(m, loads))
+	if (!why && !is_balancing_rules_only(m) && !planner_has_load_data(m, loads))
 		why = "not every host has measured its load for long enough yet (balance-warmup)";
 	return why;
 }
@@ -96,13 +96,13 @@ bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m)
 
 /* ---- the moves ------------------------------------------------------------------------ */
 
-static void propose_move(struct manager *mgr, const struct model *m, const struct sched_step *s)
+static void propose_balance_migration(struct manager *mgr, const struct model *m, const struct sched_step *s)
 {
 	const Gantry__Domain *d = m->state->domains[s->domain];
 	Gantry__CmdMigrateStart *c;
 
 	/* A refused move has left no task. */
-	if (!manager__may_repeat(mgr, "retry balance", d->spec->uuid, d->generation, REFUSED_MS))
+	if (!manager__may_repeat_decision(mgr, "retry balance", d->spec->uuid, d->generation, REFUSED_MS))
 		return;
 	c = manager__propose_migration(mgr, m, d, m->state->hosts[s->to], d->generation << 8 | 254, s->reason);
 	if (!c)
@@ -112,7 +112,7 @@ static void propose_move(struct manager *mgr, const struct model *m, const struc
 }
 
 /* Returns whether the newest advice in the history is the same, possibly from another leader. */
-static bool is_repeated_recommendation(const struct manager *mgr, const struct model *m, const char *text)
+static bool is_repeated_balance_advice(const struct manager *mgr, const struct model *m, const char *text)
 {
 	for (size_t i = m->state->n_events; i-- > 0;) {
 		const Gantry__Event *e = m->state->events[i];
@@ -121,7 +121,7 @@ static bool is_repeated_recommendation(const struct manager *mgr, const struct m
 			continue;
 		/* Almost balanced hosts would lead to different advice each time. */
 		return model_str_equal(e->text, text) ||
-		       (!is_rules_only(m) &&
+		       (!is_balancing_rules_only(m) &&
 			mgr->wall_ms < e->time_ms + planner_balance_policy(m).rest_s * UINT64_C(1000));
 	}
 	return false;
@@ -139,7 +139,7 @@ static void recommend_migrations(struct manager *mgr, const struct model *m, con
 			      i ? "; " : "balancing would move ", m->state->domains[s->domain]->spec->name,
 			      m->state->hosts[s->from]->name, m->state->hosts[s->to]->name, s->reason);
 	}
-	if (!is_repeated_recommendation(mgr, m, text) &&
+	if (!is_repeated_balance_advice(mgr, m, text) &&
 	    manager__may_propose(mgr, "note", "balance", m->state->applied_index))
 		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "balance-advice", text);
 }
@@ -148,16 +148,17 @@ int manager_balance_plan(const struct model *m, struct planner *planner, struct 
 {
 	const struct sched_balance how = planner_balance_policy(m);
 
-	if (SETTING(m->state, BALANCE) == POLICY(OFF) || (is_rules_only(m) && !planner_count_violations(planner)))
+	if (SETTING(m->state, BALANCE) == POLICY(OFF) ||
+	    (is_balancing_rules_only(m) && !planner_count_rule_violations(planner)))
 		return 0;
-	return sched_balance(planner_sched(planner), &how, plan);
+	return sched_balance(planner_get_scheduler(planner), &how, plan);
 }
 
 void manager__decide_balance(struct manager *mgr, const struct model *m)
 {
 	struct sched_plan plan = {0};
 
-	if ((is_rules_only(m) && !m->state->n_rules) || !manager__is_cluster_idle(mgr, m) ||
+	if ((is_balancing_rules_only(m) && !m->state->n_rules) || !manager__is_cluster_idle(mgr, m) ||
 	    manager_balance_wait_reason(m, &mgr->loads))
 		return;
 	if (manager_balance_plan(m, manager__get_planner(mgr, m), &plan) == 0 && plan.n_steps &&
@@ -165,6 +166,6 @@ void manager__decide_balance(struct manager *mgr, const struct model *m)
 		recommend_migrations(mgr, m, &plan);
 	else
 		for (size_t i = 0; i < plan.n_steps && !plan.steps[i].after; i++)
-			propose_move(mgr, m, &plan.steps[i]);
+			propose_balance_migration(mgr, m, &plan.steps[i]);
 	sched_plan_clear(&plan);
 }

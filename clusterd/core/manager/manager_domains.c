@@ -38,7 +38,7 @@ static uint64_t text_hash(const char *s)
 	return h;
 }
 
-static void propose_wait(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
+static void propose_domain_wait(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
 {
 	Gantry__Command *c;
 
@@ -56,13 +56,14 @@ static void propose_wait(struct manager *mgr, const Gantry__Domain *d, const cha
 	pb_set_string(&c->domain_wait->reason, reason);
 }
 
-static void propose_placement(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *h, const char *reason)
+static void propose_domain_placement(struct manager *mgr, const Gantry__Domain *d, const Gantry__Host *h,
+				     const char *reason)
 {
 	Gantry__Command *c;
 
 	if (!manager__may_propose(mgr, "place", d->spec->uuid, d->generation << 8 | d->state))
 		return;
-	manager__get_pending_entry(mgr, "place", d->spec->uuid)->host = h->node_id;
+	manager__get_pending_decision(mgr, "place", d->spec->uuid)->host = h->node_id;
 	c = manager__propose(mgr, "%s goes to %s: %s", d->spec->name, h->name, reason);
 	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_PLACE;
 	c->domain_place = PB_NEW(Gantry__CmdDomainPlace, gantry__cmd_domain_place__init);
@@ -76,9 +77,9 @@ static void propose_placement(struct manager *mgr, const Gantry__Domain *d, cons
 
 /* ---- delays ----------------------------------------------------------------------- */
 
-static void retry_later(struct manager *mgr, const Gantry__Domain *d)
+static void schedule_start_retry(struct manager *mgr, const Gantry__Domain *d)
 {
-	struct pending *p = manager__get_pending_entry(mgr, "retry", d->spec->uuid);
+	struct pending *p = manager__get_pending_decision(mgr, "retry", d->spec->uuid);
 
 	p->state = d->generation;
 	p->again_ms = mgr->now_ms + START_RETRY_MS;
@@ -87,16 +88,16 @@ static void retry_later(struct manager *mgr, const Gantry__Domain *d)
 /* A start that failed on all hosts is repeated after a pause. */
 static bool is_start_retry_due(struct manager *mgr, const Gantry__Domain *d)
 {
-	struct pending *p = manager__get_pending_entry(mgr, "retry", d->spec->uuid);
+	struct pending *p = manager__get_pending_decision(mgr, "retry", d->spec->uuid);
 
 	if (p->state == d->generation)
 		return mgr->now_ms >= p->again_ms;
-	retry_later(mgr, d);
+	schedule_start_retry(mgr, d);
 	return false;
 }
 
 /* The first restart is immediate; each further one follows a longer pause. */
-static bool crash_backoff(struct manager *mgr, const Gantry__Domain *d)
+static bool crash_restart_backoff(struct manager *mgr, const Gantry__Domain *d)
 {
 	uint64_t pause = CRASH_PAUSE_MS;
 
@@ -143,7 +144,7 @@ static bool scan_start_predecessor(struct manager *mgr, const struct model *m, c
 		return delays_later_starts(mgr, d);
 	case DOM(WAITING):
 		return !is_started_by_user(m, d) &&
-		       manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
+		       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
 	default:
 		return false;
 	}
@@ -177,7 +178,7 @@ static const Gantry__Domain *find_start_predecessor(struct manager *mgr, const s
 	return first;
 }
 
-/* All domains of one order wait for the same one, until set_lacks_capacity() changes that. */
+/* All domains of one order wait for the same one, until set_domain_lacks_capacity() changes that. */
 static const Gantry__Domain *cached_start_predecessor(struct manager *mgr, const struct model *m,
 						      const Gantry__Domain *d)
 {
@@ -197,9 +198,9 @@ static const Gantry__Domain *cached_start_predecessor(struct manager *mgr, const
 }
 
 /* No domain waits for one that finds no capacity (state: its generation, or PENDING_NONE). */
-static struct pending *set_lacks_capacity(struct manager *mgr, const Gantry__Domain *d, uint64_t state)
+static struct pending *set_domain_lacks_capacity(struct manager *mgr, const Gantry__Domain *d, uint64_t state)
 {
-	struct pending *p = manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid);
+	struct pending *p = manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid);
 
 	if (p->state != state)
 		mgr->n_awaited = 0;
@@ -209,7 +210,7 @@ static struct pending *set_lacks_capacity(struct manager *mgr, const Gantry__Dom
 
 /* ---- capacity for more important domains ---------------------------------------------- */
 
-static bool may_preempt(const struct model *m, const Gantry__Domain *victim, const Gantry__Domain *d)
+static bool may_preempt_domain(const struct model *m, const Gantry__Domain *victim, const Gantry__Domain *d)
 {
 	return victim->ha && victim->policy->preemptible && victim->policy->priority < d->policy->priority &&
 	       victim->goal != GOAL(STOPPED) && !model_domain_blocking_task(m, victim);
@@ -246,7 +247,7 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 	uint32_t vcpus;
 	size_t n = 0, leaving = 0;
 
-	planner_free_capacity(manager__get_planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
+	planner_remaining_capacity(manager__get_planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
 	*ret = (struct way){.host = h};
 	for (size_t i = mgr->first_preemptible[host]; i; i = mgr->preemptibles[i - 1].next) {
 		const Gantry__Domain *e = mgr->preemptibles[i - 1].domain;
@@ -255,7 +256,7 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 			memory += memory_freed_by_victim(d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
-		} else if (may_preempt(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
+		} else if (may_preempt_domain(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
 			ret->victims[ret->n++] = e;
 		}
 	}
@@ -275,7 +276,7 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 }
 
 /* Finds the domains that may free capacity and those that are doing so, once per step. */
-static void find_preemptibles(struct manager *mgr, const struct model *m)
+static void find_preemptible_domains(struct manager *mgr, const struct model *m)
 {
 	if (mgr->preemptibles)
 		return;
@@ -298,12 +299,12 @@ static void find_preemptibles(struct manager *mgr, const struct model *m)
 	}
 }
 
-static bool has_preemptibles(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool has_preemptible_domains(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	find_preemptibles(mgr, m);
+	find_preemptible_domains(mgr, m);
 	for (size_t i = 0; i < mgr->n_preemptibles; i++)
 		if (!model_str_empty(mgr->preemptibles[i].domain->evicted) ||
-		    may_preempt(m, mgr->preemptibles[i].domain, d))
+		    may_preempt_domain(m, mgr->preemptibles[i].domain, d))
 			return true;
 	return false;
 }
@@ -323,7 +324,7 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 	struct way best = {0}, way;
 	char reason[2 * LIMIT_NAME_CHARS + 64];
 
-	if (!d->ha || manager__is_ha_disarmed(m) || !has_preemptibles(mgr, m, d))
+	if (!d->ha || manager__is_ha_disarmed(m) || !has_preemptible_domains(mgr, m, d))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (plan_preemption_on_host(mgr, m, d, request, i, &way) &&
@@ -335,12 +336,13 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 		 "it is preempted by %s, which has a higher priority (%u) and finds no capacity elsewhere",
 		 d->spec->name, d->policy->priority);
 	for (size_t i = 0; i < best.n; i++)
-		manager__evict(mgr, best.victims[i], reason, NULL, true);
+		manager__evict_domain(mgr, best.victims[i], reason, NULL, true);
 	/* Reserves the freed capacity for it. */
-	planner_allocate(manager__get_planner(mgr, m), d, best.host);
+	planner_allocate_domain(manager__get_planner(mgr, m), d, best.host);
 	snprintf(reason, sizeof(reason), "capacity is being freed for it%s%s",
-		 manager__has_many_waiting(m) ? "" : " on ", manager__has_many_waiting(m) ? "" : best.host->name);
-	propose_wait(mgr, d, reason, true);
+		 manager__has_many_waiting_domains(m) ? "" : " on ",
+		 manager__has_many_waiting_domains(m) ? "" : best.host->name);
+	propose_domain_wait(mgr, d, reason, true);
 	return true;
 }
 
@@ -356,13 +358,13 @@ static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 		if (mgr->now_ms - manager__state_since_ms(mgr, "evicted", d->spec->uuid, d->generation) >=
 			    EVICT_PATIENCE_MS &&
 		    model_str_equal(d->stop_how, "shutdown"))
-			manager__evict(mgr, d, d->evicted, NULL, false);
+			manager__evict_domain(mgr, d, d->evicted, NULL, false);
 	}
 }
 
 /* ---- pools that a host has lost -------------------------------------------------- */
 
-static bool is_usable_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool try_reserve_other_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct buf why = {0};
 	const Gantry__Host *h =
@@ -370,7 +372,7 @@ static bool is_usable_elsewhere(struct manager *mgr, const struct model *m, cons
 
 	buf_free(&why);
 	if (h)
-		planner_allocate(manager__get_planner(mgr, m), d, h);
+		planner_allocate_domain(manager__get_planner(mgr, m), d, h);
 	return h;
 }
 
@@ -416,10 +418,10 @@ static void evict_on_pool_loss(struct manager *mgr, const struct model *m, const
 		return;
 	}
 	if (mgr->now_ms - manager__state_since_ms(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
-	    !is_usable_elsewhere(mgr, m, d))
+	    !try_reserve_other_host(mgr, m, d))
 		return;
 	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
-	manager__evict(mgr, d, reason, lost, false);
+	manager__evict_domain(mgr, d, reason, lost, false);
 }
 
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts
@@ -444,7 +446,7 @@ static void evict_all_on_pool_loss(struct manager *mgr, const struct model *m)
 
 /* ---- domains that were stopped with their host ----------------------------------------- */
 
-static bool waits_for_its_host(const struct model *m, const Gantry__Domain *d)
+static bool domain_waits_for_its_host(const struct model *m, const Gantry__Domain *d)
 {
 	return d->ended_by_host && d->ha && d->state == DOM(STOPPED) && !model_domain_task(m, d) &&
 	       model_str_empty(d->half_reverted);
@@ -452,7 +454,7 @@ static bool waits_for_its_host(const struct model *m, const Gantry__Domain *d)
 
 /* Returns whether the host had enough time to boot: by the clock and since this leader has seen it; or, if the clock is
  * wrong, only the latter. */
-static bool is_boot_wait_over(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool is_host_boot_wait_over(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	uint64_t wait = SETTING(m->state, HOST_RETURN) * 1000;
 	uint64_t seen = mgr->now_ms - manager__state_since_ms(mgr, "return", d->spec->uuid, d->generation);
@@ -461,9 +463,9 @@ static bool is_boot_wait_over(struct manager *mgr, const struct model *m, const 
 }
 
 /* Starts a domain on any host after it was saved or shut down with its own host, which has not returned. */
-static void start_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static void start_domain_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const struct planner_request request = {.image = model_image_saved(m, d)};
+	const struct planner_request request = {.image = model_saved_image_of_domain(m, d)};
 	struct buf why = {0};
 	const Gantry__Host *h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &why);
 	char text[LIMIT_NAME_CHARS + 80];
@@ -484,31 +486,32 @@ static void start_elsewhere(struct manager *mgr, const struct model *m, const Ga
 static void expire_host_waits(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER)
-		if (waits_for_its_host(m, m->state->domains[i]) && is_boot_wait_over(mgr, m, m->state->domains[i]))
-			start_elsewhere(mgr, m, m->state->domains[i]);
+		if (domain_waits_for_its_host(m, m->state->domains[i]) &&
+		    is_host_boot_wait_over(mgr, m, m->state->domains[i]))
+			start_domain_elsewhere(mgr, m, m->state->domains[i]);
 }
 
 /* ---- domains that want a host ------------------------------------------------------- */
 
-static void place_or_hold(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-			  const char *reason)
+static void place_or_hold_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				 const Gantry__Host *h, const char *reason)
 {
 	const Gantry__Domain *first = cached_start_predecessor(mgr, m, d);
 	char text[LIMIT_NAME_CHARS + 64];
 
-	set_lacks_capacity(mgr, d, PENDING_NONE);
+	set_domain_lacks_capacity(mgr, d, PENDING_NONE);
 	manager__reserve_for_start(mgr, m, d, h);
 	if (!first) {
-		propose_placement(mgr, d, h, reason);
+		propose_domain_placement(mgr, d, h, reason);
 		return;
 	}
-	if (manager__has_many_waiting(m))
+	if (manager__has_many_waiting_domains(m))
 		snprintf(text, sizeof(text), "order %u: domains of a lower order come first and are not ready",
 			 d->policy->order);
 	else
 		snprintf(text, sizeof(text), "order %u: %s (order %u) comes first and is not ready", d->policy->order,
 			 first->spec->name, first->policy->order);
-	propose_wait(mgr, d, text, true);
+	propose_domain_wait(mgr, d, text, true);
 }
 
 bool manager__uses_local_files(const Gantry__DomainSpec *spec)
@@ -521,8 +524,8 @@ bool manager__uses_local_files(const Gantry__DomainSpec *spec)
 
 /* No host could start the domain, so the score does not matter: tries one host after the other, including one that was
  * away and may have what the others lack. */
-static const Gantry__Host *next_host_to_try(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-					    struct planner_request request, struct buf *ret_reason)
+static const Gantry__Host *next_start_host_to_try(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+						  struct planner_request request, struct buf *ret_reason)
 {
 	size_t n = m->state->n_hosts, last = 0;
 
@@ -545,10 +548,10 @@ static const Gantry__Host *next_host_to_try(struct manager *mgr, const struct mo
 
 /* Returns true if the domain continues to wait for capacity or for others with the same reason. With many waiting
  * domains most end here in each step, without texts about each host. */
-static bool is_still_waiting(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			     const struct planner_request *request)
+static bool is_domain_still_waiting(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				    const struct planner_request *request)
 {
-	struct pending *reported = manager__get_pending_entry(mgr, "reported", d->spec->uuid);
+	struct pending *reported = manager__get_pending_decision(mgr, "reported", d->spec->uuid);
 	bool same = d->state == DOM(WAITING) && reported->state == d->generation && mgr->now_ms < reported->again_ms;
 	const Gantry__Host *h;
 
@@ -557,9 +560,9 @@ static bool is_still_waiting(struct manager *mgr, const struct model *m, const G
 		return false;
 	h = planner_choose_host(manager__get_planner(mgr, m), d, request, NULL);
 	if (h && cached_start_predecessor(mgr, m, d))
-		place_or_hold(mgr, m, d, h, "");
+		place_or_hold_domain(mgr, m, d, h, "");
 	else if (!h && same)
-		set_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
 	else
 		return false;
 	return true;
@@ -576,13 +579,13 @@ static const char *requested_start_host(struct manager *mgr, const struct model 
 		return model_task_starts_domain(task) ? task->destination : NULL;
 	seen = mgr->now_ms - manager__state_since_ms(mgr, "its-host", d->spec->uuid, task->id);
 	/* Other hosts may not have its files. */
-	return (manager__uses_local_files(d->spec) ? is_boot_wait_over(mgr, m, d) : seen >= ITS_HOST_MS)
+	return (manager__uses_local_files(d->spec) ? is_host_boot_wait_over(mgr, m, d) : seen >= ITS_HOST_MS)
 		       ? NULL
 		       : task->destination;
 }
 
 /* If the domain started before its new volumes are on two hosts, all of their content would have to be copied later. */
-static bool waits_for_replica(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool start_waits_for_replica(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Volume *v = model__replica_being_made(m, d->spec);
 	char text[4 * LIMIT_NAME_CHARS];
@@ -591,7 +594,7 @@ static bool waits_for_replica(struct manager *mgr, const struct model *m, const 
 		return false;
 	snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host, v->pool,
 		 v->name);
-	propose_wait(mgr, d, text, true);
+	propose_domain_wait(mgr, d, text, true);
 	return true;
 }
 
@@ -610,11 +613,11 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	struct buf reason = {0};
 
 	if (manager__is_ha_disarmed(m) && !is_started_by_user(m, d)) {
-		propose_wait(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
+		propose_domain_wait(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
 		return;
 	}
-	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || crash_backoff(mgr, d) ||
-	    waits_for_replica(mgr, m, d))
+	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || crash_restart_backoff(mgr, d) ||
+	    start_waits_for_replica(mgr, m, d))
 		return;
 	if (d->state != DOM(FAILED) && d->start_failures)
 		request.exclude[0] = d->failed_on;
@@ -622,28 +625,28 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	if (d->restart_failures || manager__uses_local_files(d->spec))
 		request.prefer = d->last_host;
 	if (d->state == DOM(FAILED) && model_str_empty(request.host))
-		h = next_host_to_try(mgr, m, d, request, &reason);
-	else if (is_still_waiting(mgr, m, d, &request))
+		h = next_start_host_to_try(mgr, m, d, request, &reason);
+	else if (is_domain_still_waiting(mgr, m, d, &request))
 		return;
 	else
 		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &reason);
 	if (h) {
-		place_or_hold(mgr, m, d, h, buf_str(&reason));
+		place_or_hold_domain(mgr, m, d, h, buf_str(&reason));
 	} else if (d->state == DOM(FAILED)) {
-		retry_later(mgr, d);
+		schedule_start_retry(mgr, d);
 	} else {
 		/* The time keeps the entry from being removed. */
-		set_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
+		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
 		if (!preempt_for_domain(mgr, m, d, &request)) {
-			propose_wait(mgr, d, buf_str(&reason), false);
-			manager__get_pending_entry(mgr, "reported", d->spec->uuid)->again_ms =
+			propose_domain_wait(mgr, d, buf_str(&reason), false);
+			manager__get_pending_decision(mgr, "reported", d->spec->uuid)->again_ms =
 				mgr->now_ms + REASON_AGAIN_MS;
 		}
 	}
 	buf_free(&reason);
 }
 
-static int compare_by_priority(const void *x, const void *y)
+static int compare_domains_by_priority(const void *x, const void *y)
 {
 	const Gantry__Domain *a = *(const Gantry__Domain *const *)x, *b = *(const Gantry__Domain *const *)y;
 
@@ -653,7 +656,7 @@ static int compare_by_priority(const void *x, const void *y)
 }
 
 /* If there is not enough capacity, domains with higher priority come first, then those that are first by name. */
-void manager__decide_domains(struct manager *mgr, const struct model *m)
+void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain **wanting = NULL;
 	size_t n = 0, left = 0;
@@ -667,7 +670,7 @@ void manager__decide_domains(struct manager *mgr, const struct model *m)
 		wanting[n++] = d;
 	}
 	if (n)
-		qsort(wanting, n, sizeof(*wanting), compare_by_priority);
+		qsort(wanting, n, sizeof(*wanting), compare_domains_by_priority);
 	for (size_t i = 0; i < n; i++) {
 		decide_domain_placement(mgr, m, wanting[i]);
 		left += !manager__proposed_host(mgr, m, wanting[i]);

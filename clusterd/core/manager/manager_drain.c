@@ -46,8 +46,8 @@ static unsigned count_failed_migrations(const struct model *m, const Gantry__Dom
 	return n;
 }
 
-static const char *explain_no_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
-				     size_t size)
+static const char *explain_no_drain_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
+					   size_t size)
 {
 	const struct target_rule *rule = data;
 	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
@@ -71,22 +71,23 @@ static const Gantry__Host *find_migration_target(struct planner *planner, const 
 {
 	const struct target_rule rule = {.domain = d, .tries = tries};
 
-	return planner_choose_migration_host(
-		planner, d,
-		(struct planner_request){
-			.host = host, .keeps_reserve = true, .constraint = explain_no_target, .constraint_data = &rule},
-		ret_why);
+	return planner_choose_migration_host(planner, d,
+					     (struct planner_request){.host = host,
+								      .keeps_reserve = true,
+								      .constraint = explain_no_drain_target,
+								      .constraint_data = &rule},
+					     ret_why);
 }
 
 /* Returns the host if the domain can move there, whatever the rules and a cordon demand; otherwise NULL and why. */
-static const Gantry__Host *forced_target(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-					 struct buf *ret_why)
+static const Gantry__Host *forced_drain_target(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+					       struct buf *ret_why)
 {
 	const struct target_rule rule = {.domain = d, .tries = TRIES, .forced = true};
 	char text[ERR_TEXT_MAX];
 	/* The drain stays in effect, so the destination's own drain may have begun long after the command. */
 	const char *obstacle = h->drain ? "it is draining or in maintenance itself: choose another host"
-					: explain_no_target(&rule, m, h, text, sizeof(text));
+					: explain_no_drain_target(&rule, m, h, text, sizeof(text));
 
 	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
 	return obstacle ? NULL : h;
@@ -94,8 +95,8 @@ static const Gantry__Host *forced_target(const struct model *m, const Gantry__Do
 
 /* Returns the destination of a drained domain and the reason for it, or NULL and why there is none. Hosts without
  * failures are preferred. */
-static const Gantry__Host *drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
-					struct buf *ret_why)
+static const Gantry__Host *choose_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
+					       struct buf *ret_why)
 {
 	const Gantry__HostDrain *drain = model_host(m, d->host)->drain;
 	const char *only = drain && *drain->destination ? drain->destination : NULL;
@@ -103,7 +104,7 @@ static const Gantry__Host *drain_target(struct planner *planner, const struct mo
 	bool failed = drain && count_failed_migrations(m, d, NULL);
 
 	if (only && drain->migration && drain->migration->to_cordoned && model_host(m, only))
-		return forced_target(m, d, model_host(m, only), ret_why);
+		return forced_drain_target(m, d, model_host(m, only), ret_why);
 	for (unsigned tries = 1; !h && tries <= TRIES; tries++) {
 		ret_why->len = 0;
 		h = find_migration_target(planner, d, only, failed ? tries : 0, ret_why);
@@ -113,7 +114,7 @@ static const Gantry__Host *drain_target(struct planner *planner, const struct mo
 
 /* ---- moves ------------------------------------------------------------------------ */
 
-static unsigned count_migrations(const struct model *m, const char *host)
+static unsigned count_host_migrations(const struct model *m, const char *host)
 {
 	unsigned n = 0;
 
@@ -126,8 +127,9 @@ static unsigned count_migrations(const struct model *m, const char *host)
 	return n;
 }
 
-static void propose_move(struct manager *mgr, const struct model *m, const Gantry__Domain *d, const Gantry__Host *to,
-			 unsigned at_once, const Gantry__HostDrain *drain, const char *why)
+static void propose_drain_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				    const Gantry__Host *to, unsigned at_once, const Gantry__HostDrain *drain,
+				    const char *why)
 {
 	Gantry__CmdMigrateStart *c = manager__propose_migration(
 		mgr, m, d, to, d->generation << 8 | (drain ? count_failed_migrations(m, d, NULL) : 255), why);
@@ -140,16 +142,16 @@ static void propose_move(struct manager *mgr, const struct model *m, const Gantr
 }
 
 /* drain NULL: uses the defaults. */
-static bool should_migrate(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
+static bool should_migrate_on_drain(const struct model *m, const Gantry__HostDrain *drain, const Gantry__Domain *d)
 {
 	if (drain && (drain->no_move || drain->move_only))
 		return !drain->no_move;
-	return derived_drain_action(m->state, d->spec) == STOP(MIGRATE);
+	return derived_domain_drain_action(m->state, d->spec) == STOP(MIGRATE);
 }
 
 /* A domain whose disks are still being restored moves when they are complete, unless the host must go down in any case.
  */
-static bool waits_for_disks(const struct model *m, const Gantry__Domain *d)
+static bool waits_for_disk_restore(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = model_host(m, d->host);
 
@@ -160,7 +162,7 @@ static bool waits_for_disks(const struct model *m, const Gantry__Domain *d)
 static bool can_request_migration(const struct model *m, const Gantry__Domain *d)
 {
 	return (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && !model_domain_blocking_task(m, d) &&
-	       !waits_for_disks(m, d);
+	       !waits_for_disk_restore(m, d);
 }
 
 /* Reports the reason once and whenever it changes. */
@@ -169,7 +171,7 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
 {
 	char text[ERR_TEXT_MAX];
 
-	if (!manager__may_repeat(mgr, "note", d->spec->uuid, h->drain->first_task_id, NOTE_AGAIN_MS))
+	if (!manager__may_repeat_decision(mgr, "note", d->spec->uuid, h->drain->first_task_id, NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text), "%s cannot move away from %s, which is being drained: %s", d->spec->name, h->name,
 		 why);
@@ -180,7 +182,7 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
  * immediately, and none is planned long before it starts. */
 static bool migrate_domains_away(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	unsigned moves = count_migrations(m, h->name), at_once = manager__migration_concurrency(mgr, m, h->name),
+	unsigned moves = count_host_migrations(m, h->name), at_once = manager__migration_concurrency(mgr, m, h->name),
 		 most = at_once + WAITING;
 
 	MODEL_EACH_ON (i, m, h->name) {
@@ -190,13 +192,13 @@ static bool migrate_domains_away(struct manager *mgr, const struct model *m, con
 
 		if (moves >= most)
 			break;
-		if (!can_request_migration(m, d) || !should_migrate(m, h->drain, d))
+		if (!can_request_migration(m, d) || !should_migrate_on_drain(m, h->drain, d))
 			continue;
 		if (d->spec->n_held && !h->drain->move_only)
 			continue;
-		to = drain_target(manager__get_planner(mgr, m), m, d, &why);
+		to = choose_drain_target(manager__get_planner(mgr, m), m, d, &why);
 		if (to)
-			propose_move(mgr, m, d, to, at_once, h->drain, buf_str(&why));
+			propose_drain_migration(mgr, m, d, to, at_once, h->drain, buf_str(&why));
 		else
 			report_unmovable_domain(mgr, m, h, d, buf_str(&why));
 		moves += to != NULL;
@@ -208,12 +210,12 @@ static bool migrate_domains_away(struct manager *mgr, const struct model *m, con
 /* ---- domains that cannot move ------------------------------------------------------ */
 
 /* Domains without an order start last and no domain waits for them, so they stop first. */
-static unsigned shutdown_order(const Gantry__Domain *d)
+static unsigned domain_shutdown_order(const Gantry__Domain *d)
 {
 	return d->policy && d->policy->order ? d->policy->order : UINT_MAX;
 }
 
-static void propose_stop(struct manager *mgr, const Gantry__Domain *d, const char *how, const char *why)
+static void propose_domain_stop(struct manager *mgr, const Gantry__Domain *d, const char *how, const char *why)
 {
 	Gantry__Command *c;
 
@@ -239,13 +241,13 @@ static void choose_save_location(const struct model *m, const Gantry__Domain *d,
 		pool = *d->spec->disks[i]->pool ? d->spec->disks[i]->pool : NULL;
 	snprintf(text, sizeof(text), pool ? "%s/%s" : "%s:" PATH_STATE "/saved-%s", pool ? pool : d->host,
 		 d->spec->name);
-	if (model_image_named(m, text))
+	if (model_saved_image_by_name(m, text))
 		snprintf(text + strlen(text), sizeof(text) - strlen(text), "-%llu",
 			 (unsigned long long)m->state->next_task_id);
 	pb_set_string(pool ? &save->name : &save->path, strchr(text, pool ? '/' : ':') + 1);
 }
 
-static void propose_save(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static void propose_domain_save(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Command *c;
 
@@ -260,9 +262,9 @@ static void propose_save(struct manager *mgr, const struct model *m, const Gantr
 }
 
 /* Returns false if its policy forbids it or it has failed before. */
-static bool may_save(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
+static bool may_save_domain(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d)
 {
-	if ((h->drain && h->drain->no_save) || derived_drain_action(m->state, d->spec) == STOP(SHUTDOWN) ||
+	if ((h->drain && h->drain->no_save) || derived_domain_drain_action(m->state, d->spec) == STOP(SHUTDOWN) ||
 	    d->spec->n_held || m->state->n_images >= LIMIT_IMAGES || model__find_restoring_disk(m, d->spec))
 		return false;
 	for (size_t i = m->state->n_tasks; h->drain && i-- > 0 && m->state->tasks[i]->id >= h->drain->first_task_id;) {
@@ -276,38 +278,38 @@ static bool may_save(const struct model *m, const Gantry__Host *h, const Gantry_
 }
 
 /* Returns the host on which a domain with devices can start after its shutdown, and reserves the capacity; or NULL. */
-static const Gantry__Host *restart_target(const struct model *m, struct planner *planner, const Gantry__Host *h,
-					  const Gantry__Domain *d, struct buf *ret_why)
+static const Gantry__Host *reserve_restart_host(const struct model *m, struct planner *planner, const Gantry__Host *h,
+						const Gantry__Domain *d, struct buf *ret_why)
 {
 	const Gantry__Host *to = NULL;
 
-	if (!d->spec->n_held || !should_migrate(m, h->drain, d))
+	if (!d->spec->n_held || !should_migrate_on_drain(m, h->drain, d))
 		return NULL;
 	if (manager__is_ha_disarmed(m))
 		buf_printf(ret_why, "automatic action is off ('clusterctl ha arm')");
 	else
 		to = planner_choose_host(planner, d, &(struct planner_request){.keeps_reserve = true}, ret_why);
 	if (to)
-		planner_allocate(planner, d, to);
+		planner_allocate_domain(planner, d, to);
 	return to;
 }
 
 /* Returns true if the domain is shut down to start elsewhere. */
-static bool restart_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Host *h,
-			      const Gantry__Domain *d)
+static bool restart_domain_elsewhere(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				     const Gantry__Domain *d)
 {
 	char reason[LIMIT_NAME_CHARS + 80];
 	struct buf why = {0};
-	bool can = d->spec->n_held && restart_target(m, manager__get_planner(mgr, m), h, d, &why);
+	bool can = d->spec->n_held && reserve_restart_host(m, manager__get_planner(mgr, m), h, d, &why);
 
 	buf_free(&why);
 	snprintf(reason, sizeof(reason), "%s is being drained, and a domain with devices cannot migrate", h->name);
 	if (can && model_str_empty(d->evicted))
-		manager__evict(mgr, d, reason, NULL, true);
+		manager__evict_domain(mgr, d, reason, NULL, true);
 	return can;
 }
 
-static uint64_t waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
+static uint64_t drain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
 {
 	return mgr->now_ms - manager__state_since_ms(mgr, what, d->spec->uuid, d->generation);
 }
@@ -320,23 +322,24 @@ bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d)
 }
 
 /* Destroys a domain that takes too long to shut down. */
-static void destroy_if_overdue(struct manager *mgr, const struct model *m, const Gantry__Host *h,
-			       const Gantry__Domain *d)
+static void destroy_domain_if_overdue(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				      const Gantry__Domain *d)
 {
 	uint64_t shutdown_ms = (h->drain->shutdown_s ? h->drain->shutdown_s : DRAIN_SHUTDOWN_S_DEFAULT) * 1000ull,
 		 save_ms = (h->drain->save_s ? h->drain->save_s : DRAIN_SAVE_S_DEFAULT) * 1000ull;
 	const Gantry__Task *task = model_domain_task(m, d);
 
-	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) && waited_ms(mgr, d, "drain-save") >= save_ms)
-		propose_stop(mgr, d, "shutdown", "saving it takes too long");
+	if (d->state != DOM(STOPPING) && task && task->kind == KIND(SAVE) &&
+	    drain_waited_ms(mgr, d, "drain-save") >= save_ms)
+		propose_domain_stop(mgr, d, "shutdown", "saving it takes too long");
 	if (manager__is_drain_evicting(m, d) && model_str_equal(d->stop_how, "shutdown") &&
-	    waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
-		manager__evict(mgr, d, d->evicted, NULL, false);
+	    drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
+		manager__evict_domain(mgr, d, d->evicted, NULL, false);
 	if (d->state != DOM(STOPPING) || !d->ended_by_host)
 		return;
-	if (model_str_equal(d->stop_how, "shutdown") && waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
-		propose_stop(mgr, d, "destroy", "it does not shut down in time");
-	else if (model_str_equal(d->stop_how, "destroy") && waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
+	if (model_str_equal(d->stop_how, "shutdown") && drain_waited_ms(mgr, d, "drain-stop") >= shutdown_ms)
+		propose_domain_stop(mgr, d, "destroy", "it does not shut down in time");
+	else if (model_str_equal(d->stop_how, "destroy") && drain_waited_ms(mgr, d, "drain-end") >= DESTROY_MS &&
 		 manager__may_propose(mgr, "stuck", d->spec->uuid, d->generation))
 		manager__log_event(mgr, ERROR, "domain", d->spec->name, "drain-stuck",
 				   "its QEMU does not end: see the journal of gantry-agent on its host");
@@ -350,27 +353,27 @@ static void stop_remaining_domains(struct manager *mgr, const struct model *m, c
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
 
-		if (shutdown_order(d) > order)
-			order = shutdown_order(d);
+		if (domain_shutdown_order(d) > order)
+			order = domain_shutdown_order(d);
 		saving += task && task->kind == KIND(SAVE);
 	}
 	/* Those that are shutting down already have the first claim to the devices of other hosts. */
 	MODEL_EACH_ON (i, m, h->name)
 		if (!model_str_empty(m->state->domains[i]->evicted))
-			restart_elsewhere(mgr, m, h, m->state->domains[i]);
+			restart_domain_elsewhere(mgr, m, h, m->state->domains[i]);
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (shutdown_order(d) != order)
+		if (domain_shutdown_order(d) != order)
 			continue;
 		if (!can_request_migration(m, d)) {
-			destroy_if_overdue(mgr, m, h, d);
-		} else if (restart_elsewhere(mgr, m, h, d)) {
+			destroy_domain_if_overdue(mgr, m, h, d);
+		} else if (restart_domain_elsewhere(mgr, m, h, d)) {
 			continue;
-		} else if (!may_save(m, h, d)) {
-			propose_stop(mgr, d, "shutdown", "its host is being drained");
+		} else if (!may_save_domain(m, h, d)) {
+			propose_domain_stop(mgr, d, "shutdown", "its host is being drained");
 		} else if (saving < SAVES_AT_ONCE) {
-			propose_save(mgr, m, d);
+			propose_domain_save(mgr, m, d);
 			saving++;
 		}
 	}
@@ -398,8 +401,8 @@ static void report_drain_waiting(struct manager *mgr, const Gantry__Host *h, con
 {
 	char text[ERR_TEXT_MAX];
 
-	if (!manager__may_repeat(mgr, "note", h->name, h->drain->first_task_id ^ for_whom->incarnation << 32,
-				 NOTE_AGAIN_MS))
+	if (!manager__may_repeat_decision(mgr, "note", h->name, h->drain->first_task_id ^ for_whom->incarnation << 32,
+					  NOTE_AGAIN_MS))
 		return;
 	snprintf(text, sizeof(text),
 		 "the drain of %s ends no domain before it is known what has become of %s; if that is off: 'clusterctl "
@@ -408,7 +411,7 @@ static void report_drain_waiting(struct manager *mgr, const Gantry__Host *h, con
 	manager__log_event(mgr, WARNING, "host", h->name, "drain-waits", text);
 }
 
-static void propose_maintenance(struct manager *mgr, const Gantry__Host *h)
+static void propose_host_maintenance(struct manager *mgr, const Gantry__Host *h)
 {
 	Gantry__Command *c;
 
@@ -426,8 +429,8 @@ static void drain_host(struct manager *mgr, const struct model *m, const Gantry_
 	const Gantry__Host *other;
 
 	/* If the host died, its domains started elsewhere, so it is empty, too. */
-	if (model_is_drained(m, h)) {
-		propose_maintenance(mgr, h);
+	if (model_is_host_drained(m, h)) {
+		propose_host_maintenance(mgr, h);
 		return;
 	}
 	if (!manager__is_host_ready(mgr, h) || migrate_domains_away(mgr, m, h) || h->drain->move_only)
@@ -442,14 +445,14 @@ static void drain_host(struct manager *mgr, const struct model *m, const Gantry_
 bool manager__only_unmovable_remain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
 				    struct buf *ret_who)
 {
-	if (count_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
+	if (count_host_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
 		return false;
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf why = {0};
 		bool may;
 
-		may = !can_request_migration(m, d) || drain_target(manager__get_planner(mgr, m), m, d, &why);
+		may = !can_request_migration(m, d) || choose_drain_target(manager__get_planner(mgr, m), m, d, &why);
 		if (!may)
 			buf_printf(ret_who, "%s%s cannot leave %s: %s", ret_who->len ? "; " : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -473,8 +476,8 @@ const Gantry__Host *manager__find_drain_target(struct planner *planner, const st
 
 /* ---- predictions ---------------------------------------------------------------------- */
 
-static void add_step(Gantry__CtlPlanned *planned, const char *action, const Gantry__Domain *d, const char *to,
-		     size_t after, const char *why)
+static void add_drain_plan_step(Gantry__CtlPlanned *planned, const char *action, const Gantry__Domain *d,
+				const char *to, size_t after, const char *why)
 {
 	Gantry__PlanStep *step = PB_NEW(Gantry__PlanStep, gantry__plan_step__init);
 
@@ -488,19 +491,19 @@ static void add_step(Gantry__CtlPlanned *planned, const char *action, const Gant
 }
 
 /* host NULL: where the drain sends it. */
-static void add_migration_step(const struct model *m, struct planner *planner, const Gantry__Domain *d,
-			       const char *host, Gantry__CtlPlanned *planned)
+static void predict_drain_migration(const struct model *m, struct planner *planner, const Gantry__Domain *d,
+				    const char *host, Gantry__CtlPlanned *planned)
 {
 	unsigned at_once = model_max_parallel_migrations(m->state);
 	struct buf why = {0};
 	const Gantry__Host *to =
-		host ? find_migration_target(planner, d, host, 0, &why) : drain_target(planner, m, d, &why);
+		host ? find_migration_target(planner, d, host, 0, &why) : choose_drain_target(planner, m, d, &why);
 	Gantry__PlanBlock *block;
 
 	if (to) {
-		add_step(planned, "migrate", d, to->name,
-			 planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
-		planner_allocate(planner, d, to);
+		add_drain_plan_step(planned, "migrate", d, to->name,
+				    planned->n_steps < at_once ? 0 : planned->n_steps - at_once + 1, buf_str(&why));
+		planner_allocate_domain(planner, d, to);
 	} else {
 		block = PB_NEW(Gantry__PlanBlock, gantry__plan_block__init);
 		pb_set_string(&block->domain, d->spec->name);
@@ -510,7 +513,7 @@ static void add_migration_step(const struct model *m, struct planner *planner, c
 	buf_free(&why);
 }
 
-static bool has_step(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
+static bool drain_plan_has_domain(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < planned->n_steps; i++)
 		if (model_str_equal(planned->steps[i]->domain, d->spec->name))
@@ -518,11 +521,11 @@ static bool has_step(const Gantry__CtlPlanned *planned, const Gantry__Domain *d)
 	return false;
 }
 
-static void add_stop_step(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			  const Gantry__Domain *d, size_t after, Gantry__CtlPlanned *planned)
+static void predict_drain_stop(const struct model *m, struct planner *planner, const Gantry__Host *h,
+			       const Gantry__Domain *d, size_t after, Gantry__CtlPlanned *planned)
 {
 	struct buf elsewhere = {0};
-	const Gantry__Host *to = restart_target(m, planner, h, d, &elsewhere);
+	const Gantry__Host *to = reserve_restart_host(m, planner, h, d, &elsewhere);
 	char why[ERR_TEXT_MAX];
 
 	snprintf(why, sizeof(why), "%s",
@@ -535,16 +538,20 @@ static void add_stop_step(const struct model *m, struct planner *planner, const 
 	if (elsewhere.len)
 		snprintf(why, sizeof(why), "it has a device of its host (%s) and cannot migrate%s%s",
 			 d->spec->held[0]->item, to ? "" : ", nor start elsewhere: ", to ? "" : buf_str(&elsewhere));
-	add_step(planned, to ? "restart" : may_save(m, h, d) ? "save" : "shutdown", d, to ? to->name : "", after, why);
+	add_drain_plan_step(planned,
+			    to			       ? "restart"
+			    : may_save_domain(m, h, d) ? "save"
+						       : "shutdown",
+			    d, to ? to->name : "", after, why);
 	buf_free(&elsewhere);
 }
 
-static bool is_busy(const struct model *m, const Gantry__Host *h)
+static bool host_has_busy_domains(const struct model *m, const Gantry__Host *h)
 {
 	MODEL_EACH_ON (i, m, h->name)
 		if (!can_request_migration(m, m->state->domains[i]))
 			return true;
-	return count_migrations(m, h->name);
+	return count_host_migrations(m, h->name);
 }
 
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
@@ -553,11 +560,12 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 	unsigned next = UINT_MAX;
 
 	MODEL_EACH_ON (i, m, h->name)
-		if (should_migrate(m, h->drain, m->state->domains[i]) &&
+		if (should_migrate_on_drain(m, h->drain, m->state->domains[i]) &&
 		    (!m->state->domains[i]->spec->n_held || (h->drain && h->drain->move_only)))
-			add_migration_step(m, planner, m->state->domains[i], NULL, planned);
+			predict_drain_migration(m, planner, m->state->domains[i], NULL, planned);
 	if (h->drain && h->drain->move_only) {
-		pb_set_string(&planned->waits, is_busy(m, h) ? "tasks of its domains are in progress" : NULL);
+		pb_set_string(&planned->waits,
+			      host_has_busy_domains(m, h) ? "tasks of its domains are in progress" : NULL);
 		return;
 	}
 	/* Then the others in the order of stop_remaining_domains(): domains that start last stop first. */
@@ -568,36 +576,36 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 		MODEL_EACH_ON (i, m, h->name) {
 			const Gantry__Domain *d = m->state->domains[i];
 
-			if (has_step(planned, d))
+			if (drain_plan_has_domain(planned, d))
 				continue;
-			if (shutdown_order(d) == order)
-				add_stop_step(m, planner, h, d, after, planned);
-			else if (shutdown_order(d) < order && shutdown_order(d) > next)
-				next = shutdown_order(d);
+			if (domain_shutdown_order(d) == order)
+				predict_drain_stop(m, planner, h, d, after, planned);
+			else if (domain_shutdown_order(d) < order && domain_shutdown_order(d) > next)
+				next = domain_shutdown_order(d);
 		}
 	}
 }
 
-void manager_mode_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			  Gantry__CtlPlanned *planned)
+void manager_predict_host_mode(const struct model *m, struct planner *planner, const Gantry__Host *h,
+			       Gantry__CtlPlanned *planned)
 {
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 		manager_drain_predict(m, planner, h, planned);
-	for (size_t i = 0; i < m->state->n_domains && !model_is_cordoned(h); i++) {
+	for (size_t i = 0; i < m->state->n_domains && !model_is_host_cordoned(h); i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_task(m, d);
 
 		if (task && task->with_host && model_str_equal(task->destination, h->name))
-			add_step(planned, "start", d, h->name, 0, "its host is back");
+			add_drain_plan_step(planned, "start", d, h->name, 0, "its host is back");
 		else if (*d->host && !model_str_equal(d->host, h->name) && !model_str_empty(d->home) &&
 			 model_str_equal(d->home, h->name))
-			add_migration_step(m, planner, d, h->name, planned);
+			predict_drain_migration(m, planner, d, h->name, planned);
 	}
 }
 
 /* ---- return to the host ------------------------------------------------------------------- */
 
-static void propose_clear_home(struct manager *mgr, const Gantry__Domain *d, const char *why)
+static void propose_clear_home_host(struct manager *mgr, const Gantry__Domain *d, const char *why)
 {
 	Gantry__Command *c;
 
@@ -624,9 +632,9 @@ static bool migrate_back_home(struct manager *mgr, const struct model *m, const 
 		return false;
 	moves = find_migration_target(manager__get_planner(mgr, m), d, home->name, 0, &why);
 	if (moves)
-		propose_move(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
+		propose_drain_migration(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
 	else
-		propose_clear_home(mgr, d, buf_str(&why));
+		propose_clear_home_host(mgr, d, buf_str(&why));
 	buf_free(&why);
 	return moves;
 }
@@ -642,7 +650,7 @@ static void migrate_domains_back(struct manager *mgr, const struct model *m, con
 			continue;
 		if (!at_once) {
 			at_once = manager__migration_concurrency(mgr, m, h->name);
-			moves = count_migrations(m, h->name);
+			moves = count_host_migrations(m, h->name);
 		}
 		if (moves >= at_once + WAITING)
 			return;
@@ -659,7 +667,7 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 		const char *home = m->state->domains[i]->home;
 		size_t at = model_str_empty(home) ? m->state->n_hosts : model_host_position(m, home);
 
-		if (at < m->state->n_hosts && !model_is_cordoned(m->state->hosts[at])) {
+		if (at < m->state->n_hosts && !model_is_host_cordoned(m->state->hosts[at])) {
 			sched_hosts_put(&homes, (int)at, true);
 			any = true;
 		}

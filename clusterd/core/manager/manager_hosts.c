@@ -13,14 +13,14 @@
 /* Reports once per incarnation of the host. */
 static bool is_host_event_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
 {
-	return manager__may_repeat(mgr, "note", h->name, state, UINT64_MAX);
+	return manager__may_repeat_decision(mgr, "note", h->name, state, UINT64_MAX);
 }
 
 /* ---- information about hosts ---------------------------------------------- */
 
 /* Workers fall silent one after the other, also if one switch has cut them all off. A new leader has yet to hear any.
  */
-static bool seems_lost(const struct manager *mgr, const Gantry__Host *h)
+static bool host_seems_lost(const struct manager *mgr, const Gantry__Host *h)
 {
 	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_host_alive(mgr, h))
 		return true;
@@ -36,10 +36,10 @@ static bool is_fence_storm(const struct manager *mgr, const struct model *m)
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->state == HOST(DEAD) || h->state == HOST(JOINING) || h->node_id == m->state->leader ||
-		    model_is_asleep(h) || manager__is_down_for_maintenance(m, h))
+		    model_is_host_asleep(h) || manager__is_down_for_maintenance(m, h))
 			continue;
 		others++;
-		lost += seems_lost(mgr, h);
+		lost += host_seems_lost(mgr, h);
 	}
 	return lost * 100 > others * SETTING(m->state, FENCE_SHARE) && others > 1;
 }
@@ -183,9 +183,9 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 
 /* When the quorum has just formed, for example after a power failure, missing hosts get time to boot. Hosts that were
  * present and left are lost immediately. */
-static bool may_be_booting(const struct manager *mgr, const Gantry__Host *h)
+static bool host_may_be_booting(const struct manager *mgr, const Gantry__Host *h)
 {
-	return mgr->now_ms < mgr->patience_until_ms && !manager__contains_id(mgr->seen, mgr->n_seen, h->node_id);
+	return mgr->now_ms < mgr->patience_until_ms && !manager__contains_node_id(mgr->seen, mgr->n_seen, h->node_id);
 }
 
 static void propose_host_lost(struct manager *mgr, const struct model *m, const Gantry__Host *h)
@@ -199,14 +199,14 @@ static void propose_host_lost(struct manager *mgr, const struct model *m, const 
 
 static void decide_host_state(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	bool member = manager__contains_id(mgr->members, mgr->n_members, h->node_id);
-	bool synced = member && manager__contains_id(mgr->synced, mgr->n_synced, h->node_id);
+	bool member = manager__contains_node_id(mgr->members, mgr->n_members, h->node_id);
+	bool synced = member && manager__contains_node_id(mgr->synced, mgr->n_synced, h->node_id);
 
 	switch (h->state) {
 	case HOST(ONLINE):
-		if (model_is_asleep(h))
+		if (model_is_host_asleep(h))
 			manager__enter_standby(mgr, m, h);
-		else if (!manager__is_host_alive(mgr, h) && !may_be_booting(mgr, h))
+		else if (!manager__is_host_alive(mgr, h) && !host_may_be_booting(mgr, h))
 			propose_host_lost(mgr, m, h);
 		else if (!member)
 			handle_absent_host(mgr, h);
@@ -226,7 +226,7 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 		if (synced)
 			manager__propose_host_state(mgr, h, HOST(ONLINE),
 						    h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
-		else if ((model_is_asleep(h) && h->waking) || manager__is_fenced_for_reboot(h))
+		else if ((model_is_host_asleep(h) && h->waking) || manager__is_fenced_for_reboot(h))
 			manager__wake_host(mgr, h);
 		break;
 	default:
@@ -236,7 +236,7 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 
 /* Returns why elapsed time does not confirm that the host is off: it returned meanwhile, or its agent was not
  * instructed to fence itself. */
-static const char *timeout_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
+static const char *fence_timeout_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
 {
 	if (f->came_back && !MUTANT(timeout_always_confirms))
 		return "it was here again while its watchdog was waited for";
@@ -264,7 +264,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 	if (f->incarnation != h->incarnation)
 		return;
 	if (event->u.fenced.rc == 0 && event->u.fenced.confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
-		void_because = timeout_invalid_reason(f, h);
+		void_because = fence_timeout_invalid_reason(f, h);
 	snprintf(f->text, sizeof(f->text), "%s", void_because ? void_because : text ? text : "");
 	if ((event->u.fenced.rc == 0 && !void_because) || MUTANT(failed_fence_counts)) {
 		f->confirmed = true;
@@ -275,7 +275,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 	f->failures++;
 	f->again_ms = mgr->now_ms + (wait < FENCE_RETRY_MAX_MS ? wait : FENCE_RETRY_MAX_MS);
 	/* Its failure is reported when the leader gives up switching it on or off. */
-	if (model_is_asleep(h))
+	if (model_is_host_asleep(h))
 		return;
 	if (h->fence_requested && manager__is_host_alive(mgr, h))
 		snprintf(note, sizeof(note), "fencing failed: %s; the host is alive, so it is not tried again",

@@ -101,7 +101,7 @@ static inline bool manager__is_ha_disarmed(const struct model *m)
 
 /* Returns whether the cluster has so many waiting domains that their reasons should not name hosts or other domains.
  * Such reasons change often, and each change is a command. */
-static inline bool manager__has_many_waiting(const struct model *m)
+static inline bool manager__has_many_waiting_domains(const struct model *m)
 {
 	return m->state->n_hosts > PLANNER_REASONS_MAX;
 }
@@ -118,7 +118,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 
 /* ---- manager_power.c */
 /* Decides which hosts to switch on or off. loads: new loads have arrived. Hosts are switched off only then. */
-void manager__decide_power(struct manager *mgr, const struct model *m, bool loads);
+void manager__decide_host_power(struct manager *mgr, const struct model *m, bool loads);
 /* Handles a host that is asleep but still online. */
 void manager__enter_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
 /* Switches a sleeping host on if it is needed, and handles the result. */
@@ -136,13 +136,13 @@ void manager__decide_volumes(struct manager *mgr, const struct model *m);
 void manager__decide_backups(struct manager *mgr, const struct model *m);
 
 /* ---- manager_objectives.c */
-void manager__decide_objectives(struct manager *mgr, const struct model *m);
+void manager__decide_backup_objectives(struct manager *mgr, const struct model *m);
 
 /* ---- manager_networks.c */
-void manager__decide_networks(struct manager *mgr, const struct model *m);
+void manager__assign_gateways(struct manager *mgr, const struct model *m);
 
 /* ---- manager_domains.c */
-void manager__decide_domains(struct manager *mgr, const struct model *m);
+void manager__place_waiting_domains(struct manager *mgr, const struct model *m);
 /* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
 bool manager__uses_local_files(const Gantry__DomainSpec *spec);
 
@@ -174,11 +174,12 @@ void manager__decide_roll(struct manager *mgr, const struct model *m);
 /* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
  * otherwise the time starts again. */
 uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
-struct pending *manager__get_pending_entry(struct manager *mgr, const char *kind, const char *name);
+struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name);
 /* Returns true if this has not been proposed for this state of the object, or only long ago. */
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 /* The same with a different time until it may be proposed again; UINT64_MAX: never. */
-bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms);
+bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const char *name, uint64_t state,
+				  uint64_t pause_ms);
 /* Proposes a command of this epoch with a reason. The caller fills in its body. */
 Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Records an event "SUBJECT NAME". */
@@ -186,19 +187,19 @@ void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, con
 			const char *kind, const char *text);
 struct manager_action *manager__add_action(struct manager *mgr, enum manager_action_type type, const char *reason);
 /* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
-void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
-		    bool shutdown);
+void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+			   bool shutdown);
 
 /* ---- manager_liveness.c */
 /* Returns whether id is among the sorted ids. */
-bool manager__contains_id(const uint32_t *ids, size_t n, uint32_t id);
+bool manager__contains_node_id(const uint32_t *ids, size_t n, uint32_t id);
 /* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
  * online in the model. */
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's agent can receive work. */
 bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h);
 /* Compares two node ids for qsort(): -1, 0 or 1. */
-int manager__compare_ids(const void *a, const void *b);
+int manager__compare_node_ids(const void *a, const void *b);
 void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
 				 const char *confirmation);
 /* Returns what is known about fencing the host since it last joined. */

@@ -4,21 +4,21 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 
-int manager__compare_ids(const void *a, const void *b)
+int manager__compare_node_ids(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
 	return x < y ? -1 : x > y;
 }
 
-bool manager__contains_id(const uint32_t *ids, size_t n, uint32_t id)
+bool manager__contains_node_id(const uint32_t *ids, size_t n, uint32_t id)
 {
-	return n && bsearch(&id, ids, n, sizeof(*ids), manager__compare_ids);
+	return n && bsearch(&id, ids, n, sizeof(*ids), manager__compare_node_ids);
 }
 
 bool manager__is_member(const struct manager *mgr, const Gantry__Host *h)
 {
-	return manager__contains_id(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
+	return manager__contains_node_id(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
 }
 
 bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h)
@@ -33,9 +33,10 @@ void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gan
 
 	if (!manager__may_propose(mgr, "host", h->name, h->state << 8 | to | h->incarnation << 16))
 		return;
-	c = manager__propose(
-		mgr, "%s %s: %s", h->name,
-		to == HOST(DEAD) && !model_is_asleep(h) ? "is confirmed dead" : model_host_state_string(to), reason);
+	c = manager__propose(mgr, "%s %s: %s", h->name,
+			     to == HOST(DEAD) && !model_is_host_asleep(h) ? "is confirmed dead"
+									  : model_host_state_string(to),
+			     reason);
 	c->body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c->host_state = PB_NEW(Gantry__CmdHostState, gantry__cmd_host_state__init);
 	c->host_state->state = to;
@@ -47,7 +48,7 @@ void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gan
 		c->host_state->confirmed_by = manager__get_fence_state(mgr, h)->confirmed_by;
 }
 
-static int compare_by_host(const void *name, const void *f)
+static int compare_fence_states(const void *name, const void *f)
 {
 	return strcmp(name, ((const struct fence_state *)f)->host);
 }
@@ -57,7 +58,7 @@ static struct fence_state *add_fence_state(struct manager *mgr, const Gantry__Ho
 	struct fence_state *f;
 
 	mgr->fences = mem_realloc(mgr->fences, mem_grow_array(mgr->n_fences + 1) * sizeof(*mgr->fences));
-	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && compare_by_host(h->name, f - 1) < 0; f--)
+	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && compare_fence_states(h->name, f - 1) < 0; f--)
 		f[0] = f[-1];
 	*f = (struct fence_state){.incarnation = h->incarnation};
 	snprintf(f->host, sizeof(f->host), "%s", h->name);
@@ -67,7 +68,7 @@ static struct fence_state *add_fence_state(struct manager *mgr, const Gantry__Ho
 struct fence_state *manager__get_fence_state(struct manager *mgr, const Gantry__Host *h)
 {
 	struct fence_state *f =
-		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), compare_by_host) : NULL;
+		mgr->n_fences ? bsearch(h->name, mgr->fences, mgr->n_fences, sizeof(*f), compare_fence_states) : NULL;
 
 	if (!f)
 		f = add_fence_state(mgr, h);
@@ -91,13 +92,14 @@ bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h)
 
 bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h)
 {
-	return manager__may_host_rejoin(mgr, h) || manager__contains_id(mgr->members, mgr->n_members, h->node_id) ||
-	       manager__contains_id(mgr->nodes, mgr->n_nodes, h->node_id);
+	return manager__may_host_rejoin(mgr, h) ||
+	       manager__contains_node_id(mgr->members, mgr->n_members, h->node_id) ||
+	       manager__contains_node_id(mgr->nodes, mgr->n_nodes, h->node_id);
 }
 
 bool manager__is_host_unused(const struct model *m, const Gantry__Host *h)
 {
-	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_drained(m, h))
+	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_host_drained(m, h))
 		return false;
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		if (model_volume_is_busy(m->state->volumes[i]) && model_str_equal(m->state->volumes[i]->host, h->name))

@@ -2,7 +2,7 @@
  * is confirmed off or has left the role, because two of them would answer for the same address. */
 #include "clusterd/core/manager/manager_internal.h"
 
-static bool can_be_gateway(const struct manager *mgr, const Gantry__Host *h, const char *network)
+static bool can_host_be_gateway(const struct manager *mgr, const Gantry__Host *h, const char *network)
 {
 	return manager__is_host_ready(mgr, h) && h->mode == MODE(ACTIVE) &&
 	       !pb_strings_contain(h->lost_networks, h->n_lost_networks, network);
@@ -17,17 +17,18 @@ static size_t count_host_gateways(const struct model *m, const char *host)
 	return n;
 }
 
-static void choose_gateway(struct manager *mgr, const struct model *m, const Gantry__Network *n)
+static void choose_gateway_host(struct manager *mgr, const struct model *m, const Gantry__Network *n)
 {
 	const Gantry__Host *now = model_host(m, n->gateway), *next = NULL;
 	Gantry__Command *c;
 
-	if (now && now->state != HOST(DEAD) && (!manager__is_host_ready(mgr, now) || can_be_gateway(mgr, now, n->name)))
+	if (now && now->state != HOST(DEAD) &&
+	    (!manager__is_host_ready(mgr, now) || can_host_be_gateway(mgr, now, n->name)))
 		return;
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (can_be_gateway(mgr, h, n->name) &&
+		if (can_host_be_gateway(mgr, h, n->name) &&
 		    (!next || count_host_gateways(m, h->name) < count_host_gateways(m, next->name)))
 			next = h;
 	}
@@ -41,9 +42,9 @@ static void choose_gateway(struct manager *mgr, const struct model *m, const Gan
 	pb_set_string(&c->network_gateway->host, next->name);
 }
 
-void manager__decide_networks(struct manager *mgr, const struct model *m)
+void manager__assign_gateways(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_networks; i++)
 		if (*m->state->networks[i]->subnet)
-			choose_gateway(mgr, m, m->state->networks[i]);
+			choose_gateway_host(mgr, m, m->state->networks[i]);
 }

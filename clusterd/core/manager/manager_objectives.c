@@ -19,14 +19,14 @@
 
 /* ---- are they met? --------------------------------------------------------------- */
 
-static void report_objective_state(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static void report_backup_objective_state(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct objective_breach list[OBJECTIVE_BREACHES];
-	size_t n = objective_breaches(m->state, d, mgr->wall_ms, list);
+	size_t n = objective_find_breaches(m->state, d, mgr->wall_ms, list);
 	struct objective_terms terms;
-	Gantry__ObjectiveState state = !objective_effective_limits(m->state, d, &terms) ? OBJECTIVE(NONE)
-				       : n						? OBJECTIVE(VIOLATED)
-											: OBJECTIVE(MET);
+	Gantry__ObjectiveState state = !objective_effective_rpo_rto(m->state, d, &terms) ? OBJECTIVE(NONE)
+				       : n						 ? OBJECTIVE(VIOLATED)
+											 : OBJECTIVE(MET);
 	Gantry__Command *c;
 
 	if (state != d->objective && manager__may_propose(mgr, "objective", d->spec->uuid, state)) {
@@ -59,7 +59,7 @@ static void end_restore_test(struct manager *mgr, const Gantry__Domain *d, const
 
 /* Returns whether a pool that the domain writes to is nearly full. A restore test must not stop other
  * guests. */
-static bool is_short_of_space(const struct manager *mgr, const Gantry__DomainSpec *spec)
+static bool is_pool_short_of_space(const struct manager *mgr, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < mgr->loads.n; i++)
 		for (size_t k = 0; k < mgr->loads.hosts[i]->n_pools; k++)
@@ -72,14 +72,14 @@ static bool is_short_of_space(const struct manager *mgr, const Gantry__DomainSpe
 }
 
 /* Returns what needs the capacity of the restore test more, or NULL. */
-static const char *test_preemption_reason(const struct manager *mgr, const struct model *m,
-					  const Gantry__Domain *restored)
+static const char *restore_test_preemption_reason(const struct manager *mgr, const struct model *m,
+						  const Gantry__Domain *restored)
 {
 	const Gantry__Host *h = restored && *restored->host ? model_host(m, restored->host) : NULL;
 
 	if (h && h->mode != MODE(ACTIVE) && h->mode != MODE(CORDONED))
 		return "its host is being drained";
-	if (restored && is_short_of_space(mgr, restored->spec))
+	if (restored && is_pool_short_of_space(mgr, restored->spec))
 		return "a pool of its disks is nearly full";
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		if (m->state->domains[i]->ha && m->state->domains[i]->state == DOM(WAITING))
@@ -108,12 +108,12 @@ static const Gantry__Task *find_restore_task(const struct model *m, const Gantry
 }
 
 /* Returns why the restored domain will not be ready any more, or NULL. Owner: caller. */
-static char *test_failure_reason(const struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				 const Gantry__Domain *restored)
+static char *restore_test_failure_reason(const struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					 const Gantry__Domain *restored)
 {
 	const Gantry__Task *restore = find_restore_task(m, d);
 	struct objective_terms terms;
-	uint64_t limit_ms = objective_effective_limits(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
+	uint64_t limit_ms = objective_effective_rpo_rto(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
 
 	if (restore && restore->state != TASK(RUNNING) && restore->state != TASK(DONE))
 		return reason_or_text(restore->reason, restore->why);
@@ -133,7 +133,7 @@ static char *test_failure_reason(const struct manager *mgr, const struct model *
 static void monitor_restore_test(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 				 const Gantry__Domain *restored)
 {
-	const char *urgent = test_preemption_reason(mgr, m, restored);
+	const char *urgent = restore_test_preemption_reason(mgr, m, restored);
 	_cleanup_free_ char *why = NULL;
 
 	if (restored && restored->ready) {
@@ -141,13 +141,13 @@ static void monitor_restore_test(struct manager *mgr, const struct model *m, con
 	} else if (urgent) {
 		end_restore_test(mgr, d, urgent, true);
 	} else {
-		why = test_failure_reason(mgr, m, d, restored);
+		why = restore_test_failure_reason(mgr, m, d, restored);
 		if (why)
 			end_restore_test(mgr, d, why, false);
 	}
 }
 
-static void delete_test_domain(struct manager *mgr, const Gantry__Domain *restored)
+static void delete_restore_test_domain(struct manager *mgr, const Gantry__Domain *restored)
 {
 	Gantry__Command *c;
 
@@ -162,7 +162,7 @@ static void delete_test_domain(struct manager *mgr, const Gantry__Domain *restor
 /* ---- the next one ----------------------------------------------------------------------- */
 
 /* The restored domain needs a host like any other, but no capacity that is reserved for failovers. */
-static bool has_capacity(const struct model *m, const Gantry__Domain *d)
+static bool has_restore_test_capacity(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Domain newcomer = GANTRY__DOMAIN__INIT;
 	Gantry__DomainSpec spec = *d->spec;
@@ -175,13 +175,13 @@ static bool has_capacity(const struct model *m, const Gantry__Domain *d)
 	newcomer.spec = &spec;
 	planner = planner_new_with_domain(m, &newcomer);
 	has = placement_possible(m, &spec, &(struct placement_request){0}, &why) &&
-	      !planner_breaks_reserve(planner, &newcomer, NULL, &why);
+	      !planner_breaks_failover_reserve(planner, &newcomer, NULL, &why);
 	planner_free(planner);
 	buf_free(&why);
 	return has;
 }
 
-static uint64_t last_attempt_ms(const Gantry__Domain *d)
+static uint64_t last_restore_test_ms(const Gantry__Domain *d)
 {
 	return d->restore_test ? d->restore_test->tried_ms : 0;
 }
@@ -194,7 +194,7 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
 	if (!objective_covers_domain(p, d) || d->is_template ||
 	    (d->restore_test && d->restore_test->planned_ms >= moment) || !objective_newest_backup(d))
 		return false;
-	tried = manager__get_pending_entry(mgr, "retry test", d->spec->uuid);
+	tried = manager__get_pending_decision(mgr, "retry test", d->spec->uuid);
 	return tried->state != moment || mgr->now_ms >= tried->again_ms;
 }
 
@@ -211,12 +211,13 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if ((!next || last_attempt_ms(d) < last_attempt_ms(next)) && is_restore_test_due(mgr, p, d, moment))
+		if ((!next || last_restore_test_ms(d) < last_restore_test_ms(next)) &&
+		    is_restore_test_due(mgr, p, d, moment))
 			next = d;
 	}
-	if (!next || !manager__may_repeat(mgr, "retry test", next->spec->uuid, moment, RETRY_MS))
+	if (!next || !manager__may_repeat_decision(mgr, "retry test", next->spec->uuid, moment, RETRY_MS))
 		return false;
-	if (!has_capacity(m, next) || is_short_of_space(mgr, next->spec))
+	if (!has_restore_test_capacity(m, next) || is_pool_short_of_space(mgr, next->spec))
 		return true;
 	c = manager__propose(mgr, "the last backup of %s is tested, for the recovery objective of %s", next->spec->name,
 			     p->who);
@@ -227,18 +228,18 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 	return true;
 }
 
-void manager__decide_objectives(struct manager *mgr, const struct model *m)
+void manager__decide_backup_objectives(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Domain *d = model_domain_under_test(m), *restored = model_restore_test_domain(m);
 
-	if (manager__may_repeat(mgr, "retry objectives", "", 0, NOTE_MS))
+	if (manager__may_repeat_decision(mgr, "retry objectives", "", 0, NOTE_MS))
 		for (size_t i = 0; i < m->state->n_domains; i++)
-			report_objective_state(mgr, m, m->state->domains[i]);
+			report_backup_objective_state(mgr, m, m->state->domains[i]);
 	if (restored && (!d || !model_str_equal(restored->restore_test_of, d->spec->uuid)))
-		delete_test_domain(mgr, restored);
+		delete_restore_test_domain(mgr, restored);
 	else if (d)
 		monitor_restore_test(mgr, m, d, restored);
-	else if (!manager__is_ha_disarmed(m) && !test_preemption_reason(mgr, m, NULL))
+	else if (!manager__is_ha_disarmed(m) && !restore_test_preemption_reason(mgr, m, NULL))
 		for (size_t i = 0; i < m->state->n_objectives && !begin_restore_test(mgr, m, m->state->objectives[i]);
 		     i++)
 			;

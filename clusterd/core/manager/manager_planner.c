@@ -7,7 +7,7 @@ struct planner *manager__new_planner(const struct manager *mgr, const struct mod
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		sched_hosts_put(&absent, (int)i, !manager__is_member(mgr, m->state->hosts[i]));
-	return planner_new_measured(m, &absent, &mgr->loads, mgr->wall_ms);
+	return planner_new_with_loads(m, &absent, &mgr->loads, mgr->wall_ms);
 }
 
 void manager__update_planner(struct manager *mgr, const struct model *m)
@@ -19,7 +19,7 @@ void manager__update_planner(struct manager *mgr, const struct model *m)
 	model_clear_changes(m, MODEL_SET_NEW_TO_PLANNER);
 }
 
-static void allocate_places(struct manager *mgr, const struct model *m);
+static void allocate_proposed_starts(struct manager *mgr, const struct model *m);
 
 struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 {
@@ -27,7 +27,7 @@ struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 		return mgr->planner;
 	manager__update_planner(mgr, m);
 	mgr->planner_is_current = true;
-	allocate_places(mgr, m);
+	allocate_proposed_starts(mgr, m);
 	return mgr->planner;
 }
 
@@ -36,7 +36,7 @@ Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const s
 {
 	Gantry__Command *c;
 
-	planner_allocate(manager__get_planner(mgr, m), d, to);
+	planner_allocate_domain(manager__get_planner(mgr, m), d, to);
 	if (!manager__may_propose(mgr, "move", d->spec->uuid, state))
 		return NULL;
 	c = manager__propose(mgr, "%s moves from %s to %s: %s", d->spec->name, d->host, to->name, why);
@@ -49,7 +49,7 @@ Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const s
 
 const Gantry__Host *manager__proposed_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const struct pending *p = manager__get_pending_entry(mgr, "place", d->spec->uuid);
+	const struct pending *p = manager__get_pending_decision(mgr, "place", d->spec->uuid);
 
 	return p->state == (d->generation << 8 | d->state) && mgr->now_ms < p->again_ms && !manager__is_ha_disarmed(m)
 		       ? model_host_by_node(m, p->host)
@@ -62,11 +62,11 @@ void manager__reserve_for_start(struct manager *mgr, const struct model *m, cons
 	const Gantry__Task *task = model_domain_task(m, d);
 
 	if (!model_task_starts_domain(task) || !task->stays_stopped)
-		planner_allocate(manager__get_planner(mgr, m), d, h);
+		planner_allocate_domain(manager__get_planner(mgr, m), d, h);
 }
 
 /* Tells the new planner of a step which starts have been proposed but not applied yet. */
-static void allocate_places(struct manager *mgr, const struct model *m)
+static void allocate_proposed_starts(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];

@@ -51,7 +51,8 @@ static struct sched_hosts single_host_set(size_t i)
 }
 
 /* Returns whether the quorum survives the loss of so many more hosts with these off. */
-static bool keeps_quorum(const struct manager *mgr, const struct model *m, struct sched_hosts off, size_t more)
+static bool keeps_quorum_without_hosts(const struct manager *mgr, const struct model *m, struct sched_hosts off,
+				       size_t more)
 {
 	const Gantry__ClusterModel *s = m->state;
 	size_t on = 0;
@@ -60,7 +61,7 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 		const Gantry__Host *h = model_host_by_node(m, s->voters[i]);
 
 		on += h && !sched_hosts_has(&off, (int)model_host_position(m, h->name)) && h->state == HOST(ONLINE) &&
-		      !model_is_asleep(h) && manager__is_member(mgr, h);
+		      !model_is_host_asleep(h) && manager__is_member(mgr, h);
 	}
 	return on >= s->n_voters / 2 + 1 + more || MUTANT(sleeps_below_quorum);
 }
@@ -68,7 +69,7 @@ static bool keeps_quorum(const struct manager *mgr, const struct model *m, struc
 /* Returns whether the quorum can do without this host, and then without one more. */
 static bool can_quorum_spare_host(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	return h->worker || keeps_quorum(mgr, m, single_host_set(model_host_position(m, h->name)), 1);
+	return h->worker || keeps_quorum_without_hosts(mgr, m, single_host_set(model_host_position(m, h->name)), 1);
 }
 
 /* ---- off -------------------------------------------------------------------------- */
@@ -83,7 +84,7 @@ static const char *host_needed_reason(const struct manager *mgr, const struct mo
 		return f->text;
 	if (h->waking)
 		return h->mode_reason;
-	if (!model_is_drained(m, h) && !MUTANT(sleeps_full))
+	if (!model_is_host_drained(m, h) && !MUTANT(sleeps_full))
 		return "it is not empty";
 	if (h->node_id == m->state->leader)
 		return "it leads the cluster now";
@@ -149,14 +150,15 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 	    mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
 	if (f->wakes == WAKE_TRIES) {
-		if (model_is_asleep(h))
+		if (model_is_host_asleep(h))
 			propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, f->text);
 		return;
 	}
 	f->wakes++;
 	f->running = true;
 	manager__add_action(mgr, MANAGER_ACTION_SWITCH_ON,
-			    model_is_asleep(h) ? "it is needed again" : "it was rebooting when it had to be fenced")
+			    model_is_host_asleep(h) ? "it is needed again"
+						    : "it was rebooting when it had to be fenced")
 		->host = h->name;
 }
 
@@ -167,7 +169,7 @@ void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, str
 
 	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
 	snprintf(f->text, sizeof(f->text), "%s", rc == 0 ? "it was switched on, and has not come" : text ? text : "");
-	if (rc == 0 || !(model_is_asleep(h) || manager__is_fenced_for_reboot(h)))
+	if (rc == 0 || !(model_is_host_asleep(h) || manager__is_fenced_for_reboot(h)))
 		return;
 	snprintf(note, sizeof(note), "it cannot be switched on (attempt %u of %d): %s", f->wakes, WAKE_TRIES, f->text);
 	manager__log_event(mgr, ERROR, "host", h->name, "wake-failed", note);
@@ -202,7 +204,7 @@ static bool are_all_hosts_loaded(const struct manager *mgr, const struct model *
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_cordoned(h) &&
+		if (!sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_host_cordoned(h) &&
 		    !is_cpu_load_above(mgr, h, share))
 			return false;
 	}
@@ -223,7 +225,7 @@ static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const
 		bool fits;
 
 		if (d->state != DOM(WAITING) || !model_domain_needs_placement(d) ||
-		    manager__get_pending_entry(mgr, "no-capacity", d->spec->uuid)->state != d->generation ||
+		    manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation ||
 		    (model_task_starts_domain(task) && *task->destination &&
 		     !model_str_equal(task->destination, h->name)))
 			continue;
@@ -242,7 +244,7 @@ static void propose_wake_host(struct manager *mgr, const Gantry__Host *h, const 
 }
 
 /* Wakes the host if a domain needs it. Returns whether one does. */
-static bool wake_for_domain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static bool wake_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	const Gantry__Domain *d = find_domain_needing_host(mgr, m, h);
 	char why[LIMIT_NAME_CHARS + 32];
@@ -259,13 +261,14 @@ static bool wake_for_domain(struct manager *mgr, const struct model *m, const Ga
 static void wake_one_host(struct manager *mgr, const struct model *m, bool loads)
 {
 	size_t without = loads ? count_failover_gaps(mgr, m, none, true) : 0;
-	bool fragile = !keeps_quorum(mgr, m, none, 1), busy = loads && are_all_hosts_loaded(mgr, m, none, FULL);
+	bool fragile = !keeps_quorum_without_hosts(mgr, m, none, 1),
+	     busy = loads && are_all_hosts_loaded(mgr, m, none, FULL);
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 		const char *why = NULL;
 
-		if (!model_is_asleep(h))
+		if (!model_is_host_asleep(h))
 			continue;
 		if (fragile && !h->worker)
 			why = "the quorum would hang on every single host";
@@ -287,26 +290,27 @@ static bool is_power_saving_on(const Gantry__ClusterModel *s)
 	       SETTING(s, BALANCE) == GANTRY__BALANCE_POLICY__BALANCE_POLICY_PACK;
 }
 
-static void decide_power_on(struct manager *mgr, const struct model *m, bool loads)
+static void decide_host_power_on(struct manager *mgr, const struct model *m, bool loads)
 {
 	const Gantry__Host **hosts = mgr->watched;
 	bool asleep = false, waking = false;
 
 	for (size_t i = 0; i < mgr->n_watched; i++) {
-		asleep = asleep || model_is_asleep(hosts[i]);
+		asleep = asleep || model_is_host_asleep(hosts[i]);
 		waking = waking || hosts[i]->waking;
 	}
 	if (!asleep || manager__is_ha_disarmed(m))
 		return;
 	for (size_t i = 0; i < mgr->n_watched; i++)
-		if (model_is_asleep(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
+		if (model_is_host_asleep(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
 			propose_wake_host(mgr, hosts[i], "hosts are not switched off any more");
 	if (!is_power_saving_on(m->state))
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
 	for (int on = 1; on >= 0; on--)
 		for (size_t i = 0; i < mgr->n_watched; i++)
-			if (model_is_asleep(hosts[i]) && hosts[i]->waking == on && wake_for_domain(mgr, m, hosts[i]))
+			if (model_is_host_asleep(hosts[i]) && hosts[i]->waking == on &&
+			    wake_host_for_domain(mgr, m, hosts[i]))
 				return;
 	if (!waking)
 		wake_one_host(mgr, m, loads);
@@ -338,12 +342,13 @@ static bool is_spare_host(struct manager *mgr, const struct model *m, size_t i, 
 	const Gantry__Host *h = m->state->hosts[i];
 
 	sched_hosts_put(&off, (int)i, true);
-	return h->state == HOST(ONLINE) && !model_is_cordoned(h) && (model_is_drained(m, h) || MUTANT(sleeps_full)) &&
-	       !has_dependent_domains(m, h) && !find_domain_needing_host(mgr, m, h) &&
-	       !are_all_hosts_loaded(mgr, m, off, CALM) && !count_failover_gaps(mgr, m, off, false);
+	return h->state == HOST(ONLINE) && !model_is_host_cordoned(h) &&
+	       (model_is_host_drained(m, h) || MUTANT(sleeps_full)) && !has_dependent_domains(m, h) &&
+	       !find_domain_needing_host(mgr, m, h) && !are_all_hosts_loaded(mgr, m, off, CALM) &&
+	       !count_failover_gaps(mgr, m, off, false);
 }
 
-static bool can_power_off(struct manager *mgr, const struct model *m, size_t i)
+static bool can_power_off_host(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
@@ -360,24 +365,27 @@ static void report_spare_hosts(struct manager *mgr, const struct model *m)
 	int n = 0;
 
 	for (size_t i = m->state->n_hosts; i-- > 0 && (size_t)n < sizeof(names);) {
-		if (!keeps_quorum(mgr, m, sched_hosts_with(off, (int)i), 0) || !is_spare_host(mgr, m, i, off))
+		if (!keeps_quorum_without_hosts(mgr, m, sched_hosts_with(off, (int)i), 0) ||
+		    !is_spare_host(mgr, m, i, off))
 			continue;
 		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
 		sched_hosts_put(&off, (int)i, true);
 		voters |= !m->state->hosts[i]->worker;
 	}
-	if (!manager__may_repeat(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
+	if (!manager__may_repeat_decision(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
 		return;
 	snprintf(text, sizeof(text),
 		 "hosts without domains that are not needed: %s; after 'clusterctl host drain' they may be switched "
 		 "off%s",
 		 names,
-		 !voters || keeps_quorum(mgr, m, off, 1) ? "" : ", but then the quorum hangs on every single host");
+		 !voters || keeps_quorum_without_hosts(mgr, m, off, 1)
+			 ? ""
+			 : ", but then the quorum hangs on every single host");
 	manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "hosts-spare", text);
 }
 
 /* After any host has joined, all stay on for as long as a moved domain rests. */
-static bool is_cooldown_over(const struct manager *mgr, const struct model *m)
+static bool is_power_off_cooldown_over(const struct manager *mgr, const struct model *m)
 {
 	uint64_t rest_ms = planner_balance_policy(m).rest_s * UINT64_C(1000);
 
@@ -388,10 +396,10 @@ static bool is_cooldown_over(const struct manager *mgr, const struct model *m)
 	return true;
 }
 
-static void decide_power_off(struct manager *mgr, const struct model *m)
+static void decide_host_power_off(struct manager *mgr, const struct model *m)
 {
 	if (SETTING(m->state, BALANCE) != GANTRY__BALANCE_POLICY__BALANCE_POLICY_PACK ||
-	    !manager__is_cluster_idle(mgr, m) || !is_cooldown_over(mgr, m))
+	    !manager__is_cluster_idle(mgr, m) || !is_power_off_cooldown_over(mgr, m))
 		return;
 	if (!is_power_saving_on(m->state)) {
 		report_spare_hosts(mgr, m);
@@ -400,17 +408,17 @@ static void decide_power_off(struct manager *mgr, const struct model *m)
 	for (size_t i = m->state->n_hosts; i-- > 0;) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!can_power_off(mgr, m, i) ||
-		    !manager__may_repeat(mgr, "retry sleep", h->name, h->incarnation, SLEEP_AGAIN_MS))
+		if (!can_power_off_host(mgr, m, i) ||
+		    !manager__may_repeat_decision(mgr, "retry sleep", h->name, h->incarnation, SLEEP_AGAIN_MS))
 			continue;
 		propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ASLEEP, false, "it is empty, and not needed");
 		return;
 	}
 }
 
-void manager__decide_power(struct manager *mgr, const struct model *m, bool loads)
+void manager__decide_host_power(struct manager *mgr, const struct model *m, bool loads)
 {
-	decide_power_on(mgr, m, loads);
+	decide_host_power_on(mgr, m, loads);
 	if (loads)
-		decide_power_off(mgr, m);
+		decide_host_power_off(mgr, m);
 }

@@ -8,7 +8,7 @@
 #define PROPOSAL_PATIENCE_MS 10000 /* after which an unanswered proposal is repeated */
 #define SINCE_GAP_MS 4000	   /* if the state was not seen for this long, it has changed meanwhile */
 
-static const char *text_new(struct manager *mgr, const char *fmt, va_list args)
+static const char *format_decision_text(struct manager *mgr, const char *fmt, va_list args)
 {
 	char text[ERR_TEXT_MAX];
 
@@ -27,7 +27,7 @@ struct manager_action *manager__add_action(struct manager *mgr, enum manager_act
 	return a;
 }
 
-struct pending *manager__get_pending_entry(struct manager *mgr, const char *kind, const char *name)
+struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name)
 {
 	/* Called for each waiting domain after each command. Two letters tell most kinds apart. */
 	uint32_t hash = hash_string(name) + 31u * (uint8_t)kind[0] + (uint8_t)kind[1];
@@ -44,9 +44,10 @@ struct pending *manager__get_pending_entry(struct manager *mgr, const char *kind
 	return p;
 }
 
-bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name, uint64_t state, uint64_t pause_ms)
+bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const char *name, uint64_t state,
+				  uint64_t pause_ms)
 {
-	struct pending *p = manager__get_pending_entry(mgr, kind, name);
+	struct pending *p = manager__get_pending_decision(mgr, kind, name);
 
 	/* Decisions above the limit of a step are made in the next one. */
 	if (mgr->n_actions >= LIMIT_MANAGER_ACTIONS || (p->state == state && mgr->now_ms < p->again_ms))
@@ -58,7 +59,7 @@ bool manager__may_repeat(struct manager *mgr, const char *kind, const char *name
 
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
-	return manager__may_repeat(mgr, kind, name, state, PROPOSAL_PATIENCE_MS);
+	return manager__may_repeat_decision(mgr, kind, name, state, PROPOSAL_PATIENCE_MS);
 }
 
 Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
@@ -68,7 +69,7 @@ Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
 	va_list args;
 
 	va_start(args, fmt);
-	reason = text_new(mgr, fmt, args);
+	reason = format_decision_text(mgr, fmt, args);
 	va_end(args);
 	c->epoch = mgr->epoch;
 	mgr->commands = mem_realloc(mgr->commands, (mgr->n_commands + 1) * sizeof(*mgr->commands));
@@ -94,7 +95,7 @@ void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, con
 
 uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
-	struct pending *p = manager__get_pending_entry(mgr, kind, name);
+	struct pending *p = manager__get_pending_decision(mgr, kind, name);
 
 	/* again_ms: the last call; since_ms: the beginning of the state. */
 	if (p->state != state || mgr->now_ms - p->again_ms > SINCE_GAP_MS) {
@@ -105,8 +106,8 @@ uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const ch
 	return p->since_ms;
 }
 
-void manager__evict(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
-		    bool shutdown)
+void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
+			   bool shutdown)
 {
 	Gantry__Command *c;
 

@@ -34,16 +34,16 @@ static bool is_other_host_lost(const struct manager *mgr, const Gantry__Host *h,
 	return false;
 }
 
-static uint64_t waited_ms(struct manager *mgr, const struct model *m, const Gantry__Host *h, const char *what)
+static uint64_t roll_step_waited_ms(struct manager *mgr, const struct model *m, const Gantry__Host *h, const char *what)
 {
 	return mgr->now_ms - manager__state_since_ms(mgr, what, h->name, m->state->roll->step_index);
 }
 
-static const char *unhealthy_reason(const struct manager *mgr, const Gantry__Host *h)
+static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry__Host *h)
 {
 	if (h->state != HOST(ONLINE) || !manager__is_member(mgr, h))
 		return "it is not in the cluster";
-	if (!manager__contains_id(mgr->synced, mgr->n_synced, h->node_id))
+	if (!manager__contains_node_id(mgr->synced, mgr->n_synced, h->node_id))
 		return "it does not have the whole log yet";
 	if (!h->agent_connected)
 		return "its agent does not answer";
@@ -58,14 +58,14 @@ static bool drain_is_blocked(struct manager *mgr, const struct model *m, const G
 	bool blocked = !m->state->roll->may_stop && manager__only_unmovable_remain(mgr, m, h, &who);
 
 	/* Calling it each time restarts the waiting time when a domain could move meanwhile. */
-	blocked = blocked && waited_ms(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
+	blocked = blocked && roll_step_waited_ms(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
 	if (blocked)
 		buf_printf(why, "%s", buf_str(&who));
 	buf_free(&who);
 	return blocked;
 }
 
-static bool is_in_current_batch(const struct model *m, uint32_t node_id)
+static bool is_host_in_roll_batch(const struct model *m, uint32_t node_id)
 {
 	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
 		if (model_roll_host(m, i) && model_roll_host(m, i)->node_id == node_id)
@@ -75,13 +75,13 @@ static bool is_in_current_batch(const struct model *m, uint32_t node_id)
 
 /* Returns whether the quorum needs these hosts: without it, every host would end its HA domains. Half of the voters
  * continue once the others are confirmed dead. */
-static bool are_needed_for_quorum(const struct manager *mgr, const struct model *m)
+static bool are_hosts_needed_for_quorum(const struct manager *mgr, const struct model *m)
 {
 	size_t others = 0;
 
 	for (size_t i = 0; i < m->state->n_voters; i++)
-		others += !is_in_current_batch(m, m->state->voters[i]) &&
-			  manager__contains_id(mgr->members, mgr->n_members, m->state->voters[i]);
+		others += !is_host_in_roll_batch(m, m->state->voters[i]) &&
+			  manager__contains_node_id(mgr->members, mgr->n_members, m->state->voters[i]);
 	return 2 * others < m->state->n_voters;
 }
 
@@ -105,7 +105,7 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	if (is_other_host_lost(mgr, h, why))
 		return true;
 	if (m->state->roll->reboot && step <= STEP(WORK) && model_is_voter(m->state, h->node_id) &&
-	    are_needed_for_quorum(mgr, m)) {
+	    are_hosts_needed_for_quorum(mgr, m)) {
 		buf_printf(why, "%s cannot be rebooted: without it there is no quorum", h->name);
 		return true;
 	}
@@ -120,15 +120,15 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	}
 	if (step == STEP(DRAIN))
 		return drain_is_blocked(mgr, m, h, why);
-	if (step == STEP(RETURN) && model_is_cordoned(h) && !have_domains_returned(m, h)) {
+	if (step == STEP(RETURN) && model_is_host_cordoned(h) && !have_domains_returned(m, h)) {
 		buf_printf(why, "%s is %s again, and not all of its domains are back: 'clusterctl host %s %s' first",
-			   h->name, model_mode_string(h), model_mode_exit_command(h), h->name);
+			   h->name, model_host_mode_string(h), model_mode_exit_command(h), h->name);
 		return true;
 	}
-	ill = step == STEP(HEALTH) ? unhealthy_reason(mgr, h) : NULL;
-	if (ill && waited_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
+	ill = step == STEP(HEALTH) ? host_unhealthy_reason(mgr, h) : NULL;
+	if (ill && roll_step_waited_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
-	if (step == STEP(REBOOT) && waited_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
+	if (step == STEP(REBOOT) && roll_step_waited_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
 		buf_printf(why, "%s has not booted again", h->name);
 	return why->len;
 }
@@ -138,7 +138,7 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 /* Counts the HA domains that could not restart after a loss. */
 static size_t count_failover_gaps(const struct model *m, struct planner *p)
 {
-	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_reserve(planner_sched(p), NULL, 0) : 0;
+	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0) : 0;
 }
 
 /* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
@@ -159,7 +159,7 @@ static bool can_spare_hosts(const struct model *m, char *const *hosts, size_t n,
 			continue;
 		to = manager__find_drain_target(p, m, d, to, &text);
 		if (to)
-			planner_allocate(p, d, to);
+			planner_allocate_domain(p, d, to);
 		else
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
@@ -170,15 +170,15 @@ static bool can_spare_hosts(const struct model *m, char *const *hosts, size_t n,
 	return !why->len;
 }
 
-/* Returns how many voters can boot at the same time. If the quorum needs even one, are_needed_for_quorum() pauses the
- * roll. */
+/* Returns how many voters can boot at the same time. If the quorum needs even one, are_hosts_needed_for_quorum() pauses
+ * the roll. */
 static size_t count_spare_voters(const struct model *m)
 {
 	return m->state->n_voters > 2 ? (m->state->n_voters - 1) / 2 : 1;
 }
 
 /* A host that does not exist counts as a voter. */
-static bool is_voter(const struct model *m, const char *host)
+static bool is_host_voter(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 
@@ -186,25 +186,25 @@ static bool is_voter(const struct model *m, const char *host)
 }
 
 /* Returns how many of these hosts, from the first one on, can boot at the same time. */
-static size_t max_batch_for_quorum(const struct model *m, char *const *hosts, size_t n)
+static size_t max_roll_batch_for_quorum(const struct model *m, char *const *hosts, size_t n)
 {
 	size_t k = 0, voters = 0;
 
-	while (k < n && (voters += is_voter(m, hosts[k])) <= count_spare_voters(m))
+	while (k < n && (voters += is_host_voter(m, hosts[k])) <= count_spare_voters(m))
 		k++;
 	return k;
 }
 
 /* Returns how many of these hosts, from the first one on, can be maintained at the same time. ret_why: why not as many
  * as requested. */
-static size_t max_batch_size(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
-			     struct buf *ret_why)
+static size_t max_roll_batch_size(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
+				  struct buf *ret_why)
 {
 	size_t most = wanted < n ? wanted : n, k, before;
 	struct planner *p;
 
 	if (reboot)
-		most = max_batch_for_quorum(m, hosts, most);
+		most = max_roll_batch_for_quorum(m, hosts, most);
 	for (size_t i = 0; i < most; i++)
 		if (!model_host(m, hosts[i]))
 			return 1;
@@ -226,21 +226,21 @@ static size_t max_batch_size(const struct model *m, char *const *hosts, size_t n
 	return k ? k : 1;
 }
 
-static size_t next_host_batch(const struct model *m, struct buf *ret_why)
+static size_t next_roll_host_batch(const struct model *m, struct buf *ret_why)
 {
 	const Gantry__Roll *roll = m->state->roll;
 	size_t at = roll->at + derived_roll_batch_size(roll);
 
-	return at < roll->n_hosts
-		       ? max_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once, roll->reboot, ret_why)
-		       : 1;
+	return at < roll->n_hosts ? max_roll_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once,
+							roll->reboot, ret_why)
+				  : 1;
 }
 
 /* ---- the steps -------------------------------------------------------------------------------- */
 
 /* Returns the next step of the i-th host in hand; NONE: the present one is not complete. The administrator's steps end
  * when their host reports it. */
-static Gantry__RollStep next_step(const struct manager *mgr, const struct model *m, size_t i)
+static Gantry__RollStep next_host_roll_step(const struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Host *h = model_roll_host(m, i);
 
@@ -250,7 +250,7 @@ static Gantry__RollStep next_step(const struct manager *mgr, const struct model 
 	case STEP(REBOOT):
 		return h->state == HOST(ONLINE) && model_roll_has_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
-		return unhealthy_reason(mgr, h) ? STEP(NONE) : STEP(RETURN);
+		return host_unhealthy_reason(mgr, h) ? STEP(NONE) : STEP(RETURN);
 	case STEP(RETURN):
 		return have_domains_returned(m, h) ? STEP(DRAIN) : STEP(NONE);
 	default:
@@ -259,17 +259,17 @@ static Gantry__RollStep next_step(const struct manager *mgr, const struct model 
 }
 
 /* All hosts in hand take the next step together. */
-static Gantry__RollStep next_batch_step(const struct manager *mgr, const struct model *m)
+static Gantry__RollStep next_roll_batch_step(const struct manager *mgr, const struct model *m)
 {
 	Gantry__RollStep next = STEP(DRAIN);
 
 	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll) && next != STEP(NONE); i++)
 		if (model_roll_host(m, i))
-			next = next_step(mgr, m, i);
+			next = next_host_roll_step(mgr, m, i);
 	return next;
 }
 
-static const char *step_string(Gantry__RollStep step)
+static const char *roll_step_string(Gantry__RollStep step)
 {
 	switch (step) {
 	case STEP(DRAIN):
@@ -283,7 +283,7 @@ static const char *step_string(Gantry__RollStep step)
 	}
 }
 
-static void propose_step(struct manager *mgr, const struct model *m, Gantry__RollStep next)
+static void propose_roll_step(struct manager *mgr, const struct model *m, Gantry__RollStep next)
 {
 	const Gantry__Roll *roll = m->state->roll;
 	char names[ROLL_NAMES_MAX];
@@ -292,19 +292,20 @@ static void propose_step(struct manager *mgr, const struct model *m, Gantry__Rol
 
 	if (!manager__may_propose(mgr, "roll", "step", roll->step_index))
 		return;
-	c = manager__propose(mgr, "roll, %s: %s", model_roll_host_names(roll, names, sizeof(names)), step_string(next));
+	c = manager__propose(mgr, "roll, %s: %s", model_roll_host_names(roll, names, sizeof(names)),
+			     roll_step_string(next));
 	c->body_case = GANTRY__COMMAND__BODY_ROLL_STEP;
 	c->roll_step = PB_NEW(Gantry__CmdRollStep, gantry__cmd_roll_step__init);
 	c->roll_step->step_index = roll->step_index;
 	c->roll_step->next = next;
 	if (next == STEP(DRAIN) && roll->at_once > 1)
-		c->roll_step->in_hand = (uint32_t)next_host_batch(m, &why);
+		c->roll_step->in_hand = (uint32_t)next_roll_host_batch(m, &why);
 	if (why.len)
 		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "roll-fewer", buf_str(&why));
 	buf_free(&why);
 }
 
-static void propose_pause(struct manager *mgr, const struct model *m, const char *why)
+static void propose_roll_pause(struct manager *mgr, const struct model *m, const char *why)
 {
 	Gantry__Command *c;
 
@@ -322,7 +323,7 @@ static void propose_pause(struct manager *mgr, const struct model *m, const char
 static bool mutant_forgets_roll(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	struct pending *p = MUTANT(roll_forgotten) ? manager__get_pending_entry(mgr, "roll", "known") : NULL;
+	struct pending *p = MUTANT(roll_forgotten) ? manager__get_pending_decision(mgr, "roll", "known") : NULL;
 
 	if (p && p->state == PENDING_NONE)
 		p->state = roll->at || roll->step != STEP(DRAIN);
@@ -331,7 +332,7 @@ static bool mutant_forgets_roll(struct manager *mgr, const struct model *m)
 	return p && p->state;
 }
 
-static bool is_batch_blocked(struct manager *mgr, const struct model *m, struct buf *why)
+static bool is_roll_batch_blocked(struct manager *mgr, const struct model *m, struct buf *why)
 {
 	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
 		if (model_roll_host(m, i) && is_maintenance_blocked(mgr, m, model_roll_host(m, i), why))
@@ -346,11 +347,11 @@ void manager__decide_roll(struct manager *mgr, const struct model *m)
 
 	if (!model_roll_is_active(m) || m->state->roll->paused || mutant_forgets_roll(mgr, m))
 		return;
-	next = next_batch_step(mgr, m);
-	if (is_batch_blocked(mgr, m, &why))
-		propose_pause(mgr, m, buf_str(&why));
+	next = next_roll_batch_step(mgr, m);
+	if (is_roll_batch_blocked(mgr, m, &why))
+		propose_roll_pause(mgr, m, buf_str(&why));
 	else if (next != STEP(NONE))
-		propose_step(mgr, m, next);
+		propose_roll_step(mgr, m, next);
 	buf_free(&why);
 }
 
@@ -362,7 +363,8 @@ struct check {
 	size_t stays;
 };
 
-static void check_host(const struct model *m, struct check *check, const Gantry__Host *h, struct buf *ret_stays)
+static void check_host_can_be_drained(const struct model *m, struct check *check, const Gantry__Host *h,
+				      struct buf *ret_stays)
 {
 	MODEL_EACH_ON (i, m, h->name) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -370,7 +372,7 @@ static void check_host(const struct model *m, struct check *check, const Gantry_
 
 		check->to = manager__find_drain_target(check->planner, m, d, check->to, &why);
 		if (check->to)
-			planner_allocate(check->planner, d, check->to);
+			planner_allocate_domain(check->planner, d, check->to);
 		else
 			buf_printf(ret_stays, "%s%s cannot leave %s: %s", ret_stays->len ? "\n" : "", d->spec->name,
 				   h->name, buf_str(&why));
@@ -381,7 +383,7 @@ static void check_host(const struct model *m, struct check *check, const Gantry_
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */
-static bool first_host_batch(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
+static bool first_roll_host_batch(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
 {
 	char **hosts = mem_alloc((m->state->n_hosts + 1) * sizeof(*hosts));
 	size_t spared = count_spare_voters(m), n = c->n_hosts;
@@ -391,14 +393,15 @@ static bool first_host_batch(const struct model *m, Gantry__CmdRollStart *c, str
 	for (size_t i = 0; !c->n_hosts && i < m->state->n_hosts; i++)
 		hosts[n++] = m->state->hosts[i]->name;
 	for (size_t i = 0; i < n; i++)
-		all_vote = all_vote && is_voter(m, c->n_hosts ? c->hosts[i] : hosts[i]);
+		all_vote = all_vote && is_host_voter(m, c->n_hosts ? c->hosts[i] : hosts[i]);
 	if (c->reboot && all_vote && c->at_once > spared)
 		buf_printf(ret_refusal,
 			   "%u hosts cannot be rebooted at the same time: without them there is no quorum; "
 			   "--at-once %zu is the most",
 			   c->at_once, spared);
 	else
-		c->in_hand = (uint32_t)max_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
+		c->in_hand =
+			(uint32_t)max_roll_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
 	buf_free(&why);
 	free(hosts);
 	return !ret_refusal->len;
@@ -408,7 +411,7 @@ bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct b
 {
 	struct check check = {0};
 
-	if (c->at_once > 1 && !model_roll_is_active(m) && !first_host_batch(m, c, ret_stays))
+	if (c->at_once > 1 && !model_roll_is_active(m) && !first_roll_host_batch(m, c, ret_stays))
 		return false;
 	check.planner = planner_new(m);
 	/* The model refuses a second roll. */
@@ -421,7 +424,7 @@ bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct b
 			buf_printf(ret_stays, "\nthe hosts from %s on were not checked", h->name);
 			break;
 		}
-		check_host(m, &check, h, ret_stays);
+		check_host_can_be_drained(m, &check, h, ret_stays);
 	}
 	planner_free(check.planner);
 	return !ret_stays->len || c->may_stop;

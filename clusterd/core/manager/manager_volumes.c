@@ -87,7 +87,7 @@ static void place_replica(struct manager *mgr, const struct model *m, const Gant
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
 	host = model_choose_replica_host(m, v, d);
 	if (!host || (v->replica && model_str_equal(host, v->replica->host)) ||
-	    !manager__may_repeat(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
+	    !manager__may_repeat_decision(mgr, "replica", id, m->state->applied_epoch, REPLICA_AGAIN_MS))
 		return;
 	c = manager__propose(mgr, "%s gets a replica of %s%s%s", host, id, v->replica ? " instead of " : "",
 			     v->replica ? v->replica->host : "");

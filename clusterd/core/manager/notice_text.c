@@ -41,12 +41,12 @@ static void set_sanitized_text(Gantry__Notice *notice, char **field, struct buf 
 	buf_free(text);
 }
 
-static struct draft draft_begin(void)
+static struct draft notice_draft_begin(void)
 {
 	return (struct draft){.notice = PB_NEW(Gantry__Notice, gantry__notice__init)};
 }
 
-static Gantry__Notice *draft_end(struct draft *d)
+static Gantry__Notice *notice_draft_end(struct draft *d)
 {
 	set_sanitized_text(d->notice, &d->notice->title, &d->title, LIMIT_NOTIFY_TITLE_CHARS, false);
 	set_sanitized_text(d->notice, &d->notice->text, &d->text, LIMIT_NOTIFY_TEXT_BYTES, true);
@@ -54,7 +54,7 @@ static Gantry__Notice *draft_end(struct draft *d)
 }
 
 /* Ends the present list and begins another one; NULL: none. */
-static void begin_list(struct draft *d, const char *heading)
+static void begin_notice_list(struct draft *d, const char *heading)
 {
 	if (d->left_out)
 		buf_printf(&d->text, "- and %zu more\n", d->left_out);
@@ -82,16 +82,17 @@ __attribute__((format(printf, 2, 3))) static void item(struct draft *d, const ch
 		buf_printf(&d->text, "- %s\n", line);
 }
 
-static void raise_severity(struct draft *d, Gantry__EventSeverity severity)
+static void raise_notice_severity(struct draft *d, Gantry__EventSeverity severity)
 {
 	if (severity > d->notice->severity)
 		d->notice->severity = severity;
 }
 
 /* The first of the worst things becomes the title. */
-static void set_title_if_worse(struct draft *d, Gantry__EventSeverity severity, const char *subject, const char *text)
+static void set_notice_title_if_worse(struct draft *d, Gantry__EventSeverity severity, const char *subject,
+				      const char *text)
 {
-	raise_severity(d, severity);
+	raise_notice_severity(d, severity);
 	if (d->items++ && severity <= d->title_severity)
 		return;
 	d->title_severity = severity;
@@ -116,7 +117,7 @@ static char *time_between(uint64_t from_ms, uint64_t to_ms)
 
 /* ---- the incident */
 
-static size_t count_domains(const struct model *m, const char *host)
+static size_t count_incident_domains(const struct model *m, const char *host)
 {
 	size_t n = 0;
 
@@ -126,7 +127,7 @@ static size_t count_domains(const struct model *m, const char *host)
 }
 
 /* Returns whether the host is still neither fenced nor back. */
-static bool write_host(struct draft *d, const struct model *m, const Gantry__IncidentHost *h)
+static bool describe_incident_host(struct draft *d, const struct model *m, const Gantry__IncidentHost *h)
 {
 	const Gantry__Host *now = model_host(m, h->name);
 	_cleanup_free_ char *dead = time_between(h->lost_ms, h->dead_ms), *back = time_between(h->lost_ms, h->back_ms);
@@ -142,15 +143,15 @@ static bool write_host(struct draft *d, const struct model *m, const Gantry__Inc
 		buf_printf(&line, " It was online again after %s.", back);
 	if (open)
 		buf_printf(&line, " It is NOT FENCED, so its domains (%zu) cannot restart elsewhere.",
-			   count_domains(m, h->name));
+			   count_incident_domains(m, h->name));
 	item(d, "%s", buf_str(&line));
 	buf_free(&line);
 	if (h->dead_ms || open)
-		raise_severity(d, ERROR);
+		raise_notice_severity(d, ERROR);
 	return open;
 }
 
-static void write_down_domains(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
+static void describe_down_domains(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
 {
 	const Gantry__Domain *now = model_domain_by_uuid(m, lost->uuid);
 	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_to_string(now->why) : str_dup(now->reason);
@@ -161,21 +162,21 @@ static void write_down_domains(struct draft *d, const struct model *m, const Gan
 		item(d, "%s was deleted", lost->name);
 }
 
-static void write_incident(struct draft *d, const struct model *m, const Gantry__Incident *incident)
+static void write_incident_notice(struct draft *d, const struct model *m, const Gantry__Incident *incident)
 {
 	size_t down = 0, up = 0, open = 0, back = 0;
 
-	raise_severity(d, WARNING);
-	begin_list(d, "Hosts");
+	raise_notice_severity(d, WARNING);
+	begin_notice_list(d, "Hosts");
 	for (size_t i = 0; i < incident->n_hosts; i++) {
-		open += write_host(d, m, incident->hosts[i]);
+		open += describe_incident_host(d, m, incident->hosts[i]);
 		back += incident->hosts[i]->back_ms != 0;
 	}
-	begin_list(d, "Domains that DO NOT RUN");
+	begin_notice_list(d, "Domains that DO NOT RUN");
 	for (size_t i = 0; i < incident->n_domains; i++)
 		if (!incident->domains[i]->runs_ms && ++down)
-			write_down_domains(d, m, incident->domains[i]);
-	begin_list(d, "Domains that run again");
+			describe_down_domains(d, m, incident->domains[i]);
+	begin_notice_list(d, "Domains that run again");
 	for (size_t i = 0; i < incident->n_domains; i++) {
 		const Gantry__IncidentDomain *x = incident->domains[i];
 		_cleanup_free_ char *took = time_between(x->lost_ms, x->runs_ms);
@@ -205,11 +206,11 @@ bool notice_text_has_event(const Gantry__Event *e)
 				    "domain-crashed domain-restarting domain-memory-lost domain-evicted fence-failed "
 				    "fence-held host-unfenceable host-given-up host-sleeps-on roll-paused drain-stuck";
 
-	return e->severity != INFO && model__has_token(kinds, e->kind);
+	return e->severity != INFO && model__list_has_token(kinds, e->kind);
 }
 
 /* Of events with the same kind and subject only the last one is shown. */
-static void write_events(struct draft *d, const Gantry__ClusterModel *s)
+static void write_notice_events(struct draft *d, const Gantry__ClusterModel *s)
 {
 	_cleanup_free_ const Gantry__Event **events = mem_alloc((s->n_events + 1) * sizeof(*events));
 	size_t n = 0;
@@ -217,7 +218,7 @@ static void write_events(struct draft *d, const Gantry__ClusterModel *s)
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i]->id >= s->notify->next_event_id && notice_text_has_event(s->events[i]))
 			events[n++] = s->events[i];
-	begin_list(d, "Events");
+	begin_notice_list(d, "Events");
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Event *e = events[i];
 		size_t count = 0, last = i;
@@ -234,13 +235,13 @@ static void write_events(struct draft *d, const Gantry__ClusterModel *s)
 		if (count > 1)
 			snprintf(times, sizeof(times), " (%zu times)", count);
 		item(d, "%s, %s: %s%s", format_utc_time(e->time_ms, at), e->subject, e->text, times);
-		set_title_if_worse(d, e->severity, e->subject, e->text);
+		set_notice_title_if_worse(d, e->severity, e->subject, e->text);
 	}
 }
 
 /* ---- notices */
 
-static void write_new_findings(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry__EventSeverity severity)
+static void add_new_findings_to_notice(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry__EventSeverity severity)
 {
 	for (size_t i = 0; i < c->n_found; i++) {
 		const Gantry__Finding *f = c->found[i];
@@ -249,38 +250,38 @@ static void write_new_findings(struct draft *d, const Gantry__CmdNotifyQueue *c,
 			continue;
 		item(d, "%s %s: %s%s%s", severity == ERROR ? "ERROR" : "WARNING", f->subject, f->text,
 		     *f->remedy ? ". Remedy: " : "", f->remedy);
-		set_title_if_worse(d, severity, f->subject, f->text);
+		set_notice_title_if_worse(d, severity, f->subject, f->text);
 	}
 }
 
-static void write_resolved_findings(struct draft *d, const Gantry__CmdNotifyQueue *c)
+static void describe_resolved_findings(struct draft *d, const Gantry__CmdNotifyQueue *c)
 {
-	begin_list(d, "Problems that are gone");
+	begin_notice_list(d, "Problems that are gone");
 	for (size_t i = 0; i < c->n_gone; i++) {
 		item(d, "%s: %s", c->gone[i]->subject, c->gone[i]->text);
-		raise_severity(d, c->gone[i]->severity);
+		raise_notice_severity(d, c->gone[i]->severity);
 		if (d->notice->resolved)
-			set_title_if_worse(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
+			set_notice_title_if_worse(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
 	}
 }
 
 Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue *c)
 {
-	struct draft d = draft_begin();
+	struct draft d = notice_draft_begin();
 	struct buf incident_title = {0};
 
 	if (c->incident_index) {
-		write_incident(&d, m, m->state->notify->incident);
+		write_incident_notice(&d, m, m->state->notify->incident);
 		incident_title = d.title;
 		d.title = (struct buf){0};
 	}
-	write_events(&d, m->state);
-	begin_list(&d, "New problems");
-	write_new_findings(&d, c, ERROR);
-	write_new_findings(&d, c, WARNING);
+	write_notice_events(&d, m->state);
+	begin_notice_list(&d, "New problems");
+	add_new_findings_to_notice(&d, c, ERROR);
+	add_new_findings_to_notice(&d, c, WARNING);
 	d.notice->resolved = !c->incident_index && !d.items;
-	write_resolved_findings(&d, c);
-	begin_list(&d, NULL);
+	describe_resolved_findings(&d, c);
+	begin_notice_list(&d, NULL);
 	if (c->incident_index) {
 		buf_free(&d.title);
 		d.title = incident_title;
@@ -289,12 +290,12 @@ Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue 
 	}
 	if (c->incident_index && !c->incident_over)
 		buf_printf(&d.text, "\nThe incident is not over. Another message follows when it is.\n");
-	return draft_end(&d);
+	return notice_draft_end(&d);
 }
 
 Gantry__Notice *notice_text_no_quorum(const char *host, const char *state)
 {
-	struct draft d = draft_begin();
+	struct draft d = notice_draft_begin();
 
 	d.notice->severity = ERROR;
 	buf_printf(&d.title, "%s has no quorum", host);
@@ -302,15 +303,15 @@ Gantry__Notice *notice_text_no_quorum(const char *host, const char *state)
 		   "%s: %s\n\nHosts without a quorum stop their HA domains and start none. Either this host is cut "
 		   "off, or most hosts have failed. Run 'clusterctl cluster status' on each host that you can reach.\n",
 		   host, state);
-	return draft_end(&d);
+	return notice_draft_end(&d);
 }
 
 Gantry__Notice *notice_text_test(const char *host, const char *target)
 {
-	struct draft d = draft_begin();
+	struct draft d = notice_draft_begin();
 
 	buf_printf(&d.title, "test of the notification target %s", target);
 	buf_printf(&d.text, "%s has sent this message for 'clusterctl notify test %s'. Nothing has to be done.\n", host,
 		   target);
-	return draft_end(&d);
+	return notice_draft_end(&d);
 }

@@ -38,7 +38,7 @@ struct notices *notices_new(void)
 	return mem_alloc(sizeof(struct notices));
 }
 
-static void changes_free(struct change *changes, size_t n)
+static void finding_changes_free(struct change *changes, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		gantry__finding__free_unpacked(changes[i].finding, NULL);
@@ -48,7 +48,7 @@ static void changes_free(struct change *changes, size_t n)
 void notices_free(struct notices *n)
 {
 	if (n)
-		changes_free(n->changes, n->n_changes);
+		finding_changes_free(n->changes, n->n_changes);
 	free(n);
 }
 
@@ -59,7 +59,7 @@ static uint64_t notify_delay_ms(const struct model *m)
 
 /* ---- findings */
 
-static size_t count_kind(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
+static size_t count_findings_of_kind(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
 {
 	size_t count = 0;
 
@@ -69,13 +69,14 @@ static size_t count_kind(Gantry__Finding *const *list, size_t n, const Gantry__F
 }
 
 /* Adds a finding to `all`, where each has its own severity, kind and subject. `fresh` has those that are not told. */
-static void merge_finding(const Gantry__NotifyState *s, Gantry__Findings *all, Gantry__Findings *fresh,
-			  Gantry__Finding f)
+static void merge_health_finding(const Gantry__NotifyState *s, Gantry__Findings *all, Gantry__Findings *fresh,
+				 Gantry__Finding f)
 {
 	size_t at = notify_finding_index(all->findings, all->n_findings, &f);
 	bool known = at < all->n_findings || notify_finding_index(s->reported, s->n_reported, &f) < s->n_reported;
 
-	if (!known && count_kind(s->reported, s->n_reported, &f) + count_kind(fresh->findings, fresh->n_findings, &f) >=
+	if (!known && count_findings_of_kind(s->reported, s->n_reported, &f) +
+				      count_findings_of_kind(fresh->findings, fresh->n_findings, &f) >=
 			      LIMIT_NOTIFY_OF_KIND) {
 		f.subject = (char *)OTHERS;
 		f.text = (char *)"there are more findings of the same kind";
@@ -96,8 +97,8 @@ static void merge_finding(const Gantry__NotifyState *s, Gantry__Findings *all, G
 }
 
 /* Adds a change to `next`. It keeps its time if the last run had it, too. */
-static void add_change(const struct notices *n, struct notices *next, const Gantry__Finding *f, bool gone,
-		       uint64_t now_ms)
+static void add_finding_change(const struct notices *n, struct notices *next, const Gantry__Finding *f, bool gone,
+			       uint64_t now_ms)
 {
 	struct change c = {.finding = pb_clone(f), .gone = gone, .since_ms = now_ms};
 
@@ -108,22 +109,22 @@ static void add_change(const struct notices *n, struct notices *next, const Gant
 	next->changes[next->n_changes++] = c;
 }
 
-static void diff_findings(const struct notices *n, const Gantry__NotifyState *s, const Gantry__Findings *found,
-			  uint64_t begun_ms, struct notices *next)
+static void diff_health_findings(const struct notices *n, const Gantry__NotifyState *s, const Gantry__Findings *found,
+				 uint64_t begun_ms, struct notices *next)
 {
 	Gantry__Findings *all = PB_NEW(Gantry__Findings, gantry__findings__init), fresh = GANTRY__FINDINGS__INIT;
 
 	for (size_t i = 0; i < found->n_findings; i++)
-		merge_finding(s, all, &fresh, *found->findings[i]);
+		merge_health_finding(s, all, &fresh, *found->findings[i]);
 	for (size_t i = 0; i < all->n_findings; i++) {
 		size_t at = notify_finding_index(s->reported, s->n_reported, all->findings[i]);
 
 		if (at == s->n_reported || all->findings[i]->more > s->reported[at]->more)
-			add_change(n, next, all->findings[i], false, begun_ms);
+			add_finding_change(n, next, all->findings[i], false, begun_ms);
 	}
 	for (size_t i = 0; i < s->n_reported; i++)
 		if (notify_finding_index(all->findings, all->n_findings, s->reported[i]) == all->n_findings)
-			add_change(n, next, s->reported[i], true, begun_ms);
+			add_finding_change(n, next, s->reported[i], true, begun_ms);
 	free(fresh.findings);
 	gantry__findings__free_unpacked(all, NULL);
 }
@@ -134,17 +135,17 @@ void notices_on_verify_result(struct notices *n, const struct model *m, const Ga
 	struct notices next = {0};
 
 	if (found && m->state->notify) {
-		diff_findings(n, m->state->notify, found, begun_ms, &next);
+		diff_health_findings(n, m->state->notify, found, begun_ms, &next);
 		n->verified_id = m->state->notify->last_id;
 	}
-	changes_free(n->changes, n->n_changes);
+	finding_changes_free(n->changes, n->n_changes);
 	n->changes = next.changes;
 	n->n_changes = next.n_changes;
 	n->verified_ms = begun_ms;
 	n->verify_ms = now_ms - begun_ms;
 }
 
-bool notices_want_verify(const struct notices *n, const struct model *m, uint64_t now_ms)
+bool notices_is_verify_due(const struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	uint64_t pause_ms = notify_delay_ms(m) / 2 < VERIFY_PAUSE_MAX_MS ? notify_delay_ms(m) / 2 : VERIFY_PAUSE_MAX_MS;
 
@@ -160,7 +161,8 @@ bool notices_want_verify(const struct notices *n, const struct model *m, uint64_
 }
 
 /* Adds the changes that have lasted long enough. at_once: new findings need not last. */
-static void add_changes(const struct notices *n, const struct model *m, bool at_once, Gantry__CmdNotifyQueue *c)
+static void add_lasting_finding_changes(const struct notices *n, const struct model *m, bool at_once,
+					Gantry__CmdNotifyQueue *c)
 {
 	/* Otherwise the last notice may have told them. */
 	for (size_t i = 0; n->verified_id == m->state->notify->last_id && i < n->n_changes; i++) {
@@ -198,7 +200,7 @@ static bool is_incident_over(const struct model *m, const Gantry__Incident *inci
 	return are_lost_hosts_resolved(m, incident);
 }
 
-static void watch_incident(struct notices *n, const struct model *m, uint64_t now_ms)
+static void watch_failover_incident(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__Incident *incident = m->state->notify->incident;
 	bool due;
@@ -217,7 +219,7 @@ static void watch_incident(struct notices *n, const struct model *m, uint64_t no
 
 /* ---- events */
 
-static bool events_are_due(struct notices *n, const struct model *m, uint64_t now_ms)
+static bool is_event_notice_due(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const Gantry__Event *oldest = NULL;
@@ -239,7 +241,7 @@ static bool events_are_due(struct notices *n, const struct model *m, uint64_t no
 
 /* ---- the decision */
 
-static void watch_notices(struct notices *n, const Gantry__NotifyState *s, uint64_t now_ms)
+static void track_last_notice(struct notices *n, const Gantry__NotifyState *s, uint64_t now_ms)
 {
 	if (s->last_id == n->notice_id)
 		return;
@@ -251,7 +253,7 @@ static void watch_notices(struct notices *n, const Gantry__NotifyState *s, uint6
 	}
 }
 
-Gantry__CmdNotifyQueue *notices_next(struct notices *n, const struct model *m, uint64_t now_ms)
+Gantry__CmdNotifyQueue *notices_next_due(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__NotifyState *s = m->state->notify;
 	Gantry__CmdNotifyQueue *c;
@@ -259,15 +261,15 @@ Gantry__CmdNotifyQueue *notices_next(struct notices *n, const struct model *m, u
 
 	if (!m->state->n_notify_targets)
 		return NULL;
-	watch_notices(n, s, now_ms);
-	watch_incident(n, m, now_ms);
-	events = events_are_due(n, m, now_ms);
+	track_last_notice(n, s, now_ms);
+	watch_failover_incident(n, m, now_ms);
+	events = is_event_notice_due(n, m, now_ms);
 	/* The incident's notice has the findings that it causes, so that they get none of their own. */
 	if (n->due_ms ? n->verified_ms < n->due_ms && now_ms < n->due_ms + NOTICES_VERIFY_MS
 		      : n->untold_ms || (n->notice_ms && now_ms < n->notice_ms + notify_delay_ms(m)))
 		return NULL;
 	c = PB_NEW(Gantry__CmdNotifyQueue, gantry__cmd_notify_queue__init);
-	add_changes(n, m, n->due_ms && n->verified_ms >= n->due_ms, c);
+	add_lasting_finding_changes(n, m, n->due_ms && n->verified_ms >= n->due_ms, c);
 	if (!n->due_ms && !events && !c->n_found && !c->n_gone) {
 		gantry__cmd_notify_queue__free_unpacked(c, NULL);
 		return NULL;

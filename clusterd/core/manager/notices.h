@@ -25,9 +25,9 @@ void notices_free(struct notices *n);
 
 /* Returns the notice that is due now, or NULL. Call it regularly, but not while the last one is being proposed. Owner:
  * caller. */
-Gantry__CmdNotifyQueue *notices_next(struct notices *n, const struct model *m, uint64_t now_ms);
+Gantry__CmdNotifyQueue *notices_next_due(struct notices *n, const struct model *m, uint64_t now_ms);
 /* Returns whether `cluster verify` should be run now. */
-bool notices_want_verify(const struct notices *n, const struct model *m, uint64_t now_ms);
+bool notices_is_verify_due(const struct notices *n, const struct model *m, uint64_t now_ms);
 /* Takes the result of a run that began at begun_ms; borrowed. found NULL: it has failed. */
 void notices_on_verify_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
 			      uint64_t begun_ms, uint64_t now_ms);

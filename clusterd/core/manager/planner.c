@@ -56,26 +56,26 @@ struct planner {
 };
 
 /* Unknown page sizes of a newer release count as ordinary pages. */
-static inline enum sched_pages planner_pages(Gantry__HugePages pages)
+static inline enum sched_pages planner_page_kind(Gantry__HugePages pages)
 {
 	return (unsigned)pages < SCHED_PAGES_KINDS ? (enum sched_pages)pages : SCHED_PAGES_NORMAL;
 }
 
-static inline int planner_position(const struct model *m, const char *host)
+static inline int planner_host_position(const struct model *m, const char *host)
 {
 	size_t i = model_str_empty(host) ? m->state->n_hosts : model_host_position(m, host);
 
 	return i < m->state->n_hosts ? (int)i : SCHED_NOWHERE;
 }
 
-size_t planner_count_violations(const struct planner *p)
+size_t planner_count_rule_violations(const struct planner *p)
 {
 	return sched_rule_violations(p->sched, NULL, 0);
 }
 
 /* ---- a question ------------------------------------------------------------------- */
 
-static const char *exclusion_reason(const struct planner_request *request, const char *host)
+static const char *host_exclusion_reason(const struct planner_request *request, const char *host)
 {
 	for (size_t i = 0; i < 2; i++)
 		if (!model_str_empty(request->exclude[i]) && model_str_equal(request->exclude[i], host))
@@ -84,12 +84,12 @@ static const char *exclusion_reason(const struct planner_request *request, const
 }
 
 /* Returns a constraint that only the model knows, or NULL. */
-static const char *model_constraint(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-				    const struct planner_request *request, char *buf)
+static const char *model_placement_constraint(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+					      const struct planner_request *request, char *buf)
 {
 	Gantry__Host awake;
 	const Gantry__Host *on = placement_host_if_awake(h, &awake); /* asleep: its mode is the reason */
-	const char *why = exclusion_reason(request, h->name);
+	const char *why = host_exclusion_reason(request, h->name);
 
 	if (!why)
 		why = request->replicas_follow ? placement_migration_blocker(m, on, d->spec, buf, PLANNER_WHY_MAX)
@@ -105,7 +105,7 @@ static const char *model_constraint(const struct model *m, const Gantry__Domain 
 	return why;
 }
 
-static bool planner_constraint(void *data, size_t domain, int host, bool runs, char *why, size_t size)
+static bool planner_host_constraint(void *data, size_t domain, int host, bool runs, char *why, size_t size)
 {
 	static const struct planner_request plain = {0};
 	struct planner *p = data;
@@ -114,9 +114,9 @@ static bool planner_constraint(void *data, size_t domain, int host, bool runs, c
 	const char *found = NULL;
 
 	if (p->request)
-		found = model_constraint(p->m, p->requested, h, p->request, text);
+		found = model_placement_constraint(p->m, p->requested, h, p->request, text);
 	else if (domain == p->m->state->n_domains)
-		found = model_constraint(p->m, p->newcomer, h, &plain, text);
+		found = model_placement_constraint(p->m, p->newcomer, h, &plain, text);
 	else if (p->all_constraints)
 		return planner_constraints_exclude(p->all_constraints, domain, (size_t)host, runs, why, size);
 	if (found && why)
@@ -155,25 +155,25 @@ static void end_placement_query(struct planner *p, const Gantry__Domain *d, cons
 
 /* Returns the requested host, the preferred one or the best one, in this order. results: one per host, or NULL, which
  * is much faster. */
-static int select_host(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
-		       struct sched_result *results)
+static int select_placement_host(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
+				 struct sched_result *results)
 {
 	size_t i = model_domain_position(p->m, d->id);
 	const struct sched_domain before = begin_placement_query(p, d, request);
-	int named = planner_position(p->m, model_str_empty(request->host) ? request->prefer : request->host),
-	    best = results ? sched_place(p->sched, i, results) : SCHED_NOWHERE;
+	int named = planner_host_position(p->m, model_str_empty(request->host) ? request->prefer : request->host),
+	    best = results ? sched_place_domain(p->sched, i, results) : SCHED_NOWHERE;
 
-	if (named >= 0 && !sched_obstacle(p->sched, i, named))
+	if (named >= 0 && !sched_host_obstacle(p->sched, i, named))
 		best = named;
 	else if (!model_str_empty(request->host))
 		best = SCHED_NOWHERE;
 	else if (!results)
-		best = sched_place(p->sched, i, NULL);
+		best = sched_place_domain(p->sched, i, NULL);
 	end_placement_query(p, d, request, &before);
 	return best;
 }
 
-static void add_reason(const struct planner *p, const Gantry__Domain *d, size_t i, struct buf *why)
+static void add_host_rejection_reason(const struct planner *p, const Gantry__Domain *d, size_t i, struct buf *why)
 {
 	const Gantry__Host *h = p->m->state->hosts[i];
 	const struct sched_result *v = &p->results[i];
@@ -183,7 +183,7 @@ static void add_reason(const struct planner *p, const Gantry__Domain *d, size_t 
 
 	/* Adds the remedy if huge pages are missing. */
 	if (model_str_equal(v->filter, "memory")) {
-		planner_free_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
+		planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
 		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
 	}
 	buf_printf(why, "%s%s: %s", why->len ? "; " : "", h->name,
@@ -191,7 +191,7 @@ static void add_reason(const struct planner *p, const Gantry__Domain *d, size_t 
 }
 
 /* Returns whether no host can run it and some only lack capacity. */
-static bool lacks_capacity(const struct planner *p)
+static bool hosts_lack_only_capacity(const struct planner *p)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (model_str_equal(p->results[i].filter, "memory") || model_str_equal(p->results[i].filter, "vcpus"))
@@ -200,12 +200,12 @@ static bool lacks_capacity(const struct planner *p)
 }
 
 /* Lists the reasons. In large clusters most hosts have the same ones, and they change constantly. */
-static void add_reasons(const struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
-			struct buf *ret)
+static void add_host_rejection_reasons(const struct planner *p, const Gantry__Domain *d,
+				       const struct planner_request *request, struct buf *ret)
 {
-	int wanted = planner_position(p->m, request->host);
+	int wanted = planner_host_position(p->m, request->host);
 
-	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && lacks_capacity(p)) {
+	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && hosts_lack_only_capacity(p)) {
 		buf_printf(ret,
 			   "no host that may take it has capacity for its %" PRIu64
 			   " MiB and %u vCPUs ('clusterctl plan start %s' has each host's reason)",
@@ -213,9 +213,9 @@ static void add_reasons(const struct planner *p, const Gantry__Domain *d, const 
 		return;
 	}
 	if (wanted >= 0)
-		add_reason(p, d, (size_t)wanted, ret);
+		add_host_rejection_reason(p, d, (size_t)wanted, ret);
 	for (size_t i = 0; model_str_empty(request->host) && i < p->cluster.n_hosts && i < LIMIT_HOST_REASONS; i++)
-		add_reason(p, d, i, ret);
+		add_host_rejection_reason(p, d, i, ret);
 	if (model_str_empty(request->host) && p->cluster.n_hosts > LIMIT_HOST_REASONS)
 		buf_printf(ret, "; and %zu more hosts ('clusterctl plan start %s' has each host's reason)",
 			   p->cluster.n_hosts - LIMIT_HOST_REASONS, d->spec->name);
@@ -237,7 +237,7 @@ static void describe_best_host(const struct planner *p, const Gantry__Domain *d,
 	uint64_t memory;
 	uint32_t vcpus;
 
-	planner_free_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
+	planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
 	if (!request->disks_only)
 		memory -= memory < d->spec->memory_bytes ? memory : d->spec->memory_bytes;
 	buf_printf(ret, "%s suits it best", h->name);
@@ -257,35 +257,35 @@ static int best_host_keeping_reserve(struct planner *p, const Gantry__Domain *d,
 
 	if (!p->cluster.reserve_hosts || best < 0)
 		return best;
-	kept = sched_admit(planner_sched(p), model_domain_position(p->m, d->id), &reserve);
+	kept = sched_admit_domain(planner_get_scheduler(p), model_domain_position(p->m, d->id), &reserve);
 	if (kept < 0 || kept == best)
 		return best;
 	request.host = p->hosts[kept].name;
-	return select_host(p, d, &request, NULL) >= 0 ? kept : best;
+	return select_placement_host(p, d, &request, NULL) >= 0 ? kept : best;
 }
 
 const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain *d,
 					const struct planner_request *request, struct buf *ret_reason)
 {
-	int best = select_host(p, d, request, ret_reason && should_score_all_hosts(p) ? p->results : NULL);
+	int best = select_placement_host(p, d, request, ret_reason && should_score_all_hosts(p) ? p->results : NULL);
 	const Gantry__Host *h;
 	struct buf why = {0};
 
 	if (request->keeps_reserve && ret_reason && model_str_empty(request->host) &&
-	    best != planner_position(p->m, request->prefer))
+	    best != planner_host_position(p->m, request->prefer))
 		best = best_host_keeping_reserve(p, d, *request, best);
 	h = best < 0 ? NULL : p->m->state->hosts[best];
 	if (!ret_reason)
 		return h;
 	if (!h) {
 		if (!should_score_all_hosts(p))
-			select_host(p, d, request, p->results);
-		add_reasons(p, d, request, &why);
+			select_placement_host(p, d, request, p->results);
+		add_host_rejection_reasons(p, d, request, &why);
 		buf_printf(ret_reason, "%s", buf_str(&why));
 		buf_free(&why);
 	} else if (!model_str_empty(request->host)) {
 		buf_printf(ret_reason, "%s was asked for", h->name);
-	} else if (best == planner_position(p->m, request->prefer)) {
+	} else if (best == planner_host_position(p->m, request->prefer)) {
 		buf_printf(ret_reason, "%s", request->prefer_why);
 	} else {
 		describe_best_host(p, d, h, request, ret_reason);
@@ -311,7 +311,7 @@ bool planner_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, con
 		return false;
 	roomless.roomless = true;
 	roomless.host = h->name;
-	return select_host(p, d, &roomless, NULL) >= 0;
+	return select_placement_host(p, d, &roomless, NULL) >= 0;
 }
 
 /* ---- the reserve --------------------------------------------------------------------- */
@@ -324,7 +324,7 @@ static void place_waiting_domains(struct planner *p, size_t but)
 	for (size_t i = 0; i < p->m->state->n_domains; i++) {
 		if (i == but || !p->domains[i].wanted || p->domains[i].host >= 0)
 			continue;
-		p->domains[i].host = sched_place(p->sched, i, NULL);
+		p->domains[i].host = sched_place_domain(p->sched, i, NULL);
 		sched_update_domain(p->sched, i);
 	}
 }
@@ -332,7 +332,7 @@ static void place_waiting_domains(struct planner *p, size_t but)
 static void describe_failover_gaps(struct planner *p, size_t i, int host, struct buf *ret)
 {
 	struct sched_gap gaps[MAX_GAPS_SHOWN];
-	size_t n = sched_check_reserve_with(p->sched, i, host, gaps, MAX_GAPS_SHOWN);
+	size_t n = sched_check_reserve_with_domain(p->sched, i, host, gaps, MAX_GAPS_SHOWN);
 	uint32_t lost = n ? gaps[0].lost.n : 0;
 
 	buf_printf(ret, "if ");
@@ -346,26 +346,28 @@ static void describe_failover_gaps(struct planner *p, size_t i, int host, struct
 	buf_printf(ret, " would have no place");
 }
 
-bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const char *host, struct buf *ret_refusal)
+bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
+				     struct buf *ret_refusal)
 {
 	size_t n = p->m->state->n_domains, i = p->cluster.n_domains > n ? n : model_domain_position(p->m, d->id);
-	struct sched *s = planner_sched(p);
-	int wanted = planner_position(p->m, host), best;
+	struct sched *s = planner_get_scheduler(p);
+	int wanted = planner_host_position(p->m, host), best;
 	bool breaks = false;
 
 	if (!p->cluster.reserve_hosts)
 		return false;
 	place_waiting_domains(p, i);
-	best = sched_place(s, i, p->results);
+	best = sched_place_domain(s, i, p->results);
 	if (wanted >= 0)
 		best = p->results[wanted].filter ? SCHED_NOWHERE : wanted;
 	/* The model has a message for the case that no host is possible. */
 	if (best < 0)
 		return false;
 	if (wanted >= 0)
-		breaks = sched_check_reserve_with(s, i, wanted, NULL, 0) > sched_check_reserve(s, NULL, 0);
+		breaks = sched_check_reserve_with_domain(s, i, wanted, NULL, 0) >
+			 sched_check_failover_reserve(s, NULL, 0);
 	else
-		breaks = sched_admit(s, i, &breaks) < 0;
+		breaks = sched_admit_domain(s, i, &breaks) < 0;
 	if (breaks)
 		describe_failover_gaps(p, i, best, ret_refusal);
 	return breaks;
@@ -385,8 +387,8 @@ static struct sched_hosts draining_hosts(const struct model *m)
 	struct sched_hosts hosts = {0};
 
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
-		int source =
-			m->state->tasks[i]->drain ? planner_position(m, m->state->tasks[i]->source) : SCHED_NOWHERE;
+		int source = m->state->tasks[i]->drain ? planner_host_position(m, m->state->tasks[i]->source)
+						       : SCHED_NOWHERE;
 
 		if (source >= 0)
 			sched_hosts_put(&hosts, source, true);
@@ -400,7 +402,7 @@ static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 	char *why = p->more[i].mode_why;
 
 	if (placement_host_blocker(h, why, PLANNER_WHY_MAX))
-		return h->state == HOST(ONLINE) && !model_is_asleep(h) ? SCHED_CORDONED : SCHED_LOST;
+		return h->state == HOST(ONLINE) && !model_is_host_asleep(h) ? SCHED_CORDONED : SCHED_LOST;
 	if (sched_hosts_has(&p->absent, (int)i)) {
 		snprintf(why, PLANNER_WHY_MAX, "awaited: it is not a member now");
 		return SCHED_CORDONED;
@@ -418,7 +420,7 @@ static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 	return SCHED_CORDONED;
 }
 
-static void add_host(struct planner *p, size_t i)
+static void add_planner_host(struct planner *p, size_t i)
 {
 	const Gantry__Host *h = p->m->state->hosts[i];
 	struct sched_host *s = &p->hosts[i];
@@ -437,12 +439,12 @@ static void add_host(struct planner *p, size_t i)
 
 /* During a migration a domain uses space on both hosts. That includes post-copy, while memory is still on the source.
  */
-static void set_domain_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
+static void set_planner_domain_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
 {
 	const Gantry__Task *task = model_domain_migration(m, d);
-	int also = task ? planner_position(m, model_migration_reserved_host(task)) : SCHED_NOWHERE;
+	int also = task ? planner_host_position(m, model_migration_reserved_host(task)) : SCHED_NOWHERE;
 
-	s->host = planner_position(m, d->host);
+	s->host = planner_host_position(m, d->host);
 	s->moving_to = also;
 	if (also >= 0 && task->committed) {
 		s->moving_to = s->host;
@@ -450,7 +452,7 @@ static void set_domain_hosts(const struct model *m, const Gantry__Domain *d, str
 	}
 }
 
-/* planner_sched() adds `stays` and `alike`, which only balancing and the reserve need. */
+/* planner_get_scheduler() adds `stays` and `alike`, which only balancing and the reserve need. */
 static struct sched_domain to_sched_domain(const struct planner *p, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec, *next = *d->host && d->change ? d->change : spec;
@@ -461,7 +463,7 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 		/* Memory to be added counts immediately; memory to be removed only when it has been removed. */
 		.memory_bytes = next->memory_bytes > spec->memory_bytes ? next->memory_bytes : spec->memory_bytes,
 		.vcpus = next->vcpus > spec->vcpus ? next->vcpus : spec->vcpus,
-		.pages = planner_pages(spec->huge_pages),
+		.pages = planner_page_kind(spec->huge_pages),
 		.host = SCHED_NOWHERE,
 		.moving_to = SCHED_NOWHERE,
 		.rested_s = SCHED_NEVER,
@@ -471,7 +473,7 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 
 	/* A host that only works on its disks does not run it. */
 	if (d != p->newcomer && !d->disks_only)
-		set_domain_hosts(p->m, d, &s);
+		set_planner_domain_hosts(p->m, d, &s);
 	return s;
 }
 
@@ -493,7 +495,7 @@ static struct sched_rule to_sched_rule(const struct model *m, const Gantry__Plac
 	};
 
 	for (size_t i = 0; i < r->n_hosts; i++) {
-		int h = planner_position(m, r->hosts[i]);
+		int h = planner_host_position(m, r->hosts[i]);
 
 		if (h >= 0)
 			sched_hosts_put(&s.hosts, h, true);
@@ -501,7 +503,7 @@ static struct sched_rule to_sched_rule(const struct model *m, const Gantry__Plac
 	return s;
 }
 
-static void add_rules(struct planner *p, const Gantry__PlacementRule *thought_of)
+static void add_planner_rules(struct planner *p, const Gantry__PlacementRule *thought_of)
 {
 	const Gantry__ClusterModel *s = p->m->state;
 
@@ -527,7 +529,7 @@ static enum sched_policy to_sched_policy(const struct model *m)
 
 /* ---- what is used -------------------------------------------------------------------- */
 
-static void measure_host(struct planner *p, size_t i, const Gantry__HostSoft *soft)
+static void apply_measured_host_load(struct planner *p, size_t i, const Gantry__HostSoft *soft)
 {
 	struct sched_host *h = &p->hosts[i];
 
@@ -570,7 +572,7 @@ static void apply_measured_loads(struct planner *p, const struct planner_loads *
 		const Gantry__Host *h = model_host_by_node(p->m, loads->hosts[i]->node_id);
 
 		if (h)
-			measure_host(p, model_host_position(p->m, h->name), loads->hosts[i]);
+			apply_measured_host_load(p, model_host_position(p->m, h->name), loads->hosts[i]);
 	}
 	for (size_t i = 0; i < p->m->state->n_tasks; i++) {
 		const Gantry__Task *task = p->m->state->tasks[i];
@@ -605,7 +607,7 @@ static struct planner *build_planner(const struct model *m, const struct besides
 	if (more->absent)
 		p->absent = *more->absent;
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
-		add_host(p, i);
+		add_planner_host(p, i);
 		if (!more->maintained || !sched_hosts_has(more->maintained, (int)i))
 			continue;
 		p->hosts[i].mode = SCHED_MAINTENANCE;
@@ -620,13 +622,13 @@ static struct planner *build_planner(const struct model *m, const struct besides
 		.n_hosts = m->state->n_hosts,
 		.domains = p->domains,
 		.n_domains = m->state->n_domains + (more->newcomer != NULL),
-		.constraint = planner_constraint,
+		.constraint = planner_host_constraint,
 		.constraint_data = p,
 		.policy = to_sched_policy(m),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
 	};
 	p->devices = planner_devices_add(m, more->newcomer, &p->cluster, p->hosts, p->domains);
-	add_rules(p, more->rule);
+	add_planner_rules(p, more->rule);
 	if (more->loads)
 		apply_measured_loads(p, more->loads, more->wall_ms);
 	p->sched = sched_new(&p->cluster);
@@ -650,13 +652,13 @@ struct planner *planner_new_with_domain(const struct model *m, const Gantry__Dom
 }
 
 /* Returns a planner with one more rule, or NULL: none. */
-static struct planner *new_with_rule(const struct model *m, const Gantry__PlacementRule *rule)
+static struct planner *planner_new_with_rule(const struct model *m, const Gantry__PlacementRule *rule)
 {
 	return build_planner(m, &(struct besides){.rule = rule});
 }
 
-struct planner *planner_new_measured(const struct model *m, const struct sched_hosts *absent,
-				     const struct planner_loads *loads, uint64_t wall_ms)
+struct planner *planner_new_with_loads(const struct model *m, const struct sched_hosts *absent,
+				       const struct planner_loads *loads, uint64_t wall_ms)
 {
 	return build_planner(m, &(struct besides){.absent = absent, .loads = loads, .wall_ms = wall_ms});
 }
@@ -689,7 +691,7 @@ static void allow_cordoned_hosts(struct planner *p, bool open)
 		const Gantry__Host *h = p->m->state->hosts[i];
 		char text[PLANNER_WHY_MAX];
 
-		if (!model_is_cordoned(h) || placement_host_blocker(h, text, sizeof(text)) ||
+		if (!model_is_host_cordoned(h) || placement_host_blocker(h, text, sizeof(text)) ||
 		    sched_hosts_has(&p->absent, (int)i))
 			continue;
 		p->hosts[i].mode = open ? SCHED_ACTIVE : to_sched_host_mode(p, i);
@@ -699,7 +701,7 @@ static void allow_cordoned_hosts(struct planner *p, bool open)
 		sched_update_hosts(p->sched);
 }
 
-void planner_assume_power(struct planner *p, const struct sched_hosts *hosts, bool on)
+void planner_assume_host_power(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (sched_hosts_has(hosts, (int)i))
@@ -712,8 +714,8 @@ size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *
 {
 	size_t n;
 
-	planner_assume_power(p, hosts, on);
-	n = sched_check_reserve(planner_sched(p), NULL, 0);
+	planner_assume_host_power(p, hosts, on);
+	n = sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0);
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (sched_hosts_has(hosts, (int)i))
 			p->hosts[i].mode = to_sched_host_mode(p, i);
@@ -724,7 +726,7 @@ size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *
 /* ---- following the model ------------------------------------------------------------- */
 
 /* Takes the domain from the model again. It keeps what was measured. */
-static void refresh_domain(struct planner *p, size_t i)
+static void refresh_planner_domain(struct planner *p, size_t i)
 {
 	struct sched_domain *s = &p->domains[i], now = to_sched_domain(p, p->m->state->domains[i]);
 
@@ -746,7 +748,7 @@ void planner_forget_allocations(struct planner *p)
 
 		memset(p->more[last->host].memory, 0, sizeof(p->more->memory));
 		p->more[last->host].vcpus = 0;
-		refresh_domain(p, last->domain);
+		refresh_planner_domain(p, last->domain);
 	}
 }
 
@@ -778,19 +780,19 @@ bool planner_sync_with_model(struct planner *p, const struct model *m)
 	p->all_constraints = planner_constraints_free(p->all_constraints);
 	planner_forget_allocations(p);
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_PLANNER)
-		refresh_domain(p, i);
+		refresh_planner_domain(p, i);
 	refresh_draining_hosts(p);
 	return true;
 }
 
-static bool same_domain(const struct sched_domain *a, const struct sched_domain *b)
+static bool same_sched_domain(const struct sched_domain *a, const struct sched_domain *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->n_labels == b->n_labels &&
 	       a->memory_bytes == b->memory_bytes && a->pages == b->pages && a->vcpus == b->vcpus &&
 	       a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha && a->wanted == b->wanted;
 }
 
-static bool same_host(const struct sched_host *a, const struct sched_host *b)
+static bool same_sched_host(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
 	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
@@ -804,9 +806,9 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 		    a->cluster.reserve_hosts == b->cluster.reserve_hosts && sched_equals(a->sched, b->sched);
 
 	for (size_t i = 0; same && i < a->cluster.n_hosts; i++)
-		same = same_host(&a->hosts[i], &b->hosts[i]) && a->more[i].vcpus == b->more[i].vcpus;
+		same = same_sched_host(&a->hosts[i], &b->hosts[i]) && a->more[i].vcpus == b->more[i].vcpus;
 	for (size_t i = 0; same && i < a->cluster.n_domains; i++)
-		same = same_domain(&a->domains[i], &b->domains[i]);
+		same = same_sched_domain(&a->domains[i], &b->domains[i]);
 	return same;
 }
 
@@ -814,10 +816,11 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 
 bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why)
 {
-	int i = planner_position(p->m, h->name);
+	int i = planner_host_position(p->m, h->name);
 	char why[SCHED_TEXT_MAX];
 
-	if (!p->cluster.n_rules || !sched_forbids(p->sched, model_domain_position(p->m, d->id), i, why, sizeof(why)))
+	if (!p->cluster.n_rules ||
+	    !sched_rule_forbids_host(p->sched, model_domain_position(p->m, d->id), i, why, sizeof(why)))
 		return false;
 	buf_printf(ret_why, "%s", why);
 	return true;
@@ -829,9 +832,9 @@ bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementR
 
 	while (at < m->state->n_rules && !model_str_equal(m->state->rules[at]->name, rule->name))
 		at++;
-	struct planner *p = new_with_rule(m, at < m->state->n_rules ? NULL : rule);
+	struct planner *p = planner_new_with_rule(m, at < m->state->n_rules ? NULL : rule);
 	struct sched_conflict found[LIMIT_RULES];
-	size_t n = sched_conflicts(p->sched, found, ARRAY_SIZE(found));
+	size_t n = sched_find_rule_conflicts(p->sched, found, ARRAY_SIZE(found));
 
 	n = n < ARRAY_SIZE(found) ? n : ARRAY_SIZE(found);
 	while (i < n && found[i].rule != at && found[i].other != at)
@@ -845,7 +848,7 @@ bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementR
 	return i == n;
 }
 
-struct sched *planner_sched(struct planner *p)
+struct sched *planner_get_scheduler(struct planner *p)
 {
 	if (p->all_constraints)
 		return p->sched;
@@ -860,10 +863,10 @@ struct sched *planner_sched(struct planner *p)
 
 /* ---- capacity --------------------------------------------------------------------------- */
 
-void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
+void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
 {
 	size_t i = model_domain_position(p->m, d->id);
-	int to = planner_position(p->m, h->name);
+	int to = planner_host_position(p->m, h->name);
 	struct sched_domain *s = &p->domains[i];
 
 	p->allocations = mem_realloc(p->allocations, mem_grow_array(p->n_allocations + 1) * sizeof(*p->allocations));
@@ -877,14 +880,14 @@ void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__
 	sched_update_domain(p->sched, i);
 }
 
-void planner_free_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
-			   uint64_t *ret_memory, uint32_t *ret_vcpus)
+void planner_remaining_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
+				uint64_t *ret_memory, uint32_t *ret_vcpus)
 {
-	int i = planner_position(p->m, h->name);
-	uint64_t memory = p->more[i].memory[planner_pages(pages)];
+	int i = planner_host_position(p->m, h->name);
+	uint64_t memory = p->more[i].memory[planner_page_kind(pages)];
 	uint32_t vcpus = p->more[i].vcpus;
 
-	placement_free_capacity(p->m, h, pages, ret_memory, ret_vcpus);
+	placement_remaining_capacity(p->m, h, pages, ret_memory, ret_vcpus);
 	*ret_memory -= *ret_memory < memory ? *ret_memory : memory;
 	*ret_vcpus -= *ret_vcpus < vcpus ? *ret_vcpus : vcpus;
 }

@@ -50,8 +50,8 @@ struct planner *planner_new_with_domain(const struct model *m, const Gantry__Dom
 struct planner *planner_free(struct planner *p);
 /* The same with the measured loads and the times since each domain was moved (wall_ms: now). absent (or NULL): hosts,
  * by position in the model, that are missing although the model has them online. */
-struct planner *planner_new_measured(const struct model *m, const struct sched_hosts *absent,
-				     const struct planner_loads *loads, uint64_t wall_ms);
+struct planner *planner_new_with_loads(const struct model *m, const struct sched_hosts *absent,
+				       const struct planner_loads *loads, uint64_t wall_ms);
 /* Takes all allocations back. */
 void planner_forget_allocations(struct planner *p);
 /* Takes all allocations back and applies the changes of the domains in MODEL_SET_NEW_TO_PLANNER, which costs far less
@@ -67,7 +67,7 @@ bool planner_has_load_data(const struct model *m, const struct planner_loads *lo
 /* Returns the cluster's balancing policy. */
 struct sched_balance planner_balance_policy(const struct model *m);
 /* Returns how many rules, hard and soft, are broken now. */
-size_t planner_count_violations(const struct planner *p);
+size_t planner_count_rule_violations(const struct planner *p);
 
 /* Returns the best host for a domain of the model, other than its present one, or NULL. ret_reason: why this host, or
  * why none; NULL: no text, which is much faster. */
@@ -77,7 +77,7 @@ const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain 
 const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantry__Domain *d,
 						  struct planner_request request, struct buf *ret_reason);
 /* The same for a migration without a named destination. */
-const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason);
+const Gantry__Host *planner_migration_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason);
 /* Fills in the destination that the command leaves open, and the reason. Returns false if there is none; ret_refusal:
  * why, for the user. */
 bool planner_fill_destination(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
@@ -87,21 +87,22 @@ bool planner_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, con
 				 const struct planner_request *request);
 /* Returns whether the cluster has a reserve and would lose it if this domain, or newcomer, started on the host (NULL:
  * on any). ret_refusal: which domain could not restart after which loss. */
-bool planner_breaks_reserve(struct planner *p, const Gantry__Domain *d, const char *host, struct buf *ret_refusal);
+bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
+				     struct buf *ret_refusal);
 /* Returns whether a hard rule keeps the domain from this host; ret_why: the rule. */
 bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why);
 /* Returns whether a rule, new or existing, can hold together with the others. ret_refusal: the conflicting rule and the
  * domain. */
 bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal);
 /* Treats these hosts, by position, as on and active (on), or as off. */
-void planner_assume_power(struct planner *p, const struct sched_hosts *hosts, bool on);
+void planner_assume_host_power(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Counts the HA domains that could not restart after a loss if these hosts were switched like that. */
 size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Returns the planner for the questions of sched.h about several domains, with the constraints of all of them. Hosts,
  * domains and rules have the positions of the model. It is valid as long as p. */
-struct sched *planner_sched(struct planner *p);
+struct sched *planner_get_scheduler(struct planner *p);
 /* Reserves capacity for the domain on the host. */
-void planner_allocate(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
+void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h);
 /* Returns the memory of this page size and the vCPUs that are left on a host for a domain. */
-void planner_free_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
-			   uint64_t *ret_memory, uint32_t *ret_vcpus);
+void planner_remaining_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
+				uint64_t *ret_memory, uint32_t *ret_vcpus);

@@ -21,7 +21,7 @@ enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
 struct kind {
-	uint64_t mark;	   /* hash_constraints() */
+	uint64_t mark;	   /* hash_domain_constraints() */
 	uint32_t host;	   /* the position of their present host */
 	uint32_t alike;	   /* the same for kinds that differ only in their present host */
 	size_t first;	   /* the domain that stands for all of them */
@@ -45,7 +45,7 @@ static uint64_t hash_add_name(uint64_t h, const char *text)
 	return h ^ h >> 32;
 }
 
-static uint64_t hash_disks(const struct model *m, const Gantry__DomainSpec *spec, uint64_t h)
+static uint64_t hash_disk_constraints(const struct model *m, const Gantry__DomainSpec *spec, uint64_t h)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -60,22 +60,23 @@ static uint64_t hash_disks(const struct model *m, const Gantry__DomainSpec *spec
 	return h;
 }
 
-/* Hashes everything that evaluate_constraints() reads of a domain, except its host. */
-static uint64_t hash_constraints(const struct model *m, const Gantry__Domain *d)
+/* Hashes everything that evaluate_host_constraints() reads of a domain, except its host. */
+static uint64_t hash_domain_constraints(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	uint64_t h = 0xcbf29ce484222325u ^ spec->huge_pages << 2 ^ (uint64_t)(spec->nomigrate || spec->n_shares) << 1 ^
 		     (spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0);
 
 	h = hash_add_name(hash_add_name(hash_add_name(h, spec->accel), spec->cpu_model), spec->machine);
-	if ((!*d->host && model_image_saved(m, d)) || devices_needed(m, spec))
+	if ((!*d->host && model_saved_image_of_domain(m, d)) || devices_needed_by_spec(m, spec))
 		h = hash_add_name(h, spec->uuid);
-	return hash_disks(m, spec, h);
+	return hash_disk_constraints(m, spec, h);
 }
 
 /* Returns the position of the table's kind with this mark and host. If it has none, adds and returns that of the next
  * new kind. */
-static size_t find_or_add(const struct planner_constraints *all, struct hash_table *table, uint64_t mark, uint32_t host)
+static size_t find_or_add_constraint_class(const struct planner_constraints *all, struct hash_table *table,
+					   uint64_t mark, uint32_t host)
 {
 	uint32_t hash = (uint32_t)mark + host;
 
@@ -89,9 +90,9 @@ static size_t find_or_add(const struct planner_constraints *all, struct hash_tab
 /* ---- constraints ------------------------------------------------------------------------- */
 
 /* text receives the reason, and has WHY_MAX bytes. */
-static enum verdict evaluate_constraints(const struct model *m, const Gantry__Domain *d, size_t host, char *text)
+static enum verdict evaluate_host_constraints(const struct model *m, const Gantry__Domain *d, size_t host, char *text)
 {
-	const Gantry__SavedImage *image = *d->host ? NULL : model_image_saved(m, d);
+	const Gantry__SavedImage *image = *d->host ? NULL : model_saved_image_of_domain(m, d);
 	struct migration_findings findings; /* not zeroed, because it is large */
 	Gantry__Host awake;
 	const Gantry__Host *h = placement_host_if_awake(m->state->hosts[host], &awake);
@@ -124,12 +125,13 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		struct kind kind = {
-			.mark = hash_constraints(m, d), .host = (uint32_t)model_host_position(m, d->host), .first = i};
+		struct kind kind = {.mark = hash_domain_constraints(m, d),
+				    .host = (uint32_t)model_host_position(m, d->host),
+				    .first = i};
 
-		all->kind_of[i] = (uint32_t)find_or_add(all, &by_mark_and_host, kind.mark, kind.host);
+		all->kind_of[i] = (uint32_t)find_or_add_constraint_class(all, &by_mark_and_host, kind.mark, kind.host);
 		if (all->kind_of[i] == all->n) {
-			kind.alike = (uint32_t)find_or_add(all, &by_mark, kind.mark, ANY_HOST) + 1;
+			kind.alike = (uint32_t)find_or_add_constraint_class(all, &by_mark, kind.mark, ANY_HOST) + 1;
 			all->kinds[all->n++] = kind;
 		}
 	}
@@ -152,7 +154,8 @@ bool planner_constraints_exclude(struct planner_constraints *all, size_t domain,
 	if (!k->verdicts)
 		k->verdicts = mem_alloc(all->m->state->n_hosts);
 	if (k->verdicts[host] == UNKNOWN || why)
-		k->verdicts[host] = (uint8_t)evaluate_constraints(all->m, all->m->state->domains[k->first], host, text);
+		k->verdicts[host] =
+			(uint8_t)evaluate_host_constraints(all->m, all->m->state->domains[k->first], host, text);
 	if (k->verdicts[host] == FREE || (k->verdicts[host] == NOT_LIVE && !runs))
 		return false;
 	if (why)
@@ -175,7 +178,7 @@ struct planner_constraints *planner_constraints_free(struct planner_constraints 
 /* ---- domains that stay ------------------------------------------------------------------- */
 
 /* Returns whether the domain should not be moved at this hour (UTC). */
-static bool is_off_hours(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
+static bool is_no_migration_hour(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
 {
 	const Gantry__Setting *hours = settings_get_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
 	uint32_t now = (uint32_t)(wall_ms / 3600000 % 24);
@@ -184,7 +187,7 @@ static bool is_off_hours(const struct model *m, const struct sched_domain *s, ui
 	for (size_t i = 0; hours && i < hours->n_names; i++) {
 		uint32_t from = hours->hours[2 * i], to = hours->hours[2 * i + 1];
 
-		if (!sched_rule_selects(s, (const char *const *)&hours->names[i], 1))
+		if (!sched_rule_selects_domain(s, (const char *const *)&hours->names[i], 1))
 			continue;
 		named = true;
 		in = in || (from < to ? now >= from && now < to : now >= from || now < to);
@@ -199,6 +202,6 @@ bool planner_constraints_is_pinned(const struct model *m, const Gantry__Domain *
 
 	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_held ||
 	       d->spec->n_shares || model_domain_task(m, d) || model__find_restoring_disk(m, d->spec) ||
-	       (never && sched_rule_selects(s, (const char *const *)never->names, never->n_names)) ||
-	       is_off_hours(m, s, wall_ms);
+	       (never && sched_rule_selects_domain(s, (const char *const *)never->names, never->n_names)) ||
+	       is_no_migration_hour(m, s, wall_ms);
 }

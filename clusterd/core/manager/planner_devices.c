@@ -24,7 +24,7 @@ uint8_t *planner_devices_add(const struct model *m, const Gantry__Domain *newcom
 		struct sched_domain *s = &domains[i];
 
 		s->devices = kinds + i * LIMIT_DOMAIN_DEVICES;
-		s->n_devices = devices_kinds(m, device_holder_spec(d), kinds + i * LIMIT_DOMAIN_DEVICES);
+		s->n_devices = devices_kinds_of_spec(m, device_holder_spec(d), kinds + i * LIMIT_DOMAIN_DEVICES);
 		for (size_t k = 0; s->host >= 0 && k < s->n_devices; k++)
 			hosts[s->host].devices[s->devices[k]]++;
 	}

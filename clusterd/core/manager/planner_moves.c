@@ -36,7 +36,7 @@ struct sched_balance planner_balance_policy(const struct model *m)
 	return how;
 }
 
-const Gantry__Host *planner_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason)
+const Gantry__Host *planner_migration_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason)
 {
 	const struct planner_request request = {.live = true};
 
@@ -47,7 +47,7 @@ bool planner_fill_destination(struct planner *p, const Gantry__Domain *d, Gantry
 			      struct buf *ret_refusal)
 {
 	struct buf why = {0};
-	const Gantry__Host *h = planner_destination(p, d, &why);
+	const Gantry__Host *h = planner_migration_destination(p, d, &why);
 
 	if (h) {
 		pb_set_string(&c->destination, h->name);

@@ -29,7 +29,7 @@ struct future {
 	char **why; /* the leader's last reason for each domain's host, by position in `before`; NULL: not started */
 };
 
-static void apply_command(struct future *f, Gantry__Command *c)
+static void apply_whatif_command(struct future *f, Gantry__Command *c)
 {
 	Gantry__CommandResult *result = NULL;
 	struct buf packed = {0};
@@ -44,7 +44,7 @@ static void apply_command(struct future *f, Gantry__Command *c)
 }
 
 /* Keeps the reason, because a running domain has none in the model. */
-static void record_placement(struct future *f, const Gantry__CmdDomainPlace *c)
+static void record_whatif_placement(struct future *f, const Gantry__CmdDomainPlace *c)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(f->before, c->uuid);
 
@@ -63,7 +63,7 @@ static void simulate_host_failure(struct future *f, const Gantry__Host *h, Gantr
 	s.reason = s.confirmation = (char *)"what if it died";
 	c.body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c.host_state = &s;
-	apply_command(f, &c);
+	apply_whatif_command(f, &c);
 }
 
 static void simulate_domain_report(struct future *f, const Gantry__Domain *d, Gantry__DomainState state)
@@ -78,7 +78,7 @@ static void simulate_domain_report(struct future *f, const Gantry__Domain *d, Ga
 	r.ready = state == DOM(RUNNING);
 	c.body_case = GANTRY__COMMAND__BODY_DOMAIN_REPORT;
 	c.domain_report = &r;
-	apply_command(f, &c);
+	apply_whatif_command(f, &c);
 }
 
 /* Ends a guest whose memory was still on the failed host. */
@@ -92,7 +92,7 @@ static void simulate_post_copy_loss(struct future *f, const Gantry__Task *task)
 	l.reason = task->source_lost;
 	c.body_case = GANTRY__COMMAND__BODY_MIGRATE_LOST;
 	c.migrate_lost = &l;
-	apply_command(f, &c);
+	apply_whatif_command(f, &c);
 }
 
 /* Simulates agents that reach their goals immediately. */
@@ -112,7 +112,7 @@ static void simulate_agents(struct future *f)
 }
 
 /* Returns true if anything was decided. */
-static bool step_manager(struct future *f, enum manager_event_type type, const uint32_t *members, size_t n)
+static bool step_whatif_manager(struct future *f, enum manager_event_type type, const uint32_t *members, size_t n)
 {
 	struct manager_event event = {
 		.type = type, .now_ms = f->now_ms, .wall_ms = f->now_ms, .epoch = f->m.state->applied_epoch};
@@ -132,8 +132,8 @@ static bool step_manager(struct future *f, enum manager_event_type type, const u
 			commands[n_commands++] = pb_clone(actions[i].command);
 	for (size_t i = 0; i < n_commands; i++) {
 		if (commands[i]->body_case == GANTRY__COMMAND__BODY_DOMAIN_PLACE)
-			record_placement(f, commands[i]->domain_place);
-		apply_command(f, commands[i]);
+			record_whatif_placement(f, commands[i]->domain_place);
+		apply_whatif_command(f, commands[i]);
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
@@ -153,7 +153,7 @@ static size_t surviving_hosts(const struct model *m, char *const *failed, size_t
 	return count;
 }
 
-static void run_simulation(struct future *f, char *const *failed, size_t n)
+static void run_failover_simulation(struct future *f, char *const *failed, size_t n)
 {
 	uint32_t members[LIMIT_HOSTS];
 	size_t n_members = surviving_hosts(&f->m, failed, n, members);
@@ -169,8 +169,8 @@ static void run_simulation(struct future *f, char *const *failed, size_t n)
 	}
 	if (!n_members)
 		return;
-	step_manager(f, MANAGER_EVENT_MEMBERS, members, n_members);
-	for (unsigned i = 0; i < STEPS_MAX && step_manager(f, MANAGER_EVENT_TICK, NULL, 0); i++)
+	step_whatif_manager(f, MANAGER_EVENT_MEMBERS, members, n_members);
+	for (unsigned i = 0; i < STEPS_MAX && step_whatif_manager(f, MANAGER_EVENT_TICK, NULL, 0); i++)
 		;
 }
 
@@ -195,7 +195,7 @@ static Gantry__Domain *predicted_domain(const struct future *f, const Gantry__Do
 	return at < f->m.state->n_domains ? f->m.state->domains[at] : NULL;
 }
 
-static void add_moves(const struct model *before, const struct future *f, Gantry__CtlPlan *plan)
+static void add_predicted_failovers(const struct model *before, const struct future *f, Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < before->state->n_domains; i++) {
 		const Gantry__Domain *was = before->state->domains[i];
@@ -256,7 +256,7 @@ static void add_self_fenced_domains(const struct model *m, char *const *failed, 
 	}
 }
 
-static void add_note(Gantry__CtlPlan *plan, const char *fmt, ...)
+static void add_whatif_note(Gantry__CtlPlan *plan, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -267,7 +267,7 @@ static void add_note(Gantry__CtlPlan *plan, const char *fmt, ...)
 	pb_string_append(&plan->notes, &plan->n_notes, text);
 }
 
-static void add_fencing_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_whatif_fencing_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	size_t lost = 0, others = 0;
 
@@ -278,24 +278,25 @@ static void add_fencing_notes(const struct model *m, char *const *failed, size_t
 		others += h->state == HOST(ONLINE);
 		lost += fails && h->state == HOST(ONLINE);
 		if (fails && h->state == HOST(ONLINE) && !h->n_fence)
-			add_note(plan,
-				 "%s has no fence device: its domains stay where they are until an administrator "
-				 "confirms "
-				 "that it is off",
-				 h->name);
+			add_whatif_note(
+				plan,
+				"%s has no fence device: its domains stay where they are until an administrator "
+				"confirms "
+				"that it is off",
+				h->name);
 	}
 	/* The observing host is not one of the others. */
 	if (lost && others > 2 && lost * 100 > (others - 1) * SETTING(m->state, FENCE_SHARE))
-		add_note(
+		add_whatif_note(
 			plan,
 			"so many hosts at once are not fenced (more than %u %% of the others): an administrator has to "
 			"confirm that they are off",
 			(unsigned)SETTING(m->state, FENCE_SHARE));
 	if (model_is_ha_disarmed(m))
-		add_note(plan, "automatic action is off: nothing of this happens until it is on again");
+		add_whatif_note(plan, "automatic action is off: nothing of this happens until it is on again");
 }
 
-static void add_quorum_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_whatif_quorum_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	size_t left = 0, voters = m->state->n_voters;
 	char text[160];
@@ -346,8 +347,8 @@ static void add_data_loss_notes(const struct model *m, const struct future *f, u
 		if (!was->replica || !is->replica || !model_str_equal(was->replica->host, is->replica->from))
 			continue;
 		_cleanup_free_ char *lost = units_format_ms(async_replica_lag_ms(was, wall_ms));
-		add_note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,
-			 was->replica->host, lost);
+		add_whatif_note(plan, "%s would start from its replica on %s and lose the last %s", was->spec->name,
+				was->replica->host, lost);
 	}
 }
 
@@ -369,7 +370,7 @@ static const char *last_replica_host(const struct model *m, const Gantry__Domain
 	return NULL;
 }
 
-static void add_last_replicas(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_last_replica_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	struct buf names = {0};
 	size_t count = 0;
@@ -384,30 +385,30 @@ static void add_last_replicas(const struct model *m, char *const *failed, size_t
 	if (count > MAX_NAMES_SHOWN)
 		buf_printf(&names, " and %zu more", count - MAX_NAMES_SHOWN);
 	if (count)
-		add_note(plan, "one replica of the disks would be left of %s", buf_str(&names));
+		add_whatif_note(plan, "one replica of the disks would be left of %s", buf_str(&names));
 	buf_free(&names);
 }
 
 /* The answer has to fit into a frame. */
-static void truncate_reply(Gantry__CtlPlan *plan)
+static void truncate_whatif_reply(Gantry__CtlPlan *plan)
 {
 	size_t bytes = 0, n = 0;
 
 	while (n < plan->n_moves && bytes < LIMIT_API_ITEM_BYTES)
 		bytes += protobuf_c_message_get_packed_size(&plan->moves[n++]->base);
 	if (n < plan->n_moves)
-		add_note(plan, "%zu more domains are affected, and are not listed", plan->n_moves - n);
+		add_whatif_note(plan, "%zu more domains are affected, and are not listed", plan->n_moves - n);
 	while (plan->n_moves > n)
 		PB_REMOVE(plan, moves, plan->n_moves - 1);
 }
 
-int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
+int whatif_fail_hosts(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
-	return whatif_fail_at(m, 0, failed, n, ret, err);
+	return whatif_fail_hosts_at(m, 0, failed, n, ret, err);
 }
 
-int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
-		   struct err *err)
+int whatif_fail_hosts_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
+			 struct err *err)
 {
 	const char *nobody = find_unknown_host(m, failed, n);
 	struct future f = {.m = {.state = NULL}};
@@ -432,13 +433,13 @@ int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed,
 	if (f.m.state->ha)
 		f.m.state->ha->disarmed = false;
 	rebase_replica_ages(&f, wall_ms);
-	run_simulation(&f, failed, n);
-	add_moves(m, &f, plan);
-	add_fencing_notes(m, failed, n, plan);
-	add_quorum_notes(m, failed, n, plan);
+	run_failover_simulation(&f, failed, n);
+	add_predicted_failovers(m, &f, plan);
+	add_whatif_fencing_notes(m, failed, n, plan);
+	add_whatif_quorum_notes(m, failed, n, plan);
 	add_data_loss_notes(m, &f, wall_ms, plan);
-	add_last_replicas(m, failed, n, plan);
-	truncate_reply(plan);
+	add_last_replica_notes(m, failed, n, plan);
+	truncate_whatif_reply(plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);
 	free(f.why);

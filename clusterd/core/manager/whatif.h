@@ -8,8 +8,8 @@
 /* Predicts what happens if these hosts fail now and are confirmed dead: a move for each of their domains, and for each
  * other domain that must free capacity. failed: names. The caller owns *ret (gantry__ctl_plan__free_unpacked). Returns
  * -ENOENT for an unknown host. */
-int whatif_fail(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
-/* The same at this time of the wall clock, which decides how old asynchronous replicas are. For whatif_fail() they are
- * new. Fails like whatif_fail(). */
-int whatif_fail_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
-		   struct err *err);
+int whatif_fail_hosts(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
+/* The same at this time of the wall clock, which decides how old asynchronous replicas are. For whatif_fail_hosts()
+ * they are new. Fails like whatif_fail_hosts(). */
+int whatif_fail_hosts_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
+			 struct err *err);

@@ -9,7 +9,7 @@
 
 /* ---- the queue ----------------------------------------------------------------- */
 
-static struct node_queued *dequeue_event(struct node *n)
+static struct node_queued *dequeue_log_event(struct node *n)
 {
 	struct node_queued *q = n->head;
 
@@ -19,7 +19,7 @@ static struct node_queued *dequeue_event(struct node *n)
 	return q;
 }
 
-static void queued_event_free(struct node_queued *q)
+static void queued_log_event_free(struct node_queued *q)
 {
 	buf_free(&q->bytes);
 	free(q->ids);
@@ -28,10 +28,10 @@ static void queued_event_free(struct node_queued *q)
 
 /* ---- the log's actions ------------------------------------------------------------ */
 
-static void handle_commit(struct node *n, const struct clog_action *a)
+static void handle_log_commit(struct node *n, const struct clog_action *a)
 {
 	Gantry__CommandResult *result =
-		node__apply_entry(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
+		node__apply_log_entry(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
 
 	if (!result)
 		return;
@@ -42,7 +42,7 @@ static void handle_commit(struct node *n, const struct clog_action *a)
 	node__snapshot_after_apply(n);
 }
 
-static void handle_send(struct node *n, const struct clog_action *a)
+static void handle_log_send(struct node *n, const struct clog_action *a)
 {
 	struct node_action send = {.type = NODE_ACTION_SEND};
 
@@ -56,7 +56,7 @@ static void handle_send(struct node *n, const struct clog_action *a)
 	node__emit_action(n, &send);
 }
 
-static void handle_gossip(struct node *n, const struct clog_action *a)
+static void handle_log_gossip(struct node *n, const struct clog_action *a)
 {
 	if (a->u.soft.kind == NODE_SOFT_KIND_CHECKSUM)
 		node__on_peer_checksum(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
@@ -68,7 +68,7 @@ static void handle_gossip(struct node *n, const struct clog_action *a)
 		node__on_gossip(n, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 }
 
-static void handle_phase_change(struct node *n, const struct clog_action *a)
+static void handle_log_phase_change(struct node *n, const struct clog_action *a)
 {
 	struct clog_status st;
 
@@ -84,7 +84,7 @@ static void handle_log_action(struct node *n, const struct clog_action *a)
 {
 	switch (a->type) {
 	case CLOG_ACTION_SEND:
-		handle_send(n, a);
+		handle_log_send(n, a);
 		break;
 	case CLOG_ACTION_DISK: {
 		struct node_action disk = {.type = NODE_ACTION_DISK, .u.disk = a->u.disk};
@@ -93,28 +93,28 @@ static void handle_log_action(struct node *n, const struct clog_action *a)
 		break;
 	}
 	case CLOG_ACTION_COMMIT:
-		handle_commit(n, a);
+		handle_log_commit(n, a);
 		break;
 	case CLOG_ACTION_DROPPED:
 		if (!node__reply_to_worker(n, a->u.dropped.cookie, NULL, a->u.dropped.rc))
 			node__on_proposal_dropped(n, a->u.dropped.cookie, a->u.dropped.rc);
 		break;
 	case CLOG_ACTION_NEED_SNAPSHOT:
-		node__provide_snapshot(n);
+		node__provide_model_snapshot(n);
 		break;
 	case CLOG_ACTION_INSTALL:
-		node__install_snapshot(n, a->u.install.data, a->u.install.len);
+		node__install_model_snapshot(n, a->u.install.data, a->u.install.len);
 		break;
 	case CLOG_ACTION_PHASE:
-		handle_phase_change(n, a);
+		handle_log_phase_change(n, a);
 		break;
 	case CLOG_ACTION_SOFT:
-		handle_gossip(n, a);
+		handle_log_gossip(n, a);
 		break;
 	}
 }
 
-static void step_log(struct node *n, struct clog_event *event)
+static void step_replicated_log(struct node *n, struct clog_event *event)
 {
 	const struct clog_action *actions;
 	size_t count;
@@ -127,12 +127,12 @@ static void step_log(struct node *n, struct clog_event *event)
 
 /* ---- consequences of a change ------------------------------------------------------ */
 
-static void track_phase(struct node *n)
+static void track_log_phase(struct node *n)
 {
 	struct clog_status st;
 	struct buf text = {0};
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	if (st.phase == n->noted_phase)
 		return;
 	n->noted_phase = st.phase;
@@ -147,7 +147,7 @@ static void track_phase(struct node *n)
 }
 
 /* Acts on a model that is current. */
-static void react_to_model(struct node *n)
+static void react_to_model_change(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__Host *own = model_host(&n->model, n->host);
@@ -177,20 +177,20 @@ static void react_to_model(struct node *n)
 	}
 }
 
-static void react_to_changes(struct node *n)
+static void react_to_node_changes(struct node *n)
 {
 	bool model = n->model_changed, membership = n->membership_changed;
 	struct node_action changed = {.type = NODE_ACTION_CHANGED,
 				      .u.changed = {.model = model, .membership = membership}};
 
 	if (membership)
-		track_phase(n);
+		track_log_phase(n);
 	if (membership || n->review_wanted)
 		node__dispatch_proposals(n);
 	n->model_changed = n->membership_changed = n->review_wanted = false;
 	if (!model && !membership)
 		return;
-	react_to_model(n);
+	react_to_model_change(n);
 	if (membership && !n->worker) {
 		node__tiebreak_on_membership(n);
 		node__leader_on_membership(n);
@@ -211,12 +211,12 @@ static void drain_log_events(struct node *n)
 	n->pumping = true;
 	while (n->head || n->model_changed || n->membership_changed || n->review_wanted) {
 		if (n->head) {
-			struct node_queued *q = dequeue_event(n);
+			struct node_queued *q = dequeue_log_event(n);
 
-			step_log(n, &q->event);
-			queued_event_free(q);
+			step_replicated_log(n, &q->event);
+			queued_log_event_free(q);
 		} else {
-			react_to_changes(n);
+			react_to_node_changes(n);
 		}
 	}
 	n->pumping = false;
@@ -228,18 +228,18 @@ static void deliver_log_event(struct node *n, struct clog_event *event)
 	if (!n->clog)
 		return;
 	if (n->pumping || n->head) {
-		node__log_enqueue(n, event);
+		node__enqueue_clog_event(n, event);
 		return;
 	}
 	n->pumping = true;
-	step_log(n, event);
+	step_replicated_log(n, event);
 	n->pumping = false;
 	drain_log_events(n);
 }
 
 /* ---- events --------------------------------------------------------------------------- */
 
-static void note_received(struct node *n, uint32_t sender)
+static void record_member_last_heard(struct node *n, uint32_t sender)
 {
 	size_t i = 0;
 
@@ -252,7 +252,7 @@ static void note_received(struct node *n, uint32_t sender)
 	n->heard[i] = (struct node_heard){.node_id = sender, .ms = n->now_ms};
 }
 
-static void on_disconnected(struct node *n, const char *text, bool ended)
+static void handle_cpg_disconnect(struct node *n, const char *text, bool ended)
 {
 	struct clog_event notice = {.type = CLOG_EVENT_SOFT,
 				    .u.soft = {.kind = NODE_SOFT_KIND_COROSYNC_ENDED, .direct = true}};
@@ -269,7 +269,7 @@ static void on_disconnected(struct node *n, const char *text, bool ended)
 	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
 }
 
-static void on_disk_done(struct node *n, const struct node_event *e)
+static void on_log_write_done(struct node *n, const struct node_event *e)
 {
 	struct clog_event event = {.type = CLOG_EVENT_DISK_DONE};
 
@@ -286,12 +286,12 @@ static void on_disk_done(struct node *n, const struct node_event *e)
 	deliver_log_event(n, &event);
 }
 
-static void send_roster(struct node *n)
+static void send_worker_roster(struct node *n)
 {
 	struct clog_status st;
 	bool echoes;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	/* The leader's echo says that its manager knows of these workers. The log must get the manager's proposals
 	 * first, because the roster has its last index. */
 	echoes = st.leader != n->node_id || node__leader_on_workers(n);
@@ -299,7 +299,7 @@ static void send_roster(struct node *n)
 	node__roster_send(n, echoes);
 }
 
-static void on_tick(struct node *n)
+static void handle_node_tick(struct node *n)
 {
 	n->review_wanted = n->review_wanted || node__proposals_wait(n);
 	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
@@ -316,13 +316,13 @@ static void on_tick(struct node *n)
 		node__leader_tick(n);
 		drain_log_events(n);
 		if (node__roster_is_due(n))
-			send_roster(n);
-		node__serve_tick(n);
+			send_worker_roster(n);
+		node__serve_workers_tick(n);
 	}
 	node__agent_tick(n);
 }
 
-static void on_group_event(struct node *n, const struct node_event *e)
+static void handle_cpg_event(struct node *n, const struct node_event *e)
 {
 	struct clog_event event = {0};
 
@@ -342,7 +342,7 @@ static void on_group_event(struct node *n, const struct node_event *e)
 		break;
 	case NODE_EVENT_MESSAGE:
 		if (!e->u.message.direct)
-			note_received(n, e->u.message.sender);
+			record_member_last_heard(n, e->u.message.sender);
 		event.type = CLOG_EVENT_MESSAGE;
 		event.u.message.sender = e->u.message.sender;
 		event.u.message.data = e->u.message.data;
@@ -365,7 +365,7 @@ static void on_group_event(struct node *n, const struct node_event *e)
 	}
 }
 
-static void on_gossip(struct node *n, const struct node_event *e)
+static void send_node_gossip(struct node *n, const struct node_event *e)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT,
 				   .u.soft = {.kind = e->u.soft.kind, .data = e->u.soft.data, .len = e->u.soft.len}};
@@ -404,19 +404,19 @@ void node_step(struct node *n, const struct node_event *e)
 	n->zone_s = e->zone_s;
 	switch (e->type) {
 	case NODE_EVENT_TICK:
-		on_tick(n);
+		handle_node_tick(n);
 		break;
 	case NODE_EVENT_CONNECTED:
 		n->connected = true;
 		break;
 	case NODE_EVENT_DISCONNECTED:
-		on_disconnected(n, e->u.disconnected.text, e->u.disconnected.ended);
+		handle_cpg_disconnect(n, e->u.disconnected.text, e->u.disconnected.ended);
 		break;
 	case NODE_EVENT_DISK_DONE:
-		on_disk_done(n, e);
+		on_log_write_done(n, e);
 		break;
 	case NODE_EVENT_LOADS:
-		node__leader_on_loads(n, &e->u.loads);
+		node__leader_on_host_loads(n, &e->u.loads);
 		break;
 	case NODE_EVENT_SNAPSHOT_DONE:
 		node__snapshot_done(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
@@ -429,7 +429,7 @@ void node_step(struct node *n, const struct node_event *e)
 		node__agent_connected(n, e->u.agent.connected);
 		break;
 	case NODE_EVENT_REPORT:
-		node__agent_report(n, e->u.report.report);
+		node__on_agent_report(n, e->u.report.report);
 		break;
 	case NODE_EVENT_FENCED:
 		if (!node__tiebreak_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
@@ -442,10 +442,10 @@ void node_step(struct node *n, const struct node_event *e)
 		node__on_membership_reply(n, e);
 		break;
 	case NODE_EVENT_RECOVER:
-		node__recover(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
+		node__recover_quorum(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
 		break;
 	case NODE_EVENT_SOFT:
-		on_gossip(n, e);
+		send_node_gossip(n, e);
 		break;
 	case NODE_EVENT_WORKER_LINK:
 		if (n->worker)
@@ -458,11 +458,11 @@ void node_step(struct node *n, const struct node_event *e)
 		break;
 	case NODE_EVENT_LISTEN:
 		if (n->worker)
-			node__worker_listen(n);
+			node__worker_listen_to_reports(n);
 		break;
 	default:
 		if (!n->worker)
-			on_group_event(n, e);
+			handle_cpg_event(n, e);
 		break;
 	}
 	drain_log_events(n);
@@ -487,7 +487,7 @@ struct node *node_new(const struct node_options *options)
 	return n;
 }
 
-int node_load_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err)
+int node_load_model_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err)
 {
 	assert(!n->clog);
 	return model_load_snapshot(&n->model, snapshot, len, err);
@@ -502,8 +502,8 @@ void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, 
 	n->snapshot_index = disk->snapshot_index;
 	n->agent.gone_since_ms = now_ms;
 	n->clog = clog_new(node_id, disk, model_voters_after_command);
-	clog_set_level(n->clog, model_max_feature_level(&n->model));
-	node__check_state(n);
+	clog_set_feature_level(n->clog, model_max_feature_level(&n->model));
+	node__check_state_invariants(n);
 	node__membership_begin(n);
 	/* Applies what is known to be committed, so that queries work without a quorum. */
 	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
@@ -514,11 +514,11 @@ void node_free(struct node *n)
 	if (!n)
 		return;
 	while (n->head)
-		queued_event_free(dequeue_event(n));
+		queued_log_event_free(dequeue_log_event(n));
 	node__leader_free(n);
 	node__agent_free(n);
 	node__worker_free(n);
-	node__serve_free(n);
+	node__serve_workers_free(n);
 	node__roster_free(n);
 	proposals_free(&n->proposals);
 	clog_free(n->clog);

@@ -265,13 +265,13 @@ struct node_options {
 	void *data;
 	uint64_t snapshot_every; /* applied commands between two snapshots; 0: LIMIT_STORE_SNAPSHOT_EVERY */
 	uint64_t checksum_every; /* applied commands between two comparisons of the state; 0: LIMIT_CHECKSUM_EVERY */
-	uint32_t max_level;	 /* the newest feature level of this program; 0: feature_level_supported() */
+	uint32_t max_level;	 /* the newest feature level of this program; 0: feature_level_newest_supported() */
 };
 
 struct node *node_new(const struct node_options *options);
 void node_free(struct node *n); /* does not answer pending proposals */
 /* Loads the model as of the snapshot on the disk. Call it before node_begin(). Fails like model_load_snapshot(). */
-int node_load_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
+int node_load_model_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
 /* Starts the log. Takes ownership of disk->entries and disk->voters. forgetful: the log was lost and must not take part
  * in decisions before it has been copied from the others. */
 void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms);
@@ -291,14 +291,14 @@ const char *node_host(const struct node *n);
 uint32_t node_id(const struct node *n); /* 0: not started */
 bool node_is_stopped(const struct node *n);
 bool node_is_expelled(const struct node *n); /* after node_leave() */
-/* Returns the faults of the state (model_check_state()), as of the start or the last snapshot; "": none. */
+/* Returns the faults of the state (model_check_invariants()), as of the start or the last snapshot; "": none. */
 const char *node_faults(const struct node *n);
 /* Returns whether the agent has the goals that follow from the model; true without an agent or quorum. For tests, as it
  * derives all goals again. */
 bool node_goals_are_in_sync(const struct node *n);
 /* The same for what the manager keeps between its steps; true unless this node leads. */
 bool node_manager_cache_is_valid(const struct node *n);
-bool node_has_log(const struct node *n);
+bool node_has_replicated_log(const struct node *n);
 bool node_is_worker(const struct node *n);
 /* Returns the node id of the member that this worker follows; 0: none. */
 uint32_t node_upstream_member(const struct node *n);
@@ -306,7 +306,7 @@ uint32_t node_upstream_member(const struct node *n);
 const Gantry__Host *node_known_member(const struct node *n, size_t i);
 /* Returns zeros (phase IDLE) before the start. A worker returns what its member last said, and NORMAL while it has a
  * lease. Workers are never among the members. */
-void node_log_status(const struct node *n, struct clog_status *ret);
+void node_clog_status(const struct node *n, struct clog_status *ret);
 /* Returns whether this node is in the quorum and has applied everything committed before this epoch, so that the
  * model's goals and owners are current. */
 bool node_is_current(const struct node *n);
@@ -326,4 +326,4 @@ bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms);
 /* Returns the state for users: "normal", "no quorum: 1 of 3 voters is here (hostA); hostB, hostC are missing", ... */
 const char *node_state_text(const struct node *n, struct buf *out);
 /* Returns which hosts keep the cluster below a feature level: "hostB runs 0.2.0, hostC was never seen"; "": none. */
-const char *node_level_text(const struct node *n, uint32_t level, struct buf *out);
+const char *node_feature_level_text(const struct node *n, uint32_t level, struct buf *out);

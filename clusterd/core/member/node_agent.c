@@ -14,30 +14,30 @@
 
 /* ---- commands that a report requires ------------------------------------------- */
 
-static void request_free(struct node_agent_request *r)
+static void free_agent_proposal(struct node_agent_request *r)
 {
 	buf_free(&r->body);
 	free(r);
 }
 
-static void request_remove(struct node_agent *a, struct node_agent_request *r)
+static void remove_agent_proposal(struct node_agent *a, struct node_agent_request *r)
 {
 	struct node_agent_request **at = &a->requests;
 
 	while (*at != r)
 		at = &(*at)->next;
 	*at = r->next;
-	request_free(r);
+	free_agent_proposal(r);
 }
 
-static void on_result(void *data, const Gantry__CommandResult *result)
+static void on_agent_proposal_result(void *data, const Gantry__CommandResult *result)
 {
 	struct node_agent_request *r = data;
 	struct node *n = r->node;
 
 	r->in_flight = false;
 	if (result->status == GANTRY__STATUS__STATUS_OK) {
-		request_remove(&n->agent, r);
+		remove_agent_proposal(&n->agent, r);
 		return;
 	}
 	if (result->status != GANTRY__STATUS__STATUS_RETRY)
@@ -45,7 +45,7 @@ static void on_result(void *data, const Gantry__CommandResult *result)
 	r->not_before_ms = n->now_ms + AGENT_REFUSED_MS;
 }
 
-static bool is_request_pending(const struct node_agent *a, const struct buf *body)
+static bool is_agent_proposal_pending(const struct node_agent *a, const struct buf *body)
 {
 	for (const struct node_agent_request *r = a->requests; r; r = r->next)
 		if (r->body.len == body->len && !memcmp(r->body.data, body->data, body->len))
@@ -53,39 +53,39 @@ static bool is_request_pending(const struct node_agent *a, const struct buf *bod
 	return false;
 }
 
-static void expire_requests(struct node *n)
+static void expire_agent_proposals(struct node *n)
 {
 	for (struct node_agent_request *r = n->agent.requests, *next; r; r = next) {
 		next = r->next;
 		if (!r->in_flight && n->now_ms >= r->not_before_ms)
-			request_remove(&n->agent, r);
+			remove_agent_proposal(&n->agent, r);
 	}
 }
 
-static void propose_once(struct node *n, Gantry__Command *command)
+static void propose_agent_command_once(struct node *n, Gantry__Command *command)
 {
 	struct buf body = {0};
 	struct node_agent_request *r;
 
 	pb_pack(command, &body);
-	if (is_request_pending(&n->agent, &body)) {
+	if (is_agent_proposal_pending(&n->agent, &body)) {
 		buf_free(&body);
 		return;
 	}
 	r = mem_alloc(sizeof(*r));
 	*r = (struct node_agent_request){.node = n, .body = body, .in_flight = true, .next = n->agent.requests};
 	n->agent.requests = r;
-	node__propose(n, BY_HOST, command, false, on_result, r, false);
+	node__propose(n, BY_HOST, command, false, on_agent_proposal_result, r, false);
 }
 
-static void propose_for_report(struct node *n)
+static void propose_for_agent_report(struct node *n)
 {
 	Gantry__Command **commands = NULL;
 	size_t count = 0;
 
 	model_commands_for_report(&n->model, n->host, n->agent.report, &commands, &count);
 	for (size_t i = 0; i < count; i++) {
-		propose_once(n, commands[i]);
+		propose_agent_command_once(n, commands[i]);
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
@@ -107,7 +107,7 @@ static void propose_agent_gone(struct node *n)
 	info.host = &host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_INFO;
 	command.host_info = &info;
-	propose_once(n, &command);
+	propose_agent_command_once(n, &command);
 }
 
 /* An action may step the node, and so call this function again: the inner call only requests another pass of the outer
@@ -123,11 +123,11 @@ static void evaluate_agent_report(struct node *n)
 	a->evaluating = true;
 	do {
 		a->evaluate_again = false;
-		expire_requests(n);
+		expire_agent_proposals(n);
 		if (!node_is_current(n) || !model_host(&n->model, n->host))
 			break;
 		if (a->report)
-			propose_for_report(n);
+			propose_for_agent_report(n);
 		else
 			propose_agent_gone(n);
 	} while (a->evaluate_again);
@@ -137,7 +137,7 @@ static void evaluate_agent_report(struct node *n)
 /* ---- goals and heartbeats ------------------------------------------------------ */
 
 /* A worker may return just when its leader records a fence confirmation, and must not start anything then. */
-static bool may_send_goals(const struct node *n)
+static bool may_send_agent_goals(const struct node *n)
 {
 	const Gantry__Host *own = model_host(&n->model, n->host);
 
@@ -148,13 +148,13 @@ static bool may_send_goals(const struct node *n)
 		own->state != GANTRY__HOST_STATE__HOST_STATE_FENCING);
 }
 
-static void send_goals(struct node *n)
+static void send_goals_to_agent(struct node *n)
 {
 	struct node_action action = {.type = NODE_ACTION_GOALS};
 	struct node_agent *a = &n->agent;
 	Gantry__AgentGoals *goals;
 
-	if (!may_send_goals(n) || (!node_is_current(n) && !MUTANT(old_goals_obeyed)))
+	if (!may_send_agent_goals(n) || (!node_is_current(n) && !MUTANT(old_goals_obeyed)))
 		return;
 	goals = goals_sent_update(&a->goals_sent, &n->model, n->host);
 	if (!goals)
@@ -169,18 +169,18 @@ static void send_goals(struct node *n)
 
 bool node_goals_are_in_sync(const struct node *n)
 {
-	return !may_send_goals(n) || !node_is_current(n) ||
+	return !may_send_agent_goals(n) || !node_is_current(n) ||
 	       goals_sent_are_in_sync(&n->agent.goals_sent, &n->model, n->host);
 }
 
-static void send_quorum(struct node *n)
+static void send_quorum_to_agent(struct node *n)
 {
 	struct node_action action = {.type = NODE_ACTION_QUORUM};
 	struct clog_status st;
 
 	if (!n->agent.connected || n->stopped)
 		return;
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	n->agent.sent_quorate = action.u.quorum.quorate = node_is_quorate(n);
 	if (n->agent.sent_quorate)
 		n->agent.quorate_ms = n->now_ms;
@@ -211,15 +211,15 @@ void node__agent_on_model_change(struct node *n)
 	n->model.touched = false;
 	/* The agent must know of the quorum before it starts anything. */
 	if (!n->agent.sent_quorate)
-		send_quorum(n);
-	send_goals(n);
+		send_quorum_to_agent(n);
+	send_goals_to_agent(n);
 	evaluate_agent_report(n);
 }
 
 void node__agent_on_membership(struct node *n)
 {
 	n->model.touched = true;
-	send_quorum(n);
+	send_quorum_to_agent(n);
 	node__agent_on_model_change(n);
 }
 
@@ -228,7 +228,7 @@ void node__agent_tick(struct node *n)
 	if (n->now_ms < n->agent.due_ms)
 		return;
 	n->agent.due_ms = n->now_ms + DEADLINE_HEARTBEAT_MS;
-	send_quorum(n);
+	send_quorum_to_agent(n);
 	/* A new report and each change of the model were evaluated before; only refused proposals remain. */
 	if (!n->agent.report || n->agent.requests)
 		evaluate_agent_report(n);
@@ -250,11 +250,11 @@ void node__agent_connected(struct node *n, bool connected)
 	goals_sent_clear(&a->goals_sent);
 	if (!connected)
 		return;
-	send_quorum(n);
-	send_goals(n);
+	send_quorum_to_agent(n);
+	send_goals_to_agent(n);
 }
 
-void node__agent_report(struct node *n, Gantry__AgentReport *report)
+void node__on_agent_report(struct node *n, Gantry__AgentReport *report)
 {
 	struct node_agent *a = &n->agent;
 
@@ -276,7 +276,7 @@ void node__agent_free(struct node *n)
 	while (a->requests) {
 		struct node_agent_request *next = a->requests->next;
 
-		request_free(a->requests);
+		free_agent_proposal(a->requests);
 		a->requests = next;
 	}
 	if (a->report)

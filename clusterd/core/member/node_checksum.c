@@ -16,13 +16,13 @@
 /* index and hash, in little endian on all hosts. */
 #define CHECKSUM_BYTES 16
 
-static uint64_t hash_add(uint64_t h, uint64_t v)
+static uint64_t state_hash_add(uint64_t h, uint64_t v)
 {
 	h = (h ^ v) * 1099511628211ull;
 	return h ^ h >> 29;
 }
 
-static uint64_t hash_add_text(uint64_t h, const char *text)
+static uint64_t state_hash_add_text(uint64_t h, const char *text)
 {
 	for (; *text; text++)
 		h = (h ^ (uint8_t)*text) * 1099511628211ull;
@@ -30,18 +30,18 @@ static uint64_t hash_add_text(uint64_t h, const char *text)
 }
 
 /* Hashes who owns each domain and volume, and since when. */
-static uint64_t owners_hash(const Gantry__ClusterModel *s, uint64_t h)
+static uint64_t hash_domain_volume_owners(const Gantry__ClusterModel *s, uint64_t h)
 {
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
 
-		h = hash_add(h, d->id ^ (uint64_t)d->state << 32 ^ (uint64_t)d->goal << 40);
-		h = hash_add(h, d->generation ^ d->task_id << 32);
-		h = hash_add_text(hash_add(h, d->state_since_ms), d->host);
+		h = state_hash_add(h, d->id ^ (uint64_t)d->state << 32 ^ (uint64_t)d->goal << 40);
+		h = state_hash_add(h, d->generation ^ d->task_id << 32);
+		h = state_hash_add_text(state_hash_add(h, d->state_since_ms), d->host);
 	}
 	for (size_t i = 0; i < s->n_volumes; i++)
-		h = hash_add_text(hash_add(h, s->volumes[i]->task_id << 8 ^ (uint64_t)s->volumes[i]->state),
-				  s->volumes[i]->host);
+		h = state_hash_add_text(state_hash_add(h, s->volumes[i]->task_id << 8 ^ (uint64_t)s->volumes[i]->state),
+					s->volumes[i]->host);
 	return h;
 }
 
@@ -60,7 +60,7 @@ static const struct {
 };
 
 /* Removes these texts and keeps them in `others`; the second call restores them. */
-static void swap_texts(const Gantry__ClusterModel *s, char **others)
+static void swap_unhashed_texts(const Gantry__ClusterModel *s, char **others)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		void *const *items = *(void *const *const *)((const char *)s + texts[i].items);
@@ -78,7 +78,7 @@ static void swap_texts(const Gantry__ClusterModel *s, char **others)
 /* Returns FNV-1a over eight bytes at a time: it detects accidents, not attacks. Of long parts that do not change any
  * more (history, ended tasks, clients' requests) it covers only what identifies each item. *len: size of the packed
  * state, from the last call. */
-static uint64_t state_hash(const struct model *m, bool whole, size_t *len)
+static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *len)
 {
 	Gantry__ClusterModel view = *m->state;
 	Gantry__Task **running = mem_alloc((view.n_tasks + 1) * sizeof(*running));
@@ -91,29 +91,29 @@ static uint64_t state_hash(const struct model *m, bool whole, size_t *len)
 		if (view.tasks[k]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			running[n_running++] = view.tasks[k];
 		else
-			h = hash_add(h, view.tasks[k]->id ^ (uint64_t)view.tasks[k]->state << 40 ^
-						view.tasks[k]->ended_ms << 8);
+			h = state_hash_add(h, view.tasks[k]->id ^ (uint64_t)view.tasks[k]->state << 40 ^
+						      view.tasks[k]->ended_ms << 8);
 	}
 	view.tasks = running;
 	view.n_tasks = n_running;
 	for (size_t k = 0; k < view.n_events; k++)
-		h = hash_add(h, view.events[k]->id ^ view.events[k]->time_ms << 20);
+		h = state_hash_add(h, view.events[k]->id ^ view.events[k]->time_ms << 20);
 	for (size_t k = 0; k < view.n_requests; k++)
-		h = hash_add(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
-					view.requests[k]->result->log_index << 8);
+		h = state_hash_add(h, view.requests[k]->seq ^ (uint64_t)view.requests[k]->result->status << 40 ^
+					      view.requests[k]->result->log_index << 8);
 	view.n_events = view.n_requests = 0;
 	if (!whole) {
-		h = owners_hash(&view, h);
+		h = hash_domain_volume_owners(&view, h);
 		view.n_domains = view.n_volumes = 0;
 	}
 	buf_reserve(&packed, *len);
-	swap_texts(&view, others);
+	swap_unhashed_texts(&view, others);
 	pb_pack(&view, &packed);
-	swap_texts(&view, others);
+	swap_unhashed_texts(&view, others);
 	*len = packed.len;
 	for (; i + sizeof(chunk) <= packed.len; i += sizeof(chunk)) {
 		memcpy(&chunk, packed.data + i, sizeof(chunk));
-		h = hash_add(h, chunk);
+		h = state_hash_add(h, chunk);
 	}
 	for (; i < packed.len; i++)
 		h = (h ^ packed.data[i]) * 1099511628211ull;
@@ -138,7 +138,7 @@ static uint64_t get64(const uint8_t *from)
 	return value;
 }
 
-static const uint64_t *own_hash(const struct node_checksum *a, uint64_t index)
+static const uint64_t *own_state_hash(const struct node_checksum *a, uint64_t index)
 {
 	for (size_t i = 0; i < NODE_CHECKSUMS_KEPT; i++)
 		if (index && a->own[i].index == index)
@@ -147,7 +147,7 @@ static const uint64_t *own_hash(const struct node_checksum *a, uint64_t index)
 }
 
 /* Returns how many voters have sent this hash (hash NULL: any hash) for this entry, including this node. */
-static size_t count_hash_votes(const struct node *n, uint64_t index, const uint64_t *hash, uint64_t own)
+static size_t count_state_hash_votes(const struct node *n, uint64_t index, const uint64_t *hash, uint64_t own)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	size_t votes = 0;
@@ -165,17 +165,17 @@ static size_t count_hash_votes(const struct node *n, uint64_t index, const uint6
 	return votes;
 }
 
-static void compare_checksums(struct node *n, const struct node_checksum_claim *claim)
+static void compare_state_checksums(struct node *n, const struct node_checksum_claim *claim)
 {
-	const uint64_t *own = own_hash(&n->checksum, claim->index);
+	const uint64_t *own = own_state_hash(&n->checksum, claim->index);
 	const Gantry__Host *h = model_host_by_node(&n->model, claim->node_id);
 	size_t quorum = n->model.state->n_voters / 2 + 1, ours, theirs;
 	char why[400];
 
 	if (!own || *own == claim->hash || n->stopped)
 		return;
-	ours = count_hash_votes(n, claim->index, own, *own);
-	theirs = count_hash_votes(n, claim->index, &claim->hash, *own);
+	ours = count_state_hash_votes(n, claim->index, own, *own);
+	theirs = count_state_hash_votes(n, claim->index, &claim->hash, *own);
 	node__log_message(n, NODE_ERROR,
 			  "the state of host %s differs from ours as of command %" PRIu64 " (%016" PRIx64
 			  ", ours %016" PRIx64 ")",
@@ -183,7 +183,7 @@ static void compare_checksums(struct node *n, const struct node_checksum_claim *
 	if (ours >= quorum)
 		return;
 	/* Members that have not sent a hash yet may still agree with this one. */
-	if (theirs < quorum && count_hash_votes(n, claim->index, NULL, 0) < n->model.state->n_voters)
+	if (theirs < quorum && count_state_hash_votes(n, claim->index, NULL, 0) < n->model.state->n_voters)
 		return;
 	snprintf(why, sizeof(why),
 		 "its state differs from that of %s as of command %" PRIu64
@@ -203,7 +203,7 @@ uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index)
 
 bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
 {
-	const uint64_t *own = own_hash(&n->checksum, index);
+	const uint64_t *own = own_state_hash(&n->checksum, index);
 
 	return own && *own != hash;
 }
@@ -217,7 +217,7 @@ void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data
 		return;
 	a->next_claim = (a->next_claim + 1) % ARRAY_SIZE(a->claims);
 	*claim = (struct node_checksum_claim){.node_id = sender, .index = get64(data), .hash = get64(data + 8)};
-	compare_checksums(n, claim);
+	compare_state_checksums(n, claim);
 }
 
 void node__checksum_after_apply(struct node *n, bool epoch_start)
@@ -232,26 +232,26 @@ void node__checksum_after_apply(struct node *n, bool epoch_start)
 	if (!(n->worker ? node_is_current(n) : n->connected) || (!epoch_start && index % n->checksum_every))
 		return;
 	a->own[a->next_own].index = index;
-	a->own[a->next_own].hash = state_hash(&n->model, whole, &a->packed_len);
+	a->own[a->next_own].hash = hash_cluster_state(&n->model, whole, &a->packed_len);
 	put64(message, index);
 	put64(message + 8, a->own[a->next_own].hash);
 	a->next_own = (a->next_own + 1) % NODE_CHECKSUMS_KEPT;
 	event.u.soft.kind = NODE_SOFT_KIND_CHECKSUM;
 	event.u.soft.data = message;
 	event.u.soft.len = sizeof(message);
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 	for (size_t i = 0; i < ARRAY_SIZE(a->claims); i++)
 		if (a->claims[i].index == index)
-			compare_checksums(n, &a->claims[i]);
+			compare_state_checksums(n, &a->claims[i]);
 }
 
 /* Reports faults of the state. They are bugs that all members share, so none steps out. */
-void node__check_state(struct node *n)
+void node__check_state_invariants(struct node *n)
 {
 	struct buf faults = {0};
 
 	free(n->faults);
-	n->faults = model_check_state(&n->model, &faults) ? str_dup(buf_str(&faults)) : NULL;
+	n->faults = model_check_invariants(&n->model, &faults) ? str_dup(buf_str(&faults)) : NULL;
 	if (n->faults)
 		node__log_message(n, NODE_ERROR,
 				  "the cluster's state breaks its own rules, which is a bug of gantry: %s", n->faults);

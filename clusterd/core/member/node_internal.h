@@ -295,11 +295,11 @@ struct node {
 
 /* ---- node_snapshot.c */
 /* Returns the result, which the caller owns, or NULL if this node has stepped out. */
-Gantry__CommandResult *node__apply_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
-					 size_t len);
-void node__install_snapshot(struct node *n, const uint8_t *data, size_t len);
+Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
+					     size_t len);
+void node__install_model_snapshot(struct node *n, const uint8_t *data, size_t len);
 /* Answers CLOG_ACTION_NEED_SNAPSHOT. */
-void node__provide_snapshot(struct node *n);
+void node__provide_model_snapshot(struct node *n);
 void node__snapshot_after_apply(struct node *n);
 void node__snapshot_tick(struct node *n);
 void node__snapshot_done(struct node *n, uint64_t index, int rc);
@@ -311,14 +311,14 @@ void node__worker_on_message(struct node *n, uint32_t member, const Gantry__Work
 bool node__worker_can_propose(const struct node *n);
 void node__worker_propose(struct node *n, const struct proposal *p);
 void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
-void node__worker_listen(struct node *n);
+void node__worker_listen_to_reports(struct node *n);
 /* A former member has named these. */
 void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count);
 void node__worker_state_text(const struct node *n, struct buf *out);
 void node__worker_free(struct node *n);
 
 /* ---- node_serve.c */
-void node__serve_tick(struct node *n);
+void node__serve_workers_tick(struct node *n);
 void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed);
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
 /* Sends the command that was just applied to the workers that wait for it. */
@@ -328,7 +328,7 @@ bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__Comman
 enum node_knows { NODE_KNOWS_UNHEARD, NODE_KNOWS_MORE, NODE_KNOWS_NO_MORE };
 /* Returns whether a worker knows of commands that this member's log lacks. */
 enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker);
-void node__serve_free(struct node *n);
+void node__serve_workers_free(struct node *n);
 
 /* ---- node_roster.c */
 /* For arrays that are sorted by the node id with which each item begins. Returns NULL if there is no such item. */
@@ -366,7 +366,7 @@ void node__corosync_ended(struct node *n, uint32_t node_id);
 /* ---- node_schedule.c */
 bool node__needs_planner(const Gantry__Command *c, unsigned by);
 /* Fills in what the command leaves open. Returns false if that fails; the proposal has then been answered. */
-bool node__schedule(struct node *n, struct proposal *p);
+bool node__check_command_placement(struct node *n, struct proposal *p);
 
 /* ---- node_propose.c */
 /* Proposes a command of this node. by: the proposer (enum command_proposer). free_data: frees data after cb. */
@@ -382,7 +382,7 @@ void node__leader_on_membership(struct node *n);
 void node__leader_tick(struct node *n);
 void node__leader_on_fenced(struct node *n, const char *host, int rc, const char *text,
 			    Gantry__FenceMethod confirmed_by);
-void node__leader_on_loads(struct node *n, const struct planner_loads *loads);
+void node__leader_on_host_loads(struct node *n, const struct planner_loads *loads);
 /* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
 bool node__leader_on_workers(struct node *n);
 void node__leader_free(struct node *n);
@@ -392,14 +392,14 @@ void node__agent_on_model_change(struct node *n);
 void node__agent_on_membership(struct node *n);
 void node__agent_tick(struct node *n);
 void node__agent_connected(struct node *n, bool connected);
-void node__agent_report(struct node *n, Gantry__AgentReport *report);
+void node__on_agent_report(struct node *n, Gantry__AgentReport *report);
 void node__agent_free(struct node *n);
 
 /* ---- node_checksum.c */
 /* Called after each applied command. */
 void node__checksum_after_apply(struct node *n, bool epoch_start);
 /* Reports faults of the state and keeps them for node_faults(). */
-void node__check_state(struct node *n);
+void node__check_state_invariants(struct node *n);
 /* Returns this node's newest hash, and its index in ret_index; 0: none. */
 uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
@@ -432,7 +432,7 @@ void node__change_role(struct node *n);
 void node__query_membership(struct node *n, const Gantry__Host *host);
 
 /* ---- node_recover.c */
-void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data);
+void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data);
 void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc);
 void node__recover_tick(struct node *n);
 
@@ -445,7 +445,7 @@ void node__log_message(struct node *n, enum node_level level, const char *fmt, .
 	__attribute__((format(printf, 3, 4)));
 void node__emit_action(struct node *n, const struct node_action *action);
 /* Queues a copy of an event for the log, which gets it before node_step() returns. Does nothing without a log. */
-void node__log_enqueue(struct node *n, const struct clog_event *event);
+void node__enqueue_clog_event(struct node *n, const struct clog_event *event);
 bool node__worker_has_lease(const struct node *n);
 struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id);
 bool node__member_responds(const struct node *n, const struct node_member_link *m);
@@ -459,5 +459,5 @@ void node__relay_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t k
 /* Passes gossip on to the daemon, and to the workers that listen. */
 void node__on_gossip(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Sends a message between a worker and a member. */
-void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
+void node__send_worker_message(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
 void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait);

@@ -30,7 +30,7 @@ struct lead_request {
 	bool votes; /* it changes the voters */
 };
 
-static void on_result(void *data, const Gantry__CommandResult *result)
+static void on_leader_proposal_result(void *data, const Gantry__CommandResult *result)
 {
 	const struct lead_request *r = data;
 	struct node *n = r->node;
@@ -51,13 +51,13 @@ static void on_result(void *data, const Gantry__CommandResult *result)
 	}
 }
 
-static void propose_command(struct node *n, Gantry__Command *command, bool votes)
+static void propose_leader_command(struct node *n, Gantry__Command *command, bool votes)
 {
 	struct lead_request *r = mem_alloc(sizeof(*r));
 
 	*r = (struct lead_request){
 		.node = n, .description = command_description(command), .epoch = n->lead.epoch, .votes = votes};
-	node__propose(n, BY_LEADER, command, false, on_result, r, true);
+	node__propose(n, BY_LEADER, command, false, on_leader_proposal_result, r, true);
 }
 
 static void start_fencing(struct node *n, const char *name, bool on)
@@ -82,7 +82,7 @@ static void add_migration_token(struct node *n, Gantry__Command *command)
 	pb_set_bytes(&command->migrate_start->token, token, done ? sizeof(token) : 0);
 }
 
-static void step_manager(struct node *n, struct manager_event *event)
+static void step_cluster_manager(struct node *n, struct manager_event *event)
 {
 	const struct manager_action *actions;
 	Gantry__Command **commands;
@@ -107,7 +107,7 @@ static void step_manager(struct node *n, struct manager_event *event)
 	}
 	/* Copies them: an action may step the node and so the manager, which invalidates the manager's actions. */
 	for (size_t i = 0; i < n_commands; i++) {
-		propose_command(n, commands[i], false);
+		propose_leader_command(n, commands[i], false);
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
@@ -119,7 +119,7 @@ static void feed_members_to_manager(struct node *n)
 	struct node_ids members, synced, seen, nodes;
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	node__update_worker_presence(n);
 	members = node__ids_with_workers(n, st.members, st.n_members, NODE_PRESENT);
 	synced = node__ids_with_workers(n, st.synced, st.n_synced, NODE_BACK);
@@ -137,7 +137,7 @@ static void feed_members_to_manager(struct node *n)
 	event.u.members.returning = n->returning;
 	event.u.members.n_returning = n->n_returning;
 	n->lead.members_known = true;
-	step_manager(n, &event);
+	step_cluster_manager(n, &event);
 	free(members.ids);
 	free(synced.ids);
 	free(nodes.ids);
@@ -153,7 +153,7 @@ static bool feed_workers_to_manager(struct node *n)
 	return true;
 }
 
-static void step_down(struct node *n)
+static void step_down_as_leader(struct node *n)
 {
 	if (!n->lead.manager)
 		return;
@@ -219,7 +219,7 @@ static void record_leaving_hosts(struct node *n, const struct clog_status *st)
 	}
 }
 
-static bool is_confirmed(struct node *n, const struct clog_status *st)
+static bool is_leadership_confirmed(struct node *n, const struct clog_status *st)
 {
 	if (st->confirmed_ms && n->now_ms - st->confirmed_ms <= LEAD_CONFIRMED_MS)
 		return true;
@@ -235,17 +235,17 @@ static bool update_leadership(struct node *n)
 	struct clog_status st;
 	bool leads;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	record_quorum_state(n, &st);
 	record_leaving_hosts(n, &st);
-	if (node_is_current(n) && l->manager && l->epoch == st.epoch && !is_confirmed(n, &st))
+	if (node_is_current(n) && l->manager && l->epoch == st.epoch && !is_leadership_confirmed(n, &st))
 		return false;
 	leads = node_is_current(n) && st.leader == n->node_id;
 	if (l->manager && (!leads || l->epoch != st.epoch))
-		step_down(n);
+		step_down_as_leader(n);
 	if (!leads)
 		return false;
-	if (!is_confirmed(n, &st))
+	if (!is_leadership_confirmed(n, &st))
 		return false;
 	if (!l->manager) {
 		node__log_message(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
@@ -262,12 +262,12 @@ static bool update_leadership(struct node *n)
 
 /* Makes a new host a voter once it is present and has the log. Earlier, the quorum could depend on a host that cannot
  * acknowledge yet. */
-static void add_voter(struct node *n)
+static void propose_new_voter(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms || n->now_ms < n->lead.leaving_until_ms)
 		return;
 	for (size_t i = 0; i < st.n_synced; i++) {
@@ -283,12 +283,12 @@ static void add_voter(struct node *n)
 		command.body_case = GANTRY__COMMAND__BODY_HOST_ADD;
 		command.host_add = &add;
 		n->lead.adding = st.synced[i];
-		propose_command(n, &command, true);
+		propose_leader_command(n, &command, true);
 		return;
 	}
 }
 
-static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
+static bool has_quorum_without_host(const struct clog_status *st, uint32_t node_id)
 {
 	size_t others = 0, here = 0;
 
@@ -301,15 +301,15 @@ static bool has_quorum_without(const struct clog_status *st, uint32_t node_id)
 
 /* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. So it
  * must have the log, or still be a worker and know that its promotion was taken back. */
-static bool may_demote(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
+static bool may_demote_member(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
 {
 	if (node__contains_id(st->voters, st->n_voters, h->node_id))
-		return has_quorum_without(st, h->node_id);
+		return has_quorum_without_host(st, h->node_id);
 	return node__contains_id(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
 }
 
 /* Takes the next step of one demotion. */
-static void advance_demotion(struct node *n)
+static void advance_host_demotion(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -318,9 +318,9 @@ static void advance_demotion(struct node *n)
 
 	if (n->lead.adding || n->now_ms < n->lead.add_not_before_ms)
 		return;
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
-		if (s->hosts[i]->demoting && may_demote(n, &st, s->hosts[i]))
+		if (s->hosts[i]->demoting && may_demote_member(n, &st, s->hosts[i]))
 			body.node_id = s->hosts[i]->node_id;
 	if (!body.node_id)
 		return;
@@ -328,7 +328,7 @@ static void advance_demotion(struct node *n)
 	command.body_case = GANTRY__COMMAND__BODY_HOST_DEMOTE;
 	command.host_demote = &body;
 	n->lead.adding = body.node_id;
-	propose_command(n, &command, true);
+	propose_leader_command(n, &command, true);
 }
 
 /* Enables the next feature level once every host supports it. */
@@ -347,7 +347,7 @@ static void raise_feature_level(struct node *n)
 	command.epoch = n->lead.epoch;
 	command.body_case = GANTRY__COMMAND__BODY_LEVEL_RAISE;
 	command.level_raise = &raise;
-	propose_command(n, &command, false);
+	propose_leader_command(n, &command, false);
 }
 
 static void deliver_fence_results(struct node *n)
@@ -363,7 +363,7 @@ static void deliver_fence_results(struct node *n)
 		event.u.fenced.rc = l->fenced[i].rc;
 		event.u.fenced.text = l->fenced[i].text;
 		event.u.fenced.confirmed_by = l->fenced[i].confirmed_by;
-		step_manager(n, &event);
+		step_cluster_manager(n, &event);
 	}
 	l->n_fenced = 0;
 }
@@ -379,8 +379,8 @@ void node__leader_on_model(struct node *n)
 	hosts_changed = n->lead.layout != model_layout_version(&n->model);
 	n->lead.layout = model_layout_version(&n->model);
 	if (!hosts_changed || !feed_workers_to_manager(n))
-		step_manager(n, &event);
-	add_voter(n);
+		step_cluster_manager(n, &event);
+	propose_new_voter(n);
 }
 
 bool node__leader_on_workers(struct node *n)
@@ -398,7 +398,7 @@ void node__leader_on_membership(struct node *n)
 	if (!update_leadership(n))
 		return;
 	feed_members_to_manager(n);
-	add_voter(n);
+	propose_new_voter(n);
 }
 
 void node__leader_tick(struct node *n)
@@ -419,11 +419,11 @@ void node__leader_tick(struct node *n)
 	deliver_fence_results(n);
 	if (n->lead.refused) {
 		n->lead.refused = false;
-		step_manager(n, &refused);
+		step_cluster_manager(n, &refused);
 	}
-	step_manager(n, &tick);
-	add_voter(n);
-	advance_demotion(n);
+	step_cluster_manager(n, &tick);
+	propose_new_voter(n);
+	advance_host_demotion(n);
 	raise_feature_level(n);
 }
 
@@ -444,12 +444,12 @@ void node__leader_on_fenced(struct node *n, const char *host, int rc, const char
 		deliver_fence_results(n);
 }
 
-void node__leader_on_loads(struct node *n, const struct planner_loads *loads)
+void node__leader_on_host_loads(struct node *n, const struct planner_loads *loads)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_LOADS, .u.loads = *loads};
 
 	if (!n->worker && update_leadership(n))
-		step_manager(n, &event);
+		step_cluster_manager(n, &event);
 }
 
 bool node_manager_cache_is_valid(const struct node *n)

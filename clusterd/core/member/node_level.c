@@ -9,7 +9,7 @@ static uint32_t host_max_feature_level(const struct node *n, const Gantry__Host 
 	if (h->node_id == n->node_id)
 		here = model_max_feature_level(&n->model);
 	else if (n->clog)
-		here = clog_member_level(n->clog, h->node_id);
+		here = clog_member_feature_level(n->clog, h->node_id);
 	return here && here < recorded ? here : recorded;
 }
 
@@ -30,7 +30,7 @@ uint32_t node__next_feature_level(const struct node *n)
 	return s->n_hosts && all > model_feature_level(&n->model) ? all : 0;
 }
 
-const char *node_level_text(const struct node *n, uint32_t level, struct buf *out)
+const char *node_feature_level_text(const struct node *n, uint32_t level, struct buf *out)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 

@@ -42,17 +42,18 @@ void node__query_membership(struct node *n, const Gantry__Host *host)
 	request.node_id = n->node_id;
 	request.name = n->host;
 	request.commit_index = n->model.state->applied_index;
-	request.recovery_ms = model_last_recovery(&n->model);
+	request.recovery_ms = model_last_quorum_recovery(&n->model);
 	a.u.request.host = host;
 	a.u.request.query = &request;
 	node__emit_action(n, &a);
 }
 
-static void query_host_once(struct node *n, const Gantry__Host *h)
+static void query_membership_host_once(struct node *n, const Gantry__Host *h)
 {
 	struct node_membership *p = &n->membership;
 
-	if (h->node_id == n->node_id || !derived_is_member(h) || node__contains_id(n->ring, n->n_ring, h->node_id) ||
+	if (h->node_id == n->node_id || !derived_is_corosync_member(h) ||
+	    node__contains_id(n->ring, n->n_ring, h->node_id) ||
 	    node__contains_id(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
 		return;
 	p->requested[p->n_requested++] = h->node_id;
@@ -65,12 +66,12 @@ static void query_missing_hosts(struct node *n)
 
 	n->membership.requested_ms = n->now_ms;
 	for (size_t i = 0; node_known_member(n, i); i++)
-		query_host_once(n, node_known_member(n, i));
+		query_membership_host_once(n, node_known_member(n, i));
 	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
-		query_host_once(n, s->hosts[i]);
+		query_membership_host_once(n, s->hosts[i]);
 }
 
-static bool is_query_due(const struct node *n)
+static bool is_membership_query_due(const struct node *n)
 {
 	const Gantry__Host *own = model_host(&n->model, n->host);
 	uint64_t passed = n->now_ms - n->membership.requested_ms;
@@ -119,7 +120,7 @@ void node__membership_tick(struct node *n)
 		return;
 	if (p->silent && n->now_ms - p->began_ms >= PLACE_PATIENCE_MS)
 		start_voting(n);
-	if (is_query_due(n))
+	if (is_membership_query_due(n))
 		query_missing_hosts(n);
 }
 
@@ -157,5 +158,5 @@ bool node_is_host_expelled(const struct node *n, const Gantry__CtlMembershipChec
 
 bool node_is_host_demoted(const struct node *n, const Gantry__CtlMembershipCheck *request)
 {
-	return node_is_quorate(n) && model_is_demoted(&n->model, request);
+	return node_is_quorate(n) && model_is_host_demoted(&n->model, request);
 }

@@ -4,7 +4,7 @@ static void send_proposal(struct node *n, struct proposal *p)
 {
 	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
 
-	if (!p->sent && !node__schedule(n, p))
+	if (!p->sent && !node__check_command_placement(n, p))
 		return;
 	/* A user creates the cluster on this host, so there is no lost log. */
 	if (p->first && n->forgetful)
@@ -17,10 +17,10 @@ static void send_proposal(struct node *n, struct proposal *p)
 	event.u.propose.command = p->packed.data;
 	event.u.propose.len = p->packed.len;
 	event.u.propose.cookie = p->cookie;
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 }
 
-static void refuse_with_state(struct node *n, struct proposal *p, Gantry__Status status, const char *remedy)
+static void refuse_proposal_with_state(struct node *n, struct proposal *p, Gantry__Status status, const char *remedy)
 {
 	struct buf text = {0};
 
@@ -35,34 +35,35 @@ static void dispatch_proposal(struct node *n, struct proposal *p)
 {
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	if (n->stopped || st.phase == CLOG_FAULTY) {
-		refuse_with_state(n, p, STATUS(UNAVAILABLE), "; ask another host of the cluster (clusterctl --host)");
+		refuse_proposal_with_state(n, p, STATUS(UNAVAILABLE),
+					   "; ask another host of the cluster (clusterctl --host)");
 	} else if (n->worker ? node__worker_can_propose(n)
 			     : st.phase == CLOG_NORMAL || (p->first && !st.n_voters && st.phase == CLOG_SYNC)) {
 		send_proposal(n, p);
 	} else if (!p->patient) {
-		refuse_with_state(n, p, STATUS(RETRY), "");
+		refuse_proposal_with_state(n, p, STATUS(RETRY), "");
 	} else if (n->clog && !st.n_voters && !p->first) {
-		refuse_with_state(n, p, STATUS(UNAVAILABLE), "");
+		refuse_proposal_with_state(n, p, STATUS(UNAVAILABLE), "");
 	} else if (n->clog && st.n_voters && !node__view_has_quorum(n, &st) && !n->tie.given) {
-		refuse_with_state(n, p, STATUS(NO_QUORUM), "");
+		refuse_proposal_with_state(n, p, STATUS(NO_QUORUM), "");
 	} else if (n->now_ms >= p->deadline_ms) {
 		bool alone = n->worker && !node_is_current(n);
 
-		refuse_with_state(n, p, alone ? STATUS(NO_QUORUM) : STATUS(RETRY), alone ? "" : "; try again");
+		refuse_proposal_with_state(n, p, alone ? STATUS(NO_QUORUM) : STATUS(RETRY), alone ? "" : "; try again");
 	}
 }
 
 void node__dispatch_proposals(struct node *n)
 {
 	/* Callbacks may add proposals: find the next one by its cookie. */
-	for (struct proposal *p = proposals_after(&n->proposals, 0); p;) {
+	for (struct proposal *p = proposals_after_cookie(&n->proposals, 0); p;) {
 		uint64_t cookie = p->cookie;
 
 		if (!p->sent)
 			dispatch_proposal(n, p);
-		p = proposals_after(&n->proposals, cookie);
+		p = proposals_after_cookie(&n->proposals, cookie);
 	}
 }
 
@@ -90,20 +91,20 @@ static bool sets_feature_level(const Gantry__Command *command)
 	       command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE;
 }
 
-static uint32_t command_version(const struct node *n, const Gantry__Command *command)
+static uint32_t proposal_feature_level(const struct node *n, const Gantry__Command *command)
 {
 	if (command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT)
 		return model_max_feature_level(&n->model);
 	return command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE ? command->level_raise->level
-								       : command_level(command);
+								       : command_feature_level(command);
 }
 
 /* A host that does not know the command would have to leave the cluster, so the command must not get into the log. */
-static void refuse_if_unsupported(struct node *n, struct proposal *p, uint32_t needed)
+static void refuse_unsupported_command(struct node *n, struct proposal *p, uint32_t needed)
 {
 	struct buf who = {0}, text = {0};
 
-	node_level_text(n, needed, &who);
+	node_feature_level_text(n, needed, &who);
 	if (who.len)
 		buf_printf(&text, "not yet: %s, and this needs %s on every host", buf_str(&who),
 			   feature_level_first_release(needed));
@@ -117,7 +118,8 @@ static void refuse_if_unsupported(struct node *n, struct proposal *p, uint32_t n
 	buf_free(&text);
 }
 
-static void refuse_proposer(struct node *n, struct proposal *p, const Gantry__Command *command, const char *only)
+static void refuse_unauthorized_proposer(struct node *n, struct proposal *p, const Gantry__Command *command,
+					 const char *only)
 {
 	struct buf text = {0};
 
@@ -132,7 +134,7 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	struct proposal *p = proposals_add(&n->proposals);
 	const char *only = command_required_proposer(command, by);
 
-	command->version = command_version(n, command);
+	command->version = proposal_feature_level(n, command);
 	command->proposer = n->node_id;
 	command->time_ms = n->wall_ms;
 	pb_pack(command, &p->packed);
@@ -149,9 +151,9 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	if (patient && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
 		node__tiebreak_confirm_off(n, command->fence_confirm->host);
 	if (only)
-		refuse_proposer(n, p, command, only);
+		refuse_unauthorized_proposer(n, p, command, only);
 	else if (command->version > model_feature_level(&n->model) && !sets_feature_level(command) && !n->worker)
-		refuse_if_unsupported(n, p, command->version);
+		refuse_unsupported_command(n, p, command->version);
 	else
 		dispatch_proposal(n, p);
 }

@@ -13,7 +13,7 @@
 #define RECOVER_TRY_MS 2000
 #define RECOVER_MAX_MS 30000
 
-static void finish_recovery(struct node *n, Gantry__Status status, const char *text)
+static void finish_quorum_recovery(struct node *n, Gantry__Status status, const char *text)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	proposal_cb cb = n->recover.cb;
@@ -24,10 +24,10 @@ static void finish_recovery(struct node *n, Gantry__Status status, const char *t
 	cb(n->recover.data, &result);
 }
 
-static void refuse_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
+static void refuse_quorum_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static void refuse_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
+static void refuse_quorum_recovery(struct node *n, Gantry__Status status, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -35,12 +35,12 @@ static void refuse_recovery(struct node *n, Gantry__Status status, const char *f
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	finish_recovery(n, status, text);
+	finish_quorum_recovery(n, status, text);
 }
 
 static bool is_member_missing(const struct clog_status *st, const Gantry__Host *h)
 {
-	return derived_is_member(h) && !node__contains_id(st->members, st->n_members, h->node_id);
+	return derived_is_corosync_member(h) && !node__contains_id(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */
@@ -51,23 +51,24 @@ static bool refuse_if_unrecoverable(struct node *n, const struct clog_status *st
 
 	node_state_text(n, &text);
 	if (node_is_current(n))
-		refuse_recovery(
+		refuse_quorum_recovery(
 			n, STATUS(CONSTRAINT),
 			"the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
 			"with 'clusterctl host delete'");
 	else if (n->worker)
-		refuse_recovery(n, STATUS(CONSTRAINT), "host %s is a worker and has no log: ask a remaining member",
-				n->host);
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
+				       "host %s is a worker and has no log: ask a remaining member", n->host);
 	else if (n->stopped || !st->n_voters || !st->n_members)
-		refuse_recovery(n, STATUS(UNAVAILABLE), "host %s cannot continue: %.400s", n->host, buf_str(&text));
+		refuse_quorum_recovery(n, STATUS(UNAVAILABLE), "host %s cannot continue: %.400s", n->host,
+				       buf_str(&text));
 	else if (n->forgetful)
-		refuse_recovery(n, STATUS(CONSTRAINT),
-				"host %s has lost its log and cannot continue alone: ask another remaining host",
-				n->host);
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
+				       "host %s has lost its log and cannot continue alone: ask another remaining host",
+				       n->host);
 	else if (st->phase != CLOG_IDLE)
-		refuse_recovery(n, STATUS(RETRY),
-				"enough hosts are here, and agree on the log just now: wait for them (%.400s)",
-				buf_str(&text));
+		refuse_quorum_recovery(n, STATUS(RETRY),
+				       "enough hosts are here, and agree on the log just now: wait for them (%.400s)",
+				       buf_str(&text));
 	else
 		refused = false;
 	buf_free(&text);
@@ -75,7 +76,8 @@ static bool refuse_if_unrecoverable(struct node *n, const struct clog_status *st
 }
 
 /* Refuses unless the named hosts are exactly those that are missing. */
-static bool refuse_if_wrong_hosts(struct node *n, const struct clog_status *st, char *const *names, size_t n_names)
+static bool refuse_wrong_recovery_hosts(struct node *n, const struct clog_status *st, char *const *names,
+					size_t n_names)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_recover *r = &n->recover;
@@ -85,14 +87,15 @@ static bool refuse_if_wrong_hosts(struct node *n, const struct clog_status *st, 
 		const Gantry__Host *h = model_host(&n->model, names[i]);
 
 		if (!h) {
-			refuse_recovery(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'", names[i]);
+			refuse_quorum_recovery(n, STATUS(NO_SUCH), "no host '%.60s'; see 'clusterctl host list'",
+					       names[i]);
 			return true;
 		}
 		if (h->worker)
 			continue;
 		if (!is_member_missing(st, h) || node__contains_id(n->ring, n->n_ring, h->node_id)) {
-			refuse_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
-					is_member_missing(st, h) ? "corosync" : "clusterd");
+			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
+					       is_member_missing(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
 		if (!node__contains_id(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
@@ -102,9 +105,10 @@ static bool refuse_if_wrong_hosts(struct node *n, const struct clog_status *st, 
 		if (!is_member_missing(st, s->hosts[i]) ||
 		    node__contains_id(r->hosts, r->n_hosts, s->hosts[i]->node_id))
 			continue;
-		refuse_recovery(n, STATUS(CONSTRAINT),
-				"host '%s' is missing too: bring it back, or name it as well if it is gone for good",
-				s->hosts[i]->name);
+		refuse_quorum_recovery(
+			n, STATUS(CONSTRAINT),
+			"host '%s' is missing too: bring it back, or name it as well if it is gone for good",
+			s->hosts[i]->name);
 		return true;
 	}
 	return false;
@@ -128,26 +132,28 @@ static bool refuse_if_workers_unsafe(struct node *n, char *const *names, size_t 
 		if (knows == NODE_KNOWS_UNHEARD && !named)
 			buf_printf(&unheard, " %s", name);
 		else if (knows != NODE_KNOWS_UNHEARD && named)
-			refuse_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here", name);
+			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here",
+					       name);
 		else if (knows == NODE_KNOWS_MORE)
 			buf_printf(&ahead, " %s", name);
 	}
 	if (unheard.len && n->recover.cb)
-		refuse_recovery(n, STATUS(CONSTRAINT),
-				"workers are missing too: bring them back, or name those that are off:%s",
-				buf_str(&unheard));
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT),
+				       "workers are missing too: bring them back, or name those that are off:%s",
+				       buf_str(&unheard));
 	if (ahead.len && n->recover.cb)
-		refuse_recovery(n, STATUS(CONSTRAINT),
-				"workers may run domains by commands that the log of %s lacks: ask another remaining "
-				"member, or "
-				"reboot them:%s",
-				n->host, buf_str(&ahead));
+		refuse_quorum_recovery(
+			n, STATUS(CONSTRAINT),
+			"workers may run domains by commands that the log of %s lacks: ask another remaining "
+			"member, or "
+			"reboot them:%s",
+			n->host, buf_str(&ahead));
 	buf_free(&ahead);
 	buf_free(&unheard);
 	return !n->recover.cb;
 }
 
-static void enqueue_recovery(struct node *n)
+static void enqueue_quorum_recovery(struct node *n)
 {
 	struct clog_event event = {.type = CLOG_EVENT_FENCED};
 	struct node_recover *r = &n->recover;
@@ -156,10 +162,10 @@ static void enqueue_recovery(struct node *n)
 	event.u.fenced.nodes = r->hosts;
 	event.u.fenced.n = r->n_hosts;
 	event.u.fenced.recovery_ms = r->time_ms;
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 }
 
-void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data)
+void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data)
 {
 	struct node_recover *r = &n->recover;
 	struct clog_status st;
@@ -174,8 +180,8 @@ void node__recover(struct node *n, char *const *hosts, size_t n_hosts, proposal_
 	}
 	r->cb = cb;
 	r->data = data;
-	node_log_status(n, &st);
-	if (refuse_if_unrecoverable(n, &st) || refuse_if_wrong_hosts(n, &st, hosts, n_hosts) ||
+	node_clog_status(n, &st);
+	if (refuse_if_unrecoverable(n, &st) || refuse_wrong_recovery_hosts(n, &st, hosts, n_hosts) ||
 	    refuse_if_workers_unsafe(n, hosts, n_hosts))
 		return;
 	r->time_ms = n->wall_ms;
@@ -195,7 +201,7 @@ void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc)
 	if (!r->cb || !h || !node__contains_id(r->requested, r->n_requested, node_id))
 		return;
 	if (rc == 0) {
-		refuse_recovery(
+		refuse_quorum_recovery(
 			n, STATUS(CONSTRAINT),
 			"host '%s' is not gone: its clusterd answers at %s; mend the network between the hosts, or "
 			"switch it off first",
@@ -209,7 +215,7 @@ void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc)
 		return;
 	node__log_message(n, NODE_WARNING,
 			  "an administrator gives up all missing hosts: the others continue without them");
-	enqueue_recovery(n);
+	enqueue_quorum_recovery(n);
 }
 
 void node__recover_tick(struct node *n)
@@ -219,19 +225,19 @@ void node__recover_tick(struct node *n)
 
 	if (!r->cb)
 		return;
-	node_log_status(n, &st);
-	if (node_is_current(n) && model_last_recovery(&n->model) == r->time_ms)
-		finish_recovery(n, STATUS(OK), "");
+	node_clog_status(n, &st);
+	if (node_is_current(n) && model_last_quorum_recovery(&n->model) == r->time_ms)
+		finish_quorum_recovery(n, STATUS(OK), "");
 	else if (node_is_current(n))
-		refuse_recovery(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
+		refuse_quorum_recovery(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
 	else if (n->now_ms >= r->until_ms)
-		refuse_recovery(
+		refuse_quorum_recovery(
 			n, STATUS(RETRY),
 			"the remaining hosts have not agreed to continue within %d s: if the disk or the log of one of "
 			"them was lost, switch it off and name it too",
 			RECOVER_MAX_MS / 1000);
 	else if (!r->n_requested && st.phase == CLOG_IDLE && n->now_ms >= r->try_ms)
-		enqueue_recovery(n); /* the view has changed, or this host's statement has not arrived yet */
+		enqueue_quorum_recovery(n); /* the view has changed, or this host's statement has not arrived yet */
 }
 
 uint64_t node_last_in_sync_ms(const struct node *n)

@@ -36,7 +36,7 @@ static uint64_t node_id_at(const void *list, size_t at)
 
 static size_t node_id_position(const void *items, size_t n, size_t size, uint32_t node_id)
 {
-	return sorted_position(&(struct items){items, size}, n, node_id_at, node_id);
+	return sorted_lower_bound(&(struct items){items, size}, n, node_id_at, node_id);
 }
 
 void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_id)
@@ -61,7 +61,7 @@ void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id)
 /* ---- who is present ----------------------------------------------------------------------------- */
 
 /* Returns NULL for a host that the model does not have. */
-static struct node_listed *get_roster_entry(struct node *n, uint32_t node_id)
+static struct node_listed *get_worker_roster_entry(struct node *n, uint32_t node_id)
 {
 	struct node_roster *r = &n->roster;
 	struct node_listed *l = node__find_by_id(r->listed, r->n_listed, sizeof(*l), node_id);
@@ -72,9 +72,9 @@ static struct node_listed *get_roster_entry(struct node *n, uint32_t node_id)
 	return node__insert_by_id(r->listed, r->n_listed++, sizeof(*l), node_id);
 }
 
-static void await_worker(struct node *n, uint32_t node_id, uint64_t ms)
+static void await_worker_in_roster(struct node *n, uint32_t node_id, uint64_t ms)
 {
-	struct node_listed *l = get_roster_entry(n, node_id);
+	struct node_listed *l = get_worker_roster_entry(n, node_id);
 
 	if (l && l->awaited_until_ms < n->now_ms + ms)
 		l->awaited_until_ms = n->now_ms + ms;
@@ -90,7 +90,7 @@ void node__roster_await(struct node *n)
 		/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
 		if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
 		    h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
-			await_worker(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
+			await_worker_in_roster(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
 	}
 }
 
@@ -184,8 +184,8 @@ static bool sync_roster_epoch(struct node *n)
 }
 
 /* Returns our newest roster that the leader and a quorum have echoed; 0: none. */
-static uint64_t confirmed_serial(const struct node *n, const struct clog_status *st,
-				 const struct node_roster_member *leader)
+static uint64_t confirmed_roster_serial(const struct node *n, const struct clog_status *st,
+					const struct node_roster_member *leader)
 {
 	const struct node_roster *r = &n->roster;
 	uint64_t best = 0;
@@ -202,16 +202,16 @@ static uint64_t confirmed_serial(const struct node *n, const struct clog_status 
 	return best < leader->echoed ? best : leader->echoed;
 }
 
-static void grant_leases(struct node *n)
+static void grant_worker_leases(struct node *n)
 {
 	struct node_roster *r = &n->roster;
 	const struct node_roster_member *leader;
 	struct clog_status st;
 	uint64_t serial;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	leader = node__find_by_id(r->members, r->n_members, sizeof(*leader), st.leader);
-	serial = leader ? confirmed_serial(n, &st, leader) : 0;
+	serial = leader ? confirmed_roster_serial(n, &st, leader) : 0;
 	if (!serial || serial > r->serial || r->serial - serial >= NODE_ROSTERS_KEPT)
 		return;
 	r->confirmed_ms = r->sent_ms[serial % NODE_ROSTERS_KEPT];
@@ -237,9 +237,9 @@ bool node__roster_is_confirmed(const struct node *n)
 static void merge_roster_workers(struct node *n, const Gantry__Roster *roster)
 {
 	for (size_t i = 0; i < roster->n_closed && !MUTANT(worker_restart_fenced); i++)
-		await_worker(n, roster->closed[i], DEADLINE_RETURN_MS);
+		await_worker_in_roster(n, roster->closed[i], DEADLINE_RETURN_MS);
 	for (size_t i = 0; i < roster->n_workers && i < roster->n_indices; i++) {
-		struct node_listed *l = get_roster_entry(n, roster->workers[i]);
+		struct node_listed *l = get_worker_roster_entry(n, roster->workers[i]);
 
 		if (!l)
 			continue;
@@ -277,7 +277,7 @@ void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_
 			n->roster.needed_until_ms = n->now_ms + NEEDED_MS;
 		merge_roster_workers(n, roster);
 		record_roster_acks(n, sender, roster);
-		grant_leases(n);
+		grant_worker_leases(n);
 	}
 	for (size_t i = 0; i < roster->n_gossip; i++)
 		node__on_gossip(n, roster->gossip[i]->sender, roster->gossip[i]->kind, roster->gossip[i]->data.data,
@@ -287,14 +287,14 @@ void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_
 
 /* ---- sending ------------------------------------------------------------------------------------------ */
 
-static Gantry__Roster *next_roster(struct node *n)
+static Gantry__Roster *next_worker_roster(struct node *n)
 {
 	if (!n->roster.next)
 		n->roster.next = PB_NEW(Gantry__Roster, gantry__roster__init);
 	return n->roster.next;
 }
 
-static void multicast_roster(struct node *n, const Gantry__Roster *roster)
+static void multicast_worker_roster(struct node *n, const Gantry__Roster *roster)
 {
 	struct clog_event event = {.type = CLOG_EVENT_SOFT, .u.soft.kind = NODE_SOFT_KIND_ROSTER};
 	struct buf packed = {0};
@@ -302,13 +302,13 @@ static void multicast_roster(struct node *n, const Gantry__Roster *roster)
 	pb_pack(roster, &packed);
 	event.u.soft.data = packed.data;
 	event.u.soft.len = packed.len;
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 	buf_free(&packed);
 }
 
 void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip)
 {
-	Gantry__Roster *next = next_roster(n), early = GANTRY__ROSTER__INIT;
+	Gantry__Roster *next = next_worker_roster(n), early = GANTRY__ROSTER__INIT;
 	Gantry__WorkerGossip *copy;
 
 	if (!node_is_current(n))
@@ -316,7 +316,7 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 	if (next->n_gossip && n->roster.gossip_bytes + gossip->data.len > GOSSIP_BYTES) {
 		early.gossip = next->gossip;
 		early.n_gossip = next->n_gossip;
-		multicast_roster(n, &early);
+		multicast_worker_roster(n, &early);
 		while (next->n_gossip)
 			PB_REMOVE(next, gossip, next->n_gossip - 1);
 		n->roster.gossip_bytes = 0;
@@ -329,7 +329,7 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 
 void node__roster_closed(struct node *n, uint32_t worker)
 {
-	Gantry__Roster *next = next_roster(n);
+	Gantry__Roster *next = next_worker_roster(n);
 
 	if (!node__contains_id(next->closed, next->n_closed, worker))
 		pb_u32_append(&next->closed, &next->n_closed, worker);
@@ -337,7 +337,7 @@ void node__roster_closed(struct node *n, uint32_t worker)
 
 /* A worker stays in the rosters until its ping has earned a lease, because any of them may be the one that is echoed.
  */
-static void list_workers(struct node *n, Gantry__Roster *roster)
+static void list_workers_in_roster(struct node *n, Gantry__Roster *roster)
 {
 	roster->workers = mem_alloc((n->serve.n + 1) * sizeof(*roster->workers));
 	roster->indices = mem_alloc((n->serve.n + 1) * sizeof(*roster->indices));
@@ -386,8 +386,8 @@ void node__roster_send(struct node *n, bool echoes)
 	struct clog_status st;
 
 	r->due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
-	node_log_status(n, &st);
-	roster = next_roster(n);
+	node_clog_status(n, &st);
+	roster = next_worker_roster(n);
 	r->next = NULL;
 	r->gossip_bytes = 0;
 	roster->epoch = r->epoch;
@@ -395,10 +395,10 @@ void node__roster_send(struct node *n, bool echoes)
 	roster->last_index = st.last_index;
 	roster->connections = (uint32_t)n->serve.n;
 	r->sent_ms[r->serial % NODE_ROSTERS_KEPT] = n->now_ms;
-	list_workers(n, roster);
+	list_workers_in_roster(n, roster);
 	if (echoes)
 		add_roster_acks(r, roster);
-	multicast_roster(n, roster);
+	multicast_worker_roster(n, roster);
 	gantry__roster__free_unpacked(roster, NULL);
 }
 

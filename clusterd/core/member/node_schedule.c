@@ -20,7 +20,7 @@ static struct planner *get_planner(const struct node *n)
 		const Gantry__Host *to = d ? model_host(&n->model, other->to) : NULL;
 
 		if (to)
-			planner_allocate(p, d, to);
+			planner_allocate_domain(p, d, to);
 	}
 	return p;
 }
@@ -28,13 +28,13 @@ static struct planner *get_planner(const struct node *n)
 /* Packs the command again after a change. */
 static void repack_command(struct proposal *p, Gantry__Command *c)
 {
-	c->version = command_level(c);
+	c->version = command_feature_level(c);
 	buf_consume(&p->packed, p->packed.len);
 	pb_pack(c, &p->packed);
 }
 
-static bool choose_destination(const struct node *n, struct proposal *p, Gantry__Command *c, const Gantry__Domain *d,
-			       struct buf *ret_refusal)
+static bool fill_migration_destination(const struct node *n, struct proposal *p, Gantry__Command *c,
+				       const Gantry__Domain *d, struct buf *ret_refusal)
 {
 	struct planner *planner = get_planner(n);
 	bool found = planner_fill_destination(planner, d, c->migrate_start, ret_refusal);
@@ -85,14 +85,14 @@ static void assume_standby_hosts_on(struct planner *p, const struct model *m)
 	struct sched_hosts asleep = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		sched_hosts_put(&asleep, (int)i, model_is_asleep(m->state->hosts[i]));
-	planner_assume_power(p, &asleep, true);
+		sched_hosts_put(&asleep, (int)i, model_is_host_asleep(m->state->hosts[i]));
+	planner_assume_host_power(p, &asleep, true);
 }
 
 static bool keeps_failover_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
 {
 	const struct model *m = &n->model;
-	const Gantry__SavedImage *image = model_image_named(m, start->domain);
+	const Gantry__SavedImage *image = model_saved_image_by_name(m, start->domain);
 	const Gantry__Domain *d = model_domain(m, image ? image->domain_uuid : start->domain);
 	Gantry__Domain newcomer = GANTRY__DOMAIN__INIT;
 	struct planner *planner;
@@ -106,7 +106,7 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 	planner = d ? get_planner(n) : planner_new_with_domain(m, &newcomer);
 	/* The leader wakes sleeping hosts when the reserve gets short. */
 	assume_standby_hosts_on(planner, m);
-	breaks = planner_breaks_reserve(planner, d ? d : &newcomer, start->host, &why);
+	breaks = planner_breaks_failover_reserve(planner, d ? d : &newcomer, start->host, &why);
 	if (breaks)
 		buf_printf(
 			ret_refusal,
@@ -119,15 +119,15 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 }
 
 /* The planner has already approved what the leader moves. */
-static bool has_explicit_host(const Gantry__Command *c, unsigned by)
+static bool command_has_explicit_host(const Gantry__Command *c, unsigned by)
 {
 	const Gantry__CmdMigrateStart *start = c->migrate_start;
 
 	return by & BY_USER && *start->destination && !(start->options && start->options->to_cordoned);
 }
 
-static bool satisfies_rules(const struct node *n, const Gantry__Domain *d, const char *destination,
-			    struct buf *ret_refusal)
+static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain *d, const char *destination,
+				      struct buf *ret_refusal)
 {
 	const Gantry__Host *to = model_host(&n->model, destination);
 	struct planner *planner;
@@ -173,12 +173,13 @@ bool node__needs_planner(const Gantry__Command *c, unsigned by)
 	return (by & BY_USER && is_start_command(c, &start)) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
 		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
-		(!*c->migrate_start->destination || has_explicit_host(c, by))) ||
+		(!*c->migrate_start->destination || command_has_explicit_host(c, by))) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD && c->rule_add->rule) ||
 	       c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY || c->body_case == GANTRY__COMMAND__BODY_ROLL_START;
 }
 
-static bool consult_planner(const struct node *n, struct proposal *p, Gantry__Command *c, struct buf *ret_refusal)
+static bool consult_planner_on_command(const struct node *n, struct proposal *p, Gantry__Command *c,
+				       struct buf *ret_refusal)
 {
 	const Gantry__Domain *d;
 	struct start start;
@@ -198,11 +199,11 @@ static bool consult_planner(const struct node *n, struct proposal *p, Gantry__Co
 	/* The model refuses unknown domains. */
 	d = model_domain(&n->model, c->migrate_start->domain);
 	if (d && *c->migrate_start->destination)
-		return satisfies_rules(n, d, c->migrate_start->destination, ret_refusal);
-	return !d || choose_destination(n, p, c, d, ret_refusal);
+		return satisfies_placement_rules(n, d, c->migrate_start->destination, ret_refusal);
+	return !d || fill_migration_destination(n, p, c, d, ret_refusal);
 }
 
-bool node__schedule(struct node *n, struct proposal *p)
+bool node__check_command_placement(struct node *n, struct proposal *p)
 {
 	struct buf refusal = {0};
 	Gantry__Command *c;
@@ -213,7 +214,7 @@ bool node__schedule(struct node *n, struct proposal *p)
 		return true;
 	p->needs_planner = false;
 	c = gantry__command__unpack(NULL, p->packed.len, p->packed.data);
-	goes = consult_planner(n, p, c, &refusal);
+	goes = consult_planner_on_command(n, p, c, &refusal);
 	if (!goes)
 		proposals_refuse(&n->proposals, p, GANTRY__STATUS__STATUS_CONSTRAINT, buf_str(&refusal));
 	gantry__command__free_unpacked(c, NULL);

@@ -12,7 +12,7 @@ void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bo
 	node__emit_action(n, &a);
 }
 
-void node__send_to(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait)
+void node__send_worker_message(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait)
 {
 	struct buf packed = {0};
 
@@ -35,7 +35,7 @@ void node__relay_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t k
 		const struct node_served *w = &n->serve.workers[i];
 
 		if (w->listens && w->node_id != sender && (!to || w->node_id == to))
-			node__send_to(n, w->node_id, &m, !to);
+			node__send_worker_message(n, w->node_id, &m, !to);
 	}
 }
 

@@ -29,12 +29,12 @@ static struct node_served *find_worker(const struct node *n, uint32_t node_id)
 
 /* ---- snapshots and entries ---------------------------------------------------------------- */
 
-static bool can_continue_after(const struct node *n, uint64_t index)
+static bool can_stream_log_after(const struct node *n, uint64_t index)
 {
 	return index == n->model.state->applied_index || clog_entry_at(n->clog, index + 1);
 }
 
-static void begin_snapshot(struct node *n, struct node_served *w)
+static void begin_worker_state_transfer(struct node *n, struct node_served *w)
 {
 	struct node_serve *serve = &n->serve;
 	size_t running = 0;
@@ -43,9 +43,9 @@ static void begin_snapshot(struct node *n, struct node_served *w)
 		running += serve->workers[i].gets_snapshot && n->now_ms - serve->workers[i].heard_ms < RECENT_MS;
 	if (running >= SNAPSHOTS_AT_ONCE)
 		return;
-	if (!serve->snapshot.len || !can_continue_after(n, serve->snapshot_index)) {
+	if (!serve->snapshot.len || !can_stream_log_after(n, serve->snapshot_index)) {
 		serve->snapshot.len = 0;
-		model_snapshot(&n->model, &serve->snapshot);
+		model_serialize(&n->model, &serve->snapshot);
 		serve->snapshot_index = n->model.state->applied_index;
 		for (size_t i = 0; i < serve->n; i++)
 			serve->workers[i].snapshot_sent = 0;
@@ -54,7 +54,7 @@ static void begin_snapshot(struct node *n, struct node_served *w)
 	w->snapshot_sent = 0;
 }
 
-static void send_snapshot(struct node *n, struct node_served *w, uint64_t received)
+static void send_snapshot_to_worker(struct node *n, struct node_served *w, uint64_t received)
 {
 	const struct buf *all = &n->serve.snapshot;
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
@@ -73,7 +73,7 @@ static void send_snapshot(struct node *n, struct node_served *w, uint64_t receiv
 		part.data.data = all->data + part.offset;
 		part.data.len = left < SNAPSHOT_PART_BYTES ? left : SNAPSHOT_PART_BYTES;
 		w->snapshot_sent += part.data.len;
-		node__send_to(n, w->node_id, &m, false);
+		node__send_worker_message(n, w->node_id, &m, false);
 	}
 	if (w->snapshot_sent < all->len)
 		return;
@@ -82,7 +82,7 @@ static void send_snapshot(struct node *n, struct node_served *w, uint64_t receiv
 	w->bytes = 0;
 }
 
-static bool pack_entry(const struct node *n, uint64_t index, struct buf *out)
+static bool pack_log_entry(const struct node *n, uint64_t index, struct buf *out)
 {
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
 
@@ -94,20 +94,20 @@ static bool pack_entry(const struct node *n, uint64_t index, struct buf *out)
 	return m.entry != NULL;
 }
 
-static void send_entry(struct node *n, struct node_served *w, const struct buf *packed)
+static void send_log_entry_to_worker(struct node *n, struct node_served *w, const struct buf *packed)
 {
 	w->next++;
 	w->bytes += packed->len;
 	node__send_packed(n, w->node_id, packed, true);
 }
 
-static void send_entries(struct node *n, struct node_served *w, size_t window)
+static void send_log_entries_to_worker(struct node *n, struct node_served *w, size_t window)
 {
 	struct buf packed = {0};
 
 	while (w->next && w->next <= n->model.state->applied_index && w->bytes < window) {
-		if (pack_entry(n, w->next, &packed)) {
-			send_entry(n, w, &packed);
+		if (pack_log_entry(n, w->next, &packed)) {
+			send_log_entry_to_worker(n, w, &packed);
 		} else {
 			w->next = 0;
 			w->needs_snapshot = true;
@@ -121,16 +121,16 @@ void node__stream_to_workers(struct node *n)
 	uint64_t index = n->model.state->applied_index;
 	struct buf packed = {0};
 
-	if (!n->serve.n || !pack_entry(n, index, &packed))
+	if (!n->serve.n || !pack_log_entry(n, index, &packed))
 		return;
 	for (size_t i = 0; i < n->serve.n; i++)
 		if (n->serve.workers[i].next == index && n->serve.workers[i].bytes < WINDOW_BYTES)
-			send_entry(n, &n->serve.workers[i], &packed);
+			send_log_entry_to_worker(n, &n->serve.workers[i], &packed);
 	buf_free(&packed);
 }
 
 /* Decides where the worker continues. After a recovery its state may contain entries that the log has lost. */
-static void begin_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+static void begin_worker_log_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	bool same = clog_epoch_at(n->clog, ping->index) == ping->epoch;
@@ -143,22 +143,22 @@ static void begin_stream(struct node *n, struct node_served *w, const Gantry__Wo
 		w->needs_snapshot = true;
 }
 
-static void continue_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+static void continue_worker_log_stream(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	if (w->needs_snapshot && !w->gets_snapshot)
-		begin_snapshot(n, w);
+		begin_worker_state_transfer(n, w);
 	if (w->gets_snapshot)
-		send_snapshot(n, w, ping->snapshot_bytes);
+		send_snapshot_to_worker(n, w, ping->snapshot_bytes);
 	if (w->next && ping->index + 1 >= w->mark) {
 		w->mark = w->next;
 		w->bytes = 0;
 	}
-	send_entries(n, w, WINDOW_BYTES);
+	send_log_entries_to_worker(n, w, WINDOW_BYTES);
 }
 
 /* ---- messages of workers ------------------------------------------------------------------- */
 
-static bool is_recent(const struct node *n, uint64_t pong_ms)
+static bool is_pong_recent(const struct node *n, uint64_t pong_ms)
 {
 	return pong_ms && pong_ms <= n->now_ms && n->now_ms - pong_ms < RECENT_MS;
 }
@@ -177,13 +177,13 @@ static bool may_serve_worker(const struct node *n, const struct node_served *w, 
 	return !why->len || (MUTANT(lease_unechoed) && w->next);
 }
 
-static void send_pong(struct node *n, const struct node_served *w, bool serves, struct buf *why)
+static void send_pong_to_worker(struct node *n, const struct node_served *w, bool serves, struct buf *why)
 {
 	Gantry__WorkerMessage m = GANTRY__WORKER_MESSAGE__INIT;
 	Gantry__WorkerPong body = GANTRY__WORKER_PONG__INIT;
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	body.sent_ms = n->now_ms;
 	body.serves = serves;
 	body.text = (char *)buf_str(why);
@@ -198,7 +198,7 @@ static void send_pong(struct node *n, const struct node_served *w, bool serves, 
 	body.hash = node__checksum_newest(n, &body.hash_index);
 	m.body_case = GANTRY__WORKER_MESSAGE__BODY_PONG;
 	m.pong = &body;
-	node__send_to(n, w->node_id, &m, false);
+	node__send_worker_message(n, w->node_id, &m, false);
 }
 
 static bool is_worker_ahead(const struct node *n, const Gantry__WorkerPing *ping)
@@ -219,7 +219,7 @@ enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker)
 	return w->knows_more && !MUTANT(recovery_ignores_workers) ? NODE_KNOWS_MORE : NODE_KNOWS_NO_MORE;
 }
 
-static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
+static void on_worker_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
 {
 	struct buf why = {0};
 	bool serves = may_serve_worker(n, w, ping, &why), listened = w->listens;
@@ -227,17 +227,17 @@ static void on_ping(struct node *n, struct node_served *w, const Gantry__WorkerP
 
 	w->requested_ms = n->now_ms;
 	w->knows_more = is_worker_ahead(n, ping);
-	if (ping->follows && is_recent(n, ping->pong_ms)) {
+	if (ping->follows && is_pong_recent(n, ping->pong_ms)) {
 		w->heard_ms = n->now_ms;
 		w->ping_ms = ping->sent_ms;
 		w->pinged = true;
 		w->applied = ping->index < w->next ? ping->index : 0;
 		w->listens = ping->listens;
 		if (serves && !w->next && !w->needs_snapshot)
-			begin_stream(n, w, ping);
-		continue_stream(n, w, ping);
+			begin_worker_log_stream(n, w, ping);
+		continue_worker_log_stream(n, w, ping);
 	}
-	send_pong(n, w, serves, &why);
+	send_pong_to_worker(n, w, serves, &why);
 	buf_free(&why);
 	if (w->listens && !listened)
 		node__emit_action(n,
@@ -253,13 +253,13 @@ static void reply_to_worker(struct node *n, struct node_served *w, uint64_t cook
 
 	/* Whoever gets an answer finds its effect in the model. */
 	if (result)
-		send_entries(n, w, SIZE_MAX);
+		send_log_entries_to_worker(n, w, SIZE_MAX);
 	body.cookie = cookie;
 	body.result = w->next ? (Gantry__CommandResult *)result : NULL;
 	body.error = rc ? (uint32_t)-rc : EAGAIN;
 	m.body_case = GANTRY__WORKER_MESSAGE__BODY_REPLY;
 	m.reply = &body;
-	node__send_to(n, w->node_id, &m, false);
+	node__send_worker_message(n, w->node_id, &m, false);
 }
 
 bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc)
@@ -283,7 +283,7 @@ static bool refuse_worker_command(const struct node *n, const struct node_served
 	return refused;
 }
 
-static void on_propose(struct node *n, struct node_served *w, const Gantry__WorkerPropose *p)
+static void on_worker_proposal(struct node *n, struct node_served *w, const Gantry__WorkerPropose *p)
 {
 	struct clog_event event = {.type = CLOG_EVENT_PROPOSE};
 	Gantry__CommandResult refusal = GANTRY__COMMAND_RESULT__INIT;
@@ -293,12 +293,12 @@ static void on_propose(struct node *n, struct node_served *w, const Gantry__Work
 	event.u.propose.command = p->command.data;
 	event.u.propose.len = p->command.len;
 	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (p->cookie & COOKIE_MASK);
-	if (!is_recent(n, p->pong_ms) || !w->next)
+	if (!is_pong_recent(n, p->pong_ms) || !w->next)
 		reply_to_worker(n, w, p->cookie, NULL, -ENOTCONN);
 	else if (refuse_worker_command(n, w, p))
 		reply_to_worker(n, w, p->cookie, &refusal, 0);
 	else
-		node__log_enqueue(n, &event);
+		node__enqueue_clog_event(n, &event);
 }
 
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
@@ -308,9 +308,9 @@ void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__Work
 	if (!w || !n->clog || n->stopped)
 		return;
 	if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PING)
-		on_ping(n, w, m->ping);
+		on_worker_ping(n, w, m->ping);
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PROPOSE)
-		on_propose(n, w, m->propose);
+		on_worker_proposal(n, w, m->propose);
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next)
 		node__roster_gossip(n, worker, m->gossip);
 }
@@ -333,7 +333,7 @@ void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed)
 	w->link_no = serve->next_link_no++ & LINK_NO_MASK;
 }
 
-void node__serve_tick(struct node *n)
+void node__serve_workers_tick(struct node *n)
 {
 	struct node_serve *serve = &n->serve;
 
@@ -344,7 +344,7 @@ void node__serve_tick(struct node *n)
 		serve->workers[i].gets_snapshot = false;
 }
 
-void node__serve_free(struct node *n)
+void node__serve_workers_free(struct node *n)
 {
 	free(n->serve.workers);
 	buf_free(&n->serve.snapshot);

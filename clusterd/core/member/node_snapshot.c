@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEADER_SNAPSHOT_FACTOR 4 /* see can_snapshot_now() */
+#define LEADER_SNAPSHOT_FACTOR 4 /* see can_snapshot_model_now() */
 
-Gantry__CommandResult *node__apply_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
-					 size_t len)
+Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uint64_t epoch, const uint8_t *command,
+					     size_t len)
 {
 	struct node_action a = {.type = NODE_ACTION_APPLIED,
 				.u.applied = {.index = index, .epoch = epoch, .command = command, .len = len}};
@@ -36,7 +36,7 @@ Gantry__CommandResult *node__apply_entry(struct node *n, uint64_t index, uint64_
 	return result;
 }
 
-void node__install_snapshot(struct node *n, const uint8_t *data, size_t len)
+void node__install_model_snapshot(struct node *n, const uint8_t *data, size_t len)
 {
 	struct node_action a = {.type = NODE_ACTION_APPLIED, .u.applied.installed = true};
 	struct err err = {0};
@@ -57,12 +57,12 @@ void node__install_snapshot(struct node *n, const uint8_t *data, size_t len)
 	a.u.applied.epoch = n->model.state->applied_epoch;
 	node__log_message(n, NODE_NOTICE, "the cluster's state as of command %" PRIu64 " was taken over",
 			  n->snapshot_index);
-	node__check_state(n);
+	node__check_state_invariants(n);
 	n->model_changed = true;
 	node__emit_action(n, &a);
 }
 
-void node__provide_snapshot(struct node *n)
+void node__provide_model_snapshot(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct buf data = {0};
@@ -70,18 +70,18 @@ void node__provide_snapshot(struct node *n)
 
 	if (n->stopped)
 		return;
-	model_snapshot(&n->model, &data);
+	model_serialize(&n->model, &data);
 	event.u.snapshot.index = s->applied_index;
 	event.u.snapshot.epoch = s->applied_epoch;
 	event.u.snapshot.data = data.data;
 	event.u.snapshot.len = data.len;
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 	buf_free(&data);
 }
 
 /* ---- snapshots on this member's disk ------------------------------------------------ */
 
-static bool is_snapshot_due(const struct node *n)
+static bool is_model_snapshot_due(const struct node *n)
 {
 	return !n->stopped && !n->snapshot_running &&
 	       n->model.state->applied_index >= n->snapshot_index + n->snapshot_every;
@@ -89,7 +89,7 @@ static bool is_snapshot_due(const struct node *n)
 
 /* A snapshot occupies a member's loop and disk, so it waits for a tick without commands. If none comes, the followers
  * take turns, while the others form the quorum. Every command needs the leader, so that one waits longer. */
-static bool can_snapshot_now(const struct node *n)
+static bool can_snapshot_model_now(const struct node *n)
 {
 	uint64_t applied = n->model.state->applied_index;
 	struct clog_status st;
@@ -103,14 +103,14 @@ static bool can_snapshot_now(const struct node *n)
 	return applied % n->snapshot_every == n->snapshot_every * (rank + 1) / (st.n_members + 2);
 }
 
-static void take_snapshot(struct node *n)
+static void take_model_snapshot(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_action a = {.type = NODE_ACTION_SNAPSHOT};
 	struct buf data = {0};
 
-	node__check_state(n);
-	model_snapshot(&n->model, &data);
+	node__check_state_invariants(n);
+	model_serialize(&n->model, &data);
 	n->snapshot_running = true;
 	n->snapshot_index = s->applied_index;
 	a.u.snapshot.index = s->applied_index;
@@ -126,14 +126,14 @@ static void take_snapshot(struct node *n)
 void node__snapshot_after_apply(struct node *n)
 {
 	n->applied_since_tick = true;
-	if (is_snapshot_due(n) && can_snapshot_now(n))
-		take_snapshot(n);
+	if (is_model_snapshot_due(n) && can_snapshot_model_now(n))
+		take_model_snapshot(n);
 }
 
 void node__snapshot_tick(struct node *n)
 {
-	if (n->clog && !n->applied_since_tick && is_snapshot_due(n))
-		take_snapshot(n);
+	if (n->clog && !n->applied_since_tick && is_model_snapshot_due(n))
+		take_model_snapshot(n);
 	n->applied_since_tick = false;
 }
 
@@ -143,7 +143,7 @@ void node__snapshot_done(struct node *n, uint64_t index, int rc)
 
 	n->snapshot_running = false;
 	if (rc == 0)
-		node__log_enqueue(n, &event);
+		node__enqueue_clog_event(n, &event);
 	else
 		node__log_message(n, NODE_WARNING, "the snapshot at %" PRIu64 " was not stored: %s", index,
 				  strerror(-rc));

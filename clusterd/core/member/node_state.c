@@ -50,7 +50,7 @@ static void copy_bytes(struct node_queued *q, const uint8_t **data, size_t len)
 	*data = q->bytes.data;
 }
 
-void node__log_enqueue(struct node *n, const struct clog_event *event)
+void node__enqueue_clog_event(struct node *n, const struct clog_event *event)
 {
 	struct node_queued *q;
 
@@ -119,20 +119,20 @@ bool node_is_expelled(const struct node *n)
 	return n->out;
 }
 
-bool node_has_log(const struct node *n)
+bool node_has_replicated_log(const struct node *n)
 {
 	return n->clog != NULL;
 }
 
-static void worker_status(const struct node *n, struct clog_status *ret);
+static void worker_log_status(const struct node *n, struct clog_status *ret);
 
-void node_log_status(const struct node *n, struct clog_status *ret)
+void node_clog_status(const struct node *n, struct clog_status *ret)
 {
 	*ret = (struct clog_status){.text = "waits for corosync"};
 	if (n->clog)
 		clog_get_status(n->clog, ret);
 	else if (n->worker)
-		worker_status(n, ret);
+		worker_log_status(n, ret);
 }
 
 bool node_is_current(const struct node *n)
@@ -182,7 +182,7 @@ bool node__member_responds(const struct node *n, const struct node_member_link *
 	return m && n->now_ms - m->replied_ms < DEADLINE_MEMBER_SILENT_MS;
 }
 
-static void worker_status(const struct node *n, struct clog_status *ret)
+static void worker_log_status(const struct node *n, struct clog_status *ret)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__WorkerPong *pong = n->worker->pong;

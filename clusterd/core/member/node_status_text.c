@@ -47,7 +47,7 @@ static const char *find_unfenced_host(const struct node *n, const struct clog_st
 	return "HOST";
 }
 
-static void describe_confirmation(const struct node *n, const struct clog_status *st, struct buf *out)
+static void describe_fence_confirmation(const struct node *n, const struct clog_status *st, struct buf *out)
 {
 	const struct node_tie *t = &n->tie;
 	const char *comma = "";
@@ -68,7 +68,7 @@ static void describe_confirmation(const struct node *n, const struct clog_status
 }
 
 /* Describes what happens while exactly half of the voters are present (node_tiebreak.c). */
-static void describe_tie(const struct node *n, const struct clog_status *st, struct buf *out)
+static void describe_quorum_tie(const struct node *n, const struct clog_status *st, struct buf *out)
 {
 	const char *confirm = find_unfenced_host(n, st);
 
@@ -76,7 +76,7 @@ static void describe_tie(const struct node *n, const struct clog_status *st, str
 	case NODE_TIE_NONE:
 		break;
 	case NODE_TIE_FENCING:
-		describe_confirmation(n, st, out);
+		describe_fence_confirmation(n, st, out);
 		break;
 	case NODE_TIE_DECISION:
 		buf_printf(out, "confirmed dead, this half continues alone");
@@ -139,7 +139,7 @@ static void describe_no_quorum(const struct node *n, const struct clog_status *s
 	buf_printf(out, "; ");
 	format_voter_names(n, st, false, out);
 	buf_printf(out, " %s missing", missing == 1 ? "is" : "are");
-	describe_tie(n, st, &more);
+	describe_quorum_tie(n, st, &more);
 	if (more.len)
 		buf_printf(out, ": %s", buf_str(&more));
 	buf_free(&more);
@@ -149,7 +149,7 @@ const char *node_state_text(const struct node *n, struct buf *out)
 {
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	if (n->stopped)
 		buf_printf(out, "stepped out of the cluster: %s", n->stopped);
 	else if (n->worker)

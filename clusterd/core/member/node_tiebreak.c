@@ -35,7 +35,7 @@ static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
 		list[(*count)++] = id;
 }
 
-static void reset_tie_state(struct node_tie *t)
+static void reset_tiebreak_state(struct node_tie *t)
 {
 	t->running = t->noted = t->given = t->checked = t->checking = false;
 	t->check_took_ms = 0;
@@ -49,7 +49,7 @@ static void reset_tie_state(struct node_tie *t)
 }
 
 /* Returns whether exactly half of the voters are present and there is no quorum. */
-static bool is_even_split(const struct node *n, const struct clog_status *st)
+static bool is_even_voter_split(const struct node *n, const struct clog_status *st)
 {
 	size_t here = 0;
 
@@ -63,7 +63,7 @@ static bool is_even_split(const struct node *n, const struct clog_status *st)
 }
 
 /* Returns the lowest voter of this side, which acts for it; 0: none. */
-static uint32_t acting_voter(const struct clog_status *st)
+static uint32_t tiebreak_acting_voter(const struct clog_status *st)
 {
 	uint32_t lowest = 0;
 
@@ -73,7 +73,7 @@ static uint32_t acting_voter(const struct clog_status *st)
 	return lowest;
 }
 
-static bool any_missing_in(const struct clog_status *st, const uint32_t *list, size_t n)
+static bool any_missing_voter_in(const struct clog_status *st, const uint32_t *list, size_t n)
 {
 	for (size_t i = 0; i < st->n_voters; i++)
 		if (!node__contains_id(st->members, st->n_members, st->voters[i]) &&
@@ -88,7 +88,7 @@ static bool is_fence_delay_active(const struct node *n, const struct clog_status
 {
 	const struct node_tie *t = &n->tie;
 	uint64_t waited_ms = n->now_ms - t->since_ms;
-	bool was_seen = any_missing_in(st, t->seen, t->n_seen);
+	bool was_seen = any_missing_voter_in(st, t->seen, t->n_seen);
 
 	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
 		return false;
@@ -99,7 +99,7 @@ static bool is_fence_delay_active(const struct node *n, const struct clog_status
 static bool may_peer_rejoin(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < n->n_returning; i++)
-		if (any_missing_in(st, &n->returning[i].node_id, 1) &&
+		if (any_missing_voter_in(st, &n->returning[i].node_id, 1) &&
 		    n->now_ms + DEADLINE_RETURN_MS < n->returning[i].until_ms + DEADLINE_RETURN_HALF_MS)
 			return true;
 	return false;
@@ -109,7 +109,7 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 {
 	const struct node_tie *t = &n->tie;
 
-	if (!is_even_split(n, st))
+	if (!is_even_voter_split(n, st))
 		return NODE_TIE_NONE;
 	if (t->given)
 		return NODE_TIE_DECISION;
@@ -118,12 +118,12 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 	    n->now_ms - t->since_ms < n->model.state->ha->for_ms)
 		return NODE_TIE_DISARMED;
 	if (MUTANT(fence_storm))
-		return t->was_normal && acting_voter(st) == n->node_id ? NODE_TIE_FENCING : NODE_TIE_OTHERS;
-	if (any_missing_in(st, n->ring, n->n_ring))
+		return t->was_normal && tiebreak_acting_voter(st) == n->node_id ? NODE_TIE_FENCING : NODE_TIE_OTHERS;
+	if (any_missing_voter_in(st, n->ring, n->n_ring))
 		return NODE_TIE_CLUSTERD;
 	if (may_peer_rejoin(n, st))
 		return NODE_TIE_RETURN;
-	if (acting_voter(st) != n->node_id)
+	if (tiebreak_acting_voter(st) != n->node_id)
 		return NODE_TIE_OTHERS;
 	if (!t->was_normal && !MUTANT(alone_after_restart))
 		return NODE_TIE_CONFIRMATION;
@@ -170,7 +170,7 @@ static void fence_other_half(struct node *n, const struct clog_status *st, bool 
 	}
 }
 
-static void report_fenced_to_log(struct node *n, const struct clog_status *st)
+static void report_fenced_voters_to_clog(struct node *n, const struct clog_status *st)
 {
 	struct clog_event event = {.type = CLOG_EVENT_FENCED};
 	struct node_tie *t = &n->tie;
@@ -183,7 +183,7 @@ static void report_fenced_to_log(struct node *n, const struct clog_status *st)
 	node__log_message(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
 	event.u.fenced.nodes = t->fenced;
 	event.u.fenced.n = t->n_fenced;
-	node__log_enqueue(n, &event);
+	node__enqueue_clog_event(n, &event);
 }
 
 void node__tiebreak_on_membership(struct node *n)
@@ -191,14 +191,14 @@ void node__tiebreak_on_membership(struct node *n)
 	struct node_tie *t = &n->tie;
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	if (st.phase == CLOG_NORMAL)
 		t->was_normal = true;
 	if (st.view == t->view && st.phase != CLOG_NORMAL)
 		return;
 	if (t->running)
 		node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
-	reset_tie_state(t);
+	reset_tiebreak_state(t);
 	t->view = st.view;
 	t->since_ms = n->now_ms;
 }
@@ -218,7 +218,7 @@ void node__tiebreak_tick(struct node *n)
 	enum node_tie_wait wait;
 	struct clog_status st;
 
-	node_log_status(n, &st);
+	node_clog_status(n, &st);
 	wait = node__tiebreak_wait_reason(n, &st);
 	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_FENCING && wait != NODE_TIE_OTHER_FIRST))
 		return;
@@ -228,7 +228,7 @@ void node__tiebreak_tick(struct node *n)
 		t->checked = true;
 		fence_other_half(n, &st, true);
 	}
-	report_fenced_to_log(n, &st);
+	report_fenced_voters_to_clog(n, &st);
 }
 
 bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
@@ -274,8 +274,8 @@ void node__tiebreak_confirm_off(struct node *n, const char *host)
 	const Gantry__Host *h = model_host(&n->model, host);
 	struct clog_status st;
 
-	node_log_status(n, &st);
-	if (!h || n->stopped || !is_even_split(n, &st) || node__contains_id(st.members, st.n_members, h->node_id))
+	node_clog_status(n, &st);
+	if (!h || n->stopped || !is_even_voter_split(n, &st) || node__contains_id(st.members, st.n_members, h->node_id))
 		return;
 	if (node__contains_id(n->ring, n->n_ring, h->node_id)) {
 		node__log_message(n, NODE_WARNING, "%s is not off: its corosync is here", host);
@@ -284,5 +284,5 @@ void node__tiebreak_confirm_off(struct node *n, const char *host)
 	node__log_message(n, NODE_WARNING, "an administrator has confirmed that %s is off", host);
 	add_node_id(n->tie.fenced, &n->tie.n_fenced, h->node_id);
 	if (!n->tie.given)
-		report_fenced_to_log(n, &st);
+		report_fenced_voters_to_clog(n, &st);
 }

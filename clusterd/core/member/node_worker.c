@@ -21,7 +21,7 @@
 
 /* ---- the lease -------------------------------------------------------------------------- */
 
-static void update_lease(struct node *n)
+static void update_worker_lease(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_worker *w = n->worker;
@@ -38,7 +38,7 @@ static void update_lease(struct node *n)
 	}
 }
 
-static void accept_lease_offer(struct node *n, const Gantry__WorkerPong *pong)
+static void accept_worker_lease(struct node *n, const Gantry__WorkerPong *pong)
 {
 	struct node_lease_offer *offer = &n->worker->offer;
 	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
@@ -54,7 +54,7 @@ static void accept_lease_offer(struct node *n, const Gantry__WorkerPong *pong)
 /* ---- connections ------------------------------------------------------------------------ */
 
 /* For a recovery, which must know that the worker has done nothing that the remaining log lacks. */
-static uint64_t last_executed_index(const struct node *n)
+static uint64_t last_executed_log_index(const struct node *n)
 {
 	const Gantry__AgentReport *report = node_agent_report(n);
 
@@ -75,16 +75,16 @@ static void ping_member(struct node *n, const struct node_member_link *m)
 	body.follows = m->host->node_id == w->followed;
 	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
 	body.epoch = n->model.state->applied_epoch;
-	body.obeyed_index = last_executed_index(n);
+	body.obeyed_index = last_executed_log_index(n);
 	body.snapshot_bytes = w->snapshot.len;
 	body.listens = n->now_ms < w->listens_until_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
 	message.ping = &body;
-	node__send_to(n, m->host->node_id, &message, false);
+	node__send_worker_message(n, m->host->node_id, &message, false);
 }
 
 /* The commands that it has sent may still be committed. */
-static void stop_following(struct node *n)
+static void stop_following_member(struct node *n)
 {
 	struct node_worker *w = n->worker;
 
@@ -92,21 +92,21 @@ static void stop_following(struct node *n)
 	w->serves = false;
 	buf_free(&w->snapshot);
 	n->membership_changed = true;
-	for (struct proposal *p = proposals_after(&n->proposals, 0); p;) {
+	for (struct proposal *p = proposals_after_cookie(&n->proposals, 0); p;) {
 		uint64_t cookie = p->cookie;
 
 		if (p->sent)
 			node__on_proposal_dropped(n, cookie, -EAGAIN);
-		p = proposals_after(&n->proposals, cookie);
+		p = proposals_after_cookie(&n->proposals, cookie);
 	}
 }
 
-static void on_link_down(struct node *n, struct node_member_link *m)
+static void on_member_link_down(struct node *n, struct node_member_link *m)
 {
 	m->link = UNLINKED;
 	m->pong_ms = 0;
 	if (m->host->node_id == n->worker->followed)
-		stop_following(n);
+		stop_following_member(n);
 }
 
 static void disconnect_member(struct node *n, struct node_member_link *m)
@@ -114,17 +114,17 @@ static void disconnect_member(struct node *n, struct node_member_link *m)
 	if (m->link == UNLINKED)
 		return;
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = m->host->node_id});
-	on_link_down(n, m);
+	on_member_link_down(n, m);
 }
 
-static void close_other_links(struct node *n, const struct node_member_link *kept)
+static void close_other_member_links(struct node *n, const struct node_member_link *kept)
 {
 	for (size_t i = 0; i < n->worker->n_members; i++)
 		if (&n->worker->members[i] != kept)
 			disconnect_member(n, &n->worker->members[i]);
 }
 
-static bool is_served(const struct node *n)
+static bool is_served_by_member(const struct node *n)
 {
 	const struct node_member_link *m = node__member_link(n->worker, n->worker->followed);
 
@@ -133,7 +133,7 @@ static bool is_served(const struct node *n)
 
 /* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
  * would all go to the next one, and a rolling maintenance would gather them on the last. */
-static uint64_t member_rank(const struct node *n, const struct node_member_link *m)
+static uint64_t member_rendezvous_rank(const struct node *n, const struct node_member_link *m)
 {
 	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
 
@@ -158,7 +158,7 @@ static void connect_next_member(struct node *n)
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
 		if (!next || m->tried_ms < next->tried_ms ||
-		    (m->tried_ms == next->tried_ms && member_rank(n, m) < member_rank(n, next)))
+		    (m->tried_ms == next->tried_ms && member_rendezvous_rank(n, m) < member_rendezvous_rank(n, next)))
 			next = m;
 	}
 	if (!next)
@@ -168,11 +168,11 @@ static void connect_next_member(struct node *n)
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
 }
 
-static void follow_member(struct node *n, struct node_member_link *m)
+static void follow_upstream_member(struct node *n, struct node_member_link *m)
 {
 	struct node_worker *w = n->worker;
 
-	close_other_links(n, m);
+	close_other_member_links(n, m);
 	for (size_t i = 0; i < w->n_members; i++)
 		if (&w->members[i] != m)
 			w->members[i].tried_ms = 0;
@@ -188,7 +188,7 @@ void node__worker_on_link(struct node *n, uint32_t member, bool up)
 	if (!m)
 		return;
 	if (!up) {
-		on_link_down(n, m);
+		on_member_link_down(n, m);
 		return;
 	}
 	m->link = LINKED;
@@ -197,12 +197,12 @@ void node__worker_on_link(struct node *n, uint32_t member, bool up)
 
 /* ---- the list of the members ------------------------------------------------------------- */
 
-static void add_member(struct node *n, const Gantry__Host *h)
+static void add_known_member(struct node *n, const Gantry__Host *h)
 {
 	struct node_worker *w = n->worker;
 	Gantry__Host *copy;
 
-	if (!derived_is_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
+	if (!derived_is_corosync_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
 	    node__member_link(w, h->node_id))
 		return;
 	copy = PB_NEW(Gantry__Host, gantry__host__init);
@@ -215,12 +215,12 @@ static void add_member(struct node *n, const Gantry__Host *h)
 void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
-		add_member(n, members[i]);
+		add_known_member(n, members[i]);
 	n->worker->layout = 0;
 }
 
 /* An old state may name members that are gone, and lack the only ones that are left. */
-static void update_members(struct node *n)
+static void update_known_members(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_worker *w = n->worker;
@@ -231,14 +231,14 @@ static void update_members(struct node *n)
 	for (size_t i = w->n_members; i-- > 0;) {
 		const Gantry__Host *h = model_host_by_node(&n->model, w->members[i].host->node_id);
 
-		if (h && derived_is_member(h))
+		if (h && derived_is_corosync_member(h))
 			continue;
 		disconnect_member(n, &w->members[i]);
 		gantry__host__free_unpacked(w->members[i].host, NULL);
 		w->members[i] = w->members[--w->n_members];
 	}
 	for (size_t i = 0; i < s->n_hosts; i++)
-		add_member(n, s->hosts[i]);
+		add_known_member(n, s->hosts[i]);
 }
 
 void node__worker_tick(struct node *n)
@@ -246,13 +246,13 @@ void node__worker_tick(struct node *n)
 	struct node_worker *w = n->worker;
 
 	if (n->stopped) {
-		close_other_links(n, NULL);
+		close_other_member_links(n, NULL);
 		return;
 	}
-	update_lease(n);
-	update_members(n);
-	if (is_served(n))
-		close_other_links(n, node__member_link(w, w->followed));
+	update_worker_lease(n);
+	update_known_members(n);
+	if (is_served_by_member(n))
+		close_other_member_links(n, node__member_link(w, w->followed));
 	else
 		connect_next_member(n);
 	if (n->now_ms < w->ping_due_ms)
@@ -270,14 +270,14 @@ static bool same_members(const Gantry__WorkerPong *a, const Gantry__WorkerPong *
 	return a && a->epoch == b->epoch && a->serves == b->serves && a->n_synced == b->n_synced;
 }
 
-static void on_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
+static void on_member_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
 {
 	struct node_worker *w = n->worker;
 
 	m->replied_ms = n->now_ms;
 	m->pong_ms = pong->sent_ms;
-	if (m->host->node_id != w->followed && pong->serves && !is_served(n))
-		follow_member(n, m);
+	if (m->host->node_id != w->followed && pong->serves && !is_served_by_member(n))
+		follow_upstream_member(n, m);
 	if (w->followed && m->host->node_id != w->followed)
 		return;
 	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
@@ -285,7 +285,7 @@ static void on_pong(struct node *n, struct node_member_link *m, const Gantry__Wo
 	w->serves = w->followed && pong->serves;
 	gantry__worker_pong__free_unpacked(w->pong, NULL);
 	w->pong = pb_clone(pong);
-	accept_lease_offer(n, pong);
+	accept_worker_lease(n, pong);
 	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
 	    !node__checksum_differs(n, pong->hash_index, pong->hash))
 		return;
@@ -298,7 +298,7 @@ static void on_pong(struct node *n, struct node_member_link *m, const Gantry__Wo
 	disconnect_member(n, m);
 }
 
-static void on_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
+static void on_streamed_log_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
@@ -308,11 +308,11 @@ static void on_entry(struct node *n, struct node_member_link *m, const Gantry__L
 		disconnect_member(n, m);
 		return;
 	}
-	gantry__command_result__free_unpacked(node__apply_entry(n, e->index, e->epoch, e->command.data, e->command.len),
-					      NULL);
+	gantry__command_result__free_unpacked(
+		node__apply_log_entry(n, e->index, e->epoch, e->command.data, e->command.len), NULL);
 }
 
-static void on_snapshot(struct node *n, struct node_member_link *m, const Gantry__WorkerSnapshot *part)
+static void on_streamed_model_snapshot(struct node *n, struct node_member_link *m, const Gantry__WorkerSnapshot *part)
 {
 	struct node_worker *w = n->worker;
 
@@ -326,14 +326,14 @@ static void on_snapshot(struct node *n, struct node_member_link *m, const Gantry
 	buf_append(&w->snapshot, part->data.data, part->data.len);
 	if (w->snapshot.len == part->total_bytes) {
 		n->checksum = (struct node_checksum){0};
-		node__install_snapshot(n, w->snapshot.data, w->snapshot.len);
+		node__install_model_snapshot(n, w->snapshot.data, w->snapshot.len);
 		buf_free(&w->snapshot);
 		w->state_is_wrong = false;
 	}
 	ping_member(n, m);
 }
 
-static void on_reply(struct node *n, const Gantry__WorkerReply *reply)
+static void on_member_proposal_reply(struct node *n, const Gantry__WorkerReply *reply)
 {
 	if (reply->result) {
 		node__on_proposal_committed(n, reply->cookie, reply->result);
@@ -352,21 +352,21 @@ void node__worker_on_message(struct node *n, uint32_t member, const Gantry__Work
 	if (!m || m->link != LINKED || n->stopped)
 		return;
 	if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_PONG)
-		on_pong(n, m, message->pong);
+		on_member_pong(n, m, message->pong);
 	else if (member != n->worker->followed)
 		return;
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY)
-		on_entry(n, m, message->entry);
+		on_streamed_log_entry(n, m, message->entry);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT)
-		on_snapshot(n, m, message->snapshot);
+		on_streamed_model_snapshot(n, m, message->snapshot);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_REPLY)
-		on_reply(n, message->reply);
+		on_member_proposal_reply(n, message->reply);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP)
 		node__on_gossip(n, message->gossip->sender, message->gossip->kind, message->gossip->data.data,
 				message->gossip->data.len);
 	/* A pong may wait behind many entries. */
 	m->replied_ms = n->now_ms;
-	update_lease(n);
+	update_worker_lease(n);
 }
 
 /* ---- requests of this host ------------------------------------------------------------------ */
@@ -390,7 +390,7 @@ void node__worker_propose(struct node *n, const struct proposal *p)
 	body.pong_ms = node__member_link(n->worker, n->worker->followed)->pong_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PROPOSE;
 	message.propose = &body;
-	node__send_to(n, n->worker->followed, &message, false);
+	node__send_worker_message(n, n->worker->followed, &message, false);
 }
 
 void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len)
@@ -403,11 +403,11 @@ void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, siz
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_GOSSIP;
 	message.gossip = &body;
 	if (n->worker->followed && len <= LIMIT_CLOG_COMMAND_BYTES)
-		node__send_to(n, n->worker->followed, &message, false);
+		node__send_worker_message(n, n->worker->followed, &message, false);
 	node__on_gossip(n, n->node_id, kind, data, len);
 }
 
-void node__worker_listen(struct node *n)
+void node__worker_listen_to_reports(struct node *n)
 {
 	struct node_worker *w = n->worker;
 	bool listened = n->now_ms < w->listens_until_ms;
@@ -427,7 +427,7 @@ void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *me
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
 	for (size_t i = 0; i < n_members; i++)
-		add_member(n, members[i]);
+		add_known_member(n, members[i]);
 }
 
 void node__worker_free(struct node *n)
@@ -468,7 +468,7 @@ void node__worker_state_text(const struct node *n, struct buf *out)
 		any = any || (w->members[i].pong_ms && node__member_responds(n, &w->members[i]));
 	if (node_is_current(n)) {
 		buf_printf(out, "normal");
-	} else if (is_served(n)) {
+	} else if (is_served_by_member(n)) {
 		buf_printf(out, "syncing: this worker fetches the cluster's state from %s", m->host->name);
 	} else if (any && w->pong && *w->pong->text) {
 		buf_printf(out, "no member serves this worker: %s", w->pong->text);

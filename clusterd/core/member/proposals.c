@@ -26,34 +26,34 @@ struct proposal *proposals_add(struct proposals *ps)
 	return p;
 }
 
-static uint64_t cookie_at(const void *list, size_t at)
+static uint64_t proposal_cookie_at(const void *list, size_t at)
 {
 	return ((struct proposal *const *)list)[at]->cookie;
 }
 
 /* The list is sorted by cookie, because cookies only increase. */
-static size_t cookie_position(const struct proposals *ps, uint64_t cookie)
+static size_t proposal_cookie_position(const struct proposals *ps, uint64_t cookie)
 {
-	return sorted_position(ps->list, ps->n, cookie_at, cookie);
+	return sorted_lower_bound(ps->list, ps->n, proposal_cookie_at, cookie);
 }
 
 struct proposal *proposals_find(struct proposals *ps, uint64_t cookie)
 {
-	size_t i = cookie_position(ps, cookie);
+	size_t i = proposal_cookie_position(ps, cookie);
 
 	return i < ps->n && ps->list[i]->cookie == cookie ? ps->list[i] : NULL;
 }
 
-struct proposal *proposals_after(struct proposals *ps, uint64_t cookie)
+struct proposal *proposals_after_cookie(struct proposals *ps, uint64_t cookie)
 {
-	size_t i = cookie_position(ps, cookie + 1);
+	size_t i = proposal_cookie_position(ps, cookie + 1);
 
 	return i < ps->n ? ps->list[i] : NULL;
 }
 
 void proposals_complete(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result)
 {
-	size_t i = cookie_position(ps, p->cookie);
+	size_t i = proposal_cookie_position(ps, p->cookie);
 
 	memmove(ps->list + i, ps->list + i + 1, (--ps->n - i) * sizeof(*ps->list));
 	if (p->cb)

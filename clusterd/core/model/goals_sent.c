@@ -12,7 +12,7 @@ void goals_sent_clear(struct goals_sent *sent)
 	*sent = (struct goals_sent){0};
 }
 
-static uint64_t domain_at(const void *list, size_t at)
+static uint64_t sent_domain_at(const void *list, size_t at)
 {
 	return ((const struct goals_part *)list)[at].domain;
 }
@@ -20,7 +20,7 @@ static uint64_t domain_at(const void *list, size_t at)
 /* Returns the position of the domain, or the number of all if it was not sent. */
 static size_t sent_domain_index(const struct goals_sent *sent, uint32_t domain)
 {
-	size_t at = sorted_position(sent->parts, sent->n_parts, domain_at, domain);
+	size_t at = sorted_lower_bound(sent->parts, sent->n_parts, sent_domain_at, domain);
 
 	return at < sent->n_parts && sent->parts[at].domain == domain ? at : sent->n_parts;
 }
@@ -32,8 +32,8 @@ static size_t packed_goal_offset(const struct goals_sent *sent, size_t part)
 
 /* Returns the view that it has packed. before (or NULL): its goals are still right for the domains that no command has
  * looked up. */
-static Gantry__AgentGoals *pack_goals(const struct model *m, const char *host, const struct goals_sent *before,
-				      struct goals_sent *ret)
+static Gantry__AgentGoals *pack_agent_goals(const struct model *m, const char *host, const struct goals_sent *before,
+					    struct goals_sent *ret)
 {
 	Gantry__AgentGoals *goals = model_goals_view(m, host, 0, 0);
 	size_t n = goals->n_domains, at = 0;
@@ -71,8 +71,8 @@ static bool bytes_equal(const struct goals_sent *a, const struct goals_sent *b)
 	return true;
 }
 
-static bool domain_changed(const struct goals_sent *sent, const struct model *m, const char *host,
-			   const Gantry__Domain *d)
+static bool has_domain_goal_changed(const struct goals_sent *sent, const struct model *m, const char *host,
+				    const Gantry__Domain *d)
 {
 	size_t part = sent_domain_index(sent, d->id), begin;
 	bool here = model_str_equal(d->host, host), changed;
@@ -90,12 +90,12 @@ static bool domain_changed(const struct goals_sent *sent, const struct model *m,
 	return changed;
 }
 
-static bool may_have_changed(const struct goals_sent *sent, const struct model *m, const char *host)
+static bool goals_may_have_changed(const struct goals_sent *sent, const struct model *m, const char *host)
 {
 	if (!sent->packed.data || m->touched_more)
 		return true;
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_GOALS)
-		if (domain_changed(sent, m, host, m->state->domains[i]))
+		if (has_domain_goal_changed(sent, m, host, m->state->domains[i]))
 			return true;
 	return false;
 }
@@ -105,8 +105,8 @@ Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, 
 	Gantry__AgentGoals *goals = NULL;
 	struct goals_sent now = {0};
 
-	if (may_have_changed(sent, m, host))
-		goals = pack_goals(m, host, m->touched_more ? NULL : sent, &now);
+	if (goals_may_have_changed(sent, m, host))
+		goals = pack_agent_goals(m, host, m->touched_more ? NULL : sent, &now);
 	m->touched_more = false;
 	model_clear_changes(m, MODEL_SET_NEW_TO_GOALS);
 	if (!goals)
@@ -128,7 +128,7 @@ bool goals_sent_are_in_sync(const struct goals_sent *sent, const struct model *m
 	struct goals_sent now;
 	bool right;
 
-	model_goals_view_free(pack_goals(m, host, NULL, &now));
+	model_goals_view_free(pack_agent_goals(m, host, NULL, &now));
 	right = bytes_equal(sent, &now);
 	goals_sent_clear(&now);
 	return right;

@@ -78,7 +78,7 @@ size_t marks_next(const struct marks *set, size_t from)
 	return bits ? i * 64 + (size_t)__builtin_ctzll(bits) : SIZE_MAX;
 }
 
-void marks_insert(struct marks *set, size_t at)
+void marks_insert_position(struct marks *set, size_t at)
 {
 	uint64_t *first;
 
@@ -92,7 +92,7 @@ void marks_insert(struct marks *set, size_t at)
 	set->count++;
 }
 
-void marks_delete(struct marks *set, size_t at)
+void marks_delete_position(struct marks *set, size_t at)
 {
 	uint64_t kept = bit_mask(at) - 1;
 

@@ -21,6 +21,6 @@ bool marks_has(const struct marks *set, size_t at);
 /* Returns the first marked position from this one on, or SIZE_MAX. */
 size_t marks_next(const struct marks *set, size_t from);
 /* Follows a list that has got a new item at this position, and marks that. */
-void marks_insert(struct marks *set, size_t at);
+void marks_insert_position(struct marks *set, size_t at);
 /* Follows a list that has lost the item at this position. */
-void marks_delete(struct marks *set, size_t at);
+void marks_delete_position(struct marks *set, size_t at);

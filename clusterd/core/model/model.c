@@ -19,7 +19,7 @@ uint32_t model_feature_level(const struct model *m)
 
 uint32_t model_max_feature_level(const struct model *m)
 {
-	return m->max_level ? m->max_level : feature_level_supported();
+	return m->max_level ? m->max_level : feature_level_newest_supported();
 }
 
 void model_init(struct model *m)
@@ -45,7 +45,7 @@ void model_free(struct model *m)
 	m->state = NULL;
 }
 
-void model_snapshot(const struct model *m, struct buf *out)
+void model_serialize(const struct model *m, struct buf *out)
 {
 	pb_pack(m->state, out);
 }
@@ -135,7 +135,7 @@ bool model__name_ok(const char *name)
 	return true;
 }
 
-bool model__has_token(const char *list, const char *token)
+bool model__list_has_token(const char *list, const char *token)
 {
 	size_t len = strlen(token);
 
@@ -206,7 +206,7 @@ int model__refuse(struct model_apply *a, Gantry__Status status, const char *fmt,
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_tidy(text, sizeof(text));
+	err_text_fix_empty_reason(text, sizeof(text));
 	a->result->status = status;
 	pb_set_string(&a->result->text, text);
 	return (int)status;
@@ -222,7 +222,7 @@ void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, con
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_tidy(text, sizeof(text));
+	err_text_fix_empty_reason(text, sizeof(text));
 	snprintf(subject, sizeof(subject), "%s%s%s", subject_kind, *subject_name ? " " : "", subject_name);
 	e->id = a->s->next_event_id++;
 	/* The log's first command of an epoch has no time; the event gets that of the previous one. */
@@ -281,7 +281,7 @@ bool model_domain_needs_placement(const Gantry__Domain *d)
 	return d->goal != GOAL(STOPPED) && (d->state == DOM(WAITING) || d->state == DOM(FAILED));
 }
 
-const char *model_mode_string(const Gantry__Host *h)
+const char *model_host_mode_string(const Gantry__Host *h)
 {
 	switch (h->mode) {
 	case MODE(DRAINING):
@@ -323,7 +323,7 @@ struct model_index *model__index_new(void)
 	return mem_alloc(sizeof(struct model_index));
 }
 
-static void clear_index(struct model_index *x)
+static void clear_model_index(struct model_index *x)
 {
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_free(&x->positions[i]);
@@ -339,7 +339,7 @@ static void clear_index(struct model_index *x)
 void model__index_free(struct model_index *x)
 {
 	if (x)
-		clear_index(x);
+		clear_model_index(x);
 	free(x);
 }
 
@@ -349,36 +349,36 @@ void model__index_invalidate(const struct model *m)
 		m->index->s = NULL;
 }
 
-static const char *index_key(const Gantry__ClusterModel *s, enum by by, size_t at)
+static const char *model_index_key(const Gantry__ClusterModel *s, enum by by, size_t at)
 {
 	if (by == BY_HOST)
 		return s->hosts[at]->name;
 	return by == BY_UUID ? s->domains[at]->spec->uuid : s->domains[at]->spec->name;
 }
 
-static void index_add(struct model_index *x, enum by by, size_t at)
+static void model_index_add(struct model_index *x, enum by by, size_t at)
 {
-	hash_table_add(&x->positions[by], hash_string(index_key(x->s, by, at)))->position = at;
+	hash_table_add(&x->positions[by], hash_string(model_index_key(x->s, by, at)))->position = at;
 }
 
-static bool is_domain_set(enum model_set set)
+static bool is_domain_index_set(enum model_set set)
 {
 	return set < MODEL_SET_VOLUMES;
 }
 
-static bool is_volume_set(enum model_set set)
+static bool is_volume_index_set(enum model_set set)
 {
 	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
 }
 
-static size_t size_of_list(const Gantry__ClusterModel *s, enum model_set set)
+static size_t size_of_model_list(const Gantry__ClusterModel *s, enum model_set set)
 {
-	return is_domain_set(set) ? s->n_domains : is_volume_set(set) ? s->n_volumes : s->n_tasks;
+	return is_domain_index_set(set) ? s->n_domains : is_volume_index_set(set) ? s->n_volumes : s->n_tasks;
 }
 
-static void build_index(struct model_index *x, const Gantry__ClusterModel *s)
+static void build_model_index(struct model_index *x, const Gantry__ClusterModel *s)
 {
-	clear_index(x);
+	clear_model_index(x);
 	x->s = s;
 	x->n_domains = s->n_domains;
 	x->n_hosts = s->n_hosts;
@@ -388,34 +388,34 @@ static void build_index(struct model_index *x, const Gantry__ClusterModel *s)
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_reserve(&x->positions[i], i == BY_HOST ? 2 * s->n_hosts : x->capacity);
 	for (size_t i = 0; i < MODEL_SETS; i++)
-		marks_fill(&x->sets[i], size_of_list(s, i));
+		marks_fill(&x->sets[i], size_of_model_list(s, i));
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->state != TASK(RUNNING))
 			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
 	x->volumes_of = mem_alloc(x->capacity * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
-		index_add(x, BY_UUID, i);
-		index_add(x, BY_NAME, i);
+		model_index_add(x, BY_UUID, i);
+		model_index_add(x, BY_NAME, i);
 	}
 	for (size_t i = 0; i < s->n_hosts; i++)
-		index_add(x, BY_HOST, i);
+		model_index_add(x, BY_HOST, i);
 }
 
 /* Returns NULL if this model has no index. */
-static inline struct model_index *get_index(const struct model *m)
+static inline struct model_index *get_model_index(const struct model *m)
 {
 	struct model_index *x = m->index;
 
 	if (x && (x->s != m->state || x->n_domains != m->state->n_domains || x->n_hosts != m->state->n_hosts ||
 		  x->n_volumes != m->state->n_volumes || x->n_tasks != m->state->n_tasks))
-		build_index(x, m->state);
+		build_model_index(x, m->state);
 	return x;
 }
 
 static void mark_domain_dirty(struct model_index *x, size_t at)
 {
-	for (enum model_set i = 0; is_domain_set(i); i++)
+	for (enum model_set i = 0; is_domain_index_set(i); i++)
 		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_reported))
 			marks_add(&x->sets[i], at);
 }
@@ -431,24 +431,24 @@ void model__index_domain_added(const struct model *m)
 		return;
 	}
 	x->layout++;
-	index_add(x, BY_UUID, x->n_domains);
-	index_add(x, BY_NAME, x->n_domains++);
+	model_index_add(x, BY_UUID, x->n_domains);
+	model_index_add(x, BY_NAME, x->n_domains++);
 	model__index_domain_changed(m, m->state->domains[x->n_domains - 1]);
 }
 
 /* Returns n if there is none. */
-static size_t index_lookup(const struct model *m, enum by by, const char *key, size_t n)
+static size_t model_index_lookup(const struct model *m, enum by by, const char *key, size_t n)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 	size_t i = 0;
 
 	if (!x) {
-		while (i < n && !model_str_equal(index_key(m->state, by, i), key))
+		while (i < n && !model_str_equal(model_index_key(m->state, by, i), key))
 			i++;
 		return i;
 	}
 	HASH_TABLE_EACH_MATCH (e, &x->positions[by], hash_string(key))
-		if (model_str_equal(index_key(x->s, by, e->position), key)) {
+		if (model_str_equal(model_index_key(x->s, by, e->position), key)) {
 			if (x->watch && by != BY_HOST)
 				mark_domain_dirty(x, e->position);
 			return e->position;
@@ -458,43 +458,43 @@ static size_t index_lookup(const struct model *m, enum by by, const char *key, s
 
 size_t model_host_position(const struct model *m, const char *name)
 {
-	return index_lookup(m, BY_HOST, name, m->state->n_hosts);
+	return model_index_lookup(m, BY_HOST, name, m->state->n_hosts);
 }
 
 Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid)
 {
-	size_t at = index_lookup(m, BY_UUID, uuid, m->state->n_domains);
+	size_t at = model_index_lookup(m, BY_UUID, uuid, m->state->n_domains);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
 Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 {
-	size_t at = index_lookup(m, BY_NAME, name, m->state->n_domains);
+	size_t at = model_index_lookup(m, BY_NAME, name, m->state->n_domains);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
 typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);
 
-static uint64_t host_id(const Gantry__ClusterModel *s, size_t at)
+static uint64_t host_id_at(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->hosts[at]->node_id;
 }
 
-static uint64_t domain_id(const Gantry__ClusterModel *s, size_t at)
+static uint64_t domain_id_at(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->domains[at]->id;
 }
 
-static uint64_t task_id(const Gantry__ClusterModel *s, size_t at)
+static uint64_t task_id_at(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->tasks[at]->id;
 }
 
 /* Returns the position of an id in a list of n ascending ones, or n. The first and the last id narrow the search: in a
  * list without gaps one place is left. */
-static inline size_t find_id(const Gantry__ClusterModel *s, id_fn *id_at, size_t n, uint64_t id)
+static inline size_t find_sorted_id_position(const Gantry__ClusterModel *s, id_fn *id_at, size_t n, uint64_t id)
 {
 	uint64_t first, last;
 	size_t low, high;
@@ -516,14 +516,14 @@ static inline size_t find_id(const Gantry__ClusterModel *s, id_fn *id_at, size_t
 
 Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
 {
-	size_t at = find_id(m->state, host_id, m->state->n_hosts, node_id);
+	size_t at = find_sorted_id_position(m->state, host_id_at, m->state->n_hosts, node_id);
 
 	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
 }
 
 static size_t task_position(const struct model *m, uint64_t id)
 {
-	return find_id(m->state, task_id, m->state->n_tasks, id);
+	return find_sorted_id_position(m->state, task_id_at, m->state->n_tasks, id);
 }
 
 Gantry__Task *model_task(const struct model *m, uint64_t id)
@@ -535,16 +535,16 @@ Gantry__Task *model_task(const struct model *m, uint64_t id)
 
 size_t model_domain_position(const struct model *m, uint32_t id)
 {
-	size_t at = find_id(m->state, domain_id, m->state->n_domains, id);
+	size_t at = find_sorted_id_position(m->state, domain_id_at, m->state->n_domains, id);
 
 	if (at < m->state->n_domains && m->index && m->index->watch)
-		mark_domain_dirty(get_index(m), at);
+		mark_domain_dirty(get_model_index(m), at);
 	return at;
 }
 
 /* ---- sets ------------------------------------------------------------------------ */
 
-static bool is_domain_in_set(const struct model *m, enum model_set set, const Gantry__Domain *d)
+static bool is_domain_in_index_set(const struct model *m, enum model_set set, const Gantry__Domain *d)
 {
 	switch (set) {
 	case MODEL_SET_AGENT:
@@ -564,14 +564,14 @@ static bool is_domain_in_set(const struct model *m, enum model_set set, const Ga
 	}
 }
 
-static inline bool is_in_set(const struct model *m, enum model_set set, size_t at)
+static inline bool is_in_index_set(const struct model *m, enum model_set set, size_t at)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const Gantry__Volume *v;
 
-	if (is_domain_set(set))
-		return is_domain_in_set(m, set, s->domains[at]);
-	if (!is_volume_set(set))
+	if (is_domain_index_set(set))
+		return is_domain_in_index_set(m, set, s->domains[at]);
+	if (!is_volume_index_set(set))
 		return s->tasks[at]->state == TASK(RUNNING) &&
 		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
 	v = s->volumes[at];
@@ -583,7 +583,7 @@ static inline bool is_in_set(const struct model *m, enum model_set set, size_t a
 
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 	size_t at = x ? model_domain_position(m, d->id) : 0, host;
 
 	if (!x || at == x->n_domains)
@@ -596,9 +596,9 @@ void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 
 void model__index_volume_changed(const struct model *m, size_t at)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 
-	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_volume_set(i); i++)
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_volume_index_set(i); i++)
 		marks_add(&x->sets[i], at);
 }
 
@@ -608,12 +608,12 @@ static void mark_volume_dirty(const struct model *m, size_t at)
 		model__index_volume_changed(m, at);
 }
 
-static void shift_marks(struct marks *set, size_t at, bool more)
+static void shift_index_marks(struct marks *set, size_t at, bool more)
 {
 	if (more)
-		marks_insert(set, at);
+		marks_insert_position(set, at);
 	else
-		marks_delete(set, at);
+		marks_delete_position(set, at);
 }
 
 /* If the index was out of date before, its count still differs from the state's, and it is rebuilt. */
@@ -622,8 +622,8 @@ void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
-	shift_marks(&m->index->sets[MODEL_SET_VOLUMES], at, more);
-	shift_marks(&m->index->sets[MODEL_SET_LINKED], at, more);
+	shift_index_marks(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift_index_marks(&m->index->sets[MODEL_SET_LINKED], at, more);
 }
 
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
@@ -631,13 +631,13 @@ void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_tasks += more ? 1 : SIZE_MAX;
-	shift_marks(&m->index->sets[MODEL_SET_RUNNING], at, more);
-	shift_marks(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
+	shift_index_marks(&m->index->sets[MODEL_SET_RUNNING], at, more);
+	shift_index_marks(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
 }
 
 void model__index_task_ended(const struct model *m, const Gantry__Task *task)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 
 	if (x)
 		marks_remove(&x->sets[MODEL_SET_RUNNING], task_position(m, task->id));
@@ -646,7 +646,7 @@ void model__index_task_ended(const struct model *m, const Gantry__Task *task)
 /* Unlike the other sets, that of the running tasks has no marks too many. */
 size_t model__running_tasks(const struct model *m)
 {
-	const struct model_index *x = get_index(m);
+	const struct model_index *x = get_model_index(m);
 	size_t n = 0;
 
 	if (x)
@@ -658,22 +658,22 @@ size_t model__running_tasks(const struct model *m)
 
 size_t model_next_in_set(const struct model *m, enum model_set set, size_t from)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 
 	if (!x) {
-		while (from < size_of_list(m->state, set) && !is_in_set(m, set, from))
+		while (from < size_of_model_list(m->state, set) && !is_in_index_set(m, set, from))
 			from++;
-		return from < size_of_list(m->state, set) ? from : SIZE_MAX;
+		return from < size_of_model_list(m->state, set) ? from : SIZE_MAX;
 	}
 	x->untidy |= set == MODEL_SET_LINKED && x->watch;
 	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
-	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !is_in_set(m, set, from); from++)
+	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !is_in_index_set(m, set, from); from++)
 		if (!x->watch || set >= MODEL_SET_RUNNING)
 			marks_remove(&x->sets[set], from);
 	return from;
 }
 
-static void find_domains_of_hosts(const struct model *m, struct model_index *x)
+static void index_domains_by_host(const struct model *m, struct model_index *x)
 {
 	for (size_t i = 0; i < x->n_hosts; i++)
 		marks_fill(&x->on[i], 0);
@@ -687,7 +687,7 @@ static void find_domains_of_hosts(const struct model *m, struct model_index *x)
 
 size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 	size_t at = x ? model_host_position(m, host) : m->state->n_hosts;
 	Gantry__Domain *const *domains = m->state->domains;
 
@@ -697,7 +697,7 @@ size_t model_next_domain_on_host(const struct model *m, const char *host, size_t
 		return from < m->state->n_domains ? from : SIZE_MAX;
 	}
 	if (!x->on[at].bits)
-		find_domains_of_hosts(m, x);
+		index_domains_by_host(m, x);
 	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_str_equal(domains[from]->host, host))
 		marks_remove(&x->on[at], from);
 	return from;
@@ -724,7 +724,7 @@ static uint64_t volume_bloom_filter(const Gantry__Domain *d)
 
 size_t model__next_volume_user(const struct model *m, const char *volume, size_t from)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 	uint64_t bits = bloom_bits(volume);
 	size_t changed;
 
@@ -738,9 +738,9 @@ size_t model__next_volume_user(const struct model *m, const char *volume, size_t
 	return changed;
 }
 
-static void refresh_index(const struct model *m)
+static void refresh_model_index(const struct model *m)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 
 	x->untidy = false;
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
@@ -752,7 +752,7 @@ static void refresh_index(const struct model *m)
 
 void model_clear_changes(const struct model *m, enum model_set set)
 {
-	struct model_index *x = get_index(m);
+	struct model_index *x = get_model_index(m);
 
 	if (x)
 		marks_clear(&x->sets[set]);
@@ -769,14 +769,14 @@ void model__index_track_changes(const struct model *m, bool on)
 	if (m->index && on)
 		model_next_in_set(m, MODEL_SET_VOLUMES, 0);
 	if (m->index && on && m->index->untidy)
-		refresh_index(m);
+		refresh_model_index(m);
 	if (m->index)
 		m->index->watch = on;
 }
 
 uint64_t model_layout_version(const struct model *m)
 {
-	const struct model_index *x = get_index(m);
+	const struct model_index *x = get_model_index(m);
 
 	return x ? x->layout : 0;
 }
@@ -789,40 +789,40 @@ void model__index_layout_changed(const struct model *m)
 
 /* ---- checks ---------------------------------------------------------------------- */
 
-static bool is_set_complete(const struct model *m, enum model_set set, size_t from, size_t end)
+static bool is_index_set_complete(const struct model *m, enum model_set set, size_t from, size_t end)
 {
-	const struct model_index *x = get_index(m);
+	const struct model_index *x = get_model_index(m);
 
 	for (size_t i = from; x && i < end; i++)
-		if (!marks_has(&x->sets[set], i) && is_in_set(m, set, i))
+		if (!marks_has(&x->sets[set], i) && is_in_index_set(m, set, i))
 			return false;
 	return true;
 }
 
 bool model__index_has_tasks(const struct model *m, size_t from)
 {
-	const struct model_index *x = get_index(m);
+	const struct model_index *x = get_model_index(m);
 
 	for (size_t i = from; x && i < m->state->n_tasks; i++)
-		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != is_in_set(m, MODEL_SET_RUNNING, i))
+		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != is_in_index_set(m, MODEL_SET_RUNNING, i))
 			return false;
-	return is_set_complete(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
+	return is_index_set_complete(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
 }
 
 bool model__index_has_volumes(const struct model *m)
 {
-	return is_set_complete(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
-	       is_set_complete(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
+	return is_index_set_complete(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       is_index_set_complete(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
 }
 
 bool model__index_is_valid(const struct model *m, size_t at)
 {
 	const Gantry__Domain *d = m->state->domains[at];
-	const struct model_index *x = get_index(m);
+	const struct model_index *x = get_model_index(m);
 	size_t host = x && *d->host ? model_host_position(m, d->host) : m->state->n_hosts;
 
 	for (enum model_set i = 0; i < MODEL_SET_NEW_TO_GOALS; i++)
-		if (!is_set_complete(m, i, at, at + 1))
+		if (!is_index_set_complete(m, i, at, at + 1))
 			return false;
 	if (host < m->state->n_hosts && x->on[host].bits && !marks_has(&x->on[host], at))
 		return false;

@@ -23,8 +23,8 @@ struct model_index;
 /* Only `state` is replicated. */
 struct model {
 	Gantry__ClusterModel *state;
-	uint32_t max_level; /* the newest level that this program supports; 0: feature_level_supported(). The simulator
-			    also uses older ones */
+	uint32_t max_level; /* the newest level that this program supports; 0: feature_level_newest_supported(). The
+			    simulator also uses older ones */
 	struct model_requests *requests; /* an index of state->requests (model_requests.c); NULL: built when needed */
 	struct model_use *use; /* sums of allocated resources per host (host_allocation.c); NULL: counted each time */
 	struct model_index *index; /* index of domains and hosts (model.c); NULL: linear search */
@@ -47,13 +47,13 @@ uint32_t model_max_feature_level(const struct model *m);
  * (gantry__command_result__free_unpacked). */
 int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
 		Gantry__CommandResult **ret, struct err *err);
-void model_snapshot(const struct model *m, struct buf *out);
+void model_serialize(const struct model *m, struct buf *out);
 /* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: this program does not support its feature
  * level. */
 int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct err *err);
-/* Returns a number that stays the same as long as commands only concern the lives of domains (command_keeps_layout()):
- * the hosts, rules and settings, and the list of domains with their names and labels have not changed. 0: the model has
- * no index, so nobody knows. */
+/* Returns a number that stays the same as long as commands only concern the lives of domains
+ * (command_keeps_model_layout()): the hosts, rules and settings, and the list of domains with their names and labels
+ * have not changed. 0: the model has no index, so nobody knows. */
 uint64_t model_layout_version(const struct model *m);
 /* A clog_voters_fn. CLUSTER_INIT, HOST_ADD, HOST_REMOVE and HOST_DEMOTE change the voters. */
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
@@ -61,9 +61,9 @@ bool model_voters_after_command(const uint8_t *command, size_t len, const uint32
 
 /* Returns when an administrator last let the cluster continue without most of its hosts (wall clock, ms; identifies
  * that recovery); 0: never. */
-uint64_t model_last_recovery(const struct model *m);
+uint64_t model_last_quorum_recovery(const struct model *m);
 /* Returns whether the asking host, which takes itself for a member, is a worker. */
-bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request);
+bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request);
 /* Returns whether the asking host is no longer in the cluster, and appends the reason to why. */
 bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why);
 
@@ -108,10 +108,10 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
  * and to incoming migrations. */
 void model_host_allocation(const struct model *m, const char *host, uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Checks invariants of the state. Returns the number of faults; *out receives a line for each of the first ones. */
-size_t model_check_state(const struct model *m, struct buf *out);
+size_t model_check_invariants(const struct model *m, struct buf *out);
 /* The same after a command, only for what it may have changed: domains that were looked up since model_mark_checked(),
  * their tasks, and the command's other objects. Checks everything if the command can change more. */
-size_t model_check_changed(const struct model *m, const Gantry__Command *command, struct buf *out);
+size_t model_check_changed_invariants(const struct model *m, const Gantry__Command *command, struct buf *out);
 /* Marks all changes so far as checked, here or on a host with the same state. */
 void model_mark_checked(const struct model *m);
 /* Returns whether the host has anything that no other host has, and appends it for users: "volumes local/a, local/b;

@@ -61,7 +61,7 @@ static bool is_event_about_task(const Gantry__Event *e, const Gantry__Task *task
 
 /* Names the user in the tasks and events that the command has created, from these ids on. If a host reports that a task
  * is done, the events about its object belong to the user of the task. */
-static void record_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
+static void record_command_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
 {
 	const Gantry__ClusterModel *s = a->m->state;
 	const Gantry__Task *done = a->done_task && !a->cmd->by ? model_task(a->m, a->done_task) : NULL;
@@ -76,11 +76,11 @@ static void record_actor(struct model_apply *a, uint64_t first_task, uint64_t fi
 			s->events[i - 1]->by = pb_clone(by);
 }
 
-static int apply_checked(struct model_apply *a)
+static int check_and_apply_command(struct model_apply *a)
 {
 	const Gantry__Command *c = a->cmd;
 	const struct command_row *row = command_lookup(c->body_case);
-	uint32_t needed = command_level(c);
+	uint32_t needed = command_feature_level(c);
 	uint64_t first_task = a->s->next_task_id, first_event = a->s->next_event_id;
 	int rc;
 
@@ -101,8 +101,8 @@ static int apply_checked(struct model_apply *a)
 	rc = model__refuse_if_in_transit(a) ?: row->handle(a);
 	if (!rc) {
 		mark_proposer_synced(a);
-		record_actor(a, first_task, first_event);
-		model__update_revision(a);
+		record_command_actor(a, first_task, first_event);
+		model__update_config_revision(a);
 	}
 	if (!rc && a->arrivals_ended)
 		model__arrivals_prune(a);
@@ -114,7 +114,7 @@ static int apply_checked(struct model_apply *a)
 }
 
 /* Is called before and after the command, because a domain that moves concerns both hosts. */
-static unsigned affected_hosts(const struct model_apply *a)
+static unsigned command_affected_hosts(const struct model_apply *a)
 {
 	const struct command_row *row = command_lookup(a->cmd->body_case);
 
@@ -123,18 +123,18 @@ static unsigned affected_hosts(const struct model_apply *a)
 
 static void apply_and_track_changes(struct model_apply *a)
 {
-	unsigned concerned = a->m->own_host ? affected_hosts(a) : 0;
+	unsigned concerned = a->m->own_host ? command_affected_hosts(a) : 0;
 	int rc;
 
 	model__index_track_changes(a->m, true);
-	rc = apply_checked(a);
+	rc = check_and_apply_command(a);
 	model__index_track_changes(a->m, false);
 	/* A refused command has no effect. */
-	if (!rc && !command_keeps_layout(a->cmd))
+	if (!rc && !command_keeps_model_layout(a->cmd))
 		model__index_layout_changed(a->m);
 	if (!a->m->own_host || rc)
 		return;
-	concerned |= affected_hosts(a);
+	concerned |= command_affected_hosts(a);
 	a->m->touched = a->m->touched || concerned & CONCERNS_HOST;
 	a->m->touched_more = a->m->touched_more || concerned & CONCERNS_ALL_GOALS || a->migrations_changed;
 }
@@ -153,7 +153,7 @@ static void update_voters(Gantry__ClusterModel *s, const uint8_t *command, size_
 	s->n_voters = n;
 }
 
-static int command_known(const struct model *m, const Gantry__Command *cmd, uint64_t index, struct err *err)
+static int check_command_supported(const struct model *m, const Gantry__Command *cmd, uint64_t index, struct err *err)
 {
 	/* protobuf-c keeps an unknown body among the unknown fields. */
 	if (cmd->version > model_max_feature_level(m) ||
@@ -167,13 +167,14 @@ static int command_known(const struct model *m, const Gantry__Command *cmd, uint
 }
 
 /* Returns -ENOTRECOVERABLE if the command has made the state inconsistent. Only checks in test builds. */
-static int check_result(const struct model *m, struct err *err)
+static int check_model_after_command(const struct model *m, struct err *err)
 {
 #ifdef GANTRY_CHECK_STATE
 	struct buf faults = {0};
-	int rc = model_check_state(m, &faults) ? err_set(err, ENOTRECOVERABLE, "command %llu left a wrong state: %s",
-							 (unsigned long long)m->state->applied_index, buf_str(&faults))
-					       : 0;
+	int rc = model_check_invariants(m, &faults)
+			 ? err_set(err, ENOTRECOVERABLE, "command %llu left a wrong state: %s",
+				   (unsigned long long)m->state->applied_index, buf_str(&faults))
+			 : 0;
 
 	buf_free(&faults);
 	return rc;
@@ -196,7 +197,7 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 				.kinds = task_kinds,
 				.index = index,
 				.epoch = epoch};
-	int rc = cmd ? command_known(m, cmd, index, err) : 0;
+	int rc = cmd ? check_command_supported(m, cmd, index, err) : 0;
 
 	if (rc < 0) {
 		gantry__command__free_unpacked(cmd, NULL);
@@ -205,7 +206,7 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 	assert(index > m->state->applied_index && epoch >= m->state->applied_epoch);
 	m->state->applied_index = index;
 	m->state->applied_epoch = epoch;
-	first = model__request_find(m, a.cmd);
+	first = model__find_cached_request(m, a.cmd);
 	if (first) {
 		*ret = pb_clone(first);
 	} else {
@@ -223,7 +224,7 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		gantry__command__free_unpacked(cmd, NULL);
 	}
 	model__reasons_free(whys);
-	rc = check_result(m, err);
+	rc = check_model_after_command(m, err);
 	if (rc < 0) {
 		gantry__command_result__free_unpacked(*ret, NULL);
 		*ret = NULL;
@@ -257,7 +258,8 @@ void model_copy(const struct model *m, struct model *ret)
 }
 
 /* Applies the command to a copy. The caller must free ret with model_free() in any case. */
-static int try_on_copy(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
+static int apply_command_to_model_copy(const struct model *m, const Gantry__Command *command, struct model *ret,
+				       struct err *err)
 {
 	model_copy(m, ret);
 	return model__apply_unlogged(ret, command, err);
@@ -266,7 +268,7 @@ static int try_on_copy(const struct model *m, const Gantry__Command *command, st
 int model_dry_run(const struct model *m, const Gantry__Command *command, struct err *err)
 {
 	struct model copy;
-	int rc = try_on_copy(m, command, &copy, err);
+	int rc = apply_command_to_model_copy(m, command, &copy, err);
 
 	model_free(&copy);
 	return rc;
@@ -274,7 +276,7 @@ int model_dry_run(const struct model *m, const Gantry__Command *command, struct 
 
 int model_copy_after_command(const struct model *m, const Gantry__Command *command, struct model *ret, struct err *err)
 {
-	int rc = try_on_copy(m, command, ret, err);
+	int rc = apply_command_to_model_copy(m, command, ret, err);
 
 	if (rc < 0)
 		model_free(ret);

@@ -27,8 +27,8 @@ struct checker {
 };
 
 /* Records a violation. */
-static void report_fault(struct checker *l, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-static void report_fault(struct checker *l, const char *fmt, ...)
+static void report_invariant_violation(struct checker *l, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+static void report_invariant_violation(struct checker *l, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -49,13 +49,13 @@ static bool is_task_running(const struct checker *l, uint64_t task)
 }
 
 /* Returns the position of the k-th domain to check in *ret; false: no more. */
-static bool domain_at(const struct checker *l, size_t k, size_t *ret)
+static bool domain_to_check_at(const struct checker *l, size_t k, size_t *ret)
 {
 	*ret = l->some && k < l->n_changed ? l->changed[k] : k;
 	return k < (l->some ? l->n_changed : l->s->n_domains);
 }
 
-#define FOR_DOMAINS(l, i) for (size_t k_ = 0, i; domain_at(l, k_, &i); k_++)
+#define FOR_DOMAINS(l, i) for (size_t k_ = 0, i; domain_to_check_at(l, k_, &i); k_++)
 
 /* Returns whether the task's domain is to be checked. */
 static bool should_check_task(const struct checker *l, const Gantry__Task *j)
@@ -78,17 +78,17 @@ static void check_hosts_sorted(struct checker *l)
 {
 	for (size_t i = 1; i < l->s->n_hosts; i++)
 		if (l->s->hosts[i - 1]->node_id >= l->s->hosts[i]->node_id)
-			report_fault(l, "%s", l->s->hosts[i]->name);
+			report_invariant_violation(l, "%s", l->s->hosts[i]->name);
 	for (size_t i = 1; i < l->s->n_voters; i++)
 		if (l->s->voters[i - 1] >= l->s->voters[i])
-			report_fault(l, "voter %u", l->s->voters[i]);
+			report_invariant_violation(l, "voter %u", l->s->voters[i]);
 }
 
 static void check_domains_sorted(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	if (i && l->s->domains[i - 1]->id >= l->s->domains[i]->id)
-		report_fault(l, "%s", l->s->domains[i]->spec->name);
+		report_invariant_violation(l, "%s", l->s->domains[i]->spec->name);
 }
 
 /* If two domains had the same name or uuid, only one could be found. */
@@ -96,29 +96,30 @@ static void check_domain_index(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	if (!model__index_is_valid(l->m, i))
-		report_fault(l, "%s, uuid %s", l->s->domains[i]->spec->name, l->s->domains[i]->spec->uuid);
+		report_invariant_violation(l, "%s, uuid %s", l->s->domains[i]->spec->name,
+					   l->s->domains[i]->spec->uuid);
 }
 
 static void check_task_index(struct checker *l)
 {
 	if (!model__index_has_tasks(l->m, first_index_to_check(l, l->s->n_tasks) - 1))
-		report_fault(l, "one is missing, or has ended");
+		report_invariant_violation(l, "one is missing, or has ended");
 }
 
 static void check_volume_index(struct checker *l)
 {
 	if (!model__index_has_volumes(l->m))
-		report_fault(l, "one is missing");
+		report_invariant_violation(l, "one is missing");
 }
 
 static void check_tasks_sorted(struct checker *l)
 {
 	for (size_t i = first_index_to_check(l, l->s->n_tasks); i < l->s->n_tasks; i++)
 		if (l->s->tasks[i - 1]->id >= l->s->tasks[i]->id)
-			report_fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
+			report_invariant_violation(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
 	for (size_t i = first_index_to_check(l, l->s->n_events); i < l->s->n_events; i++)
 		if (l->s->events[i - 1]->id + 1 != l->s->events[i]->id)
-			report_fault(l, "event %llu", (unsigned long long)l->s->events[i]->id);
+			report_invariant_violation(l, "event %llu", (unsigned long long)l->s->events[i]->id);
 }
 
 static void check_volumes_sorted(struct checker *l)
@@ -128,11 +129,11 @@ static void check_volumes_sorted(struct checker *l)
 		int order = strcmp(a->pool, b->pool);
 
 		if (order > 0 || (!order && strcmp(a->name, b->name) >= 0))
-			report_fault(l, "%s/%s", b->pool, b->name);
+			report_invariant_violation(l, "%s/%s", b->pool, b->name);
 	}
 }
 
-static void check_lists_bounded(struct checker *l)
+static void check_model_lists_bounded(struct checker *l)
 {
 	const struct {
 		const char *what;
@@ -147,12 +148,12 @@ static void check_lists_bounded(struct checker *l)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		if (lists[i].n > lists[i].most)
-			report_fault(l, "%zu %s", lists[i].n, lists[i].what);
+			report_invariant_violation(l, "%zu %s", lists[i].n, lists[i].what);
 }
 
 /* ---- domains ---------------------------------------------------------------------------- */
 
-static void check_owners(struct checker *l)
+static void check_domain_owners(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -161,12 +162,12 @@ static void check_owners(struct checker *l)
 			     d->state == DOM(STOPPING);
 
 		if (owned != (*d->host != '\0'))
-			report_fault(l, "%s is %s on '%s'", d->spec->name, model__domain_state_string(d->state),
-				     d->host);
+			report_invariant_violation(l, "%s is %s on '%s'", d->spec->name,
+						   model__domain_state_string(d->state), d->host);
 	}
 }
 
-static void check_owners_alive(struct checker *l)
+static void check_domain_owners_alive(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -174,7 +175,8 @@ static void check_owners_alive(struct checker *l)
 		const Gantry__Host *h = *d->host ? model_host(l->m, d->host) : NULL;
 
 		if (*d->host && (!h || h->state == HOST(DEAD)))
-			report_fault(l, "%s is on %s, which is %s", d->spec->name, d->host, h ? "dead" : "no member");
+			report_invariant_violation(l, "%s is on %s, which is %s", d->spec->name, d->host,
+						   h ? "dead" : "no member");
 	}
 }
 
@@ -186,7 +188,8 @@ static void check_fence_confirmations(struct checker *l)
 
 		/* A domain that was created again from a saved image has its previous generation. */
 		if (d->owned_index && !*d->host && (!*d->previous_host || !*d->previous_confirmation))
-			report_fault(l, "%s, generation %llu", d->spec->name, (unsigned long long)d->generation);
+			report_invariant_violation(l, "%s, generation %llu", d->spec->name,
+						   (unsigned long long)d->generation);
 	}
 }
 
@@ -200,10 +203,10 @@ static void check_partial_reverts(struct checker *l)
 
 		if (*d->half_reverted && (runs || ((d->state == DOM(STARTING) || d->state == DOM(WAITING)) &&
 						   !(j && j->kind == KIND(SNAPSHOT_REVERT)))))
-			report_fault(l, "%s is %s", d->spec->name, model__domain_state_string(d->state));
+			report_invariant_violation(l, "%s is %s", d->spec->name, model__domain_state_string(d->state));
 		if (d->disks_only && (runs || !*d->host))
-			report_fault(l, "%s is %s, for its disks only", d->spec->name,
-				     model__domain_state_string(d->state));
+			report_invariant_violation(l, "%s is %s, for its disks only", d->spec->name,
+						   model__domain_state_string(d->state));
 	}
 }
 
@@ -217,7 +220,7 @@ static void check_domain_task_refs(struct checker *l)
 
 		if ((d->task_id && !is_task_running(l, d->task_id)) ||
 		    (d->memory_task_id && !is_task_running(l, d->memory_task_id)))
-			report_fault(l, "%s, task %llu", d->spec->name, (unsigned long long)d->task_id);
+			report_invariant_violation(l, "%s, task %llu", d->spec->name, (unsigned long long)d->task_id);
 	}
 }
 
@@ -233,11 +236,11 @@ static void check_task_domain_refs(struct checker *l)
 		d = model_domain_by_uuid(l->m, j->domain_uuid);
 		if (!d ||
 		    (d->task_id != j->id && !(d->memory_task_id == j->id && j->post_copy && d->goal == GOAL(STOPPED))))
-			report_fault(l, "task %llu of %s", (unsigned long long)j->id, j->domain_name);
+			report_invariant_violation(l, "task %llu of %s", (unsigned long long)j->id, j->domain_name);
 	}
 }
 
-static void check_migrations(struct checker *l)
+static void check_migration_invariants(struct checker *l)
 {
 	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
 		const Gantry__Task *j = l->s->tasks[i];
@@ -247,12 +250,13 @@ static void check_migrations(struct checker *l)
 				: NULL;
 
 		/* Between clusters, a domain has no host before it arrives, and may lose it while it is in doubt. */
-		if (d && !*d->host && (d->arriving || peer_in_doubt(j)) && d->state == DOM(STOPPED))
+		if (d && !*d->host && (d->arriving || peer_migration_in_doubt(j)) && d->state == DOM(STOPPED))
 			continue;
 		if (d && (!model_str_equal(d->host, j->committed ? j->destination : j->source) ||
 			  d->generation + !j->committed != j->generation))
-			report_fault(l, "task %llu: %s has generation %llu of %s", (unsigned long long)j->id, d->host,
-				     (unsigned long long)d->generation, d->spec->name);
+			report_invariant_violation(l, "task %llu: %s has generation %llu of %s",
+						   (unsigned long long)j->id, d->host,
+						   (unsigned long long)d->generation, d->spec->name);
 	}
 }
 
@@ -264,7 +268,7 @@ static void check_home_hosts(struct checker *l)
 
 		if (*d->home && (!*d->host || !model_host(l->m, d->home) ||
 				 (model_str_equal(d->home, d->host) && !d->ended_by_host)))
-			report_fault(l, "%s on %s has left %s", d->spec->name, d->host, d->home);
+			report_invariant_violation(l, "%s on %s has left %s", d->spec->name, d->host, d->home);
 	}
 }
 
@@ -272,12 +276,12 @@ static void check_task_secrets(struct checker *l)
 {
 	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++)
 		if (l->s->tasks[i]->state != TASK(RUNNING) && l->s->tasks[i]->token.len)
-			report_fault(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
+			report_invariant_violation(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
 }
 
 /* ---- storage ---------------------------------------------------------------------------------- */
 
-static bool is_disk(const struct checker *l, const Gantry__Volume *v)
+static bool is_volume_used_as_disk(const struct checker *l, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < l->s->n_domains; i++)
 		if (derived_disk_of_volume(l->s->domains[i]->spec, v))
@@ -285,7 +289,7 @@ static bool is_disk(const struct checker *l, const Gantry__Volume *v)
 	return false;
 }
 
-static bool is_written_by(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
+static bool is_volume_written_by(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (model_str_equal(spec->disks[i]->volume, v->name) &&
@@ -295,26 +299,26 @@ static bool is_written_by(const Gantry__DomainSpec *spec, const Gantry__Volume *
 	return false;
 }
 
-static void check_volumes(struct checker *l)
+static void check_volume_invariants(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
 		const Gantry__Pool *p = model_pool(l->m, v->pool);
 
 		if (!p || (!p->shared && !model_host(l->m, v->host)))
-			report_fault(l, "%s/%s on %s", v->pool, v->name, v->host);
+			report_invariant_violation(l, "%s/%s on %s", v->pool, v->name, v->host);
 		if (model_volume_is_busy(v) && !is_task_running(l, v->task_id))
-			report_fault(l, "%s/%s has no task", v->pool, v->name);
+			report_invariant_violation(l, "%s/%s has no task", v->pool, v->name);
 		if (v->move_task && !is_task_running(l, v->move_task))
-			report_fault(l, "%s/%s is being moved without a task", v->pool, v->name);
+			report_invariant_violation(l, "%s/%s is being moved without a task", v->pool, v->name);
 		if (v->fill_task && !v->backup)
-			report_fault(l, "%s/%s lacks something that is nowhere", v->pool, v->name);
-		if (v->state == VOL(DELETING) && is_disk(l, v))
-			report_fault(l, "%s/%s is being deleted, and a disk", v->pool, v->name);
+			report_invariant_violation(l, "%s/%s lacks something that is nowhere", v->pool, v->name);
+		if (v->state == VOL(DELETING) && is_volume_used_as_disk(l, v))
+			report_invariant_violation(l, "%s/%s is being deleted, and a disk", v->pool, v->name);
 	}
 }
 
-static void check_replicas(struct checker *l)
+static void check_replica_invariants(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_volumes; i++) {
 		const Gantry__Volume *v = l->s->volumes[i];
@@ -322,7 +326,8 @@ static void check_replicas(struct checker *l)
 		if (v->replica &&
 		    (!pool_is_replicated(model_pool(l->m, v->pool)) || !model_host(l->m, v->replica->host) ||
 		     model_str_equal(v->replica->host, v->host) || v->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW))
-			report_fault(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host, v->replica->host);
+			report_invariant_violation(l, "%s/%s on %s and '%s'", v->pool, v->name, v->host,
+						   v->replica->host);
 	}
 }
 
@@ -338,8 +343,8 @@ static void check_replica_owners(struct checker *l)
 			const Gantry__Volume *v = *disk->volume ? model_volume(l->m, disk->pool, disk->volume) : NULL;
 
 			if (v && v->replica && !model_str_equal(v->host, d->host))
-				report_fault(l, "%s is on %s, its volume %s/%s on %s", d->spec->name, d->host, v->pool,
-					     v->name, v->host);
+				report_invariant_violation(l, "%s is on %s, its volume %s/%s on %s", d->spec->name,
+							   d->host, v->pool, v->name, v->host);
 		}
 	}
 }
@@ -356,28 +361,28 @@ static void check_backing_volumes(struct checker *l)
 		if (*v->stands_on &&
 		    (!below || below->move_task || !pool_kind_has_snapshots(model_pool(l->m, v->pool), v->format) ||
 		     (below->state != VOL(READY) && below->state != VOL(EXPORTING))))
-			report_fault(l, "%s/%s on %s", v->pool, v->name, v->stands_on);
+			report_invariant_violation(l, "%s/%s on %s", v->pool, v->name, v->stands_on);
 		/* Consecutive volumes often have the same backing volume. */
 		if (!below || model_str_equal(last, below->name))
 			continue;
 		last = below->name;
 		for (size_t k = 0; k < l->s->n_domains; k++)
-			if (!l->s->domains[k]->is_template && is_written_by(l->s->domains[k]->spec, below))
-				report_fault(l, "%s/%s is written by %s", below->pool, below->name,
-					     l->s->domains[k]->spec->name);
+			if (!l->s->domains[k]->is_template && is_volume_written_by(l->s->domains[k]->spec, below))
+				report_invariant_violation(l, "%s/%s is written by %s", below->pool, below->name,
+							   l->s->domains[k]->spec->name);
 	}
 }
 
-static void check_templates(struct checker *l)
+static void check_template_invariants(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	if (l->s->domains[i]->is_template &&
 	    (*l->s->domains[i]->host || model_domain_needs_placement(l->s->domains[i])))
-		report_fault(l, "%s is %s", l->s->domains[i]->spec->name,
-			     model__domain_state_string(l->s->domains[i]->state));
+		report_invariant_violation(l, "%s is %s", l->s->domains[i]->spec->name,
+					   model__domain_state_string(l->s->domains[i]->state));
 }
 
-static void check_snapshots(struct checker *l)
+static void check_snapshot_invariants(struct checker *l)
 {
 	for (size_t i = 0; i < l->s->n_snapshots; i++) {
 		const Gantry__Snapshot *s = l->s->snapshots[i];
@@ -385,12 +390,12 @@ static void check_snapshots(struct checker *l)
 				 s->state == GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_DELETING;
 
 		if (!model_domain_by_uuid(l->m, s->domain_uuid) || (under_way && !is_task_running(l, s->task_id)))
-			report_fault(l, "%s of %s", s->name, s->domain_uuid);
+			report_invariant_violation(l, "%s of %s", s->name, s->domain_uuid);
 	}
 }
 
 /* The stored sums match a new count. */
-static void check_allocations(struct checker *l)
+static void check_allocation_sums(struct checker *l)
 {
 	struct model_use *fresh = model__allocation_new();
 	const struct model counted = {.state = l->m->state, .index = l->m->index, .use = fresh};
@@ -403,9 +408,9 @@ static void check_allocations(struct checker *l)
 		model_host_allocation(l->m, host, &memory[0], &vcpus[0]);
 		model_host_allocation(&counted, host, &memory[1], &vcpus[1]);
 		if (memory[0] != memory[1] || vcpus[0] != vcpus[1])
-			report_fault(l, "%s: %llu MiB, %u vCPUs, and not %llu, %u", host,
-				     (unsigned long long)memory[1] >> 20, vcpus[1], (unsigned long long)memory[0] >> 20,
-				     vcpus[0]);
+			report_invariant_violation(l, "%s: %llu MiB, %u vCPUs, and not %llu, %u", host,
+						   (unsigned long long)memory[1] >> 20, vcpus[1],
+						   (unsigned long long)memory[0] >> 20, vcpus[0]);
 	}
 	free(fresh);
 }
@@ -413,7 +418,7 @@ static void check_allocations(struct checker *l)
 /* What a command can affect: the rules for other objects are skipped after it. */
 enum about { ANYTHING, VOLUMES, ALL };
 
-static enum about command_scope(const Gantry__Command *c)
+static enum about command_invariant_scope(const Gantry__Command *c)
 {
 	switch (c->body_case) {
 	case GANTRY__COMMAND__BODY_EVENT_NOTE:
@@ -450,23 +455,23 @@ static const struct {
 	{"the index has every volume that needs attention", check_volume_index, VOLUMES},
 	{"tasks and events are sorted by number", check_tasks_sorted},
 	{"volumes are sorted by pool and name", check_volumes_sorted, VOLUMES},
-	{"no list is longer than its limit", check_lists_bounded},
-	{"a domain has an owner exactly while a host has it in hand", check_owners},
-	{"no owner is dead or no member", check_owners_alive},
+	{"no list is longer than its limit", check_model_lists_bounded},
+	{"a domain has an owner exactly while a host has it in hand", check_domain_owners},
+	{"no owner is dead or no member", check_domain_owners_alive},
 	{"a domain without an owner has the confirmation of its previous one", check_fence_confirmations},
 	{"half-reverted disks are only used by a revert, and work on disks runs no guest", check_partial_reverts},
 	{"a domain's task is under way", check_domain_task_refs},
 	{"a task that is under way has its domain in hand", check_task_domain_refs},
-	{"a migrating domain is its source's before COMMIT, its destination's after it", check_migrations},
+	{"a migrating domain is its source's before COMMIT, its destination's after it", check_migration_invariants},
 	{"a domain that was drained runs elsewhere than on the host to which it will return", check_home_hosts},
 	{"an ended task has no secret left", check_task_secrets},
-	{"a volume has a pool and a host, and work on it a task", check_volumes, VOLUMES},
-	{"the replicas of a volume are on two hosts", check_replicas, VOLUMES},
+	{"a volume has a pool and a host, and work on it a task", check_volume_invariants, VOLUMES},
+	{"the replicas of a volume are on two hosts", check_replica_invariants, VOLUMES},
 	{"a domain runs where the primary replicas of its volumes are", check_replica_owners},
 	{"backing volumes exist and do not change", check_backing_volumes, VOLUMES},
-	{"a template never runs", check_templates},
-	{"a snapshot has a domain, and work on it a task", check_snapshots, VOLUMES},
-	{"what is allocated on a host is what its domains have", check_allocations, ALL},
+	{"a template never runs", check_template_invariants},
+	{"a snapshot has a domain, and work on it a task", check_snapshot_invariants, VOLUMES},
+	{"what is allocated on a host is what its domains have", check_allocation_sums, ALL},
 };
 
 static size_t run_invariant_checks(struct checker *l, enum about about)
@@ -480,7 +485,7 @@ static size_t run_invariant_checks(struct checker *l, enum about about)
 	return l->n;
 }
 
-size_t model_check_state(const struct model *m, struct buf *out)
+size_t model_check_invariants(const struct model *m, struct buf *out)
 {
 	/* Checking a state at its limits takes a few milliseconds. */
 	struct model_index *own = m->index ? NULL : model__index_new();
@@ -494,9 +499,10 @@ size_t model_check_state(const struct model *m, struct buf *out)
 	return l.n;
 }
 
-size_t model_check_changed(const struct model *m, const Gantry__Command *command, struct buf *out)
+size_t model_check_changed_invariants(const struct model *m, const Gantry__Command *command, struct buf *out)
 {
-	struct checker l = {.m = m, .s = m->state, .out = out, .some = m->index && command_scope(command) != ALL};
+	struct checker l = {
+		.m = m, .s = m->state, .out = out, .some = m->index && command_invariant_scope(command) != ALL};
 
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_CHECK) {
 		l.some = l.some && l.n_changed < CHANGED_MAX;
@@ -504,5 +510,5 @@ size_t model_check_changed(const struct model *m, const Gantry__Command *command
 			break;
 		l.changed[l.n_changed++] = i;
 	}
-	return l.some ? run_invariant_checks(&l, command_scope(command)) : model_check_state(m, out);
+	return l.some ? run_invariant_checks(&l, command_invariant_scope(command)) : model_check_invariants(m, out);
 }

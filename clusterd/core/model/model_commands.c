@@ -72,7 +72,7 @@ const struct command_row *command_lookup(Gantry__Command__BodyCase body)
 	return (size_t)body < ARRAY_SIZE(rows) && rows[body].handle ? &rows[body] : NULL;
 }
 
-uint32_t command_level(const Gantry__Command *command)
+uint32_t command_feature_level(const Gantry__Command *command)
 {
 	const struct command_row *row = command_lookup(command->body_case);
 
@@ -80,7 +80,7 @@ uint32_t command_level(const Gantry__Command *command)
 }
 
 /* Only the frequent ones are listed: a missing one costs time, and nothing else. */
-bool command_keeps_layout(const Gantry__Command *command)
+bool command_keeps_model_layout(const Gantry__Command *command)
 {
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_EVENT_NOTE:

@@ -37,10 +37,10 @@ struct command_row {
 /* Returns NULL if no command has this body. */
 const struct command_row *command_lookup(Gantry__Command__BodyCase body);
 /* Returns the level that the command needs with its fields. */
-uint32_t command_level(const Gantry__Command *command);
+uint32_t command_feature_level(const Gantry__Command *command);
 /* Returns a description for users. */
 const char *command_description(const Gantry__Command *command);
 /* Returns NULL if any of `by` may propose it; otherwise who may: "the leader". */
 const char *command_required_proposer(const Gantry__Command *command, unsigned by);
 /* Returns whether the command leaves the hosts, rules, settings and labels as they are (model_layout_version()). */
-bool command_keeps_layout(const Gantry__Command *command);
+bool command_keeps_model_layout(const Gantry__Command *command);

@@ -44,7 +44,7 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	}
 }
 
-static void goals_of_domains(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+static void add_domain_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	MODEL_EACH_ON (i, m, host) {
 		Gantry__DomainGoal *g = mem_alloc(sizeof(*g));
@@ -54,7 +54,8 @@ static void goals_of_domains(const struct model *m, Gantry__AgentGoals *goals, c
 	}
 }
 
-static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, const Gantry__Task *task, bool incoming)
+static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals, const Gantry__Task *task,
+			       bool incoming)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, task->domain_uuid);
 	const char *peer_name = incoming ? task->source : task->destination;
@@ -62,7 +63,7 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	Gantry__MigrationGoal *g;
 
 	/* A domain in doubt may have ended. */
-	if (!d || (peer_in_doubt(task) && !*d->host))
+	if (!d || (peer_migration_in_doubt(task) && !*d->host))
 		return;
 	g = PB_NEW(Gantry__MigrationGoal, gantry__migration_goal__init);
 	g->task = (Gantry__Task *)task;
@@ -77,12 +78,12 @@ static void goal_of_migration(const struct model *m, Gantry__AgentGoals *goals, 
 	g->source_generation = task->generation - 1;
 	if (task->remote && !incoming) {
 		g->peer_address = task->remote->address;
-		g->peer_fingerprint = model_peer(m, task->remote->peer)->fingerprint;
+		g->peer_fingerprint = model_peer_cluster(m, task->remote->peer)->fingerprint;
 	}
 	PB_APPEND(goals, migrations, g);
 }
 
-static void goals_of_tasks(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+static void add_task_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -91,13 +92,13 @@ static void goals_of_tasks(const struct model *m, Gantry__AgentGoals *goals, con
 		if (task->kind != KIND(MIGRATE) || task->state != TASK(RUNNING) || model__migration_is_queued(task))
 			continue;
 		if (model_str_equal(task->destination, host))
-			goal_of_migration(m, goals, task, true);
+			add_migration_goal(m, goals, task, true);
 		else if (model_str_equal(task->source, host))
-			goal_of_migration(m, goals, task, false);
+			add_migration_goal(m, goals, task, false);
 	}
 }
 
-static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
 		PB_APPEND(goals, pools, m->state->pools[i]);
@@ -116,7 +117,7 @@ static void goals_of_storage(const struct model *m, Gantry__AgentGoals *goals, c
 	model__goals_of_async_replica(m, goals, host);
 }
 
-static void goals_of_images(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+static void add_image_removal_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_images; i++)
 		if (model__image_is_removed_by(m, m->state->images[i], host))
@@ -124,7 +125,7 @@ static void goals_of_images(const struct model *m, Gantry__AgentGoals *goals, co
 }
 
 /* Returns the index that a report must have seen to count (model_report.c). */
-static uint64_t min_report_index(const struct model *m, const char *host)
+static uint64_t min_agent_report_index(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 	uint64_t life = h ? h->online_index : 0, armed = m->state->ha ? m->state->ha->armed_index : 0;
@@ -133,7 +134,7 @@ static uint64_t min_report_index(const struct model *m, const char *host)
 }
 
 /* The state of other hosts does not concern the agent. So a host that fails changes only few goals. */
-static bool shares_volume(const Gantry__AgentGoals *goals, const char *peer)
+static bool host_shares_volume(const Gantry__AgentGoals *goals, const char *peer)
 {
 	for (size_t i = 0; i < goals->n_replicas; i++) {
 		const Gantry__Volume *v = goals->replicas[i];
@@ -151,16 +152,16 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 	goals->epoch = epoch;
 	goals->index = index;
 	goals->host = (char *)host;
-	goals->life = min_report_index(m, host);
+	goals->life = min_agent_report_index(m, host);
 	goals->disarmed = model_is_ha_disarmed(m);
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
 	goals->other_clusters = model_peers_may_send(m);
-	goals_of_domains(m, goals, host);
-	goals_of_tasks(m, goals, host);
-	goals_of_storage(m, goals, host);
-	goals_of_images(m, goals, host);
+	add_domain_goals(m, goals, host);
+	add_task_goals(m, goals, host);
+	add_storage_goals(m, goals, host);
+	add_image_removal_goals(m, goals, host);
 	model__goals_of_live_restores(m, goals);
 	model__goals_of_repositories(m, goals);
 	model__goals_of_known_volumes(m, goals);
@@ -179,14 +180,14 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 		peer->name = h->name;
 		peer->address = h->address;
 		peer->migration_address = h->migration_address;
-		peer->away = h->state != HOST(ONLINE) && shares_volume(goals, h->name);
+		peer->away = h->state != HOST(ONLINE) && host_shares_volume(goals, h->name);
 		PB_APPEND(goals, peers, peer);
 	}
 	return goals;
 }
 
 /* Frees a list whose items belong to the model. */
-static void free_list(void *list, size_t n)
+static void free_borrowed_list(void *list, size_t n)
 {
 	void **items = list;
 
@@ -197,12 +198,12 @@ static void free_list(void *list, size_t n)
 
 void model_goals_view_free(Gantry__AgentGoals *view)
 {
-	free_list(view->domains, view->n_domains);
-	free_list(view->migrations, view->n_migrations);
-	free_list(view->volumes, view->n_volumes);
-	free_list(view->peers, view->n_peers);
-	free_list(view->leases, view->n_leases);
-	free_list(view->replications, view->n_replications);
+	free_borrowed_list(view->domains, view->n_domains);
+	free_borrowed_list(view->migrations, view->n_migrations);
+	free_borrowed_list(view->volumes, view->n_volumes);
+	free_borrowed_list(view->peers, view->n_peers);
+	free_borrowed_list(view->leases, view->n_leases);
+	free_borrowed_list(view->replications, view->n_replications);
 	free(view->pools);
 	free(view->dead_nodes);
 	free(view->repositories);

@@ -93,7 +93,7 @@ void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, con
 	__attribute__((format(printf, 6, 7)));
 bool model__name_ok(const char *name);
 /* Returns whether a list of words, separated by blanks, contains the word. */
-bool model__has_token(const char *list, const char *token);
+bool model__list_has_token(const char *list, const char *token);
 /* Refuses, with STATUS_BAD_DATA, new names of domains that look like something else: a number is an id. */
 int model__domain_name_check(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
@@ -110,7 +110,7 @@ const char *model_migration_reserved_host(const Gantry__Task *task);
 /* Returns whether the domain should run and the leader may choose its host. */
 bool model_domain_needs_placement(const Gantry__Domain *d);
 /* Returns "cordoned", "being drained", "in maintenance" or "asleep". */
-const char *model_mode_string(const Gantry__Host *h);
+const char *model_host_mode_string(const Gantry__Host *h);
 /* Returns whether the migration is queued; agents do not know it yet. */
 bool model__migration_is_queued(const Gantry__Task *task);
 
@@ -234,7 +234,7 @@ void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d)
 
 /* ---- model_requests.c */
 /* Returns the answer that this request received when it was applied; NULL: it was not, or has no id. */
-const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__Command *c);
+const Gantry__CommandResult *model__find_cached_request(struct model *m, const Gantry__Command *c);
 void model__cache_request_result(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result);
 void model__requests_free(struct model *m); /* the index only */
 

@@ -19,7 +19,7 @@ struct findings {
 	size_t n;
 };
 
-static Gantry__Command *add_command(struct findings *f, Gantry__Command__BodyCase body)
+static Gantry__Command *add_report_command(struct findings *f, Gantry__Command__BodyCase body)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
@@ -45,7 +45,7 @@ static bool pool_is_full(const struct findings *f, const Gantry__Host *h, const 
 	       pool_is_nearly_full(reported, pb_strings_contain(h->full_pools, h->n_full_pools, reported->name));
 }
 
-static bool same_pools(const struct findings *f, const Gantry__Host *h)
+static bool is_pool_health_unchanged(const struct findings *f, const Gantry__Host *h)
 {
 	size_t lost = 0, full = 0;
 
@@ -70,7 +70,7 @@ static bool network_is_lost(const struct findings *f, const Gantry__NetworkRepor
 	return !reported->ok && n && n->number == reported->number;
 }
 
-static bool same_networks(const struct findings *f, const Gantry__Host *h)
+static bool are_lost_networks_unchanged(const struct findings *f, const Gantry__Host *h)
 {
 	size_t lost = 0;
 
@@ -86,7 +86,7 @@ static bool same_networks(const struct findings *f, const Gantry__Host *h)
 	return lost == h->n_lost_networks;
 }
 
-static void add_pools(const struct findings *f, const Gantry__Host *h, Gantry__Host *info)
+static void add_lost_and_full_pools(const struct findings *f, const Gantry__Host *h, Gantry__Host *info)
 {
 	for (size_t i = 0; i < f->report->n_pools; i++) {
 		const Gantry__PoolReport *reported = f->report->pools[i];
@@ -126,7 +126,7 @@ static uint32_t local_feature_level(const struct findings *f)
 	return agent < own ? agent : own;
 }
 
-static void report_host(struct findings *f)
+static void report_host_info(struct findings *f)
 {
 	const Gantry__Host *reported = f->report->host, *h = model_host(f->m, f->host);
 	Gantry__Command *c;
@@ -136,7 +136,7 @@ static void report_host(struct findings *f)
 		return;
 	ready = agent_is_ready(f, h);
 	if (h->agent_connected == ready && (ready || h->leftovers == reported->leftovers) &&
-	    !is_self_fence_rearmed(f, h) && same_pools(f, h) && same_networks(f, h) &&
+	    !is_self_fence_rearmed(f, h) && is_pool_health_unchanged(f, h) && are_lost_networks_unchanged(f, h) &&
 	    model_str_equal(h->watchdog, reported->watchdog) &&
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
@@ -147,7 +147,7 @@ static void report_host(struct findings *f)
 	    h->level == local_feature_level(f) && model_str_equal(h->boot, reported->boot) &&
 	    h->runs_dlm == reported->runs_dlm)
 		return;
-	c = add_command(f, GANTRY__COMMAND__BODY_HOST_INFO);
+	c = add_report_command(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
@@ -159,7 +159,7 @@ static void report_host(struct findings *f)
 	if (ready)
 		c->host_info->host->leftovers = 0;
 	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
-	add_pools(f, h, c->host_info->host);
+	add_lost_and_full_pools(f, h, c->host_info->host);
 	for (size_t i = 0; i < f->report->n_networks; i++)
 		if (network_is_lost(f, f->report->networks[i]))
 			pb_string_append(&c->host_info->host->lost_networks, &c->host_info->host->n_lost_networks,
@@ -169,7 +169,7 @@ static void report_host(struct findings *f)
 
 /* ---- migrations ------------------------------------------------------------------ */
 
-static const Gantry__DomainReport *reported_domain(struct findings *f, const char *uuid)
+static const Gantry__DomainReport *find_reported_domain(struct findings *f, const char *uuid)
 {
 	for (size_t i = 0; i < f->report->n_domains; i++) {
 		const Gantry__DomainReport *reported = f->report->domains[f->next++ % f->report->n_domains];
@@ -180,7 +180,7 @@ static const Gantry__DomainReport *reported_domain(struct findings *f, const cha
 	return NULL;
 }
 
-static const Gantry__MigrationReport *reported_migration(const struct findings *f, uint64_t task_id)
+static const Gantry__MigrationReport *find_reported_migration(const struct findings *f, uint64_t task_id)
 {
 	for (size_t i = 0; i < f->report->n_migrations; i++)
 		if (f->report->migrations[i]->task_id == task_id)
@@ -188,9 +188,10 @@ static const Gantry__MigrationReport *reported_migration(const struct findings *
 	return NULL;
 }
 
-static void add_migrate_commit(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_commit_command(struct findings *f, const Gantry__Task *task,
+				       const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
 
 	c->migrate_commit = PB_NEW(Gantry__CmdMigrateCommit, gantry__cmd_migrate_commit__init);
 	c->migrate_commit->task_id = task->id;
@@ -198,9 +199,9 @@ static void add_migrate_commit(struct findings *f, const Gantry__Task *task, con
 	c->migrate_commit->post_copy = reported->post_copy;
 }
 
-static void add_peer_release(struct findings *f, const Gantry__Task *task)
+static void add_peer_release_command(struct findings *f, const Gantry__Task *task)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
 
 	c->peer_release = PB_NEW(Gantry__CmdPeerRelease, gantry__cmd_peer_release__init);
 	c->peer_release->task_id = task->id;
@@ -212,9 +213,10 @@ static const char *reason_or_default(const char *reported)
 	return *reported ? reported : "no reason was given";
 }
 
-static void add_migrate_lost(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_lost_command(struct findings *f, const Gantry__Task *task,
+				     const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_LOST);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_LOST);
 
 	c->migrate_lost = PB_NEW(Gantry__CmdMigrateLost, gantry__cmd_migrate_lost__init);
 	c->migrate_lost->task_id = task->id;
@@ -222,9 +224,10 @@ static void add_migrate_lost(struct findings *f, const Gantry__Task *task, const
 	pb_set_string(&c->migrate_lost->reason, *reported->reason ? reported->reason : "the rest of it cannot be had");
 }
 
-static void add_migrate_abort(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_migrate_abort_command(struct findings *f, const Gantry__Task *task,
+				      const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
 	char *text = reported->peer_reply
 			     ? str_dup(reported->reason)
 			     : str_printf("%s: %s", f->host, *reported->reason ? reported->reason : "it cannot go on");
@@ -235,7 +238,8 @@ static void add_migrate_abort(struct findings *f, const Gantry__Task *task, cons
 	free(text);
 }
 
-static void add_task_stage(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_task_stage_command(struct findings *f, const Gantry__Task *task,
+				   const Gantry__MigrationReport *reported)
 {
 	Gantry__Command *c;
 
@@ -243,7 +247,7 @@ static void add_task_stage(struct findings *f, const Gantry__Task *task, const G
 	 * which the guest is paused are too short to report. */
 	if (reported->stage <= task->stage || reported->stage > STAGE(PRE_COPY))
 		return;
-	c = add_command(f, GANTRY__COMMAND__BODY_TASK_STAGE);
+	c = add_report_command(f, GANTRY__COMMAND__BODY_TASK_STAGE);
 	c->task_stage = PB_NEW(Gantry__CmdTaskStage, gantry__cmd_task_stage__init);
 	c->task_stage->task_id = task->id;
 	c->task_stage->stage = reported->stage;
@@ -252,9 +256,9 @@ static void add_task_stage(struct findings *f, const Gantry__Task *task, const G
 		c->task_stage->figures = pb_clone(reported->figures);
 }
 
-static void add_task_done(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_task_done_command(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_TASK_DONE);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_TASK_DONE);
 
 	c->task_done = PB_NEW(Gantry__CmdTaskDone, gantry__cmd_task_done__init);
 	c->task_done->task_id = task->id;
@@ -262,10 +266,10 @@ static void add_task_done(struct findings *f, const Gantry__Task *task, const Ga
 		c->task_done->figures = pb_clone(reported->figures);
 }
 
-static void add_domain_report(struct findings *f, const Gantry__Domain *d, Gantry__DomainState state,
-			      const char *reason, bool host_fault, const Gantry__DomainReport *reported)
+static void add_domain_report_command(struct findings *f, const Gantry__Domain *d, Gantry__DomainState state,
+				      const char *reason, bool host_fault, const Gantry__DomainReport *reported)
 {
-	Gantry__Command *c = add_command(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
+	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
 	Gantry__CmdDomainReport *r = PB_NEW(Gantry__CmdDomainReport, gantry__cmd_domain_report__init);
 
 	c->domain_report = r;
@@ -289,16 +293,16 @@ static void add_domain_report(struct findings *f, const Gantry__Domain *d, Gantr
 }
 
 /* Reports the end of the migration after COMMIT. A report from before the agent saw COMMIT does not count. */
-static void report_activation(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task,
-			      const Gantry__MigrationReport *reported)
+static void report_migration_activation(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task,
+					const Gantry__MigrationReport *reported)
 {
-	const Gantry__DomainReport *domain = reported_domain(f, d->spec->uuid);
+	const Gantry__DomainReport *domain = find_reported_domain(f, d->spec->uuid);
 	bool here = domain && domain->generation == d->generation;
 	bool runs = here && domain->state == DOM(RUNNING);
 	bool paused = here && domain->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
 	if (reported && reported->incoming && (reported->running || (reported->settled && (runs || paused)))) {
-		add_task_done(f, task, reported);
+		add_task_done_command(f, task, reported);
 		return;
 	}
 	if (f->report->goals_index < task->committed_index)
@@ -306,12 +310,12 @@ static void report_activation(struct findings *f, const Gantry__Domain *d, const
 	/* Also if the agent has restarted and no longer knows the task. A complete destination that waits for COMMIT is
 	 * paused, too. */
 	if ((runs || paused) && !(reported && reported->ready_to_commit))
-		add_task_done(f, task, reported);
+		add_task_done_command(f, task, reported);
 	else if (!runs && !paused && (reported ? reported->failed && !reported->ready_to_commit : !here))
-		add_domain_report(f, d, DOM(CRASHED),
-				  reported && *reported->reason ? reported->reason
-								: "its image was lost after the commit",
-				  false, NULL);
+		add_domain_report_command(f, d, DOM(CRASHED),
+					  reported && *reported->reason ? reported->reason
+									: "its image was lost after the commit",
+					  false, NULL);
 }
 
 /* With post-copy the guest runs long before it has all of its memory, so the state of the domain does not count
@@ -321,41 +325,41 @@ static void report_post_copy(struct findings *f, const Gantry__Task *task, const
 	if (!reported || f->report->goals_index < task->committed_index)
 		return;
 	if (reported->incoming && reported->running && (reported->complete || MUTANT(post_copy_done_early)))
-		add_task_done(f, task, reported);
+		add_task_done_command(f, task, reported);
 	else if (reported->lost && (reported->incoming || model_str_empty(task->source_lost)))
-		add_migrate_lost(f, task, reported);
+		add_migrate_lost_command(f, task, reported);
 }
 
-static void report_migration(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task)
+static void report_migration_state(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task)
 {
-	const Gantry__MigrationReport *reported = reported_migration(f, task->id);
+	const Gantry__MigrationReport *reported = find_reported_migration(f, task->id);
 	bool destination = model_str_equal(task->destination, f->host);
 
 	if (task->committed) {
 		if (task->post_copy)
 			report_post_copy(f, task, reported);
 		else if (destination)
-			report_activation(f, d, task, reported);
+			report_migration_activation(f, d, task, reported);
 		return;
 	}
-	if (!reported || (!destination && !model_str_equal(task->source, f->host)) || peer_in_doubt(task))
+	if (!reported || (!destination && !model_str_equal(task->source, f->host)) || peer_migration_in_doubt(task))
 		return;
 	/* Comes before anything else in the log, because the guest is paused until COMMIT. */
 	if (reported->failed)
-		add_migrate_abort(f, task, reported);
+		add_migrate_abort_command(f, task, reported);
 	else if (destination && reported->incoming && reported->ready_to_commit && model__arrival_may_commit(task))
-		add_migrate_commit(f, task, reported);
+		add_migrate_commit_command(f, task, reported);
 	else if (!destination && task->remote && reported->stage == STAGE(COMMITMENT) && !task->cancel_requested)
-		add_peer_release(f, task);
+		add_peer_release_command(f, task);
 	else
-		add_task_stage(f, task, reported);
+		add_task_stage_command(f, task, reported);
 }
 
 /* ---- domains ------------------------------------------------------------------------ */
 
 /* Returns whether a start was cancelled before the agent knew of it: the goals it will receive no longer contain the
  * domain, or contain it as stopped. An agent without goals may have forgotten what runs. */
-static bool has_never_begun(const struct findings *f, const Gantry__Domain *d)
+static bool has_start_never_begun(const struct findings *f, const Gantry__Domain *d)
 {
 	return d->state == DOM(STOPPING) && f->report->goals_index && f->report->goals_index < d->owned_index &&
 	       f->report->untaken_index >= d->owned_index;
@@ -367,14 +371,14 @@ static void report_absent_domain(struct findings *f, const Gantry__Domain *d)
 {
 	char *reason;
 
-	if (has_never_begun(f, d)) {
-		add_domain_report(f, d, DOM(STOPPED), "it has never begun there", true, NULL);
+	if (has_start_never_begun(f, d)) {
+		add_domain_report_command(f, d, DOM(STOPPED), "it has never begun there", true, NULL);
 		return;
 	}
 	if (!f->report->goals_index || f->report->goals_index < d->owned_index || d->state == DOM(STARTING))
 		return;
 	reason = str_printf("%s was restarted and the domain is gone", f->host);
-	add_domain_report(f, d, d->state == DOM(STOPPING) ? DOM(STOPPED) : DOM(CRASHED), reason, true, NULL);
+	add_domain_report_command(f, d, d->state == DOM(STOPPING) ? DOM(STOPPED) : DOM(CRASHED), reason, true, NULL);
 	free(reason);
 }
 
@@ -396,8 +400,8 @@ static bool has_lost_cdroms(const Gantry__Domain *d, const Gantry__DomainReport 
 	return false;
 }
 
-static void report_alive(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported,
-			 bool migrating)
+static void report_domain_alive(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported,
+				bool migrating)
 {
 	bool news;
 
@@ -415,24 +419,24 @@ static void report_alive(struct findings *f, const Gantry__Domain *d, const Gant
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
 	    !has_cdrom_changes(d, reported))
 		return;
-	add_domain_report(f, d, reported->state, reported->reason, false, reported);
+	add_domain_report_command(f, d, reported->state, reported->reason, false, reported);
 }
 
-static void report_change(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_domain_change(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	Gantry__CmdDomainChanged *c;
 
 	if (!reported->change_task || !d->change || reported->change_task != d->task_id)
 		return;
 	c = PB_NEW(Gantry__CmdDomainChanged, gantry__cmd_domain_changed__init);
-	add_command(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
 	c->task_id = reported->change_task;
 	pb_set_string(&c->host, f->host);
 	c->ok = !reported->change_failed;
 	pb_set_string(&c->reason, c->ok ? reported->change_reason : reason_or_default(reported->change_reason));
 }
 
-static void report_snapshot(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_snapshot_result(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	Gantry__CmdSnapshotReport *c;
 	char *tag;
@@ -441,7 +445,7 @@ static void report_snapshot(struct findings *f, const Gantry__Domain *d, const G
 	    !model__pending_snapshot_op(f->m, d, &tag))
 		return;
 	c = PB_NEW(Gantry__CmdSnapshotReport, gantry__cmd_snapshot_report__init);
-	add_command(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
 	c->task_id = reported->snapshot_task;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -449,7 +453,7 @@ static void report_snapshot(struct findings *f, const Gantry__Domain *d, const G
 	pb_set_string(&c->reason, c->ok ? reported->snapshot_reason : reason_or_default(reported->snapshot_reason));
 }
 
-static void report_backup(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_backup_result(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	const Gantry__Task *task = reported->backup_task ? model__pending_backup(f->m, d) : NULL;
 	Gantry__CmdBackupReport *c;
@@ -457,7 +461,7 @@ static void report_backup(struct findings *f, const Gantry__Domain *d, const Gan
 	if (!task || task->id != reported->backup_task)
 		return;
 	c = PB_NEW(Gantry__CmdBackupReport, gantry__cmd_backup_report__init);
-	add_command(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -479,7 +483,7 @@ static void report_volume_move(struct findings *f, const Gantry__Domain *d, cons
 	if (!task || task->id != reported->move_task || task->committed != reported->move_switched)
 		return;
 	c = PB_NEW(Gantry__CmdVolumeMoved, gantry__cmd_volume_moved__init);
-	add_command(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -488,7 +492,7 @@ static void report_volume_move(struct findings *f, const Gantry__Domain *d, cons
 	pb_set_string(&c->reason, c->ok ? reported->move_reason : reason_or_default(reported->move_reason));
 }
 
-static void report_restarts(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_guest_restarts(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	Gantry__CmdGuestRestarted *c;
 
@@ -496,7 +500,7 @@ static void report_restarts(struct findings *f, const Gantry__Domain *d, const G
 	if (!reported->guest_restarts_ms || reported->guest_restarts_ms == d->guest_restarted_ms)
 		return;
 	c = PB_NEW(Gantry__CmdGuestRestarted, gantry__cmd_guest_restarted__init);
-	add_command(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
 	pb_set_string(&c->uuid, d->spec->uuid);
 	c->generation = d->generation;
 	pb_set_string(&c->host, f->host);
@@ -509,46 +513,47 @@ static void report_replication_round(struct findings *f, const Gantry__Domain *d
 	Gantry__CmdReplicationReport *c = model__async_replica_report_cmd(f->m, d, reported);
 
 	if (c)
-		add_command(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
+		add_report_command(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
 }
 
-static bool has_ended(Gantry__DomainState state)
+static bool has_domain_ended(Gantry__DomainState state)
 {
 	return state == DOM(STOPPED) || state == DOM(CRASHED) || state == DOM(FAILED);
 }
 
-static void report_domain(struct findings *f, const Gantry__Domain *d, bool migrating)
+static void report_domain_state(struct findings *f, const Gantry__Domain *d, bool migrating)
 {
-	const Gantry__DomainReport *reported = reported_domain(f, d->spec->uuid);
+	const Gantry__DomainReport *reported = find_reported_domain(f, d->spec->uuid);
 
 	/* A host that has restarted waits with its start until the migration is decided, which may take long. */
-	if (!reported || (reported->state == DOM(STARTING) && peer_in_doubt(model_domain_task(f->m, d)))) {
+	if (!reported || (reported->state == DOM(STARTING) && peer_migration_in_doubt(model_domain_task(f->m, d)))) {
 		const Gantry__Task *task = model_domain_migration(f->m, d);
 
 		if (!task || !task->committed || task->post_copy)
 			report_absent_domain(f, d);
 		return;
 	}
-	if (reported->generation < d->generation && has_ended(reported->state) && has_never_begun(f, d))
+	if (reported->generation < d->generation && has_domain_ended(reported->state) && has_start_never_begun(f, d))
 		report_absent_domain(f, d);
 	if (reported->generation != d->generation)
 		return;
-	report_change(f, d, reported);
-	report_snapshot(f, d, reported);
-	report_backup(f, d, reported);
+	report_domain_change(f, d, reported);
+	report_snapshot_result(f, d, reported);
+	report_backup_result(f, d, reported);
 	report_volume_move(f, d, reported);
-	report_restarts(f, d, reported);
+	report_guest_restarts(f, d, reported);
 	report_replication_round(f, d, reported);
 	switch (reported->state) {
 	case DOM(STARTING):
 	case DOM(RUNNING):
 	case DOM(PAUSED):
-		report_alive(f, d, reported, migrating);
+		report_domain_alive(f, d, reported, migrating);
 		break;
 	case DOM(STOPPED):
 	case DOM(CRASHED):
 	case DOM(FAILED):
-		add_domain_report(f, d, reported->state, reported->reason, f->report->self_fenced && d->ha, reported);
+		add_domain_report_command(f, d, reported->state, reported->reason, f->report->self_fenced && d->ha,
+					  reported);
 		break;
 	default:
 		break;
@@ -570,7 +575,7 @@ static bool is_volume_report_due(const struct findings *f, const Gantry__Volume 
 	return v->task_id == reported->task_id && model_str_equal(v->host, f->host) && model_volume_is_busy(v);
 }
 
-static void report_volume(struct findings *f, const Gantry__VolumeReport *reported)
+static void report_volume_result(struct findings *f, const Gantry__VolumeReport *reported)
 {
 	const Gantry__Volume *v = model_volume(f->m, reported->pool, reported->name);
 	Gantry__CmdVolumeReport *r;
@@ -578,7 +583,7 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 	if (reported->progress || !is_volume_report_due(f, v, reported))
 		return;
 	r = PB_NEW(Gantry__CmdVolumeReport, gantry__cmd_volume_report__init);
-	add_command(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
+	add_report_command(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
 	pb_set_string(&r->pool, reported->pool);
 	pb_set_string(&r->name, reported->name);
 	pb_set_string(&r->host, f->host);
@@ -590,48 +595,48 @@ static void report_volume(struct findings *f, const Gantry__VolumeReport *report
 		r->format = reported->format;
 }
 
-static void report_replica(struct findings *f, const Gantry__SecondaryReport *reported)
+static void report_replica_state(struct findings *f, const Gantry__SecondaryReport *reported)
 {
 	Gantry__CmdSecondaryState *c = model__replica_report_cmd(f->m, f->host, reported);
 
 	if (c)
-		add_command(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
+		add_report_command(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
 }
 
-static Gantry__CmdPoolDisk *add_pool_disk(struct findings *f, const Gantry__Pool *p)
+static Gantry__CmdPoolDisk *add_pool_disk_command(struct findings *f, const Gantry__Pool *p)
 {
 	Gantry__CmdPoolDisk *c = PB_NEW(Gantry__CmdPoolDisk, gantry__cmd_pool_disk__init);
 
-	add_command(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
+	add_report_command(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
 	pb_set_string(&c->pool, p->name);
 	return c;
 }
 
 /* The first host that reaches a pool reports what the cluster does not know yet: its mark, locks and disk. */
-static void report_pool(struct findings *f, const Gantry__PoolReport *reported)
+static void report_pool_identity(struct findings *f, const Gantry__PoolReport *reported)
 {
 	const Gantry__Pool *p = model_pool(f->m, reported->name);
 	Gantry__CmdPoolMark *mark = model__pool_mark_found(f->m, reported);
 	Gantry__CmdPoolDisk *c;
 
 	if (mark)
-		add_command(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
+		add_report_command(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
 	if (reported->sanlock && model__is_new_sanlock(p, reported->target))
-		pb_set_string(&add_pool_disk(f, p)->sanlock_group, p->target);
+		pb_set_string(&add_pool_disk_command(f, p)->sanlock_group, p->target);
 	if (!p || model_str_empty(p->lun) || !model_str_empty(p->wwid) || !reported->ok ||
 	    model_str_empty(reported->wwid) || !model_str_equal(reported->target, p->target))
 		return;
-	c = add_pool_disk(f, p);
+	c = add_pool_disk_command(f, p);
 	pb_set_string(&c->lun, p->lun);
 	pb_set_string(&c->wwid, reported->wwid);
 }
 
-static void report_maintenance(struct findings *f)
+static void report_maintenance_result(struct findings *f)
 {
 	Gantry__CmdRollReport *c = model__maintenance_ended(f->m, f->host, f->report->maintenance);
 
 	if (c)
-		add_command(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
+		add_report_command(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
 }
 
 static void report_xenstore_data(struct findings *f)
@@ -639,11 +644,12 @@ static void report_xenstore_data(struct findings *f)
 	const Gantry__AgentReport *r = f->report;
 
 	for (size_t i = 0; i < r->n_data_reports; i++)
-		if (model__data_report_is_due(f->m, r->data_reports[i]))
-			add_command(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report = pb_clone(r->data_reports[i]);
+		if (model__xenstore_report_is_due(f->m, r->data_reports[i]))
+			add_report_command(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report =
+				pb_clone(r->data_reports[i]);
 	for (size_t i = 0; i < r->n_data_requests; i++)
-		if (model__data_request_is_due(f->m, r->data_requests[i]))
-			add_command(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request =
+		if (model__xenstore_request_is_due(f->m, r->data_requests[i]))
+			add_report_command(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request =
 				pb_clone(r->data_requests[i]);
 }
 
@@ -663,19 +669,19 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 		if (task && model__migration_is_queued(task))
 			task = NULL;
 		if (task)
-			report_migration(&f, d, task);
+			report_migration_state(&f, d, task);
 		/* The report on the activation covers the domain, too. */
 		if (model_str_equal(d->host, host) && !(task && task->committed && f.n > before))
-			report_domain(&f, d, task || model__image_to_write(m, d));
+			report_domain_state(&f, d, task || model__image_to_write(m, d));
 	}
 	for (size_t i = 0; i < report->n_volumes; i++)
-		report_volume(&f, report->volumes[i]);
+		report_volume_result(&f, report->volumes[i]);
 	for (size_t i = 0; i < report->n_replicas; i++)
-		report_replica(&f, report->replicas[i]);
+		report_replica_state(&f, report->replicas[i]);
 	for (size_t i = 0; i < report->n_pools; i++)
-		report_pool(&f, report->pools[i]);
-	report_host(&f);
-	report_maintenance(&f);
+		report_pool_identity(&f, report->pools[i]);
+	report_host_info(&f);
+	report_maintenance_result(&f);
 	report_xenstore_data(&f);
 	*ret = f.commands;
 	*ret_n = f.n;

@@ -25,14 +25,14 @@ struct model_requests {
 	struct hash_table clients; /* by name */
 };
 
-static uint32_t request_hash(const char *client, uint64_t seq)
+static uint32_t request_id_hash(const char *client, uint64_t seq)
 {
 	return hash_string(client) + (uint32_t)(seq ^ seq >> 32);
 }
 
-static struct request_node *find_request(const struct model_requests *index, const char *client, uint64_t seq)
+static struct request_node *find_cached_request(const struct model_requests *index, const char *client, uint64_t seq)
 {
-	HASH_TABLE_EACH_MATCH (e, &index->nodes, request_hash(client, seq)) {
+	HASH_TABLE_EACH_MATCH (e, &index->nodes, request_id_hash(client, seq)) {
 		struct request_node *n = e->item;
 
 		if (n->record->seq == seq && model_str_equal(n->record->client, client))
@@ -41,7 +41,7 @@ static struct request_node *find_request(const struct model_requests *index, con
 	return NULL;
 }
 
-static struct request_client *find_client(const struct model_requests *index, const char *client)
+static struct request_client *find_request_cache_client(const struct model_requests *index, const char *client)
 {
 	HASH_TABLE_EACH_MATCH (e, &index->clients, hash_string(client)) {
 		struct request_client *c = e->item;
@@ -52,10 +52,10 @@ static struct request_client *find_client(const struct model_requests *index, co
 	return NULL;
 }
 
-static struct request_client *index_add(struct model_requests *index, Gantry__RequestRecord *record)
+static struct request_client *request_index_add(struct model_requests *index, Gantry__RequestRecord *record)
 {
 	struct request_node *node = mem_alloc(sizeof(*node));
-	struct request_client *client = find_client(index, record->client);
+	struct request_client *client = find_request_cache_client(index, record->client);
 
 	if (!client) {
 		client = mem_alloc(sizeof(*client));
@@ -68,16 +68,16 @@ static struct request_client *index_add(struct model_requests *index, Gantry__Re
 	client->n++;
 	node->client = client;
 	node->record = record;
-	hash_table_add(&index->nodes, request_hash(record->client, record->seq))->item = node;
+	hash_table_add(&index->nodes, request_id_hash(record->client, record->seq))->item = node;
 	return client;
 }
 
 /* The removed record is always the client's oldest. */
-static void index_remove(struct model_requests *index, struct request_node *node)
+static void request_index_remove(struct model_requests *index, struct request_node *node)
 {
 	struct request_client *client = node->client;
 
-	hash_table_remove(&index->nodes, request_hash(node->record->client, node->record->seq), node);
+	hash_table_remove(&index->nodes, request_id_hash(node->record->client, node->record->seq), node);
 	client->oldest = node->newer;
 	client->n--;
 	if (!client->oldest) {
@@ -101,31 +101,31 @@ void model__requests_free(struct model *m)
 	m->requests = NULL;
 }
 
-static struct model_requests *get_request_index(struct model *m)
+static struct model_requests *get_request_cache_index(struct model *m)
 {
 	if (m->requests)
 		return m->requests;
 	m->requests = mem_alloc(sizeof(*m->requests));
 	for (size_t i = 0; i < m->state->n_requests; i++)
-		index_add(m->requests, m->state->requests[i]);
+		request_index_add(m->requests, m->state->requests[i]);
 	return m->requests;
 }
 
-const Gantry__CommandResult *model__request_find(struct model *m, const Gantry__Command *c)
+const Gantry__CommandResult *model__find_cached_request(struct model *m, const Gantry__Command *c)
 {
 	const struct request_node *node =
-		model_str_empty(c->client) ? NULL : find_request(get_request_index(m), c->client, c->seq);
+		model_str_empty(c->client) ? NULL : find_cached_request(get_request_cache_index(m), c->client, c->seq);
 
 	return node ? node->record->result : NULL;
 }
 
-static bool is_client_over_quota(const struct model_requests *index, const struct request_client *client)
+static bool is_client_over_cache_quota(const struct model_requests *index, const struct request_client *client)
 {
 	return client->n * index->clients.n > LIMIT_REQUESTS_KEPT;
 }
 
 /* Returns the position of a record. They have the order of their commands in the log. */
-static size_t record_position(const Gantry__ClusterModel *s, const Gantry__RequestRecord *record)
+static size_t cached_request_position(const Gantry__ClusterModel *s, const Gantry__RequestRecord *record)
 {
 	size_t low = 0, high = s->n_requests;
 
@@ -145,15 +145,15 @@ static size_t record_position(const Gantry__ClusterModel *s, const Gantry__Reque
 }
 
 /* Chooses the record to remove (see above). client: that of the newest record. */
-static size_t choose_record_to_evict(const Gantry__ClusterModel *s, const struct model_requests *index,
-				     const struct request_client *client)
+static size_t choose_request_to_evict(const Gantry__ClusterModel *s, const struct model_requests *index,
+				      const struct request_client *client)
 {
 	size_t i = 0;
 
-	if (client->n > 1 && is_client_over_quota(index, client))
-		return record_position(s, client->oldest->record);
+	if (client->n > 1 && is_client_over_cache_quota(index, client))
+		return cached_request_position(s, client->oldest->record);
 	/* Ends, because at least one client has more than the average. */
-	while (!is_client_over_quota(index, find_client(index, s->requests[i]->client)))
+	while (!is_client_over_cache_quota(index, find_request_cache_client(index, s->requests[i]->client)))
 		i++;
 	return i;
 }
@@ -161,7 +161,7 @@ static size_t choose_record_to_evict(const Gantry__ClusterModel *s, const struct
 void model__cache_request_result(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result)
 {
 	Gantry__ClusterModel *s = m->state;
-	struct model_requests *index = get_request_index(m);
+	struct model_requests *index = get_request_cache_index(m);
 	const struct request_client *client;
 	Gantry__RequestRecord *r;
 
@@ -173,11 +173,11 @@ void model__cache_request_result(struct model *m, const Gantry__Command *c, cons
 	r->seq = c->seq;
 	r->result = pb_clone(result);
 	PB_APPEND(s, requests, r);
-	client = index_add(index, r);
+	client = request_index_add(index, r);
 	if (s->n_requests > LIMIT_REQUESTS_KEPT) {
-		size_t i = choose_record_to_evict(s, index, client);
+		size_t i = choose_request_to_evict(s, index, client);
 
-		index_remove(index, find_request(index, s->requests[i]->client, s->requests[i]->seq));
+		request_index_remove(index, find_cached_request(index, s->requests[i]->client, s->requests[i]->seq));
 		PB_REMOVE(s, requests, i);
 	}
 }

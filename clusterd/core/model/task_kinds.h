@@ -14,7 +14,7 @@
 /* ROW(kind, (struct task_facts), struct task_kind) */
 #define TASK_KINDS(ROW) \
 	ROW(START, (.doing = "being started", .done = RUNS, .starts = true), \
-	    .ended = model__clone_part_ended, .host_died = model__start_host_died) \
+	    .ended = model__clone_subtask_ended, .host_died = model__start_host_died) \
 	ROW(STOP, (.doing = "being stopped", .done = IS(STOPPED))) \
 	ROW(PAUSE, (.doing = "being paused", .done = IS(PAUSED))) \
 	ROW(UNPAUSE, (.doing = "being unpaused", .done = IS(RUNNING))) \
@@ -23,7 +23,7 @@
 	ROW(MIGRATE, (.doing = "already being migrated to ", .failed = REASON(CREATE_FAILED)), \
 	    .ended = model__migration_ended, .cancel = model__migration_cancel, \
 	    .host_died = model__migration_host_died) \
-	ROW(CHANGE, (.doing = "being changed"), .ended = model__change_ended) \
+	ROW(CHANGE, (.doing = "being changed"), .ended = model__domain_change_ended) \
 	ROW(SAVE, (.doing = "being saved", .done = IS(STOPPED)), \
 	    .ended = model__image_task_ended, .cancel = model__save_cancel) \
 	ROW(RESTORE, (.doing = "being restored", .done = RUNS, .starts = true, .reads_image = true), \
@@ -39,7 +39,7 @@
 	ROW(BACKUP_RESTORE, (), .cancel = model__clone_cancel) \
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \
-	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_part_ended) \
+	ROW(VOLUME_CREATE, (.failed = REASON(CREATE_FAILED)), .ended = model__clone_subtask_ended) \
 	ROW(VOLUME_DELETE, (.failed = REASON(DELETE_FAILED))) \
 	ROW(VOLUME_RESIZE, (.failed = REASON(RESIZE_FAILED))) \
 	ROW(VOLUME_EXPORT, (.failed = REASON(EXPORT_FAILED))) \

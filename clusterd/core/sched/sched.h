@@ -138,12 +138,13 @@ struct sched_result {
 const char *sched_score_part_name(size_t part);
 /* Returns the best host for a domain, other than its present one, or SCHED_NOWHERE. results: one per host, or NULL.
  * Ignores the reserve. Cannot fail. */
-int sched_place(struct sched *s, size_t domain, struct sched_result *results);
+int sched_place_domain(struct sched *s, size_t domain, struct sched_result *results);
 /* Returns the name of the filter that excludes the host for the domain, or NULL. */
-const char *sched_obstacle(const struct sched *s, size_t domain, int host);
+const char *sched_host_obstacle(const struct sched *s, size_t domain, int host);
 /* Returns the best host on which the domain can start without using the reserve. SCHED_NOWHERE with *ret_reserve false:
- * no host can run it; true: only the reserve prevents it (sched_check_reserve_with() has the details). Cannot fail. */
-int sched_admit(struct sched *s, size_t domain, bool *ret_reserve);
+ * no host can run it; true: only the reserve prevents it (sched_check_reserve_with_domain() has the details). Cannot
+ * fail. */
+int sched_admit_domain(struct sched *s, size_t domain, bool *ret_reserve);
 
 /* ---- the reserve */
 
@@ -160,9 +161,10 @@ struct sched_gap {
 /* Checks whether all HA domains can restart after the loss of any cluster->reserve_hosts hosts, less one for each host
  * in maintenance. All hard rules apply, and the domains of the other hosts stay where they are. ret_gaps (or NULL)
  * receives up to `max` domains, each once. Returns how many cannot restart; 0: the reserve is intact. */
-size_t sched_check_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max);
+size_t sched_check_failover_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max);
 /* The same as if the domain ran on this host. */
-size_t sched_check_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max);
+size_t sched_check_reserve_with_domain(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps,
+				       size_t max);
 
 /* ---- plans */
 
@@ -186,9 +188,9 @@ void sched_plan_clear(struct sched_plan *plan);
 /* ---- rules */
 
 /* Returns whether a hard rule excludes the host for the domain, regardless of everything else; why: the rule. */
-bool sched_forbids(const struct sched *s, size_t domain, int host, char *why, size_t size);
+bool sched_rule_forbids_host(const struct sched *s, size_t domain, int host, char *why, size_t size);
 /* Returns whether `who` of a rule includes the domain. */
-bool sched_rule_selects(const struct sched_domain *domain, const char *const *who, size_t n);
+bool sched_rule_selects_domain(const struct sched_domain *domain, const char *const *who, size_t n);
 
 /* A broken rule. */
 struct sched_breach {
@@ -205,4 +207,4 @@ struct sched_conflict {
 	char why[SCHED_TEXT_MAX];
 };
 /* Returns how many conflicts there are. ret (or NULL) receives up to `max`; the text names the domains. */
-size_t sched_conflicts(const struct sched *s, struct sched_conflict *ret, size_t max);
+size_t sched_find_rule_conflicts(const struct sched *s, struct sched_conflict *ret, size_t max);

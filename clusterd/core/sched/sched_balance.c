@@ -28,12 +28,12 @@ struct balance {
 enum balance_why { BALANCE_MEND = 1, BALANCE_EVEN, BALANCE_CLEAR };
 
 /* Returns whether the shifted domains leave the reserve as it was. */
-static inline bool keeps_reserve(struct balance *b)
+static inline bool balance_keeps_reserve(struct balance *b)
 {
 	return !b->s->c->reserve_hosts || sched__failover_shortage(b->s) <= b->run.shortage;
 }
 
-static inline bool is_partial(const struct balance *b)
+static inline bool is_balance_partial(const struct balance *b)
 {
 	return b->s->c->n_hosts > SCHED_COMPLETE_HOSTS;
 }
@@ -51,7 +51,7 @@ const struct sched_balance sched_balance_default = {
 	.parallel = 2,
 };
 
-static bool may_move(const struct balance *b, uint32_t d)
+static bool may_move_domain(const struct balance *b, uint32_t d)
 {
 	const struct sched_domain *domain = &b->s->c->domains[d];
 
@@ -62,7 +62,7 @@ static bool may_move(const struct balance *b, uint32_t d)
 /* ---- rules */
 
 /* Returns how much the gathered group breaks rules. */
-static uint32_t group_violation_cost(const struct sched *s, size_t n)
+static uint32_t affinity_group_rule_cost(const struct sched *s, size_t n)
 {
 	uint32_t cost = 0;
 
@@ -74,7 +74,7 @@ static uint32_t group_violation_cost(const struct sched *s, size_t n)
 	return cost;
 }
 
-static void move_group(struct sched *s, size_t n, int to)
+static void move_affinity_group(struct sched *s, size_t n, int to)
 {
 	for (size_t i = 0; i < n; i++)
 		sched__move_domain(s, s->group[i], to);
@@ -86,9 +86,9 @@ static uint32_t violation_cost_on_host(struct sched *s, uint32_t d, int to)
 	int from = s->at[d];
 	uint32_t cost;
 
-	move_group(s, n, to);
-	cost = group_violation_cost(s, n);
-	move_group(s, n, from);
+	move_affinity_group(s, n, to);
+	cost = affinity_group_rule_cost(s, n);
+	move_affinity_group(s, n, from);
 	return cost;
 }
 
@@ -104,7 +104,7 @@ static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *be
 {
 	struct sched *s = b->s;
 	size_t n = sched__gather_affinity_group(s, d);
-	uint32_t now = group_violation_cost(s, n);
+	uint32_t now = affinity_group_rule_cost(s, n);
 
 	for (size_t i = 0; i < n; i++)
 		now = b->free[s->group[i]] ? now : 0;
@@ -114,13 +114,13 @@ static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *be
 		struct mend m = {.domain = d, .from = s->at[d], .to = h};
 		uint32_t then;
 
-		if (sched_hosts_has(&b->refused[d], h) || !sched__can_run_group(s, d, m.to))
+		if (sched_hosts_has(&b->refused[d], h) || !sched__can_run_affinity_group(s, d, m.to))
 			continue;
 		then = violation_cost_on_host(s, d, m.to);
 		if (then >= now)
 			continue;
 		m.mended = now - then;
-		m.score = sched__score(s, d, m.to, NULL);
+		m.score = sched__score_host(s, d, m.to, NULL);
 		if (m.mended > best->mended || (m.mended == best->mended && m.score > best->score))
 			*best = m;
 	}
@@ -142,13 +142,13 @@ static void repair_rule_violations(struct balance *b)
 		if (best.to < 0)
 			return;
 		n = sched__gather_affinity_group(s, best.domain);
-		move_group(s, n, best.to);
-		if (keeps_reserve(b)) {
+		move_affinity_group(s, n, best.to);
+		if (balance_keeps_reserve(b)) {
 			for (size_t i = 0; i < n; i++)
 				balance_list_add(b, s->group[i], BALANCE_MEND);
 			continue;
 		}
-		move_group(s, n, best.from);
+		move_affinity_group(s, n, best.from);
 		sched_hosts_put(&b->refused[best.domain], best.to, true);
 	}
 }
@@ -180,7 +180,7 @@ struct even {
 	double score;
 };
 
-static double deviation(const struct even *e, double sum, double squares)
+static double standard_deviation(const struct even *e, double sum, double squares)
 {
 	double variance = squares / e->n_hosts - (sum / e->n_hosts) * (sum / e->n_hosts);
 
@@ -198,12 +198,12 @@ static void sum_host_loads(struct even *e)
 			e->sum[m] += value;
 			e->squares[m] += value * value;
 		}
-		e->score += e->b->how->weights[m] * deviation(e, e->sum[m], e->squares[m]);
+		e->score += e->b->how->weights[m] * standard_deviation(e, e->sum[m], e->squares[m]);
 	}
 }
 
 /* Returns the score if this amount moved from one host to the other (negative: back). */
-static inline double score_after_move(const struct even *e, const double *amount, int from, int to)
+static inline double balance_score_after_move(const struct even *e, const double *amount, int from, int to)
 {
 	double score = 0;
 
@@ -212,14 +212,14 @@ static inline double score_after_move(const struct even *e, const double *amount
 		double less = amount[m] * e->per[from][m], more = amount[m] * e->per[to][m];
 
 		score += e->b->how->weights[m] *
-			 deviation(e, e->sum[m] - less + more,
-				   e->squares[m] - less * (2 * out - less) + more * (2 * in + more));
+			 standard_deviation(e, e->sum[m] - less + more,
+					    e->squares[m] - less * (2 * out - less) + more * (2 * in + more));
 	}
 	return score;
 }
 
 /* Returns the cost of a move to the host; 0 if it is there already. */
-static inline double move_cost(const struct even_domain *d, int host)
+static inline double domain_move_cost(const struct even_domain *d, int host)
 {
 	return host == d->home ? 0 : d->cost;
 }
@@ -234,23 +234,23 @@ static void account_domain_load(struct even *e, struct even_domain *d, int to)
 	sum_host_loads(e);
 }
 
-static void assign_domain(struct even *e, struct even_domain *d, int to)
+static void assign_domain_to_host(struct even *e, struct even_domain *d, int to)
 {
 	sched__move_domain(e->b->s, d->domain, to);
 	account_domain_load(e, d, to);
 }
 
 /* Returns whether no rule, hard or soft, gets worse. */
-static bool is_move_allowed(const struct even *e, const struct even_domain *d, int to)
+static bool is_move_allowed_by_rules(const struct even *e, const struct even_domain *d, int to)
 {
 	const struct sched *s = e->b->s;
 
-	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__can_run(s, d->domain, to) &&
+	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__can_run_on_host(s, d->domain, to) &&
 	       sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
 }
 
 /* Makes the move with the largest gain. Returns false if none is worth it. */
-static bool make_best_move(struct even *e)
+static bool make_best_balance_move(struct even *e)
 {
 	struct even_domain *best = NULL;
 	double most = 0;
@@ -258,12 +258,12 @@ static bool make_best_move(struct even *e)
 
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *d = &e->domains[i];
-		double now = e->score + move_cost(d, d->at);
+		double now = e->score + domain_move_cost(d, d->at);
 
 		SCHED_FOR_HOSTS (e->b->s, to, &e->hosts) {
-			double gain = now - score_after_move(e, d->amount, d->at, to) - move_cost(d, to);
+			double gain = now - balance_score_after_move(e, d->amount, d->at, to) - domain_move_cost(d, to);
 
-			if (gain > most + EPSILON && to != d->at && is_move_allowed(e, d, to)) {
+			if (gain > most + EPSILON && to != d->at && is_move_allowed_by_rules(e, d, to)) {
 				best = d;
 				best_to = to;
 				most = gain;
@@ -273,9 +273,9 @@ static bool make_best_move(struct even *e)
 	if (best) {
 		int from = best->at;
 
-		assign_domain(e, best, best_to);
-		if (!keeps_reserve(e->b)) {
-			assign_domain(e, best, from);
+		assign_domain_to_host(e, best, best_to);
+		if (!balance_keeps_reserve(e->b)) {
+			assign_domain_to_host(e, best, from);
 			sched_hosts_put(&e->b->refused[best->domain], best_to, true);
 		}
 	}
@@ -286,25 +286,27 @@ static bool make_best_move(struct even *e)
 static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_domain *b)
 {
 	int a_at = a->at, b_at = b->at;
-	double before = e->score + move_cost(a, a_at) + move_cost(b, b_at), amount[SCHED_MEASURES];
+	double before = e->score + domain_move_cost(a, a_at) + domain_move_cost(b, b_at), amount[SCHED_MEASURES];
 
 	for (int m = 0; m < SCHED_MEASURES; m++)
 		amount[m] = a->amount[m] - b->amount[m];
-	if (before - score_after_move(e, amount, a_at, b_at) - move_cost(a, b_at) - move_cost(b, a_at) <= EPSILON)
+	if (before - balance_score_after_move(e, amount, a_at, b_at) - domain_move_cost(a, b_at) -
+		    domain_move_cost(b, a_at) <=
+	    EPSILON)
 		return false;
 	/* Each can use the capacity of the other. */
 	sched__move_domain(e->b->s, a->domain, SCHED_NOWHERE);
-	if (is_move_allowed(e, b, a_at)) {
+	if (is_move_allowed_by_rules(e, b, a_at)) {
 		sched__move_domain(e->b->s, b->domain, a_at);
-		if (is_move_allowed(e, a, b_at)) {
+		if (is_move_allowed_by_rules(e, a, b_at)) {
 			sched__move_domain(e->b->s, b->domain, b_at);
 			sched__move_domain(e->b->s, a->domain, a_at);
-			assign_domain(e, a, b_at);
-			assign_domain(e, b, a_at);
-			if (keeps_reserve(e->b))
+			assign_domain_to_host(e, a, b_at);
+			assign_domain_to_host(e, b, a_at);
+			if (balance_keeps_reserve(e->b))
 				return true;
-			assign_domain(e, a, a_at);
-			assign_domain(e, b, b_at);
+			assign_domain_to_host(e, a, a_at);
+			assign_domain_to_host(e, b, b_at);
 			return false;
 		}
 		sched__move_domain(e->b->s, b->domain, b_at);
@@ -320,18 +322,18 @@ static bool try_move_other_domain(struct even *e, struct even_domain *a)
 	struct even_domain *best = NULL;
 	int there = a->at;
 
-	if (!is_move_allowed(e, a, a->home))
+	if (!is_move_allowed_by_rules(e, a, a->home))
 		return false;
-	assign_domain(e, a, a->home);
+	assign_domain_to_host(e, a, a->home);
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *b = &e->domains[i];
 		double gain;
 
 		if (b == a || b->at == there)
 			continue;
-		gain = before + move_cost(b, b->at) - score_after_move(e, b->amount, b->at, there) -
-		       move_cost(b, there);
-		if (gain > most + EPSILON && is_move_allowed(e, b, there)) {
+		gain = before + domain_move_cost(b, b->at) - balance_score_after_move(e, b->amount, b->at, there) -
+		       domain_move_cost(b, there);
+		if (gain > most + EPSILON && is_move_allowed_by_rules(e, b, there)) {
 			best = b;
 			most = gain;
 		}
@@ -339,16 +341,16 @@ static bool try_move_other_domain(struct even *e, struct even_domain *a)
 	if (best) {
 		int from = best->at;
 
-		assign_domain(e, best, there);
-		if (keeps_reserve(e->b))
+		assign_domain_to_host(e, best, there);
+		if (balance_keeps_reserve(e->b))
 			return true;
-		assign_domain(e, best, from);
+		assign_domain_to_host(e, best, from);
 	}
-	assign_domain(e, a, there);
+	assign_domain_to_host(e, a, there);
 	return false;
 }
 
-static bool improve_by_exchange(struct even *e)
+static bool improve_balance_by_exchange(struct even *e)
 {
 	bool better = false;
 
@@ -365,7 +367,7 @@ static bool improve_by_exchange(struct even *e)
 }
 
 /* Lists the moves, the most useful ones first, because a plan may be cut short. */
-static void list_moved(struct even *e)
+static void list_moved_domains(struct even *e)
 {
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *d = &e->domains[i];
@@ -380,7 +382,7 @@ static void list_moved(struct even *e)
 
 		for (size_t i = 0; i < e->n; i++) {
 			struct even_domain *d = &e->domains[i];
-			double score = d->at == d->home ? 0 : score_after_move(e, d->amount, d->at, d->home);
+			double score = d->at == d->home ? 0 : balance_score_after_move(e, d->amount, d->at, d->home);
 
 			if (d->at != d->home && (!best || score < least)) {
 				best = d;
@@ -396,7 +398,7 @@ static void list_moved(struct even *e)
 
 /* ---- preparation */
 
-static bool is_busy(const struct even *e, int h)
+static bool is_host_cpu_busy(const struct even *e, int h)
 {
 	const struct sched__use *use = &e->b->s->use[h];
 	double least = e->b->how->busy * e->b->s->c->hosts[h].cpus;
@@ -404,7 +406,7 @@ static bool is_busy(const struct even *e, int h)
 	return use->load >= least && use->load_1m >= least;
 }
 
-static double total_memory(const struct sched *s, int h)
+static double host_total_memory(const struct sched *s, int h)
 {
 	double sum = 0;
 
@@ -413,7 +415,7 @@ static double total_memory(const struct sched *s, int h)
 	return sum > 0 ? sum : 1;
 }
 
-static void measure_hosts(struct even *e)
+static void measure_host_loads(struct even *e)
 {
 	const struct sched *s = e->b->s;
 
@@ -426,7 +428,7 @@ static void measure_hosts(struct even *e)
 
 		for (int p = 0; p < SCHED_PAGES_KINDS; p++)
 			memory += (double)s->use[h].memory[p];
-		e->per[h][SCHED_BY_MEMORY] = 1 / total_memory(s, h);
+		e->per[h][SCHED_BY_MEMORY] = 1 / host_total_memory(s, h);
 		e->per[h][SCHED_BY_VCPUS] = e->per[h][SCHED_BY_LOAD] = 1 / cpus;
 		e->value[h][SCHED_BY_MEMORY] = memory * e->per[h][SCHED_BY_MEMORY];
 		e->value[h][SCHED_BY_VCPUS] = s->use[h].vcpus / cpus;
@@ -435,7 +437,7 @@ static void measure_hosts(struct even *e)
 	sum_host_loads(e);
 }
 
-static void find_movable(struct even *e)
+static void find_movable_domains(struct even *e)
 {
 	const struct sched *s = e->b->s;
 	const struct sched_balance *how = e->b->how;
@@ -448,7 +450,7 @@ static void find_movable(struct even *e)
 
 		/* Skips domains that must be together: moving a group rarely helps. */
 		if (!e->b->free[d] || s->mate[d] != d || !sched_hosts_has(&e->hosts, h) ||
-		    (s->at[d] == h && !is_busy(e, h)))
+		    (s->at[d] == h && !is_host_cpu_busy(e, h)))
 			continue;
 		copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
 		e->domains[e->n++] = (struct even_domain){
@@ -473,7 +475,7 @@ static double host_utilization(const struct even *e, int h)
 }
 
 /* Moves the fullest hosts (sign 1) or the emptiest ones (-1) from `among` to e->hosts. */
-static void choose_hosts(struct even *e, struct sched_hosts *among, int sign)
+static void choose_hosts_by_utilization(struct even *e, struct sched_hosts *among, int sign)
 {
 	for (int i = 0; i < PARTIAL_HOSTS; i++) {
 		int best = SCHED_NOWHERE;
@@ -496,16 +498,16 @@ static void narrow_candidate_hosts(struct even *e)
 	for (size_t i = 0; i < e->n; i++)
 		sched_hosts_put(&sources, e->domains[i].home, true);
 	e->hosts = (struct sched_hosts){0};
-	choose_hosts(e, &others, -1);
+	choose_hosts_by_utilization(e, &others, -1);
 	sources = sched_hosts_without(sources, &e->hosts);
-	choose_hosts(e, &sources, 1);
+	choose_hosts_by_utilization(e, &sources, 1);
 	/* Domains that have moved for a rule keep their new host among those compared. */
 	for (size_t i = 0; i < e->n; i++)
 		if (e->domains[i].at != e->domains[i].home)
 			sched_hosts_put(&e->hosts, e->domains[i].at, true);
 	e->n_hosts = (double)sched_hosts_count(&e->hosts);
 	sum_host_loads(e);
-	find_movable(e);
+	find_movable_domains(e);
 }
 
 /* Returns how unequal the hosts are. */
@@ -513,26 +515,26 @@ static double balance_score(struct balance *b)
 {
 	struct even e = {.b = b};
 
-	measure_hosts(&e);
+	measure_host_loads(&e);
 	return e.score;
 }
 
 /* Finds the goal of SCHED_EVEN. Returns 0 or -ENOMEM. */
-static int balance_even(struct balance *b)
+static int balance_hosts_evenly(struct balance *b)
 {
 	struct even e = {.b = b, .domains = calloc(b->s->c->n_domains + 1, sizeof(*e.domains))};
 
 	if (!e.domains)
 		return -ENOMEM;
-	measure_hosts(&e);
-	find_movable(&e);
-	if (is_partial(b))
+	measure_host_loads(&e);
+	find_movable_domains(&e);
+	if (is_balance_partial(b))
 		narrow_candidate_hosts(&e);
 	do {
-		while (make_best_move(&e))
+		while (make_best_balance_move(&e))
 			;
-	} while (improve_by_exchange(&e));
-	list_moved(&e);
+	} while (improve_balance_by_exchange(&e));
+	list_moved_domains(&e);
 	free(e.domains);
 	return 0;
 }
@@ -555,7 +557,7 @@ static int best_non_full_host(struct sched *s, uint32_t d)
 }
 
 /* Moves all domains away and closes the host, or changes nothing. list: a buffer for them. */
-static bool evacuate_host(struct balance *b, int host, uint32_t *list)
+static bool plan_host_evacuation(struct balance *b, int host, uint32_t *list)
 {
 	struct sched *s = b->s;
 	const uint32_t *by_size = sched__domains_by_size(s);
@@ -596,7 +598,7 @@ static int emptiest_host(const struct sched *s, const struct sched_hosts *tried)
 }
 
 /* Finds the goal of SCHED_PACK. Clears and closes at most so many hosts. Returns their number or -ENOMEM. */
-static int balance_pack(struct balance *b, int most)
+static int balance_by_packing_hosts(struct balance *b, int most)
 {
 	struct sched *s = b->s;
 	const uint32_t *by_size = sched__domains_by_size(s);
@@ -609,11 +611,11 @@ static int balance_pack(struct balance *b, int most)
 	while (cleared < most && (host = emptiest_host(s, &tried)) >= 0) {
 		bool has_domains = s->use[host].vcpus;
 
-		if (is_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
+		if (is_balance_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
 			break;
 		tries += has_domains;
 		sched_hosts_put(&tried, host, true);
-		if (!evacuate_host(b, host, list))
+		if (!plan_host_evacuation(b, host, list))
 			continue;
 		cleared++;
 		successes += has_domains;
@@ -647,12 +649,12 @@ static int find_target_placement(struct balance *b, int most)
 	memcpy(b->home, s->at, s->c->n_domains * sizeof(*b->home));
 	repair_rule_violations(b);
 	if (s->c->policy == SCHED_EVEN)
-		return balance_even(b);
-	return s->c->policy == SCHED_PACK ? balance_pack(b, most) : 0;
+		return balance_hosts_evenly(b);
+	return s->c->policy == SCHED_PACK ? balance_by_packing_hosts(b, most) : 0;
 }
 
 /* Restores the present hosts; b->goal has the new ones. */
-static void restore_placement(struct balance *b)
+static void restore_current_placement(struct balance *b)
 {
 	for (size_t i = 0; i < b->n_order; i++) {
 		uint32_t d = b->order[i];
@@ -662,7 +664,7 @@ static void restore_placement(struct balance *b)
 	}
 }
 
-static bool plan_move(struct balance *b, uint32_t d)
+static bool plan_balance_move(struct balance *b, uint32_t d)
 {
 	const struct sched__rule *broken =
 		b->why[d] == BALANCE_MEND ? sched__find_violated_rule(b->s, d, b->s->at[d]) : NULL;
@@ -680,7 +682,7 @@ static bool plan_move(struct balance *b, uint32_t d)
 }
 
 /* Tries blocked moves again after others have freed capacity. Returns false if a part of the goal cannot be reached. */
-static bool order_moves(struct balance *b)
+static bool order_balance_moves(struct balance *b)
 {
 	size_t before, left;
 
@@ -694,7 +696,7 @@ static bool order_moves(struct balance *b)
 				continue;
 			if (b->how->moves_max && b->run.plan->n_steps >= b->how->moves_max)
 				break;
-			left += !plan_move(b, d);
+			left += !plan_balance_move(b, d);
 		}
 	} while (left && b->run.plan->n_steps > before);
 	sched__end_running_steps(b->s, &b->run);
@@ -717,14 +719,14 @@ static void exclude_blocked_moves(struct balance *b, size_t n, int *most)
 static void mark_movable_domains(struct balance *b, bool again)
 {
 	for (uint32_t d = 0; d < b->s->c->n_domains; d++)
-		b->free[d] = may_move(b, d);
+		b->free[d] = may_move_domain(b, d);
 	for (size_t i = 0; i < b->run.plan->n_steps && !again; i++)
 		b->free[b->run.plan->steps[i].domain] = false;
 }
 
 /* Finds goals until no move is worth it, neither now, while moved domains rest, nor later. So the next plan is empty,
  * whenever it is made. */
-static void plan_all(struct balance *b)
+static void plan_all_balance_moves(struct balance *b)
 {
 	const struct sched_hosts open = b->s->open;
 	int most = SCHED_HOSTS_MAX;
@@ -742,12 +744,12 @@ static void plan_all(struct balance *b)
 			return;
 		}
 		b->run.plan->emptied = sched_hosts_without(open, &b->s->open);
-		restore_placement(b);
-		if (!order_moves(b)) {
+		restore_current_placement(b);
+		if (!order_balance_moves(b)) {
 			exclude_blocked_moves(b, n, &most);
 			continue;
 		}
-		if (is_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
+		if (is_balance_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
 			return;
 		again = b->run.plan->n_steps == n;
 		mark_movable_domains(b, again);
@@ -755,7 +757,7 @@ static void plan_all(struct balance *b)
 	}
 }
 
-static bool allocate_buffers(struct balance *b)
+static bool allocate_balance_buffers(struct balance *b)
 {
 	size_t n = b->s->c->n_domains + 1;
 
@@ -777,9 +779,9 @@ int sched_balance(struct sched *s, const struct sched_balance *how, struct sched
 	if (s->c->policy == SCHED_OFF)
 		return 0;
 	b.run = sched__begin_plan(s, plan, how->parallel);
-	if (allocate_buffers(&b)) {
+	if (allocate_balance_buffers(&b)) {
 		plan->score_before = balance_score(&b);
-		plan_all(&b);
+		plan_all_balance_moves(&b);
 		plan->score_after = balance_score(&b);
 	} else {
 		b.run.error = -ENOMEM;

@@ -9,8 +9,8 @@ struct found {
 	size_t max, n;
 };
 
-static void add_conflict(const struct sched *s, struct found *f, const struct sched__rule *a,
-			 const struct sched__rule *b, const char *what)
+static void add_rule_conflict(const struct sched *s, struct found *f, const struct sched__rule *a,
+			      const struct sched__rule *b, const char *what)
 {
 	uint32_t rule = (uint32_t)(a - s->rules), other = (uint32_t)(b - s->rules);
 
@@ -26,12 +26,12 @@ static void add_conflict(const struct sched *s, struct found *f, const struct sc
 	f->n++;
 }
 
-static bool is_empty(struct sched_hosts set)
+static bool is_host_set_empty(struct sched_hosts set)
 {
 	return sched_hosts_count(&set) == 0;
 }
 
-static struct sched_hosts all_hosts(const struct sched *s)
+static struct sched_hosts full_host_set(const struct sched *s)
 {
 	struct sched_hosts all = {0};
 
@@ -44,7 +44,7 @@ static struct sched_hosts all_hosts(const struct sched *s)
 /* Returns the hosts that one hard rule leaves to its members. */
 static struct sched_hosts rule_allowed_hosts(const struct sched *s, const struct sched__rule *r)
 {
-	struct sched_hosts all = all_hosts(s), unnamed = sched_hosts_without(all, &r->is->hosts);
+	struct sched_hosts all = full_host_set(s), unnamed = sched_hosts_without(all, &r->is->hosts);
 
 	if (r->is->soft || r->is->kind == SCHED_APART || r->is->kind == SCHED_TOGETHER)
 		return all;
@@ -52,7 +52,8 @@ static struct sched_hosts rule_allowed_hosts(const struct sched *s, const struct
 }
 
 /* Returns those of the hosts that the rule excludes. */
-static struct sched_hosts excluded_hosts(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+static struct sched_hosts hosts_excluded_by_rule(const struct sched *s, const struct sched__rule *r,
+						 struct sched_hosts hosts)
 {
 	struct sched_hosts left = rule_allowed_hosts(s, r);
 
@@ -60,9 +61,10 @@ static struct sched_hosts excluded_hosts(const struct sched *s, const struct sch
 }
 
 /* Returns the others. */
-static struct sched_hosts allowed_hosts(const struct sched *s, const struct sched__rule *r, struct sched_hosts hosts)
+static struct sched_hosts hosts_left_by_rule(const struct sched *s, const struct sched__rule *r,
+					     struct sched_hosts hosts)
 {
-	struct sched_hosts out = excluded_hosts(s, r, hosts);
+	struct sched_hosts out = hosts_excluded_by_rule(s, r, hosts);
 
 	return sched_hosts_without(hosts, &out);
 }
@@ -75,7 +77,7 @@ static const struct sched__rule *next_restricting_rule(const struct sched *s, ui
 		while (s->rules_first[*m] + *i < s->rules_first[*m + 1]) {
 			const struct sched__rule *r = &s->rules[s->rules_of[s->rules_first[*m] + (*i)++]];
 
-			if (!is_empty(excluded_hosts(s, r, all_hosts(s))))
+			if (!is_host_set_empty(hosts_excluded_by_rule(s, r, full_host_set(s))))
 				return r;
 		}
 		*m = s->mate[*m];
@@ -90,35 +92,35 @@ static const struct sched__rule *next_restricting_rule(const struct sched *s, ui
 static struct sched_hosts domain_allowed_hosts(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
 {
 	const struct sched__rule *r;
-	struct sched_hosts left = all_hosts(s);
+	struct sched_hosts left = full_host_set(s);
 	uint32_t m = d, i = 0;
 
 	*ret_last = NULL;
-	while (!is_empty(left) && (r = next_restricting_rule(s, d, &m, &i))) {
-		if (!is_empty(excluded_hosts(s, r, left)))
+	while (!is_host_set_empty(left) && (r = next_restricting_rule(s, d, &m, &i))) {
+		if (!is_host_set_empty(hosts_excluded_by_rule(s, r, left)))
 			*ret_last = r;
-		left = allowed_hosts(s, r, left);
+		left = hosts_left_by_rule(s, r, left);
 	}
 	return left;
 }
 
 /* If no host is left, the conflict is between the rule that excluded the last one and a rule without common hosts, or
  * else the first rule that excluded any. */
-static void check_hosts(const struct sched *s, uint32_t d, struct found *f)
+static void check_host_rule_conflicts(const struct sched *s, uint32_t d, struct found *f)
 {
 	const struct sched__rule *last, *r, *other = NULL;
 	uint32_t m = d, i = 0;
 	char why[SCHED_TEXT_MAX];
 
-	if (!is_empty(domain_allowed_hosts(s, d, &last)) || !last)
+	if (!is_host_set_empty(domain_allowed_hosts(s, d, &last)) || !last)
 		return;
 	while ((r = next_restricting_rule(s, d, &m, &i)) && r != last)
-		if (!other || is_empty(allowed_hosts(s, r, rule_allowed_hosts(s, last))))
+		if (!other || is_host_set_empty(hosts_left_by_rule(s, r, rule_allowed_hosts(s, last))))
 			other = r;
 	other = other ? other : last;
 	snprintf(why, sizeof(why), "rules '%s' and '%s' leave no host to %s%s", other->is->name, last->is->name,
 		 s->c->domains[d].name, s->mate[d] == d ? "" : " and those it must be with");
-	add_conflict(s, f, other, last, why);
+	add_rule_conflict(s, f, other, last, why);
 }
 
 /* ---- apart: finds a zone for each member, if possible (a matching, by augmenting paths) */
@@ -131,7 +133,7 @@ struct match {
 };
 
 /* The recursion is at most as deep as there are zones. */
-static bool find_zone(struct match *m, uint32_t member)
+static bool match_domain_to_zone(struct match *m, uint32_t member)
 {
 	const struct sched__rule *last;
 	const struct sched_hosts hosts = domain_allowed_hosts(m->s, m->r->members[member], &last);
@@ -149,7 +151,7 @@ static bool find_zone(struct match *m, uint32_t member)
 		if (sched_hosts_has(&m->tried, zone))
 			continue;
 		sched_hosts_put(&m->tried, zone, true);
-		if (find_zone(m, m->taken_by[zone] - 1)) {
+		if (match_domain_to_zone(m, m->taken_by[zone] - 1)) {
 			m->taken_by[zone] = member + 1;
 			return true;
 		}
@@ -157,7 +159,7 @@ static bool find_zone(struct match *m, uint32_t member)
 	return false;
 }
 
-static void check_zones(const struct sched *s, const struct sched__rule *r, struct found *f)
+static void check_zone_conflicts(const struct sched *s, const struct sched__rule *r, struct found *f)
 {
 	struct match match = {.s = s, .r = r};
 	char why[SCHED_TEXT_MAX];
@@ -166,14 +168,14 @@ static void check_zones(const struct sched *s, const struct sched__rule *r, stru
 		const struct sched__rule *last = NULL;
 
 		match.tried = (struct sched_hosts){0};
-		if (find_zone(&match, i))
+		if (match_domain_to_zone(&match, i))
 			continue;
 		domain_allowed_hosts(s, r->members[i], &last);
 		snprintf(why, sizeof(why),
 			 "rule '%s' (apart) has %zu domains, and %s%s%s no %s of its own is left for %s", r->is->name,
 			 r->n, last ? "with rule '" : "there are too few hosts:", last ? last->is->name : "",
 			 last ? "'" : "", r->is->across ? r->is->across : "host", s->c->domains[r->members[i]].name);
-		add_conflict(s, f, r, last ? last : r, why);
+		add_rule_conflict(s, f, r, last ? last : r, why);
 		return;
 	}
 }
@@ -197,22 +199,22 @@ static void check_affinity_conflicts(const struct sched *s, const struct sched__
 					 "%s and %s must be apart by rule '%s', together by rule '%s'",
 					 s->c->domains[r->members[i]].name, s->c->domains[m].name, r->is->name,
 					 other->is->name);
-				add_conflict(s, f, r, other, why);
+				add_rule_conflict(s, f, r, other, why);
 				return;
 			}
 }
 
-size_t sched_conflicts(const struct sched *s, struct sched_conflict *ret, size_t max)
+size_t sched_find_rule_conflicts(const struct sched *s, struct sched_conflict *ret, size_t max)
 {
 	struct found found = {.ret = ret, .max = ret ? max : 0};
 
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		check_hosts(s, d, &found);
+		check_host_rule_conflicts(s, d, &found);
 	for (size_t i = 0; i < s->c->n_rules; i++) {
 		if (s->rules[i].is->soft || s->rules[i].is->kind != SCHED_APART)
 			continue;
 		check_affinity_conflicts(s, &s->rules[i], &found);
-		check_zones(s, &s->rules[i], &found);
+		check_zone_conflicts(s, &s->rules[i], &found);
 	}
 	return found.n;
 }

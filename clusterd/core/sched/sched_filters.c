@@ -8,7 +8,7 @@
 /* Returns true if it excludes the host; why receives the reason. Inner loops pass NULL. */
 typedef bool filter_fn(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
-static inline bool filter_by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_mode(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	static const char *const mode_names[] = {
 		[SCHED_ACTIVE] = "it is being drained",
@@ -28,7 +28,7 @@ static inline bool filter_by_mode(const struct sched *s, uint32_t d, int h, char
 	return true;
 }
 
-static inline bool filter_by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	if (s->at[d] != h && s->to[d] != h)
 		return false;
@@ -37,7 +37,7 @@ static inline bool filter_by_presence(const struct sched *s, uint32_t d, int h, 
 	return true;
 }
 
-static inline bool filter_by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_memory(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	static const char *const kinds[] = {"", " in pages of 2 MiB", " in pages of 1 GiB"};
 	const struct sched_domain *domain = &s->c->domains[d];
@@ -52,7 +52,7 @@ static inline bool filter_by_memory(const struct sched *s, uint32_t d, int h, ch
 	return true;
 }
 
-static inline bool filter_by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_vcpus(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	uint32_t all = s->c->hosts[h].vcpus_max, used = s->use[h].vcpus, needed = s->c->domains[d].vcpus;
 
@@ -63,7 +63,7 @@ static inline bool filter_by_vcpus(const struct sched *s, uint32_t d, int h, cha
 	return true;
 }
 
-static inline bool filter_by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_devices(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
@@ -84,7 +84,7 @@ static inline bool filter_by_devices(const struct sched *s, uint32_t d, int h, c
 }
 
 /* Constraints of the caller: pools, local ISO images, devices. */
-static inline bool filter_by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_constraints(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	/* A domain whose host is assumed lost would start again. */
 	bool runs = s->at[d] >= 0 && !s->due[d];
@@ -92,7 +92,7 @@ static inline bool filter_by_constraints(const struct sched *s, uint32_t d, int 
 	return s->c->constraint && s->c->constraint(s->c->constraint_data, d, h, runs, why, size);
 }
 
-static inline bool filter_by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_host_by_rules(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	const struct sched__rule *r = sched__has_rules(s, d) ? sched__find_forbidding_rule(s, d, h) : NULL;
 
@@ -106,9 +106,9 @@ static const struct {
 	const char *name;
 	filter_fn *forbids;
 } filters[] = {
-	{"here", filter_by_presence},	{"mode", filter_by_mode},     {"place", filter_by_constraints},
-	{"devices", filter_by_devices}, {"memory", filter_by_memory}, {"vcpus", filter_by_vcpus},
-	{"rules", filter_by_rules},
+	{"here", filter_host_by_presence},   {"mode", filter_host_by_mode},	{"place", filter_host_by_constraints},
+	{"devices", filter_host_by_devices}, {"memory", filter_host_by_memory}, {"vcpus", filter_host_by_vcpus},
+	{"rules", filter_host_by_rules},
 };
 
 #define N_FILTERS (sizeof(filters) / sizeof(filters[0]))
@@ -116,13 +116,13 @@ static const struct {
 bool sched__is_pinned_to_host(const struct sched *s, uint32_t d, int but)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start(s, d, h) &&
+		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start_on_host(s, d, h) &&
 		    !sched__rule_excludes_host(s, d, h))
 			return false;
 	return true;
 }
 
-bool sched__may_start(const struct sched *s, uint32_t d, int h)
+bool sched__may_start_on_host(const struct sched *s, uint32_t d, int h)
 {
 	return !s->c->constraint || !s->c->constraint(s->c->constraint_data, d, h, false, NULL, 0);
 }
@@ -131,17 +131,17 @@ bool sched__fits_on_host(const struct sched *s, uint32_t d, int h)
 {
 #pragma GCC unroll 8 /* so that the calls become direct ones */
 	for (size_t i = 0; i < N_FILTERS; i++)
-		if (filters[i].forbids != filter_by_constraints && filters[i].forbids(s, d, h, NULL, 0))
+		if (filters[i].forbids != filter_host_by_constraints && filters[i].forbids(s, d, h, NULL, 0))
 			return false;
 	return true;
 }
 
-bool sched__can_run(const struct sched *s, uint32_t d, int h)
+bool sched__can_run_on_host(const struct sched *s, uint32_t d, int h)
 {
-	return sched__fits_on_host(s, d, h) && !filter_by_constraints(s, d, h, NULL, 0);
+	return sched__fits_on_host(s, d, h) && !filter_host_by_constraints(s, d, h, NULL, 0);
 }
 
-const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+const char *sched__filter_host(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	for (size_t i = 0; i < N_FILTERS; i++)
 		if (filters[i].forbids(s, d, h, why, size))

@@ -88,8 +88,8 @@ static inline int sched__target_host(const struct sched *s, uint32_t d)
 
 /* ---- sched_state.c */
 /* Takes capacity for the domain on the host, or gives it back. */
-void sched__allocate(struct sched *s, uint32_t d, int h);
-void sched__release(struct sched *s, uint32_t d, int h);
+void sched__allocate_on_host(struct sched *s, uint32_t d, int h);
+void sched__release_from_host(struct sched *s, uint32_t d, int h);
 /* Changes the host for which the domain is bound; either may be SCHED_NOWHERE. */
 void sched__set_target_host(struct sched *s, uint32_t d, int from, int to);
 /* Moves the domain immediately, for finding a goal. */
@@ -120,22 +120,22 @@ uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft);
 
 /* ---- sched_filters.c */
 /* Returns whether the host can run the domain. */
-bool sched__can_run(const struct sched *s, uint32_t d, int h);
+bool sched__can_run_on_host(const struct sched *s, uint32_t d, int h);
 /* The same without the caller's constraints, which cost the most. */
 bool sched__fits_on_host(const struct sched *s, uint32_t d, int h);
 /* Returns whether the caller's constraints let the domain start on the host. */
-bool sched__may_start(const struct sched *s, uint32_t d, int h);
+bool sched__may_start_on_host(const struct sched *s, uint32_t d, int h);
 /* Returns whether no remaining host except `but` could start it even if empty, because its disk is on one host or a
  * rule names hosts. Reserved capacity cannot help, so the reserve does not cover it. */
 bool sched__is_pinned_to_host(const struct sched *s, uint32_t d, int but);
 /* Returns the name of the filter that excludes the host, and its reason, or NULL. */
-const char *sched__filter(const struct sched *s, uint32_t d, int h, char *why, size_t size);
+const char *sched__filter_host(const struct sched *s, uint32_t d, int h, char *why, size_t size);
 
 /* ---- sched_place.c */
 /* Returns the weighted score of host h for domain d. parts: SCHED_PARTS_MAX, or NULL. */
-double sched__score(const struct sched *s, uint32_t d, int h, double *parts);
+double sched__score_host(const struct sched *s, uint32_t d, int h, double *parts);
 /* Returns whether the host can run the domain and the mates that come with it. */
-bool sched__can_run_group(struct sched *s, uint32_t d, int h);
+bool sched__can_run_affinity_group(struct sched *s, uint32_t d, int h);
 /* Returns the best of these hosts or SCHED_NOWHERE. Cannot fail. */
 int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *among);
 

@@ -37,7 +37,7 @@ static inline double score_idle_cpu(const struct sched *s, uint32_t d, int h)
 	return 1 - fraction(s->use[h].load + load, s->c->hosts[h].cpus);
 }
 
-static double score_pressure(const struct sched *s, uint32_t d, int h)
+static double score_host_pressure(const struct sched *s, uint32_t d, int h)
 {
 	(void)d;
 	return 1 - fraction(s->c->hosts[h].pressure, 1);
@@ -53,8 +53,8 @@ static const struct {
 	double weight;
 	scorer_fn *part;
 } scorers[] = {
-	{"memory", 1, score_free_memory}, {"vcpus", 0.5, score_free_vcpus},	{"load", 1, score_idle_cpu},
-	{"pressure", 1, score_pressure},  {"preferences", 4, score_soft_rules},
+	{"memory", 1, score_free_memory},     {"vcpus", 0.5, score_free_vcpus},	    {"load", 1, score_idle_cpu},
+	{"pressure", 1, score_host_pressure}, {"preferences", 4, score_soft_rules},
 };
 
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
@@ -65,7 +65,7 @@ const char *sched_score_part_name(size_t part)
 	return part < N_SCORERS ? scorers[part].name : NULL;
 }
 
-double sched__score(const struct sched *s, uint32_t d, int h, double *parts)
+double sched__score_host(const struct sched *s, uint32_t d, int h, double *parts)
 {
 	double sum = 0;
 
@@ -80,18 +80,18 @@ double sched__score(const struct sched *s, uint32_t d, int h, double *parts)
 	return sum;
 }
 
-bool sched__can_run_group(struct sched *s, uint32_t d, int h)
+bool sched__can_run_affinity_group(struct sched *s, uint32_t d, int h)
 {
 	size_t n, fit = 0;
 
 	if (s->mate[d] == d)
-		return sched__can_run(s, d, h);
+		return sched__can_run_on_host(s, d, h);
 	n = sched__gather_affinity_group(s, d);
 	s->along = true;
-	while (fit < n && sched__can_run(s, s->group[fit], h))
-		sched__allocate(s, s->group[fit++], h);
+	while (fit < n && sched__can_run_on_host(s, s->group[fit], h))
+		sched__allocate_on_host(s, s->group[fit++], h);
 	for (size_t i = 0; i < fit; i++)
-		sched__release(s, s->group[i], h);
+		sched__release_from_host(s, s->group[i], h);
 	s->along = false;
 	return fit == n;
 }
@@ -102,9 +102,9 @@ int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *amon
 	double most = 0;
 
 	SCHED_FOR_HOSTS (s, h, among) {
-		double score = sched__score(s, d, h, NULL);
+		double score = sched__score_host(s, d, h, NULL);
 
-		if ((best < 0 || score > most) && sched__can_run_group(s, d, h)) {
+		if ((best < 0 || score > most) && sched__can_run_affinity_group(s, d, h)) {
 			best = h;
 			most = score;
 		}
@@ -112,17 +112,17 @@ int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *amon
 	return best;
 }
 
-const char *sched_obstacle(const struct sched *s, size_t domain, int host)
+const char *sched_host_obstacle(const struct sched *s, size_t domain, int host)
 {
-	return sched__filter(s, (uint32_t)domain, host, NULL, 0);
+	return sched__filter_host(s, (uint32_t)domain, host, NULL, 0);
 }
 
 /* Returns whether the host can run the domain. */
-static bool evaluate_host(const struct sched *s, uint32_t d, int h, struct sched_result *ret)
+static bool evaluate_host_for_domain(const struct sched *s, uint32_t d, int h, struct sched_result *ret)
 {
 	*ret = (struct sched_result){0};
-	ret->filter = sched__filter(s, d, h, ret->why, sizeof(ret->why));
-	ret->score = ret->filter ? 0 : sched__score(s, d, h, ret->parts);
+	ret->filter = sched__filter_host(s, d, h, ret->why, sizeof(ret->why));
+	ret->score = ret->filter ? 0 : sched__score_host(s, d, h, ret->parts);
 	return !ret->filter;
 }
 
@@ -137,8 +137,8 @@ static int find_best_host(const struct sched *s, uint32_t d, bool constrained)
 
 		if (!sched__fits_on_host(s, d, h))
 			continue;
-		score = sched__score(s, d, h, NULL);
-		if ((best < 0 || score > most) && (!constrained || sched__can_run(s, d, h))) {
+		score = sched__score_host(s, d, h, NULL);
+		if ((best < 0 || score > most) && (!constrained || sched__can_run_on_host(s, d, h))) {
 			best = h;
 			most = score;
 		}
@@ -146,7 +146,7 @@ static int find_best_host(const struct sched *s, uint32_t d, bool constrained)
 	return best;
 }
 
-int sched_place(struct sched *s, size_t domain, struct sched_result *results)
+int sched_place_domain(struct sched *s, size_t domain, struct sched_result *results)
 {
 	uint32_t d = (uint32_t)domain;
 	int best = SCHED_NOWHERE;
@@ -154,15 +154,16 @@ int sched_place(struct sched *s, size_t domain, struct sched_result *results)
 	/* The caller's constraints cost the most, and seldom exclude the best host. */
 	if (!results) {
 		best = find_best_host(s, d, false);
-		return best < 0 || sched__can_run(s, d, best) ? best : find_best_host(s, d, true);
+		return best < 0 || sched__can_run_on_host(s, d, best) ? best : find_best_host(s, d, true);
 	}
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (evaluate_host(s, d, h, &results[h]) && (best < 0 || results[h].score > results[best].score))
+		if (evaluate_host_for_domain(s, d, h, &results[h]) &&
+		    (best < 0 || results[h].score > results[best].score))
 			best = h;
 	return best;
 }
 
-int sched_admit(struct sched *s, size_t domain, bool *ret_reserve)
+int sched_admit_domain(struct sched *s, size_t domain, bool *ret_reserve)
 {
 	uint32_t d = (uint32_t)domain;
 	size_t shortage = SIZE_MAX; /* without the domain; it is not needed if nothing is short with it */

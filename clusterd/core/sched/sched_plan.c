@@ -21,23 +21,23 @@ struct sched__run sched__begin_plan(struct sched *s, struct sched_plan *plan, ui
 }
 
 /* Ends the first running step. */
-static void end_step(struct sched *s, struct sched__run *run)
+static void end_plan_step(struct sched *s, struct sched__run *run)
 {
 	const struct sched_step *step = &run->plan->steps[run->ended++];
 
 	if (step->from >= 0)
-		sched__release(s, step->domain, step->from);
+		sched__release_from_host(s, step->domain, step->from);
 	s->at[step->domain] = (int16_t)step->to;
 	s->to[step->domain] = SCHED_NOWHERE;
 }
 
 /* Makes the last ended step a running one again. */
-static void reopen_step(struct sched *s, struct sched__run *run)
+static void reopen_plan_step(struct sched *s, struct sched__run *run)
 {
 	const struct sched_step *step = &run->plan->steps[--run->ended];
 
 	if (step->from >= 0)
-		sched__allocate(s, step->domain, step->from);
+		sched__allocate_on_host(s, step->domain, step->from);
 	s->at[step->domain] = (int16_t)step->from;
 	s->to[step->domain] = (int16_t)step->to;
 }
@@ -45,21 +45,21 @@ static void reopen_step(struct sched *s, struct sched__run *run)
 void sched__end_running_steps(struct sched *s, struct sched__run *run)
 {
 	while (run->ended < run->plan->n_steps)
-		end_step(s, run);
+		end_plan_step(s, run);
 }
 
-static void begin_move(struct sched *s, uint32_t d, int to)
+static void begin_planned_move(struct sched *s, uint32_t d, int to)
 {
 	if (to >= 0)
-		sched__allocate(s, d, to);
+		sched__allocate_on_host(s, d, to);
 	sched__set_target_host(s, d, s->at[d], to);
 	s->to[d] = (int16_t)to;
 }
 
-static void undo_move(struct sched *s, uint32_t d)
+static void undo_planned_move(struct sched *s, uint32_t d)
 {
 	if (s->to[d] >= 0)
-		sched__release(s, d, s->to[d]);
+		sched__release_from_host(s, d, s->to[d]);
 	sched__set_target_host(s, d, s->to[d], s->at[d]);
 	s->to[d] = SCHED_NOWHERE;
 }
@@ -70,14 +70,14 @@ void sched__truncate_plan(struct sched *s, struct sched__run *run, size_t n)
 		const struct sched_step *step = &run->plan->steps[run->plan->n_steps - 1];
 
 		if (run->ended == run->plan->n_steps)
-			reopen_step(s, run);
-		undo_move(s, step->domain);
+			reopen_plan_step(s, run);
+		undo_planned_move(s, step->domain);
 		s->waits[step->domain] = step->from < 0 && s->c->domains[step->domain].ha;
 		run->plan->n_steps--;
 	}
 }
 
-static bool add_step(struct sched__run *run, struct sched_step step, const char *reason)
+static bool add_migration_plan_step(struct sched__run *run, struct sched_step step, const char *reason)
 {
 	struct sched_plan *plan = run->plan;
 
@@ -112,11 +112,11 @@ static bool keeps_failover_reserve(struct sched *s, const struct sched__run *run
 		kept = sched__failover_shortage(s) <= run->shortage;
 	} else {
 		kept = sched__failover_shortage(s) <= run->shortage;
-		sched__release(s, d, from);
+		sched__release_from_host(s, d, from);
 		s->at[d] = (int16_t)to;
 		s->to[d] = SCHED_NOWHERE;
 		kept = kept && sched__failover_shortage(s) <= run->shortage;
-		sched__allocate(s, d, from);
+		sched__allocate_on_host(s, d, from);
 	}
 	s->at[d] = (int16_t)from;
 	s->to[d] = (int16_t)to;
@@ -124,7 +124,7 @@ static bool keeps_failover_reserve(struct sched *s, const struct sched__run *run
 }
 
 /* A reserve requires that group members move alone, because the host of one determines where the others can restart. */
-static bool must_wait(const struct sched *s, const struct sched__run *run, uint32_t d)
+static bool planned_move_must_wait(const struct sched *s, const struct sched__run *run, uint32_t d)
 {
 	bool grouped = s->mate[d] != d;
 
@@ -136,19 +136,19 @@ static bool must_wait(const struct sched *s, const struct sched__run *run, uint3
 	return false;
 }
 
-static bool try_step(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
+static bool try_migration_plan_step(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
 {
 	struct sched_step step = {.domain = d, .from = s->at[d], .to = to};
 
-	if (run->plan->n_steps - run->ended >= run->parallel || s->to[d] >= 0 || must_wait(s, run, d) ||
-	    !sched__can_run(s, d, to))
+	if (run->plan->n_steps - run->ended >= run->parallel || s->to[d] >= 0 || planned_move_must_wait(s, run, d) ||
+	    !sched__can_run_on_host(s, d, to))
 		return false;
-	begin_move(s, d, to);
-	if (keeps_failover_reserve(s, run, d) && add_step(run, step, reason)) {
+	begin_planned_move(s, d, to);
+	if (keeps_failover_reserve(s, run, d) && add_migration_plan_step(run, step, reason)) {
 		s->waits[d] = false;
 		return true;
 	}
-	undo_move(s, d);
+	undo_planned_move(s, d);
 	return false;
 }
 
@@ -156,13 +156,13 @@ static bool plan_domain_move(struct sched *s, struct sched__run *run, uint32_t d
 {
 	size_t ended = run->ended;
 
-	while (!try_step(s, run, d, to, reason)) {
+	while (!try_migration_plan_step(s, run, d, to, reason)) {
 		if (run->error || run->ended == run->plan->n_steps) {
 			while (run->ended > ended)
-				reopen_step(s, run);
+				reopen_plan_step(s, run);
 			return false;
 		}
-		end_step(s, run);
+		end_plan_step(s, run);
 	}
 	return true;
 }

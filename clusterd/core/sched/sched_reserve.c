@@ -93,15 +93,15 @@ static size_t list_failover_domains(struct sched *s, const struct sched_loss *lo
 }
 
 /* Places a domain and its mates that must restart. Returns false if not all of them fit. */
-static bool place_group(struct sched *s, uint32_t d, int h)
+static bool place_failover_group(struct sched *s, uint32_t d, int h)
 {
 	uint32_t m = d;
 
 	do {
 		if (s->due[m]) {
-			if (!sched__can_run(s, m, h))
+			if (!sched__can_run_on_host(s, m, h))
 				break;
-			sched__allocate(s, m, h);
+			sched__allocate_on_host(s, m, h);
 			s->trial[m] = (int16_t)h;
 			s->due[m] = false;
 		}
@@ -111,7 +111,7 @@ static bool place_group(struct sched *s, uint32_t d, int h)
 		return true;
 	for (uint32_t back = d; back != m; back = s->mate[back])
 		if (s->trial[back] == h) {
-			sched__release(s, back, h);
+			sched__release_from_host(s, back, h);
 			s->trial[back] = SCHED_NOWHERE;
 			s->due[back] = true;
 		}
@@ -119,13 +119,13 @@ static bool place_group(struct sched *s, uint32_t d, int h)
 }
 
 /* Tries one order. Returns how many domains could not be placed; *ret_first: the position of the first one. */
-static size_t try_placement_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
+static size_t try_failover_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
 {
 	size_t without = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		SCHED_FOR_HOSTS (s, h, &s->open)
-			if (!s->due[list[i]] || place_group(s, list[i], h))
+			if (!s->due[list[i]] || place_failover_group(s, list[i], h))
 				break;
 		if (s->due[list[i]] && sched__is_pinned_to_host(s, list[i], SCHED_NOWHERE))
 			s->due[list[i]] = false;
@@ -135,11 +135,11 @@ static size_t try_placement_order(struct sched *s, const uint32_t *list, size_t 
 	return without;
 }
 
-static void undo_placements(struct sched *s, const uint32_t *list, size_t n)
+static void undo_failover_placements(struct sched *s, const uint32_t *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (s->trial[list[i]] >= 0)
-			sched__release(s, list[i], s->trial[list[i]]);
+			sched__release_from_host(s, list[i], s->trial[list[i]]);
 		s->trial[list[i]] = SCHED_NOWHERE;
 		s->due[list[i]] = true;
 	}
@@ -165,7 +165,7 @@ static void record_failover_gaps(struct sched *s, const uint32_t *list, size_t n
 }
 
 /* Checks the loss of these hosts. */
-static void check_host_loss(struct sched *s, const struct sched_loss *lost, struct gaps *gaps)
+static void check_host_loss_capacity(struct sched *s, const struct sched_loss *lost, struct gaps *gaps)
 {
 	const struct sched_hosts open = s->open, gone = s->lost;
 	uint32_t *list = s->scratch;
@@ -176,19 +176,19 @@ static void check_host_loss(struct sched *s, const struct sched_loss *lost, stru
 		sched_hosts_put(&s->lost, lost->hosts[i], true);
 	}
 	s->assumed = *lost;
-	without = try_placement_order(s, list, n, &first);
+	without = try_failover_order(s, list, n, &first);
 	for (int i = 0; i < REPACKS && without && first; i++) {
 		uint32_t d = list[first];
 
-		undo_placements(s, list, n);
+		undo_failover_placements(s, list, n);
 		memmove(list + 1, list, first * sizeof(*list));
 		list[0] = d;
-		without = try_placement_order(s, list, n, &first);
+		without = try_failover_order(s, list, n, &first);
 	}
 	gaps->places += without;
 	if (without && gaps->named)
 		record_failover_gaps(s, list, n, gaps);
-	undo_placements(s, list, n);
+	undo_failover_placements(s, list, n);
 	for (size_t i = 0; i < n; i++)
 		s->due[list[i]] = false;
 	s->open = open;
@@ -205,12 +205,12 @@ struct losses {
 
 /* Checks the sets that begin with the hosts in `lost` and continue at host `from` or later. doubted: all of them need
  * it. */
-static void check_loss_combinations(struct sched *s, const struct losses *losses, struct sched_loss lost, int from,
-				    bool doubted, struct gaps *gaps)
+static void check_host_loss_combinations(struct sched *s, const struct losses *losses, struct sched_loss lost, int from,
+					 bool doubted, struct gaps *gaps)
 {
 	if (lost.n == losses->n) {
 		if (doubted)
-			check_host_loss(s, &lost, gaps);
+			check_host_loss_capacity(s, &lost, gaps);
 		return;
 	}
 	lost.n++;
@@ -218,11 +218,12 @@ static void check_loss_combinations(struct sched *s, const struct losses *losses
 		if (sched_hosts_has(&s->lost, h) || sched_hosts_has(&s->leaving, h))
 			continue;
 		lost.hosts[lost.n - 1] = h;
-		check_loss_combinations(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h), gaps);
+		check_host_loss_combinations(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h),
+					     gaps);
 	}
 }
 
-static void check_reserve(struct sched *s, struct gaps *gaps)
+static void check_failover_reserve(struct sched *s, struct gaps *gaps)
 {
 	struct losses losses = {.n = s->c->reserve_hosts, .last = SCHED_NOWHERE};
 	uint32_t away, n;
@@ -241,33 +242,33 @@ static void check_reserve(struct sched *s, struct gaps *gaps)
 	if (!all && losses.last < 0)
 		return;
 	group_domains_by_host(s);
-	check_loss_combinations(s, &losses, (struct sched_loss){0}, 0, all, gaps);
+	check_host_loss_combinations(s, &losses, (struct sched_loss){0}, 0, all, gaps);
 }
 
 size_t sched__failover_shortage(struct sched *s)
 {
 	struct gaps gaps = {0};
 
-	check_reserve(s, &gaps);
+	check_failover_reserve(s, &gaps);
 	return gaps.places;
 }
 
-size_t sched_check_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max)
+size_t sched_check_failover_reserve(struct sched *s, struct sched_gap *ret_gaps, size_t max)
 {
 	struct gaps gaps = {.ret = ret_gaps, .max = ret_gaps ? max : 0, .named = true};
 
 	memset(s->named, 0, s->c->n_domains * sizeof(*s->named));
-	check_reserve(s, &gaps);
+	check_failover_reserve(s, &gaps);
 	return gaps.n;
 }
 
-size_t sched_check_reserve_with(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max)
+size_t sched_check_reserve_with_domain(struct sched *s, size_t domain, int host, struct sched_gap *ret_gaps, size_t max)
 {
 	size_t n;
 
 	s->waits[domain] = false;
 	sched__move_domain(s, (uint32_t)domain, host);
-	n = sched_check_reserve(s, ret_gaps, max);
+	n = sched_check_failover_reserve(s, ret_gaps, max);
 	sched__reset(s);
 	return n;
 }

@@ -33,7 +33,7 @@ static void add_resources(struct amount *sum, const struct sched_domain *domain)
 	sum->of[VCPUS] += domain->vcpus;
 }
 
-static uint64_t used_resources(const struct sched *s, int h, int resource)
+static uint64_t host_used_resources(const struct sched *s, int h, int resource)
 {
 	return resource == VCPUS ? s->use[h].vcpus : s->use[h].memory[resource];
 }
@@ -50,8 +50,8 @@ static struct amount max_failover_demand(const struct sched *s, uint32_t losses)
 
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
 		for (int r = 0; r < RESOURCES; r++)
-			if (losses * used_resources(s, h, r) > demand.of[r])
-				demand.of[r] = losses * used_resources(s, h, r);
+			if (losses * host_used_resources(s, h, r) > demand.of[r])
+				demand.of[r] = losses * host_used_resources(s, h, r);
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		if (s->waits[d])
 			add_resources(&demand, &s->c->domains[d]);
@@ -64,7 +64,7 @@ static double min_resource_share(const struct doubt *x, const struct amount *nee
 	double share = 1;
 
 	for (int r = 0; r < RESOURCES; r++) {
-		uint64_t all = host_capacity(x->s, h, r), taken = used_resources(x->s, h, r) + need->of[r];
+		uint64_t all = host_capacity(x->s, h, r), taken = host_used_resources(x->s, h, r) + need->of[r];
 
 		if (taken > all)
 			return 0;
@@ -76,7 +76,7 @@ static double min_resource_share(const struct doubt *x, const struct amount *nee
 
 /* Returns whether the domain and its mates may start on the host if there is capacity. Only the first host of a zone
  * counts, so that a domain that must be apart from this one excludes at most one counted host. */
-static bool is_candidate_host(const struct sched *s, uint32_t d, int h)
+static bool is_failover_candidate_host(const struct sched *s, uint32_t d, int h)
 {
 	uint32_t m = d;
 
@@ -88,7 +88,7 @@ static bool is_candidate_host(const struct sched *s, uint32_t d, int h)
 			    (r->on[h].first != h || r->kind->forbids(s, r, m, h)))
 				return false;
 		}
-		if (!sched__may_start(s, m, h))
+		if (!sched__may_start_on_host(s, m, h))
 			return false;
 		m = s->mate[m];
 	} while (m != d);
@@ -97,7 +97,7 @@ static bool is_candidate_host(const struct sched *s, uint32_t d, int h)
 
 /* Adds what the domain and its mates need, and how many hosts the domains that must be apart can take from them.
  * Returns false if sums say nothing about them: they need devices, or are mates that may not be lost together. */
-static bool add_group_demand(const struct sched *s, uint32_t d, struct amount *need, size_t *taken)
+static bool add_affinity_group_demand(const struct sched *s, uint32_t d, struct amount *need, size_t *taken)
 {
 	uint32_t m = d;
 
@@ -119,21 +119,21 @@ static bool add_group_demand(const struct sched *s, uint32_t d, struct amount *n
 	return true;
 }
 
-static bool is_sure_to_fit(const struct doubt *x, uint32_t d)
+static bool is_failover_sure_to_fit(const struct doubt *x, uint32_t d)
 {
 	const struct sched *s = x->s;
 	size_t taken = x->losses + 1; /* hosts that drop out: the lost ones, and the other side of a migration */
 	double enough = ROUNDING, sum = 0, largest = 0;
 	struct amount need = {0};
 
-	if (!add_group_demand(s, d, &need, &taken))
+	if (!add_affinity_group_demand(s, d, &need, &taken))
 		return false;
 	for (int r = 0; r < RESOURCES; r++)
 		enough += need.of[r] > 0;
 	SCHED_FOR_HOSTS (s, h, &s->open) {
 		double share = min_resource_share(x, &need, h);
 
-		if (share <= 0 || !is_candidate_host(s, d, h))
+		if (share <= 0 || !is_failover_candidate_host(s, d, h))
 			continue;
 		sum += share;
 		largest = share > largest ? share : largest;
@@ -156,10 +156,10 @@ static bool is_failover_guaranteed(struct doubt *x, uint32_t d)
 	struct known *k = &x->known[(domain->alike + 7 * domain->vcpus + 31 * (domain->memory_bytes >> 28)) % KNOWN];
 
 	if (!domain->alike || domain->n_devices || sched__has_rules(s, d))
-		return is_sure_to_fit(x, d) || is_pinned_to_host(s, d);
+		return is_failover_sure_to_fit(x, d) || is_pinned_to_host(s, d);
 	if (!k->domain || k->domain->alike != domain->alike || k->domain->memory_bytes != domain->memory_bytes ||
 	    k->domain->pages != domain->pages || k->domain->vcpus != domain->vcpus)
-		*k = (struct known){domain, is_sure_to_fit(x, d)};
+		*k = (struct known){domain, is_failover_sure_to_fit(x, d)};
 	return k->sure || is_pinned_to_host(s, d);
 }
 

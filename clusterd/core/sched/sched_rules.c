@@ -10,13 +10,14 @@
 /* ---- the kinds */
 
 /* Returns whether `other` is a host that counts and is in the zone of h. */
-static bool is_in_zone(const struct sched *s, const struct sched__rule *r, int h, int other)
+static bool is_host_in_zone(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
 	return other >= 0 && !sched_hosts_has(&s->lost, other) && r->on[other].first == r->on[h].first;
 }
 
 /* Counts the members in the host's zone, without the domain itself. */
-static struct sched__count count_others_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static struct sched__count count_rule_members_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d,
+						      int h)
 {
 	struct sched__count n = r->on[r->on[h].first].zone;
 
@@ -26,22 +27,22 @@ static struct sched__count count_others_in_zone(const struct sched *s, const str
 		n.held -= lost->first == r->on[h].first ? lost->here.held : 0;
 		n.bound -= lost->first == r->on[h].first ? lost->here.bound : 0;
 	}
-	n.held -= (uint32_t)is_in_zone(s, r, h, s->at[d]) + is_in_zone(s, r, h, s->to[d]);
-	n.bound -= is_in_zone(s, r, h, sched__target_host(s, d));
+	n.held -= (uint32_t)is_host_in_zone(s, r, h, s->at[d]) + is_host_in_zone(s, r, h, s->to[d]);
+	n.bound -= is_host_in_zone(s, r, h, sched__target_host(s, d));
 	return n;
 }
 
 static bool anti_affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return count_others_in_zone(s, r, d, h).held > 0;
+	return count_rule_members_in_zone(s, r, d, h).held > 0;
 }
 
 static uint32_t anti_affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return count_others_in_zone(s, r, d, h).bound;
+	return count_rule_members_in_zone(s, r, d, h).bound;
 }
 
-static bool stays_on_host(const struct sched *s, int h)
+static bool domain_stays_on_host(const struct sched *s, int h)
 {
 	return h >= 0 && !sched_hosts_has(&s->lost, h) && !sched_hosts_has(&s->leaving, h);
 }
@@ -50,13 +51,13 @@ static bool stays_on_host(const struct sched *s, int h)
  * this kind each host is a zone. */
 static bool affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	uint32_t elsewhere = r->n_staying - stays_on_host(s, s->at[d]) - stays_on_host(s, s->to[d]);
+	uint32_t elsewhere = r->n_staying - domain_stays_on_host(s, s->at[d]) - domain_stays_on_host(s, s->to[d]);
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		elsewhere -= r->on[s->assumed.hosts[i]].here.held;
-	if (s->along && stays_on_host(s, s->at[d]))
-		elsewhere -= count_others_in_zone(s, r, d, s->at[d]).held;
-	return elsewhere > 0 && count_others_in_zone(s, r, d, h).held == 0;
+	if (s->along && domain_stays_on_host(s, s->at[d]))
+		elsewhere -= count_rule_members_in_zone(s, r, d, s->at[d]).held;
+	return elsewhere > 0 && count_rule_members_in_zone(s, r, d, h).held == 0;
 }
 
 static uint32_t affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
@@ -66,7 +67,7 @@ static uint32_t affinity_cost(const struct sched *s, const struct sched__rule *r
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		others -= r->on[s->assumed.hosts[i]].here.bound;
-	return others - count_others_in_zone(s, r, d, h).bound;
+	return others - count_rule_members_in_zone(s, r, d, h).bound;
 }
 
 static uint32_t host_rule_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
@@ -113,7 +114,7 @@ bool sched__rule_excludes_host(const struct sched *s, uint32_t d, int h)
 	return false;
 }
 
-bool sched_forbids(const struct sched *s, size_t domain, int host, char *why, size_t size)
+bool sched_rule_forbids_host(const struct sched *s, size_t domain, int host, char *why, size_t size)
 {
 	const struct sched__rule *r = sched__find_forbidding_rule(s, (uint32_t)domain, host);
 
@@ -152,10 +153,10 @@ const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint3
 }
 
 /* Returns whether a member on `other` is why the rule is against host h. */
-static bool causes_violation(const struct sched *s, const struct sched__rule *r, int h, int other)
+static bool causes_rule_violation(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
 	if (r->is->kind == SCHED_APART)
-		return is_in_zone(s, r, h, other);
+		return is_host_in_zone(s, r, h, other);
 	return other >= 0 && other != h && !sched_hosts_has(&s->lost, other);
 }
 
@@ -167,9 +168,9 @@ void sched__describe_rule(const struct sched *s, const struct sched__rule *r, ui
 	}
 	for (size_t i = 0; i < r->n; i++) {
 		uint32_t m = r->members[i];
-		int on = causes_violation(s, r, h, s->at[m]) ? s->at[m] : s->to[m];
+		int on = causes_rule_violation(s, r, h, s->at[m]) ? s->at[m] : s->to[m];
 
-		if (m == d || !causes_violation(s, r, h, on))
+		if (m == d || !causes_rule_violation(s, r, h, on))
 			continue;
 		snprintf(why, size, "rule '%s' (%s): %s is on %s", r->is->name, r->kind->name, s->c->domains[m].name,
 			 s->c->hosts[on].name);
@@ -196,7 +197,7 @@ static uint32_t moves_to_satisfy_rule(const struct sched *s, const struct sched_
 }
 
 /* Describes the first breach: "web1 is on hostA; rule 'web' (apart): web2 is on hostA". */
-static void describe_violation(const struct sched *s, const struct sched__rule *r, char *why, size_t size)
+static void describe_rule_violation(const struct sched *s, const struct sched__rule *r, char *why, size_t size)
 {
 	*why = '\0';
 	for (size_t i = 0; i < r->n; i++) {
@@ -224,7 +225,7 @@ size_t sched_rule_violations(const struct sched *s, struct sched_breach *ret, si
 		if (ret && n < max) {
 			ret[n].rule = (uint32_t)i;
 			ret[n].moves = moves;
-			describe_violation(s, &s->rules[i], ret[n].why, sizeof(ret[n].why));
+			describe_rule_violation(s, &s->rules[i], ret[n].why, sizeof(ret[n].why));
 		}
 		n++;
 	}
@@ -233,13 +234,13 @@ size_t sched_rule_violations(const struct sched *s, struct sched_breach *ret, si
 
 /* ---- members */
 
-bool sched_rule_selects(const struct sched_domain *domain, const char *const *who, size_t n)
+bool sched_rule_selects_domain(const struct sched_domain *domain, const char *const *who, size_t n)
 {
-	return derived_selects_domain(who, n, domain->name, domain->labels, domain->n_labels);
+	return derived_selectors_match_domain(who, n, domain->name, domain->labels, domain->n_labels);
 }
 
 /* Returns the value of a host's label, or NULL. */
-static const char *label_value(const struct sched_host *host, const char *key)
+static const char *host_label_value(const struct sched_host *host, const char *key)
 {
 	size_t length = strlen(key);
 
@@ -254,19 +255,19 @@ struct labelled {
 	int host;
 };
 
-static int compare_values(const struct labelled *a, const struct labelled *b)
+static int compare_label_values(const struct labelled *a, const struct labelled *b)
 {
 	return a->value && b->value ? strcmp(a->value, b->value) : !b->value - !a->value;
 }
 
-static int compare_by_value(const void *x, const void *y)
+static int compare_hosts_by_label(const void *x, const void *y)
 {
 	const struct labelled *a = x, *b = y;
 
-	return compare_values(a, b) ?: a->host - b->host;
+	return compare_label_values(a, b) ?: a->host - b->host;
 }
 
-static int find_zones(const struct sched *s, struct sched__rule *r)
+static int find_rule_zones(const struct sched *s, struct sched__rule *r)
 {
 	int n = (int)s->c->n_hosts;
 	struct labelled *hosts;
@@ -282,10 +283,10 @@ static int find_zones(const struct sched *s, struct sched__rule *r)
 	if (!hosts)
 		return -1;
 	for (int h = 0; h < n; h++)
-		hosts[h] = (struct labelled){label_value(&s->c->hosts[h], r->is->across), h};
-	qsort(hosts, s->c->n_hosts, sizeof(*hosts), compare_by_value);
+		hosts[h] = (struct labelled){host_label_value(&s->c->hosts[h], r->is->across), h};
+	qsort(hosts, s->c->n_hosts, sizeof(*hosts), compare_hosts_by_label);
 	for (int i = 1; i < n; i++)
-		if (compare_values(&hosts[i - 1], &hosts[i]) == 0)
+		if (compare_label_values(&hosts[i - 1], &hosts[i]) == 0)
 			r->on[hosts[i].host].first = r->on[hosts[i - 1].host].first;
 	free(hosts);
 	return 0;
@@ -303,10 +304,10 @@ static void merge_affinity_groups(struct sched *s, uint32_t a, uint32_t b)
 	s->mate[b] = next;
 }
 
-static int find_members(struct sched *s, struct sched__rule *r)
+static int find_rule_domains(struct sched *s, struct sched__rule *r)
 {
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		if (sched_rule_selects(&s->c->domains[d], r->is->who, r->is->n_who))
+		if (sched_rule_selects_domain(&s->c->domains[d], r->is->who, r->is->n_who))
 			s->scratch[r->n++] = d;
 	r->members = malloc((r->n + 1) * sizeof(*r->members));
 	if (!r->members)
@@ -326,7 +327,7 @@ int sched__compile_rules(struct sched *s)
 	for (size_t i = 0; i < s->c->n_rules; i++) {
 		s->rules[i].is = &s->c->rules[i];
 		s->rules[i].kind = &kinds[s->c->rules[i].kind];
-		if (find_zones(s, &s->rules[i]) || find_members(s, &s->rules[i]))
+		if (find_rule_zones(s, &s->rules[i]) || find_rule_domains(s, &s->rules[i]))
 			return -1;
 	}
 	for (size_t d = 0; d < s->c->n_domains; d++)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void account_resources(struct sched *s, uint32_t d, int h, int sign)
+static void account_host_resources(struct sched *s, uint32_t d, int h, int sign)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 	struct sched__use *use = &s->use[h];
@@ -24,14 +24,14 @@ static void account_resources(struct sched *s, uint32_t d, int h, int sign)
 	}
 }
 
-void sched__allocate(struct sched *s, uint32_t d, int h)
+void sched__allocate_on_host(struct sched *s, uint32_t d, int h)
 {
-	account_resources(s, d, h, 1);
+	account_host_resources(s, d, h, 1);
 }
 
-void sched__release(struct sched *s, uint32_t d, int h)
+void sched__release_from_host(struct sched *s, uint32_t d, int h)
 {
-	account_resources(s, d, h, -1);
+	account_host_resources(s, d, h, -1);
 }
 
 static void account_rule_members(struct sched__rule *r, int h, int sign)
@@ -56,9 +56,9 @@ void sched__set_target_host(struct sched *s, uint32_t d, int from, int to)
 void sched__move_domain(struct sched *s, uint32_t d, int to)
 {
 	if (s->at[d] >= 0)
-		sched__release(s, d, s->at[d]);
+		sched__release_from_host(s, d, s->at[d]);
 	if (to >= 0)
-		sched__allocate(s, d, to);
+		sched__allocate_on_host(s, d, to);
 	sched__set_target_host(s, d, s->at[d], to);
 	s->at[d] = (int16_t)to;
 }
@@ -84,7 +84,7 @@ size_t sched__gather_affinity_group(struct sched *s, uint32_t d)
 }
 
 /* Load of other processes stays on the host, whatever moves. */
-static void count_other_load(struct sched *s)
+static void count_non_domain_load(struct sched *s)
 {
 	for (size_t h = 0; h < s->c->n_hosts; h++) {
 		double other = s->c->hosts[h].load_10m - s->use[h].load;
@@ -95,7 +95,7 @@ static void count_other_load(struct sched *s)
 	}
 }
 
-static void reset_hosts(struct sched *s)
+static void reset_sched_hosts(struct sched *s)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		enum sched_mode mode = s->c->hosts[h].mode;
@@ -107,7 +107,7 @@ static void reset_hosts(struct sched *s)
 }
 
 /* Takes the domain's state from the snapshot. */
-static void load_domain(struct sched *s, uint32_t d)
+static void load_sched_domain(struct sched *s, uint32_t d)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
@@ -117,26 +117,26 @@ static void load_domain(struct sched *s, uint32_t d)
 	s->trial[d] = SCHED_NOWHERE;
 	s->due[d] = false;
 	if (s->at[d] >= 0)
-		sched__allocate(s, d, s->at[d]);
+		sched__allocate_on_host(s, d, s->at[d]);
 	if (s->to[d] >= 0)
-		sched__allocate(s, d, s->to[d]);
+		sched__allocate_on_host(s, d, s->to[d]);
 	sched__set_target_host(s, d, SCHED_NOWHERE, sched__target_host(s, d));
 }
 
-/* The reverse of load_domain(). */
-static void unload_domain(struct sched *s, uint32_t d)
+/* The reverse of load_sched_domain(). */
+static void unload_sched_domain(struct sched *s, uint32_t d)
 {
 	if (s->at[d] >= 0)
-		sched__release(s, d, s->at[d]);
+		sched__release_from_host(s, d, s->at[d]);
 	if (s->to[d] >= 0)
-		sched__release(s, d, s->to[d]);
+		sched__release_from_host(s, d, s->to[d]);
 	sched__set_target_host(s, d, sched__target_host(s, d), SCHED_NOWHERE);
 }
 
 void sched_update_domain(struct sched *s, size_t domain)
 {
-	unload_domain(s, (uint32_t)domain);
-	load_domain(s, (uint32_t)domain);
+	unload_sched_domain(s, (uint32_t)domain);
+	load_sched_domain(s, (uint32_t)domain);
 }
 
 void sched_replace_domain(struct sched *s, struct sched_domain *in_snapshot, const struct sched_domain *now)
@@ -144,9 +144,9 @@ void sched_replace_domain(struct sched *s, struct sched_domain *in_snapshot, con
 	uint32_t d = (uint32_t)(in_snapshot - s->c->domains);
 
 	s->sorted = s->sorted && now->memory_bytes == in_snapshot->memory_bytes;
-	unload_domain(s, d);
+	unload_sched_domain(s, d);
 	*in_snapshot = *now;
-	load_domain(s, d);
+	load_sched_domain(s, d);
 }
 
 void sched_update_hosts(struct sched *s)
@@ -157,15 +157,15 @@ void sched_update_hosts(struct sched *s)
 void sched__reset(struct sched *s)
 {
 	memset(s->use, 0, s->c->n_hosts * sizeof(*s->use));
-	reset_hosts(s);
+	reset_sched_hosts(s);
 	for (size_t r = 0; r < s->c->n_rules; r++) {
 		for (size_t h = 0; h < s->c->n_hosts; h++)
 			s->rules[r].on[h] = (struct sched__place){.first = s->rules[r].on[h].first};
 		s->rules[r].n_staying = s->rules[r].n_bound = 0;
 	}
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
-		load_domain(s, d);
-	count_other_load(s);
+		load_sched_domain(s, d);
+	count_non_domain_load(s);
 }
 
 bool sched_equals(const struct sched *a, const struct sched *b)
@@ -181,7 +181,7 @@ bool sched_equals(const struct sched *a, const struct sched *b)
 	return same;
 }
 
-static int compare_size(const void *a, const void *b, void *domains)
+static int compare_domain_size(const void *a, const void *b, void *domains)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 	const struct sched_domain *all = domains;
@@ -198,12 +198,12 @@ const uint32_t *sched__domains_by_size(struct sched *s)
 		return s->by_size;
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		s->by_size[d] = d;
-	qsort_r(s->by_size, s->c->n_domains, sizeof(*s->by_size), compare_size, (void *)s->c->domains);
+	qsort_r(s->by_size, s->c->n_domains, sizeof(*s->by_size), compare_domain_size, (void *)s->c->domains);
 	s->sorted = true;
 	return s->by_size;
 }
 
-static bool allocate_buffers(struct sched *s)
+static bool allocate_sched_buffers(struct sched *s)
 {
 	size_t n = s->c->n_domains + 1;
 
@@ -236,7 +236,7 @@ struct sched *sched_new(const struct sched_cluster *cluster)
 	if (!s)
 		return NULL;
 	s->c = cluster;
-	if (!allocate_buffers(s) || sched__compile_rules(s))
+	if (!allocate_sched_buffers(s) || sched__compile_rules(s))
 		return sched_free(s);
 	sched__reset(s);
 	return s;

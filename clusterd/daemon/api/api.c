@@ -16,7 +16,7 @@
 /* ---- A worker follows the reports of the other hosts only while its clients need them (soft_state.h). So the first
  * such request waits a moment, until the member has sent them. */
 
-static bool needs_host_reports(const struct api_client *client, const Gantry__CtlMessage *m)
+static bool request_needs_host_reports(const struct api_client *client, const Gantry__CtlMessage *m)
 {
 	/* Such a request is refused anyway. */
 	if (client->unprivileged && !*m->credential)
@@ -26,16 +26,16 @@ static bool needs_host_reports(const struct api_client *client, const Gantry__Ct
 }
 
 /* Returns true, and takes ownership of the request, if it has to wait for them. */
-static bool defer_request(struct api_client *client, Gantry__CtlMessage *m)
+static bool defer_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
-	if (!needs_host_reports(client, m) || api__want_host_reports(client->api) ||
+	if (!request_needs_host_reports(client, m) || api__want_host_reports(client->api) ||
 	    client->n_held == LIMIT_API_REQUESTS)
 		return false;
 	PB_APPEND(client, held, m);
 	return true;
 }
 
-static void handle_request(struct api_client *client, Gantry__CtlMessage *m);
+static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m);
 
 /* Handles the client's held requests if the reports have arrived. */
 static void resume_deferred_requests(struct api_client *client)
@@ -46,7 +46,7 @@ static void resume_deferred_requests(struct api_client *client)
 		Gantry__CtlMessage *m = client->held[0];
 
 		pb_array_remove(&client->held, &client->n_held, 0);
-		handle_request(client, m);
+		handle_api_request(client, m);
 	}
 }
 
@@ -60,14 +60,14 @@ static void free_deferred_requests(struct api_client *client)
 /* ---- clients */
 
 /* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__authorize(). */
-static const char *refusal_reason(struct api_client *client, const Gantry__CtlMessage *m)
+static const char *request_refusal_reason(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *peer;
 
 	if (!client->remote)
 		return NULL;
-	peer = rpc_conn_peer(client->conn);
+	peer = rpc_conn_peer_name(client->conn);
 	/* Removed hosts send this to find out that they were removed. */
 	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		return NULL;
@@ -83,7 +83,7 @@ static const char *refusal_reason(struct api_client *client, const Gantry__CtlMe
 	return NULL;
 }
 
-static void deny_request(struct api_client *client, const char *why)
+static void deny_api_request(struct api_client *client, const char *why)
 {
 	/* Hosts send these by themselves, also before the others know them. */
 	if (client->message->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCH &&
@@ -94,7 +94,7 @@ static void deny_request(struct api_client *client, const char *why)
 	api__send_error(client, client->message->id, STATUS(PERMISSION), "%s", why);
 }
 
-static void on_console(struct api_client *client, Gantry__CtlMessage *m)
+static void dispatch_console_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN)
 		api__on_console_open(client, m->id, m->console_open);
@@ -105,7 +105,7 @@ static void on_console(struct api_client *client, Gantry__CtlMessage *m)
 }
 
 /* Handles requests that an agent, another program or a thread answers. */
-static void on_query(struct api_client *client, Gantry__CtlMessage *m)
+static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
 		api__on_image_read(client, m->id, m->image_read);
@@ -118,7 +118,7 @@ static void on_query(struct api_client *client, Gantry__CtlMessage *m)
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK)
 		api__on_network_check(client, m->id, m->network_check);
 	else
-		api__on_usage(client, m);
+		api__on_usage_request(client, m);
 }
 
 static void on_join_request(struct api_client *client, Gantry__CtlMessage *m)
@@ -137,12 +137,12 @@ static void on_recovery_request(struct api_client *client, Gantry__CtlMessage *m
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		api__on_membership_check(client, m->id, m->membership_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_RECOVER)
-		api__on_recover(client, m->id, m->recover);
+		api__on_quorum_recovery(client, m->id, m->recover);
 	else
-		api__on_backup(client, m->id, m->backup);
+		api__on_cluster_backup(client, m->id, m->backup);
 }
 
-static void on_guest_command(struct api_client *client, Gantry__CtlMessage *m)
+static void dispatch_guest_command(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT)
 		api__on_guest_command(client, m->id, m->domain_act);
@@ -150,10 +150,10 @@ static void on_guest_command(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_guest_command_data(client);
 }
 
-static void on_other_request(struct api_client *client, Gantry__CtlMessage *m)
+static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
-		api__on_factors(client, m->id, m->factors);
+		api__on_second_factor_request(client, m->id, m->factors);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN)
 		api__on_peer_allow(client, m->id, m->peer_allow_token);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
@@ -168,7 +168,7 @@ static void on_other_request(struct api_client *client, Gantry__CtlMessage *m)
 				GANTRY_VERSION);
 }
 
-static void on_propose(struct api_client *client, uint64_t id, Gantry__Command *command)
+static void on_propose_request(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api_request *r = api__prepare_proposal(client, id, NULL, command);
 
@@ -178,17 +178,17 @@ static void on_propose(struct api_client *client, uint64_t id, Gantry__Command *
 	api__propose(r, command);
 }
 
-static void on_request(struct api_client *client, Gantry__CtlMessage *m)
+static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_PROPOSE:
-		on_propose(client, m->id, m->propose->command);
+		on_propose_request(client, m->id, m->propose->command);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGIN:
 		api__on_login(client, m->id, m->login);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_STATUS_REQUEST:
-		api__on_status(client, m->id);
+		api__on_cluster_status(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST:
 		api__on_model_request(client, m->id, m->model_request);
@@ -205,13 +205,13 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 		on_join_request(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
-		api__on_ca_key(client, m->id);
+		api__on_ca_key_request(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_WHAT_IF:
 		api__on_what_if(client, m->id, m->what_if);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST:
-		api__on_plan_request(client, m->id, m->plan_request);
+		api__on_plan_placement_request(client, m->id, m->plan_request);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_FENCE_TEST:
 		api__on_fence_test(client, m->id, m->fence_test);
@@ -229,11 +229,11 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_NETWORK_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST:
 	case GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST:
-		on_query(client, m);
+		dispatch_api_query(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT:
 	case GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT_MORE:
-		on_guest_command(client, m);
+		dispatch_guest_command(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
@@ -243,15 +243,15 @@ static void on_request(struct api_client *client, Gantry__CtlMessage *m)
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA:
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE:
-		on_console(client, m);
+		dispatch_console_request(client, m);
 		break;
 	default:
-		on_other_request(client, m);
+		dispatch_other_api_request(client, m);
 	}
 }
 
 /* Frees the client and cancels its requests. */
-static void client_free(struct api_client *client)
+static void api_client_free(struct api_client *client)
 {
 	struct api_client **at = &client->api->clients;
 
@@ -265,7 +265,7 @@ static void client_free(struct api_client *client)
 	api__notify_test_cancel(client->notify_test);
 	api__firewall_cancel_query(client->firewall);
 	api__fence_tests_client_gone(client);
-	api__checks_client_gone(client);
+	api__migrate_checks_client_gone(client);
 	api__transfers_client_gone(client);
 	api__usage_client_gone(client);
 	api__forwards_client_gone(client);
@@ -277,13 +277,13 @@ static void client_free(struct api_client *client)
 		at = &(*at)->next;
 	*at = client->next;
 	api__watches_free(client);
-	api__backup_drop(client);
+	api__free_cluster_backup(client);
 	free(client->name);
 	free(client);
 }
 
 /* Hands the connection over to the log, as another host's clusterd has requested. */
-static void on_link_request(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
+static void on_member_link_request(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
 	struct api *api = client->api;
 	struct rpc_conn *conn = client->conn;
@@ -291,11 +291,11 @@ static void on_link_request(struct api_client *client, uint64_t id, const Gantry
 
 	if (!host)
 		return;
-	client_free(client);
+	api_client_free(client);
 	api->ops.take_link(api->data, host->node_id, link->worker != 0, conn);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_client *client = data;
 	Gantry__CtlMessage *m = frame->kind == FRAME_CTL
@@ -312,30 +312,31 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (refusal_reason(client, m) || !defer_request(client, m))
-		handle_request(client, m);
+	if (request_refusal_reason(client, m) || !defer_api_request(client, m))
+		handle_api_request(client, m);
 }
 
 /* Checks and handles a request, and frees it. */
-static void handle_request(struct api_client *client, Gantry__CtlMessage *m)
+static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
-	const char *why = refusal_reason(client, m);
+	const char *why = request_refusal_reason(client, m);
 
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
-		on_link_request(client, m->id, m->link);
+		on_member_link_request(client, m->id, m->link);
 	} else {
 		client->message = m;
 		if (why)
-			deny_request(client, why);
-		else if (api__authorize(client, m) && !api__refuse_worker(client, m) && !api__on_audit(client, m) &&
-			 !api__on_users(client, m) && !api__on_transfer(client, m))
-			on_request(client, m);
+			deny_api_request(client, why);
+		else if (api__authorize(client, m) && !api__refuse_worker(client, m) &&
+			 !api__on_audit_query(client, m) && !api__on_users_request(client, m) &&
+			 !api__on_file_transfer(client, m))
+			dispatch_api_request(client, m);
 		client->message = NULL;
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_api_client_open(struct rpc_conn *conn, void *data)
 {
 	const struct api_client *client = data;
 
@@ -343,27 +344,29 @@ static void on_open(struct rpc_conn *conn, void *data)
 		rpc_conn_reject(conn, client->refusal);
 }
 
-static void on_drain(struct rpc_conn *conn, void *data)
+static void on_api_client_writable(struct rpc_conn *conn, void *data)
 {
 	api__console_client_drained(data);
 	api__repository_client_drained(data);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_api_client_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct api_client *client = data;
 	struct api *api = client->api;
 
 	if (rc < 0 && client->remote)
 		log_info("client %s: %s", rpc_conn_address(conn), err->text);
-	client_free(client);
+	api_client_free(client);
 	api__finish_close_if_idle(api);
 }
 
-static void accept_client(struct api *api, struct rpc_conn *conn, bool remote)
+static void accept_api_client(struct api *api, struct rpc_conn *conn, bool remote)
 {
-	static const struct rpc_callbacks callbacks = {
-		.on_open = on_open, .on_frame = on_frame, .on_close = on_close, .on_drain = on_drain};
+	static const struct rpc_callbacks callbacks = {.on_open = on_api_client_open,
+						       .on_frame = on_api_client_frame,
+						       .on_close = on_api_client_close,
+						       .on_drain = on_api_client_writable};
 	struct api_client *client = mem_alloc(sizeof(*client));
 
 	client->api = api;
@@ -380,14 +383,14 @@ static void accept_client(struct api *api, struct rpc_conn *conn, bool remote)
 	client->closing = client->refusal != NULL;
 }
 
-static void on_accept_unix(struct rpc_conn *conn, void *data)
+static void on_api_accept_unix(struct rpc_conn *conn, void *data)
 {
-	accept_client(data, conn, false);
+	accept_api_client(data, conn, false);
 }
 
-static void on_accept_tls(struct rpc_conn *conn, void *data)
+static void on_api_accept_tls(struct rpc_conn *conn, void *data)
 {
-	accept_client(data, conn, true);
+	accept_api_client(data, conn, true);
 }
 
 /* ---- beginning and end */
@@ -413,7 +416,7 @@ struct api *api_new(uv_loop_t *loop, const struct api_config *config, const stru
 
 int api_listen_unix(struct api *api, const char *path, struct err *err)
 {
-	int rc = rpc_listen_unix(api->loop, path, 1u << FRAME_CTL, on_accept_unix, api, &api->unix_listener, err);
+	int rc = rpc_listen_unix(api->loop, path, 1u << FRAME_CTL, on_api_accept_unix, api, &api->unix_listener, err);
 
 	/* All users may connect. Those other than root need a token (api_access.c), as over HTTPS. */
 	if (rc == 0 && chmod(path, 0666) < 0)
@@ -423,8 +426,8 @@ int api_listen_unix(struct api *api, const char *path, struct err *err)
 
 int api_listen_tls(struct api *api, const char *address, int port, struct tls_context *tls, struct err *err)
 {
-	int rc = rpc_listen_tls(api->loop, address, port, tls, false, 1u << FRAME_CTL | 1u << FRAME_LOG, on_accept_tls,
-				api, &api->tls_listener, err);
+	int rc = rpc_listen_tls(api->loop, address, port, tls, false, 1u << FRAME_CTL | 1u << FRAME_LOG,
+				on_api_accept_tls, api, &api->tls_listener, err);
 
 	if (rc == 0) {
 		api->tls = tls;
@@ -466,7 +469,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 	if (api->tls_listener)
 		rpc_listener_close(api->tls_listener);
 	api__fence_tests_close(api);
-	api__checks_close(api);
+	api__migrate_checks_close(api);
 	api__transfers_close(api);
 	api__logins_close(api);
 	api__oidc_close(api);

@@ -39,13 +39,13 @@ struct api_ops {
 	bool (*demoted)(void *data, const Gantry__CtlMembershipCheck *request);
 	/* node_known_member() */
 	const Gantry__Host *(*known_member)(void *data, size_t i);
-	/* See cluster_node_recover(). */
+	/* See cluster_node_recover_quorum(). */
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
 	/* See member_links_accept(), which takes ownership of the connection. */
 	void (*take_link)(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn);
 	/* See usage_sync_gap_reason(). */
 	char *(*usage_note)(void *data);
-	/* See whatif_fail(). The caller frees *ret. */
+	/* See whatif_fail_hosts(). The caller frees *ret. */
 	int (*what_if)(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
 };
 

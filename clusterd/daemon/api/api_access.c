@@ -12,7 +12,7 @@
 
 /* Returns whether the message needs no token: it belongs to a login, or continues something that was permitted
  * before. */
-static bool needs_no_token(const Gantry__CtlMessage *m)
+static bool request_needs_no_token(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA ||
@@ -37,13 +37,13 @@ static void refuse_unauthenticated(struct api_client *client, const Gantry__CtlM
 	api__send(client, m->id, &message);
 }
 
-static bool authorize_request(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
+static bool authorize_api_request(struct api_client *client, const struct model *model, const Gantry__CtlMessage *m)
 {
 	char hash[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
 	client->user = NULL;
-	if (needs_no_token(m) || (!*m->credential && !client->unprivileged))
+	if (request_needs_no_token(m) || (!*m->credential && !client->unprivileged))
 		return true;
 	credential_hash(m->credential, hash);
 	client->user = access_user_by_token(model, hash, api__wall_ms());
@@ -58,7 +58,7 @@ static bool authorize_request(struct api_client *client, const struct model *mod
 		return false; /* only registers the token */
 	if (access_check_query(model, client->user, m, &err) == 0)
 		return true;
-	api__audit_checked(client, &err);
+	api__audit_checked_request(client, &err);
 	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return false;
 }
@@ -70,9 +70,9 @@ bool api__authorize(struct api_client *client, Gantry__CtlMessage *m)
 
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE)
 		api__mark_fence_secrets(m->propose->command);
-	if (!authorize_request(client, model, m))
+	if (!authorize_api_request(client, model, m))
 		return false;
 	access_names_to_uuids(model, m);
-	api__audit_checked(client, NULL);
+	api__audit_checked_request(client, NULL);
 	return true;
 }

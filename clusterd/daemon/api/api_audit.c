@@ -16,7 +16,7 @@
 
 /* Returns the address of the HTTPS client for which the message was sent, or NULL. Only gantry-httpd and root can name
  * one. */
-static const char *https_address(const struct api_client *client, const Gantry__CtlMessage *m)
+static const char *https_client_address(const struct api_client *client, const Gantry__CtlMessage *m)
 {
 	bool login = m->body_case == GANTRY__CTL_MESSAGE__BODY_LOGIN;
 	const char *address = login ? m->login->address : m->address;
@@ -31,9 +31,9 @@ static const char *https_address(const struct api_client *client, const Gantry__
 	return inet_pton(AF_INET, address, &bytes) == 1 || inet_pton(AF_INET6, address, &bytes) == 1 ? address : NULL;
 }
 
-static char *own_address(const struct api_client *client)
+static char *direct_client_address(const struct api_client *client)
 {
-	const char *peer = rpc_conn_peer(client->conn), *label = rpc_conn_address(client->conn);
+	const char *peer = rpc_conn_peer_name(client->conn), *label = rpc_conn_address(client->conn);
 	const char *port = strrchr(label, ':');
 
 	if (!client->remote)
@@ -46,9 +46,9 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
-	bool trusted = client->remote ? rpc_conn_peer(client->conn) != NULL : !client->unprivileged;
-	const char *https = https_address(client, m);
-	_cleanup_free_ char *own = own_address(client);
+	bool trusted = client->remote ? rpc_conn_peer_name(client->conn) != NULL : !client->unprivileged;
+	const char *https = https_client_address(client, m);
+	_cleanup_free_ char *own = direct_client_address(client);
 	const Gantry__Token *token = NULL;
 
 	if (*m->credential) {
@@ -117,7 +117,7 @@ void api__audit_action(struct api_client *client, const char *action, const char
 	record_audit_entry(client->api, e, status, why);
 }
 
-void api__audit_checked(struct api_client *client, const struct err *refusal)
+void api__audit_checked_request(struct api_client *client, const struct err *refusal)
 {
 	struct access_object on;
 
@@ -128,7 +128,7 @@ void api__audit_checked(struct api_client *client, const struct err *refusal)
 		api__audit(client, STATUS(PERMISSION), refusal->text);
 }
 
-void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result)
+void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandResult *result)
 {
 	Gantry__Command *command;
 	Gantry__AuditEntry *e;

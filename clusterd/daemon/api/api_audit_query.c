@@ -14,7 +14,7 @@ struct query {
 	uint64_t appended; /* of audit_log_state, when it was asked */
 };
 
-static void send_empty_reply(struct api_request *r, const Gantry__CommandResult *result)
+static void send_empty_audit_reply(struct api_request *r, const Gantry__CommandResult *result)
 {
 }
 
@@ -45,15 +45,15 @@ static int run_audit_query(struct audit_db *db, void *data, struct err *err)
 	return rc;
 }
 
-static void on_done(void *data, int rc, const struct err *err)
+static void on_audit_query_done(void *data, int rc, const struct err *err)
 {
 	struct query *q = data;
 	struct api_request *r = q->request;
 	struct api *api = q->api;
 
 	if (q->reply->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED)
-		audit_log_missing(api->config.audit, &q->reply->audit_fetched->missing,
-				  &q->reply->audit_fetched->n_missing);
+		audit_log_describe_gaps(api->config.audit, &q->reply->audit_fetched->missing,
+					&q->reply->audit_fetched->n_missing);
 	if (r->client && rc == 0 && q->reply->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED &&
 	    q->message->audit_fetch->own_only && !q->reply->audit_fetched->more)
 		audit_peers_mark_fetched(api->config.audit_peers, q->appended);
@@ -71,12 +71,13 @@ static void on_done(void *data, int rc, const struct err *err)
 	api__finish_close_if_idle(api);
 }
 
-static void on_synced(void *data, const Gantry__AuditVerified *found)
+static void on_audit_peers_synced(void *data, const Gantry__AuditVerified *found)
 {
 	struct query *q = data;
 
 	if (!found) {
-		on_done(q, -1, &(struct err){.status = STATUS(UNAVAILABLE), .text = "clusterd is shutting down"});
+		on_audit_query_done(q, -1,
+				    &(struct err){.status = STATUS(UNAVAILABLE), .text = "clusterd is shutting down"});
 		return;
 	}
 	if (q->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY) {
@@ -91,7 +92,7 @@ static void on_synced(void *data, const Gantry__AuditVerified *found)
 		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE;
 		q->reply->audit_page = page;
 	}
-	audit_log_queue_job(q->api->config.audit, run_audit_query, on_done, q);
+	audit_log_queue_job(q->api->config.audit, run_audit_query, on_audit_query_done, q);
 }
 
 static void start_audit_query(struct api_client *client, const Gantry__CtlMessage *m)
@@ -102,7 +103,7 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	struct api_request *r;
 	struct query *q;
 
-	if (!fetch && api__forward(client, "the audit log"))
+	if (!fetch && api__forward_to_member(client, "the audit log"))
 		return;
 	if (!api->config.audit || (!fetch && api->n_audit_queries >= LIMIT_AUDIT_LOG_QUERIES)) {
 		api__send_error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again",
@@ -112,7 +113,7 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	r = api__request_new(client, m->id);
 	if (!r)
 		return;
-	r->then = send_empty_reply;
+	r->then = send_empty_audit_reply;
 	q = mem_alloc(sizeof(*q));
 	*q = (struct query){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init),
 			    audit_log_state(api->config.audit)->appended};
@@ -121,17 +122,17 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	if (fetch) {
 		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED;
 		q->reply->audit_fetched = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
-		audit_log_queue_job(api->config.audit, run_audit_query, on_done, q);
+		audit_log_queue_job(api->config.audit, run_audit_query, on_audit_query_done, q);
 	} else if (!verify && *m->audit_query->after) {
 		/* The first page has waited for the other hosts. */
-		on_synced(q, audit_peers_last_result(api->config.audit_peers));
+		on_audit_peers_synced(q, audit_peers_last_result(api->config.audit_peers));
 	} else {
-		audit_peers_sync(api->config.audit_peers, verify, client->remote ? rpc_conn_peer(client->conn) : NULL,
-				 on_synced, q);
+		audit_peers_sync(api->config.audit_peers, verify,
+				 client->remote ? rpc_conn_peer_name(client->conn) : NULL, on_audit_peers_synced, q);
 	}
 }
 
-bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m)
+bool api__on_audit_query(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY &&

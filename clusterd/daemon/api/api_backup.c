@@ -10,16 +10,16 @@
 
 #define AUTHKEY_MAX 4096
 
-static void wipe_backup(struct buf *b)
+static void wipe_cluster_backup_buffer(struct buf *b)
 {
 	if (b->data)
 		explicit_bzero(b->data, b->len);
 	buf_free(b);
 }
 
-void api__backup_drop(struct api_client *client)
+void api__free_cluster_backup(struct api_client *client)
 {
-	wipe_backup(&client->backup);
+	wipe_cluster_backup_buffer(&client->backup);
 }
 
 static ProtobufCBinaryData to_binary_data(const struct buf *b)
@@ -38,7 +38,7 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 	if (rc == 0)
 		rc = atomic_file_read(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
 	if (rc == 0) {
-		model_snapshot(api->ops.model(api->data), &state);
+		model_serialize(api->ops.model(api->data), &state);
 		backup.release = (char *)GANTRY_VERSION;
 		backup.saved_ms = (uint64_t)time(NULL) * 1000;
 		backup.host = (char *)api->config.host;
@@ -48,14 +48,14 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 		backup.authkey = to_binary_data(&authkey);
 		pb_pack(&backup, out);
 	}
-	wipe_backup(&state);
+	wipe_cluster_backup_buffer(&state);
 	buf_free(&ca);
-	wipe_backup(&ca_key);
-	wipe_backup(&authkey);
+	wipe_cluster_backup_buffer(&ca_key);
+	wipe_cluster_backup_buffer(&authkey);
 	return rc;
 }
 
-void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request)
+void api__on_cluster_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlBackupPart part = GANTRY__CTL_BACKUP_PART__INIT;
@@ -68,7 +68,7 @@ void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBac
 		return;
 	}
 	if (!request->offset) {
-		api__backup_drop(client);
+		api__free_cluster_backup(client);
 		if (build_cluster_backup(api, &client->backup, &err) < 0) {
 			api__send_error(client, id, STATUS(UNAVAILABLE),
 					"host %s does not have all keys of the cluster: %s", api->config.host,
@@ -88,5 +88,5 @@ void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBac
 	message.backup_part = &part;
 	api__send_with_secrets(client, id, &message);
 	if (left == part.data.len)
-		api__backup_drop(client);
+		api__free_cluster_backup(client);
 }

@@ -15,14 +15,14 @@
 #define CONNECT_MS 5000
 #define REPLY_MS 15000
 
-static void wipe_key(struct buf *key)
+static void wipe_ca_key(struct buf *key)
 {
 	if (key->data)
 		explicit_bzero(key->data, key->len);
 	buf_free(key);
 }
 
-void api__on_ca_key(struct api_client *client, uint64_t id)
+void api__on_ca_key_request(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlCaKeyIs body = GANTRY__CTL_CA_KEY_IS__INIT;
@@ -40,7 +40,7 @@ void api__on_ca_key(struct api_client *client, uint64_t id)
 		message.ca_key_is = &body;
 		api__send_with_secrets(client, id, &message);
 	}
-	wipe_key(&key);
+	wipe_ca_key(&key);
 }
 
 /* ---- requesting the key */
@@ -63,7 +63,7 @@ static void store_ca_key(struct api *api, const char *from, const ProtobufCBinar
 	buf_free(&ca);
 }
 
-static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+static void on_ca_key_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct api *api = data;
 
@@ -76,7 +76,7 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	api__finish_close_if_idle(api);
 }
 
-static void request_key(struct api *api, const Gantry__Host *host)
+static void request_ca_key(struct api *api, const Gantry__Host *host)
 {
 	const struct rpc_call_options options = {.address = host->address,
 						 .port = api->config.port,
@@ -90,10 +90,10 @@ static void request_key(struct api *api, const Gantry__Host *host)
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_CA_KEY;
 	message.ca_key = &body;
 	str_set(&api->key_host, host->name);
-	api->key_call = rpc_call(api->loop, &options, &message, on_reply, api);
+	api->key_call = rpc_call(api->loop, &options, &message, on_ca_key_reply, api);
 }
 
-static void query_next_member(struct api *api)
+static void query_next_member_for_ca_key(struct api *api)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
@@ -102,12 +102,12 @@ static void query_next_member(struct api *api)
 
 		if (host->worker || strcmp(host->name, api->config.host) == 0)
 			continue;
-		request_key(api, host);
+		request_ca_key(api, host);
 		return;
 	}
 }
 
-static void on_fetch_timer(uv_timer_t *timer)
+static void on_ca_key_fetch_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 
@@ -116,10 +116,10 @@ static void on_fetch_timer(uv_timer_t *timer)
 		return;
 	}
 	if (!api->key_call && api->ops.is_current(api->data))
-		query_next_member(api);
+		query_next_member_for_ca_key(api);
 }
 
 void api__fetch_ca_key(struct api *api)
 {
-	uv_timer_start(&api->timer, on_fetch_timer, 0, SEEK_MS);
+	uv_timer_start(&api->timer, on_ca_key_fetch_timer, 0, SEEK_MS);
 }

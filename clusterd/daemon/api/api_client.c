@@ -29,7 +29,7 @@ void api__send(struct api_client *client, uint64_t id, Gantry__CtlMessage *messa
 {
 	Gantry__CtlMessage *shown;
 
-	if (!secrets_present(message)) {
+	if (!secrets_present_in_message(message)) {
 		api__send_with_secrets(client, id, message);
 		return;
 	}
@@ -50,7 +50,7 @@ void api__send_error(struct api_client *client, uint64_t id, Gantry__Status stat
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	err_text_tidy(text, sizeof(text));
+	err_text_fix_empty_reason(text, sizeof(text));
 	error.status = status;
 	error.text = text;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_ERROR;
@@ -58,7 +58,7 @@ void api__send_error(struct api_client *client, uint64_t id, Gantry__Status stat
 	api__send(client, id, &message);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_api_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 	void (*on_closed)(void *) = api->on_closed;
@@ -68,25 +68,25 @@ static void on_timer_closed(uv_handle_t *handle)
 	join_tokens_free(&api->tokens);
 	free(api->transfers);
 	free(api->login_limit);
-	api__factors_free(api);
+	api__second_factors_free(api);
 	for (struct api_request *r = LIST_FIRST(&api->requests); r; r = LIST_NEXT(r, of_api))
 		r->api = NULL;
 	free(api);
 	on_closed(data);
 }
 
-static void on_review_closed(uv_handle_t *handle)
+static void on_recheck_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 
-	uv_close((uv_handle_t *)&api->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&api->timer, on_api_timer_closed);
 }
 
 void api__finish_close_if_idle(struct api *api)
 {
 	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_call &&
 	    !uv_is_closing((uv_handle_t *)&api->review))
-		uv_close((uv_handle_t *)&api->review, on_review_closed);
+		uv_close((uv_handle_t *)&api->review, on_recheck_timer_closed);
 }
 
 uint64_t api__wall_ms(void)

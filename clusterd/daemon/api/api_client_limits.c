@@ -8,7 +8,7 @@
 
 #define REVIEW_MS 500
 
-static void set_limits(struct api_client *client)
+static void set_api_client_limits(struct api_client *client)
 {
 	bool unauthenticated = client->unprivileged && !*client->token;
 
@@ -41,7 +41,7 @@ static void end_client_session(struct api_client *client, const char *why)
 	api__query_fail(client->network, why);
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';
-	set_limits(client);
+	set_api_client_limits(client);
 	if (client->n_requests)
 		return;
 	client->closing = true;
@@ -49,7 +49,7 @@ static void end_client_session(struct api_client *client, const char *why)
 }
 
 /* The token is still valid: ends what the user no longer has the right for. */
-static void recheck_rights(const struct model *m, struct api_client *client, const Gantry__User *user)
+static void recheck_client_rights(const struct model *m, struct api_client *client, const Gantry__User *user)
 {
 	static const char why[] = "your right to do this was taken away";
 	const Gantry__DomainAct *act = api__query_guest_command(client->guest_command);
@@ -65,7 +65,7 @@ static void recheck_rights(const struct model *m, struct api_client *client, con
 		api__query_fail(client->guest_command, why);
 }
 
-static void recheck_client(struct api_client *client)
+static void recheck_client_session(struct api_client *client)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 	uint64_t now_ms = api__wall_ms();
@@ -84,12 +84,12 @@ static void recheck_client(struct api_client *client)
 	client->reviewed = m->state->applied_index;
 	user = access_user_by_token(m, client->token, now_ms);
 	if (user)
-		recheck_rights(m, client, user);
+		recheck_client_rights(m, client, user);
 	else
 		end_client_session(client, token_invalid_reason(m, client));
 }
 
-static void on_recheck_timer(uv_timer_t *timer)
+static void on_session_recheck_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 	bool any = false;
@@ -97,16 +97,16 @@ static void on_recheck_timer(uv_timer_t *timer)
 	for (struct api_client *c = api->clients; c; c = c->next) {
 		any |= c->unprivileged || *c->token;
 		if (!c->closing)
-			recheck_client(c);
+			recheck_client_session(c);
 	}
 	if (!any)
 		uv_timer_stop(timer);
 }
 
-static void schedule_recheck(struct api *api)
+static void schedule_session_recheck(struct api *api)
 {
 	if (!api->closing && !uv_is_active((uv_handle_t *)&api->review))
-		uv_timer_start(&api->review, on_recheck_timer, REVIEW_MS, REVIEW_MS);
+		uv_timer_start(&api->review, on_session_recheck_timer, REVIEW_MS, REVIEW_MS);
 }
 
 void api__set_client_token(struct api_client *client, const char *hash)
@@ -121,14 +121,14 @@ void api__set_client_token(struct api_client *client, const char *hash)
 	client->session = token->session;
 	client->expires_ms = token->expires_ms;
 	client->reviewed = m->state->applied_index;
-	set_limits(client);
-	schedule_recheck(client->api);
+	set_api_client_limits(client);
+	schedule_session_recheck(client->api);
 }
 
 /* ---- limits of connections */
 
 /* Counts the connections of a user of this host; others: those of all users except gantry-httpd. */
-static unsigned count_connections(const struct api *api, uid_t uid, bool others)
+static unsigned count_user_connections(const struct api *api, uid_t uid, bool others)
 {
 	unsigned n = 0;
 
@@ -144,14 +144,14 @@ void api__admit_client(struct api_client *client)
 
 	if (!client->unprivileged)
 		return;
-	set_limits(client);
-	schedule_recheck(client->api);
+	set_api_client_limits(client);
+	schedule_session_recheck(client->api);
 	if (client->uid == api->config.httpd_uid) {
-		if (count_connections(api, client->uid, false) > LIMIT_API_HTTPD)
+		if (count_user_connections(api, client->uid, false) > LIMIT_API_HTTPD)
 			client->refusal = "gantry-httpd has too many connections to clusterd: try again";
-	} else if (count_connections(api, client->uid, false) > LIMIT_API_USER) {
+	} else if (count_user_connections(api, client->uid, false) > LIMIT_API_USER) {
 		client->refusal = "you have too many connections to clusterd: close some";
-	} else if (count_connections(api, 0, true) > LIMIT_API_USERS) {
+	} else if (count_user_connections(api, 0, true) > LIMIT_API_USERS) {
 		client->refusal = "too many users of this host are connected to clusterd: try again";
 	}
 }

@@ -16,7 +16,7 @@ static uint64_t pool_available_bytes(const struct soft_state *soft, const Gantry
 	uint64_t most = 0;
 
 	for (size_t i = 0; i < soft->n; i++) {
-		const Gantry__PoolReport *report = derived_pool_report(soft->hosts[i].soft, p);
+		const Gantry__PoolReport *report = derived_host_pool_report(soft->hosts[i].soft, p);
 
 		if (!report || !report->ok)
 			continue;

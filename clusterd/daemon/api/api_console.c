@@ -21,7 +21,7 @@ struct api_console {
 	struct buf early; /* input received before the agent was connected */
 };
 
-static void send_closed(struct api_console *c, const char *reason)
+static void send_console_closed(struct api_console *c, const char *reason)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleClose body = GANTRY__CONSOLE_CLOSE__INIT;
@@ -34,7 +34,7 @@ static void send_closed(struct api_console *c, const char *reason)
 	api__send(c->client, c->id, &message);
 }
 
-static void detach_client(struct api_console *c)
+static void detach_console_client(struct api_console *c)
 {
 	if (c->client)
 		c->client->console = NULL;
@@ -43,13 +43,13 @@ static void detach_client(struct api_console *c)
 
 static void disconnect_console(struct api_console *c)
 {
-	detach_client(c);
+	detach_console_client(c);
 	if (!c->closing)
 		rpc_conn_close(c->conn, NULL);
 	c->closing = true;
 }
 
-static int send_to_agent(struct api_console *c, Gantry__AgentMessage *m)
+static int send_console_msg_to_agent(struct api_console *c, Gantry__AgentMessage *m)
 {
 	return rpc_send_message(c->conn, FRAME_AGENT, &m->base);
 }
@@ -62,10 +62,10 @@ static void send_console_input(struct api_console *c, const void *data, size_t l
 	body.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_DATA;
 	m.console_data = &body;
-	send_to_agent(c, &m);
+	send_console_msg_to_agent(c, &m);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_console_agent_open(struct rpc_conn *conn, void *data)
 {
 	struct api_console *c = data;
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
@@ -79,16 +79,16 @@ static void on_open(struct rpc_conn *conn, void *data)
 	hello.host = (char *)c->api->config.host;
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
-	send_to_agent(c, &m);
+	send_console_msg_to_agent(c, &m);
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_OPEN;
 	m.console_open = c->request;
-	send_to_agent(c, &m);
+	send_console_msg_to_agent(c, &m);
 	if (c->early.len)
 		send_console_input(c, c->early.data, c->early.len);
 	buf_free(&c->early);
 }
 
-static void relay_data(struct api_console *c, Gantry__ConsoleData *data)
+static void relay_console_output(struct api_console *c, Gantry__ConsoleData *data)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
@@ -101,7 +101,7 @@ static void relay_data(struct api_console *c, Gantry__ConsoleData *data)
 		rpc_conn_pause_reading(c->conn, true);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_console_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_console *c = data;
 	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
@@ -110,9 +110,9 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		if (!m)
 			disconnect_console(c);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_CONSOLE_DATA) {
-		relay_data(c, m->console_data);
+		relay_console_output(c, m->console_data);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_CONSOLE_CLOSE) {
-		send_closed(c, m->console_close->reason);
+		send_console_closed(c, m->console_close->reason);
 		disconnect_console(c);
 	} else if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR) {
 		if (c->client)
@@ -123,7 +123,7 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		gantry__agent_message__free_unpacked(m, NULL);
 }
 
-static void on_drain(struct rpc_conn *conn, void *data)
+static void on_console_agent_writable(struct rpc_conn *conn, void *data)
 {
 	struct api_console *c = data;
 
@@ -131,7 +131,7 @@ static void on_drain(struct rpc_conn *conn, void *data)
 		rpc_conn_pause_reading(c->client->conn, false);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_console_agent_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct api_console *c = data;
 	struct api *api = c->api;
@@ -141,10 +141,10 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 				"console of %s: its host's agent does not answer: %s", c->name,
 				rc < 0 ? err->text : "it closed the connection");
 	else if (!c->closing)
-		send_closed(c, rc < 0 ? err->text : "the agent closed the console");
+		send_console_closed(c, rc < 0 ? err->text : "the agent closed the console");
 	if (c->client && !c->client->closing)
 		rpc_conn_pause_reading(c->client->conn, false);
-	detach_client(c);
+	detach_console_client(c);
 	gantry__console_open__free_unpacked(c->request, NULL);
 	buf_free(&c->early);
 	free(c->name);
@@ -167,8 +167,10 @@ int api__connect_agent(struct api *api, const Gantry__Host *host, const struct r
 
 void api__on_console_open(struct api_client *client, uint64_t id, Gantry__ConsoleOpen *open)
 {
-	static const struct rpc_callbacks callbacks = {
-		.on_open = on_open, .on_frame = on_frame, .on_close = on_close, .on_drain = on_drain};
+	static const struct rpc_callbacks callbacks = {.on_open = on_console_agent_open,
+						       .on_frame = on_console_agent_frame,
+						       .on_close = on_console_agent_close,
+						       .on_drain = on_console_agent_writable};
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Domain *domain = model_domain(model, open->domain);
@@ -244,7 +246,7 @@ void api__console_end(struct api_client *client, const char *why)
 {
 	if (!client->console)
 		return;
-	send_closed(client->console, why);
+	send_console_closed(client->console, why);
 	disconnect_console(client->console);
 }
 

@@ -4,7 +4,7 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 
-static void free_factor_state(struct api_factor_user **at)
+static void free_second_factor_state(struct api_factor_user **at)
 {
 	struct api_factor_user *u = *at;
 
@@ -13,13 +13,13 @@ static void free_factor_state(struct api_factor_user **at)
 	free(u);
 }
 
-void api__factors_free(struct api *api)
+void api__second_factors_free(struct api *api)
 {
 	while (api->factor_users)
-		free_factor_state(&api->factor_users);
+		free_second_factor_state(&api->factor_users);
 }
 
-struct api_factor_user *api__factor_state(struct api *api, const char *name)
+struct api_factor_user *api__second_factor_state(struct api *api, const char *name)
 {
 	struct api_factor_user **at = &api->factor_users;
 
@@ -27,7 +27,7 @@ struct api_factor_user *api__factor_state(struct api *api, const char *name)
 		if (access_find_user(api__model(api), (*at)->name))
 			at = &(*at)->next;
 		else
-			free_factor_state(at);
+			free_second_factor_state(at);
 	if (!*at) {
 		*at = mem_alloc(sizeof(**at));
 		(*at)->name = str_dup(name);

@@ -12,10 +12,10 @@
 
 /* ---- challenges */
 
-static int new_challenge(struct api *api, const char *user, char **field, struct err *err)
+static int new_webauthn_challenge(struct api *api, const char *user, char **field, struct err *err)
 {
-	struct api_factor_user *u = api__factor_state(api, user);
-	int rc = credential_new(u->challenge, err);
+	struct api_factor_user *u = api__second_factor_state(api, user);
+	int rc = credential_generate(u->challenge, err);
 
 	u->challenge_ms = uv_now(api->loop);
 	if (rc == 0)
@@ -24,16 +24,16 @@ static int new_challenge(struct api *api, const char *user, char **field, struct
 }
 
 /* Returns the user's challenge only once; "" if there is none. Owner: caller. */
-static char *take_challenge(struct api *api, const char *user)
+static char *take_webauthn_challenge(struct api *api, const char *user)
 {
-	struct api_factor_user *u = api__factor_state(api, user);
+	struct api_factor_user *u = api__second_factor_state(api, user);
 	char *challenge = str_dup(uv_now(api->loop) - u->challenge_ms < LIMIT_KEY_CHALLENGE_MS ? u->challenge : "");
 
 	*u->challenge = '\0';
 	return challenge;
 }
 
-static Gantry__FactorShown *factor_to_view(const Gantry__SecondFactor *f)
+static Gantry__FactorShown *second_factor_to_view(const Gantry__SecondFactor *f)
 {
 	Gantry__FactorShown *s = PB_NEW(Gantry__FactorShown, gantry__factor_shown__init);
 
@@ -45,7 +45,7 @@ static Gantry__FactorShown *factor_to_view(const Gantry__SecondFactor *f)
 	pb_set_string(&s->origin, f->origin);
 	s->rp_id = webauthn_rp_id(f->origin);
 	s->key_id = mem_alloc(2 * f->key_id.len + 1);
-	credential_hex(f->key_id.data, f->key_id.len, s->key_id);
+	credential_bytes_to_hex(f->key_id.data, f->key_id.len, s->key_id);
 	return s;
 }
 
@@ -63,8 +63,8 @@ void api__request_second_factor(struct api_request *r, const Gantry__CommandResu
 	message.factor_needed = PB_NEW(Gantry__CtlFactorNeeded, gantry__ctl_factor_needed__init);
 	pb_set_string(&message.factor_needed->detail, result->text);
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factor_needed, factors, factor_to_view(user->factors[i]));
-	if (new_challenge(r->api, user->name, &message.factor_needed->challenge, &err) == 0)
+		PB_APPEND(message.factor_needed, factors, second_factor_to_view(user->factors[i]));
+	if (new_webauthn_challenge(r->api, user->name, &message.factor_needed->challenge, &err) == 0)
 		api__send(r->client, r->id, &message);
 	else
 		api__send_error(r->client, r->id, STATUS(FAILED), "%s", err.text);
@@ -72,7 +72,7 @@ void api__request_second_factor(struct api_request *r, const Gantry__CommandResu
 }
 
 /* A code has only six digits, so the limits for each address (login_limit.h) are not enough. */
-static void count_failure(struct api_factor_user *u, uint64_t now_ms)
+static void count_totp_failure(struct api_factor_user *u, uint64_t now_ms)
 {
 	if (++u->failures >= LIMIT_TOTP_FAILURES)
 		u->retry_ms = now_ms + MIN((uint64_t)LIMIT_TOTP_PAUSE_MS << MIN(u->failures - LIMIT_TOTP_FAILURES, 16),
@@ -82,7 +82,7 @@ static void count_failure(struct api_factor_user *u, uint64_t now_ms)
 static int check_totp_code(struct api *api, const Gantry__User *user, const char *code, Gantry__FactorUse *use,
 			   struct err *err)
 {
-	struct api_factor_user *u = api__factor_state(api, user->name);
+	struct api_factor_user *u = api__second_factor_state(api, user->name);
 	uint64_t now_ms = uv_now(api->loop);
 	bool used = false;
 
@@ -102,14 +102,14 @@ static int check_totp_code(struct api *api, const Gantry__User *user, const char
 		}
 		used |= use->counter > 0;
 	}
-	count_failure(u, now_ms);
+	count_totp_failure(u, now_ms);
 	return err_set(err, EACCES, used ? "this code was used already: wait for the next one" : "the code is wrong");
 }
 
 static int check_webauthn_key(struct api *api, const Gantry__User *user, const Gantry__KeyResponse *key,
 			      Gantry__FactorUse *use, struct err *err)
 {
-	_cleanup_free_ char *challenge = take_challenge(api, user->name);
+	_cleanup_free_ char *challenge = take_webauthn_challenge(api, user->name);
 
 	for (size_t i = 0; i < user->n_factors; i++) {
 		const Gantry__SecondFactor *f = user->factors[i];
@@ -131,7 +131,7 @@ static int check_webauthn_key(struct api *api, const Gantry__User *user, const G
 	return err_set(err, EACCES, "this is not a security key of user '%s'", user->name);
 }
 
-int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err)
+int api__check_second_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err)
 {
 	const Gantry__User *user = access_find_user(api__model(api), login->user);
 
@@ -146,7 +146,7 @@ int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__Fa
 
 /* ---- a user's factors */
 
-static void list_factors(struct api_client *client, uint64_t id, const Gantry__User *user)
+static void list_second_factors(struct api_client *client, uint64_t id, const Gantry__User *user)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
@@ -155,7 +155,7 @@ static void list_factors(struct api_client *client, uint64_t id, const Gantry__U
 	pb_set_string(&message.factors_are->user, user->name);
 	message.factors_are->oidc = *user->oidc_subject;
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factors_are, factors, factor_to_view(user->factors[i]));
+		PB_APPEND(message.factors_are, factors, second_factor_to_view(user->factors[i]));
 	api__send(client, id, &message);
 	gantry__ctl_factors_are__free_unpacked(message.factors_are, NULL);
 }
@@ -169,11 +169,11 @@ static int offer_webauthn_key(struct api *api, const char *user, const char *pag
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "security keys do not work with an IP address: open the console by a DNS name");
 	offer->rp_id = webauthn_rp_id(origin);
-	return new_challenge(api, user, &offer->challenge, err);
+	return new_webauthn_challenge(api, user, &offer->challenge, err);
 }
 
-static int offer_enrollment(struct api_client *client, uint64_t id, const char *user, const Gantry__CtlFactors *c,
-			    struct err *err)
+static int offer_factor_enrollment(struct api_client *client, uint64_t id, const char *user,
+				   const Gantry__CtlFactors *c, struct err *err)
 {
 	Gantry__CtlFactorOffer *body = PB_NEW(Gantry__CtlFactorOffer, gantry__ctl_factor_offer__init);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -211,10 +211,11 @@ static int register_totp(const Gantry__CtlFactors *c, Gantry__SecondFactor *f, s
 	return 0;
 }
 
-static int add_factor(struct api_client *client, uint64_t id, char *user, const Gantry__CtlFactors *c, struct err *err)
+static int add_second_factor(struct api_client *client, uint64_t id, char *user, const Gantry__CtlFactors *c,
+			     struct err *err)
 {
 	const struct model *m = api__model(client->api);
-	_cleanup_free_ char *challenge = c->key ? take_challenge(client->api, user) : NULL;
+	_cleanup_free_ char *challenge = c->key ? take_webauthn_challenge(client->api, user) : NULL;
 	Gantry__CmdFactorAdd body = GANTRY__CMD_FACTOR_ADD__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	int rc;
@@ -233,7 +234,7 @@ static int add_factor(struct api_client *client, uint64_t id, char *user, const 
 	return rc;
 }
 
-static void delete_factors(struct api_client *client, uint64_t id, char *user, char *name)
+static void delete_second_factors(struct api_client *client, uint64_t id, char *user, char *name)
 {
 	Gantry__CmdFactorDelete body = GANTRY__CMD_FACTOR_DELETE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -246,8 +247,8 @@ static void delete_factors(struct api_client *client, uint64_t id, char *user, c
 }
 
 /* Neither a stolen API token nor a browser that was left open is enough to change the own factors. */
-static int check_request(struct api_client *client, const Gantry__User *user, const Gantry__CtlFactors *c,
-			 struct err *err)
+static int check_second_factor_request(struct api_client *client, const Gantry__User *user, const Gantry__CtlFactors *c,
+				       struct err *err)
 {
 	const Gantry__Token *token = client->user ? access_find_token(api__model(client->api), client->token) : NULL;
 
@@ -266,20 +267,20 @@ static int check_request(struct api_client *client, const Gantry__User *user, co
 	return 0;
 }
 
-void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c)
+void api__on_second_factor_request(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c)
 {
 	const Gantry__User *user = *c->user ? access_find_user(api__model(client->api), c->user) : client->user;
 	struct err err = {0};
-	int rc = check_request(client, user, c, &err);
+	int rc = check_second_factor_request(client, user, c, &err);
 
 	if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER)
-		rc = offer_enrollment(client, id, user->name, c, &err);
+		rc = offer_factor_enrollment(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_ADD)
-		rc = add_factor(client, id, user->name, c, &err);
+		rc = add_second_factor(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE)
-		delete_factors(client, id, user->name, c->name);
+		delete_second_factors(client, id, user->name, c->name);
 	else if (rc == 0)
-		list_factors(client, id, user);
+		list_second_factors(client, id, user);
 	if (rc < 0 && err_exit_status(&err, rc) == STATUS(PERMISSION))
 		api__audit(client, STATUS(PERMISSION), err.text);
 	if (rc < 0)

@@ -33,7 +33,7 @@ struct api_fence_test {
 
 /* ---- answers and events */
 
-static void send_result(struct api_fence_test *t, const char *action, bool ok, const char *text)
+static void send_fence_test_result(struct api_fence_test *t, const char *action, bool ok, const char *text)
 {
 	const Gantry__FenceDevice *d = t->host->fence[t->at];
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -54,7 +54,7 @@ static void send_result(struct api_fence_test *t, const char *action, bool ok, c
 	api__send(t->client, t->id, &message);
 }
 
-static void send_end(struct api_fence_test *t)
+static void send_fence_test_end(struct api_fence_test *t)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlFenceTested body = GANTRY__CTL_FENCE_TESTED__INIT;
@@ -68,12 +68,12 @@ static void send_end(struct api_fence_test *t)
 	api__send(t->client, t->id, &message);
 }
 
-static void on_event_logged(void *data, const Gantry__CommandResult *result)
+static void on_fence_test_logged(void *data, const Gantry__CommandResult *result)
 {
 }
 
 /* Records the test in the event history, where users look for the reason why the host was lost for a while. */
-static void log_test_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
+static void log_fence_test_event(struct api_fence_test *t, Gantry__EventSeverity severity, const char *what)
 {
 	const Gantry__FenceDevice *d = t->host->fence[t->at];
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -86,14 +86,14 @@ static void log_test_event(struct api_fence_test *t, Gantry__EventSeverity sever
 			       what);
 	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
 	command.event_note = &body;
-	t->api->ops.propose(t->api->data, &command, on_event_logged, NULL);
+	t->api->ops.propose(t->api->data, &command, on_fence_test_logged, NULL);
 	free(body.subject);
 	free(body.text);
 }
 
 /* ---- the end */
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_fence_test_timer_closed(uv_handle_t *handle)
 {
 	struct api_fence_test *t = handle->data, **at = &t->api->fence_tests;
 	struct api *api = t->api;
@@ -106,11 +106,11 @@ static void on_timer_closed(uv_handle_t *handle)
 	api__finish_close_if_idle(api);
 }
 
-static void test_end(struct api_fence_test *t)
+static void end_fence_test(struct api_fence_test *t)
 {
 	if (t->is_off)
 		log_warning("host %s is off: a fence test switched it off, and did not get it on again", t->host->name);
-	uv_close((uv_handle_t *)&t->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&t->timer, on_fence_test_timer_closed);
 }
 
 void api__fence_tests_client_gone(struct api_client *client)
@@ -131,84 +131,85 @@ void api__fence_tests_close(struct api *api)
 		if (t->run)
 			fence_cancel(t->run);
 		else if (!uv_is_closing((uv_handle_t *)&t->timer))
-			test_end(t);
+			end_fence_test(t);
 	}
 }
 
 /* ---- the steps */
 
-static bool is_watchdog(const Gantry__FenceDevice *d)
+static bool is_watchdog_device(const Gantry__FenceDevice *d)
 {
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
 
-static void schedule_step(struct api_fence_test *t, enum step step)
+static void schedule_fence_test_step(struct api_fence_test *t, enum step step)
 {
 	t->step = step;
 	t->step_began_ms = uv_now(t->api->loop);
 	uv_timer_start(&t->timer, api__fence_test_step, 0, 0);
 }
 
-static void next_device(struct api_fence_test *t)
+static void test_next_fence_device(struct api_fence_test *t)
 {
-	if (t->really && !is_watchdog(t->host->fence[t->at]))
-		log_test_event(t,
-			       t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING
-						: GANTRY__EVENT_SEVERITY__EVENT_INFO,
-			       t->device_failed ? "failed" : "it switched the host off and on again");
+	if (t->really && !is_watchdog_device(t->host->fence[t->at]))
+		log_fence_test_event(t,
+				     t->device_failed ? GANTRY__EVENT_SEVERITY__EVENT_WARNING
+						      : GANTRY__EVENT_SEVERITY__EVENT_INFO,
+				     t->device_failed ? "failed" : "it switched the host off and on again");
 	t->at++;
 	t->device_failed = false;
-	schedule_step(t, STEP_STATUS);
+	schedule_fence_test_step(t, STEP_STATUS);
 }
 
-static void after_status(struct api_fence_test *t, int rc, const char *text)
+static void after_fence_test_status(struct api_fence_test *t, int rc, const char *text)
 {
 	bool off = rc == 0 && !strcmp(text, "off");
 
 	if (t->really && off)
-		send_result(t, "status", false,
-			    "off already, so that switching would show nothing: switch it on and test again");
+		send_fence_test_result(
+			t, "status", false,
+			"off already, so that switching would show nothing: switch it on and test again");
 	else
-		send_result(t, "status", rc == 0, text);
+		send_fence_test_result(t, "status", rc == 0, text);
 	if (t->really && rc == 0 && !off)
-		schedule_step(t, STEP_OFF);
+		schedule_fence_test_step(t, STEP_OFF);
 	else
-		next_device(t);
+		test_next_fence_device(t);
 }
 
-static void after_power_off(struct api_fence_test *t, int rc, const char *text)
+static void after_fence_test_power_off(struct api_fence_test *t, int rc, const char *text)
 {
-	send_result(t, "off", rc == 0, text);
+	send_fence_test_result(t, "off", rc == 0, text);
 	/* The device may have switched the host off although it reported a failure. */
-	schedule_step(t, rc == 0 ? STEP_SEEN : STEP_ON);
+	schedule_fence_test_step(t, rc == 0 ? STEP_SEEN : STEP_ON);
 }
 
-static void after_power_on(struct api_fence_test *t, int rc, const char *text)
+static void after_fence_test_power_on(struct api_fence_test *t, int rc, const char *text)
 {
 	t->is_off = rc != 0;
-	send_result(t, "on", rc == 0, text);
-	next_device(t);
+	send_fence_test_result(t, "on", rc == 0, text);
+	test_next_fence_device(t);
 }
 
-static void on_run_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
-		       const struct err *err)
+static void on_fence_test_run_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+				  const struct err *err)
 {
 	struct api_fence_test *t = data;
 	const char *text = rc == 0 ? confirmation : err->text;
 
 	t->run = NULL;
 	if (t->closing)
-		test_end(t);
+		end_fence_test(t);
 	else if (t->step == STEP_STATUS)
-		after_status(t, rc, text);
+		after_fence_test_status(t, rc, text);
 	else if (t->step == STEP_OFF)
-		after_power_off(t, rc, text);
+		after_fence_test_power_off(t, rc, text);
 	else
-		after_power_on(t, rc, text);
+		after_fence_test_power_on(t, rc, text);
 }
 
 /* Lists the domains that would be lost if the host were switched off now. */
-static void list_domains(struct api *api, const char *host, struct buf *out)
+static void list_domains_at_risk(struct api *api, const char *host, struct buf *out)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
@@ -222,7 +223,7 @@ static void list_domains(struct api *api, const char *host, struct buf *out)
 			buf_printf(out, "%s%s (on its way there)", out->len ? ", " : "", s->tasks[i]->domain_name);
 }
 
-static const char *step_to_string(enum step step)
+static const char *fence_test_step_to_string(enum step step)
 {
 	static const char *const names[] = {
 		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_SEEN] = "seen", [STEP_ON] = "on"};
@@ -231,12 +232,12 @@ static const char *step_to_string(enum step step)
 }
 
 /* Checks again before switching off. Returns true if the host runs domains now, or the quorum was lost. */
-static bool may_not_switch_off(struct api_fence_test *t)
+static bool is_test_power_off_unsafe(struct api_fence_test *t)
 {
 	struct buf names = {0};
 	char text[256] = "";
 
-	list_domains(t->api, t->host->name, &names);
+	list_domains_at_risk(t->api, t->host->name, &names);
 	if (!t->api->ops.is_current(t->api->data))
 		snprintf(text, sizeof(text),
 			 "not done: host %s has lost the quorum, and does not know which domains run there",
@@ -246,36 +247,37 @@ static bool may_not_switch_off(struct api_fence_test *t)
 	buf_free(&names);
 	if (!text[0])
 		return false;
-	send_result(t, "off", false, text);
+	send_fence_test_result(t, "off", false, text);
 	return true;
 }
 
-static void run_step(struct api_fence_test *t)
+static void run_fence_test_step(struct api_fence_test *t)
 {
 	struct fence_target target = {.host = t->host->name, .devices = &t->host->fence[t->at], .n_devices = 1};
 	struct err err = {0};
 	int rc;
 
-	if (t->step == STEP_OFF && may_not_switch_off(t)) {
-		next_device(t);
+	if (t->step == STEP_OFF && is_test_power_off_unsafe(t)) {
+		test_next_fence_device(t);
 		return;
 	}
 	if (t->step == STEP_OFF) {
-		log_test_event(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING, "the host is switched off, and on again");
+		log_fence_test_event(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING,
+				     "the host is switched off, and on again");
 		t->is_off = true;
-		rc = fence_off(t->api->loop, &target, on_run_end, t, &t->run, &err);
+		rc = fence_off(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
 	} else if (t->step == STEP_ON) {
-		rc = fence_on(t->api->loop, &target, on_run_end, t, &t->run, &err);
+		rc = fence_on(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
 	} else {
-		rc = fence_status(t->api->loop, &target, on_run_end, t, &t->run, &err);
+		rc = fence_status(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
 	}
 	if (rc < 0) {
-		send_result(t, step_to_string(t->step), false, err.text);
-		next_device(t);
+		send_fence_test_result(t, fence_test_step_to_string(t->step), false, err.text);
+		test_next_fence_device(t);
 	}
 }
 
-static void send_watchdog_result(struct api_fence_test *t)
+static void send_watchdog_test_result(struct api_fence_test *t)
 {
 	const Gantry__Host *h = model_host(t->api->ops.model(t->api->data), t->host->name);
 	bool there = h && h->watchdog[0];
@@ -284,9 +286,9 @@ static void send_watchdog_result(struct api_fence_test *t)
 			   : str_dup("its agent reports no watchdog: set 'watchdog' in its /etc/gantry/host.yaml, or "
 				     "take this device away");
 
-	send_result(t, "status", there, text);
+	send_fence_test_result(t, "status", there, text);
 	free(text);
-	next_device(t);
+	test_next_fence_device(t);
 }
 
 /* Waits until the cluster has handled the loss of the host. If the host were switched on earlier, it would be fenced
@@ -306,12 +308,12 @@ static void poll_host_loss_handled(struct api_fence_test *t)
 		uv_timer_start(&t->timer, api__fence_test_step, SEEN_POLL_MS, 0);
 		return;
 	}
-	send_result(t, "seen", true,
-		    dead    ? "the cluster considers it dead"
-		    : held  ? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
-		    : stays ? "it is still online: does it have another power supply?"
-			    : "the cluster has not fenced it on its own");
-	schedule_step(t, STEP_ON);
+	send_fence_test_result(t, "seen", true,
+			       dead   ? "the cluster considers it dead"
+			       : held ? "the cluster has lost it, but does not fence it: see 'clusterctl fence history'"
+			       : stays ? "it is still online: does it have another power supply?"
+				       : "the cluster has not fenced it on its own");
+	schedule_fence_test_step(t, STEP_ON);
 }
 
 void api__fence_test_step(uv_timer_t *timer)
@@ -320,21 +322,21 @@ void api__fence_test_step(uv_timer_t *timer)
 
 	/* Starts no further test if the client has disconnected. */
 	if (t->at == t->host->n_fence || (!t->client && (t->step == STEP_STATUS || t->step == STEP_OFF))) {
-		send_end(t);
-		test_end(t);
+		send_fence_test_end(t);
+		end_fence_test(t);
 		return;
 	}
-	if (is_watchdog(t->host->fence[t->at]))
-		send_watchdog_result(t);
+	if (is_watchdog_device(t->host->fence[t->at]))
+		send_watchdog_test_result(t);
 	else if (t->step == STEP_SEEN)
 		poll_host_loss_handled(t);
 	else
-		run_step(t);
+		run_fence_test_step(t);
 }
 
 /* ---- secrets */
 
-static void mark_secrets(const Gantry__CmdFenceSet *c)
+static void mark_fence_device_secrets(const Gantry__CmdFenceSet *c)
 {
 	for (size_t i = 0; i < c->n_devices; i++)
 		for (size_t k = 0; k < c->devices[i]->n_params; k++)
@@ -344,17 +346,17 @@ static void mark_secrets(const Gantry__CmdFenceSet *c)
 void api__mark_fence_secrets(Gantry__Command *command)
 {
 	if (command && command->body_case == GANTRY__COMMAND__BODY_FENCE_SET)
-		mark_secrets(command->fence_set);
+		mark_fence_device_secrets(command->fence_set);
 	if (!command || command->body_case != GANTRY__COMMAND__BODY_CLUSTER_APPLY)
 		return;
 	for (size_t i = 0; i < command->cluster_apply->n_changes; i++)
 		if (command->cluster_apply->changes[i]->body_case == GANTRY__CLUSTER_CHANGE__BODY_FENCE_SET)
-			mark_secrets(command->cluster_apply->changes[i]->fence_set);
+			mark_fence_device_secrets(command->cluster_apply->changes[i]->fence_set);
 }
 
 /* ---- the request */
 
-static bool is_test_running(const struct api *api, const char *host)
+static bool is_fence_test_running(const struct api *api, const char *host)
 {
 	for (const struct api_fence_test *t = api->fence_tests; t; t = t->next)
 		if (!strcmp(t->host->name, host))
@@ -363,13 +365,13 @@ static bool is_test_running(const struct api *api, const char *host)
 }
 
 /* Returns whether the host may be switched off. If not, sends the reason to the client. */
-static bool may_power_off(struct api_client *client, uint64_t id, const Gantry__Host *h)
+static bool fence_test_may_power_off(struct api_client *client, uint64_t id, const Gantry__Host *h)
 {
 	struct api *api = client->api;
 	struct buf names = {0};
 	bool may = false;
 
-	list_domains(api, h->name, &names);
+	list_domains_at_risk(api, h->name, &names);
 	if (!strcmp(h->name, api->config.host))
 		api__send_error(
 			client, id, STATUS(CONSTRAINT),
@@ -418,12 +420,12 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 			h->name, h->name);
 		return;
 	}
-	if (is_test_running(api, h->name)) {
+	if (is_fence_test_running(api, h->name)) {
 		api__send_error(client, id, STATUS(RETRY),
 				"host '%s': a test of its fence devices is under way: wait for its end", h->name);
 		return;
 	}
-	if (request->really && !may_power_off(client, id, h))
+	if (request->really && !fence_test_may_power_off(client, id, h))
 		return;
 	t = mem_alloc(sizeof(*t));
 	t->api = api;
@@ -435,5 +437,5 @@ void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__Ct
 	api->fence_tests = t;
 	uv_timer_init(api->loop, &t->timer);
 	t->timer.data = t;
-	schedule_step(t, STEP_STATUS);
+	schedule_fence_test_step(t, STEP_STATUS);
 }

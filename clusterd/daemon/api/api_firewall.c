@@ -46,7 +46,7 @@ struct api_firewall {
 
 /* ---- the end ------------------------------------------------------------------- */
 
-static void release_query(struct api_firewall *q)
+static void release_firewall_query(struct api_firewall *q)
 {
 	struct api *api = q->api;
 
@@ -69,12 +69,12 @@ static void release_query(struct api_firewall *q)
 	api__finish_close_if_idle(api);
 }
 
-static void on_timer_closed(uv_handle_t *timer)
+static void on_firewall_timer_closed(uv_handle_t *timer)
 {
-	release_query(timer->data);
+	release_firewall_query(timer->data);
 }
 
-static void close_host_query(struct queried_host *h)
+static void close_firewall_host_query(struct queried_host *h)
 {
 	if (h->ended)
 		return;
@@ -90,11 +90,11 @@ void api__firewall_cancel_query(struct api_firewall *q)
 	q->client->firewall = NULL;
 	q->client = NULL;
 	for (size_t i = 0; i < q->n_hosts; i++)
-		close_host_query(&q->hosts[i]);
-	uv_close((uv_handle_t *)&q->timer, on_timer_closed);
+		close_firewall_host_query(&q->hosts[i]);
+	uv_close((uv_handle_t *)&q->timer, on_firewall_timer_closed);
 }
 
-static void send_reply(struct api_firewall *q)
+static void send_firewall_reply(struct api_firewall *q)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlFirewallFlows *flows = q->flows ? firewall_flows_finish(TAKE_PTR(q->flows), api__wall_ms()) : NULL;
@@ -115,7 +115,7 @@ static void send_reply(struct api_firewall *q)
 
 /* ---- the hosts ----------------------------------------------------------------- */
 
-static void fail_host_query(struct queried_host *h, const char *why)
+static void fail_firewall_host_query(struct queried_host *h, const char *why)
 {
 	struct api_firewall *q = h->q;
 	_cleanup_free_ char *note = q->names_hosts ? str_printf("what %s has seen is missing: %s", h->name, why)
@@ -123,10 +123,10 @@ static void fail_host_query(struct queried_host *h, const char *why)
 
 	if (!pb_strings_contain(q->notes, q->n_notes, note))
 		pb_string_append(&q->notes, &q->n_notes, note);
-	close_host_query(h);
+	close_firewall_host_query(h);
 }
 
-static void request_page(struct queried_host *h, char *after)
+static void request_firewall_page(struct queried_host *h, char *after)
 {
 	Gantry__AgentMessage request = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__FirewallRequest query = *h->q->request;
@@ -140,7 +140,7 @@ static void request_page(struct queried_host *h, char *after)
 }
 
 /* Takes a little more of the host's page. After the whole page it asks for the next one. */
-static void process_flow_batch(struct queried_host *h)
+static void process_firewall_flow_batch(struct queried_host *h)
 {
 	const Gantry__FirewallFacts *facts = h->page->firewall_facts;
 	struct api_firewall *q = h->q;
@@ -151,7 +151,7 @@ static void process_flow_batch(struct queried_host *h)
 		if (q->flows)
 			h->flow = firewall_flows_add_batch(q->flows, api__model(q->api), seen, h->flow);
 		else
-			firewall_status_count(q->status, api__model(q->api), seen);
+			firewall_status_add_counters(q->status, api__model(q->api), seen);
 		if (!q->flows || h->flow == seen->n_flows) {
 			h->domain++;
 			h->flow = 0;
@@ -159,12 +159,12 @@ static void process_flow_batch(struct queried_host *h)
 		return;
 	}
 	if (!h->ended)
-		request_page(h, facts->last);
+		request_firewall_page(h, facts->last);
 	gantry__agent_message__free_unpacked(TAKE_PTR(h->page), NULL);
 	h->domain = 0;
 }
 
-static void on_work_timer(uv_timer_t *timer)
+static void on_firewall_work_timer(uv_timer_t *timer)
 {
 	struct api_firewall *q = timer->data;
 	uint64_t now_ms = uv_now(q->api->loop), end_ns = uv_hrtime() + TURN_NS;
@@ -174,38 +174,38 @@ static void on_work_timer(uv_timer_t *timer)
 		struct queried_host *h = &q->hosts[i];
 
 		while (h->page && uv_hrtime() < end_ns)
-			process_flow_batch(h);
+			process_firewall_flow_batch(h);
 		if (now_ms > q->due_ms && (h->page || !h->ended)) {
 			gantry__agent_message__free_unpacked(TAKE_PTR(h->page), NULL);
-			fail_host_query(h, "there is more than can be read in time");
+			fail_firewall_host_query(h, "there is more than can be read in time");
 		} else if (!h->page && !h->ended && now_ms > h->due_ms) {
-			fail_host_query(h, "its agent does not answer");
+			fail_firewall_host_query(h, "its agent does not answer");
 		}
 		work = work || h->page;
 		waits = waits || !h->ended;
 	}
 	/* With a time-out of 0, libuv would not read from the sockets in between. */
 	if (work || waits)
-		uv_timer_start(timer, on_work_timer, work ? 1 : PAGE_MS / 10, 0);
+		uv_timer_start(timer, on_firewall_work_timer, work ? 1 : PAGE_MS / 10, 0);
 	else
-		send_reply(q);
+		send_firewall_reply(q);
 }
 
-static void schedule_work(struct api_firewall *q)
+static void schedule_firewall_work(struct api_firewall *q)
 {
 	if (q->client)
-		uv_timer_start(&q->timer, on_work_timer, 0, 0);
+		uv_timer_start(&q->timer, on_firewall_work_timer, 0, 0);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_firewall_agent_open(struct rpc_conn *conn, void *data)
 {
 	struct queried_host *h = data;
 
 	if (!h->ended)
-		request_page(h, (char *)"");
+		request_firewall_page(h, (char *)"");
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_firewall_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct queried_host *h = data;
 	Gantry__AgentMessage *m =
@@ -214,38 +214,40 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (!m)
 		return;
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR)
-		fail_host_query(h, m->error->text);
+		fail_firewall_host_query(h, m->error->text);
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_FIREWALL_FACTS) {
 		h->page = TAKE_PTR(m);
 		if (!*h->page->firewall_facts->last)
-			close_host_query(h);
+			close_firewall_host_query(h);
 	}
 	gantry__agent_message__free_unpacked(m, NULL);
-	schedule_work(h->q);
+	schedule_firewall_work(h->q);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_firewall_agent_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct queried_host *h = data;
 
 	h->conn = NULL;
 	if (!h->ended)
-		fail_host_query(h, "its agent does not answer");
-	schedule_work(h->q);
-	release_query(h->q);
+		fail_firewall_host_query(h, "its agent does not answer");
+	schedule_firewall_work(h->q);
+	release_firewall_query(h->q);
 }
 
-static void query_host(struct api_firewall *q, const Gantry__Host *host)
+static void query_host_firewall(struct api_firewall *q, const Gantry__Host *host)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {.on_open = on_firewall_agent_open,
+						       .on_frame = on_firewall_agent_frame,
+						       .on_close = on_firewall_agent_close};
 	struct queried_host *h = &q->hosts[q->n_hosts++];
 	struct err err = {0};
 
 	*h = (struct queried_host){.q = q, .name = str_dup(host->name), .due_ms = uv_now(q->api->loop) + PAGE_MS};
 	if (host->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
-		fail_host_query(h, "it is not online");
+		fail_firewall_host_query(h, "it is not online");
 	else if (api__connect_agent(q->api, host, &callbacks, h, &h->conn, &err) < 0)
-		fail_host_query(h, err.text);
+		fail_firewall_host_query(h, err.text);
 	else
 		q->handles++;
 }
@@ -253,7 +255,7 @@ static void query_host(struct api_firewall *q, const Gantry__Host *host)
 /* ---- the questions ------------------------------------------------------------- */
 
 /* Returns false after sending the client an error. */
-static bool admit_query(struct api_client *client, uint64_t id)
+static bool admit_firewall_query(struct api_client *client, uint64_t id)
 {
 	size_t all = 0, own = 0;
 
@@ -269,7 +271,7 @@ static bool admit_query(struct api_client *client, uint64_t id)
 }
 
 /* The caller gives it `status` or `flows`, and completes `ask`, before the loop continues. */
-static struct api_firewall *query_hosts(struct api_client *client, uint64_t id)
+static struct api_firewall *query_firewall_on_hosts(struct api_client *client, uint64_t id)
 {
 	struct api_firewall *q = mem_alloc(sizeof(*q));
 	const struct model *m = api__model(client->api);
@@ -288,15 +290,16 @@ static struct api_firewall *query_hosts(struct api_client *client, uint64_t id)
 	client->firewall = q;
 	for (size_t i = 0; m->state->n_firewall_sets && i < m->state->n_hosts; i++)
 		if (m->state->hosts[i]->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
-			query_host(q, m->state->hosts[i]);
+			query_host_firewall(q, m->state->hosts[i]);
 	if (!m->state->n_firewall_sets)
 		pb_string_append(&q->notes, &q->n_notes,
 				 "the hosts watch the guests' connections only while the cluster has a rule set");
-	schedule_work(q);
+	schedule_firewall_work(q);
 	return q;
 }
 
-static int on_status(struct api_client *client, uint64_t id, const Gantry__CtlFirewallStatus *c, struct err *err)
+static int on_firewall_status_request(struct api_client *client, uint64_t id, const Gantry__CtlFirewallStatus *c,
+				      struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	int rc = firewall_status_new(api__model(client->api), c->set, &message.firewall_sets, err);
@@ -306,13 +309,14 @@ static int on_status(struct api_client *client, uint64_t id, const Gantry__CtlFi
 	message.body_case = BODY(FIREWALL_SETS);
 	if (!c->counters || !message.firewall_sets->n_sets)
 		api__send(client, id, &message);
-	else if (admit_query(client, id))
-		query_hosts(client, id)->status = TAKE_PTR(message.firewall_sets);
+	else if (admit_firewall_query(client, id))
+		query_firewall_on_hosts(client, id)->status = TAKE_PTR(message.firewall_sets);
 	gantry__ctl_firewall_sets__free_unpacked(message.firewall_sets, NULL);
 	return 0;
 }
 
-static int on_log(struct api_client *client, uint64_t id, const Gantry__CtlFirewallLog *c, struct err *err)
+static int on_firewall_log_request(struct api_client *client, uint64_t id, const Gantry__CtlFirewallLog *c,
+				   struct err *err)
 {
 	const struct model *m = api__model(client->api);
 	const Gantry__Domain *d = model_domain(m, c->domain);
@@ -321,9 +325,9 @@ static int on_log(struct api_client *client, uint64_t id, const Gantry__CtlFirew
 	if (*c->domain && !d)
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "no domain '%.200s'; see 'clusterctl list'",
 				      c->domain);
-	if (!admit_query(client, id))
+	if (!admit_firewall_query(client, id))
 		return 0;
-	q = query_hosts(client, id);
+	q = query_firewall_on_hosts(client, id);
 	q->flows = firewall_flows_refused(m, client->user);
 	q->request->flows = q->request->refused_only = true;
 	if (d)
@@ -331,27 +335,28 @@ static int on_log(struct api_client *client, uint64_t id, const Gantry__CtlFirew
 	return 0;
 }
 
-static int on_dry_run(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTry *c, struct err *err)
+static int on_firewall_dry_run(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTry *c, struct err *err)
 {
 	struct firewall_flows *flows;
 	struct api_firewall *q;
 	int rc;
 
-	if (!admit_query(client, id))
+	if (!admit_firewall_query(client, id))
 		return 0;
 	rc = firewall_flows_changed_by(api__model(client->api), c->command, &flows, err);
 	if (rc < 0)
 		return rc;
-	q = query_hosts(client, id);
+	q = query_firewall_on_hosts(client, id);
 	q->flows = flows;
 	q->request->flows = true;
 	return 0;
 }
 
-static int on_test(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTest *c, struct err *err)
+static int on_firewall_test_request(struct api_client *client, uint64_t id, const Gantry__CtlFirewallTest *c,
+				    struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	int rc = firewall_test(api__model(client->api), c, &message.firewall_tested, err);
+	int rc = firewall_test_connection(api__model(client->api), c, &message.firewall_tested, err);
 
 	if (rc < 0)
 		return rc;
@@ -367,13 +372,13 @@ bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m)
 	int rc;
 
 	if (m->body_case == BODY(FIREWALL_STATUS))
-		rc = on_status(client, m->id, m->firewall_status, &err);
+		rc = on_firewall_status_request(client, m->id, m->firewall_status, &err);
 	else if (m->body_case == BODY(FIREWALL_LOG))
-		rc = on_log(client, m->id, m->firewall_log, &err);
+		rc = on_firewall_log_request(client, m->id, m->firewall_log, &err);
 	else if (m->body_case == BODY(FIREWALL_TRY))
-		rc = on_dry_run(client, m->id, m->firewall_try, &err);
+		rc = on_firewall_dry_run(client, m->id, m->firewall_try, &err);
 	else if (m->body_case == BODY(FIREWALL_TEST))
-		rc = on_test(client, m->id, m->firewall_test, &err);
+		rc = on_firewall_test_request(client, m->id, m->firewall_test, &err);
 	else
 		return false;
 	if (rc < 0)

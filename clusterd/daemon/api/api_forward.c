@@ -21,7 +21,7 @@ struct api_forward {
 	struct rpc_call *call;
 };
 
-static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+static void on_forwarded_request_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct api_forward *f = data;
 	struct api *api = f->api;
@@ -41,7 +41,7 @@ static void on_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct
 	api__finish_close_if_idle(api);
 }
 
-static void start_forward(struct api_client *client, const char *what, const Gantry__Host *member)
+static void start_request_forwarding(struct api_client *client, const char *what, const Gantry__Host *member)
 {
 	bool verify = client->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY;
 	struct api_forward *f = mem_alloc(sizeof(*f));
@@ -57,10 +57,10 @@ static void start_forward(struct api_client *client, const char *what, const Gan
 		.api = api, .client = client, .id = client->message->id, .what = what, .member = str_dup(member->name)};
 	LIST_INSERT_HEAD(&api->forwards, f, of_api);
 	api->pending++;
-	f->call = rpc_call(api->loop, &options, client->message, on_reply, f);
+	f->call = rpc_call(api->loop, &options, client->message, on_forwarded_request_reply, f);
 }
 
-bool api__forward(struct api_client *client, const char *what)
+bool api__forward_to_member(struct api_client *client, const char *what)
 {
 	struct api *api = client->api;
 	const Gantry__Host *member;
@@ -80,7 +80,7 @@ bool api__forward(struct api_client *client, const char *what)
 		api__send_error(client, client->message->id, STATUS(RETRY),
 				"%s is busy with other questions to its member: try again", api->config.host);
 	else
-		start_forward(client, what, member);
+		start_request_forwarding(client, what, member);
 	return true;
 }
 

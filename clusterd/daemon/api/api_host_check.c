@@ -19,8 +19,8 @@ struct api_host_check {
 	bool waited_for;
 };
 
-static void send_check_result(struct api_client *client, uint64_t id, const struct api_host_check *c,
-			      const struct path_probe_result *r)
+static void send_host_check_result(struct api_client *client, uint64_t id, const struct api_host_check *c,
+				   const struct path_probe_result *r)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlHostChecked body = GANTRY__CTL_HOST_CHECKED__INIT;
@@ -32,7 +32,7 @@ static void send_check_result(struct api_client *client, uint64_t id, const stru
 	body.waited_for = c->waited_for;
 	if (r) {
 		body.probed = true;
-		body.mtu = path_probe_mtu(c->address);
+		body.mtu = path_probe_local_mtu(c->address);
 		body.heard = r->heard;
 		body.heard_full = r->heard_full;
 		body.ctl_open = r->tcp_open[0];
@@ -43,14 +43,14 @@ static void send_check_result(struct api_client *client, uint64_t id, const stru
 	api__send(client, id, &message);
 }
 
-static void on_probed(void *data, const struct path_probe_result *result)
+static void on_joining_host_probed(void *data, const struct path_probe_result *result)
 {
 	struct api_host_check *c = data;
 	struct api *api = c->api;
 
 	if (c->client) {
 		c->client->host_check = NULL;
-		send_check_result(c->client, c->id, c, result);
+		send_host_check_result(c->client, c->id, c, result);
 	}
 	free(c->address);
 	free(c);
@@ -77,13 +77,13 @@ void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__Ct
 	if (api__check_join(api, request->join, &found.waited_for, &found.refusal) == -EACCES) {
 		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 		found.waited_for = false;
-		send_check_result(client, id, &found, NULL);
+		send_host_check_result(client, id, &found, NULL);
 		return;
 	}
 	c = mem_dup(&found, sizeof(found));
 	c->address = str_dup(request->join->address);
 	options.peer = c->address;
-	if (path_probe_start(api->loop, &options, on_probed, c, &err) < 0) {
+	if (path_probe_start(api->loop, &options, on_joining_host_probed, c, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		free(c->address);
 		free(c);

@@ -36,7 +36,7 @@ static Gantry__SavedImage *parse_image_location(const struct model *model, const
 	return image;
 }
 
-static const Gantry__Host *choose_reader_host(struct api *api, const Gantry__SavedImage *image)
+static const Gantry__Host *choose_image_reader_host(struct api *api, const Gantry__SavedImage *image)
 {
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Pool *pool = *image->pool ? model_pool(model, image->pool) : NULL;
@@ -48,7 +48,7 @@ void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__Ct
 {
 	struct api *api = client->api;
 	Gantry__SavedImage *image = parse_image_location(api->ops.model(api->data), api->config.host, read->image);
-	const Gantry__Host *host = image ? choose_reader_host(api, image) : NULL;
+	const Gantry__Host *host = image ? choose_image_reader_host(api, image) : NULL;
 	Gantry__AgentMessage *request;
 
 	if (!host || client->image) {

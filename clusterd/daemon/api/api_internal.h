@@ -182,7 +182,7 @@ struct api_factor_user {
 /* ---- api_forward.c */
 /* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
  * log". */
-bool api__forward(struct api_client *client, const char *what);
+bool api__forward_to_member(struct api_client *client, const char *what);
 void api__forwards_client_gone(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
@@ -192,10 +192,10 @@ void api__tpm_key_remember(struct api *api, const Gantry__Backup *backup);
 int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
 
 /* ---- api_factors.c */
-void api__on_factors(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
+void api__on_second_factor_request(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
 /* Checks the second factor of a login whose password is right. use->name, borrowed from the model, stays "" if the user
  * has none. -ENOKEY: the login has no code or key; -EACCES: it is wrong. */
-int api__check_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
+int api__check_second_factor(struct api *api, const Gantry__CtlLogin *login, Gantry__FactorUse *use, struct err *err);
 /* An api_request.then after -ENOKEY: sends the factors of the user r->name, and a challenge. */
 void api__request_second_factor(struct api_request *r, const Gantry__CommandResult *result);
 
@@ -203,8 +203,8 @@ void api__request_second_factor(struct api_request *r, const Gantry__CommandResu
 void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *requested);
 void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
 /* Checks a migration of the domain to another cluster. */
-void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-			const Gantry__CtlMigrateCheck *requested);
+void api__on_peer_migrate_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+				const Gantry__CtlMigrateCheck *requested);
 
 /* ---- api_oidc.c */
 /* Handles a login through the OpenID provider. origin: the client's address, for the limits. */
@@ -224,7 +224,7 @@ void api__transfers_start(struct api *api);
 /* Deletes all transfers. */
 void api__transfers_close(struct api *api);
 /* Returns false if the request is not about a transfer. */
-bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m);
+bool api__on_file_transfer(struct api_client *client, const Gantry__CtlMessage *m);
 /* If this is the command of a transfer, lets the transfer have its result. */
 void api__transfer_track_command(struct api_request *r, const Gantry__Command *command);
 /* Continues with the transfers whose tasks have ended. */
@@ -245,9 +245,9 @@ void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry_
 void api__audit_action(struct api_client *client, const char *action, const char *object, Gantry__Status status,
 		       const char *why);
 /* Records the current request if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
-void api__audit_checked(struct api_client *client, const struct err *refusal);
+void api__audit_checked_request(struct api_client *client, const struct err *refusal);
 /* Records a client's command if it has ended without reaching the replicated log. */
-void api__audit_unlogged(struct api_request *r, const Gantry__CommandResult *result);
+void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandResult *result);
 /* Records a refused login. from: api_request.by of the login. user: the name that the client gave; it is left out
  * unless such a user exists, because it may be a password; NULL: the user is that of `from`. why: for auditors, without
  * secrets. A login that succeeds needs no call: the command of api__begin_session() records it. */
@@ -270,12 +270,12 @@ void api__watches_end(struct api_client *client, const char *why);
 /* An api_request.then: sends the token r->secret, whose name is r->name. */
 void api__send_token(struct api_request *r, const Gantry__CommandResult *result);
 /* Returns false if the request is not one of api_users.c. */
-bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m);
+bool api__on_users_request(struct api_client *client, const Gantry__CtlMessage *m);
 /* Marks the secret parameters of fence devices in a command, whether or not the client has. command may be NULL. */
 void api__mark_fence_secrets(Gantry__Command *command);
 /* Returns -ENOSPC with a text if the pools have no capacity for these clones. */
 int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
-void api__on_status(struct api_client *client, uint64_t id);
+void api__on_cluster_status(struct api_client *client, uint64_t id);
 void api__on_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
 void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id);
 void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__CtlWatchEvents *request);
@@ -293,16 +293,16 @@ void api__on_member_files(struct api_client *client, uint64_t id);
 bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m);
 /* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
 const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
-void api__on_ca_key(struct api_client *client, uint64_t id);
+void api__on_ca_key_request(struct api_client *client, uint64_t id);
 /* Requests the CA's key from other members until this host has it. */
 void api__fetch_ca_key(struct api *api);
 void api__on_membership_check(struct api_client *client, uint64_t id, const Gantry__CtlMembershipCheck *query);
-void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
-void api__on_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
-void api__backup_drop(struct api_client *client);
+void api__on_quorum_recovery(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
+void api__on_cluster_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
+void api__free_cluster_backup(struct api_client *client);
 void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
-void api__on_plan_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
-void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m);
+void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
+void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m);
 void api__usage_client_gone(struct api_client *client);
 void api__on_fence_test(struct api_client *client, uint64_t id, const Gantry__CtlFenceTest *request);
 void api__fence_test_step(uv_timer_t *timer);
@@ -313,8 +313,8 @@ void api__on_notify_test(struct api_client *client, uint64_t id, const Gantry__C
 void api__notify_test_cancel(struct api_notify_test *t);
 void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry__CtlMigrateCheck *requested);
 void api__on_cpu_baseline(struct api_client *client, uint64_t id);
-void api__checks_client_gone(struct api_client *client);
-void api__checks_close(struct api *api);
+void api__migrate_checks_client_gone(struct api_client *client);
+void api__migrate_checks_close(struct api *api);
 void api__on_console_open(struct api_client *client, uint64_t id, Gantry__ConsoleOpen *open);
 void api__on_console_data(struct api_client *client, const Gantry__ConsoleData *data);
 void api__on_console_close(struct api_client *client);
@@ -377,17 +377,17 @@ void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
 void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
 /* Sends the result to the client, which has to be connected. */
-void api__send_result(struct api_request *r, const Gantry__CommandResult *result);
+void api__send_command_result(struct api_request *r, const Gantry__CommandResult *result);
 /* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
-void api__on_result(void *data, const Gantry__CommandResult *result);
+void api__on_proposal_result(void *data, const Gantry__CommandResult *result);
 
 /* ---- api_audit_query.c */
 /* Returns false if the request is not about the audit log. */
-bool api__on_audit(struct api_client *client, const Gantry__CtlMessage *m);
+bool api__on_audit_query(struct api_client *client, const Gantry__CtlMessage *m);
 
 /* ---- api_factor_state.c */
-void api__factors_free(struct api *api);
-struct api_factor_user *api__factor_state(struct api *api, const char *name);
+void api__second_factors_free(struct api *api);
+struct api_factor_user *api__second_factor_state(struct api *api, const char *name);
 
 /* ---- api_session.c */
 /* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.

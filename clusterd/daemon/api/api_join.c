@@ -24,7 +24,7 @@
 
 #define AUTHKEY_MAX 4096
 
-static int read_file(const char *path, size_t max, struct buf *out, struct err *err)
+static int read_file_for_join(const char *path, size_t max, struct buf *out, struct err *err)
 {
 	int rc = atomic_file_read(path, max, out, err);
 
@@ -34,12 +34,12 @@ static int read_file(const char *path, size_t max, struct buf *out, struct err *
 }
 
 /* Every member can accept hosts, a few seconds after it has joined itself (api_ca_key.c). */
-static int read_ca(struct api *api, struct buf *cert, struct buf *key, struct err *err)
+static int read_ca_for_join(struct api *api, struct buf *cert, struct buf *key, struct err *err)
 {
-	int rc = read_file(api->config.ca_cert, API_PEM_MAX, cert, err);
+	int rc = read_file_for_join(api->config.ca_cert, API_PEM_MAX, cert, err);
 
 	if (rc == 0 && key)
-		rc = read_file(api->config.ca_key, API_PEM_MAX, key, err);
+		rc = read_file_for_join(api->config.ca_key, API_PEM_MAX, key, err);
 	if (rc == -ENOENT)
 		return err_set_status(
 			err, ENOENT, STATUS(UNAVAILABLE),
@@ -58,7 +58,7 @@ void api__on_join_token(struct api_client *client, uint64_t id)
 	char secret[JOIN_TOKEN_HEX + 1], fingerprint[65], token[JOIN_TOKEN_HEX + 67];
 	struct buf cert = {0}, key = {0};
 	struct err err = {0};
-	int rc = read_ca(api, &cert, &key, &err);
+	int rc = read_ca_for_join(api, &cert, &key, &err);
 
 	if (rc == 0)
 		rc = pki_fingerprint(&cert, fingerprint, &err);
@@ -82,7 +82,7 @@ void api__on_join_token(struct api_client *client, uint64_t id)
 }
 
 /* Returns the host of this name if it was accepted before and has not joined yet, so that it repeats its request. */
-static Gantry__Host *waiting_host(const struct model *model, const Gantry__CtlJoin *join)
+static Gantry__Host *find_joining_host(const struct model *model, const Gantry__CtlJoin *join)
 {
 	Gantry__Host *host = model_host(model, join->name);
 
@@ -92,8 +92,8 @@ static Gantry__Host *waiting_host(const struct model *model, const Gantry__CtlJo
 }
 
 /* Returns 0 if the new host may replace the host that has its name, otherwise an error with the remedy. */
-static int check_name_taken(const struct model *model, const Gantry__CtlJoin *join, const Gantry__Host *host,
-			    struct err *err)
+static int check_host_name_taken(const struct model *model, const Gantry__CtlJoin *join, const Gantry__Host *host,
+				 struct err *err)
 {
 	struct buf lost = {0};
 	bool dead = host->state == GANTRY__HOST_STATE__HOST_STATE_DEAD;
@@ -122,14 +122,14 @@ static int check_name_taken(const struct model *model, const Gantry__CtlJoin *jo
 }
 
 /* A token is FINGERPRINT.SECRET. */
-static const char *token_secret(const Gantry__CtlJoin *join)
+static const char *join_token_secret(const Gantry__CtlJoin *join)
 {
 	const char *dot = strrchr(join->token, '.');
 
 	return dot ? dot + 1 : join->token;
 }
 
-static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *err)
+static int check_join_request(struct api *api, const Gantry__CtlJoin *join, struct err *err)
 {
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Host *same;
@@ -142,7 +142,7 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 		return err_set_status(err, EAGAIN, STATUS(UNAVAILABLE),
 				      "host %s is in no cluster yet: run 'clusterctl cluster init' there first",
 				      api->config.host);
-	if (join_tokens_check(&api->tokens, token_secret(join), join->name, time(NULL), err) < 0) {
+	if (join_tokens_check(&api->tokens, join_token_secret(join), join->name, time(NULL), err) < 0) {
 		err->status = STATUS(PERMISSION);
 		return -EACCES;
 	}
@@ -157,10 +157,10 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 				      "host %s runs %s, and this cluster is at %s: install that release there first",
 				      join->name, feature_level_first_release(join->level),
 				      feature_level_first_release(model_feature_level(model)));
-	if (waiting_host(model, join))
+	if (find_joining_host(model, join))
 		return 0;
 	same = model_host(model, join->name);
-	if (same && check_name_taken(model, join, same, err) < 0)
+	if (same && check_host_name_taken(model, join, same, err) < 0)
 		return -EEXIST;
 	for (size_t i = 0; i < model->state->n_hosts; i++)
 		if (model->state->hosts[i] != same && !strcmp(model->state->hosts[i]->address, join->address))
@@ -171,22 +171,22 @@ static int check_join(struct api *api, const Gantry__CtlJoin *join, struct err *
 
 int api__check_join(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err)
 {
-	*ret_waited_for = waiting_host(api->ops.model(api->data), join) != NULL;
-	return check_join(api, join, err);
+	*ret_waited_for = find_joining_host(api->ops.model(api->data), join) != NULL;
+	return check_join_request(api, join, err);
 }
 
 /* Adds certificate, CA and authkey to the answer. corosync.conf is added when the host is in the model. */
-static int prepare_reply(struct api *api, const Gantry__CtlJoin *join, Gantry__CtlJoined *joined, struct err *err)
+static int prepare_join_reply(struct api *api, const Gantry__CtlJoin *join, Gantry__CtlJoined *joined, struct err *err)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 	struct buf ca = {0}, key = {0}, cert = {0}, authkey = {0};
 	struct buf request = {.data = join->certificate_request.data, .len = join->certificate_request.len};
-	int rc = read_ca(api, &ca, &key, err);
+	int rc = read_ca_for_join(api, &ca, &key, err);
 
 	if (rc == 0 && !join->worker)
-		rc = read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
+		rc = read_file_for_join(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, err);
 	if (rc == 0)
-		rc = pki_sign(&ca, &key, &request, join->name, s->cluster_uuid, &cert, err);
+		rc = pki_sign_host_csr(&ca, &key, &request, join->name, s->cluster_uuid, &cert, err);
 	if (rc == 0) {
 		pb_set_bytes(&joined->certificate, cert.data, cert.len);
 		pb_set_bytes(&joined->ca, ca.data, ca.len);
@@ -204,14 +204,14 @@ static int prepare_reply(struct api *api, const Gantry__CtlJoin *join, Gantry__C
 }
 
 /* Adds the file that tells a host of the model where the members are. */
-static int add_members(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined, struct err *err)
+static int add_member_list_file(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined, struct err *err)
 {
 	const struct model *model = api__model(api);
 	struct buf old = {0}, text = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < model->state->n_hosts; i++)
-		joined->members += derived_is_member(model->state->hosts[i]);
+		joined->members += derived_is_corosync_member(model->state->hosts[i]);
 	if (host->worker) {
 		worker_file_render(model->state, host->node_id, &text);
 	} else {
@@ -230,20 +230,21 @@ static int add_members(struct api *api, const Gantry__Host *host, Gantry__CtlJoi
 void api__on_member_files(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
-	const Gantry__Host *host = client->remote ? model_host(api__model(api), rpc_conn_peer(client->conn)) : NULL;
+	const Gantry__Host *host =
+		client->remote ? model_host(api__model(api), rpc_conn_peer_name(client->conn)) : NULL;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct buf authkey = {0};
 	struct err err = {0};
 
-	if (!host || !derived_is_member(host) || !api->ops.is_current(api->data)) {
+	if (!host || !derived_is_corosync_member(host) || !api->ops.is_current(api->data)) {
 		api__send_error(client, id, STATUS(UNAVAILABLE),
 				"host %s has no quorum, or the asking host is no member", api->config.host);
 		return;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
 	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
-	if (add_members(api, host, message.joined, &err) < 0 ||
-	    read_file(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
+	if (add_member_list_file(api, host, message.joined, &err) < 0 ||
+	    read_file_for_join(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
 	} else {
 		log_notice("host %s is promoted, and has received corosync's key", host->name);
@@ -275,7 +276,7 @@ static void on_host_admitted(struct api_request *r, const Gantry__CommandResult 
 					r->name);
 		return;
 	}
-	rc = add_members(api, host, r->joined, &err);
+	rc = add_member_list_file(api, host, r->joined, &err);
 	if (rc == 0)
 		rc = join_tokens_use(&api->tokens, r->secret, r->name, &err);
 	if (rc < 0) {
@@ -386,11 +387,11 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 		return;
 	}
 	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
-	rc = check_join(api, join, &err);
+	rc = check_join_request(api, join, &err);
 	if (rc == -EACCES)
 		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
 	if (rc == 0)
-		rc = prepare_reply(api, join, joined, &err);
+		rc = prepare_join_reply(api, join, joined, &err);
 	r = rc == 0 ? api__request_new(client, id) : NULL;
 	if (!r) {
 		if (rc < 0)
@@ -400,13 +401,13 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	}
 	r->joined = joined;
 	r->then = on_host_admitted;
-	r->secret = str_dup(token_secret(join));
+	r->secret = str_dup(join_token_secret(join));
 	r->name = str_dup(join->name);
 	r->address = str_dup(join->address);
 	r->worker = join->worker;
 	api->join_running = true;
 	same = model_host(api->ops.model(api->data), join->name);
-	if (waiting_host(api->ops.model(api->data), join))
+	if (find_joining_host(api->ops.model(api->data), join))
 		resend_join_reply(r, join);
 	else if (same)
 		replace_dead_host(r, same);

@@ -46,11 +46,11 @@ static void check_password(uv_work_t *work)
 }
 
 /* The password is right. The login still counts as failed until the second factor is right, too. */
-static void propose_session(struct api_login *l)
+static void propose_login_session(struct api_login *l)
 {
 	Gantry__FactorUse use = GANTRY__FACTOR_USE__INIT;
 	struct err err = {0};
-	int rc = api__check_factor(l->api, l->requested, &use, &err);
+	int rc = api__check_second_factor(l->api, l->requested, &use, &err);
 
 	if (rc == 0) {
 		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
@@ -67,7 +67,7 @@ static void propose_session(struct api_login *l)
 	api__refuse(l->request, STATUS(PERMISSION), err.text);
 }
 
-static void on_refusal_closed(uv_handle_t *timer)
+static void on_login_timer_closed(uv_handle_t *timer)
 {
 	struct api_login *l = timer->data, **at = &l->api->logins;
 	struct api *api = l->api;
@@ -86,10 +86,10 @@ static void on_refusal_closed(uv_handle_t *timer)
 static void send_login_result(struct api_login *l)
 {
 	if (l->ok && !l->api->closing)
-		propose_session(l);
+		propose_login_session(l);
 	else
 		api__refuse(l->request, STATUS(PERMISSION), "the user or the password is wrong");
-	uv_close((uv_handle_t *)&l->refusal, on_refusal_closed);
+	uv_close((uv_handle_t *)&l->refusal, on_login_timer_closed);
 }
 
 static void check_next_login(struct api *api);
@@ -111,7 +111,7 @@ static void finish_login(struct api_login *l, const char *why)
 		send_login_result(l);
 }
 
-static void on_refusal_timer(uv_timer_t *timer)
+static void on_login_refusal_timer(uv_timer_t *timer)
 {
 	struct api_login *l = timer->data;
 
@@ -143,7 +143,7 @@ static void begin_password_check(struct api_login *l)
 		finish_login(l, err.text);
 }
 
-static bool is_checking(const struct api *api, const char *origin)
+static bool is_checking_login_origin(const struct api *api, const char *origin)
 {
 	for (const struct api_login *l = api->logins; l; l = l->next)
 		if (l->checking && strcmp(l->origin, origin) == 0)
@@ -159,7 +159,7 @@ static void check_next_login(struct api *api)
 
 	for (struct api_login *l = api->logins; l; l = l->next) {
 		n += l->checking;
-		if (!l->checking && !l->checked && !is_checking(api, l->origin))
+		if (!l->checking && !l->checked && !is_checking_login_origin(api, l->origin))
 			next = l;
 	}
 	if (next && n < LIMIT_API_LOGINS && !api->closing)
@@ -185,7 +185,7 @@ static void login_origin(const struct api_client *client, const char *address, c
 		snprintf(ret, LOGIN_ORIGIN_CHARS, "user %u of this host", (unsigned)client->uid);
 }
 
-static void refuse_rate_limited(struct api_client *client, uint64_t id)
+static void refuse_rate_limited_login(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlError error = GANTRY__CTL_ERROR__INIT;
@@ -219,7 +219,7 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 		return;
 	}
 	if (!login_limit_begin(api->login_limit, origin, login->user, uv_now(api->loop))) {
-		refuse_rate_limited(client, id);
+		refuse_rate_limited_login(client, id);
 		return;
 	}
 	r = api__request_new(client, id);
@@ -241,6 +241,6 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	api->logins = l;
 	api->pending++;
 	uv_timer_init(api->loop, &l->refusal);
-	uv_timer_start(&l->refusal, on_refusal_timer, REFUSAL_MS, 0);
+	uv_timer_start(&l->refusal, on_login_refusal_timer, REFUSAL_MS, 0);
 	check_next_login(api);
 }

@@ -44,7 +44,7 @@ struct api_check {
 
 /* ---- the answer */
 
-static Gantry__CheckFinding *finding_message(const struct migration_finding *f)
+static Gantry__CheckFinding *migration_finding_message(const struct migration_finding *f)
 {
 	Gantry__CheckFinding *m = PB_NEW(Gantry__CheckFinding, gantry__check_finding__init);
 
@@ -54,8 +54,9 @@ static Gantry__CheckFinding *finding_message(const struct migration_finding *f)
 	return m;
 }
 
-static void send_findings(struct api_client *client, uint64_t id, const Gantry__Domain *d, const char *destination,
-			  const struct migration_findings *findings, const Gantry__MigrationPrediction *prediction)
+static void send_migration_findings(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+				    const char *destination, const struct migration_findings *findings,
+				    const Gantry__MigrationPrediction *prediction)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMigrateChecked *body = PB_NEW(Gantry__CtlMigrateChecked, gantry__ctl_migrate_checked__init);
@@ -64,7 +65,7 @@ static void send_findings(struct api_client *client, uint64_t id, const Gantry__
 	pb_set_string(&body->source, d->host);
 	pb_set_string(&body->destination, destination);
 	for (size_t i = 0; i < findings->n; i++) {
-		PB_APPEND(body, findings, finding_message(&findings->v[i]));
+		PB_APPEND(body, findings, migration_finding_message(&findings->v[i]));
 		body->failed |= findings->v[i].result == FAILED;
 	}
 	if (prediction)
@@ -75,7 +76,7 @@ static void send_findings(struct api_client *client, uint64_t id, const Gantry__
 	gantry__ctl_migrate_checked__free_unpacked(body, NULL);
 }
 
-static void check_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
+static void check_migration_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
 {
 	const Gantry__MigrationPrediction *p = source->prediction;
 
@@ -91,7 +92,7 @@ static void check_prediction(const Gantry__MigrationChecked *source, struct migr
 					    *p->text ? p->text : "the migration completes within the limits");
 }
 
-static void evaluate_agent_replies(struct api_check *c)
+static void evaluate_migration_probes(struct api_check *c)
 {
 	const struct side *source = &c->sides[0], *destination = &c->sides[1];
 
@@ -105,15 +106,15 @@ static void evaluate_agent_replies(struct api_check *c)
 		migration_check_agents(c->domain, source->host->name, source->reply, destination->host->name,
 				       destination->reply, 0, &c->findings);
 	if (source->reply && c->request->predict)
-		check_prediction(source->reply, &c->findings);
+		check_migration_prediction(source->reply, &c->findings);
 	if (c->client)
-		send_findings(c->client, c->id, c->domain, destination->host->name, &c->findings,
-			      source->reply ? source->reply->prediction : NULL);
+		send_migration_findings(c->client, c->id, c->domain, destination->host->name, &c->findings,
+					source->reply ? source->reply->prediction : NULL);
 }
 
 /* ---- the end */
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_migrate_check_timer_closed(uv_handle_t *handle)
 {
 	struct api_check *c = handle->data, **at = &c->api->checks;
 	struct api *api = c->api;
@@ -131,17 +132,17 @@ static void on_timer_closed(uv_handle_t *handle)
 	api__finish_close_if_idle(api);
 }
 
-static void finish_if_done(struct api_check *c)
+static void finish_migrate_check_if_done(struct api_check *c)
 {
 	if (c->sides[0].done && c->sides[1].done && !c->replied)
-		evaluate_agent_replies(c);
+		evaluate_migration_probes(c);
 	if (!c->replied || c->sides[0].conn || c->sides[1].conn || c->closing)
 		return;
 	c->closing = true;
-	uv_close((uv_handle_t *)&c->timer, on_timer_closed);
+	uv_close((uv_handle_t *)&c->timer, on_migrate_check_timer_closed);
 }
 
-static void end_agent_query(struct side *s, const char *error)
+static void end_migration_probe(struct side *s, const char *error)
 {
 	if (!s->done && error)
 		snprintf(s->error, sizeof(s->error), "%s", error);
@@ -150,18 +151,18 @@ static void end_agent_query(struct side *s, const char *error)
 		rpc_conn_close(s->conn, NULL);
 }
 
-static void on_timeout(uv_timer_t *timer)
+static void on_migrate_check_timeout(uv_timer_t *timer)
 {
 	struct api_check *c = timer->data;
 
-	end_agent_query(&c->sides[0], "it did not answer in time");
-	end_agent_query(&c->sides[1], "it did not answer in time");
-	finish_if_done(c);
+	end_migration_probe(&c->sides[0], "it did not answer in time");
+	end_migration_probe(&c->sides[1], "it did not answer in time");
+	finish_migrate_check_if_done(c);
 }
 
 /* ---- the agents */
 
-static void query_agent(struct side *s)
+static void send_migration_probe(struct side *s)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	struct api_check *c = s->check;
@@ -176,18 +177,18 @@ static void query_agent(struct side *s)
 }
 
 /* Asks both agents at the same time, because their clocks are compared and one waits for packets of the other. */
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_migration_probe_open(struct rpc_conn *conn, void *data)
 {
 	struct side *s = data, *other = &s->check->sides[s == &s->check->sides[0]];
 
 	s->open = true;
 	if (!other->open)
 		return;
-	query_agent(&s->check->sides[1]);
-	query_agent(&s->check->sides[0]);
+	send_migration_probe(&s->check->sides[1]);
+	send_migration_probe(&s->check->sides[0]);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_migration_probe_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct side *s = data;
 	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
@@ -196,33 +197,35 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		s->reply = m->migration_checked;
 		m->migration_checked = NULL;
 		m->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
-		end_agent_query(s, NULL);
+		end_migration_probe(s, NULL);
 	} else if (!m || m->body_case != GANTRY__AGENT_MESSAGE__BODY_HELLO) {
-		end_agent_query(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR
-					   ? m->error->text
-					   : "it sent an unexpected answer");
+		end_migration_probe(s, m && m->body_case == GANTRY__AGENT_MESSAGE__BODY_ERROR
+					       ? m->error->text
+					       : "it sent an unexpected answer");
 	}
 	if (m)
 		gantry__agent_message__free_unpacked(m, NULL);
-	finish_if_done(s->check);
+	finish_migrate_check_if_done(s->check);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_migration_probe_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct side *s = data;
 	struct side *other = &s->check->sides[s == &s->check->sides[0]];
 
 	s->conn = NULL;
-	end_agent_query(s, rc < 0 ? err->text : "it closed the connection");
+	end_migration_probe(s, rc < 0 ? err->text : "it closed the connection");
 	/* The other agent is not asked before both are connected. */
 	if (!s->open)
-		end_agent_query(other, "it was not asked, as the other host does not answer");
-	finish_if_done(s->check);
+		end_migration_probe(other, "it was not asked, as the other host does not answer");
+	finish_migrate_check_if_done(s->check);
 }
 
-static int connect_agent(struct side *s, struct err *err)
+static int connect_migrate_check_agent(struct side *s, struct err *err)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {.on_open = on_migration_probe_open,
+						       .on_frame = on_migration_probe_frame,
+						       .on_close = on_migration_probe_close};
 	struct api *api = s->check->api;
 
 	if (!strcmp(s->host->name, api->config.host))
@@ -234,8 +237,8 @@ static int connect_agent(struct side *s, struct err *err)
 			       1u << FRAME_AGENT, &callbacks, s, &s->conn, err);
 }
 
-static Gantry__MigrationCheck *make_request(const struct model *m, const Gantry__Domain *d,
-					    const Gantry__CtlMigrateCheck *requested)
+static Gantry__MigrationCheck *build_migration_probe(const struct model *m, const Gantry__Domain *d,
+						     const Gantry__CtlMigrateCheck *requested)
 {
 	Gantry__MigrationCheck *r = PB_NEW(Gantry__MigrationCheck, gantry__migration_check__init);
 	uint8_t mark[MARK_BYTES];
@@ -251,8 +254,8 @@ static Gantry__MigrationCheck *make_request(const struct model *m, const Gantry_
 	return r;
 }
 
-static void query_agents(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-			 const Gantry__CtlMigrateCheck *requested, const struct migration_findings *findings)
+static void start_migration_probes(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+				   const Gantry__CtlMigrateCheck *requested, const struct migration_findings *findings)
 {
 	struct api *api = client->api;
 	const struct model *m = api->ops.model(api->data);
@@ -265,23 +268,23 @@ static void query_agents(struct api_client *client, uint64_t id, const Gantry__D
 				.domain = pb_clone(d),
 				.findings = *findings};
 	api->checks = c;
-	c->request = make_request(m, d, requested);
+	c->request = build_migration_probe(m, d, requested);
 	uv_timer_init(api->loop, &c->timer);
 	c->timer.data = c;
-	uv_timer_start(&c->timer, on_timeout, REPLY_MS, 0);
+	uv_timer_start(&c->timer, on_migrate_check_timeout, REPLY_MS, 0);
 	for (int i = 0; i < 2; i++)
 		c->sides[i] = (struct side){.check = c,
 					    .host = pb_clone(model_host(m, i ? requested->destination : d->host))};
 	for (int i = 0; i < 2; i++) {
 		struct err err = {0};
 
-		if (connect_agent(&c->sides[i], &err) < 0) {
-			end_agent_query(&c->sides[i], err.text);
-			end_agent_query(&c->sides[!i], "it was not asked, as the other host does not answer");
+		if (connect_migrate_check_agent(&c->sides[i], &err) < 0) {
+			end_migration_probe(&c->sides[i], err.text);
+			end_migration_probe(&c->sides[!i], "it was not asked, as the other host does not answer");
 			break;
 		}
 	}
-	finish_if_done(c);
+	finish_migrate_check_if_done(c);
 }
 
 /* ---- requests */
@@ -293,7 +296,7 @@ static bool is_agent_available(const struct model *m, const char *host)
 	return h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->agent_connected;
 }
 
-static unsigned count_running_checks(const struct api *api)
+static unsigned count_migrate_checks(const struct api *api)
 {
 	unsigned n = api->n_peer_checks;
 
@@ -302,7 +305,7 @@ static unsigned count_running_checks(const struct api *api)
 	return n;
 }
 
-static bool refuse_stale(struct api_client *client, uint64_t id)
+static bool refuse_if_model_stale(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 
@@ -315,12 +318,12 @@ static bool refuse_stale(struct api_client *client, uint64_t id)
 }
 
 /* Lets the planner choose the destination, as for the real migration. */
-static bool choose_destination(const struct model *m, const Gantry__Domain *d, Gantry__CtlMigrateCheck *requested,
-			       struct migration_findings *findings)
+static bool choose_migration_destination(const struct model *m, const Gantry__Domain *d,
+					 Gantry__CtlMigrateCheck *requested, struct migration_findings *findings)
 {
 	struct buf why = {0};
 	struct planner *p = planner_new(m);
-	const Gantry__Host *h = planner_destination(p, d, &why);
+	const Gantry__Host *h = planner_migration_destination(p, d, &why);
 
 	if (h)
 		requested->destination = h->name;
@@ -330,8 +333,8 @@ static bool choose_destination(const struct model *m, const Gantry__Domain *d, G
 	return h;
 }
 
-static void check_rules(const struct model *m, const Gantry__Domain *d, const char *destination, bool forced,
-			struct migration_findings *findings)
+static void check_destination_rules(const struct model *m, const Gantry__Domain *d, const char *destination,
+				    bool forced, struct migration_findings *findings)
 {
 	const Gantry__Host *h = model_host(m, destination);
 	struct planner *p;
@@ -360,41 +363,41 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 	Gantry__CtlMigrateCheck chosen = *requested;
 	bool forced;
 
-	if (refuse_stale(client, id))
+	if (refuse_if_model_stale(client, id))
 		return;
 	if (!d) {
 		api__send_error(client, id, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'",
 				requested->domain);
 		return;
 	}
-	if (count_running_checks(api) >= LIMIT_API_CHECKS) {
+	if (count_migrate_checks(api) >= LIMIT_API_CHECKS) {
 		api__send_error(client, id, STATUS(RETRY), "%d migrations are being checked already: try again",
 				LIMIT_API_CHECKS);
 		return;
 	}
 	if (requested->options && *requested->options->cluster) {
-		api__on_peer_check(client, id, d, requested);
+		api__on_peer_migrate_check(client, id, d, requested);
 		return;
 	}
-	if (!*requested->destination && !choose_destination(m, d, &chosen, &findings)) {
-		send_findings(client, id, d, "", &findings, NULL);
+	if (!*requested->destination && !choose_migration_destination(m, d, &chosen, &findings)) {
+		send_migration_findings(client, id, d, "", &findings, NULL);
 		return;
 	}
 	forced = requested->options && requested->options->to_cordoned;
 	migration_check_model(m, d, chosen.destination, forced, &findings);
-	check_rules(m, d, chosen.destination, forced, &findings);
+	check_destination_rules(m, d, chosen.destination, forced, &findings);
 	if (strcmp(d->host, chosen.destination) != 0 && is_agent_available(m, d->host) &&
 	    is_agent_available(m, chosen.destination))
-		query_agents(client, id, d, &chosen, &findings);
+		start_migration_probes(client, id, d, &chosen, &findings);
 	else
-		send_findings(client, id, d, chosen.destination, &findings, NULL);
+		send_migration_findings(client, id, d, chosen.destination, &findings, NULL);
 }
 
 void api__on_cpu_baseline(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 
-	if (refuse_stale(client, id))
+	if (refuse_if_model_stale(client, id))
 		return;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS;
 	message.cpu_baseline_is = cpu_baseline_view(client->api->ops.model(client->api->data));
@@ -402,16 +405,16 @@ void api__on_cpu_baseline(struct api_client *client, uint64_t id)
 	gantry__ctl_cpu_baseline_is__free_unpacked(message.cpu_baseline_is, NULL);
 }
 
-void api__checks_client_gone(struct api_client *client)
+void api__migrate_checks_client_gone(struct api_client *client)
 {
 	for (struct api_check *c = client->api->checks; c; c = c->next)
 		if (c->client == client)
 			c->client = NULL;
 }
 
-void api__checks_close(struct api *api)
+void api__migrate_checks_close(struct api *api)
 {
 	for (struct api_check *c = api->checks; c; c = c->next)
 		if (!c->closing)
-			uv_timer_start(&c->timer, on_timeout, 0, 0);
+			uv_timer_start(&c->timer, on_migrate_check_timeout, 0, 0);
 }

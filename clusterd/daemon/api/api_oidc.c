@@ -26,21 +26,21 @@ struct api_oidc_run {
 
 /* ---- answers */
 
-static void send_error(struct api_request *r, const Gantry__CommandResult *result)
+static void send_oidc_error(struct api_request *r, const Gantry__CommandResult *result)
 {
 	if (r->client && result->status != STATUS(OK))
 		api__send_error(r->client, r->id, result->status, "%s", result->text);
 }
 
 /* Sends the message if the client is still there, and ends the request. */
-static void send_reply(struct api_request *r, Gantry__CtlMessage *message)
+static void send_oidc_reply(struct api_request *r, Gantry__CtlMessage *message)
 {
 	if (r->client)
 		api__send_with_secrets(r->client, r->id, message);
 	api__refuse(r, STATUS(OK), "");
 }
 
-static void send_provider(struct api_client *client, uint64_t id, uint32_t keys)
+static void send_oidc_provider(struct api_client *client, uint64_t id, uint32_t keys)
 {
 	const Gantry__Access *access = api__model(client->api)->state->access;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -57,7 +57,7 @@ static void send_provider(struct api_client *client, uint64_t id, uint32_t keys)
 	api__send(client, id, &message);
 }
 
-static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
+static void send_oidc_login_offer(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlOidcOffer offer = GANTRY__CTL_OIDC_OFFER__INIT;
@@ -71,11 +71,11 @@ static void send_offer(struct api_request *r, const Gantry__OidcJob *job, const 
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_OFFER;
 	message.oidc_offer = &offer;
-	send_reply(r, &message);
+	send_oidc_reply(r, &message);
 }
 
 /* r->secret: the subject; r->name: the user's name. The model has the user now, unless there is no role. */
-static void on_user_committed(struct api_request *r, const Gantry__CommandResult *result)
+static void on_oidc_user_committed(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const Gantry__User *user = access_oidc_user(api__model(r->api), r->secret);
 	struct api_request *session;
@@ -84,7 +84,7 @@ static void on_user_committed(struct api_request *r, const Gantry__CommandResult
 		/* The command was in the replicated log, so the model has refused it. */
 		if (result->log_index)
 			api__audit_login(r->api, r->by, NULL, result->text);
-		send_error(r, result);
+		send_oidc_error(r, result);
 	} else if (!user) {
 		_cleanup_free_ char *why = str_printf("user '%s' is in no group that has a role here", r->name);
 
@@ -108,7 +108,7 @@ static const char *find_oidc_user(const struct model *m, const Gantry__CmdOidcUs
 }
 
 /* Only groups with a role get into the log of commands. */
-static void propose_user(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
+static void propose_oidc_user(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	Gantry__CmdOidcUser *user = PB_NEW(Gantry__CmdOidcUser, gantry__cmd_oidc_user__init);
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -134,14 +134,14 @@ static void propose_user(struct api_request *r, const Gantry__OidcJob *job, cons
 	pb_set_string(&r->by->user, find_oidc_user(api__model(r->api), user));
 	r->secret = str_dup(user->subject);
 	r->name = str_dup(user->name);
-	r->then = on_user_committed;
+	r->then = on_oidc_user_committed;
 	command.body_case = GANTRY__COMMAND__BODY_OIDC_USER;
 	command.oidc_user = user;
 	api__propose(r, &command);
 	gantry__cmd_oidc_user__free_unpacked(user, NULL);
 }
 
-static void refuse_request(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
+static void refuse_oidc_request(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	bool refused = json_integer_value(json_object_get(output, "status")) == STATUS(PERMISSION);
 	const char *text = json_text(output, "error");
@@ -155,25 +155,26 @@ static void refuse_request(struct api_request *r, const Gantry__OidcJob *job, co
 	api__refuse(r, refused ? STATUS(PERMISSION) : STATUS(UNAVAILABLE), text);
 }
 
-static void handle_helper_output(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
+static void handle_oidc_helper_output(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	if (json_object_get(output, "error")) {
-		refuse_request(r, job, output);
+		refuse_oidc_request(r, job, output);
 	} else if (!job->login) {
 		if (r->client)
-			send_provider(r->client, r->id, (uint32_t)json_integer_value(json_object_get(output, "keys")));
+			send_oidc_provider(r->client, r->id,
+					   (uint32_t)json_integer_value(json_object_get(output, "keys")));
 		api__refuse(r, STATUS(OK), "");
 	} else if (*job->login->code) {
-		propose_user(r, job, output);
+		propose_oidc_user(r, job, output);
 	} else {
-		send_offer(r, job, output);
+		send_oidc_login_offer(r, job, output);
 	}
 }
 
 /* ---- processes */
 
 /* Forgets ended processes that began before this time. */
-static void prune_finished_helpers(struct api *api, uint64_t before_ms)
+static void prune_finished_oidc_helpers(struct api *api, uint64_t before_ms)
 {
 	for (struct api_oidc_run **at = &api->oidc_runs, *run; (run = *at);) {
 		if (run->process || run->began_ms >= before_ms) {
@@ -186,7 +187,7 @@ static void prune_finished_helpers(struct api *api, uint64_t before_ms)
 	}
 }
 
-static void on_helper_exit(void *data, const struct subprocess_result *result)
+static void on_oidc_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct api_oidc_run *run = data;
 	struct api *api = run->request->api;
@@ -196,7 +197,7 @@ static void on_helper_exit(void *data, const struct subprocess_result *result)
 				 : NULL;
 
 	if (output && !api->closing)
-		handle_helper_output(run->request, run->job, output);
+		handle_oidc_helper_output(run->request, run->job, output);
 	else
 		api__refuse(run->request, STATUS(UNAVAILABLE),
 			    *err.text ? err.text : "the login has failed: try again");
@@ -204,24 +205,24 @@ static void on_helper_exit(void *data, const struct subprocess_result *result)
 	gantry__oidc_job__free_unpacked(run->job, NULL);
 	run->process = NULL;
 	if (api->closing)
-		prune_finished_helpers(api, UINT64_MAX);
+		prune_finished_oidc_helpers(api, UINT64_MAX);
 	api->pending--;
 	api__finish_close_if_idle(api);
 }
 
 void api__oidc_close(struct api *api)
 {
-	prune_finished_helpers(api, UINT64_MAX);
+	prune_finished_oidc_helpers(api, UINT64_MAX);
 	for (struct api_oidc_run *run = api->oidc_runs; run; run = run->next)
 		subprocess_cancel(run->process);
 }
 
-static bool can_start_helper(struct api *api, const char *origin)
+static bool can_start_oidc_helper(struct api *api, const char *origin)
 {
 	unsigned starts = 0, runs = 0, own_starts = 0, own_runs = 0;
 	uint64_t now_ms = uv_now(api->loop);
 
-	prune_finished_helpers(api, now_ms > LIMIT_OIDC_STARTS_MS ? now_ms - LIMIT_OIDC_STARTS_MS : 0);
+	prune_finished_oidc_helpers(api, now_ms > LIMIT_OIDC_STARTS_MS ? now_ms - LIMIT_OIDC_STARTS_MS : 0);
 	for (const struct api_oidc_run *run = api->oidc_runs; run; run = run->next) {
 		bool own = strcmp(run->origin, origin) == 0;
 
@@ -250,7 +251,7 @@ static void start_oidc_helper(struct api_request *r, const Gantry__OidcJob *job,
 			    "the cluster has no OpenID provider; 'clusterctl oidc set' gives it one");
 		return;
 	}
-	if (!can_start_helper(api, origin)) {
+	if (!can_start_oidc_helper(api, origin)) {
 		api__refuse(r, STATUS(RETRY), "too many logins at the OpenID provider: try again in a moment");
 		return;
 	}
@@ -258,7 +259,7 @@ static void start_oidc_helper(struct api_request *r, const Gantry__OidcJob *job,
 	options.stdin_text = (const char *)packed.data;
 	options.stdin_bytes = packed.len;
 	run = mem_alloc(sizeof(*run));
-	if (subprocess_run(api->loop, &options, on_helper_exit, run, &run->process, &err) == 0) {
+	if (subprocess_run(api->loop, &options, on_oidc_helper_exit, run, &run->process, &err) == 0) {
 		run->request = r;
 		run->job = pb_clone(job);
 		run->origin = str_dup(origin);
@@ -285,14 +286,14 @@ void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__Oi
 
 	if (!r)
 		return;
-	r->then = send_error;
+	r->then = send_oidc_error;
 	job.provider = (Gantry__OidcProvider *)access_oidc_provider(api__model(client->api));
 	job.login = &login;
 	if (!*login.code)
 		login.ticket = ticket;
 	if (!*login.code && !*login.redirect_uri)
-		send_offer(r, &job, NULL);
-	else if (!*login.code && credential_new(ticket, &err) < 0)
+		send_oidc_login_offer(r, &job, NULL);
+	else if (!*login.code && credential_generate(ticket, &err) < 0)
 		api__refuse(r, STATUS(FAILED), err.text);
 	else if (strncmp(login.redirect_uri, "https://", strlen("https://")) != 0 ||
 		 strlen(login.redirect_uri) > LIMIT_PATH_CHARS || strlen(login.ticket) != CREDENTIAL_HEX ||
@@ -309,13 +310,13 @@ void api__on_oidc_request(struct api_client *client, uint64_t id, const Gantry__
 	struct api_request *r;
 
 	if (!request->test) {
-		send_provider(client, id, 0);
+		send_oidc_provider(client, id, 0);
 		return;
 	}
 	r = api__request_new(client, id);
 	if (!r)
 		return;
-	r->then = send_error;
+	r->then = send_oidc_error;
 	job.provider = (Gantry__OidcProvider *)access_oidc_provider(api__model(client->api));
 	start_oidc_helper(r, &job, "administrators");
 }

@@ -14,14 +14,14 @@
 
 /* ---- the token */
 
-static int make_token(const struct api *api, char **ret_token, char ret_hash[CREDENTIAL_HEX + 1], struct err *err)
+static int make_peer_token(const struct api *api, char **ret_token, char ret_hash[CREDENTIAL_HEX + 1], struct err *err)
 {
 	char fingerprint[TLS_FINGERPRINT_HEX + 1], secret[CREDENTIAL_HEX + 1];
 	struct buf ca = {0};
 	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, err);
 
 	if (rc == 0)
-		rc = pki_fingerprint(&ca, fingerprint, err) ?: credential_new(secret, err);
+		rc = pki_fingerprint(&ca, fingerprint, err) ?: credential_generate(secret, err);
 	buf_free(&ca);
 	if (rc < 0)
 		return rc;
@@ -40,7 +40,7 @@ void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__Ct
 
 	if (!r)
 		return;
-	if (make_token(client->api, &r->secret, hash, &err) < 0) {
+	if (make_peer_token(client->api, &r->secret, hash, &err) < 0) {
 		api__refuse(r, STATUS(FAILED), err.text);
 		return;
 	}
@@ -74,8 +74,8 @@ static void send_peer_reply(struct api_client *client, uint64_t id, Gantry__Peer
 
 /* Returns the answer to CHECK: WAITING with the host that would take the domain, and the labels that would stay behind
  * as the reason; or REFUSED. Owner: caller. */
-static Gantry__PeerReply *dry_run_offer(const struct model *m, const Gantry__Peer *peer,
-					const Gantry__PeerRequest *request)
+static Gantry__PeerReply *dry_run_migration_offer(const struct model *m, const Gantry__Peer *peer,
+						  const Gantry__PeerRequest *request)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdPeerRequest body = GANTRY__CMD_PEER_REQUEST__INIT;
@@ -90,8 +90,8 @@ static Gantry__PeerReply *dry_run_offer(const struct model *m, const Gantry__Pee
 	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
 	command.peer_request = &body;
 	if (model_copy_after_command(m, &command, &after, &err) < 0)
-		return peer_refusal(m, request, err.text);
-	reply = peer_reply(&after, model_peer(&after, peer->name), request->id);
+		return peer_build_refusal(m, request, err.text);
+	reply = peer_build_reply(&after, model_peer_cluster(&after, peer->name), request->id);
 	reply->state = PEER_STATE(WAITING);
 	if (request->offer) {
 		_cleanup_free_ char *left = peer_rejected_labels(peer, request->offer);
@@ -102,7 +102,7 @@ static Gantry__PeerReply *dry_run_offer(const struct model *m, const Gantry__Pee
 	return reply;
 }
 
-static void on_proposed(struct api_request *r, const Gantry__CommandResult *result)
+static void on_peer_proposal_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const struct model *m = api__model(r->api);
 	Gantry__Command *command = r->client ? gantry__command__unpack(NULL, r->command.len, r->command.data) : NULL;
@@ -111,10 +111,11 @@ static void on_proposed(struct api_request *r, const Gantry__CommandResult *resu
 	if (!command)
 		return;
 	if (peer && result->status == STATUS(OK))
-		send_peer_reply(r->client, r->id, peer_reply(m, peer, command->peer_request->request->id));
+		send_peer_reply(r->client, r->id, peer_build_reply(m, peer, command->peer_request->request->id));
 	else
-		send_peer_reply(r->client, r->id,
-				peer_refusal(m, command->peer_request->request, peer ? result->text : INVALID_TOKEN));
+		send_peer_reply(
+			r->client, r->id,
+			peer_build_refusal(m, command->peer_request->request, peer ? result->text : INVALID_TOKEN));
 	gantry__command__free_unpacked(command, NULL);
 }
 
@@ -138,7 +139,7 @@ static void propose_peer_request(struct api_client *client, uint64_t id, const G
 		api__refuse(r, STATUS(FAILED), "no random numbers for the key of a TPM");
 		return;
 	}
-	r->then = on_proposed;
+	r->then = on_peer_proposal_result;
 	api__propose(r, &command);
 }
 
@@ -157,13 +158,13 @@ void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__Ctl
 		api__send_error(client, id, STATUS(BAD_DATA), "a call without a request");
 	} else if (!peer) {
 		api__audit(client, STATUS(PERMISSION), "the token of a peer is not valid");
-		send_peer_reply(client, id, peer_refusal(m, call->request, INVALID_TOKEN));
+		send_peer_reply(client, id, peer_build_refusal(m, call->request, INVALID_TOKEN));
 	} else if (call->request->verb == PEER_VERB(CHECK)) {
-		send_peer_reply(client, id, dry_run_offer(m, peer, call->request));
+		send_peer_reply(client, id, dry_run_migration_offer(m, peer, call->request));
 	} else if (peer_request_changes_state(m, peer, call->request)) {
 		propose_peer_request(client, id, peer, call->request);
 	} else {
-		send_peer_reply(client, id, peer_reply(m, peer, call->request->id));
+		send_peer_reply(client, id, peer_build_reply(m, peer, call->request->id));
 	}
 }
 
@@ -175,8 +176,8 @@ struct check {
 	Gantry__CtlMigrateChecked *checked; /* `destination` is the peer */
 };
 
-static Gantry__CheckFinding *add_finding(Gantry__CtlMigrateChecked *checked, const char *check, bool ok,
-					 const char *text)
+static Gantry__CheckFinding *add_peer_check_finding(Gantry__CtlMigrateChecked *checked, const char *check, bool ok,
+						    const char *text)
 {
 	Gantry__CheckFinding *f = PB_NEW(Gantry__CheckFinding, gantry__check_finding__init);
 
@@ -188,17 +189,17 @@ static Gantry__CheckFinding *add_finding(Gantry__CtlMigrateChecked *checked, con
 	return f;
 }
 
-static void add_rejected_labels(Gantry__CtlMigrateChecked *checked, const char *labels)
+static void add_rejected_labels_finding(Gantry__CtlMigrateChecked *checked, const char *labels)
 {
 	char peer_text[ERR_TEXT_MAX];
 	_cleanup_free_ char *text =
 		str_printf("these stay behind, unless 'clusterctl peer allow --label' there names them: %s",
 			   model__sanitize_peer_text(labels, peer_text));
 
-	add_finding(checked, "labels", true, text)->result = GANTRY__CHECK_RESULT__CHECK_WARNING;
+	add_peer_check_finding(checked, "labels", true, text)->result = GANTRY__CHECK_RESULT__CHECK_WARNING;
 }
 
-static void finish_check(struct check *c)
+static void finish_remote_migrate_check(struct check *c)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct api *api = c->api;
@@ -215,7 +216,7 @@ static void finish_check(struct check *c)
 	api__finish_close_if_idle(api);
 }
 
-static void on_checked(void *data, const Gantry__PeerReply *reply, size_t address)
+static void on_remote_migrate_checked(void *data, const Gantry__PeerReply *reply, size_t address)
 {
 	struct check *c = data;
 	bool reached = reply->state != PEER_STATE(UNREACHABLE), fits = reply->state == PEER_STATE(WAITING);
@@ -224,17 +225,18 @@ static void on_checked(void *data, const Gantry__PeerReply *reply, size_t addres
 		fits ? "%s has capacity for it, and its name, pools, networks, CPU, machine type and QEMU fit" : "%s",
 		model__sanitize_peer_text(fits ? reply->host : reply->reason, peer_text));
 
-	add_finding(c->checked, "peer", reached, reached ? "it answers, and has the expected certificate" : text);
+	add_peer_check_finding(c->checked, "peer", reached,
+			       reached ? "it answers, and has the expected certificate" : text);
 	if (reached)
-		add_finding(c->checked, "destination", fits, text);
+		add_peer_check_finding(c->checked, "destination", fits, text);
 	if (fits && *reply->reason)
-		add_rejected_labels(c->checked, reply->reason);
+		add_rejected_labels_finding(c->checked, reply->reason);
 	if (fits) {
 		_cleanup_free_ char *peer = str_dup(c->checked->destination);
 
 		model__set_peer_location(&c->checked->destination, peer, peer_text);
 	}
-	finish_check(c);
+	finish_remote_migrate_check(c);
 }
 
 /* Returns the offer that the migration would make, or NULL with the refusal. Owner: caller. */
@@ -264,8 +266,8 @@ static Gantry__PeerRequest *build_migration_offer(const struct model *m, const G
 	return request;
 }
 
-void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-			const Gantry__CtlMigrateCheck *requested)
+void api__on_peer_migrate_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+				const Gantry__CtlMigrateCheck *requested)
 {
 	struct api *api = client->api;
 	struct api_request *r = api__request_new(client, id);
@@ -283,11 +285,12 @@ void api__on_peer_check(struct api_client *client, uint64_t id, const Gantry__Do
 	pb_set_string(&c->checked->source, d->host);
 	pb_set_string(&c->checked->destination, requested->options->cluster);
 	request = build_migration_offer(api__model(api), requested, &err);
-	add_finding(c->checked, "source", request, request ? "it runs, and all of its disks can go along" : err.text);
+	add_peer_check_finding(c->checked, "source", request,
+			       request ? "it runs, and all of its disks can go along" : err.text);
 	if (request)
-		peer_call_start(api->loop, model_peer(api__model(api), requested->options->cluster), 0, request,
-				on_checked, c);
+		peer_call_start(api->loop, model_peer_cluster(api__model(api), requested->options->cluster), 0, request,
+				on_remote_migrate_checked, c);
 	else
-		finish_check(c);
+		finish_remote_migrate_check(c);
 	gantry__peer_request__free_unpacked(request, NULL);
 }

@@ -9,7 +9,7 @@
 
 #define TOKEN_BYTES 32
 
-static int fill_token(ProtobufCBinaryData *token)
+static int fill_random_token(ProtobufCBinaryData *token)
 {
 	uint8_t random[TOKEN_BYTES];
 
@@ -21,7 +21,7 @@ static int fill_token(ProtobufCBinaryData *token)
 
 /* Returns whether the model would refuse the command, and if so, sends the reason to the client. The log removes a
  * voter as soon as it contains the command, even if the model then refuses it. So such a command must not get there. */
-static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Command *command)
+static bool command_would_be_refused(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
@@ -32,7 +32,7 @@ static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Com
 	bool refused = false;
 
 	model_init(&trial);
-	model_snapshot(model, &state);
+	model_serialize(model, &state);
 	pb_pack(command, &packed);
 	if (model_load_snapshot(&trial, state.data, state.len, &err) == 0 &&
 	    model_apply(&trial, model->state->applied_index + 1, model->state->applied_epoch, packed.data, packed.len,
@@ -49,7 +49,7 @@ static bool would_be_refused(struct api_client *client, uint64_t id, Gantry__Com
 }
 
 /* Fills in what clients leave to clusterd. Returns false if this has failed, after sending the client an error. */
-static bool complete_command(struct api_client *client, uint64_t id, Gantry__Command *command)
+static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
@@ -62,7 +62,7 @@ static bool complete_command(struct api_client *client, uint64_t id, Gantry__Com
 	}
 	switch (command->body_case) {
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
-		if (fill_token(&command->migrate_start->token) == 0)
+		if (fill_random_token(&command->migrate_start->token) == 0)
 			return true;
 		api__send_error(client, id, STATUS(FAILED), "no random numbers for the migration's token: %s",
 				strerror(errno));
@@ -93,7 +93,7 @@ static bool complete_command(struct api_client *client, uint64_t id, Gantry__Com
 
 		if (host)
 			command->host_remove->node_id = host->node_id;
-		return !would_be_refused(client, id, command);
+		return !command_would_be_refused(client, id, command);
 	}
 	default:
 		return true;
@@ -102,7 +102,7 @@ static bool complete_command(struct api_client *client, uint64_t id, Gantry__Com
 
 /* Returns a text field that is too long, or NULL. Specifications and notification targets have their own limits. All
  * other texts stay in the cluster's state as they are, some a thousand times. */
-static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
+static const ProtobufCFieldDescriptor *find_overlong_text_field(const ProtobufCMessage *m)
 {
 	const ProtobufCFieldDescriptor *found = NULL;
 
@@ -119,7 +119,7 @@ static const ProtobufCFieldDescriptor *find_long_text(const ProtobufCMessage *m)
 			continue;
 		for (size_t k = 0; !found && k < n; k++) {
 			if (f->type == PROTOBUF_C_TYPE_MESSAGE && items[k])
-				found = find_long_text(items[k]);
+				found = find_overlong_text_field(items[k]);
 			else if (f->type == PROTOBUF_C_TYPE_STRING && strlen(items[k]) > LIMIT_PATH_CHARS)
 				found = f;
 		}
@@ -144,7 +144,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 				command_description(command), only);
 		return NULL;
 	}
-	text = find_long_text(&command->base);
+	text = find_overlong_text_field(&command->base);
 	if (text) {
 		api__send_error(client, id, STATUS(BAD_DATA), "%s: '%s' has more than %d characters",
 				command_description(command), text->name, LIMIT_PATH_CHARS);
@@ -160,7 +160,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 	}
 	/* Not bound to an epoch: a user's command is valid under any leader. */
 	command->epoch = 0;
-	if (!complete_command(client, id, command))
+	if (!fill_in_client_command(client, id, command))
 		return NULL;
 	r = by ? api__request_new_deferred(client, id, by) : api__request_new(client, id);
 	if (!r)

@@ -17,7 +17,7 @@ struct api_query {
 	char *about, *host;
 };
 
-static void detach_client(struct api_query *q)
+static void detach_agent_query_client(struct api_query *q)
 {
 	if (q->client)
 		*q->at = NULL;
@@ -28,7 +28,7 @@ void api__query_cancel(struct api_query *q)
 {
 	if (!q)
 		return;
-	detach_client(q);
+	detach_agent_query_client(q);
 	if (!q->closing)
 		rpc_conn_close(q->conn, NULL);
 	q->closing = true;
@@ -47,7 +47,7 @@ const Gantry__DomainAct *api__query_guest_command(const struct api_query *q)
 	return q && q->request->body_case == GANTRY__AGENT_MESSAGE__BODY_DOMAIN_ACT ? q->request->domain_act : NULL;
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_agent_query_open(struct rpc_conn *conn, void *data)
 {
 	struct api_query *q = data;
 
@@ -57,7 +57,7 @@ static void on_open(struct rpc_conn *conn, void *data)
 	rpc_send_message(conn, FRAME_AGENT, &q->request->base);
 }
 
-static void relay_reply(struct api_query *q, const Gantry__AgentMessage *m)
+static void relay_agent_reply(struct api_query *q, const Gantry__AgentMessage *m)
 {
 	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
 
@@ -96,26 +96,26 @@ static void relay_reply(struct api_query *q, const Gantry__AgentMessage *m)
 	}
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_agent_query_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct api_query *q = data;
 	Gantry__AgentMessage *m = q->closing ? NULL : gantry__agent_message__unpack(NULL, frame->len, frame->payload);
 
 	if (!m)
 		return;
-	relay_reply(q, m);
+	relay_agent_reply(q, m);
 	if (q->replied)
 		api__query_cancel(q);
 	gantry__agent_message__free_unpacked(m, NULL);
 }
 
-static void report_no_reply(struct api_client *client, uint64_t id, const char *about, const char *host,
-			    const char *why)
+static void report_no_agent_reply(struct api_client *client, uint64_t id, const char *about, const char *host,
+				  const char *why)
 {
 	api__send_error(client, id, STATUS(UNAVAILABLE), "%s: the agent of %s does not answer: %s", about, host, why);
 }
 
-static void query_free(struct api_query *q)
+static void agent_query_free(struct api_query *q)
 {
 	gantry__agent_message__free_unpacked(q->request, NULL);
 	free(q->about);
@@ -123,15 +123,16 @@ static void query_free(struct api_query *q)
 	free(q);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_agent_query_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct api_query *q = data;
 	struct api *api = q->api;
 
 	if (q->client && !q->replied)
-		report_no_reply(q->client, q->id, q->about, q->host, rc < 0 ? err->text : "it closed the connection");
-	detach_client(q);
-	query_free(q);
+		report_no_agent_reply(q->client, q->id, q->about, q->host,
+				      rc < 0 ? err->text : "it closed the connection");
+	detach_agent_query_client(q);
+	agent_query_free(q);
 	api->pending--;
 	api__finish_close_if_idle(api);
 }
@@ -139,7 +140,8 @@ static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void 
 void api__query_agent(struct api_client *client, struct api_query **at, uint64_t id, const Gantry__Host *host,
 		      Gantry__AgentMessage *request, char *about)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {
+		.on_open = on_agent_query_open, .on_frame = on_agent_query_frame, .on_close = on_agent_query_close};
 	struct api_query *q = mem_alloc(sizeof(*q));
 	struct err err = {0};
 
@@ -149,8 +151,8 @@ void api__query_agent(struct api_client *client, struct api_query **at, uint64_t
 	q->about = about;
 	q->host = str_dup(host->name);
 	if (api__connect_agent(q->api, host, &callbacks, q, &q->conn, &err) < 0) {
-		report_no_reply(client, id, about, host->name, err.text);
-		query_free(q);
+		report_no_agent_reply(client, id, about, host->name, err.text);
+		agent_query_free(q);
 		return;
 	}
 	q->api->pending++;

@@ -7,7 +7,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-void api__on_status(struct api_client *client, uint64_t id)
+void api__on_cluster_status(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlStatus *status = client->api->ops.status(client->api->data);
@@ -58,7 +58,7 @@ static void show_self_fenced_domains(Gantry__ClusterModel *m, const Gantry__Host
 }
 
 /* Returns whether the request can be fulfilled. If not, sends the client an error. */
-static bool check_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+static bool check_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
 {
 	struct api *api = client->api;
 
@@ -79,7 +79,7 @@ static bool check_request(struct api_client *client, uint64_t id, const Gantry__
 }
 
 /* Clients that do not request pages get everything in one message, or an error. */
-static bool is_too_large(const Gantry__CtlModelRequest *request, const Gantry__CtlMessage *message)
+static bool is_model_reply_too_large(const Gantry__CtlModelRequest *request, const Gantry__CtlMessage *message)
 {
 	return !request->n_kinds && protobuf_c_message_get_packed_size(&message->base) > LIMIT_FRAME_BYTES - 16;
 }
@@ -92,7 +92,7 @@ void api__on_model_request(struct api_client *client, uint64_t id, const Gantry_
 	uint32_t members[LIMIT_MEMBERS];
 	Gantry__CtlModel *body;
 
-	if (!check_request(client, id, request))
+	if (!check_model_request(client, id, request))
 		return;
 	body = model_page(api->ops.model(api->data), soft, request, request->metrics ? NULL : client->user);
 	body->quorate = api->ops.is_current(api->data);
@@ -109,7 +109,7 @@ void api__on_model_request(struct api_client *client, uint64_t id, const Gantry_
 	body->members = mem_dup(members, body->n_members * sizeof(*members));
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;
 	message.model = body;
-	if (is_too_large(request, &message))
+	if (is_model_reply_too_large(request, &message))
 		api__send_error(client, id, STATUS(FAILED),
 				"the cluster's state has become too large for this clusterctl: use that of release %s",
 				GANTRY_VERSION);

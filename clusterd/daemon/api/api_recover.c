@@ -23,7 +23,7 @@ void api__on_membership_check(struct api_client *client, uint64_t id, const Gant
 	buf_free(&why);
 }
 
-void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request)
+void api__on_quorum_recovery(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request)
 {
 	struct api *api = client->api;
 	struct api_request *r;
@@ -37,5 +37,5 @@ void api__on_recover(struct api_client *client, uint64_t id, const Gantry__CtlRe
 	}
 	r = api__request_new(client, id);
 	if (r)
-		api->ops.recover(api->data, request->given_up, request->n_given_up, api__on_result, r);
+		api->ops.recover(api->data, request->given_up, request->n_given_up, api__on_proposal_result, r);
 }

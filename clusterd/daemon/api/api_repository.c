@@ -22,7 +22,7 @@ struct api_repository {
 	char *uuid, *repository;
 };
 
-static void relay_reply(struct api_repository *q, const Gantry__BackupStep *step)
+static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep *step)
 {
 	Gantry__CtlMessage reply = GANTRY__CTL_MESSAGE__INIT;
 
@@ -36,24 +36,24 @@ static void relay_reply(struct api_repository *q, const Gantry__BackupStep *step
 		api__send(q->client, q->id, &reply);
 }
 
-static void on_job_output(void *data, const Gantry__BackupStep *step)
+static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 {
 	struct api_repository *q = data;
 
 	if (!q->client)
 		return;
-	relay_reply(q, step);
+	relay_repo_reply(q, step);
 	if (!q->client->closing && rpc_conn_queued_bytes(q->client->conn) > LIMIT_CONSOLE_QUEUE_BYTES)
-		backup_program_pause(q->program, true);
+		backup_program_pause_output(q->program, true);
 }
 
 void api__repository_client_drained(struct api_client *client)
 {
 	if (client->repository)
-		backup_program_pause(client->repository->program, false);
+		backup_program_pause_output(client->repository->program, false);
 }
 
-static void on_counted(void *data, const Gantry__CommandResult *result)
+static void on_backup_deletion_recorded(void *data, const Gantry__CommandResult *result)
 {
 	(void)data;
 	(void)result;
@@ -68,10 +68,10 @@ static void propose_backup_deleted(const struct api_repository *q)
 	body.repository = q->repository;
 	command.body_case = GANTRY__COMMAND__BODY_BACKUP_DELETED;
 	command.backup_deleted = &body;
-	q->api->ops.propose(q->api->data, &command, on_counted, NULL);
+	q->api->ops.propose(q->api->data, &command, on_backup_deletion_recorded, NULL);
 }
 
-static void query_free(struct api_repository *q)
+static void repo_query_free(struct api_repository *q)
 {
 	if (q->client)
 		q->client->repository = NULL;
@@ -80,7 +80,7 @@ static void query_free(struct api_repository *q)
 	free(q);
 }
 
-static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_repo_query_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct api_repository *q = data;
 	struct api *api = q->api;
@@ -90,8 +90,8 @@ static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, cons
 	if (q->client && rc < 0)
 		api__send_error(q->client, q->id, STATUS(FAILED), "%s", err->text);
 	else if (q->client)
-		relay_reply(q, last);
-	query_free(q);
+		relay_repo_reply(q, last);
+	repo_query_free(q);
 	api->pending--;
 	api__finish_close_if_idle(api);
 }
@@ -105,8 +105,8 @@ void api__repository_cancel_query(struct api_repository *q)
 }
 
 /* Finds the domain's uuid; "": the question is about all domains. False: answered. */
-static bool find_uuid(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
-		      const char **ret)
+static bool find_backup_domain_uuid(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
+				    const char **ret)
 {
 	const Gantry__Domain *d = model_domain(client->api->ops.model(client->api->data), request->domain);
 
@@ -124,15 +124,15 @@ static bool find_uuid(struct api_client *client, uint64_t id, const Gantry__CtlR
 }
 
 /* Returns the repository, or NULL if the question was answered. */
-static Gantry__Repository *find_repository(struct api_client *client, uint64_t id,
-					   const Gantry__CtlRepositoryRequest *request)
+static Gantry__Repository *find_requested_repository(struct api_client *client, uint64_t id,
+						     const Gantry__CtlRepositoryRequest *request)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 	Gantry__Repository *r =
 		request->verb == VERB(PROBE) ? request->probe : model_repository(m, request->repository);
 	struct err err = {0};
 
-	if (r && (request->verb != VERB(PROBE) || repository_check(r, &err) == 0))
+	if (r && (request->verb != VERB(PROBE) || repository_check_config(r, &err) == 0))
 		return r;
 	if (err.text[0])
 		api__send_error(client, id, STATUS(BAD_DATA), "repository '%.60s': %s", r->name, err.text);
@@ -143,8 +143,8 @@ static Gantry__Repository *find_repository(struct api_client *client, uint64_t i
 }
 
 /* A live restore reads its backup until all is there. */
-static bool may_delete(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
-		       const char *uuid)
+static bool may_delete_backup(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request,
+			      const char *uuid)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 
@@ -157,7 +157,8 @@ static bool may_delete(struct api_client *client, uint64_t id, const Gantry__Ctl
 
 void api__on_repository_request(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *request)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_job_output, .on_end = on_job_exit};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_repo_query_output,
+								  .on_end = on_repo_query_exit};
 	struct api *api = client->api;
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
@@ -172,10 +173,10 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 				"a connection asks one thing at a time about repositories");
 		return;
 	}
-	job.repository = find_repository(client, id, request);
-	if (!job.repository || !find_uuid(client, id, request, &uuid))
+	job.repository = find_requested_repository(client, id, request);
+	if (!job.repository || !find_backup_domain_uuid(client, id, request, &uuid))
 		return;
-	if (!may_delete(client, id, request, uuid))
+	if (!may_delete_backup(client, id, request, uuid))
 		return;
 	job.verb = request->verb;
 	job.file_system = request->file_system;
@@ -198,7 +199,7 @@ void api__on_repository_request(struct api_client *client, uint64_t id, const Ga
 				     .repository = str_dup(job.repository->name)};
 	if (backup_program_start(api->loop, &job, &callbacks, q, &q->program, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
-		query_free(q);
+		repo_query_free(q);
 		return;
 	}
 	api->pending++;

@@ -62,7 +62,7 @@ void api__request_free(struct api_request *r)
 	free(r);
 }
 
-void api__send_result(struct api_request *r, const Gantry__CommandResult *result)
+void api__send_command_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	const struct model *model = r->api->ops.model(r->api->data);
 	const Gantry__User *user = r->user ? access_find_user(model, r->user) : NULL;
@@ -80,7 +80,7 @@ void api__send_result(struct api_request *r, const Gantry__CommandResult *result
 		free(shown.text);
 }
 
-void api__on_result(void *data, const Gantry__CommandResult *result)
+void api__on_proposal_result(void *data, const Gantry__CommandResult *result)
 {
 	struct api_request *r = data;
 
@@ -89,11 +89,11 @@ void api__on_result(void *data, const Gantry__CommandResult *result)
 		api__request_free(r);
 		return;
 	}
-	api__audit_unlogged(r, result);
+	api__audit_unlogged_command(r, result);
 	if (r->then)
 		r->then(r, result);
 	else if (r->client)
-		api__send_result(r, result);
+		api__send_command_result(r, result);
 	api__request_free(r);
 }
 
@@ -104,7 +104,7 @@ void api__propose(struct api_request *r, Gantry__Command *command)
 
 	api__set_command_actor(r, &own);
 	pb_pack(&own, &r->command);
-	r->api->ops.propose(r->api->data, &own, api__on_result, r);
+	r->api->ops.propose(r->api->data, &own, api__on_proposal_result, r);
 	free(own.object);
 }
 
@@ -114,5 +114,5 @@ void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
 
 	result.status = status;
 	result.text = (char *)text;
-	api__on_result(r, &result);
+	api__on_proposal_result(r, &result);
 }

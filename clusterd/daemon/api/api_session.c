@@ -34,7 +34,7 @@ void api__begin_session(struct api_request *r, const char *user, Gantry__FactorU
 
 	r->then = api__send_session;
 	r->name = str_dup(user);
-	if (credential_new(secret, &err) < 0) {
+	if (credential_generate(secret, &err) < 0) {
 		api__refuse(r, STATUS(FAILED), err.text);
 		return;
 	}

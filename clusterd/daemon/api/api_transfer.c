@@ -59,7 +59,7 @@ struct api_transfers {
 
 /* ---- transfers */
 
-static struct transfer *find_transfer(const struct api *api, const char *id)
+static struct transfer *find_file_transfer(const struct api *api, const char *id)
 {
 	struct transfer *t = api->transfers->all;
 
@@ -68,17 +68,17 @@ static struct transfer *find_transfer(const struct api *api, const char *id)
 	return t;
 }
 
-static const char *client_user(const struct api_client *client)
+static const char *client_user_name(const struct api_client *client)
 {
 	return client->user ? client->user->name : "";
 }
 
 static bool is_own_transfer(const struct api_client *client, const struct transfer *t)
 {
-	return strcmp(t->shown->user, client_user(client)) == 0;
+	return strcmp(t->shown->user, client_user_name(client)) == 0;
 }
 
-static void free_transfer(struct api *api, struct transfer *t)
+static void free_file_transfer(struct api *api, struct transfer *t)
 {
 	struct transfer **at = &api->transfers->all;
 
@@ -87,7 +87,7 @@ static void free_transfer(struct api *api, struct transfer *t)
 	*at = t->next;
 	if (t->proposed) /* its result may come after the end of the API */
 		t->proposed->then = NULL;
-	spool_remove(t->file);
+	spool_remove_file(t->file);
 	gantry__transfer__free_unpacked(t->shown, NULL);
 	gantry__ctl_upload_begin__free_unpacked(t->upload, NULL);
 	gantry__image_file__free_unpacked(t->image, NULL);
@@ -97,27 +97,27 @@ static void free_transfer(struct api *api, struct transfer *t)
 		uv_timer_stop(&api->transfers->timer);
 }
 
-static bool is_busy(const struct transfer *t)
+static bool is_transfer_busy(const struct transfer *t)
 {
 	return t->proposed || t->shown->task;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_transfer_expiry_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 
 	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
 		next = t->next;
-		if (is_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
+		if (is_transfer_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
 			continue;
 		log_info("the abandoned transfer of %s/%s is deleted", t->shown->pool, t->shown->name);
-		free_transfer(api, t);
+		free_file_transfer(api, t);
 	}
 }
 
 /* ---- answers */
 
-static void send_transfer(struct api_client *client, uint64_t id, const struct transfer *t)
+static void send_transfer_status(struct api_client *client, uint64_t id, const struct transfer *t)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
@@ -127,7 +127,8 @@ static void send_transfer(struct api_client *client, uint64_t id, const struct t
 		api__send(client, id, &m);
 }
 
-static void refuse_request(struct api_client *client, uint64_t id, const struct transfer *t, const struct err *why)
+static void refuse_transfer_request(struct api_client *client, uint64_t id, const struct transfer *t,
+				    const struct err *why)
 {
 	if (client)
 		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
@@ -135,7 +136,7 @@ static void refuse_request(struct api_client *client, uint64_t id, const struct 
 				why->text);
 }
 
-static void refuse_unknown(struct api_client *client, uint64_t id, const char *transfer)
+static void refuse_unknown_transfer(struct api_client *client, uint64_t id, const char *transfer)
 {
 	api__send_error(client, id, STATUS(NO_SUCH),
 			"%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
@@ -143,8 +144,8 @@ static void refuse_unknown(struct api_client *client, uint64_t id, const char *t
 }
 
 /* Records the current request in the audit log. refusal NULL: it is allowed. */
-static void audit_request(struct api_client *client, const char *action, const struct transfer *t,
-			  const struct err *refusal)
+static void audit_transfer_request(struct api_client *client, const char *action, const struct transfer *t,
+				   const struct err *refusal)
 {
 	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
 
@@ -154,24 +155,24 @@ static void audit_request(struct api_client *client, const char *action, const s
 
 /* ---- steps */
 
-static void on_step(void *data, const struct spool_result *result)
+static void on_transfer_step_done(void *data, const struct spool_result *result)
 {
 	struct step *s = data, **at = &s->api->transfers->steps;
-	struct transfer *t = find_transfer(s->api, s->transfer);
+	struct transfer *t = find_file_transfer(s->api, s->transfer);
 
 	if (t)
 		s->then(s, t, result);
 	else if (s->client)
-		refuse_unknown(s->client, s->id, s->transfer);
+		refuse_unknown_transfer(s->client, s->id, s->transfer);
 	while (*at != s)
 		at = &(*at)->next;
 	*at = s->next;
 	free(s);
 }
 
-/* Returns the data for on_step(). */
-static struct step *step_new(struct api *api, struct api_client *client, uint64_t id, const struct transfer *t,
-			     void (*then)(const struct step *, struct transfer *, const struct spool_result *))
+/* Returns the data for on_transfer_step_done(). */
+static struct step *transfer_step_new(struct api *api, struct api_client *client, uint64_t id, const struct transfer *t,
+				      void (*then)(const struct step *, struct transfer *, const struct spool_result *))
 {
 	struct step *s = mem_alloc(sizeof(*s));
 
@@ -181,7 +182,7 @@ static struct step *step_new(struct api *api, struct api_client *client, uint64_
 	return s;
 }
 
-static int check_steps(const struct api *api, struct err *err)
+static int check_transfer_step_limit(const struct api *api, struct err *err)
 {
 	size_t n = 0;
 
@@ -195,20 +196,20 @@ static int check_steps(const struct api *api, struct err *err)
 
 /* ---- commands and their tasks */
 
-static void on_measured(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_export_file_measured(const struct step *s, struct transfer *t, const struct spool_result *result)
 {
 	t->shown->size_bytes = t->shown->done_bytes = result->bytes;
 	if (result->rc == 0)
 		return;
 	log_error("export of %s/%s: %s", t->shown->pool, t->shown->name, result->err.text);
-	free_transfer(s->api, t);
+	free_file_transfer(s->api, t);
 }
 
 /* An upload keeps its data, so that its user can try again, perhaps with another format. */
-static void fail_transfer(struct api *api, struct transfer *t, const char *reason)
+static void fail_file_transfer(struct api *api, struct transfer *t, const char *reason)
 {
 	if (!t->upload) {
-		free_transfer(api, t);
+		free_file_transfer(api, t);
 		return;
 	}
 	t->shown->state = STATE(UPLOADING);
@@ -228,12 +229,13 @@ static void poll_transfer_task(struct api *api, struct transfer *t)
 	t->shown->task = 0;
 	t->used_ms = uv_now(api->loop);
 	if (failure) {
-		fail_transfer(api, t, failure);
+		fail_file_transfer(api, t, failure);
 	} else if (t->upload || t->deleted) {
-		free_transfer(api, t);
+		free_file_transfer(api, t);
 	} else {
 		t->shown->state = STATE(READY);
-		spool_measure(t->file, on_step, step_new(api, NULL, 0, t, on_measured));
+		spool_measure_file(t->file, on_transfer_step_done,
+				   transfer_step_new(api, NULL, 0, t, on_export_file_measured));
 	}
 }
 
@@ -246,7 +248,7 @@ void api__transfers_poll(struct api *api)
 	}
 }
 
-static void on_result(struct api_request *r, const Gantry__CommandResult *result)
+static void on_transfer_command_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	struct transfer *t = r->api->transfers->all;
 	bool begun = result->status == STATUS(OK);
@@ -256,11 +258,11 @@ static void on_result(struct api_request *r, const Gantry__CommandResult *result
 	t->proposed = NULL;
 	t->shown->task = begun ? result->task_id : 0;
 	if (begun && !t->upload)
-		send_transfer(r->client, r->id, t);
+		send_transfer_status(r->client, r->id, t);
 	else if (r->client)
-		api__send_result(r, result);
+		api__send_command_result(r, result);
 	if (!begun)
-		fail_transfer(r->api, t, REFUSED);
+		fail_file_transfer(r->api, t, REFUSED);
 }
 
 void api__transfer_track_command(struct api_request *r, const Gantry__Command *command)
@@ -272,10 +274,10 @@ void api__transfer_track_command(struct api_request *r, const Gantry__Command *c
 	else if (command->body_case == GANTRY__COMMAND__BODY_VOLUME_CREATE && command->volume_create->volume)
 		image = command->volume_create->volume->file;
 	for (struct transfer *t = r->api->transfers->all; image && *image->path && t; t = t->next) {
-		if (is_busy(t) || strcmp(t->image->path, image->path) != 0)
+		if (is_transfer_busy(t) || strcmp(t->image->path, image->path) != 0)
 			continue;
 		t->proposed = r;
-		r->then = on_result;
+		r->then = on_transfer_command_result;
 	}
 }
 
@@ -293,9 +295,9 @@ static void propose_transfer_command(struct api_client *client, uint64_t id, str
 		api__propose(r, command);
 	}
 	gantry__command__free_unpacked(command, NULL);
-	t = find_transfer(client->api, name);
-	if (t && !is_busy(t))
-		fail_transfer(client->api, t, REFUSED);
+	t = find_file_transfer(client->api, name);
+	if (t && !is_transfer_busy(t))
+		fail_file_transfer(client->api, t, REFUSED);
 }
 
 /* ---- the beginning */
@@ -307,18 +309,18 @@ static int check_transfer_limit(const struct api_client *client, struct err *err
 	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++)
 		own += is_own_transfer(client, t);
 	if (own < LIMIT_USER_TRANSFERS && all < LIMIT_TRANSFERS)
-		return check_steps(client->api, err);
+		return check_transfer_step_limit(client->api, err);
 	return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
 			      "%s has %zu uploads and exports%s, which is the limit: delete some, or use another host",
 			      client->api->config.host, all < LIMIT_TRANSFERS ? own : all,
 			      all < LIMIT_TRANSFERS ? " of yours" : "");
 }
 
-static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result);
+static void on_spool_file_created(const struct step *s, struct transfer *t, const struct spool_result *result);
 
 /* Returns NULL after it has sent the client an error. */
-static struct transfer *begin_transfer(struct api_client *client, uint64_t id, const char *pool, const char *name,
-				       uint64_t size_bytes)
+static struct transfer *begin_file_transfer(struct api_client *client, uint64_t id, const char *pool, const char *name,
+					    uint64_t size_bytes)
 {
 	struct api *api = client->api;
 	uint64_t check_ms = api->config.transfer_idle_ms / CHECKS_PER_IDLE;
@@ -341,21 +343,21 @@ static struct transfer *begin_transfer(struct api_client *client, uint64_t id, c
 	t->shown = PB_NEW(Gantry__Transfer, gantry__transfer__init);
 	pb_set_string(&t->shown->id, uuid);
 	pb_set_string(&t->shown->host, api->config.host);
-	pb_set_string(&t->shown->user, client_user(client));
+	pb_set_string(&t->shown->user, client_user_name(client));
 	pb_set_string(&t->shown->pool, pool);
 	pb_set_string(&t->shown->name, name);
 	t->shown->size_bytes = size_bytes;
 	t->used_ms = uv_now(api->loop);
-	t->file = spool_create(api->transfers->spool, uuid, size_bytes, on_step,
-			       step_new(api, client, id, t, on_created));
+	t->file = spool_create_file(api->transfers->spool, uuid, size_bytes, on_transfer_step_done,
+				    transfer_step_new(api, client, id, t, on_spool_file_created));
 	if (!api->transfers->all)
-		uv_timer_start(&api->transfers->timer, on_timer, check_ms, check_ms);
+		uv_timer_start(&api->transfers->timer, on_transfer_expiry_timer, check_ms, check_ms);
 	t->next = api->transfers->all;
 	api->transfers->all = t;
 	return t;
 }
 
-static void propose_export(struct api_client *client, uint64_t id, struct transfer *t)
+static void propose_volume_export(struct api_client *client, uint64_t id, struct transfer *t)
 {
 	Gantry__CmdVolumeExport body = GANTRY__CMD_VOLUME_EXPORT__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -368,34 +370,35 @@ static void propose_export(struct api_client *client, uint64_t id, struct transf
 	propose_transfer_command(client, id, t, &command);
 }
 
-static void on_created(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_spool_file_created(const struct step *s, struct transfer *t, const struct spool_result *result)
 {
 	const Gantry__User *user = access_find_user(s->api->ops.model(s->api->data), t->shown->user);
 
 	pb_set_string(&t->image->path, result->path);
 	if (result->rc < 0) {
-		refuse_request(s->client, s->id, t, &result->err);
-		free_transfer(s->api, t);
+		refuse_transfer_request(s->client, s->id, t, &result->err);
+		free_file_transfer(s->api, t);
 	} else if (t->upload) {
-		send_transfer(s->client, s->id, t);
+		send_transfer_status(s->client, s->id, t);
 	} else if (!s->client || (*t->shown->user && !user)) {
-		refuse_request(s->client, s->id, t, &(struct err){STATUS(PERMISSION), "your user was deleted"});
-		free_transfer(s->api, t);
+		refuse_transfer_request(s->client, s->id, t,
+					&(struct err){STATUS(PERMISSION), "your user was deleted"});
+		free_file_transfer(s->api, t);
 	} else {
 		s->client->user = user; /* the model may have changed since the request */
-		propose_export(s->client, s->id, t);
+		propose_volume_export(s->client, s->id, t);
 	}
 }
 
 /* ---- uploads */
 
 /* The file counts with its whole size. The agent checks again when it knows the size of the disk in it. */
-static int check_pool_space(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
+static int check_pool_space_for_upload(const struct api *api, const Gantry__CtlUploadBegin *c, struct err *err)
 {
 	const Gantry__Pool *p = model_pool(api__model(api), c->pool);
 	const Gantry__Host *h = model_host(api->ops.model(api->data), api->config.host);
-	const Gantry__HostSoft *soft = h ? soft_state_host(api->ops.soft(api->data), h->node_id) : NULL;
-	const Gantry__PoolReport *report = soft ? derived_pool_report(soft, p) : NULL;
+	const Gantry__HostSoft *soft = h ? soft_state_host_report(api->ops.soft(api->data), h->node_id) : NULL;
+	const Gantry__PoolReport *report = soft ? derived_host_pool_report(soft, p) : NULL;
 	uint64_t need = c->size_bytes, available;
 
 	if (!report || !report->ok)
@@ -411,7 +414,7 @@ static int check_pool_space(const struct api *api, const Gantry__CtlUploadBegin 
 						  need >> 20, p->name, available >> 20);
 }
 
-static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
+static void on_upload_request(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
 {
 	struct transfer *t = client->api->transfers->all;
 	struct err err = {0};
@@ -422,25 +425,26 @@ static void on_upload(struct api_client *client, uint64_t id, const Gantry__CtlU
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
 	    !upload_is_same_file(t->upload, c)) {
-		free_transfer(client->api, t);
+		free_file_transfer(client->api, t);
 		t = NULL;
 	}
 	if (t && upload_is_same_file(t->upload, c)) {
 		t->used_ms = uv_now(client->api->loop);
-		send_transfer(client, id, t);
+		send_transfer_status(client, id, t);
 	} else if (t) {
 		err_set_status(&err, EEXIST, STATUS(EXISTS),
 			       "you have begun it with another file or checksum: delete the transfer %s first",
 			       t->shown->id);
-		refuse_request(client, id, t, &err);
-	} else if (upload_check(api__model(client->api), c, &err) < 0 || check_pool_space(client->api, c, &err) < 0) {
+		refuse_transfer_request(client, id, t, &err);
+	} else if (upload_check(api__model(client->api), c, &err) < 0 ||
+		   check_pool_space_for_upload(client->api, c, &err) < 0) {
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
-	} else if ((t = begin_transfer(client, id, c->pool, c->name, c->size_bytes))) {
+	} else if ((t = begin_file_transfer(client, id, c->pool, c->name, c->size_bytes))) {
 		t->upload = pb_clone(c);
 	}
 }
 
-static void on_written(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_upload_chunk_written(const struct step *s, struct transfer *t, const struct spool_result *result)
 {
 	t->shown->done_bytes = result->bytes;
 	pb_set_string(&t->shown->reason, result->err.text);
@@ -449,13 +453,13 @@ static void on_written(const struct step *s, struct transfer *t, const struct sp
 		t->is_iso = result->is_iso;
 	}
 	if (result->rc < 0)
-		refuse_request(s->client, s->id, t, &result->err);
+		refuse_transfer_request(s->client, s->id, t, &result->err);
 	else
-		send_transfer(s->client, s->id, t);
+		send_transfer_status(s->client, s->id, t);
 }
 
 /* -EBADMSG: the data are of no use. */
-static int check_finish(const struct transfer *t, const char *format, struct err *err)
+static int check_upload_complete(const struct transfer *t, const char *format, struct err *err)
 {
 	if (!*t->sha256)
 		return err_set_status(err, EAGAIN, STATUS(CONSTRAINT),
@@ -475,7 +479,7 @@ static int check_finish(const struct transfer *t, const char *format, struct err
 	return 0;
 }
 
-static void propose_import(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+static void propose_volume_import(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
 {
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -503,14 +507,14 @@ static void propose_import(struct api_client *client, uint64_t id, struct transf
 static void finish_upload(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
 {
 	struct err err = {0};
-	int rc = check_finish(t, format, &err);
+	int rc = check_upload_complete(t, format, &err);
 
 	if (rc == 0)
-		propose_import(client, id, t, format);
+		propose_volume_import(client, id, t, format);
 	else
-		refuse_request(client, id, t, &err);
+		refuse_transfer_request(client, id, t, &err);
 	if (rc == -EBADMSG)
-		free_transfer(client->api, t);
+		free_file_transfer(client->api, t);
 }
 
 /* ---- exports */
@@ -523,7 +527,7 @@ static uint64_t max_export_bytes(const Gantry__Volume *v)
 	return bytes + bytes / 4096 + (1u << 20);
 }
 
-static void on_export(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
+static void on_export_request(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
 {
 	const Gantry__Volume *v = model_volume(client->api->ops.model(client->api->data), c->pool, c->name);
 	bool is_iso = image_is_iso_name(c->name);
@@ -538,7 +542,7 @@ static void on_export(struct api_client *client, uint64_t id, const Gantry__CtlE
 		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
 	} else if (raw && c->compress) {
 		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
-	} else if ((t = begin_transfer(client, id, c->pool, c->name, max_export_bytes(v)))) {
+	} else if ((t = begin_file_transfer(client, id, c->pool, c->name, max_export_bytes(v)))) {
 		t->shown->state = STATE(EXPORTING);
 		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
 		pb_set_string(&t->image->format, format);
@@ -546,7 +550,7 @@ static void on_export(struct api_client *client, uint64_t id, const Gantry__CtlE
 	}
 }
 
-static void on_read(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_download_chunk_read(const struct step *s, struct transfer *t, const struct spool_result *result)
 {
 	Gantry__CtlTransferPart part = GANTRY__CTL_TRANSFER_PART__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -556,7 +560,7 @@ static void on_read(const struct step *s, struct transfer *t, const struct spool
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART;
 	m.transfer_part = &part;
 	if (result->rc < 0)
-		refuse_request(s->client, s->id, t, &result->err);
+		refuse_transfer_request(s->client, s->id, t, &result->err);
 	else if (s->client)
 		api__send(s->client, s->id, &m);
 }
@@ -573,7 +577,7 @@ static bool can_see_transfer(const struct api_client *client, const struct trans
 }
 
 /* Data need the rights that began the transfer. */
-static int check_rights(const struct api_client *client, const struct transfer *t, struct err *err)
+static int check_transfer_rights(const struct api_client *client, const struct transfer *t, struct err *err)
 {
 	Gantry__CtlExportBegin export = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
@@ -590,7 +594,7 @@ static int check_rights(const struct api_client *client, const struct transfer *
 			    : 0;
 }
 
-static int check_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
+static int check_transfer_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
 {
 	static const char *const reasons[] = {[STATE(UPLOADING)] = "it cannot be downloaded",
 					      [STATE(IMPORTING)] = "it is being imported: wait for its task",
@@ -602,19 +606,19 @@ static int check_state(const struct transfer *t, Gantry__TransferState needed, s
 		       : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", reasons[t->shown->state]);
 }
 
-static int check_use(struct api_client *client, const struct transfer *t, const Gantry__CtlTransferRequest *c,
-		     struct err *err)
+static int check_transfer_io_allowed(struct api_client *client, const struct transfer *t,
+				     const Gantry__CtlTransferRequest *c, struct err *err)
 {
-	int rc = check_rights(client, t, err);
+	int rc = check_transfer_rights(client, t, err);
 
 	if (rc < 0)
-		audit_request(client, t->upload ? "volume_upload" : "volume_download", t, err);
+		audit_transfer_request(client, t->upload ? "volume_upload" : "volume_download", t, err);
 	else
-		rc = check_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
+		rc = check_transfer_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
 	if (rc == 0 && c->data.len > LIMIT_TRANSFER_PART_BYTES)
 		rc = err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "a part has at most %u bytes",
 				    LIMIT_TRANSFER_PART_BYTES);
-	return rc == 0 ? check_steps(client->api, err) : rc;
+	return rc == 0 ? check_transfer_step_limit(client->api, err) : rc;
 }
 
 static void handle_transfer_io(struct api_client *client, uint64_t id, struct transfer *t,
@@ -623,40 +627,41 @@ static void handle_transfer_io(struct api_client *client, uint64_t id, struct tr
 	struct api *api = client->api;
 	struct err err = {0};
 
-	if (check_use(client, t, c, &err) < 0) {
-		refuse_request(client, id, t, &err);
+	if (check_transfer_io_allowed(client, t, c, &err) < 0) {
+		refuse_transfer_request(client, id, t, &err);
 		return;
 	}
 	t->used_ms = uv_now(api->loop);
 	/* One entry for each download, not for each of its parts. */
 	if (c->verb == VERB(READ) && (c->offset == 0 || !t->was_read))
-		audit_request(client, "volume_download", t, NULL);
+		audit_transfer_request(client, "volume_download", t, NULL);
 	t->was_read |= c->verb == VERB(READ);
 	if (c->verb == VERB(FINISH))
 		finish_upload(client, id, t, c->format);
 	else if (c->verb == VERB(READ))
-		spool_read(t->file, c->offset, on_step, step_new(api, client, id, t, on_read));
+		spool_read(t->file, c->offset, on_transfer_step_done,
+			   transfer_step_new(api, client, id, t, on_download_chunk_read));
 	else
-		spool_write(t->file, c->offset, c->data.data, c->data.len, on_step,
-			    step_new(api, client, id, t, on_written));
+		spool_write(t->file, c->offset, c->data.data, c->data.len, on_transfer_step_done,
+			    transfer_step_new(api, client, id, t, on_upload_chunk_written));
 }
 
-static void delete_transfer(struct api_client *client, uint64_t id, struct transfer *t)
+static void delete_file_transfer(struct api_client *client, uint64_t id, struct transfer *t)
 {
 	struct err err = {0};
 
-	if (t->upload && check_state(t, STATE(UPLOADING), &err) < 0) {
-		refuse_request(client, id, t, &err);
+	if (t->upload && check_transfer_state(t, STATE(UPLOADING), &err) < 0) {
+		refuse_transfer_request(client, id, t, &err);
 		return;
 	}
-	audit_request(client, "transfer_delete", t, NULL);
-	send_transfer(client, id, t);
+	audit_transfer_request(client, "transfer_delete", t, NULL);
+	send_transfer_status(client, id, t);
 	t->deleted = true;
-	if (!is_busy(t))
-		free_transfer(client->api, t);
+	if (!is_transfer_busy(t))
+		free_file_transfer(client->api, t);
 }
 
-static void list_transfers(struct api_client *client, uint64_t id)
+static void list_file_transfers(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlTransfers body = GANTRY__CTL_TRANSFERS__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -671,18 +676,18 @@ static void list_transfers(struct api_client *client, uint64_t id)
 	api__send(client, id, &m);
 }
 
-static void on_request(struct api_client *client, uint64_t id, const Gantry__CtlTransferRequest *c)
+static void on_transfer_request(struct api_client *client, uint64_t id, const Gantry__CtlTransferRequest *c)
 {
-	struct transfer *t = find_transfer(client->api, c->id);
+	struct transfer *t = find_file_transfer(client->api, c->id);
 
 	if (c->verb == VERB(LIST))
-		list_transfers(client, id);
+		list_file_transfers(client, id);
 	else if (!t || !can_see_transfer(client, t))
-		refuse_unknown(client, id, c->id);
+		refuse_unknown_transfer(client, id, c->id);
 	else if (c->verb == VERB(SHOW))
-		send_transfer(client, id, t);
+		send_transfer_status(client, id, t);
 	else if (c->verb == VERB(DELETE))
-		delete_transfer(client, id, t);
+		delete_file_transfer(client, id, t);
 	else if (c->verb == VERB(WRITE) || c->verb == VERB(FINISH) || c->verb == VERB(READ))
 		handle_transfer_io(client, id, t, c);
 	else
@@ -690,14 +695,14 @@ static void on_request(struct api_client *client, uint64_t id, const Gantry__Ctl
 				GANTRY_VERSION);
 }
 
-bool api__on_transfer(struct api_client *client, const Gantry__CtlMessage *m)
+bool api__on_file_transfer(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN)
-		on_upload(client, m->id, m->upload_begin);
+		on_upload_request(client, m->id, m->upload_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
-		on_export(client, m->id, m->export_begin);
+		on_export_request(client, m->id, m->export_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_REQUEST)
-		on_request(client, m->id, m->transfer_request);
+		on_transfer_request(client, m->id, m->transfer_request);
 	else
 		return false;
 	return true;
@@ -729,7 +734,7 @@ static void on_spool_closed(void *data)
 	api__finish_close_if_idle(api);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_transfer_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 
@@ -739,6 +744,6 @@ static void on_timer_closed(uv_handle_t *handle)
 void api__transfers_close(struct api *api)
 {
 	while (api->transfers->all)
-		free_transfer(api, api->transfers->all);
-	uv_close((uv_handle_t *)&api->transfers->timer, on_timer_closed);
+		free_file_transfer(api, api->transfers->all);
+	uv_close((uv_handle_t *)&api->transfers->timer, on_transfer_timer_closed);
 }

@@ -24,7 +24,7 @@ void api__usage_client_gone(struct api_client *client)
 			q->client = NULL;
 }
 
-static struct api_usage *query_new(struct api_client *client, uint64_t id)
+static struct api_usage *usage_query_new(struct api_client *client, uint64_t id)
 {
 	struct api_usage *q = mem_alloc(sizeof(*q));
 
@@ -35,7 +35,7 @@ static struct api_usage *query_new(struct api_client *client, uint64_t id)
 	return q;
 }
 
-static void query_free(struct api_usage *q)
+static void usage_query_free(struct api_usage *q)
 {
 	if (q->pull)
 		gantry__ctl_usage_pull__free_unpacked(q->pull, NULL);
@@ -54,7 +54,7 @@ static int run_usage_query(void *data, struct usage_db *db, uint64_t now_s, stru
 	return usage_db_totals(db, q->last_s, now_s, q->reply->usage, err);
 }
 
-static void on_read(void *data, int rc, const struct err *err)
+static void on_usage_query_done(void *data, int rc, const struct err *err)
 {
 	struct api_usage *q = data, **at = &q->api->usage;
 	struct api *api = q->api;
@@ -68,7 +68,7 @@ static void on_read(void *data, int rc, const struct err *err)
 				api->config.host, err->text);
 	else if (q->client)
 		api__send_with_secrets(q->client, q->reply->id, q->reply);
-	query_free(q);
+	usage_query_free(q);
 	api->pending--;
 	api__finish_close_if_idle(api);
 }
@@ -78,10 +78,10 @@ static void start_usage_query(struct api_usage *q)
 	struct api *api = q->api;
 
 	if (!usage_store_queue_job(api->config.usage,
-				   &(struct usage_job){USAGE_JOB_READ, run_usage_query, on_read, q})) {
+				   &(struct usage_job){USAGE_JOB_READ, run_usage_query, on_usage_query_done, q})) {
 		api__send_error(q->client, q->reply->id, STATUS(RETRY),
 				"%s is busy with other questions about its usage history: try again", api->config.host);
-		query_free(q);
+		usage_query_free(q);
 		return;
 	}
 	q->next = api->usage;
@@ -89,7 +89,7 @@ static void start_usage_query(struct api_usage *q)
 	api->pending++;
 }
 
-static Gantry__UsageSample *add_total(Gantry__CtlUsage *reply, uint64_t object)
+static Gantry__UsageSample *add_usage_total(Gantry__CtlUsage *reply, uint64_t object)
 {
 	Gantry__UsageSample *sample = usage_sample_new(object, 0, &(struct usage){0});
 
@@ -98,25 +98,26 @@ static Gantry__UsageSample *add_total(Gantry__CtlUsage *reply, uint64_t object)
 }
 
 /* Adds an empty sample for each host and domain that the user may see. */
-static void list_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *reply)
+static void list_usage_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *reply)
 {
 	for (size_t i = 0; access_sees_all(m, user) && i < m->state->n_hosts; i++) {
 		const char *name = m->state->hosts[i]->name;
 
-		pb_set_string(&add_total(reply, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
+		pb_set_string(&add_usage_total(reply, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
 	}
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (access_sees(m, user, d))
-			pb_set_string(&add_total(reply, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
-				      d->spec->name);
+		if (access_sees_item(m, user, d))
+			pb_set_string(
+				&add_usage_total(reply, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
+				d->spec->name);
 	}
 }
 
 /* Returns whether the question can be answered. If not, sends the client an error. */
-static bool check_request(struct api_client *client, uint64_t id, const struct model *m,
-			  const Gantry__CtlUsageRequest *request)
+static bool check_usage_request(struct api_client *client, uint64_t id, const struct model *m,
+				const Gantry__CtlUsageRequest *request)
 {
 	if (*request->domain && *request->host)
 		api__send_error(client, id, STATUS(USAGE), "name a domain or a host, not both");
@@ -134,17 +135,17 @@ static bool check_request(struct api_client *client, uint64_t id, const struct m
 	return false;
 }
 
-static void on_request(struct api_client *client, uint64_t id, const Gantry__CtlUsageRequest *request)
+static void on_usage_request(struct api_client *client, uint64_t id, const Gantry__CtlUsageRequest *request)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 	const Gantry__Domain *d = model_domain(m, request->domain);
 	struct api_usage *q;
 
-	if (!check_request(client, id, m, request) || api__forward(client, "the usage history"))
+	if (!check_usage_request(client, id, m, request) || api__forward_to_member(client, "the usage history"))
 		return;
 	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
 
-	q = query_new(client, id);
+	q = usage_query_new(client, id);
 	q->last_s = request->last_s ? request->last_s : USAGE_DEFAULT_S;
 	q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE;
 	q->reply->usage = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
@@ -154,13 +155,13 @@ static void on_request(struct api_client *client, uint64_t id, const Gantry__Ctl
 	else if (*request->host)
 		q->object = usage_object_of_host(m->state->cluster_uuid, request->host);
 	else
-		list_objects(m, client->user, q->reply->usage);
+		list_usage_objects(m, client->user, q->reply->usage);
 	start_usage_query(q);
 }
 
-static void on_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
+static void on_usage_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
 {
-	struct api_usage *q = query_new(client, id);
+	struct api_usage *q = usage_query_new(client, id);
 
 	q->pull = pb_clone(pull);
 	q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULLED;
@@ -168,10 +169,10 @@ static void on_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsa
 	start_usage_query(q);
 }
 
-void api__on_usage(struct api_client *client, const Gantry__CtlMessage *m)
+void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST)
-		on_request(client, m->id, m->usage_request);
+		on_usage_request(client, m->id, m->usage_request);
 	else
-		on_pull(client, m->id, m->usage_pull);
+		on_usage_pull(client, m->id, m->usage_pull);
 }

@@ -60,7 +60,7 @@ static void on_setup_request(struct api_client *client, uint64_t id)
 
 /* ---- commands */
 
-static void set_user(struct api_request *r, const char *name, const char *hash, bool is_new)
+static void propose_user_update(struct api_request *r, const char *name, const char *hash, bool is_new)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdUserSet set = GANTRY__CMD_USER_SET__INIT;
@@ -91,7 +91,7 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 	api__send_with_secrets(r->client, r->id, &message);
 }
 
-static void add_token(struct api_request *r, const char *name, const char *user, uint32_t days)
+static void add_api_token(struct api_request *r, const char *name, const char *user, uint32_t days)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
@@ -99,7 +99,7 @@ static void add_token(struct api_request *r, const char *name, const char *user,
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
-	if (credential_new(secret, &err) < 0) {
+	if (credential_generate(secret, &err) < 0) {
 		api__refuse(r, STATUS(FAILED), err.text);
 		return;
 	}
@@ -116,7 +116,7 @@ static void add_token(struct api_request *r, const char *name, const char *user,
 	api__propose(r, &command);
 }
 
-static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *requested)
+static void add_own_api_token(struct api_request *r, const Gantry__CtlOwnToken *requested)
 {
 	const Gantry__Access *access = r->api->ops.model(r->api->data)->state->access;
 	_cleanup_free_ char *name = str_printf("%s.%s", r->user, requested->name);
@@ -130,7 +130,7 @@ static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *requ
 		n += !t->session && t->expires_ms > now_ms && strcmp(t->user, r->user) == 0;
 	}
 	if (n < LIMIT_OWN_TOKENS) {
-		add_token(r, name, r->user, requested->days);
+		add_api_token(r, name, r->user, requested->days);
 		return;
 	}
 	err_set(&err, ENOSPC, "you have %d tokens already, which is the limit: revoke one", LIMIT_OWN_TOKENS);
@@ -141,15 +141,19 @@ static void add_own_token(struct api_request *r, const Gantry__CtlOwnToken *requ
 static void propose_user_command(struct api_request *r, const Gantry__CtlMessage *m, const char *hash)
 {
 	if (m->body_case == BODY(USER_ADD))
-		set_user(r, m->user_add->name, hash ? hash : m->user_add->pam ? CREDENTIAL_BY_PAM : "", true);
+		propose_user_update(r, m->user_add->name,
+				    hash	       ? hash
+				    : m->user_add->pam ? CREDENTIAL_BY_PAM
+						       : "",
+				    true);
 	else if (m->body_case == BODY(PASSWORD_SET))
-		set_user(r, m->password_set->name, hash ? hash : CREDENTIAL_BY_PAM, false);
+		propose_user_update(r, m->password_set->name, hash ? hash : CREDENTIAL_BY_PAM, false);
 	else if (m->body_case == BODY(OWN_PASSWORD))
-		set_user(r, r->user, hash, false);
+		propose_user_update(r, r->user, hash, false);
 	else if (m->body_case == BODY(TOKEN_MAKE))
-		add_token(r, m->token_make->name, m->token_make->user, m->token_make->days);
+		add_api_token(r, m->token_make->name, m->token_make->user, m->token_make->days);
 	else
-		add_own_token(r, m->own_token);
+		add_own_api_token(r, m->own_token);
 }
 
 /* ---- passwords */
@@ -178,7 +182,7 @@ static void wipe_passwords(char *password)
 		explicit_bzero(password, strlen(password));
 }
 
-static void hash_in_thread(uv_work_t *work)
+static void hash_password_in_thread(uv_work_t *work)
 {
 	struct api_hashing *h = work->data;
 
@@ -189,7 +193,7 @@ static void hash_in_thread(uv_work_t *work)
 }
 
 /* The token or the right may have ended while the request waited. */
-static int recheck_access(const struct api *api, const Gantry__CtlMessage *m, struct err *err)
+static int recheck_user_access(const struct api *api, const Gantry__CtlMessage *m, struct err *err)
 {
 	const struct model *model = api->ops.model(api->data);
 	char hash[CREDENTIAL_HEX + 1];
@@ -206,7 +210,7 @@ static int recheck_access(const struct api *api, const Gantry__CtlMessage *m, st
 	return access_check_query(model, user, m, err);
 }
 
-static void finish_request(struct api_hashing *h)
+static void finish_account_request(struct api_hashing *h)
 {
 	struct api_request *r = h->request;
 	char origin[LOGIN_ORIGIN_CHARS];
@@ -218,7 +222,7 @@ static void finish_request(struct api_hashing *h)
 		login_limit_succeeded(r->api->login_limit, origin, r->user);
 	}
 	if (h->rc == 0)
-		h->rc = recheck_access(r->api, h->requested, &h->err);
+		h->rc = recheck_user_access(r->api, h->requested, &h->err);
 	if (h->rc < 0 && err_exit_status(&h->err, h->rc) == STATUS(PERMISSION))
 		api__audit_deferred(r->api, r->by, h->requested, STATUS(PERMISSION), h->err.text);
 	if (h->rc < 0)
@@ -227,15 +231,15 @@ static void finish_request(struct api_hashing *h)
 		propose_user_command(r, h->requested, h->hash);
 }
 
-static void on_hashed(uv_work_t *work, int status)
+static void on_password_hashed(uv_work_t *work, int status)
 {
 	struct api_hashing *h = work->data;
 	struct api *api = h->request->api;
 
 	api->hashing = h->next;
 	if (api->hashing)
-		uv_queue_work(api->loop, &api->hashing->work, hash_in_thread, on_hashed);
-	finish_request(h);
+		uv_queue_work(api->loop, &api->hashing->work, hash_password_in_thread, on_password_hashed);
+	finish_account_request(h);
 	wipe_passwords(current_password(h->requested));
 	wipe_passwords(new_password(h->requested));
 	gantry__ctl_message__free_unpacked(h->requested, NULL);
@@ -259,12 +263,12 @@ static void queue_password_hash(struct api_request *r, const Gantry__CtlMessage 
 	*end = h;
 	r->api->pending++;
 	if (r->api->hashing == h)
-		uv_queue_work(r->api->loop, &h->work, hash_in_thread, on_hashed);
+		uv_queue_work(r->api->loop, &h->work, hash_password_in_thread, on_password_hashed);
 }
 
 /* ---- checks; the model has those of the letters of names, and of the numbers of users and tokens */
 
-static int check_name(const char *name, const char *of, struct err *err)
+static int check_user_or_token_name(const char *name, const char *of, struct err *err)
 {
 	if (!*name || strlen(name) > LIMIT_NAME_CHARS)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "the name of the %s must have 1 to %d characters",
@@ -272,39 +276,40 @@ static int check_name(const char *name, const char *of, struct err *err)
 	return 0;
 }
 
-static int check_user(const char *name, const char *password, bool pam, struct err *err)
+static int check_user_fields(const char *name, const char *password, bool pam, struct err *err)
 {
 	if (pam && *password)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "use only one of 'password' and 'pam'");
-	return check_name(name, "user", err);
+	return check_user_or_token_name(name, "user", err);
 }
 
-static int check_token(const char *name, uint32_t days, uint32_t max_days, struct err *err)
+static int check_token_fields(const char *name, uint32_t days, uint32_t max_days, struct err *err)
 {
 	if (days > max_days)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "this token can be valid for at most %u days",
 				      max_days);
-	return check_name(name, "token", err);
+	return check_user_or_token_name(name, "token", err);
 }
 
-static int check_fields(const Gantry__CtlMessage *m, struct err *err)
+static int check_account_request_fields(const Gantry__CtlMessage *m, struct err *err)
 {
-	int rc = new_password(m) ? password_check(new_password(m), err) : 0;
+	int rc = new_password(m) ? password_check_length(new_password(m), err) : 0;
 
 	if (rc == 0 && current_password(m) && strlen(current_password(m)) > LIMIT_PASSWORD_BYTES)
-		rc = password_check(current_password(m), err);
+		rc = password_check_length(current_password(m), err);
 	if (rc < 0)
 		return rc;
 	switch (m->body_case) {
 	case BODY(USER_ADD):
-		return check_user(m->user_add->name, m->user_add->password, m->user_add->pam, err);
+		return check_user_fields(m->user_add->name, m->user_add->password, m->user_add->pam, err);
 	case BODY(PASSWORD_SET):
-		return check_user(m->password_set->name, m->password_set->password, m->password_set->pam, err);
+		return check_user_fields(m->password_set->name, m->password_set->password, m->password_set->pam, err);
 	case BODY(TOKEN_MAKE):
-		rc = check_name(m->token_make->user, "user", err);
-		return rc < 0 ? rc : check_token(m->token_make->name, m->token_make->days, LIMIT_TOKEN_DAYS, err);
+		rc = check_user_or_token_name(m->token_make->user, "user", err);
+		return rc < 0 ? rc
+			      : check_token_fields(m->token_make->name, m->token_make->days, LIMIT_TOKEN_DAYS, err);
 	case BODY(OWN_TOKEN):
-		return check_token(m->own_token->name, m->own_token->days, LIMIT_OWN_TOKEN_DAYS, err);
+		return check_token_fields(m->own_token->name, m->own_token->days, LIMIT_OWN_TOKEN_DAYS, err);
 	default:
 		return 0;
 	}
@@ -316,7 +321,7 @@ static int check_own_account_request(struct api_client *client, struct err *err)
 	const Gantry__User *user = client->user;
 	char origin[LOGIN_ORIGIN_CHARS];
 
-	if (!credential_is_password(user->password_hash))
+	if (!credential_is_password_hash(user->password_hash))
 		return err_set_status(err, EACCES, STATUS(PERMISSION),
 				      "the cluster stores no password for user '%s': ask an administrator "
 				      "('clusterctl user passwd', 'clusterctl token create')",
@@ -330,7 +335,7 @@ static int check_own_account_request(struct api_client *client, struct err *err)
 	return 0;
 }
 
-static int check_queue_limit(const struct api_client *client, struct err *err)
+static int check_password_queue_limit(const struct api_client *client, struct err *err)
 {
 	size_t n = 0;
 
@@ -343,15 +348,15 @@ static int check_queue_limit(const struct api_client *client, struct err *err)
 	return 0;
 }
 
-static void on_change(struct api_client *client, const Gantry__CtlMessage *m)
+static void on_account_change_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	bool hashes = current_password(m) || new_password(m);
 	struct api_request *r;
 	struct err err = {0};
-	int rc = check_fields(m, &err);
+	int rc = check_account_request_fields(m, &err);
 
 	if (rc == 0 && hashes)
-		rc = check_queue_limit(client, &err);
+		rc = check_password_queue_limit(client, &err);
 	if (rc == 0 && current_password(m))
 		rc = check_own_account_request(client, &err);
 	if (rc < 0) {
@@ -370,7 +375,7 @@ static void on_change(struct api_client *client, const Gantry__CtlMessage *m)
 		propose_user_command(r, m, NULL);
 }
 
-bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m)
+bool api__on_users_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (!client->user && (m->body_case == BODY(WHO_AM_I) || current_password(m))) {
 		api__send_error(client, m->id, STATUS(USAGE), "root is not a user of the cluster: send a user's token");
@@ -388,7 +393,7 @@ bool api__on_users(struct api_client *client, const Gantry__CtlMessage *m)
 	case BODY(TOKEN_MAKE):
 	case BODY(OWN_PASSWORD):
 	case BODY(OWN_TOKEN):
-		on_change(client, m);
+		on_account_change_request(client, m);
 		return true;
 	default:
 		return false;

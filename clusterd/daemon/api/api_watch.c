@@ -11,7 +11,7 @@
 #include "lib/pb/pb.h"
 
 /* Returns the FNV-1a hash of the packed message. Watches store it to find out whether something has changed. */
-static uint64_t hash_message(const void *message)
+static uint64_t hash_watched_message(const void *message)
 {
 	uint64_t hash = 0xcbf29ce484222325u;
 	struct buf packed = {0};
@@ -23,7 +23,7 @@ static uint64_t hash_message(const void *message)
 	return hash;
 }
 
-static struct api_watch *watch_new(struct api_client *client, uint64_t id)
+static struct api_watch *client_watch_new(struct api_client *client, uint64_t id)
 {
 	struct api_watch *w;
 
@@ -63,12 +63,12 @@ static Gantry__MigrationProgress *task_progress(struct api *api, const Gantry__T
 	api__want_host_reports(api);
 	/* The leader syncs repositories. */
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
-		return soft_state_progress(api->ops.soft(api->data), model->state->leader, task->id);
+		return soft_state_task_progress(api->ops.soft(api->data), model->state->leader, task->id);
 	for (size_t i = 0; i < ARRAY_SIZE(hosts) && !progress; i++) {
 		const Gantry__Host *h = hosts[i][0] ? model_host(model, hosts[i]) : NULL;
 
 		if (h)
-			progress = soft_state_progress(api->ops.soft(api->data), h->node_id, task->id);
+			progress = soft_state_task_progress(api->ops.soft(api->data), h->node_id, task->id);
 	}
 	return progress;
 }
@@ -92,8 +92,8 @@ static bool send_task_update(struct api_client *client, struct api_watch *w)
 	body.progress = task_progress(api, task);
 	body.ended = task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING;
 	body.domain = task->domain_uuid[0] ? model_domain(model, task->domain_uuid) : NULL;
-	task_hash = hash_message(task) ^ (body.domain ? hash_message(body.domain) : 0);
-	soft_hash = body.progress ? hash_message(body.progress) : 0;
+	task_hash = hash_watched_message(task) ^ (body.domain ? hash_watched_message(body.domain) : 0);
+	soft_hash = body.progress ? hash_watched_message(body.progress) : 0;
 	if (task_hash == w->task_hash && soft_hash == w->soft_hash)
 		return false;
 	w->task_hash = task_hash;
@@ -119,14 +119,14 @@ static Gantry__Event **visible_events(const struct model *m, const Gantry__User 
 	size_t kept = 0;
 
 	for (size_t i = 0; i < *n; i++)
-		if (access_sees(m, user, events[i]))
+		if (access_sees_item(m, user, events[i]))
 			seen[kept++] = events[i];
 	*n = kept;
 	return seen;
 }
 
-static void send_events(struct api_client *client, const Gantry__User *user, uint64_t id, uint64_t *after_id,
-			bool even_none)
+static void send_watched_events(struct api_client *client, const Gantry__User *user, uint64_t id, uint64_t *after_id,
+				bool even_none)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const Gantry__ClusterModel *s = model->state;
@@ -152,7 +152,7 @@ static void send_events(struct api_client *client, const Gantry__User *user, uin
 	api__send(client, id, &message);
 }
 
-static void watch_end(struct api_client *client, size_t i)
+static void end_client_watch(struct api_client *client, size_t i)
 {
 	free(client->watches[i].user);
 	client->watches[i] = client->watches[--client->n_watches];
@@ -161,7 +161,7 @@ static void watch_end(struct api_client *client, size_t i)
 void api__watches_free(struct api_client *client)
 {
 	while (client->n_watches)
-		watch_end(client, 0);
+		end_client_watch(client, 0);
 	free(client->watches);
 }
 
@@ -169,12 +169,13 @@ void api__watches_end(struct api_client *client, const char *why)
 {
 	while (client->n_watches) {
 		api__send_error(client, client->watches[0].id, STATUS(PERMISSION), "%s", why);
-		watch_end(client, 0);
+		end_client_watch(client, 0);
 	}
 }
 
 /* Returns 0 if the user may keep this watch. */
-static int check_watch(const struct model *m, const struct api_watch *w, const Gantry__User *user, struct err *err)
+static int check_watch_access(const struct model *m, const struct api_watch *w, const Gantry__User *user,
+			      struct err *err)
 {
 	if (!w->user)
 		return 0;
@@ -191,38 +192,38 @@ void api__watches_update(struct api_client *client)
 		struct api_watch *w = &client->watches[i];
 		const Gantry__User *user = w->user ? access_find_user(model, w->user) : NULL;
 		struct err err = {0};
-		bool gone = check_watch(model, w, user, &err) < 0;
+		bool gone = check_watch_access(model, w, user, &err) < 0;
 
 		if (gone)
 			api__send_error(client, w->id, (Gantry__Status)err.status, "%s", err.text);
 		else if (w->events)
-			send_events(client, user, w->id, &w->after_id, false);
+			send_watched_events(client, user, w->id, &w->after_id, false);
 		if (!gone && (w->events || !send_task_update(client, w)))
 			i++;
 		else
-			watch_end(client, i);
+			end_client_watch(client, i);
 	}
 }
 
 void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id)
 {
-	struct api_watch *w = watch_new(client, id);
+	struct api_watch *w = client_watch_new(client, id);
 
 	if (!w)
 		return;
 	w->task_id = task_id;
 	if (send_task_update(client, w))
-		watch_end(client, client->n_watches - 1);
+		end_client_watch(client, client->n_watches - 1);
 }
 
 void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__CtlWatchEvents *request)
 {
 	uint64_t after_id = request->after_id;
-	struct api_watch *w = request->follow ? watch_new(client, id) : NULL;
+	struct api_watch *w = request->follow ? client_watch_new(client, id) : NULL;
 
 	if (request->follow && !w)
 		return;
-	send_events(client, client->user, id, &after_id, true);
+	send_watched_events(client, client->user, id, &after_id, true);
 	if (w) {
 		w->events = true;
 		w->after_id = after_id;

@@ -3,7 +3,7 @@
 #include "clusterd/core/manager/explain.h"
 #include "clusterd/daemon/api/api_internal.h"
 
-static bool refuse_stale(struct api_client *client, uint64_t id)
+static bool refuse_if_model_stale(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 
@@ -25,7 +25,7 @@ void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWh
 	struct err err = {0};
 	int rc;
 
-	if (refuse_stale(client, id))
+	if (refuse_if_model_stale(client, id))
 		return;
 	rc = api->ops.what_if(api->data, request->failed, request->n_failed, &plan, &err);
 	if (rc < 0) {
@@ -38,7 +38,7 @@ void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWh
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 }
 
-void api__on_plan_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
+void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
@@ -49,7 +49,7 @@ void api__on_plan_request(struct api_client *client, uint64_t id, const Gantry__
 	struct err err = {0};
 	int rc;
 
-	if (refuse_stale(client, id))
+	if (refuse_if_model_stale(client, id))
 		return;
 	while (by.loads.n < soft->n && by.loads.n < LIMIT_HOSTS) {
 		hosts[by.loads.n] = soft->hosts[by.loads.n].soft;

@@ -3,15 +3,15 @@
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/api/api_internal.h"
 
-static const Gantry__Host *peer_host(const struct api_client *client)
+static const Gantry__Host *host_of_tls_client(const struct api_client *client)
 {
-	const char *peer = client->remote ? rpc_conn_peer(client->conn) : NULL;
+	const char *peer = client->remote ? rpc_conn_peer_name(client->conn) : NULL;
 
 	return peer ? model_host(api__model(client->api), peer) : NULL;
 }
 
 /* Returns what the user was doing if only a member can answer the request, otherwise NULL. */
-static const char *needs_member(const Gantry__CtlMessage *m)
+static const char *request_needs_member(const Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
@@ -34,14 +34,14 @@ static void redirect_to_members(struct api_client *client, uint64_t id, const ch
 	struct buf names = {0};
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		if (derived_is_member(s->hosts[i]))
+		if (derived_is_corosync_member(s->hosts[i]))
 			buf_printf(&names, "%s%s", names.len ? ", " : ": ", s->hosts[i]->name);
 	api__send_error(client, id, STATUS(CONSTRAINT), "host %s is a worker: run %s on a member%s",
 			client->api->config.host, what, buf_str(&names));
 	buf_free(&names);
 }
 
-static bool is_key_request(const Gantry__CtlMessage *m)
+static bool is_cluster_key_request(const Gantry__CtlMessage *m)
 {
 	return m->body_case == GANTRY__CTL_MESSAGE__BODY_CA_KEY || m->body_case == GANTRY__CTL_MESSAGE__BODY_BACKUP ||
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
@@ -49,11 +49,11 @@ static bool is_key_request(const Gantry__CtlMessage *m)
 
 bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	const Gantry__Host *peer = is_key_request(m) ? peer_host(client) : NULL;
+	const Gantry__Host *peer = is_cluster_key_request(m) ? host_of_tls_client(client) : NULL;
 
-	if (client->api->config.worker && needs_member(m))
-		redirect_to_members(client, m->id, needs_member(m));
-	else if (client->remote && is_key_request(m) && !peer)
+	if (client->api->config.worker && request_needs_member(m))
+		redirect_to_members(client, m->id, request_needs_member(m));
+	else if (client->remote && is_cluster_key_request(m) && !peer)
 		api__send_error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
 				client->api->config.host);
 	else if (peer && peer->worker)
@@ -67,7 +67,7 @@ bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m)
 
 const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
-	const Gantry__Host *host = peer_host(client);
+	const Gantry__Host *host = host_of_tls_client(client);
 
 	if (client->api->config.worker)
 		api__send_error(client, id, STATUS(RETRY), "host %s is a worker", client->api->config.host);

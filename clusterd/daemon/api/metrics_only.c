@@ -41,9 +41,9 @@ static bool is_metrics_field(const ProtobufCMessageDescriptor *kind, const char 
 	return false;
 }
 
-static void strip_message(ProtobufCMessage *m);
+static void strip_message_for_metrics(ProtobufCMessage *m);
 
-static void strip_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static void strip_non_metrics_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	char *at = (char *)m + f->offset;
 	bool many = f->label == PROTOBUF_C_LABEL_REPEATED;
@@ -52,10 +52,10 @@ static void strip_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 
 	for (size_t i = 0; f->type == PROTOBUF_C_TYPE_MESSAGE && i < n; i++)
 		if (items[i])
-			strip_message(items[i]);
+			strip_message_for_metrics(items[i]);
 }
 
-static void strip_message(ProtobufCMessage *m)
+static void strip_message_for_metrics(ProtobufCMessage *m)
 {
 	ProtobufCMessage *rest = mem_alloc(m->descriptor->sizeof_message);
 
@@ -64,7 +64,7 @@ static void strip_message(ProtobufCMessage *m)
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
 		if (is_metrics_field(m->descriptor, f->name))
-			strip_field(m, f);
+			strip_non_metrics_field(m, f);
 		else
 			pb_field_swap(m, rest, f);
 	}
@@ -73,7 +73,7 @@ static void strip_message(ProtobufCMessage *m)
 
 void metrics_strip_unused(Gantry__CtlModel *m)
 {
-	strip_message(&m->base);
+	strip_message_for_metrics(&m->base);
 }
 
 bool metrics_has_kind(Gantry__ModelKind kind)

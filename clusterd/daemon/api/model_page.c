@@ -43,7 +43,7 @@ struct page {
 
 /* ---- selection */
 
-static bool is_wanted(const struct page *p, Gantry__ModelKind kind)
+static bool is_item_kind_wanted(const struct page *p, Gantry__ModelKind kind)
 {
 	if (p->request->metrics && !metrics_has_kind(kind))
 		return false;
@@ -55,7 +55,7 @@ static bool is_wanted(const struct page *p, Gantry__ModelKind kind)
 	return false;
 }
 
-static bool is_id(uint32_t id, const char *text)
+static bool is_domain_id(uint32_t id, const char *text)
 {
 	char digits[16];
 
@@ -71,7 +71,8 @@ static bool is_id(uint32_t id, const char *text)
 static bool matches_domain_name(const Gantry__Domain *d, char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		if (!strcmp(d->spec->name, names[i]) || !strcmp(d->spec->uuid, names[i]) || is_id(d->id, names[i]))
+		if (!strcmp(d->spec->name, names[i]) || !strcmp(d->spec->uuid, names[i]) ||
+		    is_domain_id(d->id, names[i]))
 			return true;
 	return false;
 }
@@ -119,7 +120,7 @@ static uint64_t snapshot_task_id(const char *tag)
 }
 
 /* The result points into the item. */
-static Gantry__ModelPlace item_cursor(Gantry__ModelKind kind, const void *item)
+static Gantry__ModelPlace page_item_cursor(Gantry__ModelKind kind, const void *item)
 {
 	Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
 
@@ -145,7 +146,7 @@ static Gantry__ModelPlace item_cursor(Gantry__ModelKind kind, const void *item)
 	return at;
 }
 
-static bool is_after_cursor(const Gantry__ModelPlace *a, const Gantry__ModelPlace *b)
+static bool is_after_page_cursor(const Gantry__ModelPlace *a, const Gantry__ModelPlace *b)
 {
 	int pool = strcmp(a->pool, b->pool);
 
@@ -180,7 +181,7 @@ static void *copy_brief_domain(const struct page *p, const Gantry__Domain *d)
 }
 
 /* Copies the main fields of an item that is too large for a page, so that users can still see and delete it. */
-static void *copy_truncated_item(Gantry__ModelKind kind, const void *item)
+static void *copy_truncated_page_item(Gantry__ModelKind kind, const void *item)
 {
 	if (kind == KIND(DOMAIN)) {
 		Gantry__Domain copy = *(const Gantry__Domain *)item;
@@ -205,7 +206,7 @@ static void *copy_truncated_item(Gantry__ModelKind kind, const void *item)
 	return pb_clone(item);
 }
 
-static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void *item)
+static void *copy_model_page_item(const struct page *p, Gantry__ModelKind kind, const void *item)
 {
 	void *copy;
 
@@ -228,7 +229,7 @@ static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void 
 		snapshot.spec = NULL;
 		copy = pb_clone(&snapshot);
 	} else if (protobuf_c_message_get_packed_size(item) > LIMIT_API_ITEM_BYTES) {
-		copy = copy_truncated_item(kind, item);
+		copy = copy_truncated_page_item(kind, item);
 	} else {
 		copy = pb_clone(item);
 	}
@@ -237,7 +238,7 @@ static void *copy_item(const struct page *p, Gantry__ModelKind kind, const void 
 }
 
 /* Users who may not see the hosts learn nothing about them from a report. */
-static Gantry__DomainReport *copy_report(const struct page *p, const Gantry__DomainReport *report)
+static Gantry__DomainReport *copy_domain_report(const struct page *p, const Gantry__DomainReport *report)
 {
 	Gantry__DomainReport part = GANTRY__DOMAIN_REPORT__INIT;
 
@@ -263,10 +264,10 @@ static Gantry__HostSoft *ensure_host_report(struct page *p, uint32_t node_id)
 }
 
 /* Adds what the domain's host reports about it. */
-static void add_reports(struct page *p, const Gantry__Domain *d)
+static void add_domain_reports_to_page(struct page *p, const Gantry__Domain *d)
 {
 	const Gantry__Host *host = *d->host ? model_host(p->m, d->host) : NULL;
-	const Gantry__HostSoft *host_soft = host ? soft_state_host(p->soft, host->node_id) : NULL;
+	const Gantry__HostSoft *host_soft = host ? soft_state_host_report(p->soft, host->node_id) : NULL;
 
 	for (size_t i = 0; host_soft && i < host_soft->n_domains; i++) {
 		Gantry__HostSoft *to;
@@ -275,26 +276,26 @@ static void add_reports(struct page *p, const Gantry__Domain *d)
 			continue;
 		to = ensure_host_report(p, p->sees_all ? host->node_id : 0);
 		p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[i]->base);
-		PB_APPEND(to, domains, copy_report(p, host_soft->domains[i]));
+		PB_APPEND(to, domains, copy_domain_report(p, host_soft->domains[i]));
 	}
 }
 
-static void add_item(struct page *p, const struct list *list, const void *item)
+static void add_model_page_item(struct page *p, const struct list *list, const void *item)
 {
 	char *model = (char *)p->out->model;
-	ProtobufCMessage *copy = copy_item(p, list->kind, item);
+	ProtobufCMessage *copy = copy_model_page_item(p, list->kind, item);
 	size_t *n = (size_t *)(model + list->n);
 
 	reason_fill_text(copy);
 	p->bytes += protobuf_c_message_get_packed_size(copy);
 	pb_array_insert(model + list->items, n, *n, copy);
 	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)
-		add_reports(p, item);
-	p->last = item_cursor(list->kind, item);
+		add_domain_reports_to_page(p, item);
+	p->last = page_item_cursor(list->kind, item);
 }
 
 /* Returns false if the page is full and more items follow. */
-static bool add_list(struct page *p, const struct list *list)
+static bool add_model_page_list(struct page *p, const struct list *list)
 {
 	const char *model = (const char *)p->m->state;
 	void *const *items = *(void *const *const *)(model + list->items);
@@ -305,22 +306,22 @@ static bool add_list(struct page *p, const struct list *list)
 		n = p->n_named;
 	}
 	for (size_t i = 0; i < n; i++) {
-		Gantry__ModelPlace at = item_cursor(list->kind, items[i]);
+		Gantry__ModelPlace at = page_item_cursor(list->kind, items[i]);
 
-		if ((p->request->after && !is_after_cursor(&at, p->request->after)) ||
+		if ((p->request->after && !is_after_page_cursor(&at, p->request->after)) ||
 		    !concerns_named_domain(p, list->kind, items[i]) ||
-		    (!p->sees_all && !access_sees(p->m, p->user, items[i])))
+		    (!p->sees_all && !access_sees_item(p->m, p->user, items[i])))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
 			return false;
-		add_item(p, list, items[i]);
+		add_model_page_item(p, list, items[i]);
 	}
 	return true;
 }
 
 /* Adds what hosts report about themselves, pools and migrations. This comes before the model's lists, at places of the
  * kind SETTINGS. Returns false if the page is full. */
-static bool add_host_reports(struct page *p)
+static bool add_host_reports_to_page(struct page *p)
 {
 	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
 	if (!p->sees_all)
@@ -331,20 +332,20 @@ static bool add_host_reports(struct page *p)
 
 		at.kind = KIND(SETTINGS);
 		at.id = host_soft.node_id;
-		if (p->request->after && !is_after_cursor(&at, p->request->after))
+		if (p->request->after && !is_after_page_cursor(&at, p->request->after))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
 			return false;
 		if (p->request->n_kinds)
 			host_soft.n_domains = 0;
-		if (!is_wanted(p, KIND(HOST))) {
+		if (!is_item_kind_wanted(p, KIND(HOST))) {
 			host_soft.memory_free_bytes = 0;
 			host_soft.version = (char *)protobuf_c_empty_string;
 			host_soft.n_problems = 0;
 		}
-		if (!is_wanted(p, KIND(POOL)))
+		if (!is_item_kind_wanted(p, KIND(POOL)))
 			host_soft.n_pools = 0;
-		if (!is_wanted(p, KIND(TASK)))
+		if (!is_item_kind_wanted(p, KIND(TASK)))
 			host_soft.n_progress = 0;
 		p->bytes += gantry__host_soft__get_packed_size(&host_soft);
 		p->last = at;
@@ -353,7 +354,7 @@ static bool add_host_reports(struct page *p)
 	return true;
 }
 
-static Gantry__ClusterModel *copy_settings(const struct page *p)
+static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 {
 	const Gantry__ClusterModel *state = p->m->state;
 	Gantry__ClusterModel settings = *state, *copy;
@@ -399,12 +400,12 @@ Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *sof
 	bool fits;
 
 	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
-	p.out->model = copy_settings(&p);
+	p.out->model = copy_cluster_settings(&p);
 	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
 	find_named_domains(&p);
-	fits = add_host_reports(&p);
+	fits = add_host_reports_to_page(&p);
 	for (size_t i = 0; fits && i < ARRAY_SIZE(lists); i++)
-		fits = !is_wanted(&p, lists[i].kind) || add_list(&p, &lists[i]);
+		fits = !is_item_kind_wanted(&p, lists[i].kind) || add_model_page_list(&p, &lists[i]);
 	if (!fits)
 		p.out->last = pb_clone(&p.last);
 	if (request->metrics)

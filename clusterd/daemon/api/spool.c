@@ -57,13 +57,13 @@ struct spool {
 
 /* ---- in the thread pool */
 
-static int fail_job(struct job *j, const char *what)
+static int fail_spool_job(struct job *j, const char *what)
 {
 	return err_set_status(&j->result.err, errno, STATUS(FAILED), "cannot %s in %s: %s", what, j->spool->directory,
 			      strerror(errno));
 }
 
-static bool is_known_file(const struct spool *s, const char *name)
+static bool is_known_spool_file(const struct spool *s, const char *name)
 {
 	const struct spool_file *f = s->files;
 
@@ -73,28 +73,28 @@ static bool is_known_file(const struct spool *s, const char *name)
 }
 
 /* Deletes files that nobody knows: those of an earlier process, and of an export that began after it was given up. */
-static int prune_orphan_files(struct job *j)
+static int prune_orphan_spool_files(struct job *j)
 {
 	struct spool *s = j->spool;
 
 	if (!s->dir && (mkdir(s->directory, 0700) == 0 || errno == EEXIST))
 		s->dir = opendir(s->directory);
 	if (!s->dir)
-		return fail_job(j, "keep files");
+		return fail_spool_job(j, "keep files");
 	rewinddir(s->dir);
 	for (const struct dirent *e; (e = readdir(s->dir));)
-		if (uuid_is_valid(e->d_name) && !is_known_file(s, e->d_name))
+		if (uuid_is_valid(e->d_name) && !is_known_spool_file(s, e->d_name))
 			unlinkat(dirfd(s->dir), e->d_name, 0);
 	return 0;
 }
 
-static int check_free_space(struct job *j, uint64_t need, uint64_t reserved)
+static int check_spool_free_space(struct job *j, uint64_t need, uint64_t reserved)
 {
 	uint64_t available, kept = LIMIT_SCRATCH_FREE_BYTES + reserved;
 	struct statvfs fs;
 
 	if (fstatvfs(dirfd(j->spool->dir), &fs) < 0)
-		return fail_job(j, "find the free space");
+		return fail_spool_job(j, "find the free space");
 	available = (uint64_t)fs.f_bavail * fs.f_frsize;
 	available = available > kept ? available - kept : 0;
 	if (need <= available)
@@ -106,7 +106,7 @@ static int check_free_space(struct job *j, uint64_t need, uint64_t reserved)
 }
 
 /* Returns the capacity that the files will still take. */
-static uint64_t reserved_bytes(const struct spool *s)
+static uint64_t spool_reserved_bytes(const struct spool *s)
 {
 	uint64_t bytes = 0;
 
@@ -115,14 +115,14 @@ static uint64_t reserved_bytes(const struct spool *s)
 	return bytes;
 }
 
-static int create_file(struct job *j)
+static int create_spool_file(struct job *j)
 {
 	struct spool *s = j->spool;
 	struct spool_file *f = j->file;
-	int rc = prune_orphan_files(j);
+	int rc = prune_orphan_spool_files(j);
 
 	if (rc == 0)
-		rc = check_free_space(j, f->most_bytes, reserved_bytes(s));
+		rc = check_spool_free_space(j, f->most_bytes, spool_reserved_bytes(s));
 	if (rc < 0)
 		return rc;
 	f->sum = EVP_MD_CTX_new();
@@ -130,7 +130,7 @@ static int create_file(struct job *j)
 		abort(); /* no memory, or OpenSSL without SHA-256 */
 	f->fd = openat(dirfd(s->dir), f->name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (f->fd < 0)
-		return fail_job(j, "create a file");
+		return fail_spool_job(j, "create a file");
 	f->next = s->files;
 	s->files = f;
 	/* Another process may get this one's ID and descriptor, but its directory has no file of this name. */
@@ -138,18 +138,18 @@ static int create_file(struct job *j)
 	return 0;
 }
 
-static void finish_checksum(struct job *j)
+static void finish_spool_checksum(struct job *j)
 {
 	uint8_t digest[SPOOL_SHA256_CHARS / 2];
 	char mark[IMAGE_ISO_MAGIC_BYTES];
 
 	EVP_DigestFinal_ex(j->file->sum, digest, NULL);
-	credential_hex(digest, sizeof(digest), j->result.sha256);
+	credential_bytes_to_hex(digest, sizeof(digest), j->result.sha256);
 	j->result.is_iso = pread(j->file->fd, mark, sizeof(mark), IMAGE_ISO_MAGIC_OFFSET) == sizeof(mark) &&
 			   image_is_iso_magic(mark);
 }
 
-static int append_data(struct job *j)
+static int append_spool_data(struct job *j)
 {
 	struct spool_file *f = j->file;
 	const struct buf *part = &j->result.data;
@@ -169,14 +169,14 @@ static int append_data(struct job *j)
 	if (j->offset + part->len <= f->bytes)
 		return 0;
 	/* Other programs may have taken the capacity since it was reserved. */
-	rc = check_free_space(j, f->most_bytes - f->bytes, 0);
+	rc = check_spool_free_space(j, f->most_bytes - f->bytes, 0);
 	if (rc < 0)
 		return rc;
 	for (size_t at; (at = f->bytes - j->offset) < part->len;) {
 		ssize_t n = pwrite(f->fd, part->data + at, part->len - at, (off_t)f->bytes);
 
 		if (n < 0)
-			return fail_job(j, "write");
+			return fail_spool_job(j, "write");
 		EVP_DigestUpdate(f->sum, part->data + at, (size_t)n);
 		f->bytes += (uint64_t)n;
 	}
@@ -184,40 +184,40 @@ static int append_data(struct job *j)
 	if (from > DIRTY_BYTES &&
 	    sync_file_range(f->fd, 0, (off_t)(from - DIRTY_BYTES), SYNC_FILE_RANGE_WAIT_BEFORE) < 0) {
 		/* The disk has lost a part of the file, which therefore must never become complete. */
-		rc = fail_job(j, "write");
+		rc = fail_spool_job(j, "write");
 		close(f->fd);
 		f->fd = -1;
 		return rc;
 	}
 	if (f->bytes == f->most_bytes)
-		finish_checksum(j);
+		finish_spool_checksum(j);
 	return 0;
 }
 
-static int read_part(struct job *j)
+static int read_spool_chunk(struct job *j)
 {
 	struct buf *part = &j->result.data;
 	size_t len = j->offset < j->file->bytes ? MIN(j->file->bytes - j->offset, LIMIT_TRANSFER_PART_BYTES) : 0;
 	ssize_t n = len ? pread(j->file->fd, buf_reserve(part, len), len, (off_t)j->offset) : 0;
 
 	if (n < 0)
-		return fail_job(j, "read");
+		return fail_spool_job(j, "read");
 	part->len = (size_t)n;
 	return 0;
 }
 
-static int measure_file(struct job *j)
+static int measure_spool_file(struct job *j)
 {
 	struct stat st;
 
 	if (fstat(j->file->fd, &st) < 0)
-		return fail_job(j, "read");
+		return fail_spool_job(j, "read");
 	j->file->bytes = (uint64_t)st.st_size;
 	j->file->most_bytes = 0;
 	return 0;
 }
 
-static int remove_file(struct job *j)
+static int remove_spool_file(struct job *j)
 {
 	struct spool_file *f = j->file, **at = &j->spool->files;
 
@@ -235,7 +235,7 @@ static int remove_file(struct job *j)
 	return 0;
 }
 
-static void run_job(uv_work_t *w)
+static void run_spool_job(uv_work_t *w)
 {
 	struct job *j = w->data;
 
@@ -246,13 +246,13 @@ static void run_job(uv_work_t *w)
 
 /* ---- on the loop */
 
-static void after_work(uv_work_t *w, int status);
+static void on_spool_job_done(uv_work_t *w, int status);
 
-static void start_next_job(struct spool *s)
+static void start_next_spool_job(struct spool *s)
 {
 	if (s->jobs) {
 		s->work.data = s->jobs;
-		uv_queue_work(s->loop, &s->work, run_job, after_work);
+		uv_queue_work(s->loop, &s->work, run_spool_job, on_spool_job_done);
 	} else if (s->on_closed) {
 		if (s->dir)
 			closedir(s->dir);
@@ -261,7 +261,7 @@ static void start_next_job(struct spool *s)
 	}
 }
 
-static void after_work(uv_work_t *w, int status)
+static void on_spool_job_done(uv_work_t *w, int status)
 {
 	struct job *j = w->data;
 	struct spool *s = j->spool;
@@ -272,10 +272,10 @@ static void after_work(uv_work_t *w, int status)
 	s->jobs = j->next;
 	buf_free(&j->result.data);
 	free(j);
-	start_next_job(s);
+	start_next_spool_job(s);
 }
 
-static void queue_job(struct spool *s, const struct job *like)
+static void queue_spool_job(struct spool *s, const struct job *like)
 {
 	struct job **at = &s->jobs;
 
@@ -284,7 +284,7 @@ static void queue_job(struct spool *s, const struct job *like)
 	*at = mem_dup(like, sizeof(*like));
 	(*at)->spool = s;
 	if (at == &s->jobs)
-		start_next_job(s);
+		start_next_spool_job(s);
 }
 
 struct spool *spool_new(uv_loop_t *loop, const char *directory)
@@ -293,7 +293,7 @@ struct spool *spool_new(uv_loop_t *loop, const char *directory)
 
 	s->loop = loop;
 	s->directory = directory;
-	queue_job(s, &(struct job){.run = prune_orphan_files});
+	queue_spool_job(s, &(struct job){.run = prune_orphan_spool_files});
 	return s;
 }
 
@@ -302,39 +302,40 @@ void spool_close(struct spool *s, void (*on_closed)(void *data), void *data)
 	s->on_closed = on_closed;
 	s->closed_data = data;
 	if (!s->jobs)
-		start_next_job(s);
+		start_next_spool_job(s);
 }
 
-struct spool_file *spool_create(struct spool *s, const char *name, uint64_t most_bytes, spool_cb cb, void *data)
+struct spool_file *spool_create_file(struct spool *s, const char *name, uint64_t most_bytes, spool_cb cb, void *data)
 {
 	struct spool_file *f = mem_alloc(sizeof(*f));
 
 	*f = (struct spool_file){.spool = s, .fd = -1, .most_bytes = most_bytes};
 	snprintf(f->name, sizeof(f->name), "%s", name);
-	queue_job(s, &(struct job){.run = create_file, .file = f, .cb = cb, .data = data});
+	queue_spool_job(s, &(struct job){.run = create_spool_file, .file = f, .cb = cb, .data = data});
 	return f;
 }
 
 void spool_write(struct spool_file *f, uint64_t offset, const void *bytes, size_t len, spool_cb cb, void *data)
 {
-	struct job j = {.run = append_data, .file = f, .offset = offset, .cb = cb, .data = data};
+	struct job j = {.run = append_spool_data, .file = f, .offset = offset, .cb = cb, .data = data};
 
 	if (len > 0)
 		buf_append(&j.result.data, bytes, len);
-	queue_job(f->spool, &j);
+	queue_spool_job(f->spool, &j);
 }
 
 void spool_read(struct spool_file *f, uint64_t offset, spool_cb cb, void *data)
 {
-	queue_job(f->spool, &(struct job){.run = read_part, .file = f, .offset = offset, .cb = cb, .data = data});
+	queue_spool_job(f->spool,
+			&(struct job){.run = read_spool_chunk, .file = f, .offset = offset, .cb = cb, .data = data});
 }
 
-void spool_measure(struct spool_file *f, spool_cb cb, void *data)
+void spool_measure_file(struct spool_file *f, spool_cb cb, void *data)
 {
-	queue_job(f->spool, &(struct job){.run = measure_file, .file = f, .cb = cb, .data = data});
+	queue_spool_job(f->spool, &(struct job){.run = measure_spool_file, .file = f, .cb = cb, .data = data});
 }
 
-void spool_remove(struct spool_file *f)
+void spool_remove_file(struct spool_file *f)
 {
-	queue_job(f->spool, &(struct job){.run = remove_file, .file = f});
+	queue_spool_job(f->spool, &(struct job){.run = remove_spool_file, .file = f});
 }

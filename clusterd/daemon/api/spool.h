@@ -36,15 +36,15 @@ struct spool *spool_new(uv_loop_t *loop, const char *directory);
  * files first. */
 void spool_close(struct spool *s, void (*on_closed)(void *data), void *data);
 
-/* Creates an empty file that gets at most so many bytes. name: a UUID. Call spool_remove() also if this fails. cb gets
- * -ENOSPC if they do not fit, or the errno of open(2). */
-struct spool_file *spool_create(struct spool *s, const char *name, uint64_t most_bytes, spool_cb cb, void *data);
+/* Creates an empty file that gets at most so many bytes. name: a UUID. Call spool_remove_file() also if this fails. cb
+ * gets -ENOSPC if they do not fit, or the errno of open(2). */
+struct spool_file *spool_create_file(struct spool *s, const char *name, uint64_t most_bytes, spool_cb cb, void *data);
 /* Appends what the file does not have yet of these bytes, which are copied. -ERANGE: they would leave a gap. -EFBIG:
  * they go beyond most_bytes. -EBADF: the file is lost; otherwise the errno of write(2). */
 void spool_write(struct spool_file *f, uint64_t offset, const void *bytes, size_t len, spool_cb cb, void *data);
 /* Reads up to LIMIT_TRANSFER_PART_BYTES. cb gets the errno of read(2) if it fails. */
 void spool_read(struct spool_file *f, uint64_t offset, spool_cb cb, void *data);
 /* Another program has written the file: finds its size, and releases the rest of its capacity. */
-void spool_measure(struct spool_file *f, spool_cb cb, void *data);
+void spool_measure_file(struct spool_file *f, spool_cb cb, void *data);
 /* Deletes and frees the file, after the operations that were called before. */
-void spool_remove(struct spool_file *f);
+void spool_remove_file(struct spool_file *f);

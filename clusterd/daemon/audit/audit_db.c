@@ -38,7 +38,7 @@ static void check_sqlite_result(struct audit_db *db, int sql_rc)
 }
 
 /* Returns the first error since the last call. */
-static int audit_db_result(struct audit_db *db, struct err *err)
+static int audit_db_take_error(struct audit_db *db, struct err *err)
 {
 	int rc = db->rc;
 
@@ -48,7 +48,7 @@ static int audit_db_result(struct audit_db *db, struct err *err)
 	return rc;
 }
 
-static sqlite3_stmt *cached_statement(struct audit_db *db, const char *sql)
+static sqlite3_stmt *cached_audit_statement(struct audit_db *db, const char *sql)
 {
 	sqlite3_stmt *s = NULL;
 
@@ -65,7 +65,7 @@ static sqlite3_stmt *cached_statement(struct audit_db *db, const char *sql)
 
 sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
 {
-	sqlite3_stmt *s = db->rc ? NULL : cached_statement(db, sql);
+	sqlite3_stmt *s = db->rc ? NULL : cached_audit_statement(db, sql);
 
 	for (size_t i = 0; s && i < n; i++)
 		sqlite3_bind_int64(s, (int)i + 1, (sqlite3_int64)numbers[i]);
@@ -73,7 +73,7 @@ sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint
 }
 
 /* Returns whether there is another row. s may be NULL. */
-static bool audit_db_row(struct audit_db *db, sqlite3_stmt *s)
+static bool audit_db_next_row(struct audit_db *db, sqlite3_stmt *s)
 {
 	int rc = s && !db->rc ? sqlite3_step(s) : SQLITE_DONE;
 
@@ -83,26 +83,26 @@ static bool audit_db_row(struct audit_db *db, sqlite3_stmt *s)
 
 uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
 {
-	uint64_t value = audit_db_row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
+	uint64_t value = audit_db_next_row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
 
 	sqlite3_reset(s);
 	return value;
 }
 
 /* Executes a statement whose last parameter gets the bytes. */
-static void run_with_blob(struct audit_db *db, sqlite3_stmt *s, const void *bytes, size_t len)
+static void run_sql_with_blob(struct audit_db *db, sqlite3_stmt *s, const void *bytes, size_t len)
 {
 	if (s)
 		sqlite3_bind_blob(s, sqlite3_bind_parameter_count(s), bytes, (int)len, SQLITE_STATIC);
 	audit_db__run(db, s);
 }
 
-static void run_with_message(struct audit_db *db, sqlite3_stmt *s, const void *message)
+static void run_sql_with_message(struct audit_db *db, sqlite3_stmt *s, const void *message)
 {
 	struct buf packed = {0};
 
 	pb_pack(message, &packed);
-	run_with_blob(db, s, packed.data, packed.len);
+	run_sql_with_blob(db, s, packed.data, packed.len);
 	buf_free(&packed);
 }
 
@@ -110,10 +110,10 @@ static void sha256_hex(const void *bytes, size_t len, char ret[HASH_CHARS])
 {
 	uint8_t digest[SHA256_DIGEST_LENGTH];
 
-	credential_hex(SHA256(bytes, len, digest), sizeof(digest), ret);
+	credential_bytes_to_hex(SHA256(bytes, len, digest), sizeof(digest), ret);
 }
 
-static void hash_of_entry(const Gantry__AuditEntry *e, char ret[HASH_CHARS])
+static void hash_of_audit_entry(const Gantry__AuditEntry *e, char ret[HASH_CHARS])
 {
 	struct buf packed = {0};
 
@@ -122,7 +122,7 @@ static void hash_of_entry(const Gantry__AuditEntry *e, char ret[HASH_CHARS])
 	buf_free(&packed);
 }
 
-static void *unpack_column(const ProtobufCMessageDescriptor *d, sqlite3_stmt *s, int column)
+static void *unpack_audit_column(const ProtobufCMessageDescriptor *d, sqlite3_stmt *s, int column)
 {
 	const uint8_t *bytes = sqlite3_column_blob(s, column);
 
@@ -130,13 +130,13 @@ static void *unpack_column(const ProtobufCMessageDescriptor *d, sqlite3_stmt *s,
 }
 
 /* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
-static Gantry__AuditEntry *audit_db_entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
+static Gantry__AuditEntry *audit_db_column_entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
 {
 	const void *bytes = sqlite3_column_blob(s, column);
 
 	if (ret_hash)
 		sha256_hex(bytes ? bytes : "", (size_t)sqlite3_column_bytes(s, column), ret_hash);
-	return unpack_column(&gantry__audit_entry__descriptor, s, column);
+	return unpack_audit_column(&gantry__audit_entry__descriptor, s, column);
 }
 
 /* Appends a text to a list, unless that has LIMIT_AUDIT_LOG_FAULTS. */
@@ -154,14 +154,14 @@ __attribute__((format(printf, 3, 4))) static void audit_db_note(char ***list, si
 
 /* ---- transactions */
 
-static void begin_transaction(struct audit_db *db)
+static void begin_audit_transaction(struct audit_db *db)
 {
 	db->fresh = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	check_sqlite_result(db, sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL));
 }
 
 /* A host whose replicated log finds the disk full leaves the cluster, so this file must not take the last capacity. */
-static void check_free_space(struct audit_db *db)
+static void check_audit_free_space(struct audit_db *db)
 {
 	struct statvfs fs;
 
@@ -170,19 +170,19 @@ static void check_free_space(struct audit_db *db)
 }
 
 /* A series of entries of one chain writes its head only once. */
-static void write_head(struct audit_db *db)
+static void write_audit_chain_head(struct audit_db *db)
 {
 	if (!db->head)
 		return;
-	run_with_message(db,
-			 PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", db->head->chain, db->head_is_own),
-			 db->head);
+	run_sql_with_message(
+		db, PREPARE(db, "INSERT OR REPLACE INTO heads VALUES(?, ?, ?)", db->head->chain, db->head_is_own),
+		db->head);
 	gantry__audit_head__free_unpacked(TAKE_PTR(db->head), NULL);
 }
 
-static int commit_transaction(struct audit_db *db, struct err *err)
+static int commit_audit_transaction(struct audit_db *db, struct err *err)
 {
-	write_head(db);
+	write_audit_chain_head(db);
 	if (!db->rc)
 		check_sqlite_result(db, sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL));
 	if (db->rc)
@@ -190,11 +190,11 @@ static int commit_transaction(struct audit_db *db, struct err *err)
 	for (size_t i = 0; !db->rc && db->appended && i < db->fresh->n_entries; i++) {
 		char hash[HASH_CHARS];
 
-		hash_of_entry(db->fresh->entries[i], hash);
+		hash_of_audit_entry(db->fresh->entries[i], hash);
 		db->appended(db->data, db->fresh->entries[i], hash);
 	}
 	gantry__audit_page__free_unpacked(TAKE_PTR(db->fresh), NULL);
-	return audit_db_result(db, err);
+	return audit_db_take_error(db, err);
 }
 
 int audit_db_open(const char *path, const char *host, audit_db_appended_cb appended, void *data, struct audit_db **ret,
@@ -213,7 +213,7 @@ int audit_db_open(const char *path, const char *host, audit_db_appended_cb appen
 		check_sqlite_result(db, sqlite3_exec(db->sql, schema, NULL, NULL, NULL));
 	if (!db->rc)
 		check_sqlite_result(db, sqlite3_exec(db->sql, most, NULL, NULL, NULL));
-	rc = audit_db_result(db, err);
+	rc = audit_db_take_error(db, err);
 	if (rc < 0)
 		audit_db_close(db);
 	else
@@ -237,35 +237,36 @@ void audit_db_close(struct audit_db *db)
 /* ---- chains */
 
 /* Returns the head that the statement selects; one with number 0 if there is none. Owner: caller. */
-static Gantry__AuditHead *read_chain_head(struct audit_db *db, sqlite3_stmt *s)
+static Gantry__AuditHead *read_audit_chain_head(struct audit_db *db, sqlite3_stmt *s)
 {
-	Gantry__AuditHead *head = audit_db_row(db, s) ? unpack_column(&gantry__audit_head__descriptor, s, 0) : NULL;
+	Gantry__AuditHead *head =
+		audit_db_next_row(db, s) ? unpack_audit_column(&gantry__audit_head__descriptor, s, 0) : NULL;
 
 	sqlite3_reset(s);
 	return head ? head : PB_NEW(Gantry__AuditHead, gantry__audit_head__init);
 }
 
-static Gantry__AuditHead *find_chain_head(struct audit_db *db, uint64_t chain)
+static Gantry__AuditHead *find_audit_chain_head(struct audit_db *db, uint64_t chain)
 {
 	if (db->head && db->head->chain == chain)
 		return pb_clone(db->head);
-	return read_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
+	return read_audit_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE chain = ?", chain));
 }
 
-static Gantry__AuditHead *own_chain_head(struct audit_db *db)
+static Gantry__AuditHead *own_audit_chain_head(struct audit_db *db)
 {
 	if (db->head && db->head_is_own)
 		return pb_clone(db->head);
-	write_head(db);
-	return read_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
+	write_audit_chain_head(db);
+	return read_audit_chain_head(db, PREPARE(db, "SELECT head FROM heads WHERE own = ?", 1));
 }
 
-static void read_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
+static void read_audit_chain_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
 {
 	sqlite3_stmt *s = audit_db__prepare(db, "SELECT head FROM heads ORDER BY chain", NULL, 0);
 
-	while (audit_db_row(db, s)) {
-		Gantry__AuditHead *head = unpack_column(&gantry__audit_head__descriptor, s, 0);
+	while (audit_db_next_row(db, s)) {
+		Gantry__AuditHead *head = unpack_audit_column(&gantry__audit_head__descriptor, s, 0);
 
 		if (head)
 			pb_array_insert(ret, ret_n, *ret_n, head);
@@ -273,15 +274,15 @@ static void read_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *re
 	sqlite3_reset(s);
 }
 
-int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
+int audit_db_chain_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
 {
-	read_heads(db, &ret->heads, &ret->n_heads);
+	read_audit_chain_heads(db, &ret->heads, &ret->n_heads);
 	*ret_waiting = audit_db__run(db, audit_db__prepare(db, "SELECT min(log_index) FROM waiting", NULL, 0));
-	return audit_db_result(db, err);
+	return audit_db_take_error(db, err);
 }
 
 /* Stores a packed entry as the head of its chain. */
-static void store_entry(struct audit_db *db, const Gantry__AuditEntry *e, const void *bytes, size_t len, bool own)
+static void store_audit_entry(struct audit_db *db, const Gantry__AuditEntry *e, const void *bytes, size_t len, bool own)
 {
 	Gantry__AuditHead head = GANTRY__AUDIT_HEAD__INIT;
 	char hash[HASH_CHARS];
@@ -292,12 +293,12 @@ static void store_entry(struct audit_db *db, const Gantry__AuditEntry *e, const 
 	head.number = e->number;
 	head.hash = hash;
 	head.time_ms = e->time_ms;
-	run_with_blob(db,
-		      PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number,
-			      e->time_ms, e->log_index),
-		      bytes, len);
+	run_sql_with_blob(db,
+			  PREPARE(db, "INSERT OR REPLACE INTO entries VALUES(?, ?, ?, ?, ?)", e->chain, e->number,
+				  e->time_ms, e->log_index),
+			  bytes, len);
 	if (db->head && db->head->chain != e->chain)
-		write_head(db);
+		write_audit_chain_head(db);
 	gantry__audit_head__free_unpacked(db->head, NULL);
 	db->head = pb_clone(&head);
 	db->head_is_own = own;
@@ -306,15 +307,15 @@ static void store_entry(struct audit_db *db, const Gantry__AuditEntry *e, const 
 					  e->log_index));
 }
 
-static void end_own_chain(struct audit_db *db)
+static void end_own_audit_chain(struct audit_db *db)
 {
-	write_head(db);
+	write_audit_chain_head(db);
 	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
 }
 
-static void append_entry(struct audit_db *db, const Gantry__AuditEntry *entry)
+static void append_audit_entry(struct audit_db *db, const Gantry__AuditEntry *entry)
 {
-	Gantry__AuditHead *head = own_chain_head(db);
+	Gantry__AuditHead *head = own_audit_chain_head(db);
 	Gantry__AuditEntry *e = pb_clone(entry);
 	struct buf packed = {0};
 
@@ -324,21 +325,21 @@ static void append_entry(struct audit_db *db, const Gantry__AuditEntry *entry)
 		e->number = head->number + 1;
 		pb_set_string(&e->previous, head->hash);
 	} else {
-		end_own_chain(db);
+		end_own_audit_chain(db);
 		if (getrandom(&e->chain, sizeof(e->chain), 0) != sizeof(e->chain) && !db->rc)
 			db->rc = err_set(&db->err, EIO, "no random numbers for a new chain: %s", strerror(errno));
 		e->chain >>= 8 * (sizeof(e->chain) - CHAIN_ID_BYTES);
 	}
 	pb_set_string(&e->writer, db->host);
 	pb_pack(e, &packed);
-	store_entry(db, e, packed.data, packed.len, true);
+	store_audit_entry(db, e, packed.data, packed.len, true);
 	PB_APPEND(db->fresh, entries, e);
 	buf_free(&packed);
 	gantry__audit_head__free_unpacked(head, NULL);
 }
 
 /* The time tells commands apart whose index was used again after a restore of the cluster. */
-static bool has_command(struct audit_db *db, const Gantry__AuditEntry *e)
+static bool is_command_audited(struct audit_db *db, const Gantry__AuditEntry *e)
 {
 	return audit_db__run(
 		db, PREPARE(db, "SELECT 1 FROM entries WHERE time_ms = ? AND log_index = ?", e->time_ms, e->log_index));
@@ -346,22 +347,22 @@ static bool has_command(struct audit_db *db, const Gantry__AuditEntry *e)
 
 int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t n, struct err *err)
 {
-	begin_transaction(db);
-	check_free_space(db);
+	begin_audit_transaction(db);
+	check_audit_free_space(db);
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__AuditEntry *e = entries[i];
 
-		if (e->log_index && has_command(db, e))
+		if (e->log_index && is_command_audited(db, e))
 			continue;
 		if (e->log_index && strcmp(e->by->host, db->host) != 0)
-			run_with_message(
+			run_sql_with_message(
 				db,
 				PREPARE(db, "INSERT OR IGNORE INTO waiting VALUES(?, ?, ?)", e->time_ms, e->log_index),
 				e);
 		else
-			append_entry(db, e);
+			append_audit_entry(db, e);
 	}
-	return commit_transaction(db, err);
+	return commit_audit_transaction(db, err);
 }
 
 int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n, struct err *err)
@@ -369,10 +370,10 @@ int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *
 	Gantry__AuditPage *waiting = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	sqlite3_stmt *s;
 
-	begin_transaction(db);
+	begin_audit_transaction(db);
 	s = PREPARE(db, "SELECT entry FROM waiting ORDER BY log_index LIMIT ?", LIMIT_AUDIT_LOG_QUEUE);
-	while (audit_db_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_entry(s, 0, NULL);
+	while (audit_db_next_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_column_entry(s, 0, NULL);
 
 		if (e && e->by && (e->log_index <= overdue || !pb_strings_contain(replied, n, e->by->host)))
 			PB_APPEND(waiting, entries, e);
@@ -381,11 +382,11 @@ int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *
 	}
 	sqlite3_reset(s);
 	if (waiting->n_entries)
-		check_free_space(db);
+		check_audit_free_space(db);
 	for (size_t i = 0; i < waiting->n_entries; i++)
-		append_entry(db, waiting->entries[i]);
+		append_audit_entry(db, waiting->entries[i]);
 	gantry__audit_page__free_unpacked(waiting, NULL);
-	return commit_transaction(db, err);
+	return commit_audit_transaction(db, err);
 }
 
 /* The newest expired entry of a chain stays. Its age shows that the ones before it were not removed too early. */
@@ -394,8 +395,8 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 	Gantry__AuditFetch *all = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	uint64_t keep_ms = LIMIT_AUDIT_LOG_DAYS * DAY_MS;
 
-	begin_transaction(db);
-	read_heads(db, &all->heads, &all->n_heads);
+	begin_audit_transaction(db);
+	read_audit_chain_heads(db, &all->heads, &all->n_heads);
 	for (size_t i = 0; now_ms > keep_ms && i < all->n_heads; i++) {
 		const Gantry__AuditHead *h = all->heads[i];
 		uint64_t young = audit_db__run(
@@ -406,26 +407,26 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 					  young ? young - 1 : h->number));
 	}
 	gantry__audit_fetch__free_unpacked(all, NULL);
-	return commit_transaction(db, err);
+	return commit_audit_transaction(db, err);
 }
 
 /* ---- copies between hosts */
 
 /* Returns whether this file has another entry at the place of that head. */
-static bool has_chain_diverged(struct audit_db *db, const Gantry__AuditHead *head)
+static bool has_audit_chain_diverged(struct audit_db *db, const Gantry__AuditHead *head)
 {
 	sqlite3_stmt *s =
 		PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number = ?", head->chain, head->number);
 	char hash[HASH_CHARS];
-	bool found = audit_db_row(db, s);
+	bool found = audit_db_next_row(db, s);
 
 	if (found)
-		gantry__audit_entry__free_unpacked(audit_db_entry(s, 0, hash), NULL);
+		gantry__audit_entry__free_unpacked(audit_db_column_entry(s, 0, hash), NULL);
 	sqlite3_reset(s);
 	return found && strcmp(hash, head->hash) != 0;
 }
 
-static void export_entry(Gantry__AuditFetched *ret, struct buf *packed)
+static void export_audit_entry(Gantry__AuditFetched *ret, struct buf *packed)
 {
 	ret->entries = mem_realloc(ret->entries, mem_grow_array(ret->n_entries + 1) * sizeof(*ret->entries));
 	ret->entries[ret->n_entries++] = (ProtobufCBinaryData){.data = packed->data, .len = packed->len};
@@ -433,8 +434,8 @@ static void export_entry(Gantry__AuditFetched *ret, struct buf *packed)
 }
 
 /* Gives an entry only after the next one, or the head, has confirmed its hash. */
-static void export_chain(struct audit_db *db, const Gantry__AuditHead *head, uint64_t after, size_t *bytes,
-			 Gantry__AuditFetched *ret)
+static void export_audit_chain(struct audit_db *db, const Gantry__AuditHead *head, uint64_t after, size_t *bytes,
+			       Gantry__AuditFetched *ret)
 {
 	sqlite3_stmt *s = PREPARE(db, "SELECT entry FROM entries WHERE chain = ? AND number > ? ORDER BY number",
 				  head->chain, after);
@@ -442,8 +443,8 @@ static void export_chain(struct audit_db *db, const Gantry__AuditHead *head, uin
 	struct buf held = {0};
 	bool linked = true;
 
-	while (linked && !ret->more && audit_db_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_entry(s, 0, hash);
+	while (linked && !ret->more && audit_db_next_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_column_entry(s, 0, hash);
 
 		linked = e && (!held.len || strcmp(e->previous, held_hash) == 0);
 		gantry__audit_entry__free_unpacked(e, NULL);
@@ -451,14 +452,14 @@ static void export_chain(struct audit_db *db, const Gantry__AuditHead *head, uin
 			break;
 		*bytes += held.len;
 		if (held.len)
-			export_entry(ret, &held);
+			export_audit_entry(ret, &held);
 		ret->more = *bytes >= LIMIT_API_PAGE_BYTES;
 		buf_append(&held, sqlite3_column_blob(s, 0), (size_t)sqlite3_column_bytes(s, 0));
 		memcpy(held_hash, hash, sizeof(hash));
 	}
 	if (held.len && !ret->more && strcmp(held_hash, head->hash) == 0) {
 		*bytes += held.len;
-		export_entry(ret, &held);
+		export_audit_entry(ret, &held);
 	}
 	buf_free(&held);
 	sqlite3_reset(s);
@@ -468,7 +469,7 @@ int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gant
 {
 	size_t bytes = 0;
 
-	read_heads(db, &ret->heads, &ret->n_heads);
+	read_audit_chain_heads(db, &ret->heads, &ret->n_heads);
 	for (size_t i = ret->n_heads; request->own_only && i > 0; i--)
 		if (strcmp(ret->heads[i - 1]->writer, db->host) != 0)
 			PB_REMOVE(ret, heads, i - 1);
@@ -478,21 +479,22 @@ int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gant
 		for (size_t k = 0; k < request->n_heads; k++)
 			if (request->heads[k]->chain == ret->heads[i]->chain)
 				theirs = request->heads[k];
-		if (!theirs || (theirs->number < ret->heads[i]->number && !has_chain_diverged(db, theirs)))
-			export_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
+		if (!theirs || (theirs->number < ret->heads[i]->number && !has_audit_chain_diverged(db, theirs)))
+			export_audit_chain(db, ret->heads[i], theirs ? theirs->number : 0, &bytes, ret);
 	}
-	return audit_db_result(db, err);
+	return audit_db_take_error(db, err);
 }
 
 /* Another host cannot know more of this host's chain than this host, unless a file was changed or replaced. Appending
  * to that chain would make entries that the others refuse. So this host begins a new one, and notes the reason. */
-static void check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetched *given, uint64_t now_ms)
+static void check_own_audit_chain(struct audit_db *db, const char *from, const Gantry__AuditFetched *given,
+				  uint64_t now_ms)
 {
-	Gantry__AuditHead *own = own_chain_head(db);
+	Gantry__AuditHead *own = own_audit_chain_head(db);
 
 	for (size_t i = 0; own->number && i < given->n_heads; i++) {
 		const Gantry__AuditHead *theirs = given->heads[i];
-		bool other = theirs->chain == own->chain && has_chain_diverged(db, theirs);
+		bool other = theirs->chain == own->chain && has_audit_chain_diverged(db, theirs);
 
 		if (!other && (theirs->chain != own->chain || theirs->number <= own->number))
 			continue;
@@ -505,8 +507,8 @@ static void check_own_chain(struct audit_db *db, const char *from, const Gantry_
 		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_damage", now_ms);
 
 		audit_entry_set_outcome(note, STATUS(FAILED), text);
-		end_own_chain(db);
-		append_entry(db, note);
+		end_own_audit_chain(db);
+		append_audit_entry(db, note);
 		gantry__audit_entry__free_unpacked(note, NULL);
 		break;
 	}
@@ -516,14 +518,14 @@ static void check_own_chain(struct audit_db *db, const char *from, const Gantry_
 int audit_db_check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetch *request, uint64_t now_ms,
 			     struct err *err)
 {
-	begin_transaction(db);
-	check_own_chain(db, from, &(Gantry__AuditFetched){.heads = request->heads, .n_heads = request->n_heads},
-			now_ms);
-	return commit_transaction(db, err);
+	begin_audit_transaction(db);
+	check_own_audit_chain(db, from, &(Gantry__AuditFetched){.heads = request->heads, .n_heads = request->n_heads},
+			      now_ms);
+	return commit_audit_transaction(db, err);
 }
 
 /* Returns false if the entry does not continue its chain. */
-static bool import_entry(struct audit_db *db, const ProtobufCBinaryData *packed, uint64_t now_ms)
+static bool import_audit_entry(struct audit_db *db, const ProtobufCBinaryData *packed, uint64_t now_ms)
 {
 	Gantry__AuditEntry *e = pb_unpack(&gantry__audit_entry__descriptor, packed->len, packed->data);
 	Gantry__AuditHead *head;
@@ -531,7 +533,7 @@ static bool import_entry(struct audit_db *db, const ProtobufCBinaryData *packed,
 
 	if (!e)
 		return false;
-	head = find_chain_head(db, e->chain);
+	head = find_audit_chain_head(db, e->chain);
 	known = e->number <= head->number;
 	follows = e->number == head->number + 1 && strcmp(e->previous, head->hash) == 0;
 	/* The other host has deleted what is between. */
@@ -539,7 +541,7 @@ static bool import_entry(struct audit_db *db, const ProtobufCBinaryData *packed,
 	if (begins)
 		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ?", e->chain));
 	if (follows || begins)
-		store_entry(db, e, packed->data, packed->len, false);
+		store_audit_entry(db, e, packed->data, packed->len, false);
 	gantry__audit_head__free_unpacked(head, NULL);
 	gantry__audit_entry__free_unpacked(e, NULL);
 	return known || follows || begins;
@@ -548,26 +550,26 @@ static bool import_entry(struct audit_db *db, const ProtobufCBinaryData *packed,
 int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,
 		    struct err *err)
 {
-	begin_transaction(db);
+	begin_audit_transaction(db);
 	if (given->n_entries)
-		check_free_space(db);
-	check_own_chain(db, from, given, now_ms);
+		check_audit_free_space(db);
+	check_own_audit_chain(db, from, given, now_ms);
 	given->more = given->more && given->n_entries;
 	for (size_t i = 0; i < given->n_entries; i++)
-		if (!import_entry(db, &given->entries[i], now_ms))
+		if (!import_audit_entry(db, &given->entries[i], now_ms))
 			given->more = false;
 	for (size_t i = 0; !given->more && !db->rc && i < given->n_heads; i++) {
 		const Gantry__AuditHead *theirs = given->heads[i];
-		Gantry__AuditHead *ours = find_chain_head(db, theirs->chain);
+		Gantry__AuditHead *ours = find_audit_chain_head(db, theirs->chain);
 
-		if (ours->number < theirs->number || has_chain_diverged(db, theirs))
+		if (ours->number < theirs->number || has_audit_chain_diverged(db, theirs))
 			audit_db_note(&given->faults, &given->n_faults,
 				      "%s and %s do not have the same entries of %.64s (chain %" PRIu64
 				      "): one of the two files was changed",
 				      db->host, from, theirs->writer, theirs->chain);
 		gantry__audit_head__free_unpacked(ours, NULL);
 	}
-	return commit_transaction(db, err);
+	return commit_audit_transaction(db, err);
 }
 
 /* ---- Queries of the audit log, and the check of its chains. */
@@ -577,7 +579,7 @@ int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched 
 
 /* ---- queries */
 
-static bool parse_key(const char *text, uint64_t ret[KEY_PARTS])
+static bool parse_audit_page_key(const char *text, uint64_t ret[KEY_PARTS])
 {
 	for (size_t i = 0; i < KEY_PARTS; i++)
 		if (!str_parse_number(&text, &ret[i]) || ret[i] > INT64_MAX ||
@@ -586,7 +588,7 @@ static bool parse_key(const char *text, uint64_t ret[KEY_PARTS])
 	return true;
 }
 
-static bool is_wanted(const Gantry__AuditQuery *q, const Gantry__AuditEntry *e)
+static bool audit_entry_matches_query(const Gantry__AuditQuery *q, const Gantry__AuditEntry *e)
 {
 	return (!*q->user || (e->by && strcmp(e->by->user, q->user) == 0)) &&
 	       (!*q->object || strcmp(e->object, q->object) == 0) &&
@@ -594,7 +596,7 @@ static bool is_wanted(const Gantry__AuditQuery *q, const Gantry__AuditEntry *e)
 }
 
 /* Several hosts may have recorded a command. It is shown once, unless they disagree about it. */
-static bool is_same_command(const Gantry__AuditEntry *a, const Gantry__AuditEntry *b)
+static bool is_same_audited_command(const Gantry__AuditEntry *a, const Gantry__AuditEntry *b)
 {
 	return a->log_index && a->log_index == b->log_index && a->time_ms == b->time_ms && a->by && b->by &&
 	       pb_equal(a->by, b->by) && strcmp(a->action, b->action) == 0 && strcmp(a->object, b->object) == 0 &&
@@ -602,7 +604,7 @@ static bool is_same_command(const Gantry__AuditEntry *a, const Gantry__AuditEntr
 }
 
 /* Adds a note that the audit log has made about itself to a list. */
-static void add_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
+static void add_audit_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
 {
 	_cleanup_free_ char *time = utc_to_string(e->time_ms);
 
@@ -610,7 +612,7 @@ static void add_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
 }
 
 /* The key limits the beginning of the range, and only one time its end, so that SQLite seeks to the key. */
-static sqlite3_stmt *select_range(struct audit_db *db, const Gantry__AuditQuery *q, const uint64_t *after)
+static sqlite3_stmt *select_audit_range(struct audit_db *db, const Gantry__AuditQuery *q, const uint64_t *after)
 {
 	uint64_t since = q->since_ms < INT64_MAX ? q->since_ms : INT64_MAX;
 	uint64_t until = q->until_ms && q->until_ms < INT64_MAX ? q->until_ms : INT64_MAX;
@@ -636,12 +638,12 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 
 	if (q->limit > LIMIT_AUDIT_LOG_PAGE)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "'limit' must be at most %d", LIMIT_AUDIT_LOG_PAGE);
-	if (*q->after && !parse_key(q->after, key))
+	if (*q->after && !parse_audit_page_key(q->after, key))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "'after' must be the 'next' of the page before");
-	s = select_range(db, q, *q->after ? key : NULL);
-	while (audit_db_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_entry(s, KEY_PARTS, NULL);
-		bool again = e && before && is_same_command(e, before);
+	s = select_audit_range(db, q, *q->after ? key : NULL);
+	while (audit_db_next_row(db, s)) {
+		Gantry__AuditEntry *e = audit_db_column_entry(s, KEY_PARTS, NULL);
+		bool again = e && before && is_same_audited_command(e, before);
 
 		gantry__audit_entry__free_unpacked(before, NULL);
 		before = e;
@@ -658,15 +660,15 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 			audit_db_note(&ret->missing, &ret->n_missing,
 				      "%s has entries that cannot be read; see 'clusterctl audit verify'", db->host);
 		else if (!e->by)
-			add_note(&ret->missing, &ret->n_missing, e);
-		if (e && !again && is_wanted(q, e)) {
+			add_audit_note(&ret->missing, &ret->n_missing, e);
+		if (e && !again && audit_entry_matches_query(q, e)) {
 			bytes += (size_t)sqlite3_column_bytes(s, KEY_PARTS);
 			PB_APPEND(ret, entries, pb_clone(e));
 		}
 	}
 	gantry__audit_entry__free_unpacked(before, NULL);
 	sqlite3_reset(s);
-	return audit_db_result(db, err);
+	return audit_db_take_error(db, err);
 }
 
 /* ---- verifying */
@@ -679,7 +681,8 @@ struct check {
 	bool has_hash;
 };
 
-static void fault(struct check *c, const Gantry__AuditHead *head, uint64_t from, uint64_t to, const char *what)
+static void report_audit_fault(struct check *c, const Gantry__AuditHead *head, uint64_t from, uint64_t to,
+			       const char *what)
 {
 	_cleanup_free_ char *which = from == to ? str_printf("entry %" PRIu64, from)
 						: str_printf("entries %" PRIu64 " to %" PRIu64, from, to);
@@ -689,32 +692,32 @@ static void fault(struct check *c, const Gantry__AuditHead *head, uint64_t from,
 }
 
 /* Queries rely on the columns, which no hash covers. */
-static bool fits_row(const Gantry__AuditEntry *e, const Gantry__AuditHead *head, sqlite3_stmt *s)
+static bool audit_entry_matches_row(const Gantry__AuditEntry *e, const Gantry__AuditHead *head, sqlite3_stmt *s)
 {
 	return e && e->chain == head->chain && e->number == (uint64_t)sqlite3_column_int64(s, 0) &&
 	       e->time_ms == (uint64_t)sqlite3_column_int64(s, 1) &&
 	       e->log_index == (uint64_t)sqlite3_column_int64(s, 2);
 }
 
-static void check_chain(struct check *c, const Gantry__AuditHead *head)
+static void verify_audit_chain(struct check *c, const Gantry__AuditHead *head)
 {
 	sqlite3_stmt *s = PREPARE(
 		c->db, "SELECT number, time_ms, log_index, entry FROM entries WHERE chain = ? ORDER BY 1", head->chain);
 	char last_hash[HASH_CHARS] = "", hash[HASH_CHARS];
 	uint64_t last = 0;
 
-	while (audit_db_row(c->db, s)) {
-		Gantry__AuditEntry *e = audit_db_entry(s, 3, hash);
+	while (audit_db_next_row(c->db, s)) {
+		Gantry__AuditEntry *e = audit_db_column_entry(s, 3, hash);
 		uint64_t number = (uint64_t)sqlite3_column_int64(s, 0);
 
-		if (!fits_row(e, head, s))
-			fault(c, head, number, number, "changed");
+		if (!audit_entry_matches_row(e, head, s))
+			report_audit_fault(c, head, number, number, "changed");
 		else if (number > last + 1 && (last || !audit_db__may_be_first(e, c->now_ms)))
-			fault(c, head, last + 1, number - 1, "removed");
+			report_audit_fault(c, head, last + 1, number - 1, "removed");
 		else if (last && strcmp(e->previous, last_hash) != 0)
-			fault(c, head, last, last, "changed");
+			report_audit_fault(c, head, last, last, "changed");
 		if (e && !e->by && e->time_ms >= c->request->since_ms)
-			add_note(&c->ret->faults, &c->ret->n_faults, e);
+			add_audit_note(&c->ret->faults, &c->ret->n_faults, e);
 		c->has_hash |= strcmp(hash, c->request->hash) == 0;
 		c->ret->entries++;
 		last = number;
@@ -723,19 +726,19 @@ static void check_chain(struct check *c, const Gantry__AuditHead *head)
 	}
 	sqlite3_reset(s);
 	if (last < head->number)
-		fault(c, head, last + 1, head->number, "removed");
+		report_audit_fault(c, head, last + 1, head->number, "removed");
 	else if (last > head->number)
-		fault(c, head, head->number + 1, last, "added");
+		report_audit_fault(c, head, head->number + 1, last, "added");
 	else if (strcmp(last_hash, head->hash) != 0)
-		fault(c, head, last, last, "changed");
+		report_audit_fault(c, head, last, last, "changed");
 }
 
 /* A damaged index could hide entries from queries. */
-static void check_file(struct check *c)
+static void check_audit_db_integrity(struct check *c)
 {
 	struct audit_db *db = c->db;
 	sqlite3_stmt *s = audit_db__prepare(db, "PRAGMA integrity_check(1)", NULL, 0);
-	const char *text = audit_db_row(db, s) ? (const char *)sqlite3_column_text(s, 0) : NULL;
+	const char *text = audit_db_next_row(db, s) ? (const char *)sqlite3_column_text(s, 0) : NULL;
 	int moved = 0;
 
 	if (text && strcmp(text, "ok") != 0)
@@ -752,15 +755,15 @@ int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *request, uin
 	struct check c = {.db = db, .request = request, .now_ms = now_ms, .ret = ret};
 
 	sqlite3_db_release_memory(db->sql); /* read the file, not the cache */
-	check_file(&c);
-	read_heads(db, &ret->chains, &ret->n_chains);
+	check_audit_db_integrity(&c);
+	read_audit_chain_heads(db, &ret->chains, &ret->n_chains);
 	for (size_t i = 0; i < ret->n_chains && !db->rc; i++)
-		check_chain(&c, ret->chains[i]);
+		verify_audit_chain(&c, ret->chains[i]);
 	if (audit_db__run(db, audit_db__prepare(db, "SELECT count(*) FROM entries", NULL, 0)) > ret->entries)
 		audit_db_note(&ret->faults, &ret->n_faults, "on %s: some entries belong to no chain", db->host);
 	if (*request->hash && !c.has_hash)
 		audit_db_note(&ret->faults, &ret->n_faults,
 			      "no entry has this hash: it was changed or removed, or it is older than %d days",
 			      LIMIT_AUDIT_LOG_DAYS);
-	return audit_db_result(db, err);
+	return audit_db_take_error(db, err);
 }

@@ -28,7 +28,7 @@ int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *
 /* Deletes entries after LIMIT_AUDIT_LOG_DAYS. */
 int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err);
 /* Appends the heads of all chains to ret. *ret_waiting: the log index of the oldest command that waits; 0: none. */
-int audit_db_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err);
+int audit_db_chain_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err);
 
 /* Fills in what another host lacks, up to LIMIT_API_PAGE_BYTES. Passes on no entry that was changed. */
 int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret, struct err *err);

@@ -13,7 +13,7 @@
 #define VERB(x) GANTRY__BACKUP_VERB__BACKUP_VERB_##x
 
 /* Returns at most max printable ASCII characters, because clients choose these texts and terminals show them. */
-static char *sanitize_text(const char *text, size_t max)
+static char *sanitize_audit_text(const char *text, size_t max)
 {
 	char *plain = str_printf("%.*s%s", (int)max, text, strlen(text) > max ? "..." : "");
 
@@ -23,9 +23,9 @@ static char *sanitize_text(const char *text, size_t max)
 	return plain;
 }
 
-static void set_text(char **field, const char *text, size_t max)
+static void set_audit_text(char **field, const char *text, size_t max)
 {
-	_cleanup_free_ char *plain = sanitize_text(text, max);
+	_cleanup_free_ char *plain = sanitize_audit_text(text, max);
 
 	pb_set_string(field, plain);
 }
@@ -46,13 +46,13 @@ void audit_entry_set_outcome(Gantry__AuditEntry *e, Gantry__Status status, const
 	if (status == STATUS(OK))
 		return;
 	e->outcome = status == STATUS(PERMISSION) ? OUTCOME(REFUSED) : OUTCOME(FAILED);
-	set_text(&e->reason, reason, ERR_TEXT_MAX);
+	set_audit_text(&e->reason, reason, ERR_TEXT_MAX);
 }
 
 /* ---- objects */
 
 /* Returns the message in the oneof of a Command or a CtlMessage, and its name; NULL and "unknown" if there is none. */
-static const ProtobufCMessage *message_body(const ProtobufCMessage *m, unsigned body_case, const char **ret_name)
+static const ProtobufCMessage *message_oneof_body(const ProtobufCMessage *m, unsigned body_case, const char **ret_name)
 {
 	const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field(m->descriptor, body_case);
 
@@ -95,14 +95,14 @@ static char *find_name_field(const ProtobufCMessage *m)
 	return name;
 }
 
-static char *object_name(const struct model *m, const char *domain, const ProtobufCMessage *body)
+static char *audit_object_name(const struct model *m, const char *domain, const ProtobufCMessage *body)
 {
 	const Gantry__Domain *d = domain && *domain ? model_domain(m, domain) : NULL;
 	_cleanup_free_ char *name = domain && *domain ? str_dup(d ? d->spec->name : domain)
 				    : body	      ? find_name_field(body)
 						      : NULL;
 
-	return sanitize_text(name ? name : "", 2 * LIMIT_NAME_CHARS + 1);
+	return sanitize_audit_text(name ? name : "", 2 * LIMIT_NAME_CHARS + 1);
 }
 
 char *audit_entry_object(const struct model *m, const Gantry__Command *command)
@@ -112,16 +112,17 @@ char *audit_entry_object(const struct model *m, const Gantry__Command *command)
 	const char *action;
 
 	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_ADD)
-		return sanitize_text(command->factor_add->user, LIMIT_NAME_CHARS);
+		return sanitize_audit_text(command->factor_add->user, LIMIT_NAME_CHARS);
 	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_DELETE)
-		return sanitize_text(command->factor_delete->user, LIMIT_NAME_CHARS);
+		return sanitize_audit_text(command->factor_delete->user, LIMIT_NAME_CHARS);
 	/* Its domain is only where the role applies. */
 	if (command->body_case != GANTRY__COMMAND__BODY_GRANT_SET)
 		access_right_for_command(command, &on);
 	task = on.task_id ? model_task(m, on.task_id) : NULL;
 	if (task)
 		return str_dup(*task->domain_name ? task->domain_name : task->volume);
-	return object_name(m, on.named ? *on.named : NULL, message_body(&command->base, command->body_case, &action));
+	return audit_object_name(m, on.named ? *on.named : NULL,
+				 message_oneof_body(&command->base, command->body_case, &action));
 }
 
 /* ---- details */
@@ -145,7 +146,7 @@ static void drop_unmarked_secrets(json_t *json)
 		drop_unmarked_secrets(value);
 }
 
-static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
+static void set_audit_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
 {
 	ProtobufCMessage *shown = pb_clone(body);
 	_cleanup_free_ char *text = NULL;
@@ -160,14 +161,14 @@ static void set_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
 	if (body->descriptor == &gantry__cmd_data_set__descriptor)
 		json_object_del(json, "value");
 	text = json_object_size(json) ? json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII) : NULL;
-	set_text(&e->details, text ? text : "", LIMIT_AUDIT_LOG_TEXT_CHARS);
+	set_audit_text(&e->details, text ? text : "", LIMIT_AUDIT_LOG_TEXT_CHARS);
 	json_decref(json);
 	protobuf_c_message_free_unpacked(shown, NULL);
 }
 
 /* ---- commands */
 
-static const char *action_of_goal(const Gantry__CmdDomainGoal *c)
+static const char *audit_action_of_goal(const Gantry__CmdDomainGoal *c)
 {
 	if (c->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
 		return strcmp(c->how, "destroy") == 0 ? "domain_destroy" : "domain_shutdown";
@@ -175,11 +176,11 @@ static const char *action_of_goal(const Gantry__CmdDomainGoal *c)
 }
 
 /* Returns the user's word for a command that serves several purposes, or NULL. */
-static const char *action_of_command(const Gantry__Command *c)
+static const char *audit_action_of_command(const Gantry__Command *c)
 {
 	switch (c->body_case) {
 	case GANTRY__COMMAND__BODY_DOMAIN_GOAL:
-		return action_of_goal(c->domain_goal);
+		return audit_action_of_goal(c->domain_goal);
 	case GANTRY__COMMAND__BODY_GRANT_SET:
 		return c->grant_set->take ? "revoke" : "grant";
 	case GANTRY__COMMAND__BODY_TOKEN_ADD:
@@ -197,19 +198,19 @@ static const char *action_of_command(const Gantry__Command *c)
 }
 
 /* The token of a session is in `by`. */
-static bool is_about_session(const char *action)
+static bool is_session_command(const char *action)
 {
 	return action && strncmp(action, "log", 3) == 0;
 }
 
 Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 {
-	const char *name, *action = action_of_command(command);
+	const char *name, *action = audit_action_of_command(command);
 	Gantry__AuditEntry *e;
 
-	message_body(&command->base, command->body_case, &name);
+	message_oneof_body(&command->base, command->body_case, &name);
 	e = audit_entry_new(command->by, action ? action : name, command->time_ms);
-	if (!is_about_session(action))
+	if (!is_session_command(action))
 		pb_set_string(&e->object, command->object);
 	return e;
 }
@@ -217,17 +218,17 @@ Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 void audit_entry_add_details(Gantry__AuditEntry *e, const Gantry__Command *command)
 {
 	const char *name;
-	const ProtobufCMessage *body = message_body(&command->base, command->body_case, &name);
+	const ProtobufCMessage *body = message_oneof_body(&command->base, command->body_case, &name);
 
-	if (body && !is_about_session(action_of_command(command)) &&
+	if (body && !is_session_command(audit_action_of_command(command)) &&
 	    protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
-		set_details(e, body);
+		set_audit_details(e, body);
 }
 
 /* ---- other requests */
 
 /* Returns the action of a request that is recorded when it is allowed, or NULL. */
-static char *action_of_request(const Gantry__CtlMessage *m)
+static char *audit_action_of_request(const Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
@@ -294,21 +295,21 @@ static const char *derived_command_action(const Gantry__CtlMessage *m)
 	}
 }
 
-static char *object_of_request(const struct model *m, const Gantry__Actor *by, const ProtobufCMessage *body)
+static char *audit_object_of_request(const struct model *m, const Gantry__Actor *by, const ProtobufCMessage *body)
 {
 	if (body->descriptor == &gantry__ctl_factors__descriptor ||
 	    body->descriptor == &gantry__ctl_own_password__descriptor)
-		return sanitize_text(*get_string_field(body, "user") ? get_string_field(body, "user") : by->user,
-				     LIMIT_NAME_CHARS);
-	return object_name(m,
-			   *get_string_field(body, "domain") ? get_string_field(body, "domain")
-							     : get_string_field(body, "secrets_of"),
-			   body);
+		return sanitize_audit_text(*get_string_field(body, "user") ? get_string_field(body, "user") : by->user,
+					   LIMIT_NAME_CHARS);
+	return audit_object_name(m,
+				 *get_string_field(body, "domain") ? get_string_field(body, "domain")
+								   : get_string_field(body, "secrets_of"),
+				 body);
 }
 
 bool audit_entry_is_required(const Gantry__CtlMessage *request)
 {
-	_cleanup_free_ char *action = action_of_request(request);
+	_cleanup_free_ char *action = audit_action_of_request(request);
 
 	return action != NULL;
 }
@@ -316,9 +317,9 @@ bool audit_entry_is_required(const Gantry__CtlMessage *request)
 Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__Actor *by,
 					   const Gantry__CtlMessage *request, uint64_t time_ms)
 {
-	_cleanup_free_ char *due = action_of_request(request), *object = NULL;
+	_cleanup_free_ char *due = audit_action_of_request(request), *object = NULL;
 	const char *name, *action = due ? due : derived_command_action(request);
-	const ProtobufCMessage *body = message_body(&request->base, request->body_case, &name);
+	const ProtobufCMessage *body = message_oneof_body(&request->base, request->body_case, &name);
 	Gantry__AuditEntry *e;
 
 	if (request->body_case == GANTRY__CTL_MESSAGE__BODY_PROPOSE && request->propose->command) {
@@ -337,8 +338,8 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 	e = audit_entry_new(by, action ? action : name, time_ms);
 	if (!action)
 		return e;
-	object = object_of_request(m, by, body);
+	object = audit_object_of_request(m, by, body);
 	pb_set_string(&e->object, object);
-	set_details(e, body);
+	set_audit_details(e, body);
 	return e;
 }

@@ -16,7 +16,7 @@
 #define TIDY_MS 60000
 #define EXPIRE_TIDIES 60 /* not at the start, when the clock may still be wrong */
 #define LATER_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
-#define KINDS 8		 /* of refusals: see rate_limit_class() */
+#define KINDS 8		 /* of refusals: see audit_rate_limit_class() */
 
 struct job {
 	struct job *next;
@@ -73,21 +73,21 @@ struct audit_log {
 /* ---- the worker */
 
 /* Waits for a syslog that hangs only once in a turn. */
-static void send_to_syslog(struct audit_log *log, const Gantry__AuditEntry *e, const char *hash)
+static void send_audit_entry_to_syslog(struct audit_log *log, const Gantry__AuditEntry *e, const char *hash)
 {
 	if (!log->turn.syslog_rc)
 		log->turn.syslog_rc = audit_syslog_send(log->options.syslog, e, hash);
 }
 
-static void on_appended(void *data, const Gantry__AuditEntry *e, const char *hash)
+static void on_audit_entry_appended(void *data, const Gantry__AuditEntry *e, const char *hash)
 {
 	struct audit_log *log = data;
 
 	log->turn.state.appended++;
-	send_to_syslog(log, e, hash);
+	send_audit_entry_to_syslog(log, e, hash);
 }
 
-static void add_entry_details(struct undescribed *list)
+static void add_audit_entry_details(struct undescribed *list)
 {
 	for (struct undescribed *next; list; list = next) {
 		next = list->next;
@@ -97,22 +97,22 @@ static void add_entry_details(struct undescribed *list)
 	}
 }
 
-static void write_batch(uv_work_t *request)
+static void write_audit_batch(uv_work_t *request)
 {
 	struct audit_log *log = request->data;
 	struct turn *t = &log->turn;
 
-	add_entry_details(TAKE_PTR(t->undescribed));
+	add_audit_entry_details(TAKE_PTR(t->undescribed));
 	if (!log->db)
-		t->write_rc =
-			audit_db_open(log->options.path, log->options.host, on_appended, log, &log->db, &t->write_err);
+		t->write_rc = audit_db_open(log->options.path, log->options.host, on_audit_entry_appended, log,
+					    &log->db, &t->write_err);
 	if (log->db && t->batch->n_entries)
 		t->write_rc = audit_db_add(log->db, t->batch->entries, t->batch->n_entries, &t->write_err);
 	for (size_t i = 0; t->write_rc < 0 && i < t->batch->n_entries; i++) {
 		const Gantry__AuditEntry *e = t->batch->entries[i];
 
 		if (e->by && strcmp(e->by->host, log->options.host) == 0)
-			send_to_syslog(log, e, "");
+			send_audit_entry_to_syslog(log, e, "");
 	}
 	if (!log->db) {
 		t->job_rc = t->write_rc;
@@ -122,14 +122,14 @@ static void write_batch(uv_work_t *request)
 	if (t->job)
 		t->job_rc = t->job->run(log->db, t->job->data, &t->job_err);
 	t->state.heads = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
-	audit_db_heads(log->db, t->state.heads, &t->state.waiting, NULL);
+	audit_db_chain_heads(log->db, t->state.heads, &t->state.waiting, NULL);
 }
 
 /* ---- turns */
 
-static void schedule_batch(struct audit_log *log);
+static void schedule_audit_batch(struct audit_log *log);
 
-static void count_lost_entries(struct audit_log *log, uint64_t n, const char *why)
+static void count_lost_audit_entries(struct audit_log *log, uint64_t n, const char *why)
 {
 	if (!log->lost && n)
 		log_error("the audit log loses entries: %s", why);
@@ -137,13 +137,13 @@ static void count_lost_entries(struct audit_log *log, uint64_t n, const char *wh
 	err_set(&log->why_lost, EIO, "%s", why);
 }
 
-static void on_batch_written(uv_work_t *request, int status)
+static void on_audit_batch_written(uv_work_t *request, int status)
 {
 	struct audit_log *log = request->data;
 	struct turn *t = &log->turn;
 
 	if (t->write_rc < 0)
-		count_lost_entries(log, t->batch->n_entries - (t->lost > 0), t->write_err.text);
+		count_lost_audit_entries(log, t->batch->n_entries - (t->lost > 0), t->write_err.text);
 	else
 		log->lost -= t->lost;
 	if (t->syslog_rc == -EAGAIN && !log->syslog_hangs)
@@ -160,16 +160,16 @@ static void on_batch_written(uv_work_t *request, int status)
 		t->job->done(t->job->data, t->job_rc, &t->job_err);
 	free(t->job);
 	log->busy = false;
-	schedule_batch(log);
+	schedule_audit_batch(log);
 }
 
-static char *describe_lost_entries(const struct audit_log *log)
+static char *describe_lost_audit_entries(const struct audit_log *log)
 {
 	return str_printf("%s could not write %" PRIu64 " entries: %s", log->options.host, log->lost,
 			  log->why_lost.text);
 }
 
-static void begin_batch(struct audit_log *log)
+static void begin_audit_batch(struct audit_log *log)
 {
 	log->turn = (struct turn){.batch = log->queue, .job = log->jobs, .lost = log->lost};
 	log->turn.undescribed = TAKE_PTR(log->undescribed);
@@ -177,22 +177,22 @@ static void begin_batch(struct audit_log *log)
 	log->jobs = log->jobs ? log->jobs->next : NULL;
 	if (log->lost) {
 		Gantry__AuditEntry *note = audit_entry_new(NULL, "audit_gap", clock_wall_ms());
-		_cleanup_free_ char *text = describe_lost_entries(log);
+		_cleanup_free_ char *text = describe_lost_audit_entries(log);
 
 		audit_entry_set_outcome(note, STATUS(FAILED), text);
 		PB_INSERT(log->turn.batch, entries, 0, note);
 	}
 	uv_timer_stop(&log->gather);
 	log->busy = true;
-	uv_queue_work(log->loop, &log->work, write_batch, on_batch_written);
+	uv_queue_work(log->loop, &log->work, write_audit_batch, on_audit_batch_written);
 }
 
-static void on_batch_timer(uv_timer_t *timer)
+static void on_audit_batch_timer(uv_timer_t *timer)
 {
-	begin_batch(timer->data);
+	begin_audit_batch(timer->data);
 }
 
-static void on_batch_timer_closed(uv_handle_t *handle)
+static void on_audit_batch_timer_closed(uv_handle_t *handle)
 {
 	struct audit_log *log = handle->data;
 	void (*on_closed)(void *) = log->on_closed;
@@ -205,21 +205,21 @@ static void on_batch_timer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void on_cleanup_timer_closed(uv_handle_t *handle)
+static void on_audit_cleanup_timer_closed(uv_handle_t *handle)
 {
-	uv_close((uv_handle_t *)&((struct audit_log *)handle->data)->gather, on_batch_timer_closed);
+	uv_close((uv_handle_t *)&((struct audit_log *)handle->data)->gather, on_audit_batch_timer_closed);
 }
 
-static void schedule_batch(struct audit_log *log)
+static void schedule_audit_batch(struct audit_log *log)
 {
 	if (log->busy)
 		return;
 	if (log->jobs || (log->on_closed && log->queue->n_entries))
-		begin_batch(log);
+		begin_audit_batch(log);
 	else if (log->on_closed)
-		uv_close((uv_handle_t *)&log->tidy, on_cleanup_timer_closed);
+		uv_close((uv_handle_t *)&log->tidy, on_audit_cleanup_timer_closed);
 	else if (log->queue->n_entries && !uv_is_active((uv_handle_t *)&log->gather))
-		uv_timer_start(&log->gather, on_batch_timer, GATHER_MS, 0);
+		uv_timer_start(&log->gather, on_audit_batch_timer, GATHER_MS, 0);
 }
 
 void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
@@ -231,24 +231,24 @@ void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, 
 		end = &(*end)->next;
 	*end = mem_alloc(sizeof(**end));
 	**end = (struct job){.run = run, .done = done, .data = data};
-	schedule_batch(log);
+	schedule_audit_batch(log);
 }
 
 /* ---- entries */
 
-static void enqueue_entry(struct audit_log *log, Gantry__AuditEntry *e)
+static void enqueue_audit_entry(struct audit_log *log, Gantry__AuditEntry *e)
 {
 	if (log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
-		count_lost_entries(log, 1, "its disk is too slow");
+		count_lost_audit_entries(log, 1, "its disk is too slow");
 		gantry__audit_entry__free_unpacked(e, NULL);
 		return;
 	}
 	PB_APPEND(log->queue, entries, e);
-	schedule_batch(log);
+	schedule_audit_batch(log);
 }
 
 /* Strangers cannot use up the limit for wrong passwords of users by other requests, nor that for logged-in users. */
-static size_t rate_limit_class(const Gantry__AuditEntry *e)
+static size_t audit_rate_limit_class(const Gantry__AuditEntry *e)
 {
 	if (!*e->by->user)
 		return 0;
@@ -256,28 +256,28 @@ static size_t rate_limit_class(const Gantry__AuditEntry *e)
 }
 
 /* Records the held refusal if the limit allows it. */
-static void flush_held_refusal(struct audit_log *log, struct refusals *r)
+static void flush_held_audit_refusal(struct audit_log *log, struct refusals *r)
 {
 	uint64_t now_ms = uv_now(log->loop), free_ms = r->free_ms > now_ms ? r->free_ms : now_ms;
 
 	if (!r->held || free_ms - now_ms > (LIMIT_AUDIT_LOG_REFUSALS - 1ull) * LIMIT_AUDIT_LOG_REFUSAL_MS)
 		return;
 	r->free_ms = free_ms + LIMIT_AUDIT_LOG_REFUSAL_MS;
-	enqueue_entry(log, TAKE_PTR(r->held));
+	enqueue_audit_entry(log, TAKE_PTR(r->held));
 }
 
 void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e)
 {
-	struct refusals *r = &log->refusals[rate_limit_class(e)];
+	struct refusals *r = &log->refusals[audit_rate_limit_class(e)];
 
 	if (e->outcome == GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_OK || e->log_index) {
-		enqueue_entry(log, e);
+		enqueue_audit_entry(log, e);
 		return;
 	}
 	e->omitted = r->held ? r->held->omitted + 1 : 0;
 	gantry__audit_entry__free_unpacked(r->held, NULL);
 	r->held = e;
-	flush_held_refusal(log, r);
+	flush_held_audit_refusal(log, r);
 }
 
 void audit_log_add_command(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
@@ -301,7 +301,7 @@ void audit_log_add_command(struct audit_log *log, uint64_t index, const uint8_t 
 
 			log->undescribed = mem_dup(&u, sizeof(u));
 		}
-		enqueue_entry(log, e);
+		enqueue_audit_entry(log, e);
 	}
 	gantry__command__free_unpacked(c, NULL);
 }
@@ -311,9 +311,9 @@ const struct audit_log_state *audit_log_state(const struct audit_log *log)
 	return &log->state;
 }
 
-void audit_log_missing(const struct audit_log *log, char ***list, size_t *n)
+void audit_log_describe_gaps(const struct audit_log *log, char ***list, size_t *n)
 {
-	_cleanup_free_ char *lost = log->lost ? describe_lost_entries(log) : NULL, *counted = NULL;
+	_cleanup_free_ char *lost = log->lost ? describe_lost_audit_entries(log) : NULL, *counted = NULL;
 	uint64_t held = 0;
 
 	for (size_t i = 0; i < KINDS; i++)
@@ -329,25 +329,25 @@ void audit_log_missing(const struct audit_log *log, char ***list, size_t *n)
 
 /* ---- beginning and end */
 
-static int expire_entries(struct audit_db *db, void *data, struct err *err)
+static int expire_audit_entries(struct audit_db *db, void *data, struct err *err)
 {
 	return audit_db_expire(db, clock_wall_ms(), err);
 }
 
-static void on_expired(void *data, int rc, const struct err *err)
+static void on_audit_entries_expired(void *data, int rc, const struct err *err)
 {
 	if (rc < 0)
 		log_warning("old entries of the audit log were not deleted: %s", err->text);
 }
 
-static void on_cleanup_timer(uv_timer_t *timer)
+static void on_audit_cleanup_timer(uv_timer_t *timer)
 {
 	struct audit_log *log = timer->data;
 
 	for (size_t i = 0; i < KINDS; i++)
-		flush_held_refusal(log, &log->refusals[i]);
+		flush_held_audit_refusal(log, &log->refusals[i]);
 	if (++log->tidies % EXPIRE_TIDIES == 0)
-		audit_log_queue_job(log, expire_entries, on_expired, NULL);
+		audit_log_queue_job(log, expire_audit_entries, on_audit_entries_expired, NULL);
 }
 
 struct audit_log *audit_log_new(uv_loop_t *loop, const struct audit_log_options *options)
@@ -361,8 +361,8 @@ struct audit_log *audit_log_new(uv_loop_t *loop, const struct audit_log_options 
 	uv_timer_init(loop, &log->gather);
 	uv_timer_init(loop, &log->tidy);
 	log->work.data = log->gather.data = log->tidy.data = log;
-	uv_timer_start(&log->tidy, on_cleanup_timer, TIDY_MS, TIDY_MS);
-	begin_batch(log); /* reads the heads */
+	uv_timer_start(&log->tidy, on_audit_cleanup_timer, TIDY_MS, TIDY_MS);
+	begin_audit_batch(log); /* reads the heads */
 	return log;
 }
 
@@ -370,9 +370,9 @@ void audit_log_close(struct audit_log *log, void (*on_closed)(void *data), void 
 {
 	for (size_t i = 0; i < KINDS; i++)
 		if (log->refusals[i].held)
-			enqueue_entry(log, TAKE_PTR(log->refusals[i].held));
+			enqueue_audit_entry(log, TAKE_PTR(log->refusals[i].held));
 	log->on_closed = on_closed;
 	log->closed_data = data;
 	uv_timer_stop(&log->tidy);
-	schedule_batch(log);
+	schedule_audit_batch(log);
 }

@@ -33,9 +33,9 @@ void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, 
 /* What the file had after the last job or write. */
 struct audit_log_state {
 	Gantry__AuditFetch *heads;
-	uint64_t waiting;  /* see audit_db_heads() */
+	uint64_t waiting;  /* see audit_db_chain_heads() */
 	uint64_t appended; /* counts the entries that this process has written */
 };
 const struct audit_log_state *audit_log_state(const struct audit_log *log);
 /* Appends texts about what this host has not recorded so far. */
-void audit_log_missing(const struct audit_log *log, char ***list, size_t *n);
+void audit_log_describe_gaps(const struct audit_log *log, char ***list, size_t *n);

@@ -67,9 +67,9 @@ struct audit_peers {
 	void *closed_data;
 };
 
-static void advance_sync(struct audit_peers *p);
+static void advance_audit_sync(struct audit_peers *p);
 
-static void add_texts(char ***list, size_t *n, char *const *texts, size_t n_texts)
+static void append_unique_strings(char ***list, size_t *n, char *const *texts, size_t n_texts)
 {
 	for (size_t i = 0; i < n_texts && i < LIMIT_AUDIT_LOG_FAULTS; i++)
 		if (!pb_strings_contain(*list, *n, texts[i]))
@@ -78,7 +78,7 @@ static void add_texts(char ***list, size_t *n, char *const *texts, size_t n_text
 
 /* ---- the end of a round */
 
-static void notify_waiters(struct waiter *list, const Gantry__AuditVerified *found)
+static void notify_audit_sync_waiters(struct waiter *list, const Gantry__AuditVerified *found)
 {
 	for (struct waiter *next; list; list = next) {
 		next = list->next;
@@ -87,30 +87,30 @@ static void notify_waiters(struct waiter *list, const Gantry__AuditVerified *fou
 	}
 }
 
-static void on_waiting_appended(void *data, int rc, const struct err *err)
+static void on_audit_backlog_appended(void *data, int rc, const struct err *err)
 {
 	struct audit_peers *p = data;
 
 	if (rc < 0)
-		add_texts(&p->found->missing, &p->found->n_missing, (char *[]){(char *)err->text}, 1);
-	audit_log_missing(p->log, &p->found->missing, &p->found->n_missing);
+		append_unique_strings(&p->found->missing, &p->found->n_missing, (char *[]){(char *)err->text}, 1);
+	audit_log_describe_gaps(p->log, &p->found->missing, &p->found->n_missing);
 	gantry__audit_verified__free_unpacked(p->last, NULL);
 	p->last = TAKE_PTR(p->found);
 	pb_strings_set(&p->replied, &p->n_replied, NULL, 0);
 	p->overdue = 0;
-	notify_waiters(TAKE_PTR(p->served), p->on_closed ? NULL : p->last);
+	notify_audit_sync_waiters(TAKE_PTR(p->served), p->on_closed ? NULL : p->last);
 	p->running = false;
-	advance_sync(p);
+	advance_audit_sync(p);
 }
 
-static int append_waiting_commands(struct audit_db *db, void *data, struct err *err)
+static int append_audit_backlog(struct audit_db *db, void *data, struct err *err)
 {
 	const struct audit_peers *p = data;
 
 	return audit_db_append_waiting(db, p->overdue, p->replied, p->n_replied, err);
 }
 
-static void finish_round_part(struct audit_peers *p)
+static void finish_audit_sync_part(struct audit_peers *p)
 {
 	if (--p->n_open)
 		return;
@@ -119,17 +119,17 @@ static void finish_round_part(struct audit_peers *p)
 	p->n_fetches = 0;
 	tls_context_free(TAKE_PTR(p->tls));
 	if (p->all) {
-		audit_log_queue_job(p->log, append_waiting_commands, on_waiting_appended, p);
+		audit_log_queue_job(p->log, append_audit_backlog, on_audit_backlog_appended, p);
 		return;
 	}
 	gantry__audit_verified__free_unpacked(TAKE_PTR(p->found), NULL);
 	p->running = false;
-	advance_sync(p);
+	advance_audit_sync(p);
 }
 
 /* ---- one host */
 
-static void request_entries(struct fetch *f)
+static void request_audit_entries(struct fetch *f)
 {
 	Gantry__AuditFetch body = *audit_log_state(f->peers->log)->heads;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -152,7 +152,7 @@ static void request_entries(struct fetch *f)
 	rpc_send_message(f->conn, FRAME_CTL, &m.base);
 }
 
-static void note_missing(struct audit_peers *p, const char *host, const char *why)
+static void note_missing_audit_entries(struct audit_peers *p, const char *host, const char *why)
 {
 	const Gantry__AuditFetch *have = audit_log_state(p->log)->heads;
 	_cleanup_free_ char *time = NULL, *text = NULL;
@@ -168,7 +168,7 @@ static void note_missing(struct audit_peers *p, const char *host, const char *wh
 }
 
 /* Ends the conversation. why: NULL if this host has everything. */
-static void finish_fetch(struct fetch *f, const char *why)
+static void finish_audit_fetch(struct fetch *f, const char *why)
 {
 	struct audit_peers *p = f->peers;
 
@@ -179,7 +179,7 @@ static void finish_fetch(struct fetch *f, const char *why)
 	if (why && !f->worker && p->all_ms > uv_now(p->loop) + RETRY_MS)
 		p->all_ms = uv_now(p->loop) + RETRY_MS;
 	if (why)
-		note_missing(p, f->host, why);
+		note_missing_audit_entries(p, f->host, why);
 	else if (p->all)
 		pb_string_append(&p->replied, &p->n_replied, f->host);
 	if (f->conn)
@@ -189,43 +189,43 @@ static void finish_fetch(struct fetch *f, const char *why)
 	p->copying = NULL;
 	for (size_t i = 0; i < p->n_fetches && !p->copying; i++)
 		if (p->fetches[i].parked && !p->fetches[i].over)
-			request_entries(p->copying = &p->fetches[i]);
+			request_audit_entries(p->copying = &p->fetches[i]);
 }
 
-static int import_entries(struct audit_db *db, void *data, struct err *err)
+static int import_audit_entries(struct audit_db *db, void *data, struct err *err)
 {
 	struct fetch *f = data;
 
 	return audit_db_import(db, f->host, f->given->audit_fetched, clock_wall_ms(), err);
 }
 
-static void on_imported(void *data, int rc, const struct err *err)
+static void on_audit_entries_imported(void *data, int rc, const struct err *err)
 {
 	struct fetch *f = data;
 	struct audit_peers *p = f->peers;
 	const Gantry__AuditFetched *given = f->given->audit_fetched;
 
-	add_texts(&p->found->faults, &p->found->n_faults, given->faults, given->n_faults);
-	add_texts(&p->found->missing, &p->found->n_missing, given->missing, given->n_missing);
+	append_unique_strings(&p->found->faults, &p->found->n_faults, given->faults, given->n_faults);
+	append_unique_strings(&p->found->missing, &p->found->n_missing, given->missing, given->n_missing);
 	if (rc < 0 || !given->more || f->over)
-		finish_fetch(f, rc < 0 ? err->text : NULL);
+		finish_audit_fetch(f, rc < 0 ? err->text : NULL);
 	else if (p->copying && p->copying != f)
 		f->parked = true;
 	else
-		request_entries(p->copying = f);
+		request_audit_entries(p->copying = f);
 	gantry__ctl_message__free_unpacked(TAKE_PTR(f->given), NULL);
-	finish_round_part(p);
+	finish_audit_sync_part(p);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_audit_fetch_open(struct rpc_conn *conn, void *data)
 {
 	struct fetch *f = data;
 
 	if (!f->over)
-		request_entries(f);
+		request_audit_entries(f);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_audit_fetch_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct fetch *f = data;
 	Gantry__CtlMessage *m;
@@ -237,26 +237,27 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 	if (m && m->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED) {
 		f->given = m;
 		f->peers->n_open++;
-		audit_log_queue_job(f->peers->log, import_entries, on_imported, f);
+		audit_log_queue_job(f->peers->log, import_audit_entries, on_audit_entries_imported, f);
 		return;
 	}
-	finish_fetch(f, m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error->text
-									     : "its answer cannot be read");
+	finish_audit_fetch(f, m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR ? m->error->text
+										   : "its answer cannot be read");
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_audit_fetch_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct fetch *f = data;
 
 	f->conn = NULL;
-	finish_fetch(f, rc < 0 ? err->text : "it closed the connection");
-	finish_round_part(f->peers);
+	finish_audit_fetch(f, rc < 0 ? err->text : "it closed the connection");
+	finish_audit_sync_part(f->peers);
 }
 
-static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
+static void begin_audit_fetch(struct audit_peers *p, const Gantry__Host *host)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {
+		.on_open = on_audit_fetch_open, .on_frame = on_audit_fetch_frame, .on_close = on_audit_fetch_close};
 	struct fetch *f = &p->fetches[p->n_fetches++];
 	struct err err = {0};
 	int rc = p->tls ? 0 : tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err);
@@ -268,17 +269,17 @@ static void begin_fetch(struct audit_peers *p, const Gantry__Host *host)
 	if (rc == 0)
 		p->n_open++;
 	else
-		finish_fetch(f, err.text);
+		finish_audit_fetch(f, err.text);
 }
 
 /* ---- rounds */
 
-static bool is_worker(const struct audit_peers *p)
+static bool is_worker_host(const struct audit_peers *p)
 {
 	return node_is_worker(cluster_node_core(p->node));
 }
 
-static void mark_host_has_entries(struct audit_peers *p, uint32_t node_id, bool urgent)
+static void mark_host_has_audit_entries(struct audit_peers *p, uint32_t node_id, bool urgent)
 {
 	size_t i = 0;
 
@@ -292,7 +293,7 @@ static void mark_host_has_entries(struct audit_peers *p, uint32_t node_id, bool 
 	p->news[i] = node_id;
 }
 
-static void query_members(struct audit_peers *p)
+static void fetch_audit_from_members(struct audit_peers *p)
 {
 	const Gantry__ClusterModel *s = cluster_node_model(p->node)->state;
 
@@ -300,15 +301,15 @@ static void query_members(struct audit_peers *p)
 		const Gantry__Host *h = s->hosts[i];
 
 		if (!h->worker && p->n_fetches < LIMIT_MEMBERS && strcmp(h->name, cluster_node_host(p->node)) != 0)
-			begin_fetch(p, h);
+			begin_audit_fetch(p, h);
 		else if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 			 p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
-			note_missing(p, h->name, "it is not online");
+			note_missing_audit_entries(p, h->name, "it is not online");
 	}
 }
 
 /* Those for whom this round has no capacity stay for the next one. */
-static void query_announcing_hosts(struct audit_peers *p)
+static void fetch_announced_audit_entries(struct audit_peers *p)
 {
 	size_t capacity = p->n_fetches + LIMIT_AUDIT_LOG_WORKERS, left = 0;
 
@@ -318,17 +319,17 @@ static void query_announcing_hosts(struct audit_peers *p)
 		if (!h || (p->all && !h->worker))
 			continue;
 		if (p->n_fetches < capacity) {
-			begin_fetch(p, h);
+			begin_audit_fetch(p, h);
 			continue;
 		}
 		p->news[left++] = h->node_id;
 		if (p->all && p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
-			note_missing(p, h->name, "they are not copied yet");
+			note_missing_audit_entries(p, h->name, "they are not copied yet");
 	}
 	p->n_news = left;
 }
 
-static void begin_sync_round(struct audit_peers *p, bool all)
+static void begin_audit_sync_round(struct audit_peers *p, bool all)
 {
 	p->running = true;
 	p->all = all;
@@ -341,32 +342,32 @@ static void begin_sync_round(struct audit_peers *p, bool all)
 	p->found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	p->n_open = 1;
 	if (all)
-		query_members(p);
-	query_announcing_hosts(p);
-	finish_round_part(p);
+		fetch_audit_from_members(p);
+	fetch_announced_audit_entries(p);
+	finish_audit_sync_part(p);
 }
 
-static void on_tick_closed(uv_handle_t *handle)
+static void on_audit_sync_tick_closed(uv_handle_t *handle)
 {
 	struct audit_peers *p = handle->data;
 
 	p->on_closed(p->closed_data);
 }
 
-static void advance_sync(struct audit_peers *p)
+static void advance_audit_sync(struct audit_peers *p)
 {
 	if (p->running || uv_is_closing((uv_handle_t *)&p->tick))
 		return;
 	if (p->on_closed)
-		uv_close((uv_handle_t *)&p->tick, on_tick_closed);
+		uv_close((uv_handle_t *)&p->tick, on_audit_sync_tick_closed);
 	else if (p->waiters || p->n_news)
-		begin_sync_round(p, p->waiters != NULL);
+		begin_audit_sync_round(p, p->waiters != NULL);
 }
 
 /* Members ask each other regularly, but a worker only after its announcement. So that must not get lost. */
-static void announce_new_entries(struct audit_peers *p, const struct audit_log_state *state, uint64_t now_ms)
+static void announce_new_audit_entries(struct audit_peers *p, const struct audit_log_state *state, uint64_t now_ms)
 {
-	bool again = is_worker(p) && state->heads->n_heads && p->copied != state->appended &&
+	bool again = is_worker_host(p) && state->heads->n_heads && p->copied != state->appended &&
 		     now_ms - p->announced_ms >= REPEAT_MS;
 
 	if ((state->appended == p->announced && !again) || !node_is_current(cluster_node_core(p->node)))
@@ -376,7 +377,7 @@ static void announce_new_entries(struct audit_peers *p, const struct audit_log_s
 	cluster_node_gossip(p->node, SOFT_KIND_AUDIT_LOG, (const uint8_t *)"", 0);
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_audit_sync_tick(uv_timer_t *timer)
 {
 	struct audit_peers *p = timer->data;
 	const struct audit_log_state *state = audit_log_state(p->log);
@@ -384,14 +385,14 @@ static void on_tick(uv_timer_t *timer)
 
 	for (size_t i = 0; i < p->n_fetches; i++)
 		if (p->fetches[i].deadline_ms && p->fetches[i].deadline_ms <= now_ms)
-			finish_fetch(&p->fetches[i], "it does not answer");
-	announce_new_entries(p, state, now_ms);
+			finish_audit_fetch(&p->fetches[i], "it does not answer");
+	announce_new_audit_entries(p, state, now_ms);
 	if (!state->waiting || state->waiting != p->waiting) {
 		p->waiting = state->waiting;
 		p->waiting_since_ms = now_ms;
 		p->applied_then = cluster_node_model(p->node)->state->applied_index;
 	}
-	if (p->running || is_worker(p))
+	if (p->running || is_worker_host(p))
 		return;
 	if (now_ms - p->waiting_since_ms >= WAITING_MS) {
 		/* After a restart the model may not have reached that command again. */
@@ -399,21 +400,21 @@ static void on_tick(uv_timer_t *timer)
 		p->waiting = 0;
 	}
 	if (p->overdue || now_ms >= p->all_ms)
-		begin_sync_round(p, true);
+		begin_audit_sync_round(p, true);
 }
 
-static void on_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t *bytes, size_t len)
+static void on_audit_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t *bytes, size_t len)
 {
 	struct audit_peers *p = data;
 
-	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || is_worker(p))
+	if (kind != SOFT_KIND_AUDIT_LOG || sender == cluster_node_id(p->node) || is_worker_host(p))
 		return;
-	mark_host_has_entries(p, sender, false);
-	advance_sync(p);
+	mark_host_has_audit_entries(p, sender, false);
+	advance_audit_sync(p);
 }
 
 /* A host that has returned may have entries that nobody has heard of. The next tick asks it. */
-static void on_membership(void *data)
+static void on_audit_membership_change(void *data)
 {
 	((struct audit_peers *)data)->all_ms = 0;
 }
@@ -433,11 +434,11 @@ void audit_peers_sync(struct audit_peers *p, bool verify, const char *requester,
 		return;
 	}
 	if (h && h->worker)
-		mark_host_has_entries(p, h->node_id, true);
+		mark_host_has_audit_entries(p, h->node_id, true);
 	w = mem_alloc(sizeof(*w));
 	*w = (struct waiter){.next = p->waiters, .verify = verify, .cb = cb, .data = data};
 	p->waiters = w;
-	advance_sync(p);
+	advance_audit_sync(p);
 }
 
 const Gantry__AuditVerified *audit_peers_last_result(const struct audit_peers *p)
@@ -448,7 +449,8 @@ const Gantry__AuditVerified *audit_peers_last_result(const struct audit_peers *p
 struct audit_peers *audit_peers_new(uv_loop_t *loop, struct cluster_node *node, struct audit_log *log)
 {
 	struct audit_peers *p = mem_alloc(sizeof(*p));
-	struct cluster_node_listener listener = {.on_membership = on_membership, .on_gossip = on_gossip, .data = p};
+	struct cluster_node_listener listener = {
+		.on_membership = on_audit_membership_change, .on_gossip = on_audit_gossip, .data = p};
 
 	p->loop = loop;
 	p->node = node;
@@ -457,7 +459,7 @@ struct audit_peers *audit_peers_new(uv_loop_t *loop, struct cluster_node *node, 
 	p->last = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	uv_timer_init(loop, &p->tick);
 	p->tick.data = p;
-	uv_timer_start(&p->tick, on_tick, TICK_MS, TICK_MS);
+	uv_timer_start(&p->tick, on_audit_sync_tick, TICK_MS, TICK_MS);
 	cluster_node_add_listener(node, &listener);
 	return p;
 }
@@ -467,10 +469,10 @@ void audit_peers_close(struct audit_peers *p, void (*on_closed)(void *data), voi
 	p->on_closed = on_closed;
 	p->closed_data = data;
 	uv_timer_stop(&p->tick);
-	notify_waiters(TAKE_PTR(p->waiters), NULL);
+	notify_audit_sync_waiters(TAKE_PTR(p->waiters), NULL);
 	for (size_t i = 0; i < p->n_fetches; i++)
-		finish_fetch(&p->fetches[i], NULL);
-	advance_sync(p);
+		finish_audit_fetch(&p->fetches[i], NULL);
+	advance_audit_sync(p);
 }
 
 void audit_peers_free(struct audit_peers *p)

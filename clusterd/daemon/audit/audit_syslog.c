@@ -17,7 +17,7 @@
 
 #define SEND_US 500000
 
-static void add_text(struct buf *out, const char *key, const char *text)
+static void add_syslog_text(struct buf *out, const char *key, const char *text)
 {
 	json_t *json = *text ? json_string(text) : NULL;
 	_cleanup_free_ char *quoted = json ? json_dumps(json, JSON_ENCODE_ANY | JSON_ENSURE_ASCII) : NULL;
@@ -27,13 +27,13 @@ static void add_text(struct buf *out, const char *key, const char *text)
 	json_decref(json);
 }
 
-static void add_number(struct buf *out, const char *key, uint64_t number)
+static void add_syslog_number(struct buf *out, const char *key, uint64_t number)
 {
 	if (number)
 		buf_printf(out, " %s=%" PRIu64, key, number);
 }
 
-static void add_enum_name(struct buf *out, const char *key, const ProtobufCEnumDescriptor *d, int value)
+static void add_syslog_enum_name(struct buf *out, const char *key, const ProtobufCEnumDescriptor *d, int value)
 {
 	buf_printf(out, " %s=%s", key, pbjson_enum_to_string(d, value));
 }
@@ -45,24 +45,24 @@ void audit_syslog_format(const Gantry__AuditEntry *e, const char *hash, struct b
 
 	buf_printf(out, "<%d>gantry-audit: time=%s", LOG_AUTHPRIV | (ok ? LOG_NOTICE : LOG_WARNING), time);
 	if (e->by) {
-		add_text(out, "user", e->by->user);
-		add_text(out, "token", e->by->token);
-		add_text(out, "address", e->by->address);
-		add_enum_name(out, "via", &gantry__way__descriptor, e->by->via);
-		add_text(out, "host", e->by->host);
+		add_syslog_text(out, "user", e->by->user);
+		add_syslog_text(out, "token", e->by->token);
+		add_syslog_text(out, "address", e->by->address);
+		add_syslog_enum_name(out, "via", &gantry__way__descriptor, e->by->via);
+		add_syslog_text(out, "host", e->by->host);
 	}
-	add_text(out, "action", e->action);
-	add_text(out, "object", e->object);
-	add_enum_name(out, "outcome", &gantry__audit_outcome__descriptor, e->outcome);
-	add_text(out, "reason", e->reason);
-	add_number(out, "task", e->task);
-	add_number(out, "omitted", e->omitted);
-	add_number(out, "log_index", e->log_index);
-	add_number(out, "chain", e->chain);
-	add_number(out, "number", e->number);
-	add_text(out, "hash", hash);
+	add_syslog_text(out, "action", e->action);
+	add_syslog_text(out, "object", e->object);
+	add_syslog_enum_name(out, "outcome", &gantry__audit_outcome__descriptor, e->outcome);
+	add_syslog_text(out, "reason", e->reason);
+	add_syslog_number(out, "task", e->task);
+	add_syslog_number(out, "omitted", e->omitted);
+	add_syslog_number(out, "log_index", e->log_index);
+	add_syslog_number(out, "chain", e->chain);
+	add_syslog_number(out, "number", e->number);
+	add_syslog_text(out, "hash", hash);
 	/* Last, because servers cut long messages off. */
-	add_text(out, "details", e->details);
+	add_syslog_text(out, "details", e->details);
 }
 
 int audit_syslog_send(const char *path, const Gantry__AuditEntry *e, const char *hash)

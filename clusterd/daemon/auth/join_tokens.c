@@ -18,7 +18,7 @@
 #define FILE_MAX (64u << 10)
 #define NAME_MAX_CHARS 255
 
-static void append_token(struct join_tokens *t, const char *hash, int64_t expires, const char *name)
+static void append_join_token(struct join_tokens *t, const char *hash, int64_t expires, const char *name)
 {
 	struct join_token *token;
 
@@ -28,13 +28,13 @@ static void append_token(struct join_tokens *t, const char *hash, int64_t expire
 	snprintf(token->hash, sizeof(token->hash), "%s", hash);
 }
 
-static void remove_token(struct join_tokens *t, size_t i)
+static void remove_join_token(struct join_tokens *t, size_t i)
 {
 	free(t->list[i].name);
 	memmove(t->list + i, t->list + i + 1, (--t->n - i) * sizeof(*t->list));
 }
 
-static bool is_hash(const char *text)
+static bool is_token_hash(const char *text)
 {
 	for (size_t i = 0; i < JOIN_TOKEN_HASH_HEX; i++)
 		if (!isxdigit((unsigned char)text[i]))
@@ -61,15 +61,15 @@ int join_tokens_load(struct join_tokens *t, const char *path, struct err *err)
 			char hash[JOIN_TOKEN_HASH_HEX + 2], name[NAME_MAX_CHARS + 1];
 			int64_t expires;
 
-			if (sscanf(line, "%65s %" SCNd64 " %255s", hash, &expires, name) == 3 && is_hash(hash))
-				append_token(t, hash, expires, strcmp(name, "-") ? name : NULL);
+			if (sscanf(line, "%65s %" SCNd64 " %255s", hash, &expires, name) == 3 && is_token_hash(hash))
+				append_join_token(t, hash, expires, strcmp(name, "-") ? name : NULL);
 		}
 	}
 	buf_free(&text);
 	return rc;
 }
 
-static int save_tokens(const struct join_tokens *t, struct err *err)
+static int save_join_tokens(const struct join_tokens *t, struct err *err)
 {
 	struct buf text = {0};
 	int rc;
@@ -92,22 +92,22 @@ int join_tokens_make(struct join_tokens *t, int64_t now, char ret_hex[JOIN_TOKEN
 		return err_set(err, EIO, "join token: no random numbers: %s", strerror(errno));
 	for (size_t i = t->n; i-- > 0;)
 		if (t->list[i].expires <= now)
-			remove_token(t, i);
+			remove_join_token(t, i);
 	if (t->n >= LIMIT_JOIN_TOKENS)
-		remove_token(t, 0);
-	credential_hex(random, sizeof(random), hex);
+		remove_join_token(t, 0);
+	credential_bytes_to_hex(random, sizeof(random), hex);
 	credential_hash(hex, hash);
-	append_token(t, hash, now + JOIN_TOKEN_HOURS * 3600, NULL);
-	rc = save_tokens(t, err);
+	append_join_token(t, hash, now + JOIN_TOKEN_HOURS * 3600, NULL);
+	rc = save_join_tokens(t, err);
 	if (rc < 0) {
-		remove_token(t, t->n - 1);
+		remove_join_token(t, t->n - 1);
 		return err_prefix(err, rc, "join token");
 	}
 	memcpy(ret_hex, hex, sizeof(hex));
 	return 0;
 }
 
-static struct join_token *find_token(struct join_tokens *t, const char *hex)
+static struct join_token *find_join_token(struct join_tokens *t, const char *hex)
 {
 	char hash[JOIN_TOKEN_HASH_HEX + 1];
 	struct join_token *found = NULL;
@@ -121,7 +121,7 @@ static struct join_token *find_token(struct join_tokens *t, const char *hex)
 
 int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, int64_t now, struct err *err)
 {
-	const struct join_token *token = find_token(t, hex);
+	const struct join_token *token = find_join_token(t, hex);
 
 	if (!token)
 		return err_set(err, EACCES,
@@ -141,19 +141,19 @@ int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, 
 
 int join_tokens_use(struct join_tokens *t, const char *hex, const char *name, struct err *err)
 {
-	struct join_token *token = find_token(t, hex);
+	struct join_token *token = find_join_token(t, hex);
 
 	if (!token)
 		return err_set(err, ENOENT, "the join token no longer exists");
 	free(token->name);
 	token->name = str_dup(name);
-	return save_tokens(t, err);
+	return save_join_tokens(t, err);
 }
 
 void join_tokens_free(struct join_tokens *t)
 {
 	while (t->n)
-		remove_token(t, t->n - 1);
+		remove_join_token(t, t->n - 1);
 	free(t->list);
 	free(t->path);
 	*t = (struct join_tokens){0};

@@ -3,19 +3,20 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool failure_matches(const struct login_failure *f, const char *origin, const char *user)
+static bool login_failure_matches(const struct login_failure *f, const char *origin, const char *user)
 {
 	return f->at_ms && (!origin || strncmp(f->origin, origin, LOGIN_ORIGIN_CHARS - 1) == 0) &&
 	       (!user || strncmp(f->user, user, LOGIN_USER_CHARS - 1) == 0);
 }
 
 /* Counts recent failures. origin, user: NULL stands for all. */
-static unsigned count_failures(const struct login_limit *l, const char *origin, const char *user, uint64_t now_ms)
+static unsigned count_login_failures(const struct login_limit *l, const char *origin, const char *user, uint64_t now_ms)
 {
 	unsigned n = 0;
 
 	for (size_t i = 0; i < LIMIT_LOGIN_RECORDS; i++)
-		n += failure_matches(&l->list[i], origin, user) && now_ms - l->list[i].at_ms < LIMIT_LOGIN_PAUSE_MS;
+		n += login_failure_matches(&l->list[i], origin, user) &&
+		     now_ms - l->list[i].at_ms < LIMIT_LOGIN_PAUSE_MS;
 	return n;
 }
 
@@ -23,12 +24,12 @@ bool login_limit_begin(struct login_limit *l, const char *origin, const char *us
 {
 	struct login_failure *f = &l->list[l->next];
 
-	if (count_failures(l, origin, NULL, now_ms) >= LIMIT_LOGIN_FAILURES)
+	if (count_login_failures(l, origin, NULL, now_ms) >= LIMIT_LOGIN_FAILURES)
 		return false;
 	/* After failures from many origins, each of them gets fewer attempts. The user can still log in from other
 	 * origins. */
-	if (count_failures(l, NULL, user, now_ms) >= LIMIT_LOGIN_USER_FAILURES &&
-	    count_failures(l, origin, user, now_ms))
+	if (count_login_failures(l, NULL, user, now_ms) >= LIMIT_LOGIN_USER_FAILURES &&
+	    count_login_failures(l, origin, user, now_ms))
 		return false;
 	snprintf(f->origin, sizeof(f->origin), "%s", origin);
 	snprintf(f->user, sizeof(f->user), "%s", user);
@@ -40,6 +41,6 @@ bool login_limit_begin(struct login_limit *l, const char *origin, const char *us
 void login_limit_succeeded(struct login_limit *l, const char *origin, const char *user)
 {
 	for (size_t i = 0; i < LIMIT_LOGIN_RECORDS; i++)
-		if (failure_matches(&l->list[i], origin, user))
+		if (login_failure_matches(&l->list[i], origin, user))
 			l->list[i].at_ms = 0;
 }

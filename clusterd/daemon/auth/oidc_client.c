@@ -39,14 +39,14 @@ static char *url_escape(const char *text)
 	return copy;
 }
 
-static void add_parameter(struct buf *form, const char *name, const char *value)
+static void add_url_parameter(struct buf *form, const char *name, const char *value)
 {
 	_cleanup_free_ char *text = url_escape(value);
 
 	buf_printf(form, "%s%s=%s", form->len ? "&" : "", name, text);
 }
 
-static size_t on_response_data(char *data, size_t size, size_t n, void *to)
+static size_t on_oidc_response_data(char *data, size_t size, size_t n, void *to)
 {
 	struct buf *body = to;
 
@@ -56,7 +56,7 @@ static size_t on_response_data(char *data, size_t size, size_t n, void *to)
 	return n;
 }
 
-static void set_request(CURL *curl, const Gantry__OidcProvider *p, const struct request *r)
+static void set_oidc_http_request(CURL *curl, const Gantry__OidcProvider *p, const struct request *r)
 {
 	_cleanup_free_ char *id = url_escape(p->client_id), *secret = url_escape(p->client_secret);
 	struct curl_blob ca = {p->ca.data, p->ca.len, CURL_BLOB_COPY};
@@ -83,7 +83,7 @@ static void set_request(CURL *curl, const Gantry__OidcProvider *p, const struct 
 }
 
 /* Gets a JSON object. -EACCES: the provider refuses; -EIO: other errors. Owner of *ret, also after an error: caller. */
-static int fetch_json(const Gantry__OidcProvider *p, const struct request *r, json_t **ret, struct err *err)
+static int fetch_oidc_json(const Gantry__OidcProvider *p, const struct request *r, json_t **ret, struct err *err)
 {
 	char detail[CURL_ERROR_SIZE] = "";
 	CURL *curl = curl_easy_init();
@@ -91,8 +91,8 @@ static int fetch_json(const Gantry__OidcProvider *p, const struct request *r, js
 	long status = 0;
 	CURLcode code;
 
-	set_request(curl, p, r);
-	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_response_data);
+	set_oidc_http_request(curl, p, r);
+	curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_oidc_response_data);
 	curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
 	code = curl_easy_perform(curl);
@@ -119,13 +119,13 @@ static int fetch_json(const Gantry__OidcProvider *p, const struct request *r, js
 /* ---- the steps */
 
 /* OpenID Connect Discovery 1.0, section 4. */
-static int discover_provider(const Gantry__OidcProvider *p, json_t **ret, struct err *err)
+static int discover_oidc_provider(const Gantry__OidcProvider *p, json_t **ret, struct err *err)
 {
 	static const char *const needed[] = {"authorization_endpoint", "token_endpoint", "jwks_uri"};
 	int len = (int)strlen(p->issuer);
 	_cleanup_free_ char *url =
 		str_printf("%.*s/.well-known/openid-configuration", len - (p->issuer[len - 1] == '/'), p->issuer);
-	int rc = fetch_json(p, &(struct request){.url = url}, ret, err);
+	int rc = fetch_oidc_json(p, &(struct request){.url = url}, ret, err);
 
 	if (rc == 0 && strcmp(json_text(*ret, "issuer"), p->issuer) != 0)
 		return err_set(err, EIO,
@@ -137,9 +137,9 @@ static int discover_provider(const Gantry__OidcProvider *p, json_t **ret, struct
 	return rc;
 }
 
-static int fetch_keys(const Gantry__OidcProvider *p, const json_t *config, json_t **ret, struct err *err)
+static int fetch_oidc_signing_keys(const Gantry__OidcProvider *p, const json_t *config, json_t **ret, struct err *err)
 {
-	int rc = fetch_json(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
+	int rc = fetch_oidc_json(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
 
 	if (rc == 0 && oidc_token_count_keys(*ret) == 0)
 		return err_set(err, EIO, "the OpenID provider has no RSA or EC key: give it a signing key");
@@ -160,7 +160,7 @@ static char *sha256_base64url(const char *purpose, const char *text)
 	return encoded;
 }
 
-static json_t *begin_login(const Gantry__OidcJob *job, const json_t *config)
+static json_t *begin_oidc_login(const Gantry__OidcJob *job, const json_t *config)
 {
 	_cleanup_free_ char *state = sha256_base64url("state ", job->login->ticket),
 			    *nonce = sha256_base64url("nonce ", job->login->ticket);
@@ -170,14 +170,14 @@ static json_t *begin_login(const Gantry__OidcJob *job, const json_t *config)
 	const char *endpoint = json_text(config, "authorization_endpoint");
 	struct buf query = {0};
 
-	add_parameter(&query, "response_type", "code");
-	add_parameter(&query, "client_id", job->provider->client_id);
-	add_parameter(&query, "redirect_uri", job->login->redirect_uri);
-	add_parameter(&query, "scope", scopes);
-	add_parameter(&query, "state", state);
-	add_parameter(&query, "nonce", nonce);
-	add_parameter(&query, "code_challenge", challenge);
-	add_parameter(&query, "code_challenge_method", "S256");
+	add_url_parameter(&query, "response_type", "code");
+	add_url_parameter(&query, "client_id", job->provider->client_id);
+	add_url_parameter(&query, "redirect_uri", job->login->redirect_uri);
+	add_url_parameter(&query, "scope", scopes);
+	add_url_parameter(&query, "state", state);
+	add_url_parameter(&query, "nonce", nonce);
+	add_url_parameter(&query, "code_challenge", challenge);
+	add_url_parameter(&query, "code_challenge_method", "S256");
 	url = str_printf("%s%c%s", endpoint, strchr(endpoint, '?') ? '&' : '?', buf_str(&query));
 	buf_free(&query);
 	return json_pack("{s:s, s:s}", "url", url, "state", state);
@@ -203,16 +203,16 @@ static int redeem_auth_code(const Gantry__OidcJob *job, const json_t *config, js
 	struct buf form = {0};
 	int rc;
 
-	add_parameter(&form, "grant_type", "authorization_code");
-	add_parameter(&form, "code", job->login->code);
-	add_parameter(&form, "redirect_uri", job->login->redirect_uri);
-	add_parameter(&form, "code_verifier", verifier);
+	add_url_parameter(&form, "grant_type", "authorization_code");
+	add_url_parameter(&form, "code", job->login->code);
+	add_url_parameter(&form, "redirect_uri", job->login->redirect_uri);
+	add_url_parameter(&form, "code_verifier", verifier);
 	if (!r.basic)
-		add_parameter(&form, "client_id", p->client_id);
+		add_url_parameter(&form, "client_id", p->client_id);
 	if (!r.basic && *p->client_secret)
-		add_parameter(&form, "client_secret", p->client_secret);
+		add_url_parameter(&form, "client_secret", p->client_secret);
 	r.form = buf_str(&form);
-	rc = fetch_json(p, &r, ret, err);
+	rc = fetch_oidc_json(p, &r, ret, err);
 	buf_free(&form);
 	return rc;
 }
@@ -228,7 +228,7 @@ static int fetch_userinfo(const Gantry__OidcProvider *p, const json_t *config, c
 
 	if (!*r.url || (oidc_token_claim(claims, p->user_claim) && oidc_token_claim(claims, p->groups_claim)))
 		return 0;
-	rc = fetch_json(p, &r, &more, err);
+	rc = fetch_oidc_json(p, &r, &more, err);
 	if (rc == 0 && strcmp(json_text(more, "sub"), json_text(claims, "sub")) != 0)
 		return err_set(err, EACCES,
 			       "the OpenID provider's UserInfo is about another subject than its ID token");
@@ -237,18 +237,18 @@ static int fetch_userinfo(const Gantry__OidcProvider *p, const json_t *config, c
 	return rc;
 }
 
-static int finish_login(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
+static int finish_oidc_login(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
 {
 	_cleanup_free_ char *nonce = sha256_base64url("nonce ", job->login->ticket);
 	json_auto_t *tokens = NULL, *keys = NULL, *claims = NULL;
 	int rc = redeem_auth_code(job, config, &tokens, err);
 
 	if (rc == 0)
-		rc = fetch_keys(job->provider, config, &keys, err);
+		rc = fetch_oidc_signing_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		rc = oidc_token_verify(json_text(tokens, "id_token"), keys, &claims, err);
+		rc = oidc_token_verify_signature(json_text(tokens, "id_token"), keys, &claims, err);
 	if (rc == 0)
-		rc = oidc_token_check(claims, job->provider, nonce, time(NULL), err);
+		rc = oidc_token_check_claims(claims, job->provider, nonce, time(NULL), err);
 	if (rc == 0)
 		rc = fetch_userinfo(job->provider, config, tokens, claims, err);
 	return rc < 0 ? rc : oidc_token_user(claims, job->provider, ret, err);
@@ -257,16 +257,16 @@ static int finish_login(const Gantry__OidcJob *job, const json_t *config, json_t
 static int run_oidc_job(const Gantry__OidcJob *job, json_t **ret, struct err *err)
 {
 	json_auto_t *config = NULL, *keys = NULL;
-	int rc = discover_provider(job->provider, &config, err);
+	int rc = discover_oidc_provider(job->provider, &config, err);
 
 	if (rc < 0)
 		return rc;
 	if (job->login && *job->login->code)
-		return finish_login(job, config, ret, err);
+		return finish_oidc_login(job, config, ret, err);
 	if (!job->login)
-		rc = fetch_keys(job->provider, config, &keys, err);
+		rc = fetch_oidc_signing_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		*ret = job->login ? begin_login(job, config)
+		*ret = job->login ? begin_oidc_login(job, config)
 				  : json_pack("{s:i}", "keys", (int)oidc_token_count_keys(keys));
 	return rc;
 }
@@ -274,7 +274,7 @@ static int run_oidc_job(const Gantry__OidcJob *job, json_t **ret, struct err *er
 /* ---- the process */
 
 /* The text contains words of the provider, and goes into the log. */
-static json_t *error_to_json(int rc, struct err *err)
+static json_t *oidc_error_to_json(int rc, struct err *err)
 {
 	for (char *c = err->text; *c; c++)
 		if (*c < ' ' || *c > '~')
@@ -299,7 +299,7 @@ void oidc_client_main(void)
 		rc = err_set(&err, EIO, "expected a job of clusterd on stdin");
 	else
 		rc = run_oidc_job(job, &reply, &err);
-	json_dumpf(rc < 0 ? error_to_json(rc, &err) : reply, stdout, JSON_COMPACT);
+	json_dumpf(rc < 0 ? oidc_error_to_json(rc, &err) : reply, stdout, JSON_COMPACT);
 	/* Not exit(): LeakSanitizer cannot examine a process that has changed its user. */
 	_exit(fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE);
 }

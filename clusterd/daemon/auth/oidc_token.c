@@ -16,7 +16,7 @@
 /* ---- the signature */
 
 /* Returns the type of key for an algorithm, or NULL. With "none" and HMAC, others than the provider could sign. */
-static const char *key_type_of(const char *algorithm)
+static const char *jwk_type_of_algorithm(const char *algorithm)
 {
 	static const char *const known[][2] = {{"RS256", "RSA"}, {"RS384", "RSA"}, {"RS512", "RSA"},
 					       {"PS256", "RSA"}, {"PS384", "RSA"}, {"PS512", "RSA"},
@@ -28,7 +28,7 @@ static const char *key_type_of(const char *algorithm)
 	return NULL;
 }
 
-static bool can_sign(const json_t *key)
+static bool jwk_can_sign(const json_t *key)
 {
 	return (json_text_is(key, "kty", "RSA") || json_text_is(key, "kty", "EC")) &&
 	       (json_text_is(key, "use", "") || json_text_is(key, "use", "sig"));
@@ -40,21 +40,21 @@ size_t oidc_token_count_keys(const json_t *jwks)
 	size_t i, n = 0;
 
 	json_array_foreach (json_object_get(jwks, "keys"), i, key)
-		n += can_sign(key);
+		n += jwk_can_sign(key);
 	return n;
 }
 
-static bool key_matches_header(const json_t *key, const json_t *header)
+static bool jwk_matches_jwt_header(const json_t *key, const json_t *header)
 {
 	const char *algorithm = json_text(header, "alg"), *id = json_text(header, "kid");
 
-	return can_sign(key) && json_text_is(key, "kty", key_type_of(algorithm)) &&
+	return jwk_can_sign(key) && json_text_is(key, "kty", jwk_type_of_algorithm(algorithm)) &&
 	       (json_text_is(key, "alg", "") || json_text_is(key, "alg", algorithm)) &&
 	       (!*id || json_text_is(key, "kid", id));
 }
 
 /* Returns the claims, or NULL if the key has not signed them. */
-static json_t *verify_with_key(const char *token, json_t *key)
+static json_t *verify_jwt_with_key(const char *token, json_t *key)
 {
 	cjose_jwk_t *jwk = cjose_jwk_import_json(key, NULL);
 	cjose_jws_t *jws = jwk ? cjose_jws_import(token, strlen(token), NULL) : NULL;
@@ -81,21 +81,22 @@ static json_t *parse_jwt_header(const char *token)
 	return json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
 }
 
-int oidc_token_verify(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err)
+int oidc_token_verify_signature(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err)
 {
 	json_t *header = parse_jwt_header(token), *key;
 	int rc = 0;
 	size_t i;
 
 	*ret_claims = NULL;
-	if (!key_type_of(json_text(header, "alg")) || json_object_get(header, "crit") || json_object_get(header, "enc"))
+	if (!jwk_type_of_algorithm(json_text(header, "alg")) || json_object_get(header, "crit") ||
+	    json_object_get(header, "enc"))
 		rc = err_set(err, EACCES,
 			     "the ID token has the algorithm '%.20s': let the provider sign with RSA or ECDSA, and not "
 			     "encrypt",
 			     json_text(header, "alg"));
 	json_array_foreach (json_object_get(jwks, "keys"), i, key)
-		if (rc == 0 && !*ret_claims && key_matches_header(key, header))
-			*ret_claims = verify_with_key(token, key);
+		if (rc == 0 && !*ret_claims && jwk_matches_jwt_header(key, header))
+			*ret_claims = verify_jwt_with_key(token, key);
 	if (rc == 0 && !*ret_claims)
 		rc = err_set(err, EACCES, "no key of the provider has signed the ID token");
 	json_decref(header);
@@ -118,8 +119,8 @@ static bool audience_matches(const json_t *claims, const char *client)
 	return found;
 }
 
-int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
-		     struct err *err)
+int oidc_token_check_claims(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
+			    struct err *err)
 {
 	if (!json_text_is(claims, "iss", p->issuer))
 		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", json_text(claims, "iss"));

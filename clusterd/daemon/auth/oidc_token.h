@@ -11,10 +11,10 @@
 /* Returns the number of keys in a JWK set that can sign ID tokens. */
 size_t oidc_token_count_keys(const json_t *jwks);
 /* Checks that one of the provider's public keys has signed the token. Owner of *ret_claims: caller. */
-int oidc_token_verify(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err);
+int oidc_token_verify_signature(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err);
 /* Checks that the claims are from this provider, for this cluster and this login, and valid at now_s (wall clock). */
-int oidc_token_check(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
-		     struct err *err);
+int oidc_token_check_claims(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
+			    struct err *err);
 /* Returns a claim, or NULL. "a.b" is the claim of this name, or else the member b of the claim a. It is borrowed from
  * the claims. */
 json_t *oidc_token_claim(const json_t *claims, const char *name);

@@ -16,7 +16,7 @@
 
 /* ---- clusterd ------------------------------------------------------------------ */
 
-static void on_helper_exit(void *data, const struct subprocess_result *result)
+static void on_pam_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct pam_check *c = data;
 	struct err err = {0};
@@ -36,7 +36,7 @@ int pam_check_start(uv_loop_t *loop, struct pam_check *c, const char *user, cons
 	int rc;
 
 	*c = (struct pam_check){.cb = cb, .data = data};
-	rc = subprocess_run(loop, &options, on_helper_exit, c, &c->process, err);
+	rc = subprocess_run(loop, &options, on_pam_helper_exit, c, &c->process, err);
 	explicit_bzero(text, strlen(text));
 	free(text);
 	return rc;
@@ -63,18 +63,18 @@ static int on_pam_prompt(int n, const struct pam_message **prompts, struct pam_r
 }
 
 /* Replaces PAM's delay after a failure, because clusterd delays the answer itself. */
-static void skip_fail_delay(int status, unsigned usec, void *data)
+static void skip_pam_fail_delay(int status, unsigned usec, void *data)
 {
 }
 
-static int authenticate_user(const char *user, char *password)
+static int authenticate_user_with_pam(const char *user, char *password)
 {
 	const struct pam_conv conversation = {on_pam_prompt, password};
 	pam_handle_t *pam = NULL;
 	int rc = pam_start(SERVICE, user, &conversation, &pam);
 
 	if (rc == PAM_SUCCESS)
-		rc = pam_set_item(pam, PAM_FAIL_DELAY, (const void *)skip_fail_delay);
+		rc = pam_set_item(pam, PAM_FAIL_DELAY, (const void *)skip_pam_fail_delay);
 	if (rc == PAM_SUCCESS)
 		rc = pam_authenticate(pam, PAM_SILENT | PAM_DISALLOW_NULL_AUTHTOK);
 	/* The account may be locked or expired although the password is right. */
@@ -98,5 +98,5 @@ int pam_check_main(void)
 		return EXIT_FAILURE;
 	}
 	*password++ = '\0';
-	return authenticate_user(text, password);
+	return authenticate_user_with_pam(text, password);
 }

@@ -17,13 +17,13 @@
 #define SECRET_MIN_CHARS 26 /* 128 bits */
 
 /* Appends a name to a URI. A ':' would end the issuer's part of the label. */
-static void add_escaped(struct buf *uri, const char *name)
+static void append_uri_escaped(struct buf *uri, const char *name)
 {
 	for (const char *p = name; *p; p++)
 		buf_printf(uri, strchr("+:@", *p) ? "%%%02X" : "%c", *p);
 }
 
-static int draw_qr(Gantry__CtlFactorOffer *offer, struct err *err)
+static int draw_totp_qr_code(Gantry__CtlFactorOffer *offer, struct err *err)
 {
 	QRcode *qr = QRcode_encodeString8bit(offer->uri, 0, QR_ECLEVEL_L);
 	struct buf rows = {0};
@@ -48,15 +48,15 @@ int totp_new_enrollment(const char *cluster, const char *user, Gantry__CtlFactor
 	    oath_base32_encode(random, sizeof(random), &secret, NULL) != OATH_OK)
 		return err_set(err, EIO, "cannot make a secret: %s", strerror(errno));
 	buf_printf(&uri, "otpauth://totp/Gantry%%20");
-	add_escaped(&uri, cluster);
+	append_uri_escaped(&uri, cluster);
 	buf_printf(&uri, ":");
-	add_escaped(&uri, user);
+	append_uri_escaped(&uri, user);
 	buf_printf(&uri, "?secret=%s&issuer=Gantry%%20", secret);
-	add_escaped(&uri, cluster);
+	append_uri_escaped(&uri, cluster);
 	pb_set_string(&offer->totp_secret, secret);
 	pb_set_string(&offer->uri, buf_str(&uri));
 	buf_free(&uri);
-	return draw_qr(offer, err);
+	return draw_totp_qr_code(offer, err);
 }
 
 bool totp_secret_ok(const char *secret)

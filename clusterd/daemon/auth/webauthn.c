@@ -25,7 +25,7 @@
 #define HAS_NEW_KEY 0x40
 #define RSA_MIN_BITS 2048
 
-static int refuse_credential(struct err *err, const char *why)
+static int refuse_webauthn_credential(struct err *err, const char *why)
 {
 	return err_set_status(err, EACCES, STATUS(PERMISSION), "the security key is refused: %s", why);
 }
@@ -76,8 +76,8 @@ char *webauthn_rp_id(const char *origin)
 /* ---- responses */
 
 /* Checks what the browser says about the page. Owner of *ret_origin, also after an error: caller. */
-static int check_client_data(const struct model *m, const ProtobufCBinaryData *data, const char *type,
-			     const char *challenge, char **ret_origin, struct err *err)
+static int check_webauthn_client_data(const struct model *m, const ProtobufCBinaryData *data, const char *type,
+				      const char *challenge, char **ret_origin, struct err *err)
 {
 	json_t *client = json_loadb((const char *)data->data, data->len, JSON_REJECT_DUPLICATES, NULL);
 	const char *page = json_string_value(json_object_get(client, "origin"));
@@ -87,28 +87,28 @@ static int check_client_data(const struct model *m, const ProtobufCBinaryData *d
 
 	*ret_origin = page ? webauthn_origin(m, page) : NULL;
 	if (!json_text_is(client, "type", type))
-		rc = refuse_credential(err, "its response is of the wrong type");
+		rc = refuse_webauthn_credential(err, "its response is of the wrong type");
 	else if (!*challenge ||
 		 !cjose_base64url_encode((const uint8_t *)challenge, strlen(challenge), &encoded, &len, NULL) ||
 		 !json_text_is(client, "challenge", encoded))
-		rc = refuse_credential(err, "its response is too old, or was used already: begin again");
+		rc = refuse_webauthn_credential(err, "its response is too old, or was used already: begin again");
 	else if (!*ret_origin || json_is_true(json_object_get(client, "crossOrigin")))
-		rc = refuse_credential(err, "it was used on the page of another origin");
+		rc = refuse_webauthn_credential(err, "it was used on the page of another origin");
 	json_decref(client);
 	return rc;
 }
 
-static int check_authenticator(const ProtobufCBinaryData *data, const char *origin, uint32_t *ret_counter,
-			       struct err *err)
+static int check_authenticator_data(const ProtobufCBinaryData *data, const char *origin, uint32_t *ret_counter,
+				    struct err *err)
 {
 	_cleanup_free_ char *rp_id = webauthn_rp_id(origin);
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 
 	SHA256((const uint8_t *)rp_id, strlen(rp_id), hash);
 	if (data->len < DATA_BYTES || memcmp(data->data, hash, sizeof(hash)) != 0)
-		return refuse_credential(err, "its response is for another site");
+		return refuse_webauthn_credential(err, "its response is for another site");
 	if (!(data->data[AT_FLAGS] & USER_PRESENT))
-		return refuse_credential(err, "nobody has touched it");
+		return refuse_webauthn_credential(err, "nobody has touched it");
 	*ret_counter = 0;
 	for (size_t i = AT_COUNTER; i < DATA_BYTES; i++)
 		*ret_counter = *ret_counter << 8 | data->data[i];
@@ -116,7 +116,7 @@ static int check_authenticator(const ProtobufCBinaryData *data, const char *orig
 }
 
 /* Returns NULL unless the key is one for ES256, EdDSA or RS256. */
-static EVP_PKEY *read_key(const ProtobufCBinaryData *der)
+static EVP_PKEY *parse_webauthn_public_key(const ProtobufCBinaryData *der)
 {
 	const uint8_t *p = der->data;
 	EVP_PKEY *key = der->len > 0 && der->len <= LIMIT_KEY_BYTES ? d2i_PUBKEY(NULL, &p, (long)der->len) : NULL;
@@ -129,7 +129,7 @@ static EVP_PKEY *read_key(const ProtobufCBinaryData *der)
 	return NULL;
 }
 
-static bool has_new_key(const ProtobufCBinaryData *data, const ProtobufCBinaryData *id)
+static bool auth_data_has_new_key(const ProtobufCBinaryData *data, const ProtobufCBinaryData *id)
 {
 	return id->len > 0 && data->len >= AT_ID + id->len && data->data[AT_FLAGS] & HAS_NEW_KEY &&
 	       (size_t)(data->data[AT_ID_LENGTH] << 8 | data->data[AT_ID_LENGTH + 1]) == id->len &&
@@ -142,17 +142,17 @@ int webauthn_register(const struct model *m, const Gantry__KeyResponse *response
 	_cleanup_free_ char *origin = NULL;
 	uint32_t counter = 0;
 	EVP_PKEY *key;
-	int rc = check_client_data(m, &response->client_data, "webauthn.create", challenge, &origin, err);
+	int rc = check_webauthn_client_data(m, &response->client_data, "webauthn.create", challenge, &origin, err);
 
 	if (rc == 0)
-		rc = check_authenticator(&response->authenticator_data, origin, &counter, err);
+		rc = check_authenticator_data(&response->authenticator_data, origin, &counter, err);
 	if (rc < 0)
 		return rc;
-	if (!has_new_key(&response->authenticator_data, &response->id))
-		return refuse_credential(err, "its response does not contain the new key");
-	key = read_key(&response->public_key);
+	if (!auth_data_has_new_key(&response->authenticator_data, &response->id))
+		return refuse_webauthn_credential(err, "its response does not contain the new key");
+	key = parse_webauthn_public_key(&response->public_key);
 	if (!key)
-		return refuse_credential(err, "it does not sign with ES256, EdDSA or RS256");
+		return refuse_webauthn_credential(err, "it does not sign with ES256, EdDSA or RS256");
 	EVP_PKEY_free(key);
 	pb_set_bytes(&factor->key_id, response->id.data, response->id.len);
 	pb_set_bytes(&factor->public_key, response->public_key.data, response->public_key.len);
@@ -161,9 +161,9 @@ int webauthn_register(const struct model *m, const Gantry__KeyResponse *response
 	return 0;
 }
 
-static bool is_signature_valid(const Gantry__KeyResponse *response, const ProtobufCBinaryData *public_key)
+static bool is_webauthn_signature_valid(const Gantry__KeyResponse *response, const ProtobufCBinaryData *public_key)
 {
-	EVP_PKEY *key = read_key(public_key);
+	EVP_PKEY *key = parse_webauthn_public_key(public_key);
 	EVP_MD_CTX *context = EVP_MD_CTX_new();
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 	struct buf text = {0};
@@ -186,13 +186,13 @@ int webauthn_verify(const struct model *m, const Gantry__KeyResponse *response, 
 		    const Gantry__SecondFactor *factor, uint32_t *ret_counter, struct err *err)
 {
 	_cleanup_free_ char *origin = NULL;
-	int rc = check_client_data(m, &response->client_data, "webauthn.get", challenge, &origin, err);
+	int rc = check_webauthn_client_data(m, &response->client_data, "webauthn.get", challenge, &origin, err);
 
 	if (rc == 0 && strcmp(origin, factor->origin) != 0)
-		rc = refuse_credential(err, "it was used on the page of another origin");
+		rc = refuse_webauthn_credential(err, "it was used on the page of another origin");
 	if (rc == 0)
-		rc = check_authenticator(&response->authenticator_data, origin, ret_counter, err);
-	if (rc == 0 && !is_signature_valid(response, &factor->public_key))
-		rc = refuse_credential(err, "its signature is wrong");
+		rc = check_authenticator_data(&response->authenticator_data, origin, ret_counter, err);
+	if (rc == 0 && !is_webauthn_signature_valid(response, &factor->public_key))
+		rc = refuse_webauthn_credential(err, "its signature is wrong");
 	return rc;
 }

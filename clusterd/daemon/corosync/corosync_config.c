@@ -38,13 +38,13 @@ struct corosync_config {
 	bool worker_in_ring;
 };
 
-static void add_parsed_node(struct corosync_seen *seen)
+static void add_parsed_corosync_node(struct corosync_seen *seen)
 {
 	seen->nodes = mem_realloc(seen->nodes, (seen->n_nodes + 1) * sizeof(*seen->nodes));
 	seen->nodes[seen->n_nodes++] = (struct corosync_seen_node){0};
 }
 
-static void node_key(struct corosync_seen_node *node, const char *key, const char *value)
+static void parse_corosync_node_key(struct corosync_seen_node *node, const char *key, const char *value)
 {
 	char **text = NULL;
 
@@ -69,9 +69,9 @@ void corosync_config_parse(const char *text, struct corosync_seen *ret)
 		bool node = r.depth >= 1 && !strcmp(r.section[0], "nodelist");
 
 		if (node && r.type == COROSYNC_CONF_OPEN && r.depth == 1 && !strcmp(r.key, "node"))
-			add_parsed_node(ret);
+			add_parsed_corosync_node(ret);
 		else if (node && r.type == COROSYNC_CONF_KEY && r.depth == 2 && ret->n_nodes)
-			node_key(&ret->nodes[ret->n_nodes - 1], r.key, r.value);
+			parse_corosync_node_key(&ret->nodes[ret->n_nodes - 1], r.key, r.value);
 	}
 }
 
@@ -118,7 +118,7 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 		const Gantry__Host *h = m->state->hosts[i];
 
 		/* The corosync of a host that was given up must not join the ring with the outdated log. */
-		if (!derived_is_member(h))
+		if (!derived_is_corosync_member(h))
 			continue;
 		nodes[conf.n_nodes++] =
 			(struct corosync_conf_node){.name = h->name, .address = h->address, .node_id = h->node_id};
@@ -134,12 +134,12 @@ int corosync_config_render(const struct model *m, const char *old, struct buf *o
 
 static void reload_corosync(uv_timer_t *timer);
 
-static void schedule_reload(struct corosync_config *cc, uint64_t ms)
+static void schedule_corosync_reload(struct corosync_config *cc, uint64_t ms)
 {
 	uv_timer_start(&cc->timer, reload_corosync, ms, 0);
 }
 
-static void on_reloaded(void *data, const struct subprocess_result *result)
+static void on_corosync_reloaded(void *data, const struct subprocess_result *result)
 {
 	struct corosync_config *cc = data;
 	struct err err;
@@ -158,7 +158,7 @@ static void on_reloaded(void *data, const struct subprocess_result *result)
 		log_warning("corosync-cfgtool -R: %s%s%s; it is tried every %d s", err.text, *result->out ? "; " : "",
 			    result->out, RELOAD_AGAIN_MS / 1000);
 	cc->reload_failed = true;
-	schedule_reload(cc, RELOAD_AGAIN_MS);
+	schedule_corosync_reload(cc, RELOAD_AGAIN_MS);
 }
 
 static void reload_corosync(uv_timer_t *timer)
@@ -169,8 +169,8 @@ static void reload_corosync(uv_timer_t *timer)
 	struct err err = {0};
 
 	if (cc->reload || (cc->worker_in_ring && uv_now(cc->loop) < cc->written_ms + LEAVE_WITHIN_MS))
-		schedule_reload(cc, RELOAD_AFTER_MS);
-	else if (subprocess_run(cc->loop, &options, on_reloaded, cc, &cc->reload, &err) < 0)
+		schedule_corosync_reload(cc, RELOAD_AFTER_MS);
+	else if (subprocess_run(cc->loop, &options, on_corosync_reloaded, cc, &cc->reload, &err) < 0)
 		log_warning("corosync was not asked to read its new configuration: %s", err.text);
 }
 
@@ -186,7 +186,7 @@ struct corosync_config *corosync_config_new(uv_loop_t *loop, const char *path, c
 	return cc;
 }
 
-static void on_closed(uv_handle_t *timer)
+static void on_corosync_config_closed(uv_handle_t *timer)
 {
 	free(timer->data);
 }
@@ -203,12 +203,12 @@ void corosync_config_free(struct corosync_config *cc)
 	free(cc->path);
 	free(cc->own_host);
 	buf_free(&cc->followed);
-	uv_close((uv_handle_t *)&cc->timer, on_closed);
+	uv_close((uv_handle_t *)&cc->timer, on_corosync_config_closed);
 }
 
 /* Returns whether the hosts are the same as at the last call. This runs after each command, and the file is only
  * read after a change. */
-static bool are_hosts_unchanged(struct corosync_config *cc, const struct model *m)
+static bool are_corosync_hosts_unchanged(struct corosync_config *cc, const struct model *m)
 {
 	struct buf now = {0};
 	bool same;
@@ -217,7 +217,7 @@ static bool are_hosts_unchanged(struct corosync_config *cc, const struct model *
 		return true;
 	cc->layout = model_layout_version(m);
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (derived_is_member(m->state->hosts[i]))
+		if (derived_is_corosync_member(m->state->hosts[i]))
 			buf_printf(&now, "%" PRIu32 " %s %s\n", m->state->hosts[i]->node_id, m->state->hosts[i]->name,
 				   m->state->hosts[i]->address);
 	same = now.len == cc->followed.len && !memcmp(buf_str(&now), buf_str(&cc->followed), now.len);
@@ -251,7 +251,7 @@ void corosync_config_sync(struct corosync_config *cc, const struct model *m)
 	struct err err = {0};
 	int rc;
 
-	if (!own || own->worker || are_hosts_unchanged(cc, m))
+	if (!own || own->worker || are_corosync_hosts_unchanged(cc, m))
 		return;
 	rc = atomic_file_read(cc->path, COROSYNC_CONF_MAX, &old, &err);
 	if (rc == 0 || rc == -ENOENT)
@@ -262,7 +262,7 @@ void corosync_config_sync(struct corosync_config *cc, const struct model *m)
 			log_notice("%s was updated with the cluster's hosts", cc->path);
 			cc->written_ms = uv_now(cc->loop);
 			cc->worker_in_ring = has_worker_in_ring(cc, m);
-			schedule_reload(cc, RELOAD_AFTER_MS);
+			schedule_corosync_reload(cc, RELOAD_AFTER_MS);
 		}
 	}
 	if (rc < 0) {

@@ -2,7 +2,7 @@
 
 #include <stdbool.h>
 
-static void expire_exits(struct cpg_exits *e, uint64_t now_ms)
+static void expire_cpg_exits(struct cpg_exits *e, uint64_t now_ms)
 {
 	size_t n = 0;
 
@@ -14,14 +14,14 @@ static void expire_exits(struct cpg_exits *e, uint64_t now_ms)
 
 void cpg_exits_record(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
 {
-	expire_exits(e, now_ms);
+	expire_cpg_exits(e, now_ms);
 	if (e->n == LIMIT_MEMBERS)
 		return;
 	e->list[e->n].node = node;
 	e->list[e->n++].ms = now_ms;
 }
 
-static bool contains_node(const uint32_t *list, size_t n, uint32_t node)
+static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node)
@@ -33,11 +33,11 @@ size_t cpg_exits_on_ring(struct cpg_exits *e, const uint32_t *members, size_t n,
 {
 	size_t n_ret = 0, kept = 0;
 
-	expire_exits(e, now_ms);
+	expire_cpg_exits(e, now_ms);
 	for (size_t i = 0; i < e->n; i++) {
-		if (contains_node(members, n, e->list[i].node))
+		if (contains_node_id(members, n, e->list[i].node))
 			e->list[kept++] = e->list[i];
-		else if (!contains_node(ret, n_ret, e->list[i].node))
+		else if (!contains_node_id(ret, n_ret, e->list[i].node))
 			ret[n_ret++] = e->list[i].node;
 	}
 	e->n = kept;

@@ -58,9 +58,9 @@ struct release {
 	bool leave;
 };
 
-static void link_drop(struct cpg_link *link, const char *why);
+static void drop_cpg_connection(struct cpg_link *link, const char *why);
 
-static struct cpg_name group_name(void)
+static struct cpg_name make_cpg_group_name(void)
 {
 	struct cpg_name name = {.length = sizeof(CPG_LINK_GROUP) - 1};
 
@@ -84,8 +84,8 @@ static const char *cs_error_to_string(cs_error_t rc)
 
 /* ---- corosync's callbacks: translate only */
 
-static void deliver_message(cpg_handle_t handle, const struct cpg_name *group, uint32_t nodeid, uint32_t pid, void *msg,
-			    size_t len)
+static void deliver_cpg_message(cpg_handle_t handle, const struct cpg_name *group, uint32_t nodeid, uint32_t pid,
+				void *msg, size_t len)
 {
 	struct cpg_link *link = NULL;
 	const uint8_t *part;
@@ -105,7 +105,7 @@ static void deliver_message(cpg_handle_t handle, const struct cpg_name *group, u
 		cpg_view_on_message(link->view, nodeid, part, part_len);
 }
 
-static bool any_node_reason(const struct cpg_address *list, size_t n)
+static bool has_cpg_node_reason(const struct cpg_address *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i].reason == CPG_REASON_NODEUP || list[i].reason == CPG_REASON_NODEDOWN)
@@ -113,7 +113,7 @@ static bool any_node_reason(const struct cpg_address *list, size_t n)
 	return false;
 }
 
-static size_t copy_members(const struct cpg_address *from, size_t n, struct cpg_view_member *to)
+static size_t copy_cpg_members(const struct cpg_address *from, size_t n, struct cpg_view_member *to)
 {
 	n = n < CPG_MEMBERS_MAX ? n : CPG_MEMBERS_MAX;
 	for (size_t i = 0; i < n; i++)
@@ -121,27 +121,29 @@ static size_t copy_members(const struct cpg_address *from, size_t n, struct cpg_
 	return n;
 }
 
-static void deliver_members(cpg_handle_t handle, const struct cpg_name *group, const struct cpg_address *members,
-			    size_t n_members, const struct cpg_address *left, size_t n_left,
-			    const struct cpg_address *joined, size_t n_joined)
+static void deliver_cpg_members(cpg_handle_t handle, const struct cpg_name *group, const struct cpg_address *members,
+				size_t n_members, const struct cpg_address *left, size_t n_left,
+				const struct cpg_address *joined, size_t n_joined)
 {
 	struct cpg_view_member list[CPG_MEMBERS_MAX], came[CPG_MEMBERS_MAX], went[CPG_MEMBERS_MAX];
-	struct cpg_view_change change = {.nodes = any_node_reason(left, n_left) || any_node_reason(joined, n_joined),
+	struct cpg_view_change change = {.nodes = has_cpg_node_reason(left, n_left) ||
+						  has_cpg_node_reason(joined, n_joined),
 					 .joined = came,
 					 .left = went};
 	struct cpg_link *link = NULL;
 
 	if (cpg_context_get(handle, (void **)&link) != CS_OK || !link)
 		return;
-	change.n_joined = copy_members(joined, n_joined, came);
-	change.n_left = copy_members(left, n_left, went);
+	change.n_joined = copy_cpg_members(joined, n_joined, came);
+	change.n_left = copy_cpg_members(left, n_left, went);
 	for (size_t i = 0; i < n_left; i++)
 		if (left[i].reason != CPG_REASON_NODEDOWN)
 			cpg_exits_record(&link->exits, left[i].nodeid, uv_now(link->loop));
-	cpg_view_on_members(link->view, list, copy_members(members, n_members, list), &change, uv_now(link->loop));
+	cpg_view_on_members(link->view, list, copy_cpg_members(members, n_members, list), &change, uv_now(link->loop));
 }
 
-static void deliver_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t n_members, const uint32_t *members)
+static void deliver_totem_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t n_members,
+			       const uint32_t *members)
 {
 	struct cpg_link_ring now = {.node = ring.nodeid, .seq = ring.seq, .members = members, .n_members = n_members};
 	struct cpg_link *link = NULL;
@@ -158,15 +160,15 @@ static void deliver_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t 
 
 /* ---- connecting, in the thread pool */
 
-static void work_connect(uv_work_t *work)
+static void connect_cpg_in_thread(uv_work_t *work)
 {
 	struct cpg_link *link = work->data;
-	struct cpg_name group = group_name();
+	struct cpg_name group = make_cpg_group_name();
 	cpg_model_v1_data_t model = {
 		.model = CPG_MODEL_V1,
-		.cpg_deliver_fn = deliver_message,
-		.cpg_confchg_fn = deliver_members,
-		.cpg_totem_confchg_fn = deliver_ring,
+		.cpg_deliver_fn = deliver_cpg_message,
+		.cpg_confchg_fn = deliver_cpg_members,
+		.cpg_totem_confchg_fn = deliver_totem_ring,
 		.flags = CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF,
 	};
 	cs_error_t rc;
@@ -189,34 +191,34 @@ static void work_connect(uv_work_t *work)
 	link->connect_rc = rc;
 }
 
-static void on_poll(uv_poll_t *poll, int status, int events);
+static void on_cpg_poll(uv_poll_t *poll, int status, int events);
 
-static void on_poll_closed(uv_handle_t *handle)
+static void on_cpg_poll_closed(uv_handle_t *handle)
 {
 	free(handle);
 }
 
-static void poll_stop(struct cpg_link *link)
+static void stop_cpg_poll(struct cpg_link *link)
 {
 	if (!link->poll)
 		return;
 	link->poll->data = NULL;
-	uv_close((uv_handle_t *)link->poll, on_poll_closed);
+	uv_close((uv_handle_t *)link->poll, on_cpg_poll_closed);
 	link->poll = NULL;
 }
 
-static void close_now(struct cpg_link *link);
+static void close_cpg_link_now(struct cpg_link *link);
 
-static void report_disconnected(struct cpg_link *link, bool ended, const char *why)
+static void report_cpg_disconnected(struct cpg_link *link, bool ended, const char *why)
 {
 	if (!link->loss_reported)
 		link->callbacks.on_disconnected(link->data, ended, why);
 	link->loss_reported = true;
 }
 
-static void retry_later(struct cpg_link *link);
+static void schedule_cpg_reconnect(struct cpg_link *link);
 
-static void work_connected(uv_work_t *work, int status)
+static void on_cpg_connect_done(uv_work_t *work, int status)
 {
 	struct cpg_link *link = work->data;
 	char why[160];
@@ -235,22 +237,22 @@ static void work_connected(uv_work_t *work, int status)
 		if (uv_poll_init(link->loop, link->poll, link->fd) < 0) {
 			free(link->poll);
 			link->poll = NULL;
-			link_drop(link, "corosync's descriptor cannot be polled");
+			drop_cpg_connection(link, "corosync's descriptor cannot be polled");
 		} else {
-			uv_poll_start(link->poll, UV_READABLE | UV_DISCONNECT, on_poll);
+			uv_poll_start(link->poll, UV_READABLE | UV_DISCONNECT, on_cpg_poll);
 		}
 	} else if (link->leaving) {
 		link->state = LINK_LEFT;
 	} else {
 		snprintf(why, sizeof(why), "%s: %s", link->connect_step, cs_error_to_string(link->connect_rc));
-		report_disconnected(link, false, why);
-		retry_later(link);
+		report_cpg_disconnected(link, false, why);
+		schedule_cpg_reconnect(link);
 	}
 	if (link->closing)
-		close_now(link);
+		close_cpg_link_now(link);
 }
 
-static void on_retry(uv_timer_t *timer)
+static void on_cpg_reconnect_timer(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
@@ -258,18 +260,18 @@ static void on_retry(uv_timer_t *timer)
 		return;
 	link->state = LINK_CONNECTING;
 	link->work.data = link;
-	if (uv_queue_work(link->loop, &link->work, work_connect, work_connected) < 0)
+	if (uv_queue_work(link->loop, &link->work, connect_cpg_in_thread, on_cpg_connect_done) < 0)
 		link->state = LINK_WAITING;
 }
 
-static void retry_later(struct cpg_link *link)
+static void schedule_cpg_reconnect(struct cpg_link *link)
 {
-	uv_timer_start(&link->retry, on_retry, CPG_LINK_RETRY_MS, 0);
+	uv_timer_start(&link->retry, on_cpg_reconnect_timer, CPG_LINK_RETRY_MS, 0);
 }
 
 /* ---- losing the connection */
 
-static void queue_clear(struct cpg_link *link)
+static void clear_cpg_send_queue(struct cpg_link *link)
 {
 	while (link->head) {
 		struct out_message *gone = link->head;
@@ -283,67 +285,67 @@ static void queue_clear(struct cpg_link *link)
 	uv_idle_stop(&link->turn_end);
 }
 
-static void work_release(uv_work_t *work)
+static void finalize_cpg_in_thread(uv_work_t *work)
 {
 	struct release *r = work->data;
-	struct cpg_name group = group_name();
+	struct cpg_name group = make_cpg_group_name();
 
 	if (r->leave)
 		cpg_leave(r->handle, &group);
 	cpg_finalize(r->handle);
 }
 
-static void work_released(uv_work_t *work, int status)
+static void on_cpg_finalized(uv_work_t *work, int status)
 {
 	free(work->data);
 }
 
-static void link_release(struct cpg_link *link, bool leave)
+static void release_cpg_connection(struct cpg_link *link, bool leave)
 {
 	struct release *r = mem_alloc(sizeof(*r));
 
-	poll_stop(link);
+	stop_cpg_poll(link);
 	uv_timer_stop(&link->hold);
-	queue_clear(link);
+	clear_cpg_send_queue(link);
 	cpg_view_reset(link->view);
 	r->handle = link->handle;
 	r->leave = leave;
 	r->work.data = r;
-	if (uv_queue_work(link->loop, &r->work, work_release, work_released) < 0)
+	if (uv_queue_work(link->loop, &r->work, finalize_cpg_in_thread, on_cpg_finalized) < 0)
 		free(r);
 }
 
-static void handle_link_loss(struct cpg_link *link, bool ended, const char *why)
+static void handle_cpg_link_loss(struct cpg_link *link, bool ended, const char *why)
 {
 	if (link->state != LINK_JOINED)
 		return;
-	link_release(link, false);
+	release_cpg_connection(link, false);
 	link->state = LINK_WAITING;
 	link->drop_why = NULL;
-	report_disconnected(link, ended, why);
-	retry_later(link);
+	report_cpg_disconnected(link, ended, why);
+	schedule_cpg_reconnect(link);
 }
 
-static void link_drop(struct cpg_link *link, const char *why)
+static void drop_cpg_connection(struct cpg_link *link, const char *why)
 {
-	handle_link_loss(link, false, why);
+	handle_cpg_link_loss(link, false, why);
 }
 
 /* Handles an error that corosync's library has returned. */
-static void link_failed(struct cpg_link *link, cs_error_t rc)
+static void handle_cpg_error(struct cpg_link *link, cs_error_t rc)
 {
 	bool ended = rc == CS_ERR_LIBRARY;
 
-	handle_link_loss(link, ended, ended ? "corosync is gone" : cs_error_to_string(rc));
+	handle_cpg_link_loss(link, ended, ended ? "corosync is gone" : cs_error_to_string(rc));
 }
 
 /* ---- delivering */
 
-static void on_hold_timer(uv_timer_t *timer);
-static void flush_send_queue(struct cpg_link *link);
+static void on_cpg_view_hold_timer(uv_timer_t *timer);
+static void flush_cpg_send_queue(struct cpg_link *link);
 
 /* Delivers at most LIMIT_CPG_DISPATCH messages. Returns whether corosync has no more. */
-static bool dispatch_messages(struct cpg_link *link)
+static bool dispatch_cpg_messages(struct cpg_link *link)
 {
 	for (int i = 0; i < LIMIT_CPG_DISPATCH; i++) {
 		cs_error_t rc = cpg_dispatch(link->handle, CS_DISPATCH_ONE_NONBLOCKING);
@@ -353,46 +355,46 @@ static bool dispatch_messages(struct cpg_link *link)
 		if (rc == CS_ERR_TRY_AGAIN)
 			return true;
 		if (rc != CS_OK) {
-			link_failed(link, rc);
+			handle_cpg_error(link, rc);
 			return false;
 		}
 		if (link->drop_why) {
-			link_drop(link, link->drop_why);
+			drop_cpg_connection(link, link->drop_why);
 			return false;
 		}
 	}
 	return false;
 }
 
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void on_cpg_poll(uv_poll_t *poll, int status, int events)
 {
 	struct cpg_link *link = poll->data;
 
 	if (!link)
 		return;
 	if (status < 0) {
-		link_failed(link, CS_ERR_LIBRARY);
+		handle_cpg_error(link, CS_ERR_LIBRARY);
 		return;
 	}
-	dispatch_messages(link);
+	dispatch_cpg_messages(link);
 	if (link->state == LINK_JOINED && link->head)
-		flush_send_queue(link);
+		flush_cpg_send_queue(link);
 	if (link->state == LINK_JOINED && cpg_view_is_holding(link->view) && !uv_is_active((uv_handle_t *)&link->hold))
-		uv_timer_start(&link->hold, on_hold_timer, CPG_VIEW_HOLD_MS, 20);
+		uv_timer_start(&link->hold, on_cpg_view_hold_timer, CPG_VIEW_HOLD_MS, 20);
 }
 
 /* The loop itself may have been delayed, so the ring only counts as late when corosync has nothing more to deliver. */
-static void on_hold_timer(uv_timer_t *timer)
+static void on_cpg_view_hold_timer(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
-	if (dispatch_messages(link))
+	if (dispatch_cpg_messages(link))
 		cpg_view_tick(link->view, uv_now(link->loop));
 	if (link->state != LINK_JOINED || !cpg_view_is_holding(link->view))
 		uv_timer_stop(timer);
 }
 
-static void forward_view(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void forward_cpg_view(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	struct cpg_link *link = data;
 
@@ -400,7 +402,7 @@ static void forward_view(void *data, uint64_t id, const uint32_t *members, size_
 		link->callbacks.on_view(link->data, id, members, n);
 }
 
-static void forward_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void forward_cpg_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
 	struct cpg_link *link = data;
 
@@ -410,7 +412,7 @@ static void forward_message(void *data, uint32_t sender, const uint8_t *message,
 
 /* ---- sending */
 
-static cs_error_t send_now(struct cpg_link *link, const uint8_t *message, size_t len)
+static cs_error_t multicast_cpg_message(struct cpg_link *link, const uint8_t *message, size_t len)
 {
 	struct iovec part = {.iov_base = (void *)message, .iov_len = len};
 	cs_error_t rc;
@@ -423,13 +425,13 @@ static cs_error_t send_now(struct cpg_link *link, const uint8_t *message, size_t
 	return rc;
 }
 
-static bool is_silent(const struct cpg_link *link)
+static bool is_corosync_silent(const struct cpg_link *link)
 {
 	return link->outstanding && uv_now(link->loop) - link->waiting_since_ms >= CPG_LINK_SILENT_MS;
 }
 
 /* Returns how many queued messages to send together. If there are several, packs them into the bundle. */
-static size_t bundle_queued_messages(const struct cpg_link *link, struct buf *bundle)
+static size_t bundle_queued_cpg_messages(const struct cpg_link *link, struct buf *bundle)
 {
 	size_t n = 0, bytes = 1;
 
@@ -445,7 +447,7 @@ static size_t bundle_queued_messages(const struct cpg_link *link, struct buf *bu
 	return n;
 }
 
-static void queue_pop(struct cpg_link *link)
+static void pop_cpg_send_queue(struct cpg_link *link)
 {
 	struct out_message *gone = link->head;
 
@@ -457,7 +459,7 @@ static void queue_pop(struct cpg_link *link)
 }
 
 /* Sends queued messages until corosync accepts no more. */
-static cs_error_t send_waiting(struct cpg_link *link)
+static cs_error_t send_queued_cpg_messages(struct cpg_link *link)
 {
 	struct buf bundle = {0};
 	cs_error_t rc = CS_OK;
@@ -466,42 +468,42 @@ static cs_error_t send_waiting(struct cpg_link *link)
 		size_t n;
 
 		bundle.len = 0;
-		n = bundle_queued_messages(link, &bundle);
-		rc = n > 1 ? send_now(link, bundle.data, bundle.len)
-			   : send_now(link, link->head->data, link->head->len);
+		n = bundle_queued_cpg_messages(link, &bundle);
+		rc = n > 1 ? multicast_cpg_message(link, bundle.data, bundle.len)
+			   : multicast_cpg_message(link, link->head->data, link->head->len);
 		for (size_t i = 0; rc == CS_OK && i < n; i++)
-			queue_pop(link);
+			pop_cpg_send_queue(link);
 	}
 	buf_free(&bundle);
 	return rc;
 }
 
-static void on_flush(uv_timer_t *timer)
+static void on_cpg_flush_timer(uv_timer_t *timer)
 {
-	flush_send_queue(timer->data);
+	flush_cpg_send_queue(timer->data);
 }
 
-static void flush_send_queue(struct cpg_link *link)
+static void flush_cpg_send_queue(struct cpg_link *link)
 {
-	cs_error_t rc = send_waiting(link);
+	cs_error_t rc = send_queued_cpg_messages(link);
 
 	if (rc == CS_ERR_TRY_AGAIN) {
 		if (!uv_is_active((uv_handle_t *)&link->flush))
-			uv_timer_start(&link->flush, on_flush, CPG_LINK_FLUSH_MS, CPG_LINK_FLUSH_MS);
+			uv_timer_start(&link->flush, on_cpg_flush_timer, CPG_LINK_FLUSH_MS, CPG_LINK_FLUSH_MS);
 	} else if (rc != CS_OK) {
-		link_failed(link, rc);
+		handle_cpg_error(link, rc);
 	} else {
 		uv_timer_stop(&link->flush);
 	}
 }
 
-static void on_loop_idle(uv_idle_t *idle)
+static void flush_cpg_on_idle(uv_idle_t *idle)
 {
 	uv_idle_stop(idle);
-	flush_send_queue(idle->data);
+	flush_cpg_send_queue(idle->data);
 }
 
-static void enqueue_message(struct cpg_link *link, const uint8_t *message, size_t len)
+static void enqueue_cpg_message(struct cpg_link *link, const uint8_t *message, size_t len)
 {
 	struct out_message *m = mem_alloc(sizeof(*m) + len);
 
@@ -513,22 +515,22 @@ static void enqueue_message(struct cpg_link *link, const uint8_t *message, size_
 	/* While corosync accepts nothing, the timer and deliveries repeat the attempt, not each iteration of the
 	 * loop. */
 	if (!uv_is_active((uv_handle_t *)&link->flush))
-		uv_idle_start(&link->turn_end, on_loop_idle);
+		uv_idle_start(&link->turn_end, flush_cpg_on_idle);
 }
 
-static void on_deferred_drop(uv_timer_t *timer)
+static void on_deferred_cpg_drop(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
 	if (link->drop_why)
-		link_drop(link, link->drop_why);
+		drop_cpg_connection(link, link->drop_why);
 }
 
 /* Drops the link from the loop, because the caller is still using it. */
-static void schedule_link_drop(struct cpg_link *link, const char *why)
+static void schedule_cpg_link_drop(struct cpg_link *link, const char *why)
 {
 	link->drop_why = why;
-	uv_timer_start(&link->retry, on_deferred_drop, 0, 0);
+	uv_timer_start(&link->retry, on_deferred_cpg_drop, 0, 0);
 }
 
 int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
@@ -537,15 +539,15 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 		return -ENOTCONN;
 	if (len > LIMIT_CLOG_MESSAGE_BYTES)
 		return -EMSGSIZE;
-	if (is_silent(link)) {
-		schedule_link_drop(link, "corosync hangs: it does not deliver what it was given");
+	if (is_corosync_silent(link)) {
+		schedule_cpg_link_drop(link, "corosync hangs: it does not deliver what it was given");
 		return -ENOTCONN;
 	}
 	if (link->queued_bytes + len > LIMIT_CPG_QUEUE_BYTES) {
-		schedule_link_drop(link, "corosync takes no messages: too many wait to be sent");
+		schedule_cpg_link_drop(link, "corosync takes no messages: too many wait to be sent");
 		return -ENOTCONN;
 	}
-	enqueue_message(link, message, len);
+	enqueue_cpg_message(link, message, len);
 	return 0;
 }
 
@@ -553,7 +555,7 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 
 struct cpg_link *cpg_link_new(uv_loop_t *loop, const struct cpg_link_callbacks *callbacks, void *data)
 {
-	static const struct cpg_view_sink sink = {.on_view = forward_view, .on_message = forward_message};
+	static const struct cpg_view_sink sink = {.on_view = forward_cpg_view, .on_message = forward_cpg_message};
 	struct cpg_link *link = mem_alloc(sizeof(*link));
 
 	link->loop = loop;
@@ -567,24 +569,24 @@ struct cpg_link *cpg_link_new(uv_loop_t *loop, const struct cpg_link_callbacks *
 	uv_timer_init(loop, &link->hold);
 	uv_idle_init(loop, &link->turn_end);
 	link->retry.data = link->flush.data = link->hold.data = link->turn_end.data = link;
-	uv_timer_start(&link->retry, on_retry, 0, 0);
+	uv_timer_start(&link->retry, on_cpg_reconnect_timer, 0, 0);
 	return link;
 }
 
-static void leave_now(struct cpg_link *link)
+static void leave_cpg_group_now(struct cpg_link *link)
 {
 	/* Sends queued messages before leaving. */
 	if (link->state == LINK_JOINED)
-		send_waiting(link);
+		send_queued_cpg_messages(link);
 	if (link->state == LINK_JOINED)
-		link_release(link, true);
+		release_cpg_connection(link, true);
 	if (link->state != LINK_CONNECTING)
 		link->state = LINK_LEFT;
 }
 
-static void on_deferred_leave(uv_timer_t *timer)
+static void on_deferred_cpg_leave(uv_timer_t *timer)
 {
-	leave_now(timer->data);
+	leave_cpg_group_now(timer->data);
 }
 
 /* This may be called during a delivery, so the handle is released later. */
@@ -592,10 +594,10 @@ void cpg_link_leave(struct cpg_link *link)
 {
 	link->leaving = true;
 	link->drop_why = NULL;
-	uv_timer_start(&link->retry, on_deferred_leave, 0, 0);
+	uv_timer_start(&link->retry, on_deferred_cpg_leave, 0, 0);
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+static void on_cpg_link_handle_closed(uv_handle_t *handle)
 {
 	struct cpg_link *link = handle->data;
 	void (*on_closed)(void *) = link->callbacks.on_closed;
@@ -608,20 +610,20 @@ static void on_handle_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void close_now(struct cpg_link *link)
+static void close_cpg_link_now(struct cpg_link *link)
 {
 	link->handles = 4;
-	uv_close((uv_handle_t *)&link->retry, on_handle_closed);
-	uv_close((uv_handle_t *)&link->flush, on_handle_closed);
-	uv_close((uv_handle_t *)&link->hold, on_handle_closed);
-	uv_close((uv_handle_t *)&link->turn_end, on_handle_closed);
+	uv_close((uv_handle_t *)&link->retry, on_cpg_link_handle_closed);
+	uv_close((uv_handle_t *)&link->flush, on_cpg_link_handle_closed);
+	uv_close((uv_handle_t *)&link->hold, on_cpg_link_handle_closed);
+	uv_close((uv_handle_t *)&link->turn_end, on_cpg_link_handle_closed);
 }
 
 void cpg_link_close(struct cpg_link *link)
 {
 	link->closing = link->leaving = true;
-	leave_now(link);
+	leave_cpg_group_now(link);
 	/* While connecting, the worker uses the link's memory, so it is freed afterwards. */
 	if (link->state != LINK_CONNECTING)
-		close_now(link);
+		close_cpg_link_now(link);
 }

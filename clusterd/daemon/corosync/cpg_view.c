@@ -72,7 +72,7 @@ static uint64_t hash_number(uint64_t hash, uint64_t value)
 	return hash;
 }
 
-static int compare_members(const void *a, const void *b)
+static int compare_cpg_members(const void *a, const void *b)
 {
 	const struct cpg_view_member *x = a, *y = b;
 
@@ -82,7 +82,7 @@ static int compare_members(const void *a, const void *b)
 }
 
 /* All hosts get a list in the same order, because it has one process or comes from one message. */
-static uint64_t hash_change(const struct cpg_view_change *change)
+static uint64_t hash_membership_change(const struct cpg_view_change *change)
 {
 	uint64_t hash = hash_number(0xcbf29ce484222325u, change->n_joined);
 
@@ -94,7 +94,7 @@ static uint64_t hash_change(const struct cpg_view_change *change)
 }
 
 /* Delivers the current view, and then the messages that waited for it. */
-static void deliver_view(struct cpg_view *view)
+static void deliver_cpg_view(struct cpg_view *view)
 {
 	uint64_t id = hash_number(hash_number(hash_number(0xcbf29ce484222325u, view->ring_node), view->ring_seq),
 				  view->change);
@@ -127,18 +127,18 @@ void cpg_view_on_members(struct cpg_view *view, const struct cpg_view_member *me
 	/* Two changes in a row, as after a host was suspended: corosync does not report the first one's ring any
 	 * more. */
 	if (view->holding && view->ring_known)
-		deliver_view(view);
+		deliver_cpg_view(view);
 	view->members = mem_realloc(view->members, (n + 1) * sizeof(*members));
 	for (size_t i = 0; i < n; i++)
 		view->members[i] = members[i];
 	view->n_members = n;
-	qsort(view->members, n, sizeof(*members), compare_members);
-	view->change = change->nodes ? 0 : hash_change(change);
+	qsort(view->members, n, sizeof(*members), compare_cpg_members);
+	view->change = change->nodes ? 0 : hash_membership_change(change);
 	if (change->nodes || !view->ring_known) {
 		view->holding = true;
 		view->holding_since_ms = now_ms;
 	} else {
-		deliver_view(view);
+		deliver_cpg_view(view);
 	}
 }
 
@@ -150,7 +150,7 @@ void cpg_view_on_ring(struct cpg_view *view, uint32_t node, uint64_t seq)
 	view->ring_node = node;
 	view->ring_seq = seq;
 	if (view->holding || (!same && view->n_members))
-		deliver_view(view);
+		deliver_cpg_view(view);
 }
 
 void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *message, size_t len)
@@ -170,13 +170,13 @@ void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *
 	view->tail = &held->next;
 	view->held_bytes += len;
 	if (view->held_bytes > LIMIT_CPG_HELD_BYTES)
-		deliver_view(view);
+		deliver_cpg_view(view);
 }
 
 void cpg_view_tick(struct cpg_view *view, uint64_t now_ms)
 {
 	if (view->holding && now_ms - view->holding_since_ms >= CPG_VIEW_HOLD_MS)
-		deliver_view(view);
+		deliver_cpg_view(view);
 }
 
 bool cpg_view_is_holding(const struct cpg_view *view)

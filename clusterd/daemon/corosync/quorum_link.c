@@ -28,8 +28,8 @@ struct quorum_link {
 
 /* ---- in the thread pool */
 
-static void on_quorum(quorum_handle_t handle, uint32_t quorate, struct quorum_ring_id ring, uint32_t n_members,
-		      const uint32_t *members)
+static void on_quorum_notification(quorum_handle_t handle, uint32_t quorate, struct quorum_ring_id ring,
+				   uint32_t n_members, const uint32_t *members)
 {
 	struct quorum_link *ql = NULL;
 
@@ -40,7 +40,7 @@ static void on_quorum(quorum_handle_t handle, uint32_t quorate, struct quorum_ri
 	ql->reply.ring_seq = ring.seq;
 }
 
-static void disconnect(struct quorum_link *ql)
+static void disconnect_quorum_services(struct quorum_link *ql)
 {
 	if (!ql->connected)
 		return;
@@ -50,9 +50,9 @@ static void disconnect(struct quorum_link *ql)
 	ql->connected = false;
 }
 
-static bool connect_all(struct quorum_link *ql)
+static bool connect_quorum_services(struct quorum_link *ql)
 {
-	quorum_model_v1_data_t model = {.model = QUORUM_MODEL_V1, .quorum_notify_fn = on_quorum};
+	quorum_model_v1_data_t model = {.model = QUORUM_MODEL_V1, .quorum_notify_fn = on_quorum_notification};
 	uint32_t type;
 
 	if (ql->connected)
@@ -70,7 +70,7 @@ static bool connect_all(struct quorum_link *ql)
 	return false;
 }
 
-static bool query_device(struct quorum_link *ql)
+static bool query_quorum_device(struct quorum_link *ql)
 {
 	char *model = NULL, *server = NULL;
 	cs_error_t rc = cmap_get_string(ql->config, DEVICE_MODEL_KEY, &model);
@@ -83,15 +83,15 @@ static bool query_device(struct quorum_link *ql)
 	return rc == CS_OK || rc == CS_ERR_NOT_EXIST;
 }
 
-static bool query_quorum(struct quorum_link *ql)
+static bool query_corosync_quorum(struct quorum_link *ql)
 {
 	const unsigned runs = VOTEQUORUM_INFO_QDEVICE_REGISTERED | VOTEQUORUM_INFO_QDEVICE_ALIVE;
 	const unsigned voting = runs | VOTEQUORUM_INFO_QDEVICE_CAST_VOTE;
 	struct votequorum_info info;
 
-	if (!connect_all(ql) || !query_device(ql))
+	if (!connect_quorum_services(ql) || !query_quorum_device(ql))
 		return false;
-	/* The answer arrives in on_quorum(), during the dispatch at the latest. */
+	/* The answer arrives in on_quorum_notification(), during the dispatch at the latest. */
 	if (quorum_trackstart(ql->quorum, CS_TRACK_CURRENT) != CS_OK ||
 	    quorum_dispatch(ql->quorum, CS_DISPATCH_ALL) != CS_OK)
 		return false;
@@ -104,52 +104,52 @@ static bool query_quorum(struct quorum_link *ql)
 	return true;
 }
 
-static void work_query(uv_work_t *work)
+static void query_quorum_in_thread(uv_work_t *work)
 {
 	struct quorum_link *ql = work->data;
 
 	ql->reply = (struct quorum_info){0};
-	if (query_quorum(ql)) {
+	if (query_corosync_quorum(ql)) {
 		ql->reply.known = true;
 	} else {
-		disconnect(ql);
+		disconnect_quorum_services(ql);
 		ql->reply = (struct quorum_info){0};
 	}
 }
 
 /* ---- on the loop */
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_quorum_timer_closed(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static void close_link(struct quorum_link *ql)
+static void close_quorum_link(struct quorum_link *ql)
 {
-	disconnect(ql);
-	uv_close((uv_handle_t *)&ql->timer, on_timer_closed);
+	disconnect_quorum_services(ql);
+	uv_close((uv_handle_t *)&ql->timer, on_quorum_timer_closed);
 }
 
-static void on_query_done(uv_work_t *work, int status)
+static void on_quorum_query_done(uv_work_t *work, int status)
 {
 	struct quorum_link *ql = work->data;
 
 	ql->busy = false;
 	ql->info = ql->reply;
 	if (ql->closing)
-		close_link(ql);
+		close_quorum_link(ql);
 	else
 		ql->cb(ql->data, &ql->info);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_quorum_poll_timer(uv_timer_t *timer)
 {
 	struct quorum_link *ql = timer->data;
 
 	if (ql->busy)
 		return;
 	ql->work.data = ql;
-	ql->busy = uv_queue_work(timer->loop, &ql->work, work_query, on_query_done) == 0;
+	ql->busy = uv_queue_work(timer->loop, &ql->work, query_quorum_in_thread, on_quorum_query_done) == 0;
 }
 
 struct quorum_link *quorum_link_new(uv_loop_t *loop, quorum_link_cb cb, void *data)
@@ -160,7 +160,7 @@ struct quorum_link *quorum_link_new(uv_loop_t *loop, quorum_link_cb cb, void *da
 	ql->data = data;
 	uv_timer_init(loop, &ql->timer);
 	ql->timer.data = ql;
-	uv_timer_start(&ql->timer, on_timer, QUORUM_LINK_MS, QUORUM_LINK_MS);
+	uv_timer_start(&ql->timer, on_quorum_poll_timer, QUORUM_LINK_MS, QUORUM_LINK_MS);
 	return ql;
 }
 
@@ -174,5 +174,5 @@ void quorum_link_close(struct quorum_link *ql)
 	ql->closing = true;
 	uv_timer_stop(&ql->timer);
 	if (!ql->busy)
-		close_link(ql);
+		close_quorum_link(ql);
 }

@@ -38,14 +38,14 @@ static const struct model *current_model(const struct upkeep *u)
 	return cluster_node_model(u->controller->node);
 }
 
-static void on_proposed(void *data, const Gantry__CommandResult *result)
+static void on_repo_proposal_result(void *data, const Gantry__CommandResult *result)
 {
 	/* What was refused is out of date, and looked at again. */
 	if (result->status != STATUS(OK))
 		log_debug("counting backups: %s", result->text);
 }
 
-static void reset_job(struct upkeep *u)
+static void reset_repo_job(struct upkeep *u)
 {
 	if (u->counted)
 		gantry__cmd_backup_counted__free_unpacked(u->counted, NULL);
@@ -57,19 +57,20 @@ static void reset_job(struct upkeep *u)
 
 /* ---- jobs ---------------------------------------------------------------------- */
 
-static void on_job_output(void *data, const Gantry__BackupStep *step);
-static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
+static void on_repo_job_output(void *data, const Gantry__BackupStep *step);
+static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
 
-static void fail_job(struct upkeep *u, const char *why)
+static void fail_repo_job(struct upkeep *u, const char *why)
 {
 	log_warning("repository %s: its old backups cannot be deleted now: %s", u->repository, why);
 	u->retry_ms = uv_now(u->controller->loop) + RETRY_MS;
-	reset_job(u);
+	reset_repo_job(u);
 }
 
-static void start_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t time_ms)
+static void start_repo_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t time_ms)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_job_output, .on_end = on_job_exit};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_repo_job_output,
+								  .on_end = on_repo_job_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
 	struct err err = {0};
@@ -78,7 +79,7 @@ static void start_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t time_m
 	job.repository = model_repository(current_model(u), u->repository);
 	/* It has been removed. */
 	if (!job.repository) {
-		reset_job(u);
+		reset_repo_job(u);
 		return;
 	}
 	if (u->counted) {
@@ -87,10 +88,10 @@ static void start_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t time_m
 		job.backup = &backup;
 	}
 	if (controller_run_job(u->controller, &job, &callbacks, u, &u->program, &err) < 0)
-		fail_job(u, err.text);
+		fail_repo_job(u, err.text);
 }
 
-static void on_job_output(void *data, const Gantry__BackupStep *step)
+static void on_repo_job_output(void *data, const Gantry__BackupStep *step)
 {
 	struct upkeep *u = data;
 
@@ -101,7 +102,7 @@ static void on_job_output(void *data, const Gantry__BackupStep *step)
 	u->times_ms[u->n++] = step->backup->time_ms;
 }
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_backups_newest_first(const void *a, const void *b)
 {
 	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
 
@@ -117,7 +118,7 @@ static void select_backups_to_prune(struct upkeep *u)
 	_cleanup_free_ bool *keeps = mem_alloc(u->n + 1);
 	size_t n = 0;
 
-	qsort(u->times_ms, u->n, sizeof(*u->times_ms), compare_newest_first);
+	qsort(u->times_ms, u->n, sizeof(*u->times_ms), compare_backups_newest_first);
 	backup_plan_mark_retained(plan ? plan->keep : NULL, u->times_ms, u->n, cluster_node_utc_offset_s(), keeps);
 	u->counted->good_ms = u->n ? u->times_ms[0] : 0;
 	for (size_t i = 0; i < u->n; i++) {
@@ -136,13 +137,13 @@ static void report_backup_count(struct upkeep *u)
 
 	command.body_case = GANTRY__COMMAND__BODY_BACKUP_COUNTED;
 	command.backup_counted = u->counted;
-	cluster_node_propose(u->controller->node, &command, on_proposed, NULL);
+	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
 }
 
-static void continue_pruning(struct upkeep *u, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void continue_backup_pruning(struct upkeep *u, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	if (rc < 0) {
-		fail_job(u, err->text);
+		fail_repo_job(u, err->text);
 		return;
 	}
 	if (last->freed_bytes)
@@ -151,27 +152,27 @@ static void continue_pruning(struct upkeep *u, int rc, const Gantry__BackupStep 
 	if (u->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_LIST)
 		select_backups_to_prune(u);
 	if (u->counted && u->n) {
-		start_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE, u->times_ms[--u->n]);
+		start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE, u->times_ms[--u->n]);
 		return;
 	}
 	if (u->counted)
 		report_backup_count(u);
-	reset_job(u);
+	reset_repo_job(u);
 }
 
-static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct upkeep *u = data;
 
 	u->program = NULL;
 	if (!u->controller->on_closed)
-		continue_pruning(u, rc, last, err);
+		continue_backup_pruning(u, rc, last, err);
 	controller_job_ended(u->controller);
 }
 
 /* ---- what is due ------------------------------------------------------------------ */
 
-static const Gantry__BackupRecord *next_to_prune(const struct upkeep *u, const char **ret_uuid)
+static const Gantry__BackupRecord *next_backups_to_prune(const struct upkeep *u, const char **ret_uuid)
 {
 	const Gantry__ClusterModel *s = current_model(u)->state;
 
@@ -188,17 +189,17 @@ static const Gantry__BackupRecord *next_to_prune(const struct upkeep *u, const c
 	return NULL;
 }
 
-static void start_pruning(struct upkeep *u, const Gantry__BackupRecord *r, const char *uuid)
+static void start_backup_pruning(struct upkeep *u, const Gantry__BackupRecord *r, const char *uuid)
 {
 	u->counted = PB_NEW(Gantry__CmdBackupCounted, gantry__cmd_backup_counted__init);
 	pb_set_string(&u->counted->uuid, uuid);
 	pb_set_string(&u->counted->repository, r->repository);
 	pb_set_string(&u->counted->plan, r->plan);
 	u->counted->seen_ms = r->good_ms;
-	start_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_LIST, 0);
+	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_LIST, 0);
 }
 
-static void run_gc(struct upkeep *u)
+static void run_repository_gc(struct upkeep *u)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRepositoryGcStarted started = GANTRY__CMD_REPOSITORY_GC_STARTED__INIT;
@@ -206,8 +207,8 @@ static void run_gc(struct upkeep *u)
 	command.body_case = GANTRY__COMMAND__BODY_REPOSITORY_GC_STARTED;
 	command.repository_gc_started = &started;
 	started.name = u->repository;
-	cluster_node_propose(u->controller->node, &command, on_proposed, NULL);
-	start_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_GC, 0);
+	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
+	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_GC, 0);
 }
 
 static struct upkeep *get_repository_job(struct backup_controller *k, const char *repository)
@@ -225,7 +226,7 @@ static struct upkeep *get_repository_job(struct backup_controller *k, const char
 	return k->first = u;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_backup_controller_timer(uv_timer_t *timer)
 {
 	struct backup_controller *k = timer->data;
 	const Gantry__ClusterModel *s = cluster_node_model(k->controller.node)->state;
@@ -237,11 +238,11 @@ static void on_timer(uv_timer_t *timer)
 
 		if (u->program || uv_now(k->controller.loop) < u->retry_ms)
 			continue;
-		r = next_to_prune(u, &uuid);
+		r = next_backups_to_prune(u, &uuid);
 		if (r)
-			start_pruning(u, r, uuid);
+			start_backup_pruning(u, r, uuid);
 		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= clock_wall_ms())
-			run_gc(u);
+			run_repository_gc(u);
 	}
 }
 
@@ -251,7 +252,7 @@ struct backup_controller *backup_controller_new(uv_loop_t *loop, struct cluster_
 {
 	struct backup_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_timer);
+	controller_start(&k->controller, loop, node, POLL_MS, on_backup_controller_timer);
 	return k;
 }
 
@@ -267,7 +268,7 @@ void backup_controller_free(struct backup_controller *k)
 {
 	for (struct upkeep *u = k->first, *next; u; u = next) {
 		next = u->next;
-		reset_job(u);
+		reset_repo_job(u);
 		free(u->repository);
 		free(u);
 	}

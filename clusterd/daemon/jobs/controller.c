@@ -10,17 +10,17 @@ void controller_start(struct controller *k, uv_loop_t *loop, struct cluster_node
 	uv_timer_start(&k->timer, on_poll, every_ms, every_ms);
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_controller_timer_closed(uv_handle_t *handle)
 {
 	struct controller *k = handle->data;
 
 	k->on_closed(k->closed_data);
 }
 
-static void close_if_idle(struct controller *k)
+static void close_controller_if_idle(struct controller *k)
 {
 	if (k->on_closed && !k->jobs)
-		uv_close((uv_handle_t *)&k->timer, on_timer_closed);
+		uv_close((uv_handle_t *)&k->timer, on_controller_timer_closed);
 }
 
 int controller_run_job(struct controller *k, const Gantry__BackupJob *job,
@@ -36,7 +36,7 @@ int controller_run_job(struct controller *k, const Gantry__BackupJob *job,
 void controller_job_ended(struct controller *k)
 {
 	k->jobs--;
-	close_if_idle(k);
+	close_controller_if_idle(k);
 }
 
 void controller_close(struct controller *k, void (*on_closed)(void *data), void *data)
@@ -44,5 +44,5 @@ void controller_close(struct controller *k, void (*on_closed)(void *data), void 
 	k->on_closed = on_closed;
 	k->closed_data = data;
 	uv_timer_stop(&k->timer);
-	close_if_idle(k);
+	close_controller_if_idle(k);
 }

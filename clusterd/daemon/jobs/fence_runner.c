@@ -41,7 +41,7 @@ struct fence_runner *fence_runner_new(uv_loop_t *loop, fence_runner_cb cb, void 
 	return fr;
 }
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_fence_run_timer_closed(uv_handle_t *handle)
 {
 	struct run *run = handle->data;
 	struct fence_runner *fr = run->fr;
@@ -62,11 +62,11 @@ static void finish_fence_run(struct run *run, int rc, Gantry__FenceMethod confir
 	*at = run->next;
 	if (!run->cancelled)
 		fr->cb(fr->data, run->host->name, rc, confirmed_by, text);
-	uv_close((uv_handle_t *)&run->later, on_timer_closed);
+	uv_close((uv_handle_t *)&run->later, on_fence_run_timer_closed);
 }
 
-static void on_fenced(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
-		      const struct err *err)
+static void on_fence_run_result(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+				const struct err *err)
 {
 	struct run *run = data;
 	const char *text = rc == 0 ? confirmation : err && err->text[0] ? err->text : strerror(-rc);
@@ -80,7 +80,7 @@ static void on_fenced(void *data, int rc, Gantry__FenceMethod confirmed_by, cons
 	finish_fence_run(run, rc, confirmed_by, text);
 }
 
-static void on_deferred_result(uv_timer_t *timer)
+static void on_deferred_fence_result(uv_timer_t *timer)
 {
 	struct run *run = timer->data;
 
@@ -112,9 +112,9 @@ void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum 
 				       .watchdog = run->host->watchdog,
 				       .devices = run->host->fence,
 				       .n_devices = run->host->n_fence};
-	run->rc = runs[kind](fr->loop, &target, on_fenced, run, &run->fence, &run->err);
+	run->rc = runs[kind](fr->loop, &target, on_fence_run_result, run, &run->fence, &run->err);
 	if (run->rc < 0)
-		uv_timer_start(&run->later, on_deferred_result, 0, 0);
+		uv_timer_start(&run->later, on_deferred_fence_result, 0, 0);
 }
 
 void fence_runner_cancel_all(struct fence_runner *fr)

@@ -56,7 +56,7 @@ static uint64_t loop_time_ms(const struct notify_controller *k)
 
 /* ---- deliveries ------------------------------------------------------------------ */
 
-static void on_reported(void *data, const Gantry__CommandResult *result)
+static void on_notice_delivery_reported(void *data, const Gantry__CommandResult *result)
 {
 	struct courier *c = data;
 
@@ -66,7 +66,7 @@ static void on_reported(void *data, const Gantry__CommandResult *result)
 }
 
 /* reason: "" if it was delivered. */
-static void report_delivery(struct courier *c, const char *reason)
+static void report_notice_delivery(struct courier *c, const char *reason)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdNotifySent body = GANTRY__CMD_NOTIFY_SENT__INIT;
@@ -77,10 +77,10 @@ static void report_delivery(struct courier *c, const char *reason)
 	body.id = c->id;
 	body.reason = (char *)reason;
 	c->reporting = true;
-	cluster_node_propose(c->controller->controller.node, &command, on_reported, c);
+	cluster_node_propose(c->controller->controller.node, &command, on_notice_delivery_reported, c);
 }
 
-static void finish_delivery(struct courier *c, int rc, const char *output)
+static void finish_notice_delivery(struct courier *c, int rc, const char *output)
 {
 	if (rc < 0) {
 		c->next_ms = loop_time_ms(c->controller) + notices_backoff_ms(++c->failures);
@@ -92,10 +92,10 @@ static void finish_delivery(struct courier *c, int rc, const char *output)
 		log_info("notification %" PRIu64 " was sent to %s: %s", c->id, c->target->name, output);
 	}
 	if (c->id)
-		report_delivery(c, rc < 0 ? output : "");
+		report_notice_delivery(c, rc < 0 ? output : "");
 }
 
-static void on_sent(void *data, const struct subprocess_result *result)
+static void on_notice_sent(void *data, const struct subprocess_result *result)
 {
 	struct courier *c = data;
 	struct err output = {0};
@@ -103,7 +103,7 @@ static void on_sent(void *data, const struct subprocess_result *result)
 
 	c->process = NULL;
 	if (result->rc != -ECANCELED)
-		finish_delivery(c, rc, output.text);
+		finish_notice_delivery(c, rc, output.text);
 	controller_job_ended(&c->controller->controller);
 }
 
@@ -123,15 +123,15 @@ static void send_notice(struct courier *c, const Gantry__Notice *notice)
 	job.cluster = s->cluster_name;
 	job.key = key;
 	c->id = notice->id;
-	rc = notify_program_start(k->loop, &job, on_sent, c, &c->process, &err);
+	rc = notify_program_start(k->loop, &job, on_notice_sent, c, &c->process, &err);
 	if (rc < 0)
-		finish_delivery(c, rc, err.text);
+		finish_notice_delivery(c, rc, err.text);
 	else
 		k->jobs++;
 }
 
 /* Returns the target's courier, or a free one; NULL if those of deleted targets are still busy. */
-static struct courier *get_target_sender(struct notify_controller *k, const char *name)
+static struct courier *get_notify_target_sender(struct notify_controller *k, const char *name)
 {
 	struct courier *spare = NULL;
 
@@ -152,7 +152,7 @@ static struct courier *get_target_sender(struct notify_controller *k, const char
 static void deliver_notices(struct notify_controller *k, const Gantry__NotifyTarget *target)
 {
 	const Gantry__Notice *notice = k->alone ?: notify_target_next_pending(current_model(k)->state, target);
-	struct courier *c = notice ? get_target_sender(k, target->name) : NULL;
+	struct courier *c = notice ? get_notify_target_sender(k, target->name) : NULL;
 	Gantry__NotifyTarget settings = *target;
 
 	if (!c || c->process || c->reporting || (k->alone && c->delivered_alone))
@@ -166,7 +166,7 @@ static void deliver_notices(struct notify_controller *k, const Gantry__NotifyTar
 	}
 	if (notice->id && notice->id == c->delivered_id) {
 		c->id = notice->id;
-		report_delivery(c, "");
+		report_notice_delivery(c, "");
 	} else if (loop_time_ms(k) >= c->next_ms) {
 		send_notice(c, notice);
 	}
@@ -175,7 +175,7 @@ static void deliver_notices(struct notify_controller *k, const Gantry__NotifyTar
 /* ---- `cluster verify` ---------------------------------------------------------------- */
 
 /* why: if found is NULL. */
-static void finish_verify(struct notify_controller *k, const Gantry__Findings *found, const char *why)
+static void finish_cluster_verify(struct notify_controller *k, const Gantry__Findings *found, const char *why)
 {
 	if (!found && !k->verify_fails)
 		log_warning("notifications lack the findings of 'cluster verify': %s", why);
@@ -183,7 +183,7 @@ static void finish_verify(struct notify_controller *k, const Gantry__Findings *f
 	notices_on_verify_result(k->notices, current_model(k), found, k->verify_ms, loop_time_ms(k));
 }
 
-static void on_verified(void *data, const struct subprocess_result *result)
+static void on_cluster_verify_exit(void *data, const struct subprocess_result *result)
 {
 	struct notify_controller *k = data;
 	json_t *json = result->rc == 0 ? json_loads(result->out, 0, NULL) : NULL;
@@ -197,14 +197,14 @@ static void on_verified(void *data, const struct subprocess_result *result)
 	else
 		subprocess_check_exit(result, "clusterctl", &err);
 	if (result->rc != -ECANCELED && k->notices)
-		finish_verify(k, (Gantry__Findings *)found, err.text);
+		finish_cluster_verify(k, (Gantry__Findings *)found, err.text);
 	protobuf_c_message_free_unpacked(found, NULL);
 	json_decref(json);
 	controller_job_ended(&k->controller);
 }
 
 /* As a client, so that the findings are those that users see, and the loop turns between the planner's answers. */
-static void start_verify(struct notify_controller *k)
+static void start_cluster_verify(struct notify_controller *k)
 {
 	static const char *const argv[] = {"clusterctl", "cluster", "verify", "-o", "json", NULL};
 	static const struct subprocess_options options = {
@@ -212,15 +212,15 @@ static void start_verify(struct notify_controller *k)
 	struct err err = {0};
 
 	k->verify_ms = loop_time_ms(k);
-	if (subprocess_run(k->controller.loop, &options, on_verified, k, &k->verify, &err) < 0)
-		finish_verify(k, NULL, err.text);
+	if (subprocess_run(k->controller.loop, &options, on_cluster_verify_exit, k, &k->verify, &err) < 0)
+		finish_cluster_verify(k, NULL, err.text);
 	else
 		k->controller.jobs++;
 }
 
 /* ---- what is due ------------------------------------------------------------------ */
 
-static void on_queued(void *data, const Gantry__CommandResult *result)
+static void on_notice_queued(void *data, const Gantry__CommandResult *result)
 {
 	struct notify_controller *k = data;
 
@@ -229,25 +229,25 @@ static void on_queued(void *data, const Gantry__CommandResult *result)
 		log_debug("queueing a notification: %s", result->text);
 }
 
-static void run_leader_duties(struct notify_controller *k)
+static void run_leader_notifications(struct notify_controller *k)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 
 	if (!k->notices)
 		k->notices = notices_new();
-	command.notify_queue = k->queueing ? NULL : notices_next(k->notices, current_model(k), loop_time_ms(k));
+	command.notify_queue = k->queueing ? NULL : notices_next_due(k->notices, current_model(k), loop_time_ms(k));
 	if (command.notify_queue) {
 		command.body_case = GANTRY__COMMAND__BODY_NOTIFY_QUEUE;
 		command.epoch = current_model(k)->state->applied_epoch;
 		k->queueing = true;
-		cluster_node_propose(k->controller.node, &command, on_queued, k);
+		cluster_node_propose(k->controller.node, &command, on_notice_queued, k);
 		gantry__cmd_notify_queue__free_unpacked(command.notify_queue, NULL);
 	}
-	if (!k->verify && notices_want_verify(k->notices, current_model(k), loop_time_ms(k)))
-		start_verify(k);
+	if (!k->verify && notices_is_verify_due(k->notices, current_model(k), loop_time_ms(k)))
+		start_cluster_verify(k);
 }
 
-static void stop_leading(struct notify_controller *k)
+static void stop_leader_notifications(struct notify_controller *k)
 {
 	notices_free(k->notices);
 	k->notices = NULL;
@@ -266,7 +266,7 @@ static bool is_among_first_workers(const struct node *core)
 	return before < 3;
 }
 
-static void watch_quorum(struct notify_controller *k)
+static void notify_on_quorum_loss(struct notify_controller *k)
 {
 	const struct node *core = cluster_node_core(k->controller.node);
 	struct clog_status st;
@@ -279,7 +279,7 @@ static void watch_quorum(struct notify_controller *k)
 		return;
 	}
 	k->alone_ms = k->alone_ms ?: loop_time_ms(k);
-	node_log_status(core, &st);
+	node_clog_status(core, &st);
 	if (k->alone || (node_is_worker(core) && (st.n_members || !is_among_first_workers(core))) ||
 	    !notices_reports_quorum_loss(cluster_node_id(k->controller.node), st.members, st.n_members,
 					 loop_time_ms(k) - k->alone_ms))
@@ -292,16 +292,16 @@ static void watch_quorum(struct notify_controller *k)
 		k->couriers[i].delivered_alone = false;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_notify_controller_timer(uv_timer_t *timer)
 {
 	struct notify_controller *k = timer->data;
 	bool leads = current_model(k)->state->n_notify_targets && cluster_node_is_leader(k->controller.node);
 
-	watch_quorum(k);
+	notify_on_quorum_loss(k);
 	if (leads)
-		run_leader_duties(k);
+		run_leader_notifications(k);
 	else
-		stop_leading(k);
+		stop_leader_notifications(k);
 	for (size_t i = 0; (leads || k->alone) && i < current_model(k)->state->n_notify_targets; i++)
 		deliver_notices(k, current_model(k)->state->notify_targets[i]);
 }
@@ -310,14 +310,14 @@ struct notify_controller *notify_controller_new(uv_loop_t *loop, struct cluster_
 {
 	struct notify_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_timer);
+	controller_start(&k->controller, loop, node, POLL_MS, on_notify_controller_timer);
 	return k;
 }
 
 void notify_controller_close(struct notify_controller *k, void (*on_closed)(void *data), void *data)
 {
 	controller_close(&k->controller, on_closed, data);
-	stop_leading(k);
+	stop_leader_notifications(k);
 	for (size_t i = 0; i < LIMIT_NOTIFY_TARGETS; i++)
 		if (k->couriers[i].process)
 			subprocess_cancel(k->couriers[i].process);

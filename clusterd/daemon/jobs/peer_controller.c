@@ -27,12 +27,12 @@ struct peer_controller {
 	LIST_HEAD(, errand) errands;
 };
 
-static void on_proposed(void *data, const Gantry__CommandResult *result)
+static void on_peer_reply_committed(void *data, const Gantry__CommandResult *result)
 {
 	((struct errand *)data)->proposing = false;
 }
 
-static void on_reply(void *data, const Gantry__PeerReply *reply, size_t address)
+static void on_peer_cluster_reply(void *data, const Gantry__PeerReply *reply, size_t address)
 {
 	struct errand *e = data;
 	struct controller *k = &e->controller->controller;
@@ -49,11 +49,11 @@ static void on_reply(void *data, const Gantry__PeerReply *reply, size_t address)
 	command.peer_reply = &body;
 	e->proposing = !k->on_closed && peer_reply_changes_state(cluster_node_model(k->node), &body);
 	if (e->proposing)
-		cluster_node_propose(k->node, &command, on_proposed, e);
+		cluster_node_propose(k->node, &command, on_peer_reply_committed, e);
 	controller_job_ended(k);
 }
 
-static struct errand *get_task_call(struct peer_controller *k, uint64_t task_id)
+static struct errand *get_task_peer_call(struct peer_controller *k, uint64_t task_id)
 {
 	struct errand *e = LIST_FIRST(&k->errands);
 
@@ -71,21 +71,21 @@ static struct errand *get_task_call(struct peer_controller *k, uint64_t task_id)
 static void send_peer_request(struct peer_controller *k, const struct model *m, const Gantry__Task *task)
 {
 	Gantry__PeerVerb verb = peer_next_request_type(m, task);
-	struct errand *e = verb == PEER_VERB(CHECK) ? NULL : get_task_call(k, task->id);
+	struct errand *e = verb == PEER_VERB(CHECK) ? NULL : get_task_peer_call(k, task->id);
 	Gantry__PeerRequest *request;
 
 	if (!e || e->call || e->proposing || (verb == e->verb && uv_now(k->controller.loop) < e->again_ms))
 		return;
 	request = peer_next_request(m, task);
 	e->verb = verb;
-	e->call = peer_call_start(k->controller.loop, model_peer(m, task->remote->peer), e->address, request, on_reply,
-				  e);
+	e->call = peer_call_start(k->controller.loop, model_peer_cluster(m, task->remote->peer), e->address, request,
+				  on_peer_cluster_reply, e);
 	k->controller.jobs++;
 	gantry__peer_request__free_unpacked(request, NULL);
 }
 
 /* Also called when the model has changed, because the guest is paused from its release on. */
-static void on_model_changed(void *data)
+static void send_due_peer_requests(void *data)
 {
 	struct peer_controller *k = data;
 	const struct model *m = cluster_node_model(k->controller.node);
@@ -96,7 +96,7 @@ static void on_model_changed(void *data)
 		send_peer_request(k, m, m->state->tasks[i]);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_peer_controller_timer(uv_timer_t *timer)
 {
 	struct peer_controller *k = timer->data;
 	const struct model *m = cluster_node_model(k->controller.node);
@@ -110,15 +110,15 @@ static void on_timer(uv_timer_t *timer)
 		LIST_REMOVE(e, link);
 		free(e);
 	}
-	on_model_changed(k);
+	send_due_peer_requests(k);
 }
 
 struct peer_controller *peer_controller_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct peer_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_timer);
-	cluster_node_add_listener(node, &(struct cluster_node_listener){.on_model = on_model_changed, .data = k});
+	controller_start(&k->controller, loop, node, POLL_MS, on_peer_controller_timer);
+	cluster_node_add_listener(node, &(struct cluster_node_listener){.on_model = send_due_peer_requests, .data = k});
 	return k;
 }
 

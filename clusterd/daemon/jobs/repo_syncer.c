@@ -31,7 +31,7 @@ struct repo_syncer {
 
 /* ---- jobs ---------------------------------------------------------------------- */
 
-static void sync_free(struct sync_job *c)
+static void repo_sync_free(struct sync_job *c)
 {
 	struct sync_job **at = &c->syncer->syncs;
 
@@ -44,22 +44,22 @@ static void sync_free(struct sync_job *c)
 }
 
 /* Until then the sync stays in the list, so that it is not made again. */
-static void on_reported(void *data, const Gantry__CommandResult *result)
+static void on_repo_sync_reported(void *data, const Gantry__CommandResult *result)
 {
 	if (result->status != STATUS(OK))
 		log_debug("reporting on a sync: %s", result->text);
-	sync_free(data);
+	repo_sync_free(data);
 }
 
 /* reason NULL: it is complete, and result says what was copied. */
-static void finish_sync(struct sync_job *c, const char *reason, const char *result)
+static void finish_repo_sync(struct sync_job *c, const char *reason, const char *result)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRepositorySynced body = GANTRY__CMD_REPOSITORY_SYNCED__INIT;
 
 	c->program = NULL;
 	if (c->unwanted) {
-		sync_free(c);
+		repo_sync_free(c);
 		return;
 	}
 	if (reason)
@@ -74,10 +74,10 @@ static void finish_sync(struct sync_job *c, const char *reason, const char *resu
 	body.task_id = c->progress.task_id;
 	body.reason = (char *)(reason ?: "");
 	body.result = (char *)(reason ? "" : result);
-	cluster_node_propose(c->syncer->syncer.node, &command, on_reported, c);
+	cluster_node_propose(c->syncer->syncer.node, &command, on_repo_sync_reported, c);
 }
 
-static void on_job_progress(void *data, const Gantry__BackupStep *step)
+static void on_repo_sync_progress(void *data, const Gantry__BackupStep *step)
 {
 	struct sync_job *c = data;
 	Gantry__MigrationProgress *p = &c->progress;
@@ -89,7 +89,7 @@ static void on_job_progress(void *data, const Gantry__BackupStep *step)
 	p->throughput_bytes_per_s = p->elapsed_ms ? p->transferred_bytes * 1000 / p->elapsed_ms : 0;
 }
 
-static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_repo_sync_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct sync_job *c = data;
 	struct controller *k = &c->syncer->syncer;
@@ -98,12 +98,12 @@ static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, cons
 							last->copied == 1 ? " was" : "s were", c->into, stored)
 					   : NULL;
 
-	finish_sync(c, rc < 0 ? err->text : NULL, result);
+	finish_repo_sync(c, rc < 0 ? err->text : NULL, result);
 	controller_job_ended(k);
 }
 
 /* The job borrows from the model. */
-static bool fill_job(const struct model *m, const struct sync_job *c, Gantry__BackupJob *job)
+static bool fill_repo_sync_job(const struct model *m, const struct sync_job *c, Gantry__BackupJob *job)
 {
 	job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC;
 	job->repository = model_repository(m, c->name);
@@ -115,9 +115,10 @@ static bool fill_job(const struct model *m, const struct sync_job *c, Gantry__Ba
 	return job->repository && job->into;
 }
 
-static void start_sync(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
+static void start_repo_sync(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_job_progress, .on_end = on_job_exit};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_repo_sync_progress,
+								  .on_end = on_repo_sync_exit};
 	const struct model *m = cluster_node_model(k->syncer.node);
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	struct sync_job *c = mem_alloc(sizeof(*c));
@@ -136,13 +137,13 @@ static void start_sync(struct repo_syncer *k, const char *name, const char *into
 	c->progress.note = (char *)"copied";
 	k->syncs = c;
 	job.run = run;
-	if (!fill_job(m, c, &job))
-		finish_sync(c, "there is no such repository", NULL);
+	if (!fill_repo_sync_job(m, c, &job))
+		finish_repo_sync(c, "there is no such repository", NULL);
 	else if (controller_run_job(&k->syncer, &job, &callbacks, c, &c->program, &err) < 0)
-		finish_sync(c, err.text, NULL);
+		finish_repo_sync(c, err.text, NULL);
 }
 
-static void cancel_sync(struct sync_job *c)
+static void cancel_repo_sync(struct sync_job *c)
 {
 	if (!c->program || c->unwanted)
 		return;
@@ -160,7 +161,7 @@ void repo_syncer_progress(const struct repo_syncer *k, Gantry__HostSoft *soft)
 /* ---- what is due ------------------------------------------------------------------ */
 
 /* The sync that a user has asked for takes the place of the one that was due. */
-static bool is_sync_wanted(const struct model *m, const struct sync_job *c)
+static bool is_repo_sync_wanted(const struct model *m, const struct sync_job *c)
 {
 	const Gantry__Task *task = model_repository_sync_task(m, c->name, c->into);
 	const Gantry__Repository *r = model_repository(m, c->name);
@@ -170,14 +171,14 @@ static bool is_sync_wanted(const struct model *m, const struct sync_job *c)
 	return r && r->sync && strcmp(r->sync->into, c->into) == 0;
 }
 
-static bool is_sync_due(const Gantry__RepositorySync *sync)
+static bool is_repo_sync_due(const Gantry__RepositorySync *sync)
 {
 	uint64_t now = clock_wall_ms();
 
 	return sync->good_ms + sync->every_s * 1000ull <= now && sync->tried_ms + RETRY_MS <= now;
 }
 
-static void start_sync_if_idle(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
+static void start_repo_sync_if_idle(struct repo_syncer *k, const char *name, const char *into, uint64_t task_id)
 {
 	const struct sync_job *c = k->syncs;
 
@@ -185,10 +186,10 @@ static void start_sync_if_idle(struct repo_syncer *k, const char *name, const ch
 		c = c->next;
 	/* A sync deletes what no plan keeps. */
 	if (!c && !model_backup_is_in_use(cluster_node_model(k->syncer.node), into, NULL, 0))
-		start_sync(k, name, into, task_id);
+		start_repo_sync(k, name, into, task_id);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_repo_sync_timer(uv_timer_t *timer)
 {
 	struct repo_syncer *k = timer->data;
 	const struct model *m = cluster_node_model(k->syncer.node);
@@ -197,17 +198,17 @@ static void on_timer(uv_timer_t *timer)
 
 	/* A new leader makes its own syncs. */
 	for (struct sync_job *c = k->syncs; c; c = c->next)
-		if (!leads || !is_sync_wanted(m, c))
-			cancel_sync(c);
+		if (!leads || !is_repo_sync_wanted(m, c))
+			cancel_repo_sync(c);
 	for (size_t i = 0; leads && i < s->n_tasks; i++)
 		if (s->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC &&
 		    s->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-			start_sync_if_idle(k, s->tasks[i]->repository, s->tasks[i]->into, s->tasks[i]->id);
+			start_repo_sync_if_idle(k, s->tasks[i]->repository, s->tasks[i]->into, s->tasks[i]->id);
 	for (size_t i = 0; leads && i < s->n_repositories; i++) {
 		const Gantry__Repository *r = s->repositories[i];
 
-		if (r->sync && is_sync_due(r->sync) && !model_repository_sync_task(m, r->name, r->sync->into))
-			start_sync_if_idle(k, r->name, r->sync->into, 0);
+		if (r->sync && is_repo_sync_due(r->sync) && !model_repository_sync_task(m, r->name, r->sync->into))
+			start_repo_sync_if_idle(k, r->name, r->sync->into, 0);
 	}
 }
 
@@ -215,7 +216,7 @@ struct repo_syncer *repo_syncer_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct repo_syncer *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->syncer, loop, node, POLL_MS, on_timer);
+	controller_start(&k->syncer, loop, node, POLL_MS, on_repo_sync_timer);
 	return k;
 }
 
@@ -223,7 +224,7 @@ void repo_syncer_close(struct repo_syncer *k, void (*on_closed)(void *data), voi
 {
 	controller_close(&k->syncer, on_closed, data);
 	for (struct sync_job *c = k->syncs; c; c = c->next)
-		cancel_sync(c);
+		cancel_repo_sync(c);
 }
 
 void repo_syncer_free(struct repo_syncer *k)

@@ -26,7 +26,7 @@ static const struct model *current_model(const struct restore_tester *k)
 	return cluster_node_model(k->controller.node);
 }
 
-static void on_test_ended(void *data, const Gantry__CommandResult *result)
+static void on_restore_test_ended(void *data, const Gantry__CommandResult *result)
 {
 	/* The restore test may have ended in another way, or under another leader. */
 	if (result->status != STATUS(OK))
@@ -45,12 +45,12 @@ static void end_restore_test(struct restore_tester *k, const char *reason, bool 
 	body.begun_ms = k->begun_ms;
 	body.reason = (char *)reason;
 	body.again = again;
-	cluster_node_propose(k->controller.node, &command, on_test_ended, NULL);
+	cluster_node_propose(k->controller.node, &command, on_restore_test_ended, NULL);
 }
 
 /* ---- the restore ------------------------------------------------------------------- */
 
-static void on_proposed(void *data, const Gantry__CommandResult *result)
+static void on_test_restore_proposed(void *data, const Gantry__CommandResult *result)
 {
 	struct restore_tester *k = data;
 	/* Such as a pool that no longer exists. Other refusals come from the cluster's present state. */
@@ -60,7 +60,7 @@ static void on_proposed(void *data, const Gantry__CommandResult *result)
 		end_restore_test(k, result->text, !lost);
 }
 
-static void propose_restore(struct restore_tester *k, const Gantry__Backup *b)
+static void propose_test_restore(struct restore_tester *k, const Gantry__Backup *b)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	uint8_t random[64];
@@ -77,14 +77,14 @@ static void propose_restore(struct restore_tester *k, const Gantry__Backup *b)
 		command.body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		/* Only the leader of this epoch may test backups. */
 		command.epoch = current_model(k)->state->applied_epoch;
-		cluster_node_propose(k->controller.node, &command, on_proposed, k);
+		cluster_node_propose(k->controller.node, &command, on_test_restore_proposed, k);
 		gantry__cmd_backup_restore__free_unpacked(command.backup_restore, NULL);
 	}
 }
 
 /* ---- the question -------------------------------------------------------------------- */
 
-static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_test_backup_query_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct restore_tester *k = data;
 
@@ -92,13 +92,13 @@ static void on_job_exit(void *data, int rc, const Gantry__BackupStep *last, cons
 	if (!k->controller.on_closed && rc < 0)
 		end_restore_test(k, err->text, false);
 	else if (!k->controller.on_closed)
-		propose_restore(k, last->backup);
+		propose_test_restore(k, last->backup);
 	controller_job_ended(&k->controller);
 }
 
-static void query_backup(struct restore_tester *k, const Gantry__BackupRecord *r)
+static void query_backup_for_restore_test(struct restore_tester *k, const Gantry__BackupRecord *r)
 {
-	static const struct backup_program_callbacks callbacks = {.on_end = on_job_exit};
+	static const struct backup_program_callbacks callbacks = {.on_end = on_test_backup_query_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
 	struct err err = {0};
@@ -115,7 +115,7 @@ static void query_backup(struct restore_tester *k, const Gantry__BackupRecord *r
 		end_restore_test(k, err.text, true);
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_restore_tester_timer(uv_timer_t *timer)
 {
 	struct restore_tester *k = timer->data;
 	const Gantry__Domain *d =
@@ -127,7 +127,7 @@ static void on_timer(uv_timer_t *timer)
 	snprintf(k->uuid, sizeof(k->uuid), "%s", d->spec->uuid);
 	k->begun_ms = d->restore_test->begun_ms;
 	if (r)
-		query_backup(k, r);
+		query_backup_for_restore_test(k, r);
 	else
 		end_restore_test(k, "its backups were deleted", true);
 }
@@ -136,7 +136,7 @@ struct restore_tester *restore_tester_new(uv_loop_t *loop, struct cluster_node *
 {
 	struct restore_tester *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_timer);
+	controller_start(&k->controller, loop, node, POLL_MS, on_restore_tester_timer);
 	return k;
 }
 

@@ -44,7 +44,7 @@ struct role_controller {
 	Gantry__HostProblem problem;
 };
 
-static const struct node *get_node(const struct role_controller *k)
+static const struct node *get_role_controller_node(const struct role_controller *k)
 {
 	return cluster_node_core(k->controller.node);
 }
@@ -67,15 +67,15 @@ static void fail_role_change(struct role_controller *k, const char *why)
 	k->due_ms = now_ms(k) + AGAIN_MS;
 }
 
-static void on_quorum_info(void *data, const struct quorum_info *info)
+static void ignore_quorum_info(void *data, const struct quorum_info *info)
 {
 }
 
-static void set_step(struct role_controller *k, enum step step)
+static void set_role_change_step(struct role_controller *k, enum step step)
 {
 	k->step = step;
 	if (step != STEP_NONE && !k->corosync)
-		k->corosync = quorum_link_new(k->controller.loop, on_quorum_info, k);
+		k->corosync = quorum_link_new(k->controller.loop, ignore_quorum_info, k);
 	else if (step == STEP_NONE && k->corosync)
 		quorum_link_close(TAKE_PTR(k->corosync));
 }
@@ -89,13 +89,13 @@ static void finish_role_change(struct role_controller *k, const char *role)
 
 /* ---- the worker's file */
 
-static int write_file(struct role_controller *k, struct err *err)
+static int write_worker_file(struct role_controller *k, struct err *err)
 {
-	const Gantry__ClusterModel *s = node_model(get_node(k))->state;
+	const Gantry__ClusterModel *s = node_model(get_role_controller_node(k))->state;
 	struct buf text = {0};
 	int rc = 0;
 
-	if (!worker_file_render(s, node_id(get_node(k)), &text))
+	if (!worker_file_render(s, node_id(get_role_controller_node(k)), &text))
 		rc = err_set(err, EAGAIN, "this host knows no member that it could follow");
 	else if (strcmp(buf_str(&text), buf_str(&k->written)) != 0 &&
 		 !atomic_file_has_content(PATH_WORKER, buf_str(&text)))
@@ -131,7 +131,7 @@ int role_controller_prepare(struct worker_file *ret, struct err *err)
 
 /* ---- starting and stopping corosync */
 
-static void on_command(void *data, const struct subprocess_result *result)
+static void on_corosync_command_exit(void *data, const struct subprocess_result *result)
 {
 	struct role_controller *k = data;
 	struct err err = {0};
@@ -144,15 +144,15 @@ static void on_command(void *data, const struct subprocess_result *result)
 		err_prefix(&err, -EIO, "it cannot become a member, because corosync does not start");
 		fail_role_change(k, err.text);
 		k->due_ms = k->ring_until_ms;
-		set_step(k, STEP_STOP);
+		set_role_change_step(k, STEP_STOP);
 	}
 	controller_job_ended(&k->controller);
 }
 
-static int run_command(struct role_controller *k, const char *const *argv, struct err *err)
+static int run_corosync_service_command(struct role_controller *k, const char *const *argv, struct err *err)
 {
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = COMMAND_MS};
-	int rc = subprocess_run(k->controller.loop, &options, on_command, k, &k->command, err);
+	int rc = subprocess_run(k->controller.loop, &options, on_corosync_command_exit, k, &k->command, err);
 
 	k->controller.jobs += rc == 0;
 	return rc;
@@ -169,13 +169,13 @@ static int stop_corosync(struct role_controller *k, struct err *err)
 	if (rc < 0)
 		return rc;
 	if (k->step != STEP_STOPPED || quorum_link_info(k->corosync).known) {
-		rc = run_command(k, has_systemd() ? by_systemd : by_itself, err);
-		set_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
+		rc = run_corosync_service_command(k, has_systemd() ? by_systemd : by_itself, err);
+		set_role_change_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
 		return rc;
 	}
 	rc = atomic_file_delete(PATH_COROSYNC_AUTHKEY, err);
 	if (rc == 0)
-		set_step(k, STEP_NONE);
+		set_role_change_step(k, STEP_NONE);
 	return rc;
 }
 
@@ -185,23 +185,24 @@ static int start_corosync(struct role_controller *k, const Gantry__CtlJoined *fi
 	static const char *const argv[] = {"systemctl", "restart", "corosync", NULL};
 	int rc;
 
-	set_step(k, STEP_STOP);
+	set_role_change_step(k, STEP_STOP);
 	rc = atomic_file_write(PATH_COROSYNC_AUTHKEY, files->authkey.data, files->authkey.len, 0400, err);
 	if (rc == 0)
 		rc = atomic_file_write(PATH_COROSYNC_CONF, files->corosync_conf, strlen(files->corosync_conf), 0644,
 				       err);
 	if (rc == 0 && has_systemd())
-		rc = run_command(k, argv, err);
+		rc = run_corosync_service_command(k, argv, err);
 	if (rc < 0)
 		return rc;
-	set_step(k, STEP_RING);
+	set_role_change_step(k, STEP_RING);
 	k->ring_until_ms = now_ms(k) + RING_MS;
 	return 0;
 }
 
 /* ---- promotion */
 
-static void on_member_files(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply, const char *text)
+static void on_member_files_reply(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply,
+				  const char *text)
 {
 	struct role_controller *k = data;
 	struct err err = {0};
@@ -223,7 +224,8 @@ static void on_member_files(void *data, uint32_t node_id, int rc, const Gantry__
 /* Asks the member that this worker follows, which is current. */
 static void request_member_files(struct role_controller *k)
 {
-	const Gantry__Host *member = model_host_by_node(node_model(get_node(k)), node_upstream_member(get_node(k)));
+	const Gantry__Host *member = model_host_by_node(node_model(get_role_controller_node(k)),
+							node_upstream_member(get_role_controller_node(k)));
 	Gantry__CtlMessage query = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMemberFiles body = GANTRY__CTL_MEMBER_FILES__INIT;
 
@@ -253,7 +255,7 @@ static int promote_to_member(struct role_controller *k, struct err *err)
 	}
 	if (now_ms(k) < k->ring_until_ms)
 		return 0;
-	set_step(k, STEP_STOP);
+	set_role_change_step(k, STEP_STOP);
 	if (ring.known)
 		return err_set(err, ETIMEDOUT,
 			       "it cannot become a member, because its corosync does not reach the members: open UDP "
@@ -265,26 +267,29 @@ static int promote_to_member(struct role_controller *k, struct err *err)
 /* ---- the timer */
 
 /* An administrator may take a promotion back before it is complete. */
-static bool is_promoted(const struct role_controller *k)
+static bool is_host_promoted(const struct role_controller *k)
 {
-	const Gantry__Host *own = model_host_by_node(node_model(get_node(k)), node_id(get_node(k)));
+	const Gantry__Host *own =
+		model_host_by_node(node_model(get_role_controller_node(k)), node_id(get_role_controller_node(k)));
 
-	return cluster_node_role_changed(k->controller.node) && own && derived_is_member(own) && !own->demoting;
+	return cluster_node_role_changed(k->controller.node) && own && derived_is_corosync_member(own) &&
+	       !own->demoting;
 }
 
-static int reconcile_worker(struct role_controller *k, struct err *err)
+static int reconcile_worker_role(struct role_controller *k, struct err *err)
 {
 	int rc = 0;
 
-	if (node_is_current(get_node(k)) && k->written_index != node_model(get_node(k))->state->applied_index)
-		rc = write_file(k, err);
-	if (rc < 0 || is_promoted(k))
+	if (node_is_current(get_role_controller_node(k)) &&
+	    k->written_index != node_model(get_role_controller_node(k))->state->applied_index)
+		rc = write_worker_file(k, err);
+	if (rc < 0 || is_host_promoted(k))
 		return rc < 0 ? rc : promote_to_member(k, err);
 	k->why[0] = '\0';
 	return k->step == STEP_NONE ? 0 : stop_corosync(k, err);
 }
 
-static void reconcile_role(uv_timer_t *timer)
+static void reconcile_host_role(uv_timer_t *timer)
 {
 	struct role_controller *k = timer->data;
 	struct err err = {0};
@@ -292,10 +297,10 @@ static void reconcile_role(uv_timer_t *timer)
 
 	if (k->changed || k->command || k->querying || now_ms(k) < k->due_ms)
 		return;
-	if (node_is_worker(get_node(k))) {
-		rc = reconcile_worker(k, &err);
+	if (node_is_worker(get_role_controller_node(k))) {
+		rc = reconcile_worker_role(k, &err);
 	} else if (cluster_node_role_changed(k->controller.node)) {
-		rc = write_file(k, &err);
+		rc = write_worker_file(k, &err);
 		if (rc == 0)
 			finish_role_change(k, "worker");
 		else
@@ -315,31 +320,31 @@ struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node
 {
 	struct role_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, reconcile_role);
+	controller_start(&k->controller, loop, node, POLL_MS, reconcile_host_role);
 	k->on_changed = on_changed;
 	k->data = data;
-	k->client = membership_client_new(loop, on_member_files, k);
+	k->client = membership_client_new(loop, on_member_files_reply, k);
 	k->controller.jobs++; /* until the questions are closed */
 	gantry__host_problem__init(&k->problem);
 	k->problem.kind = (char *)"role";
 	k->problem.text = k->why;
 	k->problem.remedy =
 		(char *)"remove the cause, and the host tries again; see the journals of clusterd and corosync";
-	if (node_is_worker(get_node(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
-		set_step(k, STEP_STOP);
+	if (node_is_worker(get_role_controller_node(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
+		set_role_change_step(k, STEP_STOP);
 	return k;
 }
 
-static void on_client_closed(void *data)
+static void on_membership_client_closed(void *data)
 {
 	controller_job_ended(&((struct role_controller *)data)->controller);
 }
 
 void role_controller_close(struct role_controller *k, void (*on_closed)(void *data), void *data)
 {
-	set_step(k, STEP_NONE);
+	set_role_change_step(k, STEP_NONE);
 	controller_close(&k->controller, on_closed, data);
-	membership_client_close(k->client, on_client_closed, k);
+	membership_client_close(k->client, on_membership_client_closed, k);
 	if (k->command)
 		subprocess_cancel(k->command);
 }

@@ -42,7 +42,7 @@ struct usage_store {
 
 /* ---- in the thread */
 
-static int open_file(struct usage_store *store, struct err *err)
+static int open_usage_db_file(struct usage_store *store, struct err *err)
 {
 	/* SQLite would let everybody read it. No other descriptor of the file is open now, whose lock this would end.
 	 */
@@ -55,7 +55,7 @@ static int open_file(struct usage_store *store, struct err *err)
 	return usage_db_open(store->path, &store->db, err);
 }
 
-static int check_free_space(const struct usage_store *store, struct err *err)
+static int check_usage_db_free_space(const struct usage_store *store, struct err *err)
 {
 	struct statvfs fs;
 
@@ -65,7 +65,7 @@ static int check_free_space(const struct usage_store *store, struct err *err)
 		       store->free_bytes >> 20);
 }
 
-static void quarantine_db_file(const struct usage_store *store, struct err *err)
+static void quarantine_usage_db_file(const struct usage_store *store, struct err *err)
 {
 	_cleanup_free_ char *aside = str_printf("%s.damaged", store->path), *wal = str_printf("%s-wal", store->path);
 
@@ -74,14 +74,14 @@ static void quarantine_db_file(const struct usage_store *store, struct err *err)
 		err_prefix(err, 0, "it is damaged, and was moved to %s", aside);
 }
 
-static void run_job(uv_work_t *w)
+static void run_usage_db_job(uv_work_t *w)
 {
 	struct usage_store *store = w->data;
 	struct queued *q = store->current;
 	uint64_t now_s = (uint64_t)time(NULL);
 
-	q->rc = store->db ? 0 : open_file(store, &q->err);
-	if (q->rc == 0 && q->job.kind != USAGE_JOB_READ && (q->rc = check_free_space(store, &q->err)) < 0)
+	q->rc = store->db ? 0 : open_usage_db_file(store, &q->err);
+	if (q->rc == 0 && q->job.kind != USAGE_JOB_READ && (q->rc = check_usage_db_free_space(store, &q->err)) < 0)
 		return;
 	if (q->rc == 0)
 		q->rc = q->job.run(q->job.data, store->db, now_s, &q->err);
@@ -96,10 +96,10 @@ static void run_job(uv_work_t *w)
 	q->lost = true;
 	usage_db_close(TAKE_PTR(store->db));
 	if (q->rc == -EBADMSG)
-		quarantine_db_file(store, &q->err);
+		quarantine_usage_db_file(store, &q->err);
 }
 
-static void close_file(uv_work_t *w)
+static void close_usage_db_file(uv_work_t *w)
 {
 	struct usage_store *store = w->data;
 
@@ -110,19 +110,19 @@ static void close_file(uv_work_t *w)
 
 /* ---- on the loop */
 
-static void on_file_closed(uv_work_t *w, int status)
+static void on_usage_db_closed(uv_work_t *w, int status)
 {
 	struct usage_store *store = w->data;
 
 	store->on_closed(store->closed_data);
 }
 
-static size_t *queued_job_count(struct usage_store *store, enum usage_job_kind kind)
+static size_t *queued_usage_job_count(struct usage_store *store, enum usage_job_kind kind)
 {
 	return kind == USAGE_JOB_READ ? &store->n_reads : &store->n_writes;
 }
 
-static void note_result(struct usage_store *store, struct queued *q)
+static void note_usage_db_result(struct usage_store *store, struct queued *q)
 {
 	if (q->rc < 0)
 		err_prefix(&q->err, q->rc, "%s", store->path);
@@ -134,18 +134,18 @@ static void note_result(struct usage_store *store, struct queued *q)
 	store->error = q->err;
 }
 
-static void on_job_done(uv_work_t *w, int status);
+static void on_usage_db_job_done(uv_work_t *w, int status);
 
-static void start_next_job(struct usage_store *store)
+static void start_next_usage_db_job(struct usage_store *store)
 {
 	store->current = store->head;
 	if (store->head)
-		uv_queue_work(store->loop, &store->work, run_job, on_job_done);
+		uv_queue_work(store->loop, &store->work, run_usage_db_job, on_usage_db_job_done);
 	else if (store->on_closed)
-		uv_queue_work(store->loop, &store->work, close_file, on_file_closed);
+		uv_queue_work(store->loop, &store->work, close_usage_db_file, on_usage_db_closed);
 }
 
-static void on_job_done(uv_work_t *w, int status)
+static void on_usage_db_job_done(uv_work_t *w, int status)
 {
 	struct usage_store *store = w->data;
 	struct queued *q = store->head;
@@ -153,9 +153,9 @@ static void on_job_done(uv_work_t *w, int status)
 	store->head = q->next;
 	if (!store->head)
 		store->tail = &store->head;
-	--*queued_job_count(store, q->job.kind);
-	note_result(store, q);
-	start_next_job(store);
+	--*queued_usage_job_count(store, q->job.kind);
+	note_usage_db_result(store, q);
+	start_next_usage_db_job(store);
 	q->job.done(q->job.data, q->rc, &q->err);
 	free(q);
 }
@@ -166,17 +166,17 @@ bool usage_store_queue_job(struct usage_store *store, const struct usage_job *jo
 	struct queued *q;
 
 	if (store->on_closed ||
-	    *queued_job_count(store, job->kind) == (reads ? LIMIT_USAGE_QUERIES : LIMIT_USAGE_WRITES)) {
+	    *queued_usage_job_count(store, job->kind) == (reads ? LIMIT_USAGE_QUERIES : LIMIT_USAGE_WRITES)) {
 		store->losses += !reads;
 		return false;
 	}
-	++*queued_job_count(store, job->kind);
+	++*queued_usage_job_count(store, job->kind);
 	q = mem_alloc(sizeof(*q));
 	q->job = *job;
 	*store->tail = q;
 	store->tail = &q->next;
 	if (store->head == q)
-		start_next_job(store);
+		start_next_usage_db_job(store);
 	return true;
 }
 
@@ -207,7 +207,7 @@ void usage_store_close(struct usage_store *store, void (*on_closed)(void *data),
 	store->on_closed = on_closed;
 	store->closed_data = data;
 	if (!store->head)
-		start_next_job(store);
+		start_next_usage_db_job(store);
 }
 
 void usage_store_free(struct usage_store *store)

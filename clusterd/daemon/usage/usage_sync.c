@@ -61,47 +61,47 @@ struct usage_sync {
 
 /* ---- new samples */
 
-static bool is_worker(const struct usage_sync *sync)
+static bool is_worker_host(const struct usage_sync *sync)
 {
 	return node_is_worker(cluster_node_core(sync->node));
 }
 
-static Gantry__UsageSamples *batch_new(void)
+static Gantry__UsageSamples *usage_batch_new(void)
 {
 	return PB_NEW(Gantry__UsageSamples, gantry__usage_samples__init);
 }
 
 /* Appends the samples to *to, which may be NULL. Takes ownership of batch. */
-static void append_samples(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
+static void append_usage_samples(Gantry__UsageSamples **to, Gantry__UsageSamples *batch)
 {
-	*to = *to ?: batch_new();
+	*to = *to ?: usage_batch_new();
 	for (size_t i = 0; i < batch->n_samples; i++)
 		PB_APPEND(*to, samples, batch->samples[i]);
 	batch->n_samples = 0;
 	gantry__usage_samples__free_unpacked(batch, NULL);
 }
 
-static int write_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int write_usage_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	const Gantry__UsageSamples *batch = data;
 
 	return usage_db_add(db, batch->samples, batch->n_samples, err);
 }
 
-static void on_samples_written(void *data, int rc, const struct err *err)
+static void on_usage_samples_written(void *data, int rc, const struct err *err)
 {
 	gantry__usage_samples__free_unpacked(data, NULL);
 }
 
 /* Takes ownership of batch, which may be NULL. */
-static void store_batch(struct usage_sync *sync, Gantry__UsageSamples *batch)
+static void store_usage_batch(struct usage_sync *sync, Gantry__UsageSamples *batch)
 {
-	if (batch && !usage_store_queue_job(
-			     sync->store, &(struct usage_job){USAGE_JOB_ADD, write_samples, on_samples_written, batch}))
+	if (batch && !usage_store_queue_job(sync->store, &(struct usage_job){USAGE_JOB_ADD, write_usage_samples,
+									     on_usage_samples_written, batch}))
 		gantry__usage_samples__free_unpacked(batch, NULL);
 }
 
-static void gossip_samples(struct usage_sync *sync, const Gantry__UsageSamples *batch)
+static void gossip_usage_samples(struct usage_sync *sync, const Gantry__UsageSamples *batch)
 {
 	struct buf packed = {0};
 
@@ -110,7 +110,7 @@ static void gossip_samples(struct usage_sync *sync, const Gantry__UsageSamples *
 	buf_free(&packed);
 }
 
-static void drop_oldest(Gantry__UsageSamples *batch, size_t n)
+static void drop_oldest_usage_samples(Gantry__UsageSamples *batch, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		gantry__usage_sample__free_unpacked(batch->samples[i], NULL);
@@ -119,7 +119,7 @@ static void drop_oldest(Gantry__UsageSamples *batch, size_t n)
 }
 
 /* No host can pull what a worker has measured, so the worker keeps it until it has a member. */
-static void send_unsent(struct usage_sync *sync)
+static void send_unsent_usage_samples(struct usage_sync *sync)
 {
 	size_t turns = 1 + cluster_node_model(sync->node)->state->n_hosts / WORKERS_PER_TICK;
 	Gantry__UsageSamples part;
@@ -128,19 +128,19 @@ static void send_unsent(struct usage_sync *sync)
 	if (!sync->unsent || !sync->unsent->n_samples)
 		return;
 	if (sync->unsent->n_samples > LIMIT_USAGE_HELD)
-		drop_oldest(sync->unsent, sync->unsent->n_samples - LIMIT_USAGE_HELD);
+		drop_oldest_usage_samples(sync->unsent, sync->unsent->n_samples - LIMIT_USAGE_HELD);
 	if (!node_is_current(cluster_node_core(sync->node)) || (sync->ticks + cluster_node_id(sync->node)) % turns)
 		return;
 	part = *sync->unsent;
 	part.n_samples = part.n_samples < LIMIT_USAGE_MESSAGE ? part.n_samples : LIMIT_USAGE_MESSAGE;
-	gossip_samples(sync, &part);
-	drop_oldest(sync->unsent, part.n_samples);
+	gossip_usage_samples(sync, &part);
+	drop_oldest_usage_samples(sync->unsent, part.n_samples);
 }
 
-static void publish_samples(struct usage_sync *sync, Gantry__UsageSample *const *samples, size_t n)
+static void publish_usage_samples(struct usage_sync *sync, Gantry__UsageSample *const *samples, size_t n)
 {
 	const struct model *model = cluster_node_model(sync->node);
-	Gantry__UsageSamples *batch = batch_new();
+	Gantry__UsageSamples *batch = usage_batch_new();
 	uint64_t host = usage_object_of_host(model->state->cluster_uuid, cluster_node_host(sync->node));
 
 	for (size_t i = 0; i < n; i++) {
@@ -152,12 +152,12 @@ static void publish_samples(struct usage_sync *sync, Gantry__UsageSample *const 
 				  usage_sample_new(d ? usage_object_of_domain(d->spec->uuid, d->created_ms) : host,
 						   samples[i]->time_s, &used));
 	}
-	if (is_worker(sync)) {
-		append_samples(&sync->unsent, batch);
+	if (is_worker_host(sync)) {
+		append_usage_samples(&sync->unsent, batch);
 		return;
 	}
-	gossip_samples(sync, batch);
-	store_batch(sync, batch);
+	gossip_usage_samples(sync, batch);
+	store_usage_batch(sync, batch);
 }
 
 void usage_sync_add_local(struct usage_sync *sync, const Gantry__UsageSamples *samples)
@@ -167,30 +167,31 @@ void usage_sync_add_local(struct usage_sync *sync, const Gantry__UsageSamples *s
 	for (size_t at = 0; at < samples->n_samples; at += LIMIT_USAGE_MESSAGE) {
 		size_t left = samples->n_samples - at;
 
-		publish_samples(sync, samples->samples + at, left < LIMIT_USAGE_MESSAGE ? left : LIMIT_USAGE_MESSAGE);
+		publish_usage_samples(sync, samples->samples + at,
+				      left < LIMIT_USAGE_MESSAGE ? left : LIMIT_USAGE_MESSAGE);
 	}
 }
 
 void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
 {
 	const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sender);
-	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker(sync)
+	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker_host(sync)
 					      ? NULL
 					      : gantry__usage_samples__unpack(NULL, len, data);
 
 	if (!batch || !host || !host->worker) {
-		store_batch(sync, batch);
+		store_usage_batch(sync, batch);
 		return;
 	}
 	/* The store's queue has no capacity for a job from each worker. */
-	append_samples(&sync->gathered, batch);
+	append_usage_samples(&sync->gathered, batch);
 	if (sync->gathered->n_samples >= LIMIT_USAGE_MESSAGE)
-		store_batch(sync, TAKE_PTR(sync->gathered));
+		store_usage_batch(sync, TAKE_PTR(sync->gathered));
 }
 
 /* ---- the end of a pull */
 
-static const struct peer *find_peer(const struct usage_sync *sync, uint32_t node_id)
+static const struct peer *find_usage_sync_peer(const struct usage_sync *sync, uint32_t node_id)
 {
 	for (size_t i = 0; i < sync->n_peers; i++)
 		if (sync->peers[i].node_id == node_id)
@@ -198,16 +199,16 @@ static const struct peer *find_peer(const struct usage_sync *sync, uint32_t node
 	return NULL;
 }
 
-static void on_tick(uv_timer_t *timer);
+static void on_usage_sync_tick(uv_timer_t *timer);
 
-static void on_timer_closed(uv_handle_t *handle)
+static void on_usage_sync_timer_closed(uv_handle_t *handle)
 {
 	struct usage_sync *sync = handle->data;
 
 	sync->on_closed(sync->closed_data);
 }
 
-static void drop_messages(struct pull *p)
+static void drop_usage_pull_messages(struct pull *p)
 {
 	if (p->request)
 		gantry__ctl_usage_pull__free_unpacked(TAKE_PTR(p->request), NULL);
@@ -216,10 +217,10 @@ static void drop_messages(struct pull *p)
 }
 
 /* Closes the connection. Called again when that is done, and when a job of the pull has ended. */
-static void end_pull(struct usage_sync *sync)
+static void end_usage_pull(struct usage_sync *sync)
 {
 	struct pull *p = &sync->pull;
-	struct peer *peer = (struct peer *)find_peer(sync, p->node_id);
+	struct peer *peer = (struct peer *)find_usage_sync_peer(sync, p->node_id);
 	bool complete = p->complete && p->losses == usage_store_losses(sync->store);
 
 	if (p->conn && !p->ended)
@@ -231,46 +232,46 @@ static void end_pull(struct usage_sync *sync)
 		peer->due_ms = uv_now(sync->loop) + (!complete ? RETRY_MS : peer->pulled ? REGULAR_MS : SECOND_MS);
 		peer->pulled |= complete;
 	}
-	drop_messages(p);
+	drop_usage_pull_messages(p);
 	tls_context_free(p->tls);
 	*p = (struct pull){0};
 	if (sync->on_closed)
-		uv_close((uv_handle_t *)&sync->timer, on_timer_closed);
+		uv_close((uv_handle_t *)&sync->timer, on_usage_sync_timer_closed);
 	else
-		uv_timer_start(&sync->timer, on_tick, REST_MS, TICK_MS);
+		uv_timer_start(&sync->timer, on_usage_sync_tick, REST_MS, TICK_MS);
 }
 
 /* ---- a pull */
 
-static void start_job(struct usage_sync *sync, const struct usage_job *job)
+static void start_usage_pull_job(struct usage_sync *sync, const struct usage_job *job)
 {
 	if (usage_store_queue_job(sync->store, job))
 		sync->pull.state = PULL_WORKS;
 	else
-		end_pull(sync);
+		end_usage_pull(sync);
 }
 
 /* Returns whether the pull goes on after a job. */
-static bool job_ended(struct usage_sync *sync, int rc)
+static bool finish_usage_pull_job(struct usage_sync *sync, int rc)
 {
 	sync->pull.state = PULL_RESTS;
 	if (rc == 0 && !sync->pull.ended)
 		return true;
-	end_pull(sync);
+	end_usage_pull(sync);
 	return false;
 }
 
-static int compute_digests(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int compute_usage_digests(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	return usage_db_add_digests(db, ((struct usage_sync *)data)->pull.request, err);
 }
 
-static void on_digests_ready(void *data, int rc, const struct err *err)
+static void on_usage_digests_ready(void *data, int rc, const struct err *err)
 {
 	struct usage_sync *sync = data;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
-	if (!job_ended(sync, rc))
+	if (!finish_usage_pull_job(sync, rc))
 		return;
 	m.id = 1;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_PULL;
@@ -280,21 +281,22 @@ static void on_digests_ready(void *data, int rc, const struct err *err)
 	rpc_send_message(sync->pull.conn, FRAME_CTL, &m.base);
 }
 
-static void request_next_range(struct usage_sync *sync)
+static void request_next_usage_range(struct usage_sync *sync)
 {
 	struct pull *p = &sync->pull;
 	const struct usage_tier *tier = &usage_tiers[p->tier];
 	uint64_t now_s = clock_wall_ms() / 1000, back_s = tier->kept_s + tier->step_s;
 
-	drop_messages(p);
+	drop_usage_pull_messages(p);
 	p->request = PB_NEW(Gantry__CtlUsagePull, gantry__ctl_usage_pull__init);
 	p->request->step_s = tier->step_s;
 	p->request->first_s = now_s > back_s ? now_s - back_s : 0;
 	p->request->last_s = p->last_s ? p->last_s : now_s;
-	start_job(sync, &(struct usage_job){USAGE_JOB_READ, compute_digests, on_digests_ready, sync});
+	start_usage_pull_job(sync,
+			     &(struct usage_job){USAGE_JOB_READ, compute_usage_digests, on_usage_digests_ready, sync});
 }
 
-static int merge_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
+static int merge_usage_samples(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	const struct pull *p = &((struct usage_sync *)data)->pull;
 	const Gantry__CtlUsagePulled *got = p->reply->usage_pulled;
@@ -302,31 +304,31 @@ static int merge_samples(void *data, struct usage_db *db, uint64_t now_s, struct
 	return usage_db_merge(db, p->request->step_s, got->samples, got->n_samples, err);
 }
 
-static void on_merged(void *data, int rc, const struct err *err)
+static void on_usage_samples_merged(void *data, int rc, const struct err *err)
 {
 	struct usage_sync *sync = data;
 	struct pull *p = &sync->pull;
 
-	if (!job_ended(sync, rc))
+	if (!finish_usage_pull_job(sync, rc))
 		return;
 	p->last_s = p->reply->usage_pulled->last_s;
 	p->tier += p->last_s == 0;
 	p->complete = p->tier == USAGE_TIERS;
 	if (p->complete)
-		end_pull(sync);
+		end_usage_pull(sync);
 	else
-		uv_timer_start(&sync->timer, on_tick, REST_MS, TICK_MS);
+		uv_timer_start(&sync->timer, on_usage_sync_tick, REST_MS, TICK_MS);
 }
 
-static void on_open(struct rpc_conn *conn, void *data)
+static void on_usage_pull_open(struct rpc_conn *conn, void *data)
 {
 	struct usage_sync *sync = data;
 
 	if (!sync->pull.ended)
-		request_next_range(sync);
+		request_next_usage_range(sync);
 }
 
-static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_usage_pull_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct usage_sync *sync = data;
 	struct pull *p = &sync->pull;
@@ -339,27 +341,29 @@ static void on_frame(struct rpc_conn *conn, const struct frame *frame, void *dat
 		/* A host that cannot read its file has no history. */
 		p->complete =
 			m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR && m->error->status == STATUS(FAILED);
-		end_pull(sync);
+		end_usage_pull(sync);
 	} else if (m->usage_pulled->n_samples == 0) {
-		on_merged(sync, 0, NULL);
+		on_usage_samples_merged(sync, 0, NULL);
 	} else {
-		start_job(sync, &(struct usage_job){USAGE_JOB_MERGE, merge_samples, on_merged, sync});
+		start_usage_pull_job(
+			sync, &(struct usage_job){USAGE_JOB_MERGE, merge_usage_samples, on_usage_samples_merged, sync});
 	}
 }
 
-static void on_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_usage_pull_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct usage_sync *sync = data;
 
 	if (rc < 0 && !sync->pull.ended)
 		log_info("usage history of node %u: %s", sync->pull.node_id, err->text);
 	sync->pull.conn = NULL;
-	end_pull(sync);
+	end_usage_pull(sync);
 }
 
-static void start_pull(struct usage_sync *sync, const Gantry__Host *host)
+static void start_usage_pull(struct usage_sync *sync, const Gantry__Host *host)
 {
-	static const struct rpc_callbacks callbacks = {.on_open = on_open, .on_frame = on_frame, .on_close = on_close};
+	static const struct rpc_callbacks callbacks = {
+		.on_open = on_usage_pull_open, .on_frame = on_usage_pull_frame, .on_close = on_usage_pull_close};
 	struct pull *p = &sync->pull;
 	struct err err = {0};
 
@@ -368,7 +372,7 @@ static void start_pull(struct usage_sync *sync, const Gantry__Host *host)
 	if (tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err) < 0 ||
 	    rpc_connect_tls(sync->loop, host->address, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
 			    &callbacks, sync, &p->conn, &err) < 0)
-		on_close(NULL, -1, &err, sync);
+		on_usage_pull_close(NULL, -1, &err, sync);
 }
 
 /* ---- when to pull */
@@ -377,9 +381,9 @@ static struct clog_status current_members(const struct usage_sync *sync)
 {
 	struct clog_status st;
 
-	node_log_status(cluster_node_core(sync->node), &st);
+	node_clog_status(cluster_node_core(sync->node), &st);
 	/* A worker has no history, and pulls nothing. */
-	if (is_worker(sync))
+	if (is_worker_host(sync))
 		st.n_members = 0;
 	return st;
 }
@@ -394,7 +398,7 @@ void usage_sync_update_members(struct usage_sync *sync)
 	size_t n = 0;
 
 	for (size_t i = 0; i < st.n_members && n < LIMIT_MEMBERS; i++) {
-		const struct peer *known = find_peer(sync, st.members[i]);
+		const struct peer *known = find_usage_sync_peer(sync, st.members[i]);
 
 		if (st.members[i] != cluster_node_id(sync->node))
 			peers[n++] = known ? *known : (struct peer){.node_id = st.members[i]};
@@ -409,25 +413,25 @@ void usage_sync_update_members(struct usage_sync *sync)
 	sync->losses = usage_store_losses(sync->store);
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_usage_sync_tick(uv_timer_t *timer)
 {
 	struct usage_sync *sync = timer->data;
 	struct pull *p = &sync->pull;
 	uint64_t now = uv_now(sync->loop);
 
-	send_unsent(sync);
-	store_batch(sync, TAKE_PTR(sync->gathered));
+	send_unsent_usage_samples(sync);
+	store_usage_batch(sync, TAKE_PTR(sync->gathered));
 	usage_sync_update_members(sync);
-	if (p->node_id &&
-	    (!find_peer(sync, p->node_id) || (p->state == PULL_REQUESTED && now - p->requested_ms > REPLY_MS)))
-		end_pull(sync);
+	if (p->node_id && (!find_usage_sync_peer(sync, p->node_id) ||
+			   (p->state == PULL_REQUESTED && now - p->requested_ms > REPLY_MS)))
+		end_usage_pull(sync);
 	else if (p->node_id && p->state == PULL_RESTS && !p->ended)
-		request_next_range(sync);
+		request_next_usage_range(sync);
 	for (size_t i = 0; !p->node_id && i < sync->n_peers; i++) {
 		const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sync->peers[i].node_id);
 
 		if (host && now >= sync->peers[i].due_ms)
-			start_pull(sync, host);
+			start_usage_pull(sync, host);
 	}
 }
 
@@ -441,7 +445,7 @@ char *usage_sync_gap_reason(const struct usage_sync *sync)
 	if (!node_is_current(cluster_node_core(sync->node)))
 		return str_printf("%s has no quorum, and lacks the newest measurements of other hosts", host);
 	for (size_t i = 0; i < st.n_members; i++) {
-		const struct peer *peer = find_peer(sync, st.members[i]);
+		const struct peer *peer = find_usage_sync_peer(sync, st.members[i]);
 
 		if (st.members[i] != cluster_node_id(sync->node) &&
 		    (!peer || !peer->pulled || sync->losses != usage_store_losses(sync->store)))
@@ -461,7 +465,7 @@ struct usage_sync *usage_sync_new(uv_loop_t *loop, struct cluster_node *node, st
 	sync->store = store;
 	uv_timer_init(loop, &sync->timer);
 	sync->timer.data = sync;
-	uv_timer_start(&sync->timer, on_tick, TICK_MS, TICK_MS);
+	uv_timer_start(&sync->timer, on_usage_sync_tick, TICK_MS, TICK_MS);
 	return sync;
 }
 
@@ -470,8 +474,8 @@ void usage_sync_close(struct usage_sync *sync, void (*on_closed)(void *data), vo
 	sync->on_closed = on_closed;
 	sync->closed_data = data;
 	uv_timer_stop(&sync->timer);
-	store_batch(sync, TAKE_PTR(sync->gathered));
-	end_pull(sync);
+	store_usage_batch(sync, TAKE_PTR(sync->gathered));
+	end_usage_pull(sync);
 }
 
 void usage_sync_free(struct usage_sync *sync)

@@ -34,6 +34,7 @@ struct filter_tap *port_filter__find_tap(const struct port_filter *f, uint32_t i
 
 /* Writes the rules into the program's maps. ifindexes[i] belongs to ports[i]; 0: it has no tap. -EINVAL: the goals are
  * inconsistent; -E2BIG: they have too many rule sets, rules or peers; otherwise the errno of bpf(2). */
-int filter_write__update_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
-			      const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err);
-void filter_write__free(struct filter_rows *rows);
+int filter_write__update_bpf_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
+				  const struct filter_port *ports, const uint32_t *ifindexes, size_t n,
+				  struct err *err);
+void filter_write__free_map_rows(struct filter_rows *rows);

@@ -23,7 +23,7 @@ struct reader {
 };
 
 /* False: there are no more rows, and the reader is freed. */
-static bool read_map_entry(struct reader *r, void *key, void *value)
+static bool read_next_bpf_map_entry(struct reader *r, void *key, void *value)
 {
 	if (!r->begun) {
 		r->keys = mem_alloc(BATCH_ROWS * r->key_size);
@@ -62,10 +62,10 @@ void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint
 
 	for (size_t i = 0; i < f->n_taps; i++)
 		flow_log_track_domain(log, f->taps[i].uuid, now_ms);
-	while (read_map_entry(&flows, &flow, &count))
+	while (read_next_bpf_map_entry(&flows, &flow, &count))
 		if ((tap = port_filter__find_tap(f, flow.ifindex)))
 			flow_log_add(log, tap->uuid, &flow, count, now_ms);
-	while (read_map_entry(&counters, &counter, &count))
+	while (read_next_bpf_map_entry(&counters, &counter, &count))
 		if ((tap = port_filter__find_tap(f, counter.ifindex)))
 			flow_log_count_hits(log, tap->uuid, &counter, count, now_ms);
 	flow_log_trim(log, now_ms);
@@ -74,12 +74,12 @@ void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint
 /* ---- connections ---- */
 
 /* The clock of the program. */
-static uint32_t now_s(void)
+static uint32_t firewall_clock_seconds(void)
 {
 	return (uint32_t)(clock_ns(CLOCK_MONOTONIC_COARSE) / 1000000000);
 }
 
-static uint32_t *resolve_ifindexes(char *const *taps, size_t n)
+static uint32_t *resolve_tap_ifindexes(char *const *taps, size_t n)
 {
 	uint32_t *ifindexes = mem_alloc((n + 1) * sizeof(*ifindexes));
 
@@ -92,13 +92,13 @@ Gantry__MigrationConnections *port_filter_export_conntrack(struct port_filter *f
 							   size_t most)
 {
 	Gantry__MigrationConnections *list = PB_NEW(Gantry__MigrationConnections, gantry__migration_connections__init);
-	_cleanup_free_ uint32_t *ifindexes = resolve_ifindexes(taps, n);
+	_cleanup_free_ uint32_t *ifindexes = resolve_tap_ifindexes(taps, n);
 	struct filter_connection_key key;
 	struct filter_connection value;
 	struct reader reader = {f->connections, sizeof(key), sizeof(value)};
-	const uint32_t now = now_s();
+	const uint32_t now = firewall_clock_seconds();
 
-	while (read_map_entry(&reader, &key, &value)) {
+	while (read_next_bpf_map_entry(&reader, &key, &value)) {
 		Gantry__MigrationConnection *c;
 		size_t nic = 0;
 
@@ -124,8 +124,8 @@ Gantry__MigrationConnections *port_filter_export_conntrack(struct port_filter *f
 void port_filter_import_conntrack(struct port_filter *f, char *const *taps, size_t n,
 				  const Gantry__MigrationConnections *list)
 {
-	_cleanup_free_ uint32_t *ifindexes = resolve_ifindexes(taps, n);
-	const uint32_t now = now_s();
+	_cleanup_free_ uint32_t *ifindexes = resolve_tap_ifindexes(taps, n);
+	const uint32_t now = firewall_clock_seconds();
 
 	for (size_t i = 0; i < list->n_connections; i++) {
 		const Gantry__MigrationConnection *c = list->connections[i];

@@ -16,16 +16,16 @@ _Static_assert(LIMIT_FIREWALL_SETS <= 256, "filter_nic.sets has a byte for each"
 
 static const __u8 present = 1;
 
-#define ADD_ROW(rows, key, value) add_map_row(rows, &(key), sizeof(key), &(value), sizeof(value))
-static void add_map_row(struct filter_rows *rows, const void *key, size_t key_size, const void *value,
-			size_t value_size)
+#define ADD_ROW(rows, key, value) add_firewall_map_row(rows, &(key), sizeof(key), &(value), sizeof(value))
+static void add_firewall_map_row(struct filter_rows *rows, const void *key, size_t key_size, const void *value,
+				 size_t value_size)
 {
 	buf_append(&rows->keys, key, key_size);
 	buf_append(&rows->values, value, value_size);
 	rows->n++;
 }
 
-void filter_write__free(struct filter_rows *rows)
+void filter_write__free_map_rows(struct filter_rows *rows)
 {
 	buf_free(&rows->keys);
 	buf_free(&rows->values);
@@ -35,7 +35,8 @@ void filter_write__free(struct filter_rows *rows)
 /* ---- rules ---- */
 
 /* Groups are numbered from 1 on. */
-static int set_rule_peer(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals, struct err *err)
+static int set_firewall_rule_peer(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals,
+				  struct err *err)
 {
 	struct firewall_peer peer;
 	int rc = firewall_peer_parse(text, &peer, err);
@@ -56,7 +57,8 @@ static int set_rule_peer(struct filter_rule *row, const char *text, const Gantry
 	return row->group != 0 ? 0 : err_set(err, EINVAL, "the members of '%s' are missing", text);
 }
 
-static int add_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals, size_t position, struct err *err)
+static int compile_firewall_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *goals, size_t position,
+				     struct err *err)
 {
 	static const uint8_t numbers[] = {[PROTOCOL(TCP)] = IPPROTO_TCP,
 					  [PROTOCOL(UDP)] = IPPROTO_UDP,
@@ -74,7 +76,7 @@ static int add_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *g
 
 		if (rc == 0 && rule->protocol == PROTOCOL(NONE))
 			continue;
-		if (rc < 0 || (rc = set_rule_peer(&row, rule->peer, goals, err)) < 0)
+		if (rc < 0 || (rc = set_firewall_rule_peer(&row, rule->peer, goals, err)) < 0)
 			return err_prefix(err, rc, "rule set '%s'", set->name);
 		row.protocol = numbers[rule->protocol];
 		row.port_first = rule->port_first;
@@ -85,7 +87,8 @@ static int add_rule_set(struct filter_rows *rows, const Gantry__FirewallGoals *g
 	return 0;
 }
 
-static void add_group_members(struct filter_rows *rows, size_t group, const ProtobufCBinaryData *addresses, bool is_mac)
+static void add_firewall_group_members(struct filter_rows *rows, size_t group, const ProtobufCBinaryData *addresses,
+				       bool is_mac)
 {
 	const size_t size = is_mac ? sizeof(struct filter_mac) : sizeof(struct filter_ip);
 
@@ -101,22 +104,22 @@ static void add_group_members(struct filter_rows *rows, size_t group, const Prot
 
 /* ---- NICs ---- */
 
-static int compare_domains(const void *a, const void *b)
+static int compare_firewall_domains(const void *a, const void *b)
 {
 	return strcmp((*(Gantry__FirewallDomain *const *)a)->uuid, (*(Gantry__FirewallDomain *const *)b)->uuid);
 }
 
-static void add_owned_addresses(struct filter_rows *rows, uint32_t ifindex, const char *addresses)
+static void add_firewall_nic_ip_rows(struct filter_rows *rows, uint32_t ifindex, const char *addresses)
 {
 	struct filter_owned_key key = {.ifindex = ifindex};
 
-	while (firewall_ip_next(&addresses, (uint8_t *)&key.ip))
+	while (firewall_parse_next_nic_ip(&addresses, (uint8_t *)&key.ip))
 		ADD_ROW(rows, key, present);
 }
 
 /* The NIC of a domain that the goals do not list gets no row, so that it can neither send nor receive. */
-static int add_nics(struct filter_rows *rows, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
-		    const uint32_t *ifindexes, size_t n, struct err *err)
+static int add_firewall_nic_rows(struct filter_rows *rows, const Gantry__FirewallGoals *goals,
+				 const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	_cleanup_free_ Gantry__FirewallDomain **sorted = mem_alloc((goals->n_domains + 1) * sizeof(*sorted));
 	bool closes_out[LIMIT_FIREWALL_SETS];
@@ -126,10 +129,11 @@ static int add_nics(struct filter_rows *rows, const Gantry__FirewallGoals *goals
 							 (Gantry__FirewallDirection)FILTER_OUT);
 	for (size_t i = 0; i < goals->n_domains; i++)
 		sorted[i] = goals->domains[i];
-	qsort(sorted, goals->n_domains, sizeof(*sorted), compare_domains);
+	qsort(sorted, goals->n_domains, sizeof(*sorted), compare_firewall_domains);
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__FirewallDomain wanted = {.uuid = (char *)ports[i].uuid}, *name = &wanted;
-		Gantry__FirewallDomain **d = bsearch(&name, sorted, goals->n_domains, sizeof(*sorted), compare_domains);
+		Gantry__FirewallDomain **d =
+			bsearch(&name, sorted, goals->n_domains, sizeof(*sorted), compare_firewall_domains);
 		const struct filter_nic_key key = {.ifindex = ifindexes[i]};
 		struct filter_nic nic = {0};
 
@@ -146,7 +150,7 @@ static int add_nics(struct filter_rows *rows, const Gantry__FirewallGoals *goals
 			nic.closed[FILTER_OUT] |= closes_out[set];
 		}
 		ADD_ROW(&rows[FILTER_NICS], key, nic);
-		add_owned_addresses(&rows[FILTER_OWNED], key.ifindex, ports[i].ip);
+		add_firewall_nic_ip_rows(&rows[FILTER_OWNED], key.ifindex, ports[i].ip);
 	}
 	return 0;
 }
@@ -158,10 +162,10 @@ static int compile_firewall_rules(struct filter_rows *rows, const Gantry__Firewa
 	if (goals->n_sets > LIMIT_FIREWALL_SETS || goals->n_groups > LIMIT_FIREWALL_GROUPS)
 		return err_set(err, E2BIG, "the firewall has too many rule sets or peers");
 	for (size_t i = 0; rc == 0 && i < goals->n_sets; i++)
-		rc = add_rule_set(&rows[FILTER_RULES], goals, i, err);
+		rc = compile_firewall_rule_set(&rows[FILTER_RULES], goals, i, err);
 	for (size_t i = 0; rc == 0 && i < goals->n_groups; i++) {
-		add_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->macs, true);
-		add_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->ips, false);
+		add_firewall_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->macs, true);
+		add_firewall_group_members(&rows[FILTER_MEMBERS], i + 1, &goals->groups[i]->ips, false);
 		if (rows[FILTER_MEMBERS].n > 2 * LIMIT_FIREWALL_MEMBERS)
 			rc = err_set(err, E2BIG,
 				     "the peers of the firewall's rules have more than %d addresses together: name "
@@ -173,42 +177,43 @@ static int compile_firewall_rules(struct filter_rows *rows, const Gantry__Firewa
 
 /* ---- the kernel's tables ---- */
 
-static void set_row_buffer_index(struct filter_rows *rows, uint32_t half)
+static void set_bpf_row_buffer_index(struct filter_rows *rows, uint32_t half)
 {
 	for (size_t i = 0, size = rows->n ? rows->keys.len / rows->n : 0; i < rows->n; i++)
 		memcpy(rows->keys.data + i * size, &half, sizeof(half));
 }
 
-static bool same_rows(const struct filter_rows *a, const struct filter_rows *b)
+static bool same_firewall_map_rows(const struct filter_rows *a, const struct filter_rows *b)
 {
 	return a->n == b->n && (a->n == 0 || (memcmp(a->keys.data, b->keys.data, a->keys.len) == 0 &&
 					      memcmp(a->values.data, b->values.data, a->values.len) == 0));
 }
 
 /* A batch stops at a key that is missing: it was listed twice, or could not be written. */
-static void delete_rows(int table, struct filter_rows *rows)
+static void delete_firewall_map_rows(int table, struct filter_rows *rows)
 {
 	for (uint32_t at = 0, done; at < rows->n; at += done + 1) {
 		done = rows->n - at;
 		(void)bpf_map_delete_batch(table, rows->keys.data + at * (rows->keys.len / rows->n), &done, NULL);
 	}
-	filter_write__free(rows);
+	filter_write__free_map_rows(rows);
 }
 
 /* Takes the rows over. */
-static int write_map_buffer(struct port_filter *f, enum filter_table table, uint32_t half, struct filter_rows *rows)
+static int write_firewall_map_buffer(struct port_filter *f, enum filter_table table, uint32_t half,
+				     struct filter_rows *rows)
 {
 	struct filter_rows *written = &f->written[table][half];
 	uint32_t n = rows->n;
 
-	delete_rows(f->tables[table], written);
+	delete_firewall_map_rows(f->tables[table], written);
 	*written = *rows;
 	*rows = (struct filter_rows){0};
-	set_row_buffer_index(written, half);
+	set_bpf_row_buffer_index(written, half);
 	return n ? bpf_map_update_batch(f->tables[table], written->keys.data, written->values.data, &n, NULL) : 0;
 }
 
-static int swap_in_tables(struct port_filter *f, struct filter_rows *rows, struct err *err)
+static int swap_in_firewall_maps(struct port_filter *f, struct filter_rows *rows, struct err *err)
 {
 	const uint64_t writing = *f->state | FILTER_STEP;
 	uint64_t changed = 0;
@@ -217,12 +222,12 @@ static int swap_in_tables(struct port_filter *f, struct filter_rows *rows, struc
 		const uint32_t half = FILTER_HALF(writing, table);
 		int rc;
 
-		set_row_buffer_index(&rows[table], half);
-		if (same_rows(&rows[table], &f->written[table][half]))
+		set_bpf_row_buffer_index(&rows[table], half);
+		if (same_firewall_map_rows(&rows[table], &f->written[table][half]))
 			continue;
 		changed |= 1u << table;
 		__atomic_store_n(f->state, writing, __ATOMIC_SEQ_CST);
-		rc = write_map_buffer(f, table, !half, &rows[table]);
+		rc = write_firewall_map_buffer(f, table, !half, &rows[table]);
 		if (rc < 0)
 			return err_set(err, -rc, "the kernel refuses the firewall's rules: %s", strerror(-rc));
 	}
@@ -231,17 +236,17 @@ static int swap_in_tables(struct port_filter *f, struct filter_rows *rows, struc
 	return 0;
 }
 
-int filter_write__update_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
-			      const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
+int filter_write__update_bpf_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
+				  const struct filter_port *ports, const uint32_t *ifindexes, size_t n, struct err *err)
 {
 	struct filter_rows rows[FILTER_TABLES] = {0};
 	int rc = compile_firewall_rules(rows, goals, err);
 
 	if (rc == 0)
-		rc = add_nics(rows, goals, ports, ifindexes, n, err);
+		rc = add_firewall_nic_rows(rows, goals, ports, ifindexes, n, err);
 	if (rc == 0)
-		rc = swap_in_tables(f, rows, err);
+		rc = swap_in_firewall_maps(f, rows, err);
 	for (size_t i = 0; i < FILTER_TABLES; i++)
-		filter_write__free(&rows[i]);
+		filter_write__free_map_rows(&rows[i]);
 	return rc;
 }

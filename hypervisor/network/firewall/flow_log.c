@@ -37,13 +37,13 @@ struct domain_flows {
 	struct flow_list lists[2]; /* allowed, refused */
 };
 
-static bool is_recent(uint64_t then_ms, uint64_t now_ms)
+static bool is_flow_time_recent(uint64_t then_ms, uint64_t now_ms)
 {
 	return then_ms != 0 && then_ms + SEEN_MS > now_ms;
 }
 
 /* Finds the domain, or adds it. */
-static struct domain_flows *find_or_add_domain(struct flow_log *log, const char *uuid, uint64_t now_ms)
+static struct domain_flows *find_or_add_flow_log_domain(struct flow_log *log, const char *uuid, uint64_t now_ms)
 {
 	size_t low = 0, high = log->n;
 	struct domain_flows *d;
@@ -67,20 +67,21 @@ static struct domain_flows *find_or_add_domain(struct flow_log *log, const char 
 
 void flow_log_track_domain(struct flow_log *log, const char *uuid, uint64_t now_ms)
 {
-	find_or_add_domain(log, uuid, now_ms)->watched_ms = now_ms;
+	find_or_add_flow_log_domain(log, uuid, now_ms)->watched_ms = now_ms;
 }
 
 void flow_log_add(struct flow_log *log, const char *uuid, const struct filter_flow_key *flow, uint64_t count,
 		  uint64_t now_ms)
 {
-	struct flow_list *list = &find_or_add_domain(log, uuid, now_ms)->lists[flow->verdict != FILTER_ALLOWED];
+	struct flow_list *list =
+		&find_or_add_flow_log_domain(log, uuid, now_ms)->lists[flow->verdict != FILTER_ALLOWED];
 
 	list->flows = mem_realloc(list->flows, mem_grow_array(list->n + 1) * sizeof(*list->flows));
 	list->flows[list->n] = (struct flow){.key = *flow, .count = count, .last_ms = now_ms};
 	list->flows[list->n++].key.ifindex = 0;
 }
 
-static void count_rule_hits(struct domain_flows *d, uint32_t id, uint64_t connections)
+static void count_firewall_rule_hits(struct domain_flows *d, uint32_t id, uint64_t connections)
 {
 	size_t i = 0;
 
@@ -100,10 +101,10 @@ static void count_rule_hits(struct domain_flows *d, uint32_t id, uint64_t connec
 void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
 			 uint64_t count, uint64_t now_ms)
 {
-	struct domain_flows *d = find_or_add_domain(log, uuid, now_ms);
+	struct domain_flows *d = find_or_add_flow_log_domain(log, uuid, now_ms);
 
 	if (counter->counter == FILTER_COUNT_RULE)
-		count_rule_hits(d, counter->which, count);
+		count_firewall_rule_hits(d, counter->which, count);
 	else if (counter->counter == FILTER_COUNT_REFUSED)
 		d->refused[counter->which == FILTER_OUT] += count;
 	else if (count > LIMIT_FIREWALL_FLOWS)
@@ -112,48 +113,48 @@ void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct fi
 
 /* ---- trimming ---- */
 
-static int compare_keys(const void *a, const void *b)
+static int compare_flow_keys(const void *a, const void *b)
 {
 	return memcmp(&((const struct flow *)a)->key, &((const struct flow *)b)->key, sizeof(struct filter_flow_key));
 }
 
 /* Compares the keys without their peers. */
-static int compare_ports(const struct flow *a, const struct flow *b)
+static int compare_flows_ignoring_peer(const struct flow *a, const struct flow *b)
 {
 	return memcmp(&a->key, &b->key, offsetof(struct filter_flow_key, peer_mac));
 }
 
-static int compare_newest_first(const struct flow *a, const struct flow *b)
+static int compare_flows_newest_first(const struct flow *a, const struct flow *b)
 {
-	return a->last_ms != b->last_ms ? (a->last_ms > b->last_ms ? -1 : 1) : compare_keys(a, b);
+	return a->last_ms != b->last_ms ? (a->last_ms > b->last_ms ? -1 : 1) : compare_flow_keys(a, b);
 }
 
-static int compare_by_port_and_age(const void *a, const void *b)
+static int compare_flows_by_port_and_age(const void *a, const void *b)
 {
-	const int order = compare_ports(a, b);
+	const int order = compare_flows_ignoring_peer(a, b);
 
-	return order != 0 ? order : compare_newest_first(a, b);
+	return order != 0 ? order : compare_flows_newest_first(a, b);
 }
 
-static int compare_by_rank(const void *a, const void *b)
+static int compare_flows_by_rank(const void *a, const void *b)
 {
 	const struct flow *x = a, *y = b;
 
-	return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : compare_newest_first(x, y);
+	return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : compare_flows_newest_first(x, y);
 }
 
 /* Returns whether flows were dropped for lack of space. */
-static bool trim_flows(struct flow_list *list, uint64_t now_ms)
+static bool trim_firewall_flows(struct flow_list *list, uint64_t now_ms)
 {
 	struct flow *flows = list->flows;
 	size_t n = 0;
 
 	if (list->n > list->n_trimmed)
-		qsort(flows, list->n, sizeof(*flows), compare_keys);
+		qsort(flows, list->n, sizeof(*flows), compare_flow_keys);
 	for (size_t i = 0; i < list->n; i++) {
-		if (!is_recent(flows[i].last_ms, now_ms))
+		if (!is_flow_time_recent(flows[i].last_ms, now_ms))
 			continue;
-		if (n == 0 || compare_keys(&flows[n - 1], &flows[i]) != 0) {
+		if (n == 0 || compare_flow_keys(&flows[n - 1], &flows[i]) != 0) {
 			flows[n++] = flows[i];
 			continue;
 		}
@@ -164,14 +165,15 @@ static bool trim_flows(struct flow_list *list, uint64_t now_ms)
 	list->n = list->n_trimmed = n < LIMIT_FIREWALL_FLOWS ? n : LIMIT_FIREWALL_FLOWS;
 	if (n == list->n)
 		return false;
-	qsort(flows, n, sizeof(*flows), compare_by_port_and_age);
+	qsort(flows, n, sizeof(*flows), compare_flows_by_port_and_age);
 	for (size_t i = 0; i < n; i++)
-		flows[i].rank = i > 0 && compare_ports(&flows[i - 1], &flows[i]) == 0 ? flows[i - 1].rank + 1 : 0;
-	qsort(flows, n, sizeof(*flows), compare_by_rank);
+		flows[i].rank =
+			i > 0 && compare_flows_ignoring_peer(&flows[i - 1], &flows[i]) == 0 ? flows[i - 1].rank + 1 : 0;
+	qsort(flows, n, sizeof(*flows), compare_flows_by_rank);
 	return true;
 }
 
-static void free_domain(struct domain_flows *d)
+static void free_flow_log_domain(struct domain_flows *d)
 {
 	free(d->lists[0].flows);
 	free(d->lists[1].flows);
@@ -186,19 +188,19 @@ void flow_log_trim(struct flow_log *log, uint64_t now_ms)
 		struct domain_flows *d = log->domains[i];
 
 		for (size_t k = 0; k < 2; k++)
-			if (trim_flows(&d->lists[k], now_ms))
+			if (trim_firewall_flows(&d->lists[k], now_ms))
 				d->lost_ms = now_ms;
-		if (is_recent(d->watched_ms, now_ms))
+		if (is_flow_time_recent(d->watched_ms, now_ms))
 			continue;
 		pb_array_remove(&log->domains, &log->n, i);
-		free_domain(d);
+		free_flow_log_domain(d);
 	}
 }
 
 void flow_log_free(struct flow_log *log)
 {
 	for (size_t i = 0; i < log->n; i++)
-		free_domain(log->domains[i]);
+		free_flow_log_domain(log->domains[i]);
 	free(log->domains);
 	*log = (struct flow_log){0};
 }
@@ -238,7 +240,7 @@ static Gantry__FirewallSeen *domain_flows_to_message(const struct domain_flows *
 	seen->since_ms = d->since_ms;
 	seen->refused_in = d->refused[FILTER_IN];
 	seen->refused_out = d->refused[FILTER_OUT];
-	seen->incomplete = is_recent(d->lost_ms, now_ms);
+	seen->incomplete = is_flow_time_recent(d->lost_ms, now_ms);
 	for (size_t i = 0; i < d->n_rules; i++) {
 		Gantry__FirewallCounter *counter = PB_NEW(Gantry__FirewallCounter, gantry__firewall_counter__init);
 

@@ -31,7 +31,7 @@ static struct bpf_tc_hook tc_hook_for_tap(uint32_t ifindex, int direction)
 }
 
 /* Returns the ID of the program at the tap; 0: there is none. */
-static uint32_t attached_program_id(uint32_t ifindex, int direction)
+static uint32_t attached_bpf_program_id(uint32_t ifindex, int direction)
 {
 	const struct bpf_tc_hook hook = tc_hook_for_tap(ifindex, direction);
 	LIBBPF_OPTS(bpf_tc_opts, place, .handle = TC_HANDLE, .priority = TC_PRIORITY);
@@ -54,7 +54,7 @@ static int attach_bpf_program(const struct port_filter *f, struct filter_tap *ta
 		rc = bpf_tc_attach(&hook, &place);
 	}
 	/* The qdisc "ingress" takes both programs for the same direction, so that the second replaces the first. */
-	if (rc == 0 && attached_program_id(tap->ifindex, FILTER_IN) != f->program_ids[FILTER_IN])
+	if (rc == 0 && attached_bpf_program_id(tap->ifindex, FILTER_IN) != f->program_ids[FILTER_IN])
 		rc = -EBUSY;
 	tap->attached = rc == 0;
 	if (rc == 0 || !if_indextoname(tap->ifindex, name))
@@ -63,7 +63,7 @@ static int attach_bpf_program(const struct port_filter *f, struct filter_tap *ta
 		       strerror(-rc), name);
 }
 
-void port_filter_remove(const struct filter_port *ports, size_t n)
+void port_filter_detach_from_taps(const struct filter_port *ports, size_t n)
 {
 	libbpf_set_print(NULL);
 	for (size_t i = 0; i < n; i++) {
@@ -111,7 +111,7 @@ static int reuse_conntrack_map(struct port_filter *f, const struct filter_port *
 	int fd, rc;
 
 	for (size_t i = 0; i < n && id == 0; i++)
-		id = attached_program_id(if_nametoindex(ports[i].ifname), FILTER_IN);
+		id = attached_bpf_program_id(if_nametoindex(ports[i].ifname), FILTER_IN);
 	fd = id != 0 ? open_conntrack_map(id, map) : -1;
 	if (fd < 0)
 		return 0;
@@ -183,7 +183,7 @@ int port_filter_new(const struct filter_port *ports, size_t n, struct port_filte
 		       strerror(-rc));
 }
 
-static void free_taps(struct port_filter *f)
+static void free_firewall_tap_list(struct port_filter *f)
 {
 	for (size_t i = 0; i < f->n_taps; i++)
 		free(f->taps[i].uuid);
@@ -198,16 +198,16 @@ void port_filter_free(struct port_filter *f)
 		munmap(f->state, sizeof(*f->state));
 	bpf_object__close(f->object);
 	for (size_t i = 0; i < FILTER_TABLES; i++) {
-		filter_write__free(&f->written[i][0]);
-		filter_write__free(&f->written[i][1]);
+		filter_write__free_map_rows(&f->written[i][0]);
+		filter_write__free_map_rows(&f->written[i][1]);
 	}
-	free_taps(f);
+	free_firewall_tap_list(f);
 	free(f);
 }
 
 /* ---- the taps ---- */
 
-static int compare_taps(const void *a, const void *b)
+static int compare_firewall_taps(const void *a, const void *b)
 {
 	const struct filter_tap *x = a, *y = b;
 
@@ -218,11 +218,11 @@ struct filter_tap *port_filter__find_tap(const struct port_filter *f, uint32_t i
 {
 	const struct filter_tap key = {.ifindex = ifindex};
 
-	return f->n_taps ? bsearch(&key, f->taps, f->n_taps, sizeof(key), compare_taps) : NULL;
+	return f->n_taps ? bsearch(&key, f->taps, f->n_taps, sizeof(key), compare_firewall_taps) : NULL;
 }
 
 /* A tap that fails does not keep the program from the others. */
-static int attach_missing_programs(struct port_filter *f, struct err *err)
+static int attach_missing_bpf_programs(struct port_filter *f, struct err *err)
 {
 	int rc = 0;
 
@@ -234,7 +234,8 @@ static int attach_missing_programs(struct port_filter *f, struct err *err)
 	return rc;
 }
 
-static void replace_taps(struct port_filter *f, const struct filter_port *ports, const uint32_t *ifindexes, size_t n)
+static void replace_firewall_tap_list(struct port_filter *f, const struct filter_port *ports, const uint32_t *ifindexes,
+				      size_t n)
 {
 	struct filter_tap *taps = mem_alloc((n + 1) * sizeof(*taps));
 	size_t n_taps = 0;
@@ -246,8 +247,8 @@ static void replace_taps(struct port_filter *f, const struct filter_port *ports,
 			taps[n_taps++] =
 				(struct filter_tap){ifindexes[i], str_dup(ports[i].uuid), old && old->attached};
 	}
-	qsort(taps, n_taps, sizeof(*taps), compare_taps);
-	free_taps(f);
+	qsort(taps, n_taps, sizeof(*taps), compare_firewall_taps);
+	free_firewall_tap_list(f);
 	f->taps = taps;
 	f->n_taps = n_taps;
 }
@@ -260,11 +261,11 @@ int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *go
 
 	for (size_t i = 0; i < n; i++)
 		ifindexes[i] = if_nametoindex(ports[i].ifname);
-	rc = filter_write__update_maps(f, goals, ports, ifindexes, n, err);
+	rc = filter_write__update_bpf_maps(f, goals, ports, ifindexes, n, err);
 	if (rc < 0)
 		return rc;
-	replace_taps(f, ports, ifindexes, n);
-	return attach_missing_programs(f, err);
+	replace_firewall_tap_list(f, ports, ifindexes, n);
+	return attach_missing_bpf_programs(f, err);
 }
 
 int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *err)
@@ -273,12 +274,12 @@ int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *er
 
 	*ret_mended = false;
 	for (struct filter_tap *tap = f->taps; tap && tap < f->taps + f->n_taps; tap++) {
-		if (!tap->attached || (attached_program_id(tap->ifindex, FILTER_IN) == f->program_ids[FILTER_IN] &&
-				       attached_program_id(tap->ifindex, FILTER_OUT) == f->program_ids[FILTER_OUT]))
+		if (!tap->attached || (attached_bpf_program_id(tap->ifindex, FILTER_IN) == f->program_ids[FILTER_IN] &&
+				       attached_bpf_program_id(tap->ifindex, FILTER_OUT) == f->program_ids[FILTER_OUT]))
 			continue;
 		tap->attached = false;
 		if (if_indextoname(tap->ifindex, name))
 			*ret_mended = true;
 	}
-	return attach_missing_programs(f, err);
+	return attach_missing_bpf_programs(f, err);
 }

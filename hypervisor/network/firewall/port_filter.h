@@ -27,7 +27,7 @@ int port_filter_new(const struct filter_port *ports, size_t n, struct port_filte
 /* The programs stay at their taps, with their rules. */
 void port_filter_free(struct port_filter *f);
 /* Removes the programs from these taps, whichever process has attached them. */
-void port_filter_remove(const struct filter_port *ports, size_t n);
+void port_filter_detach_from_taps(const struct filter_port *ports, size_t n);
 
 /* Replaces the rules of all taps, atomically for passing frames, and attaches the program to new taps. Only the tables
  * that change are written. If the goals are invalid (-EINVAL) or too large (-E2BIG), the old rules stay. Collect the

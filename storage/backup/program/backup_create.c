@@ -29,31 +29,31 @@ struct disk {
 	uint64_t read;
 };
 
-static uint64_t chunk_len(const struct disk *d, uint64_t chunk)
+static uint64_t backup_chunk_len(const struct disk *d, uint64_t chunk)
 {
 	uint64_t left = d->size - chunk * d->chunk_bytes;
 
 	return left < d->chunk_bytes ? left : d->chunk_bytes;
 }
 
-static bool must_read_chunk(const struct disk *d, uint64_t chunk)
+static bool backup_must_read_chunk(const struct disk *d, uint64_t chunk)
 {
 	return d->chunks[chunk] == (CHUNK_DATA | CHUNK_DIRTY);
 }
 
-static void count_bytes_to_read(struct disk *d)
+static void count_backup_bytes_to_read(struct disk *d)
 {
 	int64_t before = (int64_t)d->read;
 
 	d->read = 0;
 	for (uint64_t c = 0; c * d->chunk_bytes < d->size; c++)
-		if (must_read_chunk(d, c))
-			d->read += chunk_len(d, c);
+		if (backup_must_read_chunk(d, c))
+			d->read += backup_chunk_len(d, c);
 	thread_pool_add_total_bytes(d->thread_pool, (int64_t)d->read - before);
 }
 
 /* Finds out what there is to read. */
-static int open_disk(struct disk *d, Gantry__BackupDisk *disk, struct err *err)
+static int open_backup_source_disk(struct disk *d, Gantry__BackupDisk *disk, struct err *err)
 {
 	int rc = disk_source_size(d->source, &d->size, err);
 
@@ -63,14 +63,14 @@ static int open_disk(struct disk *d, Gantry__BackupDisk *disk, struct err *err)
 	d->chunks = mem_alloc(d->size / d->chunk_bytes + 1);
 	rc = disk_source_map_chunks(d->source, d->size, d->chunk_bytes, d->chunks, err);
 	if (!rc)
-		count_bytes_to_read(d);
+		count_backup_bytes_to_read(d);
 	return rc;
 }
 
-static void close_disk(struct disk *d)
+static void close_backup_source_disk(struct disk *d)
 {
 	for (unsigned i = 0; i < THREAD_POOL_WORKERS; i++)
-		disk_source_close(d->nbd[i]);
+		disk_source_close_nbd(d->nbd[i]);
 	disk_index_free(d->index);
 	free(d->chunks);
 	*d = (struct disk){0};
@@ -101,9 +101,9 @@ static bool reuse_unchanged_chunks(struct disk *d, struct repo *repo, const Gant
 
 		if (d->chunks[c] != CHUNK_DATA)
 			continue;
-		good = disk_index_get(old, repo, c, &name, NULL) == 0;
+		good = disk_index_get_chunk_name(old, repo, c, &name, NULL) == 0;
 		if (good && (chunk_name_is_zero(&name) || repo_can_reuse_chunk(repo, &name))) {
-			disk_index_set(d->index, c, &name);
+			disk_index_set_chunk_name(d->index, c, &name);
 			taken++;
 		} else {
 			d->chunks[c] |= CHUNK_DIRTY;
@@ -118,22 +118,22 @@ static bool reuse_unchanged_chunks(struct disk *d, struct repo *repo, const Gant
 static int back_up_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct disk *d = data;
-	uint64_t len = chunk_len(d, chunk), stored = 0;
+	uint64_t len = backup_chunk_len(d, chunk), stored = 0;
 	struct chunk_name name;
 	int rc;
 
-	if (!must_read_chunk(d, chunk))
+	if (!backup_must_read_chunk(d, chunk))
 		return 0;
 	thread_pool_throttle_io(d->thread_pool, len);
-	rc = d->nbd[worker->number] ? 0 : disk_source_open(d->source, &d->nbd[worker->number], err);
+	rc = d->nbd[worker->number] ? 0 : disk_source_open_nbd(d->source, &d->nbd[worker->number], err);
 	if (!rc)
-		rc = disk_source_read(d->nbd[worker->number], worker->buffer, len, chunk * d->chunk_bytes, err);
+		rc = disk_source_read_nbd(d->nbd[worker->number], worker->buffer, len, chunk * d->chunk_bytes, err);
 	if (!rc)
 		rc = repo_put_chunk(worker->repo, worker->buffer, len, &name, &stored, err);
 	if (rc)
 		return rc;
 	pthread_mutex_lock(&d->lock);
-	disk_index_set(d->index, chunk, &name);
+	disk_index_set_chunk_name(d->index, chunk, &name);
 	pthread_mutex_unlock(&d->lock);
 	atomic_fetch_add(&d->stored, stored);
 	thread_pool_add_done_bytes(d->thread_pool, len);
@@ -149,10 +149,10 @@ static int back_up_disk(struct disk *d, struct repo *repo, const Gantry__Backup 
 	d->index = disk_index_new(repo, d->size);
 	if (reuse_unchanged_chunks(d, repo, find_disk_in_base_backup(base, disk)))
 		b->base_ms = base->time_ms;
-	count_bytes_to_read(d);
-	rc = thread_pool_run(d->thread_pool, disk_index_chunk_count(d->index), back_up_chunk, d, err);
+	count_backup_bytes_to_read(d);
+	rc = thread_pool_run_on_chunks(d->thread_pool, disk_index_chunk_count(d->index), back_up_chunk, d, err);
 	if (!rc)
-		rc = disk_index_store(d->index, repo, disk, &stored, err);
+		rc = disk_index_write_to_repo(d->index, repo, disk, &stored, err);
 	b->read_bytes += d->read;
 	b->stored_bytes += d->stored + stored;
 	return rc;
@@ -180,16 +180,16 @@ static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct
 					 .source = job->sources[i],
 					 .chunk_bytes = repo_get_header(repo)->chunk_bytes,
 					 .lock = PTHREAD_MUTEX_INITIALIZER};
-		rc = open_disk(&disks[i], b->disks[i], err);
+		rc = open_backup_source_disk(&disks[i], b->disks[i], err);
 		if (rc)
 			err_prefix(err, rc, "disk %s", b->disks[i]->vdev);
 	}
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
 		rc = back_up_disk(&disks[i], repo, base, b, b->disks[i], err);
-		close_disk(&disks[i]); /* a domain may have more disks than QEMU accepts connections */
+		close_backup_source_disk(&disks[i]); /* a domain may have more disks than QEMU accepts connections */
 	}
 	for (size_t i = 0; i < b->n_disks; i++)
-		close_disk(&disks[i]);
+		close_backup_source_disk(&disks[i]);
 	gantry__backup__free_unpacked(base, NULL);
 	return rc;
 }

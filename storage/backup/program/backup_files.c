@@ -36,7 +36,7 @@ struct files {
 /* ---- disks ---- */
 
 /* Reads a step of a server. Returns NULL if there is none: in a blocking pipe when the server has ended. */
-static Gantry__BackupStep *read_server_status(struct server *s)
+static Gantry__BackupStep *read_backup_nbd_server_status(struct server *s)
 {
 	struct frame frame;
 
@@ -56,7 +56,7 @@ struct server_args {
 	int in, out;
 };
 
-static int nbd_server_main(void *data)
+static int backup_nbd_server_main(void *data)
 {
 	const struct server_args *args = data;
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
@@ -68,14 +68,14 @@ static int nbd_server_main(void *data)
 	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE;
 	job.disk = args->disk;
 	job.socket = args->files->servers[args->disk].socket;
-	backup_serve_disk(&job, &err);
+	backup_serve_disk_with_nbdkit(&job, &err);
 	step.ended = true;
 	step.error = err.text;
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 	return 1;
 }
 
-static int start_nbd_server(struct files *f, uint32_t disk, struct err *err)
+static int start_backup_nbd_server(struct files *f, uint32_t disk, struct err *err)
 {
 	struct server *s = &f->servers[disk];
 	int in[2], out[2], rc = 0;
@@ -94,10 +94,10 @@ static int start_nbd_server(struct files *f, uint32_t disk, struct err *err)
 	frame_parser_init(&s->parser, LIMIT_FRAME_BYTES, 1u << FRAME_BACKUP);
 	s->in = in[1];
 	s->out = out[0];
-	s->pid = spawn_function(nbd_server_main, &(struct server_args){f, disk, in[0], out[1]});
+	s->pid = spawn_function_in_child(backup_nbd_server_main, &(struct server_args){f, disk, in[0], out[1]});
 	close(in[0]);
 	close(out[1]);
-	step = read_server_status(s);
+	step = read_backup_nbd_server_status(s);
 	if (!step || !step->ready)
 		rc = err_set(err, EIO, "%s", step && step->error[0] ? step->error : "nbdkit has ended");
 	if (step)
@@ -106,7 +106,7 @@ static int start_nbd_server(struct files *f, uint32_t disk, struct err *err)
 }
 
 /* They end their runs in the repository, and need some time for that. */
-static void stop_nbd_servers(struct files *f)
+static void stop_backup_nbd_servers(struct files *f)
 {
 	for (size_t i = 0; i < f->n; i++)
 		close(f->servers[i].in);
@@ -123,13 +123,13 @@ static void stop_nbd_servers(struct files *f)
 }
 
 /* guestfish only knows that a block could not be read: adds the reason, if a server has one. */
-static int append_server_error(struct files *f, int rc, struct err *err)
+static int append_nbd_server_error(struct files *f, int rc, struct err *err)
 {
 	for (size_t i = 0; i < f->n && rc == -EIO; i++) {
 		Gantry__BackupStep *step;
 
 		fcntl(f->servers[i].out, F_SETFL, O_NONBLOCK);
-		step = read_server_status(&f->servers[i]);
+		step = read_backup_nbd_server_status(&f->servers[i]);
 		if (step && step->n_damage)
 			return err_set(err, EBADMSG, "disk %s is damaged in the backup: %s", f->backup->disks[i]->vdev,
 				       step->damage[0]);
@@ -142,7 +142,7 @@ static int append_server_error(struct files *f, int rc, struct err *err)
 /* ---- file systems ---- */
 
 /* Returns the next line without its end, or NULL after the last one. */
-static char *next_line(char **text)
+static char *next_guestfish_line(char **text)
 {
 	char *line;
 
@@ -152,7 +152,7 @@ static char *next_line(char **text)
 	return line;
 }
 
-static bool is_partition(const char *name, const char *disk)
+static bool is_guest_partition(const char *name, const char *disk)
 {
 	size_t len = strlen(disk);
 
@@ -160,19 +160,19 @@ static bool is_partition(const char *name, const char *disk)
 }
 
 /* "/dev/sda1" to "xvda1", "/dev/vg/root" to "vg/root". Owner: caller. */
-static char *device_to_fs_name(const struct files *f, const char *device)
+static char *guest_device_to_fs_name(const struct files *f, const char *device)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (is_partition(device, f->servers[i].device))
+		if (is_guest_partition(device, f->servers[i].device))
 			return str_printf("%s%s", f->backup->disks[i]->vdev, device + strlen(f->servers[i].device));
 	return str_dup(strncmp(device, "/dev/", 5) == 0 ? device + 5 : device);
 }
 
 /* The reverse. Owner: caller. */
-static char *fs_name_to_device(const struct files *f, const char *name)
+static char *guest_fs_name_to_device(const struct files *f, const char *name)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (is_partition(name, f->backup->disks[i]->vdev))
+		if (is_guest_partition(name, f->backup->disks[i]->vdev))
 			return str_printf("%s%s", f->servers[i].device, name + strlen(f->backup->disks[i]->vdev));
 	return strchr(name, ':') ? str_dup(name) : str_printf("/dev/%s", name); /* "btrfsvol:..." */
 }
@@ -193,20 +193,20 @@ static int start_guestfish(struct files *f, struct err *err)
 	rc = rc ?: guestfish_run(f->fish, ARGV("list-devices"), &out, err);
 	rest = (char *)buf_str(&out);
 	for (size_t i = 0; i < f->n && !rc; i++) {
-		line = next_line(&rest);
+		line = next_guestfish_line(&rest);
 		f->servers[i].device = str_dup(line ? line : "?");
 	}
 	buf_free(&out);
 	return rc;
 }
 
-static int list_file_systems(struct files *f, Gantry__BackupStep *last, struct err *err)
+static int list_guest_file_systems(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
 	struct buf out = {0};
 	int rc = guestfish_run(f->fish, ARGV("list-filesystems"), &out, err);
 	char *rest = (char *)buf_str(&out), *line;
 
-	while (!rc && (line = next_line(&rest))) {
+	while (!rc && (line = next_guestfish_line(&rest))) {
 		char *type = strrchr(line, ':');
 		Gantry__BackupFileSystem *one;
 
@@ -214,7 +214,7 @@ static int list_file_systems(struct files *f, Gantry__BackupStep *last, struct e
 			continue;
 		*type = '\0';
 		one = PB_NEW(Gantry__BackupFileSystem, gantry__backup_file_system__init);
-		one->name = device_to_fs_name(f, line);
+		one->name = guest_device_to_fs_name(f, line);
 		pb_set_string(&one->type, type + 2);
 		PB_APPEND(last, file_systems, one);
 	}
@@ -230,7 +230,7 @@ static int mount_guest_fstab(struct files *f, const char *root, struct err *err)
 	char *lines[LIMIT_DOMAIN_DISKS], *rest = (char *)buf_str(&out), *line;
 	size_t n = 0;
 
-	while (!rc && n < ARRAY_SIZE(lines) && (line = next_line(&rest)))
+	while (!rc && n < ARRAY_SIZE(lines) && (line = next_guestfish_line(&rest)))
 		lines[n++] = line;
 	/* "/: /dev/sda1", "/var: /dev/sda2": a shorter one first. */
 	for (size_t len = 1; n > 0 && len < 4096 && !rc; len++)
@@ -249,28 +249,28 @@ static int mount_guest_fstab(struct files *f, const char *root, struct err *err)
 	return rc;
 }
 
-static int mount_named_fs(struct files *f, const char *name, struct err *err)
+static int mount_named_guest_fs(struct files *f, const char *name, struct err *err)
 {
-	_cleanup_free_ char *device = fs_name_to_device(f, name);
+	_cleanup_free_ char *device = guest_fs_name_to_device(f, name);
 	int rc = guestfish_run(f->fish, ARGV("mount-ro", device, "/"), NULL, err);
 
 	return rc ? err_prefix(err, rc, "file system '%.100s'", name) : 0;
 }
 
 /* Without a name: the system that is on the disks, or their only file system. */
-static int mount_default_fs(struct files *f, struct err *err)
+static int mount_default_guest_fs(struct files *f, struct err *err)
 {
 	Gantry__BackupStep found = GANTRY__BACKUP_STEP__INIT;
 	struct buf roots = {0};
 	int rc = guestfish_run(f->fish, ARGV("inspect-os"), &roots, err);
-	char *rest = (char *)buf_str(&roots), *root = rc ? NULL : next_line(&rest);
+	char *rest = (char *)buf_str(&roots), *root = rc ? NULL : next_guestfish_line(&rest);
 
 	if (root) {
 		rc = mount_guest_fstab(f, root, err);
 	} else {
-		rc = rc ?: list_file_systems(f, &found, err);
+		rc = rc ?: list_guest_file_systems(f, &found, err);
 		if (!rc && found.n_file_systems == 1)
-			rc = mount_named_fs(f, found.file_systems[0]->name, err);
+			rc = mount_named_guest_fs(f, found.file_systems[0]->name, err);
 		else if (!rc)
 			rc = err_set(err, ENOENT,
 				     "the backup has %zu file systems and no system that is known: name one with --on",
@@ -333,14 +333,14 @@ static Gantry__BackupFile *parse_ls_line(char *line)
 	return file;
 }
 
-static int list_directory(struct files *f, Gantry__BackupStep *last, struct err *err)
+static int list_guest_dir_in_backup(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
 	_cleanup_free_ char *directory = str_printf("%s/", f->job->path); /* also if it is a link to one */
 	struct buf out = {0};
 	int rc = guestfish_run(f->fish, ARGV("ll", directory), &out, err);
 	char *rest = (char *)buf_str(&out), *line;
 
-	while (!rc && (line = next_line(&rest))) {
+	while (!rc && (line = next_guestfish_line(&rest))) {
 		Gantry__BackupFile *file;
 
 		if (strncmp(line, "total ", 6) == 0)
@@ -355,23 +355,24 @@ static int list_directory(struct files *f, Gantry__BackupStep *last, struct err 
 	return rc;
 }
 
-static void send_file_data(const void *data, size_t len)
+static void send_restored_file_data(const void *data, size_t len)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.data = (ProtobufCBinaryData){.data = (uint8_t *)data, .len = len};
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 }
 
 /* Before the data, as a file may be empty. */
-static int send_file(struct files *f, struct err *err)
+static int send_guest_file_from_backup(struct files *f, struct err *err)
 {
 	_cleanup_free_ char *fifo = str_printf("%s/file", f->directory);
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.ready = true;
-	job_report_progress(&step);
-	return guestfish_stream(f->fish, ARGV("download", f->job->path, fifo), fifo, send_file_data, err);
+	job_report_backup_progress(&step);
+	return guestfish_run_streaming(f->fish, ARGV("download", f->job->path, fifo), fifo, send_restored_file_data,
+				       err);
 }
 
 static int test_guest_path(struct files *f, const char *test, bool *ret, struct err *err)
@@ -384,18 +385,19 @@ static int test_guest_path(struct files *f, const char *test, bool *ret, struct 
 	return rc;
 }
 
-static int read_guest_path(struct files *f, Gantry__BackupStep *last, struct err *err)
+static int read_guest_path_in_backup(struct files *f, Gantry__BackupStep *last, struct err *err)
 {
 	bool is_directory = false, is_file = false;
-	int rc = *f->job->file_system ? mount_named_fs(f, f->job->file_system, err) : mount_default_fs(f, err);
+	int rc = *f->job->file_system ? mount_named_guest_fs(f, f->job->file_system, err)
+				      : mount_default_guest_fs(f, err);
 
 	rc = rc ?: test_guest_path(f, "is-dir", &is_directory, err);
 	if (!rc && is_directory)
-		return list_directory(f, last, err);
+		return list_guest_dir_in_backup(f, last, err);
 	rc = rc ?: test_guest_path(f, "is-file", &is_file, err);
 	if (!rc && !is_file)
 		rc = err_set(err, ENOENT, "the backup has no such file or directory");
-	return rc ?: send_file(f, err);
+	return rc ?: send_guest_file_from_backup(f, err);
 }
 
 int backup_browse_files(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
@@ -408,13 +410,13 @@ int backup_browse_files(const Gantry__BackupJob *job, struct repo *repo, Gantry_
 	if (!mkdtemp(f.directory))
 		rc = err_set(err, errno, "cannot create a directory in /tmp: %s", strerror(errno));
 	for (uint32_t i = 0; i < f.backup->n_disks && i < LIMIT_DOMAIN_DISKS && !rc; i++)
-		rc = start_nbd_server(&f, i, err);
+		rc = start_backup_nbd_server(&f, i, err);
 	rc = rc ?: start_guestfish(&f, err);
 	if (!rc)
-		rc = *job->path ? read_guest_path(&f, last, err) : list_file_systems(&f, last, err);
-	rc = append_server_error(&f, rc, err);
+		rc = *job->path ? read_guest_path_in_backup(&f, last, err) : list_guest_file_systems(&f, last, err);
+	rc = append_nbd_server_error(&f, rc, err);
 	guestfish_stop(f.fish);
-	stop_nbd_servers(&f);
+	stop_backup_nbd_servers(&f);
 	rmdir(f.directory);
 	gantry__backup__free_unpacked(f.backup, NULL);
 	return rc;

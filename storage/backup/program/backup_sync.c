@@ -35,7 +35,7 @@ struct sync_run {
 	struct thread_pool *thread_pool;
 	struct item *items;
 	size_t n;
-	bool there; /* for add_sync_item(): it is `into` that is listed */
+	bool there; /* for add_backup_to_sync_list(): it is `into` that is listed */
 	uint32_t n_failed;
 	struct err why; /* the first failure */
 
@@ -49,7 +49,7 @@ struct sync_run {
 	atomic_uint_fast64_t stored;
 };
 
-static void record_failure(struct sync_run *c, const struct err *why)
+static void record_repo_sync_failure(struct sync_run *c, const struct err *why)
 {
 	if (!c->n_failed++)
 		c->why = *why;
@@ -57,8 +57,8 @@ static void record_failure(struct sync_run *c, const struct err *why)
 
 /* ---- what there is ---- */
 
-static int add_sync_item(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			 const struct err *why)
+static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				   const struct err *why)
 {
 	struct sync_run *c = data;
 	struct item *it;
@@ -66,7 +66,7 @@ static int add_sync_item(void *data, const char *domain_uuid, uint64_t time_ms, 
 	if (b && strcmp(b->cluster_uuid, c->job->cluster_uuid) != 0)
 		return 0;
 	if (!b && !c->there) {
-		record_failure(c, why);
+		record_repo_sync_failure(c, why);
 		return 0;
 	}
 	c->items = mem_realloc(c->items, mem_grow_array(c->n + 1) * sizeof(*c->items));
@@ -76,11 +76,11 @@ static int add_sync_item(void *data, const char *domain_uuid, uint64_t time_ms, 
 	it->plan = str_dup(b ? b->plan : "");
 	for (size_t i = 0; b && i < b->n_disks; i++)
 		it->bytes += b->disks[i]->size_bytes;
-	return job_is_cancelled() ? -ECANCELED : 0;
+	return job_backup_is_cancelled() ? -ECANCELED : 0;
 }
 
 /* By domain, the newest first; of two that are the same, that of this repository first. */
-static int compare_by_domain(const void *a, const void *b)
+static int compare_backups_by_domain(const void *a, const void *b)
 {
 	const struct item *x = a, *y = b;
 	int order = strcmp(x->domain_uuid, y->domain_uuid);
@@ -98,12 +98,12 @@ static bool is_same_backup(const struct item *a, const struct item *b)
 }
 
 /* Makes one item of each backup that both repositories have. */
-static void merge_duplicate_items(struct sync_run *c)
+static void merge_backups_in_both_repos(struct sync_run *c)
 {
 	size_t n = 0;
 
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), compare_by_domain);
+		qsort(c->items, c->n, sizeof(*c->items), compare_backups_by_domain);
 	for (size_t i = 0; i < c->n; i++) {
 		if (n && is_same_backup(&c->items[n - 1], &c->items[i])) {
 			c->items[n - 1].there |= c->items[i].there;
@@ -116,7 +116,7 @@ static void merge_duplicate_items(struct sync_run *c)
 	c->n = n;
 }
 
-static const Gantry__BackupKeep *find_plan_retention(const Gantry__BackupJob *job, const char *plan)
+static const Gantry__BackupKeep *find_backup_plan_retention(const Gantry__BackupJob *job, const char *plan)
 {
 	for (size_t i = 0; i < job->n_plans; i++)
 		if (strcmp(job->plans[i]->name, plan) == 0)
@@ -124,13 +124,13 @@ static const Gantry__BackupKeep *find_plan_retention(const Gantry__BackupJob *jo
 	return NULL;
 }
 
-static bool counts_for_retention(const struct item *it, bool there)
+static bool backup_counts_for_retention(const struct item *it, bool there)
 {
 	return it->there || (it->here && !there);
 }
 
 /* Decides on all backups of a domain that were made by the same plan as the first one. */
-static void apply_plan_retention(struct sync_run *c, size_t first, bool there)
+static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool there)
 {
 	_cleanup_free_ uint64_t *times = mem_alloc((c->n - first) * sizeof(*times));
 	_cleanup_free_ size_t *which = mem_alloc((c->n - first) * sizeof(*which));
@@ -139,13 +139,13 @@ static void apply_plan_retention(struct sync_run *c, size_t first, bool there)
 	size_t n = 0;
 
 	for (size_t i = first; i < c->n && strcmp(c->items[i].domain_uuid, one->domain_uuid) == 0; i++) {
-		if (strcmp(c->items[i].plan, one->plan) != 0 || !counts_for_retention(&c->items[i], there))
+		if (strcmp(c->items[i].plan, one->plan) != 0 || !backup_counts_for_retention(&c->items[i], there))
 			continue;
 		times[n] = c->items[i].time_ms;
 		which[n++] = i;
 	}
-	backup_plan_mark_retained(*one->plan ? find_plan_retention(c->job, one->plan) : NULL, times, n, c->job->zone_s,
-				  keeps);
+	backup_plan_mark_retained(*one->plan ? find_backup_plan_retention(c->job, one->plan) : NULL, times, n,
+				  c->job->zone_s, keeps);
 	for (size_t i = 0; i < n; i++) {
 		c->items[which[i]].decided = true;
 		c->items[which[i]].kept = keeps[i];
@@ -153,44 +153,44 @@ static void apply_plan_retention(struct sync_run *c, size_t first, bool there)
 }
 
 /* Lets the plans decide on the backups of both repositories, or only on those that are there. */
-static void apply_retention(struct sync_run *c, bool there)
+static void apply_repo_sync_retention(struct sync_run *c, bool there)
 {
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), compare_by_domain);
+		qsort(c->items, c->n, sizeof(*c->items), compare_backups_by_domain);
 	for (size_t i = 0; i < c->n; i++)
 		c->items[i].decided = false;
 	for (size_t i = 0; i < c->n; i++)
-		if (!c->items[i].decided && counts_for_retention(&c->items[i], there))
-			apply_plan_retention(c, i, there);
+		if (!c->items[i].decided && backup_counts_for_retention(&c->items[i], there))
+			apply_backup_plan_retention(c, i, there);
 }
 
-static int compare_newest_first(const void *a, const void *b)
+static int compare_backups_newest_first(const void *a, const void *b)
 {
 	const struct item *x = a, *y = b;
 
-	return x->time_ms == y->time_ms ? compare_by_domain(a, b) : x->time_ms > y->time_ms ? -1 : 1;
+	return x->time_ms == y->time_ms ? compare_backups_by_domain(a, b) : x->time_ms > y->time_ms ? -1 : 1;
 }
 
-static bool is_missing_on_target(const struct item *it)
+static bool is_backup_missing_on_target(const struct item *it)
 {
 	return it->here && !it->there && it->kept;
 }
 
-static int list_sync_items(struct sync_run *c, struct err *err)
+static int list_backups_of_both_repos(struct sync_run *c, struct err *err)
 {
-	int rc = repo_list_backups(c->from, NULL, add_sync_item, c, err);
+	int rc = repo_list_backups(c->from, NULL, add_backup_to_sync_list, c, err);
 
 	c->there = true;
 	if (!rc)
-		rc = repo_list_backups(c->into, NULL, add_sync_item, c, err);
+		rc = repo_list_backups(c->into, NULL, add_backup_to_sync_list, c, err);
 	if (rc)
 		return rc;
-	merge_duplicate_items(c);
-	apply_retention(c, false);
+	merge_backups_in_both_repos(c);
+	apply_repo_sync_retention(c, false);
 	if (c->n)
-		qsort(c->items, c->n, sizeof(*c->items), compare_newest_first);
+		qsort(c->items, c->n, sizeof(*c->items), compare_backups_newest_first);
 	for (size_t i = 0; i < c->n; i++)
-		if (is_missing_on_target(&c->items[i]))
+		if (is_backup_missing_on_target(&c->items[i]))
 			thread_pool_add_total_bytes(c->thread_pool, (int64_t)c->items[i].bytes);
 	return 0;
 }
@@ -217,18 +217,19 @@ static int find_synced_chunk(struct sync_run *c, struct pool_worker *worker, uin
 			     struct chunk_name *copied, struct err *err)
 {
 	struct chunk_name old;
-	int rc = disk_index_get(c->index, worker->repo, chunk, name, err);
+	int rc = disk_index_get_chunk_name(c->index, worker->repo, chunk, name, err);
 
 	if (rc || chunk_name_is_zero(name))
 		return rc;
-	if (!c->old || disk_index_get(c->old, worker->repo, chunk, &old, NULL) ||
-	    memcmp(&old, name, sizeof(old)) != 0 || disk_index_get(c->old_copied, worker->other, chunk, copied, NULL))
+	if (!c->old || disk_index_get_chunk_name(c->old, worker->repo, chunk, &old, NULL) ||
+	    memcmp(&old, name, sizeof(old)) != 0 ||
+	    disk_index_get_chunk_name(c->old_copied, worker->other, chunk, copied, NULL))
 		return 1;
 	return !repo_can_reuse_chunk(worker->other, copied);
 }
 
-/* What is damaged ends the copy of this backup (copy_disk()), and not that of the others. */
-static int copy_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
+/* What is damaged ends the copy of this backup (copy_disk_between_repos()), and not that of the others. */
+static int copy_chunk_between_repos(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct sync_run *c = data;
 	uint64_t chunk_bytes = repo_get_header(c->from)->chunk_bytes, left = c->size - chunk * chunk_bytes, stored = 0;
@@ -254,14 +255,14 @@ static int copy_chunk(void *data, struct pool_worker *worker, uint64_t chunk, st
 	atomic_fetch_add(&c->stored, stored);
 	thread_pool_add_done_bytes(c->thread_pool, len);
 	pthread_mutex_lock(&c->lock);
-	disk_index_set(c->copied, chunk, &copied);
+	disk_index_set_chunk_name(c->copied, chunk, &copied);
 	pthread_mutex_unlock(&c->lock);
 	return rc;
 }
 
 /* Opens the lists of the same disk in a backup that both repositories have. Without them everything is read. */
-static void open_base_indexes(struct sync_run *c, const Gantry__Backup *old, const Gantry__Backup *old_copied,
-			      const Gantry__BackupDisk *disk)
+static void open_base_disk_indexes(struct sync_run *c, const Gantry__Backup *old, const Gantry__Backup *old_copied,
+				   const Gantry__BackupDisk *disk)
 {
 	for (size_t i = 0; old && old_copied && i < old->n_disks && i < old_copied->n_disks; i++) {
 		if (strcmp(old->disks[i]->vdev, disk->vdev) != 0 || old->disks[i]->size_bytes != disk->size_bytes ||
@@ -278,7 +279,7 @@ static void open_base_indexes(struct sync_run *c, const Gantry__Backup *old, con
 }
 
 /* -EBADMSG: the disk cannot be read completely. */
-static int copy_disk(struct sync_run *c, Gantry__BackupDisk *disk, struct err *err)
+static int copy_disk_between_repos(struct sync_run *c, Gantry__BackupDisk *disk, struct err *err)
 {
 	uint64_t stored = 0;
 	int rc = disk_index_open(c->from, disk, &c->index, err);
@@ -287,19 +288,20 @@ static int copy_disk(struct sync_run *c, Gantry__BackupDisk *disk, struct err *e
 		return rc;
 	c->size = disk->size_bytes;
 	c->copied = disk_index_new(c->into, c->size);
-	rc = thread_pool_run(c->thread_pool, disk_index_chunk_count(c->index), copy_chunk, c, err);
+	rc = thread_pool_run_on_chunks(c->thread_pool, disk_index_chunk_count(c->index), copy_chunk_between_repos, c,
+				       err);
 	if (!rc && c->damage.text[0]) {
 		if (!chunk_name_is_zero(&c->damaged))
-			repo_report_damage(c->from, &c->damaged, 1, NULL);
+			repo_record_damaged_chunks(c->from, &c->damaged, 1, NULL);
 		rc = err_set(err, EBADMSG, "disk %s: %s", disk->vdev, c->damage.text);
 	}
 	if (!rc)
-		rc = disk_index_store(c->copied, c->into, disk, &stored, err);
+		rc = disk_index_write_to_repo(c->copied, c->into, disk, &stored, err);
 	c->stored += stored;
 	return rc;
 }
 
-static void close_disk(struct sync_run *c)
+static void close_repo_sync_disk(struct sync_run *c)
 {
 	disk_index_free(c->index);
 	disk_index_free(c->copied);
@@ -329,7 +331,7 @@ static const struct item *find_nearest_common_backup(const struct sync_run *c, c
 	return best;
 }
 
-static int copy_disks(struct sync_run *c, const struct item *it, Gantry__Backup *b, struct err *err)
+static int copy_disks_between_repos(struct sync_run *c, const struct item *it, Gantry__Backup *b, struct err *err)
 {
 	const struct item *near = find_nearest_common_backup(c, it);
 	Gantry__Backup *old = NULL, *old_copied = NULL;
@@ -340,16 +342,16 @@ static int copy_disks(struct sync_run *c, const struct item *it, Gantry__Backup 
 	if (near && repo_read_manifest(c->into, near->domain_uuid, near->time_ms, &old_copied, NULL))
 		old_copied = NULL;
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
-		open_base_indexes(c, old, old_copied, b->disks[i]);
-		rc = copy_disk(c, b->disks[i], err);
-		close_disk(c);
+		open_base_disk_indexes(c, old, old_copied, b->disks[i]);
+		rc = copy_disk_between_repos(c, b->disks[i], err);
+		close_repo_sync_disk(c);
 	}
 	gantry__backup__free_unpacked(old, NULL);
 	gantry__backup__free_unpacked(old_copied, NULL);
 	return rc;
 }
 
-static int copy_backup(struct sync_run *c, struct item *it, struct err *err)
+static int copy_backup_between_repos(struct sync_run *c, struct item *it, struct err *err)
 {
 	Gantry__Backup *b;
 	int rc = repo_read_manifest(c->from, it->domain_uuid, it->time_ms, &b, err);
@@ -357,7 +359,7 @@ static int copy_backup(struct sync_run *c, struct item *it, struct err *err)
 	if (rc)
 		return rc == -ENOENT ? 0 : rc; /* deleted meanwhile */
 	c->stored = 0;
-	rc = copy_disks(c, it, b, err);
+	rc = copy_disks_between_repos(c, it, b, err);
 	b->stored_bytes = c->stored;
 	b->locked_until_ms = repo_locked_until(c->into);
 	if (!rc && it->broken)
@@ -378,13 +380,13 @@ static int copy_missing_backups(struct sync_run *c, Gantry__BackupStep *last, st
 	for (size_t i = 0; i < c->n && !rc; i++) {
 		struct err why = {0};
 
-		if (!is_missing_on_target(&c->items[i]))
+		if (!is_backup_missing_on_target(&c->items[i]))
 			continue;
-		rc = copy_backup(c, &c->items[i], &why);
+		rc = copy_backup_between_repos(c, &c->items[i], &why);
 		last->copied += c->items[i].there;
 		last->stored_bytes += c->stored;
 		if (rc == -EBADMSG) {
-			record_failure(c, &why);
+			record_repo_sync_failure(c, &why);
 			rc = 0;
 		} else if (rc) {
 			*err = why;
@@ -398,7 +400,7 @@ static int prune_target_backups(struct sync_run *c, struct err *err)
 {
 	int rc = 0;
 
-	apply_retention(c, true);
+	apply_repo_sync_retention(c, true);
 	for (size_t i = 0; i < c->n && !rc; i++) {
 		if (!c->items[i].there || c->items[i].kept)
 			continue;
@@ -412,7 +414,7 @@ static int prune_target_backups(struct sync_run *c, struct err *err)
 
 static int sync_repositories(struct sync_run *c, Gantry__BackupStep *last, struct err *err)
 {
-	int rc = list_sync_items(c, err);
+	int rc = list_backups_of_both_repos(c, err);
 
 	rc = rc ?: copy_missing_backups(c, last, err);
 	rc = rc ?: prune_target_backups(c, err);
@@ -432,7 +434,7 @@ static int check_repos_compatible(const struct repo *from, const struct repo *in
 	return 0;
 }
 
-int backup_sync(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+int backup_sync_repositories(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	struct sync_run c = {.job = job, .from = repo, .lock = PTHREAD_MUTEX_INITIALIZER};
 	int rc = repo_open(job->into, false, &c.into, err);

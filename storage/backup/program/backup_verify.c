@@ -66,7 +66,7 @@ static void record_damaged_chunk(struct verify *v, const struct chunk_name *name
 	pthread_mutex_unlock(&v->lock);
 }
 
-static int verify_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
+static int verify_backup_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct verify *v = data;
 	uint64_t chunk_bytes = repo_get_header(v->repo)->chunk_bytes, left = v->disk->size_bytes - chunk * chunk_bytes;
@@ -75,7 +75,7 @@ static int verify_chunk(void *data, struct pool_worker *worker, uint64_t chunk, 
 	int rc;
 
 	pthread_mutex_lock(&v->lock);
-	rc = disk_index_get(v->index, worker->repo, chunk, &name, err);
+	rc = disk_index_get_chunk_name(v->index, worker->repo, chunk, &name, err);
 	pthread_mutex_unlock(&v->lock);
 	memcpy(&begin, name.bytes, sizeof(begin));
 	if (!rc && !chunk_name_is_zero(&name) && atomic_load(&v->seen[begin % SEEN]) != begin) {
@@ -91,7 +91,7 @@ static int verify_chunk(void *data, struct pool_worker *worker, uint64_t chunk, 
 	return 0;
 }
 
-static int verify_disk(struct verify *v, const Gantry__BackupDisk *disk, struct err *err)
+static int verify_backup_disk(struct verify *v, const Gantry__BackupDisk *disk, struct err *err)
 {
 	const struct chunk_name *lists = (const struct chunk_name *)disk->index.data;
 	int rc;
@@ -101,7 +101,8 @@ static int verify_disk(struct verify *v, const Gantry__BackupDisk *disk, struct 
 	v->list_damaged = false;
 	rc = disk_index_open(v->repo, disk, &v->index, err);
 	if (!rc)
-		rc = thread_pool_run(v->thread_pool, disk_index_chunk_count(v->index), verify_chunk, v, err);
+		rc = thread_pool_run_on_chunks(v->thread_pool, disk_index_chunk_count(v->index), verify_backup_chunk, v,
+					       err);
 	disk_index_free(v->index);
 	if (is_corruption_error(rc)) {
 		record_damaged_chunk(v, &(struct chunk_name){0}, err);
@@ -115,7 +116,7 @@ static int verify_disk(struct verify *v, const Gantry__BackupDisk *disk, struct 
 }
 
 /* Reports a backup that is damaged, to the agent and in the repository. */
-static int report_damage(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
+static int report_damaged_backup(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	Gantry__Backup id = GANTRY__BACKUP__INIT;
@@ -129,8 +130,8 @@ static int report_damage(struct verify *v, const char *domain_uuid, uint64_t tim
 	step.backup = &id;
 	step.damage = v->damage;
 	step.n_damage = v->n_damage;
-	job_report_progress(&step);
-	rc = repo_report_damage(v->repo, v->names, v->n_names, &v->why);
+	job_report_backup_progress(&step);
+	rc = repo_record_damaged_chunks(v->repo, v->names, v->n_names, &v->why);
 	for (size_t i = 0; i < v->n_damage; i++)
 		free(v->damage[i]);
 	free(TAKE_PTR(v->damage));
@@ -139,18 +140,18 @@ static int report_damage(struct verify *v, const char *domain_uuid, uint64_t tim
 	return rc;
 }
 
-static bool is_backup_selected(const struct verify *v, uint64_t time_ms)
+static bool is_backup_selected_to_verify(const struct verify *v, uint64_t time_ms)
 {
 	return !v->job->backup || !v->job->backup->time_ms || v->job->backup->time_ms == time_ms;
 }
 
-static int add_to_progress_total(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-				 const struct err *why)
+static int add_backup_to_verify_total(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				      const struct err *why)
 {
 	struct verify *v = data;
 
-	v->found += is_backup_selected(v, time_ms);
-	for (size_t i = 0; b && is_backup_selected(v, time_ms) && i < b->n_disks; i++)
+	v->found += is_backup_selected_to_verify(v, time_ms);
+	for (size_t i = 0; b && is_backup_selected_to_verify(v, time_ms) && i < b->n_disks; i++)
 		thread_pool_add_total_bytes(v->thread_pool, (int64_t)b->disks[i]->size_bytes);
 	return 0;
 }
@@ -161,13 +162,13 @@ static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 	struct verify *v = data;
 	int rc = 0;
 
-	if (!is_backup_selected(v, time_ms))
+	if (!is_backup_selected_to_verify(v, time_ms))
 		return 0;
 	if (!b)
 		pb_string_append(&v->damage, &v->n_damage, why->text);
 	for (size_t i = 0; b && i < b->n_disks && !rc; i++)
-		rc = verify_disk(v, b->disks[i], &v->why);
-	rc = rc ?: report_damage(v, domain_uuid, time_ms, b);
+		rc = verify_backup_disk(v, b->disks[i], &v->why);
+	rc = rc ?: report_damaged_backup(v, domain_uuid, time_ms, b);
 	if (!rc)
 		v->why = (struct err){0}; /* that of damage */
 	return rc;
@@ -180,7 +181,7 @@ static int verify_all_backups(struct verify *v, const char *domain_uuid, struct 
 
 	if (rc)
 		return rc;
-	rc = repo_list_backups(list, domain_uuid, add_to_progress_total, v, err);
+	rc = repo_list_backups(list, domain_uuid, add_backup_to_verify_total, v, err);
 	if (!rc && domain_uuid && !v->found)
 		rc = err_set(err, ENOENT, "the repository has no such backup of domain %s", domain_uuid);
 	if (!rc)

@@ -26,68 +26,70 @@ struct volume {
 	pthread_mutex_t lock; /* of index */
 };
 
-static int set_write_error(struct err *err)
+static int set_restore_write_error(struct err *err)
 {
 	return err_set(err, errno, "cannot write the volume: %s", strerror(errno));
 }
 
-static int open_volume(struct volume *v, const char *path, struct err *err)
+static int open_restore_target_volume(struct volume *v, const char *path, struct err *err)
 {
 	struct stat st;
 	off_t end;
 
 	v->fd = open(path, O_WRONLY | O_CLOEXEC);
 	if (v->fd < 0 || fstat(v->fd, &st) < 0)
-		return set_write_error(err);
+		return set_restore_write_error(err);
 	v->is_device = S_ISBLK(st.st_mode);
 	/* Past the page cache if the file system can: QEMU will not read the volume from there. */
 	(void)fcntl(v->fd, F_SETFL, O_DIRECT);
 	if (!v->is_device)
-		return ftruncate(v->fd, (off_t)v->size) < 0 ? set_write_error(err) : 0;
+		return ftruncate(v->fd, (off_t)v->size) < 0 ? set_restore_write_error(err) : 0;
 	end = lseek(v->fd, 0, SEEK_END);
 	if (end < 0 || (uint64_t)end < v->size)
 		return err_set(err, ENOSPC, "the volume is smaller than the disk in the backup");
 	return 0;
 }
 
-static int write_range(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+static int write_restored_range(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset,
+				struct err *err)
 {
 	int rc = write_all_at(v->fd, data, len, offset);
 
 	/* Direct I/O refuses a last block that is smaller than those of the device. */
 	if (rc == -EINVAL && fcntl(v->fd, F_SETFL, 0) == 0)
 		rc = write_all_at(v->fd, data, len, offset);
-	return rc < 0 ? set_write_error(err) : 0;
+	return rc < 0 ? set_restore_write_error(err) : 0;
 }
 
-static size_t block_len(size_t left)
+static size_t restore_block_len(size_t left)
 {
 	return left < BLOCK ? left : BLOCK;
 }
 
 /* Frees blocks of zeros, so that a file takes no more space than the guest's data. They read as zeros in any case. */
-static int write_sparse(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset, struct err *err)
+static int write_restored_data_sparse(const struct volume *v, const uint8_t *data, size_t len, uint64_t offset,
+				      struct err *err)
 {
 	int rc = 0;
 
 	for (size_t at = 0, end; at < len && !rc; at = end) {
-		bool zeros = !v->is_device && mem_is_zero(data + at, block_len(len - at));
+		bool zeros = !v->is_device && mem_is_zero(data + at, restore_block_len(len - at));
 
-		for (end = at + block_len(len - at); end < len; end += block_len(len - end))
-			if (!v->is_device && mem_is_zero(data + end, block_len(len - end)) != zeros)
+		for (end = at + restore_block_len(len - at); end < len; end += restore_block_len(len - end))
+			if (!v->is_device && mem_is_zero(data + end, restore_block_len(len - end)) != zeros)
 				break;
 		if (zeros)
 			(void)fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(offset + at),
 					(off_t)(end - at));
 		else
-			rc = write_range(v, data + at, end - at, offset + at, err);
+			rc = write_restored_range(v, data + at, end - at, offset + at, err);
 	}
 	return rc;
 }
 
 /* Allocates the chunks that have data: ext4 takes direct writes into holes only one at a time. Errors are left to the
  * writes. */
-static void preallocate_chunks(const struct volume *v)
+static void preallocate_restore_target(const struct volume *v)
 {
 	uint64_t n = disk_index_chunk_count(v->index), from = 0;
 	struct chunk_name name;
@@ -95,7 +97,7 @@ static void preallocate_chunks(const struct volume *v)
 	for (uint64_t c = 0; c <= n; c++) {
 		uint64_t begin = from * v->chunk_bytes, end = c < n ? c * v->chunk_bytes : v->size;
 
-		if (c < n && disk_index_get(v->index, v->repo, c, &name, NULL) != 0)
+		if (c < n && disk_index_get_chunk_name(v->index, v->repo, c, &name, NULL) != 0)
 			return;
 		if (c < n && !chunk_name_is_zero(&name))
 			continue;
@@ -106,15 +108,15 @@ static void preallocate_chunks(const struct volume *v)
 }
 
 /* Frees the blocks of a thin volume; other devices write zeros. */
-static int write_zeros(const struct volume *v, size_t len, uint64_t offset, struct err *err)
+static int zero_restored_range(const struct volume *v, size_t len, uint64_t offset, struct err *err)
 {
 	if (fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0 &&
 	    fallocate(v->fd, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)len) < 0)
-		return set_write_error(err);
+		return set_restore_write_error(err);
 	return 0;
 }
 
-static int write_chunk(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
+static int restore_chunk_to_volume(void *data, struct pool_worker *worker, uint64_t chunk, struct err *err)
 {
 	struct volume *v = data;
 	uint64_t offset = chunk * v->chunk_bytes, left = v->size - offset;
@@ -123,15 +125,15 @@ static int write_chunk(void *data, struct pool_worker *worker, uint64_t chunk, s
 	int rc;
 
 	pthread_mutex_lock(&v->lock);
-	rc = disk_index_get(v->index, v->repo, chunk, &name, err);
+	rc = disk_index_get_chunk_name(v->index, v->repo, chunk, &name, err);
 	pthread_mutex_unlock(&v->lock);
 	if (rc)
 		return rc;
 	if (!chunk_name_is_zero(&name))
 		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err)
-			     ?: write_sparse(v, worker->buffer, len, offset, err);
+			     ?: write_restored_data_sparse(v, worker->buffer, len, offset, err);
 	else if (v->is_device)
-		rc = write_zeros(v, len, offset, err);
+		rc = zero_restored_range(v, len, offset, err);
 	thread_pool_add_done_bytes(v->thread_pool, len);
 	return rc;
 }
@@ -151,16 +153,17 @@ int backup_restore_to_volume(const Gantry__BackupJob *job, struct repo *repo, Ga
 		rc = disk_index_open(repo, b->disks[job->disk], &v.index, err);
 	if (!rc) {
 		v.size = b->disks[job->disk]->size_bytes;
-		rc = open_volume(&v, job->path, err);
+		rc = open_restore_target_volume(&v, job->path, err);
 	}
 	if (!rc && !v.is_device)
-		preallocate_chunks(&v);
+		preallocate_restore_target(&v);
 	if (!rc)
 		rc = thread_pool_new(repo, NULL, 0, &v.thread_pool, err);
 	if (!rc)
-		rc = thread_pool_run(v.thread_pool, disk_index_chunk_count(v.index), write_chunk, &v, err);
+		rc = thread_pool_run_on_chunks(v.thread_pool, disk_index_chunk_count(v.index), restore_chunk_to_volume,
+					       &v, err);
 	if (!rc && fsync(v.fd) < 0)
-		rc = set_write_error(err);
+		rc = set_restore_write_error(err);
 	if (v.fd >= 0)
 		close(v.fd);
 	thread_pool_free(v.thread_pool);

@@ -23,18 +23,18 @@ static struct repo *repo; /* has the run; after the start only for the thread th
 static struct disk_reader *reader;
 
 /* Also on standard error: nbdkit fails without a reason of its own. */
-static int report_plugin_error(const struct err *err)
+static int report_nbdkit_plugin_error(const struct err *err)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.ended = true;
 	step.error = (char *)err->text;
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 	nbdkit_error("%s", err->text);
 	return -1;
 }
 
-static int plugin_config(const char *key, const char *value)
+static int backup_nbdkit_config(const char *key, const char *value)
 {
 	struct err err = {0};
 	int fd = atoi(value);
@@ -43,20 +43,20 @@ static int plugin_config(const char *key, const char *value)
 		nbdkit_error("unknown parameter '%s': gantry-backup starts this plugin", key);
 		return -1;
 	}
-	if (job_read(fd, &job, &err) != 0)
-		return report_plugin_error(&err);
+	if (job_read_backup_request(fd, &job, &err) != 0)
+		return report_nbdkit_plugin_error(&err);
 	close(fd);
 	for (int i = 0; i < 2; i++)
 		standard[i] = fcntl(i, F_DUPFD_CLOEXEC, 3);
 	return 0;
 }
 
-static const Gantry__BackupDisk *get_served_disk(void)
+static const Gantry__BackupDisk *get_served_backup_disk(void)
 {
 	return backup->disks[job->disk];
 }
 
-static int open_backup(struct err *err)
+static int open_backup_for_nbdkit(struct err *err)
 {
 	int rc = repo_open(job->repository, false, &repo, err);
 
@@ -66,7 +66,7 @@ static int open_backup(struct err *err)
 		rc = repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &backup, err);
 	if (!rc && job->disk >= backup->n_disks)
 		rc = err_set(err, ENOENT, "the backup has no disk %u", job->disk);
-	return rc ?: disk_reader_open(repo, get_served_disk(), &reader, err);
+	return rc ?: disk_reader_open_backup(repo, get_served_backup_disk(), &reader, err);
 }
 
 static void stop_nbdkit(void)
@@ -85,12 +85,12 @@ static void renew_repo_session(void)
 
 	/* Others may delete chunks from now on. */
 	if (repo_session_renew(repo, &err) == -ESTALE) {
-		report_plugin_error(&err);
+		report_nbdkit_plugin_error(&err);
 		stop_nbdkit();
 	}
 }
 
-static int plugin_after_fork(void)
+static int backup_nbdkit_after_fork(void)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	struct err err = {0};
@@ -101,20 +101,20 @@ static int plugin_after_fork(void)
 	}
 	for (int i = 0; i < 2; i++)
 		dup2(standard[i], i);
-	if (open_backup(&err) != 0)
-		return report_plugin_error(&err);
+	if (open_backup_for_nbdkit(&err) != 0)
+		return report_nbdkit_plugin_error(&err);
 	if (job->never_fails)
 		signal(SIGTERM, SIG_DFL); /* ends at once, as in stop_nbdkit() */
-	job_watch_for_cancel(renew_repo_session, stop_nbdkit);
+	job_watch_for_backup_cancel(renew_repo_session, stop_nbdkit);
 	step.ready = true;
-	step.total_bytes = get_served_disk()->size_bytes;
-	job_report_progress(&step);
+	step.total_bytes = get_served_backup_disk()->size_bytes;
+	job_report_backup_progress(&step);
 	return 0;
 }
 
-static void plugin_cleanup(void)
+static void backup_nbdkit_cleanup(void)
 {
-	disk_reader_close(reader);
+	disk_reader_close_backup(reader);
 	if (repo) {
 		repo_session_end(repo, NULL);
 		repo_close(repo);
@@ -123,30 +123,30 @@ static void plugin_cleanup(void)
 		unlink(job->socket);
 }
 
-static void *plugin_open(int readonly)
+static void *backup_nbdkit_open(int readonly)
 {
 	return NBDKIT_HANDLE_NOT_NEEDED;
 }
 
-static int64_t plugin_get_size(void *handle)
+static int64_t backup_nbdkit_get_size(void *handle)
 {
-	return (int64_t)get_served_disk()->size_bytes;
+	return (int64_t)get_served_backup_disk()->size_bytes;
 }
 
 /* A client may see each block in any of its connections, as nothing changes. */
-static int plugin_can_multi_conn(void *handle)
+static int backup_nbdkit_can_multi_conn(void *handle)
 {
 	return 1;
 }
 
 /* The client only gets an I/O error. The reason goes to the agent; whoever wants the rest of the disk can go on. */
-static int report_damage(const struct err *err)
+static int report_backup_read_error(const struct err *err)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.damage = &(char *){(char *)err->text};
 	step.n_damage = 1;
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 	nbdkit_error("%s", err->text);
 	/* The client sends the request again to the next process. */
 	if (job->never_fails)
@@ -155,24 +155,25 @@ static int report_damage(const struct err *err)
 	return -1;
 }
 
-static int plugin_pread(void *handle, void *into, uint32_t count, uint64_t offset, uint32_t flags)
+static int backup_nbdkit_pread(void *handle, void *into, uint32_t count, uint64_t offset, uint32_t flags)
 {
 	struct err err = {0};
 
-	return disk_reader_read(reader, into, count, offset, &err) ? report_damage(&err) : 0;
+	return disk_reader_read_backup(reader, into, count, offset, &err) ? report_backup_read_error(&err) : 0;
 }
 
-static int plugin_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags, struct nbdkit_extents *extents)
+static int backup_nbdkit_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags,
+				 struct nbdkit_extents *extents)
 {
 	uint64_t end = offset + count;
 
 	while (offset < end) {
 		struct err err = {0};
 		bool zeros;
-		int64_t len = disk_reader_zero_extent(reader, offset, &zeros, &err);
+		int64_t len = disk_reader_query_zero_extent(reader, offset, &zeros, &err);
 
 		if (len < 0)
-			return report_damage(&err);
+			return report_backup_read_error(&err);
 		if (nbdkit_add_extent(extents, offset, (uint64_t)len,
 				      zeros ? NBDKIT_EXTENT_HOLE | NBDKIT_EXTENT_ZERO : 0) < 0)
 			return -1;
@@ -185,14 +186,14 @@ static struct nbdkit_plugin plugin = {
 	.name = "gantry-backup-disk",
 	.longname = "a disk of a Gantry backup",
 	.version = GANTRY_VERSION,
-	.config = plugin_config,
-	.after_fork = plugin_after_fork,
-	.cleanup = plugin_cleanup,
-	.open = plugin_open,
-	.get_size = plugin_get_size,
-	.can_multi_conn = plugin_can_multi_conn,
-	.pread = plugin_pread,
-	.extents = plugin_extents,
+	.config = backup_nbdkit_config,
+	.after_fork = backup_nbdkit_after_fork,
+	.cleanup = backup_nbdkit_cleanup,
+	.open = backup_nbdkit_open,
+	.get_size = backup_nbdkit_get_size,
+	.can_multi_conn = backup_nbdkit_can_multi_conn,
+	.pread = backup_nbdkit_pread,
+	.extents = backup_nbdkit_extents,
 };
 
 NBDKIT_REGISTER_PLUGIN(plugin)

@@ -44,7 +44,7 @@ struct disk_reader {
 	unsigned n_fetchers;
 };
 
-static size_t chunk_len(const struct disk_reader *r, uint64_t chunk)
+static size_t backup_chunk_len(const struct disk_reader *r, uint64_t chunk)
 {
 	uint64_t left = r->size - chunk * r->chunk_bytes;
 
@@ -53,7 +53,7 @@ static size_t chunk_len(const struct disk_reader *r, uint64_t chunk)
 
 /* ---- fetchers ------------------------------------------------------------------ */
 
-static struct slot *next_slot_to_fetch(struct disk_reader *r)
+static struct slot *next_chunk_slot_to_fetch(struct disk_reader *r)
 {
 	struct slot *first = NULL;
 
@@ -63,7 +63,7 @@ static struct slot *next_slot_to_fetch(struct disk_reader *r)
 	return first;
 }
 
-static void *fetch_thread_main(void *data)
+static void *chunk_fetch_thread_main(void *data)
 {
 	struct disk_reader *r = data;
 	struct repo *repo;
@@ -72,14 +72,14 @@ static void *fetch_thread_main(void *data)
 	pthread_mutex_lock(&r->lock);
 	repo = r->repos[r->n_fetchers++];
 	while (!r->closing) {
-		s = next_slot_to_fetch(r);
+		s = next_chunk_slot_to_fetch(r);
 		if (!s) {
 			pthread_cond_wait(&r->wanted, &r->lock);
 			continue;
 		}
 		s->state = SLOT_LOADING;
 		pthread_mutex_unlock(&r->lock);
-		s->rc = repo_get_chunk(repo, &s->name, s->data, chunk_len(r, s->chunk), &s->why);
+		s->rc = repo_get_chunk(repo, &s->name, s->data, backup_chunk_len(r, s->chunk), &s->why);
 		pthread_mutex_lock(&r->lock);
 		s->state = s->rc ? SLOT_FAILED : SLOT_READY;
 		pthread_cond_broadcast(&r->changed);
@@ -90,7 +90,7 @@ static void *fetch_thread_main(void *data)
 
 /* ---- readers; all under the lock ------------------------------------------------- */
 
-static struct slot *find_cache_slot(struct disk_reader *r, uint64_t chunk)
+static struct slot *find_chunk_cache_slot(struct disk_reader *r, uint64_t chunk)
 {
 	for (unsigned i = 0; i < r->n_slots; i++)
 		if (r->slots[i].state != SLOT_FREE && r->slots[i].chunk == chunk)
@@ -100,7 +100,7 @@ static struct slot *find_cache_slot(struct disk_reader *r, uint64_t chunk)
 
 /* Gives the chunk a slot: that of the chunk that was read first, as a sequential reader no longer needs it. Returns
  * NULL if all are in use. */
-static struct slot *assign_cache_slot(struct disk_reader *r, uint64_t chunk, const struct chunk_name *name)
+static struct slot *assign_chunk_cache_slot(struct disk_reader *r, uint64_t chunk, const struct chunk_name *name)
 {
 	struct slot *oldest = NULL;
 
@@ -124,29 +124,29 @@ static struct slot *assign_cache_slot(struct disk_reader *r, uint64_t chunk, con
 }
 
 /* Begins to read the next chunks. Errors are left to whoever reads them. */
-static void read_ahead(struct disk_reader *r, uint64_t chunk)
+static void prefetch_backup_chunks(struct disk_reader *r, uint64_t chunk)
 {
 	uint64_t n = disk_index_chunk_count(r->index);
 	struct chunk_name name;
 
 	for (uint64_t c = chunk + 1, found = 0; c < n && c < chunk + NEAR && found < r->n_slots / 2; c++) {
-		if (disk_index_get(r->index, r->repo, c, &name, NULL) != 0)
+		if (disk_index_get_chunk_name(r->index, r->repo, c, &name, NULL) != 0)
 			return;
 		if (chunk_name_is_zero(&name))
 			continue;
 		found++;
-		if (!find_cache_slot(r, c) && !assign_cache_slot(r, c, &name))
+		if (!find_chunk_cache_slot(r, c) && !assign_chunk_cache_slot(r, c, &name))
 			return;
 	}
 }
 
 /* Copies a part of one chunk. */
-static int read_from_chunk(struct disk_reader *r, uint8_t *into, size_t len, uint64_t chunk, size_t from,
-			   struct err *err)
+static int read_from_backup_chunk(struct disk_reader *r, uint8_t *into, size_t len, uint64_t chunk, size_t from,
+				  struct err *err)
 {
 	struct chunk_name name;
 	struct slot *s;
-	int rc = disk_index_get(r->index, r->repo, chunk, &name, err);
+	int rc = disk_index_get_chunk_name(r->index, r->repo, chunk, &name, err);
 
 	if (rc)
 		return rc;
@@ -154,11 +154,11 @@ static int read_from_chunk(struct disk_reader *r, uint8_t *into, size_t len, uin
 		memset(into, 0, len);
 		return 0;
 	}
-	while (!(s = find_cache_slot(r, chunk)) && !(s = assign_cache_slot(r, chunk, &name)))
+	while (!(s = find_chunk_cache_slot(r, chunk)) && !(s = assign_chunk_cache_slot(r, chunk, &name)))
 		pthread_cond_wait(&r->changed, &r->lock);
 	s->readers++;
 	if (chunk - r->last < NEAR)
-		read_ahead(r, chunk);
+		prefetch_backup_chunks(r, chunk);
 	r->last = chunk;
 	while (s->state == SLOT_WANTED || s->state == SLOT_LOADING)
 		pthread_cond_wait(&r->changed, &r->lock);
@@ -179,7 +179,7 @@ static int read_from_chunk(struct disk_reader *r, uint8_t *into, size_t len, uin
 	return rc;
 }
 
-int disk_reader_read(struct disk_reader *r, void *into, size_t len, uint64_t offset, struct err *err)
+int disk_reader_read_backup(struct disk_reader *r, void *into, size_t len, uint64_t offset, struct err *err)
 {
 	uint8_t *to = into;
 	int rc = 0;
@@ -191,7 +191,7 @@ int disk_reader_read(struct disk_reader *r, void *into, size_t len, uint64_t off
 		size_t from = offset % r->chunk_bytes, part = r->chunk_bytes - from;
 
 		part = part < len ? part : len;
-		rc = read_from_chunk(r, to, part, chunk, from, err);
+		rc = read_from_backup_chunk(r, to, part, chunk, from, err);
 		to += part;
 		offset += part;
 		len -= part;
@@ -200,7 +200,7 @@ int disk_reader_read(struct disk_reader *r, void *into, size_t len, uint64_t off
 	return rc;
 }
 
-int64_t disk_reader_zero_extent(struct disk_reader *r, uint64_t offset, bool *ret, struct err *err)
+int64_t disk_reader_query_zero_extent(struct disk_reader *r, uint64_t offset, bool *ret, struct err *err)
 {
 	uint64_t chunk = offset / r->chunk_bytes;
 	struct chunk_name name;
@@ -208,17 +208,18 @@ int64_t disk_reader_zero_extent(struct disk_reader *r, uint64_t offset, bool *re
 
 	assert(offset < r->size);
 	pthread_mutex_lock(&r->lock);
-	rc = disk_index_get(r->index, r->repo, chunk, &name, err);
+	rc = disk_index_get_chunk_name(r->index, r->repo, chunk, &name, err);
 	pthread_mutex_unlock(&r->lock);
 	if (rc)
 		return rc;
 	*ret = chunk_name_is_zero(&name);
-	return (int64_t)(chunk * r->chunk_bytes + chunk_len(r, chunk) - offset);
+	return (int64_t)(chunk * r->chunk_bytes + backup_chunk_len(r, chunk) - offset);
 }
 
 /* ---- begin and end --------------------------------------------------------------- */
 
-int disk_reader_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_reader **ret, struct err *err)
+int disk_reader_open_backup(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_reader **ret,
+			    struct err *err)
 {
 	struct disk_reader *r = mem_alloc(sizeof(*r));
 	int rc = repo_clone_handle(repo, &r->repo, err);
@@ -235,16 +236,16 @@ int disk_reader_open(struct repo *repo, const Gantry__BackupDisk *disk, struct d
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)
 		rc = repo_clone_handle(repo, &r->repos[i], err);
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)
-		if (pthread_create(&r->fetchers[i], NULL, fetch_thread_main, r) != 0)
+		if (pthread_create(&r->fetchers[i], NULL, chunk_fetch_thread_main, r) != 0)
 			abort();
 	if (rc)
-		disk_reader_close(r);
+		disk_reader_close_backup(r);
 	else
 		*ret = r;
 	return rc;
 }
 
-void disk_reader_close(struct disk_reader *r)
+void disk_reader_close_backup(struct disk_reader *r)
 {
 	if (!r)
 		return;

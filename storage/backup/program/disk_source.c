@@ -18,16 +18,16 @@ static int set_nbd_error(struct err *err)
 	return err_set(err, nbd_get_errno() ?: EIO, "cannot read the disk from QEMU: %s", nbd_get_error());
 }
 
-static void close_nbd(struct nbd_handle **nbd)
+static void close_source_disk_nbd(struct nbd_handle **nbd)
 {
 	nbd_close(*nbd);
 }
 
 /* context: what block status tells; NULL: nothing */
-static int connect_nbd(const Gantry__BackupSource *source, const char *context, struct nbd_handle **ret,
-		       struct err *err)
+static int connect_source_disk_nbd(const Gantry__BackupSource *source, const char *context, struct nbd_handle **ret,
+				   struct err *err)
 {
-	__attribute__((cleanup(close_nbd))) struct nbd_handle *nbd = nbd_create();
+	__attribute__((cleanup(close_source_disk_nbd))) struct nbd_handle *nbd = nbd_create();
 
 	if (!nbd || nbd_set_export_name(nbd, source->export) < 0 ||
 	    (context && nbd_add_meta_context(nbd, context) < 0) || nbd_connect_unix(nbd, source->socket) < 0)
@@ -36,20 +36,20 @@ static int connect_nbd(const Gantry__BackupSource *source, const char *context, 
 	return 0;
 }
 
-int disk_source_open(const Gantry__BackupSource *source, struct nbd_handle **ret, struct err *err)
+int disk_source_open_nbd(const Gantry__BackupSource *source, struct nbd_handle **ret, struct err *err)
 {
-	return connect_nbd(source, NULL, ret, err);
+	return connect_source_disk_nbd(source, NULL, ret, err);
 }
 
-void disk_source_close(struct nbd_handle *nbd)
+void disk_source_close_nbd(struct nbd_handle *nbd)
 {
 	nbd_close(nbd);
 }
 
 int disk_source_size(const Gantry__BackupSource *source, uint64_t *ret, struct err *err)
 {
-	__attribute__((cleanup(close_nbd))) struct nbd_handle *nbd = NULL;
-	int rc = connect_nbd(source, NULL, &nbd, err);
+	__attribute__((cleanup(close_source_disk_nbd))) struct nbd_handle *nbd = NULL;
+	int rc = connect_source_disk_nbd(source, NULL, &nbd, err);
 	int64_t size = rc ? 0 : nbd_get_size(nbd);
 
 	if (rc || size < 0)
@@ -58,7 +58,7 @@ int disk_source_size(const Gantry__BackupSource *source, uint64_t *ret, struct e
 	return 0;
 }
 
-int disk_source_read(struct nbd_handle *nbd, void *into, size_t len, uint64_t offset, struct err *err)
+int disk_source_read_nbd(struct nbd_handle *nbd, void *into, size_t len, uint64_t offset, struct err *err)
 {
 	uint8_t *to = into;
 
@@ -77,14 +77,15 @@ struct map {
 	uint8_t flag;	   /* CHUNK_DATA or CHUNK_DIRTY */
 };
 
-static void mark_chunks(const struct map *m, uint64_t offset, uint64_t end)
+static void flag_chunks_of_extent(const struct map *m, uint64_t offset, uint64_t end)
 {
 	for (uint64_t c = offset / m->chunk_bytes; c * m->chunk_bytes < end; c++)
 		m->chunks[c] |= m->flag;
 }
 
 /* Called for each context with pairs of a length and flags. */
-static int on_extents(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n, int *error)
+static int on_nbd_block_status_extents(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n,
+				       int *error)
 {
 	struct map *m = data;
 
@@ -93,7 +94,7 @@ static int on_extents(void *data, const char *context, uint64_t offset, uint32_t
 		bool dirty = extents[i + 1] & 1, zero = extents[i + 1] & LIBNBD_STATE_ZERO;
 
 		if (m->flag == CHUNK_DIRTY ? dirty : !zero)
-			mark_chunks(m, offset, end);
+			flag_chunks_of_extent(m, offset, end);
 		offset = end;
 	}
 	m->at = offset;
@@ -101,21 +102,24 @@ static int on_extents(void *data, const char *context, uint64_t offset, uint32_t
 }
 
 /* Asks for one context. A server that does not have it has said nothing about any chunk: all get the flag. */
-static int query_block_status(const Gantry__BackupSource *source, const char *context, struct map m, struct err *err)
+static int query_nbd_block_status(const Gantry__BackupSource *source, const char *context, struct map m,
+				  struct err *err)
 {
-	__attribute__((cleanup(close_nbd))) struct nbd_handle *nbd = NULL;
-	int rc = connect_nbd(source, context, &nbd, err);
+	__attribute__((cleanup(close_source_disk_nbd))) struct nbd_handle *nbd = NULL;
+	int rc = connect_source_disk_nbd(source, context, &nbd, err);
 
 	if (rc)
 		return rc;
 	if (nbd_can_meta_context(nbd, context) <= 0)
-		mark_chunks(&m, 0, m.size);
+		flag_chunks_of_extent(&m, 0, m.size);
 	else
 		while (m.at < m.size) {
 			uint64_t from = m.at, len = m.size - from < STATUS_BYTES ? m.size - from : STATUS_BYTES;
 
-			if (nbd_block_status(nbd, len, from,
-					     (nbd_extent_callback){.callback = on_extents, .user_data = &m}, 0) < 0)
+			if (nbd_block_status(
+				    nbd, len, from,
+				    (nbd_extent_callback){.callback = on_nbd_block_status_extents, .user_data = &m},
+				    0) < 0)
 				return set_nbd_error(err);
 			if (m.at <= from)
 				return err_set(err, EPROTO, "QEMU does not say which parts of the disk are in use");
@@ -127,15 +131,15 @@ int disk_source_map_chunks(const Gantry__BackupSource *source, uint64_t size, ui
 			   struct err *err)
 {
 	struct map m = {.chunks = chunks, .chunk_bytes = chunk_bytes, .size = size, .flag = CHUNK_DATA};
-	int rc = query_block_status(source, LIBNBD_CONTEXT_BASE_ALLOCATION, m, err);
+	int rc = query_nbd_block_status(source, LIBNBD_CONTEXT_BASE_ALLOCATION, m, err);
 
 	m.flag = CHUNK_DIRTY;
 	if (!rc && source->dirty_bitmap[0]) {
 		_cleanup_free_ char *context = str_printf(DIRTY_BITMAP "%s", source->dirty_bitmap);
 
-		rc = query_block_status(source, context, m, err);
+		rc = query_nbd_block_status(source, context, m, err);
 	} else if (!rc) {
-		mark_chunks(&m, 0, size);
+		flag_chunks_of_extent(&m, 0, size);
 	}
 	return rc;
 }

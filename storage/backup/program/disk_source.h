@@ -10,12 +10,12 @@
 struct nbd_handle;
 
 /* Connects to the disk's NBD export. -EIO: libnbd has failed. Owner of *ret: caller. */
-int disk_source_open(const Gantry__BackupSource *source, struct nbd_handle **ret, struct err *err);
-void disk_source_close(struct nbd_handle *nbd);
+int disk_source_open_nbd(const Gantry__BackupSource *source, struct nbd_handle **ret, struct err *err);
+void disk_source_close_nbd(struct nbd_handle *nbd);
 /* Finds the size of the disk in bytes. -EIO: libnbd has failed. */
 int disk_source_size(const Gantry__BackupSource *source, uint64_t *ret, struct err *err);
 /* Reads len bytes at offset. -EIO: libnbd has failed. */
-int disk_source_read(struct nbd_handle *nbd, void *into, size_t len, uint64_t offset, struct err *err);
+int disk_source_read_nbd(struct nbd_handle *nbd, void *into, size_t len, uint64_t offset, struct err *err);
 
 #define CHUNK_DATA 1 /* may have something other than zeros */
 #define CHUNK_DIRTY 2

@@ -46,7 +46,7 @@ static const char *raise_oom_score(const void *data)
 
 /* It gets a session of its own: when this process dies, a helper of guestfish ends the virtual machine, and must not be
  * killed together with guestfish. */
-static int start_process(int in, int out, int errors, bool no_kvm, pid_t *ret)
+static int spawn_guestfish(int in, int out, int errors, bool no_kvm, pid_t *ret)
 {
 	const char *const settings[] = {"LC_ALL=C", "LIBGUESTFS_BACKEND=direct",
 					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL, NULL};
@@ -72,7 +72,7 @@ int guestfish_start(bool no_kvm, struct guestfish **ret, struct err *err)
 	int rc;
 
 	if (errors >= 0 && pipe2(in, O_CLOEXEC) == 0 && pipe2(out, O_CLOEXEC) == 0)
-		rc = start_process(in[0], out[1], errors, no_kvm, &pid);
+		rc = spawn_guestfish(in[0], out[1], errors, no_kvm, &pid);
 	else
 		rc = -errno;
 	if (rc < 0) {
@@ -101,7 +101,7 @@ void guestfish_stop(struct guestfish *g)
 		return;
 	close(g->in); /* it ends the virtual machine, and then itself */
 	for (int i = 0; waitpid(g->pid, NULL, WNOHANG) == 0; i++) {
-		if (i == END_S * 10 || job_is_cancelled())
+		if (i == END_S * 10 || job_backup_is_cancelled())
 			kill(g->pid, SIGTERM);
 		nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
 	}
@@ -113,7 +113,7 @@ void guestfish_stop(struct guestfish *g)
 /* ---- commands ---- */
 
 /* Quotes all but the simplest characters, so that no word can become another command. */
-static void append_quoted_arg(struct buf *line, const char *arg)
+static void append_quoted_guestfish_arg(struct buf *line, const char *arg)
 {
 	buf_printf(line, " \"");
 	for (const char *p = arg; *p; p++)
@@ -125,14 +125,14 @@ static void append_quoted_arg(struct buf *line, const char *arg)
 	buf_printf(line, "\"");
 }
 
-static int send_command(struct guestfish *g, const char *const *args, struct err *err)
+static int send_guestfish_command(struct guestfish *g, const char *const *args, struct err *err)
 {
 	struct buf line = {0};
 	int rc;
 
 	buf_printf(&line, "-%s", args[0]); /* '-': it goes on after an error */
 	for (int i = 1; args[i]; i++)
-		append_quoted_arg(&line, args[i]);
+		append_quoted_guestfish_arg(&line, args[i]);
 	buf_printf(&line, "\necho %s\n", g->mark);
 	rc = write_all(g->in, line.data, line.len);
 	buf_free(&line);
@@ -156,7 +156,7 @@ static int pop_guestfish_error(struct guestfish *g, struct err *err)
 }
 
 /* Reads what there is. Returns 0 at the end of the output. */
-static ssize_t read_available(int fd, struct buf *b)
+static ssize_t read_guestfish_output(int fd, struct buf *b)
 {
 	ssize_t n = read(fd, buf_reserve(b, PART_BYTES), PART_BYTES);
 
@@ -165,7 +165,7 @@ static ssize_t read_available(int fd, struct buf *b)
 	return n;
 }
 
-static bool is_output_complete(const struct guestfish *g, const struct buf *b)
+static bool is_guestfish_output_complete(const struct guestfish *g, const struct buf *b)
 {
 	size_t len = strlen(g->mark);
 
@@ -173,11 +173,11 @@ static bool is_output_complete(const struct guestfish *g, const struct buf *b)
 }
 
 /* Passes on all that is in the pipe. */
-static void read_stream(int fd, void (*part)(const void *data, size_t len))
+static void drain_guestfish_fifo(int fd, void (*part)(const void *data, size_t len))
 {
 	struct buf b = {0};
 
-	while (read_available(fd, &b) > 0) {
+	while (read_guestfish_output(fd, &b) > 0) {
 		part(b.data, b.len);
 		b.len = 0;
 	}
@@ -185,15 +185,15 @@ static void read_stream(int fd, void (*part)(const void *data, size_t len))
 }
 
 /* stream: -1: none */
-static int wait_for_output(struct guestfish *g, struct buf *out, int stream, void (*part)(const void *data, size_t len),
-			   struct err *err)
+static int wait_for_guestfish_output(struct guestfish *g, struct buf *out, int stream,
+				     void (*part)(const void *data, size_t len), struct err *err)
 {
 	time_t heard = time(NULL);
 
-	while (!is_output_complete(g, out)) {
+	while (!is_guestfish_output_complete(g, out)) {
 		struct pollfd fds[] = {{.fd = g->out, .events = POLLIN}, {.fd = stream, .events = POLLIN}};
 
-		if (job_is_cancelled())
+		if (job_backup_is_cancelled())
 			return err_set(err, ECANCELED, "cancelled");
 		if (time(NULL) - heard > SILENT_S)
 			return err_set(err, ETIMEDOUT, "guestfish did not respond for %d minutes", SILENT_S / 60);
@@ -201,8 +201,8 @@ static int wait_for_output(struct guestfish *g, struct buf *out, int stream, voi
 			continue;
 		heard = time(NULL);
 		if (fds[1].revents)
-			read_stream(stream, part);
-		if (fds[0].revents && read_available(g->out, out) <= 0)
+			drain_guestfish_fifo(stream, part);
+		if (fds[0].revents && read_guestfish_output(g->out, out) <= 0)
 			return pop_guestfish_error(g, err) ?: err_set(err, EIO, "guestfish has ended");
 		if (out->len > LIMIT_BACKUP_DIRECTORY_BYTES)
 			return err_set(err, EFBIG, "the answer has more than %u MiB",
@@ -210,7 +210,7 @@ static int wait_for_output(struct guestfish *g, struct buf *out, int stream, voi
 	}
 	out->len -= strlen(g->mark) + 1;
 	if (stream >= 0)
-		read_stream(stream, part);
+		drain_guestfish_fifo(stream, part);
 	return pop_guestfish_error(g, err);
 }
 
@@ -218,9 +218,9 @@ static int run_guestfish_command(struct guestfish *g, const char *const *args, s
 				 void (*part)(const void *data, size_t len), struct err *err)
 {
 	struct buf out = {0};
-	int rc = send_command(g, args, err);
+	int rc = send_guestfish_command(g, args, err);
 
-	rc = rc ?: wait_for_output(g, &out, stream, part, err);
+	rc = rc ?: wait_for_guestfish_output(g, &out, stream, part, err);
 	if (!rc && ret)
 		buf_append(ret, out.data, out.len);
 	buf_free(&out);
@@ -232,8 +232,8 @@ int guestfish_run(struct guestfish *g, const char *const *args, struct buf *ret,
 	return run_guestfish_command(g, args, ret, -1, NULL, err);
 }
 
-int guestfish_stream(struct guestfish *g, const char *const *args, const char *fifo,
-		     void (*part)(const void *data, size_t len), struct err *err)
+int guestfish_run_streaming(struct guestfish *g, const char *const *args, const char *fifo,
+			    void (*part)(const void *data, size_t len), struct err *err)
 {
 	/* Also opened for writing: then nobody waits for the other side, even if guestfish never opens it. */
 	_cleanup_close_ int fd = mkfifo(fifo, 0600) < 0 ? -1 : open(fifo, O_RDWR | O_NONBLOCK | O_CLOEXEC);

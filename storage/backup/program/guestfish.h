@@ -20,5 +20,5 @@ void guestfish_stop(struct guestfish *g);
 int guestfish_run(struct guestfish *g, const char *const *args, struct buf *ret, struct err *err);
 /* The same for a command that writes to the named pipe `fifo`, one of its words. Calls part() for what arrives there.
  * Fails like guestfish_run(), or with the errno of mkfifo(2). */
-int guestfish_stream(struct guestfish *g, const char *const *args, const char *fifo,
-		     void (*part)(const void *data, size_t len), struct err *err);
+int guestfish_run_streaming(struct guestfish *g, const char *const *args, const char *fifo,
+			    void (*part)(const void *data, size_t len), struct err *err);

@@ -24,7 +24,7 @@ static atomic_bool cancelled;
 static atomic_uint_fast64_t rest_until_ns;
 static void (*on_tick)(void), (*on_end)(void);
 
-static int check_backup(const Gantry__BackupJob *job, struct err *err)
+static int validate_job_backup_field(const Gantry__BackupJob *job, struct err *err)
 {
 	const Gantry__Backup *b = job->backup;
 	bool all = job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_LIST ||
@@ -39,7 +39,7 @@ static int check_backup(const Gantry__BackupJob *job, struct err *err)
 	return 0;
 }
 
-static int check_sources(const Gantry__BackupJob *job, struct err *err)
+static int validate_backup_job_sources(const Gantry__BackupJob *job, struct err *err)
 {
 	if (job->n_sources != job->backup->n_disks || job->n_sources > LIMIT_DOMAIN_DISKS)
 		return err_set(err, EINVAL, "the job has %zu disks and %zu exports of disks; at most %d are possible",
@@ -57,10 +57,10 @@ static int check_sources(const Gantry__BackupJob *job, struct err *err)
 	return 0;
 }
 
-static int check_replication_job(const Gantry__BackupJob *job, struct err *err)
+static int validate_replication_job(const Gantry__BackupJob *job, struct err *err)
 {
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
-		return check_backup(job, err) ?: check_sources(job, err);
+		return validate_job_backup_field(job, err) ?: validate_backup_job_sources(job, err);
 	if (job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE &&
 	    job->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_FINISH)
 		return err_set(err, EINVAL, "operation %d is none of an asynchronous replica", job->verb);
@@ -69,12 +69,12 @@ static int check_replication_job(const Gantry__BackupJob *job, struct err *err)
 	return 0;
 }
 
-static int validate_job(const Gantry__BackupJob *job, struct err *err)
+static int validate_backup_job(const Gantry__BackupJob *job, struct err *err)
 {
 	int rc = 0;
 
 	if (job->round)
-		return check_replication_job(job, err);
+		return validate_replication_job(job, err);
 	if (!job->repository)
 		return err_set(err, EINVAL, "the job names no repository");
 	if (strlen(job->run) > LIMIT_NAME_CHARS)
@@ -88,21 +88,21 @@ static int validate_job(const Gantry__BackupJob *job, struct err *err)
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW:
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE:
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY:
-		return check_backup(job, err);
+		return validate_job_backup_field(job, err);
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE:
-		rc = check_backup(job, err);
-		return rc ?: check_sources(job, err);
+		rc = validate_job_backup_field(job, err);
+		return rc ?: validate_backup_job_sources(job, err);
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_FILES:
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE:
 		if (job->path[0] && job->path[0] != '/')
 			return err_set(err, EINVAL, "the path of a file begins with '/'");
-		return check_backup(job, err);
+		return validate_job_backup_field(job, err);
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC:
 		return job->into ? 0 : err_set(err, EINVAL, "the job names no repository to sync to");
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE:
 		if (!job->socket[0] || strlen(job->socket) >= sizeof(((struct sockaddr_un *)0)->sun_path))
 			return err_set(err, EINVAL, "the path of the socket is empty or too long");
-		return check_backup(job, err);
+		return validate_job_backup_field(job, err);
 	default:
 		return err_set(err, EINVAL,
 			       "no such operation (%d): upgrade the older of gantry-agent and gantry-backup",
@@ -110,7 +110,7 @@ static int validate_job(const Gantry__BackupJob *job, struct err *err)
 	}
 }
 
-int job_read(int fd, Gantry__BackupJob **ret, struct err *err)
+int job_read_backup_request(int fd, Gantry__BackupJob **ret, struct err *err)
 {
 	struct frame_parser parser;
 	struct frame frame;
@@ -132,7 +132,7 @@ int job_read(int fd, Gantry__BackupJob **ret, struct err *err)
 	if (rc > 0) {
 		job = frame.kind == FRAME_BACKUP ? pb_unpack(&gantry__backup_job__descriptor, frame.len, frame.payload)
 						 : NULL;
-		rc = job ? validate_job(job, err) : err_set(err, EPROTO, "the job is not valid");
+		rc = job ? validate_backup_job(job, err) : err_set(err, EPROTO, "the job is not valid");
 	}
 	explicit_bzero(parser.in.data, parser.in.len);
 	frame_parser_free(&parser);
@@ -144,7 +144,7 @@ int job_read(int fd, Gantry__BackupJob **ret, struct err *err)
 }
 
 /* Packs the message as a frame and writes it. */
-static int write_frame(int fd, const void *message)
+static int write_backup_job_frame(int fd, const void *message)
 {
 	struct buf payload = {0}, out = {0};
 	int rc;
@@ -159,10 +159,10 @@ static int write_frame(int fd, const void *message)
 	return rc;
 }
 
-int job_to_memfd(const Gantry__BackupJob *job, struct err *err)
+int job_backup_request_to_memfd(const Gantry__BackupJob *job, struct err *err)
 {
 	_cleanup_close_ int fd = memfd_create("job", 0);
-	int rc = fd < 0 ? -errno : write_frame(fd, job);
+	int rc = fd < 0 ? -errno : write_backup_job_frame(fd, job);
 
 	if (!rc && lseek(fd, 0, SEEK_SET) < 0)
 		rc = -errno;
@@ -171,21 +171,21 @@ int job_to_memfd(const Gantry__BackupJob *job, struct err *err)
 	return TAKE_FD(fd);
 }
 
-void job_report_progress(const Gantry__BackupStep *step)
+void job_report_backup_progress(const Gantry__BackupStep *step)
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 
 	pthread_mutex_lock(&one);
-	write_frame(STDOUT_FILENO, step);
+	write_backup_job_frame(STDOUT_FILENO, step);
 	pthread_mutex_unlock(&one);
 }
 
-uint64_t job_throttled_until_ns(void)
+uint64_t job_backup_throttled_until_ns(void)
 {
 	return atomic_load(&rest_until_ns);
 }
 
-static void *watch_stdin_thread(void *unused)
+static void *watch_backup_stdin_thread(void *unused)
 {
 	struct pollfd in = {.fd = STDIN_FILENO, .events = POLLIN};
 	uint8_t units;
@@ -208,18 +208,18 @@ static void *watch_stdin_thread(void *unused)
 	return NULL;
 }
 
-void job_watch_for_cancel(void (*tick)(void), void (*ended)(void))
+void job_watch_for_backup_cancel(void (*tick)(void), void (*ended)(void))
 {
 	pthread_t thread;
 
 	on_tick = tick;
 	on_end = ended;
-	if (pthread_create(&thread, NULL, watch_stdin_thread, NULL) != 0)
+	if (pthread_create(&thread, NULL, watch_backup_stdin_thread, NULL) != 0)
 		abort();
 	pthread_detach(thread);
 }
 
-bool job_is_cancelled(void)
+bool job_backup_is_cancelled(void)
 {
 	return atomic_load(&cancelled);
 }

@@ -22,8 +22,8 @@ static int probe_repository(const Gantry__BackupJob *job, struct repo *repo, Gan
 }
 
 /* One step a backup; of those that cannot be read only the name and the reason. */
-static int report_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
-			 const struct err *why)
+static int report_listed_backup(void *data, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b,
+				const struct err *why)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
@@ -37,17 +37,18 @@ static int report_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 		step.n_damage = 1;
 		step.damage = &(char *){(char *)why->text};
 	}
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 	gantry__backup__free_unpacked(step.backup, NULL);
-	return job_is_cancelled() ? -ECANCELED : 0;
+	return job_backup_is_cancelled() ? -ECANCELED : 0;
 }
 
 static int list_backups(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
-	return repo_list_backups(repo, job->backup ? job->backup->domain_uuid : NULL, report_backup, NULL, err);
+	return repo_list_backups(repo, job->backup ? job->backup->domain_uuid : NULL, report_listed_backup, NULL, err);
 }
 
-static int show_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int show_backup_manifest(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last,
+				struct err *err)
 {
 	return repo_read_manifest(repo, job->backup->domain_uuid, job->backup->time_ms, &last->backup, err);
 }
@@ -57,7 +58,7 @@ static int delete_backup(const Gantry__BackupJob *job, struct repo *repo, Gantry
 	return repo_delete_backup(repo, job->backup->domain_uuid, job->backup->time_ms, err);
 }
 
-static int run_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int run_repo_gc(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
 {
 	uint64_t waiting;
 
@@ -71,14 +72,14 @@ static const struct {
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {probe_repository},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE] = {backup_create, repo_session_begin},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list_backups},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show_backup},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show_backup_manifest},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_DELETE] = {delete_backup},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_VERIFY] = {backup_verify, repo_session_begin_read},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_GC] = {run_gc},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve},	  /* the plugin begins a run of its own */
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_browse_files}, /* so do the plugins here */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_GC] = {run_repo_gc},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE] = {backup_serve_over_nbd}, /* the plugin begins a run of its own */
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_FILES] = {backup_browse_files},   /* so do the plugins here */
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE] = {backup_restore_to_volume, repo_session_begin_read},
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC] = {backup_sync, repo_session_begin_read},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC] = {backup_sync_repositories, repo_session_begin_read},
 };
 
 static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
@@ -88,7 +89,7 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 
 	/* Also if the repository cannot be opened any more. */
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER)
-		return repo_recover(job->repository, job->since_ms, &last->recovered, err);
+		return repo_recover_deleted_objects(job->repository, job->since_ms, &last->recovered, err);
 	rc = repo_open(job->repository, job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE, &repo, err);
 	if (rc)
 		return rc;
@@ -105,7 +106,7 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 }
 
 /* A round can be interrupted anywhere, and a failover waits for the end of the receiver. */
-static void exit_immediately(void)
+static void exit_replication_immediately(void)
 {
 	_exit(1);
 }
@@ -115,7 +116,7 @@ static int run_replication_job(const Gantry__BackupJob *job, Gantry__BackupStep 
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_SEND)
 		return replication_send(job, last, err);
 	return job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECEIVE ? replication_receive(job, last, err)
-								     : replication_finish(job, last, err);
+								     : replication_finalize_replica(job, last, err);
 }
 
 int main(int argc, char **argv)
@@ -131,15 +132,15 @@ int main(int argc, char **argv)
 	}
 	signal(SIGPIPE, SIG_IGN);
 	fault_init();
-	rc = job_read(STDIN_FILENO, &job, &err);
+	rc = job_read_backup_request(STDIN_FILENO, &job, &err);
 	if (!rc) {
-		job_watch_for_cancel(NULL, job->round ? exit_immediately : NULL);
+		job_watch_for_backup_cancel(NULL, job->round ? exit_replication_immediately : NULL);
 		rc = job->round ? run_replication_job(job, last, &err) : run_repository_job(job, last, &err);
 	}
 	last->ended = true;
 	if (rc)
 		pb_set_string(&last->error, err.text[0] ? err.text : strerror(-rc));
-	job_report_progress(last);
+	job_report_backup_progress(last);
 	gantry__backup_step__free_unpacked(last, NULL);
 	gantry__backup_job__free_unpacked(job, NULL);
 	return rc ? 1 : 0;

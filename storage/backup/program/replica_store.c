@@ -31,7 +31,7 @@ struct round_store {
 	uint8_t chunk[ROUND_CHUNK_BYTES];
 };
 
-static int set_file_error(const struct round_store *s, const char *name, struct err *err)
+static int set_replica_file_error(const struct round_store *s, const char *name, struct err *err)
 {
 	return err_set(err, errno, "%s/%s: %s", s->job->directory, name, strerror(errno));
 }
@@ -41,7 +41,7 @@ static int set_nbd_error(const struct round_store *s, size_t i, struct err *err)
 	return err_set(err, nbd_get_errno() ?: EIO, "volume %s: %s", s->job->volumes[i]->name, nbd_get_error());
 }
 
-static void replace_manifest(Gantry__Backup **field, Gantry__Backup *to)
+static void replace_replica_manifest(Gantry__Backup **field, Gantry__Backup *to)
 {
 	gantry__backup__free_unpacked(*field, NULL);
 	*field = to;
@@ -49,7 +49,7 @@ static void replace_manifest(Gantry__Backup **field, Gantry__Backup *to)
 
 /* ---- the volumes ---- */
 
-static int open_disk(struct round_store *s, size_t i, struct err *err)
+static int open_replica_volume(struct round_store *s, size_t i, struct err *err)
 {
 	const Gantry__RoundVolume *v = s->job->volumes[i];
 	const char *format = v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw";
@@ -65,7 +65,7 @@ static int open_disk(struct round_store *s, size_t i, struct err *err)
 	return 0;
 }
 
-static int flush_disks(struct round_store *s, struct err *err)
+static int flush_replica_volumes(struct round_store *s, struct err *err)
 {
 	for (size_t i = 0; i < s->job->n_volumes; i++)
 		if (nbd_flush(s->disks[i], 0) < 0)
@@ -73,7 +73,7 @@ static int flush_disks(struct round_store *s, struct err *err)
 	return 0;
 }
 
-static int check_range(const struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int check_replica_block_range(const struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	uint64_t size = s->round && f->disk < s->round->n_disks ? s->round->disks[f->disk]->size_bytes : 0;
 
@@ -83,7 +83,7 @@ static int check_range(const struct round_store *s, const Gantry__RoundFrame *f,
 	return 0;
 }
 
-static int write_block(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int write_block_to_replica_volume(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	int rc = f->data.len ? nbd_pwrite(s->disks[f->disk], f->data.data, f->length, f->offset, 0)
 			     : nbd_zero(s->disks[f->disk], f->length, f->offset, 0);
@@ -92,22 +92,22 @@ static int write_block(struct round_store *s, const Gantry__RoundFrame *f, struc
 }
 
 /* The volumes have all of s->round. */
-static int record_completed_round(struct round_store *s, struct err *err)
+static int record_replication_round_done(struct round_store *s, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
 	struct buf packed = {0};
-	int rc = flush_disks(s, err);
+	int rc = flush_replica_volumes(s, err);
 
 	pb_pack(s->round, &packed);
 	if (rc == 0)
 		rc = atomic_file_write(path, packed.data, packed.len, 0600, err);
 	buf_free(&packed);
 	if (rc == 0)
-		replace_manifest(&s->last, TAKE_PTR(s->round));
+		replace_replica_manifest(&s->last, TAKE_PTR(s->round));
 	return rc;
 }
 
-static int read_last_round(struct round_store *s, struct err *err)
+static int read_last_replication_round(struct round_store *s, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
 	struct buf packed = {0};
@@ -121,7 +121,7 @@ static int read_last_round(struct round_store *s, struct err *err)
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int accept_round_manifest(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+static int accept_replication_manifest(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
 {
 	const Gantry__Backup *b = begin->backup;
 
@@ -143,12 +143,12 @@ static int accept_round_manifest(struct round_store *s, const Gantry__RoundFrame
 
 /* ---- the journal ---- */
 
-static int sync_new_journal(struct round_store *s, struct err *err)
+static int fsync_new_replica_journal(struct round_store *s, struct err *err)
 {
 	struct statvfs fs;
 
 	if (fdatasync(s->part) < 0)
-		return set_file_error(s, PART, err);
+		return set_replica_file_error(s, PART, err);
 	if (fstatvfs(s->part, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < LIMIT_SCRATCH_FREE_BYTES)
 		return err_set(err, ENOSPC,
 			       "less than %u MiB are free below %s, where the changes of a round wait until it is "
@@ -157,30 +157,30 @@ static int sync_new_journal(struct round_store *s, struct err *err)
 	return 0;
 }
 
-static int journal_append(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int append_to_replica_journal(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	struct buf out = {0};
 	int rc = 0;
 
 	replication_pack_frame(f, &out);
 	if (write_all(s->part, out.data, out.len) < 0)
-		rc = set_file_error(s, PART, err);
+		rc = set_replica_file_error(s, PART, err);
 	buf_free(&out);
 	return rc;
 }
 
 /* Returns 1 at the end of the round. */
-static int replay_frame(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int replay_replica_journal_frame(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	if (f->step == ROUND_STEP(BEGIN))
-		return accept_round_manifest(s, f, err);
+		return accept_replication_manifest(s, f, err);
 	if (f->step == ROUND_STEP(END) && s->round)
 		return 1;
 	fault_point("round.replay");
-	return check_range(s, f, err) ?: write_block(s, f, err);
+	return check_replica_block_range(s, f, err) ?: write_block_to_replica_volume(s, f, err);
 }
 
-static int replay_journal(struct round_store *s, int fd, struct err *err)
+static int replay_replica_journal(struct round_store *s, int fd, struct err *err)
 {
 	struct frame_parser parser;
 	int rc = 0;
@@ -192,13 +192,13 @@ static int replay_journal(struct round_store *s, int fd, struct err *err)
 
 		rc = replication_unpack_frame(&parser, &f, err);
 		if (rc > 0) {
-			rc = replay_frame(s, f, err);
+			rc = replay_replica_journal_frame(s, f, err);
 		} else if (rc == 0) {
 			n = read(fd, frame_parser_reserve(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
 			if (n > 0)
 				frame_parser_commit(&parser, (size_t)n);
 			else
-				rc = n < 0 ? set_file_error(s, JOURNAL, err)
+				rc = n < 0 ? set_replica_file_error(s, JOURNAL, err)
 					   : err_set(err, EBADMSG, "%s/" JOURNAL " has no end", s->job->directory);
 		}
 	}
@@ -212,27 +212,30 @@ int replica_store_apply_journal(struct round_store *s, struct err *err)
 	int rc;
 
 	if (fd < 0 && errno != ENOENT)
-		return set_file_error(s, JOURNAL, err);
-	rc = fd < 0 ? 0 : replay_journal(s, fd, err) ?: record_completed_round(s, err);
+		return set_replica_file_error(s, JOURNAL, err);
+	rc = fd < 0 ? 0 : replay_replica_journal(s, fd, err) ?: record_replication_round_done(s, err);
 	/* Durably, also after a predecessor that was killed here: it must never be written over what a guest writes. */
 	if (rc == 0 && ((fd >= 0 && unlinkat(s->directory, JOURNAL, 0) < 0) || fsync(s->directory) < 0))
-		return set_file_error(s, JOURNAL, err);
+		return set_replica_file_error(s, JOURNAL, err);
 	return rc;
 }
 
 /* ---- a round ---- */
 
-int replica_store_begin(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+int replica_store_begin_round(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
 {
-	int rc = accept_round_manifest(s, begin, err);
+	int rc = accept_replication_manifest(s, begin, err);
 
 	if (rc < 0 || (!s->last && !s->job->complete))
 		return rc;
 	s->part = openat(s->directory, PART, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	return s->part < 0 ? set_file_error(s, PART, err) : journal_append(s, begin, err) ?: sync_new_journal(s, err);
+	if (s->part < 0)
+		return set_replica_file_error(s, PART, err);
+	return append_to_replica_journal(s, begin, err) ?: fsync_new_replica_journal(s, err);
 }
 
-static int on_extent(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n, int *error)
+static int on_replica_zero_extent(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n,
+				  int *error)
 {
 	*(uint32_t *)data = n >= 2 && (extents[1] & LIBNBD_STATE_ZERO) ? extents[0] : 0;
 	return 0;
@@ -242,34 +245,35 @@ int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *c
 			      uint8_t hashes[ROUND_HASHES_BYTES], struct err *err)
 {
 	uint32_t zeros = 0;
-	int rc = check_range(s, chunk, err);
+	int rc = check_replica_block_range(s, chunk, err);
 
 	if (rc < 0)
 		return rc;
 	if (nbd_block_status(s->disks[chunk->disk], chunk->length, chunk->offset,
-			     (nbd_extent_callback){.callback = on_extent, .user_data = &zeros},
+			     (nbd_extent_callback){.callback = on_replica_zero_extent, .user_data = &zeros},
 			     LIBNBD_CMD_FLAG_REQ_ONE) < 0)
 		return set_nbd_error(s, chunk->disk, err);
 	if (zeros < chunk->length &&
-	    disk_source_read(s->disks[chunk->disk], s->chunk, chunk->length, chunk->offset, NULL))
+	    disk_source_read_nbd(s->disks[chunk->disk], s->chunk, chunk->length, chunk->offset, NULL))
 		return set_nbd_error(s, chunk->disk, err);
 	return (int)replication_hash_block(zeros < chunk->length ? s->chunk : NULL, chunk->length, hashes);
 }
 
-int replica_store_write(struct round_store *s, const Gantry__RoundFrame *block, struct err *err)
+int replica_store_write_block(struct round_store *s, const Gantry__RoundFrame *block, struct err *err)
 {
-	int rc = check_range(s, block, err);
+	int rc = check_replica_block_range(s, block, err);
 
 	if (rc == 0)
-		rc = s->part >= 0 ? journal_append(s, block, err) : write_block(s, block, err);
+		rc = s->part >= 0 ? append_to_replica_journal(s, block, err)
+				  : write_block_to_replica_volume(s, block, err);
 	s->unsynced += block->data.len;
 	if (rc < 0 || s->unsynced < SYNC_BYTES)
 		return rc;
 	s->unsynced = 0;
-	return s->part >= 0 ? sync_new_journal(s, err) : flush_disks(s, err);
+	return s->part >= 0 ? fsync_new_replica_journal(s, err) : flush_replica_volumes(s, err);
 }
 
-int replica_store_commit(struct round_store *s, struct err *err)
+int replica_store_commit_round(struct round_store *s, struct err *err)
 {
 	Gantry__RoundFrame end = GANTRY__ROUND_FRAME__INIT;
 	int rc;
@@ -277,14 +281,14 @@ int replica_store_commit(struct round_store *s, struct err *err)
 	if (!s->round)
 		return err_set(err, EPROTO, "a round ends that has not begun");
 	if (s->part < 0)
-		return record_completed_round(s, err);
+		return record_replication_round_done(s, err);
 	end.step = ROUND_STEP(END);
-	rc = journal_append(s, &end, err);
+	rc = append_to_replica_journal(s, &end, err);
 	if (rc == 0 &&
 	    (fsync(s->part) < 0 || renameat(s->directory, PART, s->directory, JOURNAL) < 0 || fsync(s->directory) < 0))
-		rc = set_file_error(s, JOURNAL, err);
+		rc = set_replica_file_error(s, JOURNAL, err);
 	close(TAKE_FD(s->part));
-	replace_manifest(&s->round, NULL);
+	replace_replica_manifest(&s->round, NULL);
 	return rc;
 }
 
@@ -295,7 +299,7 @@ const Gantry__Backup *replica_store_last_round(const struct round_store *s)
 	return s->last;
 }
 
-static int open_directory(struct round_store *s, struct err *err)
+static int open_replica_state_dir(struct round_store *s, struct err *err)
 {
 	_cleanup_close_ int above = -1;
 	int rc = path_make_dirs(s->job->directory, 0700, err);
@@ -305,7 +309,7 @@ static int open_directory(struct round_store *s, struct err *err)
 	s->directory = open(s->job->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (s->directory >= 0)
 		above = openat(s->directory, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	return above < 0 || fsync(above) < 0 ? set_file_error(s, ".", err) : 0;
+	return above < 0 || fsync(above) < 0 ? set_replica_file_error(s, ".", err) : 0;
 }
 
 int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, struct err *err)
@@ -315,11 +319,11 @@ int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, st
 
 	s->job = job;
 	s->directory = s->part = -1;
-	rc = open_directory(s, err);
+	rc = open_replica_state_dir(s, err);
 	for (size_t i = 0; rc == 0 && i < job->n_volumes; i++)
-		rc = open_disk(s, i, err);
+		rc = open_replica_volume(s, i, err);
 	if (rc == 0)
-		rc = read_last_round(s, err) ?: replica_store_apply_journal(s, err);
+		rc = read_last_replication_round(s, err) ?: replica_store_apply_journal(s, err);
 	if (rc < 0)
 		replica_store_close(s);
 	else
@@ -341,7 +345,7 @@ void replica_store_close(struct round_store *s)
 		unlinkat(s->directory, PART, 0);
 		close(s->directory);
 	}
-	replace_manifest(&s->last, NULL);
-	replace_manifest(&s->round, NULL);
+	replace_replica_manifest(&s->last, NULL);
+	replace_replica_manifest(&s->round, NULL);
 	free(s);
 }

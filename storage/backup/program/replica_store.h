@@ -25,17 +25,17 @@ const Gantry__Backup *replica_store_last_round(const struct round_store *s);
 /* Begins a round. This and the next steps check the messages, which come from the other host. -ESTALE: the round is for
  * another replica or other volumes; -ENOSPC: a volume is too small, or there is no space for the journal; otherwise the
  * errno of open(2) or write(2). */
-int replica_store_begin(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err);
+int replica_store_begin_round(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err);
 /* Computes the hashes of a chunk, and returns their length. -EPROTO: it is outside of the disks; -EIO: the volume
  * cannot be read. */
 int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *chunk,
 			      uint8_t hashes[ROUND_HASHES_BYTES], struct err *err);
 /* Stores a block. -EPROTO: it is outside of the disks; -ENOSPC: there is no space for the journal; -EIO: the volume
  * cannot be written; otherwise the errno of write(2). */
-int replica_store_write(struct round_store *s, const Gantry__RoundFrame *block, struct err *err);
+int replica_store_write_block(struct round_store *s, const Gantry__RoundFrame *block, struct err *err);
 /* Makes the round durable. replica_store_apply_journal() follows. -EPROTO: no round has begun; -EIO: a volume cannot be
  * flushed; otherwise the errno of write(2), fsync(2) or rename(2). */
-int replica_store_commit(struct round_store *s, struct err *err);
+int replica_store_commit_round(struct round_store *s, struct err *err);
 /* Writes the journal to the volumes, if there is one. -EBADMSG, -EPROTO: the journal is damaged. Also fails like
- * replica_store_begin() or replica_store_write(). */
+ * replica_store_begin_round() or replica_store_write_block(). */
 int replica_store_apply_journal(struct round_store *s, struct err *err);

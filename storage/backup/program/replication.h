@@ -26,11 +26,11 @@
 int replication_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 /* Receives a round, and writes it to the replica's volumes. -EPROTO: an unknown step. Also fails like
  * replication_load_tls(), replication_listen(), replication_accept(), replication_read_frame() or the steps of
- * replica_store_begin(). */
+ * replica_store_begin_round(). */
 int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 /* Applies a journal that is left, and reports the last complete round. -ENOENT: there is none. Also fails like
  * replica_store_open(). */
-int replication_finish(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
+int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 
 /* ---- replication_link.c */
 /* Hashes the blocks of a chunk, and returns the length of the hashes. A block of zeros has a hash of zeros. data NULL:
@@ -64,7 +64,7 @@ int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *fram
 /* Receives a message. -EREMOTEIO: it has `error`, which becomes the text; -EPROTO: it cannot be decoded. Also fails
  * like replication_write_frame(). Owner of *ret: caller. */
 int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struct err *err);
-void replication_close(struct round_link *l);
+void replication_close_connection(struct round_link *l);
 
 static inline void replication_frame_free(Gantry__RoundFrame **frame)
 {

@@ -75,7 +75,7 @@ static void set_socket_timeout(int fd, int seconds)
 }
 
 /* Returns a socket that listens on the job's address, or is connected to it. */
-static int open_socket(const Gantry__RoundJob *job, bool listens, struct err *err)
+static int open_replication_socket(const Gantry__RoundJob *job, bool listens, struct err *err)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	_cleanup_free_ char *port = str_printf("%u", job->port);
@@ -101,7 +101,7 @@ static int open_socket(const Gantry__RoundJob *job, bool listens, struct err *er
 	return TAKE_FD(fd);
 }
 
-static int set_tls_error(const struct round_link *l, int result, struct err *err)
+static int set_replication_tls_error(const struct round_link *l, int result, struct err *err)
 {
 	int saved = errno, kind = SSL_get_error(l->ssl, result);
 	const char *why = ERR_reason_error_string(ERR_get_error());
@@ -114,8 +114,8 @@ static int set_tls_error(const struct round_link *l, int result, struct err *err
 	return err_set(err, ECONNRESET, "the connection has ended%s%s", why ? ": " : "", why ? why : "");
 }
 
-static int check_peer_certificate(const struct round_link *l, const char *peer, const struct tls_context *tls,
-				  struct err *err)
+static int check_replication_peer_cert(const struct round_link *l, const char *peer, const struct tls_context *tls,
+				       struct err *err)
 {
 	X509 *cert = SSL_get0_peer_certificate(l->ssl);
 	_cleanup_free_ char *host = NULL, *cluster = NULL;
@@ -129,8 +129,8 @@ static int check_peer_certificate(const struct round_link *l, const char *peer, 
 }
 
 /* Takes ownership of fd. */
-static int do_tls_handshake(const Gantry__RoundJob *job, struct tls_context *tls, int fd, int (*begin)(SSL *),
-			    struct round_link *l, struct err *err)
+static int replication_tls_handshake(const Gantry__RoundJob *job, struct tls_context *tls, int fd, int (*begin)(SSL *),
+				     struct round_link *l, struct err *err)
 {
 	int on = 1, rc;
 
@@ -141,16 +141,16 @@ static int do_tls_handshake(const Gantry__RoundJob *job, struct tls_context *tls
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	set_socket_timeout(fd, HANDSHAKE_S);
 	rc = begin(l->ssl);
-	rc = rc == 1 ? check_peer_certificate(l, job->peer, tls, err) : set_tls_error(l, rc, err);
+	rc = rc == 1 ? check_replication_peer_cert(l, job->peer, tls, err) : set_replication_tls_error(l, rc, err);
 	set_socket_timeout(fd, SILENT_S);
 	if (rc < 0)
-		replication_close(l);
+		replication_close_connection(l);
 	return rc;
 }
 
 int replication_listen(const Gantry__RoundJob *job, struct err *err)
 {
-	return open_socket(job, true, err);
+	return open_replication_socket(job, true, err);
 }
 
 int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
@@ -159,18 +159,18 @@ int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int
 	int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
 
 	return fd < 0 ? err_set(err, errno, "accept: %s", strerror(errno))
-		      : do_tls_handshake(job, tls, fd, SSL_accept, ret, err);
+		      : replication_tls_handshake(job, tls, fd, SSL_accept, ret, err);
 }
 
 int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err)
 {
-	int fd = open_socket(job, false, err);
+	int fd = open_replication_socket(job, false, err);
 
 	for (int tries = 1; fd == -ECONNREFUSED && tries < CONNECT_TRIES; tries++) {
 		usleep(CONNECT_AGAIN_US);
-		fd = open_socket(job, false, err);
+		fd = open_replication_socket(job, false, err);
 	}
-	return fd < 0 ? fd : do_tls_handshake(job, tls, fd, SSL_connect, ret, err);
+	return fd < 0 ? fd : replication_tls_handshake(job, tls, fd, SSL_connect, ret, err);
 }
 
 int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err)
@@ -182,7 +182,7 @@ int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *fram
 	replication_pack_frame(frame, &out);
 	for (size_t at = 0; rc == 0 && at < out.len; at += n)
 		if (!SSL_write_ex(l->ssl, out.data + at, out.len - at, &n))
-			rc = set_tls_error(l, 0, err);
+			rc = set_replication_tls_error(l, 0, err);
 	buf_free(&out);
 	return rc;
 }
@@ -196,7 +196,7 @@ int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struc
 	while ((rc = replication_unpack_frame(&l->parser, &frame, err)) == 0) {
 		if (!SSL_read_ex(l->ssl, frame_parser_reserve(&l->parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES,
 				 &n))
-			return set_tls_error(l, 0, err);
+			return set_replication_tls_error(l, 0, err);
 		frame_parser_commit(&l->parser, n);
 	}
 	if (rc < 0)
@@ -207,7 +207,7 @@ int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struc
 	return 0;
 }
 
-void replication_close(struct round_link *l)
+void replication_close_connection(struct round_link *l)
 {
 	SSL_free(l->ssl);
 	close(l->fd);

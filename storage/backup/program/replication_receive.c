@@ -9,7 +9,8 @@
 #include "lib/pb/pb.h"
 
 /* Returns 1 when the round is complete. */
-static int handle_frame(struct round_link *l, struct round_store *store, const Gantry__RoundFrame *f, struct err *err)
+static int handle_replication_frame(struct round_link *l, struct round_store *store, const Gantry__RoundFrame *f,
+				    struct err *err)
 {
 	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT;
 	uint8_t hashes[ROUND_HASHES_BYTES];
@@ -19,16 +20,16 @@ static int handle_frame(struct round_link *l, struct round_store *store, const G
 	switch (f->step) {
 	case ROUND_STEP(BEGIN):
 		reply.time_ms = replica_store_last_round(store) ? replica_store_last_round(store)->time_ms : 0;
-		return replica_store_begin(store, f, err) ?: replication_write_frame(l, &reply, err);
+		return replica_store_begin_round(store, f, err) ?: replication_write_frame(l, &reply, err);
 	case ROUND_STEP(HASHES):
 		rc = replica_store_hash_blocks(store, f, hashes, err);
 		reply.data = (ProtobufCBinaryData){.len = (size_t)rc, .data = hashes};
 		return rc < 0 ? rc : replication_write_frame(l, &reply, err);
 	case ROUND_STEP(DATA):
-		return replica_store_write(store, f, err);
+		return replica_store_write_block(store, f, err);
 	case ROUND_STEP(END):
 		fault_point("round.received");
-		rc = replica_store_commit(store, err);
+		rc = replica_store_commit_round(store, err);
 		/* The round counts, even if the sender never hears of it. */
 		if (rc == 0)
 			(void)replication_write_frame(l, &reply, NULL);
@@ -39,7 +40,7 @@ static int handle_frame(struct round_link *l, struct round_store *store, const G
 }
 
 /* Reads on until the sender has seen it: closing with unread data could discard the text. */
-static void send_refusal(struct round_link *l, const struct err *why)
+static void send_replication_refusal(struct round_link *l, const struct err *why)
 {
 	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT, *f;
 
@@ -57,22 +58,22 @@ static int receive_replication_round(const Gantry__RoundJob *job, struct round_l
 	while (rc == 0) {
 		_cleanup_frame_ Gantry__RoundFrame *f = NULL;
 
-		rc = replication_read_frame(l, &f, err) ?: handle_frame(l, store, f, err);
+		rc = replication_read_frame(l, &f, err) ?: handle_replication_frame(l, store, f, err);
 	}
 	replica_store_close(store);
 	if (rc < 0 && rc != -ETIMEDOUT && rc != -ECONNRESET)
-		send_refusal(l, err);
+		send_replication_refusal(l, err);
 	return rc < 0 ? rc : 0;
 }
 
 /* Tells the agent, which logs it. */
-static void report_failure(const struct err *why)
+static void report_replication_failure(const struct err *why)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 
 	step.n_damage = 1;
 	step.damage = &(char *){(char *)why->text};
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 }
 
 int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
@@ -84,21 +85,21 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 
 	if (rc < 0)
 		return rc;
-	while (!job_is_cancelled()) {
+	while (!job_backup_is_cancelled()) {
 		/* A stranger gets no line in the log; the sender reports its own failures. */
 		if (replication_accept(job->round, tls, listener, &link, err) < 0) {
 			usleep(10000);
 			continue;
 		}
 		if (receive_replication_round(job->round, &link, err) < 0)
-			report_failure(err);
-		replication_close(&link);
+			report_replication_failure(err);
+		replication_close_connection(&link);
 	}
 	tls_context_free(tls);
 	return 0;
 }
 
-int replication_finish(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
+int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
 {
 	struct round_store *store;
 	int rc = replica_store_open(job->round, &store, err);

@@ -15,8 +15,8 @@ struct sender {
 	uint64_t read_bytes, sent_bytes;
 };
 
-static int send_and_await_reply(struct sender *s, const Gantry__RoundFrame *request, uint64_t *ret_time_ms,
-				struct err *err)
+static int exchange_replication_frames(struct sender *s, const Gantry__RoundFrame *request, uint64_t *ret_time_ms,
+				       struct err *err)
 {
 	_cleanup_frame_ Gantry__RoundFrame *reply = NULL;
 	int rc = replication_write_frame(&s->link, request, err) ?: replication_read_frame(&s->link, &reply, err);
@@ -29,8 +29,8 @@ static int send_and_await_reply(struct sender *s, const Gantry__RoundFrame *requ
 }
 
 /* Sends the blocks of the chunk whose hashes differ. */
-static int send_changed_blocks(struct sender *s, const Gantry__RoundFrame *chunk, const uint8_t *ours,
-			       const uint8_t *theirs, struct err *err)
+static int replicate_changed_blocks(struct sender *s, const Gantry__RoundFrame *chunk, const uint8_t *ours,
+				    const uint8_t *theirs, struct err *err)
 {
 	int rc = 0;
 
@@ -52,7 +52,7 @@ static int send_changed_blocks(struct sender *s, const Gantry__RoundFrame *chunk
 }
 
 /* Both hosts read and hash the chunk at the same time. */
-static int send_chunk(struct sender *s, const Gantry__RoundFrame *chunk, bool has_data, struct err *err)
+static int replicate_disk_chunk(struct sender *s, const Gantry__RoundFrame *chunk, bool has_data, struct err *err)
 {
 	_cleanup_frame_ Gantry__RoundFrame *reply = NULL;
 	uint8_t ours[ROUND_HASHES_BYTES];
@@ -60,7 +60,7 @@ static int send_chunk(struct sender *s, const Gantry__RoundFrame *chunk, bool ha
 	int rc = replication_write_frame(&s->link, chunk, err);
 
 	if (rc == 0 && has_data)
-		rc = disk_source_read(s->nbd, s->chunk, chunk->length, chunk->offset, err);
+		rc = disk_source_read_nbd(s->nbd, s->chunk, chunk->length, chunk->offset, err);
 	if (rc < 0)
 		return rc;
 	s->read_bytes += has_data ? chunk->length : 0;
@@ -68,10 +68,10 @@ static int send_chunk(struct sender *s, const Gantry__RoundFrame *chunk, bool ha
 	rc = replication_read_frame(&s->link, &reply, err);
 	if (rc == 0 && (reply->step != ROUND_STEP(HASHES) || reply->data.len != len))
 		return err_set(err, EPROTO, "the other host does not answer with the hashes of a chunk");
-	return rc ?: send_changed_blocks(s, chunk, ours, reply->data.data, err);
+	return rc ?: replicate_changed_blocks(s, chunk, ours, reply->data.data, err);
 }
 
-static int send_disk(struct sender *s, const Gantry__BackupJob *job, uint32_t i, bool since_base, struct err *err)
+static int replicate_disk(struct sender *s, const Gantry__BackupJob *job, uint32_t i, bool since_base, struct err *err)
 {
 	Gantry__BackupSource source = *job->sources[i];
 	uint64_t size = job->backup->disks[i]->size_bytes, n = (size + ROUND_CHUNK_BYTES - 1) / ROUND_CHUNK_BYTES;
@@ -81,7 +81,7 @@ static int send_disk(struct sender *s, const Gantry__BackupJob *job, uint32_t i,
 	if (!since_base)
 		source.dirty_bitmap = (char *)"";
 	rc = disk_source_map_chunks(&source, size, ROUND_CHUNK_BYTES, chunks, err)
-		     ?: disk_source_open(&source, &s->nbd, err);
+		     ?: disk_source_open_nbd(&source, &s->nbd, err);
 	if (rc < 0)
 		return rc;
 	for (uint64_t c = 0; rc == 0 && c < n; c++) {
@@ -93,9 +93,9 @@ static int send_disk(struct sender *s, const Gantry__BackupJob *job, uint32_t i,
 		chunk.length =
 			size - chunk.offset < ROUND_CHUNK_BYTES ? (uint32_t)(size - chunk.offset) : ROUND_CHUNK_BYTES;
 		if (chunks[c] & CHUNK_DIRTY)
-			rc = send_chunk(s, &chunk, chunks[c] & CHUNK_DATA, err);
+			rc = replicate_disk_chunk(s, &chunk, chunks[c] & CHUNK_DATA, err);
 	}
-	disk_source_close(s->nbd);
+	disk_source_close_nbd(s->nbd);
 	return rc;
 }
 
@@ -109,12 +109,12 @@ static int send_replication_round(struct sender *s, const Gantry__BackupJob *job
 	begin.id = job->round->id;
 	begin.backup = job->backup;
 	end.step = ROUND_STEP(END);
-	rc = send_and_await_reply(s, &begin, &has_ms, err);
+	rc = exchange_replication_frames(s, &begin, &has_ms, err);
 	for (uint32_t i = 0; rc == 0 && i < job->n_sources; i++) {
-		rc = send_disk(s, job, i, has_ms != 0 && has_ms == job->base_ms, err);
+		rc = replicate_disk(s, job, i, has_ms != 0 && has_ms == job->base_ms, err);
 		fault_point("round.disk-sent");
 	}
-	return rc ?: send_and_await_reply(s, &end, &has_ms, err);
+	return rc ?: exchange_replication_frames(s, &end, &has_ms, err);
 }
 
 int replication_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
@@ -129,7 +129,7 @@ int replication_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, str
 	rc = replication_connect(job->round, tls, &s.link, err);
 	if (rc == 0) {
 		rc = send_replication_round(&s, job, err);
-		replication_close(&s.link);
+		replication_close_connection(&s.link);
 	}
 	tls_context_free(tls);
 	if (rc < 0)

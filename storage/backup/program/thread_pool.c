@@ -85,7 +85,7 @@ void thread_pool_free(struct thread_pool *thread_pool)
 	free(thread_pool);
 }
 
-static void record_worker_error(struct thread_pool *thread_pool, int rc, const struct err *why)
+static void record_backup_thread_error(struct thread_pool *thread_pool, int rc, const struct err *why)
 {
 	pthread_mutex_lock(&thread_pool->lock);
 	if (!thread_pool->rc) {
@@ -96,19 +96,19 @@ static void record_worker_error(struct thread_pool *thread_pool, int rc, const s
 	atomic_store(&thread_pool->stop, true);
 }
 
-static void *worker_main(void *data)
+static void *backup_worker_thread_main(void *data)
 {
 	struct thread_pool_thread *t = data;
 	struct thread_pool *thread_pool = t->thread_pool;
 	uint64_t chunk;
 
-	while (!atomic_load(&thread_pool->stop) && !job_is_cancelled() &&
+	while (!atomic_load(&thread_pool->stop) && !job_backup_is_cancelled() &&
 	       (chunk = atomic_fetch_add(&thread_pool->next, 1)) < thread_pool->n) {
 		struct err err = {0};
 		int rc = thread_pool->work(thread_pool->data, t->hand, chunk, &err);
 
 		if (rc)
-			record_worker_error(thread_pool, rc, &err);
+			record_backup_thread_error(thread_pool, rc, &err);
 	}
 	pthread_mutex_lock(&thread_pool->lock);
 	if (--thread_pool->busy == 0)
@@ -124,7 +124,7 @@ void thread_pool_throttle_cpu(struct thread_pool *thread_pool)
 }
 
 /* Each second. */
-static void on_progress_tick(struct thread_pool *thread_pool)
+static void on_backup_progress_tick(struct thread_pool *thread_pool)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	struct err err = {0};
@@ -132,7 +132,7 @@ static void on_progress_tick(struct thread_pool *thread_pool)
 
 	step.done_bytes = atomic_load(&thread_pool->done);
 	step.total_bytes = atomic_load(&thread_pool->total);
-	job_report_progress(&step);
+	job_report_backup_progress(&step);
 	if (thread_pool->shared_ns && clock_monotonic_ns() - thread_pool->shared_ns >= SHARE_S * SECOND_NS)
 		thread_pool_throttle_cpu(thread_pool);
 	if (clock_monotonic_ns() - thread_pool->renewed_ns < JOB_TICK_MS * (SECOND_NS / 1000))
@@ -142,10 +142,10 @@ static void on_progress_tick(struct thread_pool *thread_pool)
 		rc = repo_session_renew(thread_pool->other, &err);
 	thread_pool->renewed_ns = clock_monotonic_ns();
 	if (rc)
-		record_worker_error(thread_pool, rc, &err);
+		record_backup_thread_error(thread_pool, rc, &err);
 }
 
-static void wait_for_workers(struct thread_pool *thread_pool)
+static void wait_for_backup_threads(struct thread_pool *thread_pool)
 {
 	pthread_mutex_lock(&thread_pool->lock);
 	while (thread_pool->busy) {
@@ -155,13 +155,14 @@ static void wait_for_workers(struct thread_pool *thread_pool)
 		while (thread_pool->busy && pthread_cond_timedwait(&thread_pool->idle, &thread_pool->lock, &t) == 0)
 			;
 		pthread_mutex_unlock(&thread_pool->lock);
-		on_progress_tick(thread_pool);
+		on_backup_progress_tick(thread_pool);
 		pthread_mutex_lock(&thread_pool->lock);
 	}
 	pthread_mutex_unlock(&thread_pool->lock);
 }
 
-int thread_pool_run(struct thread_pool *thread_pool, uint64_t n, thread_pool_work work, void *data, struct err *err)
+int thread_pool_run_on_chunks(struct thread_pool *thread_pool, uint64_t n, thread_pool_work work, void *data,
+			      struct err *err)
 {
 	struct thread_pool_thread threads[THREAD_POOL_WORKERS];
 
@@ -172,21 +173,21 @@ int thread_pool_run(struct thread_pool *thread_pool, uint64_t n, thread_pool_wor
 	thread_pool->busy = THREAD_POOL_WORKERS;
 	for (unsigned i = 0; i < THREAD_POOL_WORKERS; i++) {
 		threads[i] = (struct thread_pool_thread){.thread_pool = thread_pool, .hand = &thread_pool->workers[i]};
-		if (pthread_create(&threads[i].id, NULL, worker_main, &threads[i]) != 0)
+		if (pthread_create(&threads[i].id, NULL, backup_worker_thread_main, &threads[i]) != 0)
 			abort();
 	}
-	wait_for_workers(thread_pool);
+	wait_for_backup_threads(thread_pool);
 	for (unsigned i = 0; i < THREAD_POOL_WORKERS; i++)
 		pthread_join(threads[i].id, NULL);
 	if (thread_pool->rc && err)
 		*err = thread_pool->why;
-	if (!thread_pool->rc && job_is_cancelled())
+	if (!thread_pool->rc && job_backup_is_cancelled())
 		return err_set(err, ECANCELED, "cancelled");
 	return thread_pool->rc;
 }
 
 /* Returns when the bandwidth limit allows len more bytes. */
-static uint64_t reserve_bandwidth(struct thread_pool *thread_pool, uint64_t len)
+static uint64_t reserve_backup_bandwidth(struct thread_pool *thread_pool, uint64_t len)
 {
 	uint64_t now = clock_monotonic_ns(), start;
 
@@ -199,10 +200,10 @@ static uint64_t reserve_bandwidth(struct thread_pool *thread_pool, uint64_t len)
 
 void thread_pool_throttle_io(struct thread_pool *thread_pool, uint64_t len)
 {
-	uint64_t start = thread_pool->bandwidth ? reserve_bandwidth(thread_pool, len) : 0;
+	uint64_t start = thread_pool->bandwidth ? reserve_backup_bandwidth(thread_pool, len) : 0;
 
-	while (!job_is_cancelled() && !atomic_load(&thread_pool->stop)) {
-		uint64_t now = clock_monotonic_ns(), rest = job_throttled_until_ns(),
+	while (!job_backup_is_cancelled() && !atomic_load(&thread_pool->stop)) {
+		uint64_t now = clock_monotonic_ns(), rest = job_backup_throttled_until_ns(),
 			 until = rest > start ? rest : start;
 
 		if (until <= now)

@@ -31,7 +31,8 @@ void thread_pool_free(struct thread_pool *thread_pool);
 void thread_pool_throttle_cpu(struct thread_pool *thread_pool);
 /* Calls work() for the chunks 0 to n - 1, about in this order, until one fails or the job is cancelled. Returns the
  * first error of work() or repo_session_renew(), or -ECANCELED. */
-int thread_pool_run(struct thread_pool *thread_pool, uint64_t n, thread_pool_work work, void *data, struct err *err);
+int thread_pool_run_on_chunks(struct thread_pool *thread_pool, uint64_t n, thread_pool_work work, void *data,
+			      struct err *err);
 /* Waits as long as the bandwidth limit and the agent demand before the next len bytes are read. For work(). */
 void thread_pool_throttle_io(struct thread_pool *thread_pool, uint64_t len);
 /* Counts for the progress; from any thread. */

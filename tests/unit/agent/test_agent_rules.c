@@ -271,7 +271,7 @@ static void test_migration_outcome_follows_desired_state(void **state)
 	other_task.id = 4;
 	done_task.committed = serves_task.committed = serves_task.post_copy = true;
 	for (size_t i = 0; i < ROWS(rows); i++)
-		assert_int_equal(migration_rule_decision(&rows[i].f), rows[i].decision);
+		assert_int_equal(migration_rule_commit_or_abort(&rows[i].f), rows[i].decision);
 }
 
 static void test_restarted_migration_destination_reports_restart(void **state)
@@ -343,11 +343,11 @@ static void test_reboot_loop_events_are_rate_limited(void **state)
 	uint32_t restarts = 0;
 	uint64_t last = 0;
 
-	guest_restarts_tick(&r, 1000, 5000);
+	guest_restarts_report_due(&r, 1000, 5000);
 	assert_int_equal(r.reported_wall, 0);
 	guest_restarts_count_reset(&r, true, 2000, 6000);
 	assert_true(r.reported == 1 && r.reported_wall == 6000);
-	guest_restarts_tick(&r, 2000 + GUEST_RESTARTS_REPORT_MS, 66000);
+	guest_restarts_report_due(&r, 2000 + GUEST_RESTARTS_REPORT_MS, 66000);
 	assert_int_equal(r.reported_wall, 0);
 
 	/* Every 2 s, for an hour: after 0, 1, 3, 7, 15, 25, 35, 45 and 55 minutes. */

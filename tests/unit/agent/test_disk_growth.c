@@ -64,7 +64,7 @@ static unsigned write_steadily(uint64_t rate, uint64_t takes_ms, uint64_t bytes,
 			++*ret_pauses;
 		if (grow_to != 0 && now >= done_ms) {
 			capacity.device_bytes = grow_to;
-			disk_growth_record_duration(&g, takes_ms);
+			disk_growth_record_extend_time(&g, takes_ms);
 			plan = disk_growth_decide(&g, &capacity, now);
 			growths++;
 			grow_to = 0;

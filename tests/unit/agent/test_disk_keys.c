@@ -19,7 +19,7 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
 	return 0;
 }
 
-const Gantry__MigrationGoal *host_migration_goal(const struct host *h, const char *uuid)
+const Gantry__MigrationGoal *host_find_migration_goal(const struct host *h, const char *uuid)
 {
 	return NULL;
 }

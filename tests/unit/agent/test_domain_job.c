@@ -52,8 +52,8 @@ static void test_exactly_one_of_any_set_of_requests_may_begin(void **state)
 		for (enum job_kind job = JOB_MIGRATION; job < JOB_KINDS; job++) {
 			bool may_begin = job_find_blocker(&free_slot, requests, job) == JOB_NONE;
 
-			requested += job_is_requested(requests, job);
-			admitted += job_is_requested(requests, job) && may_begin;
+			requested += job_kind_is_task_requested(requests, job);
+			admitted += job_kind_is_task_requested(requests, job) && may_begin;
 			assert_false(may_begin && job_is_preempted(requests, job));
 		}
 		assert_int_equal(admitted, requested > 0);
@@ -118,10 +118,11 @@ static void assert_has_table(const char *path)
 	fclose(file);
 	for (enum job_kind active = JOB_NONE; active < JOB_KINDS; active++) {
 		char row[256];
-		int n = sprintf(row, "\n| %s |", active ? job_name(active) : "in progress");
+		int n = sprintf(row, "\n| %s |", active ? job_kind_name(active) : "in progress");
 
 		for (enum job_kind job = JOB_MIGRATION; job <= JOB_REPLICATION; job++)
-			n += sprintf(row + n, " %s |", active ? names[job_conflict(active, job)] : job_name(job));
+			n += sprintf(row + n, " %s |",
+				     active ? names[job_kinds_conflict(active, job)] : job_kind_name(job));
 		if (!strstr(page, row))
 			fail_msg("%s lacks this row:%s", path, row);
 	}

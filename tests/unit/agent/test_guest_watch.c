@@ -18,7 +18,7 @@ static uint64_t silence(struct guest_watch *w, uint64_t from_ms, uint64_t for_ms
 			guest_watch_on_ping_sent(w);
 			query_ms = t + guest_watch_ping_interval_ms(hung_s);
 		}
-		if (guest_watch_tick(w, t, running, hung_s))
+		if (guest_watch_check_hung(w, t, running, hung_s))
 			return t - from_ms;
 	}
 	return 0;
@@ -64,13 +64,13 @@ static void test_host_agent_stall_does_not_count_toward_guest_hang(void **state)
 	guest_watch_on_ping_reply(&w, 0);
 	assert_int_equal(silence(&w, 0, 5000, true, 10), 0);
 	guest_watch_on_ping_sent(&w);
-	assert_false(guest_watch_tick(&w, 100000, true, 10));
+	assert_false(guest_watch_check_hung(&w, 100000, true, 10));
 	assert_int_equal(silence(&w, 100100, 60000, true, 10), 4900);
 	/* asked once only: the answer may be on its way */
 	guest_watch_on_ping_reply(&w, 200000);
 	guest_watch_on_ping_sent(&w);
 	for (uint64_t t = 200000; t < 300000; t += 100)
-		assert_false(guest_watch_tick(&w, t, true, 10));
+		assert_false(guest_watch_check_hung(&w, t, true, 10));
 }
 
 static void test_guest_reset_clears_hang_detection(void **state)
@@ -78,7 +78,7 @@ static void test_guest_reset_clears_hang_detection(void **state)
 	struct guest_watch w = {0};
 
 	guest_watch_on_ping_reply(&w, 0);
-	guest_watch_reset(&w);
+	guest_watch_reset_liveness(&w);
 	assert_int_equal(silence(&w, 0, 60000, true, 10), 0);
 }
 

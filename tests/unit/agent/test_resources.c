@@ -37,7 +37,7 @@ static void test_domain_spec_maps_to_cgroup_limits(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		spec.cpu_weight = rows[i].weight;
 		spec.cap_percent = rows[i].cap;
-		struct resource_limits got = resource_compute_limits(&spec, rows[i].moving, false);
+		struct resource_limits got = resource_compute_cgroup_limits(&spec, rows[i].moving, false);
 		assert_int_equal(got.cpu_weight, rows[i].want_weight);
 		assert_int_equal(got.cpu_quota_us, rows[i].want_quota_us);
 	}
@@ -45,8 +45,9 @@ static void test_domain_spec_maps_to_cgroup_limits(void **state)
 	spec.memory_bytes = 1024 * MIB;
 	spec.max_memory_bytes = 4096 * MIB;
 	spec.video_memory_mib = 16;
-	assert_int_equal(resource_compute_limits(&spec, false, false).memory_bytes, (4096 + 128 + 16 + 512) * MIB);
-	assert_int_equal(resource_compute_limits(&spec, false, true).memory_bytes,
+	assert_int_equal(resource_compute_cgroup_limits(&spec, false, false).memory_bytes,
+			 (4096 + 128 + 16 + 512) * MIB);
+	assert_int_equal(resource_compute_cgroup_limits(&spec, false, true).memory_bytes,
 			 (4096 + 128 + 16 + 512 + 1024) * MIB);
 }
 
@@ -90,20 +91,20 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 	temp_dir_make(tmp, sizeof(tmp));
 	_cleanup_free_ char *root = path(tmp, "gantry"), *group = path(root, "web-1"),
 			    *weight = path(group, "cpu.weight");
-	assert_int_equal(domain_cgroup_prepare(root, &err), -ENOTSUP);
+	assert_int_equal(domain_cgroup_prepare_root(root, &err), -ENOTSUP);
 	put(tmp, "cgroup.controllers", "cpu memory\n");
-	assert_int_equal(domain_cgroup_prepare(root, &err),
+	assert_int_equal(domain_cgroup_prepare_root(root, &err),
 			 -ENOENT); /* no subtree_control: the kernel does not let us */
 	put(tmp, "cgroup.subtree_control", "");
 	put(root, "cgroup.subtree_control", "");
-	assert_int_equal(domain_cgroup_prepare(root, &err), 0);
+	assert_int_equal(domain_cgroup_prepare_root(root, &err), 0);
 	expect(root, "cgroup.subtree_control", "+memory");
 
-	assert_int_equal(domain_cgroup_set(root, "web-1", 77, &want, &err), -ENOENT);
+	assert_int_equal(domain_cgroup_set_limits(root, "web-1", 77, &want, &err), -ENOENT);
 	assert_non_null(strstr(err.text, "web-1/cpu.weight does not accept '200'"));
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		put(group, files[i], "");
-	assert_int_equal(domain_cgroup_set(root, "web-1", 77, &want, &err), 0);
+	assert_int_equal(domain_cgroup_set_limits(root, "web-1", 77, &want, &err), 0);
 	expect(group, "cpu.weight", "200");
 	expect(group, "cpu.max", "50000 100000");
 	expect(group, "memory.max", "67108864");
@@ -114,7 +115,7 @@ static void test_domain_cgroup_is_created_and_updated(void **state)
 	put(group, "cgroup.procs", "12\n77\n");
 	assert_int_equal(stat(weight, &before), 0);
 	want.cpu_quota_us = 0;
-	assert_int_equal(domain_cgroup_set(root, "web-1", 77, &want, &err), 0);
+	assert_int_equal(domain_cgroup_set_limits(root, "web-1", 77, &want, &err), 0);
 	assert_int_equal(stat(weight, &after), 0);
 	assert_int_equal(before.st_size, after.st_size);
 	expect(group, "cpu.max", "max 100000");
@@ -148,7 +149,7 @@ static void test_limits_apply_in_real_cgroup(void **state)
 
 	snprintf(root, sizeof(root), "/sys/fs/cgroup/gantry-test-%d", (int)getpid());
 	snprintf(group, sizeof(group), "%s/web-1", root);
-	if (!kernel_offers("cpu") || !kernel_offers("memory") || domain_cgroup_prepare(root, &err) < 0) {
+	if (!kernel_offers("cpu") || !kernel_offers("memory") || domain_cgroup_prepare_root(root, &err) < 0) {
 		rmdir(root);
 		print_message("not seen: no writable cgroup v2 with cpu and memory in /sys/fs/cgroup%s%s\n",
 			      err.text[0] ? ": " : "", err.text);
@@ -160,13 +161,13 @@ static void test_limits_apply_in_real_cgroup(void **state)
 		_exit(0);
 	}
 	snprintf(line, sizeof(line), "%d\n", (int)child);
-	assert_int_equal(domain_cgroup_set(root, "web-1", child, &want, &err), 0);
+	assert_int_equal(domain_cgroup_set_limits(root, "web-1", child, &want, &err), 0);
 	expect(group, "cpu.weight", "200\n");
 	expect(group, "cpu.max", "50000 100000\n");
 	expect(group, "memory.max", "67108864\n");
 	expect(group, "cgroup.procs", line);
 	want.cpu_quota_us = 0;
-	assert_int_equal(domain_cgroup_set(root, "web-1", child, &want, &err), 0);
+	assert_int_equal(domain_cgroup_set_limits(root, "web-1", child, &want, &err), 0);
 	expect(group, "cpu.max", "max 100000\n");
 	assert_int_equal(domain_cgroup_remove(root, "web-1"), -EBUSY);
 	kill(child, SIGKILL);

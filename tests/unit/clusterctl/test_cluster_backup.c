@@ -27,7 +27,7 @@ static void make_file(struct buf *ret)
 	backup.release = (char *)"0.2.0";
 	backup.host = (char *)"hostA";
 	pb_pack(&backup, &packed);
-	backup_file_write(&packed, ret);
+	backup_file_pack_cluster_state(&packed, ret);
 	buf_free(&packed);
 }
 
@@ -38,7 +38,7 @@ static void test_cluster_backup_file_round_trips(void **state)
 	struct err err = {0};
 
 	make_file(&file);
-	assert_int_equal(backup_file_read(&file, "x", &read, &err), 0);
+	assert_int_equal(backup_file_parse_cluster_state(&file, "x", &read, &err), 0);
 	assert_string_equal(read->host, "hostA");
 	gantry__cluster_backup__free_unpacked(read, NULL);
 	buf_free(&file);
@@ -57,9 +57,9 @@ static void test_modified_cluster_backup_file_is_rejected(void **state)
 		file.data[i] ^= 1;
 		/* The end of the line alone says nothing. */
 		if (file.data[i] != ('\n' ^ 1))
-			assert_int_equal(backup_file_read(&file, "x", &read, &err), -EINVAL);
+			assert_int_equal(backup_file_parse_cluster_state(&file, "x", &read, &err), -EINVAL);
 		file.data[i] ^= 1;
-		assert_int_equal(backup_file_read(&cut, "x", &read, &err), -EINVAL);
+		assert_int_equal(backup_file_parse_cluster_state(&cut, "x", &read, &err), -EINVAL);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
 		free(cut.data);
 	}
@@ -86,7 +86,7 @@ static void assert_sound(const struct model *m)
 {
 	struct buf faults = {0};
 
-	if (model_check_state(m, &faults))
+	if (model_check_invariants(m, &faults))
 		fail_msg("%s", buf_str(&faults));
 	buf_free(&faults);
 }
@@ -127,7 +127,7 @@ static void test_cluster_is_restored_on_one_of_its_hosts(void **state)
 	assert_true(model_host(&f.m, "hostB")->given_up && model_host(&f.m, "hostC")->given_up);
 	assert_int_equal(f.m.state->n_voters, 1);
 	assert_int_equal(f.m.state->voters[0], id);
-	assert_int_equal(model_last_recovery(&f.m), NOW_MS);
+	assert_int_equal(model_last_quorum_recovery(&f.m), NOW_MS);
 	/* Its return starts nothing, whatever starts with its host. */
 	f.index = f.m.state->applied_index;
 	f.epoch = f.m.state->applied_epoch;

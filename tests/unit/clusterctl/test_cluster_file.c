@@ -48,7 +48,7 @@ static int read_text(const struct fixture *f, const char *text, struct cluster_p
 {
 	const struct cluster_file file = {.path = "f", .text = text, .len = strlen(text), .secret = give_secret};
 
-	return cluster_file_read(&file, f->m.state, plan, err);
+	return cluster_file_plan_changes(&file, f->m.state, plan, err);
 }
 
 /* "changed setting balance: rules -> even", a line each. */
@@ -136,7 +136,7 @@ static void test_cluster_apply_diffs_firewall_rules_individually(void **state)
 	      "    - out udp/53 to fd00::/8\n  spare:\n",
 	      "added rule set db:  -> for @tier=db\nadded rule of set db:  -> in tcp/5432 from db2 (replication)\n"
 	      "added rule of set db:  -> out udp/53 to fd00::/8\nadded rule set spare:  -> not in use\n");
-	json_t *json = cluster_file_write(f.m.state);
+	json_t *json = cluster_file_from_model(f.m.state);
 	_cleanup_free_ char *exported = json_dumps(json, 0);
 	json_decref(json);
 	assert_non_null(strstr(exported, "{\"in tcp/5432 from db2\": \"replication\"}"));
@@ -197,7 +197,7 @@ static void test_cluster_apply_keeps_passwords_or_reads_them_externally(void **s
 /* The exported text, as it is printed. */
 static char *exported(const struct fixture *f)
 {
-	json_t *json = cluster_file_write(f->m.state);
+	json_t *json = cluster_file_from_model(f->m.state);
 	char *text = json_dumps(json, JSON_INDENT(1));
 
 	json_decref(json);
@@ -478,7 +478,7 @@ static void test_man_page_has_every_key_and_default(void **state)
 {
 	Gantry__ClusterModel nothing = GANTRY__CLUSTER_MODEL__INIT;
 	static const Gantry__Domain domain = GANTRY__DOMAIN__INIT;
-	Gantry__HaPolicy *policy = ha_policy_of(&domain);
+	Gantry__HaPolicy *policy = ha_policy_of_domain(&domain);
 	char page[32768];
 	FILE *f = fopen(CLUSTER_FILE_MAN, "r");
 
@@ -486,15 +486,15 @@ static void test_man_page_has_every_key_and_default(void **state)
 	nothing.n_hosts = 3;
 	page[fread(page, 1, sizeof(page) - 1, f)] = '\0';
 	fclose(f);
-	for (size_t i = 0; cluster_file_key(i); i++)
-		expect_in_page(page, cluster_file_key(i), NULL);
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (size_t i = 0; cluster_file_key_by_index(i); i++)
+		expect_in_page(page, cluster_file_key_by_index(i), NULL);
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *unset = settings_to_string(&nothing, key);
-		expect_in_page(page, settings_name(key), unset);
+		expect_in_page(page, settings_key_name(key), unset);
 	}
-	for (size_t i = 0; ha_policy_key(i); i++) {
-		_cleanup_free_ char *is = ha_policy_get(policy, i);
-		expect_in_page(page, ha_policy_key(i), is);
+	for (size_t i = 0; ha_policy_field_name(i); i++) {
+		_cleanup_free_ char *is = ha_policy_get_field(policy, i);
+		expect_in_page(page, ha_policy_field_name(i), is);
 	}
 	gantry__ha_policy__free_unpacked(policy, NULL);
 }

@@ -43,7 +43,7 @@ static int run(const char *path, char **ret_error, ...)
 	fflush(stdout);
 	dup2(out, STDOUT_FILENO);
 	dup2(null, STDERR_FILENO);
-	int rc = command_parse(n, argv, &inv, &inv.err);
+	int rc = command_parse_argv(n, argv, &inv, &inv.err);
 	if (rc == 0)
 		rc = inv.command->run(&inv);
 	fflush(stdout);
@@ -185,7 +185,7 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 	assert_int_equal(domain_finish_spec(again, old, &inv.err), 0);
 	assert_string_equal(again->nics[0]->model, "e1000e");
 	_cleanup_free_ char *text = xlcfg_write(old);
-	assert_int_equal(xlcfg_parse_existing("old", text, &back, NULL), 0);
+	assert_int_equal(xlcfg_parse_existing_domain("old", text, &back, NULL), 0);
 	assert_string_equal(back->nics[0]->model, "e1000e");
 	assert_string_equal(spec_nic_model(old, old->nics[0]), "e1000e");
 	gantry__domain_spec__free_unpacked(old, NULL);

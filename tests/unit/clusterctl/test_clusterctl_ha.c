@@ -31,10 +31,10 @@ static char *change(Gantry__HaPolicy *p, bool *ret_changed, char *const *options
 
 	for (; options[argc - 3]; argc++)
 		argv[argc] = options[argc - 3];
-	if (command_parse(argc, argv, &inv, &err) < 0)
+	if (command_parse_argv(argc, argv, &inv, &err) < 0)
 		fail_msg("%s", err.text);
 	*ret_changed = false;
-	int rc = ha_policy_change(&inv, p, ret_changed, &err);
+	int rc = ha_policy_apply_options(&inv, p, ret_changed, &err);
 	invocation_clear(&inv);
 	if (rc < 0)
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
@@ -88,7 +88,7 @@ static void test_ha_policy_options_are_parsed(void **state)
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		Gantry__Domain d = GANTRY__DOMAIN__INIT;
-		Gantry__HaPolicy *p = ha_policy_of(&d);
+		Gantry__HaPolicy *p = ha_policy_of_domain(&d);
 		char *options[8] = {0};
 		bool changed;
 
@@ -117,7 +117,7 @@ static void test_ha_policy_update_keeps_unnamed_fields(void **state)
 	own.ready_address = (char *)"10.0.0.5";
 	own.ready_port = 80;
 	d.policy = &own;
-	Gantry__HaPolicy *p = ha_policy_of(&d);
+	Gantry__HaPolicy *p = ha_policy_of_domain(&d);
 	_cleanup_free_ char *one = change(p, &changed, (char *const[]){"--order", "0", NULL});
 	assert_int_equal(p->priority, 7);
 	assert_int_equal(p->order, 0);
@@ -288,7 +288,7 @@ static void test_failover_plan_summary_counts_outcomes(void **state)
 	add_move(plan, "web1", "hostB", "most memory free");
 	add_move(plan, "db1", "", "hostB: 512 MiB short");
 	add_move(plan, "lab1", "", "");
-	struct plan_sum sum = plan_count_outcomes(w->m, plan);
+	struct plan_sum sum = plan_count_failover_outcomes(w->m, plan);
 	assert_int_equal(sum.starts, 1);
 	assert_int_equal(sum.no_capacity, 1);
 	assert_int_equal(sum.down, 1);

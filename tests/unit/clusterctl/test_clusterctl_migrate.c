@@ -28,7 +28,7 @@ static char *read_options(char *const *options)
 
 	for (; options[argc - 3]; argc++)
 		argv[argc] = options[argc - 3];
-	if (command_parse(argc, argv, &inv, &err) < 0)
+	if (command_parse_argv(argc, argv, &inv, &err) < 0)
 		fail_msg("%s", err.text);
 	int rc = migrate_options_read(&inv, &o, &err);
 	invocation_clear(&inv);
@@ -97,10 +97,10 @@ static void test_migration_progress_line_shows_stage(void **state)
 	task.kind = GANTRY__TASK_KIND__TASK_KIND_MIGRATE;
 	task.reason = (char *)"waits: hostA has 2 migrations under way";
 	now.task = &task;
-	_cleanup_free_ char *waits = task_migration_line(&now);
+	_cleanup_free_ char *waits = task_migration_progress_text(&now);
 	assert_string_equal(waits, "waits: hostA has 2 migrations under way");
 	task.stage = GANTRY__MIGRATION_STAGE__STAGE_RESERVATION;
-	_cleanup_free_ char *early = task_migration_line(&now);
+	_cleanup_free_ char *early = task_migration_progress_text(&now);
 	assert_string_equal(early, "stage 2/6 reservation");
 	/* The agents are ahead of the log. */
 	now.progress = &p;
@@ -111,16 +111,16 @@ static void test_migration_progress_line_shows_stage(void **state)
 	p.dirty_rate_bytes_per_s = 20ull << 20;
 	p.throughput_bytes_per_s = 900ull << 20;
 	p.elapsed_ms = 2300;
-	_cleanup_free_ char *copy = task_migration_line(&now);
+	_cleanup_free_ char *copy = task_migration_progress_text(&now);
 	assert_string_equal(copy,
 			    "stage 3/6 pre-copy, round 2, 512 MiB remaining, dirtied 20 MiB/s, sent 900 MiB/s, 2.3 s");
 	task.stage = GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION;
-	_cleanup_free_ char *there = task_migration_line(&now);
+	_cleanup_free_ char *there = task_migration_progress_text(&now);
 	assert_string_equal(there, "stage 6/6 activation");
 	p.expected_ms = 700;
 	p.downtime_ms = 12;
 	p.post_copy = true;
-	_cleanup_free_ char *post = task_migration_line(&now);
+	_cleanup_free_ char *post = task_migration_progress_text(&now);
 	assert_string_equal(post, "stage 6/6 activation (post-copy), 512 MiB remaining, dirtied 20 MiB/s, sent 900 "
 				  "MiB/s, 2.3 s, ends in 700 ms, downtime 12 ms");
 }

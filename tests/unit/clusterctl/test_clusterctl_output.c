@@ -55,9 +55,9 @@ static void test_columns_that_do_not_fit_are_printed_below_row(void **state)
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 	struct buf wide = {0}, narrow = {0};
 
-	output_table_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has CPUs for it now")},
-			 json_null());
-	output_table_row(t, (char *const[]){str_dup("mail"), str_dup("12"), str_dup("")}, json_null());
+	output_table_add_row(t, (char *const[]){str_dup("web1"), str_dup("1"), str_dup("no host has CPUs for it now")},
+			     json_null());
+	output_table_add_row(t, (char *const[]){str_dup("mail"), str_dup("12"), str_dup("")}, json_null());
 	output_table_to_string(t, 0, &wide);
 	assert_string_equal(buf_str(&wide), "Name ID Reason\nweb1  1 no host has CPUs for it now\nmail 12 \n");
 	output_table_to_string(t, 30, &narrow);
@@ -219,20 +219,20 @@ static void test_saved_domain_is_listed_as_saved(void **state)
 	assert_string_equal(json_string_value(json_object_get(json, "state")), "saved");
 	json_decref(json);
 	/* Somebody saved it: it waits for nothing. */
-	assert_null(cmd_why_not_running(&m, &d));
+	assert_null(cmd_why_domain_not_running(&m, &d));
 	image.host_stops = true;
-	_cleanup_free_ char *why = cmd_why_not_running(&m, &d);
+	_cleanup_free_ char *why = cmd_why_domain_not_running(&m, &d);
 	assert_string_equal(why, "its host hostB was shutting down; it continues when the host returns");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
 	d.reason = (char *)"no host has CPUs";
-	_cleanup_free_ char *waits = cmd_why_not_running(&m, &d);
+	_cleanup_free_ char *waits = cmd_why_domain_not_running(&m, &d);
 	assert_string_equal(waits, "no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
 	d.reason = (char *)"pool 'vms' is full";
 	d.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
-	assert_null(cmd_why_not_running(&m, &d));
+	assert_null(cmd_why_domain_not_running(&m, &d));
 	d.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING;
-	_cleanup_free_ char *full = cmd_why_not_running(&m, &d);
+	_cleanup_free_ char *full = cmd_why_domain_not_running(&m, &d);
 	assert_string_equal(full, "pool 'vms' is full");
 }
 
@@ -250,14 +250,14 @@ static void test_failed_start_reports_retry_on_another_host(void **state)
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
 	d.reason = (char *)"web1 could not be started on hostA: no such file";
 	d.start_failures = 1;
-	_cleanup_free_ char *failed = task_waiting_line(&now);
+	_cleanup_free_ char *failed = task_start_wait_reason(&now);
 	assert_string_equal(failed, "web1 could not be started on hostA: no such file; trying another host");
 	d.start_failures = 0;
 	d.reason = (char *)"no host has CPUs";
-	_cleanup_free_ char *waits = task_waiting_line(&now);
+	_cleanup_free_ char *waits = task_start_wait_reason(&now);
 	assert_string_equal(waits, "web1: no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	_cleanup_free_ char *runs = task_waiting_line(&now);
+	_cleanup_free_ char *runs = task_start_wait_reason(&now);
 	assert_string_equal(runs, "");
 }
 

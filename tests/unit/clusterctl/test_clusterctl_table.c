@@ -170,7 +170,7 @@ static void test_xl_commands_work_or_suggest_replacement(void **state)
 		int argc = 0;
 		for (char *arg; (arg = strsep(&rest, " "));)
 			argv[argc++] = arg;
-		int rc = command_parse(argc, argv, &inv, &err);
+		int rc = command_parse_argv(argc, argv, &inv, &err);
 		_cleanup_free_ char *got = rc < 0 ? str_printf("error: %s", err.text) : str_dup(inv.command->name);
 		/* Of long errors the beginning is enough. */
 		if (strlen(got) > strlen(rows[i][1]) && rc < 0)
@@ -214,7 +214,7 @@ static int parse(struct invocation *inv, struct err *err, char *const *argv)
 	while (argv[argc])
 		argc++;
 	*inv = (struct invocation){0};
-	return command_parse(argc, argv, inv, err);
+	return command_parse_argv(argc, argv, inv, err);
 }
 
 #define PARSE(inv, err, ...) parse(inv, err, (char *const[]){__VA_ARGS__, NULL})
@@ -355,8 +355,8 @@ static void test_misspelled_name_gets_suggestion(void **state)
 		int argc = 0;
 		for (char *arg; (arg = strsep(&rest, " "));)
 			argv[argc++] = arg;
-		assert_int_equal(command_parse(argc, argv, &inv, NULL), 0);
-		_cleanup_free_ char *hint = name_hint(&inv, m);
+		assert_int_equal(command_parse_argv(argc, argv, &inv, NULL), 0);
+		_cleanup_free_ char *hint = name_hint_for_unknown_object(&inv, m);
 		assert_string_equal(hint ? hint : "", rows[i][1]);
 		invocation_clear(&inv);
 	}
@@ -369,7 +369,7 @@ static void test_bash_completion_covers_all_commands_and_options(void **state)
 	struct buf text = {0};
 	FILE *bash = popen("bash -n", "w");
 
-	completion_bash(&text);
+	completion_bash_script(&text);
 	for (size_t i = 0; command_by_index(i); i++) {
 		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_by_index(i)->name);
 		const char *at = strstr(buf_str(&text), label);
@@ -397,7 +397,7 @@ static void test_bash_completion_offers_devices_of_given_domain(void **state)
 	struct buf text = {0};
 	FILE *bash = popen("bash", "w");
 
-	completion_bash(&text);
+	completion_bash_script(&text);
 	buf_append(&text, check, sizeof(check) - 1);
 	assert_non_null(bash);
 	assert_int_equal(fwrite(text.data, 1, text.len, bash), text.len);

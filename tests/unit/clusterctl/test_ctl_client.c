@@ -323,7 +323,7 @@ static int propose(const struct fake *f, uint32_t timeout_ms, struct err *err)
 	struct ctl_client *c;
 
 	assert_int_equal(ctl_client_new(&options, &c, err), 0);
-	int rc = ctl_propose(c, &body.base, NULL, err);
+	int rc = ctl_propose_command(c, &body.base, NULL, err);
 	ctl_client_free(c);
 	return rc;
 }
@@ -378,7 +378,7 @@ static int attempt(struct invocation *inv)
 {
 	Gantry__CmdClusterApply body = GANTRY__CMD_CLUSTER_APPLY__INIT;
 
-	return ctl_propose(inv->client, &body.base, NULL, &inv->err);
+	return ctl_propose_command(inv->client, &body.base, NULL, &inv->err);
 }
 
 /* Another command each time, made of what there is then; any other refusal is the end. */
@@ -394,7 +394,7 @@ static void test_settings_update_is_rebased_after_conflict(void **state)
 		fake_start(&f, i == 0 ? twice : refused);
 		struct ctl_options options = {.socket = f.path, .timeout_ms = 5000};
 		assert_int_equal(ctl_client_new(&options, &inv.client, &inv.err), 0);
-		assert_int_equal(settings_write(&inv, attempt), i == 0 ? 0 : -EREMOTEIO);
+		assert_int_equal(settings_write_with_retry(&inv, attempt), i == 0 ? 0 : -EREMOTEIO);
 		ctl_client_free(inv.client);
 		fake_stop(&f);
 		assert_int_equal(f.n_proposed, i == 0 ? 3 : 2);
@@ -442,7 +442,7 @@ static void test_storage_request_extends_timeout_on_open_connection(void **state
 	struct ctl_options options = {.socket = f.path, .timeout_ms = 50};
 	assert_int_equal(ctl_client_new(&options, &inv.client, &inv.err), 0);
 	assert_int_equal(cmd_pool_client(&inv, &c), 0);
-	assert_int_equal(ctl_propose(c, &body.base, NULL, &inv.err), 0);
+	assert_int_equal(ctl_propose_command(c, &body.base, NULL, &inv.err), 0);
 	ctl_client_free(c);
 	fake_stop(&f);
 }
@@ -586,7 +586,7 @@ static int run_command(const enum act *script, struct fake *f, struct err *err, 
 		argc++;
 	if (script)
 		fake_start(f, script);
-	assert_int_equal(command_parse(argc, argv, &inv, err), 0);
+	assert_int_equal(command_parse_argv(argc, argv, &inv, err), 0);
 	inv.socket = f->path;
 	int rc = inv.command->run(&inv);
 	*err = inv.err;

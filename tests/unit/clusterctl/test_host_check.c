@@ -17,7 +17,7 @@ static void expect(const struct host_facts *facts, const char *kinds, const char
 	struct findings found = {0};
 	struct buf got = {0}, first = {0};
 
-	host_check(facts, &found);
+	host_check_prerequisites(facts, &found);
 	for (size_t i = 0; i < found.n; i++)
 		buf_printf(&got, "%s%s %s", i ? "; " : "",
 			   found.list[i].severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR ? "ERROR" : "warning",

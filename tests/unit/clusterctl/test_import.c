@@ -183,7 +183,7 @@ static void test_xenserver_xva_metadata_is_parsed(void **state)
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(xva_read("ova.xml", text, strlen(text), &spec, &bytes, &notes, NULL), 0);
+	assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, &notes, NULL), 0);
 	assert_string_equal(spec->name, "Web-server");
 	assert_string_equal(spec->uuid, "6f1d6a3e-52c4-4a55-9d5e-0f1c2b3a4d5e");
 	assert_true(spec->vcpus == 2 && spec->max_vcpus == 4);
@@ -228,7 +228,7 @@ static void test_invalid_xva_metadata_is_rejected(void **state)
 		Gantry__DomainSpec *spec;
 		uint64_t *bytes;
 		struct err err = {0};
-		assert_int_equal(xva_read("ova.xml", text, strlen(text), &spec, &bytes, NULL, &err), -EINVAL);
+		assert_int_equal(xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, NULL, &err), -EINVAL);
 		if (!strstr(err.text, rows[i].want))
 			assert_string_equal(err.text, rows[i].want);
 	}
@@ -275,9 +275,9 @@ static void check_package(const char *name, const char *disk)
 	assert_int_equal(ova_read_envelope(&p, NULL, &text, &err), 0);
 	assert_string_equal(buf_str(&text), "<Envelope/>");
 	assert_int_equal(ova_verify_checksums(&p, NULL, NULL, &err), 0);
-	assert_int_equal(ova_find_part(&p, disk, &part, &err), 0);
+	assert_int_equal(ova_find_file(&p, disk, &part, &err), 0);
 	assert_int_equal(part->size, 4);
-	assert_int_equal(ova_find_part(&p, "other", &part, &err), -ENOENT);
+	assert_int_equal(ova_find_file(&p, "other", &part, &err), -ENOENT);
 	buf_free(&text);
 	ova_close(&p);
 }
@@ -353,7 +353,7 @@ static void test_tar_long_name_applies_only_to_next_entry(void **state)
 
 		run_in_directory(make);
 		assert_int_equal(ova_open(path, &p, &err), 0);
-		assert_int_equal(ova_find_part(&p, "a.ovf", &part, &err), 0);
+		assert_int_equal(ova_find_file(&p, "a.ovf", &part, &err), 0);
 		ova_close(&p);
 	}
 }
@@ -368,9 +368,9 @@ static void test_ovf_disk_symlink_is_rejected(void **state)
 
 	run_in_directory("echo '<Envelope/>' > l.ovf && ln -sf /etc/passwd l.vmdk && mkdir -p m.vmdk");
 	assert_int_equal(ova_open(path, &p, &err), 0);
-	assert_true(ova_find_part(&p, "l.vmdk", &part, &err) < 0);
+	assert_true(ova_find_file(&p, "l.vmdk", &part, &err) < 0);
 	assert_non_null(strstr(err.text, "it is a link: replace it with the file itself"));
-	assert_true(ova_find_part(&p, "m.vmdk", &part, &err) < 0);
+	assert_true(ova_find_file(&p, "m.vmdk", &part, &err) < 0);
 	assert_non_null(strstr(err.text, "which is not a regular file"));
 	ova_close(&p);
 }
@@ -456,7 +456,7 @@ static char *disks_of(const Gantry__DomainSpec *spec)
 	const Gantry__Disk *next;
 	struct buf out = {0};
 
-	while ((next = boot_disk_of(rest))) {
+	while ((next = boot_disk_of_spec(rest))) {
 		size_t i = 0;
 		buf_printf(&out, "%s%s=%s", out.len ? " " : "", next->vdev, next->path);
 		while (rest->disks[i] != next)
@@ -592,7 +592,7 @@ static void test_disks_of_xenserver_keep_their_order(void **state)
 				XVA("name_label", "x") XVA("memory_static_max", "67108864") XVA("VCPUs_max", "1") XVA(
 					"HVM_boot_policy", "%s")) "%s</data></array></value></member></struct></value>",
 			rows[i].policy, rows[i].row.source);
-		int rc = xva_read("ova.xml", text, strlen(text), &spec, &bytes, &notes, &err);
+		int rc = xva_parse_ova_xml("ova.xml", text, strlen(text), &spec, &bytes, &notes, &err);
 		check_order(&rows[i].row, rc, spec, &notes, &err);
 	}
 }

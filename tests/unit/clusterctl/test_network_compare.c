@@ -102,7 +102,7 @@ static void expect(struct world *w, const char *kinds, const char *subject)
 	struct findings found = {0};
 	char all[200] = "";
 
-	network_compare(w->s, w->network, w->replies, N, &found);
+	network_compare_hosts(w->s, w->network, w->replies, N, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		strcat(strcat(all, found.list[i].kind), " ");
 		assert_true(*found.list[i].remedy && *found.list[i].text);

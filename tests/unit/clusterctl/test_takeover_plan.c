@@ -113,7 +113,7 @@ static struct machine *plan(struct world *w, const struct source_kind *kind)
 	struct takeover_choices choices = {.networks = (char *[]){"vmbr0=lan"}, .n_networks = 1};
 
 	assert_int_equal(world_read(w, kind), 0);
-	assert_int_equal(takeover_plan(&w->s, w->s.machines[0], &w->model, &choices), 0);
+	assert_int_equal(takeover_plan_machine(&w->s, w->s.machines[0], &w->model, &choices), 0);
 	return w->s.machines[0];
 }
 

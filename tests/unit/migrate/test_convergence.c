@@ -208,14 +208,14 @@ static void test_nearly_empty_guest_is_treated_as_idle(void **state)
 
 		convergence_init(&c, &limits);
 		for (const struct sample *l = nearly_empty[i]; l < nearly_empty[i] + 10; l++) {
-			pace_add_sample(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
-								     .round = (uint32_t)l->round,
-								     .data_bytes = l->data,
-								     .zero_bytes = l->zeros,
-								     .written_bytes = l->written,
-								     .sent_bytes = l->sent,
-								     .busy_ns = l->busy_ns,
-								     .qemu_rate = l->qemu_rate});
+			pace_add_migration_sample(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
+									       .round = (uint32_t)l->round,
+									       .data_bytes = l->data,
+									       .zero_bytes = l->zeros,
+									       .written_bytes = l->written,
+									       .sent_bytes = l->sent,
+									       .busy_ns = l->busy_ns,
+									       .qemu_rate = l->qemu_rate});
 			convergence_step(&c,
 					 &(struct convergence_sample){.elapsed_ms = l->elapsed_ms,
 								      .round = (uint32_t)l->round,

@@ -28,20 +28,20 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 	/* COMMIT is applied: the destination goes on, the source is killed. */
 	engine_mark_activation_start(p->destination.engine);
 	side_run_qmp(&p->destination, "cont", NULL);
-	RUN_UNTIL(p, engine_get_report(p->destination.engine)->running);
+	RUN_UNTIL(p, engine_get_migration_report(p->destination.engine)->running);
 	/* QEMU's own figures come a moment after the end of its stream. */
-	RUN_UNTIL(p, engine_get_report(p->destination.engine)->figures->way_bytes_per_s > 0);
+	RUN_UNTIL(p, engine_get_migration_report(p->destination.engine)->figures->way_bytes_per_s > 0);
 	side_decide(&p->destination, true);
 	side_decide(&p->source, true);
 	assert_int_equal(p->source.settle_rc, 0);
 	assert_int_equal(p->destination.settle_rc, 0);
 	assert_false(side_runs(&p->source));
 	assert_true(side_runs(&p->destination));
-	r = engine_get_report(p->destination.engine);
+	r = engine_get_migration_report(p->destination.engine);
 	assert_true(r->settled && r->running && !r->failed);
 	assert_true(r->figures->transferred_bytes > (uint64_t)FIXTURE_DATA_MIB << 20);
 	assert_int_equal(r->figures->transferred_bytes,
-			 engine_get_report(p->source.engine)->figures->transferred_bytes);
+			 engine_get_migration_report(p->source.engine)->figures->transferred_bytes);
 	assert_true(r->figures->downtime_ms > 0 && r->figures->active_ms > 0);
 	assert_int_equal((r->figures->last_copy_us + r->figures->verify_us + r->figures->commit_us +
 			  r->figures->activation_us + 500) /
@@ -152,8 +152,8 @@ static void test_migration_that_arrives_paused_is_timed(void **state)
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.ready_reported);
 	side_decide(&p->destination, true);
-	assert_true(engine_get_report(p->destination.engine)->figures->total_ms > 0);
-	assert_int_equal(engine_get_report(p->destination.engine)->figures->downtime_ms, 0);
+	assert_true(engine_get_migration_report(p->destination.engine)->figures->total_ms > 0);
+	assert_int_equal(engine_get_migration_report(p->destination.engine)->figures->downtime_ms, 0);
 	side_decide(&p->source, true);
 	pair_close(p);
 }
@@ -164,8 +164,8 @@ static void test_cancel_during_pre_copy_keeps_source_running(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
-	assert_int_equal(engine_get_report(p->source.engine)->progress->downtime_ms, 0);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	assert_int_equal(engine_get_migration_report(p->source.engine)->progress->downtime_ms, 0);
 	assert_true(side_runs(&p->source));
 	pair_abort(p);
 	assert_int_equal(p->source.hand_overs, 0);
@@ -181,9 +181,9 @@ static void test_non_live_migration_pauses_guest_first(void **state)
 	fixture_options.offline = false;
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	assert_false(side_runs(&p->source));
-	assert_true(engine_get_report(p->source.engine)->progress->downtime_ms > 0);
+	assert_true(engine_get_migration_report(p->source.engine)->progress->downtime_ms > 0);
 	pair_abort(p); /* it runs again */
 	pair_close(p);
 }
@@ -243,12 +243,12 @@ static void test_migration_token_is_single_use(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 16 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	again = p->source;
 	side_make_engine(&again);
 	RUN_UNTIL(p, again.failed_reported);
 	assert_non_null(strstr(again.reason, "the channel is open already, or was"));
-	engine_free(again.engine);
+	engine_free_migration(again.engine);
 	assert_int_equal(p->destination.reserves, 1);
 	RUN_UNTIL(p, p->destination.ready_reported || p->source.failed_reported);
 	assert_false(p->source.failed_reported);
@@ -347,7 +347,7 @@ static void test_destination_qemu_crash_aborts_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	qemu_process_kill(p->destination.qemu, SIGKILL);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.exits);
 	assert_non_null(strstr(p->source.reason, "hostB: QEMU on host 'hostB' has ended"));
@@ -364,7 +364,7 @@ static void test_destination_crash_after_transfer_is_reported(void **state)
 	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
 	qemu_process_kill(p->destination.qemu, SIGKILL);
 	RUN_UNTIL(p, p->destination.failed_reported);
-	assert_false(engine_get_report(p->destination.engine)->ready_to_commit);
+	assert_false(engine_get_migration_report(p->destination.engine)->ready_to_commit);
 	pair_abort(p);
 	pair_close(p);
 }
@@ -375,7 +375,7 @@ static void test_source_qemu_crash_fails_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	qemu_process_kill(p->source.qemu, SIGKILL);
 	RUN_UNTIL(p, p->source.failed_reported && p->destination.failed_reported);
 	side_decide(&p->source, false);

@@ -60,7 +60,7 @@ static void test_disconnect_during_pre_copy_aborts_migration(void **state)
 
 	p->source.goal->bandwidth_bytes_per_s = 4 << 20;
 	pair_start(p);
-	RUN_UNTIL(p, engine_get_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
+	RUN_UNTIL(p, engine_get_migration_report(p->source.engine)->progress->transferred_bytes > 1 << 20);
 	pair_cut(p);
 	both_fail_then_abort(p, true);
 }

@@ -14,9 +14,9 @@ static struct pair *pair_post_copy(void)
 	fixture_bandwidth = 0;
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
-	assert_true(engine_get_report(p->destination.engine)->post_copy);
+	assert_true(engine_get_migration_report(p->destination.engine)->post_copy);
 	assert_int_equal(p->source.engine->way, WAY_POST_COPY);
-	assert_false(engine_get_report(p->destination.engine)->complete);
+	assert_false(engine_get_migration_report(p->destination.engine)->complete);
 	assert_false(side_runs(&p->source));
 	assert_false(side_runs(&p->destination));
 	return p;
@@ -26,9 +26,9 @@ static void pair_commit_post_copy(struct pair *p)
 {
 	engine_serve_post_copy(p->source.engine);
 	side_run_qmp(&p->destination, "cont", NULL);
-	RUN_UNTIL(p, engine_get_report(p->destination.engine)->running);
-	engine_commit_or_abort(p->destination.engine, true);
-	assert_false(engine_get_report(p->destination.engine)->complete);
+	RUN_UNTIL(p, engine_get_migration_report(p->destination.engine)->running);
+	engine_commit_or_abort_migration(p->destination.engine, true);
+	assert_false(engine_get_migration_report(p->destination.engine)->complete);
 }
 
 static void pair_all_followed(struct pair *p)
@@ -36,7 +36,7 @@ static void pair_all_followed(struct pair *p)
 	RUN_UNTIL(p, (p->destination.settled && p->source.settled) || p->destination.exits || p->source.exits);
 	if (p->destination.exits || p->source.exits)
 		fail_msg("QEMU has ended: %s%s", p->destination.log_tail, p->source.log_tail);
-	assert_true(engine_get_report(p->destination.engine)->complete);
+	assert_true(engine_get_migration_report(p->destination.engine)->complete);
 	assert_true(side_runs(&p->destination));
 	assert_false(side_runs(&p->source));
 	side_run_qmp(&p->destination, "stop", NULL);

@@ -80,7 +80,7 @@ static int read_all(const struct buf *file, size_t step, struct buf *ret_bytes, 
 
 	if (rc < 0)
 		return rc;
-	while ((rc = image_reader_next(r, &bytes, &len, err)) > 0)
+	while ((rc = image_reader_next_chunk(r, &bytes, &len, err)) > 0)
 		if (ret_bytes)
 			buf_append(ret_bytes, bytes, len);
 	if (rc == 0) {

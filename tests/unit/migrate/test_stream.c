@@ -55,8 +55,8 @@ static void test_migration_chunk_detects_every_bit_flip(void **state)
 		frame[bit / 8] ^= (uint8_t)(1u << bit % 8);
 		/* A header that still parses says another sequence or channel, which the next layer refuses. */
 		if (stream_chunk_parse(frame, len, &chunk, &err) == 0 &&
-		    stream_chunk_check(&chunk, chunk.data, chunk.len, &err) == 0 && chunk.sequence == good.sequence &&
-		    chunk.channel == good.channel && chunk.reply == good.reply &&
+		    stream_chunk_check_crc(&chunk, chunk.data, chunk.len, &err) == 0 &&
+		    chunk.sequence == good.sequence && chunk.channel == good.channel && chunk.reply == good.reply &&
 		    (chunk.len != good.len || memcmp(chunk.data, good.data, good.len)))
 			fail_msg("bit %zu went unnoticed", bit);
 		frame[bit / 8] ^= (uint8_t)(1u << bit % 8);

@@ -132,7 +132,7 @@ static void real_write(void *disk, const struct clog_disk_batch *b)
 	struct real_disk *d = disk;
 
 	d->waiting++;
-	store_write(d->store, b);
+	store_write_log_batch(d->store, b);
 }
 
 static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void *data, size_t len,
@@ -141,7 +141,7 @@ static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void
 	struct real_disk *d = disk;
 
 	d->waiting++;
-	store_snapshot(d->store, index, epoch, data, len, voters, n_voters);
+	store_write_model_snapshot(d->store, index, epoch, data, len, voters, n_voters);
 }
 
 static void real_mark_forgetful(void *disk)

@@ -71,28 +71,28 @@ static void test_ceph_metadata_records_support_file_operations(void **state)
 	uint64_t size;
 	size_t n;
 
-	assert_int_equal(pool_fs_create(fs, "t/u/a", "one", 3, &err), -ENOENT);
+	assert_int_equal(pool_fs_create_file(fs, "t/u/a", "one", 3, &err), -ENOENT);
 	OK(pool_fs_mkdir(fs, "t/u", &err));
 	assert_int_equal(pool_fs_mkdir(fs, "t/u", &err), -EEXIST);
-	OK(pool_fs_create(fs, "t/u/a", "one", 3, &err));
-	assert_int_equal(pool_fs_create(fs, "t/u/a", "two", 3, &err), -EEXIST);
+	OK(pool_fs_create_file(fs, "t/u/a", "one", 3, &err));
+	assert_int_equal(pool_fs_create_file(fs, "t/u/a", "two", 3, &err), -EEXIST);
 	assert_int_equal(pool_fs_overwrite(fs, "t/u/b", "two", 3, &err), -ENOENT);
 	OK(pool_fs_overwrite(fs, "t/u/a", "two", 3, &err));
 	OK(pool_fs_read(other, "t/u/a", 10, &b, &err));
 	assert_string_equal(buf_str(&b), "two");
 	assert_int_equal(pool_fs_read(other, "t/u/b", 10, &b, &err), -ENOENT);
-	OK(pool_fs_exists(fs, "t/u/a", &size, &err));
+	OK(pool_fs_file_exists(fs, "t/u/a", &size, &err));
 	assert_int_equal(size, 3);
-	OK(pool_fs_create(fs, "t/u/b", "x", 1, &err));
+	OK(pool_fs_create_file(fs, "t/u/b", "x", 1, &err));
 	OK(pool_fs_list(other, "t/u", &names, &n, &err));
 	assert_int_equal(n, 2);
 	assert_string_equal(names[1], "b");
 	pool_fs_free_list(names, n);
 	assert_int_equal(pool_fs_list(fs, "t/none", &names, &n, &err), -ENOENT);
 	assert_int_equal(pool_fs_rmdir(fs, "t/u", &err), -ENOTEMPTY);
-	OK(pool_fs_remove(fs, "t/u/a", &err));
-	assert_int_equal(pool_fs_remove(fs, "t/u/a", &err), -ENOENT);
-	OK(pool_fs_remove(fs, "t/u/b", &err));
+	OK(pool_fs_remove_file(fs, "t/u/a", &err));
+	assert_int_equal(pool_fs_remove_file(fs, "t/u/a", &err), -ENOENT);
+	OK(pool_fs_remove_file(fs, "t/u/b", &err));
 	OK(pool_fs_rmdir(fs, "t/u", &err));
 	assert_int_equal(pool_fs_rmdir(fs, "t/u", &err), -ENOENT);
 	buf_free(&b);
@@ -108,13 +108,13 @@ static void test_large_ceph_directory_is_listed_completely(void **state)
 	OK(pool_fs_mkdir(fs, "many", &err));
 	for (int i = 0; i < MANY; i++) {
 		snprintf(name, sizeof(name), "many/%d", i);
-		OK(pool_fs_create(fs, name, "x", 1, &err));
+		OK(pool_fs_create_file(fs, name, "x", 1, &err));
 	}
 	OK(pool_fs_list(fs, "many", &names, &n, &err));
 	assert_int_equal(n, MANY);
 	for (size_t i = 0; i < n; i++) {
 		snprintf(name, sizeof(name), "many/%s", names[i]);
-		OK(pool_fs_remove(fs, name, &err));
+		OK(pool_fs_remove_file(fs, name, &err));
 	}
 	pool_fs_free_list(names, n);
 	OK(pool_fs_rmdir(fs, "many", &err));
@@ -126,15 +126,15 @@ static void test_uefi_variable_file_is_stored_in_ceph(void **state)
 	struct buf b = {0};
 
 	memset(data, 'x', sizeof(data));
-	OK(pool_fs_create(fs, "a.uefi.new", data, sizeof(data), &err));
-	assert_int_equal(pool_fs_create(fs, "a.uefi.new", data, sizeof(data), &err), -EEXIST);
+	OK(pool_fs_create_file(fs, "a.uefi.new", data, sizeof(data), &err));
+	assert_int_equal(pool_fs_create_file(fs, "a.uefi.new", data, sizeof(data), &err), -EEXIST);
 	OK(pool_fs_rename(fs, "a.uefi.new", "a.uefi", &err));
 	OK(pool_fs_read(other, "a.uefi", sizeof(data), &b, &err));
 	assert_int_equal(b.len, sizeof(data));
 	assert_memory_equal(b.data, data, sizeof(data));
 	buf_free(&b);
-	OK(pool_fs_remove(fs, "a.uefi", &err));
-	assert_int_equal(pool_fs_exists(fs, "a.uefi", NULL, &err), -ENOENT);
+	OK(pool_fs_remove_file(fs, "a.uefi", &err));
+	assert_int_equal(pool_fs_file_exists(fs, "a.uefi", NULL, &err), -ENOENT);
 }
 
 static void test_large_file_is_streamed_to_and_from_ceph(void **state)
@@ -152,7 +152,7 @@ static void test_large_file_is_streamed_to_and_from_ceph(void **state)
 	OK(pool_stream_sync(s, &err));
 	pool_stream_close(s);
 	OK(pool_fs_rename(fs, "i.part", "i", &err));
-	OK(pool_fs_exists(fs, "i", &size, &err));
+	OK(pool_fs_file_exists(fs, "i", &size, &err));
 	assert_int_equal(size, PART * PARTS);
 	OK(pool_stream_open(other, "i", &s, &err));
 	for (int i = 0; i < PARTS; i++) {
@@ -162,7 +162,7 @@ static void test_large_file_is_streamed_to_and_from_ceph(void **state)
 	}
 	assert_int_equal(pool_stream_read(s, got, PART, &err), 0);
 	pool_stream_close(s);
-	OK(pool_fs_remove(fs, "i", &err));
+	OK(pool_fs_remove_file(fs, "i", &err));
 	free(data);
 	free(got);
 }
@@ -173,7 +173,7 @@ static void test_rbd_clone_reads_from_its_parent(void **state)
 	uint64_t task = 0;
 	struct buf b = {0};
 
-	OK(pool_fs_create(fs, "base.raw", "content", 7, &err));
+	OK(pool_fs_create_file(fs, "base.raw", "content", 7, &err));
 	OK(volumes->create(fs, "clone.raw" VOLUME_HALF, 0, 5, &err));
 	OK(volumes->clone(fs, "base.raw", "clone.raw" VOLUME_HALF, &err));
 	assert_int_equal(volumes->create(fs, "clone.raw" VOLUME_HALF, 0, 5, &err), -EEXIST);

@@ -17,7 +17,7 @@ static struct ceph_capacity parse_capacity(json_t *df, json_t *health)
 {
 	struct ceph_capacity capacity;
 
-	ceph_capacity_read(df, health, "vms", &capacity);
+	ceph_capacity_parse(df, health, "vms", &capacity);
 	json_decref(df);
 	json_decref(health);
 	return capacity;

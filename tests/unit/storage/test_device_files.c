@@ -157,13 +157,13 @@ const struct volume_ops lvm__volumes = {
 };
 const struct volume_locks lvm__locks = {.check_free = fake_check_free, .remove = fake_check_free};
 
-int lvm__open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e)
+int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e)
 {
 	struct device_files *f = mem_alloc(sizeof(*f));
 
 	device_files__init(f, directory);
 	if (pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM)
-		assert_int_equal(dir__open(pool, &f->fs.leases, e), 0);
+		assert_int_equal(dir__open_pool(pool, &f->fs.leases, e), 0);
 	f->ops.close = fake_close;
 	*ret = &f->fs;
 	return 0;
@@ -211,7 +211,7 @@ static void test_small_file_on_block_device_keeps_its_length(void **state)
 	struct pool_fs *fs = open_pool();
 	struct buf b = {0};
 
-	assert_int_equal(pool_fs_create(fs, "vm.uefi", "boot order", 10, &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, "vm.uefi", "boot order", 10, &err), 0);
 	assert_int_equal(pool_fs_read(fs, "vm.uefi", 4096, &b, &err), 0);
 	assert_string_equal(buf_str(&b), "boot order");
 	assert_int_equal(released, 2);
@@ -227,7 +227,7 @@ static void test_firmware_store_is_read_with_its_tpm(void **state)
 
 	/* Logical volumes consist of whole extents. */
 	least_bytes = 1 << 20;
-	assert_int_equal(pool_fs_create(fs, "vm.uefi", vars, FIRMWARE_VARS_BYTES, &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, "vm.uefi", vars, FIRMWARE_VARS_BYTES, &err), 0);
 	least_bytes = 0;
 	int fd = open(path, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(pwrite(fd, "tpm", 3, FIRMWARE_STORE_BYTES - 3), 3);
@@ -407,7 +407,7 @@ static void test_local_lvm_volume_is_usable_after_its_domain_is_undefined(void *
 	pool.type = GANTRY__POOL_TYPE__POOL_TYPE_LVM;
 	assert_int_equal(run_in(pool.type, volume_create, &volume), 0);
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
-	assert_int_equal(lease_acquire(fs->leases, &id, NULL, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(fs->leases, &id, NULL, &err), 0);
 	pool_fs_close(fs);
 	assert_int_equal(run_in(pool.type, volume_delete, &volume), -EBUSY);
 	volume.void_uuid = (char *)"d-1";
@@ -426,7 +426,7 @@ static void test_export_waits_for_the_host_that_deactivates_the_volume(void **st
 	volume.file = &file;
 	volume.state = GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING;
 	active_elsewhere = true;
-	assert_int_equal(run(volume_copy_file, &volume), -EAGAIN);
+	assert_int_equal(run(volume_import_or_export_file, &volume), -EAGAIN);
 	active_elsewhere = false;
 }
 

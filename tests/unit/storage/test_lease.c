@@ -47,44 +47,44 @@ static int take(const char *host, uint64_t generation)
 {
 	struct lease_id id = id_of(host, generation);
 
-	return lease_acquire(fs, &id, NULL, &err);
+	return lease_acquire_on_volume(fs, &id, NULL, &err);
 }
 
 static int take_breaking(const char *host, uint64_t generation, const char *dead, uint64_t dead_generation)
 {
 	struct lease_id id = id_of(host, generation);
 
-	return lease_acquire(fs, &id,
-			     &(struct lease_break){.host = dead, .generation = dead_generation, .confirmation = "off"},
-			     &err);
+	return lease_acquire_on_volume(
+		fs, &id, &(struct lease_break){.host = dead, .generation = dead_generation, .confirmation = "off"},
+		&err);
 }
 
 static int renew(const char *host, uint64_t generation)
 {
 	struct lease_id id = id_of(host, generation);
 
-	return lease_renew(fs, &id, &err);
+	return lease_renew_on_volume(fs, &id, &err);
 }
 
 static int release(const char *host, uint64_t generation)
 {
 	struct lease_id id = id_of(host, generation);
 
-	return lease_release(fs, &id, &err);
+	return lease_release_on_volume(fs, &id, &err);
 }
 
 static int hand_over(const char *host, uint64_t generation, const char *next, uint64_t next_generation)
 {
 	struct lease_id id = id_of(host, generation);
 
-	return lease_hand_over(fs, &id, next, next_generation, &err);
+	return lease_hand_over_volume(fs, &id, next, next_generation, &err);
 }
 
 static void assert_described(const char *part)
 {
 	struct buf text = {0};
 
-	assert_int_equal(lease_describe(fs, "disk", &text, &err), 0);
+	assert_int_equal(lease_describe_for_volume(fs, "disk", &text, &err), 0);
 	if (!strstr(buf_str(&text), part))
 		fail_msg("'%s' is not in '%s'", part, buf_str(&text));
 	buf_free(&text);
@@ -103,7 +103,7 @@ static void put(const char *host, uint64_t generation, uint64_t incarnation, enu
 	lease_record_file_name(&r, name);
 	lease_record_format(&r, content);
 	snprintf(path, sizeof(path), ".gantry/disk/%s", name);
-	assert_int_equal(pool_fs_create(fs, path, content, sizeof(content), &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, path, content, sizeof(content), &err), 0);
 }
 
 static size_t count_records(void)
@@ -214,7 +214,7 @@ static void test_lease_breaker_inherits_earlier_fence_confirmation(void **state)
 	assert_int_equal(take("hostA", 1), 0);
 	put("hostX", 9, 7, LEASE_CLAIM); /* makes the next taking fail after its claim */
 	assert_int_equal(take_breaking("hostB", 2, "hostA", 1), -ESTALE);
-	assert_int_equal(pool_fs_remove(fs, ".gantry/disk/lease.9.7.d-1.hostX", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, ".gantry/disk/lease.9.7.d-1.hostX", &err), 0);
 	assert_int_equal(take("hostB", 2), 0);
 }
 
@@ -256,7 +256,7 @@ static void test_torn_lease_record_counts_as_held(void **state)
 	assert_int_equal(take("hostB", 2), -EBUSY);
 	assert_non_null(strstr(err.text, "not readable"));
 	assert_int_equal(renew("hostA", 1), -EIO); /* not -ESTALE: the domain lives on */
-	assert_int_equal(lease_remove_all(fs, "disk", NULL, &err), -EBUSY);
+	assert_int_equal(lease_remove_all_of_volume(fs, "disk", NULL, &err), -EBUSY);
 	assert_int_equal(take_breaking("hostB", 2, "hostA", 1), 0);
 }
 
@@ -276,15 +276,16 @@ static void test_lease_generations_are_compared_only_within_domain(void **state)
 		.volume = "disk", .host = "hostB", .domain_uuid = "d-2", .domain_name = "db1", .generation = 1};
 
 	assert_int_equal(take("hostA", 7), 0);
-	assert_int_equal(lease_acquire(fs, &other, NULL, &err), -EBUSY);
-	assert_int_equal(lease_acquire(fs, &other, &(struct lease_break){.host = "hostA", .generation = 7}, &err),
-			 -EBUSY);
+	assert_int_equal(lease_acquire_on_volume(fs, &other, NULL, &err), -EBUSY);
+	assert_int_equal(
+		lease_acquire_on_volume(fs, &other, &(struct lease_break){.host = "hostA", .generation = 7}, &err),
+		-EBUSY);
 	assert_int_equal(release("hostA", 7), 0);
-	assert_int_equal(lease_acquire(fs, &other, NULL, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(fs, &other, NULL, &err), 0);
 	assert_int_equal(take("hostA", 8), -EBUSY);
 	assert_non_null(strstr(err.text, "db1"));
-	assert_int_equal(lease_renew(fs, &other, &err), 0);
-	assert_int_equal(lease_release(fs, &other, &err), 0);
+	assert_int_equal(lease_renew_on_volume(fs, &other, &err), 0);
+	assert_int_equal(lease_release_on_volume(fs, &other, &err), 0);
 	assert_int_equal(take("hostA", 8), 0);
 }
 
@@ -306,13 +307,13 @@ static void test_lease_tolerates_clock_going_backwards(void **state)
 
 static void test_lease_records_are_deleted_with_volume(void **state)
 {
-	assert_int_equal(lease_remove_all(fs, "disk", NULL, &err), 0);
+	assert_int_equal(lease_remove_all_of_volume(fs, "disk", NULL, &err), 0);
 	assert_int_equal(take("hostA", 1), 0);
-	assert_int_equal(lease_remove_all(fs, "disk", NULL, &err), -EBUSY);
+	assert_int_equal(lease_remove_all_of_volume(fs, "disk", NULL, &err), -EBUSY);
 	assert_non_null(strstr(err.text, "hostA"));
 	assert_int_equal(release("hostA", 1), 0);
-	assert_int_equal(lease_remove_all(fs, "disk", NULL, &err), 0);
-	assert_int_equal(pool_fs_exists(fs, ".gantry/disk", NULL, NULL), -ENOENT);
+	assert_int_equal(lease_remove_all_of_volume(fs, "disk", NULL, &err), 0);
+	assert_int_equal(pool_fs_file_exists(fs, ".gantry/disk", NULL, NULL), -ENOENT);
 	assert_int_equal(renew("hostA", 1), -ESTALE);
 	assert_int_equal(take("hostB", 1), 0);
 }
@@ -321,7 +322,7 @@ static void test_lease_rejects_invalid_names(void **state)
 {
 	struct lease_id id = {.volume = "../x", .host = "hostA", .domain_uuid = "d-1", .generation = 1};
 
-	assert_int_equal(lease_acquire(fs, &id, NULL, &err), -EINVAL);
+	assert_int_equal(lease_acquire_on_volume(fs, &id, NULL, &err), -EINVAL);
 	assert_int_equal(take("host/A", 1), -EINVAL);
 	assert_int_equal(take("", 1), -EINVAL);
 	assert_int_equal(take("hostA", 0), -EINVAL);

@@ -145,7 +145,7 @@ static void hand_over_and_take_back(struct host *h)
 	struct lease_id id = host_id(h, 1);
 
 	host_leave(h);
-	assert_int_equal(lease_hand_over(&h->fs, &id, "hostB", 2, NULL), 0);
+	assert_int_equal(lease_hand_over_volume(&h->fs, &id, "hostB", 2, NULL), 0);
 	host_acquire(h, 1, NULL);
 }
 
@@ -173,13 +173,13 @@ static void retry_acquire(struct host *h)
 {
 	struct lease_id id = host_id(h, 1);
 	bool over = h->world->hosts[1].holds;
-	int rc = lease_renew(&h->fs, &id, NULL);
+	int rc = lease_renew_on_volume(&h->fs, &id, NULL);
 
 	assert_true(rc == 0 || rc == -ESTALE);
 	if (over)
 		assert_int_equal(rc, -ESTALE);
 	over = h->world->hosts[1].holds;
-	rc = over ? lease_acquire(&h->fs, &id, NULL, NULL) : lease_renew(&h->fs, &id, NULL);
+	rc = over ? lease_acquire_on_volume(&h->fs, &id, NULL, NULL) : lease_renew_on_volume(&h->fs, &id, NULL);
 	if (over)
 		assert_int_equal(rc, -ESTALE);
 }
@@ -215,7 +215,7 @@ static void do_migrate(struct host *h)
 	int rc;
 
 	host_leave(h); /* paused at pre-switchover */
-	rc = lease_hand_over(&h->fs, &id, to->name, h->generation + 1, NULL);
+	rc = lease_hand_over_volume(&h->fs, &id, to->name, h->generation + 1, NULL);
 	if (h->dead || w->owner != h->index || w->generation != h->generation)
 		return;
 	if (rc == 0 && choose(w, 2) == 0) { /* COMMIT */
@@ -240,18 +240,18 @@ static void do_held(struct host *h)
 	switch (choose(w, 6)) {
 	case 0:
 		host_leave(h);
-		lease_release(&h->fs, &id, NULL);
+		lease_release_on_volume(&h->fs, &id, NULL);
 		return;
 	case 1:
 	case 2:
 		do_migrate(h);
 		return;
 	case 3: /* the agent is started anew and takes what it has; the guest runs meanwhile */
-		if (lease_acquire(&h->fs, &id, NULL, NULL) == -ESTALE)
+		if (lease_acquire_on_volume(&h->fs, &id, NULL, NULL) == -ESTALE)
 			host_leave(h);
 		return;
 	default:
-		if (lease_renew(&h->fs, &id, NULL) == -ESTALE)
+		if (lease_renew_on_volume(&h->fs, &id, NULL) == -ESTALE)
 			host_leave(h);
 	}
 }
@@ -302,9 +302,9 @@ static void do_idle(struct host *h)
 		return;
 	}
 	if (choose(w, 2) == 0)
-		lease_renew(&h->fs, &id, NULL);
+		lease_renew_on_volume(&h->fs, &id, NULL);
 	else
-		lease_release(&h->fs, &id, NULL);
+		lease_release_on_volume(&h->fs, &id, NULL);
 }
 static void live_a_while(struct host *h)
 {

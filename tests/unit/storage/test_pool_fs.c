@@ -74,10 +74,10 @@ static void check_files(struct pool_fs *fs)
 	struct buf b = {0};
 	uint64_t size = 0;
 
-	assert_int_equal(pool_fs_create(fs, "t/a", "one", 3, &err), 0);
-	assert_int_equal(pool_fs_create(fs, "t/a", "two", 3, &err), -EEXIST);
+	assert_int_equal(pool_fs_create_file(fs, "t/a", "one", 3, &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, "t/a", "two", 3, &err), -EEXIST);
 	assert_string_equal(content_of(fs, "t/a", &b), "one");
-	assert_int_equal(pool_fs_exists(fs, "t/a", &size, &err), 0);
+	assert_int_equal(pool_fs_file_exists(fs, "t/a", &size, &err), 0);
 	assert_int_equal(size, 3);
 	assert_int_equal(pool_fs_overwrite(fs, "t/a", "six", 3, &err), 0);
 	assert_string_equal(content_of(fs, "t/a", &b), "six");
@@ -85,11 +85,11 @@ static void check_files(struct pool_fs *fs)
 	assert_int_equal(pool_fs_overwrite(fs, "t/a", "fo", 2, &err), 0);
 	assert_string_equal(content_of(fs, "t/a", &b), "fox");
 	assert_int_equal(pool_fs_overwrite(fs, "t/a", "six", 3, &err), 0);
-	assert_int_equal(pool_fs_sync(fs, "t/a", &err), 0);
-	assert_int_equal(pool_fs_sync(fs, "t/none", &err), -ENOENT);
-	assert_int_equal(pool_fs_create(fs, "t/none/a", "one", 3, &err), -ENOENT);
+	assert_int_equal(pool_fs_fsync_file(fs, "t/a", &err), 0);
+	assert_int_equal(pool_fs_fsync_file(fs, "t/none", &err), -ENOENT);
+	assert_int_equal(pool_fs_create_file(fs, "t/none/a", "one", 3, &err), -ENOENT);
 	assert_int_equal(pool_fs_overwrite(fs, "t/none", "six", 3, &err), -ENOENT);
-	assert_int_equal(pool_fs_exists(fs, "t/none", &size, &err), -ENOENT);
+	assert_int_equal(pool_fs_file_exists(fs, "t/none", &size, &err), -ENOENT);
 	assert_non_null(strstr(err.text, "'t/none'"));
 	assert_non_null(strstr(err.text, pool_fs_pool_name(fs)));
 	b.len = 0;
@@ -98,8 +98,8 @@ static void check_files(struct pool_fs *fs)
 	assert_int_equal(b.len, 0);
 	assert_int_equal(pool_fs_read_head(fs, "t/a", 2, &b, &err), 0);
 	assert_string_equal(buf_str(&b), "si");
-	assert_int_equal(pool_fs_remove(fs, "t/a", &err), 0);
-	assert_int_equal(pool_fs_remove(fs, "t/a", &err), -ENOENT);
+	assert_int_equal(pool_fs_remove_file(fs, "t/a", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, "t/a", &err), -ENOENT);
 	buf_free(&b);
 }
 
@@ -112,11 +112,11 @@ static void check_large_file(struct pool_fs *fs)
 
 	for (int i = 0; i < BYTES; i++)
 		data[i] = (char)(i * 7 + i / 251);
-	assert_int_equal(pool_fs_create(fs, "t/large", data, BYTES, &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, "t/large", data, BYTES, &err), 0);
 	assert_int_equal(pool_fs_read(fs, "t/large", BYTES, &b, &err), 0);
 	assert_int_equal(b.len, BYTES);
 	assert_memory_equal(b.data, data, BYTES);
-	assert_int_equal(pool_fs_remove(fs, "t/large", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, "t/large", &err), 0);
 	buf_free(&b);
 	free(data);
 }
@@ -154,7 +154,7 @@ static void check_stream(struct pool_fs *fs)
 		if (got[i] != (uint8_t)(i % PART * 7 + i % PART / 251 + i / PART))
 			fail_msg("byte %zu is not what was written", i);
 	pool_stream_close(s);
-	assert_int_equal(pool_fs_remove(fs, "t/i", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, "t/i", &err), 0);
 	free(data);
 	free(got);
 }
@@ -170,7 +170,7 @@ static void check_directories(struct pool_fs *fs)
 	assert_int_equal(pool_fs_list(fs, "t/none", &names, &n, &err), -ENOENT);
 	for (int i = 0; i < 120; i++) {
 		snprintf(name, sizeof(name), "t/d/f%d", i);
-		assert_int_equal(pool_fs_create(fs, name, "", 0, &err), 0);
+		assert_int_equal(pool_fs_create_file(fs, name, "", 0, &err), 0);
 	}
 	assert_int_equal(pool_fs_list(fs, "t/d", &names, &n, &err), 0);
 	assert_int_equal(n, 120);
@@ -184,7 +184,7 @@ static void check_directories(struct pool_fs *fs)
 	assert_int_equal(pool_fs_rmdir(fs, "t/d", &err), -ENOTEMPTY);
 	for (int i = 0; i < 120; i++) {
 		snprintf(name, sizeof(name), "t/d/f%d", i);
-		assert_int_equal(pool_fs_remove(fs, name, &err), 0);
+		assert_int_equal(pool_fs_remove_file(fs, name, &err), 0);
 	}
 	assert_int_equal(pool_fs_list(fs, "t/d", &names, &n, &err), 0);
 	assert_int_equal(n, 0);
@@ -201,14 +201,14 @@ static void check_two_hosts(struct pool_fs *a, struct pool_fs *b)
 	size_t n;
 
 	for (int i = 0; i < 20; i++) {
-		assert_int_equal(pool_fs_create(a, "t/x", "1", 1, &err), 0);
+		assert_int_equal(pool_fs_create_file(a, "t/x", "1", 1, &err), 0);
 		assert_int_equal(pool_fs_list(b, "t", &names, &n, &err), 0);
 		assert_int_equal(n, 1);
 		pool_fs_free_list(names, n);
-		assert_int_equal(pool_fs_create(b, "t/x", "2", 1, &err), -EEXIST);
+		assert_int_equal(pool_fs_create_file(b, "t/x", "2", 1, &err), -EEXIST);
 		assert_int_equal(pool_fs_overwrite(b, "t/x", "3", 1, &err), 0);
 		assert_string_equal(content_of(a, "t/x", &content), "3");
-		assert_int_equal(pool_fs_remove(b, "t/x", &err), 0);
+		assert_int_equal(pool_fs_remove_file(b, "t/x", &err), 0);
 		assert_int_equal(pool_fs_list(a, "t", &names, &n, &err), 0);
 		assert_int_equal(n, 0);
 		pool_fs_free_list(names, n);
@@ -232,22 +232,22 @@ static void check_lease(struct pool_fs *a, struct pool_fs *b)
 	struct timespec t;
 	double handed, taken;
 
-	assert_int_equal(lease_acquire(a, &id, NULL, &err), 0);
-	assert_int_equal(lease_renew(a, &id, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(a, &id, NULL, &err), 0);
+	assert_int_equal(lease_renew_on_volume(a, &id, &err), 0);
 	clock_gettime(CLOCK_MONOTONIC, &t);
-	assert_int_equal(lease_hand_over(a, &id, "hostB", 2, &err), 0);
+	assert_int_equal(lease_hand_over_volume(a, &id, "hostB", 2, &err), 0);
 	handed = ms_since(&t);
 	id.host = "hostC";
 	id.generation = 2;
-	assert_int_equal(lease_acquire(b, &id, NULL, &err), -EBUSY);
+	assert_int_equal(lease_acquire_on_volume(b, &id, NULL, &err), -EBUSY);
 	id.host = "hostB";
 	clock_gettime(CLOCK_MONOTONIC, &t);
-	assert_int_equal(lease_acquire(b, &id, NULL, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(b, &id, NULL, &err), 0);
 	taken = ms_since(&t);
 	print_message("%s: lease handed over in %.1f ms, taken in %.1f ms\n", pool_fs_pool_name(a), handed, taken);
-	assert_int_equal(lease_remove_all(a, "t-disk", NULL, &err), -EBUSY);
-	assert_int_equal(lease_release(b, &id, &err), 0);
-	assert_int_equal(lease_remove_all(a, "t-disk", NULL, &err), 0);
+	assert_int_equal(lease_remove_all_of_volume(a, "t-disk", NULL, &err), -EBUSY);
+	assert_int_equal(lease_release_on_volume(b, &id, &err), 0);
+	assert_int_equal(lease_remove_all_of_volume(a, "t-disk", NULL, &err), 0);
 }
 
 /* What is in it stays. */
@@ -256,15 +256,15 @@ static void check_length(struct pool_fs *fs)
 	struct buf got = {0};
 	uint64_t size = 0;
 
-	assert_int_equal(pool_fs_create(fs, "t/long", "abc", 3, &err), 0);
+	assert_int_equal(pool_fs_create_file(fs, "t/long", "abc", 3, &err), 0);
 	if (fs->ops->extend)
 		assert_int_equal(fs->ops->extend(fs, "t/long", 1u << 20, &err), 0);
-	assert_int_equal(pool_fs_exists(fs, "t/long", &size, &err), 0);
+	assert_int_equal(pool_fs_file_exists(fs, "t/long", &size, &err), 0);
 	assert_int_equal(size, fs->ops->extend ? 1u << 20 : 3);
 	assert_int_equal(pool_fs_read_head(fs, "t/long", 3, &got, &err), 0);
 	assert_memory_equal(got.data, "abc", 3);
 	buf_free(&got);
-	assert_int_equal(pool_fs_remove(fs, "t/long", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, "t/long", &err), 0);
 }
 
 /* Whoever wrote a file may have it open still. */
@@ -273,11 +273,11 @@ static void check_removed_by_another(struct pool_fs *a, struct pool_fs *b)
 	struct buf got = {0};
 
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(pool_fs_create(a, "t/gone", "one", 3, &err), 0);
+		assert_int_equal(pool_fs_create_file(a, "t/gone", "one", 3, &err), 0);
 		assert_int_equal(pool_fs_overwrite(a, "t/gone", "two", 3, &err), 0);
 		assert_int_equal(pool_fs_overwrite(b, "t/gone", "six", 3, &err), 0);
 		assert_string_equal(content_of(a, "t/gone", &got), "six");
-		assert_int_equal(pool_fs_remove(b, "t/gone", &err), 0);
+		assert_int_equal(pool_fs_remove_file(b, "t/gone", &err), 0);
 		assert_int_equal(i ? pool_fs_overwrite(a, "t/gone", "ten", 3, &err)
 				   : pool_fs_read(a, "t/gone", 3, &got, &err),
 				 -ENOENT);
@@ -293,7 +293,7 @@ static void check_all(struct pool_fs *a, struct pool_fs *b)
 
 	assert_int_equal(pool_fs_mkdir(a, "t", &err), 0);
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		assert_int_equal(pool_fs_create(a, bad[i], "x", 1, &err), -EINVAL);
+		assert_int_equal(pool_fs_create_file(a, bad[i], "x", 1, &err), -EINVAL);
 	check_files(a);
 	check_length(a);
 	check_large_file(a);
@@ -367,8 +367,8 @@ static void test_nfs_server_restart_only_delays_io(void **state)
 		skip();
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
 	clock_gettime(CLOCK_MONOTONIC, &begin);
-	pool_fs_remove(fs, "r", NULL); /* of a run that failed */
-	assert_int_equal(pool_fs_create(fs, "r", "0", 1, &err), 0);
+	pool_fs_remove_file(fs, "r", NULL); /* of a run that failed */
+	assert_int_equal(pool_fs_create_file(fs, "r", "0", 1, &err), 0);
 	while (ms_since(&begin) < atof(seconds) * 1e3) {
 		clock_gettime(CLOCK_MONOTONIC, &one);
 		if (pool_fs_overwrite(fs, "r", "1", 1, &err) < 0)
@@ -377,7 +377,7 @@ static void test_nfs_server_restart_only_delays_io(void **state)
 		usleep(20000);
 	}
 	print_message("the longest write took %.0f ms\n", longest);
-	assert_int_equal(pool_fs_remove(fs, "r", &err), 0);
+	assert_int_equal(pool_fs_remove_file(fs, "r", &err), 0);
 	pool_fs_close(fs);
 }
 
@@ -448,7 +448,7 @@ static void test_symlink_out_of_pool_is_not_followed(void **state)
 	snprintf(link, sizeof(link), "%s/out", directory);
 	assert_int_equal(symlink("/etc", link), 0);
 	assert_true(pool_fs_read(fs, "out/passwd", 4096, &b, &err) < 0);
-	assert_true(pool_fs_create(fs, "out/gantry-was-here", "x", 1, &err) < 0);
+	assert_true(pool_fs_create_file(fs, "out/gantry-was-here", "x", 1, &err) < 0);
 	assert_int_equal(access("/etc/gantry-was-here", F_OK), -1);
 	assert_int_equal(unlink(link), 0);
 	pool_fs_close(fs);

@@ -53,9 +53,9 @@ static void test_sanlock_watchdog_is_detected_from_status(void **state)
 
 static unsigned commands;
 
-/* The linker puts this in the place of command_run(). */
-typeof(command_run) __wrap_command_run;
-int __wrap_command_run(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err)
+/* The linker puts this in the place of command_run_blocking(). */
+typeof(command_run_blocking) __wrap_command_run_blocking;
+int __wrap_command_run_blocking(const struct subprocess_options *options, subprocess_cb cb, void *data, struct err *err)
 {
 	commands++;
 	return 0;
@@ -65,12 +65,12 @@ static void test_sanlock_leases_are_queried_only_while_host_is_dead(void **state
 {
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
 
-	sanlock_set_hosts(&goals);
+	sanlock_set_own_and_dead_ids(&goals);
 	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 0);
 	goals.dead_nodes = (uint32_t[]){2};
 	goals.n_dead_nodes = 1;
-	sanlock_set_hosts(&goals);
+	sanlock_set_own_and_dead_ids(&goals);
 	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 1);
 }

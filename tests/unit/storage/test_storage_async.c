@@ -189,14 +189,14 @@ static void test_unsuitable_images_are_not_adopted(void **state)
 	}
 	run_in_directory("rm -f it.* && truncate -s 1M it.raw");
 	assert_int_equal(pool_fs_open(pools[0], &fs, &err), 0);
-	assert_int_equal(lease_acquire(fs, &id, NULL, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(fs, &id, NULL, &err), 0);
 	pool_fs_close(fs);
 	assert_int_equal(adopt("it", NULL), -EBUSY);
 	assert_non_null(strstr(err.text, "hostB"));
 	assert_int_equal(adopt("we+b", NULL), -EINVAL);
 }
 
-static void test_full_clone_matches_source_volume(void **state)
+static void test_full_clone_has_source_size_and_leaves_no_partial_copy(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "web2", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4096);
 	char content[4097];
@@ -289,7 +289,7 @@ static int work_on(Gantry__Volume *v, bool resize)
 {
 	struct reply a = {0};
 	int rc = resize ? storage_volume_run_op(host_a, volume_resize, v, on_reply, &a, &err)
-			: storage_volume_run_op(host_a, volume_copy_file, v, on_reply, &a, &err);
+			: storage_volume_run_op(host_a, volume_import_or_export_file, v, on_reply, &a, &err);
 
 	if (rc == 0) {
 		rc = wait_reply(&a, 60);
@@ -334,7 +334,7 @@ static void test_volume_is_resized(void **state)
 	assert_non_null(strstr(err.text, "volume 'one/web1': it needs"));
 	v->new_size_bytes = 4 << 20;
 	assert_int_equal(pool_fs_open(pools[0], &fs, &err), 0);
-	assert_int_equal(lease_acquire(fs, &id, NULL, &err), 0);
+	assert_int_equal(lease_acquire_on_volume(fs, &id, NULL, &err), 0);
 	pool_fs_close(fs);
 	assert_int_equal(work_on(v, true), -EBUSY);
 	v->holder_dead = true;
@@ -506,10 +506,10 @@ static void test_volumes_are_created_and_deleted_on_nfs(void **state)
 				 0);
 		assert_int_equal(create_volume("nfs", "async-test", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20),
 				 -EEXIST);
-		assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[0], &err), 0);
+		assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[0], &err), 0);
 		assert_int_equal(wait_reply(&replies[0], 5), 0);
 		assert_int_equal(delete_volume("nfs", "async-test", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2), 0);
-		assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[1], &err), 0);
+		assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[1], &err), 0);
 		assert_int_equal(wait_reply(&replies[1], 5), -ENOENT);
 	}
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -552,21 +552,21 @@ static void test_unreachable_volumes_are_reported(void **state)
 	Gantry__DomainSpec *s = spec_new();
 	Gantry__Disk *second;
 
-	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[0], &err), 0);
+	assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[0], &err), 0);
 	assert_int_equal(replies[0].calls, 0);
 	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	put_file("one/web1.qcow2", "x", 0644);
 	spec_add(s, "one", "web1");
 	second = spec_add(s, "two", "data");
-	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[1], &err), 0);
+	assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[1], &err), 0);
 	assert_int_equal(wait_reply(&replies[1], 5), -ENOENT);
 	assert_non_null(strstr(replies[1].err.text, "pool 'two'"));
 	assert_non_null(strstr(replies[1].err.text, "data.qcow2"));
 	put_file("two/data.qcow2", "", 0644);
-	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[2], &err), 0);
+	assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[2], &err), 0);
 	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	pb_set_string(&second->pool, "none");
-	assert_int_equal(storage_check_volumes(host_a, s, on_reply, &replies[3], &err), 0);
+	assert_int_equal(storage_activate_volumes(host_a, s, on_reply, &replies[3], &err), 0);
 	assert_int_equal(wait_reply(&replies[3], 5), -ENOENT);
 	assert_non_null(strstr(replies[3].err.text, "none"));
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -678,7 +678,7 @@ int main(void)
 		ON_LOOP(test_existing_image_is_adopted_as_volume),
 		ON_LOOP(test_unsuitable_images_are_not_adopted),
 		ON_LOOP(test_invalid_volume_create_is_rejected),
-		ON_LOOP(test_full_clone_matches_source_volume),
+		ON_LOOP(test_full_clone_has_source_size_and_leaves_no_partial_copy),
 		ON_LOOP(test_restored_raw_volume_is_written_by_caller),
 		ON_LOOP(test_cross_pool_clone_reports_progress),
 		ON_LOOP(test_linked_clone_reads_from_backing_volume),

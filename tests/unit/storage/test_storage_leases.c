@@ -56,7 +56,7 @@ static void assert_lease(const char *pool_path, const char *volume, const char *
 	pool.name = (char *)"check";
 	pool.target = path;
 	assert_int_equal(pool_fs_open(&pool, &fs, &err), 0);
-	assert_int_equal(lease_describe(fs, volume, &text, &err), 0);
+	assert_int_equal(lease_describe_for_volume(fs, volume, &text, &err), 0);
 	if (!strstr(buf_str(&text), part))
 		fail_msg("%s: '%s' instead of '%s'", volume, buf_str(&text), part);
 	buf_free(&text);
@@ -154,7 +154,7 @@ static void test_fenced_host_loses_its_leases_and_notices(void **state)
 	struct storage_lease_request rq = {
 		.spec = s, .generation = 2, .break_host = "", .break_generation = 1, .break_confirmation = "fenced"};
 
-	storage_leases_on_lost(a, on_reply, &replies[0]);
+	storage_leases_set_lost_callback(a, on_reply, &replies[0]);
 	assert_int_equal(storage_leases_acquire(host_b, &rq, on_reply, &replies[1], &b, &err), 0);
 	assert_int_equal(wait_reply(&replies[1], 5), -EBUSY);
 	rq.break_host = "hostA";
@@ -179,23 +179,23 @@ static void test_disk_hotplug_keeps_leases_of_other_disks(void **state)
 	pb_set_string(&other->uuid, "99999999-89ab-cdef-0123-456789abcdef");
 	a = take(host_a, s, 1);
 	b = take(host_b, other, 1);
-	assert_int_equal(storage_leases_add(a, both->disks[1], on_reply, &replies[0], &err), 0);
+	assert_int_equal(storage_leases_add_disk(a, both->disks[1], on_reply, &replies[0], &err), 0);
 	assert_int_equal(replies[0].calls, 0);
 	assert_int_equal(wait_reply(&replies[0], 5), -EBUSY);
 	assert_lease("one", "web1", "hostA");
 	assert_lease("two", "data", "hostB");
 	release(b);
 	memset(replies, 0, sizeof(replies));
-	assert_int_equal(storage_leases_add(a, both->disks[1], on_reply, &replies[0], &err), 0);
+	assert_int_equal(storage_leases_add_disk(a, both->disks[1], on_reply, &replies[0], &err), 0);
 	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	assert_lease("two", "data", "hostA");
 	/* Taken again, it is still one: the removal below leaves nothing of it. */
 	memset(replies, 0, sizeof(replies));
-	assert_int_equal(storage_leases_add(a, both->disks[0], on_reply, &replies[0], &err), 0);
+	assert_int_equal(storage_leases_add_disk(a, both->disks[0], on_reply, &replies[0], &err), 0);
 	assert_int_equal(wait_reply(&replies[0], 5), 0);
-	assert_int_equal(storage_leases_remove(a, both->disks[0], on_reply, &replies[1]), 0);
+	assert_int_equal(storage_leases_remove_disk(a, both->disks[0], on_reply, &replies[1]), 0);
 	assert_int_equal(wait_reply(&replies[1], 5), 0);
-	assert_int_equal(storage_leases_remove(a, both->disks[0], on_reply, &replies[2]), -ENOENT);
+	assert_int_equal(storage_leases_remove_disk(a, both->disks[0], on_reply, &replies[2]), -ENOENT);
 	assert_lease("one", "web1", "free");
 	assert_lease("two", "data", "hostA");
 	release(a);

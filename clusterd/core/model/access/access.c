@@ -94,7 +94,7 @@ const Gantry__User *access_user_by_token(const struct model *m, const char *hash
 
 /* ---- the scope of a grant -------------------------------------------------- */
 
-static bool is_cluster_wide(const Gantry__Grant *g)
+static bool is_grant_cluster_wide(const Gantry__Grant *g)
 {
 	return !*g->domain_uuid && !*g->pool && !*g->label && !*g->network && !*g->device;
 }
@@ -120,9 +120,9 @@ static bool grant_covers_domain(const Gantry__Grant *g, const Gantry__Domain *d)
 	       (*g->label && pb_strings_contain(d->labels, d->n_labels, g->label));
 }
 
-static bool grant_covers(const Gantry__Grant *g, const struct access_part *p)
+static bool grant_covers_object(const Gantry__Grant *g, const struct access_part *p)
 {
-	if (is_cluster_wide(g))
+	if (is_grant_cluster_wide(g))
 		return true;
 	if (p->domain)
 		return grant_covers_domain(g, p->domain);
@@ -135,12 +135,13 @@ static bool grant_covers(const Gantry__Grant *g, const struct access_part *p)
 	return p->made && *g->pool && are_disks_in_pool(p->made, g->pool);
 }
 
-unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p)
+unsigned access__rights_on_object(const struct model *m, const Gantry__User *user, unsigned wanted,
+				  const struct access_part *p)
 {
 	unsigned found = 0;
 
 	for (size_t i = 0; found != wanted && i < user->n_grants; i++)
-		if (grant_covers(user->grants[i], p))
+		if (grant_covers_object(user->grants[i], p))
 			found |= access_role_rights(m, user->grants[i]->role) & wanted;
 	return found;
 }
@@ -148,7 +149,7 @@ unsigned access__rights(const struct model *m, const Gantry__User *user, unsigne
 static bool access_is_allowed(const struct model *m, const Gantry__User *user, enum right right,
 			      const struct access_part *p)
 {
-	return access__rights(m, user, 1u << right, p) != 0;
+	return access__rights_on_object(m, user, 1u << right, p) != 0;
 }
 
 /* ---- requests ---------------------------------------------------------------- */
@@ -205,7 +206,7 @@ static int check_task_access(const struct model *m, const Gantry__User *user, en
 	const Gantry__Task *task = model_task(m, id);
 	_cleanup_free_ char *pool = NULL;
 
-	if (!task || !access_sees(m, user, task))
+	if (!task || !access_sees_item(m, user, task))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
 				      "no task %llu (any more); see 'clusterctl task list'", (unsigned long long)id);
 	if (model_domain_by_uuid(m, task->domain_uuid))
@@ -217,10 +218,10 @@ static int check_task_access(const struct model *m, const Gantry__User *user, en
 }
 
 /* A saved image belongs to its domain; if that no longer exists, to the cluster. */
-static int check_image_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
-			      struct err *err)
+static int check_saved_image_access(const struct model *m, const Gantry__User *user, enum right right, const char *name,
+				    struct err *err)
 {
-	const Gantry__SavedImage *image = model_image_named(m, name);
+	const Gantry__SavedImage *image = model_saved_image_by_name(m, name);
 	const Gantry__Domain *d = image ? model_domain_by_uuid(m, image->domain_uuid) : model_domain(m, name);
 	struct access_part p = {.domain = d};
 
@@ -233,8 +234,8 @@ static int check_image_access(const struct model *m, const Gantry__User *user, e
 }
 
 /* Checks the right on the object itself. */
-static int check_right(const struct model *m, const Gantry__User *user, enum right right,
-		       const struct access_object *on, struct err *err)
+static int check_object_right(const struct model *m, const Gantry__User *user, enum right right,
+			      const struct access_object *on, struct err *err)
 {
 	bool has_domain = !model_str_empty(on->domain), has_pool = !model_str_empty(on->pool),
 	     has_image = !model_str_empty(on->image);
@@ -243,7 +244,7 @@ static int check_right(const struct model *m, const Gantry__User *user, enum rig
 	if (!rc && has_pool)
 		rc = check_pool_access(m, user, right, on->pool, err);
 	if (!rc && has_image)
-		rc = check_image_access(m, user, right, on->image, err);
+		rc = check_saved_image_access(m, user, right, on->image, err);
 	if (!rc && on->task_id)
 		rc = check_task_access(m, user, right, on->task_id, err);
 	if (!rc && on->made && !access_is_allowed(m, user, right, &(struct access_part){.made = on->made}))
@@ -268,7 +269,7 @@ static int check_volume_access(const struct model *m, const Gantry__User *user, 
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err)
 {
-	int rc = check_right(m, user, right, on, err);
+	int rc = check_object_right(m, user, right, on, err);
 
 	if (!rc && !model_str_empty(on->storage))
 		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, err);
@@ -314,69 +315,71 @@ bool access_sees_all(const struct model *m, const Gantry__User *user)
 	return !user || access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){0});
 }
 
-static bool sees_domain(const struct model *m, const Gantry__User *user, const Gantry__Domain *d)
+static bool user_sees_domain(const struct model *m, const Gantry__User *user, const Gantry__Domain *d)
 {
 	return d && access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){.domain = d});
 }
 
-static bool sees_uuid(const struct model *m, const Gantry__User *user, const char *uuid)
+static bool user_sees_domain_uuid(const struct model *m, const Gantry__User *user, const char *uuid)
 {
-	return sees_domain(m, user, model_domain_by_uuid(m, uuid));
+	return user_sees_domain(m, user, model_domain_by_uuid(m, uuid));
 }
 
-static bool sees_pool(const struct model *m, const Gantry__User *user, const char *name)
+static bool user_sees_pool(const struct model *m, const Gantry__User *user, const char *name)
 {
 	return *name && access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){.pool = name});
 }
 
-static bool sees_volume(const struct model *m, const Gantry__User *user, const char *volume)
+static bool user_sees_volume(const struct model *m, const Gantry__User *user, const char *volume)
 {
 	_cleanup_free_ char *pool = parse_pool_name(volume);
 
-	return sees_pool(m, user, pool);
+	return user_sees_pool(m, user, pool);
 }
 
 /* The subject of an event is a text such as "domain web1". */
-static bool sees_subject(const struct model *m, const Gantry__User *user, const char *subject)
+static bool user_sees_event_subject(const struct model *m, const Gantry__User *user, const char *subject)
 {
 	if (strncmp(subject, "domain ", 7) == 0)
-		return sees_domain(m, user, model__domain_by_name(m, subject + 7));
+		return user_sees_domain(m, user, model__domain_by_name(m, subject + 7));
 	if (strncmp(subject, "pool ", 5) == 0)
-		return sees_pool(m, user, subject + 5);
-	return strncmp(subject, "volume ", 7) == 0 && sees_volume(m, user, subject + 7);
+		return user_sees_pool(m, user, subject + 5);
+	return strncmp(subject, "volume ", 7) == 0 && user_sees_volume(m, user, subject + 7);
 }
 
-bool access_sees(const struct model *m, const Gantry__User *user, const void *item)
+bool access_sees_item(const struct model *m, const Gantry__User *user, const void *item)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)item)->descriptor;
 
 	if (access_sees_all(m, user))
 		return true;
 	if (kind == &gantry__domain__descriptor)
-		return sees_domain(m, user, item);
+		return user_sees_domain(m, user, item);
 	if (kind == &gantry__pool__descriptor)
-		return sees_pool(m, user, ((const Gantry__Pool *)item)->name);
+		return user_sees_pool(m, user, ((const Gantry__Pool *)item)->name);
 	if (kind == &gantry__volume__descriptor)
-		return sees_pool(m, user, ((const Gantry__Volume *)item)->pool);
+		return user_sees_pool(m, user, ((const Gantry__Volume *)item)->pool);
 	if (kind == &gantry__saved_image__descriptor)
-		return sees_uuid(m, user, ((const Gantry__SavedImage *)item)->domain_uuid);
+		return user_sees_domain_uuid(m, user, ((const Gantry__SavedImage *)item)->domain_uuid);
 	if (kind == &gantry__snapshot__descriptor)
-		return sees_uuid(m, user, ((const Gantry__Snapshot *)item)->domain_uuid);
+		return user_sees_domain_uuid(m, user, ((const Gantry__Snapshot *)item)->domain_uuid);
 	if (kind == &gantry__event__descriptor)
-		return sees_subject(m, user, ((const Gantry__Event *)item)->subject);
+		return user_sees_event_subject(m, user, ((const Gantry__Event *)item)->subject);
 	if (kind == &gantry__task__descriptor) {
 		const Gantry__Task *t = item;
 
-		return *t->domain_uuid ? sees_uuid(m, user, t->domain_uuid) : sees_volume(m, user, t->volume);
+		return *t->domain_uuid ? user_sees_domain_uuid(m, user, t->domain_uuid)
+				       : user_sees_volume(m, user, t->volume);
 	}
 	return false;
 }
 
-static bool is_hidden(const struct model *m, const Gantry__User *user, const char *name, const struct buf *command)
+static bool is_domain_name_hidden(const struct model *m, const Gantry__User *user, const char *name,
+				  const struct buf *command)
 {
 	const Gantry__Domain *d = model__domain_by_name(m, name);
 
-	return d && !sees_domain(m, user, d) &&
+	return d && !user_sees_domain(m, user, d) &&
 	       (!command->len || !memmem(command->data, command->len, name, strlen(name)));
 }
 
@@ -390,7 +393,7 @@ char *access_redact_text(const struct model *m, const Gantry__User *user, const 
 		size_t len = strcspn(text, "'");
 		_cleanup_free_ char *part = str_printf("%.*s", (int)len, text);
 
-		buf_printf(&out, "%s", *part && is_hidden(m, user, part, command) ? "(not yours)" : part);
+		buf_printf(&out, "%s", *part && is_domain_name_hidden(m, user, part, command) ? "(not yours)" : part);
 		text += len;
 		if (*text)
 			buf_append(&out, text++, 1);
@@ -412,7 +415,7 @@ struct parts {
 	struct err *err;
 };
 
-static int check_host_file(const struct parts *p, const char *what, const char *name)
+static int check_host_file_access(const struct parts *p, const char *what, const char *name)
 {
 	struct err why = {0};
 
@@ -437,7 +440,7 @@ static bool same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
 	return pb_equal(&one, b);
 }
 
-static bool had_disk(const struct parts *p, const Gantry__Disk *disk)
+static bool domain_already_had_disk(const struct parts *p, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_disks; k++)
@@ -448,11 +451,11 @@ static bool had_disk(const struct parts *p, const Gantry__Disk *disk)
 
 static int check_disk_access(const struct parts *p, const Gantry__Disk *disk)
 {
-	if (had_disk(p, disk))
+	if (domain_already_had_disk(p, disk))
 		return 0;
 	if (*disk->path || *disk->script)
-		return check_host_file(p, *disk->path ? "the file" : "the program",
-				       *disk->path ? disk->path : disk->script);
+		return check_host_file_access(p, *disk->path ? "the file" : "the program",
+					      *disk->path ? disk->path : disk->script);
 	return *disk->pool ? check_pool_access(p->m, p->user, p->right, disk->pool, p->err) : 0;
 }
 
@@ -464,13 +467,13 @@ static int check_share_access(const struct parts *p, const Gantry__Share *share)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_shares; k++)
 			if (pb_equal(share, p->had[i]->shares[k]))
 				return 0;
-	return check_host_file(p, "the directory", share->path);
+	return check_host_file_access(p, "the directory", share->path);
 }
 
 /* ---- NICs -------------------------------------------------------------- */
 
 /* Returns whether both have the same access to the same network. */
-static bool same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
+static bool same_nic_access(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a;
 
@@ -481,11 +484,11 @@ static bool same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool had_nic(const struct parts *p, const Gantry__Nic *nic)
+static bool domain_already_had_nic(const struct parts *p, const Gantry__Nic *nic)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
-			if (same_nic(nic, p->had[i]->nics[k]))
+			if (same_nic_access(nic, p->had[i]->nics[k]))
 				return true;
 	return false;
 }
@@ -504,13 +507,13 @@ static int check_network_access(const struct parts *p, const char *name)
 		return err_set_status(p->err, ENOENT, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'",
 				      name);
 	return known ? access_refuse(p->user, RIGHT_NETWORK, "network", name, p->err)
-		     : check_host_file(p, "the bridge", name);
+		     : check_host_file_access(p, "the bridge", name);
 }
 
 /* Returns what of a NIC lets its owner get around the firewall, or NULL. The addresses of a NIC count as its
  * domain's in all rules that name domains, so he must not choose those of a router or of another guest. In its own
  * subnets the cluster sees to that; other devices do not have MAC addresses of the kind that it generates. */
-static const char *evades_firewall(const struct model *m, const Gantry__Nic *nic)
+static const char *nic_evades_firewall(const struct model *m, const Gantry__Nic *nic)
 {
 	const Gantry__Network *n = model_network(m, nic->bridge);
 	bool used = false, groups = false;
@@ -531,9 +534,9 @@ static const char *evades_firewall(const struct model *m, const Gantry__Nic *nic
 	return NULL;
 }
 
-static int check_firewall(const struct parts *p, const Gantry__Nic *nic)
+static int check_firewall_bypass_right(const struct parts *p, const Gantry__Nic *nic)
 {
-	const char *what = evades_firewall(p->m, nic);
+	const char *what = nic_evades_firewall(p->m, nic);
 	struct err why = {0};
 
 	if (!what || check_cluster_access(p->m, p->user, RIGHT_CLUSTER, &why) == 0)
@@ -551,15 +554,15 @@ static int check_nic_access(const struct parts *p, const Gantry__Nic *nic)
 		   {"the interface", nic->ifname}};
 	int rc;
 
-	if (had_nic(p, nic))
+	if (domain_already_had_nic(p, nic))
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (*own[i].name)
-			return check_host_file(p, own[i].what, own[i].name);
+			return check_host_file_access(p, own[i].what, own[i].name);
 	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
 	rc = *nic->bridge ? check_network_access(p, nic->bridge)
 			  : check_cluster_access(p->m, p->user, RIGHT_NETWORK, p->err);
-	return rc ? rc : check_firewall(p, nic);
+	return rc ? rc : check_firewall_bypass_right(p, nic);
 }
 
 /* ---- devices of the hosts --------------------------------------------------------- */
@@ -569,15 +572,15 @@ static int check_device_access(const struct parts *p, const char *item)
 {
 	const struct access_part device = {.device = item};
 
-	if (!device_is_name(item))
-		return check_host_file(p, "the device", item);
+	if (!device_name_is_valid(item))
+		return check_host_file_access(p, "the device", item);
 	if (access_is_allowed(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
 	    access_is_allowed(p->m, p->user, RIGHT_DEVICES, &device))
 		return 0;
 	return access_refuse(p->user, RIGHT_DEVICES, "device", item, p->err);
 }
 
-static size_t count_device(const Gantry__DomainSpec *spec, const char *item)
+static size_t count_device_uses(const Gantry__DomainSpec *spec, const char *item)
 {
 	size_t n = 0;
 
@@ -588,7 +591,7 @@ static size_t count_device(const Gantry__DomainSpec *spec, const char *item)
 
 /* like: the domain that is edited or cloned. Only what it would have at its next start counts, and not for a clone,
  * which would get further devices. The same address on another host is another device. */
-static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, const Gantry__Domain *like)
+static int check_passthrough_access(const struct parts *p, const Gantry__DomainSpec *spec, const Gantry__Domain *like)
 {
 	Gantry__DomainSpec *had =
 		like && model_str_equal(like->spec->uuid, spec->uuid) ? next_spec_of_domain(like) : NULL;
@@ -600,19 +603,19 @@ static int check_devices(const struct parts *p, const Gantry__DomainSpec *spec, 
 	for (size_t i = 0; !rc && i < spec->n_pci + spec->n_usb; i++) {
 		const char *item = i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci];
 
-		if (!had || count_device(had, item) < count_device(spec, item))
+		if (!had || count_device_uses(had, item) < count_device_uses(spec, item))
 			rc = check_device_access(p, item);
 	}
 	/* An edit changes single fields, so this one may reach addresses that `spec` does not show. */
 	if (!rc && had && *spec->device_host && !model_str_equal(had->device_host, spec->device_host))
-		rc = check_host_file(p, "the choice of devices on", spec->device_host);
+		rc = check_host_file_access(p, "the choice of devices on", spec->device_host);
 	gantry__domain_spec__free_unpacked(had, NULL);
 	return rc;
 }
 
 /* ---- specifications --------------------------------------------------------------- */
 
-static bool had_string_field(const struct parts *p, size_t offset, const char *text)
+static bool domain_had_spec_string(const struct parts *p, size_t offset, const char *text)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		if (p->had[i] && model_str_equal(*(char *const *)((const char *)p->had[i] + offset), text))
@@ -620,7 +623,7 @@ static bool had_string_field(const struct parts *p, size_t offset, const char *t
 	return false;
 }
 
-static int check_files(const struct parts *p, const Gantry__DomainSpec *spec)
+static int check_spec_file_access(const struct parts *p, const Gantry__DomainSpec *spec)
 {
 	static const struct {
 		const char *what;
@@ -638,17 +641,17 @@ static int check_files(const struct parts *p, const Gantry__DomainSpec *spec)
 		const char *text = *(char *const *)((const char *)spec + files[i].offset);
 
 		if (*text && (!files[i].may_be_name || strchr(text, '/')) &&
-		    !had_string_field(p, files[i].offset, text))
-			rc = check_host_file(p, files[i].what, text);
+		    !domain_had_spec_string(p, files[i].offset, text))
+			rc = check_host_file_access(p, files[i].what, text);
 	}
 	if (!rc && *spec->uefi_vars_of && !own_store &&
-	    !had_string_field(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
-		rc = check_host_file(p, "the UEFI variable store of", spec->uefi_vars_of);
+	    !domain_had_spec_string(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
+		rc = check_host_file_access(p, "the UEFI variable store of", spec->uefi_vars_of);
 	return rc;
 }
 
 /* Saved images of a domain can be used by any domain with its uuid. Those of a deleted domain belong to the cluster. */
-static int check_uuid(const struct parts *p, const char *uuid)
+static int check_uuid_reuse_access(const struct parts *p, const char *uuid)
 {
 	const Gantry__ClusterModel *s = p->m->state;
 	struct err why = {0};
@@ -681,11 +684,11 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 	for (size_t i = 0; !rc && i < on->n_specs; i++) {
 		const Gantry__DomainSpec *spec = on->specs[i];
 
-		rc = check_uuid(&p, spec->uuid);
+		rc = check_uuid_reuse_access(&p, spec->uuid);
 		if (!rc)
-			rc = check_files(&p, spec);
+			rc = check_spec_file_access(&p, spec);
 		if (!rc)
-			rc = check_devices(&p, spec, like);
+			rc = check_passthrough_access(&p, spec, like);
 		for (size_t k = 0; !rc && k < spec->n_disks; k++)
 			rc = check_disk_access(&p, spec->disks[k]);
 		for (size_t k = 0; !rc && k < spec->n_shares; k++)

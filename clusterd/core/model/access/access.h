@@ -99,7 +99,7 @@ enum right access_right_for_guest_action(const Gantry__DomainAct *act);
 void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query);
 /* Returns whether the user may see an item of the model: a Domain, Volume, Pool, Task, Event, Host... user NULL:
  * root. */
-bool access_sees(const struct model *m, const Gantry__User *user, const void *item);
+bool access_sees_item(const struct model *m, const Gantry__User *user, const void *item);
 /* Returns whether the user may see the whole cluster. */
 bool access_sees_all(const struct model *m, const Gantry__User *user);
 /* Returns a text of the model without the names of domains that the user may not see and that the packed `command`

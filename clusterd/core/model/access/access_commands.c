@@ -80,9 +80,9 @@
 	/* labels decide who may do what */ \
 	ROW(DOMAIN_EDIT,      domain_edit,      CHANGE,   DOMAIN(c->domain), .like = c->domain, SPEC(c->spec), \
 	    .of_cluster = c->n_labels > 0) \
-	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = requested_disk(c), \
-	    .nic = requested_nic(c), \
-	    .device = requested_device(c)) \
+	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_requested_by_command(c), \
+	    .nic = nic_requested_by_command(c), \
+	    .device = device_requested_by_command(c)) \
 	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
@@ -117,19 +117,19 @@
 /* clang-format on */
 
 /* Returns the disk that the domain will have, or NULL. */
-static const Gantry__Disk *requested_disk(const Gantry__CmdDomainChange *c)
+static const Gantry__Disk *disk_requested_by_command(const Gantry__CmdDomainChange *c)
 {
 	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_DISK)
 		return c->attach_disk;
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_MEDIUM ? c->medium : NULL;
 }
 
-static const Gantry__Nic *requested_nic(const Gantry__CmdDomainChange *c)
+static const Gantry__Nic *nic_requested_by_command(const Gantry__CmdDomainChange *c)
 {
 	return c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_NIC ? c->attach_nic : NULL;
 }
 
-static const char *requested_device(const Gantry__CmdDomainChange *c)
+static const char *device_requested_by_command(const Gantry__CmdDomainChange *c)
 {
 	if (c->what_case == GANTRY__CMD_DOMAIN_CHANGE__WHAT_ATTACH_PCI)
 		return c->attach_pci;

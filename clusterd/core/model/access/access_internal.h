@@ -12,7 +12,8 @@ struct access_part {
 
 /* ---- access.c */
 /* Returns those of the wanted rights that the user has on the object. Both are sets of 1u << RIGHT_*. */
-unsigned access__rights(const struct model *m, const Gantry__User *user, unsigned wanted, const struct access_part *p);
+unsigned access__rights_on_object(const struct model *m, const Gantry__User *user, unsigned wanted,
+				  const struct access_part *p);
 /* Checks the additional rights for devices that the domains get and `like` does not have. -EACCES: one is missing;
  * -ENOENT: the user may not see a pool or network; -EINVAL: there are too many devices. */
 int access__check_new_devices(const struct model *m, const Gantry__User *user, enum right right,

@@ -13,7 +13,7 @@
 #define RIGHTS_NEEDED(ROW) \
 	ROW(STATUS_REQUEST, status_request, RIGHT_VIEW,          CLUSTER) \
 	/* else he gets what he may see */ \
-	ROW(MODEL_REQUEST, model_request, right_of_model(c),   CLUSTER) \
+	ROW(MODEL_REQUEST, model_request, right_for_model_query(c),   CLUSTER) \
 	ROW(WATCH_EVENTS,   watch_events,   RIGHT_NONE,          CLUSTER) \
 	ROW(WATCH_TASK,     watch_task,     RIGHT_VIEW,          .task_id = c->task_id) \
 	/* users manage their own */ \
@@ -55,7 +55,7 @@
 	ROW(FENCE_TEST,     fence_test,     RIGHT_HOSTS,         CLUSTER) \
 	ROW(NOTIFY_TEST,    notify_test,    RIGHT_CLUSTER,       CLUSTER) \
 	ROW(POOL_CHECK,     pool_check,     RIGHT_CLUSTER,       CLUSTER) \
-	ROW(REPOSITORY_REQUEST, repository_request, right_of_backups(c),  DOMAIN(c->domain)) \
+	ROW(REPOSITORY_REQUEST, repository_request, right_for_backup_query(c),  DOMAIN(c->domain)) \
 	ROW(UPLOAD_BEGIN,   upload_begin,   RIGHT_STORAGE,       .pool = c->pool) \
 	/* it shows the data of a guest, as the files of a backup do */ \
 	ROW(EXPORT_BEGIN,   export_begin,   RIGHT_SNAPSHOT,      .pool = c->pool, .storage = c->pool) \
@@ -66,7 +66,7 @@
 /* clang-format on */
 
 /* Only root receives passwords. */
-static enum right right_of_model(const Gantry__CtlModelRequest *r)
+static enum right right_for_model_query(const Gantry__CtlModelRequest *r)
 {
 	if (*r->secrets_of || r->fence_secrets)
 		return RIGHT_ROOT;
@@ -76,7 +76,7 @@ static enum right right_of_model(const Gantry__CtlModelRequest *r)
 }
 
 /* A backup can be restored by those who may snapshot its domain, but not deleted. */
-static enum right right_of_backups(const Gantry__CtlRepositoryRequest *request)
+static enum right right_for_backup_query(const Gantry__CtlRepositoryRequest *request)
 {
 	switch (request->verb) {
 	case GANTRY__BACKUP_VERB__BACKUP_VERB_LIST:

@@ -15,7 +15,7 @@ static void add_right_names(char ***names, size_t *n, unsigned rights)
 			pb_string_append(names, n, right_to_string((enum right)right));
 }
 
-static Gantry__GrantInfo *grant_info(const struct model *m, const Gantry__Grant *g)
+static Gantry__GrantInfo *build_grant_info(const struct model *m, const Gantry__Grant *g)
 {
 	Gantry__GrantInfo *info = PB_NEW(Gantry__GrantInfo, gantry__grant_info__init);
 	const Gantry__Domain *d = *g->domain_uuid ? model_domain_by_uuid(m, g->domain_uuid) : NULL;
@@ -30,21 +30,21 @@ static Gantry__GrantInfo *grant_info(const struct model *m, const Gantry__Grant 
 	return info;
 }
 
-static Gantry__UserInfo *user_info(const struct model *m, const Gantry__User *user)
+static Gantry__UserInfo *build_user_info(const struct model *m, const Gantry__User *user)
 {
 	Gantry__UserInfo *info = PB_NEW(Gantry__UserInfo, gantry__user_info__init);
 
 	pb_set_string(&info->name, user->name);
 	info->pam = model_str_equal(user->password_hash, CREDENTIAL_BY_PAM);
-	info->has_password = credential_is_password(user->password_hash);
+	info->has_password = credential_is_password_hash(user->password_hash);
 	info->oidc = *user->oidc_subject != '\0';
 	info->factors = (uint32_t)user->n_factors;
 	for (size_t i = 0; i < user->n_grants; i++)
-		PB_APPEND(info, grants, grant_info(m, user->grants[i]));
+		PB_APPEND(info, grants, build_grant_info(m, user->grants[i]));
 	return info;
 }
 
-static Gantry__RoleInfo *role_info(const struct model *m, const char *name, bool built_in)
+static Gantry__RoleInfo *build_role_info(const struct model *m, const char *name, bool built_in)
 {
 	Gantry__RoleInfo *info = PB_NEW(Gantry__RoleInfo, gantry__role_info__init);
 
@@ -54,7 +54,7 @@ static Gantry__RoleInfo *role_info(const struct model *m, const char *name, bool
 	return info;
 }
 
-static Gantry__TokenInfo *token_info(const Gantry__Token *token)
+static Gantry__TokenInfo *build_token_info(const Gantry__Token *token)
 {
 	Gantry__TokenInfo *info = PB_NEW(Gantry__TokenInfo, gantry__token_info__init);
 
@@ -72,16 +72,16 @@ Gantry__AccessLists *access_view_lists(const struct model *m, uint64_t now_ms)
 	const Gantry__Access *access = m->state->access;
 
 	for (size_t i = 0; access_built_in_role(i); i++)
-		PB_APPEND(lists, roles, role_info(m, access_built_in_role(i), true));
+		PB_APPEND(lists, roles, build_role_info(m, access_built_in_role(i), true));
 	if (!access)
 		return lists;
 	for (size_t i = 0; i < access->n_roles; i++)
-		PB_APPEND(lists, roles, role_info(m, access->roles[i]->name, false));
+		PB_APPEND(lists, roles, build_role_info(m, access->roles[i]->name, false));
 	for (size_t i = 0; i < access->n_users; i++)
-		PB_APPEND(lists, users, user_info(m, access->users[i]));
+		PB_APPEND(lists, users, build_user_info(m, access->users[i]));
 	for (size_t i = 0; i < access->n_tokens; i++)
 		if (access->tokens[i]->expires_ms > now_ms)
-			PB_APPEND(lists, tokens, token_info(access->tokens[i]));
+			PB_APPEND(lists, tokens, build_token_info(access->tokens[i]));
 	return lists;
 }
 
@@ -96,9 +96,9 @@ struct survey {
 };
 
 /* Objects of one kind with the same rights share an item, because a label may give a role on thousands of domains. */
-static void add_object(struct survey *s, const char *kind, const char *name, const struct access_part *p)
+static void add_object_rights(struct survey *s, const char *kind, const char *name, const struct access_part *p)
 {
-	unsigned rights = access__rights(s->m, s->user, s->lacking, p);
+	unsigned rights = access__rights_on_object(s->m, s->user, s->lacking, p);
 	size_t i = 0;
 
 	if (!rights || (p->domain && s->lacking & ~rights & 1u << RIGHT_VIEW))
@@ -120,27 +120,28 @@ static void add_object(struct survey *s, const char *kind, const char *name, con
 Gantry__CtlMe *access_view_own_rights(const struct model *m, const Gantry__User *user, uint64_t now_ms)
 {
 	const Gantry__ClusterModel *state = m->state;
-	unsigned everywhere = access__rights(m, user, ALL_RIGHTS, &(struct access_part){0});
+	unsigned everywhere = access__rights_on_object(m, user, ALL_RIGHTS, &(struct access_part){0});
 	struct survey s = {m, user, ALL_RIGHTS & ~everywhere, PB_NEW(Gantry__CtlMe, gantry__ctl_me__init), NULL};
 
-	s.me->user = user_info(m, user);
+	s.me->user = build_user_info(m, user);
 	add_right_names(&s.me->rights, &s.me->n_rights, everywhere);
 	for (size_t i = 0; i < state->n_domains; i++)
-		add_object(&s, "domain", state->domains[i]->spec->name,
-			   &(struct access_part){.domain = state->domains[i]});
+		add_object_rights(&s, "domain", state->domains[i]->spec->name,
+				  &(struct access_part){.domain = state->domains[i]});
 	for (size_t i = 0; i < state->n_pools; i++)
-		add_object(&s, "pool", state->pools[i]->name, &(struct access_part){.pool = state->pools[i]->name});
+		add_object_rights(&s, "pool", state->pools[i]->name,
+				  &(struct access_part){.pool = state->pools[i]->name});
 	for (size_t i = 0; i < state->n_networks; i++)
-		add_object(&s, "network", state->networks[i]->name,
-			   &(struct access_part){.network = state->networks[i]->name});
+		add_object_rights(&s, "network", state->networks[i]->name,
+				  &(struct access_part){.network = state->networks[i]->name});
 	for (size_t i = 0; i < state->n_devices; i++)
-		add_object(&s, "device", state->devices[i]->name,
-			   &(struct access_part){.device = state->devices[i]->name});
+		add_object_rights(&s, "device", state->devices[i]->name,
+				  &(struct access_part){.device = state->devices[i]->name});
 	for (size_t i = 0; i < state->access->n_tokens; i++) {
 		const Gantry__Token *token = state->access->tokens[i];
 
 		if (model_str_equal(token->user, user->name) && token->expires_ms > now_ms)
-			PB_APPEND(s.me, tokens, token_info(token));
+			PB_APPEND(s.me, tokens, build_token_info(token));
 	}
 	free(s.sets);
 	return s.me;

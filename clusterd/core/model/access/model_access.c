@@ -40,7 +40,7 @@ static void log_access_event(struct model_apply *a, const char *user, const char
 }
 
 /* sessions: only tokens of logins. */
-static void revoke_tokens(struct model_apply *a, const char *user, bool sessions)
+static void revoke_user_tokens(struct model_apply *a, const char *user, bool sessions)
 {
 	Gantry__Access *access = a->s->access;
 
@@ -74,7 +74,7 @@ static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
 	return 0;
 }
 
-static int check_local_user(struct model_apply *a, const Gantry__User *u, const char *what);
+static int refuse_if_oidc_user(struct model_apply *a, const Gantry__User *u, const char *what);
 
 int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 {
@@ -86,10 +86,10 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 		return add_user(a, c);
 	if (!u)
 		return refuse_unknown_user(a, c->name);
-	if (check_local_user(a, u, "a password"))
+	if (refuse_if_oidc_user(a, u, "a password"))
 		return a->result->status;
 	pb_set_string(&u->password_hash, c->password_hash);
-	revoke_tokens(a, c->name, true);
+	revoke_user_tokens(a, c->name, true);
 	log_access_event(a, c->name, "user-password",
 			 "has another password; who was logged in as that user is not any more");
 	return 0;
@@ -102,7 +102,7 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 
 	if (!u)
 		return refuse_unknown_user(a, c->name);
-	revoke_tokens(a, c->name, false);
+	revoke_user_tokens(a, c->name, false);
 	for (size_t i = access->n_users; i-- > 0;)
 		if (access->users[i] == u)
 			PB_REMOVE(access, users, i);
@@ -168,7 +168,7 @@ int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 			     access_role_rights(a->m, c->name) ? "role '%s' is there always" : "no role '%s'", c->name);
 }
 
-static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
+static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 {
 	const Gantry__Grant *g = c->grant;
 
@@ -191,12 +191,12 @@ static int check_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	return 0;
 }
 
-static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g);
+static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g);
 
 int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 {
 	const Gantry__Domain *d = *c->domain ? model_domain(a->m, c->domain) : NULL;
-	int rc = check_grant(a, c);
+	int rc = check_role_grant(a, c);
 	Gantry__User *u;
 	Gantry__Grant *g;
 	size_t i = 0;
@@ -208,7 +208,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 	/* A role on a deleted domain is revoked by the domain's uuid. */
 	pb_set_string(&g->domain_uuid, d ? d->spec->uuid : c->domain);
 	if (*c->group)
-		return group_grant_set(a, c, g);
+		return set_oidc_group_grant(a, c, g);
 	while (i < u->n_grants && !pb_equal(u->grants[i], g))
 		i++;
 	if (!c->take && i == u->n_grants && i < LIMIT_GRANTS) {
@@ -233,7 +233,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 /* ---- tokens ------------------------------------------------------------------ */
 
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */
-static void prune_tokens(struct model_apply *a, const char *user)
+static void prune_auth_tokens(struct model_apply *a, const char *user)
 {
 	Gantry__Access *access = ensure_access_state(a);
 	size_t sessions = 1;
@@ -250,7 +250,7 @@ static void prune_tokens(struct model_apply *a, const char *user)
 
 static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c);
 
-static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	const Gantry__Access *access = get_access_state(a);
 	const Gantry__Token *t = c->token;
@@ -260,7 +260,7 @@ static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
 	if (!user_named(a, t->user))
 		return refuse_unknown_user(a, t->user);
-	if (t->session ? access_check_factor(a, c) : check_local_user(a, user_named(a, t->user), "API tokens"))
+	if (t->session ? access_check_factor(a, c) : refuse_if_oidc_user(a, user_named(a, t->user), "API tokens"))
 		return a->result->status;
 	for (size_t i = 0; i < access->n_tokens; i++) {
 		if (access->tokens[i]->expires_ms <= a->cmd->time_ms)
@@ -276,17 +276,17 @@ static int check_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 	return 0;
 }
 
-static void use_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c);
+static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenAdd *c);
 
 int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
-	int rc = check_token(a, c);
+	int rc = check_new_auth_token(a, c);
 	Gantry__Token *t;
 
 	if (rc)
 		return rc;
-	use_factor(a, c);
-	prune_tokens(a, c->token->user);
+	record_second_factor_use(a, c);
+	prune_auth_tokens(a, c->token->user);
 	t = pb_clone(c->token);
 	t->created_ms = a->cmd->time_ms;
 	t->expires_ms = a->cmd->time_ms + c->valid_ms;
@@ -318,7 +318,7 @@ int model__token_delete(struct model_apply *a, const Gantry__CmdTokenDelete *c)
  * cluster.
  */
 
-static Gantry__SecondFactor *factor_named(const Gantry__User *u, const char *name)
+static Gantry__SecondFactor *find_second_factor(const Gantry__User *u, const char *name)
 {
 	for (size_t i = 0; i < u->n_factors; i++)
 		if (model_str_equal(u->factors[i]->name, name))
@@ -336,7 +336,7 @@ bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter
 static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	const Gantry__User *u = access_find_user(a->m, c->token->user);
-	const Gantry__SecondFactor *f = c->factor ? factor_named(u, c->factor->name) : NULL;
+	const Gantry__SecondFactor *f = c->factor ? find_second_factor(u, c->factor->name) : NULL;
 
 	if (!f && (u->n_factors > 0 || c->factor))
 		return model__refuse(a, STATUS(PERMISSION),
@@ -348,13 +348,14 @@ static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd 
 }
 
 /* Stores the counter of the factor that access_check_factor() has accepted, if there is one. */
-static void use_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenAdd *c)
 {
 	if (c->token->session && c->factor)
-		factor_named(access_find_user(a->m, c->token->user), c->factor->name)->counter = c->factor->counter;
+		find_second_factor(access_find_user(a->m, c->token->user), c->factor->name)->counter =
+			c->factor->counter;
 }
 
-static void end_sessions(struct model_apply *a, const char *user, const char *except)
+static void end_user_sessions(struct model_apply *a, const char *user, const char *except)
 {
 	Gantry__Access *access = a->s->access;
 
@@ -366,7 +367,7 @@ static void end_sessions(struct model_apply *a, const char *user, const char *ex
 	}
 }
 
-static bool is_factor_complete(const Gantry__SecondFactor *f)
+static bool is_second_factor_complete(const Gantry__SecondFactor *f)
 {
 	if (*f->totp_secret)
 		return strlen(f->totp_secret) <= LIMIT_TOTP_SECRET_CHARS && !f->key_id.len && !f->public_key.len &&
@@ -376,15 +377,15 @@ static bool is_factor_complete(const Gantry__SecondFactor *f)
 }
 
 /* With the same secret under two names, each code would work twice. */
-static bool is_same_factor(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
+static bool is_same_second_factor(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
 {
 	return *f->totp_secret ? model_str_equal(f->totp_secret, other->totp_secret)
 			       : pb_same_bytes(&f->key_id, &other->key_id);
 }
 
-static int check_factor(struct model_apply *a, const Gantry__User *u, const Gantry__SecondFactor *f)
+static int check_new_second_factor(struct model_apply *a, const Gantry__User *u, const Gantry__SecondFactor *f)
 {
-	if (!f || !is_factor_complete(f))
+	if (!f || !is_second_factor_complete(f))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a second factor needs a secret for one-time codes, or a key");
 	if (!model__name_ok(f->name) || strlen(f->name) > LIMIT_FACTOR_NAME_CHARS)
@@ -392,20 +393,20 @@ static int check_factor(struct model_apply *a, const Gantry__User *u, const Gant
 				     "the name of a second factor has 1 to %d letters, digits, '.', '_' or '-'",
 				     LIMIT_FACTOR_NAME_CHARS);
 	for (size_t i = 0; i < u->n_factors; i++)
-		if (model_str_equal(u->factors[i]->name, f->name) || is_same_factor(f, u->factors[i]))
+		if (model_str_equal(u->factors[i]->name, f->name) || is_same_second_factor(f, u->factors[i]))
 			return model__refuse(a, STATUS(EXISTS), "user '%s' has the second factor '%s' already", u->name,
 					     u->factors[i]->name);
 	if (u->n_factors >= LIMIT_FACTORS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "user '%s' has %d second factors already, which is the limit: delete one", u->name,
 				     LIMIT_FACTORS);
-	return check_local_user(a, u, "second factors");
+	return refuse_if_oidc_user(a, u, "second factors");
 }
 
 int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
 {
 	Gantry__User *u = (Gantry__User *)access_find_user(a->m, c->user);
-	int rc = u ? check_factor(a, u, c->factor) : refuse_unknown_user(a, c->user);
+	int rc = u ? check_new_second_factor(a, u, c->factor) : refuse_unknown_user(a, c->user);
 	Gantry__SecondFactor *f;
 
 	if (rc)
@@ -413,7 +414,7 @@ int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
 	f = pb_clone(c->factor);
 	f->created_ms = a->cmd->time_ms;
 	PB_APPEND(u, factors, f);
-	end_sessions(a, u->name, c->session);
+	end_user_sessions(a, u->name, c->session);
 	model__log_event(a, INFO, "user", u->name, "factor-added", "user %s has the second factor %s", u->name,
 			 f->name);
 	return 0;
@@ -425,7 +426,7 @@ int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c
 
 	if (!u)
 		return refuse_unknown_user(a, c->user);
-	if (*c->name && !factor_named(u, c->name))
+	if (*c->name && !find_second_factor(u, c->name))
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "user '%s' has no second factor '%.64s'; see 'clusterctl mfa list'", u->name,
 				     c->name);
@@ -437,7 +438,7 @@ int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c
 		PB_REMOVE(u, factors, i);
 	}
 	if (!*c->name)
-		end_sessions(a, u->name, "");
+		end_user_sessions(a, u->name, "");
 	return 0;
 }
 
@@ -472,7 +473,7 @@ bool access_group_has_role(const struct model *m, const char *group)
 }
 
 /* Refuses what would let a user of the OpenID provider in without the provider. what: "a password". */
-static int check_local_user(struct model_apply *a, const Gantry__User *u, const char *what)
+static int refuse_if_oidc_user(struct model_apply *a, const Gantry__User *u, const char *what)
 {
 	if (!*u->oidc_subject)
 		return 0;
@@ -510,7 +511,7 @@ static void delete_oidc_users(struct model_apply *a)
 			delete_user(a, a->s->access->users[i]);
 }
 
-static int check_provider(struct model_apply *a, const Gantry__OidcProvider *p)
+static int check_oidc_provider(struct model_apply *a, const Gantry__OidcProvider *p)
 {
 	if (!p || strncmp(p->issuer, HTTPS, strlen(HTTPS)) != 0 || strchr("/", p->issuer[strlen(HTTPS)]) ||
 	    strpbrk(p->issuer, " ?#@") || !is_valid_oidc_string(p->issuer))
@@ -536,7 +537,7 @@ static int check_provider(struct model_apply *a, const Gantry__OidcProvider *p)
 	return 0;
 }
 
-static void set_default(char **field, const char *text)
+static void set_oidc_default(char **field, const char *text)
 {
 	if (!**field)
 		pb_set_string(field, text);
@@ -544,7 +545,7 @@ static void set_default(char **field, const char *text)
 
 int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 {
-	int rc = check_provider(a, c->provider);
+	int rc = check_oidc_provider(a, c->provider);
 	Gantry__Access *access;
 
 	if (rc)
@@ -554,10 +555,10 @@ int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 		delete_oidc_users(a);
 	gantry__oidc_provider__free_unpacked(access->oidc, NULL);
 	access->oidc = pb_clone(c->provider);
-	set_default(&access->oidc->label, "single sign-on");
-	set_default(&access->oidc->scopes, "profile");
-	set_default(&access->oidc->user_claim, "preferred_username");
-	set_default(&access->oidc->groups_claim, "groups");
+	set_oidc_default(&access->oidc->label, "single sign-on");
+	set_oidc_default(&access->oidc->scopes, "profile");
+	set_oidc_default(&access->oidc->user_claim, "preferred_username");
+	set_oidc_default(&access->oidc->groups_claim, "groups");
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "oidc-set", "the OpenID provider is %s",
 			 access->oidc->issuer);
 	return 0;
@@ -591,7 +592,7 @@ static void revoke_group_grant(struct model_apply *a, size_t at)
 }
 
 /* Gives c->group the checked grant, or takes it away. Takes ownership of g. */
-static int group_grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g)
+static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet *c, Gantry__Grant *g)
 {
 	size_t n = a->s->access ? a->s->access->n_group_grants : 0, at = 0;
 	int rc = 0;

@@ -12,7 +12,7 @@
 #define QCOW2 GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2
 
 /* Returns a new volume with what a restore may decide of it. */
-static Gantry__Volume *new_volume(const struct model *m, const Gantry__Volume *like)
+static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__Volume *like)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
@@ -32,7 +32,7 @@ static bool same_backup(const Gantry__BackupPart *a, const Gantry__BackupPart *b
 	       model_str_equal(a->domain_uuid, b->domain_uuid) && a->time_ms == b->time_ms;
 }
 
-static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
+static bool spec_writes_volume(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, v->pool) &&
@@ -42,7 +42,7 @@ static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 }
 
 /* Each disk that the domain writes has to be one of the volumes, and each volume one of its disks. */
-static int check_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
 	size_t written = 0;
 	int rc = 0;
@@ -58,13 +58,13 @@ static int check_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *
 				     LIMIT_VOLUMES);
 	for (size_t i = 0; !rc && i < c->n_volumes; i++) {
 		const Gantry__Volume *v = c->volumes[i];
-		Gantry__Volume *new = new_volume(a->m, v);
+		Gantry__Volume *new = new_restored_volume(a->m, v);
 		bool twice = false;
 
 		for (size_t k = 0; k < i; k++)
 			twice |= model_str_equal(c->volumes[k]->pool, v->pool) &&
 				 model_str_equal(c->volumes[k]->name, v->name);
-		if (twice || !has_disk(c->spec, v) || !same_backup(v->backup, c->volumes[0]->backup))
+		if (twice || !spec_writes_volume(c->spec, v) || !same_backup(v->backup, c->volumes[0]->backup))
 			rc = model__refuse(a, STATUS(BAD_DATA),
 					   "domain '%s': volume '%s/%s' is not a disk of its own from the same backup",
 					   c->spec->name, v->pool, v->name);
@@ -106,7 +106,7 @@ static void restore_ha_policy(struct model_apply *a, const Gantry__CmdBackupRest
 		a->result->status = STATUS(OK);
 }
 
-static void set_labels(struct model_apply *a, const Gantry__CmdBackupRestore *c)
+static void set_restored_labels(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
 	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
 
@@ -119,7 +119,7 @@ static void set_labels(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 /* The host that restores the first volume in the pool of the UEFI variables restores these, too. */
 static void restore_firmware(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
-	const char *pool = firmware_store_pool(spec);
+	const char *pool = firmware_nvram_pool_name(spec);
 	Gantry__Volume *v = NULL;
 
 	for (size_t i = 0; !v && i < spec->n_disks; i++)
@@ -146,13 +146,13 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	if (!rc)
 		rc = model__clone_check_spec(a, c->spec);
 	if (!rc)
-		rc = check_volumes(a, c);
+		rc = check_restored_volumes(a, c);
 	if (!rc)
 		rc = model__labels_check(a, c->labels, c->n_labels);
 	if (!rc)
 		rc = check_live_restore(a, c);
 	if (!rc && starts)
-		rc = model__start_check(a, c->spec, "", false);
+		rc = model__check_domain_start(a, c->spec, "", false);
 	if (rc)
 		return rc;
 	task = model__task_new(a, KIND(BACKUP_RESTORE), NULL);
@@ -162,7 +162,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	/* Who may use the volume's pool may follow and cancel the task. */
 	task->volume = str_printf("%s/%s", c->volumes[0]->pool, c->volumes[0]->name);
 	for (size_t i = 0; i < c->n_volumes; i++) {
-		Gantry__Volume *v = new_volume(a->m, c->volumes[i]);
+		Gantry__Volume *v = new_restored_volume(a->m, c->volumes[i]);
 
 		v->fill_task = c->live ? task->id : 0;
 		model__clone_add_volume(a, task, c->spec, v);
@@ -171,7 +171,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->restore_test_of, c->restore_test_of);
 	restore_firmware(a, c->spec);
 	restore_ha_policy(a, c);
-	set_labels(a, c);
+	set_restored_labels(a, c);
 	model__log_event(a, INFO, "domain", c->spec->name, "backup-restore-started", "task %llu restores %s from %s",
 			 (unsigned long long)task->id, c->spec->name, task->repository);
 	pb_set_string(&a->result->uuid, c->spec->uuid);

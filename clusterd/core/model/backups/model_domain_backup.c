@@ -35,7 +35,7 @@ static Gantry__BackupRecord *ensure_backup_record(Gantry__Domain *d, const Gantr
 /* ---- start ------------------------------------------------------------------ */
 
 /* Only the leader starts the runs of plans, each once. */
-static int check_plan(struct model_apply *a, const Gantry__CmdBackupCreate *c, const Gantry__Domain *d)
+static int check_backup_plan_run(struct model_apply *a, const Gantry__CmdBackupCreate *c, const Gantry__Domain *d)
 {
 	const Gantry__BackupPlan *plan = model_backup_plan(a->m, c->plan);
 	const Gantry__BackupRecord *r = plan ? model_backup_record(d, plan->repository, plan->name) : NULL;
@@ -60,7 +60,7 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	if (!rc)
 		rc = model__repository_find(a, c->repository, &r);
 	if (!rc)
-		rc = check_plan(a, c, d);
+		rc = check_backup_plan_run(a, c, d);
 	if (!rc)
 		rc = model__refuse_partial_revert(a, d);
 	if (!rc && !derived_first_writable_disk(d->spec))

@@ -4,7 +4,7 @@
 #include "lib/cluster/objective.h"
 #include "clusterd/core/model/backups/backups_internal.h"
 
-static size_t objective_position(const Gantry__ClusterModel *s, const char *who)
+static size_t backup_objective_position(const Gantry__ClusterModel *s, const char *who)
 {
 	size_t at = 0;
 
@@ -13,7 +13,7 @@ static size_t objective_position(const Gantry__ClusterModel *s, const char *who)
 	return at;
 }
 
-static bool is_objective_at(const Gantry__ClusterModel *s, size_t at, const char *who)
+static bool is_backup_objective_at(const Gantry__ClusterModel *s, size_t at, const char *who)
 {
 	return at < s->n_objectives && model_str_equal(s->objectives[at]->who, who);
 }
@@ -27,10 +27,10 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 
 	if (!c->objective)
 		return model__refuse(a, STATUS(BAD_DATA), "a recovery objective is missing");
-	if (objective_check(c->objective, &err) < 0)
+	if (objective_validate_rpo_rto(c->objective, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "objective '%.60s': %s", c->objective->who, err.text);
-	at = objective_position(a->s, c->objective->who);
-	old = is_objective_at(a->s, at, c->objective->who);
+	at = backup_objective_position(a->s, c->objective->who);
+	old = is_backup_objective_at(a->s, at, c->objective->who);
 	if (!old && a->s->n_objectives >= LIMIT_OBJECTIVES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "objective '%s': there are %d objectives already, the most there can be",
@@ -47,9 +47,9 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 
 int model__objective_delete(struct model_apply *a, const Gantry__CmdObjectiveDelete *c)
 {
-	size_t at = objective_position(a->s, c->who);
+	size_t at = backup_objective_position(a->s, c->who);
 
-	if (!is_objective_at(a->s, at, c->who))
+	if (!is_backup_objective_at(a->s, at, c->who))
 		return model__refuse(a, STATUS(NO_SUCH), "no recovery objective '%s'; see 'clusterctl objective list'",
 				     c->who);
 	PB_REMOVE(a->s, objectives, at);
@@ -60,17 +60,17 @@ int model__objective_delete(struct model_apply *a, const Gantry__CmdObjectiveDel
 
 void model__objectives_rename(struct model_apply *a, const char *old, const char *name)
 {
-	size_t at = objective_position(a->s, old), to;
+	size_t at = backup_objective_position(a->s, old), to;
 	Gantry__Objective *p;
 
-	if (!is_objective_at(a->s, at, old))
+	if (!is_backup_objective_at(a->s, at, old))
 		return;
 	p = pb_clone(a->s->objectives[at]);
 	PB_REMOVE(a->s, objectives, at);
 	pb_set_string(&p->who, name);
-	to = objective_position(a->s, name);
+	to = backup_objective_position(a->s, name);
 	/* One that was made for a lost domain of this name. */
-	if (is_objective_at(a->s, to, name))
+	if (is_backup_objective_at(a->s, to, name))
 		PB_REMOVE(a->s, objectives, to);
 	PB_INSERT(a->s, objectives, to, p);
 }

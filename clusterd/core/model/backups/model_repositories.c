@@ -26,7 +26,7 @@ int model__repository_find(struct model_apply *a, const char *name, const Gantry
 }
 
 /* Two names for one place would hide that both lose their backups together. */
-static int check_location_unique(struct model_apply *a, const Gantry__Repository *r, const Gantry__Repository *old)
+static int check_repo_location_unique(struct model_apply *a, const Gantry__Repository *r, const Gantry__Repository *old)
 {
 	for (size_t i = 0; i < a->s->n_repositories; i++) {
 		const Gantry__Repository *one = a->s->repositories[i];
@@ -42,7 +42,7 @@ static int check_location_unique(struct model_apply *a, const Gantry__Repository
 	return 0;
 }
 
-static void end_sync(Gantry__Repository *r)
+static void clear_repo_sync(Gantry__Repository *r)
 {
 	if (r->sync)
 		gantry__repository_sync__free_unpacked(r->sync, NULL);
@@ -50,7 +50,7 @@ static void end_sync(Gantry__Repository *r)
 }
 
 /* Its backups can be read with its key only. */
-static int update_repository(struct model_apply *a, const Gantry__Repository *r, Gantry__Repository **old)
+static int update_backup_repository(struct model_apply *a, const Gantry__Repository *r, Gantry__Repository **old)
 {
 	Gantry__Repository *changed;
 
@@ -62,7 +62,7 @@ static int update_repository(struct model_apply *a, const Gantry__Repository *r,
 			r->name);
 	changed = pb_clone(r);
 	changed->last_gc_ms = (*old)->last_gc_ms;
-	end_sync(changed);
+	clear_repo_sync(changed);
 	changed->sync = TAKE_PTR((*old)->sync);
 	if (!*r->id)
 		pb_set_string(&changed->id, (*old)->id);
@@ -85,25 +85,25 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 			a, STATUS(BAD_DATA),
 			"a repository needs a name of letters, digits and . _ - + : @, at most %d characters",
 			LIMIT_NAME_CHARS);
-	if (repository_check(r, &err) < 0)
+	if (repository_check_config(r, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "repository '%s': %s", r->name, err.text);
 	old = c->change ? model_repository(a->m, r->name) : NULL;
 	if (c->change && !old)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", r->name);
-	rc = check_location_unique(a, r, old);
+	rc = check_repo_location_unique(a, r, old);
 	if (rc)
 		return rc;
 	while (at < a->s->n_repositories && strcmp(a->s->repositories[at]->name, r->name) < 0)
 		at++;
 	if (old)
-		return update_repository(a, r, &a->s->repositories[at]);
+		return update_backup_repository(a, r, &a->s->repositories[at]);
 	if (a->s->n_repositories >= LIMIT_REPOSITORIES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "repository '%s': there are %d repositories already, the most there can be",
 				     r->name, LIMIT_REPOSITORIES);
 	PB_INSERT(a->s, repositories, at, pb_clone(r));
 	a->s->repositories[at]->last_gc_ms = a->cmd->time_ms;
-	end_sync(a->s->repositories[at]);
+	clear_repo_sync(a->s->repositories[at]);
 	model__log_event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
 			 r->url);
 	return 0;
@@ -183,7 +183,7 @@ int model__repository_gc_started(struct model_apply *a, const Gantry__CmdReposit
 
 /* ---- syncs --------------------------------------------------------------------- */
 
-static int check_sync_pair(struct model_apply *a, const char *name, const char *into)
+static int check_repo_sync_pair(struct model_apply *a, const char *name, const char *into)
 {
 	const char *missing = !model_repository(a->m, name) ? name : !model_repository(a->m, into) ? into : NULL;
 
@@ -198,7 +198,7 @@ int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositor
 {
 	Gantry__Repository *r = model_repository(a->m, c->name);
 	bool is_synced = r && r->sync, same = is_synced && model_str_equal(r->sync->into, c->into);
-	int rc = check_sync_pair(a, c->name, c->into);
+	int rc = check_repo_sync_pair(a, c->name, c->into);
 
 	if (rc)
 		return rc;
@@ -213,7 +213,7 @@ int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositor
 		return model__refuse(a, STATUS(BAD_DATA), "a repository is synced every %d minutes to %d days",
 				     REPOSITORY_SYNC_MIN_S / 60, REPOSITORY_SYNC_MAX_S / 86400);
 	if (!c->every_s) {
-		end_sync(r);
+		clear_repo_sync(r);
 		model__log_event(a, INFO, "repository", r->name, "repository-sync-ended",
 				 "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
 		return 0;
@@ -245,7 +245,7 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 {
 	const Gantry__Task *same = model_repository_sync_task(a->m, c->name, c->into);
 	Gantry__Task *task;
-	int rc = check_sync_pair(a, c->name, c->into);
+	int rc = check_repo_sync_pair(a, c->name, c->into);
 
 	if (rc)
 		return rc;

@@ -53,7 +53,7 @@ const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry_
 
 		if (placement_cordon_reason(h, why, sizeof(why)) || placement_obstacle(m, h, spec, why, sizeof(why)))
 			continue;
-		placement_free_capacity(m, h, spec->huge_pages, &memory, &vcpus);
+		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 		if (!idle || memory > most) {
 			idle = h;
 			most = memory;
@@ -139,7 +139,7 @@ int model__restore_test_drop(struct model_apply *a, const Gantry__CmdRestoreTest
 	if (find_restore_task(a->m, d))
 		return model__clone_cancel(a, find_restore_task(a->m, d));
 	model__snapshots_unregister(a, d);
-	model__invalidate_leases(a, d);
+	model__invalidate_disk_leases(a, d);
 	model__domain_delete(a, d);
 	return 0;
 }

@@ -11,7 +11,7 @@
 #define RUNS_S 60 /* without a better sign, a domain counts as ready when it has run for so long */
 
 /* Bridges and addresses are those of the hosts' networks, which it does not need. */
-static void disconnect_nics(Gantry__DomainSpec *spec)
+static void disconnect_restore_test_nics(Gantry__DomainSpec *spec)
 {
 	spec->isolated = true;
 	for (size_t i = 0; i < spec->n_nics; i++) {
@@ -25,7 +25,7 @@ static void disconnect_nics(Gantry__DomainSpec *spec)
 }
 
 /* The port of the old display may be in use, but the guest needs its graphics card. */
-static void isolate_display(Gantry__DomainSpec *spec)
+static void isolate_restore_test_display(Gantry__DomainSpec *spec)
 {
 	if (spec->n_displays && !*spec->vga)
 		pb_set_string(&spec->vga, "stdvga");
@@ -34,7 +34,7 @@ static void isolate_display(Gantry__DomainSpec *spec)
 }
 
 /* Nobody reaches a port of the guest. If its agent answered during the backup, it will answer again. */
-static Gantry__HaPolicy *test_ha_policy(const Gantry__Backup *b)
+static Gantry__HaPolicy *restore_test_ha_policy(const Gantry__Backup *b)
 {
 	Gantry__HaPolicy *p = PB_NEW(Gantry__HaPolicy, gantry__ha_policy__init);
 
@@ -47,10 +47,10 @@ static Gantry__HaPolicy *test_ha_policy(const Gantry__Backup *b)
 	return p;
 }
 
-static void isolate_test_domain(Gantry__DomainSpec *spec)
+static void isolate_restore_test_domain(Gantry__DomainSpec *spec)
 {
-	disconnect_nics(spec);
-	isolate_display(spec);
+	disconnect_restore_test_nics(spec);
+	isolate_restore_test_display(spec);
 	/* It must not write to the directories of the real one. */
 	while (spec->n_shares)
 		PB_REMOVE(spec, shares, 0);
@@ -84,11 +84,11 @@ int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, cons
 	rc = backup_restore_plan(m->state, b, &request, random, ret, err);
 	if (rc < 0)
 		return rc;
-	isolate_test_domain((*ret)->spec);
+	isolate_restore_test_domain((*ret)->spec);
 	pb_set_string(&(*ret)->restore_test_of, b->domain_uuid);
 	if ((*ret)->policy)
 		gantry__ha_policy__free_unpacked((*ret)->policy, NULL);
-	(*ret)->policy = test_ha_policy(b);
+	(*ret)->policy = restore_test_ha_policy(b);
 	h = model_restore_test_host(m, (*ret)->spec);
 	for (size_t i = 0; h && i < (*ret)->n_volumes; i++)
 		pb_set_string(&(*ret)->volumes[i]->host, h->name);

@@ -10,7 +10,7 @@
 int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic);
 /* Gives addresses to all NICs without one in networks with a subnet, and sets the MTU of the network. Call it when the
  * domain gets the specification. was: the previous one, whose addresses are kept, or NULL. */
-void model__assign_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
+void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
 /* ---- model_firewall.c */
@@ -50,8 +50,8 @@ int model__devices_check_save(struct model_apply *a, const Gantry__Domain *d);
 /* ---- model_cluster_apply.c */
 /* Advances the revision of the cluster's configuration if the command changes it. Called after each successful
  * command. */
-void model__update_revision(struct model_apply *a);
+void model__update_config_revision(struct model_apply *a);
 
 /* ---- model_recovery.c */
 /* Applies an epoch that an administrator started without most of the hosts. */
-void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c);
+void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c);

@@ -6,7 +6,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int apply_change(struct model_apply *a, const Gantry__ClusterChange *c)
+static int apply_cluster_config_change(struct model_apply *a, const Gantry__ClusterChange *c)
 {
 	switch (c->body_case) {
 	case CHANGE(CLUSTER_SET):
@@ -64,12 +64,12 @@ static int apply_change(struct model_apply *a, const Gantry__ClusterChange *c)
 	}
 }
 
-static int apply_changes(struct model_apply *a, const Gantry__CmdClusterApply *c)
+static int apply_cluster_config_changes(struct model_apply *a, const Gantry__CmdClusterApply *c)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < c->n_changes; i++) {
-		rc = apply_change(a, c->changes[i]);
+		rc = apply_cluster_config_change(a, c->changes[i]);
 		if (rc)
 			a->result->change = (uint32_t)i + 1;
 	}
@@ -93,12 +93,12 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 	copy = (struct model){.state = pb_clone(a->s), .max_level = a->m->max_level};
 	trial.m = &copy;
 	trial.s = copy.state;
-	rc = apply_changes(&trial, c);
+	rc = apply_cluster_config_changes(&trial, c);
 	model_free(&copy);
 	if (rc)
 		return rc;
 	if (!c->check) {
-		rc = apply_changes(a, c);
+		rc = apply_cluster_config_changes(a, c);
 		assert(!rc); /* as on the copy */
 	}
 	/* Each of them has set its own text. */
@@ -111,7 +111,7 @@ int model__cluster_apply(struct model_apply *a, const Gantry__CmdClusterApply *c
 	return 0;
 }
 
-void model__update_revision(struct model_apply *a)
+void model__update_config_revision(struct model_apply *a)
 {
 	switch (a->cmd->body_case) {
 	case GANTRY__COMMAND__BODY_CLUSTER_APPLY:

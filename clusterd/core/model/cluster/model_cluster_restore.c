@@ -7,7 +7,7 @@
 #define EPOCHS_SKIPPED 1000000 /* more than the cluster had after the backup */
 #define BEGINS_AGAIN "the cluster begins again out of a backup"
 
-static int abort_roll(struct model *m, uint64_t time_ms, struct err *err)
+static int abort_roll_on_restore(struct model *m, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRollControl control = GANTRY__CMD_ROLL_CONTROL__INIT;
@@ -42,8 +42,8 @@ static int abandon_old_hosts(struct model *m, uint32_t first, uint64_t time_ms, 
 
 /* A host with the name of an old one keeps its fence devices, labels and volumes, whose disks may still exist. It gets
  * a new node id, because the old one is marked as out of the cluster. */
-static int add_first_host(struct model *m, uint32_t node_id, const char *name, const char *address, uint64_t time_ms,
-			  struct err *err)
+static int add_first_restored_host(struct model *m, uint32_t node_id, const char *name, const char *address,
+				   uint64_t time_ms, struct err *err)
 {
 	Gantry__Host *old = model_host(m, name);
 	Gantry__Host *host = old ? pb_clone(old) : PB_NEW(Gantry__Host, gantry__host__init);
@@ -72,13 +72,13 @@ static int add_first_host(struct model *m, uint32_t node_id, const char *name, c
 }
 
 /* The old hosts may still run domains, so none starts until an administrator requests it. */
-static int stop_domains(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
+static int stop_domains_on_cluster_restore(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainGoal goal = GANTRY__CMD_DOMAIN_GOAL__INIT;
 
 	if ((!model_domain_needs_placement(d) && !d->ended_by_host && !d->task_id) ||
-	    peer_in_doubt(model_domain_task(m, d)))
+	    peer_migration_in_doubt(model_domain_task(m, d)))
 		return 0;
 	goal.domain = d->spec->uuid;
 	goal.goal = GOAL(STOPPED);
@@ -93,15 +93,15 @@ int model_restore_cluster(struct model *m, const char *name, const char *address
 			  uint32_t *ret_node_id, struct err *err)
 {
 	uint32_t node_id = model_next_node_id(m);
-	int rc = abort_roll(m, time_ms, err);
+	int rc = abort_roll_on_restore(m, time_ms, err);
 
 	m->state->applied_epoch += EPOCHS_SKIPPED;
 	if (rc == 0)
 		rc = abandon_old_hosts(m, node_id, time_ms, err);
 	if (rc == 0)
-		rc = add_first_host(m, node_id, name, address, time_ms, err);
+		rc = add_first_restored_host(m, node_id, name, address, time_ms, err);
 	for (size_t i = 0; rc == 0 && i < m->state->n_domains; i++)
-		rc = stop_domains(m, m->state->domains[i], time_ms, err);
+		rc = stop_domains_on_cluster_restore(m, m->state->domains[i], time_ms, err);
 	*ret_node_id = node_id;
 	return rc;
 }

@@ -12,7 +12,7 @@ static bool spec_uses_device(const Gantry__DomainSpec *spec, const char *name)
 	       (pb_strings_contain(spec->pci, spec->n_pci, name) || pb_strings_contain(spec->usb, spec->n_usb, name));
 }
 
-static int check_unused(struct model_apply *a, const char *name)
+static int check_device_unused(struct model_apply *a, const char *name)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
@@ -28,7 +28,7 @@ static int check_unused(struct model_apply *a, const char *name)
 	return 0;
 }
 
-static size_t device_position(const struct model_apply *a, const char *name)
+static size_t named_device_position(const struct model_apply *a, const char *name)
 {
 	size_t at = 0;
 
@@ -43,7 +43,7 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 	struct device_match match, before;
 	struct err err;
 
-	if (!c->device || !device_is_name(c->device->name))
+	if (!c->device || !device_name_is_valid(c->device->name))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a device needs a name of a letter, then letters, digits and . _ -, at most %d "
 				     "characters",
@@ -62,11 +62,11 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 				     c->device->name, LIMIT_DEVICE_NAMES);
 	/* Domains have it either in `pci` or in `usb`. */
 	if (was && device_match_parse(was->match, &before, NULL) == 0 &&
-	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_unused(a, was->name))
+	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_device_unused(a, was->name))
 		return (int)a->result->status;
 	model__log_event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
 			 c->device->match);
-	size_t at = device_position(a, c->device->name);
+	size_t at = named_device_position(a, c->device->name);
 
 	if (was)
 		PB_REMOVE(a->s, devices, at);
@@ -76,11 +76,11 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 
 int model__device_remove(struct model_apply *a, const Gantry__CmdDeviceRemove *c)
 {
-	size_t at = device_position(a, c->name);
+	size_t at = named_device_position(a, c->name);
 
 	if (!device_find_by_name(a->s, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", c->name);
-	if (check_unused(a, c->name))
+	if (check_device_unused(a, c->name))
 		return (int)a->result->status;
 	model__log_event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
 	PB_REMOVE(a->s, devices, at);
@@ -104,7 +104,7 @@ const char *model__device_host(const struct model_apply *a, const Gantry__Domain
 {
 	const Gantry__Host *proposer = model_host_by_node(a->m, a->cmd->proposer);
 
-	if (!device_has_addresses(spec))
+	if (!device_spec_has_host_addresses(spec))
 		return "";
 	if (*spec->device_host)
 		return spec->device_host;

@@ -1,6 +1,6 @@
 /* The rule sets of the guests' firewall (docs/internals/firewall.md). Each command makes a changed copy of one set,
- * which store_rule_set() checks and stores. Every name in a set is that of an existing domain: whoever creates or
- * renames a domain cannot step into a rule. */
+ * which store_firewall_rule_set() checks and stores. Every name in a set is that of an existing domain: whoever creates
+ * or renames a domain cannot step into a rule. */
 #include <stdlib.h>
 
 #include "lib/cluster/firewall.h"
@@ -10,7 +10,7 @@
 
 #define OUT GANTRY__FIREWALL_DIRECTION__FIREWALL_DIRECTION_OUT
 
-static bool restricts_egress(const Gantry__FirewallSet *set)
+static bool rule_set_restricts_egress(const Gantry__FirewallSet *set)
 {
 	return firewall_is_default_deny(&set, 1, OUT);
 }
@@ -22,7 +22,7 @@ static int refuse_unknown_rule_set(struct model_apply *a, const char *name)
 	return model__refuse(a, STATUS(NO_SUCH), "no rule set '%.200s'; see 'clusterctl fw list'", name);
 }
 
-static int check_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
+static int check_selected_domain_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
 {
 	if (!firewall_is_domain_name(name) || model__domain_by_name(a->m, name))
 		return 0;
@@ -30,7 +30,7 @@ static int check_exists(struct model_apply *a, const Gantry__FirewallSet *set, c
 			     name, strchr(name, ':') || strchr(name, '.') ? ", or check the address" : "");
 }
 
-static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
+static int check_firewall_rules(struct model_apply *a, const Gantry__FirewallSet *set)
 {
 	struct err err = {0};
 
@@ -40,7 +40,7 @@ static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
 	for (size_t i = 0; i < set->n_rules; i++) {
 		if (firewall_rule_check(set->rules[i], &err) < 0)
 			return model__refuse(a, STATUS(BAD_DATA), "rule set '%s': %s", set->name, err.text);
-		if (check_exists(a, set, set->rules[i]->peer))
+		if (check_selected_domain_exists(a, set, set->rules[i]->peer))
 			return (int)a->result->status;
 		for (size_t k = 0; k < i; k++) {
 			if (!firewall_rule_equal(set->rules[k], set->rules[i]))
@@ -53,7 +53,7 @@ static int check_rules(struct model_apply *a, const Gantry__FirewallSet *set)
 	return 0;
 }
 
-static int check_selectors(struct model_apply *a, const Gantry__FirewallSet *set)
+static int check_firewall_selectors(struct model_apply *a, const Gantry__FirewallSet *set)
 {
 	if (set->n_who > LIMIT_FIREWALL_WHO)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -67,7 +67,7 @@ static int check_selectors(struct model_apply *a, const Gantry__FirewallSet *set
 				"rule set '%s' cannot be used for '%.60s': name a domain, @KEY=VALUE, @KEY "
 				"or @all",
 				set->name, set->who[i]);
-		if (check_exists(a, set, set->who[i]))
+		if (check_selected_domain_exists(a, set, set->who[i]))
 			return (int)a->result->status;
 	}
 	return 0;
@@ -92,13 +92,14 @@ static void count_rule_set_usage(struct totals *t, const Gantry__FirewallSet *se
 	}
 }
 
-static int refuse_over_limit(struct model_apply *a, const Gantry__FirewallSet *set, unsigned limit, const char *what)
+static int refuse_over_firewall_limit(struct model_apply *a, const Gantry__FirewallSet *set, unsigned limit,
+				      const char *what)
 {
 	return model__refuse(a, STATUS(CONSTRAINT), "rule set '%s': the firewall can have at most %u %s", set->name,
 			     limit, what);
 }
 
-static int check_totals(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static int check_firewall_totals(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
 {
 	struct totals t = {0};
 
@@ -107,32 +108,34 @@ static int check_totals(struct model_apply *a, const Gantry__FirewallSet *set, c
 		if (a->s->firewall_sets[i] != old)
 			count_rule_set_usage(&t, a->s->firewall_sets[i]);
 	if (t.sets > LIMIT_FIREWALL_SETS)
-		return refuse_over_limit(a, set, LIMIT_FIREWALL_SETS, "rule sets");
+		return refuse_over_firewall_limit(a, set, LIMIT_FIREWALL_SETS, "rule sets");
 	if (t.rules > LIMIT_FIREWALL_RULES)
-		return refuse_over_limit(a, set, LIMIT_FIREWALL_RULES, "rules");
+		return refuse_over_firewall_limit(a, set, LIMIT_FIREWALL_RULES, "rules");
 	if (t.n_groups > LIMIT_FIREWALL_GROUPS)
-		return refuse_over_limit(a, set, LIMIT_FIREWALL_GROUPS, "different domains and labels as peers");
+		return refuse_over_firewall_limit(a, set, LIMIT_FIREWALL_GROUPS,
+						  "different domains and labels as peers");
 	/* Renamed domains can exceed this limit, and then a set must still be able to shrink. */
 	if (t.bytes > LIMIT_FIREWALL_BYTES &&
 	    (!old || protobuf_c_message_get_packed_size(&set->base) > protobuf_c_message_get_packed_size(&old->base)))
-		return refuse_over_limit(a, set, LIMIT_FIREWALL_BYTES >> 10, "KiB of names and comments");
+		return refuse_over_firewall_limit(a, set, LIMIT_FIREWALL_BYTES >> 10, "KiB of names and comments");
 	return 0;
 }
 
-static int check_rule_set(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static int check_firewall_rule_set(struct model_apply *a, const Gantry__FirewallSet *set,
+				   const Gantry__FirewallSet *old)
 {
 	if (!model__name_ok(set->name))
 		return model__refuse(
 			a, STATUS(BAD_DATA),
 			"a rule set needs a name of letters, digits and . _ - + : @, at most %d characters",
 			LIMIT_NAME_CHARS);
-	return check_rules(a, set) ?: check_selectors(a, set) ?: check_totals(a, set, old);
+	return check_firewall_rules(a, set) ?: check_firewall_selectors(a, set) ?: check_firewall_totals(a, set, old);
 }
 
 /* ---- changing a set ------------------------------------------------------------ */
 
 /* Returns where the set is, or belongs. */
-static size_t rule_set_position(const Gantry__ClusterModel *s, const char *name)
+static size_t firewall_rule_set_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t at = 0;
 
@@ -141,7 +144,7 @@ static size_t rule_set_position(const Gantry__ClusterModel *s, const char *name)
 	return at;
 }
 
-static Gantry__FirewallSet *new_rule_set(const char *name)
+static Gantry__FirewallSet *new_firewall_rule_set(const char *name)
 {
 	Gantry__FirewallSet *set = PB_NEW(Gantry__FirewallSet, gantry__firewall_set__init);
 
@@ -150,7 +153,7 @@ static Gantry__FirewallSet *new_rule_set(const char *name)
 }
 
 /* Rules that the old set has keep their ids, and so their counters. */
-static void assign_rule_ids(struct model_apply *a, Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static void assign_firewall_rule_ids(struct model_apply *a, Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
 {
 	for (size_t i = 0; i < set->n_rules; i++) {
 		size_t k = 0;
@@ -162,21 +165,21 @@ static void assign_rule_ids(struct model_apply *a, Gantry__FirewallSet *set, con
 }
 
 /* Tells the user and the history what was done, and what follows from it that he may not expect. */
-static void report_change(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old,
-			  const char *done)
+static void report_firewall_change(struct model_apply *a, const Gantry__FirewallSet *set,
+				   const Gantry__FirewallSet *old, const char *done)
 {
-	bool was_closed = old && restricts_egress(old);
+	bool was_closed = old && rule_set_restricts_egress(old);
 	struct buf text = {0};
 	size_t n = 0;
 
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		n += !a->s->domains[i]->is_template && firewall_set_protects(set, a->s->domains[i]);
+		n += !a->s->domains[i]->is_template && firewall_ruleset_protects(set, a->s->domains[i]);
 	buf_printf(&text, "rule set %s %s; ", set->name, done);
 	if (set->n_who)
 		buf_printf(&text, "it protects %zu domain%s", n, n == 1 ? "" : "s");
 	else
 		buf_printf(&text, "it is not in use");
-	if (restricts_egress(set) != was_closed)
+	if (rule_set_restricts_egress(set) != was_closed)
 		buf_printf(&text, was_closed ? ", and no longer limits outgoing connections"
 					     : ", and now limits outgoing connections, also those for DNS");
 	pb_set_string(&a->result->text, buf_str(&text));
@@ -185,25 +188,25 @@ static void report_change(struct model_apply *a, const Gantry__FirewallSet *set,
 }
 
 /* Creates or replaces the set with this name, or refuses. Takes ownership of it. done: "has the new rule ...". */
-static int store_rule_set(struct model_apply *a, Gantry__FirewallSet *set, const char *done)
+static int store_firewall_rule_set(struct model_apply *a, Gantry__FirewallSet *set, const char *done)
 {
-	const Gantry__FirewallSet *old = firewall_find_set(a->s, set->name);
-	size_t at = rule_set_position(a->s, set->name);
-	int rc = check_rule_set(a, set, old);
+	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, set->name);
+	size_t at = firewall_rule_set_position(a->s, set->name);
+	int rc = check_firewall_rule_set(a, set, old);
 
 	if (rc) {
 		gantry__firewall_set__free_unpacked(set, NULL);
 		return rc;
 	}
-	assign_rule_ids(a, set, old);
-	report_change(a, set, old, done);
+	assign_firewall_rule_ids(a, set, old);
+	report_firewall_change(a, set, old, done);
 	if (old)
 		PB_REMOVE(a->s, firewall_sets, at);
 	PB_INSERT(a->s, firewall_sets, at, set);
 	return 0;
 }
 
-static void add_selectors(Gantry__FirewallSet *set, char *const *who, size_t n)
+static void add_firewall_selectors(Gantry__FirewallSet *set, char *const *who, size_t n)
 {
 	/* One more than the limit is enough to be refused. */
 	for (size_t i = 0; i < n && set->n_who <= LIMIT_FIREWALL_WHO; i++)
@@ -211,7 +214,7 @@ static void add_selectors(Gantry__FirewallSet *set, char *const *who, size_t n)
 			pb_string_append(&set->who, &set->n_who, who[i]);
 }
 
-static void remove_selectors(Gantry__FirewallSet *set, const char *name)
+static void remove_firewall_selectors(Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_who; i++) {
 		if (!model_str_equal(set->who[i], name))
@@ -226,20 +229,20 @@ static void remove_selectors(Gantry__FirewallSet *set, const char *name)
 
 int model__firewall_add(struct model_apply *a, const Gantry__CmdFirewallAdd *c)
 {
-	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
 
 	if (!c->rule)
 		return model__refuse(a, STATUS(BAD_DATA), "rule set '%.200s': the rule is missing", c->set);
 	_cleanup_free_ char *text = firewall_rule_to_string(c->rule), *done = str_printf("has the new rule '%s'", text);
-	set = old ? pb_clone(old) : new_rule_set(c->set);
+	set = old ? pb_clone(old) : new_firewall_rule_set(c->set);
 	PB_APPEND(set, rules, pb_clone(c->rule));
-	return store_rule_set(a, set, done);
+	return store_firewall_rule_set(a, set, done);
 }
 
 int model__firewall_remove(struct model_apply *a, const Gantry__CmdFirewallRemove *c)
 {
-	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
 	size_t at = 0;
 
@@ -254,12 +257,12 @@ int model__firewall_remove(struct model_apply *a, const Gantry__CmdFirewallRemov
 			    *done = str_printf("no longer has the rule '%s'", text);
 	set = pb_clone(old);
 	PB_REMOVE(set, rules, at);
-	return store_rule_set(a, set, done);
+	return store_firewall_rule_set(a, set, done);
 }
 
 int model__firewall_use(struct model_apply *a, const Gantry__CmdFirewallUse *c)
 {
-	const Gantry__FirewallSet *old = firewall_find_set(a->s, c->set);
+	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
 
 	if (!old)
@@ -276,27 +279,27 @@ int model__firewall_use(struct model_apply *a, const Gantry__CmdFirewallUse *c)
 	_cleanup_free_ char *who = strings_join(c->who, c->n_who),
 			    *done = str_printf("is %sused for %.300s", c->stop ? "no longer " : "", who);
 	set = pb_clone(old);
-	add_selectors(set, c->who, c->n_who);
+	add_firewall_selectors(set, c->who, c->n_who);
 	for (size_t i = 0; c->stop && i < c->n_who; i++)
-		remove_selectors(set, c->who[i]);
-	return store_rule_set(a, set, done);
+		remove_firewall_selectors(set, c->who[i]);
+	return store_firewall_rule_set(a, set, done);
 }
 
 int model__firewall_set(struct model_apply *a, const Gantry__CmdFirewallSet *c)
 {
 	_cleanup_free_ char *done = str_printf("has %zu rule%s", c->n_rules, c->n_rules == 1 ? "" : "s");
-	Gantry__FirewallSet *set = new_rule_set(c->set);
+	Gantry__FirewallSet *set = new_firewall_rule_set(c->set);
 
 	for (size_t i = 0; i < c->n_rules && i <= LIMIT_FIREWALL_SET_RULES; i++)
 		PB_APPEND(set, rules, pb_clone(c->rules[i]));
-	add_selectors(set, c->who, c->n_who);
-	return store_rule_set(a, set, done);
+	add_firewall_selectors(set, c->who, c->n_who);
+	return store_firewall_rule_set(a, set, done);
 }
 
 int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelete *c)
 {
-	const Gantry__FirewallSet *set = firewall_find_set(a->s, c->set);
-	size_t at = rule_set_position(a->s, c->set);
+	const Gantry__FirewallSet *set = firewall_find_ruleset(a->s, c->set);
+	size_t at = firewall_rule_set_position(a->s, c->set);
 
 	if (!set)
 		return refuse_unknown_rule_set(a, c->set);
@@ -312,7 +315,7 @@ int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelet
 
 /* ---- renamed and deleted domains ----------------------------------------------- */
 
-static bool has_name(const Gantry__FirewallSet *set, const char *name)
+static bool rule_set_names_domain(const Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_rules; i++)
 		if (model_str_equal(set->rules[i]->peer, name))
@@ -325,7 +328,7 @@ int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, c
 	if (firewall_is_domain_name(name) || !firewall_is_domain_name(d->spec->name))
 		return 0;
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
-		if (has_name(a->s->firewall_sets[i], d->spec->name))
+		if (rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' is named in the firewall, where '%s' means something else: "
 					     "take another name",
@@ -348,14 +351,14 @@ void model__firewall_rename(struct model_apply *a, const char *old, const char *
 }
 
 /* Deleting a domain must not open anything: the last `out` rule of a set becomes `out none`. */
-static void drop_domain_rules(struct model_apply *a, Gantry__FirewallSet *set, const char *name)
+static void drop_domain_firewall_rules(struct model_apply *a, Gantry__FirewallSet *set, const char *name)
 {
-	bool was_closed = restricts_egress(set);
+	bool was_closed = rule_set_restricts_egress(set);
 
 	for (size_t i = set->n_rules; i-- > 0;)
 		if (model_str_equal(set->rules[i]->peer, name))
 			PB_REMOVE(set, rules, i);
-	if (was_closed && !restricts_egress(set)) {
+	if (was_closed && !rule_set_restricts_egress(set)) {
 		Gantry__FirewallRule *none = PB_NEW(Gantry__FirewallRule, gantry__firewall_rule__init);
 
 		none->id = ++a->s->last_firewall_rule_id;
@@ -370,10 +373,10 @@ void model__firewall_remove_domain(struct model_apply *a, const char *name)
 	for (size_t i = 0; firewall_is_domain_name(name) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
-		if (!has_name(set, name))
+		if (!rule_set_names_domain(set, name))
 			continue;
-		remove_selectors(set, name);
-		drop_domain_rules(a, set, name);
+		remove_firewall_selectors(set, name);
+		drop_domain_firewall_rules(a, set, name);
 		model__log_event(a, WARNING, "firewall", set->name, "firewall-changed",
 				 "rule set %s no longer names %s, which was deleted", set->name, name);
 	}

@@ -14,27 +14,27 @@ struct selectors {
 	size_t n;
 };
 
-static void add_selector(struct selectors *w, char *text, size_t at)
+static void add_firewall_selector(struct selectors *w, char *text, size_t at)
 {
 	w->list = mem_realloc(w->list, mem_grow_array(w->n + 1) * sizeof(*w->list));
 	w->list[w->n++] = (struct selector){text, at};
 }
 
-static int compare_by_text(const void *a, const void *b)
+static int compare_selectors_by_text(const void *a, const void *b)
 {
 	return strcmp(((const struct selector *)a)->text, ((const struct selector *)b)->text);
 }
 
-static void sort_selectors(struct selectors *w)
+static void sort_firewall_selectors(struct selectors *w)
 {
 	if (w->n)
-		qsort(w->list, w->n, sizeof(*w->list), compare_by_text);
+		qsort(w->list, w->n, sizeof(*w->list), compare_selectors_by_text);
 }
 
 /* Both sets and groups have their positions below this. */
 #define POSITIONS (LIMIT_FIREWALL_SETS > LIMIT_FIREWALL_GROUPS ? LIMIT_FIREWALL_SETS : LIMIT_FIREWALL_GROUPS)
 
-static void mark_selector(const struct selectors *w, const char *text, bool marks[POSITIONS])
+static void mark_firewall_selector(const struct selectors *w, const char *text, bool marks[POSITIONS])
 {
 	size_t low = 0, high = w->n;
 
@@ -55,17 +55,17 @@ static void mark_domain_selectors(const struct selectors *w, const Gantry__Domai
 {
 	char selector[LIMIT_NAME_CHARS + 2] = "@";
 
-	mark_selector(w, "@all", marks);
+	mark_firewall_selector(w, "@all", marks);
 	if (*d->spec->name != '@')
-		mark_selector(w, d->spec->name, marks);
+		mark_firewall_selector(w, d->spec->name, marks);
 	for (size_t i = 0; i < d->n_labels; i++) {
 		size_t len = strnlen(d->labels[i], LIMIT_NAME_CHARS);
 
 		*(char *)mempcpy(selector + 1, d->labels[i], len) = '\0';
-		mark_selector(w, selector, marks);
+		mark_firewall_selector(w, selector, marks);
 		for (char *sign; (sign = strrchr(selector, '='));) {
 			*sign = '\0';
-			mark_selector(w, selector, marks);
+			mark_firewall_selector(w, selector, marks);
 		}
 	}
 }
@@ -73,7 +73,8 @@ static void mark_domain_selectors(const struct selectors *w, const Gantry__Domai
 /* ---- the host's domains and their sets ------------------------------------------ */
 
 /* FirewallDomain.sets gets positions in the model for now. */
-static void add_domain(Gantry__FirewallGoals *g, const struct selectors *who, const Gantry__Domain *d, size_t n_sets)
+static void add_firewall_goal_domain(Gantry__FirewallGoals *g, const struct selectors *who, const Gantry__Domain *d,
+				     size_t n_sets)
 {
 	Gantry__FirewallDomain *domain = PB_NEW(Gantry__FirewallDomain, gantry__firewall_domain__init);
 	bool uses[POSITIONS] = {0};
@@ -86,28 +87,28 @@ static void add_domain(Gantry__FirewallGoals *g, const struct selectors *who, co
 	PB_APPEND(g, domains, domain);
 }
 
-static void add_domains(const struct model *m, const Gantry__AgentGoals *goals, Gantry__FirewallGoals *g)
+static void add_firewall_goal_domains(const struct model *m, const Gantry__AgentGoals *goals, Gantry__FirewallGoals *g)
 {
 	size_t n_sets = m->state->n_firewall_sets;
 	struct selectors who = {0};
 
 	for (size_t i = 0; i < n_sets; i++)
 		for (size_t k = 0; k < m->state->firewall_sets[i]->n_who; k++)
-			add_selector(&who, m->state->firewall_sets[i]->who[k], i);
-	sort_selectors(&who);
+			add_firewall_selector(&who, m->state->firewall_sets[i]->who[k], i);
+	sort_firewall_selectors(&who);
 	for (size_t i = 0; i < goals->n_domains; i++)
-		add_domain(g, &who, model_domain_by_uuid(m, goals->domains[i]->spec->uuid), n_sets);
+		add_firewall_goal_domain(g, &who, model_domain_by_uuid(m, goals->domains[i]->spec->uuid), n_sets);
 	/* The source of a migration keeps the tap of its QEMU for a while after COMMIT. */
 	for (size_t i = 0; i < goals->n_migrations; i++) {
 		const Gantry__Domain *d = model_domain_by_uuid(m, goals->migrations[i]->spec->uuid);
 
 		if (!model_str_equal(d->host, goals->host))
-			add_domain(g, &who, d, n_sets);
+			add_firewall_goal_domain(g, &who, d, n_sets);
 	}
 	free(who.list);
 }
 
-static void add_rule_sets(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
+static void add_firewall_rule_sets(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
 {
 	uint32_t position[LIMIT_FIREWALL_SETS];
 	bool used[LIMIT_FIREWALL_SETS] = {0};
@@ -131,7 +132,7 @@ struct addresses {
 	struct buf macs, ips;
 };
 
-static void add_address(struct buf *list, const uint8_t *address, size_t size)
+static void add_firewall_group_address(struct buf *list, const uint8_t *address, size_t size)
 {
 	for (size_t at = 0; at < list->len; at += size)
 		if (memcmp(list->data + at, address, size) == 0)
@@ -139,20 +140,20 @@ static void add_address(struct buf *list, const uint8_t *address, size_t size)
 	buf_append(list, address, size);
 }
 
-static void add_nics(struct addresses *own, const Gantry__DomainSpec *spec)
+static void add_nic_addresses_to_group(struct addresses *own, const Gantry__DomainSpec *spec)
 {
 	uint8_t address[FIREWALL_IP_BYTES];
 
 	for (size_t i = 0; spec && i < spec->n_nics; i++) {
 		if (firewall_mac_parse(spec->nics[i]->mac, address))
-			add_address(&own->macs, address, FIREWALL_MAC_BYTES);
-		for (const char *list = spec->nics[i]->ip; firewall_ip_next(&list, address);)
-			add_address(&own->ips, address, FIREWALL_IP_BYTES);
+			add_firewall_group_address(&own->macs, address, FIREWALL_MAC_BYTES);
+		for (const char *list = spec->nics[i]->ip; firewall_parse_next_nic_ip(&list, address);)
+			add_firewall_group_address(&own->ips, address, FIREWALL_IP_BYTES);
 	}
 }
 
 /* Returns each peer that names domains once. */
-static struct selectors peers_in_use(const Gantry__ClusterModel *s)
+static struct selectors firewall_peers_in_use(const Gantry__ClusterModel *s)
 {
 	struct selectors peers = {0};
 	size_t n = 0;
@@ -160,8 +161,8 @@ static struct selectors peers_in_use(const Gantry__ClusterModel *s)
 	for (size_t i = 0; i < s->n_firewall_sets; i++)
 		for (size_t k = 0; s->firewall_sets[i]->n_who && k < s->firewall_sets[i]->n_rules; k++)
 			if (firewall_is_domain_selector(s->firewall_sets[i]->rules[k]->peer))
-				add_selector(&peers, s->firewall_sets[i]->rules[k]->peer, 0);
-	sort_selectors(&peers);
+				add_firewall_selector(&peers, s->firewall_sets[i]->rules[k]->peer, 0);
+	sort_firewall_selectors(&peers);
 	for (size_t i = 0; i < peers.n; i++) {
 		if (n && model_str_equal(peers.list[n - 1].text, peers.list[i].text))
 			continue;
@@ -182,8 +183,8 @@ static size_t add_to_address_groups(const struct selectors *peers, const Gantry_
 	mark_domain_selectors(peers, d, is_in);
 	if (!memchr(is_in, true, peers->n))
 		return 0;
-	add_nics(&own, d->spec);
-	add_nics(&own, d->change);
+	add_nic_addresses_to_group(&own, d->spec);
+	add_nic_addresses_to_group(&own, d->change);
 	for (size_t i = 0; i < peers->n; i++) {
 		if (!is_in[i])
 			continue;
@@ -196,10 +197,10 @@ static size_t add_to_address_groups(const struct selectors *peers, const Gantry_
 	return n;
 }
 
-static void add_address_groups(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
+static void add_firewall_address_groups(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
 {
 	struct addresses groups[LIMIT_FIREWALL_GROUPS] = {0};
-	struct selectors peers = peers_in_use(s);
+	struct selectors peers = firewall_peers_in_use(s);
 	size_t members = 0;
 
 	/* The agent rejects groups beyond the limit, and reports it. More of them would only make the goals too large.
@@ -222,9 +223,9 @@ void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals)
 	if (!m->state->n_firewall_sets)
 		return;
 	goals->firewall = PB_NEW(Gantry__FirewallGoals, gantry__firewall_goals__init);
-	add_domains(m, goals, goals->firewall);
-	add_rule_sets(m->state, goals->firewall);
-	add_address_groups(m->state, goals->firewall);
+	add_firewall_goal_domains(m, goals, goals->firewall);
+	add_firewall_rule_sets(m->state, goals->firewall);
+	add_firewall_address_groups(m->state, goals->firewall);
 }
 
 void model__goals_of_firewall_free(Gantry__FirewallGoals *view)

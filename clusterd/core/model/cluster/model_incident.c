@@ -3,7 +3,7 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 
 /* The planner also works on a state from a client, which has targets but no NotifyState. */
-static bool is_tracking_enabled(const struct model_apply *a)
+static bool is_incident_tracking_enabled(const struct model_apply *a)
 {
 	return a->s->n_notify_targets && a->s->notify;
 }
@@ -13,7 +13,7 @@ static Gantry__Incident *current_incident(const struct model_apply *a)
 	return a->s->notify ? a->s->notify->incident : NULL;
 }
 
-static Gantry__IncidentHost *find_host(const Gantry__Incident *incident, const char *name)
+static Gantry__IncidentHost *find_incident_host(const Gantry__Incident *incident, const char *name)
 {
 	for (size_t i = 0; incident && i < incident->n_hosts; i++)
 		if (model_str_equal(incident->hosts[i]->name, name))
@@ -21,7 +21,7 @@ static Gantry__IncidentHost *find_host(const Gantry__Incident *incident, const c
 	return NULL;
 }
 
-static Gantry__IncidentDomain *find_domain(const Gantry__Incident *incident, const char *uuid)
+static Gantry__IncidentDomain *find_incident_domain(const Gantry__Incident *incident, const char *uuid)
 {
 	for (size_t i = 0; incident && i < incident->n_domains; i++)
 		if (model_str_equal(incident->domains[i]->uuid, uuid))
@@ -30,7 +30,7 @@ static Gantry__IncidentDomain *find_domain(const Gantry__Incident *incident, con
 }
 
 /* The log's first command of an epoch has no time; it gets that of the last event. Never returns 0. */
-static uint64_t command_time(const struct model_apply *a)
+static uint64_t incident_command_time(const struct model_apply *a)
 {
 	return a->cmd->time_ms ?: (a->s->n_events ? a->s->events[a->s->n_events - 1]->time_ms : 0) ?: 1;
 }
@@ -38,7 +38,7 @@ static uint64_t command_time(const struct model_apply *a)
 /* Begins an incident if there is none, and adds the host unless it is lost in it already. */
 static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char *name)
 {
-	Gantry__IncidentHost *h = find_host(current_incident(a), name);
+	Gantry__IncidentHost *h = find_incident_host(current_incident(a), name);
 	Gantry__Incident *incident;
 
 	if (!current_incident(a))
@@ -56,7 +56,7 @@ static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char 
 		pb_set_string(&h->name, name);
 		PB_APPEND(incident, hosts, h);
 	}
-	h->lost_ms = command_time(a);
+	h->lost_ms = incident_command_time(a);
 	h->dead_ms = h->back_ms = 0;
 	return h;
 }
@@ -69,30 +69,30 @@ static bool is_planned_outage(const Gantry__Host *h)
 
 void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
 {
-	Gantry__IncidentHost *known = find_host(current_incident(a), h->name);
+	Gantry__IncidentHost *known = find_incident_host(current_incident(a), h->name);
 
-	if (!is_tracking_enabled(a))
+	if (!is_incident_tracking_enabled(a))
 		return;
 	if (h->state == HOST(ONLINE) && to != HOST(ONLINE) && !is_planned_outage(h))
 		known = record_host_lost(a, h->name);
 	if (!known || known->back_ms)
 		return;
 	if (to == HOST(DEAD))
-		known->dead_ms = command_time(a);
+		known->dead_ms = incident_command_time(a);
 	else if (to == HOST(ONLINE))
-		known->back_ms = command_time(a);
+		known->back_ms = incident_command_time(a);
 	current_incident(a)->index = a->index;
 }
 
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain(current_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_incident_domain(current_incident(a), d->spec->uuid);
 	Gantry__IncidentHost *h;
 
-	if (!is_tracking_enabled(a) || *d->restore_test_of)
+	if (!is_incident_tracking_enabled(a) || *d->restore_test_of)
 		return;
 	h = record_host_lost(a, d->host);
-	h->dead_ms = command_time(a);
+	h->dead_ms = incident_command_time(a);
 	if (!lost) {
 		if (current_incident(a)->n_domains == LIMIT_DOMAINS)
 			PB_REMOVE(current_incident(a), domains, 0);
@@ -109,11 +109,11 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 
 void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_domain(current_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_incident_domain(current_incident(a), d->spec->uuid);
 
 	if (!lost || lost->runs_ms)
 		return;
-	lost->runs_ms = command_time(a);
+	lost->runs_ms = incident_command_time(a);
 	pb_set_string(&lost->runs_on, d->host);
 	current_incident(a)->index = a->index;
 }

@@ -15,7 +15,7 @@ Gantry__Network *model_network(const struct model *m, const char *name)
 	return NULL;
 }
 
-static bool uses_network(const Gantry__DomainSpec *spec, const char *network)
+static bool spec_uses_network(const Gantry__DomainSpec *spec, const char *network)
 {
 	for (size_t i = 0; spec && i < spec->n_nics; i++)
 		if (model_str_equal(spec->nics[i]->bridge, network))
@@ -28,8 +28,8 @@ static const Gantry__Domain *find_domain_in_network(const struct model *m, const
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (uses_network(d->spec, network) || uses_network(d->change, network) ||
-		    uses_network(d->next_spec, network))
+		if (spec_uses_network(d->spec, network) || spec_uses_network(d->change, network) ||
+		    spec_uses_network(d->next_spec, network))
 			return d;
 	}
 	return NULL;
@@ -62,7 +62,7 @@ static int check_network_conflicts(struct model_apply *a, const Gantry__Network 
 }
 
 /* Domains that name a bridge of the hosts would get a virtual function in its place. */
-static int check_sriov(struct model_apply *a, const Gantry__Network *n)
+static int check_sriov_network(struct model_apply *a, const Gantry__Network *n)
 {
 	const Gantry__Domain *d = find_domain_in_network(a->m, n->name);
 	size_t others = 0;
@@ -80,7 +80,7 @@ static int check_sriov(struct model_apply *a, const Gantry__Network *n)
 }
 
 /* Returns the lowest free number. Hosts remove the devices of a deleted network first. */
-static uint32_t lowest_unused_number(const struct model *m)
+static uint32_t lowest_unused_network_number(const struct model *m)
 {
 	uint32_t number = 1;
 
@@ -110,11 +110,11 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "network '%s': the cluster has %d networks already, which is the limit",
 				     c->network->name, LIMIT_NETWORKS);
-	rc = network_is_sriov(c->network) ? check_sriov(a, c->network) : check_network_conflicts(a, c->network);
+	rc = network_is_sriov(c->network) ? check_sriov_network(a, c->network) : check_network_conflicts(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);
-	n->number = lowest_unused_number(a->m);
+	n->number = lowest_unused_network_number(a->m);
 	pb_set_string(&n->gateway, NULL);
 	while (at < a->s->n_networks && strcmp(a->s->networks[at]->name, n->name) < 0)
 		at++;
@@ -159,7 +159,8 @@ int model__network_gateway(struct model_apply *a, const Gantry__CmdNetworkGatewa
 
 /* ---- addresses ----------------------------------------------------------------- */
 
-static bool has_address(const Gantry__DomainSpec *spec, const char *network, uint32_t address, const Gantry__Nic *but)
+static bool spec_has_ip_address(const Gantry__DomainSpec *spec, const char *network, uint32_t address,
+				const Gantry__Nic *but)
 {
 	for (size_t i = 0; spec && i < spec->n_nics; i++)
 		if (spec->nics[i] != but && model_str_equal(spec->nics[i]->bridge, network) &&
@@ -169,26 +170,26 @@ static bool has_address(const Gantry__DomainSpec *spec, const char *network, uin
 }
 
 /* Returns the domain that has the address, other than this NIC of `spec`, or NULL. */
-static const char *find_address_owner(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
-				      uint32_t address)
+static const char *find_ip_address_owner(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+					 uint32_t address)
 {
-	if (has_address(spec, nic->bridge, address, nic))
+	if (spec_has_ip_address(spec, nic->bridge, address, nic))
 		return spec->name;
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (!model_str_equal(d->spec->uuid, spec->uuid) &&
-		    (has_address(d->spec, nic->bridge, address, NULL) ||
-		     has_address(d->change, nic->bridge, address, NULL) ||
-		     has_address(d->next_spec, nic->bridge, address, NULL)))
+		    (spec_has_ip_address(d->spec, nic->bridge, address, NULL) ||
+		     spec_has_ip_address(d->change, nic->bridge, address, NULL) ||
+		     spec_has_ip_address(d->next_spec, nic->bridge, address, NULL)))
 			return d->spec->name;
 	}
 	return NULL;
 }
 
 /* Protection against foreign VLANs and addresses needs a port with at most one VLAN. */
-static int check_ovs(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
-		     const Gantry__Network *n)
+static int check_ovs_nic(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Nic *nic,
+			 const Gantry__Network *n)
 {
 	if (*nic->ip && *n->trunk)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -203,7 +204,7 @@ static int check_ovs(struct model_apply *a, const Gantry__DomainSpec *spec, cons
 	return 0;
 }
 
-static int mac_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)
+static int check_nic_mac(struct model_apply *a, const Gantry__DomainSpec *spec, size_t nic)
 {
 	const char *mac = spec->nics[nic]->mac;
 
@@ -233,13 +234,13 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 {
 	const Gantry__Nic *interface = spec->nics[nic];
 	const Gantry__Network *n = model_network(a->m, interface->bridge);
-	int rc = mac_check(a, spec, nic);
+	int rc = check_nic_mac(a, spec, nic);
 	struct subnet subnet;
 	const char *owner;
 	uint32_t address;
 
 	if (!rc && n && network_is_ovs(n))
-		return check_ovs(a, spec, interface, n);
+		return check_ovs_nic(a, spec, interface, n);
 	if (rc || !n || !*interface->ip || !subnet_parse(n->subnet, &subnet))
 		return rc;
 	address = ipv4_parse(interface->ip);
@@ -248,14 +249,14 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 				     "domain '%s': ip=%s is not an address for guests in network '%s' (%s); without "
 				     "ip= the cluster assigns one",
 				     spec->name, interface->ip, n->name, n->subnet);
-	owner = find_address_owner(a->m, spec, interface, address);
+	owner = find_ip_address_owner(a->m, spec, interface, address);
 	return owner ? model__refuse(a, STATUS(EXISTS), "domain '%s': the address %s is that of domain '%s'",
 				     spec->name, interface->ip, owner)
 		     : 0;
 }
 
 /* Returns the NIC's previous address in this network, or "". */
-static const char *previous_address(const Gantry__DomainSpec *was, const Gantry__Nic *nic)
+static const char *previous_nic_address(const Gantry__DomainSpec *was, const Gantry__Nic *nic)
 {
 	for (size_t i = 0; was && i < was->n_nics; i++)
 		if (strcasecmp(was->nics[i]->mac, nic->mac) == 0 && model_str_equal(was->nics[i]->bridge, nic->bridge))
@@ -263,7 +264,7 @@ static const char *previous_address(const Gantry__DomainSpec *was, const Gantry_
 	return "";
 }
 
-void model__assign_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
+void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was)
 {
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		Gantry__Nic *nic = spec->nics[i];
@@ -279,11 +280,11 @@ void model__assign_addresses(struct model_apply *a, Gantry__DomainSpec *spec, co
 		/* The gateway's DHCP leases may have changed. */
 		a->m->touched_more = true;
 		if (!*nic->ip)
-			pb_set_string(&nic->ip, previous_address(was, nic));
+			pb_set_string(&nic->ip, previous_nic_address(was, nic));
 		places = subnet.last - subnet.first + 1;
 		at = str_hash(nic->mac) % places;
 		for (uint32_t tries = 0; !*nic->ip && tries < places; tries++, at = (at + 1) % places) {
-			if (find_address_owner(a->m, spec, nic, subnet.first + at))
+			if (find_ip_address_owner(a->m, spec, nic, subnet.first + at))
 				continue;
 			ipv4_to_string(subnet.first + at, text);
 			pb_set_string(&nic->ip, text);

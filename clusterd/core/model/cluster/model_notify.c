@@ -9,7 +9,7 @@ static bool target_awaits_notice(const Gantry__NotifyTarget *t, const Gantry__No
 }
 
 /* Removes the notices that no target waits for, and counts the others. */
-static void prune_outbox(Gantry__ClusterModel *s)
+static void prune_notice_outbox(Gantry__ClusterModel *s)
 {
 	for (size_t k = 0; k < s->n_notify_targets; k++)
 		s->notify_targets[k]->progress->waiting = 0;
@@ -37,7 +37,7 @@ static void prune_outbox(Gantry__ClusterModel *s)
 
 /* ---- targets */
 
-static size_t target_position(const Gantry__ClusterModel *s, const char *name)
+static size_t notify_target_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t at = 0;
 
@@ -81,7 +81,7 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 	if (!a->s->n_notify_targets)
 		reset_notify_state(a->s);
 	t = pb_clone(c->target);
-	notify_target_complete(t);
+	notify_target_derive_fields(t);
 	gantry__notify_progress__free_unpacked(t->progress, NULL);
 	t->progress = was ? pb_clone(was->progress) : PB_NEW(Gantry__NotifyProgress, gantry__notify_progress__init);
 	if (!was)
@@ -89,27 +89,27 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 	text = notify_target_to_string(t);
 	model__log_event(a, INFO, "notification", t->name, was ? "notify-changed" : "notify-added",
 			 "notifications for %s go to %s", t->name, text);
-	size_t at = target_position(a->s, t->name);
+	size_t at = notify_target_position(a->s, t->name);
 	if (was)
 		PB_REMOVE(a->s, notify_targets, at);
 	PB_INSERT(a->s, notify_targets, at, t);
-	prune_outbox(a->s);
+	prune_notice_outbox(a->s);
 	return 0;
 }
 
-static int refuse_unknown_target(struct model_apply *a, const char *name)
+static int refuse_unknown_notify_target(struct model_apply *a, const char *name)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'", name);
 }
 
 int model__notify_delete(struct model_apply *a, const Gantry__CmdNotifyDelete *c)
 {
-	size_t at = target_position(a->s, c->name);
+	size_t at = notify_target_position(a->s, c->name);
 
 	if (!notify_target_find(a->s, c->name))
-		return refuse_unknown_target(a, c->name);
+		return refuse_unknown_notify_target(a, c->name);
 	PB_REMOVE(a->s, notify_targets, at);
-	prune_outbox(a->s);
+	prune_notice_outbox(a->s);
 	if (!a->s->n_notify_targets)
 		reset_notify_state(a->s);
 	model__log_event(a, INFO, "notification", c->name, "notify-deleted", "notification target %s was deleted",
@@ -127,7 +127,7 @@ static void drop_oldest_notice(Gantry__ClusterModel *s)
 	PB_REMOVE(s->notify, outbox, 0);
 }
 
-static void remove_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
+static void remove_reported_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
 {
 	size_t at = notify_finding_index(n->reported, n->n_reported, f);
 
@@ -138,9 +138,9 @@ static void remove_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
 static void record_reported_findings(Gantry__NotifyState *n, const Gantry__CmdNotifyQueue *c)
 {
 	for (size_t i = 0; i < c->n_gone; i++)
-		remove_finding(n, c->gone[i]);
+		remove_reported_finding(n, c->gone[i]);
 	for (size_t i = 0; i < c->n_found; i++) {
-		remove_finding(n, c->found[i]);
+		remove_reported_finding(n, c->found[i]);
 		PB_APPEND(n, reported, pb_clone(c->found[i]));
 		pb_set_string(&n->reported[n->n_reported - 1]->remedy, NULL);
 	}
@@ -171,10 +171,10 @@ int model__notify_queue(struct model_apply *a, const Gantry__CmdNotifyQueue *c)
 	n->last_id++;
 	PB_APPEND(n, outbox, pb_clone(c->notice));
 	n->outbox[n->n_outbox - 1]->time_ms = a->cmd->time_ms;
-	prune_outbox(a->s);
+	prune_notice_outbox(a->s);
 	if (n->n_outbox > LIMIT_NOTIFY_OUTBOX) {
 		drop_oldest_notice(a->s);
-		prune_outbox(a->s);
+		prune_notice_outbox(a->s);
 	}
 	return 0;
 }
@@ -185,7 +185,7 @@ int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 	Gantry__NotifyProgress *p = t ? t->progress : NULL;
 
 	if (!t)
-		return refuse_unknown_target(a, c->target);
+		return refuse_unknown_notify_target(a, c->target);
 	if (c->id <= p->done_id || c->id > a->s->notify->last_id || strlen(c->reason) >= ERR_TEXT_MAX)
 		return model__refuse(a, STATUS(RETRY), "the report on a notice is outdated or too long");
 	if (*c->reason && !p->failing_ms)
@@ -200,6 +200,6 @@ int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 		return 0;
 	p->done_id = c->id;
 	p->sent_ms = a->cmd->time_ms;
-	prune_outbox(a->s);
+	prune_notice_outbox(a->s);
 	return 0;
 }

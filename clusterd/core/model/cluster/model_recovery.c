@@ -14,7 +14,7 @@
  * volumes if they ever continue by themselves. */
 #define GENERATIONS_SKIPPED 1000000
 
-static bool is_survivor(const Gantry__CmdEpochStart *c, uint32_t node_id)
+static bool is_recovery_survivor(const Gantry__CmdEpochStart *c, uint32_t node_id)
 {
 	for (size_t i = 0; i < c->n_voters; i++)
 		if (c->voters[i] == node_id)
@@ -40,7 +40,7 @@ static void raise_generation_floor(Gantry__ClusterModel *s)
 
 /* Needs no feature level: only the survivors apply it, and a host that does not know recoveries never agrees to one
  * (clog_sync.c). */
-void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c)
+void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	Gantry__ClusterModel *s = a->s;
 
@@ -52,7 +52,7 @@ void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		Gantry__Host *h = s->hosts[i];
 
-		if (h->worker || is_survivor(c, h->node_id)) {
+		if (h->worker || is_recovery_survivor(c, h->node_id)) {
 			/* The request was made while other hosts could take over its work. */
 			h->fence_requested = false;
 			continue;
@@ -61,7 +61,7 @@ void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c
 			continue;
 		h->given_up = true;
 		/* No host can wake it: it has to join again. */
-		if (model_is_asleep(h)) {
+		if (model_is_host_asleep(h)) {
 			h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 			h->waking = false;
 		}
@@ -73,11 +73,11 @@ void model__apply_recovery(struct model_apply *a, const Gantry__CmdEpochStart *c
 			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_CONFIRMATION);
 	}
 	for (size_t i = 0; i < s->n_domains; i++)
-		model__raise_generation(a, s->domains[i]);
+		model__raise_domain_generation(a, s->domains[i]);
 	model__replicas_recovered(a);
 }
 
-static bool knows_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)
+static bool is_known_quorum_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)
 {
 	for (size_t i = 0; i < s->n_recoveries_ms; i++)
 		if (s->recoveries_ms[i] == recovery_ms)
@@ -85,12 +85,12 @@ static bool knows_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)
 	return !recovery_ms;
 }
 
-uint64_t model_last_recovery(const struct model *m)
+uint64_t model_last_quorum_recovery(const struct model *m)
 {
 	return m->state->n_recoveries_ms ? m->state->recoveries_ms[m->state->n_recoveries_ms - 1] : 0;
 }
 
-bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request)
+bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request)
 {
 	const Gantry__Host *h = model_host_by_node(m, request->node_id);
 
@@ -101,7 +101,7 @@ bool model_is_demoted(const struct model *m, const Gantry__CtlMembershipCheck *r
 bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
 	const Gantry__Host *h = model_host_by_node(m, request->node_id);
-	bool old = request->recovery_ms != model_last_recovery(m);
+	bool old = request->recovery_ms != model_last_quorum_recovery(m);
 
 	/* Ids are never reused, except those that only lost hosts knew. The name in the asking host's host.yaml may be
 	 * wrong. */
@@ -109,7 +109,8 @@ bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCh
 		return false;
 	/* The asking host is out only if we know all that it knows. With a recovery that is unknown here it belongs to
 	 * a different cluster. */
-	if (old ? !knows_recovery(m->state, request->recovery_ms) : m->state->applied_index < request->commit_index)
+	if (old ? !is_known_quorum_recovery(m->state, request->recovery_ms)
+		: m->state->applied_index < request->commit_index)
 		return false;
 	if (old)
 		buf_printf(why, "cluster %s was recovered without host %s, whose log is of the past now",

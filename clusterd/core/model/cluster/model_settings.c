@@ -10,7 +10,7 @@
 #define KEY(x) GANTRY__SETTING_KEY__SETTING_##x
 #define DIRECT GANTRY__DATA_PLANE__DATA_PLANE_DIRECT
 
-static int refuse_direct(struct model_apply *a)
+static int refuse_unencrypted_migration(struct model_apply *a)
 {
 	return model__refuse(
 		a, STATUS(CONSTRAINT),
@@ -21,7 +21,7 @@ static int refuse_direct(struct model_apply *a)
 }
 
 /* A name of a domain that was deleted meanwhile is harmless. */
-static bool is_known(const struct model_apply *a, const char *who)
+static bool is_known_domain_selector(const struct model_apply *a, const char *who)
 {
 	for (size_t i = 0; i < a->s->n_settings; i++)
 		if (pb_strings_contain(a->s->settings[i]->names, a->s->settings[i]->n_names, who))
@@ -29,16 +29,16 @@ static bool is_known(const struct model_apply *a, const char *who)
 	return who[0] == '@' || model__domain_by_name(a->m, who);
 }
 
-static int check_settings(struct model_apply *a, const Gantry__Setting *s)
+static int check_cluster_settings(struct model_apply *a, const Gantry__Setting *s)
 {
 	struct err err = {0};
 
 	if (settings_check(s, model_feature_level(a->m), &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	for (size_t i = 0; i < s->n_names; i++)
-		if (!is_known(a, s->names[i]))
+		if (!is_known_domain_selector(a, s->names[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "%s: no domain '%s'; see 'clusterctl list'",
-					     settings_name(s->key), s->names[i]);
+					     settings_key_name(s->key), s->names[i]);
 	return 0;
 }
 
@@ -59,16 +59,16 @@ int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
 	if (!c->n_settings)
 		return model__refuse(a, STATUS(BAD_DATA), "no setting of the cluster is named");
 	for (size_t i = 0; !rc && i < c->n_settings; i++)
-		rc = check_settings(a, c->settings[i]);
+		rc = check_cluster_settings(a, c->settings[i]);
 	if (!rc && new_setting_value(a, c, KEY(MIGRATION_PLANE)) == DIRECT &&
 	    !new_setting_value(a, c, KEY(MIGRATION_TRUSTED)))
-		rc = refuse_direct(a);
+		rc = refuse_unencrypted_migration(a);
 	if (rc)
 		return rc;
 	for (size_t i = 0; i < c->n_settings; i++) {
 		settings_put(a->s, pb_clone(c->settings[i]));
 		_cleanup_free_ char *text = settings_to_string(a->s, c->settings[i]->key);
-		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_name(c->settings[i]->key), text);
+		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_key_name(c->settings[i]->key), text);
 	}
 	a->migrations_changed = true;
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "cluster-set", "%s", buf_str(&done));

@@ -24,11 +24,11 @@ struct need {
 
 static struct need device_requirement(const struct model *m, const Gantry__DomainSpec *spec, bool usb, const char *item)
 {
-	struct need n = {.item = item, .name = item, .usb = usb, .by_address = !device_is_name(item)};
+	struct need n = {.item = item, .name = item, .usb = usb, .by_address = !device_name_is_valid(item)};
 	const Gantry__Device *named = device_find_by_name(m->state, item);
 
 	if (n.by_address) {
-		n.match = device_item_to_match(usb ? DEVICE(USB) : DEVICE(PCI), item);
+		n.match = device_passthrough_to_match(usb ? DEVICE(USB) : DEVICE(PCI), item);
 		snprintf(n.match.host, sizeof(n.match.host), "%s", spec->device_host);
 	} else {
 		n.unknown = !named || device_match_parse(named->match, &n.match, NULL) < 0;
@@ -51,7 +51,8 @@ static const Gantry__Network *find_sriov_network(const struct model *m, const Ga
 	return n && network_is_sriov(n) ? n : NULL;
 }
 
-static size_t list_requirements(const struct model *m, const Gantry__DomainSpec *spec, struct need ret[NEEDS_MAX])
+static size_t list_device_requirements(const struct model *m, const Gantry__DomainSpec *spec,
+				       struct need ret[NEEDS_MAX])
 {
 	size_t n = 0;
 
@@ -65,7 +66,7 @@ static size_t list_requirements(const struct model *m, const Gantry__DomainSpec 
 	return n;
 }
 
-bool devices_needed(const struct model *m, const Gantry__DomainSpec *spec)
+bool devices_needed_by_spec(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (find_sriov_network(m, spec, i))
@@ -81,10 +82,10 @@ static const char *unsupported_sriov_option(const Gantry__Nic *nic)
 	return *nic->vlan ? "vlan" : *nic->script ? "script" : *nic->ifname ? "vifname" : NULL;
 }
 
-static bool describe_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
+static bool describe_device_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	struct need needs[NEEDS_MAX];
-	size_t n = list_requirements(m, spec, needs);
+	size_t n = list_device_requirements(m, spec, needs);
 
 	if (n > LIMIT_DOMAIN_DEVICES)
 		return snprintf(buf, size, "it would have %zu devices of its host; the limit is %d", n,
@@ -114,7 +115,7 @@ static bool describe_spec_error(const struct model *m, const Gantry__DomainSpec 
 
 const char *devices_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
-	return devices_needed(m, spec) && describe_spec_error(m, spec, buf, size) ? buf : NULL;
+	return devices_needed_by_spec(m, spec) && describe_device_spec_error(m, spec, buf, size) ? buf : NULL;
 }
 
 /* ---- what is free ---- */
@@ -130,7 +131,7 @@ struct stock {
 };
 
 /* m NULL: as if no other domain ran there. but: the uuid of a domain that does not count. */
-static struct stock host_inventory(const struct model *m, const Gantry__Host *h, const char *but)
+static struct stock host_device_inventory(const struct model *m, const Gantry__Host *h, const char *but)
 {
 	static const Gantry__HostFacts nothing = GANTRY__HOST_FACTS__INIT;
 	struct stock s = {.host = h, .facts = h->facts ? h->facts : &nothing, .own = GANTRY__DOMAIN_SPEC__INIT};
@@ -145,7 +146,7 @@ static struct stock host_inventory(const struct model *m, const Gantry__Host *h,
 	return s;
 }
 
-static void inventory_free(struct stock *s)
+static void device_inventory_free(struct stock *s)
 {
 	device_clear_assigned(&s->own);
 	free(s->own.held);
@@ -183,8 +184,8 @@ static bool is_device_free(const struct stock *s, const struct need *need, const
 
 /* Returns whether the guest gets `other` together with `d`: a name stands for the whole IOMMU group, an address for the
  * functions that it names. */
-static bool is_assigned_together(const struct stock *s, const struct need *need, const Gantry__HostDevice *d,
-				 const Gantry__HostDevice *other)
+static bool is_device_assigned_together(const struct stock *s, const struct need *need, const Gantry__HostDevice *d,
+					const Gantry__HostDevice *other)
 {
 	if (other == d || d->kind != DEVICE(PCI) || other->kind != DEVICE(PCI) || need->network)
 		return false;
@@ -193,7 +194,7 @@ static bool is_assigned_together(const struct stock *s, const struct need *need,
 }
 
 /* Adds the device to what is chosen, if it and all that comes along is free. */
-static bool claim_device(struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static bool claim_host_device(struct stock *s, const struct need *need, const Gantry__HostDevice *d)
 {
 	Gantry__HeldDevice *held;
 	bool ok = true;
@@ -205,7 +206,7 @@ static bool claim_device(struct stock *s, const struct need *need, const Gantry_
 	for (size_t i = 0; i < s->facts->n_devices; i++) {
 		const Gantry__HostDevice *other = s->facts->devices[i];
 
-		if (!is_assigned_together(s, need, d, other))
+		if (!is_device_assigned_together(s, need, d, other))
 			continue;
 		ok = ok && is_device_free(s, need, other);
 		if (held->n_addresses < DEVICE_FUNCTIONS)
@@ -225,12 +226,12 @@ static bool claim_device(struct stock *s, const struct need *need, const Gantry_
 }
 
 /* Chooses a device for each need. Depth: at most LIMIT_DOMAIN_DEVICES. */
-static bool choose_devices(struct stock *s, const struct need *needs, size_t n)
+static bool choose_passthrough_devices(struct stock *s, const struct need *needs, size_t n)
 {
 	for (size_t i = 0; n && i < s->facts->n_devices && s->tries < TRIES_MAX; i++) {
-		if (!claim_device(s, needs, s->facts->devices[i]))
+		if (!claim_host_device(s, needs, s->facts->devices[i]))
 			continue;
-		if (choose_devices(s, needs + 1, n - 1))
+		if (choose_passthrough_devices(s, needs + 1, n - 1))
 			return true;
 		PB_REMOVE(&s->own, held, s->own.n_held - 1);
 		s->tries++;
@@ -241,7 +242,7 @@ static bool choose_devices(struct stock *s, const struct need *needs, size_t n)
 static bool claim_any_device(struct stock *s, const struct need *need)
 {
 	s->tries = 0;
-	return choose_devices(s, need, 1);
+	return choose_passthrough_devices(s, need, 1);
 }
 
 /* Names the first need that cannot be met, and why. */
@@ -286,16 +287,16 @@ static const char *missing_device_reason(const struct model *m, bool others, con
 	size_t n;
 	bool ok;
 
-	if (!devices_needed(m, spec))
+	if (!devices_needed_by_spec(m, spec))
 		return NULL;
-	if (describe_spec_error(m, spec, buf, size))
+	if (describe_device_spec_error(m, spec, buf, size))
 		return buf;
-	n = list_requirements(m, spec, needs);
-	s = host_inventory(others ? m : NULL, h, spec->uuid);
-	ok = choose_devices(&s, needs, n);
+	n = list_device_requirements(m, spec, needs);
+	s = host_device_inventory(others ? m : NULL, h, spec->uuid);
+	ok = choose_passthrough_devices(&s, needs, n);
 	if (!ok)
 		describe_missing_device(&s, needs, n, buf, size);
-	inventory_free(&s);
+	device_inventory_free(&s);
 	return ok ? NULL : buf;
 }
 
@@ -330,7 +331,7 @@ static size_t keep_assigned_devices(struct stock *s, const Gantry__DomainSpec *s
 }
 
 /* Returns false if a device finds no slot. */
-static bool assign_slots(Gantry__DomainSpec *own, uint32_t ports)
+static bool assign_device_slots(Gantry__DomainSpec *own, uint32_t ports)
 {
 	uint32_t taken = 0, slot = 0;
 
@@ -352,30 +353,30 @@ const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry_
 			   char *buf, size_t size)
 {
 	struct need needs[NEEDS_MAX];
-	size_t n = list_requirements(m, spec, needs);
+	size_t n = list_device_requirements(m, spec, needs);
 	const char *why = NULL;
-	struct stock s = host_inventory(n ? m : NULL, h, spec->uuid);
+	struct stock s = host_device_inventory(n ? m : NULL, h, spec->uuid);
 
 	if (boots)
 		spec->device_ports = n < DEVICE_PORTS ? (uint32_t)n : DEVICE_PORTS;
 	n = keep_assigned_devices(&s, spec, needs, n);
-	if (!choose_devices(&s, needs, n)) {
+	if (!choose_passthrough_devices(&s, needs, n)) {
 		describe_missing_device(&s, needs, n, buf, size);
 		why = buf;
-	} else if (!assign_slots(&s.own, spec->device_ports)) {
+	} else if (!assign_device_slots(&s.own, spec->device_ports)) {
 		why = "the guest has no free slot: attach the device while the domain is stopped";
 	}
 	device_clear_assigned(spec);
 	for (size_t k = 0; !why && k < s.own.n_held; k++)
 		PB_APPEND(spec, held, pb_clone(s.own.held[k]));
-	inventory_free(&s);
+	device_inventory_free(&s);
 	return why;
 }
 
 /* ---- for the planner ---- */
 
 /* Returns the i-th SR-IOV network, or NULL. */
-static const Gantry__Network *sriov_at(const struct model *m, size_t i)
+static const Gantry__Network *sriov_network_at(const struct model *m, size_t i)
 {
 	for (size_t k = 0; k < m->state->n_networks; k++)
 		if (network_is_sriov(m->state->networks[k]) && !i--)
@@ -385,7 +386,7 @@ static const Gantry__Network *sriov_at(const struct model *m, size_t i)
 
 const char *devices_kind_name(const struct model *m, size_t kind)
 {
-	const Gantry__Network *n = kind < LIMIT_DEVICE_NAMES ? NULL : sriov_at(m, kind - LIMIT_DEVICE_NAMES);
+	const Gantry__Network *n = kind < LIMIT_DEVICE_NAMES ? NULL : sriov_network_at(m, kind - LIMIT_DEVICE_NAMES);
 
 	return kind < m->state->n_devices ? m->state->devices[kind]->name : n ? n->name : NULL;
 }
@@ -395,17 +396,17 @@ static size_t device_kind_index(const struct model *m, const struct need *need)
 {
 	size_t i = 0;
 
-	while (need->network && strcmp(sriov_at(m, i)->bridge, need->network->bridge))
+	while (need->network && strcmp(sriov_network_at(m, i)->bridge, need->network->bridge))
 		i++;
 	while (!need->network && strcmp(m->state->devices[i]->name, need->name))
 		i++;
 	return need->network ? LIMIT_DEVICE_NAMES + i : i;
 }
 
-size_t devices_kinds(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES])
+size_t devices_kinds_of_spec(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES])
 {
 	struct need needs[NEEDS_MAX];
-	size_t all = list_requirements(m, spec, needs), n = 0;
+	size_t all = list_device_requirements(m, spec, needs), n = 0;
 
 	for (size_t i = 0; i < all && n < LIMIT_DOMAIN_DEVICES; i++)
 		if (!needs[i].by_address && !needs[i].unknown)
@@ -418,7 +419,7 @@ static uint16_t count_free_devices(struct stock *s, struct need need)
 	uint16_t n;
 
 	for (size_t i = 0; i < s->facts->n_devices; i++)
-		while (s->own.n_held < LIMIT_HOST_DEVICES && claim_device(s, &need, s->facts->devices[i]))
+		while (s->own.n_held < LIMIT_HOST_DEVICES && claim_host_device(s, &need, s->facts->devices[i]))
 			;
 	n = (uint16_t)s->own.n_held;
 	device_clear_assigned(&s->own);
@@ -427,11 +428,11 @@ static uint16_t count_free_devices(struct stock *s, struct need need)
 
 void devices_count_free(const struct model *m, const Gantry__Host *h, uint16_t ret[DEVICES_KINDS])
 {
-	struct stock s = host_inventory(m, h, "");
+	struct stock s = host_device_inventory(m, h, "");
 
 	for (size_t i = 0; i < m->state->n_devices; i++)
 		ret[i] = count_free_devices(&s, device_requirement(m, &s.own, false, m->state->devices[i]->name));
-	for (size_t i = 0; sriov_at(m, i); i++)
-		ret[LIMIT_DEVICE_NAMES + i] = count_free_devices(&s, sriov_requirement(sriov_at(m, i), ""));
-	inventory_free(&s);
+	for (size_t i = 0; sriov_network_at(m, i); i++)
+		ret[LIMIT_DEVICE_NAMES + i] = count_free_devices(&s, sriov_requirement(sriov_network_at(m, i), ""));
+	device_inventory_free(&s);
 }

@@ -8,7 +8,7 @@
 #define DEVICES_KINDS (LIMIT_DEVICE_NAMES + LIMIT_SRIOV_NETWORKS)
 
 /* Returns whether the specification needs any device of its host, or a virtual function. */
-bool devices_needed(const struct model *m, const Gantry__DomainSpec *spec);
+bool devices_needed_by_spec(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns why no host can give it its devices, whatever that host has, or NULL. buf holds the text. */
 const char *devices_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size);
 /* Returns why the host could not give it its devices even if no other domain had any, or NULL. */
@@ -23,7 +23,7 @@ const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry_
 			   char *buf, size_t size);
 
 /* Writes the kind of each device that the specification needs, except those with an address. Returns their number. */
-size_t devices_kinds(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES]);
+size_t devices_kinds_of_spec(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES]);
 /* Counts the free devices of each kind on the host. */
 void devices_count_free(const struct model *m, const Gantry__Host *h, uint16_t ret[DEVICES_KINDS]);
 /* Returns the name of a kind, or NULL if there is no such kind. */

@@ -90,7 +90,7 @@ bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task)
 	return task && task->with_host && !*d->host;
 }
 
-void model__cancel_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
+void model__cancel_domain_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
 {
 	model__task_end(a, task, TASK(CANCELLED), why);
 	d->goal = GOAL(STOPPED);
@@ -125,7 +125,7 @@ void model__reset_host_death_count(Gantry__Domain *d)
 	d->deaths = NULL;
 }
 
-void model__raise_generation(struct model_apply *a, Gantry__Domain *d)
+void model__raise_domain_generation(struct model_apply *a, Gantry__Domain *d)
 {
 	if (*d->host || d->arriving || d->generation >= a->s->generation_floor)
 		return;

@@ -32,25 +32,25 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 	d->up_since_ms = 0;
 	model__domain_transition(a, d, to, "", d->generation, why);
 	d->disks_only = false;
-	model__raise_generation(a, d);
+	model__raise_domain_generation(a, d);
 	model__apply_pending_edits(a, d);
 }
 
 /* ---- the end of a run ------------------------------------------------------- */
 
 /* Returns whether the task continues until the domain runs, even if a start fails. */
-static bool awaits_start(const Gantry__Task *task)
+static bool task_awaits_domain_start(const Gantry__Task *task)
 {
 	return task->on_disks ||
 	       (model__task_done_in_state(task, DOM(PAUSED)) && model__task_done_in_state(task, DOM(RUNNING)));
 }
 
 /* Fails the domain's task, unless it is one that starts the domain. */
-static void fail_other_task(struct model_apply *a, Gantry__Domain *d, bool starts_go_on, const struct why *why)
+static void fail_non_start_task(struct model_apply *a, Gantry__Domain *d, bool starts_go_on, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (!task || (starts_go_on && awaits_start(task)))
+	if (!task || (starts_go_on && task_awaits_domain_start(task)))
 		return;
 	if (task->kind == KIND(MIGRATE))
 		model__log_event(a, ERROR, "domain", d->spec->name, "migration-failed", "task %llu, %s to %s: %s",
@@ -59,19 +59,20 @@ static void fail_other_task(struct model_apply *a, Gantry__Domain *d, bool start
 }
 
 /* Stops the domain until a user starts it again. */
-static void stop_without_restart(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
-				 const struct why *why, const char *confirmation)
+static void stop_domain_without_restart(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
+					const struct why *why, const char *confirmation)
 {
-	fail_other_task(a, d, false, why);
+	fail_non_start_task(a, d, false, why);
 	d->goal = GOAL(STOPPED);
 	model__domain_clear_owner(a, d, to, why, confirmation);
 }
 
-static void stop_for_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
+static void stop_domain_for_restart(struct model_apply *a, Gantry__Domain *d, const struct why *why,
+				    const char *confirmation)
 {
 	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
-	fail_other_task(a, d, true, why);
+	fail_non_start_task(a, d, true, why);
 	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	/* The domain will be paused again after its start. */
 	if (paused)
@@ -85,10 +86,10 @@ static void stop_for_restart(struct model_apply *a, Gantry__Domain *d, const str
 
 /* Returns why the domain ended. Its agent reports only that it was powered off, which is also the end of a save or of a
  * shutdown that took too long. */
-static const struct why *stop_reason(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
-				     const struct why *reported)
+static const struct why *domain_stop_reason(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
+					    const struct why *reported)
 {
-	bool waits = d->ha || d->spec->autostart || model_image_saved(a->m, d);
+	bool waits = d->ha || d->spec->autostart || model_saved_image_of_domain(a->m, d);
 
 	if (d->ended_by_host)
 		return waits ? WHY(a, HOST_DRAINED_WAITS, d->host) : WHY(a, HOST_DRAINED, d->host);
@@ -99,11 +100,11 @@ static const struct why *stop_reason(struct model_apply *a, const Gantry__Domain
 	return reported;
 }
 
-static void on_requested_stop(struct model_apply *a, Gantry__Domain *d, const struct why *reported,
-			      const char *confirmation)
+static void on_requested_domain_stop(struct model_apply *a, Gantry__Domain *d, const struct why *reported,
+				     const char *confirmation)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
-	const struct why *why = stop_reason(a, d, task, reported);
+	const struct why *why = domain_stop_reason(a, d, task, reported);
 	bool goes_on = task && !task->on_disks && a->kinds[task->kind].stopped,
 	     done = task && (model__task_done_in_state(task, DOM(STOPPED)) || task->disks_done);
 
@@ -126,7 +127,8 @@ static const struct why *no_restart_reason(struct model_apply *a, const Gantry__
 
 /* Restarts the domain by its policy: so many times in a row on one host, as many on others, then no more. A
  * sufficiently long run resets the count. */
-static void restart_by_policy(struct model_apply *a, Gantry__Domain *d, const struct why *why, const char *confirmation)
+static void restart_domain_by_policy(struct model_apply *a, Gantry__Domain *d, const struct why *why,
+				     const char *confirmation)
 {
 	if (d->state != DOM(STARTING) && a->cmd->time_ms >= d->state_since_ms + LIMIT_RESTART_STEADY_MS) {
 		d->restart_failures = 0;
@@ -137,15 +139,15 @@ static void restart_by_policy(struct model_apply *a, Gantry__Domain *d, const st
 	if (d->restart_failures == d->policy->restarts + 1)
 		pb_set_string(&d->crashed_on, d->host);
 	if (d->restart_failures <= 2 * d->policy->restarts) {
-		stop_for_restart(a, d, why, confirmation);
+		stop_domain_for_restart(a, d, why, confirmation);
 		return;
 	}
 	why = no_restart_reason(a, d, why);
-	stop_without_restart(a, d, DOM(FAILED), why, confirmation);
+	stop_domain_without_restart(a, d, DOM(FAILED), why, confirmation);
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s", why->text);
 }
 
-static bool action_restarts(Gantry__LifecycleAction action, bool by_default)
+static bool lifecycle_action_restarts(Gantry__LifecycleAction action, bool by_default)
 {
 	switch (action) {
 	case GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DEFAULT:
@@ -164,11 +166,11 @@ static bool action_restarts(Gantry__LifecycleAction action, bool by_default)
 static void on_domain_crashed(struct model_apply *a, Gantry__Domain *d, Gantry__LifecycleAction action,
 			      const struct why *why, const char *confirmation)
 {
-	if (action_restarts(action, d->ha)) {
-		restart_by_policy(a, d, why, confirmation);
+	if (lifecycle_action_restarts(action, d->ha)) {
+		restart_domain_by_policy(a, d, why, confirmation);
 		return;
 	}
-	stop_without_restart(a, d, DOM(CRASHED), why, confirmation);
+	stop_domain_without_restart(a, d, DOM(CRASHED), why, confirmation);
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-crashed", "%s", why->text);
 }
 
@@ -179,42 +181,44 @@ static void on_domain_evicted(struct model_apply *a, Gantry__Domain *d, const ch
 
 	/* The leader evicts only HA domains and those with devices; this one has lost its memory (model_migrate.c). */
 	if (!d->ha && !d->spec->n_held) {
-		stop_without_restart(a, d, DOM(CRASHED), why, confirmation);
+		stop_domain_without_restart(a, d, DOM(CRASHED), why, confirmation);
 		model__log_event(a, ERROR, "domain", d->spec->name, "domain-crashed",
 				 "%s; it is not HA: start it by hand", why->text);
 		return;
 	}
-	fail_other_task(a, d, true, why);
+	fail_non_start_task(a, d, true, why);
 	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-restarting",
 			 "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
 }
 
-static void on_stopped_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
-				const char *confirmation)
+static void on_domain_stopped_by_guest(struct model_apply *a, Gantry__Domain *d, bool reboot, const char *reported,
+				       const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, GUEST_ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, GUEST_SHUT_DOWN, d->spec->name, d->host);
 
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-shutdown", "%s", why->text);
-	if (reboot ? action_restarts(d->spec->on_reboot, true) : action_restarts(d->spec->on_poweroff, false))
-		restart_by_policy(a, d, why, confirmation);
+	if (reboot ? lifecycle_action_restarts(d->spec->on_reboot, true)
+		   : lifecycle_action_restarts(d->spec->on_poweroff, false))
+		restart_domain_by_policy(a, d, why, confirmation);
 	else
-		stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
+		stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
 }
 
 /* The host ended the domain (self-fence or restart), not its guest or a user. */
-static void on_stopped_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
+static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, const char *reported,
+				      const char *confirmation)
 {
 	const struct why *why = *reported ? WHY(a, ENDED, d->spec->name, d->host, reported)
 					  : WHY(a, ENDED_BY_HOST, d->spec->name, d->host);
 	const Gantry__Host *h;
 
 	if (d->ha) {
-		stop_for_restart(a, d, why, confirmation);
+		stop_domain_for_restart(a, d, why, confirmation);
 		return;
 	}
-	stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
+	stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
 	d->ended_by_host = true;
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->text);
 	h = model_host(a->m, d->last_host);
@@ -224,7 +228,7 @@ static void on_stopped_by_host(struct model_apply *a, Gantry__Domain *d, const c
 
 /* No host could start the domain. A start that a user has just requested fails; HA domains that ran before are tried
  * again from time to time by the manager. */
-static void give_up_start(struct model_apply *a, Gantry__Domain *d, const struct why *why)
+static void give_up_domain_start(struct model_apply *a, Gantry__Domain *d, const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
@@ -236,7 +240,8 @@ static void give_up_start(struct model_apply *a, Gantry__Domain *d, const struct
 			 d->goal == GOAL(STOPPED) ? "" : "; it is tried again later");
 }
 
-static void on_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported, const char *confirmation)
+static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, const char *reported,
+				   const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	/* A damaged image is damaged on every host; the domain remains saved. */
@@ -249,7 +254,7 @@ static void on_start_failed(struct model_apply *a, Gantry__Domain *d, const char
 		why = WHY_AND(a, why, DISCARD_INSTEAD, d->spec->name);
 	d->start_failures++;
 	pb_set_string(&d->failed_on, d->host);
-	fail_other_task(a, d, true, why);
+	fail_non_start_task(a, d, true, why);
 	if (d->start_failures < LIMIT_START_TRIES && !bound) {
 		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-start-failed",
@@ -257,16 +262,16 @@ static void on_start_failed(struct model_apply *a, Gantry__Domain *d, const char
 		return;
 	}
 	model__domain_clear_owner(a, d, restoring || on_disks ? DOM(STOPPED) : DOM(FAILED), why, confirmation);
-	give_up_start(a, d, why);
+	give_up_domain_start(a, d, why);
 }
 
 /* The owner no longer runs the domain. Returns true if another cluster may run it: it is then stopped without any
  * restart, and its task stays (docs/internals/peers.md). */
-static bool handle_stop_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
+static bool handle_domain_stop_in_doubt(struct model_apply *a, Gantry__Domain *d, const char *confirmation)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
-	if (!peer_in_doubt(task) || MUTANT(doubt_ends_with_guest))
+	if (!peer_migration_in_doubt(task) || MUTANT(doubt_ends_with_guest))
 		return false;
 	d->goal = GOAL(STOPPED);
 	model__domain_clear_owner(a, d, DOM(STOPPED), WHY(a, IN_DOUBT, d->spec->name, task->remote->peer, confirmation),
@@ -287,7 +292,7 @@ static void quarantine_domain(struct model_apply *a, Gantry__Domain *d, const ch
 	why = WHY(a, QUARANTINED, buf_str(&hosts), d->spec->name);
 	buf_free(&hosts);
 	d->quarantined = true;
-	stop_without_restart(a, d, DOM(FAILED), why, confirmation);
+	stop_domain_without_restart(a, d, DOM(FAILED), why, confirmation);
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-quarantined", "%s: %s", d->spec->name, why->text);
 }
 
@@ -314,7 +319,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	const char *confirmation = why->text;
 	char host[LIMIT_NAME_CHARS + 1];
 
-	if (handle_stop_in_doubt(a, d, confirmation))
+	if (handle_domain_stop_in_doubt(a, d, confirmation))
 		return;
 	snprintf(host, sizeof(host), "%s", d->host);
 	/* The guest had ended and only its memory was kept. */
@@ -323,14 +328,14 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 	if (d->goal != GOAL(STOPPED))
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
-		on_requested_stop(a, d, why, confirmation);
+		on_requested_domain_stop(a, d, why, confirmation);
 	} else if (d->ha && model__count_host_death(a, d)) {
 		quarantine_domain(a, d, confirmation);
 	} else if (d->ha || model_task_starts_domain(task)) {
 		/* The image with its memory, or its disks, can be used by any other host. */
 		if (task && (task->kind == KIND(RESTORE) || task->on_disks))
 			pb_set_string(&task->destination, NULL);
-		fail_other_task(a, d, true, why);
+		fail_non_start_task(a, d, true, why);
 		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-lost",
 				 "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
@@ -341,7 +346,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		}
 	} else {
 		why = d->spec->autostart ? WHY_AND(a, why, WAITS_FOR_HOST) : WHY_AND(a, why, NOT_HA);
-		stop_without_restart(a, d, DOM(STOPPED), why, confirmation);
+		stop_domain_without_restart(a, d, DOM(STOPPED), why, confirmation);
 		d->ended_by_host = true;
 		model__log_event(a, ERROR, "domain", d->spec->name, "domain-lost", "%s was lost: %s", d->spec->name,
 				 why->text);
@@ -351,7 +356,8 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 /* ---- commands of the leader --------------------------------------------------- */
 
 /* decided_at: the domain's generation at the time of the leader's decision. */
-static int check_decision_current(struct model_apply *a, const Gantry__Domain *d, const char *uuid, uint64_t decided_at)
+static int check_leader_decision_current(struct model_apply *a, const Gantry__Domain *d, const char *uuid,
+					 uint64_t decided_at)
 {
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", uuid);
@@ -373,7 +379,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	const char *obstacle;
 	char text[256];
 	bool disks_only;
-	int rc = check_decision_current(a, d, c->uuid, c->generation - 1);
+	int rc = check_leader_decision_current(a, d, c->uuid, c->generation - 1);
 
 	if (rc)
 		return rc;
@@ -402,7 +408,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
 		if (!model_image_to_restore(a->m, d)) {
 			d->spec->spare_vcpu = d->spec->xenstore_port = true;
-			d->spec->nic_queues = spec_queues_at_boot(d->spec);
+			d->spec->nic_queues = spec_nic_queues_at_boot(d->spec);
 		}
 		devices_assign(a->m, h, d->spec, !model_image_to_restore(a->m, d), text, sizeof(text));
 	}
@@ -421,7 +427,7 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__Task *task;
 	const struct why *why;
-	int rc = check_decision_current(a, d, c->uuid, c->generation);
+	int rc = check_leader_decision_current(a, d, c->uuid, c->generation);
 
 	if (rc)
 		return rc;
@@ -433,7 +439,7 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 		if (!d->start_failures)
 			d->goal = GOAL(STOPPED);
 		model__domain_transition(a, d, DOM(FAILED), "", d->generation, why);
-		give_up_start(a, d, why);
+		give_up_domain_start(a, d, why);
 		return 0;
 	}
 	if (model_str_equal(d->reason, c->reason))
@@ -450,7 +456,7 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 
 /* ---- reports of the owner --------------------------------------------------------- */
 
-static void on_reported_ready(struct model_apply *a, Gantry__Domain *d)
+static void on_domain_reported_ready(struct model_apply *a, Gantry__Domain *d)
 {
 	if (d->ready)
 		return;
@@ -460,7 +466,7 @@ static void on_reported_ready(struct model_apply *a, Gantry__Domain *d)
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-ready", "%s is ready", d->spec->name);
 }
 
-static void on_reported_stalled(struct model_apply *a, Gantry__Domain *d, bool still, const char *reason)
+static void on_domain_reported_stalled(struct model_apply *a, Gantry__Domain *d, bool still, const char *reason)
 {
 	if (still && !d->still)
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-stands-still", "%s on %s: %s",
@@ -468,7 +474,7 @@ static void on_reported_stalled(struct model_apply *a, Gantry__Domain *d, bool s
 	d->still = still;
 }
 
-static void log_pause_event(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void log_domain_pause_event(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	const char *name = d->spec->name;
 
@@ -479,7 +485,7 @@ static void log_pause_event(struct model_apply *a, const Gantry__Domain *d, cons
 				 "%s is paused%s%s", name, *c->reason ? ": " : "", c->reason);
 }
 
-static void on_reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	Gantry__DomainState from = d->state, to = c->state;
@@ -499,13 +505,13 @@ static void on_reported_alive(struct model_apply *a, Gantry__Domain *d, const Ga
 		model__log_event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
 		model__incident_domain_runs(a, d);
 		model__image_started(a, d);
-		if (task && awaits_start(task)) {
+		if (task && task_awaits_domain_start(task)) {
 			pb_set_string(&task->destination, d->host);
 			model__task_end(a, task, TASK(DONE), NULL);
 			task = NULL;
 		}
 	} else if (to == DOM(PAUSED) && (from != to || other_reason)) {
-		log_pause_event(a, d, c);
+		log_domain_pause_event(a, d, c);
 	} else if (from != to) {
 		model__log_event(a, INFO, "domain", name, "domain-unpaused",
 				 restarted ? "%s has restarted: its guest boots" : "%s runs again", name);
@@ -514,33 +520,33 @@ static void on_reported_alive(struct model_apply *a, Gantry__Domain *d, const Ga
 		model__task_end(a, task, TASK(DONE), NULL);
 }
 
-static void on_reported_stopped(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
+static void on_domain_reported_stopped(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdDomainReport *c)
 {
 	char confirmation[ERR_TEXT_MAX];
 	const Gantry__Host *home = model_str_equal(d->home, d->host) ? model_host(a->m, d->host) : NULL;
 
 	/* The owner's report is the best confirmation. */
 	snprintf(confirmation, sizeof(confirmation), "%s said that it has ended", d->host);
-	if (handle_stop_in_doubt(a, d, confirmation))
+	if (handle_domain_stop_in_doubt(a, d, confirmation))
 		return;
 	if (d->goal == GOAL(STOPPED))
-		on_requested_stop(a, d, WHY_TEXT(a, c->reason), confirmation);
+		on_requested_domain_stop(a, d, WHY_TEXT(a, c->reason), confirmation);
 	else if (!model_str_empty(d->evicted))
 		on_domain_evicted(a, d, confirmation);
 	else if (c->state == DOM(CRASHED) && c->hung)
 		on_domain_crashed(a, d, d->spec->on_watchdog, WHY(a, HUNG, d->spec->name, d->host, c->reason),
 				  confirmation);
 	else if (c->host_fault)
-		on_stopped_by_host(a, d, c->reason, confirmation);
+		on_domain_stopped_by_host(a, d, c->reason, confirmation);
 	else if (c->state == DOM(FAILED))
-		on_start_failed(a, d, c->reason, confirmation);
+		on_domain_start_failed(a, d, c->reason, confirmation);
 	else if (c->state == DOM(CRASHED))
 		on_domain_crashed(a, d, d->spec->on_crash, WHY(a, CRASHED, d->spec->name, d->host, c->reason),
 				  confirmation);
 	else if (c->guest_shutdown || c->guest_reboot)
-		on_stopped_by_guest(a, d, c->guest_reboot, c->reason, confirmation);
+		on_domain_stopped_by_guest(a, d, c->guest_reboot, c->reason, confirmation);
 	else
-		on_stopped_by_host(a, d, c->reason, confirmation);
+		on_domain_stopped_by_host(a, d, c->reason, confirmation);
 	/* The domain was ended for a shutdown of its host, which was cancelled. */
 	if (home)
 		model__autostart(a, d, home);
@@ -595,15 +601,15 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 					     "domain '%s': %s was to work on its disks, and to start nothing",
 					     d->spec->name, c->host);
 		if (d->state != DOM(STOPPING))
-			on_reported_alive(a, d, c);
+			on_domain_reported_alive(a, d, c);
 		if (d->state == DOM(PAUSED))
 			model__domain_set_preserved(a, d, c->kept);
-		on_reported_stalled(a, d, c->still, c->reason);
+		on_domain_reported_stalled(a, d, c->still, c->reason);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
 			model__cdrom_lost(a, d, c->lost_cdroms[i]);
 		model__set_unavailable_cdroms(a, d, c->away_cdroms, c->n_away_cdroms);
 		if (c->ready && d->state == DOM(RUNNING))
-			on_reported_ready(a, d);
+			on_domain_reported_ready(a, d);
 		return 0;
 	case DOM(STARTING):
 		if (d->state == DOM(STOPPING))
@@ -621,7 +627,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 	case DOM(STOPPED):
 	case DOM(CRASHED):
 	case DOM(FAILED):
-		on_reported_stopped(a, d, c);
+		on_domain_reported_stopped(a, d, c);
 		return 0;
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' is not for a host to say", d->spec->name,

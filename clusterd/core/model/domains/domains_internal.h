@@ -18,11 +18,11 @@ void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__
 			      uint64_t generation, const struct why *why);
 void model__reset_host_death_count(Gantry__Domain *d);
 /* Raises the generation of a domain without an owner above all that lost hosts may have assigned. */
-void model__raise_generation(struct model_apply *a, Gantry__Domain *d);
+void model__raise_domain_generation(struct model_apply *a, Gantry__Domain *d);
 /* Returns whether the task is a start that has not begun and that no user requested (its host had returned), so that a
  * user's command can replace it. */
 bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task);
-void model__cancel_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
+void model__cancel_domain_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
 /* Refuses with STATUS_CONSTRAINT if an unfinished revert left the disks inconsistent: only another revert may use
  * them. */
 int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d);
@@ -30,7 +30,8 @@ int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d)
 /* ---- model_create.c */
 /* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.
  * STATUS_NO_SUCH: the wanted host is unknown. */
-int model__start_check(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted, bool to_cordoned);
+int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted,
+			      bool to_cordoned);
 /* Adds a stopped domain with this specification after all checks. */
 Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a stopped domain without snapshots. Its volumes stay. */
@@ -56,7 +57,7 @@ void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Ga
 void model__domain_delete(struct model_apply *a, const Gantry__Domain *d);
 /* Cancels the task; complete clones stay. STATUS_CONSTRAINT: a domain that it restores runs already. */
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task);
-void model__clone_part_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
+void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
 /* Continues clones after a command that ended something they wait for. */
 void model__advance_clones(struct model_apply *a);
 
@@ -66,14 +67,14 @@ bool model__has_cdrom(const Gantry__Domain *d, const char *vdev);
 void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev);
 /* Sets which drives are empty until their pool is available again. */
 void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n);
-void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+void model__domain_change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Applies changes that waited for the domain's next start. */
 void model__apply_changes_at_boot(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_xenstore.c */
 /* Return whether what an agent has reported has to be proposed. */
-bool model__data_report_is_due(const struct model *m, const Gantry__CmdDataReport *c);
-bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c);
+bool model__xenstore_report_is_due(const struct model *m, const Gantry__CmdDataReport *c);
+bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c);
 
 /* ---- model_edit.c */
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name

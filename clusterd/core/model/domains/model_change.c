@@ -28,7 +28,7 @@ struct wanted {
 	const struct why *what;
 };
 
-static size_t disk_location(const Gantry__DomainSpec *spec, const char *vdev)
+static size_t disk_index_by_vdev(const Gantry__DomainSpec *spec, const char *vdev)
 {
 	size_t i = 0;
 
@@ -83,7 +83,7 @@ static int plan_vcpu_change(struct model_apply *a, struct wanted *w, uint32_t vc
 
 /* A running QEMU receives the disk itself, but not its backing volumes. It may read those that are files, but not
  * devices. */
-static int check_backing_volumes(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
+static int check_hotplug_backing_volumes(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 
@@ -124,7 +124,7 @@ static int plan_disk_attach(struct model_apply *a, struct wanted *w, const Gantr
 			"domain '%s': a CD-ROM drive comes with the domain's file; an ISO image goes into it "
 			"by 'clusterctl cd-insert'",
 			w->spec->name);
-	if (disk_location(w->spec, disk->vdev) < w->spec->n_disks)
+	if (disk_index_by_vdev(w->spec, disk->vdev) < w->spec->n_disks)
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' has a disk %s already: take another name",
 				     w->spec->name, disk->vdev);
 	if (w->spec->n_disks >= LIMIT_DOMAIN_DISKS)
@@ -137,7 +137,7 @@ static int plan_disk_attach(struct model_apply *a, struct wanted *w, const Gantr
 	if (check_volume_on_host(a, w, disk))
 		return (int)a->result->status;
 	/* A running QEMU cannot fill it. */
-	if (check_backing_volumes(a, w, disk) ||
+	if (check_hotplug_backing_volumes(a, w, disk) ||
 	    (*w->d->host && model__volume_check_restored(a, model_volume(a->m, disk->pool, disk->volume))))
 		return (int)a->result->status;
 	return model__volumes_check(a, w->spec);
@@ -151,7 +151,7 @@ static int refuse_no_disk(struct model_apply *a, const struct wanted *w, const c
 
 static int plan_disk_detach(struct model_apply *a, struct wanted *w, const char *vdev)
 {
-	size_t i = disk_location(w->spec, vdev);
+	size_t i = disk_index_by_vdev(w->spec, vdev);
 
 	if (i == w->spec->n_disks)
 		return refuse_no_disk(a, w, vdev);
@@ -172,7 +172,7 @@ static int plan_disk_detach(struct model_apply *a, struct wanted *w, const char 
 
 static int plan_disk_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *requested)
 {
-	size_t i = disk_location(w->spec, requested->vdev);
+	size_t i = disk_index_by_vdev(w->spec, requested->vdev);
 	_cleanup_free_ char *text = disk_limits_to_string(requested->limits);
 
 	if (i == w->spec->n_disks)
@@ -186,7 +186,7 @@ static int plan_disk_limits(struct model_apply *a, struct wanted *w, const Gantr
 
 static int plan_media_change(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
 {
-	size_t i = disk_location(w->spec, medium->vdev);
+	size_t i = disk_index_by_vdev(w->spec, medium->vdev);
 	Gantry__Disk *disk;
 
 	if (i == w->spec->n_disks || !w->spec->disks[i]->cdrom)
@@ -211,7 +211,7 @@ static int plan_media_change(struct model_apply *a, struct wanted *w, const Gant
 
 bool model__has_cdrom(const Gantry__Domain *d, const char *vdev)
 {
-	size_t i = disk_location(d->spec, vdev);
+	size_t i = disk_index_by_vdev(d->spec, vdev);
 
 	return i < d->spec->n_disks && d->spec->disks[i]->cdrom && !d->spec->disks[i]->empty;
 }
@@ -222,7 +222,7 @@ void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vde
 
 	if (!model__has_cdrom(d, vdev) || d->change)
 		return;
-	disk = d->spec->disks[disk_location(d->spec, vdev)];
+	disk = d->spec->disks[disk_index_by_vdev(d->spec, vdev)];
 	model__log_event(a, WARNING, "domain", d->spec->name, "cdrom-lost",
 			 "%s does not have %s%s%s: the drive %s of %s is empty now ('clusterctl cd-insert')", d->host,
 			 *disk->pool ? disk->pool : disk->path, *disk->pool ? "/" : "", disk->volume, disk->vdev,
@@ -244,8 +244,8 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 				a, WARNING, "domain", name, "cdrom-away",
 				"%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
 				"cd-eject %s %s' forgets the image)",
-				d->host, d->spec->disks[disk_location(d->spec, vdevs[i])]->pool, vdevs[i], name, name,
-				vdevs[i]);
+				d->host, d->spec->disks[disk_index_by_vdev(d->spec, vdevs[i])]->pool, vdevs[i], name,
+				name, vdevs[i]);
 	for (size_t i = 0; i < d->n_away_cdroms; i++)
 		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom(d, d->away_cdroms[i]))
 			model__log_event(a, INFO, "domain", name, "cdrom-back",
@@ -256,7 +256,7 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 /* ---- NICs ----------------------------------------------------------------------- */
 
 /* Numbers the NICs, which keep their numbers when others are added or removed. */
-static uint32_t number_nics(Gantry__DomainSpec *spec)
+static uint32_t assign_nic_numbers(Gantry__DomainSpec *spec)
 {
 	uint32_t free_number = 1;
 
@@ -277,7 +277,7 @@ static int plan_nic_attach(struct model_apply *a, struct wanted *w, const Gantry
 	if (w->spec->n_nics >= LIMIT_DOMAIN_NICS)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d NICs already, which is the limit",
 				     w->spec->name, LIMIT_DOMAIN_NICS);
-	uint32_t number = number_nics(w->spec);
+	uint32_t number = assign_nic_numbers(w->spec);
 
 	PB_APPEND(w->spec, nics, pb_clone(nic));
 	w->spec->nics[w->spec->n_nics - 1]->number = number;
@@ -291,7 +291,7 @@ static int plan_nic_detach(struct model_apply *a, struct wanted *w, const char *
 	unsigned long number = strtoul(name, &end, 10);
 	size_t i = 0;
 
-	number_nics(w->spec);
+	assign_nic_numbers(w->spec);
 	while (i < w->spec->n_nics && strcasecmp(w->spec->nics[i]->mac, name) != 0 &&
 	       (!isdigit((unsigned char)*name) || *end || w->spec->nics[i]->number != number + 1))
 		i++;
@@ -329,7 +329,7 @@ static int plan_device_detach(struct model_apply *a, struct wanted *w, char ***i
 	return 0;
 }
 
-static int plan_change(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
+static int plan_domain_change(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
 {
 	switch (c->what_case) {
 	case WHAT(MEMORY_BYTES):
@@ -363,7 +363,7 @@ static int plan_change(struct model_apply *a, struct wanted *w, const Gantry__Cm
 
 /* ---- the command ------------------------------------------------------------------ */
 
-static void apply_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *spec)
+static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
 	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
@@ -372,7 +372,7 @@ static void apply_spec(struct model_apply *a, Gantry__Domain *d, Gantry__DomainS
 }
 
 /* The capacity is reserved before the host begins. */
-static int check_capacity(struct model_apply *a, const struct wanted *w)
+static int check_hotplug_capacity(struct model_apply *a, const struct wanted *w)
 {
 	const Gantry__Host *h = model_host(a->m, w->d->host);
 	uint32_t free_vcpus;
@@ -382,7 +382,7 @@ static int check_capacity(struct model_apply *a, const struct wanted *w)
 
 	if (!more || !h)
 		return 0;
-	placement_free_capacity(a->m, h, w->spec->huge_pages, &free_bytes, &free_vcpus);
+	placement_remaining_capacity(a->m, h, w->spec->huge_pages, &free_bytes, &free_vcpus);
 	if (more > free_bytes)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -420,21 +420,21 @@ static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t byt
 }
 
 /* Returns whether the domain is stopped and not about to start. */
-static int change_stopped(struct model_apply *a, Gantry__Domain *d, const struct wanted *w)
+static int is_stopped_for_change(struct model_apply *a, Gantry__Domain *d, const struct wanted *w)
 {
-	apply_spec(a, d, w->spec);
+	apply_changed_spec(a, d, w->spec);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s", w->what->text);
 	pb_set_string(&a->result->text, w->what->text);
 	return 0;
 }
 
-static int check_state(struct model_apply *a, const Gantry__Domain *d)
+static int check_domain_changeable(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
 		return model__refuse_busy(a, d, task);
-	if (model_image_saved(a->m, d))
+	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is saved, and its memory knows what it had: restore it first "
 				     "('clusterctl restore %s')",
@@ -456,30 +456,30 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	rc = check_state(a, d);
+	rc = check_domain_changeable(a, d);
 	if (rc)
 		return rc;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->what_case == WHAT(MAX_MEMORY_BYTES))
 		return set_max_memory(a, d, c->max_memory_bytes);
 	w.spec = pb_clone(d->spec);
-	rc = plan_change(a, &w, c);
+	rc = plan_domain_change(a, &w, c);
 	if (!rc)
 		rc = model__spec_form_check(a, w.spec, d);
 	if (!rc)
 		rc = model__tpm_check(a, w.spec, d);
 	if (!rc)
-		rc = check_capacity(a, &w);
+		rc = check_hotplug_capacity(a, &w);
 	if (!rc)
 		rc = model__devices_change(a, d, w.spec);
 	if (!rc)
-		model__assign_addresses(a, w.spec, NULL);
+		model__assign_nic_addresses(a, w.spec, NULL);
 	if (rc) {
 		gantry__domain_spec__free_unpacked(w.spec, NULL);
 		return rc;
 	}
 	if (!*d->host)
-		return change_stopped(a, d, &w);
+		return is_stopped_for_change(a, d, &w);
 	task = model__task_new(a, KIND(CHANGE), d);
 	task->force = c->force;
 	a->result->task_id = task->id;
@@ -491,7 +491,7 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	return 0;
 }
 
-void model__change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__domain_change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	(void)task;
 	if (!d || !d->change)
@@ -521,7 +521,7 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 		spec->protected_ = d->spec->protected_;
 		pb_set_string(&spec->name, d->spec->name);
 		d->change = NULL;
-		apply_spec(a, d, spec);
+		apply_changed_spec(a, d, spec);
 	}
 	model__log_event(a, c->ok ? INFO : WARNING, "domain", d->spec->name,
 			 c->ok ? "domain-changed" : "domain-change-failed", "%s", why->text);

@@ -48,7 +48,7 @@ static int check_new_template(struct model_apply *a, const Gantry__Domain *d)
 
 	if (!rc)
 		rc = check_domain_idle(a, d);
-	if (!rc && model_image_saved(a->m, d))
+	if (!rc && model_saved_image_of_domain(a->m, d))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' is saved, and its memory would be lost: 'clusterctl restore %s' and "
 				   "shut it down, or 'clusterctl image delete'",
@@ -96,7 +96,7 @@ struct plan {
 	bool linked; /* volumes contain only the differences from the source's */
 };
 
-static void plan_free(struct plan *p)
+static void clone_plan_free(struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++)
 		gantry__domain_spec__free_unpacked(p->specs[i], NULL);
@@ -104,7 +104,7 @@ static void plan_free(struct plan *p)
 }
 
 /* The first volume has the domain's name; the others add the device's name in the guest. */
-static char *volume_name(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, bool first)
+static char *clone_volume_name(const Gantry__DomainSpec *spec, const Gantry__Disk *disk, bool first)
 {
 	char *name = str_printf("%s%s%s", spec->name, first ? "" : "-", first ? "" : disk->vdev);
 
@@ -123,7 +123,7 @@ static void plan_clone_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 		Gantry__Disk *disk = pb_clone(source->disks[i]);
 
 		if (derived_is_disk_writable(disk)) {
-			char *name = volume_name(spec, disk, first);
+			char *name = clone_volume_name(spec, disk, first);
 
 			pb_set_string(&disk->volume, name);
 			free(name);
@@ -133,7 +133,8 @@ static void plan_clone_disks(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 	}
 }
 
-static Gantry__Volume *new_volume(const struct plan *p, const Gantry__Volume *old, const char *name, const char *host)
+static Gantry__Volume *new_clone_volume(const struct plan *p, const Gantry__Volume *old, const char *name,
+					const char *host)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
@@ -151,7 +152,7 @@ static Gantry__Volume *new_volume(const struct plan *p, const Gantry__Volume *ol
 
 /* Returns the host that creates the volume: in turns, to share the work; on a pool of a host's own disks, that host.
  * NULL: none can. */
-static const char *choose_volume_host(const struct model *m, const Gantry__Volume *old, size_t turn)
+static const char *choose_clone_volume_host(const struct model *m, const Gantry__Volume *old, size_t turn)
 {
 	const Gantry__Pool *p = model_pool(m, old->pool);
 	const Gantry__Host *worker = model__volume_choose_host(m, old);
@@ -170,7 +171,7 @@ static const char *choose_volume_host(const struct model *m, const Gantry__Volum
 
 /* ---- checks -------------------------------------------------------------------------------- */
 
-static int check_disk(struct model_apply *a, const struct plan *p, const Gantry__Disk *disk)
+static int check_clone_disk(struct model_apply *a, const struct plan *p, const Gantry__Disk *disk)
 {
 	const char *name = p->source->spec->name;
 	const Gantry__Volume *v;
@@ -189,17 +190,17 @@ static int check_disk(struct model_apply *a, const struct plan *p, const Gantry_
 	if (v->state != VOL(READY) || v->move_task)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s: wait for it", v->pool, v->name,
 				     v->move_task ? "moved" : model_volume_activity_string(v));
-	return choose_volume_host(a->m, v, 0) ? 0 : model__volume_refuse_no_host(a, v);
+	return choose_clone_volume_host(a->m, v, 0) ? 0 : model__volume_refuse_no_host(a, v);
 }
 
-static int check_source(struct model_apply *a, const struct plan *p)
+static int check_clone_source(struct model_apply *a, const struct plan *p)
 {
 	const Gantry__DomainSpec *spec = p->source->spec;
 	int rc = check_domain_idle(a, p->source);
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++)
 		if (derived_is_disk_writable(spec->disks[i]))
-			rc = check_disk(a, p, spec->disks[i]);
+			rc = check_clone_disk(a, p, spec->disks[i]);
 	return rc;
 }
 
@@ -241,7 +242,7 @@ static int check_clone_conflicts(struct model_apply *a, const struct plan *p, si
 	return 0;
 }
 
-static int check_volumes(struct model_apply *a, const struct plan *p, const Gantry__DomainSpec *spec)
+static int check_clone_volumes(struct model_apply *a, const struct plan *p, const Gantry__DomainSpec *spec)
 {
 	int rc = 0;
 
@@ -252,7 +253,7 @@ static int check_volumes(struct model_apply *a, const struct plan *p, const Gant
 		if (!derived_is_disk_writable(was))
 			continue;
 		v = model_volume(a->m, was->pool, was->volume);
-		v = new_volume(p, v, spec->disks[i]->volume, choose_volume_host(a->m, v, 0));
+		v = new_clone_volume(p, v, spec->disks[i]->volume, choose_clone_volume_host(a->m, v, 0));
 		rc = model__volume_check_new(a, v);
 		gantry__volume__free_unpacked(v, NULL);
 	}
@@ -288,7 +289,7 @@ static size_t count_fitting_clones(const struct model *m, const struct plan *p, 
 	like.disks = p->source->spec->disks;
 	if (placement_cordon_reason(h, why, size) || placement_incompatibility(m, h, &like, why, size))
 		return 0;
-	placement_free_capacity(m, h, like.huge_pages, &memory, &vcpus);
+	placement_remaining_capacity(m, h, like.huge_pages, &memory, &vcpus);
 	snprintf(why, size, "%llu MiB and %u vCPUs are free", (unsigned long long)(memory >> 20), vcpus);
 	for (; n < p->n && p->specs[n]->memory_bytes <= memory && p->specs[n]->vcpus <= vcpus; n++) {
 		memory -= p->specs[n]->memory_bytes;
@@ -298,7 +299,7 @@ static size_t count_fitting_clones(const struct model *m, const struct plan *p, 
 }
 
 /* Checks the capacity for all of them; otherwise some would wait for a host unnoticed. */
-static int check_capacity(struct model_apply *a, const struct plan *p)
+static int check_clone_capacity(struct model_apply *a, const struct plan *p)
 {
 	struct buf hosts = {0};
 	size_t n = 0;
@@ -321,10 +322,10 @@ static int check_capacity(struct model_apply *a, const struct plan *p)
 	return rc;
 }
 
-static int check_plan(struct model_apply *a, const struct plan *p, bool start)
+static int check_clone_plan(struct model_apply *a, const struct plan *p, bool start)
 {
 	size_t own = 0;
-	int rc = check_source(a, p);
+	int rc = check_clone_source(a, p);
 
 	for (size_t i = 0; i < p->source->spec->n_disks; i++)
 		own += derived_is_disk_writable(p->source->spec->disks[i]);
@@ -338,9 +339,9 @@ static int check_plan(struct model_apply *a, const struct plan *p, bool start)
 		if (!rc)
 			rc = check_clone_conflicts(a, p, i);
 		if (!rc)
-			rc = check_volumes(a, p, p->specs[i]);
+			rc = check_clone_volumes(a, p, p->specs[i]);
 	}
-	return rc || !start ? rc : check_capacity(a, p);
+	return rc || !start ? rc : check_clone_capacity(a, p);
 }
 
 /* ---- start --------------------------------------------------------------------------------- */
@@ -379,9 +380,9 @@ static void begin_clone(struct model_apply *a, const struct plan *p, Gantry__Tas
 			derived_is_disk_writable(was) ? model_volume(a->m, was->pool, was->volume) : NULL;
 
 		if (old)
-			model__clone_add_volume(
-				a, task, spec,
-				new_volume(p, old, spec->disks[i]->volume, choose_volume_host(a->m, old, n)));
+			model__clone_add_volume(a, task, spec,
+						new_clone_volume(p, old, spec->disks[i]->volume,
+								 choose_clone_volume_host(a->m, old, n)));
 	}
 	model__clone_add_domain(a, task, spec, p->source->ha);
 }
@@ -406,7 +407,7 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 			PB_REMOVE(p.specs[p.n], disks, p.specs[p.n]->n_disks - 1);
 		plan_clone_disks(p.specs[p.n], p.source->spec);
 	}
-	rc = check_plan(a, &p, c->start);
+	rc = check_clone_plan(a, &p, c->start);
 	if (!rc) {
 		task = model__task_new(a, KIND(CLONE), NULL);
 		pb_set_string(&task->domain_name, p.source->spec->name);
@@ -415,7 +416,7 @@ int model__domain_clone(struct model_apply *a, const Gantry__CmdDomainClone *c)
 			begin_clone(a, &p, task, i);
 		a->result->task_id = task->id;
 	}
-	plan_free(&p);
+	clone_plan_free(&p);
 	return rc;
 }
 
@@ -586,7 +587,7 @@ static void advance_clone_task(struct model_apply *a, Gantry__Task *task)
 	model__task_end(a, task, !failed ? TASK(DONE) : task->cancel_requested ? TASK(CANCELLED) : TASK(FAILED), why);
 }
 
-void model__clone_part_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d)
+void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d)
 {
 	Gantry__Task *task = part->part_of ? model_task(a->m, part->part_of) : NULL;
 

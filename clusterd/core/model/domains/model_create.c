@@ -15,7 +15,7 @@
 
 #define MIB(bytes) ((unsigned long long)(bytes) >> 20)
 
-static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
 	const Gantry__Domain *other;
 	int rc;
@@ -49,7 +49,7 @@ static int check_identity(struct model_apply *a, const Gantry__DomainSpec *spec,
 }
 
 /* Checks whether any host could ever run it, and refuses immediately if not. */
-static int check_fits_any_host(struct model_apply *a, const Gantry__DomainSpec *spec)
+static int check_domain_fits_any_host(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	struct buf figures = {0};
 	bool known = false;
@@ -77,19 +77,20 @@ out:
 	return rc;
 }
 
-static size_t user_data_size(const Gantry__DomainSpec *spec)
+static size_t cloud_init_data_size(const Gantry__DomainSpec *spec)
 {
 	return spec && spec->cloud_init ? strlen(spec->cloud_init->user_data) : 0;
 }
 
 /* Limits the sum of cloud-init data, because an agent's goals are one message and all domains may be on one host. */
-static int check_user_data(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+static int check_cloud_init_size(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
-	size_t own = user_data_size(spec), all = own;
+	size_t own = cloud_init_data_size(spec), all = own;
 
 	for (size_t i = 0; own && i < a->s->n_domains; i++)
 		if (a->s->domains[i] != self)
-			all += user_data_size(a->s->domains[i]->spec) + user_data_size(a->s->domains[i]->next_spec);
+			all += cloud_init_data_size(a->s->domains[i]->spec) +
+			       cloud_init_data_size(a->s->domains[i]->next_spec);
 	if (all <= LIMIT_USER_DATA_BYTES)
 		return 0;
 	return model__refuse(
@@ -110,7 +111,7 @@ static int check_machine_and_cpu(struct model_apply *a, const Gantry__DomainSpec
 		const Gantry__HostFacts *facts = a->s->hosts[i]->facts;
 
 		requested |= facts && *facts->machines;
-		machine |= facts && model__has_token(facts->machines, spec->machine);
+		machine |= facts && model__list_has_token(facts->machines, spec->machine);
 		model |= cpu_baseline_has_model(a->s->hosts[i], cpu);
 	}
 	if (requested && !machine)
@@ -137,7 +138,7 @@ int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec
 
 int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
-	int rc = check_identity(a, spec, self);
+	int rc = check_domain_identity(a, spec, self);
 
 	if (!rc)
 		rc = model__spec_form_check(a, spec, self);
@@ -149,12 +150,13 @@ int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, con
 	if (!rc)
 		rc = model__tpm_check(a, spec, self);
 	if (!rc)
-		rc = check_user_data(a, spec, self);
-	return rc ? rc : check_fits_any_host(a, spec);
+		rc = check_cloud_init_size(a, spec, self);
+	return rc ? rc : check_domain_fits_any_host(a, spec);
 }
 
 /* Refuses a start that no host can carry out now, because it would wait unnoticed. */
-int model__start_check(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted, bool to_cordoned)
+int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *spec, const char *wanted,
+			      bool to_cordoned)
 {
 	struct buf reason = {0};
 	int rc = 0;
@@ -181,7 +183,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 	if (!d->spec->max_vcpus)
 		d->spec->max_vcpus = d->spec->vcpus;
 	model__set_disk_formats(a->m, d->spec);
-	model__assign_addresses(a, d->spec, NULL);
+	model__assign_nic_addresses(a, d->spec, NULL);
 	model__device_host_set(a, d->spec, NULL);
 	device_clear_assigned(d->spec);
 	d->spec->device_ports = 0;
@@ -213,7 +215,7 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 		return rc;
 	spec = *c->spec;
 	spec.device_host = (char *)model__device_host(a, c->spec, NULL, c->host);
-	if (c->start && model__start_check(a, &spec, c->host, c->to_cordoned))
+	if (c->start && model__check_domain_start(a, &spec, c->host, c->to_cordoned))
 		return (int)a->result->status;
 	d = model__domain_add(a, &spec, !c->no_ha);
 	d->generation = model__void_lease_generation(a->m, d->spec);

@@ -47,7 +47,7 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 	snapshots = model__snapshots_unregister(a, d);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
 			 d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
-	model__invalidate_leases(a, d);
+	model__invalidate_disk_leases(a, d);
 	model__domain_unregister(a, d);
 	return 0;
 }
@@ -55,7 +55,7 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 /* ---- start, stop, pause ---------------------------------------------------------- */
 
 /* Starts QEMU; its guest waits for 'unpause'. */
-static int start_paused(Gantry__Domain *d, int rc, bool paused)
+static int start_domain_paused(Gantry__Domain *d, int rc, bool paused)
 {
 	if (!rc && paused)
 		d->goal = GOAL(PAUSED);
@@ -88,19 +88,19 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 		rc = model__refuse_partial_revert(a, d);
 	if (!rc)
 		rc = model__volumes_check(a, d->spec);
-	saved = c->discard ? NULL : model_image_saved(a->m, d);
+	saved = c->discard ? NULL : model_saved_image_of_domain(a->m, d);
 	if (!rc && saved)
-		return start_paused(d, model__start_saved(a, d, saved, wanted), c->paused);
+		return start_domain_paused(d, model__start_saved(a, d, saved, wanted), c->paused);
 	if (!rc)
-		rc = model__start_check(a, d->spec, wanted, c->to_cordoned);
+		rc = model__check_domain_start(a, d->spec, wanted, c->to_cordoned);
 	if (rc)
 		return rc;
 	if (task)
-		model__cancel_start(a, d, task, NULL);
+		model__cancel_domain_start(a, d, task, NULL);
 	model__images_discard(a, d);
 	model__apply_pending_edits(a, d);
 	model__domain_begin_start(a, d, KIND(START), wanted)->to_cordoned = c->to_cordoned;
-	return start_paused(d, 0, c->paused);
+	return start_domain_paused(d, 0, c->paused);
 }
 
 /* Creates a task that is already complete. */
@@ -129,7 +129,8 @@ static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 }
 
 /* Returns whether a stop may cancel the domain's task. */
-static int stop_check_task(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task, bool destroy)
+static int check_stop_may_cancel_task(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task,
+				      bool destroy)
 {
 	/* The guest is paused and its memory is in the image, so it must not continue, not even to shut down. */
 	if (task && task->kind == KIND(SAVE) && !destroy && !model__image_to_write(a->m, d))
@@ -150,7 +151,7 @@ static int stop_check_task(struct model_apply *a, const Gantry__Domain *d, const
 	return 0;
 }
 
-static int request_stop(struct model_apply *a, Gantry__Domain *d, const char *how)
+static int request_domain_stop(struct model_apply *a, Gantry__Domain *d, const char *how)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	bool destroy = model_str_equal(how, "destroy");
@@ -164,7 +165,7 @@ static int request_stop(struct model_apply *a, Gantry__Domain *d, const char *ho
 				     how);
 	if (!*d->host)
 		return stop_unplaced_domain(a, d, task, how);
-	rc = stop_check_task(a, d, task, destroy);
+	rc = check_stop_may_cancel_task(a, d, task, destroy);
 	if (rc)
 		return rc;
 	if (*model__lost_host_hint(a, d, way_on))
@@ -196,7 +197,7 @@ static int request_stop(struct model_apply *a, Gantry__Domain *d, const char *ho
 	return 0;
 }
 
-static int request_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
+static int request_domain_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	Gantry__TaskKind kind = paused ? KIND(PAUSE) : KIND(UNPAUSE);
@@ -237,7 +238,7 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	switch (c->goal) {
 	case GOAL(STOPPED):
-		rc = request_stop(a, d, c->how);
+		rc = request_domain_stop(a, d, c->how);
 		if (rc)
 			return rc;
 		d->ended_by_host = c->host_stops;
@@ -247,9 +248,9 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 		model__index_domain_changed(a->m, d);
 		return 0;
 	case GOAL(PAUSED):
-		return request_pause(a, d, true);
+		return request_domain_pause(a, d, true);
 	case GOAL(RUNNING):
-		return request_pause(a, d, false);
+		return request_domain_pause(a, d, false);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': an unknown goal (%d)", d->spec->name, c->goal);
 	}
@@ -275,7 +276,7 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 				     *c->host ? " " : "", c->host);
 	if (*c->host && !h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
-	image = model_image_saved(a->m, d);
+	image = model_saved_image_of_domain(a->m, d);
 	if (h)
 		obstacle = placement_cordon_reason(h, text, sizeof(text));
 	if (h && !obstacle)

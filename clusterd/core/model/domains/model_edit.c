@@ -23,10 +23,10 @@ static void discard_pending_edits(Gantry__Domain *d)
 
 void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 {
-	if (!d->next_spec || *d->host || model_image_saved(a->m, d))
+	if (!d->next_spec || *d->host || model_saved_image_of_domain(a->m, d))
 		return;
 	for (size_t i = 0; i < d->n_pending; i++) {
-		const ProtobufCFieldDescriptor *f = next_spec_field(d->pending[i]);
+		const ProtobufCFieldDescriptor *f = next_spec_field_by_name(d->pending[i]);
 
 		if (f)
 			pb_field_swap(d->spec, d->next_spec, f);
@@ -37,8 +37,8 @@ void model__apply_pending_edits(struct model_apply *a, Gantry__Domain *d)
 
 /* Merges the user's changes into the present specification, so that two users who change different fields do not undo
  * each other's work. */
-static int merge_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, Gantry__DomainSpec *next,
-			 bool *ret_changed)
+static int merge_spec_changes(struct model_apply *a, const Gantry__CmdDomainEdit *c, Gantry__DomainSpec *next,
+			      bool *ret_changed)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
 	Gantry__DomainSpec *wanted = pb_clone(c->spec);
@@ -87,7 +87,7 @@ int model__refuse_protected_disk(struct model_apply *a, const Gantry__DomainSpec
 			     spec->name, disk->vdev, spec->name);
 }
 
-static bool has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static bool spec_has_disk(const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (!spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->pool, disk->pool) &&
@@ -102,7 +102,7 @@ static int check_protected_disks(struct model_apply *a, const Gantry__DomainSpec
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < was->n_disks; i++)
-		if (!has_disk(next, was->disks[i]))
+		if (!spec_has_disk(next, was->disks[i]))
 			rc = model__refuse_protected_disk(a, next, was->disks[i]);
 	return rc;
 }
@@ -119,11 +119,11 @@ static void keep_nic_numbers(const Gantry__DomainSpec *was, Gantry__DomainSpec *
 }
 
 /* Applies each change now or defers it. *next loses the contents that were used. */
-static void apply_or_defer_changes(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next, struct buf *now,
-				   struct buf *later)
+static void apply_or_defer_spec_changes(struct model_apply *a, Gantry__Domain *d, Gantry__DomainSpec *next,
+					struct buf *now, struct buf *later)
 {
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
-	bool waits = *d->host || model_image_saved(a->m, d);
+	bool waits = *d->host || model_saved_image_of_domain(a->m, d);
 
 	discard_pending_edits(d);
 	for (unsigned i = 0; i < kind->n_fields; i++) {
@@ -149,7 +149,7 @@ static void apply_or_defer_changes(struct model_apply *a, Gantry__Domain *d, Gan
 }
 
 /* Reports which changes apply now and which later, to the user and in the history. */
-static void report_changes(struct model_apply *a, const Gantry__Domain *d, struct buf *now, struct buf *later)
+static void report_spec_changes(struct model_apply *a, const Gantry__Domain *d, struct buf *now, struct buf *later)
 {
 	char text[ERR_TEXT_MAX];
 
@@ -162,7 +162,7 @@ static void report_changes(struct model_apply *a, const Gantry__Domain *d, struc
 	pb_set_string(&a->result->text, text);
 }
 
-static int check_tag(struct model_apply *a, const Gantry__Domain *d, const char *seen)
+static int check_domain_etag(struct model_apply *a, const Gantry__Domain *d, const char *seen)
 {
 	char tag[DOMAIN_TAG_CHARS];
 
@@ -178,7 +178,7 @@ static int check_tag(struct model_apply *a, const Gantry__Domain *d, const char 
 }
 
 /* Changes what is not part of the specification. Checks everything first. */
-static int change_metadata(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
+static int change_domain_metadata(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
 {
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
 	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
@@ -211,11 +211,11 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!c->seen || !c->spec)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': a change needs the old and the new specification", d->spec->name);
-	rc = check_tag(a, d, c->tag);
+	rc = check_domain_etag(a, d, c->tag);
 	if (rc)
 		return rc;
 	next = next_spec_of_domain(d);
-	rc = merge_changes(a, c, next, &changed);
+	rc = merge_spec_changes(a, c, next, &changed);
 	if (!rc && next->io_threads && d->replica)
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' has an asynchronous replica, which does not work with "
@@ -226,16 +226,16 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc)
 		rc = model__spec_check(a, next, d);
 	if (!rc)
-		rc = change_metadata(a, c, &now);
+		rc = change_domain_metadata(a, c, &now);
 	if (!rc && changed) {
 		keep_nic_numbers(d->spec, next);
-		model__assign_addresses(a, next, d->spec);
+		model__assign_nic_addresses(a, next, d->spec);
 		model__device_host_set(a, next, d);
-		apply_or_defer_changes(a, d, next, &now, &later);
+		apply_or_defer_spec_changes(a, d, next, &now, &later);
 	}
 	if (!rc) {
 		pb_set_string(&a->result->uuid, d->spec->uuid);
-		report_changes(a, d, &now, &later);
+		report_spec_changes(a, d, &now, &later);
 	}
 	gantry__domain_spec__free_unpacked(next, NULL);
 	buf_free(&now);

@@ -54,7 +54,7 @@ static int check_readiness_probe(struct model_apply *a, const Gantry__Domain *d,
 	}
 }
 
-static int check_policy(struct model_apply *a, const Gantry__Domain *d, const Gantry__HaPolicy *p)
+static int check_ha_policy(struct model_apply *a, const Gantry__Domain *d, const Gantry__HaPolicy *p)
 {
 	const char *name = d->spec->name;
 
@@ -91,7 +91,7 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
 	if (!c->policy)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': a policy is missing", d->spec->name);
-	rc = check_policy(a, d, c->policy);
+	rc = check_ha_policy(a, d, c->policy);
 	if (rc)
 		return rc;
 	gantry__ha_policy__free_unpacked(d->policy, NULL);

@@ -9,7 +9,7 @@
 
 #define RULE(x) GANTRY__RULE_KIND__RULE_##x
 
-static size_t rule_position(const Gantry__ClusterModel *s, const char *name)
+static size_t placement_rule_position(const Gantry__ClusterModel *s, const char *name)
 {
 	size_t i = 0;
 
@@ -24,14 +24,14 @@ static bool is_inter_domain_rule(const Gantry__PlacementRule *r)
 	return r->kind == RULE(APART) || r->kind == RULE(TOGETHER);
 }
 
-static bool lacks_domains(const Gantry__PlacementRule *r)
+static bool rule_lacks_domains(const Gantry__PlacementRule *r)
 {
 	return !r->n_who || (is_inter_domain_rule(r) && r->n_who == 1 && r->who[0][0] != '@');
 }
 
-static int check_selectors(struct model_apply *a, const Gantry__PlacementRule *r)
+static int check_rule_selectors(struct model_apply *a, const Gantry__PlacementRule *r)
 {
-	if (lacks_domains(r))
+	if (rule_lacks_domains(r))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' needs %s, or a label (@tier=db)", r->name,
 				     is_inter_domain_rule(r) ? "two domains or more" : "a domain");
 	for (size_t i = 0; i < r->n_who; i++)
@@ -41,7 +41,7 @@ static int check_selectors(struct model_apply *a, const Gantry__PlacementRule *r
 	return 0;
 }
 
-static int check_hosts(struct model_apply *a, const Gantry__PlacementRule *r)
+static int check_placement_rule_hosts(struct model_apply *a, const Gantry__PlacementRule *r)
 {
 	if (is_inter_domain_rule(r) == (r->n_hosts > 0))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' %s hosts", r->name,
@@ -66,15 +66,15 @@ int model__rule_add(struct model_apply *a, const Gantry__CmdRuleAdd *c)
 		return model__refuse(a, STATUS(BAD_DATA), "'%s' cannot be the name of a rule", r ? r->name : "");
 	if (!protobuf_c_enum_descriptor_get_value(&gantry__rule_kind__descriptor, r->kind) || r->kind == RULE(NONE))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s': an unknown kind (%d)", r->name, r->kind);
-	if (rule_position(a->s, r->name) < a->s->n_rules)
+	if (placement_rule_position(a->s, r->name) < a->s->n_rules)
 		return model__refuse(a, STATUS(EXISTS), "rule '%s' is there already", r->name);
 	if (a->s->n_rules >= LIMIT_RULES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "rule '%s': the cluster has %d rules already, which is the limit", r->name,
 				     LIMIT_RULES);
-	rc = check_selectors(a, r);
+	rc = check_rule_selectors(a, r);
 	if (!rc)
-		rc = check_hosts(a, r);
+		rc = check_placement_rule_hosts(a, r);
 	if (rc)
 		return rc;
 	PB_APPEND(a->s, rules, pb_clone(r));
@@ -84,7 +84,7 @@ int model__rule_add(struct model_apply *a, const Gantry__CmdRuleAdd *c)
 
 int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 {
-	size_t i = rule_position(a->s, c->name);
+	size_t i = placement_rule_position(a->s, c->name);
 
 	if (i == a->s->n_rules)
 		return model__refuse(a, STATUS(NO_SUCH), "no rule '%s'", c->name);
@@ -95,7 +95,7 @@ int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 
 /* ---- renamed and deleted objects -------------------------------------------------- */
 
-static void rename_in_list(char **names, size_t n, const char *old, const char *name)
+static void rename_in_rule_list(char **names, size_t n, const char *old, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (model_str_equal(names[i], old))
@@ -105,15 +105,15 @@ static void rename_in_list(char **names, size_t n, const char *old, const char *
 void model__rules_rename(struct model_apply *a, const char *old, const char *name)
 {
 	for (size_t i = 0; i < a->s->n_rules; i++)
-		rename_in_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
+		rename_in_rule_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
 	for (size_t i = 0; i < a->s->n_settings; i++)
-		rename_in_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
+		rename_in_rule_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
-		rename_in_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
+		rename_in_rule_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
 	model__objectives_rename(a, old, name);
 }
 
-static void remove_from_list(char **names, size_t *n, const char *name)
+static void remove_from_rule_list(char **names, size_t *n, const char *name)
 {
 	for (size_t i = *n; i-- > 0;) {
 		if (!model_str_equal(names[i], name))
@@ -124,9 +124,9 @@ static void remove_from_list(char **names, size_t *n, const char *name)
 }
 
 /* Returns whether the rule has no effect: one domain, or no hosts. */
-static bool has_no_effect(const Gantry__PlacementRule *r)
+static bool rule_has_no_effect(const Gantry__PlacementRule *r)
 {
-	return lacks_domains(r) || (!is_inter_domain_rule(r) && !r->n_hosts);
+	return rule_lacks_domains(r) || (!is_inter_domain_rule(r) && !r->n_hosts);
 }
 
 void model__remove_from_rules(struct model_apply *a, const char *domain, const char *host)
@@ -135,10 +135,10 @@ void model__remove_from_rules(struct model_apply *a, const char *domain, const c
 		Gantry__PlacementRule *r = a->s->rules[i];
 
 		if (domain)
-			remove_from_list(r->who, &r->n_who, domain);
+			remove_from_rule_list(r->who, &r->n_who, domain);
 		if (host)
-			remove_from_list(r->hosts, &r->n_hosts, host);
-		if (!has_no_effect(r))
+			remove_from_rule_list(r->hosts, &r->n_hosts, host);
+		if (!rule_has_no_effect(r))
 			continue;
 		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "rule-deleted",
 				 "rule %s holds no more: without %s it says nothing", r->name, domain ? domain : host);
@@ -148,7 +148,7 @@ void model__remove_from_rules(struct model_apply *a, const char *domain, const c
 
 /* ---- labels ---------------------------------------------------------------------- */
 
-static size_t key_length(const char *label)
+static size_t label_key_length(const char *label)
 {
 	return strcspn(label, "=");
 }
@@ -158,7 +158,7 @@ int model__labels_check(struct model_apply *a, char *const *labels, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		const char *l = labels[i];
 
-		if (!key_length(l) || !strchr(l, '=') || strlen(l) > LIMIT_NAME_CHARS || strpbrk(l, " @,\t\n"))
+		if (!label_key_length(l) || !strchr(l, '=') || strlen(l) > LIMIT_NAME_CHARS || strpbrk(l, " @,\t\n"))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "'%s' is no label: KEY=VALUE without blanks; KEY= takes it away", l);
 	}
@@ -167,7 +167,7 @@ int model__labels_check(struct model_apply *a, char *const *labels, size_t n)
 
 static void set_label(char ***labels, size_t *n, const char *label)
 {
-	size_t key = key_length(label) + 1, i = 0;
+	size_t key = label_key_length(label) + 1, i = 0;
 
 	while (i < *n && strncmp((*labels)[i], label, key) != 0)
 		i++;

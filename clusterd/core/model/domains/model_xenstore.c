@@ -15,17 +15,17 @@ static Gantry__DomainData *ensure_xenstore_data(Gantry__Domain *d)
 
 /* ---- by users ---- */
 
-static int remove_key(struct model_apply *a, Gantry__Domain *d, const char *key)
+static int remove_xenstore_key(struct model_apply *a, Gantry__Domain *d, const char *key)
 {
-	if (!d->data || !domain_data_remove(d->data, key))
+	if (!d->data || !domain_data_remove_subtree(d->data, key))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s' has no key '%s'; see 'clusterctl show %s'",
 				     d->spec->name, key, d->spec->name);
 	return 0;
 }
 
-static int set_key(struct model_apply *a, Gantry__Domain *d, const char *key, const char *value)
+static int set_xenstore_key(struct model_apply *a, Gantry__Domain *d, const char *key, const char *value)
 {
-	const Gantry__DataNode *old = domain_data_find(d->data, key);
+	const Gantry__DataNode *old = domain_data_find_key(d->data, key);
 	size_t others = domain_data_bytes(d->data) - (old ? domain_data_node_bytes(old) : 0), len = strlen(value);
 	Gantry__DataNode *node;
 
@@ -42,7 +42,7 @@ static int set_key(struct model_apply *a, Gantry__Domain *d, const char *key, co
 				     "set-data --remove %s KEY'",
 				     d->spec->name, LIMIT_DATA_NODES, LIMIT_DATA_BYTES >> 10, d->spec->name);
 	}
-	domain_data_put(ensure_xenstore_data(d), node);
+	domain_data_put_key(ensure_xenstore_data(d), node);
 	return 0;
 }
 
@@ -60,44 +60,44 @@ int model__data_set(struct model_apply *a, const Gantry__CmdDataSet *c)
 	if (fault)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%s' cannot be a key: %s", d->spec->name,
 				     strlen(c->key) <= LIMIT_NAME_CHARS ? c->key : "...", fault);
-	rc = c->remove ? remove_key(a, d, key) : set_key(a, d, key, c->value);
+	rc = c->remove ? remove_xenstore_key(a, d, key) : set_xenstore_key(a, d, key, c->value);
 	if (rc)
 		return rc;
-	domain_data_note_write(d->data, key, c->remove);
+	domain_data_record_admin_write(d->data, key, c->remove);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	return 0;
 }
 
 /* ---- by hosts ---- */
 
-static bool is_running(const Gantry__Domain *d, uint64_t generation)
+static bool is_domain_running(const Gantry__Domain *d, uint64_t generation)
 {
 	return *d->host && d->generation == generation;
 }
 
 /* A host that has lost the domain may send its last report, unless a later host has sent one before. */
-static bool is_report_valid(const Gantry__Domain *d, const Gantry__CmdDataReport *c)
+static bool is_xenstore_report_valid(const Gantry__Domain *d, const Gantry__CmdDataReport *c)
 {
 	const Gantry__DomainData *known = d->data;
 
-	if (!c->data || !domain_data_is_valid(c->data) || c->data->written > domain_data_last_write(known) ||
+	if (!c->data || !domain_data_is_valid(c->data) || c->data->written > domain_data_last_write_number(known) ||
 	    (known && c->data->written < known->written))
 		return false;
-	if (is_running(d, c->generation))
+	if (is_domain_running(d, c->generation))
 		return true;
 	return c->last && c->generation <= d->generation && c->generation + 1 >= d->generation &&
 	       (!known || (known->generation <= c->generation && known->closed_generation < c->generation));
 }
 
-bool model__data_report_is_due(const struct model *m, const Gantry__CmdDataReport *c)
+bool model__xenstore_report_is_due(const struct model *m, const Gantry__CmdDataReport *c)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, c->uuid);
 
-	if (!d || !is_report_valid(d, c))
+	if (!d || !is_xenstore_report_valid(d, c))
 		return false;
 	/* The host that continues the guest waits for the last report, even if it has no news. */
 	return domain_data_has_changed(d->data, c->data) ||
-	       (!is_running(d, c->generation) && (*d->host || model_image_saved(m, d)));
+	       (!is_domain_running(d, c->generation) && (*d->host || model_saved_image_of_domain(m, d)));
 }
 
 int model__data_report(struct model_apply *a, const Gantry__CmdDataReport *c)
@@ -107,12 +107,12 @@ int model__data_report(struct model_apply *a, const Gantry__CmdDataReport *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'", c->uuid);
-	if (!is_report_valid(d, c))
+	if (!is_xenstore_report_valid(d, c))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': the report on its XenStore is outdated or invalid",
 				     d->spec->name);
-	data = domain_data_merge(d->data, c->data);
+	data = domain_data_merge_host_report(d->data, c->data);
 	data->generation = c->generation;
-	if (!is_running(d, c->generation))
+	if (!is_domain_running(d, c->generation))
 		data->closed_generation = c->generation;
 	if (d->data)
 		gantry__domain_data__free_unpacked(d->data, NULL);
@@ -120,15 +120,15 @@ int model__data_report(struct model_apply *a, const Gantry__CmdDataReport *c)
 	return 0;
 }
 
-static bool is_request_valid(const Gantry__Domain *d, const Gantry__CmdDataRequest *c)
+static bool is_xenstore_request_valid(const Gantry__Domain *d, const Gantry__CmdDataRequest *c)
 {
-	return d && is_running(d, c->generation) && d->state == DOM(RUNNING) && !d->task_id &&
+	return d && is_domain_running(d, c->generation) && d->state == DOM(RUNNING) && !d->task_id &&
 	       c->id != (d->data ? d->data->request_id : 0);
 }
 
-bool model__data_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c)
+bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c)
 {
-	return is_request_valid(model_domain_by_uuid(m, c->uuid), c);
+	return is_xenstore_request_valid(model_domain_by_uuid(m, c->uuid), c);
 }
 
 /* Nobody waits for the result, so a refusal goes into the history. */
@@ -137,7 +137,7 @@ int model__data_request(struct model_apply *a, const Gantry__CmdDataRequest *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__CmdDomainChange change = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 
-	if (!is_request_valid(d, c))
+	if (!is_xenstore_request_valid(d, c))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' cannot be changed through XenStore now", c->uuid);
 	ensure_xenstore_data(d)->request_id = c->id;
 	change.domain = c->uuid;

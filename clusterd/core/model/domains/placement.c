@@ -27,8 +27,8 @@ uint64_t placement_total_memory(const Gantry__Host *h, Gantry__HugePages pages)
 	}
 }
 
-void placement_free_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
-			     uint64_t *ret_memory, uint32_t *ret_vcpus)
+void placement_remaining_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
+				  uint64_t *ret_memory, uint32_t *ret_vcpus)
 {
 	uint32_t all = h->cpus * PLACEMENT_VCPUS_PER_CPU, vcpus = 0, domains = 0;
 	uint64_t memory = 0, size = placement_total_memory(h, pages);
@@ -68,7 +68,7 @@ static const char *accel_on_host(const Gantry__Host *h, const Gantry__DomainSpec
 
 const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host *scratch)
 {
-	if (!model_is_asleep(h))
+	if (!model_is_host_asleep(h))
 		return h;
 	*scratch = *h;
 	scratch->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
@@ -79,8 +79,9 @@ const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host 
 
 const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size)
 {
-	if (model_is_asleep(h))
-		snprintf(buf, size, "it is %s ('clusterctl host return %s' wakes it)", model_mode_string(h), h->name);
+	if (model_is_host_asleep(h))
+		snprintf(buf, size, "it is %s ('clusterctl host return %s' wakes it)", model_host_mode_string(h),
+			 h->name);
 	else if (h->state != HOST(ONLINE))
 		snprintf(buf, size, "%s", model_host_state_string(h->state));
 	else if (h->leftovers && !h->agent_connected)
@@ -94,8 +95,8 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 }
 
 /* moves: the domain runs, so the secondary replicas of its volumes can go to the host. */
-static const char *find_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
-					bool moves, char *buf, size_t size)
+static const char *find_host_incompatibility(const struct model *m, const Gantry__Host *h,
+					     const Gantry__DomainSpec *spec, bool moves, char *buf, size_t size)
 {
 	const Gantry__Volume *elsewhere = model__find_host_local_volume(m, spec, h->name);
 	const Gantry__Volume *grows = model__find_resizing_disk(m, spec);
@@ -133,13 +134,13 @@ static const char *find_incompatibility(const struct model *m, const Gantry__Hos
 const char *placement_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 				      char *buf, size_t size)
 {
-	return find_incompatibility(m, h, spec, false, buf, size);
+	return find_host_incompatibility(m, h, spec, false, buf, size);
 }
 
 const char *placement_migration_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 					char *buf, size_t size)
 {
-	return find_incompatibility(m, h, spec, true, buf, size);
+	return find_host_incompatibility(m, h, spec, true, buf, size);
 }
 
 void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
@@ -169,7 +170,7 @@ const char *placement_obstacle(const struct model *m, const Gantry__Host *h, con
 
 	if (hindrance)
 		return hindrance;
-	placement_free_capacity(m, h, spec->huge_pages, &memory, &vcpus);
+	placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 	if (spec->memory_bytes > memory)
 		placement_describe_memory(h, spec, memory, buf, size);
 	else if (spec->vcpus > vcpus)
@@ -213,14 +214,14 @@ bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, c
 
 const char *placement_cordon_reason(const Gantry__Host *h, char *buf, size_t size)
 {
-	if (!model_is_cordoned(h))
+	if (!model_is_host_cordoned(h))
 		return NULL;
-	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_mode_string(h), model_mode_exit_command(h),
+	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_host_mode_string(h), model_mode_exit_command(h),
 		 h->name);
 	return buf;
 }
 
-unsigned placement_qemu_release(const char *version)
+unsigned placement_parse_qemu_release(const char *version)
 {
 	char *rest;
 	unsigned long major = strtoul(version, &rest, 10), minor = *rest == '.' ? strtoul(rest + 1, NULL, 10) : 0;
@@ -230,7 +231,7 @@ unsigned placement_qemu_release(const char *version)
 
 bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
 {
-	unsigned a = placement_qemu_release(from), b = placement_qemu_release(to);
+	unsigned a = placement_parse_qemu_release(from), b = placement_parse_qemu_release(to);
 
 	return a && b && needs_unaligned_ram(accel, from) != needs_unaligned_ram(accel, to) &&
 	       spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0;
@@ -254,8 +255,8 @@ const char *placement_image_obstacle(const struct model *m, const Gantry__SavedI
 	if (!model_str_empty(image->accel) && !model_str_equal(image->accel, accel))
 		snprintf(buf, size, "the image was saved under %s, it runs domains by %s", image->accel,
 			 *accel ? accel : "nothing known");
-	else if (placement_qemu_release(h->qemu_version) <
-		 placement_qemu_release(image->qemu_version)) /* a newer one can read it */
+	else if (placement_parse_qemu_release(h->qemu_version) <
+		 placement_parse_qemu_release(image->qemu_version)) /* a newer one can read it */
 		snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
 			 image->qemu_version);
 	else if (placement_ram_size_differs(spec, accel, image->qemu_version, h->qemu_version))

@@ -36,8 +36,8 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 /* Returns the host's total memory of this page size for domains. */
 uint64_t placement_total_memory(const Gantry__Host *h, Gantry__HugePages pages);
 /* Returns how much of it, and how many vCPUs, are left for a domain. If too much is allocated, that is 0. */
-void placement_free_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
-			     uint64_t *ret_memory, uint32_t *ret_vcpus);
+void placement_remaining_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
+				  uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Writes "needs 2048 MiB, 512 of 8192 MiB are free", with the remedy if huge pages are missing. */
 void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
 			       size_t size);
@@ -46,7 +46,7 @@ void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *
 const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);
 const char *placement_lost_network(const Gantry__Host *h, const Gantry__DomainSpec *spec);
 /* Converts "7.2.22" to 702; 0: unknown. */
-unsigned placement_qemu_release(const char *version);
+unsigned placement_parse_qemu_release(const char *version);
 /* Returns whether a guest without KVM has slightly more memory with the other QEMU release, which rules out migrations
  * and images between the two. */
 bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to);

@@ -38,27 +38,27 @@ bool cpu_baseline_has_model(const Gantry__Host *h, const char *name)
 	return model_str_equal(name, "host") || model_str_equal(name, "max") || find_cpu_model(h, name);
 }
 
-static bool has_more_features(const Gantry__CpuModel *a, const Gantry__CpuModel *b)
+static bool has_more_cpu_features(const Gantry__CpuModel *a, const Gantry__CpuModel *b)
 {
 	if (!b || a->features != b->features)
 		return !b || a->features > b->features;
 	return strcmp(a->name, b->name) > 0;
 }
 
-static bool is_baseline_host(const Gantry__Host *h, const char *accel)
+static bool is_cpu_baseline_host(const Gantry__Host *h, const char *accel)
 {
 	return h->facts && model_str_equal(h->accel, accel);
 }
 
 /* Hosts with the same QEMU list the same processors, so each is first asked at the place that the previous one had. */
-static bool is_supported_by_all_hosts(const struct model *m, const char *accel, const char *name)
+static bool is_cpu_supported_by_all_hosts(const struct model *m, const char *accel, const char *name)
 {
 	size_t at = 0;
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__HostFacts *facts = m->state->hosts[i]->facts;
 
-		if (!is_baseline_host(m->state->hosts[i], accel))
+		if (!is_cpu_baseline_host(m->state->hosts[i], accel))
 			continue;
 		if (at >= facts->n_cpu_models || !model_str_equal(facts->cpu_models[at]->name, name))
 			at = cpu_model_index(facts, name);
@@ -75,7 +75,7 @@ static const Gantry__CpuModel *best_host_cpu_model(const Gantry__Host *h, const 
 	for (size_t k = 0; k < h->facts->n_cpu_models; k++) {
 		const Gantry__CpuModel *c = h->facts->cpu_models[k];
 
-		if (!*c->missing && has_more_features(c, best) && (!limit || has_more_features(limit, c)))
+		if (!*c->missing && has_more_cpu_features(c, best) && (!limit || has_more_cpu_features(limit, c)))
 			best = c;
 	}
 	return best;
@@ -89,14 +89,14 @@ static const Gantry__CpuModel *best_cpu_model(const struct model *m, const char 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!is_baseline_host(h, accel))
+		if (!is_cpu_baseline_host(h, accel))
 			continue;
 		best = best_host_cpu_model(h, NULL, best);
 		if (!everywhere)
 			continue;
 		/* A processor that all hosts support is in each host's list. The best ones are tried first, because
 		 * each try asks all hosts. */
-		while (best && !is_supported_by_all_hosts(m, accel, best->name))
+		while (best && !is_cpu_supported_by_all_hosts(m, accel, best->name))
 			best = best_host_cpu_model(h, best, NULL);
 		break;
 	}
@@ -123,7 +123,7 @@ const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpe
 	return buf;
 }
 
-static Gantry__CpuBaselineHost *baseline_host(const Gantry__Host *h, const Gantry__CpuModel *top)
+static Gantry__CpuBaselineHost *describe_baseline_host(const Gantry__Host *h, const Gantry__CpuModel *top)
 {
 	Gantry__CpuBaselineHost *v = PB_NEW(Gantry__CpuBaselineHost, gantry__cpu_baseline_host__init);
 	const Gantry__CpuModel *there = top ? find_cpu_model(h, top->name) : NULL;
@@ -152,7 +152,7 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m)
 		pb_set_string(&b->best, top ? top->name : "");
 		for (size_t k = 0; k < m->state->n_hosts; k++)
 			if (model_str_equal(m->state->hosts[k]->accel, accels[i]))
-				PB_APPEND(b, hosts, baseline_host(m->state->hosts[k], top));
+				PB_APPEND(b, hosts, describe_baseline_host(m->state->hosts[k], top));
 		if (b->n_hosts)
 			PB_APPEND(view, baselines, b);
 		else

@@ -10,19 +10,19 @@ void model__allocation_invalidate(const struct model *m)
 }
 
 /* Unknown page sizes of a newer release count as ordinary pages. */
-static size_t page_kind(const Gantry__DomainSpec *spec)
+static size_t memory_page_kind(const Gantry__DomainSpec *spec)
 {
 	return spec->huge_pages < HUGE_PAGES_KINDS ? spec->huge_pages : 0;
 }
 
-static void adjust_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool more,
-			      bool owned)
+static void adjust_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool more,
+				   bool owned)
 {
 	size_t i = model_host_position(m, host);
 
 	if (i == m->state->n_hosts || i >= LIMIT_HOSTS)
 		return;
-	m->use->host[i].memory[page_kind(spec)] += more ? spec->memory_bytes : -spec->memory_bytes;
+	m->use->host[i].memory[memory_page_kind(spec)] += more ? spec->memory_bytes : -spec->memory_bytes;
 	m->use->host[i].vcpus += more ? spec->vcpus : -spec->vcpus;
 	if (owned)
 		m->use->host[i].domains += more ? 1 : -1u;
@@ -31,13 +31,13 @@ static void adjust_allocation(const struct model *m, const char *host, const Gan
 void model__allocation_add(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
 {
 	if (m->use && m->use->valid)
-		adjust_allocation(m, host, spec, true, owned);
+		adjust_host_allocation(m, host, spec, true, owned);
 }
 
 void model__allocation_remove(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
 {
 	if (m->use && m->use->valid)
-		adjust_allocation(m, host, spec, false, owned);
+		adjust_host_allocation(m, host, spec, false, owned);
 }
 
 /* Returns the second host on which a migration uses space: the destination before the domain is there, or the source
@@ -50,17 +50,17 @@ static const char *migration_reserved_host(const struct model *m, const Gantry__
 }
 
 /* Memory to be added counts immediately; memory to be removed only when the host has removed it. */
-static void add_pending_hotplug(struct model_use *use, size_t i, const Gantry__DomainSpec *spec,
-				const Gantry__DomainSpec *next)
+static void count_pending_hotplug(struct model_use *use, size_t i, const Gantry__DomainSpec *spec,
+				  const Gantry__DomainSpec *next)
 {
 	if (i >= LIMIT_HOSTS)
 		return;
-	use->host[i].memory[page_kind(next)] +=
+	use->host[i].memory[memory_page_kind(next)] +=
 		next->memory_bytes > spec->memory_bytes ? next->memory_bytes - spec->memory_bytes : 0;
 	use->host[i].vcpus += next->vcpus > spec->vcpus ? next->vcpus - spec->vcpus : 0;
 }
 
-static void recount_allocations(const struct model *m, struct model_use *ret)
+static void recount_host_allocations(const struct model *m, struct model_use *ret)
 {
 	const struct model counted = {.state = m->state, .use = ret, .index = m->index};
 
@@ -69,11 +69,11 @@ static void recount_allocations(const struct model *m, struct model_use *ret)
 		const Gantry__Domain *d = m->state->domains[i];
 
 		if (*d->host && !d->disks_only)
-			adjust_allocation(&counted, d->host, d->spec, true, true);
+			adjust_host_allocation(&counted, d->host, d->spec, true, true);
 		if (*d->host && d->change)
-			add_pending_hotplug(ret, model_host_position(m, d->host), d->spec, d->change);
+			count_pending_hotplug(ret, model_host_position(m, d->host), d->spec, d->change);
 		if (d->task_id && *migration_reserved_host(m, d))
-			adjust_allocation(&counted, migration_reserved_host(m, d), d->spec, true, false);
+			adjust_host_allocation(&counted, migration_reserved_host(m, d), d->spec, true, false);
 	}
 }
 
@@ -85,7 +85,7 @@ void model__host_allocation(const struct model *m, const char *host, Gantry__Hug
 	size_t i = model_host_position(m, host);
 
 	if (!use->valid)
-		recount_allocations(m, use);
+		recount_host_allocations(m, use);
 	if (i == m->state->n_hosts || i >= LIMIT_HOSTS) {
 		*ret_memory = 0;
 		*ret_vcpus = *ret_domains = 0;

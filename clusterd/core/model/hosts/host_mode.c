@@ -20,7 +20,7 @@
 
 void model__host_autostart(struct model_apply *a, const Gantry__Host *h)
 {
-	for (size_t i = 0; !model_is_cordoned(h) && i < a->s->n_domains; i++)
+	for (size_t i = 0; !model_is_host_cordoned(h) && i < a->s->n_domains; i++)
 		model__autostart(a, a->s->domains[i], h);
 }
 
@@ -31,14 +31,14 @@ void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h)
 		Gantry__Task *task = model_domain_task(a->m, d);
 
 		if (model__can_cancel_start(d, task) && model_str_equal(d->last_host, h->name))
-			model__cancel_start(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
+			model__cancel_domain_start(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
 	}
 }
 
 /* ---- the end of a mode ------------------------------------------------------------ */
 
 /* A queued migration can be removed; the leader aborts the others. */
-static void cancel_move(struct model_apply *a, Gantry__Task *task, const struct why *why)
+static void cancel_drain_migration(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
 	if (!model__migration_is_queued(task)) {
 		task->cancel_requested = true;
@@ -51,7 +51,7 @@ static void cancel_move(struct model_apply *a, Gantry__Task *task, const struct 
 }
 
 /* Cancels what can be cancelled of the drain; these domains stay. */
-static void stop_drain(struct model_apply *a, const Gantry__Host *h, const struct why *why)
+static void stop_host_drain(struct model_apply *a, const Gantry__Host *h, const struct why *why)
 {
 	for (size_t i = 0; i < a->s->n_tasks; i++) {
 		Gantry__Task *task = a->s->tasks[i];
@@ -60,18 +60,18 @@ static void stop_drain(struct model_apply *a, const Gantry__Host *h, const struc
 		if (task->state != TASK(RUNNING) || !model_str_equal(task->source, h->name) ||
 		    task->id < h->drain->first_task_id)
 			continue;
-		image = task->kind == KIND(SAVE) ? model_image_named(a->m, task->volume) : NULL;
+		image = task->kind == KIND(SAVE) ? model_saved_image_by_name(a->m, task->volume) : NULL;
 		if (task->kind == KIND(MIGRATE) && task->drain && !task->committed)
-			cancel_move(a, task, why);
+			cancel_drain_migration(a, task, why);
 		else if (image && image->host_stops && image->state == GANTRY__IMAGE_STATE__IMAGE_STATE_WRITING)
 			model__task_end(a, task, TASK(CANCELLED), why);
 	}
 }
 
-static void leave_mode(struct model_apply *a, Gantry__Host *h, const struct why *why)
+static void leave_host_mode(struct model_apply *a, Gantry__Host *h, const struct why *why)
 {
 	if (h->mode == MODE(DRAINING))
-		stop_drain(a, h, why);
+		stop_host_drain(a, h, why);
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = NULL;
@@ -87,7 +87,7 @@ static void cordon_host(struct model_apply *a, Gantry__Host *h, const Gantry__Cm
 	 * already. */
 	if (h->mode == MODE(MAINTENANCE) || (was && (c->until_boot || (!h->mode_until_boot && !h->drain))))
 		return;
-	leave_mode(a, h, WHY(a, HOST_ONLY_CORDONED));
+	leave_host_mode(a, h, WHY(a, HOST_ONLY_CORDONED));
 	h->mode = MODE(CORDONED);
 	h->mode_until_boot = c->until_boot;
 	pb_set_string(&h->mode_reason, c->reason);
@@ -129,14 +129,14 @@ int model__domain_settle(struct model_apply *a, const Gantry__CmdDomainSettle *c
 
 static void activate_host(struct model_apply *a, Gantry__Host *h, const char *why, bool stay)
 {
-	bool was_asleep = model_is_asleep(h);
+	bool was_asleep = model_is_host_asleep(h);
 
 	if (h->mode == MODE(ACTIVE))
 		return;
 	h->waking = false;
 	if (stay)
 		model__clear_home_host(a, h->name);
-	leave_mode(a, h, WHY(a, HOST_ACTIVE));
+	leave_host_mode(a, h, WHY(a, HOST_ACTIVE));
 	h->mode = MODE(ACTIVE);
 	h->mode_until_boot = false;
 	pb_set_string(&h->mode_reason, NULL);
@@ -156,7 +156,7 @@ static void activate_host(struct model_apply *a, Gantry__Host *h, const char *wh
 
 /* ---- draining, maintenance -------------------------------------------------------------- */
 
-static int check_drain(struct model_apply *a, const Gantry__Host *h, const Gantry__HostDrain *request)
+static int check_host_drain(struct model_apply *a, const Gantry__Host *h, const Gantry__HostDrain *request)
 {
 	if (!request)
 		return 0;
@@ -183,12 +183,12 @@ static void cancel_incoming_migrations(struct model_apply *a, const Gantry__Host
 {
 	for (size_t i = 0; i < a->s->n_tasks; i++)
 		if (model__migration_is_queued(a->s->tasks[i]) && model_str_equal(a->s->tasks[i]->destination, h->name))
-			cancel_move(a, a->s->tasks[i], WHY(a, DESTINATION_DRAINED));
+			cancel_drain_migration(a, a->s->tasks[i], WHY(a, DESTINATION_DRAINED));
 }
 
-static int begin_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
+static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
-	int rc = check_drain(a, h, c->drain);
+	int rc = check_host_drain(a, h, c->drain);
 	uint32_t vcpus;
 	uint64_t memory;
 
@@ -218,7 +218,7 @@ static int begin_drain(struct model_apply *a, Gantry__Host *h, const Gantry__Cmd
 	return 0;
 }
 
-bool model_is_drained(const struct model *m, const Gantry__Host *h)
+bool model_is_host_drained(const struct model *m, const Gantry__Host *h)
 {
 	if (model_next_domain_on_host(m, h->name, 0) != SIZE_MAX)
 		return false;
@@ -233,13 +233,13 @@ bool model_is_drained(const struct model *m, const Gantry__Host *h)
 	return !h->leftovers;
 }
 
-static int enter_maintenance(struct model_apply *a, Gantry__Host *h)
+static int enter_host_maintenance(struct model_apply *a, Gantry__Host *h)
 {
 	struct buf halved = {0};
 
 	if (h->mode == MODE(MAINTENANCE))
 		return 0;
-	if (h->mode != MODE(DRAINING) || !model_is_drained(a->m, h))
+	if (h->mode != MODE(DRAINING) || !model_is_host_drained(a->m, h))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is not empty: 'clusterctl host drain %s' empties it",
 				     h->name, h->name);
 	h->mode = MODE(MAINTENANCE);
@@ -254,9 +254,10 @@ static int enter_maintenance(struct model_apply *a, Gantry__Host *h)
 
 /* ---- asleep ----------------------------------------------------------------------------- */
 
-static int enter_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
+static int enter_host_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
-	if (h->mode != MODE(ACTIVE) || h->state != HOST(ONLINE) || (!model_is_drained(a->m, h) && !MUTANT(sleeps_full)))
+	if (h->mode != MODE(ACTIVE) || h->state != HOST(ONLINE) ||
+	    (!model_is_host_drained(a->m, h) && !MUTANT(sleeps_full)))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is needed: it is not switched off", h->name);
 	h->mode = MODE(ASLEEP);
 	h->waking = false;
@@ -267,7 +268,7 @@ static int enter_standby(struct model_apply *a, Gantry__Host *h, const char *rea
 }
 
 /* Marks the host to be woken. It is active when it has joined again; until then it may still be switching off. */
-static void request_wake(struct model_apply *a, Gantry__Host *h, const char *reason)
+static void request_host_wake(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
 	if (h->waking)
 		return;
@@ -278,9 +279,9 @@ static void request_wake(struct model_apply *a, Gantry__Host *h, const char *rea
 }
 
 /* The host could not be switched off or on, so it becomes active. */
-static void abort_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
+static void abort_host_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
-	if (!model_is_asleep(h))
+	if (!model_is_host_asleep(h))
 		return;
 	if (h->state == HOST(ONLINE)) {
 		model__log_event(a, INFO, "host", h->name, "host-stays-on", "%s is not switched off: %s", h->name,
@@ -295,18 +296,18 @@ static void abort_standby(struct model_apply *a, Gantry__Host *h, const char *re
 
 void model__host_awake(struct model_apply *a, Gantry__Host *h)
 {
-	if (model_is_asleep(h))
+	if (model_is_host_asleep(h))
 		activate_host(a, h, "it is awake", false);
 }
 
 /* Handles a mode that an administrator sets for a sleeping host. */
-static int refuse_asleep(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdHostMode *c)
+static int refuse_mode_while_asleep(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
 	/* The host reports its own shutdown, because it is being switched off. */
 	if (c->until_boot)
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is %s: wake it first ('clusterctl host return %s')",
-			     h->name, model_mode_string(h), h->name);
+			     h->name, model_host_mode_string(h), h->name);
 }
 
 int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
@@ -315,16 +316,16 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
-	if (model_is_asleep(h) && (c->mode == MODE(CORDONED) || c->mode == MODE(DRAINING)))
-		return refuse_asleep(a, h, c);
+	if (model_is_host_asleep(h) && (c->mode == MODE(CORDONED) || c->mode == MODE(DRAINING)))
+		return refuse_mode_while_asleep(a, h, c);
 	switch (c->mode) {
 	case MODE(ASLEEP):
-		return enter_standby(a, h, c->reason);
+		return enter_host_standby(a, h, c->reason);
 	case MODE(ACTIVE):
 		if (c->gives_up)
-			abort_standby(a, h, c->reason);
-		else if (model_is_asleep(h))
-			request_wake(a, h, c->reason);
+			abort_host_standby(a, h, c->reason);
+		else if (model_is_host_asleep(h))
+			request_host_wake(a, h, c->reason);
 		else
 			activate_host(a, h, c->reason, c->stay);
 		return 0;
@@ -332,9 +333,9 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 		cordon_host(a, h, c);
 		return 0;
 	case MODE(DRAINING):
-		return begin_drain(a, h, c);
+		return begin_host_drain(a, h, c);
 	case MODE(MAINTENANCE):
-		return enter_maintenance(a, h);
+		return enter_host_maintenance(a, h);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': an unknown mode (%d)", h->name, c->mode);
 	}
@@ -347,16 +348,16 @@ void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot
 	if (model_str_empty(boot))
 		return;
 	pb_set_string(&h->boot, boot);
-	if (again && (h->mode_until_boot || model_is_asleep(h)))
+	if (again && (h->mode_until_boot || model_is_host_asleep(h)))
 		activate_host(a, h, "it has booted again", false);
 }
 
 void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
 {
-	Gantry__SavedImage *image = model_image_saved(a->m, d);
+	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);
 
 	if (!d->ended_by_host || (!d->spec->autostart && !d->ha && !image) || d->state != DOM(STOPPED) || d->task_id ||
-	    !model_str_empty(d->half_reverted) || !model_str_equal(d->last_host, h->name) || model_is_cordoned(h))
+	    !model_str_empty(d->half_reverted) || !model_str_equal(d->last_host, h->name) || model_is_host_cordoned(h))
 		return;
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-autostart", "%s %s %s %s", d->spec->name,
 			 image ? "goes on" : "starts", h->state == HOST(ONLINE) ? "with its host" : "elsewhere than on",

@@ -15,7 +15,7 @@ void model__host_autostart(struct model_apply *a, const Gantry__Host *h);
 /* The host has left again: starts that had not begun are cancelled and the domains wait for it as before. */
 void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h);
 /* Returns whether no guest, nor the memory of one, is on the host or on its way there. */
-bool model_is_drained(const struct model *m, const Gantry__Host *h);
+bool model_is_host_drained(const struct model *m, const Gantry__Host *h);
 /* Ends the mode ASLEEP after the host has joined again, or was never off. */
 void model__host_awake(struct model_apply *a, Gantry__Host *h);
 /* Removes the host as the home to which domains are to be moved back. */
@@ -40,12 +40,12 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals);
 
 /* Returns whether the host accepts no new domains, in any mode. */
-static inline bool model_is_cordoned(const Gantry__Host *h)
+static inline bool model_is_host_cordoned(const Gantry__Host *h)
 {
 	return h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE && !MUTANT(cordon_forgotten);
 }
 /* Returns whether the host is off to save power, or on its way there or back. */
-static inline bool model_is_asleep(const Gantry__Host *h)
+static inline bool model_is_host_asleep(const Gantry__Host *h)
 {
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }

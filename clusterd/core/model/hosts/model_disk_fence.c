@@ -17,7 +17,7 @@ static const char *fence_pool_names(const Gantry__FenceDevice *d)
 }
 
 /* Returns whether a list "a,b" contains the name. */
-static bool has_name(const char *names, const char *name)
+static bool comma_list_has_name(const char *names, const char *name)
 {
 	size_t len = strlen(name);
 
@@ -31,7 +31,7 @@ const Gantry__Host *model__host_fenced_by_pool(const struct model *m, const char
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		for (size_t j = 0; j < m->state->hosts[i]->n_fence; j++)
-			if (has_name(fence_pool_names(m->state->hosts[i]->fence[j]), pool))
+			if (comma_list_has_name(fence_pool_names(m->state->hosts[i]->fence[j]), pool))
 				return m->state->hosts[i];
 	return NULL;
 }
@@ -74,10 +74,10 @@ static bool is_pool_unfenced(const struct model *m, const char *pool, const char
 {
 	const Gantry__Pool *p = model_pool(m, pool);
 
-	return p && p->shared && !has_name(covered, pool);
+	return p && p->shared && !comma_list_has_name(covered, pool);
 }
 
-static char *domain_writes_unfenced(const struct model *m, const Gantry__Domain *d, const char *covered)
+static char *domain_writes_unfenced_pool(const struct model *m, const Gantry__Domain *d, const char *covered)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
@@ -102,7 +102,7 @@ char *model_find_unfenced_storage(const struct model *m, const char *host, const
 		return str_printf("%s runs what the cluster knows nothing of", host);
 	for (size_t i = 0; i < m->state->n_domains && !text; i++)
 		if (model_str_equal(m->state->domains[i]->host, host))
-			text = domain_writes_unfenced(m, m->state->domains[i], covered);
+			text = domain_writes_unfenced_pool(m, m->state->domains[i], covered);
 	for (size_t i = 0; i < m->state->n_volumes && !text; i++) {
 		const Gantry__Volume *v = m->state->volumes[i];
 

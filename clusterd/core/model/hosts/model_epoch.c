@@ -44,7 +44,7 @@ int model__epoch_start(struct model_apply *a, const Gantry__CmdEpochStart *c)
 	if (!c->n_voters)
 		return 0;
 	if (c->recovery_ms) {
-		model__apply_recovery(a, c);
+		model__apply_quorum_recovery(a, c);
 		return 0;
 	}
 	if (h)

@@ -43,7 +43,7 @@ static Gantry__Disk *find_host_only_disk(const struct model *m, const Gantry__Do
 }
 
 /* Lists the first names and the number of further ones. */
-static void add_name(struct buf *out, size_t n, const char *what, const char *pool, const char *name)
+static void append_listed_name(struct buf *out, size_t n, const char *what, const char *pool, const char *name)
 {
 	if (!n)
 		buf_printf(out, "%s%s ", out->len ? "; " : "", what);
@@ -64,16 +64,16 @@ bool model_host_has_unique_data(const struct model *m, const char *host, struct 
 
 	for (size_t i = 0; i < s->n_volumes; i++)
 		if (is_volume_only_on_host(m, s->volumes[i], host))
-			add_name(out, volumes++, "volumes", s->volumes[i]->pool, s->volumes[i]->name);
+			append_listed_name(out, volumes++, "volumes", s->volumes[i]->pool, s->volumes[i]->name);
 	append_remaining_count(out, volumes);
 	for (size_t i = 0; i < s->n_images; i++)
 		if (s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING &&
 		    is_local_storage(m, s->images[i]->pool, s->images[i]->host, host))
-			add_name(out, images++, "saved images", "", s->images[i]->place);
+			append_listed_name(out, images++, "saved images", "", s->images[i]->place);
 	append_remaining_count(out, images);
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (find_host_only_disk(m, s->domains[i]->spec, host, false))
-			add_name(out, domains++, "disks of the domains", "", s->domains[i]->spec->name);
+			append_listed_name(out, domains++, "disks of the domains", "", s->domains[i]->spec->name);
 	append_remaining_count(out, domains);
 	return volumes || images;
 }
@@ -81,7 +81,7 @@ bool model_host_has_unique_data(const struct model *m, const char *host, struct 
 /* ---- checks ----------------------------------------------------------------------- */
 
 /* Returns whether the task needs the host, rather than only naming it. */
-static bool needs_host(const struct model_apply *a, const Gantry__Task *j, const Gantry__Host *h)
+static bool task_needs_host(const struct model_apply *a, const Gantry__Task *j, const Gantry__Host *h)
 {
 	const Gantry__Volume *v = NULL;
 
@@ -97,7 +97,7 @@ static bool needs_host(const struct model_apply *a, const Gantry__Task *j, const
 }
 
 /* Refuses if a running task needs the host. */
-static int check_tasks(struct model_apply *a, const Gantry__Host *h)
+static int check_no_task_needs_host(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++)
 		if (model_str_equal(a->s->domains[i]->host, h->name))
@@ -111,7 +111,7 @@ static int check_tasks(struct model_apply *a, const Gantry__Host *h)
 	for (size_t i = 0; i < a->s->n_tasks; i++) {
 		const Gantry__Task *j = a->s->tasks[i];
 
-		if (needs_host(a, j, h))
+		if (task_needs_host(a, j, h))
 			return model__refuse(a, STATUS(RETRY), "host '%s' has a part in task %llu: wait for it%s",
 					     h->name, (unsigned long long)j->id,
 					     j->kind == KIND(MIGRATE) && !j->committed ? ", or cancel it" : "");
@@ -119,7 +119,7 @@ static int check_tasks(struct model_apply *a, const Gantry__Host *h)
 	return 0;
 }
 
-static int check_unique_data(struct model_apply *a, const Gantry__Host *h, bool lost)
+static int check_host_unique_data(struct model_apply *a, const Gantry__Host *h, bool lost)
 {
 	struct buf things = {0};
 	int rc = 0;
@@ -148,7 +148,7 @@ static int check_unique_data(struct model_apply *a, const Gantry__Host *h, bool 
 /* ---- removal ------------------------------------------------------------------------- */
 
 /* Stops the domain until it has a disk again, or the disk is detached. */
-static void on_disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Disk *disk, const char *host)
+static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const Gantry__Disk *disk, const char *host)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
@@ -189,7 +189,7 @@ static void on_snapshot_lost(struct model_apply *a, Gantry__Snapshot *s, const G
 	KEEP_WHY(s, WHY(a, DISK_OF_SNAPSHOT_LOST, disk->vdev, disk->pool, disk->volume, host));
 }
 
-static void on_image_lost(struct model_apply *a, const Gantry__SavedImage *image, const char *host)
+static void on_saved_image_lost(struct model_apply *a, const Gantry__SavedImage *image, const char *host)
 {
 	/* Snapshots that only contain other disks stay valid. */
 	for (size_t i = 0; i < a->s->n_snapshots; i++)
@@ -200,7 +200,7 @@ static void on_image_lost(struct model_apply *a, const Gantry__SavedImage *image
 				 "the memory of %s in %s was lost with %s", image->domain_name, image->place, host);
 }
 
-static void on_storage_lost(struct model_apply *a, const char *host)
+static void on_host_storage_lost(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
@@ -208,7 +208,7 @@ static void on_storage_lost(struct model_apply *a, const char *host)
 
 		eject_lost_cdroms(a->m, d->spec, host);
 		if (disk)
-			on_disk_lost(a, d, disk, host);
+			on_domain_disk_lost(a, d, disk, host);
 	}
 	for (size_t i = 0; i < a->s->n_snapshots; i++) {
 		const Gantry__Disk *disk = find_host_only_disk(a->m, a->s->snapshots[i]->spec, host, false);
@@ -220,7 +220,7 @@ static void on_storage_lost(struct model_apply *a, const char *host)
 	for (size_t i = a->s->n_images; i-- > 0;) {
 		if (!is_local_storage(a->m, a->s->images[i]->pool, a->s->images[i]->host, host))
 			continue;
-		on_image_lost(a, a->s->images[i], host);
+		on_saved_image_lost(a, a->s->images[i], host);
 		PB_REMOVE(a->s, images, i);
 	}
 	for (size_t i = a->s->n_volumes; i-- > 0;) {
@@ -233,7 +233,7 @@ static void on_storage_lost(struct model_apply *a, const char *host)
 		/* The end of a move leaves the deletion of the new volume as a further task. */
 		while ((task = model_task(a->m, v->task_id)) && task->state == TASK(RUNNING))
 			model__task_end(a, task, TASK(DONE), WHY(a, HOST_REMOVED));
-		model__drop_secondary(a, a->s->volumes[i]);
+		model__drop_secondary_replica(a, a->s->volumes[i]);
 		PB_REMOVE(a->s, volumes, i);
 		model__index_volumes_shifted(a->m, i, false);
 	}
@@ -270,18 +270,18 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 				     c->node_id);
 	if (a->s->n_hosts == 1 || (a->s->n_voters == 1 && model_is_voter(a->s, h->node_id)))
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
-	rc = check_tasks(a, h);
+	rc = check_no_task_needs_host(a, h);
 	if (!rc)
 		rc = model__async_replica_check_remove(a, h->name);
 	if (!rc)
-		rc = check_unique_data(a, h, c->lost);
+		rc = check_host_unique_data(a, h, c->lost);
 	if (rc)
 		return rc;
 	model__log_event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
 	model__async_replica_drop_host(a, h->name);
 	model__replicas_fall_back(a, h->name);
-	on_storage_lost(a, h->name);
+	on_host_storage_lost(a, h->name);
 	stop_waiting_for_host(a, h);
 	model__remove_from_rules(a, NULL, h->name);
 	if (a->s->removed_node_id < h->node_id)

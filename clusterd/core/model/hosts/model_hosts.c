@@ -6,7 +6,7 @@
 
 /* ---- voters --------------------------------------------------------------- */
 
-static bool voters_with(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
+static bool voters_with_host(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
 {
 	size_t n = 0, i = 0;
 	uint32_t *voters;
@@ -25,7 +25,7 @@ static bool voters_with(const uint32_t *old, size_t n_old, uint32_t node, uint32
 	return true;
 }
 
-static bool voters_without(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
+static bool voters_without_host(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
 {
 	uint32_t *voters;
 	size_t n = 0;
@@ -61,7 +61,7 @@ static bool read_varint(const uint8_t **p, const uint8_t *end, uint64_t *ret)
 /* Returns false for most commands without unpacking them, because each host checks each entry of the log. Reads
  * Protobuf's wire format: a tag (field << 3 | type), then a varint, 8 bytes, a length and as many bytes, or 4 bytes. If
  * in doubt it returns true. */
-static bool may_change_voters(const uint8_t *p, size_t len)
+static bool command_may_change_voters(const uint8_t *p, size_t len)
 {
 	const uint8_t *end = p + len;
 	uint64_t tag, value;
@@ -95,7 +95,8 @@ static bool may_change_voters(const uint8_t *p, size_t len)
 bool model_voters_after_command(const uint8_t *command, size_t len, const uint32_t *old, size_t n_old, uint32_t **ret,
 				size_t *ret_n)
 {
-	Gantry__Command *c = may_change_voters(command, len) ? gantry__command__unpack(NULL, len, command) : NULL;
+	Gantry__Command *c =
+		command_may_change_voters(command, len) ? gantry__command__unpack(NULL, len, command) : NULL;
 	bool changed = false;
 
 	if (!c)
@@ -103,14 +104,14 @@ bool model_voters_after_command(const uint8_t *command, size_t len, const uint32
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT) {
 		/* Only the first one counts; a second one must not replace the voters. */
 		if (!n_old && c->cluster_init->host && c->cluster_init->host->node_id)
-			changed = voters_with(old, n_old, c->cluster_init->host->node_id, ret, ret_n);
+			changed = voters_with_host(old, n_old, c->cluster_init->host->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_ADD) {
 		if (n_old && c->host_add->host && c->host_add->host->node_id)
-			changed = voters_with(old, n_old, c->host_add->host->node_id, ret, ret_n);
+			changed = voters_with_host(old, n_old, c->host_add->host->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_REMOVE) {
-		changed = voters_without(old, n_old, c->host_remove->node_id, ret, ret_n);
+		changed = voters_without_host(old, n_old, c->host_remove->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_DEMOTE) {
-		changed = voters_without(old, n_old, c->host_demote->node_id, ret, ret_n);
+		changed = voters_without_host(old, n_old, c->host_demote->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_EPOCH_START && c->epoch_start->n_voters) {
 		*ret = mem_dup(c->epoch_start->voters, c->epoch_start->n_voters * sizeof(**ret));
 		*ret_n = c->epoch_start->n_voters;
@@ -292,9 +293,9 @@ static bool is_valid_host_transition(Gantry__HostState from, Gantry__HostState t
 }
 
 /* A host that was switched off to save power does not become LOST first. */
-static bool is_entering_standby(const Gantry__Host *h, Gantry__HostState to)
+static bool is_host_entering_standby(const Gantry__Host *h, Gantry__HostState to)
 {
-	return model_is_asleep(h) && h->state == HOST(ONLINE) && to == HOST(DEAD);
+	return model_is_host_asleep(h) && h->state == HOST(ONLINE) && to == HOST(DEAD);
 }
 
 static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostState to, const char *reason)
@@ -318,7 +319,7 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	pb_strings_set(&h->lost_pools, &h->n_lost_pools, NULL, 0);
 	pb_strings_set(&h->lost_networks, &h->n_lost_networks, NULL, 0);
 	pb_strings_set(&h->full_pools, &h->n_full_pools, NULL, 0);
-	if (model_is_asleep(h))
+	if (model_is_host_asleep(h))
 		model__log_event(a, INFO, "host", h->name, "host-asleep",
 				 "%s is switched off to save power, and on again when it is needed: %s", h->name,
 				 confirmation);
@@ -357,7 +358,7 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'", c->name);
-	if (!is_valid_host_transition(h->state, c->state) && !is_entering_standby(h, c->state))
+	if (!is_valid_host_transition(h->state, c->state) && !is_host_entering_standby(h, c->state))
 		return model__refuse(a, STATUS(RETRY), "host '%s' is %s and cannot become %s from there", h->name,
 				     model_host_state_string(h->state), model_host_state_string(c->state));
 	/* Refuses decisions about an earlier incarnation of the host. */

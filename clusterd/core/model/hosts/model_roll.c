@@ -32,7 +32,7 @@ Gantry__Host *model_roll_host(const struct model *m, size_t i)
 }
 
 /* Returns the host's position among those in hand, or LIMIT_HOSTS. */
-static size_t batch_position(const struct model *m, const char *host)
+static size_t roll_batch_position(const struct model *m, const char *host)
 {
 	size_t i = 0, n = model_roll_is_active(m) ? derived_roll_batch_size(m->state->roll) : 0;
 
@@ -51,7 +51,7 @@ bool model_roll_has_rebooted(const struct model *m, size_t i)
 
 bool model_roll_is_rebooting(const struct model *m, const Gantry__Host *h)
 {
-	size_t i = batch_position(m, h->name);
+	size_t i = roll_batch_position(m, h->name);
 
 	return i < LIMIT_HOSTS && m->state->roll->step == STEP(REBOOT) && !m->state->roll->paused &&
 	       !model_roll_has_rebooted(m, i);
@@ -69,13 +69,13 @@ const char *model_roll_host_names(const Gantry__Roll *roll, char *buf, size_t si
 }
 
 /* Returns whether the administrator's steps have ended on the host. */
-static bool has_reported(const Gantry__Roll *roll, const char *host)
+static bool has_host_reported_roll(const Gantry__Roll *roll, const char *host)
 {
 	return pb_strings_contain(roll->worked, roll->n_worked, host) ||
 	       pb_strings_contain(roll->failed, roll->n_failed, host);
 }
 
-static void set_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostMode mode, const char *reason)
+static void set_roll_host_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostMode mode, const char *reason)
 {
 	Gantry__CmdHostMode c = GANTRY__CMD_HOST_MODE__INIT;
 	Gantry__HostDrain how = GANTRY__HOST_DRAIN__INIT;
@@ -90,23 +90,23 @@ static void set_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostM
 
 /* ---- the steps ------------------------------------------------------------------------------ */
 
-static void clear_names(char ***names, size_t *n)
+static void clear_roll_host_names(char ***names, size_t *n)
 {
 	while (*n)
 		free((*names)[--*n]);
 }
 
-static void begin_host_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
+static void begin_host_roll_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
 {
 	const Gantry__Roll *roll = a->s->roll;
 
 	if (step == STEP(DRAIN))
-		set_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
+		set_roll_host_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
 	if (step == STEP(RETURN))
-		set_mode(a, h, MODE(ACTIVE), "it is maintained");
+		set_roll_host_mode(a, h, MODE(ACTIVE), "it is maintained");
 }
 
-static void enter_step(struct model_apply *a, Gantry__RollStep step)
+static void enter_roll_step(struct model_apply *a, Gantry__RollStep step)
 {
 	Gantry__Roll *roll = a->s->roll;
 
@@ -115,7 +115,7 @@ static void enter_step(struct model_apply *a, Gantry__RollStep step)
 		roll->at++;
 	roll->step = roll->at < roll->n_hosts ? step : STEP(DONE);
 	roll->step_index = a->index;
-	clear_names(&roll->failed, &roll->n_failed);
+	clear_roll_host_names(&roll->failed, &roll->n_failed);
 	if (roll->step == STEP(DONE)) {
 		model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-done", "the roll is over: %zu host%s %s",
 				 roll->n_hosts, roll->n_hosts == 1 ? "" : "s",
@@ -124,8 +124,8 @@ static void enter_step(struct model_apply *a, Gantry__RollStep step)
 	}
 	/* When a step is repeated, hosts that had completed it do not repeat it. */
 	if (step == STEP(DRAIN)) {
-		clear_names(&roll->worked, &roll->n_worked);
-		clear_names(&roll->boots, &roll->n_boots);
+		clear_roll_host_names(&roll->worked, &roll->n_worked);
+		clear_roll_host_names(&roll->boots, &roll->n_boots);
 	}
 	for (size_t i = 0; i < derived_roll_batch_size(roll); i++) {
 		const Gantry__Host *h = model_roll_host(a->m, i);
@@ -133,7 +133,7 @@ static void enter_step(struct model_apply *a, Gantry__RollStep step)
 		if (step == STEP(REBOOT) && roll->n_boots == i)
 			pb_string_append(&roll->boots, &roll->n_boots, h ? h->boot : "");
 		if (h)
-			begin_host_step(a, step, h);
+			begin_host_roll_step(a, step, h);
 	}
 }
 
@@ -150,11 +150,11 @@ int model__roll_step(struct model_apply *a, const Gantry__CmdRollStep *c)
 		roll->at += (uint32_t)derived_roll_batch_size(roll);
 		roll->in_hand = c->in_hand;
 	}
-	enter_step(a, c->next);
+	enter_roll_step(a, c->next);
 	return 0;
 }
 
-static bool is_batch_work_done(const struct model *m)
+static bool is_roll_batch_work_done(const struct model *m)
 {
 	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
 		if (model_roll_host(m, i) &&
@@ -167,9 +167,9 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 {
 	Gantry__Roll *roll = a->s->roll;
 
-	if (batch_position(a->m, c->host) == LIMIT_HOSTS ||
+	if (roll_batch_position(a->m, c->host) == LIMIT_HOSTS ||
 	    !(roll->step == STEP(WORK) || (roll->step == STEP(REBOOT) && !c->ok)) ||
-	    roll->step_index != c->step_index || (roll->step == STEP(WORK) && has_reported(roll, c->host)) ||
+	    roll->step_index != c->step_index || (roll->step == STEP(WORK) && has_host_reported_roll(roll, c->host)) ||
 	    pb_strings_contain(roll->failed, roll->n_failed, c->host))
 		return model__refuse(a, STATUS(RETRY), "host '%s': no roll waits for its maintenance steps", c->host);
 	if (!c->ok) {
@@ -182,14 +182,14 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 	}
 	model__log_event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
 	pb_string_append(&roll->worked, &roll->n_worked, c->host);
-	if (is_batch_work_done(a->m))
-		enter_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
+	if (is_roll_batch_work_done(a->m))
+		enter_roll_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
 	return 0;
 }
 
 /* ---- start ------------------------------------------------------------------------------------ */
 
-static int check_host(struct model_apply *a, const char *name)
+static int check_roll_host(struct model_apply *a, const char *name)
 {
 	const Gantry__Host *h = model_host(a->m, name);
 
@@ -198,7 +198,7 @@ static int check_host(struct model_apply *a, const char *name)
 	if (h->mode != MODE(ACTIVE))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is %s: 'clusterctl host %s %s' first, or leave it out with --hosts",
-				     name, model_mode_string(h), model_mode_exit_command(h), name);
+				     name, model_host_mode_string(h), model_mode_exit_command(h), name);
 	return 0;
 }
 
@@ -217,7 +217,7 @@ static int check_no_host_missing(struct model_apply *a)
 	return 0;
 }
 
-static int check_start(struct model_apply *a, const Gantry__CmdRollStart *c)
+static int check_roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
 	int rc = 0;
 
@@ -230,17 +230,17 @@ static int check_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 		for (size_t k = 0; k < i; k++)
 			if (model_str_equal(c->hosts[i], c->hosts[k]))
 				return model__refuse(a, STATUS(BAD_DATA), "host '%s' is named twice", c->hosts[i]);
-		rc = check_host(a, c->hosts[i]);
+		rc = check_roll_host(a, c->hosts[i]);
 	}
 	for (size_t i = 0; !rc && !c->n_hosts && i < a->s->n_hosts; i++)
-		rc = check_host(a, a->s->hosts[i]->name);
+		rc = check_roll_host(a, a->s->hosts[i]->name);
 	return rc ? rc : check_no_host_missing(a);
 }
 
 int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
 	char how[48] = "one after the other";
-	int rc = check_start(a, c);
+	int rc = check_roll_start(a, c);
 	Gantry__Roll *roll;
 
 	if (rc || c->dry_run)
@@ -262,7 +262,7 @@ int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-started",
 			 "%zu host%s will be maintained, %s%s%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s", how,
 			 *c->reason ? ": " : "", c->reason);
-	enter_step(a, STEP(DRAIN));
+	enter_roll_step(a, STEP(DRAIN));
 	return 0;
 }
 
@@ -274,11 +274,11 @@ static void return_hosts_to_service(struct model_apply *a, const char *reason)
 		const Gantry__Host *h = model_roll_host(a->m, i);
 
 		if (h && h->mode != MODE(ACTIVE))
-			set_mode(a, h, MODE(ACTIVE), reason);
+			set_roll_host_mode(a, h, MODE(ACTIVE), reason);
 	}
 }
 
-static void pause_roll(struct model_apply *a, const char *reason)
+static void pause_rolling_maintenance(struct model_apply *a, const char *reason)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
@@ -294,7 +294,7 @@ static void pause_roll(struct model_apply *a, const char *reason)
 }
 
 /* Returns whether any host in hand is in maintenance; ret_all: whether all are. */
-static bool in_maintenance(const struct model *m, bool *ret_all)
+static bool is_roll_batch_in_maintenance(const struct model *m, bool *ret_all)
 {
 	bool any = false;
 
@@ -308,7 +308,7 @@ static bool in_maintenance(const struct model *m, bool *ret_all)
 	return any;
 }
 
-static void resume_roll(struct model_apply *a)
+static void resume_rolling_maintenance(struct model_apply *a)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
@@ -323,21 +323,21 @@ static void resume_roll(struct model_apply *a)
 	if (roll->step == STEP(RETURN))
 		return;
 	/* The hosts may have been used meanwhile. Steps that are still running continue. */
-	in_maintenance(a->m, &all);
+	is_roll_batch_in_maintenance(a->m, &all);
 	if (!all)
-		enter_step(a, STEP(DRAIN));
+		enter_roll_step(a, STEP(DRAIN));
 	else if (roll->step != STEP(WORK) || roll->n_failed)
-		enter_step(a, roll->step);
+		enter_roll_step(a, roll->step);
 }
 
-static void abort_roll(struct model_apply *a, const char *reason)
+static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
 {
 	Gantry__Roll *roll = a->s->roll;
 	char names[ROLL_NAMES_MAX];
 	bool all, left;
 
 	return_hosts_to_service(a, "the roll was aborted");
-	left = in_maintenance(a->m, &all);
+	left = is_roll_batch_in_maintenance(a->m, &all);
 	model_roll_host_names(roll, names, sizeof(names));
 	roll->step = STEP(ABORTED);
 	roll->paused = false;
@@ -360,13 +360,13 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 				     "the rolling maintenance has ended, or continued with another step");
 	switch (c->verb) {
 	case VERB(PAUSE):
-		pause_roll(a, c->reason);
+		pause_rolling_maintenance(a, c->reason);
 		return 0;
 	case VERB(RESUME):
-		resume_roll(a);
+		resume_rolling_maintenance(a);
 		return 0;
 	case VERB(ABORT):
-		abort_roll(a, c->reason);
+		abort_rolling_maintenance(a, c->reason);
 		return 0;
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "a roll cannot do this (%d)", c->verb);
@@ -378,11 +378,12 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const char *host)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	size_t i = batch_position(m, host);
+	size_t i = roll_batch_position(m, host);
 	Gantry__MaintenanceGoal *goal;
 
 	if (i == LIMIT_HOSTS || pb_strings_contain(roll->failed, roll->n_failed, host) ||
-	    (roll->step == STEP(WORK) ? has_reported(roll, host) : !model_roll_is_rebooting(m, model_host(m, host))))
+	    (roll->step == STEP(WORK) ? has_host_reported_roll(roll, host)
+				      : !model_roll_is_rebooting(m, model_host(m, host))))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;

@@ -6,7 +6,7 @@
 /* ---- saved_images.c */
 void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *image);
 /* Returns the saved memory of a stopped domain, or NULL. */
-Gantry__SavedImage *model_image_saved(const struct model *m, const Gantry__Domain *d);
+Gantry__SavedImage *model_saved_image_of_domain(const struct model *m, const Gantry__Domain *d);
 /* Returns the image that the domain's host should write now, or NULL. */
 Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__Domain *d);
 /* Returns whether every host can reach the image's file. */
@@ -20,7 +20,7 @@ bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage 
 /* Returns the image with which the task's domain begins, or NULL. */
 Gantry__SavedImage *model__task_restore_image(const struct model *m, const Gantry__Task *task);
 /* Returns the image at this place, or NULL. */
-Gantry__SavedImage *model_image_named(const struct model *m, const char *place);
+Gantry__SavedImage *model_saved_image_by_name(const struct model *m, const char *place);
 /* Deletes the image as soon as possible. place "": nothing. */
 void model__image_discard(struct model_apply *a, const char *place);
 /* Takes ownership. Images are sorted by place. */

@@ -10,7 +10,7 @@
 #include "lib/base/paths.h"
 
 /* Returns whether a saved image needs these variables. */
-static bool has_image(const struct model_apply *a, const char *uuid)
+static bool saved_image_needs_nvram(const struct model_apply *a, const char *uuid)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->domain_uuid, uuid) &&
@@ -19,8 +19,8 @@ static bool has_image(const struct model_apply *a, const char *uuid)
 	return false;
 }
 
-static void drop_file(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *name,
-		      const char *host)
+static void drop_firmware_file(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *name,
+			       const char *host)
 {
 	Gantry__SavedImage *store;
 	char *place, *path;
@@ -53,18 +53,18 @@ void model__firmware_drop_in_pool(struct model_apply *a, const Gantry__Domain *d
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, d->spec->uuid);
 
-	if (firmware_has_store(d->spec))
-		drop_file(a, d, pool, name, host);
+	if (firmware_has_nvram_store(d->spec))
+		drop_firmware_file(a, d, pool, name, host);
 }
 
 void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot *s)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
-	const char *pool = firmware_store_pool(s->spec);
-	_cleanup_free_ char *name = firmware_store_of_snapshot(s->domain_uuid, s->tag);
+	const char *pool = firmware_nvram_pool_name(s->spec);
+	_cleanup_free_ char *name = firmware_store_snapshot_name(s->domain_uuid, s->tag);
 
 	if (d && *pool)
-		drop_file(a, d, pool, name, *d->host ? d->host : d->last_host);
+		drop_firmware_file(a, d, pool, name, *d->host ? d->host : d->last_host);
 }
 
 /* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
@@ -78,8 +78,8 @@ static bool is_domain_firmware_store(const Gantry__SavedImage *image, const char
 
 void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d)
 {
-	if (!has_image(a, d->spec->uuid))
-		model__firmware_drop_in_pool(a, d, firmware_store_pool(d->spec), d->last_host);
+	if (!saved_image_needs_nvram(a, d->spec->uuid))
+		model__firmware_drop_in_pool(a, d, firmware_nvram_pool_name(d->spec), d->last_host);
 }
 
 bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
@@ -110,7 +110,7 @@ void model__tpm_key_reuse(const struct model *m, Gantry__DomainSpec *spec)
 
 int model__tpm_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
-	const char *pool = firmware_store_pool(spec), *was = self ? firmware_store_pool(self->spec) : "";
+	const char *pool = firmware_nvram_pool_name(spec), *was = self ? firmware_nvram_pool_name(self->spec) : "";
 
 	if (!spec->tpm)
 		return 0;

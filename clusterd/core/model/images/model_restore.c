@@ -9,8 +9,8 @@
 
 /* ---- restore ------------------------------------------------------------------------- */
 
-static int restore_check_image(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
-			       bool force)
+static int restore_check_saved_image(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
+				     bool force)
 {
 	if (d && model__refuse_snapshot_image(a, image, "revert"))
 		return a->result->status;
@@ -68,7 +68,7 @@ static int restore_check_placement(struct model_apply *a, const Gantry__SavedIma
 
 void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const char *place)
 {
-	Gantry__SavedImage *image = model_image_named(a->m, place);
+	Gantry__SavedImage *image = model_saved_image_by_name(a->m, place);
 
 	pb_set_string(&task->volume, place);
 	if (!model_str_empty(image->cpu_model)) {
@@ -85,7 +85,8 @@ void model__set_restore_image(struct model_apply *a, Gantry__Domain *d, Gantry__
 	image->used_generation = 0;
 }
 
-static void restore_begin(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
+static void begin_saved_image_restore(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image,
+				      const char *host)
 {
 	Gantry__Task *task = model__domain_begin_start(a, d, KIND(RESTORE), host);
 
@@ -102,9 +103,9 @@ int model__start_saved(struct model_apply *a, Gantry__Domain *d, Gantry__SavedIm
 	if (rc == 0) {
 		/* The domain was only waiting for its host. */
 		if (task)
-			model__cancel_start(a, d, task, NULL);
+			model__cancel_domain_start(a, d, task, NULL);
 		image->keep = false;
-		restore_begin(a, d, image, host);
+		begin_saved_image_restore(a, d, image, host);
 	}
 	return rc;
 }
@@ -116,13 +117,13 @@ void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 
 	image->keep = false;
 	/* The previous host; another one only if that cannot read the image any more. */
-	restore_begin(a, d, image,
-		      placement_image_obstacle(a->m, image, d->spec, h, text, sizeof(text)) ? "" : h->name);
+	begin_saved_image_restore(a, d, image,
+				  placement_image_obstacle(a->m, image, d->spec, h, text, sizeof(text)) ? "" : h->name);
 }
 
 /* Finds the image's domain, or creates it from the specification in the image's header. */
-static int restore_domain(struct model_apply *a, const Gantry__CmdDomainRestore *c, const Gantry__SavedImage *image,
-			  Gantry__Domain **d)
+static int find_or_create_image_domain(struct model_apply *a, const Gantry__CmdDomainRestore *c,
+				       const Gantry__SavedImage *image, Gantry__Domain **d)
 {
 	Gantry__CmdDomainCreate create = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	const Gantry__DomainSpec *spec = *d ? (*d)->spec : c->spec;
@@ -143,12 +144,12 @@ static int restore_domain(struct model_apply *a, const Gantry__CmdDomainRestore 
 	*d = model_domain_by_uuid(a->m, spec->uuid);
 	/* The leases of its volumes have its previous generation. */
 	(*d)->generation = image->generation;
-	model__raise_generation(a, *d);
+	model__raise_domain_generation(a, *d);
 	return 0;
 }
 
 /* Creates the description of a file that the client found and the cluster does not know. */
-static Gantry__SavedImage *describe_external_image(const Gantry__CmdDomainRestore *c)
+static Gantry__SavedImage *describe_external_saved_image(const Gantry__CmdDomainRestore *c)
 {
 	const Gantry__SavedImage *found = c->found;
 	Gantry__SavedImage *image;
@@ -170,13 +171,13 @@ static Gantry__SavedImage *describe_external_image(const Gantry__CmdDomainRestor
 int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->image);
-	Gantry__SavedImage *known = model_image_named(a->m, c->image), *found = NULL, *image;
+	Gantry__SavedImage *known = model_saved_image_by_name(a->m, c->image), *found = NULL, *image;
 	int rc;
 
 	if (!known && d)
-		known = model_image_saved(a->m, d);
+		known = model_saved_image_of_domain(a->m, d);
 	if (!known && !d)
-		found = describe_external_image(c);
+		found = describe_external_saved_image(c);
 	image = known ? known : found;
 	if (!image)
 		return d ? model__refuse(a, STATUS(NO_SUCH),
@@ -185,9 +186,9 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 			 : model__refuse(a, STATUS(NO_SUCH),
 					 "no image and no saved domain '%s'; see 'clusterctl image list'", c->image);
 	d = model_domain_by_uuid(a->m, image->domain_uuid);
-	rc = restore_check_image(a, image, d, c->force);
+	rc = restore_check_saved_image(a, image, d, c->force);
 	if (!rc)
-		rc = restore_domain(a, c, image, &d);
+		rc = find_or_create_image_domain(a, c, image, &d);
 	if (rc) {
 		if (found)
 			gantry__saved_image__free_unpacked(found, NULL);
@@ -196,7 +197,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 	if (found)
 		model__image_insert(a, found);
 	image->keep = c->keep;
-	restore_begin(a, d, image, *c->host ? c->host : d->next_host);
+	begin_saved_image_restore(a, d, image, *c->host ? c->host : d->next_host);
 	if (c->paused)
 		d->goal = GOAL(PAUSED);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
@@ -204,7 +205,7 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 }
 
 /* Marks images as used, because the domain now writes to its disks. Domains without writable disks keep them. */
-static void mark_images_used(struct model_apply *a, const Gantry__Domain *d)
+static void mark_saved_images_used(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < a->s->n_images; i++) {
 		Gantry__SavedImage *image = a->s->images[i];
@@ -217,14 +218,14 @@ static void mark_images_used(struct model_apply *a, const Gantry__Domain *d)
 
 void model__images_discard(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model_image_saved(a->m, d);
+	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);
 
 	if (image) {
 		model__image_drop(a, image);
 		model__log_event(a, WARNING, "domain", d->spec->name, "image-discarded",
 				 "the memory of %s that was saved in %s is thrown away", d->spec->name, image->place);
 	}
-	mark_images_used(a, d);
+	mark_saved_images_used(a, d);
 }
 
 int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
@@ -237,7 +238,7 @@ int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
 		return model__refuse(a, STATUS(RETRY), "task %llu does not restore a domain on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	image->used_generation = d->generation;
-	mark_images_used(a, d);
+	mark_saved_images_used(a, d);
 	return 0;
 }
 
@@ -259,7 +260,7 @@ void model__image_started(struct model_apply *a, Gantry__Domain *d)
 
 	pb_set_string(&d->next_host, NULL);
 	/* Also if the domain did not start from an image. */
-	mark_images_used(a, d);
+	mark_saved_images_used(a, d);
 	if (!image)
 		return;
 	if (image->used_generation == d->generation)

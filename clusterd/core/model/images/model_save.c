@@ -90,7 +90,7 @@ static int save_choose_location(struct model_apply *a, const Gantry__CmdDomainSa
 	pb_set_string(len ? &image->path : &image->pool, len ? c->path : pool);
 	pb_set_string(&image->name, len ? "" : name);
 	pb_set_string(&image->host, d->host);
-	if (model_image_named(a->m, image->place))
+	if (model_saved_image_by_name(a->m, image->place))
 		return model__refuse(
 			a, STATUS(EXISTS),
 			"image '%s' exists already: take another name, or delete it ('clusterctl image delete %s')",
@@ -222,7 +222,7 @@ int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
 
 void model__image_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model_image_named(a->m, task->volume);
+	Gantry__SavedImage *image = model_saved_image_by_name(a->m, task->volume);
 
 	(void)d;
 	if (image && image->task_id == task->id && image->state == IMAGE(WRITING))
@@ -231,7 +231,7 @@ void model__image_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__
 
 int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	const Gantry__SavedImage *image = model_image_named(a->m, task->volume);
+	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, task->volume);
 
 	if (!image || image->state != IMAGE(WRITING))
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -247,7 +247,7 @@ int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 
 int model__image_remove(struct model_apply *a, const Gantry__CmdImageRemove *c)
 {
-	Gantry__SavedImage *image = model_image_named(a->m, c->place);
+	Gantry__SavedImage *image = model_saved_image_by_name(a->m, c->place);
 	const Gantry__Domain *d = image ? model_domain_by_uuid(a->m, image->domain_uuid) : NULL;
 	const Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
 
@@ -265,7 +265,7 @@ int model__image_remove(struct model_apply *a, const Gantry__CmdImageRemove *c)
 
 int model__image_gone(struct model_apply *a, const Gantry__CmdImageGone *c)
 {
-	const Gantry__SavedImage *image = model_image_named(a->m, c->place);
+	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, c->place);
 
 	if (!image || image->task_id != c->task_id || image->state != IMAGE(REMOVING))
 		return model__refuse(a, STATUS(RETRY), "image '%s' is not being deleted", c->place);
@@ -275,12 +275,13 @@ int model__image_gone(struct model_apply *a, const Gantry__CmdImageGone *c)
 
 /* ---- commands that an agent's report requires ---------------------------------------------------- */
 
-static Gantry__Command *command_for_image(const struct model *m, const char *host, const Gantry__ImageReport *reported)
+static Gantry__Command *command_for_saved_image(const struct model *m, const char *host,
+						const Gantry__ImageReport *reported)
 {
 	const Gantry__Task *task = model_task(m, reported->task_id);
 	const Gantry__Domain *d =
 		task && task->state == TASK(RUNNING) ? model_domain_by_uuid(m, task->domain_uuid) : NULL;
-	const Gantry__SavedImage *image = reported->gone ? model_image_named(m, reported->place) : NULL;
+	const Gantry__SavedImage *image = reported->gone ? model_saved_image_by_name(m, reported->place) : NULL;
 	Gantry__Command *c = NULL;
 
 	if (image && image->task_id == reported->task_id && image->state == IMAGE(REMOVING)) {
@@ -320,7 +321,7 @@ void model__commands_for_images(const struct model *m, const char *host, const G
 				Gantry__Command ***commands, size_t *n)
 {
 	for (size_t i = 0; i < report->n_images; i++) {
-		Gantry__Command *c = command_for_image(m, host, report->images[i]);
+		Gantry__Command *c = command_for_saved_image(m, host, report->images[i]);
 
 		if (!c)
 			continue;

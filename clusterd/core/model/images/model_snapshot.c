@@ -80,7 +80,7 @@ Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gan
 /* ---- checks of the disks ------------------------------------------------------------- */
 
 /* Checks first whether all disks can have snapshots. */
-static int check_disks(struct model_apply *a, const Gantry__DomainSpec *spec, bool memory)
+static int check_disks_support_snapshots(struct model_apply *a, const Gantry__DomainSpec *spec, bool memory)
 {
 	size_t written = 0;
 
@@ -109,7 +109,7 @@ static int check_disks(struct model_apply *a, const Gantry__DomainSpec *spec, bo
 	return 0;
 }
 
-static bool has_volume(const Gantry__DomainSpec *spec, const Gantry__Disk *like)
+static bool spec_has_writable_volume(const Gantry__DomainSpec *spec, const Gantry__Disk *like)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, like->pool) &&
@@ -119,7 +119,7 @@ static bool has_volume(const Gantry__DomainSpec *spec, const Gantry__Disk *like)
 }
 
 /* A disk that is missing on either side would not match the others. */
-static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now, const Gantry__Snapshot *s)
+static int check_snapshot_disks_match(struct model_apply *a, const Gantry__DomainSpec *now, const Gantry__Snapshot *s)
 {
 	for (size_t i = 0; i < s->spec->n_disks; i++) {
 		const Gantry__Disk *disk = s->spec->disks[i];
@@ -129,7 +129,7 @@ static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now
 					     "domain '%s': the volume %s/%s, its disk %s in snapshot '%s', is deleted: "
 					     "there is no way back to it",
 					     now->name, disk->pool, disk->volume, disk->vdev, s->name);
-		if (derived_is_disk_writable(disk) && !has_volume(now, disk))
+		if (derived_is_disk_writable(disk) && !spec_has_writable_volume(now, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' does not have the volume %s/%s any more, which was its disk "
 					     "%s in snapshot '%s': attach it again first ('clusterctl block-attach')",
@@ -138,7 +138,7 @@ static int check_same_disks(struct model_apply *a, const Gantry__DomainSpec *now
 	for (size_t i = 0; i < now->n_disks; i++) {
 		const Gantry__Disk *disk = now->disks[i];
 
-		if (derived_is_disk_writable(disk) && !has_volume(s->spec, disk))
+		if (derived_is_disk_writable(disk) && !spec_has_writable_volume(s->spec, disk))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' got its disk %s (%s%s%s) after snapshot '%s', which knows "
 					     "nothing of it: detach it first ('clusterctl block-detach %s %s')",
@@ -181,7 +181,7 @@ static int find_snapshot(struct model_apply *a, const char *domain, const char *
 }
 
 /* Checks that the domain's host can work on it now. */
-static int check_running_domain(struct model_apply *a, const Gantry__Domain *d)
+static int check_owner_can_run_disk_task(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
@@ -197,8 +197,8 @@ static int check_running_domain(struct model_apply *a, const Gantry__Domain *d)
 
 /* Checks that some host can take the domain; host: only this one, if not empty. image: the memory to start from, or
  * NULL. */
-static int check_placement(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__SavedImage *image,
-			   const char *host, bool stays_stopped)
+static int check_disk_task_placement(struct model_apply *a, const Gantry__DomainSpec *spec,
+				     const Gantry__SavedImage *image, const char *host, bool stays_stopped)
 {
 	struct buf reason = {0};
 	int rc = 0;
@@ -217,11 +217,11 @@ static int check_placement(struct model_apply *a, const Gantry__DomainSpec *spec
 
 int model__disk_task_check(struct model_apply *a, const Gantry__Domain *d)
 {
-	int rc = *d->host ? check_running_domain(a, d) : model__volumes_check(a, d->spec);
+	int rc = *d->host ? check_owner_can_run_disk_task(a, d) : model__volumes_check(a, d->spec);
 
 	if (!rc)
 		rc = model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec));
-	return rc || *d->host ? rc : check_placement(a, d->spec, NULL, "", true);
+	return rc || *d->host ? rc : check_disk_task_placement(a, d->spec, NULL, "", true);
 }
 
 Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind)
@@ -241,8 +241,8 @@ Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, G
 
 /* ---- create ------------------------------------------------------------------------------ */
 
-static int create_check(struct model_apply *a, const Gantry__CmdSnapshotCreate *c, const Gantry__Domain *d,
-			const Gantry__Snapshot *old)
+static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreate *c, const Gantry__Domain *d,
+				 const Gantry__Snapshot *old)
 {
 	int rc = model__refuse_partial_revert(a, d);
 
@@ -266,7 +266,7 @@ static int create_check(struct model_apply *a, const Gantry__CmdSnapshotCreate *
 	if (!rc && c->memory)
 		rc = model__devices_check_save(a, d);
 	if (!rc)
-		rc = check_disks(a, d->spec, c->memory);
+		rc = check_disks_support_snapshots(a, d->spec, c->memory);
 	return rc ? rc : model__disk_task_check(a, d);
 }
 
@@ -308,7 +308,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	if (rc)
 		return rc;
 	old = snapshot_named(a->m, d, c->name);
-	rc = create_check(a, c, d, old);
+	rc = check_snapshot_create(a, c, d, old);
 	if (!rc && c->memory)
 		rc = model__image_of_snapshot(a, d, c->name, &image);
 	if (rc)
@@ -364,17 +364,17 @@ static Gantry__DomainSpec *spec_after_revert(const Gantry__Domain *d, const Gant
 
 	next_spec_copy_metadata(spec, d->spec);
 	/* What the TPM has sealed opens only with the keys of that time. */
-	if (firmware_has_store(spec)) {
+	if (firmware_has_nvram_store(spec)) {
 		spec->secure_boot = s->spec->secure_boot;
 		spec->enroll_keys = s->spec->enroll_keys;
 	}
 	return spec;
 }
 
-static int revert_check(struct model_apply *a, const Gantry__Domain *d, const Gantry__Snapshot *s, const char *host,
-			bool stays_stopped)
+static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d, const Gantry__Snapshot *s,
+				 const char *host, bool stays_stopped)
 {
-	const Gantry__SavedImage *image = model_image_named(a->m, s->image);
+	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, s->image);
 	Gantry__DomainSpec *spec = spec_after_revert(d, s);
 	int rc = 0;
 
@@ -386,18 +386,19 @@ static int revert_check(struct model_apply *a, const Gantry__Domain *d, const Ga
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': the memory of snapshot '%s' is gone",
 				   d->spec->name, s->name);
 	if (!rc)
-		rc = check_same_disks(a, d->spec, s);
+		rc = check_snapshot_disks_match(a, d->spec, s);
 	if (!rc)
 		rc = model__spec_check(a, spec, d);
 	/* The capacity of a running domain is available when it has ended. */
 	if (!rc)
-		rc = check_placement(a, spec, image, host, stays_stopped || *d->host);
+		rc = check_disk_task_placement(a, spec, image, host, stays_stopped || *d->host);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }
 
 /* The domain is stopped and all checks are done: the leader chooses a host. */
-static void revert_begin(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const Gantry__Snapshot *s)
+static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task,
+				  const Gantry__Snapshot *s)
 {
 	Gantry__DomainSpec *spec = spec_after_revert(d, s);
 
@@ -421,13 +422,13 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	int rc = find_snapshot(a, c->domain, c->name, &d, &s);
 
 	if (!rc)
-		rc = revert_check(a, d, s, c->host, !*d->host && model_str_empty(s->image));
+		rc = check_snapshot_revert(a, d, s, c->host, !*d->host && model_str_empty(s->image));
 	if (!rc && *d->host && !c->force)
 		rc = model__refuse(a, STATUS(NEEDS_FORCE),
 				   "domain '%s' is %s on %s, and would lose its memory and all that its disks got "
 				   "since then: stop it first, or --force",
 				   d->spec->name, model__domain_state_string(d->state), d->host);
-	if (!rc && !c->force && model_image_saved(a->m, d))
+	if (!rc && !c->force && model_saved_image_of_domain(a->m, d))
 		rc = model__refuse(
 			a, STATUS(NEEDS_FORCE),
 			"domain '%s' is saved, and its memory would be thrown away: --force, if that is right",
@@ -443,7 +444,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 			 (unsigned long long)task->id, d->spec->name, s->name);
 	if (!*d->host) {
 		task->stays_stopped = model_str_empty(s->image);
-		revert_begin(a, d, task, s);
+		begin_snapshot_revert(a, d, task, s);
 		return 0;
 	}
 	d->goal = GOAL(STOPPED);
@@ -461,7 +462,7 @@ void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__
 
 	/* Another domain may have taken a volume or an address meanwhile. The report that the domain has ended is valid
 	 * anyway. */
-	if (!s || revert_check(a, d, s, task->destination, false)) {
+	if (!s || check_snapshot_revert(a, d, s, task->destination, false)) {
 		if (!s)
 			why = WHY(a, SNAPSHOT_GONE);
 		else
@@ -471,7 +472,7 @@ void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__
 		model__task_end(a, task, TASK(FAILED), WHY_AND(a, why, DISKS_UNCHANGED, d->spec->name));
 		return;
 	}
-	revert_begin(a, d, task, s);
+	begin_snapshot_revert(a, d, task, s);
 }
 
 /* ---- progress ---------------------------------------------------------------------------------- */
@@ -483,7 +484,7 @@ void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__D
 	model__image_placed(a, task, d);
 }
 
-static void on_disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
+static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
 {
 	const char *name = d->spec->name;
 
@@ -508,7 +509,8 @@ void model__disk_task_release(struct model_apply *a, Gantry__Domain *d)
 }
 
 /* The host reports a failure before a start only if no disk was changed; otherwise it repeats the work. */
-static void on_disks_failed(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
+static void on_snapshot_disks_failed(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task,
+				     const struct why *why)
 {
 	bool on_disks = task->on_disks;
 
@@ -530,10 +532,10 @@ int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotRepor
 		return model__refuse(a, STATUS(RETRY), "task %llu does not change disks on %s (any more)",
 				     (unsigned long long)c->task_id, c->host);
 	if (!c->ok) {
-		on_disks_failed(a, d, task, WHY_TEXT(a, c->reason));
+		on_snapshot_disks_failed(a, d, task, WHY_TEXT(a, c->reason));
 		return 0;
 	}
-	on_disks_done(a, d, task);
+	on_snapshot_disks_done(a, d, task);
 	task->disks_done = true;
 	if (!task->on_disks) {
 		model__task_end(a, task, TASK(DONE), NULL);

@@ -1,7 +1,7 @@
 /* The saved images of the cluster: look-up, owners, deletion. */
 #include "clusterd/core/model/images/images_internal.h"
 
-Gantry__SavedImage *model_image_named(const struct model *m, const char *place)
+Gantry__SavedImage *model_saved_image_by_name(const struct model *m, const char *place)
 {
 	for (size_t i = 0; i < m->state->n_images; i++)
 		if (model_str_equal(m->state->images[i]->place, place))
@@ -9,7 +9,7 @@ Gantry__SavedImage *model_image_named(const struct model *m, const char *place)
 	return NULL;
 }
 
-Gantry__SavedImage *model_image_saved(const struct model *m, const Gantry__Domain *d)
+Gantry__SavedImage *model_saved_image_of_domain(const struct model *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->state->n_images; i++) {
 		Gantry__SavedImage *image = m->state->images[i];
@@ -24,14 +24,14 @@ Gantry__SavedImage *model_image_saved(const struct model *m, const Gantry__Domai
 Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
-	Gantry__SavedImage *image = task ? model_image_named(m, task->volume) : NULL;
+	Gantry__SavedImage *image = task ? model_saved_image_by_name(m, task->volume) : NULL;
 
 	return image && image->task_id == task->id && image->state == IMAGE(WRITING) ? image : NULL;
 }
 
 Gantry__SavedImage *model__task_restore_image(const struct model *m, const Gantry__Task *task)
 {
-	return model_task_traits(task)->reads_image ? model_image_named(m, task->volume) : NULL;
+	return model_task_traits(task)->reads_image ? model_saved_image_by_name(m, task->volume) : NULL;
 }
 
 Gantry__SavedImage *model_image_to_restore(const struct model *m, const Gantry__Domain *d)
@@ -50,7 +50,7 @@ bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *ima
 }
 
 /* Returns the host that deletes the file: the one that wrote it or, in a shared pool, any other that can. */
-static const char *choose_deleting_host(const struct model *m, const Gantry__SavedImage *image)
+static const char *choose_image_deleting_host(const struct model *m, const Gantry__SavedImage *image)
 {
 	if (!model__image_is_shared(m, image) || model_is_host_ready(model_host(m, image->host)))
 		return image->host;
@@ -68,7 +68,7 @@ void model__image_drop(struct model_apply *a, Gantry__SavedImage *image)
 
 bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage *image, const char *host)
 {
-	return image->state == IMAGE(REMOVING) && model_str_equal(choose_deleting_host(m, image), host);
+	return image->state == IMAGE(REMOVING) && model_str_equal(choose_image_deleting_host(m, image), host);
 }
 
 int model__refuse_snapshot_image(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)
@@ -102,7 +102,7 @@ void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *im
 
 void model__image_discard(struct model_apply *a, const char *place)
 {
-	Gantry__SavedImage *image = model_image_named(a->m, place);
+	Gantry__SavedImage *image = model_saved_image_by_name(a->m, place);
 
 	if (!image)
 		return;

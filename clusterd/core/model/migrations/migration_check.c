@@ -43,7 +43,7 @@ void migration_check_add_finding(struct migration_findings *f, const char *check
 
 /* ---- the domain and its host ---------------------------------------------------- */
 
-static void check_task(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
+static void check_task_blocks_migration(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	char doing[LIMIT_NAME_CHARS + 64];
@@ -60,7 +60,7 @@ static void check_task(const struct model *m, const Gantry__Domain *d, struct mi
 		ok(f, "task", "no other task has it in hand");
 }
 
-static void check_state(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
+static void check_state_allows_migration(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
@@ -88,7 +88,7 @@ static void check_state(const struct model *m, const Gantry__Domain *d, struct m
 		ok(f, "source", "%s is online, and its agent too", d->host);
 }
 
-static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *f)
+static void check_nomigrate_flag(const Gantry__Domain *d, struct migration_findings *f)
 {
 	if (d->spec->nomigrate)
 		fail(f, "nomigrate", "its configuration forbids it (nomigrate)");
@@ -100,7 +100,7 @@ static void check_nomigrate(const Gantry__Domain *d, struct migration_findings *
 
 /* Checks devices of the host, and disk formats that QEMU cannot migrate. Only QEMU knows about other devices
  * (migration_check_agents). */
-static void check_devices(const Gantry__Domain *d, struct migration_findings *f)
+static void check_migration_devices(const Gantry__Domain *d, struct migration_findings *f)
 {
 	if (d->spec->n_held) {
 		fail(f, "devices",
@@ -129,33 +129,33 @@ static void check_devices(const Gantry__Domain *d, struct migration_findings *f)
 /* ---- the destination --------------------------------------------------------------- */
 
 /* Returns whether the host exists and further checks make sense. */
-static bool check_destination(const Gantry__Domain *d, const Gantry__Host *h, const char *name, bool to_cordoned,
-			      struct migration_findings *f)
+static bool check_destination_host(const Gantry__Domain *d, const Gantry__Host *h, const char *name, bool to_cordoned,
+				   struct migration_findings *f)
 {
 	if (!h)
 		migration_check_add_finding(f, "destination", FAIL, STATUS(NO_SUCH),
 					    "there is no such host; see 'clusterctl host list'");
 	else if (model_str_equal(d->host, name))
 		fail(f, "destination", "it runs there already");
-	else if (model_is_asleep(h))
+	else if (model_is_host_asleep(h))
 		fail(f, "destination", "%s is %s: choose another host, or wake it ('clusterctl host return %s')", name,
-		     model_mode_string(h), name);
+		     model_host_mode_string(h), name);
 	else if (h->state != HOST(ONLINE))
 		fail(f, "destination", "%s is %s: choose another host ('clusterctl host list')", name,
 		     model_host_state_string(h->state));
 	else if (!h->agent_connected)
 		not_now(f, "destination", "the agent of %s is not connected: see the service gantry-agent there", name);
-	else if (model_is_cordoned(h) && !to_cordoned)
+	else if (model_is_host_cordoned(h) && !to_cordoned)
 		fail(f, "destination", "%s is %s%s%s: choose another host, 'clusterctl host %s %s', or --force", name,
-		     model_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason, model_mode_exit_command(h),
+		     model_host_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason, model_mode_exit_command(h),
 		     name);
 	else
 		ok(f, "destination", "%s is online, and its agent too", name);
 	return h && !model_str_equal(d->host, name);
 }
 
-static void check_volumes(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-			  struct migration_findings *f)
+static void check_migration_volumes(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+				    struct migration_findings *f)
 {
 	char where[256] = "";
 	const Gantry__Volume *v = model__find_unmovable_volume(m, d->spec, h, where, sizeof(where));
@@ -210,14 +210,14 @@ static bool missing_host_cpu_features(const Gantry__Domain *d, const Gantry__Hos
 	for (const char *at = source->facts->cpu_features; *at; at += len, at += *at == ' ') {
 		len = strcspn(at, " ");
 		snprintf(ret, size, "%.*s", (int)len, at);
-		if (!model__has_token(h->facts->cpu_features, ret))
+		if (!model__list_has_token(h->facts->cpu_features, ret))
 			return true;
 	}
 	return false;
 }
 
-static void check_cpu(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-		      struct migration_findings *f)
+static void check_migration_cpu(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+				struct migration_findings *f)
 {
 	char text[256];
 
@@ -240,17 +240,17 @@ static void check_cpu(const Gantry__Domain *d, const Gantry__Host *source, const
 		ok(f, "cpu", "%s has all of %s", h->name, *d->spec->cpu_model ? d->spec->cpu_model : GUEST_CPU_DEFAULT);
 }
 
-static void check_machine(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-			  struct migration_findings *f)
+static void check_migration_machine_type(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+					 struct migration_findings *f)
 {
 	const char *machine = *d->spec->machine ? d->spec->machine : GUEST_MACHINE_DEFAULT;
 	bool versioned = strchr(machine, '.');
 
-	if (h->facts && !model__has_token(h->facts->machines, machine))
+	if (h->facts && !model__list_has_token(h->facts->machines, machine))
 		fail(f, "machine", "QEMU %s on %s does not know the machine type %s: update it there", h->qemu_version,
 		     h->name, machine);
 	else if (!versioned && source &&
-		 placement_qemu_release(source->qemu_version) != placement_qemu_release(h->qemu_version))
+		 placement_parse_qemu_release(source->qemu_version) != placement_parse_qemu_release(h->qemu_version))
 		fail(f, "machine",
 		     "'%s' is another machine with QEMU %s than with %s: start the domain with a type that has its "
 		     "version in its name",
@@ -259,11 +259,11 @@ static void check_machine(const Gantry__Domain *d, const Gantry__Host *source, c
 		ok(f, "machine", "%s knows %s", h->name, machine);
 }
 
-static void check_qemu(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-		       struct migration_findings *f)
+static void check_migration_qemu_version(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+					 struct migration_findings *f)
 {
-	unsigned from = source ? placement_qemu_release(source->qemu_version) : 0,
-		 to = placement_qemu_release(h->qemu_version);
+	unsigned from = source ? placement_parse_qemu_release(source->qemu_version) : 0,
+		 to = placement_parse_qemu_release(h->qemu_version);
 
 	if (source && placement_ram_size_differs(d->spec, effective_accel(d, h), source->qemu_version, h->qemu_version))
 		fail(f, "qemu",
@@ -278,14 +278,14 @@ static void check_qemu(const Gantry__Domain *d, const Gantry__Host *source, cons
 		ok(f, "qemu", "version %s", *h->qemu_version ? h->qemu_version : "not known yet");
 }
 
-static void check_capacity(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
-			   struct migration_findings *f)
+static void check_migration_capacity(const struct model *m, const Gantry__Domain *d, const Gantry__Host *h,
+				     struct migration_findings *f)
 {
 	uint64_t memory;
 	uint32_t vcpus;
 	char text[256];
 
-	placement_free_capacity(m, h, d->spec->huge_pages, &memory, &vcpus);
+	placement_remaining_capacity(m, h, d->spec->huge_pages, &memory, &vcpus);
 	if (d->spec->memory_bytes > memory) {
 		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
 		fail(f, "capacity", "it %s on %s: free some capacity there or choose another host", text, h->name);
@@ -303,19 +303,19 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
-	check_nomigrate(d, f);
-	check_devices(d, f);
-	check_cpu(d, source, h, f);
-	check_machine(d, source, h, f);
-	check_qemu(d, source, h, f);
+	check_nomigrate_flag(d, f);
+	check_migration_devices(d, f);
+	check_migration_cpu(d, source, h, f);
+	check_migration_machine_type(d, source, h, f);
+	check_migration_qemu_version(d, source, h, f);
 }
 
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *f)
 {
-	check_task(m, d, f);
-	check_state(m, d, f);
-	check_nomigrate(d, f);
-	check_devices(d, f);
+	check_task_blocks_migration(m, d, f);
+	check_state_allows_migration(m, d, f);
+	check_nomigrate_flag(d, f);
+	check_migration_devices(d, f);
 }
 
 void migration_check_destination(const struct model *m, const Gantry__Domain *d, const Gantry__Host *source,
@@ -323,16 +323,16 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 {
 	const Gantry__Host *h = model_host(m, destination);
 
-	if (!check_destination(d, h, destination, to_cordoned, f))
+	if (!check_destination_host(d, h, destination, to_cordoned, f))
 		return;
-	check_volumes(m, d, h, f);
+	check_migration_volumes(m, d, h, f);
 	if (placement_lost_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
 		     placement_lost_network(h, d->spec), placement_lost_network(h, d->spec));
-	check_cpu(d, source, h, f);
-	check_machine(d, source, h, f);
-	check_qemu(d, source, h, f);
-	check_capacity(m, d, h, f);
+	check_migration_cpu(d, source, h, f);
+	check_migration_machine_type(d, source, h, f);
+	check_migration_qemu_version(d, source, h, f);
+	check_migration_capacity(m, d, h, f);
 }
 
 void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
@@ -344,7 +344,7 @@ void migration_check_model(const struct model *m, const Gantry__Domain *d, const
 
 /* ---- answers of the agents ---------------------------------------------------------- */
 
-static const Gantry__FileFact *find_file(const Gantry__MigrationChecked *c, const char *path)
+static const Gantry__FileFact *find_probed_file(const Gantry__MigrationChecked *c, const char *path)
 {
 	for (size_t i = 0; i < c->n_files; i++)
 		if (model_str_equal(c->files[i]->path, path))
@@ -352,7 +352,7 @@ static const Gantry__FileFact *find_file(const Gantry__MigrationChecked *c, cons
 	return NULL;
 }
 
-static bool is_written(const Gantry__DomainSpec *spec, const char *path)
+static bool is_file_written_by_guest(const Gantry__DomainSpec *spec, const char *path)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (model_str_equal(spec->disks[i]->path, path) && !spec->disks[i]->readonly && !spec->disks[i]->cdrom)
@@ -361,7 +361,7 @@ static bool is_written(const Gantry__DomainSpec *spec, const char *path)
 }
 
 /* Returns the drive that contains this file, or NULL. */
-static const char *find_drive(const Gantry__DomainSpec *spec, const char *path)
+static const char *find_drive_with_file(const Gantry__DomainSpec *spec, const char *path)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->path, path))
@@ -370,11 +370,11 @@ static const char *find_drive(const Gantry__DomainSpec *spec, const char *path)
 }
 
 /* Both hosts must see the same file if the guest writes to it: a shared file system has the same inode on both. */
-static void check_file(const Gantry__Domain *d, const Gantry__FileFact *here, const char *host,
-		       const Gantry__FileFact *there, struct migration_findings *f)
+static void check_file_on_both_hosts(const Gantry__Domain *d, const Gantry__FileFact *here, const char *host,
+				     const Gantry__FileFact *there, struct migration_findings *f)
 {
-	const char *drive = find_drive(d->spec, here->path);
-	bool written = is_written(d->spec, here->path);
+	const char *drive = find_drive_with_file(d->spec, here->path);
+	bool written = is_file_written_by_guest(d->spec, here->path);
 
 	if (drive && !here->found && (!there || !there->found))
 		warn(f, "files", "there is no %s any more: the drive %s is empty after the move", here->path, drive);
@@ -399,8 +399,8 @@ static void check_file(const Gantry__Domain *d, const Gantry__FileFact *here, co
 		ok(f, "files", "%s is on both hosts", here->path);
 }
 
-static void check_bridge(const Gantry__BridgeFact *b, const char *source, const char *destination, bool listened,
-			 struct migration_findings *f)
+static void check_migration_bridge(const Gantry__BridgeFact *b, const char *source, const char *destination,
+				   bool listened, struct migration_findings *f)
 {
 	if (!b->found)
 		warn(f, "network",
@@ -415,7 +415,8 @@ static void check_bridge(const Gantry__BridgeFact *b, const char *source, const 
 		ok(f, "network", "bridge %s is on both hosts%s", b->name, listened ? ", in one network" : "");
 }
 
-static void check_certificate(const char *host, const Gantry__MigrationChecked *c, struct migration_findings *f)
+static void check_migration_certificate(const char *host, const Gantry__MigrationChecked *c,
+					struct migration_findings *f)
 {
 	uint64_t days = c->certificate_until_ms > c->clock_ms ? (c->certificate_until_ms - c->clock_ms) / 86400000 : 0;
 
@@ -444,11 +445,13 @@ void migration_check_agents(const Gantry__Domain *d, const char *source_host, co
 	for (size_t i = 0; i < source->n_blockers; i++)
 		fail(f, "devices", "QEMU cannot move it as it is: %s", source->blockers[i]);
 	for (size_t i = 0; i < source->n_files; i++)
-		check_file(d, source->files[i], destination_host, find_file(destination, source->files[i]->path), f);
+		check_file_on_both_hosts(d, source->files[i], destination_host,
+					 find_probed_file(destination, source->files[i]->path), f);
 	for (size_t i = 0; i < destination->n_bridges; i++)
-		check_bridge(destination->bridges[i], source_host, destination_host, source->n_bridges > 0, f);
-	check_certificate(source_host, source, f);
-	check_certificate(destination_host, destination, f);
+		check_migration_bridge(destination->bridges[i], source_host, destination_host, source->n_bridges > 0,
+				       f);
+	check_migration_certificate(source_host, source, f);
+	check_migration_certificate(destination_host, destination, f);
 	if (skew > CLOCKS_APART_MS + apart_ms)
 		warn(f, "clock",
 		     "the clocks of %s and %s are %" PRIu64 " s apart: the guest's own clock may jump; use NTP on both",

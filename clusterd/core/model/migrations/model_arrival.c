@@ -46,7 +46,7 @@ static Gantry__Task *find_incoming_migration(const struct model *m, const Gantry
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-static Gantry__PeerReply *reply_new(const char *id, Gantry__PeerState state, const char *reason)
+static Gantry__PeerReply *peer_reply_new(const char *id, Gantry__PeerState state, const char *reason)
 {
 	Gantry__PeerReply *reply = PB_NEW(Gantry__PeerReply, gantry__peer_reply__init);
 
@@ -56,7 +56,7 @@ static Gantry__PeerReply *reply_new(const char *id, Gantry__PeerState state, con
 	return reply;
 }
 
-static const Gantry__PeerReply *find_outcome(const Gantry__Peer *peer, const char *id)
+static const Gantry__PeerReply *find_migration_outcome(const Gantry__Peer *peer, const char *id)
 {
 	for (size_t i = 0; i < peer->n_outcomes; i++)
 		if (model_str_equal(peer->outcomes[i]->id, id))
@@ -65,33 +65,33 @@ static const Gantry__PeerReply *find_outcome(const Gantry__Peer *peer, const cha
 }
 
 /* Takes ownership of the outcome. */
-static void record_outcome(Gantry__Peer *peer, Gantry__PeerReply *outcome)
+static void record_migration_outcome(Gantry__Peer *peer, Gantry__PeerReply *outcome)
 {
 	if (peer->n_outcomes == LIMIT_PEER_OUTCOMES)
 		PB_REMOVE(peer, outcomes, 0);
 	PB_APPEND(peer, outcomes, outcome);
 }
 
-Gantry__PeerReply *peer_reply(const struct model *m, const Gantry__Peer *peer, const char *id)
+Gantry__PeerReply *peer_build_reply(const struct model *m, const Gantry__Peer *peer, const char *id)
 {
 	const Gantry__Task *task = find_incoming_migration(m, peer, id);
 	Gantry__PeerReply *reply;
 
-	if (find_outcome(peer, id)) {
-		reply = pb_clone(find_outcome(peer, id));
+	if (find_migration_outcome(peer, id)) {
+		reply = pb_clone(find_migration_outcome(peer, id));
 		reason_fill_text(reply);
 		return reply;
 	}
 	if (!task)
-		return reply_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
-	reply = reply_new(id, model__migration_is_queued(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
+		return peer_reply_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
+	reply = peer_reply_new(id, model__migration_is_queued(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
 	pb_set_string(&reply->host, task->destination);
 	pb_set_string(&reply->address, model_host(m, task->destination)->address);
 	reply->task_id = task->id;
 	return reply;
 }
 
-Gantry__PeerReply *peer_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text)
+Gantry__PeerReply *peer_build_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text)
 {
 	static const Gantry__User nobody = GANTRY__USER__INIT;
 	_cleanup_free_ char *shown = NULL;
@@ -100,7 +100,7 @@ Gantry__PeerReply *peer_refusal(const struct model *m, const Gantry__PeerRequest
 	pb_pack(request, &packed);
 	shown = access_redact_text(m, &nobody, text, &packed);
 	buf_free(&packed);
-	return reply_new(request->id, PEER_STATE(REFUSED), shown);
+	return peer_reply_new(request->id, PEER_STATE(REFUSED), shown);
 }
 
 /* ---- the checks of an offer ----------------------------------------------------------------- */
@@ -113,7 +113,7 @@ static bool is_printable_ascii(const char *text, size_t max)
 	return strlen(text) <= max;
 }
 
-static bool is_label_allowed(const Gantry__Peer *peer, const char *label)
+static bool is_peer_label_allowed(const Gantry__Peer *peer, const char *label)
 {
 	for (size_t i = 0; i < peer->n_labels; i++)
 		if (derived_has_label(&label, 1, peer->labels[i]))
@@ -126,12 +126,12 @@ char *peer_rejected_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 	struct buf left = {0};
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (!is_label_allowed(peer, o->labels[i]))
+		if (!is_peer_label_allowed(peer, o->labels[i]))
 			buf_printf(&left, "%s%s", left.len ? ", " : "", o->labels[i]);
 	return (char *)buf_str(&left);
 }
 
-static int check_offer_format(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+static int check_migration_offer_format(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 {
 	size_t arrivals = 0;
 
@@ -147,7 +147,7 @@ static int check_offer_format(struct model_apply *a, const Gantry__Peer *peer, c
 				     "the domain uses features of a newer release than %s: upgrade that cluster first",
 				     feature_level_first_release(model_feature_level(a->m)));
 	if (o->spec->n_held || o->spec->device_ports || *o->spec->device_host || o->spec->io_threads ||
-	    o->spec->n_disks + firmware_has_store(o->spec) > LIMIT_MIGRATION_DISKS)
+	    o->spec->n_disks + firmware_has_nvram_store(o->spec) > LIMIT_MIGRATION_DISKS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "no domain can arrive with devices of a host, I/O threads, or more than %d disks; "
 				     "UEFI variables count as one",
@@ -161,8 +161,8 @@ static int check_offer_format(struct model_apply *a, const Gantry__Peer *peer, c
 }
 
 /* what, name: the pool or network that was asked for. option: chooses another one. */
-static int refuse_not_allowed(struct model_apply *a, const char *what, const char *name, const char *option,
-			      char *const *allowed, size_t n)
+static int refuse_peer_resource(struct model_apply *a, const char *what, const char *name, const char *option,
+				char *const *allowed, size_t n)
 {
 	struct buf list = {0};
 
@@ -182,7 +182,7 @@ static bool is_same_iso(const Gantry__Volume *v, uint64_t bytes)
 }
 
 /* Gives the drive the image of this name and size: that in the pool that was asked for, or in another allowed one. */
-static int find_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
+static int find_matching_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
 {
 	Gantry__Disk *disk = o->spec->disks[n];
 	const char *found = NULL;
@@ -202,21 +202,21 @@ static int find_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__Pee
 	return 0;
 }
 
-static int check_disk(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
+static int check_incoming_disk(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
 {
 	const Gantry__Disk *disk = o->spec->disks[n];
 
 	if (disk->empty && !*disk->pool && !*disk->volume)
 		return 0;
 	if (disk->cdrom && !disk->empty)
-		return find_iso(a, peer, o, n);
+		return find_matching_iso(a, peer, o, n);
 	/* Any other disk would be one that exists here. */
 	if (!derived_is_disk_writable(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
 	    (disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW &&
 	     disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2))
 		return model__refuse(a, STATUS(BAD_DATA), "disk %zu is not a volume that comes with the domain", n + 1);
 	if (!pb_strings_contain(peer->pools, peer->n_pools, disk->pool))
-		return refuse_not_allowed(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
+		return refuse_peer_resource(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
 	for (size_t i = 0; i < n; i++)
 		if (model_str_equal(o->spec->disks[i]->pool, disk->pool) &&
 		    model_str_equal(o->spec->disks[i]->volume, disk->volume))
@@ -226,13 +226,13 @@ static int check_disk(struct model_apply *a, const Gantry__Peer *peer, Gantry__P
 	return 0;
 }
 
-static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gantry__Nic *nic)
+static int check_incoming_nic(struct model_apply *a, const Gantry__Peer *peer, const Gantry__Nic *nic)
 {
 	const Gantry__Network *n = model_network(a->m, nic->bridge);
 
 	if (!n || network_is_sriov(n) || !pb_strings_contain(peer->networks, peer->n_networks, nic->bridge))
-		return refuse_not_allowed(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
-					  peer->networks, peer->n_networks);
+		return refuse_peer_resource(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
+					    peer->networks, peer->n_networks);
 	/* A running guest does not learn of a smaller MTU. */
 	if (network_is_overlay(n) && (!nic->mtu || nic->mtu > NETWORK_OVERLAY_MTU))
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -243,7 +243,7 @@ static int check_nic(struct model_apply *a, const Gantry__Peer *peer, const Gant
 }
 
 /* A peer may ask for what a user may who administers its pools and networks, and nothing else. */
-static int check_rights(struct model_apply *a, const Gantry__Peer *peer, const Gantry__DomainSpec *offered)
+static int check_peer_cluster_rights(struct model_apply *a, const Gantry__Peer *peer, const Gantry__DomainSpec *offered)
 {
 	Gantry__DomainSpec requested = *offered, *spec = &requested;
 	Gantry__User *user = PB_NEW(Gantry__User, gantry__user__init);
@@ -269,35 +269,35 @@ static int check_rights(struct model_apply *a, const Gantry__Peer *peer, const G
 	return rc < 0 ? model__refuse(a, STATUS(PERMISSION), "a peer cannot ask for this: %s", err.text) : 0;
 }
 
-static int check_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
+static int check_incoming_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++)
-		rc = check_disk(a, peer, o, i);
+		rc = check_incoming_disk(a, peer, o, i);
 	for (size_t i = 0; !rc && i < o->spec->n_nics; i++)
-		rc = check_nic(a, peer, o->spec->nics[i]);
+		rc = check_incoming_nic(a, peer, o->spec->nics[i]);
 	if (!rc)
-		rc = check_rights(a, peer, o->spec);
+		rc = check_peer_cluster_rights(a, peer, o->spec);
 	return rc ?: model__spec_form_check(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
 }
 
 /* The domain has been here before, and a host may be deleting the store just while another one fills it. */
-static int check_firmware(struct model_apply *a, const Gantry__Domain *d)
+static int check_incoming_firmware(struct model_apply *a, const Gantry__Domain *d)
 {
-	if (!model__firmware_is_dropped(a, d, firmware_store_pool(d->spec)))
+	if (!model__firmware_is_dropped(a, d, firmware_nvram_pool_name(d->spec)))
 		return 0;
 	return model__refuse(a, STATUS(RETRY),
 			     "the UEFI variables of its last stay are still being deleted: try again");
 }
 
 /* Removes the labels that the peer may not bring from the offer. A domain has one value for each key. */
-static int choose_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
+static int filter_incoming_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (is_label_allowed(peer, o->labels[i]))
+		if (is_peer_label_allowed(peer, o->labels[i]))
 			o->labels[n++] = o->labels[i];
 		else
 			free(o->labels[i]);
@@ -314,12 +314,12 @@ static int choose_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry
 	return model__labels_check(a, o->labels, n);
 }
 
-static int check_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
+static int check_incoming_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < o->n_rule_sets; i++) {
-		const Gantry__FirewallSet *set = firewall_find_set(a->s, o->rule_sets[i]);
+		const Gantry__FirewallSet *set = firewall_find_ruleset(a->s, o->rule_sets[i]);
 
-		if (!set || !firewall_set_protects(set, d))
+		if (!set || !firewall_ruleset_protects(set, d))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"no rule set '%.60s' would protect the domain there: its administrator can use "
@@ -330,7 +330,7 @@ static int check_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, co
 	return 0;
 }
 
-static Gantry__Volume *new_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
+static Gantry__Volume *new_incoming_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
@@ -342,12 +342,12 @@ static Gantry__Volume *new_volume(const Gantry__PeerOffer *o, size_t n, const Ga
 	return v;
 }
 
-static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host *h)
+static int check_incoming_volumes(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host *h)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_disk_writable(o->spec->disks[i]) ? new_volume(o, i, h) : NULL;
+		Gantry__Volume *v = derived_is_disk_writable(o->spec->disks[i]) ? new_incoming_volume(o, i, h) : NULL;
 
 		if (v && model_volume(a->m, v->pool, v->name))
 			rc = model__refuse(a, STATUS(EXISTS),
@@ -364,7 +364,7 @@ static int check_volumes(struct model_apply *a, const Gantry__PeerOffer *o, cons
 }
 
 /* Returns whether the guest can continue on the host; otherwise appends the reasons. */
-static bool can_host_receive(const struct model *m, const Gantry__PeerOffer *o, const char *host, struct buf *why)
+static bool can_host_receive_guest(const struct model *m, const Gantry__PeerOffer *o, const char *host, struct buf *why)
 {
 	struct migration_findings findings = {.failed_only = true};
 	Gantry__Domain d = GANTRY__DOMAIN__INIT;
@@ -377,17 +377,18 @@ static bool can_host_receive(const struct model *m, const Gantry__PeerOffer *o, 
 }
 
 /* Chooses the requested host, or the one with the most free memory. */
-static int choose_host(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host **ret)
+static int choose_receiving_host(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host **ret)
 {
 	struct buf why = {0};
 	uint64_t most = 0, memory;
 	uint32_t vcpus;
 
-	*ret = *o->destination && can_host_receive(a->m, o, o->destination, &why) ? model_host(a->m, o->destination)
-										  : NULL;
+	*ret = *o->destination && can_host_receive_guest(a->m, o, o->destination, &why)
+		       ? model_host(a->m, o->destination)
+		       : NULL;
 	for (size_t i = 0; !*o->destination && i < a->s->n_hosts; i++) {
-		placement_free_capacity(a->m, a->s->hosts[i], o->spec->huge_pages, &memory, &vcpus);
-		if (can_host_receive(a->m, o, a->s->hosts[i]->name, &why) && memory > most) {
+		placement_remaining_capacity(a->m, a->s->hosts[i], o->spec->huge_pages, &memory, &vcpus);
+		if (can_host_receive_guest(a->m, o, a->s->hosts[i]->name, &why) && memory > most) {
 			most = memory;
 			*ret = a->s->hosts[i];
 		}
@@ -426,7 +427,7 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 	pb_set_string(&task->remote->peer, peer->name);
 	pb_set_string(&task->remote->id, request->id);
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_disk_writable(d->spec->disks[i]) ? new_volume(o, i, h) : NULL;
+		Gantry__Volume *v = derived_is_disk_writable(d->spec->disks[i]) ? new_incoming_volume(o, i, h) : NULL;
 
 		if (!v)
 			continue;
@@ -441,20 +442,21 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 }
 
 /* Changes the offer to what the domain gets here. */
-static int accept_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerRequest *request)
+static int accept_migration_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerRequest *request)
 {
 	Gantry__PeerOffer *o = request->offer;
 	Gantry__MigrationOptions requested = GANTRY__MIGRATION_OPTIONS__INIT, *options = NULL;
 	Gantry__Domain named = GANTRY__DOMAIN__INIT;
 	const Gantry__Host *h = NULL;
 
-	if (check_offer_format(a, peer, o) || check_spec(a, peer, o) || choose_labels(a, peer, o))
+	if (check_migration_offer_format(a, peer, o) || check_incoming_spec(a, peer, o) ||
+	    filter_incoming_labels(a, peer, o))
 		return (int)a->result->status;
 	named.spec = o->spec;
 	named.labels = o->labels;
 	named.n_labels = o->n_labels;
-	if (check_rule_sets(a, o, &named) || check_firmware(a, &named) || choose_host(a, o, &h) ||
-	    check_volumes(a, o, h))
+	if (check_incoming_rule_sets(a, o, &named) || check_incoming_firmware(a, &named) ||
+	    choose_receiving_host(a, o, &h) || check_incoming_volumes(a, o, h))
 		return (int)a->result->status;
 	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
@@ -467,10 +469,10 @@ static int accept_offer(struct model_apply *a, const Gantry__Peer *peer, Gantry_
 	return 0;
 }
 
-static int handle_offer(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerRequest *request)
+static int handle_migration_offer(struct model_apply *a, const Gantry__Peer *peer, const Gantry__PeerRequest *request)
 {
 	Gantry__PeerRequest *own = pb_clone(request);
-	int rc = accept_offer(a, peer, own);
+	int rc = accept_migration_offer(a, peer, own);
 	_cleanup_free_ char *left = rc ? NULL : peer_rejected_labels(peer, request->offer);
 	char text[ERR_TEXT_MAX];
 
@@ -486,7 +488,7 @@ bool peer_request_changes_state(const struct model *m, const Gantry__Peer *peer,
 {
 	const Gantry__Task *task = find_incoming_migration(m, peer, request->id);
 
-	if (find_outcome(peer, request->id))
+	if (find_migration_outcome(peer, request->id))
 		return false;
 	if (request->verb == PEER_VERB(OFFER))
 		return !task;
@@ -507,7 +509,7 @@ int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 	if (!peer_request_changes_state(a->m, peer, c->request))
 		return 0;
 	if (c->request->verb == PEER_VERB(OFFER))
-		return handle_offer(a, peer, c->request);
+		return handle_migration_offer(a, peer, c->request);
 	task = find_incoming_migration(a->m, peer, c->request->id);
 	if (c->request->verb == PEER_VERB(RELEASE)) {
 		task->remote->released = true;
@@ -520,7 +522,8 @@ int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REPLY, peer->name, "the domain stays there"));
 	} else {
 		/* Its offer may still be on the way. */
-		record_outcome(peer, reply_new(c->request->id, PEER_STATE(ABORTED), "it has never begun"));
+		record_migration_outcome(peer,
+					 peer_reply_new(c->request->id, PEER_STATE(ABORTED), "it has never begun"));
 	}
 	return 0;
 }
@@ -561,7 +564,8 @@ int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 
 void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 {
-	Gantry__Peer *peer = task->remote && task->remote->incoming ? model_peer(a->m, task->remote->peer) : NULL;
+	Gantry__Peer *peer =
+		task->remote && task->remote->incoming ? model_peer_cluster(a->m, task->remote->peer) : NULL;
 	Gantry__PeerState state = task->state == TASK(DONE)			 ? PEER_STATE(ARRIVED)
 				  : task->committed && !MUTANT(taken_is_aborted) ? PEER_STATE(TAKEN)
 										 : PEER_STATE(ABORTED);
@@ -574,7 +578,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	a->arrivals_ended |= task->remote && task->remote->incoming;
 	if (!peer)
 		return;
-	outcome = reply_new(task->remote->id, state, task->reason);
+	outcome = peer_reply_new(task->remote->id, state, task->reason);
 	outcome->why = task->why ? pb_clone(task->why) : NULL;
 	if (state == PEER_STATE(ARRIVED) && task->figures) {
 		Gantry__MigrationFigures numbers = *task->figures;
@@ -582,7 +586,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 		numbers.prediction = NULL;
 		outcome->figures = pb_clone(&numbers);
 	}
-	record_outcome(peer, outcome);
+	record_migration_outcome(peer, outcome);
 }
 
 void model__arrivals_prune(struct model_apply *a)

@@ -22,7 +22,7 @@
 
 /* ---- the start --------------------------------------------------------------------------- */
 
-static int check_map(struct model_apply *a, const char *what, char *const *map, size_t n)
+static int check_remote_name_map(struct model_apply *a, const char *what, char *const *map, size_t n)
 {
 	if (n > LIMIT_PEER_NAMES)
 		return model__refuse(a, STATUS(BAD_DATA), "at most %d %ss can be mapped", LIMIT_PEER_NAMES, what);
@@ -37,10 +37,10 @@ static int check_map(struct model_apply *a, const char *what, char *const *map, 
 	return 0;
 }
 
-static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c)
+static int check_remote_migration(struct model_apply *a, const Gantry__CmdMigrateStart *c)
 {
 	const Gantry__MigrationOptions *o = c->options;
-	const Gantry__Peer *peer = model_peer(a->m, o->cluster);
+	const Gantry__Peer *peer = model_peer_cluster(a->m, o->cluster);
 
 	if (!peer || !peer->n_addresses)
 		return model__refuse(a, STATUS(NO_SUCH),
@@ -53,9 +53,10 @@ static int check_request(struct model_apply *a, const Gantry__CmdMigrateStart *c
 				     "its pools in 'pools'");
 	if ((*c->destination && !model__name_ok(c->destination)) || c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		return model__refuse(a, STATUS(BAD_DATA), "invalid host name or token of a migration");
-	if (check_map(a, "pool", o->pools, o->n_pools) || check_map(a, "network", o->networks, o->n_networks))
+	if (check_remote_name_map(a, "pool", o->pools, o->n_pools) ||
+	    check_remote_name_map(a, "network", o->networks, o->n_networks))
 		return (int)a->result->status;
-	return check_map(a, "ISO image", o->isos, o->n_isos);
+	return check_remote_name_map(a, "ISO image", o->isos, o->n_isos);
 }
 
 /* Returns what the domain has that cannot go along, with the remedy, or NULL. */
@@ -76,7 +77,7 @@ static const char *find_migration_blocker(const Gantry__Domain *d)
 	return NULL;
 }
 
-static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static int check_outgoing_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 
@@ -95,7 +96,7 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 	return model__volume_check_movable(a, v, v->pool) ?: model__refuse_replicated_move(a, v, v->pool);
 }
 
-static int check_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)
+static int check_outgoing_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)
 {
 	struct migration_findings findings = {0};
 	struct buf text = {0};
@@ -113,12 +114,12 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const ch
 	if (!rc && model_domain_task(a->m, d))
 		rc = model__refuse_busy(a, d, model_domain_task(a->m, d));
 	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
-		rc = check_disk(a, d->spec, d->spec->disks[i]);
+		rc = check_outgoing_disk(a, d->spec, d->spec->disks[i]);
 	return rc ?: model__refuse_iothread_copy(a, d);
 }
 
 /* Replaces a name by the one that it has in the other cluster. */
-static void map_name(char **name, char *const *map, size_t n)
+static void map_name_to_remote(char **name, char *const *map, size_t n)
 {
 	const char *there = key_value_find(map, n, *name);
 
@@ -132,7 +133,7 @@ static void map_name(char **name, char *const *map, size_t n)
 
 /* The other cluster gets only the key of QEMU's stream. Its store is filled from this one, so it needs no template;
  * but a domain that names none would get new keys for Secure Boot at its next start. */
-static void plan_firmware(Gantry__DomainSpec *spec)
+static void plan_remote_firmware(Gantry__DomainSpec *spec)
 {
 	if (firmware_tpm_has_keys(spec)) {
 		memmove(spec->tpm_key.data, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
@@ -153,14 +154,14 @@ static Gantry__DomainSpec *plan_remote_spec(struct model_apply *a, const Gantry_
 		if (spec->disks[i]->empty)
 			continue;
 		if (spec->disks[i]->cdrom)
-			map_name(&spec->disks[i]->volume, o->isos, o->n_isos);
+			map_name_to_remote(&spec->disks[i]->volume, o->isos, o->n_isos);
 		else
 			model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)->move_task = task->id;
-		map_name(&spec->disks[i]->pool, o->pools, o->n_pools);
+		map_name_to_remote(&spec->disks[i]->pool, o->pools, o->n_pools);
 	}
 	for (size_t i = 0; i < spec->n_nics; i++)
-		map_name(&spec->nics[i]->bridge, o->networks, o->n_networks);
-	plan_firmware(spec);
+		map_name_to_remote(&spec->nics[i]->bridge, o->networks, o->n_networks);
+	plan_remote_firmware(spec);
 	return spec;
 }
 
@@ -174,7 +175,8 @@ int model__remote_migration_start(struct model_apply *a, Gantry__Domain *d, cons
 	/* With post-copy a guest would need both clusters, and the line between them. */
 	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_request(a, c) || check_domain(a, d, peer) || model__migration_options(a, d, &requested, &options))
+	if (check_remote_migration(a, c) || check_outgoing_domain(a, d, peer) ||
+	    model__migration_options(a, d, &requested, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
@@ -199,13 +201,16 @@ int model__remote_migration_start(struct model_apply *a, Gantry__Domain *d, cons
 
 Gantry__PeerVerb peer_next_request_type(const struct model *m, const Gantry__Task *task)
 {
-	const Gantry__Peer *peer = task->remote && !task->remote->incoming ? model_peer(m, task->remote->peer) : NULL;
+	const Gantry__Peer *peer =
+		task->remote && !task->remote->incoming ? model_peer_cluster(m, task->remote->peer) : NULL;
 
 	if (!peer || !peer->n_addresses || task->remote->settled)
 		return PEER_VERB(CHECK);
 	if (task->state != TASK(RUNNING))
 		return PEER_VERB(ABORT);
-	return peer_is_awaited(task) ? PEER_VERB(OFFER) : peer_in_doubt(task) ? PEER_VERB(RELEASE) : PEER_VERB(CHECK);
+	return peer_acceptance_is_pending(task) ? PEER_VERB(OFFER)
+	       : peer_migration_in_doubt(task)	? PEER_VERB(RELEASE)
+						: PEER_VERB(CHECK);
 }
 
 /* Returns what the destination needs to know of the source's host. */
@@ -224,10 +229,10 @@ static Gantry__Host *describe_source_host(const Gantry__Host *h)
 }
 
 /* Nobody expects that a migration opens a guest to the network. */
-static void require_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
+static void require_remote_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	size_t n = firewall_sets_of_domain(m->state, d, sets);
+	size_t n = firewall_rulesets_of_domain(m->state, d, sets);
 
 	for (size_t i = 0; i < n; i++)
 		pb_string_append(&o->rule_sets, &o->n_rule_sets, sets[i]->name);
@@ -259,7 +264,7 @@ static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gan
 	o->compression = task->options->compression;
 	pb_strings_set(&o->labels, &o->n_labels, d->labels, d->n_labels);
 	if (!task->options->without_firewall)
-		require_rule_sets(m, d, o);
+		require_remote_rule_sets(m, d, o);
 	return o;
 }
 
@@ -323,16 +328,16 @@ static void hand_domain_to_peer(struct model_apply *a, Gantry__Task *task, const
 	if (*d->host)
 		model__domain_clear_owner(a, d, DOM(STOPPED), NULL, "migrated to another cluster");
 	if (why)
-		model__invalidate_leases(a, d);
+		model__invalidate_disk_leases(a, d);
 	model__domain_unregister(a, d);
 }
 
-static bool is_final_state(Gantry__PeerState state)
+static bool is_final_peer_state(Gantry__PeerState state)
 {
 	return state == PEER_STATE(ABORTED) || state == PEER_STATE(ARRIVED) || state == PEER_STATE(TAKEN);
 }
 
-static bool is_pending(Gantry__PeerState state)
+static bool is_peer_state_pending(Gantry__PeerState state)
 {
 	return state == PEER_STATE(PREPARING) || state == PEER_STATE(WAITING);
 }
@@ -345,7 +350,7 @@ bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply 
 	if (!task || !task->remote || state == PEER_STATE(NONE) || (unsigned)state > PEER_STATE(TAKEN) ||
 	    !model_str_equal(c->reply->id, task->remote->id))
 		return false;
-	if (peer_in_doubt(task) && MUTANT(late_refusal_aborts) && state == PEER_STATE(REFUSED))
+	if (peer_migration_in_doubt(task) && MUTANT(late_refusal_aborts) && state == PEER_STATE(REFUSED))
 		return true;
 	/* The answer to an earlier request. */
 	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_next_request_type(m, task))
@@ -354,11 +359,12 @@ bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply 
 		return state != PEER_STATE(PREPARING);
 	if (c->verb == PEER_VERB(ABORT))
 		return state != PEER_STATE(UNREACHABLE);
-	return is_final_state(state) || (is_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->error);
+	return is_final_peer_state(state) ||
+	       (is_peer_state_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->error);
 }
 
-static void on_offer_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
-			   const struct why *peer_reason)
+static void on_migration_offer_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
+				     const struct why *peer_reason)
 {
 	if (reply->state != PEER_STATE(WAITING)) {
 		keep_domain_on_source(a, task, peer_reason);
@@ -384,12 +390,12 @@ static void copy_migration_stats(Gantry__Task *task, const Gantry__MigrationFigu
 	gantry__migration_figures__free_unpacked(own, NULL);
 }
 
-static void on_release_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
-			     const struct why *peer_reason)
+static void on_peer_release_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
+				  const struct why *peer_reason)
 {
 	Gantry__PeerState state = reply->state;
 
-	if (state == PEER_STATE(ARRIVED) || (is_pending(state) && MUTANT(waiting_is_arrived))) {
+	if (state == PEER_STATE(ARRIVED) || (is_peer_state_pending(state) && MUTANT(waiting_is_arrived))) {
 		if (reply->figures)
 			copy_migration_stats(task, reply->figures);
 		hand_domain_to_peer(a, task, NULL);
@@ -422,10 +428,10 @@ int model__peer_reply(struct model_apply *a, const Gantry__CmdPeerReply *c)
 	peer_reason = WHY(a, PEER_REPLY, task->remote->peer, model__sanitize_peer_text(c->reply->reason, text));
 	if (task->state != TASK(RUNNING))
 		task->remote->settled = true;
-	else if (peer_in_doubt(task))
-		on_release_reply(a, task, c->reply, peer_reason);
+	else if (peer_migration_in_doubt(task))
+		on_peer_release_reply(a, task, c->reply, peer_reason);
 	else
-		on_offer_reply(a, task, c->reply, peer_reason);
+		on_migration_offer_reply(a, task, c->reply, peer_reason);
 	return 0;
 }
 
@@ -439,7 +445,7 @@ int model__peer_resolve(struct model_apply *a, const Gantry__CmdPeerResolve *c)
 	if (c->here == c->there)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': say where it belongs: --here or --there",
 				     d->spec->name);
-	if (!peer_in_doubt(task))
+	if (!peer_migration_in_doubt(task))
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is not in doubt", d->spec->name);
 	if (c->here)
 		keep_domain_on_source(a, task, WHY(a, DOUBT_RESOLVED, a->s->cluster_name));

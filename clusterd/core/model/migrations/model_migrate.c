@@ -7,7 +7,7 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-static void count_migration(Gantry__ClusterModel *s, const Gantry__Task *task)
+static void count_migration_outcome(Gantry__ClusterModel *s, const Gantry__Task *task)
 {
 	const Gantry__MigrationFigures *f = task->state == TASK(DONE) ? task->figures : NULL;
 	const Gantry__MigrationPrediction *p = f ? f->prediction : NULL;
@@ -36,8 +36,8 @@ static void count_migration(Gantry__ClusterModel *s, const Gantry__Task *task)
 /* ---- the start of a migration -------------------------------------------------- */
 
 /* Lists everything that blocks the migration. arrives: the specification on the destination; NULL: the present one. */
-static int migrate_check(struct model_apply *a, const Gantry__Domain *d, const char *destination, bool to_cordoned,
-			 Gantry__DomainSpec *arrives)
+static int check_migration_blockers(struct model_apply *a, const Gantry__Domain *d, const char *destination,
+				    bool to_cordoned, Gantry__DomainSpec *arrives)
 {
 	struct migration_findings findings = {0};
 	Gantry__Domain there = *d;
@@ -77,7 +77,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	if (!rc && c->options && *c->options->storage)
 		rc = model__disk_migration_plan(a, d, c->options->storage, &arrives);
 	if (!rc)
-		rc = migrate_check(a, d, destination, c->options && c->options->to_cordoned, arrives);
+		rc = check_migration_blockers(a, d, destination, c->options && c->options->to_cordoned, arrives);
 	if (!rc && c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		rc = model__refuse(a, STATUS(BAD_DATA), "domain '%s': a migration needs a token of at least %d bytes",
 				   d->spec->name, MIGRATION_TOKEN_BYTES_MIN);
@@ -121,7 +121,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 
 /* ---- progress ----------------------------------------------------------------------- */
 
-static int running_migration(struct model_apply *a, uint64_t id, Gantry__Task **ret)
+static int find_running_migration(struct model_apply *a, uint64_t id, Gantry__Task **ret)
 {
 	Gantry__Task *task = model_task(a->m, id);
 	const struct why *why;
@@ -148,7 +148,7 @@ static void set_migration_stats(Gantry__Task *task, const Gantry__MigrationFigur
 int model__task_stage(struct model_apply *a, const Gantry__CmdTaskStage *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = running_migration(a, c->task_id, &task);
+	int rc = find_running_migration(a, c->task_id, &task);
 
 	if (rc)
 		return rc;
@@ -164,8 +164,8 @@ int model__task_stage(struct model_apply *a, const Gantry__CmdTaskStage *c)
 	return 0;
 }
 
-static int commit_check(struct model_apply *a, const Gantry__CmdMigrateCommit *c, const Gantry__Task *task,
-			const Gantry__Domain *d)
+static int check_migration_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, const Gantry__Task *task,
+				  const Gantry__Domain *d)
 {
 	const Gantry__Host *destination = model_host(a->m, task->destination), *source = model_host(a->m, task->source);
 	unsigned long long id = task->id;
@@ -198,7 +198,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	Gantry__Task *task = NULL;
 	Gantry__Domain *d;
 	char confirmation[64];
-	int rc = running_migration(a, c->task_id, &task);
+	int rc = find_running_migration(a, c->task_id, &task);
 
 	if (rc)
 		return rc;
@@ -206,7 +206,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 		return model__arrival_commit(a, c, task);
 	source = model_host(a->m, task->source);
 	d = model_domain_by_uuid(a->m, task->domain_uuid);
-	rc = commit_check(a, c, task, d);
+	rc = check_migration_commit(a, c, task, d);
 	if (rc)
 		return rc;
 	model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
@@ -237,7 +237,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = running_migration(a, c->task_id, &task) ?: model__refuse_abort_in_doubt(a, task);
+	int rc = find_running_migration(a, c->task_id, &task) ?: model__refuse_abort_in_doubt(a, task);
 
 	if (rc)
 		return rc;
@@ -284,7 +284,7 @@ void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__D
 {
 	if (d)
 		model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
-	count_migration(a->s, task);
+	count_migration_outcome(a->s, task);
 	model__arrival_ended(a, task);
 	a->migrations_changed = true;
 	model__end_replica_wait(a, task);
@@ -296,7 +296,7 @@ int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
 {
 	Gantry__Task *task = NULL;
 	char score[128];
-	int rc = running_migration(a, c->task_id, &task);
+	int rc = find_running_migration(a, c->task_id, &task);
 
 	if (rc)
 		return rc;
@@ -316,7 +316,7 @@ int model__task_done(struct model_apply *a, const Gantry__CmdTaskDone *c)
 /* ---- memory that was left behind ------------------------------------------------------ */
 
 /* The source can send no more memory. The destination may have everything already; only its agent knows. */
-static void on_source_lost(struct model_apply *a, Gantry__Task *task, const char *reason)
+static void on_migration_source_lost(struct model_apply *a, Gantry__Task *task, const char *reason)
 {
 	if (!model_str_empty(task->source_lost))
 		return;
@@ -349,7 +349,7 @@ int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
 	const char *why;
 	char text[LIMIT_NAME_CHARS + 64];
 	Gantry__Task *task = NULL;
-	int rc = running_migration(a, c->task_id, &task);
+	int rc = find_running_migration(a, c->task_id, &task);
 
 	if (rc)
 		return rc;
@@ -359,7 +359,7 @@ int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
 	snprintf(text, sizeof(text), "%s cannot have the rest of it", c->host);
 	why = *c->reason ? c->reason : text;
 	if (model_str_equal(c->host, task->source))
-		on_source_lost(a, task, why);
+		on_migration_source_lost(a, task, why);
 	else if (model_str_equal(c->host, task->destination))
 		on_post_copy_memory_lost(a, model_domain_by_uuid(a->m, task->domain_uuid), task, why);
 	else
@@ -376,10 +376,10 @@ void model__migration_host_died(struct model_apply *a, Gantry__Task *task, const
 						  : WHY(a, DESTINATION_DIED, host);
 
 	if (task->committed && task->post_copy && source) {
-		on_source_lost(a, task, why->text);
+		on_migration_source_lost(a, task, why->text);
 		return;
 	}
-	if (peer_in_doubt(task) || (task->committed ? !destination : !source && !destination))
+	if (peer_migration_in_doubt(task) || (task->committed ? !destination : !source && !destination))
 		return;
 	model__log_event(a, ERROR, "domain", task->domain_name, "migration-failed", "task %llu, %s to %s: %s",
 			 (unsigned long long)task->id, task->source, task->destination, why->text);

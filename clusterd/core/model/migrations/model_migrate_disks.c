@@ -23,7 +23,7 @@ static bool is_same_volume(const Gantry__Disk *x, const Gantry__Disk *y)
 	return model_str_equal(x->volume, y->volume) && model_str_equal(x->pool, y->pool);
 }
 
-static bool is_disk(const Gantry__DomainSpec *spec, const char *pool, const char *name, size_t n)
+static bool is_volume_among_disks(const Gantry__DomainSpec *spec, const char *pool, const char *name, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (model_str_equal(spec->disks[i]->volume, name) && model_str_equal(spec->disks[i]->pool, pool))
@@ -33,7 +33,7 @@ static bool is_disk(const Gantry__DomainSpec *spec, const char *pool, const char
 
 /* ---- begin ----------------------------------------------------------------------------- */
 
-static int check_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool)
+static int check_migration_target_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool)
 {
 	const Gantry__Pool *p = model_pool(a->m, pool);
 	const char *name = d->spec->name;
@@ -50,7 +50,7 @@ static int check_pool(struct model_apply *a, const Gantry__Domain *d, const char
 				     "domain '%s' is %s, and takes its disks to another host only while it runs: "
 				     "'clusterctl start %s' first",
 				     name, model__domain_state_string(d->state), name);
-	if (firmware_has_store(d->spec) && *firmware_store_pool(d->spec))
+	if (firmware_has_nvram_store(d->spec) && *firmware_nvram_pool_name(d->spec))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' has UEFI variables beside its first disk, which cannot go from one "
 				     "host's own disks to another's: 'clusterctl vol move' its disks to a pool that "
@@ -85,7 +85,8 @@ int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, co
 }
 
 /* Checks whether the destination's QEMU can write the disk into the pool. */
-static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk, const char *pool)
+static int check_disk_migratable(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk,
+				 const char *pool)
 {
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 	int rc = v ? model__volume_check_movable(a, v, pool)
@@ -104,16 +105,16 @@ static int check_disk(struct model_apply *a, const Gantry__DomainSpec *spec, con
 	return model__disks_format_check(a, v, pool);
 }
 
-static int plan_disk(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, const char *pool)
+static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, const char *pool)
 {
 	Gantry__Disk *disk = spec->disks[i];
 	size_t len = strlen(disk->volume), end = strlen(OTHER);
-	int rc = check_disk(a, spec, disk, pool);
+	int rc = check_disk_migratable(a, spec, disk, pool);
 	char *name;
 
 	if (rc)
 		return rc;
-	if (!model_volume(a->m, pool, disk->volume) && !is_disk(spec, pool, disk->volume, i))
+	if (!model_volume(a->m, pool, disk->volume) && !is_volume_among_disks(spec, pool, disk->volume, i))
 		name = str_dup(disk->volume);
 	else if (len > end && !strcmp(disk->volume + len - end, OTHER))
 		name = str_printf("%.*s", (int)(len - end), disk->volume);
@@ -129,12 +130,12 @@ int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, c
 			       Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	int rc = check_pool(a, d, pool) ?: model__refuse_iothread_copy(a, d), n = 0;
+	int rc = check_migration_target_pool(a, d, pool) ?: model__refuse_iothread_copy(a, d), n = 0;
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++) {
 		if (!*spec->disks[i]->volume || is_shared_cdrom(a->m, spec->disks[i]))
 			continue;
-		rc = plan_disk(a, spec, i, pool);
+		rc = plan_disk_migration(a, spec, i, pool);
 		if (!rc && ++n > LIMIT_MIGRATION_DISKS)
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "domain '%s' has more than %d disks: so many cannot go along", spec->name,
@@ -147,8 +148,8 @@ int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, c
 	return rc;
 }
 
-static Gantry__Volume *new_volume(const struct model *m, const Gantry__Disk *was, const Gantry__Disk *disk,
-				  const char *host)
+static Gantry__Volume *new_migration_target_volume(const struct model *m, const Gantry__Disk *was,
+						   const Gantry__Disk *disk, const char *host)
 {
 	const Gantry__Volume *old = model_volume(m, was->pool, was->volume);
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
@@ -171,7 +172,7 @@ int model__disk_migration_check(struct model_apply *a, const Gantry__Domain *d, 
 
 		if (is_same_volume(d->spec->disks[i], arrives->disks[i]))
 			continue;
-		v = new_volume(a->m, d->spec->disks[i], arrives->disks[i], host);
+		v = new_migration_target_volume(a->m, d->spec->disks[i], arrives->disks[i], host);
 		rc = model__volume_check_new(a, v);
 		gantry__volume__free_unpacked(v, NULL);
 	}
@@ -189,7 +190,7 @@ void model__disk_migration_begin(struct model_apply *a, const Gantry__Domain *d,
 		if (is_same_volume(d->spec->disks[i], arrives->disks[i]))
 			continue;
 		old = model_volume(a->m, d->spec->disks[i]->pool, d->spec->disks[i]->volume);
-		v = new_volume(a->m, d->spec->disks[i], arrives->disks[i], task->destination);
+		v = new_migration_target_volume(a->m, d->spec->disks[i], arrives->disks[i], task->destination);
 		old->move_task = v->move_task = v->task_id = task->id;
 		model__volume_insert(a, v);
 		arrives->disks[i]->format = v->format;
@@ -234,7 +235,7 @@ void model__disk_migration_commit(Gantry__Domain *d, const Gantry__Task *task)
 
 /* Between clusters, the side that does not get the guest deletes its volumes: the source only if the guest has
  * continued on the other side. */
-static bool keeps_its_volumes(const Gantry__Task *task)
+static bool migration_keeps_its_volumes(const Gantry__Task *task)
 {
 	return task->remote->incoming ? task->committed : task->state != TASK(DONE);
 }
@@ -244,7 +245,7 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *last = model_host(a->m, task->committed ? task->source : task->destination);
 	uint64_t id = task->id;
-	bool remote = task->remote, kept = remote && keeps_its_volumes(task);
+	bool remote = task->remote, kept = remote && migration_keeps_its_volumes(task);
 
 	if (!task->arrives_as)
 		return;
@@ -256,7 +257,7 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 		if (v->move_task != id)
 			continue;
 		v->move_task = 0;
-		if (remote ? kept : !d || is_disk(d->spec, v->pool, v->name, d->spec->n_disks))
+		if (remote ? kept : !d || is_volume_among_disks(d->spec, v->pool, v->name, d->spec->n_disks))
 			continue;
 		/* The source released its leases with the guest and no host took them; the destination never had
 		 * any. */

@@ -48,7 +48,7 @@ static void begin_migration(struct model_apply *a, Gantry__Task *task)
 			 (unsigned long long)task->id, task->domain_name, task->source, task->destination);
 }
 
-static void set_queued_reason(struct model_apply *a, Gantry__Task *task, const char *busy, struct load *load)
+static void set_migration_queued_reason(struct model_apply *a, Gantry__Task *task, const char *busy, struct load *load)
 {
 	bool is_new = !task->why && model_str_empty(task->reason);
 	const char *moves = NUMBER(a, load->moves);
@@ -63,7 +63,7 @@ static void set_queued_reason(struct model_apply *a, Gantry__Task *task, const c
 				 task->source, task->destination, why->text);
 }
 
-static void count_move(const Gantry__Task *task, struct load *load)
+static void count_active_migration(const Gantry__Task *task, struct load *load)
 {
 	load->moves++;
 	load->most = load->most > task->at_once ? load->most : task->at_once;
@@ -83,26 +83,26 @@ void model__start_queued_migrations(struct model_apply *a)
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		if (!is_migration_active(a->s->tasks[i]))
 			continue;
-		count_move(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->source));
-		count_move(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->destination));
+		count_active_migration(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->source));
+		count_active_migration(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->destination));
 	}
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
 		if (!model__migration_is_queued(task) || !model__are_target_disks_ready(a->m, task) ||
-		    peer_is_awaited(task) || !model__are_replicas_on_target(a, task))
+		    peer_acceptance_is_pending(task) || !model__are_replicas_on_target(a, task))
 			continue;
 		source = host_migration_load(a->m, loads, task->source);
 		destination = host_migration_load(a->m, loads, task->destination);
 		if (is_at_migration_limit(a->s, task, source)) {
-			set_queued_reason(a, task, task->source, source);
+			set_migration_queued_reason(a, task, task->source, source);
 		} else if (is_at_migration_limit(a->s, task, destination)) {
-			set_queued_reason(a, task, task->destination, destination);
+			set_migration_queued_reason(a, task, task->destination, destination);
 		} else {
 			begin_migration(a, task);
-			count_move(task, source);
-			count_move(task, destination);
+			count_active_migration(task, source);
+			count_active_migration(task, destination);
 		}
 	}
 }

@@ -13,7 +13,7 @@
 #define FINGERPRINT_HEX 64
 #define ADDRESS_CHARS 253
 
-Gantry__Peer *model_peer(const struct model *m, const char *name)
+Gantry__Peer *model_peer_cluster(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_peers; i++)
 		if (model_str_equal(m->state->peers[i]->name, name))
@@ -63,7 +63,8 @@ bool model__peer_address_ok(const char *address)
 
 int model__refuse_abort_in_doubt(struct model_apply *a, const Gantry__Task *task)
 {
-	if (!peer_in_doubt(task) || (MUTANT(doubt_aborted) && a->cmd->body_case != GANTRY__COMMAND__BODY_DOMAIN_GOAL))
+	if (!peer_migration_in_doubt(task) ||
+	    (MUTANT(doubt_aborted) && a->cmd->body_case != GANTRY__COMMAND__BODY_DOMAIN_GOAL))
 		return 0;
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s' is in doubt: cluster %s may run it already, and task %llu waits for its "
@@ -93,7 +94,7 @@ int model__refuse_if_in_transit(struct model_apply *a)
 /* ---- commands ------------------------------------------------------------------------- */
 
 /* has: the peer has this direction already. */
-static int check_name(struct model_apply *a, const char *name, bool has, bool change)
+static int check_peer_name(struct model_apply *a, const char *name, bool has, bool change)
 {
 	if (!model__name_ok(name) || strlen(name) > LIMIT_HOST_NAME_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA),
@@ -101,15 +102,15 @@ static int check_name(struct model_apply *a, const char *name, bool has, bool ch
 				     LIMIT_HOST_NAME_CHARS);
 	if (has && !change)
 		return model__refuse(a, STATUS(EXISTS), "peer '%s' has a token already: --change replaces it", name);
-	if (!model_peer(a->m, name) && a->s->n_peers >= LIMIT_PEERS)
+	if (!model_peer_cluster(a->m, name) && a->s->n_peers >= LIMIT_PEERS)
 		return model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d peers already, which is the limit",
 				     LIMIT_PEERS);
 	return 0;
 }
 
-static Gantry__Peer *find_or_add_peer(struct model_apply *a, const char *name)
+static Gantry__Peer *find_or_add_peer_cluster(struct model_apply *a, const char *name)
 {
-	Gantry__Peer *peer = model_peer(a->m, name);
+	Gantry__Peer *peer = model_peer_cluster(a->m, name);
 	size_t at = 0;
 
 	if (peer)
@@ -123,7 +124,7 @@ static Gantry__Peer *find_or_add_peer(struct model_apply *a, const char *name)
 }
 
 /* A token is FINGERPRINT.SECRET. */
-static bool token_ok(const char *token)
+static bool is_valid_peer_token(const char *token)
 {
 	return strlen(token) == FINGERPRINT_HEX + 1 + CREDENTIAL_HEX && strspn(token, HEX_DIGITS) == FINGERPRINT_HEX &&
 	       token[FINGERPRINT_HEX] == '.' && strspn(token + FINGERPRINT_HEX + 1, HEX_DIGITS) == CREDENTIAL_HEX;
@@ -131,9 +132,9 @@ static bool token_ok(const char *token)
 
 int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 {
-	Gantry__Peer *peer = model_peer(a->m, c->name);
+	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_name(a, c->name, peer && peer->n_addresses, c->change))
+	if (check_peer_name(a, c->name, peer && peer->n_addresses, c->change))
 		return (int)a->result->status;
 	if (!c->n_addresses || c->n_addresses > LIMIT_PEER_ADDRESSES)
 		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': give the addresses of 1 to %d of its hosts",
@@ -143,11 +144,11 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "peer '%s': address %zu is neither an IP address nor a host name", c->name,
 					     i + 1);
-	if (!token_ok(c->token))
+	if (!is_valid_peer_token(c->token))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "peer '%s': invalid token: 'clusterctl peer allow' in that cluster prints one",
 				     c->name);
-	peer = find_or_add_peer(a, c->name);
+	peer = find_or_add_peer_cluster(a, c->name);
 	pb_strings_set(&peer->addresses, &peer->n_addresses, c->addresses, c->n_addresses);
 	pb_set_string(&peer->secret, c->token + FINGERPRINT_HEX + 1);
 	pb_set_string(&peer->fingerprint, c->token);
@@ -156,21 +157,21 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 	return 0;
 }
 
-static bool label_ok(const char *label)
+static bool is_valid_peer_label(const char *label)
 {
 	_cleanup_free_ char *name = str_printf("@%s", label);
 
 	return *label != '@' && !model_str_equal(label, "all") && firewall_is_domain_selector(name);
 }
 
-static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
+static int check_peer_allow_lists(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 {
 	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES || c->n_labels > LIMIT_PEER_NAMES)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "peer '%s': at most %d pools, and as many networks and labels", c->name,
 				     LIMIT_PEER_NAMES);
 	for (size_t i = 0; i < c->n_labels; i++)
-		if (!label_ok(c->labels[i]))
+		if (!is_valid_peer_label(c->labels[i]))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "peer '%s': '%.60s' is no label: write KEY=VALUE, or KEY for any value",
 					     c->name, c->labels[i]);
@@ -196,11 +197,11 @@ static int check_allowed(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 
 int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 {
-	Gantry__Peer *peer = model_peer(a->m, c->name);
+	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_name(a, c->name, peer && peer->allowed, c->change) || check_allowed(a, c))
+	if (check_peer_name(a, c->name, peer && peer->allowed, c->change) || check_peer_allow_lists(a, c))
 		return (int)a->result->status;
-	peer = find_or_add_peer(a, c->name);
+	peer = find_or_add_peer_cluster(a, c->name);
 	pb_set_string(&peer->secret_hash, c->secret_hash);
 	peer->allowed = true;
 	pb_strings_set(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
@@ -228,7 +229,7 @@ int model__peer_delete(struct model_apply *a, const Gantry__CmdPeerDelete *c)
 	Gantry__Task *task = find_undecided_migration(a->m, c->name, false);
 	size_t at = 0;
 
-	if (!model_peer(a->m, c->name))
+	if (!model_peer_cluster(a->m, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no peer '%.200s'; see 'clusterctl peer list'", c->name);
 	if (task && model__refuse_abort_in_doubt(a, task))
 		return (int)a->result->status;

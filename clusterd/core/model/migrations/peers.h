@@ -9,20 +9,20 @@
 
 /* Returns whether the task sends a domain to a peer, and only that knows whether the domain may run here again. task
  * may be NULL. */
-static inline bool peer_in_doubt(const Gantry__Task *task)
+static inline bool peer_migration_in_doubt(const Gantry__Task *task)
 {
 	return task && task->remote && !task->remote->incoming && task->remote->released &&
 	       task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING;
 }
 
 /* Returns whether the task sends a domain to a peer that has not accepted it yet. */
-static inline bool peer_is_awaited(const Gantry__Task *task)
+static inline bool peer_acceptance_is_pending(const Gantry__Task *task)
 {
 	return task->remote && !task->remote->incoming && !*task->remote->host;
 }
 
 /* Look-ups; borrowed, NULL if there is none. */
-Gantry__Peer *model_peer(const struct model *m, const char *name);
+Gantry__Peer *model_peer_cluster(const struct model *m, const char *name);
 Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash);
 /* Returns whether any other cluster may send domains here. */
 bool model_peers_may_send(const struct model *m);
@@ -39,9 +39,9 @@ bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply 
 /* Returns whether the request has to be proposed before it is answered. */
 bool peer_request_changes_state(const struct model *m, const Gantry__Peer *peer, const Gantry__PeerRequest *request);
 /* Returns what this cluster knows of the peer's migration. The caller owns it. */
-Gantry__PeerReply *peer_reply(const struct model *m, const Gantry__Peer *peer, const char *id);
+Gantry__PeerReply *peer_build_reply(const struct model *m, const Gantry__Peer *peer, const char *id);
 /* Returns the labels of the offer that the peer may not bring, as a text; empty: none. The caller owns it. */
 char *peer_rejected_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o);
 /* Returns the answer to a request that was refused with this text, without the names of this cluster's domains. The
  * caller owns it. */
-Gantry__PeerReply *peer_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text);
+Gantry__PeerReply *peer_build_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text);

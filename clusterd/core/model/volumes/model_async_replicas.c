@@ -124,7 +124,7 @@ static void drop_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *re
 }
 
 /* What the host has is no moment of the domain any more. */
-static void reset_replica(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void reset_async_replica(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	replica->id = a->s->next_task_id++;
 	replica->time_ms = replica->sent_bytes = replica->read_bytes = 0;
@@ -133,8 +133,8 @@ static void reset_replica(struct model_apply *a, Gantry__AsyncReplica *replica)
 }
 
 /* Takes the entry of the volume out of the list, or makes a new one. */
-static Gantry__ReplicatedVolume *take_volume_entry(struct model_apply *a, Gantry__AsyncReplica *replica,
-						   const Gantry__Volume *v)
+static Gantry__ReplicatedVolume *take_replica_volume_entry(struct model_apply *a, Gantry__AsyncReplica *replica,
+							   const Gantry__Volume *v)
 {
 	Gantry__ReplicatedVolume *c;
 
@@ -155,7 +155,7 @@ static Gantry__ReplicatedVolume *take_volume_entry(struct model_apply *a, Gantry
 }
 
 /* Gives the replica the volumes that the domain has on `home`. Those that it has already are kept. */
-static void sync_replica_volumes(struct model_apply *a, Gantry__Domain *d, const char *home)
+static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d, const char *home)
 {
 	Gantry__AsyncReplica *replica = d->replica, next = GANTRY__ASYNC_REPLICA__INIT;
 
@@ -168,12 +168,13 @@ static void sync_replica_volumes(struct model_apply *a, Gantry__Domain *d, const
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (derived_is_disk_writable(d->spec->disks[i]))
 			PB_APPEND(&next, volumes,
-				  take_volume_entry(a, replica, replicable_volume(a->m, d->spec->disks[i], NULL)));
+				  take_replica_volume_entry(a, replica,
+							    replicable_volume(a->m, d->spec->disks[i], NULL)));
 	drop_replica_volumes(a, replica);
 	free(replica->volumes);
 	replica->volumes = next.volumes;
 	replica->n_volumes = next.n_volumes;
-	reset_replica(a, replica);
+	reset_async_replica(a, replica);
 }
 
 void model__async_replica_end(struct model_apply *a, Gantry__Domain *d)
@@ -214,13 +215,13 @@ void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volum
 		if (k < 0)
 			continue;
 		drop_replica_volume(a, d->replica, (size_t)k);
-		reset_replica(a, d->replica);
+		reset_async_replica(a, d->replica);
 	}
 }
 
 /* ---- failover ------------------------------------------------------------------------ */
 
-static bool is_in_state(const struct model *m, const char *host, Gantry__HostState state)
+static bool is_host_in_state(const struct model *m, const char *host, Gantry__HostState state)
 {
 	const Gantry__Host *h = model_host(m, host);
 
@@ -236,9 +237,9 @@ static const char *replica_unusable_reason(const struct model *m, const Gantry__
 		return "is not complete";
 	if (!async_replica_matches(m, d))
 		return "has other disks than the domain has now";
-	if (*d->host || !is_in_state(m, d->replica->from, HOST(DEAD)))
+	if (*d->host || !is_host_in_state(m, d->replica->from, HOST(DEAD)))
 		return "is used only when the host of the disks is confirmed dead";
-	if (model_image_saved(m, d))
+	if (model_saved_image_of_domain(m, d))
 		return "does not match the saved memory ('clusterctl image delete' discards that)";
 	if (task && (task->on_disks || task->kind == KIND(RESTORE)))
 		return "is not used while a task waits for the disks ('clusterctl task cancel' ends it)";
@@ -251,7 +252,8 @@ static const char *replica_unusable_reason(const struct model *m, const Gantry__
 	return NULL;
 }
 
-static const Gantry__Domain *replicated_to(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
+static const Gantry__Domain *domain_replicated_to_host(const struct model *m, const Gantry__DomainSpec *spec,
+						       const char *host)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, spec->uuid);
 
@@ -261,7 +263,7 @@ static const Gantry__Domain *replicated_to(const struct model *m, const Gantry__
 /* Only for a domain that waits to run: a backup of a stopped one is no reason to lose anything. */
 bool model__async_replica_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
 {
-	const Gantry__Domain *d = replicated_to(m, spec, host);
+	const Gantry__Domain *d = domain_replicated_to_host(m, spec, host);
 
 	return d && d->goal != GOAL(STOPPED) && !replica_unusable_reason(m, d) && async_replica_can_fail_over(d, 0);
 }
@@ -269,7 +271,7 @@ bool model__async_replica_may_start(const struct model *m, const Gantry__DomainS
 bool model__async_replica_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
 				  size_t size)
 {
-	const Gantry__Domain *d = replicated_to(m, spec, host);
+	const Gantry__Domain *d = domain_replicated_to_host(m, spec, host);
 	_cleanup_free_ char *lacks = NULL, *limit = NULL, *rule = NULL;
 
 	if (!d || model__async_replica_may_start(m, spec, host))
@@ -326,7 +328,7 @@ static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char
 	d->promoted_replica = pb_clone(replica);
 	replica->from = replica->host;
 	replica->host = dead;
-	reset_replica(a, replica);
+	reset_async_replica(a, replica);
 }
 
 void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host)
@@ -344,7 +346,7 @@ void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gan
 
 /* ---- commands of users ----------------------------------------------------------------- */
 
-static int find_domain(struct model_apply *a, const char *name, bool with_replica, Gantry__Domain **ret)
+static int find_replication_domain(struct model_apply *a, const char *name, bool with_replica, Gantry__Domain **ret)
 {
 	*ret = model_domain(a->m, name);
 	if (!*ret)
@@ -358,7 +360,7 @@ static int find_domain(struct model_apply *a, const char *name, bool with_replic
 
 int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
 {
-	if (!d->replica || !d->replica->time_ms || is_in_state(a->m, d->replica->from, HOST(ONLINE)))
+	if (!d->replica || !d->replica->time_ms || is_host_in_state(a->m, d->replica->from, HOST(ONLINE)))
 		return 0;
 	return model__refuse(a, STATUS(NEEDS_FORCE),
 			     "domain '%s': %s is not online, so the replica on %s may be all that is left of its "
@@ -367,7 +369,7 @@ int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *
 }
 
 /* Returns a port that no other replica has, or 0. */
-static uint32_t find_unused_port(const struct model *m)
+static uint32_t find_unused_replica_port(const struct model *m)
 {
 	bool taken[PORT_ASYNC_REPLICA_N] = {0};
 
@@ -380,7 +382,7 @@ static uint32_t find_unused_port(const struct model *m)
 	return 0;
 }
 
-static int check_times(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdReplicationSet *c)
+static int check_replication_times(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdReplicationSet *c)
 {
 	if (c->every_s < ASYNC_REPLICA_EVERY_S_MIN || c->every_s > ASYNC_REPLICA_S_MAX ||
 	    c->rpo_s > ASYNC_REPLICA_S_MAX)
@@ -395,7 +397,7 @@ static int check_times(struct model_apply *a, const Gantry__Domain *d, const Gan
 	return 0;
 }
 
-static int check_host(struct model_apply *a, const Gantry__Domain *d, const char *host, const char *home)
+static int check_replication_host(struct model_apply *a, const Gantry__Domain *d, const char *host, const char *home)
 {
 	const Gantry__Host *h = model_host(a->m, host);
 
@@ -413,7 +415,7 @@ static int check_host(struct model_apply *a, const Gantry__Domain *d, const char
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s': %s does not have pool '%s'; see 'clusterctl pool check %s'",
 					     d->spec->name, host, d->spec->disks[i]->pool, d->spec->disks[i]->pool);
-	if (!d->replica && !find_unused_port(a->m))
+	if (!d->replica && !find_unused_replica_port(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a cluster has at most %d asynchronous replicas", d->spec->name,
 				     PORT_ASYNC_REPLICA_N);
@@ -421,7 +423,7 @@ static int check_host(struct model_apply *a, const Gantry__Domain *d, const char
 }
 
 /* A volume that could not be created gets another try. */
-static void retry_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void retry_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	for (size_t i = 0; i < replica->n_volumes; i++)
 		if (!replica->volumes[i]->made && !replica->volumes[i]->task_id)
@@ -434,7 +436,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	Gantry__Domain *d;
 	const char *home;
 	struct err why;
-	int rc = find_domain(a, c->domain, false, &d);
+	int rc = find_replication_domain(a, c->domain, false, &d);
 
 	if (rc)
 		return rc;
@@ -447,21 +449,21 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 			a, STATUS(CONSTRAINT),
 			"domain '%s' cannot be replicated with I/O threads: restart it with gantry_io_threads=0",
 			d->spec->name);
-	rc = check_times(a, d, c) ?: check_host(a, d, c->host, home);
+	rc = check_replication_times(a, d, c) ?: check_replication_host(a, d, c->host, home);
 	if (rc)
 		return rc;
 	if (!d->replica || !model_str_equal(d->replica->host, c->host)) {
-		uint32_t port = d->replica ? d->replica->port : find_unused_port(a->m);
+		uint32_t port = d->replica ? d->replica->port : find_unused_replica_port(a->m);
 
 		model__async_replica_end(a, d);
 		d->replica = PB_NEW(Gantry__AsyncReplica, gantry__async_replica__init);
 		d->replica->port = port;
 		pb_set_string(&d->replica->host, c->host);
-		sync_replica_volumes(a, d, home);
+		update_replica_volume_list(a, d, home);
 	}
 	d->replica->every_s = c->every_s;
 	d->replica->rpo_s = c->rpo_s;
-	retry_volumes(a, d->replica);
+	retry_replica_volumes(a, d->replica);
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-set",
 			 "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
 			 c->rpo_s ? rpo : "nothing, so only an administrator uses it");
@@ -471,7 +473,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicationDelete *c)
 {
 	Gantry__Domain *d;
-	int rc = find_domain(a, c->domain, true, &d);
+	int rc = find_replication_domain(a, c->domain, true, &d);
 
 	if (!rc && !c->force)
 		rc = model__async_replica_check_end(a, d, "'replication delete --force' deletes it");
@@ -486,7 +488,7 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicationPromote *c)
 {
 	Gantry__Domain *d;
-	int rc = find_domain(a, c->domain, true, &d);
+	int rc = find_replication_domain(a, c->domain, true, &d);
 
 	if (rc)
 		return rc;
@@ -494,7 +496,7 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has its disks on %s, and the replica on %s %s",
 				     d->spec->name, d->replica->from, d->replica->host,
 				     replica_unusable_reason(a->m, d));
-	if (!is_in_state(a->m, d->replica->host, HOST(ONLINE)))
+	if (!is_host_in_state(a->m, d->replica->host, HOST(ONLINE)))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its replica is on %s, which is not online: start it", d->spec->name,
 				     d->replica->host);
@@ -504,7 +506,7 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 
 /* ---- reports of the domain's host --------------------------------------------------------- */
 
-static void disks_changed(struct model_apply *a, Gantry__Domain *d)
+static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d)
 {
 	struct err why;
 	const char *home = find_disks_host(a->m, d->spec, &why);
@@ -515,7 +517,7 @@ static void disks_changed(struct model_apply *a, Gantry__Domain *d)
 		model__async_replica_end(a, d);
 		return;
 	}
-	sync_replica_volumes(a, d, home);
+	update_replica_volume_list(a, d, home);
 	model__log_event(
 		a, WARNING, "domain", d->spec->name, "replica-renewed",
 		"the disks of %s have changed: it has no complete replica until the next round to %s has ended",
@@ -539,7 +541,7 @@ int model__replication_report(struct model_apply *a, const Gantry__CmdReplicatio
 		return model__refuse(a, STATUS(RETRY), "domain '%s': %s does not send this replica (any more)", c->uuid,
 				     c->host);
 	if (!async_replica_matches(a->m, d)) {
-		disks_changed(a, d);
+		on_replicated_disks_changed(a, d);
 	} else if (*c->reason) {
 		on_replication_failed(a, d, c->reason);
 	} else if (c->time_ms) {
@@ -607,7 +609,7 @@ static bool has_stale_replica(const struct model *m, const Gantry__ReplicatedVol
 	return false;
 }
 
-static void add_volume(Gantry__AgentGoals *goals, const Gantry__ReplicatedVolume *c, char *host)
+static void add_async_replica_volume_goal(Gantry__AgentGoals *goals, const Gantry__ReplicatedVolume *c, char *host)
 {
 	struct volume_goal *g = mem_alloc(sizeof(*g));
 
@@ -642,8 +644,8 @@ static Gantry__ReplicationGoal *add_replication_goal(Gantry__AgentGoals *goals, 
 	return g;
 }
 
-static void goals_of_replica(const struct model *m, Gantry__AgentGoals *goals, const Gantry__Domain *d,
-			     const char *host)
+static void add_async_replica_goals(const struct model *m, Gantry__AgentGoals *goals, const Gantry__Domain *d,
+				    const char *host)
 {
 	const Gantry__Host *other = model_host(m, d->replica->host);
 	bool receives = model_str_equal(d->replica->host, host), made = true;
@@ -653,7 +655,7 @@ static void goals_of_replica(const struct model *m, Gantry__AgentGoals *goals, c
 
 		made &= c->made;
 		if (receives && c->task_id && !has_stale_replica(m, c, host))
-			add_volume(goals, c, d->replica->host);
+			add_async_replica_volume_goal(goals, c, d->replica->host);
 	}
 	if (receives && made && d->replica->n_volumes)
 		add_replication_goal(goals, d, ROLE(RECEIVE))->complete = d->replica->time_ms != 0;
@@ -668,15 +670,15 @@ void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *go
 
 		if (d->promoted_replica && model_str_equal(d->promoted_replica->host, host))
 			add_replication_goal(goals, d, ROLE(FINISH))->firmware_pool =
-				(char *)firmware_store_pool(d->spec);
+				(char *)firmware_nvram_pool_name(d->spec);
 		if (d->replica && (model_str_equal(d->replica->host, host) || model_str_equal(d->replica->from, host)))
-			goals_of_replica(m, goals, d, host);
+			add_async_replica_goals(m, goals, d, host);
 	}
 }
 
 /* ---- reports ---- */
 
-static Gantry__ReplicatedVolume *created_by(const Gantry__AsyncReplica *replica, uint64_t task_id)
+static Gantry__ReplicatedVolume *replica_volume_of_task(const Gantry__AsyncReplica *replica, uint64_t task_id)
 {
 	for (size_t i = 0; task_id && i < replica->n_volumes; i++)
 		if (replica->volumes[i]->task_id == task_id)
@@ -689,7 +691,8 @@ Gantry__Domain *model__async_replica_creating(const struct model *m, const char 
 	MODEL_EACH (i, m, MODEL_SET_REPLICATED) {
 		Gantry__Domain *d = m->state->domains[i];
 
-		if (d->replica && model_str_equal(d->replica->host, host) && created_by(d->replica, task_id))
+		if (d->replica && model_str_equal(d->replica->host, host) &&
+		    replica_volume_of_task(d->replica, task_id))
 			return d;
 	}
 	return NULL;
@@ -697,7 +700,7 @@ Gantry__Domain *model__async_replica_creating(const struct model *m, const char 
 
 int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdVolumeReport *c)
 {
-	Gantry__ReplicatedVolume *v = created_by(d->replica, c->task_id);
+	Gantry__ReplicatedVolume *v = replica_volume_of_task(d->replica, c->task_id);
 
 	v->task_id = 0;
 	v->made = c->ok;

@@ -119,7 +119,7 @@ int model__refuse_replicated_move(struct model_apply *a, const Gantry__Volume *v
 
 /* ---- the host of the secondary replica ------------------------------------------------------- */
 
-static const char *rack_of(const Gantry__Host *h)
+static const char *rack_of_host(const Gantry__Host *h)
 {
 	for (size_t i = 0; h && i < h->n_labels; i++)
 		if (strncmp(h->labels[i], RACK, strlen(RACK)) == 0)
@@ -129,9 +129,9 @@ static const char *rack_of(const Gantry__Host *h)
 
 static const char *replica_no_space_reason(const struct model *m, const Gantry__Volume *v, const Gantry__Host *h);
 
-static bool can_have_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
+static bool can_host_hold_replica(const struct model *m, const Gantry__Host *h, const Gantry__Volume *v)
 {
-	return model_is_host_ready(h) && !model_is_cordoned(h) && !model_str_equal(h->name, v->host) &&
+	return model_is_host_ready(h) && !model_is_host_cordoned(h) && !model_str_equal(h->name, v->host) &&
 	       !pb_strings_contain(h->lost_pools, h->n_lost_pools, v->pool) && !replica_no_space_reason(m, v, h);
 }
 
@@ -163,16 +163,16 @@ static bool are_sibling_volumes(const Gantry__Domain *d, const Gantry__Volume *v
 
 const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d)
 {
-	const char *rack = rack_of(model_host(m, v->host));
+	const char *rack = rack_of_host(model_host(m, v->host));
 	struct choice best = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		struct choice c = {.host = m->state->hosts[i]};
 
-		if (!can_have_replica(m, c.host, v))
+		if (!can_host_hold_replica(m, c.host, v))
 			continue;
 		c.has_former = find_leftover_replica(m, v->pool, v->name, c.host->name) != NULL;
-		c.other_rack = !model_str_equal(rack_of(c.host), rack);
+		c.other_rack = !model_str_equal(rack_of_host(c.host), rack);
 		for (size_t k = 0; k < m->state->n_volumes; k++) {
 			const Gantry__Volume *other = m->state->volumes[k];
 			bool second = other->replica && model_str_equal(other->replica->host, c.host->name);
@@ -189,7 +189,7 @@ const char *model_choose_replica_host(const struct model *m, const Gantry__Volum
 }
 
 /* Whether one of the hosts has another volume with this port (lib/base/paths.h). */
-static bool port_taken(const struct model *m, const Gantry__Volume *v, const char *host, uint64_t id)
+static bool is_replica_port_taken(const struct model *m, const Gantry__Volume *v, const char *host, uint64_t id)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *other = m->state->volumes[i];
@@ -203,16 +203,16 @@ static bool port_taken(const struct model *m, const Gantry__Volume *v, const cha
 }
 
 /* From the numbers of tasks, because agents report both in the same way. */
-static uint64_t new_id(struct model_apply *a, const Gantry__Volume *v, const char *host)
+static uint64_t new_replica_id(struct model_apply *a, const Gantry__Volume *v, const char *host)
 {
 	uint64_t id = a->s->next_task_id++;
 
-	for (unsigned tries = 0; tries < PORT_REPLICAS_N && port_taken(a->m, v, host, id); tries++)
+	for (unsigned tries = 0; tries < PORT_REPLICAS_N && is_replica_port_taken(a->m, v, host, id); tries++)
 		id = a->s->next_task_id++;
 	return id;
 }
 
-static void replica_begin(struct model_apply *a, Gantry__Volume *v, const char *host)
+static void begin_secondary_replica(struct model_apply *a, Gantry__Volume *v, const char *host)
 {
 	Gantry__VolumeReplica *replica = PB_NEW(Gantry__VolumeReplica, gantry__volume_replica__init);
 
@@ -221,7 +221,7 @@ static void replica_begin(struct model_apply *a, Gantry__Volume *v, const char *
 	replica->partial = true;
 	replica->since_ms = a->cmd->time_ms;
 	replica->index = a->index;
-	replica->id = new_id(a, v, host);
+	replica->id = new_replica_id(a, v, host);
 	v->replica = replica;
 	model__mark_host_dirty(a);
 }
@@ -239,7 +239,7 @@ void model__replica_create(struct model_apply *a, Gantry__Volume *v)
 	v->unwritten = !*v->copy_of && !v->file && !v->backup && !v->move_task;
 	host = model_choose_replica_host(a->m, v, NULL);
 	if (host)
-		replica_begin(a, v, host);
+		begin_secondary_replica(a, v, host);
 }
 
 static void queue_replica_deletion(struct model_apply *a, Gantry__Volume *v, bool kept)
@@ -262,7 +262,7 @@ static void queue_replica_deletion(struct model_apply *a, Gantry__Volume *v, boo
 
 static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v);
 
-void model__drop_secondary(struct model_apply *a, Gantry__Volume *v)
+void model__drop_secondary_replica(struct model_apply *a, Gantry__Volume *v)
 {
 	drop_former_replica(a, v);
 	queue_replica_deletion(a, v, false);
@@ -270,7 +270,7 @@ void model__drop_secondary(struct model_apply *a, Gantry__Volume *v)
 
 /* Gives the secondary replica to another host, which is not the volume's. The former one is kept if it was ever
  * complete. */
-static void replica_replace(struct model_apply *a, Gantry__Volume *v, const char *host)
+static void replace_secondary_replica(struct model_apply *a, Gantry__Volume *v, const char *host)
 {
 	bool whole = v->replica && !v->replica->partial, is_there = false;
 
@@ -284,7 +284,7 @@ static void replica_replace(struct model_apply *a, Gantry__Volume *v, const char
 	if (whole)
 		drop_former_replica(a, v);
 	queue_replica_deletion(a, v, whole);
-	replica_begin(a, v, host);
+	begin_secondary_replica(a, v, host);
 	if (!is_there)
 		return;
 	v->replica->state = SECONDARY(OLD);
@@ -301,7 +301,7 @@ int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlac
 	    !model_str_equal(v->replica ? v->replica->host : "", c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' needs no other host for its replica (any more)",
 				     c->pool, c->volume);
-	if (!h || !can_have_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
+	if (!h || !can_host_hold_replica(a->m, h, v) || model_str_equal(h->name, c->instead_of))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s cannot have a replica of it now", c->pool,
 				     c->volume, c->host);
 	/* The domain could not run there. */
@@ -309,14 +309,14 @@ int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlac
 		if (model_domain_migration(a->m, a->s->domains[i]) && derived_disk_of_volume(a->s->domains[i]->spec, v))
 			return model__refuse(a, STATUS(RETRY), "volume '%s/%s': domain '%s' is being migrated", c->pool,
 					     c->volume, a->s->domains[i]->spec->name);
-	replica_replace(a, v, h->name);
+	replace_secondary_replica(a, v, h->name);
 	return 0;
 }
 
 /* ---- its state --------------------------------------------------------------------------- */
 
-static void set_secondary_state(struct model_apply *a, Gantry__VolumeReplica *replica, Gantry__SecondaryState state,
-				const char *reason)
+static void set_secondary_replica_state(struct model_apply *a, Gantry__VolumeReplica *replica,
+					Gantry__SecondaryState state, const char *reason)
 {
 	if (replica->state != state)
 		replica->since_ms = a->cmd->time_ms;
@@ -328,7 +328,7 @@ static void set_secondary_state(struct model_apply *a, Gantry__VolumeReplica *re
 }
 
 /* The destination of a migration would continue the guest with an old disk. One that has not begun waits. */
-static void abort_migrations(struct model_apply *a, const Gantry__Volume *v)
+static void abort_migrations_on_stale_replica(struct model_apply *a, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
@@ -371,9 +371,9 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 	else if (replica->state != c->state)
 		model__log_event(a, INFO, "volume", name, "replica-current", "%s is on %s and %s again", name, v->host,
 				 replica->host);
-	set_secondary_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
+	set_secondary_replica_state(a, replica, c->state, c->state == SECONDARY(OLD) ? c->reason : NULL);
 	if (c->state == SECONDARY(OLD))
-		abort_migrations(a, v);
+		abort_migrations_on_stale_replica(a, v);
 	if (c->state == SECONDARY(OLD) && c->stuck)
 		on_replica_stuck(a, v, c->reason);
 	else
@@ -400,9 +400,9 @@ static void swap_replica_roles(struct model_apply *a, Gantry__Volume *v)
 	v->host = v->replica->host;
 	v->replica->host = host;
 	if (away || v->replica->torn)
-		set_secondary_state(a, v->replica, SECONDARY(OLD),
-				    away ? "its host was not online when the domain started on the other one"
-					 : "the domain did not end properly there");
+		set_secondary_replica_state(a, v->replica, SECONDARY(OLD),
+					    away ? "its host was not online when the domain started on the other one"
+						 : "the domain did not end properly there");
 	model__log_event(a, INFO, "volume", v->name, "replica-switched",
 			 "%s/%s is written on %s now, and replicated to %s", v->pool, v->name, v->host,
 			 v->replica->host);
@@ -451,10 +451,10 @@ void model__replicas_recovered(struct model_apply *a)
 
 		if (!v->replica || ((!first || !first->given_up) && (!second || !second->given_up)))
 			continue;
-		v->replica->id = new_id(a, v, v->replica->host);
-		set_secondary_state(a, v->replica,
-				    v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
-				    "the cluster was recovered without one of its hosts");
+		v->replica->id = new_replica_id(a, v, v->replica->host);
+		set_secondary_replica_state(a, v->replica,
+					    v->replica->state == SECONDARY(NEW) ? SECONDARY(NEW) : SECONDARY(OLD),
+					    "the cluster was recovered without one of its hosts");
 	}
 }
 
@@ -516,8 +516,8 @@ struct replica_goal {
 	Gantry__Volume volume;
 };
 
-static void add_goal(Gantry__AgentGoals *goals, const char *pool, const char *name, const char *host, uint64_t id,
-		     const Gantry__Volume *created)
+static void add_replica_volume_goal(Gantry__AgentGoals *goals, const char *pool, const char *name, const char *host,
+				    uint64_t id, const Gantry__Volume *created)
 {
 	struct replica_goal *g = mem_alloc(sizeof(*g));
 
@@ -544,7 +544,7 @@ static void add_replica_delete_goal(Gantry__AgentGoals *goals, const Gantry__For
 {
 	Gantry__Volume *v;
 
-	add_goal(goals, left->pool, left->volume, left->host, left->id, NULL);
+	add_replica_volume_goal(goals, left->pool, left->volume, left->host, left->id, NULL);
 	v = goals->volumes[goals->n_volumes - 1]->volume;
 	if (left->qcow2)
 		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
@@ -566,7 +566,7 @@ void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, 
 
 		if (replica && replica->state == SECONDARY(NEW) && model_str_equal(replica->host, host) &&
 		    v->size_bytes)
-			add_goal(goals, v->pool, v->name, host, replica->id, v);
+			add_replica_volume_goal(goals, v->pool, v->name, host, replica->id, v);
 		if (v->state == VOL(READY) &&
 		    (model_str_equal(v->host, host) || (replica && model_str_equal(replica->host, host))) &&
 		    pool_is_replicated(model_pool(m, v->pool)))
@@ -590,9 +590,10 @@ bool model__replica_is_busy(const struct model *m, const char *pool, const char 
 static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c)
 {
 	if (c->ok) {
-		set_secondary_state(a, v->replica,
-				    v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT) : SECONDARY(OLD),
-				    v->unwritten ? NULL : "it is new");
+		set_secondary_replica_state(a, v->replica,
+					    v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT)
+											: SECONDARY(OLD),
+					    v->unwritten ? NULL : "it is new");
 		on_replica_changed(a, v);
 		return;
 	}
@@ -654,7 +655,7 @@ Gantry__CmdSecondaryState *model__replica_report_cmd(const struct model *m, cons
 
 /* ---- the former replica ------------------------------------------------------------------------ */
 
-static Gantry__FormerReplica *kept_replica(const struct model *m, const Gantry__Volume *v)
+static Gantry__FormerReplica *kept_former_replica(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		Gantry__FormerReplica *left = m->state->former_replicas[i];
@@ -668,7 +669,7 @@ static Gantry__FormerReplica *kept_replica(const struct model *m, const Gantry__
 /* Lets the host of the volume's former replica delete it. */
 static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v)
 {
-	Gantry__FormerReplica *left = kept_replica(a->m, v);
+	Gantry__FormerReplica *left = kept_former_replica(a->m, v);
 
 	if (!left)
 		return;
@@ -679,11 +680,11 @@ static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v)
 /* Returns false if no former replica was kept. */
 static bool reinstate_former_replica(struct model_apply *a, Gantry__Volume *v)
 {
-	const Gantry__FormerReplica *left = kept_replica(a->m, v);
+	const Gantry__FormerReplica *left = kept_former_replica(a->m, v);
 	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
 
 	if (h)
-		replica_replace(a, v, h->name);
+		replace_secondary_replica(a, v, h->name);
 	return h;
 }
 
@@ -695,7 +696,7 @@ void model__replicas_fall_back(struct model_apply *a, const char *host)
 		if (!model_str_equal(v->host, host))
 			continue;
 		if ((!v->replica || v->replica->partial) && !reinstate_former_replica(a, v))
-			model__drop_secondary(a, v);
+			model__drop_secondary_replica(a, v);
 	}
 }
 
@@ -728,7 +729,7 @@ static const char *replica_move_blocker(const struct model *m, const Gantry__Vol
 }
 
 /* Returns the volume of a disk if its pool is not shared, otherwise NULL. */
-static Gantry__Volume *local_volume(const struct model *m, const Gantry__Disk *disk)
+static Gantry__Volume *local_volume_of_disk(const struct model *m, const Gantry__Disk *disk)
 {
 	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 
@@ -737,7 +738,7 @@ static Gantry__Volume *local_volume(const struct model *m, const Gantry__Disk *d
 
 static Gantry__Volume *replicated_volume(const struct model *m, const Gantry__Disk *disk)
 {
-	Gantry__Volume *v = local_volume(m, disk);
+	Gantry__Volume *v = local_volume_of_disk(m, disk);
 
 	return v && pool_is_replicated(model_pool(m, v->pool)) ? v : NULL;
 }
@@ -746,7 +747,7 @@ const Gantry__Volume *model__find_unmovable_volume(const struct model *m, const 
 						   const Gantry__Host *h, char *buf, size_t size)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		const Gantry__Volume *v = local_volume(m, spec->disks[i]);
+		const Gantry__Volume *v = local_volume_of_disk(m, spec->disks[i]);
 		const char *why;
 
 		if (!v || model_volume_is_on_host(v, h->name))
@@ -767,7 +768,7 @@ const Gantry__Volume *model__find_unmovable_volume(const struct model *m, const 
 const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		const Gantry__Volume *v = local_volume(m, spec->disks[i]);
+		const Gantry__Volume *v = local_volume_of_disk(m, spec->disks[i]);
 
 		if (v && v->replica)
 			return v->replica->host;
@@ -785,7 +786,7 @@ void model__replicas_move_to_target(struct model_apply *a, const Gantry__Domain 
 		if (!v)
 			continue;
 		if (!has_replica_on(v, task->destination))
-			replica_replace(a, v, task->destination);
+			replace_secondary_replica(a, v, task->destination);
 		v->replica->awaited = true;
 		model__mark_host_dirty(a);
 	}

@@ -64,7 +64,7 @@ int model__pool_disk(struct model_apply *a, const Gantry__CmdPoolDisk *c)
 	return 0;
 }
 
-static int pool_has_image(struct model_apply *a, const Gantry__SavedImage *image)
+static int refuse_pool_with_saved_images(struct model_apply *a, const Gantry__SavedImage *image)
 {
 	const Gantry__Host *h = model_host(a->m, image->host);
 
@@ -82,7 +82,7 @@ static int pool_has_image(struct model_apply *a, const Gantry__SavedImage *image
 			     image->pool, h->name, image->place, model_host_state_string(h->state), h->name);
 }
 
-static void remove_name(char **names, size_t *n, const char *name)
+static void remove_name_from_list(char **names, size_t *n, const char *name)
 {
 	size_t kept = 0;
 
@@ -95,7 +95,7 @@ static void remove_name(char **names, size_t *n, const char *name)
 	*n = kept;
 }
 
-static int pool_forget_all(struct model_apply *a, const Gantry__Pool *p);
+static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p);
 
 int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 {
@@ -103,7 +103,7 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 
 	if (!p)
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", c->name);
-	if (c->forget && pool_forget_all(a, p))
+	if (c->forget && pool_forget_all_volumes(a, p))
 		return (int)a->result->status;
 	for (size_t i = 0; i < a->s->n_volumes; i++)
 		if (model_str_equal(a->s->volumes[i]->pool, c->name))
@@ -113,7 +113,7 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 					     c->name, a->s->volumes[i]->name, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->pool, c->name))
-			return pool_has_image(a, a->s->images[i]);
+			return refuse_pool_with_saved_images(a, a->s->images[i]);
 	if (model__host_fenced_by_pool(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' fences host %s: take that device away first, with 'clusterctl fence "
@@ -121,8 +121,8 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 				     c->name, model__host_fenced_by_pool(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
-		remove_name(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
-		remove_name(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
+		remove_name_from_list(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
+		remove_name_from_list(a->s->hosts[i]->full_pools, &a->s->hosts[i]->n_full_pools, c->name);
 	}
 	model__log_event(a, INFO, "pool", c->name, "pool-removed", "pool %s is not used any more; what is in it stays",
 			 c->name);
@@ -205,7 +205,7 @@ int model__volume_check_unused(struct model_apply *a, const Gantry__Volume *v)
 			     (unsigned long long)(v->move_task ? v->move_task : copy->task_id));
 }
 
-static int volume_check(struct model_apply *a, const Gantry__DomainSpec *spec, size_t n)
+static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainSpec *spec, size_t n)
 {
 	const Gantry__Disk *disk = spec->disks[n];
 	const Gantry__Domain *self;
@@ -252,7 +252,7 @@ int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec)
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++)
 		if (*spec->disks[i]->volume || *spec->disks[i]->pool)
-			rc = volume_check(a, spec, i);
+			rc = check_disk_volume_usable(a, spec, i);
 	return rc;
 }
 
@@ -326,7 +326,7 @@ int model__volumes_check_idle(struct model_apply *a, const Gantry__DomainSpec *s
 }
 
 /* v: may be NULL. */
-static int check_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name)
+static int check_volume_ready(struct model_apply *a, const Gantry__Volume *v, const char *pool, const char *name)
 {
 	if (!v)
 		return model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", pool, name);
@@ -339,7 +339,7 @@ static int check_ready(struct model_apply *a, const Gantry__Volume *v, const cha
 /* ---- resize --------------------------------------------------------------------------- */
 
 /* A snapshot has the size that its disk had. */
-static int check_snapshots(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
+static int check_snapshots_allow_resize(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < a->s->n_snapshots; i++)
 		if (model_str_equal(a->s->snapshots[i]->domain_uuid, d->spec->uuid))
@@ -352,8 +352,8 @@ static int check_snapshots(struct model_apply *a, const Gantry__Domain *d, const
 }
 
 /* *ret: the host whose QEMU must be notified, or NULL. */
-static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Gantry__Disk *disk,
-			const Gantry__Volume *v, const Gantry__Host **ret)
+static int check_domain_allows_resize(struct model_apply *a, const Gantry__Domain *d, const Gantry__Disk *disk,
+				      const Gantry__Volume *v, const Gantry__Host **ret)
 {
 	const Gantry__Task *task = model_domain_migration(a->m, d);
 	const Gantry__Host *h = model_host(a->m, d->host);
@@ -361,7 +361,7 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 	task = task ? task : model_domain_task(a->m, d);
 	if (task)
 		return model__refuse_busy(a, d, task);
-	if (model_image_saved(a->m, d))
+	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"volume '%s/%s' cannot be changed while domain '%s' is saved, because the saved memory depends "
@@ -370,7 +370,7 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 	if (model__refuse_partial_revert(a, d) || model__volumes_check_idle(a, d->spec))
 		return (int)a->result->status;
 	if (!*d->host)
-		return disk->readonly || disk->cdrom ? 0 : check_snapshots(a, d, v);
+		return disk->readonly || disk->cdrom ? 0 : check_snapshots_allow_resize(a, d, v);
 	if (disk->readonly || disk->cdrom)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s': domain '%s' runs and only reads it, so it would not see the new "
@@ -384,10 +384,11 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 				     v->pool, v->name, d->spec->name, model__domain_state_string(d->state), d->host,
 				     d->host);
 	*ret = h;
-	return check_snapshots(a, d, v);
+	return check_snapshots_allow_resize(a, d, v);
 }
 
-static int check_size(struct model_apply *a, const Gantry__Volume *v, const Gantry__CmdVolumeResize *c, uint64_t *ret)
+static int check_new_volume_size(struct model_apply *a, const Gantry__Volume *v, const Gantry__CmdVolumeResize *c,
+				 uint64_t *ret)
 {
 	uint64_t size = c->more_bytes ? v->size_bytes + c->more_bytes : c->size_bytes;
 
@@ -402,7 +403,7 @@ static int check_size(struct model_apply *a, const Gantry__Volume *v, const Gant
 	return 0;
 }
 
-static int check_use(struct model_apply *a, const Gantry__Volume *v, const Gantry__Host **ret)
+static int check_volume_users_for_resize(struct model_apply *a, const Gantry__Volume *v, const Gantry__Host **ret)
 {
 	int rc = model__volume_check_unused(a, v);
 
@@ -412,7 +413,7 @@ static int check_use(struct model_apply *a, const Gantry__Volume *v, const Gantr
 
 		disk = disk ? disk : derived_disk_of_volume(d->spec, v);
 		if (disk)
-			rc = check_domain(a, d, disk, v, ret);
+			rc = check_domain_allows_resize(a, d, disk, v, ret);
 	}
 	return rc;
 }
@@ -424,21 +425,21 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 	uint64_t size = 0;
 	char text[ERR_TEXT_MAX];
 
-	if (check_ready(a, v, c->pool, c->name))
+	if (check_volume_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
 	if (pool_is_replicated(model_pool(a->m, c->pool)))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s' has two replicas, whose size is fixed: move it to another pool "
 				     "and resize it there ('clusterctl vol move')",
 				     c->pool, c->name);
-	if (check_size(a, v, c, &size))
+	if (check_new_volume_size(a, v, c, &size))
 		return (int)a->result->status;
 	if (size == v->size_bytes) {
 		snprintf(text, sizeof(text), "%s/%s has that size already", c->pool, c->name);
 		pb_set_string(&a->result->text, text);
 		return 0;
 	}
-	if (check_use(a, v, &h))
+	if (check_volume_users_for_resize(a, v, &h))
 		return (int)a->result->status;
 	h = h ? h : model__volume_choose_host(a->m, v);
 	if (!h)
@@ -453,7 +454,7 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 /* ---- export --------------------------------------------------------------------------- */
 
 /* The file is on the host on which the command was given. */
-static int check_exporter(struct model_apply *a, const Gantry__Volume *v, const char *host)
+static int check_volume_export_host(struct model_apply *a, const Gantry__Volume *v, const char *host)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 	const Gantry__Host *h = model_host(a->m, host);
@@ -475,13 +476,13 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 
-	if (check_ready(a, v, c->pool, c->name))
+	if (check_volume_ready(a, v, c->pool, c->name))
 		return (int)a->result->status;
-	if (!c->file || !image_file_path_is_valid(c->file->path) || !image_file_format_is_valid(c->file->format))
+	if (!c->file || !image_is_proc_fd_path(c->file->path) || !image_file_format_is_valid(c->file->format))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "volume '%s/%s': no file to export it to, of a format that is one of %s", c->pool,
 				     c->name, IMAGE_FILE_FORMATS);
-	if (volume_check_no_writer(a, v, "exported") || check_exporter(a, v, c->host))
+	if (volume_check_no_writer(a, v, "exported") || check_volume_export_host(a, v, c->host))
 		return (int)a->result->status;
 	v->state = VOL(EXPORTING);
 	v->file = pb_clone(c->file);
@@ -520,7 +521,7 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 				     (unsigned long long)same->task_id);
 	if (same)
 		return model__refuse(a, STATUS(EXISTS), "volume '%s/%s' exists already", v->pool, v->name);
-	if (v->file && (!image_file_path_is_valid(v->file->path) || *v->copy_of || v->adopt))
+	if (v->file && (!image_is_proc_fd_path(v->file->path) || *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
 	if (v->backup && (!model_repository(a->m, v->backup->repository) || !uuid_is_valid(v->backup->domain_uuid) ||
 			  (*v->backup->domain_name && !model__name_ok(v->backup->domain_name)) || v->file ||
@@ -623,7 +624,7 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 }
 
 /* Takes ownership of v; NULL is refused. */
-static int volume_begin(struct model_apply *a, Gantry__Volume *v)
+static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 {
 	int rc = v && *v->copy_of ? volume_check_copy(a, v) : 0;
 
@@ -655,7 +656,7 @@ int model__volume_create(struct model_apply *a, const Gantry__CmdVolumeCreate *c
 
 	if (v)
 		v->adopt = false;
-	return volume_begin(a, v);
+	return begin_volume_creation(a, v);
 }
 
 int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)
@@ -667,7 +668,7 @@ int model__volume_adopt(struct model_apply *a, const Gantry__CmdVolumeAdopt *c)
 	pb_set_string(&v->pool, c->pool);
 	pb_set_string(&v->name, c->name);
 	pb_set_string(&v->host, c->host);
-	return volume_begin(a, v);
+	return begin_volume_creation(a, v);
 }
 
 const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v)
@@ -736,7 +737,7 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	h = model__volume_choose_host(a->m, v);
 	if (!h)
 		return model__volume_refuse_no_host(a, v);
-	model__drop_secondary(a, v);
+	model__drop_secondary_replica(a, v);
 	v->state = VOL(DELETING);
 	pb_set_string(&v->host, h->name);
 	model__volume_task_new(a, v, KIND(VOLUME_DELETE));
@@ -747,7 +748,7 @@ void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
 {
 	size_t at = model__volume_position(a->m, v->pool, v->name);
 
-	model__drop_secondary(a, a->s->volumes[at]);
+	model__drop_secondary_replica(a, a->s->volumes[at]);
 	model__async_replica_volume_gone(a, v);
 	PB_REMOVE(a->s, volumes, at);
 	model__index_volumes_shifted(a->m, at, false);
@@ -777,7 +778,7 @@ static bool is_valid_pool_mark(const struct model *m, const char *mark)
 }
 
 /* Refuses a pool that belongs to another cluster. An empty mark is valid. */
-static int pool_check_mark(struct model_apply *a, const Gantry__Pool *p)
+static int pool_check_owner_mark(struct model_apply *a, const Gantry__Pool *p)
 {
 	if (model_str_empty(p->mark) || is_valid_pool_mark(a->m, p->mark))
 		return 0;
@@ -839,7 +840,7 @@ void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *go
 
 /* ---- void leases */
 
-void model__invalidate_leases(struct model_apply *a, const Gantry__Domain *d)
+void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d->generation && i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
@@ -881,7 +882,7 @@ static const Gantry__Domain *find_volume_user(const struct model *m, const Gantr
 	return NULL;
 }
 
-static int check_forget(struct model_apply *a, const Gantry__Volume *v)
+static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 {
 	const Gantry__Domain *d = find_volume_user(a->m, v);
 
@@ -895,7 +896,7 @@ static int check_forget(struct model_apply *a, const Gantry__Volume *v)
 }
 
 /* Returns whether a copy of it is being made in another pool. */
-static bool is_copied_out(const struct model *m, const Gantry__Volume *v)
+static bool is_volume_copied_out(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *copy = m->state->volumes[i];
@@ -935,13 +936,13 @@ static int volume_forget(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	if (!v)
 		return model__refuse(a, STATUS(NO_SUCH), "no volume '%s/%s'; see 'clusterctl vol list'", c->pool,
 				     c->name);
-	if (check_forget(a, v))
+	if (check_volume_forget(a, v))
 		return (int)a->result->status;
 	forget_lost_volume(a, v);
 	return 0;
 }
 
-static int pool_forget_all(struct model_apply *a, const Gantry__Pool *p)
+static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 {
 	const Gantry__ClusterModel *s = a->s;
 
@@ -951,8 +952,8 @@ static int pool_forget_all(struct model_apply *a, const Gantry__Pool *p)
 		const Gantry__Volume *v = s->volumes[i];
 
 		if (model_str_equal(v->pool, p->name) &&
-		    (find_volume_user(a->m, v) || v->move_task || is_copied_out(a->m, v)))
-			return check_forget(a, v);
+		    (find_volume_user(a->m, v) || v->move_task || is_volume_copied_out(a->m, v)))
+			return check_volume_forget(a, v);
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
 		if (model_str_equal(s->volumes[i]->pool, p->name))
@@ -1073,7 +1074,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
 			       "'clusterctl pool create --user USER --key-file FILE'",
 			       p->name);
-	return pool_kind_check_replicas(p, err);
+	return pool_kind_check_replica_count(p, err);
 }
 
 int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
@@ -1091,7 +1092,7 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 		return model__refuse(a, STATUS(EXISTS), "pool '%s' exists already", c->pool->name);
 	rc = pool_check_conflicts(a, c->pool);
 	if (rc == 0)
-		rc = pool_check_mark(a, c->pool);
+		rc = pool_check_owner_mark(a, c->pool);
 	if (rc != 0)
 		return rc;
 	if (a->s->n_pools >= LIMIT_POOLS)

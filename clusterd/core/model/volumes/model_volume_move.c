@@ -20,14 +20,14 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-static bool is_volume(const Gantry__Disk *disk, const char *pool, const char *name)
+static bool disk_matches_volume(const Gantry__Disk *disk, const char *pool, const char *name)
 {
 	return model_str_equal(disk->volume, name) && model_str_equal(disk->pool, pool);
 }
 
 /* ---- checks ------------------------------------------------------------------------- */
 
-static int check_state(struct model_apply *a, const Gantry__Volume *v)
+static int check_volume_state_for_move(struct model_apply *a, const Gantry__Volume *v)
 {
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", v->pool,
@@ -35,7 +35,7 @@ static int check_state(struct model_apply *a, const Gantry__Volume *v)
 	return model__volume_check_restored(a, v) ? (int)a->result->status : model__volume_check_unused(a, v);
 }
 
-static int find_volume(struct model_apply *a, const Gantry__CmdVolumeMove *c, Gantry__Volume **ret)
+static int find_volume_to_move(struct model_apply *a, const Gantry__CmdVolumeMove *c, Gantry__Volume **ret)
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 
@@ -71,11 +71,11 @@ static int find_volume_user(struct model_apply *a, const Gantry__Volume *v, Gant
 }
 
 /* Returns whether the domain's UEFI variables are stored with this volume. */
-static bool has_firmware(const Gantry__Domain *d, const Gantry__Volume *v)
+static bool volume_holds_nvram(const Gantry__Domain *d, const Gantry__Volume *v)
 {
-	const Gantry__Disk *first = firmware_has_store(d->spec) ? firmware_store_disk(d->spec) : NULL;
+	const Gantry__Disk *first = firmware_has_nvram_store(d->spec) ? firmware_disk_in_nvram_pool(d->spec) : NULL;
 
-	return first && is_volume(first, v->pool, v->name);
+	return first && disk_matches_volume(first, v->pool, v->name);
 }
 
 /* Refuses if files beside the volume would not be copied. */
@@ -91,13 +91,13 @@ static int check_sidecar_files(struct model_apply *a, const Gantry__Domain *d, c
 				"volume '%s/%s' has the snapshot '%s' of domain '%s', which would not move "
 				"with it: delete it first ('clusterctl snapshot delete %s %s')",
 				v->pool, v->name, a->s->snapshots[i]->name, name, name, a->s->snapshots[i]->name);
-	if (has_firmware(d, v) && d->spec->tpm && pool_is_replicated(model_pool(a->m, to)))
+	if (volume_holds_nvram(d, v) && d->spec->tpm && pool_is_replicated(model_pool(a->m, to)))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "volume '%s/%s': the TPM of domain '%s' is beside it, and pool '%s' would have "
 				     "that on only one host: keep this volume in a pool without replication",
 				     v->pool, v->name, d->spec->name, to);
 	/* The UEFI variables move, too. */
-	if (has_firmware(d, v) && model__firmware_is_dropped(a, d, to))
+	if (volume_holds_nvram(d, v) && model__firmware_is_dropped(a, d, to))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': earlier UEFI variables of domain '%s' are being deleted from "
 				     "pool '%s': try again in a moment",
@@ -105,7 +105,8 @@ static int check_sidecar_files(struct model_apply *a, const Gantry__Domain *d, c
 	return 0;
 }
 
-static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v, const char *to)
+static int check_domain_for_volume_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v,
+					const char *to)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	const char *name = d->spec->name;
@@ -118,7 +119,7 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 				     "volume '%s/%s' is an ISO image in a drive of domain '%s': eject it first "
 				     "('clusterctl cd-eject %s %s')",
 				     v->pool, v->name, name, name, derived_disk_of_volume(d->spec, v)->vdev);
-	if (model_image_saved(a->m, d))
+	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is saved, and its memory knows this disk: restore it first "
 				     "('clusterctl restore %s')",
@@ -133,16 +134,16 @@ static int check_domain(struct model_apply *a, const Gantry__Domain *d, const Ga
 int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, const char *to)
 {
 	Gantry__Domain *d = NULL;
-	int rc = check_state(a, v);
+	int rc = check_volume_state_for_move(a, v);
 
 	if (!rc)
 		rc = find_volume_user(a, v, &d);
-	return !rc && d ? check_domain(a, d, v, to) : rc;
+	return !rc && d ? check_domain_for_volume_move(a, d, v, to) : rc;
 }
 
 /* Chooses the host that creates the new volume: the domain's host, or one that reaches the old volume. */
-static int find_host(struct model_apply *a, const Gantry__CmdVolumeMove *c, const Gantry__Domain *d,
-		     const Gantry__Volume *v, const Gantry__Host **ret)
+static int choose_volume_move_host(struct model_apply *a, const Gantry__CmdVolumeMove *c, const Gantry__Domain *d,
+				   const Gantry__Volume *v, const Gantry__Host **ret)
 {
 	const Gantry__Host *h = d && *d->host ? model_host(a->m, d->host) : model__volume_choose_host(a->m, v);
 
@@ -160,7 +161,7 @@ static int find_host(struct model_apply *a, const Gantry__CmdVolumeMove *c, cons
 
 /* ---- start ----------------------------------------------------------------------------- */
 
-static Gantry__Volume *new_volume(const Gantry__Volume *old, const char *pool, const char *host, bool live)
+static Gantry__Volume *new_move_target_volume(const Gantry__Volume *old, const char *pool, const char *host, bool live)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
@@ -184,20 +185,20 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
 	char *place;
-	int rc = find_volume(a, c, &old);
+	int rc = find_volume_to_move(a, c, &old);
 
 	if (!rc)
 		rc = find_volume_user(a, old, &d) ?: model__refuse_iothread_copy(a, d);
 	if (!rc && d)
-		rc = check_domain(a, d, old, c->to);
+		rc = check_domain_for_volume_move(a, d, old, c->to);
 	if (!rc && d && *d->host)
 		rc = model__refuse_replicated_move(a, old, c->to);
 	if (!rc)
-		rc = find_host(a, c, d, old, &h);
+		rc = choose_volume_move_host(a, c, d, old, &h);
 	if (rc)
 		return rc;
-	new = new_volume(old, c->to, h->name, d && *d->host);
-	if (d && !*d->host && has_firmware(d, old))
+	new = new_move_target_volume(old, c->to, h->name, d && *d->host);
+	if (d && !*d->host && volume_holds_nvram(d, old))
 		pb_set_string(&new->firmware_of, d->spec->uuid);
 	rc = model__volume_check_new(a, new);
 	if (rc) {
@@ -220,7 +221,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 
 /* ---- the old and the new volume ----------------------------------------------------------- */
 
-static Gantry__Volume *source_volume(const struct model *m, const Gantry__Task *task)
+static Gantry__Volume *source_volume_of_move(const struct model *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++)
 		if (m->state->volumes[i]->move_task == task->id &&
@@ -229,7 +230,7 @@ static Gantry__Volume *source_volume(const struct model *m, const Gantry__Task *
 	return NULL;
 }
 
-static Gantry__Volume *target_volume(const struct model *m, const Gantry__Task *task)
+static Gantry__Volume *target_volume_of_move(const struct model *m, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++)
 		if (m->state->volumes[i]->move_task == task->id &&
@@ -241,7 +242,7 @@ static Gantry__Volume *target_volume(const struct model *m, const Gantry__Task *
 static void switch_to_new_volume(Gantry__DomainSpec *spec, const Gantry__Volume *old, const Gantry__Volume *new)
 {
 	for (size_t i = 0; spec && i < spec->n_disks; i++) {
-		if (!is_volume(spec->disks[i], old->pool, old->name))
+		if (!disk_matches_volume(spec->disks[i], old->pool, old->name))
 			continue;
 		pb_set_string(&spec->disks[i]->pool, new->pool);
 		spec->disks[i]->format = new->format;
@@ -250,7 +251,7 @@ static void switch_to_new_volume(Gantry__DomainSpec *spec, const Gantry__Volume 
 
 static void commit_volume_move(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	const Gantry__Volume *old = source_volume(a->m, task), *new = target_volume(a->m, task);
+	const Gantry__Volume *old = source_volume_of_move(a->m, task), *new = target_volume_of_move(a->m, task);
 
 	if (d && old && new) {
 		switch_to_new_volume(d->spec, old, new);
@@ -267,7 +268,8 @@ static void commit_volume_move(struct model_apply *a, Gantry__Task *task, Gantry
 const Gantry__Task *model__pending_volume_move(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
-	const Gantry__Volume *new = task && task->kind == KIND(VOLUME_MOVE) && *d->host ? target_volume(m, task) : NULL;
+	const Gantry__Volume *new =
+		task && task->kind == KIND(VOLUME_MOVE) && *d->host ? target_volume_of_move(m, task) : NULL;
 
 	return new &&new->state == VOL(READY) ? task : NULL;
 }
@@ -367,10 +369,10 @@ void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__
 
 void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	Gantry__Volume *old = source_volume(a->m, task), *new = target_volume(a->m, task),
+	Gantry__Volume *old = source_volume_of_move(a->m, task), *new = target_volume_of_move(a->m, task),
 		       *loser = task->committed ? old : new;
 	const Gantry__Host *last = model_host(a->m, task->source);
-	bool firmware = d && old && new &&has_firmware(d, task->committed ? new : old);
+	bool firmware = d && old && new &&volume_holds_nvram(d, task->committed ? new : old);
 
 	if (!task->committed)
 		model__log_event(a, task->state == TASK(CANCELLED) ? INFO : ERROR, "volume", task->volume,

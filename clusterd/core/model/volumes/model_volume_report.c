@@ -43,8 +43,8 @@ static int on_volume_task_done(struct model_apply *a, Gantry__Volume *v, Gantry_
 }
 
 /* Returns the reason in the host's report. */
-static const struct why *reported_reason(struct model_apply *a, const Gantry__Volume *v, const Gantry__Task *task,
-					 const Gantry__CmdVolumeReport *c)
+static const struct why *volume_report_reason(struct model_apply *a, const Gantry__Volume *v, const Gantry__Task *task,
+					      const Gantry__CmdVolumeReport *c)
 {
 	if (c->ok)
 		return WHY_TEXT(a, c->reason);
@@ -74,7 +74,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	    !model_str_equal(v->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': %s does nothing with it by task %llu", c->pool,
 				     c->name, c->host, (unsigned long long)c->task_id);
-	why = reported_reason(a, v, task, c);
+	why = volume_report_reason(a, v, task, c);
 	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING))
 		return on_volume_task_done(a, v, task, c, why);
 	creating = v->state == VOL(CREATING);

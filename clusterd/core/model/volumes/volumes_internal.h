@@ -22,7 +22,7 @@ int model__refuse_replicated_move(struct model_apply *a, const Gantry__Volume *v
 /* Lets another host create the secondary replica of a new volume. */
 void model__replica_create(struct model_apply *a, Gantry__Volume *v);
 /* Lets the host of the secondary replica delete it. */
-void model__drop_secondary(struct model_apply *a, Gantry__Volume *v);
+void model__drop_secondary_replica(struct model_apply *a, Gantry__Volume *v);
 /* A domain with these disks starts on the host, is migrated there, or gets one of them there. */
 void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host,
 				  uint64_t generation);
@@ -105,7 +105,7 @@ void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals);
 Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry__PoolReport *reported);
 void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals);
 /* Marks the leases of a domain that is being undefined as void, because its host will not release them. */
-void model__invalidate_leases(struct model_apply *a, const Gantry__Domain *d);
+void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d);
 /* Returns the last generation of an undefined domain with this uuid that had these disks, or 0. */
 uint64_t model__void_lease_generation(const struct model *m, const Gantry__DomainSpec *spec);
 

@@ -136,7 +136,7 @@ static char *request(const char *method, const char *path, const char *body, con
 	unlink(t.path);
 	uv_loop_init(&t.loop);
 	assert_int_equal(rpc_listen_unix(&t.loop, t.path, 1u << FRAME_CTL, on_accept, &t, &t.listener, &err), 0);
-	exchange_begin(&upstream, &r, &callbacks, &t);
+	exchange_begin_api_request(&upstream, &r, &callbacks, &t);
 	while (!t.is_over)
 		uv_run(&t.loop, UV_RUN_ONCE);
 	idle_conns_close(&upstream.idle);

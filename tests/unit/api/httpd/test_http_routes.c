@@ -67,7 +67,7 @@ static void test_routes_reference_existing_fields_and_commands(void **state)
 
 		for (const char *p = r->path; (p = strstr(p, "{}")); p += 2)
 			match.names[match.n_names++] = str_dup("7");
-		if (route_build_message(&match, NULL, &m, &err) < 0)
+		if (route_build_clusterd_message(&match, NULL, &m, &err) < 0)
 			fail_msg("%s %s: %s", r->method, r->path, err.text);
 		gantry__ctl_message__free_unpacked(m, NULL);
 		route_match_clear(&match);
@@ -144,7 +144,7 @@ static Gantry__CtlMessage *dry(const char *path, const char *body)
 	struct route_match m;
 	struct err err = {0};
 
-	assert_true(route_find("POST", path, &m));
+	assert_true(route_find_by_url_path("POST", path, &m));
 	if (route_build_dry_run_message(&m, json, &message, &err) < 0)
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
 	json_decref(json);
@@ -177,23 +177,23 @@ static void test_url_paths_are_decoded_and_matched_to_routes(void **state)
 {
 	struct route_match m;
 
-	assert_true(route_find("GET", "domains", &m));
+	assert_true(route_find_by_url_path("GET", "domains", &m));
 	assert_string_equal(m.collection->name, "domains");
 	assert_int_equal(m.n_names, 0);
-	assert_true(route_find("GET", "volumes/vms/web%2D1", &m));
+	assert_true(route_find_by_url_path("GET", "volumes/vms/web%2D1", &m));
 	assert_string_equal(m.names[1], "web-1");
 	route_match_clear(&m);
-	assert_true(route_find("POST", "domains/web1/start", &m));
+	assert_true(route_find_by_url_path("POST", "domains/web1/start", &m));
 	assert_string_equal(m.route->target, "domain_start");
 	route_match_clear(&m);
-	assert_false(route_find("PUT", "domains/web1/start", &m));
+	assert_false(route_find_by_url_path("PUT", "domains/web1/start", &m));
 	assert_true(m.other_method);
 	route_match_clear(&m);
 	static const char *const none[] = {
 		"",	     "/",	   "domain",	  "domains/",	"domains//start", "domains/a/b/c/d/e",
 		"domains/%", "domains/%0", "domains/%00", "domains/%zz"};
 	for (size_t i = 0; i < sizeof(none) / sizeof(none[0]); i++) {
-		if (route_find("GET", none[i], &m))
+		if (route_find_by_url_path("GET", none[i], &m))
 			fail_msg("'%s' is something", none[i]);
 		route_match_clear(&m);
 	}
@@ -206,18 +206,18 @@ static void test_request_message_merges_body_and_path_parameters(void **state)
 	struct err err = {0};
 	struct route_match m;
 
-	assert_true(route_find("POST", "domains/web1/migrate", &m));
-	assert_int_equal(route_build_message(&m, body, &message, &err), 0);
+	assert_true(route_find_by_url_path("POST", "domains/web1/migrate", &m));
+	assert_int_equal(route_build_clusterd_message(&m, body, &message, &err), 0);
 	/* The path is what counts: it is what a proxy has seen. */
 	assert_string_equal(message->propose->command->migrate_start->domain, "web1");
 	assert_string_equal(message->propose->command->migrate_start->destination, "hostB");
 	gantry__ctl_message__free_unpacked(message, NULL);
 	json_object_set_new(body, "nonsense", json_true());
-	assert_int_equal(route_build_message(&m, body, &message, &err), -EINVAL);
+	assert_int_equal(route_build_clusterd_message(&m, body, &message, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "nonsense"));
 	json_decref(body);
 	body = json_array();
-	assert_int_equal(route_build_message(&m, body, &message, &err), -EINVAL);
+	assert_int_equal(route_build_clusterd_message(&m, body, &message, &err), -EINVAL);
 	json_decref(body);
 	route_match_clear(&m);
 }
@@ -236,7 +236,7 @@ static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 	struct err err = {0};
 
 	m.model = &model;
-	assert_int_equal(domain_config_read(&m, body, warnings, &err), 0);
+	assert_int_equal(domain_config_expand_xlcfg(&m, body, warnings, &err), 0);
 	spec = json_object_get(body, "spec");
 	assert_string_equal(json_string_value(json_object_get(spec, "name")), "web1");
 	assert_int_equal(json_string_length(json_object_get(spec, "uuid")), 36);
@@ -247,7 +247,7 @@ static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 	json_decref(body);
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		body = json_pack("{s:s}", "config", bad[i][0]);
-		assert_int_equal(domain_config_read(&m, body, warnings, &err), -EINVAL);
+		assert_int_equal(domain_config_expand_xlcfg(&m, body, warnings, &err), -EINVAL);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
 		if (!strstr(err.text, bad[i][1]))
 			fail_msg("%s", err.text);
@@ -265,7 +265,7 @@ static json_t *filtered(const char *key, const char *name, struct item_query que
 	struct err err = {0};
 	json_t *out = NULL;
 
-	if (item_filter_set(&f, keys, names, name != NULL, &query, &err) == 0)
+	if (item_filter_from_request(&f, keys, names, name != NULL, &query, &err) == 0)
 		out = item_filter_apply(&f,
 					json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "c", "id", 2, "name",
 						  "a", "id", 9, "name", "e", "id", 10),

@@ -74,7 +74,7 @@ static struct exchange *begin(struct peer *p, const char *method, const char *pa
 					   .if_none_match = ""};
 
 	p->status = 0;
-	return exchange_begin(&p->upstream, &r, &callbacks, p);
+	return exchange_begin_api_request(&p->upstream, &r, &callbacks, p);
 }
 
 static int run_request(struct peer *p, const char *method, const char *path, const char *token)
@@ -150,7 +150,7 @@ static void test_late_reply_does_not_reach_next_request(void **state)
 	x = begin(p, "POST", "domains/web1/start", "t");
 	while (p->queries < 2)
 		uv_run(&p->loop, UV_RUN_ONCE);
-	exchange_cancel(x);
+	exchange_cancel_api_request(x);
 	p->mood = REPLIES;
 	start(p, "t");
 	assert_int_equal(p->accepted, 2);

@@ -78,7 +78,7 @@ static const char *fetch(int to, int from)
 		Gantry__AuditFetched *given = PB_NEW(Gantry__AuditFetched, gantry__audit_fetched__init);
 		uint64_t waiting;
 
-		assert_int_equal(audit_db_heads(dbs[to], requested, &waiting, NULL), 0);
+		assert_int_equal(audit_db_chain_heads(dbs[to], requested, &waiting, NULL), 0);
 		assert_int_equal(audit_db_export(dbs[from], requested, given, NULL), 0);
 		assert_true(protobuf_c_message_get_packed_size(&given->base) < LIMIT_FRAME_BYTES / 2);
 		assert_int_equal(audit_db_import(dbs[to], names[from], given, NOW, NULL), 0);
@@ -242,7 +242,7 @@ static void test_worker_serves_and_verifies_only_its_own_audit_chains(void **sta
 	cut_off_after_two();
 	add(C, "x", NOW - 1);
 	fetch(A, C); /* while it was a member */
-	assert_int_equal(audit_db_heads(dbs[B], requested, &waiting, NULL), 0);
+	assert_int_equal(audit_db_chain_heads(dbs[B], requested, &waiting, NULL), 0);
 	requested->own_only = true;
 	assert_int_equal(audit_db_check_own_chain(dbs[A], names[B], requested, NOW, NULL), 0);
 	assert_int_equal(audit_db_export(dbs[A], requested, given, NULL), 0);
@@ -269,7 +269,7 @@ static void test_external_hash_verifies_audit_entry(void **state)
 	uint64_t waiting;
 
 	add(A, "ab", NOW);
-	assert_int_equal(audit_db_heads(dbs[A], now, &waiting, NULL), 0);
+	assert_int_equal(audit_db_chain_heads(dbs[A], now, &waiting, NULL), 0);
 	add(A, "c", NOW + 2);
 	assert_string_equal(faults_with(A, now->heads[0]->hash), "");
 	tamper(A, "DELETE FROM entries; DELETE FROM heads");

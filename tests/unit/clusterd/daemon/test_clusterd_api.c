@@ -269,7 +269,7 @@ static void test_worker_delays_reply_until_all_hosts_have_reported(void **state)
 	api_host_reports_changed(w.api);
 	soft.node_id = 2;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put(&w.soft, 2, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_put_report(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	w.awaits_table = false;
 	api_host_reports_changed(w.api);
@@ -302,8 +302,8 @@ static void test_cluster_state_reply_omits_secrets(void **state)
 	soft.node_id = 1;
 	soft.memory_free_bytes = 4096;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put(&w.soft, 1, packed.data, packed.len, 0, 0));
-	assert_false(soft_state_put(&w.soft, 2, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_false(soft_state_put_report(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	open_unix(&c);
 	REQUEST(&c, 1, MODEL_REQUEST, model_request, &request);
@@ -440,7 +440,7 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	progress.task_id = 77;
 	progress.round = 3;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	api_host_reports_changed(w.api);
 	a = next_reply(&c)->task;

@@ -221,7 +221,7 @@ static void add_stopped(void)
 	soft.n_pools = 1;
 	soft.pools = reports;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 }
 

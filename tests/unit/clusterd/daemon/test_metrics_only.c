@@ -57,7 +57,7 @@ static void start(struct fixture *f, struct soft_state *soft)
 	reported.pools = &pools;
 	reported.n_pools = 1;
 	pb_pack(&reported, &packed);
-	assert_true(soft_state_put(soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_put_report(soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 }
 

@@ -94,10 +94,10 @@ static void expect(char *token, const char *why)
 {
 	json_auto_t *claims = NULL;
 	struct err err = {0};
-	int rc = oidc_token_verify(token, jwks, &claims, &err);
+	int rc = oidc_token_verify_signature(token, jwks, &claims, &err);
 
 	if (rc == 0)
-		rc = oidc_token_check(claims, &provider, "n", NOW_S, &err);
+		rc = oidc_token_check_claims(claims, &provider, "n", NOW_S, &err);
 	free(token);
 	if ((rc < 0) != (why != NULL) || (why && !strstr(err.text, why)))
 		fail_msg("expected '%s', got '%s'", why ?: "", err.text);

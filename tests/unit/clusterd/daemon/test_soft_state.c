@@ -41,7 +41,7 @@ static size_t send_to(struct soft_state *s, struct soft_pace *pace, const Gantry
 	soft_pace_pack_report(pace, soft, n_hosts, now_ms, &packed);
 	len = packed.len;
 	if (len)
-		assert_true(soft_state_put(s, soft->node_id, packed.data, len, now_ms, now_ms));
+		assert_true(soft_state_put_report(s, soft->node_id, packed.data, len, now_ms, now_ms));
 	buf_free(&packed);
 	return len;
 }
@@ -71,7 +71,7 @@ static void test_status_reports_of_thousand_workers_fit_bandwidth_budget(void **
 	}
 	assert_in_range(bytes / 40, SOFT_PACE_BYTES_PER_S * 8 / 10, SOFT_PACE_BYTES_PER_S * 11 / 10);
 	for (uint32_t i = 0; i < LIMIT_HOSTS; i++) {
-		assert_int_equal(soft_state_host(&s, i + 1)->node_id, i + 1);
+		assert_int_equal(soft_state_host_report(&s, i + 1)->node_id, i + 1);
 		gantry__host_soft__free_unpacked(reports[i], NULL);
 	}
 	assert_true(soft_state_expire(&s, START_MS + 40000 + 2 * SOFT_STATE_EVERY_MAX_MS + SOFT_STATE_KEPT_MS));
@@ -94,14 +94,14 @@ static void test_status_changes_and_progress_bypass_report_pacing(void **state)
 	progress->task_id = 9;
 	PB_APPEND(soft, progress, progress);
 	assert_in_range(send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS + 1250), 1, 20);
-	assert_non_null(soft_state_progress(&s, 15, 9));
-	assert_int_equal(soft_state_host(&s, 15)->n_domains, 20);
+	assert_non_null(soft_state_task_progress(&s, 15, 9));
+	assert_int_equal(soft_state_host_report(&s, 15)->n_domains, 20);
 	PB_REMOVE(soft, progress, 0);
 	assert_in_range(send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS + 1500), 1, 20);
-	assert_null(soft_state_progress(&s, 15, 9));
+	assert_null(soft_state_task_progress(&s, 15, 9));
 	pb_set_string(&soft->domains[3]->vnc, "10.0.0.1:5900");
 	send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS + 2500);
-	assert_string_equal(soft_state_host(&s, 15)->domains[3]->vnc, "10.0.0.1:5900");
+	assert_string_equal(soft_state_host_report(&s, 15)->domains[3]->vnc, "10.0.0.1:5900");
 	/* In a small cluster each report is sent. */
 	pace = (struct soft_pace){0};
 	for (uint64_t i = 3; i < 6; i++)
@@ -119,8 +119,8 @@ static void test_repeated_report_is_not_mistaken_for_clock_skew(void **state)
 	soft->clock_ms = START_MS;
 	send_to(&member, &(struct soft_pace){0}, soft, 4, START_MS);
 	soft_state_pack_report(&member, 0, START_MS + 9000, &packed);
-	assert_true(soft_state_put(&worker, 4, packed.data, packed.len, 1, START_MS + 9000));
-	assert_int_equal(soft_state_host(&worker, 4)->clock_ms, soft_state_host(&worker, 4)->heard_ms);
+	assert_true(soft_state_put_report(&worker, 4, packed.data, packed.len, 1, START_MS + 9000));
+	assert_int_equal(soft_state_host_report(&worker, 4)->clock_ms, soft_state_host_report(&worker, 4)->heard_ms);
 	buf_free(&packed);
 	gantry__host_soft__free_unpacked(soft, NULL);
 	soft_state_free(&member);

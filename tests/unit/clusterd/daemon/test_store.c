@@ -551,7 +551,7 @@ static void write_batch(struct store *store, uint64_t serial, uint64_t index, si
 	e.command.data = calloc(1, bytes ? bytes : 1);
 	batch.entries = list;
 	batch.n_entries = 1;
-	store_write(store, &batch);
+	store_write_log_batch(store, &batch);
 	/* The batch belongs to the log: it may go at once. */
 	memset(e.command.data, 0xee, bytes);
 	free(e.command.data);
@@ -573,7 +573,7 @@ static void test_log_store_batches_queued_writes_in_order(void **state)
 	faulty.n_syncs = 0;
 	for (uint64_t i = 1; i <= 100; i++)
 		write_batch(store, i, i, 10);
-	store_snapshot(store, 60, 1, "state", 5, (uint32_t[]){1}, 1);
+	store_write_model_snapshot(store, 60, 1, "state", 5, (uint32_t[]){1}, 1);
 	while (!w.snapshot)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_int_equal(w.n_ok, 100);

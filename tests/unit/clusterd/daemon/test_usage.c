@@ -57,7 +57,7 @@ static void expect(struct usage_db *db, uint64_t object, uint64_t last_s, uint64
 	Gantry__CtlUsage *reply = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
 
 	assert_int_equal(usage_db_history(db, object, last_s, now_s, reply, &err), 0);
-	json_t *json = usage_view_history(reply);
+	json_t *json = usage_view_history_json(reply);
 	_cleanup_free_ char *text = json_dumps(json_object_get(json, key), JSON_COMPACT | JSON_REAL_PRECISION(15));
 
 	assert_true(strlen(text) >= strlen(end));

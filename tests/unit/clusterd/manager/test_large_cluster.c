@@ -78,12 +78,12 @@ static void test_ha_reserve_covers_last_hosts_of_large_cluster(void **state)
 	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900', 'host901']}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
 	planner_free(p);
 	fixture_ok(&l.f, "{'host_info': {'host': {'name': 'host901', 'memory_bytes': 8589934592, 'cpus': 64, "
 			 "'accel': 'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_check_reserve(planner_sched(p), &gap, 1), 1);
+	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), &gap, 1), 1);
 	assert_int_equal(gap.domain, 900);
 	assert_int_equal(gap.lost.hosts[0], 900);
 	planner_free(p);
@@ -104,7 +104,7 @@ static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
 	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00600'], "
 			 "'hosts': ['host600']}}}");
 	p = planner_new(&l.f.m);
-	assert_int_equal(sched_check_reserve(planner_sched(p), NULL, 0), 0);
+	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
 	planner_free(p);
 	large_end(&l);
 }
@@ -266,7 +266,7 @@ static void test_what_if_keeps_quorum_when_only_workers_fail(void **state)
 	start_with_voters(&l, 100, 100, 3);
 	for (size_t i = 0; i < 97; i++)
 		failed[i] = l.f.m.state->hosts[i + 3]->name;
-	assert_int_equal(whatif_fail(&l.f.m, failed, 97, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts(&l.f.m, failed, 97, &plan, NULL), 0);
 	assert_true(plan->quorate);
 	assert_string_equal(plan->quorum_text, "3 of 3 voters are left");
 	assert_int_equal(plan->n_moves, 96);
@@ -293,7 +293,7 @@ static void test_oversized_what_if_reply_counts_omitted_domains(void **state)
 		pb_set_string(&d->spec->name, name);
 		pb_set_string(&d->host, i % 100 ? d->host : "host99");
 	}
-	assert_int_equal(whatif_fail(&l.f.m, &leader, 1, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts(&l.f.m, &leader, 1, &plan, NULL), 0);
 	assert_true(gantry__ctl_plan__get_packed_size(plan) < LIMIT_FRAME_BYTES && plan->n_moves < MANY);
 	assert_int_equal(plan->n_moves + strtoul(plan->notes[plan->n_notes - 1], NULL, 10), MANY);
 	gantry__ctl_plan__free_unpacked(plan, NULL);

@@ -65,7 +65,7 @@ static void pass(struct world *w, unsigned seconds)
 {
 	while (seconds--) {
 		uint64_t now = w->f.time_ms += 1000;
-		Gantry__CmdNotifyQueue *c = notices_next(w->leader, &w->f.m, now);
+		Gantry__CmdNotifyQueue *c = notices_next_due(w->leader, &w->f.m, now);
 
 		if (c) {
 			assert_int_equal(queue(w, c), 0);
@@ -77,7 +77,7 @@ static void pass(struct world *w, unsigned seconds)
 			w->reported++;
 			gantry__cmd_notify_queue__free_unpacked(c, NULL);
 		}
-		if (notices_want_verify(w->leader, &w->f.m, now))
+		if (notices_is_verify_due(w->leader, &w->f.m, now))
 			notices_on_verify_result(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
 	}
 }

@@ -39,7 +39,7 @@ static void test_leader_with_diverged_state_stops(void **state)
 	struct clog_status st;
 
 	make_cluster(3);
-	node_log_status(w.m[1].node, &st);
+	node_clog_status(w.m[1].node, &st);
 	assert_int_equal(st.leader, 1);
 	corrupt(&w.m[1]);
 	for (int i = 0; i < 12; i++)
@@ -116,7 +116,7 @@ static void test_recovered_log_persists_its_commit_index(void **state)
 	struct clog_status before;
 
 	make_cluster(3);
-	node_log_status(w.m[1].node, &before);
+	node_clog_status(w.m[1].node, &before);
 	node_free(w.m[3].node);
 	begin_with(&w.m[3], &(struct clog_disk_state){0}, true);
 	regroup();
@@ -242,13 +242,13 @@ static void test_freshly_started_half_waits_for_manual_fence_confirmation(void *
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_FENCE_CONFIRM);
 
 	make_cluster(2);
-	model_snapshot(node_model(w.m[1].node), &snapshot);
+	model_serialize(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = node_model(w.m[1].node)->state->applied_index;
 	disk.snapshot_epoch = disk.accepted_epoch = node_model(w.m[1].node)->state->applied_epoch;
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
 	w.m[1].fences = 0;
-	assert_int_equal(node_load_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_model_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
 	lose(2);
@@ -276,12 +276,12 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 	s = node_model(w.m[1].node)->state;
 	assert_string_equal(node_faults(w.m[1].node), "");
 	s->events[s->n_events - 1]->id += 7;
-	model_snapshot(node_model(w.m[1].node), &snapshot);
+	model_serialize(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = s->applied_index;
 	disk.snapshot_epoch = disk.accepted_epoch = s->applied_epoch;
 	node_free(w.m[1].node);
 	w.m[1].node = node_new(&o);
-	assert_int_equal(node_load_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
+	assert_int_equal(node_load_model_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
 	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
 	assert_non_null(strstr(node_faults(w.m[1].node), "tasks and events are sorted by number: event"));

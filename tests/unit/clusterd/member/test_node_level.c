@@ -53,12 +53,12 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	for (uint32_t i = 1; i <= 3; i++)
 		agent_is_of(i, LEVEL_NEWEST);
 	restart_as(1, 0);
-	agent_is_of(1, feature_level_supported());
+	agent_is_of(1, feature_level_newest_supported());
 	restart_as(2, 0);
-	agent_is_of(2, feature_level_supported());
+	agent_is_of(2, feature_level_newest_supported());
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST);
-	assert_string_equal(node_level_text(w.m[1].node, feature_level_supported(), &who),
+	assert_string_equal(node_feature_level_text(w.m[1].node, feature_level_newest_supported(), &who),
 			    "host3 runs " GANTRY_VERSION);
 	buf_free(&who);
 	set_new_label();
@@ -72,10 +72,10 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	restart_as(3, 0);
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST); /* its agent is the old one yet */
-	agent_is_of(3, feature_level_supported());
+	agent_is_of(3, feature_level_newest_supported());
 	pass_time(2000);
 	for (uint32_t i = 1; i <= 3; i++) {
-		assert_int_equal(level_on(i), feature_level_supported());
+		assert_int_equal(level_on(i), feature_level_newest_supported());
 		assert_false(w.m[i].stopped);
 	}
 	set_new_label();

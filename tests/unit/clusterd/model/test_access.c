@@ -108,8 +108,8 @@ static void test_user_without_role_sees_no_objects(void **state)
 	assert_int_equal(check_access(&f, START_WEB, "no domain 'web1'"), STATUS(NO_SUCH));
 	assert_int_equal(check_access(&f, "{'rule_delete': {'name': 'x'}}", "'cluster' on the cluster"),
 			 STATUS(PERMISSION));
-	assert_false(access_sees(&f.m, access_find_user(&f.m, "anna"), f.m.state->domains[0]));
-	assert_true(access_sees(&f.m, NULL, f.m.state->domains[0]));
+	assert_false(access_sees_item(&f.m, access_find_user(&f.m, "anna"), f.m.state->domains[0]));
+	assert_true(access_sees_item(&f.m, NULL, f.m.state->domains[0]));
 	fixture_end(&f);
 }
 
@@ -146,11 +146,11 @@ static void test_pool_scoped_role_covers_only_that_pool(void **state)
 			 STATUS(NO_SUCH));
 	assert_int_equal(check_access(&f, "{'volume_delete': {'pool': 'none', 'name': 'disk'}}", "no pool 'none'"),
 			 STATUS(NO_SUCH));
-	assert_true(access_sees(&f.m, anna, model_pool(&f.m, "vms")));
-	assert_false(access_sees(&f.m, anna, model_pool(&f.m, "fast")));
-	assert_false(access_sees(&f.m, anna, f.m.state->hosts[0]));
+	assert_true(access_sees_item(&f.m, anna, model_pool(&f.m, "vms")));
+	assert_false(access_sees_item(&f.m, anna, model_pool(&f.m, "fast")));
+	assert_false(access_sees_item(&f.m, anna, f.m.state->hosts[0]));
 	for (size_t i = 0; i < f.m.state->n_events; i++)
-		if (access_sees(&f.m, anna, f.m.state->events[i]) && strstr(f.m.state->events[i]->text, "fast"))
+		if (access_sees_item(&f.m, anna, f.m.state->events[i]) && strstr(f.m.state->events[i]->text, "fast"))
 			fail_msg("%s", f.m.state->events[i]->text);
 	fixture_end(&f);
 }

@@ -234,7 +234,7 @@ static void test_restore_continues_after_host_and_leader_failure(void **state)
 	assert_int_equal(restore(&w, NULL, false), 0);
 	task = w.f.result->task_id;
 	report_result(&w.f, "web-xvdb", true);
-	model_snapshot(&w.f.m, &snapshot);
+	model_serialize(&w.f.m, &snapshot);
 	model_init(&next);
 	assert_int_equal(model_load_snapshot(&next, snapshot.data, snapshot.len, &err), 0);
 	buf_free(&snapshot);

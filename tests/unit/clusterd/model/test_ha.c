@@ -195,7 +195,7 @@ static void test_what_if_accounts_for_post_copy_memory_location(void **state)
 	add_domain(&f, 1, "web", 1, "hostA", false);
 	assert_int_equal(apply(&f, "{\"migrate_start\":{\"domain\":\"web\",\"destination\":\"hostB\"}}"), 0);
 	assert_int_equal(apply(&f, "{\"migrate_commit\":{\"task_id\":2,\"generation\":2,\"post_copy\":true}}"), 0);
-	assert_int_equal(whatif_fail(&f.m, source, 1, &plan, &err), 0);
+	assert_int_equal(whatif_fail_hosts(&f.m, source, 1, &plan, &err), 0);
 	/* It runs on hostB, but not without hostA: started again, wherever. */
 	assert_non_null(move_of(plan, "web"));
 	assert_string_equal(move_of(plan, "web")->from, "hostB");
@@ -220,9 +220,9 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_int_equal(apply(&f, "{\"ha_set\":{\"domain\":\"cheap\",\"policy\":{\"priority\":5,\"preemptible\":true,"
 				   "\"restarts\":3,\"ready_s\":120}}}"),
 			 0);
-	model_snapshot(&f.m, &before);
+	model_serialize(&f.m, &before);
 
-	assert_int_equal(whatif_fail(&f.m, one, 1, &plan, &err), 0);
+	assert_int_equal(whatif_fail_hosts(&f.m, one, 1, &plan, &err), 0);
 	assert_true(plan->quorate);
 	assert_int_equal(plan->n_notes, 0);
 	assert_string_equal(move_of(plan, "big")->to, "hostC");
@@ -234,7 +234,7 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_null(move_of(plan, "fill"));
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 
-	assert_int_equal(whatif_fail(&f.m, two, 2, &plan, &err), 0);
+	assert_int_equal(whatif_fail_hosts(&f.m, two, 2, &plan, &err), 0);
 	assert_false(plan->quorate);
 	assert_non_null(strstr(plan->quorum_text, "1 of 3"));
 	assert_int_equal(plan->n_notes, 2); /* no fence device; too many at once */
@@ -246,9 +246,9 @@ static void test_what_if_shows_moves_and_changes_nothing(void **state)
 	assert_int_equal(plan->n_moves, 4);
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 
-	assert_true(whatif_fail(&f.m, nobody, 1, &plan, &err) < 0);
+	assert_true(whatif_fail_hosts(&f.m, nobody, 1, &plan, &err) < 0);
 	assert_non_null(strstr(err.text, "hostX"));
-	model_snapshot(&f.m, &after);
+	model_serialize(&f.m, &after);
 	assert_int_equal(before.len, after.len);
 	assert_memory_equal(before.data, after.data, after.len);
 	buf_free(&before);
@@ -283,7 +283,7 @@ static void test_what_if_places_crashed_domain_in_restart_backoff(void **state)
 	crash_on(&f, "hostA", 1);
 	crash_on(&f, "hostA", 2);
 	assert_int_equal(model_domain(&f.m, "web")->restart_failures, 2);
-	assert_int_equal(whatif_fail(&f.m, one, 1, &plan, &err), 0);
+	assert_int_equal(whatif_fail_hosts(&f.m, one, 1, &plan, &err), 0);
 	assert_string_equal(move_of(plan, "web")->to, "hostB");
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 	fixture_end(&f);
@@ -305,7 +305,7 @@ static void test_what_if_skips_destroyed_domain_on_lost_host(void **state)
 	assert_int_equal(apply(&f, "{\"host_state\":{\"name\":\"hostB\",\"state\":\"fencing\",\"incarnation\":1}}"), 0);
 	assert_int_equal(apply(&f, "{\"domain_goal\":{\"domain\":\"old\",\"goal\":\"stopped\",\"how\":\"destroy\"}}"),
 			 0);
-	assert_int_equal(whatif_fail(&f.m, one, 1, &plan, &err), 0);
+	assert_int_equal(whatif_fail_hosts(&f.m, one, 1, &plan, &err), 0);
 	assert_null(move_of(plan, "old"));
 	gantry__ctl_plan__free_unpacked(plan, NULL);
 	fixture_end(&f);

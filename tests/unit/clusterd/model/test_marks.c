@@ -47,10 +47,10 @@ static void test_position_set_tracks_list_inserts_and_deletes(void **state)
 			if (what == 0 && n < MOST) {
 				memmove(flags + at + 1, flags + at, n++ - at);
 				flags[at] = true;
-				marks_insert(&set, at);
+				marks_insert_position(&set, at);
 			} else if (what == 1) {
 				memmove(flags + at, flags + at + 1, --n - at);
-				marks_delete(&set, at);
+				marks_delete_position(&set, at);
 			} else if (what > 1) {
 				flags[at] = what == 2;
 				(what == 2 ? marks_add : marks_remove)(&set, at);

@@ -134,7 +134,7 @@ static void test_migration_queue_survives_state_snapshot(void **state)
 	uint64_t first = move(&f, "a1", "hostB");
 	move(&f, "a2", "hostB");
 	uint64_t third = move(&f, "a3", "hostB");
-	model_snapshot(&f.m, &snapshot);
+	model_serialize(&f.m, &snapshot);
 	assert_int_equal(model_load_snapshot(&f.m, snapshot.data, snapshot.len, &err), 0);
 	buf_free(&snapshot);
 	f.epoch = 7;

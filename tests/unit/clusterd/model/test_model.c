@@ -163,7 +163,7 @@ static void test_busy_clients_do_not_evict_dedup_entry_of_slow_client(void **sta
 	/* A new client takes none of the only ones either. */
 	note_of(f, "another", 1);
 	/* The same after a snapshot, where the index is made anew. */
-	model_snapshot(&f->m, &packed);
+	model_serialize(&f->m, &packed);
 	assert_int_equal(model_load_snapshot(&f->m, packed.data, packed.len, &err), 0);
 	buf_free(&packed);
 	note_of(f, "a third", 1);
@@ -250,12 +250,12 @@ static void apply_raw(struct fixture *f, const void *data, size_t len, int rc)
 	struct buf before = {0}, after = {0};
 	struct err err = {0};
 
-	model_snapshot(&f->m, &before);
+	model_serialize(&f->m, &before);
 	assert_int_equal(model_apply(&f->m, f->index + 1, f->epoch, data, len, &result, &err), rc);
 	if (rc) {
 		assert_null(result);
 		assert_non_null(strstr(err.text, "install the cluster's release"));
-		model_snapshot(&f->m, &after);
+		model_serialize(&f->m, &after);
 		assert_int_equal(before.len, after.len);
 		assert_memory_equal(before.data, after.data, before.len);
 		buf_free(&after);
@@ -298,7 +298,7 @@ static void test_state_snapshot_from_newer_release_is_rejected(void **state)
 
 	fixture_three_hosts(f);
 	f->m.state->format = LEVEL_NEWEST + 1;
-	model_snapshot(&f->m, &packed);
+	model_serialize(&f->m, &packed);
 	f->m.state->format = LEVEL_NEWEST;
 	model_init(&other);
 	assert_int_equal(model_load_snapshot(&other, packed.data, packed.len, &err), -ENOTSUP);

@@ -327,8 +327,8 @@ static bool predicts(struct fixture *f, const char *host, unsigned minutes, cons
 	Gantry__CtlPlan *plan;
 	bool found = false;
 
-	assert_int_equal(whatif_fail_at(&f->m, f->time_ms + minutes * MINUTE, &(char *){(char *)host}, 1, &plan, NULL),
-			 0);
+	assert_int_equal(
+		whatif_fail_hosts_at(&f->m, f->time_ms + minutes * MINUTE, &(char *){(char *)host}, 1, &plan, NULL), 0);
 	for (size_t i = 0; i < plan->n_notes; i++)
 		found |= strstr(plan->notes[i], expected) != NULL;
 	for (size_t i = 0; i < plan->n_moves; i++)

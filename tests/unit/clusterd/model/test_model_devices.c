@@ -100,11 +100,12 @@ static void test_pci_and_usb_specs_are_parsed_like_xl(void **state)
 		char item[DEVICE_TEXT_BYTES];
 		const char *ignored;
 
-		assert_int_equal(device_item_parse(kind, rows[i][1], item, &ignored, NULL) == 0, rows[i][2] != NULL);
+		assert_int_equal(device_passthrough_parse(kind, rows[i][1], item, &ignored, NULL) == 0,
+				 rows[i][2] != NULL);
 		if (!rows[i][2])
 			continue;
 		assert_string_equal(item, rows[i][2]);
-		assert_true(device_item_is_valid(kind, item));
+		assert_true(device_passthrough_is_valid(kind, item));
 	}
 }
 
@@ -185,7 +186,7 @@ static void test_nic_in_sriov_network_is_virtual_function(void **state)
 		"'10.0.0.1'}}}");
 	fixture_ok(f,
 		   "{'domain_change': {'domain': 'd1', 'attach_nic': {'mac': '00:16:3e:00:00:01', 'bridge': 'fast'}}}");
-	assert_int_equal(device_of_nic(d->change, "00:16:3e:00:00:01")->vlan, 42);
+	assert_int_equal(device_assigned_to_nic(d->change, "00:16:3e:00:00:01")->vlan, 42);
 	refused(f, "no free virtual function for network 'fast'",
 		creation(2, "", "'nics': [{'mac': '00:16:3e:00:00:02', 'bridge': 'fast'}]"));
 	/* The agent neither creates nor removes a tap for it. */
@@ -227,7 +228,7 @@ static void test_failover_and_a_drain_count_the_free_devices(void **state)
 
 	run(f, 1, "hostA", GPU);
 	run(f, 2, "hostA", GPU);
-	assert_int_equal(whatif_fail(&f->m, (char *[]){"hostA"}, 1, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts(&f->m, (char *[]){"hostA"}, 1, &plan, NULL), 0);
 	assert_int_equal(plan->n_moves, 2);
 	assert_string_equal(plan->moves[0]->to, "hostB");
 	assert_string_equal(plan->moves[1]->to, "");
@@ -254,7 +255,7 @@ static void test_rules_and_ha_reserve_account_for_passthrough_devices(void **sta
 	fixture_ok(f, creation(2, "", GPU));
 	fixture_ok(f, "{'domain_goal': {'domain': 'd2', 'goal': 'stopped', 'how': 'destroy'}}");
 	planner = planner_new(&f->m);
-	assert_true(planner_breaks_reserve(planner, model_domain(&f->m, "d2"), "hostA", &why));
+	assert_true(planner_breaks_failover_reserve(planner, model_domain(&f->m, "d2"), "hostA", &why));
 	planner_free(planner);
 	fixture_ok(f, "{'rule_add': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
 	planner = planner_new(&f->m);

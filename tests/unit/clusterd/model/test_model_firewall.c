@@ -38,7 +38,7 @@ static int end(void **state)
 /* want: "WHO...: ID RULE; ID RULE" */
 static void expect_set(const struct fixture *f, const char *name, const char *want)
 {
-	const Gantry__FirewallSet *set = firewall_find_set(f->m.state, name);
+	const Gantry__FirewallSet *set = firewall_find_ruleset(f->m.state, name);
 	struct buf text = {0};
 
 	for (size_t i = 0; i < set->n_who; i++)
@@ -303,7 +303,7 @@ static void expect_test(const struct fixture *f, const char *from, const char *t
 	struct buf text = {0};
 	struct err err = {0};
 
-	if (firewall_test(&f->m, &test, &tested, &err) < 0)
+	if (firewall_test_connection(&f->m, &test, &tested, &err) < 0)
 		buf_printf(&text, "%s", err.text);
 	for (size_t i = 0; tested && i < tested->n_verdicts; i++)
 		buf_printf(&text, "%s: %s|", tested->verdicts[i]->domain, tested->verdicts[i]->why);

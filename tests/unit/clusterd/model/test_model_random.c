@@ -505,7 +505,7 @@ static void check_state(const struct model *m)
 {
 	struct buf faults = {0};
 
-	if (model_check_state(m, &faults))
+	if (model_check_invariants(m, &faults))
 		fail_msg("%s", buf_str(&faults));
 	check_turns(m);
 	assert_true(m->state->n_voters > 0);
@@ -643,7 +643,7 @@ static void reinstall(const struct model *m, struct model *twin)
 	struct buf packed = {0};
 	struct err err = {0};
 
-	model_snapshot(m, &packed);
+	model_serialize(m, &packed);
 	assert_int_equal(model_load_snapshot(twin, packed.data, packed.len, &err), 0);
 	buf_free(&packed);
 }

@@ -209,7 +209,7 @@ static void test_what_if_works_during_incoming_cross_cluster_migration(void **st
 			      "'memory_bytes': 134217728, 'vcpus': 1}}}");
 	fixture_ok(&p->south, "{'domain_place': {'uuid': '" DB1 "', 'host': 'hostA', 'generation': 1}}");
 	fixture_ok(&p->south, "{'fence_set': {'host': 'hostA', 'devices': [{'agent': 'fence_x', 'level': 1}]}}");
-	assert_int_equal(whatif_fail(&p->south.m, (char *const[]){"hostA"}, 1, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts(&p->south.m, (char *const[]){"hostA"}, 1, &plan, NULL), 0);
 	assert_int_equal(plan->n_moves, 1);
 	assert_string_equal(plan->moves[0]->domain, "db1");
 	assert_string_not_equal(plan->moves[0]->to, "");
@@ -362,7 +362,7 @@ static void test_migration_offer_omits_firmware_key_and_source_paths(void **stat
 	assert_string_equal(arrived->uefi_vars, FIRMWARE_VARS_TEMPLATE);
 
 	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
-	assert_int_equal(model_image_named(&p->south.m, "vms/" WEB1 ".uefi")->state, IMAGE(REMOVING));
+	assert_int_equal(model_saved_image_by_name(&p->south.m, "vms/" WEB1 ".uefi")->state, IMAGE(REMOVING));
 	fixture_ok(&p->south, ALLOW(""));
 	assert_offer(p, NULL, "UEFI variables of its last stay");
 }
@@ -388,7 +388,7 @@ static void test_handover_stays_in_doubt_if_peer_has_no_record(void **state)
 	fall_into_doubt(p);
 	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), 0);
 	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), STATUS(RETRY));
-	assert_true(peer_in_doubt(model_task(&p->north.m, TASK_ID)));
+	assert_true(peer_migration_in_doubt(model_task(&p->north.m, TASK_ID)));
 	fixture_refused(&p->north, STATUS(BAD_DATA), "--here or --there", "{'peer_resolve': {'domain': 'web1'}}");
 	fixture_ok(&p->north, "{'peer_resolve': {'domain': 'web1', 'there': true}}");
 	assert_null(model_domain(&p->north.m, "web1"));

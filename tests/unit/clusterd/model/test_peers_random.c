@@ -152,7 +152,7 @@ static void deliver(struct world *w, const struct message *m)
 		task = m->command->body_case == GANTRY__COMMAND__BODY_PEER_REPLY
 			       ? model_task(&m->to->f.m, m->command->peer_reply->task_id)
 			       : NULL;
-		if (peer_in_doubt(task)) {
+		if (peer_migration_in_doubt(task)) {
 			seen.arrived += m->command->peer_reply->reply->state == PEER_STATE(ARRIVED);
 			seen.taken += m->command->peer_reply->reply->state == PEER_STATE(TAKEN);
 			seen.aborted_in_doubt += m->command->peer_reply->reply->state == PEER_STATE(ABORTED);
@@ -444,7 +444,7 @@ static void check(struct world *w)
 		struct buf faults = {0};
 
 		kept |= v && v->state == VOL(READY) && c->content == w->writes && model_domain(&c->f.m, WEB1);
-		require(w, !model_check_state(&c->f.m, &faults), "a model is inconsistent");
+		require(w, !model_check_invariants(&c->f.m, &faults), "a model is inconsistent");
 		buf_free(&faults);
 	}
 	require(w, kept, "no cluster has the domain with its newest disk");

@@ -201,7 +201,7 @@ static void test_placement_does_not_double_book_capacity(void **state)
 		const Gantry__Host *h = planner_choose_host(p, m.state->domains[i], &(struct planner_request){0}, &why);
 
 		assert_string_equal(h->name, i ? "host2" : "host1");
-		planner_allocate(p, m.state->domains[i], h);
+		planner_allocate_domain(p, m.state->domains[i], h);
 	}
 	buf_consume(&why, why.len);
 	assert_null(planner_choose_host(p, m.state->domains[2], &(struct planner_request){0}, &why));

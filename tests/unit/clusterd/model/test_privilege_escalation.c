@@ -567,7 +567,7 @@ static void check_visibility(const struct fixture *f, const Gantry__User *user, 
 		struct buf packed = {0};
 
 		pb_pack(items[i], &packed);
-		for (int k = DOMAIN; k <= NETWORK && access_sees(&f->m, user, items[i]); k++)
+		for (int k = DOMAIN; k <= NETWORK && access_sees_item(&f->m, user, items[i]); k++)
 			if (memmem(packed.data, packed.len, others[k], strlen(others[k])))
 				fail_msg("he sees something of '%s'", others[k]);
 		buf_free(&packed);
@@ -583,7 +583,7 @@ static void test_user_sees_no_objects_of_other_users(void **state)
 	start(&f);
 	with_his_own(&attacker);
 	s = f.m.state;
-	assert_true(access_sees(&f.m, &attacker.user, model_domain(&f.m, "mine")));
+	assert_true(access_sees_item(&f.m, &attacker.user, model_domain(&f.m, "mine")));
 	check_visibility(&f, &attacker.user, (void *const *)s->domains, s->n_domains);
 	check_visibility(&f, &attacker.user, (void *const *)s->volumes, s->n_volumes);
 	check_visibility(&f, &attacker.user, (void *const *)s->pools, s->n_pools);

@@ -89,14 +89,14 @@ static void test_planner_knows_host_constraints_of_each_domain(void **state)
 	fixture_ok(&f, "{'domain_place': {'uuid': '00000000-0000-4000-8000-000000000003', 'generation': 1, 'host': "
 		       "'hostA', 'reason': 'x'}}");
 	p = planner_new(&f.m);
-	s = planner_sched(p);
-	assert_ptr_equal(s, planner_sched(p));
-	assert_int_equal(sched_place(s, 3, verdicts), 0);
+	s = planner_get_scheduler(p);
+	assert_ptr_equal(s, planner_get_scheduler(p));
+	assert_int_equal(sched_place_domain(s, 3, verdicts), 0);
 	assert_string_equal(verdicts[1].why, "its volume own/d is only on hostA");
 	assert_string_equal(verdicts[2].filter, "place");
-	assert_int_equal(sched_place(s, 2, verdicts), 2);
+	assert_int_equal(sched_place_domain(s, 2, verdicts), 2);
 	assert_non_null(strstr(verdicts[1].why, "hostA runs domains by tcg, hostB by kvm"));
-	assert_true(sched_place(s, 0, verdicts) >= 0);
+	assert_true(sched_place_domain(s, 0, verdicts) >= 0);
 	assert_null(verdicts[1].filter);
 	planner_free(p);
 	fixture_end(&f);
@@ -333,7 +333,7 @@ static void test_host_mode_change_is_previewed(void **state)
 static size_t moves_at(const struct fixture *f, unsigned hour)
 {
 	const struct planner_loads unheard = {0};
-	struct planner *p = planner_new_measured(&f->m, NULL, &unheard, hour * UINT64_C(3600000));
+	struct planner *p = planner_new_with_loads(&f->m, NULL, &unheard, hour * UINT64_C(3600000));
 	struct sched_plan plan = {0};
 	size_t n;
 

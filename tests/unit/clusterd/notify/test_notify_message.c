@@ -133,7 +133,7 @@ static void test_secrets_are_redacted_from_server_responses(void **state)
 	Gantry__NotifyTarget *t = message_of(&gantry__notify_target__descriptor,
 					     "'url': 'https://x.org/hooks/0123456789', 'header': 'X-Key: hush'");
 
-	notify_target_complete(t);
+	notify_target_derive_fields(t);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *shown = notify_message_sanitize_reply(t, rows[i][0]);
 

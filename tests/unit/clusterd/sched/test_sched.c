@@ -91,7 +91,7 @@ static void test_scheduler_reports_filter_that_excludes_host(void **state)
 		c.rules = cases[i].rule;
 		c.n_rules = cases[i].rule ? 1 : 0;
 		s = sched_new(&c);
-		assert_int_equal(sched_place(s, 1, results), cases[i].filter[1] ? 0 : 1);
+		assert_int_equal(sched_place_domain(s, 1, results), cases[i].filter[1] ? 0 : 1);
 		for (int h = 0; h < 3; h++) {
 			if (cases[i].filter[h])
 				assert_string_equal(results[h].filter, cases[i].filter[h]);
@@ -113,11 +113,11 @@ static void test_scheduler_picks_idlest_or_fullest_host_by_policy(void **state)
 	struct sched *s = sched_new(&c);
 
 	(void)state;
-	assert_int_equal(sched_place(s, 3, NULL), 2);
+	assert_int_equal(sched_place_domain(s, 3, NULL), 2);
 	sched_free(s);
 	c.policy = SCHED_PACK;
 	s = sched_new(&c);
-	assert_int_equal(sched_place(s, 3, NULL), 0);
+	assert_int_equal(sched_place_domain(s, 3, NULL), 0);
 	sched_free(s);
 }
 
@@ -134,11 +134,11 @@ static void test_soft_rule_ranks_hosts_but_excludes_none(void **state)
 	c.rules = &request;
 	c.n_rules = 1;
 	s = sched_new(&c);
-	assert_int_not_equal(sched_place(s, 3, NULL), 0);
+	assert_int_not_equal(sched_place_domain(s, 3, NULL), 0);
 	sched_free(s);
 	hosts[1].mode = hosts[2].mode = SCHED_CORDONED;
 	s = sched_new(&c);
-	assert_int_equal(sched_place(s, 3, NULL), 0);
+	assert_int_equal(sched_place_domain(s, 3, NULL), 0);
 	sched_free(s);
 }
 
@@ -159,7 +159,7 @@ static void test_migrating_domain_counts_on_both_hosts(void **state)
 		c.n_rules = n_rules;
 		domains[1].memory_bytes = n_rules ? GIB : 8 * GIB;
 		s = sched_new(&c);
-		assert_int_equal(sched_place(s, 1, results), 2);
+		assert_int_equal(sched_place_domain(s, 1, results), 2);
 		assert_string_equal(results[0].filter, n_rules ? "rules" : "memory");
 		assert_string_equal(results[1].filter, n_rules ? "rules" : "memory");
 		sched_free(s);
@@ -199,14 +199,14 @@ static void test_ha_reserve_uses_bin_packing_not_total_memory(void **state)
 		c.rules = cases[i].rule;
 		c.n_rules = cases[i].rule ? 1 : 0;
 		s = sched_new(&c);
-		n = sched_check_reserve(s, gaps, 5);
+		n = sched_check_failover_reserve(s, gaps, 5);
 		if (cases[i].losses == 2)
 			assert_true(n > 0);
 		else
 			assert_int_equal(n, cases[i].without);
 		for (size_t g = 0; g < n; g++)
 			assert_true(is_lost(&gaps[g].lost, domains[gaps[g].domain].host));
-		assert_int_equal(sched_check_reserve(s, NULL, 0), n);
+		assert_int_equal(sched_check_failover_reserve(s, NULL, 0), n);
 		sched_free(s);
 	}
 }
@@ -225,7 +225,7 @@ static void test_ha_reserve_finds_packing_that_first_fit_misses(void **state)
 	domains[3].ha = domains[4].ha = false;
 	c.reserve_hosts = 1;
 	s = sched_new(&c);
-	assert_int_equal(sched_check_reserve(s, NULL, 0), 0);
+	assert_int_equal(sched_check_failover_reserve(s, NULL, 0), 0);
 	sched_free(s);
 }
 
@@ -250,7 +250,7 @@ static void test_host_bound_domain_needs_no_ha_reserve(void **state)
 		c.n_rules = i == 2;
 		c.reserve_hosts = 1;
 		s = sched_new(&c);
-		assert_int_equal(sched_check_reserve(s, NULL, 0), i == 0);
+		assert_int_equal(sched_check_failover_reserve(s, NULL, 0), i == 0);
 		sched_free(s);
 	}
 }
@@ -270,27 +270,27 @@ static void test_start_that_would_use_ha_reserve_is_reported(void **state)
 	domains[3].ha = false;
 	c.reserve_hosts = 1;
 	s = sched_new(&c);
-	assert_int_equal(sched_check_reserve(s, NULL, 0), 0);
-	assert_int_equal(sched_place(s, 3, NULL), 1);
-	assert_int_not_equal(sched_admit(s, 3, &reserve), 1);
-	assert_int_equal(sched_check_reserve_with(s, 3, 1, &gap, 1), 1);
+	assert_int_equal(sched_check_failover_reserve(s, NULL, 0), 0);
+	assert_int_equal(sched_place_domain(s, 3, NULL), 1);
+	assert_int_not_equal(sched_admit_domain(s, 3, &reserve), 1);
+	assert_int_equal(sched_check_reserve_with_domain(s, 3, 1, &gap, 1), 1);
 	assert_int_equal(gap.domain, 0);
 	assert_int_equal(gap.lost.n, 1);
 	assert_int_equal(gap.lost.hosts[0], 0);
 	sched_free(s);
 	domains[3].memory_bytes = 9 * GIB;
 	s = sched_new(&c);
-	assert_int_equal(sched_place(s, 3, NULL), 1);
-	assert_int_equal(sched_admit(s, 3, &reserve), SCHED_NOWHERE);
+	assert_int_equal(sched_place_domain(s, 3, NULL), 1);
+	assert_int_equal(sched_admit_domain(s, 3, &reserve), SCHED_NOWHERE);
 	assert_true(reserve);
 	sched_free(s);
 	/* One that moves: not to where the capacity is kept, and it has not left by the question. */
 	domains[3].memory_bytes = 4 * GIB;
 	domains[3].host = 2;
 	s = sched_new(&c);
-	assert_int_equal(sched_place(s, 3, NULL), 1);
-	assert_int_equal(sched_admit(s, 3, &reserve), 0);
-	assert_string_equal(sched_obstacle(s, 3, 2), "here");
+	assert_int_equal(sched_place_domain(s, 3, NULL), 1);
+	assert_int_equal(sched_admit_domain(s, 3, &reserve), 0);
+	assert_string_equal(sched_host_obstacle(s, 3, 2), "here");
 	sched_free(s);
 }
 
@@ -392,7 +392,7 @@ static void test_conflicting_rules_name_each_other(void **state)
 		while (c.n_rules < 3 && c.rules[c.n_rules].name)
 			c.n_rules++;
 		s = sched_new(&c);
-		assert_int_equal(sched_conflicts(s, &conflict, 1), cases[i].n);
+		assert_int_equal(sched_find_rule_conflicts(s, &conflict, 1), cases[i].n);
 		if (cases[i].n)
 			assert_string_equal(conflict.why, cases[i].why);
 		sched_free(s);

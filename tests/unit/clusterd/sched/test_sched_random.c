@@ -59,7 +59,7 @@ static void settle(struct test_cluster *t, uint64_t *seed)
 	for (size_t d = 0; d < t->c.n_domains; d++) {
 		struct sched_result results[SCHED_HOSTS_MAX];
 		struct sched *s = sched_new(&t->c);
-		int host = sched_place(s, d, results);
+		int host = sched_place_domain(s, d, results);
 		int other = (int)(test_random(seed, 1 + test_random(seed, t->c.n_hosts)));
 
 		t->domains[d].host = results[other].filter ? host : other;
@@ -338,7 +338,7 @@ static void test_pruned_ha_reserve_search_matches_full_search(void **state)
 			for (int k = 0; k < 2; k++) {
 				s->packs_all = k;
 				places[k] = sched__failover_shortage(s);
-				n[k] = sched_check_reserve(s, gaps[k], 4);
+				n[k] = sched_check_failover_reserve(s, gaps[k], 4);
 			}
 			assert_int_equal(places[0], places[1]);
 			assert_int_equal(n[0], n[1]);
@@ -375,7 +375,7 @@ static void test_ha_reserve_keeps_anti_affinity_among_failed_domains(void **stat
 			.name = "apart", .kind = SCHED_APART, .who = who, .n_who = 1, .across = across ? "rack" : NULL};
 		t.c.reserve_hosts = 1;
 		s = sched_new(&t.c);
-		assert_int_equal(sched_check_reserve(s, NULL, 0), 1);
+		assert_int_equal(sched_check_failover_reserve(s, NULL, 0), 1);
 		sched_free(s);
 		test_cluster_free(&t);
 	}

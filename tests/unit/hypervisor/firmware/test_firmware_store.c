@@ -99,8 +99,8 @@ static size_t put(uint8_t *store, const char *text)
 {
 	size_t at, len;
 
-	assert_int_equal(tpm_slots_write(store, "key", &(struct buf){(uint8_t *)text, strlen(text)}, &at, &len, NULL),
-			 0);
+	assert_int_equal(
+		tpm_slots_write_state(store, "key", &(struct buf){(uint8_t *)text, strlen(text)}, &at, &len, NULL), 0);
 	assert_true(at >= FIRMWARE_VARS_BYTES && at % 4096 == 0 && len == 4096);
 	return at;
 }
@@ -109,7 +109,7 @@ static void assert_state(const uint8_t *store, const char *key, int rc, const ch
 {
 	struct buf state = {0};
 
-	assert_int_equal(tpm_slots_read(store, key, &state, NULL), rc);
+	assert_int_equal(tpm_slots_read_state(store, key, &state, NULL), rc);
 	assert_string_equal(buf_str(&state), text);
 	buf_free(&state);
 }
@@ -141,10 +141,12 @@ static void test_oversized_tpm_state_is_rejected(void **state)
 	_cleanup_free_ uint8_t *store = mem_alloc(FIRMWARE_STORE_BYTES), *big = mem_alloc(FIRMWARE_TPM_SLOT_BYTES);
 	size_t at, len;
 
-	assert_int_equal(tpm_slots_write(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES}, &at, &len, NULL),
-			 -EFBIG);
-	assert_int_equal(tpm_slots_write(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES - 96}, &at, &len, NULL),
-			 0);
+	assert_int_equal(
+		tpm_slots_write_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES}, &at, &len, NULL),
+		-EFBIG);
+	assert_int_equal(
+		tpm_slots_write_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES - 96}, &at, &len, NULL),
+		0);
 	assert_int_equal(at + len, FIRMWARE_STORE_BYTES);
 }
 

@@ -260,7 +260,7 @@ static int build_hub(void **state)
 /* The next test begins without connections. */
 static int remove_filter(void **state)
 {
-	port_filter_remove(ports, GUESTS);
+	port_filter_detach_from_taps(ports, GUESTS);
 	port_filter_free(TAKE_PTR(filter));
 	clear_goals();
 	last_rule_id = 0;

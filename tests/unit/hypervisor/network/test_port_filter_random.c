@@ -1,5 +1,5 @@
-/* Random rule sets and random frames: the kernel's verdicts against a plain model, which is firewall_decide() and a
- * list of connections for each guest. The seed is 1 unless GANTRY_TEST_SEED has another. */
+/* Random rule sets and random frames: the kernel's verdicts against a plain model, which is firewall_packet_verdict()
+ * and a list of connections for each guest. The seed is 1 unless GANTRY_TEST_SEED has another. */
 #include "tests/unit/hypervisor/network/filter_fixture.h"
 
 #define VERSIONS 300
@@ -91,7 +91,7 @@ static bool rules_allow(int guest, const struct connection *c, bool out, int pee
 	assert_true(firewall_ip_parse(c->peer, ip));
 	for (size_t i = 0; i < d->n_sets; i++)
 		sets[i] = goals->sets[d->sets[i]];
-	return firewall_decide(sets, d->n_sets, &packet).allowed;
+	return firewall_packet_verdict(sets, d->n_sets, &packet).allowed;
 }
 
 static struct connection *find(int guest, const struct connection *wanted)

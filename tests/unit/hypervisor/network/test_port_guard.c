@@ -163,7 +163,7 @@ static void guard(const struct port_guard *p)
 	_cleanup_free_ char *text = port_guard_build_ruleset(both, 2, family);
 	struct err err = {0};
 
-	if (nft_table_set(&tables[family], text, &err) < 0)
+	if (nft_table_replace(&tables[family], text, &err) < 0)
 		fail_msg("%s", err.text);
 }
 
@@ -338,7 +338,7 @@ static void test_flushed_nftables_rules_are_restored(void **state)
 			 0);
 	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_true(mended);
-	assert_int_equal(nft_table_set(&tables[family], NULL, &err), 0);
+	assert_int_equal(nft_table_replace(&tables[family], NULL, &err), 0);
 	assert_true(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
 	assert_int_equal(nft_table_repair(&tables[family], &mended, &err), 0);
 	assert_false(mended);

@@ -92,7 +92,7 @@ static struct domain_scope *requested(const char *uuid)
 {
 	struct domain_scope *scope = domain_scope_new(&scopes, uuid, "web1", 77);
 
-	assert_int_equal(domain_scope_set(scope, &capped, NULL), 0);
+	assert_int_equal(domain_scope_set_limits(scope, &capped, NULL), 0);
 	return scope;
 }
 
@@ -102,7 +102,7 @@ static void assert_called(const char *text)
 		fail_msg("no '%s' in '%s'", text, buf_str(&calls));
 }
 
-static void test_a_new_scope_has_its_limits_and_stops_after_the_drain(void **state)
+static void test_new_scope_requests_limits_and_shutdown_ordering(void **state)
 {
 	struct domain_scope *scope = requested("a");
 
@@ -117,7 +117,7 @@ static void test_a_change_during_a_request_updates_the_existing_scope(void **sta
 {
 	struct domain_scope *scope = requested("a");
 
-	assert_int_equal(domain_scope_set(scope, &uncapped, NULL), 0);
+	assert_int_equal(domain_scope_set_limits(scope, &uncapped, NULL), 0);
 	serve(NULL);
 	serve("org.freedesktop.systemd1.UnitExists");
 	assert_called("SetUnitProperties gantry-a-77.scope CPUWeight=100 CPUQuotaPerSecUSec=-1 ");
@@ -131,7 +131,7 @@ static void test_a_refused_request_is_reported_and_repeated(void **state)
 	struct err err;
 
 	serve(SD_BUS_ERROR_ACCESS_DENIED);
-	assert_int_equal(domain_scope_set(scope, &capped, &err), -EACCES);
+	assert_int_equal(domain_scope_set_limits(scope, &capped, &err), -EACCES);
 	assert_non_null(strstr(err.text, "gantry-a-77.scope: refused by the test"));
 	serve(NULL);
 	assert_called("StartTransientUnit");
@@ -154,7 +154,7 @@ static void test_the_queued_request_of_an_ended_domain_is_dropped(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_new_scope_has_its_limits_and_stops_after_the_drain),
+		cmocka_unit_test(test_new_scope_requests_limits_and_shutdown_ordering),
 		cmocka_unit_test(test_a_change_during_a_request_updates_the_existing_scope),
 		cmocka_unit_test(test_a_refused_request_is_reported_and_repeated),
 		cmocka_unit_test(test_the_queued_request_of_an_ended_domain_is_dropped),

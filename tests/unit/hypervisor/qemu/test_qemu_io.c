@@ -153,7 +153,7 @@ static void test_hotplugged_devices_get_queues_and_io_limits(void **state)
 		domain("vcpus = 12\nvif = ['']\n" DISK("read-bps=1M,iops=10,iops-burst=30,burst-seconds=5"), NULL);
 	struct qemu_steps steps = {0};
 
-	spec->nic_queues = spec_queues_at_boot(spec);
+	spec->nic_queues = spec_nic_queues_at_boot(spec);
 	assert_int_equal(qemu_plug_nic(spec, 0, &fast_host, &steps, NULL), 0);
 	expect_steps(&steps, (const char *[]){"tap vif0 getfd {'fdname':'net0-fds7'}", "!fds8", "!ifname",
 					      "; /dev/vhost-net getfd {'fdname':'net0-vhostfds7'}",

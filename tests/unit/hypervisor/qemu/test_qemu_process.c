@@ -369,12 +369,13 @@ static void test_qemu_version_and_accelerator_are_probed(void **state)
 	uint32_t version;
 	char text[32];
 
-	assert_int_equal(accel_version_parse("QEMU emulator version 10.0.2 (Debian 1:10.0.2+ds-2)\n", &version, text,
-					     sizeof(text)),
+	assert_int_equal(accel_parse_qemu_version("QEMU emulator version 10.0.2 (Debian 1:10.0.2+ds-2)\n", &version,
+						  text, sizeof(text)),
 			 0);
 	assert_int_equal(version, 0x0a0002);
 	assert_string_equal(text, "10.0.2");
-	assert_int_equal(accel_version_parse("QEMU emulator version seven", &version, text, sizeof(text)), -EINVAL);
+	assert_int_equal(accel_parse_qemu_version("QEMU emulator version seven", &version, text, sizeof(text)),
+			 -EINVAL);
 	uv_loop_init(&loop);
 	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "xen", on_accel, &v, &err), -EINVAL);
 	assert_int_equal(accel_probe(&loop, "qemu-system-x86_64", "tcg", on_accel, &v, &err), 0);
@@ -471,7 +472,7 @@ static void test_a_block_job_and_its_result_survive_agent_restarts(void **state)
 	assert_int_equal(mirror_of(&h)->done_bytes, 1 << 20);
 	execute(&h, "stop", NULL); /* the job is on standby while QEMU drains its disk */
 	assert_null(mirror_of(&h)->error);
-	assert_int_equal(block_job_finish(jobs_of(&h), mirror_of(&h)), 0);
+	assert_int_equal(block_job_finish_mirror(jobs_of(&h), mirror_of(&h)), 0);
 	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
 	assert_null(mirror_of(&h)->error);
 	restart_agent(&h);

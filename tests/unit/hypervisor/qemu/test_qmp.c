@@ -264,7 +264,7 @@ static void test_qemu_error_messages_are_classified(void **state)
 		out = popen(command, "r");
 		text[fread(text, 1, sizeof(text) - 1, out)] = '\0';
 		assert_int_equal(WEXITSTATUS(pclose(out)), 1);
-		assert_int_equal(qemu_errno(text), ended ? ENOENT : EAGAIN);
+		assert_int_equal(qemu_error_to_errno(text), ended ? ENOENT : EAGAIN);
 		if (!ended)
 			session_end(&s);
 	}

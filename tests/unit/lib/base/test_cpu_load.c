@@ -57,16 +57,16 @@ static void test_proc_stat_and_cpu_pressure_are_parsed(void **state)
 {
 	uint64_t ns = 7, tick_ns = 1000000000u / (uint64_t)sysconf(_SC_CLK_TCK);
 
-	assert_int_equal(cpu_load_parse("cpu  10 20 30 4000 500 6 7 800 9 9\ncpu0 1 2 3\n", &ns), 0);
+	assert_int_equal(cpu_load_parse_proc_stat("cpu  10 20 30 4000 500 6 7 800 9 9\ncpu0 1 2 3\n", &ns), 0);
 	assert_int_equal(ns, 73 * tick_ns);
-	assert_int_equal(cpu_load_parse("cpu  10 20", &ns), -EINVAL);
-	assert_int_equal(cpu_load_parse("intr 10 20", &ns), -EINVAL);
+	assert_int_equal(cpu_load_parse_proc_stat("cpu  10 20", &ns), -EINVAL);
+	assert_int_equal(cpu_load_parse_proc_stat("intr 10 20", &ns), -EINVAL);
 	assert_int_equal(ns, 73 * tick_ns);
 	assert_float_equal(
 		cpu_load_parse_pressure("some avg10=1.00 avg60=25.50 avg300=3.00 total=5\nfull avg10=0.00\n"), 0.255,
 		1e-6);
 	assert_float_equal(cpu_load_parse_pressure(""), 0, 0);
-	assert_int_equal(cpu_load_read(&ns), 0);
+	assert_int_equal(cpu_load_read_proc_stat(&ns), 0);
 }
 
 int main(void)

@@ -66,7 +66,7 @@ static void run(int family, const char *peer)
 		assert_true(r->tcp_open[0]);
 		assert_false(r->tcp_open[1]);
 	}
-	assert_true(path_probe_mtu(peer) > 1500);
+	assert_true(path_probe_local_mtu(peer) > 1500);
 }
 
 static void test_path_probe_finds_open_and_blocked_ports(void **state)
@@ -87,7 +87,7 @@ static void test_path_probe_rejects_invalid_peer_address(void **state)
 	struct err err = {0};
 
 	assert_int_equal(path_probe_start(NULL, &options, on_end, NULL, &err), -EINVAL);
-	assert_int_equal(path_probe_mtu("hostB"), 0);
+	assert_int_equal(path_probe_local_mtu("hostB"), 0);
 }
 
 int main(void)

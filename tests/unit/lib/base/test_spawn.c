@@ -79,7 +79,7 @@ static int swap_descriptors(void *data)
 
 static void test_passed_descriptors_can_swap_their_numbers(void **state)
 {
-	assert_int_equal(spawn_wait(spawn_function(swap_descriptors, NULL)), 0);
+	assert_int_equal(spawn_wait(spawn_function_in_child(swap_descriptors, NULL)), 0);
 }
 
 static void test_ignored_and_blocked_signals_are_not_inherited(void **state)
@@ -165,7 +165,7 @@ static void test_the_parent_death_signal_survives_a_change_of_user(void **state)
 	int fds[2];
 
 	assert_int_equal(pipe(fds), 0);
-	assert_int_equal(spawn_wait(spawn_function(start_and_exit, &fds[1])), 0);
+	assert_int_equal(spawn_wait(spawn_function_in_child(start_and_exit, &fds[1])), 0);
 	close(fds[1]);
 	assert_int_equal(poll(&(struct pollfd){.fd = fds[0]}, 1, 15000), 1);
 	close(fds[0]);

@@ -38,7 +38,7 @@ static void test_host_io_counts_only_physical_disks(void **state)
 	put("block/sdc", "stat", "1 2 3");
 	put("block/sdc", "device", "");
 	put("block/dm-0", "stat", stat);
-	disks = sys_usage_disks(sys);
+	disks = sys_usage_sum_disk_io(sys);
 	assert_memory_equal(&disks, (&(struct sys_disks){2048000, 4096000, 200, 100, 60000, 160000}), sizeof(disks));
 }
 
@@ -47,11 +47,11 @@ static void test_host_traffic_counts_only_physical_nics(void **state)
 	put("class/net/bond0/statistics", "rx_bytes", "7\n");
 	put("class/net/eno1/statistics", "rx_bytes", "5\n");
 	put("class/net/eno1/statistics", "tx_bytes", "3\n");
-	assert_int_equal(sys_usage_nics(sys, NULL).received_bytes, 0);
-	assert_int_equal(sys_usage_nics(sys, "bond0").received_bytes, 7);
+	assert_int_equal(sys_usage_sum_nic_traffic(sys, NULL).received_bytes, 0);
+	assert_int_equal(sys_usage_sum_nic_traffic(sys, "bond0").received_bytes, 7);
 	put("class/net/eno1", "device", "");
-	assert_int_equal(sys_usage_nics(sys, "bond0").received_bytes, 5);
-	assert_int_equal(sys_usage_nics(sys, "bond0").sent_bytes, 3);
+	assert_int_equal(sys_usage_sum_nic_traffic(sys, "bond0").received_bytes, 5);
+	assert_int_equal(sys_usage_sum_nic_traffic(sys, "bond0").sent_bytes, 3);
 }
 
 static void test_host_and_process_memory_usage_are_read(void **state)
@@ -60,8 +60,8 @@ static void test_host_and_process_memory_usage_are_read(void **state)
 
 	sys_usage_memory(&bytes, &used_bytes);
 	assert_in_range(used_bytes, 1, bytes - 1);
-	assert_in_range(sys_usage_process_bytes(getpid()), 100 << 10, bytes);
-	assert_int_equal(sys_usage_process_bytes(-1), 0);
+	assert_in_range(sys_usage_process_memory(getpid()), 100 << 10, bytes);
+	assert_int_equal(sys_usage_process_memory(-1), 0);
 }
 
 static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *at)

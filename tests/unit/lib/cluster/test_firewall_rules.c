@@ -131,9 +131,9 @@ static void test_filtered_direction_denies_by_default(void **state)
 		assert_int_equal(firewall_service_parse(rows[i].service, &packet, NULL), 0);
 		packet.peer_ip = rows[i].ip && firewall_ip_parse(rows[i].ip, ip) ? ip : NULL;
 		packet.data = rows[i].member ? &set : NULL;
-		if (firewall_decide(sets, 1, &packet).allowed != rows[i].allowed)
+		if (firewall_packet_verdict(sets, 1, &packet).allowed != rows[i].allowed)
 			fail_msg("row %zu: %s", i, rows[i].rule);
-		assert_true(firewall_decide(sets, 0, &packet).allowed);
+		assert_true(firewall_packet_verdict(sets, 0, &packet).allowed);
 		gantry__firewall_rule__free_unpacked(rule, NULL);
 	}
 }

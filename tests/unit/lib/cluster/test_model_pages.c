@@ -92,7 +92,7 @@ static void *server_main(void *data)
 }
 
 /* vm1 to vmN on all hosts, which say of each that it is idle. */
-static void server_start(struct server *s, unsigned n_domains)
+static void server_start_http(struct server *s, unsigned n_domains)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
@@ -159,7 +159,7 @@ static json_t *run(struct server *s, const char *command, const char *argument, 
 	char *const argv[] = {(char *)"-o", (char *)format, (char *)command, (char *)argument};
 	struct invocation inv = {0};
 	FILE *file = tmpfile();
-	int out = dup(STDOUT_FILENO), rc = command_parse(argument ? 4 : 3, argv, &inv, &inv.err);
+	int out = dup(STDOUT_FILENO), rc = command_parse_argv(argument ? 4 : 3, argv, &inv, &inv.err);
 	json_t *json;
 	char line[256];
 
@@ -196,7 +196,7 @@ static void test_ten_thousand_domains_are_listed(void **state)
 	struct server s;
 	char name[16];
 
-	server_start(&s, MANY);
+	server_start_http(&s, MANY);
 	json_t *list = run(&s, "list", NULL, "json");
 	assert_int_equal(json_array_size(list), MANY);
 	assert_true(s.replies > 2);
@@ -226,7 +226,7 @@ static void test_single_domain_query_cost_is_independent_of_cluster_size(void **
 	struct server s;
 
 	for (int many = 0; many < 2; many++) {
-		server_start(&s, many ? MANY : 10);
+		server_start_http(&s, many ? MANY : 10);
 		for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
 			json_decref(run(&s, commands[i], "vm7", "json"));
 			assert_int_equal(s.replies, 1);
@@ -242,7 +242,7 @@ static void test_clusterd_of_the_old_release_is_understood(void **state)
 {
 	struct server s;
 
-	server_start(&s, 10);
+	server_start_http(&s, 10);
 	s.old = true;
 	json_t *json = run(&s, "show", "vm7", "json");
 	assert_string_equal(text_of(json, "name"), "vm7");
@@ -261,7 +261,7 @@ static void test_clusterctl_of_the_old_release_gets_everything(void **state)
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	struct server s;
 
-	server_start(&s, MANY);
+	server_start_http(&s, MANY);
 	Gantry__CtlModel *m = model_page(&s.f.m, &s.soft, &request, NULL);
 	assert_null(m->last);
 	assert_int_equal(m->model->n_hosts, HOSTS);
@@ -280,7 +280,7 @@ static void test_reports_of_many_hosts_are_paged(void **state)
 	Gantry__CtlModel *all = NULL;
 	struct server s;
 
-	server_start(&s, 2 * HOSTS);
+	server_start_http(&s, 2 * HOSTS);
 	for (size_t i = 0; i < HOSTS; i++) {
 		Gantry__NetworkReport *report = PB_NEW(Gantry__NetworkReport, gantry__network_report__init);
 
@@ -294,7 +294,7 @@ static void test_reports_of_many_hosts_are_paged(void **state)
 
 		assert_true(gantry__ctl_model__get_packed_size(page) < LIMIT_FRAME_BYTES / 2);
 		if (all)
-			model_pages_add(all, page);
+			model_pages_merge_page(all, page);
 		all = all ?: page;
 	} while ((request.after = all->last));
 	assert_int_equal(all->n_soft, HOSTS);
@@ -314,7 +314,7 @@ static void test_large_cluster_predicts_the_failure_of_its_members_and_fullest_w
 	for (int many = 0; many < 2; many++) {
 		size_t n = 0;
 
-		server_start(&s, many ? MANY : 2 * HOSTS);
+		server_start_http(&s, many ? MANY : 2 * HOSTS);
 		m.model = s.f.m.state;
 		for (size_t i = 0; i < HOSTS; i++) {
 			m.model->hosts[i]->worker = i >= 3;
@@ -375,7 +375,7 @@ static void test_deletion_between_pages_skips_no_items(void **state)
 	size_t volumes = 0, snapshots = 0, settings = 0, pages = 0;
 	struct server s;
 
-	server_start(&s, 0);
+	server_start_http(&s, 0);
 	assert_int_equal(fixture_set(&s.f, "balance", "even"), 0);
 	add_long_items(s.f.m.state, 500);
 	request.kinds = kinds;
@@ -411,7 +411,7 @@ static void test_item_larger_than_page_is_abbreviated(void **state)
 	char *text = mem_alloc(LIMIT_FRAME_BYTES + 1);
 	struct server s;
 
-	server_start(&s, 3);
+	server_start_http(&s, 3);
 	memset(text, 'x', LIMIT_FRAME_BYTES);
 	pb_set_string(&s.f.m.state->domains[1]->spec->cmdline, text);
 	request.kinds = &kind;

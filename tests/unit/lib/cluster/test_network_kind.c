@@ -112,8 +112,8 @@ static void test_malformed_dhcp_leases_are_not_written(void **state)
 	mac.mac = (char *)"00:16:3e:00:00:02,set:x\ndhcp-script=/x";
 	ip.ip = (char *)"10.5.0.3\n10.5.0.1 bank.example";
 	name.domain = (char *)"a,b";
-	hosts = gateway_dhcp_hosts(&n, all, 4);
-	names = gateway_dns_names(&n, all, 4);
+	hosts = gateway_format_dhcp_hosts(&n, all, 4);
+	names = gateway_format_dns_names(&n, all, 4);
 	assert_string_equal(hosts, "00:16:3e:00:00:01,10.5.0.2,web1\n00:16:3e:00:00:01,10.5.0.2\n");
 	assert_string_equal(names, "10.5.0.2 web1\n");
 }

@@ -73,10 +73,10 @@ static void test_only_local_pools_can_have_replicas(void **state)
 
 		assert_int_equal(pool_kind_parse(cases[i].target, false, &pool, &err), 0);
 		if (cases[i].why) {
-			assert_int_equal(pool_kind_parse_replicas(cases[i].text, &pool, &err), -EINVAL);
+			assert_int_equal(pool_kind_parse_replica_count(cases[i].text, &pool, &err), -EINVAL);
 			assert_non_null(strstr(err.text, cases[i].why));
 		} else {
-			assert_int_equal(pool_kind_parse_replicas(cases[i].text, &pool, &err), 0);
+			assert_int_equal(pool_kind_parse_replica_count(cases[i].text, &pool, &err), 0);
 			assert_int_equal(pool.replicas, cases[i].replicas);
 		}
 		free(pool.target);
@@ -279,14 +279,14 @@ static void test_secrets_of_a_pool_are_hidden(void **state)
 	Gantry__Pool *pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 
 	pb_set_string(&pool->chap_user, "gantry");
-	assert_false(secrets_present(pool));
+	assert_false(secrets_present_in_message(pool));
 	pb_set_string(&pool->chap_secret, "one");
 	pb_set_string(&pool->chap_mutual_secret, "two");
 	pb_set_string(&pool->ceph_user, "gantry");
 	pb_set_string(&pool->ceph_key, "three");
-	assert_true(secrets_present(pool));
+	assert_true(secrets_present_in_message(pool));
 	secrets_redact(pool);
-	assert_false(secrets_present(pool));
+	assert_false(secrets_present_in_message(pool));
 	assert_string_equal(pool->chap_user, "gantry");
 	assert_string_equal(pool->chap_secret, "");
 	assert_string_equal(pool->chap_mutual_secret, "");

@@ -64,7 +64,7 @@ static void check(const char *url, char **field, const char *value, Gantry__Repo
 
 	r->url = (char *)url;
 	*field = (char *)value;
-	if (repository_check(r, &err) != (expected ? -EINVAL : 0))
+	if (repository_check_config(r, &err) != (expected ? -EINVAL : 0))
 		fail_msg("%s with '%s': %s", url, value, err.text);
 	if (expected && !strstr(err.text, expected))
 		fail_msg("'%s' is not in: %s", expected, err.text);

@@ -62,7 +62,7 @@ static void test_every_setting_round_trips(void **state)
 	/* No row was left out, and all are in order. */
 	for (size_t i = 0; i < m->n_settings; i++)
 		assert_int_equal(m->settings[i]->key, i + 1);
-	assert_null(settings_name((Gantry__SettingKey)m->n_settings + 1));
+	assert_null(settings_key_name((Gantry__SettingKey)m->n_settings + 1));
 	gantry__cluster_model__free_unpacked(m, NULL);
 }
 
@@ -72,10 +72,10 @@ static void test_setting_defaults_are_valid(void **state)
 	struct err err = {0};
 	Gantry__Setting *s;
 
-	for (Gantry__SettingKey key = 1; settings_name(key); key++) {
+	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *unset = settings_to_string(&none, key);
 
-		if (settings_parse(settings_name(key), unset, &s, &err) < 0)
+		if (settings_parse(settings_key_name(key), unset, &s, &err) < 0)
 			fail_msg("%s", err.text);
 		assert_int_equal(s->number, settings_get_number(&none, key));
 		gantry__setting__free_unpacked(s, NULL);

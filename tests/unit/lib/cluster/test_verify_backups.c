@@ -23,7 +23,7 @@ static void add_domain(struct fixture *f, unsigned n)
 	fixture_ok(f, text);
 }
 
-/* Only for verify_backups(): the model itself would need a whole start. */
+/* Only for verify_backup_plans_and_repos(): the model itself would need a whole start. */
 static void set_hosts(const struct fixture *f, const char *host)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++)
@@ -45,7 +45,7 @@ static char *verify(const struct fixture *f, uint64_t now_ms)
 	m.soft = &list;
 	m.n_soft = 1;
 	set_hosts(f, "hostA");
-	verify_backups(&in, &found);
+	verify_backup_plans_and_repos(&in, &found);
 	set_hosts(f, "");
 	for (size_t i = 0; i < found.n; i++)
 		buf_printf(&out, "%s: %s\n", found.list[i].subject, found.list[i].text);
@@ -156,8 +156,8 @@ static void test_recovery_objective_is_shown_per_domain(void **state)
 		f.m.state->domains[i]->restore_test = restore_test;
 	}
 	pb_set_string(&f.m.state->domains[0]->restore_test->reason, "no disk");
-	json_t *all = view_objective_json(f.m.state, f.m.state->objectives[0], now_ms),
-	       *gone = view_objective_json(f.m.state, f.m.state->objectives[1], now_ms), *breaches;
+	json_t *all = view_recovery_objective_json(f.m.state, f.m.state->objectives[0], now_ms),
+	       *gone = view_recovery_objective_json(f.m.state, f.m.state->objectives[1], now_ms), *breaches;
 	const char *at, *who;
 	int met, first, second, took_ms;
 	assert_int_equal(json_unpack(all, "{s:s, s:s, s:b, s:[{s:b, s:o}, {s:b, s:i}!]}", "who", &who, "at", &at, "met",

@@ -439,11 +439,11 @@ static void test_redaction_removes_all_secrets_from_state(void **state)
 	struct buf packed = {0};
 
 	fill(&m->base);
-	assert_true(secrets_present(m));
+	assert_true(secrets_present_in_message(m));
 	assert_string_equal(m->domains[0]->next_spec->displays[0]->vnc_password, "hunter2");
 	pb_set_string(&m->hosts[0]->fence[0]->params[0]->value, "hunter2");
 	secrets_redact(m);
-	assert_false(secrets_present(m));
+	assert_false(secrets_present_in_message(m));
 	pb_pack(m, &packed);
 	assert_null(memmem(packed.data, packed.len, "hunter2", 7));
 	/* All else stays, and what a fence agent does not call secret too. */
@@ -467,13 +467,13 @@ static void test_every_field_marked_secret_is_redacted(void **state)
 		struct buf packed = {0};
 
 		protobuf_c_message_init(s->of, m);
-		assert_false(secrets_present(m));
+		assert_false(secrets_present_in_message(m));
 		fill(m);
 		if (f->type == PROTOBUF_C_TYPE_BYTES)
 			pb_set_bytes((ProtobufCBinaryData *)(void *)at, "hunter2", 7);
 		else
 			pb_set_string((char **)(void *)at, "hunter2");
-		assert_true(secrets_present(m));
+		assert_true(secrets_present_in_message(m));
 		secrets_redact(m);
 		pb_pack(m, &packed);
 		if (memmem(packed.data, packed.len, "hunter2", 7))

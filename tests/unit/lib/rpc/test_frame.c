@@ -52,7 +52,7 @@ static void test_frames_are_parsed_byte_by_byte(void **state)
 		}
 	}
 	assert_int_equal(frames, 3);
-	assert_int_equal(frame_parser_pending(&p), 0);
+	assert_int_equal(frame_parser_pending_bytes(&p), 0);
 	frame_parser_free(&p);
 	buf_free(&out);
 }
@@ -115,7 +115,7 @@ static void test_truncated_frame_waits_for_more_data(void **state)
 	frame_parser_init(&p, MAX, KINDS);
 	frame_append(&out, FRAME_CTL, "hello", 5);
 	assert_int_equal(feed_all(out.data, out.len - 1, &p, &f, NULL), 0);
-	assert_int_equal(frame_parser_pending(&p), out.len - 1);
+	assert_int_equal(frame_parser_pending_bytes(&p), out.len - 1);
 	frame_parser_free(&p);
 	buf_free(&out);
 }

@@ -258,7 +258,7 @@ static void test_joining_host_connects_by_ca_fingerprint(void **state)
 	RUN_UNTIL(f, c.opens && f->n_accepted == 1 && f->accepted[0].opens);
 	assert_string_equal(c.peer, "hostA");
 	assert_string_equal(f->accepted[0].peer, "");
-	assert_null(rpc_conn_peer(f->accepted[0].conn));
+	assert_null(rpc_conn_peer_name(f->accepted[0].conn));
 	rpc_send(c.conn, FRAME_CTL, "token", 5);
 	RUN_UNTIL(f, c.frames == 1);
 	/* A stranger may not make us hold much. */

@@ -58,7 +58,7 @@ static void test_unix_socket_echoes_frames(void **state)
 	assert_memory_equal(c.got.data + 4, big, 3 << 20);
 	assert_memory_equal(c.got.data + 4 + (3 << 20), "tail", 4);
 	assert_string_equal(rpc_conn_address(c.conn), f->path);
-	assert_null(rpc_conn_peer(c.conn));
+	assert_null(rpc_conn_peer_name(c.conn));
 	rpc_conn_close(c.conn, NULL);
 	assert_int_equal(rpc_send(c.conn, FRAME_CTL, "x", 1), -EPIPE);
 	RUN_UNTIL(f, c.closes && f->accepted[0].closes);

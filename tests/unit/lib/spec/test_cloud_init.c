@@ -35,7 +35,7 @@ static Gantry__DomainSpec *spec_with(const char *const *settings)
 	PB_APPEND(spec, nics, PB_NEW(Gantry__Nic, gantry__nic__init));
 	spec->cloud_init = PB_NEW(Gantry__CloudInit, gantry__cloud_init__init);
 	for (size_t i = 0; settings[i]; i++)
-		if (cloud_init_add_item(spec->cloud_init, settings[i], &err) < 0)
+		if (cloud_init_parse_option(spec->cloud_init, settings[i], &err) < 0)
 			fail_msg("%s", err.text);
 	spec_fill_defaults(spec, zeros);
 	return spec;
@@ -124,7 +124,7 @@ static void test_instance_id_changes_with_cloud_init_data(void **state)
 	/* One without a word about it leaves all as it is. */
 	gantry__cloud_init__free_unpacked(file->cloud_init, NULL);
 	file->cloud_init = NULL;
-	cloud_init_inherit(file, now);
+	cloud_init_inherit_unset_fields(file, now);
 	assert_true(pb_equal(file->cloud_init, now->cloud_init));
 	gantry__domain_spec__free_unpacked(file, NULL);
 	gantry__domain_spec__free_unpacked(now, NULL);
@@ -231,7 +231,7 @@ static int apply(const char *const *settings, Gantry__DomainSpec **ret, struct e
 		argv[argc] = (char *)settings[argc - 2];
 		argc++;
 	}
-	assert_int_equal(command_parse(argc, argv, &inv, err), 0);
+	assert_int_equal(command_parse_argv(argc, argv, &inv, err), 0);
 	*ret = spec_with((const char *const[]){"ip=192.0.2.7/24", "ssh_key=ssh-rsa old", NULL});
 	int rc = cloud_init_options_apply(&inv, *ret);
 	*err = inv.err;

@@ -72,7 +72,7 @@ static void test_xl_config_sets_windows_defaults_and_cpu_topology(void **state)
 			continue;
 		/* `edit` writes the file and reads it again. */
 		_cleanup_free_ char *written = xlcfg_write(spec);
-		assert_int_equal(xlcfg_parse_existing("f", written, &again, &err), 0);
+		assert_int_equal(xlcfg_parse_existing_domain("f", written, &again, &err), 0);
 		assert_true(pb_equal(spec, again));
 		gantry__domain_spec__free_unpacked(again, NULL);
 		assert_gets(spec, cases[i][1]);
@@ -193,7 +193,7 @@ static void test_guest_os_and_topology_are_read_from_xva(void **state)
 		_cleanup_free_ uint64_t *bytes = NULL;
 		Gantry__DomainSpec *spec;
 
-		assert_int_equal(xva_read("f", text, strlen(text), &spec, &bytes, NULL, NULL), 0);
+		assert_int_equal(xva_parse_ova_xml("f", text, strlen(text), &spec, &bytes, NULL, NULL), 0);
 		assert_gets(spec, cases[i][1]);
 	}
 }

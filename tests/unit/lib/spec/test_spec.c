@@ -286,7 +286,7 @@ static void test_every_spec_string_has_validator(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 		for (unsigned k = 0; k < kinds[i]->n_fields; k++)
 			if (kinds[i]->fields[k].type == PROTOBUF_C_TYPE_STRING &&
-			    !spec_field_of(kinds[i], kinds[i]->fields[k].offset))
+			    !spec_field_at_offset(kinds[i], kinds[i]->fields[k].offset))
 				fail_msg("%s.%s has no rule in lib/spec/fields.c", kinds[i]->short_name,
 					 kinds[i]->fields[k].name);
 }

@@ -128,7 +128,7 @@ static void test_xenstore_layout_matches_xl(void **state)
 static void test_xenstore_cleanup_roots_cover_every_node(void **state)
 {
 	Gantry__DomainSpec *spec = web();
-	struct xen_tree tree = xen_tree_of_domain(spec, &running), roots = xen_tree_roots(7, UUID);
+	struct xen_tree tree = xen_tree_of_domain(spec, &running), roots = xen_tree_domain_root_paths(7, UUID);
 
 	for (size_t i = 0; i < tree.n; i++) {
 		bool covered = false;
@@ -186,7 +186,7 @@ static void test_disks_get_xen_device_numbers(void **state)
 		struct vdev vdev;
 
 		assert_int_equal(vdev_parse(rows[i].name, &vdev), 0);
-		assert_int_equal(vdev_number(&vdev), rows[i].number);
+		assert_int_equal(vdev_xenstore_number(&vdev), rows[i].number);
 	}
 }
 

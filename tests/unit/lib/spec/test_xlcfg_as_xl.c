@@ -150,7 +150,7 @@ static void check_file(const char *name)
 		fail_msg("%s: it or its .cfg cannot be read", name);
 	text[fread(text, 1, 65535, f)] = '\0';
 	fclose(f);
-	if (xlcfg_parse_existing(name, text, &spec, &err) < 0)
+	if (xlcfg_parse_existing_domain(name, text, &spec, &err) < 0)
 		fail_msg("%s", err.text);
 	spec_fill_defaults(spec, zeros);
 	_cleanup_free_ char *want = facts_of_xl(xl), *got = facts_of_spec(spec);

@@ -58,17 +58,17 @@ static int store_disk(void **state)
 		for (size_t i = 0; i < len / 8; i++)
 			data[i] = pattern_at(c * chunk_bytes + i * 8);
 		assert_int_equal(repo_put_chunk(repo, data, len, &name, &stored, &err), 0);
-		disk_index_set(index, c, &name);
+		disk_index_set_chunk_name(index, c, &name);
 	}
-	assert_int_equal(disk_index_store(index, repo, &disk, &stored, &err), 0);
+	assert_int_equal(disk_index_write_to_repo(index, repo, &disk, &stored, &err), 0);
 	disk_index_free(index);
 	free(data);
-	return disk_reader_open(repo, &disk, &reader, &err);
+	return disk_reader_open_backup(repo, &disk, &reader, &err);
 }
 
 static int remove_disk(void **state)
 {
-	disk_reader_close(reader);
+	disk_reader_close_backup(reader);
 	repo_session_end(repo, &err);
 	repo_close(repo);
 	free(disk.index.data);
@@ -80,7 +80,7 @@ static uint64_t *read_at(uint64_t offset, size_t len)
 {
 	uint64_t *got = mem_alloc(len);
 
-	assert_int_equal(disk_reader_read(reader, got, len, offset, &err), 0);
+	assert_int_equal(disk_reader_read_backup(reader, got, len, offset, &err), 0);
 	return got;
 }
 
@@ -103,7 +103,7 @@ static void *read_anywhere(void *seed)
 
 		x = x * 6364136223846793005u + 1442695040888963407u;
 		uint64_t offset = (x >> 20) % (SIZE - len) / 8 * 8, *got = mem_alloc(len);
-		wrong += disk_reader_read(reader, got, len, offset, NULL) != 0 || !is_right(got, offset, len);
+		wrong += disk_reader_read_backup(reader, got, len, offset, NULL) != 0 || !is_right(got, offset, len);
 		free(got);
 	}
 	return (void *)wrong;
@@ -138,9 +138,10 @@ static void test_backup_holes_are_detected_without_reading(void **state)
 {
 	bool zeros = false;
 
-	assert_int_equal(disk_reader_zero_extent(reader, 100, &zeros, &err), chunk_bytes - 100);
+	assert_int_equal(disk_reader_query_zero_extent(reader, 100, &zeros, &err), chunk_bytes - 100);
 	assert_true(zeros);
-	assert_int_equal(disk_reader_zero_extent(reader, (CHUNKS - 1) * chunk_bytes, &zeros, &err), chunk_bytes - 1000);
+	assert_int_equal(disk_reader_query_zero_extent(reader, (CHUNKS - 1) * chunk_bytes, &zeros, &err),
+			 chunk_bytes - 1000);
 	assert_false(zeros);
 }
 
@@ -152,14 +153,14 @@ static void test_failed_chunk_read_can_be_retried(void **state)
 	uint64_t got;
 	bool zeros;
 
-	assert_int_equal(disk_reader_open(repo, &disk, &fresh, &err), 0);
-	assert_true(disk_reader_zero_extent(fresh, 0, &zeros, &err) > 0); /* the list of chunks is read */
+	assert_int_equal(disk_reader_open_backup(repo, &disk, &fresh, &err), 0);
+	assert_true(disk_reader_query_zero_extent(fresh, 0, &zeros, &err) > 0); /* the list of chunks is read */
 	assert_int_equal(rename(chunks, gone), 0);
-	assert_true(disk_reader_read(fresh, &got, 8, chunk_bytes, &err) < 0);
+	assert_true(disk_reader_read_backup(fresh, &got, 8, chunk_bytes, &err) < 0);
 	assert_int_equal(rename(gone, chunks), 0);
-	assert_int_equal(disk_reader_read(fresh, &got, 8, chunk_bytes, &err), 0);
+	assert_int_equal(disk_reader_read_backup(fresh, &got, 8, chunk_bytes, &err), 0);
 	assert_int_equal(got, pattern_at(chunk_bytes));
-	disk_reader_close(fresh);
+	disk_reader_close_backup(fresh);
 	free(chunks);
 	free(gone);
 }

@@ -338,15 +338,15 @@ static void test_backup_disk_index_round_trips(void **state)
 	disk.index.data = NULL;
 	ix = disk_index_new(repo, disk.size_bytes);
 	assert_int_equal(disk_index_chunk_count(ix), 51201);
-	disk_index_set(ix, 0, &name);
-	disk_index_set(ix, 51200, &name);
-	assert_int_equal(disk_index_store(ix, repo, &disk, &stored, &err), 0);
+	disk_index_set_chunk_name(ix, 0, &name);
+	disk_index_set_chunk_name(ix, 51200, &name);
+	assert_int_equal(disk_index_write_to_repo(ix, repo, &disk, &stored, &err), 0);
 	assert_in_range(stored, 1, 1000);
 	disk_index_free(ix);
 	assert_int_equal(disk.index.len, 7 * REPO_NAME_BYTES);
 	assert_int_equal(disk_index_open(repo, &disk, &ix, &err), 0);
 	for (uint64_t i = 0; i < 51201; i += 100) {
-		assert_int_equal(disk_index_get(ix, repo, i, &got, &err), 0);
+		assert_int_equal(disk_index_get_chunk_name(ix, repo, i, &got, &err), 0);
 		assert_int_equal(chunk_name_is_zero(&got), i != 0 && i != 51200);
 	}
 	assert_memory_equal(&got, &name, sizeof(got));
@@ -406,9 +406,9 @@ static void test_threads_share_one_backup_session(void **state)
 		assert_null(failed);
 		repo_close(other[i]);
 	}
-	assert_int_equal(repo__list(repo, "chunks", &chunks, &n, &err), 0);
+	assert_int_equal(repo__list_objects(repo, "chunks", &chunks, &n, &err), 0);
 	assert_int_equal(n, 100);
-	repo__free_list(chunks, n);
+	repo__free_object_list(chunks, n);
 	end_run(repo);
 }
 
@@ -417,7 +417,7 @@ static void put_avoid(struct repo *repo, const struct chunk_name *name)
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 
 	list.names = (ProtobufCBinaryData){.data = (uint8_t *)name->bytes, .len = REPO_NAME_BYTES};
-	assert_int_equal(repo__put_record(repo, "avoid/gc", &list, &err), 0);
+	assert_int_equal(repo__put_sealed_message(repo, "avoid/gc", &list, &err), 0);
 }
 
 static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
@@ -458,7 +458,7 @@ static void test_damaged_chunks_are_stored_again(void **state)
 	assert_int_equal(repo_put_chunk(repo, "x", 1, &name, &stored, &err), 0);
 	file = chunk_file(&name);
 	damage(file, 30);
-	assert_int_equal(repo_report_damage(repo, &name, 1, &err), 0);
+	assert_int_equal(repo_record_damaged_chunks(repo, &name, 1, &err), 0);
 	end_run(repo);
 	repo = begin_run();
 	assert_false(repo_can_reuse_chunk(repo, &name));
@@ -487,8 +487,8 @@ static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_
 	disk->size_bytes = len;
 	PB_APPEND(b, disks, disk);
 	assert_int_equal(repo_put_chunk(repo, data, len, ret, &stored, &err), 0);
-	disk_index_set(ix, 0, ret);
-	assert_int_equal(disk_index_store(ix, repo, disk, &stored, &err), 0);
+	disk_index_set_chunk_name(ix, 0, ret);
+	assert_int_equal(disk_index_write_to_repo(ix, repo, disk, &stored, &err), 0);
 	disk_index_free(ix);
 	assert_int_equal(repo_publish_backup(repo, b, &err), 0);
 	gantry__backup__free_unpacked(b, NULL);
@@ -571,8 +571,8 @@ static size_t lists_in(const char *name)
 	char **list;
 	size_t n;
 
-	assert_int_equal(repo__list(repo, name, &list, &n, &err), 0);
-	repo__free_list(list, n);
+	assert_int_equal(repo__list_objects(repo, name, &list, &n, &err), 0);
+	repo__free_object_list(list, n);
 	repo_close(repo);
 	return n;
 }

@@ -111,13 +111,14 @@ static int store_disk(struct host *h, struct repo *repo, struct backup *b, Gantr
 		bool changed = !old || choose(h->world, 2) == 0;
 
 		b->content[i] = changed ? (char)('a' + choose(h->world, 5)) : base->content[i];
-		if (changed || disk_index_get(old, repo, i, &name, NULL) < 0 || !repo_can_reuse_chunk(repo, &name))
+		if (changed || disk_index_get_chunk_name(old, repo, i, &name, NULL) < 0 ||
+		    !repo_can_reuse_chunk(repo, &name))
 			rc = repo_put_chunk(repo, &b->content[i], 1, &name, &stored, NULL);
-		disk_index_set(ix, i, &name);
+		disk_index_set_chunk_name(ix, i, &name);
 		repo__chunk_path(&name, b->chunks[i]);
 	}
 	if (rc == 0)
-		rc = disk_index_store(ix, repo, disk, &stored, NULL);
+		rc = disk_index_write_to_repo(ix, repo, disk, &stored, NULL);
 	if (rc == 0) {
 		memcpy(&name, disk->index.data, sizeof(name));
 		repo__chunk_path(&name, b->chunks[DISK_CHUNKS]);
@@ -206,7 +207,7 @@ static int read_backup(struct repo *repo, uint64_t time_ms, bool *ret_found)
 		return rc;
 	rc = disk_index_open(repo, b->disks[0], &ix, NULL);
 	for (uint64_t i = 0; i < DISK_CHUNKS && rc == 0; i++) {
-		rc = disk_index_get(ix, repo, i, &name, NULL);
+		rc = disk_index_get_chunk_name(ix, repo, i, &name, NULL);
 		if (rc == 0)
 			rc = repo_get_chunk(repo, &name, &byte, 1, NULL);
 	}
@@ -265,21 +266,21 @@ static int copy_disk(struct repo *from, struct repo *into, struct backup *made, 
 
 	open_old(from, into, old);
 	for (unsigned i = 0; i < DISK_CHUNKS && rc == 0; i++) {
-		rc = disk_index_get(index, from, i, &name, NULL);
-		if (rc == 0 &&
-		    (!old[0] || disk_index_get(old[0], from, i, &other, NULL) < 0 ||
-		     memcmp(&name, &other, sizeof(name)) != 0 || disk_index_get(old[1], into, i, &there, NULL) < 0 ||
-		     !repo_can_reuse_chunk(into, &there))) {
+		rc = disk_index_get_chunk_name(index, from, i, &name, NULL);
+		if (rc == 0 && (!old[0] || disk_index_get_chunk_name(old[0], from, i, &other, NULL) < 0 ||
+				memcmp(&name, &other, sizeof(name)) != 0 ||
+				disk_index_get_chunk_name(old[1], into, i, &there, NULL) < 0 ||
+				!repo_can_reuse_chunk(into, &there))) {
 			rc = repo_get_chunk(from, &name, &byte, 1, NULL);
 			if (rc == 0)
 				rc = repo_put_chunk(into, &byte, 1, &there, &stored, NULL);
 		}
-		disk_index_set(copied, i, &there);
+		disk_index_set_chunk_name(copied, i, &there);
 		strcpy(made->chunks[i], FAR);
 		repo__chunk_path(&there, made->chunks[i] + strlen(FAR));
 	}
 	if (rc == 0)
-		rc = disk_index_store(copied, into, disk, &stored, NULL);
+		rc = disk_index_write_to_repo(copied, into, disk, &stored, NULL);
 	if (rc == 0) {
 		memcpy(&name, disk->index.data, sizeof(name));
 		strcpy(made->chunks[DISK_CHUNKS], FAR);

@@ -99,7 +99,7 @@ static struct store *open_store(const char *bucket)
 	Gantry__Repository r = repository(bucket);
 	struct store *s;
 
-	if (store_s3_open(&r, &s, &err) < 0)
+	if (store_s3_open_repo(&r, &s, &err) < 0)
 		fail_msg("%s", err.text);
 	return s;
 }
@@ -258,21 +258,21 @@ static void test_s3_credential_and_bucket_errors_give_hints(void **state)
 	struct store *s;
 
 	r.secret_key = (char *)"wrong";
-	assert_error(store_s3_open(&r, &s, &err), -EACCES, "SignatureDoesNotMatch");
+	assert_error(store_s3_open_repo(&r, &s, &err), -EACCES, "SignatureDoesNotMatch");
 	assert_non_null(strstr(err.text, "check the access key and the secret key"));
 	r = repository("backups");
 	r.access_key = (char *)"nobody";
-	assert_error(store_s3_open(&r, &s, &err), -EACCES, "check the access key and");
+	assert_error(store_s3_open_repo(&r, &s, &err), -EACCES, "check the access key and");
 	r = repository("backups");
 	r.region = (char *)"";
-	assert_error(store_s3_open(&r, &s, &err), -EINVAL, "region");
+	assert_error(store_s3_open_repo(&r, &s, &err), -EINVAL, "region");
 	r = repository("missing");
-	assert_error(store_s3_open(&r, &s, &err), -ENXIO, "create the bucket first");
+	assert_error(store_s3_open_repo(&r, &s, &err), -ENXIO, "create the bucket first");
 	r = repository("backups");
 	r.http = false;
-	assert_error(store_s3_open(&r, &s, &err), -EPROTO, "whether the server uses TLS");
+	assert_error(store_s3_open_repo(&r, &s, &err), -EPROTO, "whether the server uses TLS");
 	snprintf(url, sizeof(url), "s3://127.0.0.1:%d/backups", tls_port);
-	assert_error(store_s3_open(&r, &s, &err), -EPERM, "update-ca-certificates");
+	assert_error(store_s3_open_repo(&r, &s, &err), -EPERM, "update-ca-certificates");
 	s = open_store("full");
 	assert_error(s->ops->put(s, "a", S3_SERVER, strlen(S3_SERVER), &err), 0, "");
 	char much[2000] = {0};
@@ -332,7 +332,7 @@ static void test_persistent_s3_failures_return_error(void **state)
 	assert_error(s->ops->put(s, "a", "1", 1, &err), -ECONNRESET, name);
 	store_s3_patience = usual;
 	/* This server may never have existed, so nobody waits for it. */
-	assert_error(store_s3_open(&r, &second, &err), -ECONNRESET, name);
+	assert_error(store_s3_open_repo(&r, &second, &err), -ECONNRESET, name);
 	assert_true(now_s() - begin < usual.stalled_s);
 	s->ops->close(s);
 }

@@ -221,7 +221,7 @@ static void deliver_one(const struct message *m)
 	if (m->reply) {
 		r = replica_find_remote_request(c, m->request.tag);
 		if (r)
-			replica_on_remote_done(c, r, m->request.rc);
+			replica_on_remote_io_done(c, r, m->request.rc);
 		return;
 	}
 	r = mem_dup(&m->request, sizeof(m->request));
@@ -276,7 +276,7 @@ static void complete(struct host *h, unsigned i)
 	if (r->kind == REQUEST_RESYNC || r->kind == REQUEST_READ)
 		r->data = (void *)(uintptr_t)h->cache[block(r)];
 	memmove(h->runs + i, h->runs + i + 1, (--h->n_runs - i) * sizeof(*h->runs));
-	replica_on_local_done(h->core, r, 0);
+	replica_on_local_io_done(h->core, r, 0);
 }
 
 /* ---- events ---- */
