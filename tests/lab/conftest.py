@@ -3,7 +3,6 @@
 import contextlib
 import fcntl
 import os
-import shutil
 import signal
 import sys
 import time
@@ -18,6 +17,7 @@ os.environ["GANTRY_FAULT_FILE"] = "/run/gantry/fault"
 
 import suites  # noqa: E402
 from lab.support.agentbox import Box, Pair, poke_of  # noqa: E402
+from lab.support.labs import make_lab  # noqa: E402
 from labkit import Lab, linux  # noqa: E402
 from labkit.cluster import Cluster  # noqa: E402
 from labkit.layout import LabError  # noqa: E402
@@ -121,22 +121,6 @@ def pytest_runtest_teardown(item):
     outcome = yield
     if outcome.excinfo or item.session.testsfailed > item.session.failed_before:
         item.session._setupstate.teardown_exact(None)
-
-
-def make_lab(name, hosts=3, **options):
-    return Lab(f"test-{name[-19:]}-{os.getpid()}", hosts=hosts, with_parent=os.getpid(), **options)
-
-
-def keep_logs(cluster, directory):
-    """What --soak-logs wants of a step that failed. directory: None: nothing."""
-    if not directory:
-        return
-    shutil.copytree(
-        cluster.lab.state, Path(directory), ignore=shutil.ignore_patterns("store", "*.sock", "nfs"), dirs_exist_ok=True
-    )
-    for what in (["events"], ["task", "list"], ["list"], ["host", "list"]):
-        Path(directory, f"{'-'.join(what)}.json").write_text(cluster.ctl(*what, "-o", "json", check=False).stdout)
-    print(f"the lab's logs are in {directory}", flush=True)
 
 
 @pytest.fixture(scope="module")

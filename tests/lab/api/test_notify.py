@@ -11,8 +11,8 @@ import subprocess
 import pytest
 
 from lab.support import notify_servers
-from conftest import make_lab
 from lab.support.failover import leader, make_cluster, move
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import HUB_ADDRESS as HUB
 from labkit.layout import PYTHON

@@ -9,7 +9,7 @@ from subprocess import PIPE, STDOUT
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import finding_kinds
 from test_api import Api

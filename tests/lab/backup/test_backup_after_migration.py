@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
 DISK_MIB, DATA_MIB = 256, 160

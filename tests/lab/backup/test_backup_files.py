@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster
 from labkit.layout import KERNEL_OPTIONS
 

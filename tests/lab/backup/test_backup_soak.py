@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from conftest import keep_logs, make_lab
+from lab.support.labs import keep_logs, make_lab
 from labkit.backup_program import served_disk
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 from labkit.layout import LabError

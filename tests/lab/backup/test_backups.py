@@ -6,7 +6,7 @@ import time
 import pytest
 from lab.support import uefi_guest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 
 KEY = "/etc/gantry/nas.key"

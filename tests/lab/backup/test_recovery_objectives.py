@@ -5,8 +5,8 @@ import json
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import leader
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import finding_kinds
 

@@ -11,8 +11,8 @@ import subprocess
 import time
 
 import pytest
-from conftest import make_lab
 from lab.support.group_rules import SIGHTS, Trace, changes, sights, violations
+from lab.support.labs import make_lab
 
 from labkit import LabError
 from labkit.cluster import wait_until

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.layout import host_address

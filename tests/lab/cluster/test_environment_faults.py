@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import Status
 

@@ -15,7 +15,7 @@ from collections import Counter
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Status, assert_refused
 from labkit.log_load import LogLoad

@@ -2,8 +2,8 @@
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import power
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 
 ASLEEP = "hostE"

@@ -5,8 +5,8 @@ import hashlib
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, make_cluster, power
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 
 GUEST = "web1"

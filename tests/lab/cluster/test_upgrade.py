@@ -4,7 +4,7 @@ tree, linked with tests/lab/support/next_release.c. The tests depend on each oth
 import pytest
 
 from lab.support import failover
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.layout import PROGRAMS
 

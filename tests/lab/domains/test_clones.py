@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 

@@ -6,7 +6,7 @@ import re
 import time
 
 import pytest
-from conftest import make_lab
+from lab.support.labs import make_lab
 
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.io_guest import configure_host, load, qemu_arguments, shell, write_initramfs

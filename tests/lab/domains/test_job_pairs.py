@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/admin/concurrent-operations.md"

@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, boots, leader, make_cluster, move, qemus, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 
 HOMES = {"web1": "hostA", "web2": "hostB", "web3": "hostC"}

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, confirm_dead, query_domain, make_cluster, power, qemus, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address
 

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, make_cluster, whole_again
+from lab.support.labs import make_lab
 
 HOMES = {"web2": "hostB", "web5": "hostE"}
 

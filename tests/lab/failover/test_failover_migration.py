@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, make_cluster, move, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from lab.migration.test_migration_matrix import CONTINUE, FAULT, arm, start_migration, was_hit
 

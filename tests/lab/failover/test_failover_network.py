@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, boots, make_cluster, power, qemus, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 
 HOMES = {"web1": "hostA", "web2": "hostB", "web3": "hostC"}

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, query_domain, make_cluster, move, power, quorate_host, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 

@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, at_home, leader, query_domain, make_cluster, move, power, whole_again
+from lab.support.labs import make_lab
 from labkit.cluster import wait_until
 from labkit.codes import Status
 from labkit.layout import host_address

@@ -2,8 +2,8 @@
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, make_cluster
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster
 from labkit.codes import Status, assert_refused
 from labkit.lab import TOKEN_MAX_MS

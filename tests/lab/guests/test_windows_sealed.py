@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from lab.support import sealed_guest
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 
 BOOT_S = 300

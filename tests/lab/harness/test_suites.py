@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -175,3 +176,9 @@ def test_long():
     output = runner.communicate(timeout=60)[0]
     assert runner.returncode and "test_long" in output
     wait_until("pytest and its lab are gone", lambda: not processes_of(tmp_path) and not processes_of(lab), 30)
+
+
+def test_no_lab_test_imports_conftest():
+    """web/ and vm/ have their own conftest.py, which takes that module name when they are collected, too."""
+    files = (TREE / "tests/lab").rglob("*.py")
+    assert not [file for file in files if re.search(r"^\s*(from|import) conftest\b", file.read_text(), re.M)]

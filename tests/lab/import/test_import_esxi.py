@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import esxi_guest
-from conftest import make_lab
 from esxi_server import DATASTORE, PASSWORD, Cut, Esxi
+from lab.support.labs import make_lab
 from labkit.cluster import Cluster, patience, wait_until
 from labkit.codes import Status
 from labkit.layout import HOST_BIN

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit import ceph as labs_ceph
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Status, assert_refused

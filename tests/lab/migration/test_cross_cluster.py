@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, Cluster, wait_until
 from labkit.codes import Reason, Status, assert_refused, reason_codes
 from labkit.layout import host_address

@@ -15,7 +15,7 @@ from collections import Counter
 
 import pytest
 
-from conftest import keep_logs
+from lab.support.labs import keep_logs
 from soak_plan import GUESTS, draw_step
 from soak_verdict import Verdict, count, restarts_allowed
 from soak_world import Performance, start_stopped, take_back

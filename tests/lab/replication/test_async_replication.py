@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import disklog, query_domain, qemus, quorate_host, whole_again, writers
+from lab.support.labs import make_lab
 from labkit.cluster import POOL, Cluster, wait_until
 from labkit.codes import Status
 

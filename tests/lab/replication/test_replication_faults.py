@@ -15,7 +15,7 @@ import time
 import pytest
 
 from lab.support import replicated_disks
-from conftest import keep_logs, make_lab
+from lab.support.labs import keep_logs, make_lab
 from lab.support.replicated_disks import DIRECTORY, GUEST, OwnDisks
 from lab.support.failover import power, quorate_host, whole_again
 from labkit.cluster import POOL, Cluster, wait_until

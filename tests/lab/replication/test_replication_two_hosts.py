@@ -6,7 +6,7 @@ import time
 import pytest
 
 from lab.support import replicated_disks
-from conftest import make_lab
+from lab.support.labs import make_lab
 from lab.support.replicated_disks import DIRECTORY, GUEST, assert_both_have_all, roles, wait_replica, wait_writes
 from lab.support.failover import query_domain, power, whole_again
 from labkit.cluster import STORE, Cluster, wait_until

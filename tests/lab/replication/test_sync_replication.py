@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from lab.support.replicated_disks import (
     DIRECTORY,
     acknowledged,

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from conftest import make_lab
 from lab.support.failover import Watch, disklog, query_domain, whole_again
+from lab.support.labs import make_lab
 from labkit import ceph as labs_ceph
 from labkit.cluster import POOL, STORE, Cluster, wait_until
 

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from conftest import make_lab
+from lab.support.labs import make_lab
 from labkit.cluster import STORE, wait_until
 from labkit.linux import patience
 
