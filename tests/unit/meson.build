@@ -6,6 +6,7 @@ dep_xlcfg_corpus = declare_dependency(dependencies : [dep_libvirt_xml, dep_pbjso
 dep_scenarios = declare_dependency(dependencies : [dep_clusterd_core, dep_pbjson],
   compile_args : '-DSCENARIOS="' + here / 'scenarios' + '"')
 dep_real_samples = declare_dependency(compile_args : '-DREAL_SAMPLES="' + root / 'tests/unit/clusterctl/real' + '"')
+dep_old_state = declare_dependency(compile_args : '-DLEVEL_7_STATE="' + here / 'clusterctl/level-7.state' + '"')
 dep_import_samples = declare_dependency(compile_args : '-DIMPORT_SAMPLES="' + root / 'tests/fuzz/corpus' + '"')
 dep_monitoring = declare_dependency(compile_args : '-DMONITORING="' + root / 'api/monitoring' + '"')
 dep_man = declare_dependency(compile_args : ['-DCLUSTERCTL_MAN="' + root / 'docs/man/clusterctl.8.scd' + '"',
@@ -211,7 +212,7 @@ unit_tests = {
   'clusterd/sched/test_sched': [dep_clusterd_core],
   'clusterd/sched/test_sched_balance': [dep_clusterd_core],
   'clusterd/sched/test_sched_random': [dep_clusterd_core],
-  'clusterctl/test_cluster_backup': [dep_clusterctl, dep_clusterd_core],
+  'clusterctl/test_cluster_backup': [dep_clusterctl, dep_clusterd_core, dep_old_state],
   'clusterctl/test_cluster_file': [dep_clusterctl, dep_clusterd_core, dep_man],
   'clusterctl/test_clusterctl_files': [dep_clusterctl, dep_xlcfg_corpus],
   'clusterctl/test_clusterctl_ha': [dep_clusterctl],

@@ -112,6 +112,8 @@ static int read_cluster_backup_file(struct invocation *inv, struct restore *r)
 	wipe_buffer(&file);
 	if (rc == 0)
 		rc = model_load_snapshot(&r->model, r->backup->state.data, r->backup->state.len, &inv->err);
+	if (rc == -ESTALE)
+		return err_prefix(&inv->err, rc, "%s was made by gantry %s", inv->args[0], r->backup->release);
 	if (rc == -ENOTSUP)
 		return err_set_status(
 			&inv->err, ENOTSUP, STATUS(CONSTRAINT),

@@ -48,8 +48,8 @@ uint32_t model_max_feature_level(const struct model *m);
 int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *command, size_t len,
 		Gantry__CommandResult **ret, struct err *err);
 void model_serialize(const struct model *m, struct buf *out);
-/* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: this program does not support its feature
- * level. */
+/* Replaces the state by a snapshot. -EBADMSG: it cannot be decoded; -ENOTSUP: its feature level is too new for
+ * this program; -ESTALE: it is below LEVEL_OLDEST. */
 int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct err *err);
 /* Returns a number that stays the same as long as commands only concern the lives of domains
  * (command_keeps_model_layout()): the hosts, rules and settings, and the list of domains with their names and labels

@@ -14,6 +14,23 @@
 #define ENTRY(kind, facts, ...) [KIND(kind)] = {__VA_ARGS__},
 static const struct task_kind task_kinds[] = {TASK_KINDS(ENTRY)};
 
+static int check_snapshot_level(const struct model *m, uint32_t level, struct err *err)
+{
+	if (level < LEVEL_OLDEST)
+		return err_set_status(
+			err, ESTALE, STATUS(CONSTRAINT),
+			"the cluster's state is too old: it has level %u, and this program needs at least %u (%s); "
+			"load it with the release that wrote it, then upgrade one release at a time",
+			level, LEVEL_OLDEST, feature_level_first_release(LEVEL_OLDEST));
+	if (level > model_max_feature_level(m))
+		return err_set(err, ENOTSUP,
+			       "the cluster is at level %u (%s) and this program knows %u (%s): install the cluster's "
+			       "release on this host",
+			       level, feature_level_first_release(level), model_max_feature_level(m),
+			       feature_level_first_release(model_max_feature_level(m)));
+	return 0;
+}
+
 int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct err *err)
 {
 	Gantry__ClusterModel *s = gantry__cluster_model__unpack(NULL, len, data);
@@ -21,15 +38,10 @@ int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct
 
 	if (!s)
 		return err_set(err, EBADMSG, "the snapshot of the cluster's state cannot be read (%zu bytes)", len);
-	if (s->format > model_max_feature_level(m)) {
-		uint32_t level = s->format;
-
+	int rc = check_snapshot_level(m, s->format, err);
+	if (rc < 0) {
 		gantry__cluster_model__free_unpacked(s, NULL);
-		return err_set(err, ENOTSUP,
-			       "the cluster is at level %u (%s) and this program knows %u (%s): install the cluster's "
-			       "release on this host",
-			       level, feature_level_first_release(level), model_max_feature_level(m),
-			       feature_level_first_release(model_max_feature_level(m)));
+		return rc;
 	}
 	index = TAKE_PTR(m->index); /* kept, so that model_layout_version() does not begin again */
 	model_free(m);

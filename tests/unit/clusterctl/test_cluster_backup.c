@@ -7,7 +7,10 @@
 
 #include <cmocka.h>
 
+#include "clusterctl/cmd.h"
 #include "clusterctl/hosts/backup_file.h"
+#include "lib/base/limits.h"
+#include "lib/cluster/settings.h"
 #include "tests/unit/model_fixture.h"
 
 #define UUID "00000000-0000-4000-8000-00000000000"
@@ -154,6 +157,46 @@ static void test_cluster_restore_on_new_host_requires_unused_address(void **stat
 	fixture_end(&f);
 }
 
+static void test_state_below_oldest_feature_level_is_rejected(void **state)
+{
+	struct buf packed = {0};
+	struct err err = {0};
+	struct fixture f;
+
+	make_cluster(&f);
+	f.m.state->format = LEVEL_OLDEST - 1;
+	model_serialize(&f.m, &packed);
+	f.m.state->format = LEVEL_NEWEST;
+	assert_int_equal(model_load_snapshot(&f.m, packed.data, packed.len, &err), -ESTALE);
+	assert_int_equal(err.status, STATUS(CONSTRAINT));
+	assert_non_null(strstr(err.text, "too old"));
+	assert_int_equal(model_feature_level(&f.m), LEVEL_NEWEST);
+	buf_free(&packed);
+	fixture_end(&f);
+}
+
+/* The file is the state in a backup that commit bceb022c wrote in the lab, with other paths for the guest's kernel. Do
+ * not regenerate it. */
+static void test_cluster_backup_of_earlier_build_is_restored(void **state)
+{
+	struct buf packed = {0};
+	struct err err = {0};
+	struct model m;
+	uint32_t id = 0;
+
+	model_init(&m);
+	assert_int_equal(cmd_read_file(LEVEL_7_STATE, LIMIT_CLUSTER_STATE_BYTES, &packed, &err), 0);
+	assert_int_equal(model_load_snapshot(&m, packed.data, packed.len, &err), 0);
+	assert_int_equal(model_restore_cluster(&m, "hostA", "10.79.0.9", NOW_MS, &id, &err), 0);
+	assert_sound(&m);
+	assert_int_equal(SETTING(m.state, MIGRATION_CONCURRENT), 4);
+	assert_int_equal(SETTING(m.state, ON_HOST_STOP), GANTRY__HOST_STOP__HOST_STOP_SAVE);
+	assert_string_equal(model_host(&m, "hostA")->fence[0]->agent, "fence_lab");
+	assert_string_equal(model_domain(&m, "web1")->spec->disks[0]->pool, "vms");
+	model_free(&m);
+	buf_free(&packed);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -161,6 +204,8 @@ int main(void)
 		cmocka_unit_test(test_modified_cluster_backup_file_is_rejected),
 		cmocka_unit_test(test_cluster_is_restored_on_one_of_its_hosts),
 		cmocka_unit_test(test_cluster_restore_on_new_host_requires_unused_address),
+		cmocka_unit_test(test_state_below_oldest_feature_level_is_rejected),
+		cmocka_unit_test(test_cluster_backup_of_earlier_build_is_restored),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
