@@ -672,6 +672,9 @@ the last hour that would get another verdict.
 	*--deadline*, *--max-pause*, *--no-post-copy*, *--offline*, *-p*|*--paused*, *--bandwidth*, *--plane*,
 	*--compression* and *--channels* apply to each migration as in *migrate*.
 
+	The command shows the progress and the downtime of each migration. *--dry-run* predicts them, which takes a few
+	seconds for each domain. A drain needs the right *hosts*; without it, use *migrate* for each domain.
+
 	Ctrl-C only ends the progress display. *host list* shows the progress, and when the host can be switched
 	off. A drained host is not fenced, however long it is away. Only in a cluster of two hosts without a quorum
 	device the other host has to fence it; *--switch-on* powers it on again afterwards. The service

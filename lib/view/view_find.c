@@ -139,3 +139,12 @@ char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__Dom
 				     "see 'clusterctl cluster verify'",
 				     spec->name);
 }
+
+Gantry__MigrationProgress *view_find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)
+{
+	for (size_t i = 0; m && i < m->n_soft; i++)
+		for (size_t k = 0; k < m->soft[i]->n_progress; k++)
+			if (m->soft[i]->progress[k]->task_id == task->id)
+				return m->soft[i]->progress[k];
+	return NULL;
+}

@@ -14,6 +14,8 @@ const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *
 const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *name);
 /* Finds the report of the domain's own host about its current generation. */
 const Gantry__DomainReport *view_find_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d);
+/* Finds the progress that a host reports for the task. m may be NULL. */
+Gantry__MigrationProgress *view_find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task);
 /* Finds the image that the domain is saved in and continues from. */
 const Gantry__SavedImage *view_find_saved_image(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Returns "running" and so on; "saved" for a stopped domain with saved memory. */

@@ -202,18 +202,9 @@ json_t *view_template_json(const Gantry__CtlModel *m, const Gantry__Domain *d)
 			 "used_by", linked_clones_to_json(m->model, d));
 }
 
-static Gantry__MigrationProgress *find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)
-{
-	for (size_t i = 0; m && i < m->n_soft; i++)
-		for (size_t k = 0; k < m->soft[i]->n_progress; k++)
-			if (m->soft[i]->progress[k]->task_id == task->id)
-				return m->soft[i]->progress[k];
-	return NULL;
-}
-
 json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool whole)
 {
-	const Gantry__CtlTask now = {.task = (Gantry__Task *)task, .progress = find_task_progress(m, task)};
+	const Gantry__CtlTask now = {.task = (Gantry__Task *)task, .progress = view_find_task_progress(m, task)};
 	json_t *json = pbjson_from_message(&task->base, true);
 
 	if (whole)

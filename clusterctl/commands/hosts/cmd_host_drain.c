@@ -19,6 +19,7 @@
 #include "lib/pb/pbjson.h"
 
 #define MODE(x) GANTRY__HOST_MODE__HOST_MODE_##x
+#define PROGRESS_INTERVAL_MS 5000 /* between the lines of a migration that stays in one round */
 
 /* ---- prediction */
 
@@ -90,26 +91,123 @@ static int fail_drain_blocked(struct invocation *inv, const char *host, const Ga
 			      plan->n_blocked == 1 ? "" : "s", host);
 }
 
+/* Measures the guest and the network, which takes a few seconds. The step is printed even if that fails. */
+static int print_predicted_migration(struct invocation *inv, const Gantry__PlanStep *step,
+				     const Gantry__MigrationOptions *options)
+{
+	Gantry__CtlMessage *reply = NULL;
+	int rc = migrate_check_query(inv, step->domain, step->to, options, true, &reply);
+	const Gantry__MigrationPrediction *p = rc == 0 ? reply->migrate_checked->prediction : NULL;
+
+	if (rc == -EINTR)
+		return rc;
+	printf("%s would migrate to %s", step->domain, step->to);
+	if (p && p->completes) {
+		_cleanup_free_ char *total = units_format_ms(p->total_ms), *downtime = units_format_ms(p->downtime_ms);
+
+		printf(" in %s, downtime %s%s\n", total, downtime, p->post_copy ? ", then post-copy" : "");
+	} else if (p) {
+		printf(", but fail to converge\n");
+	} else {
+		printf("; no prediction: %s\n", rc < 0 ? inv->err.text : "see 'clusterctl migrate --dry-run'");
+	}
+	inv->err = (struct err){0};
+	gantry__ctl_message__free_unpacked(reply, NULL);
+	return 0;
+}
+
 static int print_drain_dry_run(struct invocation *inv, const Gantry__CmdHostMode *body, const Gantry__CtlPlanned *plan)
 {
 	int rc = 0;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		rc = output_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
-	for (size_t i = 0; inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
+	for (size_t i = 0; rc == 0 && inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
 		if (strcmp(plan->steps[i]->action, "migrate") == 0)
-			printf("%s would migrate to %s\n", plan->steps[i]->domain, plan->steps[i]->to);
+			rc = print_predicted_migration(inv, plan->steps[i], body->drain->migration);
 	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_drain_blocked(inv, body->host, plan) : rc;
 }
 
 /* ---- watching */
 
+/* What was last printed about a migration. */
+struct shown_migration {
+	uint64_t task_id, elapsed_ms;
+	Gantry__MigrationStage stage;
+	uint32_t round;
+	bool ended;
+};
+
+struct shown_migrations {
+	struct shown_migration *items;
+	size_t n;
+};
+
 struct drain {
 	struct invocation *inv;
 	const char *host;
 	const Gantry__CtlModel *before;
+	struct shown_migrations *shown;
 	Gantry__CtlPlanned **stalled; /* set when only domains are left that cannot migrate and must not stop */
 };
+
+/* Returns the record of a migration, or NULL if it had ended before this command. */
+static struct shown_migration *track_drain_migration(const struct drain *d, const Gantry__CtlTask *now)
+{
+	struct shown_migrations *shown = d->shown;
+
+	for (size_t i = 0; i < shown->n; i++)
+		if (shown->items[i].task_id == now->task->id)
+			return &shown->items[i];
+	if (now->ended && now->task->id < d->before->model->next_task_id)
+		return NULL;
+	shown->items = mem_realloc(shown->items, (shown->n + 1) * sizeof(*shown->items));
+	shown->items[shown->n] = (struct shown_migration){.task_id = now->task->id};
+	return &shown->items[shown->n++];
+}
+
+static void print_drain_migration(enum progress_form form, const Gantry__CtlTask *now)
+{
+	const Gantry__Task *task = now->task;
+	_cleanup_free_ char *text = NULL;
+
+	if (form == PROGRESS_JSON) {
+		output_streamed_object(OUTPUT_JSON, task_to_json(now));
+		fflush(stdout);
+	} else if (task->state == GANTRY__TASK_STATE__TASK_STATE_DONE) {
+		text = task_summary(now);
+		fprintf(stderr, "%s\n", text);
+	} else if (now->ended) {
+		fprintf(stderr, "%s to %s: %s: %s\n", task->domain_name, task->destination,
+			pbjson_enum_to_string(&gantry__task_state__descriptor, task->state), task->reason);
+	} else {
+		text = task_migration_progress_text(now);
+		fprintf(stderr, "%s to %s: %s\n", task->domain_name, task->destination, text);
+	}
+}
+
+/* Several migrations run at a time, so no line is overwritten. */
+static void show_drain_migration(const struct drain *d, const Gantry__CtlModel *m, Gantry__Task *task)
+{
+	const Gantry__CtlTask now = {.task = task,
+				     .progress = view_find_task_progress(m, task),
+				     .ended = task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING};
+	const struct shown_migration next = {.task_id = task->id,
+					     .elapsed_ms = now.progress ? now.progress->elapsed_ms : 0,
+					     .stage = task_migration_stage(&now),
+					     .round = now.progress ? now.progress->round : 0,
+					     .ended = now.ended};
+	uint64_t interval_ms = d->inv->progress == PROGRESS_TEXT ? PROGRESS_INTERVAL_MS : 1;
+	struct shown_migration *last = track_drain_migration(d, &now);
+
+	if (!last || last->ended)
+		return;
+	if (next.ended || next.stage != last->stage || next.round != last->round ||
+	    next.elapsed_ms >= last->elapsed_ms + interval_ms) {
+		*last = next;
+		print_drain_migration(d->inv->progress, &now);
+	}
+}
 
 static bool is_drain_stalled(const struct drain *d, const Gantry__Host *h)
 {
@@ -129,6 +227,12 @@ static char *host_drain_progress(const void *data, const Gantry__CtlModel *m)
 	_cleanup_free_ char *state =
 		h && h->mode == MODE(DRAINING) && !is_drain_stalled(d, h) ? host_view_state_with_progress(m, h) : NULL;
 
+	for (size_t i = 0; d->inv->progress != PROGRESS_NONE && i < m->model->n_tasks; i++) {
+		Gantry__Task *task = m->model->tasks[i];
+
+		if (task->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE && strcmp(task->source, d->host) == 0)
+			show_drain_migration(d, m, task);
+	}
 	return state ? str_printf("%s: %s", h->name, state) : NULL;
 }
 
@@ -163,7 +267,7 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		rc = output_object(inv->format, drain_result_to_json(d, m), &inv->err);
-	else if (inv->format == OUTPUT_TABLE && !inv->quiet)
+	else if (inv->format == OUTPUT_TABLE && !inv->quiet && inv->progress != PROGRESS_JSON)
 		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
 	return *d->stalled ? fail_drain_blocked(inv, d->host, *d->stalled) : rc;
@@ -175,12 +279,14 @@ static int watch_host_drain(struct invocation *inv, const char *host, const Gant
 					       "shows the progress, 'clusterctl host return %s' cancels it",
 					       host, host);
 	Gantry__CtlPlanned *stalled = NULL;
-	const struct drain d = {.inv = inv, .host = host, .before = before, .stalled = &stalled};
+	struct shown_migrations shown = {0};
+	const struct drain d = {.inv = inv, .host = host, .before = before, .shown = &shown, .stalled = &stalled};
 	int rc = model_watch_until_done(
 		inv, &(struct model_watch){
 			     .data = &d, .progress = host_drain_progress, .over = on_host_drain_done, .left = left});
 
 	gantry__ctl_planned__free_unpacked(stalled, NULL);
+	free(shown.items);
 	return rc;
 }
 
@@ -219,13 +325,20 @@ static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gan
 	bool dry_run = invocation_option(inv, "dry-run");
 	Gantry__CtlPlanned *plan = NULL;
 	int rc = plan_host_drain(inv, body->host, body->drain, &plan);
+	const struct err plan_err = inv->err;
 
-	if (rc < 0)
+	/* The drain does not depend on its prediction, and a host that is shutting down gets no second chance. */
+	if (rc < 0 && (dry_run || rc == -EINTR))
 		return rc;
+	inv->err = (struct err){0};
 	warn_of_reduced_redundancy(m, body->host);
-	print_predicted_drain_stops(plan, false);
+	if (plan)
+		print_predicted_drain_stops(plan, false);
 	rc = dry_run ? print_drain_dry_run(inv, body, plan)
 		     : ctl_propose_command(inv->client, &body->base, NULL, &inv->err);
+	if (rc == 0 && !plan)
+		fprintf(stderr, "clusterctl: warning: the drain has begun, but its result cannot be predicted: %s\n",
+			plan_err.text);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc < 0 || dry_run || inv->no_wait ? rc : watch_host_drain(inv, body->host, m);
 }

@@ -9,6 +9,7 @@
 
 #include "lib/cluster/derived.h"
 #include "lib/cluster/ha_defaults.h"
+#include "lib/cluster/settings.h"
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/migrations/migration_check.h"
 #include "lib/base/paths.h"
@@ -138,6 +139,9 @@ static void propose_drain_migration(struct manager *mgr, const struct model *m, 
 		return;
 	c->drain = drain != NULL;
 	c->options = drain && drain->migration ? pb_clone(drain->migration) : NULL;
+	/* The network may have lost its trust since the drain began, and the model would refuse each attempt. */
+	if (c->options && !SETTING(m->state, MIGRATION_TRUSTED))
+		c->options->plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	c->at_once = at_once;
 }
 

@@ -2,6 +2,7 @@
 network."""
 
 import json
+import re
 import time
 
 import pytest
@@ -81,6 +82,19 @@ def test_all_domains_are_migrated_off_host(cluster, guests):
         assert cluster.domain(name)["host"] != "hostA"
         assert cluster.lab.observer.wait_tick(address, since=time.monotonic(), timeout=20)
         assert not cluster.lab.observer.faults(address, since=began)
+
+
+def test_drain_shows_prediction_and_progress_of_each_migration(cluster, guests):
+    drain = ("host", "drain", "hostA", "--to", "hostB", "--bandwidth", "10M")
+    predicted = cluster.ctl(*drain, "--dry-run", timeout=180).stdout
+    progress = cluster.ctl(*drain, timeout=180).stderr
+    for name in guests:
+        assert re.search(rf"^{name} would migrate to hostB in .*, downtime \d", predicted, re.M), predicted
+        assert re.search(rf"^{name} to hostB: stage 3/6 pre-copy.* remaining", progress, re.M), progress
+        assert len(re.findall(rf"^{name} migrated from hostA to hostB .* downtime", progress, re.M)) == 1, progress
+    cluster.ctl("host", "return", "hostA", "--stay")
+    back = cluster.ctl("host", "drain", "hostB", "--to", "hostA", "--progress", "json", timeout=180).stdout
+    assert sorted(line["domain"] for line in map(json.loads, back.splitlines()) if line["state"] == "done") == guests
 
 
 def test_migration_uses_dedicated_network(cluster, guests):

@@ -31,6 +31,7 @@ enum act {
 	APPLIED_REFUSAL,
 	OVERTAKEN,
 	RETRY_ERROR,
+	PLAN_ERROR,
 	SILENCE,
 	SLOW_REPLY,
 	TASK_RUNS,
@@ -234,6 +235,9 @@ static bool act_on(struct fake *f, const Gantry__CtlMessage *m)
 		return true;
 	case RETRY_ERROR:
 		send_error(f, m->id, GANTRY__STATUS__STATUS_RETRY, "syncing");
+		return true;
+	case PLAN_ERROR:
+		send_error(f, m->id, GANTRY__STATUS__STATUS_FAILED, "no plan");
 		return true;
 	case SLOW_REPLY:
 		usleep(200000);
@@ -645,6 +649,18 @@ static void test_fence_command_waits_until_host_is_confirmed_off(void **state)
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_NEEDS_FORCE);
 }
 
+static void test_failed_prediction_does_not_abort_drain(void **state)
+{
+	static const enum act script[] = {MODEL, PLAN_ERROR, REPLY, END};
+	struct err err = {0};
+	struct fake f;
+
+	assert_int_equal(RUN(script, &f, &err, "host", "drain", "hostB", "--no-wait"), 0);
+	assert_int_equal(f.n_proposed, 1);
+	assert_int_equal(RUN(script, &f, &err, "host", "drain", "hostB", "--dry-run"), -EREMOTEIO);
+	assert_int_equal(f.n_proposed, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -664,6 +680,7 @@ int main(void)
 		cmocka_unit_test(test_ctrl_c_leaves_task_running),
 		cmocka_unit_test(test_fence_test_command_reports_each_step),
 		cmocka_unit_test(test_fence_command_waits_until_host_is_confirmed_off),
+		cmocka_unit_test(test_failed_prediction_does_not_abort_drain),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
