@@ -49,6 +49,14 @@ char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m);
 int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, uint64_t *after_id,
 		     bool (*each)(void *data, const Gantry__Event *e), void *data);
 void cmd_print_event(const struct invocation *inv, const Gantry__Event *e);
+struct show_options {
+	const char *name;     /* the first cell of the object's rows; NULL: the last argument */
+	const char *rows_key; /* for an object with several rows: the key of their array */
+};
+/* Prints the table for `NOUN list`, or one of its objects for `NOUN show`, so both verbs have the same fields and need
+ * the same right. Frees the table. options may be NULL. -ENOENT: there is no such object. Also fails like
+ * output_object(). */
+int cmd_list_or_show(struct invocation *inv, struct output_table *t, const struct show_options *options);
 /* Splits POOL/NAME; -EINVAL. Owner of both: caller. */
 int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name);
 /* Returns the state as xl's six letters. Owner: caller. */

@@ -126,6 +126,31 @@ int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gan
 			      inv->args[0]);
 }
 
+int cmd_list_or_show(struct invocation *inv, struct output_table *t, const struct show_options *options)
+{
+	if (!invocation_has_verb(inv, "show"))
+		return output_table_print_and_free(t, &inv->err);
+
+	const char *name = options && options->name ? options->name : inv->args[inv->n_args - 1];
+	_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(inv->command->name, " "), inv->command->name);
+	json_t *items = output_table_find_items(t, name);
+	int rc = 0;
+
+	if (json_array_size(items) == 0)
+		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no %s '%.60s'; see 'clusterctl %s list'", noun,
+				    name, noun);
+	else if (inv->format == OUTPUT_NAME)
+		puts(name);
+	else if (options && options->rows_key)
+		rc = output_object(inv->format, json_pack("{s:s, s:O}", "name", name, options->rows_key, items),
+				   &inv->err);
+	else
+		rc = output_object(inv->format, json_incref(json_array_get(items, 0)), &inv->err);
+	json_decref(items);
+	output_table_free(t);
+	return rc;
+}
+
 char *cmd_format_time(uint64_t ms)
 {
 	time_t seconds = (time_t)(ms / 1000);

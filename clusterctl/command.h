@@ -74,6 +74,11 @@ struct command {
 	int (*run)(struct invocation *inv);
 };
 
+/* The row of `NOUN show NAME` for a noun whose `list` function ends with cmd_list_or_show(). */
+#define COMMAND_SHOW(name_, argument, kind, list, summary_)                                                            \
+	.name = name_, .arguments = argument, .min_args = 1, .max_args = 1, .kinds = {kind}, .run = list,              \
+	.summary = summary_
+
 struct ctl_client;
 
 struct invocation {
@@ -112,6 +117,8 @@ void invocation_clear(struct invocation *inv);
 int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
+/* Returns whether the command is a noun with this verb, for a function that serves several verbs. */
+bool invocation_has_verb(const struct invocation *inv, const char *verb);
 
 void command_help_all(struct buf *out);
 void command_help_one(const struct command *command, struct buf *out);

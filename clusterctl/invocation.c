@@ -16,6 +16,13 @@ const char *invocation_option(const struct invocation *inv, const char *name)
 	return NULL;
 }
 
+bool invocation_has_verb(const struct invocation *inv, const char *verb)
+{
+	const char *space = strchr(inv->command->name, ' ');
+
+	return space && strcmp(space + 1, verb) == 0;
+}
+
 void invocation_clear(struct invocation *inv)
 {
 	ctl_client_free(inv->client);

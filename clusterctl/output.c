@@ -50,7 +50,17 @@ void output_table_add_row(struct output_table *t, char *const *cells, json_t *it
 	t->cells = mem_realloc(t->cells, (t->n_rows + 1) * t->n_columns * sizeof(*t->cells));
 	memcpy(t->cells + t->n_rows * t->n_columns, cells, t->n_columns * sizeof(*cells));
 	t->n_rows++;
-	json_array_append_new(t->json, item);
+	json_array_append_new(t->json, item ?: json_null());
+}
+
+json_t *output_table_find_items(const struct output_table *t, const char *name)
+{
+	json_t *items = json_array();
+
+	for (size_t i = 0; i < t->n_rows; i++)
+		if (strcmp(t->cells[i * t->n_columns], name) == 0)
+			json_array_append(items, json_array_get(t->json, i));
+	return items;
 }
 
 static int print_json_or_yaml(enum output_format format, const json_t *json)

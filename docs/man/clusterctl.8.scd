@@ -19,7 +19,7 @@ task.
 
 Commands for domains have the names of *xl*. Those for other objects are a noun and a verb, and all nouns use the same
 verbs: *create* makes a new object; *set* configures something, whether it was configured before or not; *list* prints
-a line for each object; *show* prints one, if it has more details than that; *delete* undoes *create* or *set*. *add*
+a line for each object; *show* prints one with all its details; *delete* undoes *create* or *set*. *add*
 and *remove* are accepted for *create* and *delete*, except that *fw add* and *fw remove* change single rules of a rule
 set. Other verbs, such as *test* or *drain*, are actions.
 
@@ -248,7 +248,7 @@ change, the domain stays as it was.
 	Verify the checksum of an ISO image; status 65 if it has changed. *image list -o json* shows the checksum as
 	_sha256_.
 
-*image list*, *image delete* _IMAGE_
+*image list*, *image show* _IMAGE_, *image delete* _IMAGE_
 	List ISO images with the domains that use them, and images of saved domains: _ready_, or _used_ if the
 	domain has run since. Delete one.
 
@@ -262,7 +262,7 @@ change, the domain stays as it was.
 	stopped domain stays stopped and a running one reboots. Running and saved domains need *--force* (status
 	107). The snapshot is kept.
 
-*snapshot list* [_DOMAIN_], *snapshot delete* _DOMAIN_ _NAME_
+*snapshot list* [_DOMAIN_], *snapshot show* _DOMAIN_ _NAME_, *snapshot delete* _DOMAIN_ _NAME_
 	An _incomplete_ snapshot was interrupted: delete it, or create it again under the same name.
 
 *repo create* _NAME_ _URL_ *--key-file* _FILE_ [*--access-key* _KEY_ *--secret-key-file* _FILE_] [*--region* _REGION_] \
@@ -308,7 +308,7 @@ change, the domain stays as it was.
 	_daily=14,weekly=8,monthly=12_ keep the newest backup of each of the last 14 days, 8 weeks and 12 months;
 	there are _last_, _hourly_ and _yearly_, too. The other backups of the plan are deleted.
 
-*backup-plan delete* _NAME_, *backup-plan list*
+*backup-plan delete* _NAME_, *backup-plan list*, *backup-plan show* _NAME_
 	Delete a plan, or list all of them. The backups of a deleted plan stay.
 
 *objective set* _WHO_ *--rpo* _TIME_ *--rto* _TIME_ [*--at* _TIME_]
@@ -317,7 +317,7 @@ change, the domain stays as it was.
 	domains without a network, starts it until it is ready, and deletes it again. _WHO_ is a name, _@KEY=VALUE_ for
 	all domains with a label, or _@all_.
 
-*objective list*, *objective delete* _WHO_
+*objective list*, *objective show* _WHO_, *objective delete* _WHO_
 	Show whether the objectives are met and when they were last tested, or delete one.
 
 *mem-set* _DOMAIN_ _SIZE_, *mem-max* _DOMAIN_ _SIZE_
@@ -490,19 +490,19 @@ the last hour that would get another verdict.
 
 # DEVICES
 
-*device list* [_HOST_]
+*device list* [_HOST_], *device show* _NAME_
 	List the cluster's devices, and how many are free on each host. With _HOST_: its PCI, USB and mediated devices
 	with IOMMU group, driver and domain, and why it keeps some of them for itself.
 
-*device create* _NAME_ _MATCH_ [*--change*], *device delete* _NAME_
+*device create* _NAME_ _MATCH_, *device set* _NAME_ _MATCH_, *device delete* _NAME_
 	Give a name to devices that can replace each other. _MATCH_ is *pci:VENDOR:PRODUCT*,
 	*usb:VENDOR:PRODUCT*[*,serial=TEXT*] or *mdev:TYPE*; *,host=HOST* and *,address=ADDRESS* narrow it. A domain
 	with the name in *pci* or *usbdev* starts on a host that has a free one. It cannot migrate or be saved; a drain
-	shuts it down and starts it on another host. *--change* replaces an existing name.
+	shuts it down and starts it on another host. *set* replaces an existing name.
 
 # STORAGE
 
-*pool create* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool delete* _NAME_
+*pool create* _NAME_ _TARGET_ [*--shared*] [*--replicas* 2] [*--create* _DEVICE_...] [*--share-with* _CLUSTER_] [*--force*], *pool list*, *pool show* _NAME_, *pool delete* _NAME_
 	_TARGET_ is *dir:/PATH*, a directory on each host (*--shared*: with the same files on all of them);
 	*nfs://ADDRESS/EXPORT*[*/PATH*]; *nfs4://ADDRESS/PATH*, which each host mounts; *lvm:VG*, a volume group on
 	each host's own disks; or *lvm-shared:VG*, a volume group that all hosts see, with the locks of dlm or, if
@@ -572,7 +572,7 @@ the last hour that would get another verdict.
 	from the replica if that loses at most the work of *--rpo*; otherwise it waits for its host. Options that are
 	left out stay as they are.
 
-*replication list* [_DOMAIN_]
+*replication list* [_DOMAIN_], *replication show* _DOMAIN_
 	List the asynchronous replicas and their age.
 
 *replication promote* _DOMAIN_
@@ -704,7 +704,7 @@ the last hour that would get another verdict.
 	this label, _@tier_ those with any value of it. With *--across* hosts with the same value of their label
 	count as one. *--soft* makes it a preference. A rule that contradicts others is refused.
 
-*rule list*, *rule delete* _NAME_
+*rule list*, *rule show* _NAME_, *rule delete* _NAME_
 	List the rules; delete one. Rules follow renamed domains, and end when no domain or host is left in them.
 
 *rule check*
@@ -745,7 +745,7 @@ the last hour that would get another verdict.
 	now. JSON: a list of _change_ (_added_, _changed_, _removed_), _what_, _from_, _to_. *export --state* prints
 	the complete state with loads but without passwords as JSON, for *plan* *--state*.
 
-*fence list*, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence delete* _HOST_
+*fence list*, *fence show* _HOST_, *fence set* _HOST_ _AGENT_ [_KEY=VALUE_...] [*+* _AGENT_ [_KEY=VALUE_...]]... [*--level* _N_], *fence delete* _HOST_
 	Configure the fence agents (such as *fence_ipmilan*(8)) that switch a host off. Domains of a failed host
 	only restart elsewhere when the host is confirmed off. Agents separated by *+* get the levels 1, 2, ...; the
 	next level is tried when one fails. *--level* sets one level and keeps the others. The agent *watchdog*
@@ -839,7 +839,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 *user create* _USER_ [*--password-file* _FILE_|*--pam*|*--no-password*]
 	Create a user, without any rights yet. The command asks for the password, which is for HTTPS logins.
 
-*user list*, *user delete* _USER_
+*user list*, *user show* _USER_, *user delete* _USER_
 	List the users with their roles and type of password; delete one, with all of the user's tokens.
 
 *user passwd* _USER_ [*--password-file* _FILE_|*--pam*]
@@ -857,7 +857,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	Give a local user one-time codes (TOTP) as a second factor: show a secret for an authenticator app, and ask for
 	its first code. Users add codes and security keys for themselves in the web console.
 
-*mfa list* _USER_, *mfa delete* _USER_ _NAME_|*--all*
+*mfa list* _USER_, *mfa show* _USER_ _NAME_, *mfa delete* _USER_ _NAME_|*--all*
 	List a user's second factors; delete one. *--all* deletes all of them and ends the user's sessions.
 
 *oidc set* _ISSUER_ *--client-id* _ID_ [*--secret-file* _FILE_|*--public*] [*--ca-file* _FILE_] [*--label* _TEXT_] [*--scopes* _WORDS_] [*--user-claim* _CLAIM_] [*--groups-claim* _CLAIM_]
@@ -869,7 +869,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	Show the provider and the roles of its groups; check that this host can read its configuration and keys;
 	remove it with its users.
 
-*role list*, *role create* _ROLE_ _RIGHT_..., *role delete* _ROLE_
+*role list*, *role show* _ROLE_, *role create* _ROLE_ _RIGHT_..., *role delete* _ROLE_
 	List the roles and their rights; create or delete a role. *viewer*, *auditor*, *operator*, *admin* and
 	*scraper*, which only reads metrics, always exist.
 
@@ -877,7 +877,7 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 	Create an API token for a user, and print it once. The cluster only stores its hash. It expires after 90
 	days, or _N_.
 
-*token list*, *token delete* _NAME_
+*token list*, *token show* _NAME_, *token delete* _NAME_
 	List the tokens and their expiry dates; revoke one immediately.
 
 # NOTIFICATIONS
@@ -885,8 +885,8 @@ variable _GANTRY_TOKEN_ for *clusterctl* on a host, and have the rights of their
 The cluster reports failed hosts with what became of their domains, failed backups, crashes, the loss of the quorum,
 and what *cluster verify* finds. Messages wait while a server is down.
 
-*notify create* _NAME_ _TARGET_ [*--for* all|errors] [*--ca-file* _FILE_] [*--change*] [_OPTION_...]
-	Add a target, or replace one with *--change*. _TARGET_ is *mail:*_ADDRESS_[,_ADDRESS_...], the URL of a
+*notify create* _NAME_ _TARGET_ [*--for* all|errors] [*--ca-file* _FILE_] [_OPTION_...], *notify set* _NAME_ _TARGET_ [_OPTION_...]
+	Add a target, or replace one with *set*. _TARGET_ is *mail:*_ADDRESS_[,_ADDRESS_...], the URL of a
 	webhook, or *file:*_PATH_ with that URL in the file, where other users cannot see it. With *--ca-file* only
 	these certificates are trusted.
 
@@ -896,7 +896,7 @@ and what *cluster verify* finds. Messages wait while a server is down.
 	A webhook gets JSON. *--signing-key-file* _FILE_ signs it with HMAC-SHA256. *--header-file* _FILE_ adds a
 	header such as _Authorization: Bearer TOKEN_.
 
-*notify list*, *notify delete* _NAME_
+*notify list*, *notify show* _NAME_, *notify delete* _NAME_
 	List the targets, with the number of waiting messages and why they cannot be delivered, or delete one.
 
 *notify test* _NAME_
@@ -908,11 +908,11 @@ and what *cluster verify* finds. Messages wait while a server is down.
 	Let another cluster migrate domains into these pools and networks, and print its token. Its domains keep only
 	the listed labels; _KEY_ alone allows any value. *--change* replaces the three lists and the token.
 
-*peer create* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_ [*--change*]
+*peer create* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_, *peer set* _NAME_ _ADDRESS_[,_ADDRESS_...] *--token-file* _FILE_
 	Add a cluster to which domains can be migrated, with the addresses of some of its hosts and the token that
-	*peer allow* has printed there. _FILE_ may be *-*.
+	*peer allow* has printed there. _FILE_ may be *-*. *set* replaces the addresses and the token.
 
-*peer list*, *peer delete* _NAME_
+*peer list*, *peer show* _NAME_, *peer delete* _NAME_
 	List the peers, or forget one and revoke its token.
 
 *peer resolve* _DOMAIN_ *--here*|*--there*
@@ -922,7 +922,7 @@ and what *cluster verify* finds. Messages wait while a server is down.
 
 # TASKS AND EVENTS
 
-*task list* [*--running*], *task watch* _TASK_, *task cancel* _TASK_...
+*task list* [*--running*], *task show* _TASK_, *task watch* _TASK_, *task cancel* _TASK_...
 	List, follow and cancel tasks. A migration can be cancelled until it is committed; the domain continues on
 	its old host. If a *clone* is cancelled, the domains whose volumes are complete stay, and the others are
 	removed.

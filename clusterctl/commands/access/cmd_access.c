@@ -138,7 +138,7 @@ int cmd_user_list(struct invocation *inv)
 									roles, "pam", pam)));
 		buf_free(&text);
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -198,7 +198,7 @@ int cmd_role_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->access->n_roles; i++)
 		add_role_row(t, m->model->access->roles[i]->name,
 			     access_role_rights(&model, m->model->access->roles[i]->name));
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -296,7 +296,7 @@ int cmd_token_list(struct invocation *inv)
 				     json_pack("{s:s, s:s, s:I, s:b}", "name", token->name, "user", token->user,
 					       "expires_ms", (json_int_t)token->expires_ms, "login", token->session));
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -139,7 +139,7 @@ int cmd_mfa_list(struct invocation *inv)
 		output_table_add_row(t, cells, pbjson_from_message(&f->base, true));
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
-	return output_table_print_and_free(t, &inv->err);
+	return cmd_list_or_show(inv, t, NULL);
 }
 
 /* ---- the OpenID provider */

@@ -75,7 +75,7 @@ int cmd_backup_plan_list(struct invocation *inv)
 
 		output_table_add_row(t, cells, pbjson_from_message(&p->base, true));
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -103,7 +103,7 @@ int cmd_objective_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_objectives; i++)
 		add_objective_domain_rows(t, m->model, m->model->objectives[i], now_ms);
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, &(struct show_options){.rows_key = "domains"});
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -77,7 +77,7 @@ static int cmd_notify_create(struct invocation *inv)
 	int rc;
 
 	body.target = PB_NEW(Gantry__NotifyTarget, gantry__notify_target__init);
-	body.change = invocation_option(inv, "change") != NULL;
+	body.change = invocation_has_verb(inv, "set");
 	rc = read_notify_target_options(inv, body.target);
 	if (rc == 0)
 		rc = task_run(inv, &body.base, done);
@@ -125,7 +125,7 @@ static int cmd_notify_list(struct invocation *inv)
 		output_table_add_row(table, cells, pbjson_from_message(&t->base, true));
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return output_table_print_and_free(table, &inv->err);
+	return cmd_list_or_show(inv, table, NULL);
 }
 
 static int cmd_notify_test(struct invocation *inv)
@@ -151,6 +151,19 @@ static int cmd_notify_test(struct invocation *inv)
 	return rc;
 }
 
+#define TARGET_OPTIONS                                                                                                 \
+	{"server", 0, "URL", "mail: smtps://HOST[:PORT], or smtp://HOST[:PORT] for STARTTLS", ARG_TEXT},               \
+		{"user", 0, "USER", "mail: the account on the server", ARG_TEXT},                                      \
+		{"password-file", 0, "FILE", "mail: file with its password", ARG_FILE},                                \
+		{"from", 0, "ADDRESS", "mail: the sender; default: the user, or gantry@ the recipient's domain",       \
+		 ARG_TEXT},                                                                                            \
+		{"no-tls", 0, NULL, "mail: without STARTTLS, for a relay in a trusted network", ARG_NONE},             \
+		{"signing-key-file", 0, "FILE", "webhook: file with the key that signs requests", ARG_FILE},           \
+		{"header-file", 0, "FILE", "webhook: file with a header such as 'Authorization: Bearer TOKEN'",        \
+		 ARG_FILE},                                                                                            \
+		{"ca-file", 0, "FILE", "trust only these certificates (PEM), not those of the host", ARG_FILE},        \
+		{"for", 0, "WHAT", "all (default) or errors", ARG_TEXT},
+
 const struct command commands_notify[] = {
 	{.name = "notify create",
 	 .arguments = "NAME TARGET",
@@ -164,22 +177,21 @@ const struct command commands_notify[] = {
 		    "crashes, and what 'cluster verify' finds.\n\n"
 		    "  clusterctl notify create ops mail:ops@example.com --server smtps://mail.example.com\n"
 		    "  clusterctl notify create chat file:/root/chat.url --for errors",
-	 .options = {{"server", 0, "URL", "mail: smtps://HOST[:PORT], or smtp://HOST[:PORT] for STARTTLS", ARG_TEXT},
-		     {"user", 0, "USER", "mail: the account on the server", ARG_TEXT},
-		     {"password-file", 0, "FILE", "mail: file with its password", ARG_FILE},
-		     {"from", 0, "ADDRESS", "mail: the sender; default: the user, or gantry@ the recipient's domain",
-		      ARG_TEXT},
-		     {"no-tls", 0, NULL, "mail: without STARTTLS, for a relay in a trusted network", ARG_NONE},
-		     {"signing-key-file", 0, "FILE", "webhook: file with the key that signs requests", ARG_FILE},
-		     {"header-file", 0, "FILE", "webhook: file with a header such as 'Authorization: Bearer TOKEN'",
-		      ARG_FILE},
-		     {"ca-file", 0, "FILE", "trust only these certificates (PEM), not those of the host", ARG_FILE},
-		     {"for", 0, "WHAT", "all (default) or errors", ARG_TEXT},
-		     {"change", 0, NULL, "replace the target with this name; its waiting messages stay", ARG_NONE}}},
+	 .options = {TARGET_OPTIONS}},
+	{.name = "notify set",
+	 .arguments = "NAME TARGET",
+	 .min_args = 2,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = cmd_notify_create,
+	 .summary = "Create or replace a notification target; its waiting messages stay",
+	 .details = "The arguments are those of 'notify create'.",
+	 .options = {TARGET_OPTIONS}},
 	{.name = "notify list",
 	 .arguments = "",
 	 .run = cmd_notify_list,
 	 .summary = "List the notification targets, and whether their messages are delivered"},
+	{COMMAND_SHOW("notify show", "NAME", ARG_TEXT, cmd_notify_list, "Show a notification target")},
 	{.name = "notify test",
 	 .arguments = "NAME",
 	 .min_args = 1,

@@ -82,7 +82,7 @@ int cmd_rule_list(struct invocation *inv)
 		};
 		output_table_add_row(t, cells, view_placement_rule_json(r));
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

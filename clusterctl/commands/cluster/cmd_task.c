@@ -47,7 +47,7 @@ int cmd_task_list(struct invocation *inv)
 	static const struct output_column columns[] = {{"Task", true},	 {"Kind", false}, {"Of", false},
 						       {"State", false}, {"From", false}, {"To", false},
 						       {"Began", false}, {"By", false},	  {"Reason", false}};
-	bool running = invocation_option(inv, "running") != NULL;
+	bool running = invocation_has_verb(inv, "list") && invocation_option(inv, "running");
 	Gantry__CtlModel *m = NULL;
 	int rc = cmd_fetch_lists(inv, NEEDS(TASK), &m);
 
@@ -57,7 +57,7 @@ int cmd_task_list(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_tasks; i++)
 		if (!running || m->model->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			add_task_row(inv, t, m, m->model->tasks[i]);
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -97,7 +97,7 @@ static int list_device_mappings(struct invocation *inv, const Gantry__ClusterMod
 
 		output_table_add_row(t, cells, json);
 	}
-	return output_table_print_and_free(t, &inv->err);
+	return cmd_list_or_show(inv, t, NULL);
 }
 
 /* The second column is what 'device create' takes. */
@@ -136,7 +136,7 @@ static int cmd_device_list(struct invocation *inv)
 
 	if (rc < 0)
 		return rc;
-	if (inv->n_args)
+	if (inv->n_args && invocation_has_verb(inv, "list"))
 		rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
 		rc = h ? list_host_devices(inv, m->model, h) : list_device_mappings(inv, m->model);
@@ -159,13 +159,12 @@ static int cmd_device_create(struct invocation *inv)
 	device.name = (char *)inv->args[0];
 	device.match = (char *)inv->args[1];
 	body.device = &device;
-	body.change = invocation_option(inv, "change") != NULL;
+	body.change = invocation_has_verb(inv, "set");
 
 	json_t *json = device_view_mapping_json(m->model, &device);
 	_cleanup_free_ char *hosts = format_device_hosts_cell(m->model, json);
-	_cleanup_free_ char *done =
-		str_printf("device %s is added (%s); domains use it with %s = [ '%s' ]", device.name, hosts,
-			   match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
+	_cleanup_free_ char *done = str_printf("device %s is set (%s); domains use it with %s = [ '%s' ]", device.name,
+					       hosts, match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
 
 	json_decref(json);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -285,6 +284,8 @@ const struct command commands_device[] = {
 	 .kinds = {ARG_HOST},
 	 .run = cmd_device_list,
 	 .summary = "List the cluster's devices, or all PCI and USB devices of a host"},
+	{COMMAND_SHOW("device show", "NAME", ARG_TEXT, cmd_device_list,
+		      "Show a device of the cluster, and the hosts that have it")},
 	{.name = "device create",
 	 .arguments = "NAME MATCH",
 	 .min_args = 2,
@@ -294,8 +295,15 @@ const struct command commands_device[] = {
 	 .summary = "Give a name to devices of the hosts that can replace each other",
 	 .details = "MATCH is pci:VENDOR:PRODUCT, usb:VENDOR:PRODUCT[,serial=TEXT] or mdev:TYPE, as 'clusterctl device "
 		    "list HOST' shows it; ,host=HOST and ,address=ADDRESS narrow it. A domain with pci = [ 'NAME' ] or "
-		    "usbdev = [ 'NAME' ] starts on a host that has a free one. It cannot migrate while it runs.",
-	 .options = {{"change", 0, NULL, "replace the device of this name", ARG_NONE}}},
+		    "usbdev = [ 'NAME' ] starts on a host that has a free one. It cannot migrate while it runs."},
+	{.name = "device set",
+	 .arguments = "NAME MATCH",
+	 .min_args = 2,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = cmd_device_create,
+	 .summary = "Create or replace the name of a device",
+	 .details = "The arguments are those of 'device create'."},
 	{.name = "device delete",
 	 .arguments = "NAME",
 	 .min_args = 1,

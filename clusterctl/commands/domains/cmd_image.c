@@ -152,7 +152,7 @@ int cmd_image_list(struct invocation *inv)
 			add_iso_row(t, m->model, m->model->volumes[i]);
 	for (size_t i = 0; i < m->model->n_images; i++)
 		add_saved_image_row(t, m->model->images[i]);
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

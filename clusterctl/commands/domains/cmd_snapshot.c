@@ -57,7 +57,7 @@ int cmd_snapshot_list(struct invocation *inv)
 	int rc = cmd_fetch_partial_model(inv,
 					 &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(SNAPSHOT),
 							       .domains = inv->args,
-							       .n_domains = inv->n_args,
+							       .n_domains = inv->n_args > 0,
 							       .brief = true},
 					 &m);
 
@@ -82,7 +82,7 @@ int cmd_snapshot_list(struct invocation *inv)
 		};
 		output_table_add_row(t, cells, snapshot_to_json(s, d->spec->name));
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

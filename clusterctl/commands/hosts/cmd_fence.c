@@ -57,7 +57,7 @@ int cmd_fence_list(struct invocation *inv)
 			output_table_add_row(t, cells, json_pack("{s:s, s:n}", "host", h->name, "agent"));
 		}
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, &(struct show_options){.rows_key = "devices"});
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -64,7 +64,7 @@ static int cmd_peer_create(struct invocation *inv)
 	pb_set_string(&body->token, buf_str(&token));
 	pb_set_string(&body->name, inv->args[0]);
 	cmd_split_comma_list(inv->args[1], &body->addresses, &body->n_addresses);
-	body->change = invocation_option(inv, "change") != NULL;
+	body->change = invocation_has_verb(inv, "set");
 	if (rc == 0)
 		rc = task_run(inv, &body->base, done);
 	gantry__cmd_peer_add__free_unpacked(body, NULL);
@@ -104,7 +104,7 @@ static int cmd_peer_list(struct invocation *inv)
 		output_table_add_row(table, cells, pbjson_from_message(&p->base, true));
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return output_table_print_and_free(table, &inv->err);
+	return cmd_list_or_show(inv, table, NULL);
 }
 
 static int cmd_peer_delete(struct invocation *inv)
@@ -154,12 +154,21 @@ const struct command commands_peer[] = {
 	 .summary = "Add a cluster to which domains can be migrated",
 	 .details = "The addresses are those of some of its hosts. 'peer allow' in that cluster prints the token.\n\n"
 		    "  clusterctl peer create south 10.2.0.1,10.2.0.2 --token-file north.token",
-	 .options = {{"token-file", 0, "FILE", "file with the token; - for standard input", ARG_FILE},
-		     {"change", 0, NULL, "replace the addresses and the token", ARG_NONE}}},
+	 .options = {{"token-file", 0, "FILE", "file with the token; - for standard input", ARG_FILE}}},
+	{.name = "peer set",
+	 .arguments = "NAME ADDRESS[,ADDRESS...]",
+	 .min_args = 2,
+	 .max_args = 2,
+	 .kinds = {ARG_TEXT, ARG_TEXT},
+	 .run = cmd_peer_create,
+	 .summary = "Add a cluster, or replace its addresses and its token",
+	 .details = "The arguments are those of 'peer create'.",
+	 .options = {{"token-file", 0, "FILE", "file with the token; - for standard input", ARG_FILE}}},
 	{.name = "peer list",
 	 .arguments = "",
 	 .run = cmd_peer_list,
 	 .summary = "List the clusters with which this one exchanges domains"},
+	{COMMAND_SHOW("peer show", "NAME", ARG_TEXT, cmd_peer_list, "Show another cluster, and what it may use here")},
 	{.name = "peer delete",
 	 .arguments = "NAME",
 	 .min_args = 1,

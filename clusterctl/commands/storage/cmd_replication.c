@@ -44,7 +44,7 @@ static int list_replicas(struct invocation *inv, const Gantry__CtlModel *m, cons
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->replica && (!only || only == m->model->domains[i]))
 			add_replica_table_row(t, m->model->domains[i], (uint64_t)time(NULL) * 1000);
-	return output_table_print_and_free(t, &inv->err);
+	return cmd_list_or_show(inv, t, &(struct show_options){.name = only ? only->spec->name : NULL});
 }
 
 static int read_duration_option(struct invocation *inv, const char *option, uint64_t min, uint32_t *ret_s)

@@ -438,7 +438,7 @@ int cmd_pool_list(struct invocation *inv)
 		};
 		output_table_add_row(t, cells, view_pool_json(m, p, inv->whole));
 	}
-	rc = output_table_print_and_free(t, &inv->err);
+	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -103,7 +103,7 @@ def targets(cluster):
 
 def tried(cluster, *target):
     """Returns whether the test of this target succeeds, and what it prints."""
-    add(cluster, "trial", *target, "--change")
+    cluster.ctl("notify", "set", "trial", *target, host="hostA")
     done = cluster.ctl("notify", "test", "trial", host="hostB", check=False)
     return done.returncode == 0, done.stdout + done.stderr
 

@@ -98,7 +98,7 @@ def test_cluster_apply_manages_device_mappings(cluster):
     cluster.put_file("hostA", "/run/c.yaml", "devices:\n  dongle: usb:0529:0001,host=hostB\n  vgpu: mdev:nvidia-259\n")
     cluster.ctl("cluster", "apply", "/run/c.yaml", "--yes", host="hostA")
     assert {d["name"]: len(d["devices"]) for d in cluster.json("device", "list")} == {"dongle": 1, "vgpu": 0}
-    cluster.ctl("device", "create", "dongle", DONGLE, "--change")
+    cluster.ctl("device", "set", "dongle", DONGLE)
 
 
 def test_domain_migrates_when_its_device_is_detached_and_fails_over_with_it(cluster):

@@ -91,8 +91,8 @@ def introduce(source, destination, *options):
     allowed = ("--pool", "own", "--network", "lan", *options)
     token = destination.ctl("peer", "allow", source.name, *allowed, "--change").stdout
     # Nobody answers at the first address.
-    add = ["clusterctl", "peer", "create", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
-    source.lab.exec(source.only, [*add, "--token-file", "-", "--change"], input=token)
+    add = ["clusterctl", "peer", "set", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
+    source.lab.exec(source.only, [*add, "--token-file", "-"], input=token)
     return token.strip()
 
 

@@ -101,8 +101,31 @@ static void test_all_nouns_use_the_same_verbs(void **state)
 		if (creates && !(has_verb(noun, "delete") && (has_verb(noun, "list") || has_verb(noun, "show"))))
 			fail_msg("'%s' needs 'delete', and 'list' or 'show'", noun);
 		for (size_t k = 0; k < COMMAND_OPTIONS_MAX && c->options[k].name; k++)
-			if (!strcmp(c->options[k].name, "delete"))
-				fail_msg("'%s --delete' should be a verb", c->name);
+			if (!strcmp(c->options[k].name, "delete") || (creates && !strcmp(c->options[k].name, "change")))
+				fail_msg("'%s --%s' should be a verb", c->name, c->options[k].name);
+	}
+}
+
+static void test_each_noun_with_named_objects_has_create_list_show_and_delete(void **state)
+{
+	static const char *const verbs[] = {"create", "list", "show", "delete"};
+	/* There is at most one cluster, HA policy of a domain, and OpenID provider; the others are queries. */
+	static const char unnamed[] = " cluster ha oidc plan whatif ";
+	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. */
+	static const char implicit[] = ",host create,fw create,task create,task delete,";
+
+	for (size_t i = 0; command_by_index(i); i++) {
+		const char *name = command_by_index(i)->name;
+		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(name, " "), name);
+		_cleanup_free_ char *padded = str_printf(" %s ", noun);
+
+		for (size_t k = 0; strchr(name, ' ') && !strstr(unnamed, padded) && k < ARRAY_SIZE(verbs); k++) {
+			_cleanup_free_ char *entry = str_printf(",%s %s,", noun, verbs[k]);
+			bool set_creates = !strcmp(verbs[k], "create") && has_verb(noun, "set");
+
+			if (!has_verb(noun, verbs[k]) && !set_creates && !strstr(implicit, entry))
+				fail_msg("'%s %s' is missing", noun, verbs[k]);
+		}
 	}
 }
 
@@ -547,6 +570,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_all_nouns_use_the_same_verbs),
+		cmocka_unit_test(test_each_noun_with_named_objects_has_create_list_show_and_delete),
 		cmocka_unit_test(test_xl_commands_work_or_suggest_replacement),
 		cmocka_unit_test(test_command_prefixes_resolve_or_report_ambiguity),
 		cmocka_unit_test(test_command_table_has_no_ambiguous_names_or_options),

@@ -54,8 +54,9 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 		return model__refuse(a, STATUS(NO_SUCH), "device '%s': no host '%s'; see 'clusterctl host list'",
 				     c->device->name, match.host);
 	if (was && !c->change)
-		return model__refuse(a, STATUS(EXISTS), "device '%s' exists already (%s); --change replaces it",
-				     was->name, was->match);
+		return model__refuse(a, STATUS(EXISTS),
+				     "device '%s' exists already (%s); 'clusterctl device set' replaces it", was->name,
+				     was->match);
 	if (!was && a->s->n_devices >= LIMIT_DEVICE_NAMES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "device '%s': the cluster has %d devices already, which is the limit",

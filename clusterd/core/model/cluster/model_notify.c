@@ -72,7 +72,8 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 	if (notify_target_check(c->target, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "notification target '%s': %s", c->target->name, err.text);
 	if (was && !c->change)
-		return model__refuse(a, STATUS(EXISTS), "notification target '%s' exists already; --change replaces it",
+		return model__refuse(a, STATUS(EXISTS),
+				     "notification target '%s' exists already; 'clusterctl notify set' replaces it",
 				     was->name);
 	if (!was && a->s->n_notify_targets >= LIMIT_NOTIFY_TARGETS)
 		return model__refuse(a, STATUS(CONSTRAINT),

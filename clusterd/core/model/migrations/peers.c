@@ -93,15 +93,16 @@ int model__refuse_if_in_transit(struct model_apply *a)
 
 /* ---- commands ------------------------------------------------------------------------- */
 
-/* has: the peer has this direction already. */
-static int check_peer_name(struct model_apply *a, const char *name, bool has, bool change)
+/* has: the peer has this direction already. remedy: the command that replaces it. */
+static int check_peer_name(struct model_apply *a, const char *name, bool has, bool change, const char *remedy)
 {
 	if (!model__name_ok(name) || strlen(name) > LIMIT_HOST_NAME_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a peer needs a name of letters, digits and . _ - + : @, at most %d characters",
 				     LIMIT_HOST_NAME_CHARS);
 	if (has && !change)
-		return model__refuse(a, STATUS(EXISTS), "peer '%s' has a token already: --change replaces it", name);
+		return model__refuse(a, STATUS(EXISTS), "peer '%s' has a token already: 'clusterctl %s' replaces it",
+				     name, remedy);
 	if (!model_peer_cluster(a->m, name) && a->s->n_peers >= LIMIT_PEERS)
 		return model__refuse(a, STATUS(CONSTRAINT), "the cluster has %d peers already, which is the limit",
 				     LIMIT_PEERS);
@@ -134,7 +135,7 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 {
 	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_peer_name(a, c->name, peer && peer->n_addresses, c->change))
+	if (check_peer_name(a, c->name, peer && peer->n_addresses, c->change, "peer set"))
 		return (int)a->result->status;
 	if (!c->n_addresses || c->n_addresses > LIMIT_PEER_ADDRESSES)
 		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': give the addresses of 1 to %d of its hosts",
@@ -199,7 +200,8 @@ int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
 {
 	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_peer_name(a, c->name, peer && peer->allowed, c->change) || check_peer_allow_lists(a, c))
+	if (check_peer_name(a, c->name, peer && peer->allowed, c->change, "peer allow --change") ||
+	    check_peer_allow_lists(a, c))
 		return (int)a->result->status;
 	peer = find_or_add_peer_cluster(a, c->name);
 	pb_set_string(&peer->secret_hash, c->secret_hash);

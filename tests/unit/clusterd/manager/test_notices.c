@@ -373,7 +373,7 @@ static void test_notification_targets_are_validated_and_limited(void **state)
 {
 	struct world *w = *state;
 
-	fixture_refused(&w->f, STATUS(EXISTS), "--change",
+	fixture_refused(&w->f, STATUS(EXISTS), "notify set",
 			"{'notify_add': {'target': {'name': 'ops', 'url': 'http://x'}}}");
 	fixture_refused(&w->f, STATUS(BAD_DATA), "a name",
 			"{'notify_add': {'target': {'name': 'a b', 'url': 'http://x'}}}");
