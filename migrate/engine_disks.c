@@ -282,7 +282,7 @@ void engine_disks__poll_mirrors(struct engine *en)
 /* Returns why the job cannot complete, or NULL. */
 static const char *mirror_job_error(const struct engine *en, const struct block_job *job)
 {
-	if (job->error && job->state < BLOCK_JOB_ENDING)
+	if (job->error && !job->finish_refused && job->state < BLOCK_JOB_ENDING)
 		return job->read_failed ? "it cannot be read here"
 					: "the connection is lost, or the pool there is full or has failed";
 	return !job->error && job->state == BLOCK_JOB_CONCLUDED && !en->disks_end ? "the job was cancelled"

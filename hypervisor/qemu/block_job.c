@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/cleanup.h"
 
 static const char *get_json_string(json_t *object, const char *key)
 {
@@ -49,6 +50,13 @@ static void forget_block_job(struct block_jobs *jobs, struct block_job *job)
 	free(job->id);
 	free(job->error);
 	free(job);
+}
+
+/* QEMU does not remember that it has refused to finish a job, so its reports do not clear that error. */
+static void set_block_job_error(struct block_job *job, const char *error)
+{
+	if (error || !job->finish_refused)
+		str_set(&job->error, error);
 }
 
 void block_jobs_attach_qmp(struct block_jobs *jobs, struct qmp *qmp, bool fresh)
@@ -106,7 +114,7 @@ static void on_block_jobs_reply(void *data, int rc, json_t *list, const struct e
 		job->state = parse_block_job_state(info);
 		job->done_bytes = (uint64_t)json_integer_value(json_object_get(info, "offset"));
 		job->total_bytes = (uint64_t)json_integer_value(json_object_get(info, "len"));
-		str_set(&job->error, parse_block_job_error(info));
+		set_block_job_error(job, parse_block_job_error(info));
 	}
 }
 
@@ -127,7 +135,7 @@ void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *dat
 		if (json_field_equals(data, "status", "null"))
 			forget_block_job(jobs, job);
 	} else if (job && strcmp(event, "BLOCK_JOB_COMPLETED") == 0) {
-		str_set(&job->error, get_json_string(data, "error"));
+		set_block_job_error(job, get_json_string(data, "error"));
 	} else if (job && strcmp(event, "BLOCK_JOB_CANCELLED") == 0) {
 		str_set(&job->error, strerror(ECANCELED));
 	} else if (job && strcmp(event, "BLOCK_JOB_ERROR") == 0) {
@@ -157,15 +165,56 @@ void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval
 
 /* ---- commands ---- */
 
+/* The reply may outlive the job's record. */
+struct block_job_command {
+	struct block_jobs *jobs;
+	char id[];
+};
+
+static void on_block_job_command_reply(void *data, int rc, json_t *ret, const struct err *err)
+{
+	_cleanup_free_ struct block_job_command *command = data;
+	struct block_job *job = block_jobs_find(command->jobs, command->id);
+
+	if (rc == 0 || rc == -ECONNRESET)
+		return;
+	if (job && job->finishing) {
+		job->finish_refused = true;
+		str_set(&job->error, err->text);
+	}
+	if (job)
+		job->cancelled = false;
+	/* The record was changed as if the command had succeeded. */
+	command->jobs->loaded = false;
+	query_block_jobs(command->jobs);
+}
+
+static int send_block_job_command(struct block_jobs *jobs, const struct block_job *job, const char *name, json_t *args)
+{
+	size_t id_size = strlen(job->id) + 1;
+	struct block_job_command *command = mem_alloc(sizeof(*command) + id_size);
+	int rc;
+
+	command->jobs = jobs;
+	memcpy(command->id, job->id, id_size);
+	rc = qmp_execute(jobs->qmp, name, args, on_block_job_command_reply, command);
+	if (rc < 0)
+		free(command);
+	return rc;
+}
+
 static int send_block_job_cancel(struct block_jobs *jobs, const struct block_job *job, bool force)
 {
-	return qmp_execute(jobs->qmp, "block-job-cancel", json_pack("{s:s, s:b}", "device", job->id, "force", force),
-			   NULL, NULL);
+	return send_block_job_command(jobs, job, "block-job-cancel",
+				      json_pack("{s:s, s:b}", "device", job->id, "force", force));
 }
 
 int block_job_finish_mirror(struct block_jobs *jobs, struct block_job *job)
 {
-	return send_block_job_cancel(jobs, job, false);
+	int rc = send_block_job_cancel(jobs, job, false);
+
+	job->finishing = rc == 0;
+	return rc;
 }
 
 int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
@@ -181,7 +230,7 @@ int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
 
 int block_job_resume(struct block_jobs *jobs, struct block_job *job)
 {
-	int rc = qmp_execute(jobs->qmp, "job-resume", json_pack("{s:s}", "id", job->id), NULL, NULL);
+	int rc = send_block_job_command(jobs, job, "job-resume", json_pack("{s:s}", "id", job->id));
 
 	if (rc == 0)
 		str_set(&job->error, NULL);
@@ -190,7 +239,7 @@ int block_job_resume(struct block_jobs *jobs, struct block_job *job)
 
 int block_job_dismiss(struct block_jobs *jobs, struct block_job *job)
 {
-	int rc = qmp_execute(jobs->qmp, "job-dismiss", json_pack("{s:s}", "id", job->id), NULL, NULL);
+	int rc = send_block_job_command(jobs, job, "job-dismiss", json_pack("{s:s}", "id", job->id));
 
 	if (rc == 0)
 		forget_block_job(jobs, job);

@@ -20,6 +20,8 @@ struct block_job {
 	enum block_job_state state;
 	char *error;			  /* NULL: none. Before ENDING: an I/O error has paused the job */
 	bool read_failed;		  /* that error is known to be one of the source */
+	bool finishing;			  /* by block_job_finish_mirror() */
+	bool finish_refused;		  /* the error is QEMU's refusal instead */
 	bool cancelled;			  /* by block_job_cancel() */
 	uint64_t done_bytes, total_bytes; /* at the last poll */
 };
@@ -44,7 +46,8 @@ void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval
 /* Returns the job with this ID, or NULL. */
 struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id);
 
-/* These send a command, whose outcome shows in the record. */
+/* These send a command, whose outcome shows in the record. If QEMU refuses to finish a job, that becomes the job's
+ * error. After any other refusal, or a lost session, the record is loaded again, and the owner repeats its call. */
 
 /* Ends a READY mirror of a paused guest. If it concludes without an error, its target is complete and flushed. Fails
  * like qmp_execute(). */

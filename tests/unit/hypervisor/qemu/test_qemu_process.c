@@ -511,6 +511,70 @@ static void test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes
 	dismiss_and_close(&h);
 }
 
+static void conclude_mirror(struct host *h)
+{
+	RUN_UNTIL(h, mirror_of(h)->state == BLOCK_JOB_READY);
+	execute(h, "block-job-cancel", json_pack("{s:s}", "device", "mirror"));
+	RUN_UNTIL(h, mirror_of(h)->state == BLOCK_JOB_CONCLUDED);
+}
+
+static void await_replies(struct host *h)
+{
+	execute(h, "query-status", NULL);
+	RUN_UNTIL(h, block_jobs_load(jobs_of(h)));
+}
+
+static void test_a_refused_finish_fails_the_mirror(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	conclude_mirror(&h);
+	assert_int_equal(block_job_finish_mirror(jobs_of(&h), mirror_of(&h)), 0);
+	await_replies(&h);
+	assert_non_null(mirror_of(&h)->error);
+	assert_non_null(strstr(mirror_of(&h)->error, "block-job-cancel"));
+	dismiss_and_close(&h);
+}
+
+static void test_a_refused_cancel_can_be_repeated(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	conclude_mirror(&h);
+	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	await_replies(&h);
+	assert_false(mirror_of(&h)->cancelled);
+	dismiss_and_close(&h);
+}
+
+static void test_a_refused_resume_keeps_the_error_of_the_job(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
+	assert_int_equal(block_job_resume(jobs_of(&h), mirror_of(&h)), 0);
+	await_replies(&h);
+	assert_non_null(mirror_of(&h)->error);
+	dismiss_and_close(&h);
+}
+
+static void test_a_refused_dismiss_keeps_the_job(void **state)
+{
+	struct host h;
+
+	start_mirror(&h, GOOD_TARGET);
+	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_READY);
+	assert_int_equal(block_job_dismiss(jobs_of(&h), mirror_of(&h)), 0);
+	await_replies(&h);
+	assert_non_null(mirror_of(&h));
+	conclude_mirror(&h);
+	dismiss_and_close(&h);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -526,6 +590,10 @@ int main(void)
 		cmocka_unit_test(test_a_block_job_and_its_result_survive_agent_restarts),
 		cmocka_unit_test(test_a_cancelled_mirror_does_not_count_as_complete),
 		cmocka_unit_test(test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes),
+		cmocka_unit_test(test_a_refused_finish_fails_the_mirror),
+		cmocka_unit_test(test_a_refused_cancel_can_be_repeated),
+		cmocka_unit_test(test_a_refused_resume_keeps_the_error_of_the_job),
+		cmocka_unit_test(test_a_refused_dismiss_keeps_the_job),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
