@@ -24,6 +24,7 @@ struct volume_task {
 	struct agent *agent;
 	Gantry__Volume *volume;
 	bool busy, done;
+	enum job_kind blocker; /* RESIZING: the job that it waits for */
 	uint64_t begun_ms, again_ms;
 	char *domain,
 		*vdev; /* RESIZING: uuid of the domain whose QEMU is told of the new size; NULL: it runs nowhere */
@@ -315,6 +316,17 @@ static void volume_task_on_grown(void *data, int rc, const struct err *err)
 	host_schedule_reconcile(&t->agent->host);
 }
 
+/* A resize conflicts with the same jobs as any other change. */
+static bool volume_resize_waits_for_job(struct volume_task *t, const struct domain *d)
+{
+	enum job_kind blocker = job_find_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE);
+
+	if (blocker != JOB_NONE && blocker != t->blocker)
+		log_info("domain %s: job 'resize' waits for job '%s'", d->name, job_kind_name(blocker));
+	t->blocker = blocker;
+	return blocker != JOB_NONE;
+}
+
 /* Waits for a domain that should run here but whose QEMU does not answer (yet): it may have the volume open. */
 static void volume_task_resize(struct volume_task *t)
 {
@@ -331,9 +343,8 @@ static void volume_task_resize(struct volume_task *t)
 		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_find_disk(t, d->spec) : NULL;
 		if (!disk)
 			continue;
-		/* A resize conflicts with the same jobs as any other change. */
 		awaited = !d->qmp_ready || !domain_qmp(d) || domain_has_inactive_disks(d) ||
-			  job_find_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE) != JOB_NONE;
+			  volume_resize_waits_for_job(t, d);
 		str_set(&t->domain, d->uuid);
 		str_set(&t->vdev, disk->vdev);
 	}

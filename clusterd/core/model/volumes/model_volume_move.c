@@ -190,7 +190,7 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	if (!rc)
 		rc = find_volume_user(a, old, &d) ?: model__refuse_iothread_copy(a, d);
 	if (!rc && d)
-		rc = check_domain_for_volume_move(a, d, old, c->to);
+		rc = check_domain_for_volume_move(a, d, old, c->to) ?: model__volumes_check_idle(a, d->spec);
 	if (!rc && d && *d->host)
 		rc = model__refuse_replicated_move(a, old, c->to);
 	if (!rc)

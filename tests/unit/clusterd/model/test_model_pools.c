@@ -288,9 +288,48 @@ static void test_disk_that_moves_to_ceph_becomes_raw(void **state)
 	fixture_end(&f);
 }
 
+static void test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other(void **state)
+{
+	static const char *const commands[] = {
+		"{'volume_resize': {'pool': 'p0', 'name': 'disk', 'more_bytes': 1048576}}",
+		"{'volume_move': {'pool': 'p1', 'name': 'disk', 'to': 'p2'}}",
+	};
+
+	for (int first = 0; first < 2; first++) {
+		struct fixture f;
+
+		fixture_start(&f);
+		fixture_three_hosts(&f);
+		for (int i = 0; i < 3; i++)
+			fixture_okf(&f,
+				    "{'pool_add': {'pool': {'name': 'p%d', 'type': 'nfs', 'target': "
+				    "'nfs://10.0.0.9/p%d'}}}",
+				    i, i);
+		for (int i = 0; i < 2; i++) {
+			fixture_okf(&f,
+				    "{'volume_create': {'volume': {'pool': 'p%d', 'name': 'disk', 'format': 'raw', "
+				    "'size_bytes': 1048576, 'host': 'hostA'}}}",
+				    i);
+			fixture_okf(&f,
+				    "{'volume_report': {'pool': 'p%d', 'name': 'disk', 'host': 'hostA', 'task_id': "
+				    "%llu, 'ok': true}}",
+				    i, (unsigned long long)f.result->task_id);
+		}
+		fixture_ok(&f,
+			   "{'domain_create': {'spec': {'name': 'web', 'uuid': '00000000-0000-4000-8000-000000000001', "
+			   "'memory_bytes': 1073741824, 'vcpus': 1, 'disks': ["
+			   "{'vdev': 'xvda', 'pool': 'p0', 'volume': 'disk', 'format': 'raw'}, "
+			   "{'vdev': 'xvdb', 'pool': 'p1', 'volume': 'disk', 'format': 'raw'}]}}}");
+		fixture_ok(&f, commands[first]);
+		fixture_refused(&f, STATUS(RETRY), "wait for it", commands[!first]);
+		fixture_end(&f);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other),
 		cmocka_unit_test(test_leases_of_an_undefined_domain_are_void),
 		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
 		cmocka_unit_test(test_pool_forget_removes_permanently_lost_pool),
