@@ -1,6 +1,6 @@
 /* A disk moves to another pool while its guest runs.
  *
- *   LEASE -> LOOK -> OPEN -> COPY -> STOP -> FINISH -> CLOSE -> FIRMWARE -> WHOLE =(the log's commit)=>
+ *   LEASE -> CHECK -> OPEN -> COPY -> STOP -> FINISH -> CLOSE -> FIRMWARE -> WHOLE =(the log's commit)=>
  *       DRIVE -> SWITCH -> FORGET -> RELEASE -> SWITCHED
  *   after a failure before WHOLE: CANCEL -> SHUT -> RETURN -> FAILED; the guest continues with the old volume
  *
@@ -72,6 +72,7 @@ struct domain_mirror {
 	struct qemu_steps steps;
 	size_t step;
 	bool ending;	    /* FINISH, CANCEL: QEMU was told to end the job */
+	bool record_stale;  /* the pause has ended, but the domain's record still has mirrored_task */
 	bool firmware;	    /* the UEFI variables are beside this disk */
 	bool firmware_turn; /* LEASE, RELEASE, RETURN: the disk's lease is done, and theirs is next */
 	uint64_t again_ms, began_ms, copying_ms, stopped_ms;
@@ -340,12 +341,10 @@ static void mirror_acquire_disk_lease(struct domain *d)
 		call, m->firmware_turn
 			      ? storage_leases_add_firmware(d->leases, disk->pool, domain_call_done, call, &err)
 			      : storage_leases_add_disk(d->leases, disk, domain_call_done, call, &err));
-	if (rc == 0)
-		return;
-	if (rc == -EBUSY || d->mirrored_task != 0)
+	if (rc == -EBUSY)
 		mirror_schedule_retry(d);
-	else
-		mirror_fail(d, err.text);
+	else if (rc < 0)
+		mirror_on_lease_acquired(d, rc, &err);
 }
 
 static void mirror_finish_lease_release(struct domain *d)
@@ -470,6 +469,13 @@ static void mirror_on_guest_paused(void *data, int rc, json_t *ret, const struct
 		mirror_fail(d, err->text);
 }
 
+static void mirror_pause_guest(struct domain *d)
+{
+	fault_point("move.ready");
+	d->mirror->stopped_ms = host_now_ms(d->host);
+	domain_job_qmp(d, JOB_VOLUME_MOVE, "stop", NULL, mirror_on_guest_paused);
+}
+
 /* Finishing a job that is ready leaves a flushed copy of this moment, or an error. */
 static void mirror_complete_job(struct domain *d, struct block_jobs *jobs)
 {
@@ -479,14 +485,24 @@ static void mirror_complete_job(struct domain *d, struct block_jobs *jobs)
 	/* A job that a previous agent finished may have ended before this pause, and lacks the writes since. */
 	if (!job || job->error || (!m->ending && job->state != BLOCK_JOB_READY)) {
 		mirror_job_failed(d, job);
-	} else if (!m->ending) {
+	} else if (job->state == BLOCK_JOB_READY && !job->finishing) {
+		fault_point("move.paused");
 		m->ending = block_job_finish_mirror(jobs, job) == 0;
+		fault_point("move.finishing");
 	} else if (job->state != BLOCK_JOB_CONCLUDED) {
 		block_jobs_poll(jobs, host_now_ms(d->host), POLL_MS);
-	} else if (block_job_dismiss(jobs, job) == 0) {
+	} else {
 		mirror_set_phase(d, PHASE_CLOSE);
 		qemu_mirror_close(m->to, &m->steps);
 	}
+}
+
+/* Returns true when the concluded job and its target are gone. A job reappears if QEMU has not dismissed it. */
+static bool mirror_close_target(struct domain *d, struct block_jobs *jobs)
+{
+	struct block_job *job = block_jobs_find(jobs, QEMU_MIRROR_JOB);
+
+	return (!job || block_job_dismiss(jobs, job) == 0) && mirror_run_qmp_steps(d);
 }
 
 static void mirror_on_target_closed(struct domain *d)
@@ -496,6 +512,7 @@ static void mirror_on_target_closed(struct domain *d)
 	fault_point("move.closed");
 	d->mirrored_task = d->mirror->task_id;
 	if (domain_record_write(d, &err) == 0) {
+		fault_point("move.recorded");
 		mirror_set_phase(d, PHASE_WHOLE);
 		return;
 	}
@@ -531,11 +548,24 @@ static void mirror_copy_nvram(struct domain *d)
 
 /* ---- after the decision ---------------------------------------------------------------------------- */
 
+/* A new agent needs the move's record, and both volumes, for as long as the domain's record has mirrored_task. So the
+ * move does not advance until this has succeeded. The guest runs meanwhile. */
+static void mirror_record_outcome(struct domain *d)
+{
+	struct err err;
+	int rc = domain_record_write(d, &err);
+
+	if (rc == 0)
+		mirror_record_remove(d);
+	else if (!d->mirror->record_stale)
+		log_error("domain %s: its volume move waits until its record can be written: %s", d->name, err.text);
+	d->mirror->record_stale = rc < 0;
+}
+
 static void mirror_end_guest_pause(struct domain *d)
 {
 	d->mirrored_task = 0;
-	domain_record_update(d);
-	mirror_record_remove(d);
+	mirror_record_outcome(d);
 	log_notice("domain %s: disk %s is in pool %s; the guest was paused for %" PRIu64 " ms", d->name,
 		   d->mirror->to->vdev, d->spec->disks[mirror_disk_index(d->spec, d->mirror->to->vdev)]->pool,
 		   d->mirror->stopped_ms ? host_now_ms(d->host) - d->mirror->stopped_ms : 0);
@@ -560,6 +590,9 @@ static void mirror_on_drive_queried(void *data, int rc, json_t *ret, const struc
 
 	if (node)
 		mirror_set_phase(d, PHASE_SWITCH);
+	/* A previous agent may have resumed the guest after a switch that it could not record. */
+	if (node && d->mirror->stopped_ms == 0)
+		qemu_steps_add(&d->mirror->steps, QEMU_STEP_DO, "stop", NULL);
 	if (node && mirror_plan_qmp_steps(d, false, !qemu_mirror_is_disk_node(d->mirror->to, node), &why) == 0)
 		return;
 	log_warning("domain %s: disk %s waits for its new volume: %s", d->name, d->mirror->to->vdev,
@@ -629,7 +662,7 @@ static void disk_mirror_cancel(struct domain *d, struct block_jobs *jobs)
 
 	if (job && job->state != BLOCK_JOB_CONCLUDED) {
 		d->mirror->ending = block_job_cancel(jobs, job) == 0;
-	} else if (!job || block_job_dismiss(jobs, job) == 0) {
+	} else {
 		mirror_set_phase(d, PHASE_SHUT);
 		qemu_mirror_close(d->mirror->to, &d->mirror->steps);
 	}
@@ -673,14 +706,13 @@ static void mirror_advance_phase(struct domain *d, const Gantry__DomainGoal *goa
 			mirror_poll_block_job(d, jobs);
 		break;
 	case PHASE_STOP:
-		m->stopped_ms = host_now_ms(d->host);
-		domain_job_qmp(d, JOB_VOLUME_MOVE, "stop", NULL, mirror_on_guest_paused);
+		mirror_pause_guest(d);
 		break;
 	case PHASE_FINISH:
 		mirror_complete_job(d, jobs);
 		break;
 	case PHASE_CLOSE:
-		if (mirror_run_qmp_steps(d))
+		if (mirror_close_target(d, jobs))
 			mirror_set_phase(d, PHASE_FIRMWARE);
 		break;
 	case PHASE_FIRMWARE:
@@ -707,7 +739,7 @@ static void mirror_advance_phase(struct domain *d, const Gantry__DomainGoal *goa
 		disk_mirror_cancel(d, jobs);
 		break;
 	case PHASE_SHUT:
-		if (mirror_run_qmp_steps(d))
+		if (mirror_close_target(d, jobs))
 			mirror_set_phase(d, PHASE_RETURN);
 		break;
 	case PHASE_RETURN:
@@ -791,8 +823,10 @@ static void reconcile_disk_mirror(struct domain *d)
 		mirror_recover_after_restart(d);
 	if (!d->mirror && goal && goal->volume_move && domain_job_may_begin(d, JOB_VOLUME_MOVE, domain_io_error(d)))
 		disk_mirror_begin(d, goal->volume_move);
+	if (d->mirror && d->mirror->record_stale)
+		mirror_record_outcome(d);
 	/* An I/O error of the guest does not hold up a move that has begun. */
-	if (d->mirror && host_now_ms(d->host) >= d->mirror->again_ms &&
+	if (d->mirror && !d->mirror->record_stale && host_now_ms(d->host) >= d->mirror->again_ms &&
 	    domain_life_is_ready_for_job(&d->life, JOB_VOLUME_MOVE, d->qmp_ready && domain_qmp(d), false) &&
 	    block_jobs_load(qemu_process_block_jobs(d->qemu)))
 		mirror_advance_phase(d, goal, qemu_process_block_jobs(d->qemu));

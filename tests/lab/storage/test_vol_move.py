@@ -1,6 +1,7 @@
 """Moves a volume to another pool while a guest checks its disk; after a failure at any step one complete disk
 remains."""
 
+import contextlib
 import time
 
 import pytest
@@ -11,6 +12,16 @@ from labkit.codes import Status, assert_refused
 
 FAULT = "/run/gantry/fault"
 SECOND = "second"
+# QEMU serves one client on each monitor, so this borrows the agent's socket as `qmp`, with pidfd_getfd(2).
+BORROW_QMP = """
+import contextlib, ctypes, os, socket, sys
+agent = os.pidfd_open(int(sys.argv[1]))
+for fd in os.listdir(f"/proc/{sys.argv[1]}/fd"):
+    with contextlib.suppress(OSError, ValueError):
+        borrowed = socket.socket(fileno=ctypes.CDLL(None).syscall(438, agent, int(fd), 0))
+        if str(borrowed.getpeername()).endswith(sys.argv[2]):
+            qmp = borrowed
+"""
 
 
 @pytest.fixture(scope="module")
@@ -73,7 +84,8 @@ def test_volume_moves_while_guest_runs(cluster, guest):
     is_sound(cluster, guest, began)
 
 
-@pytest.mark.parametrize("point", ["move.copy", "move.closed", "move.committed", "move.switched"])
+@pytest.mark.parametrize("point", ["move.copy", "move.finishing", "move.closed", "move.recorded", "move.committed",
+                                   "move.switched"])
 def test_volume_move_survives_agent_crash(cluster, guest, point):
     """Its QEMU goes on, and the next agent finds out how far it was."""
     home, was, began = cluster.domain(guest)["host"], pool_of(cluster, guest), time.monotonic()
@@ -83,6 +95,102 @@ def test_volume_move_survives_agent_crash(cluster, guest, point):
     assert cluster.lab.exec(home, ["test", "-e", FAULT], check=False).returncode != 0, "the agent has not ended"
     assert {t.boot for t in is_sound(cluster, guest, began)} == {boot} and pool_of(cluster, guest) == other(was)
     only_one_is_left(cluster, guest)
+
+
+@contextlib.contextmanager
+def move_held_at(cluster, guest, point):
+    """Starts a move and suspends the agent at the fault point. Yields the host and the task."""
+    home, was = cluster.domain(guest)["host"], pool_of(cluster, guest)
+    cluster.put_file(home, FAULT, f"{point}=pause\n")
+    cluster.ctl("vol", "move", f"{was}/{guest}", other(was), "--no-wait")
+    try:
+        wait_until("it is held", lambda: cluster.lab.exec(home, ["test", "-e", FAULT], check=False).returncode, 60)
+        yield home, max(int(task["id"]) for task in cluster.json("task", "list"))
+    finally:
+        cluster.put_file(home, f"{FAULT}-continue", "")
+
+
+@pytest.fixture
+def guest_stays_intact(cluster, guest):
+    began, boot = time.monotonic(), tick(cluster, guest).boot
+    yield
+    try:
+        assert {t.boot for t in is_sound(cluster, guest, began)} == {boot}
+        only_one_is_left(cluster, guest)
+    finally:
+        cluster.lab.exec(cluster.domain(guest)["host"], ["rm", "-f", f"{FAULT}-continue"])
+
+
+def outcome(cluster, task):
+    def state():
+        return next(t["state"] for t in cluster.json("task", "list") if int(t["id"]) == task)
+
+    wait_until(f"task {task} has ended", lambda: state() != "running", 60)
+    return state()
+
+
+def with_agent_qmp(cluster, host, monitor, statement):
+    pid = cluster.lab.services(host)["gantry-agent"]["pid"]
+    cluster.lab.exec(host, ["/usr/bin/python3", "-c", BORROW_QMP + statement, str(pid), monitor])
+
+
+def test_volume_move_rejects_mirror_that_ended_before_the_pause(cluster, guest, guest_stays_intact):
+    """The last command of a dead agent can take effect that late. The target lacks the writes since."""
+    finish = b'{"execute": "block-job-cancel", "arguments": {"device": "move"}, "id": 0}\n'
+    with move_held_at(cluster, guest, "move.ready") as (home, task):
+        with_agent_qmp(cluster, home, "oob.sock", f"qmp.send({finish})")
+        records = tick(cluster, guest).disk_records
+        wait_until("the guest writes", lambda: tick(cluster, guest).disk_records > records + 50, 60)
+    assert outcome(cluster, task) == "failed"
+
+
+def test_volume_move_survives_qmp_session_loss_during_the_pause(cluster, guest, guest_stays_intact):
+    with move_held_at(cluster, guest, "move.paused") as (home, task):
+        with_agent_qmp(cluster, home, "qmp.sock", "qmp.shutdown(socket.SHUT_RDWR)")
+    assert outcome(cluster, task) == "done"
+
+
+def test_guest_resumes_after_agent_crash_if_aborted_move_cannot_lease_its_target(cluster, guest, guest_stays_intact):
+    directory = cluster.lab.store_path(SECOND if pool_of(cluster, guest) == POOL else "")
+    with move_held_at(cluster, guest, "move.recorded") as (home, task):
+        cluster.ctl("task", "cancel", task, "--no-wait")
+        lease = next((directory / ".gantry" / guest).glob("lease.*"))
+        newer = lease.with_name("lease.999." + lease.name.split(".", 2)[2])
+        newer.write_bytes(lease.read_bytes())
+        cluster.lab.service(home, "kill", "gantry-agent")
+    try:
+        tick(cluster, guest)
+    finally:
+        newer.unlink(missing_ok=True)
+
+
+def test_resize_logs_that_it_waits_for_a_cancelled_volume_move(cluster, guest, guest_stays_intact):
+    with move_held_at(cluster, guest, "move.copy") as (home, task):
+        cluster.ctl("task", "cancel", task, "--no-wait")
+        cluster.ctl("vol", "resize", f"{pool_of(cluster, guest)}/{guest}", "+1M", "--no-wait")
+        resize = max(int(t["id"]) for t in cluster.json("task", "list"))
+    assert outcome(cluster, resize) == "done"
+    log = cluster.lab.exec(home, ["cat", "/var/log/gantry/gantry-agent.log"]).stdout
+    assert log.count("job 'resize' waits for job 'volume move'") == 1
+
+
+@pytest.mark.parametrize("end", ["cancelled", "done"])
+def test_volume_move_survives_agent_crash_after_failed_record_write(cluster, guest, guest_stays_intact, end):
+    """The domain's record still says that the guest waits for the decision, with the old volume."""
+    record = f"/run/gantry/domains/{cluster.domain(guest)['spec']['uuid']}/state.json"
+    with move_held_at(cluster, guest, "move.recorded") as (home, task):
+        cluster.lab.exec(home, ["mount", "--bind", record, record])  # a mount point cannot be replaced
+        if end == "cancelled":
+            cluster.ctl("task", "cancel", task, "--no-wait")
+    is_sound(cluster, guest, time.monotonic())
+    cluster.lab.service(home, "pause", "gantry-agent")
+    cluster.lab.exec(home, ["umount", record])
+    cluster.lab.service(home, "kill", "gantry-agent")
+    wait_until("it is rewritten", lambda: "mirrored_task" not in cluster.lab.exec(home, ["cat", record]).stdout, 30)
+    assert outcome(cluster, task) == end
+    cluster.wait_online(home)
+    cluster.ctl("pause", guest)
+    cluster.ctl("unpause", guest)
 
 
 @pytest.mark.parametrize("point", ["move.closed", "move.committed"])
