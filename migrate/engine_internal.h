@@ -206,6 +206,8 @@ void engine_channels__digest(const struct engine *en, Gantry__MigrationEnd *ret,
 /* Closes everything that this process has of them. The source's QEMU does not notice
  * (docs/internals/decisions/migration-keep-socket.md). */
 void engine_channels__close(struct engine *en);
+/* Closes the socket at which QEMU connects, if there is one. */
+void engine_stream__close_listener(struct engine *en);
 
 /* ---- engine_disks.c ---- */
 /* Finds the disks that migrate with the guest; there are none once the guest runs on the destination. */
@@ -228,7 +230,7 @@ void engine_disks__poll_mirrors(struct engine *en);
  * engine_disks__end_mirrors() began is complete now. */
 bool engine_disks__advance_mirrors(struct engine *en);
 
-/* ---- engine.c: QEMU's ends of the data channels ---- */
+/* ---- engine_stream.c: QEMU's ends of the data channels ---- */
 /* Returns the path of the socket between QEMU and the agent: name and the task's number. -ENAMETOOLONG: it is too long
  * for a socket. */
 int engine_stream__socket_address(const struct engine *en, const char *name, struct sockaddr_un *ret, struct err *err);
@@ -248,7 +250,6 @@ int engine_stream__connect_to_qemu(struct engine *en, struct err *err);
 /* Limits how far the sender may be ahead of the receiver: much, except in post-copy, where the page that the guest
  * waits for would queue behind all of it. */
 void engine_stream__set_buffers(struct engine *en);
-void engine_stream__close_listener(struct engine *en);
 
 /* ---- engine_converge.c: the source's ---- */
 /* The initial migration parameters of QEMU. Owner: caller. */

@@ -5,7 +5,7 @@ dep_migrate_sums = declare_dependency(link_with : lib_migrate_sums, dependencies
 lib_cipher = static_library('cipher', 'cipher.c', c_args : dep_ipsec.found() ? ['-DHAVE_IPSEC_MB'] : [],
   dependencies : [dep_base, dep_openssl, dep_ipsec])
 lib_migrate = static_library('migrate',
-  ['bandwidth_probe.c', 'engine.c', 'engine_flow_control.c', 'engine_converge.c',
+  ['bandwidth_probe.c', 'engine.c', 'engine_stream.c', 'engine_flow_control.c', 'engine_converge.c',
   'engine_destination.c', 'engine_disks.c', 'engine_post_copy.c',
    'engine_source.c', 'image.c', 'data_channel.c', 'qemu_channel.c', 'source_recovery.c', 'compressor.c',
   'fake_destination.c', 'pci_bars.c',
