@@ -115,7 +115,7 @@ def test_each_backup_restores_its_own_disk_state(world):
     assert world.listed() == [FIRST, SECOND]
     assert same(world.restored(FIRST), first)
     assert same(world.restored(SECOND), second)
-    assert "damage" not in world.run("VERIFY")[-1]
+    assert not [step for step in world.run("VERIFY") if "damage" in step]
 
 
 def test_restore_writes_raw_volume_directly(world):
@@ -404,7 +404,7 @@ def test_sync_target_applies_retention_and_outlives_source(world, far):
     backup(THIRD, "daily")
     assert copied() == [FIRST - 1, SECOND, THIRD]
     far.world.run("GC")
-    assert "damage" not in far.world.run("VERIFY")[-1]
+    assert not [step for step in far.world.run("VERIFY") if "damage" in step]
 
 
 def test_repo_sync_skips_backups_of_other_clusters(world, far):

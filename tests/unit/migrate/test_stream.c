@@ -45,12 +45,13 @@ static void test_migration_chunk_round_trips(void **state)
 
 static void test_migration_chunk_detects_every_bit_flip(void **state)
 {
-	uint8_t frame[256];
+	uint8_t frame[256], original[256];
 	struct stream_chunk chunk, good;
 	size_t len = make(frame, 1, false, "the guest's memory");
 	struct err err;
 
-	assert_int_equal(stream_chunk_parse(frame, len, &good, &err), 0);
+	memcpy(original, frame, len);
+	assert_int_equal(stream_chunk_parse(original, len, &good, &err), 0);
 	for (size_t bit = 0; bit < len * 8; bit++) {
 		frame[bit / 8] ^= (uint8_t)(1u << bit % 8);
 		/* A header that still parses says another sequence or channel, which the next layer refuses. */

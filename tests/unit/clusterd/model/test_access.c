@@ -288,6 +288,8 @@ static void test_custom_roles_are_validated_and_enforced(void **state)
 			"{'role_add': {'role': {'name': 'viewer', 'rights': ['view']}}}");
 	fixture_ok(&f, GRANT("starter", ""));
 	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
+	/* Without the right to view, the denial does not reveal the domain. */
+	assert_int_equal(check_access(&f, "{'domain_undefine': {'domain': 'web1'}}", NULL), STATUS(NO_SUCH));
 	fixture_refused(&f, STATUS(CONSTRAINT), "user 'anna' has it", "{'role_delete': {'name': 'starter'}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "no role 'pilot'", GRANT("pilot", ""));
 	fixture_refused(&f, STATUS(NO_SUCH), "no user 'otto'",
