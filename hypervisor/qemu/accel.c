@@ -12,8 +12,8 @@
 #include "lib/base/paths.h"
 #include "lib/base/subprocess.h"
 
-#define ACCEL_VERSION_TIMEOUT_MS 10000
-#define ACCEL_GUEST_TIMEOUT_MS 8000 /* a guest on hardware needs well under a second */
+#define ACCEL_VERSION_TIMEOUT_MS 60000 /* loading QEMU is slow on a busy host */
+#define ACCEL_GUEST_TIMEOUT_MS 8000    /* a guest on hardware needs well under a second */
 #define ACCEL_CACHE PATH_RUN "/accel"
 #define ACCEL_CACHE_BYTES_MAX 512
 #define ACCEL_DISK PATH_RUN "/accel-probe.img"

@@ -141,7 +141,8 @@ static void report_host_info(struct findings *f)
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
 	    h->huge_1g_bytes == reported->huge_1g_bytes && h->cpus == reported->cpus &&
-	    model_str_equal(h->qemu_version, reported->qemu_version) && model_str_equal(h->accel, reported->accel) &&
+	    (!*reported->qemu_version || model_str_equal(h->qemu_version, reported->qemu_version)) &&
+	    (!*reported->accel || model_str_equal(h->accel, reported->accel)) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
 	    model_str_equal(h->default_bridge, reported->default_bridge) && !has_host_info_changed(h, reported) &&
 	    h->level == local_feature_level(f) && model_str_equal(h->boot, reported->boot) &&

@@ -494,8 +494,11 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	h->huge_2m_bytes = c->host->huge_2m_bytes;
 	h->huge_1g_bytes = c->host->huge_1g_bytes;
 	h->cpus = c->host->cpus;
-	pb_set_string(&h->qemu_version, c->host->qemu_version);
-	pb_set_string(&h->accel, c->host->accel);
+	/* A restarted agent reports neither until it has probed QEMU. */
+	if (*c->host->qemu_version)
+		pb_set_string(&h->qemu_version, c->host->qemu_version);
+	if (*c->host->accel)
+		pb_set_string(&h->accel, c->host->accel);
 	pb_set_string(&h->agent_version, c->host->agent_version);
 	pb_set_string(&h->default_bridge, c->host->default_bridge);
 	pb_set_string(&h->watchdog, c->host->watchdog);

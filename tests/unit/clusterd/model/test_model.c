@@ -518,6 +518,27 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	assert_int_equal(events_of(f, "pool-has-space"), 1);
 }
 
+static void test_host_keeps_accelerator_while_restarted_agent_probes_qemu(void **state)
+{
+	Gantry__AgentReport report = GANTRY__AGENT_REPORT__INIT;
+	Gantry__Command **commands = NULL;
+	struct fixture *f = *state;
+	size_t n;
+
+	fixture_three_hosts(f);
+	fixture_ok(f,
+		   "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 8589934592, 'agent_connected': true}}}");
+	report.host = pb_clone(model_host(&f->m, "hostB"));
+	assert_string_equal(report.host->accel, "tcg");
+	assert_string_equal(report.host->qemu_version, "7.2");
+	pb_set_string(&report.host->accel, "");
+	pb_set_string(&report.host->qemu_version, "");
+	model_commands_for_report(&f->m, "hostB", &report, &commands, &n);
+	assert_int_equal(n, 0);
+	free(commands);
+	gantry__host__free_unpacked(report.host, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -538,6 +559,7 @@ int main(void)
 		T(test_event_and_request_histories_are_bounded),
 		T(test_secrets_stay_out_of_event_log),
 		T(test_pool_full_event_is_emitted_once),
+		T(test_host_keeps_accelerator_while_restarted_agent_probes_qemu),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
