@@ -225,19 +225,21 @@ int ova_file_digest(const char *path, const struct ova_part *part, const EVP_MD 
 	return rc;
 }
 
-/* "SHA256(web-disk1.vmdk)= 3a7b..." */
+/* "SHA256(web-disk1.vmdk)= 3a7b...", or from VirtualBox "SHA1 (web-disk1.vmdk) = 3a7b..." */
 static int check_ova_manifest_line(struct ova_package *p, char *line, void (*before)(void *data, const char *name),
 				   void *data, struct err *err)
 {
-	char *open = strchr(line, '('), *close = open ? strstr(open, ")=") : NULL, sum[OVA_DIGEST_CHARS] = "";
+	char *open = strchr(line, '('), *close = open ? strrchr(open, ')') : NULL, sum[OVA_DIGEST_CHARS] = "";
+	const char *equals = close ? close + 1 + strspn(close + 1, " ") : NULL;
 	const struct ova_part *part;
 
-	if (!close)
+	if (!close || *equals != '=')
 		return line[strspn(line, " \t\r")] == '\0'
 			       ? 0
 			       : BAD("%s: the manifest has no checksum in '%.80s'", p->path, line);
 	*open = *close = '\0';
-	const char *want = close + 2 + strspn(close + 2, " ");
+	line[strcspn(line, " ")] = '\0';
+	const char *want = equals + 1 + strspn(equals + 1, " ");
 	const EVP_MD *kind = EVP_get_digestbyname(line);
 	if (!kind)
 		return BAD("%s: the manifest has checksums of an unknown type, '%.20s'", p->path, line);

@@ -13,6 +13,7 @@
 
 #include "clusterctl/import/import_machine.h"
 #include "clusterctl/import/xva_disks.h"
+#include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
@@ -291,6 +292,29 @@ static void test_ova_tar_variants_are_read(void **state)
 	check_package("plain.ova", "a.vmdk");
 	check_package("long-names.ova", name);
 	check_package("pax.ova", name);
+}
+
+static int verify_with_manifest(const char *manifest)
+{
+	_cleanup_free_ char *ovf = str_printf("%s/vm (1).ovf", directory), *mf = str_printf("%s/vm (1).mf", directory);
+	struct ova_package p;
+	struct err err = {0};
+
+	assert_int_equal(atomic_file_write(ovf, "<Envelope/>", 11, 0600, &err), 0);
+	assert_int_equal(atomic_file_write(mf, manifest, strlen(manifest), 0600, &err), 0);
+	assert_int_equal(ova_open(ovf, &p, &err), 0);
+	int rc = ova_verify_checksums(&p, NULL, NULL, &err);
+	ova_close(&p);
+	return rc;
+}
+
+static void test_virtualbox_manifest_is_verified(void **state)
+{
+	assert_int_equal(verify_with_manifest("SHA1(vm (1).ovf)= 227d19ce9e9056a97b35670463c1bb31891f4ffe\n"), 0);
+	assert_int_equal(verify_with_manifest("SHA1 (vm (1).ovf) = 227d19ce9e9056a97b35670463c1bb31891f4ffe\r\n"), 0);
+	assert_int_equal(verify_with_manifest("SHA1 (vm (1).ovf) = 0000000000000000000000000000000000000000\n"),
+			 -EINVAL);
+	assert_int_equal(verify_with_manifest("SHA1 (vm (1).ovf)\n"), -EINVAL);
 }
 
 /* What becomes of the sample cut off at len, or with one byte changed. */
@@ -692,6 +716,7 @@ int main(void)
 		cmocka_unit_test(test_invalid_xva_metadata_is_rejected),
 		cmocka_unit_test(test_xva_disk_is_assembled_from_chunks),
 		cmocka_unit_test(test_ova_tar_variants_are_read),
+		cmocka_unit_test(test_virtualbox_manifest_is_verified),
 		cmocka_unit_test(test_corrupt_ova_and_xva_archives_are_rejected),
 		cmocka_unit_test(test_tar_long_name_applies_only_to_next_entry),
 		cmocka_unit_test(test_ovf_disk_symlink_is_rejected),
