@@ -20,10 +20,10 @@
 	F(memory_used_mib)                                                                                             \
 	F(cpu_ms)                                                                                                      \
 	F(received_bytes) F(sent_bytes) F(read_bytes) F(written_bytes) F(reads) F(writes) F(read_us) F(write_us)
-#define NAMED(sql_column_int) #sql_column_int ", "
-#define PLACEHOLDER(sql_column_int) "?, "
-#define ADDED(sql_column_int) #sql_column_int " = " #sql_column_int " + excluded." #sql_column_int ", "
-#define TAKEN(sql_column_int) "excluded." #sql_column_int ", "
+#define NAMED(column) #column ", "
+#define PLACEHOLDER(column) "?, "
+#define ADDED(column) #column " = " #column " + excluded." #column ", "
+#define TAKEN(column) "excluded." #column ", "
 #define SUMS "measured_ms, " MIDDLE_SUMS(NAMED) "cpu_peak"
 #define INSERT                                                                                                         \
 	"INSERT INTO usage(step, time, object, " SUMS                                                                  \

@@ -64,7 +64,7 @@ static void print_migration_prediction(const Gantry__MigrationPrediction *p)
 
 static int print_migration_check_results(struct invocation *inv, const Gantry__CtlMigrateChecked *c)
 {
-	static const struct output_column columns[] = {{"Check", false}, {"Result", false}, {"Result", false}};
+	static const struct output_column columns[] = {{"Check", false}, {"Result", false}, {"Details", false}};
 	struct output_table *t;
 	int rc;
 

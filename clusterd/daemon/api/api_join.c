@@ -296,7 +296,7 @@ static void admit_host(struct api_request *r)
 {
 	struct api *api = r->api;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdHostAdmit admit_host = GANTRY__CMD_HOST_ADMIT__INIT;
+	Gantry__CmdHostAdmit admit = GANTRY__CMD_HOST_ADMIT__INIT;
 	Gantry__Host host = GANTRY__HOST__INIT;
 
 	host.node_id = model_next_node_id(api->ops.model(api->data));
@@ -304,9 +304,9 @@ static void admit_host(struct api_request *r)
 	host.address = r->address;
 	host.worker = r->worker;
 	host.state = GANTRY__HOST_STATE__HOST_STATE_JOINING;
-	admit_host.host = &host;
+	admit.host = &host;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
-	command.host_admit = &admit_host;
+	command.host_admit = &admit;
 	api__propose(r, &command);
 }
 

@@ -419,7 +419,7 @@ static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t byt
 	return 0;
 }
 
-/* Returns whether the domain is stopped and not about to start. */
+/* Changes a domain that is on no host: only its definition, so no task is needed. */
 static int is_stopped_for_change(struct model_apply *a, Gantry__Domain *d, const struct wanted *w)
 {
 	apply_changed_spec(a, d, w->spec);
