@@ -482,6 +482,8 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "volume '%s/%s': no file to export it to, of a format that is one of %s", c->pool,
 				     c->name, IMAGE_FILE_FORMATS);
+	if (v->move_task)
+		return model__volume_check_unused(a, v);
 	if (volume_check_no_writer(a, v, "exported") || check_volume_export_host(a, v, c->host))
 		return (int)a->result->status;
 	v->state = VOL(EXPORTING);
