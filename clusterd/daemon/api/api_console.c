@@ -36,6 +36,8 @@ static void send_console_closed(struct api_console *c, const char *reason)
 
 static void detach_console_client(struct api_console *c)
 {
+	if (c->client && !c->client->closing)
+		rpc_conn_pause_reading(c->client->conn, false);
 	if (c->client)
 		c->client->console = NULL;
 	c->client = NULL;
@@ -142,8 +144,6 @@ static void on_console_agent_close(struct rpc_conn *conn, int rc, const struct e
 				rc < 0 ? err->text : "it closed the connection");
 	else if (!c->closing)
 		send_console_closed(c, rc < 0 ? err->text : "the agent closed the console");
-	if (c->client && !c->client->closing)
-		rpc_conn_pause_reading(c->client->conn, false);
 	detach_console_client(c);
 	gantry__console_open__free_unpacked(c->request, NULL);
 	buf_free(&c->early);

@@ -270,6 +270,37 @@ static void test_console_is_relayed_to_agent(void **state)
 	UNTIL(!w.agent_conn);
 }
 
+static void test_client_is_served_after_congested_console_closes(void **state)
+{
+	static char input[LIMIT_CONSOLE_QUEUE_BYTES * 3 / 2];
+	Gantry__ConsoleOpen open = GANTRY__CONSOLE_OPEN__INIT;
+	Gantry__AgentMessage out = GANTRY__AGENT_MESSAGE__INIT;
+	Gantry__ConsoleClose end = GANTRY__CONSOLE_CLOSE__INIT;
+	struct client c;
+
+	add_domain("web", "aaaaaaaa-0000-0000-0000-000000000001", "hostA");
+	assert_int_equal(
+		rpc_listen_unix(&w.loop, w.path[P_AGENT], 1u << FRAME_AGENT, agent_accept, NULL, &w.agent, NULL), 0);
+	open_unix(&c);
+	open.domain = (char *)"web";
+	REQUEST(&c, 5, CONSOLE_OPEN, console_open, &open);
+	next_reply(&c);
+	rpc_conn_pause_reading(w.agent_conn, true);
+	memset(input, 'x', sizeof(input) - 1);
+	type(&c, input);
+	UNTIL(rpc_conn_queued_bytes(c.conn) == 0);
+	/* clusterd reads the rest from the socket, and pauses the client. */
+	for (int i = 0; i < 100; i++)
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	out.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_CLOSE;
+	out.console_close = &end;
+	rpc_send_message(w.agent_conn, FRAME_AGENT, &out.base);
+	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
+	note(&c, 6, "after the console");
+	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	drop_client(&c);
+}
+
 static void test_console_open_fails_without_running_domain_or_agent(void **state)
 {
 	Gantry__ConsoleOpen open = GANTRY__CONSOLE_OPEN__INIT;
@@ -300,6 +331,7 @@ int main(void)
 		T(test_join_is_unavailable_without_ca_key),
 		T(test_join_tokens_are_stored_hashed),
 		T(test_console_is_relayed_to_agent),
+		T(test_client_is_served_after_congested_console_closes),
 		T(test_console_open_fails_without_running_domain_or_agent),
 	};
 
