@@ -171,7 +171,7 @@ int bridge_address_set(const char *name, const char *address, const char *mac, s
 		rc = link_set_netlink_error(err, rc, name, "find it, for its address");
 	else if (address && nl_addr_parse(address, AF_INET, &local) < 0)
 		rc = err_set(err, EINVAL, "'%s' is not a valid address for '%s'", address, name);
-	if (rc == 0 && address)
+	if (rc == 0)
 		rc = set_bridge_mac(sock, bridge, mac, err);
 	if (rc == 0 && !remove_other_bridge_ips(sock, rtnl_link_get_ifindex(bridge), local) && address) {
 		struct rtnl_addr *wanted = rtnl_addr_alloc();

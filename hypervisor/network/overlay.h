@@ -15,8 +15,8 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
  * the netlink errors of link_set_netlink_error(). */
 int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peers, size_t n, size_t known,
 		      struct err *err);
-/* Sets the IP address of a bridge. address: "10.5.0.1/24"; NULL: the bridge should have none. Its MAC address is then
- * `mac`, which the guests know from the previous gateway. -EINVAL: the address is invalid. Also fails with the netlink
+/* Sets the IP address of a bridge. address: "10.5.0.1/24"; NULL: the bridge should have none. Its MAC address becomes
+ * `mac` in both cases. -EINVAL: the address is invalid. Also fails with the netlink
  * errors of link_set_netlink_error(). */
 int bridge_address_set(const char *bridge, const char *address, const char *mac, struct err *err);
 /* Deletes only an interface that was created here: another one, or none, is success. Fails with the netlink errors of

@@ -24,6 +24,7 @@
 #include "hypervisor/network/net_driver.h"
 #include "hypervisor/network/arp_probe.h"
 #include "hypervisor/network/l2_probe.h"
+#include "hypervisor/network/overlay.h"
 
 static int enter_namespace(void **state)
 {
@@ -232,6 +233,20 @@ static void test_taps_do_not_change_the_address_of_the_bridge(void **state)
 	}
 }
 
+static void test_former_gateway_gives_up_gateway_mac(void **state)
+{
+	unsigned char mac[6];
+	struct err err = {0};
+
+	assert_int_equal(bridge_ensure("gwbr0", NULL, &err), 0);
+	assert_int_equal(bridge_address_set("gwbr0", "10.5.0.1/24", "0a:00:00:00:00:05", &err), 0);
+	address_of("gwbr0", mac);
+	assert_memory_equal(mac, "\x0a\x00\x00\x00\x00\x05", 6);
+	assert_int_equal(bridge_address_set("gwbr0", NULL, "0e:01:02:03:00:05", &err), 0);
+	address_of("gwbr0", mac);
+	assert_memory_equal(mac, "\x0e\x01\x02\x03\x00\x05", 6);
+}
+
 static void test_only_taps_are_listed_and_deleted(void **state)
 {
 	struct err err = {0};
@@ -371,6 +386,7 @@ int main(void)
 		cmocka_unit_test(test_uplink_belongs_to_only_one_bridge),
 		cmocka_unit_test(test_bridge_without_uplink_is_detected),
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),
+		cmocka_unit_test(test_former_gateway_gives_up_gateway_mac),
 		cmocka_unit_test(test_only_taps_are_listed_and_deleted),
 		cmocka_unit_test(test_tap_names_are_stable_and_short),
 		cmocka_unit_test(test_probe_crosses_connected_bridges),
