@@ -70,7 +70,7 @@ json_t *engine_converge__begin(struct engine *en)
 	uint64_t rate = effective_migration_bandwidth(en);
 
 	begin_convergence(en);
-	return json_pack("{s:I, s:I, s:I, s:i, s:i, s:i}", "multifd-channels",
+	return json_pack("{s:i, s:I, s:I, s:I, s:i, s:i}", "multifd-channels",
 			 en->way == WAY_MULTIFD ? (int)en->n_channels - 1 : 2, "max-bandwidth", (json_int_t)rate,
 			 "max-postcopy-bandwidth", (json_int_t)rate, "downtime-limit", (json_int_t)en->limit_ms,
 			 "cpu-throttle-initial", THROTTLE_NONE, "max-cpu-throttle", THROTTLE_NONE);
