@@ -124,20 +124,20 @@ const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uin
 
 char *view_bridge_no_uplink_warning(const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
 {
-	const Gantry__HostProblem *problem = NULL;
-	bool wanted = false;
+	bool wanted = false, reported = false;
 
 	for (size_t i = 0; i < spec->n_nics; i++)
 		wanted = wanted || spec->nics[i]->bridge[0] == '\0';
 	for (size_t i = 0; wanted && i < m->model->n_hosts; i++) {
-		problem = view_find_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone");
-		if (!problem && m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
+		if (view_find_host_problem(m, m->model->hosts[i]->node_id, "bridge-alone"))
+			reported = true;
+		else if (m->model->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			return NULL;
 	}
-	return !problem ? NULL
-			: str_printf("domain %s will have no network connection: no host has a bridge with an uplink; "
-				     "see 'clusterctl cluster verify'",
-				     spec->name);
+	return !reported ? NULL
+			 : str_printf("domain %s will have no network connection: no host has a bridge with an uplink; "
+				      "see 'clusterctl cluster verify'",
+				      spec->name);
 }
 
 Gantry__MigrationProgress *view_find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task)

@@ -14,6 +14,7 @@
 #include "lib/view/cluster_verify.h"
 #include "lib/view/host_view.h"
 #include "lib/view/plan_view.h"
+#include "lib/view/view_find.h"
 #include "clusterctl/commands/cluster/ha_policy.h"
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
@@ -490,6 +491,25 @@ static void test_verify_includes_host_self_check_findings(void **state)
 	expect(w, "warning quorum-device host hostB: it does not have the quorum device's vote\n");
 }
 
+static void test_offline_host_does_not_hide_missing_uplink_warning(void **state)
+{
+	struct world *w = *state;
+	Gantry__DomainSpec *spec = w->m->model->domains[0]->spec;
+	Gantry__Nic *nic = PB_NEW(Gantry__Nic, gantry__nic__init);
+
+	PB_APPEND(spec, nics, nic);
+	for (size_t i = 0; i < 2; i++) {
+		Gantry__HostProblem *problem = PB_NEW(Gantry__HostProblem, gantry__host_problem__init);
+
+		pb_set_string(&problem->kind, "bridge-alone");
+		PB_APPEND(w->m->soft[i], problems, problem);
+	}
+	assert_null(view_bridge_no_uplink_warning(w->m, spec));
+	w->m->model->hosts[2]->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
+	_cleanup_free_ char *warning = view_bridge_no_uplink_warning(w->m, spec);
+	assert_non_null(warning);
+}
+
 static void test_verify_warns_of_nearly_full_pool(void **state)
 {
 	struct world *w = *state;
@@ -706,6 +726,7 @@ int main(void)
 		T(test_verify_warns_of_nearly_full_pool),
 		T(test_verify_warns_of_nearfull_ceph_but_not_of_size_mismatch),
 		T(test_verify_includes_host_self_check_findings),
+		T(test_offline_host_does_not_hide_missing_uplink_warning),
 		T(test_verify_reports_failed_waiting_and_paused_domains),
 		T(test_verify_reports_quorum_loss_and_inconsistent_state),
 		T(test_verify_reports_fence_limit_that_blocks_all_fencing),
