@@ -99,7 +99,8 @@ static bool is_local_rbd_client(struct ceph *c, const struct client *client)
 
 	if (c->lib->rados_getaddrs(c->cluster, &text) < 0)
 		return false;
-	set_rbd_client_address(&self, text + (*text == '['));
+	/* Skips the bracket of a list ("[v2:...,v1:...]"), but not that of an IPv6 address ("[2001:db8::5]:0/1"). */
+	set_rbd_client_address(&self, text + (*text == '[' && text[strlen(text) - 1] == ']'));
 	c->lib->rados_buffer_free(text);
 	len = ip_text_length(self.address);
 	return len == ip_text_length(client->address) && strncmp(self.address, client->address, len) == 0;

@@ -98,6 +98,7 @@ unit_tests = {
   'storage/replica/test_replica': [dep_replica_pair],
   'storage/test_ceph': [dep_storage],
   'storage/test_ceph_capacity': [dep_storage, dep_jansson],
+  'storage/test_ceph_clients': [dep_storage, dep_jansson],
   'storage/test_device_files': [dep_storage],
   'storage/test_image_sandbox': [dep_storage],
   'storage/test_lease': [dep_storage],
