@@ -356,9 +356,9 @@ static int copy_backup_between_repos(struct sync_run *c, struct item *it, struct
 	Gantry__Backup *b;
 	int rc = repo_read_manifest(c->from, it->domain_uuid, it->time_ms, &b, err);
 
+	c->stored = 0;
 	if (rc)
 		return rc == -ENOENT ? 0 : rc; /* deleted meanwhile */
-	c->stored = 0;
 	rc = copy_disks_between_repos(c, it, b, err);
 	b->stored_bytes = c->stored;
 	b->locked_until_ms = repo_locked_until(c->into);

@@ -6,6 +6,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import socket
 import struct
 import subprocess
@@ -426,6 +427,29 @@ def test_repo_sync_continues_past_corrupt_backup(world, far):
     world.backup(THIRD)  # stores the damaged chunk again
     assert far.sync()["copied"] == ["2"]
     assert same(far.world.restored(SECOND), world.copy("now"))
+
+
+def test_repo_sync_counts_no_bytes_for_backup_deleted_meanwhile(world, far):
+    world.backup(FIRST)
+    world.backup(SECOND)
+    process = BackupProcess(
+        world.build,
+        "SYNC",
+        repository=world.repository,
+        into=far.world.repository,
+        run="sync",
+        bandwidth_bytes_per_s=4 * MIB,
+    )
+    while "done_bytes" not in process.step():
+        pass
+    process.process.send_signal(signal.SIGSTOP)
+    try:
+        world.run("DELETE", backup={"domain_uuid": DOMAIN, "time_ms": FIRST})
+    finally:
+        process.process.send_signal(signal.SIGCONT)
+    last = process.wait()[-1]
+    assert far.world.listed() == [SECOND]
+    assert last["stored_bytes"] == far.world.run("LIST")[0]["backup"][0]["stored_bytes"]
 
 
 def test_interrupted_repo_sync_resumes(world, far):
