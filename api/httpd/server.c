@@ -409,7 +409,8 @@ static int write_websocket_chunk(struct http_session *s)
 	s->sent += len;
 	if (websocket_queued_bytes(s) == 0) {
 		s->out.len = s->sent = 0;
-		display_relay_pause(s->relay, false);
+		if (s->relay)
+			display_relay_pause(s->relay, false);
 	}
 	if (websocket_queued_bytes(s) > 0 || s->ended)
 		lws_callback_on_writable(s->wsi);
