@@ -171,6 +171,30 @@ static char *expected_volume_file(const Gantry__Volume *v)
 	return str_printf("%s.%s", v->name, pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format));
 }
 
+enum replica_file { REPLICA_NONE, REPLICA_OPTIONAL, REPLICA_REQUIRED };
+
+/* Returns whether the host has a replica of the volume. It is optional while it is created or awaits its deletion. */
+static enum replica_file expected_replica_file(const Gantry__ClusterModel *s, const Gantry__Volume *v, const char *host)
+{
+	if (v->replica && strcmp(v->replica->host, host) == 0)
+		return v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW ? REPLICA_OPTIONAL
+											 : REPLICA_REQUIRED;
+	for (size_t i = 0; i < s->n_domains; i++) {
+		const Gantry__AsyncReplica *r = s->domains[i]->replica;
+
+		for (size_t k = 0; r && strcmp(r->host, host) == 0 && k < r->n_volumes; k++)
+			if (strcmp(r->volumes[k]->pool, v->pool) == 0 && strcmp(r->volumes[k]->name, v->name) == 0)
+				return r->volumes[k]->made ? REPLICA_REQUIRED : REPLICA_OPTIONAL;
+	}
+	for (size_t i = 0; i < s->n_former_replicas; i++) {
+		const Gantry__FormerReplica *r = s->former_replicas[i];
+
+		if (strcmp(r->host, host) == 0 && strcmp(r->pool, v->pool) == 0 && strcmp(r->volume, v->name) == 0)
+			return REPLICA_OPTIONAL;
+	}
+	return REPLICA_NONE;
+}
+
 static void check_pool_volume_files(const Gantry__ClusterModel *s, const Gantry__Pool *p,
 				    const struct pool_reply *replies, struct findings *f)
 {
@@ -179,12 +203,18 @@ static void check_pool_volume_files(const Gantry__ClusterModel *s, const Gantry_
 		_cleanup_free_ char *file = expected_volume_file(v);
 
 		if (strcmp(v->pool, p->name) != 0 || v->state != VOL(READY) ||
-		    (!p->shared && strcmp(v->host, replies->host) != 0) || pool_has_file(replies->report->facts, file))
+		    pool_has_file(replies->report->facts, file))
 			continue;
-		add(f, ERROR, "volume-lost", str_printf("volume %s/%s", p->name, v->name),
-		    str_printf("restore %s from a backup, or run 'clusterctl vol delete %s/%s'", file, p->name,
-			       v->name),
-		    "%s does not find %s in the pool", replies->host, file);
+		if (p->shared || strcmp(v->host, replies->host) == 0)
+			add(f, ERROR, "volume-lost", str_printf("volume %s/%s", p->name, v->name),
+			    str_printf("restore %s from a backup, or run 'clusterctl vol delete %s/%s'", file, p->name,
+				       v->name),
+			    "%s does not find %s in the pool", replies->host, file);
+		else if (expected_replica_file(s, v, replies->host) == REPLICA_REQUIRED)
+			add(f, ERROR, "replica-lost", str_printf("volume %s/%s", p->name, v->name),
+			    str_printf("check the pool's disk on %s; if the file is gone, create a new replica",
+				       replies->host),
+			    "%s does not find its replica %s in the pool", replies->host, file);
 	}
 }
 
@@ -199,10 +229,12 @@ static const Gantry__Volume *find_volume_of_file(const Gantry__ClusterModel *s, 
 		const Gantry__Volume *v = s->volumes[i];
 		_cleanup_free_ char *file = expected_volume_file(v);
 
-		if (strcmp(v->pool, p->name) == 0 && (p->shared || strcmp(v->host, host) == 0) &&
-		    strlen(file) == len - half && strncmp(file, name, len - half) == 0 &&
-		    (!half || v->state == VOL(CREATING)))
-			return v;
+		if (strcmp(v->pool, p->name) != 0 || strlen(file) != len - half || strncmp(file, name, len - half) != 0)
+			continue;
+		if (p->shared || strcmp(v->host, host) == 0)
+			return !half || v->state == VOL(CREATING) ? v : NULL;
+		enum replica_file replica = expected_replica_file(s, v, host);
+		return replica == REPLICA_OPTIONAL || (replica == REPLICA_REQUIRED && !half) ? v : NULL;
 	}
 	return NULL;
 }

@@ -68,7 +68,7 @@ int cmd_pool_check(struct invocation *inv)
 	int rc = cmd_pool_client(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
+		rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
 	pool = view_find_pool(m, inv->args[0]);

@@ -226,6 +226,41 @@ static void test_pool_check_reports_missing_volume(void **state)
 	expect(w, "stray-volume pool san; stray-volume pool san; ");
 }
 
+static void test_pool_check_knows_replicas(void **state)
+{
+	struct world *w = *state;
+	Gantry__VolumeReplica *secondary = PB_NEW(Gantry__VolumeReplica, gantry__volume_replica__init);
+	Gantry__ReplicatedVolume *async = PB_NEW(Gantry__ReplicatedVolume, gantry__replicated_volume__init);
+	Gantry__FormerReplica *former = PB_NEW(Gantry__FormerReplica, gantry__former_replica__init);
+	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
+
+	w->pool->shared = false;
+	w->s->volumes[0]->replica = secondary;
+	pb_set_string(&secondary->host, "hostB");
+	expect(w, "stray-volume pool san; ");
+	pb_set_string(&former->pool, "san");
+	pb_set_string(&former->volume, "web1");
+	pb_set_string(&former->host, "hostC");
+	PB_APPEND(w->s, former_replicas, former);
+	expect(w, "");
+	PB_REMOVE(w->s, former_replicas, 0);
+	d->replica = PB_NEW(Gantry__AsyncReplica, gantry__async_replica__init);
+	pb_set_string(&d->replica->host, "hostC");
+	pb_set_string(&async->pool, "san");
+	pb_set_string(&async->name, "web1");
+	PB_APPEND(d->replica, volumes, async);
+	PB_APPEND(w->s, domains, d);
+	expect(w, "");
+
+	/* A replica is missed only after its host has created it. */
+	for (size_t i = 1; i < N; i++)
+		pb_strings_set(&w->reports[i]->facts->names, &w->reports[i]->facts->n_names, NULL, 0);
+	expect(w, "");
+	secondary->state = GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
+	async->made = true;
+	expect(w, "replica-lost volume san/web1; replica-lost volume san/web1; ");
+}
+
 static void test_pool_check_reports_mount_options_unsafe_for_leases(void **state)
 {
 	struct world *w = *state;
@@ -249,6 +284,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_pool_check_does_not_call_files_of_other_cluster_orphans, set_up,
 						tear_down),
 		cmocka_unit_test_setup_teardown(test_pool_check_reports_missing_volume, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_pool_check_knows_replicas, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_pool_check_reports_mount_options_unsafe_for_leases, set_up,
 						tear_down),
 	};
