@@ -135,13 +135,17 @@ static int verify_all_backups(struct invocation *inv, size_t *damaged)
 	const char *only = invocation_option(inv, "repo");
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, 0, &m);
+	int rc;
 
 	request.verb = VERB(VERIFY);
+	if (only) {
+		request.repository = (char *)only;
+		return repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
+	}
+	rc = cmd_fetch_lists(inv, 0, &m);
 	for (size_t i = 0; rc == 0 && i < m->model->n_repositories; i++) {
 		request.repository = m->model->repositories[i]->name;
-		if (!only || strcmp(only, request.repository) == 0)
-			rc = repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
+		rc = repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

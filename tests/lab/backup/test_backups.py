@@ -52,6 +52,11 @@ def test_cluster_export_omits_repository_key_and_apply_keeps_it(cluster):
     cluster.ctl("objective", "delete", "shop")
 
 
+def test_verify_refuses_unknown_repository(cluster):
+    refused = cluster.ctl("backup", "verify", "--repo", "typo", check=False)
+    assert refused.returncode != 0 and "no repository 'typo'" in refused.stderr, refused
+
+
 def test_running_guest_is_backed_up_and_restored(cluster):
     made = json.loads(cluster.ctl("backup", "create", "shop", "-o", "json", timeout=300).stdout)["task"]
     assert (made["state"], made["repository"]) == ("done", "nas"), made
