@@ -107,7 +107,7 @@ static unsigned count_domains_to_fence(const struct agent *a)
 
 	for (const struct domain *d = a->host.domains; d; d = d->next) {
 		const struct reconcile_input in = {
-			.goal = d->life.goal, .fenced = true, .guarded = a->selffence.strict};
+			.goal = d->life.goal, .actual = d->life.actual, .fenced = true, .guarded = a->selffence.strict};
 		n += d->qemu && reconcile_is_domain_fenced(&in);
 	}
 	return n;

@@ -207,6 +207,7 @@ def test_watchdog_is_fed_with_a_quorum_only(box):
         assert time.monotonic() - since > 18, "with a watchdog the countdown goes on without a clusterd"
         plain.wait_domain(uuid_of(1), "running")
         assert "self-fence" in plain.wait_domain(uuid_of(2), "crashed")["reason"]
+        assert "are ended now (1)" in box.log(), "the domain that is left running was counted"
         time.sleep(1)
         n = len(fed.times)
         time.sleep(2.5)
