@@ -24,17 +24,17 @@ struct model_needs {
 /* Reads the cluster's state; `needs` selects the parts. A large state arrives in several answers, each from its own
  * moment (ModelKind in proto/ctl.proto). Fails like ctl_call(). Owner of *ret: caller
  * (gantry__ctl_model__free_unpacked). */
-int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);
+int cmd_fetch_cluster_state_subset(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret);
 /* Reads the hosts, the domain of this name (NULL: all domains), and its saved image. Fails like ctl_call(). Owner of
  * *ret: caller. */
-int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
-/* Like cmd_fetch_domain_model(), with the domain's passwords, to export it or to connect to its display. Fails like
+int cmd_fetch_domain_state(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
+/* Like cmd_fetch_domain_state(), with the domain's passwords, to export it or to connect to its display. Fails like
  * ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
+int cmd_fetch_domain_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret);
 /* Reads only these complete lists. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
+int cmd_fetch_objects(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret);
 /* Reads everything except events. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_model(struct invocation *inv, Gantry__CtlModel **ret);
+int cmd_fetch_cluster_state(struct invocation *inv, Gantry__CtlModel **ret);
 /* Queries the state once; -ECONNREFUSED and similar errors while clusterd is not running. Owner of *ret: caller. */
 int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, struct err *err);
 /* Predicts for each online host what would happen if it failed now: ret[i] belongs to m->model->hosts[i], NULL for
@@ -42,7 +42,7 @@ int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, stru
 int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret);
 void cmd_free_failover_plans(Gantry__CtlPlan **plans, size_t n);
 /* Returns "HA is DISARMED until ...", or NULL if it is armed. Owner: caller. */
-char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m);
+char *cmd_format_ha_disarmed_notice(const Gantry__ClusterModel *m);
 /* Calls each() for the events after *after_id, which it updates, and with go_on also for new ones. Ends when each()
  * returns false, at the last event, at deadline_ms (of clock_monotonic_ms(); 0: none; -ETIMEDOUT), or with -EINTR.
  * Reconnects if clusterd restarts. -EPIPE: stdout cannot be written. Also fails like ctl_connect() or ctl_receive(). */
@@ -55,37 +55,38 @@ struct show_options {
 };
 /* Prints the table for `NOUN list`, or one of its objects for `NOUN show`, so both verbs have the same fields and need
  * the same right. Frees the table. options may be NULL. -ENOENT: there is no such object. Also fails like
- * output_object(). */
+ * output_print_object(). */
 int cmd_list_or_show(struct invocation *inv, struct output_table *t, const struct show_options *options);
 /* Splits POOL/NAME; -EINVAL. Owner of both: caller. */
-int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name);
+int cmd_split_pool_and_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name);
 /* Returns the state as xl's six letters. Owner: caller. */
-char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d);
+char *cmd_format_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Returns why a domain that should run does not, or NULL. Owner: caller. */
 char *cmd_why_domain_not_running(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the domain named by the first argument; -ENOENT with a message. */
 int cmd_find_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain **ret);
 /* Reads the domain named by the first argument, with its secrets, as it will be at its next start. -ENOENT: there is no
  * such domain. Also fails like ctl_call(). Owner of *ret: caller. */
-int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret);
+int cmd_fetch_next_boot_spec(struct invocation *inv, Gantry__DomainSpec **ret);
 /* Changes the domain from `seen` to `wanted`; properties that a file cannot express stay unchanged. Takes fields out of
  * `wanted`. *ret_text: the changes as text, or NULL if there are none; owner: caller. Fails like
  * xlcfg_parse_existing_domain() or ctl_propose_command(). */
-int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
-		     char **ret_text);
+int cmd_submit_edited_domain_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
+				  char **ret_text);
 /* Applies n "k=v" settings of xl.cfg to spec; everything else stays unchanged. -EINVAL: a setting is invalid; -EIO:
  * there are no random numbers for MAC addresses. */
-int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n);
+int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings,
+				size_t n);
 /* Connects the VNC viewer on this socket to the domain's display until the viewer disconnects or the domain ends.
  * -ENOENT: the domain is not running; -EPROTO: the VNC session has failed; -EIO: there are no random numbers. */
 int cmd_serve_vnc_viewer(struct invocation *inv, int viewer);
 /* Returns the first disk name (xvdb) that the domain does not use, or NULL. Owner: caller. */
 char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec);
 /* Prints view_bridge_no_uplink_warning() to stderr. */
-void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlModel *m,
-				const Gantry__DomainSpec *spec);
+void cmd_warn_if_bridge_lacks_uplink(const struct invocation *inv, const Gantry__CtlModel *m,
+				     const Gantry__DomainSpec *spec);
 /* Warns about bridges of the domain that this host lacks, because the agent would create them without an uplink. */
-void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec);
+void cmd_warn_of_missing_bridges(struct invocation *inv, const Gantry__DomainSpec *spec);
 /* Splits a list such as "web1,@tier=db" and appends its elements. */
 void cmd_split_comma_list(const char *text, char ***ret, size_t *ret_n);
 /* Finds the host named by the first argument; -ENOENT with a message. */
@@ -100,7 +101,7 @@ int cmd_parse_new_volume(struct invocation *inv, const char *format, char **ret_
 			 Gantry__Volume *ret);
 /* Opens a disk image, a block device or "-" (stdin) for reading. -EINVAL: it is a terminal or another kind of file;
  * otherwise the errno of open(2) or the errors of file_target_copy(). Owner of *ret: caller. */
-int cmd_open_image(struct invocation *inv, const char *path, int *ret);
+int cmd_open_disk_image_file(struct invocation *inv, const char *path, int *ret);
 /* Creates the volume (pool, name and format are set) from the image in fd and waits until it is done. format: the
  * image's format as qemu-img names it; NULL: detect it. -EINVAL: the format is invalid, or --host or --no-wait is
  * given. Also fails like task_run(). */
@@ -111,7 +112,7 @@ struct file_target;
 int cmd_volume_to_file(struct invocation *inv, const char *pool, const char *name, const struct file_target *t,
 		       const char *path, Gantry__ImageFile *file);
 /* Deletes a volume that was created for something that failed. Prints a message if the volume remains. */
-void cmd_volume_drop(struct invocation *inv, const char *pool, const char *name);
+void cmd_delete_leftover_volume(struct invocation *inv, const char *pool, const char *name);
 /* Parses a size such as "20G" for the volume named by the first argument. -EINVAL: it is malformed, or too small for a
  * disk. */
 int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *ret);
@@ -120,34 +121,35 @@ int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *re
 int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check);
 /* Lets the host that answers open a repository of backups, or create it if the place is empty, and takes over its id.
  * Fails like repository_send_request(). */
-int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r);
+int cmd_open_or_init_repository(struct invocation *inv, Gantry__Repository *r);
 /* Reads a password. how: "ask" on the terminal, with `what` in the prompt, or "file:/PATH". Owner of *ret: caller.
  * data: unused. -ENOTTY: there is no terminal; -ECANCELED: the password is empty. Also fails like cmd_read_file(). */
-int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err);
+int cmd_prompt_or_read_password(void *data, const char *what, const char *how, char **ret, struct err *err);
 struct findings;
-/* Prints each finding with its remedy, or that there are none. Fails like output_object(). */
-int cmd_print_findings(struct invocation *inv, const struct findings *found);
-void cmd_write_findings(FILE *out, const struct findings *found);
+/* Prints each finding with its remedy, or that there are none. Fails like output_print_object(). */
+int cmd_print_health_report(struct invocation *inv, const struct findings *found);
+void cmd_write_health_issues(FILE *out, const struct findings *found);
 struct host_setup;
 /* Prints to stderr what would prevent this host from joining the host at inv->args[0] with this token (NULL: from
  * creating a cluster). Returns -EINVAL with STATUS_NEEDS_FORCE if there is more than warnings, unless forced. Also
  * fails like host_peer_run_prejoin_check(). */
 int cmd_check_host_setup(struct invocation *inv, const struct host_setup *s, const char *token);
-/* Like invocation_client(), with a longer timeout for queries that access storage. Fails like ctl_client_new(). */
-int cmd_pool_client(struct invocation *inv, struct ctl_client **ret);
+/* Like invocation_get_ctl_client(), with a longer timeout for queries that access storage. Fails like ctl_client_new().
+ */
+int cmd_client_with_pool_timeout(struct invocation *inv, struct ctl_client **ret);
 /* Returns whether a name is a file: "-", or a name with '/' or '.' of an existing file. Other names are domains. */
-bool cmd_is_file(const char *name);
+bool cmd_argument_is_file(const char *name);
 /* Reads a file of at most max bytes; "-" is stdin. -EFBIG: it is larger; otherwise the errno of open(2) or read(2). */
 int cmd_read_file(const char *path, size_t max, struct buf *out, struct err *err);
 
 /* Carries out `migrate --dry-run`: prints obstacles and the predicted duration. Returns 113 if the migration would be
- * refused or aborted. Fails like ctl_call() or output_object(). */
-int migrate_check_run(struct invocation *inv, const char *domain, const char *host,
-		      const Gantry__MigrationOptions *options);
+ * refused or aborted. Fails like ctl_call() or output_print_object(). */
+int migrate_precheck_and_print(struct invocation *inv, const char *domain, const char *host,
+			       const Gantry__MigrationOptions *options);
 /* Gets the result of the check as a CtlMigrateChecked; predict: also predict duration and downtime, which takes a few
  * seconds. options may be NULL. Fails like ctl_call(). Owner of *ret: caller. */
-int migrate_check_query(struct invocation *inv, const char *domain, const char *host,
-			const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
+int migrate_request_precheck(struct invocation *inv, const char *domain, const char *host,
+			     const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret);
 
 /* Carries out `export --format ova` for a stopped domain. -EINVAL: --to is missing, or an OVA cannot have its disks;
  * -EBUSY: it runs. Also fails like file_target_open(), cmd_volume_to_file() or ova_write(). */
@@ -156,19 +158,19 @@ int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d);
 int cmd_console_attach(struct invocation *inv);
 /* Carries out `migrate --cold`: a stopped domain starts on this host next time (host "": on any host). Ignores the
  * options. Fails like task_run(). */
-int migrate_cold_run(struct invocation *inv, const char *domain, const char *host,
-		     const Gantry__MigrationOptions *options);
+int migrate_stopped_domain(struct invocation *inv, const char *domain, const char *host,
+			   const Gantry__MigrationOptions *options);
 /* Sends a query to the cluster's planner. Fails like ctl_call(). Owner of *ret: caller. */
-int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret);
+int cmd_query_placement_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret);
 /* Carries out `restore --backup`. -EIO: the repository does not return the backup. Also fails like backup_find_one(),
- * backup_restore_plan() or task_run(). */
-int restore_backup_run(struct invocation *inv, const char *what);
+ * backup_restore_build_command() or task_run(). */
+int restore_domain_from_backup(struct invocation *inv, const char *what);
 
 /* The commands. Each returns 0, a positive exit status after it has printed its result (a check that has found
  * problems, a task that continues), or a negative errno with inv->err. Only the exit status that err_exit_status()
  * derives matters to the caller. The common errors are -EINVAL: an invalid argument; -ENOENT: no such object; -EEXIST:
  * the name is in use; -EPERM: a confirmation or root is required; and the errors of ctl_call(), task_run() and
- * output_object().
+ * output_print_object().
  * */
 int cmd_cluster_check_host(struct invocation *inv);
 int cmd_cluster_make_bridge(struct invocation *inv);
@@ -273,7 +275,7 @@ int cmd_task_watch(struct invocation *inv);
 int cmd_task_cancel(struct invocation *inv);
 int cmd_rename(struct invocation *inv);
 int cmd_edit(struct invocation *inv);
-int cmd_set_data(struct invocation *inv);
+int cmd_xenstore_set_data(struct invocation *inv);
 int cmd_autostart(struct invocation *inv);
 int cmd_protect(struct invocation *inv);
 int cmd_notes(struct invocation *inv);
@@ -291,7 +293,7 @@ int cmd_vnc(struct invocation *inv);
 int cmd_metrics(struct invocation *inv);
 int cmd_host_drain(struct invocation *inv);
 int cmd_host_return(struct invocation *inv);
-int cmd_cluster_roll(struct invocation *inv);
+int cmd_rolling_maintenance(struct invocation *inv);
 int cmd_rule_create(struct invocation *inv);
 int cmd_rule_list(struct invocation *inv);
 int cmd_rule_check(struct invocation *inv);
@@ -299,7 +301,7 @@ int cmd_plan_start(struct invocation *inv);
 int cmd_plan_drain(struct invocation *inv);
 int cmd_plan_balance(struct invocation *inv);
 int cmd_rule_delete(struct invocation *inv);
-int cmd_label(struct invocation *inv);
+int cmd_rule_label(struct invocation *inv);
 int cmd_host_label(struct invocation *inv);
 int cmd_user_create(struct invocation *inv);
 int cmd_user_passwd(struct invocation *inv);
@@ -315,7 +317,7 @@ int cmd_oidc_delete(struct invocation *inv);
 int cmd_role_create(struct invocation *inv);
 int cmd_role_list(struct invocation *inv);
 int cmd_role_delete(struct invocation *inv);
-int cmd_grant(struct invocation *inv); /* and revoke */
+int cmd_grant_or_revoke(struct invocation *inv); /* and revoke */
 int cmd_token_create(struct invocation *inv);
 int cmd_token_list(struct invocation *inv);
 int cmd_token_delete(struct invocation *inv);

@@ -34,7 +34,7 @@ int cmd_query_cluster_status(struct ctl_client *c, Gantry__CtlStatus **ret, stru
 	return 0;
 }
 
-static int split_at_separator(const char *text, char mark, char **ret_left, char **ret_right)
+static int split_string_at_separator(const char *text, char mark, char **ret_left, char **ret_right)
 {
 	const char *at = strchr(text, mark);
 
@@ -45,9 +45,9 @@ static int split_at_separator(const char *text, char mark, char **ret_left, char
 	return 0;
 }
 
-int cmd_split_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
+int cmd_split_pool_and_volume(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
 {
-	if (strchr(text, '/') != strrchr(text, '/') || split_at_separator(text, '/', ret_pool, ret_name) < 0)
+	if (strchr(text, '/') != strrchr(text, '/') || split_string_at_separator(text, '/', ret_pool, ret_name) < 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "invalid volume '%.60s': use POOL/NAME, such as vms/web1", text);
 	return 0;
@@ -64,12 +64,13 @@ void cmd_split_comma_list(const char *text, char ***ret, size_t *ret_n)
 
 int cmd_split_key_value(struct invocation *inv, const char *text, char **ret_key, char **ret_value)
 {
-	if (split_at_separator(text, '=', ret_key, ret_value) < 0)
+	if (split_string_at_separator(text, '=', ret_key, ret_value) < 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "'%.60s' is not of the form key=value", text);
 	return 0;
 }
 
-void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlModel *m, const Gantry__DomainSpec *spec)
+void cmd_warn_if_bridge_lacks_uplink(const struct invocation *inv, const Gantry__CtlModel *m,
+				     const Gantry__DomainSpec *spec)
 {
 	_cleanup_free_ char *warning = inv->quiet ? NULL : view_bridge_no_uplink_warning(m, spec);
 
@@ -77,19 +78,19 @@ void cmd_warn_of_default_bridge(const struct invocation *inv, const Gantry__CtlM
 		fprintf(stderr, "clusterctl: warning: %s\n", warning);
 }
 
-static bool is_cluster_network(struct invocation *inv, const char *name)
+static bool is_defined_virtual_network(struct invocation *inv, const char *name)
 {
 	Gantry__CtlModel *m = NULL;
 	bool found;
 
-	if (cmd_fetch_lists(inv, NEEDS(SETTINGS), &m) < 0)
+	if (cmd_fetch_objects(inv, NEEDS(SETTINGS), &m) < 0)
 		return false;
 	found = view_find_network(m, name) != NULL;
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return found;
 }
 
-void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
+void cmd_warn_of_missing_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
 {
 	struct hostconf conf = {0};
 
@@ -98,7 +99,7 @@ void cmd_warn_of_bridges(struct invocation *inv, const Gantry__DomainSpec *spec)
 	for (size_t i = 0; i < spec->n_nics; i++) {
 		const char *bridge = spec->nics[i]->bridge;
 		if (bridge[0] != '\0' && strcmp(bridge, conf.bridge) != 0 && if_nametoindex(bridge) == 0 &&
-		    !is_cluster_network(inv, bridge))
+		    !is_defined_virtual_network(inv, bridge))
 			fprintf(stderr,
 				"clusterctl: warning: host %s has no bridge '%s', and the cluster has no such network: "
 				"the host creates the bridge without an uplink; NICs without an explicit "
@@ -142,10 +143,10 @@ int cmd_list_or_show(struct invocation *inv, struct output_table *t, const struc
 	else if (inv->format == OUTPUT_NAME)
 		puts(name);
 	else if (options && options->rows_key)
-		rc = output_object(inv->format, json_pack("{s:s, s:O}", "name", name, options->rows_key, items),
-				   &inv->err);
+		rc = output_print_object(inv->format, json_pack("{s:s, s:O}", "name", name, options->rows_key, items),
+					 &inv->err);
 	else
-		rc = output_object(inv->format, json_incref(json_array_get(items, 0)), &inv->err);
+		rc = output_print_object(inv->format, json_incref(json_array_get(items, 0)), &inv->err);
 	json_decref(items);
 	output_table_free(t);
 	return rc;
@@ -162,7 +163,7 @@ char *cmd_format_time(uint64_t ms)
 	return str_dup(text);
 }
 
-bool cmd_is_file(const char *name)
+bool cmd_argument_is_file(const char *name)
 {
 	struct stat st;
 
@@ -223,7 +224,7 @@ static int prompt_password(const char *what, struct buf *text, struct err *err)
 	return 0;
 }
 
-int cmd_get_password(void *data, const char *what, const char *how, char **ret, struct err *err)
+int cmd_prompt_or_read_password(void *data, const char *what, const char *how, char **ret, struct err *err)
 {
 	struct buf text = {0};
 	int rc = strcmp(how, CLUSTER_FILE_PROMPT) == 0

@@ -11,7 +11,7 @@
 #include "proto/model.pb-c.h"
 
 /* Finds the n-th word of a command's name; returns its length, or 0 if there is none. */
-static size_t command_name_token(const struct command *command, size_t n, const char **ret)
+static size_t nth_token_of_cli_command(const struct command *command, size_t n, const char **ret)
 {
 	const char *p = command->name;
 
@@ -25,10 +25,10 @@ static size_t command_name_token(const struct command *command, size_t n, const 
 
 enum match { MATCH_NO, MATCH_PREFIX, MATCH_EXACT };
 
-static enum match match_command_token(const struct command *command, size_t n, const char *token)
+static enum match match_cli_command_token(const struct command *command, size_t n, const char *token)
 {
 	const char *have;
-	size_t len = command_name_token(command, n, &have), want = strlen(token);
+	size_t len = nth_token_of_cli_command(command, n, &have), want = strlen(token);
 
 	if (len < want || want == 0 || strncmp(have, token, want) != 0)
 		return MATCH_NO;
@@ -37,28 +37,28 @@ static enum match match_command_token(const struct command *command, size_t n, c
 
 /* Finds the one command whose word n matches, among those that share the first n words of `like` (NULL: among all).
  * Lists candidates if there are several or none. */
-static const struct command *find_command_by_token(const struct command *like, size_t n, const char *token,
-						   struct buf *candidates)
+static const struct command *find_cli_command_by_token(const struct command *like, size_t n, const char *token,
+						       struct buf *candidates)
 {
 	const struct command *found = NULL, *last = NULL;
 	bool several = false;
 	const char *have, *first_have;
 
-	for (size_t i = 0; command_by_index(i); i++) {
-		const struct command *c = command_by_index(i);
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const struct command *c = command_table_get_nth(i);
 		if (like) {
-			size_t len = command_name_token(like, 0, &first_have);
-			if (command_name_token(c, 0, &have) != len || strncmp(have, first_have, len) != 0)
+			size_t len = nth_token_of_cli_command(like, 0, &first_have);
+			if (nth_token_of_cli_command(c, 0, &have) != len || strncmp(have, first_have, len) != 0)
 				continue;
 		}
-		enum match match = match_command_token(c, n, token);
+		enum match match = match_cli_command_token(c, n, token);
 		if (match == MATCH_EXACT)
 			return c;
-		size_t len = command_name_token(c, n, &have);
+		size_t len = nth_token_of_cli_command(c, n, &have);
 		if (len == 0 || (match == MATCH_NO && !like))
 			continue;
-		bool same =
-			last && command_name_token(last, n, &first_have) == len && strncmp(have, first_have, len) == 0;
+		bool same = last && nth_token_of_cli_command(last, n, &first_have) == len &&
+			    strncmp(have, first_have, len) == 0;
 		if (!same)
 			buf_printf(candidates, "%s%.*s", candidates->len ? ", " : "", (int)len, have);
 		if (match == MATCH_PREFIX) {
@@ -77,7 +77,7 @@ static const char *resolve_command_alias(const char *token)
 }
 
 /* Returns the verb that other tools' "add" or "remove" stands for, or NULL. */
-static const char *standard_command_verb(const char *verb)
+static const char *canonical_cli_verb(const char *verb)
 {
 	return strcmp(verb, "add") == 0 ? "create" : strcmp(verb, "remove") == 0 ? "delete" : NULL;
 }
@@ -87,23 +87,24 @@ static int find_xl_command(const char *token, const struct command **ret, struct
 {
 	const char *here = xl_command_equivalent(token), *hint = xl_command_hint(token);
 
-	for (size_t i = 0; here && command_by_index(i); i++)
-		if (strcmp(command_by_index(i)->name, here) == 0) {
-			*ret = command_by_index(i);
+	for (size_t i = 0; here && command_table_get_nth(i); i++)
+		if (strcmp(command_table_get_nth(i)->name, here) == 0) {
+			*ret = command_table_get_nth(i);
 			return 0;
 		}
-	for (size_t i = 0; !hint && command_by_index(i); i++)
-		if (str_is_typo_of(token, command_by_index(i)->name))
+	for (size_t i = 0; !hint && command_table_get_nth(i); i++)
+		if (str_is_typo_of(token, command_table_get_nth(i)->name))
 			return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'; did you mean '%s'?",
-					      token, command_by_index(i)->name);
+					      token, command_table_get_nth(i)->name);
 	return err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.40s'%s%s", token,
 			      hint ? ": " : "; see 'clusterctl help'", hint ? hint : "");
 }
 
-int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err)
+int command_find_by_argv(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used,
+			 struct err *err)
 {
 	struct buf candidates = {0};
-	const struct command *first = find_command_by_token(NULL, 0, resolve_command_alias(tokens[0]), &candidates),
+	const struct command *first = find_cli_command_by_token(NULL, 0, resolve_command_alias(tokens[0]), &candidates),
 			     *second;
 	const char *second_name;
 	int rc = 0;
@@ -117,17 +118,17 @@ int command_find(const char *const *tokens, size_t n, const struct command **ret
 		return rc;
 	}
 	buf_free(&candidates);
-	if (command_name_token(first, 1, &second_name) == 0) {
+	if (nth_token_of_cli_command(first, 1, &second_name) == 0) {
 		*ret = first;
 		*ret_used = 1;
 		return 0;
 	}
 	const char *group;
-	int group_len = (int)command_name_token(first, 0, &group);
-	second = find_command_by_token(first, 1, n > 1 ? tokens[1] : "", &candidates);
-	if (!second && n > 1 && standard_command_verb(tokens[1])) {
+	int group_len = (int)nth_token_of_cli_command(first, 0, &group);
+	second = find_cli_command_by_token(first, 1, n > 1 ? tokens[1] : "", &candidates);
+	if (!second && n > 1 && canonical_cli_verb(tokens[1])) {
 		buf_free(&candidates);
-		second = find_command_by_token(first, 1, standard_command_verb(tokens[1]), &candidates);
+		second = find_cli_command_by_token(first, 1, canonical_cli_verb(tokens[1]), &candidates);
 	}
 	if (!second && n > 1)
 		rc = err_set_status(err, EINVAL, STATUS(USAGE), "unknown command '%.*s %.40s'; use one of: %s",
@@ -159,8 +160,8 @@ static int parse_progress_option(const char *value, enum progress_form *ret, str
 			      value);
 }
 
-static int set_global_option(struct invocation *inv, const struct command_option *option, const char *value,
-			     struct err *err)
+static int set_global_cli_option(struct invocation *inv, const struct command_option *option, const char *value,
+				 struct err *err)
 {
 	uint64_t number;
 	int rc = 0;
@@ -246,7 +247,7 @@ static int parse_cli_single_option(struct parse *p, const char *arg)
 		p->inv->values[own - command->options] = value ? value : "";
 		return 0;
 	}
-	return set_global_option(p->inv, option, value, p->err);
+	return set_global_cli_option(p->inv, option, value, p->err);
 }
 
 /* Parses argv[at], which is an option or several letters, all of which except the last are flags: -pc. */
@@ -313,7 +314,7 @@ static int parse_cli_command(struct parse *p)
 	}
 	if (rc < 0 || n == 0)
 		return rc;
-	rc = command_find(tokens, n, &p->inv->command, &used, p->err);
+	rc = command_find_by_argv(tokens, n, &p->inv->command, &used, p->err);
 	p->at += rc < 0 ? 0 : (int)used;
 	return rc == 0 && p->dry_run ? apply_xl_dry_run_flag(p) : rc;
 }
@@ -369,7 +370,7 @@ void command_help_print(struct buf *text)
 	struct buf joined = {0}, wrapped = {0};
 	size_t width = output_terminal_width();
 
-	text_unwrap(&joined, buf_str(text));
+	text_unwrap_paragraphs(&joined, buf_str(text));
 	/* Longer lines are hard to read; a pager gets a width that fits everywhere. */
 	text_wrap(&wrapped, buf_str(&joined), width == 0 || width > HELP_WIDTH_MAX ? HELP_WIDTH_MAX : width);
 	fputs(buf_str(&wrapped), stdout);
@@ -378,26 +379,26 @@ void command_help_print(struct buf *text)
 	buf_free(text);
 }
 
-void command_help_all(struct buf *out)
+void command_help_overview(struct buf *out)
 {
 	buf_printf(out, "clusterctl manages a cluster of hosts that run virtual machines (domains).\n\nUsage: "
 			"clusterctl [OPTIONS] COMMAND [ARGUMENTS] [OPTIONS]\n\nCommands:\n");
-	for (size_t i = 0; command_by_index(i); i++)
-		buf_printf(out, "  %-16s  %s\n", command_by_index(i)->name, command_by_index(i)->summary);
+	for (size_t i = 0; command_table_get_nth(i); i++)
+		buf_printf(out, "  %-16s  %s\n", command_table_get_nth(i)->name, command_table_get_nth(i)->summary);
 	buf_printf(out, "\nCommands can be abbreviated if they stay unique: 'clusterctl mig web1 hostB'.\n\nOptions of "
 			"every command:\n");
 	append_options_help(out, command_globals, SIZE_MAX);
 	buf_printf(out, "\nFor details of a command: clusterctl help COMMAND. Manual: man clusterctl.\n");
 }
 
-void command_help_one(const struct command *command, struct buf *out)
+void command_help_for_subcommand(const struct command *command, struct buf *out)
 {
 	buf_printf(out, "Usage: clusterctl %s%s%s%s\n\n%s.\n", command->name, command->arguments[0] ? " " : "",
 		   command->arguments, command->options[0].name ? " [OPTIONS]" : "", command->summary);
 	if (command->details)
 		buf_printf(out, "\n%s\n", command->details);
 	if (command->kinds[0] == ARG_SETTING) {
-		_cleanup_free_ char *settings = settings_help();
+		_cleanup_free_ char *settings = settings_help_for_all_keys();
 		buf_printf(out, "\n%s", settings);
 	}
 	if (command->xl)
@@ -412,7 +413,7 @@ void command_help_one(const struct command *command, struct buf *out)
 
 /* ---- Completion for bash. The script contains all words and options, and runs clusterctl for names. */
 
-static const char *completion_function_for(enum arg_kind kind)
+static const char *bash_completer_for_arg_kind(enum arg_kind kind)
 {
 	switch (kind) {
 	case ARG_FILE:
@@ -476,7 +477,8 @@ static const char *completion_function_for(enum arg_kind kind)
 	}
 }
 
-static void append_completion_names(struct buf *out, const struct command_option *options, size_t max, bool valued)
+static void append_bash_completion_options(struct buf *out, const struct command_option *options, size_t max,
+					   bool valued)
 {
 	for (size_t i = 0; i < max && options[i].name; i++)
 		if (!valued || options[i].value)
@@ -484,14 +486,14 @@ static void append_completion_names(struct buf *out, const struct command_option
 }
 
 /* Collects the distinct first words, or the second words of a group. */
-static void append_command_names(struct buf *out, const char *below)
+static void append_cli_subcommand_names(struct buf *out, const char *below)
 {
 	size_t below_len = below ? strcspn(below, " ") : 0;
 	const char *last = "";
 	size_t last_len = 0;
 
-	for (size_t i = 0; command_by_index(i); i++) {
-		const char *name = command_by_index(i)->name;
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const char *name = command_table_get_nth(i)->name;
 		size_t len = strcspn(name, " ");
 		if (below) {
 			if (len != below_len || strncmp(name, below, len) != 0)
@@ -505,41 +507,41 @@ static void append_command_names(struct buf *out, const char *below)
 	}
 }
 
-static void append_completion_command(struct buf *out, const struct command *c)
+static void append_bash_command_completion(struct buf *out, const struct command *c)
 {
 	struct buf names = {0};
 
-	append_completion_names(&names, c->options, COMMAND_OPTIONS_MAX, false);
-	append_completion_names(&names, command_globals, SIZE_MAX, false);
+	append_bash_completion_options(&names, c->options, COMMAND_OPTIONS_MAX, false);
+	append_bash_completion_options(&names, command_globals, SIZE_MAX, false);
 	buf_printf(out, "\t\"%s\")\n\t\toptions=\"%s\"\n", c->name, buf_str(&names));
 	buf_free(&names);
 	for (size_t i = 0; i < COMMAND_OPTIONS_MAX && c->options[i].name; i++)
 		if (c->options[i].value)
 			buf_printf(out, "\t\t[ \"$previous\" = --%s ] && { %s; return; }\n", c->options[i].name,
-				   completion_function_for(c->options[i].kind));
+				   bash_completer_for_arg_kind(c->options[i].kind));
 	buf_printf(out, "\t\tcase $n in\n");
 	for (size_t i = 0; i < 3; i++)
 		buf_printf(out, "\t\t%s) argument='%s' ;;\n",
 			   i == 0   ? "0"
 			   : i == 1 ? "1"
 				    : "*",
-			   completion_function_for(c->kinds[i]));
+			   bash_completer_for_arg_kind(c->kinds[i]));
 	buf_printf(out, "\t\tesac ;;\n");
 }
 
-static void append_completion_groups(struct buf *out)
+static void append_bash_subcommand_cases(struct buf *out)
 {
 	const char *last = "";
 
 	buf_printf(out, "\tcase $verb in\n");
-	for (size_t i = 0; command_by_index(i); i++) {
-		const char *name = command_by_index(i)->name;
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const char *name = command_table_get_nth(i)->name;
 		size_t len = strcspn(name, " ");
 		struct buf tokens = {0};
 		if (name[len] == '\0' || strncmp(name, last, len + 1) == 0)
 			continue;
 		last = name;
-		append_command_names(&tokens, name);
+		append_cli_subcommand_names(&tokens, name);
 		buf_printf(out, "\t%.*s) _clusterctl_words \"%s\"; return ;;\n", (int)len, name, buf_str(&tokens));
 		buf_free(&tokens);
 	}
@@ -569,18 +571,18 @@ static const char scan[] =
 	"\t\telse n=$((n + 1)); first=${first:-$word}; fi\n"
 	"\tdone\n";
 
-static void append_completion_lists(struct buf *out)
+static void append_bash_completion_lists(struct buf *out)
 {
 	struct buf tokens = {0}, groups = {0}, valued = {0}, settings = {0};
 	const char *last = "";
 
-	append_command_names(&tokens, NULL);
-	append_completion_names(&valued, command_globals, SIZE_MAX, true);
+	append_cli_subcommand_names(&tokens, NULL);
+	append_bash_completion_options(&valued, command_globals, SIZE_MAX, true);
 	buf_printf(&valued, " -o");
-	for (size_t i = 0; command_by_index(i); i++) {
-		const char *name = command_by_index(i)->name;
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const char *name = command_table_get_nth(i)->name;
 		size_t len = strcspn(name, " ");
-		append_completion_names(&valued, command_by_index(i)->options, COMMAND_OPTIONS_MAX, true);
+		append_bash_completion_options(&valued, command_table_get_nth(i)->options, COMMAND_OPTIONS_MAX, true);
 		if (name[len] != '\0' && strncmp(name, last, len + 1) != 0) {
 			buf_printf(&groups, "%s%.*s", groups.len ? " " : "", (int)len, name);
 			last = name;
@@ -603,23 +605,23 @@ void completion_bash_script(struct buf *out)
 	struct buf names = {0};
 
 	buf_printf(out, "# bash completion for clusterctl %s\n", GANTRY_VERSION);
-	append_completion_lists(out);
+	append_bash_completion_lists(out);
 	buf_printf(out, "%s%s", helpers, scan);
-	append_completion_names(&names, command_globals, SIZE_MAX, false);
+	append_bash_completion_options(&names, command_globals, SIZE_MAX, false);
 	buf_printf(out, "\tif [ -z \"$verb\" ]; then _clusterctl_words \"$_clusterctl_commands %s\"; return; fi\n",
 		   buf_str(&names));
 	buf_free(&names);
 	buf_printf(out, "\tif [ $n -lt 0 ]; then\n");
-	append_completion_groups(out);
+	append_bash_subcommand_cases(out);
 	buf_printf(out, "\tfi\n\tcase $verb in\n");
-	for (size_t i = 0; command_by_index(i); i++)
-		append_completion_command(out, command_by_index(i));
+	for (size_t i = 0; command_table_get_nth(i); i++)
+		append_bash_command_completion(out, command_table_get_nth(i));
 	buf_printf(out, "\tesac\n\tcase $previous in\n");
 	buf_printf(out,
 		   "\t-o|--output) %s; return ;;\n\t--timeout) return ;;\n\t--socket) %s; return ;;\n\t--progress) %s; "
 		   "return ;;\n",
-		   completion_function_for(ARG_FORMAT), completion_function_for(ARG_FILE),
-		   completion_function_for(ARG_PROGRESS));
+		   bash_completer_for_arg_kind(ARG_FORMAT), bash_completer_for_arg_kind(ARG_FILE),
+		   bash_completer_for_arg_kind(ARG_PROGRESS));
 	buf_printf(out, "\tesac\n\tcase $current in\n\t-*) _clusterctl_words \"$options\" ;;\n"
 			"\t*) [ -n \"$argument\" ] && eval \"$argument\" ;;\n\tesac\n}\n"
 			"complete -F _clusterctl clusterctl\n");
@@ -628,13 +630,15 @@ void completion_bash_script(struct buf *out)
 /* ---- help, completion, version. */
 
 /* Lists all commands that begin with "vol". */
-static bool print_command_group_help(const char *token, struct buf *text)
+static bool append_command_group_help(const char *token, struct buf *text)
 {
 	size_t len = strlen(token);
 
-	for (size_t i = 0; command_by_index(i); i++)
-		if (strncmp(command_by_index(i)->name, token, len) == 0 && command_by_index(i)->name[len] == ' ')
-			buf_printf(text, "  %-16s  %s\n", command_by_index(i)->name, command_by_index(i)->summary);
+	for (size_t i = 0; command_table_get_nth(i); i++)
+		if (strncmp(command_table_get_nth(i)->name, token, len) == 0 &&
+		    command_table_get_nth(i)->name[len] == ' ')
+			buf_printf(text, "  %-16s  %s\n", command_table_get_nth(i)->name,
+				   command_table_get_nth(i)->summary);
 	return text->len > 0;
 }
 
@@ -645,18 +649,18 @@ static int cmd_help(struct invocation *inv)
 	size_t used;
 
 	if (inv->n_args == 0) {
-		command_help_all(&text);
+		command_help_overview(&text);
 		command_help_print(&text);
 		return 0;
 	}
-	if (inv->n_args == 1 && print_command_group_help(inv->args[0], &text)) {
+	if (inv->n_args == 1 && append_command_group_help(inv->args[0], &text)) {
 		command_help_print(&text);
 		return 0;
 	}
-	int rc = command_find(inv->args, inv->n_args, &command, &used, &inv->err);
+	int rc = command_find_by_argv(inv->args, inv->n_args, &command, &used, &inv->err);
 	if (rc < 0)
 		return rc;
-	command_help_one(command, &text);
+	command_help_for_subcommand(command, &text);
 	command_help_print(&text);
 	return 0;
 }
@@ -677,7 +681,7 @@ static int cmd_completion(struct invocation *inv)
 int cmd_version(struct invocation *inv)
 {
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, json_pack("{s:s}", "version", GANTRY_VERSION), &inv->err);
+		return output_print_object(inv->format, json_pack("{s:s}", "version", GANTRY_VERSION), &inv->err);
 	printf("clusterctl %s\n", GANTRY_VERSION);
 	return 0;
 }
@@ -720,7 +724,7 @@ const struct command_option command_globals[] = {
 	{NULL},
 };
 
-const struct command *command_by_index(size_t i)
+const struct command *command_table_get_nth(size_t i)
 {
 	static const struct command *const parts[] = {commands_domain,	 commands_storage,  commands_cluster,
 						      commands_device,	 commands_access,   commands_backup,

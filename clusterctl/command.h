@@ -105,7 +105,7 @@ extern const struct command commands_domain[], commands_storage[], commands_clus
 	commands_backup[], commands_device[], commands_firewall[], commands_notify[], commands_peer[],
 	commands_takeover[];
 /* Returns the command with this index, or NULL after the last one. */
-const struct command *command_by_index(size_t i);
+const struct command *command_table_get_nth(size_t i);
 extern const struct command_option command_globals[]; /* ends with an option without a name */
 
 /* Parses the program's arguments (without argv[0]) into inv. Errors are -EINVAL with a message and status 64.
@@ -114,14 +114,15 @@ int command_parse_argv(int argc, char *const *argv, struct invocation *inv, stru
 void invocation_clear(struct invocation *inv);
 /* Finds a command by its words, which may be abbreviated if unique. *ret_used: number of words used. -EINVAL: it is
  * unknown or ambiguous. */
-int command_find(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used, struct err *err);
+int command_find_by_argv(const char *const *tokens, size_t n, const struct command **ret, size_t *ret_used,
+			 struct err *err);
 /* Returns an option's value, "" for a flag, or NULL if it is not given. The name has to be in the table. */
 const char *invocation_option(const struct invocation *inv, const char *name);
 /* Returns whether the command is a noun with this verb, for a function that serves several verbs. */
 bool invocation_has_verb(const struct invocation *inv, const char *verb);
 
-void command_help_all(struct buf *out);
-void command_help_one(const struct command *command, struct buf *out);
+void command_help_overview(struct buf *out);
+void command_help_for_subcommand(const struct command *command, struct buf *out);
 /* Prints text to stdout, wrapped to the terminal's width, and frees it. */
 void command_help_print(struct buf *text);
 /* Returns a completion script for bash. */
@@ -129,4 +130,4 @@ void completion_bash_script(struct buf *out);
 
 /* ---- for the commands */
 /* Returns the connection to clusterd, which the first call creates. It belongs to inv. Fails like ctl_client_new(). */
-int invocation_client(struct invocation *inv, struct ctl_client **ret);
+int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret);

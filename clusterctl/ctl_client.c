@@ -55,7 +55,7 @@ static void on_ctl_deadline_timer(uv_timer_t *timer)
 	((struct ctl_client *)timer->data)->timer_fired = true;
 }
 
-static int make_random_id(struct ctl_client *c, struct err *err)
+static int make_random_client_id(struct ctl_client *c, struct err *err)
 {
 	uint8_t random[CLIENT_ID_CHARS / 2];
 
@@ -69,7 +69,7 @@ static int make_random_id(struct ctl_client *c, struct err *err)
 int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, struct err *err)
 {
 	struct ctl_client *c = mem_alloc(sizeof(*c));
-	int rc = make_random_id(c, err);
+	int rc = make_random_client_id(c, err);
 
 	if (rc < 0) {
 		free(c);
@@ -98,7 +98,7 @@ int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, s
 	return 0;
 }
 
-static void ctl_inbox_clear(struct ctl_client *c)
+static void ctl_clear_received_messages(struct ctl_client *c)
 {
 	for (size_t i = 0; i < c->n_inbox; i++)
 		gantry__ctl_message__free_unpacked(c->inbox[i], NULL);
@@ -113,7 +113,7 @@ void ctl_disconnect(struct ctl_client *c)
 		rpc_conn_close(c->conn, NULL);
 	while (c->conn)
 		uv_run(&c->loop, UV_RUN_ONCE);
-	ctl_inbox_clear(c);
+	ctl_clear_received_messages(c);
 }
 
 void ctl_client_free(struct ctl_client *c)
@@ -130,7 +130,7 @@ void ctl_client_free(struct ctl_client *c)
 	free(c);
 }
 
-uv_loop_t *ctl_client_loop(struct ctl_client *c)
+uv_loop_t *ctl_client_get_event_loop(struct ctl_client *c)
 {
 	return &c->loop;
 }
@@ -244,7 +244,7 @@ static int connect_clusterd_once(struct ctl_client *c, struct err *err)
 	struct err why = {0};
 	int rc;
 
-	ctl_inbox_clear(c);
+	ctl_clear_received_messages(c);
 	if (!c->conn) {
 		rc = start_clusterd_connect(c, &why);
 		if (rc < 0) {
@@ -292,7 +292,7 @@ int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id
 	message->id = ++c->next_id;
 	if (c->options.credential)
 		message->credential = (char *)c->options.credential;
-	int rc = ctl_send_message(c->conn, message);
+	int rc = ctl_send_to_clusterd(c->conn, message);
 	message->credential = (char *)protobuf_c_empty_string;
 	if (rc < 0)
 		return err_set_status(err, -rc, STATUS(UNAVAILABLE), "cannot send the request to clusterd: %s",
@@ -302,7 +302,7 @@ int ctl_send(struct ctl_client *c, Gantry__CtlMessage *message, uint64_t *ret_id
 }
 
 /* Removes the first message with this ID (or any) from the inbox, and drops answers to abandoned requests. */
-static Gantry__CtlMessage *ctl_inbox_take(struct ctl_client *c, uint64_t id)
+static Gantry__CtlMessage *ctl_pop_received_message(struct ctl_client *c, uint64_t id)
 {
 	Gantry__CtlMessage *found = NULL;
 	size_t kept = 0;
@@ -329,7 +329,7 @@ static int error_from_clusterd_reply(Gantry__Status status, const char *text, st
 int ctl_receive(struct ctl_client *c, uint64_t id, uint64_t deadline_ms, Gantry__CtlMessage **ret, struct err *err)
 {
 	for (;;) {
-		Gantry__CtlMessage *message = ctl_inbox_take(c, id);
+		Gantry__CtlMessage *message = ctl_pop_received_message(c, id);
 		if (message && message->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR) {
 			int rc = error_from_clusterd_reply(message->error->status, message->error->text, err);
 			gantry__ctl_message__free_unpacked(message, NULL);

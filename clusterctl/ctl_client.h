@@ -33,7 +33,7 @@ struct ctl_client;
  * errors of uv_loop_init(). Owner of *ret: caller, ctl_client_free(). */
 int ctl_client_new(const struct ctl_options *options, struct ctl_client **ret, struct err *err);
 void ctl_client_free(struct ctl_client *c);
-uv_loop_t *ctl_client_loop(struct ctl_client *c);
+uv_loop_t *ctl_client_get_event_loop(struct ctl_client *c);
 /* Replaces the options' timeout_ms for all later calls. */
 void ctl_client_set_timeout(struct ctl_client *c, uint32_t timeout_ms);
 /* Ends the current call and all later ones with -EINTR. */

@@ -30,7 +30,7 @@ void invocation_clear(struct invocation *inv)
 	*inv = (struct invocation){0};
 }
 
-int invocation_client(struct invocation *inv, struct ctl_client **ret)
+int invocation_get_ctl_client(struct invocation *inv, struct ctl_client **ret)
 {
 	struct ctl_options options = {.socket = inv->socket,
 				      .host = inv->host,

@@ -24,7 +24,7 @@ static int query_object_names(struct invocation *inv, Gantry__CtlModel **ret)
 
 	for (size_t i = 0; i < ARRAY_SIZE(inv->command->kinds); i++)
 		needs.brief = needs.brief && inv->command->kinds[i] != ARG_DISK;
-	return cmd_fetch_partial_model(inv, &needs, ret);
+	return cmd_fetch_cluster_state_subset(inv, &needs, ret);
 }
 
 /* Suggests a similar name if a name is unknown. */
@@ -47,9 +47,9 @@ static int print_cli_help(const struct invocation *inv)
 	struct buf text = {0};
 
 	if (inv->command)
-		command_help_one(inv->command, &text);
+		command_help_for_subcommand(inv->command, &text);
 	else
-		command_help_all(&text);
+		command_help_overview(&text);
 	command_help_print(&text);
 	return 0;
 }

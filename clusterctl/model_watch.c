@@ -10,22 +10,22 @@
 
 #define POLL_MS 500
 
-static int print_watch_detach_notice(const struct model_watch *w, int rc)
+static int print_wait_interrupted_message(const struct model_watch *w, int rc)
 {
 	fprintf(stderr, "clusterctl: %s\n", w->left);
 	return rc;
 }
 
-int model_watch_until_done(struct invocation *inv, const struct model_watch *w)
+int model_watch_poll_until_done(struct invocation *inv, const struct model_watch *w)
 {
 	uint64_t until_ms = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : UINT64_MAX;
 	_cleanup_free_ char *printed = str_dup("");
 
 	for (;;) {
 		Gantry__CtlModel *m = NULL;
-		int rc = w->kinds ? cmd_fetch_lists(inv, w->kinds, &m) : cmd_fetch_model(inv, &m);
+		int rc = w->kinds ? cmd_fetch_objects(inv, w->kinds, &m) : cmd_fetch_cluster_state(inv, &m);
 		if (rc < 0)
-			return rc == -EINTR ? print_watch_detach_notice(w, 130) : rc;
+			return rc == -EINTR ? print_wait_interrupted_message(w, 130) : rc;
 		char *now = w->progress(w->data, m);
 		if (!now)
 			rc = w->over(w->data, inv, m);
@@ -37,8 +37,8 @@ int model_watch_until_done(struct invocation *inv, const struct model_watch *w)
 		free(printed);
 		printed = now;
 		if (clock_monotonic_ms() >= until_ms)
-			return print_watch_detach_notice(w, STATUS(TIMEOUT));
+			return print_wait_interrupted_message(w, STATUS(TIMEOUT));
 		if (ctl_sleep(inv->client, POLL_MS, &inv->err) == -EINTR)
-			return print_watch_detach_notice(w, 130);
+			return print_wait_interrupted_message(w, 130);
 	}
 }

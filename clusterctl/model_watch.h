@@ -18,4 +18,4 @@ struct model_watch {
 
 /* Polls the cluster's state until `over` ends the wait. Returns the result of `over`, 130 for Ctrl-C, or 124 for
  * --timeout. Fails like ctl_call(). */
-int model_watch_until_done(struct invocation *inv, const struct model_watch *w);
+int model_watch_poll_until_done(struct invocation *inv, const struct model_watch *w);

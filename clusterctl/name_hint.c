@@ -9,12 +9,12 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-#define ALIKE_MAX 3
+#define SUGGESTIONS_MAX 3
 #define LIST_MAX 240 /* all names are listed if they have at most this many characters */
 #define PREFIX_MIN 2 /* shorter names are too similar to each other */
 
 /* The names of all objects of one kind, separated by newlines. */
-static void add_hint_candidate(struct buf *names, const char *name)
+static void add_name_suggestion_candidate(struct buf *names, const char *name)
 {
 	buf_printf(names, "%s\n", name);
 }
@@ -43,10 +43,10 @@ static void add_disk_and_snapshot_names(struct buf *names, const Gantry__Cluster
 					const Gantry__Domain *of)
 {
 	for (size_t i = 0; kind == ARG_DISK && i < of->spec->n_disks; i++)
-		add_hint_candidate(names, of->spec->disks[i]->vdev);
+		add_name_suggestion_candidate(names, of->spec->disks[i]->vdev);
 	for (size_t i = 0; kind == ARG_SNAPSHOT && i < m->n_snapshots; i++)
 		if (strcmp(m->snapshots[i]->domain_uuid, of->spec->uuid) == 0)
-			add_hint_candidate(names, m->snapshots[i]->name);
+			add_name_suggestion_candidate(names, m->snapshots[i]->name);
 }
 
 /* of: the domain that the command is about, or NULL */
@@ -54,13 +54,13 @@ static void collect_object_names(const Gantry__ClusterModel *m, enum arg_kind ki
 				 struct buf *names)
 {
 	for (size_t i = 0; (kind == ARG_DOMAIN || kind == ARG_IMAGE) && i < m->n_domains; i++)
-		add_hint_candidate(names, m->domains[i]->spec->name);
+		add_name_suggestion_candidate(names, m->domains[i]->spec->name);
 	for (size_t i = 0; kind == ARG_IMAGE && i < m->n_images; i++)
-		add_hint_candidate(names, m->images[i]->place);
+		add_name_suggestion_candidate(names, m->images[i]->place);
 	for (size_t i = 0; kind == ARG_HOST && i < m->n_hosts; i++)
-		add_hint_candidate(names, m->hosts[i]->name);
+		add_name_suggestion_candidate(names, m->hosts[i]->name);
 	for (size_t i = 0; kind == ARG_POOL && i < m->n_pools; i++)
-		add_hint_candidate(names, m->pools[i]->name);
+		add_name_suggestion_candidate(names, m->pools[i]->name);
 	for (size_t i = 0; kind == ARG_TASK && i < m->n_tasks; i++)
 		buf_printf(names, "%" PRIu64 "\n", m->tasks[i]->id);
 	if (kind == ARG_VOLUME)
@@ -70,18 +70,18 @@ static void collect_object_names(const Gantry__ClusterModel *m, enum arg_kind ki
 }
 
 /* Ways in which a name can match: exactly; except for case; except for one typing error; as a prefix of the other. */
-enum likeness { SAME, SAME_LETTERS, ONE_SLIP, SAME_BEGIN, N_LIKENESS };
+enum name_match { MATCH_EXACT, MATCH_IGNORE_CASE, MATCH_ONE_TYPO, MATCH_PREFIX, N_MATCH_KINDS };
 
-static bool is_similar_name(const char *a, const char *b, enum likeness how)
+static bool is_similar_name(const char *a, const char *b, enum name_match how)
 {
 	size_t shorter = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
 
 	switch (how) {
-	case SAME:
+	case MATCH_EXACT:
 		return strcmp(a, b) == 0;
-	case SAME_LETTERS:
+	case MATCH_IGNORE_CASE:
 		return strcasecmp(a, b) == 0;
-	case ONE_SLIP:
+	case MATCH_ONE_TYPO:
 		return str_is_typo_of(a, b);
 	default:
 		return shorter >= PREFIX_MIN && strncasecmp(a, b, shorter) == 0;
@@ -89,7 +89,7 @@ static bool is_similar_name(const char *a, const char *b, enum likeness how)
 }
 
 /* Returns how many names match. The first ones are listed in `found`. */
-static size_t find_matching_names(const char *name, struct buf *names, enum likeness how, struct buf *found)
+static size_t find_matching_names(const char *name, struct buf *names, enum name_match how, struct buf *found)
 {
 	_cleanup_free_ char *all = str_dup(buf_str(names));
 	char *rest = all;
@@ -98,7 +98,7 @@ static size_t find_matching_names(const char *name, struct buf *names, enum like
 	for (char *one; (one = strsep(&rest, "\n"));) {
 		if (*one == '\0' || !is_similar_name(one, name, how))
 			continue;
-		if (n++ < ALIKE_MAX && found)
+		if (n++ < SUGGESTIONS_MAX && found)
 			buf_printf(found, "%s'%s'", found->len ? " or " : "", one);
 	}
 	return n;
@@ -112,14 +112,14 @@ static bool cluster_object_exists(const Gantry__ClusterModel *m, enum arg_kind k
 	if (kind == ARG_DOMAIN)
 		return find_domain_by_name_or_id(m, name) != NULL;
 	collect_object_names(m, kind, of, &names);
-	size_t n = find_matching_names(name, &names, SAME, NULL);
+	size_t n = find_matching_names(name, &names, MATCH_EXACT, NULL);
 	buf_free(&names);
 	return n > 0;
 }
 
 /* Explains that the name belongs to an object of another kind. */
-static char *hint_other_object_kind(const struct invocation *inv, const Gantry__ClusterModel *m, enum arg_kind kind,
-				    const char *name)
+static char *hint_name_is_other_object_type(const struct invocation *inv, const Gantry__ClusterModel *m,
+					    enum arg_kind kind, const char *name)
 {
 	static const struct {
 		enum arg_kind kind;
@@ -140,7 +140,7 @@ static char *hint_running_tasks(const Gantry__ClusterModel *m)
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 			buf_printf(&text, "%s%" PRIu64 " (%s)", text.len ? ", " : "running now: ", m->tasks[i]->id,
-				   task_subject_name(m->tasks[i]));
+				   task_target_object_name(m->tasks[i]));
 	char *hint = text.len ? str_dup(buf_str(&text)) : NULL;
 	buf_free(&text);
 	return hint;
@@ -150,12 +150,12 @@ static size_t find_similar_names(const char *name, struct buf *names, struct buf
 {
 	size_t n = 0;
 
-	for (enum likeness how = SAME_LETTERS; n == 0 && how < N_LIKENESS; how++)
+	for (enum name_match how = MATCH_IGNORE_CASE; n == 0 && how < N_MATCH_KINDS; how++)
 		n = find_matching_names(name, names, how, found);
 	return n;
 }
 
-static char *join_names(struct buf *names)
+static char *hint_existing_names(struct buf *names)
 {
 	_cleanup_free_ char *all = str_dup(buf_str(names));
 	struct buf text = {0};
@@ -169,11 +169,12 @@ static char *join_names(struct buf *names)
 	return ret;
 }
 
-char *name_hint_from_list(const char *name, struct buf *names)
+char *name_hint_suggest_similar(const char *name, struct buf *names)
 {
 	struct buf found = {0};
 	size_t n = find_similar_names(name, names, &found);
-	char *hint = n > 0 && n <= ALIKE_MAX ? str_printf("did you mean %s?", buf_str(&found)) : join_names(names);
+	char *hint = n > 0 && n <= SUGGESTIONS_MAX ? str_printf("did you mean %s?", buf_str(&found))
+						   : hint_existing_names(names);
 
 	buf_free(&found);
 	return hint;
@@ -193,10 +194,10 @@ static char *hint_for_unknown_name(const struct invocation *inv, const Gantry__C
 	collect_object_names(m, kind, of, &names);
 	/* Similar numbers do not indicate an error in typing. */
 	size_t n = kind != ARG_TASK ? find_similar_names(name, &names, &found) : 0;
-	hint = hint_other_object_kind(inv, m, kind, name);
+	hint = hint_name_is_other_object_type(inv, m, kind, name);
 	if (!hint && kind == ARG_TASK)
 		hint = hint_running_tasks(m);
-	else if (!hint && n > 0 && n <= ALIKE_MAX)
+	else if (!hint && n > 0 && n <= SUGGESTIONS_MAX)
 		hint = str_printf("did you mean %s?", buf_str(&found));
 	buf_free(&names);
 	buf_free(&found);
@@ -213,7 +214,7 @@ static char *object_name_from_argument(enum arg_kind kind, const char *text)
 	return str_printf("%.*s", (int)len, text);
 }
 
-static enum arg_kind argument_object_kind(const struct invocation *inv, size_t i)
+static enum arg_kind object_type_of_cli_argument(const struct invocation *inv, size_t i)
 {
 	const struct command *c = inv->command;
 
@@ -229,11 +230,14 @@ char *name_hint_for_unknown_object(const struct invocation *inv, const Gantry__C
 	char *hint = NULL;
 
 	for (size_t i = 0; !hint && i < inv->n_args; i++) {
-		_cleanup_free_ char *name = object_name_from_argument(argument_object_kind(inv, i), inv->args[i]);
-		if (argument_object_kind(inv, i) >= ARG_DOMAIN && argument_object_kind(inv, i) <= ARG_TASK)
-			hint = hint_for_unknown_name(inv, m, argument_object_kind(inv, i), name);
-		else if (argument_object_kind(inv, i) == ARG_DISK || argument_object_kind(inv, i) == ARG_SNAPSHOT)
-			hint = hint_for_unknown_name(inv, m, argument_object_kind(inv, i), name);
+		_cleanup_free_ char *name =
+			object_name_from_argument(object_type_of_cli_argument(inv, i), inv->args[i]);
+		if (object_type_of_cli_argument(inv, i) >= ARG_DOMAIN &&
+		    object_type_of_cli_argument(inv, i) <= ARG_TASK)
+			hint = hint_for_unknown_name(inv, m, object_type_of_cli_argument(inv, i), name);
+		else if (object_type_of_cli_argument(inv, i) == ARG_DISK ||
+			 object_type_of_cli_argument(inv, i) == ARG_SNAPSHOT)
+			hint = hint_for_unknown_name(inv, m, object_type_of_cli_argument(inv, i), name);
 	}
 	for (size_t k = 0; !hint && k < COMMAND_OPTIONS_MAX && inv->command->options[k].name; k++)
 		if (inv->values[k] && inv->command->options[k].kind == ARG_HOST)

@@ -10,4 +10,4 @@
 char *name_hint_for_unknown_object(const struct invocation *inv, const Gantry__ClusterModel *m);
 /* Returns "did you mean 'balance'?" for a similar name in names, which has one a line; all names if there are few;
  * otherwise NULL. Owner: caller. */
-char *name_hint_from_list(const char *name, struct buf *names);
+char *name_hint_suggest_similar(const char *name, struct buf *names);

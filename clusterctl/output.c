@@ -108,7 +108,8 @@ static bool table_fits_width(const char *text, size_t width)
 }
 
 /* Prints the cells that did not fit into the row. */
-static void append_overflow_cells(struct buf *out, const struct output_table *t, size_t row, size_t from, size_t width)
+static void append_overflow_table_cells(struct buf *out, const struct output_table *t, size_t row, size_t from,
+					size_t width)
 {
 	for (size_t i = from; i < t->n_columns; i++) {
 		const char *cell = t->cells[row * t->n_columns + i];
@@ -139,7 +140,7 @@ void output_table_to_string(const struct output_table *t, size_t width, struct b
 		buf_printf(out, "%.*s\n", (int)len, line);
 		line += len + (line[len] == '\n');
 		if (row > 0)
-			append_overflow_cells(out, t, row - 1, n, width);
+			append_overflow_table_cells(out, t, row - 1, n, width);
 	}
 	free(text);
 }
@@ -184,7 +185,7 @@ int output_table_print_and_free(struct output_table *t, struct err *err)
 	return flush_stdout(rc, err);
 }
 
-int output_object(enum output_format format, json_t *item, struct err *err)
+int output_print_object(enum output_format format, json_t *item, struct err *err)
 {
 	int rc = 0;
 
@@ -201,11 +202,11 @@ int output_object(enum output_format format, json_t *item, struct err *err)
 	return flush_stdout(rc, err);
 }
 
-void output_streamed_object(enum output_format format, json_t *item)
+void output_print_streamed_object(enum output_format format, json_t *item)
 {
 	if (format == OUTPUT_YAML) {
 		printf("---\n");
-		output_object(OUTPUT_YAML, item, NULL);
+		output_print_object(OUTPUT_YAML, item, NULL);
 		return;
 	}
 	json_dumpf(item, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER | JSON_REAL_PRECISION(15));

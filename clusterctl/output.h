@@ -37,7 +37,7 @@ void output_table_free(struct output_table *t);
 int output_table_print_and_free(struct output_table *t, struct err *err);
 /* Prints one object: as `key: value` lines in YAML's form for OUTPUT_TABLE, only its "name" for OUTPUT_NAME. Takes over
  * item. -EINVAL: item is NULL, as for a text that is not UTF-8. Also fails like output_table_print_and_free(). */
-int output_object(enum output_format format, json_t *item, struct err *err);
+int output_print_object(enum output_format format, json_t *item, struct err *err);
 /* Prints one of several successive objects, as a line for OUTPUT_JSON, so that readers can process it immediately, and
  * as a document for OUTPUT_YAML. Takes over item. */
-void output_streamed_object(enum output_format format, json_t *item);
+void output_print_streamed_object(enum output_format format, json_t *item);

@@ -35,7 +35,7 @@ void progress_line_overwrite(struct progress_line *p, const char *text)
 	p->open = true;
 }
 
-void progress_line_break(struct progress_line *p)
+void progress_line_erase(struct progress_line *p)
 {
 	if (p->open)
 		fprintf(stderr, "\r\033[K");
@@ -54,7 +54,7 @@ static bool remember_progress_text(char **last, const char *text)
 
 static void print_progress_line(struct progress_line *p, const char *text)
 {
-	progress_line_break(p);
+	progress_line_erase(p);
 
 	fprintf(stderr, "%s\n", text);
 }
@@ -97,7 +97,7 @@ static bool show_save_progress(struct progress_line *p, const Gantry__CtlTask *n
 /* Shows why a domain waits: for a host, or for something on its host, such as capacity in a pool. */
 static void show_domain_wait_reason(struct progress_line *p, const Gantry__CtlTask *now)
 {
-	_cleanup_free_ char *line = task_start_wait_reason(now);
+	_cleanup_free_ char *line = task_domain_start_wait_reason(now);
 
 	if (remember_progress_text(&p->reason, line) && line[0] != '\0')
 		fprintf(stderr, "%s\n", line);
@@ -111,14 +111,14 @@ static void show_clone_progress(struct progress_line *p, const Gantry__CtlTask *
 		progress_line_overwrite(p, line);
 		return;
 	}
-	progress_line_break(p);
+	progress_line_erase(p);
 	fputs(failed, stderr);
 }
 
 void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now)
 {
 	if (p->form == PROGRESS_JSON) {
-		output_streamed_object(OUTPUT_JSON, task_to_json(now));
+		output_print_streamed_object(OUTPUT_JSON, task_progress_to_json(now));
 		fflush(stdout);
 	} else if (p->form != PROGRESS_NONE && now->task->kind == GANTRY__TASK_KIND__TASK_KIND_CLONE) {
 		show_clone_progress(p, now);

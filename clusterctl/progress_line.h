@@ -18,5 +18,5 @@ void progress_line_show(struct progress_line *p, const Gantry__CtlTask *now);
 /* Shows a text in the line that is updated; only on a terminal. */
 void progress_line_overwrite(struct progress_line *p, const char *text);
 /* Call this before any other output: it ends or clears the line that is updated. */
-void progress_line_break(struct progress_line *p);
+void progress_line_erase(struct progress_line *p);
 void progress_line_end(struct progress_line *p);

@@ -32,7 +32,7 @@ static int report_task_failure(struct invocation *inv, const Gantry__Task *task)
 	bool cancelled = task->state == GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
 
 	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "%s: task %" PRIu64 " (%s) %s%s%s",
-			      task_subject_name(task), task->id,
+			      task_target_object_name(task), task->id,
 			      pbjson_enum_to_string(&gantry__task_kind__descriptor, task->kind),
 			      cancelled ? "was cancelled" : "failed", task->reason[0] ? ": " : "", task->reason);
 }
@@ -91,11 +91,11 @@ int task_print_outcome(struct invocation *inv, const Gantry__CtlTask *end, const
 		for (size_t i = 0; i < end->task->n_clones; i++)
 			puts(end->task->clones[i]->name);
 	} else if (inv->format == OUTPUT_NAME) {
-		puts(task_subject_name(end->task));
+		puts(task_target_object_name(end->task));
 	} else if (inv->format != OUTPUT_TABLE) {
-		return output_object(inv->format, finished_task_to_json(inv, end), &inv->err);
+		return output_print_object(inv->format, finished_task_to_json(inv, end), &inv->err);
 	} else {
-		_cleanup_free_ char *summary = done ? str_dup(done) : task_summary(end);
+		_cleanup_free_ char *summary = done ? str_dup(done) : task_result_summary_text(end);
 		puts(summary);
 	}
 	return 0;
@@ -115,7 +115,7 @@ int task_print_command_result(struct invocation *inv, const Gantry__CommandResul
 	if (inv->quiet)
 		return 0;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, command_result_to_json(inv, result), &inv->err);
+		return output_print_object(inv->format, command_result_to_json(inv, result), &inv->err);
 	if (result->task_id != 0)
 		printf(inv->format == OUTPUT_NAME ? "%" PRIu64 "\n" : "started as task %" PRIu64 "\n", result->task_id);
 	else if (inv->format == OUTPUT_TABLE)
@@ -128,7 +128,7 @@ int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done)
 	Gantry__CommandResult *result = NULL;
 	Gantry__CtlTask *end = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0)
 		rc = ctl_propose_command(c, body, &result, &inv->err);

@@ -12,10 +12,12 @@
  * is the exit status: 130 for Ctrl-C, 124 for --timeout; the task then continues, and stderr says so. */
 int task_wait(struct invocation *inv, uint64_t task_id, Gantry__CtlTask **ret);
 /* Prints the result: `done` as text ("web1 is started"; NULL: derived from the task), or the task for programs. Fails
- * like output_object(). */
+ * like output_print_object(). */
 int task_print_outcome(struct invocation *inv, const Gantry__CtlTask *end, const char *done);
-/* Prints the result of a command without waiting: the number of its task, or `done`. Fails like output_object(). */
+/* Prints the result of a command without waiting: the number of its task, or `done`. Fails like output_print_object().
+ */
 int task_print_command_result(struct invocation *inv, const Gantry__CommandResult *result, const char *done);
 /* Proposes a command (ctl_propose_command()), waits for its task unless --no-wait is given, and prints the result.
- * Fails like ctl_propose_command() or output_object(), or like task_wait(), so also with a positive exit status. */
+ * Fails like ctl_propose_command() or output_print_object(), or like task_wait(), so also with a positive exit status.
+ */
 int task_run(struct invocation *inv, ProtobufCMessage *body, const char *done);

@@ -9,7 +9,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/limits.h"
 
-struct followed {
+struct watched_task {
 	uint64_t watch; /* the request's ID on this connection; 0: not watched */
 	bool ended;
 };
@@ -18,7 +18,7 @@ struct watcher {
 	struct ctl_client *c;
 	const uint64_t *ids;
 	size_t n, left;
-	struct followed *tasks;
+	struct watched_task *tasks;
 	uint64_t deadline_ms;
 	uint64_t heard_ms; /* the end of the last connection that brought news */
 	task_news_cb cb;
@@ -38,7 +38,7 @@ static int subscribe_task(struct watcher *w, size_t i, struct err *err)
 
 /* A connection can watch this many tasks. Running tasks are among the first ones, because a host runs fewer at a time.
  */
-static int subscribe_more_tasks(struct watcher *w, struct err *err)
+static int subscribe_unwatched_tasks(struct watcher *w, struct err *err)
 {
 	size_t watched = 0;
 	int rc = 0;
@@ -75,7 +75,7 @@ static int watch_tasks_until_disconnect(struct watcher *w, struct err *err)
 		w->tasks[i].watch = 0;
 	while (rc == 0 && w->left > 0) {
 		Gantry__CtlMessage *message = NULL;
-		rc = subscribe_more_tasks(w, err);
+		rc = subscribe_unwatched_tasks(w, err);
 		if (rc == 0)
 			rc = ctl_receive(w->c, CTL_ANY_ID, w->deadline_ms, &message, err);
 		if (rc < 0)
@@ -93,7 +93,7 @@ static int watch_tasks_until_disconnect(struct watcher *w, struct err *err)
 int task_watch(struct invocation *inv, const uint64_t *ids, size_t n, task_news_cb cb, void *data)
 {
 	struct watcher w = {.ids = ids, .n = n, .left = n, .heard_ms = clock_monotonic_ms(), .cb = cb, .data = data};
-	int rc = invocation_client(inv, &w.c);
+	int rc = invocation_get_ctl_client(inv, &w.c);
 
 	if (rc < 0)
 		return rc;

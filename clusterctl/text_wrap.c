@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define HANG_SHARE 2 /* an indentation takes at most this part of the line */
+#define MAX_INDENT_DIVISOR 2 /* an indentation takes at most this part of the line */
 
 size_t text_count_chars(const char *text, size_t len)
 {
@@ -25,7 +25,7 @@ static size_t hanging_indent(const char *line, size_t len, size_t width)
 		at += strspn(line + at, " ");
 		at = text_count_chars(line, at);
 	}
-	return at + 1 < len && at < width / HANG_SHARE ? at : indent < width / HANG_SHARE ? indent : 0;
+	return at + 1 < len && at < width / MAX_INDENT_DIVISOR ? at : indent < width / MAX_INDENT_DIVISOR ? indent : 0;
 }
 
 /* Returns the end of the last word that fits into `capacity` characters; at least one word. */
@@ -83,7 +83,7 @@ static bool is_prose_line(const char *line)
 	return line[0] != ' ' && line[0] != '\n' && line[0] != '\0' && (!blanks || (end && blanks > end));
 }
 
-void text_unwrap(struct buf *out, const char *text)
+void text_unwrap_paragraphs(struct buf *out, const char *text)
 {
 	while (*text != '\0') {
 		size_t len = strcspn(text, "\n");

@@ -11,6 +11,6 @@
 void text_wrap(struct buf *out, const char *text, size_t width);
 /* Appends text with the lines of each paragraph joined, to be wrapped again. Lines that are indented or contain two
  * successive blanks stay separate. */
-void text_unwrap(struct buf *out, const char *text);
+void text_unwrap_paragraphs(struct buf *out, const char *text);
 /* Returns the number of UTF-8 characters in the first len bytes. */
 size_t text_count_chars(const char *text, size_t len);

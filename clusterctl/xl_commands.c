@@ -5,7 +5,7 @@
 #include "lib/base/cleanup.h"
 
 #define POLICY "Xen security policies are not available; QEMU processes are confined on every host"
-#define NONE_SUCH "not available"
+#define NOT_AVAILABLE "not available"
 
 static const struct {
 	const char *name, *here;
@@ -37,10 +37,10 @@ static const struct {
 	{"pci-assignable-*",
 	 "not needed: a device is taken from the host when a domain gets it; 'clusterctl device list HOST' shows them"},
 	{"usbctrl-*", "not needed: each device of 'clusterctl usbdev-attach' brings its own controller"},
-	{"vtpm-*", NONE_SUCH},
-	{"vdispl-*", NONE_SUCH},
-	{"vkb-*", NONE_SUCH},
-	{"vsnd-*", NONE_SUCH},
+	{"vtpm-*", NOT_AVAILABLE},
+	{"vdispl-*", NOT_AVAILABLE},
+	{"vkb-*", NOT_AVAILABLE},
+	{"vsnd-*", NOT_AVAILABLE},
 	{"getenforce", POLICY},
 	{"setenforce", POLICY},
 	{"loadpolicy", POLICY},

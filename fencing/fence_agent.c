@@ -37,7 +37,7 @@ struct fence_run {
 	void *data;
 };
 
-static void fence_run_free(uv_handle_t *timer)
+static void fence_operation_free(uv_handle_t *timer)
 {
 	struct fence_run *r = timer->data;
 
@@ -51,26 +51,26 @@ static void fence_run_free(uv_handle_t *timer)
 	free(r);
 }
 
-static void finish_fence_run(struct fence_run *r, int rc, const struct err *err)
+static void finish_fence_operation(struct fence_run *r, int rc, const struct err *err)
 {
 	if (r->done)
 		return;
 	r->done = true;
 	r->cb(r->data, rc, rc ? DEVICE : r->confirmed_by, rc ? NULL : buf_str(&r->agreed), err);
-	uv_close((uv_handle_t *)&r->timer, fence_run_free);
+	uv_close((uv_handle_t *)&r->timer, fence_operation_free);
 }
 
-static bool is_watchdog_device(const Gantry__FenceDevice *d)
+static bool is_watchdog_fence_device(const Gantry__FenceDevice *d)
 {
 	return !strcmp(d->agent, FENCE_WATCHDOG);
 }
 
 /* What this device confirms together with those of its level that have agreed before. */
-static Gantry__FenceMethod combined_fence_method(const struct fence_run *r, const Gantry__FenceDevice *d)
+static Gantry__FenceMethod fence_level_confirmation_method(const struct fence_run *r, const Gantry__FenceDevice *d)
 {
 	bool by_disks = !r->agreed.len || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 
-	if (is_watchdog_device(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
+	if (is_watchdog_fence_device(d) || r->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
 		return GANTRY__FENCE_METHOD__FENCE_METHOD_TIME;
 	return by_disks && !strcmp(d->agent, FENCE_DISKS) ? GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS : DEVICE;
 }
@@ -119,7 +119,7 @@ static int format_fence_agent_input(const struct fence_run *r, const Gantry__Fen
 
 static void try_next_fence_device(struct fence_run *r);
 
-static const char *fence_goal_to_string(const struct fence_run *r)
+static const char *fence_power_action_name(const struct fence_run *r)
 {
 	return r->goal == GOAL_ON ? "on" : "off";
 }
@@ -147,21 +147,21 @@ static void on_fence_device_confirmed(struct fence_run *r)
 	const Gantry__FenceDevice *d = r->devices[r->at];
 	double seconds = (uv_now(r->loop) - r->device_started_ms) / 1000.0;
 
-	r->confirmed_by = combined_fence_method(r, d);
+	r->confirmed_by = fence_level_confirmation_method(r, d);
 	buf_printf(&r->agreed, "%s%s at level %u: ", r->agreed.len ? "; " : "", d->agent, d->level);
-	if (is_watchdog_device(d))
+	if (is_watchdog_fence_device(d))
 		buf_printf(&r->agreed, "no keepalive for %u s", DEADLINE_WATCHDOG_FENCE_MS / 1000);
 	else if (r->goal == GOAL_VERIFY_OFF)
 		buf_printf(&r->agreed, "already off, %.1f s", seconds);
 	else
-		buf_printf(&r->agreed, "%s, status %s, %.1f s", fence_goal_to_string(r), fence_goal_to_string(r),
+		buf_printf(&r->agreed, "%s, status %s, %.1f s", fence_power_action_name(r), fence_power_action_name(r),
 			   seconds);
 	if (r->at + 1 < r->n && r->devices[r->at + 1]->level == d->level) {
 		r->at++;
 		try_next_fence_device(r);
 		return;
 	}
-	finish_fence_run(r, 0, NULL);
+	finish_fence_operation(r, 0, NULL);
 }
 
 static void query_fence_power_status(struct fence_run *r);
@@ -170,13 +170,13 @@ static void on_fence_device_timer(uv_timer_t *timer)
 {
 	struct fence_run *r = timer->data;
 
-	if (is_watchdog_device(r->devices[r->at]))
+	if (is_watchdog_fence_device(r->devices[r->at]))
 		on_fence_device_confirmed(r);
 	else
 		query_fence_power_status(r);
 }
 
-static size_t longer_secret_match(const Gantry__FenceParam *p, const char *at, size_t longest)
+static size_t match_fence_secret_length(const Gantry__FenceParam *p, const char *at, size_t longest)
 {
 	const char *value = p->value;
 	size_t len = strlen(value);
@@ -194,14 +194,14 @@ static size_t longer_secret_match(const Gantry__FenceParam *p, const char *at, s
 
 /* Returns how many bytes at `at` are a secret, in the form in which agents read it: without surrounding blanks and
  * quotes. Secrets of all devices count: two outlets of one rack often share theirs. */
-static size_t secret_length_at(const struct fence_run *r, const char *at)
+static size_t secret_length_to_redact(const struct fence_run *r, const char *at)
 {
 	size_t longest = 0;
 
 	for (size_t i = 0; i < r->n; i++)
 		for (size_t k = 0; k < r->devices[i]->n_params; k++)
 			if (r->devices[i]->params[k]->secret)
-				longest = longer_secret_match(r->devices[i]->params[k], at, longest);
+				longest = match_fence_secret_length(r->devices[i]->params[k], at, longest);
 	return longest;
 }
 
@@ -210,7 +210,7 @@ static size_t secret_length_at(const struct fence_run *r, const char *at)
 static void redact_fence_secrets(const struct fence_run *r, const char *text, struct buf *out)
 {
 	while (*text) {
-		size_t len = secret_length_at(r, text);
+		size_t len = secret_length_to_redact(r, text);
 
 		if (len)
 			buf_printf(out, "***");
@@ -264,13 +264,13 @@ static void on_fence_power_state(struct fence_run *r, bool on)
 
 	if (r->goal == GOAL_STATUS) {
 		buf_printf(&r->agreed, on ? "on" : "off");
-		finish_fence_run(r, 0, NULL);
+		finish_fence_operation(r, 0, NULL);
 	} else if (on == (r->goal == GOAL_ON)) {
 		on_fence_device_confirmed(r);
 	} else if (r->goal == GOAL_VERIFY_OFF) {
 		on_fence_device_failed(r, "it is on");
 	} else if (uv_now(r->loop) - r->device_started_ms >= fence_device_timeout_ms(r->devices[r->at])) {
-		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", fence_goal_to_string(r),
+		snprintf(why, sizeof(why), "it was told to switch %s and still reports %s", fence_power_action_name(r),
 			 on ? "on" : "off");
 		on_fence_device_failed(r, why);
 	} else {
@@ -298,7 +298,7 @@ static void on_fence_power_switched(struct fence_run *r, const struct subprocess
 		query_fence_power_status(r);
 		return;
 	}
-	describe_fence_agent_exit(r, result, fence_goal_to_string(r), why, sizeof(why));
+	describe_fence_agent_exit(r, result, fence_power_action_name(r), why, sizeof(why));
 	on_fence_device_failed(r, why);
 }
 
@@ -309,7 +309,7 @@ static void on_fence_agent_exit(void *data, const struct subprocess_result *resu
 
 	r->running = NULL;
 	if (r->cancelled) {
-		finish_fence_run(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
+		finish_fence_operation(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
 		return;
 	}
 	uv_update_time(r->loop);
@@ -368,9 +368,9 @@ static int run_fence_device(struct fence_run *r, struct err *err)
 {
 	r->device_started_ms = uv_now(r->loop);
 	r->querying_status = r->goal == GOAL_STATUS || r->goal == GOAL_VERIFY_OFF;
-	if (is_watchdog_device(r->devices[r->at]))
+	if (is_watchdog_fence_device(r->devices[r->at]))
 		return wait_for_watchdog_reset(r, err);
-	return run_fence_agent(r, r->querying_status ? "status" : fence_goal_to_string(r), err);
+	return run_fence_agent(r, r->querying_status ? "status" : fence_power_action_name(r), err);
 }
 
 static void try_next_fence_device(struct fence_run *r)
@@ -387,7 +387,7 @@ static void try_next_fence_device(struct fence_run *r)
 		/* Not recursive through on_fence_device_failed(): each device is visited once. */
 		on_fence_level_failed(r, err.text);
 	}
-	finish_fence_run(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
+	finish_fence_operation(r, err_set(&err, EHOSTUNREACH, texts[r->goal], r->host, buf_str(&r->failed)), &err);
 }
 
 static int compare_by_fence_level(const void *a, const void *b)
@@ -397,13 +397,13 @@ static int compare_by_fence_level(const void *a, const void *b)
 	return x->level < y->level ? -1 : x->level > y->level;
 }
 
-static void on_fence_run_begin(uv_timer_t *timer)
+static void on_fence_operation_begin(uv_timer_t *timer)
 {
 	try_next_fence_device(timer->data);
 }
 
-static int start_fence_run(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb, void *data,
-			   struct fence_run **ret, struct err *err)
+static int start_fence_operation(uv_loop_t *loop, const struct fence_target *target, enum goal goal, fence_cb cb,
+				 void *data, struct fence_run **ret, struct err *err)
 {
 	struct fence_run *r;
 
@@ -425,34 +425,34 @@ static int start_fence_run(uv_loop_t *loop, const struct fence_target *target, e
 	uv_timer_init(loop, &r->timer);
 	r->timer.data = r;
 	/* Called from the loop, so that there is no callback before this has returned. */
-	uv_timer_start(&r->timer, on_fence_run_begin, 0, 0);
+	uv_timer_start(&r->timer, on_fence_operation_begin, 0, 0);
 	if (ret)
 		*ret = r;
 	return 0;
 }
 
-int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	      struct err *err)
+int fence_power_off_host(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			 struct fence_run **ret, struct err *err)
 {
-	return start_fence_run(loop, target, GOAL_OFF, cb, data, ret, err);
+	return start_fence_operation(loop, target, GOAL_OFF, cb, data, ret, err);
 }
 
-int fence_verify_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
-		     struct fence_run **ret, struct err *err)
+int fence_verify_host_is_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			     struct fence_run **ret, struct err *err)
 {
-	return start_fence_run(loop, target, GOAL_VERIFY_OFF, cb, data, ret, err);
+	return start_fence_operation(loop, target, GOAL_VERIFY_OFF, cb, data, ret, err);
 }
 
-int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	     struct err *err)
+int fence_power_on_host(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			struct fence_run **ret, struct err *err)
 {
-	return start_fence_run(loop, target, GOAL_ON, cb, data, ret, err);
+	return start_fence_operation(loop, target, GOAL_ON, cb, data, ret, err);
 }
 
-int fence_status(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-		 struct err *err)
+int fence_query_host_power(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			   struct fence_run **ret, struct err *err)
 {
-	return start_fence_run(loop, target, GOAL_STATUS, cb, data, ret, err);
+	return start_fence_operation(loop, target, GOAL_STATUS, cb, data, ret, err);
 }
 
 void fence_cancel(struct fence_run *r)
@@ -466,5 +466,5 @@ void fence_cancel(struct fence_run *r)
 	if (r->running)
 		subprocess_cancel(r->running);
 	else
-		finish_fence_run(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
+		finish_fence_operation(r, err_set(&err, ECANCELED, "%s: fencing was cancelled", r->host), &err);
 }

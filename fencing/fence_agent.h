@@ -36,17 +36,17 @@ typedef void (*fence_cb)(void *data, int rc, Gantry__FenceMethod confirmed_by, c
 /* Tries the devices by level: all of a level must agree; after a failure the next level follows. Secrets never reach a
  * log or an error text. Fails at once with -ENODEV if there is no device. cb gets -EHOSTUNREACH if no level has
  * succeeded, and -ECANCELED if it is cancelled. */
-int fence_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	      struct err *err);
-/* Confirms like fence_off() that a host is off already, without switching anything; fails if a device reports "on".
- * Fails like fence_off(). */
-int fence_verify_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
-		     struct fence_run **ret, struct err *err);
-/* Switches the host on, in the same way. Fails like fence_off(). */
-int fence_on(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-	     struct err *err);
+int fence_power_off_host(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			 struct fence_run **ret, struct err *err);
+/* Confirms like fence_power_off_host() that a host is off already, without switching anything; fails if a device
+ * reports "on". Fails like fence_power_off_host(). */
+int fence_verify_host_is_off(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			     struct fence_run **ret, struct err *err);
+/* Switches the host on, in the same way. Fails like fence_power_off_host(). */
+int fence_power_on_host(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			struct fence_run **ret, struct err *err);
 /* Only asks for the status; the first device that answers counts: confirmation is "on" or "off". Fails like
- * fence_off(). */
-int fence_status(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data, struct fence_run **ret,
-		 struct err *err);
+ * fence_power_off_host(). */
+int fence_query_host_power(uv_loop_t *loop, const struct fence_target *target, fence_cb cb, void *data,
+			   struct fence_run **ret, struct err *err);
 void fence_cancel(struct fence_run *run); /* cb is called with -ECANCELED, from within this call if no agent runs */

@@ -7,7 +7,7 @@
 
 #define MIB (1024 * 1024)
 #define LEAST_BYTES MIB
-#define ROUNDS_FORESEEN 50
+#define FORECAST_ROUNDS 50
 #define STALLED_HOPELESS 2 /* rounds in a row without progress; one, if the next is not expected to help either \ */
 #define STALLED_GIVE_UP 5  /* a guest's load varies: more patience before the migration is given up */
 #define SMALL_REST_MS 500  /* another round that takes so little time costs less than any remedy, */
@@ -21,18 +21,18 @@
 #define SETTLE_MS 300 /* downtime without any copying: the change of hosts, until both know that nothing is missing */
 
 /* What would happen if the rounds continued as they are. */
-struct foreseen {
+struct precopy_forecast {
 	bool converges;
 	double ms, downtime_ms;
 };
 
 /* The basis of the decision, computed once per step. */
-struct outlook {
+struct assessment {
 	double rate;	   /* bytes per ms; 0: not known */
 	double left_ms;	   /* until the end of this round */
 	double stop_ms;	   /* time to copy the rest, if the guest were paused now */
 	double allowed_ms; /* time that the limits leave for that */
-	struct foreseen foreseen;
+	struct precopy_forecast foreseen;
 	bool hopeless, stuck;
 	bool late, over; /* the user's deadline will be missed; has passed */
 };
@@ -95,17 +95,17 @@ static void record_convergence_sample(struct convergence *c, const struct conver
 		evaluate_precopy_rounds(c, s);
 }
 
-static struct foreseen forecast_precopy_completion(const struct convergence *c, const struct convergence_sample *s,
-						   const struct outlook *o)
+static struct precopy_forecast
+forecast_precopy_completion(const struct convergence *c, const struct convergence_sample *s, const struct assessment *o)
 {
 	double takes = o->left_ms, in_round = (double)(s->elapsed_ms - c->round_since_ms);
-	struct foreseen f = {0};
+	struct precopy_forecast f = {0};
 
 	if (o->stop_ms <= o->allowed_ms)
-		return (struct foreseen){true, o->stop_ms, o->stop_ms + (double)c->limits.fixed_ms};
-	for (int i = 0; i < ROUNDS_FORESEEN && !f.converges; i++) {
+		return (struct precopy_forecast){true, o->stop_ms, o->stop_ms + (double)c->limits.fixed_ms};
+	for (int i = 0; i < FORECAST_ROUNDS && !f.converges; i++) {
 		f.ms += takes;
-		takes = dirty_curve_bytes_at(&c->curve, (in_round + takes) / 1000) / o->rate;
+		takes = dirty_curve_bytes_dirtied_after(&c->curve, (in_round + takes) / 1000) / o->rate;
 		in_round = 0;
 		f.converges = takes <= o->allowed_ms;
 	}
@@ -115,7 +115,8 @@ static struct foreseen forecast_precopy_completion(const struct convergence *c, 
 }
 
 /* Compares the time that is left with the user's deadline. */
-static void check_migration_deadline(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
+static void check_migration_deadline(const struct convergence *c, const struct convergence_sample *s,
+				     struct assessment *o)
 {
 	uint64_t end_ms = c->limits.deadline_ms;
 
@@ -129,7 +130,7 @@ static void check_migration_deadline(const struct convergence *c, const struct c
 		o->over = s->elapsed_ms >= end_ms + END_GRACE_MS;
 }
 
-static void assess_convergence(const struct convergence *c, const struct convergence_sample *s, struct outlook *o)
+static void assess_convergence(const struct convergence *c, const struct convergence_sample *s, struct assessment *o)
 {
 	double written, pass, allowed = (double)c->limits.max_downtime_ms - (double)c->limits.fixed_ms;
 	unsigned patience = c->throttled ? STALLED_THROTTLED : STALLED_HOPELESS;
@@ -140,7 +141,8 @@ static void assess_convergence(const struct convergence *c, const struct converg
 	o->rate = (double)s->true_rate / 1000;
 	if (o->rate > 0) {
 		pass = s->round == c->first_round && s->memory_rate ? (double)s->memory_rate / 1000 : o->rate;
-		written = dirty_curve_bytes_at(&c->curve, (double)(s->elapsed_ms - c->round_since_ms) / 1000);
+		written =
+			dirty_curve_bytes_dirtied_after(&c->curve, (double)(s->elapsed_ms - c->round_since_ms) / 1000);
 		o->left_ms = (double)s->remaining_bytes / pass + (double)s->buffered_bytes / o->rate;
 		o->stop_ms = o->left_ms + fmin(written, (double)c->whole_bytes - fmin((double)s->remaining_bytes,
 										      (double)c->whole_bytes)) /
@@ -171,7 +173,7 @@ static uint64_t qemu_downtime_limit(const struct convergence_sample *s, double c
  * whole downtime is used only if the rest would fit: QEMU ends a round as soon as its limit is reached, so the rest
  * shrinks to the limit and, if the guest writes much, never below it. */
 static uint64_t preferred_downtime_limit(const struct convergence *c, const struct convergence_sample *s,
-					 const struct outlook *o)
+					 const struct assessment *o)
 {
 	if (!c->slow)
 		return qemu_downtime_limit(s, (double)c->limits.max_downtime_ms / CONVERGENCE_FIRST_PART);
@@ -194,8 +196,8 @@ static void format_convergence_statistics(const struct convergence *c, const str
 			 dirty / MIB, s->true_rate / MIB, then);
 }
 
-static void abort_not_converging(const struct convergence *c, const struct convergence_sample *s,
-				 const struct outlook *o, struct convergence_decision *ret)
+static void decide_to_give_up_migration(const struct convergence *c, const struct convergence_sample *s,
+					const struct assessment *o, struct convergence_decision *ret)
 {
 	char then[200];
 
@@ -216,7 +218,7 @@ static void abort_not_converging(const struct convergence *c, const struct conve
 	format_convergence_statistics(c, s, ret->text, then);
 }
 
-static bool is_convergence_pause_allowed(const struct convergence *c, const struct outlook *o)
+static bool may_pause_guest_to_converge(const struct convergence *c, const struct assessment *o)
 {
 	return c->limits.max_pause_ms > c->limits.max_downtime_ms &&
 	       o->stop_ms + (double)c->limits.fixed_ms <= (double)c->limits.max_pause_ms;
@@ -224,10 +226,10 @@ static bool is_convergence_pause_allowed(const struct convergence *c, const stru
 
 /* The rounds alone do not complete the migration in time. */
 static void choose_convergence_action(struct convergence *c, const struct convergence_sample *s,
-				      const struct outlook *o, struct convergence_decision *ret)
+				      const struct assessment *o, struct convergence_decision *ret)
 {
 	if (o->stuck) { /* the guest must not depend on this connection */
-		abort_not_converging(c, s, o, ret);
+		decide_to_give_up_migration(c, s, o, ret);
 	} else if (c->limits.post_copy && o->rate > 0) {
 		c->post_copy = true;
 		ret->action = CONVERGENCE_POST_COPY;
@@ -241,7 +243,7 @@ static void choose_convergence_action(struct convergence *c, const struct conver
 		c->stalled = 0;
 		ret->action = CONVERGENCE_THROTTLE;
 		format_convergence_statistics(c, s, ret->text, "its vCPUs are throttled");
-	} else if (o->rate > 0 && is_convergence_pause_allowed(c, o)) {
+	} else if (o->rate > 0 && may_pause_guest_to_converge(c, o)) {
 		/* Slightly more than needed now: the amount will differ when QEMU checks. */
 		double copy_ms = fmin(o->stop_ms * 1.25, (double)(c->limits.max_pause_ms - c->limits.fixed_ms));
 
@@ -252,14 +254,15 @@ static void choose_convergence_action(struct convergence *c, const struct conver
 		format_convergence_statistics(c, s, ret->text, "it is paused for the rest");
 	} else if (o->over ||
 		   (!c->limits.deadline_ms && c->stalled >= (c->throttled ? STALLED_THROTTLED : STALLED_GIVE_UP))) {
-		abort_not_converging(c, s, o, ret);
+		decide_to_give_up_migration(c, s, o, ret);
 	}
 }
 
-void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_decision *ret)
+void convergence_decide_next_action(struct convergence *c, const struct convergence_sample *sample,
+				    struct convergence_decision *ret)
 {
 	struct convergence_sample known = *sample, *s = &known;
-	struct outlook o;
+	struct assessment o;
 
 	memset(ret, 0, sizeof(*ret));
 	if (!s->true_rate) /* only pages of zeros so far */

@@ -1,7 +1,7 @@
 /* Decides whether a migration can complete within the limits that its user allows, and what to do if not: pure. The
- * engine calls convergence_step() at each MIGRATION_PASS (after query-migrate) and at least every 500 ms in between,
- * because a deadline may end within a round; it carries out the result. The same code runs beforehand with a simulated
- * guest (prediction.h), so that the prediction matches the real migration.
+ * engine calls convergence_decide_next_action() at each MIGRATION_PASS (after query-migrate) and at least every 500 ms
+ * in between, because a deadline may end within a round; it carries out the result. The same code runs beforehand with
+ * a simulated guest (prediction.h), so that the prediction matches the real migration.
  *
  * QEMU pauses the guest when sending the rest would take no longer than `downtime-limit` at the rate at which its
  * channel accepted bytes. That rate is too high wherever buffers accept them first. limit_ms is therefore not the
@@ -51,7 +51,7 @@ struct convergence_sample {
 };
 
 enum convergence_action {
-	CONVERGENCE_GO_ON,
+	CONVERGENCE_CONTINUE,
 	CONVERGENCE_POST_COPY, /* migrate-start-postcopy, now */
 	CONVERGENCE_THROTTLE,  /* returned once */
 	CONVERGENCE_PAUSE,     /* the guest will be paused for pause_ms: longer than max_downtime_ms, not longer than
@@ -86,4 +86,5 @@ struct convergence {
 };
 
 void convergence_init(struct convergence *c, const struct convergence_limits *limits);
-void convergence_step(struct convergence *c, const struct convergence_sample *sample, struct convergence_decision *ret);
+void convergence_decide_next_action(struct convergence *c, const struct convergence_sample *sample,
+				    struct convergence_decision *ret);

@@ -134,7 +134,7 @@ static int wait_for_migration_send_window(struct pump *p)
 }
 
 /* Pauses between reading and sending, for tests. */
-static int stall_data_channel_for_test(struct pump *p)
+static int wait_while_stalled_by_test(struct pump *p)
 {
 	return __builtin_expect(atomic_load_explicit(&p->held, memory_order_relaxed), 0)
 		       ? wait_for_data_channel_socket(p->data_channel, -1, 0)
@@ -164,7 +164,7 @@ static int send_migration_chunk(struct pump *p, struct stream_chunk *chunk, uint
 	for (int i = 0; i < PREFIX_BYTES; i++)
 		prefix[i] = (uint8_t)(total >> 8 * (PREFIX_BYTES - 1 - i));
 	cipher_encrypt(p->cipher, from, sealed, prefix, PREFIX_BYTES, from + sealed);
-	rc = stall_data_channel_for_test(p);
+	rc = wait_while_stalled_by_test(p);
 	if (rc == 0)
 		rc = data_channel_send(p->data_channel, p->data_channel->o.net_fd, prefix, PREFIX_BYTES + total);
 	if (rc < 0)
@@ -294,7 +294,7 @@ static int pump_network_to_qemu(struct pump *p)
 			rc = stream_digest_add(&p->sum, &chunk, &p->err);
 		if (rc < 0 || chunk.end)
 			return rc;
-		rc = stall_data_channel_for_test(p);
+		rc = wait_while_stalled_by_test(p);
 		if (rc == 0)
 			rc = data_channel_send(p->data_channel, p->data_channel->o.qemu_fd, bytes, len);
 		if (rc == -ECANCELED)
@@ -318,7 +318,7 @@ static void migration_pump_thread_main(void *arg)
 		uv_async_send(&p->data_channel->async);
 }
 
-static struct pump *get_guest_data_pump(struct data_channel *l)
+static struct pump *source_to_destination_pump(struct data_channel *l)
 {
 	return l->o.source ? &l->out : &l->in;
 }
@@ -326,7 +326,7 @@ static struct pump *get_guest_data_pump(struct data_channel *l)
 static void on_data_channel_wakeup(uv_async_t *async)
 {
 	struct data_channel *l = async->data;
-	struct pump *guest = get_guest_data_pump(l), *reply = l->o.source ? &l->in : &l->out;
+	struct pump *guest = source_to_destination_pump(l), *reply = l->o.source ? &l->in : &l->out;
 	struct pump *failed = atomic_load(&guest->state) == PUMP_FAILED	  ? guest
 			      : atomic_load(&reply->state) == PUMP_FAILED ? reply
 									  : NULL;
@@ -369,7 +369,7 @@ static void migration_pump_free(struct pump *p)
 	free(p->plain);
 }
 
-static void data_channel_release(struct data_channel *l)
+static void close_data_channel_resources(struct data_channel *l)
 {
 	migration_pump_free(&l->out);
 	migration_pump_free(&l->in);
@@ -417,7 +417,7 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 		uv_thread_join(&l->out.thread);
 	}
 	if (rc < 0) {
-		data_channel_release(l);
+		close_data_channel_resources(l);
 		uv_close((uv_handle_t *)&l->async, on_data_channel_closed);
 		return err_set(err, -rc, "no thread for a migration channel: %s", strerror(-rc));
 	}
@@ -425,25 +425,25 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 	return 0;
 }
 
-uint64_t data_channel_bytes(const struct data_channel *data_channel)
+uint64_t data_channel_payload_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->bytes,
+	return atomic_load_explicit(&source_to_destination_pump((struct data_channel *)data_channel)->bytes,
 				    memory_order_relaxed);
 }
 
 uint64_t data_channel_wire_bytes(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->wire_bytes,
+	return atomic_load_explicit(&source_to_destination_pump((struct data_channel *)data_channel)->wire_bytes,
 				    memory_order_relaxed);
 }
 
 bool data_channel_is_compressed(const struct data_channel *data_channel)
 {
-	return atomic_load_explicit(&get_guest_data_pump((struct data_channel *)data_channel)->compressed,
+	return atomic_load_explicit(&source_to_destination_pump((struct data_channel *)data_channel)->compressed,
 				    memory_order_relaxed);
 }
 
-uint64_t data_channel_reply_bytes(const struct data_channel *data_channel)
+uint64_t data_channel_return_path_bytes(const struct data_channel *data_channel)
 {
 	return atomic_load_explicit(&(data_channel->o.source ? &data_channel->in : &data_channel->out)->bytes,
 				    memory_order_relaxed);
@@ -465,9 +465,9 @@ uint64_t data_channel_buffered_bytes(const struct data_channel *data_channel)
 	return (uint64_t)unread + (uint64_t)unsent;
 }
 
-uint64_t data_channel_consumed_bytes(const struct data_channel *data_channel)
+uint64_t data_channel_bytes_read_by_qemu(const struct data_channel *data_channel)
 {
-	uint64_t given = data_channel_bytes(data_channel);
+	uint64_t given = data_channel_payload_bytes(data_channel);
 	int unread = 0;
 
 	if (ioctl(data_channel->o.qemu_fd, TIOCOUTQ, &unread) <
@@ -483,17 +483,17 @@ void data_channel_set_send_limit(struct data_channel *data_channel, uint64_t byt
 
 const struct stream_sum *data_channel_digest(const struct data_channel *data_channel)
 {
-	return &get_guest_data_pump((struct data_channel *)data_channel)->sum;
+	return &source_to_destination_pump((struct data_channel *)data_channel)->sum;
 }
 
-void data_channel_set_max_in_flight(struct data_channel *data_channel, bool much)
+void data_channel_size_send_buffers(struct data_channel *data_channel, bool much)
 {
 	qemu_channel_set_send_buffer(data_channel->o.qemu_fd, much);
 	if (!much)
 		qemu_channel_set_send_buffer(data_channel->o.net_fd, false);
 }
 
-void data_channel_test_hold(struct data_channel *data_channel, bool reply)
+void data_channel_stall_for_test(struct data_channel *data_channel, bool reply)
 {
 	atomic_store(data_channel->out.reply == reply ? &data_channel->out.held : &data_channel->in.held, true);
 }
@@ -505,6 +505,6 @@ void data_channel_free(struct data_channel *data_channel)
 	eventfd_write(data_channel->stop_fd, 1);
 	uv_thread_join(&data_channel->out.thread);
 	uv_thread_join(&data_channel->in.thread);
-	data_channel_release(data_channel);
+	close_data_channel_resources(data_channel);
 	uv_close((uv_handle_t *)&data_channel->async, on_data_channel_closed);
 }

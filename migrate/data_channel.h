@@ -43,26 +43,26 @@ int data_channel_open(uv_loop_t *loop, const struct data_channel_options *o, con
 		      void *data, struct data_channel **ret, struct err *err);
 /* Bytes of the guest (source to destination) that have passed so far; how many of them were compressed, and their size
  * on the wire. */
-uint64_t data_channel_bytes(const struct data_channel *data_channel);
+uint64_t data_channel_payload_bytes(const struct data_channel *data_channel);
 uint64_t data_channel_wire_bytes(const struct data_channel *data_channel);
 /* Whether any of them were compressed. */
 bool data_channel_is_compressed(const struct data_channel *data_channel);
-uint64_t data_channel_reply_bytes(const struct data_channel *data_channel);
+uint64_t data_channel_return_path_bytes(const struct data_channel *data_channel);
 /* Source: how long the channel was busy, and not waiting for QEMU. */
 uint64_t data_channel_busy_ns(const struct data_channel *data_channel);
 /* Source: what QEMU has written and the other host has not acknowledged. */
 uint64_t data_channel_buffered_bytes(const struct data_channel *data_channel);
 /* Destination: how much QEMU has read, at least. */
-uint64_t data_channel_consumed_bytes(const struct data_channel *data_channel);
+uint64_t data_channel_bytes_read_by_qemu(const struct data_channel *data_channel);
 /* Source: limits the total that is read from QEMU (to slightly more than this) until more is allowed; at first there is
  * no limit. */
 void data_channel_set_send_limit(struct data_channel *data_channel, uint64_t bytes);
 /* After on_end: the digest of the guest's data. Borrowed. */
 const struct stream_sum *data_channel_digest(const struct data_channel *data_channel);
 /* Limits how much may be in transit; at first the kernel decides for the network. */
-void data_channel_set_max_in_flight(struct data_channel *data_channel, bool much);
+void data_channel_size_send_buffers(struct data_channel *data_channel, bool much);
 /* Tests only: stops one direction, as if its receiver hung. */
-void data_channel_test_hold(struct data_channel *data_channel, bool reply);
+void data_channel_stall_for_test(struct data_channel *data_channel, bool reply);
 /* When this returns both threads have ended (they stop within a chunk), and the sockets are closed. QEMU's stream is
  * not shut down: a copy of our end that QEMU holds keeps it open. NULL is allowed. */
 void data_channel_free(struct data_channel *data_channel);

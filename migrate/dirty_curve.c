@@ -13,7 +13,7 @@ static double clamp_to_range(double value, uint64_t most)
 	return value < (double)most ? value : (double)most;
 }
 
-struct dirty_curve dirty_curve_linear(double bytes_per_s, uint64_t ram_bytes)
+struct dirty_curve dirty_curve_from_constant_rate(double bytes_per_s, uint64_t ram_bytes)
 {
 	struct dirty_curve c = {0};
 
@@ -53,7 +53,7 @@ struct dirty_curve dirty_curve_fit(struct dirty_point a, struct dirty_point b, u
 	if (b.bytes <= 0 || b.seconds <= 0)
 		return c;
 	if (a.bytes <= 0 || a.seconds <= 0 || b.bytes * a.seconds * BEND_LEAST >= a.bytes * b.seconds)
-		return dirty_curve_linear(b.bytes / b.seconds, ram_bytes);
+		return dirty_curve_from_constant_rate(b.bytes / b.seconds, ram_bytes);
 	if (b.bytes <= a.bytes * BEND_LEAST) {
 		c.working_set_bytes = clamp_to_range(a.bytes > b.bytes ? a.bytes : b.bytes, ram_bytes);
 		c.tau_s = a.seconds / SATURATED_WITHIN;
@@ -64,7 +64,7 @@ struct dirty_curve dirty_curve_fit(struct dirty_point a, struct dirty_point b, u
 	return c;
 }
 
-double dirty_curve_bytes_at(const struct dirty_curve *c, double seconds)
+double dirty_curve_bytes_dirtied_after(const struct dirty_curve *c, double seconds)
 {
 	return c->working_set_bytes > 0 && seconds > 0 ? c->working_set_bytes * -expm1(-seconds / c->tau_s) : 0;
 }

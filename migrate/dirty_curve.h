@@ -20,7 +20,7 @@ struct dirty_point {
  * times within the shorter one. */
 struct dirty_curve dirty_curve_fit(struct dirty_point a, struct dirty_point b, uint64_t ram_bytes);
 /* A straight line, for when only one rate is known. */
-struct dirty_curve dirty_curve_linear(double bytes_per_s, uint64_t ram_bytes);
-double dirty_curve_bytes_at(const struct dirty_curve *c, double seconds);
+struct dirty_curve dirty_curve_from_constant_rate(double bytes_per_s, uint64_t ram_bytes);
+double dirty_curve_bytes_dirtied_after(const struct dirty_curve *c, double seconds);
 /* The initial rate, of pages that were clean before. */
 double dirty_curve_initial_rate(const struct dirty_curve *c);

@@ -23,7 +23,7 @@
 #define PEER_REASON_WAIT_MS 400
 #define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
 #define RECONNECT_TIMEOUT_MS 3000 /* the guest is paused meanwhile */
-#define RELINK_EVERY_MS 1000
+#define RECONNECT_EVERY_MS 1000
 #define EXPORTER "EXPORTER-gantry-migration"
 #define DROPS_MAX 3
 #define NEXT(state) (1u << (state))
@@ -38,12 +38,12 @@ static const struct {
 	uint32_t next;
 	uint32_t deadline_ms[2]; /* source, destination */
 } states[ENGINE_STATES] = {
-	[ENGINE_GREETING] = {"waiting for the other host",
-			     GANTRY__MIGRATION_STAGE__STAGE_PRE_MIGRATION,
-			     "migrate.source.pre-migration",
-			     "migrate.destination.pre-migration",
-			     NEXT(ENGINE_RESERVING) | NEXT(ENGINE_FOLLOWING) | ENDINGS,
-			     {15000, 0}},
+	[ENGINE_HANDSHAKE] = {"waiting for the other host",
+			      GANTRY__MIGRATION_STAGE__STAGE_PRE_MIGRATION,
+			      "migrate.source.pre-migration",
+			      "migrate.destination.pre-migration",
+			      NEXT(ENGINE_RESERVING) | NEXT(ENGINE_POST_COPY) | ENDINGS,
+			      {15000, 0}},
 	[ENGINE_RESERVING] = {"reserving capacity on the destination",
 			      GANTRY__MIGRATION_STAGE__STAGE_RESERVATION,
 			      "migrate.source.reservation",
@@ -90,9 +90,9 @@ static const struct {
 			     GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT,
 			     "migrate.source.commitment",
 			     "migrate.destination.commitment",
-			     NEXT(ENGINE_FOLLOWING) | ENDINGS,
+			     NEXT(ENGINE_POST_COPY) | ENDINGS,
 			     {0, 0}},
-	[ENGINE_FOLLOWING] = {"copying the rest of the memory",
+	[ENGINE_POST_COPY] = {"copying the rest of the memory",
 			      GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION,
 			      "migrate.source.post-copy",
 			      "migrate.destination.post-copy",
@@ -110,7 +110,7 @@ bool engine__is_incoming_migration(const struct engine *en)
 
 /* ---- states and reports ---- */
 
-void engine__set_progress_note(struct engine *en, const char *fmt, ...)
+void engine__set_progress_message(struct engine *en, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX];
 	va_list args;
@@ -128,7 +128,7 @@ void engine__report_migration(struct engine *en)
 
 	en->reported_ms = now;
 	en->progress.elapsed_ms = now - en->started_ms;
-	en->progress.transferred_bytes = en->figures.transferred_bytes = engine_channels__transferred_bytes(en);
+	en->progress.transferred_bytes = en->figures.transferred_bytes = engine_channels__ram_stream_bytes(en);
 	/* A kind of connection that was used once is reported to the end: a later connection may be of another kind. */
 	if (en->figures.compression != GANTRY__COMPRESSION__COMPRESSION_ZSTD)
 		en->figures.compression = engine_channels__compression(en);
@@ -136,7 +136,7 @@ void engine__report_migration(struct engine *en)
 	if (took_ms) /* the amount that QEMU has sent by itself may be known only after the end */
 		en->figures.throughput_bytes_per_s = en->figures.transferred_bytes * 1000 / took_ms;
 	en->progress.throughput_bytes_per_s = en->figures.throughput_bytes_per_s;
-	if (en->stopped_ns && !en->was_paused && en->state < ENGINE_FOLLOWING)
+	if (en->stopped_ns && !en->was_paused && en->state < ENGINE_POST_COPY)
 		en->progress.downtime_ms = (uv_hrtime() - en->stopped_ns) / 1000000;
 	if (en->cb.on_report)
 		en->cb.on_report(en->data, en, en->report);
@@ -177,7 +177,7 @@ void engine__fail_migration(struct engine *en, const char *fmt, ...)
 	pb_set_string(&en->report->reason, reason);
 	engine_channels__close(en);
 	failed.reason = reason;
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_FAILED, &failed);
 	/* Before the leases were offered the guest runs here and can run nowhere else: the useless copying stops at
 	 * once. Later QEMU is left as it is, paused, with its stream open and idle, until the log has decided. */
 	if (!engine__is_incoming_migration(en) && (was == ENGINE_PREPARING || was == ENGINE_COPYING) && en->qemu &&
@@ -217,7 +217,7 @@ static struct engine_call *migration_qmp_call_new(struct engine *en, engine_repl
 	return call;
 }
 
-static void migration_qmp_call_drop(struct engine *en, struct engine_call *call, const char *what, int rc)
+static void fail_migration_on_unsent_qmp(struct engine *en, struct engine_call *call, const char *what, int rc)
 {
 	*call->at = call->next;
 	if (call->next)
@@ -237,7 +237,7 @@ static void execute_migration_qmp(struct engine *en, struct qmp *qmp, bool oob, 
 	else
 		json_decref(args);
 	if (rc < 0)
-		migration_qmp_call_drop(en, call, command, rc);
+		fail_migration_on_unsent_qmp(en, call, command, rc);
 }
 
 void engine__send_qmp(struct engine *en, const char *command, json_t *args, engine_reply_cb fn)
@@ -257,7 +257,7 @@ void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engi
 	int rc = qmp ? qmp_send_fd(qmp, fdname, fd, on_migration_qmp_reply, call) : -ENOTCONN;
 
 	if (rc < 0)
-		migration_qmp_call_drop(en, call, "getfd", rc);
+		fail_migration_on_unsent_qmp(en, call, "getfd", rc);
 }
 
 /* late-block-activate: the destination opens its disks for writing at `cont`, not before. return-path: `completed`
@@ -265,14 +265,14 @@ void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engi
  * dirty-bitmaps: the next backup reads only what has changed. A destination accepts them without the capability. */
 json_t *engine__migration_capabilities(enum engine_way way)
 {
-	bool post_copy = way == WAY_POST_COPY;
+	bool post_copy = way == MODE_POST_COPY;
 	const struct {
 		const char *name;
 		bool on;
 	} wanted[] = {
 		{"late-block-activate", true},	   {"return-path", true},
 		{"pause-before-switchover", true}, {"events", true},
-		{"postcopy-ram", post_copy},	   {"multifd", way == WAY_MULTIFD},
+		{"postcopy-ram", post_copy},	   {"multifd", way == MODE_MULTIFD},
 		{"auto-converge", !post_copy},	   {"dirty-bitmaps", true},
 	};
 	json_t *list = json_array();
@@ -285,7 +285,7 @@ json_t *engine__migration_capabilities(enum engine_way way)
 
 /* ---- the peer ---- */
 
-void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body)
+void engine__send_to_peer_host(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body)
 {
 	Gantry__MigrationMessage m = GANTRY__MIGRATION_MESSAGE__INIT;
 
@@ -310,14 +310,14 @@ static void handle_migration_peer_message(struct engine *en, const struct frame 
 		engine__fail_migration(en, "host '%s' sent an invalid message", en->goal->peer_host);
 		return;
 	}
-	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED && en->state != ENGINE_FOLLOWING)
+	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FAILED && en->state != ENGINE_POST_COPY)
 		on_migration_peer_failed(en, m->failed);
 	else
 		en->side->on_message(en, m);
 	gantry__migration_message__free_unpacked(m, NULL);
 }
 
-static void on_migration_peer_open(struct rpc_conn *conn, void *data)
+static void on_migration_control_open(struct rpc_conn *conn, void *data)
 {
 	struct engine *en = data;
 
@@ -326,35 +326,36 @@ static void on_migration_peer_open(struct rpc_conn *conn, void *data)
 		en->side->on_open(en);
 }
 
-static void on_migration_peer_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_migration_control_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct engine *en = data;
 
 	/* After a failure no received data may reach QEMU: the log decides. */
-	if (en->state > ENGINE_FOLLOWING)
+	if (en->state > ENGINE_POST_COPY)
 		return;
 	en->moved_ms = uv_now(en->loop);
 	handle_migration_peer_message(en, frame);
 }
 
-static void on_migration_peer_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_migration_control_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct engine *en = data;
 	bool open = en->conn_open;
 
 	en->conn = NULL;
 	en->conn_open = false;
-	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_peer_connections(en, err->text[0] ? err->text : "closed by the other side");
-	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming_migration(en) && en->state == ENGINE_GREETING))
+	if (en->state == ENGINE_POST_COPY)
+		engine__drop_post_copy_connections(en, err->text[0] ? err->text : "closed by the other side");
+	if (en->state < ENGINE_COMPLETE && !(engine__is_incoming_migration(en) && en->state == ENGINE_HANDSHAKE))
 		engine__fail_migration(en, "%s host '%s': %s", open ? "lost the connection to" : "no connection to",
 				       en->goal->peer_host, err->text[0] ? err->text : "closed by the other side");
 }
 
-const struct rpc_callbacks engine__rpc_callbacks = {
-	.on_open = on_migration_peer_open, .on_frame = on_migration_peer_frame, .on_close = on_migration_peer_close};
+const struct rpc_callbacks engine__rpc_callbacks = {.on_open = on_migration_control_open,
+						    .on_frame = on_migration_control_frame,
+						    .on_close = on_migration_control_close};
 
-void engine__close_migration_peer(struct engine *en)
+void engine__close_control_connection(struct engine *en)
 {
 	static const struct rpc_callbacks nobody = {0};
 
@@ -378,7 +379,7 @@ void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint
 	hello.source = en->host;
 	hello.destination = en->goal->peer_host;
 	hello.channel = channel;
-	hello.again = en->state == ENGINE_FOLLOWING;
+	hello.again = en->state == ENGINE_POST_COPY;
 	hello.token = task->token;
 	hello.cluster_uuid = en->cluster_uuid;
 	hello.qemu_version = en->qemu_version;
@@ -407,7 +408,7 @@ int engine__connect_to_destination(struct engine *en, struct err *err)
 	return connect_migration_peer(en, &engine__rpc_callbacks, en, &en->conn, err);
 }
 
-void engine__drop_peer_connections(struct engine *en, const char *why)
+void engine__drop_post_copy_connections(struct engine *en, const char *why)
 {
 	/* Tells QEMU that its stream is broken. A source keeps its stream open by copies, and in `direct` mode only
 	 * QEMU has it: it would wait for a dead peer. An error means that it has noticed by itself, or is complete. A
@@ -415,14 +416,14 @@ void engine__drop_peer_connections(struct engine *en, const char *why)
 	 * moment. */
 	bool notify_qemu = !engine__is_incoming_migration(en) || en->direct;
 
-	if (en->state != ENGINE_FOLLOWING || (!en->linked && !en->relinking))
+	if (en->state != ENGINE_POST_COPY || (!en->linked && !en->relinking))
 		return;
-	engine__close_migration_peer(en);
+	engine__close_control_connection(en);
 	engine_channels__close(en);
 	en->linked = en->relinking = false;
 	en->direct = false; /* a descriptor cannot be passed out of band */
-	en->relink_ms = uv_now(en->loop) + RELINK_EVERY_MS;
-	engine__set_progress_note(
+	en->relink_ms = uv_now(en->loop) + RECONNECT_EVERY_MS;
+	engine__set_progress_message(
 		en, "the connection to host '%s' is lost (%s): the guest may be blocked; connecting again",
 		en->goal->peer_host, why);
 	if (notify_qemu && en->qemu && qemu_process_qmp_oob(en->qemu) && !en->qemu_completed)
@@ -497,8 +498,8 @@ struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *
 	en->direct = en->goal->task->options->plane == GANTRY__DATA_PLANE__DATA_PLANE_DIRECT;
 	for (unsigned i = 0; i < ARRAY_SIZE(en->channels); i++)
 		en->channels[i] = (struct engine_channel){.en = en, .net_fd = -1};
-	en->way = engine_channels__best_mode(en);
-	engine_channels__close_unused(en);
+	en->way = engine_channels__migration_mode(en);
+	engine_channels__set_count_for_mode(en);
 	en->note = str_dup("");
 	en->report = PB_NEW(Gantry__MigrationReport, gantry__migration_report__init);
 	gantry__migration_progress__init(&en->progress);
@@ -511,9 +512,9 @@ struct engine *engine__new_migration(const struct engine_side *side, uv_loop_t *
 	en->report->figures = &en->figures;
 	en->report->task_id = en->progress.task_id = en->goal->task->id;
 	en->report->incoming = en->goal->incoming;
-	en->report->stage = en->progress.stage = states[ENGINE_GREETING].stage;
-	fault_point(engine__is_incoming_migration(en) ? states[ENGINE_GREETING].fault_destination
-						      : states[ENGINE_GREETING].fault_source);
+	en->report->stage = en->progress.stage = states[ENGINE_HANDSHAKE].stage;
+	fault_point(engine__is_incoming_migration(en) ? states[ENGINE_HANDSHAKE].fault_destination
+						      : states[ENGINE_HANDSHAKE].fault_source);
 	uv_update_time(loop);
 	en->started_ms = en->state_since_ms = en->moved_ms = uv_now(loop);
 	uv_timer_init(loop, &en->tick);
@@ -537,8 +538,8 @@ void engine_free_migration(struct engine *en)
 {
 	if (!en)
 		return;
-	engine__close_migration_peer(en);
-	source_recovery_cancel(en->rescue);
+	engine__close_control_connection(en);
+	source_recovery_cancel_rollback(en->rescue);
 	engine_channels__close(en);
 	json_decref(en->bar_commands);
 	if (en->end)
@@ -575,7 +576,7 @@ void engine_on_qemu_event(struct engine *en, const char *event, json_t *event_da
 }
 
 /* After COMMIT in post-copy: the missing memory is lost for good. */
-static __attribute__((format(printf, 2, 3))) void lose(struct engine *en, const char *fmt, ...)
+static __attribute__((format(printf, 2, 3))) void report_post_copy_memory_lost(struct engine *en, const char *fmt, ...)
 {
 	char reason[ERR_TEXT_MAX];
 	va_list args;
@@ -593,15 +594,15 @@ void engine_qemu_died(struct engine *en, const char *log_tail)
 	struct err ended;
 
 	if (en->rescue) {
-		source_recovery_cancel(en->rescue);
+		source_recovery_cancel_rollback(en->rescue);
 		en->rescue = NULL;
 		err_set(&ended, ESRCH, "QEMU of the source has ended");
 		engine__schedule_migration_end(en, -ESRCH, &ended);
 	}
 	en->qemu = NULL;
 	/* The missing memory, or the guest, was in that QEMU: the cluster restarts the domain. */
-	if (en->state == ENGINE_FOLLOWING) {
-		lose(en, "QEMU on host '%s' ended before all memory was copied", en->host);
+	if (en->state == ENGINE_POST_COPY) {
+		report_post_copy_memory_lost(en, "QEMU on host '%s' ended before all memory was copied", en->host);
 		return;
 	}
 	/* A destination whose QEMU has died is not complete any more, whatever was reported. */
@@ -627,7 +628,7 @@ void engine__record_commit_or_abort(struct engine *en, bool commit)
 		engine__report_migration(en);
 	}
 	engine__set_migration_state(en, ENGINE_SETTLING);
-	engine__close_migration_peer(en);
+	engine__close_control_connection(en);
 	engine_channels__close(en);
 }
 
@@ -657,28 +658,28 @@ static int detach_data_channel_socket(struct engine_channel *c, struct rpc_conn 
 	return 0;
 }
 
-uint32_t engine_channels__id(const struct engine_channel *c)
+uint32_t engine_channels__channel_id(const struct engine_channel *c)
 {
 	return (uint32_t)(c - c->en->channels) + 1;
 }
 
 /* Both sides compute the same number from the task's options. */
-enum engine_way engine_channels__best_mode(const struct engine *en)
+enum engine_way engine_channels__migration_mode(const struct engine *en)
 {
 	const Gantry__MigrationOptions *o = en->goal->task->options;
 
 	if (o->channels > 1 && !en->direct)
-		return WAY_MULTIFD;
+		return MODE_MULTIFD;
 	if (o->post_copy != GANTRY__POST_COPY__POST_COPY_AUTO)
-		return WAY_PRE_COPY;
-	return WAY_POST_COPY;
+		return MODE_PRE_COPY;
+	return MODE_POST_COPY;
 }
 
 static unsigned migration_channel_count(const struct engine *en)
 {
 	unsigned wanted = en->goal->task->options->channels;
 
-	if (en->way != WAY_MULTIFD)
+	if (en->way != MODE_MULTIFD)
 		return 1;
 	return wanted < LIMIT_MIGRATION_CHANNELS
 		       ? wanted + 1
@@ -687,8 +688,8 @@ static unsigned migration_channel_count(const struct engine *en)
 
 static void on_data_channel_open_failed(struct engine *en, const char *why)
 {
-	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_peer_connections(en, why);
+	if (en->state == ENGINE_POST_COPY)
+		engine__drop_post_copy_connections(en, why);
 	else
 		engine__fail_migration(en, "no data channel to host '%s': %s", en->goal->peer_host, why);
 }
@@ -698,7 +699,7 @@ static void on_migration_channel_open(struct rpc_conn *conn, void *data)
 	struct engine_channel *c = data;
 	struct err err = {0};
 
-	engine__send_migration_hello(c->en, conn, engine_channels__id(c));
+	engine__send_migration_hello(c->en, conn, engine_channels__channel_id(c));
 	c->conn = NULL;
 	if (detach_data_channel_socket(c, conn, &err) < 0) {
 		rpc_conn_close(conn, NULL);
@@ -726,7 +727,7 @@ static struct engine_channel *migration_channel_at(const struct engine *en, unsi
 							    : c + LIMIT_MIGRATION_CHANNELS + i - en->n_channels);
 }
 
-bool engine_channels__has_id(const struct engine *en, uint32_t number)
+bool engine_channels__is_valid_id(const struct engine *en, uint32_t number)
 {
 	return number <= en->n_channels ||
 	       (number > LIMIT_MIGRATION_CHANNELS && number <= LIMIT_MIGRATION_CHANNELS + en->n_disks);
@@ -753,7 +754,7 @@ int engine_channels__connect(struct engine *en, struct err *err)
 
 /* The hello of a data channel gets no answer. If the destination drops the connection, as it does with a handshake that
  * takes too long on a busy host, only the socket shows it. */
-void engine_channels__tick(struct engine *en)
+void engine_channels__reopen_dropped(struct engine *en)
 {
 	for (unsigned i = 0; en->state == ENGINE_RESERVING && i < en->n_channels + en->n_disks; i++) {
 		struct engine_channel *c = migration_channel_at(en, i);
@@ -777,7 +778,7 @@ int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t n
 {
 	struct engine_channel *c = &en->channels[n - 1];
 
-	if (c->open || (en->state != ENGINE_GREETING && en->state != ENGINE_RESERVING && !en->relinking))
+	if (c->open || (en->state != ENGINE_HANDSHAKE && en->state != ENGINE_RESERVING && !en->relinking))
 		return err_set(err, EALREADY, "task %" PRIu64 ": channel %u is open already, or was",
 			       en->goal->task->id, n);
 	return detach_data_channel_socket(c, conn, err);
@@ -793,24 +794,24 @@ bool engine_channels__are_open(const struct engine *en)
 
 /* ---- totals ---- */
 
-uint64_t engine_channels__transferred_bytes(const struct engine *en)
+uint64_t engine_channels__ram_stream_bytes(const struct engine *en)
 {
 	uint64_t bytes = en->closed_bytes + (en->direct ? en->qemu_bytes : 0);
 
 	for (unsigned i = 0; i < en->n_channels; i++)
-		bytes += en->channels[i].data_channel ? data_channel_bytes(en->channels[i].data_channel) : 0;
+		bytes += en->channels[i].data_channel ? data_channel_payload_bytes(en->channels[i].data_channel) : 0;
 	return bytes;
 }
 
 uint64_t engine_channels__total_bytes(const struct engine *en)
 {
-	uint64_t bytes = engine_channels__transferred_bytes(en);
+	uint64_t bytes = engine_channels__ram_stream_bytes(en);
 
 	for (unsigned i = 0; i < en->n_channels + en->n_disks; i++) {
 		const struct data_channel *l = migration_channel_at(en, i)->data_channel;
 
-		bytes += l ? data_channel_reply_bytes(l) : 0;
-		bytes += l && i >= en->n_channels ? data_channel_bytes(l) : 0;
+		bytes += l ? data_channel_return_path_bytes(l) : 0;
+		bytes += l && i >= en->n_channels ? data_channel_payload_bytes(l) : 0;
 	}
 	return bytes;
 }
@@ -828,7 +829,7 @@ uint64_t engine_channels__transfer_rate(const struct engine *en)
 {
 	uint64_t busy = engine_channels__busy_ns(en);
 
-	return busy ? (uint64_t)((double)(engine_channels__transferred_bytes(en) - en->closed_bytes) * 1e9 /
+	return busy ? (uint64_t)((double)(engine_channels__ram_stream_bytes(en) - en->closed_bytes) * 1e9 /
 				 (double)busy)
 		    : 0;
 }
@@ -850,7 +851,7 @@ Gantry__Compression engine_channels__compression(const struct engine *en)
 	return GANTRY__COMPRESSION__COMPRESSION_OFF;
 }
 
-void engine_channels__digest(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest)
+void engine_channels__stream_sha256(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest)
 {
 	EVP_MD_CTX *md = EVP_MD_CTX_new();
 
@@ -892,7 +893,7 @@ void engine_channels__close(struct engine *en)
 			close(c->net_fd);
 		c->net_fd = -1;
 		if (c->data_channel && i < en->n_channels)
-			en->closed_bytes += data_channel_bytes(c->data_channel);
+			en->closed_bytes += data_channel_payload_bytes(c->data_channel);
 		data_channel_free(c->data_channel);
 		c->data_channel = NULL;
 		c->open = false;
@@ -902,7 +903,7 @@ void engine_channels__close(struct engine *en)
 	engine_stream__close_listener(en);
 }
 
-void engine_channels__close_unused(struct engine *en)
+void engine_channels__set_count_for_mode(struct engine *en)
 {
 	unsigned n = migration_channel_count(en);
 

@@ -7,9 +7,9 @@
  *     PRE_MIGRATION connect, hello -> RESERVATION -> PRE_COPY migrate (pause-before-switchover) ->
  *     at pre-switchover (paused) hand the leases over -> STOP_AND_COPY migrate-continue, last bytes, END -> COMMITMENT
  *     COMMIT: the agent kills the guest. ABORT: the guest resumes (cont, or QEMU's own resume).
- *     In post-copy COMMIT comes while memory is still here: engine_serve_post_copy(), until the destination has all of
- * it. destination: hello checked against the task's token -> the agent starts QEMU with -incoming defer -> data fed ->
- * END compared
+ *     In post-copy COMMIT comes while memory is still here: engine_serve_post_copy_pages(), until the destination has
+ * all of it. destination: hello checked against the task's token -> the agent starts QEMU with -incoming defer -> data
+ * fed -> END compared
  *     -> ready_to_commit -> COMMITMENT
  *     COMMIT: the agent takes the leases and resumes the guest. ABORT: the agent kills it.
  *
@@ -35,7 +35,8 @@ struct engine_callbacks {
 	/* Stage, progress, ready_to_commit or failed have changed. report is borrowed. Called at most every 250 ms if
 	 * only the progress has changed. */
 	void (*on_report)(void *data, struct engine *en, const Gantry__MigrationReport *report);
-	/* Source, at pre-switchover (guest paused): hand the leases over, then call engine_on_leases_handed_over(). */
+	/* Source, at pre-switchover (guest paused): hand the leases over, then call
+	 * engine_on_disk_leases_handed_over(). */
 	void (*on_hand_over)(void *data, struct engine *en);
 	/* Destination: start QEMU (incoming) with its taps and volumes checked, then call
 	 * engine_on_destination_reserved(). */
@@ -74,21 +75,21 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
  * connection with err->text. -EACCES: a wrong token, host or cluster; -ESTALE: another task, domain or generation;
  * -EPROTO: an unknown channel; -EALREADY: the channel is not expected any more; -EAGAIN: post-copy cannot be resumed
  * yet. Also fails like rpc_conn_detach_socket(). */
-int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
-			      struct err *err);
+int engine_destination_accept_connection(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+					 struct err *err);
 /* rc 0 and the started QEMU, or a failure with err. */
 void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_process *qemu, const struct err *err);
-/* Source, between on_hand_over and engine_on_leases_handed_over(): the connections that the firewall tracks for the
- * guest. */
+/* Source, between on_hand_over and engine_on_disk_leases_handed_over(): the connections that the firewall tracks for
+ * the guest. */
 void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list);
-void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *err);
+void engine_on_disk_leases_handed_over(struct engine *en, int rc, const struct err *err);
 void engine_commit_or_abort_migration(struct engine *en, bool commit);
 /* Source, after a COMMIT in post-copy: its guest never runs again, and its memory is sent until the destination has all
  * of it. Broken connections are replaced. on_settled is called at the end, or after engine_commit_or_abort_migration().
  */
-void engine_serve_post_copy(struct engine *en);
+void engine_serve_post_copy_pages(struct engine *en);
 /* Destination: COMMIT is applied, and the guest is about to resume. Only used for the figures. */
-void engine_mark_activation_start(struct engine *en);
+void engine_record_dest_activation_time(struct engine *en);
 /* Source: the bandwidth that it may use now, 0: no limit; initially that of MigrationGoal. It changes when other
  * migrations begin or end. */
 void engine_set_migration_bandwidth(struct engine *en, uint64_t bytes_per_s);
@@ -103,6 +104,7 @@ void engine_free_migration(struct engine *en);
  * (abort): cancels or yanks the stalled migration, then resumes the guest if it is paused. Call it only after ABORT is
  * decided. qemu need not be ready: if its QMP is blocked by the stalled stream, that is cut at its socket. qemu must
  * live until cb, which is called once, from the loop, within 30 s. -ESRCH: QEMU has ended. cb gets the errors of
- * source_recovery_start(). */
-int engine_recover_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
-				    void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err);
+ * source_recovery_roll_back_migration(). */
+int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+				      void (*cb)(void *data, int rc, const struct err *err), void *data,
+				      struct err *err);

@@ -8,13 +8,13 @@
 
 #define THROTTLE_NONE 1 /* per cent: the lowest value, which has no effect */
 #define THROTTLE_STEP 10
-#define THROTTLE_MOST 99
+#define THROTTLE_MAX 99
 #define NO_LIMIT_BYTES_PER_S (UINT64_C(1) << 40) /* QEMU's own default is 128 MiB/s */
 #define LIMIT_MOST_MS 2000000			 /* QEMU's maximum for downtime-limit */
 #define REST_BYTES (1 << 20)
 #define PROGRESS_MS 500
 #define ROUND_POLL_MS 5
-#define FIGURES_REQUESTED_MAX 50
+#define STATS_QUERIES_MAX 50
 
 static uint64_t get_json_number(json_t *object, const char *key)
 {
@@ -59,19 +59,19 @@ void engine_set_migration_bandwidth(struct engine *en, uint64_t bytes_per_s)
 	en->goal->bandwidth_bytes_per_s = bytes_per_s;
 	if (changed && en->state == ENGINE_MIRRORING)
 		engine_disks__set_mirror_speed(en);
-	if (!changed || engine__is_incoming_migration(en) || en->state < ENGINE_COPYING || en->state > ENGINE_FOLLOWING)
+	if (!changed || engine__is_incoming_migration(en) || en->state < ENGINE_COPYING || en->state > ENGINE_POST_COPY)
 		return;
 	set_migration_parameter(en, "max-bandwidth", effective_migration_bandwidth(en));
 	set_migration_parameter(en, "max-postcopy-bandwidth", effective_migration_bandwidth(en));
 }
 
-json_t *engine_converge__begin(struct engine *en)
+json_t *engine_converge__init_get_qmp_params(struct engine *en)
 {
 	uint64_t rate = effective_migration_bandwidth(en);
 
 	begin_convergence(en);
 	return json_pack("{s:i, s:I, s:I, s:I, s:i, s:i}", "multifd-channels",
-			 en->way == WAY_MULTIFD ? (int)en->n_channels - 1 : 2, "max-bandwidth", (json_int_t)rate,
+			 en->way == MODE_MULTIFD ? (int)en->n_channels - 1 : 2, "max-bandwidth", (json_int_t)rate,
 			 "max-postcopy-bandwidth", (json_int_t)rate, "downtime-limit", (json_int_t)en->limit_ms,
 			 "cpu-throttle-initial", THROTTLE_NONE, "max-cpu-throttle", THROTTLE_NONE);
 }
@@ -80,7 +80,7 @@ json_t *engine_converge__begin(struct engine *en)
  * byte that remains. If the guest is idle, QEMU's rate is low, and so is the number of bytes that may remain: it would
  * never be paused. So the limit is raised, but not before the memory is copied: with a higher rate, much more may
  * remain. */
-static uint64_t downtime_with_bitmaps(const struct engine *en, uint64_t limit_ms, uint64_t qemu_rate)
+static uint64_t downtime_limit_with_dirty_bitmaps(const struct engine *en, uint64_t limit_ms, uint64_t qemu_rate)
 {
 	uint64_t more_ms = qemu_rate ? en->bitmap_bits * 2000 / qemu_rate : 0;
 
@@ -91,22 +91,22 @@ static uint64_t downtime_with_bitmaps(const struct engine *en, uint64_t limit_ms
 
 static void apply_convergence_action(struct engine *en, const struct convergence_decision *a, uint64_t qemu_rate)
 {
-	uint64_t limit_ms = downtime_with_bitmaps(en, a->limit_ms, qemu_rate);
+	uint64_t limit_ms = downtime_limit_with_dirty_bitmaps(en, a->limit_ms, qemu_rate);
 
 	if (limit_ms != en->limit_ms)
 		set_migration_parameter(en, "downtime-limit", limit_ms);
 	en->limit_ms = limit_ms;
 	if (a->text[0])
-		engine__set_progress_note(en, "%s", a->text);
+		engine__set_progress_message(en, "%s", a->text);
 	en->progress.expected_ms = a->expected_ms;
 	if (a->action == CONVERGENCE_POST_COPY) {
 		en->post_copy_requested = true;
 		engine_flow_control__end(en);
-		engine_stream__set_buffers(en);
+		engine_stream__set_socket_buffers(en);
 		engine__send_qmp(en, "migrate-start-postcopy", NULL, NULL);
 	} else if (a->action == CONVERGENCE_THROTTLE) {
 		set_migration_parameter(en, "cpu-throttle-increment", THROTTLE_STEP);
-		set_migration_parameter(en, "max-cpu-throttle", THROTTLE_MOST);
+		set_migration_parameter(en, "max-cpu-throttle", THROTTLE_MAX);
 	} else if (a->action == CONVERGENCE_GIVE_UP) {
 		engine__fail_migration(en, "%s", a->text);
 	}
@@ -132,13 +132,13 @@ static void record_migration_transfer_rate(struct engine *en, json_t *ram)
 		.data_bytes = get_json_number(ram, "normal-bytes"),
 		.zero_bytes = get_json_number(ram, "duplicate") * get_json_number(ram, "page-size"),
 		.written_bytes = get_json_number(ram, "transferred"),
-		.sent_bytes = engine_channels__transferred_bytes(en),
+		.sent_bytes = engine_channels__ram_stream_bytes(en),
 		.busy_ns = engine_channels__busy_ns(en),
 		.by_qemu = en->direct,
 		.qemu_rate = parse_qemu_transfer_rate(ram),
 	};
 
-	pace_add_migration_sample(&en->pace, &sample);
+	pace_update_migration_rates(&en->pace, &sample);
 }
 
 static void run_convergence_step(struct engine *en, json_t *ram)
@@ -155,7 +155,7 @@ static void run_convergence_step(struct engine *en, json_t *ram)
 		.buffered_bytes = engine_channels__buffered_bytes(en),
 	};
 
-	convergence_step(&en->convergence, &sample, &reply);
+	convergence_decide_next_action(&en->convergence, &sample, &reply);
 	apply_convergence_action(en, &reply, sample.qemu_rate);
 }
 
@@ -167,8 +167,8 @@ static void on_migration_progress(struct engine *en, int rc, json_t *ret, const 
 
 	en->querying_progress = false;
 	if (rc == 0 && en->post_copy && status && !strcmp(status, "completed"))
-		engine_converge__completed(en);
-	if (rc < 0 || !ram || en->state > ENGINE_FOLLOWING)
+		engine_converge__on_qemu_completed(en);
+	if (rc < 0 || !ram || en->state > ENGINE_POST_COPY)
 		return;
 	en->progress.remaining_bytes = get_json_number(ram, "remaining");
 	en->progress.total_bytes = get_json_number(ram, "total");
@@ -179,11 +179,11 @@ static void on_migration_progress(struct engine *en, int rc, json_t *ret, const 
 	record_migration_transfer_rate(en, ram);
 	if (en->state == ENGINE_COPYING && !en->post_copy_requested)
 		run_convergence_step(en, ram);
-	if (en->state != ENGINE_COPYING && en->state != ENGINE_FOLLOWING)
+	if (en->state != ENGINE_COPYING && en->state != ENGINE_POST_COPY)
 		return;
 	round.round = en->progress.round;
 	round.remaining_bytes = en->progress.remaining_bytes;
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_ROUND, &round);
 }
 
 void engine_converge__poll_progress(struct engine *en)
@@ -208,7 +208,7 @@ void engine_converge__on_precopy_round(struct engine *en)
 	uv_timer_start(&en->poll_timer, on_migration_poll_timer, ROUND_POLL_MS, 0);
 }
 
-void engine_converge__on_guest_stop(struct engine *en)
+void engine_converge__on_guest_paused(struct engine *en)
 {
 	uv_timer_stop(&en->poll_timer);
 	engine_flow_control__end(en);
@@ -216,13 +216,13 @@ void engine_converge__on_guest_stop(struct engine *en)
 
 void engine_converge__tick(struct engine *en)
 {
-	bool copying = (en->state >= ENGINE_COPYING && en->state <= ENGINE_SWITCHING) || en->state == ENGINE_FOLLOWING;
+	bool copying = (en->state >= ENGINE_COPYING && en->state <= ENGINE_SWITCHING) || en->state == ENGINE_POST_COPY;
 
 	if (copying && uv_now(en->loop) - en->requested_ms >= PROGRESS_MS)
 		engine_converge__poll_progress(en);
 }
 
-uint64_t engine_converge__link_rate(const struct engine *en)
+uint64_t engine_converge__measured_bandwidth(const struct engine *en)
 {
 	uint64_t rate = engine_channels__transfer_rate(en), memory = en->pace.memory_rate;
 
@@ -237,10 +237,10 @@ static void on_final_migration_stats(struct engine *en, int rc, json_t *ret, con
 {
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
 
-	if (rc < 0 || en->state > ENGINE_FOLLOWING)
+	if (rc < 0 || en->state > ENGINE_POST_COPY)
 		return;
 	/* QEMU reports `completed` a moment before its figures are complete. */
-	if (!get_json_number(ret, "total-time") && en->figures_requested++ < FIGURES_REQUESTED_MAX) {
+	if (!get_json_number(ret, "total-time") && en->figures_requested++ < STATS_QUERIES_MAX) {
 		engine_converge__query_final_stats(en);
 		return;
 	}
@@ -248,15 +248,15 @@ static void on_final_migration_stats(struct engine *en, int rc, json_t *ret, con
 	en->figures.rounds = figures.rounds =
 		(uint32_t)get_json_number(json_object_get(ret, "ram"), "dirty-sync-count");
 	en->qemu_bytes = get_json_number(json_object_get(ret, "ram"), "transferred");
-	figures.transferred_bytes = engine_channels__transferred_bytes(en);
-	figures.way_bytes_per_s = engine_converge__link_rate(en);
+	figures.transferred_bytes = engine_channels__ram_stream_bytes(en);
+	figures.way_bytes_per_s = engine_converge__measured_bandwidth(en);
 	/* QEMU's own figure is the mean of the whole migration. It does not show the speed of the connection while it
 	 * was limited, nor if there were many zeros: then it counts only if data were sent between two samples. */
 	if (en->direct && !en->post_copy && !en->goal->bandwidth_bytes_per_s &&
 	    (!en->pace.zeros_until || !figures.way_bytes_per_s))
 		figures.way_bytes_per_s = parse_qemu_transfer_rate(json_object_get(ret, "ram"));
 	figures.prediction = en->figures.prediction;
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_FIGURES, &figures);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_FIGURES, &figures);
 }
 
 void engine_converge__query_final_stats(struct engine *en)
@@ -264,9 +264,9 @@ void engine_converge__query_final_stats(struct engine *en)
 	engine__send_qmp(en, "query-migrate", NULL, on_final_migration_stats);
 }
 
-void engine_converge__completed(struct engine *en)
+void engine_converge__on_qemu_completed(struct engine *en)
 {
 	en->qemu_completed = true;
-	if (en->state == ENGINE_FOLLOWING && !en->figures_requested)
+	if (en->state == ENGINE_POST_COPY && !en->figures_requested)
 		engine_converge__query_final_stats(en);
 }

@@ -31,7 +31,7 @@ static void on_incoming_qemu_ready(struct engine *en)
 	engine__set_migration_state(en, ENGINE_COPYING);
 	reserved.prepared_ms = uv_now(en->loop) - en->started_ms;
 	reserved.post_copy = engine__can_post_copy(en);
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVED, &reserved);
 	engine__report_migration(en);
 	engine_flow_control__begin(en);
 }
@@ -41,7 +41,7 @@ static void on_incoming_setup_step_reply(struct engine *en, int rc, json_t *ret,
 	if (en->state != ENGINE_PREPARING)
 		return;
 	if (rc < 0 && en->step == STEP_CAPABILITIES && engine__can_post_copy(en)) {
-		en->way = WAY_PRE_COPY;
+		en->way = MODE_PRE_COPY;
 	} else if (rc < 0) {
 		engine__fail_migration(en, "%s", err->text);
 		return;
@@ -60,10 +60,10 @@ static void run_next_incoming_setup_step(struct engine *en)
 				 on_incoming_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
-		engine_channels__close_unused(en);
+		engine_channels__set_count_for_mode(en);
 		engine__send_qmp(
 			en, "migrate-set-parameters",
-			json_pack("{s:i}", "multifd-channels", en->way == WAY_MULTIFD ? (int)en->n_channels - 1 : 2),
+			json_pack("{s:i}", "multifd-channels", en->way == MODE_MULTIFD ? (int)en->n_channels - 1 : 2),
 			on_incoming_setup_step_reply);
 		break;
 	case STEP_PLUG:
@@ -89,7 +89,7 @@ static void map_pci_bars(struct engine *en)
 		engine__send_qmp(en, "human-monitor-command", json_pack("{s:O}", "command-line", command), NULL);
 }
 
-static void prepare_incoming_if_connected(struct engine *en)
+static void try_prepare_incoming_migration(struct engine *en)
 {
 	if (en->state != ENGINE_RESERVING || !en->qemu || !engine_channels__are_open(en))
 		return;
@@ -107,7 +107,7 @@ void engine_on_destination_reserved(struct engine *en, int rc, struct qemu_proce
 		return;
 	}
 	en->qemu = qemu;
-	prepare_incoming_if_connected(en);
+	try_prepare_incoming_migration(en);
 }
 
 /* ---- the end of the stream ---- */
@@ -130,13 +130,13 @@ static void confirm_migration_if_complete(struct engine *en)
 
 	if (en->state != ENGINE_VERIFYING || !en->destination_waits)
 		return;
-	engine_channels__digest(en, &come, digest);
+	engine_channels__stream_sha256(en, &come, digest);
 	complete.bytes = come.bytes;
 	complete.chunks = come.chunks;
 	complete.digest = come.digest;
 	en->report->complete = true;
 	report_migration_ready_to_commit(en);
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &complete);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE, &complete);
 }
 
 /* QEMU has read the whole device state, and the exports of its disks are closed. */
@@ -182,7 +182,7 @@ static void on_incoming_qemu_status(struct engine *en, int rc, json_t *ret, cons
 }
 
 /* Post-copy: the device state is here, and missing memory is fetched on demand. */
-static void handle_post_copy_state(struct engine *en)
+static void query_status_on_post_copy_start(struct engine *en)
 {
 	if (en->state == ENGINE_SWITCHING && en->post_copy)
 		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
@@ -194,7 +194,7 @@ static int verify_migration_stream_digest(const struct engine *en, struct err *e
 	Gantry__MigrationEnd come = GANTRY__MIGRATION_END__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	engine_channels__digest(en, &come, digest);
+	engine_channels__stream_sha256(en, &come, digest);
 	if (end->bytes != come.bytes || end->chunks != come.chunks)
 		return err_set(err, EBADMSG,
 			       "%" PRIu64 " bytes in %" PRIu64 " chunks arrived, %" PRIu64 " in %" PRIu64 " were sent",
@@ -229,7 +229,7 @@ static void handle_migration_reserve_request(struct engine *en, const Gantry__Mi
 		return;
 	}
 	en->full = reserve->full;
-	en->bar_commands = pci_bars_map_commands(reserve);
+	en->bar_commands = pci_bars_build_hmp_map_commands(reserve);
 	engine__set_migration_state(en, ENGINE_RESERVING);
 	engine__report_migration(en);
 	en->cb.on_reserve(en->data, en);
@@ -249,10 +249,10 @@ static void handle_migration_source_stats(struct engine *en, const Gantry__Migra
 
 static void handle_migration_source_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
-	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_GREETING) {
+	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVE && en->state == ENGINE_HANDSHAKE) {
 		handle_migration_reserve_request(en, m->reserve);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED && en->state == ENGINE_COPYING) {
-		engine_disks__on_copied(en);
+		engine_disks__on_mirrors_ready(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND &&
 		   (en->state == ENGINE_COPYING || en->post_copy)) {
 		en->progress.round = en->figures.rounds = m->round->round;
@@ -261,12 +261,12 @@ static void handle_migration_source_message(struct engine *en, const Gantry__Mig
 		if (en->cb.on_connections)
 			en->cb.on_connections(en->data, en, m->connections);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_STOPPED && en->state == ENGINE_COPYING) {
-		engine_flow_control__on_stopped(en);
+		engine_flow_control__on_guest_paused(en);
 		en->figures.rounds = m->stopped->rounds;
 		en->stopped_ns = uv_hrtime() - (uint64_t)m->stopped->paused_us * 1000;
 		engine__set_migration_state(en, ENGINE_SWITCHING);
 		engine__report_migration(en);
-		handle_post_copy_state(en);
+		query_status_on_post_copy_start(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
 		handle_migration_source_stats(en, m->figures);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_END && en->state == ENGINE_SWITCHING && !en->end) {
@@ -283,13 +283,13 @@ static void handle_migration_source_message(struct engine *en, const Gantry__Mig
 
 static void on_incoming_migration_message(struct engine *en, const Gantry__MigrationMessage *m)
 {
-	if (en->state != ENGINE_FOLLOWING) {
+	if (en->state != ENGINE_POST_COPY) {
 		handle_migration_source_message(en, m);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_ROUND ||
 		   m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_FIGURES) {
 		handle_migration_source_message(en, m);
 		if (en->qemu_completed)
-			engine_post_copy__completed(en);
+			engine_post_copy__on_qemu_completed(en);
 	}
 }
 
@@ -308,7 +308,7 @@ static void record_migration_downtime(struct engine *en, uint64_t now)
 	f->activation_us = whole - activating;
 }
 
-void engine_mark_activation_start(struct engine *en)
+void engine_record_dest_activation_time(struct engine *en)
 {
 	en->activating_ns = uv_hrtime();
 }
@@ -319,15 +319,15 @@ static void on_incoming_qemu_event(struct engine *en, const char *event, json_t 
 
 	if (!strcmp(event, "MIGRATION") && !strcmp(status, "completed")) {
 		if (en->post_copy) {
-			engine_post_copy__completed(en);
+			engine_post_copy__on_qemu_completed(en);
 			return;
 		}
 		engine__send_qmp(en, "query-status", NULL, on_incoming_qemu_status);
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-active")) {
 		engine_post_copy__on_start(en);
-		handle_post_copy_state(en);
-	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__drop_peer_connections(en, "QEMU has lost its stream");
+		query_status_on_post_copy_start(en);
+	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "postcopy-paused") && en->state == ENGINE_POST_COPY) {
+		engine__drop_post_copy_connections(en, "QEMU has lost its stream");
 	} else if (!strcmp(event, "MIGRATION") && !strcmp(status, "failed")) {
 		engine__fail_migration(en, "the destination QEMU could not read the image");
 	} else if (!strcmp(event, "RESUME") && !en->report->running &&
@@ -345,7 +345,7 @@ static void commit_or_abort_incoming_migration(struct engine *en, bool commit)
 	/* The guest runs here, and its memory follows. */
 	if (commit && en->post_copy && !en->report->complete) {
 		if (en->state == ENGINE_COMPLETE)
-			engine_post_copy__monitor(en);
+			engine_post_copy__on_committed(en);
 		return;
 	}
 	/* The agent is in charge of the guest: resumed on COMMIT, killed on ABORT. */
@@ -367,7 +367,7 @@ static int check_migration_hello_hosts(const struct engine *en, const struct rpc
 				       const Gantry__MigrationHello *hello, struct err *err)
 {
 	const Gantry__Task *task = en->goal->task;
-	const char *peer = rpc_conn_peer_name(conn);
+	const char *peer = rpc_conn_remote_cert_hostname(conn);
 
 	if (!peer || strcmp(peer, hello->source) || strcmp(peer, en->goal->peer_host))
 		return err_set(err, EACCES, "task %" PRIu64 ": host '%s' says it is '%.64s'; the source is '%s'",
@@ -395,30 +395,30 @@ static int check_migration_hello(const struct engine *en, const struct rpc_conn 
 	if (!task->token.len || hello->token.len != task->token.len ||
 	    CRYPTO_memcmp(hello->token.data, task->token.data, task->token.len) != 0)
 		return err_set(err, EACCES, "task %" PRIu64 ": wrong token", task->id);
-	if (!engine_channels__has_id(en, hello->channel))
+	if (!engine_channels__is_valid_id(en, hello->channel))
 		return err_set(err, EPROTO, "task %" PRIu64 ": there is no channel %u", task->id, hello->channel);
 	return 0;
 }
 
-int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
-			      struct err *err)
+int engine_destination_accept_connection(struct engine *en, struct rpc_conn *conn, const Gantry__MigrationHello *hello,
+					 struct err *err)
 {
 	Gantry__MigrationWelcome welcome = GANTRY__MIGRATION_WELCOME__INIT;
 	int rc = check_migration_hello(en, conn, hello, err);
 
 	if (rc == 0)
-		rpc_conn_trust(conn);
+		rpc_conn_set_authenticated(conn);
 	if (rc == 0 && hello->channel)
 		rc = engine_channels__accept(en, conn, hello->channel, err);
 	if (rc == 0 && hello->channel && en->relinking)
-		engine_post_copy__on_channel(en);
+		engine_post_copy__resume_if_connected(en);
 	else if (rc == 0 && hello->channel)
-		prepare_incoming_if_connected(en);
+		try_prepare_incoming_migration(en);
 	if (rc < 0 || hello->channel)
 		return rc;
 	if (hello->again)
-		return engine_post_copy__accept(en, conn, err);
-	if (en->conn || en->state != ENGINE_GREETING)
+		return engine_post_copy__accept_reconnect(en, conn, err);
+	if (en->conn || en->state != ENGINE_HANDSHAKE)
 		return err_set(err, EALREADY, "task %" PRIu64 ": the channel is open already, or was",
 			       en->goal->task->id);
 	en->conn = conn;
@@ -426,7 +426,7 @@ int engine_destination_accept(struct engine *en, struct rpc_conn *conn, const Ga
 	rpc_conn_set_callbacks(conn, &engine__rpc_callbacks, en);
 	welcome.qemu_version = en->qemu_version;
 	welcome.level = feature_level_newest_supported();
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_WELCOME, &welcome);
 	return 0;
 }
 
@@ -439,9 +439,9 @@ int engine_destination_new(uv_loop_t *loop, const struct engine_options *o, stru
 	if (o->follow) {
 		(*ret)->qemu = qemu;
 		(*ret)->post_copy = true;
-		engine_post_copy__monitor(*ret);
+		engine_post_copy__on_committed(*ret);
 	} else {
-		engine_disks__init(*ret);
+		engine_disks__count_disks_to_mirror(*ret);
 	}
 	return 0;
 }

@@ -31,7 +31,7 @@
 #define POLL_MS 500
 
 /* Both sides have the same list in the same order. */
-static bool is_disk_migrated(const struct engine *en, size_t i)
+static bool disk_needs_storage_migration(const struct engine *en, size_t i)
 {
 	const Gantry__Disk *was = en->goal->spec->disks[i], *is = en->goal->task->arrives_as->disks[i];
 
@@ -40,32 +40,32 @@ static bool is_disk_migrated(const struct engine *en, size_t i)
 	return strcmp(was->pool, is->pool) != 0 || strcmp(was->volume, is->volume) != 0;
 }
 
-static bool has_uefi_vars(const struct engine *en)
+static bool needs_uefi_vars_mirror(const struct engine *en)
 {
 	return en->goal->task->remote && firmware_has_nvram_store(en->goal->spec);
 }
 
-static bool is_uefi_vars(const char *vdev)
+static bool is_nvram_pseudo_disk(const char *vdev)
 {
 	return strcmp(vdev, QEMU_UEFI_NODE) == 0;
 }
 
 /* Returns the next such disk, from the i-th on, and then the variables; NULL: there are no more. */
-static const char *next_migrated_disk(const struct engine *en, size_t *i)
+static const char *next_disk_to_migrate(const struct engine *en, size_t *i)
 {
 	const Gantry__DomainSpec *spec = en->goal->task->arrives_as;
 
 	while (spec && *i < spec->n_disks)
-		if (is_disk_migrated(en, (*i)++))
+		if (disk_needs_storage_migration(en, (*i)++))
 			return spec->disks[*i - 1]->vdev;
-	return spec && has_uefi_vars(en) && (*i)++ == spec->n_disks ? QEMU_UEFI_NODE : NULL;
+	return spec && needs_uefi_vars_mirror(en) && (*i)++ == spec->n_disks ? QEMU_UEFI_NODE : NULL;
 }
 
-void engine_disks__init(struct engine *en)
+void engine_disks__count_disks_to_mirror(struct engine *en)
 {
 	size_t i = 0;
 
-	while (en->n_disks < LIMIT_MIGRATION_DISKS && next_migrated_disk(en, &i))
+	while (en->n_disks < LIMIT_MIGRATION_DISKS && next_disk_to_migrate(en, &i))
 		en->n_disks++;
 }
 
@@ -75,7 +75,7 @@ static void on_disk_migration_qmp_reply(struct engine *en, int rc, json_t *ret, 
 		engine__fail_migration(en, "a disk cannot be copied: %s", err->text);
 }
 
-static json_t *migrated_disk_name_arg(const char *key, const char *prefix, const char *vdev)
+static json_t *qmp_args_with_disk_name(const char *key, const char *prefix, const char *vdev)
 {
 	json_t *args = json_object();
 
@@ -86,7 +86,7 @@ static json_t *migrated_disk_name_arg(const char *key, const char *prefix, const
 /* Names the block node that the guest uses. */
 static json_t *disk_block_node_arg(const char *key, const char *vdev)
 {
-	return migrated_disk_name_arg(key, is_uefi_vars(vdev) ? "" : DISK, vdev);
+	return qmp_args_with_disk_name(key, is_nvram_pseudo_disk(vdev) ? "" : DISK, vdev);
 }
 
 /* ---- destination ---- */
@@ -106,7 +106,7 @@ void engine_disks__export_over_nbd(struct engine *en, engine_reply_cb fn)
 			en, "nbd-server-start",
 			json_pack("{s:{s:s, s:{s:s}}}", "addr", "type", "unix", "data", "path", address.sun_path),
 			on_disk_migration_qmp_reply);
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
 		json_t *args = disk_block_node_arg("node-name", vdev);
 
 		json_object_update_new(args, json_pack("{s:s, s:s, s:s, s:b}", "id", vdev, "type", "nbd", "name", vdev,
@@ -140,7 +140,7 @@ int engine_disks__connect_nbd(struct engine *en, struct err *err)
 
 /* Not earlier: QEMU's main loop waits for the first bytes of each multifd channel that it has accepted, and serves no
  * export meanwhile. */
-void engine_disks__on_copied(struct engine *en)
+void engine_disks__on_mirrors_ready(struct engine *en)
 {
 	struct err err = {0};
 
@@ -169,29 +169,29 @@ static void on_disk_mirror_connected(uv_poll_t *poll, int status, int events)
 /* The variables are too small for a share of the bandwidth. */
 static json_int_t disk_mirror_speed_limit(const struct engine *en, const char *vdev)
 {
-	unsigned shares = en->n_disks - has_uefi_vars(en);
+	unsigned shares = en->n_disks - needs_uefi_vars_mirror(en);
 
-	return is_uefi_vars(vdev) || !shares ? 0 : (json_int_t)(en->goal->bandwidth_bytes_per_s / shares);
+	return is_nvram_pseudo_disk(vdev) || !shares ? 0 : (json_int_t)(en->goal->bandwidth_bytes_per_s / shares);
 }
 
 static void start_disk_mirror(struct engine *en, const char *vdev, const char *path)
 {
-	json_t *node = migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev),
-	       *job = migrated_disk_name_arg("job-id", ENGINE_DISK_JOB, vdev);
+	json_t *node = qmp_args_with_disk_name("node-name", ENGINE_DISK_JOB, vdev),
+	       *job = qmp_args_with_disk_name("job-id", ENGINE_DISK_JOB, vdev);
 
 	/* Removes the job of a previous engine that ended before it. */
-	engine__send_qmp(en, "blockdev-del", migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
+	engine__send_qmp(en, "blockdev-del", qmp_args_with_disk_name("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	/* unmap: blocks that the guest has never written take no space there either. */
 	json_object_update_new(node, json_pack("{s:s, s:s, s:s, s:{s:s, s:s}}", "driver", "nbd", "discard", "unmap",
 					       "export", vdev, "server", "type", "unix", "path", path));
 	engine__send_qmp(en, "blockdev-add", node, on_disk_migration_qmp_reply);
 	json_object_update_new(job, disk_block_node_arg("device", vdev));
-	json_object_update_new(job, migrated_disk_name_arg("target", ENGINE_DISK_JOB, vdev));
+	json_object_update_new(job, qmp_args_with_disk_name("target", ENGINE_DISK_JOB, vdev));
 	/* The filter's name tells which disk an error belongs to (domain_io.c). */
 	json_object_set_new(job, "filter-node-name", json_sprintf(DISK "%s-copied", vdev));
 	/* All of QEMU waits for a write to the flash chip, so that must not wait for the network. */
 	json_object_update_new(job, json_pack("{s:s, s:s, s:I}", "sync", "full", "copy-mode",
-					      is_uefi_vars(vdev) ? "background" : "write-blocking", "speed",
+					      is_nvram_pseudo_disk(vdev) ? "background" : "write-blocking", "speed",
 					      disk_mirror_speed_limit(en, vdev)));
 	json_object_update_new(job, json_pack("{s:s, s:s, s:b}", "on-source-error", "stop", "on-target-error", "stop",
 					      "auto-dismiss", 0));
@@ -212,7 +212,7 @@ static void start_disk_mirrors(struct engine *en, int rc, json_t *status, const 
 		engine__fail_migration(en, "%s", err.text);
 		return;
 	}
-	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_migrated_disk(en, &i));)
+	for (size_t i = 0; en->state == ENGINE_MIRRORING && (vdev = next_disk_to_migrate(en, &i));)
 		start_disk_mirror(en, vdev, en->listen_path);
 	engine__report_migration(en);
 }
@@ -226,7 +226,7 @@ static struct block_job *find_mirror_job(const struct engine *en, const char *vd
 {
 	_cleanup_free_ char *id = str_printf(ENGINE_DISK_JOB "%s", vdev);
 
-	return block_jobs_find(qemu_process_block_jobs(en->qemu), id);
+	return block_jobs_find(qemu_process_get_block_jobs(en->qemu), id);
 }
 
 static void fail_disk_migration(struct engine *en, const char *vdev, const char *why)
@@ -239,10 +239,10 @@ void engine_disks__end_mirrors(struct engine *en)
 	const char *vdev;
 
 	en->disks_end = true;
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
 		struct block_job *job = find_mirror_job(en, vdev);
 
-		if (!job || block_job_finish_mirror(qemu_process_block_jobs(en->qemu), job) < 0)
+		if (!job || block_job_finish_mirror(qemu_process_get_block_jobs(en->qemu), job) < 0)
 			fail_disk_migration(en, vdev, "its job cannot be finished");
 	}
 }
@@ -251,8 +251,8 @@ void engine_disks__set_mirror_speed(struct engine *en)
 {
 	const char *vdev;
 
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
-		json_t *args = migrated_disk_name_arg("device", ENGINE_DISK_JOB, vdev);
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
+		json_t *args = qmp_args_with_disk_name("device", ENGINE_DISK_JOB, vdev);
 
 		json_object_set_new(args, "speed", json_integer(disk_mirror_speed_limit(en, vdev)));
 		engine__send_qmp(en, "block-job-set-speed", args, NULL);
@@ -266,8 +266,8 @@ void engine_disks__poll_mirrors(struct engine *en)
 
 	if (en->state != ENGINE_MIRRORING)
 		return;
-	block_jobs_poll(qemu_process_block_jobs(en->qemu), uv_now(en->loop), POLL_MS);
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+	block_jobs_poll(qemu_process_get_block_jobs(en->qemu), uv_now(en->loop), POLL_MS);
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
 		const struct block_job *job = find_mirror_job(en, vdev);
 
 		all += job ? job->total_bytes : 0;
@@ -275,8 +275,8 @@ void engine_disks__poll_mirrors(struct engine *en)
 	}
 	en->progress.total_bytes = all;
 	en->progress.remaining_bytes = all - done;
-	engine__set_progress_note(en, "its disks are copied first: %" PRIu64 " of %" PRIu64 " MiB", done >> 20,
-				  all >> 20);
+	engine__set_progress_message(en, "its disks are copied first: %" PRIu64 " of %" PRIu64 " MiB", done >> 20,
+				     all >> 20);
 }
 
 /* Returns why the job cannot complete, or NULL. */
@@ -295,7 +295,7 @@ static bool all_mirror_jobs_in_state(struct engine *en, enum block_job_state sta
 	const char *vdev;
 	bool all = true;
 
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
 		const struct block_job *job = find_mirror_job(en, vdev);
 
 		if (job && mirror_job_error(en, job)) {
@@ -316,15 +316,15 @@ bool engine_disks__advance_mirrors(struct engine *en)
 	    !all_mirror_jobs_in_state(en, en->disks_end ? BLOCK_JOB_CONCLUDED : BLOCK_JOB_READY))
 		return false;
 	if (en->state == ENGINE_MIRRORING) {
-		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
+		engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_DISKS_COPIED, &copied);
 		engine_stream__close_listener(en);
 		return true;
 	}
 	if (!en->disks_end)
 		return false;
-	for (size_t i = 0; (vdev = next_migrated_disk(en, &i));) {
-		block_job_dismiss(qemu_process_block_jobs(en->qemu), find_mirror_job(en, vdev));
-		engine__send_qmp(en, "blockdev-del", migrated_disk_name_arg("node-name", ENGINE_DISK_JOB, vdev), NULL);
+	for (size_t i = 0; (vdev = next_disk_to_migrate(en, &i));) {
+		block_job_dismiss(qemu_process_get_block_jobs(en->qemu), find_mirror_job(en, vdev));
+		engine__send_qmp(en, "blockdev-del", qmp_args_with_disk_name("node-name", ENGINE_DISK_JOB, vdev), NULL);
 	}
 	return en->state == ENGINE_COPYING;
 }

@@ -26,13 +26,13 @@
 /* ---- destination ---- */
 
 /* Returns the byte up to which the source may go. */
-static uint64_t migration_window_end(struct engine *en)
+static uint64_t migration_send_window_limit(struct engine *en)
 {
 	struct data_channel *data_channel = en->channels[0].data_channel; /* the other channels carry only data */
-	uint64_t now = uv_now(en->loop), taken = data_channel ? data_channel_consumed_bytes(data_channel) : 0,
+	uint64_t now = uv_now(en->loop), taken = data_channel ? data_channel_bytes_read_by_qemu(data_channel) : 0,
 		 ms = now - en->taken_since_ms;
 
-	if (!data_channel || taken == data_channel_bytes(data_channel)) {
+	if (!data_channel || taken == data_channel_payload_bytes(data_channel)) {
 		en->taken_since_ms = now;
 		en->taken_then = taken;
 		en->taken_rate = 0;
@@ -54,11 +54,11 @@ static void send_migration_window_update(struct engine *en)
 {
 	Gantry__MigrationAhead ahead = GANTRY__MIGRATION_AHEAD__INIT;
 
-	ahead.up_to_bytes = en->state == ENGINE_COPYING ? migration_window_end(en) : NO_LIMIT;
+	ahead.up_to_bytes = en->state == ENGINE_COPYING ? migration_send_window_limit(en) : NO_LIMIT;
 	if (ahead.up_to_bytes == en->allowed_bytes)
 		return;
 	en->allowed_bytes = ahead.up_to_bytes;
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_AHEAD, &ahead);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_AHEAD, &ahead);
 }
 
 /* Not before the stream has begun: its first command makes QEMU release all memory, in case of post-copy. */
@@ -73,7 +73,7 @@ static void preallocate_guest_memory(struct engine *en)
 
 static uint64_t set_migration_receive_batching(struct engine *en, bool wanted)
 {
-	return qemu_channel_set_batching(en->channels[0].net_fd, wanted, &en->received_bytes);
+	return qemu_channel_set_recv_batching(en->channels[0].net_fd, wanted, &en->received_bytes);
 }
 
 static void on_flow_control_poll(uv_timer_t *timer)
@@ -87,7 +87,7 @@ static void on_flow_control_poll(uv_timer_t *timer)
 		uv_timer_stop(timer);
 		return;
 	}
-	arrived = en->direct ? set_migration_receive_batching(en, true) : engine_channels__transferred_bytes(en);
+	arrived = en->direct ? set_migration_receive_batching(en, true) : engine_channels__ram_stream_bytes(en);
 	if (arrived && en->full && en->slow_start)
 		preallocate_guest_memory(en);
 }
@@ -106,7 +106,7 @@ void engine_flow_control__begin(struct engine *en)
 	uv_timer_start(&en->poll_timer, on_flow_control_poll, ms, ms);
 }
 
-void engine_flow_control__on_stopped(struct engine *en)
+void engine_flow_control__on_guest_paused(struct engine *en)
 {
 	struct engine_channel *c = &en->channels[0];
 
@@ -119,7 +119,7 @@ void engine_flow_control__on_stopped(struct engine *en)
 
 /* ---- source ---- */
 
-void engine_flow_control__on_window(struct engine *en, const Gantry__MigrationAhead *ahead)
+void engine_flow_control__on_window_update(struct engine *en, const Gantry__MigrationAhead *ahead)
 {
 	bool free = en->state != ENGINE_COPYING || en->post_copy_requested || en->stopped_ns;
 

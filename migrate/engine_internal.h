@@ -17,7 +17,7 @@
 #define ENGINE_FD "gantry-migration"
 
 enum engine_state {
-	ENGINE_GREETING,     /* source: connecting, hello; destination: waiting for a connection */
+	ENGINE_HANDSHAKE,    /* source: connecting, hello; destination: waiting for a connection */
 	ENGINE_RESERVING,    /* the destination's agent starts QEMU */
 	ENGINE_MIRRORING,    /* source: its disks are copied first */
 	ENGINE_PREPARING,    /* QMP commands up to migrate / migrate-incoming */
@@ -26,7 +26,7 @@ enum engine_state {
 	ENGINE_SWITCHING,    /* the last bytes */
 	ENGINE_VERIFYING,    /* END sent / compared, QEMU completes */
 	ENGINE_COMPLETE,     /* waiting for the log's decision */
-	ENGINE_FOLLOWING,    /* committed in post-copy: the guest runs on the destination, its memory follows */
+	ENGINE_POST_COPY,    /* committed in post-copy: the guest runs on the destination, its memory follows */
 	ENGINE_FAILED,	     /* the migration has failed; waiting for the log's decision */
 	ENGINE_SETTLING,     /* the decision is being carried out */
 	ENGINE_SETTLED,
@@ -36,7 +36,7 @@ enum engine_state {
 /* How memory is sent. Post-copy with a separate channel for the pages that the guest waits for (postcopy-preempt) is
  * not used: QEMU 7.2 hangs or crashes when it has to recover with it (in about a quarter of the tests; without it 30 of
  * 30 recovered). */
-enum engine_way { WAY_PRE_COPY, WAY_POST_COPY, WAY_MULTIFD };
+enum engine_way { MODE_PRE_COPY, MODE_POST_COPY, MODE_MULTIFD };
 
 struct engine;
 typedef void (*engine_reply_cb)(struct engine *en, int rc, json_t *ret, const struct err *err);
@@ -116,7 +116,7 @@ struct engine {
 	enum engine_way way;
 	bool post_copy_requested; /* source */
 	bool post_copy;		  /* the guest was paused before all memory was copied: QEMU reports it on both sides */
-	bool linked, relinking;	  /* FOLLOWING: the channels are in use; otherwise new ones are being opened */
+	bool linked, relinking;	  /* POST_COPY: the channels are in use; otherwise new ones are being opened */
 	uint64_t relink_ms;
 	unsigned relinks;    /* source: number of attempts */
 	uint64_t copying_ms; /* source: since when */
@@ -149,7 +149,7 @@ void engine__set_migration_state(struct engine *en, enum engine_state state);
  * fail any more. */
 void engine__fail_migration(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Sets what is done about slow progress, for people. */
-void engine__set_progress_note(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void engine__set_progress_message(struct engine *en, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 void engine__report_migration(struct engine *en);
 /* args: stolen. fn (NULL: the answer is ignored) is called unless the engine is freed first. If QEMU cannot be asked,
  * the engine fails. */
@@ -160,18 +160,18 @@ void engine__pass_fd_to_qemu(struct engine *en, const char *fdname, int fd, engi
 json_t *engine__migration_capabilities(enum engine_way way);
 static inline bool engine__can_post_copy(const struct engine *en)
 {
-	return en->way == WAY_POST_COPY;
+	return en->way == MODE_POST_COPY;
 }
-void engine__send_to_peer(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
+void engine__send_to_peer_host(struct engine *en, Gantry__MigrationMessage__BodyCase which, void *body);
 void engine__schedule_migration_end(struct engine *en, int rc, const struct err *err);
-void engine__close_migration_peer(struct engine *en);
+void engine__close_control_connection(struct engine *en);
 bool engine__is_incoming_migration(const struct engine *en);
 /* The first frame of a channel: 0, or the number of a data channel. */
 void engine__send_migration_hello(struct engine *en, struct rpc_conn *conn, uint32_t channel);
 /* Opens the control channel. Fails like rpc_connect_tls(). */
 int engine__connect_to_destination(struct engine *en, struct err *err);
 /* A channel or the connection to the peer is lost: new ones are opened. */
-void engine__drop_peer_connections(struct engine *en, const char *why);
+void engine__drop_post_copy_connections(struct engine *en, const char *why);
 /* The log has decided: enters SETTLING and closes all connections. */
 void engine__record_commit_or_abort(struct engine *en, bool commit);
 extern const struct rpc_callbacks engine__rpc_callbacks;
@@ -180,18 +180,18 @@ extern const struct rpc_callbacks engine__rpc_callbacks;
 /* Source: opens the connections; they are complete when the destination says RESERVED. Fails like rpc_connect_tls(). */
 int engine_channels__connect(struct engine *en, struct err *err);
 /* Source, until RESERVED: opens those again that the destination has closed, or fails the migration. */
-void engine_channels__tick(struct engine *en);
+void engine_channels__reopen_dropped(struct engine *en);
 /* Destination: adds a connection whose hello was checked. Taken over on 0. -EALREADY: the channel is not expected any
  * more. Also fails like rpc_conn_detach_socket(). */
 int engine_channels__accept(struct engine *en, struct rpc_conn *conn, uint32_t number, struct err *err);
 bool engine_channels__are_open(const struct engine *en);
-bool engine_channels__has_id(const struct engine *en, uint32_t number);
-uint32_t engine_channels__id(const struct engine_channel *c);
-enum engine_way engine_channels__best_mode(const struct engine *en);
+bool engine_channels__is_valid_id(const struct engine *en, uint32_t number);
+uint32_t engine_channels__channel_id(const struct engine_channel *c);
+enum engine_way engine_channels__migration_mode(const struct engine *en);
 /* Opens as many as en->way needs, and closes the others. */
-void engine_channels__close_unused(struct engine *en);
+void engine_channels__set_count_for_mode(struct engine *en);
 /* Returns how much of the guest's data has passed and, as `moved`, the total of both directions. */
-uint64_t engine_channels__transferred_bytes(const struct engine *en);
+uint64_t engine_channels__ram_stream_bytes(const struct engine *en);
 uint64_t engine_channels__total_bytes(const struct engine *en);
 /* Source: the sum of their busy times. */
 uint64_t engine_channels__busy_ns(const struct engine *en);
@@ -202,7 +202,7 @@ uint64_t engine_channels__buffered_bytes(const struct engine *en);
 /* ZSTD: some of the data on open channels were compressed. Otherwise OFF. */
 Gantry__Compression engine_channels__compression(const struct engine *en);
 /* Returns bytes, chunks and their digest. digest: STREAM_DIGEST_BYTES. Valid only after all channels have ended. */
-void engine_channels__digest(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest);
+void engine_channels__stream_sha256(const struct engine *en, Gantry__MigrationEnd *ret, uint8_t *digest);
 /* Closes everything that this process has of them. The source's QEMU does not notice
  * (docs/internals/decisions/migration-keep-socket.md). */
 void engine_channels__close(struct engine *en);
@@ -211,7 +211,7 @@ void engine_stream__close_listener(struct engine *en);
 
 /* ---- engine_disks.c ---- */
 /* Finds the disks that migrate with the guest; there are none once the guest runs on the destination. */
-void engine_disks__init(struct engine *en);
+void engine_disks__count_disks_to_mirror(struct engine *en);
 /* Destination: QEMU exports them, so that they can be written. fn gets the last answer. */
 void engine_disks__export_over_nbd(struct engine *en, engine_reply_cb fn);
 /* Destination: connects the disks' channels to QEMU, after the exports are open. Fails like
@@ -219,7 +219,7 @@ void engine_disks__export_over_nbd(struct engine *en, engine_reply_cb fn);
  */
 int engine_disks__connect_nbd(struct engine *en, struct err *err);
 /* Destination: the source has copied the disks, so the channels of the memory are connected to QEMU. */
-void engine_disks__on_copied(struct engine *en);
+void engine_disks__on_mirrors_ready(struct engine *en);
 /* Source: begins to copy. */
 void engine_disks__begin_mirrors(struct engine *en);
 /* Source, paused: flushes and closes the copies. */
@@ -249,33 +249,33 @@ json_t *engine_stream__migration_uri(const struct engine *en);
 int engine_stream__connect_to_qemu(struct engine *en, struct err *err);
 /* Limits how far the sender may be ahead of the receiver: much, except in post-copy, where the page that the guest
  * waits for would queue behind all of it. */
-void engine_stream__set_buffers(struct engine *en);
+void engine_stream__set_socket_buffers(struct engine *en);
 
 /* ---- engine_converge.c: the source's ---- */
 /* The initial migration parameters of QEMU. Owner: caller. */
-json_t *engine_converge__begin(struct engine *en);
+json_t *engine_converge__init_get_qmp_params(struct engine *en);
 /* Asks QEMU for its progress, and acts on it; the tick does so from time to time. */
 void engine_converge__poll_progress(struct engine *en);
 /* A round has begun: asks a moment later, unless the guest is paused before that. `migrate-continue` would queue behind
  * the question. */
 void engine_converge__on_precopy_round(struct engine *en);
-void engine_converge__on_guest_stop(struct engine *en);
+void engine_converge__on_guest_paused(struct engine *en);
 void engine_converge__tick(struct engine *en);
 /* Returns how fast the other host accepts data, in bytes per second; 0: not known, because hardly any were sent, or
  * QEMU sent them by itself. */
-uint64_t engine_converge__link_rate(const struct engine *en);
+uint64_t engine_converge__measured_bandwidth(const struct engine *en);
 /* Adds the figures that are known only now; they are sent to the destination too. */
 void engine_converge__query_final_stats(struct engine *en);
 /* QEMU has completed a migration in post-copy. */
-void engine_converge__completed(struct engine *en);
+void engine_converge__on_qemu_completed(struct engine *en);
 
 /* ---- engine_flow_control.c: lets the destination's QEMU keep up with the source ---- */
 /* Destination: the copying begins. */
 void engine_flow_control__begin(struct engine *en);
 /* Destination: the guest is paused, so from now on QEMU gets each byte at once. */
-void engine_flow_control__on_stopped(struct engine *en);
+void engine_flow_control__on_guest_paused(struct engine *en);
 /* Source. */
-void engine_flow_control__on_window(struct engine *en, const Gantry__MigrationAhead *ahead);
+void engine_flow_control__on_window_update(struct engine *en, const Gantry__MigrationAhead *ahead);
 /* Source: from now on everything is sent as fast as possible. */
 void engine_flow_control__end(struct engine *en);
 
@@ -283,13 +283,13 @@ void engine_flow_control__end(struct engine *en);
 /* QEMU has paused the guest before all memory was copied. */
 void engine_post_copy__on_start(struct engine *en);
 /* Committed: from now on only the rest of the memory matters. */
-void engine_post_copy__monitor(struct engine *en);
+void engine_post_copy__on_committed(struct engine *en);
 void engine_post_copy__tick(struct engine *en);
 /* Source. */
 void engine_post_copy__on_message(struct engine *en, const Gantry__MigrationMessage *m);
 /* Destination: the source has opened a new connection. -EAGAIN: post-copy cannot be resumed yet. */
-int engine_post_copy__accept(struct engine *en, struct rpc_conn *conn, struct err *err);
+int engine_post_copy__accept_reconnect(struct engine *en, struct rpc_conn *conn, struct err *err);
 /* Checks whether all channels are open. */
-void engine_post_copy__on_channel(struct engine *en);
+void engine_post_copy__resume_if_connected(struct engine *en);
 /* Destination: QEMU has completed the migration. */
-void engine_post_copy__completed(struct engine *en);
+void engine_post_copy__on_qemu_completed(struct engine *en);

@@ -21,17 +21,17 @@ static void send_end_of_migration_stream(struct engine *en)
 	Gantry__MigrationSourceFigures figures = GANTRY__MIGRATION_SOURCE_FIGURES__INIT;
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
-	figures.transferred_bytes = engine_channels__transferred_bytes(en);
+	figures.transferred_bytes = engine_channels__ram_stream_bytes(en);
 	figures.active_ms = uv_now(en->loop) - en->copying_ms;
 	figures.rounds = en->figures.rounds;
-	figures.way_bytes_per_s = engine_converge__link_rate(en);
+	figures.way_bytes_per_s = engine_converge__measured_bandwidth(en);
 	figures.prediction = en->figures.prediction;
 	end.figures = &figures;
-	engine_channels__digest(en, &end, digest);
+	engine_channels__stream_sha256(en, &end, digest);
 	if (en->test_damage_end)
 		digest[0] ^= 1;
 	end.paused_us = en->stopped_ns ? (uv_hrtime() - en->stopped_ns) / 1000 : 0;
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_END, &end);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_END, &end);
 	en->progress.remaining_bytes = 0;
 	engine_converge__query_final_stats(en);
 }
@@ -93,7 +93,7 @@ static void run_next_outgoing_setup_step(struct engine *en)
 				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_PARAMETERS:
-		engine__send_qmp(en, "migrate-set-parameters", engine_converge__begin(en),
+		engine__send_qmp(en, "migrate-set-parameters", engine_converge__init_get_qmp_params(en),
 				 on_outgoing_setup_step_reply);
 		break;
 	case STEP_PLUG:
@@ -122,7 +122,7 @@ static void on_migration_blockers(struct engine *en, int rc, json_t *ret, const 
 static void on_outgoing_migration_open(struct engine *en)
 {
 	engine__send_migration_hello(en, en->conn, 0);
-	if (en->state == ENGINE_GREETING)
+	if (en->state == ENGINE_HANDSHAKE)
 		engine__send_qmp(en, "query-migrate", NULL, on_migration_blockers);
 }
 
@@ -137,8 +137,8 @@ static void on_migration_query_pci(struct engine *en, int rc, json_t *ret, const
 	spec.tpm_key.len = 0; /* the destination may be in another cluster */
 	reserve->spec = pb_clone(&spec);
 	reserve->full = en->full;
-	pci_bars_read(rc == 0 ? ret : NULL, reserve);
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
+	pci_bars_parse_query_pci(rc == 0 ? ret : NULL, reserve);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_RESERVE, reserve);
 	gantry__migration_reserve__free_unpacked(reserve, NULL);
 }
 
@@ -161,16 +161,16 @@ static void on_outgoing_migration_message(struct engine *en, const Gantry__Migra
 	uint8_t digest[STREAM_DIGEST_BYTES];
 
 	if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_AHEAD) { /* the last one may arrive in any state */
-		engine_flow_control__on_window(en, m->ahead);
-	} else if (en->state == ENGINE_FOLLOWING) {
+		engine_flow_control__on_window_update(en, m->ahead);
+	} else if (en->state == ENGINE_POST_COPY) {
 		engine_post_copy__on_message(en, m);
-	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_GREETING) {
+	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_WELCOME && en->state == ENGINE_HANDSHAKE) {
 		request_destination_reservation(en);
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_RESERVED && en->state == ENGINE_RESERVING) {
 		/* Post-copy needs support by the destination's kernel. */
 		if (engine__can_post_copy(en) && !m->reserved->post_copy)
-			en->way = WAY_PRE_COPY;
-		engine_channels__close_unused(en);
+			en->way = MODE_PRE_COPY;
+		engine_channels__set_count_for_mode(en);
 		if (en->n_disks) {
 			engine__set_migration_state(en, ENGINE_MIRRORING);
 			engine_disks__begin_mirrors(en);
@@ -179,7 +179,7 @@ static void on_outgoing_migration_message(struct engine *en, const Gantry__Migra
 			run_next_outgoing_setup_step(en);
 		}
 	} else if (m->body_case == GANTRY__MIGRATION_MESSAGE__BODY_COMPLETE && en->state == ENGINE_VERIFYING) {
-		engine_channels__digest(en, &sent, digest);
+		engine_channels__stream_sha256(en, &sent, digest);
 		if (m->complete->digest.len != sizeof(digest) ||
 		    memcmp(m->complete->digest.data, digest, sizeof(digest)) != 0) {
 			engine__fail_migration(en, "host '%s' confirmed another image than the one that was sent",
@@ -221,7 +221,7 @@ static void begin_migration_switchover(struct engine *en)
 	engine__report_migration(en);
 }
 
-static void check_disk_mirrors(struct engine *en)
+static void continue_after_disk_mirrors(struct engine *en)
 {
 	if (!engine_disks__advance_mirrors(en))
 		return;
@@ -246,10 +246,10 @@ static void on_post_copy_started(struct engine *en)
 void engine_send_conntrack(struct engine *en, const Gantry__MigrationConnections *list)
 {
 	if (en->state == ENGINE_HANDING_OVER)
-		engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
+		engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_CONNECTIONS, (void *)list);
 }
 
-void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *err)
+void engine_on_disk_leases_handed_over(struct engine *en, int rc, const struct err *err)
 {
 	Gantry__MigrationStopped stopped = GANTRY__MIGRATION_STOPPED__INIT;
 
@@ -262,7 +262,7 @@ void engine_on_leases_handed_over(struct engine *en, int rc, const struct err *e
 	stopped.stopped_at_ms = clock_wall_ms();
 	stopped.rounds = en->figures.rounds;
 	stopped.paused_us = (uint32_t)((uv_hrtime() - en->stopped_ns) / 1000);
-	engine__send_to_peer(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);
+	engine__send_to_peer_host(en, GANTRY__MIGRATION_MESSAGE__BODY_STOPPED, &stopped);
 	engine__set_migration_state(en, ENGINE_SWITCHING);
 	engine__report_migration(en);
 	if (en->post_copy)
@@ -286,10 +286,10 @@ static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t 
 	const char *status = json_string_value(json_object_get(event_data, "status")) ?: "";
 	bool alive = en->state >= ENGINE_COPYING && en->state < ENGINE_COMPLETE;
 
-	check_disk_mirrors(en);
+	continue_after_disk_mirrors(en);
 	if (!strcmp(event, "STOP") && en->state <= ENGINE_HANDING_OVER) {
 		en->stopped_ns = uv_hrtime();
-		engine_converge__on_guest_stop(en);
+		engine_converge__on_guest_paused(en);
 	}
 	if (!strcmp(event, "MIGRATION_PASS") && en->state == ENGINE_COPYING)
 		engine_converge__on_precopy_round(en);
@@ -307,7 +307,7 @@ static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t 
 			begin_migration_switchover(en);
 	} else if (!strcmp(status, "completed")) {
 		if (en->post_copy) {
-			engine_converge__completed(en);
+			engine_converge__on_qemu_completed(en);
 			return;
 		}
 		en->qemu_completed = true;
@@ -315,8 +315,8 @@ static void on_outgoing_qemu_event(struct engine *en, const char *event, json_t 
 	} else if (!strcmp(status, "postcopy-active") &&
 		   (en->state == ENGINE_HANDING_OVER || en->state == ENGINE_SWITCHING)) {
 		on_post_copy_started(en);
-	} else if (!strcmp(status, "postcopy-paused") && en->state == ENGINE_FOLLOWING) {
-		engine__drop_peer_connections(en, "QEMU has lost its stream");
+	} else if (!strcmp(status, "postcopy-paused") && en->state == ENGINE_POST_COPY) {
+		engine__drop_post_copy_connections(en, "QEMU has lost its stream");
 	} else if ((!strcmp(status, "failed") || !strcmp(status, "cancelled")) && alive) {
 		engine__send_qmp(en, "query-migrate", NULL, on_migration_failure_details);
 	}
@@ -339,8 +339,8 @@ static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 	/* COMMIT: QEMU has a copy of our end, so that closing ours changes nothing for it until the agent kills it. */
 	engine__record_commit_or_abort(en, commit);
 	if (!en->committed && en->qemu && en->qemu_touched) {
-		en->rescue = source_recovery_start(en->loop, en->qemu, en->was_paused, en->post_copy,
-						   on_source_rollback_done, en);
+		en->rescue = source_recovery_roll_back_migration(en->loop, en->qemu, en->was_paused, en->post_copy,
+								 on_source_rollback_done, en);
 		return;
 	}
 	if (!en->committed && !en->qemu)
@@ -348,21 +348,22 @@ static void commit_or_abort_outgoing_migration(struct engine *en, bool commit)
 	engine__schedule_migration_end(en, err.text[0] ? -ESRCH : 0, &err);
 }
 
-int engine_recover_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
-				    void (*cb)(void *data, int rc, const struct err *err), void *data, struct err *err)
+int engine_roll_back_migration_source(uv_loop_t *loop, struct qemu_process *qemu,
+				      void (*cb)(void *data, int rc, const struct err *err), void *data,
+				      struct err *err)
 {
 	if (!qemu_process_alive(qemu))
 		return err_set(err, ESRCH, "QEMU of the source has ended");
-	source_recovery_start(loop, qemu, false, false, cb, data);
+	source_recovery_roll_back_migration(loop, qemu, false, false, cb, data);
 	return 0;
 }
 
 static void on_outgoing_migration_tick(struct engine *en)
 {
 	engine_post_copy__tick(en);
-	engine_channels__tick(en);
+	engine_channels__reopen_dropped(en);
 	engine_disks__poll_mirrors(en);
-	check_disk_mirrors(en);
+	continue_after_disk_mirrors(en);
 	engine_converge__tick(en);
 }
 
@@ -387,11 +388,11 @@ int engine_source_start_migration(uv_loop_t *loop, const struct engine_options *
 	en->qemu = qemu;
 	if (o->follow) {
 		en->post_copy = en->leases_gone = true;
-		engine_post_copy__monitor(en);
+		engine_post_copy__on_committed(en);
 		*ret = en;
 		return 0;
 	}
-	engine_disks__init(en);
+	engine_disks__count_disks_to_mirror(en);
 	rc = engine__connect_to_destination(en, err);
 	if (rc < 0) {
 		engine_free_migration(en);

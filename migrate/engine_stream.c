@@ -46,8 +46,8 @@ static void on_data_channel_fail(void *data, struct data_channel *data_channel, 
 {
 	struct engine *en = data;
 
-	if (en->state == ENGINE_FOLLOWING) {
-		engine__drop_peer_connections(en, err->text);
+	if (en->state == ENGINE_POST_COPY) {
+		engine__drop_post_copy_connections(en, err->text);
 	} else if (en->conn_open && !en->error.text[0]) {
 		en->error = *err;
 		en->error_ms = uv_now(en->loop);
@@ -65,7 +65,7 @@ int engine_stream__open_data_channel(struct engine_channel *c, int qemu_fd, stru
 		.net_fd = c->net_fd,
 		.qemu_fd = qemu_fd,
 		.secret = c->secret,
-		.channel = engine_channels__id(c),
+		.channel = engine_channels__channel_id(c),
 		.source = !engine__is_incoming_migration(en),
 		.compression = en->goal->task->options->compression,
 		.peer = en->goal->peer_host,
@@ -83,8 +83,8 @@ static bool migration_uses_socket_path(const struct engine *en)
 
 static void on_qemu_stream_failed(struct engine *en, const char *why)
 {
-	if (en->state == ENGINE_FOLLOWING)
-		engine__drop_peer_connections(en, why);
+	if (en->state == ENGINE_POST_COPY)
+		engine__drop_post_copy_connections(en, why);
 	else
 		engine__fail_migration(en, "%s", why);
 }
@@ -93,7 +93,7 @@ static void store_migration_fd_in_qemu(struct engine_channel *c, int fd)
 {
 	char name[64];
 
-	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__id(c));
+	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", engine_channels__channel_id(c));
 	engine__pass_fd_to_qemu(c->en, name, fd, NULL);
 }
 
@@ -161,15 +161,15 @@ static bool tune_qemu_migration_socket(int fd, void *data)
 	return false;
 }
 
-void engine_stream__set_buffers(struct engine *en)
+void engine_stream__set_socket_buffers(struct engine *en)
 {
 	bool much = !en->post_copy_requested && !en->post_copy;
 
 	for (unsigned i = 0; i < en->n_channels; i++)
 		if (en->channels[i].data_channel)
-			data_channel_set_max_in_flight(en->channels[i].data_channel, much);
+			data_channel_size_send_buffers(en->channels[i].data_channel, much);
 	if (en->listen_path)
-		(void)qemu_process_find_socket(en->qemu, tune_qemu_migration_socket, en);
+		(void)qemu_process_dup_matching_socket(en->qemu, tune_qemu_migration_socket, en);
 }
 
 int engine_stream__accept_from_qemu(const struct engine *en, unsigned wanted)
@@ -195,7 +195,7 @@ static void on_qemu_migration_connected(uv_poll_t *poll, int status, int events)
 	if (engine_stream__open_data_channel(&en->channels[en->n_plugged++], fd, &err) < 0)
 		on_qemu_stream_failed(en, err.text);
 	else if (en->n_plugged == en->n_channels)
-		engine_stream__set_buffers(en);
+		engine_stream__set_socket_buffers(en);
 }
 
 int engine_stream__listen_for_qemu(struct engine *en, const char *name, uv_poll_cb on_connected, struct err *err)
@@ -247,7 +247,7 @@ int engine_stream__connect_to_qemu(struct engine *en, struct err *err)
 	}
 	if (migration_uses_socket_path(en))
 		unlink(address.sun_path); /* no other client may connect */
-	engine_stream__set_buffers(en);
+	engine_stream__set_socket_buffers(en);
 	return rc;
 }
 

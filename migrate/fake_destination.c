@@ -34,7 +34,7 @@ struct fake_destination {
 	bool resumed;
 };
 
-struct fake_destination *fake_destination_new(int fd, const char *blocks)
+struct fake_destination *fake_destination_new_for_post_copy(int fd, const char *blocks)
 {
 	struct fake_destination *s = mem_alloc(sizeof(*s));
 
@@ -74,7 +74,7 @@ static uint64_t parse_ramblock_size(const struct fake_destination *s, const char
 	return 0;
 }
 
-static void send_return_path_message(struct fake_destination *s, uint16_t type, const void *data, uint16_t len)
+static void queue_return_path_message(struct fake_destination *s, uint16_t type, const void *data, uint16_t len)
 {
 	uint16_t head[] = {htobe16(type), htobe16(len)};
 
@@ -83,7 +83,8 @@ static void send_return_path_message(struct fake_destination *s, uint16_t type, 
 }
 
 /* One bit per page, rounded up to 64: all pages have arrived. */
-static int send_received_pages_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len, struct err *err)
+static int queue_all_pages_received_bitmap(struct fake_destination *s, const uint8_t *named, uint16_t len,
+					   struct err *err)
 {
 	char name[UINT8_MAX + 1] = "";
 	uint64_t bytes, size, end = htobe64(BITMAP_END);
@@ -97,7 +98,7 @@ static int send_received_pages_bitmap(struct fake_destination *s, const uint8_t 
 	if (bytes > REPLIES_MAX_BYTES || s->out.len > REPLIES_MAX_BYTES - bytes)
 		return err_set(err, EPROTO, "QEMU asks for more pages than any domain has, the last ones of '%s'",
 			       name);
-	send_return_path_message(s, REPLY_BITMAP, named, len);
+	queue_return_path_message(s, REPLY_BITMAP, named, len);
 	size = htobe64(bytes);
 	buf_append(&s->out, &size, sizeof(size));
 	memset(buf_reserve(&s->out, bytes), 0xff, bytes);
@@ -122,17 +123,17 @@ static int handle_migration_stream_commands(struct fake_destination *s, struct e
 			break;
 		s->resumed = command == COMMAND_RESUME;
 		if (s->resumed) {
-			send_return_path_message(s, REPLY_RESUMED, &resumed, sizeof(resumed));
-			send_return_path_message(s, REPLY_OVER, &well, sizeof(well));
+			queue_return_path_message(s, REPLY_RESUMED, &resumed, sizeof(resumed));
+			queue_return_path_message(s, REPLY_OVER, &well, sizeof(well));
 		} else {
-			rc = send_received_pages_bitmap(s, data + HEAD_BYTES, len, err);
+			rc = queue_all_pages_received_bitmap(s, data + HEAD_BYTES, len, err);
 		}
 		buf_consume(&s->in, (size_t)HEAD_BYTES + len);
 	}
 	return rc;
 }
 
-int fake_destination_serve(struct fake_destination *s, struct err *err)
+int fake_destination_reply_to_qemu(struct fake_destination *s, struct err *err)
 {
 	char piece[READ_BYTES];
 	ssize_t n;

@@ -12,7 +12,7 @@
 struct fake_destination;
 /* fd: our end of the new connection, taken over. blocks: QEMU's answer to `info ramblock`: each block's name and
  * size. */
-struct fake_destination *fake_destination_new(int fd, const char *blocks);
+struct fake_destination *fake_destination_new_for_post_copy(int fd, const char *blocks);
 /* Reads and answers what has arrived; never waits. 0, or -EPROTO for anything that no resumed post-copy sends. */
-int fake_destination_serve(struct fake_destination *s, struct err *err);
+int fake_destination_reply_to_qemu(struct fake_destination *s, struct err *err);
 struct fake_destination *fake_destination_free(struct fake_destination *s);

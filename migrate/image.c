@@ -31,13 +31,13 @@ struct record {
 	uint32_t length, stored, crc32c;
 };
 
-static void put_be(uint8_t *out, uint64_t value, int bytes)
+static void put_big_endian(uint8_t *out, uint64_t value, int bytes)
 {
 	for (int i = bytes - 1; i >= 0; i--, value >>= 8)
 		out[i] = (uint8_t)value;
 }
 
-static uint64_t get_be(const uint8_t *in, int bytes)
+static uint64_t get_big_endian(const uint8_t *in, int bytes)
 {
 	uint64_t value = 0;
 
@@ -46,29 +46,29 @@ static uint64_t get_be(const uint8_t *in, int bytes)
 	return value;
 }
 
-static void pack_image_record_header(const struct record *r, uint8_t out[HEAD_BYTES])
+static void pack_save_file_record_header(const struct record *r, uint8_t out[HEAD_BYTES])
 {
-	put_be(out, r->kind, 4);
-	put_be(out + 4, r->coding, 4);
-	put_be(out + 8, r->number, 8);
-	put_be(out + 16, r->length, 4);
-	put_be(out + 20, r->stored, 4);
-	put_be(out + 24, r->crc32c, 4);
-	put_be(out + 28, stream_crc32c(out, 28), 4);
+	put_big_endian(out, r->kind, 4);
+	put_big_endian(out + 4, r->coding, 4);
+	put_big_endian(out + 8, r->number, 8);
+	put_big_endian(out + 16, r->length, 4);
+	put_big_endian(out + 20, r->stored, 4);
+	put_big_endian(out + 24, r->crc32c, 4);
+	put_big_endian(out + 28, stream_crc32c(out, 28), 4);
 }
 
 /* Returns false if these bytes are no valid head. */
-static bool unpack_image_record_header(const uint8_t in[HEAD_BYTES], struct record *ret)
+static bool unpack_save_file_record_header(const uint8_t in[HEAD_BYTES], struct record *ret)
 {
 	*ret = (struct record){
-		.kind = (uint32_t)get_be(in, 4),
-		.coding = (uint32_t)get_be(in + 4, 4),
-		.number = get_be(in + 8, 8),
-		.length = (uint32_t)get_be(in + 16, 4),
-		.stored = (uint32_t)get_be(in + 20, 4),
-		.crc32c = (uint32_t)get_be(in + 24, 4),
+		.kind = (uint32_t)get_big_endian(in, 4),
+		.coding = (uint32_t)get_big_endian(in + 4, 4),
+		.number = get_big_endian(in + 8, 8),
+		.length = (uint32_t)get_big_endian(in + 16, 4),
+		.stored = (uint32_t)get_big_endian(in + 20, 4),
+		.crc32c = (uint32_t)get_big_endian(in + 24, 4),
 	};
-	return get_be(in + 28, 4) == stream_crc32c(in, 28);
+	return get_big_endian(in + 28, 4) == stream_crc32c(in, 28);
 }
 
 static EVP_MD_CTX *saved_image_digest_new(void)
@@ -114,15 +114,15 @@ static int write_saved_image_record(struct image_writer *w, struct record *r, co
 	int rc;
 
 	r->crc32c = stream_crc32c(bytes, r->stored);
-	pack_image_record_header(r, head);
+	pack_save_file_record_header(r, head);
 	if (r->kind != KIND_END)
 		saved_image_digest_add(w->md, head);
 	rc = w->write(w->data, head, sizeof(head), err);
 	return rc < 0 ? rc : w->write(w->data, bytes, r->stored, err);
 }
 
-int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_write_fn write, void *data,
-		     struct image_writer **ret, struct err *err)
+int image_writer_begin_save_file(const Gantry__ImageHeader *header, bool compress, image_write_fn write, void *data,
+				 struct image_writer **ret, struct err *err)
 {
 	struct image_writer *w;
 	struct record r = {.kind = KIND_HEAD};
@@ -147,7 +147,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 		w->packed = mem_alloc(LIMIT_IMAGE_RECORD_BYTES);
 	}
 	r.length = r.stored = (uint32_t)packed.len;
-	put_be(start + MAGIC_BYTES, IMAGE_VERSION, 4);
+	put_big_endian(start + MAGIC_BYTES, IMAGE_VERSION, 4);
 	rc = write(data, start, sizeof(start), err);
 	if (rc == 0)
 		rc = write_saved_image_record(w, &r, packed.data, err);
@@ -162,7 +162,7 @@ int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_wri
 
 /* Returns true if w->packed is worth it. After chunks that gained nothing compression pauses for a while: most guests
  * have long runs of both kinds. */
-static bool try_compress_image_chunk(struct image_writer *w, const void *bytes, struct record *r)
+static bool try_compress_saved_image_chunk(struct image_writer *w, const void *bytes, struct record *r)
 {
 	size_t most = r->length - r->length / GAIN_PART, n;
 
@@ -186,14 +186,14 @@ static bool try_compress_image_chunk(struct image_writer *w, const void *bytes, 
 	return true;
 }
 
-int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err)
+int image_writer_add_vmstate_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err)
 {
 	struct record r = {
 		.kind = KIND_DATA, .number = w->chunks + 1, .length = (uint32_t)len, .stored = (uint32_t)len};
 	int rc;
 
 	assert(len > 0 && len <= LIMIT_IMAGE_RECORD_BYTES);
-	rc = write_saved_image_record(w, &r, try_compress_image_chunk(w, bytes, &r) ? w->packed : bytes, err);
+	rc = write_saved_image_record(w, &r, try_compress_saved_image_chunk(w, bytes, &r) ? w->packed : bytes, err);
 	if (rc < 0)
 		return rc;
 	w->chunks++;
@@ -201,7 +201,7 @@ int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len
 	return 0;
 }
 
-int image_writer_end(struct image_writer *w, struct err *err)
+int image_writer_end_save_file(struct image_writer *w, struct err *err)
 {
 	Gantry__ImageEnd end = GANTRY__IMAGE_END__INIT;
 	struct record r = {.kind = KIND_END, .number = w->chunks + 1};
@@ -243,7 +243,7 @@ struct image_reader {
 	uint64_t chunks, bytes;
 };
 
-static int set_corrupt_image_error(const struct image_reader *r, struct err *err, const char *what)
+static int set_corrupt_saved_image_error(const struct image_reader *r, struct err *err, const char *what)
 {
 	if (!r->header)
 		return err_set(err, EBADMSG, "the image is damaged at byte %" PRIu64 ", in its header: %s", r->at,
@@ -276,17 +276,17 @@ static int check_saved_image_record(const struct image_reader *r, const struct r
 	char text[96];
 
 	if (!r->header && rec->kind != KIND_HEAD)
-		return set_corrupt_image_error(r, err, "another record is in its place");
+		return set_corrupt_saved_image_error(r, err, "another record is in its place");
 	if (r->header && rec->kind != KIND_DATA && rec->kind != KIND_END)
-		return set_corrupt_image_error(r, err, "a record of an unknown kind");
+		return set_corrupt_saved_image_error(r, err, "a record of an unknown kind");
 	if (rec->number != (r->header ? r->chunks + 1 : 0)) {
 		snprintf(text, sizeof(text), "chunk %" PRIu64 " is in its place", rec->number);
-		return set_corrupt_image_error(r, err, text);
+		return set_corrupt_saved_image_error(r, err, text);
 	}
 	if (rec->length == 0 || rec->length > LIMIT_IMAGE_RECORD_BYTES || rec->stored == 0 ||
 	    rec->stored > rec->length || rec->coding > CODING_ZSTD ||
 	    (rec->coding == CODING_NONE && rec->stored != rec->length) || (rec->coding && rec->kind != KIND_DATA))
-		return set_corrupt_image_error(r, err, "its lengths are invalid");
+		return set_corrupt_saved_image_error(r, err, "its lengths are invalid");
 	return 0;
 }
 
@@ -302,11 +302,12 @@ static int read_saved_image_record(struct image_reader *r, struct record *ret, u
 	if (n < 0)
 		return (int)n;
 	if (n == 0)
-		return set_corrupt_image_error(r, err, "the file ends here, without the record that ends an image");
+		return set_corrupt_saved_image_error(r, err,
+						     "the file ends here, without the record that ends an image");
 	if (n < HEAD_BYTES)
-		return set_corrupt_image_error(r, err, "the file ends in the middle of it");
-	if (!unpack_image_record_header(head, ret))
-		return set_corrupt_image_error(r, err, "the checksum of its head is wrong");
+		return set_corrupt_saved_image_error(r, err, "the file ends in the middle of it");
+	if (!unpack_save_file_record_header(head, ret))
+		return set_corrupt_saved_image_error(r, err, "the checksum of its head is wrong");
 	rc = check_saved_image_record(r, ret, err);
 	if (rc < 0)
 		return rc;
@@ -315,9 +316,9 @@ static int read_saved_image_record(struct image_reader *r, struct record *ret, u
 	if (n < 0)
 		return (int)n;
 	if ((size_t)n < ret->stored)
-		return set_corrupt_image_error(r, err, "the file ends in the middle of it");
+		return set_corrupt_saved_image_error(r, err, "the file ends in the middle of it");
 	if (stream_crc32c(r->stored.data, ret->stored) != ret->crc32c)
-		return set_corrupt_image_error(r, err, "its checksum (crc32c) is wrong");
+		return set_corrupt_saved_image_error(r, err, "its checksum (crc32c) is wrong");
 	return 0;
 }
 
@@ -331,7 +332,7 @@ static int read_saved_image_magic(struct image_reader *r, struct err *err)
 		return (int)n;
 	if ((size_t)n < sizeof(start) || memcmp(start, MAGIC, MAGIC_BYTES) != 0)
 		return err_set(err, EINVAL, "not a saved image: the file begins differently");
-	version = (uint32_t)get_be(start + MAGIC_BYTES, 4);
+	version = (uint32_t)get_big_endian(start + MAGIC_BYTES, 4);
 	if (version != IMAGE_VERSION)
 		return err_set(err, ENOTSUP,
 			       "the image has version %" PRIu32
@@ -357,7 +358,7 @@ static int read_saved_image_header(struct image_reader *r, struct err *err)
 	return 0;
 }
 
-int image_reader_new(image_read_fn read, void *data, struct image_reader **ret, struct err *err)
+int image_reader_open_save_file(image_read_fn read, void *data, struct image_reader **ret, struct err *err)
 {
 	struct image_reader *r = mem_alloc(sizeof(*r));
 	int rc;
@@ -374,7 +375,7 @@ int image_reader_new(image_read_fn read, void *data, struct image_reader **ret, 
 	return 0;
 }
 
-const Gantry__ImageHeader *image_reader_header(const struct image_reader *r)
+const Gantry__ImageHeader *image_reader_save_file_header(const struct image_reader *r)
 {
 	return r->header;
 }
@@ -392,12 +393,13 @@ static int read_saved_image_trailer(struct image_reader *r, const struct record 
 	if (end)
 		gantry__image_end__free_unpacked(end, NULL);
 	if (!same)
-		return set_corrupt_image_error(r, err, "the data before the end differ from what was written (digest)");
+		return set_corrupt_saved_image_error(r, err,
+						     "the data before the end differ from what was written (digest)");
 	r->at = r->offset;
 	n = read_saved_image_bytes(r, &more, 1, err);
 	if (n < 0)
 		return (int)n;
-	return n ? set_corrupt_image_error(r, err, "there are data after the end") : 0;
+	return n ? set_corrupt_saved_image_error(r, err, "there are data after the end") : 0;
 }
 
 static int decompress_saved_image_chunk(struct image_reader *r, const struct record *rec, struct err *err)
@@ -409,11 +411,11 @@ static int decompress_saved_image_chunk(struct image_reader *r, const struct rec
 	r->unpacked.len = 0;
 	if (ZSTD_decompressDCtx(r->zstd, buf_reserve(&r->unpacked, rec->length), rec->length, r->stored.data,
 				rec->stored) != rec->length)
-		return set_corrupt_image_error(r, err, "it cannot be decompressed");
+		return set_corrupt_saved_image_error(r, err, "it cannot be decompressed");
 	return 0;
 }
 
-int image_reader_next_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err)
+int image_reader_next_vmstate_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err)
 {
 	uint8_t head[HEAD_BYTES];
 	struct record rec;
@@ -434,12 +436,12 @@ int image_reader_next_chunk(struct image_reader *r, const uint8_t **ret, size_t 
 	return 1;
 }
 
-uint64_t image_reader_chunk_count(const struct image_reader *r)
+uint64_t image_reader_vmstate_chunks_read(const struct image_reader *r)
 {
 	return r->chunks;
 }
 
-uint64_t image_reader_bytes(const struct image_reader *r)
+uint64_t image_reader_vmstate_bytes_read(const struct image_reader *r)
 {
 	return r->bytes;
 }

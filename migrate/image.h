@@ -32,23 +32,23 @@ typedef ssize_t (*image_read_fn)(void *data, void *into, size_t max, struct err 
 struct image_writer;
 /* Writes the header. compress: by zstd, where that saves space. -EFBIG: the specification is too large; otherwise the
  * errors of write(). Owner of *ret: caller. */
-int image_writer_new(const Gantry__ImageHeader *header, bool compress, image_write_fn write, void *data,
-		     struct image_writer **ret, struct err *err);
+int image_writer_begin_save_file(const Gantry__ImageHeader *header, bool compress, image_write_fn write, void *data,
+				 struct image_writer **ret, struct err *err);
 /* Writes a chunk. 0 < len <= LIMIT_IMAGE_RECORD_BYTES. Fails with the errors of write(). */
-int image_writer_add_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err);
+int image_writer_add_vmstate_chunk(struct image_writer *w, const void *bytes, size_t len, struct err *err);
 /* Writes the end. Without it the file is no valid image. Fails with the errors of write(). */
-int image_writer_end(struct image_writer *w, struct err *err);
+int image_writer_end_save_file(struct image_writer *w, struct err *err);
 void image_writer_free(struct image_writer *w);
 
 struct image_reader;
 /* Reads and checks the header. -EINVAL: the file is no image; -ENOTSUP: it has a newer version; -EBADMSG: it is
  * damaged; otherwise the errors of read(). Owner of *ret: caller. */
-int image_reader_new(image_read_fn read, void *data, struct image_reader **ret, struct err *err);
-const Gantry__ImageHeader *image_reader_header(const struct image_reader *r);
+int image_reader_open_save_file(image_read_fn read, void *data, struct image_reader **ret, struct err *err);
+const Gantry__ImageHeader *image_reader_save_file_header(const struct image_reader *r);
 /* Reads and checks the next chunk: 1, and *ret is valid until the next call. 0: the end of a valid image. -EBADMSG: it
  * is damaged; otherwise the errors of read(). After an error it must not be called again. */
-int image_reader_next_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err);
+int image_reader_next_vmstate_chunk(struct image_reader *r, const uint8_t **ret, size_t *ret_len, struct err *err);
 /* What was read so far: chunks, and bytes of the guest's stream. */
-uint64_t image_reader_chunk_count(const struct image_reader *r);
-uint64_t image_reader_bytes(const struct image_reader *r);
+uint64_t image_reader_vmstate_chunks_read(const struct image_reader *r);
+uint64_t image_reader_vmstate_bytes_read(const struct image_reader *r);
 void image_reader_free(struct image_reader *r);

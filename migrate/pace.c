@@ -33,7 +33,7 @@ static void update_migration_data_rate(struct pace *p, const struct pace_sample 
 
 /* By the clock, because QEMU's search for pages to send counts too. QEMU may prepare for seconds before its first page:
  * that does not count. */
-static void update_migration_memory_rate(struct pace *p, const struct pace_sample *s)
+static void update_migration_ram_scan_rate(struct pace *p, const struct pace_sample *s)
 {
 	struct pace_sample *since = p->memory_since;
 	uint64_t ms = s->elapsed_ms - since[0].elapsed_ms,
@@ -54,8 +54,8 @@ static void update_migration_memory_rate(struct pace *p, const struct pace_sampl
 	}
 }
 
-void pace_add_migration_sample(struct pace *p, const struct pace_sample *s)
+void pace_update_migration_rates(struct pace *p, const struct pace_sample *s)
 {
 	update_migration_data_rate(p, s);
-	update_migration_memory_rate(p, s);
+	update_migration_ram_scan_rate(p, s);
 }

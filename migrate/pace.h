@@ -32,4 +32,4 @@ struct pace {
 	bool first_round_over;
 };
 
-void pace_add_migration_sample(struct pace *p, const struct pace_sample *s);
+void pace_update_migration_rates(struct pace *p, const struct pace_sample *s);

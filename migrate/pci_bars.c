@@ -25,7 +25,7 @@ static json_int_t get_json_integer(json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-static json_t *get_pci_bridge(json_t *device, const char *key)
+static json_t *get_pci_bridge_json_field(json_t *device, const char *key)
 {
 	return json_object_get(json_object_get(device, "pci_bridge"), key);
 }
@@ -47,19 +47,19 @@ static void read_pci_device_bars(json_t *device, Gantry__MigrationReserve *reser
 		bar->number = (uint32_t)get_json_integer(region, "bar");
 		bar->address = (uint64_t)get_json_integer(region, "address");
 		bar->io = strcmp(json_string_value(json_object_get(region, "type")) ?: "", "io") == 0;
-		bar->secondary_bus = (uint32_t)get_json_integer(get_pci_bridge(device, "bus"), "secondary");
+		bar->secondary_bus = (uint32_t)get_json_integer(get_pci_bridge_json_field(device, "bus"), "secondary");
 		PB_APPEND(reserve, bars, bar);
 	}
 }
 
-void pci_bars_read(json_t *buses, Gantry__MigrationReserve *reserve)
+void pci_bars_parse_query_pci(json_t *buses, Gantry__MigrationReserve *reserve)
 {
 	json_t *device, *behind;
 	size_t i, k;
 
 	json_array_foreach (json_object_get(json_array_get(buses, 0), "devices"), i, device) {
 		read_pci_device_bars(device, reserve);
-		json_array_foreach (get_pci_bridge(device, "devices"), k, behind)
+		json_array_foreach (get_pci_bridge_json_field(device, "devices"), k, behind)
 			read_pci_device_bars(behind, reserve);
 	}
 }
@@ -80,7 +80,7 @@ static bool is_valid_pci_bar(const Gantry__MigrationBar *bar)
 	       bar->number < (wide ? BARS - 1 : BARS) && (!bar->io || (bar->address <= UINT16_MAX && !covers_ports));
 }
 
-json_t *pci_bars_map_commands(const Gantry__MigrationReserve *reserve)
+json_t *pci_bars_build_hmp_map_commands(const Gantry__MigrationReserve *reserve)
 {
 	size_t n = reserve->n_bars < PCI_BARS_MAX ? reserve->n_bars : PCI_BARS_MAX;
 	json_t *commands = json_array();

@@ -13,7 +13,7 @@
 #define PCI_BARS_MAX 28 /* their commands have to fit into LIMIT_QMP_PENDING */
 
 /* Appends the mapped BARs in the answer to `query-pci` (NULL: none) to reserve, which owns them. */
-void pci_bars_read(json_t *buses, Gantry__MigrationReserve *reserve);
+void pci_bars_parse_query_pci(json_t *buses, Gantry__MigrationReserve *reserve);
 /* Returns an array of commands for the human monitor that map reserve's BARs as the firmware would (PCI Local Bus
  * Specification 3.0, 3.2.2.3.2). It is empty if a BAR is invalid. QEMU must not have begun to load. Owner: caller. */
-json_t *pci_bars_map_commands(const Gantry__MigrationReserve *reserve);
+json_t *pci_bars_build_hmp_map_commands(const Gantry__MigrationReserve *reserve);

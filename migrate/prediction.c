@@ -10,7 +10,7 @@
 #define THROTTLE_STEP 0.1 /* every two rounds (convergence.h) */
 #define THROTTLE_MAX 0.99
 
-struct play {
+struct simulation {
 	const struct prediction_input *in;
 	double rate;	   /* bytes of data per ms */
 	double first_rate; /* all memory, in the first round */
@@ -22,15 +22,15 @@ struct play {
 };
 
 /* Returns the memory written since QEMU last scanned the guest. */
-static double simulated_dirtied_bytes(const struct play *p)
+static double simulated_dirtied_bytes(const struct simulation *p)
 {
 	if (p->in->offline)
 		return 0;
-	return fmin(dirty_curve_bytes_at(&p->in->curve, p->round_ms * (1 - p->slowed) / 1000),
+	return fmin(dirty_curve_bytes_dirtied_after(&p->in->curve, p->round_ms * (1 - p->slowed) / 1000),
 		    (double)p->in->copy_bytes);
 }
 
-static void simulate_convergence_check(struct play *p, struct convergence *c)
+static void simulate_convergence_check(struct simulation *p, struct convergence *c)
 {
 	const struct convergence_sample s = {
 		.elapsed_ms = (uint64_t)p->now_ms,
@@ -41,18 +41,18 @@ static void simulate_convergence_check(struct play *p, struct convergence *c)
 		.qemu_rate = p->in->bytes_per_s,
 	};
 
-	convergence_step(c, &s, &p->reply);
+	convergence_decide_next_action(c, &s, &p->reply);
 	if (p->reply.action == CONVERGENCE_THROTTLE)
 		p->slowed = THROTTLE_FIRST;
 }
 
-static double simulated_transfer_rate(const struct play *p)
+static double simulated_transfer_rate(const struct simulation *p)
 {
 	return p->round == 1 ? p->first_rate : p->rate;
 }
 
 /* Continues to the end of the round or to the next check, whichever comes first. */
-static void advance_migration_simulation(struct play *p)
+static void advance_migration_simulation(struct simulation *p)
 {
 	double rate = simulated_transfer_rate(p), limit = p->rate * (double)p->reply.limit_ms,
 	       takes = fmin(fmax(p->left - limit, 0) / rate, POLL_MS);
@@ -70,7 +70,7 @@ static void advance_migration_simulation(struct play *p)
 	p->ended = p->left <= limit + 1;
 }
 
-static void finish_migration_prediction(const struct play *p, const struct convergence *c,
+static void finish_migration_prediction(const struct simulation *p, const struct convergence *c,
 					Gantry__MigrationPrediction *ret)
 {
 	bool post_copy = p->reply.action == CONVERGENCE_POST_COPY;
@@ -88,10 +88,10 @@ static void finish_migration_prediction(const struct play *p, const struct conve
 
 Gantry__MigrationPrediction *prediction_simulate_migration(const struct prediction_input *in)
 {
-	struct play p = {.in = in,
-			 .rate = (double)in->bytes_per_s / 1000,
-			 .left = (double)(in->copy_bytes + in->empty_bytes),
-			 .round = 1};
+	struct simulation p = {.in = in,
+			       .rate = (double)in->bytes_per_s / 1000,
+			       .left = (double)(in->copy_bytes + in->empty_bytes),
+			       .round = 1};
 	Gantry__MigrationPrediction *ret;
 	struct convergence c;
 

@@ -58,7 +58,7 @@ void qemu_channel_grow_recv_buffer(int fd)
 	set_socket_buffer(fd, SO_RCVBUFFORCE, SO_RCVBUF, tcp_window_bytes(fd, 2 * BATCH_BYTES));
 }
 
-uint64_t qemu_channel_set_batching(int fd, bool wanted, uint64_t *received)
+uint64_t qemu_channel_set_recv_batching(int fd, bool wanted, uint64_t *received)
 {
 	uint64_t arrived = get_tcp_info(fd).tcpi_bytes_received - *received;
 	int bytes = wanted && arrived >= BATCH_BYTES ? BATCH_BYTES : 1;

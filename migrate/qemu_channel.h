@@ -23,7 +23,7 @@ void qemu_channel_grow_recv_buffer(int fd);
 /* Makes a TCP connection wake its reader only for large batches if that is wanted and at least one batch has arrived
  * since the last call; otherwise for every byte. Call it every few ms. *received: the total at the last call. Returns
  * the bytes that have arrived since. */
-uint64_t qemu_channel_set_batching(int fd, bool wanted, uint64_t *received);
+uint64_t qemu_channel_set_recv_batching(int fd, bool wanted, uint64_t *received);
 /* Creates a socket pair, which the caller owns: ret_fds[0] for QEMU, ret_fds[1] for the agent. name: what follows
  * QEMU_CHANNEL_NAME, or NULL for none. Fails with the errno of socketpair(2) or bind(2). */
 int qemu_channel_socketpair(const char *name, int ret_fds[2], struct err *err);

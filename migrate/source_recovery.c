@@ -63,7 +63,7 @@ struct rescue {
 	struct fake_destination *fake_destination; /* replaces a lost destination; NULL: not needed */
 };
 
-static void source_recovery_unref(struct rescue *r)
+static void migration_recovery_unref(struct rescue *r)
 {
 	if (--r->open > 0)
 		return;
@@ -71,13 +71,13 @@ static void source_recovery_unref(struct rescue *r)
 	free(r);
 }
 
-static void on_source_recovery_timer_closed(uv_handle_t *handle)
+static void on_migration_recovery_closed(uv_handle_t *handle)
 {
-	source_recovery_unref(handle->data);
+	migration_recovery_unref(handle->data);
 }
 
 /* Finds QEMU's migration thread, by its old name or its new one. Without it cancelling depends on luck. */
-static pid_t suspend_migration_thread(pid_t qemu)
+static pid_t suspend_qemu_migration_thread(pid_t qemu)
 {
 	pid_t held = thread_suspend(qemu, "live_migration");
 
@@ -85,13 +85,13 @@ static pid_t suspend_migration_thread(pid_t qemu)
 }
 
 /* Releases the stopped thread, if there is one. */
-static void resume_migration_thread(struct rescue *r)
+static void resume_qemu_migration_thread(struct rescue *r)
 {
 	thread_resume(r->held);
 	r->held = 0;
 }
 
-static void source_recovery_end(struct rescue *r, int rc, const struct err *err)
+static void finish_migration_recovery(struct rescue *r, int rc, const struct err *err)
 {
 	rescue_cb cb = r->cb;
 	struct err none = {0};
@@ -99,19 +99,19 @@ static void source_recovery_end(struct rescue *r, int rc, const struct err *err)
 	if (r->closing)
 		return;
 	r->closing = true;
-	resume_migration_thread(r);
-	uv_close((uv_handle_t *)&r->tick, on_source_recovery_timer_closed);
+	resume_qemu_migration_thread(r);
+	uv_close((uv_handle_t *)&r->tick, on_migration_recovery_closed);
 	if (cb)
 		cb(r->data, rc, err ? err : &none);
 }
 
-void source_recovery_cancel(struct rescue *r)
+void source_recovery_cancel_rollback(struct rescue *r)
 {
 	if (!r)
 		return;
 	r->cb = NULL;
 	r->qemu = NULL;
-	source_recovery_end(r, 0, NULL);
+	finish_migration_recovery(r, 0, NULL);
 }
 
 /* ---- the stream ---- */
@@ -169,9 +169,9 @@ static bool drain_migration_stream(struct rescue *r)
 	bool read = false;
 
 	if (!r->migration_over)
-		(void)qemu_process_find_socket(r->qemu, drain_migration_socket, &read);
+		(void)qemu_process_dup_matching_socket(r->qemu, drain_migration_socket, &read);
 	if (r->fake_destination)
-		(void)fake_destination_serve(r->fake_destination, &r->error);
+		(void)fake_destination_reply_to_qemu(r->fake_destination, &r->error);
 	return read || r->fake_destination;
 }
 
@@ -186,10 +186,10 @@ static bool shut_down_migration_socket(int fd, void *data)
 	return false;
 }
 
-static int shut_down_socket_via_pidfd(struct qemu_process *qemu)
+static int shut_down_qemu_migration_sockets(struct qemu_process *qemu)
 {
 	bool cut = false;
-	int rc = qemu_process_find_socket(qemu, shut_down_migration_socket, &cut);
+	int rc = qemu_process_dup_matching_socket(qemu, shut_down_migration_socket, &cut);
 
 	return cut ? 0 : rc;
 }
@@ -205,7 +205,7 @@ static void yank_migration_stream(struct rescue *r)
 				     NULL);
 	if (rc < 0) {
 		r->cuts = RESCUE_CUTS_MAX;
-		rc = shut_down_socket_via_pidfd(r->qemu);
+		rc = shut_down_qemu_migration_sockets(r->qemu);
 	}
 	if (rc < 0)
 		err_set(&r->error, -rc, "the stalled migration stream of QEMU (pid %d) cannot be cut: %s",
@@ -214,7 +214,7 @@ static void yank_migration_stream(struct rescue *r)
 
 /* ---- QMP ---- */
 
-static void on_source_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err);
+static void on_migration_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err);
 
 static bool track_pending_qmp_query(struct rescue *r, enum rescue_query query, int rc)
 {
@@ -226,18 +226,18 @@ static bool track_pending_qmp_query(struct rescue *r, enum rescue_query query, i
 	return true;
 }
 
-static bool send_source_recovery_qmp(struct rescue *r, enum rescue_query query, const char *command, json_t *args)
+static bool send_migration_recovery_qmp(struct rescue *r, enum rescue_query query, const char *command, json_t *args)
 {
 	struct qmp *qmp = qemu_process_qmp(r->qemu);
 
 	if (!qmp)
 		json_decref(args);
 	return track_pending_qmp_query(
-		r, query, qmp ? qmp_execute(qmp, command, args, on_source_recovery_qmp_reply, r) : -ENOTCONN);
+		r, query, qmp ? qmp_execute(qmp, command, args, on_migration_recovery_qmp_reply, r) : -ENOTCONN);
 }
 
 /* A post-copy that has lost its destination waits for another one (fake_destination.h). */
-static void attach_fake_destination(struct rescue *r, json_t *blocks)
+static void attach_fake_post_copy_dest(struct rescue *r, json_t *blocks)
 {
 	struct qmp *qmp = qemu_process_qmp(r->qemu);
 	int fds[2];
@@ -245,8 +245,8 @@ static void attach_fake_destination(struct rescue *r, json_t *blocks)
 	if (!qmp || !json_is_string(blocks) || qemu_channel_socketpair(NULL, fds, &r->error) < 0)
 		return;
 	if (track_pending_qmp_query(r, QUERY_TAKE,
-				    qmp_send_fd(qmp, RESCUE_FD, fds[0], on_source_recovery_qmp_reply, r)))
-		r->fake_destination = fake_destination_new(fds[1], json_string_value(blocks));
+				    qmp_send_fd(qmp, RESCUE_FD, fds[0], on_migration_recovery_qmp_reply, r)))
+		r->fake_destination = fake_destination_new_for_post_copy(fds[1], json_string_value(blocks));
 	else
 		close(fds[1]);
 	close(fds[0]);
@@ -264,15 +264,15 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 	if (!strcmp(status, "postcopy-paused")) {
 		r->post_copy = true;
 		r->fake_destination = fake_destination_free(r->fake_destination); /* an attempt that did not help */
-		send_source_recovery_qmp(r, QUERY_BLOCKS, "human-monitor-command",
-					 json_pack("{s:s}", "command-line", "info ramblock"));
+		send_migration_recovery_qmp(r, QUERY_BLOCKS, "human-monitor-command",
+					    json_pack("{s:s}", "command-line", "info ramblock"));
 		return;
 	}
 	if (r->fake_destination)
 		return;
 	/* It then waits for another destination, as if it had lost this one. */
 	if (r->no_cancel) {
-		send_source_recovery_qmp(r, QUERY_PAUSE, "migrate-pause", NULL);
+		send_migration_recovery_qmp(r, QUERY_PAUSE, "migrate-pause", NULL);
 		return;
 	}
 	/* In post-copy migrate_cancel breaks the stream before it changes the state. A migration thread that notices in
@@ -280,19 +280,19 @@ static void recovery_handle_migration_status(struct rescue *r, json_t *ret)
 	 * stopped until QEMU has answered. */
 	if (!strcmp(status, "postcopy-active")) {
 		r->post_copy = true;
-		r->held = suspend_migration_thread(qemu_process_pid(r->qemu));
+		r->held = suspend_qemu_migration_thread(qemu_process_pid(r->qemu));
 	}
-	if (!send_source_recovery_qmp(r, QUERY_CANCEL, "migrate_cancel", NULL))
-		resume_migration_thread(r);
+	if (!send_migration_recovery_qmp(r, QUERY_CANCEL, "migrate_cancel", NULL))
+		resume_qemu_migration_thread(r);
 }
 
 /* Ends the jobs that copy disks, and removes their nodes. Returns true if there was none left. */
 static bool end_disk_mirror_jobs(struct rescue *r)
 {
-	struct block_jobs *jobs = qemu_process_block_jobs(r->qemu);
+	struct block_jobs *jobs = qemu_process_get_block_jobs(r->qemu);
 	bool none = true;
 
-	if (!block_jobs_load(jobs))
+	if (!block_jobs_ensure_queried(jobs))
 		return false;
 	for (struct block_job *job = jobs->first, *next; job; job = next) {
 		_cleanup_free_ char *node = str_dup(job->id);
@@ -302,7 +302,7 @@ static bool end_disk_mirror_jobs(struct rescue *r)
 			continue;
 		none = false;
 		if (job->state != BLOCK_JOB_CONCLUDED)
-			block_job_cancel(jobs, job);
+			block_job_pause_guest_and_cancel(jobs, job);
 		else if (block_job_dismiss(jobs, job) == 0)
 			qmp_execute(jobs->qmp, "blockdev-del", json_pack("{s:s}", "node-name", node), NULL, NULL);
 	}
@@ -316,8 +316,8 @@ static void close_qemu_stored_fds(struct rescue *r)
 
 	snprintf(name, sizeof(name), ENGINE_FD_KEEP "-%u", ++r->copies);
 	if (r->copies > LIMIT_MIGRATION_CHANNELS ||
-	    !send_source_recovery_qmp(r, QUERY_CLOSEFD, "closefd", json_pack("{s:s}", "fdname", name)))
-		source_recovery_end(r, 0, NULL);
+	    !send_migration_recovery_qmp(r, QUERY_CLOSEFD, "closefd", json_pack("{s:s}", "fdname", name)))
+		finish_migration_recovery(r, 0, NULL);
 }
 
 static void recovery_handle_qemu_run_status(struct rescue *r, json_t *ret)
@@ -329,21 +329,21 @@ static void recovery_handle_qemu_run_status(struct rescue *r, json_t *ret)
 		return; /* in progress: asks again */
 	/* A paused guest that was running was paused by the agent or by the migration. */
 	if (!r->keep_paused && (!strcmp(r->status, "postmigrate") || !strcmp(r->status, "paused"))) {
-		send_source_recovery_qmp(r, QUERY_CONT, "cont", NULL);
+		send_migration_recovery_qmp(r, QUERY_CONT, "cont", NULL);
 		return;
 	}
 	close_qemu_stored_fds(r);
 }
 
-static void on_source_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
+static void on_migration_recovery_qmp_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct rescue *r = data;
 	enum rescue_query query = r->pending_query;
 
 	r->pending_query = QUERY_NOTHING;
-	resume_migration_thread(r);
+	resume_qemu_migration_thread(r);
 	if (r->closing || !r->qemu) {
-		source_recovery_unref(r);
+		migration_recovery_unref(r);
 		return;
 	}
 	if (rc < 0)
@@ -356,14 +356,14 @@ static void on_source_recovery_qmp_reply(void *data, int rc, json_t *ret, const 
 	else if (rc == 0 && query == QUERY_STATUS && end_disk_mirror_jobs(r))
 		recovery_handle_qemu_run_status(r, ret);
 	else if (rc == 0 && query == QUERY_BLOCKS)
-		attach_fake_destination(r, ret);
+		attach_fake_post_copy_dest(r, ret);
 	else if (rc == 0 && query == QUERY_TAKE)
-		send_source_recovery_qmp(r, QUERY_RESUME, "migrate",
-					 json_pack("{s:s, s:b}", "uri", "fd:" RESCUE_FD, "resume", 1));
-	source_recovery_unref(r);
+		send_migration_recovery_qmp(r, QUERY_RESUME, "migrate",
+					    json_pack("{s:s, s:b}", "uri", "fd:" RESCUE_FD, "resume", 1));
+	migration_recovery_unref(r);
 }
 
-static void on_source_recovery_tick(uv_timer_t *tick)
+static void on_migration_recovery_tick(uv_timer_t *tick)
 {
 	struct rescue *r = tick->data;
 	uint64_t now = uv_now(r->loop), patience_ms;
@@ -374,27 +374,27 @@ static void on_source_recovery_tick(uv_timer_t *tick)
 		qemu_process_alive(r->qemu) && drain_migration_stream(r) ? RESCUE_READ_PATIENCE_MS : RESCUE_PATIENCE_MS;
 	if (!qemu_process_alive(r->qemu)) {
 		rc = err_set(&err, ESRCH, "QEMU of the source has ended");
-		source_recovery_end(r, rc, &err);
+		finish_migration_recovery(r, rc, &err);
 	} else if (now >= r->deadline_ms) {
 		rc = err_set(&err, ETIMEDOUT, "QEMU of the source did not resume within %d s (last state: %s)%s%s",
 			     RESCUE_DEADLINE_MS / 1000, *r->status ? r->status : "unknown", *r->error.text ? ": " : "",
 			     r->error.text);
-		source_recovery_end(r, rc, &err);
+		finish_migration_recovery(r, rc, &err);
 	} else if (r->pending_query != QUERY_NOTHING || !qemu_process_qmp(r->qemu)) {
 		if (now - r->requested_ms < (r->post_copy ? RESCUE_HOLD_MS : patience_ms))
 			return;
-		resume_migration_thread(r); /* in case QEMU waits for it */
+		resume_qemu_migration_thread(r); /* in case QEMU waits for it */
 		if (!r->post_copy && r->cuts < RESCUE_CUTS_MAX)
 			yank_migration_stream(r);
 	} else if (!r->migration_over) {
-		send_source_recovery_qmp(r, QUERY_MIGRATION, "query-migrate", NULL);
+		send_migration_recovery_qmp(r, QUERY_MIGRATION, "query-migrate", NULL);
 	} else {
-		send_source_recovery_qmp(r, QUERY_STATUS, "query-status", NULL);
+		send_migration_recovery_qmp(r, QUERY_STATUS, "query-status", NULL);
 	}
 }
 
-struct rescue *source_recovery_start(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused, bool post_copy,
-				     rescue_cb cb, void *data)
+struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
+						   bool post_copy, rescue_cb cb, void *data)
 {
 	struct rescue *r = mem_alloc(sizeof(*r));
 
@@ -410,6 +410,6 @@ struct rescue *source_recovery_start(uv_loop_t *loop, struct qemu_process *qemu,
 	uv_timer_init(loop, &r->tick);
 	r->tick.data = r;
 	r->open = 1;
-	uv_timer_start(&r->tick, on_source_recovery_tick, 0, RESCUE_TICK_MS);
+	uv_timer_start(&r->tick, on_migration_recovery_tick, 0, RESCUE_TICK_MS);
 	return r;
 }

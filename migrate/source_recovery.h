@@ -19,9 +19,9 @@
 struct rescue;
 typedef void (*rescue_cb)(void *data, int rc, const struct err *err);
 /* keep_paused: the guest was paused before the migration began and stays so. post_copy: it is known to have begun; QMP
- * does not block then, and the stream is left alone. qemu must live until cb, or source_recovery_cancel(). cb: called
- * once, from the loop; -ETIMEDOUT after 30 s, -ESRCH if QEMU has died. */
-struct rescue *source_recovery_start(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused, bool post_copy,
-				     rescue_cb cb, void *data);
+ * does not block then, and the stream is left alone. qemu must live until cb, or source_recovery_cancel_rollback(). cb:
+ * called once, from the loop; -ETIMEDOUT after 30 s, -ESRCH if QEMU has died. */
+struct rescue *source_recovery_roll_back_migration(uv_loop_t *loop, struct qemu_process *qemu, bool keep_paused,
+						   bool post_copy, rescue_cb cb, void *data);
 /* No callback comes after this. NULL is allowed. */
-void source_recovery_cancel(struct rescue *r);
+void source_recovery_cancel_rollback(struct rescue *r);

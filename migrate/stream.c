@@ -92,7 +92,7 @@ void stream_digest_init(struct stream_sum *s)
 	*s = (struct stream_sum){.md = md};
 }
 
-static void put_be(uint8_t *out, uint64_t value, int bytes)
+static void put_big_endian(uint8_t *out, uint64_t value, int bytes)
 {
 	for (int i = bytes - 1; i >= 0; i--, value >>= 8)
 		out[i] = (uint8_t)value;
@@ -107,9 +107,9 @@ int stream_digest_add(struct stream_sum *s, const struct stream_chunk *chunk, st
 		return err_set(err, EPROTO,
 			       "migration stream: chunk %" PRIu64 " arrived where %" PRIu64 " was expected",
 			       chunk->sequence, s->chunks + 1);
-	put_be(record, chunk->sequence, 8);
-	put_be(record + 8, plain, 4);
-	put_be(record + 12, chunk->crc32c, 4);
+	put_big_endian(record, chunk->sequence, 8);
+	put_big_endian(record + 8, plain, 4);
+	put_big_endian(record + 12, chunk->crc32c, 4);
 	if (EVP_DigestUpdate(s->md, record, sizeof(record)) != 1)
 		abort();
 	s->chunks++;

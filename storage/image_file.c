@@ -16,7 +16,7 @@
 #define CHECK_TIMEOUT_MS 600000
 /* `qemu-img check`: space is leaked, but no data is lost; the format has no check. */
 #define CHECK_LEAKS 3
-#define CHECK_CANNOT 63
+#define CHECK_UNSUPPORTED 63
 #define QCOW2_FEATURES_AT 72 /* since version 3 */
 #define QCOW2_DATA_FILE 4
 #define VMDK_CAPACITY_AT 12 /* 0: the disk consists of the files in its list */
@@ -58,7 +58,7 @@ static bool is_vmdk_descriptor(const char *text)
 	return strncmp(text, "version=", 8) == 0;
 }
 
-int image_file_check_head(const void *head, size_t len, const char *format, struct err *err)
+int image_file_check_header(const void *head, size_t len, const char *format, struct err *err)
 {
 	char bytes[IMAGE_HEAD_BYTES + 1] = "";
 	bool any = *format == '\0', vmdk = strcmp(format, "vmdk") == 0;
@@ -75,13 +75,13 @@ int image_file_check_head(const void *head, size_t len, const char *format, stru
 	return is_vmdk_descriptor(bytes) || (vmdk && memcmp(bytes, "COWD", 4) != 0) ? reject_multi_file_image(err) : 0;
 }
 
-int image_file_check_path(const char *path, const char *format, struct err *err)
+int image_file_check_header_at_path(const char *path, const char *format, struct err *err)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	char head[IMAGE_HEAD_BYTES];
 	ssize_t n = fd < 0 ? -1 : pread(fd, head, sizeof(head), 0);
 
-	return n < 0 ? 0 : image_file_check_head(head, (size_t)n, format, err);
+	return n < 0 ? 0 : image_file_check_header(head, (size_t)n, format, err);
 }
 
 int image_file_check_standalone(json_t *info, struct err *err)
@@ -144,7 +144,7 @@ static int validate_image_info(struct image_probe *l, json_t *info)
 static void on_qemu_img_check(void *data, const struct subprocess_result *result)
 {
 	struct image_probe *l = data;
-	bool fine = result->rc == 0 && (result->exit_status == CHECK_LEAKS || result->exit_status == CHECK_CANNOT);
+	bool fine = result->rc == 0 && (result->exit_status == CHECK_LEAKS || result->exit_status == CHECK_UNSUPPORTED);
 	int rc = fine ? 0 : subprocess_check_exit(result, "qemu-img check", &l->err);
 
 	finish_image_probe(l, rc < 0 ? err_prefix(&l->err, rc, "it is damaged or incomplete") : 0);

@@ -16,10 +16,10 @@ int image_file_check_standalone(json_t *info, struct err *err);
 /* Checks the first bytes of an image (up to IMAGE_HEAD_BYTES) before qemu-img opens it: even `qemu-img info` opens the
  * files that the image names, which could be any file or device of this host. format: "" if unknown. -ENOTSUP: the
  * image names other files. */
-int image_file_check_head(const void *head, size_t len, const char *format, struct err *err);
+int image_file_check_header(const void *head, size_t len, const char *format, struct err *err);
 /* The same for the file at this path. Accepts a file that cannot be read: qemu-img will say why. Blocks. Fails like
- * image_file_check_head(). */
-int image_file_check_path(const char *path, const char *format, struct err *err);
+ * image_file_check_header(). */
+int image_file_check_header_at_path(const char *path, const char *format, struct err *err);
 
 /* format: as qemu-img calls it; borrowed, like err. */
 typedef void (*image_file_cb)(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err);

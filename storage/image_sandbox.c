@@ -46,7 +46,7 @@ int image_sandbox_run(uv_loop_t *loop, const struct subprocess_options *options,
 		ADD(&argv, "--unshare-net");
 	if (target && !network)
 		ADD(&argv, "--dev-bind", target, target);
-	if (network && ceph_address_parse(target, &ceph)) {
+	if (network && ceph_address_parse_rbd_uri(target, &ceph)) {
 		keyring = ceph_keyring_path(ceph.conf);
 		add_sandbox_readonly_bind(&argv, (const char *const[]){ceph.conf, keyring, NULL});
 	}

@@ -16,9 +16,10 @@
 
 #define PATH_CHARS (sizeof(LEASE_DIRECTORY) + 1 + LIMIT_NAME_CHARS + 1 + LEASE_FILE_CHARS + 1)
 #define CLAIM_TRIES 4
-#define TIDY_ABOVE 8 /* records; fewer are removed by the first renewal, to keep the downtime of a migration short */
+#define PRUNE_THRESHOLD                                                                                                \
+	8 /* records; fewer are removed by the first renewal, to keep the downtime of a migration short */
 
-struct records {
+struct lease_records {
 	struct lease_record *r; /* the newest generation first, within it the newest incarnation */
 	size_t n;
 };
@@ -82,7 +83,7 @@ static int read_volume_lease_record(struct pool_fs *fs, const char *volume, stru
 	return rc;
 }
 
-static bool is_same_lease_record(const struct lease_record *a, const struct lease_record *b)
+static bool is_same_volume_lease_record(const struct lease_record *a, const struct lease_record *b)
 {
 	return a->owner.generation == b->owner.generation && a->incarnation == b->incarnation &&
 	       strcmp(a->owner.host, b->owner.host) == 0 && strcmp(a->uuid, b->uuid) == 0;
@@ -91,10 +92,10 @@ static bool is_same_lease_record(const struct lease_record *a, const struct leas
 /* Reads all records of a volume, which may have none. known: a record that was just written, and need not be read; or
  * NULL. */
 static int read_volume_lease_records(struct pool_fs *fs, const char *volume, const struct lease_record *known,
-				     struct records *ret, struct err *err)
+				     struct lease_records *ret, struct err *err)
 {
 	char directory[PATH_CHARS], **names = NULL;
-	struct records all = {0};
+	struct lease_records all = {0};
 	size_t n = 0;
 	int rc;
 
@@ -109,9 +110,9 @@ static int read_volume_lease_records(struct pool_fs *fs, const char *volume, con
 			     volume, n, LIMIT_LEASE_RECORDS, directory);
 	all.r = mem_alloc((n + 1) * sizeof(*all.r));
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		if (!lease_record_parse_name(names[i], &all.r[all.n]))
+		if (!lease_record_parse_file_name(names[i], &all.r[all.n]))
 			continue;
-		if (known && is_same_lease_record(known, &all.r[all.n]))
+		if (known && is_same_volume_lease_record(known, &all.r[all.n]))
 			all.r[all.n] = *known;
 		else
 			rc = read_volume_lease_record(fs, volume, &all.r[all.n], err);
@@ -137,7 +138,7 @@ static bool is_lease_of_same_domain(const struct lease_record *r, const char *uu
 	return strcmp(r->uuid, uuid) == 0;
 }
 
-static bool is_own_lease_record(const struct lease_record *r, const struct lease_id *id)
+static bool is_own_volume_lease_record(const struct lease_record *r, const struct lease_id *id)
 {
 	return r->owner.generation == id->generation && strcmp(r->owner.host, id->host) == 0 &&
 	       is_lease_of_same_domain(r, id->domain_uuid);
@@ -156,7 +157,7 @@ static bool is_lease_claim_withdrawn(const struct lease_record *r)
 
 /* A newer record of the same domain has settled this one, which cannot become live again: an acquisition would see the
  * newer record. */
-static bool is_lease_record_superseded(const struct records *all, size_t at)
+static bool is_lease_record_superseded(const struct lease_records *all, size_t at)
 {
 	const struct lease_record *r = &all->r[at];
 
@@ -170,7 +171,7 @@ static bool is_lease_record_superseded(const struct records *all, size_t at)
 	return false;
 }
 
-static bool is_volume_lease_live(const struct records *all, size_t at)
+static bool is_volume_lease_live(const struct lease_records *all, size_t at)
 {
 	const struct lease_record *r = &all->r[at];
 
@@ -178,7 +179,7 @@ static bool is_volume_lease_live(const struct records *all, size_t at)
 	       !is_lease_record_superseded(all, at);
 }
 
-static bool lease_break_covers_owner(const struct lease_owner *broken, const struct lease_owner *o)
+static bool may_break_lease_of_owner(const struct lease_owner *broken, const struct lease_owner *o)
 {
 	return broken->host[0] && (o->generation < broken->generation ||
 				   (o->generation == broken->generation && strcmp(o->host, broken->host) == 0));
@@ -186,7 +187,7 @@ static bool lease_break_covers_owner(const struct lease_owner *broken, const str
 
 /* Which holder may be broken: as the cluster says now, or as it said for an earlier acquisition of our domain. A
  * confirmation stays true. */
-static struct lease_owner find_breakable_lease_holder(const struct records *all, const struct lease_record *mine)
+static struct lease_owner find_breakable_lease_holder(const struct lease_records *all, const struct lease_record *mine)
 {
 	struct lease_owner best = mine->breaks;
 
@@ -212,14 +213,14 @@ static const char *format_lease_age(const struct lease_record *r, char ret[48])
 	return ret;
 }
 
-static const char *lease_state_verb(const struct lease_record *r)
+static const char *describe_volume_lease_state(const struct lease_record *r)
 {
 	if (!r->readable || r->state == LEASE_CLAIM)
 		return "claimed";
 	return r->state == LEASE_HANDED ? "handed over" : "held";
 }
 
-static int set_lease_busy_error(const char *volume, const struct lease_record *r, struct err *err)
+static int set_volume_lease_busy_error(const char *volume, const struct lease_record *r, struct err *err)
 {
 	char age[48];
 
@@ -227,12 +228,12 @@ static int set_lease_busy_error(const char *volume, const struct lease_record *r
 		       "volume '%s' is %s by %s for domain '%s' (generation %" PRIu64
 		       ", %s); stop that domain first, or, if its host is off for good and no domain uses the volume, "
 		       "remove " LEASE_DIRECTORY "/%s from the pool",
-		       volume, lease_state_verb(r), r->owner.host,
+		       volume, describe_volume_lease_state(r), r->owner.host,
 		       r->readable && r->domain_name[0] ? r->domain_name : r->uuid, r->owner.generation,
 		       format_lease_age(r, age), volume);
 }
 
-static int set_lease_stale_error(const struct lease_id *id, const struct lease_record *r, struct err *err)
+static int set_volume_lease_stale_error(const struct lease_id *id, const struct lease_record *r, struct err *err)
 {
 	return err_set(err, ESTALE, "volume '%s': generation %" PRIu64 " on %s is over: %s has generation %" PRIu64,
 		       id->volume, id->generation, id->host, r->owner.host, r->owner.generation);
@@ -245,7 +246,7 @@ static bool can_volume_leases_coexist(const struct lease_record *r, const struct
 	bool ours = is_lease_of_same_domain(r, mine->uuid);
 
 	if (ours && r->owner.generation < mine->owner.generation &&
-	    (lease_break_covers_owner(broken, &r->owner) || MUTANT(lease_without_confirmation)))
+	    (may_break_lease_of_owner(broken, &r->owner) || MUTANT(lease_without_confirmation)))
 		return true;
 	if (!r->readable)
 		return false;
@@ -255,11 +256,12 @@ static bool can_volume_leases_coexist(const struct lease_record *r, const struct
 	 * which would have to take it back first. */
 	return r->state == LEASE_HANDED && ours &&
 	       ((strcmp(r->next.host, mine->owner.host) == 0 && r->next.generation == mine->owner.generation) ||
-		lease_break_covers_owner(broken, &r->next));
+		may_break_lease_of_owner(broken, &r->next));
 }
 
 /* Finds a newer generation that has superseded us, or that the cluster allows to. */
-static const struct lease_record *find_newer_lease_generation(const struct records *all, const struct lease_id *id)
+static const struct lease_record *find_newer_lease_generation(const struct lease_records *all,
+							      const struct lease_id *id)
 {
 	struct lease_owner us = {.generation = id->generation};
 
@@ -268,13 +270,13 @@ static const struct lease_record *find_newer_lease_generation(const struct recor
 		const struct lease_record *r = &all->r[i];
 
 		if (is_lease_of_same_domain(r, id->domain_uuid) && r->owner.generation > id->generation &&
-		    (was_volume_lease_held(r) || (r->readable && lease_break_covers_owner(&r->breaks, &us))))
+		    (was_volume_lease_held(r) || (r->readable && may_break_lease_of_owner(&r->breaks, &us))))
 			return r;
 	}
 	return NULL;
 }
 
-static int check_volume_lease_conflicts(const struct records *all, const struct lease_id *id,
+static int check_volume_lease_conflicts(const struct lease_records *all, const struct lease_id *id,
 					const struct lease_record *mine, struct err *err)
 {
 	struct lease_owner broken = find_breakable_lease_holder(all, mine);
@@ -282,17 +284,17 @@ static int check_volume_lease_conflicts(const struct records *all, const struct 
 
 	/* A withdrawn claim counts here: a host that was declared dead does not return with the same generation. */
 	if (newer)
-		return set_lease_stale_error(id, newer, err);
+		return set_volume_lease_stale_error(id, newer, err);
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (is_own_lease_record(r, id) || is_lease_claim_withdrawn(r))
+		if (is_own_volume_lease_record(r, id) || is_lease_claim_withdrawn(r))
 			continue;
 		/* Generations count per domain: those of another domain are not compared. */
 		if (is_lease_of_same_domain(r, id->domain_uuid) && r->owner.generation > id->generation)
-			return set_lease_stale_error(id, r, err);
+			return set_volume_lease_stale_error(id, r, err);
 		if (!is_lease_record_superseded(all, i) && !can_volume_leases_coexist(r, mine, &broken))
-			return set_lease_busy_error(id->volume, r, err);
+			return set_volume_lease_busy_error(id->volume, r, err);
 	}
 	return 0;
 }
@@ -307,7 +309,7 @@ static int overwrite_lease_record(struct pool_fs *fs, const char *volume, struct
 	r->state = state;
 	r->time_ms = clock_wall_us() / 1000;
 	lease_record_path(volume, r, path);
-	lease_record_format(r, content);
+	lease_record_serialize(r, content);
 	return pool_fs_overwrite(fs, path, content, sizeof(content), err);
 }
 
@@ -330,7 +332,7 @@ static int create_volume_lease_claim(struct pool_fs *fs, const char *volume, str
 
 	r->state = LEASE_CLAIM;
 	r->time_ms = clock_wall_us() / 1000;
-	lease_record_format(r, content);
+	lease_record_serialize(r, content);
 	for (int i = 0; i < CLAIM_TRIES; i++) {
 		lease_record_path(volume, r, path);
 		rc = pool_fs_create_file(fs, path, content, sizeof(content), err);
@@ -365,8 +367,8 @@ static int remove_volume_lease_record(struct pool_fs *fs, const char *volume, co
 }
 
 /* Removes the records that no longer count once `mine` is held. Failures do not matter: such records are ignored. */
-static void remove_superseded_leases(struct pool_fs *fs, const char *volume, const struct records *all,
-				     const struct lease_record *mine)
+static void remove_superseded_volume_leases(struct pool_fs *fs, const char *volume, const struct lease_records *all,
+					    const struct lease_record *mine)
 {
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all->n; i-- > 0;) {
@@ -383,14 +385,14 @@ static void remove_superseded_leases(struct pool_fs *fs, const char *volume, con
 }
 
 /* Removes own abandoned claims of this generation, so that retries do not fill the directory. */
-static void remove_own_lease_claims(struct pool_fs *fs, const struct lease_id *id, const struct records *all,
-				    uint64_t incarnation)
+static void remove_own_stale_lease_claims(struct pool_fs *fs, const struct lease_id *id,
+					  const struct lease_records *all, uint64_t incarnation)
 {
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
 		/* A torn record may be the one that says that we hold the lease. */
-		if (is_own_lease_record(r, id) && r->incarnation < incarnation && r->readable &&
+		if (is_own_volume_lease_record(r, id) && r->incarnation < incarnation && r->readable &&
 		    !was_volume_lease_held(r))
 			remove_volume_lease_record(fs, id->volume, r, NULL);
 	}
@@ -412,17 +414,17 @@ static void init_volume_lease_claim(const struct lease_id *id, const struct leas
 	snprintf(ret->confirmation, sizeof(ret->confirmation), "%s", brk->confirmation ? brk->confirmation : "");
 }
 
-static uint64_t newest_own_lease_record(const struct records *all, const struct lease_id *id)
+static uint64_t newest_own_lease_incarnation(const struct lease_records *all, const struct lease_id *id)
 {
 	for (size_t i = 0; i < all->n; i++)
-		if (is_own_lease_record(&all->r[i], id))
+		if (is_own_volume_lease_record(&all->r[i], id))
 			return all->r[i].incarnation;
 	return 0;
 }
 
 /* Creates a claim that is our newest incarnation, even if this host's clock went back, and reads all records. */
-static int claim_lease_then_read_records(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine,
-					 struct records *ret, struct err *err)
+static int claim_volume_lease_and_reread(struct pool_fs *fs, const struct lease_id *id, struct lease_record *mine,
+					 struct lease_records *ret, struct err *err)
 {
 	int rc;
 
@@ -430,12 +432,12 @@ static int claim_lease_then_read_records(struct pool_fs *fs, const struct lease_
 		rc = create_volume_lease_claim(fs, id->volume, mine, err);
 		if (rc == 0)
 			rc = read_volume_lease_records(fs, id->volume, mine, ret, err);
-		if (rc < 0 || newest_own_lease_record(ret, id) <= mine->incarnation)
+		if (rc < 0 || newest_own_lease_incarnation(ret, id) <= mine->incarnation)
 			return rc;
 		withdraw_volume_lease_claim(fs, id->volume, mine);
-		mine->incarnation = newest_own_lease_record(ret, id) + 1;
+		mine->incarnation = newest_own_lease_incarnation(ret, id) + 1;
 		free(ret->r);
-		*ret = (struct records){0};
+		*ret = (struct lease_records){0};
 	}
 	return err_set(err, EBUSY, "volume '%s': another program of this host takes the same lease", id->volume);
 }
@@ -443,7 +445,7 @@ static int claim_lease_then_read_records(struct pool_fs *fs, const struct lease_
 int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const struct lease_break *brk,
 			    struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	struct lease_record mine;
 	int rc = check_volume_lease_id(id, err);
 
@@ -454,9 +456,9 @@ int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const
 	/* Creates a new record even for a lease that we have, so that a late write of our own past hits the old record.
 	 */
 	init_volume_lease_claim(id, brk, &mine);
-	rc = claim_lease_then_read_records(fs, id, &mine, &all, err);
+	rc = claim_volume_lease_and_reread(fs, id, &mine, &all, err);
 	if (rc == 0) {
-		remove_own_lease_claims(fs, id, &all, mine.incarnation);
+		remove_own_stale_lease_claims(fs, id, &all, mine.incarnation);
 		rc = check_volume_lease_conflicts(&all, id, &mine, err);
 	}
 	if (rc == 0)
@@ -465,8 +467,8 @@ int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const
 	 * acquisition does it. */
 	if (rc < 0 && rc != -ETIMEDOUT)
 		withdraw_volume_lease_claim(fs, id->volume, &mine);
-	if (rc == 0 && all.n > TIDY_ABOVE)
-		remove_superseded_leases(fs, id->volume, &all, &mine);
+	if (rc == 0 && all.n > PRUNE_THRESHOLD)
+		remove_superseded_volume_leases(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
@@ -475,18 +477,18 @@ int lease_acquire_on_volume(struct pool_fs *fs, const struct lease_id *id, const
 
 /* Finds our newest record that is or was held. Leaves a torn record alone (it counts as a claim, so nobody passes it):
  * it may belong to a claim that never got through, whose late write would undo ours. */
-static int find_own_held_lease_record(const struct records *all, const struct lease_id *id, struct lease_record *ret,
-				      struct err *err)
+static int find_own_held_lease_record(const struct lease_records *all, const struct lease_id *id,
+				      struct lease_record *ret, struct err *err)
 {
 	const struct lease_record *newer = find_newer_lease_generation(all, id);
 	bool torn = false;
 
 	if (newer)
-		return set_lease_stale_error(id, newer, err);
+		return set_volume_lease_stale_error(id, newer, err);
 	for (size_t i = 0; i < all->n; i++) {
 		const struct lease_record *r = &all->r[i];
 
-		if (!is_own_lease_record(r, id))
+		if (!is_own_volume_lease_record(r, id))
 			continue;
 		torn |= !r->readable;
 		if (was_volume_lease_held(r)) {
@@ -503,7 +505,7 @@ static int find_own_held_lease_record(const struct records *all, const struct le
 
 int lease_renew_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	struct lease_record mine;
 	int rc = check_volume_lease_id(id, err);
 
@@ -524,7 +526,7 @@ int lease_renew_on_volume(struct pool_fs *fs, const struct lease_id *id, struct 
 				     id->volume, id->host, id->generation);
 	}
 	if (rc == 0)
-		remove_superseded_leases(fs, id->volume, &all, &mine);
+		remove_superseded_volume_leases(fs, id->volume, &all, &mine);
 	free(all.r);
 	return rc;
 }
@@ -532,7 +534,7 @@ int lease_renew_on_volume(struct pool_fs *fs, const struct lease_id *id, struct 
 int lease_hand_over_volume(struct pool_fs *fs, const struct lease_id *id, const char *next_host,
 			   uint64_t next_generation, struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	struct lease_record mine;
 	int rc = check_volume_lease_id(id, err);
 
@@ -556,7 +558,7 @@ int lease_hand_over_volume(struct pool_fs *fs, const struct lease_id *id, const 
 
 int lease_release_on_volume(struct pool_fs *fs, const struct lease_id *id, struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	int rc = check_volume_lease_id(id, err);
 
 	if (rc == 0)
@@ -565,7 +567,7 @@ int lease_release_on_volume(struct pool_fs *fs, const struct lease_id *id, struc
 	for (size_t i = all.n; rc == 0 && i-- > 0;) {
 		struct lease_record *r = &all.r[i];
 
-		if (!is_own_lease_record(r, id) ||
+		if (!is_own_volume_lease_record(r, id) ||
 		    (r->readable && (r->state == LEASE_RELEASED || r->state == LEASE_WITHDRAWN)))
 			continue;
 		/* "Released" would mean that all earlier records are settled, which is not true for a claim. */
@@ -582,7 +584,7 @@ int lease_release_on_volume(struct pool_fs *fs, const struct lease_id *id, struc
 
 int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf *ret, struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	char age[48];
 	size_t i = 0;
 	int rc = check_volume_name(volume, err);
@@ -596,16 +598,16 @@ int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf
 	if (i == all.n)
 		buf_printf(ret, "free");
 	else
-		buf_printf(ret, "%s by %s for domain %s (generation %" PRIu64 "), %s", lease_state_verb(&all.r[i]),
-			   all.r[i].owner.host,
+		buf_printf(ret, "%s by %s for domain %s (generation %" PRIu64 "), %s",
+			   describe_volume_lease_state(&all.r[i]), all.r[i].owner.host,
 			   all.r[i].readable && all.r[i].domain_name[0] ? all.r[i].domain_name : all.r[i].uuid,
 			   all.r[i].owner.generation, format_lease_age(&all.r[i], age));
 	free(all.r);
 	return 0;
 }
 
-static int read_lease_records_if_free(struct pool_fs *fs, const char *volume, const char *dead, struct records *ret,
-				      struct err *err)
+static int read_leases_and_check_free(struct pool_fs *fs, const char *volume, const char *dead,
+				      struct lease_records *ret, struct err *err)
 {
 	int rc = check_volume_name(volume, err);
 
@@ -613,14 +615,14 @@ static int read_lease_records_if_free(struct pool_fs *fs, const char *volume, co
 		rc = read_volume_lease_records(fs, volume, NULL, ret, err);
 	for (size_t i = 0; rc == 0 && i < ret->n; i++)
 		if (is_volume_lease_live(ret, i) && (!dead || strcmp(ret->r[i].owner.host, dead) != 0))
-			rc = set_lease_busy_error(volume, &ret->r[i], err);
+			rc = set_volume_lease_busy_error(volume, &ret->r[i], err);
 	return rc;
 }
 
 int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err)
 {
-	struct records all = {0};
-	int rc = read_lease_records_if_free(fs, volume, NULL, &all, err);
+	struct lease_records all = {0};
+	int rc = read_leases_and_check_free(fs, volume, NULL, &all, err);
 
 	free(all.r);
 	return rc;
@@ -628,9 +630,9 @@ int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *
 
 int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const char *dead, struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	char path[PATH_CHARS];
-	int rc = read_lease_records_if_free(fs, volume, dead, &all, err);
+	int rc = read_leases_and_check_free(fs, volume, dead, &all, err);
 
 	/* The oldest first: what supersedes goes after what it supersedes. */
 	for (size_t i = all.n; rc == 0 && i-- > 0;)
@@ -645,9 +647,10 @@ int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const cha
 	return rc == -ENOENT ? 0 : rc;
 }
 
-int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err)
+int lease_purge_of_deleted_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
+				  struct err *err)
 {
-	struct records all = {0};
+	struct lease_records all = {0};
 	int rc = check_volume_name(volume, err);
 
 	if (rc == 0)

@@ -56,7 +56,8 @@ int lease_describe_for_volume(struct pool_fs *fs, const char *volume, struct buf
 int lease_check_volume_free(struct pool_fs *fs, const char *volume, struct err *err);
 /* Removes all records of a deleted domain up to this generation. The cluster has made sure that none of its hosts
  * writes. */
-int lease_purge_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation, struct err *err);
+int lease_purge_of_deleted_domain(struct pool_fs *fs, const char *volume, const char *uuid, uint64_t generation,
+				  struct err *err);
 /* Removes all records of a volume that is to be deleted. -EBUSY if one is live, unless its holder is the host `dead`
  * (NULL: none). */
 int lease_remove_all_of_volume(struct pool_fs *fs, const char *volume, const char *dead, struct err *err);

@@ -70,7 +70,7 @@ static bool parse_decimal(const char **p, char end, uint64_t *ret)
 	return true;
 }
 
-bool lease_record_parse_name(const char *file, struct lease_record *ret)
+bool lease_record_parse_file_name(const char *file, struct lease_record *ret)
 {
 	struct lease_record r = {0};
 	const char *p = file, *dot;
@@ -97,7 +97,7 @@ void lease_record_file_name(const struct lease_record *r, char ret[LEASE_FILE_CH
 		 r->uuid, r->owner.host);
 }
 
-static void print_lease_record_text(FILE *f, const char *key, const char *value)
+static void print_lease_record_string_field(FILE *f, const char *key, const char *value)
 {
 	fprintf(f, "%s=", key);
 	for (; *value; value++)
@@ -111,7 +111,7 @@ static void print_lease_owner(FILE *f, const char *key, const struct lease_owner
 		fprintf(f, "%s=%" PRIu64 " %s\n", key, o->generation, o->host);
 }
 
-void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYTES])
+void lease_record_serialize(const struct lease_record *r, char ret[LEASE_RECORD_BYTES])
 {
 	/* The longest record: 24 of head, 15 state, 105 and 103 text, 2 x 93 owners, 46 numbers: it always fits. */
 	char block[LEASE_RECORD_BYTES + 1] = {0};
@@ -122,9 +122,9 @@ void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYT
 	print_lease_owner(f, "next", &r->next);
 	print_lease_owner(f, "breaks", &r->breaks);
 	if (r->confirmation[0])
-		print_lease_record_text(f, "fence", r->confirmation);
+		print_lease_record_string_field(f, "fence", r->confirmation);
 	fprintf(f, "time=%" PRIu64 "\nrenewals=%" PRIu64 "\n", r->time_ms, r->renewals);
-	print_lease_record_text(f, "domain", r->domain_name);
+	print_lease_record_string_field(f, "domain", r->domain_name);
 	fclose(f);
 	for (size_t i = HEAD_CHARS + strlen(block + HEAD_CHARS); i < LEASE_RECORD_BYTES; i++)
 		block[i] = i == LEASE_RECORD_BYTES - 1 ? '\n' : ' ';

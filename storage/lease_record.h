@@ -46,12 +46,12 @@ struct lease_record {
 };
 
 /* Sets the first group of fields. False: not the name of a record. */
-bool lease_record_parse_name(const char *file, struct lease_record *ret);
+bool lease_record_parse_file_name(const char *file, struct lease_record *ret);
 /* Writes at most LEASE_FILE_CHARS characters and the final NUL. */
 void lease_record_file_name(const struct lease_record *r, char ret[LEASE_FILE_CHARS + 1]);
 /* Sets the second group of fields. Unreadable content gives readable = false and LEASE_CLAIM. */
 void lease_record_parse(const void *data, size_t len, struct lease_record *r);
-void lease_record_format(const struct lease_record *r, char ret[LEASE_RECORD_BYTES]);
+void lease_record_serialize(const struct lease_record *r, char ret[LEASE_RECORD_BYTES]);
 const char *lease_state_to_string(enum lease_state state);
 /* Checks that a host name can be stored in a record; -EINVAL if not. */
 int lease_record_check_host_name(const char *host, struct err *err);

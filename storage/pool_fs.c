@@ -162,7 +162,7 @@ int pool_fs_rename(struct pool_fs *fs, const char *from, const char *to, struct 
 	return rc < 0 ? rc : pool_fs__prefix_error(fs, from, fs->ops->rename(fs, from, to, err), err);
 }
 
-int pool_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+int pool_fs_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	uint64_t total = 0, available = 0;
 	int rc = fs->ops->space(fs, &total, &available, err);

@@ -15,7 +15,7 @@
 /* Names are relative to the pool: "web1.qcow2", ".gantry/web1/...". Errors name pool and file, and are never -ESTALE,
  * which means a lost lease. */
 struct pool_fs;
-/* Opens a pool. -ENXIO: its mark shows that it is not mounted (pool_marker_check()); otherwise the errors of
+/* Opens a pool. -ENXIO: its mark shows that it is not mounted (pool_marker_verify_identity()); otherwise the errors of
  * pool_driver.open(). Owner of *ret: caller, pool_fs_close(). */
 int pool_fs_open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 void pool_fs_close(struct pool_fs *fs);
@@ -44,14 +44,14 @@ int pool_fs_rmdir(struct pool_fs *fs, const char *name, struct err *err);
 int pool_fs_mkdir(struct pool_fs *fs, const char *name, struct err *err);
 /* Finds the capacity and the free space in bytes. -ENXIO: another directory is at the path of the pool now (something
  * was mounted or unmounted): open the pool again. */
-int pool_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err);
+int pool_fs_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err);
 /* Creates the pool on an empty disk: that of its SAN, or these devices. -EINVAL: it is a pool of files. Also fails like
  * device_check_disk_empty() or lvm_run(). */
 int pool_fs_create_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err);
 /* This host stops using the pool, whose content stays. Fails with the errors of volume_ops.leave_pool(). */
 int pool_fs_deactivate(struct pool_fs *fs, struct err *err);
 /* Removes the mount or the disk of a SAN that opening the pool has added to this host, unless it is in use. Fails like
- * nfs4__unmount() or lvm__clean_up_host(). */
+ * nfs4__unmount() or lvm__disconnect_pool_lun(). */
 int pool_fs_clean_up_host(const Gantry__Pool *pool, struct err *err);
 bool pool_fs_needs_host_cleanup(const Gantry__Pool *pool);
 /* Whether the server accepts clients that are not root on this host, and so have no port below 1024. False if that

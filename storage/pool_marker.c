@@ -12,7 +12,7 @@
 
 #define MARK_BYTES (2 * (LIMIT_NAME_CHARS + 1))
 
-bool pool_marker_is_used(const Gantry__Pool *pool)
+bool pool_marker_applies_to_pool(const Gantry__Pool *pool)
 {
 	return pool->shared && !pool_kind_is_block(pool);
 }
@@ -20,21 +20,21 @@ bool pool_marker_is_used(const Gantry__Pool *pool)
 /* ---- the file */
 
 /* The file of a cluster and its two lines. damaged: the file is incomplete. */
-struct mark {
+struct marker {
 	char *file, *pool, *cluster;
 	bool damaged;
 };
 
-static void pool_marker_free(struct mark *m)
+static void pool_marker_free(struct marker *m)
 {
 	free(m->file);
 	free(m->pool);
 	free(m->cluster);
-	*m = (struct mark){0};
+	*m = (struct marker){0};
 }
 
 /* mark: "CLUSTER_UUID" or "CLUSTER_UUID/POOL". -ENOENT, -EBADMSG */
-static int read_pool_marker(struct pool_fs *fs, const char *mark, struct mark *ret, struct err *err)
+static int read_pool_marker(struct pool_fs *fs, const char *mark, struct marker *ret, struct err *err)
 {
 	struct buf text = {0};
 	const char *pool, *cluster, *end;
@@ -68,12 +68,12 @@ static int write_pool_marker(struct pool_fs *fs, const char *file, bool damaged,
 	return rc == -EEXIST ? 0 : rc;
 }
 
-int pool_marker_check(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
+int pool_marker_verify_identity(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err)
 {
-	struct mark m = {0};
+	struct marker m = {0};
 	int rc;
 
-	if (!pool->mark[0] || !pool_marker_is_used(pool))
+	if (!pool->mark[0] || !pool_marker_applies_to_pool(pool))
 		return 0;
 	rc = read_pool_marker(fs, pool->mark, &m, err);
 	if (rc == -ENOENT)
@@ -88,7 +88,7 @@ int pool_marker_check(struct pool_fs *fs, const Gantry__Pool *pool, struct err *
 	return rc;
 }
 
-int pool_marker_other_clusters(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err)
+int pool_marker_list_other_clusters(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err)
 {
 	size_t n = 0, len = strcspn(mark, "/");
 	char **names = NULL;
@@ -97,7 +97,7 @@ int pool_marker_other_clusters(struct pool_fs *fs, const char *mark, char ***ret
 	if (rc == -ENOENT)
 		return 0;
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		struct mark m = {0};
+		struct marker m = {0};
 
 		if (strlen(names[i]) == len && strncmp(names[i], mark, len) == 0)
 			continue;
@@ -130,7 +130,8 @@ void pool_known_volumes_set(struct pool_known *known, const Gantry__AgentGoals *
 		PB_APPEND(known, volumes, pb_clone(goals->known_volumes[i]));
 }
 
-const Gantry__Volume *pool_find_void_lease_volume(const struct pool_known *known, const char *pool, const char *name)
+const Gantry__Volume *pool_find_volume_with_stale_lease(const struct pool_known *known, const char *pool,
+							const char *name)
 {
 	for (size_t i = 0; i < known->n_volumes; i++)
 		if (strcmp(known->volumes[i]->pool, pool) == 0 && strcmp(known->volumes[i]->name, name) == 0 &&
@@ -143,7 +144,7 @@ void pool_marker_search_init(struct pool_mark_search *s, const struct pool_known
 			     bool make)
 {
 	*s = (struct pool_mark_search){.make = make};
-	if (!known->cluster_uuid || !pool_marker_is_used(pool) || pool->mark[0])
+	if (!known->cluster_uuid || !pool_marker_applies_to_pool(pool) || pool->mark[0])
 		return;
 	s->cluster_uuid = str_dup(known->cluster_uuid);
 	s->cluster_name = str_dup(known->cluster_name);
@@ -165,7 +166,7 @@ void pool_marker_search_free(struct pool_mark_search *s)
 int pool_marker_read_or_create(struct pool_fs *fs, const Gantry__Pool *pool, struct pool_mark_search *s,
 			       struct err *err)
 {
-	struct mark m = {0};
+	struct marker m = {0};
 	int rc = s->cluster_uuid ? read_pool_marker(fs, s->cluster_uuid, &m, err) : 0;
 
 	if ((rc == -ENOENT || rc == -EBADMSG) &&
@@ -185,7 +186,8 @@ int pool_marker_read_or_create(struct pool_fs *fs, const Gantry__Pool *pool, str
 int pool_marker_check_exclusive(struct pool_fs *fs, const Gantry__PoolCheck *request, struct pool_mark_search *s,
 				struct err *err)
 {
-	int rc = s->cluster_uuid ? pool_marker_other_clusters(fs, s->cluster_uuid, &s->others, &s->n_others, err) : 0;
+	int rc = s->cluster_uuid ? pool_marker_list_other_clusters(fs, s->cluster_uuid, &s->others, &s->n_others, err)
+				 : 0;
 
 	for (size_t i = 0; rc == 0 && i < s->n_others; i++)
 		if (strcmp(s->others[i], request->share_with) != 0)

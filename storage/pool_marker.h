@@ -18,7 +18,8 @@ struct pool_known {
 /* goals NULL: frees everything. */
 void pool_known_volumes_set(struct pool_known *known, const Gantry__AgentGoals *goals);
 /* Returns the volume if it has void leases, else NULL. */
-const Gantry__Volume *pool_find_void_lease_volume(const struct pool_known *known, const char *pool, const char *name);
+const Gantry__Volume *pool_find_volume_with_stale_lease(const struct pool_known *known, const char *pool,
+							const char *name);
 
 /* A search for the mark of a pool that has none in the model: the pool is older than marks, was added while it was
  * unavailable, or is new. */
@@ -41,15 +42,15 @@ int pool_marker_read_or_create(struct pool_fs *fs, const Gantry__Pool *pool, str
 			       struct err *err);
 void pool_marker_search_free(struct pool_mark_search *s);
 /* Checks for the marks of other clusters. -EEXIST: another cluster uses the directory, and the user has not allowed
- * that. Also fails like pool_marker_other_clusters(). */
+ * that. Also fails like pool_marker_list_other_clusters(). */
 int pool_marker_check_exclusive(struct pool_fs *fs, const Gantry__PoolCheck *request, struct pool_mark_search *s,
 				struct err *err);
 
 /* Checks the pool's mark. -ENXIO: the directory is not this pool; the error says what to do. Succeeds if the model has
  * no mark for the pool. -EBADMSG: the mark is damaged. Also fails like pool_fs_read(). */
-int pool_marker_check(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err);
+int pool_marker_verify_identity(struct pool_fs *fs, const Gantry__Pool *pool, struct err *err);
 /* Returns the names of the other clusters that use the directory; `mark` is ours. Fails like pool_fs_list() or
  * pool_fs_read(). Owner: caller, pool_fs_free_list(). */
-int pool_marker_other_clusters(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err);
+int pool_marker_list_other_clusters(struct pool_fs *fs, const char *mark, char ***ret, size_t *ret_n, struct err *err);
 /* Whether this pool has a mark. */
-bool pool_marker_is_used(const Gantry__Pool *pool);
+bool pool_marker_applies_to_pool(const Gantry__Pool *pool);

@@ -32,17 +32,17 @@ static int begin_pool_file_stream(struct pool_fs *fs, const char *name, bool cre
 	return 0;
 }
 
-int pool_stream_create(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
+int pool_stream_create_file(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
 {
 	return begin_pool_file_stream(fs, name, true, ret, err);
 }
 
-int pool_stream_open(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
+int pool_stream_open_file(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err)
 {
 	return begin_pool_file_stream(fs, name, false, ret, err);
 }
 
-int pool_stream_sync(struct pool_stream *s, struct err *err)
+int pool_stream_fsync(struct pool_stream *s, struct err *err)
 {
 	int rc = s->fs->ops->stream_sync(s->fs, err);
 
@@ -57,7 +57,7 @@ int pool_stream_write(struct pool_stream *s, const void *data, size_t len, struc
 	if (rc < 0)
 		return pool_fs__prefix_error(s->fs, s->name, rc, err);
 	s->offset += len;
-	return s->offset - s->synced >= SYNC_EVERY_BYTES ? pool_stream_sync(s, err) : 0;
+	return s->offset - s->synced >= SYNC_EVERY_BYTES ? pool_stream_fsync(s, err) : 0;
 }
 
 ssize_t pool_stream_read(struct pool_stream *s, void *into, size_t max, struct err *err)

@@ -11,15 +11,15 @@
 
 struct pool_stream;
 /* Creates a file that only its owner can read. -EEXIST: there is one. Owner of *ret: caller. */
-int pool_stream_create(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err);
+int pool_stream_create_file(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err);
 /* Opens a file to read what is on the disk or server, and not what this host has cached. -ENOENT: there is none. Owner
  * of *ret: caller. */
-int pool_stream_open(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err);
+int pool_stream_open_file(struct pool_fs *fs, const char *name, struct pool_stream **ret, struct err *err);
 /* Writes all of it. -ENOSPC: the pool is full. */
 int pool_stream_write(struct pool_stream *s, const void *data, size_t len, struct err *err);
 /* Reads at most max bytes, and returns their number; 0 at the end. */
 ssize_t pool_stream_read(struct pool_stream *s, void *into, size_t max, struct err *err);
 /* Makes the content durable, but not the name (pool_fs_rename() does). */
-int pool_stream_sync(struct pool_stream *s, struct err *err);
+int pool_stream_fsync(struct pool_stream *s, struct err *err);
 /* Closes the file and frees s, which may be NULL. */
 void pool_stream_close(struct pool_stream *s);

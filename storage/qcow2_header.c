@@ -13,8 +13,8 @@
 #define MAGIC 0x514649fbu
 #define LEAST_BYTES 72	 /* of version 2 */
 #define BLOCK_BYTES 4096 /* direct I/O reads whole blocks only */
-#define COUNTER_ORDER 4	 /* counters of 16 bits */
-#define BACKING_MOST 1023
+#define REFCOUNT_ORDER 4 /* counters of 16 bits */
+#define BACKING_NAME_MAX 1023
 
 struct header {
 	uint32_t magic, version;
@@ -55,7 +55,7 @@ static void *read_qcow2_cluster(int fd, uint64_t at, size_t bytes)
 	return NULL;
 }
 
-char *qcow2_read_backing_file(const char *path)
+char *qcow2_read_backing_file_name(const char *path)
 {
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	_cleanup_free_ const struct header *head = fd < 0 ? NULL : read_qcow2_cluster(fd, 0, BLOCK_BYTES);
@@ -63,7 +63,7 @@ char *qcow2_read_backing_file(const char *path)
 	size_t length = at ? be32toh(head->backing_length) : 0;
 	_cleanup_free_ const char *name = NULL;
 
-	if (length == 0 || length > BACKING_MOST)
+	if (length == 0 || length > BACKING_NAME_MAX)
 		return NULL;
 	/* The name may cross the end of a block. */
 	name = read_qcow2_cluster(fd, at - at % BLOCK_BYTES, 2ul * BLOCK_BYTES);
@@ -78,7 +78,7 @@ bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes)
 	size_t cluster, last, used;
 
 	if (!head || be32toh(head->magic) != MAGIC || be32toh(head->version) < 3 ||
-	    be32toh(head->counter_order) != COUNTER_ORDER || be32toh(head->counters_clusters) != 1 ||
+	    be32toh(head->counter_order) != REFCOUNT_ORDER || be32toh(head->counters_clusters) != 1 ||
 	    be32toh(head->cluster_bits) < 12 || be32toh(head->cluster_bits) > 21)
 		return false;
 	cluster = (size_t)1 << be32toh(head->cluster_bits);

@@ -9,7 +9,7 @@
 bool qcow2_parse_sizes(const void *head, size_t len, uint64_t *ret_size_bytes, uint64_t *ret_snapshots);
 /* Returns the name of the backing file as the image has it; NULL: none, or not a qcow2 image. path may be a device, and
  * is read with direct I/O. Blocks. Owner: caller. */
-char *qcow2_read_backing_file(const char *path);
+char *qcow2_read_backing_file_name(const char *path);
 /* Finds the end of an image by its reference counts. Nobody may write the image meanwhile. fd: may be a device, opened
  * for direct I/O. Blocks. False: unknown. */
 bool qcow2_find_end_offset(int fd, uint64_t *ret_bytes);

@@ -34,7 +34,7 @@ static void free_command_event_loop(struct loop *loop)
 	left_alone = loop;
 }
 
-static void reap_abandoned_commands(void)
+static void reap_abandoned_subprocesses(void)
 {
 	struct loop *before;
 
@@ -58,7 +58,7 @@ int command_run_blocking(const struct subprocess_options *options, subprocess_cb
 	struct loop *loop = mem_alloc(sizeof(*loop));
 	int rc = uv_loop_init(&loop->uv);
 
-	reap_abandoned_commands();
+	reap_abandoned_subprocesses();
 	if (rc < 0) {
 		free(loop);
 		return err_set(err, -rc, "%s cannot be run: %s", options->argv[0], uv_strerror(rc));
@@ -88,8 +88,8 @@ static void capture_first_output_line(void *data, const struct subprocess_result
 	snprintf(a->line, sizeof(a->line), "%.*s", (int)strcspn(result->out, "\n"), result->out);
 }
 
-int command_run_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
-			   struct err *err)
+int command_run_get_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
+			       struct err *err)
 {
 	const struct subprocess_options options = {.argv = argv, .timeout_ms = timeout_ms};
 	struct command_output a = {.program = argv[0], .err = err};

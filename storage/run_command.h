@@ -9,7 +9,7 @@ int command_run_blocking(const struct subprocess_options *options, subprocess_cb
 #define COMMAND_LINE 256
 /* Runs a program with a timeout. line: the first line of its output. ret_status: its exit status, valid with -EIO. Both
  * may be NULL. Fails like subprocess_run() or subprocess_check_exit(). */
-int command_run_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
-			   struct err *err);
+int command_run_get_first_line(const char *const *argv, uint32_t timeout_ms, char line[COMMAND_LINE], int *ret_status,
+			       struct err *err);
 /* Sleeps before the next try. */
 void command_retry_sleep(unsigned ms);

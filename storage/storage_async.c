@@ -14,10 +14,10 @@
 #include "storage/storage_internal.h"
 
 #define CHECK_EVERY_MS 10000
-#define CHECK_LOST_MS 2000     /* a pool that is unavailable: domains wait for it to come back */
-#define PORTS_EVERY_MS 600000  /* exports rarely change, and the server logs each refusal */
-#define TRIED_FOR_MS 60000     /* `pool create` adds the pool that it has just tried */
-#define STALLED_AFTER_MS 15000 /* longer than any operation with a timeout takes */
+#define CHECK_LOST_MS 2000	 /* a pool that is unavailable: domains wait for it to come back */
+#define PORTS_EVERY_MS 600000	 /* exports rarely change, and the server logs each refusal */
+#define PROBED_POOL_TTL_MS 60000 /* `pool create` adds the pool that it has just tried */
+#define STALLED_AFTER_MS 15000	 /* longer than any operation with a timeout takes */
 
 /* An open pool. Freed when the goals no longer have it, it is idle, and nobody refers to it. */
 struct pool_handle {
@@ -66,7 +66,7 @@ static void storage_op_free(struct storage_op *op)
 	free(op);
 }
 
-uv_loop_t *storage__loop(struct storage *st)
+uv_loop_t *storage__event_loop(struct storage *st)
 {
 	return st->loop;
 }
@@ -185,7 +185,7 @@ static void start_next_storage_op(struct pool_handle *h)
 	uv_queue_work(h->storage->loop, &h->work, run_storage_op_in_thread, on_storage_op_done);
 }
 
-int storage__op_queue(struct pool_handle *h, struct storage_op *op, struct err *err)
+int storage__enqueue_op(struct pool_handle *h, struct storage_op *op, struct err *err)
 {
 	struct storage_op **place = &h->queue;
 
@@ -239,7 +239,7 @@ struct pool_handle *storage__pool_unref(struct pool_handle *h)
 
 /* ---- pools ---- */
 
-struct check {
+struct pool_check {
 	struct pool_handle *handle;
 	uint64_t total, available;
 	bool ports, any_port; /* asked for; the answer */
@@ -248,11 +248,11 @@ struct check {
 	struct pool_mark_search mark;
 };
 
-static int pool_check_work(struct pool_fs *fs, struct storage_op *op)
+static int check_pool_health_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
-	struct check *c = op->data;
+	struct pool_check *c = op->data;
 
-	int rc = pool_fs_space(fs, &c->total, &c->available, &op->err);
+	int rc = pool_fs_get_space(fs, &c->total, &c->available, &op->err);
 
 	if (rc == 0)
 		rc = pool_marker_read_or_create(fs, c->handle->pool, &c->mark, &op->err);
@@ -266,7 +266,7 @@ static int pool_check_work(struct pool_fs *fs, struct storage_op *op)
 	return rc;
 }
 
-static void fill_pool_report(const struct storage_op *op, struct check *c)
+static void fill_pool_report(const struct storage_op *op, struct pool_check *c)
 {
 	Gantry__PoolReport *r = c->handle->report;
 
@@ -284,7 +284,7 @@ static void fill_pool_report(const struct storage_op *op, struct check *c)
 
 static void on_pool_checked(struct storage_op *op)
 {
-	struct check *c = op->data;
+	struct pool_check *c = op->data;
 
 	c->handle->checking = false;
 	fill_pool_report(op, c);
@@ -297,9 +297,9 @@ static void on_pool_checked(struct storage_op *op)
 	free(c);
 }
 
-static void start_pool_check(struct pool_handle *h)
+static void start_pool_health_check(struct pool_handle *h)
 {
-	struct check *c;
+	struct pool_check *c;
 	struct storage_op *op;
 
 	if (h->checking || h->gone)
@@ -309,10 +309,10 @@ static void start_pool_check(struct pool_handle *h)
 	c->handle = h;
 	pool_marker_search_init(&c->mark, &h->storage->known, h->pool, false);
 	c->ports = h->ports_checked_ms == 0 || h->checked_ms - h->ports_checked_ms >= PORTS_EVERY_MS;
-	op = storage__op_new(pool_check_work, on_pool_checked, c);
+	op = storage__op_new(check_pool_health_in_thread, on_pool_checked, c);
 	op->turn = TURN_CAN_WAIT;
 	h->checking = true;
-	if (storage__op_queue(h, op, NULL) == 0)
+	if (storage__enqueue_op(h, op, NULL) == 0)
 		return;
 	h->checking = false;
 	free(c->wwid);
@@ -334,7 +334,7 @@ static bool is_pool_location_in_use(const struct storage *st, const Gantry__Pool
 	return false;
 }
 
-static int pool_deactivate_work(struct pool_fs *fs, struct storage_op *op)
+static int deactivate_pool_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct pool_handle *h = op->data;
 	int rc = pool_fs_deactivate(fs, &op->err);
@@ -359,7 +359,8 @@ static void expire_probed_pools(struct storage *st)
 			continue;
 		h->wanted_by_ms = 0;
 		if (!st->closing && !is_pool_location_in_use(st, h->pool))
-			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
+			storage__enqueue_op(h, storage__op_new(deactivate_pool_in_thread, on_pool_deactivated, h),
+					    NULL);
 		storage__pool_unref(h);
 	}
 }
@@ -371,7 +372,7 @@ static void on_pool_check_timer(uv_timer_t *timer)
 	expire_probed_pools(st);
 	for (struct pool_handle *h = st->pools; h; h = h->next)
 		if (!h->report->ok || uv_now(st->loop) - h->checked_ms >= CHECK_EVERY_MS)
-			start_pool_check(h);
+			start_pool_health_check(h);
 }
 
 int storage_new(uv_loop_t *loop, const char *host, struct storage **ret)
@@ -396,7 +397,7 @@ static void on_storage_timer_closed(uv_handle_t *handle)
 }
 
 /* Closes every pool that is not among these. */
-static void close_unlisted_pools(struct storage *st, Gantry__Pool *const *pools, size_t n, bool leaving)
+static void close_unconfigured_pools(struct storage *st, Gantry__Pool *const *pools, size_t n, bool leaving)
 {
 	struct pool_handle *next;
 
@@ -415,7 +416,8 @@ static void close_unlisted_pools(struct storage *st, Gantry__Pool *const *pools,
 		/* When the agent stops its domains go on running, and need their disks. */
 		h->undo = pool_fs_needs_host_cleanup(h->pool) && !leaving && !stays;
 		if (h->undo)
-			storage__op_queue(h, storage__op_new(pool_deactivate_work, on_pool_deactivated, h), NULL);
+			storage__enqueue_op(h, storage__op_new(deactivate_pool_in_thread, on_pool_deactivated, h),
+					    NULL);
 		start_next_storage_op(h);
 	}
 }
@@ -424,7 +426,7 @@ void storage_free(struct storage *st)
 {
 	if (!st)
 		return;
-	close_unlisted_pools(st, NULL, 0, true);
+	close_unconfigured_pools(st, NULL, 0, true);
 	st->closing = true;
 	expire_probed_pools(st);
 	uv_close((uv_handle_t *)&st->timer, on_storage_timer_closed);
@@ -447,44 +449,44 @@ static struct pool_handle *pool_handle_new(struct storage *st, const Gantry__Poo
 
 void storage_set_pools(struct storage *st, Gantry__Pool *const *pools, size_t n)
 {
-	close_unlisted_pools(st, pools, n, false);
+	close_unconfigured_pools(st, pools, n, false);
 	for (size_t i = 0; i < n; i++)
 		if (!find_pool_handle(st, pools[i]->name))
-			start_pool_check(pool_handle_new(st, pools[i]));
+			start_pool_health_check(pool_handle_new(st, pools[i]));
 }
 
-struct trial {
-	struct check check; /* has to be first: pool_check_work() gets it */
+struct pool_probe {
+	struct pool_check check; /* has to be first: check_pool_health_in_thread() gets it */
 	Gantry__PoolCheck *request;
 	storage_pool_cb cb;
 	void *data;
 };
 
-static int pool_probe_work(struct pool_fs *fs, struct storage_op *op)
+static int probe_new_pool_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
-	struct trial *t = op->data;
+	struct pool_probe *t = op->data;
 	int rc = t->request->create ? pool_fs_create_pool(fs, t->request->devices, t->request->n_devices, &op->err) : 0;
 
 	if (rc == 0)
 		rc = pool_marker_check_exclusive(fs, t->request, &t->check.mark, &op->err);
-	return rc < 0 ? rc : pool_check_work(fs, op);
+	return rc < 0 ? rc : check_pool_health_in_thread(fs, op);
 }
 
 static void on_pool_probed(struct storage_op *op)
 {
-	struct trial *t = op->data;
+	struct pool_probe *t = op->data;
 	struct pool_handle *h = t->check.handle;
 
 	fill_pool_report(op, &t->check);
 	if (h->undo && op->rc == 0 && !h->storage->closing) {
 		h->undo = false;
 		h->refs++;
-		h->wanted_by_ms = uv_now(h->storage->loop) + TRIED_FOR_MS;
+		h->wanted_by_ms = uv_now(h->storage->loop) + PROBED_POOL_TTL_MS;
 	}
 	if (op->rc == -EEXIST) {
 		h->report->facts = PB_NEW(Gantry__PoolFacts, gantry__pool_facts__init);
-		pb_strings_set(&h->report->facts->clusters, &h->report->facts->n_clusters, t->check.mark.others,
-			       t->check.mark.n_others);
+		pb_set_string_array(&h->report->facts->clusters, &h->report->facts->n_clusters, t->check.mark.others,
+				    t->check.mark.n_others);
 	}
 	t->cb(t->data, h->report);
 	free(t->check.wwid);
@@ -496,14 +498,14 @@ static void on_pool_probed(struct storage_op *op)
 void storage_pool_probe(struct storage *st, const Gantry__PoolCheck *check, storage_pool_cb cb, void *data)
 {
 	struct pool_handle *h = pool_handle_new(st, check->pool);
-	struct trial *t = mem_alloc(sizeof(*t));
+	struct pool_probe *t = mem_alloc(sizeof(*t));
 
-	*t = (struct trial){.check.handle = h, .request = pb_clone(check), .cb = cb, .data = data};
+	*t = (struct pool_probe){.check.handle = h, .request = pb_clone(check), .cb = cb, .data = data};
 	pool_marker_search_init(&t->check.mark, &st->known, check->pool, true);
 	/* find_pool_handle() skips it, and it is freed when it is idle again. */
 	h->gone = true;
 	h->undo = pool_fs_needs_host_cleanup(check->pool) && !is_pool_location_in_use(st, check->pool);
-	storage__op_queue(h, storage__op_new(pool_probe_work, on_pool_probed, t), NULL);
+	storage__enqueue_op(h, storage__op_new(probe_new_pool_in_thread, on_pool_probed, t), NULL);
 }
 
 struct pool_inspection {
@@ -513,16 +515,16 @@ struct pool_inspection {
 	void *data;
 };
 
-static int pool_inspect_work(struct pool_fs *fs, struct storage_op *op)
+static int inspect_pool_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
 	struct pool_inspection *l = op->data;
-	int rc = pool_fs_space(fs, &l->report->capacity_bytes, &l->report->free_bytes, &op->err);
+	int rc = pool_fs_get_space(fs, &l->report->capacity_bytes, &l->report->free_bytes, &op->err);
 
 	if (rc == 0)
 		rc = fs->driver->volumes->facts(fs, l->pool->pool, l->report->facts, &op->err);
 	if (rc == 0 && l->pool->pool->mark[0])
-		rc = pool_marker_other_clusters(fs, l->pool->pool->mark, &l->report->facts->clusters,
-						&l->report->facts->n_clusters, &op->err);
+		rc = pool_marker_list_other_clusters(fs, l->pool->pool->mark, &l->report->facts->clusters,
+						     &l->report->facts->n_clusters, &op->err);
 	if (rc == 0)
 		op->text = str_dup(fs->warning ? fs->warning : "");
 	return rc;
@@ -555,9 +557,9 @@ int storage_pool_inspect(struct storage *st, const char *name, storage_pool_cb c
 	l->report = PB_NEW(Gantry__PoolReport, gantry__pool_report__init);
 	l->report->facts = PB_NEW(Gantry__PoolFacts, gantry__pool_facts__init);
 	pb_set_string(&l->report->name, name);
-	op = storage__op_new(pool_inspect_work, on_pool_inspected, l);
+	op = storage__op_new(inspect_pool_in_thread, on_pool_inspected, l);
 	op->turn = TURN_CAN_WAIT;
-	rc = storage__op_queue(h, op, err);
+	rc = storage__enqueue_op(h, op, err);
 	if (rc == 0)
 		return 0;
 	gantry__pool_report__free_unpacked(l->report, NULL);

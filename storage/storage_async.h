@@ -66,10 +66,10 @@ int storage_leases_add_disk(struct storage_lease_set *ls, const Gantry__Disk *di
 int storage_leases_remove_disk(struct storage_lease_set *ls, const Gantry__Disk *disk, storage_cb cb, void *data);
 /* Adds the UEFI variables in this pool, while they move from one pool to another. Fails like storage_leases_add_disk().
  */
-int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
-				struct err *err);
+int storage_leases_add_nvram(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
+			     struct err *err);
 /* Releases their lease in this pool. Fails like storage_leases_remove_disk(). */
-int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data);
+int storage_leases_remove_nvram(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data);
 /* cb is called with -ESTALE when a renewal finds a newer generation: kill the domain at once. And with -ETIMEDOUT, for
  * information, when renewals have failed for long. */
 void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb cb, void *data);
@@ -77,19 +77,19 @@ void storage_leases_set_lost_callback(struct storage_lease_set *ls, storage_cb c
 void storage_leases_on_disks_open(struct storage_lease_set *ls);
 /* A migration begins: lets the destination open the volumes, where locks would prevent that. The source still writes.
  * Nobody waits for this: the destination retries. */
-void storage_leases_share(struct storage_lease_set *ls);
+void storage_leases_share_for_migration(struct storage_lease_set *ls);
 /* Hands the leases over to the destination of a migration. Returns 0; cb gets the errors of lease_hand_over_volume().
  */
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data);
 /* Takes them back after an aborted migration. Returns 0; cb gets the errors of lease_acquire_on_volume(). */
-int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data);
+int storage_leases_reacquire(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Writes "released" into the records, and frees the set. cb may be NULL; it gets the errors of
  * lease_release_on_volume(). */
 void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *data);
 /* Frees the set and leaves the records as they are: the domain belongs to another generation now, or the agent stops.
  */
-void storage_leases_drop(struct storage_lease_set *ls);
+void storage_leases_abandon(struct storage_lease_set *ls);
 /* Checks that this host can open every volume of the spec. The error names volume and pool. Fails at once with the
  * errors of storage_disk_uri(), or with -ETIMEDOUT if too many operations wait for a pool. cb gets -ENOENT for a
  * missing volume, and -ENOSPC if not even a lease fits into the pool. */
@@ -105,16 +105,16 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 /* Creates a small file beside the volumes of the pool, unless it exists: as a copy of the file `like` if that exists
  * and has `len` bytes (NULL: none), else with this content (copied). -ENOENT: the pool is unknown; -ETIMEDOUT: too many
  * operations wait for it. */
-int storage_file_ensure(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
-			size_t len, storage_cb cb, void *data, struct err *err);
+int storage_file_create_if_missing(struct storage *st, const char *pool, const char *name, const char *like,
+				   const void *content, size_t len, storage_cb cb, void *data, struct err *err);
 /* Creates such a file for a domain that does not run, and replaces what has its name. Fails like
- * storage_file_ensure(). */
+ * storage_file_create_if_missing(). */
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err);
 typedef void (*storage_read_cb)(void *data, int rc, const struct buf *content, const struct err *err);
 /* Reads such a file of `len` bytes; a firmware store may have its shorter length. in_use: QEMU has it open on this
- * host. Fails like storage_file_ensure(). cb borrows the content, or gets -ENOENT if there is no such file, and
- * -EBADMSG or -EFBIG if it has another length. */
+ * host. Fails like storage_file_create_if_missing(). cb borrows the content, or gets -ENOENT if there is no such file,
+ * and -EBADMSG or -EFBIG if it has another length. */
 int storage_file_read(struct storage *st, const char *pool, const char *name, size_t len, bool in_use,
 		      storage_read_cb cb, void *data, struct err *err);
 struct storage_file {
@@ -149,7 +149,8 @@ bool storage_disk_can_snapshot(const struct storage *st, const Gantry__Disk *dis
 /* Works on all such disks of spec; -ENODATA: there are none. *ret is valid until cb is called. cb gets -ENOENT if one
  * of the disks does not have the snapshot: then no disk was reverted. Also fails like storage_disk_uri(),
  * subprocess_run() or volume_check_qemu_img_result(). */
-int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
-			   const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret, struct err *err);
+int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
+				      const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret,
+				      struct err *err);
 /* Aborts; cb is still called, with -ECANCELED. */
 void storage_snapshot_cancel(struct storage_snapshot *s);

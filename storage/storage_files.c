@@ -13,7 +13,7 @@
 #include "storage/lease.h"
 #include "storage/storage_internal.h"
 
-struct provide {
+struct file_write {
 	struct pool_handle *pool;
 	char *like;
 	void *content;
@@ -42,9 +42,9 @@ static int write_pool_file_atomically(struct pool_fs *fs, struct storage_op *op,
 		&op->err);
 }
 
-static int ensure_pool_file_work(struct pool_fs *fs, struct storage_op *op)
+static int ensure_pool_file_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
-	const struct provide *p = op->data;
+	const struct file_write *p = op->data;
 	struct buf copied = {0};
 	uint64_t size;
 	int rc = pool_fs_file_exists(fs, op->text, &size, &op->err);
@@ -59,15 +59,15 @@ static int ensure_pool_file_work(struct pool_fs *fs, struct storage_op *op)
 	return rc;
 }
 
-static int write_pool_file_work(struct pool_fs *fs, struct storage_op *op)
+static int write_pool_file_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
-	const struct provide *p = op->data;
+	const struct file_write *p = op->data;
 
 	pool_fs_remove_file(fs, op->text, NULL);
 	return write_pool_file_atomically(fs, op, p->content, p->len, false);
 }
 
-static void pool_file_write_free(struct provide *p)
+static void free_pool_file_write_request(struct file_write *p)
 {
 	storage__pool_unref(p->pool);
 	free(p->like);
@@ -77,17 +77,17 @@ static void pool_file_write_free(struct provide *p)
 
 static void on_pool_file_written(struct storage_op *op)
 {
-	struct provide *p = op->data;
+	struct file_write *p = op->data;
 
 	p->cb(p->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	pool_file_write_free(p);
+	free_pool_file_write_request(p);
 }
 
 static int queue_pool_file_write(struct storage *st, storage_work work, const char *pool, const char *name,
 				 const char *like, const void *content, size_t len, storage_cb cb, void *data,
 				 struct err *err)
 {
-	struct provide *p = mem_alloc(sizeof(*p));
+	struct file_write *p = mem_alloc(sizeof(*p));
 	struct storage_op *op;
 	int rc = storage__pool_ref(st, pool, &p->pool, err);
 
@@ -99,23 +99,23 @@ static int queue_pool_file_write(struct storage *st, storage_work work, const ch
 		p->data = data;
 		op = storage__op_new(work, on_pool_file_written, p);
 		op->text = str_dup(name);
-		rc = storage__op_queue(p->pool, op, err);
+		rc = storage__enqueue_op(p->pool, op, err);
 	}
 	if (rc < 0)
-		pool_file_write_free(p);
+		free_pool_file_write_request(p);
 	return rc;
 }
 
-int storage_file_ensure(struct storage *st, const char *pool, const char *name, const char *like, const void *content,
-			size_t len, storage_cb cb, void *data, struct err *err)
+int storage_file_create_if_missing(struct storage *st, const char *pool, const char *name, const char *like,
+				   const void *content, size_t len, storage_cb cb, void *data, struct err *err)
 {
-	return queue_pool_file_write(st, ensure_pool_file_work, pool, name, like, content, len, cb, data, err);
+	return queue_pool_file_write(st, ensure_pool_file_in_thread, pool, name, like, content, len, cb, data, err);
 }
 
 int storage_file_put(struct storage *st, const char *pool, const char *name, const void *content, size_t len,
 		     storage_cb cb, void *data, struct err *err)
 {
-	return queue_pool_file_write(st, write_pool_file_work, pool, name, NULL, content, len, cb, data, err);
+	return queue_pool_file_write(st, write_pool_file_in_thread, pool, name, NULL, content, len, cb, data, err);
 }
 
 char *storage_file_uri(const struct storage *st, const char *pool, const char *name)
@@ -167,18 +167,18 @@ static int read_pool_file_in_use(const struct copy *c, struct buf *ret, struct e
 	return 0;
 }
 
-static int pool_file_copy_read_work(struct pool_fs *fs, struct storage_op *op)
+static int read_pool_file_copy_source(struct pool_fs *fs, struct storage_op *op)
 {
 	struct copy *c = op->data;
 	int rc = c->path ? read_pool_file_in_use(c, &c->content, &op->err)
 			 : pool_fs_read(fs, op->text, c->len, &c->content, &op->err);
 
-	return rc == 0 && c->content.len != c->len && !firmware_store_is_valid_size(c->content.len)
+	return rc == 0 && c->content.len != c->len && !firmware_nvram_size_is_valid(c->content.len)
 		       ? err_set(&op->err, EBADMSG, "%s has %zu bytes instead of %zu", op->text, c->content.len, c->len)
 		       : rc;
 }
 
-static int pool_file_copy_write_work(struct pool_fs *fs, struct storage_op *op)
+static int write_pool_file_copy_target(struct pool_fs *fs, struct storage_op *op)
 {
 	const struct copy *c = op->data;
 
@@ -197,7 +197,7 @@ static int queue_pool_file_copy_op(struct copy *c, struct pool_handle *pool, sto
 	struct storage_op *op = storage__op_new(work, after, c);
 
 	op->text = str_dup(name);
-	return storage__op_queue(pool, op, err);
+	return storage__enqueue_op(pool, op, err);
 }
 
 static void on_pool_file_copy_source_read(struct storage_op *op)
@@ -211,7 +211,7 @@ static void on_pool_file_copy_source_read(struct storage_op *op)
 		return;
 	}
 	rc = op->rc < 0 ? op->rc
-			: queue_pool_file_copy_op(c, c->to, pool_file_copy_write_work, on_pool_file_copy_written,
+			: queue_pool_file_copy_op(c, c->to, write_pool_file_copy_target, on_pool_file_copy_written,
 						  c->to_name, &op->err);
 
 	if (rc < 0)
@@ -233,8 +233,8 @@ static struct copy *pool_file_copy_new(struct storage *st, const char *from, con
 static int start_pool_file_copy(struct copy *c, const char *name, int rc, struct err *err)
 {
 	if (rc == 0)
-		rc = queue_pool_file_copy_op(c, c->from, pool_file_copy_read_work, on_pool_file_copy_source_read, name,
-					     err);
+		rc = queue_pool_file_copy_op(c, c->from, read_pool_file_copy_source, on_pool_file_copy_source_read,
+					     name, err);
 	if (rc < 0)
 		pool_file_copy_free(c);
 	return rc;

@@ -54,7 +54,7 @@ static int clamp_to_max_image_size(int fd, uint64_t has, bool stuck, uint64_t *b
 }
 
 /* Converts what is asked for the image into a size of its device; 0: the device is large enough. */
-static int device_size_for_image(const struct growth *g, uint64_t *ret, struct err *err)
+static int blockdev_size_needed_for_image(const struct growth *g, uint64_t *ret, struct err *err)
 {
 	_cleanup_close_ int fd = open(g->image, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	uint64_t end, size;
@@ -70,7 +70,7 @@ static int device_size_for_image(const struct growth *g, uint64_t *ret, struct e
 	return rc < 0 ? err_set(err, -rc, "its image cannot be read: %s", strerror(-rc)) : 0;
 }
 
-static int grow_volume_work(struct pool_fs *fs, struct storage_op *op)
+static int grow_volume_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
 	struct growth *g = op->data;
 	uint64_t bytes = g->bytes;
@@ -78,13 +78,13 @@ static int grow_volume_work(struct pool_fs *fs, struct storage_op *op)
 
 	if (!fs->driver->volumes->grow)
 		return 0;
-	rc = g->image ? device_size_for_image(g, &bytes, &op->err) : 0;
+	rc = g->image ? blockdev_size_needed_for_image(g, &bytes, &op->err) : 0;
 	return rc == 0 && bytes != 0 ? fs->driver->volumes->grow(fs, op->text, bytes, &op->err) : rc;
 }
 
 /* ---- on the loop ---- */
 
-static void volume_growth_free(struct growth *g)
+static void free_volume_grow_request(struct growth *g)
 {
 	storage__pool_unref(g->pool);
 	free(g->image);
@@ -96,7 +96,7 @@ static void on_volume_grown(struct storage_op *op)
 	struct growth *g = op->data;
 
 	g->cb(g->data, op->rc, op->rc < 0 ? &op->err : NULL);
-	volume_growth_free(g);
+	free_volume_grow_request(g);
 }
 
 /* how: copied; takes over how->image. */
@@ -110,15 +110,15 @@ static int queue_volume_growth(struct storage *st, const Gantry__Volume *volume,
 	*g = *how;
 	rc = storage__pool_ref(st, volume->pool, &g->pool, err);
 	if (rc < 0) {
-		volume_growth_free(g);
+		free_volume_grow_request(g);
 		return err_prefix(err, rc, "volume '%s/%s'", volume->pool, volume->name);
 	}
-	op = storage__op_new(grow_volume_work, on_volume_grown, g);
+	op = storage__op_new(grow_volume_in_thread, on_volume_grown, g);
 	op->text = volume_file_name(volume);
 	op->turn = TURN_HURRIES;
-	rc = storage__op_queue(g->pool, op, err);
+	rc = storage__enqueue_op(g->pool, op, err);
 	if (rc < 0)
-		volume_growth_free(g);
+		free_volume_grow_request(g);
 	return rc;
 }
 

@@ -37,7 +37,7 @@ struct storage_op *storage__op_new(storage_work work, storage_after after, void 
  * is freed and never called back. Never calls back before it returns. When an operation times out, those that wait
  * behind it fail at once with the same error, as each would wait as long. -ETIMEDOUT: too many operations wait
  * already. */
-int storage__op_queue(struct pool_handle *pool, struct storage_op *op, struct err *err);
+int storage__enqueue_op(struct pool_handle *pool, struct storage_op *op, struct err *err);
 
 /* Finds a pool and takes a reference. The pool stays usable until storage__pool_unref(), even when the goals no longer
  * have it. -ENOENT names the pool. */
@@ -49,5 +49,5 @@ struct pool_handle *storage__pool_unref(struct pool_handle *pool); /* NULL */
  * stopped. Fails like storage_disk_extend_device(). */
 int storage__extend_for_snapshot(struct storage *st, const Gantry__Disk *disk, storage_cb cb, void *data,
 				 struct err *err);
-uv_loop_t *storage__loop(struct storage *st);
+uv_loop_t *storage__event_loop(struct storage *st);
 const char *storage__host_name(const struct storage *st);

@@ -64,7 +64,7 @@ struct storage_lease_set {
 
 /* ---- life ---- */
 
-static void clear_volume_lease(struct lease_item *item)
+static void free_volume_lease_fields(struct lease_item *item)
 {
 	if (item->volume)
 		storage__pool_unref(item->pool);
@@ -82,7 +82,7 @@ static void on_lease_set_timer_closed(uv_handle_t *handle)
 	if (--ls->open_timers > 0)
 		return;
 	for (size_t i = 0; i < ls->n; i++)
-		clear_volume_lease(&ls->items[i]);
+		free_volume_lease_fields(&ls->items[i]);
 	free(ls->items);
 	free(ls->host);
 	free(ls->uuid);
@@ -145,8 +145,8 @@ LOCK_WORK(drop)
 
 static void step_volume_lease_batch(struct batch *s);
 
-static struct batch *lease_batch_new(struct storage_lease_set *ls, storage_work work, void (*done)(struct batch *),
-				     storage_cb cb, void *data)
+static struct batch *volume_lease_batch_new(struct storage_lease_set *ls, storage_work work,
+					    void (*done)(struct batch *), storage_cb cb, void *data)
 {
 	struct batch *s = mem_alloc(sizeof(*s));
 
@@ -167,7 +167,7 @@ static bool lease_batch_covers_volume(const struct batch *s, const struct lease_
 }
 
 /* Skips disks that were removed. */
-static bool lease_batch_has_more(struct batch *s)
+static bool lease_batch_has_more_volumes(struct batch *s)
 {
 	while (s->at < s->end && !lease_batch_covers_volume(s, &s->set->items[s->at]))
 		s->at++;
@@ -190,7 +190,7 @@ static void schedule_lease_batch_step(struct storage_lease_set *ls)
 }
 
 /* Starts at once if no other batch runs, as the guest may be waiting; but never calls back before it returns. */
-static void lease_batch_submit(struct batch *s)
+static void submit_volume_lease_batch(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
 	struct batch **end = &ls->batches;
@@ -203,7 +203,7 @@ static void lease_batch_submit(struct batch *s)
 	}
 	*end = s;
 	if (ls->batches == s && !ls->in_step) {
-		if (lease_batch_has_more(s))
+		if (lease_batch_has_more_volumes(s))
 			step_volume_lease_batch(s);
 		else
 			schedule_lease_batch_step(ls);
@@ -256,7 +256,7 @@ static void step_volume_lease_batch(struct batch *s)
 	struct err err;
 	int rc;
 
-	if (!lease_batch_has_more(s)) {
+	if (!lease_batch_has_more_volumes(s)) {
 		finish_volume_lease_batch(s);
 		return;
 	}
@@ -265,7 +265,7 @@ static void step_volume_lease_batch(struct batch *s)
 		op->turn = TURN_CAN_WAIT;
 	else if (s->work == take_work || s->work == hand_over_work)
 		op->turn = TURN_HURRIES;
-	rc = storage__op_queue(ls->items[s->at].pool, op, &err);
+	rc = storage__enqueue_op(ls->items[s->at].pool, op, &err);
 	if (rc == 0) {
 		ls->in_step = true;
 		return;
@@ -289,7 +289,7 @@ static void invoke_lease_batch_callback(struct batch *s)
 static void on_volume_leases_renewed(struct batch *s)
 {
 	struct storage_lease_set *ls = s->set;
-	uint64_t now = uv_now(storage__loop(ls->storage));
+	uint64_t now = uv_now(storage__event_loop(ls->storage));
 
 	if (!ls->held || ls->given_up)
 		return;
@@ -313,7 +313,7 @@ static void on_volume_lease_renewal_timer(uv_timer_t *timer)
 
 	/* If the pool hangs, one renewal waits, not many. */
 	if (ls->held && ls->n > 0 && !ls->batches)
-		lease_batch_submit(lease_batch_new(ls, renew_work, on_volume_leases_renewed, NULL, NULL));
+		submit_volume_lease_batch(volume_lease_batch_new(ls, renew_work, on_volume_leases_renewed, NULL, NULL));
 }
 
 /* Other pools are left alone: QEMU is about to use them, and its guest waits. */
@@ -338,7 +338,7 @@ static void mark_volume_leases_held(struct storage_lease_set *ls)
 {
 	ls->held = true;
 	ls->loss_reported = false;
-	ls->renewed_ms = uv_now(storage__loop(ls->storage));
+	ls->renewed_ms = uv_now(storage__event_loop(ls->storage));
 }
 
 /* The callback for an acquisition that failed, or was cancelled, comes after the leases that it had taken were
@@ -371,10 +371,10 @@ static void on_volume_leases_acquired(struct batch *s)
 		invoke_lease_batch_callback(s);
 		return;
 	}
-	undo = lease_batch_new(ls, release_work, on_volume_leases_rolled_back, s->cb, s->data);
+	undo = volume_lease_batch_new(ls, release_work, on_volume_leases_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	lease_batch_submit(undo);
+	submit_volume_lease_batch(undo);
 }
 
 bool storage_disk_needs_lease(const Gantry__Disk *disk)
@@ -394,7 +394,7 @@ static int init_volume_lease(struct storage_lease_set *ls, size_t i, const Gantr
 	volume.name = disk->volume;
 	volume.format = disk->format;
 	ls->items[i] = (struct lease_item){pool, str_dup(disk->pool), str_dup(disk->volume), volume_file_name(&volume)};
-	known = pool_find_void_lease_volume(storage__cluster_info(ls->storage), disk->pool, disk->volume);
+	known = pool_find_volume_with_stale_lease(storage__cluster_info(ls->storage), disk->pool, disk->volume);
 	/* A domain that was created again with the old uuid, and got the volume later, may have the same generations.
 	 */
 	if (known && (strcmp(known->void_uuid, ls->uuid) != 0 || ls->generation > known->void_generation)) {
@@ -441,8 +441,8 @@ static struct storage_lease_set *volume_lease_set_new(struct storage *st, const 
 	}
 	ls->capacity = (rq->spec->n_disks > LIMIT_DOMAIN_DISKS ? rq->spec->n_disks : LIMIT_DOMAIN_DISKS) + 2;
 	ls->items = mem_alloc(ls->capacity * sizeof(*ls->items));
-	uv_timer_init(storage__loop(st), &ls->renewal);
-	uv_timer_init(storage__loop(st), &ls->turn);
+	uv_timer_init(storage__event_loop(st), &ls->renewal);
+	uv_timer_init(storage__event_loop(st), &ls->turn);
 	ls->open_timers = 2;
 	ls->renewal.data = ls;
 	ls->turn.data = ls;
@@ -469,16 +469,16 @@ int storage_leases_acquire(struct storage *st, const struct storage_lease_reques
 		return rc;
 	}
 	*ret = ls;
-	lease_batch_submit(lease_batch_new(ls, take_work, on_volume_leases_acquired, cb, data));
+	submit_volume_lease_batch(volume_lease_batch_new(ls, take_work, on_volume_leases_acquired, cb, data));
 	return 0;
 }
 
 /* ---- single disks ---- */
 
-static struct batch *single_lease_batch_new(struct storage_lease_set *ls, size_t i, storage_work work,
-					    void (*done)(struct batch *), storage_cb cb, void *data)
+static struct batch *lease_batch_for_one_volume(struct storage_lease_set *ls, size_t i, storage_work work,
+						void (*done)(struct batch *), storage_cb cb, void *data)
 {
-	struct batch *s = lease_batch_new(ls, work, done, cb, data);
+	struct batch *s = volume_lease_batch_new(ls, work, done, cb, data);
 
 	s->at = i;
 	s->end = i + 1;
@@ -487,7 +487,7 @@ static struct batch *single_lease_batch_new(struct storage_lease_set *ls, size_t
 
 static void on_disk_lease_rolled_back(struct batch *s)
 {
-	clear_volume_lease(&s->set->items[s->end - 1]);
+	free_volume_lease_fields(&s->set->items[s->end - 1]);
 	s->cb(s->data, s->cause_rc, &s->cause);
 }
 
@@ -499,16 +499,16 @@ static void on_disk_lease_acquired(struct batch *s)
 		invoke_lease_batch_callback(s);
 		return;
 	}
-	undo = single_lease_batch_new(s->set, s->end - 1, release_work, on_disk_lease_rolled_back, s->cb, s->data);
+	undo = lease_batch_for_one_volume(s->set, s->end - 1, release_work, on_disk_lease_rolled_back, s->cb, s->data);
 	undo->cause_rc = s->rc;
 	undo->cause = s->err;
-	lease_batch_submit(undo);
+	submit_volume_lease_batch(undo);
 }
 
 static void on_disk_lease_released(struct batch *s)
 {
 	if (s->rc == 0)
-		clear_volume_lease(&s->set->items[s->end - 1]);
+		free_volume_lease_fields(&s->set->items[s->end - 1]);
 	invoke_lease_batch_callback(s);
 }
 
@@ -532,7 +532,8 @@ static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__
 
 	/* The guest had ejected the disk without being asked, and the disk comes back. */
 	if (i < ls->n) {
-		lease_batch_submit(single_lease_batch_new(ls, i, take_work, invoke_lease_batch_callback, cb, data));
+		submit_volume_lease_batch(
+			lease_batch_for_one_volume(ls, i, take_work, invoke_lease_batch_callback, cb, data));
 		return 0;
 	}
 	i = 0;
@@ -543,7 +544,8 @@ static int acquire_added_disk_lease(struct storage_lease_set *ls, const Gantry__
 		return err_set(err, EBUSY, "domain '%s': the leases of its disks are being renewed", ls->name);
 	rc = disk ? init_volume_lease(ls, i, disk, err) : init_uefi_vars_lease(ls, i, pool, err);
 	if (rc == 0)
-		lease_batch_submit(single_lease_batch_new(ls, i, take_work, on_disk_lease_acquired, cb, data));
+		submit_volume_lease_batch(
+			lease_batch_for_one_volume(ls, i, take_work, on_disk_lease_acquired, cb, data));
 	return rc;
 }
 
@@ -551,7 +553,7 @@ static int release_removed_disk_lease(struct storage_lease_set *ls, size_t i, st
 {
 	if (i == ls->n)
 		return -ENOENT;
-	lease_batch_submit(single_lease_batch_new(ls, i, release_work, on_disk_lease_released, cb, data));
+	submit_volume_lease_batch(lease_batch_for_one_volume(ls, i, release_work, on_disk_lease_released, cb, data));
 	return 0;
 }
 
@@ -566,32 +568,31 @@ int storage_leases_remove_disk(struct storage_lease_set *ls, const Gantry__Disk 
 	return release_removed_disk_lease(ls, find_disk_lease_index(ls, disk, disk->pool), cb, data);
 }
 
-int storage_leases_add_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data,
-				struct err *err)
+int storage_leases_add_nvram(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data, struct err *err)
 {
 	return acquire_added_disk_lease(ls, NULL, pool, cb, data, err);
 }
 
-int storage_leases_remove_firmware(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data)
+int storage_leases_remove_nvram(struct storage_lease_set *ls, const char *pool, storage_cb cb, void *data)
 {
 	return release_removed_disk_lease(ls, find_disk_lease_index(ls, NULL, pool), cb, data);
 }
 
-void storage_leases_share(struct storage_lease_set *ls)
+void storage_leases_share_for_migration(struct storage_lease_set *ls)
 {
 	ls->moved = true;
-	lease_batch_submit(lease_batch_new(ls, share_work, invoke_lease_batch_callback, NULL, NULL));
+	submit_volume_lease_batch(volume_lease_batch_new(ls, share_work, invoke_lease_batch_callback, NULL, NULL));
 }
 
 int storage_leases_hand_over(struct storage_lease_set *ls, const char *next_host, uint64_t next_generation,
 			     storage_cb cb, void *data)
 {
-	struct batch *s = lease_batch_new(ls, hand_over_work, invoke_lease_batch_callback, cb, data);
+	struct batch *s = volume_lease_batch_new(ls, hand_over_work, invoke_lease_batch_callback, cb, data);
 
 	ls->held = false;
 	s->next_host = str_dup(next_host);
 	s->next_generation = next_generation;
-	lease_batch_submit(s);
+	submit_volume_lease_batch(s);
 	return 0;
 }
 
@@ -602,9 +603,9 @@ static void on_volume_leases_reclaimed(struct batch *s)
 	invoke_lease_batch_callback(s);
 }
 
-int storage_leases_reclaim(struct storage_lease_set *ls, storage_cb cb, void *data)
+int storage_leases_reacquire(struct storage_lease_set *ls, storage_cb cb, void *data)
 {
-	lease_batch_submit(lease_batch_new(ls, take_work, on_volume_leases_reclaimed, cb, data));
+	submit_volume_lease_batch(volume_lease_batch_new(ls, take_work, on_volume_leases_reclaimed, cb, data));
 	return 0;
 }
 
@@ -613,7 +614,7 @@ static void relinquish_volume_leases(struct storage_lease_set *ls, storage_work 
 	if (!ls || ls->given_up)
 		return;
 	ls->held = false;
-	lease_batch_submit(lease_batch_new(ls, work, invoke_lease_batch_callback, cb, data));
+	submit_volume_lease_batch(volume_lease_batch_new(ls, work, invoke_lease_batch_callback, cb, data));
 	ls->given_up = true; /* freed when the last batch has ended */
 }
 
@@ -622,7 +623,7 @@ void storage_leases_release(struct storage_lease_set *ls, storage_cb cb, void *d
 	relinquish_volume_leases(ls, release_work, cb, data);
 }
 
-void storage_leases_drop(struct storage_lease_set *ls)
+void storage_leases_abandon(struct storage_lease_set *ls)
 {
 	relinquish_volume_leases(ls, drop_work, NULL, NULL);
 }

@@ -46,17 +46,17 @@ static void finish_snapshot_op(struct storage_snapshot *s, int rc)
 	free(s);
 }
 
-static const Gantry__Disk *current_snapshot_disk(const struct storage_snapshot *s)
+static const Gantry__Disk *current_disk_of_snapshot_op(const struct storage_snapshot *s)
 {
 	return s->spec->disks[s->disk];
 }
 
 /* Goes to the next volume that can have snapshots, or to the next step. False: all done. */
-static bool next_snapshot_volume_or_step(struct storage_snapshot *s)
+static bool advance_disk_snapshot_op(struct storage_snapshot *s)
 {
 	for (;;) {
 		for (; s->disk < s->spec->n_disks; s->disk++)
-			if (storage_disk_can_snapshot(s->storage, current_snapshot_disk(s)))
+			if (storage_disk_can_snapshot(s->storage, current_disk_of_snapshot_op(s)))
 				return true;
 		s->disk = 0;
 		if (++s->step == 2 || steps_of[s->op][s->step] == STEP_NONE)
@@ -65,7 +65,7 @@ static bool next_snapshot_volume_or_step(struct storage_snapshot *s)
 }
 
 /* qemu-img's list separates words by blanks, and a tag has none. */
-static bool is_snapshot_listed(const char *list, const char *tag)
+static bool is_snapshot_in_qemu_img_list(const char *list, const char *tag)
 {
 	_cleanup_free_ char *needle = str_printf(" %s ", tag);
 
@@ -83,7 +83,7 @@ static int check_qemu_img_snapshot_result(struct storage_snapshot *s, const stru
 	rc = volume_check_qemu_img_result(result, &s->err);
 	if (rc < 0)
 		return rc;
-	if (step == STEP_LIST && !is_snapshot_listed(result->out ? result->out : "", s->tag))
+	if (step == STEP_LIST && !is_snapshot_in_qemu_img_list(result->out ? result->out : "", s->tag))
 		return err_set(&s->err, ENOENT, "it has no snapshot '%s'; nothing was reverted", s->tag);
 	return 0;
 }
@@ -97,12 +97,12 @@ static void on_qemu_img_snapshot_exit(void *data, const struct subprocess_result
 
 	s->process = NULL;
 	if (rc < 0) {
-		finish_snapshot_op(s, err_prefix(&s->err, rc, "volume '%s/%s'", current_snapshot_disk(s)->pool,
-						 current_snapshot_disk(s)->volume));
+		finish_snapshot_op(s, err_prefix(&s->err, rc, "volume '%s/%s'", current_disk_of_snapshot_op(s)->pool,
+						 current_disk_of_snapshot_op(s)->volume));
 		return;
 	}
 	s->disk++;
-	if (!next_snapshot_volume_or_step(s))
+	if (!advance_disk_snapshot_op(s))
 		finish_snapshot_op(s, 0);
 	else if (run_snapshot_step(s) < 0)
 		finish_snapshot_op(s, -EIO); /* other volumes may be reverted already */
@@ -114,7 +114,7 @@ static char *format_rbd_image_opts(const char *uri)
 {
 	struct ceph_address at;
 
-	if (!ceph_address_parse(uri, &at))
+	if (!ceph_address_parse_rbd_uri(uri, &at))
 		return NULL;
 	return str_printf("driver=raw,file.driver=rbd,file.pool=%.*s,file.image=%.*s,file.user=%.*s,file.conf=%s",
 			  at.pool_len, at.pool, at.image_len, at.image, at.user_len, at.user, at.conf);
@@ -126,7 +126,7 @@ static int run_qemu_img_snapshot(struct storage_snapshot *s)
 		[STEP_DROP] = "-d", [STEP_TAKE] = "-c", [STEP_LIST] = "-l", [STEP_APPLY] = "-a"};
 	enum step step = steps_of[s->op][s->step];
 	_cleanup_free_ char *uri = NULL;
-	int rc = storage_disk_uri(s->storage, current_snapshot_disk(s), &uri, &s->err);
+	int rc = storage_disk_uri(s->storage, current_disk_of_snapshot_op(s), &uri, &s->err);
 	if (rc < 0)
 		return rc;
 	_cleanup_free_ char *in_ceph = format_rbd_image_opts(uri);
@@ -144,7 +144,8 @@ static int run_qemu_img_snapshot(struct storage_snapshot *s)
 			      NULL};
 	struct subprocess_options how = {.argv = argv, .timeout_ms = QEMU_IMG_TIMEOUT_MS};
 
-	return subprocess_run(storage__loop(s->storage), &how, on_qemu_img_snapshot_exit, s, &s->process, &s->err);
+	return subprocess_run(storage__event_loop(s->storage), &how, on_qemu_img_snapshot_exit, s, &s->process,
+			      &s->err);
 }
 
 static void on_snapshot_volume_extended(void *data, int rc, const struct err *err)
@@ -164,21 +165,22 @@ static void on_snapshot_volume_extended(void *data, int rc, const struct err *er
 static int run_snapshot_step(struct storage_snapshot *s)
 {
 	return steps_of[s->op][s->step] == STEP_TAKE &&
-			       storage_disk_device_bytes(s->storage, current_snapshot_disk(s)) != 0
-		       ? storage__extend_for_snapshot(s->storage, current_snapshot_disk(s), on_snapshot_volume_extended,
-						      s, &s->err)
+			       storage_disk_device_bytes(s->storage, current_disk_of_snapshot_op(s)) != 0
+		       ? storage__extend_for_snapshot(s->storage, current_disk_of_snapshot_op(s),
+						      on_snapshot_volume_extended, s, &s->err)
 		       : run_qemu_img_snapshot(s);
 }
 
-int storage_snapshot_begin(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
-			   const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret, struct err *err)
+int storage_snapshot_start_offline_op(struct storage *st, const Gantry__DomainSpec *spec, enum storage_snapshot_op op,
+				      const char *tag, storage_cb cb, void *data, struct storage_snapshot **ret,
+				      struct err *err)
 {
 	struct storage_snapshot *s = mem_alloc(sizeof(*s));
 	int rc;
 
 	*s = (struct storage_snapshot){
 		.storage = st, .spec = pb_clone(spec), .tag = str_dup(tag), .op = op, .cb = cb, .data = data};
-	rc = next_snapshot_volume_or_step(s)
+	rc = advance_disk_snapshot_op(s)
 		     ? run_snapshot_step(s)
 		     : err_set(&s->err, ENODATA, "no disk of domain '%s' has snapshots", spec->name);
 	if (rc == 0) {

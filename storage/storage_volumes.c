@@ -15,7 +15,7 @@ static bool disk_uses_pool(const Gantry__Disk *disk)
 	return *disk->pool && !disk->empty;
 }
 
-static int volume_from_disk(const Gantry__Disk *disk, Gantry__Volume **ret, struct err *err)
+static int volume_from_disk_spec(const Gantry__Disk *disk, Gantry__Volume **ret, struct err *err)
 {
 	Gantry__Volume *v;
 	int rc = volume_check_name(disk->volume, err);
@@ -49,7 +49,7 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 	rc = storage__pool_ref(st, disk->pool, &pool, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "disk %s", disk->vdev);
-	rc = volume_from_disk(disk, &v, err);
+	rc = volume_from_disk_spec(disk, &v, err);
 	if (rc == 0) {
 		*ret = volume_uri(storage_find_pool(st, disk->pool), v);
 		gantry__volume__free_unpacked(v, NULL);
@@ -60,7 +60,7 @@ int storage_disk_uri(struct storage *st, const Gantry__Disk *disk, char **ret, s
 
 /* ---- can this host open them ---- */
 
-struct reach {
+struct activation_batch {
 	storage_cb cb;
 	void *data;
 	uv_timer_t timer;
@@ -69,18 +69,18 @@ struct reach {
 	struct err err;
 };
 
-struct reach_one {
-	struct reach *all;
+struct volume_activation {
+	struct activation_batch *all;
 	struct pool_handle *pool;
 	enum volume_use use;
 };
 
-static void on_volume_activation_closed(uv_handle_t *handle)
+static void free_volume_activation_on_close(uv_handle_t *handle)
 {
 	free(handle->data);
 }
 
-static void count_volume_activation_done(struct reach *r, int rc, const struct err *err)
+static void count_volume_activation_done(struct activation_batch *r, int rc, const struct err *err)
 {
 	if (rc < 0 && r->rc == 0) {
 		r->rc = rc;
@@ -89,12 +89,12 @@ static void count_volume_activation_done(struct reach *r, int rc, const struct e
 	if (--r->waiting > 0)
 		return;
 	r->cb(r->data, r->rc, r->rc < 0 ? &r->err : NULL);
-	uv_close((uv_handle_t *)&r->timer, on_volume_activation_closed);
+	uv_close((uv_handle_t *)&r->timer, free_volume_activation_on_close);
 }
 
-static int activate_volume_work(struct pool_fs *fs, struct storage_op *op)
+static int activate_volume_in_thread(struct pool_fs *fs, struct storage_op *op)
 {
-	const struct reach_one *one = op->data;
+	const struct volume_activation *one = op->data;
 	int rc = fs->driver->volumes->activate(fs, op->text, one->use, &op->err);
 
 	if (rc == -ENOSPC)
@@ -105,7 +105,7 @@ static int activate_volume_work(struct pool_fs *fs, struct storage_op *op)
 
 static void on_volume_activated(struct storage_op *op)
 {
-	struct reach_one *one = op->data;
+	struct volume_activation *one = op->data;
 
 	count_volume_activation_done(one->all, op->rc, &op->err);
 	storage__pool_unref(one->pool);
@@ -113,17 +113,17 @@ static void on_volume_activated(struct storage_op *op)
 }
 
 /* Takes ownership of pool and file. */
-static int activate_pool_file(struct reach *r, struct pool_handle *pool, char *file, enum volume_use use,
+static int activate_pool_file(struct activation_batch *r, struct pool_handle *pool, char *file, enum volume_use use,
 			      struct err *err)
 {
-	struct reach_one *one = mem_alloc(sizeof(*one));
-	struct storage_op *op = storage__op_new(activate_volume_work, on_volume_activated, one);
+	struct volume_activation *one = mem_alloc(sizeof(*one));
+	struct storage_op *op = storage__op_new(activate_volume_in_thread, on_volume_activated, one);
 	int rc;
 
-	*one = (struct reach_one){.all = r, .pool = pool, .use = use};
+	*one = (struct volume_activation){.all = r, .pool = pool, .use = use};
 	op->text = file;
 	r->waiting++;
-	rc = storage__op_queue(pool, op, err);
+	rc = storage__enqueue_op(pool, op, err);
 	if (rc < 0) {
 		r->waiting--;
 		storage__pool_unref(pool);
@@ -132,7 +132,7 @@ static int activate_pool_file(struct reach *r, struct pool_handle *pool, char *f
 	return rc;
 }
 
-static int activate_disk_volume(struct storage *st, struct reach *r, const Gantry__Disk *disk, bool incoming,
+static int activate_disk_volume(struct storage *st, struct activation_batch *r, const Gantry__Disk *disk, bool incoming,
 				struct err *err)
 {
 	struct pool_handle *pool = NULL;
@@ -142,7 +142,7 @@ static int activate_disk_volume(struct storage *st, struct reach *r, const Gantr
 
 	if (rc < 0)
 		return err_prefix(err, rc, "disk %s", disk->vdev);
-	rc = volume_from_disk(disk, &v, err);
+	rc = volume_from_disk_spec(disk, &v, err);
 	if (rc < 0) {
 		storage__pool_unref(pool);
 		return rc;
@@ -156,7 +156,8 @@ static int activate_disk_volume(struct storage *st, struct reach *r, const Gantr
 				  err);
 }
 
-static int activate_firmware_store(struct storage *st, struct reach *r, const Gantry__DomainSpec *spec, struct err *err)
+static int activate_nvram_file(struct storage *st, struct activation_batch *r, const Gantry__DomainSpec *spec,
+			       struct err *err)
 {
 	const char *name = firmware_nvram_pool_name(spec);
 	struct pool_handle *pool;
@@ -175,19 +176,19 @@ static void on_volume_activations_queued(uv_timer_t *timer)
 static int activate_domain_volumes(struct storage *st, const Gantry__DomainSpec *spec, bool incoming, storage_cb cb,
 				   void *data)
 {
-	struct reach *r = mem_alloc(sizeof(*r));
+	struct activation_batch *r = mem_alloc(sizeof(*r));
 
 	r->cb = cb;
 	r->data = data;
 	/* One extra count, removed on the next turn of the loop, so that cb is never called before this returns. */
 	r->waiting = 1;
-	uv_timer_init(storage__loop(st), &r->timer);
+	uv_timer_init(storage__event_loop(st), &r->timer);
 	r->timer.data = r;
 	for (size_t i = 0; i < spec->n_disks && r->rc == 0; i++)
 		if (disk_uses_pool(spec->disks[i]))
 			r->rc = activate_disk_volume(st, r, spec->disks[i], incoming, &r->err);
 	if (r->rc == 0 && incoming)
-		r->rc = activate_firmware_store(st, r, spec, &r->err);
+		r->rc = activate_nvram_file(st, r, spec, &r->err);
 	uv_timer_start(&r->timer, on_volume_activations_queued, 0, 0);
 	return 0;
 }
@@ -215,5 +216,5 @@ int storage_volume_run_op(struct storage *st, volume_verb *verb, Gantry__Volume 
 		return err_set(err, ENOENT,
 			       "volume '%s/%s': pool '%s' is not known on this host; see 'clusterctl pool list'",
 			       volume->pool, volume->name, volume->pool);
-	return verb(storage__loop(st), pool, storage_find_pool(st, volume->copy_from), volume, cb, data, err);
+	return verb(storage__event_loop(st), pool, storage_find_pool(st, volume->copy_from), volume, cb, data, err);
 }

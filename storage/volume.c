@@ -27,7 +27,7 @@
 #define COPY_TIMEOUT_MS (24u * 3600 * 1000)
 /* The backing file of a volume that is filled while its domain runs. There is none: who opens the image without the
  * backup must fail, and not read zeros. */
-#define FILLED_FROM "nbd+unix:///?socket=/run/gantry/backup-of-a-live-restore"
+#define LIVE_RESTORE_BACKING_URI "nbd+unix:///?socket=/run/gantry/backup-of-a-live-restore"
 
 char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
 {
@@ -36,7 +36,7 @@ char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume)
 	return pool_driver(pool)->volumes->address(pool, file);
 }
 
-char *volume_partial_path(const Gantry__Pool *pool, const Gantry__Volume *volume)
+char *volume_path_during_creation(const Gantry__Pool *pool, const Gantry__Volume *volume)
 {
 	_cleanup_free_ char *uri = volume_uri(pool, volume);
 	bool plain = volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && uri[0] == '/';
@@ -51,16 +51,16 @@ char *volume_restore_socket_path(const Gantry__Volume *volume)
 	return str_printf(PATH_RUN "/restore-%" PRIu64 "-%08" PRIx32 ".sock", volume->task_id, str_hash(name));
 }
 
-/* The blocking steps of a task. qemu-img runs after STAGE_RESERVE and STAGE_READ. */
+/* The blocking steps of a task. qemu-img runs after STAGE_RESERVE and STAGE_EXPORT_BEGIN. */
 enum stage {
-	STAGE_FIND,    /* has this task created the volume already? Is the name free? */
-	STAGE_RESERVE, /* check and reserve space */
-	STAGE_MADE,    /* make the image durable, and give it its name */
-	STAGE_CLEAN,   /* qemu-img has failed: remove what it has written */
-	STAGE_KNOWN,   /* the cluster knows that the volume exists */
+	STAGE_FIND,	     /* has this task created the volume already? Is the name free? */
+	STAGE_RESERVE,	     /* check and reserve space */
+	STAGE_FINALIZE,	     /* make the image durable, and give it its name */
+	STAGE_CLEAN,	     /* qemu-img has failed: remove what it has written */
+	STAGE_CLEAR_CREATOR, /* the cluster knows that the volume exists */
 	STAGE_DELETE,
-	STAGE_READ,  /* prepare the volume for its export */
-	STAGE_LEAVE, /* the export has ended */
+	STAGE_EXPORT_BEGIN, /* prepare the volume for its export */
+	STAGE_EXPORT_END,   /* the export has ended */
 };
 
 struct volume_task {
@@ -116,7 +116,7 @@ static int set_volume_name_taken_error(struct volume_task *t, const char *file)
 		       t->pool->name, t->volume->name, file, t->pool->name, t->volume->name);
 }
 
-static bool is_volume_copy(const struct volume_task *t)
+static bool is_full_clone_task(const struct volume_task *t)
 {
 	return t->volume->copy_of[0] != '\0';
 }
@@ -124,11 +124,11 @@ static bool is_volume_copy(const struct volume_task *t)
 /* Whether the volume begins with data, which takes time. */
 static bool volume_has_initial_content(const struct volume_task *t)
 {
-	return is_volume_copy(t) || t->volume->file || (t->volume->backup && !t->volume->fill_task);
+	return is_full_clone_task(t) || t->volume->file || (t->volume->backup && !t->volume->fill_task);
 }
 
 /* The volume that is copied. Borrows from the task. */
-static Gantry__Volume clone_source_of_volume_task(const struct volume_task *t)
+static Gantry__Volume get_clone_source_volume(const struct volume_task *t)
 {
 	Gantry__Volume other = *t->volume;
 
@@ -149,7 +149,7 @@ static bool is_linked_clone(const struct volume_task *t)
 }
 
 /* The backing volume. Borrows from the task. */
-static Gantry__Volume backing_volume(const struct volume_task *t)
+static Gantry__Volume get_backing_volume(const struct volume_task *t)
 {
 	Gantry__Volume other = *t->volume;
 
@@ -159,7 +159,7 @@ static Gantry__Volume backing_volume(const struct volume_task *t)
 }
 
 /* Whether the storage itself makes the linked clone. */
-static bool is_native_clone(const struct volume_task *t)
+static bool is_storage_native_clone(const struct volume_task *t)
 {
 	return is_linked_clone(t) && t->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
 }
@@ -169,9 +169,9 @@ static bool is_qcow2(const struct volume_task *t)
 	return t->volume->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
-static int check_backing_volume(struct volume_task *t, struct pool_fs *fs)
+static int fit_size_to_backing_volume(struct volume_task *t, struct pool_fs *fs)
 {
-	Gantry__Volume other = backing_volume(t);
+	Gantry__Volume other = get_backing_volume(t);
 	_cleanup_free_ char *file = volume_file_name(&other);
 	uint64_t bytes = 0;
 	int rc = fs->driver->volumes->size(fs, file, &bytes, &t->err);
@@ -183,9 +183,9 @@ static int check_backing_volume(struct volume_task *t, struct pool_fs *fs)
 }
 
 /* Activates the volume that is copied. *ret_bytes: how much space it takes; 0: unknown, as it has a backing volume. */
-static int activate_source_volume(struct volume_task *t, uint64_t *ret_bytes)
+static int activate_clone_source_volume(struct volume_task *t, uint64_t *ret_bytes)
 {
-	Gantry__Volume other = clone_source_of_volume_task(t);
+	Gantry__Volume other = get_clone_source_volume(t);
 	_cleanup_free_ char *source = volume_file_name(&other);
 	_cleanup_free_ char *path = pool_driver(t->from)->volumes->address(t->from, source), *below = NULL;
 	struct pool_fs *fs = NULL;
@@ -197,7 +197,7 @@ static int activate_source_volume(struct volume_task *t, uint64_t *ret_bytes)
 	if (rc == 0)
 		rc = fs->driver->volumes->size(fs, source, ret_bytes, &t->err);
 	if (rc == 0 && is_qcow2(t) && fs->driver->volumes->grow)
-		below = qcow2_read_backing_file(path);
+		below = qcow2_read_backing_file_name(path);
 	if (below)
 		*ret_bytes = 0;
 	rc = pool_fs__prefix_error(fs, source, rc, &t->err);
@@ -211,7 +211,7 @@ static uint64_t volume_bytes_to_reserve(const struct volume_task *t, const struc
 	uint64_t size = t->volume->size_bytes, tables = is_qcow2(t) ? volume_qcow2_metadata_bytes(size) : 0;
 	bool takes_all = fs->driver->volumes->grow, same = source && strcmp(t->from->name, t->pool->name) == 0;
 
-	if (is_native_clone(t))
+	if (is_storage_native_clone(t))
 		return 0;
 	/* The file grows as the guest writes, and the length of the source says little about its content. */
 	if (is_qcow2(t) && !takes_all)
@@ -220,18 +220,18 @@ static uint64_t volume_bytes_to_reserve(const struct volume_task *t, const struc
 	if (same)
 		return source;
 	/* A copy is written at once, and may fill the whole disk. */
-	return is_qcow2(t) && !volume_has_initial_content(t) && !t->volume->move_task ? volume_initial_bytes(size)
+	return is_qcow2(t) && !volume_has_initial_content(t) && !t->volume->move_task ? volume_qcow2_initial_bytes(size)
 										      : size + tables;
 }
 
-static int reserve_volume(struct volume_task *t, struct pool_fs *fs, const char *half)
+static int reserve_volume_space(struct volume_task *t, struct pool_fs *fs, const char *half)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	uint64_t need, total, available, source = 0;
-	int rc = is_linked_clone(t) ? check_backing_volume(t, fs) : 0;
+	int rc = is_linked_clone(t) ? fit_size_to_backing_volume(t, fs) : 0;
 
-	if (rc == 0 && is_volume_copy(t))
-		rc = activate_source_volume(t, &source);
+	if (rc == 0 && is_full_clone_task(t))
+		rc = activate_clone_source_volume(t, &source);
 	if (rc < 0)
 		return rc;
 	need = volume_bytes_to_reserve(t, fs, source);
@@ -239,7 +239,7 @@ static int reserve_volume(struct volume_task *t, struct pool_fs *fs, const char 
 	/* An agent that died has left an unfinished image. */
 	if ((rc == -EEXIST || rc == -ENOSPC) && volumes->remove(fs, half, NULL) == 0)
 		rc = volumes->create(fs, half, need, t->volume->task_id, &t->err);
-	if (rc == -ENOSPC && pool_fs_space(fs, &total, &available, NULL) == 0 && need > available)
+	if (rc == -ENOSPC && pool_fs_get_space(fs, &total, &available, NULL) == 0 && need > available)
 		return err_set(&t->err, ENOSPC,
 			       "volume '%s/%s' needs %" PRIu64 " MiB, pool '%s' has %" PRIu64 " MiB free",
 			       t->pool->name, t->volume->name, need >> 20, t->pool->name, available >> 20);
@@ -247,7 +247,7 @@ static int reserve_volume(struct volume_task *t, struct pool_fs *fs, const char 
 }
 
 /* Has this task created the volume already? Else the name has to be free. */
-static int find_existing_volume(struct volume_task *t, struct pool_fs *fs, const char *file)
+static int check_volume_name_free_or_ours(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	uint64_t task = 0;
 	int rc = fs->driver->volumes->maker(fs, file, &task, &t->err);
@@ -262,13 +262,13 @@ static int find_existing_volume(struct volume_task *t, struct pool_fs *fs, const
 
 static int clone_backing_volume_natively(struct volume_task *t, struct pool_fs *fs, const char *half)
 {
-	Gantry__Volume other = backing_volume(t);
+	Gantry__Volume other = get_backing_volume(t);
 	_cleanup_free_ char *file = volume_file_name(&other);
 
 	return prefix_volume_error(t, fs->driver->volumes->clone(fs, file, half, &t->err));
 }
 
-static int publish_volume(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
+static int rename_volume_to_final(struct volume_task *t, struct pool_fs *fs, const char *file, const char *half)
 {
 	int rc = fs->driver->volumes->publish(fs, half, file, t->volume->task_id, &t->err);
 
@@ -290,7 +290,7 @@ static int delete_partial_volume(struct volume_task *t, struct pool_fs *fs, cons
 	return rc == -ENOENT ? 0 : prefix_volume_error(t, rc);
 }
 
-static int delete (struct volume_task *t, struct pool_fs *fs, const char *file)
+static int delete_volume_and_locks(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
 	const struct volume_ops *volumes = fs->driver->volumes;
 	int rc = fs->driver->locks->remove(fs, t->volume, &t->err);
@@ -308,28 +308,29 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 
 	switch (t->stage) {
 	case STAGE_FIND:
-		return find_existing_volume(t, fs, file);
+		return check_volume_name_free_or_ours(t, fs, file);
 	case STAGE_RESERVE:
-		rc = reserve_volume(t, fs, half);
-		if (rc < 0 || !is_native_clone(t))
+		rc = reserve_volume_space(t, fs, half);
+		if (rc < 0 || !is_storage_native_clone(t))
 			return rc;
-		t->stage = STAGE_MADE;
+		t->stage = STAGE_FINALIZE;
 		rc = clone_backing_volume_natively(t, fs, half);
-		return rc < 0 ? rc : publish_volume(t, fs, file, half);
-	case STAGE_MADE:
-		return publish_volume(t, fs, file, half);
-	case STAGE_KNOWN:
+		return rc < 0 ? rc : rename_volume_to_final(t, fs, file, half);
+	case STAGE_FINALIZE:
+		return rename_volume_to_final(t, fs, file, half);
+	case STAGE_CLEAR_CREATOR:
 		return prefix_volume_error(t, volumes->forget_maker(fs, file, t->volume->task_id, &t->err));
 	case STAGE_DELETE:
-		return t->volume->half ? delete_partial_volume(t, fs, file, half) : delete (t, fs, file);
-	case STAGE_READ:
+		return t->volume->half ? delete_partial_volume(t, fs, file, half)
+				       : delete_volume_and_locks(t, fs, file);
+	case STAGE_EXPORT_BEGIN:
 		rc = fs->driver->locks->check_free(fs, t->volume, &t->err);
 		if (rc < 0)
 			return rc;
 		rc = prefix_volume_error(t, volumes->activate(fs, file, VOLUME_READ, &t->err));
 		/* No domain uses the volume, so another host is about to deactivate it. */
 		return rc == -EBUSY ? -EAGAIN : rc;
-	case STAGE_LEAVE:
+	case STAGE_EXPORT_END:
 		volumes->deactivate(fs, file, NULL);
 		return t->rc;
 	default:
@@ -339,7 +340,7 @@ static int run_volume_task_stage(struct volume_task *t, struct pool_fs *fs, cons
 	}
 }
 
-static void append_volume_error_hint(struct volume_task *t)
+static void append_pool_forget_hint(struct volume_task *t)
 {
 	struct err why = t->err;
 
@@ -351,7 +352,7 @@ static void append_volume_error_hint(struct volume_task *t)
 /* This host may have left an unfinished volume when it lost power. */
 static int check_volume_import_file(struct volume_task *t, struct pool_fs *fs, const char *file)
 {
-	t->rc = image_file_check_path(t->volume->file->path, t->volume->file->format, &t->err);
+	t->rc = image_file_check_header_at_path(t->volume->file->path, t->volume->file->format, &t->err);
 	if (t->rc == 0)
 		return 0;
 	err_prefix(&t->err, t->rc, "volume '%s/%s': the image to create it from", t->pool->name, t->volume->name);
@@ -359,12 +360,12 @@ static int check_volume_import_file(struct volume_task *t, struct pool_fs *fs, c
 	return run_volume_task_stage(t, fs, file);
 }
 
-static void volume_task_work(uv_work_t *w)
+static void run_volume_task_in_thread(uv_work_t *w)
 {
 	struct volume_task *t = w->data;
 	_cleanup_free_ char *file = volume_file_name(t->volume);
 	struct pool_fs *fs = NULL;
-	bool after = t->stage == STAGE_CLEAN || t->stage == STAGE_LEAVE;
+	bool after = t->stage == STAGE_CLEAN || t->stage == STAGE_EXPORT_END;
 	struct err *err = after ? NULL : &t->err;
 	int rc = pool_fs_open(t->pool, &fs, err);
 
@@ -372,7 +373,7 @@ static void volume_task_work(uv_work_t *w)
 		if (!after)
 			t->rc = rc == -ETIMEDOUT ? -EHOSTUNREACH : rc;
 		if (t->stage == STAGE_DELETE)
-			append_volume_error_hint(t);
+			append_pool_forget_hint(t);
 		return;
 	}
 	t->rc = run_volume_task_stage(t, fs, file);
@@ -411,15 +412,15 @@ static void on_volume_qemu_img_exit(void *data, const struct subprocess_result *
 {
 	struct volume_task *t = data;
 	int rc = volume_check_qemu_img_result(result, &t->err);
-	bool reads = t->stage == STAGE_READ;
+	bool reads = t->stage == STAGE_EXPORT_BEGIN;
 
 	t->qemu_img = NULL;
-	t->stage = reads ? STAGE_LEAVE : STAGE_MADE;
+	t->stage = reads ? STAGE_EXPORT_END : STAGE_FINALIZE;
 	if (rc < 0) {
-		t->stage = reads ? STAGE_LEAVE : STAGE_CLEAN;
+		t->stage = reads ? STAGE_EXPORT_END : STAGE_CLEAN;
 		t->rc = err_prefix(&t->err, rc, "volume '%s/%s'", t->pool->name, t->volume->name);
 	}
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
+	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 /* qemu-img -p prints "    (12.50/100%)" repeatedly. */
@@ -433,11 +434,11 @@ static void on_qemu_img_progress(void *data, const char *text, size_t len)
 }
 
 /* ret: has space for all arguments. */
-static void build_qemu_img_convert_args(const struct volume_task *t, const char *volume, const char **ret)
+static void build_image_import_export_args(const struct volume_task *t, const char *volume, const char **ret)
 {
 	const Gantry__ImageFile *file = t->volume->file;
 	const char *format = volume_format_to_string(t->volume->format);
-	bool reads = t->stage == STAGE_READ, is_vmdk = strcmp(file->format, "vmdk") == 0;
+	bool reads = t->stage == STAGE_EXPORT_BEGIN, is_vmdk = strcmp(file->format, "vmdk") == 0;
 	const char *compress = !reads || !file->compress ? NULL : is_vmdk ? "-o" : "-c";
 	const char *args[] = {"qemu-img",
 			      "convert",
@@ -475,7 +476,7 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	_cleanup_free_ char *size = str_printf("%" PRIu64, t->volume->size_bytes);
 	const char *format = volume_format_to_string(t->volume->format);
 	const char *create[] = {"qemu-img", "create", "-q", "-f", format, half, size, NULL};
-	Gantry__Volume other = clone_source_of_volume_task(t);
+	Gantry__Volume other = get_clone_source_volume(t);
 	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume),
 			    *source = t->volume->backup ? str_printf("nbd+unix:///?socket=%s", socket)
 							: volume_uri(t->from, &other);
@@ -499,22 +500,23 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 			      source,
 			      half,
 			      NULL};
-	Gantry__Volume below = backing_volume(t);
+	Gantry__Volume below = get_backing_volume(t);
 	bool lacks = is_linked_clone(t) || t->volume->fill_task;
-	_cleanup_free_ char *base = t->volume->fill_task ? str_dup(FILLED_FROM) : volume_uri(t->pool, &below);
+	_cleanup_free_ char *base =
+		t->volume->fill_task ? str_dup(LIVE_RESTORE_BACKING_URI) : volume_uri(t->pool, &below);
 	const char *args[13];
-	struct subprocess_options options = {.argv = t->volume->file || lacks		      ? args
-						     : is_volume_copy(t) || t->volume->backup ? copy
-											      : create,
+	struct subprocess_options options = {.argv = t->volume->file || lacks			  ? args
+						     : is_full_clone_task(t) || t->volume->backup ? copy
+												  : create,
 					     .on_output = on_qemu_img_progress,
 					     .timeout_ms = (uint32_t)volume_task_timeout_ms(t)};
 
 	if (t->volume->file)
-		build_qemu_img_convert_args(t, t->stage == STAGE_READ ? uri : half, args);
+		build_image_import_export_args(t, t->stage == STAGE_EXPORT_BEGIN ? uri : half, args);
 	else if (lacks)
 		build_linked_clone_args(t, base, half, size, args);
 
-	if (t->volume->file && t->stage != STAGE_READ)
+	if (t->volume->file && t->stage != STAGE_EXPORT_BEGIN)
 		t->rc = image_sandbox_run(t->loop, &options, t->volume->file->path, half, on_volume_qemu_img_exit, t,
 					  &t->qemu_img, &t->err);
 	else
@@ -522,8 +524,8 @@ static void run_qemu_img_for_volume(struct volume_task *t)
 	if (t->rc == 0)
 		return;
 	err_prefix(&t->err, t->rc, "volume '%s/%s'", t->pool->name, t->volume->name);
-	t->stage = t->stage == STAGE_READ ? STAGE_LEAVE : STAGE_CLEAN;
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
+	t->stage = t->stage == STAGE_EXPORT_BEGIN ? STAGE_EXPORT_END : STAGE_CLEAN;
+	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 static void on_import_image_probed(void *data, int rc, const char *format, uint64_t size_bytes, const struct err *err)
@@ -538,18 +540,18 @@ static void on_import_image_probed(void *data, int rc, const char *format, uint6
 				: "the program that had it open has ended, or its host was switched off: try again");
 		/* This host may have left an unfinished volume when it lost power. */
 		t->stage = STAGE_CLEAN;
-		uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
+		uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 		return;
 	}
 	t->file_format = str_dup(format);
 	t->volume->size_bytes = size_bytes;
 	t->stage = STAGE_RESERVE;
-	uv_queue_work(t->loop, &t->work, volume_task_work, on_volume_task_stage_done);
+	uv_queue_work(t->loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 }
 
 /* For a volume that is created from a file: if it was created before, the file may be gone, and only the volume itself
  * says how large it is. */
-static void probe_import_file(struct volume_task *t)
+static void probe_disk_image_to_import(struct volume_task *t)
 {
 	t->rc = t->was_made ? volume_adopt(t->loop, t->pool, NULL, t->given, t->cb, t->data, &t->err)
 			    : image_file_probe(t->loop, t->volume->file, on_import_image_probed, t, &t->err);
@@ -562,7 +564,7 @@ static void probe_import_file(struct volume_task *t)
 /* Whether the caller fills the volume. */
 static bool is_volume_filled_by_caller(struct volume_task *t)
 {
-	_cleanup_free_ char *half = t->volume->backup ? volume_partial_path(t->pool, t->volume) : NULL;
+	_cleanup_free_ char *half = t->volume->backup ? volume_path_during_creation(t->pool, t->volume) : NULL;
 
 	t->rc = half ? VOLUME_WAITS : 0;
 	return half;
@@ -573,10 +575,10 @@ static void on_volume_task_stage_done(uv_work_t *w, int status)
 	struct volume_task *t = w->data;
 
 	if (t->stage == STAGE_FIND && t->rc == 0 && t->volume->file)
-		probe_import_file(t);
+		probe_disk_image_to_import(t);
 	else if (t->stage == STAGE_RESERVE && t->rc == 0 && is_volume_filled_by_caller(t))
 		finish_volume_task(t);
-	else if ((t->stage == STAGE_RESERVE || t->stage == STAGE_READ) && t->rc == 0)
+	else if ((t->stage == STAGE_RESERVE || t->stage == STAGE_EXPORT_BEGIN) && t->rc == 0)
 		run_qemu_img_for_volume(t);
 	else
 		finish_volume_task(t);
@@ -587,7 +589,7 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 			     void *data, struct err *err)
 {
 	struct volume_task *t;
-	bool removing = stage == STAGE_DELETE || stage == STAGE_KNOWN;
+	bool removing = stage == STAGE_DELETE || stage == STAGE_CLEAR_CREATOR;
 	int rc = volume_check_name(volume->name, err);
 
 	if (rc == 0 && !removing && volume->copy_of[0] != '\0')
@@ -614,7 +616,7 @@ static int start_volume_task(uv_loop_t *loop, const Gantry__Pool *pool, const Ga
 	t->work.data = t;
 	t->next = running;
 	running = t;
-	uv_queue_work(loop, &t->work, volume_task_work, on_volume_task_stage_done);
+	uv_queue_work(loop, &t->work, run_volume_task_in_thread, on_volume_task_stage_done);
 	return 0;
 }
 
@@ -642,10 +644,10 @@ int volume_create(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool 
 				 copy || volume->backup ? volume : NULL, cb, data, err);
 }
 
-int volume_publish(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
-		   volume_cb cb, void *data, struct err *err)
+int volume_finalize_creation(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+			     Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_MADE, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_FINALIZE, NULL, cb, data, err);
 }
 
 int volume_discard_partial(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from, Gantry__Volume *volume,
@@ -663,7 +665,7 @@ int volume_delete(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool 
 int volume_clear_creator_task(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
 			      Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
-	return start_volume_task(loop, pool, pool, volume, STAGE_KNOWN, NULL, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, STAGE_CLEAR_CREATOR, NULL, cb, data, err);
 }
 
 int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
@@ -674,7 +676,8 @@ int volume_import_or_export_file(uv_loop_t *loop, const Gantry__Pool *pool, cons
 	if (!volume->file || !image_is_proc_fd_path(volume->file->path) ||
 	    (out && !image_file_format_is_valid(volume->file->format)))
 		return err_set(err, EINVAL, "volume '%s/%s': no file to copy", pool->name, volume->name);
-	return start_volume_task(loop, pool, pool, volume, out ? STAGE_READ : STAGE_FIND, volume, cb, data, err);
+	return start_volume_task(loop, pool, pool, volume, out ? STAGE_EXPORT_BEGIN : STAGE_FIND, volume, cb, data,
+				 err);
 }
 
 /* ---- Makes a volume of an image that is in the pool already: finds the file, and checks whether it can be a volume.
@@ -716,12 +719,12 @@ static bool volume_file_exists(struct adoption *a, struct pool_fs *fs, Gantry__D
 }
 
 /* The image may belong to another cluster that uses the pool. */
-static int check_other_cluster_uses_image(struct adoption *a, struct pool_fs *fs)
+static int check_no_other_cluster_in_pool(struct adoption *a, struct pool_fs *fs)
 {
 	char **others = NULL;
 	size_t n = 0;
-	int rc = pool_marker_is_used(a->pool) && !a->volume->adopt_shared
-			 ? pool_marker_other_clusters(fs, a->pool->mark, &others, &n, &a->err)
+	int rc = pool_marker_applies_to_pool(a->pool) && !a->volume->adopt_shared
+			 ? pool_marker_list_other_clusters(fs, a->pool->mark, &others, &n, &a->err)
 			 : 0;
 
 	if (n > 0)
@@ -738,12 +741,12 @@ static int find_volume_file_to_adopt(struct adoption *a, struct pool_fs *fs)
 	const char *name = a->volume->name;
 	uint64_t total, available;
 	/* If the server is unavailable no file exists either, so ask for the pool first. */
-	int rc = pool_fs_space(fs, &total, &available, &a->err);
+	int rc = pool_fs_get_space(fs, &total, &available, &a->err);
 	bool raw = rc == 0 && volume_file_exists(a, fs, FORMAT(RAW)),
 	     qcow2 = rc == 0 && volume_file_exists(a, fs, FORMAT(QCOW2));
 
 	if (rc == 0)
-		rc = check_other_cluster_uses_image(a, fs);
+		rc = check_no_other_cluster_in_pool(a, fs);
 	if (rc < 0)
 		return rc;
 	if (raw && qcow2)
@@ -768,12 +771,12 @@ static int check_adopted_image_header(struct adoption *a, struct pool_fs *fs)
 	if (rc == 0)
 		rc = fs->driver->volumes->peek(fs, file, IMAGE_HEAD_BYTES, &head, &a->err);
 	if (rc == 0)
-		rc = image_file_check_head(buf_str(&head), head.len, "", &a->err);
+		rc = image_file_check_header(buf_str(&head), head.len, "", &a->err);
 	buf_free(&head);
 	return rc;
 }
 
-static void adopt_volume_work(uv_work_t *w)
+static void check_volume_to_adopt_in_thread(uv_work_t *w)
 {
 	struct adoption *a = w->data;
 	struct pool_fs *fs = NULL;
@@ -850,6 +853,6 @@ int volume_adopt(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *
 	a = mem_alloc(sizeof(*a));
 	*a = (struct adoption){.loop = loop, .pool = pb_clone(pool), .volume = volume, .cb = cb, .data = data};
 	a->work.data = a;
-	uv_queue_work(loop, &a->work, adopt_volume_work, on_adopted_volume_file_found);
+	uv_queue_work(loop, &a->work, check_volume_to_adopt_in_thread, on_adopted_volume_file_found);
 	return 0;
 }

@@ -15,7 +15,7 @@
 char *volume_uri(const Gantry__Pool *pool, const Gantry__Volume *volume);
 /* Returns the file or device of a raw volume while it is created; NULL: only QEMU can write it. Owner: caller (free).
  */
-char *volume_partial_path(const Gantry__Pool *pool, const Gantry__Volume *volume);
+char *volume_path_during_creation(const Gantry__Pool *pool, const Gantry__Volume *volume);
 /* Where the disk of a backup is served from which the volume is created. Owner: caller (free). */
 char *volume_restore_socket_path(const Gantry__Volume *volume);
 struct subprocess_result;
@@ -29,7 +29,7 @@ static inline uint64_t volume_qcow2_metadata_bytes(uint64_t size_bytes)
 	return (1u << 20) + size_bytes / 4096;
 }
 /* The first size of a qcow2 volume that is a device, and grows as its guest writes. */
-static inline uint64_t volume_initial_bytes(uint64_t size_bytes)
+static inline uint64_t volume_qcow2_initial_bytes(uint64_t size_bytes)
 {
 	uint64_t part = size_bytes / 16, least = 64ull << 20, most = 1ull << 30;
 
@@ -56,16 +56,16 @@ typedef int volume_verb(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry_
 			volume_cb cb, void *data, struct err *err);
 /* Creates an empty volume; or, with copy_of, a copy of that volume, which nobody may write meanwhile (copy_from names
  * its pool; done_bytes says how far the copy is); or, with backup, one with the disk that an NBD server exports on
- * volume_restore_socket_path(), unless it has a volume_partial_path(): then cb gets VOLUME_WAITS, and the caller writes
- * the disk there; or, with fill_task, an empty one that only qemu_live_restore.h can open; or, with stands_on, a qcow2
- * overlay of that volume, which nobody may write as long as the overlay exists. -EEXIST if the pool has a file of that
- * name, unless this very task has created it before, on whichever host. -EINVAL: the name is invalid, or the size is
- * missing; -ENOTSUP: the format is neither raw nor qcow2; -ENOENT: the pool to copy from is unknown; -ENOSPC: the pool
- * is full. Also fails like volume_check_qemu_img_result(). */
+ * volume_restore_socket_path(), unless it has a volume_path_during_creation(): then cb gets VOLUME_WAITS, and the
+ * caller writes the disk there; or, with fill_task, an empty one that only qemu_live_restore.h can open; or, with
+ * stands_on, a qcow2 overlay of that volume, which nobody may write as long as the overlay exists. -EEXIST if the pool
+ * has a file of that name, unless this very task has created it before, on whichever host. -EINVAL: the name is
+ * invalid, or the size is missing; -ENOTSUP: the format is neither raw nor qcow2; -ENOENT: the pool to copy from is
+ * unknown; -ENOSPC: the pool is full. Also fails like volume_check_qemu_img_result(). */
 volume_verb volume_create;
 #define VOLUME_WAITS 1
 /* What follows VOLUME_WAITS: gives the complete volume its name, or removes it. Fails like volume_create(). */
-volume_verb volume_publish;
+volume_verb volume_finalize_creation;
 volume_verb volume_discard_partial;
 /* CREATING: creates the volume from the image volume->file, and sets its size. EXPORTING: writes the volume to that
  * file; -EBUSY while a domain uses the volume, -EAGAIN while another program has the image open. done_bytes says how
@@ -84,7 +84,7 @@ volume_verb volume_clear_creator_task;
 volume_verb volume_resize;
 /* The same for a volume that a QEMU of this host has open: the caller sends block_resize afterwards. Fails like
  * volume_resize(). */
-volume_verb volume_resize_underlying;
+volume_verb volume_resize_storage_only;
 /* -EBUSY while a domain uses the volume, unless that ran on volume->dead_holder. Success if there is no such volume. */
 volume_verb volume_delete;
 /* Kills the qemu-img that creates this volume, if one runs: its callback gets an error, and what was created is

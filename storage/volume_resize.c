@@ -59,7 +59,7 @@ static int resize_underlying_storage(struct resizing *r, struct pool_fs *fs, con
 	return rc < 0 ? rc : 0;
 }
 
-static void volume_resize_work(uv_work_t *w)
+static void resize_volume_in_thread(uv_work_t *w)
 {
 	struct resizing *r = w->data;
 	_cleanup_free_ char *file = volume_file_name(r->volume);
@@ -89,7 +89,7 @@ static void on_qemu_img_resize_exit(void *data, const struct subprocess_result *
 
 	r->rc = volume_check_qemu_img_result(result, &r->err);
 	r->image_done = true;
-	uv_queue_work(r->loop, &r->work, volume_resize_work, on_volume_resize_work_done);
+	uv_queue_work(r->loop, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
 }
 
 static void on_volume_resize_work_done(uv_work_t *w, int status)
@@ -121,7 +121,7 @@ static int start_volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, Gantry
 	*r = (struct resizing){
 		.loop = loop, .pool = pb_clone(pool), .volume = volume, .in_use = in_use, .cb = cb, .data = data};
 	r->work.data = r;
-	uv_queue_work(loop, &r->work, volume_resize_work, on_volume_resize_work_done);
+	uv_queue_work(loop, &r->work, resize_volume_in_thread, on_volume_resize_work_done);
 	return 0;
 }
 
@@ -131,8 +131,8 @@ int volume_resize(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool 
 	return start_volume_resize(loop, pool, volume, false, cb, data, err);
 }
 
-int volume_resize_underlying(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
-			     Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
+int volume_resize_storage_only(uv_loop_t *loop, const Gantry__Pool *pool, const Gantry__Pool *from,
+			       Gantry__Volume *volume, volume_cb cb, void *data, struct err *err)
 {
 	return start_volume_resize(loop, pool, volume, true, cb, data, err);
 }

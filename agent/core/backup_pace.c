@@ -3,7 +3,7 @@
 #define IDLE_PER_S 10 /* a guest with fewer requests does not need its disks */
 #define WEIGHT 0.3    /* of the newest measurement */
 
-static void backup_pace_moving_average(double *mean, double value)
+static void backup_pace_smooth_io_rate(double *mean, double value)
 {
 	*mean = *mean > 0 ? *mean + WEIGHT * (value - *mean) : value;
 }
@@ -25,7 +25,7 @@ uint32_t backup_pace_next_pause_ms(struct backup_pace *p, uint64_t requests, uin
 	double rate = known ? (double)(requests - p->requests) * 1000 / (double)(now_ms - p->seen_ms) : 0;
 
 	if (known)
-		backup_pace_moving_average(p->resting ? &p->rested : &p->working, rate);
+		backup_pace_smooth_io_rate(p->resting ? &p->rested : &p->working, rate);
 	p->seen_ms = now_ms;
 	p->requests = requests;
 	p->resting = !p->resting && rate >= IDLE_PER_S;

@@ -23,5 +23,6 @@ struct disk_plan {
 	uint64_t report_at; /* look again when the guest writes beyond this offset */
 };
 
-struct disk_plan disk_growth_decide(struct disk_growth *g, const struct disk_capacity *capacity, uint64_t now_ms);
+struct disk_plan disk_growth_plan_extension(struct disk_growth *g, const struct disk_capacity *capacity,
+					    uint64_t now_ms);
 void disk_growth_record_extend_time(struct disk_growth *g, uint64_t ms);

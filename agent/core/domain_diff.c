@@ -32,7 +32,7 @@ static size_t diff_removed_disk(const Gantry__DomainSpec *have, const Gantry__Do
 		const Gantry__Disk *other = find_disk_by_vdev(want, have->disks[i]->vdev);
 		bool drive = have->disks[i]->cdrom && other && other->cdrom;
 
-		if (!drive && (!other || !next_spec_same_disk(have->disks[i], other)))
+		if (!drive && (!other || !next_spec_same_disk_but_io_limits(have->disks[i], other)))
 			return i;
 	}
 	return NOWHERE;
@@ -62,19 +62,20 @@ static size_t diff_io_limits(const Gantry__DomainSpec *have, const Gantry__Domai
 	for (size_t i = 0; i < want->n_disks; i++) {
 		const Gantry__Disk *other = find_disk_by_vdev(have, want->disks[i]->vdev);
 
-		if (other && next_spec_same_disk(other, want->disks[i]) && !pb_equal(other, want->disks[i]))
+		if (other && next_spec_same_disk_but_io_limits(other, want->disks[i]) &&
+		    !pb_equal(other, want->disks[i]))
 			return i;
 	}
 	return NOWHERE;
 }
 
 /* Ignores the number of the NIC: it only spells out what its position meant before. */
-static bool same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
+static bool nic_specs_equal(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a, other = *b;
 
 	one.number = other.number = 0;
-	return next_spec_same_nic(&one, &other);
+	return next_spec_same_nic_but_ip_and_rate(&one, &other);
 }
 
 static size_t diff_removed_nic(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
@@ -82,7 +83,7 @@ static size_t diff_removed_nic(const Gantry__DomainSpec *have, const Gantry__Dom
 	for (size_t i = 0; i < have->n_nics; i++) {
 		const Gantry__Nic *other = find_nic_by_mac(want, have->nics[i]->mac);
 
-		if (!other || !same_nic(have->nics[i], other))
+		if (!other || !nic_specs_equal(have->nics[i], other))
 			return i;
 	}
 	return NOWHERE;
@@ -137,20 +138,20 @@ static const struct {
 	size_t (*find)(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 	const char *format;
 } table[] = {
-	{DIFF_DEVICE_OUT, find_unmatched_hostdev, "detach device %s"},
-	{DIFF_DEVICE_IN, diff_added_hostdev, "attach device %s"},
-	{DIFF_DISK_OUT, diff_removed_disk, "detach disk %s"},
-	{DIFF_NIC_OUT, diff_removed_nic, "detach NIC %s"},
+	{DIFF_HOSTDEV_DETACH, find_unmatched_hostdev, "detach device %s"},
+	{DIFF_HOSTDEV_ATTACH, diff_added_hostdev, "attach device %s"},
+	{DIFF_DISK_DETACH, diff_removed_disk, "detach disk %s"},
+	{DIFF_NIC_DETACH, diff_removed_nic, "detach NIC %s"},
 	{DIFF_MEDIUM, diff_cdrom_medium, "change the medium in %s"},
-	{DIFF_DISK_IN, diff_added_disk, "attach disk %s"},
-	{DIFF_NIC_IN, diff_added_nic, "attach NIC %s"},
+	{DIFF_DISK_ATTACH, diff_added_disk, "attach disk %s"},
+	{DIFF_NIC_ATTACH, diff_added_nic, "attach NIC %s"},
 	{DIFF_MEMORY, diff_domain_memory, "change its memory%s"},
 	{DIFF_VCPUS, diff_vcpus, "change its vCPUs%s"},
 	{DIFF_LIMITS, diff_io_limits, "change the limits of disk %s"},
 	{DIFF_METADATA, diff_domain_metadata, "use its new specification%s"},
 };
 
-struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+struct domain_diff domain_diff_find_first(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		size_t at = table[i].find(have, want);
@@ -161,7 +162,7 @@ struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__Dom
 }
 
 /* The numbers of the remaining NICs may have been written out. */
-static void copy_nic_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
+static void copy_stable_nic_indexes(Gantry__DomainSpec *have, const Gantry__DomainSpec *want)
 {
 	for (size_t i = 0; i < have->n_nics; i++) {
 		const Gantry__Nic *other = find_nic_by_mac(want, have->nics[i]->mac);
@@ -172,14 +173,15 @@ static void copy_nic_numbers(Gantry__DomainSpec *have, const Gantry__DomainSpec 
 	}
 }
 
-static void apply_device_diff(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
+static void apply_device_diff_to_spec(Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
+				      const struct domain_diff *diff)
 {
-	bool in = diff->op == DIFF_DEVICE_IN;
+	bool in = diff->op == DIFF_HOSTDEV_ATTACH;
 	const Gantry__HeldDevice *held = (in ? want : have)->held[diff->at];
 	const Gantry__Nic *nic = *held->nic ? find_nic_by_mac(in ? want : have, held->item) : NULL;
 
 	if (nic)
-		copy_nic_numbers(have, want);
+		copy_stable_nic_indexes(have, want);
 	if (in && nic)
 		PB_APPEND(have, nics, pb_clone(nic));
 	for (size_t i = have->n_nics; !in && i-- > 0;)
@@ -194,15 +196,15 @@ static void apply_device_diff(Gantry__DomainSpec *have, const Gantry__DomainSpec
 void domain_diff_apply(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff)
 {
 	switch (diff->op) {
-	case DIFF_DEVICE_OUT:
-	case DIFF_DEVICE_IN:
-		apply_device_diff(have, want, diff);
+	case DIFF_HOSTDEV_DETACH:
+	case DIFF_HOSTDEV_ATTACH:
+		apply_device_diff_to_spec(have, want, diff);
 		break;
-	case DIFF_DISK_OUT:
+	case DIFF_DISK_DETACH:
 		PB_REMOVE(have, disks, diff->at);
 		break;
-	case DIFF_NIC_OUT:
-		copy_nic_numbers(have, want);
+	case DIFF_NIC_DETACH:
+		copy_stable_nic_indexes(have, want);
 		PB_REMOVE(have, nics, diff->at);
 		break;
 	case DIFF_MEDIUM:
@@ -214,11 +216,11 @@ void domain_diff_apply(Gantry__DomainSpec *have, const Gantry__DomainSpec *want,
 			PB_INSERT(have, disks, i, pb_clone(want->disks[diff->at]));
 		}
 		break;
-	case DIFF_DISK_IN:
+	case DIFF_DISK_ATTACH:
 		PB_APPEND(have, disks, pb_clone(want->disks[diff->at]));
 		break;
-	case DIFF_NIC_IN:
-		copy_nic_numbers(have, want);
+	case DIFF_NIC_ATTACH:
+		copy_stable_nic_indexes(have, want);
 		PB_APPEND(have, nics, pb_clone(want->nics[diff->at]));
 		break;
 	case DIFF_MEMORY:
@@ -238,16 +240,16 @@ const char *domain_diff_to_string(const Gantry__DomainSpec *have, const Gantry__
 {
 	const char *name = "", *format = "do nothing%s";
 
-	if (diff->op == DIFF_DISK_OUT)
+	if (diff->op == DIFF_DISK_DETACH)
 		name = have->disks[diff->at]->vdev;
-	else if (diff->op == DIFF_NIC_OUT)
+	else if (diff->op == DIFF_NIC_DETACH)
 		name = have->nics[diff->at]->mac;
-	else if (diff->op == DIFF_DISK_IN || diff->op == DIFF_MEDIUM || diff->op == DIFF_LIMITS)
+	else if (diff->op == DIFF_DISK_ATTACH || diff->op == DIFF_MEDIUM || diff->op == DIFF_LIMITS)
 		name = want->disks[diff->at]->vdev;
-	else if (diff->op == DIFF_NIC_IN)
+	else if (diff->op == DIFF_NIC_ATTACH)
 		name = want->nics[diff->at]->mac;
-	else if (diff->op == DIFF_DEVICE_OUT || diff->op == DIFF_DEVICE_IN)
-		name = (diff->op == DIFF_DEVICE_IN ? want : have)->held[diff->at]->item;
+	else if (diff->op == DIFF_HOSTDEV_DETACH || diff->op == DIFF_HOSTDEV_ATTACH)
+		name = (diff->op == DIFF_HOSTDEV_ATTACH ? want : have)->held[diff->at]->item;
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
 		if (table[i].op == diff->op)
 			format = table[i].format;

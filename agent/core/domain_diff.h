@@ -9,13 +9,13 @@
 
 enum domain_diff_op {
 	DIFF_NONE,
-	DIFF_DEVICE_OUT, /* at: index in `have`; with a virtual function its NIC goes, too */
-	DIFF_DEVICE_IN,	 /* at: index in `want` */
-	DIFF_DISK_OUT,	 /* at: index in `have` */
-	DIFF_NIC_OUT,	 /* at: index in `have` */
-	DIFF_MEDIUM,	 /* at: index in `want`; the drive stays */
-	DIFF_DISK_IN,	 /* at: index in `want` */
-	DIFF_NIC_IN,	 /* at: index in `want` */
+	DIFF_HOSTDEV_DETACH, /* at: index in `have`; with a virtual function its NIC goes, too */
+	DIFF_HOSTDEV_ATTACH, /* at: index in `want` */
+	DIFF_DISK_DETACH,    /* at: index in `have` */
+	DIFF_NIC_DETACH,     /* at: index in `have` */
+	DIFF_MEDIUM,	     /* at: index in `want`; the drive stays */
+	DIFF_DISK_ATTACH,    /* at: index in `want` */
+	DIFF_NIC_ATTACH,     /* at: index in `want` */
 	DIFF_MEMORY,
 	DIFF_VCPUS,
 	DIFF_LIMITS,   /* at: index in `want` */
@@ -27,7 +27,7 @@ struct domain_diff {
 };
 /* Returns the first difference between two specifications, or DIFF_NONE. have: the specification of the running
  * QEMU. */
-struct domain_diff domain_diff(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
+struct domain_diff domain_diff_find_first(const Gantry__DomainSpec *have, const Gantry__DomainSpec *want);
 /* Returns `have` with this one difference resolved: the specification of QEMU afterwards. */
 void domain_diff_apply(Gantry__DomainSpec *have, const Gantry__DomainSpec *want, const struct domain_diff *diff);
 /* Describes a difference for people: "attach disk xvdb". buf holds the text. */

@@ -59,7 +59,7 @@ enum job_conflict job_kinds_conflict(enum job_kind active, enum job_kind request
 	return conflicts[active][requested];
 }
 
-bool job_kind_is_task_requested(struct job_requests requests, enum job_kind kind)
+bool job_kind_has_pending_request(struct job_requests requests, enum job_kind kind)
 {
 	const Gantry__DomainGoal *goal = requests.goal;
 
@@ -81,14 +81,14 @@ bool job_kind_is_task_requested(struct job_requests requests, enum job_kind kind
 	}
 }
 
-enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests requests, enum job_kind kind)
+enum job_kind job_find_blocking_job(const struct job_slot *slot, struct job_requests requests, enum job_kind kind)
 {
 	for (enum job_kind other = JOB_NONE + 1; other < JOB_KINDS; other++)
 		if (slot->active[other] && conflicts[other][kind] != JOB_RUNS)
 			return other;
 	/* This also keeps a change from taking the new pool of a moved volume for a disk that has to be replaced. */
 	for (enum job_kind other = JOB_NONE + 1; other < kind; other++)
-		if (job_kind_is_task_requested(requests, other) &&
+		if (job_kind_has_pending_request(requests, other) &&
 		    (conflicts[kind][other] == JOB_REFUSED || conflicts[kind][other] == JOB_PREEMPTS))
 			return other;
 	return JOB_NONE;
@@ -97,7 +97,7 @@ enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests 
 bool job_is_preempted(struct job_requests requests, enum job_kind kind)
 {
 	for (enum job_kind other = JOB_NONE + 1; other < JOB_KINDS; other++)
-		if (job_kind_is_task_requested(requests, other) && conflicts[kind][other] == JOB_PREEMPTS)
+		if (job_kind_has_pending_request(requests, other) && conflicts[kind][other] == JOB_PREEMPTS)
 			return true;
 	return false;
 }

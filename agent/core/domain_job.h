@@ -58,9 +58,9 @@ unsigned job_prerequisites(enum job_kind kind);
 /* Returns a cell of the table. */
 enum job_conflict job_kinds_conflict(enum job_kind active, enum job_kind requested);
 /* Returns whether a task of the cluster requests such a job of a running domain. */
-bool job_kind_is_task_requested(struct job_requests requests, enum job_kind kind);
+bool job_kind_has_pending_request(struct job_requests requests, enum job_kind kind);
 /* Returns the job that keeps one of this kind from beginning, or JOB_NONE: one that has the slot, or a requested one of
  * higher priority. A job that has the slot never waits for another one, so jobs cannot deadlock. */
-enum job_kind job_find_blocker(const struct job_slot *slot, struct job_requests requests, enum job_kind kind);
+enum job_kind job_find_blocking_job(const struct job_slot *slot, struct job_requests requests, enum job_kind kind);
 /* Returns whether an active job of this kind has to cancel itself for a requested one. */
 bool job_is_preempted(struct job_requests requests, enum job_kind kind);

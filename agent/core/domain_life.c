@@ -20,7 +20,7 @@
 #define ACTIVATE_AGAIN_MS 200
 #define ACTIVATE_RETRY_MS 30000
 #define SETTLE_AGAIN_MS 500
-#define KILL_SURE_MS 5000    /* a killed process that lives longer than this is held up by the kernel */
+#define KILL_TIMEOUT_MS 5000 /* a killed process that lives longer than this is held up by the kernel */
 #define DESTROY_QUIT_MS 1500 /* below SELFFENCE_KILL_TAKES_MS: a fence never waits longer for a QEMU that hangs */
 _Static_assert(DESTROY_QUIT_MS < SELFFENCE_KILL_TAKES_MS, "a destroy under way must not outlast the self-fence");
 
@@ -43,22 +43,22 @@ enum fact {
 	CONT_DUE = 1 << 14, /* the last attempt is long enough ago */
 	IDLE = 1 << 15,	    /* no operation is pending */
 	DISOWNED = 1 << 16,
-	LIVES = 1 << 17,    /* the process is alive */
-	QUIT_DUE = 1 << 18, /* it was asked to quit, and the time for that is over */
-	DISKS_AWAY = 1 << 19,
+	QEMU_ALIVE = 1 << 17, /* the process is alive */
+	QUIT_DUE = 1 << 18,   /* it was asked to quit, and the time for that is over */
+	DISKS_INACTIVE = 1 << 19,
 };
 
 #define IS(state) (1u << ACTUAL_##state)
 #define IS_HERE                                                                                                        \
 	(IS(STARTING) | IS(RUNNING) | IS(PAUSED) | IS(INCOMING) | IS(COMPLETE) | IS(OUTGOING) | IS(OUTGOING_HELD) |    \
 	 IS(SERVING) | IS(SAVING))
-#define GIVES_DISKS_AWAY (IS(INCOMING) | IS(COMPLETE) | IS(OUTGOING) | IS(OUTGOING_HELD) | IS(SAVING))
+#define INACTIVATES_DISKS (IS(INCOMING) | IS(COMPLETE) | IS(OUTGOING) | IS(OUTGOING_HELD) | IS(SAVING))
 #define IS_ANY (IS_HERE | IS(STOPPING) | IS(ENDED))
 #define STAYS ((enum actual_state) - 1)
 
 typedef void (*life_fn)(struct domain_life *l, const struct life_event *e, struct life_todo *todo);
 
-struct row {
+struct transition {
 	enum life_event_kind event;
 	unsigned from;	      /* states */
 	unsigned need, never; /* facts */
@@ -103,7 +103,7 @@ static void add_lifecycle_action(struct life_todo *todo, enum life_action action
 		todo->list[todo->n++] = action;
 }
 
-static void set_domain_record_stage(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
+static void set_persisted_domain_stage(struct domain_life *l, enum record_stage stage, struct life_todo *todo)
 {
 	l->stage = stage;
 	add_lifecycle_action(todo, DO_RECORD);
@@ -230,16 +230,16 @@ static void on_qemu_kill_overdue(struct domain_life *l, const struct life_event 
 	if (l->run.killed)
 		str_set(&l->error, "QEMU was killed, but cannot exit until its storage answers");
 	l->run.killed = true;
-	l->run.quit_at_ms = e->now_ms + KILL_SURE_MS;
+	l->run.quit_at_ms = e->now_ms + KILL_TIMEOUT_MS;
 }
 
-static void on_qemu_still_alive(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void set_qemu_kill_deadline(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->run.quit_at_ms == 0)
-		l->run.quit_at_ms = e->now_ms + KILL_SURE_MS;
+		l->run.quit_at_ms = e->now_ms + KILL_TIMEOUT_MS;
 }
 
-static void on_domain_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void apply_domain_ha_policy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	const Gantry__HaPolicy *policy = l->goal->policy;
 	bool left = policy && policy->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE;
@@ -249,7 +249,7 @@ static void on_domain_ha_policy(struct domain_life *l, const struct life_event *
 	l->ha = l->goal->ha;
 	l->left = left;
 	if (l->actual == ACTUAL_RUNNING || l->actual == ACTUAL_PAUSED)
-		set_domain_record_stage(l, RECORD_RUNNING, todo);
+		set_persisted_domain_stage(l, RECORD_RUNNING, todo);
 }
 
 /* ---- starts ---- */
@@ -270,7 +270,7 @@ static void on_domain_start(struct domain_life *l, const struct life_event *e, s
 	/* The disks are in use by this very generation: its guest may have run. */
 	l->run.from_image = l->goal->restore && l->goal->restore->used_generation != l->goal->generation;
 	begin_domain_start(l, l->goal->generation, todo);
-	on_domain_ha_policy(l, e, todo);
+	apply_domain_ha_policy(l, e, todo);
 }
 
 static void on_incoming_migration_wanted(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -281,7 +281,7 @@ static void on_incoming_migration_wanted(struct domain_life *l, const struct lif
 }
 
 /* A snapshot of a stopped domain fails at once if there is no capacity, instead of waiting. */
-static bool is_offline_disk_job(const struct domain_life *l)
+static bool domain_goal_has_snapshot_work(const struct domain_life *l)
 {
 	return l->goal && l->goal->snapshot_work != GANTRY__SNAPSHOT_WORK__SNAPSHOT_WORK_NONE;
 }
@@ -289,7 +289,7 @@ static bool is_offline_disk_job(const struct domain_life *l)
 static void on_domain_start_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	uint64_t pause = START_PAUSE_MS << (l->tries < 4 ? l->tries : 4);
-	bool no_space = is_out_of_space_error(e->rc) && !is_offline_disk_job(l);
+	bool no_space = is_out_of_space_error(e->rc) && !domain_goal_has_snapshot_work(l);
 	_cleanup_free_ char *text = NULL;
 
 	if (l->run.incoming) {
@@ -323,7 +323,7 @@ static void on_guest_running(struct domain_life *l, const struct life_event *e, 
 static void on_guest_first_run(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	on_guest_running(l, e, todo);
-	set_domain_record_stage(l, RECORD_RUNNING, todo);
+	set_persisted_domain_stage(l, RECORD_RUNNING, todo);
 	add_lifecycle_action(todo, DO_ARRIVED);
 }
 
@@ -379,7 +379,7 @@ static void on_domain_save_finished(struct domain_life *l, const struct life_eve
 static void acquire_disk_leases(struct domain_life *l, enum life_event_kind purpose, struct life_todo *todo)
 {
 	l->run.leases_for = purpose;
-	add_lifecycle_action(todo, DO_TAKE_LEASES);
+	add_lifecycle_action(todo, DO_ACQUIRE_LEASES);
 }
 
 static void acquire_disk_leases_for_start(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -440,7 +440,7 @@ static void on_activate_incoming_domain(struct domain_life *l, const struct life
 }
 
 /* The state changes before QEMU answers `cont`: a running guest must not be reported as starting. */
-static void on_destination_resume(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_incoming_guest_resumed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.has_run = true;
 }
@@ -449,24 +449,24 @@ static void on_incoming_domain_activated(struct domain_life *l, const struct lif
 {
 	on_guest_running(l, e, todo);
 	add_lifecycle_action(todo, DO_REPORT_ACTIVATED);
-	set_domain_record_stage(l, RECORD_RUNNING, todo);
+	set_persisted_domain_stage(l, RECORD_RUNNING, todo);
 	add_lifecycle_action(todo, DO_ARRIVED);
 }
 
 /* ---- the source ---- */
 
-static void on_migration_out_started(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_outgoing_migration_started(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = e->task_id;
 	l->run.jobs.active[JOB_MIGRATION] = true;
-	set_domain_record_stage(l, RECORD_OUTGOING, todo);
+	set_persisted_domain_stage(l, RECORD_OUTGOING, todo);
 }
 
-static void on_migration_out_ended(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_outgoing_migration_ended(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.task_id = 0;
 	l->run.jobs.active[JOB_MIGRATION] = false;
-	set_domain_record_stage(l, RECORD_RUNNING, todo);
+	set_persisted_domain_stage(l, RECORD_RUNNING, todo);
 }
 
 static void on_disk_lease_handover(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -488,8 +488,8 @@ static void on_migration_aborted(struct domain_life *l, const struct life_event 
 		roll_back_migration(l, e, todo);
 		return;
 	}
-	l->run.leases_for = LIFE_LEASED_BACK;
-	add_lifecycle_action(todo, l->run.leases == LEASES_NONE ? DO_TAKE_LEASES : DO_TAKE_LEASES_BACK);
+	l->run.leases_for = LIFE_LEASES_RECLAIMED;
+	add_lifecycle_action(todo, l->run.leases == LEASES_NONE ? DO_ACQUIRE_LEASES : DO_RECLAIM_LEASES);
 }
 
 static void on_disk_lease_reclaim_failed(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
@@ -515,28 +515,28 @@ static void on_migration_rollback_done(struct domain_life *l, const struct life_
 {
 	l->run.settling = false;
 	str_set(&l->error, NULL);
-	on_migration_out_ended(l, e, todo);
+	on_outgoing_migration_ended(l, e, todo);
 	l->run.jobs.active[JOB_CLEANUP] = true;
 	add_lifecycle_action(todo, DO_QUERY_STATUS);
 }
 
-static void on_serve_post_copy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
+static void on_source_enters_post_copy(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
-	set_domain_record_stage(l, RECORD_SERVING, todo);
-	add_lifecycle_action(todo, DO_LEAVE);
+	set_persisted_domain_stage(l, RECORD_SERVING, todo);
+	add_lifecycle_action(todo, DO_DETACH_MIGRATED);
 }
 
 static void on_incoming_migration_complete(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	l->run.post_copy = e->post_copy;
-	set_domain_record_stage(l, RECORD_COMPLETE, todo);
+	set_persisted_domain_stage(l, RECORD_COMPLETE, todo);
 }
 
 /* ---- the table ---- */
 
 /* The whole life of a domain; the first matching row is used, and an event without a row changes nothing. Answers have
  * rows for every state that has a QEMU, because something else may have happened in the meantime. */
-static const struct row table[] = {
+static const struct transition table[] = {
 	/* start */
 	{LIFE_START, IS(ABSENT), DUE | IDLE, 0, STAYS, .also = on_domain_start},
 	{LIFE_INCOMING_WANTED, IS(ABSENT), IDLE, 0, STAYS, .also = on_incoming_migration_wanted},
@@ -558,15 +558,16 @@ static const struct row table[] = {
 	/* a new agent has found this QEMU: its status decides */
 	{LIFE_READY, IS(INCOMING) | IS(COMPLETE), ADOPTED, 0, STAYS},
 	{LIFE_READY, IS_HERE, ADOPTED, 0, STAYS, {DO_QUERY_ADOPTED}},
-	{LIFE_FOUND, IS_HERE, FAILED, 0, STAYS, .end = END_CRASHED},
-	{LIFE_FOUND, IS(SERVING), RUNS, 0, STAYS, .end = END_GONE, .reason = "it has served memory and runs again"},
-	{LIFE_FOUND, IS(SERVING), 0, 0, STAYS},
-	{LIFE_FOUND, IS(OUTGOING_HELD), RUNS, 0, ACTUAL_OUTGOING},
-	{LIFE_FOUND, IS(OUTGOING_HELD), 0, 0, STAYS},
-	{LIFE_FOUND, IS_HERE, RUNS, 0, ACTUAL_RUNNING},
-	{LIFE_FOUND, IS_HERE, CUT_SHORT, 0, STAYS, .end = END_RETRY,
+	{LIFE_ADOPTED_STATUS, IS_HERE, FAILED, 0, STAYS, .end = END_CRASHED},
+	{LIFE_ADOPTED_STATUS, IS(SERVING), RUNS, 0, STAYS, .end = END_GONE,
+	 .reason = "it has served memory and runs again"},
+	{LIFE_ADOPTED_STATUS, IS(SERVING), 0, 0, STAYS},
+	{LIFE_ADOPTED_STATUS, IS(OUTGOING_HELD), RUNS, 0, ACTUAL_OUTGOING},
+	{LIFE_ADOPTED_STATUS, IS(OUTGOING_HELD), 0, 0, STAYS},
+	{LIFE_ADOPTED_STATUS, IS_HERE, RUNS, 0, ACTUAL_RUNNING},
+	{LIFE_ADOPTED_STATUS, IS_HERE, CUT_SHORT, 0, STAYS, .end = END_RETRY,
 	 .reason = "the start was cut short by the end of the agent"},
-	{LIFE_FOUND, IS_HERE, 0, 0, ACTUAL_PAUSED},
+	{LIFE_ADOPTED_STATUS, IS_HERE, 0, 0, ACTUAL_PAUSED},
 	{LIFE_LEASE_AGAIN, IS(RUNNING) | IS(PAUSED), ADOPTED, 0, STAYS, .also = reacquire_disk_leases},
 	{LIFE_LEASED_AGAIN, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reacquire_failed},
 
@@ -582,10 +583,10 @@ static const struct row table[] = {
 	{LIFE_STOPPED, IS_HERE, 0, 0, ACTUAL_PAUSED},
 	{LIFE_UNPAUSE, IS(PAUSED), QMP_UP | CONT_DUE, HELD, ACTUAL_STARTING, {DO_CONT}, on_domain_unpause},
 	{LIFE_SHUTDOWN, IS(RUNNING), 0, 0, STAYS, .also = on_domain_shutdown_request},
-	{LIFE_DISKS_AWAY, IS(PAUSED), DISKS_AWAY | QMP_UP | DUE | IDLE, 0, STAYS, {DO_TAKE_DISKS}},
-	{LIFE_DISKS_TAKEN, IS(PAUSED), FAILED, 0, STAYS, .also = on_disk_activation_failed},
-	{LIFE_DISKS_TAKEN, IS(PAUSED), 0, 0, STAYS, .also = on_disks_activated},
-	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = on_domain_ha_policy},
+	{LIFE_DISKS_INACTIVE, IS(PAUSED), DISKS_INACTIVE | QMP_UP | DUE | IDLE, 0, STAYS, {DO_ACTIVATE_DISKS}},
+	{LIFE_DISKS_ACTIVATED, IS(PAUSED), FAILED, 0, STAYS, .also = on_disk_activation_failed},
+	{LIFE_DISKS_ACTIVATED, IS(PAUSED), 0, 0, STAYS, .also = on_disks_activated},
+	{LIFE_POLICY, IS_ANY, 0, 0, STAYS, .also = apply_domain_ha_policy},
 	{LIFE_STATUS, IS_HERE, FAILED, 0, STAYS},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), RUNS, 0, ACTUAL_RUNNING},
 	{LIFE_STATUS, IS(RUNNING) | IS(PAUSED), 0, 0, ACTUAL_PAUSED},
@@ -595,25 +596,25 @@ static const struct row table[] = {
 	{LIFE_GUEST_STOPS, IS(RUNNING), 0, 0, ACTUAL_PAUSED},
 	{LIFE_GUEST_STOPS, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD},
 	{LIFE_GUEST_RESUMES, IS(PAUSED), 0, 0, ACTUAL_RUNNING},
-	{LIFE_GUEST_RESUMES, IS(STARTING), ACTIVATING, 0, STAYS, .also = on_destination_resume},
+	{LIFE_GUEST_RESUMES, IS(STARTING), ACTIVATING, 0, STAYS, .also = on_incoming_guest_resumed},
 	{LIFE_GUEST_RESUMES, IS(OUTGOING_HELD), 0, SETTLING | OFFERED | ADOPTED, ACTUAL_OUTGOING},
 	{LIFE_GUEST_RESUMES, IS(OUTGOING_HELD), 0, SETTLING, STAYS, {DO_STOP_AGAIN}},
 	{LIFE_GUEST_RESUMES, IS(SERVING), 0, 0, STAYS, .end = END_GONE,
 	 .reason = "QEMU resumed a guest that belongs to another host"},
 
 	/* the source of a migration; after ABORT it settles, after COMMIT it may have to serve its memory */
-	{LIFE_LEAVES, IS(RUNNING), 0, 0, ACTUAL_OUTGOING, .also = on_migration_out_started},
-	{LIFE_LEAVES, IS(PAUSED), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_migration_out_started},
-	{LIFE_STAYS, IS(OUTGOING), 0, 0, ACTUAL_RUNNING, .also = on_migration_out_ended},
-	{LIFE_STAYS, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_migration_out_ended},
+	{LIFE_OUTGOING_BEGINS, IS(RUNNING), 0, 0, ACTUAL_OUTGOING, .also = on_outgoing_migration_started},
+	{LIFE_OUTGOING_BEGINS, IS(PAUSED), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_outgoing_migration_started},
+	{LIFE_OUTGOING_FAILED, IS(OUTGOING), 0, 0, ACTUAL_RUNNING, .also = on_outgoing_migration_ended},
+	{LIFE_OUTGOING_FAILED, IS(OUTGOING_HELD), 0, 0, ACTUAL_PAUSED, .also = on_outgoing_migration_ended},
 	{LIFE_HANDS_OVER, IS(OUTGOING), 0, 0, ACTUAL_OUTGOING_HELD, .also = on_disk_lease_handover},
 	{LIFE_HANDS_OVER, IS_HERE, 0, 0, STAYS, .also = on_disk_lease_handover},
 	{LIFE_SETTLE, IS(OUTGOING) | IS(OUTGOING_HELD), DUE | IDLE, 0, ACTUAL_STARTING, .also = on_migration_aborted},
-	{LIFE_LEASED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reclaim_failed},
-	{LIFE_LEASED_BACK, IS_HERE, 0, 0, STAYS, .also = roll_back_migration},
-	{LIFE_UNDONE, IS_HERE, FAILED, 0, STAYS, .also = on_migration_rollback_failed},
-	{LIFE_UNDONE, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_migration_rollback_done},
-	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_serve_post_copy},
+	{LIFE_LEASES_RECLAIMED, IS_HERE, FAILED, 0, STAYS, .also = on_disk_lease_reclaim_failed},
+	{LIFE_LEASES_RECLAIMED, IS_HERE, 0, 0, STAYS, .also = roll_back_migration},
+	{LIFE_ROLLED_BACK, IS_HERE, FAILED, 0, STAYS, .also = on_migration_rollback_failed},
+	{LIFE_ROLLED_BACK, IS_HERE, 0, 0, ACTUAL_PAUSED, .also = on_migration_rollback_done},
+	{LIFE_SERVE, IS(OUTGOING_HELD) | IS(PAUSED), 0, 0, ACTUAL_SERVING, .also = on_source_enters_post_copy},
 
 	/* the destination; after COMMIT it takes the leases and resumes the guest */
 	{LIFE_INCOMING_COMPLETE, IS(INCOMING), 0, 0, ACTUAL_COMPLETE, .also = on_incoming_migration_complete},
@@ -632,9 +633,9 @@ static const struct row table[] = {
 	{LIFE_QUIT, IS_ANY, 0, 0, STAYS, .also = on_domain_quit_request},
 	{LIFE_LEASE_LOST, IS_ANY, 0, OFFERED, STAYS, .end = END_CRASHED},
 	{LIFE_EXITED, IS_ANY, 0, 0, STAYS, .also = on_qemu_exited},
-	{LIFE_REAP, IS(STOPPING), IDLE, LIVES, ACTUAL_ENDED},
-	{LIFE_REAP, IS(STOPPING), LIVES | QUIT_DUE, 0, STAYS, {DO_KILL}, on_qemu_kill_overdue},
-	{LIFE_REAP, IS(STOPPING), LIVES, 0, STAYS, .also = on_qemu_still_alive},
+	{LIFE_REAP, IS(STOPPING), IDLE, QEMU_ALIVE, ACTUAL_ENDED},
+	{LIFE_REAP, IS(STOPPING), QEMU_ALIVE | QUIT_DUE, 0, STAYS, {DO_KILL}, on_qemu_kill_overdue},
+	{LIFE_REAP, IS(STOPPING), QEMU_ALIVE, 0, STAYS, .also = set_qemu_kill_deadline},
 	{LIFE_INCOMING_LOST, IS(ABSENT), 0, 0, STAYS, .also = on_incoming_guest_lost},
 	/* The domain no longer belongs to this host: the records on the volumes are the next generation's. */
 	{LIFE_CLEAN, IS(ENDED), IDLE | DISOWNED, 0, ACTUAL_STOPPING, {DO_DETACH, DO_DROP_LEASES}},
@@ -642,7 +643,7 @@ static const struct row table[] = {
 	{LIFE_RELEASED, IS(STOPPING), 0, 0, ACTUAL_ABSENT, {DO_REMOVE}, on_ended_domain_leases_released},
 };
 
-static unsigned lifecycle_transition_conditions(const struct domain_life *l, const struct life_event *e)
+static unsigned evaluate_lifecycle_guards(const struct domain_life *l, const struct life_event *e)
 {
 	const struct life_run *run = &l->run;
 	bool paused = l->goal && l->goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED;
@@ -654,17 +655,17 @@ static unsigned lifecycle_transition_conditions(const struct domain_life *l, con
 	       (run->leases == LEASES_OFFERED ? OFFERED : 0) |
 	       (run->cont_at_ms == 0 || e->now_ms - run->cont_at_ms >= CONT_EVERY_MS ? CONT_DUE : 0) |
 	       (l->pending == 0 ? IDLE : 0) | (e->disowned ? DISOWNED : 0) |
-	       (run->lives && !MUTANT(end_not_awaited) ? LIVES : 0) |
+	       (run->lives && !MUTANT(end_not_awaited) ? QEMU_ALIVE : 0) |
 	       (run->quit_at_ms != 0 && e->now_ms >= run->quit_at_ms ? QUIT_DUE : 0) |
-	       (run->disks_away ? DISKS_AWAY : 0);
+	       (run->disks_away ? DISKS_INACTIVE : 0);
 }
 
-static const struct row *find_lifecycle_transition(const struct domain_life *l, const struct life_event *e)
+static const struct transition *find_lifecycle_transition(const struct domain_life *l, const struct life_event *e)
 {
-	unsigned facts = lifecycle_transition_conditions(l, e);
+	unsigned facts = evaluate_lifecycle_guards(l, e);
 
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
-		const struct row *r = &table[i];
+		const struct transition *r = &table[i];
 		if (r->event == e->kind && (r->from & (1u << l->actual)) && (facts & r->need) == r->need &&
 		    !(facts & r->never))
 			return r;
@@ -688,17 +689,17 @@ static void track_acquired_domain_resources(struct domain_life *l, struct life_e
 /* Only a running guest is sure to have its disks. After a missed save QEMU is asked whether the guest runs. */
 static void track_disk_activation(struct domain_life *l, const struct life_event *e)
 {
-	if ((1u << l->actual) & GIVES_DISKS_AWAY || (l->actual == ACTUAL_STARTING && l->run.from_image))
+	if ((1u << l->actual) & INACTIVATES_DISKS || (l->actual == ACTUAL_STARTING && l->run.from_image))
 		l->run.disks_away = true;
 	else if (l->actual == ACTUAL_RUNNING && e->kind != LIFE_SAVE_MISSED)
 		l->run.disks_away = l->run.memory_sent = false;
 }
 
-struct life_todo domain_life_step(struct domain_life *l, const struct life_event *event)
+struct life_todo domain_life_handle_event(struct domain_life *l, const struct life_event *event)
 {
 	struct life_todo todo = {0};
 	struct life_event e = *event;
-	const struct row *r;
+	const struct transition *r;
 
 	track_acquired_domain_resources(l, &e);
 	if (MUTANT(memory_source_goes_on) && e.kind == LIFE_UNPAUSE && l->actual == ACTUAL_SERVING)
@@ -749,7 +750,7 @@ static void apply_lifecycle_event(struct domain_life *l, const struct life_host 
 	e.qmp_connected = host->qmp_connected;
 	e.held = host->held;
 	e.disowned = host->knows_goals && !l->goal;
-	more = domain_life_step(l, &e);
+	more = domain_life_handle_event(l, &e);
 	assert(todo->n + more.n <= LIFE_TODO_MAX);
 	for (unsigned i = 0; i < more.n; i++)
 		todo->list[todo->n++] = more.list[i];
@@ -772,7 +773,7 @@ static struct life_event reconcile_domain_without_goals(const struct domain_life
 
 /* A destination QEMU in progress, and a source that has not settled yet, take part in their own task only: a newer one
  * waits until they have ended. */
-static bool is_in_older_migration(const struct domain_life *l, const Gantry__MigrationGoal *migration)
+static bool is_domain_in_stale_migration(const struct domain_life *l, const Gantry__MigrationGoal *migration)
 {
 	bool source = l->actual == ACTUAL_OUTGOING || l->actual == ACTUAL_OUTGOING_HELD;
 
@@ -798,7 +799,7 @@ static struct life_event make_domain_kill_event(const struct reconcile_input *in
 	return (struct life_event){.kind = kill.quit ? LIFE_QUIT : LIFE_END, .end = kill.end, .text = reason};
 }
 
-static struct life_event lifecycle_event_toward_goal(struct domain_life *l, const struct life_host *host, char **owned,
+static struct life_event choose_next_lifecycle_event(struct domain_life *l, const struct life_host *host, char **owned,
 						     struct life_todo *todo)
 {
 	static const enum life_event_kind kinds[] = {
@@ -817,7 +818,7 @@ static struct life_event lifecycle_event_toward_goal(struct domain_life *l, cons
 	};
 	struct reconcile_decision decision;
 
-	if (domain_outcome_image_lost(&in, ended)) {
+	if (domain_outcome_is_incoming_lost(&in, ended)) {
 		apply_lifecycle_event(
 			l, host,
 			(struct life_event){
@@ -826,10 +827,10 @@ static struct life_event lifecycle_event_toward_goal(struct domain_life *l, cons
 			todo);
 		ended = true;
 	}
-	if (is_in_older_migration(l, host->migration) || domain_waits_for_job_slot(l, host->migration))
+	if (is_domain_in_stale_migration(l, host->migration) || domain_waits_for_job_slot(l, host->migration))
 		in.migration = NULL;
 	in.failed_this_generation = ended;
-	decision = reconcile_domain(&in);
+	decision = reconcile_choose_domain_op(&in);
 	if (decision.op == OP_KILL)
 		return make_domain_kill_event(&in, decision.reason, host, owned);
 	if (decision.op == OP_START && !host->may_start)
@@ -849,11 +850,11 @@ struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_
 	}
 	if (current && l->actual != ACTUAL_ABSENT)
 		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_POLICY}, &todo);
-	apply_lifecycle_event(l, host, lifecycle_event_toward_goal(l, host, &owned, &todo), &todo);
+	apply_lifecycle_event(l, host, choose_next_lifecycle_event(l, host, &owned, &todo), &todo);
 	if (l->goal && l->goal->generation == l->generation)
 		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_LEASE_AGAIN}, &todo);
 	if (l->run.leases == LEASES_HELD)
-		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_DISKS_AWAY}, &todo);
+		apply_lifecycle_event(l, host, (struct life_event){.kind = LIFE_DISKS_INACTIVE}, &todo);
 	return todo;
 }
 
@@ -869,7 +870,7 @@ bool domain_life_is_ready_for_job(const struct domain_life *l, enum job_kind job
 
 /* ---- a new agent ---- */
 
-void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives)
+void domain_life_adopt_running_qemu(struct domain_life *l, enum record_stage stage, bool lives)
 {
 	static const char *const texts[] = {
 		[END_GONE] = "the destination QEMU ended while the agent was away",
@@ -889,7 +890,8 @@ void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool live
 	l->actual = domain_outcome_of_adoption(stage);
 	/* Ends through the ordinary steps, as if the QEMU had just ended. */
 	if (!lives)
-		domain_life_step(l, &(struct life_event){.kind = LIFE_END, .end = outcome, .text = texts[outcome]});
+		domain_life_handle_event(
+			l, &(struct life_event){.kind = LIFE_END, .end = outcome, .text = texts[outcome]});
 }
 
 void domain_life_free(struct domain_life *l)

@@ -20,21 +20,21 @@ enum life_event_kind {
 	LIFE_SERVE,
 	/* Results of actions; rc < 0 with a text: the action failed. */
 	LIFE_CHECKED, /* DO_CHECK */
-	LIFE_LEASED,  /* DO_TAKE_LEASES and DO_TAKE_LEASES_BACK; replaced by one of the next four */
+	LIFE_LEASED,  /* DO_ACQUIRE_LEASES and DO_RECLAIM_LEASES; replaced by one of the next four */
 	LIFE_LEASED_START,
 	LIFE_LEASED_ACTIVATE,
-	LIFE_LEASED_BACK,
-	LIFE_LEASED_AGAIN, /* the leases of a QEMU that was found */
-	LIFE_LAUNCHED,	   /* DO_LAUNCH: the process was started */
-	LIFE_START_FAILED, /* after that: QEMU never answers, or its image cannot be restored */
-	LIFE_RESTORED,	   /* DO_RESTORE: the saved guest is in memory */
-	LIFE_RUNS,	   /* DO_CONT */
-	LIFE_STOPPED,	   /* DO_STOP */
-	LIFE_UNDONE,	   /* DO_UNDO_MIGRATION: the guest may run here again */
-	LIFE_RELEASED,	   /* DO_RELEASE_LEASES and DO_DROP_LEASES */
-	LIFE_STATUS,	   /* DO_QUERY_STATUS; `runs` */
-	LIFE_FOUND,	   /* DO_QUERY_ADOPTED; `runs` */
-	LIFE_DISKS_TAKEN,  /* DO_TAKE_DISKS */
+	LIFE_LEASES_RECLAIMED,
+	LIFE_LEASED_AGAIN,    /* the leases of a QEMU that was found */
+	LIFE_LAUNCHED,	      /* DO_LAUNCH: the process was started */
+	LIFE_START_FAILED,    /* after that: QEMU never answers, or its image cannot be restored */
+	LIFE_RESTORED,	      /* DO_RESTORE: the saved guest is in memory */
+	LIFE_RUNS,	      /* DO_CONT */
+	LIFE_STOPPED,	      /* DO_STOP */
+	LIFE_ROLLED_BACK,     /* DO_UNDO_MIGRATION: the guest may run here again */
+	LIFE_RELEASED,	      /* DO_RELEASE_LEASES and DO_DROP_LEASES */
+	LIFE_STATUS,	      /* DO_QUERY_STATUS; `runs` */
+	LIFE_ADOPTED_STATUS,  /* DO_QUERY_ADOPTED; `runs` */
+	LIFE_DISKS_ACTIVATED, /* DO_ACTIVATE_DISKS */
 	/* What QEMU reports or does by itself. */
 	LIFE_READY, /* QMP answers for the first time */
 	LIFE_GUEST_STOPS,
@@ -43,18 +43,18 @@ enum life_event_kind {
 	/* Migrations and images. */
 	LIFE_INCOMING_WANTED,	/* reserves capacity for a destination QEMU: generation, task_id */
 	LIFE_INCOMING_COMPLETE, /* the destination QEMU is complete and verified: generation is kept; post_copy */
-	LIFE_LEAVES,		/* the migration task_id begins with this domain as its source */
-	LIFE_STAYS,		/* that migration could not begin */
+	LIFE_OUTGOING_BEGINS,	/* the migration task_id begins with this domain as its source */
+	LIFE_OUTGOING_FAILED,	/* that migration could not begin */
 	LIFE_HANDS_OVER,	/* the leases are offered to the destination from now on */
 	LIFE_SAVES,		/* the memory is being written into an image */
 	LIFE_SAVE_MISSED,	/* the save ended before the guest was stopped for it */
 	LIFE_SAVE_OVER,		/* the save is over, and QEMU can continue */
 	/* Sent at each pass in which they apply. */
-	LIFE_REAP,	    /* the end that is under way continues */
-	LIFE_POLICY,	    /* takes over the policy of the goal */
-	LIFE_LEASE_AGAIN,   /* a QEMU that was found has no leases yet */
-	LIFE_DISKS_AWAY,    /* the leases are here, and QEMU does not use its disks */
-	LIFE_INCOMING_LOST, /* the migration was committed, but there is no destination QEMU here; text */
+	LIFE_REAP,	     /* the end that is under way continues */
+	LIFE_POLICY,	     /* takes over the policy of the goal */
+	LIFE_LEASE_AGAIN,    /* a QEMU that was found has no leases yet */
+	LIFE_DISKS_INACTIVE, /* the leases are here, and QEMU does not use its disks */
+	LIFE_INCOMING_LOST,  /* the migration was committed, but there is no destination QEMU here; text */
 	/* Requests to end the domain. */
 	LIFE_END,	 /* end, text */
 	LIFE_QUIT,	 /* ends as stopped, and QEMU writes its caches; text */
@@ -66,8 +66,8 @@ enum life_event_kind {
 enum life_action {
 	DO_NOTHING,
 	DO_CHECK, /* checks whether the domain can start here: files and volumes. Also for a destination QEMU */
-	DO_TAKE_LEASES,
-	DO_TAKE_LEASES_BACK, /* the leases that were offered to a destination */
+	DO_ACQUIRE_LEASES,
+	DO_RECLAIM_LEASES, /* the leases that were offered to a destination */
 	DO_RELEASE_LEASES,
 	DO_DROP_LEASES, /* the leases now belong to another generation */
 	DO_LAUNCH,
@@ -80,10 +80,10 @@ enum life_action {
 	DO_QUIT,
 	DO_KILL,
 	DO_QUERY_STATUS,
-	DO_QUERY_ADOPTED, /* as DO_QUERY_STATUS, for a QEMU that this agent has found */
-	DO_TAKE_DISKS,	  /* QEMU opens its disks again, and the guest stays paused */
-	DO_ARRIVED,	  /* the guest runs, or is paused as requested: does what could wait until then */
-	DO_RECORD,	  /* life->stage */
+	DO_QUERY_ADOPTED,  /* as DO_QUERY_STATUS, for a QEMU that this agent has found */
+	DO_ACTIVATE_DISKS, /* QEMU opens its disks again, and the guest stays paused */
+	DO_ARRIVED,	   /* the guest runs, or is paused as requested: does what could wait until then */
+	DO_RECORD,	   /* life->stage */
 	DO_RECORD_END,
 	DO_DETACH, /* QEMU has ended: clients of its consoles are disconnected */
 	DO_REMOVE, /* removes what was created for this QEMU */
@@ -92,7 +92,7 @@ enum life_action {
 	DO_REPORT_ACTIVATING,
 	DO_REPORT_ACTIVATED,
 	DO_UNDO_MIGRATION,
-	DO_LEAVE, /* the domain runs elsewhere, and this QEMU stays because of its memory */
+	DO_DETACH_MIGRATED, /* the domain runs elsewhere, and this QEMU stays because of its memory */
 	LIFE_ACTIONS
 };
 #define LIFE_TODO_MAX 6
@@ -170,7 +170,7 @@ struct domain_life {
 };
 
 /* The only way to change the state. Returns the actions that are needed now, in order. */
-struct life_todo domain_life_step(struct domain_life *l, const struct life_event *e);
+struct life_todo domain_life_handle_event(struct domain_life *l, const struct life_event *e);
 
 /* What the host knows when a pass begins. */
 struct life_host {
@@ -187,10 +187,10 @@ struct life_todo domain_life_reconcile(struct domain_life *l, const struct life_
 /* When a pass may have something to do even if nothing has happened; UINT64_MAX: never. */
 uint64_t domain_life_next_deadline_ms(const struct domain_life *l, uint64_t now_ms);
 
-/* Returns whether the domain has all that such a job needs (job_prerequisites()); job_find_blocker() decides about the
- * slot. */
+/* Returns whether the domain has all that such a job needs (job_prerequisites()); job_find_blocking_job() decides about
+ * the slot. */
 bool domain_life_is_ready_for_job(const struct domain_life *l, enum job_kind job, bool qmp_connected, bool io_error);
 
 /* Adopts what a new agent finds on record. run: filled from the record; lives: the process still exists. */
-void domain_life_adopt(struct domain_life *l, enum record_stage stage, bool lives);
+void domain_life_adopt_running_qemu(struct domain_life *l, enum record_stage stage, bool lives);
 void domain_life_free(struct domain_life *l);

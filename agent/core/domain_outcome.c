@@ -52,7 +52,7 @@ enum domain_end domain_outcome_of_missed_exit(enum record_stage stage)
 	return stage == RECORD_STARTING ? END_RETRY : END_CRASHED;
 }
 
-bool domain_outcome_image_lost(const struct reconcile_input *in, bool ended)
+bool domain_outcome_is_incoming_lost(const struct reconcile_input *in, bool ended)
 {
 	return in->goal && in->migration && in->migration->incoming && in->migration->task->committed &&
 	       in->actual == ACTUAL_ABSENT && !ended &&

@@ -48,4 +48,4 @@ enum domain_end domain_outcome_of_missed_exit(enum record_stage stage);
 
 /* True if the image that was committed to this host is lost: the cluster must be told, because it cannot be recovered.
  * `ended`: the end of this generation is already on record. */
-bool domain_outcome_image_lost(const struct reconcile_input *in, bool ended);
+bool domain_outcome_is_incoming_lost(const struct reconcile_input *in, bool ended);

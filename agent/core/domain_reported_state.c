@@ -2,7 +2,7 @@
 
 #define STATE(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
 
-static Gantry__DomainState domain_state_from_facts(const struct domain_facts *f)
+static Gantry__DomainState derive_reported_domain_state(const struct domain_facts *f)
 {
 	bool stop = f->goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
 
@@ -34,5 +34,5 @@ struct domain_reported_state domain_reported_state(const struct domain_facts *f)
 	/* An older QEMU is ended first; a newer one makes this goal obsolete. */
 	if (f->generation != f->goal->generation && f->actual != ACTUAL_ABSENT)
 		return (struct domain_reported_state){.state = STATE(STARTING), .of = REPORTED_WAITING};
-	return (struct domain_reported_state){.state = domain_state_from_facts(f), .of = REPORTED_CURRENT};
+	return (struct domain_reported_state){.state = derive_reported_domain_state(f), .of = REPORTED_CURRENT};
 }

@@ -18,11 +18,11 @@ bool goals_uuid_valid(const char *uuid)
 }
 
 /* Returns what is wrong with the goal, or NULL. Names are checked because they become parts of file names. */
-static const char *find_domain_goal_error(const Gantry__DomainSpec *spec)
+static const char *invalid_domain_spec_reason(const Gantry__DomainSpec *spec)
 {
 	if (!goals_uuid_valid(spec->uuid))
 		return "its uuid is invalid";
-	if (!pb_texts_are_utf8(spec))
+	if (!pb_strings_are_utf8(spec))
 		return "a text of its specification is not UTF-8";
 	if (spec->name[0] == '\0' || spec->name[0] == '.' || strchr(spec->name, '/') ||
 	    strlen(spec->name) > LIMIT_NAME_CHARS)
@@ -59,7 +59,7 @@ static bool validate_domain_goal(Gantry__DomainGoal *goal, goals_running_cb runn
 {
 	const char *why = !goal->spec		  ? NULL
 			  : goal->generation == 0 ? "its goal has no generation"
-						  : find_domain_goal_error(goal->spec);
+						  : invalid_domain_spec_reason(goal->spec);
 	const Gantry__DomainSpec *own = why ? running(data, goal->spec->uuid) : NULL;
 
 	if (own) {
@@ -74,7 +74,7 @@ static bool validate_domain_goal(Gantry__DomainGoal *goal, goals_running_cb runn
 
 static bool validate_migration_goal(const Gantry__MigrationGoal *goal, Gantry__AgentReport *refused)
 {
-	const char *why = goal->spec ? find_domain_goal_error(goal->spec) : "it names no domain";
+	const char *why = goal->spec ? invalid_domain_spec_reason(goal->spec) : "it names no domain";
 
 	if (!goal->task || goal->task->id == 0)
 		return false;
@@ -85,7 +85,7 @@ static bool validate_migration_goal(const Gantry__MigrationGoal *goal, Gantry__A
 	return !why;
 }
 
-void goals_validate(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused)
+void goals_remove_invalid(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused)
 {
 	for (size_t i = goals->n_domains; i-- > 0;)
 		if (!validate_domain_goal(goals->domains[i], running, data, refused))

@@ -12,4 +12,5 @@ bool goals_uuid_valid(const char *uuid);
 typedef const Gantry__DomainSpec *(*goals_running_cb)(void *data, const char *uuid);
 /* Moves invalid goals out of `goals` and describes them in `refused`. A running domain keeps the specification that it
  * was started with, and is stopped or paused as its goal requests. */
-void goals_validate(Gantry__AgentGoals *goals, goals_running_cb running, void *data, Gantry__AgentReport *refused);
+void goals_remove_invalid(Gantry__AgentGoals *goals, goals_running_cb running, void *data,
+			  Gantry__AgentReport *refused);

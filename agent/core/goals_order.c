@@ -11,7 +11,7 @@ bool goals_order_is_stale(const struct goals_order *known, const Gantry__AgentGo
 	return goals->epoch < known->epoch || (goals->epoch == known->epoch && goals->index < known->index);
 }
 
-bool goals_order_is_quorum_current(const struct goals_order *known, bool have_goals, const Gantry__AgentQuorum *quorum)
+bool goals_order_is_heartbeat_fresh(const struct goals_order *known, bool have_goals, const Gantry__AgentQuorum *quorum)
 {
 	return !(quorum->quorate && have_goals && quorum->epoch < known->epoch);
 }

@@ -17,4 +17,5 @@ struct goals_order {
 bool goals_order_is_stale(const struct goals_order *known, const Gantry__AgentGoals *goals);
 /* have_goals: this agent has applied goals since its start. A "quorate" of an older epoch than theirs does not come
  * from the cluster that decides now, and does not reset the self-fence. */
-bool goals_order_is_quorum_current(const struct goals_order *known, bool have_goals, const Gantry__AgentQuorum *quorum);
+bool goals_order_is_heartbeat_fresh(const struct goals_order *known, bool have_goals,
+				    const Gantry__AgentQuorum *quorum);

@@ -1,6 +1,6 @@
 #include "agent/core/guest_restarts.h"
 
-void guest_restarts_report_due(struct guest_restarts *r, uint64_t now_ms, uint64_t wall_ms)
+void guest_restarts_publish_count(struct guest_restarts *r, uint64_t now_ms, uint64_t wall_ms)
 {
 	if (r->reported ? now_ms - r->reported_ms < r->stands_ms : !r->unreported)
 		return;
@@ -19,5 +19,5 @@ void guest_restarts_count_reset(struct guest_restarts *r, bool by_guest, uint64_
 		return;
 	r->reset_ms = now_ms;
 	r->unreported += by_guest;
-	guest_restarts_report_due(r, now_ms, wall_ms);
+	guest_restarts_publish_count(r, now_ms, wall_ms);
 }

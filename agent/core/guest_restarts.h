@@ -23,4 +23,4 @@ struct guest_restarts {
 /* Counts a reset of the machine, by the guest or from outside. now_ms: monotonic. */
 void guest_restarts_count_reset(struct guest_restarts *r, bool by_guest, uint64_t now_ms, uint64_t wall_ms);
 /* Moves the restarts that are due into the report. Called at every pass. */
-void guest_restarts_report_due(struct guest_restarts *r, uint64_t now_ms, uint64_t wall_ms);
+void guest_restarts_publish_count(struct guest_restarts *r, uint64_t now_ms, uint64_t wall_ms);

@@ -33,7 +33,7 @@ static bool is_post_copy_migration(const Gantry__MigrationGoal *goal)
 	return goal && goal->task->committed && goal->task->post_copy;
 }
 
-bool migration_rule_memory_is_lost(const Gantry__MigrationGoal *goal, bool whole, uint64_t silent_ms)
+bool migration_rule_post_copy_is_lost(const Gantry__MigrationGoal *goal, bool whole, uint64_t silent_ms)
 {
 	bool source_lost = goal && goal->task->source_lost && goal->task->source_lost[0] != '\0';
 
@@ -41,7 +41,7 @@ bool migration_rule_memory_is_lost(const Gantry__MigrationGoal *goal, bool whole
 	       (!goal->incoming || source_lost || silent_ms >= MIGRATION_RULE_SILENT_MS);
 }
 
-bool migration_rule_memory_is_awaited(const Gantry__MigrationGoal *goal)
+bool migration_rule_post_copy_is_pending(const Gantry__MigrationGoal *goal)
 {
 	return is_post_copy_migration(goal) && goal->incoming;
 }

@@ -38,7 +38,7 @@ bool migration_rule_destination_is_lost(const Gantry__Task *task, Gantry__Migrat
  * waits for a page may hold the lock that QMP needs, and without QMP nobody can deliver the page (seen with 7.2, after
  * a restart of the agent). */
 #define MIGRATION_RULE_SILENT_MS 90000
-bool migration_rule_memory_is_lost(const Gantry__MigrationGoal *goal, bool whole, uint64_t silent_ms);
+bool migration_rule_post_copy_is_lost(const Gantry__MigrationGoal *goal, bool whole, uint64_t silent_ms);
 /* Whether the guest may be blocked by a page that is still in transit: its silence then does not mean that it has hung.
  * goal NULL: no migration. */
-bool migration_rule_memory_is_awaited(const Gantry__MigrationGoal *goal);
+bool migration_rule_post_copy_is_pending(const Gantry__MigrationGoal *goal);

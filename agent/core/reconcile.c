@@ -20,16 +20,17 @@ enum want {
 #define WANT_ANY (WANT_NONE | WANT_OWN)
 
 /* This host's part in the migration of this domain. */
-enum part {
-	PART_NONE = 1 << 0,
-	PART_SOURCE = 1 << 1,	       /* undecided */
-	PART_SOURCE_GONE = 1 << 2,     /* COMMIT was applied: the domain belongs to the other host */
-	PART_DESTINATION = 1 << 3,     /* undecided */
-	PART_DESTINATION_OWN = 1 << 4, /* COMMIT was applied: the domain belongs to this host */
-	PART_SOURCE_SERVES = 1 << 5,   /* COMMIT was applied, and the other host still needs memory from here */
+enum migration_role {
+	ROLE_NONE = 1 << 0,
+	ROLE_SOURCE = 1 << 1,		/* undecided */
+	ROLE_SOURCE_COMMITTED = 1 << 2, /* COMMIT was applied: the domain belongs to the other host */
+	ROLE_DESTINATION = 1 << 3,	/* undecided */
+	ROLE_DEST_COMMITTED = 1 << 4,	/* COMMIT was applied: the domain belongs to this host */
+	ROLE_SOURCE_POST_COPY = 1 << 5, /* COMMIT was applied, and the other host still needs memory from here */
 };
-#define PART_ANY                                                                                                       \
-	(PART_NONE | PART_SOURCE | PART_SOURCE_GONE | PART_DESTINATION | PART_DESTINATION_OWN | PART_SOURCE_SERVES)
+#define ROLE_ANY                                                                                                       \
+	(ROLE_NONE | ROLE_SOURCE | ROLE_SOURCE_COMMITTED | ROLE_DESTINATION | ROLE_DEST_COMMITTED |                    \
+	 ROLE_SOURCE_POST_COPY)
 
 /* The generation of the current QEMU compared with the goal's. SAME if there is no goal. */
 enum age { AGE_OLDER = 1 << 0, AGE_SAME = 1 << 1, AGE_NEWER = 1 << 2 };
@@ -60,63 +61,63 @@ struct row {
  * state (or is throttled by the daemon, as SHUTDOWN is), and the row of the new state requests nothing more. */
 static const struct row table[] = {
 	/* Operations in progress and ended QEMUs come first: they are completed whatever the goal is. */
-	{WANT_ANY, PART_ANY, IS(STOPPING), AGE_ANY, BAN_ANY, OP_NONE, "it is being stopped"},
-	{WANT_ANY, PART_ANY, IS(ENDED), AGE_ANY, BAN_ANY, OP_CLEAN, "its QEMU has ended"},
+	{WANT_ANY, ROLE_ANY, IS(STOPPING), AGE_ANY, BAN_ANY, OP_NONE, "it is being stopped"},
+	{WANT_ANY, ROLE_ANY, IS(ENDED), AGE_ANY, BAN_ANY, OP_CLEAN, "its QEMU has ended"},
 
 	/* Other hosts may act soon: without quorum an HA domain is ended before anything else is considered. */
-	{WANT_OWN, PART_ANY, IS_PROCESS, AGE_ANY, BAN_FENCED, OP_KILL, "this host has had no quorum for too long"},
-	{WANT_OWN, PART_ANY, IS(ABSENT), AGE_ANY, BAN_FENCED, OP_NONE, "this host has no quorum"},
+	{WANT_OWN, ROLE_ANY, IS_PROCESS, AGE_ANY, BAN_FENCED, OP_KILL, "this host has had no quorum for too long"},
+	{WANT_OWN, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_FENCED, OP_NONE, "this host has no quorum"},
 
 	/* The domain does not belong to this host. An undecided destination QEMU may wait; everything else ends at
 	   once. */
-	{WANT_NONE, PART_DESTINATION, IS_DESTINATION | IS(STARTING) | IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE,
+	{WANT_NONE, ROLE_DESTINATION, IS_DESTINATION | IS(STARTING) | IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE,
 	 "the migration to this host is not decided"},
-	{WANT_NONE, PART_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is not on this host"},
+	{WANT_NONE, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is not on this host"},
 	/* A destination QEMU that runs has changed memory on which the other host relies: it ends, as does everything
 	   else here. */
-	{WANT_NONE, PART_SOURCE_SERVES, IS(SERVING), AGE_ANY, BAN_ANY, OP_NONE, "it serves memory to its new host"},
-	{WANT_NONE, PART_SOURCE_SERVES, IS(OUTGOING_HELD) | IS(PAUSED), AGE_ANY, BAN_ANY, OP_SERVE,
+	{WANT_NONE, ROLE_SOURCE_POST_COPY, IS(SERVING), AGE_ANY, BAN_ANY, OP_NONE, "it serves memory to its new host"},
+	{WANT_NONE, ROLE_SOURCE_POST_COPY, IS(OUTGOING_HELD) | IS(PAUSED), AGE_ANY, BAN_ANY, OP_SERVE,
 	 "its new host still needs its memory"},
-	{WANT_NONE, PART_SOURCE_GONE, IS_PROCESS, AGE_ANY, BAN_ANY, OP_KILL, "it was migrated to another host"},
-	{WANT_NONE, PART_ANY, IS_PROCESS, AGE_ANY, BAN_ANY, OP_KILL, "this host does not own it"},
+	{WANT_NONE, ROLE_SOURCE_COMMITTED, IS_PROCESS, AGE_ANY, BAN_ANY, OP_KILL, "it was migrated to another host"},
+	{WANT_NONE, ROLE_ANY, IS_PROCESS, AGE_ANY, BAN_ANY, OP_KILL, "this host does not own it"},
 
 	/* The domain belongs to this host, but the current QEMU has another generation. */
-	{WANT_OWN, PART_ANY, IS_PROCESS, AGE_OLDER, BAN_ANY, OP_KILL, "it is of an older generation"},
-	{WANT_OWN, PART_ANY, IS_PROCESS, AGE_NEWER, BAN_ANY, OP_NONE, "the goal is of an older generation"},
-	{WANT_OWN, PART_ANY, IS(SERVING), AGE_SAME, BAN_ANY, OP_KILL, "its ownership was given to another host"},
+	{WANT_OWN, ROLE_ANY, IS_PROCESS, AGE_OLDER, BAN_ANY, OP_KILL, "it is of an older generation"},
+	{WANT_OWN, ROLE_ANY, IS_PROCESS, AGE_NEWER, BAN_ANY, OP_NONE, "the goal is of an older generation"},
+	{WANT_OWN, ROLE_ANY, IS(SERVING), AGE_SAME, BAN_ANY, OP_KILL, "its ownership was given to another host"},
 
 	/* The domain belongs to this host: a destination QEMU counts only after the COMMIT of its own migration, and
 	 * only if it is complete. */
-	{WANT_GO | WANT_SHUTDOWN, PART_DESTINATION_OWN, IS(COMPLETE), AGE_SAME, BAN_UNFENCED, OP_ACTIVATE,
+	{WANT_GO | WANT_SHUTDOWN, ROLE_DEST_COMMITTED, IS(COMPLETE), AGE_SAME, BAN_UNFENCED, OP_ACTIVATE,
 	 "the migration was committed"},
-	{WANT_OWN, PART_ANY, IS_DESTINATION, AGE_SAME, BAN_ANY, OP_KILL,
+	{WANT_OWN, ROLE_ANY, IS_DESTINATION, AGE_SAME, BAN_ANY, OP_KILL,
 	 "the destination QEMU belongs to no committed migration"},
 	/* The image is lost: a fresh start would hide that the migration lost the guest. */
-	{WANT_OWN, PART_DESTINATION_OWN, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "its image was lost after the commit"},
+	{WANT_OWN, ROLE_DEST_COMMITTED, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "its image was lost after the commit"},
 
 	/* The domain belongs to this host and should stop. */
-	{WANT_STOP, PART_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is stopped"},
-	{WANT_DESTROY, PART_ANY, IS_PROCESS, AGE_SAME, BAN_ANY, OP_KILL, "it is to be destroyed"},
-	{WANT_SHUTDOWN, PART_ANY, IS(STARTING), AGE_SAME, BAN_ANY, OP_NONE, "an operation is under way"},
-	{WANT_GO | WANT_SHUTDOWN, PART_ANY, IS(SAVING), AGE_SAME, BAN_ANY, OP_NONE, "it is being saved"},
-	{WANT_SHUTDOWN, PART_ANY, IS(RUNNING), AGE_SAME, BAN_ANY, OP_SHUTDOWN, "it is to be shut down"},
-	{WANT_SHUTDOWN, PART_ANY, IS(PAUSED), AGE_SAME, BAN_ANY, OP_UNPAUSE, "a paused guest cannot shut down"},
+	{WANT_STOP, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_ANY, OP_NONE, "it is stopped"},
+	{WANT_DESTROY, ROLE_ANY, IS_PROCESS, AGE_SAME, BAN_ANY, OP_KILL, "it is to be destroyed"},
+	{WANT_SHUTDOWN, ROLE_ANY, IS(STARTING), AGE_SAME, BAN_ANY, OP_NONE, "an operation is under way"},
+	{WANT_GO | WANT_SHUTDOWN, ROLE_ANY, IS(SAVING), AGE_SAME, BAN_ANY, OP_NONE, "it is being saved"},
+	{WANT_SHUTDOWN, ROLE_ANY, IS(RUNNING), AGE_SAME, BAN_ANY, OP_SHUTDOWN, "it is to be shut down"},
+	{WANT_SHUTDOWN, ROLE_ANY, IS(PAUSED), AGE_SAME, BAN_ANY, OP_UNPAUSE, "a paused guest cannot shut down"},
 
 	/* The domain belongs to this host and is the source of a migration: only the decision releases it. */
-	{WANT_OWN, PART_SOURCE | PART_SOURCE_GONE, IS_SOURCE | IS(PAUSED), AGE_SAME, BAN_ANY, OP_NONE,
+	{WANT_OWN, ROLE_SOURCE | ROLE_SOURCE_COMMITTED, IS_SOURCE | IS(PAUSED), AGE_SAME, BAN_ANY, OP_NONE,
 	 "the migration is not decided"},
-	{WANT_OWN, PART_NONE, IS_SOURCE, AGE_SAME, BAN_ANY, OP_SETTLE_ABORT, "the migration was aborted"},
+	{WANT_OWN, ROLE_NONE, IS_SOURCE, AGE_SAME, BAN_ANY, OP_SETTLE_ABORT, "the migration was aborted"},
 
 	/* The domain belongs to this host and should run. */
-	{WANT_GO, PART_ANY, IS(ABSENT), AGE_ANY, BAN_FAILED, OP_NONE, "this generation has failed or ended here"},
+	{WANT_GO, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_FAILED, OP_NONE, "this generation has failed or ended here"},
 	/* The host lost its power during the migration: a COMMIT may still follow. This side reports its failure, and
 	 * the ABORT that follows allows the start. */
-	{WANT_GO, PART_SOURCE, IS(ABSENT), AGE_ANY, BAN_NONE, OP_NONE, "its migration is not decided"},
-	{WANT_GO, PART_ANY, IS(ABSENT), AGE_ANY, BAN_NONE, OP_START, "it should run here"},
-	{WANT_GO, PART_ANY, IS(STARTING), AGE_SAME, BAN_ANY, OP_NONE, "an operation is under way"},
-	{WANT_RUN, PART_ANY, IS(PAUSED), AGE_SAME, BAN_ANY, OP_UNPAUSE, "it should run"},
-	{WANT_PAUSE, PART_ANY, IS(RUNNING), AGE_SAME, BAN_ANY, OP_PAUSE, "it should be paused"},
-	{WANT_ANY, PART_ANY, IS_ANY, AGE_ANY, BAN_ANY, OP_NONE, "it matches its goal"},
+	{WANT_GO, ROLE_SOURCE, IS(ABSENT), AGE_ANY, BAN_NONE, OP_NONE, "its migration is not decided"},
+	{WANT_GO, ROLE_ANY, IS(ABSENT), AGE_ANY, BAN_NONE, OP_START, "it should run here"},
+	{WANT_GO, ROLE_ANY, IS(STARTING), AGE_SAME, BAN_ANY, OP_NONE, "an operation is under way"},
+	{WANT_RUN, ROLE_ANY, IS(PAUSED), AGE_SAME, BAN_ANY, OP_UNPAUSE, "it should run"},
+	{WANT_PAUSE, ROLE_ANY, IS(RUNNING), AGE_SAME, BAN_ANY, OP_PAUSE, "it should be paused"},
+	{WANT_ANY, ROLE_ANY, IS_ANY, AGE_ANY, BAN_ANY, OP_NONE, "it matches its goal"},
 };
 
 static unsigned desired_domain_state(const Gantry__DomainGoal *goal)
@@ -139,17 +140,17 @@ static unsigned domain_migration_role(const struct reconcile_input *in)
 	bool serves;
 
 	if (!migration || !migration->task)
-		return PART_NONE;
+		return ROLE_NONE;
 	if (migration->task->committed) {
 		serves = migration->task->post_copy && in->actual_generation == migration->source_generation &&
 			 !MUTANT(memory_killed_at_commit);
 		if (migration->incoming)
-			return PART_DESTINATION_OWN;
-		return serves ? PART_SOURCE_SERVES : PART_SOURCE_GONE;
+			return ROLE_DEST_COMMITTED;
+		return serves ? ROLE_SOURCE_POST_COPY : ROLE_SOURCE_COMMITTED;
 	}
 	if (migration->task->state != GANTRY__TASK_STATE__TASK_STATE_RUNNING)
-		return PART_NONE;
-	return migration->incoming ? PART_DESTINATION : PART_SOURCE;
+		return ROLE_NONE;
+	return migration->incoming ? ROLE_DESTINATION : ROLE_SOURCE;
 }
 
 static unsigned compare_domain_generation(const struct reconcile_input *in)
@@ -172,27 +173,27 @@ bool reconcile_is_domain_fenced(const struct reconcile_input *in)
 	       !((1u << in->actual) & IS_LEFT);
 }
 
-static unsigned domain_start_ban_reason(const struct reconcile_input *in)
+static unsigned domain_start_blocked_reason(const struct reconcile_input *in)
 {
 	if (reconcile_is_domain_fenced(in))
 		return BAN_FENCED;
 	return in->failed_this_generation && !MUTANT(generation_not_checked) ? BAN_FAILED : BAN_NONE;
 }
 
-struct reconcile_decision reconcile_domain(const struct reconcile_input *in)
+struct reconcile_decision reconcile_choose_domain_op(const struct reconcile_input *in)
 {
 	unsigned want = desired_domain_state(in->goal), part = domain_migration_role(in);
-	unsigned age = compare_domain_generation(in), ban = domain_start_ban_reason(in);
+	unsigned age = compare_domain_generation(in), ban = domain_start_blocked_reason(in);
 
-	if (MUTANT(destination_before_commit) && part == PART_DESTINATION && in->actual == ACTUAL_COMPLETE)
+	if (MUTANT(destination_before_commit) && part == ROLE_DESTINATION && in->actual == ACTUAL_COMPLETE)
 		return (struct reconcile_decision){.op = OP_ACTIVATE, .reason = "mutant"};
-	if (MUTANT(source_goes_on) && part == PART_SOURCE && in->actual == ACTUAL_OUTGOING_HELD)
+	if (MUTANT(source_goes_on) && part == ROLE_SOURCE && in->actual == ACTUAL_OUTGOING_HELD)
 		return (struct reconcile_decision){.op = OP_SETTLE_ABORT, .reason = "mutant"};
-	if (MUTANT(memory_source_goes_on) && part == PART_SOURCE_SERVES && in->actual == ACTUAL_SERVING)
+	if (MUTANT(memory_source_goes_on) && part == ROLE_SOURCE_POST_COPY && in->actual == ACTUAL_SERVING)
 		return (struct reconcile_decision){.op = OP_UNPAUSE, .reason = "mutant"};
 	if (MUTANT(source_survives_commit) && want == WANT_NONE && (IS_SOURCE & (1u << in->actual)))
 		return (struct reconcile_decision){.op = OP_NONE, .reason = "mutant"};
-	if (MUTANT(abort_keeps_destination) && part == PART_NONE && (IS_DESTINATION & (1u << in->actual)))
+	if (MUTANT(abort_keeps_destination) && part == ROLE_NONE && (IS_DESTINATION & (1u << in->actual)))
 		return (struct reconcile_decision){.op = OP_NONE, .reason = "mutant"};
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
 		const struct row *r = &table[i];

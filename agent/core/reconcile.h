@@ -52,7 +52,7 @@ struct reconcile_decision {
 	enum reconcile_op op;
 	const char *reason;
 };
-struct reconcile_decision reconcile_domain(const struct reconcile_input *in);
+struct reconcile_decision reconcile_choose_domain_op(const struct reconcile_input *in);
 /* Names for logs: "running", "start". Static. */
 const char *reconcile_state_to_string(enum actual_state state);
 const char *reconcile_op_to_string(enum reconcile_op op);

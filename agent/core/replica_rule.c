@@ -4,7 +4,7 @@
 
 #include "lib/base/mutant.h"
 
-static struct replica_step request_replica_state(Gantry__SecondaryState state)
+static struct replica_step make_secondary_state_request(Gantry__SecondaryState state)
 {
 	return (struct replica_step){.requests = true, .state = state};
 }
@@ -21,16 +21,16 @@ static struct replica_step decide_on_replica_peer_loss(const Gantry__Volume *v, 
 	const Gantry__VolumeReplica *replica = v->replica;
 
 	if (is_only_replica(v) || MUTANT(replica_alone_unasked))
-		return (struct replica_step){.order = REPLICA_GO_ALONE};
+		return (struct replica_step){.order = REPLICA_GO_STANDALONE};
 	if (memory->round != round) {
 		memory->round = round;
 		memory->index = replica->index;
 	}
 	if ((replica->index > memory->index || MUTANT(replica_alone_by_stale_state)) &&
 	    replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD)
-		return (struct replica_step){.order = REPLICA_GO_ALONE};
+		return (struct replica_step){.order = REPLICA_GO_STANDALONE};
 	memory->index = replica->index;
-	return request_replica_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD);
+	return make_secondary_state_request(GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD);
 }
 
 /* Returns whether a migration waits for the other replica in vain. */
@@ -50,8 +50,9 @@ static bool is_migration_stuck_on_replica(const Gantry__Volume *v, const Gantry_
 	return waits && now_ms - memory->progress.since_ms > REPLICA_STUCK_MS;
 }
 
-struct replica_step replica_decide_step(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
-					uint64_t now_ms, struct replica_memory *memory)
+struct replica_step replica_choose_next_action(const Gantry__Volume *v, const char *host,
+					       const Gantry__ReplicaReport *report, uint64_t now_ms,
+					       struct replica_memory *memory)
 {
 	bool stuck = is_migration_stuck_on_replica(v, report, now_ms, memory);
 	bool current = v->replica && v->replica->state == GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
@@ -76,7 +77,7 @@ struct replica_step replica_decide_step(const Gantry__Volume *v, const char *hos
 		return decide_on_replica_peer_loss(v, report->round, memory);
 	case GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL:
 		if (!current)
-			return request_replica_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
+			return make_secondary_state_request(GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT);
 		break;
 	default:
 		/* Comparing the replicas may take long. */

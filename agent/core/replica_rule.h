@@ -26,7 +26,7 @@ struct replica_memory {
 #define REPLICA_STUCK_MS 30000 /* without progress; then a migration does not wait for the other replica any longer */
 
 struct replica_step {
-	enum { REPLICA_NOTHING, REPLICA_GO_ALONE, REPLICA_CONNECT, REPLICA_SERVE } order;
+	enum { REPLICA_NOTHING, REPLICA_GO_STANDALONE, REPLICA_CONNECT, REPLICA_SERVE } order;
 	bool requests; /* requests `state` from the cluster */
 	Gantry__SecondaryState state;
 	bool stuck; /* SecondaryReport.stuck */
@@ -34,5 +34,6 @@ struct replica_step {
 
 /* Decides the next step for this host's replica of a volume. v: in a replicated pool; it may have only one for now.
  * said: the newest report of its gantry-replica. */
-struct replica_step replica_decide_step(const Gantry__Volume *v, const char *host, const Gantry__ReplicaReport *report,
-					uint64_t now_ms, struct replica_memory *memory);
+struct replica_step replica_choose_next_action(const Gantry__Volume *v, const char *host,
+					       const Gantry__ReplicaReport *report, uint64_t now_ms,
+					       struct replica_memory *memory);

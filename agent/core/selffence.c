@@ -32,7 +32,7 @@ void selffence_init(struct selffence *sf, uint64_t now_ms)
 	*sf = (struct selffence){.last_quorate_ms = now_ms};
 }
 
-void selffence_set_strict(struct selffence *sf)
+void selffence_set_has_watchdog(struct selffence *sf)
 {
 	sf->strict = true;
 	sf->blind = false;
@@ -49,7 +49,7 @@ void selffence_set_clusterd_present(struct selffence *sf, bool present, uint64_t
 	sf->blind = !present;
 }
 
-void selffence_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms)
+void selffence_on_quorum_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms)
 {
 	if (!quorate)
 		return;
@@ -59,7 +59,7 @@ void selffence_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms)
 	sf->fenced = false;
 }
 
-bool selffence_tick(struct selffence *sf, uint64_t now_ms)
+bool selffence_check_quorum_timeout(struct selffence *sf, uint64_t now_ms)
 {
 	if (MUTANT(selffence_never))
 		return false;

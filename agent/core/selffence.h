@@ -32,19 +32,19 @@ struct selffence {
 	uint64_t last_quorate_ms;
 	bool ever_quorate;
 	bool fenced;
-	bool strict; /* selffence_set_strict() */
+	bool strict; /* selffence_set_has_watchdog() */
 	bool blind;  /* no clusterd: nothing is known about the quorum */
 	uint64_t blind_since_ms;
 };
 void selffence_init(struct selffence *sf, uint64_t now_ms);
 /* This host has a watchdog, and the others may rely on time alone: the countdown continues without a clusterd. */
-void selffence_set_strict(struct selffence *sf);
+void selffence_set_has_watchdog(struct selffence *sf);
 /* clusterd connected (present) or disconnected. Without a clusterd the countdown of a host that is not strict pauses: a
  * clusterd that crashed or is being upgraded must not cost a domain, and its host stays in corosync's ring, so the
  * others do not act either. If the host is lost at the same time they act on a fence agent's confirmation, which needs
  * nothing from this host. A confirmation by timeout must not be used for a host that is not strict: its agent cannot
  * see the quorum by itself. */
 void selffence_set_clusterd_present(struct selffence *sf, bool present, uint64_t now_ms);
-void selffence_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms);
+void selffence_on_quorum_heartbeat(struct selffence *sf, bool quorate, uint64_t now_ms);
 /* True exactly while HA domains must not run and the watchdog must not get keepalives. */
-bool selffence_tick(struct selffence *sf, uint64_t now_ms);
+bool selffence_check_quorum_timeout(struct selffence *sf, uint64_t now_ms);

@@ -12,12 +12,12 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pb.h"
 
-json_t *cluster_patch_settings_json(const Gantry__ClusterModel *m)
+json_t *cluster_patch_current_settings_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
-		_cleanup_free_ char *value = settings_to_string(m, key);
+		_cleanup_free_ char *value = settings_current_value_string(m, key);
 		json_object_set_new(json, settings_key_name(key), json_string(value));
 	}
 	return json;
@@ -31,7 +31,7 @@ static const void *find_cluster_settings(const Gantry__ClusterModel *m, const ch
 
 static void cluster_settings_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
-	json_t *now = cluster_patch_settings_json(object);
+	json_t *now = cluster_patch_current_settings_json(object);
 	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(now);
@@ -51,9 +51,9 @@ static int add_changed_cluster_setting(const Gantry__ClusterModel *m, const char
 	if (!text)
 		return err_set(err, EINVAL, "%.40s must be a text or a number, as 'clusterctl cluster set' takes it",
 			       name);
-	if (settings_parse(name, text, &s, err) < 0)
+	if (settings_parse_key_value(name, text, &s, err) < 0)
 		return -EINVAL;
-	_cleanup_free_ char *was = settings_to_string(m, s->key), *is = settings_format(s);
+	_cleanup_free_ char *was = settings_current_value_string(m, s->key), *is = settings_format_value(s);
 	if (strcmp(was, is) == 0)
 		gantry__setting__free_unpacked(s, NULL);
 	else
@@ -80,8 +80,8 @@ static Gantry__CtlMessage *build_cluster_settings_command(uint64_t revision, Gan
 	return m;
 }
 
-static int cluster_patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
-				    Gantry__CtlMessage **ret, struct err *err)
+static int settings_http_patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
+					  Gantry__CtlMessage **ret, struct err *err)
 {
 	Gantry__CmdClusterSet *set = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	const char *name;
@@ -106,4 +106,4 @@ const struct object_patch patch_cluster = {.what = "cluster",
 					   .kinds = KIND(SETTINGS) | KIND(HOST),
 					   .find = find_cluster_settings,
 					   .tag = cluster_settings_etag,
-					   .message_of = cluster_patch_to_command};
+					   .message_of = settings_http_patch_to_command};

@@ -6,4 +6,4 @@
 #include "proto/model.pb-c.h"
 
 /* {"reserve-hosts": "1", ...}: as PATCH takes them back. Owner: caller. */
-json_t *cluster_patch_settings_json(const Gantry__ClusterModel *m);
+json_t *cluster_patch_current_settings_json(const Gantry__ClusterModel *m);

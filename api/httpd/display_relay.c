@@ -54,15 +54,15 @@ static void end_display_relay(struct display_relay *s, const char *reason, bool 
 	display_relay_close(s);
 }
 
-static void send_display_relay_message(struct display_relay *s, Gantry__CtlMessage *m)
+static void display_relay_send_to_clusterd(struct display_relay *s, Gantry__CtlMessage *m)
 {
 	m->id = 1;
 	m->credential = s->token;
 	m->address = s->address;
-	ctl_send_message(s->conn, m);
+	ctl_send_to_clusterd(s->conn, m);
 }
 
-void display_relay_send(struct display_relay *s, const void *bytes, size_t len)
+void display_relay_send_user_input(struct display_relay *s, const void *bytes, size_t len)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
@@ -76,7 +76,7 @@ void display_relay_send(struct display_relay *s, const void *bytes, size_t len)
 	body.data = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)bytes, .len = len};
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA;
 	m.console_data = &body;
-	send_display_relay_message(s, &m);
+	display_relay_send_to_clusterd(s, &m);
 }
 
 void display_relay_pause(struct display_relay *s, bool paused)
@@ -99,14 +99,14 @@ static void on_display_relay_open(struct rpc_conn *conn, void *data)
 	body.history_bytes = s->vnc ? 0 : HISTORY_BYTES;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN;
 	m.console_open = &body;
-	send_display_relay_message(s, &m);
+	display_relay_send_to_clusterd(s, &m);
 	s->open = true;
 	if (s->early.len > 0)
-		display_relay_send(s, s->early.data, s->early.len);
+		display_relay_send_user_input(s, s->early.data, s->early.len);
 	buf_free(&s->early);
 }
 
-static void on_display_relay_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_display_relay_rpc_message(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct display_relay *s = data;
 	Gantry__CtlMessage *m = s->over ? NULL : gantry__ctl_message__unpack(NULL, frame->len, frame->payload);
@@ -140,7 +140,7 @@ struct display_relay *display_relay_begin(uv_loop_t *loop, const char *socket, c
 					  const struct display_callbacks *callbacks, void *data)
 {
 	static const struct rpc_callbacks rpc = {.on_open = on_display_relay_open,
-						 .on_frame = on_display_relay_frame,
+						 .on_frame = on_display_relay_rpc_message,
 						 .on_close = on_display_relay_close};
 	struct display_relay *s = mem_alloc(sizeof(*s));
 

@@ -24,7 +24,7 @@ struct display_callbacks {
 struct display_relay *display_relay_begin(uv_loop_t *loop, const char *socket, const struct display_request *request,
 					  const struct display_callbacks *callbacks, void *data);
 /* Sends the user's input. */
-void display_relay_send(struct display_relay *s, const void *bytes, size_t len);
+void display_relay_send_user_input(struct display_relay *s, const void *bytes, size_t len);
 /* Stops or resumes reading from the guest, for a slow client. */
 void display_relay_pause(struct display_relay *s, bool paused);
 /* Closes the relay: no callback is called after this. NULL is allowed. */

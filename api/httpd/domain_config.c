@@ -12,22 +12,23 @@
 #define NAME "config" /* of the file, in errors */
 
 /* Refuses relative paths: a request has no current directory. */
-static int refuse_relative_domain_paths(const Gantry__DomainSpec *spec, struct err *err)
+static int reject_relative_paths_in_spec(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const char *bad = NULL;
 
 	if ((*spec->kernel && *spec->kernel != '/') || (*spec->ramdisk && *spec->ramdisk != '/'))
 		bad = *spec->kernel != '/' ? spec->kernel : spec->ramdisk;
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (strncmp(spec->disks[i]->path, XLCFG_HERE, strlen(XLCFG_HERE)) == 0)
-			bad = spec->disks[i]->path + strlen(XLCFG_HERE);
+		if (strncmp(spec->disks[i]->path, XLCFG_CWD_PREFIX, strlen(XLCFG_CWD_PREFIX)) == 0)
+			bad = spec->disks[i]->path + strlen(XLCFG_CWD_PREFIX);
 	return !bad ? 0
 		    : err_set_status(
 			      err, EINVAL, STATUS(BAD_DATA),
 			      NAME ": '%.100s' is neither a volume (POOL/NAME) nor an absolute path on the hosts", bad);
 }
 
-static int parse_request_xlcfg(const json_t *config, json_t *warnings, Gantry__DomainSpec **ret, struct err *err)
+static int parse_xlcfg_in_http_request(const json_t *config, json_t *warnings, Gantry__DomainSpec **ret,
+				       struct err *err)
 {
 	struct xlcfg_warnings found = {0};
 	int rc;
@@ -41,7 +42,7 @@ static int parse_request_xlcfg(const json_t *config, json_t *warnings, Gantry__D
 	return rc;
 }
 
-int domain_config_expand_xlcfg(const Gantry__CtlModel *m, json_t *body, json_t *warnings, struct err *err)
+int domain_config_xlcfg_to_spec(const Gantry__CtlModel *m, json_t *body, json_t *warnings, struct err *err)
 {
 	const json_t *config = json_object_get(body, NAME), *given = json_object_get(body, "spec");
 	_cleanup_free_ char *bridge = NULL;
@@ -50,15 +51,15 @@ int domain_config_expand_xlcfg(const Gantry__CtlModel *m, json_t *body, json_t *
 
 	if ((!config) == (!given))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "to create a domain, send '" NAME "' or 'spec'");
-	rc = config ? parse_request_xlcfg(config, warnings, &spec, err)
+	rc = config ? parse_xlcfg_in_http_request(config, warnings, &spec, err)
 		    : pbjson_to_message(given, &gantry__domain_spec__descriptor, (ProtobufCMessage **)&spec, err);
 	if (rc < 0) {
 		err->status = STATUS(BAD_DATA);
 		return rc;
 	}
-	rc = refuse_relative_domain_paths(spec, err);
+	rc = reject_relative_paths_in_spec(spec, err);
 	if (rc == 0)
-		rc = domain_finish_spec(spec, NULL, err);
+		rc = domain_complete_and_check_spec(spec, NULL, err);
 	if (rc == 0) {
 		bridge = view_bridge_no_uplink_warning(m, spec);
 		if (bridge)

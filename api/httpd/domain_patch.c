@@ -21,7 +21,7 @@ json_t *domain_patch_spec_to_json(const Gantry__Domain *d)
 	return json;
 }
 
-json_t *domain_patch_policy_to_json(const Gantry__Domain *d)
+json_t *domain_patch_ha_policy_to_json(const Gantry__Domain *d)
 {
 	return d->policy ? pbjson_from_message(&d->policy->base, true) : json_null();
 }
@@ -86,10 +86,10 @@ static int patch_domain_spec(const Gantry__Domain *d, const json_t *patch, Gantr
 	cloud_init_renew_instance_id(edit->spec, edit->seen);
 	if (strcmp(edit->spec->name, edit->seen->name) != 0)
 		return err_set(err, EINVAL, "domain '%s': to rename it, use POST .../rename", edit->seen->name);
-	return spec_check_edited(edit->spec, edit->seen, err);
+	return spec_check_edited_domain(edit->spec, edit->seen, err);
 }
 
-static bool is_in_list(const json_t *labels, const char *label)
+static bool json_array_has_label(const json_t *labels, const char *label)
 {
 	const json_t *one;
 	size_t i;
@@ -110,7 +110,7 @@ static int patch_domain_labels(const Gantry__Domain *d, const json_t *labels, Ga
 	for (i = 0; i < d->n_labels; i++) {
 		_cleanup_free_ char *gone = str_printf("%.*s=", (int)strcspn(d->labels[i], "="), d->labels[i]);
 
-		if (!is_in_list(labels, d->labels[i]))
+		if (!json_array_has_label(labels, d->labels[i]))
 			pb_string_append(&edit->labels, &edit->n_labels, gone);
 	}
 	json_array_foreach (labels, i, one) {
@@ -140,8 +140,8 @@ static int apply_domain_patch(const Gantry__Domain *d, const json_t *patch, Gant
 			       d->spec->name);
 	rc = patch_domain_spec(d, spec, edit, err);
 	if (rc == 0 && policy)
-		rc = merge_patch_into_protobuf(domain_patch_policy_to_json(d), policy, &gantry__ha_policy__descriptor,
-					       &edit->policy, err);
+		rc = merge_patch_into_protobuf(domain_patch_ha_policy_to_json(d), policy,
+					       &gantry__ha_policy__descriptor, &edit->policy, err);
 	return rc == 0 && labels ? patch_domain_labels(d, labels, edit, err) : rc;
 }
 

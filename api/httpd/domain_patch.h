@@ -8,7 +8,7 @@
 
 /* The parts of a domain that PATCH changes, as GET shows them. New references. */
 json_t *domain_patch_spec_to_json(const Gantry__Domain *d);
-json_t *domain_patch_policy_to_json(const Gantry__Domain *d);
+json_t *domain_patch_ha_policy_to_json(const Gantry__Domain *d);
 /* Applies a JSON merge patch (RFC 7396). Takes target over; new reference. */
 json_t *patch_merge_json(json_t *target, const json_t *patch);
 /* Makes the command that changes a domain. patch: an object with any of spec and policy (merge patches, RFC 7396) and

@@ -73,7 +73,7 @@ struct exchange {
 
 /* ---- the end ------------------------------------------------------------------- */
 
-static void free_api_exchange_if_closed(struct exchange *x)
+static void free_api_request_if_closed(struct exchange *x)
 {
 	if (--x->handles > 0)
 		return;
@@ -81,9 +81,9 @@ static void free_api_exchange_if_closed(struct exchange *x)
 		gantry__ctl_message__free_unpacked(x->query, NULL);
 	if (x->model)
 		gantry__ctl_model__free_unpacked(x->model, NULL);
-	verify_steps_free(x->verify);
-	route_match_clear(&x->match);
-	item_filter_clear(&x->filter);
+	verify_steps_free_health_check(x->verify);
+	route_url_match_clear(&x->match);
+	item_filter_free_api_query(&x->filter);
 	buf_free(&x->reply.body);
 	free(x->reply.set_token);
 	free(x->token);
@@ -101,9 +101,9 @@ static void free_api_exchange_if_closed(struct exchange *x)
 	free(x);
 }
 
-static void on_api_exchange_timer_closed(uv_handle_t *handle)
+static void on_api_request_timer_closed(uv_handle_t *handle)
 {
-	free_api_exchange_if_closed(handle->data);
+	free_api_request_if_closed(handle->data);
 }
 
 void exchange_cancel_api_request(struct exchange *x)
@@ -112,12 +112,12 @@ void exchange_cancel_api_request(struct exchange *x)
 		return;
 	x->over = true;
 	if (x->conn && x->reply.accepted && !x->outstanding && !x->lasting) {
-		idle_conns_put(&x->upstream->idle, x->conn, x->token);
+		idle_conns_keep_for_reuse(&x->upstream->idle, x->conn, x->token);
 		x->handles--;
 	} else if (x->conn) {
 		rpc_conn_close(x->conn, NULL);
 	}
-	uv_close((uv_handle_t *)&x->timer, on_api_exchange_timer_closed);
+	uv_close((uv_handle_t *)&x->timer, on_api_request_timer_closed);
 }
 
 /* ---- answers --------------------------------------------------------------------- */
@@ -152,12 +152,12 @@ static void respond_json(struct exchange *x, int status, json_t *json)
 }
 
 /* The same with this HTTP status code. */
-static void respond_error_code(struct exchange *x, int code, Gantry__Status status, const char *text)
+static void respond_error_with_status(struct exchange *x, int code, Gantry__Status status, const char *text)
 {
 	if (x->begun) {
 		/* In a stream the error is an event. */
 		buf_printf(&x->reply.body, "event: end\ndata: ");
-		problem_append_json(code, status, text, &x->reply.body);
+		problem_write_http_error_json(code, status, text, &x->reply.body);
 		buf_printf(&x->reply.body, "\n");
 		x->callbacks.on_part(x->data, x->reply.body.data, x->reply.body.len);
 		x->callbacks.on_end(x->data);
@@ -165,13 +165,13 @@ static void respond_error_code(struct exchange *x, int code, Gantry__Status stat
 		return;
 	}
 	x->reply.body.len = 0;
-	problem_append_json(code, status, text, &x->reply.body);
+	problem_write_http_error_json(code, status, text, &x->reply.body);
 	schedule_api_response(x, code, "application/problem+json");
 }
 
 static void respond_error(struct exchange *x, Gantry__Status status, bool nobody, const char *text)
 {
-	respond_error_code(x, problem_http_status(status, nobody), status, text);
+	respond_error_with_status(x, problem_error_to_http_status(status, nobody), status, text);
 }
 
 /* Answers with an ETag, or with 304 if the client already has this version. setup: the tag of the object's
@@ -195,7 +195,7 @@ static void send_clusterd_query(struct exchange *x)
 		      x->query->body_case != GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	pb_set_string(&x->query->address, x->address);
 	x->query->credential = x->token;
-	ctl_send_message(x->conn, x->query);
+	ctl_send_to_clusterd(x->conn, x->query);
 	x->query->credential = (char *)protobuf_c_empty_string;
 }
 
@@ -209,7 +209,7 @@ static void send_next_clusterd_query(struct exchange *x)
 }
 
 /* Asks clusterd for these kinds of objects. `use` is called when all of them are there. */
-static void query_cluster_model(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
+static void build_cluster_model_query(struct exchange *x, unsigned kinds, void (*use)(struct exchange *x))
 {
 	Gantry__CtlModelRequest *r = PB_NEW(Gantry__CtlModelRequest, gantry__ctl_model_request__init);
 	const struct collection *c = x->match.collection;
@@ -241,28 +241,28 @@ static void respond_metrics(struct exchange *x)
 }
 
 /* 'cluster verify' asks for the cluster's status, its whole state, and the effect of losing each host. */
-static void run_next_cluster_verify_step(struct exchange *x)
+static void run_next_health_check_query(struct exchange *x)
 {
-	Gantry__CtlMessage *next = x->model ? verify_steps_next_query(x->verify, x->model) : NULL;
+	Gantry__CtlMessage *next = x->model ? verify_steps_next_health_query(x->verify, x->model) : NULL;
 
 	if (x->model && !next) {
-		respond_with_etag(x, "", verify_steps_to_json(x->verify, x->model));
+		respond_with_etag(x, "", verify_steps_health_report_json(x->verify, x->model));
 		return;
 	}
 	gantry__ctl_message__free_unpacked(x->query, NULL);
 	x->query = next;
 	if (!next)
-		query_cluster_model(x, ALL_KINDS, run_next_cluster_verify_step);
+		build_cluster_model_query(x, ALL_KINDS, run_next_health_check_query);
 	send_clusterd_query(x);
 }
 
-static void respond_collection_items(struct exchange *x)
+static void respond_rest_collection(struct exchange *x)
 {
 	const struct collection *c = x->match.collection;
 	json_t *(*items)(const Gantry__CtlModel *) = x->match.n_names > 0 && c->in_full ? c->in_full : c->items;
 	struct err err = {0};
-	json_t *found = item_filter_apply(&x->filter, items(x->model), &err);
-	const struct object_patch *patch = x->match.n_names > 0 ? route_patch_handler(c) : NULL;
+	json_t *found = item_filter_apply_to_api_list(&x->filter, items(x->model), &err);
+	const struct object_patch *patch = x->match.n_names > 0 ? route_find_http_patch_handler(c) : NULL;
 	char setup[DOMAIN_TAG_CHARS] = "";
 
 	if (found && patch)
@@ -285,7 +285,7 @@ static void create_domain(struct exchange *x)
 {
 	Gantry__CtlMessage *create;
 	struct err err = {0};
-	int rc = domain_config_expand_xlcfg(x->model, x->body, x->warnings, &err);
+	int rc = domain_config_xlcfg_to_spec(x->model, x->body, x->warnings, &err);
 
 	if (rc == 0)
 		rc = route_build_clusterd_message(&x->match, x->body, &create, &err);
@@ -308,12 +308,12 @@ static void respond_cluster_status(struct exchange *x)
 	const Gantry__ClusterModel *m = x->model->model;
 	char setup[DOMAIN_TAG_CHARS];
 
-	json_object_set_new(x->status, "settings", cluster_patch_settings_json(m));
+	json_object_set_new(x->status, "settings", cluster_patch_current_settings_json(m));
 	patch_cluster.tag(m, setup);
 	respond_with_etag(x, setup, json_incref(x->status));
 }
 
-static void on_cluster_model_page(struct exchange *x, Gantry__CtlMessage *m)
+static void on_cluster_state_page_reply(struct exchange *x, Gantry__CtlMessage *m)
 {
 	Gantry__CtlModel *page = m->model;
 
@@ -322,7 +322,7 @@ static void on_cluster_model_page(struct exchange *x, Gantry__CtlMessage *m)
 	if (!x->model)
 		x->model = page;
 	else
-		model_pages_merge_page(x->model, page);
+		model_pages_merge_paginated_reply(x->model, page);
 	if (x->model->last) {
 		if (x->query->model_request->after)
 			gantry__model_place__free_unpacked(x->query->model_request->after, NULL);
@@ -333,7 +333,7 @@ static void on_cluster_model_page(struct exchange *x, Gantry__CtlMessage *m)
 	x->use_model(x);
 }
 
-static void watch_task(struct exchange *x, uint64_t task_id)
+static void subscribe_to_task_updates(struct exchange *x, uint64_t task_id)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
@@ -378,7 +378,7 @@ static void build_logout_request(struct exchange *x)
 	Gantry__Command *command = PB_NEW(Gantry__Command, gantry__command__init);
 	char name[CREDENTIAL_LOGIN_CHARS];
 
-	credential_login_name(x->token, name);
+	credential_login_token_name(x->token, name);
 	pb_set_string(&end->name, name);
 	command->body_case = GANTRY__COMMAND__BODY_TOKEN_DELETE;
 	command->token_delete = end;
@@ -389,7 +389,7 @@ static void build_logout_request(struct exchange *x)
 	x->reply.set_token = str_dup("");
 }
 
-static void on_logged_in(struct exchange *x, const Gantry__CtlLoggedIn *in)
+static void on_api_login_succeeded(struct exchange *x, const Gantry__CtlLoggedIn *in)
 {
 	x->reply.set_token = str_dup(in->token);
 	x->reply.set_token_s = (unsigned)(in->valid_ms / 1000);
@@ -416,7 +416,7 @@ static void respond_edit_conflict(struct exchange *x)
 		str_printf("the %s has been changed in the meantime: read it again and repeat your change",
 			   x->match.route->patch->what);
 
-	respond_error_code(x, 412, STATUS(RETRY), text);
+	respond_error_with_status(x, 412, STATUS(RETRY), text);
 }
 
 /* Changes the object that was read. clusterd refuses if it has changed since. */
@@ -450,9 +450,9 @@ static void patch_api_object(struct exchange *x)
 }
 
 /* Makes the first question of a route with a patch. */
-static void build_patch_query(struct exchange *x)
+static void build_patch_target_query(struct exchange *x)
 {
-	query_cluster_model(x, x->match.route->patch->kinds, patch_api_object);
+	build_cluster_model_query(x, x->match.route->patch->kinds, patch_api_object);
 }
 
 /* Reads the object again and applies the PATCH to it, because another change came in between. Returns false if the
@@ -469,7 +469,7 @@ static bool retry_api_patch(struct exchange *x)
 	gantry__ctl_model__free_unpacked(x->model, NULL);
 	x->model = NULL;
 	gantry__ctl_message__free_unpacked(x->query, NULL);
-	build_patch_query(x);
+	build_patch_target_query(x);
 	send_clusterd_query(x);
 	return true;
 }
@@ -517,7 +517,7 @@ static int build_pool_check_request(struct exchange *x, struct err *err)
 
 	if (rc < 0)
 		return rc;
-	pool = x->next->propose->command->pool_add->pool;
+	pool = x->next->propose->command->pool_create->pool;
 	if (!pool)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "the body needs a 'pool' with 'name', 'type' and 'target'");
@@ -529,9 +529,9 @@ static int build_pool_check_request(struct exchange *x, struct err *err)
 	return 0;
 }
 
-static void on_pool_checked(struct exchange *x, const Gantry__PoolReport *report)
+static void on_new_pool_check_reply(struct exchange *x, const Gantry__PoolReport *report)
 {
-	Gantry__Pool *pool = x->next->propose->command->pool_add->pool;
+	Gantry__Pool *pool = x->next->propose->command->pool_create->pool;
 
 	if (!report->ok) {
 		_cleanup_free_ char *text = str_printf("%s; the pool is not added", report->reason);
@@ -549,7 +549,7 @@ static void on_pool_checked(struct exchange *x, const Gantry__PoolReport *report
 static void restart_clusterd_reply_timer(struct exchange *x);
 
 /* Collects the steps of a test of fence devices, and answers with all of them after the last one. */
-static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *step)
+static void on_fence_device_test_reply(struct exchange *x, const Gantry__CtlFenceTested *step)
 {
 	if (!x->found)
 		x->found = json_array();
@@ -564,7 +564,7 @@ static void on_fence_tested(struct exchange *x, const Gantry__CtlFenceTested *st
 /* ---- Requests about uploads and exports. An exchange carries one part of their data; server.c makes as many as a
  * request needs. */
 
-/* Makes the question for a request of which route_is_file_transfer() is true. */
+/* Makes the question for a request of which route_is_upload_or_download() is true. */
 static int build_file_transfer_request(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	int rc;
@@ -580,7 +580,7 @@ static int build_file_transfer_request(struct exchange *x, const struct exchange
 	return 0;
 }
 
-static void respond_file_transfer_list(struct exchange *x, const Gantry__CtlTransfers *list)
+static void respond_uploads_and_downloads(struct exchange *x, const Gantry__CtlTransfers *list)
 {
 	json_t *json = json_array();
 
@@ -607,7 +607,7 @@ static void respond_file_transfer_chunk(struct exchange *x, const Gantry__CtlTra
 static bool on_file_transfer_reply(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFERS)
-		respond_file_transfer_list(x, m->transfers);
+		respond_uploads_and_downloads(x, m->transfers);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART)
 		respond_file_transfer_chunk(x, m->transfer_part);
 	return x->replied;
@@ -635,12 +635,12 @@ static void respond_resource_usage(struct exchange *x, const Gantry__CtlUsage *u
 #define REPOSITORY_MS 300000 /* it may be far away, and has to be mounted */
 
 /* Returns whether the route asks a repository, or adds one. */
-static bool is_backup_route(const struct route *r)
+static bool is_backup_repo_api_route(const struct route *r)
 {
-	return strcmp(r->target, "repository_request") == 0 || strcmp(r->target, "repository_add") == 0;
+	return strcmp(r->target, "repository_request") == 0 || strcmp(r->target, "repository_create") == 0;
 }
 
-static Gantry__CtlRepositoryRequest *new_clusterd_query(struct exchange *x, Gantry__BackupVerb verb)
+static Gantry__CtlRepositoryRequest *new_backup_repository_query(struct exchange *x, Gantry__BackupVerb verb)
 {
 	if (x->query)
 		gantry__ctl_message__free_unpacked(x->query, NULL);
@@ -653,7 +653,7 @@ static Gantry__CtlRepositoryRequest *new_clusterd_query(struct exchange *x, Gant
 
 /* ---- lists ------------------------------------------------------------------------ */
 
-static void add_repository_to_query(json_t *found, const char *name)
+static void queue_repo_for_backup_listing(json_t *found, const char *name)
 {
 	json_t *one;
 	size_t i;
@@ -673,7 +673,7 @@ static void list_backups_in_next_repo(struct exchange *x)
 		respond_json(x, 200, json_incref(x->found));
 		return;
 	}
-	request = new_clusterd_query(x, VERB(LIST));
+	request = new_backup_repository_query(x, VERB(LIST));
 	pb_set_string(&request->repository, json_string_value(json_object_get(one, "repository")));
 	pb_set_string(&request->domain, x->match.names[0]);
 	restart_clusterd_reply_timer(x);
@@ -693,9 +693,9 @@ static void list_backups_in_all_repos(struct exchange *x)
 		return;
 	}
 	for (size_t i = 0; i < m->n_repositories; i++)
-		add_repository_to_query(x->found, m->repositories[i]->name);
+		queue_repo_for_backup_listing(x->found, m->repositories[i]->name);
 	for (size_t i = 0; i < d->n_backups; i++)
-		add_repository_to_query(x->found, d->backups[i]->repository);
+		queue_repo_for_backup_listing(x->found, d->backups[i]->repository);
 	list_backups_in_next_repo(x);
 }
 
@@ -706,14 +706,14 @@ static bool retry_restore_without_labels(struct exchange *x, const Gantry__CtlEr
 
 	if (!c || !c->n_labels || error->status != STATUS(PERMISSION))
 		return false;
-	pb_strings_set(&c->labels, &c->n_labels, NULL, 0);
+	pb_set_string_array(&c->labels, &c->n_labels, NULL, 0);
 	json_array_append_new(x->warnings, json_string("its labels are not restored: that needs the right 'cluster'"));
 	send_clusterd_query(x);
 	return true;
 }
 
 /* Returns false if the error ends the exchange. */
-static bool handle_backup_error(struct exchange *x, const Gantry__CtlError *error)
+static bool recover_from_backup_api_error(struct exchange *x, const Gantry__CtlError *error)
 {
 	json_t *one = json_array_get(x->found, x->repository_index);
 
@@ -749,7 +749,7 @@ static void on_backups_listed(struct exchange *x, const Gantry__BackupStep *step
 
 /* ---- verifying, which can take hours ---------------------------------------------------- */
 
-static void on_backup_verified(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backup_verify_progress(struct exchange *x, const Gantry__BackupStep *step)
 {
 	struct buf part = {0};
 	json_t *json;
@@ -774,7 +774,7 @@ static void on_backup_verified(struct exchange *x, const Gantry__BackupStep *ste
 
 /* ---- restoring ------------------------------------------------------------------------ */
 
-static bool is_restore_route(const struct route *r)
+static bool is_backup_restore_api_route(const struct route *r)
 {
 	return strstr(r->path, "/restore") != NULL;
 }
@@ -797,7 +797,7 @@ static int read_restore_options(const struct exchange *x, struct restore_options
 }
 
 /* Only root on a host gets a backup with its passwords. A display must not be open to everybody without its own. */
-static void secure_restored_vnc_displays(struct exchange *x, Gantry__DomainSpec *spec)
+static void protect_vnc_of_restored_domain(struct exchange *x, Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_displays; i++) {
 		if (!*spec->displays[i]->vnc_listen)
@@ -824,11 +824,12 @@ static void restore_backup(struct exchange *x)
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set(&err, EIO, "the host has no random numbers");
 	if (rc == 0)
-		rc = backup_restore_plan(x->model->model, x->backup, &options, random, &command->backup_restore, &err);
+		rc = backup_restore_build_command(x->model->model, x->backup, &options, random,
+						  &command->backup_restore, &err);
 	if (rc == 0) {
 		command->body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		x->warnings = json_array();
-		secure_restored_vnc_displays(x, command->backup_restore->spec);
+		protect_vnc_of_restored_domain(x, command->backup_restore->spec);
 	}
 	m->body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m->propose = PB_NEW(Gantry__CtlPropose, gantry__ctl_propose__init);
@@ -842,7 +843,7 @@ static void restore_backup(struct exchange *x)
 }
 
 /* The names of the new volumes must be free. */
-static void on_backup_details(struct exchange *x, const Gantry__BackupStep *step)
+static void on_restore_backup_info_reply(struct exchange *x, const Gantry__BackupStep *step)
 {
 	if (!step->backup) {
 		respond_error(x, STATUS(NO_SUCH), false, "there is no such backup");
@@ -850,16 +851,16 @@ static void on_backup_details(struct exchange *x, const Gantry__BackupStep *step
 	}
 	x->backup = pb_clone(step->backup);
 	x->next = x->query;
-	query_cluster_model(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
+	build_cluster_model_query(x, KIND(DOMAIN) | KIND(VOLUME), restore_backup);
 	send_clusterd_query(x);
 }
 
 /* ---- all of them ------------------------------------------------------------------------- */
 
 /* The repository was opened or created. */
-static void register_repository(struct exchange *x, const Gantry__BackupStep *step)
+static void register_backup_repository(struct exchange *x, const Gantry__BackupStep *step)
 {
-	Gantry__Repository *r = x->next->propose->command->repository_add->repository;
+	Gantry__Repository *r = x->next->propose->command->repository_create->repository;
 
 	if (step->mark) {
 		pb_set_string(&r->id, step->mark->id);
@@ -868,7 +869,7 @@ static void register_repository(struct exchange *x, const Gantry__BackupStep *st
 	send_next_clusterd_query(x);
 }
 
-static void on_repository_reply(struct exchange *x, const Gantry__BackupStep *step)
+static void on_backup_repository_reply(struct exchange *x, const Gantry__BackupStep *step)
 {
 	Gantry__BackupVerb verb = x->query->repository_request->verb;
 
@@ -877,11 +878,11 @@ static void on_repository_reply(struct exchange *x, const Gantry__BackupStep *st
 	if (verb == VERB(LIST))
 		on_backups_listed(x, step);
 	else if (verb == VERB(VERIFY))
-		on_backup_verified(x, step);
+		on_backup_verify_progress(x, step);
 	else if (step->ended && verb == VERB(SHOW))
-		on_backup_details(x, step);
+		on_restore_backup_info_reply(x, step);
 	else if (step->ended && verb == VERB(PROBE))
-		register_repository(x, step);
+		register_backup_repository(x, step);
 	else if (step->ended)
 		respond_json(x, 200,
 			     json_pack("{s:s}", "text",
@@ -890,10 +891,10 @@ static void on_repository_reply(struct exchange *x, const Gantry__BackupStep *st
 }
 
 /* Makes its first question. */
-static int build_backup_request(struct exchange *x, struct err *err)
+static int build_backup_repo_request(struct exchange *x, struct err *err)
 {
 	const Gantry__Repository *added;
-	bool is_restore = is_restore_route(x->match.route);
+	bool is_restore = is_backup_restore_api_route(x->match.route);
 	struct restore_options options;
 	int rc = is_restore ? read_restore_options(x, &options, err) : 0;
 
@@ -907,17 +908,17 @@ static int build_backup_request(struct exchange *x, struct err *err)
 		x->is_stream = x->query->repository_request->verb == VERB(VERIFY);
 		if (*x->query->repository_request->domain && x->match.n_names == 1) {
 			gantry__ctl_message__free_unpacked(x->query, NULL);
-			query_cluster_model(x, KIND(DOMAIN), list_backups_in_all_repos);
+			build_cluster_model_query(x, KIND(DOMAIN), list_backups_in_all_repos);
 		}
 		return 0;
 	}
-	added = x->query->propose->command->repository_add->repository;
+	added = x->query->propose->command->repository_create->repository;
 	if (!added)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "the body needs a 'repository' with 'name', 'url' and 'key'");
 	x->next = x->query;
 	x->query = NULL;
-	new_clusterd_query(x, VERB(PROBE))->probe = pb_clone(added);
+	new_backup_repository_query(x, VERB(PROBE))->probe = pb_clone(added);
 	return 0;
 }
 
@@ -952,7 +953,7 @@ static void on_cluster_command_result(struct exchange *x, const Gantry__CommandR
 	json_decref(json);
 	buf_printf(&x->reply.body, "%s\n", text);
 	uv_timer_start(&x->timer, on_task_wait_timeout, x->wait_s * 1000, 0);
-	watch_task(x, result->task_id);
+	subscribe_to_task_updates(x, result->task_id);
 }
 
 static void on_watched_task_update(struct exchange *x, const Gantry__CtlTask *now)
@@ -969,12 +970,12 @@ static void on_cluster_status_reply(struct exchange *x, const Gantry__CtlStatus 
 {
 	x->status = pbjson_from_message(&status->base, true);
 	gantry__ctl_message__free_unpacked(x->query, NULL);
-	query_cluster_model(x, patch_cluster.kinds, respond_cluster_status);
+	build_cluster_model_query(x, patch_cluster.kinds, respond_cluster_status);
 	send_clusterd_query(x);
 }
 
 /* Answers with any other message as it is. Secrets are left out: they are bytes, which JSON does not have. */
-static void on_other_clusterd_reply(struct exchange *x, const Gantry__CtlMessage *m)
+static void forward_clusterd_reply_as_json(struct exchange *x, const Gantry__CtlMessage *m)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field(&gantry__ctl_message__descriptor, (unsigned)m->body_case);
@@ -985,7 +986,7 @@ static void on_other_clusterd_reply(struct exchange *x, const Gantry__CtlMessage
 		respond_error(x, STATUS(FAILED), false,
 			      "clusterd sent an answer that this gantry-httpd does not understand");
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FENCE_TESTED)
-		on_fence_tested(x, m->fence_tested);
+		on_fence_device_test_reply(x, m->fence_tested);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_ME)
 		respond_with_etag(x, "", pbjson_from_message(&m->me->base, true));
 	else
@@ -995,7 +996,7 @@ static void on_other_clusterd_reply(struct exchange *x, const Gantry__CtlMessage
 
 /* ---- the connection to clusterd ---------------------------------------------------- */
 
-static void on_api_clusterd_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void on_api_clusterd_message(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	struct exchange *x = data;
 	Gantry__CtlMessage *m =
@@ -1007,20 +1008,20 @@ static void on_api_clusterd_frame(struct rpc_conn *conn, const struct frame *fra
 	x->reply.accepted = *x->token && (m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR || !m->error->nobody);
 	if (x->verify && m->body_case != GANTRY__CTL_MESSAGE__BODY_ERROR &&
 	    m->body_case != GANTRY__CTL_MESSAGE__BODY_MODEL) {
-		verify_steps_add_reply(x->verify, m);
-		run_next_cluster_verify_step(x);
+		verify_steps_add_health_reply(x->verify, m);
+		run_next_health_check_query(x);
 		return;
 	}
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_ERROR:
-		if (x->found && handle_backup_error(x, m->error))
+		if (x->found && recover_from_backup_api_error(x, m->error))
 			break;
-		respond_error_code(x,
-				   m->error->too_many ? 429 : problem_http_status(m->error->status, m->error->nobody),
-				   m->error->status, m->error->text);
+		respond_error_with_status(
+			x, m->error->too_many ? 429 : problem_error_to_http_status(m->error->status, m->error->nobody),
+			m->error->status, m->error->text);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL:
-		on_cluster_model_page(x, m);
+		on_cluster_state_page_reply(x, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_RESULT:
 		on_cluster_command_result(x, m->result->result);
@@ -1035,20 +1036,20 @@ static void on_api_clusterd_frame(struct rpc_conn *conn, const struct frame *fra
 		respond_resource_usage(x, m->usage);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGGED_IN:
-		on_logged_in(x, m->logged_in);
+		on_api_login_succeeded(x, m->logged_in);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_STATUS:
 		on_cluster_status_reply(x, m->status);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP:
-		on_repository_reply(x, m->backup_step);
+		on_backup_repository_reply(x, m->backup_step);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_POOL_CHECKED:
-		on_pool_checked(x, m->pool_checked);
+		on_new_pool_check_reply(x, m->pool_checked);
 		break;
 	default:
 		if (!on_file_transfer_reply(x, m))
-			on_other_clusterd_reply(x, m);
+			forward_clusterd_reply_as_json(x, m);
 	}
 	gantry__ctl_message__free_unpacked(m, NULL);
 }
@@ -1061,7 +1062,7 @@ static void on_clusterd_reply_timeout(uv_timer_t *timer)
 /* Gives clusterd x->reply_ms from now. */
 static void restart_clusterd_reply_timer(struct exchange *x)
 {
-	uv_timer_start(&x->timer, on_clusterd_reply_timeout, route_timeout_ms(x->match.route, x->reply_ms), 0);
+	uv_timer_start(&x->timer, on_clusterd_reply_timeout, route_clusterd_timeout_ms(x->match.route, x->reply_ms), 0);
 }
 
 static void send_event_stream_heartbeat(uv_timer_t *timer)
@@ -1072,7 +1073,7 @@ static void send_event_stream_heartbeat(uv_timer_t *timer)
 		x->callbacks.on_part(x->data, ":\n\n", 3);
 }
 
-static void on_api_clusterd_open(struct rpc_conn *conn, void *data)
+static void on_api_clusterd_connected(struct rpc_conn *conn, void *data)
 {
 	struct exchange *x = data;
 
@@ -1085,7 +1086,7 @@ static void on_api_clusterd_open(struct rpc_conn *conn, void *data)
 
 static void connect_api_to_clusterd(struct exchange *x, struct rpc_conn *idle);
 
-static void on_api_clusterd_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
+static void on_api_clusterd_disconnected(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
 	struct exchange *x = data;
 	bool waits = !x->over && !x->replied;
@@ -1097,14 +1098,15 @@ static void on_api_clusterd_close(struct rpc_conn *conn, int rc, const struct er
 	else if (waits)
 		respond_error(x, STATUS(UNAVAILABLE), false,
 			      "clusterd on this host does not answer: try again, or use another host");
-	free_api_exchange_if_closed(x);
+	free_api_request_if_closed(x);
 }
 
 /* Sends the first question on the idle connection, or (NULL) on a new one. */
 static void connect_api_to_clusterd(struct exchange *x, struct rpc_conn *idle)
 {
-	static const struct rpc_callbacks rpc = {
-		.on_open = on_api_clusterd_open, .on_frame = on_api_clusterd_frame, .on_close = on_api_clusterd_close};
+	static const struct rpc_callbacks rpc = {.on_open = on_api_clusterd_connected,
+						 .on_frame = on_api_clusterd_message,
+						 .on_close = on_api_clusterd_disconnected};
 	struct err err = {0};
 
 	x->conn = idle;
@@ -1119,7 +1121,7 @@ static void connect_api_to_clusterd(struct exchange *x, struct rpc_conn *idle)
 	if (!idle)
 		return;
 	rpc_conn_set_callbacks(idle, &rpc, x);
-	on_api_clusterd_open(idle, x);
+	on_api_clusterd_connected(idle, x);
 }
 
 /* ---- questions --------------------------------------------------------------------- */
@@ -1134,7 +1136,7 @@ static json_t *parse_request_json_body(const struct exchange_request *request, s
 	return json;
 }
 
-static int fail_not_found(const struct exchange *x, const struct exchange_request *request, struct err *err)
+static int fail_api_path_not_found(const struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	if (x->match.other_method)
 		return err_set_status(err, EOPNOTSUPP, STATUS(USAGE),
@@ -1144,13 +1146,13 @@ static int fail_not_found(const struct exchange *x, const struct exchange_reques
 			      "there is no " ROUTE_PREFIX "%.100s; see " ROUTE_PREFIX "openapi.json", request->path);
 }
 
-static int build_api_route_request(struct exchange *x, const struct exchange_request *request, struct err *err)
+static int build_clusterd_query_for_route(struct exchange *x, const struct exchange_request *request, struct err *err)
 {
 	const struct route *r = x->match.route;
 
 	if (r->patch && !x->dry_run) {
 		x->body = x->body ? x->body : json_object();
-		build_patch_query(x);
+		build_patch_target_query(x);
 		return 0;
 	}
 	if (*request->if_match)
@@ -1159,17 +1161,17 @@ static int build_api_route_request(struct exchange *x, const struct exchange_req
 			"If-Match only works with PATCH of the cluster, a domain, pool, network or rule: leave it out");
 	if (strcmp(r->target, "domain_create") == 0 && (x->dry_run || json_object_get(x->body, "config"))) {
 		x->warnings = json_array();
-		query_cluster_model(x, KIND(HOST), create_domain);
+		build_cluster_model_query(x, KIND(HOST), create_domain);
 		return 0;
 	}
 	if (strcmp(r->target, "usage_request") == 0)
 		return build_resource_usage_query(x, request->since, err);
-	if (is_backup_route(r) && !x->dry_run)
-		return build_backup_request(x, err);
-	if (strcmp(r->target, "pool_add") == 0 && !x->dry_run)
+	if (is_backup_repo_api_route(r) && !x->dry_run)
+		return build_backup_repo_request(x, err);
+	if (strcmp(r->target, "pool_create") == 0 && !x->dry_run)
 		return build_pool_check_request(x, err);
 	if (strcmp(r->path, "cluster/verify") == 0)
-		x->verify = verify_steps_new();
+		x->verify = verify_steps_new_health_check();
 	return x->dry_run ? route_build_dry_run_message(&x->match, x->body, &x->query, err)
 			  : route_build_clusterd_message(&x->match, x->body, &x->query, err);
 }
@@ -1193,14 +1195,14 @@ static int build_clusterd_request(struct exchange *x, const struct exchange_requ
 	bool get = strcmp(request->method, "GET") == 0;
 	int rc = check_url_query_parameters(request, err);
 
-	if (rc == 0 && route_is_file_transfer(request->method, request->path))
+	if (rc == 0 && route_is_upload_or_download(request->method, request->path))
 		return build_file_transfer_request(x, request, err);
 	if (rc == 0 && request->body_len)
 		x->body = parse_request_json_body(request, err);
 	if (rc < 0 || (request->body_len && !x->body))
 		return -EINVAL;
 	if (get && strcmp(request->path, "metrics") == 0) {
-		query_cluster_model(x, ALL_KINDS, respond_metrics);
+		build_cluster_model_query(x, ALL_KINDS, respond_metrics);
 		x->query->model_request->metrics = true;
 	} else if (get && strcmp(request->path, "stream") == 0) {
 		build_event_stream_request(x, request);
@@ -1209,15 +1211,15 @@ static int build_clusterd_request(struct exchange *x, const struct exchange_requ
 	} else if (strcmp(request->method, "POST") == 0 && strcmp(request->path, "logout") == 0) {
 		build_logout_request(x);
 	} else if (!route_find_by_url_path(request->method, request->path, &x->match)) {
-		rc = fail_not_found(x, request, err);
+		rc = fail_api_path_not_found(x, request, err);
 	} else if (x->match.collection) {
 		const struct item_query query = {request->fields, request->after, request->limit, request->order};
 
-		rc = item_filter_from_request(&x->filter, x->match.collection->keys, x->match.names, x->match.n_names,
-					      &query, err);
-		query_cluster_model(x, x->match.collection->kinds, respond_collection_items);
+		rc = item_filter_from_http_request(&x->filter, x->match.collection->keys, x->match.names,
+						   x->match.n_names, &query, err);
+		build_cluster_model_query(x, x->match.collection->kinds, respond_rest_collection);
 	} else {
-		rc = build_api_route_request(x, request, err);
+		rc = build_clusterd_query_for_route(x, request, err);
 	}
 	return rc;
 }
@@ -1254,11 +1256,11 @@ struct exchange *exchange_begin_api_request(struct exchange_upstream *upstream, 
 	}
 	rc = build_clusterd_request(x, request, &err);
 	if (rc < 0) {
-		respond_error_code(x, rc == -EOPNOTSUPP ? 405 : problem_http_status(err.status, false), err.status,
-				   err.text);
+		respond_error_with_status(x, rc == -EOPNOTSUPP ? 405 : problem_error_to_http_status(err.status, false),
+					  err.status, err.text);
 		return x;
 	}
 	x->repeatable = strcmp(request->method, "GET") == 0;
-	connect_api_to_clusterd(x, idle_conns_take(&upstream->idle, x->token));
+	connect_api_to_clusterd(x, idle_conns_take_for_reuse(&upstream->idle, x->token));
 	return x;
 }

@@ -9,10 +9,10 @@
 
 #include "lib/base/ip_prefix.h"
 
-#define VISITORS_TOKENS 1024 /* remembered as accepted; with more of them the oldest is forgotten */
+#define HTTP_TOKEN_CACHE_SIZE 1024 /* remembered as accepted; with more of them the oldest is forgotten */
 
-struct visitor {
-	struct visitor *next;
+struct http_client {
+	struct http_client *next;
 	void *connection; /* for the owner */
 	char site[IP_SITE_CHARS];
 	bool known;
@@ -20,21 +20,21 @@ struct visitor {
 	bool body_known;
 };
 
-struct visitors {
-	struct visitor *newest;
+struct http_clients {
+	struct http_client *newest;
 	size_t bodies, unauthenticated_bodies;
-	uint32_t tokens[VISITORS_TOKENS]; /* hashes; they only decide which limits apply */
+	uint32_t tokens[HTTP_TOKEN_CACHE_SIZE]; /* hashes; they only decide which limits apply */
 	size_t next_token;
 };
 
 /* Returns whether one more client of this address may connect. */
-bool http_clients_can_accept(const struct visitors *v, const char *address);
-struct visitor *http_client_new(struct visitors *v, const char *address, void *connection);
-void http_client_free(struct visitors *v, struct visitor *visitor);
+bool http_clients_subnet_below_limit(const struct http_clients *v, const char *address);
+struct http_client *http_client_new(struct http_clients *v, const char *address, void *connection);
+void http_client_free(struct http_clients *v, struct http_client *visitor);
 /* Returns the stranger to disconnect if there are too many, the oldest of the site that has most; else NULL. */
-struct visitor *http_clients_pick_eviction(const struct visitors *v);
+struct http_client *http_clients_pick_eviction(const struct http_clients *v);
 /* Notes that clusterd has accepted the visitor's token. */
-void http_client_set_authenticated(struct visitors *v, struct visitor *visitor, const char *token);
+void http_client_set_authenticated(struct http_clients *v, struct http_client *visitor, const char *token);
 /* Reserves space for the body of a request. False: others are sending too much at the moment. */
-bool http_client_reserve_body(struct visitors *v, struct visitor *visitor, const char *token, size_t len);
-void http_client_release_body(struct visitors *v, struct visitor *visitor);
+bool http_client_reserve_body_quota(struct http_clients *v, struct http_client *visitor, const char *token, size_t len);
+void http_client_release_body_quota(struct http_clients *v, struct http_client *visitor);

@@ -10,7 +10,7 @@ static void close_idle_clusterd_conn(struct idle_conn *place)
 }
 
 /* Nobody has asked for this frame, and the next request would take it for its answer. */
-static void close_idle_conn_on_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void close_idle_conn_on_stray_data(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	close_idle_clusterd_conn(data);
 }
@@ -24,9 +24,9 @@ static void on_idle_clusterd_conn_close(struct rpc_conn *conn, int rc, const str
 		place->conn = NULL;
 }
 
-void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *token)
+void idle_conns_keep_for_reuse(struct idle_conns *idle, struct rpc_conn *conn, const char *token)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = close_idle_conn_on_frame,
+	static const struct rpc_callbacks callbacks = {.on_frame = close_idle_conn_on_stray_data,
 						       .on_close = on_idle_clusterd_conn_close};
 	struct idle_conn *place = NULL;
 
@@ -41,7 +41,7 @@ void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *
 	rpc_conn_set_callbacks(conn, &callbacks, place);
 }
 
-struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token)
+struct rpc_conn *idle_conns_take_for_reuse(struct idle_conns *idle, const char *token)
 {
 	char hash[CREDENTIAL_HEX + 1];
 
@@ -57,7 +57,7 @@ struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token)
 	return NULL;
 }
 
-void idle_conns_close(struct idle_conns *idle)
+void idle_conns_close_all(struct idle_conns *idle)
 {
 	for (size_t i = 0; i < IDLE_CONNS_MAX; i++)
 		close_idle_clusterd_conn(&idle->all[i]);

@@ -18,7 +18,7 @@ struct idle_conns {
 
 /* Takes over an open connection on which no answer is outstanding and nothing is watched. Its former callbacks are not
  * called again. */
-void idle_conns_put(struct idle_conns *idle, struct rpc_conn *conn, const char *token);
+void idle_conns_keep_for_reuse(struct idle_conns *idle, struct rpc_conn *conn, const char *token);
 /* Returns a connection that has served this token, or NULL. Owner: caller, who sets its callbacks at once. */
-struct rpc_conn *idle_conns_take(struct idle_conns *idle, const char *token);
-void idle_conns_close(struct idle_conns *idle);
+struct rpc_conn *idle_conns_take_for_reuse(struct idle_conns *idle, const char *token);
+void idle_conns_close_all(struct idle_conns *idle);

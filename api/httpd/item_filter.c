@@ -9,18 +9,18 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-static bool is_number(const char *text, uint64_t *ret)
+static bool parse_decimal_query_value(const char *text, uint64_t *ret)
 {
 	return str_parse_number(&text, ret) && *text == '\0';
 }
 
-static bool collection_has_numeric_keys(const struct item_filter *f)
+static bool rest_collection_has_numeric_ids(const struct item_filter *f)
 {
 	return strcmp(f->keys[0], "id") == 0;
 }
 
-int item_filter_from_request(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
-			     const struct item_query *query, struct err *err)
+int item_filter_from_http_request(struct item_filter *f, const char *const *keys, char *const *names, size_t n_names,
+				  const struct item_query *query, struct err *err)
 {
 	uint64_t number;
 
@@ -31,18 +31,18 @@ int item_filter_from_request(struct item_filter *f, const char *const *keys, cha
 		f->name = n_names > 1 ? str_printf("%s/%s", names[0], names[1]) : str_dup(names[0]);
 	f->fields = *query->fields ? str_dup(query->fields) : NULL;
 	f->after = *query->after ? str_dup(query->after) : NULL;
-	if (*query->limit && (!is_number(query->limit, &f->limit) || !f->limit))
+	if (*query->limit && (!parse_decimal_query_value(query->limit, &f->limit) || !f->limit))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "limit must be a number above 0, not '%.40s'",
 				      query->limit);
 	if (*query->order && !f->descending && strcmp(query->order, "asc") != 0)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "order must be asc or desc, not '%.40s'",
 				      query->order);
-	if (f->after && collection_has_numeric_keys(f) && !is_number(f->after, &number))
+	if (f->after && rest_collection_has_numeric_ids(f) && !parse_decimal_query_value(f->after, &number))
 		return err_set_status(err, EINVAL, STATUS(USAGE), "after must be an id, not '%.40s'", f->after);
 	return 0;
 }
 
-void item_filter_clear(struct item_filter *f)
+void item_filter_free_api_query(struct item_filter *f)
 {
 	free(f->name);
 	free(f->fields);
@@ -51,7 +51,7 @@ void item_filter_clear(struct item_filter *f)
 }
 
 /* Owner: caller. */
-static char *item_value_to_string(const json_t *item, const char *key)
+static char *api_object_field_to_string(const json_t *item, const char *key)
 {
 	const json_t *value = json_object_get(item, key);
 
@@ -62,10 +62,10 @@ static char *item_value_to_string(const json_t *item, const char *key)
 				      : str_dup(json_is_string(value) ? json_string_value(value) : "");
 }
 
-static bool item_has_name(const struct item_filter *f, const json_t *item, const char *name)
+static bool api_object_matches_name(const struct item_filter *f, const json_t *item, const char *name)
 {
 	for (size_t i = 0; i < 3 && f->keys[i]; i++) {
-		_cleanup_free_ char *text = item_value_to_string(item, f->keys[i]);
+		_cleanup_free_ char *text = api_object_field_to_string(item, f->keys[i]);
 
 		if (strcmp(text, name) == 0)
 			return true;
@@ -73,7 +73,7 @@ static bool item_has_name(const struct item_filter *f, const json_t *item, const
 	return false;
 }
 
-static bool is_item_field(const char *fields, const char *key)
+static bool is_json_field_requested(const char *fields, const char *key)
 {
 	size_t len = strlen(key);
 
@@ -86,7 +86,7 @@ static bool is_item_field(const char *fields, const char *key)
 }
 
 /* A new reference. */
-static json_t *select_item_fields(const struct item_filter *f, json_t *item)
+static json_t *select_requested_json_fields(const struct item_filter *f, json_t *item)
 {
 	json_t *out, *value;
 	const char *key;
@@ -95,13 +95,13 @@ static json_t *select_item_fields(const struct item_filter *f, json_t *item)
 		return json_incref(item);
 	out = json_object();
 	json_object_foreach (item, key, value)
-		if (is_item_field(f->fields, key))
+		if (is_json_field_requested(f->fields, key))
 			json_object_set(out, key, value);
 	return out;
 }
 
 /* An empty list has no fields to compare with. */
-static int check_requested_fields(const struct item_filter *f, const json_t *list, struct err *err)
+static int check_fields_query_param(const struct item_filter *f, const json_t *list, struct err *err)
 {
 	for (const char *p = f->fields; p && json_array_size(list) > 0; p = strchr(p, ',')) {
 		p += *p == ',';
@@ -119,14 +119,14 @@ static int check_requested_fields(const struct item_filter *f, const json_t *lis
 	return 0;
 }
 
-static json_t *find_named_api_item(const struct item_filter *f, json_t *list, struct err *err)
+static json_t *find_api_object_by_name(const struct item_filter *f, json_t *list, struct err *err)
 {
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (list, i, item)
-		if (item_has_name(f, item, f->name))
-			return select_item_fields(f, item);
+		if (api_object_matches_name(f, item, f->name))
+			return select_requested_json_fields(f, item);
 	err_set_status(err, ENOENT, STATUS(NO_SUCH), "there is no '%.200s'", f->name);
 	return NULL;
 }
@@ -136,21 +136,21 @@ struct entry {
 	json_t *item;
 };
 
-static int compare_item_keys(const struct item_filter *f, const char *a, const char *b)
+static int compare_api_pagination_keys(const struct item_filter *f, const char *a, const char *b)
 {
-	uint64_t x = collection_has_numeric_keys(f) ? strtoull(a, NULL, 10) : 0,
-		 y = collection_has_numeric_keys(f) ? strtoull(b, NULL, 10) : 0;
-	int order = collection_has_numeric_keys(f) ? (x > y) - (x < y) : strcmp(a, b);
+	uint64_t x = rest_collection_has_numeric_ids(f) ? strtoull(a, NULL, 10) : 0,
+		 y = rest_collection_has_numeric_ids(f) ? strtoull(b, NULL, 10) : 0;
+	int order = rest_collection_has_numeric_ids(f) ? (x > y) - (x < y) : strcmp(a, b);
 
 	return f->descending ? -order : order;
 }
 
-static int compare_api_items_by_key(const void *a, const void *b, void *f)
+static int compare_api_objects_by_key(const void *a, const void *b, void *f)
 {
-	return compare_item_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
+	return compare_api_pagination_keys(f, ((const struct entry *)a)->key, ((const struct entry *)b)->key);
 }
 
-static json_t *paginate_api_items(const struct item_filter *f, json_t *list)
+static json_t *paginate_api_objects(const struct item_filter *f, json_t *list)
 {
 	size_t n = json_array_size(list);
 	_cleanup_free_ struct entry *entries = mem_alloc((n + 1) * sizeof(*entries));
@@ -158,24 +158,24 @@ static json_t *paginate_api_items(const struct item_filter *f, json_t *list)
 
 	for (size_t i = 0; i < n; i++) {
 		entries[i].item = json_array_get(list, i);
-		entries[i].key = f->sorted ? item_value_to_string(entries[i].item, f->keys[0]) : NULL;
+		entries[i].key = f->sorted ? api_object_field_to_string(entries[i].item, f->keys[0]) : NULL;
 	}
 	if (f->sorted)
-		qsort_r(entries, n, sizeof(*entries), compare_api_items_by_key, (void *)f);
+		qsort_r(entries, n, sizeof(*entries), compare_api_objects_by_key, (void *)f);
 	for (size_t i = 0; i < n; i++) {
 		if ((!f->limit || json_array_size(out) < f->limit) &&
-		    (!f->after || compare_item_keys(f, entries[i].key, f->after) > 0))
-			json_array_append_new(out, select_item_fields(f, entries[i].item));
+		    (!f->after || compare_api_pagination_keys(f, entries[i].key, f->after) > 0))
+			json_array_append_new(out, select_requested_json_fields(f, entries[i].item));
 		free(entries[i].key);
 	}
 	return out;
 }
 
-json_t *item_filter_apply(const struct item_filter *f, json_t *list, struct err *err)
+json_t *item_filter_apply_to_api_list(const struct item_filter *f, json_t *list, struct err *err)
 {
-	json_t *out = check_requested_fields(f, list, err) < 0 ? NULL
-		      : f->name				       ? find_named_api_item(f, list, err)
-							       : paginate_api_items(f, list);
+	json_t *out = check_fields_query_param(f, list, err) < 0 ? NULL
+		      : f->name					 ? find_api_object_by_name(f, list, err)
+								 : paginate_api_objects(f, list);
 
 	json_decref(list);
 	return out;

@@ -46,8 +46,8 @@ static json_t *domain_details_to_json(const Gantry__CtlModel *m, const Gantry__D
 	}
 	/* The specification as PATCH takes it, with changes that wait for the next start. */
 	json_object_set_new(json, "spec", domain_patch_spec_to_json(d));
-	json_object_set_new(json, "policy", domain_patch_policy_to_json(d));
-	json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
+	json_object_set_new(json, "policy", domain_patch_ha_policy_to_json(d));
+	json_object_set_new(json, "pending", d->next_spec ? view_pending_domain_config_json(d) : json_object());
 	return json;
 }
 

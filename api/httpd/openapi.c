@@ -16,7 +16,7 @@
 
 /* ---- types ------------------------------------------------------------------- */
 
-static json_t *openapi_message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d);
+static json_t *openapi_schema_from_protobuf(json_t *schemas, const ProtobufCMessageDescriptor *d);
 
 static json_t *openapi_nullable_schema(json_t *schema)
 {
@@ -48,7 +48,7 @@ static json_t *openapi_value_schema(json_t *schemas, const ProtobufCFieldDescrip
 	case PROTOBUF_C_TYPE_ENUM:
 		return openapi_enum_schema(f->descriptor);
 	case PROTOBUF_C_TYPE_MESSAGE:
-		return openapi_message_schema(schemas, f->descriptor);
+		return openapi_schema_from_protobuf(schemas, f->descriptor);
 	default:
 		return json_pack("{s:s}", "type", "integer");
 	}
@@ -72,7 +72,7 @@ static json_t *openapi_field_schema(json_t *schemas, const ProtobufCMessageDescr
 
 /* Returns a reference to the schema of a message, and adds the schema itself once. The recursion ends because no
  * message contains itself. */
-static json_t *openapi_message_schema(json_t *schemas, const ProtobufCMessageDescriptor *d)
+static json_t *openapi_schema_from_protobuf(json_t *schemas, const ProtobufCMessageDescriptor *d)
 {
 	json_t *properties;
 
@@ -146,7 +146,7 @@ static const struct {
 	{STABLE_NETWORK_MEMBER, "domain", "string"},
 };
 
-static const char *computed_field_type(enum stable_kind kind, const char *key)
+static const char *openapi_computed_field_type(enum stable_kind kind, const char *key)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(computed); i++)
 		if (computed[i].kind == kind && strcmp(computed[i].key, key) == 0)
@@ -165,21 +165,21 @@ static const ProtobufCFieldDescriptor *find_protobuf_field_by_path(const Protobu
 	return f && path[len] ? find_protobuf_field_by_path(f->descriptor, path + len + 1) : f;
 }
 
-static json_t *openapi_view_schema(json_t *schemas, enum stable_kind kind);
+static json_t *openapi_resource_schema(json_t *schemas, enum stable_kind kind);
 
 /* Whether the value is a message, or lies in one, that may be unset. Every domain has a spec. */
-static bool is_field_nullable(const char *path, const ProtobufCFieldDescriptor *f)
+static bool is_openapi_field_nullable(const char *path, const ProtobufCFieldDescriptor *f)
 {
 	return (strchr(path, '.') && strncmp(path, "spec.", strlen("spec.")) != 0) ||
 	       (f->type == PROTOBUF_C_TYPE_MESSAGE && f->label != PROTOBUF_C_LABEL_REPEATED);
 }
 
 /* Returns NULL if neither table has the key. */
-static json_t *openapi_key_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
+static json_t *openapi_property_schema(json_t *schemas, enum stable_kind kind, const struct stable_key *k)
 {
-	const char *type = computed_field_type(kind, k->key), *path = k->from ? k->from : k->key;
+	const char *type = openapi_computed_field_type(kind, k->key), *path = k->from ? k->from : k->key;
 	const ProtobufCFieldDescriptor *f = type ? NULL : find_protobuf_field_by_path(views[kind].message, path);
-	json_t *value = k->inner != STABLE_DOMAIN ? openapi_view_schema(schemas, k->inner) : NULL;
+	json_t *value = k->inner != STABLE_DOMAIN ? openapi_resource_schema(schemas, k->inner) : NULL;
 
 	if (!f) {
 		json_decref(value);
@@ -188,17 +188,17 @@ static json_t *openapi_key_schema(json_t *schemas, enum stable_kind kind, const 
 	value = value ?: openapi_value_schema(schemas, f);
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		value = json_pack("{s:s, s:o}", "type", "array", "items", value);
-	return is_field_nullable(path, f) ? openapi_nullable_schema(value) : value;
+	return is_openapi_field_nullable(path, f) ? openapi_nullable_schema(value) : value;
 }
 
-static json_t *openapi_view_schema(json_t *schemas, enum stable_kind kind)
+static json_t *openapi_resource_schema(json_t *schemas, enum stable_kind kind)
 {
 	json_t *properties;
 
 	if (!json_object_get(schemas, views[kind].name)) {
 		properties = json_object();
 		for (const struct stable_key *k = stable_objects[kind].keys; k->key; k++)
-			json_object_set_new(properties, k->key, openapi_key_schema(schemas, kind, k));
+			json_object_set_new(properties, k->key, openapi_property_schema(schemas, kind, k));
 		json_object_set_new(schemas, views[kind].name,
 				    json_pack("{s:s, s:s, s:o}", "type", "object", "description",
 					      stable_objects[kind].title, "properties", properties));
@@ -214,9 +214,9 @@ static json_t *openapi_array_schema(json_t *item)
 }
 
 /* Adds a schema that has these properties and the figures: in a history lists of them. */
-static json_t *add_usage_metrics_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
+static json_t *add_openapi_usage_schema(json_t *schemas, const char *name, json_t *properties, bool lists)
 {
-	for (const struct usage_figure *f = usage_figures; f->key; f++) {
+	for (const struct usage_metric *f = usage_figures; f->key; f++) {
 		json_t *value = json_pack("{s:[{s:s}, {s:s}]}", "anyOf", "type", "number", "type", "null");
 
 		value = lists ? openapi_array_schema(value) : value;
@@ -236,9 +236,9 @@ static json_t *openapi_resource_usage_schema(json_t *schemas, bool of_one)
 	json_object_set_new(properties, of_one ? "step_s" : "since_ms", json_pack("{s:s}", "type", "integer"));
 	if (of_one) {
 		json_object_set_new(properties, "time_ms", openapi_array_schema(json_pack("{s:s}", "type", "integer")));
-		return add_usage_metrics_schema(schemas, "UsageHistory", properties, true);
+		return add_openapi_usage_schema(schemas, "UsageHistory", properties, true);
 	}
-	totals = openapi_array_schema(add_usage_metrics_schema(
+	totals = openapi_array_schema(add_openapi_usage_schema(
 		schemas, "UsageTotal", json_pack("{s:{s:s}}", "name", "type", "string"), false));
 	json_object_set(properties, "hosts", totals);
 	json_object_set_new(properties, "domains", totals);
@@ -270,7 +270,7 @@ static json_t *openapi_query_parameter(const char *name, const char *type, const
 
 /* Replaces each {} in a path such as "domains/{}/start" by the next of the names, or (NULL) by one made of the word
  * before it ("{domain}"), and adds it to the parameters. Owner: caller. */
-static char *expand_path_template(const char *pattern, const char *const *names, json_t *parameters)
+static char *expand_url_path_template(const char *pattern, const char *const *names, json_t *parameters)
 {
 	struct buf text = {0};
 	char before[32] = "";
@@ -359,7 +359,7 @@ static json_t *openapi_patch_schema(json_t *schemas, const struct object_patch *
 				      : json_pack("{s:s}", "type", "string"));
 	}
 	for (Gantry__SettingKey key = 1; patch == &patch_cluster && settings_key_name(key); key++) {
-		_cleanup_free_ char *text = settings_explain(key);
+		_cleanup_free_ char *text = settings_help_for_key(key);
 		json_object_set_new(properties, settings_key_name(key),
 				    json_pack("{s:[s,s], s:s}", "type", "string", "integer", "description", text));
 	}
@@ -367,7 +367,7 @@ static json_t *openapi_patch_schema(json_t *schemas, const struct object_patch *
 }
 
 /* Finishing an upload and restoring a backup begin with a question, and end with a command. */
-static bool route_proposes_command(const struct route *r)
+static bool api_route_changes_cluster_state(const struct route *r)
 {
 	return !r->query || strcmp(r->path, "transfers/{}/finish") == 0 || strstr(r->path, "/restore");
 }
@@ -393,7 +393,7 @@ static json_t *openapi_request_body_schema(json_t *schemas, const struct route *
 	if (strcmp(r->target, "transfer_request") == 0)
 		return json_pack("{s:s, s:{s:{s:s, s:s}}}", "type", "object", "properties", "format", "type", "string",
 				 "description", "of a disk image: " IMAGE_FILE_FORMATS "; all but raw are detected");
-	message = openapi_message_schema(schemas, route_message_type(r));
+	message = openapi_schema_from_protobuf(schemas, route_protobuf_descriptor(r));
 	return strcmp(r->target, "domain_create") != 0
 		       ? message
 		       : json_pack("{s:[o, {s:s, s:[s], s:{s:{s:s, s:s}}}]}", "anyOf", message, "type", "object",
@@ -435,23 +435,23 @@ static json_t *openapi_response_schema(json_t *schemas, const struct route *r)
 
 	if (r->reply)
 		return response_schema_of_type(r->reply);
-	if (route_find_dry_run(r) && strcmp(route_find_dry_run(r)->target, "firewall_try") == 0)
+	if (route_find_dry_run_variant(r) && strcmp(route_find_dry_run_variant(r)->target, "firewall_try") == 0)
 		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
-				 openapi_message_schema(schemas, &gantry__ctl_firewall_flows__descriptor));
-	if (route_proposes_command(r))
+				 openapi_schema_from_protobuf(schemas, &gantry__ctl_firewall_flows__descriptor));
+	if (api_route_changes_cluster_state(r))
 		return json_pack("{s:[o, o]}", "anyOf", response_schema_of_type("Result"),
-				 openapi_view_schema(schemas, STABLE_TASK));
+				 openapi_resource_schema(schemas, STABLE_TASK));
 	if (strcmp(r->target, "factors") == 0)
 		return strstr(r->fixed, "'list'")
-			       ? openapi_message_schema(schemas, &gantry__ctl_factors_are__descriptor)
+			       ? openapi_schema_from_protobuf(schemas, &gantry__ctl_factors_are__descriptor)
 		       : strstr(r->fixed, "'offer'")
-			       ? openapi_message_schema(schemas, &gantry__ctl_factor_offer__descriptor)
+			       ? openapi_schema_from_protobuf(schemas, &gantry__ctl_factor_offer__descriptor)
 			       : response_schema_of_type("Result");
 	if (strcmp(r->target, "usage_request") == 0)
 		return openapi_resource_usage_schema(schemas, r->names[0] != NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(reply_types); i++)
 		if (strcmp(r->target, reply_types[i].query) == 0)
-			return reply_types[i].reply ? openapi_message_schema(schemas, reply_types[i].reply)
+			return reply_types[i].reply ? openapi_schema_from_protobuf(schemas, reply_types[i].reply)
 						    : response_schema_of_type("Result");
 	return json_object();
 }
@@ -477,25 +477,25 @@ static void describe_openapi_file_transfer(json_t *operation, bool upload)
 static void add_openapi_route(json_t *paths, json_t *schemas, const struct route *r)
 {
 	json_t *parameters = json_array(), *operation;
-	_cleanup_free_ char *path = expand_path_template(
+	_cleanup_free_ char *path = expand_url_path_template(
 		r->path, strcmp(r->target, "repository_request") == 0 ? r->names : NULL, parameters);
 
-	if (route_proposes_command(r))
+	if (api_route_changes_cluster_state(r))
 		json_array_append_new(parameters, openapi_query_parameter("wait", "integer",
 									  "seconds to wait for the end of the task"));
-	for (unsigned i = 0; r->by_query && i < route_message_type(r)->n_fields; i++)
-		json_array_append_new(parameters,
-				      json_pack("{s:s, s:s, s:o}", "name", route_message_type(r)->fields[i].name, "in",
-						"query", "schema",
-						openapi_value_schema(schemas, &route_message_type(r)->fields[i])));
+	for (unsigned i = 0; r->by_query && i < route_protobuf_descriptor(r)->n_fields; i++)
+		json_array_append_new(
+			parameters, json_pack("{s:s, s:s, s:o}", "name", route_protobuf_descriptor(r)->fields[i].name,
+					      "in", "query", "schema",
+					      openapi_value_schema(schemas, &route_protobuf_descriptor(r)->fields[i])));
 	if (strcmp(r->target, "usage_request") == 0)
 		json_array_append_new(parameters, openapi_query_parameter("since", "string",
 									  "how far back, up to 366d; default: 1h"));
-	if (route_find_dry_run(r) || strcmp(r->target, "domain_create") == 0)
+	if (route_find_dry_run_variant(r) || strcmp(r->target, "domain_create") == 0)
 		json_array_append_new(parameters,
 				      openapi_query_parameter("dry_run", "boolean", "only show what would happen"));
 	operation = json_pack("{s:o, s:o}", "parameters", parameters, "responses",
-			      describe_openapi_responses(route_proposes_command(r) ? "2XX" : "200",
+			      describe_openapi_responses(api_route_changes_cluster_state(r) ? "2XX" : "200",
 							 "done, or started as a task",
 							 openapi_response_schema(schemas, r)));
 	if (strcmp(r->path, ROUTE_SETUP) == 0)
@@ -521,11 +521,11 @@ static void add_openapi_collection(json_t *paths, json_t *schemas, const struct 
 {
 	json_t *of_list = json_array(), *of_one = json_array(), *item;
 	_cleanup_free_ char *pattern = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
-	_cleanup_free_ char *list = expand_path_template(c->name, NULL, of_list),
-			    *one = expand_path_template(pattern, NULL, of_one);
+	_cleanup_free_ char *list = expand_url_path_template(c->name, NULL, of_list),
+			    *one = expand_url_path_template(pattern, NULL, of_one);
 
-	item = c->stable != STABLE_KINDS ? openapi_view_schema(schemas, c->stable)
-	       : c->message		 ? openapi_message_schema(schemas, c->message)
+	item = c->stable != STABLE_KINDS ? openapi_resource_schema(schemas, c->stable)
+	       : c->message		 ? openapi_schema_from_protobuf(schemas, c->message)
 					 : response_schema_of_type(c->reply);
 	json_array_append_new(of_list, openapi_query_parameter("fields", "string", "only these, separated by commas"));
 	json_array_append_new(of_list,
@@ -561,8 +561,8 @@ json_t *openapi_document(void)
 	for (const struct route *r = routes; r->method; r++)
 		add_openapi_route(paths, schemas, r);
 	for (size_t i = 0; i < ARRAY_SIZE(in_shapes); i++)
-		json_decref(openapi_message_schema(schemas, in_shapes[i]));
-	response_schemas_add(schemas);
+		json_decref(openapi_schema_from_protobuf(schemas, in_shapes[i]));
+	response_schemas_add_to_openapi(schemas);
 	return json_pack("{s:s, s:{s:s, s:s}, s:[{s:s}], s:[{s:[]}], s:o, s:{s:o, s:{s:{s:s, s:s}}}}", "openapi",
 			 "3.1.0", "info", "title", "Gantry", "version", GANTRY_VERSION, "servers", "url", "/api/v1",
 			 "security", "token", "paths", paths, "components", "schemas", schemas, "securitySchemes",

@@ -5,7 +5,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/err.h"
 
-int problem_http_status(Gantry__Status status, bool nobody)
+int problem_error_to_http_status(Gantry__Status status, bool nobody)
 {
 	switch (status) {
 	case STATUS(USAGE):
@@ -62,7 +62,7 @@ static const char *http_status_title(int code)
 	}
 }
 
-void problem_append_json(int code, Gantry__Status status, const char *text, struct buf *out)
+void problem_write_http_error_json(int code, Gantry__Status status, const char *text, struct buf *out)
 {
 	json_t *json = json_pack("{s:s, s:i, s:s, s:i}", "title", http_status_title(code), "status", code, "detail",
 				 text, "exit_status", (int)status);

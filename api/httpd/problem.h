@@ -7,6 +7,6 @@
 #include "proto/model.pb-c.h"
 
 /* Returns the HTTP status code. nobody: the client is not logged in, or its token is not valid. Cannot fail. */
-int problem_http_status(Gantry__Status status, bool nobody);
+int problem_error_to_http_status(Gantry__Status status, bool nobody);
 /* Appends the JSON. status: the exit status that clusterctl would have. */
-void problem_append_json(int code, Gantry__Status status, const char *text, struct buf *out);
+void problem_write_http_error_json(int code, Gantry__Status status, const char *text, struct buf *out);

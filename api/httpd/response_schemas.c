@@ -45,15 +45,15 @@ static json_t *enum_json_schema(const char *text, size_t len)
 }
 
 /* len: of the type in `text`, which goes on after it. */
-static json_t *type_json_schema(const char *text, size_t len)
+static json_t *json_schema_from_type_name(const char *text, size_t len)
 {
 	if (text[len - 1] == '?')
-		return json_pack("{s:[o, {s:s}]}", "anyOf", type_json_schema(text, len - 1), "type", "null");
+		return json_pack("{s:[o, {s:s}]}", "anyOf", json_schema_from_type_name(text, len - 1), "type", "null");
 	if (*text == '[')
-		return json_pack("{s:s, s:o}", "type", "array", "items", type_json_schema(text + 1, len - 2));
+		return json_pack("{s:s, s:o}", "type", "array", "items", json_schema_from_type_name(text + 1, len - 2));
 	if (*text == '{')
 		return json_pack("{s:s, s:o}", "type", "object", "additionalProperties",
-				 type_json_schema(text + 1, len - 2));
+				 json_schema_from_type_name(text + 1, len - 2));
 	if (memchr(text, '|', len))
 		return enum_json_schema(text, len);
 	if (islower((unsigned char)*text))
@@ -63,10 +63,10 @@ static json_t *type_json_schema(const char *text, size_t len)
 
 json_t *response_schema_of_type(const char *type)
 {
-	return type_json_schema(type, strlen(type));
+	return json_schema_from_type_name(type, strlen(type));
 }
 
-void response_schemas_add(json_t *schemas)
+void response_schemas_add_to_openapi(json_t *schemas)
 {
 	for (const struct shape *s = shapes; s < shapes + ARRAY_SIZE(shapes); s++) {
 		json_t *properties =
@@ -76,7 +76,8 @@ void response_schemas_add(json_t *schemas)
 		for (const char *key = s->keys; *key != '\0'; key += strspn(key, " ")) {
 			size_t key_len = strcspn(key, ":"), type_len = strcspn(key + key_len + 1, " ");
 
-			json_object_setn_new(properties, key, key_len, type_json_schema(key + key_len + 1, type_len));
+			json_object_setn_new(properties, key, key_len,
+					     json_schema_from_type_name(key + key_len + 1, type_len));
 			key += key_len + 1 + type_len;
 		}
 		json_object_set_new(schemas, s->name,

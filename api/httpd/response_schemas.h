@@ -8,4 +8,4 @@
  * null. */
 json_t *response_schema_of_type(const char *type);
 /* Adds the schemas of the named shapes. `schemas` already has those that they extend. */
-void response_schemas_add(json_t *schemas);
+void response_schemas_add_to_openapi(json_t *schemas);

@@ -103,11 +103,11 @@ const struct route routes[] = {
 	{"POST",   "domains/{}/migrate",        "migrate_start",    {"domain"},         NULL, "migrate"},
 	{"POST",   "domains/{}/migrate/check",  "migrate_check",    {"domain"},         NULL, "migrate --dry-run",
 	 .query = true},
-	{"POST",   "domains/{}/migrate/resolve", "peer_resolve",    {"domain"},         NULL, "peer resolve"},
-	{"POST",   "peers",                     "peer_add",         {0},                NULL, "peer create"},
+	{"POST",   "domains/{}/migrate/resolve", "peer_migration_resolve",    {"domain"},         NULL, "peer resolve"},
+	{"POST",   "peers",                     "peer_cluster_create", {0},             NULL, "peer create"},
 	{"POST",   "peers/{}/allow",            "peer_allow_token", {"name"},           NULL, "peer allow",
 	 .query = true},
-	{"DELETE", "peers/{}",                  "peer_delete",      {"name"},           NULL, "peer delete"},
+	{"DELETE", "peers/{}",                  "peer_cluster_delete", {"name"},        NULL, "peer delete"},
 	{"POST",   "domains/{}/next-host",      "domain_next_host", {"domain"},         NULL, "migrate --cold"},
 	{"POST",   "domains/{}/rename",         "domain_rename",    {"domain"},         NULL, "rename"},
 	{"POST",   "domains/{}/change",         "domain_change",    {"domain"},         NULL, "mem-set"},
@@ -117,9 +117,9 @@ const struct route routes[] = {
 	 .patch = &patch_domain},
 	{"GET",    "domains/{}/usage",          "usage_request",    {"domain"},         NULL, "top --since",
 	 .query = true},
-	{"POST",   "domains/{}/data",           "data_set",         {"domain"},         NULL, "set-data"},
+	{"POST",   "domains/{}/data",           "xenstore_data_set", {"domain"},        NULL, "set-data"},
 	{"PUT",    "domains/{}/replication",    "replication_set",  {"domain"},         NULL, "replication set"},
-	{"DELETE", "domains/{}/replication",    "replication_delete", {"domain"},        NULL, "replication delete"},
+	{"DELETE", "domains/{}/replication",    "replication_delete", {"domain"},       NULL, "replication delete"},
 	{"POST",   "domains/{}/replication/promote", "replication_promote", {"domain"}, NULL, "replication promote"},
 	{"POST",   "domains/{}/labels",         "label_set",        {"domain"},         NULL, "rule label"},
 	{"POST",   "domains/{}/save",           "domain_save",      {"domain"},         NULL, "save"},
@@ -138,7 +138,7 @@ const struct route routes[] = {
 	 "{'verb': 'verify'}", "backup verify", .query = true},
 	{"POST",   "domains/{}/backups/{}/{}/restore", "repository_request", {"domain", "repository", "time_ms"},
 	 "{'verb': 'show'}", "restore", .query = true},
-	{"POST",   "images/remove",             "image_remove",     {0},                NULL, "image delete"},
+	{"POST",   "images/remove",             "saved_image_delete", {0},              NULL, "image delete"},
 	{"POST",   "templates/{}/clone",        "domain_clone",     {"source"},         NULL, "clone"},
 	{"DELETE", "templates/{}",              "domain_undefine",  {"domain"},         NULL, "template delete"},
 	{"POST",   "hosts/{}/mode",             "host_mode",        {"host"},           NULL, "host drain"},
@@ -173,22 +173,22 @@ const struct route routes[] = {
 	{"PUT",    ROUTE_DATA,                  "transfer_request", {"id"}, "{'verb': 'write'}",  .query = true},
 	{"GET",    ROUTE_DATA,                  "transfer_request", {"id"}, "{'verb': 'read'}",   .query = true},
 	{"POST",   "transfers/{}/finish",       "transfer_request", {"id"}, "{'verb': 'finish'}", .query = true},
-	{"POST",   "pools",                     "pool_add",         {0},                NULL, "pool create"},
+	{"POST",   "pools",                     "pool_create",      {0},                NULL, "pool create"},
 	{"PATCH",  "pools/{}",                  "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_pool},
-	{"DELETE", "pools/{}",                  "pool_remove",      {"name"},           NULL, "pool delete"},
-	{"POST",   "pools/{}/forget",           "pool_remove",      {"name"},           "{'forget': true}",
+	{"DELETE", "pools/{}",                  "pool_delete",      {"name"},           NULL, "pool delete"},
+	{"POST",   "pools/{}/forget",           "pool_delete",      {"name"},           "{'forget': true}",
 	 "pool forget"},
-	{"POST",   "networks",                  "network_add",      {0},                NULL, "net create"},
+	{"POST",   "networks",                  "network_create",   {0},                NULL, "net create"},
 	{"PATCH",  "networks/{}",               "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_network},
-	{"DELETE", "networks/{}",               "network_remove",   {"name"},           NULL, "net delete"},
+	{"DELETE", "networks/{}",               "network_delete",   {"name"},           NULL, "net delete"},
 	{"PUT",    "rule-sets/{}",              "firewall_set",     {"set"},            NULL, "cluster apply"},
 	{"DELETE", "rule-sets/{}",              "firewall_delete",  {"set"},            NULL, "fw delete"},
-	{"POST",   "rule-sets/{}/rules",        "firewall_add",     {"set"},            NULL, "fw add"},
-	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_remove",  {"set", "rule_id"}, NULL, "fw remove"},
-	{"POST",   "rule-sets/{}/use",          "firewall_use",     {"set"},   "{'stop': false}", "fw use"},
-	{"POST",   "rule-sets/{}/unuse",        "firewall_use",     {"set"},   "{'stop': true}",  "fw unuse"},
+	{"POST",   "rule-sets/{}/rules",        "firewall_rule_create", {"set"},        NULL, "fw add"},
+	{"DELETE", "rule-sets/{}/rules/{}",     "firewall_rule_delete", {"set", "rule_id"}, NULL, "fw remove"},
+	{"POST",   "rule-sets/{}/use",          "firewall_assign",     {"set"},   "{'stop': false}", "fw use"},
+	{"POST",   "rule-sets/{}/unuse",        "firewall_assign",     {"set"},   "{'stop': true}",  "fw unuse"},
 	{"GET",    "rule-sets/{}/status",       "firewall_status",  {"set"},   "{'counters': true}", "fw show",
 	 .query = true},
 	{"GET",    "firewall",                  "firewall_status",  {0},       "{'counters': true}", "fw show",
@@ -199,30 +199,30 @@ const struct route routes[] = {
 	 .query = true},
 	{"POST",   "firewall/test",             "firewall_test",    {0},                NULL, "fw test",
 	 .query = true},
-	{"POST",   "devices",                   "device_add",       {0},                NULL, "device create"},
-	{"DELETE", "devices/{}",                "device_remove",    {"name"},           NULL, "device delete"},
-	{"POST",   "notifications",             "notify_add",       {0},                NULL, "notify create"},
-	{"DELETE", "notifications/{}",          "notify_delete",    {"name"},           NULL, "notify delete"},
+	{"POST",   "devices",                   "device_mapping_create", {0},           NULL, "device create"},
+	{"DELETE", "devices/{}",                "device_mapping_delete", {"name"},      NULL, "device delete"},
+	{"POST",   "notifications",             "notify_target_create", {0},            NULL, "notify create"},
+	{"DELETE", "notifications/{}",          "notify_target_delete", {"name"},       NULL, "notify delete"},
 	{"POST",   "notifications/{}/test",     "notify_test",      {"name"},           NULL, "notify test",
 	 .query = true},
 	{"POST",   "backup-plans",              "backup_plan_set",  {0},                NULL, "backup-plan set"},
 	{"DELETE", "backup-plans/{}",           "backup_plan_delete", {"name"},         NULL, "backup-plan delete"},
 	{"POST",   "objectives",                "objective_set",    {0},                NULL, "objective set"},
 	{"DELETE", "objectives/{}",             "objective_delete", {"who"},            NULL, "objective delete"},
-	{"POST",   "repositories",              "repository_add",   {0},                NULL, "repo create"},
-	{"DELETE", "repositories/{}",           "repository_remove", {"name"},          NULL, "repo delete"},
+	{"POST",   "repositories",              "repository_create", {0},               NULL, "repo create"},
+	{"DELETE", "repositories/{}",           "repository_delete", {"name"},          NULL, "repo delete"},
 	{"POST",   "repositories/{}/sync",      "repository_sync_set", {"name"},        NULL, "repo sync"},
 	{"POST",   "repositories/{}/sync/now",  "repository_sync",  {"name"},           NULL, "repo sync"},
 	{"GET",    "repositories/{}/backups",   "repository_request", {"repository"},     "{'verb': 'list'}",
 	 "backup list", .query = true, .reply = "[BackupView]"},
 	{"POST",   "repositories/{}/backups/{}/{}/restore", "repository_request", {"repository", "uuid", "time_ms"},
 	 "{'verb': 'show'}", "restore", .query = true},
-	{"POST",   "rules",                     "rule_add",         {0},                NULL, "rule create"},
+	{"POST",   "rules",                     "rule_create",      {0},                NULL, "rule create"},
 	{"PATCH",  "rules/{}",                  "cluster_apply",    {0},                NULL, NULL,
 	 .patch = &patch_rule},
 	{"DELETE", "rules/{}",                  "rule_delete",      {"name"},           NULL, "rule delete"},
 	{"POST",   "tasks/{}/cancel",           "task_cancel",      {"task_id"},        NULL, "task cancel"},
-	{"POST",   "events",                    "event_note",       {0},                NULL, NULL},
+	{"POST",   "events",                    "event_record",       {0},                NULL, NULL},
 	{"GET",    "audit",                     "audit_query",      {0},                NULL, "audit",
 	 .query = true, .by_query = true},
 	{"GET",    "audit/verify",              "audit_verify",     {0},                NULL, "audit",
@@ -274,11 +274,11 @@ const struct route routes[] = {
 	{"GET",    "oidc",                      "oidc_request",     {0},                NULL, "oidc show",
 	 .query = true},
 	{"PUT",    "oidc",                      "oidc_set",         {0},                NULL, "oidc set"},
-	{"DELETE", "oidc",                      "oidc_remove",      {0},                NULL, "oidc delete"},
+	{"DELETE", "oidc",                      "oidc_delete",      {0},                NULL, "oidc delete"},
 	{"POST",   "oidc/test",                 "oidc_request",     {0},                "{'test': true}", "oidc test",
 	 .query = true},
 	{"POST",   "oidc/grants",               "grant_set",        {0},                NULL, "grant --group"},
-	{"POST",   "roles",                     "role_add",         {0},                NULL, "role create"},
+	{"POST",   "roles",                     "role_create",      {0},                NULL, "role create"},
 	{"DELETE", "roles/{}",                  "role_delete",      {"name"},           NULL, "role delete"},
 	{"POST",   "tokens",                    "token_make",       {0},                NULL, "token create",
 	 .query = true},
@@ -317,7 +317,7 @@ const struct route_missing routes_missing[] = {
 	{"volume_export", "writes a file on a host; clusterd makes it from export_begin"},
 	{"user_set", "clusterd makes it from a request with the password"},
 	{"backup_restore", "gantry-httpd makes it from the backup that a request names"},
-	{"token_add", "clusterd makes it when it creates a token"},
+	{"token_create", "clusterd makes it when it creates a token"},
 	{NULL},
 };
 
@@ -350,7 +350,7 @@ static char *percent_decode(const char *text, size_t len)
 	return out;
 }
 
-void route_match_clear(struct route_match *match)
+void route_url_match_clear(struct route_match *match)
 {
 	for (size_t i = 0; i < match->n_names; i++)
 		free(match->names[i]);
@@ -360,7 +360,7 @@ void route_match_clear(struct route_match *match)
 /* Returns whether the path matches the pattern, and stores its names in match. */
 static bool match_route_path_pattern(const char *pattern, const char *path, struct route_match *match)
 {
-	route_match_clear(match);
+	route_url_match_clear(match);
 	for (;;) {
 		size_t want = strcspn(pattern, "/"), got = strcspn(path, "/");
 		bool is_name = want == 2 && strncmp(pattern, "{}", 2) == 0;
@@ -382,7 +382,7 @@ static bool match_route_path_pattern(const char *pattern, const char *path, stru
 	}
 }
 
-static bool match_collection_path(const struct collection *c, const char *path, struct route_match *match)
+static bool match_rest_collection_url(const struct collection *c, const char *path, struct route_match *match)
 {
 	_cleanup_free_ char *one = str_printf(strchr(c->keys[0], '/') ? "%s/{}/{}" : "%s/{}", c->name);
 
@@ -393,7 +393,7 @@ bool route_find_by_url_path(const char *method, const char *path, struct route_m
 {
 	*match = (struct route_match){0};
 	for (const struct collection *c = collections; c->name; c++) {
-		if (!match_collection_path(c, path, match))
+		if (!match_rest_collection_url(c, path, match))
 			continue;
 		match->collection = c;
 		if (strcmp(method, "GET") == 0)
@@ -413,20 +413,20 @@ bool route_find_by_url_path(const char *method, const char *path, struct route_m
 	return false;
 }
 
-bool route_is_file_transfer(const char *method, const char *path)
+bool route_is_upload_or_download(const char *method, const char *path)
 {
 	struct route_match match = {0};
 	bool has = (strcmp(method, "GET") == 0 || strcmp(method, "PUT") == 0) &&
 		   match_route_path_pattern(ROUTE_DATA, path, &match);
 
-	route_match_clear(&match);
+	route_url_match_clear(&match);
 	return has;
 }
 
 /* ---- messages ------------------------------------------------------------------ */
 
 /* The table has ' in place of ", which is easier to read there. */
-static json_t *parse_route_fixed_fields(const struct route *r)
+static json_t *parse_api_route_preset_json(const struct route *r)
 {
 	_cleanup_free_ char *text = str_dup(r->fixed ? r->fixed : "{}");
 
@@ -437,10 +437,10 @@ static json_t *parse_route_fixed_fields(const struct route *r)
 }
 
 /* pbjson takes a number as a string only for fields of 64 bits. */
-static json_t *path_parameter_to_json(const struct route *r, size_t i, const char *name)
+static json_t *url_path_parameter_to_json(const struct route *r, size_t i, const char *name)
 {
 	const ProtobufCFieldDescriptor *f =
-		protobuf_c_message_descriptor_get_field_by_name(route_message_type(r), r->names[i]);
+		protobuf_c_message_descriptor_get_field_by_name(route_protobuf_descriptor(r), r->names[i]);
 	const char *end = name;
 	uint64_t number;
 
@@ -453,7 +453,7 @@ int route_build_clusterd_message(const struct route_match *match, const json_t *
 				 struct err *err)
 {
 	const struct route *r = match->route;
-	json_t *fields = json_object(), *fixed = parse_route_fixed_fields(r), *whole;
+	json_t *fields = json_object(), *fixed = parse_api_route_preset_json(r), *whole;
 	ProtobufCMessage *message = NULL;
 	int rc;
 
@@ -465,7 +465,7 @@ int route_build_clusterd_message(const struct route_match *match, const json_t *
 	json_object_update(fields, fixed);
 	json_decref(fixed);
 	for (size_t i = 0; i < match->n_names && r->names[i]; i++)
-		json_object_set_new(fields, r->names[i], path_parameter_to_json(r, i, match->names[i]));
+		json_object_set_new(fields, r->names[i], url_path_parameter_to_json(r, i, match->names[i]));
 	whole = json_pack("{s:o}", r->target, fields);
 	if (!r->query)
 		whole = json_pack("{s:{s:o}}", "propose", "command", whole);
@@ -479,7 +479,7 @@ int route_build_clusterd_message(const struct route_match *match, const json_t *
 	return 0;
 }
 
-const struct object_patch *route_patch_handler(const struct collection *c)
+const struct object_patch *route_find_http_patch_handler(const struct collection *c)
 {
 	_cleanup_free_ char *one = str_printf("%s/{}", c->name);
 
@@ -489,14 +489,14 @@ const struct object_patch *route_patch_handler(const struct collection *c)
 	return NULL;
 }
 
-unsigned route_timeout_ms(const struct route *r, unsigned usual_ms)
+unsigned route_clusterd_timeout_ms(const struct route *r, unsigned usual_ms)
 {
 	return r && r->reply_ms ? r->reply_ms : usual_ms;
 }
 
 /* ---- dry runs ---------------------------------------------------------------------- */
 
-const struct route *route_find_dry_run(const struct route *r)
+const struct route *route_find_dry_run_variant(const struct route *r)
 {
 	for (const struct route *dry = routes_dry; dry->method; dry++)
 		if (strcmp(dry->method, r->method) == 0 && strcmp(dry->path, r->path) == 0)
@@ -504,7 +504,7 @@ const struct route *route_find_dry_run(const struct route *r)
 	return NULL;
 }
 
-const ProtobufCMessageDescriptor *route_message_type(const struct route *r)
+const ProtobufCMessageDescriptor *route_protobuf_descriptor(const struct route *r)
 {
 	return protobuf_c_message_descriptor_get_field_by_name(
 		       r->query ? &gantry__ctl_message__descriptor : &gantry__command__descriptor, r->target)
@@ -512,7 +512,7 @@ const ProtobufCMessageDescriptor *route_message_type(const struct route *r)
 }
 
 /* Turns the proposal of a command into the question what that command would do to the guests' connections. */
-static void make_firewall_dry_run(Gantry__CtlMessage *m)
+static void firewall_command_to_dry_run(Gantry__CtlMessage *m)
 {
 	Gantry__CtlFirewallTry *try = PB_NEW(Gantry__CtlFirewallTry, gantry__ctl_firewall_try__init);
 
@@ -531,7 +531,7 @@ int route_build_dry_run_message(const struct route_match *match, const json_t *b
 	void *next;
 	int rc;
 
-	dry.route = route_find_dry_run(match->route);
+	dry.route = route_find_dry_run_variant(match->route);
 	if (!dry.route)
 		return err_set_status(err, EINVAL, STATUS(USAGE),
 				      "%s " ROUTE_PREFIX "%s has no dry run; nothing was changed", match->route->method,
@@ -541,14 +541,14 @@ int route_build_dry_run_message(const struct route_match *match, const json_t *b
 	if (rc < 0)
 		return rc;
 	if (strcmp(dry.route->target, "firewall_try") == 0) {
-		make_firewall_dry_run(*ret);
+		firewall_command_to_dry_run(*ret);
 		return 0;
 	}
 	gantry__ctl_message__free_unpacked(*ret, NULL);
 	known = body ? json_copy((json_t *)body) : json_object();
 	json_object_foreach_safe(known, next, key, value)
 	{
-		if (!protobuf_c_message_descriptor_get_field_by_name(route_message_type(dry.route), key))
+		if (!protobuf_c_message_descriptor_get_field_by_name(route_protobuf_descriptor(dry.route), key))
 			json_object_del(known, key);
 	}
 	rc = route_build_clusterd_message(&dry, known, ret, err);

@@ -66,25 +66,25 @@ struct route_match {
 	bool other_method; /* the path exists, but not with this method */
 };
 
-/* Finds the route or collection. path: after the prefix, still encoded. Call route_match_clear() in any case. Returns
- * false if there is none. */
+/* Finds the route or collection. path: after the prefix, still encoded. Call route_url_match_clear() in any case.
+ * Returns false if there is none. */
 bool route_find_by_url_path(const char *method, const char *path, struct route_match *match);
-void route_match_clear(struct route_match *match);
+void route_url_match_clear(struct route_match *match);
 /* Returns whether the request or its answer has a file of any size in place of JSON. */
-bool route_is_file_transfer(const char *method, const char *path);
+bool route_is_upload_or_download(const char *method, const char *path);
 /* Makes the route's message from the client's JSON (NULL: no body). Owner of *ret: caller
  * (gantry__ctl_message__free_unpacked). -EINVAL: the body does not fit the message. -ERANGE: a number does not fit its
  * field. */
 int route_build_clusterd_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
 				 struct err *err);
 /* Returns how PATCH changes these objects, or NULL if it cannot. */
-const struct object_patch *route_patch_handler(const struct collection *c);
+const struct object_patch *route_find_http_patch_handler(const struct collection *c);
 /* Returns how long clusterd may take to answer the route. r may be NULL. */
-unsigned route_timeout_ms(const struct route *r, unsigned usual_ms);
+unsigned route_clusterd_timeout_ms(const struct route *r, unsigned usual_ms);
 /* Returns the route's dry run, or NULL. */
-const struct route *route_find_dry_run(const struct route *r);
+const struct route *route_find_dry_run_variant(const struct route *r);
 /* The same for the dry run of the route, with the route's body. -EINVAL also if it has no dry run. */
 int route_build_dry_run_message(const struct route_match *match, const json_t *body, Gantry__CtlMessage **ret,
 				struct err *err);
 /* Returns the type of the route's message. */
-const ProtobufCMessageDescriptor *route_message_type(const struct route *r);
+const ProtobufCMessageDescriptor *route_protobuf_descriptor(const struct route *r);

@@ -31,16 +31,16 @@ struct server {
 	uv_loop_t *loop;
 	struct server_config config;
 	struct lws_context *context;
-	struct visitors visitors;
+	struct http_clients visitors;
 	struct exchange_upstream upstream;
 };
 
 /* The file in a request or in its answer. One part at a time is in memory. */
 struct http_file {
-	enum { FILE_NONE, FILE_UP, FILE_DOWN } way;
+	enum { FILE_NONE, FILE_UPLOAD, FILE_DOWNLOAD } way;
 	uint64_t offset;		  /* of the next part */
-	uint64_t to_come;		  /* FILE_UP: bytes that the client has not sent yet */
-	uint64_t to_fetch;		  /* FILE_DOWN: bytes that clusterd has not sent yet */
+	uint64_t to_come;		  /* FILE_UPLOAD: bytes that the client has not sent yet */
+	uint64_t to_fetch;		  /* FILE_DOWNLOAD: bytes that clusterd has not sent yet */
 	uint64_t end;			  /* of the range that the client wants; 0: it wants the whole file */
 	char range[80], disposition[300]; /* headers of the answer; "": none */
 };
@@ -73,7 +73,7 @@ struct http_session {
 #define AFTER_CHARS 256
 #define NAME_CHARS 32
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
-#define PART_BYTES 32768
+#define CHUNK_BYTES 32768
 #define NO_GROUP 65534
 #define TLS_RECORD_BYTES 16384 /* the most; what is not read at once the library reports only when more arrives */
 #define CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20" /* for TLS 1.2; all of 1.3 are good */
@@ -136,7 +136,7 @@ static void read_auth_token(struct lws *wsi, char ret[TOKEN_CHARS], bool *ret_co
 }
 
 /* Returns whether the request comes from a page of this server, and not from another site open in the browser. */
-static bool is_same_origin(struct lws *wsi)
+static bool is_same_origin_request(struct lws *wsi)
 {
 	char origin[300], host[280], own[300];
 
@@ -148,21 +148,21 @@ static bool is_same_origin(struct lws *wsi)
 
 /* ---- answers --------------------------------------------------------------------- */
 
-static struct visitor *connection_http_client(const struct http_session *s)
+static struct http_client *http_client_of_connection(const struct http_session *s)
 {
 	return lws_get_opaque_user_data(s->wsi);
 }
 
 /* Notes that clusterd has accepted the token of this session. */
-static void mark_client_authenticated(struct http_session *s)
+static void set_http_client_authenticated(struct http_session *s)
 {
-	http_client_set_authenticated(&s->server->visitors, connection_http_client(s), s->token);
+	http_client_set_authenticated(&s->server->visitors, http_client_of_connection(s), s->token);
 }
 
 static void release_http_request_body(struct http_session *s)
 {
 	buf_free(&s->in);
-	http_client_release_body(&s->server->visitors, connection_http_client(s));
+	http_client_release_body_quota(&s->server->visitors, http_client_of_connection(s));
 }
 
 static void http_session_clear(struct http_session *s)
@@ -182,7 +182,7 @@ static void suspend_http_connection(struct http_session *s)
 }
 
 /* The library does not write to a connection that rests. */
-static void request_writable_callback(struct http_session *s)
+static void schedule_http_write(struct http_session *s)
 {
 	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
 					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
@@ -192,18 +192,18 @@ static void request_writable_callback(struct http_session *s)
 /* Answers with an error of this server itself. */
 static void send_http_error(struct http_session *s, int code, Gantry__Status status, const char *text)
 {
-	problem_append_json(code, status, text, &s->out);
+	problem_write_http_error_json(code, status, text, &s->out);
 	s->reply.status = code;
 	s->reply.type = "application/problem+json";
 	s->ready = true;
-	request_writable_callback(s);
+	schedule_http_write(s);
 }
 
 /* ---- Uploads and downloads of any size. Each part is an exchange of its own, and the next one begins only when
  * clusterd has written this one, or the client has read it. */
 
 /* The library may deliver some more before it stops reading. */
-#define UPLOAD_PART_BYTES (LIMIT_TRANSFER_PART_BYTES / 2)
+#define UPLOAD_CHUNK_BYTES (LIMIT_TRANSFER_PART_BYTES / 2)
 
 /* Sets s->file for a request with a body of *len bytes, and reduces *len to what is in memory at a time. Returns false
  * if its Content-Range is invalid. */
@@ -214,18 +214,18 @@ static bool begin_http_file_transfer(struct http_session *s, const char *method,
 	enum lws_token_indexes header = upload ? WSI_TOKEN_HTTP_CONTENT_RANGE : WSI_TOKEN_HTTP_RANGE;
 	char range[sizeof(s->file.range)] = "";
 
-	if (!route_is_file_transfer(method, path))
+	if (!route_is_upload_or_download(method, path))
 		return true;
 	if (lws_hdr_copy(s->wsi, range, sizeof(range), header) < 0)
 		strcpy(range, "?");
 	if (!upload) {
-		s->file.way = FILE_DOWN;
-		byte_range_parse_range(range, &s->file.offset, &s->file.end);
+		s->file.way = FILE_DOWNLOAD;
+		byte_range_parse_http_range(range, &s->file.offset, &s->file.end);
 		return true;
 	}
 	if (*len == 0 || (*range && !byte_range_parse_content_range(range, *len, &s->file.offset)))
 		return false;
-	s->file.way = FILE_UP;
+	s->file.way = FILE_UPLOAD;
 	s->file.to_come = *len;
 	*len = MIN(*len, LIMIT_TRANSFER_PART_BYTES);
 	return true;
@@ -233,29 +233,29 @@ static bool begin_http_file_transfer(struct http_session *s, const char *method,
 
 /* ---- uploads */
 
-static void request_next_transfer_chunk(struct http_session *s);
+static void request_next_http_file_chunk(struct http_session *s);
 
 /* len more bytes of an upload are in s->in. */
-static void on_upload_data(struct http_session *s, size_t len)
+static void on_http_upload_data(struct http_session *s, size_t len)
 {
 	size_t part = s->in.len;
 
 	s->file.to_come -= len;
-	if (s->exchange || (part < UPLOAD_PART_BYTES && s->file.to_come > 0))
+	if (s->exchange || (part < UPLOAD_CHUNK_BYTES && s->file.to_come > 0))
 		return;
 	/* If this part is refused, the rest of the body is not read. */
 	s->close_after = s->file.to_come > 0;
-	request_next_transfer_chunk(s);
+	request_next_http_file_chunk(s);
 	s->file.offset += part;
 }
 
-static bool on_upload_reply(struct http_session *s)
+static bool on_upload_chunk_reply(struct http_session *s)
 {
 	if (s->reply.status != 200 || (s->file.to_come == 0 && s->in.len == 0))
 		return true;
 	buf_free(&s->out);
-	if (!http_client_reserve_body(&s->server->visitors, lws_get_opaque_user_data(s->wsi), s->token,
-				      LIMIT_TRANSFER_PART_BYTES)) {
+	if (!http_client_reserve_body_quota(&s->server->visitors, lws_get_opaque_user_data(s->wsi), s->token,
+					    LIMIT_TRANSFER_PART_BYTES)) {
 		s->ended = true;
 		return true;
 	}
@@ -263,7 +263,7 @@ static bool on_upload_reply(struct http_session *s)
 	lws_set_timeout(s->wsi, PENDING_TIMEOUT_HTTP_CONTENT, SLOW_CLIENT_S);
 	lws_rx_flow_control(s->wsi, LWS_RXFLOW_REASON_APPLIES_ENABLE | LWS_RXFLOW_REASON_USER_BOOL |
 					    LWS_RXFLOW_REASON_FLAG_PROCESS_NOW);
-	on_upload_data(s, 0);
+	on_http_upload_data(s, 0);
 	return false;
 }
 
@@ -273,7 +273,8 @@ static void refuse_http_range(struct http_session *s)
 {
 	snprintf(s->file.range, sizeof(s->file.range), "bytes */%" PRIu64, s->reply.file_bytes);
 	s->out.len = 0;
-	problem_append_json(416, STATUS(BAD_DATA), "the range begins at or behind the end of the file", &s->out);
+	problem_write_http_error_json(416, STATUS(BAD_DATA), "the range begins at or behind the end of the file",
+				      &s->out);
 	s->reply.status = 416;
 	s->reply.type = "application/problem+json";
 }
@@ -293,7 +294,7 @@ static void begin_http_download(struct http_session *s)
 	}
 }
 
-static void on_download_reply(struct http_session *s)
+static void on_download_chunk_reply(struct http_session *s)
 {
 	struct http_file *f = &s->file;
 
@@ -315,19 +316,19 @@ static void on_download_reply(struct http_session *s)
 }
 
 /* s->answer and s->out have clusterd's answer about a part. Returns whether the client gets them. */
-static bool on_transfer_chunk_reply(struct http_session *s)
+static bool on_http_file_chunk_reply(struct http_session *s)
 {
-	if (s->file.way == FILE_DOWN)
-		on_download_reply(s);
-	return s->file.way != FILE_UP || on_upload_reply(s);
+	if (s->file.way == FILE_DOWNLOAD)
+		on_download_chunk_reply(s);
+	return s->file.way != FILE_UPLOAD || on_upload_chunk_reply(s);
 }
 
 /* ---- Websockets: /api/v1/domains/NAME/console and /vnc, whose messages are the bytes of the serial port and of VNC.
  */
 
-#define SOCKET_PART_BYTES 16384
-#define CLOSE_TAKEN 4409	 /* another client has taken over the console; as 409 */
-#define QUEUE_BYTES (256u << 10) /* with more unsent, reading from the guest stops */
+#define WEBSOCKET_CHUNK_BYTES 16384
+#define CLOSE_CONSOLE_TAKEN_OVER 4409 /* another client has taken over the console; as 409 */
+#define QUEUE_BYTES (256u << 10)      /* with more unsent, reading from the guest stops */
 #define DOMAINS ROUTE_PREFIX "domains/"
 
 static size_t websocket_queued_bytes(const struct http_session *s)
@@ -339,7 +340,7 @@ static void on_display_relay_data(void *data, const void *bytes, size_t len)
 {
 	struct http_session *s = data;
 
-	mark_client_authenticated(s);
+	set_http_client_authenticated(s);
 	s->opened |= len == 0;
 	buf_append(&s->out, bytes, len);
 	if (websocket_queued_bytes(s) > QUEUE_BYTES)
@@ -369,7 +370,7 @@ static int accept_display_websocket(struct lws *wsi, struct http_session *s)
 		return -1;
 	read_auth_token(wsi, s->token, &cookie);
 	slash = strrchr(path, '/');
-	if (!*s->token || (cookie && !is_same_origin(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
+	if (!*s->token || (cookie && !is_same_origin_request(wsi)) || strncmp(path, DOMAINS, strlen(DOMAINS)) != 0 ||
 	    slash <= path + strlen(DOMAINS))
 		return -1;
 	s->vnc = strcmp(slash, "/vnc") == 0;
@@ -386,15 +387,16 @@ static int accept_display_websocket(struct lws *wsi, struct http_session *s)
  * socket for broken and sends no reason. */
 static int close_websocket(struct http_session *s)
 {
-	lws_close_reason(s->wsi, s->taken ? CLOSE_TAKEN : LWS_CLOSE_STATUS_NORMAL, (unsigned char *)s->reason,
-			 strlen(s->reason));
+	lws_close_reason(s->wsi, s->taken ? CLOSE_CONSOLE_TAKEN_OVER : LWS_CLOSE_STATUS_NORMAL,
+			 (unsigned char *)s->reason, strlen(s->reason));
 	return -1;
 }
 
 static int write_websocket_chunk(struct http_session *s)
 {
-	unsigned char part[LWS_PRE + SOCKET_PART_BYTES];
-	size_t len = websocket_queued_bytes(s) < SOCKET_PART_BYTES ? websocket_queued_bytes(s) : SOCKET_PART_BYTES;
+	unsigned char part[LWS_PRE + WEBSOCKET_CHUNK_BYTES];
+	size_t len =
+		websocket_queued_bytes(s) < WEBSOCKET_CHUNK_BYTES ? websocket_queued_bytes(s) : WEBSOCKET_CHUNK_BYTES;
 
 	if (len == 0 && !s->opened) {
 		if (s->ended)
@@ -439,7 +441,7 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 		return 0;
 	case LWS_CALLBACK_RECEIVE:
 		if (s->relay)
-			display_relay_send(s->relay, in, len);
+			display_relay_send_user_input(s->relay, in, len);
 		return 0;
 	case LWS_CALLBACK_SERVER_WRITEABLE:
 		return write_websocket_chunk(s);
@@ -457,7 +459,7 @@ static int on_websocket_event(struct lws *wsi, enum lws_callback_reasons reason,
 
 /* ---- Sending a response */
 
-static void on_api_exchange_reply(void *data, struct exchange_reply *reply)
+static void on_api_response_ready(void *data, struct exchange_reply *reply)
 {
 	struct http_session *s = data;
 
@@ -468,25 +470,25 @@ static void on_api_exchange_reply(void *data, struct exchange_reply *reply)
 	reply->set_token = NULL;
 	s->reply.body = (struct buf){0};
 	if (s->reply.accepted)
-		mark_client_authenticated(s);
-	if (!on_transfer_chunk_reply(s))
+		set_http_client_authenticated(s);
+	if (!on_http_file_chunk_reply(s))
 		return;
 	s->ready = true;
-	request_writable_callback(s);
+	schedule_http_write(s);
 }
 
 static void on_http_response_chunk(void *data, const void *part, size_t len)
 {
 	struct http_session *s = data;
 
-	mark_client_authenticated(s);
+	set_http_client_authenticated(s);
 	s->is_stream = s->ready = true;
 	s->reply.status = 200;
 	s->reply.type = "text/event-stream";
 	buf_append(&s->out, part, len);
 	if (s->out.len - s->sent > STREAM_QUEUE_BYTES)
 		s->ended = true;
-	request_writable_callback(s);
+	schedule_http_write(s);
 }
 
 static void on_http_response_end(void *data)
@@ -495,7 +497,7 @@ static void on_http_response_end(void *data)
 
 	s->exchange = NULL;
 	s->close_after = true;
-	request_writable_callback(s);
+	schedule_http_write(s);
 }
 
 static int add_http_header(struct lws *wsi, const char *name, const char *value, unsigned char **p, unsigned char *end)
@@ -531,13 +533,13 @@ static int write_http_headers(struct http_session *s)
 		lws_http_headers_detach(s->wsi);
 	if (!s->is_stream && s->out.len == 0)
 		return s->close_after || lws_http_transaction_completed(s->wsi) ? -1 : 0;
-	request_writable_callback(s);
+	schedule_http_write(s);
 	return 0;
 }
 
 static int write_http_response_chunk(struct http_session *s)
 {
-	unsigned char part[LWS_PRE + PART_BYTES];
+	unsigned char part[LWS_PRE + CHUNK_BYTES];
 	size_t len = s->out.len - s->sent;
 	bool last;
 
@@ -549,7 +551,7 @@ static int write_http_response_chunk(struct http_session *s)
 		suspend_http_connection(s);
 		return s->ended || s->close_after ? -1 : 0;
 	}
-	len = len < PART_BYTES ? len : PART_BYTES;
+	len = len < CHUNK_BYTES ? len : CHUNK_BYTES;
 	last = !s->is_stream && s->sent + len == s->out.len && s->file.to_fetch == 0;
 	memcpy(part + LWS_PRE, s->out.data + s->sent, len);
 	if (lws_write(s->wsi, part + LWS_PRE, len, last ? LWS_WRITE_HTTP_FINAL : LWS_WRITE_HTTP) < (int)len)
@@ -562,9 +564,9 @@ static int write_http_response_chunk(struct http_session *s)
 	if (s->sent == s->out.len)
 		s->out.len = s->sent = 0;
 	if (s->out.len == 0 && s->file.to_fetch > 0)
-		request_next_transfer_chunk(s);
+		request_next_http_file_chunk(s);
 	else if (s->out.len > 0 || s->close_after || s->is_stream)
-		request_writable_callback(s);
+		schedule_http_write(s);
 	return 0;
 }
 
@@ -605,7 +607,7 @@ static bool route_takes_query_params(const char *method, const char *path)
 	struct route_match match;
 	bool by_query = route_find_by_url_path(method, path, &match) && match.route && match.route->by_query;
 
-	route_match_clear(&match);
+	route_url_match_clear(&match);
 	return by_query;
 }
 
@@ -637,10 +639,10 @@ static bool url_query_to_json_body(struct http_session *s)
 	return ok;
 }
 
-static void begin_api_exchange(struct http_session *s, const char *method, const char *path, bool is_login)
+static void start_api_request(struct http_session *s, const char *method, const char *path, bool is_login)
 {
 	static const struct exchange_callbacks callbacks = {
-		.on_reply = on_api_exchange_reply, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
+		.on_reply = on_api_response_ready, .on_part = on_http_response_chunk, .on_end = on_http_response_end};
 	char fields[FIELDS_CHARS], after[AFTER_CHARS], limit[NAME_CHARS], order[NAME_CHARS], wait[NAME_CHARS];
 	char since[NAME_CHARS], dry[NAME_CHARS], seen[64], tag[64], peer[48], last[24] = "";
 
@@ -685,7 +687,7 @@ static const char *api_path_of_uri(const char *uri)
 }
 
 /* Returns whether clusterd answers the path without a token. It gets none then, so none can count as accepted. */
-static bool is_unauthenticated_path(const char *path)
+static bool is_public_api_path(const char *path)
 {
 	return strcmp(path, "login") == 0 || strcmp(path, ROUTE_SETUP) == 0;
 }
@@ -694,7 +696,7 @@ static bool is_unauthenticated_path(const char *path)
 static bool require_auth_token(struct http_session *s, const char *path, bool *ret_cookie)
 {
 	read_auth_token(s->wsi, s->token, ret_cookie);
-	if (is_unauthenticated_path(path) || strcmp(path, "openapi.json") == 0 ||
+	if (is_public_api_path(path) || strcmp(path, "openapi.json") == 0 ||
 	    (strlen(s->token) == CREDENTIAL_HEX && strspn(s->token, "0123456789abcdef") == CREDENTIAL_HEX))
 		return true;
 	send_http_error(s, 401, STATUS(PERMISSION),
@@ -715,25 +717,25 @@ static void dispatch_http_request(struct http_session *s, const char *uri)
 	s->begun = true;
 	if (!require_auth_token(s, path, &cookie))
 		return;
-	if (cookie && strcmp(method, "GET") != 0 && !is_same_origin(s->wsi))
+	if (cookie && strcmp(method, "GET") != 0 && !is_same_origin_request(s->wsi))
 		send_http_error(s, 403, STATUS(PERMISSION), "the request came from a page of another server");
 	else if (route_takes_query_params(method, path) ? url_query_to_json_body(s) : validate_query_string(s))
-		begin_api_exchange(s, method, path, is_unauthenticated_path(path));
+		start_api_request(s, method, path, is_public_api_path(path));
 }
 
 /* Asks clusterd about the next part of s->file, and does not read from the client meanwhile. */
-static void request_next_transfer_chunk(struct http_session *s)
+static void request_next_http_file_chunk(struct http_session *s)
 {
 	suspend_http_connection(s);
 	s->ready = false;
 	buf_free(&s->out);
 	if (s->begun)
-		begin_api_exchange(s, s->file.way == FILE_UP ? "PUT" : "GET", api_path_of_uri(s->uri), false);
+		start_api_request(s, s->file.way == FILE_UPLOAD ? "PUT" : "GET", api_path_of_uri(s->uri), false);
 	else
 		dispatch_http_request(s, s->uri);
 }
 
-static const char *mime_type_of(const char *file)
+static const char *mime_type_of_file(const char *file)
 {
 	static const char *const types[][2] = {
 		{".html", "text/html; charset=utf-8"},
@@ -754,7 +756,7 @@ static const char *mime_type_of(const char *file)
 }
 
 /* Serves the web console. It needs no token: its files say nothing about the cluster. */
-static int serve_web_console_file(struct http_session *s, const char *uri)
+static int serve_web_ui_static_file(struct http_session *s, const char *uri)
 {
 	const char *directory = s->server->config.web;
 	_cleanup_free_ char *file = NULL;
@@ -767,15 +769,15 @@ static int serve_web_console_file(struct http_session *s, const char *uri)
 		send_http_error(s, 404, STATUS(NO_SUCH), "page not found; the API is below " ROUTE_PREFIX);
 		return 0;
 	}
-	rc = lws_serve_http_file(s->wsi, file, mime_type_of(file), NULL, 0);
+	rc = lws_serve_http_file(s->wsi, file, mime_type_of_file(file), NULL, 0);
 	return rc < 0 || (rc > 0 && lws_http_transaction_completed(s->wsi)) ? -1 : 0;
 }
 
 /* Prepares to read the body, or sends an error. No memory is used for clients without a possible token. */
-static void accept_http_request_body(struct http_session *s, const char *uri, unsigned long long len)
+static void prepare_to_read_http_body(struct http_session *s, const char *uri, unsigned long long len)
 {
 	const char *path = api_path_of_uri(uri);
-	bool is_login = is_unauthenticated_path(path), cookie;
+	bool is_login = is_public_api_path(path), cookie;
 
 	s->begun = s->close_after = true;
 	if (!require_auth_token(s, path, &cookie))
@@ -784,7 +786,7 @@ static void accept_http_request_body(struct http_session *s, const char *uri, un
 		send_http_error(s, 413, STATUS(BAD_DATA), "the request is too large");
 		return;
 	}
-	if (!http_client_reserve_body(&s->server->visitors, connection_http_client(s), s->token, len)) {
+	if (!http_client_reserve_body_quota(&s->server->visitors, http_client_of_connection(s), s->token, len)) {
 		send_http_error(s, 503, STATUS(RETRY), "too many large requests at the moment: try again");
 		return;
 	}
@@ -825,7 +827,7 @@ static int on_http_request(struct http_session *s, const char *uri)
 	}
 	read_http_header(s->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH, length, sizeof(length));
 	if (strcmp(uri, "/metrics") != 0 && strncmp(uri, ROUTE_PREFIX, strlen(ROUTE_PREFIX)) != 0)
-		return serve_web_console_file(s, uri);
+		return serve_web_ui_static_file(s, uri);
 	len = strtoull(length, NULL, 10);
 	lws_strncpy(s->uri, uri, sizeof(s->uri));
 	if (!begin_http_file_transfer(s, http_method_name(s->wsi), api_path_of_uri(s->uri), &len)) {
@@ -835,7 +837,7 @@ static int on_http_request(struct http_session *s, const char *uri)
 			"data need a Content-Length, and to continue an upload a Content-Range of that length: bytes "
 			"FIRST-LAST/SIZE");
 	} else if (len > 0) {
-		accept_http_request_body(s, uri, len); /* answered when its body is complete */
+		prepare_to_read_http_body(s, uri, len); /* answered when its body is complete */
 	} else {
 		/* With other methods the library would keep waiting for a body. */
 		s->close_after = !*length && strcmp(http_method_name(s->wsi), "GET") != 0 &&
@@ -849,18 +851,18 @@ static int on_http_request(struct http_session *s, const char *uri)
 static int on_http_body(struct http_session *s, const void *in, size_t len)
 {
 	/* The rest of a refused body is read and dropped until the answer is sent. */
-	if (s->begun && (s->file.way != FILE_UP || s->ready))
+	if (s->begun && (s->file.way != FILE_UPLOAD || s->ready))
 		return 0;
 	if (s->in.len + len > REQUEST_BODY_BYTES || uv_now(s->server->loop) > s->late_ms)
 		return -1;
 	buf_append(&s->in, in, len);
-	if (s->file.way == FILE_UP)
-		on_upload_data(s, len);
+	if (s->file.way == FILE_UPLOAD)
+		on_http_upload_data(s, len);
 	return 0;
 }
 
 /* Returns nonzero to refuse the new connection, if its address already has too many. */
-static int filter_new_http_connection(struct server *server, int fd)
+static int limit_unauthenticated_http_conns(struct server *server, int fd)
 {
 	struct sockaddr_storage peer = {0};
 	socklen_t len = sizeof(peer);
@@ -869,12 +871,12 @@ static int filter_new_http_connection(struct server *server, int fd)
 	if (getpeername(fd, (struct sockaddr *)&peer, &len) < 0 ||
 	    getnameinfo((struct sockaddr *)&peer, len, address, sizeof(address), NULL, 0, NI_NUMERICHOST) != 0)
 		return -1;
-	return http_clients_can_accept(&server->visitors, address) ? 0 : -1;
+	return http_clients_subnet_below_limit(&server->visitors, address) ? 0 : -1;
 }
 
 static void on_http_client_connected(struct server *server, struct lws *wsi)
 {
-	struct visitor *surplus;
+	struct http_client *surplus;
 	char address[48];
 
 	lws_get_peer_simple(wsi, address, sizeof(address));
@@ -891,7 +893,7 @@ static int on_libwebsockets_event(struct lws *wsi, enum lws_callback_reasons rea
 
 	switch (reason) {
 	case LWS_CALLBACK_FILTER_NETWORK_CONNECTION:
-		return filter_new_http_connection(server, (int)(intptr_t)in);
+		return limit_unauthenticated_http_conns(server, (int)(intptr_t)in);
 	case LWS_CALLBACK_SERVER_NEW_CLIENT_INSTANTIATED:
 		on_http_client_connected(server, wsi);
 		return 0;

@@ -15,7 +15,7 @@
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
 /* What one kind has of its own. */
-struct setting {
+struct patchable_type {
 	const ProtobufCMessageDescriptor *message;
 	const struct object_patch *patch;
 	/* The fields that can be changed, as GET shows them. */
@@ -27,7 +27,7 @@ struct setting {
 };
 
 /* All of these messages begin with the name: field 1. */
-static char **config_object_name(const void *object)
+static char **pool_network_or_rule_name(const void *object)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
 
@@ -37,7 +37,7 @@ static char **config_object_name(const void *object)
 
 /* ---- pools ------------------------------------------------------------------------ */
 
-static json_t *pool_to_json(const void *object)
+static json_t *patchable_pool_fields_to_json(const void *object)
 {
 	const Gantry__Pool *p = object;
 
@@ -57,27 +57,26 @@ static int pool_from_json(json_t *fields, ProtobufCMessage **ret, struct err *er
 	return rc;
 }
 
-static void add_pool_replace_changes(const char *name, void *next, Gantry__ClusterChange *out,
-				     Gantry__ClusterChange *in)
+static void stage_pool_redefinition(const char *name, void *next, Gantry__ClusterChange *out, Gantry__ClusterChange *in)
 {
-	out->body_case = CHANGE(POOL_REMOVE);
-	out->pool_remove = PB_NEW(Gantry__CmdPoolRemove, gantry__cmd_pool_remove__init);
-	pb_set_string(&out->pool_remove->name, name);
-	in->body_case = CHANGE(POOL_ADD);
-	in->pool_add = PB_NEW(Gantry__CmdPoolAdd, gantry__cmd_pool_add__init);
-	in->pool_add->pool = next;
+	out->body_case = CHANGE(POOL_DELETE);
+	out->pool_delete = PB_NEW(Gantry__CmdPoolDelete, gantry__cmd_pool_delete__init);
+	pb_set_string(&out->pool_delete->name, name);
+	in->body_case = CHANGE(POOL_CREATE);
+	in->pool_create = PB_NEW(Gantry__CmdPoolCreate, gantry__cmd_pool_create__init);
+	in->pool_create->pool = next;
 }
 
 /* ---- networks ----------------------------------------------------------------------- */
 
-static json_t *network_to_json(const void *object)
+static json_t *network_kind_to_json(const void *object)
 {
 	_cleanup_free_ char *kind = network_kind_to_string(object);
 
 	return json_pack("{s:s}", "kind", kind);
 }
 
-static int network_from_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
+static int network_from_kind_json(json_t *fields, ProtobufCMessage **ret, struct err *err)
 {
 	const char *kind = json_string_value(json_object_get(fields, "kind"));
 	Gantry__Network *n = PB_NEW(Gantry__Network, gantry__network__init);
@@ -90,15 +89,15 @@ static int network_from_json(json_t *fields, ProtobufCMessage **ret, struct err 
 	return rc;
 }
 
-static void add_network_replace_changes(const char *name, void *next, Gantry__ClusterChange *out,
-					Gantry__ClusterChange *in)
+static void stage_network_redefinition(const char *name, void *next, Gantry__ClusterChange *out,
+				       Gantry__ClusterChange *in)
 {
-	out->body_case = CHANGE(NETWORK_REMOVE);
-	out->network_remove = PB_NEW(Gantry__CmdNetworkRemove, gantry__cmd_network_remove__init);
-	pb_set_string(&out->network_remove->name, name);
-	in->body_case = CHANGE(NETWORK_ADD);
-	in->network_add = PB_NEW(Gantry__CmdNetworkAdd, gantry__cmd_network_add__init);
-	in->network_add->network = next;
+	out->body_case = CHANGE(NETWORK_DELETE);
+	out->network_delete = PB_NEW(Gantry__CmdNetworkDelete, gantry__cmd_network_delete__init);
+	pb_set_string(&out->network_delete->name, name);
+	in->body_case = CHANGE(NETWORK_CREATE);
+	in->network_create = PB_NEW(Gantry__CmdNetworkCreate, gantry__cmd_network_create__init);
+	in->network_create->network = next;
 }
 
 /* ---- rules -------------------------------------------------------------------------- */
@@ -108,7 +107,7 @@ static json_t *placement_rule_to_json(const void *object)
 	const Gantry__PlacementRule *r = object;
 	json_t *json = pbjson_from_message(&r->base, true);
 
-	json_object_set_new(json, "kind", json_string(rule_kind_to_string(r->kind)));
+	json_object_set_new(json, "kind", json_string(rule_affinity_kind_to_string(r->kind)));
 	json_object_del(json, "name");
 	return json;
 }
@@ -117,7 +116,7 @@ static int placement_rule_from_json(json_t *fields, ProtobufCMessage **ret, stru
 {
 	const char *name = json_string_value(json_object_get(fields, "kind"));
 	Gantry__RuleKind kind = GANTRY__RULE_KIND__RULE_NONE;
-	int rc = rule_kind_parse(name ? name : "", &kind, err);
+	int rc = rule_affinity_kind_parse(name ? name : "", &kind, err);
 
 	json_object_del(fields, "kind");
 	if (rc == 0)
@@ -127,37 +126,39 @@ static int placement_rule_from_json(json_t *fields, ProtobufCMessage **ret, stru
 	return rc;
 }
 
-static void add_placement_rule_replace(const char *name, void *next, Gantry__ClusterChange *out,
-				       Gantry__ClusterChange *in)
+static void stage_placement_rule_redefinition(const char *name, void *next, Gantry__ClusterChange *out,
+					      Gantry__ClusterChange *in)
 {
 	out->body_case = CHANGE(RULE_DELETE);
 	out->rule_delete = PB_NEW(Gantry__CmdRuleDelete, gantry__cmd_rule_delete__init);
 	pb_set_string(&out->rule_delete->name, name);
-	in->body_case = CHANGE(RULE_ADD);
-	in->rule_add = PB_NEW(Gantry__CmdRuleAdd, gantry__cmd_rule_add__init);
-	in->rule_add->rule = next;
+	in->body_case = CHANGE(RULE_CREATE);
+	in->rule_create = PB_NEW(Gantry__CmdRuleCreate, gantry__cmd_rule_create__init);
+	in->rule_create->rule = next;
 }
 
 /* ---- all of them -------------------------------------------------------------------- */
 
-static const struct setting settings[] = {
-	{&gantry__pool__descriptor, &patch_pool, pool_to_json, pool_from_json, add_pool_replace_changes},
-	{&gantry__network__descriptor, &patch_network, network_to_json, network_from_json, add_network_replace_changes},
+static const struct patchable_type settings[] = {
+	{&gantry__pool__descriptor, &patch_pool, patchable_pool_fields_to_json, pool_from_json,
+	 stage_pool_redefinition},
+	{&gantry__network__descriptor, &patch_network, network_kind_to_json, network_from_kind_json,
+	 stage_network_redefinition},
 	{&gantry__placement_rule__descriptor, &patch_rule, placement_rule_to_json, placement_rule_from_json,
-	 add_placement_rule_replace},
+	 stage_placement_rule_redefinition},
 };
 
-static const struct setting *patchable_object_type(const void *object)
+static const struct patchable_type *find_http_patch_object_type(const void *object)
 {
-	const struct setting *s = settings;
+	const struct patchable_type *s = settings;
 
 	while (s->message != ((const ProtobufCMessage *)object)->descriptor)
 		s++;
 	return s;
 }
 
-static int check_patch_fields(const struct setting *s, const char *name, const json_t *now, const json_t *patch,
-			      struct err *err)
+static int reject_unknown_patch_fields(const struct patchable_type *s, const char *name, const json_t *now,
+				       const json_t *patch, struct err *err)
 {
 	struct buf known = {0};
 	const char *key, *unknown = NULL;
@@ -178,8 +179,8 @@ static int check_patch_fields(const struct setting *s, const char *name, const j
 }
 
 /* Whoever reads it back finds what he has sent, or is told now: "shared" follows from some types, for one. */
-static int check_patch_round_trip(const struct setting *s, const char *name, const json_t *patch, const json_t *next,
-				  struct err *err)
+static int check_patched_values_read_back(const struct patchable_type *s, const char *name, const json_t *patch,
+					  const json_t *next, struct err *err)
 {
 	const char *key;
 	json_t *value;
@@ -198,13 +199,13 @@ static int check_pool_patch_allowed(const void *object, struct err *err)
 {
 	const Gantry__Pool *p = object;
 
-	if (p->base.descriptor != &gantry__pool__descriptor || pool_kind_can_change(p))
+	if (p->base.descriptor != &gantry__pool__descriptor || pool_kind_can_change_target(p))
 		return 0;
 	return err_set(err, EINVAL,
 		       "pool '%s' has a secret, which cannot be read back: DELETE the pool and POST it again", p->name);
 }
 
-static Gantry__CtlMessage *build_cluster_change_command(const Gantry__ClusterModel *m, const struct setting *s,
+static Gantry__CtlMessage *build_config_replace_command(const Gantry__ClusterModel *m, const struct patchable_type *s,
 							const char *name, void *next)
 {
 	Gantry__CmdClusterApply *apply = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init);
@@ -227,11 +228,11 @@ static Gantry__CtlMessage *build_cluster_change_command(const Gantry__ClusterMod
 static int config_object_patch_to_command(const Gantry__ClusterModel *m, const void *object, const json_t *patch,
 					  Gantry__CtlMessage **ret, struct err *err)
 {
-	const struct setting *s = patchable_object_type(object);
+	const struct patchable_type *s = find_http_patch_object_type(object);
 	json_t *now = s->shown(object), *whole = NULL, *then = NULL;
-	const char *name = *config_object_name(object);
+	const char *name = *pool_network_or_rule_name(object);
 	ProtobufCMessage *next = NULL;
-	int rc = check_patch_fields(s, name, now, patch, err);
+	int rc = reject_unknown_patch_fields(s, name, now, patch, err);
 
 	*ret = NULL;
 	if (rc == 0) {
@@ -240,13 +241,13 @@ static int config_object_patch_to_command(const Gantry__ClusterModel *m, const v
 	}
 	if (rc == 0) {
 		then = s->shown(next);
-		rc = check_patch_round_trip(s, name, patch, then, err);
+		rc = check_patched_values_read_back(s, name, patch, then, err);
 	}
 	if (rc == 0 && !json_equal(now, then))
 		rc = check_pool_patch_allowed(object, err);
 	if (rc == 0 && !json_equal(now, then)) {
-		pb_set_string(config_object_name(next), name);
-		*ret = build_cluster_change_command(m, s, name, next);
+		pb_set_string(pool_network_or_rule_name(next), name);
+		*ret = build_config_replace_command(m, s, name, next);
 		next = NULL;
 	}
 	if (next)
@@ -261,7 +262,7 @@ static int config_object_patch_to_command(const Gantry__ClusterModel *m, const v
 
 static void compute_config_object_etag(const void *object, char ret[DOMAIN_TAG_CHARS])
 {
-	json_t *now = patchable_object_type(object)->shown(object);
+	json_t *now = find_http_patch_object_type(object)->shown(object);
 	_cleanup_free_ char *text = json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(now);

@@ -12,15 +12,15 @@
 struct verify_steps {
 	Gantry__CtlMessage **replies; /* the status; if each host of the model failed; the rules. NULL: not asked */
 	size_t n;
-	bool *predicted; /* host_sums_select_for_whatif() */
+	bool *predicted; /* host_sums_pick_failures_to_simulate() */
 };
 
-struct verify_steps *verify_steps_new(void)
+struct verify_steps *verify_steps_new_health_check(void)
 {
 	return mem_alloc(sizeof(struct verify_steps));
 }
 
-void verify_steps_free(struct verify_steps *v)
+void verify_steps_free_health_check(struct verify_steps *v)
 {
 	for (size_t i = 0; v && i < v->n; i++)
 		if (v->replies[i])
@@ -32,13 +32,13 @@ void verify_steps_free(struct verify_steps *v)
 	free(v);
 }
 
-void verify_steps_add_reply(struct verify_steps *v, Gantry__CtlMessage *reply)
+void verify_steps_add_health_reply(struct verify_steps *v, Gantry__CtlMessage *reply)
 {
 	v->replies = mem_realloc(v->replies, (v->n + 1) * sizeof(*v->replies));
 	v->replies[v->n++] = reply;
 }
 
-static Gantry__CtlMessage *build_host_failure_query(const Gantry__Host *h)
+static Gantry__CtlMessage *build_failover_simulation_query(const Gantry__Host *h)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
@@ -48,7 +48,7 @@ static Gantry__CtlMessage *build_host_failure_query(const Gantry__Host *h)
 	return m;
 }
 
-static Gantry__CtlMessage *build_rule_check_query(void)
+static Gantry__CtlMessage *build_placement_rule_check_query(void)
 {
 	Gantry__CtlMessage *m = PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init);
 
@@ -57,16 +57,17 @@ static Gantry__CtlMessage *build_rule_check_query(void)
 	return m;
 }
 
-Gantry__CtlMessage *verify_steps_next_query(struct verify_steps *v, const Gantry__CtlModel *m)
+Gantry__CtlMessage *verify_steps_next_health_query(struct verify_steps *v, const Gantry__CtlModel *m)
 {
-	v->predicted = v->predicted ?: host_sums_select_for_whatif(m);
-	for (; m->quorate && v->n <= m->model->n_hosts; verify_steps_add_reply(v, NULL))
+	v->predicted = v->predicted ?: host_sums_pick_failures_to_simulate(m);
+	for (; m->quorate && v->n <= m->model->n_hosts; verify_steps_add_health_reply(v, NULL))
 		if (v->predicted[v->n - 1])
-			return build_host_failure_query(m->model->hosts[v->n - 1]);
-	return m->quorate && m->model->n_rules > 0 && v->n == m->model->n_hosts + 1 ? build_rule_check_query() : NULL;
+			return build_failover_simulation_query(m->model->hosts[v->n - 1]);
+	return m->quorate && m->model->n_rules > 0 && v->n == m->model->n_hosts + 1 ? build_placement_rule_check_query()
+										    : NULL;
 }
 
-json_t *verify_steps_to_json(const struct verify_steps *v, const Gantry__CtlModel *m)
+json_t *verify_steps_health_report_json(const struct verify_steps *v, const Gantry__CtlModel *m)
 {
 	size_t n_hosts = m->model->n_hosts;
 	Gantry__CtlPlan **plans = mem_alloc((n_hosts + 1) * sizeof(*plans));
@@ -78,9 +79,9 @@ json_t *verify_steps_to_json(const struct verify_steps *v, const Gantry__CtlMode
 		plans[i] = v->replies[i + 1] ? v->replies[i + 1]->plan : NULL;
 	if (v->n > n_hosts + 1)
 		in.rules = v->replies[n_hosts + 1]->planned;
-	cluster_verify(&in, &found);
-	json = findings_to_json(&found);
-	findings_free(&found);
+	cluster_verify_health(&in, &found);
+	json = findings_health_report_json(&found);
+	findings_free_health_report(&found);
 	free(plans);
 	return json;
 }

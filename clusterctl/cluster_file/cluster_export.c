@@ -42,7 +42,8 @@ static json_t *export_settings_to_json(const Gantry__ClusterModel *m)
 	json_t *json = json_object();
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++)
-		json_object_set_new(json, settings_key_name(key), number_or_string_to_json(settings_to_string(m, key)));
+		json_object_set_new(json, settings_key_name(key),
+				    number_or_string_to_json(settings_current_value_string(m, key)));
 	return json;
 }
 
@@ -110,7 +111,7 @@ static json_t *placement_rules_to_json(const Gantry__ClusterModel *m)
 	for (size_t i = 0; i < m->n_rules; i++) {
 		const Gantry__PlacementRule *r = m->rules[i];
 		json_t *rule = json_object();
-		json_object_set_new(rule, "kind", json_string(rule_kind_to_string(r->kind)));
+		json_object_set_new(rule, "kind", json_string(rule_affinity_kind_to_string(r->kind)));
 		json_object_set_new(rule, "domains", string_list_to_json(r->who, r->n_who));
 		if (r->n_hosts > 0)
 			json_object_set_new(rule, "hosts", string_list_to_json(r->hosts, r->n_hosts));
@@ -123,14 +124,14 @@ static json_t *placement_rules_to_json(const Gantry__ClusterModel *m)
 	return json;
 }
 
-static json_t *repositories_to_json(const Gantry__ClusterModel *m)
+static json_t *backup_repositories_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
 	for (size_t i = 0; i < m->n_repositories; i++) {
 		const Gantry__Repository *r = m->repositories[i];
 		json_t *repository = json_pack("{s:s, s:s}", "url", r->url, "key", CLUSTER_FILE_KEPT);
-		if (repository_kind(r->url) == REPOSITORY_S3) {
+		if (repository_kind_from_url(r->url) == REPOSITORY_S3) {
 			json_object_set_new(repository, "region", json_string(r->region));
 			json_object_set_new(repository, "access-key", json_string(r->access_key));
 			json_object_set_new(repository, "secret-key", json_string(CLUSTER_FILE_KEPT));
@@ -173,7 +174,7 @@ static json_t *recovery_objectives_to_json(const Gantry__ClusterModel *m)
 	for (size_t i = 0; i < m->n_objectives; i++) {
 		const Gantry__Objective *p = m->objectives[i];
 		_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
-				    *at = objective_test_times_to_string(p);
+				    *at = objective_format_restore_test_times(p);
 		json_t *objective = json_pack("{s:s, s:s}", "rpo", rpo, "rto", rto);
 		if (p->n_at_minutes)
 			json_object_set_new(objective, "at", json_string(at));
@@ -215,14 +216,14 @@ static json_t *fence_devices_to_json(const Gantry__Host *h)
 	return list;
 }
 
-static void set_json_string_if_nonempty(json_t *json, const char *key, bool wanted, const char *text)
+static void set_json_string_if(json_t *json, const char *key, bool wanted, const char *text)
 {
 	if (wanted)
 		json_object_set_new(json, key, json_string(text));
 }
 
 /* Has no secrets to look at, so `kept` also stands for one that is not set. */
-static json_t *notifications_to_json(const Gantry__ClusterModel *m)
+static json_t *notify_targets_to_json(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -232,16 +233,16 @@ static json_t *notifications_to_json(const Gantry__ClusterModel *m)
 
 		if (t->n_to)
 			json_object_set_new(target, "mail", string_list_to_json(t->to, t->n_to));
-		set_json_string_if_nonempty(target, "server", t->n_to, t->server);
-		set_json_string_if_nonempty(target, "from", *t->from, t->from);
-		set_json_string_if_nonempty(target, "user", *t->user, t->user);
-		set_json_string_if_nonempty(target, "password", *t->user, CLUSTER_FILE_KEPT);
-		set_json_string_if_nonempty(target, "no-tls", t->no_tls, "yes");
-		set_json_string_if_nonempty(target, "url", !t->n_to, CLUSTER_FILE_KEPT);
-		set_json_string_if_nonempty(target, "signing-key", !t->n_to, CLUSTER_FILE_KEPT);
-		set_json_string_if_nonempty(target, "header", !t->n_to, CLUSTER_FILE_KEPT);
-		set_json_string_if_nonempty(target, "ca", *t->ca, t->ca);
-		set_json_string_if_nonempty(target, "for", true, t->errors_only ? "errors" : "all");
+		set_json_string_if(target, "server", t->n_to, t->server);
+		set_json_string_if(target, "from", *t->from, t->from);
+		set_json_string_if(target, "user", *t->user, t->user);
+		set_json_string_if(target, "password", *t->user, CLUSTER_FILE_KEPT);
+		set_json_string_if(target, "no-tls", t->no_tls, "yes");
+		set_json_string_if(target, "url", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if(target, "signing-key", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if(target, "header", !t->n_to, CLUSTER_FILE_KEPT);
+		set_json_string_if(target, "ca", *t->ca, t->ca);
+		set_json_string_if(target, "for", true, t->errors_only ? "errors" : "all");
 		json_object_set_new(json, t->name, target);
 	}
 	return json;
@@ -272,7 +273,7 @@ static json_t *ha_policy_to_json(const Gantry__Domain *d)
 	return json;
 }
 
-static json_t *replication_to_json(const Gantry__AsyncReplica *c)
+static json_t *replication_config_to_json(const Gantry__AsyncReplica *c)
 {
 	json_t *json = json_pack("{s:s, s:o}", "to", c->host, "every",
 				 number_or_string_to_json(units_format_seconds(c->every_s)));
@@ -294,13 +295,13 @@ static json_t *export_domains_to_json(const Gantry__ClusterModel *m)
 		if (d->ha)
 			json_object_set_new(domain, "ha", ha_policy_to_json(d));
 		if (d->replica)
-			json_object_set_new(domain, "replication", replication_to_json(d->replica));
+			json_object_set_new(domain, "replication", replication_config_to_json(d->replica));
 		json_object_set_new(json, d->spec->name, domain);
 	}
 	return json;
 }
 
-json_t *cluster_file_from_model(const Gantry__ClusterModel *m)
+json_t *cluster_file_export_config(const Gantry__ClusterModel *m)
 {
 	json_t *json = json_object();
 
@@ -312,10 +313,10 @@ json_t *cluster_file_from_model(const Gantry__ClusterModel *m)
 	json_object_set_new(json, "devices", device_mappings_to_json(m));
 	json_object_set_new(json, "firewall", export_firewall_to_json(m));
 	json_object_set_new(json, "rules", placement_rules_to_json(m));
-	json_object_set_new(json, "repositories", repositories_to_json(m));
+	json_object_set_new(json, "repositories", backup_repositories_to_json(m));
 	json_object_set_new(json, "backup-plans", backup_plans_to_json(m));
 	json_object_set_new(json, "objectives", recovery_objectives_to_json(m));
-	json_object_set_new(json, "notifications", notifications_to_json(m));
+	json_object_set_new(json, "notifications", notify_targets_to_json(m));
 	json_object_set_new(json, "hosts", export_hosts_to_json(m));
 	json_object_set_new(json, "domains", export_domains_to_json(m));
 	return json;

@@ -19,7 +19,7 @@
 
 /* ---- settings */
 
-static int read_yaml_cluster_setting(struct reading *r, Gantry__CmdClusterSet *body, const yaml_node_t *key,
+static int read_yaml_cluster_setting(struct file_reader *r, Gantry__CmdClusterSet *body, const yaml_node_t *key,
 				     const char *name, const yaml_node_t *value)
 {
 	_cleanup_free_ char *text = NULL;
@@ -32,14 +32,14 @@ static int read_yaml_cluster_setting(struct reading *r, Gantry__CmdClusterSet *b
 	for (; settings_key_name(known) && strcmp(settings_key_name(known), name) != 0; known++)
 		buf_printf(&names, "%s\n", settings_key_name(known));
 	if (!settings_key_name(known))
-		return file_refuse_unknown_name(r, key, "the cluster has no setting", name, &names);
+		return file_reject_unknown_yaml_name(r, key, "the cluster has no setting", name, &names);
 	buf_free(&names);
-	rc = file_read_comma_list(r, value, &text);
+	rc = file_read_yaml_list_as_csv(r, value, &text);
 	if (rc < 0)
 		return rc;
-	if (settings_parse(name, text, &s, &why) < 0)
+	if (settings_parse_key_value(name, text, &s, &why) < 0)
 		return yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
-	_cleanup_free_ char *was = settings_to_string(r->now, known), *is = settings_format(s);
+	_cleanup_free_ char *was = settings_current_value_string(r->now, known), *is = settings_format_value(s);
 	if (strcmp(was, is) == 0) {
 		gantry__setting__free_unpacked(s, NULL);
 		return 0;
@@ -49,7 +49,7 @@ static int read_yaml_cluster_setting(struct reading *r, Gantry__CmdClusterSet *b
 	return 0;
 }
 
-static int read_yaml_cluster_settings(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_cluster_settings(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdClusterSet *body = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	const yaml_node_t *key, *value;
@@ -62,7 +62,7 @@ static int read_yaml_cluster_settings(struct reading *r, void *into, const yaml_
 			break;
 	}
 	if (rc == 0 && body->n_settings)
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(CLUSTER_SET), body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(CLUSTER_SET), body);
 	gantry__cmd_cluster_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -75,7 +75,7 @@ struct pool_in_file {
 	bool shared;
 };
 
-static int read_pool_target(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_pool_target(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	struct pool_in_file *pool = into;
 
@@ -83,18 +83,20 @@ static int read_pool_target(struct reading *r, void *into, const yaml_node_t *va
 	return file_read_yaml_string(r, value, &pool->target);
 }
 
-static int read_pool_shared(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_pool_shared_flag(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return file_read_yaml_bool(r, value, &((struct pool_in_file *)into)->shared);
 }
 
-static int read_pool_replicas(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_pool_replica_count(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return file_read_yaml_string(r, value, &((struct pool_in_file *)into)->replicas);
 }
 
-static const struct file_section file_pool = {
-	"a pool", {{"target", read_pool_target}, {"shared", read_pool_shared}, {"replicas", read_pool_replicas}}};
+static const struct file_section file_pool = {"a pool",
+					      {{"target", read_yaml_pool_target},
+					       {"shared", read_yaml_pool_shared_flag},
+					       {"replicas", read_yaml_pool_replica_count}}};
 
 static char *pool_to_string(const Gantry__Pool *p)
 {
@@ -106,24 +108,24 @@ static char *pool_to_string(const Gantry__Pool *p)
 			  pool_is_replicated(p) ? ", with two replicas of each volume" : "");
 }
 
-static void plan_pool_removal(struct reading *r, const yaml_node_t *at, const Gantry__Pool *pool)
+static void plan_pool_removal(struct file_reader *r, const yaml_node_t *at, const Gantry__Pool *pool)
 {
-	Gantry__CmdPoolRemove body = GANTRY__CMD_POOL_REMOVE__INIT;
+	Gantry__CmdPoolDelete body = GANTRY__CMD_POOL_DELETE__INIT;
 
 	body.name = pool->name;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(POOL_REMOVE), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(at), CHANGE(POOL_DELETE), &body);
 }
 
-static void plan_pool_change(struct reading *r, const yaml_node_t *key, Gantry__Pool *pool)
+static void plan_pool_change(struct file_reader *r, const yaml_node_t *key, Gantry__Pool *pool)
 {
-	Gantry__CmdPoolAdd body = GANTRY__CMD_POOL_ADD__INIT;
+	Gantry__CmdPoolCreate body = GANTRY__CMD_POOL_CREATE__INIT;
 	const Gantry__Pool *was = NULL;
 
 	for (size_t i = 0; i < r->now->n_pools; i++)
 		if (strcmp(r->now->pools[i]->name, pool->name) == 0)
 			was = r->now->pools[i];
 	if (was)
-		pool_kind_copy_discovered(pool, was);
+		pool_kind_copy_internal_fields(pool, was);
 	if (was && pb_equal(was, pool))
 		return;
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("pool %s", pool->name),
@@ -131,10 +133,10 @@ static void plan_pool_change(struct reading *r, const yaml_node_t *key, Gantry__
 	if (was)
 		plan_pool_removal(r, key, was);
 	body.pool = pool;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(POOL_ADD), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(POOL_CREATE), &body);
 }
 
-static int read_yaml_pool(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_pool(struct file_reader *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	struct pool_in_file file = {0};
 	struct err why = {0};
@@ -156,7 +158,7 @@ static int read_yaml_pool(struct reading *r, const yaml_node_t *key, const char 
 	return rc;
 }
 
-static int read_yaml_pools(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_pools(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -180,17 +182,17 @@ static int read_yaml_pools(struct reading *r, void *into, const yaml_node_t *nod
 
 /* ---- networks: "lan: nat:10.5.0.0/24" */
 
-static void plan_network_removal(struct reading *r, const yaml_node_t *at, const Gantry__Network *network)
+static void plan_network_removal(struct file_reader *r, const yaml_node_t *at, const Gantry__Network *network)
 {
-	Gantry__CmdNetworkRemove body = GANTRY__CMD_NETWORK_REMOVE__INIT;
+	Gantry__CmdNetworkDelete body = GANTRY__CMD_NETWORK_DELETE__INIT;
 
 	body.name = network->name;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(NETWORK_REMOVE), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(at), CHANGE(NETWORK_DELETE), &body);
 }
 
-static int read_yaml_network(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_network(struct file_reader *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
-	Gantry__CmdNetworkAdd body = GANTRY__CMD_NETWORK_ADD__INIT;
+	Gantry__CmdNetworkCreate body = GANTRY__CMD_NETWORK_CREATE__INIT;
 	Gantry__Network *network = PB_NEW(Gantry__Network, gantry__network__init);
 	const Gantry__Network *was = NULL;
 	char *now = NULL, *before = NULL;
@@ -215,7 +217,7 @@ static int read_yaml_network(struct reading *r, const yaml_node_t *key, const ch
 		before = now = NULL;
 		if (was)
 			plan_network_removal(r, key, was);
-		cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(NETWORK_ADD), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(NETWORK_CREATE), &body);
 	}
 	free(before);
 	free(now);
@@ -223,7 +225,7 @@ static int read_yaml_network(struct reading *r, const yaml_node_t *key, const ch
 	return rc;
 }
 
-static int read_yaml_networks(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_networks(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -247,19 +249,19 @@ static int read_yaml_networks(struct reading *r, void *into, const yaml_node_t *
 
 /* ---- rules */
 
-static int read_placement_rule_kind(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_kind(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	struct err why = {0};
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
 
-	if (rc == 0 && rule_kind_parse(text, &rule->kind, &why) < 0)
+	if (rc == 0 && rule_affinity_kind_parse(text, &rule->kind, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
-static int read_placement_rule_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_domains(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Domain *ignored;
@@ -269,12 +271,12 @@ static int read_placement_rule_domains(struct reading *r, void *into, const yaml
 		const yaml_node_t *at = value;
 		yaml_tree_list_item(&r->tree, value, i, &at);
 		if (rule->who[i][0] != '@')
-			rc = file_find_domain(r, at, rule->who[i], &ignored);
+			rc = file_resolve_yaml_domain_name(r, at, rule->who[i], &ignored);
 	}
 	return rc;
 }
 
-static int read_placement_rule_hosts(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_hosts(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__PlacementRule *rule = into;
 	const Gantry__Host *ignored;
@@ -283,12 +285,12 @@ static int read_placement_rule_hosts(struct reading *r, void *into, const yaml_n
 	for (size_t i = 0; rc == 0 && i < rule->n_hosts; i++) {
 		const yaml_node_t *at = value;
 		yaml_tree_list_item(&r->tree, value, i, &at);
-		rc = file_find_host(r, at, rule->hosts[i], &ignored);
+		rc = file_resolve_yaml_host_name(r, at, rule->hosts[i], &ignored);
 	}
 	return rc;
 }
 
-static int read_rule_spread_label(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_spread_rule_label(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
@@ -298,7 +300,7 @@ static int read_rule_spread_label(struct reading *r, void *into, const yaml_node
 	return rc;
 }
 
-static int read_placement_rule_soft(struct reading *r, void *into, const yaml_node_t *value)
+static int read_placement_rule_soft_flag(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	bool soft = false;
 	int rc = file_read_yaml_bool(r, value, &soft);
@@ -311,29 +313,29 @@ static const struct file_section file_rule = {"a rule",
 					      {{"kind", read_placement_rule_kind},
 					       {"domains", read_placement_rule_domains},
 					       {"hosts", read_placement_rule_hosts},
-					       {"across", read_rule_spread_label},
-					       {"soft", read_placement_rule_soft}}};
+					       {"across", read_yaml_spread_rule_label},
+					       {"soft", read_placement_rule_soft_flag}}};
 
 static char *placement_rule_to_string(const Gantry__PlacementRule *rule)
 {
-	_cleanup_free_ char *who = strings_join(rule->who, rule->n_who),
-			    *hosts = strings_join(rule->hosts, rule->n_hosts);
+	_cleanup_free_ char *who = strings_join_with_commas(rule->who, rule->n_who),
+			    *hosts = strings_join_with_commas(rule->hosts, rule->n_hosts);
 
-	return str_printf("%s %s%s%s%s%s%s", rule_kind_to_string(rule->kind), hosts, hosts[0] ? " for " : "", who,
-			  rule->across[0] ? " across " : "", rule->across, rule->soft ? " (soft)" : "");
+	return str_printf("%s %s%s%s%s%s%s", rule_affinity_kind_to_string(rule->kind), hosts, hosts[0] ? " for " : "",
+			  who, rule->across[0] ? " across " : "", rule->across, rule->soft ? " (soft)" : "");
 }
 
-static void plan_placement_rule_removal(struct reading *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
+static void plan_placement_rule_removal(struct file_reader *r, const yaml_node_t *at, const Gantry__PlacementRule *rule)
 {
 	Gantry__CmdRuleDelete body = GANTRY__CMD_RULE_DELETE__INIT;
 
 	body.name = rule->name;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(RULE_DELETE), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(at), CHANGE(RULE_DELETE), &body);
 }
 
-static void plan_placement_rule_change(struct reading *r, const yaml_node_t *key, Gantry__PlacementRule *rule)
+static void plan_placement_rule_change(struct file_reader *r, const yaml_node_t *key, Gantry__PlacementRule *rule)
 {
-	Gantry__CmdRuleAdd body = GANTRY__CMD_RULE_ADD__INIT;
+	Gantry__CmdRuleCreate body = GANTRY__CMD_RULE_CREATE__INIT;
 	const Gantry__PlacementRule *was = NULL;
 
 	for (size_t i = 0; i < r->now->n_rules; i++)
@@ -346,10 +348,10 @@ static void plan_placement_rule_change(struct reading *r, const yaml_node_t *key
 	if (was)
 		plan_placement_rule_removal(r, key, was);
 	body.rule = rule;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(RULE_ADD), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(RULE_CREATE), &body);
 }
 
-static int read_yaml_placement_rules(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_placement_rules(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -381,12 +383,12 @@ static int read_yaml_placement_rules(struct reading *r, void *into, const yaml_n
 
 /* ---- the whole file */
 
-struct head {
+struct file_header {
 	const yaml_node_t *revision_at;
 	uint64_t revision;
 };
 
-static int check_yaml_cluster_name(struct reading *r, void *into, const yaml_node_t *value)
+static int check_yaml_cluster_name(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const char *name;
 	int rc = file_read_yaml_string(r, value, &name);
@@ -399,9 +401,9 @@ static int check_yaml_cluster_name(struct reading *r, void *into, const yaml_nod
 	return rc;
 }
 
-static int read_yaml_cluster_revision(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_cluster_revision(struct file_reader *r, void *into, const yaml_node_t *value)
 {
-	struct head *head = into;
+	struct file_header *head = into;
 	struct err why = {0};
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
@@ -419,18 +421,18 @@ static const struct file_section file_whole = {"the file",
 						{"settings", read_yaml_cluster_settings},
 						{"pools", read_yaml_pools},
 						{"networks", read_yaml_networks},
-						{"devices", file_read_device_mappings},
-						{"firewall", file_read_firewall},
+						{"devices", file_read_yaml_device_mappings},
+						{"firewall", file_read_yaml_firewall},
 						{"rules", read_yaml_placement_rules},
-						{"repositories", file_read_repositories},
-						{"backup-plans", file_read_backup_plans},
-						{"objectives", file_read_recovery_objectives},
-						{"notifications", file_read_notifications},
-						{"hosts", file_read_hosts},
-						{"domains", file_read_domains}}};
+						{"repositories", file_read_yaml_backup_repos},
+						{"backup-plans", file_read_yaml_backup_plans},
+						{"objectives", file_read_yaml_rpo_rto_targets},
+						{"notifications", file_read_yaml_notify_targets},
+						{"hosts", file_read_yaml_hosts},
+						{"domains", file_read_yaml_domains}}};
 
 /* A file that changes nothing is never outdated: it may have been applied before. */
-static void check_cluster_file_revision(struct reading *r, const struct head *head)
+static void flag_outdated_cluster_yaml(struct file_reader *r, const struct file_header *head)
 {
 	if (!head->revision_at || r->plan->n_lines == 0 || head->revision == r->now->revision)
 		return;
@@ -445,26 +447,26 @@ static void check_cluster_file_revision(struct reading *r, const struct head *he
 int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__ClusterModel *now,
 			      struct cluster_plan *ret, struct err *err)
 {
-	struct reading r = {.file = file, .now = now, .plan = ret, .err = err};
-	struct head head = {0};
+	struct file_reader r = {.file = file, .now = now, .plan = ret, .err = err};
+	struct file_header head = {0};
 	int rc = yaml_tree_read(&r.tree, file->path, file->text, file->len, err);
 
 	if (rc < 0)
 		return rc;
-	cluster_plan_begin(ret, now->revision);
+	cluster_plan_init_changeset(ret, now->revision);
 	if (yaml_tree_root(&r.tree))
 		rc = file_read_yaml_section(&r, yaml_tree_root(&r.tree), &file_whole, &head);
 	if (rc == 0) {
 		cluster_plan_sort_changes(ret);
-		check_cluster_file_revision(&r, &head);
+		flag_outdated_cluster_yaml(&r, &head);
 	}
 	yaml_tree_free(&r.tree);
 	if (rc < 0)
-		cluster_plan_free(ret);
+		cluster_plan_free_changeset(ret);
 	return rc;
 }
 
-const char *cluster_file_key_by_index(size_t i)
+const char *cluster_file_nth_schema_key(size_t i)
 {
 	static const struct file_section *const all[] = {
 		&file_whole,	   &file_pool, &file_rule,   &file_repository, &file_plan,   &file_objective,

@@ -23,11 +23,11 @@ struct cluster_file {
 };
 
 /* Compares the file with the cluster and returns the necessary changes. -EINVAL, status 65: the text has the line and
- * column in the file. Call cluster_plan_free() after success. */
+ * column in the file. Call cluster_plan_free_changeset() after success. */
 int cluster_file_plan_changes(const struct cluster_file *file, const Gantry__ClusterModel *now,
 			      struct cluster_plan *ret, struct err *err);
 /* Returns the configuration of the cluster as such a file. Owner: caller. */
-json_t *cluster_file_from_model(const Gantry__ClusterModel *m);
+json_t *cluster_file_export_config(const Gantry__ClusterModel *m);
 /* Returns the i-th key with a fixed name, or NULL after the last one. Settings and HA policies have the keys of
  * `cluster set` and `ha set`. */
-const char *cluster_file_key_by_index(size_t i);
+const char *cluster_file_nth_schema_key(size_t i);

@@ -14,7 +14,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_yaml_string_field(struct reading *r, const yaml_node_t *value, char **field)
+static int read_yaml_string_field(struct file_reader *r, const yaml_node_t *value, char **field)
 {
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
@@ -24,8 +24,8 @@ static int read_yaml_string_field(struct reading *r, const yaml_node_t *value, c
 	return rc;
 }
 
-static int read_yaml_seconds(struct reading *r, const yaml_node_t *value, const char *key, uint64_t min, uint64_t max,
-			     uint64_t *ret)
+static int read_yaml_seconds(struct file_reader *r, const yaml_node_t *value, const char *key, uint64_t min,
+			     uint64_t max, uint64_t *ret)
 {
 	struct err why = {0};
 	const char *text;
@@ -44,22 +44,22 @@ struct repository_in_file {
 	const Gantry__Repository *was; /* NULL: it is new */
 };
 
-static int read_repository_url(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repository_url(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->url);
 }
 
-static int read_repository_region(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_s3_region(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->region);
 }
 
-static int read_repository_access_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_s3_access_key(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_string_field(r, value, &((struct repository_in_file *)into)->is->access_key);
 }
 
-static int read_repository_http_flag(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_plain_http_flag(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	bool http = false;
 	int rc = file_read_yaml_bool(r, value, &http);
@@ -68,7 +68,7 @@ static int read_repository_http_flag(struct reading *r, void *into, const yaml_n
 	return rc;
 }
 
-static int read_repository_lock_days(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_object_lock_days(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	uint64_t days = 0;
@@ -80,7 +80,7 @@ static int read_repository_lock_days(struct reading *r, void *into, const yaml_n
 	return rc;
 }
 
-static int read_repository_secret_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_s3_secret_key(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *secret = NULL;
@@ -92,7 +92,7 @@ static int read_repository_secret_key(struct reading *r, void *into, const yaml_
 	return rc;
 }
 
-static int read_repo_encryption_key(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_encryption_key(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const struct repository_in_file *f = into;
 	_cleanup_free_ char *digits = NULL;
@@ -105,13 +105,13 @@ static int read_repo_encryption_key(struct reading *r, void *into, const yaml_no
 	}
 	if (rc == 0)
 		rc = file_read_yaml_secret(r, value, f->what, "key", NULL, &digits);
-	if (rc == 0 && (pb_set_hex(&f->is->key, digits) < 0 || f->is->key.len != REPOSITORY_KEY_BYTES))
+	if (rc == 0 && (pb_set_bytes_from_hex(&f->is->key, digits) < 0 || f->is->key.len != REPOSITORY_KEY_BYTES))
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "the key of %s must have %d hexadecimal digits",
 				       f->what, 2 * REPOSITORY_KEY_BYTES);
 	return rc;
 }
 
-static Gantry__RepositorySync *ensure_repo_sync_config(void *into)
+static Gantry__RepositorySync *get_or_create_repo_sync_config(void *into)
 {
 	Gantry__Repository *is = ((struct repository_in_file *)into)->is;
 
@@ -120,27 +120,27 @@ static Gantry__RepositorySync *ensure_repo_sync_config(void *into)
 	return is->sync;
 }
 
-static int read_repo_sync_target(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_sync_target(struct file_reader *r, void *into, const yaml_node_t *value)
 {
-	return read_yaml_string_field(r, value, &ensure_repo_sync_config(into)->into);
+	return read_yaml_string_field(r, value, &get_or_create_repo_sync_config(into)->into);
 }
 
-static int read_repo_sync_interval(struct reading *r, void *into, const yaml_node_t *value)
+static int read_repo_sync_interval(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	uint64_t every_s = 0;
 	int rc = read_yaml_seconds(r, value, "sync-every", REPOSITORY_SYNC_MIN_S, REPOSITORY_SYNC_MAX_S, &every_s);
 
-	ensure_repo_sync_config(into)->every_s = (uint32_t)every_s;
+	get_or_create_repo_sync_config(into)->every_s = (uint32_t)every_s;
 	return rc;
 }
 
 const struct file_section file_repository = {"a repository",
 					     {{"url", read_repository_url},
-					      {"region", read_repository_region},
-					      {"access-key", read_repository_access_key},
-					      {"secret-key", read_repository_secret_key},
-					      {"http", read_repository_http_flag},
-					      {"lock-days", read_repository_lock_days},
+					      {"region", read_repo_s3_region},
+					      {"access-key", read_repo_s3_access_key},
+					      {"secret-key", read_repo_s3_secret_key},
+					      {"http", read_repo_plain_http_flag},
+					      {"lock-days", read_repo_object_lock_days},
 					      {"sync-to", read_repo_sync_target},
 					      {"sync-every", read_repo_sync_interval},
 					      {"key", read_repo_encryption_key}}};
@@ -155,21 +155,22 @@ static char *repository_to_string(const Gantry__Repository *r)
 			  r->sync ? every : "");
 }
 
-static void plan_repo_sync_change(struct reading *r, const yaml_node_t *at, char *name, char *into, uint32_t every_s)
+static void plan_repo_sync_change(struct file_reader *r, const yaml_node_t *at, char *name, char *into,
+				  uint32_t every_s)
 {
 	Gantry__CmdRepositorySyncSet body = GANTRY__CMD_REPOSITORY_SYNC_SET__INIT;
 
 	body.name = name;
 	body.into = into;
 	body.every_s = every_s;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(at), CHANGE(REPOSITORY_SYNC_SET), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(at), CHANGE(REPOSITORY_SYNC_SET), &body);
 }
 
-static void plan_repository_change(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
+static void plan_repository_change(struct file_reader *r, const yaml_node_t *key, const struct repository_in_file *f)
 {
 	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL, *is = f->is->sync;
 	char *from = f->was ? repository_to_string(f->was) : NULL, *to = repository_to_string(f->is);
-	Gantry__CmdRepositoryAdd body = GANTRY__CMD_REPOSITORY_ADD__INIT;
+	Gantry__CmdRepositoryCreate body = GANTRY__CMD_REPOSITORY_CREATE__INIT;
 	Gantry__Repository itself = *f->is;
 
 	if (from && strcmp(from, to) == 0) {
@@ -182,7 +183,7 @@ static void plan_repository_change(struct reading *r, const yaml_node_t *key, co
 	body.repository = &itself;
 	body.change = f->was != NULL;
 	if (!f->was || !pb_equal(f->was, &itself))
-		cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(REPOSITORY_ADD), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(REPOSITORY_CREATE), &body);
 	if (was && (!is || strcmp(was->into, is->into) != 0))
 		plan_repo_sync_change(r, key, f->is->name, was->into, 0);
 	if (is && (!was || !pb_equal(was, is)))
@@ -190,7 +191,8 @@ static void plan_repository_change(struct reading *r, const yaml_node_t *key, co
 }
 
 /* Keeps what the cluster knows about syncs to the same place. */
-static int check_repo_sync_config(struct reading *r, const yaml_node_t *key, const struct repository_in_file *f)
+static int check_and_merge_repo_sync_config(struct file_reader *r, const yaml_node_t *key,
+					    const struct repository_in_file *f)
 {
 	Gantry__RepositorySync *is = f->is->sync;
 	const Gantry__RepositorySync *was = f->was ? f->was->sync : NULL;
@@ -206,7 +208,8 @@ static int check_repo_sync_config(struct reading *r, const yaml_node_t *key, con
 	return 0;
 }
 
-static int read_yaml_repository(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_repository(struct file_reader *r, const yaml_node_t *key, const char *name,
+				const yaml_node_t *value)
 {
 	_cleanup_free_ char *what = str_printf("repository %s", name);
 	struct repository_in_file f = {.what = what, .is = PB_NEW(Gantry__Repository, gantry__repository__init)};
@@ -226,14 +229,14 @@ static int read_yaml_repository(struct reading *r, const yaml_node_t *key, const
 	if (rc == 0 && repository_check_config(f.is, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0)
-		rc = check_repo_sync_config(r, key, &f);
+		rc = check_and_merge_repo_sync_config(r, key, &f);
 	if (rc == 0 && (!f.was || !pb_equal(f.was, f.is)))
 		plan_repository_change(r, key, &f);
 	gantry__repository__free_unpacked(f.is, NULL);
 	return rc;
 }
 
-int file_read_repositories(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_backup_repos(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -245,7 +248,7 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 			return rc;
 	}
 	for (size_t i = 0; rc == 0 && i < r->now->n_repositories; i++) {
-		Gantry__CmdRepositoryRemove body = GANTRY__CMD_REPOSITORY_REMOVE__INIT;
+		Gantry__CmdRepositoryDelete body = GANTRY__CMD_REPOSITORY_DELETE__INIT;
 		const Gantry__Repository *was = r->now->repositories[i];
 
 		if (file_has_yaml_key(r, node, was->name))
@@ -256,58 +259,59 @@ int file_read_repositories(struct reading *r, void *into, const yaml_node_t *nod
 		if (was->sync)
 			plan_repo_sync_change(r, node, was->name, was->sync->into, 0);
 		body.name = was->name;
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPOSITORY_REMOVE), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(REPOSITORY_DELETE),
+					       &body);
 	}
 	return rc;
 }
 
 /* ---- plans */
 
-static int read_backup_plan_domains(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_domains(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
 	return file_read_yaml_string_list(r, value, &plan->who, &plan->n_who);
 }
 
-static int read_backup_plan_repository(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_repository(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_string_field(r, value, &((Gantry__BackupPlan *)into)->repository);
 }
 
 /* Reads words such as "02:00,14:00" with a function of lib/cluster/backup_plan.h. */
-static int read_schedule_numbers(struct reading *r, const yaml_node_t *value,
-				 int (*parse)(const char *text, uint32_t **ret, size_t *ret_n, struct err *err),
-				 uint32_t **numbers, size_t *n)
+static int read_yaml_times_or_weekdays(struct file_reader *r, const yaml_node_t *value,
+				       int (*parse)(const char *text, uint32_t **ret, size_t *ret_n, struct err *err),
+				       uint32_t **numbers, size_t *n)
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
-	int rc = file_read_comma_list(r, value, &text);
+	int rc = file_read_yaml_list_as_csv(r, value, &text);
 
 	if (rc == 0 && *text && parse(text, numbers, n, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, value, r->err, "%s", why.text);
 	return rc;
 }
 
-static int read_backup_plan_times(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_times(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return read_schedule_numbers(r, value, backup_times_parse, &plan->at_minutes, &plan->n_at_minutes);
+	return read_yaml_times_or_weekdays(r, value, backup_times_parse, &plan->at_minutes, &plan->n_at_minutes);
 }
 
-static int read_backup_plan_weekdays(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_weekdays(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__BackupPlan *plan = into;
 
-	return read_schedule_numbers(r, value, backup_weekdays_parse, &plan->weekdays, &plan->n_weekdays);
+	return read_yaml_times_or_weekdays(r, value, backup_weekdays_parse, &plan->weekdays, &plan->n_weekdays);
 }
 
-static int read_backup_plan_retention(struct reading *r, void *into, const yaml_node_t *value)
+static int read_backup_plan_retention(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	_cleanup_free_ char *text = NULL;
 	struct err why = {0};
-	int rc = file_read_comma_list(r, value, &text);
+	int rc = file_read_yaml_list_as_csv(r, value, &text);
 
 	if (rc == 0 && *text && strcmp(text, "all") != 0 &&
 	    backup_retention_parse(text, &((Gantry__BackupPlan *)into)->keep, &why) < 0)
@@ -324,13 +328,13 @@ const struct file_section file_plan = {"a backup plan",
 
 static char *backup_plan_to_string(const Gantry__BackupPlan *plan)
 {
-	_cleanup_free_ char *who = strings_join(plan->who, plan->n_who), *when = backup_schedule_to_string(plan),
-			    *keep = backup_retention_to_string(plan->keep);
+	_cleanup_free_ char *who = strings_join_with_commas(plan->who, plan->n_who),
+			    *when = backup_schedule_to_string(plan), *keep = backup_retention_to_string(plan->keep);
 
 	return str_printf("%s at %s to %s, keeps %s", who, when, plan->repository, keep);
 }
 
-static int read_yaml_backup_plan(struct reading *r, const yaml_node_t *key, Gantry__BackupPlan *plan,
+static int read_yaml_backup_plan(struct file_reader *r, const yaml_node_t *key, Gantry__BackupPlan *plan,
 				 const yaml_node_t *value)
 {
 	Gantry__CmdBackupPlanSet body = GANTRY__CMD_BACKUP_PLAN_SET__INIT;
@@ -353,11 +357,11 @@ static int read_yaml_backup_plan(struct reading *r, const yaml_node_t *key, Gant
 	cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("backup plan %s", plan->name),
 				   was ? backup_plan_to_string(was) : NULL, backup_plan_to_string(plan));
 	body.plan = plan;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(BACKUP_PLAN_SET), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(BACKUP_PLAN_SET), &body);
 	return 0;
 }
 
-int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_backup_plans(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -381,45 +385,46 @@ int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *nod
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("backup plan %s", was->name),
 					   backup_plan_to_string(was), NULL);
 		body.name = was->name;
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(BACKUP_PLAN_DELETE), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(BACKUP_PLAN_DELETE),
+					       &body);
 	}
 	return rc;
 }
 
 /* ---- objectives */
 
-static int read_objective_rpo(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_rpo(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_seconds(r, value, "rpo", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX,
 				 &((Gantry__Objective *)into)->rpo_s);
 }
 
-static int read_objective_rto(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_rto(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_yaml_seconds(r, value, "rto", OBJECTIVE_S_MIN, OBJECTIVE_S_MAX,
 				 &((Gantry__Objective *)into)->rto_s);
 }
 
-static int read_restore_test_times(struct reading *r, void *into, const yaml_node_t *value)
+static int read_restore_test_schedule(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__Objective *objective = into;
 
-	return read_schedule_numbers(r, value, backup_times_parse, &objective->at_minutes, &objective->n_at_minutes);
+	return read_yaml_times_or_weekdays(r, value, backup_times_parse, &objective->at_minutes,
+					   &objective->n_at_minutes);
 }
 
 const struct file_section file_objective = {
-	"a recovery objective",
-	{{"rpo", read_objective_rpo}, {"rto", read_objective_rto}, {"at", read_restore_test_times}}};
+	"a recovery objective", {{"rpo", read_yaml_rpo}, {"rto", read_yaml_rto}, {"at", read_restore_test_schedule}}};
 
 static char *recovery_objective_to_string(const Gantry__Objective *p)
 {
 	_cleanup_free_ char *rpo = units_format_seconds(p->rpo_s), *rto = units_format_seconds(p->rto_s),
-			    *at = objective_test_times_to_string(p);
+			    *at = objective_format_restore_test_times(p);
 
 	return str_printf("RPO %s, RTO %s, tested at %s", rpo, rto, at);
 }
 
-static int read_yaml_recovery_objective(struct reading *r, const yaml_node_t *key, Gantry__Objective *objective,
+static int read_yaml_recovery_objective(struct file_reader *r, const yaml_node_t *key, Gantry__Objective *objective,
 					const yaml_node_t *value)
 {
 	Gantry__CmdObjectiveSet body = GANTRY__CMD_OBJECTIVE_SET__INIT;
@@ -444,11 +449,11 @@ static int read_yaml_recovery_objective(struct reading *r, const yaml_node_t *ke
 				   was ? recovery_objective_to_string(was) : NULL,
 				   recovery_objective_to_string(objective));
 	body.objective = objective;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(OBJECTIVE_SET), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(OBJECTIVE_SET), &body);
 	return 0;
 }
 
-int file_read_recovery_objectives(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_rpo_rto_targets(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *who;
@@ -472,7 +477,7 @@ int file_read_recovery_objectives(struct reading *r, void *into, const yaml_node
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("objective %s", was->who),
 					   recovery_objective_to_string(was), NULL);
 		body.who = was->who;
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(OBJECTIVE_DELETE), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(OBJECTIVE_DELETE), &body);
 	}
 	return rc;
 }

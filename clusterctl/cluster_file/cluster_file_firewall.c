@@ -10,14 +10,14 @@
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 #define TOKENS_MAX 5 /* one more than a rule has */
 
-static int check_firewall_domain_exists(struct reading *r, const yaml_node_t *at, const char *name)
+static int check_firewall_domain_exists(struct file_reader *r, const yaml_node_t *at, const char *name)
 {
 	const Gantry__Domain *ignored;
 
-	return firewall_is_domain_name(name) ? file_find_domain(r, at, name, &ignored) : 0;
+	return firewall_is_domain_name(name) ? file_resolve_yaml_domain_name(r, at, name, &ignored) : 0;
 }
 
-static int read_firewall_set_members(struct reading *r, void *into, const yaml_node_t *value)
+static int read_fw_rule_set_domains(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__CmdFirewallSet *set = into;
 	int rc = file_read_yaml_string_list(r, value, &set->who, &set->n_who);
@@ -33,7 +33,7 @@ static int read_firewall_set_members(struct reading *r, void *into, const yaml_n
 	return rc;
 }
 
-static int parse_yaml_firewall_rule(struct reading *r, const yaml_node_t *at, const char *text,
+static int parse_yaml_firewall_rule(struct file_reader *r, const yaml_node_t *at, const char *text,
 				    Gantry__FirewallRule **ret)
 {
 	_cleanup_free_ char *copy = str_dup(text);
@@ -49,7 +49,7 @@ static int parse_yaml_firewall_rule(struct reading *r, const yaml_node_t *at, co
 	return 0;
 }
 
-static int read_yaml_firewall_rule(struct reading *r, Gantry__CmdFirewallSet *set, const yaml_node_t *item)
+static int read_yaml_firewall_rule(struct file_reader *r, Gantry__CmdFirewallSet *set, const yaml_node_t *item)
 {
 	const yaml_node_t *tokens = item, *about = NULL, *more;
 	const char *text, *comment = "";
@@ -71,7 +71,7 @@ static int read_yaml_firewall_rule(struct reading *r, Gantry__CmdFirewallSet *se
 	return check_firewall_domain_exists(r, tokens, rule->peer);
 }
 
-static int read_firewall_allow_rules(struct reading *r, void *into, const yaml_node_t *value)
+static int read_firewall_allow_rules(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const yaml_node_t *item;
 	int rc = 0;
@@ -84,7 +84,7 @@ static int read_firewall_allow_rules(struct reading *r, void *into, const yaml_n
 }
 
 const struct file_section file_firewall = {"a rule set",
-					   {{"for", read_firewall_set_members}, {"allow", read_firewall_allow_rules}}};
+					   {{"for", read_fw_rule_set_domains}, {"allow", read_firewall_allow_rules}}};
 
 /* ---- the plan ------------------------------------------------------------------ */
 
@@ -95,9 +95,9 @@ static char *format_firewall_rule(const Gantry__FirewallRule *rule)
 	return *rule->comment ? str_printf("%s (%s)", text, rule->comment) : TAKE_PTR(text);
 }
 
-static char *firewall_set_members_to_string(char *const *who, size_t n)
+static char *fw_rule_set_domains_to_string(char *const *who, size_t n)
 {
-	_cleanup_free_ char *text = strings_join(who, n);
+	_cleanup_free_ char *text = strings_join_with_commas(who, n);
 
 	return n ? str_printf("for %s", text) : str_dup("not in use");
 }
@@ -111,7 +111,7 @@ static const Gantry__FirewallRule *find_firewall_rule(Gantry__FirewallRule *cons
 	return NULL;
 }
 
-static bool firewall_set_members_equal(const Gantry__FirewallSet *was, const Gantry__CmdFirewallSet *set)
+static bool fw_rule_set_domains_equal(const Gantry__FirewallSet *was, const Gantry__CmdFirewallSet *set)
 {
 	for (size_t i = 0; i < set->n_who; i++)
 		if (!pb_strings_contain(was->who, was->n_who, set->who[i]))
@@ -120,16 +120,17 @@ static bool firewall_set_members_equal(const Gantry__FirewallSet *was, const Gan
 }
 
 /* The plan has a line for each rule that differs. Their order has no meaning. */
-static void plan_firewall_rule_set_change(struct reading *r, const yaml_node_t *key, const Gantry__CmdFirewallSet *set)
+static void plan_firewall_rule_set_change(struct file_reader *r, const yaml_node_t *key,
+					  const Gantry__CmdFirewallSet *set)
 {
 	const Gantry__FirewallSet *was = firewall_find_ruleset(r->now, set->set);
 	_cleanup_free_ char *what = str_printf("rule of set %s", set->set);
 	size_t lines = r->plan->n_lines;
 
-	if (!was || !firewall_set_members_equal(was, set))
+	if (!was || !fw_rule_set_domains_equal(was, set))
 		cluster_plan_add_diff_line(r->plan, was ? PLAN_CHANGE : PLAN_ADD, str_printf("rule set %s", set->set),
-					   was ? firewall_set_members_to_string(was->who, was->n_who) : NULL,
-					   firewall_set_members_to_string(set->who, set->n_who));
+					   was ? fw_rule_set_domains_to_string(was->who, was->n_who) : NULL,
+					   fw_rule_set_domains_to_string(set->who, set->n_who));
 	for (size_t i = 0; was && i < was->n_rules; i++)
 		if (!find_firewall_rule(set->rules, set->n_rules, was->rules[i]))
 			cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_dup(what),
@@ -144,10 +145,11 @@ static void plan_firewall_rule_set_change(struct reading *r, const yaml_node_t *
 						   format_firewall_rule(set->rules[i]));
 	}
 	if (r->plan->n_lines > lines)
-		cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(FIREWALL_SET), set);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(FIREWALL_SET), set);
 }
 
-static int read_firewall_rule_set(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_firewall_rule_set(struct file_reader *r, const yaml_node_t *key, const char *name,
+				  const yaml_node_t *value)
 {
 	Gantry__CmdFirewallSet *set = PB_NEW(Gantry__CmdFirewallSet, gantry__cmd_firewall_set__init);
 	int rc = file_read_yaml_section(r, value, &file_firewall, set);
@@ -159,7 +161,7 @@ static int read_firewall_rule_set(struct reading *r, const yaml_node_t *key, con
 	return rc;
 }
 
-int file_read_firewall(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_firewall(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -177,8 +179,8 @@ int file_read_firewall(struct reading *r, void *into, const yaml_node_t *node)
 		body.set = was->name;
 		body.force = true;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("rule set %s", was->name),
-					   firewall_set_members_to_string(was->who, was->n_who), NULL);
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(FIREWALL_DELETE), &body);
+					   fw_rule_set_domains_to_string(was->who, was->n_who), NULL);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(FIREWALL_DELETE), &body);
 	}
 	return rc;
 }

@@ -8,7 +8,7 @@
 
 #define FILE_KEYS_MAX 16
 
-struct reading {
+struct file_reader {
 	struct yaml_tree tree;
 	const struct cluster_file *file;
 	const Gantry__ClusterModel *now;
@@ -19,7 +19,7 @@ struct reading {
 /* into: the object that the section describes. */
 struct file_key {
 	const char *name;
-	int (*read)(struct reading *r, void *into, const yaml_node_t *value);
+	int (*read)(struct file_reader *r, void *into, const yaml_node_t *value);
 };
 struct file_section {
 	const char *what;		     /* "a pool" */
@@ -29,48 +29,51 @@ extern const struct file_section file_host, file_domain, file_device, file_repos
 	file_replication, file_notify, file_firewall;
 
 /* ---- cluster_file_members.c */
-int file_read_hosts(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_domains(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_yaml_hosts(struct file_reader *r, void *into, const yaml_node_t *value);
+int file_read_yaml_domains(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_replication.c */
-int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml_node_t *value);
+int file_read_yaml_replication(struct file_reader *r, const Gantry__Domain *d, const yaml_node_t *value);
 
 /* ---- cluster_file_devices.c */
-int file_read_device_mappings(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_yaml_device_mappings(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_firewall.c */
-int file_read_firewall(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_yaml_firewall(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_notify.c */
-int file_read_notifications(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_yaml_notify_targets(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_backups.c */
-int file_read_repositories(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_backup_plans(struct reading *r, void *into, const yaml_node_t *value);
-int file_read_recovery_objectives(struct reading *r, void *into, const yaml_node_t *value);
+int file_read_yaml_backup_repos(struct file_reader *r, void *into, const yaml_node_t *value);
+int file_read_yaml_backup_plans(struct file_reader *r, void *into, const yaml_node_t *value);
+int file_read_yaml_rpo_rto_targets(struct file_reader *r, void *into, const yaml_node_t *value);
 
 /* ---- cluster_file_values.c */
 struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at);
 /* Reads KEY: VALUE lines, each with the function of its key. Refuses unknown keys and suggests a known one. */
-int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into);
+int file_read_yaml_section(struct file_reader *r, const yaml_node_t *node, const struct file_section *section,
+			   void *into);
 /* Returns the i-th KEY: VALUE of a section whose keys are names, or 0 after the last one. Refuses duplicates and keys
  * that are not a string. */
-int file_next_yaml_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
+int file_next_yaml_key(struct file_reader *r, const yaml_node_t *node, size_t i, const char **ret_name,
 		       const yaml_node_t **ret_key, const yaml_node_t **ret_value);
 /* Returns whether the section has this name. */
-bool file_has_yaml_key(struct reading *r, const yaml_node_t *node, const char *name);
-int file_refuse_unknown_name(struct reading *r, const yaml_node_t *at, const char *what, const char *name,
-			     struct buf *names);
-int file_read_yaml_string(struct reading *r, const yaml_node_t *value, const char **ret);
-int file_read_yaml_bool(struct reading *r, const yaml_node_t *value, bool *ret);
+bool file_has_yaml_key(struct file_reader *r, const yaml_node_t *node, const char *name);
+int file_reject_unknown_yaml_name(struct file_reader *r, const yaml_node_t *at, const char *what, const char *name,
+				  struct buf *names);
+int file_read_yaml_string(struct file_reader *r, const yaml_node_t *value, const char **ret);
+int file_read_yaml_bool(struct file_reader *r, const yaml_node_t *value, bool *ret);
 /* Appends the strings of a list, or a single string. */
-int file_read_yaml_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n);
+int file_read_yaml_string_list(struct file_reader *r, const yaml_node_t *value, char ***strings, size_t *n);
 /* The same as one text, with commas between them. Owner of *ret: caller. */
-int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret);
+int file_read_yaml_list_as_csv(struct file_reader *r, const yaml_node_t *value, char **ret);
 /* Gets the password `key` of an object, which the file refers to with kept, ask or file:/PATH. of: "host a, fence_x".
  * now: the current one, or NULL. Owner of *ret: caller. */
-int file_read_yaml_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
-			  char **ret);
+int file_read_yaml_secret(struct file_reader *r, const yaml_node_t *value, const char *of, const char *key,
+			  const char *now, char **ret);
 /* Returns an object by its name. Refuses unknown names. */
-int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Domain **ret);
-int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Host **ret);
+int file_resolve_yaml_domain_name(struct file_reader *r, const yaml_node_t *at, const char *name,
+				  const Gantry__Domain **ret);
+int file_resolve_yaml_host_name(struct file_reader *r, const yaml_node_t *at, const char *name,
+				const Gantry__Host **ret);

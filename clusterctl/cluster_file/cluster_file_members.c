@@ -15,7 +15,7 @@
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 #define FENCE_LEVEL_MAX 16
 
-struct member {
+struct host_or_domain {
 	const char *what; /* "host a" */
 	const Gantry__Host *host;
 	const Gantry__Domain *domain;
@@ -23,8 +23,8 @@ struct member {
 
 /* ---- labels */
 
-static void append_label_change(struct reading *r, const struct member *m, Gantry__CmdLabelSet *body, const char *key,
-				const char *from, const char *to)
+static void append_label_change(struct file_reader *r, const struct host_or_domain *m, Gantry__CmdLabelSet *body,
+				const char *key, const char *from, const char *to)
 {
 	_cleanup_free_ char *label = str_printf("%s=%s", key, to ? to : "");
 
@@ -39,7 +39,7 @@ static void append_label_change(struct reading *r, const struct member *m, Gantr
 				   to ? str_dup(to) : NULL);
 }
 
-static int diff_yaml_labels(struct reading *r, const struct member *m, const yaml_node_t *node,
+static int diff_yaml_labels(struct file_reader *r, const struct host_or_domain *m, const yaml_node_t *node,
 			    Gantry__CmdLabelSet *body)
 {
 	char *const *was = m->host ? m->host->labels : m->domain->labels;
@@ -71,10 +71,10 @@ static int diff_yaml_labels(struct reading *r, const struct member *m, const yam
 	return rc;
 }
 
-static int read_yaml_labels(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_labels(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdLabelSet *body = PB_NEW(Gantry__CmdLabelSet, gantry__cmd_label_set__init);
-	const struct member *m = into;
+	const struct host_or_domain *m = into;
 	int rc = diff_yaml_labels(r, m, node, body);
 
 	if (m->host)
@@ -82,7 +82,7 @@ static int read_yaml_labels(struct reading *r, void *into, const yaml_node_t *no
 	else
 		pb_set_string(&body->domain, m->domain->spec->name);
 	if (rc == 0 && body->n_labels > 0)
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(LABEL_SET), body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(LABEL_SET), body);
 	gantry__cmd_label_set__free_unpacked(body, NULL);
 	return rc;
 }
@@ -90,12 +90,12 @@ static int read_yaml_labels(struct reading *r, void *into, const yaml_node_t *no
 /* ---- fence devices */
 
 struct device_in_file {
-	const struct member *member;
+	const struct host_or_domain *member;
 	Gantry__FenceDevice *device;
 	const yaml_node_t *params; /* read last, as they need the agent */
 };
 
-static int read_fence_agent(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_fence_agent(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
@@ -105,7 +105,7 @@ static int read_fence_agent(struct reading *r, void *into, const yaml_node_t *va
 	return rc;
 }
 
-static int read_fence_level(struct reading *r, void *into, const yaml_node_t *value)
+static int read_yaml_fence_level(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	struct err why = {0};
 	uint64_t level = 1;
@@ -118,7 +118,7 @@ static int read_fence_level(struct reading *r, void *into, const yaml_node_t *va
 	return rc;
 }
 
-static int read_fence_params(struct reading *r, void *into, const yaml_node_t *value)
+static int defer_yaml_fence_params(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	((struct device_in_file *)into)->params = value;
 	return 0;
@@ -126,10 +126,10 @@ static int read_fence_params(struct reading *r, void *into, const yaml_node_t *v
 
 const struct file_section file_device = {
 	"a fence device",
-	{{"agent", read_fence_agent}, {"level", read_fence_level}, {"parameters", read_fence_params}}};
+	{{"agent", read_yaml_fence_agent}, {"level", read_yaml_fence_level}, {"parameters", defer_yaml_fence_params}}};
 
 /* Returns the host's current device with this level, or else the first one with this agent. */
-static const Gantry__FenceDevice *current_fence_device(const Gantry__Host *h, const Gantry__FenceDevice *like)
+static const Gantry__FenceDevice *find_existing_fence_device(const Gantry__Host *h, const Gantry__FenceDevice *like)
 {
 	const Gantry__FenceDevice *found = NULL;
 
@@ -140,9 +140,9 @@ static const Gantry__FenceDevice *current_fence_device(const Gantry__Host *h, co
 }
 
 /* Returns the current value of a parameter, or NULL. */
-static const char *current_fence_param(const struct device_in_file *f, const char *key)
+static const char *find_existing_fence_param(const struct device_in_file *f, const char *key)
 {
-	const Gantry__FenceDevice *was = current_fence_device(f->member->host, f->device);
+	const Gantry__FenceDevice *was = find_existing_fence_device(f->member->host, f->device);
 
 	for (size_t i = 0; was && i < was->n_params; i++)
 		if (strcmp(was->params[i]->key, key) == 0)
@@ -150,8 +150,8 @@ static const char *current_fence_param(const struct device_in_file *f, const cha
 	return NULL;
 }
 
-static int read_fence_param(struct reading *r, const struct device_in_file *f, const char *key,
-			    const yaml_node_t *value)
+static int read_yaml_fence_param(struct file_reader *r, const struct device_in_file *f, const char *key,
+				 const yaml_node_t *value)
 {
 	_cleanup_free_ char *secret = NULL;
 	_cleanup_free_ char *of = str_printf("%s, %s", f->member->what, f->device->agent);
@@ -159,7 +159,7 @@ static int read_fence_param(struct reading *r, const struct device_in_file *f, c
 	int rc = file_read_yaml_string(r, value, &text);
 
 	if (rc == 0 && fence_param_is_secret(key))
-		rc = file_read_yaml_secret(r, value, of, key, current_fence_param(f, key), &secret);
+		rc = file_read_yaml_secret(r, value, of, key, find_existing_fence_param(f, key), &secret);
 	if (rc < 0)
 		return rc;
 	Gantry__FenceParam *param = PB_NEW(Gantry__FenceParam, gantry__fence_param__init);
@@ -170,8 +170,8 @@ static int read_fence_param(struct reading *r, const struct device_in_file *f, c
 	return 0;
 }
 
-static int read_fence_device(struct reading *r, const struct member *m, const yaml_node_t *node,
-			     Gantry__FenceDevice *device)
+static int read_yaml_fence_device(struct file_reader *r, const struct host_or_domain *m, const yaml_node_t *node,
+				  Gantry__FenceDevice *device)
 {
 	struct device_in_file f = {.member = m, .device = device};
 	const yaml_node_t *key, *value;
@@ -184,15 +184,15 @@ static int read_fence_device(struct reading *r, const struct member *m, const ya
 		rc = file_next_yaml_key(r, f.params, i, &name, &key, &value);
 		if (rc <= 0)
 			break;
-		rc = read_fence_param(r, &f, name, value);
+		rc = read_yaml_fence_param(r, &f, name, value);
 	}
-	if (rc == 0 && current_fence_device(m->host, device))
-		device->timeout_s = current_fence_device(m->host, device)->timeout_s;
+	if (rc == 0 && find_existing_fence_device(m->host, device))
+		device->timeout_s = find_existing_fence_device(m->host, device)->timeout_s;
 	return rc;
 }
 
 /* Sorts the devices by level, like the model. The order within a level stays. */
-static void insert_fence_device(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device)
+static void insert_fence_device_by_level(Gantry__CmdFenceSet *body, Gantry__FenceDevice *device)
 {
 	size_t at = body->n_devices;
 
@@ -226,7 +226,7 @@ static bool fence_devices_equal(const Gantry__Host *h, const Gantry__CmdFenceSet
 	return same;
 }
 
-static void plan_fence_device_change(struct reading *r, const struct member *m, const yaml_node_t *node,
+static void plan_fence_device_change(struct file_reader *r, const struct host_or_domain *m, const yaml_node_t *node,
 				     const Gantry__CmdFenceSet *body)
 {
 	const Gantry__Host *h = m->host;
@@ -247,13 +247,13 @@ static void plan_fence_device_change(struct reading *r, const struct member *m, 
 				   : body->n_devices == 0 || h->n_fence > body->n_devices ? PLAN_REMOVE
 											  : PLAN_CHANGE,
 				   str_printf("%s: fence devices", m->what), from, to);
-	cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(FENCE_SET), body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(FENCE_SET), body);
 }
 
-static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_fence_devices(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdFenceSet *body;
-	const struct member *m = into;
+	const struct host_or_domain *m = into;
 	const yaml_node_t *item;
 	int rc = 0;
 
@@ -264,8 +264,8 @@ static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *
 	for (size_t i = 0; rc == 0 && yaml_tree_list_item(&r->tree, node, i, &item); i++) {
 		Gantry__FenceDevice *device = PB_NEW(Gantry__FenceDevice, gantry__fence_device__init);
 		device->level = (uint32_t)i + 1;
-		rc = read_fence_device(r, m, item, device);
-		insert_fence_device(body, device);
+		rc = read_yaml_fence_device(r, m, item, device);
+		insert_fence_device_by_level(body, device);
 	}
 	if (rc == 0)
 		plan_fence_device_change(r, m, node, body);
@@ -275,7 +275,7 @@ static int read_fence_devices(struct reading *r, void *into, const yaml_node_t *
 
 /* ---- HA policies */
 
-static int read_ha_policy_field(struct reading *r, const struct member *m, Gantry__HaPolicy *policy,
+static int read_ha_policy_field(struct file_reader *r, const struct host_or_domain *m, Gantry__HaPolicy *policy,
 				const yaml_node_t *key, const char *name, const yaml_node_t *value)
 {
 	struct buf names = {0};
@@ -287,7 +287,7 @@ static int read_ha_policy_field(struct reading *r, const struct member *m, Gantr
 	for (; ha_policy_field_name(i) && strcmp(ha_policy_field_name(i), name) != 0; i++)
 		buf_printf(&names, "%s\n", ha_policy_field_name(i));
 	if (!ha_policy_field_name(i))
-		return file_refuse_unknown_name(r, key, "an HA policy has no", name, &names);
+		return file_reject_unknown_yaml_name(r, key, "an HA policy has no", name, &names);
 	buf_free(&names);
 	rc = file_read_yaml_string(r, value, &text);
 	if (rc < 0)
@@ -307,10 +307,10 @@ static int read_ha_policy_field(struct reading *r, const struct member *m, Gantr
 	return 0;
 }
 
-static int read_yaml_ha_policy(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_ha_policy(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	Gantry__CmdHaSet body = GANTRY__CMD_HA_SET__INIT;
-	const struct member *m = into;
+	const struct host_or_domain *m = into;
 	const yaml_node_t *key, *value;
 	size_t before = r->plan->n_lines;
 	const char *name;
@@ -324,24 +324,24 @@ static int read_yaml_ha_policy(struct reading *r, void *into, const yaml_node_t 
 			break;
 	}
 	if (rc == 0 && r->plan->n_lines > before)
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(HA_SET), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(HA_SET), &body);
 	gantry__ha_policy__free_unpacked(body.policy, NULL);
 	return rc;
 }
 
 /* ---- hosts, domains */
 
-static int read_domain_replication(struct reading *r, void *into, const yaml_node_t *node)
+static int read_yaml_domain_replication(struct file_reader *r, void *into, const yaml_node_t *node)
 {
-	return file_read_replication(r, ((const struct member *)into)->domain, node);
+	return file_read_yaml_replication(r, ((const struct host_or_domain *)into)->domain, node);
 }
 
-const struct file_section file_host = {"a host", {{"labels", read_yaml_labels}, {"fence", read_fence_devices}}};
+const struct file_section file_host = {"a host", {{"labels", read_yaml_labels}, {"fence", read_yaml_fence_devices}}};
 const struct file_section file_domain = {
 	"a domain",
-	{{"labels", read_yaml_labels}, {"ha", read_yaml_ha_policy}, {"replication", read_domain_replication}}};
+	{{"labels", read_yaml_labels}, {"ha", read_yaml_ha_policy}, {"replication", read_yaml_domain_replication}}};
 
-int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_hosts(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -349,8 +349,8 @@ int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 
 	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("host %s", name);
-		struct member m = {.what = what};
-		rc = file_find_host(r, key, name, &m.host);
+		struct host_or_domain m = {.what = what};
+		rc = file_resolve_yaml_host_name(r, key, name, &m.host);
 		if (rc == 0)
 			rc = file_read_yaml_section(r, value, &file_host, &m);
 		if (rc < 0)
@@ -359,7 +359,7 @@ int file_read_hosts(struct reading *r, void *into, const yaml_node_t *node)
 	return rc;
 }
 
-int file_read_domains(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_domains(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -367,8 +367,8 @@ int file_read_domains(struct reading *r, void *into, const yaml_node_t *node)
 
 	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++) {
 		_cleanup_free_ char *what = str_printf("domain %s", name);
-		struct member m = {.what = what};
-		rc = file_find_domain(r, key, name, &m.domain);
+		struct host_or_domain m = {.what = what};
+		rc = file_resolve_yaml_domain_name(r, key, name, &m.domain);
 		if (rc == 0)
 			rc = file_read_yaml_section(r, value, &file_domain, &m);
 		if (rc < 0)

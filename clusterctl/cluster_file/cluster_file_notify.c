@@ -16,7 +16,7 @@ struct target_in_file {
 };
 
 #define TEXT(field)                                                                                                    \
-	static int target_##field(struct reading *r, void *into, const yaml_node_t *value)                             \
+	static int target_##field(struct file_reader *r, void *into, const yaml_node_t *value)                         \
 	{                                                                                                              \
 		const char *text = NULL;                                                                               \
 		int rc = file_read_yaml_string(r, value, &text);                                                       \
@@ -25,7 +25,7 @@ struct target_in_file {
 		return rc;                                                                                             \
 	}
 #define SECRET(field, key)                                                                                             \
-	static int target_##field(struct reading *r, void *into, const yaml_node_t *value)                             \
+	static int target_##field(struct file_reader *r, void *into, const yaml_node_t *value)                         \
 	{                                                                                                              \
 		const struct target_in_file *f = into;                                                                 \
 		_cleanup_free_ char *secret = NULL;                                                                    \
@@ -43,14 +43,14 @@ SECRET(url, "url")
 SECRET(signing_key, "signing-key")
 SECRET(header, "header")
 
-static int read_notify_target_mail(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_mail_recipients(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	Gantry__NotifyTarget *t = ((struct target_in_file *)into)->is;
 
 	return file_read_yaml_string_list(r, value, &t->to, &t->n_to);
 }
 
-static int read_notify_target_no_tls(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_target_no_tls(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	bool no_tls = false;
 	int rc = file_read_yaml_bool(r, value, &no_tls);
@@ -59,7 +59,7 @@ static int read_notify_target_no_tls(struct reading *r, void *into, const yaml_n
 	return rc;
 }
 
-static int read_notify_target_severity(struct reading *r, void *into, const yaml_node_t *value)
+static int read_notify_target_severity(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const char *text;
 	int rc = file_read_yaml_string(r, value, &text);
@@ -73,7 +73,7 @@ static int read_notify_target_severity(struct reading *r, void *into, const yaml
 }
 
 const struct file_section file_notify = {"a notification target",
-					 {{"mail", read_notify_target_mail},
+					 {{"mail", read_notify_mail_recipients},
 					  {"server", target_server},
 					  {"from", target_from},
 					  {"user", target_user},
@@ -85,9 +85,9 @@ const struct file_section file_notify = {"a notification target",
 					  {"ca", target_ca},
 					  {"for", read_notify_target_severity}}};
 
-static void plan_notify_target_change(struct reading *r, const yaml_node_t *key, const struct target_in_file *f)
+static void plan_notify_target_change(struct file_reader *r, const yaml_node_t *key, const struct target_in_file *f)
 {
-	Gantry__CmdNotifyAdd body = GANTRY__CMD_NOTIFY_ADD__INIT;
+	Gantry__CmdNotifyTargetCreate body = GANTRY__CMD_NOTIFY_TARGET_CREATE__INIT;
 	Gantry__NotifyTarget was = f->was ? *f->was : *f->is;
 	char *from, *to;
 
@@ -101,10 +101,11 @@ static void plan_notify_target_change(struct reading *r, const yaml_node_t *key,
 	cluster_plan_add_diff_line(r->plan, f->was ? PLAN_CHANGE : PLAN_ADD, str_dup(f->what), from, to);
 	body.target = f->is;
 	body.change = f->was != NULL;
-	cluster_plan_add_change(r->plan, file_yaml_node_position(key), CHANGE(NOTIFY_ADD), &body);
+	cluster_plan_add_config_change(r->plan, file_yaml_node_position(key), CHANGE(NOTIFY_TARGET_CREATE), &body);
 }
 
-static int read_notify_target(struct reading *r, const yaml_node_t *key, const char *name, const yaml_node_t *value)
+static int read_yaml_notify_target(struct file_reader *r, const yaml_node_t *key, const char *name,
+				   const yaml_node_t *value)
 {
 	_cleanup_free_ char *what = str_printf("notification %s", name);
 	struct target_in_file f = {.what = what,
@@ -117,31 +118,32 @@ static int read_notify_target(struct reading *r, const yaml_node_t *key, const c
 	if (rc == 0 && notify_target_check(f.is, &why) < 0)
 		rc = yaml_tree_fail_at(&r->tree, key, r->err, "%s: %s", what, why.text);
 	if (rc == 0) {
-		notify_target_derive_fields(f.is);
+		notify_target_set_webhook_server(f.is);
 		plan_notify_target_change(r, key, &f);
 	}
 	gantry__notify_target__free_unpacked(f.is, NULL);
 	return rc;
 }
 
-int file_read_notifications(struct reading *r, void *into, const yaml_node_t *node)
+int file_read_yaml_notify_targets(struct file_reader *r, void *into, const yaml_node_t *node)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
 	int rc;
 
 	for (size_t i = 0; (rc = file_next_yaml_key(r, node, i, &name, &key, &value)) > 0; i++)
-		if ((rc = read_notify_target(r, key, name, value)) < 0)
+		if ((rc = read_yaml_notify_target(r, key, name, value)) < 0)
 			return rc;
 	for (size_t i = 0; rc == 0 && i < r->now->n_notify_targets; i++) {
-		Gantry__CmdNotifyDelete body = GANTRY__CMD_NOTIFY_DELETE__INIT;
+		Gantry__CmdNotifyTargetDelete body = GANTRY__CMD_NOTIFY_TARGET_DELETE__INIT;
 
 		body.name = r->now->notify_targets[i]->name;
 		if (file_has_yaml_key(r, node, body.name))
 			continue;
 		cluster_plan_add_diff_line(r->plan, PLAN_REMOVE, str_printf("notification %s", body.name),
 					   notify_target_to_string(r->now->notify_targets[i]), NULL);
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(NOTIFY_DELETE), &body);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(NOTIFY_TARGET_DELETE),
+					       &body);
 	}
 	return rc;
 }

@@ -6,7 +6,7 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-static int read_replication_duration(struct reading *r, const yaml_node_t *value, const char *what, uint64_t min,
+static int read_replication_duration(struct file_reader *r, const yaml_node_t *value, const char *what, uint64_t min,
 				     uint32_t *ret_s)
 {
 	struct err why;
@@ -22,24 +22,24 @@ static int read_replication_duration(struct reading *r, const yaml_node_t *value
 	return 0;
 }
 
-static int read_replication_target_host(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_target_host(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	const Gantry__Host *h;
 	const char *name;
-	int rc = file_read_yaml_string(r, value, &name) ?: file_find_host(r, value, name, &h);
+	int rc = file_read_yaml_string(r, value, &name) ?: file_resolve_yaml_host_name(r, value, name, &h);
 
 	if (rc == 0)
 		((Gantry__CmdReplicationSet *)into)->host = h->name;
 	return rc;
 }
 
-static int read_replication_interval(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_interval(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_replication_duration(r, value, "every", ASYNC_REPLICA_EVERY_S_MIN,
 					 &((Gantry__CmdReplicationSet *)into)->every_s);
 }
 
-static int read_replication_rpo(struct reading *r, void *into, const yaml_node_t *value)
+static int read_replication_rpo(struct file_reader *r, void *into, const yaml_node_t *value)
 {
 	return read_replication_duration(r, value, "rpo", 0, &((Gantry__CmdReplicationSet *)into)->rpo_s);
 }
@@ -55,7 +55,7 @@ static char *replica_config_to_string(const char *host, uint32_t every_s, uint32
 	return str_printf("to %s every %s, RPO %s", host, every, rpo_s ? rpo : "0");
 }
 
-int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml_node_t *node)
+int file_read_yaml_replication(struct file_reader *r, const Gantry__Domain *d, const yaml_node_t *node)
 {
 	Gantry__CmdReplicationSet set = GANTRY__CMD_REPLICATION_SET__INIT;
 	Gantry__CmdReplicationDelete end = GANTRY__CMD_REPLICATION_DELETE__INIT;
@@ -83,8 +83,9 @@ int file_read_replication(struct reading *r, const Gantry__Domain *d, const yaml
 				   TAKE_PTR(to));
 	set.domain = end.domain = d->spec->uuid;
 	if (wanted)
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_SET), &set);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_SET), &set);
 	else
-		cluster_plan_add_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_DELETE), &end);
+		cluster_plan_add_config_change(r->plan, file_yaml_node_position(node), CHANGE(REPLICATION_DELETE),
+					       &end);
 	return 0;
 }

@@ -13,10 +13,10 @@ struct cluster_plan_place file_yaml_node_position(const yaml_node_t *at)
 	return (struct cluster_plan_place){at->start_mark.line + 1, at->start_mark.column + 1};
 }
 
-int file_refuse_unknown_name(struct reading *r, const yaml_node_t *at, const char *what, const char *name,
-			     struct buf *names)
+int file_reject_unknown_yaml_name(struct file_reader *r, const yaml_node_t *at, const char *what, const char *name,
+				  struct buf *names)
 {
-	_cleanup_free_ char *hint = name_hint_from_list(name, names);
+	_cleanup_free_ char *hint = name_hint_suggest_similar(name, names);
 	int rc = yaml_tree_fail_at(&r->tree, at, r->err, "%s '%.60s'%s%s", what, name, hint ? "; " : "",
 				   hint ? hint : "");
 
@@ -24,7 +24,7 @@ int file_refuse_unknown_name(struct reading *r, const yaml_node_t *at, const cha
 	return rc;
 }
 
-int file_next_yaml_key(struct reading *r, const yaml_node_t *node, size_t i, const char **ret_name,
+int file_next_yaml_key(struct file_reader *r, const yaml_node_t *node, size_t i, const char **ret_name,
 		       const yaml_node_t **ret_key, const yaml_node_t **ret_value)
 {
 	const yaml_node_t *before, *ignored;
@@ -45,7 +45,7 @@ int file_next_yaml_key(struct reading *r, const yaml_node_t *node, size_t i, con
 	return 1;
 }
 
-bool file_has_yaml_key(struct reading *r, const yaml_node_t *node, const char *name)
+bool file_has_yaml_key(struct file_reader *r, const yaml_node_t *node, const char *name)
 {
 	const yaml_node_t *key, *value;
 
@@ -55,7 +55,8 @@ bool file_has_yaml_key(struct reading *r, const yaml_node_t *node, const char *n
 	return false;
 }
 
-int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const struct file_section *section, void *into)
+int file_read_yaml_section(struct file_reader *r, const yaml_node_t *node, const struct file_section *section,
+			   void *into)
 {
 	const yaml_node_t *key, *value;
 	const char *name;
@@ -70,7 +71,7 @@ int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const str
 			struct buf names = {0};
 			for (k = section->keys; k->name; k++)
 				buf_printf(&names, "%s\n", k->name);
-			return file_refuse_unknown_name(r, key, what, name, &names);
+			return file_reject_unknown_yaml_name(r, key, what, name, &names);
 		}
 		rc = k->read(r, into, value);
 		if (rc < 0)
@@ -79,7 +80,7 @@ int file_read_yaml_section(struct reading *r, const yaml_node_t *node, const str
 	return rc;
 }
 
-int file_read_yaml_string(struct reading *r, const yaml_node_t *value, const char **ret)
+int file_read_yaml_string(struct file_reader *r, const yaml_node_t *value, const char **ret)
 {
 	const char *text = yaml_tree_scalar(value);
 
@@ -89,7 +90,7 @@ int file_read_yaml_string(struct reading *r, const yaml_node_t *value, const cha
 	return 0;
 }
 
-int file_read_yaml_bool(struct reading *r, const yaml_node_t *value, bool *ret)
+int file_read_yaml_bool(struct file_reader *r, const yaml_node_t *value, bool *ret)
 {
 	const char *text = yaml_tree_scalar(value);
 
@@ -100,7 +101,7 @@ int file_read_yaml_bool(struct reading *r, const yaml_node_t *value, bool *ret)
 	return 0;
 }
 
-int file_read_yaml_string_list(struct reading *r, const yaml_node_t *value, char ***strings, size_t *n)
+int file_read_yaml_string_list(struct file_reader *r, const yaml_node_t *value, char ***strings, size_t *n)
 {
 	const yaml_node_t *item;
 	const char *text;
@@ -122,7 +123,7 @@ int file_read_yaml_string_list(struct reading *r, const yaml_node_t *value, char
 	return rc;
 }
 
-int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret)
+int file_read_yaml_list_as_csv(struct file_reader *r, const yaml_node_t *value, char **ret)
 {
 	struct buf text = {0};
 	char **strings = NULL;
@@ -141,8 +142,8 @@ int file_read_comma_list(struct reading *r, const yaml_node_t *value, char **ret
 }
 
 /* Adds the place in the file to the caller's error. */
-int file_read_yaml_secret(struct reading *r, const yaml_node_t *value, const char *of, const char *key, const char *now,
-			  char **ret)
+int file_read_yaml_secret(struct file_reader *r, const yaml_node_t *value, const char *of, const char *key,
+			  const char *now, char **ret)
 {
 	_cleanup_free_ char *what = str_printf("%s, %s", of, key);
 	struct err why = {0};
@@ -169,7 +170,8 @@ int file_read_yaml_secret(struct reading *r, const yaml_node_t *value, const cha
 	return 0;
 }
 
-int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Domain **ret)
+int file_resolve_yaml_domain_name(struct file_reader *r, const yaml_node_t *at, const char *name,
+				  const Gantry__Domain **ret)
 {
 	struct buf names = {0};
 
@@ -181,10 +183,11 @@ int file_find_domain(struct reading *r, const yaml_node_t *at, const char *name,
 	}
 	for (size_t i = 0; i < r->now->n_domains; i++)
 		buf_printf(&names, "%s\n", r->now->domains[i]->spec->name);
-	return file_refuse_unknown_name(r, at, "no domain", name, &names);
+	return file_reject_unknown_yaml_name(r, at, "no domain", name, &names);
 }
 
-int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, const Gantry__Host **ret)
+int file_resolve_yaml_host_name(struct file_reader *r, const yaml_node_t *at, const char *name,
+				const Gantry__Host **ret)
 {
 	struct buf names = {0};
 
@@ -196,5 +199,5 @@ int file_find_host(struct reading *r, const yaml_node_t *at, const char *name, c
 	}
 	for (size_t i = 0; i < r->now->n_hosts; i++)
 		buf_printf(&names, "%s\n", r->now->hosts[i]->name);
-	return file_refuse_unknown_name(r, at, "no host", name, &names);
+	return file_reject_unknown_yaml_name(r, at, "no host", name, &names);
 }

@@ -8,13 +8,13 @@
 
 #define CHANGE(x) GANTRY__CLUSTER_CHANGE__BODY_##x
 
-void cluster_plan_begin(struct cluster_plan *p, uint64_t revision)
+void cluster_plan_init_changeset(struct cluster_plan *p, uint64_t revision)
 {
 	*p = (struct cluster_plan){.command = PB_NEW(Gantry__CmdClusterApply, gantry__cmd_cluster_apply__init)};
 	p->command->revision = revision;
 }
 
-void cluster_plan_free(struct cluster_plan *p)
+void cluster_plan_free_changeset(struct cluster_plan *p)
 {
 	for (size_t i = 0; i < p->n_lines; i++) {
 		free(p->lines[i].what);
@@ -31,34 +31,34 @@ void cluster_plan_free(struct cluster_plan *p)
 void cluster_plan_add_diff_line(struct cluster_plan *p, enum cluster_plan_action action, char *what, char *from,
 				char *to)
 {
-	p->lines = mem_realloc(p->lines, mem_grow_array(p->n_lines + 1) * sizeof(*p->lines));
+	p->lines = mem_realloc(p->lines, mem_round_up_array_capacity(p->n_lines + 1) * sizeof(*p->lines));
 	p->lines[p->n_lines++] = (struct cluster_plan_line){
 		.action = action, .what = what, .from = from ? from : str_dup(""), .to = to ? to : str_dup("")};
 }
 
-void cluster_plan_add_change(struct cluster_plan *p, struct cluster_plan_place place,
-			     Gantry__ClusterChange__BodyCase which, const void *body)
+void cluster_plan_add_config_change(struct cluster_plan *p, struct cluster_plan_place place,
+				    Gantry__ClusterChange__BodyCase which, const void *body)
 {
 	Gantry__ClusterChange *change = PB_NEW(Gantry__ClusterChange, gantry__cluster_change__init);
 
 	change->body_case = which;
 	change->cluster_set = pb_clone(body); /* a union: each body has this place */
-	p->places = mem_realloc(p->places, mem_grow_array(p->command->n_changes + 1) * sizeof(*p->places));
+	p->places = mem_realloc(p->places, mem_round_up_array_capacity(p->command->n_changes + 1) * sizeof(*p->places));
 	p->places[p->command->n_changes] = place;
 	PB_APPEND(p->command, changes, change);
 }
 
 /* A pool that changes is removed and added at once. */
-static int cluster_change_sort_rank(Gantry__ClusterChange *const *change, size_t left)
+static int config_change_apply_order(Gantry__ClusterChange *const *change, size_t left)
 {
-	if (change[0]->body_case == CHANGE(POOL_ADD) || change[0]->body_case == CHANGE(REPOSITORY_ADD))
+	if (change[0]->body_case == CHANGE(POOL_CREATE) || change[0]->body_case == CHANGE(REPOSITORY_CREATE))
 		return 0;
-	if (change[0]->body_case == CHANGE(REPOSITORY_REMOVE))
+	if (change[0]->body_case == CHANGE(REPOSITORY_DELETE))
 		return 2;
-	if (change[0]->body_case != CHANGE(POOL_REMOVE))
+	if (change[0]->body_case != CHANGE(POOL_DELETE))
 		return 1;
-	return left > 1 && change[1]->body_case == CHANGE(POOL_ADD) &&
-			       strcmp(change[1]->pool_add->pool->name, change[0]->pool_remove->name) == 0
+	return left > 1 && change[1]->body_case == CHANGE(POOL_CREATE) &&
+			       strcmp(change[1]->pool_create->pool->name, change[0]->pool_delete->name) == 0
 		       ? 0
 		       : 2;
 }
@@ -71,7 +71,7 @@ void cluster_plan_sort_changes(struct cluster_plan *p)
 
 	for (int turn = 0; turn <= 2; turn++)
 		for (size_t i = 0; i < n; i++)
-			if (cluster_change_sort_rank(p->command->changes + i, n - i) == turn) {
+			if (config_change_apply_order(p->command->changes + i, n - i) == turn) {
 				changes[at] = p->command->changes[i];
 				places[at++] = p->places[i];
 			}

@@ -27,14 +27,14 @@ struct cluster_plan {
 	struct err late;		   /* set if the cluster has changed since the file was exported */
 };
 
-void cluster_plan_begin(struct cluster_plan *p, uint64_t revision);
-void cluster_plan_free(struct cluster_plan *p);
+void cluster_plan_init_changeset(struct cluster_plan *p, uint64_t revision);
+void cluster_plan_free_changeset(struct cluster_plan *p);
 /* Adds a line for the user. Takes ownership of the three strings; NULL means "". */
 void cluster_plan_add_diff_line(struct cluster_plan *p, enum cluster_plan_action action, char *what, char *from,
 				char *to);
 /* Adds a change to the command. Copies the body. */
-void cluster_plan_add_change(struct cluster_plan *p, struct cluster_plan_place place,
-			     Gantry__ClusterChange__BodyCase which, const void *body);
+void cluster_plan_add_config_change(struct cluster_plan *p, struct cluster_plan_place place,
+				    Gantry__ClusterChange__BodyCase which, const void *body);
 /* Sorts the changes so that the cluster accepts them: pools and repositories are added first and removed last, because
  * a host may be fenced by the disk of a pool, and backup plans name repositories. */
 void cluster_plan_sort_changes(struct cluster_plan *p);

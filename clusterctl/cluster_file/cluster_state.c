@@ -11,7 +11,7 @@
 #include "lib/pb/pbjson.h"
 
 /* Checks for fields that every cluster has: the file may have been edited. */
-static bool is_exported_state_complete(const Gantry__ClusterModel *m)
+static bool is_cluster_state_dump_complete(const Gantry__ClusterModel *m)
 {
 	bool whole = m->n_hosts > 0 && m->n_hosts <= LIMIT_HOSTS;
 
@@ -22,7 +22,7 @@ static bool is_exported_state_complete(const Gantry__ClusterModel *m)
 	return whole;
 }
 
-static int read_exported_cluster_state(const char *path, Gantry__CtlModel **ret, struct err *err)
+static int read_cluster_state_dump(const char *path, Gantry__CtlModel **ret, struct err *err)
 {
 	ProtobufCMessage *message = NULL;
 	struct err why = {0};
@@ -46,7 +46,7 @@ static int read_exported_cluster_state(const char *path, Gantry__CtlModel **ret,
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "%s: not the state of a cluster: %s", path,
 				      why.text);
 	*ret = (Gantry__CtlModel *)message;
-	if ((*ret)->model && is_exported_state_complete((*ret)->model))
+	if ((*ret)->model && is_cluster_state_dump_complete((*ret)->model))
 		return 0;
 	gantry__ctl_model__free_unpacked(*ret, NULL);
 	return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -55,13 +55,13 @@ static int read_exported_cluster_state(const char *path, Gantry__CtlModel **ret,
 			      path);
 }
 
-int cluster_state_run_planner(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
-			      struct err *err)
+int cluster_state_simulate_placement(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
+				     struct err *err)
 {
 	Gantry__CtlModel *saved = NULL;
 	struct buf packed = {0};
 	struct model m;
-	int rc = read_exported_cluster_state(path, &saved, err);
+	int rc = read_cluster_state_dump(path, &saved, err);
 
 	if (rc < 0)
 		return rc;
@@ -71,7 +71,7 @@ int cluster_state_run_planner(const char *path, const Gantry__CtlPlanRequest *re
 	if (rc == 0) {
 		const struct explain_by by = {.loads = {(const Gantry__HostSoft *const *)saved->soft, saved->n_soft},
 					      .wall_ms = saved->saved_ms};
-		rc = explain(&m, &by, request, ret, err);
+		rc = explain_placement_query(&m, &by, request, ret, err);
 	}
 	model_free(&m);
 	buf_free(&packed);

@@ -5,7 +5,7 @@
 #include "proto/ctl.pb-c.h"
 
 /* Runs a query of the planner on an exported state. path: a file from `cluster export --state`, or "-" for stdin.
- * -EINVAL: the file is no state of a cluster. Also fails like cmd_read_file(), model_load_snapshot() or explain().
- * Owner of *ret: caller (gantry__ctl_planned__free_unpacked). */
-int cluster_state_run_planner(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
-			      struct err *err);
+ * -EINVAL: the file is no state of a cluster. Also fails like cmd_read_file(), model_load_snapshot() or
+ * explain_placement_query(). Owner of *ret: caller (gantry__ctl_planned__free_unpacked). */
+int cluster_state_simulate_placement(const char *path, const Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret,
+				     struct err *err);

@@ -8,11 +8,11 @@
 
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
-#define add findings_add
+#define add findings_add_health_issue
 /* The size of a full-sized guest frame in a VXLAN, over IPv6. */
-#define OVERLAY_WAY_MTU 1500u
+#define UNDERLAY_MTU 1500u
 
-static char *network_finding_subject(const Gantry__Network *n, const struct network_reply *s)
+static char *health_issue_network_label(const Gantry__Network *n, const struct network_reply *s)
 {
 	return n ? str_printf("network %s on %s", n->name, s->host->name)
 		 : str_printf("default bridge of host %s", s->host->name);
@@ -32,12 +32,12 @@ static void check_network_on_host(const Gantry__Network *n, const struct network
 	bool overlay = n && network_is_overlay(n);
 
 	if (!s->facts) {
-		add(f, WARNING, "not-asked", network_finding_subject(n, s), str_dup("see 'clusterctl cluster verify'"),
-		    "it did not answer: %s", s->no_reply);
+		add(f, WARNING, "not-asked", health_issue_network_label(n, s),
+		    str_dup("see 'clusterctl cluster verify'"), "it did not answer: %s", s->no_reply);
 		return;
 	}
 	if (*s->facts->error)
-		add(f, ERROR, "network-lost", network_finding_subject(n, s),
+		add(f, ERROR, "network-lost", health_issue_network_label(n, s),
 		    overlay ? str_printf("see the journal of gantry-agent on %s", s->host->name)
 		    : n && network_is_ovs(n)
 			    ? str_printf("create it there ('ovs-vsctl add-br %s'), or start openvswitch-switch",
@@ -47,17 +47,17 @@ static void check_network_on_host(const Gantry__Network *n, const struct network
 					  : str_dup("create the bridge on each host, with a NIC in it"),
 		    "domains in this network cannot run there: %s", s->facts->error);
 	else if (s->facts->deaf)
-		add(f, WARNING, "not-heard", network_finding_subject(n, s),
+		add(f, WARNING, "not-heard", health_issue_network_label(n, s),
 		    str_printf("on %s: 'ip link set %s up'", s->host->name, s->facts->bridge),
 		    "the bridge interface is down, so its connection to the other hosts cannot be checked");
-	if (overlay && s->facts->way_mtu && s->facts->way_mtu < OVERLAY_WAY_MTU)
-		add(f, ERROR, "small-mtu", network_finding_subject(n, s),
+	if (overlay && s->facts->way_mtu && s->facts->way_mtu < UNDERLAY_MTU)
+		add(f, ERROR, "small-mtu", health_issue_network_label(n, s),
 		    str_printf("set the MTU of the NIC with address %s, and of the switches, to %u or more",
-			       s->host->address, OVERLAY_WAY_MTU),
+			       s->host->address, UNDERLAY_MTU),
 		    "the MTU of the hosts' network is %u, too small for the guests' frames", s->facts->way_mtu);
 	for (size_t i = 0; i < s->facts->n_dropped_by && n && n->type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 	     i++)
-		add(f, ERROR, "not-forwarded", network_finding_subject(n, s),
+		add(f, ERROR, "not-forwarded", health_issue_network_label(n, s),
 		    str_printf(
 			    "on %s: 'nft insert rule %s iifname %s accept', and the same with oifname; add both to the "
 			    "configuration of that firewall",
@@ -68,8 +68,8 @@ static void check_network_on_host(const Gantry__Network *n, const struct network
 
 /* ---- two hosts */
 
-static const Gantry__NetworkNeighbour *find_probed_neighbour(const struct network_reply *s,
-							     const struct network_reply *from)
+static const Gantry__NetworkNeighbour *find_net_probe_from_host(const struct network_reply *s,
+								const struct network_reply *from)
 {
 	for (size_t i = 0; i < s->facts->n_neighbours; i++)
 		if (s->facts->neighbours[i]->node_id == from->host->node_id)
@@ -84,8 +84,8 @@ static void check_host_pair_connectivity(const Gantry__Network *n, const struct 
 	const struct network_reply *ways[2][2] = {{first, s}, {s, first}};
 	const char *a = first->host->name, *b = s->host->name;
 
-	if (!find_probed_neighbour(first, s) && !find_probed_neighbour(s, first)) {
-		add(f, ERROR, "other-segment", network_finding_subject(n, s),
+	if (!find_net_probe_from_host(first, s) && !find_net_probe_from_host(s, first)) {
+		add(f, ERROR, "other-segment", health_issue_network_label(n, s),
 		    n && network_is_overlay(n) ? str_printf("allow UDP port 4789 between %s and %s",
 							    first->host->address, s->host->address)
 		    : n && network_is_ovs(n)
@@ -100,10 +100,10 @@ static void check_host_pair_connectivity(const Gantry__Network *n, const struct 
 	}
 	for (size_t i = 0; i < 2; i++) {
 		const struct network_reply *from = ways[i][0], *to = ways[i][1];
-		const Gantry__NetworkNeighbour *way = find_probed_neighbour(to, from);
+		const Gantry__NetworkNeighbour *way = find_net_probe_from_host(to, from);
 
 		if (way && !way->whole)
-			add(f, ERROR, "other-mtu", network_finding_subject(n, to),
+			add(f, ERROR, "other-mtu", health_issue_network_label(n, to),
 			    str_printf("set the same MTU for bridge %s, its NICs and the switches on %s (now %u) and "
 				       "%s (now %u)",
 				       to->facts->bridge, a, first->facts->mtu, b, s->facts->mtu),
@@ -113,7 +113,7 @@ static void check_host_pair_connectivity(const Gantry__Network *n, const struct 
 
 /* ---- addresses */
 
-bool network_has_nic(const Gantry__Network *n, const Gantry__Nic *nic)
+bool network_is_used_by_nic(const Gantry__Network *n, const Gantry__Nic *nic)
 {
 	if (!n)
 		return !*nic->bridge;
@@ -140,8 +140,8 @@ static const Gantry__DomainSpec *find_domain_by_mac(const Gantry__ClusterModel *
 	return NULL;
 }
 
-static void check_ip_address_owner(const Gantry__ClusterModel *s, const Gantry__Network *n,
-				   const Gantry__NetworkOwner *owner, struct findings *f)
+static void check_guest_ip_conflict(const Gantry__ClusterModel *s, const Gantry__Network *n,
+				    const Gantry__NetworkOwner *owner, struct findings *f)
 {
 	const Gantry__DomainSpec *by = find_domain_by_mac(s, owner->mac);
 
@@ -151,7 +151,7 @@ static void check_ip_address_owner(const Gantry__ClusterModel *s, const Gantry__
 		for (size_t k = 0; k < spec->n_nics; k++) {
 			const Gantry__Nic *nic = spec->nics[k];
 
-			if (!network_has_nic(n, nic) || !nic_has_ip_address(nic, owner->ip) || by == spec)
+			if (!network_is_used_by_nic(n, nic) || !nic_has_ip_address(nic, owner->ip) || by == spec)
 				continue;
 			add(f, ERROR, "double-address", str_printf("domain %s", spec->name),
 			    str_printf("give one of them another address ('clusterctl edit %s')", spec->name),
@@ -161,8 +161,8 @@ static void check_ip_address_owner(const Gantry__ClusterModel *s, const Gantry__
 	}
 }
 
-void network_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Network *network,
-			   const struct network_reply *replies, size_t n, struct findings *out)
+void network_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Network *network,
+				const struct network_reply *replies, size_t n, struct findings *out)
 {
 	const struct network_reply *first = NULL;
 
@@ -176,5 +176,5 @@ void network_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Network 
 	}
 	/* The other hosts would report the same. */
 	for (size_t i = 0; first && i < first->facts->n_owners; i++)
-		check_ip_address_owner(s, network, first->facts->owners[i], out);
+		check_guest_ip_conflict(s, network, first->facts->owners[i], out);
 }

@@ -13,7 +13,7 @@ struct network_reply {
 };
 
 /* Whether the NIC is in the network. NULL: the hosts' default bridges. */
-bool network_has_nic(const Gantry__Network *network, const Gantry__Nic *nic);
+bool network_is_used_by_nic(const Gantry__Network *network, const Gantry__Nic *nic);
 /* s has the domains. */
-void network_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Network *network,
-			   const struct network_reply *replies, size_t n, struct findings *out);
+void network_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Network *network,
+				const struct network_reply *replies, size_t n, struct findings *out);

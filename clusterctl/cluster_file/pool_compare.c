@@ -10,50 +10,50 @@
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
 #define VOL(x) GANTRY__VOLUME_STATE__VOLUME_STATE_##x
-#define add findings_add
-#define HALF ".copy"
+#define add findings_add_health_issue
+#define PARTIAL_COPY_SUFFIX ".copy"
 /* Maximum delay of a guest's I/O when one of two paths fails. Guests report an error after 30 s. */
-#define PATH_TIMEOUT_MOST_S 15
+#define PATH_TIMEOUT_MAX_S 15
 
-static char *pool_finding_subject(const struct pool_reply *s)
+static char *pool_check_host_label(const struct pool_reply *s)
 {
 	return str_printf("host %s", s->host);
 }
 
-static bool host_replied_to_pool_check(const struct pool_reply *s)
+static bool host_reported_usable_pool(const struct pool_reply *s)
 {
 	return s->report && s->report->ok && s->report->facts;
 }
 
 /* ---- a single host */
 
-static void check_host_pool_reply(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_pool_status_on_host(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	_cleanup_free_ char *place = pool_kind_to_string(p);
 
 	if (!s->report)
-		add(f, WARNING, "not-asked", pool_finding_subject(s), str_dup("see 'clusterctl cluster verify'"),
+		add(f, WARNING, "not-asked", pool_check_host_label(s), str_dup("see 'clusterctl cluster verify'"),
 		    "it did not answer: %s", s->no_reply);
 	else if (!s->report->ok)
-		add(f, ERROR, "pool-lost", pool_finding_subject(s),
+		add(f, ERROR, "pool-lost", pool_check_host_label(s),
 		    str_printf("repair the connection from %s to %s", s->host, place), "it cannot use the pool: %s",
 		    s->report->reason);
 	else if (s->report->reason[0] != '\0' && (!s->report->facts || s->report->facts->n_lost_portals == 0))
-		add(f, WARNING, "pool-warns", pool_finding_subject(s), str_dup("see docs/admin/storage.md"), "%s",
+		add(f, WARNING, "pool-warns", pool_check_host_label(s), str_dup("see docs/admin/storage.md"), "%s",
 		    s->report->reason);
 }
 
-static void check_pool_san(const struct pool_reply *s, struct findings *f)
+static void check_pool_san_multipath(const struct pool_reply *s, struct findings *f)
 {
 	const Gantry__PoolFacts *facts = s->report->facts;
 
 	for (size_t i = 0; i < facts->n_lost_portals; i++)
-		add(f, WARNING, "path-lost", pool_finding_subject(s),
+		add(f, WARNING, "path-lost", pool_check_host_label(s),
 		    str_printf("repair the connection from %s to %s, or that portal", s->host, facts->lost_portals[i]),
 		    "portal %s does not answer: if another path fails, its guests may lose their disks",
 		    facts->lost_portals[i]);
-	if (facts->path_timeout_s > PATH_TIMEOUT_MOST_S)
-		add(f, WARNING, "path-timeout", pool_finding_subject(s),
+	if (facts->path_timeout_s > PATH_TIMEOUT_MAX_S)
+		add(f, WARNING, "path-timeout", pool_check_host_label(s),
 		    str_dup("remove fast_io_fail_tmo from its multipath.conf, or set it to 5; then run "
 			    "'multipathd reconfigure'"),
 		    facts->path_timeout_s == UINT32_MAX
@@ -61,13 +61,13 @@ static void check_pool_san(const struct pool_reply *s, struct findings *f)
 			    : "requests on a failed path hang for %u s before they are retried on another path",
 		    facts->path_timeout_s);
 	if (facts->fails_without_path)
-		add(f, WARNING, "no-queueing", pool_finding_subject(s),
+		add(f, WARNING, "no-queueing", pool_check_host_label(s),
 		    str_dup("set 'no_path_retry queue' for the disk in its multipath.conf; then run 'multipathd "
 			    "reconfigure'"),
 		    "its guests get I/O errors when all paths have failed, instead of waiting");
 	for (size_t i = 0; i < facts->n_devices; i++)
 		if (facts->devices[i]->single_path)
-			add(f, ERROR, "single-path", pool_finding_subject(s),
+			add(f, ERROR, "single-path", pool_check_host_label(s),
 			    str_printf("run 'multipath -a %s; multipathd reconfigure' there; if volumes are active, "
 				       "migrate their domains away first",
 				       facts->devices[i]->name),
@@ -76,26 +76,26 @@ static void check_pool_san(const struct pool_reply *s, struct findings *f)
 			    facts->devices[i]->name);
 }
 
-static void check_pool_locks(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_pool_lock_manager(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->no_locks;
 
 	if (strcmp(missing, "lock space") == 0)
-		add(f, ERROR, "no-locks", pool_finding_subject(s),
+		add(f, ERROR, "no-locks", pool_check_host_label(s),
 		    str_dup("run 'vgchange --lock-start' there and check its errors; 'dlm_tool ls' lists lockspaces"),
 		    "the lockspace of the volume group is missing");
 	else if (missing[0] != '\0')
-		add(f, ERROR, "no-locks", pool_finding_subject(s),
+		add(f, ERROR, "no-locks", pool_check_host_label(s),
 		    str_printf("run 'systemctl enable --now %s lvmlockd'", p->sanlock ? "sanlock" : "dlm"),
 		    "%s does not run, so no volume can be activated", missing);
 }
 
-static void check_pool_mount(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
+static void check_pool_mount_options(const Gantry__Pool *p, const struct pool_reply *s, struct findings *f)
 {
 	const char *missing = s->report->facts->mount_options;
 
 	if (missing[0] != '\0')
-		add(f, ERROR, "mount-options", pool_finding_subject(s),
+		add(f, ERROR, "mount-options", pool_check_host_label(s),
 		    str_printf("mount %s with lookupcache=none,actimeo=0", p->target),
 		    "it is mounted without the option %s, so leases of other hosts may be seen too late", missing);
 }
@@ -111,7 +111,7 @@ static const Gantry__PoolDevice *find_pool_device_by_id(const Gantry__PoolFacts 
 	return NULL;
 }
 
-static void compare_pool_devices(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
+static void compare_pool_disks_on_two_hosts(const struct pool_reply *a, const struct pool_reply *b, struct findings *f)
 {
 	for (size_t i = 0; i < a->report->facts->n_devices; i++) {
 		const Gantry__PoolDevice *one = a->report->facts->devices[i],
@@ -121,14 +121,14 @@ static void compare_pool_devices(const struct pool_reply *a, const struct pool_r
 		if (one->wwid[0] == '\0')
 			continue;
 		if (!other)
-			add(f, ERROR, "other-disk", pool_finding_subject(b),
+			add(f, ERROR, "other-disk", pool_check_host_label(b),
 			    str_printf("compare 'pvs -o+vg_uuid' on %s and %s: one of them has a copy, or another disk "
 				       "with the same LUN",
 				       a->host, b->host),
 			    "it does not have the disk %s (%s on %s) in the volume group", one->wwid, one->name,
 			    a->host);
 		else if (one->size_bytes != other->size_bytes)
-			add(f, ERROR, "old-size", pool_finding_subject(old),
+			add(f, ERROR, "old-size", pool_check_host_label(old),
 			    str_printf("on %s: 'iscsiadm -m session --rescan', then 'multipathd resize map %s'",
 				       old->host, old == a ? one->name : other->name),
 			    "it uses an outdated size of the disk %s: %llu MiB; %s has %llu MiB", one->wwid,
@@ -144,14 +144,14 @@ static void compare_pool_on_two_hosts(const struct pool_reply *a, const struct p
 	const Gantry__PoolFacts *one = a->report->facts, *other = b->report->facts;
 
 	if (strcmp(one->group_uuid, other->group_uuid) != 0)
-		add(f, ERROR, "other-group", pool_finding_subject(b),
+		add(f, ERROR, "other-group", pool_check_host_label(b),
 		    str_printf("compare 'vgs -o+vg_uuid' on %s and %s, and rename the wrong one (vgrename)", a->host,
 			       b->host),
 		    "its volume group of this name is not the one on %s", a->host);
 	else
-		compare_pool_devices(a, b, f);
+		compare_pool_disks_on_two_hosts(a, b, f);
 	if (one->n_devices == 0 && a->report->capacity_bytes != b->report->capacity_bytes)
-		add(f, ERROR, "other-store", pool_finding_subject(b),
+		add(f, ERROR, "other-store", pool_check_host_label(b),
 		    str_printf("compare what is mounted there on %s and %s", a->host, b->host),
 		    "its pool has another size than on %s: it may be a different storage", a->host);
 }
@@ -166,7 +166,7 @@ static bool pool_has_file(const Gantry__PoolFacts *facts, const char *name)
 	return false;
 }
 
-static char *expected_volume_file(const Gantry__Volume *v)
+static char *expected_volume_filename(const Gantry__Volume *v)
 {
 	return str_printf("%s.%s", v->name, pbjson_enum_to_string(&gantry__disk_format__descriptor, v->format));
 }
@@ -200,7 +200,7 @@ static void check_pool_volume_files(const Gantry__ClusterModel *s, const Gantry_
 {
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
-		_cleanup_free_ char *file = expected_volume_file(v);
+		_cleanup_free_ char *file = expected_volume_filename(v);
 
 		if (strcmp(v->pool, p->name) != 0 || v->state != VOL(READY) ||
 		    pool_has_file(replies->report->facts, file))
@@ -223,11 +223,14 @@ static const Gantry__Volume *find_volume_of_file(const Gantry__ClusterModel *s, 
 						 const char *name)
 {
 	size_t len = strlen(name),
-	       half = len > strlen(HALF) && strcmp(name + len - strlen(HALF), HALF) == 0 ? strlen(HALF) : 0;
+	       half = len > strlen(PARTIAL_COPY_SUFFIX) &&
+				      strcmp(name + len - strlen(PARTIAL_COPY_SUFFIX), PARTIAL_COPY_SUFFIX) == 0
+			      ? strlen(PARTIAL_COPY_SUFFIX)
+			      : 0;
 
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
-		_cleanup_free_ char *file = expected_volume_file(v);
+		_cleanup_free_ char *file = expected_volume_filename(v);
 
 		if (strcmp(v->pool, p->name) != 0 || strlen(file) != len - half || strncmp(file, name, len - half) != 0)
 			continue;
@@ -248,7 +251,8 @@ static void check_pool_orphan_files(const Gantry__ClusterModel *s, const Gantry_
 	for (size_t i = 0; i < facts->n_names && facts->n_clusters == 0; i++) {
 		const char *name = facts->names[i];
 		size_t len = strlen(name);
-		bool half = len > strlen(HALF) && strcmp(name + len - strlen(HALF), HALF) == 0;
+		bool half = len > strlen(PARTIAL_COPY_SUFFIX) &&
+			    strcmp(name + len - strlen(PARTIAL_COPY_SUFFIX), PARTIAL_COPY_SUFFIX) == 0;
 		_cleanup_free_ char *remove = facts->group_uuid[0]
 						      ? str_printf("lvremove %s/%s", p->target + strlen("/dev/"), name)
 						      : str_printf("remove the file %s", name);
@@ -267,20 +271,20 @@ static void check_pool_orphan_files(const Gantry__ClusterModel *s, const Gantry_
 	}
 }
 
-void pool_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
-			size_t n, struct findings *out)
+void pool_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
+			     size_t n, struct findings *out)
 {
 	const struct pool_reply *first = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		check_host_pool_reply(pool, &replies[i], out);
-		if (!host_replied_to_pool_check(&replies[i]))
+		check_pool_status_on_host(pool, &replies[i], out);
+		if (!host_reported_usable_pool(&replies[i]))
 			continue;
-		check_pool_san(&replies[i], out);
-		check_pool_locks(pool, &replies[i], out);
-		check_pool_mount(pool, &replies[i], out);
+		check_pool_san_multipath(&replies[i], out);
+		check_pool_lock_manager(pool, &replies[i], out);
+		check_pool_mount_options(pool, &replies[i], out);
 		check_pool_volume_files(s, pool, &replies[i], out);
-		if (first && pool->shared && !pool_kind_size_varies(pool))
+		if (first && pool->shared && !pool_kind_capacity_is_estimate(pool))
 			compare_pool_on_two_hosts(first, &replies[i], out);
 		if (!first || !pool->shared)
 			check_pool_orphan_files(s, pool, &replies[i], out);

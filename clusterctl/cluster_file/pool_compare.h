@@ -11,5 +11,5 @@ struct pool_reply {
 };
 
 /* s has the pools and volumes. */
-void pool_compare_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
-			size_t n, struct findings *out);
+void pool_check_across_hosts(const Gantry__ClusterModel *s, const Gantry__Pool *pool, const struct pool_reply *replies,
+			     size_t n, struct findings *out);

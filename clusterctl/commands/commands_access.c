@@ -136,7 +136,7 @@ const struct command commands_access[] = {
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_grant,
+	 .run = cmd_grant_or_revoke,
 	 .summary = "Grant a role to a user, on everything or on some objects",
 	 .details = "Users only see objects that they have rights to.\n\n  clusterctl grant prometheus scraper\n  "
 		    "clusterctl grant --group ops operator",
@@ -146,7 +146,7 @@ const struct command commands_access[] = {
 	 .min_args = 2,
 	 .max_args = 2,
 	 .kinds = {ARG_TEXT, ARG_TEXT},
-	 .run = cmd_grant,
+	 .run = cmd_grant_or_revoke,
 	 .summary = "Revoke a role from a user, with the same options as in 'grant'",
 	 .options = {WHERE}},
 	{.name = "token create",

@@ -201,7 +201,7 @@ const struct command commands_cluster[] = {
 	 .min_args = 2,
 	 .max_args = MANY,
 	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
-	 .run = cmd_label,
+	 .run = cmd_rule_label,
 	 .summary = "Set labels of a domain, for use in rules; KEY= removes a label"},
 	{.name = "rule delete",
 	 .arguments = "NAME",
@@ -519,7 +519,7 @@ const struct command commands_cluster[] = {
 	 .arguments = "[status|pause|resume|abort]",
 	 .max_args = 1,
 	 .kinds = {ARG_TEXT},
-	 .run = cmd_cluster_roll,
+	 .run = cmd_rolling_maintenance,
 	 .summary = "Maintain all hosts one after another while the domains keep running",
 	 .details = "Each host is drained, runs the executables in /etc/gantry/maintenance.d, reboots with --reboot, "
 		    "and gets its domains back before the next host follows. It only starts if every domain can "

@@ -611,7 +611,7 @@ const struct command commands_domain[] = {
 	 .min_args = 2,
 	 .max_args = 3,
 	 .kinds = {ARG_DOMAIN, ARG_TEXT, ARG_TEXT},
-	 .run = cmd_set_data,
+	 .run = cmd_xenstore_set_data,
 	 .summary = "Set or remove a key that the guest reads from XenStore",
 	 .details = "The guest finds KEY below data/, on every host, and may change it. A KEY that begins with / is "
 		    "below the domain's own directory:\nthe guest can only read /vm-data/role. 'clusterctl show' lists "

@@ -131,7 +131,7 @@ static int find_route_addresses(const char *peer, char own[INET6_ADDRSTRLEN], ch
 	return rc;
 }
 
-int host_address_find(const char *peer, char **ret, struct err *err)
+int host_address_find_local(const char *peer, char **ret, struct err *err)
 {
 	char own[INET6_ADDRSTRLEN], there[INET6_ADDRSTRLEN];
 

@@ -9,7 +9,7 @@
 /* Returns the address of this host that reaches `peer` (an IP or a name). Without a peer it is the only address on an
  * external interface, unlike those of docker and libvirt. -EINVAL: there are several, or none. Owner of *ret: caller.
  */
-int host_address_find(const char *peer, char **ret, struct err *err);
+int host_address_find_local(const char *peer, char **ret, struct err *err);
 /* Resolves a peer's name to an IP. -EINVAL: it cannot be resolved, or is link-local; otherwise the errno of
  * connect(2). */
 int host_address_resolve(const char *peer, char ret[INET6_ADDRSTRLEN], struct err *err);

@@ -18,17 +18,18 @@ static void check_host_address(const struct host_facts *f, struct findings *out)
 	const char *address = f->setup->address;
 
 	if (f->peer_is_self)
-		findings_add(out, ERROR, "peer-self", host_finding_subject(f),
-			     str_dup("specify the IP address of a cluster host, as shown by 'ip addr' there"),
-			     "on this host %s is the host itself", f->peer);
+		findings_add_health_issue(
+			out, ERROR, "peer-self", host_finding_subject(f),
+			str_dup("specify the IP address of a cluster host, as shown by 'ip addr' there"),
+			"on this host %s is the host itself", f->peer);
 	else if (f->address_loopback)
-		findings_add(out, ERROR, "address-loopback", host_finding_subject(f),
-			     str_dup("use --address with an address that other hosts can reach"),
-			     "other hosts cannot reach its address %s", address);
+		findings_add_health_issue(out, ERROR, "address-loopback", host_finding_subject(f),
+					  str_dup("use --address with an address that other hosts can reach"),
+					  "other hosts cannot reach its address %s", address);
 	else if (f->address_missing)
-		findings_add(out, ERROR, "address-missing", host_finding_subject(f),
-			     str_dup("use --address with an address from 'ip addr'"), "no interface has the address %s",
-			     address);
+		findings_add_health_issue(out, ERROR, "address-missing", host_finding_subject(f),
+					  str_dup("use --address with an address from 'ip addr'"),
+					  "no interface has the address %s", address);
 }
 
 static void check_host_uplink(const struct host_facts *f, struct findings *out)
@@ -36,15 +37,16 @@ static void check_host_uplink(const struct host_facts *f, struct findings *out)
 	const char *uplink = f->setup->uplink;
 
 	if (f->uplink_missing)
-		findings_add(out, ERROR, "uplink-missing", host_finding_subject(f),
-			     str_dup("use --uplink with an interface from 'ip link'"), "interface %s does not exist",
-			     uplink);
+		findings_add_health_issue(out, ERROR, "uplink-missing", host_finding_subject(f),
+					  str_dup("use --uplink with an interface from 'ip link'"),
+					  "interface %s does not exist", uplink);
 	else if (f->uplink_has_address)
-		findings_add(out, ERROR, "uplink-used", host_finding_subject(f),
-			     str_printf("'clusterctl cluster make-bridge br0 %s' moves the NIC and its address to a "
-					"bridge; then use --bridge br0",
-					uplink),
-			     "%s has the host's own address, which would be lost in a bridge", uplink);
+		findings_add_health_issue(
+			out, ERROR, "uplink-used", host_finding_subject(f),
+			str_printf("'clusterctl cluster make-bridge br0 %s' moves the NIC and its address to a "
+				   "bridge; then use --bridge br0",
+				   uplink),
+			"%s has the host's own address, which would be lost in a bridge", uplink);
 }
 
 static void check_host_bridge(const struct host_facts *f, struct findings *out)
@@ -60,8 +62,9 @@ static void check_host_bridge(const struct host_facts *f, struct findings *out)
 	else
 		remedy = str_dup("'clusterctl cluster make-bridge br0 NIC' moves the host's NIC to a bridge; "
 				 "then use --bridge br0");
-	findings_add(out, WARNING, "bridge-alone", host_finding_subject(f), remedy,
-		     "the bridge %s has no uplink, so domains can only reach each other", f->setup->bridge);
+	findings_add_health_issue(out, WARNING, "bridge-alone", host_finding_subject(f), remedy,
+				  "the bridge %s has no uplink, so domains can only reach each other",
+				  f->setup->bridge);
 }
 
 static void check_host_kvm(const struct host_facts *f, struct findings *out)
@@ -76,8 +79,9 @@ static void check_host_kvm(const struct host_facts *f, struct findings *out)
 	else
 		remedy = str_dup("enable virtualization (VT-x, SVM) in the firmware setup; if this host is a virtual "
 				 "machine, enable nested virtualization on its host");
-	findings_add(out, strcmp(f->setup->accel, "kvm") == 0 ? ERROR : WARNING, "kvm-missing", host_finding_subject(f),
-		     remedy, "/dev/kvm is missing, so guests would be many times slower");
+	findings_add_health_issue(out, strcmp(f->setup->accel, "kvm") == 0 ? ERROR : WARNING, "kvm-missing",
+				  host_finding_subject(f), remedy,
+				  "/dev/kvm is missing, so guests would be many times slower");
 }
 
 static void check_old_cluster_leftovers(const struct host_facts *f, struct findings *out)
@@ -95,31 +99,32 @@ static void check_old_cluster_leftovers(const struct host_facts *f, struct findi
 
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
 		if (rows[i].there)
-			findings_add(out, ERROR, "leftover", host_finding_subject(f),
-				     str_dup("--force moves it aside; nothing is deleted"), "%s %s", rows[i].path,
-				     rows[i].what);
+			findings_add_health_issue(out, ERROR, "leftover", host_finding_subject(f),
+						  str_dup("--force moves it aside; nothing is deleted"), "%s %s",
+						  rows[i].path, rows[i].what);
 }
 
 static void check_host_clock_synchronized(const struct host_facts *f, struct findings *out)
 {
 	if (f->clock_alone)
-		findings_add(out, WARNING, "clock-alone", host_finding_subject(f),
-			     str_dup("apt install chrony; 'timedatectl' shows when the clock is synchronized"),
-			     "its clock is not synchronized");
+		findings_add_health_issue(
+			out, WARNING, "clock-alone", host_finding_subject(f),
+			str_dup("apt install chrony; 'timedatectl' shows when the clock is synchronized"),
+			"its clock is not synchronized");
 }
 
 /* ---- checks with the other host */
 
-#define CLOCK_MS 1000
-#define CLOCK_FATAL_MS (12 * 3600 * 1000) /* certificates are valid from a day before they were made */
+#define CLOCK_SKEW_WARN_MS 1000
+#define CLOCK_SKEW_FATAL_MS (12 * 3600 * 1000) /* certificates are valid from a day before they were made */
 
-static char *peer_host_name(const struct host_facts *f)
+static char *join_target_host_name(const struct host_facts *f)
 {
 	return str_printf("host %s", f->reply->report ? f->reply->report->host : f->peer);
 }
 
 /* Opens all ports at once, because all are needed. */
-static char *open_ports_hint(const struct host_facts *f, const char *on, const char *from)
+static char *firewall_open_ports_hint(const struct host_facts *f, const char *on, const char *from)
 {
 	if (f->setup->worker)
 		return str_printf("on %s: nft insert rule inet filter input %s saddr %s tcp dport '{ %d, %d }' accept; "
@@ -138,10 +143,10 @@ static void check_peer_ports_reachable(const struct host_facts *f, const char *o
 	udp = udp || f->setup->worker;
 	if (udp && ctl && agent)
 		return;
-	findings_add(out, ERROR, "port-closed", str_printf("host %s", on), open_ports_hint(f, on, from),
-		     "%s cannot reach its ports%s%s%s", strcmp(on, by) == 0 ? f->setup->name : by,
-		     udp ? "" : " UDP 5405 (corosync)", ctl ? "" : " TCP 8001 (clusterd)",
-		     agent ? "" : " TCP 8002 (gantry-agent)");
+	findings_add_health_issue(out, ERROR, "port-closed", str_printf("host %s", on),
+				  firewall_open_ports_hint(f, on, from), "%s cannot reach its ports%s%s%s",
+				  strcmp(on, by) == 0 ? f->setup->name : by, udp ? "" : " UDP 5405 (corosync)",
+				  ctl ? "" : " TCP 8001 (clusterd)", agent ? "" : " TCP 8002 (gantry-agent)");
 }
 
 /* Long datagrams are lost in one direction while short ones arrive. */
@@ -151,54 +156,58 @@ static void check_peer_path_mtu(const struct host_facts *f, struct findings *out
 	const struct path_probe_result *got = &f->reply->here;
 
 	if (report->mtu != f->reply->mtu)
-		findings_add(out, WARNING, "mtu-differs", host_finding_subject(f),
-			     str_dup("set the same MTU on all hosts with 'ip link set NIC mtu N' and in "
-				     "/etc/network/interfaces"),
-			     "its MTU towards %s is %u, but that of the other direction is %u", report->host,
-			     f->reply->mtu, report->mtu);
+		findings_add_health_issue(out, WARNING, "mtu-differs", host_finding_subject(f),
+					  str_dup("set the same MTU on all hosts with 'ip link set NIC mtu N' and in "
+						  "/etc/network/interfaces"),
+					  "its MTU towards %s is %u, but that of the other direction is %u",
+					  report->host, f->reply->mtu, report->mtu);
 	else if ((report->heard && !report->heard_full) || (got->heard && !got->heard_full))
-		findings_add(out, ERROR, "mtu-path", host_finding_subject(f),
-			     str_dup("lower the MTU of all hosts to what the network between them supports (1400 "
-				     "usually works) with 'ip link set NIC mtu N', or raise it in the network"),
-			     "packets of %u bytes to or from %s are lost, shorter ones arrive", report->mtu,
-			     report->host);
+		findings_add_health_issue(
+			out, ERROR, "mtu-path", host_finding_subject(f),
+			str_dup("lower the MTU of all hosts to what the network between them supports (1400 "
+				"usually works) with 'ip link set NIC mtu N', or raise it in the network"),
+			"packets of %u bytes to or from %s are lost, shorter ones arrive", report->mtu, report->host);
 }
 
 static void check_peer_clock_skew(const struct host_facts *f, struct findings *out)
 {
 	int64_t ahead = f->reply->clock_ahead_ms, off = ahead < 0 ? -ahead : ahead;
 
-	if (off > CLOCK_MS)
-		findings_add(
-			out, off > CLOCK_FATAL_MS ? ERROR : WARNING, "clock-differs", host_finding_subject(f),
+	if (off > CLOCK_SKEW_WARN_MS)
+		findings_add_health_issue(
+			out, off > CLOCK_SKEW_FATAL_MS ? ERROR : WARNING, "clock-differs", host_finding_subject(f),
 			str_dup("apt install chrony on both hosts; 'chronyc makestep' corrects the clock immediately"),
 			"its clock is %.1f s %s that of %s", (double)off / 1000, ahead < 0 ? "behind" : "ahead of",
 			f->reply->report->host);
 }
 
-static void check_join_peer(const struct host_facts *f, struct findings *out)
+static void check_join_target_host(const struct host_facts *f, struct findings *out)
 {
 	const Gantry__CtlHostChecked *report = f->reply->report;
 	const struct path_probe_result *got = &f->reply->here;
 
 	if (!report && f->reply->unable) {
-		findings_add(out, WARNING, "peer-unable", peer_host_name(f),
-			     str_dup("see 'journalctl -u clusterd' there, or name another host of the cluster"),
-			     "it cannot check this host: %s", f->reply->error);
+		findings_add_health_issue(
+			out, WARNING, "peer-unable", join_target_host_name(f),
+			str_dup("see 'journalctl -u clusterd' there, or name another host of the cluster"),
+			"it cannot check this host: %s", f->reply->error);
 		return;
 	}
 	if (!report) {
-		findings_add(out, ERROR, "peer-silent", peer_host_name(f),
-			     open_ports_hint(f, f->peer, f->setup->address),
-			     "%s; if clusterd is running there, a firewall may block the connection", f->reply->error);
+		findings_add_health_issue(out, ERROR, "peer-silent", join_target_host_name(f),
+					  firewall_open_ports_hint(f, f->peer, f->setup->address),
+					  "%s; if clusterd is running there, a firewall may block the connection",
+					  f->reply->error);
 		return;
 	}
 	if (report->refusal[0] != '\0')
-		findings_add(out, ERROR, "refused", peer_host_name(f), str_dup(""), "%s", report->refusal);
+		findings_add_health_issue(out, ERROR, "refused", join_target_host_name(f), str_dup(""), "%s",
+					  report->refusal);
 	if (strcmp(report->release, GANTRY_VERSION) != 0)
-		findings_add(out, WARNING, "release-differs", host_finding_subject(f),
-			     str_dup("install the same release on all hosts"),
-			     "it has gantry " GANTRY_VERSION ", but %s has %s", report->host, report->release);
+		findings_add_health_issue(out, WARNING, "release-differs", host_finding_subject(f),
+					  str_dup("install the same release on all hosts"),
+					  "it has gantry " GANTRY_VERSION ", but %s has %s", report->host,
+					  report->release);
 	check_peer_clock_skew(f, out);
 	if (!report->probed)
 		return;
@@ -227,7 +236,7 @@ void host_check_prerequisites(const struct host_facts *f, struct findings *out)
 	check_old_cluster_leftovers(f, out);
 	check_host_address(f, out);
 	if (f->reply)
-		check_join_peer(f, out);
+		check_join_target_host(f, out);
 	if (f->setup->uplink[0] != '\0')
 		check_host_uplink(f, out);
 	else

@@ -95,7 +95,7 @@ void host_facts_gather(const struct host_setup *setup, const char *peer, struct 
 	if (f.bridge_alone)
 		find_alternative_uplink(&f);
 	if (!setup->set_aside) {
-		f.left_setup = host_setup_exists();
+		f.left_setup = host_setup_config_exists();
 		f.left_log = !f.left_setup && access(PATH_CLUSTER_DB, F_OK) == 0;
 		f.left_corosync = host_setup_has_foreign_corosync();
 	}

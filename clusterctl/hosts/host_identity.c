@@ -35,8 +35,8 @@ static int make_corosync_authkey(struct buf *ret, struct err *err)
 	return rc;
 }
 
-int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
-		       struct host_identity *id, struct err *err)
+int host_identity_make_cluster_keys(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
+				    struct host_identity *id, struct err *err)
 {
 	const struct corosync_conf_node node = {s->name, s->address, node_id};
 	const struct corosync_conf conf = {
@@ -46,9 +46,9 @@ int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, 
 	int rc = uuid ? 0 : make_uuid(made, err);
 
 	if (rc == 0 && !id->ca.len)
-		rc = pki_make_ca(cluster, uuid ? uuid : made, &id->ca, &id->ca_key, err);
+		rc = pki_generate_ca(cluster, uuid ? uuid : made, &id->ca, &id->ca_key, err);
 	if (rc == 0)
-		rc = pki_make_csr(s->name, &csr, &id->key, err);
+		rc = pki_generate_key_and_csr(s->name, &csr, &id->key, err);
 	if (rc == 0)
 		rc = pki_sign_host_csr(&id->ca, &id->ca_key, &csr, s->name, uuid ? uuid : made, &id->cert, err);
 	buf_free(&csr);

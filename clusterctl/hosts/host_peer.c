@@ -34,14 +34,15 @@ static int check_join_token_format(const char *token, char fingerprint[TLS_FINGE
 	return 0;
 }
 
-int host_peer_connect(struct invocation *inv, const char *token, struct tls_context **ret_tls, struct ctl_client **ret)
+int host_peer_new_join_client(struct invocation *inv, const char *token, struct tls_context **ret_tls,
+			      struct ctl_client **ret)
 {
 	struct ctl_options options = {.host = inv->args[0], .timeout_ms = inv->timeout_s * 1000};
 	char fingerprint[TLS_FINGERPRINT_HEX + 1];
 	int rc = check_join_token_format(token, fingerprint, &inv->err);
 
 	if (rc == 0)
-		rc = tls_context_for_join(fingerprint, &options.tls, &inv->err);
+		rc = tls_context_for_cluster_join(fingerprint, &options.tls, &inv->err);
 	if (rc == 0)
 		rc = ctl_client_new(&options, ret, &inv->err);
 	*ret_tls = options.tls;
@@ -74,7 +75,7 @@ struct probe {
 	bool ended;
 };
 
-static void on_peer_path_probed(void *data, const struct path_probe_result *result)
+static void on_network_path_probed(void *data, const struct path_probe_result *result)
 {
 	struct probe *probe = data;
 
@@ -82,8 +83,8 @@ static void on_peer_path_probed(void *data, const struct path_probe_result *resu
 	probe->ended = true;
 }
 
-static int request_host_check(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
-			      const char *token, uint64_t secret, struct host_peer *ret)
+static int request_prejoin_check(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
+				 const char *token, uint64_t secret, struct host_peer *ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlHostCheck body = GANTRY__CTL_HOST_CHECK__INIT;
@@ -117,8 +118,8 @@ static int request_host_check(struct invocation *inv, struct ctl_client *c, cons
 	return 0;
 }
 
-static int query_and_probe_join_peer(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
-				     const char *token, struct host_peer *ret)
+static int query_and_probe_join_target(struct invocation *inv, struct ctl_client *c, const struct host_setup *s,
+				       const char *token, struct host_peer *ret)
 {
 	struct path_probe_options options = {.peer = ret->ip,
 					     .udp_port = PORT_COROSYNC,
@@ -133,12 +134,13 @@ static int query_and_probe_join_peer(struct invocation *inv, struct ctl_client *
 		snprintf(ret->error, sizeof(ret->error), "%s", inv->err.text);
 		return inv->err.status == 130 ? -EINTR : 0;
 	}
-	rc = path_probe_start(ctl_client_loop(c), &options, on_peer_path_probed, &probe, &inv->err);
+	rc = path_probe_start_network_test(ctl_client_get_event_loop(c), &options, on_network_path_probed, &probe,
+					   &inv->err);
 	if (rc < 0)
 		return rc;
-	rc = request_host_check(inv, c, s, token, options.secret, ret);
+	rc = request_prejoin_check(inv, c, s, token, options.secret, ret);
 	while (!probe.ended)
-		uv_run(ctl_client_loop(c), UV_RUN_ONCE);
+		uv_run(ctl_client_get_event_loop(c), UV_RUN_ONCE);
 	ret->here = probe.result;
 	return rc;
 }
@@ -153,9 +155,9 @@ int host_peer_run_prejoin_check(struct invocation *inv, const struct host_setup 
 	int rc = host_address_resolve(inv->args[0], ret->ip, &inv->err);
 
 	if (rc == 0)
-		rc = host_peer_connect(inv, token, &tls, &c);
+		rc = host_peer_new_join_client(inv, token, &tls, &c);
 	if (rc == 0)
-		rc = query_and_probe_join_peer(inv, c, s, token, ret);
+		rc = query_and_probe_join_target(inv, c, s, token, ret);
 	ret->mtu = path_probe_local_mtu(ret->ip);
 	ctl_client_free(c);
 	tls_context_free(tls);

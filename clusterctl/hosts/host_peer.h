@@ -21,13 +21,14 @@ struct host_peer {
 };
 
 /* Asks the host at inv->args[0] about this host with this setup and token. Errors are -EINVAL for an invalid token or
- * address, -EINTR, and the errors of path_probe_start(); a peer that does not answer is a fact. Always call
- * host_peer_free(). */
+ * address, -EINTR, and the errors of path_probe_start_network_test(); a peer that does not answer is a fact. Always
+ * call host_peer_free(). */
 int host_peer_run_prejoin_check(struct invocation *inv, const struct host_setup *setup, const char *token,
 				struct host_peer *ret);
 void host_peer_free(struct host_peer *peer);
 struct ctl_client;
 struct tls_context;
 /* Connects to that host and verifies it with the token. -EINVAL: the token is malformed. Also fails like
- * tls_context_for_join() or ctl_client_new(). Owner of *ret and *ret_tls: caller. */
-int host_peer_connect(struct invocation *inv, const char *token, struct tls_context **ret_tls, struct ctl_client **ret);
+ * tls_context_for_cluster_join() or ctl_client_new(). Owner of *ret and *ret_tls: caller. */
+int host_peer_new_join_client(struct invocation *inv, const char *token, struct tls_context **ret_tls,
+			      struct ctl_client **ret);

@@ -31,14 +31,14 @@ static int run_systemctl(struct invocation *inv, const char *const *argv)
 		.argv = argv, .timeout_ms = inv->timeout_s ? inv->timeout_s * 1000 : SYSTEMCTL_TIMEOUT_MS};
 	struct run run = {0};
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0)
-		rc = subprocess_run(ctl_client_loop(c), &options, on_systemctl_exit, &run, NULL, &inv->err);
+		rc = subprocess_run(ctl_client_get_event_loop(c), &options, on_systemctl_exit, &run, NULL, &inv->err);
 	if (rc < 0)
 		return rc;
 	while (!run.ended)
-		uv_run(ctl_client_loop(c), UV_RUN_ONCE);
+		uv_run(ctl_client_get_event_loop(c), UV_RUN_ONCE);
 	if (run.rc < 0)
 		return err_set_status(&inv->err, EIO, STATUS(UNAVAILABLE),
 				      "this host is configured, but its services do not start: %.200s; see 'journalctl "

@@ -83,7 +83,7 @@ int host_setup_read_options(struct invocation *inv, const char *peer, struct hos
 	if (rc == 0 && address)
 		s.address = str_dup(address);
 	else if (rc == 0)
-		rc = host_address_find(peer, &s.address, err);
+		rc = host_address_find_local(peer, &s.address, err);
 	if (rc == 0)
 		rc = validate_ip_address_option("--address", s.address, err);
 	if (rc == 0 && migration)
@@ -127,7 +127,7 @@ void host_setup_clear(struct host_setup *s)
 
 /* ---- existing files */
 
-bool host_setup_exists(void)
+bool host_setup_config_exists(void)
 {
 	return access(PATH_HOST_CONFIG, F_OK) == 0;
 }
@@ -189,7 +189,7 @@ bool host_setup_has_foreign_corosync(void)
 	return foreign;
 }
 
-int host_setup_move_corosync_aside(struct err *err)
+int host_setup_archive_corosync_conf(struct err *err)
 {
 	return move_file_aside(PATH_COROSYNC_CONF, err);
 }

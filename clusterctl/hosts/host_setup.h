@@ -18,14 +18,14 @@ struct host_setup {
 
 /* Reads the options --host-name, --address, --migration-address, --bridge, --uplink, --watchdog, --accel, --token and
  * --force, and determines missing values on this host: the address is the one that reaches `peer` (NULL:
- * host_address_find()). -EINVAL: a value is invalid. Also fails like host_address_find(). The caller clears *ret with
- * host_setup_clear(). */
+ * host_address_find_local()). -EINVAL: a value is invalid. Also fails like host_address_find_local(). The caller clears
+ * *ret with host_setup_clear(). */
 int host_setup_read_options(struct invocation *inv, const char *peer, struct host_setup *ret);
 void host_setup_clear(struct host_setup *s);
 /* Returns -EPERM unless root. */
 int host_setup_require_root(struct err *err);
 /* Returns whether this host is already configured. */
-bool host_setup_exists(void);
+bool host_setup_config_exists(void);
 /* Returns whether corosync.conf lists several hosts, so that this host joined a cluster and did not create it. */
 bool host_setup_has_corosync_peers(void);
 /* Removes host.yaml and moves the log aside (--force). Fails with the errno of rename(2). */
@@ -33,7 +33,7 @@ int host_setup_archive_old_state(struct err *err);
 /* Returns whether there is a corosync.conf that Gantry did not write. */
 bool host_setup_has_foreign_corosync(void);
 /* Moves corosync.conf aside, if there is one. Fails with the errno of rename(2). */
-int host_setup_move_corosync_aside(struct err *err);
+int host_setup_archive_corosync_conf(struct err *err);
 
 struct host_identity {
 	struct buf ca, cert, key, authkey, corosync_conf;
@@ -44,8 +44,8 @@ void host_identity_free(struct host_identity *id);
 /* Creates the identity of a cluster's first host. uuid: the cluster's; NULL: a new one. Creates the CA with its key,
  * and corosync's key, if id has none. -EINVAL: a name is invalid; -EIO: OpenSSL has failed, or there are no random
  * numbers. */
-int host_identity_make(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
-		       struct host_identity *id, struct err *err);
+int host_identity_make_cluster_keys(const char *cluster, const char *uuid, uint32_t node_id, const struct host_setup *s,
+				    struct host_identity *id, struct err *err);
 /* Writes all files, host.yaml last. Fails like path_make_dirs() or atomic_file_write(). */
 int host_setup_write_config_files(const struct host_setup *s, const struct host_identity *id, struct err *err);
 

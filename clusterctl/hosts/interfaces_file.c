@@ -51,7 +51,7 @@ static bool is_interfaces_auto_line(const struct line *l, const char *nic)
 }
 
 /* Matches the NIC itself, a VLAN on it, or an alias. */
-static bool refers_to_nic(const char *token, const char *nic)
+static bool is_nic_or_its_vlan_or_alias(const char *token, const char *nic)
 {
 	size_t len = strlen(nic);
 
@@ -108,7 +108,7 @@ static int rewrite_interfaces_line(struct change *c, const struct line *l, size_
 		return 0;
 	}
 	for (size_t i = 0; i < l->n; i++)
-		if (refers_to_nic(l->tokens[i], c->nic))
+		if (is_nic_or_its_vlan_or_alias(l->tokens[i], c->nic))
 			return err_set(c->err, ENOTSUP,
 				       "line %zu of /etc/network/interfaces also refers to %s: configure the bridge "
 				       "manually (interfaces(5))",

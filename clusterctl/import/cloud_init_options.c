@@ -27,7 +27,7 @@ static int read_cloud_init_text(struct invocation *inv, const char *path, char *
 	return rc;
 }
 
-static int parse_cloud_init_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
+static int read_cloud_init_user_data(struct invocation *inv, const char *path, Gantry__CloudInit *c)
 {
 	_cleanup_free_ char *text = NULL;
 	int rc = read_cloud_init_text(inv, path, &text);
@@ -48,7 +48,7 @@ static int read_cloud_init_ssh_keys(struct invocation *inv, const char *path, Ga
 
 	if (rc < 0)
 		return rc;
-	pb_strings_set(&c->ssh_keys, &c->n_ssh_keys, NULL, 0);
+	pb_set_string_array(&c->ssh_keys, &c->n_ssh_keys, NULL, 0);
 	for (char *line = strtok_r(text, "\r\n", &rest); line; line = strtok_r(NULL, "\r\n", &rest))
 		if (line[strspn(line, " \t")] != '\0' && line[0] != '#')
 			pb_string_append(&c->ssh_keys, &c->n_ssh_keys, line);
@@ -65,7 +65,7 @@ int cloud_init_parse_network(const char *value, Gantry__CloudInit *c, struct err
 
 	pb_set_string(&c->address, token && strcmp(token, "dhcp") != 0 ? token : NULL);
 	pb_set_string(&c->gateway, NULL);
-	pb_strings_set(&c->dns, &c->n_dns, NULL, 0);
+	pb_set_string_array(&c->dns, &c->n_dns, NULL, 0);
 	while ((token = strtok_r(NULL, ",", &rest)))
 		if ((strncmp(token, "gateway=", 8) != 0 && strncmp(token, "dns=", 4) != 0) ||
 		    cloud_init_parse_option(c, token, &why) < 0)
@@ -94,7 +94,7 @@ int cloud_init_options_apply(struct invocation *inv, Gantry__DomainSpec *spec)
 	if (keys)
 		rc = read_cloud_init_ssh_keys(inv, keys, spec->cloud_init);
 	if (rc == 0 && user_data)
-		rc = parse_cloud_init_user_data(inv, user_data, spec->cloud_init);
+		rc = read_cloud_init_user_data(inv, user_data, spec->cloud_init);
 	if (rc == 0 && ip)
 		rc = cloud_init_parse_network(ip, spec->cloud_init, &inv->err);
 	if (hostname)

@@ -83,7 +83,7 @@ static int read_domain_spec_file(struct invocation *inv, const char *path, const
 	buf_free(&text);
 	/* Only xl.cfg files get xl's default model for NICs; in others a missing model means virtio. */
 	if (rc == 0 && !inv->python && (first == '<' || first == '{'))
-		spec_choose_nic_models(*ret, "e1000e");
+		spec_default_hvm_nic_models(*ret, "e1000e");
 	return rc;
 }
 
@@ -102,9 +102,9 @@ static int make_path_absolute(struct invocation *inv, char **path)
 
 int domain_file_resolve_disk_path(struct invocation *inv, Gantry__Disk *disk)
 {
-	size_t here = strlen(XLCFG_HERE);
+	size_t here = strlen(XLCFG_CWD_PREFIX);
 
-	if (strncmp(disk->path, XLCFG_HERE, here) != 0)
+	if (strncmp(disk->path, XLCFG_CWD_PREFIX, here) != 0)
 		return 0;
 	_cleanup_free_ char *path = str_dup(disk->path + here);
 	pb_set_string(&disk->path, path);
@@ -154,7 +154,7 @@ int domain_file_read(struct invocation *inv, const char *path, const char *const
 		return rc;
 	if (rename)
 		pb_set_string(&spec->name, rename);
-	rc = domain_finish_spec(spec, NULL, &inv->err);
+	rc = domain_complete_and_check_spec(spec, NULL, &inv->err);
 	if (rc < 0) {
 		gantry__domain_spec__free_unpacked(spec, NULL);
 		return rc;

@@ -8,12 +8,12 @@
 #include "lib/spec/xlcfg.h"
 
 /* Reads path ("-": stdin) with "k=v" settings (only for xl and xm), prints warnings to stderr, and completes and checks
- * the specification. rename: its new name, or NULL. Fails like domain_file_parse() or domain_finish_spec(). Owner of
- * *ret: caller. */
+ * the specification. rename: its new name, or NULL. Fails like domain_file_parse() or domain_complete_and_check_spec().
+ * Owner of *ret: caller. */
 int domain_file_read(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		     const char *rename, Gantry__DomainSpec **ret);
-/* Reads the file without calling domain_finish_spec(). -EINVAL, -ERANGE: the file or a setting is invalid. Also fails
- * like cmd_read_file() or xm_run_config(). Owner of *ret: caller. */
+/* Reads the file without calling domain_complete_and_check_spec(). -EINVAL, -ERANGE: the file or a setting is invalid.
+ * Also fails like cmd_read_file() or xm_run_config(). Owner of *ret: caller. */
 int domain_file_parse(struct invocation *inv, const char *path, const char *const *extra, size_t n_extra,
 		      Gantry__DomainSpec **ret);
 /* Appends unsupported settings to warnings instead of printing them. Fails like domain_file_parse(). */
@@ -33,4 +33,5 @@ struct domain_file_way {
 int domain_file_define_in_cluster(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way);
 /* Checks whether this host has the domain's kernel and disks if it will start here, or if no host is given. Only a
  * warning if the domain is just defined. -EINVAL: a file is missing. */
-int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way);
+int domain_file_check_paths_exist(struct invocation *inv, const Gantry__DomainSpec *spec,
+				  const struct domain_file_way *way);

@@ -55,15 +55,15 @@ static enum form detect_import_source_format(const char *path)
 		   *domain = strstr(text, "<domain");
 	if (*first == '<')
 		return envelope && (!domain || envelope < domain) ? FORM_PACKAGE : FORM_DOMAIN;
-	return *first != '{' && qm_config_detect(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
+	return *first != '{' && qm_config_is_proxmox_format(text, (size_t)n) ? FORM_PROXMOX : FORM_DOMAIN;
 }
 
-bool import_is_ovf_package(const char *path)
+bool import_is_ovf_or_xva_package(const char *path)
 {
 	return detect_import_source_format(path) == FORM_PACKAGE;
 }
 
-static void print_checksum_result(void *data, const char *name)
+static void print_checksum_progress(void *data, const char *name)
 {
 	const struct invocation *inv = data;
 
@@ -99,7 +99,7 @@ static int read_xva_package(struct invocation *inv, struct import_machine *m)
 					    m->file, disk, (unsigned long long)bytes >> 20,
 					    (unsigned long long)sizes[i] >> 20);
 	}
-	return rc == 0 ? xva_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
+	return rc == 0 ? xva_verify_checksums(&m->package, print_checksum_progress, inv, &inv->err) : rc;
 }
 
 static int read_ova_or_xva_package(struct invocation *inv, const char *path, struct import_machine *m)
@@ -113,9 +113,9 @@ static int read_ova_or_xva_package(struct invocation *inv, const char *path, str
 	if (rc == 0)
 		rc = ova_read_envelope(&m->package, &name, &text, &inv->err);
 	if (rc == 0)
-		rc = ovf_read(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
+		rc = ovf_parse_descriptor(name, buf_str(&text), text.len, &m->spec, &m->notes, &inv->err);
 	buf_free(&text);
-	return rc == 0 ? ova_verify_checksums(&m->package, print_checksum_result, inv, &inv->err) : rc;
+	return rc == 0 ? ova_verify_checksums(&m->package, print_checksum_progress, inv, &inv->err) : rc;
 }
 
 static int read_proxmox_vm_config(struct invocation *inv, const char *path, const struct import_options *w,
@@ -131,8 +131,8 @@ static int read_proxmox_vm_config(struct invocation *inv, const char *path, cons
 	return rc;
 }
 
-static int read_vm_by_format(struct invocation *inv, const char *path, const struct import_options *w,
-			     struct import_machine *m, enum form form)
+static int read_import_source_by_format(struct invocation *inv, const char *path, const struct import_options *w,
+					struct import_machine *m, enum form form)
 {
 	const char *dot = strrchr(path, '.');
 
@@ -189,7 +189,7 @@ static bool is_mac_taken(const struct import_options *w, const struct import_mac
 }
 
 /* The machines may come from the same file, or one is a copy with the same settings. */
-static void renew_imported_macs(const struct import_options *w, struct import_machine *m)
+static void clear_conflicting_imported_macs(const struct import_options *w, struct import_machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_nics; i++) {
 		Gantry__Nic *nic = m->spec->nics[i];
@@ -241,7 +241,7 @@ static int probe_import_disk(struct invocation *inv, struct import_machine *m, e
 		ret->size_bytes = ova_disk_virtual_size(part);
 		return 0;
 	}
-	rc = cmd_open_image(inv, disk->path, &file.fd);
+	rc = cmd_open_disk_image_file(inv, disk->path, &file.fd);
 	if (rc < 0)
 		return err_prefix(&inv->err, rc, "%s: disk %s", m->file, disk->vdev);
 	file.size = (uint64_t)lseek(file.fd, 0, SEEK_END);
@@ -305,7 +305,7 @@ static int plan_all_disk_imports(struct invocation *inv, const char *pool, struc
 }
 
 /* Xen boots a paravirtualized machine from the first disk in its list, whatever its name is. */
-static void record_boot_disk(struct import_machine *m)
+static void warn_if_pv_boot_disk_changes(struct import_machine *m)
 {
 	const Gantry__Disk *boot = boot_disk_of_spec(m->spec);
 	size_t i = 0;
@@ -355,13 +355,13 @@ static int plan_vm_import(struct invocation *inv, const struct import_options *w
 		pb_set_string(&m->spec->name, w->name);
 	choose_import_networks(w, m, form != FORM_DOMAIN);
 	if (!w->keep_macs)
-		renew_imported_macs(w, m);
-	record_boot_disk(m);
+		clear_conflicting_imported_macs(w, m);
+	warn_if_pv_boot_disk_changes(m);
 	int rc = plan_all_disk_imports(inv, w->pool, m, form);
 	if (rc == 0)
-		rc = domain_finish_spec(m->spec, NULL, &inv->err);
+		rc = domain_complete_and_check_spec(m->spec, NULL, &inv->err);
 	if (rc == 0 && w->n_settings > 0)
-		rc = cmd_spec_change(inv, m->spec, w->settings, w->n_settings);
+		rc = cmd_apply_overrides_to_spec(inv, m->spec, w->settings, w->n_settings);
 	if (rc == 0)
 		rc = check_imported_disks(inv, w, m);
 	return rc == 0 ? spec_check(m->spec, &inv->err) : rc;
@@ -373,7 +373,7 @@ int import_machine_read(struct invocation *inv, const char *path, const struct i
 	enum form form = detect_import_source_format(path);
 
 	*m = (struct import_machine){.file = str_dup(path), .package.fd = -1};
-	int rc = read_vm_by_format(inv, path, w, m, form);
+	int rc = read_import_source_by_format(inv, path, w, m, form);
 	return rc < 0 ? rc : plan_vm_import(inv, w, m, form);
 }
 
@@ -468,7 +468,7 @@ static int open_import_disk(struct invocation *inv, struct import_machine *m, co
 	int rc;
 
 	if (!m->package.path)
-		return cmd_open_image(inv, disk->file, ret);
+		return cmd_open_disk_image_file(inv, disk->file, ret);
 	if (m->package.directory) {
 		rc = ova_find_file(&m->package, disk->file, &part, &inv->err);
 		if (rc < 0)
@@ -501,7 +501,7 @@ int import_machine_create_volumes(struct invocation *inv, const char *pool, stru
 			rc = cmd_volume_from_file(inv, &volume, fd, m->disks[i].format);
 		/* A volume that failed is already deleted; one that was interrupted (rc > 0) is still being created. */
 		for (size_t k = 0; rc != 0 && k < i + (rc > 0); k++)
-			cmd_volume_drop(inv, pool, m->disks[k].volume);
+			cmd_delete_leftover_volume(inv, pool, m->disks[k].volume);
 	}
 	inv->quiet = quiet;
 	return rc;
@@ -510,5 +510,5 @@ int import_machine_create_volumes(struct invocation *inv, const char *pool, stru
 void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m)
 {
 	for (size_t i = 0; i < m->n_disks; i++)
-		cmd_volume_drop(inv, pool, m->disks[i].volume);
+		cmd_delete_leftover_volume(inv, pool, m->disks[i].volume);
 }

@@ -41,7 +41,7 @@ struct import_options {
 };
 
 /* Returns whether the file describes a machine and includes its disks (OVA, OVF). */
-bool import_is_ovf_package(const char *path);
+bool import_is_ovf_or_xva_package(const char *path);
 /* Reads the machine in any supported format and examines its disks; creates nothing. Clears *m first; always call
  * import_machine_clear() afterwards. -EINVAL: the file is invalid or damaged, or the options do not fit it; -ENOENT: a
  * file or volume that it names is missing; otherwise the errno of open(2) or read(2). */
@@ -58,8 +58,8 @@ bool import_machine_exists(const struct import_options *options, const struct im
 int import_machine_check_conflicts(struct invocation *inv, const struct import_options *options,
 				   const struct import_machine *m);
 /* Prints to stderr what is not imported, and creates the volumes. If one of them fails, all are deleted. If a later
- * step fails, call import_machine_delete_volumes() to delete them. Fails like cmd_open_image(), ova_extract_file() or
- * cmd_volume_from_file(). */
+ * step fails, call import_machine_delete_volumes() to delete them. Fails like cmd_open_disk_image_file(),
+ * ova_extract_file() or cmd_volume_from_file(). */
 int import_machine_create_volumes(struct invocation *inv, const char *pool, struct import_machine *m);
 void import_machine_delete_volumes(struct invocation *inv, const char *pool, const struct import_machine *m);
 void import_machine_clear(struct import_machine *m);

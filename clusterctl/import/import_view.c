@@ -42,7 +42,7 @@ void import_view_print_plan(const struct invocation *inv, const char *pool, cons
 			    const char *problem)
 {
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		output_streamed_object(inv->format, import_plan_to_json(pool, m, problem));
+		output_print_streamed_object(inv->format, import_plan_to_json(pool, m, problem));
 		return;
 	}
 	if (inv->format == OUTPUT_NAME) {

@@ -65,7 +65,7 @@ static int read_ova_at(const char *path, int fd, void *data, size_t len, uint64_
 
 static void add_ova_file_entry(struct ova_package *p, const char *name, int fd, uint64_t offset, uint64_t size)
 {
-	p->parts = mem_realloc(p->parts, mem_grow_array(p->n_parts + 1) * sizeof(*p->parts));
+	p->parts = mem_realloc(p->parts, mem_round_up_array_capacity(p->n_parts + 1) * sizeof(*p->parts));
 	p->parts[p->n_parts++] = (struct ova_part){.name = str_dup(name), .fd = fd, .offset = offset, .size = size};
 }
 
@@ -299,7 +299,7 @@ int ova_extract_file(const struct ova_part *part, int fd, struct err *err)
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
 
-static uint64_t decode_integer(const uint8_t *p, bool little)
+static uint64_t decode_u64(const uint8_t *p, bool little)
 {
 	uint64_t value = 0;
 
@@ -314,9 +314,9 @@ uint64_t ova_disk_virtual_size(const struct ova_part *part)
 	ssize_t n = pread(part->fd, head, sizeof(head), (off_t)part->offset);
 
 	if (n == sizeof(head) && memcmp(head, "QFI\xfb", 4) == 0)
-		return decode_integer(head + 24, false);
+		return decode_u64(head + 24, false);
 	if (n == sizeof(head) && memcmp(head, "KDMV", 4) == 0)
-		return decode_integer(head + 12, true) * 512;
+		return decode_u64(head + 12, true) * 512;
 	return part->size;
 }
 
@@ -327,7 +327,7 @@ int ova_file_sha256(const char *name, int fd, uint64_t size, char *ret, struct e
 	return ova_file_digest(name, &(struct ova_part){.fd = fd, .size = size}, EVP_sha256(), ret, err);
 }
 
-static int tar_write_failed(struct archive *tar, struct err *err)
+static int fail_tar_write(struct archive *tar, struct err *err)
 {
 	int code = archive_errno(tar);
 
@@ -344,13 +344,13 @@ static int write_ova_tar_member(struct archive *tar, const struct ova_part *part
 	archive_entry_set_pathname(entry, part->name);
 	archive_entry_set_mode(entry, AE_IFREG | 0644);
 	archive_entry_set_size(entry, (la_int64_t)part->size);
-	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : tar_write_failed(tar, err);
+	int rc = archive_write_header(tar, entry) == ARCHIVE_OK ? 0 : fail_tar_write(tar, err);
 	archive_entry_free(entry);
 	for (uint64_t at = 0, step; rc == 0 && at < part->size; at += step) {
 		step = part->size - at < STEP_BYTES ? part->size - at : STEP_BYTES;
 		rc = read_ova_at(part->name, part->fd, data, (size_t)step, part->offset + at, err);
 		if (rc == 0 && archive_write_data(tar, data, (size_t)step) != (la_ssize_t)step)
-			rc = tar_write_failed(tar, err);
+			rc = fail_tar_write(tar, err);
 	}
 	return rc < 0 ? err_prefix(err, rc, "%s", part->name) : 0;
 }
@@ -368,11 +368,11 @@ int ova_write(int out, const struct ova_part *parts, size_t n, struct err *err)
 			format = ARCHIVE_FORMAT_TAR_GNUTAR;
 	if (archive_write_set_format(tar, format) != ARCHIVE_OK ||
 	    archive_write_set_bytes_per_block(tar, 0) != ARCHIVE_OK || archive_write_open_fd(tar, out) != ARCHIVE_OK)
-		rc = tar_write_failed(tar, err);
+		rc = fail_tar_write(tar, err);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = write_ova_tar_member(tar, &parts[i], err);
 	if (archive_write_close(tar) != ARCHIVE_OK && rc == 0)
-		rc = tar_write_failed(tar, err);
+		rc = fail_tar_write(tar, err);
 	archive_write_free(tar);
 	return rc;
 }

@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-#define PIECE_MAX_BYTES (1u << 20)
+#define CHUNK_MAX_BYTES (1u << 20)
 #define BAD(...) err_set_status(err, EINVAL, STATUS(BAD_DATA), __VA_ARGS__)
 
 bool xva_is_archive(const struct ova_package *p)
@@ -53,7 +53,7 @@ static int next_xva_chunk(struct walk *w, const struct ova_part **ret, uint64_t 
 	if (w->piece == 0)
 		w->piece = part->size;
 	if (no < w->no || __builtin_mul_overflow(no - w->no, w->piece, &skipped) || skipped > INT64_MAX - w->end ||
-	    part->size > w->piece || part->size > PIECE_MAX_BYTES)
+	    part->size > w->piece || part->size > CHUNK_MAX_BYTES)
 		return BAD("%s is damaged at %s: copy it again", w->p->path, part->name);
 	*ret = part;
 	*ret_at = w->end + skipped;

@@ -29,7 +29,7 @@ void rfb_put32(uint8_t *p, uint32_t value)
 	rfb_put16(p + 2, value & 0xffff);
 }
 
-unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES])
+unsigned rfb_bytes_per_pixel(const uint8_t format[RFB_FORMAT_BYTES])
 {
 	return format[0] == 8 || format[0] == 16 || format[0] == 32 ? format[0] / 8 : 0;
 }
@@ -43,7 +43,7 @@ static int check_rfb_message_complete(size_t size, size_t len, size_t *ret_len)
 	return 1;
 }
 
-static int measure_rfb_cut_text(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
+static int rfb_cut_text_length(const char *who, const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
 {
 	uint32_t text = len < 8 ? 0 : rfb_get32(data + 4);
 
@@ -53,13 +53,13 @@ static int measure_rfb_cut_text(const char *who, const uint8_t *data, size_t len
 	return len < 8 ? 0 : check_rfb_message_complete(8 + (size_t)text, len, ret_len);
 }
 
-int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
+int rfb_client_message_length(const uint8_t *data, size_t len, size_t *ret_len, struct err *err)
 {
 	if (!len)
 		return 0;
 	switch (data[0]) {
 	case RFB_SET_PIXEL_FORMAT:
-		if (len >= 4 + RFB_FORMAT_BYTES && !rfb_pixel_bytes(data + 4))
+		if (len >= 4 + RFB_FORMAT_BYTES && !rfb_bytes_per_pixel(data + 4))
 			return err_set(err, EPROTO,
 				       "the viewer requested %u bits per pixel, but only 8, 16 and 32 are supported",
 				       data[4]);
@@ -73,7 +73,7 @@ int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len,
 	case RFB_POINTER:
 		return check_rfb_message_complete(6, len, ret_len);
 	case RFB_CLIENT_TEXT:
-		return measure_rfb_cut_text("the viewer", data, len, ret_len, err);
+		return rfb_cut_text_length("the viewer", data, len, ret_len, err);
 	case RFB_QEMU:
 		if (len > 1 && data[1] != 0) /* 0: a key with its scan code */
 			return err_set(err, EPROTO, "the viewer sent the unsupported message 255/%u", data[1]);
@@ -86,8 +86,8 @@ int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len,
 /* ---- the parts of an update: return 1 and the length after a rectangle's header, or 0 if more data are needed */
 
 /* RFC 6143 section 7.7.4 */
-static int measure_rfb_hextile(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel,
-			       size_t *ret_len)
+static int rfb_hextile_length(const uint8_t *data, size_t len, unsigned width, unsigned height, unsigned pixel,
+			      size_t *ret_len)
 {
 	size_t at = 0;
 
@@ -113,8 +113,8 @@ static int measure_rfb_hextile(const uint8_t *data, size_t len, unsigned width, 
 	return check_rfb_message_complete(at, len, ret_len);
 }
 
-static int measure_rfb_rect_body(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
-				 struct err *err)
+static int rfb_rect_body_length(const uint8_t *head, unsigned pixel, const uint8_t *data, size_t len, size_t *ret_len,
+				struct err *err)
 {
 	unsigned width = rfb_get16(head + 4), height = rfb_get16(head + 6);
 	int32_t encoding = (int32_t)rfb_get32(head + 8);
@@ -129,7 +129,7 @@ static int measure_rfb_rect_body(const uint8_t *head, unsigned pixel, const uint
 	case RFB_COPY_RECT:
 		return check_rfb_message_complete(4, len, ret_len);
 	case RFB_HEXTILE:
-		return measure_rfb_hextile(data, len, width, height, pixel, ret_len);
+		return rfb_hextile_length(data, len, width, height, pixel, ret_len);
 	case RFB_CURSOR: /* its pixels, and a bit mask */
 		return check_rfb_message_complete(pixels + (size_t)(width + 7) / 8 * height, len, ret_len);
 	case RFB_QEMU_LEDS:
@@ -155,8 +155,8 @@ static void record_rfb_rect(struct rfb_update *u, const uint8_t *head)
 	u->has_pixels |= encoding >= 0;
 }
 
-static int measure_framebuffer_update(struct rfb_update *u, unsigned pixel, const uint8_t *data, size_t len,
-				      size_t *ret_len, struct err *err)
+static int rfb_framebuffer_update_length(struct rfb_update *u, unsigned pixel, const uint8_t *data, size_t len,
+					 size_t *ret_len, struct err *err)
 {
 	if (len < 4)
 		return 0;
@@ -175,8 +175,7 @@ static int measure_framebuffer_update(struct rfb_update *u, unsigned pixel, cons
 				       LIMIT_RFB_UPDATE_BYTES >> 20);
 		if (len < u->at + RFB_RECT_BYTES)
 			return 0;
-		rc = measure_rfb_rect_body(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body,
-					   err);
+		rc = rfb_rect_body_length(head, pixel, head + RFB_RECT_BYTES, len - u->at - RFB_RECT_BYTES, &body, err);
 		if (rc <= 0)
 			return rc;
 		record_rfb_rect(u, head);
@@ -187,20 +186,20 @@ static int measure_framebuffer_update(struct rfb_update *u, unsigned pixel, cons
 	return 1;
 }
 
-int rfb_measure_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
-			       size_t *ret_len, struct err *err)
+int rfb_server_message_length(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
+			      size_t *ret_len, struct err *err)
 {
 	if (!len)
 		return 0;
 	switch (data[0]) {
 	case RFB_UPDATE:
-		return measure_framebuffer_update(u, pixel_bytes, data, len, ret_len, err);
+		return rfb_framebuffer_update_length(u, pixel_bytes, data, len, ret_len, err);
 	case RFB_COLOURS:
 		return len < 6 ? 0 : check_rfb_message_complete(6 + 6 * (size_t)rfb_get16(data + 4), len, ret_len);
 	case RFB_BELL:
 		return check_rfb_message_complete(1, len, ret_len);
 	case RFB_SERVER_TEXT:
-		return measure_rfb_cut_text("the domain's display", data, len, ret_len, err);
+		return rfb_cut_text_length("the domain's display", data, len, ret_len, err);
 	default:
 		return err_set(err, EPROTO, "the domain's display sent the unexpected message %u", data[0]);
 	}

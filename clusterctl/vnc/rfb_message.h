@@ -46,14 +46,14 @@ void rfb_put16(uint8_t *p, unsigned value);
 void rfb_put32(uint8_t *p, uint32_t value);
 
 /* Returns the bytes per pixel of a pixel format, or 0 if RFB does not know it. */
-unsigned rfb_pixel_bytes(const uint8_t format[RFB_FORMAT_BYTES]);
+unsigned rfb_bytes_per_pixel(const uint8_t format[RFB_FORMAT_BYTES]);
 
 /* Measures the viewer's message that data begins with. Returns 1 if it is complete, and its length in *ret_len; 0 if
  * more data are needed; -EPROTO if it is invalid. */
-int rfb_measure_client_message(const uint8_t *data, size_t len, size_t *ret_len, struct err *err);
+int rfb_client_message_length(const uint8_t *data, size_t len, size_t *ret_len, struct err *err);
 /* The same for a message of the server. -EPROTO: it is invalid or too large. */
-int rfb_measure_server_message(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
-			       size_t *ret_len, struct err *err);
+int rfb_server_message_length(struct rfb_update *u, unsigned pixel_bytes, const uint8_t *data, size_t len,
+			      size_t *ret_len, struct err *err);
 
 /* Removes unsupported encodings from a complete SetEncodings message. Returns its new length; *ret_resize: the viewer
  * supports changes of the size */

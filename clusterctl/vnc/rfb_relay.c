@@ -201,7 +201,7 @@ static void on_vnc_viewer_message(struct rfb_relay *r, uint8_t *message, size_t 
 }
 
 /* Tells the viewer about the first size, or a changed one. */
-static int update_vnc_viewer_size(struct rfb_relay *r, struct err *err)
+static int attach_vnc_viewer_to_server(struct rfb_relay *r, struct err *err)
 {
 	const uint8_t *init = r->init.data;
 	uint16_t width = (uint16_t)rfb_get16(init), height = (uint16_t)rfb_get16(init + 2);
@@ -247,7 +247,7 @@ int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, str
 		uint8_t *next = in->data + at;
 
 		if (r->viewer == VIEWER_OPEN) {
-			rc = rfb_measure_client_message(next, in->len - at, &size, err);
+			rc = rfb_client_message_length(next, in->len - at, &size, err);
 			if (rc > 0)
 				on_vnc_viewer_message(r, next, size);
 		} else {
@@ -256,7 +256,7 @@ int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, str
 		}
 		at += rc > 0 ? size : 0;
 		if (r->viewer == VIEWER_WAITS && r->display == DISPLAY_OPEN)
-			rc = update_vnc_viewer_size(r, err) < 0 ? -EPROTO : 1;
+			rc = attach_vnc_viewer_to_server(r, err) < 0 ? -EPROTO : 1;
 	}
 	buf_consume(in, at);
 	if (rc >= 0 && in->len > LIMIT_RFB_TEXT_BYTES + 8)
@@ -266,16 +266,16 @@ int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, str
 
 /* ---- the display */
 
-void rfb_relay_display_closed(struct rfb_relay *r)
+void rfb_relay_on_server_closed(struct rfb_relay *r)
 {
 	r->display = DISPLAY_NONE;
 	r->from_display.len = r->to_display.len = 0;
 	r->update = (struct rfb_update){0};
 }
 
-void rfb_relay_display_connected(struct rfb_relay *r, const char *password)
+void rfb_relay_on_server_connected(struct rfb_relay *r, const char *password)
 {
-	rfb_relay_display_closed(r);
+	rfb_relay_on_server_closed(r);
 	set_vnc_relay_password(r, password);
 	r->display = DISPLAY_VERSION;
 }
@@ -316,14 +316,14 @@ static int on_vnc_server_init(struct rfb_relay *r, const uint8_t *data, size_t l
 	uint32_t name = len < INIT_BYTES ? 0 : rfb_get32(data + INIT_BYTES - 4);
 	int rc;
 
-	if (name > LIMIT_NAME_CHARS * 4 || (len >= INIT_BYTES && !rfb_pixel_bytes(data + 4)))
+	if (name > LIMIT_NAME_CHARS * 4 || (len >= INIT_BYTES && !rfb_bytes_per_pixel(data + 4)))
 		return err_set(err, EPROTO, "the domain's display reports invalid properties");
 	if (len < INIT_BYTES + name)
 		return 0;
 	r->init.len = 0;
 	buf_append(&r->init, data, INIT_BYTES + name);
 	r->display = DISPLAY_OPEN;
-	rc = r->viewer >= VIEWER_WAITS ? update_vnc_viewer_size(r, err) : 0;
+	rc = r->viewer >= VIEWER_WAITS ? attach_vnc_viewer_to_server(r, err) : 0;
 	return rc < 0 ? rc : (int)(INIT_BYTES + name);
 }
 
@@ -374,7 +374,7 @@ static void on_vnc_server_message(struct rfb_relay *r, const uint8_t *message, s
 	r->update = (struct rfb_update){0};
 }
 
-int rfb_relay_from_display(struct rfb_relay *r, const void *data, size_t len, struct err *err)
+int rfb_relay_from_server(struct rfb_relay *r, const void *data, size_t len, struct err *err)
 {
 	struct buf *in = &r->from_display;
 	size_t at = 0, size = 0;
@@ -387,8 +387,8 @@ int rfb_relay_from_display(struct rfb_relay *r, const void *data, size_t len, st
 		const uint8_t *next = in->data + at;
 
 		if (r->display == DISPLAY_OPEN) {
-			rc = rfb_measure_server_message(&r->update, rfb_pixel_bytes(r->format), next, in->len - at,
-							&size, err);
+			rc = rfb_server_message_length(&r->update, rfb_bytes_per_pixel(r->format), next, in->len - at,
+						       &size, err);
 			if (rc > 0)
 				on_vnc_server_message(r, next, size);
 		} else {

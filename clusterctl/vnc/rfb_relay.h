@@ -45,11 +45,11 @@ struct rfb_relay {
 void rfb_relay_init(struct rfb_relay *r, const char *password, const uint8_t challenge[RFB_CHALLENGE_BYTES]);
 void rfb_relay_free(struct rfb_relay *r);
 /* A new connection to a display is established, or the connection is lost. */
-void rfb_relay_display_connected(struct rfb_relay *r, const char *password);
-void rfb_relay_display_closed(struct rfb_relay *r);
+void rfb_relay_on_server_connected(struct rfb_relay *r, const char *password);
+void rfb_relay_on_server_closed(struct rfb_relay *r);
 /* Handles data from the viewer. -EACCES: wrong password; -EPROTO: invalid or unsupported data. Send the rest of
  * to_viewer even then. A display that fails before DISPLAY_OPEN may be tried again; other viewers of the domain are not
  * affected. */
 int rfb_relay_from_viewer(struct rfb_relay *r, const void *data, size_t len, struct err *err);
 /* Handles data from the domain's VNC server. Fails like rfb_relay_from_viewer(). */
-int rfb_relay_from_display(struct rfb_relay *r, const void *data, size_t len, struct err *err);
+int rfb_relay_from_server(struct rfb_relay *r, const void *data, size_t len, struct err *err);

@@ -6,7 +6,7 @@ clusterd_core_sources = files(
   # model
   'model/goals_sent.c', 'model/model.c', 'model/model_apply.c', 'model/model_check_state.c',
   'model/model_commands.c', 'model/model_goals.c', 'model/model_reason.c',
-  'model/marks.c', 'model/model_report.c',
+  'model/bitset.c', 'model/model_report.c',
   'model/model_requests.c', 'model/tasks.c',
   'model/access/access.c', 'model/access/access_commands.c',
   'model/access/access_queries.c', 'model/access/model_access.c',

@@ -35,7 +35,7 @@ struct agent_link {
 
 bool agent_link_is_connected(const struct agent_link *al)
 {
-	return al->open && node_is_agent_reporting(cluster_node_core(al->node));
+	return al->open && node_is_agent_reporting(cluster_node_state_machine(al->node));
 }
 
 /* ---- messages to the agent */
@@ -50,7 +50,7 @@ static void queue_goals_for_agent(void *data, const Gantry__AgentGoals *goals)
 	struct agent_link *al = data;
 
 	if (al->open)
-		goals_sender_add(&al->goals, goals, uv_now(al->loop));
+		goals_sender_enqueue(&al->goals, goals, uv_now(al->loop));
 }
 
 static void forward_quorum_to_agent(void *data, bool quorate, uint64_t epoch)
@@ -98,15 +98,16 @@ static bool add_qdevice_problem(const struct quorum_info *info, Gantry__HostProb
 
 static void send_host_gossip(struct agent_link *al, Gantry__HostSoft *soft)
 {
-	const struct node *core = cluster_node_core(al->node);
+	const struct node *core = cluster_node_state_machine(al->node);
 	struct buf packed = {0};
 
 	/* The report on thousands of domains is too large: sends only the host's own figures. */
 	if (gantry__host_soft__get_packed_size(soft) > LIMIT_CLOG_COMMAND_BYTES - sizeof(uint64_t))
 		soft->n_domains = 0;
 	/* Without a member the report only reaches this host, and is due again as soon as it has one. */
-	if (node_is_worker(core) && node_is_current(core)) {
-		soft_pace_pack_report(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop), &packed);
+	if (node_is_worker(core) && node_is_caught_up(core)) {
+		soft_pace_pack_host_report_if_due(&al->pace, soft, node_model(core)->state->n_hosts, uv_now(al->loop),
+						  &packed);
 	} else {
 		al->pace = (struct soft_pace){0};
 		pb_pack(soft, &packed);
@@ -123,7 +124,7 @@ static void gossip_host_status(struct agent_link *al)
 	Gantry__HostProblem device = GANTRY__HOST_PROBLEM__INIT, **problems;
 	char device_text[256];
 	Gantry__HostSoft soft = GANTRY__HOST_SOFT__INIT;
-	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
+	const Gantry__AgentReport *report = node_last_agent_report(cluster_node_state_machine(al->node));
 
 	soft.node_id = cluster_node_id(al->node);
 	if (!soft.node_id)
@@ -138,9 +139,9 @@ static void gossip_host_status(struct agent_link *al)
 		problems[soft.n_problems++] = &device;
 	if (goals_sender_get_problem(&al->goals, uv_now(al->loop), &goals, goals_text))
 		problems[soft.n_problems++] = &goals;
-	if (role_controller_problem(al->role))
-		problems[soft.n_problems++] = role_controller_problem(al->role);
-	soft.follows = node_upstream_member(cluster_node_core(al->node));
+	if (role_controller_failure_reason(al->role))
+		problems[soft.n_problems++] = role_controller_failure_reason(al->role);
+	soft.follows = node_upstream_member(cluster_node_state_machine(al->node));
 	if (report) {
 		soft.memory_free_bytes = report->memory_free_bytes;
 		soft.load = report->load;
@@ -169,13 +170,13 @@ static void gossip_host_status(struct agent_link *al)
 static void on_host_gossip_timer(uv_timer_t *timer)
 {
 	struct agent_link *al = timer->data;
-	const Gantry__AgentReport *report = node_agent_report(cluster_node_core(al->node));
+	const Gantry__AgentReport *report = node_last_agent_report(cluster_node_state_machine(al->node));
 	bool migrating = report && (report->n_migrations || report->n_images);
 
 	gossip_host_status(al);
 	/* If the agent has refused its goals, sends all of them again. */
 	if (al->open && al->goals.refused[0])
-		cluster_node_agent_connected(al->node, true);
+		cluster_node_set_agent_connected(al->node, true);
 	uv_timer_start(timer, on_host_gossip_timer, migrating ? DEADLINE_GOSSIP_MIGRATION_MS : DEADLINE_GOSSIP_MS, 0);
 }
 
@@ -194,12 +195,12 @@ static void on_agent_link_open(struct rpc_conn *conn, void *data)
 	log_notice("connected to this host's agent");
 	hello.program = (char *)"clusterd";
 	hello.version = (char *)GANTRY_VERSION;
-	hello.host = (char *)cluster_node_host(al->node);
+	hello.host = (char *)cluster_node_local_host_name(al->node);
 	hello.level = feature_level_newest_supported();
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_HELLO;
 	m.hello = &hello;
 	send_to_agent(al, &m);
-	cluster_node_agent_connected(al->node, true);
+	cluster_node_set_agent_connected(al->node, true);
 }
 
 static void on_agent_link_writable(struct rpc_conn *conn, void *data)
@@ -211,7 +212,7 @@ static void on_agent_link_writable(struct rpc_conn *conn, void *data)
 
 static void handle_agent_report(struct agent_link *al, Gantry__AgentMessage *m)
 {
-	const Gantry__AgentReport *last = node_agent_report(cluster_node_core(al->node));
+	const Gantry__AgentReport *last = node_last_agent_report(cluster_node_state_machine(al->node));
 	bool was_migrating = last && (last->n_migrations || last->n_images),
 	     migrating = m->report->n_migrations || m->report->n_images;
 	Gantry__AgentReport *report = m->report;
@@ -221,7 +222,7 @@ static void handle_agent_report(struct agent_link *al, Gantry__AgentMessage *m)
 	goals_sender_on_report(&al->goals, report, uv_now(al->loop));
 	if (migrating && !was_migrating)
 		uv_timer_start(&al->gossip, on_host_gossip_timer, 0, 0);
-	cluster_node_agent_report(al->node, report);
+	cluster_node_on_agent_report(al->node, report);
 }
 
 static void on_agent_link_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -237,23 +238,23 @@ static void on_agent_link_frame(struct rpc_conn *conn, const struct frame *frame
 	}
 	switch (m->body_case) {
 	case GANTRY__AGENT_MESSAGE__BODY_HELLO:
-		if (m->hello->host[0] && strcmp(m->hello->host, cluster_node_host(al->node)) != 0)
+		if (m->hello->host[0] && strcmp(m->hello->host, cluster_node_local_host_name(al->node)) != 0)
 			log_warning("the agent says that this is host %s, host.yaml says %s", m->hello->host,
-				    cluster_node_host(al->node));
+				    cluster_node_local_host_name(al->node));
 		if (m->hello->level < model_feature_level(cluster_node_model(al->node)))
 			log_error("this host's gantry-agent is %s, older than the cluster: what came since does not "
 				  "work here; install the cluster's release and restart it",
 				  m->hello->version);
-		goals_sender_open(&al->goals, conn);
+		goals_sender_on_agent_hello(&al->goals, conn);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_REPORT:
 		handle_agent_report(al, m);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_USAGE:
-		usage_sync_add_local(al->usage, m->usage);
+		usage_sync_add_local_samples(al->usage, m->usage);
 		break;
 	case GANTRY__AGENT_MESSAGE__BODY_ERROR:
-		goals_sender_refused(&al->goals, m->error);
+		goals_sender_on_agent_refusal(&al->goals, m->error);
 		break;
 	default:
 		break;
@@ -286,7 +287,7 @@ static void on_agent_link_close(struct rpc_conn *conn, int rc, const struct err 
 	struct agent_link *al = data;
 
 	if (al->open && !al->closing)
-		cluster_node_agent_connected(al->node, false);
+		cluster_node_set_agent_connected(al->node, false);
 	al->open = false;
 	al->conn = NULL;
 	goals_sender_reset(&al->goals);
@@ -347,7 +348,7 @@ struct agent_link *agent_link_new(uv_loop_t *loop, const char *socket_path, stru
 	al->usage = usage;
 	al->role = role;
 	al->path = str_dup(socket_path);
-	al->left = node_is_stopped(cluster_node_core(node));
+	al->left = node_is_stopped(cluster_node_state_machine(node));
 	uv_timer_init(loop, &al->retry);
 	uv_timer_init(loop, &al->gossip);
 	al->retry.data = al->gossip.data = al;

@@ -13,11 +13,11 @@
 #include "clusterd/daemon/corosync/corosync_config.h"
 #include "clusterd/daemon/corosync/cpg_link.h"
 #include "clusterd/daemon/jobs/fence_runner.h"
-#include "clusterd/daemon/log_file.h"
+#include "clusterd/daemon/replicated_log_file.h"
 #include "clusterd/daemon/member_links.h"
 #include "clusterd/daemon/membership_client.h"
-#include "clusterd/daemon/store.h"
-#include "clusterd/daemon/worker_file.h"
+#include "clusterd/daemon/log_store.h"
+#include "clusterd/daemon/worker_config.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadlines.h"
@@ -54,7 +54,7 @@ bool cluster_node_is_leader(const struct cluster_node *node)
 	struct clog_status st;
 
 	node_clog_status(node->core, &st);
-	return node_is_current(node->core) && st.leader == cluster_node_id(node);
+	return node_is_caught_up(node->core) && st.leader == cluster_node_id(node);
 }
 
 int32_t cluster_node_utc_offset_s(void)
@@ -65,7 +65,7 @@ int32_t cluster_node_utc_offset_s(void)
 	return localtime_r(&now, &local) ? (int32_t)local.tm_gmtoff : 0;
 }
 
-static void dispatch_node_event(struct cluster_node *node, struct node_event *event)
+static void dispatch_event_to_cluster_core(struct cluster_node *node, struct node_event *event)
 {
 	if (node->closing)
 		return;
@@ -77,38 +77,38 @@ static void dispatch_node_event(struct cluster_node *node, struct node_event *ev
 
 /* ---- actions of the core */
 
-static void send_host_reports(struct cluster_node *node, uint32_t worker)
+static void send_host_reports_to_worker(struct cluster_node *node, uint32_t worker)
 {
-	struct node_event event = {.type = NODE_EVENT_SOFT};
+	struct node_event event = {.type = NODE_EVENT_GOSSIP};
 
 	event.u.soft.to = worker;
 	event.u.soft.kind = SOFT_KIND_HOST;
 	for (size_t i = 0; i < node->soft.n; i++) {
 		struct buf packed = {0};
 
-		soft_state_pack_report(&node->soft, i, uv_now(node->loop), &packed);
+		soft_state_pack_host_report(&node->soft, i, uv_now(node->loop), &packed);
 		event.u.soft.sender = node->soft.hosts[i].soft->node_id;
 		event.u.soft.data = packed.data;
 		event.u.soft.len = packed.len;
-		dispatch_node_event(node, &event);
+		dispatch_event_to_cluster_core(node, &event);
 		buf_free(&packed);
 	}
 	event.u.soft.kind = SOFT_KIND_TABLE_END;
 	event.u.soft.sender = node_id(node->core);
 	event.u.soft.data = (const uint8_t *)"";
 	event.u.soft.len = 0;
-	dispatch_node_event(node, &event);
+	dispatch_event_to_cluster_core(node, &event);
 }
 
 static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint32_t kind, const uint8_t *data,
 			       size_t len)
 {
 	if (kind == SOFT_KIND_HOST)
-		soft_state_put_report(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
-	else if (kind == NODE_SOFT_KIND_LISTENS)
-		send_host_reports(node, sender);
+		soft_state_store_host_report(&node->soft, sender, data, len, uv_now(node->loop), clock_wall_ms());
+	else if (kind == NODE_GOSSIP_KIND_LISTENS)
+		send_host_reports_to_worker(node, sender);
 	else if (kind == SOFT_KIND_TABLE_END)
-		soft_state_table_ended(&node->soft);
+		soft_state_on_all_reports_received(&node->soft);
 	else
 		for (size_t i = 0; i < node->n_listeners; i++)
 			if (node->listeners[i].on_gossip)
@@ -117,8 +117,8 @@ static void on_gossip_received(struct cluster_node *node, uint32_t sender, uint3
 
 static void on_node_state_changed(struct cluster_node *node, bool model, bool membership)
 {
-	if (node_is_current(node->core) && node->corosync)
-		corosync_config_sync(node->corosync, node_model(node->core));
+	if (node_is_caught_up(node->core) && node->corosync)
+		corosync_config_update_from_model(node->corosync, node_model(node->core));
 	for (size_t i = 0; i < node->n_listeners; i++) {
 		const struct cluster_node_listener *l = &node->listeners[i];
 
@@ -150,7 +150,7 @@ static void pass_goals_or_quorum_to_agent(struct cluster_node *node, const struc
 	}
 }
 
-static void log_node_message(enum node_level level, const char *text)
+static void log_cluster_core_message(enum node_level level, const char *text)
 {
 	switch (level) {
 	case NODE_ERROR:
@@ -172,7 +172,7 @@ static void log_node_message(enum node_level level, const char *text)
 }
 
 /* Tells a device that fences by means of disks why it could not confirm anything (fencing/fence_pool). */
-static void start_fencing(struct cluster_node *node, const struct node_action *a)
+static void start_fence_device_action(struct cluster_node *node, const struct node_action *a)
 {
 	enum fence_run_kind kind = a->u.fence.on ? FENCE_RUN_ON : a->u.fence.check ? FENCE_RUN_CHECK : FENCE_RUN_OFF;
 	Gantry__Host *h = (Gantry__Host *)pb_clone(a->u.fence.host);
@@ -202,15 +202,15 @@ static void start_membership_query(struct cluster_node *node, const struct node_
 
 	query.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK;
 	query.membership_check = (Gantry__CtlMembershipCheck *)a->u.request.query;
-	membership_client_start(node->membership_client, a->u.request.host, &query);
+	membership_client_send_query(node->membership_client, a->u.request.host, &query);
 }
 
-static void run_worker_action(struct cluster_node *node, const struct node_action *a)
+static void execute_worker_connection_action(struct cluster_node *node, const struct node_action *a)
 {
 	if (a->type == NODE_ACTION_WORKER_CONNECT)
-		member_links_connect(node->workers, node_id(node->core), a->u.connect);
+		member_links_connect_as_worker(node->workers, node_id(node->core), a->u.connect);
 	else if (a->type == NODE_ACTION_WORKER_CLOSE)
-		member_links_drop(node->workers, a->u.send.to);
+		member_links_disconnect_host(node->workers, a->u.send.to);
 	else if (a->type == NODE_ACTION_WORKER_SEND)
 		member_links_send(node->workers, a->u.send.to, a->u.send.data, a->u.send.len, a->u.send.may_wait);
 	else
@@ -227,7 +227,7 @@ static void send_cluster_message(struct cluster_node *node, const struct node_ac
 			  a->u.send.reason);
 }
 
-static void run_node_action(void *data, const struct node_action *a)
+static void execute_cluster_core_action(void *data, const struct node_action *a)
 {
 	struct cluster_node *node = data;
 
@@ -236,14 +236,15 @@ static void run_node_action(void *data, const struct node_action *a)
 		send_cluster_message(node, a);
 		break;
 	case NODE_ACTION_DISK:
-		store_write_log_batch(node->store, a->u.disk);
+		log_store_write_batch(node->store, a->u.disk);
 		break;
 	case NODE_ACTION_SNAPSHOT:
-		store_write_model_snapshot(node->store, a->u.snapshot.index, a->u.snapshot.epoch, a->u.snapshot.data,
-					   a->u.snapshot.len, a->u.snapshot.voters, a->u.snapshot.n_voters);
+		log_store_write_model_snapshot(node->store, a->u.snapshot.index, a->u.snapshot.epoch,
+					       a->u.snapshot.data, a->u.snapshot.len, a->u.snapshot.voters,
+					       a->u.snapshot.n_voters);
 		break;
 	case NODE_ACTION_FENCE:
-		start_fencing(node, a);
+		start_fence_device_action(node, a);
 		break;
 	case NODE_ACTION_FENCE_CANCEL:
 		fence_runner_cancel_all(node->fences);
@@ -251,9 +252,9 @@ static void run_node_action(void *data, const struct node_action *a)
 	case NODE_ACTION_REQUEST:
 		start_membership_query(node, a);
 		break;
-	case NODE_ACTION_OUT:
+	case NODE_ACTION_EXPELLED:
 		if (node->store)
-			store_mark_expelled(node->store);
+			log_store_mark_host_expelled(node->store);
 		break;
 	case NODE_ACTION_RANDOM:
 		*a->u.random.done = getrandom(a->u.random.data, a->u.random.len, 0) == (ssize_t)a->u.random.len;
@@ -262,7 +263,7 @@ static void run_node_action(void *data, const struct node_action *a)
 	case NODE_ACTION_QUORUM:
 		pass_goals_or_quorum_to_agent(node, a);
 		break;
-	case NODE_ACTION_SOFT:
+	case NODE_ACTION_GOSSIP:
 		on_gossip_received(node, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 		break;
 	case NODE_ACTION_APPLIED:
@@ -276,21 +277,21 @@ static void run_node_action(void *data, const struct node_action *a)
 	case NODE_ACTION_STOPPED:
 		on_cluster_node_stopped(node);
 		break;
-	case NODE_ACTION_NOTE:
-		log_node_message(a->u.note.level, a->u.note.text);
+	case NODE_ACTION_LOG_MESSAGE:
+		log_cluster_core_message(a->u.note.level, a->u.note.text);
 		break;
 	case NODE_ACTION_WORKER_CONNECT:
 	case NODE_ACTION_WORKER_CLOSE:
 	case NODE_ACTION_WORKER_SEND:
 	case NODE_ACTION_ROLE:
-		run_worker_action(node, a);
+		execute_worker_connection_action(node, a);
 		break;
 	}
 }
 
 /* ---- state */
 
-const struct node *cluster_node_core(const struct cluster_node *node)
+const struct node *cluster_node_state_machine(const struct cluster_node *node)
 {
 	return node->core;
 }
@@ -305,9 +306,9 @@ const struct soft_state *cluster_node_host_reports(const struct cluster_node *no
 	return &node->soft;
 }
 
-const char *cluster_node_host(const struct cluster_node *node)
+const char *cluster_node_local_host_name(const struct cluster_node *node)
 {
-	return node_host(node->core);
+	return node_own_host_name(node->core);
 }
 
 uint32_t cluster_node_id(const struct cluster_node *node)
@@ -315,7 +316,7 @@ uint32_t cluster_node_id(const struct cluster_node *node)
 	return node_id(node->core);
 }
 
-bool cluster_node_role_changed(const struct cluster_node *node)
+bool cluster_node_has_role_changed(const struct cluster_node *node)
 {
 	return node->role_changed;
 }
@@ -324,7 +325,7 @@ bool cluster_node_role_changed(const struct cluster_node *node)
 
 static int begin_replicated_log(struct cluster_node *node, uint32_t id, struct err *err);
 static void on_log_store_closed(void *data);
-static void on_cluster_link_closed(void *data);
+static void on_cpg_link_closed(void *data);
 
 static bool on_cpg_connected(void *data, uint32_t id)
 {
@@ -347,7 +348,7 @@ static bool on_cpg_connected(void *data, uint32_t id)
 		node_stop(node->core, why);
 		return false;
 	}
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
+	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_CONNECTED});
 	log_notice("joining corosync's group as node %" PRIu32, id);
 	return true;
 }
@@ -365,55 +366,59 @@ static void on_corosync_ring_change(void *data, const struct cpg_link_ring *ring
 	event.u.ring.n = ring->n_members;
 	event.u.ring.ended = ring->ended;
 	event.u.ring.n_ended = ring->n_ended;
-	dispatch_node_event(node, &event);
+	dispatch_event_to_cluster_core(node, &event);
 }
 
-static void on_cpg_view_change(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void on_cpg_membership_change(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	log_info("view %016" PRIx64 " with %zu members", id, n);
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_VIEW,
-						       .u.view = {.id = id, .members = members, .n_members = n}});
+	dispatch_event_to_cluster_core(data,
+				       &(struct node_event){.type = NODE_EVENT_VIEW,
+							    .u.view = {.id = id, .members = members, .n_members = n}});
 }
 
 static void on_cpg_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
-						       .u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_event_to_cluster_core(
+		data, &(struct node_event){.type = NODE_EVENT_MESSAGE,
+					   .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
 static void on_cpg_disconnected(void *data, bool ended, const char *why)
 {
 	log_warning("corosync: %s; trying again every %d ms", why, CPG_LINK_RETRY_MS);
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_DISCONNECTED,
-						       .u.disconnected = {.ended = ended, .text = why}});
+	dispatch_event_to_cluster_core(data, &(struct node_event){.type = NODE_EVENT_DISCONNECTED,
+								  .u.disconnected = {.ended = ended, .text = why}});
 }
 
 /* ---- direct connections */
 
-static void on_member_link_change(void *data, uint32_t node_id, bool up, bool closed)
+static void on_member_connection_change(void *data, uint32_t node_id, bool up, bool closed)
 {
-	dispatch_node_event(data,
-			    &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
+	dispatch_event_to_cluster_core(
+		data, &(struct node_event){.type = NODE_EVENT_LINK, .u.link = {.node_id = node_id, .up = up}});
 }
 
 static void on_direct_member_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_node_event(
+	dispatch_event_to_cluster_core(
 		data,
 		&(struct node_event){.type = NODE_EVENT_MESSAGE,
 				     .u.message = {.sender = sender, .data = message, .len = len, .direct = true}});
 }
 
-static void on_worker_link_change(void *data, uint32_t node_id, bool up, bool closed)
+static void on_worker_connection_change(void *data, uint32_t node_id, bool up, bool closed)
 {
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
-						       .u.link = {.node_id = node_id, .up = up, .closed = closed}});
+	dispatch_event_to_cluster_core(
+		data, &(struct node_event){.type = NODE_EVENT_WORKER_LINK,
+					   .u.link = {.node_id = node_id, .up = up, .closed = closed}});
 }
 
-static void on_worker_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
+static void on_worker_host_message(void *data, uint32_t sender, const uint8_t *message, size_t len)
 {
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
-						       .u.message = {.sender = sender, .data = message, .len = len}});
+	dispatch_event_to_cluster_core(
+		data, &(struct node_event){.type = NODE_EVENT_WORKER_MESSAGE,
+					   .u.message = {.sender = sender, .data = message, .len = len}});
 }
 
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn)
@@ -436,7 +441,7 @@ static void update_member_links(struct cluster_node *node)
 
 static void on_log_batch_written(void *data, uint64_t serial, int rc, const struct err *err)
 {
-	dispatch_node_event(
+	dispatch_event_to_cluster_core(
 		data,
 		&(struct node_event){.type = NODE_EVENT_DISK_DONE,
 				     .u.disk_done = {.serial = serial, .rc = rc, .text = rc < 0 ? err->text : NULL}});
@@ -444,8 +449,8 @@ static void on_log_batch_written(void *data, uint64_t serial, int rc, const stru
 
 static void on_model_snapshot_written(void *data, uint64_t index, int rc, const struct err *err)
 {
-	dispatch_node_event(data, &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE,
-						       .u.snapshot_done = {.index = index, .rc = rc}});
+	dispatch_event_to_cluster_core(data, &(struct node_event){.type = NODE_EVENT_SNAPSHOT_DONE,
+								  .u.snapshot_done = {.index = index, .rc = rc}});
 }
 
 /* ---- fencing */
@@ -453,7 +458,7 @@ static void on_model_snapshot_written(void *data, uint64_t index, int rc, const 
 static void on_host_fence_result(void *data, const char *host, int rc, Gantry__FenceMethod confirmed_by,
 				 const char *text)
 {
-	dispatch_node_event(
+	dispatch_event_to_cluster_core(
 		data,
 		&(struct node_event){.type = NODE_EVENT_FENCED,
 				     .u.fenced = {.host = host, .rc = rc, .text = text, .confirmed_by = confirmed_by}});
@@ -472,7 +477,7 @@ static void on_membership_reply(void *data, uint32_t node_id, int rc, const Gant
 		event.u.reply.n_members = reply->membership->n_members;
 		event.u.reply.text = reply->membership->text;
 	}
-	dispatch_node_event(data, &event);
+	dispatch_event_to_cluster_core(data, &event);
 }
 
 /* ---- start */
@@ -484,21 +489,22 @@ static int begin_replicated_log(struct cluster_node *node, uint32_t id, struct e
 							 .on_snapshot = on_model_snapshot_written,
 							 .on_closed = on_log_store_closed};
 	struct clog_disk_state disk = node->file.disk;
-	int rc = store_db_set_node_id(node->file.db, id, err);
+	int rc = log_db_set_node_id(node->file.db, id, err);
 
 	if (rc < 0)
 		return rc;
-	store_db_preallocate(node->file.db);
-	node->store = store_new(node->loop, TAKE_PTR(node->file.db), &callbacks, node);
+	log_db_preallocate_wal(node->file.db);
+	node->store = log_store_new(node->loop, TAKE_PTR(node->file.db), &callbacks, node);
 	node->file.disk = (struct clog_disk_state){0};
-	node_begin(node->core, id, &disk, node->file.forgetful, uv_now(node->loop));
+	node_start_as_member(node->core, id, &disk, node->file.forgetful, uv_now(node->loop));
 	if (node->file.out)
-		node_leave(node->core,
-			   "the cluster continues without this host, which was removed or given up; " NODE_WAY_BACK);
+		node_stop_as_expelled(
+			node->core,
+			"the cluster continues without this host, which was removed or given up; " NODE_REJOIN_HINT);
 	return 0;
 }
 
-static void dispatch_host_loads(struct cluster_node *node)
+static void pass_host_loads_to_cluster_core(struct cluster_node *node)
 {
 	const Gantry__HostSoft *hosts[LIMIT_HOSTS];
 	struct node_event event = {.type = NODE_EVENT_LOADS, .u.loads = {.hosts = hosts, .n = node->soft.n}};
@@ -508,26 +514,26 @@ static void dispatch_host_loads(struct cluster_node *node)
 	node->loads_ms = uv_now(node->loop) + DEADLINE_LOADS_MS;
 	for (size_t i = 0; i < node->soft.n; i++)
 		hosts[i] = node->soft.hosts[i].soft;
-	dispatch_node_event(node, &event);
+	dispatch_event_to_cluster_core(node, &event);
 }
 
 static void on_cluster_node_tick(uv_timer_t *timer)
 {
 	struct cluster_node *node = timer->data;
-	bool changed = soft_state_expire(&node->soft, uv_now(node->loop));
+	bool changed = soft_state_expire_host_reports(&node->soft, uv_now(node->loop));
 
 	for (size_t i = 0; changed && i < node->n_listeners; i++)
 		if (node->listeners[i].on_soft)
 			node->listeners[i].on_soft(node->listeners[i].data);
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_TICK});
+	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_TICK});
 	update_member_links(node);
-	dispatch_host_loads(node);
+	pass_host_loads_to_cluster_core(node);
 }
 
 static int open_replicated_log(struct cluster_node *node, const struct cluster_node_options *options, struct err *err)
 {
 	uint32_t id;
-	int rc = log_file_open(options->db_path, options->corosync_path, &node->file, err);
+	int rc = replicated_log_file_open(options->db_path, options->corosync_path, &node->file, err);
 
 	if (rc == 0 && node->file.snapshot.len)
 		rc = node_load_model_snapshot(node->core, node->file.snapshot.data, node->file.snapshot.len, err);
@@ -538,12 +544,13 @@ static int open_replicated_log(struct cluster_node *node, const struct cluster_n
 		node_stop(node->core, err->text);
 		rc = 0;
 	}
-	id = rc == 0 ? log_file_node_id(&node->file, options->corosync_path, options->host, options->address) : 0;
+	id = rc == 0 ? replicated_log_file_node_id(&node->file, options->corosync_path, options->host, options->address)
+		     : 0;
 	return id ? begin_replicated_log(node, id, err) : rc;
 }
 
 /* Also cancels the fence agents that are running. */
-static void cancel_subprocesses(struct cluster_node *node)
+static void free_corosync_config_and_fence_runner(struct cluster_node *node)
 {
 	corosync_config_free(TAKE_PTR(node->corosync));
 	fence_runner_free(TAKE_PTR(node->fences));
@@ -552,7 +559,7 @@ static void cancel_subprocesses(struct cluster_node *node)
 void cluster_node_free(struct cluster_node *node)
 {
 	node_free(node->core);
-	log_file_free(&node->file);
+	replicated_log_file_free(&node->file);
 	soft_state_free(&node->soft);
 	free(node);
 }
@@ -562,16 +569,16 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 {
 	static const struct cpg_link_callbacks callbacks = {.on_connected = on_cpg_connected,
 							    .on_ring = on_corosync_ring_change,
-							    .on_view = on_cpg_view_change,
+							    .on_view = on_cpg_membership_change,
 							    .on_message = on_cpg_message,
 							    .on_disconnected = on_cpg_disconnected,
-							    .on_closed = on_cluster_link_closed};
-	static const struct member_links_callbacks links = {.on_link = on_member_link_change,
+							    .on_closed = on_cpg_link_closed};
+	static const struct member_links_callbacks links = {.on_link = on_member_connection_change,
 							    .on_message = on_direct_member_message};
-	static const struct member_links_callbacks workers = {.on_link = on_worker_link_change,
-							      .on_message = on_worker_message};
+	static const struct member_links_callbacks workers = {.on_link = on_worker_connection_change,
+							      .on_message = on_worker_host_message};
 	struct cluster_node *node = mem_alloc(sizeof(*node));
-	struct node_options core = {.host = options->host, .act = run_node_action, .data = node};
+	struct node_options core = {.host = options->host, .act = execute_cluster_core_action, .data = node};
 	const struct worker_file *worker = options->worker;
 	int rc;
 
@@ -582,7 +589,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->fences = fence_runner_new(loop, on_host_fence_result, node);
 	rc = worker ? 0 : open_replicated_log(node, options, err);
 	if (rc < 0) {
-		cancel_subprocesses(node);
+		free_corosync_config_and_fence_runner(node);
 		cluster_node_free(node);
 		return rc;
 	}
@@ -591,7 +598,7 @@ int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options
 	node->workers = member_links_new(loop, &workers, node);
 	node->membership_client = membership_client_new(loop, on_membership_reply, node);
 	if (worker)
-		node_begin_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
+		node_start_as_worker(node->core, worker->node_id, worker->members, worker->n_members, uv_now(loop));
 	else if (node_is_stopped(node->core))
 		cpg_link_leave(node->link);
 	uv_timer_init(loop, &node->tick);
@@ -611,47 +618,50 @@ void cluster_node_add_listener(struct cluster_node *node, const struct cluster_n
 
 void cluster_node_propose(struct cluster_node *node, Gantry__Command *command, proposal_cb cb, void *data)
 {
-	dispatch_node_event(
+	dispatch_event_to_cluster_core(
 		node, &(struct node_event){.type = NODE_EVENT_PROPOSE,
 					   .u.propose = {.command = command, .patient = true, .cb = cb, .data = data}});
 }
 
 void cluster_node_recover_quorum(struct cluster_node *node, char *const *hosts, size_t n, proposal_cb cb, void *data)
 {
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_RECOVER,
-						       .u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
+	dispatch_event_to_cluster_core(
+		node, &(struct node_event){.type = NODE_EVENT_RECOVER,
+					   .u.recover = {.hosts = hosts, .n = n, .cb = cb, .data = data}});
 }
 
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len)
 {
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_SOFT,
-						       .u.soft = {.kind = kind, .data = data, .len = len}});
+	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_GOSSIP,
+								  .u.soft = {.kind = kind, .data = data, .len = len}});
 }
 
-bool cluster_node_want_reports(struct cluster_node *node)
+bool cluster_node_subscribe_host_reports(struct cluster_node *node)
 {
 	if (!node_is_worker(node->core))
 		return true;
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
-	return soft_state_listen(&node->soft, uv_now(node->loop), NODE_LISTEN_MS) || !node_is_current(node->core);
+	dispatch_event_to_cluster_core(node, &(struct node_event){.type = NODE_EVENT_LISTEN});
+	return soft_state_subscribe_reports(&node->soft, uv_now(node->loop), NODE_LISTEN_MS) ||
+	       !node_is_caught_up(node->core);
 }
 
-void cluster_node_agent_connected(struct cluster_node *node, bool connected)
+void cluster_node_set_agent_connected(struct cluster_node *node, bool connected)
 {
-	dispatch_node_event(node, &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
+	dispatch_event_to_cluster_core(node,
+				       &(struct node_event){.type = NODE_EVENT_AGENT, .u.agent.connected = connected});
 }
 
-void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *report)
+void cluster_node_on_agent_report(struct cluster_node *node, Gantry__AgentReport *report)
 {
 	struct node_event event = {.type = NODE_EVENT_REPORT, .u.report.report = report};
 
 	if (node->closing)
 		gantry__agent_report__free_unpacked(report, NULL);
 	else
-		dispatch_node_event(node, &event);
+		dispatch_event_to_cluster_core(node, &event);
 }
 
-void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info)
+void cluster_node_on_votequorum_state(struct cluster_node *node, const struct quorum_info *info)
 {
 	struct node_event event = {.type = NODE_EVENT_VOTEQUORUM};
 
@@ -660,7 +670,7 @@ void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info
 		info->quorate && info->ring_node == node->ring_node && info->ring_seq == node->ring_seq;
 	event.u.votequorum.device_configured = info->device_configured;
 	event.u.votequorum.device_votes = info->device_votes;
-	dispatch_node_event(node, &event);
+	dispatch_event_to_cluster_core(node, &event);
 }
 
 /* ---- end */
@@ -671,7 +681,7 @@ static void on_node_component_closed(void *data)
 
 	if (--node->open_parts)
 		return;
-	cancel_subprocesses(node);
+	free_corosync_config_and_fence_runner(node);
 	node->on_closed(node->closed_data);
 }
 
@@ -680,12 +690,12 @@ static void on_log_store_closed(void *data)
 	on_node_component_closed(data);
 }
 
-static void on_cluster_link_closed(void *data)
+static void on_cpg_link_closed(void *data)
 {
 	on_node_component_closed(data);
 }
 
-static void on_node_tick_closed(uv_handle_t *handle)
+static void on_cluster_node_timer_closed(uv_handle_t *handle)
 {
 	on_node_component_closed(handle->data);
 }
@@ -705,7 +715,7 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 	}
 	if (node->store) {
 		node->open_parts++;
-		store_close(node->store);
+		log_store_close(node->store);
 	}
-	uv_close((uv_handle_t *)&node->tick, on_node_tick_closed);
+	uv_close((uv_handle_t *)&node->tick, on_cluster_node_timer_closed);
 }

@@ -44,7 +44,7 @@ struct cluster_node_options {
 	const struct worker_file *worker; /* NULL: this host is a member */
 };
 
-/* Opens the log and starts to join the group; a worker does neither. Fails like log_file_open() or
+/* Opens the log and starts to join the group; a worker does neither. Fails like replicated_log_file_open() or
  * model_load_snapshot(). Owner of *ret: caller. */
 int cluster_node_new(uv_loop_t *loop, const struct cluster_node_options *options, struct cluster_node **ret,
 		     struct err *err);
@@ -56,14 +56,14 @@ void cluster_node_close(struct cluster_node *node, void (*on_closed)(void *data)
 void cluster_node_free(struct cluster_node *node);
 
 /* ---- state: see node.h */
-const struct node *cluster_node_core(const struct cluster_node *node);
+const struct node *cluster_node_state_machine(const struct cluster_node *node);
 const struct model *cluster_node_model(const struct cluster_node *node);
 const struct soft_state *cluster_node_host_reports(const struct cluster_node *node);
-const char *cluster_node_host(const struct cluster_node *node);
-uint32_t cluster_node_id(const struct cluster_node *node);	 /* 0: not known yet */
-bool cluster_node_is_leader(const struct cluster_node *node);	 /* and has applied what its predecessors decided */
-bool cluster_node_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
-int32_t cluster_node_utc_offset_s(void);			 /* how far its local time is ahead of UTC */
+const char *cluster_node_local_host_name(const struct cluster_node *node);
+uint32_t cluster_node_id(const struct cluster_node *node);	     /* 0: not known yet */
+bool cluster_node_is_leader(const struct cluster_node *node);	     /* and has applied what its predecessors decided */
+bool cluster_node_has_role_changed(const struct cluster_node *node); /* since NODE_ACTION_ROLE */
+int32_t cluster_node_utc_offset_s(void);			     /* how far its local time is ahead of UTC */
 
 /* ---- requests */
 /* Proposes a client's command. Calls cb exactly once, perhaps before this returns. Fills in the header (version,
@@ -77,12 +77,12 @@ void cluster_node_recover_quorum(struct cluster_node *node, char *const *hosts, 
 void cluster_node_gossip(struct cluster_node *node, uint32_t kind, const uint8_t *data, size_t len);
 /* Makes a worker follow the reports of all hosts for NODE_LISTEN_MS. Returns false if cluster_node_host_reports() does
  * not have them yet; then on_soft follows within SOFT_STATE_TABLE_MS. */
-bool cluster_node_want_reports(struct cluster_node *node);
+bool cluster_node_subscribe_host_reports(struct cluster_node *node);
 /* Call these when this host's agent has connected or disconnected, and with each of its reports. Takes ownership of
  * report. */
-void cluster_node_agent_connected(struct cluster_node *node, bool connected);
-void cluster_node_agent_report(struct cluster_node *node, Gantry__AgentReport *report);
+void cluster_node_set_agent_connected(struct cluster_node *node, bool connected);
+void cluster_node_on_agent_report(struct cluster_node *node, Gantry__AgentReport *report);
 /* Takes over a direct connection that another member or a worker has opened: see member_links_accept(). */
 void cluster_node_adopt_connection(struct cluster_node *node, uint32_t node_id, bool worker, struct rpc_conn *conn);
 /* Passes on the state of corosync's votequorum. Its quorum counts only if it belongs to the current ring. */
-void cluster_node_votequorum(struct cluster_node *node, const struct quorum_info *info);
+void cluster_node_on_votequorum_state(struct cluster_node *node, const struct quorum_info *info);

@@ -8,7 +8,7 @@
 #include "lib/pb/goals_parts.h"
 #include "lib/pb/pb.h"
 
-static void record_goals_refusal(struct goals_sender *s, const char *why)
+static void record_agent_goals_error(struct goals_sender *s, const char *why)
 {
 	if (strcmp(s->refused, why) != 0)
 		log_error("this host's agent does not take its goals: %s%s%s", why,
@@ -24,7 +24,7 @@ void goals_sender_flush(struct goals_sender *s)
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_GOALS_PART;
 	m.goals_part = &part;
 	while (s->conn && rpc_conn_queued_bytes(s->conn) <= LIMIT_GOALS_PART_BYTES) {
-		if (goals_parts_split_next(&s->sending, &s->sent, &part)) {
+		if (goals_parts_next_message_fragment(&s->sending, &s->sent, &part)) {
 			/* If the connection accepts nothing more, it is closing. */
 			if (rpc_send_message(s->conn, FRAME_AGENT, &m.base) < 0)
 				return;
@@ -41,13 +41,13 @@ void goals_sender_flush(struct goals_sender *s)
 	}
 }
 
-void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn)
+void goals_sender_on_agent_hello(struct goals_sender *s, struct rpc_conn *conn)
 {
 	s->conn = conn;
 	goals_sender_flush(s);
 }
 
-static void record_largest_goal(struct goals_sender *s, const Gantry__AgentGoals *goals)
+static void record_largest_domain_in_goals(struct goals_sender *s, const Gantry__AgentGoals *goals)
 {
 	size_t most = 0;
 
@@ -61,26 +61,26 @@ static void record_largest_goal(struct goals_sender *s, const Gantry__AgentGoals
 	}
 }
 
-void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms)
+void goals_sender_enqueue(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms)
 {
 	if (!s->since_ms)
 		s->since_ms = now_ms;
 	s->index = goals->index;
 	buf_free(&s->next);
 	pb_pack(goals, &s->next);
-	record_largest_goal(s, goals);
+	record_largest_domain_in_goals(s, goals);
 	if (s->next.len > LIMIT_GOALS_BYTES) {
 		buf_free(&s->next);
-		record_goals_refusal(s, "they are larger than an agent accepts");
+		record_agent_goals_error(s, "they are larger than an agent accepts");
 	}
 	goals_sender_flush(s);
 }
 
-void goals_sender_refused(struct goals_sender *s, const Gantry__AgentError *error)
+void goals_sender_on_agent_refusal(struct goals_sender *s, const Gantry__AgentError *error)
 {
 	if (error->goals_index)
 		s->refused_index = error->goals_index;
-	record_goals_refusal(s, error->text);
+	record_agent_goals_error(s, error->text);
 }
 
 void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms)
@@ -90,7 +90,7 @@ void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report,
 	if (report->goals_index >= s->index) {
 		s->since_ms = 0;
 		s->refused[0] = '\0';
-	} else if (now_ms - s->since_ms >= GOALS_PATIENCE_MS && !s->sending.len && !s->next.len &&
+	} else if (now_ms - s->since_ms >= GOALS_ACCEPT_TIMEOUT_MS && !s->sending.len && !s->next.len &&
 		   replied >= s->sent_index) {
 		report->untaken_index = s->index;
 	}
@@ -99,7 +99,7 @@ void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report,
 bool goals_sender_get_problem(const struct goals_sender *s, uint64_t now_ms, Gantry__HostProblem *ret,
 			      char text[GOALS_ERROR_CHARS])
 {
-	if (!s->refused[0] && (!s->since_ms || now_ms - s->since_ms < GOALS_PATIENCE_MS))
+	if (!s->refused[0] && (!s->since_ms || now_ms - s->since_ms < GOALS_ACCEPT_TIMEOUT_MS))
 		return false;
 	snprintf(text, GOALS_ERROR_CHARS, "its agent does not accept its goals: %s%s%s",
 		 s->refused[0] ? s->refused : "it has not confirmed them",

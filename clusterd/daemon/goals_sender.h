@@ -12,7 +12,7 @@
 #include "proto/agent.pb-c.h"
 #include "lib/rpc/rpc.h"
 
-#define GOALS_PATIENCE_MS 15000 /* a problem is reported if the agent has not accepted its goals by then */
+#define GOALS_ACCEPT_TIMEOUT_MS 15000 /* a problem is reported if the agent has not accepted its goals by then */
 #define GOALS_ERROR_CHARS (ERR_TEXT_MAX + LIMIT_NAME_CHARS + 128)
 
 struct goals_sender {
@@ -27,11 +27,11 @@ struct goals_sender {
 };
 
 /* Call this when the agent has sent its hello. */
-void goals_sender_open(struct goals_sender *s, struct rpc_conn *conn);
-void goals_sender_add(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms);
+void goals_sender_on_agent_hello(struct goals_sender *s, struct rpc_conn *conn);
+void goals_sender_enqueue(struct goals_sender *s, const Gantry__AgentGoals *goals, uint64_t now_ms);
 /* Sends as much as the connection accepts. Call this again when the connection has sent its queue. */
 void goals_sender_flush(struct goals_sender *s);
-void goals_sender_refused(struct goals_sender *s, const Gantry__AgentError *error);
+void goals_sender_on_agent_refusal(struct goals_sender *s, const Gantry__AgentError *error);
 /* Finds out from the report whether the agent has accepted the goals, and sets its untaken_index if not. */
 void goals_sender_on_report(struct goals_sender *s, Gantry__AgentReport *report, uint64_t now_ms);
 /* Returns whether the agent does not accept its goals, and describes the problem in ret and text. */

@@ -1,4 +1,4 @@
-/* clusterd: options, signals, the service manager. The rest is in daemon_parts.c. */
+/* clusterd: options, signals, the service manager. The rest is in daemon_subsystems.c. */
 #include <errno.h>
 #include <getopt.h>
 #include <signal.h>
@@ -10,7 +10,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "clusterd/daemon/daemon_parts.h"
+#include "clusterd/daemon/daemon_subsystems.h"
 #include "clusterd/daemon/auth/oidc_client.h"
 #include "clusterd/daemon/auth/pam_check.h"
 #include "lib/base/buf.h"
@@ -43,7 +43,7 @@ static const char usage[] =
 	"SIGTERM leaves the group and ends it; domains keep running. SIGUSR1 writes the flight recorder to\n" PATH_LOG
 	"/clusterd.blackbox. See clusterd(8).\n";
 
-static void close_handle(uv_handle_t *handle)
+static void close_uv_handle(uv_handle_t *handle)
 {
 	if (!uv_is_closing(handle))
 		uv_close(handle, NULL);
@@ -62,10 +62,10 @@ static void on_clusterd_stopped(void *data)
 		start_clusterd(p);
 		return;
 	}
-	close_handle((uv_handle_t *)&p->term);
-	close_handle((uv_handle_t *)&p->interrupt);
-	close_handle((uv_handle_t *)&p->dump);
-	close_handle((uv_handle_t *)&p->watchdog);
+	close_uv_handle((uv_handle_t *)&p->term);
+	close_uv_handle((uv_handle_t *)&p->interrupt);
+	close_uv_handle((uv_handle_t *)&p->dump);
+	close_uv_handle((uv_handle_t *)&p->watchdog);
 }
 
 /* Ends clusterd at once. For the log on disk this is like a power failure, and for the group like a crash. */
@@ -85,7 +85,7 @@ static void stop_clusterd(struct program *p)
 	p->stopping = true;
 	signal(SIGALRM, on_clusterd_stop_timeout);
 	alarm(STOP_TIMEOUT_S);
-	daemon_parts_stop(p->parts, on_clusterd_stopped, p);
+	daemon_subsystems_stop(p->parts, on_clusterd_stopped, p);
 }
 
 static void restart_on_role_change(void *data)
@@ -97,7 +97,7 @@ static void restart_on_role_change(void *data)
 static int start_clusterd(struct program *p)
 {
 	struct err err = {0};
-	int rc = daemon_parts_start(&p->loop, &p->conf, restart_on_role_change, p, &p->parts, &err);
+	int rc = daemon_subsystems_start(&p->loop, &p->conf, restart_on_role_change, p, &p->parts, &err);
 
 	if (rc == 0)
 		return 0;

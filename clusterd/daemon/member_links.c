@@ -64,7 +64,7 @@ static struct link *find_member_link(const struct member_links *links, uint32_t 
 	return e ? e->item : NULL;
 }
 
-static bool can_reconnect_member(const struct member_links *links, uint32_t node_id)
+static bool is_member_reconnect_due(const struct member_links *links, uint32_t node_id)
 {
 	for (size_t i = 0; i < links->n_waits; i++)
 		if (links->waits[i].node_id == node_id)
@@ -86,7 +86,7 @@ static void delay_member_reconnect(struct member_links *links, uint32_t node_id,
 	links->waits[i].not_before_ms = uv_now(links->loop) + ms;
 }
 
-static void discard_unsent_link_data(struct link *l)
+static void discard_member_link_send_buffer(struct link *l)
 {
 	if (l->out.len)
 		LIST_REMOVE(l, of_unsent);
@@ -106,7 +106,7 @@ static void set_member_link_up(struct link *l)
 
 static void unregister_member_link(struct link *l)
 {
-	discard_unsent_link_data(l);
+	discard_member_link_send_buffer(l);
 	hash_table_remove(&l->links->by_node, l->node_id, l);
 	l->up = false;
 	l->dropped = true;
@@ -273,7 +273,7 @@ static void connect_member_link(struct member_links *links, const Gantry__Host *
 	member_link_free(l);
 }
 
-void member_links_drop(struct member_links *links, uint32_t node_id)
+void member_links_disconnect_host(struct member_links *links, uint32_t node_id)
 {
 	struct link *l = find_member_link(links, node_id);
 
@@ -281,9 +281,9 @@ void member_links_drop(struct member_links *links, uint32_t node_id)
 		drop_member_link(l);
 }
 
-void member_links_connect(struct member_links *links, uint32_t own_id, const Gantry__Host *member)
+void member_links_connect_as_worker(struct member_links *links, uint32_t own_id, const Gantry__Host *member)
 {
-	member_links_drop(links, member->node_id);
+	member_links_disconnect_host(links, member->node_id);
 	connect_member_link(links, member, own_id);
 }
 
@@ -292,7 +292,7 @@ void member_links_connect_missing(struct member_links *links, uint32_t own_id, c
 {
 	for (size_t i = 0; i < n; i++) {
 		if (members[i] <= own_id || find_member_link(links, members[i]) ||
-		    !can_reconnect_member(links, members[i]))
+		    !is_member_reconnect_due(links, members[i]))
 			continue;
 		for (size_t k = 0; k < model->n_hosts; k++)
 			if (model->hosts[k]->node_id == members[i])
@@ -314,7 +314,7 @@ void member_links_accept(struct member_links *links, uint32_t node_id, struct rp
 	l = member_link_new(links, node_id);
 	l->conn = conn;
 	rpc_conn_set_callbacks(conn, &callbacks, l);
-	rpc_conn_leave_listener(conn);
+	rpc_conn_release_client_slot(conn);
 	if (links->closing || send_member_link_hello(l) < 0)
 		drop_member_link(l);
 	else
@@ -327,7 +327,7 @@ static void flush_member_link(struct link *l)
 {
 	if (l->out.len)
 		rpc_send(l->conn, FRAME_LOG, l->out.data, l->out.len);
-	discard_unsent_link_data(l);
+	discard_member_link_send_buffer(l);
 }
 
 static void on_member_link_flush_timer(uv_timer_t *timer)

@@ -27,9 +27,9 @@ struct member_links *member_links_new(uv_loop_t *loop, const struct member_links
 void member_links_connect_missing(struct member_links *links, uint32_t own_id, const Gantry__ClusterModel *model,
 				  const uint32_t *members, size_t n);
 /* Connects this worker to a member. on_link reports a failure, too, perhaps before this returns. */
-void member_links_connect(struct member_links *links, uint32_t own_id, const Gantry__Host *member);
+void member_links_connect_as_worker(struct member_links *links, uint32_t own_id, const Gantry__Host *member);
 /* Ends or gives up the connection to this host. No callback follows. */
-void member_links_drop(struct member_links *links, uint32_t node_id);
+void member_links_disconnect_host(struct member_links *links, uint32_t node_id);
 /* Takes ownership of a connection that another host has opened, and closes an older one to the same host. */
 void member_links_accept(struct member_links *links, uint32_t node_id, struct rpc_conn *conn);
 /* Does nothing if there is no connection, which on_link has reported. A message that may wait is sent with the next

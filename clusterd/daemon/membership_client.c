@@ -67,8 +67,8 @@ struct membership_client *membership_client_new(uv_loop_t *loop, membership_clie
 	return client;
 }
 
-void membership_client_start(struct membership_client *client, const Gantry__Host *host,
-			     const Gantry__CtlMessage *query)
+void membership_client_send_query(struct membership_client *client, const Gantry__Host *host,
+				  const Gantry__CtlMessage *query)
 {
 	/* No TLS context is kept, because its files are created when the host joins, and may change. */
 	const struct rpc_call_options options = {.address = host->address,

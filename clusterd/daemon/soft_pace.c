@@ -5,40 +5,43 @@
 
 #define TURNS 16
 
-static uint64_t report_hash_add(uint64_t hash, uint64_t value)
+static uint64_t add_to_host_report_hash(uint64_t hash, uint64_t value)
 {
 	return (hash ^ value) * 0x100000001b3u;
 }
 
 static uint64_t hash_domain_state(uint64_t hash, const Gantry__DomainReport *d)
 {
-	hash = report_hash_add(report_hash_add(hash, str_hash(d->uuid)), d->generation);
-	hash = report_hash_add(report_hash_add(report_hash_add(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
-	hash = report_hash_add(report_hash_add(hash, d->ready), d->still);
+	hash = add_to_host_report_hash(add_to_host_report_hash(hash, str_hash(d->uuid)), d->generation);
+	hash = add_to_host_report_hash(
+		add_to_host_report_hash(add_to_host_report_hash(hash, d->state), (uint32_t)d->pid), str_hash(d->vnc));
+	hash = add_to_host_report_hash(add_to_host_report_hash(hash, d->ready), d->still);
 	for (size_t i = 0; i < d->n_guest_addresses; i++)
-		hash = report_hash_add(hash, str_hash(d->guest_addresses[i]));
+		hash = add_to_host_report_hash(hash, str_hash(d->guest_addresses[i]));
 	return hash;
 }
 
 static uint64_t hash_host_report_state(const Gantry__HostSoft *soft)
 {
-	uint64_t hash = report_hash_add(report_hash_add(1, soft->follows), soft->load != NULL);
+	uint64_t hash = add_to_host_report_hash(add_to_host_report_hash(1, soft->follows), soft->load != NULL);
 
 	for (size_t i = 0; i < soft->n_domains; i++)
 		hash = hash_domain_state(hash, soft->domains[i]);
 	for (size_t i = 0; i < soft->n_pools; i++)
-		hash = report_hash_add(
-			report_hash_add(report_hash_add(hash, str_hash(soft->pools[i]->name)), soft->pools[i]->checked),
+		hash = add_to_host_report_hash(
+			add_to_host_report_hash(add_to_host_report_hash(hash, str_hash(soft->pools[i]->name)),
+						soft->pools[i]->checked),
 			soft->pools[i]->ok);
 	for (size_t i = 0; i < soft->n_networks; i++)
-		hash = report_hash_add(report_hash_add(hash, soft->networks[i]->number), soft->networks[i]->ok);
+		hash = add_to_host_report_hash(add_to_host_report_hash(hash, soft->networks[i]->number),
+					       soft->networks[i]->ok);
 	for (size_t i = 0; i < soft->n_problems; i++)
-		hash = report_hash_add(hash, str_hash(soft->problems[i]->kind));
+		hash = add_to_host_report_hash(hash, str_hash(soft->problems[i]->kind));
 	return hash;
 }
 
-void soft_pace_pack_report(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts, uint64_t now_ms,
-			   struct buf *out)
+void soft_pace_pack_host_report_if_due(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts,
+				       uint64_t now_ms, struct buf *out)
 {
 	Gantry__HostSoft sent = GANTRY__HOST_SOFT__INIT;
 	uint64_t shape = hash_host_report_state(soft);

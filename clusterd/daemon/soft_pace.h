@@ -20,5 +20,5 @@ struct soft_pace {
 
 /* Call this whenever a member would send the report. Appends to out what the
  * worker sends instead: the report, only its progress, or nothing. */
-void soft_pace_pack_report(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts, uint64_t now_ms,
-			   struct buf *out);
+void soft_pace_pack_host_report_if_due(struct soft_pace *p, const Gantry__HostSoft *soft, size_t n_hosts,
+				       uint64_t now_ms, struct buf *out);

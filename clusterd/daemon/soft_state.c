@@ -8,7 +8,7 @@
 #include "lib/base/sorted.h"
 #include "lib/pb/pb.h"
 
-static uint64_t node_id_at(const void *list, size_t at)
+static uint64_t host_report_node_id_at_index(const void *list, size_t at)
 {
 	return ((const struct soft_host *)list)[at].soft->node_id;
 }
@@ -16,7 +16,7 @@ static uint64_t node_id_at(const void *list, size_t at)
 /* Returns where the host's report is, or belongs. */
 static size_t host_report_position(const struct soft_state *s, uint32_t node_id)
 {
-	return sorted_lower_bound(s->hosts, s->n, node_id_at, node_id);
+	return sorted_lower_bound(s->hosts, s->n, host_report_node_id_at_index, node_id);
 }
 
 static struct soft_host *find_host_report(const struct soft_state *s, uint32_t node_id)
@@ -43,8 +43,8 @@ static uint64_t host_report_ttl_ms(const Gantry__HostSoft *soft)
 	       2 * (soft->every_ms < SOFT_STATE_EVERY_MAX_MS ? soft->every_ms : SOFT_STATE_EVERY_MAX_MS);
 }
 
-bool soft_state_put_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
-			   uint64_t wall_ms)
+bool soft_state_store_host_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len,
+				  uint64_t now_ms, uint64_t wall_ms)
 {
 	Gantry__HostSoft *soft = gantry__host_soft__unpack(NULL, len, data), *old;
 	struct soft_host *h = find_host_report(s, sender);
@@ -69,13 +69,13 @@ bool soft_state_put_report(struct soft_state *s, uint32_t sender, const uint8_t 
 	return true;
 }
 
-bool soft_state_expire(struct soft_state *s, uint64_t now_ms)
+bool soft_state_expire_host_reports(struct soft_state *s, uint64_t now_ms)
 {
 	size_t kept = 0;
 	bool changed;
 
 	if (s->table_due_ms && now_ms >= s->table_due_ms)
-		soft_state_table_ended(s);
+		soft_state_on_all_reports_received(s);
 	for (size_t i = 0; i < s->n; i++) {
 		if (now_ms >= s->hosts[i].outdated_ms)
 			gantry__host_soft__free_unpacked(s->hosts[i].soft, NULL);
@@ -88,7 +88,7 @@ bool soft_state_expire(struct soft_state *s, uint64_t now_ms)
 	return changed;
 }
 
-void soft_state_pack_report(const struct soft_state *s, size_t i, uint64_t now_ms, struct buf *out)
+void soft_state_pack_host_report(const struct soft_state *s, size_t i, uint64_t now_ms, struct buf *out)
 {
 	Gantry__HostSoft soft = *s->hosts[i].soft;
 
@@ -98,7 +98,7 @@ void soft_state_pack_report(const struct soft_state *s, size_t i, uint64_t now_m
 	pb_pack(&soft, out);
 }
 
-bool soft_state_listen(struct soft_state *s, uint64_t now_ms, uint64_t for_ms)
+bool soft_state_subscribe_reports(struct soft_state *s, uint64_t now_ms, uint64_t for_ms)
 {
 	if (now_ms >= s->listens_until_ms)
 		s->table_due_ms = now_ms + SOFT_STATE_TABLE_MS;
@@ -106,7 +106,7 @@ bool soft_state_listen(struct soft_state *s, uint64_t now_ms, uint64_t for_ms)
 	return !s->table_due_ms;
 }
 
-void soft_state_table_ended(struct soft_state *s)
+void soft_state_on_all_reports_received(struct soft_state *s)
 {
 	s->table_due_ms = 0;
 	s->changed = true;

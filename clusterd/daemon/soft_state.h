@@ -34,11 +34,11 @@ struct soft_state {
 
 /* Stores received gossip. wall_ms: this host's clock. Returns false if it is not a HostSoft, or not the sender's
  * own. */
-bool soft_state_put_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len, uint64_t now_ms,
-			   uint64_t wall_ms);
+bool soft_state_store_host_report(struct soft_state *s, uint32_t sender, const uint8_t *data, size_t len,
+				  uint64_t now_ms, uint64_t wall_ms);
 /* Drops outdated reports, and gives up a table that is late. Returns whether anything has changed since the last
  * call. */
-bool soft_state_expire(struct soft_state *s, uint64_t now_ms);
+bool soft_state_expire_host_reports(struct soft_state *s, uint64_t now_ms);
 /* Returns the host's report, which the table owns, or NULL. */
 const Gantry__HostSoft *soft_state_host_report(const struct soft_state *s, uint32_t node_id);
 /* Returns the newest progress of a task that `node_id` has reported, or NULL. */
@@ -46,8 +46,8 @@ Gantry__MigrationProgress *soft_state_task_progress(const struct soft_state *s, 
 void soft_state_free(struct soft_state *s);
 
 /* For a member: appends the report at this position to out, as its host would send it now. */
-void soft_state_pack_report(const struct soft_state *s, size_t i, uint64_t now_ms, struct buf *out);
+void soft_state_pack_host_report(const struct soft_state *s, size_t i, uint64_t now_ms, struct buf *out);
 /* For a worker that listens for the next for_ms. Returns false while it awaits its member's table. */
-bool soft_state_listen(struct soft_state *s, uint64_t now_ms, uint64_t for_ms);
+bool soft_state_subscribe_reports(struct soft_state *s, uint64_t now_ms, uint64_t for_ms);
 /* Call this for SOFT_KIND_TABLE_END. */
-void soft_state_table_ended(struct soft_state *s);
+void soft_state_on_all_reports_received(struct soft_state *s);

@@ -18,7 +18,7 @@
 #include "lib/pb/pb.h"
 
 #define JOB_BYTES (128u << 10)
-#define HEARD_BYTES 1024
+#define RESPONSE_BYTES 1024
 #define CONNECT_MS 15000
 
 struct delivery {
@@ -48,7 +48,7 @@ static size_t on_smtp_reply(char *line, size_t size, size_t n, void *data)
 
 	if (size * n >= 3 && memcmp(line, "221", 3) != 0) {
 		heard->len = 0;
-		buf_append(heard, line, size * n < HEARD_BYTES ? size * n : HEARD_BYTES);
+		buf_append(heard, line, size * n < RESPONSE_BYTES ? size * n : RESPONSE_BYTES);
 	}
 	return size * n;
 }
@@ -56,9 +56,9 @@ static size_t on_smtp_reply(char *line, size_t size, size_t n, void *data)
 static void prepare_smtp_request(struct delivery *d)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
-	_cleanup_free_ char *sender = notify_target_sender(t);
+	_cleanup_free_ char *sender = notify_target_mail_sender(t);
 
-	notify_message_mail(d->job, &d->message);
+	notify_message_format_mail(d->job, &d->message);
 	for (size_t i = 0; i < t->n_to; i++)
 		d->lines = curl_slist_append(d->lines, t->to[i]);
 	curl_easy_setopt(d->curl, CURLOPT_URL, t->server);
@@ -84,7 +84,7 @@ static void prepare_smtp_request(struct delivery *d)
 static size_t on_webhook_response_body(char *bytes, size_t size, size_t n, void *data)
 {
 	struct buf *heard = data;
-	size_t space = HEARD_BYTES - heard->len;
+	size_t space = RESPONSE_BYTES - heard->len;
 
 	buf_append(heard, bytes, size * n < space ? size * n : space);
 	return size * n;
@@ -119,7 +119,7 @@ static void prepare_webhook(struct delivery *d)
 
 /* ---- both */
 
-static void prepare_notice_request(struct delivery *d)
+static void prepare_notification_request(struct delivery *d)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	struct curl_blob ca = {.data = t->ca, .len = strlen(t->ca), .flags = CURL_BLOB_COPY};
@@ -141,7 +141,7 @@ static void prepare_notice_request(struct delivery *d)
 }
 
 /* Prints the outcome, and returns whether the server has accepted the message. */
-static bool print_delivery_outcome(struct delivery *d, CURLcode code, const char *detail)
+static bool print_notification_outcome(struct delivery *d, CURLcode code, const char *detail)
 {
 	const Gantry__NotifyTarget *t = d->job->target;
 	_cleanup_free_ char *heard = notify_message_sanitize_reply(t, buf_str(&d->heard));
@@ -168,7 +168,7 @@ static bool print_delivery_outcome(struct delivery *d, CURLcode code, const char
 	return status / 100 == 2;
 }
 
-static bool deliver_notice(const Gantry__NotifyJob *job)
+static bool deliver_mail_or_webhook(const Gantry__NotifyJob *job)
 {
 	struct delivery d = {.job = job, .curl = curl_easy_init()};
 	char detail[CURL_ERROR_SIZE] = "";
@@ -178,9 +178,9 @@ static bool deliver_notice(const Gantry__NotifyJob *job)
 		puts("libcurl cannot be initialized");
 		return false;
 	}
-	prepare_notice_request(&d);
+	prepare_notification_request(&d);
 	curl_easy_setopt(d.curl, CURLOPT_ERRORBUFFER, detail);
-	ok = print_delivery_outcome(&d, curl_easy_perform(d.curl), detail);
+	ok = print_notification_outcome(&d, curl_easy_perform(d.curl), detail);
 	curl_easy_cleanup(d.curl);
 	curl_slist_free_all(d.lines);
 	buf_free(&d.message);
@@ -212,7 +212,7 @@ int main(int argc, char **argv)
 	else if (drop_privileges(&err) < 0 || notify_target_check(job->target, &err) < 0)
 		puts(err.text);
 	else
-		ok = deliver_notice(job);
+		ok = deliver_mail_or_webhook(job);
 	gantry__notify_job__free_unpacked(job, NULL);
 	return ok ? EXIT_SUCCESS : EXIT_FAILURE;
 }

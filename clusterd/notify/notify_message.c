@@ -26,7 +26,7 @@ static char *sanitize_ascii(char *text)
 	return text;
 }
 
-static char *format_notice_subject(const Gantry__NotifyJob *job)
+static char *format_notification_subject(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
 	const char *label = n->resolved						   ? "RESOLVED: "
@@ -56,10 +56,10 @@ static void append_quoted_printable(struct buf *out, const char *text)
 		buf_printf(out, "\r\n");
 }
 
-void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
+void notify_message_format_mail(const Gantry__NotifyJob *job, struct buf *out)
 {
-	_cleanup_free_ char *sender = notify_target_sender(job->target),
-			    *subject = sanitize_ascii(format_notice_subject(job));
+	_cleanup_free_ char *sender = notify_target_mail_sender(job->target),
+			    *subject = sanitize_ascii(format_notification_subject(job));
 	time_t seconds = (time_t)(job->notice->time_ms / 1000);
 	char date[64];
 	struct tm tm;
@@ -77,7 +77,7 @@ void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out)
 }
 
 /* Chat servers look for mentions and links, except in code. Slack wants three characters escaped even there. */
-static void append_chat_code_block(struct buf *out, const char *text)
+static void append_chat_escaped_text(struct buf *out, const char *text)
 {
 	for (const char *p = text; *p; p++)
 		if (*p == '&' || *p == '<' || *p == '>')
@@ -89,15 +89,15 @@ static void append_chat_code_block(struct buf *out, const char *text)
 char *notify_message_json(const Gantry__NotifyJob *job)
 {
 	const Gantry__Notice *n = job->notice;
-	_cleanup_free_ char *subject = format_notice_subject(job), *time = utc_to_string(n->time_ms);
+	_cleanup_free_ char *subject = format_notification_subject(job), *time = utc_to_string(n->time_ms);
 	struct buf chat = {0};
 	json_t *json;
 	char *body;
 
 	buf_printf(&chat, "`");
-	append_chat_code_block(&chat, subject);
+	append_chat_escaped_text(&chat, subject);
 	buf_printf(&chat, "`\n```\n");
-	append_chat_code_block(&chat, n->text);
+	append_chat_escaped_text(&chat, n->text);
 	buf_printf(&chat, "```");
 	json = json_pack("{s:s, s:s, s:s, s:s, s:b, s:s, s:s, s:s}", "id", job->key, "cluster", job->cluster, "time",
 			 time, "severity", pbjson_enum_to_string(&gantry__event_severity__descriptor, n->severity),

@@ -6,7 +6,7 @@
 #include "proto/ctl.pb-c.h"
 
 /* Appends the mail with its header (RFC 5322), in lines of ASCII that end with CRLF. */
-void notify_message_mail(const Gantry__NotifyJob *job, struct buf *out);
+void notify_message_format_mail(const Gantry__NotifyJob *job, struct buf *out);
 /* Returns the JSON object. Owner: caller. */
 char *notify_message_json(const Gantry__NotifyJob *job);
 /* Returns "sha256=" and the HMAC-SHA256 of the body in hexadecimal digits. Owner: caller. */

@@ -1,5 +1,5 @@
 # The log's file: clusterd writes it, and 'clusterctl cluster restore' the first one.
-lib_store_db = static_library('store_db', ['store_db.c', 'store_op.c'], include_directories : root_inc,
+lib_store_db = static_library('store_db', ['log_db.c', 'store_op.c'], include_directories : root_inc,
   dependencies : [dep_clusterd_core, dep_sqlite, dep_isal])
 dep_store_db = declare_dependency(link_with : lib_store_db, dependencies : [dep_clusterd_core, dep_sqlite, dep_isal])
 

@@ -1,9 +1,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "clusterd/store/store_db.h"
+#include "clusterd/store/log_db.h"
 
-struct store_op *store_op_from_batch(const struct clog_disk_batch *batch)
+struct store_op *log_store_op_from_batch(const struct clog_disk_batch *batch)
 {
 	struct store_op *op = mem_alloc(sizeof(*op));
 
@@ -40,8 +40,8 @@ struct store_op *store_op_from_batch(const struct clog_disk_batch *batch)
 	return op;
 }
 
-struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
-					const uint32_t *voters, size_t n_voters)
+struct store_op *log_store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
+					    const uint32_t *voters, size_t n_voters)
 {
 	struct store_op *op = mem_alloc(sizeof(*op));
 
@@ -56,7 +56,7 @@ struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const vo
 	return op;
 }
 
-struct store_op *store_op_mark_expelled(void)
+struct store_op *log_store_op_mark_host_expelled(void)
 {
 	struct store_op *op = mem_alloc(sizeof(*op));
 
@@ -65,7 +65,7 @@ struct store_op *store_op_mark_expelled(void)
 	return op;
 }
 
-struct store_op *store_op_free(struct store_op *op)
+struct store_op *log_store_op_free(struct store_op *op)
 {
 	if (!op)
 		return NULL;
@@ -78,7 +78,7 @@ struct store_op *store_op_free(struct store_op *op)
 	return NULL;
 }
 
-void store_db_state_free(struct clog_disk_state *state)
+void log_db_loaded_state_free(struct clog_disk_state *state)
 {
 	for (size_t i = 0; i < state->n_entries; i++)
 		gantry__log_entry__free_unpacked(state->entries[i], NULL);

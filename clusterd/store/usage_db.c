@@ -11,7 +11,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-#define ARRIVE_S 4 /* after the end of a step, until its samples have arrived */
+#define SAMPLE_DELAY_S 4 /* after the end of a step, until its samples have arrived */
 
 /* The columns of enum usage_sum between its first and its last. */
 #define MIDDLE_SUMS(F)                                                                                                 \
@@ -83,7 +83,7 @@ struct usage_db {
 /* ---- objects */
 
 /* Takes ownership of text. */
-static uint64_t hash_usage_object_id(char *text)
+static uint64_t hash_usage_series_id(char *text)
 {
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 	uint64_t object = 0;
@@ -95,14 +95,14 @@ static uint64_t hash_usage_object_id(char *text)
 	return object >> 1; /* SQLite's integers have a sign */
 }
 
-uint64_t usage_object_of_domain(const char *uuid, uint64_t created_ms)
+uint64_t usage_series_id_of_domain(const char *uuid, uint64_t created_ms)
 {
-	return hash_usage_object_id(str_printf("domain %s %" PRIu64, uuid, created_ms));
+	return hash_usage_series_id(str_printf("domain %s %" PRIu64, uuid, created_ms));
 }
 
-uint64_t usage_object_of_host(const char *cluster_uuid, const char *name)
+uint64_t usage_series_id_of_host(const char *cluster_uuid, const char *name)
 {
-	return hash_usage_object_id(str_printf("host %s %s", cluster_uuid, name));
+	return hash_usage_series_id(str_printf("host %s %s", cluster_uuid, name));
 }
 
 /* ---- SQLite */
@@ -165,7 +165,7 @@ static uint64_t sql_column_int(sqlite3_stmt *s, size_t i)
 }
 
 /* These read a row of SELECT. */
-static struct usage usage_of_row(sqlite3_stmt *s)
+static struct usage usage_counters_from_sql_row(sqlite3_stmt *s)
 {
 	struct usage u;
 
@@ -174,9 +174,9 @@ static struct usage usage_of_row(sqlite3_stmt *s)
 	return u;
 }
 
-static Gantry__UsageSample *usage_sample_of_row(sqlite3_stmt *s)
+static Gantry__UsageSample *usage_sample_from_sql_row(sqlite3_stmt *s)
 {
-	struct usage u = usage_of_row(s);
+	struct usage u = usage_counters_from_sql_row(s);
 
 	return usage_sample_new(sql_column_int(s, 1), sql_column_int(s, 0), &u);
 }
@@ -212,7 +212,7 @@ void usage_db_close(struct usage_db *db)
 
 /* ---- writing */
 
-static uint64_t usage_time_step_before(uint32_t step_s, uint64_t time_s, uint64_t back_s)
+static uint64_t earlier_usage_interval_start(uint32_t step_s, uint64_t time_s, uint64_t back_s)
 {
 	return time_s > back_s ? (time_s - back_s) / step_s * step_s : 0;
 }
@@ -220,8 +220,9 @@ static uint64_t usage_time_step_before(uint32_t step_s, uint64_t time_s, uint64_
 /* Steps stay as long as the tier has space for them, so that a clock that jumps ahead does not empty the history. */
 static int expire_usage_samples(struct usage_db *db, const struct usage_tier *tier, uint64_t now_s, struct err *err)
 {
-	sqlite3_stmt *s = BIND(db, SQL_EXPIRED, tier->step_s, usage_time_step_before(tier->step_s, now_s, tier->kept_s),
-			       tier->kept_s / tier->step_s);
+	sqlite3_stmt *s =
+		BIND(db, SQL_EXPIRED, tier->step_s, earlier_usage_interval_start(tier->step_s, now_s, tier->kept_s),
+		     tier->kept_s / tier->step_s);
 	bool found = sqlite3_step(s) == SQLITE_ROW;
 	uint64_t time_s = found ? sql_column_int(s, 0) : 0;
 	int rc = finish_sql_statement(s, err);
@@ -233,7 +234,7 @@ static int expire_usage_samples(struct usage_db *db, const struct usage_tier *ti
 	return rc;
 }
 
-int usage_db_commit(struct usage_db *db, uint64_t now_s, struct err *err)
+int usage_db_expire_and_commit(struct usage_db *db, uint64_t now_s, struct err *err)
 {
 	int rc = 0;
 
@@ -244,16 +245,16 @@ int usage_db_commit(struct usage_db *db, uint64_t now_s, struct err *err)
 	return check_sqlite_result(sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL), err);
 }
 
-static int write_usage_sample(struct usage_db *db, enum statement how, uint32_t step_s,
-			      Gantry__UsageSample *const *samples, size_t n, struct err *err)
+static int write_usage_samples_to_tier(struct usage_db *db, enum statement how, uint32_t step_s,
+				       Gantry__UsageSample *const *samples, size_t n, struct err *err)
 {
 	uint64_t changed_s = UINT64_MAX;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
-		uint64_t time_s = usage_time_step_before(step_s, samples[i]->time_s, 0);
+		uint64_t time_s = earlier_usage_interval_start(step_s, samples[i]->time_s, 0);
 		uint64_t row[3 + USAGE_SUMS] = {step_s, time_s, samples[i]->object};
-		struct usage u = usage_of_sample(samples[i]);
+		struct usage u = usage_counters_from_sample(samples[i]);
 
 		memcpy(row + 3, u.sum, sizeof(u.sum));
 		rc = exec_usage_db_write(db, bind_sql_statement(db, how, row, ARRAY_SIZE(row)), err);
@@ -269,13 +270,13 @@ int usage_db_add(struct usage_db *db, Gantry__UsageSample *const *samples, size_
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < USAGE_TIERS; i++)
-		rc = write_usage_sample(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
+		rc = write_usage_samples_to_tier(db, SQL_ADD, usage_tiers[i].step_s, samples, n, err);
 	return rc;
 }
 
 int usage_db_merge(struct usage_db *db, uint32_t step_s, Gantry__UsageSample *const *samples, size_t n, struct err *err)
 {
-	return write_usage_sample(db, SQL_MERGE, step_s, samples, n, err);
+	return write_usage_samples_to_tier(db, SQL_MERGE, step_s, samples, n, err);
 }
 
 /* ---- questions of users */
@@ -284,8 +285,8 @@ int usage_db_merge(struct usage_db *db, uint32_t step_s, Gantry__UsageSample *co
 static void set_usage_time_range(Gantry__CtlUsage *reply, uint64_t last_s, uint64_t now_s)
 {
 	reply->step_s = usage_history_tier_for_age(last_s)->step_s;
-	reply->last_s = usage_time_step_before(reply->step_s, now_s, USAGE_STEP_S + ARRIVE_S);
-	reply->first_s = usage_time_step_before(reply->step_s, now_s, last_s);
+	reply->last_s = earlier_usage_interval_start(reply->step_s, now_s, USAGE_STEP_S + SAMPLE_DELAY_S);
+	reply->first_s = earlier_usage_interval_start(reply->step_s, now_s, last_s);
 	if (reply->first_s > reply->last_s)
 		reply->first_s = reply->last_s;
 }
@@ -298,11 +299,11 @@ int usage_db_history(struct usage_db *db, uint64_t object, uint64_t last_s, uint
 	set_usage_time_range(reply, last_s, now_s);
 	s = BIND(db, SQL_HISTORY, reply->step_s, reply->first_s, reply->last_s, object);
 	while (sqlite3_step(s) == SQLITE_ROW)
-		PB_APPEND(reply, samples, usage_sample_of_row(s));
+		PB_APPEND(reply, samples, usage_sample_from_sql_row(s));
 	return finish_sql_statement(s, err);
 }
 
-static int compare_samples_by_object(const void *x, const void *y)
+static int compare_samples_by_series_id(const void *x, const void *y)
 {
 	const Gantry__UsageSample *const *a = x, *const *b = y;
 
@@ -310,8 +311,8 @@ static int compare_samples_by_object(const void *x, const void *y)
 }
 
 /* The rows of a step are sorted like the samples. */
-static int add_time_step_to_totals(struct usage_db *db, uint32_t step_s, uint64_t time_s, const Gantry__CtlUsage *reply,
-				   struct usage *totals, struct err *err)
+static int add_usage_interval_to_totals(struct usage_db *db, uint32_t step_s, uint64_t time_s,
+					const Gantry__CtlUsage *reply, struct usage *totals, struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
@@ -321,9 +322,9 @@ static int add_time_step_to_totals(struct usage_db *db, uint32_t step_s, uint64_
 		while (i < reply->n_samples && reply->samples[i]->object < object)
 			i++;
 		if (i < reply->n_samples && reply->samples[i]->object == object) {
-			struct usage u = usage_of_row(s);
+			struct usage u = usage_counters_from_sql_row(s);
 
-			usage_add(&totals[i], &u);
+			usage_accumulate_counters(&totals[i], &u);
 		}
 	}
 	return finish_sql_statement(s, err);
@@ -336,24 +337,24 @@ int usage_db_totals(struct usage_db *db, uint64_t last_s, uint64_t now_s, Gantry
 
 	set_usage_time_range(reply, last_s, now_s);
 	if (reply->n_samples > 0)
-		qsort(reply->samples, reply->n_samples, sizeof(*reply->samples), compare_samples_by_object);
+		qsort(reply->samples, reply->n_samples, sizeof(*reply->samples), compare_samples_by_series_id);
 	/* Reads the longest step that starts at each time. */
 	for (uint64_t time_s = reply->first_s; rc == 0 && time_s <= now_s;) {
 		size_t tier = USAGE_TIERS - 1;
 
 		while (time_s % usage_tiers[tier].step_s != 0)
 			tier--;
-		rc = add_time_step_to_totals(db, usage_tiers[tier].step_s, time_s, reply, totals, err);
+		rc = add_usage_interval_to_totals(db, usage_tiers[tier].step_s, time_s, reply, totals, err);
 		time_s += usage_tiers[tier].step_s;
 	}
 	for (size_t i = 0; i < reply->n_samples; i++)
-		usage_sample_set(reply->samples[i], &totals[i]);
+		usage_sample_set_counters(reply->samples[i], &totals[i]);
 	return rc;
 }
 
 /* ---- comparing two hosts */
 
-int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err)
+int usage_db_list_interval_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct err *err)
 {
 	int rc = exec_usage_db_write(db, BIND(db, SQL_DIGEST, pull->step_s), err);
 	struct buf times = {0}, digests = {0};
@@ -372,22 +373,22 @@ int usage_db_add_digests(struct usage_db *db, Gantry__CtlUsagePull *pull, struct
 	return finish_sql_statement(s, err);
 }
 
-static int copy_time_step_samples(struct usage_db *db, uint32_t step_s, uint64_t time_s, Gantry__CtlUsagePulled *reply,
-				  struct err *err)
+static int copy_usage_interval_samples(struct usage_db *db, uint32_t step_s, uint64_t time_s,
+				       Gantry__CtlUsagePulled *reply, struct err *err)
 {
 	sqlite3_stmt *s = BIND(db, SQL_STEP, step_s, time_s);
 
 	for (size_t n = 0; n < LIMIT_USAGE_STEP && sqlite3_step(s) == SQLITE_ROW; n++)
-		PB_APPEND(reply, samples, usage_sample_of_row(s));
+		PB_APPEND(reply, samples, usage_sample_from_sql_row(s));
 	return finish_sql_statement(s, err);
 }
 
-int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *reply,
-			 struct err *err)
+int usage_db_get_differing_samples(struct usage_db *db, const Gantry__CtlUsagePull *pull, Gantry__CtlUsagePulled *reply,
+				   struct err *err)
 {
 	size_t n = pull->n_times_s < pull->n_digests ? pull->n_times_s : pull->n_digests, k = 0;
 	Gantry__CtlUsagePull own = {.step_s = pull->step_s, .first_s = pull->first_s, .last_s = pull->last_s};
-	int rc = usage_db_add_digests(db, &own, err);
+	int rc = usage_db_list_interval_digests(db, &own, err);
 
 	for (size_t i = 0; rc == 0 && i < own.n_times_s; i++) {
 		while (k < n && pull->times_s[k] > own.times_s[i])
@@ -398,7 +399,7 @@ int usage_db_differences(struct usage_db *db, const Gantry__CtlUsagePull *pull, 
 			reply->last_s = own.times_s[i];
 			break;
 		}
-		rc = copy_time_step_samples(db, pull->step_s, own.times_s[i], reply, err);
+		rc = copy_usage_interval_samples(db, pull->step_s, own.times_s[i], reply, err);
 	}
 	free(own.times_s);
 	free(own.digests);

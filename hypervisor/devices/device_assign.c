@@ -127,8 +127,8 @@ static int set_vf_mac_and_vlan(const struct device_tree *t, const char *nic, con
 		      err);
 }
 
-static int detach_iommu_group(const struct device_tree *t, const struct device_owner *o, const char *address,
-			      struct err *err)
+static int bind_iommu_group_to_vfio(const struct device_tree *t, const struct device_owner *o, const char *address,
+				    struct err *err)
 {
 	_cleanup_names_ struct names group = sysfs__list(t, PCI_DEVICES "/%s/iommu_group/devices", address);
 	int rc = 0;
@@ -175,11 +175,11 @@ static int reattach_pci_to_host(const struct device_tree *t, const char *address
 /* Returns whether a USB device with this ID is at the port, and the host does not use it. */
 static bool is_usb_assignable(const struct device_tree *t, const char *address, const char *id)
 {
-	struct host_uses uses = host_uses__scan_devices(t, false);
-	bool ok = !strcmp(device__usb_id(t, address).text, id) &&
-		  !host_uses__lookup_device(t, &uses, USB_DEVICES, address);
+	struct host_uses uses = host_uses__find_busy_devices(t, false);
+	bool ok = !strcmp(device__usb_vendor_product_id(t, address).text, id) &&
+		  !host_uses__device_busy_reason(t, &uses, USB_DEVICES, address);
 
-	host_uses__free(&uses);
+	host_uses__free_busy_devices(&uses);
 	return ok;
 }
 
@@ -251,7 +251,7 @@ int host_devices_acquire(const struct device_tree *t, const struct device_owner 
 	if (rc == 0 && held->kind == DEVICE(USB) && (rc = claim_host_device(t, o, held->addresses[0], err)) == 0)
 		rc = chown_device_node(usb_device_node_path(t, held->addresses[0]), o->uid, err);
 	for (size_t i = 0; rc == 0 && held->kind == DEVICE(PCI) && i < held->n_addresses; i++)
-		rc = detach_iommu_group(t, o, held->addresses[i], err);
+		rc = bind_iommu_group_to_vfio(t, o, held->addresses[i], err);
 	return rc < 0 ? err_prefix(err, rc, "device '%s'", held->item) : 0;
 }
 
@@ -285,7 +285,8 @@ static int release_host_device(const struct device_tree *t, const char *name, co
 	return rc < 0 ? err_prefix(err, rc, "device %s cannot be given back to the host", name) : 0;
 }
 
-int host_devices_release(const struct device_tree *t, const struct device_owner *but, size_t n, struct err *err)
+int host_devices_release_all_except(const struct device_tree *t, const struct device_owner *but, size_t n,
+				    struct err *err)
 {
 	_cleanup_names_ struct names all = sysfs__list(t, PATH_DEVICES);
 	struct names back = {0};
@@ -313,7 +314,7 @@ int host_devices_release(const struct device_tree *t, const struct device_owner 
 
 		first = first ? first : rc;
 	}
-	names_free(&back);
+	name_list_free(&back);
 	return first;
 }
 

@@ -72,7 +72,7 @@ static struct sysfs_value read_pci_vendor_device_id(const struct device_tree *t,
 					sysfs__read(t, PCI_DEVICES "/%s/device", address));
 }
 
-struct sysfs_value device__usb_id(const struct device_tree *t, const char *address)
+struct sysfs_value device__usb_vendor_product_id(const struct device_tree *t, const char *address)
 {
 	return format_vendor_product_id(sysfs__read(t, USB_DEVICES "/%s/idVendor", address),
 					sysfs__read(t, USB_DEVICES "/%s/idProduct", address));
@@ -126,7 +126,7 @@ static const char *pci_passthrough_blocker(const struct device_tree *t, const st
 	if (atoi(sysfs__read(t, PCI_DEVICES "/%s/boot_vga", address).text) &&
 	    strcmp(sysfs__link_basename(t, PCI_DEVICES "/%s/driver", address).text, VFIO_DRIVER))
 		return "it is the host's console";
-	return host_uses__lookup_device(t, uses, PCI_DEVICES, address);
+	return host_uses__device_busy_reason(t, uses, PCI_DEVICES, address);
 }
 
 /* The IOMMU cannot keep the devices of a group apart, so none of them can stay with the host. Owner: caller. */
@@ -204,21 +204,21 @@ static void add_scanned_usb_device(const struct device_tree *t, const struct hos
 	if (address[strspn(address, "0123456789-.")] || !strchr(address, '-') ||
 	    !strcmp(sysfs__read(t, USB_DEVICES "/%s/bDeviceClass", address).text, USB_CLASS_HUB))
 		return;
-	d = add_scanned_host_device(all, DEVICE(USB), address, device__usb_id(t, address));
+	d = add_scanned_host_device(all, DEVICE(USB), address, device__usb_vendor_product_id(t, address));
 	if (!d)
 		return;
 	d->usb_number = (uint32_t)atoi(sysfs__read(t, USB_DEVICES "/%s/devnum", address).text);
 	pb_set_string(&d->serial, sysfs__read(t, USB_DEVICES "/%s/serial", address).text);
 	pb_set_string(&d->product, sysfs__read(t, USB_DEVICES "/%s/product", address).text);
 	pb_set_string(&d->driver, sysfs__link_basename(t, USB_DEVICES "/%s:1.0/driver", address).text);
-	pb_set_string(&d->obstacle, host_uses__lookup_device(t, uses, USB_DEVICES, address));
+	pb_set_string(&d->obstacle, host_uses__device_busy_reason(t, uses, USB_DEVICES, address));
 }
 
 Gantry__HostFacts *device__scan_host_devices(const struct device_tree *t, bool exclusive)
 {
 	_cleanup_names_ struct names pci = sysfs__list(t, PCI_DEVICES), usb = sysfs__list(t, USB_DEVICES);
 	Gantry__HostFacts *all = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
-	struct host_uses uses = host_uses__scan_devices(t, exclusive);
+	struct host_uses uses = host_uses__find_busy_devices(t, exclusive);
 
 	for (size_t i = 0; i < pci.n; i++)
 		add_scanned_pci_device(t, &uses, pci.v[i], all);
@@ -226,7 +226,7 @@ Gantry__HostFacts *device__scan_host_devices(const struct device_tree *t, bool e
 		add_scanned_usb_device(t, &uses, usb.v[i], all);
 	for (size_t i = 0; i < pci.n; i++)
 		scan_mdev_types(t, pci.v[i], all);
-	host_uses__free(&uses);
+	host_uses__free_busy_devices(&uses);
 	return all;
 }
 

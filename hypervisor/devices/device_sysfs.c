@@ -29,7 +29,7 @@ __attribute__((format(printf, 3, 0))) static void make_path(const struct device_
 	vsnprintf(ret + len, PATH_MAX - len, fmt, args);
 }
 
-void names_free(struct names *names)
+void name_list_free(struct names *names)
 {
 	while (names->n)
 		free(names->v[--names->n]);

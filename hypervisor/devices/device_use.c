@@ -109,7 +109,7 @@ static void find_disks_used_by_host(const struct device_tree *t, struct host_use
 	buf_free(&mounts);
 }
 
-struct host_uses host_uses__scan_devices(const struct device_tree *t, bool exclusive)
+struct host_uses host_uses__find_busy_devices(const struct device_tree *t, bool exclusive)
 {
 	_cleanup_names_ struct names watchdogs = sysfs__list(t, "/sys/class/watchdog");
 	_cleanup_names_ struct names taken = sysfs__list(t, PATH_DEVICES);
@@ -126,8 +126,8 @@ struct host_uses host_uses__scan_devices(const struct device_tree *t, bool exclu
 	return uses;
 }
 
-const char *host_uses__lookup_device(const struct device_tree *t, const struct host_uses *uses, const char *bus,
-				     const char *address)
+const char *host_uses__device_busy_reason(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+					  const char *address)
 {
 	_cleanup_free_ char *path = sysfs_real_path(t, bus, address);
 
@@ -137,8 +137,8 @@ const char *host_uses__lookup_device(const struct device_tree *t, const struct h
 	return NULL;
 }
 
-void host_uses__free(struct host_uses *uses)
+void host_uses__free_busy_devices(struct host_uses *uses)
 {
-	names_free(&uses->paths);
-	names_free(&uses->whys);
+	name_list_free(&uses->paths);
+	name_list_free(&uses->whys);
 }

@@ -19,8 +19,8 @@ struct names {
 	char **v;
 	size_t n;
 };
-void names_free(struct names *names);
-#define _cleanup_names_ __attribute__((cleanup(names_free)))
+void name_list_free(struct names *names);
+#define _cleanup_names_ __attribute__((cleanup(name_list_free)))
 
 /* ---- device_sysfs.c */
 /* Returns the path that fmt gives, below the tree's root. Owner: caller. */
@@ -43,15 +43,15 @@ struct host_uses {
 };
 /* Finds the devices that the host itself uses. exclusive: also asks the kernel whether anything claims a disk, which
  * disturbs a mount at the same moment. */
-struct host_uses host_uses__scan_devices(const struct device_tree *t, bool exclusive);
+struct host_uses host_uses__find_busy_devices(const struct device_tree *t, bool exclusive);
 /* Returns why the host needs the device with this link in sysfs, or NULL. */
-const char *host_uses__lookup_device(const struct device_tree *t, const struct host_uses *uses, const char *bus,
-				     const char *address);
-void host_uses__free(struct host_uses *uses);
+const char *host_uses__device_busy_reason(const struct device_tree *t, const struct host_uses *uses, const char *bus,
+					  const char *address);
+void host_uses__free_busy_devices(struct host_uses *uses);
 
 /* ---- device_scan.c */
 Gantry__HostFacts *device__scan_host_devices(const struct device_tree *t, bool exclusive);
 /* Returns whether the PCI device is a bridge to another bus, which keeps its driver. */
 bool device__is_pci_bridge(const struct device_tree *t, const char *address);
 /* Returns "VENDOR:PRODUCT" of a USB device. */
-struct sysfs_value device__usb_id(const struct device_tree *t, const char *address);
+struct sysfs_value device__usb_vendor_product_id(const struct device_tree *t, const char *address);

@@ -14,7 +14,7 @@
 #include "lib/base/write_all.h"
 #include "hypervisor/qemu/qemu_args.h"
 
-int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err *err)
+int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" QEMU_FIRMWARE_JOB, run_dir);
 	const char *store, *key, *stream_key = NULL;
@@ -64,7 +64,7 @@ static int run_firmware_tool_with_stdin(const struct store_file *f, const char *
 	return status == 0 ? 0 : err_set(err, EIO, "%s has failed: check the pool of its first volume", argv[0]);
 }
 
-int firmware_file_read(struct store_file *f, struct err *err)
+int firmware_file_read_nvram(struct store_file *f, struct err *err)
 {
 	_cleanup_free_ char *from = str_printf("if=%s", f->name), *size = str_printf("bs=%d", FIRMWARE_STORE_BYTES);
 	const char *argv[] = {"qemu-img", "dd", "-f", "raw", "-O", "raw", from, "of=/dev/stdin", size, "count=1", NULL};
@@ -83,7 +83,7 @@ int firmware_file_read(struct store_file *f, struct err *err)
 	return 0;
 }
 
-int firmware_file_write(struct store_file *f, size_t at, size_t len, struct err *err)
+int firmware_file_write_nvram(struct store_file *f, size_t at, size_t len, struct err *err)
 {
 	_cleanup_free_ char *grow = str_printf("truncate %d", FIRMWARE_STORE_BYTES),
 			    *put = str_printf("write -q -s /dev/stdin %zu %zu", at, len);

@@ -18,7 +18,7 @@ struct firmware_job {
 	bool enroll;  /* Microsoft's keys */
 };
 /* Reads QEMU_FIRMWARE_JOB in run_dir. -EINVAL: the file is missing or invalid. */
-int firmware_job_read(const char *run_dir, struct firmware_job *ret, struct err *err);
+int firmware_read_helper_config(const char *run_dir, struct firmware_job *ret, struct err *err);
 
 struct store_file {
 	const char *name;
@@ -28,7 +28,7 @@ struct store_file {
 };
 /* Reads the store into f->content and f->len. -EIO: qemu-img has failed; -EBADMSG: the store is too short; -EPIPE: QEMU
  * has ended. Also fails like spawn_start(). */
-int firmware_file_read(struct store_file *f, struct err *err);
+int firmware_file_read_nvram(struct store_file *f, struct err *err);
 /* Writes a part of the content durably, and makes a short store longer if the part needs that. -EIO: qemu-io has
  * failed; -EPIPE: QEMU has ended. Also fails like spawn_start(). */
-int firmware_file_write(struct store_file *f, size_t at, size_t len, struct err *err);
+int firmware_file_write_nvram(struct store_file *f, size_t at, size_t len, struct err *err);

@@ -25,7 +25,7 @@ static int enroll_secure_boot_keys(struct store_file *f, struct err *err)
 	buf_free(&template);
 	if (rc < 0)
 		return err_prefix(err, rc, "Microsoft's keys cannot be enrolled (secure_boot = 0 boots without)");
-	return rc > 0 ? firmware_file_write(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
+	return rc > 0 ? firmware_file_write_nvram(f, 0, FIRMWARE_VARS_BYTES, err) : 0;
 }
 
 /* Encrypts a state that a takeover has brought. The second write replaces the plain one. */
@@ -38,8 +38,8 @@ static int encrypt_tpm_state(const char *key, struct store_file *f, struct err *
 		return 0;
 	int rc = swtpm_file_encrypt(&plain, key, &state, err);
 	for (int slot = 0; rc == 0 && slot < 2; slot++)
-		rc = tpm_slots_write_state(f->content, key, &state, &at, &len, err)
-			     ?: firmware_file_write(f, at, len, err);
+		rc = tpm_slots_encode_state(f->content, key, &state, &at, &len, err)
+			     ?: firmware_file_write_nvram(f, at, len, err);
 	buf_free(&plain);
 	buf_free(&state);
 	return rc;
@@ -59,16 +59,16 @@ static int start_tpm(const char *run_dir, const struct firmware_job *job, const 
 	return 0;
 }
 
-static int prepare_firmware(const char *run_dir, struct err *err)
+static int prepare_secure_boot_and_tpm(const char *run_dir, struct err *err)
 {
 	static struct firmware_job job;
 	static struct store_file file;
-	int rc = firmware_job_read(run_dir, &job, err);
+	int rc = firmware_read_helper_config(run_dir, &job, err);
 
 	file.name = job.store;
 	file.qemu = -1;
 	if (rc == 0 && job.boots)
-		rc = firmware_file_read(&file, err);
+		rc = firmware_file_read_nvram(&file, err);
 	if (rc == 0 && job.boots && job.enroll)
 		rc = enroll_secure_boot_keys(&file, err);
 	if (rc == 0 && job.boots && job.tpm_key[0] != '\0')
@@ -85,7 +85,7 @@ int main(int argc, char **argv)
 		      stderr);
 		return 2;
 	}
-	if (prepare_firmware(argv[1], &err) == 0) {
+	if (prepare_secure_boot_and_tpm(argv[1], &err) == 0) {
 		int rc = spawn_exec_in_place((const char *const *)argv + 2);
 
 		err_set(&err, -rc, "cannot start %s: %s", argv[2], strerror(-rc));

@@ -76,7 +76,7 @@ static int parse_swtpm_state_file(const uint8_t *file, size_t len, struct buf *r
 	return 0;
 }
 
-int swtpm_file_read(const uint8_t *file, size_t len, struct buf *ret, struct err *err)
+int swtpm_file_extract_state(const uint8_t *file, size_t len, struct buf *ret, struct err *err)
 {
 	const struct image_head *image = (const void *)file;
 

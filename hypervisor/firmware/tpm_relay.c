@@ -55,10 +55,10 @@ static int write_tpm_state(struct relay *r, const char *store, const struct buf 
 	int rc;
 
 	r->file.name = store;
-	rc = firmware_file_read(&r->file, err);
+	rc = firmware_file_read_nvram(&r->file, err);
 	if (rc == 0)
-		rc = tpm_slots_write_state(r->file.content, r->job.tpm_key, state, &at, &len, err);
-	return rc < 0 ? rc : firmware_file_write(&r->file, at, len, err);
+		rc = tpm_slots_encode_state(r->file.content, r->job.tpm_key, state, &at, &len, err);
+	return rc < 0 ? rc : firmware_file_write_nvram(&r->file, at, len, err);
 }
 
 /* Writes the state if it has changed, or if the agent has moved the store to another pool. */
@@ -66,7 +66,7 @@ static int try_persist_tpm_state(struct relay *r, struct err *err)
 {
 	struct firmware_job now;
 	struct buf state = {0};
-	int rc = firmware_job_read(r->run_dir, &now, err);
+	int rc = firmware_read_helper_config(r->run_dir, &now, err);
 
 	if (rc == 0)
 		rc = read_tpm_state(r, &state, err);

@@ -6,7 +6,7 @@
 
 #include "lib/cluster/firmware_store.h"
 
-#define MARK "gantry-tpm-1"
+#define SLOT_MAGIC "gantry-tpm-1"
 #define PAGE_BYTES 4096
 
 /* Numbers are little-endian, like all supported hosts. */
@@ -33,7 +33,7 @@ static void tpm_state_slot_checksum(const struct slot *s, uint8_t ret[SHA256_DIG
 
 static bool has_tpm_state_slot_magic(const struct slot *s)
 {
-	return memcmp(s->mark, MARK, sizeof(MARK)) == 0;
+	return memcmp(s->mark, SLOT_MAGIC, sizeof(SLOT_MAGIC)) == 0;
 }
 
 /* Returns NULL if no slot is complete. */
@@ -75,8 +75,8 @@ int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret,
 	return 0;
 }
 
-int tpm_slots_write_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
-			  struct err *err)
+int tpm_slots_encode_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
+			   struct err *err)
 {
 	const struct slot *last = newest_valid_tpm_state_slot(store);
 	uint64_t number = last ? last->number + 1 : 1;
@@ -88,7 +88,7 @@ int tpm_slots_write_state(uint8_t *store, const char *key, const struct buf *sta
 	*ret_at = tpm_state_slot_offset(number);
 	*ret_len = (sizeof(*s) + state->len + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
 	memset(s, 0, *ret_len);
-	memcpy(s->mark, MARK, sizeof(MARK));
+	memcpy(s->mark, SLOT_MAGIC, sizeof(SLOT_MAGIC));
 	SHA256((const uint8_t *)key, strlen(key), s->key_hash);
 	s->number = number;
 	s->len = state->len;

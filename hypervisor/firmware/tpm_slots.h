@@ -19,5 +19,5 @@
 int tpm_slots_read_state(const uint8_t *store, const char *key, struct buf *ret, struct err *err);
 /* Puts the state into the store. *ret_at, *ret_len: what has changed, in whole pages. -EFBIG: the state does not fit
  * into a slot. */
-int tpm_slots_write_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
-			  struct err *err);
+int tpm_slots_encode_state(uint8_t *store, const char *key, const struct buf *state, size_t *ret_at, size_t *ret_len,
+			   struct err *err);

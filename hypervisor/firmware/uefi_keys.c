@@ -101,7 +101,7 @@ static const struct variable *find_uefi_variable(const uint8_t *vars, const char
 	return replaced;
 }
 
-const uint8_t *uefi_keys_get(const uint8_t *vars, const char *name, size_t *ret_len)
+const uint8_t *uefi_keys_get_secure_boot_var(const uint8_t *vars, const char *name, size_t *ret_len)
 {
 	const struct variable *v = find_uefi_variable(vars, name);
 

@@ -28,4 +28,4 @@ int uefi_keys_enroll(uint8_t *vars, const uint8_t *template, struct err *err);
  * chip is outside input. -ENOTSUP: it has another format; vars is unchanged. */
 int uefi_keys_import_vars(uint8_t *vars, const uint8_t *chip, size_t len, struct err *err);
 /* Returns the value of PK, KEK, db or dbx, borrowed from vars; NULL: it is not set. */
-const uint8_t *uefi_keys_get(const uint8_t *vars, const char *name, size_t *ret_len);
+const uint8_t *uefi_keys_get_secure_boot_var(const uint8_t *vars, const char *name, size_t *ret_len);

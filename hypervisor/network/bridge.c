@@ -40,7 +40,7 @@ static bool is_tap(struct rtnl_link *link)
 	return is_netdev_type(link, "tun");
 }
 
-static int bridge_make(struct nl_sock *sock, const char *name, struct err *err)
+static int create_linux_bridge(struct nl_sock *sock, const char *name, struct err *err)
 {
 	struct rtnl_link *bridge = rtnl_link_bridge_alloc();
 	int rc;
@@ -84,9 +84,9 @@ static int add_uplink_to_bridge(struct nl_sock *sock, struct rtnl_link *bridge, 
 			     "name that one as 'bridge', without an uplink",
 			     uplink, uplink);
 	else
-		rc = link_join_bridge(sock, link, bridge, err);
+		rc = link_add_netdev_to_bridge(sock, link, bridge, err);
 	if (!rc)
-		rc = link_up(sock, link, 0, err);
+		rc = link_set_netdev_up(sock, link, 0, err);
 	rtnl_link_put(link);
 	return rc;
 }
@@ -102,7 +102,7 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 	if (rc)
 		return rc;
 	if (rtnl_link_get_kernel(sock, 0, name, &bridge) < 0) {
-		rc = bridge_make(sock, name, err);
+		rc = create_linux_bridge(sock, name, err);
 		if (!rc) {
 			rc = rtnl_link_get_kernel(sock, 0, name, &bridge);
 			rc = rc < 0 ? link_set_netlink_error(err, rc, name, "find the bridge that was just created")
@@ -113,7 +113,7 @@ int bridge_ensure(const char *name, const char *uplink, struct err *err)
 		rc = err_set(err, EEXIST,
 			     "network interface '%s' exists and is not a bridge: name another one in host.yaml", name);
 	if (!rc)
-		rc = link_up(sock, bridge, 0, err);
+		rc = link_set_netdev_up(sock, bridge, 0, err);
 	if (!rc && uplink && *uplink)
 		rc = add_uplink_to_bridge(sock, bridge, uplink, err);
 	if (bridge)
@@ -181,7 +181,7 @@ bool bridge_has_taps(const char *name)
 	return bridge_has_port_of_kind(name, true);
 }
 
-static void query_netdev_mtu_and_state(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
+static void query_netdev_mtu_and_flags(const char *ifname, uint32_t *ret_mtu, unsigned *ret_flags)
 {
 	struct rtnl_link *link = NULL;
 	struct nl_sock *sock = NULL;
@@ -197,21 +197,21 @@ static void query_netdev_mtu_and_state(const char *ifname, uint32_t *ret_mtu, un
 	nl_socket_free(sock);
 }
 
-uint32_t link_mtu(const char *ifname)
+uint32_t link_get_netdev_mtu(const char *ifname)
 {
 	uint32_t mtu;
 	unsigned flags;
 
-	query_netdev_mtu_and_state(ifname, &mtu, &flags);
+	query_netdev_mtu_and_flags(ifname, &mtu, &flags);
 	return mtu;
 }
 
-bool link_is_up(const char *ifname)
+bool link_is_netdev_up(const char *ifname)
 {
 	uint32_t mtu;
 	unsigned flags;
 
-	query_netdev_mtu_and_state(ifname, &mtu, &flags);
+	query_netdev_mtu_and_flags(ifname, &mtu, &flags);
 	return flags & IFF_UP;
 }
 
@@ -222,7 +222,7 @@ static bool is_same_ip_address(const struct nl_addr *a, const struct nl_addr *b)
 	       memcmp(nl_addr_get_binary_addr(a), nl_addr_get_binary_addr(b), nl_addr_get_len(a)) == 0;
 }
 
-uint32_t link_mtu_by_address(const char *ip)
+uint32_t link_get_netdev_mtu_by_ip(const char *ip)
 {
 	struct nl_cache *addresses = NULL;
 	struct rtnl_link *link = NULL;
@@ -332,9 +332,9 @@ static int add_tap_to_bridge(const char *ifname, const char *bridge_name, uint32
 	if (!rc)
 		rc = tap_set_mac(sock, tap, err);
 	if (!rc && bridge)
-		rc = link_join_bridge(sock, tap, bridge, err);
+		rc = link_add_netdev_to_bridge(sock, tap, bridge, err);
 	if (!rc)
-		rc = link_up(sock, tap, mtu, err);
+		rc = link_set_netdev_up(sock, tap, mtu, err);
 	if (tap)
 		rtnl_link_put(tap);
 	if (bridge)

@@ -18,10 +18,10 @@ bool bridge_exists(const char *bridge);
 bool bridge_has_outside_access(const char *bridge);
 bool bridge_has_taps(const char *bridge);
 /* Returns the MTU of an interface; 0: there is none. */
-uint32_t link_mtu(const char *ifname);
-bool link_is_up(const char *ifname);
+uint32_t link_get_netdev_mtu(const char *ifname);
+bool link_is_netdev_up(const char *ifname);
 /* Returns the MTU of the interface that has this address of the host. */
-uint32_t link_mtu_by_address(const char *ip);
+uint32_t link_get_netdev_mtu_by_ip(const char *ip);
 /* Creates a persistent tap in the bridge (NULL: in none), and sets it up; mtu 0: the bridge's. Its MAC address begins
  * with fe, so that the bridge's does not change with it. An existing tap of that name that nobody uses is reused; one
  * in use is -EBUSY. QEMU opens it by name (script=no), once for each of its queues. -EINVAL: a name is invalid. Also

@@ -9,7 +9,7 @@
 
 #define TYPE(x) GANTRY__NETWORK_TYPE__NETWORK_TYPE_##x
 
-static char *buffer_to_string(struct buf *b)
+static char *take_buffer_as_string(struct buf *b)
 {
 	char *text = str_dup(buf_str(b));
 
@@ -42,7 +42,7 @@ char *gateway_dnsmasq_config(const Gantry__Network *n)
 	else
 		buf_printf(&text, "dhcp-option=option:router,%s\n", router);
 	buf_printf(&text, "dhcp-option=option:dns-server,%s\ndhcp-option=option:mtu,%u\n", router, NETWORK_OVERLAY_MTU);
-	return buffer_to_string(&text);
+	return take_buffer_as_string(&text);
 }
 
 /* Domain names may contain characters that host names may not. */
@@ -71,7 +71,7 @@ char *gateway_format_dhcp_hosts(const Gantry__Network *n, Gantry__NetworkLease *
 			buf_printf(&text, "%s,%s%s%s\n", mac, ip, is_valid_dns_host_name(l->domain) ? "," : "",
 				   is_valid_dns_host_name(l->domain) ? l->domain : "");
 	}
-	return buffer_to_string(&text);
+	return take_buffer_as_string(&text);
 }
 
 char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases)
@@ -83,7 +83,7 @@ char *gateway_format_dns_names(const Gantry__Network *n, Gantry__NetworkLease *c
 		if (strcmp(leases[i]->network, n->name) == 0 && normalize_dhcp_lease(leases[i], mac, ip) &&
 		    is_valid_dns_host_name(leases[i]->domain))
 			buf_printf(&text, "%s %s\n", ip, leases[i]->domain);
-	return buffer_to_string(&text);
+	return take_buffer_as_string(&text);
 }
 
 bool gateway_dhcp_lease_is_stale(const Gantry__Network *n, Gantry__NetworkLease *const *leases, size_t n_leases,

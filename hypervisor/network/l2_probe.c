@@ -16,11 +16,11 @@
 #define TYPE_LOCAL_EXPERIMENT 0x88b5 /* IEEE 802, "Local Experimental Ethertype 1" */
 #define READ_MAX 256		     /* frames of others read in one go */
 
-struct mark_frame {
+struct probe_frame {
 	struct ether_header header;
 	char name[8];
-	uint8_t mark[SEGMENT_MARK_BYTES];
-	uint8_t padding[60 - sizeof(struct ether_header) - 8 - SEGMENT_MARK_BYTES]; /* the minimum of Ethernet */
+	uint8_t mark[L2_PROBE_TOKEN_BYTES];
+	uint8_t padding[60 - sizeof(struct ether_header) - 8 - L2_PROBE_TOKEN_BYTES]; /* the minimum of Ethernet */
 } __attribute__((packed));
 
 static const char frame_name[8] = "gantry";
@@ -39,10 +39,10 @@ int l2_probe_open(const char *bridge, struct err *err)
 	return TAKE_FD(fd);
 }
 
-int l2_probe_send(int fd, uint32_t vlan, const uint8_t mark[SEGMENT_MARK_BYTES], uint32_t bytes, struct err *err)
+int l2_probe_send(int fd, uint32_t vlan, const uint8_t mark[L2_PROBE_TOKEN_BYTES], uint32_t bytes, struct err *err)
 {
 	const uint16_t tag[] = {htons(ETHERTYPE_VLAN), htons((uint16_t)vlan)};
-	struct mark_frame frame = {.header.ether_type = htons(TYPE_LOCAL_EXPERIMENT)};
+	struct probe_frame frame = {.header.ether_type = htons(TYPE_LOCAL_EXPERIMENT)};
 	size_t len = bytes + sizeof(frame.header) > sizeof(frame) ? bytes + sizeof(frame.header) : sizeof(frame);
 	_cleanup_free_ uint8_t *all = mem_alloc(len + sizeof(tag));
 	struct sockaddr_ll own;
@@ -53,7 +53,7 @@ int l2_probe_send(int fd, uint32_t vlan, const uint8_t mark[SEGMENT_MARK_BYTES],
 	memset(frame.header.ether_dhost, 0xff, ETH_ALEN);
 	memcpy(frame.header.ether_shost, own.sll_addr, ETH_ALEN);
 	memcpy(frame.name, frame_name, sizeof(frame.name));
-	memcpy(frame.mark, mark, SEGMENT_MARK_BYTES);
+	memcpy(frame.mark, mark, L2_PROBE_TOKEN_BYTES);
 	memcpy(all, &frame, sizeof(frame));
 	if (vlan != 0) {
 		memmove(all + 2 * ETH_ALEN + sizeof(tag), all + 2 * ETH_ALEN, len - 2 * ETH_ALEN);
@@ -65,10 +65,10 @@ int l2_probe_send(int fd, uint32_t vlan, const uint8_t mark[SEGMENT_MARK_BYTES],
 	return 0;
 }
 
-bool l2_probe_receive(int fd, uint8_t ret[SEGMENT_MARK_BYTES], uint32_t *ret_bytes)
+bool l2_probe_receive(int fd, uint8_t ret[L2_PROBE_TOKEN_BYTES], uint32_t *ret_bytes)
 {
 	for (int i = 0; i < READ_MAX; i++) {
-		struct mark_frame frame;
+		struct probe_frame frame;
 		struct sockaddr_ll from;
 		socklen_t len = sizeof(from);
 		ssize_t n = recvfrom(fd, &frame, sizeof(frame), MSG_TRUNC, (struct sockaddr *)&from, &len);
@@ -78,20 +78,20 @@ bool l2_probe_receive(int fd, uint8_t ret[SEGMENT_MARK_BYTES], uint32_t *ret_byt
 		if ((size_t)n < sizeof(frame) - sizeof(frame.padding) || from.sll_pkttype == PACKET_OUTGOING ||
 		    memcmp(frame.name, frame_name, sizeof(frame.name)) != 0)
 			continue;
-		memcpy(ret, frame.mark, SEGMENT_MARK_BYTES);
+		memcpy(ret, frame.mark, L2_PROBE_TOKEN_BYTES);
 		*ret_bytes = (uint32_t)((size_t)n - sizeof(frame.header));
 		return true;
 	}
 	return false;
 }
 
-bool l2_probe_was_received(int fd, const uint8_t mark[SEGMENT_MARK_BYTES])
+bool l2_probe_was_received(int fd, const uint8_t mark[L2_PROBE_TOKEN_BYTES])
 {
-	uint8_t one[SEGMENT_MARK_BYTES];
+	uint8_t one[L2_PROBE_TOKEN_BYTES];
 	bool heard = false;
 	uint32_t bytes;
 
 	while (l2_probe_receive(fd, one, &bytes))
-		heard |= memcmp(one, mark, SEGMENT_MARK_BYTES) == 0;
+		heard |= memcmp(one, mark, L2_PROBE_TOKEN_BYTES) == 0;
 	return heard;
 }

@@ -8,7 +8,7 @@
 
 #include "hypervisor/network/net_text.h"
 
-#define SIGN "gantry"
+#define MANAGED_IFALIAS "gantry"
 
 /* Sends one request to the kernel, with a socket for this call. */
 int link_open_netlink(struct nl_sock **ret, struct err *err)
@@ -78,7 +78,7 @@ int link_mark_netdev_managed(struct nl_sock *sock, struct rtnl_link *link, struc
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
 
-	rtnl_link_set_ifalias(change, SIGN);
+	rtnl_link_set_ifalias(change, MANAGED_IFALIAS);
 	rc = link_change_netdev(sock, link, change, "mark it as Gantry's", err);
 	rtnl_link_put(change);
 	return rc;
@@ -88,10 +88,10 @@ bool link_is_netdev_managed(struct rtnl_link *link)
 {
 	const char *alias = rtnl_link_get_ifalias(link);
 
-	return alias && strcmp(alias, SIGN) == 0;
+	return alias && strcmp(alias, MANAGED_IFALIAS) == 0;
 }
 
-int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err)
+int link_set_netdev_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err)
 {
 	struct rtnl_link *change = rtnl_link_alloc();
 	int rc;
@@ -104,7 +104,7 @@ int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct e
 	return rc;
 }
 
-int link_join_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err)
+int link_add_netdev_to_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err)
 {
 	int rc;
 

@@ -28,7 +28,7 @@ int link_change_netdev(struct nl_sock *sock, struct rtnl_link *link, struct rtnl
 int link_mark_netdev_managed(struct nl_sock *sock, struct rtnl_link *link, struct err *err);
 bool link_is_netdev_managed(struct rtnl_link *link);
 /* Sets an interface up. mtu 0: unchanged. Fails with the netlink errors of link_set_netlink_error(). */
-int link_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err);
+int link_set_netdev_up(struct nl_sock *sock, struct rtnl_link *link, uint32_t mtu, struct err *err);
 /* Adds an interface to a bridge. -EBUSY: it is in another bridge. Also fails with the netlink errors of
  * link_set_netlink_error(). */
-int link_join_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err);
+int link_add_netdev_to_bridge(struct nl_sock *sock, struct rtnl_link *link, struct rtnl_link *bridge, struct err *err);

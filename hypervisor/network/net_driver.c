@@ -16,7 +16,7 @@
 
 /* ---- bridge, vlan: existing bridges of the hosts */
 
-static int find_host_bridge(const char *bridge, const struct net_place *place, struct err *err)
+static int ensure_or_require_host_bridge(const char *bridge, const struct net_place *place, struct err *err)
 {
 	if (strcmp(bridge, place->bridge) == 0)
 		return bridge_ensure(bridge, place->uplink, err);
@@ -27,10 +27,10 @@ static int find_host_bridge(const char *bridge, const struct net_place *place, s
 
 static int bridge_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
-	return find_host_bridge(n->bridge, place, err);
+	return ensure_or_require_host_bridge(n->bridge, place, err);
 }
 
-static int bridge_network_down(const Gantry__Network *n, struct err *err)
+static int network_down_noop(const Gantry__Network *n, struct err *err)
 {
 	return 0;
 }
@@ -43,7 +43,7 @@ static void vlan_interface_name(const Gantry__Network *n, char ret[NETWORK_IFNAM
 static int vlan_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	char link[NETWORK_IFNAME_BYTES], bridge[NETWORK_IFNAME_BYTES];
-	int rc = find_host_bridge(n->bridge, place, err);
+	int rc = ensure_or_require_host_bridge(n->bridge, place, err);
 
 	vlan_interface_name(n, link);
 	network_bridge_name(n, bridge);
@@ -68,7 +68,7 @@ static int vlan_network_down(const Gantry__Network *n, struct err *err)
 
 /* ---- Open vSwitch: an existing bridge of the hosts; the VLANs are set at its ports */
 
-static int ovs_network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+static int check_ovs_network_bridge(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	return ovs_bridge_check(n->bridge, place->host, err);
 }
@@ -108,7 +108,7 @@ static int overlay_network_up(const Gantry__Network *n, const struct net_place *
 		ipv4_to_string(subnet.first - 1, first);
 		snprintf(address, sizeof(address), "%s/%u", first, subnet.bits);
 	}
-	return bridge_address_set(bridge, has_address ? address : NULL, mac, err);
+	return bridge_set_ip_address(bridge, has_address ? address : NULL, mac, err);
 }
 
 static int overlay_network_down(const Gantry__Network *n, struct err *err)
@@ -129,12 +129,12 @@ static const struct net_driver {
 	int (*up)(const Gantry__Network *n, const struct net_place *place, struct err *err);
 	int (*down)(const Gantry__Network *n, struct err *err);
 } drivers[] = {
-	{TYPE(BRIDGE), bridge_network_up, bridge_network_down},
+	{TYPE(BRIDGE), bridge_network_up, network_down_noop},
 	{TYPE(VLAN), vlan_network_up, vlan_network_down},
 	{TYPE(ISOLATED), overlay_network_up, overlay_network_down},
 	{TYPE(NAT), overlay_network_up, overlay_network_down},
 	{TYPE(ROUTED), overlay_network_up, overlay_network_down},
-	{TYPE(OVS), ovs_network_up, bridge_network_down},
+	{TYPE(OVS), check_ovs_network_bridge, network_down_noop},
 };
 
 static const struct net_driver *find_network_driver(const Gantry__Network *n, struct err *err)
@@ -146,21 +146,21 @@ static const struct net_driver *find_network_driver(const Gantry__Network *n, st
 	return NULL;
 }
 
-int network_up(const Gantry__Network *n, const struct net_place *place, struct err *err)
+int network_set_up_on_host(const Gantry__Network *n, const struct net_place *place, struct err *err)
 {
 	const struct net_driver *d = find_network_driver(n, err);
 
 	return d ? d->up(n, place, err) : -ENOTSUP;
 }
 
-int network_down(const Gantry__Network *n, struct err *err)
+int network_tear_down_on_host(const Gantry__Network *n, struct err *err)
 {
 	const struct net_driver *d = find_network_driver(n, err);
 
 	return d ? d->down(n, err) : -ENOTSUP;
 }
 
-int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err)
+int network_list_local_vxlan_ids(uint32_t **ret, size_t *ret_n, struct err *err)
 {
 	char **names;
 	size_t n;

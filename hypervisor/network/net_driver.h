@@ -21,10 +21,10 @@ struct net_place {
 /* Creates what is missing, and keeps what exists. The text says what the host lacks. -ENOTSUP: the kind of network is
  * unknown; -ENODEV: its bridge is missing. Also fails like bridge_ensure(), vlan_link_ensure() or
  * vxlan_link_ensure(). */
-int network_up(const Gantry__Network *network, const struct net_place *place, struct err *err);
-/* Removes what network_up() created, unless domains use it; what existed before stays. -ENOTSUP: the kind of network is
- * unknown. Also fails like link_delete_managed_netdev(). */
-int network_down(const Gantry__Network *network, struct err *err);
+int network_set_up_on_host(const Gantry__Network *network, const struct net_place *place, struct err *err);
+/* Removes what network_set_up_on_host() created, unless domains use it; what existed before stays. -ENOTSUP: the kind
+ * of network is unknown. Also fails like link_delete_managed_netdev(). */
+int network_tear_down_on_host(const Gantry__Network *network, struct err *err);
 /* Returns the numbers of the networks for which something was created on this host. Fails with the netlink errors of
  * link_set_netlink_error(). Owner: caller. */
-int network_list_local_ids(uint32_t **ret, size_t *ret_n, struct err *err);
+int network_list_local_vxlan_ids(uint32_t **ret, size_t *ret_n, struct err *err);

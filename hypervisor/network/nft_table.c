@@ -40,7 +40,7 @@ static int list_nft_table(const struct nft_table *t, char **ret, struct err *err
 }
 
 /* Cuts the learnt elements, which are between braces, out of a listing. Owner: caller; NULL: there are none. */
-static char *extract_learnt_nft_elements(char *listing)
+static char *extract_dynamic_nft_elements(char *listing)
 {
 	char *set = strstr(listing, "\tset " NFT_LEARNT " {"), *end = set ? strstr(set, "\n\t}") : NULL;
 	char *from = set ? strstr(set, "\n\t\telements = ") : NULL, *learnt;
@@ -54,20 +54,20 @@ static char *extract_learnt_nft_elements(char *listing)
 }
 
 /* The new table keeps what was learnt before. */
-static char *restore_learnt_nft_elements(const struct nft_table *t, const char *text)
+static char *format_nft_dynamic_set_restore(const struct nft_table *t, const char *text)
 {
 	_cleanup_free_ char *now = NULL, *learnt = NULL;
 
 	if (!text || !strstr(text, "set " NFT_LEARNT " ") || list_nft_table(t, &now, NULL) < 0)
 		return str_dup("");
-	learnt = extract_learnt_nft_elements(now);
+	learnt = extract_dynamic_nft_elements(now);
 	return learnt ? str_printf("add element %s %s " NFT_LEARNT " %s}\n", t->family, t->name, learnt) : str_dup("");
 }
 
 /* "add" before "delete", which fails if the table does not exist. */
 static int recreate_nft_table(struct nft_table *t, const char *text, struct err *err)
 {
-	_cleanup_free_ char *learnt = restore_learnt_nft_elements(t, text);
+	_cleanup_free_ char *learnt = format_nft_dynamic_set_restore(t, text);
 	_cleanup_free_ char *whole = text ? str_printf("table %s %s {\n%s}\n", t->family, t->name, text) : str_dup("");
 	_cleanup_free_ char *commands = str_printf("add table %s %s\ndelete table %s %s\n%s%s", t->family, t->name,
 						   t->family, t->name, whole, learnt);
@@ -80,7 +80,7 @@ static int recreate_nft_table(struct nft_table *t, const char *text, struct err 
 		return rc;
 	free(t->found);
 	if (found)
-		free(extract_learnt_nft_elements(found));
+		free(extract_dynamic_nft_elements(found));
 	t->found = found;
 	return 0;
 }
@@ -108,7 +108,7 @@ int nft_table_repair(struct nft_table *t, bool *ret_mended, struct err *err)
 
 	*ret_mended = false;
 	if (now)
-		free(extract_learnt_nft_elements(now));
+		free(extract_dynamic_nft_elements(now));
 	if (!t->text || (rc == 0 && strcmp(now, t->found) == 0))
 		return 0;
 	*ret_mended = true;

@@ -20,8 +20,8 @@
 #define VXLAN_TTL 8
 
 /* Takes `link`, which describes the interface to create. *ret: the interface; owner: caller. */
-static int create_netdev(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret,
-			 struct err *err)
+static int find_or_create_netdev(struct nl_sock *sock, struct rtnl_link *link, const char *name, struct rtnl_link **ret,
+				 struct err *err)
 {
 	int rc = rtnl_link_get_kernel(sock, 0, name, ret);
 
@@ -55,14 +55,14 @@ int vlan_link_ensure(const char *name, const char *parent, uint32_t vlan, struct
 
 		rtnl_link_set_link(wanted, rtnl_link_get_ifindex(on));
 		rtnl_link_vlan_set_id(wanted, (uint16_t)vlan);
-		rc = create_netdev(sock, wanted, name, &link, err);
+		rc = find_or_create_netdev(sock, wanted, name, &link, err);
 	}
 	if (rc == 0 && (!rtnl_link_is_vlan(link) || rtnl_link_vlan_get_id(link) != (int)vlan ||
 			rtnl_link_get_link(link) != rtnl_link_get_ifindex(on)))
 		rc = err_set(err, EEXIST, "network interface '%s' exists, and is not VLAN %u of '%s'", name, vlan,
 			     parent);
 	if (rc == 0)
-		rc = link_up(sock, link, 0, err);
+		rc = link_set_netdev_up(sock, link, 0, err);
 	rtnl_link_put(link);
 	rtnl_link_put(on);
 	nl_socket_free(sock);
@@ -110,9 +110,9 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 	rtnl_link_vxlan_set_port(wanted, VXLAN_PORT);
 	rtnl_link_vxlan_set_ttl(wanted, VXLAN_TTL);
 	rtnl_link_vxlan_enable_learning(wanted);
-	rc = create_netdev(sock, wanted, name, &link, err);
+	rc = find_or_create_netdev(sock, wanted, name, &link, err);
 	if (rc == 0)
-		rc = link_up(sock, link, 0, err);
+		rc = link_set_netdev_up(sock, link, 0, err);
 	for (size_t i = known; i < n && rc == 0; i++)
 		rc = set_vxlan_flood_fdb_entry(sock, link, peers[i], err);
 	rtnl_link_put(link);
@@ -157,7 +157,7 @@ static bool remove_other_bridge_ips(struct nl_sock *sock, int index, struct nl_a
 	return there;
 }
 
-int bridge_address_set(const char *name, const char *address, const char *mac, struct err *err)
+int bridge_set_ip_address(const char *name, const char *address, const char *mac, struct err *err)
 {
 	struct rtnl_link *bridge = NULL;
 	struct nl_addr *local = NULL;

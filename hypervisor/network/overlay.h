@@ -18,7 +18,7 @@ int vxlan_link_ensure(const char *name, uint32_t number, const char *const *peer
 /* Sets the IP address of a bridge. address: "10.5.0.1/24"; NULL: the bridge should have none. Its MAC address becomes
  * `mac` in both cases. -EINVAL: the address is invalid. Also fails with the netlink
  * errors of link_set_netlink_error(). */
-int bridge_address_set(const char *bridge, const char *address, const char *mac, struct err *err);
+int bridge_set_ip_address(const char *bridge, const char *address, const char *mac, struct err *err);
 /* Deletes only an interface that was created here: another one, or none, is success. Fails with the netlink errors of
  * link_set_netlink_error(). */
 int link_delete_managed_netdev(const char *name, struct err *err);

@@ -269,7 +269,7 @@ static void reconcile_next_ovs_port(struct ovs_ports *o)
 	}
 }
 
-void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
+void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n)
 {
 	/* Without ports, now and before, the database need not be read. */
 	if (n == 0 && o->n == 0 && ((o->checked && !o->gone) || !is_ovs_running()))

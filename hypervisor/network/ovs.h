@@ -28,4 +28,4 @@ struct ovs_ports;
 struct ovs_ports *ovs_ports_new(uv_loop_t *loop);
 /* Makes these the only ports of domains, in the background. Call it again from time to time, in case it failed or
  * others have changed something. The taps must exist. Errors are logged. */
-void ovs_ports_set(struct ovs_ports *o, const struct ovs_port *ports, size_t n);
+void ovs_ports_set_desired(struct ovs_ports *o, const struct ovs_port *ports, size_t n);

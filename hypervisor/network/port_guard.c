@@ -15,7 +15,7 @@
 #define BURST_LEAST_BYTES (256 * 1024)
 
 /* Reads the next address of the list; returns its family, 0: none is left, or the rest is invalid. */
-static int next_allowed_guest_ip(const char **list, char address[INET6_ADDRSTRLEN])
+static int parse_next_allowed_guest_ip(const char **list, char address[INET6_ADDRSTRLEN])
 {
 	char token[INET6_ADDRSTRLEN];
 	size_t len;
@@ -73,7 +73,7 @@ static void add_anti_spoofing_port(struct guard_sets *s, const struct port_guard
 	/* The guest asks whether somebody has an address. */
 	snprintf(what, sizeof(what), " . %s . 0.0.0.0", mac);
 	add_nft_set_element(&s->arp, p->ifname, what);
-	while ((family = next_allowed_guest_ip(&list, address)) > 0) {
+	while ((family = parse_next_allowed_guest_ip(&list, address)) > 0) {
 		snprintf(what, sizeof(what), " . %s", address);
 		add_nft_set_element(family == AF_INET ? &s->ip : &s->ip6, p->ifname, what);
 		if (family == AF_INET6)
@@ -85,7 +85,7 @@ static void add_anti_spoofing_port(struct guard_sets *s, const struct port_guard
 }
 
 /* A name that cannot be written never reaches this: tap_create() refuses it. */
-static bool has_anti_spoofing(const struct port_guard *p)
+static bool has_rate_limit_or_anti_spoofing(const struct port_guard *p)
 {
 	return (p->rate_bytes_per_s != 0 || p->ip[0] != '\0') && net_text_is_ifname(p->ifname);
 }
@@ -162,21 +162,21 @@ static void write_nft_hook_chain(struct buf *out, const struct port_guard *ports
 	}
 	buf_printf(out, "ingress devices = { ");
 	for (size_t i = 0; i < n; i++)
-		if (has_anti_spoofing(&ports[i]))
+		if (has_rate_limit_or_anti_spoofing(&ports[i]))
 			buf_printf(out, "\"%s\", ", ports[i].ifname);
 	buf_printf(out, "} priority -300; policy accept;\n");
 	for (size_t i = 0; i < n; i++)
 		buf_printf(out, "\t\t# %s is interface %u\n", ports[i].ifname, if_nametoindex(ports[i].ifname));
 }
 
-char *port_guard_build_ruleset(const struct port_guard *ports, size_t n, enum port_guard_family family)
+char *port_guard_build_nft_rules(const struct port_guard *ports, size_t n, enum port_guard_family family)
 {
 	struct guard_sets s = {0};
 	struct buf out = {0};
 	char *text = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		if (!has_anti_spoofing(&ports[i]))
+		if (!has_rate_limit_or_anti_spoofing(&ports[i]))
 			continue;
 		if (ports[i].rate_bytes_per_s != 0)
 			add_nic_rate_limit_rule(&s, &ports[i], i);

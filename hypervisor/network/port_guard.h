@@ -19,4 +19,4 @@ struct port_guard {
 enum port_guard_family { GUARD_BRIDGE, GUARD_NETDEV };
 /* Returns the content of the table; NULL: no port needs a rule. In the netdev family the text changes when a tap was
  * created again, which the old rules do not see. Owner: caller. */
-char *port_guard_build_ruleset(const struct port_guard *ports, size_t n, enum port_guard_family family);
+char *port_guard_build_nft_rules(const struct port_guard *ports, size_t n, enum port_guard_family family);

@@ -139,7 +139,7 @@ static void choose_accelerator(struct probe *p, bool kvm_works, const char *why)
 
 /* ---- the verdict of this boot: "VERSION kvm|tcg why" ---- */
 
-static bool read_accelerator_cache(struct probe *p)
+static bool choose_accelerator_from_cache(struct probe *p)
 {
 	char version[32], accel[8];
 	struct buf text = {0};
@@ -251,7 +251,7 @@ static void on_qemu_version(void *data, const struct subprocess_result *result)
 		choose_accelerator(p, false, "asked for");
 	} else if (access("/dev/kvm", F_OK) < 0) {
 		choose_accelerator(p, false, "there is no /dev/kvm");
-	} else if (!read_accelerator_cache(p)) {
+	} else if (!choose_accelerator_from_cache(p)) {
 		rc = run_kvm_test_guest(p, &err);
 		if (rc < 0)
 			finish_accelerator_probe(p, rc, &err);

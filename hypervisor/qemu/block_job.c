@@ -148,7 +148,7 @@ void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *dat
 	}
 }
 
-bool block_jobs_load(struct block_jobs *jobs)
+bool block_jobs_ensure_queried(struct block_jobs *jobs)
 {
 	if (!jobs->loaded)
 		query_block_jobs(jobs);
@@ -217,7 +217,7 @@ int block_job_finish_mirror(struct block_jobs *jobs, struct block_job *job)
 	return rc;
 }
 
-int block_job_cancel(struct block_jobs *jobs, struct block_job *job)
+int block_job_pause_guest_and_cancel(struct block_jobs *jobs, struct block_job *job)
 {
 	int rc;
 

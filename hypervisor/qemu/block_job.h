@@ -22,7 +22,7 @@ struct block_job {
 	bool read_failed;		  /* that error is known to be one of the source */
 	bool finishing;			  /* by block_job_finish_mirror() */
 	bool finish_refused;		  /* the error is QEMU's refusal instead */
-	bool cancelled;			  /* by block_job_cancel() */
+	bool cancelled;			  /* by block_job_pause_guest_and_cancel() */
 	uint64_t done_bytes, total_bytes; /* at the last poll */
 };
 
@@ -40,7 +40,7 @@ void block_jobs_detach_qmp(struct block_jobs *jobs);
 void block_jobs_on_event(struct block_jobs *jobs, const char *event, json_t *data);
 
 /* Returns whether the records are complete, and begins to load them if not. Until then a missing job means nothing. */
-bool block_jobs_load(struct block_jobs *jobs);
+bool block_jobs_ensure_queried(struct block_jobs *jobs);
 /* Requests the progress of all jobs, unless that was done within interval_ms. now_ms: monotonic. */
 void block_jobs_poll(struct block_jobs *jobs, uint64_t now_ms, uint64_t interval_ms);
 /* Returns the job with this ID, or NULL. */
@@ -54,7 +54,7 @@ struct block_job *block_jobs_find(const struct block_jobs *jobs, const char *id)
 int block_job_finish_mirror(struct block_jobs *jobs, struct block_job *job);
 /* Pauses the guest and aborts the job (docs/internals/agent.md, "Mirror jobs"). Repeated calls do nothing. The caller
  * resumes the guest when the job has concluded. Fails like qmp_execute(). */
-int block_job_cancel(struct block_jobs *jobs, struct block_job *job);
+int block_job_pause_guest_and_cancel(struct block_jobs *jobs, struct block_job *job);
 /* Continues a job that an I/O error has paused. Fails like qmp_execute(). */
 int block_job_resume(struct block_jobs *jobs, struct block_job *job);
 /* Removes a CONCLUDED job, and frees its record. The next command may delete its nodes. Fails like qmp_execute(). */

@@ -103,7 +103,7 @@ const char *cloud_init_seed_file_name(size_t i)
 	return i < ARRAY_SIZE(files) ? files[i].name : NULL;
 }
 
-char *cloud_init_seed_text(const Gantry__DomainSpec *spec, size_t i)
+char *cloud_init_seed_file_content(const Gantry__DomainSpec *spec, size_t i)
 {
 	return files[i].text(spec);
 }

@@ -12,4 +12,4 @@
 /* Returns the name of the i-th file, or NULL if there are no more. */
 const char *cloud_init_seed_file_name(size_t i);
 /* Returns its content, or NULL if this domain does not have the file. Owner: caller. */
-char *cloud_init_seed_text(const Gantry__DomainSpec *spec, size_t i);
+char *cloud_init_seed_file_content(const Gantry__DomainSpec *spec, size_t i);

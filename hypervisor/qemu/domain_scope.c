@@ -70,7 +70,7 @@ static int append_systemd_scope_props(sd_bus_message *m, const struct domain_sco
 	return rc;
 }
 
-static int call_systemd(sd_bus *bus, const struct domain_scope *s, bool create, sd_bus_error *error)
+static int create_or_update_systemd_scope(sd_bus *bus, const struct domain_scope *s, bool create, sd_bus_error *error)
 {
 	sd_bus_message *m = NULL;
 	int rc = sd_bus_message_new_method_call(bus, &m, "org.freedesktop.systemd1", "/org/freedesktop/systemd1",
@@ -109,10 +109,10 @@ static void run_systemd_scope_request(uv_work_t *work)
 	if (rc >= 0)
 		rc = sd_bus_start(bus);
 	if (rc >= 0)
-		rc = call_systemd(bus, s, true, &error);
+		rc = create_or_update_systemd_scope(bus, s, true, &error);
 	if (sd_bus_error_has_name(&error, "org.freedesktop.systemd1.UnitExists")) {
 		sd_bus_error_free(&error);
-		rc = call_systemd(bus, s, false, &error);
+		rc = create_or_update_systemd_scope(bus, s, false, &error);
 	}
 	s->result.rc = rc < 0 ? err_set(&s->result.err, -rc, "%s", error.message ?: strerror(-rc)) : 0;
 	sd_bus_error_free(&error);
@@ -174,12 +174,13 @@ static void on_systemd_scope_request_done(uv_work_t *work, int status)
 	if (s->scopes->queue)
 		start_systemd_scope_request(s->scopes->queue);
 	if (s->released)
-		domain_scope_free(s);
+		domain_scope_free_systemd_handle(s);
 	else if (systemd_scope_limits_changed(s))
 		enqueue_systemd_scope(s);
 }
 
-struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *uuid, const char *domain, pid_t pid)
+struct domain_scope *domain_scope_new_systemd_handle(struct domain_scopes *scopes, const char *uuid, const char *domain,
+						     pid_t pid)
 {
 	struct domain_scope *s = mem_alloc(sizeof(*s));
 
@@ -191,7 +192,7 @@ struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *
 	return s;
 }
 
-int domain_scope_set_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err)
+int domain_scope_set_cgroup_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err)
 {
 	scope->wanted = *limits;
 	if (!scope->queued &&
@@ -203,7 +204,7 @@ int domain_scope_set_limits(struct domain_scope *scope, const struct domain_cgro
 	return 0;
 }
 
-void domain_scope_free(struct domain_scope *scope)
+void domain_scope_free_systemd_handle(struct domain_scope *scope)
 {
 	if (!scope)
 		return;

@@ -19,12 +19,13 @@ struct domain_scopes {
 };
 
 /* Returns a handle of the scope gantry-UUID-PID.scope, which may exist already. Owner: caller. */
-struct domain_scope *domain_scope_new(struct domain_scopes *scopes, const char *uuid, const char *domain, pid_t pid);
+struct domain_scope *domain_scope_new_systemd_handle(struct domain_scopes *scopes, const char *uuid, const char *domain,
+						     pid_t pid);
 /* Creates the scope or changes its limits in the background, unless the process is already in it with these limits.
  * Call it periodically: it repeats a failed request, and returns the result of the last completed one. -ENOENT,
  * -ECONNREFUSED, -ECONNRESET, -ETIMEDOUT: systemd is not reachable; -ESRCH: the process has ended; -EINVAL, -EACCES:
  * systemd refuses. */
-int domain_scope_set_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err);
+int domain_scope_set_cgroup_limits(struct domain_scope *scope, const struct domain_cgroup *limits, struct err *err);
 /* Frees the handle (may be NULL), and drops a request that has not begun. systemd removes the scope when the process
  * ends. */
-void domain_scope_free(struct domain_scope *scope);
+void domain_scope_free_systemd_handle(struct domain_scope *scope);

@@ -20,26 +20,27 @@ enum guest_end_act guest_end_lifecycle_action(const Gantry__DomainSpec *spec, en
 {
 	switch (configured_lifecycle_action(spec, end)) {
 	case ACTION(PRESERVE):
-		return GUEST_END_KEEP;
+		return GUEST_END_PRESERVE;
 	case ACTION(COREDUMP_DESTROY):
 	case ACTION(COREDUMP_RESTART):
 	case ACTION(RENAME_RESTART):
-		return GUEST_END_CORE;
+		return GUEST_END_COREDUMP;
 	default:
-		return GUEST_END_GO;
+		return GUEST_END_DESTROY;
 	}
 }
 
 bool guest_end_pauses_qemu(const Gantry__DomainSpec *spec)
 {
-	return guest_end_lifecycle_action(spec, GUEST_END_POWEROFF) != GUEST_END_GO ||
-	       guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_GO ||
-	       guest_end_lifecycle_action(spec, GUEST_END_CRASH) != GUEST_END_GO;
+	return guest_end_lifecycle_action(spec, GUEST_END_POWEROFF) != GUEST_END_DESTROY ||
+	       guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_DESTROY ||
+	       guest_end_lifecycle_action(spec, GUEST_END_CRASH) != GUEST_END_DESTROY;
 }
 
-bool guest_end_includes_reboot(const Gantry__DomainSpec *spec)
+bool guest_end_reboot_stops_domain(const Gantry__DomainSpec *spec)
 {
-	return spec->on_reboot == ACTION(DESTROY) || guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_GO;
+	return spec->on_reboot == ACTION(DESTROY) ||
+	       guest_end_lifecycle_action(spec, GUEST_END_REBOOT) != GUEST_END_DESTROY;
 }
 
 const char *guest_end_to_string(enum guest_end end)

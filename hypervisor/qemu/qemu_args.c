@@ -75,7 +75,7 @@ static void add_qemu_json_arg(struct qemu_args *a, const char *option, json_t *o
 	json_decref(object);
 }
 
-int qemu_args__check_texts(const struct qemu_args *a)
+int qemu_args__check_utf8(const struct qemu_args *a)
 {
 	if (!a->bad_text)
 		return 0;
@@ -214,7 +214,7 @@ static int add_qemu_vcpu_args(struct qemu_args *a)
 {
 	struct cpu_topology t;
 
-	if (cpu_topology_of(a->spec, &t, a->err) < 0)
+	if (cpu_topology_from_spec(a->spec, &t, a->err) < 0)
 		return err_prefix(a->err, -EINVAL, "domain '%s'", a->spec->name);
 	if (tcg_needs_spare_vcpu(a->host->accel, a->spec))
 		t.sockets = 2;
@@ -250,8 +250,8 @@ static int add_qemu_machine_args(struct qemu_args *a)
 	/* QEMU handles a guest's reboot unless it ends the domain. A panic ends QEMU and is reported by an event. If
 	 * the watchdog fires, or if a core or the whole guest is to be kept, QEMU pauses and the agent decides. */
 	add(a, "-action", "reboot=%s,shutdown=%s,panic=%s,watchdog=pause",
-	    guest_end_includes_reboot(spec) ? "shutdown" : "reset", guest_end_pauses_qemu(spec) ? "pause" : "poweroff",
-	    guest_end_pauses_qemu(spec) ? "pause" : "shutdown");
+	    guest_end_reboot_stops_domain(spec) ? "shutdown" : "reset",
+	    guest_end_pauses_qemu(spec) ? "pause" : "poweroff", guest_end_pauses_qemu(spec) ? "pause" : "shutdown");
 	return rc;
 }
 
@@ -311,7 +311,7 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 		    effective_disk_bus(spec, spec->disks[i], &vdev) != BUS_VIRTIO)
 			continue;
 		total++;
-		before += vdev_compare(&vdev, mine) < 0;
+		before += vdev_compare_disk_order(&vdev, mine) < 0;
 	}
 	*ret_total = total;
 	return before;
@@ -324,7 +324,7 @@ bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Dis
 	return vdev_parse(disk->vdev, &vdev) == 0 && effective_disk_bus(spec, disk, &vdev) == BUS_VIRTIO;
 }
 
-bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec)
+bool qemu_args__disks_fit_pci_slots(const Gantry__DomainSpec *spec)
 {
 	unsigned taken = 0;
 	struct vdev vdev;
@@ -378,7 +378,7 @@ static json_t *build_rbd_blockdev(const char *uri)
 {
 	struct ceph_address at;
 
-	return ceph_address_parse(uri, &at)
+	return ceph_address_parse_rbd_uri(uri, &at)
 		       ? json_pack("{s:s, s:s%, s:s%, s:s%, s:s}", "driver", "rbd", "pool", at.pool, at.pool_len,
 				   "image", at.image, at.image_len, "user", at.user, at.user_len, "conf", at.conf)
 		       : NULL;
@@ -424,7 +424,7 @@ static void set_common_blockdev_options(json_t *node, const Gantry__Disk *disk)
 	json_object_set_new(node, "cache", json_pack("{s:b, s:b}", "direct", 1, "no-flush", 0));
 }
 
-json_t *qemu_args__format_blockdev(const Gantry__Disk *disk)
+json_t *qemu_args__build_format_node(const Gantry__Disk *disk)
 {
 	json_t *node = json_pack("{s:s, s:s+, s:s++}", "driver", qemu_disk_format_driver(disk->format), "node-name",
 				 "disk-", disk->vdev, "file", "disk-", disk->vdev, "-file");
@@ -449,11 +449,11 @@ int qemu_args__add_blockdevs(struct qemu_args *a, size_t i)
 	else if (from->io_uring && json_object_get(below, "filename"))
 		json_object_set_new(below, "aio", json_string("io_uring"));
 	set_common_blockdev_options(below, disk);
-	above = qemu_args__format_blockdev(disk);
+	above = qemu_args__build_format_node(disk);
 	if (from->filled) {
-		_cleanup_free_ char *name = qemu_live_restore_name(disk);
+		_cleanup_free_ char *name = qemu_live_restore_node_name(disk);
 
-		add_qemu_json_arg(a, "-blockdev", qemu_live_restore_node(disk, from->filled));
+		add_qemu_json_arg(a, "-blockdev", qemu_live_restore_blockdev(disk, from->filled));
 		json_object_set_new(above, "backing", json_string(name));
 	}
 	add_qemu_json_arg(a, "-blockdev", below);
@@ -497,7 +497,7 @@ static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const 
 		break;
 	}
 	json_object_set_new(device, "driver", json_string("virtio-blk-pci"));
-	if (qemu_args__disks_have_slots(a->spec)) {
+	if (qemu_args__disks_fit_pci_slots(a->spec)) {
 		assign_hotplug_slot(a, device, QEMU_SLOT_DISKS + vdev->disk);
 		return 0;
 	}
@@ -506,18 +506,18 @@ static int assign_disk_bus(struct qemu_args *a, const Gantry__Disk *disk, const 
 }
 
 /* The firmware tries disks and CD-ROM drives in the order of their names. */
-static size_t disk_boot_index(const Gantry__DomainSpec *spec, size_t i, const struct vdev *mine)
+static size_t disk_rank_in_boot_order(const Gantry__DomainSpec *spec, size_t i, const struct vdev *mine)
 {
 	struct vdev vdev;
 	size_t before = 0;
 
 	for (size_t k = 0; k < spec->n_disks; k++)
 		if (spec->disks[k]->cdrom == spec->disks[i]->cdrom && vdev_parse(spec->disks[k]->vdev, &vdev) == 0)
-			before += vdev_compare(&vdev, mine) < 0;
+			before += vdev_compare_disk_order(&vdev, mine) < 0;
 	return before;
 }
 
-static void set_virtio_queue_count(struct qemu_args *a, size_t i, json_t *device)
+static void set_disk_queues_and_iothread(struct qemu_args *a, size_t i, json_t *device)
 {
 	_cleanup_free_ char *id = str_printf("io-%s", a->spec->disks[i]->vdev);
 
@@ -564,10 +564,10 @@ int qemu_args__add_disk(struct qemu_args *a, size_t i)
 		json_object_set_new(device, "werror", json_string("stop"));
 	}
 	if (qemu_args__disk_is_virtio(a->spec, disk))
-		set_virtio_queue_count(a, i, device);
+		set_disk_queues_and_iothread(a, i, device);
 	if (!disk->cdrom)
 		json_object_set_new(device, "serial", json_string(disk->vdev));
-	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', disk_boot_index(a->spec, i, &vdev));
+	bootindex = qemu_args_bootindex(a->spec, disk->cdrom ? 'd' : 'c', disk_rank_in_boot_order(a->spec, i, &vdev));
 	if (bootindex >= 0 && !a->plugged)
 		json_object_set_new(device, "bootindex", json_integer(bootindex));
 	add_qemu_json_arg(a, "-device", device);
@@ -600,7 +600,7 @@ static void add_cloud_init_disk(struct qemu_args *a)
 	add_qemu_json_arg(a, "-device", device);
 }
 
-static int add_disks(struct qemu_args *a)
+static int add_qemu_disk_args(struct qemu_args *a)
 {
 	int rc = 0;
 
@@ -645,7 +645,8 @@ static const struct device_model vga_models[] = {
 	{"qxl", "qxl-vga"}, {"virtio", "virtio-vga"}, {"none", NULL},
 };
 
-static const struct device_model *find_device_model(const struct device_model *table, size_t n, const char *value)
+static const struct device_model *lookup_qemu_device_model(const struct device_model *table, size_t n,
+							   const char *value)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!strcmp(table[i].value, value))
@@ -653,7 +654,7 @@ static const struct device_model *find_device_model(const struct device_model *t
 	return NULL;
 }
 
-static int set_spec_error(struct qemu_args *a, const char *what, const char *value, const char *remedy)
+static int set_unknown_spec_value_error(struct qemu_args *a, const char *what, const char *value, const char *remedy)
 {
 	return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 			      "domain '%s': %s '%s' is unknown: use %s", a->spec->name, what, value, remedy);
@@ -664,7 +665,7 @@ unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i)
 	return spec->nics[i]->number ? spec->nics[i]->number - 1 : (unsigned)i;
 }
 
-bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec)
+bool qemu_args__nics_fit_pci_slots(const Gantry__DomainSpec *spec)
 {
 	unsigned taken = 0;
 
@@ -679,28 +680,28 @@ bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec)
 }
 
 /* Whether it is a virtio NIC that was booted with queues. */
-static bool is_multiqueue_nic(const Gantry__DomainSpec *spec, size_t i)
+static bool is_virtio_nic_with_queues(const Gantry__DomainSpec *spec, size_t i)
 {
 	const struct device_model *model =
-		find_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
+		lookup_qemu_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(spec, spec->nics[i]));
 
 	return model && !strcmp(model->device, "virtio-net-pci") && spec->nic_queues > 0 && !spec->isolated;
 }
 
 unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i)
 {
-	return !is_multiqueue_nic(spec, i)	     ? 1
+	return !is_virtio_nic_with_queues(spec, i)   ? 1
 	       : spec->nic_queues < LIMIT_NIC_QUEUES ? spec->nic_queues
 						     : LIMIT_NIC_QUEUES;
 }
 
-static json_t *tap_netdev(const struct qemu_args *a, size_t i, const char *id, json_t *device)
+static json_t *build_qemu_tap_netdev(const struct qemu_args *a, size_t i, const char *id, json_t *device)
 {
 	json_t *tap = json_pack("{s:s, s:s, s:s, s:s, s:s}", "type", "tap", "id", id, "ifname", a->host->nics[i].ifname,
 				"script", "no", "downscript", "no");
 	int queues = (int)qemu_args_nic_queues(a->spec, i);
 
-	if (!is_multiqueue_nic(a->spec, i))
+	if (!is_virtio_nic_with_queues(a->spec, i))
 		return tap;
 	/* QEMU offers this feature, but vhost-net of Linux 6.1 does not: a guest that uses it could not move there. */
 	json_object_set_new(device, "queue_reset", json_false());
@@ -714,11 +715,11 @@ static json_t *tap_netdev(const struct qemu_args *a, size_t i, const char *id, j
 	return tap;
 }
 
-int qemu_args__nic(struct qemu_args *a, size_t i)
+int qemu_args__add_nic(struct qemu_args *a, size_t i)
 {
 	const Gantry__Nic *nic = a->spec->nics[i];
 	const struct device_model *model =
-		find_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(a->spec, nic));
+		lookup_qemu_device_model(nic_models, ARRAY_SIZE(nic_models), spec_nic_model(a->spec, nic));
 	const char *ifname = a->host->nics && !a->spec->isolated ? a->host->nics[i].ifname : NULL;
 	int bootindex = qemu_args_bootindex(a->spec, 'n', i), rc = 0;
 	unsigned number = qemu_args_nic_number(a->spec, i);
@@ -726,15 +727,15 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	json_t *device;
 
 	if (!model)
-		return set_spec_error(a, "vif model", nic->model,
-				      "virtio, e1000e, e1000, rtl8139, vmxnet3, pcnet or ne2k_pci");
+		return set_unknown_spec_value_error(a, "vif model", nic->model,
+						    "virtio, e1000e, e1000, rtl8139, vmxnet3, pcnet or ne2k_pci");
 	if (!ifname && !a->spec->isolated)
 		return err_set(a->err, EINVAL, "domain '%s': vif %s has no tap", a->spec->name, nic->mac);
 	snprintf(netdev, sizeof(netdev), "net%u", number);
 	snprintf(id, sizeof(id), "nic%u", number);
 	device =
 		json_pack("{s:s, s:s, s:s, s:s}", "driver", model->device, "id", id, "netdev", netdev, "mac", nic->mac);
-	if (qemu_args__nics_have_slots(a->spec))
+	if (qemu_args__nics_fit_pci_slots(a->spec))
 		assign_hotplug_slot(a, device, QEMU_SLOT_NICS + number);
 	else
 		rc = assign_pci_address(a, device, QEMU_SLOT_NICS, QEMU_NIC_SLOTS, i, a->spec->n_nics);
@@ -749,7 +750,7 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	if (nic->mtu && !strcmp(model->device, "virtio-net-pci"))
 		json_object_set_new(device, "host_mtu", json_integer(nic->mtu));
 	if (ifname)
-		add_qemu_json_arg(a, "-netdev", tap_netdev(a, i, netdev, device));
+		add_qemu_json_arg(a, "-netdev", build_qemu_tap_netdev(a, i, netdev, device));
 	else /* a hub of QEMU with no other port */
 		add_qemu_json_arg(a, "-netdev",
 				  json_pack("{s:s, s:s, s:i}", "type", "hubport", "id", netdev, "hubid", (int)number));
@@ -757,16 +758,16 @@ int qemu_args__nic(struct qemu_args *a, size_t i)
 	return 0;
 }
 
-static int add_nics(struct qemu_args *a)
+static int add_qemu_nic_args(struct qemu_args *a)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < a->spec->n_nics; i++)
-		rc = device_assigned_to_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__nic(a, i);
+		rc = device_assigned_to_nic(a->spec, a->spec->nics[i]->mac) ? 0 : qemu_args__add_nic(a, i);
 	return rc;
 }
 
-static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
+static int add_qemu_vnc_args(struct qemu_args *a, const Gantry__Display *display)
 {
 	const char *listen = *display->vnc_listen ? display->vnc_listen : "127.0.0.1";
 	bool ipv6 = strchr(listen, ':') != NULL;
@@ -778,7 +779,7 @@ static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
 		return rc;
 	/* QEMU would take this word for a type of socket. */
 	if (!strcmp(listen, "unix"))
-		return set_spec_error(a, "vnclisten", listen, "an address");
+		return set_unknown_spec_value_error(a, "vnclisten", listen, "an address");
 	add(a, "-vnc", "%s%s%s:%u%s%s", ipv6 ? "[" : "", listen, ipv6 ? "]" : "", display->vnc_display,
 	    display->vnc_unused ? ",to=99" : "", *display->vnc_password ? ",password=on" : "");
 	if (*display->keymap)
@@ -787,18 +788,18 @@ static int add_vnc(struct qemu_args *a, const Gantry__Display *display)
 }
 
 /* Adds a graphics card if there is a display or if one is configured. Without one, guests use their serial console. */
-static int add_display(struct qemu_args *a)
+static int add_qemu_display_args(struct qemu_args *a)
 {
 	const Gantry__Display *display = NULL;
-	const struct device_model *vga = find_device_model(vga_models, ARRAY_SIZE(vga_models), a->spec->vga);
+	const struct device_model *vga = lookup_qemu_device_model(vga_models, ARRAY_SIZE(vga_models), a->spec->vga);
 	json_t *device;
 
 	for (size_t i = 0; !display && i < a->spec->n_displays; i++)
 		if (a->spec->displays[i]->vnc)
 			display = a->spec->displays[i];
 	if (!vga)
-		return set_spec_error(a, "vga", a->spec->vga, "stdvga, cirrus, qxl, virtio or none");
-	if (display && add_vnc(a, display) < 0)
+		return set_unknown_spec_value_error(a, "vga", a->spec->vga, "stdvga, cirrus, qxl, virtio or none");
+	if (display && add_qemu_vnc_args(a, display) < 0)
 		return -EINVAL;
 	if (!vga->device || (!display && !*a->spec->vga))
 		return 0;
@@ -823,22 +824,23 @@ static int add_display(struct qemu_args *a)
 _Static_assert(DEVICE_PORTS <= 2 * PORTS_PER_SLOT, "the ports are functions of two slots");
 _Static_assert(QEMU_SLOT_DEVICES + DEVICE_SLOTS - DEVICE_PORTS <= QEMU_SLOT_NICS, "the other slots are free");
 
-static bool has_ports_in(const struct qemu_args *a, int slot)
+static bool slot_has_pcie_root_ports(const struct qemu_args *a, int slot)
 {
 	return (slot == QEMU_SLOT_WATCHDOG && a->spec->device_ports) ||
 	       (slot == QEMU_SLOT_SERIAL && a->spec->device_ports > PORTS_PER_SLOT);
 }
 
-char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function)
+char *qemu_args__hostdev_id(const Gantry__HeldDevice *held, size_t function)
 {
 	return str_printf(QEMU_DEVICE_ID "%u-%zu", held->slot, function);
 }
 
 /* Drivers of graphics cards need a PCI Express port; the bus of the disks is conventional PCI. */
-static void add_pci_function(struct qemu_args *a, const Gantry__HeldDevice *held, size_t function, json_t *device)
+static void add_qemu_pci_hostdev_arg(struct qemu_args *a, const Gantry__HeldDevice *held, size_t function,
+				     json_t *device)
 {
 	bool port = held->slot < DEVICE_PORTS;
-	_cleanup_free_ char *id = qemu_args__device_id(held, function);
+	_cleanup_free_ char *id = qemu_args__hostdev_id(held, function);
 
 	if (port)
 		json_object_set_new(device, "bus", json_sprintf("port%u", held->slot));
@@ -853,21 +855,21 @@ static void add_pci_function(struct qemu_args *a, const Gantry__HeldDevice *held
 }
 
 /* QEMU opens the device at this port whenever one with this ID appears there. */
-static void add_usb(struct qemu_args *a, const Gantry__HeldDevice *held)
+static void add_qemu_usb_hostdev_arg(struct qemu_args *a, const Gantry__HeldDevice *held)
 {
-	_cleanup_free_ char *controller = qemu_args__device_id(held, 0), *id = qemu_args__device_id(held, 1);
+	_cleanup_free_ char *controller = qemu_args__hostdev_id(held, 0), *id = qemu_args__hostdev_id(held, 1);
 	const char *port = strchr(held->addresses[0], '-');
 	unsigned vendor = 0, product = 0;
 
 	sscanf(held->id, "%4x:%4x", &vendor, &product);
-	add_pci_function(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
+	add_qemu_pci_hostdev_arg(a, held, 0, json_pack("{s:s}", "driver", "qemu-xhci"));
 	add_qemu_json_arg(a, "-device",
 			  json_pack("{s:s, s:s, s:o, s:i, s:s, s:i, s:i}", "driver", "usb-host", "id", id, "bus",
 				    json_sprintf("%s.0", controller), "hostbus", atoi(held->addresses[0]), "hostport",
 				    port ? port + 1 : "0", "vendorid", (int)vendor, "productid", (int)product));
 }
 
-int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
+int qemu_args__add_hostdev(struct qemu_args *a, const Gantry__HeldDevice *held)
 {
 	char mdev[DEVICE_TEXT_BYTES];
 
@@ -875,24 +877,24 @@ int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held)
 		return err_set(a->err, EINVAL, "domain '%s': device '%s' has no place in this machine", a->spec->name,
 			       held->item);
 	if (held->kind == DEVICE(USB)) {
-		add_usb(a, held);
+		add_qemu_usb_hostdev_arg(a, held);
 	} else if (held->kind == DEVICE(MDEV)) {
 		device_mdev_uuid(a->spec->uuid, held, mdev);
-		add_pci_function(a, held, 0,
-				 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
-					   json_sprintf("/sys/bus/mdev/devices/%s", mdev)));
+		add_qemu_pci_hostdev_arg(a, held, 0,
+					 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+						   json_sprintf("/sys/bus/mdev/devices/%s", mdev)));
 	}
 	/* A running guest looks at the slot when function 0 arrives. */
 	for (size_t i = held->n_addresses; held->kind == DEVICE(PCI) && i-- > 0;)
-		add_pci_function(a, held, i,
-				 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
-					   json_sprintf("/sys/bus/pci/devices/%s", held->addresses[i])));
+		add_qemu_pci_hostdev_arg(a, held, i,
+					 json_pack("{s:s, s:o}", "driver", "vfio-pci", "sysfsdev",
+						   json_sprintf("/sys/bus/pci/devices/%s", held->addresses[i])));
 	return 0;
 }
 
 /* Adds the devices of the host, and their ports. These are further functions in the slots of other devices, because the
  * root bus has no free slot. */
-static int add_host_devices(struct qemu_args *a)
+static int add_qemu_hostdev_args(struct qemu_args *a)
 {
 	int rc = 0;
 
@@ -905,25 +907,25 @@ static int add_host_devices(struct qemu_args *a)
 					       i % PORTS_PER_SLOT + 1),
 				  "chassis", (int)i + 1));
 	for (size_t i = 0; rc == 0 && i < a->spec->n_held; i++)
-		rc = qemu_args__device(a, a->spec->held[i]);
+		rc = qemu_args__add_hostdev(a, a->spec->held[i]);
 	return rc;
 }
 
 /* ---- Shared directories: a virtiofs device for each, whose requests a virtiofsd answers. */
 
-char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending)
+char *qemu_args_virtiofsd_file_path(const char *run_dir, size_t i, const char *ending)
 {
 	return str_printf("%s/share%zu%s", run_dir, i, ending);
 }
 
 /* They are further functions of the balloon's slot: not every machine has a slot left. */
-static int add_virtiofs_shares(struct qemu_args *a)
+static int add_qemu_virtiofs_args(struct qemu_args *a)
 {
 	if (a->spec->n_shares > LIMIT_DOMAIN_SHARES)
 		return err_set(a->err, EINVAL, "domain '%s': more than %d shares", a->spec->name, LIMIT_DOMAIN_SHARES);
 	for (size_t i = 0; i < a->spec->n_shares; i++) {
 		_cleanup_free_ char *id = str_printf("share%zu", i),
-				    *path = qemu_args_share_path(a->host->run_dir, i, ".sock"),
+				    *path = qemu_args_virtiofsd_file_path(a->host->run_dir, i, ".sock"),
 				    *escaped = qemu_args_escape(path);
 		json_t *device = json_pack("{s:s, s:s, s:s, s:s, s:i}", "driver", "vhost-user-fs-pci", "id", id,
 					   "chardev", id, "tag", a->spec->shares[i]->tag, "queue-size", 1024);
@@ -938,7 +940,7 @@ static int add_virtiofs_shares(struct qemu_args *a)
 /* ---- UEFI: the firmware, its variables, Secure Boot and the TPM. */
 
 /* As with disks: the next host must read what this one wrote. */
-static json_t *firmware_blockdev(const struct qemu_args *a, const char *uri)
+static json_t *build_firmware_blockdev(const struct qemu_args *a, const char *uri)
 {
 	json_t *node = build_protocol_blockdev(a, uri);
 
@@ -947,9 +949,9 @@ static json_t *firmware_blockdev(const struct qemu_args *a, const char *uri)
 	return node;
 }
 
-char *qemu_args_firmware_image_name(const char *uri)
+char *qemu_args_nvram_name_for_qemu_img(const char *uri)
 {
-	json_t *node = firmware_blockdev(&(struct qemu_args){0}, uri), *raw;
+	json_t *node = build_firmware_blockdev(&(struct qemu_args){0}, uri), *raw;
 
 	if (!node)
 		return NULL;
@@ -962,9 +964,9 @@ char *qemu_args_firmware_image_name(const char *uri)
 	return str_printf("json:%s", text);
 }
 
-int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
+int qemu_args__add_uefi_vars(struct qemu_args *a, const char *uri)
 {
-	json_t *file = firmware_blockdev(a, uri);
+	json_t *file = build_firmware_blockdev(a, uri);
 
 	if (!file)
 		return err_set_status(a->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
@@ -980,14 +982,14 @@ int qemu_args__uefi_vars(struct qemu_args *a, const char *uri)
 }
 
 /* Only the firmware's code in system management mode may write the variables. This build cannot wake from S3. */
-static void add_secure_boot(struct qemu_args *a)
+static void add_qemu_secure_boot_args(struct qemu_args *a)
 {
 	add(a, "-machine", "smm=on");
 	add(a, "-global", "driver=cfi.pflash01,property=secure,value=on");
 	add(a, "-global", "ICH9-LPC.disable_s3=1");
 }
 
-static void add_tpm(struct qemu_args *a)
+static void add_qemu_tpm_args(struct qemu_args *a)
 {
 	add(a, "-chardev", "socket,id=swtpm,fd=%d", QEMU_TPM_FD);
 	add(a, "-tpmdev", "emulator,id=tpm,chardev=swtpm");
@@ -996,7 +998,7 @@ static void add_tpm(struct qemu_args *a)
 
 /* Adds the firmware with its variables, Secure Boot and the TPM.
  * Adds two flash chips, as on the board of a PC: the firmware and its variables. */
-static int add_uefi(struct qemu_args *a)
+static int add_qemu_uefi_args(struct qemu_args *a)
 {
 	_cleanup_free_ char *shown = str_printf("%s/uefi-vars", a->host->run_dir);
 
@@ -1005,20 +1007,20 @@ static int add_uefi(struct qemu_args *a)
 				    a->spec->secure_boot ? QEMU_UEFI_SECURE_CODE : QEMU_UEFI_CODE, "node-name",
 				    "uefi-code", "read-only", 1));
 	if (a->spec->secure_boot)
-		add_secure_boot(a);
+		add_qemu_secure_boot_args(a);
 	if (a->spec->tpm)
-		add_tpm(a);
-	return qemu_args__uefi_vars(a, a->host->uefi_vars ? a->host->uefi_vars : shown);
+		add_qemu_tpm_args(a);
+	return qemu_args__add_uefi_vars(a, a->host->uefi_vars ? a->host->uefi_vars : shown);
 }
 
 /* ---- The whole command line */
 
-static int add_firmware_and_kernel(struct qemu_args *a)
+static int add_firmware_and_kernel_args(struct qemu_args *a)
 {
 	const Gantry__DomainSpec *spec = a->spec;
 	const char *fw = spec->firmware;
 
-	int rc = firmware_has_nvram_store(spec) ? add_uefi(a) : 0;
+	int rc = firmware_has_nvram_store(spec) ? add_qemu_uefi_args(a) : 0;
 
 	if (rc < 0)
 		return rc;
@@ -1029,7 +1031,7 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 				      "domain '%s': firmware '%s' is unknown: use bios, uefi or an absolute path",
 				      spec->name, fw);
 	if (spec_is_direct_kernel_boot(spec)) {
-		_cleanup_free_ char *cmdline = spec_guest_cmdline(spec);
+		_cleanup_free_ char *cmdline = spec_guest_kernel_cmdline(spec);
 		add(a, "-kernel", "%s", spec->kernel);
 		if (*spec->ramdisk)
 			add(a, "-initrd", "%s", spec->ramdisk);
@@ -1039,7 +1041,7 @@ static int add_firmware_and_kernel(struct qemu_args *a)
 	return 0;
 }
 
-static void add_control_sockets(struct qemu_args *a)
+static void add_qmp_and_console_args(struct qemu_args *a)
 {
 	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir), *log = qemu_args_escape(a->host->log_dir);
 	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
@@ -1057,15 +1059,15 @@ static void add_control_sockets(struct qemu_args *a)
 }
 
 /* Adds a device that is alone in its slot, so that it always fits. */
-static void add_device_in_own_slot(struct qemu_args *a, int slot, json_t *device)
+static void add_qemu_device_at_pci_slot(struct qemu_args *a, int slot, json_t *device)
 {
 	assign_pci_address(a, device, slot, 1, 0, 1);
-	if (has_ports_in(a, slot))
+	if (slot_has_pcie_root_ports(a, slot))
 		json_object_set_new(device, "multifunction", json_true());
 	add_qemu_json_arg(a, "-device", device);
 }
 
-static void add_common_devices(struct qemu_args *a)
+static void add_qemu_standard_devices(struct qemu_args *a)
 {
 	json_t *balloon =
 		json_pack("{s:s, s:s, s:b}", "driver", "virtio-balloon-pci", "id", "balloon", "deflate-on-oom", 1);
@@ -1073,13 +1075,13 @@ static void add_common_devices(struct qemu_args *a)
 	if (a->spec->n_shares)
 		json_object_set_new(balloon, "multifunction", json_true());
 	if (a->q35)
-		add_device_in_own_slot(a, QEMU_SLOT_BRIDGE,
-				       json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
-	add_device_in_own_slot(a, QEMU_SLOT_BALLOON, balloon);
+		add_qemu_device_at_pci_slot(a, QEMU_SLOT_BRIDGE,
+					    json_pack("{s:s, s:s}", "driver", "pcie-pci-bridge", "id", PLUG_BUS));
+	add_qemu_device_at_pci_slot(a, QEMU_SLOT_BALLOON, balloon);
 	add_qemu_json_arg(a, "-device", json_pack("{s:s}", "driver", "pvpanic"));
 	/* With ioeventfd each of its 64 queues has a descriptor, which QEMU's main loop polls at every turn, and which
 	 * is removed and added again whenever the guest is paused. The guest does not see the difference. */
-	add_device_in_own_slot(
+	add_qemu_device_at_pci_slot(
 		a, QEMU_SLOT_SERIAL,
 		json_pack("{s:s, s:s, s:b}", "driver", "virtio-serial-pci", "id", "serial", "ioeventfd", 0));
 	add_qemu_json_arg(a, "-device",
@@ -1087,11 +1089,12 @@ static void add_common_devices(struct qemu_args *a)
 				    "bus", "serial.0", "chardev", QEMU_GUEST_AGENT_ID, "name",
 				    "org.qemu.guest_agent.0"));
 	/* The watchdog is inactive until the guest starts it. */
-	add_device_in_own_slot(a, QEMU_SLOT_WATCHDOG, json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
+	add_qemu_device_at_pci_slot(a, QEMU_SLOT_WATCHDOG,
+				    json_pack("{s:s, s:s}", "driver", "i6300esb", "id", "watchdog"));
 }
 
 /* Comes after the guest agent's port, whose number on the bus must not change. */
-static void add_xenstore_port(struct qemu_args *a)
+static void add_xenstore_virtio_port_args(struct qemu_args *a)
 {
 	_cleanup_free_ char *run = qemu_args_escape(a->host->run_dir);
 
@@ -1103,7 +1106,7 @@ static void add_xenstore_port(struct qemu_args *a)
 				    "serial.0", "chardev", "xenstore", "name", "org.gantry.xenstore.0"));
 }
 
-static void add_identity(struct qemu_args *a)
+static void add_name_uuid_and_sandbox_args(struct qemu_args *a)
 {
 	_cleanup_free_ char *name = qemu_args_escape(a->spec->name);
 
@@ -1135,27 +1138,27 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
 	if (host->profile)
 		add(&a, QEMU_PROFILE_PROGRAM, "--profile=%s", host->profile);
 	push_qemu_arg(&a, str_dup(host->binary));
-	add_identity(&a);
+	add_name_uuid_and_sandbox_args(&a);
 	rc = add_qemu_machine_args(&a);
 	if (rc == 0)
 		rc = add_qemu_memory_backend(&a);
 	if (rc == 0)
-		rc = add_firmware_and_kernel(&a);
-	add_control_sockets(&a);
-	add_common_devices(&a);
-	add_xenstore_port(&a);
+		rc = add_firmware_and_kernel_args(&a);
+	add_qmp_and_console_args(&a);
+	add_qemu_standard_devices(&a);
+	add_xenstore_virtio_port_args(&a);
 	if (rc == 0)
-		rc = add_display(&a);
+		rc = add_qemu_display_args(&a);
 	if (rc == 0)
-		rc = add_disks(&a);
+		rc = add_qemu_disk_args(&a);
 	if (rc == 0)
-		rc = add_virtiofs_shares(&a);
+		rc = add_qemu_virtiofs_args(&a);
 	if (rc == 0)
-		rc = add_nics(&a);
+		rc = add_qemu_nic_args(&a);
 	if (rc == 0)
-		rc = add_host_devices(&a);
+		rc = add_qemu_hostdev_args(&a);
 	if (rc == 0)
-		rc = qemu_args__check_texts(&a);
+		rc = qemu_args__check_utf8(&a);
 	if (rc < 0) {
 		strv_free(a.v);
 		return rc;
@@ -1168,14 +1171,14 @@ int qemu_args_build(const Gantry__DomainSpec *spec, const struct qemu_args_host 
  * guest's reads with garbage instead of an error. */
 #define RECONNECT_S (10 * 365 * 86400)
 
-char *qemu_live_restore_name(const Gantry__Disk *disk)
+char *qemu_live_restore_node_name(const Gantry__Disk *disk)
 {
 	return str_printf("fill-%s", disk->vdev);
 }
 
-json_t *qemu_live_restore_node(const Gantry__Disk *disk, const char *socket)
+json_t *qemu_live_restore_blockdev(const Gantry__Disk *disk, const char *socket)
 {
-	_cleanup_free_ char *name = qemu_live_restore_name(disk);
+	_cleanup_free_ char *name = qemu_live_restore_node_name(disk);
 
 	return json_pack("{s:s, s:s, s:{s:s, s:s}, s:b, s:i}", "driver", "nbd", "node-name", name, "server", "type",
 			 "unix", "path", socket, "read-only", 1, "reconnect-delay", RECONNECT_S);

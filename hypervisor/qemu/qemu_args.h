@@ -78,14 +78,14 @@ unsigned qemu_args_nic_number(const Gantry__DomainSpec *spec, size_t i);
 unsigned qemu_args_nic_queues(const Gantry__DomainSpec *spec, size_t i);
 /* Returns the path of a file that belongs to share i. A virtiofsd listens at the one that ends in ".sock". Owner:
  * caller. */
-char *qemu_args_share_path(const char *run_dir, size_t i, const char *ending);
+char *qemu_args_virtiofsd_file_path(const char *run_dir, size_t i, const char *ending);
 /* Returns the RAM size that QEMU gets for this spec on this host. Both sides of a migration have to agree. */
 uint64_t qemu_args_ram_bytes(const Gantry__DomainSpec *spec, const char *accel, uint32_t qemu_version);
 /* Returns the name by which qemu-img and qemu-io open the firmware store at uri while a QEMU has it open; NULL: the uri
  * is invalid. Owner: caller. */
-char *qemu_args_firmware_image_name(const char *uri);
+char *qemu_args_nvram_name_for_qemu_img(const char *uri);
 
-/* Returns the node for this socket. The disk has qemu_live_restore_name() as its `backing`. Owner: caller. */
-json_t *qemu_live_restore_node(const Gantry__Disk *disk, const char *socket);
+/* Returns the node for this socket. The disk has qemu_live_restore_node_name() as its `backing`. Owner: caller. */
+json_t *qemu_live_restore_blockdev(const Gantry__Disk *disk, const char *socket);
 /* Name of the node and of the job. Owner: caller. */
-char *qemu_live_restore_name(const Gantry__Disk *disk);
+char *qemu_live_restore_node_name(const Gantry__Disk *disk);

@@ -35,25 +35,25 @@ struct qemu_args {
 };
 
 /* Checks at the end that all texts could be represented in JSON. */
-int qemu_args__check_texts(const struct qemu_args *a);
+int qemu_args__check_utf8(const struct qemu_args *a);
 
 /* Adds QEMU_UEFI_NODE, and the node below it. */
-int qemu_args__uefi_vars(struct qemu_args *a, const char *uri);
+int qemu_args__add_uefi_vars(struct qemu_args *a, const char *uri);
 
 /* Adds a disk or NIC with its nodes. */
 int qemu_args__add_disk(struct qemu_args *a, size_t i);
-int qemu_args__nic(struct qemu_args *a, size_t i);
+int qemu_args__add_nic(struct qemu_args *a, size_t i);
 /* Returns the node of the disk's format, on top of the one of its file. Owner: caller. */
-json_t *qemu_args__format_blockdev(const Gantry__Disk *disk);
+json_t *qemu_args__build_format_node(const Gantry__Disk *disk);
 /* Adds only the block nodes of disk i, which has to have a medium. */
 int qemu_args__add_blockdevs(struct qemu_args *a, size_t i);
 bool qemu_args__has_medium(const Gantry__Disk *disk);
 /* Returns whether all disks (NICs) have their own slots. Otherwise they share slots of the root bus by their order, and
  * cannot be changed while the guest runs. */
-bool qemu_args__disks_have_slots(const Gantry__DomainSpec *spec);
-bool qemu_args__nics_have_slots(const Gantry__DomainSpec *spec);
+bool qemu_args__disks_fit_pci_slots(const Gantry__DomainSpec *spec);
+bool qemu_args__nics_fit_pci_slots(const Gantry__DomainSpec *spec);
 bool qemu_args__disk_is_virtio(const Gantry__DomainSpec *spec, const Gantry__Disk *disk);
 
-int qemu_args__device(struct qemu_args *a, const Gantry__HeldDevice *held);
+int qemu_args__add_hostdev(struct qemu_args *a, const Gantry__HeldDevice *held);
 /* Returns QEMU's id for a function of a host device. Owner: caller. */
-char *qemu_args__device_id(const Gantry__HeldDevice *held, size_t function);
+char *qemu_args__hostdev_id(const Gantry__HeldDevice *held, size_t function);

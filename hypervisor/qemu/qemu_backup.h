@@ -28,25 +28,25 @@ bool qemu_backup_includes_disk(const Gantry__Disk *disk);
 /* All functions below return a new array of commands, {"execute": ..., "arguments": ...}, to be sent in this order. */
 
 /* Returns the number of the file descriptor set for disk i. Cannot fail. */
-int qemu_backup_fdset(size_t i);
+int qemu_backup_scratch_fdset_id(size_t i);
 /* Prepares disk i. The scratch file, as large as the disk, is in the file descriptor set qemu_backup_fdset(i). */
-json_t *qemu_backup_prepare(const Gantry__DomainSpec *spec, size_t i);
+json_t *qemu_backup_cbw_filter_commands(const Gantry__DomainSpec *spec, size_t i);
 /* The moment itself, for all disks. Sent at once, so that the guest is paused for no longer than QEMU needs. runs: the
  * guest is not paused already. nodes as below, from before. */
-json_t *qemu_backup_start_point_in_time(const Gantry__DomainSpec *spec, const struct qemu_backup *now, bool runs,
-					json_t *nodes);
+json_t *qemu_backup_point_in_time_commands(const Gantry__DomainSpec *spec, const struct qemu_backup *now, bool runs,
+					   json_t *nodes);
 /* Exports disk i, read-only, with the name of the disk, on the NBD server that listens on the socket. base: name of its
  * bitmap; NULL: none. */
-json_t *qemu_backup_start_nbd_server(void);
-json_t *qemu_backup_export(const Gantry__DomainSpec *spec, size_t i, const char *base);
+json_t *qemu_backup_nbd_server_commands(void);
+json_t *qemu_backup_nbd_export_commands(const Gantry__DomainSpec *spec, size_t i, const char *base);
 /* Removes what is left of a run, and joins its bitmaps: if it was good, the next backup reads what has changed since
  * `run`, otherwise what has changed since the one before. To be repeated, with new nodes, until the array is empty: a
  * client's last request may still keep a node busy. run: NULL if it is not known. clients: somebody is still connected
  * to the NBD server, so only its exports end now: QEMU waits for its clients when it ends the server. */
-json_t *qemu_backup_cleanup(const Gantry__DomainSpec *spec, json_t *nodes, json_t *devices,
-			    const struct qemu_backup *run, bool good, bool clients);
-/* Removes all bitmaps: the next backup reads everything. To be repeated like qemu_backup_cleanup(). */
-json_t *qemu_backup_remove_bitmaps(const Gantry__DomainSpec *spec, json_t *nodes);
+json_t *qemu_backup_cleanup_commands(const Gantry__DomainSpec *spec, json_t *nodes, json_t *devices,
+				     const struct qemu_backup *run, bool good, bool clients);
+/* Removes all bitmaps: the next backup reads everything. To be repeated like qemu_backup_cleanup_commands(). */
+json_t *qemu_backup_remove_bitmaps_commands(const Gantry__DomainSpec *spec, json_t *nodes);
 
 /* nodes: the answer to query-named-block-nodes; devices: to query-blockstats. */
 
@@ -55,10 +55,10 @@ uint64_t qemu_backup_disk_size(const Gantry__DomainSpec *spec, size_t i, json_t 
 /* Returns how many bits all bitmaps have that a migration takes along. */
 uint64_t qemu_backup_total_bitmap_bits(json_t *nodes);
 /* Returns the moment since which the bitmaps know all changes, or 0. */
-uint64_t qemu_backup_base_time(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes);
+uint64_t qemu_backup_bitmap_start_time(const Gantry__DomainSpec *spec, const char *repository, json_t *nodes);
 /* Returns the name of the bitmap of disk i since base_ms, or NULL: everything has to be read. Owner: caller. */
-char *qemu_backup_bitmap_name(const Gantry__DomainSpec *spec, size_t i, const char *repository, uint64_t base_ms,
-			      json_t *nodes);
+char *qemu_backup_find_base_bitmap(const Gantry__DomainSpec *spec, size_t i, const char *repository, uint64_t base_ms,
+				   json_t *nodes);
 /* Returns how many requests of the guest its disks have completed. devices: the answer to query-blockstats, which
  * does not have the exports. */
 uint64_t qemu_backup_guest_io_count(json_t *devices);

@@ -34,7 +34,7 @@ static int compare_strings(const void *a, const void *b)
 }
 
 /* Joins the words in order, without duplicates, separated by blanks. words[] are borrowed. */
-static void join_sorted_unique(const char **names, size_t n, char **field)
+static void join_sorted_unique_strings(const char **names, size_t n, char **field)
 {
 	struct buf text = {0};
 
@@ -49,7 +49,7 @@ static void join_sorted_unique(const char **names, size_t n, char **field)
 /* ---- what QEMU says ---- */
 
 /* Returns the answer to the command with this id, or NULL if there is none or an error. Owner: caller. */
-static json_t *find_reply_by_id(const char *lines, const char *id)
+static json_t *find_qmp_reply_by_id(const char *lines, const char *id)
 {
 	for (const char *line = lines, *end; *line; line = end + (*end == '\n')) {
 		json_t *message, *value;
@@ -76,7 +76,7 @@ static const char *get_json_string(json_t *object, const char *key)
 }
 
 /* Counts the features that are on in a model's expansion. ret_names: gets their names, borrowed; or NULL. */
-static size_t count_enabled_features(json_t *expansion, const char **ret_names)
+static size_t count_enabled_cpu_features(json_t *expansion, const char **ret_names)
 {
 	json_t *props = json_object_get(json_object_get(expansion, "model"), "props"), *value;
 	const char *key;
@@ -92,7 +92,7 @@ static size_t count_enabled_features(json_t *expansion, const char **ret_names)
 	return n;
 }
 
-static void set_missing_features(json_t *features, Gantry__CpuModel *model)
+static void record_missing_cpu_features(json_t *features, Gantry__CpuModel *model)
 {
 	struct buf text = {0};
 	size_t i, n = json_array_size(features);
@@ -118,7 +118,7 @@ static Gantry__CpuModel *find_cpu_model(const Gantry__HostFacts *facts, const ch
 }
 
 /* Returns whether an alias adds nothing: Haswell is Haswell-v1. */
-static bool is_plain_alias(const char *alias, const char *name)
+static bool is_redundant_cpu_model_alias(const char *alias, const char *name)
 {
 	size_t len = strlen(alias);
 
@@ -126,7 +126,7 @@ static bool is_plain_alias(const char *alias, const char *name)
 }
 
 /* Reads the models that are the same CPU on every host, so neither `host` nor `max`. */
-static void read_cpu_models(json_t *definitions, Gantry__HostFacts *facts)
+static void parse_qemu_cpu_models(json_t *definitions, Gantry__HostFacts *facts)
 {
 	Gantry__CpuModel *model;
 	json_t *one;
@@ -139,17 +139,17 @@ static void read_cpu_models(json_t *definitions, Gantry__HostFacts *facts)
 			continue;
 		model = PB_NEW(Gantry__CpuModel, gantry__cpu_model__init);
 		pb_set_string(&model->name, get_json_string(one, "name"));
-		set_missing_features(json_object_get(one, "unavailable-features"), model);
+		record_missing_cpu_features(json_object_get(one, "unavailable-features"), model);
 		PB_APPEND(facts, cpu_models, model);
 	}
 	json_array_foreach (definitions, i, one) {
 		model = find_cpu_model(facts, get_json_string(one, "alias-of"));
-		if (model && !is_plain_alias(get_json_string(one, "name"), model->name))
+		if (model && !is_redundant_cpu_model_alias(get_json_string(one, "name"), model->name))
 			pb_set_string(&model->alias, get_json_string(one, "name"));
 	}
 }
 
-static void read_machine_types(json_t *machines, Gantry__HostFacts *facts)
+static void parse_qemu_machine_types(json_t *machines, Gantry__HostFacts *facts)
 {
 	_cleanup_free_ const char **names = mem_alloc((2 * json_array_size(machines) + 1) * sizeof(*names));
 	size_t i, n = 0;
@@ -160,22 +160,22 @@ static void read_machine_types(json_t *machines, Gantry__HostFacts *facts)
 		if (*get_json_string(one, "alias"))
 			names[n++] = get_json_string(one, "alias");
 	}
-	join_sorted_unique(names, n, &facts->machines);
+	join_sorted_unique_strings(names, n, &facts->machines);
 }
 
-int qemu_facts_parse_models(const char *lines, Gantry__HostFacts *facts, struct err *err)
+int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
-	json_t *definitions = find_reply_by_id(lines, "definitions"), *machines = find_reply_by_id(lines, "machines"),
-	       *all = find_reply_by_id(lines, "all");
+	json_t *definitions = find_qmp_reply_by_id(lines, "definitions"),
+	       *machines = find_qmp_reply_by_id(lines, "machines"), *all = find_qmp_reply_by_id(lines, "all");
 	int rc = 0;
 
 	if (definitions && machines && all) {
-		const char **names = mem_alloc((count_enabled_features(all, NULL) + 1) * sizeof(*names));
+		const char **names = mem_alloc((count_enabled_cpu_features(all, NULL) + 1) * sizeof(*names));
 
-		join_sorted_unique(names, count_enabled_features(all, names), &facts->cpu_features);
+		join_sorted_unique_strings(names, count_enabled_cpu_features(all, names), &facts->cpu_features);
 		free(names);
-		read_cpu_models(definitions, facts);
-		read_machine_types(machines, facts);
+		parse_qemu_cpu_models(definitions, facts);
+		parse_qemu_machine_types(machines, facts);
 	} else {
 		rc = err_set(err, EPROTO, "QEMU does not list the %s that it supports",
 			     !definitions ? "processors"
@@ -188,7 +188,7 @@ int qemu_facts_parse_models(const char *lines, Gantry__HostFacts *facts, struct 
 	return rc;
 }
 
-int qemu_facts_parse_features(const char *lines, Gantry__HostFacts *facts, struct err *err)
+int qemu_facts_count_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err)
 {
 	for (size_t i = 0; i < facts->n_cpu_models; i++) {
 		Gantry__CpuModel *model = facts->cpu_models[i];
@@ -196,11 +196,11 @@ int qemu_facts_parse_features(const char *lines, Gantry__HostFacts *facts, struc
 
 		if (*model->missing)
 			continue;
-		expansion = find_reply_by_id(lines, model->name);
+		expansion = find_qmp_reply_by_id(lines, model->name);
 		if (!expansion)
 			return err_set(err, EPROTO, "QEMU does not list the features of its CPU model '%s'",
 				       model->name);
-		model->features = (uint32_t)count_enabled_features(expansion, NULL);
+		model->features = (uint32_t)count_enabled_cpu_features(expansion, NULL);
 		json_decref(expansion);
 	}
 	return 0;
@@ -208,7 +208,7 @@ int qemu_facts_parse_features(const char *lines, Gantry__HostFacts *facts, struc
 
 /* ---- for the boot: "VERSION ACCEL", then the message ---- */
 
-static Gantry__HostFacts *cache_read(const char *key)
+static Gantry__HostFacts *read_qemu_caps_cache(const char *key)
 {
 	Gantry__HostFacts *facts = NULL;
 	struct buf text = {0};
@@ -221,7 +221,7 @@ static Gantry__HostFacts *cache_read(const char *key)
 	return facts;
 }
 
-static void cache_write(const char *key, const Gantry__HostFacts *facts)
+static void write_qemu_caps_cache(const char *key, const Gantry__HostFacts *facts)
 {
 	struct buf text = {0};
 
@@ -234,7 +234,7 @@ static void cache_write(const char *key, const Gantry__HostFacts *facts)
 
 /* ---- asking ---- */
 
-static void finish_probe(struct probe *p, int rc, const struct err *err)
+static void finish_qemu_caps_probe(struct probe *p, int rc, const struct err *err)
 {
 	if (rc < 0) {
 		gantry__host_facts__free_unpacked(p->facts, NULL);
@@ -247,7 +247,7 @@ static void finish_probe(struct probe *p, int rc, const struct err *err)
 }
 
 /* Starts a QEMU that answers the commands on its input and exits. It has neither a guest nor memory, so it is fast. */
-static int run_probe_qemu(struct probe *p, const char *commands, subprocess_cb cb, struct err *err)
+static int spawn_qemu_for_caps_probe(struct probe *p, const char *commands, subprocess_cb cb, struct err *err)
 {
 	const char *const argv[] = {p->binary,	       "-M",	   "none", "-accel", p->accel, "-S", "-nodefaults",
 				    "-no-user-config", "-display", "none", "-qmp",   "stdio",  NULL};
@@ -259,27 +259,27 @@ static int run_probe_qemu(struct probe *p, const char *commands, subprocess_cb c
 	return subprocess_run(p->loop, &options, cb, p, NULL, err);
 }
 
-static int check_probe_exit(const struct probe *p, const struct subprocess_result *result, struct err *err)
+static int check_qemu_caps_probe_exit(const struct probe *p, const struct subprocess_result *result, struct err *err)
 {
 	int rc = subprocess_check_exit(result, p->binary, err);
 
 	return rc < 0 ? err_prefix(err, rc, "cannot query the features of %s", p->binary) : 0;
 }
 
-static void on_cpu_features(void *data, const struct subprocess_result *result)
+static void on_qemu_cpu_features_probed(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	struct err err = {0};
-	int rc = check_probe_exit(p, result, &err);
+	int rc = check_qemu_caps_probe_exit(p, result, &err);
 
 	if (rc == 0)
-		rc = qemu_facts_parse_features(result->out, p->facts, &err);
+		rc = qemu_facts_count_cpu_model_features(result->out, p->facts, &err);
 	if (rc == 0)
-		cache_write(p->key, p->facts);
-	finish_probe(p, rc, &err);
+		write_qemu_caps_cache(p->key, p->facts);
+	finish_qemu_caps_probe(p, rc, &err);
 }
 
-static int query_cpu_features(struct probe *p, struct err *err)
+static int probe_qemu_cpu_features(struct probe *p, struct err *err)
 {
 	struct buf commands = {0};
 	int rc;
@@ -292,28 +292,28 @@ static int query_cpu_features(struct probe *p, struct err *err)
 				   "\"static\",\"model\":{\"name\":\"%s\"}}}\n",
 				   p->facts->cpu_models[i]->name, p->facts->cpu_models[i]->name);
 	buf_printf(&commands, "{\"execute\":\"quit\"}\n");
-	rc = run_probe_qemu(p, buf_str(&commands), on_cpu_features, err);
+	rc = spawn_qemu_for_caps_probe(p, buf_str(&commands), on_qemu_cpu_features_probed, err);
 	buf_free(&commands);
 	return rc;
 }
 
-static void on_cpu_models(void *data, const struct subprocess_result *result)
+static void on_qemu_cpu_models_probed(void *data, const struct subprocess_result *result)
 {
 	struct probe *p = data;
 	struct err err = {0};
-	int rc = check_probe_exit(p, result, &err);
+	int rc = check_qemu_caps_probe_exit(p, result, &err);
 
 	if (rc == 0)
-		rc = qemu_facts_parse_models(result->out, p->facts, &err);
+		rc = qemu_facts_parse_capabilities(result->out, p->facts, &err);
 	if (rc == 0)
-		rc = query_cpu_features(p, &err);
+		rc = probe_qemu_cpu_features(p, &err);
 	if (rc < 0)
-		finish_probe(p, rc, &err);
+		finish_qemu_caps_probe(p, rc, &err);
 }
 
-static int query_cpu_models(struct probe *p, struct err *err)
+static int probe_qemu_cpu_models(struct probe *p, struct err *err)
 {
-	return run_probe_qemu(
+	return spawn_qemu_for_caps_probe(
 		p,
 		"{\"execute\":\"qmp_capabilities\"}\n"
 		"{\"execute\":\"query-cpu-definitions\",\"id\":\"definitions\"}\n"
@@ -321,11 +321,11 @@ static int query_cpu_models(struct probe *p, struct err *err)
 		"{\"execute\":\"query-cpu-model-expansion\",\"id\":\"all\",\"arguments\":{\"type\":\"static\","
 		"\"model\":{\"name\":\"max\"}}}\n"
 		"{\"execute\":\"quit\"}\n",
-		on_cpu_models, err);
+		on_qemu_cpu_models_probed, err);
 }
 
-int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb, void *data,
-		     struct err *err)
+int qemu_facts_probe_capabilities(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb,
+				  void *data, struct err *err)
 {
 	struct probe *p = mem_alloc(sizeof(*p));
 	int rc;
@@ -333,13 +333,13 @@ int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_inf
 	*p = (struct probe){.loop = loop, .binary = str_dup(binary), .cb = cb, .data = data};
 	p->key = str_printf("%s %s\n", accel->qemu_version_text, accel->accel);
 	snprintf(p->accel, sizeof(p->accel), "%s", accel->accel);
-	p->facts = cache_read(p->key);
+	p->facts = read_qemu_caps_cache(p->key);
 	if (p->facts) {
-		finish_probe(p, 0, NULL);
+		finish_qemu_caps_probe(p, 0, NULL);
 		return 0;
 	}
 	p->facts = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
-	rc = query_cpu_models(p, err);
+	rc = probe_qemu_cpu_models(p, err);
 	if (rc < 0) {
 		gantry__host_facts__free_unpacked(p->facts, NULL);
 		free(p->binary);

@@ -12,10 +12,10 @@
 typedef void (*qemu_facts_cb)(void *data, int rc, Gantry__HostFacts *facts, const struct err *err);
 /* Finds what this QEMU supports. Either fails like subprocess_run(), or calls back once: from the loop, or at once if
  * the facts are cached. cb gets the errors of subprocess_check_exit(), or -EPROTO if a reply of QEMU is missing. */
-int qemu_facts_probe(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb, void *data,
-		     struct err *err);
+int qemu_facts_probe_capabilities(uv_loop_t *loop, const char *binary, const struct accel_info *accel, qemu_facts_cb cb,
+				  void *data, struct err *err);
 
 /* Pure. Read the answers of a QEMU (a QMP message on each line) into facts. -EPROTO: one is missing. The first QEMU is
  * asked for everything but the number of features of each CPU model, the second for those numbers. */
-int qemu_facts_parse_models(const char *lines, Gantry__HostFacts *facts, struct err *err);
-int qemu_facts_parse_features(const char *lines, Gantry__HostFacts *facts, struct err *err);
+int qemu_facts_parse_capabilities(const char *lines, Gantry__HostFacts *facts, struct err *err);
+int qemu_facts_count_cpu_model_features(const char *lines, Gantry__HostFacts *facts, struct err *err);

@@ -8,7 +8,7 @@
 #include "proto/domain.pb-c.h"
 
 /* Where the server has to listen; run_dir: as in struct qemu_args_host. Owner: caller. */
-char *qemu_live_restore_socket(const char *run_dir, const Gantry__Disk *disk);
+char *qemu_live_restore_socket_path(const char *run_dir, const Gantry__Disk *disk);
 
 /* Arguments of QMP commands. block-stream: never for a disk that is complete, because QEMU 7.2 crashes soon after it.
  */

@@ -9,15 +9,15 @@
 
 /* Plans the steps that mirror a disk to its new place. i: index in spec, which already has the disk's new place. speed:
  * bytes/s, 0: no limit. The last step starts the job. -EINVAL: the new place cannot be passed to QEMU. */
-int qemu_mirror_begin(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,
-		      struct qemu_steps *ret, struct err *err);
+int qemu_mirror_plan_start(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, uint64_t speed,
+			   struct qemu_steps *ret, struct err *err);
 /* Removes the copy's nodes, if there are any, and closes its file. */
-void qemu_mirror_close(const Gantry__Disk *disk, struct qemu_steps *ret);
+void qemu_mirror_plan_close_target(const Gantry__Disk *disk, struct qemu_steps *ret);
 /* Switches the paused guest from the old place to the copy. detached: this was interrupted before, and the node that
  * qemu_mirror_get_drive_args() returns is not the disk. host->uefi_vars: the new place of the UEFI variables, or NULL
  * if they do not move. -EINVAL: the new place cannot be passed to QEMU. */
-int qemu_mirror_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
-		      struct qemu_steps *ret, struct err *err);
+int qemu_mirror_plan_pivot(const Gantry__DomainSpec *spec, size_t i, const struct qemu_args_host *host, bool detached,
+			   struct qemu_steps *ret, struct err *err);
 /* Returns the arguments of qom-get for the name of the node that the guest's device uses. */
 json_t *qemu_mirror_get_drive_args(const Gantry__Disk *disk);
-bool qemu_mirror_is_disk_node(const Gantry__Disk *disk, const char *node);
+bool qemu_mirror_is_disk_block_node(const Gantry__Disk *disk, const char *node);

@@ -63,7 +63,7 @@ struct qemu_process {
 	struct err error;
 };
 
-static void process_unref(struct qemu_process *qp)
+static void qemu_process_unref(struct qemu_process *qp)
 {
 	if (--qp->open_handles > 0)
 		return;
@@ -74,16 +74,16 @@ static void process_unref(struct qemu_process *qp)
 	free(qp);
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+static void on_qemu_process_handle_closed(uv_handle_t *handle)
 {
-	process_unref(handle->data);
+	qemu_process_unref(handle->data);
 }
 
 /* ---- QMP sessions ---- */
 
 static void open_qmp_sessions(struct qemu_process *qp);
 
-static void on_retry(uv_timer_t *timer)
+static void on_qmp_reconnect_timer(uv_timer_t *timer)
 {
 	struct qemu_process *qp = timer->data;
 
@@ -100,9 +100,9 @@ static void on_retry(uv_timer_t *timer)
 }
 
 /* QEMU closes the old copy when it gets a new one with the same name. */
-static void store_oob_fd_in_qemu(struct qemu_process *qp)
+static void store_oob_qmp_fd_in_qemu(struct qemu_process *qp)
 {
-	int fd = qmp_socket(qp->sessions[SESSION_OOB].qmp);
+	int fd = qmp_socket_fd(qp->sessions[SESSION_OOB].qmp);
 
 	if (!qp->oob_kept && fd >= 0)
 		qp->oob_kept = qmp_send_fd(qp->sessions[SESSION_MAIN].qmp, OOB_FD, fd, NULL, NULL) == 0;
@@ -122,7 +122,7 @@ static void on_qmp_ready(void *data, struct qmp *qmp)
 	}
 	if (!qp->sessions[SESSION_MAIN].ready || !qp->sessions[SESSION_OOB].ready)
 		return;
-	store_oob_fd_in_qemu(qp);
+	store_oob_qmp_fd_in_qemu(qp);
 	qp->error_reported = false;
 	qp->patient_until_ms = 0;
 	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
@@ -155,12 +155,13 @@ static void on_qmp_closed(void *data, int rc, const struct err *err)
 	if (!qp->released && !qp->exited) {
 		if (rc < 0)
 			qp->error = *err;
-		uv_timer_start(&qp->retry, on_retry, qp->error_reported ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
+		uv_timer_start(&qp->retry, on_qmp_reconnect_timer,
+			       qp->error_reported ? QMP_RETRY_MS : QMP_LOST_GRACE_MS, 0);
 	}
-	process_unref(qp);
+	qemu_process_unref(qp);
 }
 
-static bool is_oob_client(int fd, void *data)
+static bool is_oob_qmp_client_socket(int fd, void *data)
 {
 	struct sockaddr_un peer = {0};
 	socklen_t len = sizeof(peer);
@@ -174,7 +175,7 @@ static void qmp_socket_path(const struct session_slot *slot, char ret[PATH_MAX])
 	snprintf(ret, PATH_MAX, "%s/%s", slot->owner->run_dir, session_file[slot - slot->owner->sessions]);
 }
 
-static bool is_listening_at(int fd, void *data)
+static bool is_socket_listening_at_path(int fd, void *data)
 {
 	struct sockaddr_un own = {0};
 	socklen_t len = sizeof(own), size = sizeof(int);
@@ -189,7 +190,7 @@ static bool is_listening_at(int fd, void *data)
  * from the main thread to another one. If a connection arrives at this moment, both threads see it, and the slower one
  * blocks forever in accept(): QEMU hangs (seen once in some hundred starts on a busy machine). The flag applies to all
  * copies of a socket. Without the right to copy QEMU's sockets we take the risk. */
-static bool prepare_qmp_listeners(void *data)
+static bool set_qmp_listeners_nonblocking(void *data)
 {
 	const struct session_slot *slot = data;
 	char path[PATH_MAX];
@@ -198,7 +199,7 @@ static bool prepare_qmp_listeners(void *data)
 	if (!slot->owner->is_child)
 		return true;
 	qmp_socket_path(slot, path);
-	fd = qemu_process_find_socket(slot->owner, is_listening_at, path);
+	fd = qemu_process_dup_matching_socket(slot->owner, is_socket_listening_at_path, path);
 	if (fd < 0)
 		return fd != -ENOENT;
 	fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
@@ -214,16 +215,16 @@ static int open_qmp_session(struct qemu_process *qp, enum session i, const struc
 
 	qmp_socket_path(slot, path);
 	if (i == SESSION_OOB && !qp->is_child)
-		fd = qemu_process_find_socket(qp, is_oob_client, path);
+		fd = qemu_process_dup_matching_socket(qp, is_oob_qmp_client_socket, path);
 	if (fd >= 0)
-		return qmp_attach(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->error);
+		return qmp_adopt_session_fd(qp->loop, fd, path, callbacks, slot, &slot->qmp, &qp->error);
 	return qmp_connect(qp->loop, path, qp->qmp_timeout_ms, i == SESSION_OOB, callbacks, slot, &slot->qmp,
 			   &qp->error);
 }
 
 static void open_qmp_sessions(struct qemu_process *qp)
 {
-	static const struct qmp_callbacks callbacks = {.may_connect = prepare_qmp_listeners,
+	static const struct qmp_callbacks callbacks = {.may_connect = set_qmp_listeners_nonblocking,
 						       .on_ready = on_qmp_ready,
 						       .on_event = on_qmp_event,
 						       .on_close = on_qmp_closed};
@@ -232,7 +233,7 @@ static void open_qmp_sessions(struct qemu_process *qp)
 		if (qp->sessions[i].qmp)
 			continue;
 		if (open_qmp_session(qp, i, &callbacks) < 0)
-			uv_timer_start(&qp->retry, on_retry, QMP_RETRY_MS, 0);
+			uv_timer_start(&qp->retry, on_qmp_reconnect_timer, QMP_RETRY_MS, 0);
 		else
 			qp->open_handles++;
 	}
@@ -247,7 +248,7 @@ static void close_qmp_sessions(struct qemu_process *qp)
 
 /* ---- the end of the process ---- */
 
-static void log_tail_read(const struct qemu_process *qp, char *ret, size_t size)
+static void read_qemu_log_tail(const struct qemu_process *qp, char *ret, size_t size)
 {
 	_cleanup_close_ int fd = open(qp->log_path, O_RDONLY | O_CLOEXEC);
 	struct stat st;
@@ -279,7 +280,7 @@ static void log_tail_read(const struct qemu_process *qp, char *ret, size_t size)
 			*cut = '\n';
 }
 
-static int reap_process(struct qemu_process *qp)
+static int reap_qemu_process(struct qemu_process *qp)
 {
 	int status = -1;
 
@@ -288,25 +289,25 @@ static int reap_process(struct qemu_process *qp)
 	return status;
 }
 
-static void on_pidfd(uv_poll_t *poll, int status, int events)
+static void on_qemu_process_exit(uv_poll_t *poll, int status, int events)
 {
 	struct qemu_process *qp = poll->data;
 	char tail[LOG_TAIL_BYTES];
 	int exit_status;
 
 	qp->exited = true;
-	exit_status = reap_process(qp);
+	exit_status = reap_qemu_process(qp);
 	uv_poll_stop(poll);
 	uv_timer_stop(&qp->retry);
 	close_qmp_sessions(qp);
-	log_tail_read(qp, tail, sizeof(tail));
+	read_qemu_log_tail(qp, tail, sizeof(tail));
 	if (qp->cb.on_exit)
 		qp->cb.on_exit(qp->data, qp, exit_status, tail);
 }
 
 /* ---- start and adopt ---- */
 
-static void process_supervise(struct qemu_process *qp)
+static void supervise_qemu_process(struct qemu_process *qp)
 {
 	/* uv_poll_init fails only for bad or doubly watched descriptors: a bug. */
 	int rc = uv_poll_init(qp->loop, &qp->poll, qp->pidfd);
@@ -314,15 +315,15 @@ static void process_supervise(struct qemu_process *qp)
 	if (rc < 0)
 		abort();
 	qp->poll.data = qp;
-	uv_poll_start(&qp->poll, UV_READABLE, on_pidfd);
+	uv_poll_start(&qp->poll, UV_READABLE, on_qemu_process_exit);
 	uv_timer_init(qp->loop, &qp->retry);
 	qp->retry.data = qp;
 	qp->open_handles = 2;
 	open_qmp_sessions(qp);
 }
 
-static struct qemu_process *process_new(uv_loop_t *loop, const char *run_dir, const char *log_path,
-					const struct qemu_process_callbacks *cb, void *data)
+static struct qemu_process *qemu_process_new(uv_loop_t *loop, const char *run_dir, const char *log_path,
+					     const struct qemu_process_callbacks *cb, void *data)
 {
 	struct qemu_process *qp = mem_alloc(sizeof(*qp));
 
@@ -338,10 +339,10 @@ static struct qemu_process *process_new(uv_loop_t *loop, const char *run_dir, co
 	return qp;
 }
 
-static void process_discard(struct qemu_process *qp)
+static void free_unsupervised_qemu_process(struct qemu_process *qp)
 {
 	qp->open_handles = 1;
-	process_unref(qp);
+	qemu_process_unref(qp);
 }
 
 static int open_qemu_log(const char *path, char *const *argv, off_t *ret_start)
@@ -358,7 +359,7 @@ static int open_qemu_log(const char *path, char *const *argv, off_t *ret_start)
 }
 
 /* Removes the sockets of an earlier QEMU: we would connect to them before the new one listens. */
-static void remove_stale_sockets(const char *run_dir)
+static void remove_qemu_sockets_and_pidfile(const char *run_dir)
 {
 	char path[PATH_MAX];
 
@@ -368,7 +369,7 @@ static void remove_stale_sockets(const char *run_dir)
 	}
 }
 
-static bool has_died(pid_t pid)
+static bool has_qemu_exited(pid_t pid)
 {
 	siginfo_t info = {0};
 
@@ -387,8 +388,8 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 	log_fd = open_qemu_log(log_path, argv, &log_start);
 	if (log_fd < 0)
 		return err_set(err, -log_fd, "log %s: %s", log_path, strerror(-log_fd));
-	remove_stale_sockets(run_dir);
-	qp = process_new(loop, run_dir, log_path, cb, data);
+	remove_qemu_sockets_and_pidfile(run_dir);
+	qp = qemu_process_new(loop, run_dir, log_path, cb, data);
 	qp->log_start = log_start;
 	qp->is_child = true;
 	/* QEMU outlives the agent. */
@@ -396,7 +397,7 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 		.argv = (const char *const *)argv, SPAWN_FDS(SPAWN_DEV_NULL, log_fd, log_fd), .new_session = true};
 	rc = spawn_start(&options, &qp->pid, err);
 	if (rc < 0) {
-		process_discard(qp);
+		free_unsupervised_qemu_process(qp);
 		return rc;
 	}
 	qp->pidfd = (int)syscall(SYS_pidfd_open, qp->pid, 0);
@@ -406,15 +407,15 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 		rc = pidfile_write(path, qp->pid, err);
 	/* Kill QEMU if it has no pid file: the next agent could not find it. If it has already exited, on_exit reports
 	 * it. */
-	if (rc < 0 && qp->pidfd >= 0 && has_died(qp->pid))
+	if (rc < 0 && qp->pidfd >= 0 && has_qemu_exited(qp->pid))
 		rc = 0;
 	if (rc < 0) {
 		kill(qp->pid, SIGKILL);
 		spawn_wait(qp->pid);
-		process_discard(qp);
+		free_unsupervised_qemu_process(qp);
 		return rc;
 	}
-	process_supervise(qp);
+	supervise_qemu_process(qp);
 	*ret = qp;
 	return 0;
 }
@@ -432,18 +433,18 @@ int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_pat
 	rc = pidfile_find_process(path, &pid, &pidfd, err);
 	if (rc < 0)
 		return rc;
-	qp = process_new(loop, run_dir, log_path, cb, data);
+	qp = qemu_process_new(loop, run_dir, log_path, cb, data);
 	qp->pid = pid;
 	qp->pidfd = pidfd;
 	qp->qmp_timeout_ms = QMP_AGAIN_TIMEOUT_MS;
 	/* log_tail prefers lines that are written from now on. */
 	qp->log_start = stat(log_path, &st) == 0 && st.st_size > LOG_TAIL_BYTES ? st.st_size - LOG_TAIL_BYTES : 0;
-	process_supervise(qp);
+	supervise_qemu_process(qp);
 	*ret = qp;
 	return 0;
 }
 
-void qemu_process_extend_timeout(struct qemu_process *qp, uint64_t ms)
+void qemu_process_extend_qmp_timeout(struct qemu_process *qp, uint64_t ms)
 {
 	qp->patient_until_ms = uv_now(qp->loop) + ms;
 }
@@ -458,7 +459,7 @@ struct qmp *qemu_process_qmp_oob(struct qemu_process *qp)
 	return qp->sessions[SESSION_OOB].ready ? qp->sessions[SESSION_OOB].qmp : NULL;
 }
 
-struct block_jobs *qemu_process_block_jobs(struct qemu_process *qp)
+struct block_jobs *qemu_process_get_block_jobs(struct qemu_process *qp)
 {
 	return &qp->block_jobs;
 }
@@ -478,7 +479,7 @@ bool qemu_process_alive(const struct qemu_process *qp)
 	return !qp->exited;
 }
 
-int qemu_process_find_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data)
+int qemu_process_dup_matching_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data)
 {
 	char path[64];
 	struct dirent *entry;
@@ -518,8 +519,8 @@ void qemu_process_free(struct qemu_process *qp)
 	qp->released = true;
 	qp->cb = (struct qemu_process_callbacks){0};
 	if (qp->exited)
-		remove_stale_sockets(qp->run_dir);
+		remove_qemu_sockets_and_pidfile(qp->run_dir);
 	close_qmp_sessions(qp);
-	uv_close((uv_handle_t *)&qp->poll, on_handle_closed);
-	uv_close((uv_handle_t *)&qp->retry, on_handle_closed);
+	uv_close((uv_handle_t *)&qp->poll, on_qemu_process_handle_closed);
+	uv_close((uv_handle_t *)&qp->retry, on_qemu_process_handle_closed);
 }

@@ -34,19 +34,19 @@ int qemu_process_start(uv_loop_t *loop, char *const *argv, const char *run_dir, 
 int qemu_process_adopt(uv_loop_t *loop, const char *run_dir, const char *log_path,
 		       const struct qemu_process_callbacks *cb, void *data, struct qemu_process **ret, struct err *err);
 /* Gives a QEMU that has just been started at least this long to answer. */
-void qemu_process_extend_timeout(struct qemu_process *qp, uint64_t ms);
+void qemu_process_extend_qmp_timeout(struct qemu_process *qp, uint64_t ms);
 struct qmp *qemu_process_qmp(struct qemu_process *qp); /* NULL until ready, and while a session is lost */
 /* Returns the out-of-band session, or NULL until it is up. It may work while the other one is frozen. QEMU keeps a copy
  * of our end, so that a restarted agent can continue the session: a frozen QEMU does not negotiate a new one. */
 struct qmp *qemu_process_qmp_oob(struct qemu_process *qp);
 /* Returns its block jobs, borrowed. They are updated before on_event is called. */
-struct block_jobs *qemu_process_block_jobs(struct qemu_process *qp);
+struct block_jobs *qemu_process_get_block_jobs(struct qemu_process *qp);
 pid_t qemu_process_pid(const struct qemu_process *qp);
 const char *qemu_process_run_dir(const struct qemu_process *qp); /* borrowed */
 bool qemu_process_alive(const struct qemu_process *qp);
 /* Finds one of QEMU's sockets, such as one that it got from an earlier agent: calls is_it for a copy of each until it
  * returns true. The caller owns that copy. -ENOENT: none fits; -EPERM: no right to copy them. */
-int qemu_process_find_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data);
+int qemu_process_dup_matching_socket(const struct qemu_process *qp, bool (*is_it)(int fd, void *data), void *data);
 /* Sends a signal by pidfd, so never to another process. -ESRCH: QEMU has ended; otherwise the errno of
  * pidfd_send_signal(2). */
 int qemu_process_kill(struct qemu_process *qp, int signal);

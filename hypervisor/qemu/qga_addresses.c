@@ -5,7 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-static bool is_configured_nic(const json_t *interface, const Gantry__DomainSpec *spec)
+static bool is_guest_nic_in_domain_spec(const json_t *interface, const Gantry__DomainSpec *spec)
 {
 	const char *mac = json_string_value(json_object_get(interface, "hardware-address"));
 
@@ -16,7 +16,7 @@ static bool is_configured_nic(const json_t *interface, const Gantry__DomainSpec 
 }
 
 /* Returns whether the text is an address of this family at which another machine can reach the guest. */
-static bool read_address(const char *text, int family, char ret[INET6_ADDRSTRLEN])
+static bool parse_reachable_guest_ip(const char *text, int family, char ret[INET6_ADDRSTRLEN])
 {
 	struct in6_addr a;
 	const uint8_t *byte = a.s6_addr;
@@ -29,7 +29,7 @@ static bool read_address(const char *text, int family, char ret[INET6_ADDRSTRLEN
 	return inet_ntop(family, &a, ret, INET6_ADDRSTRLEN) != NULL;
 }
 
-static void add_addresses(const json_t *interface, int family, struct qga_addresses *found)
+static void collect_guest_nic_ips(const json_t *interface, int family, struct qga_addresses *found)
 {
 	json_t *one;
 	size_t i;
@@ -39,7 +39,8 @@ static void add_addresses(const json_t *interface, int family, struct qga_addres
 
 		if (found->n == LIMIT_GUEST_ADDRESSES)
 			return;
-		if (!read_address(json_string_value(json_object_get(one, "ip-address")), family, found->text[found->n]))
+		if (!parse_reachable_guest_ip(json_string_value(json_object_get(one, "ip-address")), family,
+					      found->text[found->n]))
 			continue;
 		while (strcmp(found->text[same], found->text[found->n]) != 0)
 			same++;
@@ -47,7 +48,8 @@ static void add_addresses(const json_t *interface, int family, struct qga_addres
 	}
 }
 
-static void add_interfaces(const json_t *list, const Gantry__DomainSpec *spec, bool own, struct qga_addresses *found)
+static void collect_ips_of_guest_nics(const json_t *list, const Gantry__DomainSpec *spec, bool own,
+				      struct qga_addresses *found)
 {
 	static const int families[] = {AF_INET, AF_INET6};
 	json_t *interface;
@@ -55,8 +57,8 @@ static void add_interfaces(const json_t *list, const Gantry__DomainSpec *spec, b
 
 	for (size_t k = 0; k < 2; k++)
 		json_array_foreach (list, i, interface)
-			if (is_configured_nic(interface, spec) == own)
-				add_addresses(interface, families[k], found);
+			if (is_guest_nic_in_domain_spec(interface, spec) == own)
+				collect_guest_nic_ips(interface, families[k], found);
 }
 
 bool qga_addresses_parse(const char *line, size_t len, const Gantry__DomainSpec *spec, struct qga_addresses *ret)
@@ -66,8 +68,8 @@ bool qga_addresses_parse(const char *line, size_t len, const Gantry__DomainSpec 
 
 	if (is_list) {
 		ret->n = 0;
-		add_interfaces(list, spec, true, ret);
-		add_interfaces(list, spec, false, ret);
+		collect_ips_of_guest_nics(list, spec, true, ret);
+		collect_ips_of_guest_nics(list, spec, false, ret);
 	}
 	json_decref(root);
 	return is_list;

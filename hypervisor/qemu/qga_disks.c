@@ -9,7 +9,7 @@
 #define DELIMITER 0xff
 #define WHERE_MAX 200 /* characters for people */
 
-static bool is_fs_on_disk(json_t *filesystem, const char *serial)
+static bool is_guest_fs_on_disk(json_t *filesystem, const char *serial)
 {
 	json_t *disk;
 	size_t i;
@@ -22,14 +22,14 @@ static bool is_fs_on_disk(json_t *filesystem, const char *serial)
 	return false;
 }
 
-static void add_mount_point(struct buf *where, const char *place)
+static void collect_guest_mount_point(struct buf *where, const char *place)
 {
 	if (where->len >= WHERE_MAX)
 		return;
 	buf_printf(where, "%s%.*s", where->len ? ", " : "", WHERE_MAX, place);
 }
 
-static char *format_mount_points(struct buf *where)
+static char *guest_mount_points_to_string(struct buf *where)
 {
 	char *text = str_dup(buf_str(where));
 
@@ -55,12 +55,12 @@ enum qga_disk qga_disk_parse_mounts(const char *line, size_t len, const char *se
 
 	json_array_foreach (list, i, filesystem) {
 		const char *place = json_string_value(json_object_get(filesystem, "mountpoint"));
-		if (place && is_fs_on_disk(filesystem, serial))
-			add_mount_point(&where, place);
+		if (place && is_guest_fs_on_disk(filesystem, serial))
+			collect_guest_mount_point(&where, place);
 	}
 	if (where.len > 0) {
 		result = QGA_DISK_MOUNTED;
-		*ret_where = format_mount_points(&where);
+		*ret_where = guest_mount_points_to_string(&where);
 	}
 	json_decref(root);
 	return result;

@@ -13,26 +13,26 @@ void qga_parser_init(struct qga_parser *p)
 	p->skipping = false;
 }
 
-static enum qga_freeze parse_freeze_status(json_t *root)
+static enum qga_freeze parse_fsfreeze_status(json_t *root)
 {
 	const char *text = json_string_value(json_object_get(root, "return"));
 
 	if (json_object_get(root, "error"))
 		return QGA_FREEZE_REFUSED;
-	return !text			     ? QGA_FREEZE_UNSAID
+	return !text			     ? QGA_FREEZE_UNKNOWN
 	       : strcmp(text, "frozen") == 0 ? QGA_FREEZE_FROZEN
 	       : strcmp(text, "thawed") == 0 ? QGA_FREEZE_THAWED
-					     : QGA_FREEZE_UNSAID;
+					     : QGA_FREEZE_UNKNOWN;
 }
 
-static bool is_expected_reply(struct qga_parser *p, uint32_t first_id, uint32_t last_id)
+static bool handle_qga_reply_line(struct qga_parser *p, uint32_t first_id, uint32_t last_id)
 {
 	json_t *root = json_loadb(p->line, p->len, 0, NULL), *value = json_object_get(root, "return");
-	enum qga_freeze freeze = parse_freeze_status(root);
+	enum qga_freeze freeze = parse_fsfreeze_status(root);
 	json_int_t id = json_integer_value(value);
 	bool matches = json_is_integer(value) && id >= (json_int_t)first_id && id <= (json_int_t)last_id;
 
-	if (freeze != QGA_FREEZE_UNSAID)
+	if (freeze != QGA_FREEZE_UNKNOWN)
 		p->freeze = freeze;
 	json_decref(root);
 	return matches;
@@ -46,7 +46,7 @@ bool qga_parser_feed(struct qga_parser *p, const void *data, size_t len, uint32_
 	for (size_t i = 0; i < len; i++) {
 		if (bytes[i] == DELIMITER || bytes[i] == '\n') {
 			if (bytes[i] == '\n' && !p->skipping && p->len > 0)
-				replied |= is_expected_reply(p, first_id, last_id);
+				replied |= handle_qga_reply_line(p, first_id, last_id);
 			qga_parser_init(p);
 		} else if (p->len == sizeof(p->line)) {
 			p->skipping = true;

@@ -11,7 +11,7 @@
 
 /* The state of the guest's file systems, as answered to QGA_FREEZE_STATUS. */
 enum qga_freeze {
-	QGA_FREEZE_UNSAID,
+	QGA_FREEZE_UNKNOWN,
 	QGA_FREEZE_FROZEN,
 	QGA_FREEZE_THAWED,
 	QGA_FREEZE_REFUSED, /* an error, to whatever was asked */

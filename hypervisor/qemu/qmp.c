@@ -48,7 +48,7 @@ struct qmp {
 	struct err close_err;
 };
 
-static void command_free(struct qmp_command *c)
+static void qmp_command_free(struct qmp_command *c)
 {
 	if (c->fd >= 0)
 		close(c->fd);
@@ -57,14 +57,14 @@ static void command_free(struct qmp_command *c)
 	free(c);
 }
 
-static void complete_command(struct qmp_command *c, int rc, json_t *ret, const struct err *err)
+static void complete_qmp_command(struct qmp_command *c, int rc, json_t *ret, const struct err *err)
 {
 	if (c->cb)
 		c->cb(c->data, rc, ret, err);
-	command_free(c);
+	qmp_command_free(c);
 }
 
-static void on_handle_closed(uv_handle_t *handle)
+static void on_qmp_handle_closed(uv_handle_t *handle)
 {
 	struct qmp *qmp = handle->data;
 	struct qmp_command *c;
@@ -78,7 +78,7 @@ static void on_handle_closed(uv_handle_t *handle)
 		qmp->commands = c->next;
 		err_set(&err, ECONNRESET, "QMP command '%s' got no answer: %s", c->name,
 			qmp->close_rc ? qmp->close_err.text : "the session was closed");
-		complete_command(c, -ECONNRESET, NULL, &err);
+		complete_qmp_command(c, -ECONNRESET, NULL, &err);
 	}
 	if (qmp->cb.on_close)
 		qmp->cb.on_close(qmp->data, qmp->close_rc, &qmp->close_err);
@@ -86,7 +86,7 @@ static void on_handle_closed(uv_handle_t *handle)
 	free(qmp);
 }
 
-static void session_end(struct qmp *qmp, int rc, const struct err *err)
+static void end_qmp_session(struct qmp *qmp, int rc, const struct err *err)
 {
 	if (qmp->closing)
 		return;
@@ -95,22 +95,22 @@ static void session_end(struct qmp *qmp, int rc, const struct err *err)
 	qmp->close_rc = rc;
 	if (err)
 		qmp->close_err = *err;
-	uv_close((uv_handle_t *)&qmp->timer, on_handle_closed);
+	uv_close((uv_handle_t *)&qmp->timer, on_qmp_handle_closed);
 	if (qmp->polling)
-		uv_close((uv_handle_t *)&qmp->poll, on_handle_closed);
+		uv_close((uv_handle_t *)&qmp->poll, on_qmp_handle_closed);
 }
 
-static void session_fail(struct qmp *qmp, int errnum, const char *what)
+static void fail_qmp_session(struct qmp *qmp, int errnum, const char *what)
 {
 	struct err err = {0};
 	int rc = err_set(&err, errnum, "QMP socket %s: %s", qmp->address.sun_path, what);
 
-	session_end(qmp, rc, &err);
+	end_qmp_session(qmp, rc, &err);
 }
 
-static void on_readable(struct qmp *qmp);
+static void on_qmp_socket_readable(struct qmp *qmp);
 
-static bool wants_write(const struct qmp *qmp)
+static bool has_qmp_command_to_send(const struct qmp *qmp)
 {
 	for (const struct qmp_command *c = qmp->commands; c; c = c->next)
 		if (c->written < c->len)
@@ -118,7 +118,7 @@ static bool wants_write(const struct qmp *qmp)
 	return false;
 }
 
-static ssize_t command_write(struct qmp *qmp, struct qmp_command *c)
+static ssize_t write_qmp_command(struct qmp *qmp, struct qmp_command *c)
 {
 	struct iovec iov = {.iov_base = c->text + c->written, .iov_len = c->len - c->written};
 	union {
@@ -140,11 +140,11 @@ static ssize_t command_write(struct qmp *qmp, struct qmp_command *c)
 	return sendmsg(qmp->fd, &msg, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-static int flush_commands(struct qmp *qmp)
+static int flush_qmp_commands(struct qmp *qmp)
 {
 	for (struct qmp_command *c = qmp->commands; c; c = c->next) {
 		while (c->written < c->len) {
-			ssize_t n = command_write(qmp, c);
+			ssize_t n = write_qmp_command(qmp, c);
 
 			if (n < 0 && errno == EINTR)
 				continue;
@@ -156,20 +156,20 @@ static int flush_commands(struct qmp *qmp)
 	return 0;
 }
 
-static void on_poll(uv_poll_t *poll, int status, int events);
+static void on_qmp_socket_event(uv_poll_t *poll, int status, int events);
 
-static void poll_update(struct qmp *qmp)
+static void update_qmp_poll_events(struct qmp *qmp)
 {
-	int events = UV_READABLE | (wants_write(qmp) ? UV_WRITABLE : 0);
+	int events = UV_READABLE | (has_qmp_command_to_send(qmp) ? UV_WRITABLE : 0);
 
 	if (qmp->closing || !qmp->polling || events == qmp->events)
 		return;
 	qmp->events = events;
-	uv_poll_start(&qmp->poll, events, on_poll);
+	uv_poll_start(&qmp->poll, events, on_qmp_socket_event);
 }
 
-static int command_queue(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd, qmp_reply_cb cb,
-			 void *data)
+static int queue_qmp_command(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd,
+			     qmp_reply_cb cb, void *data)
 {
 	struct qmp_command *c, **tail;
 	json_t *request;
@@ -198,29 +198,29 @@ static int command_queue(struct qmp *qmp, const char *verb, const char *command,
 	/* Usually it can be written at once. Failures are handled later from the loop, so that no callback is called
 	 * from within the caller's call. */
 	if (qmp->polling && !qmp->closing)
-		(void)flush_commands(qmp);
-	poll_update(qmp);
+		(void)flush_qmp_commands(qmp);
+	update_qmp_poll_events(qmp);
 	return 0;
 }
 
-static int execute_command(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd,
-			   qmp_reply_cb cb, void *data)
+static int execute_qmp_command(struct qmp *qmp, const char *verb, const char *command, json_t *args, int fd,
+			       qmp_reply_cb cb, void *data)
 {
 	if (!qmp->ready || qmp->closing) {
 		json_decref(args);
 		return -ENOTCONN;
 	}
-	return command_queue(qmp, verb, command, args, fd, cb, data);
+	return queue_qmp_command(qmp, verb, command, args, fd, cb, data);
 }
 
 int qmp_execute(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data)
 {
-	return execute_command(qmp, "execute", command, args, -1, cb, data);
+	return execute_qmp_command(qmp, "execute", command, args, -1, cb, data);
 }
 
 int qmp_execute_oob(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data)
 {
-	return execute_command(qmp, "exec-oob", command, args, -1, cb, data);
+	return execute_qmp_command(qmp, "exec-oob", command, args, -1, cb, data);
 }
 
 int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int fd, qmp_reply_cb cb, void *data)
@@ -231,7 +231,7 @@ int qmp_execute_with_fd(struct qmp *qmp, const char *command, json_t *args, int 
 		json_decref(args);
 		return -errno;
 	}
-	rc = execute_command(qmp, "execute", command, args, copy, cb, data);
+	rc = execute_qmp_command(qmp, "execute", command, args, copy, cb, data);
 	if (rc < 0)
 		close(copy);
 	return rc;
@@ -242,14 +242,14 @@ int qmp_send_fd(struct qmp *qmp, const char *fdname, int fd, qmp_reply_cb cb, vo
 	return qmp_execute_with_fd(qmp, "getfd", json_pack("{s:s}", "fdname", fdname), fd, cb, data);
 }
 
-static void on_negotiated(void *data, int rc, json_t *ret, const struct err *err)
+static void on_qmp_negotiated(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct qmp *qmp = data;
 
 	if (rc == -ECONNRESET)
 		return;
 	if (rc < 0) {
-		session_end(qmp, rc, err);
+		end_qmp_session(qmp, rc, err);
 		return;
 	}
 	uv_timer_stop(&qmp->timer);
@@ -258,18 +258,18 @@ static void on_negotiated(void *data, int rc, json_t *ret, const struct err *err
 		qmp->cb.on_ready(qmp->data, qmp);
 }
 
-static void handle_greeting(struct qmp *qmp)
+static void handle_qmp_greeting(struct qmp *qmp)
 {
 	if (qmp->negotiating) {
-		session_fail(qmp, EPROTO, "QEMU sent a second greeting");
+		fail_qmp_session(qmp, EPROTO, "QEMU sent a second greeting");
 		return;
 	}
 	qmp->negotiating = true;
-	command_queue(qmp, "execute", "qmp_capabilities", qmp->want_oob ? json_pack("{s:[s]}", "enable", "oob") : NULL,
-		      -1, on_negotiated, qmp);
+	queue_qmp_command(qmp, "execute", "qmp_capabilities",
+			  qmp->want_oob ? json_pack("{s:[s]}", "enable", "oob") : NULL, -1, on_qmp_negotiated, qmp);
 }
 
-static void handle_reply(struct qmp *qmp, const struct qmp_message *m)
+static void handle_qmp_reply(struct qmp *qmp, const struct qmp_message *m)
 {
 	struct qmp_command **at, *c;
 	struct err err = {0};
@@ -284,26 +284,26 @@ static void handle_reply(struct qmp *qmp, const struct qmp_message *m)
 	if (!c && qmp->attached)
 		return;
 	if (!c) {
-		session_fail(qmp, EPROTO,
-			     m->kind == QMP_MESSAGE_ERROR ? m->desc : "QEMU answered a command that was not sent");
+		fail_qmp_session(qmp, EPROTO,
+				 m->kind == QMP_MESSAGE_ERROR ? m->desc : "QEMU answered a command that was not sent");
 		return;
 	}
 	*at = c->next;
 	qmp->n_commands--;
 	if (m->kind == QMP_MESSAGE_RETURN) {
-		complete_command(c, 0, m->body, &err);
+		complete_qmp_command(c, 0, m->body, &err);
 		return;
 	}
 	errnum = strcmp(m->name, "DeviceNotFound") == 0 ? ENOENT : qemu_error_to_errno(m->desc);
 	err_set(&err, errnum, "QEMU refused '%s': %s (%s)", c->name, m->desc, m->name);
-	complete_command(c, -errnum, NULL, &err);
+	complete_qmp_command(c, -errnum, NULL, &err);
 }
 
-static void handle_message(struct qmp *qmp, const struct qmp_message *m)
+static void handle_qmp_message(struct qmp *qmp, const struct qmp_message *m)
 {
 	switch (m->kind) {
 	case QMP_MESSAGE_GREETING:
-		handle_greeting(qmp);
+		handle_qmp_greeting(qmp);
 		break;
 	case QMP_MESSAGE_EVENT:
 		if (qmp->ready && qmp->cb.on_event)
@@ -311,12 +311,12 @@ static void handle_message(struct qmp *qmp, const struct qmp_message *m)
 		break;
 	case QMP_MESSAGE_RETURN:
 	case QMP_MESSAGE_ERROR:
-		handle_reply(qmp, m);
+		handle_qmp_reply(qmp, m);
 		break;
 	}
 }
 
-static void on_readable(struct qmp *qmp)
+static void on_qmp_socket_readable(struct qmp *qmp)
 {
 	struct qmp_message m = {0};
 	struct err err = {0};
@@ -326,11 +326,11 @@ static void on_readable(struct qmp *qmp)
 	n = recv(qmp->fd, buf_reserve(&qmp->parser.in, QMP_READ_BYTES), QMP_READ_BYTES, MSG_DONTWAIT);
 	if (n < 0) {
 		if (errno != EAGAIN && errno != EINTR)
-			session_fail(qmp, errno, strerror(errno));
+			fail_qmp_session(qmp, errno, strerror(errno));
 		return;
 	}
 	if (n == 0) {
-		session_fail(qmp, ECONNRESET, "QEMU closed the session");
+		fail_qmp_session(qmp, ECONNRESET, "QEMU closed the session");
 		return;
 	}
 	qmp->parser.in.len += (size_t)n;
@@ -342,36 +342,36 @@ static void on_readable(struct qmp *qmp)
 		qmp->heard = true;
 		if (rc < 0) {
 			err_prefix(&err, rc, "QMP socket %s", qmp->address.sun_path);
-			session_end(qmp, rc, &err);
+			end_qmp_session(qmp, rc, &err);
 			return;
 		}
-		handle_message(qmp, &m);
+		handle_qmp_message(qmp, &m);
 		qmp_message_clear(&m);
 	}
 }
 
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void on_qmp_socket_event(uv_poll_t *poll, int status, int events)
 {
 	struct qmp *qmp = poll->data;
 	int rc;
 
 	if (status < 0) {
-		session_fail(qmp, -status, uv_strerror(status));
+		fail_qmp_session(qmp, -status, uv_strerror(status));
 		return;
 	}
 	/* Read what has arrived before a failed write ends the session. */
 	if (events & UV_READABLE)
-		on_readable(qmp);
+		on_qmp_socket_readable(qmp);
 	if (qmp->closing)
 		return;
-	if ((rc = flush_commands(qmp)) < 0) {
-		session_fail(qmp, -rc, strerror(-rc));
+	if ((rc = flush_qmp_commands(qmp)) < 0) {
+		fail_qmp_session(qmp, -rc, strerror(-rc));
 		return;
 	}
-	poll_update(qmp);
+	update_qmp_poll_events(qmp);
 }
 
-static int poll_open(struct qmp *qmp)
+static int start_qmp_socket_poll(struct qmp *qmp)
 {
 	int rc = uv_poll_init(qmp->loop, &qmp->poll, qmp->fd);
 
@@ -380,12 +380,12 @@ static int poll_open(struct qmp *qmp)
 	qmp->poll.data = qmp;
 	qmp->polling = true;
 	qmp->open_handles++;
-	poll_update(qmp);
+	update_qmp_poll_events(qmp);
 	return 0;
 }
 
 /* Returns 1 if connected, 0 to try again, or a negative errno. */
-static int try_connect(struct qmp *qmp)
+static int try_connect_qmp_socket(struct qmp *qmp)
 {
 	int rc;
 
@@ -398,33 +398,33 @@ static int try_connect(struct qmp *qmp)
 	}
 	if (connect(qmp->fd, (struct sockaddr *)&qmp->address, sizeof(qmp->address)) < 0)
 		return errno == ENOENT || errno == ECONNREFUSED || errno == EAGAIN || errno == EINTR ? 0 : -errno;
-	rc = poll_open(qmp);
+	rc = start_qmp_socket_poll(qmp);
 	return rc < 0 ? rc : 1;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_qmp_connect_timer(uv_timer_t *timer)
 {
 	struct qmp *qmp = timer->data;
 	uint64_t now = uv_now(qmp->loop);
 	int rc;
 
 	if (now >= qmp->deadline_ms) {
-		session_fail(qmp, ETIMEDOUT,
-			     qmp->polling ? "QEMU does not negotiate (it is frozen)" : "QEMU does not listen");
+		fail_qmp_session(qmp, ETIMEDOUT,
+				 qmp->polling ? "QEMU does not negotiate (it is frozen)" : "QEMU does not listen");
 		return;
 	}
 	if (!qmp->polling) {
-		rc = try_connect(qmp);
+		rc = try_connect_qmp_socket(qmp);
 		if (rc < 0) {
-			session_fail(qmp, -rc, strerror(-rc));
+			fail_qmp_session(qmp, -rc, strerror(-rc));
 			return;
 		}
-		uv_timer_start(timer, on_timer, rc ? qmp->deadline_ms - now : QMP_CONNECT_RETRY_MS, 0);
+		uv_timer_start(timer, on_qmp_connect_timer, rc ? qmp->deadline_ms - now : QMP_CONNECT_RETRY_MS, 0);
 	}
 }
 
-static int session_new(uv_loop_t *loop, const char *path, const struct qmp_callbacks *cb, void *data, struct qmp **ret,
-		       struct err *err)
+static int qmp_session_new(uv_loop_t *loop, const char *path, const struct qmp_callbacks *cb, void *data,
+			   struct qmp **ret, struct err *err)
 {
 	struct qmp *qmp;
 
@@ -449,25 +449,25 @@ static int session_new(uv_loop_t *loop, const char *path, const struct qmp_callb
 int qmp_connect(uv_loop_t *loop, const char *path, uint32_t timeout_ms, int oob, const struct qmp_callbacks *cb,
 		void *data, struct qmp **ret, struct err *err)
 {
-	int rc = session_new(loop, path, cb, data, ret, err);
+	int rc = qmp_session_new(loop, path, cb, data, ret, err);
 
 	if (rc < 0)
 		return rc;
 	(*ret)->want_oob = oob != 0;
 	(*ret)->deadline_ms = uv_now(loop) + timeout_ms;
-	uv_timer_start(&(*ret)->timer, on_timer, 0, 0);
+	uv_timer_start(&(*ret)->timer, on_qmp_connect_timer, 0, 0);
 	return 0;
 }
 
-static void on_attached(uv_timer_t *timer)
+static void on_qmp_session_attached(uv_timer_t *timer)
 {
-	on_negotiated(timer->data, 0, NULL, NULL);
+	on_qmp_negotiated(timer->data, 0, NULL, NULL);
 }
 
-int qmp_attach(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data, struct qmp **ret,
-	       struct err *err)
+int qmp_adopt_session_fd(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data,
+			 struct qmp **ret, struct err *err)
 {
-	int rc = session_new(loop, path, cb, data, ret, err);
+	int rc = qmp_session_new(loop, path, cb, data, ret, err);
 	struct qmp *qmp;
 
 	if (rc < 0) {
@@ -478,20 +478,20 @@ int qmp_attach(uv_loop_t *loop, int fd, const char *path, const struct qmp_callb
 	qmp->fd = fd;
 	qmp->attached = true;
 	qmp->next_id = (uint64_t)getpid() << 32; /* different from the earlier process's IDs */
-	rc = poll_open(qmp);
+	rc = start_qmp_socket_poll(qmp);
 	if (rc < 0)
-		session_fail(qmp, -rc, uv_strerror(rc));
+		fail_qmp_session(qmp, -rc, uv_strerror(rc));
 	else
-		uv_timer_start(&qmp->timer, on_attached, 0, 0);
+		uv_timer_start(&qmp->timer, on_qmp_session_attached, 0, 0);
 	return 0;
 }
 
-int qmp_socket(const struct qmp *qmp)
+int qmp_socket_fd(const struct qmp *qmp)
 {
 	return qmp->closing ? -1 : qmp->fd;
 }
 
 void qmp_close(struct qmp *qmp)
 {
-	session_end(qmp, 0, NULL);
+	end_qmp_session(qmp, 0, NULL);
 }

@@ -32,10 +32,10 @@ int qmp_connect(uv_loop_t *loop, const char *path, uint32_t timeout_ms, int oob,
 /* Continues a session that another process (an earlier agent) negotiated. Takes its socket fd over; path is only for
  * errors. Drops answers to the other process's commands, and a first line that it has partly read. Fails like
  * qmp_connect() or uv_poll_init(). */
-int qmp_attach(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data, struct qmp **ret,
-	       struct err *err);
+int qmp_adopt_session_fd(uv_loop_t *loop, int fd, const char *path, const struct qmp_callbacks *cb, void *data,
+			 struct qmp **ret, struct err *err);
 /* Returns the session's socket, so that another process can continue it, or -1. Borrowed. */
-int qmp_socket(const struct qmp *qmp);
+int qmp_socket_fd(const struct qmp *qmp);
 /* Sends a command. Takes args over (may be NULL), also on failure. cb may be NULL. Either fails at once (-ENOTCONN
  * before on_ready or when closing, -ENOBUFS), or calls back exactly once, never from within this call. */
 int qmp_execute(struct qmp *qmp, const char *command, json_t *args, qmp_reply_cb cb, void *data);

@@ -26,7 +26,7 @@ void qmp_message_clear(struct qmp_message *m)
 	*m = (struct qmp_message){0};
 }
 
-static int classify_error(struct qmp_message *m, json_t *error, struct err *err)
+static int parse_qmp_error(struct qmp_message *m, json_t *error, struct err *err)
 {
 	m->kind = QMP_MESSAGE_ERROR;
 	m->name = json_string_value(json_object_get(error, "class"));
@@ -36,7 +36,7 @@ static int classify_error(struct qmp_message *m, json_t *error, struct err *err)
 	return 0;
 }
 
-static int classify_message(struct qmp_message *m, struct err *err)
+static int classify_qmp_message(struct qmp_message *m, struct err *err)
 {
 	json_t *part;
 
@@ -57,7 +57,7 @@ static int classify_message(struct qmp_message *m, struct err *err)
 		return 0;
 	}
 	if ((part = json_object_get(m->root, "error")))
-		return classify_error(m, part, err);
+		return parse_qmp_error(m, part, err);
 	if ((part = json_object_get(m->root, "QMP"))) {
 		m->kind = QMP_MESSAGE_GREETING;
 		m->body = part;
@@ -66,7 +66,7 @@ static int classify_message(struct qmp_message *m, struct err *err)
 	return err_set(err, EPROTO, "QEMU sent a message that is neither greeting, event, return nor error");
 }
 
-static int decode_line(const char *line, size_t len, struct qmp_message *ret, struct err *err)
+static int parse_qmp_line(const char *line, size_t len, struct qmp_message *ret, struct err *err)
 {
 	struct qmp_message m = {0};
 	json_error_t bad;
@@ -78,7 +78,7 @@ static int decode_line(const char *line, size_t len, struct qmp_message *ret, st
 	if (!json_is_object(m.root))
 		rc = err_set(err, EPROTO, "QEMU sent a line that is not a JSON object");
 	else
-		rc = classify_message(&m, err);
+		rc = classify_qmp_message(&m, err);
 	if (rc < 0) {
 		qmp_message_clear(&m);
 		return rc;
@@ -87,7 +87,7 @@ static int decode_line(const char *line, size_t len, struct qmp_message *ret, st
 	return 1;
 }
 
-static bool is_blank(const char *line, size_t len)
+static bool is_blank_line(const char *line, size_t len)
 {
 	for (size_t i = 0; i < len; i++)
 		if (line[i] != '\r' && line[i] != ' ')
@@ -111,7 +111,7 @@ int qmp_parser_next(struct qmp_parser *p, struct qmp_message *ret, struct err *e
 			p->scanned = p->in.len;
 			return 0;
 		}
-		rc = is_blank(start, len) ? 0 : decode_line(start, len, ret, err);
+		rc = is_blank_line(start, len) ? 0 : parse_qmp_line(start, len, ret, err);
 		buf_consume(&p->in, len + 1);
 		p->scanned = 0;
 		if (rc)

@@ -30,7 +30,7 @@ struct envelope {
 /* Returns whether a byte can be a part of an envelope. */
 bool envelope_is_valid_byte(uint8_t byte);
 /* Puts the plain message that begins at out->data[start] and ends the buffer into an envelope. */
-void envelope_wrap(struct buf *out, size_t start, uint32_t session);
+void envelope_wrap_xs_message(struct buf *out, size_t start, uint32_t session);
 /* Reads the bytes at the start of data that belong together: an envelope, or something to skip (ret->session is 0).
  * Returns their number, or 0 if it needs more. It leaves an envelope's closing mark, which it later skips. */
-size_t envelope_parse(const uint8_t *data, size_t size, struct envelope *ret);
+size_t envelope_parse_xs_message(const uint8_t *data, size_t size, struct envelope *ret);

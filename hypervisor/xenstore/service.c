@@ -17,7 +17,7 @@
 
 #include "lib/base/clock.h"
 
-char *service_socket_path(void)
+char *service_xenstored_socket_path(void)
 {
 	const char *path = getenv("XENSTORED_PATH"), *directory = getenv("XENSTORED_RUNDIR");
 
@@ -27,7 +27,7 @@ char *service_socket_path(void)
 }
 
 /* Returns a socket that is bound or connected to a path. A leading @ means the abstract namespace. */
-static int open_socket(const char *path, int type, bool binds)
+static int open_unix_socket(const char *path, int type, bool binds)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t len = strlen(path);
@@ -49,15 +49,15 @@ static int open_socket(const char *path, int type, bool binds)
 	return rc;
 }
 
-int service_connect(const char *path)
+int service_connect_unix_socket(const char *path)
 {
-	return open_socket(path, SOCK_STREAM, false);
+	return open_unix_socket(path, SOCK_STREAM, false);
 }
 
-static int listen_at(const char *path)
+static int listen_on_unix_socket(const char *path)
 {
 	char *copy = str_dup(path);
-	int fd = service_connect(path);
+	int fd = service_connect_unix_socket(path);
 	struct stat file;
 	mode_t mask;
 
@@ -70,7 +70,7 @@ static int listen_at(const char *path)
 	if (fd == -ECONNREFUSED && lstat(path, &file) == 0 && S_ISSOCK(file.st_mode))
 		unlink(path);
 	mask = umask(0177);
-	fd = open_socket(path, SOCK_STREAM, true);
+	fd = open_unix_socket(path, SOCK_STREAM, true);
 	umask(mask);
 	return fd;
 }
@@ -90,7 +90,7 @@ int service_open_signalfd(void)
 static void notify_systemd_ready(void)
 {
 	const char *path = getenv("NOTIFY_SOCKET");
-	int fd = path ? open_socket(path, SOCK_DGRAM, false) : -1;
+	int fd = path ? open_unix_socket(path, SOCK_DGRAM, false) : -1;
 
 	if (fd < 0)
 		return;
@@ -98,9 +98,9 @@ static void notify_systemd_ready(void)
 	close(fd);
 }
 
-int service_listen(const char *program, const char *path)
+int service_listen_and_notify_ready(const char *program, const char *path)
 {
-	int fd = listen_at(path);
+	int fd = listen_on_unix_socket(path);
 
 	if (fd >= 0)
 		notify_systemd_ready();
@@ -111,7 +111,7 @@ int service_listen(const char *program, const char *path)
 	return fd;
 }
 
-uint64_t service_random(void)
+uint64_t service_random_seed(void)
 {
 	uint64_t number = clock_monotonic_ms() << 22 ^ (uint64_t)getpid();
 

@@ -16,7 +16,7 @@ static const struct {
 	{EAGAIN, "EAGAIN"},	  {EISCONN, "EISCONN"}, {E2BIG, "E2BIG"},   {EPERM, "EPERM"},
 };
 
-int xs_parse(const void *data, size_t size, struct xs_message *ret)
+int xs_parse_message(const void *data, size_t size, struct xs_message *ret)
 {
 	if (size < sizeof(ret->header))
 		return 0;
@@ -29,14 +29,15 @@ int xs_parse(const void *data, size_t size, struct xs_message *ret)
 	return (int)(sizeof(ret->header) + ret->header.len);
 }
 
-void xs_append(struct buf *out, struct xs_header header, const void *payload)
+void xs_append_message(struct buf *out, struct xs_header header, const void *payload)
 {
 	buf_reserve(out, sizeof(header) + header.len);
 	buf_append(out, &header, sizeof(header));
 	buf_append(out, payload, header.len);
 }
 
-int xs_append_text(struct buf *out, struct xs_header header, const char *text, const void *rest, size_t rest_len)
+int xs_append_text_message(struct buf *out, struct xs_header header, const char *text, const void *rest,
+			   size_t rest_len)
 {
 	size_t text_size = strlen(text) + 1;
 
@@ -50,11 +51,11 @@ int xs_append_text(struct buf *out, struct xs_header header, const char *text, c
 	return 0;
 }
 
-void xs_append_result(struct buf *out, struct xs_header request, int rc)
+void xs_append_status_reply(struct buf *out, struct xs_header request, int rc)
 {
 	if (rc < 0)
 		request.type = XS_ERROR;
-	xs_append_text(out, request, rc < 0 ? xs_error_name(-rc) : "OK", NULL, 0);
+	xs_append_text_message(out, request, rc < 0 ? xs_error_name(-rc) : "OK", NULL, 0);
 }
 
 int xs_split_strings(const struct xs_message *message, const char **ret, size_t most)

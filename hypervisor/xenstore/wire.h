@@ -47,14 +47,15 @@ struct xs_message {
 
 /* Parses the message at the start of data. Returns its size with the header, 0 if it is incomplete, or -E2BIG if the
  * header announces more than XS_PAYLOAD_MAX: the stream is then of no more use. */
-int xs_parse(const void *data, size_t size, struct xs_message *ret);
+int xs_parse_message(const void *data, size_t size, struct xs_message *ret);
 /* Appends a message with header.len bytes of payload. */
-void xs_append(struct buf *out, struct xs_header header, const void *payload);
+void xs_append_message(struct buf *out, struct xs_header header, const void *payload);
 /* Appends a message whose payload is text, a NUL, and rest_len bytes of rest (a value, or further strings with their
  * NULs). It ignores header.len. Returns 0, or -E2BIG and appends nothing. */
-int xs_append_text(struct buf *out, struct xs_header header, const char *text, const void *rest, size_t rest_len);
+int xs_append_text_message(struct buf *out, struct xs_header header, const char *text, const void *rest,
+			   size_t rest_len);
 /* Appends the answer to a request: "OK" if rc is 0, else the error for that negative errno. */
-void xs_append_result(struct buf *out, struct xs_header request, int rc);
+void xs_append_status_reply(struct buf *out, struct xs_header request, int rc);
 /* Stores the first `most` strings of a payload in ret. Returns how many it has in all, or -EINVAL if the last one
  * lacks its NUL. */
 int xs_split_strings(const struct xs_message *message, const char **ret, size_t most);

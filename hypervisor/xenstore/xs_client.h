@@ -33,7 +33,7 @@ void xs_client_mkdir(struct xs_client *c, uint32_t tx, const char *path, xs_repl
 void xs_client_rm(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 /* The answer has the name of each child with a NUL after it. A long list is fetched in parts, so its callback may come
  * after those of later requests. -E2BIG: it is longer than XS_CLIENT_LISTING_BYTES. */
-void xs_client_directory(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
+void xs_client_list_directory(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 /* Permissions are separated by blanks: "n0 r3". */
 void xs_client_get_permissions(struct xs_client *c, uint32_t tx, const char *path, xs_reply_cb cb, void *data);
 void xs_client_set_permissions(struct xs_client *c, uint32_t tx, const char *path, const char *permissions,
@@ -49,9 +49,9 @@ void xs_client_transaction_end(struct xs_client *c, uint32_t tx, bool commit, xs
 struct xs_client_watch *xs_client_watch(struct xs_client *c, const char *path, xs_event_cb cb, void *data);
 void xs_client_unwatch(struct xs_client *c, struct xs_client_watch *w);
 
-void xs_client_introduce(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
+void xs_client_introduce_domain(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 /* Tells those who watch @releaseDomain that the domain has shut down. */
-void xs_client_notify_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
-void xs_client_release(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
+void xs_client_notify_domain_shutdown(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
+void xs_client_release_domain(struct xs_client *c, uint32_t domid, xs_reply_cb cb, void *data);
 /* Has gantry-xenstored connect to this unix socket, and treat it as the domain. */
 void xs_client_attach_domain(struct xs_client *c, uint32_t domid, const char *socket, xs_reply_cb cb, void *data);

@@ -25,7 +25,7 @@ void *mem_realloc(void *p, size_t size)
 	return abort_if_out_of_memory(realloc(p, size ? size : 1));
 }
 
-size_t mem_grow_array(size_t n)
+size_t mem_round_up_array_capacity(size_t n)
 {
 	size_t capacity = 1;
 

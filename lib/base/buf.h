@@ -25,7 +25,7 @@ const char *buf_str(struct buf *b);
 void *mem_alloc(size_t size); /* zeroed */
 void *mem_realloc(void *p, size_t size);
 /* Reserves space for an array that grows by one to n elements; usually returns immediately. */
-size_t mem_grow_array(size_t n);
+size_t mem_round_up_array_capacity(size_t n);
 void *mem_dup(const void *p, size_t size);
 bool mem_is_zero(const void *p, size_t size);
 /* Returns a copy, or NULL for NULL. Owner: caller. */

@@ -20,7 +20,7 @@
 _Static_assert(MEMBERSHIP_MAX_MS + LOG_SYNC_RESERVE_MS < DEADLINE_KILL_MS,
 	       "the survivors of a host failure must have a quorum again before they fence themselves");
 
-static bool is_valid_corosync_token(const char *text)
+static bool is_valid_corosync_conf_value(const char *text)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:-";
 
@@ -30,8 +30,8 @@ static bool is_valid_corosync_token(const char *text)
 static bool corosync_nodes_are_valid(const struct corosync_conf *c)
 {
 	for (size_t i = 0; i < c->n_nodes; i++)
-		if (!is_valid_corosync_token(c->nodes[i].name) || !is_valid_corosync_token(c->nodes[i].address) ||
-		    c->nodes[i].node_id == 0)
+		if (!is_valid_corosync_conf_value(c->nodes[i].name) ||
+		    !is_valid_corosync_conf_value(c->nodes[i].address) || c->nodes[i].node_id == 0)
 			return false;
 	return c->n_nodes > 0;
 }
@@ -56,7 +56,7 @@ int corosync_conf_render(const struct corosync_conf *c, struct buf *out)
 {
 	uint32_t token_ms = c->token_ms ? c->token_ms : COROSYNC_CONF_TOKEN_DEFAULT_MS;
 
-	if (!corosync_nodes_are_valid(c) || !is_valid_corosync_token(c->cluster_name) ||
+	if (!corosync_nodes_are_valid(c) || !is_valid_corosync_conf_value(c->cluster_name) ||
 	    token_ms < COROSYNC_CONF_TOKEN_MIN_MS || token_ms > COROSYNC_CONF_TOKEN_MAX_MS)
 		return -EINVAL;
 	buf_printf(out, "# Written by gantry from the cluster's list of hosts; the list (addresses too) and two_node "
@@ -223,7 +223,7 @@ static void append_missing_corosync_nodes(struct update *u)
 			append_corosync_node(&u->conf->nodes[i], u->out);
 }
 
-static void end_corosync_node_section(struct update *u)
+static void keep_corosync_node_if_wanted(struct update *u)
 {
 	for (size_t i = 0; i < u->conf->n_nodes; i++) {
 		const struct corosync_conf_node *want = &u->conf->nodes[i];
@@ -251,7 +251,7 @@ static void update_corosync_nodelist_line(struct update *u, const struct corosyn
 	}
 	copy_corosync_conf_line(r, &u->node);
 	if (r->type == COROSYNC_CONF_CLOSE && r->depth == 1)
-		end_corosync_node_section(u);
+		keep_corosync_node_if_wanted(u);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "nodeid"))
 		u->seen.node_id = (uint32_t)strtoul(r->value, NULL, 10);
 	else if (r->type == COROSYNC_CONF_KEY && !strcmp(r->key, "name"))

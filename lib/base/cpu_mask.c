@@ -135,7 +135,7 @@ void cpu_mask_set(struct cpu_mask *m, unsigned cpu)
 		m->others = true;
 }
 
-const char *cpu_mask_of_vcpu(char *const *texts, size_t n, unsigned vcpu)
+const char *cpu_mask_text_of_vcpu(char *const *texts, size_t n, unsigned vcpu)
 {
 	if (n == 1)
 		return texts[0];

@@ -30,4 +30,4 @@ void cpu_mask_union(struct cpu_mask *m, const struct cpu_mask *more);
 void cpu_mask_intersect(struct cpu_mask *m, const struct cpu_mask *of);
 /* Returns the pins of vCPU number `vcpu` from a specification's list (cpus, cpus_soft): a single text applies to all
  * vCPUs, otherwise text i to vCPU i; "all" without a text. Borrowed. */
-const char *cpu_mask_of_vcpu(char *const *texts, size_t n, unsigned vcpu);
+const char *cpu_mask_text_of_vcpu(char *const *texts, size_t n, unsigned vcpu);

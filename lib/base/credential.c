@@ -28,7 +28,7 @@ void credential_hash(const char *text, char ret[CREDENTIAL_HEX + 1])
 	credential_bytes_to_hex(digest, len, ret);
 }
 
-void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS])
+void credential_login_token_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS])
 {
 	char hash[CREDENTIAL_HEX + 1];
 

@@ -28,6 +28,6 @@ void credential_bytes_to_hex(const uint8_t *bytes, size_t n, char *ret);
 void credential_hash(const char *text, char ret[CREDENTIAL_HEX + 1]);
 /* The name of the token of a login session. */
 #define CREDENTIAL_LOGIN_CHARS 32
-void credential_login_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS]);
+void credential_login_token_name(const char *secret, char ret[CREDENTIAL_LOGIN_CHARS]);
 /* Generates a random credential. -EIO: there are no random numbers. */
 int credential_generate(char ret[CREDENTIAL_HEX + 1], struct err *err);

@@ -29,7 +29,7 @@ static bool parse_fault_injection(const char *text)
 	return fault_pauses || strncmp(equals + 1, "exit", 4) == 0;
 }
 
-bool fault_init(void)
+bool fault_injection_init(void)
 {
 	const char *text = getenv("GANTRY_FAULT");
 

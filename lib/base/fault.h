@@ -10,7 +10,7 @@
 #include <stdbool.h>
 
 #ifdef GANTRY_NO_FAULT_POINTS
-static inline bool fault_init(void)
+static inline bool fault_injection_init(void)
 {
 	return false;
 }
@@ -22,7 +22,7 @@ static inline void fault_point(const char *name)
 extern bool fault_armed;
 
 /* Reads the environment once; call it at the beginning of main(). Returns whether fault injection is enabled. */
-bool fault_init(void);
+bool fault_injection_init(void);
 void fault__hit_injection_point(const char *name);
 
 static inline void fault_point(const char *name)

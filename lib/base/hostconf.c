@@ -57,14 +57,14 @@ enum { HOSTCONF_DEFAULT_RESERVE_MIB = 512, HOSTCONF_DEFAULT_CORES_MIB = 16384, H
 enum { HOSTCONF_WATCHDOG_MIN_S = 5, HOSTCONF_WATCHDOG_MAX_S = DEADLINE_WATCHDOG_MS / 1000 };
 
 /* Extracts the first sentence and the line number from libcyaml's error. */
-struct hostconf_complaint {
+struct yaml_error {
 	char text[256];
 	unsigned line;
 };
 
 static void hostconf_on_yaml_log(cyaml_log_t level, void *data, const char *fmt, va_list args)
 {
-	struct hostconf_complaint *c = data;
+	struct yaml_error *c = data;
 	const char *prefix = "Load: ", *place;
 	char line[256];
 
@@ -95,7 +95,7 @@ static unsigned hostconf_line_of_key(const char *text, const char *key)
 	return found;
 }
 
-static int hostconf_fail_parse(const char *path, const char *text, struct hostconf_complaint *c, struct err *err)
+static int hostconf_set_parse_error(const char *path, const char *text, struct yaml_error *c, struct err *err)
 {
 	static const char *const about_keys[] = {"Unexpected key: ", "Mapping field already seen: "};
 
@@ -140,8 +140,8 @@ static const char *hostconf_find_bad_ip_prefix(const struct hostconf *conf)
 	return NULL;
 }
 
-static int hostconf_fail_value(const char *path, const char *text, const char *key, const char *value,
-			       const char *wanted, struct err *err)
+static int hostconf_set_bad_value_error(const char *path, const char *text, const char *key, const char *value,
+					const char *wanted, struct err *err)
 {
 	return err_set(err, EINVAL, "%s line %u: %s: '%s' is not %s", path, hostconf_line_of_key(text, key), key, value,
 		       wanted);
@@ -152,20 +152,21 @@ static bool hostconf_toggle_is_valid(const char *value)
 	return strcmp(value, "auto") == 0 || strcmp(value, "off") == 0;
 }
 
-static int hostconf_check_io_options(const struct hostconf *conf, const char *path, const char *text, struct err *err)
+static int hostconf_check_io_and_shares(const struct hostconf *conf, const char *path, const char *text,
+					struct err *err)
 {
 	if (!hostconf_toggle_is_valid(conf->io_threads))
-		return hostconf_fail_value(path, text, "io_threads", conf->io_threads, "auto or off", err);
+		return hostconf_set_bad_value_error(path, text, "io_threads", conf->io_threads, "auto or off", err);
 	if (!hostconf_toggle_is_valid(conf->io_uring))
-		return hostconf_fail_value(path, text, "io_uring", conf->io_uring, "auto or off", err);
+		return hostconf_set_bad_value_error(path, text, "io_uring", conf->io_uring, "auto or off", err);
 	if (!hostconf_toggle_is_valid(conf->vhost_net) && strcmp(conf->vhost_net, "on") != 0)
-		return hostconf_fail_value(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
+		return hostconf_set_bad_value_error(path, text, "vhost_net", conf->vhost_net, "auto, on or off", err);
 	for (unsigned i = 0; i < conf->share_directories_count; i++) {
 		const char *directory = conf->share_directories[i];
 
 		if (*directory != '/' || directory[strspn(directory, "/")] == '\0')
-			return hostconf_fail_value(path, text, "share_directories", directory,
-						   "the absolute path of a directory other than /", err);
+			return hostconf_set_bad_value_error(path, text, "share_directories", directory,
+							    "the absolute path of a directory other than /", err);
 	}
 	return 0;
 }
@@ -210,9 +211,9 @@ static int hostconf_check(const struct hostconf *conf, const char *path, const c
 		key = "migration_hosts_allow", value = hostconf_find_bad_ip_prefix(conf),
 		wanted = "an IP address or a prefix such as 10.1.0.0/16";
 	} else {
-		return hostconf_check_io_options(conf, path, text, err);
+		return hostconf_check_io_and_shares(conf, path, text, err);
 	}
-	return hostconf_fail_value(path, text, key, value, wanted, err);
+	return hostconf_set_bad_value_error(path, text, key, value, wanted, err);
 }
 
 static void hostconf_default_if_unset(char **field, const char *value)
@@ -247,7 +248,7 @@ static void hostconf_set_defaults(struct hostconf *conf, const char *text)
 
 int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
 {
-	struct hostconf_complaint complaint = {0};
+	struct yaml_error complaint = {0};
 	cyaml_config_t config = {
 		.log_fn = hostconf_on_yaml_log,
 		.log_ctx = &complaint,
@@ -262,7 +263,7 @@ int hostconf_read(const char *path, struct hostconf *ret, struct err *err)
 	if (rc < 0)
 		goto out;
 	if (cyaml_load_data(text.data, text.len, &config, &hostconf_schema, (cyaml_data_t **)&conf, NULL) != CYAML_OK) {
-		rc = hostconf_fail_parse(path, buf_str(&text), &complaint, err);
+		rc = hostconf_set_parse_error(path, buf_str(&text), &complaint, err);
 		goto out;
 	}
 	if (!conf) {
@@ -296,7 +297,7 @@ static void hostconf_write_quoted(struct buf *out, const char *value)
 	buf_printf(out, "\"\n");
 }
 
-static void hostconf_write_text(struct buf *out, const char *comment, const char *key, const char *value)
+static void hostconf_write_string_option(struct buf *out, const char *comment, const char *key, const char *value)
 {
 	buf_printf(out, "# %s\n%s: ", comment, key);
 	hostconf_write_quoted(out, value);
@@ -327,7 +328,7 @@ static void hostconf_write_toggle(struct buf *out, const char *comment, const ch
 	buf_printf(out, "# %s\n%s%s: \"%s\"\n", comment, is_default ? "#" : "", key, is_default ? "auto" : value);
 }
 
-static void hostconf_write_io_options(struct buf *out, const struct hostconf *conf)
+static void hostconf_write_io_and_shares(struct buf *out, const struct hostconf *conf)
 {
 	hostconf_write_toggle(out, "auto: domains with gantry_io_threads get a thread for each disk. Or off.",
 			      "io_threads", conf->io_threads);
@@ -349,47 +350,50 @@ int hostconf_write(const char *path, const struct hostconf *conf, struct err *er
 	int rc;
 
 	buf_printf(&out, "# Settings of this host. gantry-agent and clusterd read them when they start.\n\n");
-	hostconf_write_text(&out, "The name of this host in the cluster. It does not change once the host is a member.",
-			    "name", conf->name);
-	hostconf_write_text(&out,
-			    "Its IP address for corosync, the API and migrations. To change it, the host has to leave "
-			    "the cluster and join again: docs/admin/clusterd.md.",
-			    "address", conf->address);
-	hostconf_write_text(&out, "The default bridge for domains.", "bridge", conf->bridge ? conf->bridge : "gbr0");
-	hostconf_write_text(&out,
-			    "The NIC that gantry-agent adds to that bridge when it starts; it must not have "
-			    "an address of this host. Empty: none.",
-			    "uplink", conf->uplink ? conf->uplink : "");
-	hostconf_write_text(&out, "auto: KVM if it works, otherwise tcg (QEMU's emulator). Or kvm, or tcg.", "accel",
-			    conf->accel ? conf->accel : "auto");
+	hostconf_write_string_option(
+		&out, "The name of this host in the cluster. It does not change once the host is a member.", "name",
+		conf->name);
+	hostconf_write_string_option(
+		&out,
+		"Its IP address for corosync, the API and migrations. To change it, the host has to leave "
+		"the cluster and join again: docs/admin/clusterd.md.",
+		"address", conf->address);
+	hostconf_write_string_option(&out, "The default bridge for domains.", "bridge",
+				     conf->bridge ? conf->bridge : "gbr0");
+	hostconf_write_string_option(&out,
+				     "The NIC that gantry-agent adds to that bridge when it starts; it must not have "
+				     "an address of this host. Empty: none.",
+				     "uplink", conf->uplink ? conf->uplink : "");
+	hostconf_write_string_option(&out, "auto: KVM if it works, otherwise tcg (QEMU's emulator). Or kvm, or tcg.",
+				     "accel", conf->accel ? conf->accel : "auto");
 	hostconf_write_number(&out, "Memory in MiB that is reserved for the host itself.", "memory_reserve_mib",
 			      conf->memory_reserve_mib);
 	hostconf_write_number(&out, "Memory in MiB that domains can use; 0: all except the reserve.", "memory_mib",
 			      conf->memory_mib);
 	hostconf_write_number(&out, "CPUs that domains can use; 0: all.", "cpus", conf->cpus);
-	hostconf_write_text(&out, "The QEMU that runs the domains.", "qemu_binary",
-			    conf->qemu_binary ? conf->qemu_binary : "qemu-system-x86_64");
+	hostconf_write_string_option(&out, "The QEMU that runs the domains.", "qemu_binary",
+				     conf->qemu_binary ? conf->qemu_binary : "qemu-system-x86_64");
 	hostconf_write_number(&out,
 			      "The first of 65536 user IDs, one for each domain's QEMU if possible "
 			      "(docs/internals/agent.md); 0: QEMU runs as root.",
 			      "qemu_uid_first", conf->qemu_uid_first);
-	hostconf_write_text(
+	hostconf_write_string_option(
 		&out, "A watchdog device (/dev/watchdog) that resets this host when it loses the quorum; empty: none.",
 		"watchdog", conf->watchdog ? conf->watchdog : "");
 	hostconf_write_number(&out, "Timeout of the watchdog in seconds, 5 to 10.", "watchdog_timeout_s",
 			      conf->watchdog_timeout_s ? conf->watchdog_timeout_s : HOSTCONF_WATCHDOG_MAX_S);
-	hostconf_write_text(&out, "Its IP address on a separate migration network; empty: the address above.",
-			    "migration_address", conf->migration_address ? conf->migration_address : "");
-	hostconf_write_text(&out,
-			    "on or off: kernel samepage merging (KSM) of the domains' memory; empty: do not change it.",
-			    "ksm", conf->ksm ? conf->ksm : "");
-	hostconf_write_text(&out,
-			    "Directory for the memory of crashed guests (on_crash = 'coredump-restart' and the like).",
-			    "core_directory", conf->core_directory ? conf->core_directory : PATH_CORES);
+	hostconf_write_string_option(&out, "Its IP address on a separate migration network; empty: the address above.",
+				     "migration_address", conf->migration_address ? conf->migration_address : "");
+	hostconf_write_string_option(
+		&out, "on or off: kernel samepage merging (KSM) of the domains' memory; empty: do not change it.",
+		"ksm", conf->ksm ? conf->ksm : "");
+	hostconf_write_string_option(
+		&out, "Directory for the memory of crashed guests (on_crash = 'coredump-restart' and the like).",
+		"core_directory", conf->core_directory ? conf->core_directory : PATH_CORES);
 	hostconf_write_number(&out, "Maximum size in MiB of all these files; 0: none are written.", "core_limit_mib",
 			      conf->core_directory ? conf->core_limit_mib : HOSTCONF_DEFAULT_CORES_MIB);
 	hostconf_write_allowlist(&out, conf);
-	hostconf_write_io_options(&out, conf);
+	hostconf_write_io_and_shares(&out, conf);
 	rc = atomic_file_write(path, out.data, out.len, 0644, err);
 	buf_free(&out);
 	return rc;

@@ -50,7 +50,7 @@ static void log_on_crash(int sig)
 	raise(sig);
 }
 
-static void log_catch_crashes(void)
+static void install_crash_signal_handlers(void)
 {
 	struct sigaction action = {.sa_handler = log_on_crash, .sa_flags = (int)(SA_RESETHAND | SA_NODEFER)};
 
@@ -86,7 +86,7 @@ void log_open(const char *program, int debug, const char *blackbox_path)
 	qb_log_ctl(QB_LOG_BLACKBOX, QB_LOG_CONF_SIZE, LOG_BLACKBOX_BYTES);
 	/* The flight recorder also keeps messages that the log omits. */
 	log_enable_target(QB_LOG_BLACKBOX, LOG_DEBUG);
-	log_catch_crashes();
+	install_crash_signal_handlers();
 }
 
 void log_dump_blackbox(void)

@@ -45,7 +45,7 @@ struct path_probe {
 	unsigned handles; /* handles that are not closed yet */
 };
 
-static int parse_path_probe_address(const char *ip, int port, union address *ret)
+static int parse_network_probe_address(const char *ip, int port, union address *ret)
 {
 	return uv_ip4_addr(ip, port, &ret->v4) == 0 ? 0 : uv_ip6_addr(ip, port, &ret->v6);
 }
@@ -61,7 +61,7 @@ uint32_t path_probe_local_mtu(const char *peer)
 	int mtu = 0;
 	socklen_t len = sizeof(mtu);
 
-	if (parse_path_probe_address(peer, 9, &to) < 0)
+	if (parse_network_probe_address(peer, 9, &to) < 0)
 		return 0;
 	_cleanup_close_ int fd = socket(to.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	bool v4 = to.any.sa_family == AF_INET;
@@ -73,7 +73,7 @@ uint32_t path_probe_local_mtu(const char *peer)
 
 /* ---- the end */
 
-static void on_path_probe_closed(uv_handle_t *handle)
+static void on_network_probe_handle_closed(uv_handle_t *handle)
 {
 	struct path_probe *p = handle->data;
 
@@ -85,23 +85,23 @@ static void on_path_probe_closed(uv_handle_t *handle)
 	free(p);
 }
 
-static void finish_network_path_probe(struct path_probe *p)
+static void finish_network_probe(struct path_probe *p)
 {
-	uv_close((uv_handle_t *)&p->timer, on_path_probe_closed);
+	uv_close((uv_handle_t *)&p->timer, on_network_probe_handle_closed);
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
-		uv_close((uv_handle_t *)&p->tcp[i], on_path_probe_closed);
+		uv_close((uv_handle_t *)&p->tcp[i], on_network_probe_handle_closed);
 }
 
 /* ---- sending and receiving */
 
-static void on_path_probe_tcp_connect(uv_connect_t *connect, int status)
+static void on_network_probe_tcp_connect(uv_connect_t *connect, int status)
 {
 	struct path_probe *p = connect->data;
 
 	p->result.tcp_open[connect - p->connects] = status == 0;
 }
 
-static void handle_path_probe_datagram(struct path_probe *p, const uint8_t *packet, size_t n)
+static void handle_network_probe_datagram(struct path_probe *p, const uint8_t *packet, size_t n)
 {
 	/* A raw socket for IPv4 also returns the IP header, one for IPv6 does not. */
 	size_t head = p->peer.any.sa_family == AF_INET ? (packet[0] & 15u) * 4u : 0;
@@ -119,7 +119,7 @@ static void handle_path_probe_datagram(struct path_probe *p, const uint8_t *pack
 }
 
 /* Ignores ICMP errors, which arrive for each packet if the port is closed or a firewall rejects it. */
-static void receive_path_probe_datagrams(struct path_probe *p)
+static void receive_network_probe_datagrams(struct path_probe *p)
 {
 	uint8_t packet[IP_HEAD_MAX + sizeof(struct udphdr) + sizeof(struct datagram)];
 
@@ -128,11 +128,11 @@ static void receive_path_probe_datagrams(struct path_probe *p)
 		if (n < 0 && errno == EAGAIN)
 			break;
 		if (n > 0)
-			handle_path_probe_datagram(p, packet, (size_t)n);
+			handle_network_probe_datagram(p, packet, (size_t)n);
 	}
 }
 
-static void send_path_probe_datagram(struct path_probe *p, bool full)
+static void send_network_probe_datagram(struct path_probe *p, bool full)
 {
 	size_t len = full ? p->full_bytes : sizeof(struct datagram);
 	struct datagram *d = mem_alloc(len);
@@ -144,29 +144,29 @@ static void send_path_probe_datagram(struct path_probe *p, bool full)
 	free(d);
 }
 
-static void on_path_probe_timer(uv_timer_t *timer)
+static void on_network_probe_timer(uv_timer_t *timer)
 {
 	struct path_probe *p = timer->data;
 	const struct path_probe_result *r = &p->result;
 	uint64_t passed = uv_now(timer->loop) - p->began_ms;
 	bool all;
 
-	receive_path_probe_datagrams(p);
+	receive_network_probe_datagrams(p);
 	all = r->heard && r->heard_full;
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++)
 		all &= r->tcp_open[i];
 	if (passed >= p->options.timeout_ms || (all && passed >= AT_LEAST_MS)) {
-		finish_network_path_probe(p);
+		finish_network_probe(p);
 		return;
 	}
-	send_path_probe_datagram(p, false);
+	send_network_probe_datagram(p, false);
 	if (p->full_bytes)
-		send_path_probe_datagram(p, true);
+		send_network_probe_datagram(p, true);
 }
 
 /* ---- the beginning */
 
-static int open_path_probe_sockets(struct path_probe *p, struct err *err)
+static int open_network_probe_sockets(struct path_probe *p, struct err *err)
 {
 	bool v4 = p->peer.any.sa_family == AF_INET;
 	/* Forbids fragmentation, whatever the kernel knows about the path MTU. */
@@ -192,30 +192,30 @@ static int open_path_probe_sockets(struct path_probe *p, struct err *err)
 	return rc;
 }
 
-static void start_path_probe_handles(struct path_probe *p, uv_loop_t *loop)
+static void start_network_probe_io(struct path_probe *p, uv_loop_t *loop)
 {
 	uv_timer_init(loop, &p->timer);
 	p->timer.data = p;
 	p->handles = 1 + PATH_PROBE_TCP;
 	uv_update_time(loop);
 	p->began_ms = uv_now(loop);
-	uv_timer_start(&p->timer, on_path_probe_timer, 0, SEND_EVERY_MS);
+	uv_timer_start(&p->timer, on_network_probe_timer, 0, SEND_EVERY_MS);
 	for (size_t i = 0; i < PATH_PROBE_TCP; i++) {
 		union address to = {0};
-		parse_path_probe_address(p->options.peer, p->options.tcp_ports[i], &to);
+		parse_network_probe_address(p->options.peer, p->options.tcp_ports[i], &to);
 		uv_tcp_init(loop, &p->tcp[i]);
 		p->tcp[i].data = p->connects[i].data = p;
 		/* An immediate failure means that the port is closed. */
-		uv_tcp_connect(&p->connects[i], &p->tcp[i], &to.any, on_path_probe_tcp_connect);
+		uv_tcp_connect(&p->connects[i], &p->tcp[i], &to.any, on_network_probe_tcp_connect);
 	}
 }
 
-int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, path_probe_cb cb, void *data,
-		     struct err *err)
+int path_probe_start_network_test(uv_loop_t *loop, const struct path_probe_options *options, path_probe_cb cb,
+				  void *data, struct err *err)
 {
 	struct path_probe *p = mem_alloc(sizeof(*p));
 	uint32_t mtu = path_probe_local_mtu(options->peer);
-	int rc = parse_path_probe_address(options->peer, options->udp_port, &p->peer);
+	int rc = parse_network_probe_address(options->peer, options->udp_port, &p->peer);
 
 	p->options = *options;
 	p->cb = cb;
@@ -223,7 +223,7 @@ int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, 
 	if (rc < 0)
 		rc = err_set(err, EINVAL, "invalid IP address '%.60s'", options->peer);
 	else
-		rc = open_path_probe_sockets(p, err);
+		rc = open_network_probe_sockets(p, err);
 	if (rc < 0) {
 		free(p);
 		return rc;
@@ -231,7 +231,7 @@ int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, 
 	size_t heads =
 		sizeof(struct udphdr) + (p->peer.any.sa_family == AF_INET ? sizeof(struct ip) : sizeof(struct ip6_hdr));
 	p->full_bytes = mtu > heads + sizeof(struct datagram) ? mtu - (uint32_t)heads : 0;
-	start_path_probe_handles(p, loop);
+	start_network_probe_io(p, loop);
 	p->options.peer = NULL; /* the caller's */
 	return 0;
 }

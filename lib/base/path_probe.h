@@ -29,7 +29,7 @@ typedef void (*path_probe_cb)(void *data, const struct path_probe_result *result
 
 /* Starts a probe. Either fails at once (-EINVAL: the peer is no IP address; the errno of socket(2) or connect(2)), or
  * calls cb exactly once: when everything has succeeded, or after the timeout. */
-int path_probe_start(uv_loop_t *loop, const struct path_probe_options *options, path_probe_cb cb, void *data,
-		     struct err *err);
+int path_probe_start_network_test(uv_loop_t *loop, const struct path_probe_options *options, path_probe_cb cb,
+				  void *data, struct err *err);
 /* Returns the MTU of this host towards the peer, in bytes including the IP header; 0: not known. */
 uint32_t path_probe_local_mtu(const char *peer);

@@ -11,7 +11,7 @@
 #define PATH_PKI_KEY "/etc/gantry/pki/host.key"
 #define PATH_STATE "/var/lib/gantry"
 #define PATH_CLUSTER_DB "/var/lib/gantry/clusterd.db"
-#define PATH_WORKER "/var/lib/gantry/worker" /* exists on workers only: clusterd/daemon/worker_file.h */
+#define PATH_WORKER "/var/lib/gantry/worker" /* exists on workers only: clusterd/daemon/worker_config.h */
 #define PATH_SYSTEMD "/run/systemd/system"   /* exists if systemd manages the services */
 #define PATH_AUDIT_DB "/var/lib/gantry/audit.db"
 #define PATH_SYSLOG "/dev/log"

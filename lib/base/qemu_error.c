@@ -15,7 +15,7 @@ static const struct {
 	{"' does not exist on device '", ENOENT},	  /* blockdev-snapshot-delete-internal-sync */
 	{": snapshot not found", ENOENT},		  /* qemu-img snapshot -d */
 	{"Duplicate nodes with node-name='", EEXIST},	  /* blockdev-add */
-	{"Duplicate device ID '", EEXIST},		  /* device_add */
+	{"Duplicate device ID '", EEXIST},		  /* device_mapping_create */
 	{"Duplicate ID '", EEXIST},			  /* netdev_add */
 	{"Tray of device '", EAGAIN},			  /* blockdev-remove-medium */
 	{"\" lock", EAGAIN},				  /* of an image: 'Failed to get shared "write" lock' */

@@ -138,7 +138,7 @@ static pid_t fork_child_process(const struct spawn_options *o, const int pipe_fd
 	return pid;
 }
 
-static int fail_program_start(const struct spawn_options *o, int error, const char *step, struct err *err)
+static int set_spawn_error(const struct spawn_options *o, int error, const char *step, struct err *err)
 {
 	if (step)
 		return err_set(err, error, "cannot run %s: cannot %s: %s", o->argv[0], step, strerror(error));
@@ -153,7 +153,7 @@ int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err
 	pid_t child;
 
 	if (pipe2(pipe_fds, O_CLOEXEC) < 0)
-		return fail_program_start(options, errno, "create a pipe", err);
+		return set_spawn_error(options, errno, "create a pipe", err);
 	stop_ignoring_sigchld();
 	child = fork_child_process(options, pipe_fds);
 	close(pipe_fds[1]);
@@ -161,11 +161,11 @@ int spawn_start(const struct spawn_options *options, pid_t *ret, struct err *err
 		;
 	close(pipe_fds[0]);
 	if (child < 0)
-		return fail_program_start(options, -child, "create a process", err);
+		return set_spawn_error(options, -child, "create a process", err);
 	if (options->daemon || last.error)
 		spawn_wait(child);
 	if (last.error)
-		return fail_program_start(options, last.error, last.step, err);
+		return set_spawn_error(options, last.error, last.step, err);
 	if (ret)
 		*ret = options->daemon ? last.pid : child;
 	return 0;
@@ -186,10 +186,10 @@ int spawn_run(const struct spawn_options *options, struct err *err)
 	if (rc < 0)
 		return rc;
 	rc = spawn_wait(pid);
-	return rc < 0 ? fail_program_start(options, -rc, "wait for it", err) : rc;
+	return rc < 0 ? set_spawn_error(options, -rc, "wait for it", err) : rc;
 }
 
-const char **spawn_environment_with(const char *const *settings)
+const char **spawn_extend_environment(const char *const *settings)
 {
 	struct buf env = {0};
 

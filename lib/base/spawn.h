@@ -53,7 +53,7 @@ int spawn_wait(pid_t pid);
 int spawn_run(const struct spawn_options *options, struct err *err);
 /* Returns this process's environment, with the NULL-terminated settings (NAME=VALUE) added or replaced. The caller
  * frees the array; the strings are borrowed. */
-const char **spawn_environment_with(const char *const *settings);
+const char **spawn_extend_environment(const char *const *settings);
 /* Runs a function in a child that inherits everything, and exits with the function's result. No other thread may hold a
  * lock that the function needs. Returns the pid, or -EAGAIN or -ENOMEM with errno set. */
 pid_t spawn_function_in_child(int (*function)(void *data), void *data);

@@ -109,7 +109,7 @@ static uint64_t parse_meminfo_bytes(const char *text, const char *key)
 	return line ? strtoull(line + strlen(key), NULL, 10) << 10 : 0;
 }
 
-void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
+void sys_usage_read_host_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes)
 {
 	char text[TEXT_BYTES];
 

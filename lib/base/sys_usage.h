@@ -20,6 +20,6 @@ struct sys_traffic sys_usage_sum_nic_traffic(const char *sys, const char *also);
 /* Adds one network interface to *total. */
 void sys_usage_add_nic_traffic(const char *sys, const char *name, struct sys_traffic *total);
 /* Reads the host's memory, and how much of it the kernel cannot make available. */
-void sys_usage_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes);
+void sys_usage_read_host_memory(uint64_t *ret_bytes, uint64_t *ret_used_bytes);
 /* Returns the memory that a process occupies, including huge pages. */
 uint64_t sys_usage_process_memory(pid_t pid);

@@ -89,7 +89,7 @@ uint64_t backup_plans_max_interval_ms(Gantry__BackupPlan *const *plans, size_t n
 }
 
 /* Each number is below `end` and higher than the one before it. */
-static bool are_numbers_ascending(const uint32_t *numbers, size_t n, uint32_t end)
+static bool is_schedule_sorted_and_in_range(const uint32_t *numbers, size_t n, uint32_t end)
 {
 	for (size_t i = 0; i < n; i++)
 		if (numbers[i] >= end || (i && numbers[i] <= numbers[i - 1]))
@@ -114,11 +114,11 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 					      "label",
 					      plan->who[i]);
 	if (!plan->n_at_minutes || plan->n_at_minutes > LIMIT_BACKUP_TIMES ||
-	    !are_numbers_ascending(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
+	    !is_schedule_sorted_and_in_range(plan->at_minutes, plan->n_at_minutes, DAY_MINUTES))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its times must be 1 to %d different times of a day, in order",
 				      LIMIT_BACKUP_TIMES);
-	if (!are_numbers_ascending(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
+	if (!is_schedule_sorted_and_in_range(plan->weekdays, plan->n_weekdays, WEEK_DAYS))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 				      "its days must be different days of a week, in "
 				      "order");
@@ -130,7 +130,7 @@ int backup_plan_check(const Gantry__BackupPlan *plan, struct err *err)
 /* ---- what is kept ------------------------------------------------------------------- */
 
 /* Returns a number that is the same for all days of a month (or of a year). */
-static uint64_t month_or_year_of_day(uint64_t day, bool year_only)
+static uint64_t day_to_month_or_year_index(uint64_t day, bool year_only)
 {
 	static const uint8_t days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
 	uint64_t year = 1970, month = 0;
@@ -168,7 +168,7 @@ static uint64_t backup_retention_period_of(enum period p, uint64_t time_ms, int3
 		return (local_s / DAY_S + THURSDAY - MONDAY) / WEEK_DAYS;
 	case MONTH:
 	case YEAR:
-		return month_or_year_of_day(local_s / DAY_S, p == YEAR);
+		return day_to_month_or_year_index(local_s / DAY_S, p == YEAR);
 	default:
 		return time_ms;
 	}
@@ -200,7 +200,7 @@ void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *t
 	}
 }
 
-bool backup_plan_deletes_within(const Gantry__BackupPlan *plan, uint32_t days)
+bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t days)
 {
 	/* Any day at which the plan has run for long enough. */
 	uint64_t now_ms = (uint64_t)LIMIT_LOCK_DAYS * DAY_S * 2000, since_ms = now_ms - days * (DAY_S * UINT64_C(1000));
@@ -229,7 +229,7 @@ static const struct {
 	size_t at;
 } keeps[] = {KEEP(last), KEEP(hourly), KEEP(daily), KEEP(weekly), KEEP(monthly), KEEP(yearly)};
 
-static uint32_t *backup_retention_field(Gantry__BackupKeep *k, const char *name, size_t len)
+static uint32_t *backup_retention_keep_count_ptr(Gantry__BackupKeep *k, const char *name, size_t len)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(keeps); i++)
 		if (strlen(keeps[i].name) == len && strncmp(keeps[i].name, name, len) == 0)
@@ -246,7 +246,7 @@ int backup_retention_parse(const char *text, Gantry__BackupKeep **ret, struct er
 
 	while (rc == 0 && (item = strsep(&rest, ","))) {
 		size_t len = strcspn(item, "=");
-		uint32_t *field = backup_retention_field(k, item, len);
+		uint32_t *field = backup_retention_keep_count_ptr(k, item, len);
 		uint64_t number = 0;
 
 		if (!field || !item[len])
@@ -282,7 +282,7 @@ char *backup_retention_to_string(const Gantry__BackupKeep *keep)
 	return text;
 }
 
-static int compare_schedule_numbers(const void *a, const void *b)
+static int compare_schedule_times_or_days(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
@@ -311,7 +311,7 @@ static int parse_backup_schedule_list(const char *text, size_t most,
 		free(numbers);
 		return rc;
 	}
-	qsort(numbers, n, sizeof(*numbers), compare_schedule_numbers);
+	qsort(numbers, n, sizeof(*numbers), compare_schedule_times_or_days);
 	*ret = numbers;
 	*ret_n = n;
 	return 0;

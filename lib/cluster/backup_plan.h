@@ -25,7 +25,7 @@ void backup_plan_mark_retained(const Gantry__BackupKeep *keep, const uint64_t *t
 			       bool *ret);
 
 /* Returns whether the plan would delete a backup of its own that is younger than so many days. */
-bool backup_plan_deletes_within(const Gantry__BackupPlan *plan, uint32_t days);
+bool backup_plan_prunes_younger_than(const Gantry__BackupPlan *plan, uint32_t days);
 
 /* Parses a retention policy: "daily=14,weekly=8". -EINVAL: an unknown key or an invalid number. Owner of *ret:
  * caller. */

@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 
 #define MONITORS_MAX 9
-#define USUAL_PORT ":6789"
+#define DEFAULT_PORT ":6789"
 #define USER_CHARS_MAX 64
 #define KEY_CHARS_MIN 16
 #define KEY_CHARS_MAX 128
@@ -56,9 +56,9 @@ bool ceph_account_is_valid(const char *user, const char *key)
 /* The length of the first monitor of a list, without a port that it would have anyway. */
 static size_t ceph_monitor_address_length(const char *list)
 {
-	size_t len = strcspn(list, ","), port = strlen(USUAL_PORT);
+	size_t len = strcspn(list, ","), port = strlen(DEFAULT_PORT);
 
-	return len > port && strncmp(list + len - port, USUAL_PORT, port) == 0 ? len - port : len;
+	return len > port && strncmp(list + len - port, DEFAULT_PORT, port) == 0 ? len - port : len;
 }
 
 static bool is_same_ceph_monitor(const char *a, const char *b)
@@ -83,7 +83,7 @@ bool ceph_location_same_pool(const char *a, const char *b)
 #define ID ":id="
 #define CONF ":conf="
 
-char *ceph_address_to_string(const char *pool, const char *image, const char *user, const char *conf)
+char *ceph_address_to_rbd_uri(const char *pool, const char *image, const char *user, const char *conf)
 {
 	return str_printf(CEPH_SCHEME "%s/%s" ID "%s" CONF "%s", pool, image, user, conf);
 }
@@ -93,7 +93,7 @@ char *ceph_keyring_path(const char *conf)
 	return str_printf("%.*skeyring", (int)(strrchr(conf, '.') + 1 - conf), conf);
 }
 
-bool ceph_address_parse(const char *text, struct ceph_address *ret)
+bool ceph_address_parse_rbd_uri(const char *text, struct ceph_address *ret)
 {
 	const char *slash = strchr(text, '/'), *id = strstr(text, ID), *conf = strstr(text, CONF);
 

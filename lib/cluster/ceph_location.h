@@ -23,14 +23,14 @@ bool ceph_account_is_valid(const char *user, const char *key);
 bool ceph_location_same_pool(const char *a, const char *b);
 
 /* The address of an image, as qemu-img reads it: "rbd:POOL/IMAGE:id=USER:conf=PATH". Owner: caller. */
-char *ceph_address_to_string(const char *pool, const char *image, const char *user, const char *conf);
-/* Returns where the key of that user is: beside `conf`, in a line that begins with CEPH_KEY_IS. Owner: caller. */
+char *ceph_address_to_rbd_uri(const char *pool, const char *image, const char *user, const char *conf);
+/* Returns where the key of that user is: beside `conf`, in a line that begins with CEPH_KEY_PREFIX. Owner: caller. */
 char *ceph_keyring_path(const char *conf);
-#define CEPH_KEY_IS "\tkey = "
+#define CEPH_KEY_PREFIX "\tkey = "
 /* Its parts, in the address. */
 struct ceph_address {
 	const char *pool, *image, *user, *conf;
 	int pool_len, image_len, user_len;
 };
 /* Splits the address of an image; *ret points into the text. Returns false if the text has another form. */
-bool ceph_address_parse(const char *text, struct ceph_address *ret);
+bool ceph_address_parse_rbd_uri(const char *text, struct ceph_address *ret);

@@ -81,7 +81,7 @@ static inline bool derived_is_corosync_member(const Gantry__Host *h)
 	return !h->worker && !h->given_up;
 }
 
-static inline uint64_t derived__report_node_id(const void *list, size_t at)
+static inline uint64_t derived__node_id_of_host_report(const void *list, size_t at)
 {
 	return ((Gantry__HostSoft *const *)list)[at]->node_id;
 }
@@ -89,7 +89,7 @@ static inline uint64_t derived__report_node_id(const void *list, size_t at)
 /* Returns where the host's report is in m->soft, or belongs. The list is sorted by node id. */
 static inline size_t derived_host_report_index(const Gantry__CtlModel *m, uint32_t node_id)
 {
-	return sorted_lower_bound(m->soft, m->n_soft, derived__report_node_id, node_id);
+	return sorted_lower_bound(m->soft, m->n_soft, derived__node_id_of_host_report, node_id);
 }
 
 /* Returns what a drain tries first with a domain of this specification: never HOST_STOP_DEFAULT. */
@@ -103,7 +103,7 @@ static inline Gantry__HostStop derived_domain_drain_action(const Gantry__Cluster
 }
 
 /* Returns how many hosts, from hosts[at] on, are in maintenance in this step of a roll. 0: the roll has ended. */
-static inline size_t derived_roll_batch_size(const Gantry__Roll *roll)
+static inline size_t derived_maintenance_batch_size(const Gantry__Roll *roll)
 {
 	size_t left = roll->at < roll->n_hosts ? roll->n_hosts - roll->at : 0, n = roll->in_hand ? roll->in_hand : 1;
 

@@ -24,14 +24,14 @@ const char *device_kind_to_string(Gantry__DeviceKind kind)
 
 /* ---- words ---- */
 
-static bool is_valid_device_token(const char *text)
+static bool is_valid_hostdev_identifier(const char *text)
 {
 	return *text && *text != '.' && strlen(text) < DEVICE_TEXT_BYTES && !text[strspn(text, LETTERS DIGITS "._-")];
 }
 
 bool device_name_is_valid(const char *text)
 {
-	return is_valid_device_token(text) && strchr(LETTERS, *text);
+	return is_valid_hostdev_identifier(text) && strchr(LETTERS, *text);
 }
 
 /* Reads one to `digits` hexadecimal digits. */
@@ -75,7 +75,7 @@ static bool parse_pci_address(const char *text, char ret[DEVICE_TEXT_BYTES])
 	return true;
 }
 
-static bool copy_device_text_if_valid(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
+static bool copy_hostdev_field_if_valid(bool ok, const char *text, char ret[DEVICE_TEXT_BYTES])
 {
 	return ok && *text && snprintf(ret, DEVICE_TEXT_BYTES, "%s", text) < DEVICE_TEXT_BYTES;
 }
@@ -100,16 +100,18 @@ static bool parse_device_match_condition(const char *part, struct device_match *
 	const char *value;
 
 	if ((value = device_option_value(part, "host")))
-		return copy_device_text_if_valid(is_valid_device_token(value), value, m->host);
+		return copy_hostdev_field_if_valid(is_valid_hostdev_identifier(value), value, m->host);
 	if ((value = device_option_value(part, "serial")))
-		return copy_device_text_if_valid(m->kind == DEVICE(USB) && is_printable_text(value), value, m->serial);
+		return copy_hostdev_field_if_valid(m->kind == DEVICE(USB) && is_printable_text(value), value,
+						   m->serial);
 	if (!(value = device_option_value(part, "address")))
 		return false;
-	return m->kind == DEVICE(USB) ? copy_device_text_if_valid(!value[strspn(value, DIGITS "-.")], value, m->address)
-				      : parse_pci_address(value, m->address);
+	return m->kind == DEVICE(USB)
+		       ? copy_hostdev_field_if_valid(!value[strspn(value, DIGITS "-.")], value, m->address)
+		       : parse_pci_address(value, m->address);
 }
 
-int device_match_parse(const char *text, struct device_match *ret, struct err *err)
+int device_parse_match_rule(const char *text, struct device_match *ret, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	char *rest = copy, *kind = strsep(&rest, ":"), *part = strsep(&rest, ",");
@@ -119,7 +121,7 @@ int device_match_parse(const char *text, struct device_match *ret, struct err *e
 	while ((size_t)m.kind < ARRAY_SIZE(kind_names) && strcmp(kind_names[m.kind], kind))
 		m.kind++;
 	ok = part && (size_t)m.kind < ARRAY_SIZE(kind_names) && strlen(text) <= MATCH_CHARS &&
-	     (m.kind == DEVICE(MDEV) ? copy_device_text_if_valid(is_valid_device_token(part), part, m.mdev_type)
+	     (m.kind == DEVICE(MDEV) ? copy_hostdev_field_if_valid(is_valid_hostdev_identifier(part), part, m.mdev_type)
 				     : parse_vendor_product_id(part, m.id));
 	while (ok && (part = strsep(&rest, ",")))
 		ok = parse_device_match_condition(part, &m);
@@ -138,7 +140,7 @@ static bool equals_or_is_wildcard(const char *wanted, const char *text)
 	return !*wanted || !strcmp(wanted, text);
 }
 
-bool device_matches(const struct device_match *m, const char *host, const Gantry__HostDevice *d)
+bool device_matches_rule(const struct device_match *m, const char *host, const Gantry__HostDevice *d)
 {
 	size_t len = strcspn(m->address, "*");
 
@@ -150,7 +152,7 @@ bool device_matches(const struct device_match *m, const char *host, const Gantry
 	       (!m->usb_bus || (m->usb_bus == strtoul(d->address, NULL, 10) && m->usb_number == d->usb_number));
 }
 
-const Gantry__Device *device_find_by_name(const Gantry__ClusterModel *s, const char *name)
+const Gantry__Device *device_find_mapping_by_name(const Gantry__ClusterModel *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_devices; i++)
 		if (!strcmp(s->devices[i]->name, name))
@@ -221,7 +223,7 @@ int device_passthrough_parse(Gantry__DeviceKind kind, const char *text, char ret
 	struct device_match m;
 
 	*ret_ignored = NULL;
-	if (copy_device_text_if_valid(device_name_is_valid(text), text, ret))
+	if (copy_hostdev_field_if_valid(device_name_is_valid(text), text, ret))
 		return 0;
 	if (!parse_passthrough_address(kind, text, &m, ret_ignored))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -243,7 +245,7 @@ bool device_passthrough_is_valid(Gantry__DeviceKind kind, const char *item)
 	return device_passthrough_parse(kind, item, form, &ignored, NULL) == 0 && !strcmp(form, item);
 }
 
-struct device_match device_passthrough_to_match(Gantry__DeviceKind kind, const char *item)
+struct device_match device_address_to_match_rule(Gantry__DeviceKind kind, const char *item)
 {
 	struct device_match m;
 	const char *ignored;
@@ -254,7 +256,7 @@ struct device_match device_passthrough_to_match(Gantry__DeviceKind kind, const c
 	return m;
 }
 
-bool device_spec_has_host_addresses(const Gantry__DomainSpec *spec)
+bool device_spec_has_pci_usb_address(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_pci + spec->n_usb; i++)
 		if (!device_name_is_valid(i < spec->n_pci ? spec->pci[i] : spec->usb[i - spec->n_pci]))
@@ -272,7 +274,7 @@ const Gantry__HeldDevice *device_assigned_to_nic(const Gantry__DomainSpec *spec,
 	return NULL;
 }
 
-void device_clear_assigned(Gantry__DomainSpec *spec)
+void device_clear_domain_assignments(Gantry__DomainSpec *spec)
 {
 	while (spec->n_held)
 		PB_REMOVE(spec, held, spec->n_held - 1);
@@ -295,7 +297,8 @@ const Gantry__HostDevice *device_find_by_address(const Gantry__HostFacts *facts,
 	return NULL;
 }
 
-bool device_is_blocked_by(const Gantry__HostFacts *facts, const Gantry__HostDevice *d, const Gantry__HeldDevice *held)
+bool device_conflicts_with_assigned(const Gantry__HostFacts *facts, const Gantry__HostDevice *d,
+				    const Gantry__HeldDevice *held)
 {
 	const Gantry__HostDevice *first;
 
@@ -313,7 +316,7 @@ bool device_is_mdev_instance(const Gantry__HostDevice *d, const Gantry__HeldDevi
 	       pb_strings_contain(held->addresses, held->n_addresses, d->address);
 }
 
-const Gantry__DomainSpec *device_holder_spec(const Gantry__Domain *d)
+const Gantry__DomainSpec *device_current_or_pending_spec(const Gantry__Domain *d)
 {
 	return d->change && d->change->n_held > d->spec->n_held ? d->change : d->spec;
 }

@@ -34,11 +34,11 @@ struct device_match {
 /* Returns "pci", "usb" or "mdev". */
 const char *device_kind_to_string(Gantry__DeviceKind kind);
 /* Reads a match. -EINVAL: the text says what is expected. err may be NULL. */
-int device_match_parse(const char *text, struct device_match *ret, struct err *err);
+int device_parse_match_rule(const char *text, struct device_match *ret, struct err *err);
 /* Returns whether this device of this host is meant. */
-bool device_matches(const struct device_match *match, const char *host, const Gantry__HostDevice *device);
+bool device_matches_rule(const struct device_match *match, const char *host, const Gantry__HostDevice *device);
 /* Returns the device of the cluster with this name, or NULL. */
-const Gantry__Device *device_find_by_name(const Gantry__ClusterModel *s, const char *name);
+const Gantry__Device *device_find_mapping_by_name(const Gantry__ClusterModel *s, const char *name);
 
 /* Returns whether the text can be the name of a device: a letter, then letters, digits and . _ - */
 bool device_name_is_valid(const char *text);
@@ -50,14 +50,14 @@ int device_passthrough_parse(Gantry__DeviceKind kind, const char *text, char ret
 /* Returns whether the item has that form. */
 bool device_passthrough_is_valid(Gantry__DeviceKind kind, const char *item);
 /* Returns the match of an item that is an address. */
-struct device_match device_passthrough_to_match(Gantry__DeviceKind kind, const char *item);
+struct device_match device_address_to_match_rule(Gantry__DeviceKind kind, const char *item);
 /* Returns whether any item of the specification is an address. */
-bool device_spec_has_host_addresses(const Gantry__DomainSpec *spec);
+bool device_spec_has_pci_usb_address(const Gantry__DomainSpec *spec);
 
 /* Returns the virtual function that stands for the NIC with this MAC address, or NULL. */
 const Gantry__HeldDevice *device_assigned_to_nic(const Gantry__DomainSpec *spec, const char *mac);
 /* Empties spec->held. */
-void device_clear_assigned(Gantry__DomainSpec *spec);
+void device_clear_domain_assignments(Gantry__DomainSpec *spec);
 /* Writes the UUID of a domain's mediated device. */
 void device_mdev_uuid(const char *uuid, const Gantry__HeldDevice *held, char ret[DEVICE_TEXT_BYTES]);
 /* Returns the device with this address (MDEV: the first type of this parent) among a host's, or NULL. */
@@ -65,9 +65,9 @@ const Gantry__HostDevice *device_find_by_address(const Gantry__HostFacts *facts,
 						 const char *address);
 /* Returns whether `held` keeps other domains from `device`, both of the host with these facts: it is that device, in
  * its IOMMU group, or the whole of which the other is a part. Instances of mediated devices are counted instead. */
-bool device_is_blocked_by(const Gantry__HostFacts *facts, const Gantry__HostDevice *device,
-			  const Gantry__HeldDevice *held);
+bool device_conflicts_with_assigned(const Gantry__HostFacts *facts, const Gantry__HostDevice *device,
+				    const Gantry__HeldDevice *held);
 /* Returns whether `held` is an instance of this type of mediated device. */
 bool device_is_mdev_instance(const Gantry__HostDevice *device, const Gantry__HeldDevice *held);
 /* Returns the devices that a domain keeps from others: during a change those before or after it, whichever are more. */
-const Gantry__DomainSpec *device_holder_spec(const Gantry__Domain *d);
+const Gantry__DomainSpec *device_current_or_pending_spec(const Gantry__Domain *d);

@@ -34,7 +34,7 @@ static const struct protocol {
 	[PROTOCOL(SCTP)] = {"sctp", IPPROTO_SCTP, IPPROTO_SCTP, true},
 };
 
-static bool is_firewall_protocol(const struct protocol *p, uint8_t number)
+static bool firewall_protocol_has_number(const struct protocol *p, uint8_t number)
 {
 	return p->number && (p->number == number || p->number_v6 == number);
 }
@@ -176,16 +176,16 @@ bool firewall_is_domain_name(const char *token)
 	return *token != '@' && firewall_is_domain_selector(token);
 }
 
-bool firewall_selects_domain(const char *token, const Gantry__Domain *d)
+bool firewall_selector_matches_domain(const char *token, const Gantry__Domain *d)
 {
 	return strcmp(token, "@all") == 0 ||
 	       derived_selectors_match_domain(&token, 1, d->spec->name, (const char *const *)d->labels, d->n_labels);
 }
 
-bool firewall_ruleset_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d)
+bool firewall_ruleset_covers_domain(const Gantry__FirewallSet *set, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < set->n_who; i++)
-		if (firewall_selects_domain(set->who[i], d))
+		if (firewall_selector_matches_domain(set->who[i], d))
 			return true;
 	return false;
 }
@@ -196,12 +196,12 @@ size_t firewall_rulesets_of_domain(const Gantry__ClusterModel *s, const Gantry__
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_firewall_sets && n < LIMIT_FIREWALL_SETS; i++)
-		if (firewall_ruleset_protects(s->firewall_sets[i], d))
+		if (firewall_ruleset_covers_domain(s->firewall_sets[i], d))
 			ret[n++] = s->firewall_sets[i];
 	return n;
 }
 
-const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d)
+const Gantry__Nic *firewall_find_sriov_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < s->n_networks; i++)
 		for (size_t k = 0; network_is_sriov(s->networks[i]) && k < d->spec->n_nics; k++)
@@ -225,7 +225,7 @@ const char *firewall_direction_to_string(Gantry__FirewallDirection direction)
 	return direction == IN ? "in" : "out";
 }
 
-static const char *firewall_peer_keyword(Gantry__FirewallDirection direction)
+static const char *firewall_from_or_to_keyword(Gantry__FirewallDirection direction)
 {
 	return direction == IN ? "from" : "to";
 }
@@ -295,10 +295,10 @@ static int parse_firewall_rule_tokens(const char *const *tokens, size_t n, Gantr
 	rc = parse_firewall_protocol(tokens[1], rule, err);
 	if (rc < 0 || (n == 2 && rule->protocol == PROTOCOL(NONE)))
 		return rc;
-	if (n != 4 || strcmp(tokens[2], firewall_peer_keyword(rule->direction)) != 0)
+	if (n != 4 || strcmp(tokens[2], firewall_from_or_to_keyword(rule->direction)) != 0)
 		return INVALID(err, "'%s %.40s' must be followed by '%s' and one peer, such as '%s any'", tokens[0],
-			       tokens[1], firewall_peer_keyword(rule->direction),
-			       firewall_peer_keyword(rule->direction));
+			       tokens[1], firewall_from_or_to_keyword(rule->direction),
+			       firewall_from_or_to_keyword(rule->direction));
 	pb_set_string(&rule->peer, tokens[3]);
 	return 0;
 }
@@ -326,7 +326,7 @@ char *firewall_rule_to_string(const Gantry__FirewallRule *rule)
 	if (rule->port_last != rule->port_first)
 		buf_printf(&text, "-%u", rule->port_last);
 	if (*rule->peer)
-		buf_printf(&text, " %s %s", firewall_peer_keyword(rule->direction), rule->peer);
+		buf_printf(&text, " %s %s", firewall_from_or_to_keyword(rule->direction), rule->peer);
 	return (char *)buf_str(&text);
 }
 
@@ -354,7 +354,7 @@ int firewall_service_parse(const char *text, struct firewall_packet *packet, str
 char *firewall_service_to_string(uint8_t ip_protocol, uint16_t port)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(protocols); i++)
-		if (is_firewall_protocol(&protocols[i], ip_protocol))
+		if (firewall_protocol_has_number(&protocols[i], ip_protocol))
 			return protocols[i].ports ? str_printf("%s/%u", protocols[i].token, port)
 						  : str_dup(protocols[i].token);
 	return str_printf("ip/%u", ip_protocol);
@@ -366,7 +366,7 @@ bool firewall_rule_covers_service(const Gantry__FirewallRule *rule, const struct
 		return false;
 	if (rule->protocol == PROTOCOL(ANY))
 		return true;
-	return is_firewall_protocol(&protocols[rule->protocol], packet->ip_protocol) &&
+	return firewall_protocol_has_number(&protocols[rule->protocol], packet->ip_protocol) &&
 	       (!rule->port_first || (rule->port_first <= packet->port && packet->port <= rule->port_last));
 }
 

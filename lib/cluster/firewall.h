@@ -76,13 +76,13 @@ bool firewall_is_domain_name(const char *token);
 /* Returns whether a peer, or an item of FirewallSet.who, is a name or a label. */
 bool firewall_is_domain_selector(const char *token);
 /* Returns whether such a name or label stands for this domain. */
-bool firewall_selects_domain(const char *token, const Gantry__Domain *d);
-bool firewall_ruleset_protects(const Gantry__FirewallSet *set, const Gantry__Domain *d);
+bool firewall_selector_matches_domain(const char *token, const Gantry__Domain *d);
+bool firewall_ruleset_covers_domain(const Gantry__FirewallSet *set, const Gantry__Domain *d);
 /* Lists those of the cluster's sets that protect the domain, for firewall_packet_verdict(). Returns their number. */
 size_t firewall_rulesets_of_domain(const Gantry__ClusterModel *s, const Gantry__Domain *d,
 				   const Gantry__FirewallSet *ret[LIMIT_FIREWALL_SETS]);
 /* Returns a NIC of the domain whose frames do not pass the firewall, because it is in an SR-IOV network; or NULL. */
-const Gantry__Nic *firewall_unfiltered_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d);
+const Gantry__Nic *firewall_find_sriov_nic(const Gantry__ClusterModel *s, const Gantry__Domain *d);
 /* Returns NULL if there is none. */
 Gantry__FirewallSet *firewall_find_ruleset(const Gantry__ClusterModel *s, const char *name);
 

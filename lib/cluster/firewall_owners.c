@@ -5,7 +5,7 @@
 
 #include "lib/base/buf.h"
 
-static int compare_owners_by_address(const void *a, const void *b)
+static int compare_firewall_address_owners(const void *a, const void *b)
 {
 	const struct firewall_owner *one = a, *other = b;
 
@@ -15,7 +15,7 @@ static int compare_owners_by_address(const void *a, const void *b)
 
 static void add_firewall_address_owner(struct firewall_owners *owners, struct firewall_owner owner)
 {
-	owners->list = mem_realloc(owners->list, mem_grow_array(owners->n + 1) * sizeof(*owners->list));
+	owners->list = mem_realloc(owners->list, mem_round_up_array_capacity(owners->n + 1) * sizeof(*owners->list));
 	owners->list[owners->n++] = owner;
 }
 
@@ -37,7 +37,7 @@ struct firewall_owners firewall_address_owners_build(const Gantry__ClusterModel 
 		}
 	}
 	if (owners.n)
-		qsort(owners.list, owners.n, sizeof(*owners.list), compare_owners_by_address);
+		qsort(owners.list, owners.n, sizeof(*owners.list), compare_firewall_address_owners);
 	return owners;
 }
 
@@ -59,7 +59,7 @@ size_t firewall_address_owners_find(const struct firewall_owners *owners, const 
 	while (low < high) {
 		size_t mid = low + (high - low) / 2;
 
-		if (compare_owners_by_address(&owners->list[mid], wanted) < 0)
+		if (compare_firewall_address_owners(&owners->list[mid], wanted) < 0)
 			low = mid + 1;
 		else
 			high = mid;

@@ -25,20 +25,20 @@ static inline bool firmware_tpm_has_keys(const Gantry__DomainSpec *spec)
 }
 
 /* Returns the FIRMWARE_TPM_KEY_BYTES of the key for QEMU's stream. The specification must have keys. Borrowed. */
-static inline const uint8_t *firmware_tpm_stream_key(const Gantry__DomainSpec *spec)
+static inline const uint8_t *firmware_tpm_migration_key(const Gantry__DomainSpec *spec)
 {
 	return spec->tpm_key.data + spec->tpm_key.len - FIRMWARE_TPM_KEY_BYTES;
 }
 
 /* Returns whether a store can have this length. It gets the greater one when a TPM first writes to it. */
-static inline bool firmware_store_is_valid_size(size_t len)
+static inline bool firmware_nvram_size_is_valid(size_t len)
 {
 	return len == FIRMWARE_VARS_BYTES || len == FIRMWARE_STORE_BYTES;
 }
 
 /* Returns the file name of the store's copy that belongs to a snapshot. tag: "gantry-NUMBER-NAME"; the name is left
  * out, because not all pools take its characters. Owner: caller. */
-static inline char *firmware_store_snapshot_name(const char *uuid, const char *tag)
+static inline char *firmware_nvram_snapshot_name(const char *uuid, const char *tag)
 {
 	const char *number = tag + strcspn(tag, "0123456789");
 
@@ -51,7 +51,7 @@ static inline bool firmware_has_nvram_store(const Gantry__DomainSpec *spec)
 }
 
 /* Returns the disk whose pool has the variables, or NULL if no disk is a volume. Borrowed. */
-static inline const Gantry__Disk *firmware_disk_in_nvram_pool(const Gantry__DomainSpec *spec)
+static inline const Gantry__Disk *firmware_find_disk_in_nvram_pool(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool && !spec->disks[i]->empty && !spec->disks[i]->cdrom)
@@ -62,7 +62,7 @@ static inline const Gantry__Disk *firmware_disk_in_nvram_pool(const Gantry__Doma
 /* Returns that pool, or "" if the domain has no variables, or not in a pool. Borrowed. */
 static inline const char *firmware_nvram_pool_name(const Gantry__DomainSpec *spec)
 {
-	const Gantry__Disk *disk = firmware_has_nvram_store(spec) ? firmware_disk_in_nvram_pool(spec) : NULL;
+	const Gantry__Disk *disk = firmware_has_nvram_store(spec) ? firmware_find_disk_in_nvram_pool(spec) : NULL;
 
 	return disk ? disk->pool : "";
 }

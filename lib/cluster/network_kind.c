@@ -156,7 +156,7 @@ static int fail_invalid_network(const char *text, const struct network_kind *kin
 }
 
 /* "br1", "br1,vlan=42", "br1,trunk=1-10:20". */
-static bool parse_ovs_network(const char *text, Gantry__Network *network)
+static bool parse_ovs_or_sriov_network(const char *text, Gantry__Network *network)
 {
 	const char *comma = strchrnul(text, ',');
 	_cleanup_free_ char *bridge = str_printf("%.*s", (int)(comma - text), text);
@@ -191,7 +191,7 @@ int network_kind_parse(const char *text, Gantry__Network *network, struct err *e
 	dot = strrchr(rest, '.');
 	network->type = kind->type;
 	if (kind->of == OF_OVS || kind->of == OF_NIC) {
-		if (!parse_ovs_network(rest, network))
+		if (!parse_ovs_or_sriov_network(rest, network))
 			return fail_invalid_network(text, kind, err);
 	} else if (kind->of == OF_SUBNET) {
 		pb_set_string(&network->subnet, rest);

@@ -10,7 +10,7 @@ const ProtobufCFieldDescriptor *next_spec_field_by_name(const char *name)
 	return protobuf_c_message_descriptor_get_field_by_name(&gantry__domain_spec__descriptor, name);
 }
 
-bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
+bool next_spec_same_nic_but_ip_and_rate(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a;
 
@@ -20,16 +20,16 @@ bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool specs_have_same_nics(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool same_nics_ignoring_ip_and_rate(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool same = a->n_nics == b->n_nics;
 
 	for (size_t i = 0; same && i < a->n_nics; i++)
-		same = next_spec_same_nic(a->nics[i], b->nics[i]);
+		same = next_spec_same_nic_but_ip_and_rate(a->nics[i], b->nics[i]);
 	return same;
 }
 
-bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
+bool next_spec_same_disk_but_io_limits(const Gantry__Disk *a, const Gantry__Disk *b)
 {
 	Gantry__Disk one = *a;
 
@@ -37,12 +37,12 @@ bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
 	return pb_equal(&one, b);
 }
 
-static bool specs_have_same_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool same_disks_ignoring_io_limits(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool same = a->n_disks == b->n_disks;
 
 	for (size_t i = 0; same && i < a->n_disks; i++)
-		same = next_spec_same_disk(a->disks[i], b->disks[i]);
+		same = next_spec_same_disk_but_io_limits(a->disks[i], b->disks[i]);
 	return same;
 }
 
@@ -56,8 +56,8 @@ bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantr
 		if (!strcmp(f->name, metadata_fields[i]))
 			return true;
 	if (!strcmp(f->name, "disks"))
-		return specs_have_same_disks(spec, next);
-	return !strcmp(f->name, "nics") && specs_have_same_nics(spec, next);
+		return same_disks_ignoring_io_limits(spec, next);
+	return !strcmp(f->name, "nics") && same_nics_ignoring_ip_and_rate(spec, next);
 }
 
 void next_spec_copy_metadata(Gantry__DomainSpec *spec, const Gantry__DomainSpec *of)
@@ -78,7 +78,7 @@ void next_spec_clear_auto_values(const Gantry__Domain *d, Gantry__DomainSpec *sp
 	spec->spare_vcpu = spec->xenstore_port = false;
 	spec->nic_queues = 0;
 	spec->device_ports = 0;
-	device_clear_assigned(spec);
+	device_clear_domain_assignments(spec);
 }
 
 Gantry__DomainSpec *next_spec_of_domain(const Gantry__Domain *d)

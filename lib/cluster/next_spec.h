@@ -8,9 +8,9 @@
 /* Returns a field of DomainSpec by its name, or NULL. */
 const ProtobufCFieldDescriptor *next_spec_field_by_name(const char *name);
 /* Whether two NICs are the same for QEMU. Their limits (ip, rate) may differ: the host enforces them. */
-bool next_spec_same_nic(const Gantry__Nic *a, const Gantry__Nic *b);
+bool next_spec_same_nic_but_ip_and_rate(const Gantry__Nic *a, const Gantry__Nic *b);
 /* Whether two disks are the same but for their limits, which can change while the guest runs. */
-bool next_spec_same_disk(const Gantry__Disk *a, const Gantry__Disk *b);
+bool next_spec_same_disk_but_io_limits(const Gantry__Disk *a, const Gantry__Disk *b);
 /* Whether the two differ in this field only in ways that do not matter to QEMU. Such changes are possible at any time,
  * also while the domain runs or is saved. */
 bool next_spec_is_metadata_change(const ProtobufCFieldDescriptor *f, const Gantry__DomainSpec *spec,

@@ -67,7 +67,7 @@ static size_t url_origin_length(const char *text, const char *scheme)
 	return port && port <= PORT_MAX ? (size_t)(p - text) : 0;
 }
 
-static int check_mail_target(const Gantry__NotifyTarget *t, struct err *err)
+static int validate_mail_notify_target(const Gantry__NotifyTarget *t, struct err *err)
 {
 	if (*t->url || *t->signing_key || *t->header)
 		return refuse(err, "only a webhook has a URL, a signing key or a header");
@@ -97,7 +97,7 @@ static bool is_valid_http_header(const char *text)
 	return name && text[name] == ':' && text[name + 1 + strspn(text + name + 1, " ")] && is_single_line(text);
 }
 
-static int check_webhook_target(const Gantry__NotifyTarget *t, struct err *err)
+static int validate_webhook_notify_target(const Gantry__NotifyTarget *t, struct err *err)
 {
 	size_t server = url_origin_length(t->url, "http");
 	const char *rest = t->url + server;
@@ -130,10 +130,10 @@ int notify_target_check(const Gantry__NotifyTarget *t, struct err *err)
 	    (strlen(t->ca) > LIMIT_NOTIFY_CA_BYTES || !strstr(t->ca, PEM_BEGIN) || strstr(t->ca, "PRIVATE KEY")))
 		return refuse(err, "the CA must be certificates in PEM format, without a key, of at most %u KiB",
 			      LIMIT_NOTIFY_CA_BYTES >> 10);
-	return t->n_to ? check_mail_target(t, err) : check_webhook_target(t, err);
+	return t->n_to ? validate_mail_notify_target(t, err) : validate_webhook_notify_target(t, err);
 }
 
-void notify_target_derive_fields(Gantry__NotifyTarget *t)
+void notify_target_set_webhook_server(Gantry__NotifyTarget *t)
 {
 	_cleanup_free_ char *server = str_printf("%.*s", (int)url_origin_length(t->url, "http"), t->url);
 
@@ -162,27 +162,28 @@ char *notify_target_to_string(const Gantry__NotifyTarget *t)
 	return joined;
 }
 
-char *notify_target_sender(const Gantry__NotifyTarget *t)
+char *notify_target_mail_sender(const Gantry__NotifyTarget *t)
 {
 	if (*t->from || is_mail_address(t->user))
 		return str_dup(*t->from ? t->from : t->user);
 	return str_printf("gantry%s", strchr(t->to[0], '@'));
 }
 
-bool notify_target_matches(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
+bool notify_target_accepts_severity(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
 {
 	return !t->errors_only || notice->severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR;
 }
 
-const Gantry__Notice *notify_target_next_pending(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
+const Gantry__Notice *notify_target_next_unsent_notice(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t)
 {
 	for (size_t i = 0; i < s->notify->n_outbox; i++)
-		if (s->notify->outbox[i]->id > t->progress->done_id && notify_target_matches(t, s->notify->outbox[i]))
+		if (s->notify->outbox[i]->id > t->progress->done_id &&
+		    notify_target_accepts_severity(t, s->notify->outbox[i]))
 			return s->notify->outbox[i];
 	return NULL;
 }
 
-size_t notify_finding_index(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
+size_t notify_index_of_health_finding(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f)
 {
 	size_t at = 0;
 

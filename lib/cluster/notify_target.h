@@ -10,17 +10,17 @@
  * -EINVAL, status 65; the text has no secrets. */
 int notify_target_check(const Gantry__NotifyTarget *t, struct err *err);
 /* Sets the fields that follow from those of a valid target: the server of a webhook. */
-void notify_target_derive_fields(Gantry__NotifyTarget *t);
+void notify_target_set_webhook_server(Gantry__NotifyTarget *t);
 /* Returns the target with this name, or NULL. Borrowed. */
 Gantry__NotifyTarget *notify_target_find(const Gantry__ClusterModel *s, const char *name);
 /* Returns where its messages go, without secrets: "ops@example.com by smtps://mail.example.com". Owner: caller. */
 char *notify_target_to_string(const Gantry__NotifyTarget *t);
 /* Returns the sender of a valid target's mails: `from`, the user if that is an address, or gantry@ with the domain of
  * the first recipient. Owner: caller. */
-char *notify_target_sender(const Gantry__NotifyTarget *t);
-bool notify_target_matches(const Gantry__NotifyTarget *t, const Gantry__Notice *notice);
+char *notify_target_mail_sender(const Gantry__NotifyTarget *t);
+bool notify_target_accepts_severity(const Gantry__NotifyTarget *t, const Gantry__Notice *notice);
 /* Returns the oldest notice that the target still has to get, or NULL. Borrowed. */
-const Gantry__Notice *notify_target_next_pending(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t);
+const Gantry__Notice *notify_target_next_unsent_notice(const Gantry__ClusterModel *s, const Gantry__NotifyTarget *t);
 
 /* Returns the position of the finding with the same severity, kind and subject, or n. */
-size_t notify_finding_index(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f);
+size_t notify_index_of_health_finding(Gantry__Finding *const *list, size_t n, const Gantry__Finding *f);

@@ -14,7 +14,7 @@ static const struct {
 } kinds[] = {
 	{"apart", RULE(APART)}, {"together", RULE(TOGETHER)}, {"hosts", RULE(HOSTS)}, {"not-hosts", RULE(NOT_HOSTS)}};
 
-const char *rule_kind_to_string(Gantry__RuleKind kind)
+const char *rule_affinity_kind_to_string(Gantry__RuleKind kind)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 		if (kinds[i].kind == kind)
@@ -22,7 +22,7 @@ const char *rule_kind_to_string(Gantry__RuleKind kind)
 	return "?";
 }
 
-int rule_kind_parse(const char *name, Gantry__RuleKind *ret, struct err *err)
+int rule_affinity_kind_parse(const char *name, Gantry__RuleKind *ret, struct err *err)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
 		if (strcmp(kinds[i].name, name) != 0)
@@ -68,7 +68,7 @@ bool fence_param_is_secret(const char *key)
 	return false;
 }
 
-char *strings_join(char *const *strings, size_t n)
+char *strings_join_with_commas(char *const *strings, size_t n)
 {
 	struct buf text = {0};
 	char *ret;

@@ -8,9 +8,9 @@
 #include "proto/model.pb-c.h"
 
 /* "apart", "together", "hosts", "not-hosts". */
-const char *rule_kind_to_string(Gantry__RuleKind kind);
+const char *rule_affinity_kind_to_string(Gantry__RuleKind kind);
 /* Parses one of these names. -EINVAL: it is unknown. */
-int rule_kind_parse(const char *name, Gantry__RuleKind *ret, struct err *err);
+int rule_affinity_kind_parse(const char *name, Gantry__RuleKind *ret, struct err *err);
 /* Parses "secure" or "direct". -EINVAL: any other text; the error names `what`, and *ret is unchanged. */
 int data_plane_mode_parse(const char *what, const char *text, Gantry__DataPlane *ret, struct err *err);
 /* Parses "off", "zstd" or "auto". Fails like data_plane_mode_parse(). */
@@ -18,4 +18,4 @@ int compression_mode_parse(const char *what, const char *text, Gantry__Compressi
 /* Whether a parameter is a password, which must not appear in lists, events or logs. */
 bool fence_param_is_secret(const char *key);
 /* "a, b, c". Owner: caller. */
-char *strings_join(char *const *strings, size_t n);
+char *strings_join_with_commas(char *const *strings, size_t n);

@@ -17,7 +17,7 @@
 #define LATE(ms) ((ms) + (ms) / 10)   /* a backup takes some time itself */
 
 /* Domains and times have the same form as those of a plan of backups. The result borrows from p. */
-static Gantry__BackupPlan objective_as_backup_plan(const Gantry__Objective *p)
+static Gantry__BackupPlan rpo_objective_as_backup_plan(const Gantry__Objective *p)
 {
 	static uint32_t night = NIGHT_MINUTE;
 	Gantry__BackupPlan plan = GANTRY__BACKUP_PLAN__INIT;
@@ -29,30 +29,30 @@ static Gantry__BackupPlan objective_as_backup_plan(const Gantry__Objective *p)
 	return plan;
 }
 
-bool objective_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d)
+bool objective_rpo_rto_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d)
 {
-	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
+	const Gantry__BackupPlan plan = rpo_objective_as_backup_plan(p);
 
 	return backup_plan_covers_domain(&plan, d);
 }
 
-uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s)
+uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s)
 {
-	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
+	const Gantry__BackupPlan plan = rpo_objective_as_backup_plan(p);
 
 	return backup_plan_last_due_ms(&plan, now_ms, zone_s);
 }
 
-char *objective_test_times_to_string(const Gantry__Objective *p)
+char *objective_format_restore_test_times(const Gantry__Objective *p)
 {
-	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
+	const Gantry__BackupPlan plan = rpo_objective_as_backup_plan(p);
 
 	return backup_times_to_string(&plan);
 }
 
 int objective_validate_rpo_rto(const Gantry__Objective *p, struct err *err)
 {
-	const Gantry__BackupPlan plan = objective_as_backup_plan(p);
+	const Gantry__BackupPlan plan = rpo_objective_as_backup_plan(p);
 
 	if (p->rpo_s < OBJECTIVE_S_MIN || p->rpo_s > OBJECTIVE_S_MAX || p->rto_s < OBJECTIVE_S_MIN ||
 	    p->rto_s > OBJECTIVE_S_MAX)
@@ -74,7 +74,7 @@ bool objective_effective_rpo_rto(const Gantry__ClusterModel *s, const Gantry__Do
 	for (size_t i = 0; i < s->n_objectives; i++) {
 		const Gantry__Objective *p = s->objectives[i];
 
-		if (!objective_covers_domain(p, d))
+		if (!objective_rpo_rto_covers_domain(p, d))
 			continue;
 		ret->rpo_ms = min_u64(ret->rpo_ms, p->rpo_s * 1000);
 		ret->rto_ms = min_u64(ret->rto_ms, p->rto_s * 1000);
@@ -101,8 +101,8 @@ struct breaches {
 	const char *name; /* of the domain */
 };
 
-static void add_objective_breach(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text,
-				 char *remedy)
+static void add_rpo_rto_breach(struct breaches *b, Gantry__EventSeverity severity, const char *kind, char *text,
+			       char *remedy)
 {
 	b->list[b->n++] = (struct objective_breach){severity, kind, text, remedy};
 }
@@ -117,7 +117,7 @@ static void check_backup_age_against_rpo(struct breaches *b, const Gantry__Domai
 	if (until < from || until - from <= LATE(terms->rpo_ms))
 		return;
 	_cleanup_free_ char *lost = units_format_ms(until - from), *most = units_format_ms(terms->rpo_ms);
-	add_objective_breach(
+	add_rpo_rto_breach(
 		b, ERROR, "objective-rpo-exceeded",
 		str_printf("a loss would cost the work of %s, and its RPO is %s: %s", lost, most,
 			   r ? "its last good backup is too old" : "it has no backup"),
@@ -133,7 +133,7 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 	uint64_t since = d->created_ms > terms->since_ms ? d->created_ms : terms->since_ms;
 
 	if (p && *p->reason) {
-		add_objective_breach(
+		add_rpo_rto_breach(
 			b, ERROR, "objective-test-failed",
 			str_printf("its last backup could not be restored in a restore test: %s", p->reason),
 			str_printf("try it yourself: 'clusterctl restore --backup %s@last --as NAME'", b->name));
@@ -144,7 +144,7 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 	if (now_ms > since && now_ms - since > UNTESTED_MS) {
 		_cleanup_free_ char *age = units_format_ms(now_ms - since);
 
-		add_objective_breach(
+		add_rpo_rto_breach(
 			b, WARNING, "objective-untested", str_printf("no restore of it has succeeded for %s", age),
 			str_printf("see 'clusterctl events %s': it needs a backup, and a host with enough capacity "
 				   "at night",
@@ -153,9 +153,9 @@ static void check_objective_restore_test(struct breaches *b, const Gantry__Domai
 	if (p && p->took_ms > terms->rto_ms) {
 		_cleanup_free_ char *took = units_format_ms(p->took_ms), *most = units_format_ms(terms->rto_ms);
 
-		add_objective_breach(b, ERROR, "objective-rto-exceeded",
-				     str_printf("its restore took %s, and its RTO is %s", took, most),
-				     str_dup("use a faster repository, pool or network, or raise the RTO"));
+		add_rpo_rto_breach(b, ERROR, "objective-rto-exceeded",
+				   str_printf("its restore took %s, and its RTO is %s", took, most),
+				   str_dup("use a faster repository, pool or network, or raise the RTO"));
 	}
 }
 
@@ -167,14 +167,14 @@ static void check_backup_plans_meet_rpo(struct breaches *b, const Gantry__Cluste
 	if (gap && gap <= terms->rpo_ms)
 		return;
 	_cleanup_free_ char *between = units_format_ms(gap), *most = units_format_ms(terms->rpo_ms);
-	add_objective_breach(b, WARNING, "objective-no-plan",
-			     gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
-				 : str_dup("no plan backs it up"),
-			     str_dup("let a plan run more often ('clusterctl backup-plan set')"));
+	add_rpo_rto_breach(b, WARNING, "objective-no-plan",
+			   gap ? str_printf("up to %s pass between its backups, and its RPO is %s", between, most)
+			       : str_dup("no plan backs it up"),
+			   str_dup("let a plan run more often ('clusterctl backup-plan set')"));
 }
 
-size_t objective_find_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
-			       struct objective_breach ret[OBJECTIVE_BREACHES])
+size_t objective_find_rpo_rto_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
+				       struct objective_breach ret[OBJECTIVE_BREACHES])
 {
 	struct breaches b = {.list = ret, .name = d->spec->name};
 	struct objective_terms terms;
@@ -187,7 +187,7 @@ size_t objective_find_breaches(const Gantry__ClusterModel *s, const Gantry__Doma
 	return b.n;
 }
 
-void objective_breaches_free(struct objective_breach *list, size_t n)
+void objective_free_rpo_rto_breaches(struct objective_breach *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		free(list[i].text);

@@ -30,13 +30,13 @@ struct objective_breach {
 #define OBJECTIVE_BREACHES 4
 
 /* Returns whether the recovery objective is for this domain: by name, label or "@all". */
-bool objective_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d);
+bool objective_rpo_rto_covers_domain(const Gantry__Objective *p, const Gantry__Domain *d);
 /* Returns false if the domain has no objective, or if it writes to no disk. */
 bool objective_effective_rpo_rto(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct objective_terms *ret);
 /* Returns the last moment at or before now_ms at which its restores begin. */
-uint64_t objective_last_test_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
+uint64_t objective_restore_test_last_due_ms(const Gantry__Objective *p, uint64_t now_ms, int32_t zone_s);
 /* Returns these moments: "03:00,15:00". Owner: caller. */
-char *objective_test_times_to_string(const Gantry__Objective *p);
+char *objective_format_restore_test_times(const Gantry__Objective *p);
 /* Checks a recovery objective. -EINVAL: its RPO or RTO is not between a minute and a year, or backup_plan_check()
  * refuses its plan. */
 int objective_validate_rpo_rto(const Gantry__Objective *p, struct err *err);
@@ -44,6 +44,6 @@ int objective_validate_rpo_rto(const Gantry__Objective *p, struct err *err);
 /* Returns the record with the newest backup of the domain, or NULL if it has none. */
 const Gantry__BackupRecord *objective_newest_backup(const Gantry__Domain *d);
 /* Returns the number of breaches; 0: the objectives for the domain are met, or there are none. */
-size_t objective_find_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
-			       struct objective_breach ret[OBJECTIVE_BREACHES]);
-void objective_breaches_free(struct objective_breach *list, size_t n);
+size_t objective_find_rpo_rto_breaches(const Gantry__ClusterModel *s, const Gantry__Domain *d, uint64_t now_ms,
+				       struct objective_breach ret[OBJECTIVE_BREACHES]);
+void objective_free_rpo_rto_breaches(struct objective_breach *list, size_t n);

@@ -15,7 +15,7 @@
 #define GROUP_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+_.-"
 
 #define MOUNT_CHARS GROUP_CHARS "/:[]@=%~"
-#define GROUP_IS "?vg="
+#define VG_PARAMETER "?vg="
 
 static bool accept_any_pool_target(const char *rest)
 {
@@ -34,7 +34,7 @@ static bool is_valid_nfs_mount_source(const char *rest)
 	       !strstr(rest, "//") && *rest != '.' && *rest != '-';
 }
 
-static bool is_valid_volume_group(const char *rest)
+static bool is_valid_volume_group_name(const char *rest)
 {
 	return *rest && *rest != '-' && *rest != '.' && rest[strspn(rest, GROUP_CHARS)] == '\0';
 }
@@ -45,8 +45,9 @@ static const struct pool_kind kinds[] = {
 	 POOL_OF_FILES, LEVEL_0_2},
 	{TYPE(NFS4), "nfs4://", POOL_NFS4_MOUNTS, "nfs4://ADDRESS/PATH", is_valid_nfs_mount_source, POOL_IS_SHARED,
 	 POOL_OF_FILES, LEVEL_0_2},
-	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group, POOL_OF_ONE_HOST, POOL_OF_DEVICES, LEVEL_0_2},
-	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group, POOL_IS_SHARED,
+	{TYPE(LVM), "lvm:", "/dev/", "lvm:VG", is_valid_volume_group_name, POOL_OF_ONE_HOST, POOL_OF_DEVICES,
+	 LEVEL_0_2},
+	{TYPE(LVM_SHARED), "lvm-shared:", "/dev/", "lvm-shared:VG", is_valid_volume_group_name, POOL_IS_SHARED,
 	 POOL_OF_DEVICES_OR_SAN, LEVEL_0_2},
 	{TYPE(CEPH), CEPH_SCHEME, CEPH_SCHEME, CEPH_SCHEME "POOL@MONITOR[,MONITOR]", ceph_location_is_valid,
 	 POOL_IS_SHARED, POOL_OF_FILES, LEVEL_0_2, true},
@@ -91,12 +92,12 @@ bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format
 	return pool_has_native_clones(pool) || format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
 }
 
-bool pool_kind_can_change(const Gantry__Pool *pool)
+bool pool_kind_can_change_target(const Gantry__Pool *pool)
 {
 	return pool->lun[0] == '\0' && pool->type != TYPE(CEPH);
 }
 
-bool pool_kind_size_varies(const Gantry__Pool *pool)
+bool pool_kind_capacity_is_estimate(const Gantry__Pool *pool)
 {
 	return pool->type == TYPE(CEPH);
 }
@@ -106,13 +107,13 @@ bool pool_kind_needs_corosync(const Gantry__Pool *pool)
 	return pool->type == TYPE(LVM_SHARED) && !pool->sanlock;
 }
 
-bool pool_kind_account_is_valid(const Gantry__Pool *pool)
+bool pool_kind_ceph_account_is_valid(const Gantry__Pool *pool)
 {
 	return pool->type == TYPE(CEPH) ? ceph_account_is_valid(pool->ceph_user, pool->ceph_key)
 					: !*pool->ceph_user && !*pool->ceph_key;
 }
 
-void pool_kind_copy_discovered(Gantry__Pool *pool, const Gantry__Pool *was)
+void pool_kind_copy_internal_fields(Gantry__Pool *pool, const Gantry__Pool *was)
 {
 	if (strcmp(was->lun, pool->lun) == 0) {
 		pb_set_string(&pool->wwid, was->wwid);
@@ -176,7 +177,7 @@ static int fail_unknown_pool_type(const char *text, struct err *err)
 /* Reads a shared volume group on a disk of a SAN. */
 static int parse_iscsi_lun_pool(const char *text, Gantry__Pool *pool, struct err *err)
 {
-	const char *vg = strstr(text, GROUP_IS), *group = vg ? vg + strlen(GROUP_IS) : pool->name;
+	const char *vg = strstr(text, VG_PARAMETER), *group = vg ? vg + strlen(VG_PARAMETER) : pool->name;
 	_cleanup_free_ char *where = str_printf("%.*s", vg ? (int)(vg - text) : (int)strlen(text), text);
 	const struct pool_kind *kind = pool_kind(TYPE(LVM_SHARED));
 	struct iscsi_lun lun;
@@ -226,6 +227,6 @@ char *pool_kind_to_string(const Gantry__Pool *pool)
 	if (pool->lun[0] != '\0' && strcmp(pool->target + strlen(kind->stored), pool->name) == 0)
 		return str_dup(pool->lun);
 	if (pool->lun[0] != '\0')
-		return str_printf("%s" GROUP_IS "%s", pool->lun, pool->target + strlen(kind->stored));
+		return str_printf("%s" VG_PARAMETER "%s", pool->lun, pool->target + strlen(kind->stored));
 	return str_printf("%s%s", kind->written, pool->target + strlen(kind->stored));
 }

@@ -47,17 +47,17 @@ Gantry__DiskFormat pool_kind_volume_format(const Gantry__Pool *pool, Gantry__Dis
 bool pool_kind_has_snapshots(const Gantry__Pool *pool, Gantry__DiskFormat format);
 /* Whether type and target of the pool can be changed. Not on a disk of a SAN or in a Ceph cluster: these have a secret
  * that cannot be read back, and a disk also an identity that a host has found. */
-bool pool_kind_can_change(const Gantry__Pool *pool);
+bool pool_kind_can_change_target(const Gantry__Pool *pool);
 /* Whether the size of the pool is an estimate that changes as guests write: hosts that ask at different times report
  * different sizes. */
-bool pool_kind_size_varies(const Gantry__Pool *pool);
+bool pool_kind_capacity_is_estimate(const Gantry__Pool *pool);
 /* Whether the locks of the pool are those of dlm, as far as the cluster knows. Workers cannot use such a pool. */
 bool pool_kind_needs_corosync(const Gantry__Pool *pool);
 /* Whether the pool has the user and key that its kind needs, and no others. */
-bool pool_kind_account_is_valid(const Gantry__Pool *pool);
+bool pool_kind_ceph_account_is_valid(const Gantry__Pool *pool);
 /* Copies to `pool`, which was just read from what a user wrote, what users do not write: what hosts have found for the
  * old version `was`, and the account. Skips what belongs to another target. */
-void pool_kind_copy_discovered(Gantry__Pool *pool, const Gantry__Pool *was);
+void pool_kind_copy_internal_fields(Gantry__Pool *pool, const Gantry__Pool *was);
 /* Whether each volume of the pool is on two hosts. NULL: no. */
 static inline bool pool_is_replicated(const Gantry__Pool *pool)
 {

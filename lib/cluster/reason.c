@@ -10,7 +10,7 @@
 #define CODE(x) GANTRY__REASON_CODE__REASON_##x
 
 /* $1 to $9 stand for the arguments, $+ for a plural's "s" unless the last argument was 1. */
-static const struct row {
+static const struct reason_template {
 	unsigned n_args;
 	const char *text;
 } rows[] = {
@@ -135,7 +135,7 @@ static const struct row {
 	[CODE(HOST_SLEEPS_ON)] = {1, "powered off to save energy, and does not wake up: $1"},
 };
 
-void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const *args)
+void reason_append_code(Gantry__Reason *why, Gantry__ReasonCode code, const char *const *args)
 {
 	size_t n = 0;
 
@@ -147,7 +147,7 @@ void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const 
 	assert(n == rows[code].n_args);
 }
 
-static void expand_reason_template(struct buf *out, const char *text, char *const *args, size_t n)
+static void format_state_reason_message(struct buf *out, const char *text, char *const *args, size_t n)
 {
 	const char *last = "";
 
@@ -164,23 +164,24 @@ static void expand_reason_template(struct buf *out, const char *text, char *cons
 	}
 }
 
-char *reason_to_string(const Gantry__Reason *why)
+char *reason_codes_to_message(const Gantry__Reason *why)
 {
 	struct buf out = {0};
 	size_t at = 0;
 
 	for (size_t i = 0; i < why->n_codes; i++) {
-		const struct row *row = &rows[(size_t)why->codes[i] < ARRAY_SIZE(rows) ? why->codes[i] : CODE(TEXT)];
+		const struct reason_template *row =
+			&rows[(size_t)why->codes[i] < ARRAY_SIZE(rows) ? why->codes[i] : CODE(TEXT)];
 
 		buf_printf(&out, "%s", i ? "; " : "");
-		expand_reason_template(&out, row->text, why->args + at, at < why->n_args ? why->n_args - at : 0);
+		format_state_reason_message(&out, row->text, why->args + at, at < why->n_args ? why->n_args - at : 0);
 		at += row->n_args;
 	}
 	buf_str(&out);
 	return (char *)out.data;
 }
 
-void reason_fill_text(void *object)
+void reason_render_into_object(void *object)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)object)->descriptor;
 	const ProtobufCFieldDescriptor *why = protobuf_c_message_descriptor_get_field_by_name(kind, "why"),
@@ -189,12 +190,12 @@ void reason_fill_text(void *object)
 	const Gantry__Reason *reason = why ? *(Gantry__Reason **)((char *)object + why->offset) : NULL;
 	const Gantry__Task *task = kind == &gantry__task__descriptor ? object : NULL;
 	const Gantry__Domain *domain = kind == &gantry__domain__descriptor ? object : NULL;
-	_cleanup_free_ char *tokens = reason ? reason_to_string(reason) : NULL;
+	_cleanup_free_ char *tokens = reason ? reason_codes_to_message(reason) : NULL;
 
 	if (tokens)
 		pb_set_string((char **)((char *)object + text->offset), tokens);
 	for (size_t i = 0; task && i < task->n_clones; i++)
-		reason_fill_text(task->clones[i]);
+		reason_render_into_object(task->clones[i]);
 	for (size_t i = 0; domain && i < domain->n_backups; i++)
-		reason_fill_text(domain->backups[i]);
+		reason_render_into_object(domain->backups[i]);
 }

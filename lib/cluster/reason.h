@@ -8,8 +8,8 @@
 #include "proto/model.pb-c.h"
 
 /* Appends a code and copies of its arguments, which end with NULL. */
-void reason_add(Gantry__Reason *why, Gantry__ReasonCode code, const char *const *args);
+void reason_append_code(Gantry__Reason *why, Gantry__ReasonCode code, const char *const *args);
 /* Returns the words of a reason: "this; that". Owner: caller. */
-char *reason_to_string(const Gantry__Reason *why);
+char *reason_codes_to_message(const Gantry__Reason *why);
 /* Sets the reason's text in a copy of an object of the state, if the object has a reason with codes. */
-void reason_fill_text(void *object);
+void reason_render_into_object(void *object);

@@ -17,7 +17,7 @@
 #define BUCKET_MAX 63
 #define SECRET_CHARS_MAX 256
 
-static bool has_only_chars(const char *text, const char *chars)
+static bool string_has_only_chars(const char *text, const char *chars)
 {
 	return text[strspn(text, chars)] == '\0';
 }
@@ -33,11 +33,11 @@ static bool is_valid_repo_host(const char *text, const char **ret_path)
 
 static bool is_valid_repo_path(const char *path)
 {
-	return has_only_chars(path, PATH_CHARS) && !strstr(path, "//") && !strstr(path, "/.") && *path != '.' &&
+	return string_has_only_chars(path, PATH_CHARS) && !strstr(path, "//") && !strstr(path, "/.") && *path != '.' &&
 	       *path != '/';
 }
 
-static bool is_valid_s3_bucket(const char *path)
+static bool is_valid_s3_bucket_and_prefix(const char *path)
 {
 	size_t len = strcspn(path, "/");
 
@@ -45,7 +45,7 @@ static bool is_valid_s3_bucket(const char *path)
 	       strspn(path, LOWER DIGITS ".-") == len && *path != '-';
 }
 
-enum repository_kind repository_kind(const char *url)
+enum repository_kind repository_kind_from_url(const char *url)
 {
 	static const struct {
 		const char *begins;
@@ -54,7 +54,7 @@ enum repository_kind repository_kind(const char *url)
 		bool (*rest_ok)(const char *rest);
 	} forms[] = {{"dir:/", REPOSITORY_DIR, false, is_valid_repo_path},
 		     {"nfs://", REPOSITORY_NFS, true, is_valid_repo_path},
-		     {"s3://", REPOSITORY_S3, true, is_valid_s3_bucket}};
+		     {"s3://", REPOSITORY_S3, true, is_valid_s3_bucket_and_prefix}};
 
 	for (size_t i = 0; i < ARRAY_SIZE(forms) && strlen(url) <= LIMIT_PATH_CHARS; i++) {
 		size_t len = strlen(forms[i].begins);
@@ -67,7 +67,7 @@ enum repository_kind repository_kind(const char *url)
 	return REPOSITORY_NONE;
 }
 
-static int check_repo_credentials(const Gantry__Repository *r, struct err *err)
+static int check_s3_keys_and_region(const Gantry__Repository *r, struct err *err)
 {
 	/* Both become parts of HTTP headers. */
 	const struct {
@@ -76,19 +76,19 @@ static int check_repo_credentials(const Gantry__Repository *r, struct err *err)
 
 	for (size_t i = 0; i < ARRAY_SIZE(secrets); i++)
 		if (!*secrets[i].text || strlen(secrets[i].text) > SECRET_CHARS_MAX ||
-		    !has_only_chars(secrets[i].text, LETTERS DIGITS "/+=._-~!@#$%^&*:"))
+		    !string_has_only_chars(secrets[i].text, LETTERS DIGITS "/+=._-~!@#$%^&*:"))
 			return err_set_status(err, EINVAL, STATUS(BAD_DATA),
 					      "the %s is missing, has blanks or other invalid characters, or is longer "
 					      "than %d",
 					      secrets[i].what, SECRET_CHARS_MAX);
-	if (strlen(r->region) > LIMIT_KEYWORD_CHARS || !has_only_chars(r->region, LETTERS DIGITS "-"))
+	if (strlen(r->region) > LIMIT_KEYWORD_CHARS || !string_has_only_chars(r->region, LETTERS DIGITS "-"))
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "invalid region '%.64s'", r->region);
 	return 0;
 }
 
 /* Returns the first directory of the path if systemd shows clusterd an empty one in its place (ProtectHome in
  * clusterd.service), otherwise NULL. */
-static const char *directory_hidden_from_clusterd(const char *path)
+static const char *find_systemd_sandboxed_dir(const char *path)
 {
 	static const char *const directories[] = {"/home", "/root", "/run/user"};
 
@@ -103,8 +103,8 @@ static const char *directory_hidden_from_clusterd(const char *path)
 
 int repository_check_config(const Gantry__Repository *r, struct err *err)
 {
-	enum repository_kind kind = repository_kind(r->url);
-	const char *hidden = kind == REPOSITORY_DIR ? directory_hidden_from_clusterd(r->url + strlen("dir:")) : NULL;
+	enum repository_kind kind = repository_kind_from_url(r->url);
+	const char *hidden = kind == REPOSITORY_DIR ? find_systemd_sandboxed_dir(r->url + strlen("dir:")) : NULL;
 
 	if (kind == REPOSITORY_NONE)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -126,7 +126,7 @@ int repository_check_config(const Gantry__Repository *r, struct err *err)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "backups can be locked for %d days at most",
 				      LIMIT_LOCK_DAYS);
 	if (kind == REPOSITORY_S3)
-		return check_repo_credentials(r, err);
+		return check_s3_keys_and_region(r, err);
 	if (r->lock_days)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "only an S3 bucket can lock backups");
 	if (*r->access_key || *r->secret_key || *r->region || r->http)

@@ -13,6 +13,6 @@
 enum repository_kind { REPOSITORY_NONE, REPOSITORY_DIR, REPOSITORY_NFS, REPOSITORY_S3 };
 
 /* Returns REPOSITORY_NONE if the address has none of the forms, or characters that do not belong there. */
-enum repository_kind repository_kind(const char *url);
+enum repository_kind repository_kind_from_url(const char *url);
 /* Checks everything but the name. -EINVAL: the text says what is invalid. */
 int repository_check_config(const Gantry__Repository *r, struct err *err);

@@ -17,7 +17,7 @@
 
 enum kind { NUMBER, SECONDS, RATE, CHOICE, NAMES, HOURS }; /* the last two are lists */
 
-static const struct row {
+static const struct setting_definition {
 	const char *name;
 	enum kind kind;
 	uint64_t min, max; /* of the number, or of a list's length */
@@ -82,7 +82,7 @@ static const struct row {
 			       "how long a finding of 'cluster verify' has to last before a notification is sent"},
 };
 
-static const struct row *find_setting_definition(Gantry__SettingKey key)
+static const struct setting_definition *find_setting_definition(Gantry__SettingKey key)
 {
 	return key && (size_t)key < ARRAY_SIZE(rows) ? &rows[key] : NULL;
 }
@@ -94,7 +94,7 @@ const char *settings_key_name(Gantry__SettingKey key)
 
 /* ---- in the model ------------------------------------------------------------ */
 
-const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+const Gantry__Setting *settings_find_in_model(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
 	for (size_t i = 0; i < m->n_settings; i++)
 		if (m->settings[i]->key == key)
@@ -104,7 +104,7 @@ const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__
 
 uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
-	const Gantry__Setting *s = settings_get_list(m, key);
+	const Gantry__Setting *s = settings_find_in_model(m, key);
 
 	if (s)
 		return s->number;
@@ -114,7 +114,7 @@ uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey k
 	return rows[key].unset;
 }
 
-void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
+void settings_store_in_model(Gantry__ClusterModel *m, Gantry__Setting *s)
 {
 	size_t i = 0;
 
@@ -128,7 +128,7 @@ void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s)
 /* ---- as text ------------------------------------------------------------------- */
 
 /* The word with this number: "advise" of "auto|advise" for 1. */
-static char *setting_choice_to_string(const struct row *row, uint64_t number)
+static char *setting_choice_to_string(const struct setting_definition *row, uint64_t number)
 {
 	const char *name = row->names;
 
@@ -137,7 +137,7 @@ static char *setting_choice_to_string(const struct row *row, uint64_t number)
 	return str_printf("%.*s", (int)strcspn(name, "|"), name);
 }
 
-static bool parse_setting_choice(const struct row *row, const char *text, uint64_t *ret)
+static bool parse_setting_choice(const struct setting_definition *row, const char *text, uint64_t *ret)
 {
 	for (*ret = row->min; *ret <= row->max; ++*ret) {
 		_cleanup_free_ char *name = setting_choice_to_string(row, *ret);
@@ -163,9 +163,9 @@ static char *setting_list_to_string(const Gantry__Setting *s)
 	return text;
 }
 
-char *settings_format(const Gantry__Setting *s)
+char *settings_format_value(const Gantry__Setting *s)
 {
-	const struct row *row = &rows[s->key];
+	const struct setting_definition *row = &rows[s->key];
 
 	if (row->kind == CHOICE)
 		return setting_choice_to_string(row, s->number);
@@ -178,14 +178,14 @@ char *settings_format(const Gantry__Setting *s)
 	return str_printf("%" PRIu64 "%s", s->number, row->kind == SECONDS ? "s" : "");
 }
 
-char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key)
+char *settings_current_value_string(const Gantry__ClusterModel *m, Gantry__SettingKey key)
 {
-	const Gantry__Setting *s = settings_get_list(m, key);
+	const Gantry__Setting *s = settings_find_in_model(m, key);
 	Gantry__Setting unset = GANTRY__SETTING__INIT;
 
 	unset.key = key;
 	unset.number = settings_get_number(m, key);
-	return settings_format(s ? s : &unset);
+	return settings_format_value(s ? s : &unset);
 }
 
 /* Moves the hours of "web1:22-6" from the word to the setting. Midnight may be 24. */
@@ -205,7 +205,7 @@ static bool parse_setting_hour_range(char *name, Gantry__Setting *s)
 }
 
 /* Reads "web1,@tier=db". An empty text is an empty list. */
-static bool parse_setting_list(const struct row *row, const char *text, Gantry__Setting *s)
+static bool parse_setting_list(const struct setting_definition *row, const char *text, Gantry__Setting *s)
 {
 	for (size_t len; *text; text += len + (text[len] == ',')) {
 		len = strcspn(text, ",");
@@ -218,7 +218,7 @@ static bool parse_setting_list(const struct row *row, const char *text, Gantry__
 	return true;
 }
 
-static bool parse_setting_value(const struct row *row, const char *text, Gantry__Setting *s)
+static bool parse_setting_value(const struct setting_definition *row, const char *text, Gantry__Setting *s)
 {
 	if (row->kind == CHOICE)
 		return parse_setting_choice(row, text, &s->number);
@@ -233,7 +233,7 @@ static bool parse_setting_value(const struct row *row, const char *text, Gantry_
 
 /* ---- limits -------------------------------------------------------------------- */
 
-static bool is_valid_setting_value(const struct row *row, const Gantry__Setting *s)
+static bool is_valid_setting_value(const struct setting_definition *row, const Gantry__Setting *s)
 {
 	if (row->kind < NAMES)
 		return !s->n_names && !s->n_hours &&
@@ -248,7 +248,7 @@ static bool is_valid_setting_value(const struct row *row, const Gantry__Setting 
 }
 
 /* Returns which values are allowed: "a number from 1 to 100". Owner: caller. */
-static char *describe_valid_setting_values(const struct row *row)
+static char *describe_valid_setting_values(const struct setting_definition *row)
 {
 	_cleanup_free_ char *least = units_format_ms(row->min * 1000), *most = units_format_ms(row->max * 1000);
 
@@ -271,21 +271,21 @@ static char *describe_valid_setting_values(const struct row *row)
 	}
 }
 
-static int fail_invalid_setting_value(const struct row *row, const char *text, struct err *err)
+static int fail_invalid_setting_value(const struct setting_definition *row, const char *text, struct err *err)
 {
 	_cleanup_free_ char *limits = describe_valid_setting_values(row);
 
 	return err_set_status(err, EINVAL, STATUS(USAGE), "%s '%.60s' must be %s", row->name, text, limits);
 }
 
-int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err)
+int settings_validate_value(const Gantry__Setting *s, uint32_t level, struct err *err)
 {
-	const struct row *row = find_setting_definition(s->key);
+	const struct setting_definition *row = find_setting_definition(s->key);
 
 	if (!row || row->since > level)
 		return err_set_status(err, EINVAL, STATUS(USAGE), "the cluster has no setting with the number %d",
 				      s->key);
-	_cleanup_free_ char *text = row->kind == CHOICE ? str_printf("%" PRIu64, s->number) : settings_format(s);
+	_cleanup_free_ char *text = row->kind == CHOICE ? str_printf("%" PRIu64, s->number) : settings_format_value(s);
 	return is_valid_setting_value(row, s) ? 0 : fail_invalid_setting_value(row, text, err);
 }
 
@@ -301,7 +301,7 @@ static int fail_unknown_setting(const char *name, struct err *err)
 	return -EINVAL;
 }
 
-int settings_parse(const char *name, const char *text, Gantry__Setting **ret, struct err *err)
+int settings_parse_key_value(const char *name, const char *text, Gantry__Setting **ret, struct err *err)
 {
 	Gantry__SettingKey key = 1;
 
@@ -318,18 +318,18 @@ int settings_parse(const char *name, const char *text, Gantry__Setting **ret, st
 	return fail_invalid_setting_value(&rows[key], text, err);
 }
 
-char *settings_explain(Gantry__SettingKey key)
+char *settings_help_for_key(Gantry__SettingKey key)
 {
-	const struct row *row = &rows[key];
+	const struct setting_definition *row = &rows[key];
 	Gantry__ClusterModel unset = GANTRY__CLUSTER_MODEL__INIT;
 
 	unset.n_hosts = 3; /* see settings_get_number() */
-	_cleanup_free_ char *value = settings_to_string(&unset, key);
+	_cleanup_free_ char *value = settings_current_value_string(&unset, key);
 	return str_printf("%s%s%s%s%s", row->kind == CHOICE ? row->names : "", row->kind == CHOICE ? "; " : "",
 			  row->help, *value ? "; default " : "", value);
 }
 
-char *settings_help(void)
+char *settings_help_for_all_keys(void)
 {
 	static const char *const values[] = {"N", "TIME", "RATE", "WORD", "WHO,...", "WHO:H-H,..."};
 	struct buf out = {0};
@@ -337,7 +337,7 @@ char *settings_help(void)
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
 		_cleanup_free_ char *left = str_printf("%s=%s", rows[key].name, values[rows[key].kind]);
-		_cleanup_free_ char *right = settings_explain(key);
+		_cleanup_free_ char *right = settings_help_for_key(key);
 
 		buf_printf(&out, "%-26s  %s\n", left, right);
 	}

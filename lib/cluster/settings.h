@@ -16,20 +16,20 @@
 #define SETTING(m, key) settings_get_number(m, GANTRY__SETTING_KEY__SETTING_##key)
 uint64_t settings_get_number(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Returns a setting that is a list, or NULL if it was never set. */
-const Gantry__Setting *settings_get_list(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+const Gantry__Setting *settings_find_in_model(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Changes a setting in the model. Takes ownership of s. */
-void settings_put(Gantry__ClusterModel *m, Gantry__Setting *s);
+void settings_store_in_model(Gantry__ClusterModel *m, Gantry__Setting *s);
 
 /* Returns "balance-rest", or NULL after the last setting. Keys are numbered from 1 without gaps. */
 const char *settings_key_name(Gantry__SettingKey key);
-/* The value of s, or the current one in the model, as settings_parse() reads it. Owner: caller. */
-char *settings_format(const Gantry__Setting *s);
-char *settings_to_string(const Gantry__ClusterModel *m, Gantry__SettingKey key);
+/* The value of s, or the current one in the model, as settings_parse_key_value() reads it. Owner: caller. */
+char *settings_format_value(const Gantry__Setting *s);
+char *settings_current_value_string(const Gantry__ClusterModel *m, Gantry__SettingKey key);
 /* Reads a value. -EINVAL, status 64: no such setting, or an invalid value. Owner of *ret: caller. */
-int settings_parse(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
+int settings_parse_key_value(const char *name, const char *text, Gantry__Setting **ret, struct err *err);
 /* Checks a setting that came as a message. -EINVAL: no such setting at this feature level, or an invalid value. */
-int settings_check(const Gantry__Setting *s, uint32_t level, struct err *err);
+int settings_validate_value(const Gantry__Setting *s, uint32_t level, struct err *err);
 /* Returns what a setting does, its words and its default. Owner: caller. */
-char *settings_explain(Gantry__SettingKey key);
+char *settings_help_for_key(Gantry__SettingKey key);
 /* Returns the same for all settings, one per line, for `clusterctl help cluster set`. Owner: caller. */
-char *settings_help(void);
+char *settings_help_for_all_keys(void);

@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
 
-static int fail_invalid_quantity(struct err *err, const char *what, const char *text, const char *want)
+static int fail_invalid_number_or_unit(struct err *err, const char *what, const char *text, const char *want)
 {
 	return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_USAGE, "%s '%.60s' must be %s", what, text, want);
 }
@@ -23,7 +23,7 @@ int units_parse_bytes(const char *what, const char *text, int rate, uint64_t *re
 	unsigned shift = 0;
 
 	if (!str_parse_number(&p, &value))
-		return fail_invalid_quantity(err, what, text, want);
+		return fail_invalid_number_or_unit(err, what, text, want);
 	if (*p != '\0' && strchr(letters, *p)) {
 		shift = 10 * (unsigned)(strchr(letters, *p) - letters + 1);
 		p++;
@@ -35,9 +35,9 @@ int units_parse_bytes(const char *what, const char *text, int rate, uint64_t *re
 	if (rate && strcmp(p, "/s") == 0)
 		p += 2;
 	if (*p != '\0')
-		return fail_invalid_quantity(err, what, text, want);
+		return fail_invalid_number_or_unit(err, what, text, want);
 	if (shift && value > UINT64_MAX >> shift)
-		return fail_invalid_quantity(err, what, text, "smaller");
+		return fail_invalid_number_or_unit(err, what, text, "smaller");
 	*ret = value << shift;
 	return 0;
 }
@@ -49,7 +49,7 @@ int units_parse_number(const char *what, const char *text, uint64_t min, uint64_
 
 	if (!str_parse_number(&p, &value) || *p != '\0' || value < min || value > max) {
 		_cleanup_free_ char *want = str_printf("a number from %" PRIu64 " to %" PRIu64, min, max);
-		return fail_invalid_quantity(err, what, text, want);
+		return fail_invalid_number_or_unit(err, what, text, want);
 	}
 	*ret = value;
 	return 0;
@@ -73,7 +73,7 @@ int units_parse_seconds(const char *what, const char *text, uint64_t min, uint64
 	if (!ok || value < min || value > max) {
 		_cleanup_free_ char *least = units_format_ms(min * 1000), *most = units_format_ms(max * 1000);
 		_cleanup_free_ char *want = str_printf("a time such as 90s, 30m or 2h, from %s to %s", least, most);
-		return fail_invalid_quantity(err, what, text, want);
+		return fail_invalid_number_or_unit(err, what, text, want);
 	}
 	*ret = value;
 	return 0;

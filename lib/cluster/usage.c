@@ -4,7 +4,7 @@
 
 #include "lib/pb/pb.h"
 
-#define PEAK_LEAST_MS 900 /* the kernel counts CPU time in ticks, so shorter measurements are too coarse */
+#define PEAK_MIN_INTERVAL_MS 900 /* the kernel counts CPU time in ticks, so shorter measurements are too coarse */
 
 const struct usage_tier usage_tiers[USAGE_TIERS] = {
 	{USAGE_STEP_S, 3600}, {120, 86400}, {600, 7 * 86400}, {3600, 31 * 86400}, {12 * 3600, USAGE_KEPT_S},
@@ -19,7 +19,7 @@ const struct usage_tier *usage_history_tier_for_age(uint64_t last_s)
 	return &usage_tiers[i];
 }
 
-struct usage usage_delta(const struct usage_reading *before, const struct usage_reading *now)
+struct usage usage_counters_delta(const struct usage_reading *before, const struct usage_reading *now)
 {
 	uint64_t ms = now->at_ms - before->at_ms;
 	struct usage u = {.sum[USAGE_MEASURED_MS] = ms};
@@ -28,12 +28,12 @@ struct usage usage_delta(const struct usage_reading *before, const struct usage_
 		u.sum[i] = now->value[i] * ms;
 	for (size_t i = USAGE_CPU_MS; i < USAGE_CPU_PEAK_PERMILLE; i++)
 		u.sum[i] = now->value[i] > before->value[i] ? now->value[i] - before->value[i] : 0;
-	if (ms >= PEAK_LEAST_MS)
+	if (ms >= PEAK_MIN_INTERVAL_MS)
 		u.sum[USAGE_CPU_PEAK_PERMILLE] = u.sum[USAGE_CPU_MS] * 1000 / ms;
 	return u;
 }
 
-void usage_add(struct usage *total, const struct usage *more)
+void usage_accumulate_counters(struct usage *total, const struct usage *more)
 {
 	for (size_t i = 0; i < USAGE_CPU_PEAK_PERMILLE; i++)
 		total->sum[i] += more->sum[i];
@@ -41,7 +41,7 @@ void usage_add(struct usage *total, const struct usage *more)
 		total->sum[USAGE_CPU_PEAK_PERMILLE] = more->sum[USAGE_CPU_PEAK_PERMILLE];
 }
 
-struct usage usage_of_sample(const Gantry__UsageSample *sample)
+struct usage usage_counters_from_sample(const Gantry__UsageSample *sample)
 {
 	struct usage u = {0};
 
@@ -50,7 +50,7 @@ struct usage usage_of_sample(const Gantry__UsageSample *sample)
 	return u;
 }
 
-void usage_sample_set(Gantry__UsageSample *sample, const struct usage *usage)
+void usage_sample_set_counters(Gantry__UsageSample *sample, const struct usage *usage)
 {
 	free(sample->sums);
 	sample->sums = mem_dup(usage->sum, sizeof(usage->sum));
@@ -63,6 +63,6 @@ Gantry__UsageSample *usage_sample_new(uint64_t object, uint64_t time_s, const st
 
 	sample->object = object;
 	sample->time_s = time_s;
-	usage_sample_set(sample, usage);
+	usage_sample_set_counters(sample, usage);
 	return sample;
 }

@@ -52,10 +52,10 @@ extern const struct usage_tier {
 /* Returns the finest tier that reaches so far back, or the last one. */
 const struct usage_tier *usage_history_tier_for_age(uint64_t last_s);
 /* Returns what was used between two readings. A counter that has decreased, because a device was removed, adds 0. */
-struct usage usage_delta(const struct usage_reading *before, const struct usage_reading *now);
-void usage_add(struct usage *total, const struct usage *more);
+struct usage usage_counters_delta(const struct usage_reading *before, const struct usage_reading *now);
+void usage_accumulate_counters(struct usage *total, const struct usage *more);
 /* Sums that the sample lacks are 0, and those of a newer release are ignored. */
-struct usage usage_of_sample(const Gantry__UsageSample *sample);
-void usage_sample_set(Gantry__UsageSample *sample, const struct usage *usage);
+struct usage usage_counters_from_sample(const Gantry__UsageSample *sample);
+void usage_sample_set_counters(Gantry__UsageSample *sample, const struct usage *usage);
 /* Creates a sample of an object's usage. Owner: caller. */
 Gantry__UsageSample *usage_sample_new(uint64_t object, uint64_t time_s, const struct usage *usage);

@@ -89,7 +89,7 @@ static void record_libvirt_boot_disk(struct xmlfile_reader *r, const xmlNode *no
 		order = UINT64_MAX;
 	if (r->boot_bus && order == r->boot_order &&
 	    (strcmp(bus, r->boot_bus) != 0 || vdev_parse(r->spec->disks[i]->vdev, &mine) < 0 ||
-	     vdev_parse(r->spec->disks[r->boot_disk]->vdev, &first) < 0 || vdev_compare(&mine, &first) >= 0))
+	     vdev_parse(r->spec->disks[r->boot_disk]->vdev, &first) < 0 || vdev_compare_disk_order(&mine, &first) >= 0))
 		return;
 	if (r->boot_bus && order > r->boot_order)
 		return;

@@ -107,7 +107,7 @@ static void merge_json_patch(json_t *object, const json_t *rest)
 }
 
 /* Applies the changes of devices that still exist, and removes them from `rest`. */
-static void patch_json_device_lists(json_t *spec, json_t *rest)
+static void apply_metadata_device_diffs(json_t *spec, json_t *rest)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(devices); i++) {
 		json_t *changes = json_object_get(rest, devices[i].list),
@@ -139,7 +139,7 @@ int libvirt__apply_metadata_to_spec(struct xmlfile_reader *r, const xmlNode *dom
 				     "<metadata>: gantry's part is damaged; remove it, or export the domain again");
 	}
 	json_t *spec = pbjson_from_message(&r->spec->base, false);
-	patch_json_device_lists(spec, rest);
+	apply_metadata_device_diffs(spec, rest);
 	merge_json_patch(spec, rest);
 	struct err err = {0};
 	int rc = pbjson_to_message(spec, &gantry__domain_spec__descriptor, &message, &err);

@@ -119,7 +119,7 @@ static void add_libvirt_xml_os(xmlNode *domain, const Gantry__DomainSpec *s)
 static void add_libvirt_xml_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	struct cpu_topology t;
-	bool has_layout = cpu_topology_of(s, &t, NULL) == 0 && t.cores * t.threads > 1;
+	bool has_layout = cpu_topology_from_spec(s, &t, NULL) == 0 && t.cores * t.threads > 1;
 	xmlNode *cpu = has_layout || s->cpu_model[0] != '\0' ? add_xml_element(domain, "cpu", NULL) : NULL;
 
 	if (strcmp(s->cpu_model, "host") == 0 || strcmp(s->cpu_model, "max") == 0) {
@@ -136,7 +136,7 @@ static void add_libvirt_xml_cpu(xmlNode *domain, const Gantry__DomainSpec *s)
 	}
 }
 
-static void add_libvirt_xml_machine_options(xmlNode *domain, const Gantry__DomainSpec *s)
+static void add_libvirt_features_cpu_clock_actions(xmlNode *domain, const Gantry__DomainSpec *s)
 {
 	/* In the order of LifecycleAction; libvirt has no soft reset. */
 	static const char *const actions[] = {"",	  "destroy",	      "restart",	  "rename-restart",
@@ -292,7 +292,7 @@ static char *render_libvirt_domain_xml(const Gantry__DomainSpec *s, const char *
 	}
 	add_libvirt_xml_memory_vcpus(domain, s);
 	add_libvirt_xml_os(domain, s);
-	add_libvirt_xml_machine_options(domain, s);
+	add_libvirt_features_cpu_clock_actions(domain, s);
 	xmlNode *devices = add_xml_element(domain, "devices", NULL);
 	for (size_t i = 0; i < s->n_disks; i++)
 		add_libvirt_xml_disk(devices, s, s->disks[i]);

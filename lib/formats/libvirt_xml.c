@@ -19,9 +19,9 @@
 #include "lib/formats/xmlfile_reader.h"
 
 #define MIB (1024ull * 1024)
-#define SHARES_PER_WEIGHT 4 /* libvirt's 1024 shares are xl's weight of 256 */
-#define SHARES_MOST 262144  /* of libvirt, as its longest period */
-#define PERIOD_MOST_US 1000000
+#define SHARES_PER_WEIGHT 4   /* libvirt's 1024 shares are xl's weight of 256 */
+#define CPU_SHARES_MAX 262144 /* of libvirt, as its longest period */
+#define PERIOD_MAX_US 1000000
 
 /* Reads <memory unit='GiB'>2</memory>, rounded up to MiB; without a unit it is in KiB. */
 static int parse_libvirt_memory(struct xmlfile_reader *r, const xmlNode *node, uint64_t *ret)
@@ -116,10 +116,10 @@ static int parse_libvirt_cputune(struct xmlfile_reader *r, const xmlNode *cputun
 	_cleanup_free_ char *period_text = xmlfile__text(xmlfile__child(cputune, "period"));
 	xmlfile__parse_number(shares_text, &shares);
 	xmlfile__parse_number(quota_text, &quota); /* -1: no limit */
-	if (!xmlfile__parse_number(period_text, &period) || period == 0 || period > PERIOD_MOST_US)
+	if (!xmlfile__parse_number(period_text, &period) || period == 0 || period > PERIOD_MAX_US)
 		period = 100000;
-	if (shares > SHARES_MOST)
-		shares = SHARES_MOST;
+	if (shares > CPU_SHARES_MAX)
+		shares = CPU_SHARES_MAX;
 	shares = (shares + SHARES_PER_WEIGHT - 1) / SHARES_PER_WEIGHT;
 	r->spec->cpu_weight = (uint32_t)(shares > 65535 ? 65535 : shares);
 	/* libvirt's quota applies to each vCPU, xl's cap to the domain. */
@@ -207,7 +207,7 @@ static void parse_libvirt_cpu(struct xmlfile_reader *r, const xmlNode *cpu)
 
 	if (strcmp(mode, "host-passthrough") == 0) {
 		pb_set_string(&r->spec->cpu_model, "host");
-		spec_choose_accel(r->spec);
+		spec_require_kvm_for_host_cpu(r->spec);
 		xmlfile__warn(
 			r, cpu,
 			"<cpu mode='host-passthrough'>: the domain needs a host with KVM, and only migrates between "
@@ -358,7 +358,7 @@ static int parse_libvirt_domain(struct xmlfile_reader *r, const xmlNode *domain)
 	warn_of_ignored_libvirt_xml(r, domain);
 	rc = libvirt__read_devices(r, xmlfile__child(domain, "devices"));
 	if (rc == 0 && r->boot_bus && boot_disk_of_spec(r->spec) != r->spec->disks[r->boot_disk])
-		boot_disk_set(r->spec, r->boot_disk);
+		boot_disk_move_to_first(r->spec, r->boot_disk);
 	/* The boot order of single devices takes precedence over <os>. */
 	char order[4] = "";
 	for (size_t i = 0; i < sizeof(r->boot); i++)

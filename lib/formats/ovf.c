@@ -31,7 +31,7 @@ enum resource {
 };
 
 /* A disk's <Item>, and where it is plugged in. */
-struct place {
+struct disk_position {
 	const xmlNode *item;
 	size_t controller, line; /* which of the hardware's elements; 0: none is said */
 	uint64_t address;	 /* there */
@@ -43,7 +43,7 @@ struct ovf {
 	struct xmlfile_reader r;
 	const xmlNode *envelope;
 	const char *configuration; /* the chosen deployment; "": there is only one */
-	struct place places[LIMIT_DOMAIN_DISKS];
+	struct disk_position places[LIMIT_DOMAIN_DISKS];
 	const xmlNode *used[LIMIT_DOMAIN_DISKS]; /* of the <DiskSection> */
 	size_t n_places, n_used;
 };
@@ -132,7 +132,7 @@ static int ovf_referenced_file_name(struct ovf *o, const xmlNode *file, char **r
 }
 
 /* Resolves the <HostResource> of an <Item>, such as "ovf:/disk/vmdisk1", to a file; NULL if it has none. */
-static int resolve_ovf_host_resource(struct ovf *o, const xmlNode *item, char **ret)
+static int resolve_ovf_disk_file(struct ovf *o, const xmlNode *item, char **ret)
 {
 	_cleanup_free_ char *place = xmlfile__text(xmlfile__child(item, "HostResource"));
 	const char *disk = strstr(place, "/disk/"), *file = strstr(place, "/file/");
@@ -166,7 +166,7 @@ static int resolve_ovf_host_resource(struct ovf *o, const xmlNode *item, char **
 static int parse_ovf_disk(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = resolve_ovf_host_resource(o, item, &file);
+	int rc = resolve_ovf_disk_file(o, item, &file);
 
 	if (rc < 0)
 		return rc;
@@ -188,12 +188,12 @@ static int parse_ovf_disk(struct ovf *o, const xmlNode *item)
 static int collect_ovf_disk_item(struct ovf *o, const xmlNode *hardware, const xmlNode *item)
 {
 	_cleanup_free_ char *parent = xmlfile__text(xmlfile__child(item, "Parent"));
-	struct place *place = &o->places[o->n_places];
+	struct disk_position *place = &o->places[o->n_places];
 	size_t line = 0;
 
 	if (o->n_places == LIMIT_DOMAIN_DISKS)
 		return xmlfile__fail(&o->r, item, "<Item>: the machine has more than %d disks", LIMIT_DOMAIN_DISKS);
-	*place = (struct place){.item = item, .line = o->n_places++};
+	*place = (struct disk_position){.item = item, .line = o->n_places++};
 	if (!ovf_child_as_number(item, "AddressOnParent", &place->address))
 		place->address = 0;
 	for (const xmlNode *c = hardware->children; c && parent[0] != '\0'; c = c->next) {
@@ -207,7 +207,7 @@ static int collect_ovf_disk_item(struct ovf *o, const xmlNode *hardware, const x
 
 static int compare_ovf_disk_positions(const void *a, const void *b)
 {
-	const struct place *x = a, *y = b;
+	const struct disk_position *x = a, *y = b;
 
 	if (x->controller != y->controller)
 		return x->controller < y->controller ? -1 : 1;
@@ -243,7 +243,7 @@ static int parse_ovf_disks(struct ovf *o, const xmlNode *system)
 			boot = before;
 	}
 	if (rc == 0 && boot != SIZE_MAX)
-		boot_disk_set(o->r.spec, boot);
+		boot_disk_move_to_first(o->r.spec, boot);
 	for (const xmlNode *c = section ? section->children : NULL; c && rc == 0; c = c->next) {
 		size_t i = 0;
 		while (i < o->n_used && o->used[i] != c)
@@ -259,7 +259,7 @@ static int parse_ovf_disks(struct ovf *o, const xmlNode *system)
 static int parse_ovf_cdrom(struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *file = NULL;
-	int rc = resolve_ovf_host_resource(o, item, &file);
+	int rc = resolve_ovf_disk_file(o, item, &file);
 
 	if (rc == 0 && xmlfile__add_cdrom_to_spec(&o->r, item) && file)
 		xmlfile__warn(&o->r, item, "the image %.100s is not imported: the CD-ROM drive is empty", file);
@@ -308,7 +308,7 @@ static void choose_ovf_deployment_option(struct ovf *o)
 		xmlfile__warn(&o->r, chosen, "the deployment option '%.60s' is used", o->configuration);
 }
 
-static bool is_in_chosen_ovf_deployment(const struct ovf *o, const xmlNode *item)
+static bool is_ovf_item_in_deployment(const struct ovf *o, const xmlNode *item)
 {
 	_cleanup_free_ char *list = str_dup(xmlfile__attribute(item, "configuration"));
 	char *rest = list;
@@ -364,7 +364,7 @@ static int parse_ovf_hardware_items(struct ovf *o, const xmlNode *hardware, bool
 		uint64_t type;
 		if ((!xmlfile__is_element(c, "Item") && !xmlfile__is_element(c, "StorageItem") &&
 		     !xmlfile__is_element(c, "EthernetPortItem")) ||
-		    !is_in_chosen_ovf_deployment(o, c))
+		    !is_ovf_item_in_deployment(o, c))
 			continue;
 		rc = ovf_child_as_number(c, "ResourceType", &type)
 			     ? parse_ovf_hardware_item(o, hardware, c, type, cdroms)
@@ -392,7 +392,7 @@ static bool is_ovf_guest_windows(const xmlNode *system)
 }
 
 /* VMware has settings for these, VirtualBox elements in its own section. */
-static void parse_ovf_firmware(struct ovf *o, const xmlNode *system, const xmlNode *hardware)
+static void parse_ovf_firmware_cores_and_os(struct ovf *o, const xmlNode *system, const xmlNode *hardware)
 {
 	const xmlNode *own = xmlfile__child(xmlfile__child(system, "Machine"), "Hardware");
 	const char *tpm = xmlfile__attribute(xmlfile__child(own, "TrustedPlatformModule"), "type");
@@ -440,14 +440,14 @@ static int parse_ovf_virtual_system(struct ovf *o, const xmlNode *system)
 		rc = xmlfile__fail(&o->r, hardware, "the machine has no %s",
 				   o->r.spec->vcpus == 0 ? "processors" : "memory");
 	warn_of_ovf_bios_disk_order(o, hardware);
-	parse_ovf_firmware(o, system, hardware);
+	parse_ovf_firmware_cores_and_os(o, system, hardware);
 	if (xmlfile__child(xmlfile__child(system, "ProductSection"), "Property"))
 		xmlfile__warn(&o->r, system, "<ProductSection>: the guest does not get its properties");
 	return rc;
 }
 
-int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
-	     struct err *err)
+int ovf_parse_descriptor(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret,
+			 struct xlcfg_warnings *warnings, struct err *err)
 {
 	struct ovf o = {.r = {.name = name, .warnings = warnings, .err = err}};
 	xmlDoc *doc;

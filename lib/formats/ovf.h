@@ -12,8 +12,8 @@
  * directory; no two disks share a file. The bridge of a NIC is the name of the other platform's network. What is
  * not imported gives a warning. spec_fill_defaults() has to complete the result. -EINVAL with status 65: the text is
  * invalid. Owner of *ret: caller. */
-int ovf_read(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret, struct xlcfg_warnings *warnings,
-	     struct err *err);
+int ovf_parse_descriptor(const char *name, const char *text, size_t len, Gantry__DomainSpec **ret,
+			 struct xlcfg_warnings *warnings, struct err *err);
 
 /* A disk's image beside the envelope, a stream-optimized vmdk. */
 struct ovf_file {
@@ -24,4 +24,4 @@ struct ovf_file {
 #define OVF_DISKS_MAX 4 /* places on IDE, which both platforms and every guest know */
 /* Writes the envelope of a machine with up to OVF_DISKS_MAX disks. What OVF cannot express is left out. Owner: caller.
  */
-char *ovf_write(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks);
+char *ovf_write_descriptor(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks);

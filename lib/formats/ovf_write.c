@@ -186,7 +186,7 @@ static void add_ovf_virtual_system(struct writer *w, const Gantry__DomainSpec *s
 	}
 }
 
-char *ovf_write(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks)
+char *ovf_write_descriptor(const Gantry__DomainSpec *spec, const struct ovf_file *disks, size_t n_disks)
 {
 	xmlDoc *doc = xmlNewDoc((const xmlChar *)"1.0");
 	struct writer w = {.envelope = xmlNewDocNode(doc, NULL, (const xmlChar *)"Envelope", NULL)};

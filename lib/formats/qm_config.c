@@ -95,9 +95,9 @@ static int parse_proxmox_number(struct reader *r, const char *key, const char *v
 /* Names the disk as on its own bus, or differently if another bus already uses the name. */
 static char *choose_proxmox_disk_name(const Gantry__DomainSpec *spec, const struct drive *d)
 {
-	char *vdev = boot_disk_unused_name(spec, buses[d->bus][1], d->number);
+	char *vdev = boot_disk_find_unused_vdev(spec, buses[d->bus][1], d->number);
 
-	return vdev ? vdev : boot_disk_unused_name(spec, buses[d->bus][1], 0);
+	return vdev ? vdev : boot_disk_find_unused_vdev(spec, buses[d->bus][1], 0);
 }
 
 /* Finds the image: the caller's file for this disk, or the path in the configuration. */
@@ -214,11 +214,11 @@ static int parse_proxmox_disks(struct reader *r)
 		;
 	boot = boot < r->spec->n_disks ? boot : first;
 	if (boot < r->spec->n_disks)
-		boot_disk_set(r->spec, boot);
+		boot_disk_move_to_first(r->spec, boot);
 	return 0;
 }
 
-static int record_proxmox_drive(struct reader *r, const char *key, unsigned bus, const char *value)
+static int collect_proxmox_drive_line(struct reader *r, const char *key, unsigned bus, const char *value)
 {
 	uint64_t number;
 	const char *digits = key + strlen(buses[bus][0]);
@@ -369,7 +369,7 @@ static int parse_proxmox_setting(struct reader *r, const char *key, const char *
 
 	for (unsigned i = 0; i < ARRAY_SIZE(buses); i++)
 		if (is_numbered && strlen(buses[i][0]) == letters && strncmp(key, buses[i][0], letters) == 0)
-			return record_proxmox_drive(r, key, i, value);
+			return collect_proxmox_drive_line(r, key, i, value);
 	for (size_t i = 0; i < ARRAY_SIZE(for_cloud_init); i++)
 		if (strcmp(for_cloud_init[i], key) == 0)
 			return parse_proxmox_cloud_init(r, key, value);
@@ -418,7 +418,7 @@ static bool split_proxmox_key_value(char *line, char **ret_key, char **ret_value
 	return true;
 }
 
-bool qm_config_detect(const char *text, size_t len)
+bool qm_config_is_proxmox_format(const char *text, size_t len)
 {
 	_cleanup_free_ char *copy = str_printf("%.*s", (int)(len < 65536 ? len : 65536), text);
 	char *rest = copy, *key = NULL, *value;
@@ -492,7 +492,7 @@ static int finish_proxmox_import_spec(struct reader *r)
 	r->spec->vcpus = (uint32_t)(r->vcpus != 0 && r->vcpus < most ? r->vcpus : most);
 	if (r->cores > 1 || r->sockets > 1)
 		r->spec->sockets = (uint32_t)(r->sockets ?: 1);
-	const char *warning = guest_os_complete_import(r->spec, &r->was);
+	const char *warning = guest_os_apply_import_defaults(r->spec, &r->was);
 	if (warning)
 		add_proxmox_warning(r, "%s", warning);
 	return 0;
@@ -507,7 +507,7 @@ int qm_config_read(const char *name, const char *text, size_t len, char *const *
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "%s: more than a machine's file can have", name);
 	for (size_t i = 0, n; i < len; i += n)
-		if ((n = xlcfg__utf8_length(text + i, text + len)) == 0)
+		if ((n = xlcfg__utf8_char_length(text + i, text + len)) == 0)
 			return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 					      "%s: byte %zu is not UTF-8; save the file as UTF-8", name, i + 1);
 	_cleanup_free_ char *copy = str_printf("%.*s", (int)len, text);

@@ -9,7 +9,7 @@
 #include "lib/spec/xlcfg_warnings.h"
 
 /* Returns whether the text is such a file: its first setting is "key: value". */
-bool qm_config_detect(const char *text, size_t len);
+bool qm_config_is_proxmox_format(const char *text, size_t len);
 /* Reads the configuration file of a Proxmox VE machine. name: for messages. disks: n times "scsi0=FILE", the images of
  * disks that are on a storage of Proxmox. What is not imported gives a warning. spec_fill_defaults() has to complete
  * the result. -EINVAL with status 65: the text is invalid. Owner of *ret: caller. */

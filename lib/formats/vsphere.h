@@ -58,14 +58,14 @@ struct vsphere_machine {
 int vsphere_check_response(const char *text, size_t len, struct err *err);
 /* Returns the text of the element at this path below <returnval>, such as "about/apiType"; "" for <returnval> itself.
  * Fails like vsphere_check_response(). Owner of *ret: caller. */
-int vsphere_parse_result(const char *text, size_t len, const char *path, char **ret, struct err *err);
+int vsphere_extract_soap_value(const char *text, size_t len, const char *path, char **ret, struct err *err);
 /* Appends the machines in an answer of RetrievePropertiesEx. *ret_token: continues the list, or is "". -EINVAL: there
  * are too many machines. Also fails like vsphere_check_response(). Owner: caller. */
 int vsphere_vm_list_read(const char *text, size_t len, struct vsphere_list *list, char **ret_token, struct err *err);
 void vsphere_vm_list_clear(struct vsphere_list *list);
 /* Returns whether the `config` of a HostAutoStartManager starts this machine with the host. */
-bool vsphere_has_autostart(const char *text, size_t len, const char *id);
-/* Reads an answer with vsphere_machine_properties. Always call vsphere_machine_clear() afterwards. Fails like
+bool vsphere_vm_has_autostart(const char *text, size_t len, const char *id);
+/* Reads an answer with vsphere_machine_properties. Always call vsphere_vm_config_clear() afterwards. Fails like
  * vsphere_check_response(). */
-int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m, struct err *err);
-void vsphere_machine_clear(struct vsphere_machine *m);
+int vsphere_parse_vm_config(const char *text, size_t len, struct vsphere_machine *m, struct err *err);
+void vsphere_vm_config_clear(struct vsphere_machine *m);

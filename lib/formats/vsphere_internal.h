@@ -14,11 +14,11 @@ int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, cons
 /* Returns the first element at a path such as "backing/fileName", or NULL. */
 const xmlNode *vsphere__element_at_path(const xmlNode *node, const char *path);
 /* Returns that element's text, with '?' for control characters, or "". Owner: caller. */
-char *vsphere__get_text(const xmlNode *node, const char *path);
-bool vsphere__text_equals(const xmlNode *node, const char *path, const char *text);
+char *vsphere__xml_text(const xmlNode *node, const char *path);
+bool vsphere__xml_text_equals(const xmlNode *node, const char *path, const char *text);
 /* Returns 0 if the element is missing or no number. */
-uint64_t vsphere__get_number(const xmlNode *node, const char *path);
+uint64_t vsphere__xml_number(const xmlNode *node, const char *path);
 /* Returns the value of a property of <objects>, or NULL. */
-const xmlNode *vsphere__property(const xmlNode *object, const char *name);
+const xmlNode *vsphere__find_property(const xmlNode *object, const char *name);
 void vsphere__vm_summary_read(const xmlNode *object, struct vsphere_summary *ret);
 void vsphere__vm_summary_clear(struct vsphere_summary *s);

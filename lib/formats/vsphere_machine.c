@@ -47,7 +47,7 @@ static int fail_invalid_vsphere_vm(struct reader *v, const char *why)
 
 static void add_vsphere_warning(struct reader *v, const xmlNode *device, const char *text)
 {
-	_cleanup_free_ char *label = vsphere__get_text(device, "deviceInfo/label");
+	_cleanup_free_ char *label = vsphere__xml_text(device, "deviceInfo/label");
 
 	if (v->m->notes.n < LIMIT_XLCFG_WARNINGS)
 		xlcfg_warnings_add(&v->m->notes,
@@ -66,7 +66,7 @@ static const char *vsphere_disk_import_blocker(const xmlNode *backing)
 		return "it is no vmdk file";
 	if (xmlfile__child(backing, "keyId"))
 		return "it is encrypted";
-	if (vsphere__text_equals(backing, "sharing", "sharingMultiWriter"))
+	if (vsphere__xml_text_equals(backing, "sharing", "sharingMultiWriter"))
 		return "other machines may write to it (multi-writer)";
 	return NULL;
 }
@@ -74,8 +74,8 @@ static const char *vsphere_disk_import_blocker(const xmlNode *backing)
 static int parse_vsphere_disk(struct reader *v, const xmlNode *device)
 {
 	const xmlNode *backing = xmlfile__child(device, "backing"), *layers[LIMIT_ESXI_LAYERS];
-	uint64_t kib = vsphere__get_number(device, "capacityInKB"),
-		 bytes = vsphere__get_number(device, "capacityInBytes");
+	uint64_t kib = vsphere__xml_number(device, "capacityInKB"),
+		 bytes = vsphere__xml_number(device, "capacityInBytes");
 	struct vsphere_machine *m = v->m;
 	size_t n = 0;
 
@@ -92,12 +92,12 @@ static int parse_vsphere_disk(struct reader *v, const xmlNode *device)
 		return fail_invalid_vsphere_vm(v, "a disk has no file or no valid size");
 	m->disks = mem_realloc(m->disks, (m->n_disks + 1) * sizeof(*m->disks));
 	struct vsphere_disk *disk = &m->disks[m->n_disks++];
-	*disk = (struct vsphere_disk){.label = vsphere__get_text(device, "deviceInfo/label"),
-				      .key = vsphere__get_number(device, "key"),
+	*disk = (struct vsphere_disk){.label = vsphere__xml_text(device, "deviceInfo/label"),
+				      .key = vsphere__xml_number(device, "key"),
 				      .size_bytes = bytes,
 				      .obstacle = vsphere_disk_import_blocker(backing)};
 	while (n-- > 0) {
-		_cleanup_free_ char *file = vsphere__get_text(layers[n], "fileName");
+		_cleanup_free_ char *file = vsphere__xml_text(layers[n], "fileName");
 		pb_string_append(&disk->layers, &disk->n_layers, file);
 	}
 	return disk->label[0] != '\0' ? 0 : fail_invalid_vsphere_vm(v, "a disk has no label");
@@ -114,12 +114,12 @@ static int compare_vsphere_disks(const void *a, const void *b, void *boot_key)
 
 static void add_vsphere_disks_to_spec(struct reader *v)
 {
-	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
+	const xmlNode *options = vsphere__find_property(v->object, "config.bootOptions");
 	uint64_t boot = 0;
 
 	VSPHERE_EACH (entry, options, "bootOrder")
 		if (boot == 0 && strstr(xmlfile__attribute(entry, "type"), "Disk"))
-			boot = vsphere__get_number(entry, "deviceKey");
+			boot = vsphere__xml_number(entry, "deviceKey");
 	if (v->m->n_disks > 0)
 		qsort_r(v->m->disks, v->m->n_disks, sizeof(*v->m->disks), compare_vsphere_disks, &boot);
 	for (size_t i = 0; i < v->m->n_disks; i++)
@@ -133,7 +133,7 @@ static void add_vsphere_disks_to_spec(struct reader *v)
 /* Appends the prefix and the element's text if that is an IPv4 address. */
 static bool append_vsphere_ipv4(struct buf *out, const char *prefix, const xmlNode *node, const char *path)
 {
-	_cleanup_free_ char *text = vsphere__get_text(node, path);
+	_cleanup_free_ char *text = vsphere__xml_text(node, path);
 	struct in_addr address;
 
 	if (inet_pton(AF_INET, text, &address) != 1)
@@ -148,18 +148,18 @@ static char *format_vsphere_nic_ip_config(const xmlNode *address, const xmlNode 
 {
 	const xmlNode *routes = xmlfile__child(stack, "ipRouteConfig"),
 		      *dns = xmlfile__child(nic, "dnsConfig") ?: xmlfile__child(stack, "dnsConfig");
-	uint64_t length = vsphere__get_number(address, "prefixLength");
+	uint64_t length = vsphere__xml_number(address, "prefixLength");
 	struct buf out = {0};
 	bool routed = false;
 	unsigned n_dns = 0;
 
-	if (!vsphere__text_equals(address, "origin", "manual") || length > 32 ||
+	if (!vsphere__xml_text_equals(address, "origin", "manual") || length > 32 ||
 	    !append_vsphere_ipv4(&out, "", address, "ipAddress"))
 		return NULL;
 	buf_printf(&out, ",");
 	VSPHERE_EACH (route, routes, "ipRoute")
-		if (!routed && vsphere__text_equals(route, "network", "0.0.0.0") &&
-		    vsphere__get_number(route, "gateway/device") == index)
+		if (!routed && vsphere__xml_text_equals(route, "network", "0.0.0.0") &&
+		    vsphere__xml_number(route, "gateway/device") == index)
 			routed = append_vsphere_ipv4(&out, "", route, "gateway/ipAddress");
 	buf_printf(&out, ",%u", (unsigned)length);
 	VSPHERE_EACH (server, dns, "ipAddress")
@@ -171,15 +171,15 @@ static char *format_vsphere_nic_ip_config(const xmlNode *address, const xmlNode 
 
 static char *vsphere_nic_static_ip(const struct reader *v, uint64_t key)
 {
-	const xmlNode *nics = vsphere__property(v->object, "guest.net"),
-		      *stack = xmlfile__child(vsphere__property(v->object, "guest.ipStack"), "GuestStackInfo");
+	const xmlNode *nics = vsphere__find_property(v->object, "guest.net"),
+		      *stack = xmlfile__child(vsphere__find_property(v->object, "guest.ipStack"), "GuestStackInfo");
 	uint64_t index = 0;
 	char *text = NULL;
 
 	VSPHERE_EACH (nic, nics, "GuestNicInfo") {
 		const xmlNode *config = xmlfile__child(nic, "ipConfig");
 		VSPHERE_EACH (address, config, "ipAddress")
-			if (!text && vsphere__get_number(nic, "deviceConfigId") == key)
+			if (!text && vsphere__xml_number(nic, "deviceConfigId") == key)
 				text = format_vsphere_nic_ip_config(address, nic, stack, index);
 		index++;
 	}
@@ -191,12 +191,12 @@ static int parse_vsphere_nic(struct reader *v, const xmlNode *device, const char
 	static const char *const models[][2] = {
 		{"VirtualVmxnet3", "vmxnet3"}, {"VirtualE1000e", "e1000e"}, {"VirtualPCNet32", "pcnet"}};
 	const xmlNode *backing = xmlfile__child(device, "backing");
-	_cleanup_free_ char *mac = vsphere__get_text(device, "macAddress"),
-			    *network = vsphere__get_text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
+	_cleanup_free_ char *mac = vsphere__xml_text(device, "macAddress"),
+			    *network = vsphere__xml_text(backing, xmlfile__child(backing, "port") ? "port/portgroupKey"
 								  : xmlfile__child(backing, "opaqueNetworkId")
 									  ? "opaqueNetworkId"
 									  : "deviceName");
-	uint64_t slot = vsphere__get_number(device, "slotInfo/pciSlotNumber");
+	uint64_t slot = vsphere__xml_number(device, "slotInfo/pciSlotNumber");
 	size_t n = v->r.spec->n_nics;
 
 	if (n == LIMIT_DOMAIN_NICS)
@@ -212,8 +212,8 @@ static int parse_vsphere_nic(struct reader *v, const xmlNode *device, const char
 	v->m->nics = mem_realloc(v->m->nics, (n + 1) * sizeof(*v->m->nics));
 	v->m->nics[n] = (struct vsphere_nic){
 		.slot = slot < SLOT_NUMBER_MAX ? (unsigned)(slot % (1u << SLOT_BITS) + (slot >> SLOT_BITS)) : 0,
-		.address = vsphere_nic_static_ip(v, vsphere__get_number(device, "key"))};
-	if (vsphere__text_equals(device, "connectable/startConnected", "false"))
+		.address = vsphere_nic_static_ip(v, vsphere__xml_number(device, "key"))};
+	if (vsphere__xml_text_equals(device, "connectable/startConnected", "false"))
 		add_vsphere_warning(v, device, "it is disconnected on ESXi, but will be connected here");
 	return 0;
 }
@@ -243,37 +243,37 @@ static int parse_vsphere_device(struct reader *v, const xmlNode *device)
 static void parse_vsphere_snapshots(struct vsphere_machine *m, const xmlNode *parent, const char *list)
 {
 	VSPHERE_EACH (tree, parent, list) {
-		_cleanup_free_ char *id = vsphere__get_text(tree, "snapshot");
+		_cleanup_free_ char *id = vsphere__xml_text(tree, "snapshot");
 		pb_string_append(&m->snapshots, &m->n_snapshots, id);
 		parse_vsphere_snapshots(m, tree, "childSnapshotList");
 	}
 }
 
-static void parse_vsphere_firmware(struct reader *v)
+static void parse_vsphere_firmware_and_os(struct reader *v)
 {
-	const xmlNode *options = vsphere__property(v->object, "config.bootOptions");
+	const xmlNode *options = vsphere__find_property(v->object, "config.bootOptions");
 	struct guest_os_import was = {.windows = strncmp(v->m->summary.guest, "win", 3) == 0,
-				      .secure_boot = vsphere__text_equals(options, "efiSecureBootEnabled", "true"),
+				      .secure_boot = vsphere__xml_text_equals(options, "efiSecureBootEnabled", "true"),
 				      .tpm = v->tpm};
 
-	if (vsphere__text_equals(vsphere__property(v->object, "config.firmware"), "", "efi")) {
+	if (vsphere__xml_text_equals(vsphere__find_property(v->object, "config.firmware"), "", "efi")) {
 		pb_set_string(&v->r.spec->firmware, "uefi");
 		add_vsphere_warning(
 			v, NULL,
 			"the boot entries of UEFI are not imported: the guest starts from EFI/BOOT/BOOTX64.EFI");
 	}
-	const char *warning = guest_os_complete_import(v->r.spec, &was);
+	const char *warning = guest_os_apply_import_defaults(v->r.spec, &was);
 	if (warning)
 		add_vsphere_warning(v, NULL, warning);
 }
 
 static int parse_vsphere_vm(struct reader *v)
 {
-	const xmlNode *devices = vsphere__property(v->object, "config.hardware.device"),
-		      *snapshots = vsphere__property(v->object, "snapshot");
+	const xmlNode *devices = vsphere__find_property(v->object, "config.hardware.device"),
+		      *snapshots = vsphere__find_property(v->object, "snapshot");
 	const struct vsphere_summary *s = &v->m->summary;
 	_cleanup_free_ char *name = foreign_text_to_domain_name(s->name),
-			    *uuid = vsphere__get_text(vsphere__property(v->object, "config.uuid"), "");
+			    *uuid = vsphere__xml_text(vsphere__find_property(v->object, "config.uuid"), "");
 	int rc = 0;
 
 	if (s->vcpus == 0 || s->vcpus > LIMIT_DOMAIN_VCPUS || s->memory_bytes == 0 || s->power == VSPHERE_UNKNOWN)
@@ -284,19 +284,19 @@ static int parse_vsphere_vm(struct reader *v)
 	v->r.spec->vcpus = (uint32_t)s->vcpus;
 	v->r.spec->memory_bytes = s->memory_bytes;
 	xmlfile__import_cpu_cores(
-		&v->r, vsphere__get_number(vsphere__property(v->object, "config.hardware.numCoresPerSocket"), ""));
+		&v->r, vsphere__xml_number(vsphere__find_property(v->object, "config.hardware.numCoresPerSocket"), ""));
 	VSPHERE_EACH (device, devices, "VirtualDevice")
 		rc = rc ?: parse_vsphere_device(v, device);
 	if (rc < 0)
 		return rc;
 	add_vsphere_disks_to_spec(v);
-	parse_vsphere_firmware(v);
-	v->m->snapshot = vsphere__get_text(snapshots, "currentSnapshot");
+	parse_vsphere_firmware_and_os(v);
+	v->m->snapshot = vsphere__xml_text(snapshots, "currentSnapshot");
 	parse_vsphere_snapshots(v->m, snapshots, "rootSnapshotList");
 	return 0;
 }
 
-int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m, struct err *err)
+int vsphere_parse_vm_config(const char *text, size_t len, struct vsphere_machine *m, struct err *err)
 {
 	struct reader v = {.r = {.name = "the answer", .err = err}, .m = m};
 	const xmlNode *value;
@@ -314,11 +314,11 @@ int vsphere_machine_read(const char *text, size_t len, struct vsphere_machine *m
 	return rc;
 }
 
-void vsphere_machine_clear(struct vsphere_machine *m)
+void vsphere_vm_config_clear(struct vsphere_machine *m)
 {
 	for (size_t i = 0; i < m->n_disks; i++) {
 		free(m->disks[i].label);
-		pb_strings_set(&m->disks[i].layers, &m->disks[i].n_layers, NULL, 0);
+		pb_set_string_array(&m->disks[i].layers, &m->disks[i].n_layers, NULL, 0);
 	}
 	for (size_t i = 0; m->spec && i < m->spec->n_nics; i++)
 		free(m->nics[i].address);
@@ -327,7 +327,7 @@ void vsphere_machine_clear(struct vsphere_machine *m)
 	free(m->disks);
 	free(m->nics);
 	free(m->snapshot);
-	pb_strings_set(&m->snapshots, &m->n_snapshots, NULL, 0);
+	pb_set_string_array(&m->snapshots, &m->n_snapshots, NULL, 0);
 	xlcfg_warnings_free(&m->notes);
 	vsphere__vm_summary_clear(&m->summary);
 	*m = (struct vsphere_machine){0};

@@ -29,7 +29,7 @@ const xmlNode *vsphere__element_at_path(const xmlNode *node, const char *path)
 	return node;
 }
 
-char *vsphere__get_text(const xmlNode *node, const char *path)
+char *vsphere__xml_text(const xmlNode *node, const char *path)
 {
 	char *text = xmlfile__text(vsphere__element_at_path(node, path));
 
@@ -41,25 +41,25 @@ char *vsphere__get_text(const xmlNode *node, const char *path)
 	return text;
 }
 
-bool vsphere__text_equals(const xmlNode *node, const char *path, const char *text)
+bool vsphere__xml_text_equals(const xmlNode *node, const char *path, const char *text)
 {
-	_cleanup_free_ char *actual = vsphere__get_text(node, path);
+	_cleanup_free_ char *actual = vsphere__xml_text(node, path);
 
 	return strcmp(actual, text) == 0;
 }
 
-uint64_t vsphere__get_number(const xmlNode *node, const char *path)
+uint64_t vsphere__xml_number(const xmlNode *node, const char *path)
 {
-	_cleanup_free_ char *text = vsphere__get_text(node, path);
+	_cleanup_free_ char *text = vsphere__xml_text(node, path);
 	uint64_t n;
 
 	return xmlfile__parse_number(text, &n) ? n : 0;
 }
 
-const xmlNode *vsphere__property(const xmlNode *object, const char *name)
+const xmlNode *vsphere__find_property(const xmlNode *object, const char *name)
 {
 	VSPHERE_EACH (set, object, "propSet")
-		if (vsphere__text_equals(set, "name", name))
+		if (vsphere__xml_text_equals(set, "name", name))
 			return xmlfile__child(set, "val");
 	return NULL;
 }
@@ -84,7 +84,7 @@ static int fail_with_soap_fault(const xmlNode *fault, const char *text, struct e
 
 static int check_vsphere_soap_body(const xmlNode *body, struct err *err)
 {
-	_cleanup_free_ char *text = vsphere__get_text(body, "faultstring");
+	_cleanup_free_ char *text = vsphere__xml_text(body, "faultstring");
 	/* Without a session, ESXi answers RetrievePropertiesEx with a fault for each property. */
 	const xmlNode *missing = vsphere__element_at_path(body, "returnval/objects/missingSet/fault/fault");
 
@@ -115,7 +115,7 @@ int vsphere__parse_response(const char *text, size_t len, xmlDoc **ret_doc, cons
 	return 0;
 }
 
-int vsphere_parse_result(const char *text, size_t len, const char *path, char **ret, struct err *err)
+int vsphere_extract_soap_value(const char *text, size_t len, const char *path, char **ret, struct err *err)
 {
 	const xmlNode *value;
 	xmlDoc *doc;
@@ -123,7 +123,7 @@ int vsphere_parse_result(const char *text, size_t len, const char *path, char **
 
 	if (rc < 0)
 		return rc;
-	*ret = vsphere__get_text(value, path);
+	*ret = vsphere__xml_text(value, path);
 	xmlFreeDoc(doc);
 	return 0;
 }
@@ -132,28 +132,28 @@ int vsphere_check_response(const char *text, size_t len, struct err *err)
 {
 	_cleanup_free_ char *unused = NULL;
 
-	return vsphere_parse_result(text, len, "", &unused, err);
+	return vsphere_extract_soap_value(text, len, "", &unused, err);
 }
 
 /* ---- the list ---- */
 
 void vsphere__vm_summary_read(const xmlNode *object, struct vsphere_summary *ret)
 {
-	const xmlNode *power = vsphere__property(object, "runtime.powerState");
-	uint64_t memory_mib = vsphere__get_number(vsphere__property(object, "config.hardware.memoryMB"), "");
+	const xmlNode *power = vsphere__find_property(object, "runtime.powerState");
+	uint64_t memory_mib = vsphere__xml_number(vsphere__find_property(object, "config.hardware.memoryMB"), "");
 
 	*ret = (struct vsphere_summary){
-		.id = vsphere__get_text(object, "obj"),
-		.name = vsphere__get_text(vsphere__property(object, "name"), ""),
-		.guest = vsphere__get_text(vsphere__property(object, "config.guestId"), ""),
-		.power = vsphere__text_equals(power, "", "poweredOff")	? VSPHERE_OFF
-			 : vsphere__text_equals(power, "", "poweredOn") ? VSPHERE_ON
-			 : vsphere__text_equals(power, "", "suspended") ? VSPHERE_SUSPENDED
-									: VSPHERE_UNKNOWN,
-		.vcpus = vsphere__get_number(vsphere__property(object, "config.hardware.numCPU"), ""),
+		.id = vsphere__xml_text(object, "obj"),
+		.name = vsphere__xml_text(vsphere__find_property(object, "name"), ""),
+		.guest = vsphere__xml_text(vsphere__find_property(object, "config.guestId"), ""),
+		.power = vsphere__xml_text_equals(power, "", "poweredOff")  ? VSPHERE_OFF
+			 : vsphere__xml_text_equals(power, "", "poweredOn") ? VSPHERE_ON
+			 : vsphere__xml_text_equals(power, "", "suspended") ? VSPHERE_SUSPENDED
+									    : VSPHERE_UNKNOWN,
+		.vcpus = vsphere__xml_number(vsphere__find_property(object, "config.hardware.numCPU"), ""),
 		.memory_bytes = memory_mib <= LIMIT_DOMAIN_MEMORY_BYTES >> 20 ? memory_mib << 20 : 0,
-		.storage_bytes = vsphere__get_number(vsphere__property(object, "summary.storage"), "committed"),
-		.has_snapshot = xmlfile__child(vsphere__property(object, "snapshot"), "currentSnapshot") != NULL};
+		.storage_bytes = vsphere__xml_number(vsphere__find_property(object, "summary.storage"), "committed"),
+		.has_snapshot = xmlfile__child(vsphere__find_property(object, "snapshot"), "currentSnapshot") != NULL};
 }
 
 void vsphere__vm_summary_clear(struct vsphere_summary *s)
@@ -177,11 +177,12 @@ int vsphere_vm_list_read(const char *text, size_t len, struct vsphere_list *list
 					    LIMIT_ESXI_MACHINES);
 			break;
 		}
-		list->machines = mem_realloc(list->machines, mem_grow_array(list->n + 1) * sizeof(*list->machines));
+		list->machines =
+			mem_realloc(list->machines, mem_round_up_array_capacity(list->n + 1) * sizeof(*list->machines));
 		vsphere__vm_summary_read(object, &list->machines[list->n++]);
 	}
 	if (rc == 0)
-		*ret_token = vsphere__get_text(value, "token");
+		*ret_token = vsphere__xml_text(value, "token");
 	xmlFreeDoc(doc);
 	return rc;
 }
@@ -194,7 +195,7 @@ void vsphere_vm_list_clear(struct vsphere_list *list)
 	*list = (struct vsphere_list){0};
 }
 
-bool vsphere_has_autostart(const char *text, size_t len, const char *id)
+bool vsphere_vm_has_autostart(const char *text, size_t len, const char *id)
 {
 	const xmlNode *value;
 	bool starts = false;
@@ -202,12 +203,12 @@ bool vsphere_has_autostart(const char *text, size_t len, const char *id)
 
 	if (vsphere__parse_response(text, len, &doc, &value, NULL) < 0)
 		return false;
-	const xmlNode *config = vsphere__property(xmlfile__child(value, "objects"), "config");
+	const xmlNode *config = vsphere__find_property(xmlfile__child(value, "objects"), "config");
 	VSPHERE_EACH (entry, config, "powerInfo")
-		starts |= vsphere__text_equals(entry, "key", id) &&
-			  vsphere__text_equals(config, "defaults/enabled", "true") &&
-			  (vsphere__text_equals(entry, "startAction", "powerOn") ||
-			   vsphere__text_equals(entry, "startAction", "PowerOn"));
+		starts |= vsphere__xml_text_equals(entry, "key", id) &&
+			  vsphere__xml_text_equals(config, "defaults/enabled", "true") &&
+			  (vsphere__xml_text_equals(entry, "startAction", "powerOn") ||
+			   vsphere__xml_text_equals(entry, "startAction", "PowerOn"));
 	xmlFreeDoc(doc);
 	return starts;
 }

@@ -28,13 +28,13 @@ static int fail_xml_syntax(const char *name, xmlParserCtxt *parser, struct err *
 			      e ? e->line : 1, text);
 }
 
-static int check_xml_document_text(const char *name, const char *text, size_t len, struct err *err)
+static int check_xml_text_before_parse(const char *name, const char *text, size_t len, struct err *err)
 {
 	if (len > LIMIT_XLCFG_BYTES)
 		return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 				      "%s: the file has %zu bytes, the limit is %u", name, len, LIMIT_XLCFG_BYTES);
 	for (size_t i = 0, n; i < len; i += n)
-		if ((n = xlcfg__utf8_length(text + i, text + len)) == 0)
+		if ((n = xlcfg__utf8_char_length(text + i, text + len)) == 0)
 			return err_set_status(err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA,
 					      "%s: byte %zu is not UTF-8; save the file as UTF-8", name, i + 1);
 	return 0;
@@ -43,7 +43,7 @@ static int check_xml_document_text(const char *name, const char *text, size_t le
 int xmlfile__parse_document(const char *name, const char *text, size_t len, const char *root, const char *what,
 			    xmlDoc **ret, struct err *err)
 {
-	int rc = check_xml_document_text(name, text, len, err);
+	int rc = check_xml_text_before_parse(name, text, len, err);
 
 	if (rc < 0)
 		return rc;
@@ -178,7 +178,7 @@ void xmlfile__import_nic_mac(Gantry__Nic *nic, const char *text)
 
 void xmlfile__import_guest_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was)
 {
-	const char *warning = guest_os_complete_import(r->spec, was);
+	const char *warning = guest_os_apply_import_defaults(r->spec, was);
 
 	if (warning)
 		xmlfile__warn(r, node, "%s", warning);

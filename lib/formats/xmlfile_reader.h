@@ -49,7 +49,7 @@ void xmlfile__import_nic_mac(Gantry__Nic *nic, const char *text);
 /* Sets r->err to "name:line: text" with status 65; returns -EINVAL. */
 int xmlfile__fail(struct xmlfile_reader *r, const xmlNode *node, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-/* Calls guest_os_complete_import(), and warns at this node. */
+/* Calls guest_os_apply_import_defaults(), and warns at this node. */
 void xmlfile__import_guest_os(struct xmlfile_reader *r, const xmlNode *node, const struct guest_os_import *was);
 /* Sets the cores of a socket, if they are several and fit the vCPUs. */
 void xmlfile__import_cpu_cores(struct xmlfile_reader *r, uint64_t cores);

@@ -119,7 +119,7 @@ static int find_xva_vm(struct xva *x, const xmlNode *root, const struct object *
 
 /* ---- disks and NICs, in the order of their places ---- */
 
-struct place {
+struct device_slot {
 	const struct object *o;
 	uint64_t no;
 	size_t line; /* which of the objects */
@@ -127,7 +127,7 @@ struct place {
 
 static int compare_xva_device_slots(const void *a, const void *b)
 {
-	const struct place *x = a, *y = b;
+	const struct device_slot *x = a, *y = b;
 
 	if (x->no != y->no)
 		return x->no < y->no ? -1 : 1;
@@ -147,17 +147,17 @@ static uint64_t parse_xva_device_slot(const xmlNode *value, const char *name)
 }
 
 /* Owner: caller. */
-static struct place *list_xva_device_slots(const struct xva *x, const struct object *machine, const char *kind,
-					   const char *number, size_t *ret_n)
+static struct device_slot *list_xva_device_slots(const struct xva *x, const struct object *machine, const char *kind,
+						 const char *number, size_t *ret_n)
 {
-	struct place *places = mem_alloc((x->n_objects + 1) * sizeof(*places));
+	struct device_slot *places = mem_alloc((x->n_objects + 1) * sizeof(*places));
 
 	*ret_n = 0;
 	for (size_t i = 0; i < x->n_objects; i++) {
 		const struct object *o = &x->objects[i];
 		_cleanup_free_ char *owner = xva_field_string(o->fields, "VM");
 		if (strcmp(o->kind, kind) == 0 && strcmp(owner, machine->id) == 0)
-			places[(*ret_n)++] = (struct place){o, parse_xva_device_slot(o->fields, number), i};
+			places[(*ret_n)++] = (struct device_slot){o, parse_xva_device_slot(o->fields, number), i};
 	}
 	qsort(places, *ret_n, sizeof(*places), compare_xva_device_slots);
 	return places;
@@ -190,7 +190,7 @@ static int parse_xva_disk_metadata(struct xva *x, const struct object *place)
 }
 
 /* A paravirtualized machine names its boot disk; a PC boots from the first one. */
-static void move_xva_boot_disk_first(const struct object *machine, struct place *places, size_t n)
+static void move_xva_boot_disk_first(const struct object *machine, struct device_slot *places, size_t n)
 {
 	_cleanup_free_ char *policy = xva_field_string(machine->fields, "HVM_boot_policy");
 	size_t i = 0;
@@ -199,7 +199,7 @@ static void move_xva_boot_disk_first(const struct object *machine, struct place 
 		i++;
 	if (policy[0] != '\0' || i == n)
 		return;
-	struct place boot = places[i];
+	struct device_slot boot = places[i];
 	memmove(places + 1, places, i * sizeof(*places));
 	places[0] = boot;
 }
@@ -207,7 +207,7 @@ static void move_xva_boot_disk_first(const struct object *machine, struct place 
 static int parse_xva_disk_list(struct xva *x, const struct object *machine)
 {
 	size_t n, cdroms = 0;
-	_cleanup_free_ struct place *places = list_xva_device_slots(x, machine, "VBD", "userdevice", &n);
+	_cleanup_free_ struct device_slot *places = list_xva_device_slots(x, machine, "VBD", "userdevice", &n);
 	int rc = 0;
 
 	move_xva_boot_disk_first(machine, places, n);
@@ -226,7 +226,7 @@ static int parse_xva_disk_list(struct xva *x, const struct object *machine)
 static void parse_xva_nics(struct xva *x, const struct object *machine)
 {
 	size_t n;
-	_cleanup_free_ struct place *places = list_xva_device_slots(x, machine, "VIF", "device", &n);
+	_cleanup_free_ struct device_slot *places = list_xva_device_slots(x, machine, "VIF", "device", &n);
 
 	for (size_t i = 0; i < n; i++) {
 		_cleanup_free_ char *id = xva_field_string(places[i].o->fields, "network"),

@@ -26,7 +26,7 @@ void pb_set_bytes(ProtobufCBinaryData *field, const void *data, size_t len)
 	field->len = len;
 }
 
-int pb_set_hex(ProtobufCBinaryData *field, const char *digits)
+int pb_set_bytes_from_hex(ProtobufCBinaryData *field, const char *digits)
 {
 	size_t len = strlen(digits);
 
@@ -41,7 +41,7 @@ int pb_set_hex(ProtobufCBinaryData *field, const char *digits)
 	return 0;
 }
 
-bool pb_same_bytes(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b)
+bool pb_bytes_equal(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b)
 {
 	return a->len == b->len && (!a->len || memcmp(a->data, b->data, a->len) == 0);
 }
@@ -53,7 +53,7 @@ void pb_array_insert(void *array_field, size_t *n, size_t pos, void *message)
 	assert(pos <= *n && message);
 	/* The field is some T **; it is accessed as bytes, because C has no T ** that may alias all of them. */
 	memcpy(&array, array_field, sizeof(array));
-	array = mem_realloc(array, mem_grow_array(*n + 1) * sizeof(*array));
+	array = mem_realloc(array, mem_round_up_array_capacity(*n + 1) * sizeof(*array));
 	memmove(array + pos + 1, array + pos, (*n - pos) * sizeof(*array));
 	array[pos] = message;
 	++*n;
@@ -91,7 +91,7 @@ bool pb_strings_contain(char *const *array, size_t n, const char *value)
 	return false;
 }
 
-void pb_strings_set(char ***array, size_t *n, char *const *from, size_t n_from)
+void pb_set_string_array(char ***array, size_t *n, char *const *from, size_t n_from)
 {
 	while (*n)
 		free((*array)[--*n]);
@@ -107,7 +107,7 @@ void pb_u32_append(uint32_t **array, size_t *n, uint32_t value)
 	(*array)[(*n)++] = value;
 }
 
-size_t pb_field_size(ProtobufCType type)
+size_t pb_field_element_size(ProtobufCType type)
 {
 	switch (type) {
 	case PROTOBUF_C_TYPE_INT32:
@@ -166,14 +166,14 @@ static void pb_copy_value(const ProtobufCFieldDescriptor *f, const void *from, v
 		};
 		break;
 	default:
-		memcpy(to, from, pb_field_size(f->type));
+		memcpy(to, from, pb_field_element_size(f->type));
 		break;
 	}
 }
 
 static void pb_copy_repeated(const ProtobufCFieldDescriptor *f, const uint8_t *from, uint8_t *to)
 {
-	size_t n = *(const size_t *)(from + f->quantifier_offset), size = pb_field_size(f->type);
+	size_t n = *(const size_t *)(from + f->quantifier_offset), size = pb_field_element_size(f->type);
 	const uint8_t *items;
 	uint8_t *copies;
 
@@ -214,7 +214,7 @@ void *pb_clone(const void *message)
 }
 
 /* Returns how many values the field has in the message at `base`. *ret: the first of them. */
-static size_t pb_field_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
+static size_t pb_get_field_values(const ProtobufCFieldDescriptor *f, const uint8_t *base, const uint8_t **ret)
 {
 	*ret = base + f->offset;
 	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
@@ -232,7 +232,7 @@ static bool pb_has_unknown_fields(const ProtobufCMessage *m)
 	for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 		const uint8_t *at = NULL;
-		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_field_values(f, base, &at) : 0;
+		size_t n = f->type == PROTOBUF_C_TYPE_MESSAGE ? pb_get_field_values(f, base, &at) : 0;
 
 		for (size_t k = 0; k < n; k++) {
 			const ProtobufCMessage *inner;
@@ -277,11 +277,11 @@ bool pb_equal(const void *a, const void *b)
 static size_t pb_field_storage_size(const ProtobufCFieldDescriptor *f)
 {
 	assert(!(f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF));
-	return f->label == PROTOBUF_C_LABEL_REPEATED ? sizeof(void *) : pb_field_size(f->type);
+	return f->label == PROTOBUF_C_LABEL_REPEATED ? sizeof(void *) : pb_field_element_size(f->type);
 }
 
 /* Returns a message with only this field, whose contents still belong to the other message. Owner: caller, free(). */
-static void *pb_single_field_message(const void *message, const ProtobufCFieldDescriptor *f)
+static void *pb_message_with_only_field(const void *message, const ProtobufCFieldDescriptor *f)
 {
 	const ProtobufCMessage *m = message;
 	uint8_t *one = mem_alloc(m->descriptor->sizeof_message);
@@ -295,7 +295,7 @@ static void *pb_single_field_message(const void *message, const ProtobufCFieldDe
 
 bool pb_field_equal(const void *a, const void *b, const ProtobufCFieldDescriptor *f)
 {
-	void *x = pb_single_field_message(a, f), *y = pb_single_field_message(b, f);
+	void *x = pb_message_with_only_field(a, f), *y = pb_message_with_only_field(b, f);
 	bool equal = pb_equal(x, y);
 
 	free(x);
@@ -348,7 +348,7 @@ static bool pb_value_is_utf8(const ProtobufCFieldDescriptor *f, const void *at)
 
 	memcpy(&text, at, sizeof(text));
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		return !text || pb_texts_are_utf8(text);
+		return !text || pb_strings_are_utf8(text);
 	for (; text && *text; text += len) {
 		len = pb_utf8_char_length(text);
 		if (!len)
@@ -357,7 +357,7 @@ static bool pb_value_is_utf8(const ProtobufCFieldDescriptor *f, const void *at)
 	return true;
 }
 
-bool pb_texts_are_utf8(const void *message)
+bool pb_strings_are_utf8(const void *message)
 {
 	const ProtobufCMessage *m = message;
 	const uint8_t *from = message;
@@ -368,14 +368,14 @@ bool pb_texts_are_utf8(const void *message)
 
 		if (f->type != PROTOBUF_C_TYPE_STRING && f->type != PROTOBUF_C_TYPE_MESSAGE)
 			continue;
-		for (size_t k = 0, n = pb_field_values(f, from, &at); k < n; k++)
+		for (size_t k = 0, n = pb_get_field_values(f, from, &at); k < n; k++)
 			if (!pb_value_is_utf8(f, at + k * sizeof(void *)))
 				return false;
 	}
 	return true;
 }
 
-static void *pb_alloc_limited(void *budget, size_t size)
+static void *pb_alloc_within_budget(void *budget, size_t size)
 {
 	size_t *left = budget;
 
@@ -394,10 +394,10 @@ void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const 
 {
 	/* An empty part of two bytes can become a structure of several hundred. */
 	size_t budget = LIMIT_UNPACKED_BYTES + LIMIT_UNPACKED_TIMES * len;
-	ProtobufCAllocator allocator = {pb_alloc_limited, pb_allocator_free, &budget};
+	ProtobufCAllocator allocator = {pb_alloc_within_budget, pb_allocator_free, &budget};
 	ProtobufCMessage *m = protobuf_c_message_unpack(descriptor, &allocator, len, data);
 
-	if (m && !pb_texts_are_utf8(m)) {
+	if (m && !pb_strings_are_utf8(m)) {
 		protobuf_c_message_free_unpacked(m, NULL);
 		return NULL;
 	}

@@ -13,8 +13,8 @@
 void pb_set_string(char **field, const char *value);
 void pb_set_bytes(ProtobufCBinaryData *field, const void *data, size_t len);
 /* Sets the field from hexadecimal digits. -EINVAL: the text has others, or an odd number of them. */
-int pb_set_hex(ProtobufCBinaryData *field, const char *digits);
-bool pb_same_bytes(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b);
+int pb_set_bytes_from_hex(ProtobufCBinaryData *field, const char *digits);
+bool pb_bytes_equal(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b);
 /* Repeated message fields: PB_APPEND(m, domains, d) takes ownership of d; PB_INSERT inserts at position i; PB_REMOVE(m,
  * domains, i) frees the element. */
 void pb_array_insert(void *array_field, size_t *n, size_t pos, void *message);
@@ -32,7 +32,7 @@ void pb_array_remove(void *array_field, size_t *n,
 void pb_string_append(char ***array, size_t *n, const char *value);
 bool pb_strings_contain(char *const *array, size_t n, const char *value);
 /* Replaces the elements by copies of another array's. */
-void pb_strings_set(char ***array, size_t *n, char *const *from, size_t n_from);
+void pb_set_string_array(char ***array, size_t *n, char *const *from, size_t n_from);
 void pb_u32_append(uint32_t **array, size_t *n, uint32_t value);
 /* Returns a deep copy with the same descriptor. Owner: caller. Omits fields that this release does not know. */
 void *pb_clone(const void *message);
@@ -44,12 +44,12 @@ void pb_field_swap(void *a, void *b, const ProtobufCFieldDescriptor *f);
  * them (field number 0) and write them in a form that it cannot read again, which must never get into the log. */
 void pb_pack(const void *message, struct buf *out);
 /* Returns whether all texts in the message are UTF-8. protobuf-c does not check this, but JSON needs it. */
-bool pb_texts_are_utf8(const void *message);
+bool pb_strings_are_utf8(const void *message);
 /* Unpacks a message from outside. Returns NULL if it is invalid, contains text that is not UTF-8, or would take far
  * more memory than its size suggests (LIMIT_UNPACKED_BYTES). Owner: caller. */
 void *pb_unpack(const ProtobufCMessageDescriptor *descriptor, size_t len, const uint8_t *data);
 /* Returns the size of a value of this type in its struct or array. */
-size_t pb_field_size(ProtobufCType type);
+size_t pb_field_element_size(ProtobufCType type);
 /* Allocates a zeroed message: PB_NEW(Gantry__Host, gantry__host__init). */
 #define PB_NEW(type, init_fn)                                                                                          \
 	({                                                                                                             \

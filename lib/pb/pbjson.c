@@ -120,7 +120,7 @@ static json_t *pbjson_from_unsigned(uint64_t value)
 	return json_string(text);
 }
 
-static json_t *pbjson_from_value(const ProtobufCFieldDescriptor *f, const void *at, bool all)
+static json_t *pbjson_encode_field_value(const ProtobufCFieldDescriptor *f, const void *at, bool all)
 {
 	const ProtobufCMessage *message;
 
@@ -159,16 +159,16 @@ static json_t *pbjson_from_value(const ProtobufCFieldDescriptor *f, const void *
 }
 
 /* proto3 does not distinguish unset fields from default values. */
-static bool pbjson_is_default(const ProtobufCFieldDescriptor *f, const void *at)
+static bool pbjson_is_default_value(const ProtobufCFieldDescriptor *f, const void *at)
 {
 	static const uint8_t zero[sizeof(uint64_t)];
 
 	if (f->type == PROTOBUF_C_TYPE_STRING)
 		return !*(char *const *)at || !**(char *const *)at;
-	return memcmp(at, zero, pb_field_size(f->type)) == 0;
+	return memcmp(at, zero, pb_field_element_size(f->type)) == 0;
 }
 
-static bool pbjson_is_secret(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f)
+static bool pbjson_is_secret_fence_param(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *f)
 {
 	return message->descriptor == &gantry__fence_param__descriptor && strcmp(f->name, "value") == 0 &&
 	       ((const Gantry__FenceParam *)message)->secret;
@@ -184,7 +184,8 @@ static json_t *pbjson_from_repeated(const ProtobufCFieldDescriptor *f, const uin
 		return NULL;
 	array = json_array();
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(array, pbjson_from_value(f, items + i * pb_field_size(f->type), all));
+		json_array_append_new(array,
+				      pbjson_encode_field_value(f, items + i * pb_field_element_size(f->type), all));
 	return array;
 }
 
@@ -192,7 +193,7 @@ static json_t *pbjson_from_field(const ProtobufCMessage *message, const Protobuf
 {
 	const uint8_t *base = (const uint8_t *)message;
 
-	if (f->type == PROTOBUF_C_TYPE_BYTES || pbjson_is_secret(message, f))
+	if (f->type == PROTOBUF_C_TYPE_BYTES || pbjson_is_secret_fence_param(message, f))
 		return NULL;
 	if (f->label == PROTOBUF_C_LABEL_REPEATED)
 		return pbjson_from_repeated(f, base, all);
@@ -200,10 +201,10 @@ static json_t *pbjson_from_field(const ProtobufCMessage *message, const Protobuf
 		/* The case tells which member is set; the others share its memory. */
 		if (*(const uint32_t *)(base + f->quantifier_offset) != f->id)
 			return NULL;
-	} else if (!all && pbjson_is_default(f, base + f->offset)) {
+	} else if (!all && pbjson_is_default_value(f, base + f->offset)) {
 		return NULL;
 	}
-	return pbjson_from_value(f, base + f->offset, all);
+	return pbjson_encode_field_value(f, base + f->offset, all);
 }
 
 json_t *pbjson_from_message(const ProtobufCMessage *message, bool all)
@@ -312,7 +313,7 @@ static int pbjson_set_string(const ProtobufCFieldDescriptor *f, const json_t *js
 	return 0;
 }
 
-static int pbjson_set_value(const ProtobufCFieldDescriptor *f, const json_t *json, void *at, struct err *err)
+static int pbjson_set_field_value(const ProtobufCFieldDescriptor *f, const json_t *json, void *at, struct err *err)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_FLOAT:
@@ -336,7 +337,7 @@ static int pbjson_set_value(const ProtobufCFieldDescriptor *f, const json_t *jso
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return pbjson_to_message(json, f->descriptor, at, err);
 	case PROTOBUF_C_TYPE_BYTES:
-		if (!json_is_string(json) || pb_set_hex(at, json_string_value(json)) < 0)
+		if (!json_is_string(json) || pb_set_bytes_from_hex(at, json_string_value(json)) < 0)
 			return err_set(err, EINVAL, "'%s' must have hexadecimal digits", f->name);
 		return 0;
 	default:
@@ -345,7 +346,7 @@ static int pbjson_set_value(const ProtobufCFieldDescriptor *f, const json_t *jso
 }
 
 /* protobuf-c frees all strings of a repeated field, so none may be its shared empty string. */
-static void pbjson_unshare_empty_string(const ProtobufCFieldDescriptor *f, void *at)
+static void pbjson_dup_static_empty_string(const ProtobufCFieldDescriptor *f, void *at)
 {
 	char **text = at;
 
@@ -355,7 +356,7 @@ static void pbjson_unshare_empty_string(const ProtobufCFieldDescriptor *f, void 
 
 static int pbjson_set_repeated(const ProtobufCFieldDescriptor *f, const json_t *json, uint8_t *base, struct err *err)
 {
-	size_t size = pb_field_size(f->type), n = json_array_size(json);
+	size_t size = pb_field_element_size(f->type), n = json_array_size(json);
 	size_t *count = (size_t *)(base + f->quantifier_offset);
 	uint8_t *items;
 
@@ -368,10 +369,10 @@ static int pbjson_set_repeated(const ProtobufCFieldDescriptor *f, const json_t *
 	for (size_t i = 0; i < n; i++) {
 		int rc;
 
-		rc = pbjson_set_value(f, json_array_get(json, i), items + i * size, err);
+		rc = pbjson_set_field_value(f, json_array_get(json, i), items + i * size, err);
 		if (rc < 0)
 			return rc;
-		pbjson_unshare_empty_string(f, items + i * size);
+		pbjson_dup_static_empty_string(f, items + i * size);
 		/* The count grows one by one, so that after an error everything is freed with the message. */
 		*count = i + 1;
 	}
@@ -391,10 +392,10 @@ static int pbjson_set_oneof(const ProtobufCFieldDescriptor *f, const json_t *jso
 		return err_set(err, EINVAL, "'%s': only one of its alternatives is allowed", f->name);
 	if (f->type == PROTOBUF_C_TYPE_STRING)
 		storage.text = (char *)protobuf_c_empty_string;
-	rc = pbjson_set_value(f, json, &storage, err);
+	rc = pbjson_set_field_value(f, json, &storage, err);
 	if (rc < 0)
 		return rc;
-	memcpy(base + f->offset, &storage, pb_field_size(f->type));
+	memcpy(base + f->offset, &storage, pb_field_element_size(f->type));
 	*which = f->id;
 	return 0;
 }
@@ -407,7 +408,7 @@ static int pbjson_set_field(const ProtobufCFieldDescriptor *f, const json_t *jso
 		return pbjson_set_repeated(f, json, base, err);
 	if (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
 		return pbjson_set_oneof(f, json, base, err);
-	return pbjson_set_value(f, json, base + f->offset, err);
+	return pbjson_set_field_value(f, json, base + f->offset, err);
 }
 
 /* The recursion ends, because no message type contains itself. */

@@ -34,24 +34,24 @@ static bool detect_or_clear_secret_field(void *field, ProtobufCType type, bool h
 	return full;
 }
 
-static bool walk_message_secrets(ProtobufCMessage *m, bool hide);
+static bool find_or_redact_secrets(ProtobufCMessage *m, bool hide);
 
 /* Handles messages in a field, one or several. */
-static bool walk_submessage_secrets(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
+static bool find_or_redact_nested_secrets(uint8_t *base, const ProtobufCFieldDescriptor *f, bool hide)
 {
 	bool found = false;
 	void *at;
 
 	memcpy(&at, base + f->offset, sizeof(at));
 	if (f->label != PROTOBUF_C_LABEL_REPEATED)
-		return at && walk_message_secrets(at, hide);
+		return at && find_or_redact_secrets(at, hide);
 	for (size_t i = 0; i < *(const size_t *)(base + f->quantifier_offset) && (hide || !found); i++)
-		found |= walk_message_secrets(((ProtobufCMessage **)at)[i], hide);
+		found |= find_or_redact_secrets(((ProtobufCMessage **)at)[i], hide);
 	return found;
 }
 
 /* The recursion ends, because no message type contains itself. */
-static bool walk_message_secrets(ProtobufCMessage *m, bool hide)
+static bool find_or_redact_secrets(ProtobufCMessage *m, bool hide)
 {
 	uint8_t *base = (uint8_t *)m;
 	bool found = false;
@@ -63,7 +63,7 @@ static bool walk_message_secrets(ProtobufCMessage *m, bool hide)
 		    *(const uint32_t *)(base + f->quantifier_offset) != f->id)
 			continue;
 		if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-			found |= walk_submessage_secrets(base, f, hide);
+			found |= find_or_redact_nested_secrets(base, f, hide);
 		else if (is_secret_field(m, f))
 			found |= detect_or_clear_secret_field(base + f->offset, f->type, hide);
 	}
@@ -72,10 +72,10 @@ static bool walk_message_secrets(ProtobufCMessage *m, bool hide)
 
 bool secrets_present_in_message(const void *message)
 {
-	return walk_message_secrets((ProtobufCMessage *)message, false);
+	return find_or_redact_secrets((ProtobufCMessage *)message, false);
 }
 
 void secrets_redact(void *message)
 {
-	walk_message_secrets(message, true);
+	find_or_redact_secrets(message, true);
 }

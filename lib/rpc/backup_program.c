@@ -22,7 +22,7 @@ struct backup_program {
 	struct err err;
 };
 
-static void handle_backup_progress_step(struct backup_program *p, Gantry__BackupStep *step)
+static void handle_backup_helper_message(struct backup_program *p, Gantry__BackupStep *step)
 {
 	if (step->ended && !p->last) {
 		p->last = step;
@@ -45,7 +45,7 @@ static void on_backup_program_output(void *data, const char *bytes, size_t len)
 	while (p->rc == 0 && (more = frame_parser_next(&p->parser, &frame, &p->err)) > 0) {
 		Gantry__BackupStep *step = pb_unpack(&gantry__backup_step__descriptor, frame.len, frame.payload);
 		if (step)
-			handle_backup_progress_step(p, step);
+			handle_backup_helper_message(p, step);
 		else
 			p->rc = err_set(&p->err, EPROTO, "its answer cannot be read");
 	}
@@ -87,7 +87,7 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 	p->data = data;
 	frame_parser_init(&p->parser, LIMIT_FRAME_BYTES, 1u << FRAME_BACKUP);
 	pb_pack(job, &payload);
-	frame_append(&frame, FRAME_BACKUP, payload.data, payload.len);
+	frame_append_to_buffer(&frame, FRAME_BACKUP, payload.data, payload.len);
 	rc = subprocess_run(loop,
 			    &(struct subprocess_options){.argv = argv,
 							 .stdin_text = (const char *)frame.data,
@@ -121,7 +121,7 @@ void backup_program_pause_output(struct backup_program *p, bool pause)
 
 void backup_program_throttle(struct backup_program *p, uint32_t ms)
 {
-	uint32_t units = (ms + BACKUP_REST_UNIT_MS - 1) / BACKUP_REST_UNIT_MS;
+	uint32_t units = (ms + BACKUP_THROTTLE_UNIT_MS - 1) / BACKUP_THROTTLE_UNIT_MS;
 
 	subprocess_send_byte(p->process, units < UINT8_MAX ? (uint8_t)units : UINT8_MAX);
 }

@@ -28,6 +28,6 @@ int backup_program_start(uv_loop_t *loop, const Gantry__BackupJob *job,
 void backup_program_pause_output(struct backup_program *p, bool pause);
 /* Asks it to read no disk for so long, at most 255 units: a byte on its input is the number of units. */
 void backup_program_throttle(struct backup_program *p, uint32_t ms);
-#define BACKUP_REST_UNIT_MS 50
+#define BACKUP_THROTTLE_UNIT_MS 50
 /* Ends it. on_end() follows when it has tidied up, after some seconds at the latest. */
 void backup_program_stop(struct backup_program *p);

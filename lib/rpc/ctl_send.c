@@ -7,7 +7,7 @@
 
 #define NOBODY 65534
 
-int ctl_send_message(struct rpc_conn *conn, const Gantry__CtlMessage *message)
+int ctl_send_to_clusterd(struct rpc_conn *conn, const Gantry__CtlMessage *message)
 {
 	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPresent present = GANTRY__CTL_PRESENT__INIT;

@@ -8,6 +8,6 @@
 
 /* Sends a message to clusterd, and fails like rpc_send(). A message that exceeds the limit for unauthenticated clients
  * is preceded by one that contains the token. */
-int ctl_send_message(struct rpc_conn *conn, const Gantry__CtlMessage *message);
+int ctl_send_to_clusterd(struct rpc_conn *conn, const Gantry__CtlMessage *message);
 /* The user that gantry-httpd runs as. clusterd only trusts this user to report the client address of a login. */
 uid_t ctl_httpd_uid(void);

@@ -17,7 +17,7 @@ void frame_parser_free(struct frame_parser *p)
 	p->at = 0;
 }
 
-void *frame_parser_reserve(struct frame_parser *p, size_t len)
+void *frame_parser_reserve_buffer(struct frame_parser *p, size_t len)
 {
 	if (p->at == p->in.len)
 		p->at = p->in.len = 0;
@@ -30,7 +30,7 @@ void *frame_parser_reserve(struct frame_parser *p, size_t len)
 	return buf_reserve(&p->in, len);
 }
 
-void frame_parser_commit(struct frame_parser *p, size_t len)
+void frame_parser_commit_bytes(struct frame_parser *p, size_t len)
 {
 	assert(len <= p->in.cap - p->in.len);
 	p->in.len += len;
@@ -40,8 +40,8 @@ void frame_parser_feed(struct frame_parser *p, const void *data, size_t len)
 {
 	if (!len)
 		return;
-	memcpy(frame_parser_reserve(p, len), data, len);
-	frame_parser_commit(p, len);
+	memcpy(frame_parser_reserve_buffer(p, len), data, len);
+	frame_parser_commit_bytes(p, len);
 }
 
 size_t frame_parser_pending_bytes(const struct frame_parser *p)
@@ -69,7 +69,7 @@ static int frame_check_header(const struct frame_parser *p, const uint8_t *h, si
 	return 0;
 }
 
-static uint32_t frame_length(const uint8_t *h)
+static uint32_t frame_length_from_header(const uint8_t *h)
 {
 	return (uint32_t)h[4] << 24 | (uint32_t)h[5] << 16 | (uint32_t)h[6] << 8 | h[7];
 }
@@ -87,7 +87,7 @@ int frame_parser_next(struct frame_parser *p, struct frame *ret, struct err *err
 	rc = frame_check_header(p, h, have, err);
 	if (rc < 0 || have < FRAME_HEADER_BYTES)
 		return rc;
-	len = frame_length(h);
+	len = frame_length_from_header(h);
 	if (len > p->max_payload)
 		return err_set(err, EPROTO, "the frame is too large: %u bytes, but the limit is %zu", len,
 			       p->max_payload);
@@ -112,7 +112,7 @@ void frame_header_encode(uint8_t out[FRAME_HEADER_BYTES], enum frame_kind kind, 
 	out[7] = (uint8_t)len;
 }
 
-void frame_append(struct buf *out, enum frame_kind kind, const void *payload, size_t len)
+void frame_append_to_buffer(struct buf *out, enum frame_kind kind, const void *payload, size_t len)
 {
 	assert(len <= UINT32_MAX);
 	frame_header_encode(buf_reserve(out, FRAME_HEADER_BYTES + len), kind, (uint32_t)len);

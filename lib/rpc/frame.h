@@ -41,13 +41,13 @@ void frame_parser_init(struct frame_parser *p, size_t max_payload, uint32_t kind
 void frame_parser_free(struct frame_parser *p);
 void frame_parser_feed(struct frame_parser *p, const void *data, size_t len);
 /* Adds data without a copy: reserve len bytes, then report how many were filled. */
-void *frame_parser_reserve(struct frame_parser *p, size_t len);
-void frame_parser_commit(struct frame_parser *p, size_t len);
+void *frame_parser_reserve_buffer(struct frame_parser *p, size_t len);
+void frame_parser_commit_bytes(struct frame_parser *p, size_t len);
 /* Returns the bytes of incomplete frames: if it is not 0 at the end of a stream, the stream was cut off. */
 size_t frame_parser_pending_bytes(const struct frame_parser *p);
 /* Returns 1 if *ret is a frame, valid until the next call on p; 0 if more bytes are needed; -EPROTO with a text if the
  * stream is invalid. */
 int frame_parser_next(struct frame_parser *p, struct frame *ret, struct err *err);
 /* Appends header and payload. */
-void frame_append(struct buf *out, enum frame_kind kind, const void *payload, size_t len);
+void frame_append_to_buffer(struct buf *out, enum frame_kind kind, const void *payload, size_t len);
 void frame_header_encode(uint8_t out[FRAME_HEADER_BYTES], enum frame_kind kind, uint32_t len);

@@ -9,8 +9,8 @@
 #define PROGRAM "gantry-notify"
 #define GRACE_MS 5000 /* the program gives up by itself, with a better reason */
 
-int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
-			 struct subprocess **ret, struct err *err)
+int notify_program_spawn_sender(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
+				struct subprocess **ret, struct err *err)
 {
 	static const char *const argv[] = {PROGRAM, NULL};
 	struct subprocess_options options = {
@@ -27,7 +27,7 @@ int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subproce
 	return rc;
 }
 
-int notify_program_result(const struct subprocess_result *result, struct err *message)
+int notify_program_delivery_result(const struct subprocess_result *result, struct err *message)
 {
 	if (result->rc < 0 || !*result->out)
 		return subprocess_check_exit(result, PROGRAM, message)

@@ -9,10 +9,10 @@
 #include "proto/ctl.pb-c.h"
 
 /* Starts the program that delivers a notification. Fails like subprocess_run(). Pass the result to
- * notify_program_result(). */
-int notify_program_start(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
-			 struct subprocess **ret, struct err *err);
+ * notify_program_delivery_result(). */
+int notify_program_spawn_sender(uv_loop_t *loop, const Gantry__NotifyJob *job, subprocess_cb cb, void *data,
+				struct subprocess **ret, struct err *err);
 /* Returns 0 if the server has accepted the message. The text of `said` is the server's answer then, and otherwise why
  * it failed. -EIO: the delivery has failed; -EPROTO: the program printed no result. Also fails like
  * subprocess_check_exit(). */
-int notify_program_result(const struct subprocess_result *result, struct err *message);
+int notify_program_delivery_result(const struct subprocess_result *result, struct err *message);

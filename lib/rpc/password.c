@@ -49,7 +49,7 @@ int password_hash(const char *password, char **ret, struct err *err)
 	return *ret ? 0 : err_set(err, errno, "the password cannot be hashed: %s", strerror(errno));
 }
 
-bool password_matches(const char *password, const char *hash)
+bool password_matches_hash(const char *password, const char *hash)
 {
 	_cleanup_free_ char *got = hash_password_with_salt(password, hash);
 

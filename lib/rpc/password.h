@@ -11,4 +11,4 @@ int password_check_length(const char *password, struct err *err);
 /* Checks a new password, and hashes it for crypt(5) with a new salt. -EINVAL: password_check_length() refuses it;
  * otherwise the errno of crypt(3). Owner of *ret: caller. */
 int password_hash(const char *password, char **ret, struct err *err);
-bool password_matches(const char *password, const char *hash);
+bool password_matches_hash(const char *password, const char *hash);

@@ -20,7 +20,7 @@ enum {
 	PKI_PEM_MAX = 64 << 10,
 };
 
-static int pki_error(struct err *err, const char *what)
+static int pki_set_openssl_error(struct err *err, const char *what)
 {
 	const char *reason = ERR_reason_error_string(ERR_peek_last_error());
 
@@ -74,7 +74,7 @@ static X509_REQ *pki_read_csr(const struct buf *pem)
 }
 
 /* Moves the contents of the memory BIO to out and frees the BIO. */
-static int pki_drain_bio(BIO *bio, int written, struct buf *out)
+static int pki_move_bio_to_buffer(BIO *bio, int written, struct buf *out)
 {
 	char *data;
 	long len;
@@ -91,29 +91,30 @@ static int pki_write_cert(X509 *cert, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_drain_bio(bio, bio ? PEM_write_bio_X509(bio, cert) : 0, out);
+	return pki_move_bio_to_buffer(bio, bio ? PEM_write_bio_X509(bio, cert) : 0, out);
 }
 
 static int pki_write_key(EVP_PKEY *key, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_drain_bio(bio, bio ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) : 0, out);
+	return pki_move_bio_to_buffer(bio, bio ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) : 0,
+				      out);
 }
 
 static int pki_write_csr(X509_REQ *request, struct buf *out)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	return pki_drain_bio(bio, bio ? PEM_write_bio_X509_REQ(bio, request) : 0, out);
+	return pki_move_bio_to_buffer(bio, bio ? PEM_write_bio_X509_REQ(bio, request) : 0, out);
 }
 
-static bool pki_add_subject_entry(X509_NAME *name, const char *field, const char *value)
+static bool pki_add_cert_subject_field(X509_NAME *name, const char *field, const char *value)
 {
 	return X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8, (const unsigned char *)value, -1, -1, 0) == 1;
 }
 
-static bool pki_extension_add(X509 *cert, X509 *issuer, int nid, const char *value)
+static bool pki_add_x509_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 {
 	X509V3_CTX ctx;
 	X509_EXTENSION *extension;
@@ -151,23 +152,24 @@ static X509 *pki_cert_new(EVP_PKEY *key)
 	return NULL;
 }
 
-static X509 *pki_build_ca(EVP_PKEY *key, const char *cluster_name, const char *cluster_uuid)
+static X509 *pki_build_ca_cert(EVP_PKEY *key, const char *cluster_name, const char *cluster_uuid)
 {
 	X509 *cert = pki_cert_new(key);
 	X509_NAME *name = cert ? X509_get_subject_name(cert) : NULL;
 
-	if (cert && pki_add_subject_entry(name, "O", cluster_uuid) && pki_add_subject_entry(name, "CN", cluster_name) &&
-	    X509_set_issuer_name(cert, name) &&
-	    pki_extension_add(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
-	    pki_extension_add(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&
-	    pki_extension_add(cert, cert, NID_subject_key_identifier, "hash") && X509_sign(cert, key, EVP_sha256()) > 0)
+	if (cert && pki_add_cert_subject_field(name, "O", cluster_uuid) &&
+	    pki_add_cert_subject_field(name, "CN", cluster_name) && X509_set_issuer_name(cert, name) &&
+	    pki_add_x509_extension(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+	    pki_add_x509_extension(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&
+	    pki_add_x509_extension(cert, cert, NID_subject_key_identifier, "hash") &&
+	    X509_sign(cert, key, EVP_sha256()) > 0)
 		return cert;
 	X509_free(cert);
 	return NULL;
 }
 
-int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *ret_cert, struct buf *ret_key,
-		struct err *err)
+int pki_generate_ca(const char *cluster_name, const char *cluster_uuid, struct buf *ret_cert, struct buf *ret_key,
+		    struct err *err)
 {
 	EVP_PKEY *key = NULL;
 	X509 *cert = NULL;
@@ -178,17 +180,17 @@ int pki_make_ca(const char *cluster_name, const char *cluster_uuid, struct buf *
 		return err_set(err, EINVAL, "cluster '%s': the name must have 1 to %d characters", cluster_name,
 			       LIMIT_HOST_NAME_CHARS);
 	key = EVP_EC_gen("P-256");
-	cert = key ? pki_build_ca(key, cluster_name, cluster_uuid) : NULL;
+	cert = key ? pki_build_ca_cert(key, cluster_name, cluster_uuid) : NULL;
 	if (cert)
 		rc = pki_write_key(key, ret_key) < 0 || pki_write_cert(cert, ret_cert) < 0 ? -EIO : 0;
 	if (rc < 0)
-		rc = pki_error(err, "cannot make the cluster's certificate authority");
+		rc = pki_set_openssl_error(err, "cannot make the cluster's certificate authority");
 	X509_free(cert);
 	EVP_PKEY_free(key);
 	return rc;
 }
 
-int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err)
+int pki_generate_key_and_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, struct err *err)
 {
 	X509_REQ *request = NULL;
 	EVP_PKEY *key = NULL;
@@ -200,11 +202,11 @@ int pki_make_csr(const char *host, struct buf *ret_csr, struct buf *ret_key, str
 	key = EVP_EC_gen("P-256");
 	request = X509_REQ_new();
 	if (key && request && X509_REQ_set_version(request, X509_REQ_VERSION_1) &&
-	    pki_add_subject_entry(X509_REQ_get_subject_name(request), "CN", host) &&
+	    pki_add_cert_subject_field(X509_REQ_get_subject_name(request), "CN", host) &&
 	    X509_REQ_set_pubkey(request, key) && X509_REQ_sign(request, key, EVP_sha256()) > 0)
 		rc = pki_write_key(key, ret_key) < 0 || pki_write_csr(request, ret_csr) < 0 ? -EIO : 0;
 	if (rc < 0)
-		rc = pki_error(err, "cannot make a certificate request");
+		rc = pki_set_openssl_error(err, "cannot make a certificate request");
 	X509_REQ_free(request);
 	EVP_PKEY_free(key);
 	return rc;
@@ -219,13 +221,13 @@ static X509 *pki_build_host_cert(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key,
 	char san[LIMIT_HOST_NAME_CHARS + 8];
 
 	snprintf(san, sizeof(san), "DNS:%s", host);
-	if (cert && pki_add_subject_entry(name, "O", cluster_uuid) && pki_add_subject_entry(name, "CN", host) &&
-	    X509_set_issuer_name(cert, X509_get_subject_name(ca)) &&
-	    pki_extension_add(cert, ca, NID_basic_constraints, "critical,CA:FALSE") &&
-	    pki_extension_add(cert, ca, NID_key_usage, "critical,digitalSignature") &&
-	    pki_extension_add(cert, ca, NID_ext_key_usage, "serverAuth,clientAuth") &&
-	    pki_extension_add(cert, ca, NID_subject_alt_name, san) &&
-	    pki_extension_add(cert, ca, NID_authority_key_identifier, "keyid") &&
+	if (cert && pki_add_cert_subject_field(name, "O", cluster_uuid) &&
+	    pki_add_cert_subject_field(name, "CN", host) && X509_set_issuer_name(cert, X509_get_subject_name(ca)) &&
+	    pki_add_x509_extension(cert, ca, NID_basic_constraints, "critical,CA:FALSE") &&
+	    pki_add_x509_extension(cert, ca, NID_key_usage, "critical,digitalSignature") &&
+	    pki_add_x509_extension(cert, ca, NID_ext_key_usage, "serverAuth,clientAuth") &&
+	    pki_add_x509_extension(cert, ca, NID_subject_alt_name, san) &&
+	    pki_add_x509_extension(cert, ca, NID_authority_key_identifier, "keyid") &&
 	    X509_sign(cert, ca_key, EVP_sha256()) > 0)
 		return cert;
 	X509_free(cert);
@@ -233,7 +235,7 @@ static X509 *pki_build_host_cert(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *host_key,
 }
 
 /* The request has to be signed with its own key, of the one type that we use. */
-static EVP_PKEY *pki_verified_csr_key(X509_REQ *request)
+static EVP_PKEY *pki_verify_csr_get_pubkey(X509_REQ *request)
 {
 	EVP_PKEY *key = request ? X509_REQ_get0_pubkey(request) : NULL;
 
@@ -246,7 +248,7 @@ int pki_sign_host_csr(const struct buf *ca_cert, const struct buf *ca_key, const
 		      const char *cluster_uuid, struct buf *ret_cert, struct err *err)
 {
 	X509_REQ *request = pki_read_csr(csr);
-	EVP_PKEY *request_key = pki_verified_csr_key(request);
+	EVP_PKEY *request_key = pki_verify_csr_get_pubkey(request);
 	EVP_PKEY *key = pki_read_key(ca_key);
 	X509 *ca = pki_read_cert(ca_cert);
 	X509 *cert = NULL;
@@ -262,7 +264,7 @@ int pki_sign_host_csr(const struct buf *ca_cert, const struct buf *ca_key, const
 		rc = err_set(err, EIO, "the cluster's CA certificate and key cannot be read or do not match");
 	else if (!(cert = pki_build_host_cert(ca, key, request_key, host, cluster_uuid)) ||
 		 pki_write_cert(cert, ret_cert) < 0)
-		rc = pki_error(err, "cannot sign the host's certificate");
+		rc = pki_set_openssl_error(err, "cannot sign the host's certificate");
 	else
 		rc = 0;
 	ERR_clear_error();
@@ -273,7 +275,7 @@ int pki_sign_host_csr(const struct buf *ca_cert, const struct buf *ca_key, const
 	return rc;
 }
 
-int pki_check_ca_key(const struct buf *ca_cert, const struct buf *ca_key, struct err *err)
+int pki_check_ca_key_matches_cert(const struct buf *ca_cert, const struct buf *ca_key, struct err *err)
 {
 	EVP_PKEY *key = pki_read_key(ca_key);
 	X509 *ca = pki_read_cert(ca_cert);
@@ -285,7 +287,7 @@ int pki_check_ca_key(const struct buf *ca_cert, const struct buf *ca_key, struct
 	return fits ? 0 : err_set(err, EBADMSG, "this is not the key of the cluster's CA");
 }
 
-int pki_fingerprint(const struct buf *cert, char ret_hex[65], struct err *err)
+int pki_cert_fingerprint(const struct buf *cert, char ret_hex[65], struct err *err)
 {
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	X509 *x = pki_read_cert(cert);
@@ -302,7 +304,7 @@ int pki_fingerprint(const struct buf *cert, char ret_hex[65], struct err *err)
 }
 
 /* Returns the only entry of this type in the subject, as a C string without embedded zeros, or NULL. */
-static char *pki_subject_entry(X509 *cert, int nid)
+static char *pki_get_cert_subject_field(X509 *cert, int nid)
 {
 	X509_NAME *name = X509_get_subject_name(cert);
 	int at = X509_NAME_get_index_by_NID(name, nid, -1);
@@ -319,7 +321,7 @@ static char *pki_subject_entry(X509 *cert, int nid)
 	return text;
 }
 
-static bool pki_has_dns_name(X509 *cert, const char *host)
+static bool pki_cert_has_dns_name(X509 *cert, const char *host)
 {
 	GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
 	size_t len = strlen(host);
@@ -335,12 +337,12 @@ static bool pki_has_dns_name(X509 *cert, const char *host)
 	return found;
 }
 
-int pki_certificate_names(X509 *cert, char **ret_host, char **ret_cluster_uuid, struct err *err)
+int pki_cert_get_host_and_cluster(X509 *cert, char **ret_host, char **ret_cluster_uuid, struct err *err)
 {
-	char *host = pki_subject_entry(cert, NID_commonName);
-	char *uuid = pki_subject_entry(cert, NID_organizationName);
+	char *host = pki_get_cert_subject_field(cert, NID_commonName);
+	char *uuid = pki_get_cert_subject_field(cert, NID_organizationName);
 
-	if (!host || !uuid || !pki_host_name_is_valid(host) || !pki_has_dns_name(cert, host)) {
+	if (!host || !uuid || !pki_host_name_is_valid(host) || !pki_cert_has_dns_name(cert, host)) {
 		free(host);
 		free(uuid);
 		return err_set(err, EACCES, "not a certificate of a Gantry host (host name or cluster is missing)");

@@ -17,11 +17,11 @@
 
 #define RPC_FIRST_READ_BYTES (16u << 10)
 
-static void rpc_close_handles(struct rpc_conn *c);
+static void rpc_conn_close_uv_handles(struct rpc_conn *c);
 static void rpc_deliver_frames(struct rpc_conn *c);
 
 static bool rpc_conn_has_unread_data(const struct rpc_conn *c);
-static void rpc_send_refusal_and_close(struct rpc_conn *c, int rc, const struct err *err);
+static void rpc_send_rejection_and_close(struct rpc_conn *c, int rc, const struct err *err);
 
 static void rpc_on_conn_timeout(uv_timer_t *timer)
 {
@@ -50,10 +50,10 @@ static void rpc_on_conn_timeout(uv_timer_t *timer)
 		}
 		err_set(&err, ETIMEDOUT, "the time for a host without a certificate is over (%d s): join again",
 			LIMIT_RPC_ANONYMOUS_MS / 1000);
-		rpc_send_refusal_and_close(c, -ETIMEDOUT, &err);
+		rpc_send_rejection_and_close(c, -ETIMEDOUT, &err);
 		break;
 	case RPC_CLOSING:
-		rpc_close_handles(c);
+		rpc_conn_close_uv_handles(c);
 		break;
 	case RPC_CLOSED:
 		break;
@@ -107,7 +107,7 @@ void rpc__conn_free_unstarted(struct rpc_conn *c)
 static void rpc_listener_release_conn(struct rpc_conn *c);
 
 /* The last step of a connection: all handles are closed and no request is pending. */
-static void rpc_free_if_closed(struct rpc_conn *c)
+static void rpc_conn_free_if_closed(struct rpc_conn *c)
 {
 	if (c->handles_open || c->resolving)
 		return;
@@ -118,17 +118,17 @@ static void rpc_free_if_closed(struct rpc_conn *c)
 	rpc_conn_free(c);
 }
 
-void rpc__conn_handle_closed(uv_handle_t *handle)
+void rpc__conn_on_uv_handle_closed(uv_handle_t *handle)
 {
 	struct rpc_conn *c = handle->data;
 
 	c->handles_open--;
-	rpc_free_if_closed(c);
+	rpc_conn_free_if_closed(c);
 }
 
 static void rpc_release_handshake_slot(struct rpc_conn *c);
 
-static void rpc_close_handles(struct rpc_conn *c)
+static void rpc_conn_close_uv_handles(struct rpc_conn *c)
 {
 	if (c->state == RPC_CLOSED)
 		return;
@@ -138,9 +138,9 @@ static void rpc_close_handles(struct rpc_conn *c)
 	if (c->resolving)
 		uv_cancel((uv_req_t *)&c->resolve_req);
 	if (!uv_is_closing(&c->handle)) /* otherwise between two addresses of a name */
-		uv_close(&c->handle, rpc__conn_handle_closed);
-	uv_close((uv_handle_t *)&c->timer, rpc__conn_handle_closed);
-	uv_close((uv_handle_t *)&c->kick, rpc__conn_handle_closed);
+		uv_close(&c->handle, rpc__conn_on_uv_handle_closed);
+	uv_close((uv_handle_t *)&c->timer, rpc__conn_on_uv_handle_closed);
+	uv_close((uv_handle_t *)&c->kick, rpc__conn_on_uv_handle_closed);
 }
 
 static void rpc_set_close_reason(struct rpc_conn *c, int rc, const struct err *err)
@@ -154,7 +154,7 @@ void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err)
 {
 	if (c->state < RPC_CLOSING)
 		rpc_set_close_reason(c, rc, err);
-	rpc_close_handles(c);
+	rpc_conn_close_uv_handles(c);
 }
 
 static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
@@ -170,7 +170,7 @@ static void rpc_alloc_read_buffer(uv_handle_t *handle, size_t suggested, uv_buf_
 	/* Buffers at most one frame of an unauthenticated peer. */
 	if (!c->tls && c->parser.max_payload < len)
 		len = c->parser.max_payload;
-	buf->base = c->tls ? (char *)c->cipher_in : frame_parser_reserve(&c->parser, len);
+	buf->base = c->tls ? (char *)c->cipher_in : frame_parser_reserve_buffer(&c->parser, len);
 	buf->len = len;
 }
 
@@ -178,11 +178,11 @@ static void rpc_conn_resume_reading(struct rpc_conn *c);
 
 /* Flushes, shuts the output down and waits for the peer's end. After a plain close() with unread input the kernel would
  * reset the connection, and the peer could lose the last answer or the refusal. */
-static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
+static void rpc_begin_graceful_close(struct rpc_conn *c, int rc, const struct err *err)
 {
 	rpc_set_close_reason(c, rc, err);
 	if (c->write_rc) {
-		rpc_close_handles(c);
+		rpc_conn_close_uv_handles(c);
 		return;
 	}
 	c->state = RPC_CLOSING;
@@ -197,15 +197,15 @@ static void rpc_begin_closing(struct rpc_conn *c, int rc, const struct err *err)
 	rpc__write_flush(c);
 }
 
-static void rpc_queue_refusal(struct rpc_conn *c, const char *text);
+static void rpc_queue_rejection_frame(struct rpc_conn *c, const char *text);
 
 /* Like rpc__fail(), after telling the peer the reason. */
-static void rpc_send_refusal_and_close(struct rpc_conn *c, int rc, const struct err *err)
+static void rpc_send_rejection_and_close(struct rpc_conn *c, int rc, const struct err *err)
 {
 	if (c->state == RPC_OPEN)
-		rpc_queue_refusal(c, err->text);
+		rpc_queue_rejection_frame(c, err->text);
 	if (c->state < RPC_CLOSING)
-		rpc_begin_closing(c, rc, err);
+		rpc_begin_graceful_close(c, rc, err);
 }
 
 /* The peer has ended the connection properly, so everything that it sent has been delivered. */
@@ -241,7 +241,7 @@ static void rpc_on_eof(struct rpc_conn *c)
 	rpc__conn_fail(c, -ECONNRESET, &err);
 }
 
-static void rpc_on_peer_refusal(struct rpc_conn *c, const struct frame *frame)
+static void rpc_on_conn_rejected_by_remote(struct rpc_conn *c, const struct frame *frame)
 {
 	char text[ERR_TEXT_MAX / 2];
 	struct err err = {0};
@@ -263,11 +263,11 @@ static void rpc_deliver_frames(struct rpc_conn *c)
 		int rc = frame_parser_next(&c->parser, &frame, &err);
 
 		if (rc < 0)
-			rpc_send_refusal_and_close(c, rc, &err);
+			rpc_send_rejection_and_close(c, rc, &err);
 		else if (rc == 0)
 			break;
 		else if (frame.kind == FRAME_REFUSAL)
-			rpc_on_peer_refusal(c, &frame);
+			rpc_on_conn_rejected_by_remote(c, &frame);
 		else if (c->cb.on_frame)
 			c->cb.on_frame(c, &frame, c->data);
 	}
@@ -275,9 +275,9 @@ static void rpc_deliver_frames(struct rpc_conn *c)
 		rpc_on_peer_closed(c);
 }
 
-static bool rpc_admit_anonymous_peer(struct rpc_conn *c);
+static bool rpc_admit_client_without_cert(struct rpc_conn *c);
 
-static void rpc_mark_open(struct rpc_conn *c)
+static void rpc_conn_set_established(struct rpc_conn *c)
 {
 	c->state = RPC_OPEN;
 	if (c->write_rc)
@@ -287,14 +287,14 @@ static void rpc_mark_open(struct rpc_conn *c)
 	if (c->in_handshakes)
 		rpc_release_handshake_slot(c);
 	if (c->listener && c->tls && !rpc_tls_peer_name(c->tls)) {
-		if (!rpc_admit_anonymous_peer(c)) {
+		if (!rpc_admit_client_without_cert(c)) {
 			struct err err;
 
 			err_set(&err, EBUSY, "too many hosts are joining at the same time: try again in a minute");
-			rpc_send_refusal_and_close(c, -EBUSY, &err);
+			rpc_send_rejection_and_close(c, -EBUSY, &err);
 			return;
 		}
-		rpc_conn_set_limits(c, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
+		rpc_conn_set_size_limits(c, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
 		rpc__conn_set_timer(c, LIMIT_RPC_ANONYMOUS_MS);
 	}
 	if (c->cb.on_open)
@@ -303,7 +303,7 @@ static void rpc_mark_open(struct rpc_conn *c)
 		uv_read_stop(&c->stream);
 }
 
-static void rpc_step_handshake(struct rpc_conn *c)
+static void rpc_continue_tls_handshake(struct rpc_conn *c)
 {
 	struct err err = {0};
 	bool can_refuse;
@@ -313,26 +313,26 @@ static void rpc_step_handshake(struct rpc_conn *c)
 	if (c->state != RPC_HANDSHAKE)
 		return;
 	if (rc < 0 && can_refuse)
-		rpc_queue_refusal(c, err.text);
+		rpc_queue_rejection_frame(c, err.text);
 	if (rc < 0)
-		rpc_begin_closing(c, rc, &err); /* the TLS alert is queued */
+		rpc_begin_graceful_close(c, rc, &err); /* the TLS alert is queued */
 	else if (rc == 1)
-		rpc_mark_open(c);
+		rpc_conn_set_established(c);
 }
 
-static void rpc_note_handshake_activity(struct rpc_conn *c);
+static void rpc_reset_handshake_idle_time(struct rpc_conn *c);
 static size_t rpc_queued_write_bytes(const struct rpc_conn *c);
 
-static void rpc_on_ciphertext(struct rpc_conn *c, size_t len)
+static void rpc_on_tls_data_received(struct rpc_conn *c, size_t len)
 {
 	struct err err = {0};
 	int rc;
 
 	rpc_tls_feed_ciphertext(c->tls, c->cipher_in, len);
 	if (c->in_handshakes)
-		rpc_note_handshake_activity(c);
+		rpc_reset_handshake_idle_time(c);
 	if (c->state == RPC_HANDSHAKE)
-		rpc_step_handshake(c);
+		rpc_continue_tls_handshake(c);
 	if (c->state != RPC_OPEN)
 		return;
 	rc = rpc_tls_read(c->tls, &c->parser, &err);
@@ -345,7 +345,7 @@ static void rpc_on_ciphertext(struct rpc_conn *c, size_t len)
 	/* Handles received data before the error: it may be a refusal that explains the error. */
 	rpc_deliver_frames(c);
 	if (rc < 0 && c->state == RPC_OPEN)
-		rpc_begin_closing(c, rc, &err);
+		rpc_begin_graceful_close(c, rc, &err);
 }
 
 static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
@@ -355,7 +355,7 @@ static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 
 	if (c->state == RPC_CLOSING) {
 		if (nread < 0)
-			rpc_close_handles(c);
+			rpc_conn_close_uv_handles(c);
 		return;
 	}
 	if (c->state == RPC_CLOSED || nread == 0)
@@ -366,9 +366,9 @@ static void rpc_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
 		err_set(&err, (int)-nread, "%s: %s", c->label, uv_strerror((int)nread));
 		rpc__conn_fail(c, (int)nread, &err);
 	} else if (c->tls) {
-		rpc_on_ciphertext(c, (size_t)nread);
+		rpc_on_tls_data_received(c, (size_t)nread);
 	} else {
-		frame_parser_commit(&c->parser, (size_t)nread);
+		frame_parser_commit_bytes(&c->parser, (size_t)nread);
 		rpc_deliver_frames(c);
 		/* Saves memory, because hundreds of clients are idle most of the time. */
 		if (!frame_parser_pending_bytes(&c->parser))
@@ -392,11 +392,11 @@ static void rpc_conn_resume_reading(struct rpc_conn *c)
 	uv_read_start(&c->stream, rpc_alloc_read_buffer, rpc_on_read);
 }
 
-void rpc__conn_on_resolved(struct rpc_conn *c)
+void rpc__conn_on_dns_lookup_done(struct rpc_conn *c)
 {
 	c->resolving = false;
 	if (c->state == RPC_CLOSED)
-		rpc_free_if_closed(c);
+		rpc_conn_free_if_closed(c);
 }
 
 void rpc__conn_handles_init(struct rpc_conn *c)
@@ -407,8 +407,8 @@ void rpc__conn_handles_init(struct rpc_conn *c)
 	c->handles_open = 3;
 }
 
-int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
-		    const char *expected_name, struct err *err)
+int rpc__conn_start_io(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
+		       const char *expected_name, struct err *err)
 {
 	int rc = 0;
 
@@ -421,9 +421,9 @@ int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bo
 		return err_set(err, -rc, "%s: %s", c->label, uv_strerror(rc));
 	c->state = tls ? RPC_HANDSHAKE : RPC_OPEN;
 	if (!tls)
-		rpc_mark_open(c);
+		rpc_conn_set_established(c);
 	else if (!server)
-		rpc_step_handshake(c);
+		rpc_continue_tls_handshake(c);
 	return 0;
 }
 
@@ -447,18 +447,18 @@ void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused)
 		uv_idle_start(&conn->kick, rpc_on_resume_reading);
 }
 
-void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes)
+void rpc_conn_set_size_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes)
 {
 	conn->parser.max_payload = frame_bytes;
 	conn->max_queue = queue_bytes;
 }
 
-const char *rpc_conn_peer_name(const struct rpc_conn *conn)
+const char *rpc_conn_remote_cert_hostname(const struct rpc_conn *conn)
 {
 	return conn->tls ? rpc_tls_peer_name(conn->tls) : NULL;
 }
 
-uid_t rpc_conn_uid(const struct rpc_conn *conn)
+uid_t rpc_conn_remote_uid(const struct rpc_conn *conn)
 {
 	struct ucred peer = {.uid = (uid_t)-1};
 	socklen_t len = sizeof(peer);
@@ -469,7 +469,7 @@ uid_t rpc_conn_uid(const struct rpc_conn *conn)
 	return peer.uid;
 }
 
-const char *rpc_conn_address(const struct rpc_conn *conn)
+const char *rpc_conn_remote_address(const struct rpc_conn *conn)
 {
 	return conn->label;
 }
@@ -483,15 +483,15 @@ void rpc_conn_close(struct rpc_conn *conn, const char *refusal)
 		return;
 	}
 	if (refusal)
-		rpc_queue_refusal(conn, refusal);
+		rpc_queue_rejection_frame(conn, refusal);
 	if (conn->state == RPC_OPEN)
-		rpc_begin_closing(conn, 0, NULL);
+		rpc_begin_graceful_close(conn, 0, NULL);
 }
 
-void rpc_conn_reject(struct rpc_conn *conn, const char *refusal)
+void rpc_conn_abort(struct rpc_conn *conn, const char *refusal)
 {
 	if (refusal && conn->state == RPC_OPEN)
-		rpc_queue_refusal(conn, refusal);
+		rpc_queue_rejection_frame(conn, refusal);
 	rpc__conn_fail(conn, 0, NULL);
 }
 
@@ -520,7 +520,7 @@ int rpc_conn_detach_socket(struct rpc_conn *conn, const char *label, void *secre
 		return err_set(err, ENOTCONN, "%s: the TLS connection is not open", conn->label);
 	if (rpc_queued_write_bytes(conn) || frame_parser_pending_bytes(&conn->parser))
 		return err_set(err, EBUSY, "%s: the connection is still in use", conn->label);
-	rc = rpc_tls_export_keys(conn->tls, label, secret, len);
+	rc = rpc_tls_export_keying_material(conn->tls, label, secret, len);
 	if (rc == 0) {
 		uv_read_stop(&conn->stream);
 		rc = rpc_dup_blocking_socket(conn, ret_fd);
@@ -540,7 +540,7 @@ enum {
 	RPC_BATCH_BYTES = 256 << 10, /* TLS: amount that is encrypted before the kernel gets it */
 };
 
-static void rpc_trim_buffer(struct buf *b)
+static void rpc_reset_and_shrink_buffer(struct buf *b)
 {
 	/* After a large transfer a connection may stay idle for good, and a member has hundreds of them. */
 	bool calm = b->len < RPC_RECORD_BYTES && b->cap > RPC_BATCH_BYTES;
@@ -563,7 +563,7 @@ static void rpc_write_failed(struct rpc_conn *c, int rc)
 	if (c->write_rc)
 		return;
 	c->write_rc = rc;
-	rpc_trim_buffer(&c->pending);
+	rpc_reset_and_shrink_buffer(&c->pending);
 	if (c->state == RPC_OPEN && !c->paused) {
 		rpc__conn_set_timer(c, LIMIT_RPC_CLOSE_MS);
 		return;
@@ -574,7 +574,7 @@ static void rpc_write_failed(struct rpc_conn *c, int rc)
 	rpc__conn_fail(c, rc, &err);
 }
 
-static void rpc_on_shutdown(uv_shutdown_t *req, int status)
+static void rpc_on_socket_shutdown(uv_shutdown_t *req, int status)
 {
 	/* The peer's end or the timer finishes the connection. */
 }
@@ -584,7 +584,7 @@ static void rpc_shutdown_if_flushed(struct rpc_conn *c)
 	if (c->state != RPC_CLOSING || c->writing || c->pending.len || c->shutdown_sent)
 		return;
 	c->shutdown_sent = true;
-	if (uv_shutdown(&c->shutdown_req, &c->stream, rpc_on_shutdown) < 0)
+	if (uv_shutdown(&c->shutdown_req, &c->stream, rpc_on_socket_shutdown) < 0)
 		rpc__conn_fail(c, 0, NULL);
 }
 
@@ -593,7 +593,7 @@ static void rpc_on_written(uv_write_t *req, int status)
 	struct rpc_conn *c = req->handle->data;
 
 	c->writing = false;
-	rpc_trim_buffer(&c->sending);
+	rpc_reset_and_shrink_buffer(&c->sending);
 	if (c->state == RPC_CLOSED)
 		return;
 	if (status < 0) {
@@ -609,7 +609,7 @@ static void rpc_on_written(uv_write_t *req, int status)
 }
 
 /* Writes what the kernel accepts immediately; libuv gets the rest in a single write. */
-static void rpc_write_pending(struct rpc_conn *c)
+static void rpc_write_queued_output(struct rpc_conn *c)
 {
 	uv_buf_t buf = uv_buf_init((char *)c->pending.data, (unsigned)c->pending.len);
 	struct buf swap;
@@ -624,7 +624,7 @@ static void rpc_write_pending(struct rpc_conn *c)
 		buf.len -= (size_t)rc;
 	}
 	if (!buf.len) {
-		rpc_trim_buffer(&c->pending);
+		rpc_reset_and_shrink_buffer(&c->pending);
 		return;
 	}
 	swap = c->sending;
@@ -641,11 +641,11 @@ static void rpc_write_pending(struct rpc_conn *c)
 void rpc__write_flush(struct rpc_conn *c)
 {
 	if (!c->writing && !c->write_rc && c->pending.len && c->state != RPC_CLOSED)
-		rpc_write_pending(c);
+		rpc_write_queued_output(c);
 	rpc_shutdown_if_flushed(c);
 }
 
-static int rpc_encrypt(struct rpc_conn *c, const uint8_t *data, size_t len)
+static int rpc_tls_encrypt_output(struct rpc_conn *c, const uint8_t *data, size_t len)
 {
 	while (len) {
 		size_t now = len < RPC_BATCH_BYTES ? len : RPC_BATCH_BYTES;
@@ -679,9 +679,9 @@ static int rpc_send_tls(struct rpc_conn *c, const uint8_t *header, const void *h
 		memcpy(record + FRAME_HEADER_BYTES + from_head, body, from_body);
 	rc = rpc_tls_write(c->tls, record, FRAME_HEADER_BYTES + from_head + from_body);
 	if (rc == 0)
-		rc = rpc_encrypt(c, (const uint8_t *)head + from_head, head_len - from_head);
+		rc = rpc_tls_encrypt_output(c, (const uint8_t *)head + from_head, head_len - from_head);
 	if (rc == 0)
-		rc = rpc_encrypt(c, (const uint8_t *)body + from_body, body_len - from_body);
+		rc = rpc_tls_encrypt_output(c, (const uint8_t *)body + from_body, body_len - from_body);
 	rpc__write_flush(c);
 	return rc;
 }
@@ -696,8 +696,8 @@ static void rpc_append_unsent_bytes(struct buf *out, const void *data, size_t le
 	*skip = 0;
 }
 
-static int rpc_send_plain(struct rpc_conn *c, const uint8_t *header, const void *head, size_t head_len,
-			  const void *body, size_t body_len)
+static int rpc_send_unencrypted(struct rpc_conn *c, const uint8_t *header, const void *head, size_t head_len,
+				const void *body, size_t body_len)
 {
 	size_t sent = 0;
 
@@ -729,18 +729,18 @@ static int rpc_send_frame(struct rpc_conn *c, enum frame_kind kind, const void *
 
 	frame_header_encode(header, kind, (uint32_t)(head_len + body_len));
 	return c->tls ? rpc_send_tls(c, header, head, head_len, body, body_len)
-		      : rpc_send_plain(c, header, head, head_len, body, body_len);
+		      : rpc_send_unencrypted(c, header, head, head_len, body, body_len);
 }
 
 /* Adds a refusal to the queue, if possible. */
-static void rpc_queue_refusal(struct rpc_conn *c, const char *text)
+static void rpc_queue_rejection_frame(struct rpc_conn *c, const char *text)
 {
 	if (!c->write_rc)
 		rpc_send_frame(c, FRAME_REFUSAL, text, strlen(text), NULL, 0);
 }
 
-int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
-		   size_t body_len)
+int rpc_send_head_and_body(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len,
+			   const void *body, size_t body_len)
 {
 	struct err err = {0};
 	int rc;
@@ -765,7 +765,7 @@ int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head
 
 int rpc_send(struct rpc_conn *conn, enum frame_kind kind, const void *payload, size_t len)
 {
-	return rpc_send_parts(conn, kind, payload, len, NULL, 0);
+	return rpc_send_head_and_body(conn, kind, payload, len, NULL, 0);
 }
 
 int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const ProtobufCMessage *message)
@@ -813,7 +813,7 @@ struct rpc_listener {
 	struct rpc_conn *oldest, *newest; /* running handshakes, in the order of their last data */
 };
 
-static void rpc_accept_waiting_clients(struct rpc_listener *l);
+static void rpc_admit_next_waiting_client(struct rpc_listener *l);
 
 static void rpc_listener_maybe_free(struct rpc_listener *l)
 {
@@ -842,14 +842,14 @@ void rpc_listener_close(struct rpc_listener *l)
 	uv_close((uv_handle_t *)&l->timer, rpc_on_listener_closed);
 }
 
-static void rpc_on_listener_timer(uv_timer_t *timer)
+static void rpc_on_accept_retry_timer(uv_timer_t *timer)
 {
 	struct rpc_listener *l = timer->data;
 
 	if (l->retrying)
 		l->ticks++;
 	l->retrying = false;
-	rpc_accept_waiting_clients(l);
+	rpc_admit_next_waiting_client(l);
 }
 
 static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
@@ -857,10 +857,10 @@ static void rpc_schedule_accept(struct rpc_listener *l, uint64_t in_ms)
 	if (!l->waiting || l->closing)
 		return;
 	l->retrying = in_ms > 0;
-	uv_timer_start(&l->timer, rpc_on_listener_timer, in_ms, 0);
+	uv_timer_start(&l->timer, rpc_on_accept_retry_timer, in_ms, 0);
 }
 
-static void rpc_handshake_list_add(struct rpc_listener *l, struct rpc_conn *c)
+static void rpc_track_pending_handshake(struct rpc_listener *l, struct rpc_conn *c)
 {
 	c->heard_tick = l->ticks;
 	c->next_handshake = NULL;
@@ -872,7 +872,7 @@ static void rpc_handshake_list_add(struct rpc_listener *l, struct rpc_conn *c)
 	l->newest = c;
 }
 
-static void rpc_handshake_list_remove(struct rpc_listener *l, struct rpc_conn *c)
+static void rpc_untrack_pending_handshake(struct rpc_listener *l, struct rpc_conn *c)
 {
 	if (c->prev_handshake)
 		c->prev_handshake->next_handshake = c->next_handshake;
@@ -885,19 +885,19 @@ static void rpc_handshake_list_remove(struct rpc_listener *l, struct rpc_conn *c
 	c->next_handshake = c->prev_handshake = NULL;
 }
 
-static void rpc_handshake_begin(struct rpc_listener *l, struct rpc_conn *c)
+static void rpc_acquire_handshake_slot(struct rpc_listener *l, struct rpc_conn *c)
 {
 	c->in_handshakes = true;
 	l->handshakes++;
-	rpc_handshake_list_add(l, c);
+	rpc_track_pending_handshake(l, c);
 	rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 }
 
-static void rpc_note_handshake_activity(struct rpc_conn *c)
+static void rpc_reset_handshake_idle_time(struct rpc_conn *c)
 {
 	c->spoke = true;
-	rpc_handshake_list_remove(c->listener, c);
-	rpc_handshake_list_add(c->listener, c);
+	rpc_untrack_pending_handshake(c->listener, c);
+	rpc_track_pending_handshake(c->listener, c);
 }
 
 static void rpc_release_handshake_slot(struct rpc_conn *c)
@@ -905,13 +905,13 @@ static void rpc_release_handshake_slot(struct rpc_conn *c)
 	struct rpc_listener *l = c->listener;
 
 	c->in_handshakes = false;
-	rpc_handshake_list_remove(l, c);
+	rpc_untrack_pending_handshake(l, c);
 	l->handshakes--;
 	rpc_schedule_accept(l, 0);
 }
 
 /* Returns false if there are too many peers without a certificate. */
-static bool rpc_admit_anonymous_peer(struct rpc_conn *c)
+static bool rpc_admit_client_without_cert(struct rpc_conn *c)
 {
 	if (c->listener->anonymous >= LIMIT_RPC_ANONYMOUS)
 		return false;
@@ -920,14 +920,14 @@ static bool rpc_admit_anonymous_peer(struct rpc_conn *c)
 	return true;
 }
 
-void rpc_conn_trust(struct rpc_conn *conn)
+void rpc_conn_set_authenticated(struct rpc_conn *conn)
 {
 	if (!conn->anonymous || conn->state != RPC_OPEN)
 		return;
 	conn->anonymous = false;
 	conn->listener->anonymous--;
 	uv_timer_stop(&conn->timer);
-	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
+	rpc_conn_set_size_limits(conn, LIMIT_FRAME_BYTES, LIMIT_RPC_QUEUE_BYTES);
 }
 
 static void rpc_listener_release_conn(struct rpc_conn *c)
@@ -942,14 +942,14 @@ static void rpc_listener_release_conn(struct rpc_conn *c)
 		rpc_listener_maybe_free(l);
 }
 
-void rpc_conn_leave_listener(struct rpc_conn *conn)
+void rpc_conn_release_client_slot(struct rpc_conn *conn)
 {
 	if (conn->listener && !conn->in_handshakes)
 		rpc_listener_release_conn(conn);
 }
 
 /* Returns the port of an accepted TCP peer, or a negative value if it has disconnected. */
-static int rpc_peer_ip(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
+static int rpc_get_remote_ip_and_port(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
 {
 	struct sockaddr_storage address = {0};
 	int len = sizeof(address);
@@ -968,7 +968,7 @@ static int rpc_peer_ip(const uv_tcp_t *tcp, char ip[INET6_ADDRSTRLEN])
 static char *rpc_format_peer_address(const uv_tcp_t *tcp)
 {
 	char ip[INET6_ADDRSTRLEN];
-	int port = rpc_peer_ip(tcp, ip);
+	int port = rpc_get_remote_ip_and_port(tcp, ip);
 
 	if (port < 0)
 		return str_dup("a disconnected peer");
@@ -979,7 +979,7 @@ static bool rpc_is_peer_ip_allowed(const struct rpc_listener *l, const struct rp
 {
 	char ip[INET6_ADDRSTRLEN];
 
-	return !l->tls || !l->admit || (rpc_peer_ip(&c->tcp, ip) >= 0 && l->admit(l->data, ip));
+	return !l->tls || !l->admit || (rpc_get_remote_ip_and_port(&c->tcp, ip) >= 0 && l->admit(l->data, ip));
 }
 
 void rpc_listener_set_ip_filter(struct rpc_listener *l, rpc_admit_cb admit)
@@ -1004,7 +1004,7 @@ void rpc__set_tcp_options(uv_tcp_t *tcp)
 	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
 }
 
-static struct rpc_conn *rpc_accept_one(struct rpc_listener *l)
+static struct rpc_conn *rpc_accept_one_client(struct rpc_listener *l)
 {
 	struct rpc_conn *c = rpc__conn_new(l->loop, l->kinds, NULL);
 	int rc;
@@ -1031,16 +1031,16 @@ static struct rpc_conn *rpc_accept_one(struct rpc_listener *l)
 }
 
 /* Only sends the reason on unix sockets; over TLS it would need a handshake first. */
-static void rpc_reject_client(struct rpc_conn *c)
+static void rpc_reject_client_over_limit(struct rpc_conn *c)
 {
 	if (c->tls || c->listener->tls) {
 		rpc__conn_fail(c, -EBUSY, NULL);
 		return;
 	}
-	if (rpc__conn_start(c, NULL, true, false, NULL, NULL) < 0)
+	if (rpc__conn_start_io(c, NULL, true, false, NULL, NULL) < 0)
 		rpc__conn_fail(c, -EBUSY, NULL);
 	else
-		rpc_conn_reject(c, "too many connections: close some and try again");
+		rpc_conn_abort(c, "too many connections: close some and try again");
 }
 
 /* Returns whether a peer has been silent for the grace time, and not only because we were too busy to read. */
@@ -1058,7 +1058,7 @@ static bool rpc_peer_has_sent_nothing(const struct rpc_conn *c)
 }
 
 /* Labels are "ADDRESS:PORT". */
-static bool rpc_same_address(const struct rpc_conn *a, const struct rpc_conn *b)
+static bool rpc_conns_have_same_ip(const struct rpc_conn *a, const struct rpc_conn *b)
 {
 	const char *port = strrchr(a->label, ':');
 
@@ -1067,7 +1067,7 @@ static bool rpc_same_address(const struct rpc_conn *a, const struct rpc_conn *b)
 
 /* Finds the oldest silent connection of an address that has too many. A host of the cluster at the same address still
  * gets in, because it sends data immediately. Returns NULL if no address has too many. */
-static struct rpc_conn *rpc_find_flooding_conn(const struct rpc_listener *l)
+static struct rpc_conn *rpc_find_silent_handshake_over_ip_limit(const struct rpc_listener *l)
 {
 	for (struct rpc_conn *first = l->oldest; first; first = first->next_handshake) {
 		unsigned n = 0;
@@ -1075,7 +1075,7 @@ static struct rpc_conn *rpc_find_flooding_conn(const struct rpc_listener *l)
 		if (!rpc_peer_has_sent_nothing(first))
 			continue;
 		for (const struct rpc_conn *c = first; c && n < LIMIT_RPC_HANDSHAKES_MUTE; c = c->next_handshake)
-			n += !c->spoke && rpc_same_address(first, c);
+			n += !c->spoke && rpc_conns_have_same_ip(first, c);
 		if (n == LIMIT_RPC_HANDSHAKES_MUTE)
 			return first;
 	}
@@ -1083,14 +1083,14 @@ static struct rpc_conn *rpc_find_flooding_conn(const struct rpc_listener *l)
 }
 
 /* Makes space for one more handshake, so that silent connections do not block others. */
-static bool rpc_evict_idle_handshake(struct rpc_listener *l)
+static bool rpc_ensure_free_handshake_slot(struct rpc_listener *l)
 {
 	struct err err = {0};
 	struct rpc_conn *c;
 
 	if (l->handshakes < LIMIT_RPC_HANDSHAKES)
 		return true;
-	c = rpc_find_flooding_conn(l);
+	c = rpc_find_silent_handshake_over_ip_limit(l);
 	for (struct rpc_conn *at = l->oldest; at && !c; at = at->next_handshake)
 		c = rpc_is_handshake_idle(at) ? at : NULL;
 	if (!c)
@@ -1100,7 +1100,7 @@ static bool rpc_evict_idle_handshake(struct rpc_listener *l)
 	return true;
 }
 
-static void rpc_accept_waiting_clients(struct rpc_listener *l)
+static void rpc_admit_next_waiting_client(struct rpc_listener *l)
 {
 	struct err err = {0};
 	struct rpc_conn *c;
@@ -1108,11 +1108,11 @@ static void rpc_accept_waiting_clients(struct rpc_listener *l)
 
 	if (!l->waiting || l->closing)
 		return;
-	if (!rpc_evict_idle_handshake(l)) {
+	if (!rpc_ensure_free_handshake_slot(l)) {
 		rpc_schedule_accept(l, RPC_RETRY_MS);
 		return;
 	}
-	c = rpc_accept_one(l);
+	c = rpc_accept_one_client(l);
 	if (!c)
 		return;
 	if (!rpc_is_peer_ip_allowed(l, c)) {
@@ -1120,29 +1120,29 @@ static void rpc_accept_waiting_clients(struct rpc_listener *l)
 		return;
 	}
 	if (l->clients > (l->tls ? LIMIT_RPC_CLIENTS : LIMIT_RPC_LOCAL_CLIENTS)) {
-		rpc_reject_client(c);
+		rpc_reject_client_over_limit(c);
 		return;
 	}
 	if (l->tls) {
 		rpc__set_tcp_options(&c->tcp);
-		rpc_handshake_begin(l, c);
+		rpc_acquire_handshake_slot(l, c);
 	}
 	l->cb(c, l->data);
 	if (c->state != RPC_CONNECTING)
 		return;
-	rc = rpc__conn_start(c, l->tls, true, l->cert_required, NULL, &err);
+	rc = rpc__conn_start_io(c, l->tls, true, l->cert_required, NULL, &err);
 	if (rc < 0)
 		rpc__conn_fail(c, rc, &err);
 }
 
-static void rpc_on_connection(uv_stream_t *stream, int status)
+static void rpc_on_incoming_connection(uv_stream_t *stream, int status)
 {
 	struct rpc_listener *l = stream->data;
 
 	if (status < 0)
 		return;
 	l->waiting = true;
-	rpc_accept_waiting_clients(l);
+	rpc_admit_next_waiting_client(l);
 }
 
 static struct rpc_listener *rpc_listener_new(uv_loop_t *loop, uint32_t kinds, rpc_accept_cb cb, void *data)
@@ -1228,7 +1228,7 @@ int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accep
 	if (rc < 0)
 		close(fd);
 	else
-		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_connection);
+		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_incoming_connection);
 	if (rc < 0) {
 		rpc_listener_close(l);
 		return err_set(err, -rc, "%s: %s", path, uv_strerror(rc));
@@ -1258,7 +1258,7 @@ int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_co
 	rpc_listener_handles_init(l);
 	rc = uv_tcp_bind(&l->tcp, (struct sockaddr *)&bind_to, 0);
 	if (rc == 0)
-		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_connection);
+		rc = uv_listen(&l->stream, RPC_BACKLOG, rpc_on_incoming_connection);
 	if (rc < 0) {
 		rpc_listener_close(l);
 		return err_set(err, -rc, "cannot listen on %s port %d: %s", address, port, uv_strerror(rc));

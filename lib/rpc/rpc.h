@@ -23,8 +23,8 @@ struct rpc_listener;
 struct tls_context; /* lib/rpc/tls.h */
 
 struct rpc_callbacks {
-	/* The connection is established (with TLS: after the handshake). For the peer's name see rpc_conn_peer_name().
-	 * Optional. */
+	/* The connection is established (with TLS: after the handshake). For the peer's name see
+	 * rpc_conn_remote_cert_hostname(). Optional. */
 	void (*on_open)(struct rpc_conn *conn, void *data);
 	/* A complete frame. The payload is valid during the call. May close the connection. */
 	void (*on_frame)(struct rpc_conn *conn, const struct frame *frame, void *data);
@@ -58,8 +58,8 @@ typedef void (*rpc_accept_cb)(struct rpc_conn *conn, void *data);
 int rpc_listen_unix(uv_loop_t *loop, const char *path, uint32_t kinds, rpc_accept_cb cb, void *data,
 		    struct rpc_listener **ret, struct err *err);
 /* Listens for TLS connections. client_cert_required false: also accepts peers without a certificate (for join); their
- * rpc_conn_peer_name() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or listen(2). Owner
- * of *ret: caller. */
+ * rpc_conn_remote_cert_hostname() is NULL. -EINVAL: address is no IP address; otherwise the errno of bind(2) or
+ * listen(2). Owner of *ret: caller. */
 int rpc_listen_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, bool client_cert_required,
 		   uint32_t kinds, rpc_accept_cb cb, void *data, struct rpc_listener **ret, struct err *err);
 void rpc_listener_close(
@@ -79,26 +79,26 @@ int rpc_send(struct rpc_conn *conn, enum frame_kind kind, const void *payload, s
 /* Packs a message, which stays the caller's, and sends it. Fails like rpc_send(). */
 int rpc_send_message(struct rpc_conn *conn, enum frame_kind kind, const ProtobufCMessage *message);
 /* Sends a payload in two parts without joining them first (header + raw bytes). Fails like rpc_send(). */
-int rpc_send_parts(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len, const void *body,
-		   size_t body_len);
+int rpc_send_head_and_body(struct rpc_conn *conn, enum frame_kind kind, const void *head, size_t head_len,
+			   const void *body, size_t body_len);
 size_t rpc_conn_queued_bytes(const struct rpc_conn *conn); /* Returns the number of unsent bytes. */
 void rpc_conn_pause_reading(struct rpc_conn *conn, bool paused);
 /* Sets the maximum size of the peer's frames, and of its unread data. The defaults are LIMIT_FRAME_BYTES and
  * LIMIT_RPC_QUEUE_BYTES. Applies from the next frame on, including data that have already arrived. */
-void rpc_conn_set_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
+void rpc_conn_set_size_limits(struct rpc_conn *conn, size_t frame_bytes, size_t queue_bytes);
 /* Ends the limits of a peer without a certificate, after it has authenticated itself in another way. */
-void rpc_conn_trust(struct rpc_conn *conn);
+void rpc_conn_set_authenticated(struct rpc_conn *conn);
 /* The connection no longer counts against LIMIT_RPC_CLIENTS of its listener. The caller has a limit of its own. */
-void rpc_conn_leave_listener(struct rpc_conn *conn);
+void rpc_conn_release_client_slot(struct rpc_conn *conn);
 /* Returns the host name in the certificate of a TLS peer; NULL for unix sockets and peers without a certificate. */
-const char *rpc_conn_peer_name(const struct rpc_conn *conn);
+const char *rpc_conn_remote_cert_hostname(const struct rpc_conn *conn);
 /* Returns the user at the other end of a unix socket; (uid_t)-1: not known. */
-uid_t rpc_conn_uid(const struct rpc_conn *conn);
+uid_t rpc_conn_remote_uid(const struct rpc_conn *conn);
 /* Sends a refusal text (optional), flushes the queue for at most 1 s, and closes; on_close comes later with rc 0. */
 void rpc_conn_close(struct rpc_conn *conn, const char *refusal);
 /* Closes immediately, without waiting for the peer's end, so that repeated connections leave nothing behind. The text
  * (optional) is lost if the kernel cannot send it now. */
-void rpc_conn_reject(struct rpc_conn *conn, const char *refusal);
+void rpc_conn_abort(struct rpc_conn *conn, const char *refusal);
 /* Takes the socket out of an open TLS connection for another protocol. *ret_fd: the caller's, blocking. secret:
  * receives len bytes that only the two ends of this connection know (RFC 8446 section 7.5, with this label). Both sides
  * must have agreed on this moment, and nothing may be in transit. The connection itself then ends silently (on_close,
@@ -107,4 +107,4 @@ void rpc_conn_reject(struct rpc_conn *conn, const char *refusal);
 int rpc_conn_detach_socket(struct rpc_conn *conn, const char *label, void *secret, size_t len, int *ret_fd,
 			   struct err *err);
 /* Returns the other end for logs: "10.0.0.2:8001", "/run/gantry/ctl.sock". Never NULL. */
-const char *rpc_conn_address(const struct rpc_conn *conn);
+const char *rpc_conn_remote_address(const struct rpc_conn *conn);

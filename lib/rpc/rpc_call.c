@@ -44,8 +44,8 @@ static void complete_rpc_call_on_close(uv_handle_t *handle)
 static void abort_rpc_call(struct rpc_call *call, int error, const char *reason)
 {
 	if (!rpc_call_has_result(call))
-		call->rc = err_set(&call->err, error, "%s: %s", rpc_conn_address(call->conn), reason);
-	rpc_conn_reject(call->conn, NULL);
+		call->rc = err_set(&call->err, error, "%s: %s", rpc_conn_remote_address(call->conn), reason);
+	rpc_conn_abort(call->conn, NULL);
 }
 
 static void on_rpc_call_deadline(uv_timer_t *timer)
@@ -79,7 +79,8 @@ static void on_rpc_call_conn_closed(struct rpc_conn *conn, int rc, const struct 
 
 	if (!rpc_call_has_result(call))
 		call->rc = rc < 0 ? err_set(&call->err, -rc, "%s", err->text)
-				  : err_set(&call->err, ENODATA, "%s closed the connection", rpc_conn_address(conn));
+				  : err_set(&call->err, ENODATA, "%s closed the connection",
+					    rpc_conn_remote_address(conn));
 	call->conn = NULL;
 	uv_close((uv_handle_t *)&call->deadline, complete_rpc_call_on_close);
 }
@@ -99,7 +100,7 @@ static int rpc_call_connect(struct rpc_call *call, const struct rpc_call_options
 		rc = rpc_connect_tls(call->deadline.loop, o->address, o->port, call->own_tls ?: o->tls, o->host,
 				     o->connect_ms, 1u << FRAME_CTL, &callbacks, call, &call->conn, &call->err);
 	if (rc == 0 && o->fingerprint)
-		rpc_conn_set_limits(call->conn, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
+		rpc_conn_set_size_limits(call->conn, LIMIT_RPC_ANONYMOUS_FRAME_BYTES, LIMIT_RPC_ANONYMOUS_QUEUE_BYTES);
 	return rc;
 }
 

@@ -20,7 +20,7 @@ struct rpc_connect {
 	struct addrinfo *found, *left; /* all addresses of a name, and those not tried yet */
 };
 
-static void rpc_connect_free(struct rpc_connect *attempt)
+static void rpc_connect_state_free(struct rpc_connect *attempt)
 {
 	if (!attempt)
 		return;
@@ -50,7 +50,7 @@ static void rpc_connect_attempt_failed(struct rpc_conn *c, struct rpc_connect *a
 		return;
 	}
 	rpc_connect_failed(c, rc);
-	rpc_connect_free(attempt);
+	rpc_connect_state_free(attempt);
 }
 
 static void rpc_on_connected(uv_connect_t *req, int status)
@@ -67,11 +67,11 @@ static void rpc_on_connected(uv_connect_t *req, int status)
 	if (c->state == RPC_CONNECTING) {
 		if (attempt->tls)
 			rpc__set_tcp_options(&c->tcp);
-		rc = rpc__conn_start(c, attempt->tls, false, false, attempt->expected_name, &err);
+		rc = rpc__conn_start_io(c, attempt->tls, false, false, attempt->expected_name, &err);
 		if (rc < 0)
 			rpc__conn_fail(c, rc, &err);
 	}
-	rpc_connect_free(attempt);
+	rpc_connect_state_free(attempt);
 }
 
 int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
@@ -160,8 +160,8 @@ static void rpc_try_next_address(uv_handle_t *tcp)
 		rpc_try_remaining_addresses(c, c->connect_req.data);
 		return;
 	}
-	rpc_connect_free(c->connect_req.data);
-	rpc__conn_handle_closed(tcp);
+	rpc_connect_state_free(c->connect_req.data);
+	rpc__conn_on_uv_handle_closed(tcp);
 }
 
 static void rpc_on_hostname_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *info)
@@ -176,7 +176,7 @@ static void rpc_on_hostname_resolved(uv_getaddrinfo_t *req, int status, struct a
 	} else {
 		rpc_connect_attempt_failed(c, attempt, status);
 	}
-	rpc__conn_on_resolved(c);
+	rpc__conn_on_dns_lookup_done(c);
 }
 
 static int rpc_resolve_hostname(struct rpc_conn *c, struct rpc_connect *attempt, const char *name, int port)
@@ -220,7 +220,7 @@ int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_c
 	if (rc < 0) {
 		/* Without callbacks the connection disappears silently. */
 		err_set(err, -rc, "cannot connect to %s: %s", c->label, uv_strerror(rc));
-		rpc_connect_free(attempt);
+		rpc_connect_state_free(attempt);
 		rpc__conn_fail(c, rc, NULL);
 		return rc;
 	}

@@ -32,7 +32,7 @@ struct rpc_conn {
 
 	struct rpc_callbacks cb;
 	void *data;
-	char *label; /* rpc_conn_address() */
+	char *label; /* rpc_conn_remote_address() */
 
 	struct rpc_tls *tls;
 	struct frame_parser parser;
@@ -61,16 +61,16 @@ struct rpc_conn {
 struct rpc_conn *rpc__conn_new(uv_loop_t *loop, uint32_t kinds, char *label);
 /* Called when the stream is connected: unix sockets are open, TLS starts its handshake. Fails like rpc_tls_new() or
  * uv_read_start(). */
-int rpc__conn_start(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
-		    const char *expected_name, struct err *err);
+int rpc__conn_start_io(struct rpc_conn *c, struct tls_context *tls, bool server, bool cert_required,
+		       const char *expected_name, struct err *err);
 /* Ends the connection immediately with this error; on_close comes later. The first error counts. */
 void rpc__conn_fail(struct rpc_conn *c, int rc, const struct err *err);
 void rpc__conn_set_timer(struct rpc_conn *c, uint64_t timeout_ms);
 /* Initializes all handles except the stream, which the caller has initialized. */
 void rpc__conn_handles_init(struct rpc_conn *c);
-void rpc__conn_on_resolved(struct rpc_conn *c);
+void rpc__conn_on_dns_lookup_done(struct rpc_conn *c);
 /* For uv_close() of one of its handles. */
-void rpc__conn_handle_closed(uv_handle_t *handle);
+void rpc__conn_on_uv_handle_closed(uv_handle_t *handle);
 void rpc__conn_free_unstarted(struct rpc_conn *c);
 void rpc__write_flush(struct rpc_conn *c);
 void rpc__set_tcp_options(uv_tcp_t *tcp);

@@ -175,7 +175,7 @@ static int rpc_tls_check_cert_names(struct rpc_tls *t, X509 *cert, struct err *e
 	char *host = NULL, *uuid = NULL;
 	int rc;
 
-	rc = pki_certificate_names(cert, &host, &uuid, err);
+	rc = pki_cert_get_host_and_cluster(cert, &host, &uuid, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "%s", t->label);
 	if (wanted && strcmp(wanted, uuid) != 0)
@@ -193,7 +193,7 @@ static int rpc_tls_check_cert_names(struct rpc_tls *t, X509 *cert, struct err *e
 	return rc;
 }
 
-static int rpc_tls_check_peer(struct rpc_tls *t, struct err *err)
+static int rpc_tls_check_peer_cert(struct rpc_tls *t, struct err *err)
 {
 	X509 *cert = SSL_get1_peer_certificate(t->ssl);
 	int rc;
@@ -223,7 +223,7 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 		return rc;
 	}
 	t->ready = true;
-	rc = rpc_tls_check_peer(t, err);
+	rc = rpc_tls_check_peer_cert(t, err);
 	*ret_can_refuse = rc < 0;
 	return rc < 0 ? rc : 1;
 }
@@ -231,14 +231,14 @@ int rpc_tls_handshake(struct rpc_tls *t, bool *ret_can_refuse, struct err *err)
 int rpc_tls_read(struct rpc_tls *t, struct frame_parser *parser, struct err *err)
 {
 	for (;;) {
-		void *dest = frame_parser_reserve(parser, RPC_TLS_RECORD_BYTES);
+		void *dest = frame_parser_reserve_buffer(parser, RPC_TLS_RECORD_BYTES);
 		size_t len = 0;
 		int rc, why;
 
 		ERR_clear_error();
 		rc = SSL_read_ex(t->ssl, dest, RPC_TLS_RECORD_BYTES, &len);
 		if (rc == 1) {
-			frame_parser_commit(parser, len);
+			frame_parser_commit_bytes(parser, len);
 			continue;
 		}
 		why = SSL_get_error(t->ssl, rc);
@@ -278,7 +278,7 @@ void rpc_tls_shutdown(struct rpc_tls *t)
 	ERR_clear_error();
 }
 
-int rpc_tls_export_keys(struct rpc_tls *t, const char *label, void *out, size_t len)
+int rpc_tls_export_keying_material(struct rpc_tls *t, const char *label, void *out, size_t len)
 {
 	return t->ready && !t->broken &&
 			       SSL_export_keying_material(t->ssl, out, len, label, strlen(label), NULL, 0, 0) == 1

@@ -31,6 +31,6 @@ int rpc_tls_write(struct rpc_tls *t, const void *data, size_t len);
 /* Ends the output, so that the peer can tell this from an interruption. */
 void rpc_tls_shutdown(struct rpc_tls *t);
 /* Exports keying material for other purposes (RFC 8446 section 7.5). -EPROTO: OpenSSL cannot derive it. */
-int rpc_tls_export_keys(struct rpc_tls *t, const char *label, void *out, size_t len);
+int rpc_tls_export_keying_material(struct rpc_tls *t, const char *label, void *out, size_t len);
 /* Returns the peer's host name; NULL without a certificate or before the handshake. */
 const char *rpc_tls_peer_name(const struct rpc_tls *t);

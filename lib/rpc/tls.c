@@ -8,7 +8,7 @@
 #include <openssl/pem.h>
 
 /* Returns OpenSSL's reason for rejecting a file, without its codes. */
-static int tls_file_error(struct err *err, const char *what, const char *path)
+static int tls_pem_file_load_error(struct err *err, const char *what, const char *path)
 {
 	unsigned long code = ERR_peek_error();
 	const char *reason = ERR_reason_error_string(code);
@@ -45,7 +45,7 @@ static int tls_load_ca(SSL_CTX *ctx, const char *path, struct err *err)
 	if (bio)
 		ca = PEM_read_bio_X509(bio, NULL, NULL, NULL);
 	if (!ca || !X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), ca) || !SSL_CTX_add1_chain_cert(ctx, ca))
-		rc = tls_file_error(err, "CA certificate", path);
+		rc = tls_pem_file_load_error(err, "CA certificate", path);
 	X509_free(ca);
 	BIO_free(bio);
 	return rc;
@@ -59,15 +59,15 @@ static int tls_load_cert_key_and_ca(struct tls_context *tls, const char *ca_path
 
 	/* The certificate has to be loaded before the CA, because loading it clears the chain. */
 	if (SSL_CTX_use_certificate_file(tls->ctx, cert_path, SSL_FILETYPE_PEM) != 1)
-		return tls_file_error(err, "certificate", cert_path);
+		return tls_pem_file_load_error(err, "certificate", cert_path);
 	rc = tls_load_ca(tls->ctx, ca_path, err);
 	if (rc < 0)
 		return rc;
 	if (SSL_CTX_use_PrivateKey_file(tls->ctx, key_path, SSL_FILETYPE_PEM) != 1)
-		return tls_file_error(err, "private key", key_path);
+		return tls_pem_file_load_error(err, "private key", key_path);
 	if (SSL_CTX_check_private_key(tls->ctx) != 1)
-		return tls_file_error(err, "private key", key_path);
-	rc = pki_certificate_names(SSL_CTX_get0_certificate(tls->ctx), &host, &tls->cluster_uuid, err);
+		return tls_pem_file_load_error(err, "private key", key_path);
+	rc = pki_cert_get_host_and_cluster(SSL_CTX_get0_certificate(tls->ctx), &host, &tls->cluster_uuid, err);
 	if (rc < 0)
 		return err_prefix(err, rc, "certificate %s", cert_path);
 	free(host);
@@ -171,7 +171,7 @@ int tls_context_for_peer_cluster(const char *ca_fingerprint_hex, struct tls_cont
 	return 0;
 }
 
-int tls_context_for_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
+int tls_context_for_cluster_join(const char *ca_fingerprint_hex, struct tls_context **ret, struct err *err)
 {
 	int rc = tls_context_for_peer_cluster(ca_fingerprint_hex, ret, err);
 

@@ -11,7 +11,7 @@
 
 #define STATUS(x) GANTRY__STATUS__STATUS_##x
 
-static bool is_restore_volume_name_taken(Gantry__Volume *const *volumes, size_t n, const char *pool, const char *name)
+static bool volume_list_has_pool_and_name(Gantry__Volume *const *volumes, size_t n, const char *pool, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(volumes[i]->pool, pool) == 0 && strcmp(volumes[i]->name, name) == 0)
@@ -44,8 +44,8 @@ static int add_volume_to_restore_plan(const Gantry__ClusterModel *m, const Gantr
 		if (!volume_name_allows_char(*at))
 			*at = '_';
 	for (size_t k = 0; k < ARRAY_SIZE(names) && !name; k++)
-		if (*names[k] && !is_restore_volume_name_taken(m->volumes, m->n_volumes, pool, names[k]) &&
-		    !is_restore_volume_name_taken(c->volumes, c->n_volumes, pool, names[k]))
+		if (*names[k] && !volume_list_has_pool_and_name(m->volumes, m->n_volumes, pool, names[k]) &&
+		    !volume_list_has_pool_and_name(c->volumes, c->n_volumes, pool, names[k]))
 			name = names[k];
 	if (!name)
 		return err_set_status(
@@ -81,7 +81,7 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 		Gantry__Disk *disk = spec->disks[i];
 
 		if (!disk->cdrom || !*disk->volume ||
-		    is_restore_volume_name_taken(m->volumes, m->n_volumes, disk->pool, disk->volume))
+		    volume_list_has_pool_and_name(m->volumes, m->n_volumes, disk->pool, disk->volume))
 			continue;
 		pb_set_string(&disk->pool, NULL);
 		pb_set_string(&disk->volume, NULL);
@@ -89,7 +89,7 @@ static void eject_missing_isos(const Gantry__ClusterModel *m, Gantry__DomainSpec
 	}
 }
 
-static int check_restore_target_domain(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
+static int check_backed_up_domain_is_gone(const Gantry__ClusterModel *m, const Gantry__Backup *b, struct err *err)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
 		const char *name = m->domains[i]->spec->name;
@@ -115,10 +115,10 @@ static void restore_ha_policy_and_labels(const Gantry__Backup *b, bool other, Ga
 		c->policy = pb_clone(b->policy);
 	}
 	if (!other)
-		pb_strings_set(&c->labels, &c->n_labels, b->labels, b->n_labels);
+		pb_set_string_array(&c->labels, &c->n_labels, b->labels, b->n_labels);
 }
 
-static void renew_restored_domain_identity(Gantry__DomainSpec *spec, const char *name)
+static void give_restored_domain_new_identity(Gantry__DomainSpec *spec, const char *name)
 {
 	pb_set_string(&spec->name, name);
 	pb_set_string(&spec->uuid, NULL);
@@ -130,11 +130,12 @@ static void renew_restored_domain_identity(Gantry__DomainSpec *spec, const char 
 	}
 }
 
-int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_options *options,
-			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err)
+int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Backup *b,
+				 const struct restore_options *options, const uint8_t random[64],
+				 Gantry__CmdBackupRestore **ret, struct err *err)
 {
 	Gantry__CmdBackupRestore *c;
-	int rc = options->as ? 0 : check_restore_target_domain(m, b, err);
+	int rc = options->as ? 0 : check_backed_up_domain_is_gone(m, b, err);
 
 	if (rc == 0 && !b->spec)
 		rc = err_set(err, EBADMSG, "the backup has no configuration of the domain");
@@ -145,7 +146,7 @@ int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, 
 	c->start = options->start;
 	c->live = options->live;
 	if (options->as)
-		renew_restored_domain_identity(c->spec, options->as);
+		give_restored_domain_new_identity(c->spec, options->as);
 	pb_set_string(&c->spec->uefi_vars_of, NULL);
 	restore_ha_policy_and_labels(b, options->as != NULL, c);
 	eject_missing_isos(m, c->spec);

@@ -21,5 +21,6 @@ struct restore_options {
  * with an own UUID and MAC addresses. m: needs the domains and volumes. random: 64 random bytes from the caller. Errors
  * have a status. -EEXIST: the domain still exists, or no name is free for a volume; -EBADMSG: the backup lacks the
  * configuration; -EINVAL: a disk needs a pool, or the specification is invalid. Owner of *ret: caller. */
-int backup_restore_plan(const Gantry__ClusterModel *m, const Gantry__Backup *b, const struct restore_options *options,
-			const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
+int backup_restore_build_command(const Gantry__ClusterModel *m, const Gantry__Backup *b,
+				 const struct restore_options *options, const uint8_t random[64],
+				 Gantry__CmdBackupRestore **ret, struct err *err);

@@ -20,7 +20,7 @@ const Gantry__Disk *boot_disk_of_spec(const Gantry__DomainSpec *spec)
 
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		if (spec->disks[i]->cdrom || vdev_parse(spec->disks[i]->vdev, &vdev) < 0 ||
-		    (first && vdev_compare(&vdev, &least) >= 0))
+		    (first && vdev_compare_disk_order(&vdev, &least) >= 0))
 			continue;
 		first = spec->disks[i];
 		least = vdev;
@@ -44,7 +44,7 @@ static Gantry__Disk *find_disk_by_name(const Gantry__DomainSpec *spec, const cha
 	return NULL;
 }
 
-char *boot_disk_unused_name(const Gantry__DomainSpec *spec, const char *family, unsigned number)
+char *boot_disk_find_unused_vdev(const Gantry__DomainSpec *spec, const char *family, unsigned number)
 {
 	unsigned end = strcmp(family, "hd") == 0 ? HD_NAMES : LIMIT_DOMAIN_DISKS;
 
@@ -57,7 +57,7 @@ char *boot_disk_unused_name(const Gantry__DomainSpec *spec, const char *family, 
 	return NULL;
 }
 
-void boot_disk_set(Gantry__DomainSpec *spec, size_t i)
+void boot_disk_move_to_first(Gantry__DomainSpec *spec, size_t i)
 {
 	Gantry__Disk *disk = spec->disks[i];
 	struct vdev vdev;
@@ -76,7 +76,7 @@ void boot_disk_set(Gantry__DomainSpec *spec, size_t i)
 		if (spec->disks[k]->cdrom || vdev_parse(spec->disks[k]->vdev, &vdev) < 0 || vdev.disk != 0 ||
 		    vdev.partition != 0 || vdev.family == VDEV_PLAIN)
 			continue;
-		_cleanup_free_ char *next = boot_disk_unused_name(spec, families[vdev.family], 1);
+		_cleanup_free_ char *next = boot_disk_find_unused_vdev(spec, families[vdev.family], 1);
 		if (next)
 			pb_set_string(&spec->disks[k]->vdev, next);
 	}

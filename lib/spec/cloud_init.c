@@ -125,7 +125,7 @@ void cloud_init_renew_instance_id(Gantry__DomainSpec *spec, const Gantry__Domain
 	pb_set_string(&c->instance_id, id);
 }
 
-void cloud_init_forget_identity(Gantry__DomainSpec *spec)
+void cloud_init_clear_identity(Gantry__DomainSpec *spec)
 {
 	Gantry__CloudInit *c = spec->cloud_init;
 
@@ -135,12 +135,12 @@ void cloud_init_forget_identity(Gantry__DomainSpec *spec)
 	pb_set_string(&c->hostname, NULL);
 	pb_set_string(&c->address, NULL);
 	pb_set_string(&c->gateway, NULL);
-	pb_strings_set(&c->dns, &c->n_dns, NULL, 0);
+	pb_set_string_array(&c->dns, &c->n_dns, NULL, 0);
 }
 
 /* ---- rules ---- */
 
-static bool has_only_chars(const char *text, const char *allowed, size_t max)
+static bool string_has_only_chars(const char *text, const char *allowed, size_t max)
 {
 	return text[strspn(text, allowed)] == '\0' && strlen(text) <= max;
 }
@@ -170,10 +170,10 @@ static int check_cloud_init_names_and_keys(const Gantry__CloudInit *c, struct er
 {
 	size_t len = strlen(c->hostname);
 
-	if (c->instance_id[0] == '\0' || !has_only_chars(c->instance_id, LETTERS DIGITS "_.-", ID_CHARS_MAX))
+	if (c->instance_id[0] == '\0' || !string_has_only_chars(c->instance_id, LETTERS DIGITS "_.-", ID_CHARS_MAX))
 		return err_set(err, EINVAL, KEY "instance_id may have at most %d letters, digits and _ . -",
 			       ID_CHARS_MAX);
-	if (len == 0 || !has_only_chars(c->hostname, LETTERS DIGITS ".-", HOSTNAME_CHARS_MAX) ||
+	if (len == 0 || !string_has_only_chars(c->hostname, LETTERS DIGITS ".-", HOSTNAME_CHARS_MAX) ||
 	    strchr(".-", c->hostname[0]) || strchr(".-", c->hostname[len - 1]))
 		return err_set(err, EINVAL,
 			       KEY "hostname '%.60s' may have letters, digits, . and -, and must begin and end with a "
@@ -186,7 +186,7 @@ static int check_cloud_init_names_and_keys(const Gantry__CloudInit *c, struct er
 				KEY
 				"ssh_key '%.20s...' is not a public key; copy it from a file such as id_ed25519.pub",
 				c->ssh_keys[i]);
-	if (!has_only_chars(c->user, LETTERS DIGITS "_-", USER_CHARS_MAX) || strspn(c->user, "-" DIGITS) > 0)
+	if (!string_has_only_chars(c->user, LETTERS DIGITS "_-", USER_CHARS_MAX) || strspn(c->user, "-" DIGITS) > 0)
 		return err_set(err, EINVAL, KEY "user '%.40s' is not a user name", c->user);
 	/* cloud-init would take an unknown format for the password itself. */
 	if (c->password_hash[0] != '\0' &&
@@ -225,7 +225,7 @@ static int check_cloud_init_network(const Gantry__DomainSpec *spec, struct err *
 	return 0;
 }
 
-int cloud_init_check(const Gantry__DomainSpec *spec, struct err *err)
+int cloud_init_validate_config(const Gantry__DomainSpec *spec, struct err *err)
 {
 	const Gantry__CloudInit *c = spec->cloud_init;
 	size_t size = c ? protobuf_c_message_get_packed_size(&c->base) : 0;

@@ -21,6 +21,6 @@ void cloud_init_inherit_unset_fields(Gantry__DomainSpec *spec, const Gantry__Dom
  * data again only with a new one. */
 void cloud_init_renew_instance_id(Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
 /* Removes the instance-id, hostname and address, for a copy of the domain. */
-void cloud_init_forget_identity(Gantry__DomainSpec *spec);
+void cloud_init_clear_identity(Gantry__DomainSpec *spec);
 /* Checks the data. -EINVAL: the text begins with the key of xl.cfg. -EFBIG: the data are too large. */
-int cloud_init_check(const Gantry__DomainSpec *spec, struct err *err);
+int cloud_init_validate_config(const Gantry__DomainSpec *spec, struct err *err);

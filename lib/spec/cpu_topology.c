@@ -19,7 +19,7 @@ uint32_t cpu_topology_min_vcpus(const Gantry__DomainSpec *spec)
 	return product <= LIMIT_DOMAIN_VCPUS ? (uint32_t)product : LIMIT_DOMAIN_VCPUS + 1;
 }
 
-int cpu_topology_of(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err)
+int cpu_topology_from_spec(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err)
 {
 	uint32_t most = spec->max_vcpus ?: spec->vcpus, least = cpu_topology_min_vcpus(spec);
 	const char *key = spec->cores ? "cores" : spec->sockets ? "sockets" : "threads";

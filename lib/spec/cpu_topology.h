@@ -16,6 +16,6 @@ struct cpu_topology {
 
 /* Computes the CPU topology that the guest sees. -EINVAL: the vCPUs do not fit; the text begins with a key of
  * xl.cfg. */
-int cpu_topology_of(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err);
+int cpu_topology_from_spec(const Gantry__DomainSpec *spec, struct cpu_topology *ret, struct err *err);
 /* Returns the fewest vCPUs that fit, for a file that does not give their number. */
 uint32_t cpu_topology_min_vcpus(const Gantry__DomainSpec *spec);

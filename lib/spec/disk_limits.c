@@ -15,7 +15,7 @@
 static const char *const keys[] = {
 	"bps",	      "bps-burst", "read-bps",	      "read-bps-burst", "write-bps",	    "write-bps-burst", "iops",
 	"iops-burst", "read-iops", "read-iops-burst", "write-iops",	"write-iops-burst", "burst-seconds"};
-enum { FIRST_OF_OPERATIONS = 6, SECONDS = 12 };
+enum { FIRST_IOPS_KEY = 6, SECONDS = 12 };
 
 static uint64_t *disk_io_limit_field(const Gantry__DiskLimits *limits, size_t i)
 {
@@ -31,12 +31,12 @@ static size_t disk_io_limit_key_index(const char *key)
 	return i;
 }
 
-bool disk_limits_is_key(const char *key)
+bool disk_limits_is_option_name(const char *key)
 {
 	return disk_io_limit_key_index(key) < ARRAY_SIZE(keys);
 }
 
-int disk_limits_set(Gantry__DiskLimits **limits, const char *key, const char *value, struct err *err)
+int disk_limits_set_option(Gantry__DiskLimits **limits, const char *key, const char *value, struct err *err)
 {
 	size_t i = disk_io_limit_key_index(key);
 	uint64_t number = 0;
@@ -47,8 +47,8 @@ int disk_limits_set(Gantry__DiskLimits **limits, const char *key, const char *va
 			       "unknown limit '%.60s'; known are bps and iops, also with read- or write- before them "
 			       "and -burst after them, and burst-seconds",
 			       key);
-	rc = i < FIRST_OF_OPERATIONS ? units_parse_bytes(key, value, 1, &number, err)
-				     : units_parse_number(key, value, 0, LIMIT_DISK_RATE, &number, err);
+	rc = i < FIRST_IOPS_KEY ? units_parse_bytes(key, value, 1, &number, err)
+				: units_parse_number(key, value, 0, LIMIT_DISK_RATE, &number, err);
 	if (rc == 0 && number != 0 && !*limits)
 		*limits = PB_NEW(Gantry__DiskLimits, gantry__disk_limits__init);
 	if (rc == 0 && *limits)
@@ -66,7 +66,7 @@ char *disk_limits_to_string(const Gantry__DiskLimits *limits)
 
 		if (value == 0)
 			continue;
-		for (; i < FIRST_OF_OPERATIONS && unit < 3 && value % 1024 == 0; unit++)
+		for (; i < FIRST_IOPS_KEY && unit < 3 && value % 1024 == 0; unit++)
 			value /= 1024;
 		buf_printf(&out, "%s%s=%" PRIu64 "%.*s", out.len ? "," : "", keys[i], value, unit > 0, &" KMG"[unit]);
 	}
@@ -88,7 +88,7 @@ int disk_limits_check(const Gantry__Disk *disk, struct err *err)
 		return err_set(err, EINVAL, "it has a limit that this release does not know");
 	for (size_t i = 0; i < SECONDS; i += 2) {
 		uint64_t limit = *disk_io_limit_field(l, i), burst = *disk_io_limit_field(l, i + 1);
-		size_t total = i < FIRST_OF_OPERATIONS ? 0 : FIRST_OF_OPERATIONS;
+		size_t total = i < FIRST_IOPS_KEY ? 0 : FIRST_IOPS_KEY;
 
 		if (limit > LIMIT_DISK_RATE || burst > LIMIT_DISK_RATE)
 			return err_set(err, EINVAL, "%s and its burst may be at most %llu", keys[i], LIMIT_DISK_RATE);

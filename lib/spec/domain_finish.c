@@ -48,7 +48,7 @@ int cloud_init_check_user_data(const char *name, const char *text, struct err *e
 
 /* Copies what the file leaves open: uuid, MAC addresses and the older model of NICs; and the formats of
  * volumes, which the cluster decides. */
-static void inherit_domain_identity(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
+static void inherit_unset_spec_fields(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like)
 {
 	if (spec->uuid[0] == '\0')
 		pb_set_string(&spec->uuid, like->uuid);
@@ -68,25 +68,25 @@ static void inherit_domain_identity(Gantry__DomainSpec *spec, const Gantry__Doma
 	cloud_init_inherit_unset_fields(spec, like);
 }
 
-int domain_finish_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
+int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err)
 {
 	uint8_t random[64];
 
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "the system has no random numbers for the uuid");
 	if (like)
-		inherit_domain_identity(spec, like);
+		inherit_unset_spec_fields(spec, like);
 	/* A specification that is not from a file, and only names its system. */
 	if (spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && spec->firmware[0] == '\0') {
 		spec->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 		pb_set_string(&spec->firmware, "uefi");
 		guest_os_set_windows_defaults(spec);
 	}
-	spec_choose_nic_models(spec, "virtio");
+	spec_default_hvm_nic_models(spec, "virtio");
 	spec_fill_defaults(spec, random);
 	if (like)
 		cloud_init_renew_instance_id(spec, like);
-	int rc = spec_check_edited(spec, like, err);
+	int rc = spec_check_edited_domain(spec, like, err);
 	if (rc == 0 && spec->cloud_init)
 		rc = cloud_init_check_user_data("user-data", spec->cloud_init->user_data, err);
 	return rc;

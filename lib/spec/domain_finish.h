@@ -6,7 +6,7 @@
 
 /* Fills in what the file leaves open; the uuid and the MAC addresses come from `like` if there is one. -EINVAL, status
  * 65: the result is not a valid domain. -EIO: there are no random numbers. */
-int domain_finish_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err);
+int domain_complete_and_check_spec(Gantry__DomainSpec *spec, const Gantry__DomainSpec *like, struct err *err);
 /* Checks whether cloud-init will understand the user-data. name: for errors, which have line and column. -EINVAL,
  * status 65. */
 int cloud_init_check_user_data(const char *name, const char *text, struct err *err);

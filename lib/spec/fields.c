@@ -157,7 +157,7 @@ const struct spec_field *spec_field_at_offset(const ProtobufCMessageDescriptor *
 	return NULL;
 }
 
-const struct spec_field *spec_field_find(const char *key)
+const struct spec_field *spec_field_by_xlcfg_key(const char *key)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
 		if (strcmp(f->key, key) == 0)
@@ -179,7 +179,7 @@ ProtobufCType spec_field_type(const struct spec_field *f)
 	return spec_field_descriptor(f)->type;
 }
 
-bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret)
+bool spec_field_get_number(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret)
 {
 	const void *at = (const char *)spec + f->offset;
 
@@ -202,7 +202,7 @@ bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, 
 	}
 }
 
-void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value)
+void spec_field_set_number(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value)
 {
 	void *at = (char *)spec + f->offset;
 
@@ -225,7 +225,7 @@ uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec)
 
 /* ---- the check ----------------------------------------------------------------------- */
 
-char *spec_join_choices(const char *const *choices)
+char *spec_format_allowed_values(const char *const *choices)
 {
 	struct buf all = {0};
 
@@ -245,7 +245,7 @@ static bool is_in_string_list(const char *text, const char *const *choices)
 
 static int check_spec_text_field(const struct spec_field *f, const char *text, struct err *err)
 {
-	_cleanup_free_ char *choices = f->choices ? spec_join_choices(f->choices) : NULL;
+	_cleanup_free_ char *choices = f->choices ? spec_format_allowed_values(f->choices) : NULL;
 
 	if (strlen(text) > (size_t)f->max)
 		return err_set_status(err, BAD_DATA, "%s: has %zu characters, the limit is %lld", f->key, strlen(text),
@@ -275,7 +275,7 @@ static int check_spec_field(const ProtobufCMessage *message, const ProtobufCFiel
 	return rc;
 }
 
-int spec_fields_check(const ProtobufCMessage *message, struct err *err)
+int spec_fields_check_texts_and_enums(const ProtobufCMessage *message, struct err *err)
 {
 	int rc = 0;
 

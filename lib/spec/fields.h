@@ -33,15 +33,15 @@ struct spec_field {
 extern const struct spec_field spec_fields[];
 
 /* Returns the field with this key of xl.cfg, or NULL. */
-const struct spec_field *spec_field_find(const char *key);
+const struct spec_field *spec_field_by_xlcfg_key(const char *key);
 /* The row of a field of DomainSpec, or of a text in Disk, Nic or Display; NULL: it has none. */
 const struct spec_field *spec_field_at_offset(const ProtobufCMessageDescriptor *message, size_t offset);
 ProtobufCType spec_field_type(const struct spec_field *f);
 /* A flag, a number or the place of a word, as the key has it. false: the field is a text or composed. */
-bool spec_field_get(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret);
-void spec_field_set(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value);
+bool spec_field_get_number(const Gantry__DomainSpec *spec, const struct spec_field *f, int64_t *ret);
+void spec_field_set_number(Gantry__DomainSpec *spec, const struct spec_field *f, int64_t value);
 /* "a, b or c". Owner: caller. */
-char *spec_join_choices(const char *const *choices);
+char *spec_format_allowed_values(const char *const *choices);
 
 /* The feature level that a cluster needs for this specification. */
 uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec);
@@ -49,4 +49,4 @@ uint32_t spec_required_feature_level(const Gantry__DomainSpec *spec);
 /* Checks the form and length of every text in the message (DomainSpec, Disk, Nic or Display), that its enumerations
  * have known values, and that it has no fields that this release does not know. -EINVAL: the text begins with the key
  * of xl.cfg. */
-int spec_fields_check(const ProtobufCMessage *message, struct err *err);
+int spec_fields_check_texts_and_enums(const ProtobufCMessage *message, struct err *err);

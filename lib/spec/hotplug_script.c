@@ -25,11 +25,11 @@ bool hotplug_script_is_built_in(const char *script)
 	return !strcmp(name, "vif-bridge") || !strcmp(name, "vif-openvswitch");
 }
 
-bool hotplug_script_is_safe_target(const char *target)
+bool hotplug_script_disk_target_is_safe(const char *target)
 {
 	/* Scripts split a target at any of these. */
 	for (const char *dash = strchr(target, '-'); dash; dash = strchr(dash + 1, '-'))
 		if (dash == target || strchr(" :,=", dash[-1]))
 			return false;
-	return !target[strspn(target, ALNUM " " HOTPLUG_TARGET_MARKS)];
+	return !target[strspn(target, ALNUM " " HOTPLUG_TARGET_PUNCTUATION)];
 }

@@ -13,6 +13,6 @@ const char *hotplug_script_name(const char *script);
 /* Returns whether a host that lacks this script of a vif does its work by itself. */
 bool hotplug_script_is_built_in(const char *script);
 
-#define HOTPLUG_TARGET_MARKS "/._-:,=@+"
+#define HOTPLUG_TARGET_PUNCTUATION "/._-:,=@+"
 /* Returns whether a disk's target has only letters, digits, spaces and those marks, and no word that is an option. */
-bool hotplug_script_is_safe_target(const char *target);
+bool hotplug_script_disk_target_is_safe(const char *target);

@@ -20,13 +20,13 @@ static bool is_normalized_path(const char *path)
 	return true;
 }
 
-int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err)
+int shares_validate_virtiofs_dir(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 {
 	const Gantry__Share *share = spec->shares[i];
 
 	if (i >= LIMIT_DOMAIN_SHARES)
 		return err_set(err, EINVAL, "share: more than %d directories", LIMIT_DOMAIN_SHARES);
-	if (spec_fields_check(&share->base, err) < 0)
+	if (spec_fields_check_texts_and_enums(&share->base, err) < 0)
 		return -EINVAL;
 	if (!*share->tag)
 		return err_set(err, EINVAL, "share: tag= is missing: the name by which the guest mounts the directory");
@@ -42,7 +42,7 @@ int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err)
 	return 0;
 }
 
-const char *shares_relative_path(const char *directory, const char *path)
+const char *shares_path_relative_to_dir(const char *directory, const char *path)
 {
 	size_t len = strlen(directory);
 

@@ -5,9 +5,10 @@
 #include "proto/domain.pb-c.h"
 
 /* Continues "it cannot be migrated: " and the like. */
-#define SHARES_KEEP_IT "it shares directories of its host (share=), and QEMU cannot take the state of virtiofs along"
+#define SHARES_MIGRATION_BLOCKER                                                                                       \
+	"it shares directories of its host (share=), and QEMU cannot take the state of virtiofs along"
 
 /* Checks share i, also against those before it. -EINVAL: the text begins with "share". */
-int shares_check(const Gantry__DomainSpec *spec, size_t i, struct err *err);
+int shares_validate_virtiofs_dir(const Gantry__DomainSpec *spec, size_t i, struct err *err);
 /* Returns the rest of path if it is below directory, otherwise NULL. Borrowed from path. */
-const char *shares_relative_path(const char *directory, const char *path);
+const char *shares_path_relative_to_dir(const char *directory, const char *path);

@@ -94,7 +94,7 @@ uint32_t spec_nic_queues_at_boot(const Gantry__DomainSpec *spec)
 	return vcpus < LIMIT_NIC_QUEUES ? vcpus : LIMIT_NIC_QUEUES;
 }
 
-void spec_choose_nic_models(Gantry__DomainSpec *spec, const char *model)
+void spec_default_hvm_nic_models(Gantry__DomainSpec *spec, const char *model)
 {
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && spec->nics[i]->model[0] == '\0' &&
@@ -102,14 +102,14 @@ void spec_choose_nic_models(Gantry__DomainSpec *spec, const char *model)
 			pb_set_string(&spec->nics[i]->model, model);
 }
 
-static bool is_host_cpu_model(const Gantry__DomainSpec *spec)
+static bool is_host_passthrough_cpu(const Gantry__DomainSpec *spec)
 {
 	return strcmp(spec->cpu_model, "host") == 0 || strncmp(spec->cpu_model, "host,", 5) == 0;
 }
 
-void spec_choose_accel(Gantry__DomainSpec *spec)
+void spec_require_kvm_for_host_cpu(Gantry__DomainSpec *spec)
 {
-	if (is_host_cpu_model(spec) && (spec->accel[0] == '\0' || strcmp(spec->accel, "auto") == 0))
+	if (is_host_passthrough_cpu(spec) && (spec->accel[0] == '\0' || strcmp(spec->accel, "auto") == 0))
 		pb_set_string(&spec->accel, "kvm");
 }
 
@@ -135,7 +135,7 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64])
 
 struct check {
 	const Gantry__DomainSpec *spec, *was; /* was NULL: a new domain */
-	struct spec_place place;	      /* item: the one that is being checked */
+	struct spec_error_location place;     /* item: the one that is being checked */
 	struct err *err;
 };
 
@@ -260,7 +260,7 @@ static int check_spec_boot_options(struct check *c)
 			return fail_invalid_spec(c, "%s: the path has a line break or another control character",
 						 files[i].key);
 	}
-	if (is_host_cpu_model(spec) && strcmp(spec->accel, "tcg") == 0)
+	if (is_host_passthrough_cpu(spec) && strcmp(spec->accel, "tcg") == 0)
 		return fail_invalid_spec(
 			c, "gantry_cpu: 'host' does not work with gantry_accel = \"tcg\": use 'max', or leave it out");
 	if (spec->boot_order[strspn(spec->boot_order, "cdn")] != '\0')
@@ -273,7 +273,7 @@ static int check_spec_cpu_topology(struct check *c)
 	struct cpu_topology layout;
 	struct err why;
 
-	return cpu_topology_of(c->spec, &layout, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
+	return cpu_topology_from_spec(c->spec, &layout, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
 static int check_spec_firmware(struct check *c)
@@ -300,11 +300,11 @@ static int check_hotplug_script_disk(struct check *c, const Gantry__Disk *disk)
 	if (disk->pool[0] != '\0' || disk->cdrom)
 		return fail_invalid_spec(c, "disk %s: a %s cannot have a script: remove script=", disk->vdev,
 					 disk->cdrom ? "cdrom" : "volume of a pool");
-	if (!hotplug_script_is_safe_target(disk->path))
+	if (!hotplug_script_disk_target_is_safe(disk->path))
 		return fail_invalid_spec(
 			c,
 			"disk %s: its script cannot be given '%.120s': a target may have letters, digits, spaces "
-			"and " HOTPLUG_TARGET_MARKS ", and no part of it may begin with '-'",
+			"and " HOTPLUG_TARGET_PUNCTUATION ", and no part of it may begin with '-'",
 			disk->vdev, disk->path);
 	return 0;
 }
@@ -347,7 +347,7 @@ static int check_spec_duplicate_disk(struct check *c, const Gantry__Disk *a, con
 
 	vdev_parse(a->vdev, &vdev_a);
 	vdev_parse(b->vdev, &vdev_b);
-	if (vdev_compare(&vdev_a, &vdev_b) == 0)
+	if (vdev_compare_disk_order(&vdev_a, &vdev_b) == 0)
 		return fail_invalid_spec(c, "disk: two disks are called %s", a->vdev);
 	same_store = a->pool[0] != '\0' ? !strcmp(a->pool, b->pool) && !strcmp(a->volume, b->volume)
 					: a->path[0] != '\0' && !strcmp(a->path, b->path);
@@ -414,7 +414,7 @@ static int check_spec_nics(struct check *c)
 	return 0;
 }
 
-static int check_spec_io_options(struct check *c)
+static int check_spec_io_limits_and_shares(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	struct err why;
@@ -423,7 +423,7 @@ static int check_spec_io_options(struct check *c)
 		if (disk_limits_check(spec->disks[c->place.item], &why) < 0)
 			return fail_invalid_spec(c, "disk %s: %s", spec->disks[c->place.item]->vdev, why.text);
 	for (c->place.item = 0; c->place.item < spec->n_shares; c->place.item++)
-		if (shares_check(spec, c->place.item, &why) < 0)
+		if (shares_validate_virtiofs_dir(spec, c->place.item, &why) < 0)
 			return fail_invalid_spec(c, "%s", why.text);
 	c->place.item = 0;
 	return spec->nic_queues > LIMIT_NIC_QUEUES ? fail_invalid_spec(c, "vif: more than %d queues", LIMIT_NIC_QUEUES)
@@ -434,7 +434,7 @@ static int check_spec_cloud_init(struct check *c)
 {
 	struct err why;
 
-	return cloud_init_check(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
+	return cloud_init_validate_config(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
 static int check_spec_number_ranges(struct check *c)
@@ -443,7 +443,7 @@ static int check_spec_number_ranges(struct check *c)
 	int64_t value;
 
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (f->max && spec_field_get(spec, f, &value) && value && (value < f->min || value > f->max))
+		if (f->max && spec_field_get_number(spec, f, &value) && value && (value < f->min || value > f->max))
 			return fail_invalid_spec(c, "%s: %" PRId64 " must be between %" PRId64 " and %" PRId64, f->key,
 						 value, f->min, f->max);
 	for (size_t i = 0; i < spec->n_nics; i++)
@@ -457,16 +457,16 @@ static int check_spec_number_ranges(struct check *c)
 	return 0;
 }
 
-int spec_check_texts(const Gantry__DomainSpec *spec, struct err *err)
+int spec_validate_strings(const Gantry__DomainSpec *spec, struct err *err)
 {
-	int rc = spec_fields_check(&spec->base, err);
+	int rc = spec_fields_check_texts_and_enums(&spec->base, err);
 
 	for (size_t i = 0; rc == 0 && i < spec->n_disks; i++)
-		rc = spec_fields_check(&spec->disks[i]->base, err);
+		rc = spec_fields_check_texts_and_enums(&spec->disks[i]->base, err);
 	for (size_t i = 0; rc == 0 && i < spec->n_nics; i++)
-		rc = spec_fields_check(&spec->nics[i]->base, err);
+		rc = spec_fields_check_texts_and_enums(&spec->nics[i]->base, err);
 	for (size_t i = 0; rc == 0 && i < spec->n_displays; i++)
-		rc = spec_fields_check(&spec->displays[i]->base, err);
+		rc = spec_fields_check_texts_and_enums(&spec->displays[i]->base, err);
 	return rc;
 }
 
@@ -474,10 +474,10 @@ static int check_spec_text_fields(struct check *c)
 {
 	struct err why;
 
-	return spec_check_texts(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
+	return spec_validate_strings(c->spec, &why) < 0 ? fail_invalid_spec(c, "%s", why.text) : 0;
 }
 
-static int check_spec_packed_size(struct check *c)
+static int check_spec_counts_and_size(struct check *c)
 {
 	const Gantry__DomainSpec *spec = c->spec;
 	size_t size = protobuf_c_message_get_packed_size(&spec->base);
@@ -494,13 +494,21 @@ static int check_spec_packed_size(struct check *c)
 	return 0;
 }
 
-static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct spec_place *ret,
-			   struct err *err)
+static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was,
+			   struct spec_error_location *ret, struct err *err)
 {
-	static int (*const parts[])(struct check *) = {
-		check_spec_name_and_uuid, check_spec_memory_and_vcpus, check_spec_boot_options, check_spec_disks,
-		check_spec_nics,	  check_spec_cloud_init,       check_spec_packed_size,	check_spec_text_fields,
-		check_spec_number_ranges, check_spec_io_options,       check_spec_cpu_topology, check_spec_firmware};
+	static int (*const parts[])(struct check *) = {check_spec_name_and_uuid,
+						       check_spec_memory_and_vcpus,
+						       check_spec_boot_options,
+						       check_spec_disks,
+						       check_spec_nics,
+						       check_spec_cloud_init,
+						       check_spec_counts_and_size,
+						       check_spec_text_fields,
+						       check_spec_number_ranges,
+						       check_spec_io_limits_and_shares,
+						       check_spec_cpu_topology,
+						       check_spec_firmware};
 	struct check c = {.spec = spec, .was = was, .err = err};
 	int rc = 0;
 
@@ -510,19 +518,19 @@ static int find_spec_error(const Gantry__DomainSpec *spec, const Gantry__DomainS
 	return rc;
 }
 
-int spec_locate_error(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err)
+int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err)
 {
 	return find_spec_error(spec, NULL, ret, err);
 }
 
 int spec_check(const Gantry__DomainSpec *spec, struct err *err)
 {
-	return spec_check_edited(spec, NULL, err);
+	return spec_check_edited_domain(spec, NULL, err);
 }
 
-int spec_check_edited(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err)
+int spec_check_edited_domain(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err)
 {
-	struct spec_place place;
+	struct spec_error_location place;
 	struct err why = {0};
 
 	if (find_spec_error(spec, was, &place, &why) == 0)

@@ -15,35 +15,35 @@ void spec_fill_defaults(Gantry__DomainSpec *spec, const uint8_t random[64]);
 /* Returns the model of a NIC. Without one it is e1000e in an hvm domain (type=ioemu). */
 const char *spec_nic_model(const Gantry__DomainSpec *spec, const Gantry__Nic *nic);
 /* Sets the model of an hvm domain's NICs that have neither a model nor type=ioemu. New domains get virtio. */
-void spec_choose_nic_models(Gantry__DomainSpec *spec, const char *model);
+void spec_default_hvm_nic_models(Gantry__DomainSpec *spec, const char *model);
 /* Requires KVM for a domain with the host's own CPU (cpu_model "host"), so that it is placed on a host with KVM. */
-void spec_choose_accel(Gantry__DomainSpec *spec);
+void spec_require_kvm_for_host_cpu(Gantry__DomainSpec *spec);
 /* Checks everything that does not depend on a host: names, uuid, memory, vCPUs, duplicate vdevs and MACs, the form and
  * length of each text, the total size. The model checks every specification with it. -EINVAL, status 65; the text names
  * the key. */
 int spec_check(const Gantry__DomainSpec *spec, struct err *err);
 /* The same for an existing domain, whose name is not checked again: a rename accepts more characters. was NULL: a new
  * domain. Fails like spec_check(). */
-int spec_check_edited(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err);
+int spec_check_edited_domain(const Gantry__DomainSpec *spec, const Gantry__DomainSpec *was, struct err *err);
 /* Checks only the form and length of each text. The agent calls it before it passes a specification to QEMU, the kernel
  * or a tool. -EINVAL; the text begins with the key. */
-int spec_check_texts(const Gantry__DomainSpec *spec, struct err *err);
+int spec_validate_strings(const Gantry__DomainSpec *spec, struct err *err);
 /* Where a fault is: the key of xl.cfg, and the item if it is a list. */
-struct spec_place {
+struct spec_error_location {
 	char key[24];
 	size_t item;
 };
 /* As spec_check(), with the place of the fault. -EINVAL: the text begins with the key, and does not name the domain. */
-int spec_locate_error(const Gantry__DomainSpec *spec, struct spec_place *ret, struct err *err);
+int spec_check_with_error_location(const Gantry__DomainSpec *spec, struct spec_error_location *ret, struct err *err);
 /* Returns whether QEMU loads the specification's kernel. A pv or pvh domain with a boot loader (pygrub, pv-grub) boots
  * from its disk. */
 bool spec_is_direct_kernel_boot(const Gantry__DomainSpec *spec);
 /* Returns the kernel's command line with the names of disks and console on QEMU: in a pv or pvh domain root=/dev/xvda1
  * becomes root=/dev/vda1, and console=hvc0 or no console becomes console=ttyS0. Owner: caller. */
-char *spec_guest_cmdline(const Gantry__DomainSpec *spec);
+char *spec_guest_kernel_cmdline(const Gantry__DomainSpec *spec);
 /* Returns nic_queues for a boot: one for each vCPU that the guest can get, at most LIMIT_NIC_QUEUES. */
 uint32_t spec_nic_queues_at_boot(const Gantry__DomainSpec *spec);
 /* Why the disks of a running domain with io_threads must not be exported or mirrored (docs/internals/agent.md). */
-#define SPEC_THREADS_KEEP_DISKS                                                                                        \
+#define SPEC_IOTHREADS_BLOCKER                                                                                         \
 	"it has I/O threads, with which QEMU can crash when disks are copied: shut it down first, or restart it with " \
 	"gantry_io_threads=0"

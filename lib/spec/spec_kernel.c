@@ -38,13 +38,13 @@ static size_t virtio_disk_index(const Gantry__DomainSpec *spec, const struct vde
 
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (!spec->disks[i]->cdrom && vdev_parse(spec->disks[i]->vdev, &vdev) == 0)
-			before += vdev_compare(&vdev, wanted) < 0;
+			before += vdev_compare_disk_order(&vdev, wanted) < 0;
 	return before;
 }
 
 /* Finds the disk of a device name: the disk with this name, or the one that has it as a partition. */
-static bool find_disk_of_guest_device(const Gantry__DomainSpec *spec, const char *name, size_t *ret_place,
-				      uint32_t *ret_partition)
+static bool find_disk_by_guest_dev_name(const Gantry__DomainSpec *spec, const char *name, size_t *ret_place,
+					uint32_t *ret_partition)
 {
 	struct vdev wanted, have;
 
@@ -66,7 +66,7 @@ static bool find_disk_of_guest_device(const Gantry__DomainSpec *spec, const char
 }
 
 /* Appends a word of the command line, translated for the guest. */
-static void append_kernel_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
+static void translate_xen_cmdline_arg(const Gantry__DomainSpec *spec, const char *arg, size_t len, struct buf *out)
 {
 	static const char root[] = "root=/dev/";
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, arg);
@@ -74,7 +74,7 @@ static void append_kernel_cmdline_arg(const Gantry__DomainSpec *spec, const char
 	size_t place;
 
 	if (strncmp(text, root, strlen(root)) == 0 &&
-	    find_disk_of_guest_device(spec, text + strlen(root), &place, &partition)) {
+	    find_disk_by_guest_dev_name(spec, text + strlen(root), &place, &partition)) {
 		buf_printf(out, "%svd%c", root, (char)('a' + place));
 		if (partition != 0)
 			buf_printf(out, "%u", partition);
@@ -85,7 +85,7 @@ static void append_kernel_cmdline_arg(const Gantry__DomainSpec *spec, const char
 	}
 }
 
-char *spec_guest_cmdline(const Gantry__DomainSpec *spec)
+char *spec_guest_kernel_cmdline(const Gantry__DomainSpec *spec)
 {
 	struct buf out = {0};
 	const char *p = spec->cmdline;
@@ -95,7 +95,7 @@ char *spec_guest_cmdline(const Gantry__DomainSpec *spec)
 	while (*p != '\0') {
 		size_t blank = strspn(p, " \t"), arg = strcspn(p + blank, " \t");
 		buf_append(&out, p, blank);
-		append_kernel_cmdline_arg(spec, p + blank, arg, &out);
+		translate_xen_cmdline_arg(spec, p + blank, arg, &out);
 		p += blank + arg;
 	}
 	/* On Xen a guest without a display uses its console by default. */

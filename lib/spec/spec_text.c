@@ -37,7 +37,7 @@ static bool is_single_line(const char *text)
 }
 
 /* Terminals would carry out the other control characters, which include U+0080 to U+009F. */
-static bool is_multiline_text(const char *text)
+static bool is_valid_multiline_text(const char *text)
 {
 	for (const unsigned char *p = (const unsigned char *)text; *p; p++)
 		if ((*p < 0x20 && *p != '\n' && *p != '\t') || *p == 0x7f || (*p == 0xc2 && p[1] < 0xa0))
@@ -46,12 +46,12 @@ static bool is_multiline_text(const char *text)
 }
 
 /* Any text is valid: it is only passed to QEMU, as one argument. */
-static bool accept_any_text(const char *text)
+static bool validator_accept_any_string(const char *text)
 {
 	return true;
 }
 
-static bool is_valid_spec_token(const char *text)
+static bool is_valid_spec_identifier(const char *text)
 {
 	return *text != '-' && text[strspn(text, ALNUM "._-")] == '\0';
 }
@@ -61,7 +61,7 @@ static bool is_valid_ifname(const char *text)
 	return *text != '-' && strcmp(text, ".") && strcmp(text, "..") && text[strspn(text, ALNUM "._-:@+")] == '\0';
 }
 
-static bool is_valid_path(const char *text)
+static bool is_absolute_path_or_empty(const char *text)
 {
 	return (!*text || *text == '/') && is_single_line(text);
 }
@@ -70,7 +70,7 @@ static bool is_valid_firmware_option(const char *text)
 {
 	static const char *const choices[] = {"", "bios", "seabios", "uefi", "ovmf", NULL};
 
-	return is_in_string_list(text, choices) || is_valid_path(text);
+	return is_in_string_list(text, choices) || is_absolute_path_or_empty(text);
 }
 
 static bool is_valid_vga_model(const char *text)
@@ -91,12 +91,12 @@ static bool is_valid_cpuset(const char *text)
 	return !cpu_mask_parse(text, NULL, NULL);
 }
 
-static bool is_valid_mac(const char *text)
+static bool has_only_mac_address_chars(const char *text)
 {
 	return text[strspn(text, DIGITS "abcdefABCDEF:")] == '\0';
 }
 
-static bool is_valid_uuid(const char *text)
+static bool is_uuid_or_empty(const char *text)
 {
 	return !*text || uuid_is_valid(text);
 }
@@ -163,19 +163,19 @@ static bool is_valid_vlan_option(const char *text)
 	return !*text || spec_text_is_vlan(text);
 }
 
-const struct text_form form_any = {accept_any_text, "a text"},
+const struct text_form form_any = {validator_accept_any_string, "a text"},
 		       form_line = {is_single_line, "a text without line breaks and other control characters"},
-		       form_lines = {is_multiline_text,
+		       form_lines = {is_valid_multiline_text,
 				     "a text without control characters other than line feeds and tabs"},
-		       form_token = {is_valid_spec_token, "a word of letters, digits and . _ -"},
-		       form_path = {is_valid_path, "an absolute path without control characters"},
+		       form_token = {is_valid_spec_identifier, "a word of letters, digits and . _ -"},
+		       form_path = {is_absolute_path_or_empty, "an absolute path without control characters"},
 		       form_firmware = {is_valid_firmware_option, "bios, uefi or an absolute path"},
 		       form_vga = {is_valid_vga_model, "stdvga, cirrus, qxl, virtio or none"},
 		       form_cpu = {is_valid_cpu_model, "a CPU model, with features after commas"},
 		       form_cpu_set = {is_valid_cpuset, "a set of CPUs, such as 0-3,^2"},
-		       form_uuid = {is_valid_uuid, "a uuid"},
+		       form_uuid = {is_uuid_or_empty, "a uuid"},
 		       form_interface = {is_valid_ifname, "an interface's name: letters, digits and . _ - : @ +"},
-		       form_mac = {is_valid_mac, "a MAC address"},
+		       form_mac = {has_only_mac_address_chars, "a MAC address"},
 		       form_listen = {is_valid_listen_address, "an IP address or localhost"},
 		       form_addresses = {spec_text_is_ip_list, "IPv4 or IPv6 addresses, separated by spaces"},
 		       form_script = {hotplug_script_is_valid, "the name of a file in " HOTPLUG_SCRIPTS},

@@ -23,7 +23,7 @@ static int64_t parse_vdev_digits(const char **p, uint32_t max)
 }
 
 /* LETTERS[PART] behind xvd, sd or hd: a..z, aa..zz and so on. */
-static int parse_lettered_vdev(const char *p, enum vdev_family family, struct vdev *ret)
+static int parse_vdev_drive_letters(const char *p, enum vdev_family family, struct vdev *ret)
 {
 	uint64_t number = 0;
 	int64_t partition = 0;
@@ -95,11 +95,11 @@ static int parse_numeric_vdev(const char *p, struct vdev *ret)
 int vdev_parse(const char *text, struct vdev *ret)
 {
 	if (strncmp(text, "xvd", 3) == 0)
-		return parse_lettered_vdev(text + 3, VDEV_XVD, ret);
+		return parse_vdev_drive_letters(text + 3, VDEV_XVD, ret);
 	if (strncmp(text, "sd", 2) == 0)
-		return parse_lettered_vdev(text + 2, VDEV_SD, ret);
+		return parse_vdev_drive_letters(text + 2, VDEV_SD, ret);
 	if (strncmp(text, "hd", 2) == 0)
-		return parse_lettered_vdev(text + 2, VDEV_HD, ret);
+		return parse_vdev_drive_letters(text + 2, VDEV_HD, ret);
 	if (text[0] == 'd')
 		return parse_disk_partition_vdev(text + 1, ret);
 	if (text[0] >= '0' && text[0] <= '9')
@@ -107,7 +107,7 @@ int vdev_parse(const char *text, struct vdev *ret)
 	return -EINVAL;
 }
 
-int vdev_compare(const struct vdev *a, const struct vdev *b)
+int vdev_compare_disk_order(const struct vdev *a, const struct vdev *b)
 {
 	if (a->disk != b->disk)
 		return a->disk < b->disk ? -1 : 1;

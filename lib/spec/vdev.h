@@ -15,6 +15,6 @@ struct vdev {
 /* Parses the name of a disk, such as "xvda". -EINVAL if text names no disk; *ret is then untouched. */
 int vdev_parse(const char *text, struct vdev *ret);
 /* Order in which a guest meets its disks: by disk, then partition, then family. <0, 0, >0. Cannot fail. */
-int vdev_compare(const struct vdev *a, const struct vdev *b);
+int vdev_compare_disk_order(const struct vdev *a, const struct vdev *b);
 /* Returns the number that stands for the disk in XenStore: 51712 for xvda. */
 uint32_t vdev_xenstore_number(const struct vdev *v);

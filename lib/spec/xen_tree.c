@@ -14,7 +14,7 @@
 struct builder {
 	struct xen_tree tree;
 	const Gantry__DomainSpec *spec;
-	const struct xen_facts *facts;
+	const struct xen_domain_state *facts;
 	char *home;		      /* /local/domain/ID */
 	char *readable, *own, *front; /* permissions: the guest may read; it is the owner; and domain 0 is named */
 	const char *in;		      /* the directory that put_xenstore_key() adds to */
@@ -23,12 +23,12 @@ struct builder {
 /* Takes ownership of path and value. */
 static void add_xenstore_node(struct xen_tree *t, char *path, char *value, const char *permissions)
 {
-	t->nodes = mem_realloc(t->nodes, mem_grow_array(t->n + 1) * sizeof(*t->nodes));
+	t->nodes = mem_realloc(t->nodes, mem_round_up_array_capacity(t->n + 1) * sizeof(*t->nodes));
 	t->nodes[t->n++] = (struct xen_node){path, value, permissions ? str_dup(permissions) : NULL};
 }
 
 /* Adds a directory, and continues in it. Takes ownership of path. */
-static void enter_xenstore_directory(struct builder *b, char *path, const char *permissions)
+static void add_and_enter_xenstore_dir(struct builder *b, char *path, const char *permissions)
 {
 	add_xenstore_node(&b->tree, path, NULL, permissions);
 	b->in = path;
@@ -63,7 +63,7 @@ static struct xen_tree sort_xenstore_tree(struct xen_tree tree)
 
 /* ---- devices ---- */
 
-char *xen_tree_backend_path(uint32_t domid, const char *kind, uint32_t device)
+char *xen_tree_device_backend_path(uint32_t domid, const char *kind, uint32_t device)
 {
 	return str_printf(DOM0 "/backend/%s/%u/%u", kind, domid, device);
 }
@@ -75,15 +75,15 @@ static void add_xenstore_device(struct builder *b, const char *kind, uint32_t de
 {
 	uint32_t domid = b->facts->domid;
 	char *front = str_printf("%s/device/%s/%u", b->home, kind, device),
-	     *back = xen_tree_backend_path(domid, kind, device);
+	     *back = xen_tree_device_backend_path(domid, kind, device);
 
-	enter_xenstore_directory(b, front, b->front);
+	add_and_enter_xenstore_dir(b, front, b->front);
 	put_xenstore_key(b, "backend", back);
 	put_xenstore_key(b, "backend-id", "0");
 	put_xenstore_number(b, "state", b->facts->state);
 	front_keys(b, i, device);
 
-	enter_xenstore_directory(b, back, b->readable);
+	add_and_enter_xenstore_dir(b, back, b->readable);
 	put_xenstore_key(b, "frontend", front);
 	put_xenstore_number(b, "frontend-id", domid);
 	put_xenstore_number(b, "online", b->facts->state != XEN_CLOSED);
@@ -94,7 +94,7 @@ static void add_xenstore_device(struct builder *b, const char *kind, uint32_t de
 	put_xenstore_key_if_set(b, "script", script);
 	back_keys(b, i);
 
-	enter_xenstore_directory(b, str_printf("/libxl/%u/device/%s/%u", domid, kind, device), NULL);
+	add_and_enter_xenstore_dir(b, str_printf("/libxl/%u/device/%s/%u", domid, kind, device), NULL);
 	put_xenstore_key(b, "frontend", front);
 	put_xenstore_key(b, "backend", back);
 	put_xenstore_key_if_set(b, "script", script);
@@ -185,7 +185,7 @@ static void add_xenstore_domain_directory(struct builder *b, const char *vm)
 					       "sysrq"};
 	const Gantry__DomainSpec *spec = b->spec;
 
-	enter_xenstore_directory(b, str_dup(b->home), b->readable);
+	add_and_enter_xenstore_dir(b, str_dup(b->home), b->readable);
 	put_xenstore_key(b, "vm", vm);
 	put_xenstore_key(b, "name", b->facts->name);
 	put_xenstore_number(b, "domid", b->facts->domid);
@@ -213,10 +213,10 @@ static void add_xenstore_domain_directory(struct builder *b, const char *vm)
 static void add_xenstore_toolstack_keys(struct builder *b, const char *vm)
 {
 	static const char *const types[] = {"hvm", "pv", "pvh"};
-	const struct xen_facts *facts = b->facts;
+	const struct xen_domain_state *facts = b->facts;
 	size_t type = (size_t)b->spec->type < ARRAY_SIZE(types) ? b->spec->type : 0;
 
-	enter_xenstore_directory(b, str_dup(vm), b->readable);
+	add_and_enter_xenstore_dir(b, str_dup(vm), b->readable);
 	put_xenstore_key(b, "uuid", b->spec->uuid);
 	put_xenstore_key(b, "name", facts->name);
 	put_xenstore_key(b, "image/ostype", type ? "linux" : "hvm");
@@ -227,17 +227,17 @@ static void add_xenstore_toolstack_keys(struct builder *b, const char *vm)
 			str_printf("%" PRIu64 ".%02u", facts->start_ms / 1000, (unsigned)(facts->start_ms % 1000 / 10)),
 			NULL);
 
-	enter_xenstore_directory(b, str_printf("/libxl/%u", facts->domid), "n0");
+	add_and_enter_xenstore_dir(b, str_printf("/libxl/%u", facts->domid), "n0");
 	put_xenstore_key(b, "type", types[type]);
 	put_xenstore_key(b, "dm-version", "qemu_xen");
 
 	if (facts->pid) {
-		enter_xenstore_directory(b, str_printf(DOM0 "/device-model/%u", facts->domid), NULL);
+		add_and_enter_xenstore_dir(b, str_printf(DOM0 "/device-model/%u", facts->domid), NULL);
 		put_xenstore_key(b, "state", "running");
 	}
 }
 
-struct xen_tree xen_tree_of_domain(const Gantry__DomainSpec *spec, const struct xen_facts *facts)
+struct xen_tree xen_tree_build_domain_xenstore(const Gantry__DomainSpec *spec, const struct xen_domain_state *facts)
 {
 	uint32_t id = facts->domid;
 	_cleanup_free_ char *home = str_printf("/local/domain/%u", id), *vm = str_printf("/vm/%s", spec->uuid);
@@ -252,14 +252,14 @@ struct xen_tree xen_tree_of_domain(const Gantry__DomainSpec *spec, const struct 
 	return sort_xenstore_tree(b.tree);
 }
 
-struct xen_tree xen_tree_of_host(uint64_t memory_bytes)
+struct xen_tree xen_tree_build_dom0_xenstore(uint64_t memory_bytes)
 {
 	struct builder b = {0};
 
-	enter_xenstore_directory(&b, str_dup("/vm"), "n0");
-	enter_xenstore_directory(&b, str_dup("/libxl"), "n0");
-	enter_xenstore_directory(&b, str_dup("/tool"), "n0");
-	enter_xenstore_directory(&b, str_dup(DOM0), "n0");
+	add_and_enter_xenstore_dir(&b, str_dup("/vm"), "n0");
+	add_and_enter_xenstore_dir(&b, str_dup("/libxl"), "n0");
+	add_and_enter_xenstore_dir(&b, str_dup("/tool"), "n0");
+	add_and_enter_xenstore_dir(&b, str_dup(DOM0), "n0");
 	put_xenstore_key(&b, "name", "Domain-0");
 	put_xenstore_key(&b, "domid", "0");
 	put_xenstore_number(&b, "memory/target", memory_bytes >> 10);
@@ -280,7 +280,7 @@ struct xen_tree xen_tree_domain_root_paths(uint32_t domid, const char *uuid)
 	return sort_xenstore_tree(tree);
 }
 
-void xen_tree_free(struct xen_tree *tree)
+void xen_tree_free_xenstore_nodes(struct xen_tree *tree)
 {
 	for (size_t i = 0; i < tree->n; i++) {
 		free(tree->nodes[i].path);
@@ -291,8 +291,9 @@ void xen_tree_free(struct xen_tree *tree)
 	*tree = (struct xen_tree){0};
 }
 
-void xen_tree_diff(const struct xen_tree *before, const struct xen_tree *after,
-		   void (*fn)(void *data, const struct xen_node *was, const struct xen_node *is), void *data)
+void xen_tree_diff_xenstore_keys(const struct xen_tree *before, const struct xen_tree *after,
+				 void (*fn)(void *data, const struct xen_node *was, const struct xen_node *is),
+				 void *data)
 {
 	for (size_t i = 0, k = 0; i < before->n || k < after->n;) {
 		int order = i == before->n  ? 1

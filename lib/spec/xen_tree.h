@@ -13,7 +13,7 @@
 enum xen_device_state { XEN_INITIALISING = 1, XEN_CONNECTED = 4, XEN_CLOSED = 6 };
 
 /* What only the host knows. Texts are borrowed. */
-struct xen_facts {
+struct xen_domain_state {
 	uint32_t domid;
 	const char *name;
 	enum xen_device_state state; /* of all devices */
@@ -38,17 +38,18 @@ struct xen_tree {
 	size_t n;
 };
 
-/* Returns the tree of a domain. Free it with xen_tree_free(). */
-struct xen_tree xen_tree_of_domain(const Gantry__DomainSpec *spec, const struct xen_facts *facts);
+/* Returns the tree of a domain. Free it with xen_tree_free_xenstore_nodes(). */
+struct xen_tree xen_tree_build_domain_xenstore(const Gantry__DomainSpec *spec, const struct xen_domain_state *facts);
 /* Returns the tree of domain 0, and the directories that all domains share. */
-struct xen_tree xen_tree_of_host(uint64_t memory_bytes);
+struct xen_tree xen_tree_build_dom0_xenstore(uint64_t memory_bytes);
 /* Returns the directories whose removal leaves nothing of a domain. */
 struct xen_tree xen_tree_domain_root_paths(uint32_t domid, const char *uuid);
-void xen_tree_free(struct xen_tree *tree);
+void xen_tree_free_xenstore_nodes(struct xen_tree *tree);
 /* Calls fn for each node that differs, in the order of the paths. was NULL: the node is new; is NULL: it is gone. */
-void xen_tree_diff(const struct xen_tree *before, const struct xen_tree *after,
-		   void (*fn)(void *data, const struct xen_node *was, const struct xen_node *is), void *data);
+void xen_tree_diff_xenstore_keys(const struct xen_tree *before, const struct xen_tree *after,
+				 void (*fn)(void *data, const struct xen_node *was, const struct xen_node *is),
+				 void *data);
 
 /* Returns the directory of a device's backend, which Xen's hotplug scripts get as XENBUS_PATH without the leading
  * "/local/domain/0/". kind: "vif" with a NIC's handle, or "vbd" with vdev_xenstore_number(). Owner: caller. */
-char *xen_tree_backend_path(uint32_t domid, const char *kind, uint32_t device);
+char *xen_tree_device_backend_path(uint32_t domid, const char *kind, uint32_t device);

@@ -16,17 +16,17 @@
 #include "lib/spec/xm_settings.h"
 
 /* Warns if the kernel of a pv guest gets another command line than the file has. */
-static void warn_of_rewritten_cmdline(struct xlcfg_reader *r)
+static void warn_kernel_cmdline_rewritten(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"cmdline", "root", "extra"};
-	_cleanup_free_ char *cmdline = spec_guest_cmdline(r->spec);
+	_cleanup_free_ char *cmdline = spec_guest_kernel_cmdline(r->spec);
 	const struct xlcfg_setting *setting = NULL;
 
 	/* An added console needs no warning. */
 	if (!spec_is_direct_kernel_boot(r->spec) || strncmp(cmdline, r->spec->cmdline, strlen(r->spec->cmdline)) == 0)
 		return;
 	for (size_t i = 0; i < ARRAY_SIZE(keys) && !setting; i++)
-		setting = xlcfg__find(r, keys[i]);
+		setting = xlcfg__find_key(r, keys[i]);
 	xlcfg__warn(r, &setting->pos,
 		    "disks and console have other names here, changed in the kernel command line: %.200s", cmdline);
 }
@@ -40,21 +40,21 @@ static void warn_of_partition_boot_disk(struct xlcfg_reader *r)
 
 	for (size_t i = 0; i < r->spec->n_disks; i++) {
 		if (r->spec->disks[i]->cdrom || vdev_parse(r->spec->disks[i]->vdev, &vdev) < 0 ||
-		    (first && vdev_compare(&vdev, &least) > 0))
+		    (first && vdev_compare_disk_order(&vdev, &least) > 0))
 			continue;
 		first = r->spec->disks[i];
 		least = vdev;
 	}
 	if (r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !spec_is_direct_kernel_boot(r->spec) && first &&
 	    least.partition != 0)
-		xlcfg__warn(r, &xlcfg__find(r, "disk")->pos,
+		xlcfg__warn(r, &xlcfg__find_key(r, "disk")->pos,
 			    "%s is a single partition, and only boots with its own boot loader; copy the guest's "
 			    "kernel out and name it in 'kernel'",
 			    first->vdev);
 }
 
 /* For the check, relative paths count as absolute ones. */
-static void make_path_absolute(char **path)
+static void prepend_slash_if_relative(char **path)
 {
 	_cleanup_free_ char *whole = str_printf("/%s", *path);
 
@@ -67,20 +67,20 @@ static int check_xlcfg_spec(struct xlcfg_reader *r)
 {
 	static const uint8_t zeros[64];
 	Gantry__DomainSpec *whole = pb_clone(r->spec);
-	struct spec_place place;
+	struct spec_error_location place;
 	struct err why = {0};
 
-	make_path_absolute(&whole->kernel);
-	make_path_absolute(&whole->ramdisk);
+	prepend_slash_if_relative(&whole->kernel);
+	prepend_slash_if_relative(&whole->ramdisk);
 	for (size_t i = 0; i < whole->n_disks; i++)
-		if (strncmp(whole->disks[i]->path, XLCFG_HERE, strlen(XLCFG_HERE)) == 0)
-			make_path_absolute(&whole->disks[i]->path);
+		if (strncmp(whole->disks[i]->path, XLCFG_CWD_PREFIX, strlen(XLCFG_CWD_PREFIX)) == 0)
+			prepend_slash_if_relative(&whole->disks[i]->path);
 	spec_fill_defaults(whole, zeros);
-	int rc = spec_locate_error(whole, &place, &why);
+	int rc = spec_check_with_error_location(whole, &place, &why);
 	gantry__domain_spec__free_unpacked(whole, NULL);
 	if (rc == 0)
 		return 0;
-	const struct xlcfg_setting *setting = xlcfg__find(r, place.key);
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, place.key);
 	if (!setting)
 		return err_set_status(r->err, EINVAL, GANTRY__STATUS__STATUS_BAD_DATA, "%s: %s", r->file.sources[0],
 				      why.text);
@@ -91,10 +91,21 @@ static int check_xlcfg_spec(struct xlcfg_reader *r)
 static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 {
 	static int (*const parts[])(struct xlcfg_reader *) = {
-		xlcfg__read_domain_type, xlcfg__check_keys,	  xlcfg__read_fields,	    xlcfg__default_memory_vcpus,
-		xlcfg__read_cpu_pinning, xlcfg__read_boot,	  xlcfg__read_hvm_features, xlcfg__read_display,
-		xlcfg__read_usb,	 xlcfg__read_disks,	  xlcfg__read_nics,	    xlcfg__read_cloud_init,
-		xlcfg__read_shares,	 xlcfg__read_passthrough, xlcfg__apply_os_defaults,
+		xlcfg__read_domain_type,
+		xlcfg__check_unsupported_keys,
+		xlcfg__read_simple_spec_fields,
+		xlcfg__default_memory_vcpus,
+		xlcfg__read_cpu_pinning,
+		xlcfg__read_boot,
+		xlcfg__read_viridian,
+		xlcfg__read_display,
+		xlcfg__warn_if_usb_key_ignored,
+		xlcfg__read_disks,
+		xlcfg__read_nics,
+		xlcfg__read_cloud_init,
+		xlcfg__read_virtiofs_shares,
+		xlcfg__read_passthrough,
+		xlcfg__apply_os_defaults,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
@@ -102,8 +113,8 @@ static int read_xlcfg_keys_into_spec(struct xlcfg_reader *r)
 		if (rc < 0)
 			return rc;
 	}
-	spec_choose_accel(r->spec);
-	warn_of_rewritten_cmdline(r);
+	spec_require_kvm_for_host_cpu(r->spec);
+	warn_kernel_cmdline_rewritten(r);
 	warn_of_partition_boot_disk(r);
 	return 0;
 }
@@ -159,7 +170,7 @@ static int parse_xm_config_settings(struct xlcfg_reader *r, const char *name, co
 				    const char *const *extra, size_t n_extra)
 {
 	int rc = xlcfg__file_parse_text(&r->file, name, text, len, r->err);
-	struct xlcfg_setting read = xlcfg__file_take_setting(&r->file, "xm_read");
+	struct xlcfg_setting read = xlcfg__file_pop_setting(&r->file, "xm_read");
 
 	drop_xm_script_variables(&r->file, &read);
 	clear_xlcfg_column_numbers(&r->file);
@@ -169,7 +180,7 @@ static int parse_xm_config_settings(struct xlcfg_reader *r, const char *name, co
 			rc = add_xlcfg_cli_override(&r->file, extra[i], r->err);
 	}
 	xlcfg__setting_clear(&read);
-	return rc == 0 && !xlcfg__find(r, "type") ? xm__translate_to_xlcfg(r, name) : rc;
+	return rc == 0 && !xlcfg__find_key(r, "type") ? xm__translate_to_xlcfg(r, name) : rc;
 }
 
 static int parse_xl_config_settings(struct xlcfg_reader *r, const char *name, const char *text, size_t len,

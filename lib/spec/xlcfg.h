@@ -8,7 +8,7 @@
 #include "proto/domain.pb-c.h"
 #include "lib/spec/xlcfg_warnings.h"
 
-#define XLCFG_HERE "./" /* begins a disk's path that is relative to the caller's directory */
+#define XLCFG_CWD_PREFIX "./" /* begins a disk's path that is relative to the caller's directory */
 
 /* Parses an xl.cfg file. text: the file's content; name: for messages; extra: n "k=v" arguments of the command line,
  * each appended as a line. spec_fill_defaults() has to complete the result. -EINVAL with status 65 for any error in the

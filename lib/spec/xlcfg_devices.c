@@ -53,7 +53,7 @@ static int parse_xlcfg_legacy_usb(struct xlcfg_reader *r, const struct xlcfg_ite
 
 int xlcfg__read_passthrough(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *old = xlcfg__find(r, "usbdevice"), *controllers = xlcfg__find(r, "usbctrl");
+	const struct xlcfg_setting *old = xlcfg__find_key(r, "usbdevice"), *controllers = xlcfg__find_key(r, "usbctrl");
 	bool hvm = r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 	int rc = parse_xlcfg_passthrough_list(r, DEVICE(PCI), "pci");
 

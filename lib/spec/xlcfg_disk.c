@@ -50,7 +50,7 @@ static void emit_xl_disk_warning(struct disk_state *s, const char *text)
 }
 
 /* Setting a text twice is an error, as for xl; an empty one may be replaced. */
-static int set_xl_disk_string_once(struct disk_state *s, const char *what, char **field, const char *value, size_t len)
+static int set_xl_disk_option_once(struct disk_state *s, const char *what, char **field, const char *value, size_t len)
 {
 	if (*field && **field != '\0')
 		return fail_xl_disk_parse(s, "'%s' is given twice: '%.60s' and '%.*s'", what, *field,
@@ -114,20 +114,20 @@ static int set_xl_disk_backendtype(struct disk_state *s, const char *value)
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcmp(names[i], value) == 0)
-			return set_xl_disk_string_once(s, "backendtype", &s->backendtype, value, strlen(value));
+			return set_xl_disk_option_once(s, "backendtype", &s->backendtype, value, strlen(value));
 	return fail_xl_disk_parse(s, "unknown backendtype '%.60s'; known are phy, tap, qdisk", value);
 }
 
 static int set_xl_disk_script(struct disk_state *s, const char *value)
 {
-	return set_xl_disk_string_once(s, "script", &s->script, value, strlen(value));
+	return set_xl_disk_option_once(s, "script", &s->script, value, strlen(value));
 }
 
 static int set_xl_disk_io_limit(struct disk_state *s, const char *key, const char *value)
 {
 	struct err why;
 
-	return disk_limits_set(&s->limits, key, value, &why) < 0 ? fail_xl_disk_parse(s, "%s", why.text) : 0;
+	return disk_limits_set_option(&s->limits, key, value, &why) < 0 ? fail_xl_disk_parse(s, "%s", why.text) : 0;
 }
 
 /* key=value up to the comma. */
@@ -146,14 +146,14 @@ static int parse_xl_disk_key_value(struct disk_state *s, const char *key, const 
 		return set_xl_disk_backendtype(s, value);
 	if (strcmp(key, "script") == 0)
 		return set_xl_disk_script(s, value);
-	if (disk_limits_is_key(key))
+	if (disk_limits_is_option_name(key))
 		return set_xl_disk_io_limit(s, key, value);
 	if (strcmp(key, "vdev") == 0)
-		return set_xl_disk_string_once(s, "vdev", &s->vdev, value, strlen(value));
+		return set_xl_disk_option_once(s, "vdev", &s->vdev, value, strlen(value));
 	if (strcmp(key, "backend") == 0) {
 		if (strcmp(value, "0") != 0 && strcmp(value, "Domain-0") != 0)
 			emit_xl_disk_warning(s, "'backend' has no effect: each host serves its own disks");
-		return set_xl_disk_string_once(s, "backend", &s->backend, value, strlen(value));
+		return set_xl_disk_option_once(s, "backend", &s->backend, value, strlen(value));
 	}
 	if (strcmp(key, "specification") == 0) {
 		if (strcmp(value, "xen") != 0 && strcmp(value, "virtio") != 0)
@@ -238,7 +238,7 @@ static int parse_xl_disk_vdev(struct disk_state *s, const char *value)
 {
 	const char *colon = strchr(value, ':');
 	size_t len = colon ? (size_t)(colon - value) : strlen(value);
-	int rc = set_xl_disk_string_once(s, "vdev", &s->vdev, value, len);
+	int rc = set_xl_disk_option_once(s, "vdev", &s->vdev, value, len);
 
 	return rc == 0 && colon ? set_xl_disk_devtype(s, colon + 1) : rc;
 }
@@ -247,7 +247,7 @@ static int parse_xl_disk_vdev(struct disk_state *s, const char *value)
 static int parse_xl_disk_positional(struct disk_state *s, const char *value)
 {
 	if (!s->target)
-		return set_xl_disk_string_once(s, "target", &s->target, value, strlen(value));
+		return set_xl_disk_option_once(s, "target", &s->target, value, strlen(value));
 	if (!s->have_format && !s->had_prefix) {
 		if (s->target[0] != '\0' || !strchr(value, ':'))
 			return set_xl_disk_format(s, value);
@@ -278,7 +278,7 @@ static int parse_xl_disk_parameter(struct disk_state *s)
 		size_t len = strlen(s->at) - 7;
 		if (len > 0 && s->at[7 + len - 1] == ',')
 			len--;
-		rc = set_xl_disk_string_once(s, "target", &s->target, s->at + 7, len);
+		rc = set_xl_disk_option_once(s, "target", &s->target, s->at + 7, len);
 		s->at += rc < 0 ? 0 : strlen(s->at);
 		return rc;
 	}
@@ -324,7 +324,7 @@ static void resolve_xl_disk_target(struct disk_state *s, Gantry__Disk *disk)
 		pb_set_string(&disk->pool, pool);
 		pb_set_string(&disk->volume, slash + 1);
 	} else if (s->had_prefix && !s->is_device) {
-		_cleanup_free_ char *path = str_printf(XLCFG_HERE "%s", target);
+		_cleanup_free_ char *path = str_printf(XLCFG_CWD_PREFIX "%s", target);
 		pb_set_string(&disk->path, path);
 	} else {
 		_cleanup_free_ char *path = str_printf("/dev/%s", target);
@@ -397,15 +397,15 @@ int xlcfg_disk_parse(const char *text, Gantry__Disk **ret, size_t *ret_offset, x
 	return rc;
 }
 
-struct disk_note {
+struct disk_warning_context {
 	struct xlcfg_reader *reader;
 	const struct xlcfg_item *item;
 };
 
 static void on_xl_disk_parse_warning(void *data, size_t offset, const char *text)
 {
-	struct disk_note *n = data;
-	struct xlcfg_pos pos = xlcfg__pos_in_string(n->item, offset);
+	struct disk_warning_context *n = data;
+	struct xlcfg_pos pos = xlcfg__source_pos_in_string(n->item, offset);
 
 	xlcfg__warn(n->reader, &pos, "disk: %s", text);
 }
@@ -416,20 +416,20 @@ int xlcfg__read_disks(struct xlcfg_reader *r)
 	int rc = xlcfg__read_list(r, "disk", &setting);
 
 	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++) {
-		struct disk_note n = {r, &setting->items[i]};
+		struct disk_warning_context n = {r, &setting->items[i]};
 		Gantry__Disk *disk = NULL;
 		struct err err = {0};
 		size_t offset = 0;
 
 		rc = xlcfg_disk_parse(setting->items[i].text, &disk, &offset, on_xl_disk_parse_warning, &n, &err);
 		if (rc < 0) {
-			struct xlcfg_pos pos = xlcfg__pos_in_string(n.item, offset);
+			struct xlcfg_pos pos = xlcfg__source_pos_in_string(n.item, offset);
 			return xlcfg__fail_at(&pos, r->err, "%s", err.text);
 		}
 		PB_APPEND(r->spec, disks, disk);
 	}
 	if (rc == 0 && r->spec->io_threads)
-		xlcfg__warn(r, &xlcfg__find(r, "gantry_io_threads")->pos,
+		xlcfg__warn(r, &xlcfg__find_key(r, "gantry_io_threads")->pos,
 			    "with I/O threads the domain cannot be backed up or copied while it runs, nor can its "
 			    "volumes move");
 	return rc;

@@ -18,10 +18,10 @@ struct display {
 	bool listen_has_display; /* vnclisten is ADDRESS:N */
 };
 
-static int parse_xlcfg_display_number(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char *key,
-				      const char *value, int64_t max, int64_t *ret)
+static int parse_xlcfg_display_int_option(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char *key,
+					  const char *value, int64_t max, int64_t *ret)
 {
-	if (!xlcfg__is_number(value, ret) || *ret < 0 || *ret > max)
+	if (!xlcfg__parse_integer(value, ret) || *ret < 0 || *ret > max)
 		return xlcfg__fail_at(pos, r->err, "'%s' is '%.60s', but must be a number from 0 to %lld", key, value,
 				      (long long)max);
 	return 0;
@@ -43,7 +43,7 @@ static int parse_xlcfg_vnclisten(struct xlcfg_reader *r, const struct xlcfg_pos 
 	int64_t number;
 
 	if (colon && (bracket ? colon > value && colon[-1] == ']' : strchr(value, ':') == colon)) {
-		int rc = parse_xlcfg_display_number(r, pos, "vnclisten", colon + 1, VNC_DISPLAY_MAX, &number);
+		int rc = parse_xlcfg_display_int_option(r, pos, "vnclisten", colon + 1, VNC_DISPLAY_MAX, &number);
 		if (rc < 0)
 			return rc;
 		if (display->display->vnc_display != 0)
@@ -69,16 +69,16 @@ static int set_xlcfg_display_option(struct xlcfg_reader *r, const struct xlcfg_p
 
 	*ret_known = true;
 	if (strcmp(key, "vnc") == 0) {
-		rc = parse_xlcfg_display_number(r, pos, key, value, INT32_MAX, &number);
+		rc = parse_xlcfg_display_int_option(r, pos, key, value, INT32_MAX, &number);
 		display->vnc = number != 0;
 	} else if (strcmp(key, "vncdisplay") == 0) {
-		rc = parse_xlcfg_display_number(r, pos, key, value, VNC_DISPLAY_MAX, &number);
+		rc = parse_xlcfg_display_int_option(r, pos, key, value, VNC_DISPLAY_MAX, &number);
 		if (rc == 0 && number != 0 && display->listen_has_display)
 			return fail_vnc_display_conflict(r, pos);
 		if (number != 0 || !display->listen_has_display)
 			d->vnc_display = (uint32_t)number;
 	} else if (strcmp(key, "vncunused") == 0) {
-		rc = parse_xlcfg_display_number(r, pos, key, value, INT32_MAX, &number);
+		rc = parse_xlcfg_display_int_option(r, pos, key, value, INT32_MAX, &number);
 		d->vnc_unused = number != 0;
 	} else if (strcmp(key, "vnclisten") == 0) {
 		rc = parse_xlcfg_vnclisten(r, pos, display, value);
@@ -115,7 +115,7 @@ static void add_vnc_display_if_enabled(struct xlcfg_reader *r, struct display *d
 static int parse_xlcfg_vfb_option(struct xlcfg_reader *r, struct display *display, const struct xlcfg_item *item,
 				  size_t offset, char *pair)
 {
-	struct xlcfg_pos pos = xlcfg__pos_in_string(item, offset);
+	struct xlcfg_pos pos = xlcfg__source_pos_in_string(item, offset);
 	char *value = strchr(pair, '=');
 	bool known;
 
@@ -164,7 +164,7 @@ static int parse_xlcfg_top_level_vnc(struct xlcfg_reader *r, bool hvm)
 		bool known;
 		int rc = xlcfg__read_string(r, top_keys[i], &value);
 		if (rc == 0 && value)
-			rc = set_xlcfg_display_option(r, &xlcfg__find(r, top_keys[i])->items[0].pos, &display,
+			rc = set_xlcfg_display_option(r, &xlcfg__find_key(r, top_keys[i])->items[0].pos, &display,
 						      top_keys[i], value, &known);
 		if (rc < 0) {
 			gantry__display__free_unpacked(display.display, NULL);
@@ -184,7 +184,7 @@ static int parse_xlcfg_vga(struct xlcfg_reader *r)
 
 	if (rc == 0)
 		rc = xlcfg__read_bool(r, "stdvga", &stdvga);
-	if (rc == 0 && (choice >= 0 || xlcfg__find(r, "stdvga")))
+	if (rc == 0 && (choice >= 0 || xlcfg__find_key(r, "stdvga")))
 		pb_set_string(&r->spec->vga, choice >= 0 ? qemu_names[choice] : stdvga ? "std" : "cirrus");
 	return rc;
 }
@@ -202,7 +202,7 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < ARRAY_SIZE(top_keys) && !top; i++)
-		top = xlcfg__find(r, top_keys[i]);
+		top = xlcfg__find_key(r, top_keys[i]);
 	bool has_vfb = vfb && vfb->n_items > 0;
 	if (hvm && has_vfb)
 		xlcfg__warn(r, &vfb->pos,
@@ -220,9 +220,9 @@ int xlcfg__read_display(struct xlcfg_reader *r)
 	return rc;
 }
 
-int xlcfg__read_usb(struct xlcfg_reader *r)
+int xlcfg__warn_if_usb_key_ignored(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *setting = xlcfg__find(r, "usb");
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, "usb");
 	bool has_display = r->spec->n_displays > 0 || (r->spec->vga[0] != '\0' && strcmp(r->spec->vga, "none") != 0);
 	int64_t usb = has_display;
 	int rc = xlcfg__read_bool(r, "usb", &usb);

@@ -24,20 +24,20 @@ static bool is_hvm_domain(const struct xlcfg_reader *r)
 
 static int fail_at_xlcfg_key(struct xlcfg_reader *r, const char *key, const char *text)
 {
-	return xlcfg__fail_at(&xlcfg__find(r, key)->pos, r->err, "%s", text);
+	return xlcfg__fail_at(&xlcfg__find_key(r, key)->pos, r->err, "%s", text);
 }
 
 /* Reads os, and type or the older builder. The default is pv, as in xl, but hvm for Windows. */
 int xlcfg__read_domain_type(struct xlcfg_reader *r)
 {
 	static const char *const builders[] = {"hvm", "generic", "linux", NULL};
-	const char *const *types = spec_field_find("type")->choices;
+	const char *const *types = spec_field_by_xlcfg_key("type")->choices;
 	int64_t type = -1, builder = -1;
 	int64_t os = GANTRY__GUEST_OS__GUEST_OS_OTHER;
 	int rc = xlcfg__read_choice(r, "type", types, &type);
 
 	if (rc == 0)
-		rc = xlcfg__read_choice(r, "os", spec_field_find("os")->choices, &os);
+		rc = xlcfg__read_choice(r, "os", spec_field_by_xlcfg_key("os")->choices, &os);
 	if (rc == 0)
 		rc = xlcfg__read_choice(r, "builder", builders, &builder);
 	if (rc < 0)
@@ -46,10 +46,10 @@ int xlcfg__read_domain_type(struct xlcfg_reader *r)
 		int64_t meant =
 			builder == 0 ? GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM : GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV;
 		if (type >= 0 && type != meant)
-			return xlcfg__fail_at(&xlcfg__find(r, "builder")->pos, r->err,
+			return xlcfg__fail_at(&xlcfg__find_key(r, "builder")->pos, r->err,
 					      "builder \"%s\" contradicts type \"%s\"; remove 'builder'",
 					      builders[builder], types[type]);
-		xlcfg__warn(r, &xlcfg__find(r, "builder")->pos, "'builder' is outdated; write type=\"%s\"",
+		xlcfg__warn(r, &xlcfg__find_key(r, "builder")->pos, "'builder' is outdated; write type=\"%s\"",
 			    types[meant]);
 		type = meant;
 	}
@@ -67,7 +67,7 @@ static int parse_xlcfg_field(struct xlcfg_reader *r, const struct spec_field *f)
 	int64_t number = 0;
 	int rc;
 
-	if (!xlcfg__find(r, f->key))
+	if (!xlcfg__find_key(r, f->key))
 		return 0;
 	if (f->choices)
 		rc = xlcfg__read_choice(r, f->key, f->choices, &number);
@@ -80,11 +80,11 @@ static int parse_xlcfg_field(struct xlcfg_reader *r, const struct spec_field *f)
 	if (rc == 0 && type == PROTOBUF_C_TYPE_STRING)
 		pb_set_string((char **)((char *)r->spec + f->offset), text ? text : f->choices[number]);
 	else if (rc == 0)
-		spec_field_set(r->spec, f, number);
+		spec_field_set_number(r->spec, f, number);
 	return rc;
 }
 
-int xlcfg__read_fields(struct xlcfg_reader *r)
+int xlcfg__read_simple_spec_fields(struct xlcfg_reader *r)
 {
 	int rc = 0;
 
@@ -110,14 +110,14 @@ int xlcfg__default_memory_vcpus(struct xlcfg_reader *r)
 	Gantry__DomainSpec *s = r->spec;
 
 	if (s->max_memory_bytes != 0 && s->max_memory_bytes < s->memory_bytes) {
-		xlcfg__warn(r, &xlcfg__find(r, "maxmem")->pos,
+		xlcfg__warn(r, &xlcfg__find_key(r, "maxmem")->pos,
 			    "maxmem (%" PRIu64 " MiB) is less than memory (%" PRIu64 " MiB) and is taken for that",
 			    (uint64_t)(s->max_memory_bytes / MIB), (uint64_t)(s->memory_bytes / MIB));
 		s->max_memory_bytes = s->memory_bytes;
 	}
 	if (s->max_vcpus != 0 && s->max_vcpus < s->vcpus)
-		return xlcfg__fail_at(&xlcfg__find(r, "maxvcpus")->pos, r->err, "maxvcpus (%u) is less than vcpus (%u)",
-				      s->max_vcpus, s->vcpus);
+		return xlcfg__fail_at(&xlcfg__find_key(r, "maxvcpus")->pos, r->err,
+				      "maxvcpus (%u) is less than vcpus (%u)", s->max_vcpus, s->vcpus);
 	if (s->memory_bytes == 0)
 		s->memory_bytes = s->max_memory_bytes;
 	if (s->max_memory_bytes == 0)
@@ -138,7 +138,7 @@ static void append_to_string_list(char ***array, size_t *n, const char *text)
 /* A single text pins all vCPUs. Item i of a list pins vCPU i; those without an item are not pinned. */
 static int parse_xlcfg_cpu_affinity(struct xlcfg_reader *r, const char *key, char ***array, size_t *n)
 {
-	const struct xlcfg_setting *setting = xlcfg__find(r, key);
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, key);
 
 	if (!setting)
 		return 0;
@@ -181,9 +181,9 @@ static int parse_xlcfg_kernel_cmdline(struct xlcfg_reader *r)
 	if (rc < 0)
 		return rc;
 	if (cmdline && root)
-		xlcfg__warn(r, &xlcfg__find(r, "root")->pos, "'root' is ignored, because 'cmdline' is set");
+		xlcfg__warn(r, &xlcfg__find_key(r, "root")->pos, "'root' is ignored, because 'cmdline' is set");
 	if (cmdline && extra)
-		xlcfg__warn(r, &xlcfg__find(r, "extra")->pos, "'extra' is ignored, because 'cmdline' is set");
+		xlcfg__warn(r, &xlcfg__find_key(r, "extra")->pos, "'extra' is ignored, because 'cmdline' is set");
 	if (!cmdline && root) {
 		_cleanup_free_ char *joined = str_printf("root=%s%s%s", root, extra ? " " : "", extra ? extra : "");
 		pb_set_string(&r->spec->cmdline, joined);
@@ -199,7 +199,7 @@ static int parse_xlcfg_hvm_firmware(struct xlcfg_reader *r)
 	static const struct {
 		const char *name, *meaning;
 	} names[] = {{"bios", "bios"}, {"seabios", "bios"}, {"rombios", "bios"}, {"uefi", "uefi"}, {"ovmf", "uefi"}};
-	const char *key = xlcfg__find(r, "firmware") ? "firmware" : "bios", *value = NULL;
+	const char *key = xlcfg__find_key(r, "firmware") ? "firmware" : "bios", *value = NULL;
 	int rc = xlcfg__read_string(r, key, &value);
 
 	if (rc < 0 || !value)
@@ -208,11 +208,11 @@ static int parse_xlcfg_hvm_firmware(struct xlcfg_reader *r)
 		if (strcmp(names[i].name, value) == 0)
 			pb_set_string(&r->spec->firmware, names[i].meaning);
 	if (strcmp(value, "rombios") == 0)
-		xlcfg__warn(r, &xlcfg__find(r, key)->pos, "the BIOS is SeaBIOS, not ROMBIOS");
+		xlcfg__warn(r, &xlcfg__find_key(r, key)->pos, "the BIOS is SeaBIOS, not ROMBIOS");
 	if (value[0] == '/')
 		pb_set_string(&r->spec->firmware, value);
 	if (r->spec->firmware[0] == '\0')
-		return xlcfg__fail_at(&xlcfg__find(r, key)->pos, r->err,
+		return xlcfg__fail_at(&xlcfg__find_key(r, key)->pos, r->err,
 				      "'%s' is '%.60s', but must be bios, seabios, uefi, ovmf or an absolute path", key,
 				      value);
 	return 0;
@@ -226,7 +226,7 @@ static int parse_xlcfg_pv_firmware(struct xlcfg_reader *r)
 
 	if (rc < 0 || !value)
 		return rc;
-	const struct xlcfg_pos *pos = &xlcfg__find(r, "firmware")->pos;
+	const struct xlcfg_pos *pos = &xlcfg__find_key(r, "firmware")->pos;
 	if (r->spec->kernel[0] != '\0')
 		return xlcfg__fail_at(
 			pos, r->err,
@@ -253,7 +253,7 @@ static int parse_xlcfg_boot_order(struct xlcfg_reader *r)
 		return fail_at_xlcfg_key(r, "boot",
 					 "'boot' must consist of the letters c (disk), d (cdrom) and n (network)");
 	if (strchr(order, 'a'))
-		xlcfg__warn(r, &xlcfg__find(r, "boot")->pos, "'boot': there is no floppy drive; 'a' is left out");
+		xlcfg__warn(r, &xlcfg__find_key(r, "boot")->pos, "'boot': there is no floppy drive; 'a' is left out");
 	for (const char *p = order; *p != '\0'; p++)
 		if (*p != 'a' && !strchr(known, *p))
 			known[n++] = *p;
@@ -268,17 +268,17 @@ static void drop_xlcfg_hvmloader_kernel(struct xlcfg_reader *r)
 
 	if (strcmp(slash ? slash + 1 : r->spec->kernel, "hvmloader") != 0)
 		return;
-	xlcfg__warn(r, &xlcfg__find(r, "kernel")->pos,
+	xlcfg__warn(r, &xlcfg__find_key(r, "kernel")->pos,
 		    "'kernel' is Xen's own firmware and is ignored, as xl does; the domain boots from its disk");
 	pb_set_string(&r->spec->kernel, NULL);
 }
 
 /* Warns of keys that have no effect because the domain boots from its disk or network. */
-static void warn_of_unused_kernel_keys(struct xlcfg_reader *r)
+static void warn_of_ignored_kernel_options(struct xlcfg_reader *r)
 {
 	static const char *const keys[] = {"cmdline", "root", "extra", "ramdisk"};
-	const struct xlcfg_setting *loader = xlcfg__find(r, "bootloader");
-	const struct xlcfg_setting *kernel = xlcfg__find(r, "kernel");
+	const struct xlcfg_setting *loader = xlcfg__find_key(r, "bootloader");
+	const struct xlcfg_setting *kernel = xlcfg__find_key(r, "kernel");
 
 	if (spec_is_direct_kernel_boot(r->spec)) {
 		if (loader)
@@ -289,10 +289,10 @@ static void warn_of_unused_kernel_keys(struct xlcfg_reader *r)
 		xlcfg__warn(r, &loader->pos,
 			    "'bootloader' is not run: the domain boots from the loader on its first disk");
 	else if (!is_hvm_domain(r))
-		xlcfg__warn(r, kernel ? &kernel->pos : &xlcfg__find(r, "firmware")->pos,
+		xlcfg__warn(r, kernel ? &kernel->pos : &xlcfg__find_key(r, "firmware")->pos,
 			    "Xen's boot loader is not run: the domain boots from the loader on its first disk");
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
-		const struct xlcfg_setting *idle = xlcfg__find(r, keys[i]);
+		const struct xlcfg_setting *idle = xlcfg__find_key(r, keys[i]);
 		if (idle && !idle->is_list && idle->items[0].text[0] != '\0')
 			xlcfg__warn(r, &idle->pos, "'%s' has no effect, because no kernel of the host is booted",
 				    keys[i]);
@@ -324,17 +324,17 @@ int xlcfg__read_boot(struct xlcfg_reader *r)
 				      "disk write type = \"hvm\"",
 				      r->file.sources[0],
 				      r->spec->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV ? "pv" : "pvh");
-	warn_of_unused_kernel_keys(r);
+	warn_of_ignored_kernel_options(r);
 	return 0;
 }
 
 /* Reads viridian = 1 or a list of enlightenments. QEMU always gets the same set. */
 static int parse_xlcfg_viridian(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *setting = xlcfg__find(r, "viridian");
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, "viridian");
 
 	if (!setting || !setting->is_list)
-		return parse_xlcfg_field(r, spec_field_find("viridian"));
+		return parse_xlcfg_field(r, spec_field_by_xlcfg_key("viridian"));
 	r->spec->viridian = setting->n_items > 0;
 	if (setting->n_items > 0 &&
 	    (setting->n_items > 1 || !setting->items[0].text || strcmp(setting->items[0].text, "defaults") != 0))
@@ -342,7 +342,7 @@ static int parse_xlcfg_viridian(struct xlcfg_reader *r)
 	return 0;
 }
 
-int xlcfg__read_hvm_features(struct xlcfg_reader *r)
+int xlcfg__read_viridian(struct xlcfg_reader *r)
 {
 	return is_hvm_domain(r) ? parse_xlcfg_viridian(r) : 0;
 }
@@ -351,8 +351,8 @@ int xlcfg__read_hvm_features(struct xlcfg_reader *r)
 int xlcfg__apply_os_defaults(struct xlcfg_reader *r)
 {
 	for (const struct spec_field *f = spec_fields; f->key; f++)
-		if (guest_os_enables_flag(r->spec, f) && !xlcfg__find(r, f->key))
-			spec_field_set(r->spec, f, 1);
-	guest_os_add_cdrom(r->spec);
+		if (guest_os_flag_defaults_to_on(r->spec, f) && !xlcfg__find_key(r, f->key))
+			spec_field_set_number(r->spec, f, 1);
+	guest_os_add_virtio_win_cdrom(r->spec);
 	return 0;
 }

@@ -35,7 +35,7 @@ const struct xlcfg_setting *xlcfg__file_find_setting(const struct xlcfg_file *fi
 	return NULL;
 }
 
-int xlcfg__item_append(struct xlcfg_setting *setting, const struct xlcfg_pos *pos, char *text, struct err *err)
+int xlcfg__setting_append_value(struct xlcfg_setting *setting, const struct xlcfg_pos *pos, char *text, struct err *err)
 {
 	if (setting->n_items >= LIMIT_XLCFG_ITEMS) {
 		free(text);
@@ -109,7 +109,7 @@ static int parse_xlcfg_list_token(struct xlcfg_setting *setting, struct xlcfg_le
 		if (++*depth > LIMIT_XLCFG_DEPTH)
 			return xlcfg__fail_at(&lexeme->pos, err, "lists are nested more than %u deep",
 					      LIMIT_XLCFG_DEPTH);
-		return *depth == 2 ? xlcfg__item_append(setting, &lexeme->pos, NULL, err) : 0;
+		return *depth == 2 ? xlcfg__setting_append_value(setting, &lexeme->pos, NULL, err) : 0;
 	}
 	if (lexeme->token == XLCFG_IDENT)
 		return xlcfg__fail_at(&lexeme->pos, err,
@@ -122,7 +122,7 @@ static int parse_xlcfg_list_token(struct xlcfg_setting *setting, struct xlcfg_le
 		return 0;
 	char *text = lexeme->text;
 	lexeme->text = NULL;
-	return xlcfg__item_append(setting, &lexeme->pos, text, err);
+	return xlcfg__setting_append_value(setting, &lexeme->pos, text, err);
 }
 
 static int parse_xlcfg_list(struct xlcfg_lexer *lexer, struct xlcfg_setting *setting, const struct xlcfg_pos *open,
@@ -184,7 +184,7 @@ static int store_xlcfg_setting(struct xlcfg_file *file, struct xlcfg_setting *fr
 	for (size_t i = 0; fresh->is_list && i < fresh->n_items && rc == 0; i++) {
 		char *text = fresh->items[i].text;
 		fresh->items[i].text = NULL;
-		rc = xlcfg__item_append(old, &fresh->items[i].pos, text, err);
+		rc = xlcfg__setting_append_value(old, &fresh->items[i].pos, text, err);
 	}
 	return rc;
 }
@@ -197,7 +197,7 @@ int xlcfg__file_put_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh
 	return rc;
 }
 
-struct xlcfg_setting xlcfg__file_take_setting(struct xlcfg_file *file, const char *key)
+struct xlcfg_setting xlcfg__file_pop_setting(struct xlcfg_file *file, const char *key)
 {
 	struct xlcfg_setting *old = (struct xlcfg_setting *)xlcfg__file_find_setting(file, key), taken = {0};
 
@@ -210,7 +210,7 @@ struct xlcfg_setting xlcfg__file_take_setting(struct xlcfg_file *file, const cha
 
 void xlcfg__file_drop_setting(struct xlcfg_file *file, const char *key)
 {
-	struct xlcfg_setting old = xlcfg__file_take_setting(file, key);
+	struct xlcfg_setting old = xlcfg__file_pop_setting(file, key);
 
 	xlcfg__setting_clear(&old);
 }
@@ -232,7 +232,7 @@ static int parse_xlcfg_value(struct xlcfg_lexer *lexer, struct xlcfg_setting *se
 	if (lexeme.token == XLCFG_OPEN)
 		return parse_xlcfg_list(lexer, setting, &lexeme.pos, err);
 	if (lexeme.token == XLCFG_STRING || lexeme.token == XLCFG_NUMBER)
-		return xlcfg__item_append(setting, &lexeme.pos, lexeme.text, err);
+		return xlcfg__setting_append_value(setting, &lexeme.pos, lexeme.text, err);
 	rc = fail_xlcfg_value(&lexeme, err);
 	free(lexeme.text);
 	return rc;
@@ -301,7 +301,7 @@ int xlcfg__file_parse_text(struct xlcfg_file *file, const char *source, const ch
 				      len, LIMIT_XLCFG_BYTES);
 	while (!end) {
 		int rc = parse_xlcfg_line(file, &lexer, &end, err);
-		if (rc < 0 && xlcfg__lex_is_python(&lexer)) {
+		if (rc < 0 && xlcfg__line_resembles_python(&lexer)) {
 			size_t used = err ? strlen(err->text) : 0;
 			if (err)
 				snprintf(err->text + used, sizeof(err->text) - used,

@@ -34,10 +34,11 @@ const char *xlcfg__file_add_source_name(struct xlcfg_file *file, const char *nam
  * limit is exceeded. */
 int xlcfg__file_put_setting(struct xlcfg_file *file, struct xlcfg_setting *fresh, struct err *err);
 /* Appends an item. Takes text over, also on failure. -EINVAL: a limit is exceeded. */
-int xlcfg__item_append(struct xlcfg_setting *setting, const struct xlcfg_pos *pos, char *text, struct err *err);
+int xlcfg__setting_append_value(struct xlcfg_setting *setting, const struct xlcfg_pos *pos, char *text,
+				struct err *err);
 void xlcfg__setting_clear(struct xlcfg_setting *setting);
 /* Removes a setting from the file and returns it; all zero if there is none. Owner: caller. */
-struct xlcfg_setting xlcfg__file_take_setting(struct xlcfg_file *file, const char *key);
+struct xlcfg_setting xlcfg__file_pop_setting(struct xlcfg_file *file, const char *key);
 void xlcfg__file_drop_setting(struct xlcfg_file *file, const char *key);
 /* Reads text and adds its settings. Copies the source's name. -EINVAL: a syntax error, or a limit is exceeded. */
 int xlcfg__file_parse_text(struct xlcfg_file *file, const char *source, const char *text, size_t len, struct err *err);

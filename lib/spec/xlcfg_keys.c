@@ -85,7 +85,7 @@ static const char of_xm[] =
 
 static struct key find_xlcfg_key_definition(const char *name)
 {
-	const struct spec_field *field = spec_field_find(name);
+	const struct spec_field *field = spec_field_by_xlcfg_key(name);
 	_cleanup_free_ char *token = str_printf(" %s ", name);
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
@@ -133,21 +133,21 @@ static int handle_unknown_xlcfg_key(struct xlcfg_reader *r, const struct xlcfg_s
 }
 
 /* Returns whether all values of the setting equal the fixed one. Numbers are compared as numbers. */
-static bool xlcfg_key_has_fixed_value(const struct xlcfg_setting *setting, const char *fixed)
+static bool xlcfg_value_equals_hardcoded(const struct xlcfg_setting *setting, const char *fixed)
 {
 	for (size_t i = 0; i < setting->n_items; i++) {
 		int64_t have, want;
 		const char *text = setting->items[i].text;
 		if (!text)
 			return false;
-		if (xlcfg__is_number(text, &have) && xlcfg__is_number(fixed, &want) ? (have != 0) != (want != 0)
-										    : strcmp(text, fixed) != 0)
+		if (xlcfg__parse_integer(text, &have) && xlcfg__parse_integer(fixed, &want) ? (have != 0) != (want != 0)
+											    : strcmp(text, fixed) != 0)
 			return false;
 	}
 	return true;
 }
 
-int xlcfg__check_keys(struct xlcfg_reader *r)
+int xlcfg__check_unsupported_keys(struct xlcfg_reader *r)
 {
 	int rc = 0;
 
@@ -164,7 +164,7 @@ int xlcfg__check_keys(struct xlcfg_reader *r)
 				    key.name);
 		else if (key.class == KEY_NO_EFFECT)
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform", key.name);
-		else if (key.class == KEY_DEFAULT && !xlcfg_key_has_fixed_value(setting, key.fixed))
+		else if (key.class == KEY_DEFAULT && !xlcfg_value_equals_hardcoded(setting, key.fixed))
 			xlcfg__warn(r, &setting->pos, "key '%s' has no effect on this platform: it is always %s",
 				    key.name, key.fixed);
 		else if (key.class == KEY_HVM && r->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)

@@ -53,7 +53,7 @@ static bool is_xlcfg_number_char(char c)
 	return is_digit(c) || (c >= 'a' && c <= 'f') || c == 'x';
 }
 
-static size_t count_matching_chars(const struct xlcfg_lexer *lexer, bool (*member)(char))
+static size_t xlcfg_lexer_span_length(const struct xlcfg_lexer *lexer, bool (*member)(char))
 {
 	const char *p = lexer->at;
 
@@ -70,7 +70,7 @@ static bool is_next_xlcfg_char_in(const char *p, const char *end, const char *ma
 	return p < end && strchr(marks, *p);
 }
 
-bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer)
+bool xlcfg__line_resembles_python(const struct xlcfg_lexer *lexer)
 {
 	static const char *const keywords[] = {
 		"def",	  "import", "from",  "if",     "else", "elif",	"for",	  "while", "del",  "with",  "print",
@@ -95,7 +95,7 @@ bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer)
 }
 
 /* Texts have to be UTF-8 because they end up in JSON. */
-size_t xlcfg__utf8_length(const char *p, const char *end)
+size_t xlcfg__utf8_char_length(const char *p, const char *end)
 {
 	unsigned char c = (unsigned char)*p;
 	size_t n = c < 0x80 ? 1 : c >= 0xc2 && c < 0xe0 ? 2 : c >= 0xe0 && c < 0xf0 ? 3 : c >= 0xf0 && c < 0xf5 ? 4 : 0;
@@ -128,7 +128,7 @@ static int lex_xlcfg_string(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret,
 
 	while (p < lexer->end && *p != quote && *p != '\n') {
 		struct xlcfg_pos pos = {lexer->source, lexer->line, (uint32_t)(p - lexer->line_start) + 1};
-		size_t n = xlcfg__utf8_length(p, lexer->end);
+		size_t n = xlcfg__utf8_char_length(p, lexer->end);
 		int rc = 0;
 
 		if (n == 0) {
@@ -194,8 +194,8 @@ static int fail_unknown_xlcfg_token(const struct xlcfg_lexer *lexer, const struc
 }
 
 /* Refuses a letter after a number: it is probably a size with a unit, such as 2G. */
-static int check_xlcfg_number_end(const struct xlcfg_lexer *lexer, size_t n, const struct xlcfg_pos *pos,
-				  struct err *err)
+static int reject_xlcfg_number_suffix(const struct xlcfg_lexer *lexer, size_t n, const struct xlcfg_pos *pos,
+				      struct err *err)
 {
 	const char *after = lexer->at + n;
 	size_t rest = 0;
@@ -265,12 +265,12 @@ int xlcfg__lex_next(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct 
 	if (*lexer->at == '\'' || *lexer->at == '"')
 		return lex_xlcfg_string(lexer, ret, err);
 	if (is_lowercase_letter(*lexer->at)) {
-		n = count_matching_chars(lexer, is_xlcfg_identifier_char);
+		n = xlcfg_lexer_span_length(lexer, is_xlcfg_identifier_char);
 		ret->token = XLCFG_IDENT;
 	} else if (is_digit(*lexer->at)) {
-		n = count_matching_chars(lexer, is_xlcfg_number_char);
+		n = xlcfg_lexer_span_length(lexer, is_xlcfg_number_char);
 		ret->token = XLCFG_NUMBER;
-		if (check_xlcfg_number_end(lexer, n, &ret->pos, err) < 0)
+		if (reject_xlcfg_number_suffix(lexer, n, &ret->pos, err) < 0)
 			return -EINVAL;
 	} else {
 		return fail_unknown_xlcfg_token(lexer, &ret->pos, err);

@@ -42,9 +42,9 @@ void xlcfg__lex_init(struct xlcfg_lexer *lexer, const char *source, const char *
 /* Reads the next lexeme. -EINVAL with source:line:column if there is no valid one. */
 int xlcfg__lex_next(struct xlcfg_lexer *lexer, struct xlcfg_lexeme *ret, struct err *err);
 /* Returns the length of the UTF-8 character at p in bytes, or 0 if it is invalid. */
-size_t xlcfg__utf8_length(const char *p, const char *end);
+size_t xlcfg__utf8_char_length(const char *p, const char *end);
 /* Returns whether the current line looks like Python, as in files of xm. */
-bool xlcfg__lex_is_python(const struct xlcfg_lexer *lexer);
+bool xlcfg__line_resembles_python(const struct xlcfg_lexer *lexer);
 /* "source:line:column". Owner: caller. */
 char *xlcfg__pos_to_string(const struct xlcfg_pos *pos);
 /* Sets err to "source:line:column: text" with status 65; returns -EINVAL. */

@@ -12,7 +12,7 @@
 #include "lib/base/limits.h"
 #include "lib/spec/fields.h"
 
-struct xlcfg_pos xlcfg__pos_in_string(const struct xlcfg_item *item, size_t offset)
+struct xlcfg_pos xlcfg__source_pos_in_string(const struct xlcfg_item *item, size_t offset)
 {
 	struct xlcfg_pos pos = item->pos;
 
@@ -38,14 +38,14 @@ void xlcfg__warn(struct xlcfg_reader *r, const struct xlcfg_pos *pos, const char
 	xlcfg_warnings_add(r->warnings, str_printf("%s: %s", place, text));
 }
 
-const struct xlcfg_setting *xlcfg__find(const struct xlcfg_reader *r, const char *key)
+const struct xlcfg_setting *xlcfg__find_key(const struct xlcfg_reader *r, const char *key)
 {
 	return xlcfg__file_find_setting(&r->file, key);
 }
 
 static int find_xlcfg_scalar(struct xlcfg_reader *r, const char *key, const struct xlcfg_item **ret)
 {
-	const struct xlcfg_setting *setting = xlcfg__find(r, key);
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, key);
 
 	if (!setting)
 		return 0;
@@ -65,7 +65,7 @@ int xlcfg__read_string(struct xlcfg_reader *r, const char *key, const char **ret
 	return rc;
 }
 
-bool xlcfg__is_number(const char *text, int64_t *ret)
+bool xlcfg__parse_integer(const char *text, int64_t *ret)
 {
 	char *end;
 
@@ -85,10 +85,10 @@ static int parse_xlcfg_number(struct xlcfg_reader *r, const char *key, const cha
 
 	if (rc < 0 || !*ret_item)
 		return rc;
-	if (xlcfg__find(r, key)->joined)
+	if (xlcfg__find_key(r, key)->joined)
 		return xlcfg__fail_at(&(*ret_item)->pos, r->err,
 				      "'%s' is a number, which cannot be extended with +=", key);
-	if (!xlcfg__is_number((*ret_item)->text, ret))
+	if (!xlcfg__parse_integer((*ret_item)->text, ret))
 		return xlcfg__fail_at(&(*ret_item)->pos, r->err, "'%s' is '%.60s', but must be %s", key,
 				      (*ret_item)->text, what);
 	return 0;
@@ -124,7 +124,7 @@ int xlcfg__read_bool(struct xlcfg_reader *r, const char *key, int64_t *ret)
 
 int xlcfg__read_list(struct xlcfg_reader *r, const char *key, const struct xlcfg_setting **ret)
 {
-	const struct xlcfg_setting *setting = xlcfg__find(r, key);
+	const struct xlcfg_setting *setting = xlcfg__find_key(r, key);
 
 	if (!setting)
 		return 0;
@@ -151,6 +151,6 @@ int xlcfg__read_choice(struct xlcfg_reader *r, const char *key, const char *cons
 			return 0;
 		}
 	}
-	_cleanup_free_ char *all = spec_join_choices(choices);
+	_cleanup_free_ char *all = spec_format_allowed_values(choices);
 	return xlcfg__fail_at(&item->pos, r->err, "'%s' is '%.60s', but must be %s", key, item->text, all);
 }

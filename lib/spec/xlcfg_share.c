@@ -7,7 +7,7 @@
 #include "lib/spec/shares.h"
 #include "lib/spec/xlcfg_reader.h"
 
-static bool parse_xlcfg_share_option(Gantry__Share *share, const char *option)
+static bool parse_xlcfg_virtiofs_option(Gantry__Share *share, const char *option)
 {
 	if (strncmp(option, "tag=", 4) == 0)
 		pb_set_string(&share->tag, option + 4);
@@ -27,10 +27,10 @@ static int parse_xlcfg_shared_directory(struct xlcfg_reader *r, const struct xlc
 
 	PB_APPEND(r->spec, shares, share);
 	while (*(at += strspn(at, ", \t\n"))) {
-		struct xlcfg_pos pos = xlcfg__pos_in_string(item, (size_t)(at - item->text));
+		struct xlcfg_pos pos = xlcfg__source_pos_in_string(item, (size_t)(at - item->text));
 		_cleanup_free_ char *option = str_printf("%.*s", (int)strcspn(at, ","), at);
 
-		if (!parse_xlcfg_share_option(share, option))
+		if (!parse_xlcfg_virtiofs_option(share, option))
 			return xlcfg__fail_at(&pos, r->err,
 					      "share: unknown parameter '%.60s'; known are tag=NAME, path=/DIRECTORY, "
 					      "access=ro and access=rw",
@@ -40,7 +40,7 @@ static int parse_xlcfg_shared_directory(struct xlcfg_reader *r, const struct xlc
 	return 0;
 }
 
-int xlcfg__read_shares(struct xlcfg_reader *r)
+int xlcfg__read_virtiofs_shares(struct xlcfg_reader *r)
 {
 	const struct xlcfg_setting *setting = NULL;
 	int rc = xlcfg__read_list(r, "share", &setting);
@@ -50,6 +50,6 @@ int xlcfg__read_shares(struct xlcfg_reader *r)
 	if (rc == 0 && r->spec->n_shares > 0)
 		xlcfg__warn(r, &setting->pos,
 			    "the domain cannot be migrated or saved, and its snapshots cannot have its "
-			    "memory: " SHARES_KEEP_IT);
+			    "memory: " SHARES_MIGRATION_BLOCKER);
 	return rc;
 }

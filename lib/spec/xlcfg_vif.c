@@ -61,7 +61,8 @@ static bool parse_vif_rate_interval_us(const char *p, uint64_t *ret)
 	return *p == '\0' && !__builtin_mul_overflow(value, factor, ret) && *ret > 0 && *ret <= UINT32_MAX;
 }
 
-int xlcfg_rate_parse(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us, struct err *err)
+int xlcfg_parse_nic_rate_limit(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us,
+			       struct err *err)
 {
 	uint64_t rate, interval = RATE_INTERVAL_DEFAULT_US, factor = 1;
 	const char *p = text;
@@ -113,7 +114,7 @@ static int parse_vif_rate_limit(struct nic_state *s, const char *value)
 {
 	uint64_t bytes;
 	uint32_t interval;
-	int rc = xlcfg_rate_parse(value, &bytes, &interval, s->err);
+	int rc = xlcfg_parse_nic_rate_limit(value, &bytes, &interval, s->err);
 
 	if (rc < 0)
 		return rc;
@@ -139,8 +140,8 @@ static int set_validated_vif_option(struct nic_state *s, const char *key, const 
 		return 0;
 	}
 	if (strcmp(key, "mtu") == 0) {
-		if (value[strspn(value, "0123456789")] != '\0' || !xlcfg__is_number(value, &number) || number < 68 ||
-		    number > 65535)
+		if (value[strspn(value, "0123456789")] != '\0' || !xlcfg__parse_integer(value, &number) ||
+		    number < 68 || number > 65535)
 			return fail_vif_parse(s->err, "mtu '%.60s' must be a number from 68 to 65535", value);
 		s->nic->mtu = (uint32_t)number;
 		return 0;
@@ -234,15 +235,15 @@ int xlcfg_vif_parse(const char *text, Gantry__Nic **ret, size_t *ret_offset, xlc
 	return 0;
 }
 
-struct nic_note {
+struct nic_warning_context {
 	struct xlcfg_reader *reader;
 	const struct xlcfg_item *item;
 };
 
 static void on_vif_parse_warning(void *data, size_t offset, const char *text)
 {
-	struct nic_note *n = data;
-	struct xlcfg_pos pos = xlcfg__pos_in_string(n->item, offset);
+	struct nic_warning_context *n = data;
+	struct xlcfg_pos pos = xlcfg__source_pos_in_string(n->item, offset);
 
 	xlcfg__warn(n->reader, &pos, "vif: %s", text);
 }
@@ -253,14 +254,14 @@ int xlcfg__read_nics(struct xlcfg_reader *r)
 	int rc = xlcfg__read_list(r, "vif", &setting);
 
 	for (size_t i = 0; rc == 0 && setting && i < setting->n_items; i++) {
-		struct nic_note n = {r, &setting->items[i]};
+		struct nic_warning_context n = {r, &setting->items[i]};
 		Gantry__Nic *nic = NULL;
 		struct err err = {0};
 		size_t offset = 0;
 
 		rc = xlcfg_vif_parse(setting->items[i].text, &nic, &offset, on_vif_parse_warning, &n, &err);
 		if (rc < 0) {
-			struct xlcfg_pos pos = xlcfg__pos_in_string(n.item, offset);
+			struct xlcfg_pos pos = xlcfg__source_pos_in_string(n.item, offset);
 			return xlcfg__fail_at(&pos, r->err, "%s", err.text);
 		}
 		PB_APPEND(r->spec, nics, nic);

@@ -14,4 +14,5 @@ int xlcfg_vif_parse(const char *text, Gantry__Nic **ret, size_t *ret_offset, xlc
 		    struct err *err);
 /* Reads a rate as in xl-network-configuration(5): "10Mb/s", "250KB/s@20ms". -EINVAL: it is malformed or out of
  * range. */
-int xlcfg_rate_parse(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us, struct err *err);
+int xlcfg_parse_nic_rate_limit(const char *text, uint64_t *ret_bytes_per_interval, uint32_t *ret_interval_us,
+			       struct err *err);

@@ -67,19 +67,19 @@ static void write_xlcfg_soft_affinity(struct buf *out, const Gantry__DomainSpec 
 	write_xlcfg_cpu_sets(out, "cpus_soft", s->cpus_soft, s->n_cpus_soft);
 }
 
-static void append_xl_option(struct buf *out, const char *key, const char *value)
+static void append_xl_device_option(struct buf *out, const char *key, const char *value)
 {
 	if (value[0] != '\0')
 		buf_printf(out, "%s%s=%s", out->len > 0 ? "," : "", key, value);
 }
 
-static void append_xl_number_option(struct buf *out, const char *key, uint64_t value)
+static void append_xl_device_int_option(struct buf *out, const char *key, uint64_t value)
 {
 	if (value != 0)
 		buf_printf(out, "%s%s=%" PRIu64, out->len > 0 ? "," : "", key, value);
 }
 
-static char *take_buffer_string(struct buf *b)
+static char *buffer_to_owned_string(struct buf *b)
 {
 	char *text = str_dup(buf_str(b));
 
@@ -99,9 +99,9 @@ static char *disk_to_xlcfg_string(const Gantry__Disk *d)
 		buf_printf(&out, d->discard ? ",discard" : ",no-discard");
 	if (d->direct_io_safe)
 		buf_printf(&out, ",direct-io-safe");
-	append_xl_option(&out, "backend", d->backend);
-	append_xl_option(&out, "backendtype", d->backendtype);
-	append_xl_option(&out, "script", d->script);
+	append_xl_device_option(&out, "backend", d->backend);
+	append_xl_device_option(&out, "backendtype", d->backendtype);
+	append_xl_device_option(&out, "script", d->script);
 	_cleanup_free_ char *limits = disk_limits_to_string(d->limits);
 	buf_printf(&out, "%s%s", *limits ? "," : "", limits);
 	/* The target is last because it may contain commas. The reader drops one comma at the end. */
@@ -110,34 +110,34 @@ static char *disk_to_xlcfg_string(const Gantry__Disk *d)
 		buf_printf(&out, ",target=%s/%s", d->pool, d->volume);
 	else if (path[0] != '\0')
 		buf_printf(&out, ",target=%s%s", path, path[strlen(path) - 1] == ',' ? "," : "");
-	return take_buffer_string(&out);
+	return buffer_to_owned_string(&out);
 }
 
 static char *nic_to_xlcfg_string(const Gantry__DomainSpec *s, const Gantry__Nic *n)
 {
 	struct buf out = {0};
 
-	append_xl_option(&out, "type", n->ioemu ? "ioemu" : "");
-	append_xl_option(&out, "mac", n->mac);
-	append_xl_option(&out, "bridge", n->bridge);
+	append_xl_device_option(&out, "type", n->ioemu ? "ioemu" : "");
+	append_xl_device_option(&out, "mac", n->mac);
+	append_xl_device_option(&out, "bridge", n->bridge);
 	/* A file without a model means virtio; older domains without a model have another one. */
-	append_xl_option(&out, "model",
-			 s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !n->ioemu ? spec_nic_model(s, n)
-										      : n->model);
-	append_xl_option(&out, "ip", n->ip);
-	append_xl_option(&out, "vifname", n->ifname);
-	append_xl_option(&out, "script", n->script);
-	append_xl_option(&out, "backend", n->backend);
-	append_xl_option(&out, "gatewaydev", n->gatewaydev);
-	append_xl_number_option(&out, "mtu", n->mtu);
-	append_xl_option(&out, "vlan", n->vlan);
+	append_xl_device_option(&out, "model",
+				s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM && !n->ioemu ? spec_nic_model(s, n)
+											     : n->model);
+	append_xl_device_option(&out, "ip", n->ip);
+	append_xl_device_option(&out, "vifname", n->ifname);
+	append_xl_device_option(&out, "script", n->script);
+	append_xl_device_option(&out, "backend", n->backend);
+	append_xl_device_option(&out, "gatewaydev", n->gatewaydev);
+	append_xl_device_int_option(&out, "mtu", n->mtu);
+	append_xl_device_option(&out, "vlan", n->vlan);
 	if (n->rate_bytes_per_interval != 0 && n->rate_interval_us != 0) {
 		/* The smallest rate that gives this number of bytes in an interval. */
 		__uint128_t scaled = (__uint128_t)n->rate_bytes_per_interval * 1000000 + n->rate_interval_us - 1;
 		buf_printf(&out, ",rate=%" PRIu64 "B/s@%uus", (uint64_t)(scaled / n->rate_interval_us),
 			   n->rate_interval_us);
 	}
-	return take_buffer_string(&out);
+	return buffer_to_owned_string(&out);
 }
 
 static char *display_to_xlcfg_string(const Gantry__Display *d)
@@ -145,16 +145,16 @@ static char *display_to_xlcfg_string(const Gantry__Display *d)
 	struct buf out = {0};
 
 	buf_printf(&out, "vnc=%d,vncunused=%d", d->vnc, d->vnc_unused);
-	append_xl_option(&out, "vnclisten", d->vnc_listen);
-	append_xl_number_option(&out, "vncdisplay", d->vnc_display);
-	append_xl_option(&out, "vncpasswd", d->vnc_password);
-	append_xl_option(&out, "keymap", d->keymap);
-	return take_buffer_string(&out);
+	append_xl_device_option(&out, "vnclisten", d->vnc_listen);
+	append_xl_device_int_option(&out, "vncdisplay", d->vnc_display);
+	append_xl_device_option(&out, "vncpasswd", d->vnc_password);
+	append_xl_device_option(&out, "keymap", d->keymap);
+	return buffer_to_owned_string(&out);
 }
 
 /* Returns whether the display is written as keys of its own (vnc, vnclisten, ...). A full PC has no others; for a pv
  * domain with one display they are preferred because a password in vfb cannot contain a comma. */
-static bool uses_top_level_vnc_keys(const Gantry__DomainSpec *s)
+static bool uses_vnc_options_not_vfb(const Gantry__DomainSpec *s)
 {
 	return s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM ||
 	       (s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV && s->n_displays == 1 && s->displays[0]->vnc);
@@ -166,7 +166,7 @@ static void write_xlcfg_disks(struct buf *out, const Gantry__DomainSpec *s)
 		write_xlcfg_list_item(out, "disk", i, s->n_disks, disk_to_xlcfg_string(s->disks[i]));
 }
 
-static void write_xlcfg_shares(struct buf *out, const Gantry__DomainSpec *s)
+static void write_xlcfg_virtiofs_shares(struct buf *out, const Gantry__DomainSpec *s)
 {
 	for (size_t i = 0; i < s->n_shares; i++)
 		write_xlcfg_list_item(out, "share", i, s->n_shares,
@@ -197,9 +197,9 @@ static void write_xlcfg_displays(struct buf *out, const Gantry__DomainSpec *s)
 {
 	const Gantry__Display *d = s->n_displays > 0 ? s->displays[0] : NULL;
 
-	for (size_t i = 0; !uses_top_level_vnc_keys(s) && i < s->n_displays; i++)
+	for (size_t i = 0; !uses_vnc_options_not_vfb(s) && i < s->n_displays; i++)
 		write_xlcfg_list_item(out, "vfb", i, s->n_displays, display_to_xlcfg_string(s->displays[i]));
-	if (!uses_top_level_vnc_keys(s))
+	if (!uses_vnc_options_not_vfb(s))
 		return;
 	buf_printf(out, "vnc = %d\n", d && d->vnc);
 	if (!d)
@@ -234,9 +234,9 @@ static void write_xlcfg_cloud_init(struct buf *out, const Gantry__DomainSpec *s)
 
 static void write_xlcfg_domain_type(struct buf *out, const Gantry__DomainSpec *s)
 {
-	write_xlcfg_string(
-		out, "type",
-		spec_field_find("type")->choices[s->type <= GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH ? s->type : 0]);
+	write_xlcfg_string(out, "type",
+			   spec_field_by_xlcfg_key("type")
+				   ->choices[s->type <= GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PVH ? s->type : 0]);
 }
 
 static void write_xlcfg_vga(struct buf *out, const Gantry__DomainSpec *s)
@@ -257,7 +257,7 @@ static const struct {
 	{"vif", write_xlcfg_nics},
 	{"vfb", write_xlcfg_displays},
 	{"gantry_cloud_init", write_xlcfg_cloud_init},
-	{"share", write_xlcfg_shares},
+	{"share", write_xlcfg_virtiofs_shares},
 	{"pci", write_xlcfg_pci},
 	{"usbdev", write_xlcfg_usb},
 };
@@ -272,9 +272,10 @@ static void write_xlcfg_field(struct buf *out, const Gantry__DomainSpec *s, cons
 			composed[i].put(out, s);
 			return;
 		}
-	if (!spec_field_get(s, f, &value)) {
+	if (!spec_field_get_number(s, f, &value)) {
 		write_xlcfg_string(out, f->key, *(char *const *)((const char *)s + f->offset));
-	} else if (value == (f->flags & FIELD_ON || guest_os_enables_flag(s, f) ? 1 : 0)) { /* as without the key */
+	} else if (value ==
+		   (f->flags & FIELD_ON || guest_os_flag_defaults_to_on(s, f) ? 1 : 0)) { /* as without the key */
 		return;
 	} else if (choice) {
 		while (*choice && value--)
@@ -293,5 +294,5 @@ char *xlcfg_write(const Gantry__DomainSpec *s)
 	for (const struct spec_field *f = spec_fields; f->key; f++)
 		if (s->type == GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM || !(f->flags & FIELD_HVM))
 			write_xlcfg_field(&out, s, f);
-	return take_buffer_string(&out);
+	return buffer_to_owned_string(&out);
 }

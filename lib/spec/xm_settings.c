@@ -13,7 +13,7 @@
 /* Returns the text or number of a key, or "". Borrowed. */
 static const char *get_xm_setting(const struct xlcfg_reader *r, const char *key)
 {
-	const struct xlcfg_setting *s = xlcfg__find(r, key);
+	const struct xlcfg_setting *s = xlcfg__find_key(r, key);
 
 	return s && !s->is_list ? s->items[0].text : "";
 }
@@ -21,7 +21,7 @@ static const char *get_xm_setting(const struct xlcfg_reader *r, const char *key)
 static int set_xm_setting(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
 {
 	struct xlcfg_setting fresh = {.key = str_dup(key), .pos = *pos};
-	int rc = xlcfg__item_append(&fresh, pos, str_dup(text), r->err);
+	int rc = xlcfg__setting_append_value(&fresh, pos, str_dup(text), r->err);
 
 	if (rc == 0)
 		return xlcfg__file_put_setting(&r->file, &fresh, r->err);
@@ -32,10 +32,10 @@ static int set_xm_setting(struct xlcfg_reader *r, const char *key, const struct 
 /* Sets a key that the file does not set. */
 static int set_xm_default(struct xlcfg_reader *r, const char *key, const struct xlcfg_pos *pos, const char *text)
 {
-	return xlcfg__find(r, key) ? 0 : set_xm_setting(r, key, pos, text);
+	return xlcfg__find_key(r, key) ? 0 : set_xm_setting(r, key, pos, text);
 }
 
-static void remove_xm_setting(struct xlcfg_reader *r, const char *const *keys, size_t n)
+static void remove_xm_settings(struct xlcfg_reader *r, const char *const *keys, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		xlcfg__file_drop_setting(&r->file, keys[i]);
@@ -52,7 +52,7 @@ static int translate_xm_booleans(struct xlcfg_reader *r)
 		const char *text = get_xm_setting(r, keys[i]);
 		bool yes = strcmp(text, "y") == 0 || strcmp(text, "yes") == 0;
 		if (yes || strcmp(text, "n") == 0 || strcmp(text, "no") == 0) {
-			struct xlcfg_pos pos = xlcfg__find(r, keys[i])->items[0].pos;
+			struct xlcfg_pos pos = xlcfg__find_key(r, keys[i])->items[0].pos;
 			rc = set_xm_setting(r, keys[i], &pos, yes ? "1" : "0");
 		}
 	}
@@ -102,7 +102,7 @@ static int translate_xm_disk(struct xlcfg_reader *r, struct xlcfg_item *item)
 
 static int translate_xm_disks(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *disks = xlcfg__find(r, "disk");
+	const struct xlcfg_setting *disks = xlcfg__find_key(r, "disk");
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && disks && disks->is_list && i < disks->n_items; i++)
@@ -114,20 +114,20 @@ static int translate_xm_disks(struct xlcfg_reader *r)
 /* nics=N adds NICs until there are N. */
 static int translate_xm_nics(struct xlcfg_reader *r)
 {
-	const struct xlcfg_setting *nics = xlcfg__find(r, "nics"), *vif = xlcfg__find(r, "vif");
+	const struct xlcfg_setting *nics = xlcfg__find_key(r, "nics"), *vif = xlcfg__find_key(r, "vif");
 	int64_t wanted = 0;
 
-	if (!nics || !xlcfg__is_number(get_xm_setting(r, "nics"), &wanted) || (vif && !vif->is_list))
+	if (!nics || !xlcfg__parse_integer(get_xm_setting(r, "nics"), &wanted) || (vif && !vif->is_list))
 		return 0;
 	if (wanted > LIMIT_DOMAIN_NICS)
 		return xlcfg__fail_at(&nics->pos, r->err, "'nics' is more than %d", LIMIT_DOMAIN_NICS);
 	struct xlcfg_setting all = {.key = str_dup("vif"), .pos = vif ? vif->pos : nics->pos, .is_list = true};
 	int rc = 0;
 	for (size_t i = 0; rc == 0 && vif && i < vif->n_items; i++)
-		rc = xlcfg__item_append(&all, &vif->items[i].pos,
-					vif->items[i].text ? str_dup(vif->items[i].text) : NULL, r->err);
+		rc = xlcfg__setting_append_value(&all, &vif->items[i].pos,
+						 vif->items[i].text ? str_dup(vif->items[i].text) : NULL, r->err);
 	while (rc == 0 && (int64_t)all.n_items < wanted)
-		rc = xlcfg__item_append(&all, &nics->pos, str_dup(""), r->err);
+		rc = xlcfg__setting_append_value(&all, &nics->pos, str_dup(""), r->err);
 	if (rc == 0)
 		return xlcfg__file_put_setting(&r->file, &all, r->err);
 	xlcfg__setting_clear(&all);
@@ -143,7 +143,7 @@ static int translate_xm_lifecycle_actions(struct xlcfg_reader *r, const struct x
 		     {"always", "restart", "restart", "restart"},
 		     {"never", "destroy", "destroy", "destroy"},
 		     {"", "destroy", "restart", "restart"}};
-	const struct xlcfg_setting *restart = xlcfg__find(r, "restart");
+	const struct xlcfg_setting *restart = xlcfg__find_key(r, "restart");
 	const char *text = get_xm_setting(r, "restart");
 	struct xlcfg_pos pos = restart ? restart->pos : *begin;
 
@@ -172,13 +172,13 @@ static int translate_xm_kernel_cmdline(struct xlcfg_reader *r, const struct xlcf
 		   *root = skip_string_prefix("root=", get_xm_setting(r, "root")), *extra = get_xm_setting(r, "extra");
 	static const char *const parts[] = {"nfs_root", "ip", "dhcp", "extra",
 					    "root"}; /* the last one gives the position for errors */
-	const char *interface = xlcfg__find(r, "interface") ? get_xm_setting(r, "interface") : "eth0";
+	const char *interface = xlcfg__find_key(r, "interface") ? get_xm_setting(r, "interface") : "eth0";
 	struct buf line = {0};
 
 	if (dhcp[0] == '\0')
 		dhcp = "off";
 	if (nfs_root[0] != '\0' && server[0] == '\0')
-		return xlcfg__fail_at(&xlcfg__find(r, "nfs_root")->pos, r->err,
+		return xlcfg__fail_at(&xlcfg__find_key(r, "nfs_root")->pos, r->err,
 				      "'nfs_root' needs 'nfs_server', the address of the NFS server");
 	if (ip[0] != '\0' || strcmp(dhcp, "off") != 0)
 		buf_printf(&line, " ip=%s:%s:%s:%s:%s:%s:%s", ip, server[0] ? server : "127.0.255.255",
@@ -192,8 +192,8 @@ static int translate_xm_kernel_cmdline(struct xlcfg_reader *r, const struct xlcf
 		buf_printf(&line, " %s", extra);
 	struct xlcfg_pos pos = *begin;
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
-		if (xlcfg__find(r, parts[i]))
-			pos = xlcfg__find(r, parts[i])->pos;
+		if (xlcfg__find_key(r, parts[i]))
+			pos = xlcfg__find_key(r, parts[i])->pos;
 	int rc = line.len == 0 ? 0 : set_xm_setting(r, "cmdline", &pos, buf_str(&line) + 1);
 	buf_free(&line);
 	xlcfg__file_drop_setting(&r->file, "root");
@@ -202,21 +202,21 @@ static int translate_xm_kernel_cmdline(struct xlcfg_reader *r, const struct xlcf
 }
 
 /* cpu pins vCPU 0; -1 leaves the choice to Xen. */
-static int translate_xm_cpu_pin(struct xlcfg_reader *r)
+static int translate_xm_pin_cap_bootargs(struct xlcfg_reader *r)
 {
 	static const char *const renamed[][2] = {{"cpu_cap", "cap"}, {"bootargs", "bootloader_args"}};
-	const struct xlcfg_setting *cpu = xlcfg__find(r, "cpu");
+	const struct xlcfg_setting *cpu = xlcfg__find_key(r, "cpu");
 	int rc = 0;
 
 	if (cpu && get_xm_setting(r, "cpu")[0] != '-' && get_xm_setting(r, "cpu")[0] != '\0' &&
-	    !xlcfg__find(r, "cpus")) {
+	    !xlcfg__find_key(r, "cpus")) {
 		struct xlcfg_setting list = {.key = str_dup("cpus"), .pos = cpu->pos, .is_list = true};
-		rc = xlcfg__item_append(&list, &cpu->pos, str_dup(get_xm_setting(r, "cpu")), r->err);
+		rc = xlcfg__setting_append_value(&list, &cpu->pos, str_dup(get_xm_setting(r, "cpu")), r->err);
 		if (rc == 0)
 			rc = xlcfg__file_put_setting(&r->file, &list, r->err);
 	}
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(renamed); i++) {
-		const struct xlcfg_setting *old = xlcfg__find(r, renamed[i][0]);
+		const struct xlcfg_setting *old = xlcfg__find_key(r, renamed[i][0]);
 		if (old)
 			rc = set_xm_setting(r, renamed[i][1], &old->pos, get_xm_setting(r, renamed[i][0]));
 	}
@@ -224,9 +224,10 @@ static int translate_xm_cpu_pin(struct xlcfg_reader *r)
 }
 
 /* Translates builder into type, and sets xend's defaults. */
-static int translate_xm_builder(struct xlcfg_reader *r, const struct xlcfg_pos *begin, const char *file_name)
+static int translate_xm_builder_and_defaults(struct xlcfg_reader *r, const struct xlcfg_pos *begin,
+					     const char *file_name)
 {
-	const struct xlcfg_setting *builder = xlcfg__find(r, "builder");
+	const struct xlcfg_setting *builder = xlcfg__find_key(r, "builder");
 	bool hvm = strcmp(get_xm_setting(r, "builder"), "hvm") == 0;
 	const char *slash = strrchr(file_name, '/');
 	int rc = 0;
@@ -243,7 +244,7 @@ static int translate_xm_builder(struct xlcfg_reader *r, const struct xlcfg_pos *
 	if (rc == 0)
 		rc = set_xm_default(r, "name", begin, slash ? slash + 1 : file_name);
 	if (rc == 0 && strcmp(get_xm_setting(r, "on_xend_start"), "start") == 0)
-		rc = set_xm_setting(r, "gantry_autostart", &xlcfg__find(r, "on_xend_start")->pos, "1");
+		rc = set_xm_setting(r, "gantry_autostart", &xlcfg__find_key(r, "on_xend_start")->pos, "1");
 	return rc;
 }
 
@@ -264,9 +265,9 @@ int xm__translate_to_xlcfg(struct xlcfg_reader *r, const char *file_name)
 	if (rc == 0)
 		rc = translate_xm_kernel_cmdline(r, &begin);
 	if (rc == 0)
-		rc = translate_xm_cpu_pin(r);
+		rc = translate_xm_pin_cap_bootargs(r);
 	if (rc == 0)
-		rc = translate_xm_builder(r, &begin, file_name);
-	remove_xm_setting(r, done, ARRAY_SIZE(done));
+		rc = translate_xm_builder_and_defaults(r, &begin, file_name);
+	remove_xm_settings(r, done, ARRAY_SIZE(done));
 	return rc;
 }

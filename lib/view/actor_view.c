@@ -4,7 +4,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-char *actor_view_origin(const Gantry__Actor *by)
+char *actor_view_request_source(const Gantry__Actor *by)
 {
 	const char *way = pbjson_enum_to_string(&gantry__way__descriptor, by->via);
 
@@ -14,9 +14,9 @@ char *actor_view_origin(const Gantry__Actor *by)
 			    : str_printf("%s on %s", way, by->host);
 }
 
-char *actor_view_user_and_origin(const Gantry__Actor *by)
+char *actor_view_user_and_source(const Gantry__Actor *by)
 {
-	_cleanup_free_ char *origin = actor_view_origin(by);
+	_cleanup_free_ char *origin = actor_view_request_source(by);
 
 	return *by->user ? str_printf("%s, %s", by->user, origin) : TAKE_PTR(origin);
 }

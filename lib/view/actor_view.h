@@ -4,6 +4,6 @@
 #include "proto/model.pb-c.h"
 
 /* Returns the way in and the address: "console 192.0.2.7", "cli on hostA". */
-char *actor_view_origin(const Gantry__Actor *by);
+char *actor_view_request_source(const Gantry__Actor *by);
 /* Returns "anna, console 192.0.2.7". */
-char *actor_view_user_and_origin(const Gantry__Actor *by);
+char *actor_view_user_and_source(const Gantry__Actor *by);

@@ -7,7 +7,7 @@
 #include "lib/cluster/units.h"
 #include "lib/base/cleanup.h"
 
-char *async_replica_view_text(const Gantry__Domain *d, uint64_t now_ms)
+char *async_replica_view_status_text(const Gantry__Domain *d, uint64_t now_ms)
 {
 	const Gantry__AsyncReplica *c = d->replica;
 	_cleanup_free_ char *age = units_format_ms(async_replica_lag_ms(d, now_ms)),
@@ -31,7 +31,7 @@ char *async_replica_view_text(const Gantry__Domain *d, uint64_t now_ms)
 	return ret;
 }
 
-json_t *async_replica_view_json(const Gantry__Domain *d, uint64_t now_ms)
+json_t *async_replica_view_status_json(const Gantry__Domain *d, uint64_t now_ms)
 {
 	const Gantry__AsyncReplica *c = d->replica;
 
@@ -44,8 +44,8 @@ json_t *async_replica_view_json(const Gantry__Domain *d, uint64_t now_ms)
 }
 
 /* Returns a volume of the domain that has one of its two synchronous replicas on the host, or NULL. */
-static const Gantry__Volume *find_volume_replicated_on(const Gantry__ClusterModel *s, const Gantry__Domain *d,
-						       const char *host)
+static const Gantry__Volume *find_sync_replica_volume_on_host(const Gantry__ClusterModel *s, const Gantry__Domain *d,
+							      const char *host)
 {
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
@@ -75,8 +75,8 @@ void async_replica_view_warn_host_loss(const Gantry__CtlModel *m, const char *ho
 {
 	for (size_t i = 0; i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
-		const Gantry__Volume *v = find_volume_replicated_on(m->model, d, host);
-		_cleanup_free_ char *text = d->replica ? async_replica_view_text(d, now_ms) : NULL;
+		const Gantry__Volume *v = find_sync_replica_volume_on_host(m->model, d, host);
+		_cleanup_free_ char *text = d->replica ? async_replica_view_status_text(d, now_ms) : NULL;
 
 		if (v)
 			append_last_replica_warning(d, v, host, ret_lines);

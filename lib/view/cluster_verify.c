@@ -25,16 +25,16 @@
 #include "lib/view/plan_view.h"
 #include "lib/view/pool_capacity.h"
 
-#define add findings_add
+#define add findings_add_health_issue
 #define ERROR GANTRY__EVENT_SEVERITY__EVENT_ERROR
 #define WARNING GANTRY__EVENT_SEVERITY__EVENT_WARNING
 #define HOST(x) GANTRY__HOST_STATE__HOST_STATE_##x
 #define DOM(x) GANTRY__DOMAIN_STATE__DOMAIN_STATE_##x
-#define WATCHDOG "watchdog" /* FENCE_WATCHDOG of fencing/fence_agent.h */
-#define CLOCK_FAR_MS 10000  /* a host's report of its clock can arrive some seconds late */
+#define WATCHDOG "watchdog"	/* FENCE_WATCHDOG of fencing/fence_agent.h */
+#define CLOCK_SKEW_MAX_MS 10000 /* a host's report of its clock can arrive some seconds late */
 
-void findings_add(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject, char *remedy,
-		  const char *fmt, ...)
+void findings_add_health_issue(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject,
+			       char *remedy, const char *fmt, ...)
 {
 	char text[512];
 	va_list args;
@@ -47,7 +47,7 @@ void findings_add(struct findings *f, Gantry__EventSeverity severity, const char
 		.severity = severity, .kind = kind, .subject = subject, .text = str_dup(text), .remedy = remedy};
 }
 
-void findings_free(struct findings *f)
+void findings_free_health_report(struct findings *f)
 {
 	for (size_t i = 0; i < f->n; i++) {
 		free(f->list[i].subject);
@@ -58,7 +58,7 @@ void findings_free(struct findings *f)
 	*f = (struct findings){0};
 }
 
-json_t *findings_to_json(const struct findings *f)
+json_t *findings_health_report_json(const struct findings *f)
 {
 	json_t *list = json_array();
 
@@ -73,12 +73,12 @@ json_t *findings_to_json(const struct findings *f)
 	return json_pack("{s:o}", "findings", list);
 }
 
-static char *host_finding_subject(const Gantry__Host *h)
+static char *health_issue_host_label(const Gantry__Host *h)
 {
 	return str_printf("host %s", h->name);
 }
 
-static char *cluster_finding_subject(const struct verify_input *in)
+static char *health_issue_cluster_label(const struct verify_input *in)
 {
 	return str_printf("cluster %s", in->m->model->cluster_name);
 }
@@ -88,12 +88,12 @@ static char *cluster_finding_subject(const struct verify_input *in)
 static void verify_host_maintenance_mode(const Gantry__Host *h, struct findings *f)
 {
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED)
-		add(f, WARNING, "cordoned", host_finding_subject(h),
+		add(f, WARNING, "cordoned", health_issue_host_label(h),
 		    str_printf("%sclusterctl host uncordon %s", h->mode_until_boot ? "reboot it, or " : "", h->name),
 		    "it accepts no new domains%s%s%s", h->mode_until_boot ? " until it has rebooted" : "",
 		    h->mode_reason[0] ? ": " : "", h->mode_reason);
 	else if (h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE)
-		add(f, WARNING, "maintenance", host_finding_subject(h),
+		add(f, WARNING, "maintenance", health_issue_host_label(h),
 		    str_printf("clusterctl host return %s", h->name),
 		    "it is in maintenance and accepts no new domains%s%s", h->mode_reason[0] ? ": " : "",
 		    h->mode_reason);
@@ -106,16 +106,16 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 	/* The host is switched off, or about to be, because it is not needed. */
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP)
 		return;
-	if (host_view_left_in_maintenance(in->m, h)) {
+	if (host_view_is_down_for_maintenance(in->m, h)) {
 		verify_host_maintenance_mode(h, f);
 		return;
 	}
 	if (h->state == HOST(JOINING))
-		add(f, WARNING, "host-not-seen", host_finding_subject(h),
+		add(f, WARNING, "host-not-seen", health_issue_host_label(h),
 		    str_printf("start it, or run 'clusterctl host delete %s'", h->name),
 		    "it was added but has never been online");
 	else if (h->state != HOST(ONLINE))
-		add(f, ERROR, "host-not-online", host_finding_subject(h),
+		add(f, ERROR, "host-not-online", health_issue_host_label(h),
 		    h->state == HOST(DEAD) ? str_printf("bring it back online, or if it is lost for good, run "
 							"'clusterctl host delete %s'",
 							h->name)
@@ -123,22 +123,22 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 							"'clusterctl fence confirm %s --yes'",
 							h->name),
 		    "%s%s%s", name, h->state_reason[0] ? ": " : "", h->state_reason);
-	else if (host_view_is_awaited(in->m, h))
-		add(f, ERROR, "host-awaited", host_finding_subject(h),
+	else if (host_view_is_missing_from_corosync(in->m, h))
+		add(f, ERROR, "host-awaited", health_issue_host_label(h),
 		    str_printf("start it, or check why it cannot reach the other hosts (run 'clusterctl cluster "
 			       "status' there)"),
 		    "%s", host_view_state_reason(in->m, h));
 	else if (!h->agent_connected)
-		add(f, ERROR, "agent-not-connected", host_finding_subject(h),
+		add(f, ERROR, "agent-not-connected", health_issue_host_label(h),
 		    str_printf("check the service gantry-agent on %s", h->name),
 		    "its agent is not connected: its domains keep running, but it accepts no new ones");
 	if (h->unguarded && h->state != HOST(ONLINE))
-		add(f, WARNING, "host-unguarded", host_finding_subject(h),
+		add(f, WARNING, "host-unguarded", health_issue_host_label(h),
 		    str_printf("once it is off, run 'clusterctl fence confirm %s --yes'", h->name),
 		    "it failed while HA was disarmed, so its watchdog cannot confirm that it is off");
 	verify_host_maintenance_mode(h, f);
 	if (h->leftovers)
-		add(f, WARNING, "leftovers", host_finding_subject(h),
+		add(f, WARNING, "leftovers", health_issue_host_label(h),
 		    str_printf("its agent stops them; if they remain, check the journal of gantry-agent on %s",
 			       h->name),
 		    "%u unknown QEMU process%s there, so it accepts no new domains", h->leftovers,
@@ -146,12 +146,12 @@ static void verify_host_state(const struct verify_input *in, const Gantry__Host 
 }
 
 /* Adds the problems that the hosts report about themselves. */
-static void add_host_problem_findings(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void add_host_reported_health_issues(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++)
 		for (size_t k = 0; in->m->soft[i]->node_id == h->node_id && k < in->m->soft[i]->n_problems; k++) {
 			const Gantry__HostProblem *t = in->m->soft[i]->problems[k];
-			add(f, WARNING, t->kind, host_finding_subject(h), str_dup(t->remedy), "%s", t->text);
+			add(f, WARNING, t->kind, health_issue_host_label(h), str_dup(t->remedy), "%s", t->text);
 		}
 }
 
@@ -162,26 +162,26 @@ static void verify_host_fence_devices(const Gantry__Host *h, struct findings *f)
 	for (size_t i = 0; i < h->n_fence; i++)
 		n_watchdog += strcmp(h->fence[i]->agent, WATCHDOG) == 0;
 	if (h->n_fence == 0)
-		add(f, ERROR, "no-fence-device", host_finding_subject(h),
+		add(f, ERROR, "no-fence-device", health_issue_host_label(h),
 		    str_printf("clusterctl fence set %s AGENT KEY=VALUE...", h->name),
 		    "no fence device: if it fails, its domains stay down until an administrator confirms that it is "
 		    "off");
 	else if (n_watchdog == h->n_fence && !h->watchdog[0])
-		add(f, ERROR, "no-watchdog", host_finding_subject(h),
+		add(f, ERROR, "no-watchdog", health_issue_host_label(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml, or run 'clusterctl fence set %s AGENT'",
 			       h->name),
 		    "its only fence device is a watchdog, but its agent does not report one: its failure cannot be "
 		    "confirmed");
 	else if (n_watchdog != 0 && !h->watchdog[0])
-		add(f, WARNING, "no-watchdog", host_finding_subject(h),
+		add(f, WARNING, "no-watchdog", health_issue_host_label(h),
 		    str_printf("set 'watchdog' in its /etc/gantry/host.yaml"),
 		    "one of its fence devices is a watchdog, but its agent does not report one: this level fails");
 }
 
 /* ---- pools */
 
-static const Gantry__PoolReport *find_host_pool_report(const Gantry__CtlModel *m, const Gantry__Host *h,
-						       const char *pool)
+static const Gantry__PoolReport *find_pool_status_on_host(const Gantry__CtlModel *m, const Gantry__Host *h,
+							  const char *pool)
 {
 	for (size_t i = 0; i < m->n_soft; i++)
 		for (size_t k = 0; m->soft[i]->node_id == h->node_id && k < m->soft[i]->n_pools; k++)
@@ -193,13 +193,13 @@ static const Gantry__PoolReport *find_host_pool_report(const Gantry__CtlModel *m
 static void verify_pool_on_host(const struct verify_input *in, const Gantry__Pool *pool, const Gantry__Host *h,
 				struct findings *f)
 {
-	const Gantry__PoolReport *report = find_host_pool_report(in->m, h, pool->name);
+	const Gantry__PoolReport *report = find_pool_status_on_host(in->m, h, pool->name);
 	bool lost = pb_strings_contain(h->lost_pools, h->n_lost_pools, pool->name);
 	bool reported = report && report->checked && !report->ok;
 	_cleanup_free_ char *place = pool_kind_to_string(pool);
 
 	if (lost || reported)
-		add(f, ERROR, "pool-lost", host_finding_subject(h),
+		add(f, ERROR, "pool-lost", health_issue_host_label(h),
 		    str_printf("repair the connection from %s to %s; see 'clusterctl pool list'", h->name, place),
 		    "it cannot use pool '%s'%s%s", pool->name, reported ? ": " : "", reported ? report->reason : "");
 }
@@ -212,7 +212,7 @@ static void verify_pool_free_space(const struct verify_input *in, const Gantry__
 	_cleanup_free_ char *free_text = units_format_bytes(report->free_bytes);
 	_cleanup_free_ char *size = units_format_bytes(report->capacity_bytes), *all = units_format_bytes(provisioned);
 	/* Ceph's own warning explains a pool that is nearly full although most of its disks have capacity. */
-	const char *why = pool_kind_size_varies(pool) ? report->reason : "";
+	const char *why = pool_kind_capacity_is_estimate(pool) ? report->reason : "";
 
 	if (pool_is_nearly_full(report, false))
 		add(f, WARNING, "pool-full", str_printf("pool %s", pool->name),
@@ -228,13 +228,13 @@ static void verify_pool_health(const struct verify_input *in, const Gantry__Pool
 
 	for (size_t i = 0; i < in->m->model->n_hosts; i++) {
 		const Gantry__Host *h = in->m->model->hosts[i];
-		const Gantry__PoolReport *report = find_host_pool_report(in->m, h, pool->name);
+		const Gantry__PoolReport *report = find_pool_status_on_host(in->m, h, pool->name);
 		if (h->state != HOST(ONLINE))
 			continue;
 		verify_pool_on_host(in, pool, h, f);
 		if (!pool->shared || !report || !report->ok || report->capacity_bytes == 0)
 			continue;
-		if (first && report->capacity_bytes != capacity && !pool_kind_size_varies(pool))
+		if (first && report->capacity_bytes != capacity && !pool_kind_capacity_is_estimate(pool))
 			add(f, WARNING, "pool-differs", str_printf("pool %s", pool->name),
 			    str_printf("compare what is mounted at %s on both hosts", pool->target),
 			    "%s and %s report different sizes: they may use different storage", first->name, h->name);
@@ -293,7 +293,7 @@ static void verify_disks_allow_failover(const struct verify_input *in, const Gan
 
 static void verify_domain_disk_replicas(const struct verify_input *in, const Gantry__Domain *d, struct findings *f)
 {
-	const Gantry__Volume *v = replica_view_find_degraded(in->m, d);
+	const Gantry__Volume *v = replica_view_find_degraded_volume(in->m, d);
 	_cleanup_free_ char *text = v ? replica_view_degraded_text(v) : NULL;
 
 	if (v)
@@ -365,17 +365,17 @@ static const char *host_qemu_version(const Gantry__CtlModel *m, const Gantry__Ho
 	return h->qemu_version;
 }
 
-static const char *host_accelerator(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *host_qemu_accelerator(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->accel;
 }
 
-static const char *host_migration_network(const Gantry__CtlModel *m, const Gantry__Host *h)
+static const char *describe_host_migration_network(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->migration_address[0] ? "a separate one" : "the cluster's";
 }
 
-static void verify_hosts_consistent(const struct verify_input *in, struct findings *f)
+static void verify_host_versions_and_config(const struct verify_input *in, struct findings *f)
 {
 	static const struct {
 		const char *what, *remedy;
@@ -386,9 +386,9 @@ static void verify_hosts_consistent(const struct verify_input *in, struct findin
 		{"versions of QEMU", "finish the upgrade: domains may be unable to migrate to an older version",
 		 host_qemu_version},
 		{"accelerations", "check why KVM does not work on some hosts (/dev/kvm); guests are slow there",
-		 host_accelerator},
+		 host_qemu_accelerator},
 		{"migration networks", "set migration_address in host.yaml on all hosts, or on none",
-		 host_migration_network},
+		 describe_host_migration_network},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(things); i++) {
@@ -405,7 +405,7 @@ static void verify_hosts_consistent(const struct verify_input *in, struct findin
 			buf_printf(&list, "%s%s %s", list.len ? ", " : "", h->name, value);
 		}
 		if (differ)
-			add(f, WARNING, "differ", cluster_finding_subject(in), str_dup(things[i].remedy),
+			add(f, WARNING, "differ", health_issue_cluster_label(in), str_dup(things[i].remedy),
 			    "different %s: %s", things[i].what, buf_str(&list));
 		buf_free(&list);
 	}
@@ -456,23 +456,23 @@ static void verify_host_clock_skew(const struct verify_input *in, const Gantry__
 		if (in->m->soft[i]->node_id != h->node_id || !get_host_clock_offset(in->m->soft[i], &off))
 			continue;
 		off -= median_clock_offset(in->m);
-		if (llabs(off) < CLOCK_FAR_MS)
+		if (llabs(off) < CLOCK_SKEW_MAX_MS)
 			continue;
 		_cleanup_free_ char *text = units_format_ms((uint64_t)llabs(off));
-		add(f, WARNING, "clock-differs", host_finding_subject(h),
+		add(f, WARNING, "clock-differs", health_issue_host_label(h),
 		    str_dup("apt install chrony on all hosts; 'chronyc makestep' corrects the clock immediately"),
 		    "its clock is %s %s those of the other hosts", text, off < 0 ? "behind" : "ahead of");
 	}
 }
 
-static void verify_networks_on_hosts(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
+static void verify_networks_on_host(const struct verify_input *in, const Gantry__Host *h, struct findings *f)
 {
 	for (size_t i = 0; i < in->m->n_soft; i++) {
 		const Gantry__HostSoft *soft = in->m->soft[i];
 
 		for (size_t k = 0; soft->node_id == h->node_id && k < soft->n_networks; k++)
 			if (!soft->networks[k]->ok && is_network_used(in->m->model, soft->networks[k]->name))
-				add(f, WARNING, "network-lost", host_finding_subject(h),
+				add(f, WARNING, "network-lost", health_issue_host_label(h),
 				    str_printf("see 'clusterctl net check %s'", soft->networks[k]->name),
 				    "domains in network %s cannot run there: %s", soft->networks[k]->name,
 				    soft->networks[k]->reason);
@@ -486,7 +486,7 @@ static void verify_cluster_quorum(const struct verify_input *in, struct findings
 	const Gantry__CtlStatus *s = in->status;
 
 	if (!s->quorate)
-		add(f, ERROR, "no-quorum", cluster_finding_subject(in),
+		add(f, ERROR, "no-quorum", health_issue_cluster_label(in),
 		    str_dup("bring hosts back online; see 'clusterctl cluster status'"), "no quorum: %s", s->log_state);
 	if (s->guests_end && s->guests_end_ms)
 		add(f, ERROR, "guests-end", str_printf("host %s", s->host),
@@ -498,7 +498,7 @@ static void verify_cluster_quorum(const struct verify_input *in, struct findings
 		    str_dup("bring hosts back online; the domains then restart"),
 		    "its HA domains were stopped because it has no quorum");
 	if (s->faults[0])
-		add(f, ERROR, "state-wrong", cluster_finding_subject(in),
+		add(f, ERROR, "state-wrong", health_issue_cluster_label(in),
 		    str_dup("report this bug with the journal of clusterd; domains keep running"),
 		    "its state is inconsistent: %s", s->faults);
 	for (size_t i = 0; i < s->n_members; i++)
@@ -513,7 +513,7 @@ static void warn_of_too_many_voters(const struct verify_input *in, struct findin
 	const Gantry__ClusterModel *s = in->m->model;
 
 	if (s->n_voters > LIMIT_MEMBERS_ADVISED)
-		add(f, WARNING, "many-members", cluster_finding_subject(in),
+		add(f, WARNING, "many-members", health_issue_cluster_label(in),
 		    str_dup("make the others workers with 'clusterctl host demote HOST'; their domains keep running"),
 		    "it has %zu members, and more than %d make commands and failovers slower", s->n_voters,
 		    LIMIT_MEMBERS_ADVISED);
@@ -524,7 +524,7 @@ static void warn_if_ha_disarmed(const struct verify_input *in, struct findings *
 	const Gantry__HaState *ha = in->m->model->ha;
 
 	if (ha && ha->disarmed)
-		add(f, WARNING, "disarmed", cluster_finding_subject(in), str_dup("clusterctl ha arm"),
+		add(f, WARNING, "disarmed", health_issue_cluster_label(in), str_dup("clusterctl ha arm"),
 		    "HA is disarmed%s%s", ha->reason[0] ? ": " : "", ha->reason);
 }
 
@@ -540,7 +540,7 @@ static void warn_of_broken_placement_rules(const struct verify_input *in, struct
 }
 
 /* The limit protects against fencing many hosts at once. */
-static void verify_fence_limit(const struct verify_input *in, struct findings *f)
+static void verify_fence_percentage_limit(const struct verify_input *in, struct findings *f)
 {
 	unsigned share = (unsigned)SETTING(in->m->model, FENCE_SHARE);
 	size_t online = 0;
@@ -548,7 +548,7 @@ static void verify_fence_limit(const struct verify_input *in, struct findings *f
 	for (size_t i = 0; i < in->m->model->n_hosts; i++)
 		online += in->m->model->hosts[i]->state == HOST(ONLINE);
 	if (online > 2 && (online - 1) * share < 100)
-		add(f, ERROR, "fence-share", cluster_finding_subject(in),
+		add(f, ERROR, "fence-share", health_issue_cluster_label(in),
 		    str_printf("run 'clusterctl cluster set fence-share=%zu', or a higher value",
 			       (99 + online - 1) / (online - 1)),
 		    "failed hosts are never fenced, because a single host exceeds the limit of %u %% of the %zu others",
@@ -558,12 +558,12 @@ static void verify_fence_limit(const struct verify_input *in, struct findings *f
 /* ---- backups: domains that no plan has, plans that do not do their work, old
  * repository syncs, replicas of domains, and recovery objectives that would not be met. */
 
-#define NAMED 10 /* domains in one finding */
+#define LISTED_DOMAINS_MAX 10 /* domains in one finding */
 #define DAY_MS 86400000ull
-#define RUNS 2 /* that may fail or be left out */
+#define MISSED_BACKUPS_MAX 2 /* that may fail or be left out */
 
 /* Returns the clock of the host that answers, or 0. */
-static uint64_t queried_host_clock_ms(const Gantry__CtlModel *m)
+static uint64_t connected_host_time_ms(const Gantry__CtlModel *m)
 {
 	uint64_t now = 0;
 
@@ -579,8 +579,8 @@ static uint64_t max_timestamp(uint64_t a, uint64_t b)
 }
 
 /* Checks the last good backup by this plan. Returns whether the plan has the domain. */
-static bool verify_planned_backup_age(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now,
-				      struct findings *f)
+static bool verify_scheduled_backup_age(const Gantry__BackupPlan *plan, const Gantry__Domain *d, uint64_t now,
+					struct findings *f)
 {
 	uint64_t since = max_timestamp(plan->created_ms, d->created_ms), good = 0;
 	const char *why = "";
@@ -596,13 +596,14 @@ static bool verify_planned_backup_age(const Gantry__BackupPlan *plan, const Gant
 		why = r->reason;
 	}
 	since = max_timestamp(since, good);
-	if (now < since || now - since <= RUNS * DAY_MS * (plan->n_weekdays ? 7 : 1))
+	if (now < since || now - since <= MISSED_BACKUPS_MAX * DAY_MS * (plan->n_weekdays ? 7 : 1))
 		return true;
 	_cleanup_free_ char *age = units_format_ms(now - since);
-	findings_add(f, WARNING, "backup-old", str_printf("domain %s", d->spec->name),
-		     str_printf("see 'clusterctl backup list', and run 'clusterctl backup create %s --to %s'",
-				d->spec->name, plan->repository),
-		     "plan %s has made no backup for %s%s%s", plan->name, age, *why ? ": " : "", why);
+	findings_add_health_issue(
+		f, WARNING, "backup-old", str_printf("domain %s", d->spec->name),
+		str_printf("see 'clusterctl backup list', and run 'clusterctl backup create %s --to %s'", d->spec->name,
+			   plan->repository),
+		"plan %s has made no backup for %s%s%s", plan->name, age, *why ? ": " : "", why);
 	return true;
 }
 
@@ -611,25 +612,25 @@ static void verify_recovery_objectives(const Gantry__ClusterModel *s, uint64_t n
 	struct objective_breach list[OBJECTIVE_BREACHES];
 
 	for (size_t i = 0; s->n_objectives && i < s->n_domains; i++) {
-		size_t n = objective_find_breaches(s, s->domains[i], now, list);
+		size_t n = objective_find_rpo_rto_breaches(s, s->domains[i], now, list);
 
 		for (size_t k = 0; k < n; k++)
-			findings_add(f, list[k].severity, list[k].kind,
-				     str_printf("domain %s", s->domains[i]->spec->name), str_dup(list[k].remedy), "%s",
-				     list[k].text);
-		objective_breaches_free(list, n);
+			findings_add_health_issue(f, list[k].severity, list[k].kind,
+						  str_printf("domain %s", s->domains[i]->spec->name),
+						  str_dup(list[k].remedy), "%s", list[k].text);
+		objective_free_rpo_rto_breaches(list, n);
 	}
 	for (size_t i = 0; i < s->n_objectives; i++) {
 		size_t n = 0;
 
-		while (n < s->n_domains && !objective_covers_domain(s->objectives[i], s->domains[n]))
+		while (n < s->n_domains && !objective_rpo_rto_covers_domain(s->objectives[i], s->domains[n]))
 			n++;
 		if (n == s->n_domains)
-			findings_add(f, WARNING, "objective-no-domain",
-				     str_printf("objective %s", s->objectives[i]->who),
-				     str_printf("restore the domain, or run 'clusterctl objective delete %s'",
-						s->objectives[i]->who),
-				     "there is no such domain");
+			findings_add_health_issue(
+				f, WARNING, "objective-no-domain", str_printf("objective %s", s->objectives[i]->who),
+				str_printf("restore the domain, or run 'clusterctl objective delete %s'",
+					   s->objectives[i]->who),
+				"there is no such domain");
 	}
 }
 
@@ -639,24 +640,24 @@ static void verify_offsite_repo_is_current(const Gantry__Repository *r, uint64_t
 	const Gantry__RepositorySync *sync = r->sync;
 	uint64_t since = max_timestamp(sync->since_ms, sync->good_ms);
 
-	if (now < since || now - since <= RUNS * 1000ull * sync->every_s)
+	if (now < since || now - since <= MISSED_BACKUPS_MAX * 1000ull * sync->every_s)
 		return;
 	_cleanup_free_ char *age = units_format_ms(now - since);
-	findings_add(f, WARNING, "repository-sync-old", str_printf("repository %s", r->name),
-		     str_printf("run 'clusterctl repo sync %s %s'", r->name, sync->into),
-		     "it was not synced completely to %s for %s%s%s", sync->into, age, *sync->reason ? ": " : "",
-		     sync->reason);
+	findings_add_health_issue(f, WARNING, "repository-sync-old", str_printf("repository %s", r->name),
+				  str_printf("run 'clusterctl repo sync %s %s'", r->name, sync->into),
+				  "it was not synced completely to %s for %s%s%s", sync->into, age,
+				  *sync->reason ? ": " : "", sync->reason);
 }
 
 static void verify_async_replica_lag(const Gantry__Domain *d, uint64_t now, struct findings *out)
 {
 	const Gantry__AsyncReplica *c = d->replica;
-	uint64_t limit_ms = (c->rpo_s ?: (RUNS + 1) * (uint64_t)c->every_s) * 1000;
-	_cleanup_free_ char *text = async_replica_view_text(d, now),
+	uint64_t limit_ms = (c->rpo_s ?: (MISSED_BACKUPS_MAX + 1) * (uint64_t)c->every_s) * 1000;
+	_cleanup_free_ char *text = async_replica_view_status_text(d, now),
 			    *every = units_format_seconds(2 * (uint64_t)c->every_s);
 
 	if (!c->time_ms || *c->reason || async_replica_lag_ms(d, now) > limit_ms)
-		findings_add(
+		findings_add_health_issue(
 			out, WARNING, c->time_ms ? "replica-old" : "one-replica",
 			str_printf("domain %s", d->spec->name),
 			*d->host ? str_printf("see that %s is online and has free space; the replica is then updated",
@@ -664,17 +665,18 @@ static void verify_async_replica_lag(const Gantry__Domain *d, uint64_t now, stru
 				 : str_printf("start %s: only running domains are replicated", d->spec->name),
 			"%s", text);
 	else if (d->ha && !c->rpo_s)
-		findings_add(out, WARNING, "replica-not-used", str_printf("domain %s", d->spec->name),
-			     str_printf("allow a loss, such as 'clusterctl replication set %s --rpo %s'", d->spec->name,
-					every),
-			     "if %s fails, it waits for that host or for an administrator, although %s has a replica",
-			     c->from, c->host);
+		findings_add_health_issue(
+			out, WARNING, "replica-not-used", str_printf("domain %s", d->spec->name),
+			str_printf("allow a loss, such as 'clusterctl replication set %s --rpo %s'", d->spec->name,
+				   every),
+			"if %s fails, it waits for that host or for an administrator, although %s has a replica",
+			c->from, c->host);
 }
 
-void verify_backup_plans_and_repos(const struct verify_input *in, struct findings *out)
+void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
-	uint64_t now = queried_host_clock_ms(in->m);
+	uint64_t now = connected_host_time_ms(in->m);
 	struct buf names = {0};
 	size_t n = 0;
 
@@ -689,16 +691,16 @@ void verify_backup_plans_and_repos(const struct verify_input *in, struct finding
 		if (d->is_template || *d->restore_test_of || !*d->host || !derived_first_writable_disk(d->spec))
 			continue;
 		for (size_t k = 0; k < s->n_plans; k++)
-			planned |= verify_planned_backup_age(s->plans[k], d, now, out);
-		if (!planned && n++ < NAMED)
+			planned |= verify_scheduled_backup_age(s->plans[k], d, now, out);
+		if (!planned && n++ < LISTED_DOMAINS_MAX)
 			buf_printf(&names, "%s%s", names.len ? ", " : "", d->spec->name);
 	}
-	if (n > NAMED)
-		buf_printf(&names, " and %zu more", n - NAMED);
+	if (n > LISTED_DOMAINS_MAX)
+		buf_printf(&names, " and %zu more", n - LISTED_DOMAINS_MAX);
 	if (n)
-		findings_add(out, WARNING, "not-backed-up", str_printf("cluster %s", s->cluster_name),
-			     str_dup("add them to a plan ('clusterctl backup-plan set')"), "no backup plan has %s",
-			     buf_str(&names));
+		findings_add_health_issue(out, WARNING, "not-backed-up", str_printf("cluster %s", s->cluster_name),
+					  str_dup("add them to a plan ('clusterctl backup-plan set')"),
+					  "no backup plan has %s", buf_str(&names));
 	buf_free(&names);
 	verify_recovery_objectives(s, now, out);
 	for (size_t i = 0; i < s->n_domains; i++)
@@ -711,31 +713,33 @@ void verify_backup_plans_and_repos(const struct verify_input *in, struct finding
 static void warn_of_nic_bypassing_firewall(const Gantry__ClusterModel *s, const Gantry__Domain *d, struct findings *out)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
-	const Gantry__Nic *nic = firewall_unfiltered_nic(s, d);
+	const Gantry__Nic *nic = firewall_find_sriov_nic(s, d);
 
 	if (nic && firewall_rulesets_of_domain(s, d, sets))
-		findings_add(out, WARNING, "firewall-bypassed", str_printf("domain %s", d->spec->name),
-			     str_dup("put the NIC into a network of another kind, or filter it at the switch"),
-			     "it uses rule set %s, but the firewall cannot filter its NIC in the SR-IOV network %s",
-			     sets[0]->name, nic->bridge);
+		findings_add_health_issue(
+			out, WARNING, "firewall-bypassed", str_printf("domain %s", d->spec->name),
+			str_dup("put the NIC into a network of another kind, or filter it at the switch"),
+			"it uses rule set %s, but the firewall cannot filter its NIC in the SR-IOV network %s",
+			sets[0]->name, nic->bridge);
 }
 
-static int compare_id_with_domain(const void *id, const void *item)
+static int bsearch_compare_domain_id(const void *id, const void *item)
 {
 	uint32_t wanted = *(const uint32_t *)id, found = (*(const Gantry__Domain *const *)item)->id;
 
 	return (wanted > found) - (wanted < found);
 }
 
-static const Gantry__Domain *domain_of_address_owner(const Gantry__ClusterModel *s, const struct firewall_owner *owner)
+static const Gantry__Domain *find_domain_owning_address(const Gantry__ClusterModel *s,
+							const struct firewall_owner *owner)
 {
 	return *(Gantry__Domain **)bsearch(&owner->domain, s->domains, s->n_domains, sizeof(*s->domains),
-					   compare_id_with_domain);
+					   bsearch_compare_domain_id);
 }
 
 /* Returns a peer of a set in use that names only one of the two, or NULL. */
-static const char *find_firewall_peer_matching_one(const Gantry__ClusterModel *s, const Gantry__Domain *a,
-						   const Gantry__Domain *b)
+static const char *find_fw_selector_matching_only_one(const Gantry__ClusterModel *s, const Gantry__Domain *a,
+						      const Gantry__Domain *b)
 {
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
 		const Gantry__FirewallSet *set = s->firewall_sets[i];
@@ -743,7 +747,7 @@ static const char *find_firewall_peer_matching_one(const Gantry__ClusterModel *s
 		for (size_t k = 0; set->n_who && k < set->n_rules; k++) {
 			const char *peer = set->rules[k]->peer;
 
-			if (firewall_selects_domain(peer, a) != firewall_selects_domain(peer, b) &&
+			if (firewall_selector_matches_domain(peer, a) != firewall_selector_matches_domain(peer, b) &&
 			    firewall_is_domain_selector(peer))
 				return peer;
 		}
@@ -751,7 +755,7 @@ static const char *find_firewall_peer_matching_one(const Gantry__ClusterModel *s
 	return NULL;
 }
 
-static void warn_of_shared_firewall_addresses(const Gantry__ClusterModel *s, struct findings *out)
+static void warn_of_ambiguous_fw_addresses(const Gantry__ClusterModel *s, struct findings *out)
 {
 	struct firewall_owners owners = firewall_address_owners_build(s);
 
@@ -760,18 +764,19 @@ static void warn_of_shared_firewall_addresses(const Gantry__ClusterModel *s, str
 
 		if (memcmp(one->address, other->address, sizeof(one->address)) != 0)
 			continue;
-		const Gantry__Domain *a = domain_of_address_owner(s, one), *b = domain_of_address_owner(s, other);
-		const char *peer = find_firewall_peer_matching_one(s, a, b);
+		const Gantry__Domain *a = find_domain_owning_address(s, one), *b = find_domain_owning_address(s, other);
+		const char *peer = find_fw_selector_matching_only_one(s, a, b);
 		if (peer)
-			findings_add(out, WARNING, "firewall-same-address", str_printf("domain %s", b->spec->name),
-				     str_dup("give one of the two NICs another ip="),
-				     "it has an address of %s, so the rules for %s cannot tell the two apart",
-				     a->spec->name, peer);
+			findings_add_health_issue(
+				out, WARNING, "firewall-same-address", str_printf("domain %s", b->spec->name),
+				str_dup("give one of the two NICs another ip="),
+				"it has an address of %s, so the rules for %s cannot tell the two apart", a->spec->name,
+				peer);
 	}
 	firewall_address_owners_free(&owners);
 }
 
-void verify_firewall(const struct verify_input *in, struct findings *out)
+void verify_no_firewall_bypass(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
 
@@ -779,7 +784,7 @@ void verify_firewall(const struct verify_input *in, struct findings *out)
 		return;
 	for (size_t i = 0; i < s->n_domains; i++)
 		warn_of_nic_bypassing_firewall(s, s->domains[i], out);
-	warn_of_shared_firewall_addresses(s, out);
+	warn_of_ambiguous_fw_addresses(s, out);
 }
 
 /* ---- notifications: targets that get no messages. */
@@ -790,12 +795,13 @@ static void verify_notification_targets(const struct verify_input *in, struct fi
 		const Gantry__NotifyTarget *t = in->m->model->notify_targets[i];
 
 		if (t->progress && t->progress->failing_ms)
-			findings_add(out, GANTRY__EVENT_SEVERITY__EVENT_ERROR, "notify-failing",
-				     str_printf("notification %s", t->name),
-				     str_printf("repair the server or the target; 'clusterctl notify test %s' tries it",
-						t->name),
-				     "%u message%s cannot be delivered: %s", t->progress->waiting,
-				     t->progress->waiting == 1 ? "" : "s", t->progress->reason);
+			findings_add_health_issue(
+				out, GANTRY__EVENT_SEVERITY__EVENT_ERROR, "notify-failing",
+				str_printf("notification %s", t->name),
+				str_printf("repair the server or the target; 'clusterctl notify test %s' tries it",
+					   t->name),
+				"%u message%s cannot be delivered: %s", t->progress->waiting,
+				t->progress->waiting == 1 ? "" : "s", t->progress->reason);
 	}
 }
 
@@ -808,11 +814,11 @@ static void verify_failover_capacity(const struct verify_input *in, const Gantry
 	struct buf list = {0};
 
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_move_lacks_capacity(in->m, plan->moves[i]))
+		if (plan_failover_lacks_capacity(in->m, plan->moves[i]))
 			buf_printf(&list, "%s%s (%s)", list.len ? ", " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
 	if (sum.no_capacity)
-		add(f, WARNING, "no-capacity", host_finding_subject(h),
+		add(f, WARNING, "no-capacity", health_issue_host_label(h),
 		    str_dup("add memory or hosts, stop domains, or make others preemptible ('clusterctl ha set "
 			    "--preemptible')"),
 		    "if it fails, %zu HA domain%s cannot restart for lack of capacity: %s", sum.no_capacity,
@@ -821,23 +827,23 @@ static void verify_failover_capacity(const struct verify_input *in, const Gantry
 }
 
 /* Domains with a local disk already have a finding of their own. */
-static bool domain_has_local_disk(const struct verify_input *in, const Gantry__Domain *d)
+static bool has_local_or_degraded_disk(const struct verify_input *in, const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
 		const Gantry__Pool *pool = find_pool(in->m->model, d->spec->disks[i]->pool);
 		if (pool && !pool->shared && !pool_is_replicated(pool))
 			return true;
 	}
-	return d && replica_view_find_degraded(in->m, d);
+	return d && replica_view_find_degraded_volume(in->m, d);
 }
 
-static void warn_of_host_bound_domains(const struct verify_input *in, const Gantry__Host *h,
-				       const Gantry__CtlPlan *plan, struct findings *f)
+static void warn_if_no_failover_host(const struct verify_input *in, const Gantry__Host *h, const Gantry__CtlPlan *plan,
+				     struct findings *f)
 {
 	for (size_t i = 0; i < plan->n_moves; i++) {
 		const Gantry__PlanMove *move = plan->moves[i];
 		if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND &&
-		    !domain_has_local_disk(in, plan_find_domain_of_move(in->m, move)))
+		    !has_local_or_degraded_disk(in, plan_find_failover_domain(in->m, move)))
 			add(f, WARNING, "no-other-host", str_printf("domain %s", move->domain),
 			    str_dup("provide what the other hosts lack"), "if %s fails, no other host can run it: %s",
 			    h->name, move->reason);
@@ -854,21 +860,21 @@ static void verify_failover_plans(const struct verify_input *in, struct findings
 		if (!in->plans[i])
 			continue;
 		verify_failover_capacity(in, h, in->plans[i], f);
-		warn_of_host_bound_domains(in, h, in->plans[i], f);
+		warn_if_no_failover_host(in, h, in->plans[i], f);
 		if (in->plans[i]->quorate)
 			continue;
 		buf_printf(&names, "%s%s", names.len ? ", " : "", h->name);
 		text = in->plans[i]->quorum_text;
 	}
 	if (names.len)
-		add(f, WARNING, "quorum-margin", cluster_finding_subject(in),
+		add(f, WARNING, "quorum-margin", health_issue_cluster_label(in),
 		    str_printf("%s or a quorum device, or bring missing hosts back online",
 			       in->status->workers ? "promote a worker, add a member" : "add a host"),
 		    "the quorum has no margin: if one of these hosts fails (%s), %s", buf_str(&names), text);
 	buf_free(&names);
 }
 
-void cluster_verify(const struct verify_input *in, struct findings *out)
+void cluster_verify_health(const struct verify_input *in, struct findings *out)
 {
 	const Gantry__ClusterModel *s = in->m->model;
 
@@ -876,13 +882,13 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	warn_of_too_many_voters(in, out);
 	warn_if_ha_disarmed(in, out);
 	warn_of_broken_placement_rules(in, out);
-	verify_fence_limit(in, out);
+	verify_fence_percentage_limit(in, out);
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		verify_host_state(in, s->hosts[i], out);
-		add_host_problem_findings(in, s->hosts[i], out);
+		add_host_reported_health_issues(in, s->hosts[i], out);
 		verify_host_clock_skew(in, s->hosts[i], out);
 		if (s->hosts[i]->state == HOST(ONLINE))
-			verify_networks_on_hosts(in, s->hosts[i], out);
+			verify_networks_on_host(in, s->hosts[i], out);
 		/* A single host needs no fencing, because no other host could take over. */
 		if (s->n_hosts > 1)
 			verify_host_fence_devices(s->hosts[i], out);
@@ -892,9 +898,9 @@ void cluster_verify(const struct verify_input *in, struct findings *out)
 	for (size_t i = 0; i < s->n_domains; i++)
 		if (!*s->domains[i]->restore_test_of)
 			verify_domain_health(in, s->domains[i], out);
-	verify_hosts_consistent(in, out);
+	verify_host_versions_and_config(in, out);
 	verify_failover_plans(in, out);
-	verify_backup_plans_and_repos(in, out);
+	verify_backups_rpo_and_replicas(in, out);
 	verify_notification_targets(in, out);
-	verify_firewall(in, out);
+	verify_no_firewall_bypass(in, out);
 }

@@ -27,13 +27,13 @@ struct verify_input {
 	const Gantry__CtlPlanned *rules; /* NULL: not known */
 };
 
-void cluster_verify(const struct verify_input *in, struct findings *out);
-/* Adds the findings about repositories and backup plans, for cluster_verify(). */
-void verify_backup_plans_and_repos(const struct verify_input *in, struct findings *out);
-void verify_firewall(const struct verify_input *in, struct findings *out);
+void cluster_verify_health(const struct verify_input *in, struct findings *out);
+/* Adds the findings about repositories and backup plans, for cluster_verify_health(). */
+void verify_backups_rpo_and_replicas(const struct verify_input *in, struct findings *out);
+void verify_no_firewall_bypass(const struct verify_input *in, struct findings *out);
 /* Adds a finding; takes over subject and remedy. */
-void findings_add(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject, char *remedy,
-		  const char *fmt, ...) __attribute__((format(printf, 6, 7)));
-void findings_free(struct findings *f);
+void findings_add_health_issue(struct findings *f, Gantry__EventSeverity severity, const char *kind, char *subject,
+			       char *remedy, const char *fmt, ...) __attribute__((format(printf, 6, 7)));
+void findings_free_health_report(struct findings *f);
 /* Returns {"findings": [...]} for programs. New reference. */
-json_t *findings_to_json(const struct findings *f);
+json_t *findings_health_report_json(const struct findings *f);

@@ -6,39 +6,39 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-#define HOST_AS_DOMAINS 16 /* what a prediction pays for a host, with its list of CPU models */
+#define HOST_COST_IN_DOMAINS 16 /* what a prediction pays for a host, with its list of CPU models */
 
-struct place {
+struct host_sort_key {
 	const char *name;
 	size_t at;
 	uint64_t bytes;
 };
 
-static int compare_host_sums_by_name(const void *a, const void *b)
+static int compare_hosts_by_name(const void *a, const void *b)
 {
-	return strcmp(((const struct place *)a)->name, ((const struct place *)b)->name);
+	return strcmp(((const struct host_sort_key *)a)->name, ((const struct host_sort_key *)b)->name);
 }
 
 static int compare_hosts_fullest_first(const void *a, const void *b)
 {
-	const struct place *x = a, *y = b;
+	const struct host_sort_key *x = a, *y = b;
 
-	return x->bytes == y->bytes ? compare_host_sums_by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
+	return x->bytes == y->bytes ? compare_hosts_by_name(a, b) : x->bytes < y->bytes ? 1 : -1;
 }
 
-struct host_sum *host_sums_compute(const Gantry__CtlModel *m)
+struct host_sum *host_sums_of_domain_resources(const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *s = m->model;
-	_cleanup_free_ struct place *places = mem_alloc((s->n_hosts + 1) * sizeof(*places));
+	_cleanup_free_ struct host_sort_key *places = mem_alloc((s->n_hosts + 1) * sizeof(*places));
 	struct host_sum *sums = mem_alloc((s->n_hosts + 1) * sizeof(*sums));
 
 	for (size_t i = 0; i < s->n_hosts; i++)
-		places[i] = (struct place){.name = s->hosts[i]->name, .at = i};
-	qsort(places, s->n_hosts, sizeof(*places), compare_host_sums_by_name);
+		places[i] = (struct host_sort_key){.name = s->hosts[i]->name, .at = i};
+	qsort(places, s->n_hosts, sizeof(*places), compare_hosts_by_name);
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__Domain *d = s->domains[i];
-		const struct place *p = bsearch(&(struct place){.name = d->host}, places, s->n_hosts, sizeof(*places),
-						compare_host_sums_by_name);
+		const struct host_sort_key *p = bsearch(&(struct host_sort_key){.name = d->host}, places, s->n_hosts,
+							sizeof(*places), compare_hosts_by_name);
 
 		if (!p)
 			continue;
@@ -48,11 +48,11 @@ struct host_sum *host_sums_compute(const Gantry__CtlModel *m)
 	return sums;
 }
 
-bool *host_sums_select_for_whatif(const Gantry__CtlModel *m)
+bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *s = m->model;
-	_cleanup_free_ struct place *workers = mem_alloc((s->n_hosts + 1) * sizeof(*workers));
-	_cleanup_free_ struct host_sum *sums = host_sums_compute(m);
+	_cleanup_free_ struct host_sort_key *workers = mem_alloc((s->n_hosts + 1) * sizeof(*workers));
+	_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(m);
 	bool *predicted = mem_alloc((s->n_hosts + 1) * sizeof(*predicted));
 	size_t n = 0;
 
@@ -60,13 +60,14 @@ bool *host_sums_select_for_whatif(const Gantry__CtlModel *m)
 		const Gantry__Host *h = s->hosts[i];
 
 		if (h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && h->worker)
-			workers[n++] = (struct place){.name = h->name, .at = i, .bytes = sums[i].ha_memory_bytes};
+			workers[n++] =
+				(struct host_sort_key){.name = h->name, .at = i, .bytes = sums[i].ha_memory_bytes};
 		else
 			predicted[i] = h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	}
 	qsort(workers, n, sizeof(*workers), compare_hosts_fullest_first);
-	for (size_t i = 0; i < n && i * (s->n_domains + HOST_AS_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS;
-	     i++)
+	for (size_t i = 0;
+	     i < n && i * (s->n_domains + HOST_COST_IN_DOMAINS * s->n_hosts) < HOST_SUMS_PREDICTED_DOMAINS; i++)
 		predicted[workers[i].at] = true;
 	return predicted;
 }

@@ -16,8 +16,8 @@ struct host_sum {
 };
 
 /* Returns one sum for each of m->model->hosts. Owner: caller. */
-struct host_sum *host_sums_compute(const Gantry__CtlModel *m);
+struct host_sum *host_sums_of_domain_resources(const Gantry__CtlModel *m);
 /* Returns for each of m->model->hosts whether `cluster verify` and `ha status` predict its failure. They do for all
  * hosts that are online; but in a large cluster only for the members and for the workers whose HA domains have the most
  * memory. Owner: caller. */
-bool *host_sums_select_for_whatif(const Gantry__CtlModel *m);
+bool *host_sums_pick_failures_to_simulate(const Gantry__CtlModel *m);

@@ -6,7 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/pb/pbjson.h"
 
-bool host_view_is_cluster_member(const Gantry__CtlModel *m, const Gantry__Host *h)
+bool host_view_is_corosync_member(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < m->n_members; i++)
 		if (m->members[i] == h->node_id)
@@ -29,15 +29,16 @@ static bool is_host_becoming_voter(const Gantry__CtlModel *m, const Gantry__Host
 	       m->model->n_voters && !host_view_is_voter(m, h);
 }
 
-const char *host_view_role(const Gantry__CtlModel *m, const Gantry__Host *h)
+const char *host_view_cluster_role_name(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->worker ? "worker" : h->demoting ? "demoting" : is_host_becoming_voter(m, h) ? "promoting" : "member";
 }
 
-bool host_view_is_awaited(const Gantry__CtlModel *m, const Gantry__Host *h)
+bool host_view_is_missing_from_corosync(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	/* Without members in the answer, nothing is known about them. Of a worker only the model knows. */
-	bool here = m->n_members == 0 || h->worker || is_host_becoming_voter(m, h) || host_view_is_cluster_member(m, h);
+	bool here =
+		m->n_members == 0 || h->worker || is_host_becoming_voter(m, h) || host_view_is_corosync_member(m, h);
 
 	return !here && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 	       h->mode != GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
@@ -54,39 +55,40 @@ static uint32_t count_domains_on_host(const Gantry__CtlModel *m, const Gantry__H
 	return n;
 }
 
-bool host_view_left_in_maintenance(const Gantry__CtlModel *m, const Gantry__Host *h)
+bool host_view_is_down_for_maintenance(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	return h->mode == MODE(MAINTENANCE) && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST &&
 	       !count_domains_on_host(m, h);
 }
 
 /* A host that is not online shows its state instead of its mode, unless it is off on purpose. */
-static bool should_show_host_mode(const Gantry__CtlModel *m, const Gantry__Host *h)
+static bool show_host_mode_instead_of_state(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	return h->mode == MODE(ASLEEP) || host_view_left_in_maintenance(m, h) ||
+	return h->mode == MODE(ASLEEP) || host_view_is_down_for_maintenance(m, h) ||
 	       (h->mode != MODE(ACTIVE) && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE);
 }
 
 const char *host_view_state_name(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	if (host_view_is_awaited(m, h))
+	if (host_view_is_missing_from_corosync(m, h))
 		return "awaited";
-	return should_show_host_mode(m, h) ? pbjson_enum_to_string(&gantry__host_mode__descriptor, h->mode)
-					   : pbjson_enum_to_string(&gantry__host_state__descriptor, h->state);
+	return show_host_mode_instead_of_state(m, h) ? pbjson_enum_to_string(&gantry__host_mode__descriptor, h->mode)
+						     : pbjson_enum_to_string(&gantry__host_state__descriptor, h->state);
 }
 
 const char *host_view_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
-	if (host_view_is_awaited(m, h))
+	if (host_view_is_missing_from_corosync(m, h))
 		return "it is not reachable: it is off, disconnected, still booting, or its clusterd does not work";
-	return should_show_host_mode(m, h) ? h->mode_reason : h->state_reason;
+	return show_host_mode_instead_of_state(m, h) ? h->mode_reason : h->state_reason;
 }
 
-char *host_view_state_with_progress(const Gantry__CtlModel *m, const Gantry__Host *h)
+char *host_view_state_with_drain_count(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	uint32_t left;
 
-	if (host_view_is_awaited(m, h) || !should_show_host_mode(m, h) || h->mode != MODE(DRAINING) || !h->drain)
+	if (host_view_is_missing_from_corosync(m, h) || !show_host_mode_instead_of_state(m, h) ||
+	    h->mode != MODE(DRAINING) || !h->drain)
 		return str_dup(host_view_state_name(m, h));
 	left = count_domains_on_host(m, h);
 	return str_printf("draining %u of %u", h->drain->domains > left ? h->drain->domains - left : 0,
@@ -104,7 +106,7 @@ static bool is_host_needed_for_quorum(const Gantry__CtlModel *m, const Gantry__H
 	return !h->worker && m->n_members != 0 && 2 * others < m->model->n_voters;
 }
 
-char *host_view_detailed_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
+char *host_view_long_state_reason(const Gantry__CtlModel *m, const Gantry__Host *h)
 {
 	const char *reason = host_view_state_reason(m, h);
 
@@ -113,11 +115,12 @@ char *host_view_detailed_reason(const Gantry__CtlModel *m, const Gantry__Host *h
 				  h->waking ? "it is being switched on"
 					    : "switched off to save power; switched on automatically when needed",
 				  reason[0] ? ": " : "", reason);
-	if (host_view_is_awaited(m, h) || !should_show_host_mode(m, h) || h->mode != MODE(MAINTENANCE))
+	if (host_view_is_missing_from_corosync(m, h) || !show_host_mode_instead_of_state(m, h) ||
+	    h->mode != MODE(MAINTENANCE))
 		return str_dup(reason);
 	return str_printf("%s%s%s",
-			  host_view_left_in_maintenance(m, h) ? "off or booting, without domains"
-			  : count_domains_on_host(m, h)	      ? "a domain was started there with --force"
+			  host_view_is_down_for_maintenance(m, h) ? "off or booting, without domains"
+			  : count_domains_on_host(m, h)		  ? "a domain was started there with --force"
 			  : is_host_needed_for_quorum(m, h)
 				  ? "drained, but the cluster would lose its quorum without it"
 				  : "safe to switch off",

@@ -13,7 +13,7 @@
 /* Values are written in thousandths, so that they are rounded only once. */
 #define MS(n) (n) / 1000, (unsigned)((n) % 1000)
 
-static void write_metric_family(struct buf *out, const char *name, const char *type, const char *help)
+static void write_metric_help_and_type(struct buf *out, const char *name, const char *type, const char *help)
 {
 	buf_printf(out, "# TYPE %s %s\n# HELP %s %s\n", name, type, name, help);
 }
@@ -50,9 +50,9 @@ static void write_metric_seconds(struct buf *out, uint64_t ms)
 	buf_printf(out, "%" PRIu64 ".%03u\n", MS(ms));
 }
 
-static void write_single_metric(struct buf *out, const char *name, const char *help, uint64_t value)
+static void write_unlabelled_metric(struct buf *out, const char *name, const char *help, uint64_t value)
 {
-	write_metric_family(out, name, "gauge", help);
+	write_metric_help_and_type(out, name, "gauge", help);
 	buf_printf(out, "%s ", name);
 	write_metric_value(out, value);
 }
@@ -62,9 +62,9 @@ static void write_single_metric(struct buf *out, const char *name, const char *h
 static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
-	_cleanup_free_ struct host_sum *sums = host_sums_compute(m);
+	_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(m);
 
-	write_metric_family(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
+	write_metric_help_and_type(out, "gantry_host_state", "gauge", "State of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_state");
 		write_metric_label(out, "{", "host", c->hosts[i]->name);
@@ -72,27 +72,27 @@ static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 				   pbjson_enum_to_string(&gantry__host_state__descriptor, c->hosts[i]->state));
 		buf_printf(out, "} 1\n");
 	}
-	write_metric_family(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
+	write_metric_help_and_type(out, "gantry_host_role", "gauge", "Role of the host; the value is always 1.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		buf_printf(out, "gantry_host_role");
 		write_metric_label(out, "{", "host", c->hosts[i]->name);
-		write_metric_label(out, ",", "role", host_view_role(m, c->hosts[i]));
+		write_metric_label(out, ",", "role", host_view_cluster_role_name(m, c->hosts[i]));
 		buf_printf(out, "} 1\n");
 	}
-	write_metric_family(out, "gantry_host_memory_bytes", "gauge",
-			    "Memory of the host that is available to domains.");
+	write_metric_help_and_type(out, "gantry_host_memory_bytes", "gauge",
+				   "Memory of the host that is available to domains.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		write_labelled_metric_name(out, "gantry_host_memory_bytes", "host", c->hosts[i]->name);
 		write_metric_value(out, c->hosts[i]->memory_bytes);
 	}
-	write_metric_family(out, "gantry_host_memory_free_bytes", "gauge", "Unassigned part of the memory.");
+	write_metric_help_and_type(out, "gantry_host_memory_free_bytes", "gauge", "Unassigned part of the memory.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
-		if (!view_find_host_report(m, c->hosts[i]->node_id))
+		if (!view_find_host_status(m, c->hosts[i]->node_id))
 			continue;
 		write_labelled_metric_name(out, "gantry_host_memory_free_bytes", "host", c->hosts[i]->name);
-		write_metric_value(out, view_find_host_report(m, c->hosts[i]->node_id)->memory_free_bytes);
+		write_metric_value(out, view_find_host_status(m, c->hosts[i]->node_id)->memory_free_bytes);
 	}
-	write_metric_family(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
+	write_metric_help_and_type(out, "gantry_host_domains", "gauge", "Number of domains on the host.");
 	for (size_t i = 0; i < c->n_hosts; i++) {
 		write_labelled_metric_name(out, "gantry_host_domains", "host", c->hosts[i]->name);
 		write_metric_value(out, sums[i].domains);
@@ -102,9 +102,9 @@ static void write_host_metrics(struct buf *out, const Gantry__CtlModel *m)
 static void write_pool_metrics(struct buf *out, const Gantry__CtlModel *m, const char *name, const char *help,
 			       size_t offset)
 {
-	write_metric_family(out, name, "gauge", help);
+	write_metric_help_and_type(out, name, "gauge", help);
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
-		const Gantry__HostSoft *soft = view_find_host_report(m, m->model->hosts[i]->node_id);
+		const Gantry__HostSoft *soft = view_find_host_status(m, m->model->hosts[i]->node_id);
 
 		for (size_t k = 0; soft && k < soft->n_pools; k++) {
 			const Gantry__PoolReport *p = soft->pools[k];
@@ -122,7 +122,8 @@ static void write_pool_metrics(struct buf *out, const Gantry__CtlModel *m, const
 
 static void write_pool_provisioned_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
-	write_metric_family(out, "gantry_pool_provisioned_bytes", "gauge", "Maximum total size of the pool's volumes.");
+	write_metric_help_and_type(out, "gantry_pool_provisioned_bytes", "gauge",
+				   "Maximum total size of the pool's volumes.");
 	for (size_t i = 0; i < c->n_pools; i++) {
 		write_labelled_metric_name(out, "gantry_pool_provisioned_bytes", "pool", c->pools[i]->name);
 		write_metric_value(out, pool_provisioned_bytes(c, c->pools[i]->name));
@@ -135,8 +136,8 @@ static void write_domain_metrics(struct buf *out, const Gantry__CtlModel *m)
 {
 	const Gantry__ClusterModel *c = m->model;
 
-	write_metric_family(out, "gantry_domain_state", "gauge",
-			    "State and host of the domain; the value is always 1.");
+	write_metric_help_and_type(out, "gantry_domain_state", "gauge",
+				   "State and host of the domain; the value is always 1.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		buf_printf(out, "gantry_domain_state");
 		write_metric_label(out, "{", "domain", c->domains[i]->spec->name);
@@ -145,21 +146,21 @@ static void write_domain_metrics(struct buf *out, const Gantry__CtlModel *m)
 		write_metric_label(out, ",", "host", c->domains[i]->host);
 		buf_printf(out, "} 1\n");
 	}
-	write_metric_family(out, "gantry_domain_memory_bytes", "gauge", "Memory of the domain.");
+	write_metric_help_and_type(out, "gantry_domain_memory_bytes", "gauge", "Memory of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		write_labelled_metric_name(out, "gantry_domain_memory_bytes", "domain", c->domains[i]->spec->name);
 		write_metric_value(out, c->domains[i]->spec->memory_bytes);
 	}
-	write_metric_family(out, "gantry_domain_starts", "counter",
-			    "Number of starts of the domain, including restarts by HA.");
+	write_metric_help_and_type(out, "gantry_domain_starts", "counter",
+				   "Number of starts of the domain, including restarts by HA.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		write_labelled_metric_name(out, "gantry_domain_starts_total", "domain", c->domains[i]->spec->name);
 		write_metric_value(out, c->domains[i]->starts);
 	}
-	write_metric_family(out, "gantry_domain_cpu_seconds", "counter",
-			    "CPU time of the domain's QEMU process; reset by restarts and migrations.");
+	write_metric_help_and_type(out, "gantry_domain_cpu_seconds", "counter",
+				   "CPU time of the domain's QEMU process; reset by restarts and migrations.");
 	for (size_t i = 0; i < c->n_domains; i++) {
-		const Gantry__DomainReport *r = view_find_domain_report(m, c->domains[i]);
+		const Gantry__DomainReport *r = view_find_domain_status(m, c->domains[i]);
 
 		if (!r)
 			continue;
@@ -172,16 +173,16 @@ static void write_domain_metrics(struct buf *out, const Gantry__CtlModel *m)
 
 static void write_rpo_rto_metrics(struct buf *out, const Gantry__ClusterModel *c)
 {
-	write_metric_family(out, "gantry_objective_met", "gauge",
-			    "0 if a loss now would violate the recovery objective of the domain.");
+	write_metric_help_and_type(out, "gantry_objective_met", "gauge",
+				   "0 if a loss now would violate the recovery objective of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->objective)
 			continue;
 		write_labelled_metric_name(out, "gantry_objective_met", "domain", c->domains[i]->spec->name);
 		write_metric_value(out, c->domains[i]->objective == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_MET);
 	}
-	write_metric_family(out, "gantry_objective_restore_seconds", "gauge",
-			    "Duration of the last successful restore test of the domain.");
+	write_metric_help_and_type(out, "gantry_objective_restore_seconds", "gauge",
+				   "Duration of the last successful restore test of the domain.");
 	for (size_t i = 0; i < c->n_domains; i++) {
 		if (!c->domains[i]->restore_test || !c->domains[i]->restore_test->good_ms)
 			continue;
@@ -195,7 +196,7 @@ static void write_rpo_rto_metrics(struct buf *out, const Gantry__ClusterModel *c
 
 static void write_counter_metric(struct buf *out, const char *name, const char *help, uint64_t value, bool is_ms)
 {
-	write_metric_family(out, name, "counter", help);
+	write_metric_help_and_type(out, name, "counter", help);
 	buf_printf(out, "%s_total ", name);
 	if (is_ms)
 		write_metric_seconds(out, value);
@@ -216,8 +217,8 @@ static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel 
 	for (size_t i = 0; i < c->n_tasks; i++)
 		running += c->tasks[i]->kind == GANTRY__TASK_KIND__TASK_KIND_MIGRATE &&
 			   c->tasks[i]->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING;
-	write_single_metric(out, "gantry_migrations_running", "Number of running and waiting migrations.", running);
-	write_metric_family(out, "gantry_migrations", "counter", "Number of finished migrations, by result.");
+	write_unlabelled_metric(out, "gantry_migrations_running", "Number of running and waiting migrations.", running);
+	write_metric_help_and_type(out, "gantry_migrations", "counter", "Number of finished migrations, by result.");
 	for (size_t i = 0; i < sizeof(results) / sizeof(results[0]); i++) {
 		write_labelled_metric_name(out, "gantry_migrations_total", "result", results[i].result);
 		write_metric_value(out, results[i].n);
@@ -243,15 +244,16 @@ static void write_migration_metrics(struct buf *out, const Gantry__ClusterModel 
 void metrics_render_prometheus(const Gantry__CtlModel *m, struct buf *out)
 {
 	/* The type is not 'info', because node_exporter does not support it. */
-	write_metric_family(out, "gantry_cluster_info", "gauge", "Who answers.");
+	write_metric_help_and_type(out, "gantry_cluster_info", "gauge", "Who answers.");
 	buf_printf(out, "gantry_cluster_info");
 	write_metric_label(out, "{", "cluster", m->model->cluster_name);
 	write_metric_label(out, ",", "host", m->host);
 	buf_printf(out, "} 1\n");
-	write_single_metric(out, "gantry_quorate",
-			    "1 if the answering host has a quorum, so that the metrics are up to date.", m->quorate);
-	write_single_metric(out, "gantry_ha_armed", "1 if HA is armed, 0 if an administrator has disarmed it.",
-			    !m->model->ha || !m->model->ha->disarmed);
+	write_unlabelled_metric(out, "gantry_quorate",
+				"1 if the answering host has a quorum, so that the metrics are up to date.",
+				m->quorate);
+	write_unlabelled_metric(out, "gantry_ha_armed", "1 if HA is armed, 0 if an administrator has disarmed it.",
+				!m->model->ha || !m->model->ha->disarmed);
 	write_host_metrics(out, m);
 	write_pool_metrics(out, m, "gantry_pool_size_bytes", "Size of the pool as reported by the host.",
 			   offsetof(Gantry__PoolReport, capacity_bytes));

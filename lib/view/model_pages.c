@@ -26,7 +26,7 @@ static void move_repeated_pb_fields(ProtobufCMessage *to, ProtobufCMessage *from
 }
 
 /* Merges a host's reports on the domains of this page with its other reports. */
-void model_pages_merge_page(Gantry__CtlModel *all, Gantry__CtlModel *page)
+void model_pages_merge_paginated_reply(Gantry__CtlModel *all, Gantry__CtlModel *page)
 {
 	move_repeated_pb_fields(&all->model->base, &page->model->base);
 	for (size_t i = 0; i < page->n_soft; i++) {

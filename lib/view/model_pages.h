@@ -4,4 +4,4 @@
 #include "proto/ctl.pb-c.h"
 
 /* Appends a page to the pages before it. Takes page over. */
-void model_pages_merge_page(Gantry__CtlModel *all, Gantry__CtlModel *page);
+void model_pages_merge_paginated_reply(Gantry__CtlModel *all, Gantry__CtlModel *page);

@@ -5,7 +5,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-const Gantry__Domain *plan_find_domain_of_move(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+const Gantry__Domain *plan_find_failover_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (strcmp(m->model->domains[i]->spec->name, move->domain) == 0)
@@ -13,9 +13,9 @@ const Gantry__Domain *plan_find_domain_of_move(const Gantry__CtlModel *m, const 
 	return NULL;
 }
 
-bool plan_move_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+bool plan_failover_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_find_domain_of_move(m, move);
+	const Gantry__Domain *d = plan_find_failover_domain(m, move);
 
 	return move->to[0] == '\0' && d && d->ha && move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_NONE;
 }
@@ -31,7 +31,7 @@ struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Ga
 			sum.bound++;
 		else if (plan->moves[i]->to[0] != '\0')
 			sum.starts++;
-		else if (plan_move_lacks_capacity(m, plan->moves[i]))
+		else if (plan_failover_lacks_capacity(m, plan->moves[i]))
 			sum.no_capacity++;
 		else
 			sum.down++;
@@ -39,7 +39,8 @@ struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Ga
 	return sum;
 }
 
-bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
+bool plan_survivors_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
+				      size_t n)
 {
 	size_t left = 0;
 
@@ -53,7 +54,8 @@ bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *pl
 	return plan->quorate || (left > 0 && left * 2 == m->model->n_voters);
 }
 
-json_t *plan_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n)
+json_t *plan_failover_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
+			      size_t n)
 {
 	struct plan_sum sum = plan_count_failover_outcomes(m, plan);
 	json_t *json = pbjson_from_message(&plan->base, true), *names = json_array();
@@ -65,6 +67,6 @@ json_t *plan_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, con
 	json_object_set_new(json, "no_capacity", json_integer((json_int_t)sum.no_capacity));
 	json_object_set_new(json, "bound", json_integer((json_int_t)sum.bound));
 	json_object_set_new(json, "no_quorum", json_integer((json_int_t)sum.no_quorum));
-	json_object_set_new(json, "goes_on", json_boolean(plan_can_start_domains(m, plan, failed, n)));
+	json_object_set_new(json, "goes_on", json_boolean(plan_survivors_can_start_domains(m, plan, failed, n)));
 	return json;
 }

@@ -15,13 +15,14 @@ struct plan_sum {
 };
 
 /* Returns the domain of a move (borrowed from m), or NULL. */
-const Gantry__Domain *plan_find_domain_of_move(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
+const Gantry__Domain *plan_find_failover_domain(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
 /* Returns whether an HA domain runs now and would not run afterwards. */
-bool plan_move_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
+bool plan_failover_lacks_capacity(const Gantry__CtlModel *m, const Gantry__PlanMove *move);
 struct plan_sum plan_count_failover_outcomes(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan);
 /* Returns whether the remaining hosts may start domains: they have the quorum, or they are half of the voters, which
  * are enough once the others are confirmed off. */
-bool plan_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
-			    size_t n);
+bool plan_survivors_can_start_domains(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
+				      size_t n);
 /* {failed, quorate, quorum_text, moves: [...], notes, starts, no_capacity, bound, no_quorum}. New reference. */
-json_t *plan_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed, size_t n);
+json_t *plan_failover_to_json(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan, const char *const *failed,
+			      size_t n);

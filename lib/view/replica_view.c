@@ -24,7 +24,7 @@ char *replica_view_hosts_text(const Gantry__CtlModel *m, const Gantry__Volume *v
 			  pbjson_enum_to_string(&gantry__secondary_state__descriptor, v->replica->state));
 }
 
-const Gantry__Volume *replica_view_find_degraded(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const Gantry__Volume *replica_view_find_degraded_volume(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->model->n_volumes; i++) {
 		const Gantry__Volume *v = m->model->volumes[i];

@@ -154,20 +154,20 @@ static json_t *find_json_by_path(const json_t *object, const char *path)
 	}
 }
 
-static json_t *nested_value_to_stable_json(enum stable_kind kind, json_t *value)
+static json_t *apply_api_schema_to_nested_json(enum stable_kind kind, json_t *value)
 {
 	json_t *list, *item;
 	size_t i;
 
 	if (!json_is_array(value))
-		return stable_json(kind, json_incref(value));
+		return stable_json_apply_api_schema(kind, json_incref(value));
 	list = json_array();
 	json_array_foreach (value, i, item)
-		json_array_append_new(list, stable_json(kind, json_incref(item)));
+		json_array_append_new(list, stable_json_apply_api_schema(kind, json_incref(item)));
 	return list;
 }
 
-json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
+json_t *stable_json_api_object_from_pb(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message)
 {
 	json_t *shown = json_is_object(computed) ? json_object() : json_null();
 
@@ -178,7 +178,7 @@ json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const 
 		if (!value && message)
 			value = pbjson_from_field_path(message, path);
 		if (value && k->inner != STABLE_DOMAIN)
-			json_object_set_new_nocheck(shown, k->key, nested_value_to_stable_json(k->inner, value));
+			json_object_set_new_nocheck(shown, k->key, apply_api_schema_to_nested_json(k->inner, value));
 		else
 			json_object_set_nocheck(shown, k->key, value ? value : json_null());
 		json_decref(value);
@@ -187,7 +187,7 @@ json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const 
 	return shown;
 }
 
-json_t *stable_json(enum stable_kind kind, json_t *whole)
+json_t *stable_json_apply_api_schema(enum stable_kind kind, json_t *whole)
 {
-	return stable_json_from_message(kind, whole, NULL);
+	return stable_json_api_object_from_pb(kind, whole, NULL);
 }

@@ -42,7 +42,7 @@ extern const struct stable_object stable_objects[STABLE_KINDS];
 
 /* Returns all keys of this kind, with null for missing values. Takes `whole` over; NULL and null return null. Owner:
  * caller. */
-json_t *stable_json(enum stable_kind kind, json_t *whole);
+json_t *stable_json_apply_api_schema(enum stable_kind kind, json_t *whole);
 /* The same, but reads the values that `computed` lacks from the message. For long lists: it converts only the fields
  * that are shown. */
-json_t *stable_json_from_message(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message);
+json_t *stable_json_api_object_from_pb(enum stable_kind kind, json_t *computed, const ProtobufCMessage *message);

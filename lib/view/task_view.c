@@ -16,7 +16,7 @@ const char *task_stage_to_string(Gantry__MigrationStage stage)
 	return (size_t)stage < ARRAY_SIZE(names) ? names[stage] : "unknown";
 }
 
-const char *task_subject_name(const Gantry__Task *task)
+const char *task_target_object_name(const Gantry__Task *task)
 {
 	return task->domain_name[0] ? task->domain_name : task->volume[0] ? task->volume : task->repository;
 }
@@ -42,7 +42,7 @@ static void append_formatted_duration(struct buf *out, const char *before, uint6
 	buf_printf(out, "%s%s%s", before, text, after);
 }
 
-static char *take_buffer_string(struct buf *text)
+static char *buffer_to_owned_string(struct buf *text)
 {
 	char *all = str_dup(buf_str(text));
 
@@ -50,14 +50,14 @@ static char *take_buffer_string(struct buf *text)
 	return all;
 }
 
-bool task_text_starts_with_name(const char *name, const char *text)
+bool task_message_has_name_prefix(const char *name, const char *text)
 {
 	size_t len = strlen(name);
 
 	return strncmp(text, name, len) == 0 && text[len] == ' ';
 }
 
-char *task_start_wait_reason(const Gantry__CtlTask *now)
+char *task_domain_start_wait_reason(const Gantry__CtlTask *now)
 {
 	const Gantry__Domain *d = now->domain;
 	bool waits = d && d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
@@ -67,7 +67,7 @@ char *task_start_wait_reason(const Gantry__CtlTask *now)
 
 	if (reason[0] == '\0')
 		return str_dup("");
-	bool named = task_text_starts_with_name(d->spec->name, reason);
+	bool named = task_message_has_name_prefix(d->spec->name, reason);
 	/* Without the name it would look as if the start had failed. */
 	return str_printf("%s%s%s%s", named ? "" : d->spec->name, named ? "" : ": ", reason,
 			  waits && d->start_failures > 0 ? "; trying another host" : "");
@@ -85,7 +85,7 @@ char *task_migration_progress_text(const Gantry__CtlTask *now)
 	/* The last progress of the copy is outdated once the domain runs on its new host, unless post-copy continues.
 	 */
 	if (!p || p->total_bytes == 0 || (stage == GANTRY__MIGRATION_STAGE__STAGE_ACTIVATION && !p->post_copy))
-		return take_buffer_string(&line);
+		return buffer_to_owned_string(&line);
 	if (p->post_copy)
 		buf_printf(&line, " (post-copy)");
 	else if (p->round != 0)
@@ -98,10 +98,10 @@ char *task_migration_progress_text(const Gantry__CtlTask *now)
 		append_formatted_duration(&line, ", ends in ", p->expected_ms, "");
 	if (p->downtime_ms != 0)
 		append_formatted_duration(&line, ", downtime ", p->downtime_ms, "");
-	return take_buffer_string(&line);
+	return buffer_to_owned_string(&line);
 }
 
-static void append_migration_downtime(struct buf *out, const Gantry__MigrationFigures *f)
+static void append_downtime_breakdown(struct buf *out, const Gantry__MigrationFigures *f)
 {
 	const struct {
 		const char *name;
@@ -136,7 +136,7 @@ static char *format_migration_summary(const Gantry__Task *task)
 
 	buf_printf(&text, "%s migrated from %s to %s", task->domain_name, task->source, task->destination);
 	if (!f)
-		return take_buffer_string(&text);
+		return buffer_to_owned_string(&text);
 	append_formatted_duration(&text, " in ", f->total_ms, "");
 	if (f->downtime_ms != 0)
 		buf_printf(&text, ", downtime %" PRIu64 " ms", f->downtime_ms);
@@ -145,9 +145,9 @@ static char *format_migration_summary(const Gantry__Task *task)
 	buf_printf(&text, ", %u round%s%s", f->rounds, f->rounds == 1 ? "" : "s", f->post_copy ? " and post-copy" : "");
 	append_formatted_size(&text, ", ", f->transferred_bytes, " sent");
 	append_formatted_size(&text, " at ", f->throughput_bytes_per_s, "/s");
-	append_migration_downtime(&text, f);
+	append_downtime_breakdown(&text, f);
 	append_migration_prediction(&text, f->prediction);
-	return take_buffer_string(&text);
+	return buffer_to_owned_string(&text);
 }
 
 static char *format_snapshot_task_summary(const Gantry__Task *task, const Gantry__Domain *d)
@@ -170,7 +170,7 @@ char *task_failed_clones_text(const Gantry__Task *task)
 	for (size_t i = 0; i < task->n_clones; i++)
 		if (task->clones[i]->state == GANTRY__CLONE_STATE__CLONE_STATE_FAILED)
 			buf_printf(&text, "%s: %s\n", task->clones[i]->name, task->clones[i]->reason);
-	return take_buffer_string(&text);
+	return buffer_to_owned_string(&text);
 }
 
 char *task_clone_progress_text(const Gantry__Task *task)
@@ -191,10 +191,10 @@ static char *format_clone_task_summary(const Gantry__Task *task)
 		buf_printf(&text, "%s%s is %s%s", i ? "\n" : "", clone->name, clone->host[0] ? "on " : "made",
 			   clone->host);
 	}
-	return take_buffer_string(&text);
+	return buffer_to_owned_string(&text);
 }
 
-char *task_summary(const Gantry__CtlTask *end)
+char *task_result_summary_text(const Gantry__CtlTask *end)
 {
 	const Gantry__Task *task = end->task;
 	const Gantry__Domain *d = end->domain;
@@ -259,7 +259,7 @@ static void set_task_json_progress(json_t *json, const Gantry__MigrationProgress
 	set_task_json_string(json, "note", p->note);
 }
 
-json_t *task_to_json(const Gantry__CtlTask *now)
+json_t *task_progress_to_json(const Gantry__CtlTask *now)
 {
 	const Gantry__Task *task = now->task;
 	json_t *json = json_object();

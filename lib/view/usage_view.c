@@ -9,7 +9,7 @@
 
 #define MIB (1 << 20)
 
-const struct usage_figure usage_figures[] = {
+const struct usage_metric usage_figures[] = {
 	{"measured_s", "time for which there are measurements", USAGE_MEASURED_MS, USAGE_MEASURED_MS, 0.001},
 	{"cpus", "number of CPUs or vCPUs", USAGE_CPUS, USAGE_MEASURED_MS, 1},
 	{"cpu_percent", "CPU usage, in percent of one CPU", USAGE_CPU_MS, USAGE_MEASURED_MS, 100},
@@ -34,19 +34,19 @@ int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, 
 }
 
 /* Short measurements have no peak of their own, but a peak is never below the average. */
-static struct usage usage_with_cpu_peak_floor(const Gantry__UsageSample *sample)
+static struct usage usage_from_sample_with_cpu_peak(const Gantry__UsageSample *sample)
 {
-	struct usage u = usage_of_sample(sample);
+	struct usage u = usage_counters_from_sample(sample);
 	uint64_t ms = u.sum[USAGE_MEASURED_MS];
 
 	if (ms != 0)
-		usage_add(&u,
-			  &(struct usage){.sum[USAGE_CPU_PEAK_PERMILLE] = (u.sum[USAGE_CPU_MS] * 1000 + ms - 1) / ms});
+		usage_accumulate_counters(&u, &(struct usage){.sum[USAGE_CPU_PEAK_PERMILLE] =
+								      (u.sum[USAGE_CPU_MS] * 1000 + ms - 1) / ms});
 	return u;
 }
 
 /* Rounds to three decimals, and from 1000 on to none. */
-static json_t *rounded_metric_to_json(const struct usage_figure *f, const struct usage *u)
+static json_t *rounded_metric_to_json(const struct usage_metric *f, const struct usage *u)
 {
 	double value = f->factor * (double)u->sum[f->of];
 
@@ -63,17 +63,17 @@ static json_t *rounded_metric_to_json(const struct usage_figure *f, const struct
 	return json_real((double)thousandths / 1000);
 }
 
-static const char *usage_object_name(const Gantry__UsageSample *sample)
+static const char *usage_host_or_domain_name(const Gantry__UsageSample *sample)
 {
 	return *sample->host ? sample->host : sample->domain;
 }
 
-static json_t *object_usage_to_json(const Gantry__UsageSample *sample)
+static json_t *resource_usage_to_json(const Gantry__UsageSample *sample)
 {
-	json_t *json = json_pack("{s:s}", "name", usage_object_name(sample));
-	struct usage u = usage_with_cpu_peak_floor(sample);
+	json_t *json = json_pack("{s:s}", "name", usage_host_or_domain_name(sample));
+	struct usage u = usage_from_sample_with_cpu_peak(sample);
 
-	for (const struct usage_figure *f = usage_figures; f->key; f++)
+	for (const struct usage_metric *f = usage_figures; f->key; f++)
 		json_object_set_new(json, f->key, rounded_metric_to_json(f, &u));
 	return json;
 }
@@ -93,7 +93,7 @@ json_t *usage_view_history_json(const Gantry__CtlUsage *usage)
 		while (at < usage->n_samples && usage->samples[at]->time_s < time_s)
 			at++;
 		if (at < usage->n_samples && usage->samples[at]->time_s == time_s)
-			u = usage_with_cpu_peak_floor(usage->samples[at]);
+			u = usage_from_sample_with_cpu_peak(usage->samples[at]);
 		json_array_append_new(times, json_integer((json_int_t)time_s * 1000));
 		for (size_t i = 0; usage_figures[i].key; i++)
 			json_array_append_new(lists[i], rounded_metric_to_json(&usage_figures[i], &u));
@@ -104,11 +104,12 @@ json_t *usage_view_history_json(const Gantry__CtlUsage *usage)
 static int compare_usage_by_cpu_time(const void *x, const void *y)
 {
 	const Gantry__UsageSample *a = *(Gantry__UsageSample *const *)x, *b = *(Gantry__UsageSample *const *)y;
-	uint64_t of_a = usage_of_sample(a).sum[USAGE_CPU_MS], of_b = usage_of_sample(b).sum[USAGE_CPU_MS];
+	uint64_t of_a = usage_counters_from_sample(a).sum[USAGE_CPU_MS],
+		 of_b = usage_counters_from_sample(b).sum[USAGE_CPU_MS];
 
 	if (of_a != of_b)
 		return of_a > of_b ? -1 : 1;
-	return strcmp(usage_object_name(a), usage_object_name(b));
+	return strcmp(usage_host_or_domain_name(a), usage_host_or_domain_name(b));
 }
 
 json_t *usage_view_totals_json(const Gantry__CtlUsage *usage)
@@ -118,11 +119,11 @@ json_t *usage_view_totals_json(const Gantry__CtlUsage *usage)
 	size_t n = 0;
 
 	for (size_t i = 0; i < usage->n_samples; i++)
-		if (usage_of_sample(usage->samples[i]).sum[USAGE_MEASURED_MS] != 0)
+		if (usage_counters_from_sample(usage->samples[i]).sum[USAGE_MEASURED_MS] != 0)
 			measured[n++] = usage->samples[i];
 	qsort(measured, n, sizeof(*measured), compare_usage_by_cpu_time);
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(*measured[i]->host ? hosts : domains, object_usage_to_json(measured[i]));
+		json_array_append_new(*measured[i]->host ? hosts : domains, resource_usage_to_json(measured[i]));
 	return json_pack("{s:I, s:s, s:o, s:o}", "since_ms", (json_int_t)usage->first_s * 1000, "note", usage->note,
 			 "hosts", hosts, "domains", domains);
 }

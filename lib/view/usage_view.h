@@ -7,12 +7,12 @@
 #include "lib/base/err.h"
 
 /* A figure is factor * sum[of] / sum[per], or factor * sum[of] if both are the same. */
-struct usage_figure {
+struct usage_metric {
 	const char *key, *description;
 	enum usage_sum of, per;
 	double factor;
 };
-extern const struct usage_figure usage_figures[]; /* the last one has no key */
+extern const struct usage_metric usage_figures[]; /* the last one has no key */
 
 /* Reads how far back a user asks: "90m", "1d". -EINVAL: the text names `what`. */
 int usage_view_parse_since(const char *what, const char *text, uint64_t *ret_s, struct err *err);

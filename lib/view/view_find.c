@@ -24,7 +24,7 @@ const Gantry__Host *view_host_by_node_id(const Gantry__CtlModel *m, uint32_t nod
 	return NULL;
 }
 
-const Gantry__HostSoft *view_find_host_report(const Gantry__CtlModel *m, uint32_t node_id)
+const Gantry__HostSoft *view_find_host_status(const Gantry__CtlModel *m, uint32_t node_id)
 {
 	size_t at = derived_host_report_index(m, node_id);
 
@@ -65,11 +65,11 @@ const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *na
 	return NULL;
 }
 
-const Gantry__DomainReport *view_find_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d)
+const Gantry__DomainReport *view_find_domain_status(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	const Gantry__Host *host = view_find_host(m, d->host);
 	const Gantry__HostSoft *soft =
-		view_find_host_report(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
+		view_find_host_status(m, host ? host->node_id : 0); /* 0: the user sees no hosts */
 
 	for (size_t i = 0; soft && i < soft->n_domains; i++)
 		if (strcmp(soft->domains[i]->uuid, d->spec->uuid) == 0 && soft->domains[i]->generation == d->generation)
@@ -95,7 +95,7 @@ const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Doma
 	return pbjson_enum_to_string(&gantry__domain_state__descriptor, d->state);
 }
 
-const Gantry__NetworkReport *view_find_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n)
+const Gantry__NetworkReport *view_find_host_network_status(const Gantry__HostSoft *soft, const Gantry__Network *n)
 {
 	for (size_t i = 0; soft && i < soft->n_networks; i++)
 		if (strcmp(soft->networks[i]->name, n->name) == 0 && soft->networks[i]->number == n->number)
@@ -114,7 +114,7 @@ size_t view_count_host_domains(const Gantry__CtlModel *m, const char *host)
 
 const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind)
 {
-	const Gantry__HostSoft *soft = view_find_host_report(m, node_id);
+	const Gantry__HostSoft *soft = view_find_host_status(m, node_id);
 
 	for (size_t i = 0; soft && i < soft->n_problems; i++)
 		if (strcmp(soft->problems[i]->kind, kind) == 0)

@@ -7,13 +7,13 @@
 
 const Gantry__Host *view_find_host(const Gantry__CtlModel *m, const char *name);
 const Gantry__Host *view_host_by_node_id(const Gantry__CtlModel *m, uint32_t node_id);
-const Gantry__HostSoft *view_find_host_report(const Gantry__CtlModel *m, uint32_t node_id);
+const Gantry__HostSoft *view_find_host_status(const Gantry__CtlModel *m, uint32_t node_id);
 const Gantry__Pool *view_find_pool(const Gantry__CtlModel *m, const char *name);
 const Gantry__Network *view_find_network(const Gantry__CtlModel *m, const char *name);
 /* Finds a domain by name, UUID or ID. */
 const Gantry__Domain *view_find_domain(const Gantry__CtlModel *m, const char *name);
 /* Finds the report of the domain's own host about its current generation. */
-const Gantry__DomainReport *view_find_domain_report(const Gantry__CtlModel *m, const Gantry__Domain *d);
+const Gantry__DomainReport *view_find_domain_status(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds the progress that a host reports for the task. m may be NULL. */
 Gantry__MigrationProgress *view_find_task_progress(const Gantry__CtlModel *m, const Gantry__Task *task);
 /* Finds the image that the domain is saved in and continues from. */
@@ -21,7 +21,7 @@ const Gantry__SavedImage *view_find_saved_image(const Gantry__CtlModel *m, const
 /* Returns "running" and so on; "saved" for a stopped domain with saved memory. */
 const char *view_domain_state_name(const Gantry__CtlModel *m, const Gantry__Domain *d);
 /* Finds a host's report about this network, but not about an earlier one of the same name. */
-const Gantry__NetworkReport *view_find_network_report(const Gantry__HostSoft *soft, const Gantry__Network *n);
+const Gantry__NetworkReport *view_find_host_network_status(const Gantry__HostSoft *soft, const Gantry__Network *n);
 /* Finds a problem that the host reports about itself, by its kind. */
 const Gantry__HostProblem *view_find_host_problem(const Gantry__CtlModel *m, uint32_t node_id, const char *kind);
 /* Returns a warning if a NIC names no bridge and no host's own bridge has an uplink; otherwise NULL. Owner:

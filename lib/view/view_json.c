@@ -14,7 +14,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/pb/pbjson.h"
 
-json_t *view_pending_changes_json(const Gantry__Domain *d)
+json_t *view_pending_domain_config_json(const Gantry__Domain *d)
 {
 	json_t *next = pbjson_from_message(&d->next_spec->base, true), *pending = json_object();
 
@@ -47,12 +47,12 @@ static json_t *xenstore_data_to_json(const Gantry__DomainData *data)
 
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole)
 {
-	const Gantry__DomainReport *report = m ? view_find_domain_report(m, d) : NULL;
+	const Gantry__DomainReport *report = m ? view_find_domain_status(m, d) : NULL;
 	json_t *json = whole ? pbjson_from_message(&d->base, true) : json_object();
 
 	if (whole) {
 		json_object_del(json, "next_spec");
-		json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_domain_config_json(d) : json_object());
 	}
 	json_object_set_new(json, "name", json_string(d->spec->name));
 	if (report)
@@ -63,23 +63,23 @@ json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, boo
 		json_object_set_new(json, "state", json_string(view_domain_state_name(m, d)));
 	json_object_set_new(json, "data", xenstore_data_to_json(d->data));
 	json_object_set_new(json, "data_cut", json_boolean(d->data && d->data->cut));
-	return stable_json_from_message(STABLE_DOMAIN, json, &d->base);
+	return stable_json_api_object_from_pb(STABLE_DOMAIN, json, &d->base);
 }
 
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole)
 {
-	const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
+	const Gantry__HostSoft *soft = view_find_host_status(m, h->node_id);
 	json_t *json = pbjson_from_message(&h->base, true);
 
 	json_object_set_new(json, "domains", json_integer((json_int_t)view_count_host_domains(m, h->name)));
-	json_object_set_new(json, "role", json_string(host_view_role(m, h)));
-	json_object_set_new(json, "awaited", json_boolean(host_view_is_awaited(m, h)));
+	json_object_set_new(json, "role", json_string(host_view_cluster_role_name(m, h)));
+	json_object_set_new(json, "awaited", json_boolean(host_view_is_missing_from_corosync(m, h)));
 	json_object_set_new(json, "leader", json_boolean(m->model->leader == h->node_id));
 	if (soft)
 		json_object_set_new(json, "memory_free_bytes", json_integer((json_int_t)soft->memory_free_bytes));
 	if (soft && soft->load)
 		json_object_set_new(json, "cpus_busy", json_real(soft->load->load_1m_permille / 1000.0));
-	return whole ? json : stable_json(STABLE_HOST, json);
+	return whole ? json : stable_json_apply_api_schema(STABLE_HOST, json);
 }
 
 /* Lists the domains that use it. */
@@ -102,7 +102,7 @@ json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, boo
 	json_t *item = pbjson_from_message(&v->base, true);
 
 	json_object_set_new(item, "used_by", domains_using_volume_json(m, v));
-	return whole ? item : stable_json(STABLE_VOLUME, item);
+	return whole ? item : stable_json_apply_api_schema(STABLE_VOLUME, item);
 }
 
 json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole)
@@ -122,7 +122,7 @@ json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool wh
 	json_object_set_new(item, "provisioned_bytes",
 			    json_integer((json_int_t)pool_provisioned_bytes(m->model, p->name)));
 	json_object_set_new(item, "hosts", hosts);
-	return whole ? item : stable_json(STABLE_POOL, item);
+	return whole ? item : stable_json_apply_api_schema(STABLE_POOL, item);
 }
 
 /* Lists the network's domains with their addresses. */
@@ -149,7 +149,7 @@ static json_t *network_host_states_json(const Gantry__CtlModel *m, const Gantry_
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
 		const Gantry__NetworkReport *reported =
-			view_find_network_report(view_find_host_report(m, h->node_id), n);
+			view_find_host_network_status(view_find_host_status(m, h->node_id), n);
 
 		if (reported)
 			json_array_append_new(hosts, json_pack("{s:s, s:b, s:s}", "host", h->name, "ok", reported->ok,
@@ -166,7 +166,7 @@ json_t *view_network_json(const Gantry__CtlModel *m, const Gantry__Network *n, b
 	json_object_set_new(item, "kind", json_string(kind));
 	json_object_set_new(item, "hosts", network_host_states_json(m, n));
 	json_object_set_new(item, "members", network_domains_to_json(m, n));
-	return whole ? item : stable_json(STABLE_NETWORK, item);
+	return whole ? item : stable_json_apply_api_schema(STABLE_NETWORK, item);
 }
 
 static bool domain_has_volume(const Gantry__Domain *d, const char *pool, const char *volume)
@@ -215,14 +215,14 @@ json_t *view_task_json(const Gantry__CtlModel *m, const Gantry__Task *task, bool
 				    : json_null());
 	if (now.progress && task->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING)
 		json_object_set_new(json, "progress", pbjson_from_message(&now.progress->base, true));
-	return stable_json(STABLE_TASK, json);
+	return stable_json_apply_api_schema(STABLE_TASK, json);
 }
 
 json_t *view_event_json(const Gantry__Event *e, bool whole)
 {
 	json_t *json = pbjson_from_message(&e->base, true);
 
-	return whole ? json : stable_json(STABLE_EVENT, json);
+	return whole ? json : stable_json_apply_api_schema(STABLE_EVENT, json);
 }
 
 json_t *view_backup_json(const Gantry__Backup *b, const char *repository, const char *damage)
@@ -242,6 +242,6 @@ json_t *view_placement_rule_json(const Gantry__PlacementRule *r)
 {
 	json_t *json = pbjson_from_message(&r->base, true);
 
-	json_object_set_new(json, "kind", json_string(rule_kind_to_string(r->kind)));
+	json_object_set_new(json, "kind", json_string(rule_affinity_kind_to_string(r->kind)));
 	return json;
 }

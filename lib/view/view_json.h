@@ -10,7 +10,7 @@
 /* Returns a domain as JSON. m: NULL if only the domain itself is known */
 json_t *view_domain_json(const Gantry__CtlModel *m, const Gantry__Domain *d, bool whole);
 /* Returns the changes that take effect at the next start, with their new values. */
-json_t *view_pending_changes_json(const Gantry__Domain *d);
+json_t *view_pending_domain_config_json(const Gantry__Domain *d);
 json_t *view_host_json(const Gantry__CtlModel *m, const Gantry__Host *h, bool whole);
 json_t *view_volume_json(const Gantry__CtlModel *m, const Gantry__Volume *v, bool whole);
 json_t *view_pool_json(const Gantry__CtlModel *m, const Gantry__Pool *p, bool whole);

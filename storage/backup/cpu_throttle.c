@@ -13,7 +13,7 @@ static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static unsigned busy, most = UINT_MAX;
 
 /* Returns the seconds that all processors together have been idle; proc(5), "stat". */
-static double total_cpu_idle_s(void)
+static double read_cpu_idle_seconds(void)
 {
 	FILE *f = fopen("/proc/stat", "re");
 	unsigned long long idle = 0, wait = 0;
@@ -40,19 +40,19 @@ static void set_max_backup_threads(unsigned n)
 	pthread_mutex_unlock(&lock);
 }
 
-void cpu_throttle_adjust(void)
+void cpu_throttle_adjust_thread_limit(void)
 {
 	const struct timespec interval = {.tv_nsec = CPU_THROTTLE_SAMPLE_MS * 1000000};
 	double before, idle;
 
 	set_max_backup_threads(0);
-	before = total_cpu_idle_s();
+	before = read_cpu_idle_seconds();
 	nanosleep(&interval, NULL);
-	idle = (total_cpu_idle_s() - before) * 1000 / CPU_THROTTLE_SAMPLE_MS;
+	idle = (read_cpu_idle_seconds() - before) * 1000 / CPU_THROTTLE_SAMPLE_MS;
 	set_max_backup_threads(idle < 1.5 ? 1 : (unsigned)(idle + 0.5));
 }
 
-void cpu_throttle_acquire(void)
+void cpu_throttle_acquire_thread_slot(void)
 {
 	pthread_mutex_lock(&lock);
 	while (busy >= most)
@@ -61,7 +61,7 @@ void cpu_throttle_acquire(void)
 	pthread_mutex_unlock(&lock);
 }
 
-void cpu_throttle_release(void)
+void cpu_throttle_release_thread_slot(void)
 {
 	pthread_mutex_lock(&lock);
 	busy--;

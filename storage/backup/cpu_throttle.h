@@ -4,9 +4,9 @@
 
 /* Measures for CPU_THROTTLE_SAMPLE_MS what others use, while no thread computes. Until the first call there is no
  * limit. */
-void cpu_throttle_adjust(void);
+void cpu_throttle_adjust_thread_limit(void);
 #define CPU_THROTTLE_SAMPLE_MS 60
 
 /* Around whatever computes for long. */
-void cpu_throttle_acquire(void);
-void cpu_throttle_release(void);
+void cpu_throttle_acquire_thread_slot(void);
+void cpu_throttle_release_thread_slot(void);

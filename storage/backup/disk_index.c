@@ -17,7 +17,7 @@ struct disk_index {
 	struct chunk_name *to_read; /* names of the stored parts; NULL: none */
 };
 
-static struct disk_index *alloc_disk_index(const struct repo *repo, uint64_t size_bytes)
+static struct disk_index *alloc_disk_chunk_index(const struct repo *repo, uint64_t size_bytes)
 {
 	struct disk_index *ix = mem_alloc(sizeof(*ix));
 	uint32_t chunk = repo_get_header(repo)->chunk_bytes;
@@ -27,29 +27,30 @@ static struct disk_index *alloc_disk_index(const struct repo *repo, uint64_t siz
 	return ix;
 }
 
-static size_t disk_index_part_chunk_count(const struct disk_index *ix, size_t part)
+static size_t chunk_index_page_length(const struct disk_index *ix, size_t part)
 {
 	uint64_t left = ix->n - (uint64_t)part * PART_NAMES;
 
 	return left < PART_NAMES ? (size_t)left : PART_NAMES;
 }
 
-static struct chunk_name *alloc_disk_index_part(const struct disk_index *ix, size_t part)
+static struct chunk_name *alloc_chunk_index_page(const struct disk_index *ix, size_t part)
 {
-	return mem_alloc(disk_index_part_chunk_count(ix, part) * sizeof(struct chunk_name));
+	return mem_alloc(chunk_index_page_length(ix, part) * sizeof(struct chunk_name));
 }
 
-struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes)
+struct disk_index *disk_index_new_for_backup(const struct repo *repo, uint64_t size_bytes)
 {
-	struct disk_index *ix = alloc_disk_index(repo, size_bytes);
+	struct disk_index *ix = alloc_disk_chunk_index(repo, size_bytes);
 
 	ix->parts = mem_alloc(ix->n_parts * sizeof(struct chunk_name *));
 	return ix;
 }
 
-int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret, struct err *err)
+int disk_index_open_from_backup(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret,
+				struct err *err)
 {
-	struct disk_index *ix = alloc_disk_index(repo, disk->size_bytes);
+	struct disk_index *ix = alloc_disk_chunk_index(repo, disk->size_bytes);
 
 	if (disk->index.len / REPO_NAME_BYTES != ix->n_parts || disk->index.len % REPO_NAME_BYTES != 0) {
 		free(ix);
@@ -77,10 +78,10 @@ uint64_t disk_index_chunk_count(const struct disk_index *ix)
 	return ix->n;
 }
 
-static int load_disk_index_part(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
+static int load_chunk_index_page(struct disk_index *ix, struct repo *repo, size_t part, struct err *err)
 {
-	struct chunk_name *names = alloc_disk_index_part(ix, part);
-	int rc = repo_get_chunk(repo, &ix->to_read[part], names, disk_index_part_chunk_count(ix, part) * sizeof(*names),
+	struct chunk_name *names = alloc_chunk_index_page(ix, part);
+	int rc = repo_get_chunk(repo, &ix->to_read[part], names, chunk_index_page_length(ix, part) * sizeof(*names),
 				err);
 
 	if (rc < 0) {
@@ -88,7 +89,7 @@ static int load_disk_index_part(struct disk_index *ix, struct repo *repo, size_t
 		return rc;
 	}
 	ix->parts[part] = names;
-	for (size_t i = 0; repo->run && i < disk_index_part_chunk_count(ix, part); i++)
+	for (size_t i = 0; repo->run && i < chunk_index_page_length(ix, part); i++)
 		if (repo_can_reuse_chunk(repo, &names[i]))
 			repo__mark_chunk_known(repo, &names[i], 1);
 	return 0;
@@ -98,7 +99,7 @@ int disk_index_get_chunk_name(struct disk_index *ix, struct repo *repo, uint64_t
 			      struct err *err)
 {
 	size_t part = (size_t)(chunk / PART_NAMES);
-	int rc = ix->to_read && !ix->parts[part] ? load_disk_index_part(ix, repo, part, err) : 0;
+	int rc = ix->to_read && !ix->parts[part] ? load_chunk_index_page(ix, repo, part, err) : 0;
 
 	if (rc == 0)
 		*ret = ix->parts[part] ? ix->parts[part][chunk % PART_NAMES] : (struct chunk_name){0};
@@ -110,7 +111,7 @@ void disk_index_set_chunk_name(struct disk_index *ix, uint64_t chunk, const stru
 	size_t part = (size_t)(chunk / PART_NAMES);
 
 	if (!ix->parts[part])
-		ix->parts[part] = alloc_disk_index_part(ix, part);
+		ix->parts[part] = alloc_chunk_index_page(ix, part);
 	ix->parts[part][chunk % PART_NAMES] = *name;
 }
 
@@ -122,7 +123,7 @@ int disk_index_write_to_repo(struct disk_index *ix, struct repo *repo, Gantry__B
 
 	for (size_t i = 0; i < ix->n_parts && rc == 0; i++)
 		if (ix->parts[i])
-			rc = repo_put_chunk(repo, ix->parts[i], disk_index_part_chunk_count(ix, i) * sizeof(*names),
+			rc = repo_put_chunk(repo, ix->parts[i], chunk_index_page_length(ix, i) * sizeof(*names),
 					    &names[i], stored, err);
 	if (rc == 0)
 		pb_set_bytes(&disk->index, names, ix->n_parts * sizeof(*names));
@@ -133,7 +134,7 @@ int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk,
 			      struct name_set *used, struct err *err)
 {
 	struct disk_index *ix;
-	int rc = disk_index_open(repo, disk, &ix, err);
+	int rc = disk_index_open_from_backup(repo, disk, &ix, err);
 
 	if (rc < 0)
 		return rc;
@@ -141,8 +142,8 @@ int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk,
 		name_set_add_chunk(used, &ix->to_read[i]);
 		if (!name_set_add_chunk(parts, &ix->to_read[i]))
 			continue;
-		rc = load_disk_index_part(ix, repo, i, err);
-		for (size_t k = 0; rc == 0 && k < disk_index_part_chunk_count(ix, i); k++)
+		rc = load_chunk_index_page(ix, repo, i, err);
+		for (size_t k = 0; rc == 0 && k < chunk_index_page_length(ix, i); k++)
 			name_set_add_chunk(used, &ix->parts[i][k]);
 	}
 	disk_index_free(ix);

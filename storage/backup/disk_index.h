@@ -6,11 +6,12 @@
 struct disk_index;
 
 /* Creates an empty list for writing a disk of size_bytes. Owner: caller. */
-struct disk_index *disk_index_new(const struct repo *repo, uint64_t size_bytes);
+struct disk_index *disk_index_new_for_backup(const struct repo *repo, uint64_t size_bytes);
 /* Opens the list of a disk's chunks for reading; parts of the list are read when they are needed. During a backup they
  * may be deleted together with the earlier backup that has them (-ENOENT): read the whole disk then. -EBADMSG: the list
  * does not fit the disk's size. Owner of *ret: caller. */
-int disk_index_open(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret, struct err *err);
+int disk_index_open_from_backup(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_index **ret,
+				struct err *err);
 void disk_index_free(struct disk_index *ix);
 uint64_t disk_index_chunk_count(const struct disk_index *ix);
 /* Finds the name of a chunk by its number. Fails like repo_get_chunk(). */

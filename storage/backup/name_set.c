@@ -25,8 +25,8 @@ bool name_set_add_chunk(struct name_set *s, const struct chunk_name *name)
 {
 	if (chunk_name_is_zero(name) || name_set_has_chunk(s, name))
 		return false;
-	if (!s->names || s->n == mem_grow_array(s->n))
-		s->names = mem_realloc(s->names, mem_grow_array(s->n + 1) * sizeof(*s->names));
+	if (!s->names || s->n == mem_round_up_array_capacity(s->n))
+		s->names = mem_realloc(s->names, mem_round_up_array_capacity(s->n + 1) * sizeof(*s->names));
 	hash_table_add(&s->positions, hash_chunk_name(name))->position = s->n;
 	s->names[s->n++] = *name;
 	return true;

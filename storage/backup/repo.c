@@ -15,7 +15,7 @@
 #include "lib/base/mutant.h"
 #include "lib/pb/pb.h"
 
-#define MARK_PATH "gantry-repository"
+#define HEADER_PATH "gantry-repository"
 #define FORMAT_VERSION 1
 #define CHUNK_BYTES (1u << 20)
 #define CHUNK_BYTES_MIN (256u << 10) /* disk_index.c divides lists into parts of this length */
@@ -48,7 +48,7 @@ static int put_repo_object(struct repo *repo, const char *path, const void *data
 
 /* ---- records ---- */
 
-int repo__put_sealed_message(struct repo *repo, const char *path, const void *message, struct err *err)
+int repo__put_encrypted_protobuf(struct repo *repo, const char *path, const void *message, struct err *err)
 {
 	struct buf packed = {0};
 	int rc;
@@ -57,18 +57,19 @@ int repo__put_sealed_message(struct repo *repo, const char *path, const void *me
 	if (packed.len > LIMIT_REPO_RECORD_BYTES) {
 		rc = err_set(err, EFBIG, "'%s' would be larger than %u MiB", path, LIMIT_REPO_RECORD_BYTES >> 20);
 	} else {
-		repo_crypt_seal(repo->crypt, path, packed.data, packed.len, &repo->object);
+		repo_crypt_encrypt_object(repo->crypt, path, packed.data, packed.len, &repo->object);
 		rc = put_repo_object(repo, path, repo->object.data, repo->object.len, err);
 	}
 	buf_free(&packed);
 	return repo__prefix_error(repo, rc, err);
 }
 
-static int unseal_repo_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void **ret)
+static int decrypt_repo_protobuf(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type,
+				 void **ret)
 {
 	uint64_t size;
 	void *content;
-	int rc = repo_crypt_unseal(repo->crypt, path, &repo->object, &size);
+	int rc = repo_crypt_decrypt_object(repo->crypt, path, &repo->object, &size);
 
 	if (rc < 0 || size > LIMIT_REPO_RECORD_BYTES)
 		return -EBADMSG;
@@ -79,15 +80,15 @@ static int unseal_repo_message(struct repo *repo, const char *path, const Protob
 	return *ret ? 0 : -EBADMSG;
 }
 
-int repo__get_sealed_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
-			     struct err *err)
+int repo__get_encrypted_protobuf(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+				 struct err *err)
 {
 	int rc;
 
 	repo->object.len = 0;
 	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(LIMIT_REPO_RECORD_BYTES),
 				   &repo->object, err);
-	if (rc == 0 && unseal_repo_message(repo, path, type, ret) < 0)
+	if (rc == 0 && decrypt_repo_protobuf(repo, path, type, ret) < 0)
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
 	return repo__prefix_error(repo, rc, err);
 }
@@ -101,7 +102,7 @@ static int add_to_repo_listing(void *data, const char *name, uint64_t size)
 {
 	struct listing *l = data;
 
-	l->names = mem_realloc(l->names, mem_grow_array(l->n + 1) * sizeof(*l->names));
+	l->names = mem_realloc(l->names, mem_round_up_array_capacity(l->n + 1) * sizeof(*l->names));
 	l->names[l->n++] = str_dup(name);
 	return 0;
 }
@@ -136,10 +137,11 @@ void repo__free_object_list(char **list, size_t n)
 
 /* ---- The lists of chunks that are about to be deleted, or are damaged. */
 
-static int visit_chunk_avoid_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data, struct err *err)
+static int visit_unusable_chunk_list(struct repo *repo, const char *path, repo_avoid_fn use, void *data,
+				     struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
-	int rc = repo__get_sealed_message(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+	int rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_avoid__descriptor, &list, err);
 
 	if (rc == -ENOENT)
 		return 0;
@@ -153,7 +155,7 @@ static int visit_chunk_avoid_list(struct repo *repo, const char *path, repo_avoi
 	return rc;
 }
 
-int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
+int repo__foreach_unusable_chunk_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err)
 {
 	char **paths;
 	size_t n;
@@ -162,7 +164,7 @@ int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *d
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = visit_chunk_avoid_list(repo, paths[i], use, data, err);
+		rc = visit_unusable_chunk_list(repo, paths[i], use, data, err);
 	repo__free_object_list(paths, n);
 	return rc;
 }
@@ -170,7 +172,7 @@ int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *d
 static int collect_damaged_chunks(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	if (list->damaged)
-		repo__add_chunk_names(data, &list->names);
+		repo__add_chunk_names_to_set(data, &list->names);
 	return 0;
 }
 
@@ -180,7 +182,7 @@ int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 	char id[UUID_CHARS + 1], path[REPO_PATH_CHARS];
 	struct name_set listed = {0};
-	int rc = repo__foreach_chunk_avoid_list(repo, collect_damaged_chunks, &listed, err);
+	int rc = repo__foreach_unusable_chunk_list(repo, collect_damaged_chunks, &listed, err);
 
 	list.names.data = (uint8_t *)new;
 	for (size_t i = 0; i < n; i++) {
@@ -196,7 +198,7 @@ int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names
 	snprintf(path, sizeof(path), "avoid/%s", id);
 	list.time_ms = clock_wall_ms();
 	list.damaged = true;
-	return repo__put_sealed_message(repo, path, &list, err);
+	return repo__put_encrypted_protobuf(repo, path, &list, err);
 }
 
 /* ---- Runs. runs/ID exists as long as the run does: it is written once, and whoever removes it ends the run. seen/ID
@@ -232,15 +234,15 @@ static int write_repo_session_state(struct repo *repo, const char *directory, st
 
 	now.time_ms = clock_wall_ms();
 	repo_session_path(repo, directory, path);
-	return repo__put_sealed_message(repo, path, &now, err);
+	return repo__put_encrypted_protobuf(repo, path, &now, err);
 }
 
 /* A list that is removed before it was read does not matter: nobody deletes its chunks any more. */
-static int load_chunks_to_avoid(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int load_unusable_chunk_names(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct repo_run *run = data;
 
-	repo__add_chunk_names(list->damaged ? &run->damaged : &run->avoid, &list->names);
+	repo__add_chunk_names_to_set(list->damaged ? &run->damaged : &run->avoid, &list->names);
 	pb_string_append(&run->state->seen, &run->state->n_seen, path);
 	return 0;
 }
@@ -256,7 +258,7 @@ static void begin_object_lock_period(const struct repo *repo)
 	repo->run->locked_until_ms = (period + 2) * length_ms;
 }
 
-uint64_t repo_locked_until(const struct repo *repo)
+uint64_t repo_object_lock_expiry(const struct repo *repo)
 {
 	return repo->run->locked_until_ms;
 }
@@ -276,7 +278,7 @@ static int begin_repo_session(struct repo *repo, const char *who, bool writes, s
 	rc = write_repo_session_state(repo, "runs", err);
 	/* Only now, when every GC knows about the run. */
 	if (rc == 0 && writes)
-		rc = repo__foreach_chunk_avoid_list(repo, load_chunks_to_avoid, repo->run, err);
+		rc = repo__foreach_unusable_chunk_list(repo, load_unusable_chunk_names, repo->run, err);
 	if (rc == 0)
 		rc = write_repo_session_state(repo, "seen", err);
 	if (rc < 0)
@@ -347,7 +349,7 @@ bool repo_can_reuse_chunk(const struct repo *repo, const struct chunk_name *name
 
 /* ---- opening ---- */
 
-static int on_repo_object_found(void *data, const char *name, uint64_t size)
+static int flag_repo_as_nonempty(void *data, const char *name, uint64_t size)
 {
 	*(bool *)data = true;
 	return 0;
@@ -359,17 +361,17 @@ static int write_repo_header(struct repo *repo, const Gantry__RepositoryMark *ma
 	int rc;
 
 	pb_pack(mark, &packed);
-	rc = put_repo_object(repo, MARK_PATH, packed.data, packed.len, err);
+	rc = put_repo_object(repo, HEADER_PATH, packed.data, packed.len, err);
 	buf_free(&packed);
 	return rc;
 }
 
-int repo__object_lock_header(struct repo *repo, struct err *err)
+int repo__renew_header_object_lock(struct repo *repo, struct err *err)
 {
 	return repo__prefix_error(repo, write_repo_header(repo, repo->mark, err), err);
 }
 
-static int set_no_object_lock_error(const struct repo *repo, struct err *err)
+static int fail_object_lock_unsupported(const struct repo *repo, struct err *err)
 {
 	return err_set(err, ENOTSUP, "'%s' cannot lock objects: only S3 buckets can", repo->address->url);
 }
@@ -380,16 +382,17 @@ static int create_repo_header(struct repo *repo, struct err *err)
 	uint8_t check[REPO_DIGEST_BYTES];
 	char id[UUID_CHARS + 1];
 	bool used = false;
-	int rc = repo->store->ops->list(repo->store, "backups", on_repo_object_found, &used, err);
+	int rc = repo->store->ops->list(repo->store, "backups", flag_repo_as_nonempty, &used, err);
 
 	if (rc < 0)
 		return rc;
 	if (used)
-		return err_set(err, ENOTEMPTY, "'%s' has backups, but its file '" MARK_PATH "' is missing; restore it",
+		return err_set(err, ENOTEMPTY,
+			       "'%s' has backups, but its file '" HEADER_PATH "' is missing; restore it",
 			       repo->address->url);
 	if (repo->address->lock_days)
 		rc = repo->store->ops->verify_lock ? repo->store->ops->verify_lock(repo->store, err)
-						   : set_no_object_lock_error(repo, err);
+						   : fail_object_lock_unsupported(repo, err);
 	if (rc < 0)
 		return rc;
 	repo__make_random_uuid(id);
@@ -407,7 +410,7 @@ static int read_repo_header(struct repo *repo, struct err *err)
 	const Gantry__Repository *r = repo->address;
 	struct buf packed = {0};
 	uint8_t check[REPO_DIGEST_BYTES];
-	int rc = repo->store->ops->get(repo->store, MARK_PATH, LIMIT_REPO_MARK_BYTES, &packed, err);
+	int rc = repo->store->ops->get(repo->store, HEADER_PATH, LIMIT_REPO_MARK_BYTES, &packed, err);
 
 	if (rc == 0)
 		repo->mark = pb_unpack(&gantry__repository_mark__descriptor, packed.len, packed.data);
@@ -415,7 +418,7 @@ static int read_repo_header(struct repo *repo, struct err *err)
 	if (rc < 0)
 		return rc;
 	if (!repo->mark)
-		return err_set(err, EBADMSG, "its file '" MARK_PATH "' is damaged; restore it");
+		return err_set(err, EBADMSG, "its file '" HEADER_PATH "' is damaged; restore it");
 	if (repo->mark->version != FORMAT_VERSION)
 		return err_set(err, ENOTSUP,
 			       "it has format version %" PRIu32 ", and this host knows version %d; "
@@ -474,15 +477,15 @@ int repo__open(struct store *store, const Gantry__Repository *r, bool create, st
 int repo_open(const Gantry__Repository *r, bool create, struct repo **ret, struct err *err)
 {
 	struct store *store;
-	int rc = repo_store_open(r, &store, err);
+	int rc = repo_store_open_backend(r, &store, err);
 
 	return rc < 0 ? err_prefix(err, rc, "repository '%s'", r->name) : repo__open(store, r, create, ret, err);
 }
 
-int repo_recover_deleted_objects(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
+int repo_roll_back_objects_to_time(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err)
 {
 	struct store *store;
-	int rc = repo_store_open(r, &store, err);
+	int rc = repo_store_open_backend(r, &store, err);
 
 	if (rc == 0) {
 		rc = store->ops->recover ? store->ops->recover(store, since_ms / 1000, ret_n, err)
@@ -542,7 +545,7 @@ bool repo__parse_chunk_path(const char *path, struct chunk_name *ret)
 	       len == sizeof(*ret);
 }
 
-void repo__add_chunk_names(struct name_set *set, const ProtobufCBinaryData *names)
+void repo__add_chunk_names_to_set(struct name_set *set, const ProtobufCBinaryData *names)
 {
 	for (size_t i = 0; i + REPO_NAME_BYTES <= names->len; i += REPO_NAME_BYTES)
 		name_set_add_chunk(set, (const struct chunk_name *)(names->data + i));
@@ -582,18 +585,18 @@ int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk
 	*ret = (struct chunk_name){0};
 	if (mem_is_zero(data, len))
 		return 0;
-	cpu_throttle_acquire();
+	cpu_throttle_acquire_thread_slot();
 	choose_repo_chunk_name(repo, data, len, ret);
-	cpu_throttle_release();
+	cpu_throttle_release_thread_slot();
 	if (is_chunk_known_in_repo(repo->run, ret))
 		return 0;
 	repo__chunk_path(ret, path);
 	if (!name_set_has_chunk(&repo->run->damaged, ret))
 		rc = s->ops->exists(s, path, NULL, err);
 	if (rc == -ENOENT) {
-		cpu_throttle_acquire();
-		repo_crypt_seal(repo->crypt, path, data, len, &repo->object);
-		cpu_throttle_release();
+		cpu_throttle_acquire_thread_slot();
+		repo_crypt_encrypt_object(repo->crypt, path, data, len, &repo->object);
+		cpu_throttle_release_thread_slot();
 		rc = put_repo_object(repo, path, repo->object.data, repo->object.len, err);
 		*stored += rc == 0 ? repo->object.len : 0;
 	}
@@ -612,7 +615,7 @@ static int fetch_and_decrypt_chunk(struct repo *repo, const struct chunk_name *n
 	repo__chunk_path(name, path);
 	repo->object.len = 0;
 	rc = repo->store->ops->get(repo->store, path, repo_crypt_max_object_size(max), &repo->object, err);
-	if (rc == -EFBIG || (rc == 0 && repo_crypt_unseal(repo->crypt, path, &repo->object, &size) < 0))
+	if (rc == -EFBIG || (rc == 0 && repo_crypt_decrypt_object(repo->crypt, path, &repo->object, &size) < 0))
 		rc = err_set(err, EBADMSG, "'%s' is damaged", path);
 	return repo__prefix_error(repo, rc, err);
 }

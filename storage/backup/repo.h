@@ -38,7 +38,7 @@ int repo_session_begin_read(struct repo *repo, const char *who, struct err *err)
 int repo_session_renew(struct repo *repo, struct err *err);
 /* Until when what the run stores cannot be deleted; 0: it can. Chunks of a backup with another time may not be used
  * again. */
-uint64_t repo_locked_until(const struct repo *repo);
+uint64_t repo_object_lock_expiry(const struct repo *repo);
 /* Ends the run. Call it when the other handles have finished, and also after a failure: GCs wait a day for a run that
  * does not end. Does nothing if no run has begun. Fails with the errors of store_ops.remove(). */
 int repo_session_end(struct repo *repo, struct err *err);
@@ -73,8 +73,8 @@ int repo_list_backups(struct repo *repo, const char *domain_uuid,
  * invalid. */
 int repo_delete_backup(struct repo *repo, const char *domain_uuid, uint64_t time_ms, struct err *err);
 /* Brings back what was deleted or overwritten after since_ms, if the repository has object locks. -ENOTSUP: it is no S3
- * bucket. Also fails like repo_store_open(). */
-int repo_recover_deleted_objects(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
+ * bucket. Also fails like repo_store_open_backend(). */
+int repo_roll_back_objects_to_time(const Gantry__Repository *r, uint64_t since_ms, uint64_t *ret_n, struct err *err);
 /* Frees the chunks that no backup has. *ret_freed: bytes; *ret_waiting: chunks that runs may still use, for a later GC.
  * -EBADMSG: chunks of backups are missing, which does not keep the GC from its work. Also -EBADMSG, and nothing is
  * deleted, if a backup is damaged. -ECANCELED: it took so long that others have declared it dead. */

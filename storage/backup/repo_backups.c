@@ -46,9 +46,9 @@ int repo_publish_backup(struct repo *repo, const Gantry__Backup *b, struct err *
 		err_set(err, EEXIST, "it has a backup of domain '%s' at the same time", b->domain_name);
 	if (rc != -ENOENT)
 		return repo__prefix_error(repo, rc == 0 ? -EEXIST : rc, err);
-	rc = repo__put_sealed_message(repo, path, b, err);
+	rc = repo__put_encrypted_protobuf(repo, path, b, err);
 	if (rc == 0 && repo->run->locked_until_ms)
-		rc = repo__object_lock_header(repo, err);
+		rc = repo__renew_header_object_lock(repo, err);
 	if (rc < 0) {
 		/* If the storage has not answered, the backup may appear later, and needs its chunks then. */
 		repo->run->unsure = !MUTANT(unsure_run_ends) && rc != -ENOSPC && rc != -EDQUOT && rc != -EFBIG;
@@ -67,7 +67,7 @@ int repo_read_manifest(struct repo *repo, const char *domain_uuid, uint64_t time
 	char path[REPO_PATH_CHARS];
 	int rc = backup_manifest_path(repo, domain_uuid, time_ms, path, err);
 
-	return rc < 0 ? rc : repo__get_sealed_message(repo, path, &gantry__backup__descriptor, ret, err);
+	return rc < 0 ? rc : repo__get_encrypted_protobuf(repo, path, &gantry__backup__descriptor, ret, err);
 }
 
 int repo_list_backups(struct repo *repo, const char *domain_uuid,

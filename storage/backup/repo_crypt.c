@@ -99,7 +99,7 @@ static void init_repo_object_cipher(struct repo_crypt *c, const uint8_t salt[SAL
 	OPENSSL_cleanse(key, sizeof(key));
 }
 
-void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret)
+void repo_crypt_encrypt_object(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret)
 {
 	size_t capacity = ZSTD_compressBound(len), packed;
 	uint8_t *object, *frame;
@@ -124,7 +124,7 @@ size_t repo_crypt_max_object_size(size_t len)
 	return SALT_BYTES + ZSTD_compressBound(len) + TAG_BYTES;
 }
 
-int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size)
+int repo_crypt_decrypt_object(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size)
 {
 	uint8_t *frame = object->data + SALT_BYTES;
 	size_t packed = object->len - SALT_BYTES - TAG_BYTES;

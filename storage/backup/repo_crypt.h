@@ -21,12 +21,12 @@ void repo_crypt_chunk_name(const struct repo_crypt *c, const uint8_t digest[REPO
 			   struct chunk_name *ret);
 
 /* Replaces the content of ret by the object that is stored at the path. */
-void repo_crypt_seal(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret);
+void repo_crypt_encrypt_object(struct repo_crypt *c, const char *path, const void *data, size_t len, struct buf *ret);
 /* The largest object for so much content. */
 size_t repo_crypt_max_object_size(size_t len);
 /* Verifies and decrypts an object in place. *ret_size: the length of its content. -EBADMSG: it is damaged, or was not
  * stored at this path. */
-int repo_crypt_unseal(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size);
+int repo_crypt_decrypt_object(struct repo_crypt *c, const char *path, struct buf *object, uint64_t *ret_size);
 /* Writes the content of an object that was decrypted, which has this size. -EBADMSG: it does not decompress to that
  * size. */
 int repo_crypt_decompress(struct repo_crypt *c, const struct buf *object, void *into, size_t size);

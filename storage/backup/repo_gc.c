@@ -13,12 +13,12 @@
 
 #define HOUR_MS 3600000ull
 #define DAY_MS (24 * HOUR_MS)
-#define RUN_SILENT_MS DAY_MS	     /* then a run is dead */
+#define SESSION_TIMEOUT_MS DAY_MS    /* then a run is dead */
 #define LIST_ENDED_MS HOUR_MS	     /* a list stays for so long after its GC has ended */
 #define LIST_FAILED_MS (30 * DAY_MS) /* the same if the GC has failed, as it may still delete */
 #define CHECK_EVERY 16		     /* deletions */
 
-struct found {
+struct gc_chunk {
 	struct chunk_name name;
 	uint64_t size; /* 0: unknown */
 };
@@ -30,13 +30,13 @@ struct gc {
 	struct name_set parts;	  /* the parts of disks' lists that were read */
 	struct name_set used;	  /* chunks of all backups */
 	size_t n_needed, n_there; /* of them, at the first reading */
-	struct found *found;	  /* all other chunks: first those that may be deleted, then those that have to wait */
+	struct gc_chunk *found;	  /* all other chunks: first those that may be deleted, then those that have to wait */
 	size_t n_found, n_free;
 	uint64_t newest_ms; /* the last backup */
 	uint64_t freed;
 };
 
-static void repo_gc_free(struct gc *s)
+static void free_repo_gc_state(struct gc *s)
 {
 	if (s->list)
 		gantry__repository_avoid__free_unpacked(s->list, NULL);
@@ -65,10 +65,10 @@ static int read_repo_session_state(struct repo *repo, const char *id, Gantry__Re
 	int rc;
 
 	snprintf(path, sizeof(path), "seen/%.*s", UUID_CHARS, id);
-	rc = repo__get_sealed_message(repo, path, &gantry__repository_run__descriptor, ret, err);
+	rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_run__descriptor, ret, err);
 	if (rc == -ENOENT || rc == -EBADMSG) {
 		snprintf(path, sizeof(path), "runs/%.*s", UUID_CHARS, id);
-		rc = repo__get_sealed_message(repo, path, &gantry__repository_run__descriptor, ret, err);
+		rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_run__descriptor, ret, err);
 	}
 	if (rc != -ENOENT && rc != -EBADMSG)
 		return rc;
@@ -83,7 +83,7 @@ static int expire_repo_session_if_dead(struct repo *repo, const char *path, stru
 
 	if (rc < 0)
 		return rc;
-	if (run->time_ms + RUN_SILENT_MS < clock_wall_ms())
+	if (run->time_ms + SESSION_TIMEOUT_MS < clock_wall_ms())
 		rc = remove_repo_object(repo, path, err);
 	gantry__repository_run__free_unpacked(run, NULL);
 	return rc;
@@ -127,7 +127,7 @@ static int expire_dead_repo_sessions(struct repo *repo, struct err *err)
 static int mark_backup_chunks_used(struct gc *s, const char *path, struct err *err)
 {
 	Gantry__Backup *b;
-	int rc = repo__get_sealed_message(s->repo, path, &gantry__backup__descriptor, &b, err);
+	int rc = repo__get_encrypted_protobuf(s->repo, path, &gantry__backup__descriptor, &b, err);
 
 	if (rc < 0)
 		return rc;
@@ -138,7 +138,7 @@ static int mark_backup_chunks_used(struct gc *s, const char *path, struct err *e
 }
 
 /* Nothing can be deleted while the chunks of a backup are not known. */
-static int mark_backup_chunks_or_fail(struct gc *s, const char *path, struct err *err)
+static int gc_mark_backup_chunks_or_fail(struct gc *s, const char *path, struct err *err)
 {
 	int rc = mark_backup_chunks_used(s, path, err);
 
@@ -152,7 +152,7 @@ static int mark_backup_chunks_or_fail(struct gc *s, const char *path, struct err
 }
 
 /* Reads all backups each time: a copy may have been deleted and made again, with chunks of other names. */
-static int mark_chunks_of_all_backups(struct gc *s, struct err *err)
+static int gc_mark_chunks_of_all_backups(struct gc *s, struct err *err)
 {
 	char **paths, uuid[UUID_CHARS + 1];
 	uint64_t time_ms;
@@ -164,7 +164,7 @@ static int mark_chunks_of_all_backups(struct gc *s, struct err *err)
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		if (!repo__parse_backup_path(paths[i], uuid, &time_ms))
 			continue;
-		rc = mark_backup_chunks_or_fail(s, paths[i], err);
+		rc = gc_mark_backup_chunks_or_fail(s, paths[i], err);
 		if (time_ms > s->newest_ms)
 			s->newest_ms = time_ms;
 	}
@@ -175,7 +175,7 @@ static int mark_chunks_of_all_backups(struct gc *s, struct err *err)
 static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 {
 	struct gc *s = data;
-	struct found f = {.size = size};
+	struct gc_chunk f = {.size = size};
 
 	if (!repo__parse_chunk_path(path, &f.name))
 		return 0;
@@ -183,7 +183,7 @@ static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 		s->n_there++;
 		return 0;
 	}
-	s->found = mem_realloc(s->found, mem_grow_array(s->n_found + 1) * sizeof(*s->found));
+	s->found = mem_realloc(s->found, mem_round_up_array_capacity(s->n_found + 1) * sizeof(*s->found));
 	s->found[s->n_found++] = f;
 	return s->n_found < LIMIT_REPO_GC_CHUNKS ? 0 : -E2BIG; /* the others are for the next GC */
 }
@@ -215,7 +215,7 @@ static int find_missing_chunks(struct repo *repo, const struct name_set *used, c
 		rc = repo_object_exists(repo, path, NULL, err); /* it may be too new for the listing */
 		if (rc != -ENOENT)
 			continue;
-		*ret = mem_realloc(*ret, mem_grow_array(*ret_n + 1) * sizeof(**ret));
+		*ret = mem_realloc(*ret, mem_round_up_array_capacity(*ret_n + 1) * sizeof(**ret));
 		(*ret)[(*ret_n)++] = *name;
 		rc = 0;
 	}
@@ -229,7 +229,7 @@ static int report_missing_chunks(struct repo *repo, struct err *err)
 	struct name_set there = {0};
 	struct chunk_name *missing = NULL;
 	size_t n = 0;
-	int rc = mark_chunks_of_all_backups(&now, err);
+	int rc = gc_mark_chunks_of_all_backups(&now, err);
 
 	if (rc == 0)
 		rc = repo__prefix_error(
@@ -244,7 +244,7 @@ static int report_missing_chunks(struct repo *repo, struct err *err)
 			     repo->address->name, n);
 	name_set_free(&there);
 	free(missing);
-	repo_gc_free(&now);
+	free_repo_gc_state(&now);
 	return rc;
 }
 
@@ -253,7 +253,7 @@ static int report_missing_chunks(struct repo *repo, struct err *err)
 static int write_chunk_deletion_list(struct gc *s, struct err *err)
 {
 	s->list->time_ms = clock_wall_ms();
-	return repo__put_sealed_message(s->repo, s->path, s->list, err);
+	return repo__put_encrypted_protobuf(s->repo, s->path, s->list, err);
 }
 
 static int create_chunk_deletion_list(struct gc *s, struct err *err)
@@ -271,21 +271,22 @@ static int create_chunk_deletion_list(struct gc *s, struct err *err)
 }
 
 /* Adds the chunks that a run does not use because of this list. */
-static int add_chunks_avoided_by_session(struct repo *repo, const char *path, struct name_set *avoided, struct err *err)
+static int gc_add_chunks_session_excludes(struct repo *repo, const char *path, struct name_set *avoided,
+					  struct err *err)
 {
 	Gantry__RepositoryAvoid *list;
-	int rc = repo__get_sealed_message(repo, path, &gantry__repository_avoid__descriptor, &list, err);
+	int rc = repo__get_encrypted_protobuf(repo, path, &gantry__repository_avoid__descriptor, &list, err);
 
 	if (rc < 0)
 		return rc == -ENOENT || rc == -EBADMSG ? 0 : rc;
 	if (!list->damaged) /* those are stored again under the same name */
-		repo__add_chunk_names(avoided, &list->names);
+		repo__add_chunk_names_to_set(avoided, &list->names);
 	gantry__repository_avoid__free_unpacked(list, NULL);
 	return 0;
 }
 
 /* Puts the chunks that a run may use behind those that can be deleted. */
-static int gc_defer_chunks_of_session(struct gc *s, const char *path, struct err *err)
+static int gc_defer_chunks_session_may_use(struct gc *s, const char *path, struct err *err)
 {
 	struct name_set avoided = {0};
 	Gantry__RepositoryRun *run;
@@ -294,9 +295,9 @@ static int gc_defer_chunks_of_session(struct gc *s, const char *path, struct err
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < run->n_seen && rc == 0; i++)
-		rc = add_chunks_avoided_by_session(s->repo, run->seen[i], &avoided, err);
+		rc = gc_add_chunks_session_excludes(s->repo, run->seen[i], &avoided, err);
 	for (size_t i = 0; i < s->n_free;) {
-		struct found f = s->found[i];
+		struct gc_chunk f = s->found[i];
 
 		if (name_set_has_chunk(&avoided, &f.name)) {
 			i++;
@@ -310,7 +311,7 @@ static int gc_defer_chunks_of_session(struct gc *s, const char *path, struct err
 	return rc;
 }
 
-static int gc_defer_chunks_in_use(struct gc *s, struct err *err)
+static int gc_defer_chunks_for_all_sessions(struct gc *s, struct err *err)
 {
 	char **runs;
 	size_t n;
@@ -320,14 +321,14 @@ static int gc_defer_chunks_in_use(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n && rc == 0 && !MUTANT(gc_ignores_runs); i++)
-		rc = gc_defer_chunks_of_session(s, runs[i], err);
+		rc = gc_defer_chunks_session_may_use(s, runs[i], err);
 	repo__free_object_list(runs, n);
 	return rc;
 }
 
 /* ---- deleting ---- */
 
-static int delete_repo_chunk(struct gc *s, struct found *f, struct err *err)
+static int delete_repo_chunk(struct gc *s, struct gc_chunk *f, struct err *err)
 {
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
@@ -361,12 +362,12 @@ static int delete_repo_chunks(struct gc *s, struct err *err)
 
 /* ---- old lists ---- */
 
-static bool avoid_list_has_unused_chunks(const struct gc *s, const Gantry__RepositoryAvoid *list)
+static bool chunk_list_has_unused_chunks(const struct gc *s, const Gantry__RepositoryAvoid *list)
 {
 	struct name_set names = {0};
 	bool has = false;
 
-	repo__add_chunk_names(&names, &list->names);
+	repo__add_chunk_names_to_set(&names, &list->names);
 	for (size_t i = 0; i < s->n_found && !has; i++)
 		has = name_set_has_chunk(&names, &s->found[i].name);
 	name_set_free(&names);
@@ -374,12 +375,12 @@ static bool avoid_list_has_unused_chunks(const struct gc *s, const Gantry__Repos
 }
 
 /* Returns 1 if a chunk of the list that a backup has is damaged. */
-static int avoid_list_has_damaged_chunks(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int chunk_list_has_damaged_chunks(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct name_set names = {0};
 	int rc = 0;
 
-	repo__add_chunk_names(&names, &list->names);
+	repo__add_chunk_names_to_set(&names, &list->names);
 	for (size_t i = 0; i < names.n && rc == 0; i++)
 		if (name_set_has_chunk(&s->used, &names.names[i]))
 			rc = repo__check_chunk(s->repo, &names.names[i], err);
@@ -388,25 +389,25 @@ static int avoid_list_has_damaged_chunks(struct gc *s, const Gantry__RepositoryA
 }
 
 /* Returns 1 if nobody needs the list any more. */
-static int is_chunk_avoid_list_obsolete(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
+static int is_unusable_chunk_list_obsolete(struct gc *s, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	uint64_t now = clock_wall_ms();
 	int rc;
 
 	if (list->damaged) {
-		rc = avoid_list_has_damaged_chunks(s, list, err);
+		rc = chunk_list_has_damaged_chunks(s, list, err);
 		return rc < 0 ? rc : !rc;
 	}
 	if (list->ended)
-		return list->time_ms + LIST_ENDED_MS < now && !avoid_list_has_unused_chunks(s, list);
+		return list->time_ms + LIST_ENDED_MS < now && !chunk_list_has_unused_chunks(s, list);
 	/* A host with a wrong clock must not remove it: the age has to show in the backups too. */
 	return list->time_ms + LIST_FAILED_MS < (now < s->newest_ms ? now : s->newest_ms);
 }
 
-static int prune_chunk_avoid_list(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
+static int prune_unusable_chunk_list(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err)
 {
 	struct gc *s = data;
-	int rc = strcmp(path, s->path) == 0 ? 0 : is_chunk_avoid_list_obsolete(s, list, err);
+	int rc = strcmp(path, s->path) == 0 ? 0 : is_unusable_chunk_list_obsolete(s, list, err);
 
 	return rc == 1 ? remove_repo_object(s->repo, path, err) : rc;
 }
@@ -415,7 +416,7 @@ static int prune_chunk_avoid_list(void *data, const char *path, const Gantry__Re
 
 static int find_unused_repo_chunks(struct gc *s, struct err *err)
 {
-	int rc = mark_chunks_of_all_backups(s, err);
+	int rc = gc_mark_chunks_of_all_backups(s, err);
 
 	if (rc < 0)
 		return rc;
@@ -434,12 +435,12 @@ static int delete_unused_chunks(struct gc *s, struct err *err)
 	if (rc < 0)
 		return rc;
 	sleep(2 * lag); /* a run that is not listed yet has to find the list */
-	rc = gc_defer_chunks_in_use(s, err);
+	rc = gc_defer_chunks_for_all_sessions(s, err);
 	if (rc < 0)
 		return rc;
 	sleep(lag); /* runs that have ended have written their backups before */
 	if (!MUTANT(gc_reads_once))
-		rc = mark_chunks_of_all_backups(s, err);
+		rc = gc_mark_chunks_of_all_backups(s, err);
 	if (rc == 0)
 		rc = delete_repo_chunks(s, err);
 	if (rc < 0)
@@ -458,11 +459,11 @@ int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struc
 	if (rc == 0 && s.n_found > 0)
 		rc = delete_unused_chunks(&s, err);
 	if (rc == 0)
-		rc = repo__foreach_chunk_avoid_list(repo, prune_chunk_avoid_list, &s, err);
+		rc = repo__foreach_unusable_chunk_list(repo, prune_unusable_chunk_list, &s, err);
 	if (rc == 0 && s.n_there < s.n_needed)
 		rc = report_missing_chunks(repo, err);
 	*ret_freed = s.freed;
 	*ret_waiting = s.n_found - s.n_free;
-	repo_gc_free(&s);
+	free_repo_gc_state(&s);
 	return rc;
 }

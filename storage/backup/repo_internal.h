@@ -44,19 +44,19 @@ void repo__chunk_path(const struct chunk_name *name, char ret[REPO_PATH_CHARS]);
 bool repo__parse_chunk_path(const char *path, struct chunk_name *ret); /* false: not the path of a chunk */
 /* Splits the path of a backup's record. Returns false if it has another form. */
 bool repo__parse_backup_path(const char *path, char ret_domain[UUID_CHARS + 1], uint64_t *ret_time_ms);
-void repo__add_chunk_names(struct name_set *set, const ProtobufCBinaryData *names);
+void repo__add_chunk_names_to_set(struct name_set *set, const ProtobufCBinaryData *names);
 void repo__make_random_uuid(char ret[UUID_CHARS + 1]);
 
 /* Stores the repository's mark again, with a lock as long as that of the run's backup. Fails with the errors of
  * store_ops.put(). */
-int repo__object_lock_header(struct repo *repo, struct err *err);
+int repo__renew_header_object_lock(struct repo *repo, struct err *err);
 
 /* Stores a message, any struct of protobuf-c, as an object. -EFBIG: it is too large; otherwise the errors of
  * store_ops.put(). */
-int repo__put_sealed_message(struct repo *repo, const char *path, const void *message, struct err *err);
+int repo__put_encrypted_protobuf(struct repo *repo, const char *path, const void *message, struct err *err);
 /* Reads such an object. -ENOENT: there is none; -EBADMSG: it is damaged. Owner of *ret: caller. */
-int repo__get_sealed_message(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
-			     struct err *err);
+int repo__get_encrypted_protobuf(struct repo *repo, const char *path, const ProtobufCMessageDescriptor *type, void *ret,
+				 struct err *err);
 /* Lists the names of the objects below a directory, sorted. Fails with the errors of store_ops.list(). Owner: caller,
  * repo__free_object_list(). */
 int repo__list_objects(struct repo *repo, const char *directory, char ***ret, size_t *ret_n, struct err *err);
@@ -65,14 +65,14 @@ void repo__free_object_list(char **list, size_t n);
 /* Reads and verifies a chunk. -ENOENT: it is missing; -EBADMSG: it is damaged. */
 int repo__check_chunk(struct repo *repo, const struct chunk_name *name, struct err *err);
 /* Adds the chunks that a disk of a backup needs to used. parts: those parts of disks' lists that were read before.
- * Fails like disk_index_open() or repo_get_chunk(). */
+ * Fails like disk_index_open_from_backup() or repo_get_chunk(). */
 int repo__collect_disk_chunks(struct repo *repo, const Gantry__BackupDisk *disk, struct name_set *parts,
 			      struct name_set *used, struct err *err);
 
 typedef int (*repo_avoid_fn)(void *data, const char *path, const Gantry__RepositoryAvoid *list, struct err *err);
 /* Calls use() for each list in avoid/, until it fails. -EBADMSG: a list is damaged; otherwise the errors of use() and
  * repo__list_objects(). */
-int repo__foreach_chunk_avoid_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err);
+int repo__foreach_unusable_chunk_list(struct repo *repo, repo_avoid_fn use, void *data, struct err *err);
 
 /* These chunks were stored or found in this run, or a backup has them. */
 void repo__mark_chunk_known(struct repo *repo, const struct chunk_name *names, size_t n);

@@ -14,7 +14,7 @@ static const struct {
 	{"s3://", store_s3_open_repo},
 };
 
-int repo_store_open(const Gantry__Repository *r, struct store **ret, struct err *err)
+int repo_store_open_backend(const Gantry__Repository *r, struct store **ret, struct err *err)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 		if (strncmp(r->url, kinds[i].start, strlen(kinds[i].start)) == 0)

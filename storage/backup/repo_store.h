@@ -41,7 +41,7 @@ struct store_ops {
 
 /* Opens the store of r->url. -EINVAL: there is no such kind. Also fails like store_files_open_repo() or
  * store_s3_open_repo(). Owner of *ret: caller. */
-int repo_store_open(const Gantry__Repository *r, struct store **ret, struct err *err);
+int repo_store_open_backend(const Gantry__Repository *r, struct store **ret, struct err *err);
 /* Opens a store at dir: or nfs:. Fails like dir__open_pool() or nfs__open_pool(). Owner of *ret: caller. */
 int store_files_open_repo(const Gantry__Repository *r, struct store **ret, struct err *err);
 /* Opens a bucket. -EINVAL: the address is invalid; -EPROTO: the server's list of objects is invalid. Owner of *ret:

@@ -137,7 +137,8 @@ static int on_repo_directory_entry(void *data, const char *name)
 		return 0; /* not ours */
 	if (!l->has_directories)
 		return l->add(l->data, path, 0);
-	l->directories = mem_realloc(l->directories, mem_grow_array(l->n_directories + 1) * sizeof(*l->directories));
+	l->directories = mem_realloc(l->directories,
+				     mem_round_up_array_capacity(l->n_directories + 1) * sizeof(*l->directories));
 	l->directories[l->n_directories++] = str_dup(path);
 	return 0;
 }

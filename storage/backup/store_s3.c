@@ -51,7 +51,7 @@ struct s3_request {
 #define S3_SWIFT_HEADER "X-Trans-Id"
 #define S3_SWIFT_LIST_LAG_S 600
 
-struct store_s3_patience store_s3_patience = {.connect_ms = 10000, .stalled_s = 60, .retry_ms = 60000};
+struct store_s3_timeouts store_s3_patience = {.connect_ms = 10000, .stalled_s = 60, .retry_ms = 60000};
 
 struct s3_reply {
 	CURL *curl;
@@ -400,7 +400,7 @@ static void s3_parse_object_versions(const struct store_s3 *s, const xmlDoc *pag
 		_cleanup_free_ char *time = s3_xml_child_text(n, "LastModified");
 		if (strncmp(key, s->prefix, prefix_len) != 0 || !strptime(time, "%Y-%m-%dT%H:%M:%S", &tm))
 			continue;
-		ret->list = mem_realloc(ret->list, mem_grow_array(ret->n + 1) * sizeof(*ret->list));
+		ret->list = mem_realloc(ret->list, mem_round_up_array_capacity(ret->n + 1) * sizeof(*ret->list));
 		ret->list[ret->n++] = (struct version){.name = str_dup(key + prefix_len),
 						       .id = s3_xml_child_text(n, "VersionId"),
 						       .time_s = (uint64_t)timegm(&tm),
@@ -513,7 +513,7 @@ static int s3_recover_object_version(struct store_s3 *s, const struct version *v
 	return is_locked ? s3_reupload_object_version(s, &v[newer], err) : 0;
 }
 
-static int s3_recover_deleted_objects(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
+static int s3_roll_back_objects_to_time(struct store *store, uint64_t since_s, uint64_t *ret_n, struct err *err)
 {
 	struct store_s3 *s = (struct store_s3 *)store;
 	struct versions v = {0};
@@ -681,7 +681,7 @@ static const struct store_ops s3_ops = {
 	.remove = s3_remove,
 	.list = s3_list,
 	.verify_lock = s3_verify_object_lock,
-	.recover = s3_recover_deleted_objects,
+	.recover = s3_roll_back_objects_to_time,
 };
 
 /* Returns the beginning of all keys for the rest of an address: "", "/" or "/PREFIX", maybe with a last '/'. */
@@ -714,7 +714,7 @@ int store_s3_open_repo(const Gantry__Repository *r, struct store **ret, struct e
 	struct store_s3 *s;
 	int rc;
 
-	if (repository_kind(r->url) != REPOSITORY_S3)
+	if (repository_kind_from_url(r->url) != REPOSITORY_S3)
 		return err_set(err, EINVAL, "'%.200s' is no address of a bucket; use s3://HOST[:PORT]/BUCKET[/PREFIX]",
 			       r->url);
 	s = mem_alloc(sizeof(*s));

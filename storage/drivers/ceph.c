@@ -22,7 +22,7 @@
 #include "storage/volume.h"
 
 /* Metadata of an image: the task that has created it, and the length of a file that is shorter than its image. */
-#define MADE_BY "gantry.made_by"
+#define CREATOR_TASK_KEY "gantry.made_by"
 #define LENGTH "gantry.length"
 #define NUMBER_CHARS 24
 #define FILE_STEP_BYTES (256ull << 20)
@@ -31,7 +31,7 @@
 #define REPLY_MAX_BYTES (8u << 20)
 #define CEPH_RUN_DIR PATH_RUN "/ceph"
 
-static struct ceph *to_ceph(struct pool_fs *fs)
+static struct ceph *as_ceph_pool(struct pool_fs *fs)
 {
 	return (struct ceph *)fs;
 }
@@ -111,13 +111,13 @@ static int list_rbd_images(struct ceph *c, int (*add)(void *data, const char *na
 
 static void ceph_stream_close(struct pool_fs *fs)
 {
-	to_ceph(fs)->lib->rbd_close(to_ceph(fs)->stream);
-	to_ceph(fs)->stream = NULL;
+	as_ceph_pool(fs)->lib->rbd_close(as_ceph_pool(fs)->stream);
+	as_ceph_pool(fs)->stream = NULL;
 }
 
 static int ceph_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	int order = 0, rc = create ? c->lib->rbd_create(c->io, name, 0, &order) : 0;
 
 	if (rc < 0)
@@ -134,7 +134,7 @@ static int ceph_stream_open(struct pool_fs *fs, const char *name, bool create, s
 
 static int ceph_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	int rc = 0;
 
 	if (offset + len > c->capacity) {
@@ -154,7 +154,7 @@ static int ceph_stream_write(struct pool_fs *fs, uint64_t offset, const void *da
 
 static int ceph_stream_flush(struct pool_fs *fs, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	int rc = c->lib->rbd_flush(c->stream);
 
 	if (rc == 0)
@@ -165,7 +165,7 @@ static int ceph_stream_flush(struct pool_fs *fs, struct err *err)
 static int ceph_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
 			    struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	uint64_t left = offset < c->length ? c->length - offset : 0;
 	ssize_t n = left && max ? c->lib->rbd_read(c->stream, offset, left < max ? left : max, into) : 0;
 
@@ -300,8 +300,8 @@ static int ceph_read_file(struct pool_fs *fs, const char *name, size_t max, stru
 	_cleanup_free_ char *directory = NULL;
 	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__omap_get(to_ceph(fs), directory, key, max, ret, err)
-		   : read_rbd_image(to_ceph(fs), name, max, ret, err);
+	return key ? ceph__omap_get(as_ceph_pool(fs), directory, key, max, ret, err)
+		   : read_rbd_image(as_ceph_pool(fs), name, max, ret, err);
 }
 
 /* No domain uses the image. A program that was killed, here or with its host, counts as a user for 30 s. */
@@ -325,8 +325,8 @@ static int ceph_remove_file(struct pool_fs *fs, const char *name, struct err *er
 	_cleanup_free_ char *directory = NULL;
 	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__omap_remove(to_ceph(fs), directory, key, err)
-		   : remove_unused_rbd_image(to_ceph(fs), name, err);
+	return key ? ceph__omap_remove(as_ceph_pool(fs), directory, key, err)
+		   : remove_unused_rbd_image(as_ceph_pool(fs), name, err);
 }
 
 /* An image with exactly this content, as QEMU compares the length of UEFI variables. */
@@ -352,8 +352,8 @@ static int ceph_create_file(struct pool_fs *fs, const char *name, const void *da
 	_cleanup_free_ char *directory = NULL;
 	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__omap_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_NEW, err)
-		   : create_rbd_image_with_data(to_ceph(fs), name, data, len, err);
+	return key ? ceph__omap_put(as_ceph_pool(fs), directory, key, data, len, CEPH_PUT_NEW, err)
+		   : create_rbd_image_with_data(as_ceph_pool(fs), name, data, len, err);
 }
 
 static int ceph_overwrite_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
@@ -361,7 +361,7 @@ static int ceph_overwrite_file(struct pool_fs *fs, const char *name, const void 
 	_cleanup_free_ char *directory = NULL;
 	const char *key = split_ceph_omap_path(name, &directory);
 
-	return key ? ceph__omap_put(to_ceph(fs), directory, key, data, len, CEPH_PUT_OLD, err)
+	return key ? ceph__omap_put(as_ceph_pool(fs), directory, key, data, len, CEPH_PUT_OLD, err)
 		   : err_set(err, ENOTSUP, "an image is not overwritten");
 }
 
@@ -373,8 +373,8 @@ static int ceph_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, s
 	int rc;
 
 	if (!key)
-		return get_rbd_image_length(to_ceph(fs), name, ret, err);
-	rc = ceph__omap_get(to_ceph(fs), directory, key, SIZE_MAX, &content, err);
+		return get_rbd_image_length(as_ceph_pool(fs), name, ret, err);
+	rc = ceph__omap_get(as_ceph_pool(fs), directory, key, SIZE_MAX, &content, err);
 	*ret = content.len;
 	buf_free(&content);
 	return rc;
@@ -397,18 +397,19 @@ static int ceph_list_directory(struct pool_fs *fs, const char *directory, int (*
 {
 	struct listing l = {add, data};
 
-	return strcmp(directory, ".") == 0 ? list_rbd_images(to_ceph(fs), add, data, err)
-					   : ceph__omap_list(to_ceph(fs), directory, add_omap_key_to_listing, &l, err);
+	return strcmp(directory, ".") == 0
+		       ? list_rbd_images(as_ceph_pool(fs), add, data, err)
+		       : ceph__omap_list(as_ceph_pool(fs), directory, add_omap_key_to_listing, &l, err);
 }
 
 static int ceph_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__omap_directory_create(to_ceph(fs), name, err);
+	return ceph__omap_directory_create(as_ceph_pool(fs), name, err);
 }
 
 static int ceph_rmdir(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return ceph__omap_directory_remove(to_ceph(fs), name, err);
+	return ceph__omap_directory_remove(as_ceph_pool(fs), name, err);
 }
 
 /* Ceph has answered each write, so that it is durable. */
@@ -419,7 +420,7 @@ static int ceph_fsync_noop(struct pool_fs *fs, const char *name, struct err *err
 
 static int ceph_rename_image(struct pool_fs *fs, const char *from, const char *to, struct err *err)
 {
-	int rc = to_ceph(fs)->lib->rbd_rename(to_ceph(fs)->io, from, to);
+	int rc = as_ceph_pool(fs)->lib->rbd_rename(as_ceph_pool(fs)->io, from, to);
 
 	return rc < 0 ? ceph__error(err, rc, "rename it") : 0;
 }
@@ -470,7 +471,7 @@ static int check_ceph_osd_responds(struct ceph *c, struct err *err)
 
 static int ceph_get_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	int rc = check_ceph_osd_responds(c, err) ?: query_ceph_capacity(c, &c->capacity_now, err);
 
 	if (rc < 0)
@@ -502,26 +503,27 @@ static int check_ceph_free_space(struct ceph *c, uint64_t bytes, struct err *err
 /* ---- volumes ---- */
 
 /* qemu-img creates the image. */
-static int ceph_image_prepare_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task,
-				     struct err *err)
+static int ceph_image_check_can_create(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task,
+				       struct err *err)
 {
 	uint64_t size;
-	int rc = get_rbd_image_length(to_ceph(fs), name, &size, err);
+	int rc = get_rbd_image_length(as_ceph_pool(fs), name, &size, err);
 
 	if (rc == 0)
 		return err_set(err, EEXIST, "it exists");
-	return rc == -ENOENT ? check_ceph_free_space(to_ceph(fs), bytes, err) : rc;
+	return rc == -ENOENT ? check_ceph_free_space(as_ceph_pool(fs), bytes, err) : rc;
 }
 
-static int ceph_image_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
+static int ceph_image_rename_to_final(struct pool_fs *fs, const char *half, const char *name, uint64_t task,
+				      struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, half, true, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = task ? set_rbd_metadata_u64(c, image, MADE_BY, task) : 0;
+	rc = task ? set_rbd_metadata_u64(c, image, CREATOR_TASK_KEY, task) : 0;
 	c->lib->rbd_close(image);
 	if (rc < 0)
 		return ceph__error(err, rc, "note who has created it");
@@ -533,44 +535,44 @@ static int ceph_image_publish(struct pool_fs *fs, const char *half, const char *
 
 static int ceph_image_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, name, false, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = get_rbd_metadata_u64(c, image, MADE_BY, ret_task);
+	rc = get_rbd_metadata_u64(c, image, CREATOR_TASK_KEY, ret_task);
 	c->lib->rbd_close(image);
 	return rc < 0 ? ceph__error(err, rc, "learn who has created it") : 0;
 }
 
 static int ceph_image_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, name, true, &image, err);
 
 	if (rc < 0)
 		return rc;
-	rc = c->lib->rbd_metadata_remove(image, MADE_BY);
+	rc = c->lib->rbd_metadata_remove(image, CREATOR_TASK_KEY);
 	c->lib->rbd_close(image);
 	return rc < 0 && rc != -ENOENT ? ceph__error(err, rc, "forget who has created it") : 0;
 }
 
 static int ceph_image_clone(struct pool_fs *fs, const char *base, const char *name, struct err *err)
 {
-	return clone_rbd_image(to_ceph(fs), base, name, err);
+	return clone_rbd_image(as_ceph_pool(fs), base, name, err);
 }
 
 static int ceph_check_space_for_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to,
 				       struct err *err)
 {
-	return *to > from ? check_ceph_free_space(to_ceph(fs), *to - from, err) : 0;
+	return *to > from ? check_ceph_free_space(as_ceph_pool(fs), *to - from, err) : 0;
 }
 
-static int ceph_image_activate(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
+static int ceph_image_check_usable_or_fence(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	struct ceph_capacity capacity;
 	rbd_image_t image;
 	int rc;
@@ -590,7 +592,7 @@ static int ceph_image_activate(struct pool_fs *fs, const char *name, enum volume
 								     : rc;
 }
 
-static int ceph_image_deactivate(struct pool_fs *fs, const char *name, struct err *err)
+static int ceph_image_deactivate_noop(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
@@ -602,21 +604,21 @@ static char *ceph_image_uri(const Gantry__Pool *pool, const char *name)
 
 	/* The model has checked the target. */
 	return ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place)
-		       ? ceph_address_to_string(place.pool, name, pool->ceph_user, conf)
+		       ? ceph_address_to_rbd_uri(place.pool, name, pool->ceph_user, conf)
 		       : str_dup("");
 }
 
 const struct volume_ops ceph__volumes = {
-	.create = ceph_image_prepare_create,
+	.create = ceph_image_check_can_create,
 	.clone = ceph_image_clone,
-	.publish = ceph_image_publish,
+	.publish = ceph_image_rename_to_final,
 	.maker = ceph_image_get_creator_task,
 	.forget_maker = ceph_image_clear_creator_task,
 	.remove = ceph_remove_file,
 	.size = ceph_file_size,
 	.resize = ceph_check_space_for_resize,
-	.activate = ceph_image_activate,
-	.deactivate = ceph_image_deactivate,
+	.activate = ceph_image_check_usable_or_fence,
+	.deactivate = ceph_image_deactivate_noop,
 	.peek = ceph_read_file,
 	.address = ceph_image_uri,
 	.facts = files__read_pool_facts,
@@ -626,7 +628,7 @@ const struct volume_ops ceph__volumes = {
 
 static void ceph_close_pool(struct pool_fs *fs)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 
 	ceph__untrack_all_images(c);
 	if (c->io)
@@ -712,7 +714,7 @@ int ceph__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *
 
 	if (!lib)
 		return -ENOTSUP;
-	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_account_is_valid(pool))
+	if (!ceph_location_parse(pool->target + strlen(CEPH_SCHEME), &place) || !pool_kind_ceph_account_is_valid(pool))
 		return err_set(err, EINVAL, "its target or account is invalid");
 	rc = write_ceph_conf_and_keyring(pool, place.monitors, err);
 	if (rc < 0)

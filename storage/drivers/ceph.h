@@ -87,7 +87,7 @@ struct ceph {
 	rados_ioctx_t io;
 	char *pool;			   /* its name in Ceph */
 	struct ceph_capacity capacity_now; /* at the last call of space() */
-	struct ceph_noted *noted;	   /* ceph_clients.c */
+	struct tracked_rbd_image *noted;   /* ceph_clients.c */
 	bool welcomed;
 
 	/* The file that is open. */

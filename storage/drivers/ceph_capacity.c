@@ -25,7 +25,7 @@ static const json_t *find_ceph_pool_stats(const json_t *df, const char *name)
 }
 
 /* Returns the message of a health check that has failed; NULL: it has not. Borrowed. */
-static const char *ceph_health(const json_t *health, const char *name)
+static const char *ceph_health_check_message(const json_t *health, const char *name)
 {
 	const json_t *check = json_object_get(json_object_get(health, "checks"), name);
 
@@ -43,8 +43,9 @@ void ceph_capacity_parse(const json_t *df, const json_t *health, const char *poo
 	uint64_t raw = get_json_integer(all, "total_bytes"), raw_free = get_json_integer(all, "total_avail_bytes");
 	uint64_t stored = get_json_integer(its, "stored"), quota = get_json_integer(its, "quota_bytes");
 	/* Not POOL_FULL: it is also about the quotas of other pools. */
-	const char *full = ceph_health(health, "OSD_FULL");
-	const char *filling = full ?: ceph_health(health, "OSD_BACKFILLFULL") ?: ceph_health(health, "OSD_NEARFULL");
+	const char *full = ceph_health_check_message(health, "OSD_FULL");
+	const char *backfill_full = ceph_health_check_message(health, "OSD_BACKFILLFULL");
+	const char *filling = full ?: backfill_full ?: ceph_health_check_message(health, "OSD_NEARFULL");
 
 	*ret = (struct ceph_capacity){.known = raw > 0 && its, .free_bytes = get_json_integer(its, "max_avail")};
 	/* Other pools are on the same disks: the whole is to what is free here as it is for the disks. */

@@ -21,17 +21,17 @@
 /* Records: "FILE ADDRESS" has the client's domain, generation, host and the host's boot; "ADDRESS" those of a client
  * that was blocklisted. */
 #define CLIENTS ".gantry-clients"
-#define REFUSED ".gantry-refused"
-#define REFUSED_SUFFIX " refused"
+#define BLOCKLIST_DIR ".gantry-refused"
+#define BLOCKLISTED_SUFFIX " refused"
 #define BOOT PATH_RUN "/ceph/boot"
 #define BOOT_CHARS 36
 #define ADDRESS_CHARS 80
 #define WATCHERS_MAX 32
 #define LOCK "rbd_lock" /* librbd's, on the header of an image */
 /* A client that comes back after its entry has expired would write what it had not finished. */
-#define REFUSED_FOR_S (10u * 365 * 24 * 3600)
-#define NOTE_EVERY_S 60
-#define REFUSED_AT_ONCE 32
+#define BLOCKLIST_EXPIRY_S (10u * 365 * 24 * 3600)
+#define RECORD_INTERVAL_S 60
+#define BLOCKLIST_THREADS_MAX 32
 
 struct client {
 	struct client *next;
@@ -44,13 +44,13 @@ struct client {
 };
 
 /* An image whose clients were noted. */
-struct ceph_noted {
-	struct ceph_noted *next;
+struct tracked_rbd_image {
+	struct tracked_rbd_image *next;
 	char *file;
 	time_t again_s;
 };
 
-static struct ceph *to_ceph(struct pool_fs *fs)
+static struct ceph *as_ceph_pool(struct pool_fs *fs)
 {
 	return (struct ceph *)fs;
 }
@@ -81,7 +81,7 @@ static void set_rbd_client_address(struct client *client, const char *text)
 	snprintf(client->address, sizeof(client->address), "%s", digits ? digits + 1 : text);
 }
 
-static size_t ip_text_length(const char *address)
+static size_t ceph_address_ip_length(const char *address)
 {
 	size_t len = strcspn(address, "/");
 
@@ -102,8 +102,8 @@ static bool is_local_rbd_client(struct ceph *c, const struct client *client)
 	/* Skips the bracket of a list ("[v2:...,v1:...]"), but not that of an IPv6 address ("[2001:db8::5]:0/1"). */
 	set_rbd_client_address(&self, text + (*text == '[' && text[strlen(text) - 1] == ']'));
 	c->lib->rados_buffer_free(text);
-	len = ip_text_length(self.address);
-	return len == ip_text_length(client->address) && strncmp(self.address, client->address, len) == 0;
+	len = ceph_address_ip_length(self.address);
+	return len == ceph_address_ip_length(client->address) && strncmp(self.address, client->address, len) == 0;
 }
 
 /* ---- who uses an image ---- */
@@ -182,7 +182,7 @@ static int collect_rbd_client_record(void *data, const char *key, const char *va
 	client->file = str_printf("%.*s", (int)(blank - key), key);
 	snprintf(client->address, sizeof(client->address), "%s", blank + 1);
 	sscanf(text, "%36s %" SCNu64 " %64s %36s", client->uuid, &client->generation, client->host, client->boot);
-	client->refused = strstr(text, REFUSED_SUFFIX) != NULL;
+	client->refused = strstr(text, BLOCKLISTED_SUFFIX) != NULL;
 	client->next = *list;
 	*list = client;
 	return 0;
@@ -199,7 +199,7 @@ static int write_rbd_client_record(struct ceph *c, const struct client *client, 
 {
 	_cleanup_free_ char *key = str_printf("%s %s", client->file, client->address);
 	_cleanup_free_ char *value = str_printf("%s %" PRIu64 " %s %s%s", client->uuid, client->generation,
-						client->host, client->boot, client->refused ? REFUSED_SUFFIX : "");
+						client->host, client->boot, client->refused ? BLOCKLISTED_SUFFIX : "");
 
 	return ceph__omap_put(c, CLIENTS, key, value, strlen(value), CEPH_PUT_ANY, err);
 }
@@ -230,7 +230,7 @@ static int host_boot_id(char ret[BOOT_CHARS + 1], struct err *err)
 
 /* ---- refusing ---- */
 
-struct refusal {
+struct blocklist_job {
 	pthread_t thread;
 	struct ceph *c;
 	struct client *client;
@@ -239,9 +239,9 @@ struct refusal {
 
 static void *blocklist_ceph_client(void *data)
 {
-	struct refusal *r = data;
+	struct blocklist_job *r = data;
 
-	r->rc = r->c->lib->rados_blocklist_add(r->c->cluster, r->client->address, REFUSED_FOR_S);
+	r->rc = r->c->lib->rados_blocklist_add(r->c->cluster, r->client->address, BLOCKLIST_EXPIRY_S);
 	r->client->refused = r->rc == 0;
 	return NULL;
 }
@@ -251,21 +251,22 @@ static int record_blocklisted_ceph_client(struct ceph *c, const struct client *c
 {
 	_cleanup_free_ char *value = str_printf("%s %s", client->host, client->boot);
 
-	return client->boot[0] ? ceph__omap_put(c, REFUSED, client->address, value, strlen(value), CEPH_PUT_ANY, err)
-			       : 0;
+	return client->boot[0]
+		       ? ceph__omap_put(c, BLOCKLIST_DIR, client->address, value, strlen(value), CEPH_PUT_ANY, err)
+		       : 0;
 }
 
 /* All at the same time: the monitors decide about once a second, however many ask. */
 static int blocklist_ceph_clients(struct ceph *c, struct client *list, struct err *err)
 {
-	struct refusal all[REFUSED_AT_ONCE];
+	struct blocklist_job all[BLOCKLIST_THREADS_MAX];
 	int rc = 0;
 
 	while (rc == 0 && list) {
 		size_t n = 0;
 
-		for (; list && n < REFUSED_AT_ONCE && rc == 0; list = list->next) {
-			all[n] = (struct refusal){.c = c, .client = list};
+		for (; list && n < BLOCKLIST_THREADS_MAX && rc == 0; list = list->next) {
+			all[n] = (struct blocklist_job){.c = c, .client = list};
 			rc = list->refused ? 0 : record_blocklisted_ceph_client(c, list, err);
 			if (rc < 0 || list->refused)
 				continue;
@@ -384,18 +385,18 @@ static int fence_previous_rbd_clients(struct ceph *c, const struct volume_lock *
 
 /* ---- the clients of this host ---- */
 
-static struct ceph_noted **find_tracked_rbd_image(struct ceph *c, const char *file)
+static struct tracked_rbd_image **find_tracked_rbd_image(struct ceph *c, const char *file)
 {
-	struct ceph_noted **at = &c->noted;
+	struct tracked_rbd_image **at = &c->noted;
 
 	while (*at && strcmp((*at)->file, file) != 0)
 		at = &(*at)->next;
 	return at;
 }
 
-static void untrack_rbd_image(struct ceph_noted **at)
+static void untrack_rbd_image(struct tracked_rbd_image **at)
 {
-	struct ceph_noted *old = *at;
+	struct tracked_rbd_image *old = *at;
 
 	if (!old)
 		return;
@@ -410,7 +411,7 @@ void ceph__untrack_all_images(struct ceph *c)
 		untrack_rbd_image(&c->noted);
 }
 
-struct comeback {
+struct pre_reboot_clients {
 	struct ceph *c;
 	const char *host, *boot;
 	struct client *list;
@@ -418,7 +419,7 @@ struct comeback {
 
 static int collect_pre_reboot_rbd_client(void *data, const char *address, const char *value, size_t len)
 {
-	struct comeback *b = data;
+	struct pre_reboot_clients *b = data;
 	_cleanup_free_ char *text = str_printf("%.*s", (int)len, value);
 	const char *boot = strchr(text, ' ');
 
@@ -432,10 +433,10 @@ static int collect_pre_reboot_rbd_client(void *data, const char *address, const 
  * Without the right to say so, their entries stay until they expire. */
 static void ceph_unblocklist_after_reboot(struct ceph *c, const char *host, const char *boot)
 {
-	struct comeback b = {.c = c, .host = host, .boot = boot};
+	struct pre_reboot_clients b = {.c = c, .host = host, .boot = boot};
 
 	if (!c->welcomed)
-		ceph__omap_list(c, REFUSED, collect_pre_reboot_rbd_client, &b, NULL);
+		ceph__omap_list(c, BLOCKLIST_DIR, collect_pre_reboot_rbd_client, &b, NULL);
 	c->welcomed = true;
 	for (const struct client *client = b.list; client; client = client->next) {
 		_cleanup_free_ char *command = str_printf(
@@ -443,7 +444,7 @@ static void ceph_unblocklist_after_reboot(struct ceph *c, const char *host, cons
 		const char *text = command;
 
 		if (c->lib->rados_mon_command(c->cluster, &text, 1, "", 0, NULL, NULL, NULL, NULL) == 0)
-			ceph__omap_remove(c, REFUSED, client->address, NULL);
+			ceph__omap_remove(c, BLOCKLIST_DIR, client->address, NULL);
 	}
 	free_rbd_clients(b.list);
 }
@@ -451,7 +452,7 @@ static void ceph_unblocklist_after_reboot(struct ceph *c, const char *host, cons
 /* Notes which clients of this host have the image open. */
 static int record_local_rbd_clients(struct ceph *c, const struct volume_lock *l, rbd_image_t image, struct err *err)
 {
-	struct ceph_noted **at = find_tracked_rbd_image(c, l->file);
+	struct tracked_rbd_image **at = find_tracked_rbd_image(c, l->file);
 	struct client *users = NULL;
 	char boot[BOOT_CHARS + 1];
 	bool any = false;
@@ -476,15 +477,15 @@ static int record_local_rbd_clients(struct ceph *c, const struct volume_lock *l,
 		*at = mem_alloc(sizeof(**at));
 		(*at)->file = str_dup(l->file);
 	}
-	(*at)->again_s = monotonic_seconds() + NOTE_EVERY_S;
+	(*at)->again_s = monotonic_seconds() + RECORD_INTERVAL_S;
 	return 0;
 }
 
 /* ---- the locks ---- */
 
-static int with_open_rbd_image(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
+static int fence_and_record_rbd_clients(struct pool_fs *fs, const struct volume_lock *l, bool takes, struct err *err)
 {
-	struct ceph *c = to_ceph(fs);
+	struct ceph *c = as_ceph_pool(fs);
 	rbd_image_t image;
 	int rc = ceph__open_image(c, l->file, false, &image, err);
 
@@ -503,24 +504,24 @@ static int ceph_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, st
 	int rc = lease_locks.take(fs, l, err);
 
 	/* Of a QEMU that has left this host. */
-	untrack_rbd_image(find_tracked_rbd_image(to_ceph(fs), l->file));
+	untrack_rbd_image(find_tracked_rbd_image(as_ceph_pool(fs), l->file));
 	/* A new file has no domain yet. */
-	return rc < 0 || !l->id->domain_uuid ? rc : with_open_rbd_image(fs, l, true, err);
+	return rc < 0 || !l->id->domain_uuid ? rc : fence_and_record_rbd_clients(fs, l, true, err);
 }
 
 static int ceph_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct ceph_noted *noted = *find_tracked_rbd_image(to_ceph(fs), l->file);
+	struct tracked_rbd_image *noted = *find_tracked_rbd_image(as_ceph_pool(fs), l->file);
 	int rc = lease_locks.renew(fs, l, err);
 	char boot[BOOT_CHARS + 1];
 
 	if (rc < 0 || (noted && monotonic_seconds() < noted->again_s))
 		return rc;
-	rc = with_open_rbd_image(fs, l, false, err);
+	rc = fence_and_record_rbd_clients(fs, l, false, err);
 	if (rc == 0)
 		rc = host_boot_id(boot, err);
 	if (rc == 0)
-		ceph_unblocklist_after_reboot(to_ceph(fs), l->id->host, boot);
+		ceph_unblocklist_after_reboot(as_ceph_pool(fs), l->id->host, boot);
 	return rc;
 }
 
@@ -551,11 +552,11 @@ static int remove_own_rbd_client_records(struct ceph *c, const struct volume_loc
 static int ceph_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	/* A record that is left only makes the next owner more careful. */
-	remove_own_rbd_client_records(to_ceph(fs), l, NULL);
+	remove_own_rbd_client_records(as_ceph_pool(fs), l, NULL);
 	return lease_locks.release(fs, l, err);
 }
 
-static int ceph_lock_share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_share_for_migration(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return lease_locks.share(fs, l, err);
 }
@@ -565,7 +566,7 @@ static int ceph_lock_hand_over(struct pool_fs *fs, const struct volume_lock *l, 
 	return lease_locks.hand_over(fs, l, err);
 }
 
-static int ceph_lock_drop(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int ceph_lock_abandon(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	return lease_locks.drop(fs, l, err);
 }
@@ -582,12 +583,12 @@ static int ceph_lock_remove_all(struct pool_fs *fs, const Gantry__Volume *volume
 	int rc = lease_locks.remove(fs, volume, err);
 
 	if (rc == 0 && volume->dead_holder[0])
-		rc = ceph__fence_image_clients(to_ceph(fs), file, true, err);
+		rc = ceph__fence_image_clients(as_ceph_pool(fs), file, true, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = read_rbd_client_records(to_ceph(fs), &all, err);
+		rc = read_rbd_client_records(as_ceph_pool(fs), &all, err);
 	for (struct client *client = all; client && rc == 0; client = client->next)
 		if (strcmp(client->file, file) == 0)
-			rc = remove_rbd_client_record(to_ceph(fs), client, err);
+			rc = remove_rbd_client_record(as_ceph_pool(fs), client, err);
 	free_rbd_clients(all);
 	return rc;
 }
@@ -596,10 +597,10 @@ const struct volume_locks ceph__locks = {
 	.take = ceph_lock_acquire,
 	.renew = ceph_lock_renew,
 	.notes_clients = true,
-	.share = ceph_lock_share,
+	.share = ceph_lock_share_for_migration,
 	.hand_over = ceph_lock_hand_over,
 	.release = ceph_lock_release,
-	.drop = ceph_lock_drop,
+	.drop = ceph_lock_abandon,
 	.check_free = ceph_lock_check_free,
 	.remove = ceph_lock_remove_all,
 };

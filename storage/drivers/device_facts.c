@@ -16,7 +16,7 @@
 #define QUEUES "queue_if_no_path" /* a feature in the table of a multipath map */
 
 /* Disks with the same identity are paths to one disk. */
-static size_t count_disk_paths(const char *wwid)
+static size_t count_multipath_paths_of_disk(const char *wwid)
 {
 	glob_t disks = {0};
 	char line[SYSFS_LINE];
@@ -29,7 +29,7 @@ static size_t count_disk_paths(const char *wwid)
 	return n;
 }
 
-void device_read_disk_identity(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
+void device_read_wwid_and_multipath(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
 {
 	_cleanup_free_ char *real = realpath(d->name, NULL);
 	const char *name = real ? strrchr(real, '/') + 1 : "";
@@ -40,8 +40,8 @@ void device_read_disk_identity(Gantry__PoolDevice *d, Gantry__PoolFacts *facts)
 	bool map = strncmp(sysfs_read_line(directory, "dm/uuid", line), "mpath-", 6) == 0;
 
 	pb_set_string(&d->wwid, sysfs_read_line(map ? sysfs_glob_first(below, path) : directory, "device/wwid", line));
-	d->single_path = !map && d->wwid[0] && count_disk_paths(d->wwid) > 1;
-	if (map && command_run_first_line(table, COMMAND_MS, line, NULL, NULL) == 0 && !strstr(line, QUEUES))
+	d->single_path = !map && d->wwid[0] && count_multipath_paths_of_disk(d->wwid) > 1;
+	if (map && command_run_get_first_line(table, COMMAND_MS, line, NULL, NULL) == 0 && !strstr(line, QUEUES))
 		facts->fails_without_path = true;
 }
 
@@ -54,7 +54,7 @@ int device_check_disk_empty(const char *device, struct err *err)
 
 	if (stat(device, &st) < 0 || !S_ISBLK(st.st_mode))
 		return err_set(err, ENOTBLK, "%s is not a disk of this host", device);
-	rc = command_run_first_line(argv, COMMAND_MS, found, NULL, err);
+	rc = command_run_get_first_line(argv, COMMAND_MS, found, NULL, err);
 	if (rc < 0 || *found == '\0')
 		return rc;
 	return err_set(err, EEXIST, "the disk %s is not empty: it has %.60s. If nobody needs that: wipefs -a %s",

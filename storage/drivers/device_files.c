@@ -12,17 +12,17 @@
 #include "storage/drivers/drivers_internal.h"
 #include "storage/volume.h"
 
-#define MARK "gantry-file"
-#define END_BYTES 4096
+#define TRAILER_MAGIC "gantry-file"
+#define TRAILER_BYTES 4096
 #define FIRST_BYTES (64ull << 20) /* first size for a stream, whose length is unknown */
 #define MOST_SPARE_BYTES (4ull << 30)
 
-struct end {
-	char mark[sizeof(MARK)];
+struct trailer {
+	char mark[sizeof(TRAILER_MAGIC)];
 	uint64_t length; /* little-endian, like all supported hosts */
 };
 
-static struct device_files *to_device_files(struct pool_fs *fs)
+static struct device_files *as_blockdev_pool(struct pool_fs *fs)
 {
 	return (struct device_files *)fs;
 }
@@ -31,7 +31,7 @@ static struct device_files *to_device_files(struct pool_fs *fs)
 
 static void blockdev_file_close(struct pool_fs *fs)
 {
-	struct device_files *f = to_device_files(fs);
+	struct device_files *f = as_blockdev_pool(fs);
 
 	if (f->fd >= 0)
 		close(f->fd);
@@ -47,19 +47,20 @@ static int read_blockdev_capacity(struct device_files *f, struct err *err)
 	off_t size = lseek(f->fd, 0, SEEK_END);
 
 	if (size < 0)
-		return dir__sys_error(err, "learn its size");
-	f->capacity = size > END_BYTES ? (uint64_t)size - END_BYTES : 0;
+		return dir__error_from_errno(err, "learn its size");
+	f->capacity = size > TRAILER_BYTES ? (uint64_t)size - TRAILER_BYTES : 0;
 	return 0;
 }
 
 static int read_blockdev_content_length(struct device_files *f, struct err *err)
 {
-	struct end end;
+	struct trailer end;
 	ssize_t n = pread(f->fd, &end, sizeof(end), (off_t)f->capacity);
 
 	if (n < 0)
-		return dir__sys_error(err, "read its end");
-	if ((size_t)n < sizeof(end) || memcmp(end.mark, MARK, sizeof(MARK)) != 0 || end.length > f->capacity)
+		return dir__error_from_errno(err, "read its end");
+	if ((size_t)n < sizeof(end) || memcmp(end.mark, TRAILER_MAGIC, sizeof(TRAILER_MAGIC)) != 0 ||
+	    end.length > f->capacity)
 		return err_set(err, EBADMSG, "it was not written to its end");
 	f->length = end.length;
 	return 0;
@@ -68,7 +69,7 @@ static int read_blockdev_content_length(struct device_files *f, struct err *err)
 /* The device is active. */
 static int blockdev_file_open(struct pool_fs *fs, const char *name, bool writes, struct err *err)
 {
-	struct device_files *f = to_device_files(fs);
+	struct device_files *f = as_blockdev_pool(fs);
 	_cleanup_free_ char *path = str_printf("%s/%s", f->target, name);
 	int rc;
 
@@ -76,7 +77,7 @@ static int blockdev_file_open(struct pool_fs *fs, const char *name, bool writes,
 	f->length = 0;
 	f->writes = writes;
 	f->fd = open(path, (writes ? O_RDWR : O_RDONLY) | O_CLOEXEC);
-	rc = f->fd < 0 ? dir__sys_error(err, "open its device") : read_blockdev_capacity(f, err);
+	rc = f->fd < 0 ? dir__error_from_errno(err, "open its device") : read_blockdev_capacity(f, err);
 	if (rc == 0 && !writes)
 		rc = read_blockdev_content_length(f, err);
 	if (rc < 0)
@@ -84,21 +85,21 @@ static int blockdev_file_open(struct pool_fs *fs, const char *name, bool writes,
 	return rc;
 }
 
-static int ensure_blockdev_capacity(struct pool_fs *fs, uint64_t length, struct err *err)
+static int grow_blockdev_file(struct pool_fs *fs, uint64_t length, struct err *err)
 {
-	struct device_files *f = to_device_files(fs);
+	struct device_files *f = as_blockdev_pool(fs);
 	uint64_t spare = length < MOST_SPARE_BYTES ? length : MOST_SPARE_BYTES;
-	int rc = fs->driver->volumes->grow(fs, f->name, length + spare + END_BYTES, err);
+	int rc = fs->driver->volumes->grow(fs, f->name, length + spare + TRAILER_BYTES, err);
 
 	if (rc == -ENOSPC)
-		rc = fs->driver->volumes->grow(fs, f->name, length + END_BYTES, err);
+		rc = fs->driver->volumes->grow(fs, f->name, length + TRAILER_BYTES, err);
 	return rc < 0 ? rc : read_blockdev_capacity(f, err);
 }
 
 static int blockdev_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	struct device_files *f = to_device_files(fs);
-	int rc = offset + len > f->capacity ? ensure_blockdev_capacity(fs, offset + len, err) : 0;
+	struct device_files *f = as_blockdev_pool(fs);
+	int rc = offset + len > f->capacity ? grow_blockdev_file(fs, offset + len, err) : 0;
 
 	if (rc == 0)
 		rc = dir__write_at(f->fd, offset, data, len, err);
@@ -109,17 +110,17 @@ static int blockdev_stream_write(struct pool_fs *fs, uint64_t offset, const void
 
 static int blockdev_stream_fsync(struct pool_fs *fs, struct err *err)
 {
-	struct device_files *f = to_device_files(fs);
-	struct end end = {.mark = MARK, .length = f->length};
+	struct device_files *f = as_blockdev_pool(fs);
+	struct trailer end = {.mark = TRAILER_MAGIC, .length = f->length};
 	int rc = dir__write_at(f->fd, f->capacity, &end, sizeof(end), err);
 
-	return rc == 0 && fsync(f->fd) < 0 ? dir__sys_error(err, "fsync") : rc;
+	return rc == 0 && fsync(f->fd) < 0 ? dir__error_from_errno(err, "fsync") : rc;
 }
 
 static int blockdev_stream_read(struct pool_fs *fs, uint64_t offset, void *into, size_t max, size_t *ret_got,
 				struct err *err)
 {
-	struct device_files *f = to_device_files(fs);
+	struct device_files *f = as_blockdev_pool(fs);
 	uint64_t left = offset < f->length ? f->length - offset : 0;
 	ssize_t n;
 
@@ -127,7 +128,7 @@ static int blockdev_stream_read(struct pool_fs *fs, uint64_t offset, void *into,
 		n = pread(f->fd, into, left < max ? left : max, (off_t)offset);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return dir__sys_error(err, "read");
+		return dir__error_from_errno(err, "read");
 	*ret_got = (size_t)n;
 	return 0;
 }
@@ -150,22 +151,23 @@ static int blockdev_file_read(struct pool_fs *fs, const char *name, size_t max, 
 
 	/* A TPM writes behind the length that its store was created with. */
 	if (rc == 0 && volume_file_has_format(name, &FIRMWARE_STORE_END[1]) &&
-	    to_device_files(fs)->length == FIRMWARE_VARS_BYTES && to_device_files(fs)->capacity >= FIRMWARE_STORE_BYTES)
-		to_device_files(fs)->length = FIRMWARE_STORE_BYTES;
+	    as_blockdev_pool(fs)->length == FIRMWARE_VARS_BYTES &&
+	    as_blockdev_pool(fs)->capacity >= FIRMWARE_STORE_BYTES)
+		as_blockdev_pool(fs)->length = FIRMWARE_STORE_BYTES;
 	for (uint64_t at = 0; rc == 0 && at < max; at += got) {
 		rc = blockdev_stream_read(fs, at, buf_reserve(ret, max - at), max - at, &got, err);
 		if (rc < 0 || got == 0)
 			break;
 		ret->len += got;
 	}
-	if (to_device_files(fs)->name)
+	if (as_blockdev_pool(fs)->name)
 		blockdev_file_close(fs);
 	return rc;
 }
 
 static int blockdev_file_create(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
-	int rc = fs->driver->volumes->create(fs, name, len + END_BYTES, 0, err);
+	int rc = fs->driver->volumes->create(fs, name, len + TRAILER_BYTES, 0, err);
 
 	if (rc == 0)
 		rc = blockdev_file_open(fs, name, true, err);
@@ -233,14 +235,14 @@ int device_files__resize_volume(struct pool_fs *fs, const char *name, uint64_t f
 	return rc < 0 ? rc : raw;
 }
 
-int device_files__read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
+int device_files__read_volume_header(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf("%s/%s", to_device_files(fs)->target, name);
+	_cleanup_free_ char *path = str_printf("%s/%s", as_blockdev_pool(fs)->target, name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd < 0 ? -1 : read(fd, buf_reserve(ret, max), max);
 
 	if (n < 0)
-		return dir__sys_error(err, "read its device");
+		return dir__error_from_errno(err, "read its device");
 	ret->len += (size_t)n;
 	return 0;
 }

@@ -23,7 +23,7 @@ struct dir_fs {
 	int stream; /* -1: closed */
 };
 
-int dir__sys_error(struct err *err, const char *what)
+int dir__error_from_errno(struct err *err, const char *what)
 {
 	int errnum = errno;
 
@@ -32,7 +32,7 @@ int dir__sys_error(struct err *err, const char *what)
 
 int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	return write_all_at(fd, data, len, offset) < 0 ? dir__sys_error(err, "write") : 0;
+	return write_all_at(fd, data, len, offset) < 0 ? dir__error_from_errno(err, "write") : 0;
 }
 
 static int dir_pool_root_fd(struct pool_fs *fs)
@@ -62,7 +62,7 @@ static int write_and_fsync_pool_file(int fd, const void *data, size_t len, struc
 {
 	int rc = dir__write_at(fd, 0, data, len, err);
 
-	return rc == 0 && fsync(fd) < 0 ? dir__sys_error(err, "fsync") : rc;
+	return rc == 0 && fsync(fd) < 0 ? dir__error_from_errno(err, "fsync") : rc;
 }
 
 static int dir_pool_read_file(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
@@ -70,7 +70,7 @@ static int dir_pool_read_file(struct pool_fs *fs, const char *name, size_t max, 
 	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_RDONLY, 0);
 
 	if (fd < 0)
-		return dir__sys_error(err, "open");
+		return dir__error_from_errno(err, "open");
 	for (size_t left = max; left > 0;) {
 		size_t part = left < 65536 ? left : 65536;
 		ssize_t n = read(fd, buf_reserve(ret, part), part);
@@ -78,7 +78,7 @@ static int dir_pool_read_file(struct pool_fs *fs, const char *name, size_t max, 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			return dir__sys_error(err, "read");
+			return dir__error_from_errno(err, "read");
 		if (n == 0)
 			return 0;
 		ret->len += (size_t)n;
@@ -95,21 +95,21 @@ static int dir_pool_create_file(struct pool_fs *fs, const char *name, const void
 	int rc;
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the directory");
+		return dir__error_from_errno(err, "open the directory");
 	fd = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644);
 	if (fd < 0)
-		return dir__sys_error(err, "create");
+		return dir__error_from_errno(err, "create");
 	rc = write_and_fsync_pool_file(fd, data, len, err);
 	if (rc < 0)
 		return rc;
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
+	return fsync(parent) < 0 ? dir__error_from_errno(err, "fsync the directory") : 0;
 }
 
 static int dir_pool_overwrite_file(struct pool_fs *fs, const char *name, const void *data, size_t len, struct err *err)
 {
 	_cleanup_close_ int fd = open_beneath_pool_root(fs, name, O_WRONLY, 0);
 
-	return fd < 0 ? dir__sys_error(err, "open") : write_and_fsync_pool_file(fd, data, len, err);
+	return fd < 0 ? dir__error_from_errno(err, "open") : write_and_fsync_pool_file(fd, data, len, err);
 }
 
 static int dir_pool_unlinkat(struct pool_fs *fs, const char *name, int flags, struct err *err)
@@ -118,13 +118,13 @@ static int dir_pool_unlinkat(struct pool_fs *fs, const char *name, int flags, st
 	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the directory");
+		return dir__error_from_errno(err, "open the directory");
 	if (unlinkat(parent, last, flags) < 0) {
 		if (errno == EEXIST)
 			errno = ENOTEMPTY;
-		return dir__sys_error(err, "remove");
+		return dir__error_from_errno(err, "remove");
 	}
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
+	return fsync(parent) < 0 ? dir__error_from_errno(err, "fsync the directory") : 0;
 }
 
 static int dir_pool_remove_file(struct pool_fs *fs, const char *name, struct err *err)
@@ -143,10 +143,10 @@ static int dir_pool_mkdir(struct pool_fs *fs, const char *name, struct err *err)
 	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the directory");
+		return dir__error_from_errno(err, "open the directory");
 	if (mkdirat(parent, last, 0755) < 0)
-		return dir__sys_error(err, "create the directory");
-	return fsync(parent) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
+		return dir__error_from_errno(err, "create the directory");
+	return fsync(parent) < 0 ? dir__error_from_errno(err, "fsync the directory") : 0;
 }
 
 static int dir_pool_file_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
@@ -155,7 +155,7 @@ static int dir_pool_file_size(struct pool_fs *fs, const char *name, uint64_t *re
 	struct stat st;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return dir__sys_error(err, "look at it");
+		return dir__error_from_errno(err, "look at it");
 	*ret = (uint64_t)st.st_size;
 	return 0;
 }
@@ -169,7 +169,7 @@ static int dir_pool_list_files(struct pool_fs *fs, const char *directory, int (*
 	int rc = 0;
 
 	if (!dir) {
-		rc = dir__sys_error(err, "open the directory");
+		rc = dir__error_from_errno(err, "open the directory");
 		if (fd >= 0)
 			close(fd);
 		return rc;
@@ -179,7 +179,7 @@ static int dir_pool_list_files(struct pool_fs *fs, const char *directory, int (*
 		entry = readdir(dir);
 		if (!entry) {
 			if (errno)
-				rc = dir__sys_error(err, "read the directory");
+				rc = dir__error_from_errno(err, "read the directory");
 			break;
 		}
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
@@ -196,8 +196,8 @@ static int dir_pool_fsync_file(struct pool_fs *fs, const char *name, struct err 
 	_cleanup_close_ int fd = parent < 0 ? -1 : open_beneath_pool_root(fs, name, O_RDONLY, 0);
 
 	if (fd < 0)
-		return dir__sys_error(err, "open");
-	return fsync(fd) < 0 || fsync(parent) < 0 ? dir__sys_error(err, "fsync") : 0;
+		return dir__error_from_errno(err, "open");
+	return fsync(fd) < 0 || fsync(parent) < 0 ? dir__error_from_errno(err, "fsync") : 0;
 }
 
 static int dir_pool_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
@@ -210,12 +210,12 @@ static int dir_pool_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t 
 	 * lease.
 	 */
 	if (fstat(dir_pool_root_fd(fs), &held) < 0 || stat(path, &now) < 0)
-		return dir__sys_error(err, "look at its directory");
+		return dir__error_from_errno(err, "look at its directory");
 	if (held.st_dev != now.st_dev || held.st_ino != now.st_ino)
 		return err_set(err, ENXIO, "directory '%s' is another one than before: was something mounted there?",
 			       path);
 	if (fstatvfs(dir_pool_root_fd(fs), &vfs) < 0)
-		return dir__sys_error(err, "look at its space");
+		return dir__error_from_errno(err, "look at its space");
 	*ret_total = (uint64_t)vfs.f_blocks * vfs.f_frsize;
 	*ret_free = (uint64_t)vfs.f_bavail * vfs.f_frsize;
 	return 0;
@@ -228,10 +228,10 @@ static int dir_pool_rename_file(struct pool_fs *fs, const char *from, const char
 	_cleanup_close_ int parent_to = parent_from < 0 ? -1 : open_parent_dir_in_pool(fs, to, &last_to);
 
 	if (parent_to < 0)
-		return dir__sys_error(err, "open the directory");
+		return dir__error_from_errno(err, "open the directory");
 	if (renameat(parent_from, last_from, parent_to, last_to) < 0)
-		return dir__sys_error(err, "rename");
-	return fsync(parent_to) < 0 || fsync(parent_from) < 0 ? dir__sys_error(err, "fsync the directory") : 0;
+		return dir__error_from_errno(err, "rename");
+	return fsync(parent_to) < 0 || fsync(parent_from) < 0 ? dir__error_from_errno(err, "fsync the directory") : 0;
 }
 
 static int dir_pool_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
@@ -241,13 +241,13 @@ static int dir_pool_stream_open(struct pool_fs *fs, const char *name, bool creat
 	_cleanup_close_ int parent = open_parent_dir_in_pool(fs, name, &last);
 
 	if (parent < 0)
-		return dir__sys_error(err, "open the directory");
+		return dir__error_from_errno(err, "open the directory");
 	if (create)
 		d->stream = openat(parent, last, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	else
 		d->stream = open_beneath_pool_root(fs, name, O_RDONLY, 0);
 	if (d->stream < 0)
-		return dir__sys_error(err, create ? "create" : "open");
+		return dir__error_from_errno(err, create ? "create" : "open");
 	/* Drops the page cache, so that the disk is read. */
 	if (!create)
 		(void)posix_fadvise(d->stream, 0, 0, POSIX_FADV_DONTNEED);
@@ -273,14 +273,14 @@ static int dir_pool_stream_read(struct pool_fs *fs, uint64_t offset, void *into,
 		n = pread(((struct dir_fs *)fs)->stream, into, max, (off_t)offset);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return dir__sys_error(err, "read");
+		return dir__error_from_errno(err, "read");
 	*ret_got = (size_t)n;
 	return 0;
 }
 
 static int dir_pool_stream_fsync(struct pool_fs *fs, struct err *err)
 {
-	return fsync(((struct dir_fs *)fs)->stream) < 0 ? dir__sys_error(err, "fsync") : 0;
+	return fsync(((struct dir_fs *)fs)->stream) < 0 ? dir__error_from_errno(err, "fsync") : 0;
 }
 
 static void dir_pool_stream_close(struct pool_fs *fs)

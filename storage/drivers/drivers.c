@@ -21,7 +21,7 @@ static const struct pool_driver drivers[] = {
 	{TYPE(NFS4), nfs4__mount_and_open_pool, nfs4__unmount, &files__volumes,
 	 &lease_locks}, /* mounted by the kernel */
 	{TYPE(LVM), lvm__open_pool, NULL, &lvm__volumes, &lease_locks},
-	{TYPE(LVM_SHARED), lvm__open_pool, lvm__clean_up_host, &lvm__volumes, &lvm__locks},
+	{TYPE(LVM_SHARED), lvm__open_pool, lvm__disconnect_pool_lun, &lvm__volumes, &lvm__locks},
 	{TYPE(CEPH), ceph__open_pool, ceph__remove_config, &ceph__volumes, &ceph__locks},
 };
 
@@ -38,7 +38,7 @@ const struct pool_driver *pool_driver(const Gantry__Pool *pool)
 
 void pool_drivers_set_dead_hosts(const Gantry__AgentGoals *goals)
 {
-	sanlock_set_own_and_dead_ids(goals);
+	sanlock_set_own_and_dead_hosts(goals);
 }
 
 bool pool_fs_needs_host_cleanup(const Gantry__Pool *pool)
@@ -60,7 +60,7 @@ int pool_fs_open(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err
 		return err_prefix(err, rc, "pool '%s'", pool->name);
 	fs->driver = pool_driver(pool);
 	fs->pool_name = str_dup(pool->name);
-	rc = pool_marker_check(fs, pool, err);
+	rc = pool_marker_verify_identity(fs, pool, err);
 	if (rc < 0) {
 		pool_fs_close(fs);
 		return rc;

@@ -7,24 +7,24 @@
  * caller. */
 int dir__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Sets "cannot WHAT: " and the text for errno. Returns -errno. */
-int dir__sys_error(struct err *err, const char *what);
+int dir__error_from_errno(struct err *err, const char *what);
 /* Writes all of the data at offset. Fails with the errno of pwrite(2); -EIO: a write made no progress. */
 int dir__write_at(int fd, uint64_t offset, const void *data, size_t len, struct err *err);
 
 /* Opens a pool with libnfs. -EINVAL: its target is no NFS address. Also fails like nfs_server_run_with_retry(). Owner
  * of *ret: caller. */
 int nfs__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
-/* Mounts the pool's export, unless it is mounted, and opens it. Fails like path_make_dirs(), command_run_first_line()
- * or dir__open_pool(). Owner of *ret: caller. */
+/* Mounts the pool's export, unless it is mounted, and opens it. Fails like path_make_dirs(),
+ * command_run_get_first_line() or dir__open_pool(). Owner of *ret: caller. */
 int nfs4__mount_and_open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Unmounts it, if it is mounted. Fails with the errno of umount2(2). */
 int nfs4__unmount(const Gantry__Pool *pool, struct err *err);
 
 /* Opens a pool in a volume group. -ENOENT: there is no such group. Also fails like san_connect_lun(),
- * lvm_lockspace_check(), lvm_lockspace_join() or lvm_run(). Owner of *ret: caller. */
+ * lvm_lockspace_check_lock_type(), lvm_lockspace_join() or lvm_run(). Owner of *ret: caller. */
 int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *err);
 /* Removes the pool's SAN disk from this host. Fails like iscsi_lun_parse() or san_disconnect_lun(). */
-int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err);
+int lvm__disconnect_pool_lun(const Gantry__Pool *pool, struct err *err);
 extern const struct volume_ops lvm__volumes;
 extern const struct volume_locks lvm__locks;
 
@@ -62,4 +62,5 @@ void device_files__init(struct device_files *f, const char *target);
  * errors of volume_ops.size() and grow(). */
 int device_files__resize_volume(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err);
 /* Reads at most max bytes from the start of a volume's device. Fails with the errno of open(2) or read(2). */
-int device_files__read_head(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err);
+int device_files__read_volume_header(struct pool_fs *fs, const char *name, size_t max, struct buf *ret,
+				     struct err *err);

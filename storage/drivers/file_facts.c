@@ -34,7 +34,7 @@ const char *file_facts_missing_mount_opt(const char *options)
 	return strstr(options, "acdirmax=0") || strstr(options, "noac") ? "" : "actimeo=0";
 }
 
-static void read_pool_mount_facts(const char *directory, Gantry__PoolFacts *facts)
+static void report_missing_nfs_mount_option(const char *directory, Gantry__PoolFacts *facts)
 {
 	FILE *mounts = fopen(MOUNTS, "re");
 	unsigned major, minor;
@@ -57,6 +57,6 @@ static void read_pool_mount_facts(const char *directory, Gantry__PoolFacts *fact
 int files__read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gantry__PoolFacts *facts, struct err *err)
 {
 	if (pool->shared && pool->target[0] == '/')
-		read_pool_mount_facts(pool->target, facts);
+		report_missing_nfs_mount_option(pool->target, facts);
 	return fs->ops->list(fs, ".", add_volume_name_to_pool_facts, facts, err);
 }

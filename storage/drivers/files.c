@@ -10,7 +10,7 @@
 #include "storage/qcow2_header.h"
 #include "storage/volume.h"
 
-#define MAKER_BYTES 24 /* a task's number */
+#define TASK_ID_BYTES 24 /* a task's number */
 #define PROBE_BYTES 512
 #define LEASE_RESERVE_BYTES                                                                                            \
 	(64u << 10) /* each acquisition of a lease creates a file, and old ones are removed later                      \
@@ -46,13 +46,13 @@ static int file_volume_get_creator_task(struct pool_fs *fs, const char *name, ui
 	uint64_t size = 0, half_size;
 	int rc = fs->ops->size(fs, name, &size, err);
 
-	/* The agent died in file_volume_publish(), between reserving the name and the rename. */
+	/* The agent died in file_volume_rename_to_final(), between reserving the name and the rename. */
 	if (rc == 0 && size == 0 && fs->ops->size(fs, half, &half_size, NULL) == 0) {
 		rc = file_volume_remove(fs, name, err);
 		return rc < 0 ? rc : -ENOENT;
 	}
 	if (rc == 0 && size > 0)
-		fs->ops->read(fs, file, MAKER_BYTES, &task, NULL);
+		fs->ops->read(fs, file, TASK_ID_BYTES, &task, NULL);
 	*ret_task = strtoull(buf_str(&task), NULL, 10);
 	buf_free(&task);
 	return rc;
@@ -70,7 +70,8 @@ static int file_volume_create(struct pool_fs *fs, const char *name, uint64_t byt
 
 /* Reserves the name with an empty file first: of two callers only one gets it, and an existing file is never replaced.
  */
-static int file_volume_publish(struct pool_fs *fs, const char *half, const char *name, uint64_t task, struct err *err)
+static int file_volume_rename_to_final(struct pool_fs *fs, const char *half, const char *name, uint64_t task,
+				       struct err *err)
 {
 	_cleanup_free_ char *file = volume_creator_task_file(name), *maker = str_printf("%" PRIu64, task);
 	int rc = fs->ops->sync(fs, half, err);
@@ -95,7 +96,8 @@ static int file_volume_size(struct pool_fs *fs, const char *name, uint64_t *ret,
 }
 
 /* Files grow as the guest writes, but a raw volume is meant to have its space reserved. */
-static int file_volume_resize(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to, struct err *err)
+static int file_volume_check_resize_space(struct pool_fs *fs, const char *name, uint64_t from, uint64_t *to,
+					  struct err *err)
 {
 	uint64_t total, available;
 	int rc = fs->ops->space(fs, &total, &available, err);
@@ -140,7 +142,7 @@ static int file_volume_activate(struct pool_fs *fs, const char *name, enum volum
 	return rc == 0 && available < LEASE_RESERVE_BYTES ? err_set(err, ENOSPC, "the pool is full") : rc;
 }
 
-static int file_volume_deactivate(struct pool_fs *fs, const char *name, struct err *err)
+static int file_volume_deactivate_noop(struct pool_fs *fs, const char *name, struct err *err)
 {
 	return 0;
 }
@@ -159,14 +161,14 @@ char *files__volume_uri(const Gantry__Pool *pool, const char *name)
 
 const struct volume_ops files__volumes = {
 	.create = file_volume_create,
-	.publish = file_volume_publish,
+	.publish = file_volume_rename_to_final,
 	.maker = file_volume_get_creator_task,
 	.forget_maker = file_volume_clear_creator_task,
 	.remove = file_volume_remove,
 	.size = file_volume_size,
-	.resize = file_volume_resize,
+	.resize = file_volume_check_resize_space,
 	.activate = file_volume_activate,
-	.deactivate = file_volume_deactivate,
+	.deactivate = file_volume_deactivate_noop,
 	.peek = file_volume_read_head,
 	.address = files__volume_uri,
 	.facts = files__read_pool_facts,

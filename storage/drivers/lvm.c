@@ -39,22 +39,22 @@
 /* A tag: behind this many bytes the volume may have the data of another guest. */
 #define GROWN_FROM "gantry_grown_from_"
 /* A tag: the task that has created the volume, until the cluster knows that it exists. */
-#define MADE_BY "gantry_made_by_"
+#define CREATOR_TASK_TAG "gantry_made_by_"
 #define ZERO_STEP_BYTES (1ull << 30)
-#define MOST_BELOW 64 /* the longest chain of backing volumes */
+#define BACKING_CHAIN_MAX 64 /* the longest chain of backing volumes */
 /* How long to wait until ... */
 #define TRY_EVERY_MS 200
-#define SHARED_WITHIN_MS 15000 /* the source of a migration has shared its volumes */
-#define FREED_WITHIN_MS 20000  /* the locks of a dead host are free */
-#define CLOSED_WITHIN_MS 3000  /* a killed QEMU has closed its disks */
-#define LET_GO_WITHIN_MS 45000 /* another host has deactivated a volume that it no longer reads */
-#define SHARED_FOR_MS 30000    /* a migration is over; an exclusive lock before that would lock its destination out */
-#define ALONE_EVERY_MS 5000
-#define FORGET_MS 10000
+#define SHARED_WITHIN_MS 15000	    /* the source of a migration has shared its volumes */
+#define FREED_WITHIN_MS 20000	    /* the locks of a dead host are free */
+#define CLOSED_WITHIN_MS 3000	    /* a killed QEMU has closed its disks */
+#define DEACTIVATED_WITHIN_MS 45000 /* another host has deactivated a volume that it no longer reads */
+#define SHARED_FOR_MS 30000 /* a migration is over; an exclusive lock before that would lock its destination out */
+#define EXCLUSIVE_RETRY_MS 5000
+#define CLEANUP_TIMEOUT_MS 10000
 
 /* A volume that is active here. */
-struct held {
-	struct held *next;
+struct active_lv {
+	struct active_lv *next;
 	char *name;
 	bool taken;	   /* its lock was taken; else it was only activated, or found active */
 	uint64_t alone_ms; /* not 0: the other host of a migration may have it active too; when to ask for an exclusive
@@ -70,47 +70,47 @@ struct lvm {
 	struct san *san; /* the SAN with the disk of the group; NULL: not on a SAN */
 	Gantry__Pool *pool;
 	uint64_t joined; /* as of lvm_lockspace_join(); 0: not yet */
-	struct held *held;
+	struct active_lv *held;
 };
 
-static struct lvm *to_lvm(struct pool_fs *fs)
+static struct lvm *as_lvm_pool(struct pool_fs *fs)
 {
 	return (struct lvm *)fs;
 }
 
-static char *lv_path(struct pool_fs *fs, const char *name)
+static char *vg_qualified_lv_name(struct pool_fs *fs, const char *name)
 {
-	return str_printf("%s/%s", to_lvm(fs)->group, name);
+	return str_printf("%s/%s", as_lvm_pool(fs)->group, name);
 }
 
 /* ---- what is active here ---- */
 
-static struct held *find_active_lv(struct pool_fs *fs, const char *name)
+static struct active_lv *find_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct held *h = to_lvm(fs)->held;
+	struct active_lv *h = as_lvm_pool(fs)->held;
 
 	while (h && strcmp(h->name, name) != 0)
 		h = h->next;
 	return h;
 }
 
-static struct held *track_active_lv(struct pool_fs *fs, const char *name)
+static struct active_lv *track_active_lv(struct pool_fs *fs, const char *name)
 {
-	struct held *h = find_active_lv(fs, name);
+	struct active_lv *h = find_active_lv(fs, name);
 
 	if (h)
 		return h;
 	h = mem_alloc(sizeof(*h));
 	h->name = str_dup(name);
-	h->next = to_lvm(fs)->held;
-	to_lvm(fs)->held = h;
+	h->next = as_lvm_pool(fs)->held;
+	as_lvm_pool(fs)->held = h;
 	return h;
 }
 
 static void untrack_active_lv(struct pool_fs *fs, const char *name)
 {
-	for (struct held **at = &to_lvm(fs)->held; *at; at = &(*at)->next) {
-		struct held *h = *at;
+	for (struct active_lv **at = &as_lvm_pool(fs)->held; *at; at = &(*at)->next) {
+		struct active_lv *h = *at;
 
 		if (strcmp(h->name, name) != 0)
 			continue;
@@ -124,31 +124,31 @@ static void untrack_active_lv(struct pool_fs *fs, const char *name)
 /* A host that had to join again has lost its locks: lvm_lock_renew() takes them anew. */
 static int join_vg_lockspace(struct pool_fs *fs, struct err *err)
 {
-	uint64_t before = to_lvm(fs)->joined;
-	int rc = lvm_lockspace_join(&to_lvm(fs)->scope, to_lvm(fs)->group, &to_lvm(fs)->joined, err);
+	uint64_t before = as_lvm_pool(fs)->joined;
+	int rc = lvm_lockspace_join(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, &as_lvm_pool(fs)->joined, err);
 
-	for (struct held *h = to_lvm(fs)->held; h && to_lvm(fs)->joined != before; h = h->next)
+	for (struct active_lv *h = as_lvm_pool(fs)->held; h && as_lvm_pool(fs)->joined != before; h = h->next)
 		if (h->taken && h->alone_ms == 0)
 			h->alone_ms = clock_monotonic_ms();
 	return rc;
 }
 
 /* Without its lock space nothing in a shared group can be changed or activated. */
-static int start_vg_lockspace(struct pool_fs *fs, struct err *err)
+static int ensure_vg_lockspace_joined(struct pool_fs *fs, struct err *err)
 {
-	return to_lvm(fs)->joined ? 0 : join_vg_lockspace(fs, err);
+	return as_lvm_pool(fs)->joined ? 0 : join_vg_lockspace(fs, err);
 }
 
 /* Retries while another host or a dying QEMU uses the volume. */
 static int run_lvm_retrying_while_busy(struct pool_fs *fs, const char *const *argv, unsigned within_ms, struct err *err)
 {
-	int rc = start_vg_lockspace(fs, err);
+	int rc = ensure_vg_lockspace_joined(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
+		rc = lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 	for (unsigned waited = 0; rc == -EBUSY && waited < within_ms; waited += TRY_EVERY_MS) {
 		command_retry_sleep(TRY_EVERY_MS);
-		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
+		rc = lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 	}
 	return rc;
 }
@@ -156,7 +156,7 @@ static int run_lvm_retrying_while_busy(struct pool_fs *fs, const char *const *ar
 /* how: "-aey" (exclusive), "-asy" (shared), "-ay" or "-an" (off). */
 static int set_lv_activation(struct pool_fs *fs, const char *name, const char *how, unsigned within_ms, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name);
 	const char *argv[] = {"lvchange", how, path, NULL};
 
 	return run_lvm_retrying_while_busy(fs, argv, within_ms, err);
@@ -169,9 +169,9 @@ static bool is_raw_or_qcow2_name(const char *name)
 	return volume_file_has_format(name, "raw") || volume_file_has_format(name, "qcow2");
 }
 
-static int zero_lv_range(struct pool_fs *fs, const char *name, uint64_t from, struct err *err)
+static int zero_lv_from_offset(struct pool_fs *fs, const char *name, uint64_t from, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", as_lvm_pool(fs)->group, name);
 	_cleanup_close_ int fd = open(path, O_WRONLY | O_CLOEXEC);
 	uint64_t size = 0;
 
@@ -201,31 +201,31 @@ static char *format_lv_tag(const char *begins, uint64_t number)
 static int lvm_create_volume(struct pool_fs *fs, const char *name, uint64_t bytes, uint64_t task, struct err *err)
 {
 	_cleanup_free_ char *size = format_lvm_size_arg(bytes);
-	_cleanup_free_ char *made_by = task ? format_lv_tag(MADE_BY, task) : str_dup(LVM_TAG);
-	const char *argv[] = {"lvcreate", to_lvm(fs)->scope.shared ? "-aey" : "-ay",
+	_cleanup_free_ char *made_by = task ? format_lv_tag(CREATOR_TASK_TAG, task) : str_dup(LVM_TAG);
+	const char *argv[] = {"lvcreate", as_lvm_pool(fs)->scope.shared ? "-aey" : "-ay",
 			      "-y",	  "-Wy",
 			      "-Zy",	  "-L",
 			      size,	  "-n",
 			      name,	  "--addtag",
 			      LVM_TAG,	  "--addtag",
-			      made_by,	  to_lvm(fs)->group,
+			      made_by,	  as_lvm_pool(fs)->group,
 			      NULL};
-	int rc = start_vg_lockspace(fs, err);
+	int rc = ensure_vg_lockspace_joined(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&to_lvm(fs)->scope, argv, err);
+		rc = lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 	if (rc < 0)
 		return rc;
 	track_active_lv(fs, name)->taken = true;
 	/* A guest must not read the data of another one. In a qcow2 image it cannot. */
-	return volume_file_has_format(name, "raw") ? zero_lv_range(fs, name, 0, err) : 0;
+	return volume_file_has_format(name, "raw") ? zero_lv_from_offset(fs, name, 0, err) : 0;
 }
 
-static int activate_backing_lv(struct pool_fs *fs, const char *name, unsigned within_ms, struct err *err)
+static int activate_lv_nonexclusive(struct pool_fs *fs, const char *name, unsigned within_ms, struct err *err)
 {
-	int rc = set_lv_activation(fs, name, to_lvm(fs)->scope.shared ? "-asy" : "-ay", within_ms, err);
+	int rc = set_lv_activation(fs, name, as_lvm_pool(fs)->scope.shared ? "-asy" : "-ay", within_ms, err);
 
-	if (rc == 0 && to_lvm(fs)->scope.shared)
+	if (rc == 0 && as_lvm_pool(fs)->scope.shared)
 		track_active_lv(fs, name)->unused = false;
 	return rc;
 }
@@ -234,19 +234,20 @@ static int activate_backing_lv(struct pool_fs *fs, const char *name, unsigned wi
  * them active; deactivate_unused_lvs() notices when they are no longer needed. */
 static int activate_backing_chain(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *directory = str_printf(DEVICES "%s/", to_lvm(fs)->group);
+	_cleanup_free_ char *directory = str_printf(DEVICES "%s/", as_lvm_pool(fs)->group);
 	_cleanup_free_ char *path = str_printf("%s%s", directory, name);
 
 	for (int n = 0; volume_file_has_format(path, "qcow2"); n++) {
-		char *below = qcow2_read_backing_file(path);
+		char *below = qcow2_read_backing_file_name(path);
 		int rc;
 
 		free(path);
 		path = below;
 		if (!below || strncmp(below, directory, strlen(directory)) != 0)
 			return 0;
-		rc = n < MOST_BELOW ? activate_backing_lv(fs, below + strlen(directory), 0, err)
-				    : err_set(err, ELOOP, "it has more than %d backing volumes", MOST_BELOW);
+		rc = n < BACKING_CHAIN_MAX
+			     ? activate_lv_nonexclusive(fs, below + strlen(directory), 0, err)
+			     : err_set(err, ELOOP, "it has more than %d backing volumes", BACKING_CHAIN_MAX);
 		if (rc < 0)
 			return err_prefix(err, rc, "its backing volume %s", below);
 	}
@@ -255,24 +256,24 @@ static int activate_backing_chain(struct pool_fs *fs, const char *name, struct e
 
 static bool is_lv_active(struct pool_fs *fs, const char *name)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", as_lvm_pool(fs)->group, name);
 
 	return access(path, F_OK) == 0;
 }
 
 static int refresh_lv(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name);
 	const char *argv[] = {"lvchange", "--refresh", path, NULL};
 
-	return lvm_run(&to_lvm(fs)->scope, argv, err);
+	return lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 }
 
 /* The other host may have extended the volume and written there after it was activated here: QEMU would see the old end
  * and read zeros behind it. The guest is paused meanwhile, so LVM is asked only if necessary. */
 static int refresh_lv_if_extended(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", to_lvm(fs)->group, name);
+	_cleanup_free_ char *path = str_printf(DEVICES "%s/%s", as_lvm_pool(fs)->group, name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	uint64_t size, end;
 
@@ -285,14 +286,14 @@ static int refresh_lv_if_extended(struct pool_fs *fs, const char *name, struct e
 
 /* After a migration the guest is paused until this is done. The volume is active here already, and lvm_lock_renew()
  * makes that exclusive later. */
-static int acquire_lv(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
+static int lock_and_activate_lv(struct pool_fs *fs, const char *name, bool confirmed, bool moved, struct err *err)
 {
 	bool both = moved && is_lv_active(fs, name);
-	struct held *h;
+	struct active_lv *h;
 	int rc;
 
-	if (confirmed && !both && to_lvm(fs)->scope.sanlock)
-		sanlock_release_dead_hosts(to_lvm(fs)->group);
+	if (confirmed && !both && as_lvm_pool(fs)->scope.sanlock)
+		sanlock_release_dead_hosts(as_lvm_pool(fs)->group);
 	rc = both ? refresh_lv_if_extended(fs, name, err)
 		  : set_lv_activation(fs, name, "-aey", confirmed ? FREED_WITHIN_MS : 0, err);
 	if (rc == -EBUSY)
@@ -305,7 +306,7 @@ static int acquire_lv(struct pool_fs *fs, const char *name, bool confirmed, bool
 	return both ? 0 : activate_backing_chain(fs, name, err);
 }
 
-static int release_lv(struct pool_fs *fs, const char *name, struct err *err)
+static int deactivate_and_untrack_lv(struct pool_fs *fs, const char *name, struct err *err)
 {
 	int rc = set_lv_activation(fs, name, "-an", CLOSED_WITHIN_MS, err);
 
@@ -316,27 +317,27 @@ static int release_lv(struct pool_fs *fs, const char *name, struct err *err)
 
 static int lvm_activate_volume(struct pool_fs *fs, const char *name, enum volume_use use, struct err *err)
 {
-	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = to_lvm(fs)->scope.shared;
+	bool incoming = use == VOLUME_INCOMING || use == VOLUME_INCOMING_BESIDE, shared = as_lvm_pool(fs)->scope.shared;
 	int rc;
 
 	if (shared && use == VOLUME_RUN)
 		return 0; /* lvm_lock_acquire() does it */
 	if (shared && (use == VOLUME_CHANGE || use == VOLUME_CHANGE_DEAD))
-		return acquire_lv(fs, name, use == VOLUME_CHANGE_DEAD, false, err);
-	rc = activate_backing_lv(fs, name, incoming ? SHARED_WITHIN_MS : 0, err);
+		return lock_and_activate_lv(fs, name, use == VOLUME_CHANGE_DEAD, false, err);
+	rc = activate_lv_nonexclusive(fs, name, incoming ? SHARED_WITHIN_MS : 0, err);
 	return rc < 0 ? rc : activate_backing_chain(fs, name, err);
 }
 
 static int lvm_deactivate_volume(struct pool_fs *fs, const char *name, struct err *err)
 {
-	return to_lvm(fs)->scope.shared ? release_lv(fs, name, err) : 0;
+	return as_lvm_pool(fs)->scope.shared ? deactivate_and_untrack_lv(fs, name, err) : 0;
 }
 
 /* ---- the locks of a shared group ---- */
 
 static int lvm_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	int rc = acquire_lv(fs, l->file, l->brk != NULL, l->moved, err);
+	int rc = lock_and_activate_lv(fs, l->file, l->brk != NULL, l->moved, err);
 
 	/* The file is created after this (storage_files.c). */
 	if (rc == -ENOENT && l->beside)
@@ -348,7 +349,7 @@ static int lvm_lock_acquire(struct pool_fs *fs, const struct volume_lock *l, str
  * has restarted does not know whether it is, and asks once. */
 static int lvm_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	struct held *h = find_active_lv(fs, l->file);
+	struct active_lv *h = find_active_lv(fs, l->file);
 	int rc;
 
 	if (h && (h->alone_ms == 0 || clock_monotonic_ms() < h->alone_ms))
@@ -358,11 +359,11 @@ static int lvm_lock_renew(struct pool_fs *fs, const struct volume_lock *l, struc
 		return rc;
 	h = track_active_lv(fs, l->file);
 	h->taken = true;
-	h->alone_ms = rc == -EBUSY ? clock_monotonic_ms() + ALONE_EVERY_MS : 0;
+	h->alone_ms = rc == -EBUSY ? clock_monotonic_ms() + EXCLUSIVE_RETRY_MS : 0;
 	return 0;
 }
 
-static int lvm_lock_share(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
+static int lvm_lock_share_for_migration(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
 	int rc = set_lv_activation(fs, l->file, "-asy", 0, err);
 
@@ -373,11 +374,11 @@ static int lvm_lock_share(struct pool_fs *fs, const struct volume_lock *l, struc
 
 static int lvm_lock_release(struct pool_fs *fs, const struct volume_lock *l, struct err *err)
 {
-	return release_lv(fs, l->file, err);
+	return deactivate_and_untrack_lv(fs, l->file, err);
 }
 
 /* LVM itself refuses to touch a volume that another host has active. */
-static int lvm_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
+static int lvm_lock_noop(struct pool_fs *fs, const Gantry__Volume *volume, struct err *err)
 {
 	return 0;
 }
@@ -385,23 +386,23 @@ static int lvm_lock_check_free(struct pool_fs *fs, const Gantry__Volume *volume,
 const struct volume_locks lvm__locks = {
 	.take = lvm_lock_acquire,
 	.renew = lvm_lock_renew,
-	.share = lvm_lock_share,
+	.share = lvm_lock_share_for_migration,
 	.release = lvm_lock_release,
 	.drop = lvm_lock_release,
-	.check_free = lvm_lock_check_free,
-	.remove = lvm_lock_check_free,
+	.check_free = lvm_lock_noop,
+	.remove = lvm_lock_noop,
 };
 
 /* ---- what was left active ---- */
 
 /* Tags a volume that was created by hand and adopted. */
-static void tag_adopted_lv(struct pool_fs *fs, struct held *h)
+static void tag_adopted_lv(struct pool_fs *fs, struct active_lv *h)
 {
-	_cleanup_free_ char *path = lv_path(fs, h->name);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, h->name);
 	const char *argv[] = {"lvchange", "--addtag", LVM_TAG, path, NULL};
 
 	if (!h->marked)
-		lvm_run(&to_lvm(fs)->scope, argv, NULL);
+		lvm_run(&as_lvm_pool(fs)->scope, argv, NULL);
 	h->marked = true;
 }
 
@@ -411,11 +412,11 @@ static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 {
 	struct lvm_volume *volumes;
 	size_t n;
-	int rc = lvm_list_volumes(&to_lvm(fs)->scope, to_lvm(fs)->group, &volumes, &n, err);
+	int rc = lvm_list_volumes(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, &volumes, &n, err);
 
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		const struct lvm_volume *v = &volumes[i];
-		struct held *h = find_active_lv(fs, v->name);
+		struct active_lv *h = find_active_lv(fs, v->name);
 
 		if (h && h->taken && !v->ours)
 			tag_adopted_lv(fs, h);
@@ -424,7 +425,7 @@ static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 		if (v->open)
 			track_active_lv(fs, v->name)->unused = false;
 		else if (h && h->unused)
-			release_lv(fs, v->name, NULL);
+			deactivate_and_untrack_lv(fs, v->name, NULL);
 		else
 			track_active_lv(fs, v->name)->unused = true;
 	}
@@ -436,50 +437,51 @@ static int deactivate_unused_lvs(struct pool_fs *fs, struct err *err)
 /* ---- the group ---- */
 
 /* This is called regularly while the host has the pool, so it also starts the lock space. */
-static int lvm_poll_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int lvm_refresh_pool_and_get_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct lvm_group g;
 	/* LVM would hang on a disk without a path, and could not be killed. */
-	int rc = to_lvm(fs)->san ? san_connect_lun(to_lvm(fs)->san, err) : 0;
+	int rc = as_lvm_pool(fs)->san ? san_connect_lun(as_lvm_pool(fs)->san, err) : 0;
 
 	if (rc == 0)
-		rc = lvm_read_volume_group(&to_lvm(fs)->scope, to_lvm(fs)->group, &g, err);
-	if (rc == -ENOENT && to_lvm(fs)->san)
+		rc = lvm_read_volume_group(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, &g, err);
+	if (rc == -ENOENT && as_lvm_pool(fs)->san)
 		return err_set(err, ENOENT,
 			       "the disk %s (LUN %u) has no volume group '%s': --create makes one on an empty disk, "
 			       "--vg NAME takes another",
-			       to_lvm(fs)->san->wwid, to_lvm(fs)->san->lun.number, to_lvm(fs)->group);
+			       as_lvm_pool(fs)->san->wwid, as_lvm_pool(fs)->san->lun.number, as_lvm_pool(fs)->group);
 
 	if (rc == 0)
-		rc = lvm_lockspace_check(&to_lvm(fs)->scope, to_lvm(fs)->group, g.lock, to_lvm(fs)->pool->sanlock, err);
+		rc = lvm_lockspace_check_lock_type(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, g.lock,
+						   as_lvm_pool(fs)->pool->sanlock, err);
 	if (rc == 0)
 		rc = join_vg_lockspace(fs, err);
 	if (rc < 0)
 		return rc;
-	fs->sanlock = to_lvm(fs)->scope.sanlock;
+	fs->sanlock = as_lvm_pool(fs)->scope.sanlock;
 	*ret_total = g.size_bytes;
 	*ret_free = g.free_bytes;
-	return to_lvm(fs)->scope.shared ? deactivate_unused_lvs(fs, err) : 0;
+	return as_lvm_pool(fs)->scope.shared ? deactivate_unused_lvs(fs, err) : 0;
 }
 
-static int lvm_make_pool(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
+static int lvm_create_volume_group(struct pool_fs *fs, char *const *devices, size_t n, struct err *err)
 {
 	const char *argv[LIMIT_POOL_DEVICES + 5] = {"vgcreate", "-y"};
-	struct lvm_scope scope = to_lvm(fs)->scope;
+	struct lvm_scope scope = as_lvm_pool(fs)->scope;
 	size_t argc = 2;
 	int rc = 0;
 
-	if (to_lvm(fs)->san ? n > 0 : n == 0 || n > LIMIT_POOL_DEVICES)
+	if (as_lvm_pool(fs)->san ? n > 0 : n == 0 || n > LIMIT_POOL_DEVICES)
 		return err_set(err, EINVAL,
 			       "name up to %d devices to create the group on; none if the pool is on a SAN",
 			       LIMIT_POOL_DEVICES);
 	if (scope.shared) {
 		argv[argc++] = "--shared";
-		rc = lvm_lockspace_prepare(&scope, to_lvm(fs)->group, err);
+		rc = lvm_lockspace_prepare_vgcreate(&scope, as_lvm_pool(fs)->group, err);
 	}
-	argv[argc++] = to_lvm(fs)->group;
-	if (to_lvm(fs)->san)
-		argv[argc++] = to_lvm(fs)->san->device;
+	argv[argc++] = as_lvm_pool(fs)->group;
+	if (as_lvm_pool(fs)->san)
+		argv[argc++] = as_lvm_pool(fs)->san->device;
 	for (size_t i = 0; i < n; i++)
 		argv[argc++] = devices[i];
 	for (size_t i = argc - (n ? n : 1); rc == 0 && i < argc; i++)
@@ -491,10 +493,10 @@ static int lvm_read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gan
 {
 	struct lvm_volume *volumes;
 	size_t n;
-	int rc = lvm_read_vg_uuid_and_devices(&to_lvm(fs)->scope, to_lvm(fs)->group, facts, err);
+	int rc = lvm_read_vg_uuid_and_devices(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, facts, err);
 
 	if (rc == 0)
-		rc = lvm_list_volumes(&to_lvm(fs)->scope, to_lvm(fs)->group, &volumes, &n, err);
+		rc = lvm_list_volumes(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, &volumes, &n, err);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < n; i++)
@@ -502,78 +504,80 @@ static int lvm_read_pool_facts(struct pool_fs *fs, const Gantry__Pool *pool, Gan
 			pb_string_append(&facts->names, &facts->n_names, volumes[i].name);
 	lvm_free_volume_list(volumes, n);
 	for (size_t i = 0; i < facts->n_devices; i++)
-		device_read_disk_identity(facts->devices[i], facts);
-	if (to_lvm(fs)->scope.shared)
-		lvm_lockspace_facts(&to_lvm(fs)->scope, to_lvm(fs)->group, facts);
-	if (to_lvm(fs)->san)
-		san_read_path_facts(to_lvm(fs)->san, facts);
+		device_read_wwid_and_multipath(facts->devices[i], facts);
+	if (as_lvm_pool(fs)->scope.shared)
+		lvm_lockspace_read_prerequisites(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, facts);
+	if (as_lvm_pool(fs)->san)
+		san_read_path_facts(as_lvm_pool(fs)->san, facts);
 	return 0;
 }
 
 /* Fails while somebody uses a volume. san.c removes the disk itself. */
-static int lvm_leave_pool(struct pool_fs *fs, struct err *err)
+static int lvm_deactivate_san_pool(struct pool_fs *fs, struct err *err)
 {
-	const char *off[] = {"lvchange", "-an", "--select", "lv_tags=" LVM_TAG, to_lvm(fs)->group, NULL};
-	const char *stop[] = {"vgchange", "--lock-stop", to_lvm(fs)->group, NULL};
+	const char *off[] = {"lvchange", "-an", "--select", "lv_tags=" LVM_TAG, as_lvm_pool(fs)->group, NULL};
+	const char *stop[] = {"vgchange", "--lock-stop", as_lvm_pool(fs)->group, NULL};
 	int rc;
 
-	if (!to_lvm(fs)->san)
+	if (!as_lvm_pool(fs)->san)
 		return 0;
 	/* LVM would wait forever for a disk that was removed before. */
-	san_set_queue_if_no_path(to_lvm(fs)->san, false);
-	rc = lvm_run(&to_lvm(fs)->scope, off, err);
+	san_set_queue_if_no_path(as_lvm_pool(fs)->san, false);
+	rc = lvm_run(&as_lvm_pool(fs)->scope, off, err);
 	if (rc == 0 || rc == -ENOENT)
-		rc = lvm_run(&to_lvm(fs)->scope, stop, err);
+		rc = lvm_run(&as_lvm_pool(fs)->scope, stop, err);
 	if (rc == 0 || rc == -ENOENT)
 		return 0;
-	san_set_queue_if_no_path(to_lvm(fs)->san, true);
+	san_set_queue_if_no_path(as_lvm_pool(fs)->san, true);
 	return rc;
 }
 
 static int lvm_remove_volume(struct pool_fs *fs, const char *name, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name);
 	const char *argv[] = {"lvremove", "-y", path, NULL};
-	int rc = run_lvm_retrying_while_busy(fs, argv, to_lvm(fs)->scope.shared ? LET_GO_WITHIN_MS : 0, err);
+	int rc = run_lvm_retrying_while_busy(fs, argv, as_lvm_pool(fs)->scope.shared ? DEACTIVATED_WITHIN_MS : 0, err);
 
 	if (rc == 0)
 		untrack_active_lv(fs, name);
 	return rc;
 }
 
-static int lvm_publish_volume(struct pool_fs *fs, const char *from, const char *to, uint64_t task, struct err *err)
+static int lvm_rename_volume_to_final(struct pool_fs *fs, const char *from, const char *to, uint64_t task,
+				      struct err *err)
 {
-	const char *argv[] = {"lvrename", to_lvm(fs)->group, from, to, NULL};
-	int rc = lvm_run(&to_lvm(fs)->scope, argv, err);
+	const char *argv[] = {"lvrename", as_lvm_pool(fs)->group, from, to, NULL};
+	int rc = lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 
 	if (rc < 0)
 		return rc;
 	fault_point("volume.named");
 	untrack_active_lv(fs, from);
-	return to_lvm(fs)->scope.shared ? set_lv_activation(fs, to, "-an", CLOSED_WITHIN_MS, err) : 0;
+	return as_lvm_pool(fs)->scope.shared ? set_lv_activation(fs, to, "-an", CLOSED_WITHIN_MS, err) : 0;
 }
 
 static int extend_lv(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name), *size = format_lvm_size_arg(bytes);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name), *size = format_lvm_size_arg(bytes);
 	/* In a migration both hosts have the volume open. Its old part stays in place, so LVM needs no exclusive lock;
 	 * and the other host looks for itself (refresh_lv_if_extended()), as it gets no notice from LVM. */
 	const char *shared[] = {"lvextend", "--lockopt", "shupdate,norefresh", "-L", size, path, NULL};
 	const char *own[] = {"lvextend", "-L", size, path, NULL};
-	int rc = start_vg_lockspace(fs, err);
+	int rc = ensure_vg_lockspace_joined(fs, err);
 
 	if (rc == 0)
-		rc = lvm_run(&to_lvm(fs)->scope, to_lvm(fs)->scope.shared ? shared : own, err);
+		rc = lvm_run(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->scope.shared ? shared : own, err);
 	/* Another host has extended it, and this one may not know. */
 	return rc == -EALREADY ? refresh_lv(fs, name, err) : rc;
 }
 
-static int change_lv_tag(struct pool_fs *fs, const char *name, const char *how, uint64_t from, struct err *err)
+static int change_lv_grown_from_tag(struct pool_fs *fs, const char *name, const char *how, uint64_t from,
+				    struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name), *tag = format_lv_tag(GROWN_FROM, from);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name), *tag = format_lv_tag(GROWN_FROM, from);
 	const char *argv[] = {"lvchange", how, tag, path, NULL};
 
-	return lvm_run(&to_lvm(fs)->scope, argv, err);
+	return lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 }
 
 /* A guest must not read the data of another one in the new part. Nobody uses that part before this is done; the tag
@@ -581,17 +585,18 @@ static int change_lv_tag(struct pool_fs *fs, const char *name, const char *how, 
 static int extend_lv_with_zeros(struct pool_fs *fs, const char *name, uint64_t bytes, struct err *err)
 {
 	uint64_t from = 0, size = 0;
-	int rc = lvm_read_volume_tag_number(&to_lvm(fs)->scope, to_lvm(fs)->group, name, GROWN_FROM, &from, err),
+	int rc = lvm_read_volume_tag_number(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, name, GROWN_FROM, &from,
+					    err),
 	    zeroed;
 
 	if (rc == 0)
-		rc = lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, &size, err);
+		rc = lvm_volume_size(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, name, &size, err);
 	if (rc < 0 || (from == 0 && size >= bytes))
 		return rc;
 	if (from == 0) {
 		from = size;
-		rc = start_vg_lockspace(fs, err);
-		rc = rc < 0 ? rc : change_lv_tag(fs, name, "--addtag", from, err);
+		rc = ensure_vg_lockspace_joined(fs, err);
+		rc = rc < 0 ? rc : change_lv_grown_from_tag(fs, name, "--addtag", from, err);
 	}
 	if (rc < 0)
 		return rc;
@@ -599,9 +604,9 @@ static int extend_lv_with_zeros(struct pool_fs *fs, const char *name, uint64_t b
 	if (rc < 0 && rc != -ENOSPC)
 		return rc;
 	/* Without space the size is unchanged, or was changed by an interrupted attempt. */
-	zeroed = zero_lv_range(fs, name, from, rc == 0 ? err : NULL);
+	zeroed = zero_lv_from_offset(fs, name, from, rc == 0 ? err : NULL);
 	if (zeroed == 0)
-		zeroed = change_lv_tag(fs, name, "--deltag", from, rc == 0 ? err : NULL);
+		zeroed = change_lv_grown_from_tag(fs, name, "--deltag", from, rc == 0 ? err : NULL);
 	return rc < 0 ? rc : zeroed;
 }
 
@@ -613,27 +618,28 @@ static int lvm_grow_volume(struct pool_fs *fs, const char *name, uint64_t bytes,
 
 static int lvm_get_creator_task(struct pool_fs *fs, const char *name, uint64_t *ret_task, struct err *err)
 {
-	return lvm_read_volume_tag_number(&to_lvm(fs)->scope, to_lvm(fs)->group, name, MADE_BY, ret_task, err);
+	return lvm_read_volume_tag_number(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, name, CREATOR_TASK_TAG,
+					  ret_task, err);
 }
 
 /* The domain may be starting on another host at this moment. LVM would take the lock of the volume from it, which is
  * not necessary to change a tag (later releases of LVM2 do not). */
 static int lvm_clear_creator_task(struct pool_fs *fs, const char *name, uint64_t task, struct err *err)
 {
-	_cleanup_free_ char *path = lv_path(fs, name), *tag = format_lv_tag(MADE_BY, task);
+	_cleanup_free_ char *path = vg_qualified_lv_name(fs, name), *tag = format_lv_tag(CREATOR_TASK_TAG, task);
 	const char *argv[] = {"lvchange", "--lockopt", "skiplv", "--deltag", tag, path, NULL};
 
-	return lvm_run(&to_lvm(fs)->scope, argv, err);
+	return lvm_run(&as_lvm_pool(fs)->scope, argv, err);
 }
 
 static int lvm_get_lv_size(struct pool_fs *fs, const char *name, uint64_t *ret, struct err *err)
 {
-	return lvm_volume_size(&to_lvm(fs)->scope, to_lvm(fs)->group, name, ret, err);
+	return lvm_volume_size(&as_lvm_pool(fs)->scope, as_lvm_pool(fs)->group, name, ret, err);
 }
 
 const struct volume_ops lvm__volumes = {
 	.create = lvm_create_volume,
-	.publish = lvm_publish_volume,
+	.publish = lvm_rename_volume_to_final,
 	.maker = lvm_get_creator_task,
 	.forget_maker = lvm_clear_creator_task,
 	.remove = lvm_remove_volume,
@@ -642,21 +648,21 @@ const struct volume_ops lvm__volumes = {
 	.grow = lvm_grow_volume,
 	.activate = lvm_activate_volume,
 	.deactivate = lvm_deactivate_volume,
-	.peek = device_files__read_head,
+	.peek = device_files__read_volume_header,
 	.address = files__volume_uri,
 	.facts = lvm_read_pool_facts,
-	.make_pool = lvm_make_pool,
-	.leave_pool = lvm_leave_pool,
+	.make_pool = lvm_create_volume_group,
+	.leave_pool = lvm_deactivate_san_pool,
 };
 
 static void lvm_close_pool(struct pool_fs *fs)
 {
-	while (to_lvm(fs)->held)
-		untrack_active_lv(fs, to_lvm(fs)->held->name);
-	free(to_lvm(fs)->files.target);
-	free(to_lvm(fs)->group);
-	free(to_lvm(fs)->san);
-	gantry__pool__free_unpacked(to_lvm(fs)->pool, NULL);
+	while (as_lvm_pool(fs)->held)
+		untrack_active_lv(fs, as_lvm_pool(fs)->held->name);
+	free(as_lvm_pool(fs)->files.target);
+	free(as_lvm_pool(fs)->group);
+	free(as_lvm_pool(fs)->san);
+	gantry__pool__free_unpacked(as_lvm_pool(fs)->pool, NULL);
 	free(fs);
 }
 
@@ -697,7 +703,7 @@ int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 
 	device_files__init(&l->files, pool->target);
 	l->files.ops.close = lvm_close_pool;
-	l->files.ops.space = lvm_poll_pool_space;
+	l->files.ops.space = lvm_refresh_pool_and_get_space;
 	l->pool = pb_clone(pool);
 	l->group = str_dup(pool->target + strlen(DEVICES));
 	l->scope.shared = pool->type == GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
@@ -712,7 +718,7 @@ int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	return rc;
 }
 
-int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err)
+int lvm__disconnect_pool_lun(const Gantry__Pool *pool, struct err *err)
 {
 	const char *drop[] = {"lvmlockctl", "--drop", pool->target + strlen(DEVICES), NULL};
 	struct san san = {.pool = pool};
@@ -723,6 +729,6 @@ int lvm__clean_up_host(const Gantry__Pool *pool, struct err *err)
 	rc = san_disconnect_lun(&san, err);
 	/* LVM cannot stop the lock space of a group whose disk was removed before. */
 	if (rc == 0)
-		command_run_first_line(drop, FORGET_MS, NULL, NULL, NULL);
+		command_run_get_first_line(drop, CLEANUP_TIMEOUT_MS, NULL, NULL, NULL);
 	return rc;
 }

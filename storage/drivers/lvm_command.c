@@ -168,7 +168,7 @@ static int query_lvm_fields(const struct lvm_scope *scope, const char *command, 
 }
 
 /* Tags are separated by commas. */
-static bool has_lvm_tag(const char *tags)
+static bool has_gantry_lv_tag(const char *tags)
 {
 	for (size_t len; *tags; tags += len + (tags[len] == ',')) {
 		len = strcspn(tags, ",");
@@ -230,7 +230,7 @@ int lvm_list_volumes(const struct lvm_scope *scope, const char *group, struct lv
 			(struct lvm_volume){.name = str_dup(get_lvm_report_field(row, "lv_name")),
 					    .active = strcmp(get_lvm_report_field(row, "lv_active"), "active") == 0,
 					    .open = strcmp(get_lvm_report_field(row, "lv_device_open"), "open") == 0,
-					    .ours = has_lvm_tag(get_lvm_report_field(row, "lv_tags"))};
+					    .ours = has_gantry_lv_tag(get_lvm_report_field(row, "lv_tags"))};
 	json_decref(whole);
 	return 0;
 }

@@ -14,8 +14,8 @@
 #define COMMAND_MS 10000
 #define CREATE_MS 150000 /* with sanlock LVM writes 256 leases, and joins; less than LIMIT_POOL_CHECK_MS */
 
-int lvm_lockspace_check(struct lvm_scope *scope, const char *group, const char *manager, bool had_sanlock,
-			struct err *err)
+int lvm_lockspace_check_lock_type(struct lvm_scope *scope, const char *group, const char *manager, bool had_sanlock,
+				  struct err *err)
 {
 	bool sanlock = strcmp(manager, "sanlock") == 0;
 
@@ -56,7 +56,7 @@ int lvm_lockspace_join(const struct lvm_scope *scope, const char *group, uint64_
 	return rc;
 }
 
-int lvm_lockspace_prepare(struct lvm_scope *scope, const char *group, struct err *err)
+int lvm_lockspace_prepare_vgcreate(struct lvm_scope *scope, const char *group, struct err *err)
 {
 	struct err why = {0};
 	int rc = sanlock_check_daemon(group, &(struct sanlock_status){0}, &why);
@@ -66,16 +66,16 @@ int lvm_lockspace_prepare(struct lvm_scope *scope, const char *group, struct err
 	return rc == 0 || rc == -ENOTCONN ? 0 : err_set(err, -rc, "%s", why.text);
 }
 
-void lvm_lockspace_facts(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts)
+void lvm_lockspace_read_prerequisites(const struct lvm_scope *scope, const char *group, Gantry__PoolFacts *facts)
 {
 	static const char *const lvmlockd[] = {"lvmlockctl", "--info", NULL};
 	static const char *const dlm[] = {"dlm_tool", "status", NULL};
 	_cleanup_free_ char *space = str_printf("/sys/kernel/dlm/lvm_%s", group);
 
 	/* Each check of the pool has asked sanlock. */
-	if (!scope->sanlock && command_run_first_line(dlm, COMMAND_MS, NULL, NULL, NULL) < 0)
+	if (!scope->sanlock && command_run_get_first_line(dlm, COMMAND_MS, NULL, NULL, NULL) < 0)
 		pb_set_string(&facts->no_locks, "dlm_controld");
-	else if (command_run_first_line(lvmlockd, COMMAND_MS, NULL, NULL, NULL) < 0)
+	else if (command_run_get_first_line(lvmlockd, COMMAND_MS, NULL, NULL, NULL) < 0)
 		pb_set_string(&facts->no_locks, "lvmlockd");
 	else if (!scope->sanlock && access(space, F_OK) < 0)
 		pb_set_string(&facts->no_locks, "lock space");

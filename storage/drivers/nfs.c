@@ -16,7 +16,7 @@ struct nfs_fs {
 	struct nfs_server server;
 };
 
-static struct nfs_server *pool_nfs_server(struct pool_fs *fs)
+static struct nfs_server *get_pool_nfs_server(struct pool_fs *fs)
 {
 	return &((struct nfs_fs *)fs)->server;
 }
@@ -208,7 +208,7 @@ static int run_nfs_file_operation(struct pool_fs *fs, nfs_attempt attempt, const
 	_cleanup_free_ char *path = str_printf("/%s", name);
 
 	a->path = path;
-	return nfs_server_run_with_retry(pool_nfs_server(fs), attempt, a, err);
+	return nfs_server_run_with_retry(get_pool_nfs_server(fs), attempt, a, err);
 }
 
 static int nfs_fs_read(struct pool_fs *fs, const char *name, size_t max, struct buf *ret, struct err *err)
@@ -308,7 +308,7 @@ static int nfs_fs_list(struct pool_fs *fs, const char *directory, int (*add)(voi
 {
 	_cleanup_free_ char *path = str_printf("/%s", directory);
 
-	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_list_directory,
+	return nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_list_directory,
 					 &(struct list_args){.path = path, .add = add, .data = data}, err);
 }
 
@@ -325,10 +325,10 @@ static int try_nfs_statvfs(struct nfs_server *n, void *data, struct err *err)
 					err);
 }
 
-static int nfs_fs_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
+static int get_nfs_pool_space(struct pool_fs *fs, uint64_t *ret_total, uint64_t *ret_free, struct err *err)
 {
 	struct statvfs vfs = {0};
-	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_statvfs, &vfs, err);
+	int rc = nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_statvfs, &vfs, err);
 
 	if (rc < 0)
 		return rc;
@@ -365,7 +365,7 @@ static int nfs_fs_rename(struct pool_fs *fs, const char *from, const char *to, s
 {
 	_cleanup_free_ char *path_from = str_printf("/%s", from), *path_to = str_printf("/%s", to);
 
-	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_rename,
+	return nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_rename,
 					 &(struct rename_args){.from = path_from, .to = path_to}, err);
 }
 
@@ -386,7 +386,7 @@ static int try_nfs_stream_create(struct nfs_server *n, void *data, struct err *e
 
 static void nfs_fs_stream_close(struct pool_fs *fs)
 {
-	struct nfs_server *n = pool_nfs_server(fs);
+	struct nfs_server *n = get_pool_nfs_server(fs);
 
 	nfs_server_set_timeout(n, 0);
 	if (n->fh)
@@ -397,7 +397,7 @@ static void nfs_fs_stream_close(struct pool_fs *fs)
 
 static int nfs_fs_stream_open(struct pool_fs *fs, const char *name, bool create, struct err *err)
 {
-	struct nfs_server *n = pool_nfs_server(fs);
+	struct nfs_server *n = get_pool_nfs_server(fs);
 	int rc;
 
 	n->stream = str_printf("/%s", name);
@@ -417,7 +417,7 @@ static int try_nfs_stream_write(struct nfs_server *n, void *data, struct err *er
 
 static int nfs_fs_stream_write(struct pool_fs *fs, uint64_t offset, const void *data, size_t len, struct err *err)
 {
-	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_write,
+	return nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_stream_write,
 					 &(struct file_args){.offset = offset, .data = data, .len = len}, err);
 }
 
@@ -438,7 +438,7 @@ static int nfs_fs_stream_read(struct pool_fs *fs, uint64_t offset, void *into, s
 			      struct err *err)
 {
 	struct buf got = {0};
-	int rc = nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_read,
+	int rc = nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_stream_read,
 					   &(struct file_args){.offset = offset, .len = max, .into = &got}, err);
 
 	if (rc == 0 && got.len)
@@ -462,17 +462,17 @@ static int try_nfs_stream_fsync(struct nfs_server *n, void *data, struct err *er
 /* A server that restarted may have lost what it had not written: read the file again to be sure (migrate/image.h). */
 static int nfs_fs_stream_sync(struct pool_fs *fs, struct err *err)
 {
-	return nfs_server_run_with_retry(pool_nfs_server(fs), try_nfs_stream_fsync, NULL, err);
+	return nfs_server_run_with_retry(get_pool_nfs_server(fs), try_nfs_stream_fsync, NULL, err);
 }
 
 static bool nfs_fs_allows_insecure_port(struct pool_fs *fs)
 {
-	return nfs_server_allows_insecure_port(pool_nfs_server(fs));
+	return nfs_server_allows_insecure_port(get_pool_nfs_server(fs));
 }
 
 static void nfs_fs_close(struct pool_fs *fs)
 {
-	struct nfs_server *n = pool_nfs_server(fs);
+	struct nfs_server *n = get_pool_nfs_server(fs);
 
 	nfs_server_close(n);
 	free(n->address);
@@ -492,7 +492,7 @@ static const struct pool_fs_ops nfs_ops = {
 	.mkdir = nfs_fs_mkdir,
 	.rmdir = nfs_fs_rmdir,
 	.sync = fsync_nfs_pool_file,
-	.space = nfs_fs_space,
+	.space = get_nfs_pool_space,
 	.takes_any_port = nfs_fs_allows_insecure_port,
 	.rename = nfs_fs_rename,
 	.stream_open = nfs_fs_stream_open,

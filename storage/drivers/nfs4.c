@@ -41,7 +41,7 @@ int nfs4__mount_and_open_pool(const Gantry__Pool *pool, struct pool_fs **ret, st
 	if (!is_nfs4_pool_mounted(pool->target)) {
 		rc = path_make_dirs(pool->target, 0755, err);
 		if (rc == 0)
-			rc = command_run_first_line(argv, MOUNT_MS, NULL, NULL, err);
+			rc = command_run_get_first_line(argv, MOUNT_MS, NULL, NULL, err);
 	}
 	return rc < 0 ? rc : dir__open_pool(pool, ret, err);
 }

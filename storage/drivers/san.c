@@ -39,7 +39,7 @@
 /* line: has LINE bytes. */
 static int run_san_command(const char *const *argv, char *line, struct err *err)
 {
-	return command_run_first_line(argv, COMMAND_MS, line, NULL, err);
+	return command_run_get_first_line(argv, COMMAND_MS, line, NULL, err);
 }
 
 static int write_line_to_file(const char *path, const char *text)
@@ -181,7 +181,7 @@ static int diagnose_iscsi_login_failure(const struct san *san, struct err *err)
 			      "--login",  NULL};
 	int status = 0;
 
-	if (command_run_first_line(argv, REFUSED_MS, NULL, &status, NULL) == -EIO && status == NO_AUTHORIZATION)
+	if (command_run_get_first_line(argv, REFUSED_MS, NULL, &status, NULL) == -EIO && status == NO_AUTHORIZATION)
 		return err_set(err, EACCES,
 			       san->pool->chap_user[0] ? "%s refuses the CHAP user or its secret"
 						       : "%s requires CHAP: use --chap-user",
@@ -234,7 +234,7 @@ static const char *find_lun_block_device(const struct san *san, size_t portal, c
 }
 
 /* Scans for the disk by a portal that is logged in. */
-static int scan_for_lun(const struct san *san, size_t portal, char name[static LINE], struct err *err)
+static int scan_iscsi_portal_for_lun(const struct san *san, size_t portal, char name[static LINE], struct err *err)
 {
 	_cleanup_free_ char *which = str_printf("- - %u", san->lun.number);
 	char session[LINE], host[LINE];
@@ -341,7 +341,7 @@ static int wait_for_multipath_map(struct san *san, const char *disk, struct err 
 static int check_iscsi_lun_path(struct san *san, size_t portal, char disk[static LINE], struct err *err)
 {
 	char wwid[LINE];
-	int rc = scan_for_lun(san, portal, disk, err);
+	int rc = scan_iscsi_portal_for_lun(san, portal, disk, err);
 
 	if (rc == 0)
 		rc = read_disk_wwid(disk, wwid, err);
@@ -395,7 +395,7 @@ static void find_lun_wwid(struct san *san)
 			snprintf(san->wwid, sizeof(san->wwid), "%.127s", wwid);
 }
 
-static bool has_device_holders(const char *disk)
+static bool blockdev_has_sysfs_holders(const char *disk)
 {
 	_cleanup_free_ char *holders = str_printf("/sys/block/%s/holders/*", disk);
 	char holder[LINE];
@@ -449,7 +449,7 @@ int san_disconnect_lun(struct san *san, struct err *err)
 	for (size_t i = 0; i < san->lun.n_portals; i++) {
 		char disk[LINE], session[LINE], other[LINE];
 
-		if (*find_lun_block_device(san, i, disk) && !has_device_holders(disk)) {
+		if (*find_lun_block_device(san, i, disk) && !blockdev_has_sysfs_holders(disk)) {
 			_cleanup_free_ char *remove = str_printf("/sys/block/%s/device/delete", disk);
 
 			write_line_to_file(remove, "1");

@@ -18,7 +18,7 @@
 #define POLL_MS 1000
 /* A dead host may return after the goals were made. It then writes its lease, and reads it again 20 s later before it
  * takes any lock. A release has to be done by then, so that the host notices it. */
-#define GOALS_COUNT_NS ((uint64_t)(20000 - COMMAND_MS) * 1000000)
+#define GOALS_MAX_AGE_NS ((uint64_t)(20000 - COMMAND_MS) * 1000000)
 
 /* Tasks open a pool in threads of their own, without the agent's state. */
 static struct {
@@ -28,7 +28,7 @@ static struct {
 	uint64_t since_ns;
 } hosts = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-void sanlock_set_own_and_dead_ids(const Gantry__AgentGoals *goals)
+void sanlock_set_own_and_dead_hosts(const Gantry__AgentGoals *goals)
 {
 	pthread_mutex_lock(&hosts.lock);
 	free(hosts.dead);
@@ -80,7 +80,7 @@ static void on_sanlock_output(void *data, const struct subprocess_result *result
 }
 
 /* Returns NULL if the daemon does not answer. Owner: caller. */
-static char *query_sanlock(const char *const *argv)
+static char *run_sanlock_command(const char *const *argv)
 {
 	const struct subprocess_options options = {
 		.argv = argv, .timeout_ms = COMMAND_MS, .output_bytes = OUTPUT_BYTES};
@@ -131,7 +131,7 @@ void sanlock_parse_status(const char *text, const char *group, struct sanlock_st
 
 int sanlock_check_daemon(const char *group, struct sanlock_status *ret, struct err *err)
 {
-	_cleanup_free_ char *text = query_sanlock((const char *[]){"sanlock", "client", "status", "-D", NULL});
+	_cleanup_free_ char *text = run_sanlock_command((const char *[]){"sanlock", "client", "status", "-D", NULL});
 	uint32_t id = sanlock_host_id();
 
 	if (!text)
@@ -166,7 +166,7 @@ static int start_lockspace_join(const struct lvm_scope *scope, const char *group
 	if (rc < 0)
 		return rc;
 	/* lvmlockd keeps a lock space that sanlock has given up. */
-	command_run_first_line(drop, COMMAND_MS, NULL, NULL, NULL);
+	command_run_get_first_line(drop, COMMAND_MS, NULL, NULL, NULL);
 	with_id.host_id = sanlock_host_id();
 	return lvm_run(&with_id, start, err);
 }
@@ -203,21 +203,21 @@ static void release_sanlock_host_lease(const char *group, uint32_t id)
 	for (const char *c = group; *c; c++)
 		buf_append(&lease, *c == '-' ? "--" : c, *c == '-' ? 2 : 1);
 	buf_printf(&lease, "-lvmlock:0");
-	free(query_sanlock((const char *[]){"sanlock", "direct", "release_id", "-s", buf_str(&lease), NULL}));
+	free(run_sanlock_command((const char *[]){"sanlock", "direct", "release_id", "-s", buf_str(&lease), NULL}));
 	buf_free(&lease);
 }
 
 void sanlock_release_dead_hosts(const char *group)
 {
 	const char *argv[] = {"sanlock", "client", "gets", "-h", "1", NULL};
-	_cleanup_free_ char *text = is_any_host_dead() ? query_sanlock(argv) : NULL;
+	_cleanup_free_ char *text = is_any_host_dead() ? run_sanlock_command(argv) : NULL;
 	_cleanup_free_ char *space = text ? find_sanlock_lockspace_lines(text, group, 'h') : NULL;
 
 	/* "h ID ..." for each host that has a lease. */
 	for (const char *at = space; at && (at = strstr(at, "\nh ")); at++) {
 		uint32_t id = (uint32_t)parse_sanlock_number_field(at, "\nh ");
 
-		if (id != sanlock_host_id() && is_host_dead(id, GOALS_COUNT_NS))
+		if (id != sanlock_host_id() && is_host_dead(id, GOALS_MAX_AGE_NS))
 			release_sanlock_host_lease(group, id);
 	}
 }

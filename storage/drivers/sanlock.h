@@ -1,6 +1,6 @@
 /* The lock space of a shared volume group whose lock manager is sanlock. sanlock keeps the locks on the disk and needs
  * no corosync, so workers can use the group (docs/internals/decisions/sanlock.md). All functions but
- * sanlock_set_own_and_dead_ids() and sanlock_parse_status() block: call them in the thread pool. */
+ * sanlock_set_own_and_dead_hosts() and sanlock_parse_status() block: call them in the thread pool. */
 #pragma once
 
 #include "storage/drivers/lvm_command.h"
@@ -18,7 +18,7 @@ struct sanlock_status {
 
 /* Takes the node id of this host and those of the dead ones from goals that have just arrived. They apply to all
  * pools of the process. */
-void sanlock_set_own_and_dead_ids(const Gantry__AgentGoals *goals);
+void sanlock_set_own_and_dead_hosts(const Gantry__AgentGoals *goals);
 /* Returns the node id, which is also the host's id in each lock space; 0: no goals have arrived. */
 uint32_t sanlock_host_id(void);
 /* Reads the output of `sanlock client status -D`. */

@@ -13,14 +13,14 @@
 
 /* Flags of a part. */
 enum {
-	PART_WANTED = 1,     /* has to get into the map on the disk */
-	PART_WRITING = 2,    /* is on its way there */
-	PART_MARKED = 4,     /* is there */
-	PART_UNSENT = 8,     /* the other side lacks something */
-	PART_RESYNCING = 16, /* it is being sent */
-	PART_TOUCHED = 32,   /* written since the running flush of both sides began */
-	PART_SUSPECT = 64,   /* a write failed here, but not on the other side: stays in the map */
-	PART_IN_MAP = PART_WANTED | PART_WRITING | PART_MARKED,
+	REGION_DIRTY_PENDING = 1, /* has to get into the map on the disk */
+	REGION_DIRTY_WRITING = 2, /* is on its way there */
+	REGION_DIRTY_ON_DISK = 4, /* is there */
+	REGION_UNSENT = 8,	  /* the other side lacks something */
+	REGION_RESYNCING = 16,	  /* it is being sent */
+	REGION_TOUCHED = 32,	  /* written since the running flush of both sides began */
+	REGION_WRITE_FAILED = 64, /* a write failed here, but not on the other side: stays in the map */
+	REGION_DIRTY = REGION_DIRTY_PENDING | REGION_DIRTY_WRITING | REGION_DIRTY_ON_DISK,
 };
 
 struct core {
@@ -54,15 +54,15 @@ size_t replica_bitmap_bytes(uint64_t size)
 	return (size / PART_BYTES + (size % PART_BYTES != 0) + 7) / 8;
 }
 
-static size_t request_first_bitmap_region(const struct request *r)
+static size_t first_bitmap_region_of_io(const struct request *r)
 {
 	return r->offset / PART_BYTES;
 }
 
 /* Behind the last one. */
-static size_t request_end_bitmap_region(const struct request *r)
+static size_t end_bitmap_region_of_io(const struct request *r)
 {
-	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : request_first_bitmap_region(r);
+	return r->len ? (r->offset + r->len - 1) / PART_BYTES + 1 : first_bitmap_region_of_io(r);
 }
 
 static void update_replica_dirty_bit(struct core *c, size_t part, bool set)
@@ -81,27 +81,27 @@ static void update_replica_dirty_bit(struct core *c, size_t part, bool set)
 
 static void mark_replica_region_sent(struct core *c, size_t part)
 {
-	c->unsent -= !!(c->parts[part] & PART_UNSENT);
-	c->parts[part] &= ~PART_UNSENT;
+	c->unsent -= !!(c->parts[part] & REGION_UNSENT);
+	c->parts[part] &= ~REGION_UNSENT;
 }
 
 static void clear_replica_region_dirty(struct core *c, size_t part)
 {
-	if (!(c->parts[part] & PART_IN_MAP))
+	if (!(c->parts[part] & REGION_DIRTY))
 		return;
-	c->parts[part] &= ~PART_IN_MAP;
+	c->parts[part] &= ~REGION_DIRTY;
 	update_replica_dirty_bit(c, part, false);
 }
 
 static void mark_replica_region_unsent(struct core *c, size_t part)
 {
-	c->unsent += !(c->parts[part] & PART_UNSENT);
-	c->parts[part] |= PART_UNSENT;
+	c->unsent += !(c->parts[part] & REGION_UNSENT);
+	c->parts[part] |= REGION_UNSENT;
 }
 
 static bool all_replica_regions_have_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++)
+	for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++)
 		if (!(c->parts[p] & flag))
 			return false;
 	return true;
@@ -109,7 +109,7 @@ static bool all_replica_regions_have_flag(const struct core *c, const struct req
 
 static bool any_replica_region_has_flag(const struct core *c, const struct request *r, unsigned flag)
 {
-	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++)
+	for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++)
 		if (c->parts[p] & flag)
 			return true;
 	return false;
@@ -118,14 +118,14 @@ static bool any_replica_region_has_flag(const struct core *c, const struct reque
 /* Returns whether the map on the disk has all parts of the request; otherwise they will get there. */
 static bool ensure_replica_regions_dirty(struct core *c, const struct request *r)
 {
-	for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++) {
-		c->parts[p] |= PART_TOUCHED;
-		if (c->parts[p] & PART_IN_MAP)
+	for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++) {
+		c->parts[p] |= REGION_TOUCHED;
+		if (c->parts[p] & REGION_DIRTY)
 			continue;
-		c->parts[p] |= PART_WANTED;
+		c->parts[p] |= REGION_DIRTY_PENDING;
 		update_replica_dirty_bit(c, p, true);
 	}
-	return MUTANT(mark_not_awaited) || all_replica_regions_have_flag(c, r, PART_MARKED);
+	return MUTANT(mark_not_awaited) || all_replica_regions_have_flag(c, r, REGION_DIRTY_ON_DISK);
 }
 
 static void write_replica_dirty_bitmap(struct core *c)
@@ -136,8 +136,8 @@ static void write_replica_dirty_bitmap(struct core *c)
 	c->writing_to = c->dirty_to;
 	c->dirty_from = c->dirty_to = 0;
 	for (size_t p = c->writing_from * 8; p < c->writing_to * 8 && p < c->n_parts; p++)
-		if (c->parts[p] & PART_WANTED)
-			c->parts[p] ^= PART_WANTED | PART_WRITING;
+		if (c->parts[p] & REGION_DIRTY_PENDING)
+			c->parts[p] ^= REGION_DIRTY_PENDING | REGION_DIRTY_WRITING;
 	c->io->write_map(c->data, c->map, c->writing_from, c->writing_to - c->writing_from);
 }
 
@@ -258,7 +258,7 @@ static void resync_replica_region(struct core *c, size_t part)
 
 	r->offset = (uint64_t)part * PART_BYTES;
 	r->len = left < PART_BYTES ? (uint32_t)left : PART_BYTES;
-	c->parts[part] |= PART_RESYNCING;
+	c->parts[part] |= REGION_RESYNCING;
 	c->resyncs++;
 }
 
@@ -266,11 +266,11 @@ static void resync_replica_region(struct core *c, size_t part)
 static void start_replica_checkpoint_flush(struct core *c)
 {
 	for (size_t p = 0; p < c->n_parts; p++)
-		c->parts[p] &= ~PART_TOUCHED;
+		c->parts[p] &= ~REGION_TOUCHED;
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = request_first_bitmap_region(r); is_replica_write(r) && p < request_end_bitmap_region(r);
+		for (size_t p = first_bitmap_region_of_io(r); is_replica_write(r) && p < end_bitmap_region_of_io(r);
 		     p++)
-			c->parts[p] |= PART_TOUCHED;
+			c->parts[p] |= REGION_TOUCHED;
 	c->settling = enqueue_internal_replica_io(c, REQUEST_FLUSH);
 	c->settling_link = c->links;
 }
@@ -283,7 +283,7 @@ static bool schedule_replica_resync(struct core *c)
 	if (!c->link || c->resting)
 		return false;
 	while (c->resyncs < RESYNCS && c->resyncs < c->unsent) {
-		if ((c->parts[c->resync_at] & (PART_UNSENT | PART_RESYNCING)) == PART_UNSENT)
+		if ((c->parts[c->resync_at] & (REGION_UNSENT | REGION_RESYNCING)) == REGION_UNSENT)
 			resync_replica_region(c, c->resync_at);
 		c->resync_at = (c->resync_at + 1) % c->n_parts;
 	}
@@ -306,7 +306,7 @@ static void on_replica_checkpoint_flushed(struct core *c, const struct request *
 	if (r->rc < 0 || r->remote != SIDE_DONE || !c->link || c->settling_link != c->links)
 		return;
 	for (size_t p = 0; p < c->n_parts; p++)
-		if (!(c->parts[p] & (PART_TOUCHED | PART_SUSPECT)) || MUTANT(touched_cleared))
+		if (!(c->parts[p] & (REGION_TOUCHED | REGION_WRITE_FAILED)) || MUTANT(touched_cleared))
 			clear_replica_region_dirty(c, p);
 	if (c->equal) {
 		c->resting = c->marked == before;
@@ -319,10 +319,10 @@ static void on_replica_checkpoint_flushed(struct core *c, const struct request *
 
 static void on_replica_region_resynced(struct core *c, const struct request *r)
 {
-	size_t part = request_first_bitmap_region(r);
+	size_t part = first_bitmap_region_of_io(r);
 
 	c->resyncs--;
-	c->parts[part] &= ~PART_RESYNCING;
+	c->parts[part] &= ~REGION_RESYNCING;
 	if (r->rc < 0)
 		c->resting = true;
 	else if (r->remote == SIDE_DONE)
@@ -370,11 +370,11 @@ static void finish_replica_io(struct core *c, struct request **at)
 	else if (r->kind == REQUEST_RESYNC)
 		on_replica_region_resynced(c, r);
 	else if (is_replica_write(r) && !r->peer && r->local == SIDE_DONE)
-		for (size_t p = request_first_bitmap_region(r); p < request_end_bitmap_region(r); p++) {
+		for (size_t p = first_bitmap_region_of_io(r); p < end_bitmap_region_of_io(r); p++) {
 			if (r->remote != SIDE_DONE && !MUTANT(alone_not_unsent))
 				mark_replica_region_unsent(c, p);
 			if (r->rc < 0)
-				c->parts[p] |= PART_SUSPECT;
+				c->parts[p] |= REGION_WRITE_FAILED;
 		}
 	c->io->done(c->data, r);
 	free(r);
@@ -388,7 +388,7 @@ static void notify_replica_state_change(struct core *c)
 		return;
 	c->state = state;
 	c->round++;
-	if (state == CORE_EQUAL)
+	if (state == CORE_IN_SYNC)
 		c->equal_round = c->round;
 	c->io->changed(c->data);
 }
@@ -415,7 +415,7 @@ static void process_replica_io_queue(struct core *c)
 	notify_replica_state_change(c);
 }
 
-void replica_submit_request(struct core *c, struct request *r)
+void replica_submit_io(struct core *c, struct request *r)
 {
 	enqueue_replica_io(c, r);
 	if (is_replica_write(r))
@@ -426,7 +426,7 @@ void replica_submit_request(struct core *c, struct request *r)
 		for (size_t p = 0; p < c->n_parts; p++) {
 			clear_replica_region_dirty(c, p);
 			mark_replica_region_sent(c, p);
-			c->parts[p] &= ~PART_SUSPECT;
+			c->parts[p] &= ~REGION_WRITE_FAILED;
 		}
 		r->local = SIDE_DONE;
 	}
@@ -437,7 +437,7 @@ void replica_on_local_io_done(struct core *c, struct request *r, int rc)
 {
 	r->local = SIDE_DONE;
 	r->rc = rc;
-	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_replica_region_has_flag(c, r, PART_UNSENT)))
+	if (r->kind == REQUEST_READ && (rc == 0 || !c->link || any_replica_region_has_flag(c, r, REGION_UNSENT)))
 		r->remote = SIDE_DONE;
 	if ((r->kind == REQUEST_TRIM || r->kind == REQUEST_RESYNC) && rc < 0)
 		r->remote = SIDE_DONE;
@@ -458,8 +458,8 @@ void replica_on_remote_io_done(struct core *c, struct request *r, int rc)
 void replica_on_bitmap_written(struct core *c, int rc)
 {
 	for (size_t p = c->writing_from * 8; p < c->writing_to * 8 && p < c->n_parts; p++)
-		if (c->parts[p] & PART_WRITING)
-			c->parts[p] ^= PART_WRITING | (rc < 0 ? PART_WANTED : PART_MARKED);
+		if (c->parts[p] & REGION_DIRTY_WRITING)
+			c->parts[p] ^= REGION_DIRTY_WRITING | (rc < 0 ? REGION_DIRTY_PENDING : REGION_DIRTY_ON_DISK);
 	if (rc < 0) {
 		c->map_failed = true;
 		c->dirty_to = c->dirty_to > c->writing_to ? c->dirty_to : c->writing_to;
@@ -469,7 +469,7 @@ void replica_on_bitmap_written(struct core *c, int rc)
 	process_replica_io_queue(c);
 }
 
-void replica_drop_client(struct core *c, const void *client)
+void replica_cancel_client_io(struct core *c, const void *client)
 {
 	for (struct request **at = &c->first; *at;) {
 		struct request *r = *at;
@@ -507,23 +507,23 @@ struct core_hello replica_make_hello_reply(struct core *c, const struct core_hel
 	}
 	memset(map, 0, replica_bitmap_bytes(c->size));
 	for (const struct request *r = c->first; r; r = r->next)
-		for (size_t p = request_first_bitmap_region(r);
-		     is_replica_write(r) && !r->peer && p < request_end_bitmap_region(r); p++)
+		for (size_t p = first_bitmap_region_of_io(r);
+		     is_replica_write(r) && !r->peer && p < end_bitmap_region_of_io(r); p++)
 			mark_replica_region_unsent(c, p);
 	for (size_t p = 0; p < c->n_parts; p++)
-		if (c->parts[p] & (PART_UNSENT | PART_SUSPECT))
+		if (c->parts[p] & (REGION_UNSENT | REGION_WRITE_FAILED))
 			map[p / 8] |= 1u << p % 8;
 	return reply;
 }
 
-void replica_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map)
+void replica_on_peer_connected(struct core *c, const struct core_hello *secondary, const uint8_t *map)
 {
 	c->last = secondary->instance;
 	c->link = true;
 	c->links++;
 	c->unflushed++;
 	for (size_t p = 0; p < c->n_parts; p++)
-		if ((!secondary->same && c->parts[p] & PART_IN_MAP) ||
+		if ((!secondary->same && c->parts[p] & REGION_DIRTY) ||
 		    (map[p / 8] >> p % 8 & 1 && !MUTANT(other_map_ignored)))
 			mark_replica_region_unsent(c, p);
 	process_replica_io_queue(c);
@@ -537,7 +537,7 @@ static void reset_replica_peer_link(struct core *c)
 			r->remote = r->kind == REQUEST_READ ? SIDE_DONE : SIDE_TO_DO;
 }
 
-void replica_link_down(struct core *c)
+void replica_on_peer_disconnected(struct core *c)
 {
 	reset_replica_peer_link(c);
 	c->lost = true;
@@ -603,7 +603,7 @@ struct core *replica_core_new(uint64_t size, const uint8_t *map, uint64_t round,
 	for (size_t p = 0; p < c->n_parts; p++) {
 		if (!(map[p / 8] >> p % 8 & 1))
 			continue;
-		c->parts[p] = PART_MARKED;
+		c->parts[p] = REGION_DIRTY_ON_DISK;
 		c->map[p / 8] |= 1u << p % 8;
 		c->marked++;
 	}
@@ -626,13 +626,13 @@ void replica_core_free(struct core *c)
 enum core_state replica_get_state(const struct core *c)
 {
 	if (c->serving)
-		return CORE_SERVING;
+		return CORE_SECONDARY;
 	if (c->link)
-		return c->equal ? CORE_EQUAL : CORE_CATCHING_UP;
-	return c->permitted ? CORE_ALONE : c->lost ? CORE_LOST : CORE_NEW;
+		return c->equal ? CORE_IN_SYNC : CORE_RESYNCING;
+	return c->permitted ? CORE_STANDALONE : c->lost ? CORE_LOST : CORE_NEW;
 }
 
-uint64_t replica_degraded_epoch(const struct core *c)
+uint64_t replica_state_epoch(const struct core *c)
 {
 	return c->round;
 }
@@ -647,7 +647,7 @@ uint64_t replica_unsent_bytes(const struct core *c)
 	return (uint64_t)c->unsent * PART_BYTES;
 }
 
-struct request *replica_find_remote_request(const struct core *c, uint64_t id)
+struct request *replica_find_io_pending_on_peer(const struct core *c, uint64_t id)
 {
 	for (struct request *r = c->first; r; r = r->next)
 		if (r->id == id && r->remote == SIDE_RUNS)
@@ -655,7 +655,7 @@ struct request *replica_find_remote_request(const struct core *c, uint64_t id)
 	return NULL;
 }
 
-unsigned replica_peer_wait_seconds(const struct core *c)
+unsigned replica_oldest_peer_io_age_s(const struct core *c)
 {
 	unsigned longest = 0;
 
@@ -665,7 +665,7 @@ unsigned replica_peer_wait_seconds(const struct core *c)
 	return longest;
 }
 
-unsigned replica_flush_wait_ticks(const struct core *c)
+unsigned replica_blocked_flush_age_ticks(const struct core *c)
 {
 	for (const struct request *r = c->first; r; r = r->next)
 		if (is_replica_io_applied(c, r) && !is_replica_io_complete(c, r))

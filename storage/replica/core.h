@@ -56,8 +56,9 @@ struct request {
 /* What the core wants done. None of these functions calls the core before it returns. */
 struct core_io {
 	void (*local)(void *data, struct request *r); /* then replica_on_local_io_done() */
-	void (*remote)(void *data,
-		       struct request *r); /* then replica_on_remote_io_done(), or replica_link_down() for all */
+	void (*remote)(
+		void *data,
+		struct request *r); /* then replica_on_remote_io_done(), or replica_on_peer_disconnected() for all */
 	/* Makes these bytes of the map durable, which change meanwhile; then replica_on_bitmap_written(). */
 	void (*write_map)(void *data, const uint8_t *map, size_t from, size_t len);
 	/* rc is set; the core frees r afterwards. Of a REQUEST_HELLO: may call replica_make_hello_reply(). */
@@ -65,7 +66,7 @@ struct core_io {
 	void (*changed)(void *data); /* replica_get_state() is another one, in a new round */
 };
 
-enum core_state { CORE_NEW, CORE_LOST, CORE_ALONE, CORE_CATCHING_UP, CORE_EQUAL, CORE_SERVING };
+enum core_state { CORE_NEW, CORE_LOST, CORE_STANDALONE, CORE_RESYNCING, CORE_IN_SYNC, CORE_SECONDARY };
 
 struct core;
 /* map: replica_bitmap_bytes(size) bytes as read from the disk. round: greater
@@ -76,14 +77,14 @@ void replica_core_free(struct core *c); /* also frees the requests; without done
 size_t replica_bitmap_bytes(uint64_t size);
 
 /* Takes ownership of r (malloc). The range must be inside the volume. */
-void replica_submit_request(struct core *c, struct request *r);
+void replica_submit_io(struct core *c, struct request *r);
 void replica_on_local_io_done(struct core *c, struct request *r, int rc);
 /* Records that the other side has completed a request. rc: only reads may fail. If the other side cannot write, the
  * link has to be closed. */
 void replica_on_remote_io_done(struct core *c, struct request *r, int rc);
 void replica_on_bitmap_written(struct core *c, int rc);
 /* The client is gone. What has not begun never will; its next requests see all that has. */
-void replica_drop_client(struct core *c, const void *client);
+void replica_cancel_client_io(struct core *c, const void *client);
 
 /* What two sides say to each other before they work together. If each of them was the last that the other one worked
  * with, they know exactly what differs; otherwise it may be all that their maps have. */
@@ -95,24 +96,24 @@ struct core_hello replica_make_hello(const struct core *c);
 /* The secondary's answer, when its REQUEST_HELLO is done. map: receives the parts that may differ. */
 struct core_hello replica_make_hello_reply(struct core *c, const struct core_hello *primary, uint8_t *map);
 /* The other side has answered and accepts requests. */
-void replica_link_up(struct core *c, const struct core_hello *secondary, const uint8_t *map);
-void replica_link_down(struct core *c);	       /* or could not be opened */
-void replica_become_secondary(struct core *c); /* becomes the secondary */
-void replica_become_primary(struct core *c);   /* becomes a primary */
+void replica_on_peer_connected(struct core *c, const struct core_hello *secondary, const uint8_t *map);
+void replica_on_peer_disconnected(struct core *c); /* or could not be opened */
+void replica_become_secondary(struct core *c);	   /* becomes the secondary */
+void replica_become_primary(struct core *c);	   /* becomes a primary */
 /* Gives permission if the round is one since which both sides were not equal. Returns whether it did. */
 bool replica_permit_standalone(struct core *c, uint64_t round);
 void replica_tick(struct core *c);	     /* once a second */
 void replica_checkpoint_now(struct core *c); /* Nothing more is written for now, so the map can be cleared soon. */
 
 enum core_state replica_get_state(const struct core *c);
-uint64_t replica_degraded_epoch(const struct core *c);
+uint64_t replica_state_epoch(const struct core *c);
 bool replica_may_run_standalone(const struct core *c);
 uint64_t replica_unsent_bytes(const struct core *c);
 /* Finds a request that the other side is working on, or returns NULL. */
-struct request *replica_find_remote_request(const struct core *c, uint64_t id);
+struct request *replica_find_io_pending_on_peer(const struct core *c, uint64_t id);
 /* Returns for how many seconds the other side has been working on its oldest request. */
-unsigned replica_peer_wait_seconds(const struct core *c);
+unsigned replica_oldest_peer_io_age_s(const struct core *c);
 /* Returns for how many ticks a guest's flush has been there that waits for a permission, or until both are equal. */
-unsigned replica_flush_wait_ticks(const struct core *c);
+unsigned replica_blocked_flush_age_ticks(const struct core *c);
 /* Returns whether there are no requests, and nothing has to be written to the map. */
 bool replica_is_idle(const struct core *c);

@@ -37,7 +37,7 @@ struct disk {
 	uv_poll_t poll;
 };
 
-struct map_header {
+struct bitmap_header {
 	char magic[32];
 	uint64_t size, part_bytes; /* of the volume, in this host's byte order */
 	char pair[32];
@@ -290,7 +290,7 @@ static int fsync_parent_directory(const char *path)
 }
 
 /* The header is written last, so that an incomplete map is not used. */
-static int create_replica_bitmap_file(struct disk *d, const char *path, const struct map_header *header)
+static int create_replica_bitmap_file(struct disk *d, const char *path, const struct bitmap_header *header)
 {
 	size_t len = replica_bitmap_bytes(d->size);
 	int rc = ftruncate(d->map, 0) < 0 ? -errno : 0;
@@ -306,10 +306,10 @@ static int create_replica_bitmap_file(struct disk *d, const char *path, const st
 	return rc ?: fsync_parent_directory(path);
 }
 
-static int read_replica_bitmap_file(struct disk *d, const char *path, const char *pair, unsigned wait_s,
-				    struct err *err)
+static int load_or_create_replica_bitmap(struct disk *d, const char *path, const char *pair, unsigned wait_s,
+					 struct err *err)
 {
-	struct map_header header = {.magic = MAGIC, .size = d->size, .part_bytes = PART_BYTES}, found;
+	struct bitmap_header header = {.magic = MAGIC, .size = d->size, .part_bytes = PART_BYTES}, found;
 	size_t len = replica_bitmap_bytes(d->size);
 	int rc;
 
@@ -388,7 +388,7 @@ int disk_open_replica(uv_loop_t *loop, const char *image, const char *map, const
 	d->map = -1;
 	rc = open_replica_image(d, image, err);
 	if (rc == 0)
-		rc = read_replica_bitmap_file(d, map, pair, wait_s, err);
+		rc = load_or_create_replica_bitmap(d, map, pair, wait_s, err);
 	if (rc < 0) {
 		close_replica_disk(d);
 		return rc;
@@ -398,7 +398,7 @@ int disk_open_replica(uv_loop_t *loop, const char *image, const char *map, const
 	return 0;
 }
 
-uint64_t disk_size(const struct disk *d)
+uint64_t disk_replica_size(const struct disk *d)
 {
 	return d->size;
 }

@@ -13,7 +13,7 @@ struct disk;
  * otherwise the errno of open(2), write(2) or fsync(2). Owner of *ret: caller. */
 int disk_open_replica(uv_loop_t *loop, const char *image, const char *map, const char *pair, unsigned wait_s,
 		      struct disk **ret, struct err *err);
-uint64_t disk_size(const struct disk *d);
+uint64_t disk_replica_size(const struct disk *d);
 uint32_t disk_replica_block_bytes(const struct disk *d);	/* unit of offsets and lengths */
 const uint8_t *disk_replica_dirty_bitmap(const struct disk *d); /* as read by disk_open_replica() */
 

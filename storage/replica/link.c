@@ -17,8 +17,8 @@
 #include "storage/replica/disk.h"
 
 #define CONNECT_MS 4000
-#define SOON_MS 40
-#define SOON_TRIES 50		 /* after an order, which the secondary may get a little later */
+#define FAST_RETRY_MS 40
+#define FAST_RETRIES 50		 /* after an order, which the secondary may get a little later */
 #define QUEUE_BYTES (320u << 20) /* more than all clients of a primary can have under way */
 #define KINDS (1u << FRAME_REPLICA_LINK)
 
@@ -28,8 +28,8 @@ struct __attribute__((packed)) head {
 	uint32_t kind, flags, len, rc;
 	uint64_t id, offset;
 };
-enum { KIND_ARE_YOU_THERE = 100 };
-enum { FLAG_DURABLE = 1, FLAG_SOLID = 2, FLAG_DIGESTS = 4 };
+enum { KIND_PING = 100 };
+enum { FLAG_DURABLE = 1, FLAG_NO_HOLE = 2, FLAG_DIGESTS = 4 };
 
 /* Of a part that may differ, the primary only sends the blocks whose digests do. */
 #define BLOCK_BYTES 4096u
@@ -53,13 +53,12 @@ struct link {
 	char reason[ERR_TEXT_MAX];
 };
 
-static void send_replica_frame_header(struct link *l, const struct request *r, uint32_t kind, const void *data,
-				      size_t len)
+static void send_replica_frame(struct link *l, const struct request *r, uint32_t kind, const void *data, size_t len)
 {
 	struct head head = {.kind = htobe32(kind)};
 
 	if (r) {
-		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_SOLID : 0) |
+		head.flags = htobe32((r->durable ? FLAG_DURABLE : 0) | (r->solid ? FLAG_NO_HOLE : 0) |
 				     (r->digests ? FLAG_DIGESTS : 0));
 		head.len = htobe32(r->len);
 		head.rc = htobe32((uint32_t)-r->rc);
@@ -67,7 +66,7 @@ static void send_replica_frame_header(struct link *l, const struct request *r, u
 		head.offset = htobe64(r->offset);
 	}
 	/* If this fails, the connection ends, and on_close() follows. */
-	(void)rpc_send_parts(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
+	(void)rpc_send_head_and_body(l->conn, FRAME_REPLICA_LINK, &head, sizeof(head), data, len);
 }
 
 static void send_replica_hello(struct link *l, const struct core_hello *hello, uint8_t *map, size_t map_len)
@@ -84,7 +83,7 @@ static void send_replica_hello(struct link *l, const struct core_hello *hello, u
 	message.map.data = map;
 	message.map.len = map_len;
 	pb_pack(&message, &out);
-	send_replica_frame_header(l, NULL, REQUEST_HELLO, out.data, out.len);
+	send_replica_frame(l, NULL, REQUEST_HELLO, out.data, out.len);
 	buf_free(&out);
 }
 
@@ -150,12 +149,12 @@ static void disconnect_secondary_replica(struct link *l, const char *why)
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	l->open = false;
 	if (conn)
-		rpc_conn_reject(conn, "the primary has ended the connection");
+		rpc_conn_abort(conn, "the primary has ended the connection");
 	if (l->soon_tries) {
 		l->soon_tries--;
-		uv_timer_start(&l->soon, on_replica_reconnect_timer, SOON_MS, 0);
+		uv_timer_start(&l->soon, on_replica_reconnect_timer, FAST_RETRY_MS, 0);
 	}
-	replica_link_down(l->core);
+	replica_on_peer_disconnected(l->core);
 }
 
 static void on_secondary_replica_connected(struct rpc_conn *conn, void *data)
@@ -183,8 +182,8 @@ static void send_differing_replica_blocks(struct link *l, struct request *r, con
 			continue;
 		if (from < i) {
 			piece.len = (uint32_t)((i < n ? i * BLOCK_BYTES : r->len) - from * BLOCK_BYTES);
-			send_replica_frame_header(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES,
-						  piece.len);
+			send_replica_frame(l, &piece, REQUEST_WRITE, (uint8_t *)r->data + from * BLOCK_BYTES,
+					   piece.len);
 			r->pieces++;
 		}
 		from = i + 1;
@@ -195,11 +194,11 @@ static void send_differing_replica_blocks(struct link *l, struct request *r, con
 
 static void handle_secondary_replica_reply(struct link *l, const struct head *head, const uint8_t *data, size_t len)
 {
-	struct request *r = replica_find_remote_request(l->core, be64toh(head->id));
+	struct request *r = replica_find_io_pending_on_peer(l->core, be64toh(head->id));
 	int rc = -(int)be32toh(head->rc);
 	char why[ERR_TEXT_MAX];
 
-	if (!r || be32toh(head->kind) == KIND_ARE_YOU_THERE)
+	if (!r || be32toh(head->kind) == KIND_PING)
 		return;
 	if (r->kind == REQUEST_RESYNC && r->data && !r->pieces) {
 		send_differing_replica_blocks(l, r, data, len);
@@ -239,7 +238,7 @@ static void on_secondary_replica_frame(struct rpc_conn *conn, const struct frame
 		handle_secondary_replica_reply(l, &head, frame->payload + sizeof(head), frame->len - sizeof(head));
 		return;
 	}
-	if (be32toh(head.kind) == KIND_ARE_YOU_THERE)
+	if (be32toh(head.kind) == KIND_PING)
 		return;
 	hello = parse_replica_hello(l, frame->payload + sizeof(head), frame->len - sizeof(head), l->connect->generation,
 				    &err);
@@ -251,7 +250,7 @@ static void on_secondary_replica_frame(struct rpc_conn *conn, const struct frame
 		l->soon_tries = 0;
 		l->reason[0] = '\0';
 		log_notice("connected to host %s", l->connect->host);
-		replica_link_up(l->core, &parsed, hello->map.data);
+		replica_on_peer_connected(l->core, &parsed, hello->map.data);
 	}
 	if (hello)
 		gantry__replica_hello__free_unpacked(hello, NULL);
@@ -292,10 +291,10 @@ static void connect_to_secondary_replica(struct link *l)
 	if (rc < 0)
 		disconnect_secondary_replica(l, err.text);
 	else
-		rpc_conn_set_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
+		rpc_conn_set_size_limits(l->conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
 
-void replica_link_send(struct link *l, struct request *r)
+void replica_link_send_to_secondary(struct link *l, struct request *r)
 {
 	bool has_data = r->kind == REQUEST_WRITE && r->data;
 	uint32_t kind = r->kind;
@@ -306,7 +305,7 @@ void replica_link_send(struct link *l, struct request *r)
 		kind = r->data ? REQUEST_READ : REQUEST_ZERO;
 	if (kind == REQUEST_TRIM)
 		kind = REQUEST_ZERO;
-	send_replica_frame_header(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+	send_replica_frame(l, r, kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 }
 
 /* ---- the secondary ---- */
@@ -318,13 +317,13 @@ static void disconnect_primary_replica(struct link *l, const char *why)
 
 	if (!conn)
 		return;
-	replica_drop_client(l->core, conn);
-	rpc_conn_reject(conn, why);
+	replica_cancel_client_io(l->core, conn);
+	rpc_conn_abort(conn, why);
 }
 
 static void reject_primary_replica(struct link *l, struct rpc_conn *conn, const char *why)
 {
-	log_warning("refused %s: %s", rpc_conn_address(conn), why);
+	log_warning("refused %s: %s", rpc_conn_remote_address(conn), why);
 	snprintf(l->reason, sizeof(l->reason), "%s", why);
 	if (conn == l->conn)
 		disconnect_primary_replica(l, why);
@@ -341,7 +340,7 @@ static struct request *parse_primary_replica_request(const struct link *l, const
 
 	r->kind = (enum request_kind)be32toh(head->kind);
 	r->durable = be32toh(head->flags) & FLAG_DURABLE;
-	r->solid = be32toh(head->flags) & FLAG_SOLID;
+	r->solid = be32toh(head->flags) & FLAG_NO_HOLE;
 	r->digests = be32toh(head->flags) & FLAG_DIGESTS;
 	r->len = be32toh(head->len);
 	r->tag = be64toh(head->id);
@@ -370,9 +369,9 @@ static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, 
 	struct core_hello *parsed;
 	struct request *r;
 
-	if (hello && strcmp(rpc_conn_peer_name(conn), l->serve->host) != 0) {
+	if (hello && strcmp(rpc_conn_remote_cert_hostname(conn), l->serve->host) != 0) {
 		err_set(&err, EACCES, "volume %s is served to host %s, not to %s", l->volume, l->serve->host,
-			rpc_conn_peer_name(conn));
+			rpc_conn_remote_cert_hostname(conn));
 		gantry__replica_hello__free_unpacked(TAKE_PTR(hello), NULL);
 	}
 	if (!hello) {
@@ -391,7 +390,7 @@ static void handle_primary_replica_hello(struct link *l, struct rpc_conn *conn, 
 	r->peer = true;
 	r->client = conn;
 	r->data = parsed;
-	replica_submit_request(l->core, r);
+	replica_submit_io(l->core, r);
 }
 
 static void on_primary_replica_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -412,13 +411,13 @@ static void on_primary_replica_frame(struct rpc_conn *conn, const struct frame *
 	}
 	if (conn != l->conn)
 		return;
-	if (be32toh(head.kind) == KIND_ARE_YOU_THERE) {
-		send_replica_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+	if (be32toh(head.kind) == KIND_PING) {
+		send_replica_frame(l, NULL, KIND_PING, NULL, 0);
 		return;
 	}
 	r = parse_primary_replica_request(l, &head, rest, frame->len - sizeof(head));
 	if (r)
-		replica_submit_request(l->core, r);
+		replica_submit_io(l->core, r);
 	else
 		reject_primary_replica(l, conn, "a request is not valid");
 }
@@ -430,7 +429,7 @@ static void on_primary_replica_close(struct rpc_conn *conn, int rc, const struct
 	if (conn != l->conn)
 		return;
 	l->conn = NULL;
-	replica_drop_client(l->core, conn);
+	replica_cancel_client_io(l->core, conn);
 }
 
 static void on_primary_replica_connected(struct rpc_conn *conn, void *data)
@@ -439,10 +438,10 @@ static void on_primary_replica_connected(struct rpc_conn *conn, void *data)
 						.on_close = on_primary_replica_close};
 
 	rpc_conn_set_callbacks(conn, &cb, data);
-	rpc_conn_set_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
+	rpc_conn_set_size_limits(conn, LIMIT_FRAME_BYTES, QUEUE_BYTES);
 }
 
-void replica_link_reply(struct link *l, struct request *r)
+void replica_link_reply_to_primary(struct link *l, struct request *r)
 {
 	bool has_data = r->kind == REQUEST_READ && r->rc == 0;
 	struct core_hello reply;
@@ -452,12 +451,11 @@ void replica_link_reply(struct link *l, struct request *r)
 	if (r->client != l->conn || !l->serve)
 		return;
 	if (has_data && r->digests) {
-		send_replica_frame_header(l, r, r->kind, digests,
-					  hash_replica_blocks(l, r, digests) * sizeof(digest_t));
+		send_replica_frame(l, r, r->kind, digests, hash_replica_blocks(l, r, digests) * sizeof(digest_t));
 		return;
 	}
 	if (r->kind != REQUEST_HELLO) {
-		send_replica_frame_header(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
+		send_replica_frame(l, r, r->kind, has_data ? r->data : NULL, has_data ? r->len : 0);
 		return;
 	}
 	map = mem_alloc(replica_bitmap_bytes(l->size));
@@ -476,8 +474,8 @@ void replica_link_close(struct link *l)
 		disconnect_primary_replica(l, "this host does not serve the volume any more");
 	} else if (conn) {
 		l->conn = NULL;
-		rpc_conn_reject(conn, "the primary has ended the connection");
-		replica_link_down(l->core);
+		rpc_conn_abort(conn, "the primary has ended the connection");
+		replica_on_peer_disconnected(l->core);
 	}
 	l->open = false;
 	rpc_listener_close(TAKE_PTR(l->listener));
@@ -496,10 +494,10 @@ void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order)
 	replica_become_primary(l->core);
 	if (!order->host[0]) {
 		snprintf(l->reason, sizeof(l->reason), "its host is not online");
-		replica_link_down(l->core);
+		replica_on_peer_disconnected(l->core);
 		return;
 	}
-	l->soon_tries = SOON_TRIES;
+	l->soon_tries = FAST_RETRIES;
 	l->connect = pb_clone(order);
 	connect_to_secondary_replica(l);
 }
@@ -543,7 +541,7 @@ void replica_link_tick(struct link *l)
 	/* The first answer waits until the secondary has completed what it was doing. */
 	if (++l->silent_s > (l->open ? LINK_SILENT_S : LINK_STUCK_S))
 		snprintf(why, sizeof(why), "host %s has been silent for %u s", l->connect->host, l->silent_s - 1);
-	else if (replica_peer_wait_seconds(l->core) > LINK_STUCK_S)
+	else if (replica_oldest_peer_io_age_s(l->core) > LINK_STUCK_S)
 		snprintf(why, sizeof(why), "host %s has not completed a request for %d s", l->connect->host,
 			 LINK_STUCK_S);
 	else
@@ -551,7 +549,7 @@ void replica_link_tick(struct link *l)
 	if (why[0])
 		disconnect_secondary_replica(l, why);
 	else if (l->open)
-		send_replica_frame_header(l, NULL, KIND_ARE_YOU_THERE, NULL, 0);
+		send_replica_frame(l, NULL, KIND_PING, NULL, 0);
 }
 
 struct link *replica_link_new(uv_loop_t *loop, const char *pki, const char *volume, uint64_t size, struct core *core)
@@ -573,7 +571,7 @@ const char *replica_link_down_reason(const struct link *l)
 	return l->reason;
 }
 
-int replica_link_port(const struct link *l)
+int replica_link_listen_port(const struct link *l)
 {
 	return l->listener ? rpc_listener_port(l->listener) : 0;
 }

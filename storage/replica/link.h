@@ -21,11 +21,11 @@ void replica_link_connect(struct link *l, const Gantry__ReplicaConnect *order);
 int replica_link_listen(struct link *l, const Gantry__ReplicaServe *order, struct err *err);
 void replica_link_close(struct link *l); /* is neither */
 /* Sends a request to the secondary. */
-void replica_link_send(struct link *l, struct request *r);
+void replica_link_send_to_secondary(struct link *l, struct request *r);
 /* A request of the primary is done. */
-void replica_link_reply(struct link *l, struct request *r);
+void replica_link_reply_to_primary(struct link *l, struct request *r);
 void replica_link_tick(struct link *l); /* once a second */
 
 const char *replica_link_down_reason(const struct link *l); /* why there is no other side; "" if nothing is known */
 /* Returns the port that the secondary listens on, or 0. Cannot fail. */
-int replica_link_port(const struct link *l);
+int replica_link_listen_port(const struct link *l);

@@ -48,10 +48,10 @@ static struct replica {
 static const Gantry__ReplicaState states[] = {
 	[CORE_NEW] = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW,
 	[CORE_LOST] = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST,
-	[CORE_ALONE] = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE,
-	[CORE_CATCHING_UP] = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP,
-	[CORE_EQUAL] = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL,
-	[CORE_SERVING] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
+	[CORE_STANDALONE] = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE,
+	[CORE_RESYNCING] = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP,
+	[CORE_IN_SYNC] = GANTRY__REPLICA_STATE__REPLICA_STATE_EQUAL,
+	[CORE_SECONDARY] = GANTRY__REPLICA_STATE__REPLICA_STATE_SERVING,
 };
 
 static void send_replica_status_to_agent(struct rpc_conn *agent)
@@ -62,13 +62,13 @@ static void send_replica_status_to_agent(struct rpc_conn *agent)
 	report.state = states[state];
 	report.reason = (char *)replica_link_down_reason(replica.link);
 	report.remaining_bytes = replica_unsent_bytes(replica.core);
-	report.total_bytes = disk_size(replica.disk);
-	report.port = (uint32_t)replica_link_port(replica.link);
-	report.round = replica_degraded_epoch(replica.core);
+	report.total_bytes = disk_replica_size(replica.disk);
+	report.port = (uint32_t)replica_link_listen_port(replica.link);
+	report.round = replica_state_epoch(replica.core);
 	report.disk_error = replica.disk_error;
 	report.needs_old =
 		!replica_may_run_standalone(replica.core) &&
-		(state == CORE_LOST || (state == CORE_CATCHING_UP && replica_flush_wait_ticks(replica.core) > 1));
+		(state == CORE_LOST || (state == CORE_RESYNCING && replica_blocked_flush_age_ticks(replica.core) > 1));
 	report.pair = (char *)replica.pair;
 	rpc_send_message(agent, FRAME_REPLICA, &report.base);
 }
@@ -102,7 +102,7 @@ static void submit_io_to_local_replica(void *data, struct request *r)
 
 static void submit_io_to_peer_replica(void *data, struct request *r)
 {
-	replica_link_send(replica.link, r);
+	replica_link_send_to_secondary(replica.link, r);
 }
 
 static void on_replica_bitmap_written(void *data, int rc)
@@ -123,7 +123,7 @@ static void submit_replica_bitmap_write(void *data, const uint8_t *map, size_t f
 static void reply_to_finished_replica_io(void *data, struct request *r)
 {
 	if (r->client && r->peer)
-		replica_link_reply(replica.link, r);
+		replica_link_reply_to_primary(replica.link, r);
 	else if (r->client)
 		nbd_send_reply(r);
 	free(r->data);
@@ -142,12 +142,12 @@ static void on_replica_state_changed(void *data)
 
 static void on_replica_nbd_request(void *data, struct request *r)
 {
-	replica_submit_request(replica.core, r);
+	replica_submit_io(replica.core, r);
 }
 
 static void on_nbd_client_gone(void *data, const void *client)
 {
-	replica_drop_client(replica.core, client);
+	replica_cancel_client_io(replica.core, client);
 }
 
 /* ---- the agent ---- */
@@ -171,7 +171,7 @@ static void begin_replica_shutdown(void)
 
 static void handle_replica_control_command(const Gantry__ReplicaOrder *order)
 {
-	bool served = replica_get_state(replica.core) == CORE_SERVING;
+	bool served = replica_get_state(replica.core) == CORE_SECONDARY;
 	struct err err = {0};
 
 	switch (order->body_case) {
@@ -264,7 +264,7 @@ static int start_replica_daemon(const struct replica_paths *paths, const char *p
 	rc = disk_open_replica(replica.loop, paths->image, paths->map, paths->pair, REPLICA_LOCK_S, &replica.disk, err);
 	if (rc < 0)
 		return rc;
-	size = disk_size(replica.disk);
+	size = disk_replica_size(replica.disk);
 	if (replica_bitmap_bytes(size) > LIMIT_REPLICA_MAP_BYTES)
 		return err_set(err, EFBIG, "the image %s is too large: at most %llu TiB can be kept on two hosts",
 			       paths->image, LIMIT_REPLICA_MAP_BYTES * 8ull * PART_BYTES >> 40);

@@ -9,9 +9,9 @@
 
 struct nbd;
 struct nbd_callbacks {
-	/* A valid request, for replica_submit_request(). Its client is an address that on_gone() gets, too. */
+	/* A valid request, for replica_submit_io(). Its client is an address that on_gone() gets, too. */
 	void (*on_request)(void *data, struct request *r);
-	void (*on_gone)(void *data, const void *client); /* for replica_drop_client() */
+	void (*on_gone)(void *data, const void *client); /* for replica_cancel_client_io() */
 };
 /* Serves NBD on a unix socket, and replaces a stale one. -ENAMETOOLONG: the path is too long; otherwise the errno of
  * bind(2), chmod(2) or listen(2). Owner of *ret: caller. */

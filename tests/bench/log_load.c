@@ -76,17 +76,17 @@ static size_t command_size(const Gantry__Command *command)
 }
 
 /* As it will stand in the log: what clusterd fills in has the same length here. */
-static void command_fill(struct client *client, Gantry__Command *command, Gantry__CmdEventNote *note)
+static void command_fill(struct client *client, Gantry__Command *command, Gantry__CmdEventRecord *note)
 {
 	gantry__command__init(command);
-	gantry__cmd_event_note__init(note);
+	gantry__cmd_event_record__init(note);
 	command->version = 1;
 	command->proposer = 1;
 	command->time_ms = (uint64_t)time(NULL) * 1000;
 	command->client = client->name;
 	command->seq = client->seq;
-	command->body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command->event_note = note;
+	command->body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command->event_record = note;
 	note->severity = GANTRY__EVENT_SEVERITY__EVENT_INFO;
 	note->subject = "load";
 	note->kind = "load";
@@ -96,7 +96,7 @@ static void command_fill(struct client *client, Gantry__Command *command, Gantry
 /* The text of the client's next note, so long that the command has the size asked for. */
 static void client_next_text(struct client *client)
 {
-	Gantry__CmdEventNote note;
+	Gantry__CmdEventRecord note;
 	Gantry__Command command;
 	size_t len = (size_t)snprintf(client->text, sizeof(client->text), "%s-%llu:", client->name,
 				      (unsigned long long)client->seq);
@@ -124,7 +124,7 @@ static void client_send(struct client *client)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPropose propose = GANTRY__CTL_PROPOSE__INIT;
-	Gantry__CmdEventNote note;
+	Gantry__CmdEventRecord note;
 	Gantry__Command command;
 
 	command_fill(client, &command, &note);
@@ -373,7 +373,7 @@ static double percentile_ms(const struct load *load, double part)
 static void load_print(struct load *load)
 {
 	double seconds = load->begin_ns ? (double)(load->end_ns - load->begin_ns) / 1e9 : 0;
-	Gantry__CmdEventNote note;
+	Gantry__CmdEventRecord note;
 	Gantry__Command command;
 	struct rusage use;
 

@@ -90,7 +90,7 @@ static void attach(size_t i)
 
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
 	must(tap_create(ports[i].ifname, BRIDGE, 0, 1, &err), &err);
-	text = port_guard_build_ruleset(ports, i + 1, GUARD_BRIDGE);
+	text = port_guard_build_nft_rules(ports, i + 1, GUARD_BRIDGE);
 	must(nft_table_replace(&table, text, &err), &err);
 	free(text);
 }
@@ -115,7 +115,7 @@ static double attach_ms(void)
 		attach(OTHERS);
 		took[i] = (now() - since) * 1000;
 		must(tap_delete(ports[OTHERS].ifname, &err), &err);
-		text = port_guard_build_ruleset(ports, OTHERS, GUARD_BRIDGE);
+		text = port_guard_build_nft_rules(ports, OTHERS, GUARD_BRIDGE);
 		must(nft_table_replace(&table, text, &err), &err);
 		free(text);
 	}
@@ -219,7 +219,7 @@ static void compare_rates(void (*set_rules)(bool on), double *ret_with, double *
 static void set_guard(bool on)
 {
 	const struct port_guard guest = {.ifname = "vifguest", .mac = GUEST_MAC, .ip = "10.9.0.2 2001:db8::2"};
-	char *text = on ? port_guard_build_ruleset(&guest, 1, GUARD_BRIDGE) : NULL;
+	char *text = on ? port_guard_build_nft_rules(&guest, 1, GUARD_BRIDGE) : NULL;
 	struct err err = {0};
 
 	must(nft_table_replace(&table, text, &err), &err);
@@ -310,7 +310,7 @@ static void measure_firewall(void)
 
 	make_goals();
 	must(bridge_ensure(BRIDGE, NULL, &err), &err);
-	must(port_filter_new(nics, 0, &filter, &err), &err);
+	must(port_filter_load_bpf(nics, 0, &filter, &err), &err);
 	compare_rates(set_firewall, &with, &without);
 	changed = change_ms(&attached);
 	printf("{\"rate_ratio\": %.4f, \"with_mib_s\": %.0f, \"without_mib_s\": %.0f, \"host_ms\": %.1f, "

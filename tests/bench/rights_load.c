@@ -25,7 +25,7 @@ static void set_up(struct fixture *f, size_t n_domains, size_t n_roles)
 		      "'address': '10.79.0.1'}}}");
 	fixture_ok(f, "{'user_set': {'name': 'anna', 'is_new': true}}");
 	for (size_t i = 0; i < n_roles; i++) {
-		apply(f, str_printf("{'role_add': {'role': {'name': 'role%zu', 'rights': ['view', 'console', "
+		apply(f, str_printf("{'role_create': {'role': {'name': 'role%zu', 'rights': ['view', 'console', "
 				    "'operate']}}}",
 				    i));
 		apply(f, str_printf("{'grant_set': {'user': 'anna', 'grant': {'role': 'role%zu', 'label': "

@@ -134,7 +134,7 @@ static double plan_drain(struct large *l)
 
 	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
 	request.name = l->f.m.state->hosts[LARGE_FULL_HOST]->name;
-	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
+	assert_int_equal(explain_placement_query(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
 	took = cpu_us() - began;
 	assert_int_equal(planned->n_steps, 2 * DOMAINS_PER_HOST);
 	assert_int_equal(planned->n_blocked, 0);
@@ -150,7 +150,7 @@ static double check_roll(struct large *l)
 	double began = cpu_us();
 
 	c.at_once = (uint32_t)l->f.m.state->n_hosts / 10;
-	assert_true(manager_roll_check(&l->f.m, &c, &stays));
+	assert_true(manager_precheck_rolling_maint(&l->f.m, &c, &stays));
 	return cpu_us() - began;
 }
 
@@ -180,7 +180,7 @@ static double plan_balance(struct large *l, const char *policy)
 	assert_int_equal(fixture_set(&l->f, "balance", policy), 0);
 	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_BALANCE;
 	took = -cpu_us();
-	assert_int_equal(explain(&l->f.m, &by, &request, &planned, NULL), 0);
+	assert_int_equal(explain_placement_query(&l->f.m, &by, &request, &planned, NULL), 0);
 	took += cpu_us();
 	assert_true(planned->n_steps > 0);
 	gantry__ctl_planned__free_unpacked(planned, NULL);
@@ -239,7 +239,7 @@ int main(int argc, char **argv)
 	/* Otherwise a failed assertion outside a test says nothing. */
 	setenv("CMOCKA_TEST_ABORT", "1", 1);
 	large_start(&l, hosts, hosts * DOMAINS_PER_HOST);
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'across': 'rack', 'soft': true, "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'across': 'rack', 'soft': true, "
 			 "'who': ['vm00001', 'vm00005', 'vm00009']}}}");
 	apply(&l, WARM_ROUNDS);
 	printf("apply_us %.3f\n", apply(&l, ROUNDS));

@@ -43,7 +43,7 @@ static Gantry__UsageSample *sample(uint64_t object, uint64_t time_s, uint32_t st
 	now.value[USAGE_CPUS] = 8;
 	now.value[USAGE_MEMORY_MIB] = 16384;
 	now.value[USAGE_MEMORY_USED_MIB] = 8192 + (uint64_t)rand() % 8192;
-	struct usage used = usage_delta(&before, &now);
+	struct usage used = usage_counters_delta(&before, &now);
 
 	return usage_sample_new(object, time_s, &used);
 }
@@ -76,7 +76,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	while (n_objects < LIMIT_DOMAINS && scanf("%39s %" SCNu64, uuid, &created_ms) == 2)
-		objects[n_objects++] = usage_object_of_domain(uuid, created_ms);
+		objects[n_objects++] = usage_series_id_of_domain(uuid, created_ms);
 	check(usage_db_open(argv[1], &db, &err), &err);
 	for (uint64_t time_s = now_s - USAGE_KEPT_S; time_s < now_s; time_s += USAGE_STEP_S) {
 		for (const struct usage_tier *t = usage_tiers; t < usage_tiers + USAGE_TIERS; t++)
@@ -85,9 +85,9 @@ int main(int argc, char **argv)
 		if (time_s + LIVE_S >= now_s)
 			write_step(db, USAGE_STEP_S, time_s, true);
 		if (time_s % 86400 == 0)
-			check(usage_db_commit(db, time_s, &err), &err);
+			check(usage_db_expire_and_commit(db, time_s, &err), &err);
 	}
-	check(usage_db_commit(db, now_s, &err), &err);
+	check(usage_db_expire_and_commit(db, now_s, &err), &err);
 	usage_db_close(db);
 	return 0;
 }

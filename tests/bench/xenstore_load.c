@@ -54,7 +54,7 @@ static const char *receive(struct peer *peer, uint32_t type)
 
 	if (peer->taken)
 		buf_consume(&peer->in, peer->taken);
-	while (!(size = xs_parse(peer->in.data, peer->in.len, &message))) {
+	while (!(size = xs_parse_message(peer->in.data, peer->in.len, &message))) {
 		ssize_t got = read(peer->fd, buf_reserve(&peer->in, XS_PAYLOAD_MAX), XS_PAYLOAD_MAX);
 
 		if (got <= 0)
@@ -70,8 +70,8 @@ static const char *receive(struct peer *peer, uint32_t type)
 static void request(struct peer *peer, uint32_t type, uint32_t tx_id, const char *text, const char *rest)
 {
 	peer->out.len = 0;
-	xs_append_text(&peer->out, (struct xs_header){.type = type, .tx_id = tx_id}, text, rest,
-		       strlen(rest) + (type == XS_WATCH));
+	xs_append_text_message(&peer->out, (struct xs_header){.type = type, .tx_id = tx_id}, text, rest,
+			       strlen(rest) + (type == XS_WATCH));
 	if (write(peer->fd, peer->out.data, peer->out.len) != (ssize_t)peer->out.len)
 		fail("cannot send");
 }

@@ -53,6 +53,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	if ((plan.n_lines == 0) != (plan.command->n_changes == 0))
 		abort();
-	cluster_plan_free(&plan);
+	cluster_plan_free_changeset(&plan);
 	return 0;
 }

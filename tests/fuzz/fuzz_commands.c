@@ -306,7 +306,7 @@ static void check_goals(const struct world *w)
 	static const char *const hosts[] = {"hostA", "hostB"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(hosts); i++) {
-		Gantry__AgentGoals *goals = model_goals(&w->m, hosts[i], 1, w->index);
+		Gantry__AgentGoals *goals = model_build_agent_goals(&w->m, hosts[i], 1, w->index);
 
 		if (protobuf_c_message_get_packed_size(&goals->base) > LIMIT_FRAME_BYTES) {
 			fprintf(stderr, "the goals of %s do not fit into a message\n", hosts[i]);

@@ -14,10 +14,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf state = {0};
 	size_t len;
 
-	if (swtpm_file_read(data, size, &state, NULL) < 0 ? state.len > 0 : state.len > size)
+	if (swtpm_file_extract_state(data, size, &state, NULL) < 0 ? state.len > 0 : state.len > size)
 		abort();
 	buf_free(&state);
 	if (uefi_keys_import_vars(vars, data, size, NULL) == 0)
-		uefi_keys_get(vars, "PK", &len);
+		uefi_keys_get_secure_boot_var(vars, "PK", &len);
 	return 0;
 }

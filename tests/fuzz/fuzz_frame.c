@@ -44,7 +44,7 @@ static void fuzz_message(const struct frame *frame)
 	if (!message)
 		return;
 	copy = pb_unpack(d, frame->len, frame->payload);
-	if (!copy != !pb_texts_are_utf8(message))
+	if (!copy != !pb_strings_are_utf8(message))
 		abort();
 	if (copy)
 		protobuf_c_message_free_unpacked(copy, NULL);

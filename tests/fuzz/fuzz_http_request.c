@@ -42,10 +42,11 @@ static void try_filter(const struct route_match *match, const char *text)
 	struct err err = {0};
 
 	for (size_t i = 0; i < ARRAY_SIZE(queries); i++) {
-		if (item_filter_from_request(&f, match->collection->keys, match->names, match->n_names, &queries[i],
-					     &err) == 0)
-			json_decref(item_filter_apply(&f, json_pack("[{s:s, s:i}]", "name", "a", "id", 1), &err));
-		item_filter_clear(&f);
+		if (item_filter_from_http_request(&f, match->collection->keys, match->names, match->n_names,
+						  &queries[i], &err) == 0)
+			json_decref(item_filter_apply_to_api_list(&f, json_pack("[{s:s, s:i}]", "name", "a", "id", 1),
+								  &err));
+		item_filter_free_api_query(&f);
 	}
 }
 
@@ -54,7 +55,7 @@ static void try_range(const char *text)
 {
 	uint64_t first, end;
 
-	if (byte_range_parse_range(text, &first, &end) && (first >= end || first >= INT64_MAX))
+	if (byte_range_parse_http_range(text, &first, &end) && (first >= end || first >= INT64_MAX))
 		abort();
 	if (byte_range_parse_content_range(text, 10, &first) && first >= INT64_MAX - 9)
 		abort();
@@ -73,12 +74,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	path = text + strcspn(text, " ");
 	if (*path)
 		*path++ = '\0';
-	if (route_is_file_transfer(text, path))
+	if (route_is_upload_or_download(text, path))
 		try_range(body);
 	if (route_find_by_url_path(text, path, &match) && match.route)
 		try_message(&match, body);
 	else if (match.collection)
 		try_filter(&match, body);
-	route_match_clear(&match);
+	route_url_match_clear(&match);
 	return 0;
 }

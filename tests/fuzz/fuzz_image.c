@@ -38,17 +38,17 @@ static void read_all(const uint8_t *data, size_t len)
 	size_t n;
 	int rc;
 
-	if (image_reader_new(take, &f, &r, &err) < 0) {
+	if (image_reader_open_save_file(take, &f, &r, &err) < 0) {
 		if (!*err.text)
 			abort();
 		return;
 	}
-	while ((rc = image_reader_next_chunk(r, &bytes, &n, &err)) > 0) {
+	while ((rc = image_reader_next_vmstate_chunk(r, &bytes, &n, &err)) > 0) {
 		if (n == 0 || n > LIMIT_IMAGE_RECORD_BYTES)
 			abort();
 		sum += bytes[0] + bytes[n - 1];
 	}
-	if ((rc < 0 && !*err.text) || sum > image_reader_bytes(r) * 510)
+	if ((rc < 0 && !*err.text) || sum > image_reader_vmstate_bytes_read(r) * 510)
 		abort();
 	image_reader_free(r);
 }

@@ -20,7 +20,7 @@ static void as_claims(const char *text)
 	p.client_id = (char *)"gantry";
 	p.user_claim = (char *)"name";
 	p.groups_claim = (char *)"realm.groups";
-	oidc_token_count_keys(claims);
+	oidc_token_count_signing_keys(claims);
 	if (oidc_token_check_claims(claims, &p, "n", 1000, &err) == 0 &&
 	    oidc_token_user(claims, &p, &user, &err) == 0 &&
 	    (!user || json_string_length(json_object_get(user, "name")) > LIMIT_NAME_CHARS))

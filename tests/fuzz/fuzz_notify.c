@@ -17,7 +17,7 @@ static void check_mail(const Gantry__NotifyJob *job)
 	size_t lines = 0, len;
 	bool in_header = true;
 
-	notify_message_mail(job, &mail);
+	notify_message_format_mail(job, &mail);
 	for (const char *p = buf_str(&mail); *p; p += len + 2) {
 		len = strcspn(p, "\r\n");
 		if (len > LINE_CHARS || p[len] != '\r' || p[len + 1] != '\n')
@@ -47,10 +47,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	t.n_to = *to != '\0';
 	job.target = &t;
 	job.notice = &notice;
-	if (!pb_texts_are_utf8(&job) || notify_target_check(&t, NULL) < 0)
+	if (!pb_strings_are_utf8(&job) || notify_target_check(&t, NULL) < 0)
 		return 0;
 	job.target = complete = pb_clone(&t);
-	notify_target_derive_fields(complete);
+	notify_target_set_webhook_server(complete);
 	if (t.n_to)
 		check_mail(&job);
 	_cleanup_free_ char *body = notify_message_json(&job),

@@ -96,7 +96,7 @@ static void fuzz_reply(struct choices *c, struct fixture *north, const char *id)
 	Gantry__CmdPeerReply body = GANTRY__CMD_PEER_REPLY__INIT;
 
 	body.task_id = MIGRATION;
-	body.verb = peer_next_request_type(&north->m, model_task(&north->m, MIGRATION));
+	body.verb = peer_next_migration_request_type(&north->m, model_task(&north->m, MIGRATION));
 	body.reply = (Gantry__PeerReply *)random_message(c, &gantry__peer_reply__descriptor, 6);
 	pb_set_string(&body.reply->id, id);
 	command.body_case = GANTRY__COMMAND__BODY_PEER_REPLY;
@@ -121,13 +121,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	fixture_ok(&north,
 		   "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
 	fixture_ok(&north, "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'}}}");
-	fixture_ok(&south, "{'pool_add': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
-	real = peer_next_request(&north.m, model_task(&north.m, MIGRATION));
+	fixture_ok(&south, "{'pool_create': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
+	real = peer_next_migration_request(&north.m, model_task(&north.m, MIGRATION));
 	for (int i = 0; i < STEPS; i++) {
 		fuzz_request(&c, &south, real);
 		fuzz_reply(&c, &north, real->id);
 	}
-	fixture_ok(&south, "{'peer_delete': {'name': 'other'}}");
+	fixture_ok(&south, "{'peer_cluster_delete': {'name': 'other'}}");
 	must(!south.m.state->n_domains, "a deleted peer has left a domain");
 	gantry__peer_request__free_unpacked(real, NULL);
 	fixture_end(&north);

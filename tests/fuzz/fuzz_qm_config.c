@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Gantry__DomainSpec *spec = NULL;
 	struct err err = {0};
 
-	qm_config_detect((const char *)data, size);
+	qm_config_is_proxmox_format((const char *)data, size);
 	int rc = qm_config_read("fuzz", (const char *)data, size, disks, 1, &spec, &warnings, &err);
 	if (rc < 0 && (err.text[0] == '\0' || spec))
 		abort();

@@ -15,7 +15,7 @@ static void check_sent_to_display(struct rfb_relay *r, bool was_open)
 	while (was_open && r->display == DISPLAY_OPEN && at < out->len) {
 		bool resize;
 
-		if (rfb_measure_client_message(out->data + at, out->len - at, &len, NULL) != 1 ||
+		if (rfb_client_message_length(out->data + at, out->len - at, &len, NULL) != 1 ||
 		    (out->data[at] == RFB_SET_ENCODINGS && rfb_filter_encodings(out->data + at, &resize) != len))
 			abort();
 		at += len;
@@ -30,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	int rc = 0;
 
 	rfb_relay_init(&r, "", challenge);
-	rfb_relay_display_connected(&r, "");
+	rfb_relay_on_server_connected(&r, "");
 	/* Two bytes, 0 to 63 of the viewer, to 127 of the display, else another display; the second is how many follow.
 	 */
 	for (size_t at = 0; rc == 0 && at + 2 <= size;) {
@@ -38,9 +38,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		bool was_open = r.display == DISPLAY_OPEN;
 
 		if (data[at] >= 128)
-			rfb_relay_display_connected(&r, "");
+			rfb_relay_on_server_connected(&r, "");
 		else if (data[at] >= 64)
-			rc = rfb_relay_from_display(&r, data + at + 2, len, NULL);
+			rc = rfb_relay_from_server(&r, data + at + 2, len, NULL);
 		else
 			rc = rfb_relay_from_viewer(&r, data + at + 2, len, NULL);
 		if (rc == 0)

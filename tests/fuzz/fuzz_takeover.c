@@ -62,7 +62,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	cluster.pools = pools;
 	cluster.n_pools = 1;
 	model.model = &cluster;
-	int rc = takeover_read_machines(&s, &model);
+	int rc = takeover_list_source_vms(&s, &model);
 	for (size_t i = 0; rc == 0 && i < s.n_machines; i++) {
 		rc = takeover_plan_machine(&s, s.machines[i], &model, &choices);
 		if (rc == 0 && s.machines[i]->obstacles.n == 0)
@@ -70,6 +70,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	if (rc < 0 && err.text[0] == '\0')
 		abort();
-	source_clear(&s);
+	source_free_takeover_state(&s);
 	return 0;
 }

@@ -27,14 +27,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct err err = {0};
 	char *token = NULL;
 
-	if (vsphere_machine_read(text, size, &m, &err) == 0)
+	if (vsphere_parse_vm_config(text, size, &m, &err) == 0)
 		check_machine(&m);
 	else if (err.text[0] == '\0')
 		abort();
-	vsphere_machine_clear(&m);
+	vsphere_vm_config_clear(&m);
 	vsphere_vm_list_read(text, size, &list, &token, &err);
 	vsphere_vm_list_clear(&list);
 	free(token);
-	vsphere_has_autostart(text, size, "1");
+	vsphere_vm_has_autostart(text, size, "1");
 	return 0;
 }

@@ -26,7 +26,7 @@ static const char secret[] = "\xc5\x91 a secret of the host \xc5\x92";
 static void step(struct world *world, int who, enum store_event_kind kind, const void *data, size_t size)
 {
 	if (world->clients[who])
-		xenstore_step(world->store, &(struct store_event){kind, world->clients[who], data, size});
+		xenstore_handle_event(world->store, &(struct store_event){kind, world->clients[who], data, size});
 }
 
 static void reconnect(struct world *world, int who)
@@ -42,7 +42,7 @@ static void check_output(const struct world *world, const struct buf *out, bool 
 	int size;
 
 	for (size_t at = 0; at < out->len; at += (size_t)size)
-		if ((size = xs_parse(out->data + at, out->len - at, &message)) <= 0)
+		if ((size = xs_parse_message(out->data + at, out->len - at, &message)) <= 0)
 			abort();
 	if (of_guest && !world->host_has_spoken && out->len && memmem(out->data, out->len, secret, strlen(secret)))
 		abort();
@@ -75,7 +75,7 @@ static void settle(struct world *world, bool raw_guest)
 {
 	world->now_ms += 1000;
 	do {
-		relay_step(&world->relay, world->now_ms);
+		relay_process_xs_messages(&world->relay, world->now_ms);
 		if (world->relay.to_host.len)
 			step(world, PORT_4, STORE_RECEIVED, world->relay.to_host.data, world->relay.to_host.len);
 		world->relay.to_host.len = 0;
@@ -104,14 +104,14 @@ static void begin(struct world *world)
 	world->store = xenstore_new(1);
 	reconnect(world, HOST);
 	for (size_t i = 0; i < sizeof(requests) / sizeof(*requests); i++)
-		xs_append_text(&bytes, (struct xs_header){.type = requests[i].type}, requests[i].text, requests[i].rest,
-			       requests[i].rest_len);
+		xs_append_text_message(&bytes, (struct xs_header){.type = requests[i].type}, requests[i].text,
+				       requests[i].rest, requests[i].rest_len);
 	step(world, HOST, STORE_RECEIVED, bytes.data, bytes.len);
 	buf_free(&bytes);
 	reconnect(world, GUEST_3);
 	reconnect(world, PORT_4);
 	for (size_t i = 0; i < 2; i++)
-		world->programs[i] = relay_add_client(&world->relay, -1);
+		world->programs[i] = relay_add_xs_client(&world->relay, -1);
 }
 
 static void send_bytes(struct world *world, int who, bool cut, const struct buf *bytes)
@@ -120,11 +120,11 @@ static void send_bytes(struct world *world, int who, bool cut, const struct buf 
 		struct relay_client **program = &world->programs[who - PROGRAM_A];
 
 		if (cut || (*program)->broken) {
-			relay_close_client(&world->relay, *program);
-			*program = relay_add_client(&world->relay, -1);
+			relay_close_xs_client(&world->relay, *program);
+			*program = relay_add_xs_client(&world->relay, -1);
 		}
 		buf_append(&(*program)->in, bytes->data, bytes->len);
-		relay_step(&world->relay, world->now_ms);
+		relay_process_xs_messages(&world->relay, world->now_ms);
 	} else if (cut) {
 		reconnect(world, who);
 	} else if (bytes->len) {
@@ -150,8 +150,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		if (data[at] & RAW)
 			buf_append(&bytes, data + at + 4, len);
 		else
-			xs_append(&bytes, (struct xs_header){data[at + 1] % 24, 1, data[at + 2] % 4, (uint32_t)len},
-				  data + at + 4);
+			xs_append_message(&bytes,
+					  (struct xs_header){data[at + 1] % 24, 1, data[at + 2] % 4, (uint32_t)len},
+					  data + at + 4);
 		raw_guest |= (data[at] & RAW) && who == GUEST_3;
 		send_bytes(&world, who, data[at] & CUT, &bytes);
 		buf_free(&bytes);

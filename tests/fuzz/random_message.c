@@ -75,7 +75,7 @@ static void set_field(struct choices *c, ProtobufCMessage *message, const Protob
 		      int depth)
 {
 	char *base = (char *)message;
-	size_t n, size = pb_field_size(f->type);
+	size_t n, size = pb_field_element_size(f->type);
 	uint32_t *oneof;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
@@ -144,7 +144,7 @@ static void set_value(struct choices *c, const ProtobufCFieldDescriptor *f, void
 		*(protobuf_c_boolean *)at = choose(c, 2) > 0;
 		break;
 	default:
-		if (pb_field_size(f->type) == 8)
+		if (pb_field_element_size(f->type) == 8)
 			*(uint64_t *)at = random_number(c);
 		else
 			*(uint32_t *)at = (uint32_t)random_number(c);

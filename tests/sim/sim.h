@@ -317,7 +317,7 @@ bool qemu_stop_guest(struct sim *s, const char *uuid, bool panic);
 void qemu_stop_random_guest(struct sim *s, struct sim_rng *rng, const Gantry__ClusterModel *m);
 
 /* ---- sim_store.c ---------------------------------------------------------------------- */
-void store_new(struct sim *s);
+void log_store_new(struct sim *s);
 void store_free(struct sim *s);
 
 /* ---- sim_replicas.c ------------------------------------------------------------------------ */
@@ -421,7 +421,7 @@ void disk_snapshot(struct sim *s, struct sim_host *h, struct sim_disk *d, uint64
 void disk_interrupt_writes(struct sim *s, const struct sim_host *h, struct sim_disk *d);
 void disk_lose_log(struct sim_disk *d); /* the file is corrupt: set aside, begun anew, marked as lost */
 void disk_set_fault_mode(struct sim_disk *d, enum disk_mood mood);
-/* Why no clusterd would begin with what is there, as it looks at it (check_state() of store_db.c); NULL: it would. */
+/* Why no clusterd would begin with what is there, as it looks at it (check_state() of log_db.c); NULL: it would. */
 const char *disk_find_corruption(const struct sim_disk *d);
 /* What is there, as copies for clog_new(). False: nothing but an empty log. */
 bool disk_load(const struct sim_disk *d, struct clog_disk_state *ret, struct buf *ret_snapshot, bool *ret_forgetful);

@@ -314,7 +314,7 @@ static void report_if_due(struct sim *s, struct sim_agent *a, bool tick)
 
 static void run_self_fence(struct sim *s, struct sim_agent *a)
 {
-	bool fenced = selffence_tick(&a->selffence, sim_clock_ms(s, a->host));
+	bool fenced = selffence_check_quorum_timeout(&a->selffence, sim_clock_ms(s, a->host));
 
 	if (fenced == a->fenced)
 		return;
@@ -557,9 +557,9 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 	quorum.quorate = quorate;
 	quorum.epoch = epoch;
 	known = (struct goals_order){a->cluster[0] ? a->cluster : NULL, a->epoch, a->index};
-	if (!goals_order_is_quorum_current(&known, a->has_goals, &quorum))
+	if (!goals_order_is_heartbeat_fresh(&known, a->has_goals, &quorum))
 		return;
-	selffence_heartbeat(&a->selffence, quorate, sim_clock_ms(s, h));
+	selffence_on_quorum_heartbeat(&a->selffence, quorate, sim_clock_ms(s, h));
 	if (quorate) {
 		a->last_quorum_ms = sim_clock_ms(s, h);
 		check_quorum_heard(s, h);
@@ -615,7 +615,7 @@ void agent_start(struct sim *s, struct sim_host *h)
 		check_quorum_heard(s, h); /* none since the power came: nothing is noted, the countdown begins here */
 	selffence_init(&a->selffence, a->last_quorum_ms && a->last_quorum_ms < now ? a->last_quorum_ms : now);
 	if (host_has_watchdog(h))
-		selffence_set_strict(&a->selffence);
+		selffence_set_has_watchdog(&a->selffence);
 	selffence_set_clusterd_present(&a->selffence, false, now);
 	sim_trace(s, "%s: agent begins", h->name);
 	domain_adopt_all(s, a);

@@ -72,13 +72,13 @@ Gantry__Command *sim_random_backup_command(struct sim *s, struct sim_rng *rng, c
 		pb_set_string(&r->name, REPOSITORY);
 		pb_set_string(&r->url, "nfs://192.0.2.254/backup");
 		pb_set_bytes(&r->key, key, sizeof(key));
-		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_ADD;
-		c->repository_add = PB_NEW(Gantry__CmdRepositoryAdd, gantry__cmd_repository_add__init);
-		c->repository_add->repository = r;
+		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_CREATE;
+		c->repository_create = PB_NEW(Gantry__CmdRepositoryCreate, gantry__cmd_repository_create__init);
+		c->repository_create->repository = r;
 	} else if (sim_chance(rng, 0.05)) {
-		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_REMOVE;
-		c->repository_remove = PB_NEW(Gantry__CmdRepositoryRemove, gantry__cmd_repository_remove__init);
-		pb_set_string(&c->repository_remove->name, REPOSITORY);
+		c->body_case = GANTRY__COMMAND__BODY_REPOSITORY_DELETE;
+		c->repository_delete = PB_NEW(Gantry__CmdRepositoryDelete, gantry__cmd_repository_delete__init);
+		pb_set_string(&c->repository_delete->name, REPOSITORY);
 	} else if (find_surplus_domain(m)) {
 		c->body_case = GANTRY__COMMAND__BODY_DOMAIN_UNDEFINE;
 		c->domain_undefine = PB_NEW(Gantry__CmdDomainUndefine, gantry__cmd_domain_undefine__init);
@@ -175,7 +175,7 @@ void backup_pass(struct sim *s, struct sim_domain *d, const Gantry__MigrationGoa
 			agent_wake(s, d->agent);
 	}
 	if (!d->backup_task || d->backup_ended || !is_ready_for(d, JOB_BACKUP) ||
-	    job_find_blocker(slot, (struct job_requests){d->life.goal, migration}, JOB_BACKUP) != JOB_NONE)
+	    job_find_blocking_job(slot, (struct job_requests){d->life.goal, migration}, JOB_BACKUP) != JOB_NONE)
 		return;
 	check_no_backup(s, d, JOB_BACKUP);
 	slot->active[JOB_BACKUP] = true;

@@ -35,7 +35,7 @@ static void on_burst_reply(void *data, const Gantry__CommandResult *result)
 
 void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned n)
 {
-	Gantry__CmdEventNote note = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord note = GANTRY__CMD_EVENT_RECORD__INIT;
 
 	note.subject = "cluster";
 	note.kind = "user-note";
@@ -50,8 +50,8 @@ void burst_send(struct sim *s, struct sim_rng *rng, struct sim_host *h, unsigned
 		s->shots = shot;
 		c.client = "burst";
 		c.seq = shot->seq;
-		c.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-		c.event_note = &note;
+		c.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+		c.event_record = &note;
 		e.u.propose.command = &c;
 		/* Not patient: its fate is decided with this configuration. */
 		e.u.propose.patient = sim_chance(rng, 0.3);

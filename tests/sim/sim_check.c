@@ -415,14 +415,14 @@ void check_goals(struct sim *s, const struct sim_host *h)
 	uint64_t index = node_model(host_node(h))->state->applied_index,
 		 turns = s->o.hosts > 4 ? s->o.hosts * s->o.hosts / 4 : 4;
 
-	if (index % turns == h->id % turns && !node_goals_are_in_sync(host_node(h)))
+	if (index % turns == h->id % turns && !node_agent_goals_are_current(host_node(h)))
 		sim_violation(s, "goals", "%s: the agent has other goals than the model gives as of command %lu",
 			      h->name, index);
 	if (index % (1 + s->o.domains / 4) == 0 && !node_manager_cache_is_valid(host_node(h)))
 		sim_violation(s, "state", "%s: the manager has other hosts or domains than the model as of command %lu",
 			      h->name, index);
 	/* It may get a vote now. With the mark it could not use the vote after a power failure. */
-	if (!h->worker && node_is_current(host_node(h)) && disk_is_log_incomplete(host_disk(h)))
+	if (!h->worker && node_is_caught_up(host_node(h)) && disk_is_log_incomplete(host_disk(h)))
 		sim_violation(s, "lost-log", "%s is synced, but its disk says that its log is lost", h->name);
 }
 
@@ -484,7 +484,7 @@ void check_applied(struct sim *s, struct sim_host *h, const struct node_action *
 			      h->name, index);
 	}
 	/* By whoever was first: the others have the same state, or are found out. */
-	model_mark_checked(node_model(host_node(h)));
+	model_mark_invariants_checked(node_model(host_node(h)));
 }
 
 uint64_t host_apply_lag_us(const struct sim *s, const struct sim_host *h)
@@ -551,7 +551,7 @@ static const struct model *current_model(const struct sim *s)
 	for (unsigned i = 1; i <= s->o.hosts; i++) {
 		const struct node *n = s->host[i].given_up ? NULL : host_node(&s->host[i]);
 
-		if (n && node_is_current(n))
+		if (n && node_is_caught_up(n))
 			return node_model(n);
 	}
 	return NULL;
@@ -637,7 +637,7 @@ void check_converged(struct sim *s)
 				sim_violation(s, "given-up", "%s was given up, and does not know it", h->name);
 			continue;
 		}
-		if (!host_node(h) || !node_is_current(host_node(h))) {
+		if (!host_node(h) || !node_is_caught_up(host_node(h))) {
 			if (host_node(h))
 				node_state_text(host_node(h), &text);
 			sim_violation(s, "liveness", "%s is not synced long after the last fault: %s", h->name,

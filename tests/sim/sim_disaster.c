@@ -29,7 +29,7 @@ static const struct node *find_responsive_host(const struct sim *s)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (!is_host_destroyed(s, i) && !s->host[i].worker && host_node(&s->host[i]) &&
-		    node_is_current(host_node(&s->host[i])))
+		    node_is_caught_up(host_node(&s->host[i])))
 			return host_node(&s->host[i]);
 	return NULL;
 }

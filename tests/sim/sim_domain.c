@@ -249,10 +249,10 @@ static void run_action(struct sim *s, struct sim_domain *d, enum life_action act
 	case DO_CHECK:
 		send_storage_request(s, d, STORE_CHECK, on_checked);
 		return;
-	case DO_TAKE_LEASES:
+	case DO_ACQUIRE_LEASES:
 		send_storage_request(s, d, STORE_ACQUIRE, on_leased);
 		return;
-	case DO_TAKE_LEASES_BACK:
+	case DO_RECLAIM_LEASES:
 		send_storage_request(s, d, STORE_TAKE_BACK, on_leased);
 		return;
 	case DO_RELEASE_LEASES:
@@ -284,8 +284,8 @@ static void run_action(struct sim *s, struct sim_domain *d, enum life_action act
 	case DO_UNDO_MIGRATION:
 		migration_abort_source(s, d);
 		return;
-	case DO_TAKE_DISKS:
-		domain_handle_event(s, d, (struct life_event){.kind = LIFE_DISKS_TAKEN});
+	case DO_ACTIVATE_DISKS:
+		domain_handle_event(s, d, (struct life_event){.kind = LIFE_DISKS_ACTIVATED});
 		return;
 	default:
 		run_vm_action(s, d, action);
@@ -314,7 +314,7 @@ void domain_handle_event(struct sim *s, struct sim_domain *d, struct life_event 
 
 	e.now_ms = s->now_us / MS;
 	e.qmp_connected = d->qmp_ready && domain_vm(d);
-	todo = domain_life_step(&d->life, &e);
+	todo = domain_life_handle_event(&d->life, &e);
 	if (d->life.run.end != end && d->life.run.end_reason)
 		sim_trace(s, "%s: agent: %s (generation %llu, %s) ends: %s", d->agent->host->name, d->shape.name,
 			  (unsigned long long)d->life.generation, reconcile_state_to_string(was),
@@ -344,8 +344,9 @@ void domain_vm_exited(struct sim *s, struct sim_domain *d)
 void domain_replied(struct sim *s, struct sim_domain *d, enum vm_command command, int rc, bool running)
 {
 	static const enum life_event_kind events[] = {
-		[VM_CONT] = LIFE_RUNS,	 [VM_STOP] = LIFE_STOPPED,   [VM_STATUS] = LIFE_STATUS,
-		[VM_FOUND] = LIFE_FOUND, [VM_RESTOP] = LIFE_NOTHING, [VM_POWERDOWN] = LIFE_NOTHING,
+		[VM_CONT] = LIFE_RUNS,	    [VM_STOP] = LIFE_STOPPED,
+		[VM_STATUS] = LIFE_STATUS,  [VM_FOUND] = LIFE_ADOPTED_STATUS,
+		[VM_RESTOP] = LIFE_NOTHING, [VM_POWERDOWN] = LIFE_NOTHING,
 	};
 
 	if (command == VM_QUIT)
@@ -388,7 +389,7 @@ static void adopt_domain(struct sim *s, struct sim_agent *a, const struct sim_no
 	l->run.has_run = n->has_run;
 	l->run.post_copy = n->post_copy;
 	d->vm = n->vm;
-	domain_life_adopt(l, n->stage, domain_vm(d) != NULL);
+	domain_life_adopt_running_qemu(l, n->stage, domain_vm(d) != NULL);
 	if (domain_vm(d))
 		vm_adopt(s, domain_vm(d));
 	else

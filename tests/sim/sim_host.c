@@ -136,9 +136,10 @@ static void on_membership_reply(struct sim *s, struct sim_host *h, uint64_t arg,
 		e.u.reply.worker =
 			request->to->member->node && node_is_host_demoted(request->to->member->node, request->query);
 		e.u.reply.text = buf_str(&why);
-		for (size_t i = 0; request->to->member->node && node_known_member(request->to->member->node, i); i++)
+		for (size_t i = 0;
+		     request->to->member->node && node_upstream_candidate_at(request->to->member->node, i); i++)
 			members[e.u.reply.n_members++] =
-				(Gantry__Host *)node_known_member(request->to->member->node, i);
+				(Gantry__Host *)node_upstream_candidate_at(request->to->member->node, i);
 	}
 	step_node(s, h, &e);
 	buf_free(&why);
@@ -217,7 +218,7 @@ static void run_action(void *data, const struct node_action *a)
 	case NODE_ACTION_REQUEST:
 		query_membership(s, h, a->u.request.host->node_id, a->u.request.query);
 		break;
-	case NODE_ACTION_OUT:
+	case NODE_ACTION_EXPELLED:
 		h->member->out = true;
 		break;
 	case NODE_ACTION_RANDOM:
@@ -241,13 +242,13 @@ static void run_action(void *data, const struct node_action *a)
 		on_node_stopped(s, h, a->u.stopped.why);
 		sim_schedule(s, 0, h, LIFE_CLUSTERD, leave_group, 0, NULL, NULL);
 		break;
-	case NODE_ACTION_NOTE:
+	case NODE_ACTION_LOG_MESSAGE:
 		if (a->u.note.level != NODE_DEBUG)
 			sim_trace(s, "%s: %s", h->name, a->u.note.text);
 		break;
 	case NODE_ACTION_CHANGED:
 		check_goals(s, h);
-		if (h->worker && node_is_current(h->member->node))
+		if (h->worker && node_is_caught_up(h->member->node))
 			worker_save_members(s, h);
 		break;
 	default:
@@ -466,7 +467,7 @@ static void member_begin(struct sim *s, struct sim_host *h)
 	buf_free(&snapshot);
 	check_member_began(s, h);
 	sim_trace(s, "%s: clusterd begins%s", h->name, forgetful ? " with a log that was lost" : "");
-	node_begin(m->node, h->id, &disk, forgetful, sim_clock_ms(s, h));
+	node_start_as_member(m->node, h->id, &disk, forgetful, sim_clock_ms(s, h));
 	if (m->out)
 		node_stop(m->node, "it has no place in the cluster any more");
 	sim_schedule(s, 20000 + sim_random(host_rng(s, h), 100000), h, LIFE_CLUSTERD, join_group, 0, NULL, NULL);
@@ -659,7 +660,7 @@ static bool is_worker_healthy(const struct sim *s, const struct sim_host *h)
 {
 	for (unsigned i = 1; i <= s->o.hosts; i++)
 		if (!s->host[i].worker && s->host[i].healthy_us && are_hosts_linked(s, h, &s->host[i]) &&
-		    node_is_current(host_node(&s->host[i])))
+		    node_is_caught_up(host_node(&s->host[i])))
 			return host_clusterd_is_responsive(h) && !h->member->stopped;
 	return false;
 }
@@ -679,7 +680,7 @@ static bool is_host_healthy(const struct sim *s, const struct sim_host *h)
 		if (s->host[i].powered && !s->host[i].frozen && !s->host[i].worker &&
 		    !are_hosts_linked(s, h, &s->host[i]) && reaches_majority(s, &s->host[i]))
 			return false;
-	return restarts || node_is_current(h->member->node);
+	return restarts || node_is_caught_up(h->member->node);
 }
 
 static void update_hosts_health(struct sim *s)

@@ -209,7 +209,7 @@ static bool should_use_post_copy(const struct sim *s, const struct sim_migration
 
 static void report_rolled_back(struct sim *s, struct sim_domain *d, int rc)
 {
-	domain_handle_event(s, d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = "QEMU has ended"});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_ROLLED_BACK, .rc = rc, .text = "QEMU has ended"});
 }
 
 void migration_on_vm_reply(struct sim *s, struct sim_domain *d, enum vm_command command, int rc)
@@ -320,7 +320,7 @@ static void start_source(struct sim *s, struct sim_migration *m)
 	if (!d || d->life.pending > 0 || d->life.actual == ACTUAL_STARTING)
 		return;
 	if ((d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
-	    job_find_blocker(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) !=
+	    job_find_blocking_job(&d->life.run.jobs, (struct job_requests){d->life.goal, &m->goal}, JOB_MIGRATION) !=
 		    JOB_NONE)
 		return;
 	m->tried = true;
@@ -339,7 +339,7 @@ static void start_source(struct sim *s, struct sim_migration *m)
 		return;
 	}
 	check_no_backup(s, d, JOB_MIGRATION);
-	domain_handle_event(s, d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task.id});
+	domain_handle_event(s, d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->task.id});
 	s->r->migrations++;
 	sim_trace(s, "%s: task %llu: %s goes to %s", m->agent->host->name, (unsigned long long)m->task.id,
 		  d->shape.name, m->peer->name);

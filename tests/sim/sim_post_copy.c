@@ -59,7 +59,7 @@ void post_copy_serve(struct sim *s, struct sim_migration *m)
 		sim_trace(s, "%s: task %llu: serves the rest of the memory", m->agent->host->name,
 			  (unsigned long long)m->task.id);
 	}
-	if (m->lost || !migration_rule_memory_is_lost(&m->goal, here, 0))
+	if (m->lost || !migration_rule_post_copy_is_lost(&m->goal, here, 0))
 		return;
 	m->lost = true;
 	snprintf(m->reason, sizeof(m->reason), "the QEMU that had the rest of its memory has ended");
@@ -93,7 +93,7 @@ static void on_silent_vm_timer(struct sim *s, struct sim_host *h, uint64_t arg, 
 	}
 	/* By looks, not by the clock: time in which this agent itself stood still is not held against QEMU. */
 	m->silent_ms += UNHEARD_POLL_MS;
-	if (migration_rule_memory_is_lost(&m->goal, false, m->silent_ms))
+	if (migration_rule_post_copy_is_lost(&m->goal, false, m->silent_ms))
 		on_memory_lost(s, m, "its QEMU does not speak to a new agent");
 	else
 		agent_schedule(s, m->agent, UNHEARD_POLL_MS * MS, on_silent_vm_timer, m->no, NULL);
@@ -140,7 +140,7 @@ void post_copy_on_fetched(struct sim *s, struct sim_migration *m, bool all)
 		return;
 	if (all) {
 		m->fetched = true;
-	} else if (migration_rule_memory_is_lost(&m->goal, false, 0)) {
+	} else if (migration_rule_post_copy_is_lost(&m->goal, false, 0)) {
 		on_memory_lost(s, m, m->source_lost);
 	} else {
 		return;

@@ -140,9 +140,9 @@ Gantry__Command *replicas_pool_command(unsigned no, Gantry__Command *c)
 	Gantry__Pool *pool;
 
 	if (!no) {
-		c->body_case = GANTRY__COMMAND__BODY_POOL_ADD;
-		c->pool_add = PB_NEW(Gantry__CmdPoolAdd, gantry__cmd_pool_add__init);
-		c->pool_add->pool = pool = PB_NEW(Gantry__Pool, gantry__pool__init);
+		c->body_case = GANTRY__COMMAND__BODY_POOL_CREATE;
+		c->pool_create = PB_NEW(Gantry__CmdPoolCreate, gantry__cmd_pool_create__init);
+		c->pool_create->pool = pool = PB_NEW(Gantry__Pool, gantry__pool__init);
 		pb_set_string(&pool->name, SIM_REPLICAS_POOL);
 		pb_set_string(&pool->target, "/srv/vms2");
 		pool->replicas = 2;
@@ -351,7 +351,7 @@ static void send_replica_command(struct sim *s, struct place *p)
 	bool serve = p->step.order == REPLICA_SERVE;
 	struct sim_host *other;
 
-	if (p->step.order == REPLICA_GO_ALONE) {
+	if (p->step.order == REPLICA_GO_STANDALONE) {
 		r->other = r->serving ? NULL : r->other;
 		r->serving = false;
 		r->permitted = true;
@@ -391,7 +391,7 @@ static void reconcile_replica(struct sim *s, struct sim_replicated *v, struct si
 	reported.needs_old = !r->permitted &&
 			     (r->state == REPLICA(LOST) ||
 			      (r->state == REPLICA(CATCHING_UP) && r->waiting && s->now_us - r->waiting_us > SECOND));
-	p->step = replica_decide_step(p->goal, h->name, &reported, sim_clock_ms(s, h), &p->memory);
+	p->step = replica_choose_next_action(p->goal, h->name, &reported, sim_clock_ms(s, h), &p->memory);
 	h->agent->report_now |= p->step.requests && (!before.requests || before.state != p->step.state);
 	send_replica_command(s, p);
 	set_replica_state(s, v, h);

@@ -16,7 +16,7 @@ static void make_setting_command(Gantry__Command *c, const char *name, const cha
 {
 	Gantry__Setting *s = NULL;
 
-	settings_parse(name, value, &s, NULL);
+	settings_parse_key_value(name, value, &s, NULL);
 	if (!c->cluster_set)
 		c->cluster_set = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);
 	c->body_case = GANTRY__COMMAND__BODY_CLUSTER_SET;
@@ -48,9 +48,9 @@ static void add_anti_affinity_rule(const char *first, const char *second, bool s
 {
 	Gantry__PlacementRule *rule = PB_NEW(Gantry__PlacementRule, gantry__placement_rule__init);
 
-	c->body_case = GANTRY__COMMAND__BODY_RULE_ADD;
-	c->rule_add = PB_NEW(Gantry__CmdRuleAdd, gantry__cmd_rule_add__init);
-	c->rule_add->rule = rule;
+	c->body_case = GANTRY__COMMAND__BODY_RULE_CREATE;
+	c->rule_create = PB_NEW(Gantry__CmdRuleCreate, gantry__cmd_rule_create__init);
+	c->rule_create->rule = rule;
 	rule->kind = GANTRY__RULE_KIND__RULE_APART;
 	rule->soft = soft;
 	pb_set_string(&rule->name, "pair");
@@ -92,7 +92,7 @@ bool sim_has_capacity(const Gantry__ClusterModel *model, const Gantry__Domain *d
 {
 	struct model m = {.state = (Gantry__ClusterModel *)model};
 	struct buf reason = {0};
-	bool fits = placement_possible(&m, d->spec, &(struct placement_request){.host = host}, &reason);
+	bool fits = placement_any_host_fits(&m, d->spec, &(struct placement_request){.host = host}, &reason);
 
 	buf_free(&reason);
 	return fits;
@@ -151,7 +151,7 @@ void check_host_standby(struct sim *s, const Gantry__ClusterModel *m, const char
 				      m->domains[i]->spec->name);
 	for (size_t i = 0; i < m->n_hosts; i++)
 		on += m->hosts[i]->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
-		      !model_is_host_asleep(m->hosts[i]) && !m->hosts[i]->worker;
+		      !model_is_host_in_standby(m->hosts[i]) && !m->hosts[i]->worker;
 	if (on < m->n_voters / 2 + 2 && !model_host(&(struct model){.state = (Gantry__ClusterModel *)m}, host)->worker)
 		sim_violation(s, "sleep", "%s is to be switched off to save power: only %zu of %zu stay on", host, on,
 			      m->n_voters);

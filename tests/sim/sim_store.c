@@ -61,7 +61,7 @@ int __wrap_clock_gettime(clockid_t id, struct timespec *ret)
 	return 0;
 }
 
-void store_new(struct sim *s)
+void log_store_new(struct sim *s)
 {
 	clock_of = s;
 	clock_reads = 0;

@@ -137,7 +137,7 @@ static void submit_request(struct sim *s, struct user *u)
 	struct node_event e = {.type = NODE_EVENT_PROPOSE};
 	struct sim_host *h = random_host(s, u);
 
-	if (!h || (u->command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM && !node_is_current(host_node(h)) &&
+	if (!h || (u->command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM && !node_is_caught_up(host_node(h)) &&
 		   !may_confirm_fence(s, h))) {
 		retry_request(s, u);
 		return;
@@ -182,14 +182,14 @@ static Gantry__Command *new_command(struct user *u, Gantry__Command__BodyCase bo
 
 static Gantry__Command *make_note_command(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_EVENT_RECORD);
 	char text[64];
 
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
 	snprintf(text, sizeof(text), "note %u", ++s->users->next_note);
-	pb_set_string(&c->event_note->subject, "cluster");
-	pb_set_string(&c->event_note->kind, "user-note");
-	pb_set_string(&c->event_note->text, text);
+	pb_set_string(&c->event_record->subject, "cluster");
+	pb_set_string(&c->event_record->kind, "user-note");
+	pb_set_string(&c->event_record->text, text);
 	return c;
 }
 
@@ -597,13 +597,13 @@ static void make_domain(struct sim *s, struct user *u, unsigned i, bool start)
 
 static void make_pool(struct sim *s, struct user *u)
 {
-	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_POOL_ADD);
+	Gantry__Command *c = new_command(u, GANTRY__COMMAND__BODY_POOL_CREATE);
 
-	c->pool_add = PB_NEW(Gantry__CmdPoolAdd, gantry__cmd_pool_add__init);
-	c->pool_add->pool = PB_NEW(Gantry__Pool, gantry__pool__init);
-	pb_set_string(&c->pool_add->pool->name, POOL);
-	c->pool_add->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
-	pb_set_string(&c->pool_add->pool->target, "nfs://192.0.2.254/vms");
+	c->pool_create = PB_NEW(Gantry__CmdPoolCreate, gantry__cmd_pool_create__init);
+	c->pool_create->pool = PB_NEW(Gantry__Pool, gantry__pool__init);
+	pb_set_string(&c->pool_create->pool->name, POOL);
+	c->pool_create->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_NFS;
+	pb_set_string(&c->pool_create->pool->target, "nfs://192.0.2.254/vms");
 	submit_setup_command(s, c);
 	for (unsigned i = 0; s->o.replicas && i < 2; i++)
 		submit_setup_command(s, replicas_pool_command(i, new_command(u, GANTRY__COMMAND__BODY__NOT_SET)));

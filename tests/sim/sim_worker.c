@@ -67,7 +67,7 @@ void worker_begin(struct sim *s, struct sim_host *h)
 	}
 	check_member_began(s, h);
 	sim_trace(s, "%s: clusterd begins as a worker", h->name);
-	node_begin_worker(host_node(h), h->id, members, n, sim_clock_ms(s, h));
+	node_start_as_worker(host_node(h), h->id, members, n, sim_clock_ms(s, h));
 	while (n)
 		gantry__host__free_unpacked(members[--n], NULL);
 }
@@ -176,7 +176,7 @@ void worker_record_disconnect(struct sim *s, const struct sim_host *member, cons
 	const struct node *node = host_node(member);
 
 	/* Only the member that it has followed until now has to tell the others. */
-	if (host_node(worker) || !node || !node_is_current(node) ||
+	if (host_node(worker) || !node || !node_is_caught_up(node) ||
 	    s->now_us - s->workers->of[worker->id].heard_us > DEADLINE_MEMBER_SILENT_MS * 1000)
 		return;
 	s->workers->of[worker->id].closed_us = s->now_us;

@@ -112,7 +112,7 @@ void sim_run(const struct sim_options *o, struct sim_result *r)
 	checks_new(s);
 	group_new(s);
 	links_new(s);
-	store_new(s);
+	log_store_new(s);
 	fences_new(s);
 	hosts_new(s);
 	workers_new(s);

@@ -265,13 +265,13 @@ __attribute__((unused)) static Gantry__CommandResult *result_of(struct client *c
 __attribute__((unused)) static void note(struct client *c, uint64_t id, const char *text)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord n = GANTRY__CMD_EVENT_RECORD__INIT;
 
 	n.subject = (char *)"test";
 	n.kind = (char *)"note";
 	n.text = (char *)text;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &n;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command.event_record = &n;
 	propose(c, id, &command);
 }
 
@@ -285,7 +285,7 @@ static struct tls_context *context_of(const char *host)
 	struct tls_context *tls = NULL;
 	struct err err = {0};
 
-	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign_host_csr(&w.ca, &w.ca_key, &csr, host, UUID, &cert, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CERT], cert.data, cert.len, 0600, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_KEY], key.data, key.len, 0600, &err), 0);
@@ -352,7 +352,7 @@ __attribute__((unused)) static void add_anna(const char *role)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdGrantSet grant_set = GANTRY__CMD_GRANT_SET__INIT;
-	Gantry__CmdTokenAdd token_add = GANTRY__CMD_TOKEN_ADD__INIT;
+	Gantry__CmdTokenCreate token_create = GANTRY__CMD_TOKEN_CREATE__INIT;
 	Gantry__Token token = GANTRY__TOKEN__INIT;
 	Gantry__Grant grant = GANTRY__GRANT__INIT;
 	char hash[CREDENTIAL_HEX + 1];
@@ -367,10 +367,10 @@ __attribute__((unused)) static void add_anna(const char *role)
 	command_now(&command);
 	credential_hash(SECRET, hash);
 	token.hash = hash;
-	token_add.token = &token;
-	token_add.valid_ms = UINT64_MAX / 2;
-	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
-	command.token_add = &token_add;
+	token_create.token = &token;
+	token_create.valid_ms = UINT64_MAX / 2;
+	command.body_case = GANTRY__COMMAND__BODY_TOKEN_CREATE;
+	command.token_create = &token_create;
 	command_now(&command);
 }
 
@@ -396,7 +396,7 @@ static int set_up(void **state)
 	uv_loop_init(&w.loop);
 	model_init(&w.model);
 	make_cluster();
-	assert_int_equal(pki_make_ca("demo", UUID, &w.ca, &w.ca_key, &err), 0);
+	assert_int_equal(pki_generate_ca("demo", UUID, &w.ca, &w.ca_key, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CA], w.ca.data, w.ca.len, 0644, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CA_KEY], w.ca_key.data, w.ca_key.len, 0600, &err), 0);
 	assert_int_equal(atomic_file_write(w.path[P_CONF], "totem {\n\ttoken: 700\n}\n", 22, 0644, &err), 0);

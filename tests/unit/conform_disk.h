@@ -1,5 +1,6 @@
-/* The disk under a log as its user sees it: what test_conform_disk.c checks on the real one (clusterd/daemon/store.c
- * over SQLite, conform_disk_real.c) and on the simulator's (tests/sim/sim_disk.c, conform_disk_sim.c). */
+/* The disk under a log as its user sees it: what test_conform_disk.c checks on the real one
+ * (clusterd/daemon/log_store.c over SQLite, conform_disk_real.c) and on the simulator's (tests/sim/sim_disk.c,
+ * conform_disk_sim.c). */
 #pragma once
 
 #include <stdbool.h>

@@ -145,7 +145,7 @@ static void begin(struct bench *b)
 	b->calls = 0;
 	b->begun = uv_hrtime();
 	uv_update_time(&b->loop);
-	assert_int_equal(fence_off(&b->loop, &target, on_end, b, &b->run, &err), 0);
+	assert_int_equal(fence_power_off_host(&b->loop, &target, on_end, b, &b->run, &err), 0);
 	assert_int_equal(b->calls, 0);
 }
 

@@ -32,14 +32,16 @@ static inline void world_fill(struct fixture *f)
 						 {"app2", "app", "br1", ""},
 						 {"nat1", "app", "lan", "10.5.0.5"}};
 
-	fixture_ok(f, "{'network_add': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
 	for (int i = 0; i < 5; i++) {
 		world_domain(f, i + 1, domains[i][0], domains[i][2], domains[i][3]);
 		fixture_okf(f, "{'label_set': {'domain': '%s', 'labels': ['tier=%s']}}", domains[i][0], domains[i][1]);
 	}
-	fixture_ok(f, "{'firewall_add': {'set': 'db', 'rule': {'protocol': 'tcp', 'port_first': 5432, 'port_last': "
-		      "5432, 'peer': '@tier=app'}}}");
-	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['@tier=db']}}");
+	fixture_ok(
+		f,
+		"{'firewall_rule_create': {'set': 'db', 'rule': {'protocol': 'tcp', 'port_first': 5432, 'port_last': "
+		"5432, 'peer': '@tier=app'}}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'db', 'who': ['@tier=db']}}");
 }
 
 /* Reads a message from JSON with ' for ". Owner: caller. */

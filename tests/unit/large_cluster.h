@@ -45,9 +45,9 @@ static inline void large_commit(struct large *l, Gantry__Command *c)
 	if (fixture_apply(&l->f, c))
 		fail_msg("refused: %s", l->f.result->text);
 	large_step(l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
-	goals = m->touched ? goals_sent_update(&l->goals, m, m->own_host) : NULL;
+	goals = m->touched ? goals_sent_pack_if_changed(&l->goals, m, m->own_host) : NULL;
 	if (goals)
-		model_goals_view_free(goals);
+		model_borrowed_goals_free(goals);
 	m->touched = false;
 }
 
@@ -152,7 +152,8 @@ static inline void large_first(struct fixture *f)
 		      "'accel': 'kvm', 'qemu_version': '7.2', 'agent_connected': true}}}");
 	large_facts(f->m.state->hosts[0]);
 	fixture_ok(f, "{'fence_set': {'host': 'host0', 'devices': [{'agent': 'fence_ipmilan'}]}}");
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/srv/vms', 'shared': true}}}");
+	fixture_ok(f,
+		   "{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/srv/vms', 'shared': true}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'vm00000', 'host': 'host0', "
 		      "'size_bytes': 21474836480}}}");
 	fixture_okf(

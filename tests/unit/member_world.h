@@ -46,7 +46,7 @@ static inline void act(void *data, const struct node_action *a)
 	if (a->type == NODE_ACTION_FENCE)
 		buf_printf(&m->w->fences, "%c%c%s ", (int)('A' + m->id - 1), a->u.fence.check ? '?' : ':',
 			   a->u.fence.host->name);
-	if (a->type == NODE_ACTION_OUT)
+	if (a->type == NODE_ACTION_EXPELLED)
 		m->w->out[m->id] = true;
 	if (a->type != NODE_ACTION_SEND && a->type != NODE_ACTION_DISK && a->type != NODE_ACTION_REQUEST)
 		return;
@@ -193,7 +193,7 @@ static inline void begin(struct world *w, size_t id)
 	w->node[id] = node_new(&o);
 	assert_int_equal(node_load_model_snapshot(w->node[id], snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
-	node_begin(w->node[id], (uint32_t)id, &disk, false, w->now_ms);
+	node_start_as_member(w->node[id], (uint32_t)id, &disk, false, w->now_ms);
 	step(w, id, &(struct node_event){.type = NODE_EVENT_CONNECTED});
 	inject_quorum_event(w, id, false, false);
 }

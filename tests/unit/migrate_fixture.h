@@ -103,7 +103,7 @@ static struct tls_context *fixture_tls(const char *dir, const char *host)
 	char paths[3][128];
 	struct err err;
 
-	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign_host_csr(&fixture_ca, &fixture_ca_key, &csr, host, FIXTURE_CLUSTER, &cert, &err), 0);
 	for (int i = 0; i < 3; i++) {
 		snprintf(paths[i], sizeof(paths[i]), "%s/%s.%d.pem", dir, host, i);
@@ -267,7 +267,7 @@ static void side_on_hand_over(void *data, struct engine *en)
 	if (p->hold_hand_over)
 		return;
 	err_set(&err, EIO, "the pool is away");
-	engine_on_leases_handed_over(en, p->lease_rc, &err);
+	engine_on_disk_leases_handed_over(en, p->lease_rc, &err);
 }
 
 static void side_on_reserve(void *data, struct engine *en)
@@ -302,7 +302,7 @@ static void pair_on_frame(struct rpc_conn *conn, const struct frame *frame, void
 	if (m->hello->channel && p->drops > 0) {
 		p->drops--;
 		rpc_conn_close(conn, NULL);
-	} else if (engine_destination_accept(p->destination.engine, conn, m->hello, &err) < 0) {
+	} else if (engine_destination_accept_connection(p->destination.engine, conn, m->hello, &err) < 0) {
 		snprintf(p->refusal, sizeof(p->refusal), "%s", err.text);
 		rpc_conn_close(conn, err.text);
 	}
@@ -416,7 +416,7 @@ static struct pair *pair_open(void)
 	p->deadline_ms = uv_now(&p->loop) + FIXTURE_DEADLINE_MS;
 	uv_timer_start(&p->guard, guard_fired, FIXTURE_TICK_MS, FIXTURE_TICK_MS);
 	if (!fixture_ca.len)
-		assert_int_equal(pki_make_ca("test", FIXTURE_CLUSTER, &fixture_ca, &fixture_ca_key, &err), 0);
+		assert_int_equal(pki_generate_ca("test", FIXTURE_CLUSTER, &fixture_ca, &fixture_ca_key, &err), 0);
 	side_open(p, &p->source, "hostA", false);
 	side_open(p, &p->destination, "hostB", true);
 	side_start_qemu(&p->source, false);
@@ -610,7 +610,7 @@ static void rescue(struct side *s)
 {
 	struct err err;
 
-	assert_int_equal(engine_recover_migration_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
+	assert_int_equal(engine_roll_back_migration_source(&s->pair->loop, s->qemu, on_rescued, s, &err), 0);
 	RUN_UNTIL(s->pair, s->settled);
 	if (s->settle_rc < 0)
 		fail_msg("%s", s->settle_err.text);

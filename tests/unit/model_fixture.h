@@ -61,7 +61,7 @@ static inline bool fixture_choose(struct fixture *f, Gantry__Command *c)
 	bool leaves = d && c->migrate_start->options && *c->migrate_start->options->cluster;
 	struct planner *planner = d ? planner_new(&f->m) : NULL;
 	struct buf refusal = {0};
-	bool found = !d || leaves || planner_fill_destination(planner, d, c->migrate_start, &refusal);
+	bool found = !d || leaves || planner_fill_migration_target(planner, d, c->migrate_start, &refusal);
 
 	planner_free(planner);
 	if (!found) {
@@ -86,8 +86,8 @@ static inline int fixture_apply(struct fixture *f, Gantry__Command *c)
 		c->time_ms = f->time_ms;
 	if (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START && !c->migrate_start->token.len)
 		pb_set_bytes(&c->migrate_start->token, "0123456789abcdef0123456789abcdef", 32);
-	if (c->body_case == GANTRY__COMMAND__BODY_REPOSITORY_ADD && !c->repository_add->repository->key.len)
-		pb_set_bytes(&c->repository_add->repository->key, "0123456789abcdef0123456789abcdef", 32);
+	if (c->body_case == GANTRY__COMMAND__BODY_REPOSITORY_CREATE && !c->repository_create->repository->key.len)
+		pb_set_bytes(&c->repository_create->repository->key, "0123456789abcdef0123456789abcdef", 32);
 	if (f->result)
 		gantry__command_result__free_unpacked(f->result, NULL);
 	f->result = NULL;
@@ -176,7 +176,7 @@ static inline int fixture_set(struct fixture *f, const char *name, const char *v
 	struct err err = {0};
 	int status;
 
-	if (settings_parse(name, value, &s, &err) < 0)
+	if (settings_parse_key_value(name, value, &s, &err) < 0)
 		fail_msg("%s", err.text);
 	c->body_case = GANTRY__COMMAND__BODY_CLUSTER_SET;
 	c->cluster_set = PB_NEW(Gantry__CmdClusterSet, gantry__cmd_cluster_set__init);

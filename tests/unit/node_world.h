@@ -276,7 +276,7 @@ static inline void begin_with(struct member *m, struct clog_disk_state *disk, bo
 	m->node = node_new(&o);
 	m->stopped = false;
 	m->n_serials = 0;
-	node_begin(m->node, m->id, disk, forgetful, w.now_ms);
+	node_start_as_member(m->node, m->id, disk, forgetful, w.now_ms);
 	complete_disk_writes(m);
 }
 
@@ -310,12 +310,12 @@ static inline Gantry__Command *command(Gantry__Command__BodyCase body)
 
 static inline void note(struct member *m, const char *text)
 {
-	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
-	pb_set_string(&c->event_note->subject, "cluster");
-	pb_set_string(&c->event_note->kind, "note");
-	pb_set_string(&c->event_note->text, text);
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
+	pb_set_string(&c->event_record->subject, "cluster");
+	pb_set_string(&c->event_record->kind, "note");
+	pb_set_string(&c->event_record->text, text);
 	propose(m, c);
 }
 
@@ -413,7 +413,7 @@ static inline struct member *add_worker(void)
 		admit_worker(m->id);
 	fence_set(m->id);
 	m->node = node_new(&(struct node_options){.host = m->host, .act = act, .data = m, .checksum_every = 10});
-	node_begin_worker(m->node, m->id, s->hosts, s->n_hosts, w.now_ms);
+	node_start_as_worker(m->node, m->id, s->hosts, s->n_hosts, w.now_ms);
 	pass_time(3000);
 	return m;
 }

@@ -15,12 +15,12 @@ static inline void peer_cluster_start(struct fixture *f, char uuid_digit)
 	fixture_start(f);
 	fixture_three_hosts(f);
 	f->m.state->cluster_uuid[0] = uuid_digit;
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
-	fixture_ok(f, "{'network_add': {'network': {'name': 'lan', 'type': 'bridge', 'bridge': 'br0'}}}");
-	fixture_ok(f, "{'peer_allow': {'name': 'other', 'pools': ['vms'], 'networks': ['lan'], 'secret_hash': "
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'lan', 'type': 'bridge', 'bridge': 'br0'}}}");
+	fixture_ok(f, "{'peer_cluster_allow': {'name': 'other', 'pools': ['vms'], 'networks': ['lan'], 'secret_hash': "
 		      "'" PEER_HASH "'}}");
-	fixture_ok(f, "{'peer_add': {'name': 'other', 'addresses': ['10.0.0.1'], 'token': '" HEX32 HEX32 "." HEX32 HEX32
-		      "'}}");
+	fixture_ok(f, "{'peer_cluster_create': {'name': 'other', 'addresses': ['10.0.0.1'], 'token': '" HEX32 HEX32
+		      "." HEX32 HEX32 "'}}");
 }
 
 /* web1 is assigned to hostA, which has not reported yet. */
@@ -46,6 +46,6 @@ static inline Gantry__PeerReply *peer_take(struct fixture *f, Gantry__PeerReques
 	command.body_case = GANTRY__COMMAND__BODY_PEER_REQUEST;
 	command.peer_request = &body;
 	if (fixture_apply(f, &command))
-		return peer_build_refusal(&f->m, request, f->result->text);
-	return peer_build_reply(&f->m, model_peer_cluster(&f->m, "other"), request->id);
+		return peer_build_migration_refusal(&f->m, request, f->result->text);
+	return peer_build_migration_reply(&f->m, model_peer_cluster(&f->m, "other"), request->id);
 }

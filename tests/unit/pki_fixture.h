@@ -44,7 +44,7 @@ static inline struct tls_context *host_context(const struct buf *ca, const struc
 	struct tls_context *tls = NULL;
 	struct err err = {0};
 
-	assert_int_equal(pki_make_csr(host, &csr, &key, &err), 0);
+	assert_int_equal(pki_generate_key_and_csr(host, &csr, &key, &err), 0);
 	assert_int_equal(pki_sign_host_csr(ca, ca_key, &csr, host, uuid, &cert, &err), 0);
 	if (tls_context_load(put("ca.crt", ca), put("host.crt", &cert), put("host.key", &key), &tls, &err) < 0)
 		fail_msg("%s", err.text);
@@ -58,10 +58,10 @@ static inline struct tls_context *host_context(const struct buf *ca, const struc
 static inline int pki_set_up(void **state)
 {
 	temp_dir_make(pki.dir, sizeof(pki.dir));
-	assert_int_equal(pki_make_ca("one", UUID_ONE, &pki.ca1, &pki.ca1_key, NULL), 0);
-	assert_int_equal(pki_make_ca("two", UUID_TWO, &pki.ca2, &pki.ca2_key, NULL), 0);
-	assert_int_equal(pki_fingerprint(&pki.ca1, pki.fingerprint1, NULL), 0);
-	assert_int_equal(pki_fingerprint(&pki.ca2, pki.fingerprint2, NULL), 0);
+	assert_int_equal(pki_generate_ca("one", UUID_ONE, &pki.ca1, &pki.ca1_key, NULL), 0);
+	assert_int_equal(pki_generate_ca("two", UUID_TWO, &pki.ca2, &pki.ca2_key, NULL), 0);
+	assert_int_equal(pki_cert_fingerprint(&pki.ca1, pki.fingerprint1, NULL), 0);
+	assert_int_equal(pki_cert_fingerprint(&pki.ca2, pki.fingerprint2, NULL), 0);
 	pki.a = host_context(&pki.ca1, &pki.ca1_key, "hostA", UUID_ONE);
 	pki.b = host_context(&pki.ca1, &pki.ca1_key, "hostB", UUID_ONE);
 	pki.moved = host_context(&pki.ca1, &pki.ca1_key, "hostM", UUID_TWO);

@@ -110,7 +110,7 @@ static void world_apply(struct world *w, const struct object *o)
 		*old = w->objects[--w->n];
 	}
 	if (o->data) {
-		w->objects = mem_realloc(w->objects, mem_grow_array(w->n + 1) * sizeof(*w->objects));
+		w->objects = mem_realloc(w->objects, mem_round_up_array_capacity(w->n + 1) * sizeof(*w->objects));
 		w->objects[w->n++] = *o;
 		if (old)
 			w->replaced(w, o->path);

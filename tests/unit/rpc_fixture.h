@@ -51,7 +51,8 @@ static void fixture_on_open(struct rpc_conn *conn, void *data)
 	struct end *e = data;
 
 	e->opens++;
-	snprintf(e->peer, sizeof(e->peer), "%s", rpc_conn_peer_name(conn) ? rpc_conn_peer_name(conn) : "");
+	snprintf(e->peer, sizeof(e->peer), "%s",
+		 rpc_conn_remote_cert_hostname(conn) ? rpc_conn_remote_cert_hostname(conn) : "");
 	if (e->pause_at_open)
 		rpc_conn_pause_reading(conn, true);
 }

@@ -70,8 +70,8 @@ void host_fence_reply(struct sim *s, struct sim_host *by, const char *target, in
 
 static void goals_go(struct sim *s, struct sim_host *h, uint64_t arg, void *p)
 {
-	Gantry__AgentGoals *goals =
-		model_goals(&world->f.m, h->name, world->f.m.state->applied_epoch, world->f.m.state->applied_index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&world->f.m, h->name, world->f.m.state->applied_epoch,
+							    world->f.m.state->applied_index);
 
 	agent_take_goals(s, h, goals);
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -147,7 +147,7 @@ void host_agent_report(struct sim *s, struct sim_host *h, Gantry__AgentReport *r
 	size_t n = 0;
 
 	if (!world->out_of_quorum[h->id])
-		model_commands_for_report(&world->f.m, h->name, report, &commands, &n);
+		model_commands_from_agent_report(&world->f.m, h->name, report, &commands, &n);
 	gantry__agent_report__free_unpacked(report, NULL);
 	for (size_t i = 0; i < n; i++)
 		sim_schedule(s, 2 * MS, NULL, LIFE_POWER, command_applied, 0, commands[i], command_drop);
@@ -221,7 +221,7 @@ static void world_new(unsigned hosts, uint64_t seed)
 	w->s.o.seed = seed;
 	w->s.quiet = true; /* nothing fails by chance */
 	w->places = true;
-	store_new(&w->s);
+	log_store_new(&w->s);
 	fences_new(&w->s);
 	fixture_start(&w->f);
 	for (unsigned i = 1; i <= hosts; i++) {
@@ -244,7 +244,7 @@ static void world_new(unsigned hosts, uint64_t seed)
 		agent_start(&w->s, h);
 		agent_connected(&w->s, h, true);
 	}
-	world_do("{'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p', 'shared': true}}}");
+	world_do("{'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p', 'shared': true}}}");
 	sim_schedule(&w->s, 0, NULL, LIFE_POWER, heartbeats, 0, NULL, NULL);
 	sim_schedule(&w->s, 0, NULL, LIFE_POWER, leader_reconcile, 0, NULL, NULL);
 	world_ms(2000);

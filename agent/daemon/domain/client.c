@@ -18,7 +18,7 @@ void client_send_error(struct client *c, Gantry__Status status, const char *text
 	client_send(c, &message);
 }
 
-void client_begin_check_request(struct client *c, struct check *check, enum check_kind kind)
+void client_register_pending_check(struct client *c, struct check *check, enum check_kind kind)
 {
 	*check = (struct check){.client = c, .kind = kind};
 	c->checks[kind] = check;

@@ -36,7 +36,7 @@ struct client {
 
 void client_send(struct client *c, const Gantry__AgentMessage *message);
 void client_send_error(struct client *c, Gantry__Status status, const char *text);
-void client_begin_check_request(struct client *c, struct check *check, enum check_kind kind);
+void client_register_pending_check(struct client *c, struct check *check, enum check_kind kind);
 /* Sends the result, if the client is still there. */
 void client_send_check_result(struct check *check, const Gantry__AgentMessage *message);
 /* Sends to every connected clusterd. */

@@ -26,7 +26,7 @@ struct domain *host_find_domain(const struct host *h, const char *uuid)
 	return NULL;
 }
 
-struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid)
+struct domain *host_find_domain_by_name_or_uuid(const struct host *h, const char *name_or_uuid)
 {
 	/* The uuid is tried first: a domain may have another one's uuid as its name. */
 	if (uuid_is_valid(name_or_uuid))
@@ -108,12 +108,12 @@ static const Gantry__Volume *find_disk_volume(Gantry__Volume *const *list, size_
 	return NULL;
 }
 
-const Gantry__Volume *host_live_restore_volume(const struct host *h, const Gantry__Disk *disk)
+const Gantry__Volume *host_find_live_restore_volume(const struct host *h, const Gantry__Disk *disk)
 {
 	return h->goals ? find_disk_volume(h->goals->fills, h->goals->n_fills, disk) : NULL;
 }
 
-char *volume_replica_socket(const char *pool, const char *volume)
+char *volume_replica_socket_path(const char *pool, const char *volume)
 {
 	return str_printf(PATH_REPLICAS "/%s/%s.disk", pool, volume);
 }
@@ -125,7 +125,7 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 
 	if (!goals || !find_disk_volume(goals->replicas, goals->n_replicas, disk))
 		return storage_disk_uri(d->host->storage, disk, ret, err);
-	socket = volume_replica_socket(disk->pool, disk->volume);
+	socket = volume_replica_socket_path(disk->pool, disk->volume);
 	if (chown(socket, d->uid, (gid_t)-1) < 0)
 		return err_set(err, errno, "disk %s: %s: %s", disk->vdev, socket, strerror(errno));
 	*ret = str_printf(QEMU_SOCKET_URI "%s", socket);
@@ -133,7 +133,7 @@ int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret
 }
 
 /* Memory that the domains here are entitled to. */
-static uint64_t host_memory_used(const struct host *h, Gantry__HugePages pages)
+static uint64_t host_committed_memory(const struct host *h, Gantry__HugePages pages)
 {
 	uint64_t used = 0;
 
@@ -173,7 +173,7 @@ char *domain_console_log_path(const char *name)
 	return str_printf(PATH_LOG "/console-%s.log", name);
 }
 
-uint64_t host_get_memory_usage(const struct host *h)
+uint64_t host_guest_memory_capacity(const struct host *h)
 {
 	uint64_t reserve = (uint64_t)h->conf.memory_reserve_mib << 20;
 
@@ -184,10 +184,10 @@ uint64_t host_get_memory_usage(const struct host *h)
 	return h->size.memory_bytes > reserve ? h->size.memory_bytes - reserve : 0;
 }
 
-uint64_t host_memory_free(const struct host *h, Gantry__HugePages pages)
+uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages)
 {
-	uint64_t total = pages ? h->size.huge_bytes[pages] : host_get_memory_usage(h),
-		 used = host_memory_used(h, pages);
+	uint64_t total = pages ? h->size.huge_bytes[pages] : host_guest_memory_capacity(h),
+		 used = host_committed_memory(h, pages);
 
 	return total > used ? total - used : 0;
 }

@@ -194,7 +194,7 @@ uint64_t host_now_ms(const struct host *h);
 /* Returns the domain with this UUID (borrowed), or NULL. */
 struct domain *host_find_domain(const struct host *h, const char *uuid);
 /* The same by name or UUID. */
-struct domain *host_find_domain_named(const struct host *h, const char *name_or_uuid);
+struct domain *host_find_domain_by_name_or_uuid(const struct host *h, const char *name_or_uuid);
 /* Finds the domain, or creates it (absent). -ENOSPC at LIMIT_DOMAINS. */
 int host_find_or_add_domain(struct host *h, const char *uuid, const char *name, struct domain **ret, struct err *err);
 /* Whether the domain has a QEMU that is alive, as far as is known. d may be NULL. */
@@ -214,7 +214,7 @@ static inline struct qmp *domain_qmp(const struct domain *d)
 }
 
 /* Whether a paused guest is still without its disks, after it arrived or was about to leave: no operation that needs
- * them may begin until DO_TAKE_DISKS is done. */
+ * them may begin until DO_ACTIVATE_DISKS is done. */
 static inline bool domain_has_inactive_disks(const struct domain *d)
 {
 	return d->life.actual == ACTUAL_PAUSED && d->life.run.disks_away;
@@ -231,18 +231,18 @@ const Gantry__MigrationGoal *host_find_migration_goal(const struct host *h, cons
 /* Whether the domain is the destination of a guest that comes from another cluster. */
 bool domain_is_from_peer_cluster(const struct domain *d);
 /* Returns the volume of a disk that is filled from a backup while its domain runs, or NULL. */
-const Gantry__Volume *host_live_restore_volume(const struct host *h, const Gantry__Disk *disk);
+const Gantry__Volume *host_find_live_restore_volume(const struct host *h, const Gantry__Disk *disk);
 
 /* Returns the socket on which gantry-replica serves a volume that exists on two hosts to QEMU. Owner: caller. */
-char *volume_replica_socket(const char *pool, const char *volume);
+char *volume_replica_socket_path(const char *pool, const char *volume);
 /* Returns what the domain's QEMU opens for the disk. Fails like storage_disk_uri(), or with the errno of chown(2).
  * Owner: caller. */
 int domain_disk_uri(const struct domain *d, const Gantry__Disk *disk, char **ret, struct err *err);
 
 /* Free memory for more domains, in pages of this kind, in bytes. */
-uint64_t host_memory_free(const struct host *h, Gantry__HugePages pages);
+uint64_t host_free_memory_bytes(const struct host *h, Gantry__HugePages pages);
 /* Memory for domains in ordinary pages, in bytes: free and used. */
-uint64_t host_get_memory_usage(const struct host *h);
+uint64_t host_guest_memory_capacity(const struct host *h);
 /* Chooses kvm or tcg for this domain on this host. -EAGAIN until the host knows what works; -ENOTSUP: the domain
  * requires KVM, which does not work here. */
 int host_choose_accel(const struct host *h, const Gantry__DomainSpec *spec, const char **ret, struct err *err);

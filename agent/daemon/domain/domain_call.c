@@ -15,7 +15,7 @@ struct domain_call {
 	qmp_reply_cb qmp_cb;
 };
 
-struct domain_call *domain_call_new(struct domain *d, enum job_kind job, storage_cb cb)
+struct domain_call *domain_call_new_async(struct domain *d, enum job_kind job, storage_cb cb)
 {
 	struct domain_call *call = mem_alloc(sizeof(*call));
 
@@ -26,9 +26,9 @@ struct domain_call *domain_call_new(struct domain *d, enum job_kind job, storage
 	return call;
 }
 
-struct domain_call *domain_call_new_qmp(struct domain *d, enum job_kind job, qmp_reply_cb cb)
+struct domain_call *domain_call_new_async_qmp(struct domain *d, enum job_kind job, qmp_reply_cb cb)
 {
-	struct domain_call *call = domain_call_new(d, job, NULL);
+	struct domain_call *call = domain_call_new_async(d, job, NULL);
 
 	call->qmp_cb = cb;
 	return call;
@@ -52,7 +52,7 @@ int domain_call_end_if_start_failed(struct domain_call *call, int rc)
 	return rc;
 }
 
-struct domain *domain_call_end(struct domain_call *call)
+struct domain *domain_call_end_async(struct domain_call *call)
 {
 	struct domain *d = call->domain;
 	bool skipped = call->abandoned || (call->needs_qemu && !domain_is_alive(d));
@@ -63,25 +63,26 @@ struct domain *domain_call_end(struct domain_call *call)
 	return skipped ? NULL : d;
 }
 
-void domain_call_done(void *call, int rc, const struct err *err)
+void domain_call_run_callback(void *call, int rc, const struct err *err)
 {
 	storage_cb cb = ((struct domain_call *)call)->cb;
-	struct domain *d = domain_call_end(call);
+	struct domain *d = domain_call_end_async(call);
 
 	if (d && cb)
 		cb(d, rc, err);
 }
 
-void domain_call_done_qmp(void *call, int rc, json_t *ret, const struct err *err)
+void domain_call_run_qmp_callback(void *call, int rc, json_t *ret, const struct err *err)
 {
 	qmp_reply_cb cb = ((struct domain_call *)call)->qmp_cb;
-	struct domain *d = domain_call_end(call);
+	struct domain *d = domain_call_end_async(call);
 
 	if (d && cb)
 		cb(d, rc, ret, err);
 }
 
-int domain_job_qmp_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd, qmp_reply_cb cb)
+int domain_job_send_qmp_fd(struct domain *d, enum job_kind job, const char *command, json_t *args, int fd,
+			   qmp_reply_cb cb)
 {
 	struct qmp *qmp = domain_qmp(d);
 	struct domain_call *call;
@@ -90,20 +91,20 @@ int domain_job_qmp_fd(struct domain *d, enum job_kind job, const char *command, 
 		json_decref(args);
 		return -ENOTCONN;
 	}
-	call = domain_call_new_qmp(d, job, cb);
+	call = domain_call_new_async_qmp(d, job, cb);
 	return domain_call_end_if_start_failed(
-		call, fd < 0 ? qmp_execute(qmp, command, args, domain_call_done_qmp, call)
-			     : qmp_execute_with_fd(qmp, command, args, fd, domain_call_done_qmp, call));
+		call, fd < 0 ? qmp_execute(qmp, command, args, domain_call_run_qmp_callback, call)
+			     : qmp_execute_with_fd(qmp, command, args, fd, domain_call_run_qmp_callback, call));
 }
 
-int domain_job_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)
+int domain_job_send_qmp(struct domain *d, enum job_kind job, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	return domain_job_qmp_fd(d, job, command, args, -1, cb);
+	return domain_job_send_qmp_fd(d, job, command, args, -1, cb);
 }
 
 int domain_qmp_execute(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	return domain_job_qmp(d, JOB_NONE, command, args, cb);
+	return domain_job_send_qmp(d, JOB_NONE, command, args, cb);
 }
 
 void domain_log_qmp_failure(void *data, int rc, json_t *ret, const struct err *err)
@@ -122,7 +123,7 @@ bool domain_job_has_pending_call(const struct domain *d, enum job_kind job)
 	return false;
 }
 
-void domain_calls_abandon(struct domain *d, enum job_kind job)
+void domain_calls_cancel_job_callbacks(struct domain *d, enum job_kind job)
 {
 	for (struct domain_call *call = d->calls; call; call = call->next)
 		call->abandoned |= call->job == job;

@@ -5,16 +5,16 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-enum pool_is { POOL_UNKNOWN, POOL_LOST, POOL_WELL, POOL_STATES };
+enum iso_pool_health { POOL_UNKNOWN, POOL_LOST, POOL_HEALTHY, POOL_STATES };
 
-static enum pool_is find_iso_pool_report(const struct host *h, const char *name)
+static enum iso_pool_health get_iso_pool_health(const struct host *h, const char *name)
 {
 	Gantry__PoolReport *const *pools;
 	size_t n = storage_pool_reports(h->storage, &pools);
 
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(pools[i]->name, name) == 0)
-			return pools[i]->ok ? POOL_WELL : pools[i]->checked ? POOL_LOST : POOL_UNKNOWN;
+			return pools[i]->ok ? POOL_HEALTHY : pools[i]->checked ? POOL_LOST : POOL_UNKNOWN;
 	return POOL_UNKNOWN;
 }
 
@@ -25,7 +25,7 @@ bool domain_cdrom_is_pool_iso(const Gantry__Disk *disk)
 
 bool domain_cdrom_is_pool_lost(const struct host *h, const char *pool)
 {
-	return !storage_find_pool(h->storage, pool) || find_iso_pool_report(h, pool) == POOL_LOST;
+	return !storage_find_pool(h->storage, pool) || get_iso_pool_health(h, pool) == POOL_LOST;
 }
 
 static void eject_cdrom_in_spec(Gantry__Disk *disk)
@@ -61,8 +61,8 @@ static bool should_eject_cdrom(const struct domain *d, const Gantry__DomainGoal 
 	bool same = have && strcmp(have->pool, disk->pool) == 0 && strcmp(have->volume, disk->volume) == 0;
 
 	if (same && have->empty)
-		return find_iso_pool_report(d->host, disk->pool) != POOL_WELL;
-	return goal->change_task == 0 && find_iso_pool_report(d->host, disk->pool) == POOL_LOST;
+		return get_iso_pool_health(d->host, disk->pool) != POOL_HEALTHY;
+	return goal->change_task == 0 && get_iso_pool_health(d->host, disk->pool) == POOL_LOST;
 }
 
 Gantry__DomainSpec *domain_cdrom_effective_spec(const struct domain *d, const Gantry__DomainGoal *goal)
@@ -75,12 +75,12 @@ Gantry__DomainSpec *domain_cdrom_effective_spec(const struct domain *d, const Ga
 	return want;
 }
 
-uint64_t domain_cdrom_change_stamp(const struct host *h, const Gantry__DomainSpec *spec)
+uint64_t domain_cdrom_pool_health_hash(const struct host *h, const Gantry__DomainSpec *spec)
 {
 	uint64_t seen = 0;
 
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (domain_cdrom_is_pool_iso(spec->disks[i]))
-			seen = seen * POOL_STATES + find_iso_pool_report(h, spec->disks[i]->pool);
+			seen = seen * POOL_STATES + get_iso_pool_health(h, spec->disks[i]->pool);
 	return seen;
 }

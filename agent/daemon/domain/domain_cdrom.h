@@ -16,4 +16,4 @@ void domain_cdrom_start_empty(const struct domain *d, Gantry__Disk *disk, bool d
  * Owner: caller. */
 Gantry__DomainSpec *domain_cdrom_effective_spec(const struct domain *d, const Gantry__DomainGoal *goal);
 /* Returns a number that changes when domain_cdrom_effective_spec() may have another result for the same goal. */
-uint64_t domain_cdrom_change_stamp(const struct host *h, const Gantry__DomainSpec *spec);
+uint64_t domain_cdrom_pool_health_hash(const struct host *h, const Gantry__DomainSpec *spec);

@@ -24,18 +24,18 @@
 #define OPEN_MS_PER_GIB 2000
 
 /* Copies, because the domains may change while the thread works. */
-struct owners {
+struct hostdev_owners {
 	struct device_owner *v;
 	size_t n;
 };
 
-struct job {
-	struct job *next;
+struct hostdev_job {
+	struct hostdev_job *next;
 	uv_work_t work;
 	struct host *host;
 	struct domain *domain; /* for which `take` is; NULL: none */
 	struct domain_call *call;
-	struct owners take, keep;
+	struct hostdev_owners take, keep;
 	bool gives_back;
 	char **nics; /* of the SR-IOV networks */
 	size_t n_nics;
@@ -45,7 +45,7 @@ struct job {
 };
 
 struct host_devices {
-	struct job *waiting;
+	struct hostdev_job *waiting;
 	bool busy, changed;
 	uint64_t check_ms, count_ms, events;
 	ssize_t networks;	  /* in the goals; -1: no goals yet */
@@ -57,7 +57,7 @@ static int run_hostdev_helper_command(const char *const *argv, struct err *err)
 {
 	struct err ignored;
 
-	return command_run_first_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
+	return command_run_get_first_line(argv, COMMAND_MS, NULL, NULL, err ? err : &ignored);
 }
 
 static const struct device_tree tree = {.root = "", .run = run_hostdev_helper_command};
@@ -69,7 +69,7 @@ static struct host_devices *get_hostdev_state(struct host *h)
 	return h->devices;
 }
 
-static void hostdev_owners_add(struct owners *all, const struct domain *d, const Gantry__DomainSpec *spec)
+static void hostdev_owners_add(struct hostdev_owners *all, const struct domain *d, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; spec && i < spec->n_held; i++) {
 		if (!spec->held[i]->n_addresses)
@@ -79,7 +79,7 @@ static void hostdev_owners_add(struct owners *all, const struct domain *d, const
 	}
 }
 
-static void hostdev_owners_free(struct owners *all)
+static void hostdev_owners_free(struct hostdev_owners *all)
 {
 	for (size_t i = 0; i < all->n; i++) {
 		free((char *)all->v[i].uuid);
@@ -90,12 +90,12 @@ static void hostdev_owners_free(struct owners *all)
 
 /* ---- a job ---- */
 
-static void hostdev_job_work(uv_work_t *w)
+static void assign_and_scan_hostdevs(uv_work_t *w)
 {
-	struct job *j = w->data;
+	struct hostdev_job *j = w->data;
 
 	if (j->gives_back)
-		host_devices_release(&tree, j->keep.v, j->keep.n, &j->problem);
+		host_devices_release_all_except(&tree, j->keep.v, j->keep.n, &j->problem);
 	for (size_t i = 0; i < j->keep.n; i++)
 		host_devices_track_usb_replug(&tree, &j->keep.v[i]);
 	for (size_t i = 0; i < j->n_nics; i++)
@@ -107,7 +107,7 @@ static void hostdev_job_work(uv_work_t *w)
 
 static void on_hostdev_job_done(uv_work_t *w, int status)
 {
-	struct job *j = w->data;
+	struct hostdev_job *j = w->data;
 	struct host_devices *s = j->host->devices;
 
 	s->busy = false;
@@ -118,19 +118,19 @@ static void on_hostdev_job_done(uv_work_t *w, int status)
 	gantry__host_facts__free_unpacked(s->found, NULL);
 	s->found = j->found;
 	if (j->domain)
-		domain_call_done(j->call, j->rc, &j->err);
+		domain_call_run_callback(j->call, j->rc, &j->err);
 	if (j->domain || s->changed || s->waiting || !s->check_ms)
 		host_schedule_reconcile(j->host);
 	hostdev_owners_free(&j->take);
 	hostdev_owners_free(&j->keep);
-	pb_strings_set(&j->nics, &j->n_nics, NULL, 0);
+	pb_set_string_array(&j->nics, &j->n_nics, NULL, 0);
 	free(j->nics);
 	free(j);
 }
 
 /* The goal counts, too: an agent that was killed while it attached a device has not recorded that. For the same reason
  * nothing is given back before there are goals. */
-static void start_hostdev_job(struct host *h, struct job *j)
+static void start_hostdev_job(struct host *h, struct hostdev_job *j)
 {
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		if (!d->qemu && d->life.actual != ACTUAL_STARTING)
@@ -147,11 +147,11 @@ static void start_hostdev_job(struct host *h, struct job *j)
 	j->work.data = j;
 	h->devices->busy = true;
 	h->devices->check_ms = host_now_ms(h) + POLL_MS;
-	uv_queue_work(h->loop, &j->work, hostdev_job_work, on_hostdev_job_done);
+	uv_queue_work(h->loop, &j->work, assign_and_scan_hostdevs, on_hostdev_job_done);
 }
 
 /* The first goals say what can be given back, and a new network may need virtual functions. */
-static void detect_hostdev_goal_changes(const struct host *h, struct host_devices *s)
+static void detect_hostdev_rescan_need(const struct host *h, struct host_devices *s)
 {
 	ssize_t networks = h->goals ? (ssize_t)h->goals->n_networks : -1;
 	uint64_t events = s->events;
@@ -172,9 +172,9 @@ static void detect_hostdev_goal_changes(const struct host *h, struct host_device
 void domain_devices_run_hostdev_job(struct host *h)
 {
 	struct host_devices *s = get_hostdev_state(h);
-	struct job *j = s->waiting;
+	struct hostdev_job *j = s->waiting;
 
-	detect_hostdev_goal_changes(h, s);
+	detect_hostdev_rescan_need(h, s);
 	if (s->busy || (!j && host_now_ms(h) < s->check_ms))
 		return;
 	if (j)
@@ -184,10 +184,10 @@ void domain_devices_run_hostdev_job(struct host *h)
 
 void domain_devices_acquire_hostdevs(struct domain *d, enum job_kind job, const Gantry__DomainSpec *spec, storage_cb cb)
 {
-	struct job *j = mem_alloc(sizeof(*j)), **end = &get_hostdev_state(d->host)->waiting;
+	struct hostdev_job *j = mem_alloc(sizeof(*j)), **end = &get_hostdev_state(d->host)->waiting;
 
 	j->domain = d;
-	j->call = domain_call_new(d, job, cb);
+	j->call = domain_call_new_async(d, job, cb);
 	hostdev_owners_add(&j->take, d, spec);
 	while (*end)
 		end = &(*end)->next;
@@ -211,12 +211,12 @@ void domain_devices_raise_memlock(const struct domain *d)
 		prlimit(qemu_process_pid(d->qemu), RLIMIT_MEMLOCK, &none, NULL);
 }
 
-uint64_t domain_devices_open_timeout_ms(const struct domain *d)
+uint64_t domain_devices_vfio_timeout_ms(const struct domain *d)
 {
 	return OPEN_MS + (d->spec->memory_bytes >> 30) * OPEN_MS_PER_GIB;
 }
 
-bool domain_devices_are_scanned(const struct host *h)
+bool domain_devices_host_scan_done(const struct host *h)
 {
 	return h->devices && h->devices->found;
 }
@@ -240,10 +240,10 @@ int domain_devices_check_sriov_nic(const char *nic, struct err *err)
 	return host_devices_check_sriov_nic(&tree, nic, err);
 }
 
-static void clear_hostdevs_state(struct domain *d)
+static void schedule_hostdev_release(struct domain *d)
 {
 	if (d->spec && d->spec->n_held)
 		domain_devices_request_rescan(d->host);
 }
 
-const struct domain_part domain_devices_part = {.forget = clear_hostdevs_state};
+const struct domain_part domain_devices_part = {.forget = schedule_hostdev_release};

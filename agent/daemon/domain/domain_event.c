@@ -19,7 +19,7 @@ static int run_lifecycle_actions(struct domain *d, const struct life_todo *todo,
 }
 
 /* Writes the domain's record after a step has changed it. */
-static void persist_domain_state(struct domain *d, enum actual_state was, enum domain_end end)
+static void on_domain_state_transition(struct domain *d, enum actual_state was, enum domain_end end)
 {
 	const struct domain_life *l = &d->life;
 
@@ -42,7 +42,7 @@ void domain_reconcile(struct domain *d, const struct life_host *host)
 	enum actual_state was = d->life.actual;
 	struct life_todo todo = domain_life_reconcile(&d->life, host);
 
-	persist_domain_state(d, was, end);
+	on_domain_state_transition(d, was, end);
 	run_lifecycle_actions(d, &todo, &(struct life_event){0}, NULL);
 }
 
@@ -54,8 +54,8 @@ int domain_handle_event(struct domain *d, struct life_event e, struct err *err)
 
 	e.now_ms = host_now_ms(d->host);
 	e.qmp_connected = domain_qmp(d) != NULL;
-	todo = domain_life_step(&d->life, &e);
-	persist_domain_state(d, was, end);
+	todo = domain_life_handle_event(&d->life, &e);
+	on_domain_state_transition(d, was, end);
 	/* A domain that is ending is checked in each pass anyway: a step without news needs no further pass. */
 	if (e.kind != LIFE_REAP)
 		host_schedule_reconcile(d->host);
@@ -73,7 +73,7 @@ void domain_terminate_hung(struct domain *d, const char *reason)
 	domain_terminate(d, END_CRASHED, reason);
 }
 
-void domain_quit(struct domain *d, const char *reason)
+void domain_quit_qemu(struct domain *d, const char *reason)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_QUIT, .text = reason}, NULL);
 }

@@ -16,6 +16,6 @@ void domain_terminate(struct domain *d, enum domain_end end, const char *reason)
 void domain_terminate_hung(struct domain *d, const char *reason);
 #define DOMAIN_END_WATCHDOG_FIRED "hung: its watchdog fired"
 /* Ends the domain, and gives QEMU a moment to write its caches. */
-void domain_quit(struct domain *d, const char *reason);
+void domain_quit_qemu(struct domain *d, const char *reason);
 /* Undoes a start, and tries it again if the error may pass. */
 void domain_start_failed(struct domain *d, int rc, const struct err *err);

@@ -57,7 +57,7 @@ static void set_firewall_error(struct host_firewall *fw, const char *text)
 	str_set(&fw->problem, text);
 }
 
-static void disable_domain_firewall(struct host_firewall *fw, const struct filter_port *ports, size_t n)
+static void detach_firewall_from_taps(struct host_firewall *fw, const struct filter_port *ports, size_t n)
 {
 	if (!fw->removed)
 		port_filter_detach_from_taps(ports, n);
@@ -67,7 +67,7 @@ static void disable_domain_firewall(struct host_firewall *fw, const struct filte
 
 static int apply_firewall_rules(struct host_firewall *fw, const struct filter_port *ports, size_t n, struct err *err)
 {
-	int rc = fw->filter ? 0 : port_filter_new(ports, n, &fw->filter, err);
+	int rc = fw->filter ? 0 : port_filter_load_bpf(ports, n, &fw->filter, err);
 
 	if (rc < 0)
 		return rc;
@@ -95,25 +95,25 @@ int domain_firewall_set_rules(struct host *h, const struct filter_port *ports, s
 	if (fw->goals)
 		rc = apply_firewall_rules(fw, ports, n, err);
 	else
-		disable_domain_firewall(fw, ports, n);
+		detach_firewall_from_taps(fw, ports, n);
 	fw->removed = !fw->goals;
 	set_firewall_error(fw, rc < 0 ? err->text : unfiltered);
 	return rc < 0 && (fw->goals->n_sets != 0 || fw->goals->n_groups != 0) ? rc : 0;
 }
 
-void domain_firewall_reattach(struct host *h)
+void domain_firewall_reattach_bpf(struct host *h)
 {
 	struct host_firewall *fw = get_firewall_state(h);
 	struct err err;
 	bool mended = false;
 
-	if (fw->filter && port_filter_reattach(fw->filter, &mended, &err) < 0)
+	if (fw->filter && port_filter_reattach_bpf(fw->filter, &mended, &err) < 0)
 		set_firewall_error(fw, err.text);
 	else if (mended)
 		log_warning("the guests' firewall was removed from a tap externally; restored");
 }
 
-void domain_firewall_report(const struct host *h, Gantry__AgentReport *report)
+void domain_firewall_report_error(const struct host *h, Gantry__AgentReport *report)
 {
 	Gantry__HostProblem *problem;
 
@@ -126,7 +126,7 @@ void domain_firewall_report(const struct host *h, Gantry__AgentReport *report)
 	PB_APPEND(report, problems, problem);
 }
 
-void domain_firewall_handle_query(struct client *c, const Gantry__FirewallRequest *request)
+void domain_firewall_query_flows(struct client *c, const Gantry__FirewallRequest *request)
 {
 	struct host_firewall *fw = get_firewall_state(c->host);
 	Gantry__AgentMessage reply = GANTRY__AGENT_MESSAGE__INIT;

@@ -25,7 +25,7 @@ struct local_store {
 	void *data;
 };
 
-static char *domain_firmware_name(const struct domain *d)
+static char *domain_nvram_file_name(const struct domain *d)
 {
 	return str_printf("%s" FIRMWARE_STORE_END, d->uuid);
 }
@@ -33,16 +33,16 @@ static char *domain_firmware_name(const struct domain *d)
 char *domain_firmware_nvram_uri(const struct domain *d)
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
-	_cleanup_free_ char *name = domain_firmware_name(d);
+	_cleanup_free_ char *name = domain_nvram_file_name(d);
 
 	if (!firmware_has_nvram_store(d->spec))
 		return NULL;
 	return pool[0] != '\0' ? storage_file_uri(d->host->storage, pool, name) : str_printf(PATH_UEFI "/%s", name);
 }
 
-char *domain_firmware_uri_in_pool(const struct domain *d, const char *pool)
+char *domain_firmware_pool_nvram_uri(const struct domain *d, const char *pool)
 {
-	_cleanup_free_ char *name = domain_firmware_name(d);
+	_cleanup_free_ char *name = domain_nvram_file_name(d);
 
 	return storage_file_uri(d->host->storage, pool, name);
 }
@@ -50,16 +50,16 @@ char *domain_firmware_uri_in_pool(const struct domain *d, const char *pool)
 int domain_firmware_copy_nvram(struct domain *d, const char *from, const char *to, storage_cb cb, void *data,
 			       struct err *err)
 {
-	_cleanup_free_ char *name = domain_firmware_name(d);
+	_cleanup_free_ char *name = domain_nvram_file_name(d);
 
 	return storage_file_copy(d->host->storage, &(struct storage_file){from, name, true},
 				 &(struct storage_file){to, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
 }
 
-int domain_firmware_save_snapshot(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
-				  void *data, struct err *err)
+int domain_firmware_snapshot_nvram(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
+				   void *data, struct err *err)
 {
-	_cleanup_free_ char *kept = firmware_store_snapshot_name(d->uuid, tag);
+	_cleanup_free_ char *kept = firmware_nvram_snapshot_name(d->uuid, tag);
 
 	return storage_file_put(d->host->storage, firmware_nvram_pool_name(d->spec), kept, content->data, content->len,
 				cb, data, err);
@@ -67,14 +67,14 @@ int domain_firmware_save_snapshot(struct domain *d, const char *tag, const struc
 
 int domain_firmware_revert_nvram(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err)
 {
-	_cleanup_free_ char *name = domain_firmware_name(d), *kept = firmware_store_snapshot_name(d->uuid, tag);
+	_cleanup_free_ char *name = domain_nvram_file_name(d), *kept = firmware_nvram_snapshot_name(d->uuid, tag);
 	const char *pool = firmware_nvram_pool_name(d->spec);
 
 	return storage_file_copy(d->host->storage, &(struct storage_file){pool, kept, false},
 				 &(struct storage_file){pool, name, true}, FIRMWARE_STORE_BYTES, cb, data, err);
 }
 
-static json_t *to_hex_json(const uint8_t *bytes, size_t n)
+static json_t *bytes_to_json_hex_string(const uint8_t *bytes, size_t n)
 {
 	_cleanup_free_ char *digits = mem_alloc(2 * n + 1);
 
@@ -85,10 +85,10 @@ static json_t *to_hex_json(const uint8_t *bytes, size_t n)
 
 json_t *domain_firmware_tpm_key(const struct domain *d)
 {
-	return to_hex_json(d->spec->tpm_key.data, d->spec->tpm_key.len);
+	return bytes_to_json_hex_string(d->spec->tpm_key.data, d->spec->tpm_key.len);
 }
 
-int domain_firmware_write_helper_job(const struct domain *d, struct err *err)
+int domain_firmware_write_helper_config(const struct domain *d, struct err *err)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 	bool boots = !d->life.run.incoming && !d->life.run.from_image;
@@ -97,20 +97,20 @@ int domain_firmware_write_helper_job(const struct domain *d, struct err *err)
 		return 0;
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/" QEMU_FIRMWARE_JOB, d->uuid);
 	_cleanup_free_ char *uri = domain_firmware_nvram_uri(d),
-			    *store = uri ? qemu_args_firmware_image_name(uri) : NULL;
+			    *store = uri ? qemu_args_nvram_name_for_qemu_img(uri) : NULL;
 	if (!store)
 		return err_set(err, ENOENT, "domain '%s': the pool of its UEFI variables is not available", d->name);
 	if (spec->tpm && !firmware_tpm_has_keys(spec))
 		return err_set(err, EINVAL, "domain '%s': the cluster has sent no key for its TPM", d->name);
 	json_t *job = json_pack("{s:s, s:o, s:I, s:b, s:b}", "store", store, "tpm_key",
-				to_hex_json(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0), "uid",
-				(json_int_t)d->uid, "boots", boots, "enroll",
+				bytes_to_json_hex_string(spec->tpm_key.data, spec->tpm ? FIRMWARE_TPM_KEY_BYTES : 0),
+				"uid", (json_int_t)d->uid, "boots", boots, "enroll",
 				spec->secure_boot && (spec->enroll_keys || spec->uefi_vars[0] == '\0'));
 	if (spec->tpm)
-		json_object_update_new(job,
-				       json_pack("{s:o, s:b}", "tpm_stream_key",
-						 to_hex_json(firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES),
-						 "arrives", domain_is_from_peer_cluster(d)));
+		json_object_update_new(job, json_pack("{s:o, s:b}", "tpm_stream_key",
+						      bytes_to_json_hex_string(firmware_tpm_migration_key(spec),
+									       FIRMWARE_TPM_KEY_BYTES),
+						      "arrives", domain_is_from_peer_cluster(d)));
 	_cleanup_free_ char *text = json_dumps(job, 0);
 	json_decref(job);
 	return atomic_file_write(path, text, strlen(text), 0600, err);
@@ -179,14 +179,15 @@ static int ensure_local_nvram(struct domain *d, const struct buf *content, stora
 int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
-	_cleanup_free_ char *name = domain_firmware_name(d);
+	_cleanup_free_ char *name = domain_nvram_file_name(d);
 	_cleanup_free_ char *like =
 		d->spec->uefi_vars_of[0] != '\0' ? str_printf("%s" FIRMWARE_STORE_END, d->spec->uefi_vars_of) : NULL;
 	struct buf content = {0};
 	int rc = read_nvram_template(d, &content, err);
 
 	if (rc == 0 && pool[0] != '\0')
-		rc = storage_file_ensure(d->host->storage, pool, name, like, content.data, content.len, cb, data, err);
+		rc = storage_file_create_if_missing(d->host->storage, pool, name, like, content.data, content.len, cb,
+						    data, err);
 	else if (rc == 0)
 		rc = ensure_local_nvram(d, &content, cb, data, err);
 	buf_free(&content);
@@ -196,7 +197,7 @@ int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, st
 int domain_firmware_read_nvram(struct domain *d, storage_read_cb cb, void *data, struct err *err)
 {
 	const char *pool = firmware_nvram_pool_name(d->spec);
-	_cleanup_free_ char *name = domain_firmware_name(d), *path = domain_firmware_nvram_uri(d);
+	_cleanup_free_ char *name = domain_nvram_file_name(d), *path = domain_firmware_nvram_uri(d);
 	struct local_store *store;
 
 	if (pool[0] != '\0')
@@ -205,7 +206,7 @@ int domain_firmware_read_nvram(struct domain *d, storage_read_cb cb, void *data,
 	store = defer_nvram_callback(d, data);
 	store->read = cb;
 	store->rc = atomic_file_read(path, FIRMWARE_STORE_BYTES, &store->content, &store->err);
-	if (store->rc == 0 && !firmware_store_is_valid_size(store->content.len))
+	if (store->rc == 0 && !firmware_nvram_size_is_valid(store->content.len))
 		store->rc = err_set(&store->err, EBADMSG, "%s is damaged", path);
 	return 0;
 }

@@ -7,12 +7,12 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Creates the store if it is missing; cb is called later, once. -ENOENT, -EINVAL: the file to begin with is missing, or
- * has another size. Also fails like storage_file_ensure() or atomic_file_write(). */
+ * has another size. Also fails like storage_file_create_if_missing() or atomic_file_write(). */
 int domain_firmware_ensure_nvram(struct domain *d, storage_cb cb, void *data, struct err *err);
 /* Returns the path for QEMU. NULL: the domain has no store, or its pool is unavailable. Owner: caller. */
 char *domain_firmware_nvram_uri(const struct domain *d);
 /* Returns the path that the store would have in this pool. */
-char *domain_firmware_uri_in_pool(const struct domain *d, const char *pool);
+char *domain_firmware_pool_nvram_uri(const struct domain *d, const char *pool);
 /* Reads the store, which QEMU may have open. -ENOENT: the domain has never run. -EBADMSG: the store is damaged. Also
  * fails like storage_file_read(). */
 int domain_firmware_read_nvram(struct domain *d, storage_read_cb cb, void *data, struct err *err);
@@ -22,13 +22,13 @@ int domain_firmware_copy_nvram(struct domain *d, const char *from, const char *t
 			       struct err *err);
 /* Writes what domain_firmware_read_nvram() has read as the copy of a snapshot. The store is in a pool. Fails like
  * storage_file_put(). */
-int domain_firmware_save_snapshot(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
-				  void *data, struct err *err);
+int domain_firmware_snapshot_nvram(struct domain *d, const char *tag, const struct buf *content, storage_cb cb,
+				   void *data, struct err *err);
 /* Replaces the store by that copy before a start. -ENOENT: the snapshot has none. Also fails like
  * storage_file_copy(). */
 int domain_firmware_revert_nvram(struct domain *d, const char *tag, storage_cb cb, void *data, struct err *err);
 /* Writes the job of gantry-firmware, if the domain needs one: before the start, and when the store has moved. -ENOENT:
  * the store's pool is not available; -EINVAL: the TPM has no key. Also fails like atomic_file_write(). */
-int domain_firmware_write_helper_job(const struct domain *d, struct err *err);
+int domain_firmware_write_helper_config(const struct domain *d, struct err *err);
 /* Returns the key of its TPM in hexadecimal digits. Owner: caller. */
 json_t *domain_firmware_tpm_key(const struct domain *d);

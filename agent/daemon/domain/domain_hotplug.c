@@ -22,7 +22,7 @@
 #define INIT_WAIT "2"	    /* the states of a backend while its scripts run */
 #define CLOSED "6"
 
-struct work {
+struct hotplug_state {
 	struct domain_call *call; /* NULL: there is no work */
 	int rc;			  /* for its callback */
 	struct err err;		  /* for its callback */
@@ -39,7 +39,7 @@ struct work {
 	struct xs_client_watch *watch;
 };
 
-DOMAIN_PART_DATA(struct work, work_of, domain_hotplug)
+DOMAIN_PART_DATA(struct hotplug_state, work_of, domain_hotplug)
 
 static void run_next_hotplug_script(struct domain *d);
 
@@ -52,7 +52,7 @@ static const char *xenstore_backend_type(const struct plug *p)
 
 static char *xenstore_backend_path(const struct plug *p)
 {
-	return xen_tree_backend_path(p->domid, xenstore_backend_type(p), p->number);
+	return xen_tree_device_backend_path(p->domid, xenstore_backend_type(p), p->number);
 }
 
 static void write_xenstore_backend_key(const struct domain *d, const struct plug *p, const char *key, const char *text)
@@ -79,7 +79,7 @@ static void on_hotplug_xenstore_connected(void *data, const char *path)
 {
 	const struct domain *d = data;
 
-	for (const struct plug *p = hotplug_devs(d); p; p = p->next)
+	for (const struct plug *p = hotplug_devs_of_domain(d); p; p = p->next)
 		if (p->state == PLUG_ADDED)
 			write_xenstore_backend_keys(d, p, p->left);
 }
@@ -89,7 +89,7 @@ static void on_hotplug_xenstore_connected(void *data, const char *path)
 /* Returns 0 if the script has done its work. What it wrote about a failure says more than how it ended. */
 static int check_hotplug_script_result(const struct domain *d, struct err *err)
 {
-	const struct work *w = work_of(d);
+	const struct hotplug_state *w = work_of(d);
 	const char *status = hotplug_xenstore_value(w->read, "hotplug-status");
 	_cleanup_free_ char *output = str_dup(hotplug_xenstore_value(w->read, "hotplug-error")), *device = NULL;
 
@@ -103,7 +103,7 @@ static int check_hotplug_script_result(const struct domain *d, struct err *err)
 		return err_set(err, EPROTO, "%s", *output ? output : status);
 	if (!w->adds || !hotplug_dev_is_disk(w->plug))
 		return 0;
-	device = hotplug_devs_block_device(d, w->plug->key);
+	device = hotplug_devs_block_dev_path(d, w->plug->key);
 	return device ? 0 : err_set(err, EPROTO, "it wrote neither physical-device-path nor a valid physical-device");
 }
 
@@ -117,16 +117,16 @@ static void persist_hotplug_state(const struct domain *d)
 
 static void drop_pending_hotplug_adds(struct domain *d)
 {
-	for (struct plug *p = hotplug_devs(d), *next; p; p = next) {
+	for (struct plug *p = hotplug_devs_of_domain(d), *next; p; p = next) {
 		next = p->next;
 		if (p->state == PLUG_NEW)
 			hotplug_devs_remove(d, p);
 	}
 }
 
-static void on_hotplug_device_added(struct domain *d, int rc, const struct err *err)
+static void on_hotplug_add_script_done(struct domain *d, int rc, const struct err *err)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 
 	if (rc == 0) {
 		w->plug->state = PLUG_ADDED;
@@ -138,7 +138,7 @@ static void on_hotplug_device_added(struct domain *d, int rc, const struct err *
 	drop_pending_hotplug_adds(d);
 }
 
-static void on_hotplug_device_removed(struct domain *d, int rc, const struct err *err)
+static void on_hotplug_remove_script_done(struct domain *d, int rc, const struct err *err)
 {
 	struct plug *p = work_of(d)->plug;
 	_cleanup_free_ char *backend = xenstore_backend_path(p);
@@ -152,7 +152,7 @@ static void on_hotplug_device_removed(struct domain *d, int rc, const struct err
 
 static void finish_hotplug_script(struct domain *d)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	struct err err;
 	int rc;
 
@@ -168,7 +168,7 @@ static void finish_hotplug_script(struct domain *d)
 	rc = check_hotplug_script_result(d, &err);
 	if (rc < 0)
 		err_prefix(&err, rc, "%s failed", w->doing);
-	(w->adds ? on_hotplug_device_added : on_hotplug_device_removed)(d, rc, &err);
+	(w->adds ? on_hotplug_add_script_done : on_hotplug_remove_script_done)(d, rc, &err);
 	json_decref(TAKE_PTR(w->unread));
 	json_decref(TAKE_PTR(w->read));
 	w->plug = NULL;
@@ -178,7 +178,7 @@ static void finish_hotplug_script(struct domain *d)
 
 static void on_xenstore_backend_value(void *data, int rc, const char *reply, size_t len)
 {
-	struct work *w = work_of(data);
+	struct hotplug_state *w = work_of(data);
 
 	if (rc == 0)
 		json_object_set_new(w->read, json_string_value(json_array_get(w->unread, 0)), json_string(reply));
@@ -190,7 +190,7 @@ static void on_xenstore_backend_value(void *data, int rc, const char *reply, siz
 static void on_xenstore_backend_keys(void *data, int rc, const char *keys, size_t len)
 {
 	struct domain *d = data;
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	_cleanup_free_ char *directory = xenstore_backend_path(w->plug);
 
 	w->unread = json_array();
@@ -210,12 +210,12 @@ static void read_xenstore_backend(struct domain *d)
 {
 	_cleanup_free_ char *directory = xenstore_backend_path(work_of(d)->plug);
 
-	xs_client_directory(domain_xenstore_client(d->host), 0, directory, on_xenstore_backend_keys, d);
+	xs_client_list_directory(domain_xenstore_client(d->host), 0, directory, on_xenstore_backend_keys, d);
 }
 
 static void on_hotplug_script_exit(void *data, const struct subprocess_result *result)
 {
-	struct work *w = work_of(data);
+	struct hotplug_state *w = work_of(data);
 
 	w->process = NULL;
 	w->script_rc = subprocess_check_exit(result, "it", &w->script_err);
@@ -224,7 +224,7 @@ static void on_hotplug_script_exit(void *data, const struct subprocess_result *r
 
 /* ---- the start of a script ---- */
 
-static const char *hotplug_script_action_arg(const struct work *w)
+static const char *hotplug_script_action_arg(const struct hotplug_state *w)
 {
 	if (hotplug_dev_is_disk(w->plug))
 		return w->adds ? "add" : "remove";
@@ -234,7 +234,7 @@ static const char *hotplug_script_action_arg(const struct work *w)
 /* The lock on the run directory makes a script wait for one that an earlier agent has left running. */
 static int spawn_hotplug_script(struct domain *d, struct err *err)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	const struct plug *p = w->plug;
 	const char *socket = getenv("XENSTORED_PATH"), *netdev = hotplug_xenstore_value(p->given, "gatewaydev");
 	const char *type = hotplug_dev_is_disk(p) ? NULL : "type_if=vif";
@@ -267,7 +267,7 @@ static int spawn_hotplug_script(struct domain *d, struct err *err)
 static void on_xenstore_backend_written(void *data, int rc, const char *reply, size_t len)
 {
 	struct domain *d = data;
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	struct err *err = &w->script_err;
 
 	if (rc == -ENOTCONN)
@@ -287,7 +287,7 @@ static void on_xenstore_backend_written(void *data, int rc, const char *reply, s
 
 static void begin_hotplug_script(struct domain *d, struct plug *p)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	_cleanup_free_ char *directory = xenstore_backend_path(p), *error = str_printf("%s/hotplug-error", directory);
 
 	w->plug = p;
@@ -313,7 +313,7 @@ static struct plug *next_pending_hotplug_device(const struct domain *d)
 {
 	struct plug *unwanted = NULL, *new = NULL;
 
-	for (struct plug *p = hotplug_devs(d); p; p = p->next)
+	for (struct plug *p = hotplug_devs_of_domain(d); p; p = p->next)
 		if (!p->wanted)
 			unwanted = p;
 		else if (p->state == PLUG_NEW && !new)
@@ -323,7 +323,7 @@ static struct plug *next_pending_hotplug_device(const struct domain *d)
 
 static void run_next_hotplug_script(struct domain *d)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 	struct plug *p = next_pending_hotplug_device(d);
 	struct err err;
 
@@ -335,17 +335,18 @@ static void run_next_hotplug_script(struct domain *d)
 		return;
 	}
 	err = w->err;
-	domain_call_done(TAKE_PTR(w->call), w->rc, &err);
+	domain_call_run_callback(TAKE_PTR(w->call), w->rc, &err);
 }
 
 bool domain_hotplug_run_scripts(struct domain *d, enum job_kind job, storage_cb cb)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 
 	if (!next_pending_hotplug_device(d))
 		return false;
-	*w = (struct work){
-		.call = domain_call_new(d, job, cb), .until_ms = host_now_ms(d->host) + STORE_MS, .watch = w->watch};
+	*w = (struct hotplug_state){.call = domain_call_new_async(d, job, cb),
+				    .until_ms = host_now_ms(d->host) + STORE_MS,
+				    .watch = w->watch};
 	host_schedule_reconcile(d->host);
 	return true;
 }
@@ -359,10 +360,10 @@ static bool is_xenstore_ready(const struct domain *d)
 
 static void reconcile_hotplug_scripts(struct domain *d)
 {
-	struct work *w = work_of(d);
+	struct hotplug_state *w = work_of(d);
 
 	/* Nobody writes this node: the watch fires once for each connection. */
-	if (hotplug_devs(d) && !w->watch)
+	if (hotplug_devs_of_domain(d) && !w->watch)
 		w->watch = xs_client_watch(domain_xenstore_client(d->host), "/tool/gantry-hotplug",
 					   on_hotplug_xenstore_connected, d);
 	if (w->until_ms && (is_xenstore_ready(d) || host_now_ms(d->host) >= w->until_ms)) {
@@ -375,7 +376,7 @@ static void reconcile_hotplug_scripts(struct domain *d)
 
 static const char *hotplug_status_reason(const struct domain *d)
 {
-	const struct work *w = work_of(d);
+	const struct hotplug_state *w = work_of(d);
 
 	if (w->until_ms && !xs_client_is_connected(domain_xenstore_client(d->host)))
 		return "its scripts wait for gantry-xenstored";
@@ -388,7 +389,7 @@ static void clear_hotplug_state(struct domain *d)
 		xs_client_unwatch(domain_xenstore_client(d->host), work_of(d)->watch);
 }
 
-const struct domain_part domain_hotplug_part = {.size = sizeof(struct work),
+const struct domain_part domain_hotplug_part = {.size = sizeof(struct hotplug_state),
 						.reconcile = reconcile_hotplug_scripts,
 						.reason = hotplug_status_reason,
 						.forget = clear_hotplug_state};

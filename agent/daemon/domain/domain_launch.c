@@ -132,10 +132,10 @@ static int build_qemu_args(struct domain *d, const char *accel, const char *run_
 
 	for (size_t i = 0; rc == 0 && i < n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		if (host_live_restore_volume(d->host, disk))
-			disks[i].filled = filled[i] = qemu_live_restore_socket(run_dir, disk);
+		if (host_find_live_restore_volume(d->host, disk))
+			disks[i].filled = filled[i] = qemu_live_restore_socket_path(run_dir, disk);
 		if (*disk->script)
-			uris[i] = hotplug_devs_block_device(d, disk->vdev);
+			uris[i] = hotplug_devs_block_dev_path(d, disk->vdev);
 		else if (disk->pool[0] != '\0' && !disk->empty)
 			rc = domain_disk_uri(d, disk, &uris[i], err);
 		else
@@ -247,9 +247,9 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = domain_record_make_run_dir(d->uuid, d->uid, err);
 	if (rc == 0)
-		rc = domain_record_write(d, err);
+		rc = domain_record_write_state_file(d, err);
 	if (rc == 0)
-		rc = domain_firmware_write_helper_job(d, err);
+		rc = domain_firmware_write_helper_config(d, err);
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0755, err);
 	if (rc == 0)
@@ -261,16 +261,16 @@ static int spawn_qemu(struct domain *d, struct err *err)
 	if (rc == 0)
 		rc = qemu_process_start(d->host->loop, argv, run_dir, log_path, d->host->qemu_callbacks, d, &d->qemu,
 					err);
-	domain_resources_reset_numa(d);
+	domain_resources_reset_mempolicy(d);
 	if (rc == 0 && d->spec->n_held) {
 		domain_devices_raise_memlock(d);
-		qemu_process_extend_timeout(d->qemu, domain_devices_open_timeout_ms(d));
+		qemu_process_extend_qmp_timeout(d->qemu, domain_devices_vfio_timeout_ms(d));
 	}
 	strv_free(argv);
 	return rc;
 }
 
-static void post_launch_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void emit_launch_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
@@ -284,7 +284,7 @@ static void on_hostdevs_ready(void *data, int rc, const struct err *err)
 		return;
 	if (rc < 0)
 		err_set(&local, -rc, "domain '%s': %s", d->name, err->text);
-	post_launch_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
+	emit_launch_result_event(d, LIFE_LAUNCHED, rc < 0 ? rc : spawn_qemu(d, &local), &local);
 }
 
 /* The devices of the host are given to the user of its QEMU. */
@@ -300,7 +300,7 @@ static void on_hotplug_scripts_done(void *data, int rc, const struct err *err)
 	domain_devices_acquire_hostdevs(d, JOB_NONE, d->spec, on_hostdevs_ready);
 }
 
-static int register_scripted_devices(struct domain *d, struct err *err)
+static int set_up_taps_and_script_disks(struct domain *d, struct err *err)
 {
 	int rc = 0;
 
@@ -311,19 +311,19 @@ static int register_scripted_devices(struct domain *d, struct err *err)
 		return err_prefix(err, rc, "domain '%s'", d->name);
 	rc = create_domain_taps(d, err);
 	/* If the agent is killed while a script runs, the next one finds the domain. */
-	if (rc == 0 && hotplug_devs(d))
+	if (rc == 0 && hotplug_devs_of_domain(d))
 		rc = domain_record_make_run_dir(d->uuid, 0, err);
-	return rc == 0 && hotplug_devs(d) ? domain_record_write(d, err) : rc;
+	return rc == 0 && hotplug_devs_of_domain(d) ? domain_record_write_state_file(d, err) : rc;
 }
 
 /* Creates the taps, and has scripts provide their devices. */
 static void set_up_device_backends(struct domain *d)
 {
 	struct err err;
-	int rc = register_scripted_devices(d, &err);
+	int rc = set_up_taps_and_script_disks(d, &err);
 
 	if (rc < 0)
-		post_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
+		emit_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
 	else if (!domain_hotplug_run_scripts(d, JOB_NONE, on_hotplug_scripts_done))
 		on_hotplug_scripts_done(d, 0, NULL);
 }
@@ -335,7 +335,7 @@ static void on_boot_files_ready(void *data, int rc, const struct err *err)
 	if (rc == 0 && d->life.actual == ACTUAL_STARTING)
 		set_up_device_backends(d);
 	else if (d->life.actual == ACTUAL_STARTING)
-		post_launch_result_event(d, LIFE_LAUNCHED, rc, err);
+		emit_launch_result_event(d, LIFE_LAUNCHED, rc, err);
 	host_schedule_reconcile(d->host);
 }
 
@@ -348,12 +348,12 @@ static void create_domain_boot_files(struct domain *d,
 	struct err err;
 	int rc;
 
-	call = domain_call_new(d, JOB_NONE, then);
-	rc = domain_call_end_if_start_failed(call, begin(d, domain_call_done, call, &err));
+	call = domain_call_new_async(d, JOB_NONE, then);
+	rc = domain_call_end_if_start_failed(call, begin(d, domain_call_run_callback, call, &err));
 	if (rc == 0)
 		return;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	post_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
+	emit_launch_result_event(d, LIFE_LAUNCHED, rc, &err);
 }
 
 static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)
@@ -371,7 +371,7 @@ static void on_cloud_init_seed_ready(void *data, int rc, const struct err *err)
 void domain_launch(struct domain *d)
 {
 	if (d->spec->cloud_init)
-		create_domain_boot_files(d, domain_seed_create_iso, on_cloud_init_seed_ready);
+		create_domain_boot_files(d, domain_seed_create_cloud_init_iso, on_cloud_init_seed_ready);
 	else if (firmware_has_nvram_store(d->spec))
 		create_domain_boot_files(d, domain_firmware_ensure_nvram, on_boot_files_ready);
 	else
@@ -416,11 +416,11 @@ static void on_launch_disks_checked(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	post_launch_result_event(d, LIFE_CHECKED, rc, err);
+	emit_launch_result_event(d, LIFE_CHECKED, rc, err);
 }
 
 /* Files that QEMU needs. */
-static void check_disks_before_launch(struct domain *d)
+static void check_files_and_activate_volumes(struct domain *d)
 {
 	struct domain_call *call;
 	Gantry__DomainSpec present = *d->spec;
@@ -432,14 +432,14 @@ static void check_disks_before_launch(struct domain *d)
 	if (domain_is_from_peer_cluster(d))
 		present.firmware = (char *)"";
 	if (rc == 0) {
-		call = domain_call_new(d, JOB_NONE, on_launch_disks_checked);
+		call = domain_call_new_async(d, JOB_NONE, on_launch_disks_checked);
 		rc = domain_call_end_if_start_failed(
 			call, (incoming ? storage_activate_incoming_volumes : storage_activate_volumes)(
-				      d->host->storage, &present, domain_call_done, call, &err));
+				      d->host->storage, &present, domain_call_run_callback, call, &err));
 		if (rc == 0)
 			return;
 	}
-	post_launch_result_event(d, LIFE_CHECKED, rc, &err);
+	emit_launch_result_event(d, LIFE_CHECKED, rc, &err);
 }
 
 static void check_cdrom_images_exist(struct domain *d);
@@ -472,13 +472,14 @@ static void check_cdrom_images_exist(struct domain *d)
 		}
 		alone.disks = &disk;
 		alone.n_disks = 1;
-		call = domain_call_new(d, JOB_NONE, on_cdrom_checked);
+		call = domain_call_new_async(d, JOB_NONE, on_cdrom_checked);
 		if (domain_call_end_if_start_failed(call, storage_activate_volumes(d->host->storage, &alone,
-										   domain_call_done, call, &err)) == 0)
+										   domain_call_run_callback, call,
+										   &err)) == 0)
 			return;
 		domain_cdrom_start_empty(d, disk, false, err.text);
 	}
-	check_disks_before_launch(d);
+	check_files_and_activate_volumes(d);
 }
 
 void domain_launch_precheck(struct domain *d)
@@ -493,8 +494,8 @@ void domain_launch_precheck(struct domain *d)
 		eject_missing_isos(d);
 	log_notice("domain %s: %s generation %" PRIu64, d->name, incoming ? "capacity is freed for" : "start of",
 		   d->life.generation);
-	if (spec_check_texts(d->spec, &err) < 0) {
-		post_launch_result_event(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
+	if (spec_validate_strings(d->spec, &err) < 0) {
+		emit_launch_result_event(d, LIFE_CHECKED, err_prefix(&err, -EINVAL, "domain '%s'", d->name), &err);
 		return;
 	}
 	d->cdroms_checked = 0;

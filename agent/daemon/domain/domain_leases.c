@@ -9,7 +9,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/log.h"
 
-static void post_disk_lease_result(struct domain *d, int rc, const struct err *err)
+static void emit_disk_lease_result_event(struct domain *d, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_LEASED, .rc = rc, .text = err ? err->text : ""}, NULL);
 }
@@ -36,10 +36,10 @@ static void on_disk_leases_acquired(void *data, int rc, const struct err *err)
 	if (rc == 0)
 		log_info("domain %s: it has its volumes, after %" PRIu64 " ms", d->name,
 			 host_now_ms(d->host) - d->leases_requested_ms);
-	post_disk_lease_result(d, rc, err);
+	emit_disk_lease_result_event(d, rc, err);
 }
 
-void domain_leases_acquire(struct domain *d)
+void domain_leases_acquire_disks(struct domain *d)
 {
 	struct domain_call *call;
 	const Gantry__DomainGoal *goal = d->life.goal;
@@ -54,35 +54,36 @@ void domain_leases_acquire(struct domain *d)
 		rq.break_confirmation = goal->lease_confirmation;
 	}
 	d->leases_requested_ms = host_now_ms(d->host);
-	call = domain_call_new(d, JOB_NONE, on_disk_leases_acquired);
+	call = domain_call_new_async(d, JOB_NONE, on_disk_leases_acquired);
 	rc = domain_call_end_if_start_failed(
-		call, storage_leases_acquire(d->host->storage, &rq, domain_call_done, call, &d->leases_new, &err));
+		call,
+		storage_leases_acquire(d->host->storage, &rq, domain_call_run_callback, call, &d->leases_new, &err));
 	if (rc == 0)
 		return;
 	d->leases_new = NULL;
 	err_prefix(&err, rc, "domain '%s'", d->name);
-	post_disk_lease_result(d, rc, &err);
+	emit_disk_lease_result_event(d, rc, &err);
 }
 
 static void on_disk_leases_reclaimed(void *data, int rc, const struct err *err)
 {
 	struct domain *d = data;
 
-	post_disk_lease_result(d, rc, err);
+	emit_disk_lease_result_event(d, rc, err);
 }
 
-void domain_leases_reclaim(struct domain *d)
+void domain_leases_reclaim_disks(struct domain *d)
 {
 	struct domain_call *call;
 	struct err err;
 	int rc;
 
-	call = domain_call_new(d, JOB_NONE, on_disk_leases_reclaimed);
-	rc = domain_call_end_if_start_failed(call, storage_leases_reclaim(d->leases, domain_call_done, call));
+	call = domain_call_new_async(d, JOB_NONE, on_disk_leases_reclaimed);
+	rc = domain_call_end_if_start_failed(call, storage_leases_reacquire(d->leases, domain_call_run_callback, call));
 	if (rc == 0)
 		return;
 	err_set(&err, -rc, "domain '%s': its leases cannot be taken back: %s", d->name, strerror(-rc));
-	post_disk_lease_result(d, rc, &err);
+	emit_disk_lease_result_event(d, rc, &err);
 }
 
 static void on_disk_leases_released(void *data, int rc, const struct err *err)
@@ -94,15 +95,15 @@ static void on_disk_leases_released(void *data, int rc, const struct err *err)
 	domain_handle_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
 }
 
-void domain_leases_release(struct domain *d, bool drop)
+void domain_leases_release_disks(struct domain *d, bool drop)
 {
 	if (d->leases && !drop) {
-		storage_leases_release(TAKE_PTR(d->leases), domain_call_done,
-				       domain_call_new(d, JOB_NONE, on_disk_leases_released));
+		storage_leases_release(TAKE_PTR(d->leases), domain_call_run_callback,
+				       domain_call_new_async(d, JOB_NONE, on_disk_leases_released));
 		return;
 	}
 	if (d->leases)
-		storage_leases_drop(d->leases);
+		storage_leases_abandon(d->leases);
 	d->leases = NULL;
 	domain_handle_event(d, (struct life_event){.kind = LIFE_RELEASED}, NULL);
 }

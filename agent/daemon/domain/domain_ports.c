@@ -108,8 +108,9 @@ int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t n
 
 	network_bridge_name(&network, bridge);
 	if (network.type != GANTRY__NETWORK_TYPE__NETWORK_TYPE_BRIDGE)
-		rc = network_up(&network, &place, err);
-	else if (!scripted || link_mtu(bridge) == 0 || bridge_exists(bridge)) /* a script may know other kinds */
+		rc = network_set_up_on_host(&network, &place, err);
+	else if (!scripted || link_get_netdev_mtu(bridge) == 0 ||
+		 bridge_exists(bridge)) /* a script may know other kinds */
 		rc = bridge_ensure(bridge, strcmp(bridge, conf->bridge) == 0 ? conf->uplink : NULL, err);
 	if (rc == 0 && network_is_ovs(&network))
 		rc = check_ovs_enforces_nic_rules(&network, spec->nics[nic], err);
@@ -165,7 +166,7 @@ static void tap_port_list_add(struct port_list *list, const char *tap, const Gan
 static int set_port_guard_nft_rules(struct nft_table *table, const char *family, const struct port_list *list,
 				    enum port_guard_family guard, struct err *err)
 {
-	_cleanup_free_ char *text = port_guard_build_ruleset(list->ports, list->n, guard);
+	_cleanup_free_ char *text = port_guard_build_nft_rules(list->ports, list->n, guard);
 
 	table->family = family;
 	table->name = "gantry";
@@ -198,7 +199,7 @@ static int set_tap_firewall_rules(struct host *h, struct err *err)
 			const Gantry__Nic *nic = find_nic_of_tap(d, *tap);
 			Gantry__Network network;
 
-			ports = mem_realloc(ports, mem_grow_array(n + 1) * sizeof(*ports));
+			ports = mem_realloc(ports, mem_round_up_array_capacity(n + 1) * sizeof(*ports));
 			ports[n++] = (struct filter_port){*tap, d->uuid, nic ? nic->mac : "", nic ? nic->ip : ""};
 			if (!nic || unfiltered.text[0] != '\0')
 				continue;
@@ -236,7 +237,7 @@ static int apply_tap_port_rules(struct host *h, struct err *err)
 	/* The port is added after its rules: what a guest sends before that goes nowhere. */
 	if (rc == 0) {
 		h->ovs = h->ovs ? h->ovs : ovs_ports_new(h->loop);
-		ovs_ports_set(h->ovs, in_ovs.ovs, in_ovs.n_ovs);
+		ovs_ports_set_desired(h->ovs, in_ovs.ovs, in_ovs.n_ovs);
 	}
 	free(in_bridges.ports);
 	free(in_ovs.ports);
@@ -276,7 +277,7 @@ void domain_ports_reconcile_tap_rules(struct host *h)
 	if (now < h->ports_check_ms)
 		return;
 	h->ports_check_ms = now + RECONCILE_EVERY_MS;
-	domain_firewall_reattach(h);
+	domain_firewall_reattach_bpf(h);
 	if (apply_tap_port_rules(h, &err) < 0 || repair_nft_table(&h->ports, &err) < 0 ||
 	    repair_nft_table(&h->ovs_rules, &err) < 0)
 		log_error("guests are not restricted in what they may send: %s", err.text);

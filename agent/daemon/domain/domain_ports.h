@@ -13,7 +13,7 @@ char **domain_tap_names(const struct domain *d);
 bool host_resolve_bridge(const struct host *h, const Gantry__Nic *nic, char ret[16]);
 /* Creates the tap, and the network if it is missing. A NIC with a script gets a plug, and its tap is in no bridge yet.
  * *ret_name: owner: caller. -ENOTSUP: the bridge cannot enforce ip=, rate= or the firewall. Also fails like
- * network_up(), bridge_ensure(), tap_create() or hotplug_devs_add_nic(). */
+ * network_set_up_on_host(), bridge_ensure(), tap_create() or hotplug_devs_add_nic(). */
 int domain_tap_create(struct domain *d, const Gantry__DomainSpec *spec, size_t nic, char **ret_name, struct err *err);
 /* Updates the rules for the taps of all domains. -ENOTSUP: a bridge cannot enforce the firewall. Also fails like
  * domain_firewall_set_rules() or nft_table_replace(). */

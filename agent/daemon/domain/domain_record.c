@@ -69,7 +69,7 @@ void domain_record_remove_run_dir(const char *uuid)
 	rmdir(path);
 }
 
-int domain_record_write(const struct domain *d, struct err *err)
+int domain_record_write_state_file(const struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/state.json", d->uuid);
 	json_t *taps = json_array(), *note;
@@ -98,15 +98,15 @@ int domain_record_write(const struct domain *d, struct err *err)
 	return rc;
 }
 
-void domain_record_update(const struct domain *d)
+void domain_record_try_write_state_file(const struct domain *d)
 {
 	struct err err;
 
-	if (domain_record_write(d, &err) < 0)
+	if (domain_record_write_state_file(d, &err) < 0)
 		log_error("domain %s: its record could not be written: %s", d->name, err.text);
 }
 
-static int domain_record_parse(json_t *json, const char *path, struct domain_record *note, struct err *err)
+static int parse_domain_state_file(json_t *json, const char *path, struct domain_record *note, struct err *err)
 {
 	json_t *spec = NULL, *taps = NULL, *tap;
 	json_int_t generation, task, since, uid = 0, nodes = 0, mirrored = 0;
@@ -142,7 +142,7 @@ static int domain_record_parse(json_t *json, const char *path, struct domain_rec
 	return rc < 0 ? err_prefix(err, rc, "%s", path) : 0;
 }
 
-int domain_record_read(const char *uuid, struct domain_record *ret, struct err *err)
+int domain_record_read_state_file(const char *uuid, struct domain_record *ret, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_DOMAINS "/%s/state.json", uuid);
 	struct domain_record note = {0};
@@ -157,7 +157,7 @@ int domain_record_read(const char *uuid, struct domain_record *ret, struct err *
 	buf_free(&text);
 	if (!json)
 		return err_set(err, EINVAL, "%s: line %d: %s", path, at.line, at.text);
-	rc = domain_record_parse(json, path, &note, err);
+	rc = parse_domain_state_file(json, path, &note, err);
 	json_decref(json);
 	if (rc == 0 && (strcmp(note.spec->uuid, uuid) != 0 || note.spec->name[0] == '\0'))
 		rc = err_set(err, EINVAL, "%s: is the record of another domain", path);

@@ -19,12 +19,12 @@ struct domain_record {
 };
 
 /* Writes the domain's record. -EINVAL, -ENOMEM: it cannot be encoded as JSON. Also fails like atomic_file_write(). */
-int domain_record_write(const struct domain *d, struct err *err);
+int domain_record_write_state_file(const struct domain *d, struct err *err);
 /* The same for changes that a restarted agent can do without: only logs a failure. */
-void domain_record_update(const struct domain *d);
+void domain_record_try_write_state_file(const struct domain *d);
 /* Reads the record of a domain. -ENOENT: no record; -EINVAL: unreadable, with the file's name. Also fails like
  * atomic_file_read(). */
-int domain_record_read(const char *uuid, struct domain_record *ret, struct err *err);
+int domain_record_read_state_file(const char *uuid, struct domain_record *ret, struct err *err);
 void domain_record_free(struct domain_record *note);
 /* Creates the run directory (0700), and removes it with its content. uid not 0: that user may pass through it into a
  * directory of its own. Fails like path_make_dirs(), or with the errno of chown(2). */

@@ -25,7 +25,7 @@
 
 #define POLL_MS 10000
 #define QUERY_EVERY_MS 5000
-#define GATHER_MS 200 /* how long a vCPU is confined to its preferred processors */
+#define SOFT_PIN_MS 200 /* how long a vCPU is confined to its preferred processors */
 #define MASK_BYTES (LIMIT_HOST_CPUS / 8)
 
 struct host_resources {
@@ -49,7 +49,7 @@ DOMAIN_PART_DATA(struct domain_resources, resources_of, domain_resources)
 
 /* ---- the host ---- */
 
-void domain_resources_init(struct host *h)
+void domain_resources_init_host(struct host *h)
 {
 	struct host_resources *host = h->resources = mem_alloc(sizeof(*host));
 	cpu_set_t *set = CPU_ALLOC(LIMIT_HOST_CPUS);
@@ -109,7 +109,7 @@ static void domain_allowed_host_cpus(const struct domain *d, struct cpu_mask *re
 	*ret = (struct cpu_mask){0};
 	for (unsigned i = 0; i < d->spec->vcpus; i++) {
 		struct cpu_mask mask = host->online;
-		cpu_mask_parse(cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, i), host, &mask);
+		cpu_mask_parse(cpu_mask_text_of_vcpu(d->spec->cpus, d->spec->n_cpus, i), host, &mask);
 		cpu_mask_union(ret, &mask);
 	}
 }
@@ -141,7 +141,7 @@ void domain_resources_set_numa(struct domain *d)
 		   rc < 0 ? ", but its memory may come from others: " : "", rc < 0 ? strerror(-rc) : "");
 }
 
-void domain_resources_reset_numa(struct domain *d)
+void domain_resources_reset_mempolicy(struct domain *d)
 {
 	if (d->nodes != 0)
 		host_numa_set_preferred(0);
@@ -152,7 +152,7 @@ static bool soft_affinity_cpus(const struct domain *d, const Gantry__DomainSpec 
 			       struct cpu_mask *ret)
 {
 	const struct cpu_host *host = &d->host->resources->cpus;
-	const char *text = cpu_mask_of_vcpu(spec->cpus_soft, spec->n_cpus_soft, vcpu);
+	const char *text = cpu_mask_text_of_vcpu(spec->cpus_soft, spec->n_cpus_soft, vcpu);
 
 	if (strcmp(text, "all") != 0)
 		return !cpu_mask_parse(text, host, ret);
@@ -165,7 +165,7 @@ static bool soft_affinity_cpus(const struct domain *d, const Gantry__DomainSpec 
 
 /* ---- one domain ---- */
 
-static void log_resource_error_once(struct domain *d, const char *text)
+static void log_cgroup_or_pin_error_once(struct domain *d, const char *text)
 {
 	if (resources_of(d)->last_error && strcmp(resources_of(d)->last_error, text) == 0)
 		return;
@@ -240,7 +240,7 @@ static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 	bool gathering = false;
 
 	for (size_t i = 0; !cpu_mask_is_empty(&host->online) && i < r->n_threads; i++) {
-		const char *text = cpu_mask_of_vcpu(spec->cpus, spec->n_cpus, (unsigned)i);
+		const char *text = cpu_mask_text_of_vcpu(spec->cpus, spec->n_cpus, (unsigned)i);
 		struct cpu_mask mask = host->online;
 		const char *mistake = cpu_mask_parse(text, host, &mask);
 		gathering |= enforce_soft_affinity(d, spec, i, &mask);
@@ -251,7 +251,7 @@ static bool pin_vcpus(struct domain *d, const Gantry__DomainSpec *spec)
 			continue;
 		_cleanup_free_ char *why = str_printf("vCPU %zu is not pinned to '%.60s' on host '%s': %s", i, text,
 						      d->host->conf.name, mistake ? mistake : strerror(-rc));
-		log_resource_error_once(d, why);
+		log_cgroup_or_pin_error_once(d, why);
 	}
 	return gathering;
 }
@@ -277,11 +277,11 @@ static void apply_cgroup_limits(struct domain *d, const Gantry__DomainSpec *spec
 	struct resource_limits limits = resource_compute_cgroup_limits(spec, moving, strcmp(accel, "tcg") == 0);
 	struct domain_cgroup want = {limits.cpu_weight, limits.cpu_quota_us, RESOURCE_PERIOD_US, limits.memory_bytes};
 	if (host->systemd && !r->scope)
-		r->scope = domain_scope_new(&host->scopes, d->uuid, d->name, pid);
-	int rc = r->scope ? domain_scope_set_limits(r->scope, &want, &err)
+		r->scope = domain_scope_new_systemd_handle(&host->scopes, d->uuid, d->name, pid);
+	int rc = r->scope ? domain_scope_set_cgroup_limits(r->scope, &want, &err)
 			  : domain_cgroup_set_limits(PATH_CGROUP, group, pid, &want, &err);
 	if (rc < 0)
-		log_resource_error_once(d, err.text);
+		log_cgroup_or_pin_error_once(d, err.text);
 }
 
 static void reconcile_cgroup_and_pinning(struct domain *d)
@@ -306,7 +306,7 @@ static void reconcile_cgroup_and_pinning(struct domain *d)
 	r->moving = moving;
 	apply_cgroup_limits(d, spec, moving);
 	r->gathering = pin_vcpus(d, spec);
-	r->check_at_ms = now + (r->gathering ? GATHER_MS : POLL_MS);
+	r->check_at_ms = now + (r->gathering ? SOFT_PIN_MS : POLL_MS);
 }
 
 static void clear_domain_resources_state(struct domain *d)
@@ -315,7 +315,7 @@ static void clear_domain_resources_state(struct domain *d)
 
 	if (d->host->resources->cgroups)
 		domain_cgroup_remove(PATH_CGROUP, group);
-	domain_scope_free(resources_of(d)->scope);
+	domain_scope_free_systemd_handle(resources_of(d)->scope);
 	free(resources_of(d)->threads);
 	free(resources_of(d)->last_error);
 }

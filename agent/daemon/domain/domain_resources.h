@@ -7,9 +7,9 @@
 #include "agent/daemon/domain/domain.h"
 
 /* At the agent's start: finds this host's processors, and whether control groups are available. */
-void domain_resources_init(struct host *h);
+void domain_resources_init_host(struct host *h);
 /* Before and after the start of the QEMU process: choose its NUMA nodes, and where its memory comes from. */
 void domain_resources_set_numa(struct domain *d);
-void domain_resources_reset_numa(struct domain *d);
+void domain_resources_reset_mempolicy(struct domain *d);
 /* Reports where each vCPU is and how long it ran. */
 void domain_resources_report_vcpus(const struct domain *d, Gantry__DomainReport *r);

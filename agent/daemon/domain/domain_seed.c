@@ -61,7 +61,8 @@ static int write_cloud_init_seed_files(const struct domain *d, const char *run_d
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && cloud_init_seed_file_name(i); i++) {
-		_cleanup_free_ char *path = cloud_init_file_path(run_dir, i), *text = cloud_init_seed_text(d->spec, i);
+		_cleanup_free_ char *path = cloud_init_file_path(run_dir, i),
+				    *text = cloud_init_seed_file_content(d->spec, i);
 		_cleanup_free_ char *graft = str_printf("%s=%s", cloud_init_seed_file_name(i), path);
 		if (!text)
 			continue;
@@ -71,7 +72,7 @@ static int write_cloud_init_seed_files(const struct domain *d, const char *run_d
 	return rc;
 }
 
-int domain_seed_create_iso(struct domain *d, storage_cb cb, void *data, struct err *err)
+int domain_seed_create_cloud_init_iso(struct domain *d, storage_cb cb, void *data, struct err *err)
 {
 	/* No date and no program version: the image is the same wherever it is created. */
 	static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SOURCE_DATE_EPOCH=1",

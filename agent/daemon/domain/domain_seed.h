@@ -6,4 +6,4 @@
 
 /* Creates the image; cb is called later, once, and the domain must exist until then. Fails like atomic_file_write() or
  * subprocess_run(). cb gets the errors of subprocess_check_exit(). */
-int domain_seed_create_iso(struct domain *d, storage_cb cb, void *data, struct err *err);
+int domain_seed_create_cloud_init_iso(struct domain *d, storage_cb cb, void *data, struct err *err);

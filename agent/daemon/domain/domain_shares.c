@@ -30,7 +30,7 @@
 /* ---- which directories ---- */
 
 /* A guest's root can make programs that are setuid root. Other users of the host must not be able to run them. */
-static bool is_dir_private_to_root(int allowed, int directory)
+static bool is_share_root_only_or_nosuid(int allowed, int directory)
 {
 	struct statvfs fs;
 	struct stat st;
@@ -40,7 +40,7 @@ static bool is_dir_private_to_root(int allowed, int directory)
 }
 
 /* Follows no link: the guest of a directory above may have made it. Returns a descriptor. */
-static int open_share_dir_beneath(const char *allowed, const char *rest, bool readonly, struct err *err)
+static int open_shared_dir_no_symlinks(const char *allowed, const char *rest, bool readonly, struct err *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
@@ -52,7 +52,7 @@ static int open_share_dir_beneath(const char *allowed, const char *rest, bool re
 			       allowed);
 	if (fd < 0)
 		return err_set(err, errno, "%s; it must exist on every host that may run the domain", strerror(errno));
-	if (readonly || is_dir_private_to_root(above, fd))
+	if (readonly || is_share_root_only_or_nosuid(above, fd))
 		return fd;
 	close(fd);
 	return err_set(err, EACCES,
@@ -64,10 +64,10 @@ static int open_share_dir_beneath(const char *allowed, const char *rest, bool re
 static int open_virtiofs_directory(const struct hostconf *conf, const Gantry__Share *share, struct err *err)
 {
 	for (unsigned i = 0; i < conf->share_directories_count; i++) {
-		const char *rest = shares_relative_path(conf->share_directories[i], share->path);
+		const char *rest = shares_path_relative_to_dir(conf->share_directories[i], share->path);
 
 		if (rest)
-			return open_share_dir_beneath(conf->share_directories[i], rest, share->readonly, err);
+			return open_shared_dir_no_symlinks(conf->share_directories[i], rest, share->readonly, err);
 	}
 	return err_set(
 		err, EACCES,
@@ -117,7 +117,7 @@ static char *virtiofs_share_file_path(const struct domain *d, size_t i, const ch
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
-	return qemu_args_share_path(run_dir, i, ending);
+	return qemu_args_virtiofsd_file_path(run_dir, i, ending);
 }
 
 static int start_virtiofs_share(const struct domain *d, size_t i, struct err *err)
@@ -159,7 +159,7 @@ static int start_virtiofs_share(const struct domain *d, size_t i, struct err *er
 int domain_shares_start_virtiofsd(struct domain *d, struct err *err)
 {
 	for (size_t i = 0; i < d->spec->n_shares; i++) {
-		int rc = shares_check(d->spec, i, err);
+		int rc = shares_validate_virtiofs_dir(d->spec, i, err);
 
 		if (rc == 0)
 			rc = start_virtiofs_share(d, i, err);
@@ -202,7 +202,7 @@ struct shares {
 DOMAIN_PART_DATA(struct shares, shares_of, domain_shares)
 
 /* A new virtiofsd would not know the guest's open files. */
-static void reconcile_virtiofs_shares(struct domain *d)
+static void detect_virtiofsd_exit(struct domain *d)
 {
 	struct shares *s = shares_of(d);
 
@@ -232,6 +232,6 @@ static void clear_virtiofs_state(struct domain *d)
 }
 
 const struct domain_part domain_shares_part = {.size = sizeof(struct shares),
-					       .reconcile = reconcile_virtiofs_shares,
+					       .reconcile = detect_virtiofsd_exit,
 					       .reason = virtiofs_status_reason,
 					       .forget = clear_virtiofs_state};

@@ -40,7 +40,7 @@ static bool is_disk_local_file(const struct domain *d, const Gantry__Disk *disk,
 	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
 }
 
-static bool is_domain_emulated(const struct domain *d)
+static bool domain_uses_tcg(const struct domain *d)
 {
 	const char *accel = "";
 
@@ -59,11 +59,11 @@ void domain_tuning_for_disk(const struct domain *d, const Gantry__Disk *disk, st
 			   is_disk_local_file(d, disk, choice->uri) && io_uring_works();
 }
 
-static bool has_vhost_net(const struct domain *d)
+static bool should_use_vhost_net(const struct domain *d)
 {
 	const char *wanted = d->host->conf.vhost_net;
 
-	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && is_domain_emulated(d)))
+	if (strcmp(wanted, "off") == 0 || (strcmp(wanted, "auto") == 0 && domain_uses_tcg(d)))
 		return false;
 	_cleanup_close_ int fd = open(QEMU_VHOST_NET, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
@@ -75,5 +75,5 @@ static bool has_vhost_net(const struct domain *d)
 
 struct qemu_args_nic domain_tuning_for_nic(const struct domain *d)
 {
-	return (struct qemu_args_nic){.vhost = has_vhost_net(d)};
+	return (struct qemu_args_nic){.vhost = should_use_vhost_net(d)};
 }

@@ -19,8 +19,8 @@
 
 /* One generation of a domain in this host's store. It outlasts its `struct domain` by its last report. Times are
  * monotonic. */
-struct stay {
-	struct stay *next;
+struct xs_domain {
+	struct xs_domain *next;
 	struct host *host;
 	struct domain *domain; /* of any generation; NULL: the agent has none, or the stay is removed */
 	char *uuid;
@@ -30,7 +30,7 @@ struct stay {
 	bool removed;	  /* the store has nothing of it any more */
 
 	/* What the store has. All of this is forgotten with the connection. */
-	struct stay_in_store {
+	struct xs_domain_stored {
 		bool found;		   /* the tree was there before the connection */
 		struct xen_tree tree;	   /* as it was written */
 		bool has_data;		   /* the own part was written */
@@ -53,7 +53,7 @@ struct stay {
 	Gantry__DomainData *latest; /* of the last scan; NULL: none */
 	uint64_t unsent_ms;	    /* since when `latest` waits to become the report; 0: it does not */
 	uint64_t send_ms;	    /* it may become that */
-	Gantry__CmdDataReport *report;
+	Gantry__CmdXenstoreDataReport *report;
 	bool report_is_news;
 	uint64_t report_goals; /* host.goals_count when that was determined */
 
@@ -61,27 +61,27 @@ struct stay {
 	struct store_found values; /* of the last scan, without data */
 	bool values_are_new;
 	uint64_t shutdown_ms, invalid_ms, request_ms; /* since when; 0: not so */
-	Gantry__CmdDataRequest *request;	      /* NULL: none is under way */
+	Gantry__CmdXenstoreDomainRequest *request;    /* NULL: none is under way */
 };
 
 struct host_store {
 	struct xs_client *client;
-	struct stay *stays;
+	struct xs_domain *stays;
 	bool known;	      /* the store was searched for trees */
 	unsigned outstanding; /* requests of that search without an answer */
 	uint64_t send_ms;     /* the next report of any domain may be made */
 	uint64_t logged_ms;
 };
 
-static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d);
-static bool finalize_guest_xenstore_data(struct stay *s);
-static void send_xenstore_data_reports(struct host *h);
-static void reconcile_xenstore_control_keys(struct stay *s, const struct domain *d);
-static bool is_requested_xenstore_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path);
-static char *pop_xenstore_shutdown_request(struct stay *s);
+static void reconcile_guest_xenstore_data(struct xs_domain *s, const struct domain *d);
+static bool finalize_guest_xenstore_data(struct xs_domain *s);
+static void prepare_xenstore_data_reports(struct host *h);
+static void reconcile_xenstore_control_keys(struct xs_domain *s, const struct domain *d);
+static bool is_requested_xenstore_value(const struct xs_domain *s, const Gantry__DomainSpec *spec, const char *path);
+static char *pop_xenstore_shutdown_request(struct xs_domain *s);
 
-#define MARK "/libxl/%u/gantry" /* "DOMID UUID GENERATION HAS_DATA WRITTEN" */
-#define DRAW_EVERY_MS 1000
+#define RECOVERY_KEY "/libxl/%u/gantry" /* "DOMID UUID GENERATION HAS_DATA WRITTEN" */
+#define TREE_UPDATE_MS 1000
 #define AWAIT_MS 10000	/* for the last report of the previous host, which may be dead */
 #define LINGER_MS 60000 /* nothing confirms a last report: it is repeated for this long */
 #define LOG_EVERY_MS 10000
@@ -98,7 +98,7 @@ static void on_xenstore_written(void *data, int rc, const char *reply, size_t le
 }
 
 /* Writes a text below /local/domain/ID. */
-static void write_domain_xenstore_key(struct stay *s, const char *key, const char *value)
+static void write_domain_xenstore_key(struct xs_domain *s, const char *key, const char *value)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
 
@@ -106,9 +106,9 @@ static void write_domain_xenstore_key(struct stay *s, const char *key, const cha
 }
 
 /* Records in the store how far the tree is, for the next agent. */
-static void write_xenstore_progress_marker(struct stay *s)
+static void write_xenstore_recovery_key(struct xs_domain *s)
 {
-	_cleanup_free_ char *path = str_printf(MARK, s->domid);
+	_cleanup_free_ char *path = str_printf(RECOVERY_KEY, s->domid);
 	_cleanup_free_ char *text = str_printf("%u %s %" PRIu64 " %d %" PRIu64, s->domid, s->uuid, s->generation,
 					       s->store.has_data, s->store.written);
 
@@ -118,7 +118,7 @@ static void write_xenstore_progress_marker(struct stay *s)
 /* ---- stays ---- */
 
 /* The stay that has the domain's directories now, once a pass has found it. This saves each pass a search. */
-DOMAIN_PART_DATA(struct stay *, link_of, domain_store)
+DOMAIN_PART_DATA(struct xs_domain *, link_of, domain_store)
 
 static void clear_xenstore_state(struct domain *d)
 {
@@ -126,42 +126,42 @@ static void clear_xenstore_state(struct domain *d)
 		TAKE_PTR(*link_of(d))->domain = NULL;
 }
 
-const struct domain_part domain_store_part = {.size = sizeof(struct stay *), .forget = clear_xenstore_state};
+const struct domain_part domain_store_part = {.size = sizeof(struct xs_domain *), .forget = clear_xenstore_state};
 
-static struct stay *xs_domain_find(const struct host *h, const char *uuid)
+static struct xs_domain *xs_domain_find(const struct host *h, const char *uuid)
 {
-	for (struct stay *s = h->store->stays; s; s = s->next)
+	for (struct xs_domain *s = h->store->stays; s; s = s->next)
 		if (!s->removed && !strcmp(s->uuid, uuid))
 			return s;
 	return NULL;
 }
 
-static struct stay *xs_domain_get(const struct domain *d)
+static struct xs_domain *xs_domain_get(const struct domain *d)
 {
 	return *link_of(d) ? *link_of(d) : xs_domain_find(d->host, d->uuid);
 }
 
-static struct stay *xs_domain_new(struct host *h, const char *uuid, uint32_t domid, uint64_t generation)
+static struct xs_domain *xs_domain_new(struct host *h, const char *uuid, uint32_t domid, uint64_t generation)
 {
-	struct stay *s = mem_alloc(sizeof(*s));
+	struct xs_domain *s = mem_alloc(sizeof(*s));
 
-	*s = (struct stay){
+	*s = (struct xs_domain){
 		.next = h->store->stays, .host = h, .uuid = str_dup(uuid), .domid = domid, .generation = generation};
 	return h->store->stays = s;
 }
 
-static void xs_domain_reset_cache(struct stay *s)
+static void xs_domain_reset_cache(struct xs_domain *s)
 {
 	xs_client_unwatch(s->host->store->client, s->store.watch);
-	xen_tree_free(&s->store.tree);
+	xen_tree_free_xenstore_nodes(&s->store.tree);
 	protobuf_c_message_free_unpacked((ProtobufCMessage *)s->store.given, NULL);
-	s->store = (struct stay_in_store){0};
+	s->store = (struct xs_domain_stored){0};
 	s->values_are_new = false;
 	s->shutdown_ms = 0;
 	buf_free(&s->drawn);
 }
 
-static void xs_domain_free(struct stay *s)
+static void xs_domain_free(struct xs_domain *s)
 {
 	xs_domain_reset_cache(s);
 	protobuf_c_message_free_unpacked((ProtobufCMessage *)s->latest, NULL);
@@ -176,7 +176,7 @@ static uint64_t previous_domain_generation(const struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
-	for (const struct stay *s = d->host->store->stays; s; s = s->next)
+	for (const struct xs_domain *s = d->host->store->stays; s; s = s->next)
 		if (s->report && s->generation + 1 == d->life.generation && !strcmp(s->uuid, d->uuid))
 			return s->generation;
 	if (!d->spec->xenstore_port)
@@ -199,7 +199,7 @@ static void xs_domain_begin_tracking(struct domain *d)
 		return;
 	domid = domain_xenstore_domid(d);
 	/* A cluster that was restored from a backup gives some ids a second time. */
-	for (const struct stay *s = d->host->store->stays; s; s = s->next)
+	for (const struct xs_domain *s = d->host->store->stays; s; s = s->next)
 		if (!s->removed && s->domid == domid)
 			return;
 	awaited = previous_domain_generation(d);
@@ -220,15 +220,15 @@ static void write_xenstore_node(struct host *h, const struct xen_node *node, boo
 		xs_client_set_permissions(h->store->client, 0, node->path, node->permissions, on_xenstore_written, h);
 }
 
-struct redraw {
-	struct stay *stay;
+struct tree_update {
+	struct xs_domain *stay;
 	const Gantry__DomainSpec *spec;
 };
 
-static void on_xenstore_tree_difference(void *data, const struct xen_node *was, const struct xen_node *is)
+static void apply_xenstore_node_diff(void *data, const struct xen_node *was, const struct xen_node *is)
 {
-	const struct redraw *r = data;
-	struct stay *s = r->stay;
+	const struct tree_update *r = data;
+	struct xs_domain *s = r->stay;
 	bool is_old = s->store.found && !s->store.tree.n; /* its permissions may have been changed on purpose */
 
 	if (!is)
@@ -237,7 +237,7 @@ static void on_xenstore_tree_difference(void *data, const struct xen_node *was, 
 		write_xenstore_node(s->host, is, !was && !is_old);
 }
 
-static void collect_xenstore_tree_facts(const struct stay *s, const struct domain *d, struct xen_facts *f)
+static void collect_xenstore_tree_inputs(const struct xs_domain *s, const struct domain *d, struct xen_domain_state *f)
 {
 	memset(f, 0, sizeof(*f));
 	f->domid = s->domid;
@@ -256,7 +256,7 @@ static void collect_xenstore_tree_facts(const struct stay *s, const struct domai
 }
 
 /* Returns whether anything that the tree is derived from has changed. */
-static bool have_xenstore_inputs_changed(struct stay *s, const struct domain *d, struct xen_facts *f)
+static bool have_xenstore_inputs_changed(struct xs_domain *s, const struct domain *d, struct xen_domain_state *f)
 {
 	struct buf now = {0};
 	bool same;
@@ -264,7 +264,7 @@ static bool have_xenstore_inputs_changed(struct stay *s, const struct domain *d,
 	s->drawn_ms = host_now_ms(s->host);
 	s->drawn_goals = s->host->goals_count;
 	s->drawn_actual = d->life.actual;
-	collect_xenstore_tree_facts(s, d, f);
+	collect_xenstore_tree_inputs(s, d, f);
 	buf_append(&now, f, sizeof(*f));
 	f->name = d->life.goal ? d->life.goal->spec->name : d->name;
 	f->vnc = d->vnc;
@@ -276,38 +276,38 @@ static bool have_xenstore_inputs_changed(struct stay *s, const struct domain *d,
 	return !same;
 }
 
-static void write_domain_xenstore_tree(struct stay *s, const struct domain *d)
+static void write_domain_xenstore_tree(struct xs_domain *s, const struct domain *d)
 {
 	bool first = !s->store.tree.n;
-	struct xen_facts facts;
+	struct xen_domain_state facts;
 	struct xen_tree tree;
 
 	if (!first && !d->change && s->drawn_goals == s->host->goals_count && s->drawn_actual == d->life.actual &&
-	    host_now_ms(s->host) < s->drawn_ms + DRAW_EVERY_MS)
+	    host_now_ms(s->host) < s->drawn_ms + TREE_UPDATE_MS)
 		return;
 	if (!have_xenstore_inputs_changed(s, d, &facts))
 		return;
-	tree = xen_tree_of_domain(d->spec, &facts);
-	xen_tree_diff(&s->store.tree, &tree, on_xenstore_tree_difference, &(struct redraw){s, d->spec});
-	xen_tree_free(&s->store.tree);
+	tree = xen_tree_build_domain_xenstore(d->spec, &facts);
+	xen_tree_diff_xenstore_keys(&s->store.tree, &tree, apply_xenstore_node_diff, &(struct tree_update){s, d->spec});
+	xen_tree_free_xenstore_nodes(&s->store.tree);
 	s->store.tree = tree;
 	s->values_are_new = s->store.seen = false;
 	if (!first)
 		return;
-	write_xenstore_progress_marker(s);
-	xs_client_introduce(s->host->store->client, s->domid, on_xenstore_written, s->host);
+	write_xenstore_recovery_key(s);
+	xs_client_introduce_domain(s->host->store->client, s->domid, on_xenstore_written, s->host);
 }
 
-static void remove_domain_xenstore_tree(struct stay *s)
+static void remove_domain_xenstore_tree(struct xs_domain *s)
 {
 	struct xen_tree roots = xen_tree_domain_root_paths(s->domid, s->uuid);
 
 	xs_domain_reset_cache(s);
 	for (size_t i = 0; i < roots.n; i++)
 		xs_client_rm(s->host->store->client, 0, roots.nodes[i].path, on_xenstore_written, s->host);
-	xen_tree_free(&roots);
+	xen_tree_free_xenstore_nodes(&roots);
 	/* Last, because those who watch @releaseDomain look which domain is gone. */
-	xs_client_release(s->host->store->client, s->domid, NULL, NULL);
+	xs_client_release_domain(s->host->store->client, s->domid, NULL, NULL);
 	s->removed = true;
 	if (s->domain)
 		clear_xenstore_state(s->domain);
@@ -315,7 +315,7 @@ static void remove_domain_xenstore_tree(struct stay *s)
 }
 
 /* The guest must not see its tree without its own part. Until then its requests wait. */
-static void attach_guest_to_xenstore(struct stay *s, const struct domain *d)
+static void attach_guest_to_xenstore(struct xs_domain *s, const struct domain *d)
 {
 	_cleanup_free_ char *run_dir = NULL, *socket = NULL;
 
@@ -328,7 +328,7 @@ static void attach_guest_to_xenstore(struct stay *s, const struct domain *d)
 }
 
 /* Returns NULL if nothing of the stay's generation is left. */
-static const struct domain *find_live_domain(struct stay *s)
+static const struct domain *live_domain_of_xenstore_tree(struct xs_domain *s)
 {
 	struct domain *d = s->domain ? s->domain : host_find_domain(s->host, s->uuid);
 
@@ -340,14 +340,14 @@ static const struct domain *find_live_domain(struct stay *s)
 }
 
 /* d: NULL if nothing of this generation is left. */
-static void reconcile_xenstore(struct stay *s, const struct domain *d)
+static void reconcile_xenstore(struct xs_domain *s, const struct domain *d)
 {
 	bool owned = d && d->life.goal && d->life.goal->generation == s->generation;
 	uint64_t now = host_now_ms(s->host);
 
 	if (!s->over_ms && (!d || d->life.actual == ACTUAL_ENDED || (!owned && (s->store.has_data || s->latest)))) {
 		s->over_ms = now;
-		xs_client_notify_shutdown(s->host->store->client, s->domid, NULL, NULL);
+		xs_client_notify_domain_shutdown(s->host->store->client, s->domid, NULL, NULL);
 	}
 	if (s->store.scanning)
 		return;
@@ -376,11 +376,11 @@ void domain_xenstore_update(struct host *h)
 		return;
 	for (struct domain *d = h->domains; d && h->store->known; d = d->next)
 		xs_domain_begin_tracking(d);
-	for (struct stay **p = &h->store->stays; *p;) {
-		struct stay *s = *p;
+	for (struct xs_domain **p = &h->store->stays; *p;) {
+		struct xs_domain *s = *p;
 
 		if (!s->removed)
-			reconcile_xenstore(s, find_live_domain(s));
+			reconcile_xenstore(s, live_domain_of_xenstore_tree(s));
 		if (s->removed && (!s->report || host_now_ms(h) >= s->over_ms + LINGER_MS)) {
 			*p = s->next;
 			xs_domain_free(s);
@@ -388,27 +388,27 @@ void domain_xenstore_update(struct host *h)
 			p = &s->next;
 		}
 	}
-	send_xenstore_data_reports(h);
+	prepare_xenstore_data_reports(h);
 }
 
 /* ---- the connection ---- */
 
-static void finish_xenstore_discovery(struct host *h)
+static void finish_xenstore_tree_adoption(struct host *h)
 {
 	struct xen_tree tree;
 
 	if (--h->store->outstanding > 0 || !xs_client_is_connected(h->store->client))
 		return;
-	tree = xen_tree_of_host((uint64_t)h->conf.memory_reserve_mib << 20);
+	tree = xen_tree_build_dom0_xenstore((uint64_t)h->conf.memory_reserve_mib << 20);
 	for (size_t i = 0; i < tree.n; i++)
 		write_xenstore_node(h, &tree.nodes[i], true);
-	xen_tree_free(&tree);
+	xen_tree_free_xenstore_nodes(&tree);
 	h->store->known = true;
 	host_schedule_reconcile(h);
 }
 
 /* Takes over a tree from an earlier agent or connection. If its domain has gone meanwhile, the next pass sees that. */
-static void on_xenstore_progress_marker(void *data, int rc, const char *reply, size_t len)
+static void on_xenstore_recovery_key_read(void *data, int rc, const char *reply, size_t len)
 {
 	struct host *h = data;
 	uint64_t generation, written;
@@ -417,14 +417,14 @@ static void on_xenstore_progress_marker(void *data, int rc, const char *reply, s
 
 	if (sscanf(reply, "%u %36s %" SCNu64 " %u %" SCNu64, &domid, uuid, &generation, &has_data, &written) == 5 &&
 	    domid && uuid_is_valid(uuid)) {
-		struct stay *s = xs_domain_find(h, uuid);
+		struct xs_domain *s = xs_domain_find(h, uuid);
 
 		if (!s)
 			s = xs_domain_new(h, uuid, domid, generation);
 		if (s->domid == domid && s->generation == generation)
-			s->store = (struct stay_in_store){.found = true, .has_data = has_data, .written = written};
+			s->store = (struct xs_domain_stored){.found = true, .has_data = has_data, .written = written};
 	}
-	finish_xenstore_discovery(h);
+	finish_xenstore_tree_adoption(h);
 }
 
 static void on_xenstore_domains_listed(void *data, int rc, const char *names, size_t len)
@@ -432,12 +432,12 @@ static void on_xenstore_domains_listed(void *data, int rc, const char *names, si
 	struct host *h = data;
 
 	for (const char *name = names; name < names + len; name += strlen(name) + 1) {
-		_cleanup_free_ char *path = str_printf(MARK, (unsigned)strtoul(name, NULL, 10));
+		_cleanup_free_ char *path = str_printf(RECOVERY_KEY, (unsigned)strtoul(name, NULL, 10));
 
 		h->store->outstanding++;
-		xs_client_read(h->store->client, 0, path, on_xenstore_progress_marker, h);
+		xs_client_read(h->store->client, 0, path, on_xenstore_recovery_key_read, h);
 	}
-	finish_xenstore_discovery(h);
+	finish_xenstore_tree_adoption(h);
 }
 
 static void on_xenstore_connection(void *data, bool connected)
@@ -446,12 +446,12 @@ static void on_xenstore_connection(void *data, bool connected)
 
 	log_notice(connected ? "XenStore is connected" : "XenStore is lost; the domains continue without it");
 	h->store->known = false;
-	for (struct stay *s = h->store->stays; s; s = s->next)
+	for (struct xs_domain *s = h->store->stays; s; s = s->next)
 		xs_domain_reset_cache(s);
 	if (!connected)
 		return;
 	h->store->outstanding++;
-	xs_client_directory(h->store->client, 0, "/libxl", on_xenstore_domains_listed, h);
+	xs_client_list_directory(h->store->client, 0, "/libxl", on_xenstore_domains_listed, h);
 }
 
 void domain_xenstore_init(struct host *h)
@@ -464,11 +464,11 @@ void domain_xenstore_init(struct host *h)
 
 static void report_guest_xenstore_data(const struct host *h, Gantry__AgentReport *report, bool old, size_t *bytes)
 {
-	for (const struct stay *s = h->store->stays; s && *bytes < LIMIT_DATA_REPORT_BYTES; s = s->next) {
+	for (const struct xs_domain *s = h->store->stays; s && *bytes < LIMIT_DATA_REPORT_BYTES; s = s->next) {
 		if (!s->report || !(s->report->last || s->report_is_news) ||
 		    old != (s->over_ms && host_now_ms(h) >= s->over_ms + AWAIT_MS))
 			continue;
-		*bytes += gantry__cmd_data_report__get_packed_size(s->report);
+		*bytes += gantry__cmd_xenstore_data_report__get_packed_size(s->report);
 		PB_APPEND(report, data_reports, pb_clone(s->report));
 	}
 }
@@ -477,7 +477,7 @@ void domain_xenstore_report(const struct host *h, Gantry__AgentReport *report)
 {
 	size_t bytes = 0;
 
-	for (const struct stay *s = h->store->stays; s; s = s->next)
+	for (const struct xs_domain *s = h->store->stays; s; s = s->next)
 		if (s->request && !s->over_ms)
 			PB_APPEND(report, data_requests, pb_clone(s->request));
 	/* Last reports that are only repeated get the capacity that is left. */
@@ -493,7 +493,7 @@ struct xs_client *domain_xenstore_client(const struct host *h)
 uint32_t domain_xenstore_domid(const struct domain *d)
 {
 	const Gantry__MigrationGoal *migration = host_find_migration_goal(d->host, d->uuid);
-	const struct stay *s = xs_domain_get(d);
+	const struct xs_domain *s = xs_domain_get(d);
 
 	if (s && s->generation == d->life.generation)
 		return s->domid;
@@ -502,14 +502,14 @@ uint32_t domain_xenstore_domid(const struct domain *d)
 
 bool domain_xenstore_has_tree(const struct domain *d)
 {
-	const struct stay *s = xs_domain_get(d);
+	const struct xs_domain *s = xs_domain_get(d);
 
 	return s && s->generation == d->life.generation && s->store.tree.n > 0;
 }
 
-char *domain_xenstore_pop_shutdown(struct domain *d)
+char *domain_xenstore_pop_shutdown_request(struct domain *d)
 {
-	struct stay *s = xs_domain_get(d);
+	struct xs_domain *s = xs_domain_get(d);
 
 	return s && !s->over_ms ? pop_xenstore_shutdown_request(s) : NULL;
 }
@@ -523,7 +523,7 @@ char *domain_xenstore_pop_shutdown(struct domain *d)
 #define REQUEST_WITHIN_MS 60000 /* the cluster waits while another task works on the domain */
 
 /* Takes the values of a scan. */
-static void record_xenstore_control_keys(struct stay *s, const struct store_found *found)
+static void record_xenstore_control_keys(struct xs_domain *s, const struct store_found *found)
 {
 	if (!*found->shutdown)
 		s->shutdown_ms = 0;
@@ -535,7 +535,7 @@ static void record_xenstore_control_keys(struct stay *s, const struct store_foun
 }
 
 /* Empties control/shutdown and returns what it had, if that is due. Owner: caller. */
-static char *pop_xenstore_shutdown_request(struct stay *s)
+static char *pop_xenstore_shutdown_request(struct xs_domain *s)
 {
 	if (!s->shutdown_ms || s->store.scanning || host_now_ms(s->host) < s->shutdown_ms + SHUTDOWN_AFTER_MS)
 		return NULL;
@@ -545,7 +545,7 @@ static char *pop_xenstore_shutdown_request(struct stay *s)
 }
 
 /* Returns whether the node's new value is what was requested: the store has it, or an even newer request. */
-static bool is_requested_xenstore_value(const struct stay *s, const Gantry__DomainSpec *spec, const char *path)
+static bool is_requested_xenstore_value(const struct xs_domain *s, const Gantry__DomainSpec *spec, const char *path)
 {
 	if (!s->request)
 		return false;
@@ -554,7 +554,7 @@ static bool is_requested_xenstore_value(const struct stay *s, const Gantry__Doma
 	return strstr(path, "/availability") && s->request->vcpus == spec->vcpus;
 }
 
-static void restore_xenstore_control_keys(struct stay *s, const Gantry__DomainSpec *spec, bool memory)
+static void restore_xenstore_control_keys(struct xs_domain *s, const Gantry__DomainSpec *spec, bool memory)
 {
 	_cleanup_free_ char *kib = str_printf("%" PRIu64, spec->memory_bytes >> 10);
 
@@ -569,9 +569,9 @@ static void restore_xenstore_control_keys(struct stay *s, const Gantry__DomainSp
 	s->invalid_ms = 0;
 }
 
-static void request_memory_vcpu_change(struct stay *s, uint64_t memory_kib, uint32_t vcpus)
+static void request_memory_vcpu_change(struct xs_domain *s, uint64_t memory_kib, uint32_t vcpus)
 {
-	s->request = PB_NEW(Gantry__CmdDataRequest, gantry__cmd_data_request__init);
+	s->request = PB_NEW(Gantry__CmdXenstoreDomainRequest, gantry__cmd_xenstore_domain_request__init);
 	pb_set_string(&s->request->uuid, s->uuid);
 	s->request->generation = s->generation;
 	s->request->id = uv_hrtime();
@@ -580,20 +580,20 @@ static void request_memory_vcpu_change(struct stay *s, uint64_t memory_kib, uint
 	s->request_ms = host_now_ms(s->host);
 }
 
-static void finish_memory_vcpu_request(struct stay *s, const struct domain *d)
+static void finish_memory_vcpu_request(struct xs_domain *s, const struct domain *d)
 {
 	const Gantry__DomainData *known = d->life.goal->data;
-	const Gantry__CmdDataRequest *r = s->request;
+	const Gantry__CmdXenstoreDomainRequest *r = s->request;
 
 	if ((!known || known->request_id != r->id) && host_now_ms(s->host) < s->request_ms + REQUEST_WITHIN_MS)
 		return;
 	if (r->memory_bytes ? r->memory_bytes == s->values.memory_kib << 10 && r->memory_bytes != d->spec->memory_bytes
 			    : r->vcpus == s->values.vcpus && r->vcpus != d->spec->vcpus)
 		restore_xenstore_control_keys(s, d->spec, r->memory_bytes != 0);
-	gantry__cmd_data_request__free_unpacked(TAKE_PTR(s->request), NULL);
+	gantry__cmd_xenstore_domain_request__free_unpacked(TAKE_PTR(s->request), NULL);
 }
 
-static void reconcile_xenstore_control_keys(struct stay *s, const struct domain *d)
+static void reconcile_xenstore_control_keys(struct xs_domain *s, const struct domain *d)
 {
 	const struct store_found *v = &s->values;
 	uint64_t now = host_now_ms(s->host);
@@ -634,10 +634,10 @@ static void reconcile_xenstore_control_keys(struct stay *s, const struct domain 
 
 /* ---- into the store ---- */
 
-static void write_xenstore_data_node(struct stay *s, const Gantry__DataNode *node, bool with_permissions)
+static void write_xenstore_data_node(struct xs_domain *s, const Gantry__DataNode *node, bool with_permissions)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, node->key);
-	ProtobufCBinaryData value = domain_data_value(node);
+	ProtobufCBinaryData value = domain_data_xs_node_value(node);
 	struct xs_client *c = s->host->store->client;
 
 	xs_client_write(c, 0, path, value.data, value.len, on_xenstore_written, s->host);
@@ -645,17 +645,17 @@ static void write_xenstore_data_node(struct stay *s, const Gantry__DataNode *nod
 		xs_client_set_permissions(c, 0, path, node->permissions, on_xenstore_written, s->host);
 }
 
-static void remove_xenstore_data_node(struct stay *s, const char *key)
+static void remove_xenstore_data_node(struct xs_domain *s, const char *key)
 {
 	_cleanup_free_ char *path = str_printf("/local/domain/%u/%s", s->domid, key);
 
 	xs_client_rm(s->host->store->client, 0, path, on_xenstore_written, s->host);
 }
 
-static void write_guest_xenstore_data(struct stay *s, const Gantry__DomainData *known)
+static void write_guest_xenstore_data(struct xs_domain *s, const Gantry__DomainData *known)
 {
 	/* After a restart of the daemon, the last scan may be newer than what the cluster has. */
-	Gantry__DomainData *merged = s->latest ? domain_data_merge_host_report(known, s->latest) : NULL;
+	Gantry__DomainData *merged = s->latest ? domain_data_merge_xs_report(known, s->latest) : NULL;
 	const Gantry__DomainData *data = merged ? merged : known;
 
 	for (size_t i = 0; data && i < data->n_nodes; i++)
@@ -666,11 +666,11 @@ static void write_guest_xenstore_data(struct stay *s, const Gantry__DomainData *
 		s->store.given = known ? pb_clone(known) : PB_NEW(Gantry__DomainData, gantry__domain_data__init);
 }
 
-static void apply_pending_xenstore_writes(struct stay *s, const Gantry__DomainData *known)
+static void apply_pending_xenstore_writes(struct xs_domain *s, const Gantry__DomainData *known)
 {
 	for (size_t i = 0; i < known->n_writes; i++) {
 		const Gantry__DataWrite *write = known->writes[i];
-		const Gantry__DataNode *node = domain_data_find_key(known, write->key);
+		const Gantry__DataNode *node = domain_data_find_xs_key(known, write->key);
 
 		if (write->number <= s->store.written)
 			continue;
@@ -683,19 +683,19 @@ static void apply_pending_xenstore_writes(struct stay *s, const Gantry__DomainDa
 
 /* Returns whether the previous host's last report has come after the own part was written. A start does not wait for
  * it, and a guest that continues only for a while. */
-static bool has_late_xenstore_data(const struct stay *s, const Gantry__DomainData *known)
+static bool has_xenstore_data_from_old_host(const struct xs_domain *s, const Gantry__DomainData *known)
 {
 	return s->store.given && known && known->generation < s->generation &&
 	       known->closed_generation > s->store.given->closed_generation;
 }
 
-static void merge_late_xenstore_data(struct stay *s, const Gantry__DomainData *known)
+static void merge_old_host_xenstore_data(struct xs_domain *s, const Gantry__DomainData *known)
 {
 	const Gantry__DomainData *given = s->store.given;
 
 	for (size_t i = 0; i < given->n_nodes; i++)
-		if (!domain_data_find_key(known, given->nodes[i]->key) &&
-		    !domain_data_is_guest_directory(given->nodes[i]->key))
+		if (!domain_data_find_xs_key(known, given->nodes[i]->key) &&
+		    !domain_data_is_guest_xs_dir(given->nodes[i]->key))
 			remove_xenstore_data_node(s, given->nodes[i]->key);
 	for (size_t i = 0; i < known->n_nodes; i++)
 		write_xenstore_data_node(s, known->nodes[i], true);
@@ -711,7 +711,7 @@ static void merge_late_xenstore_data(struct stay *s, const Gantry__DomainData *k
 
 static void on_xenstore_watch_event(void *data, const char *path)
 {
-	struct stay *s = data;
+	struct xs_domain *s = data;
 
 	if (!s->store.armed)
 		return;
@@ -722,14 +722,14 @@ static void on_xenstore_watch_event(void *data, const char *path)
 
 static void on_xenstore_scan_started(void *data)
 {
-	struct stay *s = data;
+	struct xs_domain *s = data;
 
 	s->store.armed = s->store.seen = true;
 }
 
 static void on_xenstore_scan_done(void *data, struct store_found *found)
 {
-	struct stay *s = data;
+	struct xs_domain *s = data;
 	uint64_t now = host_now_ms(s->host);
 
 	s->store.scanning = false;
@@ -737,7 +737,7 @@ static void on_xenstore_scan_done(void *data, struct store_found *found)
 	host_schedule_reconcile(s->host);
 	if (!found && xs_client_is_connected(s->host->store->client) && !s->over_ms) {
 		/* Somebody has removed the tree: it is written again. */
-		xen_tree_free(&s->store.tree);
+		xen_tree_free_xenstore_nodes(&s->store.tree);
 		buf_free(&s->drawn);
 		s->store.found = s->store.has_data = false;
 	}
@@ -754,7 +754,7 @@ static void on_xenstore_scan_done(void *data, struct store_found *found)
 		s->unsent_ms = now;
 }
 
-static void scan_guest_xenstore_data(struct stay *s, uint32_t max_vcpus)
+static void scan_guest_xenstore_data(struct xs_domain *s, uint32_t max_vcpus)
 {
 	static const struct store_scan_callbacks callbacks = {.begun = on_xenstore_scan_started,
 							      .done = on_xenstore_scan_done};
@@ -764,14 +764,14 @@ static void scan_guest_xenstore_data(struct stay *s, uint32_t max_vcpus)
 	s->store.scanning = true;
 	if (!s->store.watch)
 		s->store.watch = xs_client_watch(s->host->store->client, home, on_xenstore_watch_event, s);
-	xenstore_scan_domain(s->host->store->client, s->domid, max_vcpus, &callbacks, s);
+	xenstore_scan_domain_keys(s->host->store->client, s->domid, max_vcpus, &callbacks, s);
 }
 
 /* Brings the own part into the store, and reads it when it has changed. */
-static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d)
+static void reconcile_guest_xenstore_data(struct xs_domain *s, const struct domain *d)
 {
 	const Gantry__DomainData *known = d->life.goal->data;
-	uint64_t now = host_now_ms(s->host), last = domain_data_last_write_number(known);
+	uint64_t now = host_now_ms(s->host), last = domain_data_last_xs_write_seq(known);
 
 	if (!s->store.has_data && s->awaited > (known ? known->closed_generation : 0) && now < s->await_ms)
 		return;
@@ -783,10 +783,10 @@ static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d
 		s->store.has_data = true;
 		s->store.written = last;
 		s->store.seen = false;
-		write_xenstore_progress_marker(s);
+		write_xenstore_recovery_key(s);
 	}
-	if (has_late_xenstore_data(s, known))
-		merge_late_xenstore_data(s, known);
+	if (has_xenstore_data_from_old_host(s, known))
+		merge_old_host_xenstore_data(s, known);
 	/* After either report the cluster takes none of an earlier host. */
 	if (known && (known->generation == s->generation || known->closed_generation + 1 == s->generation))
 		protobuf_c_message_free_unpacked((ProtobufCMessage *)TAKE_PTR(s->store.given), NULL);
@@ -796,10 +796,10 @@ static void reconcile_guest_xenstore_data(struct stay *s, const struct domain *d
 
 /* ---- to the cluster ---- */
 
-static void make_xenstore_data_report(struct stay *s)
+static void make_xenstore_data_report(struct xs_domain *s)
 {
 	if (!s->report)
-		s->report = PB_NEW(Gantry__CmdDataReport, gantry__cmd_data_report__init);
+		s->report = PB_NEW(Gantry__CmdXenstoreDataReport, gantry__cmd_xenstore_data_report__init);
 	else
 		gantry__domain_data__free_unpacked(s->report->data, NULL);
 	pb_set_string(&s->report->uuid, s->uuid);
@@ -810,7 +810,7 @@ static void make_xenstore_data_report(struct stay *s)
 }
 
 /* Reads the own part once more, and makes the last report. Returns true when that is done. */
-static bool finalize_guest_xenstore_data(struct stay *s)
+static bool finalize_guest_xenstore_data(struct xs_domain *s)
 {
 	if (s->host->store->known && s->store.has_data && !s->last_scan) {
 		s->last_scan = true;
@@ -823,11 +823,12 @@ static bool finalize_guest_xenstore_data(struct stay *s)
 	return s->host->store->known || !xs_client_is_connected(s->host->store->client);
 }
 
-static bool has_unreported_xenstore_data(const struct stay *s, const Gantry__DomainData *data)
+static bool has_unreported_xenstore_data(const struct xs_domain *s, const Gantry__DomainData *data)
 {
 	const Gantry__DomainGoal *goal = s->domain ? s->domain->life.goal : NULL;
 
-	return goal && !has_late_xenstore_data(s, goal->data) && domain_data_has_changed(goal->data, data);
+	return goal && !has_xenstore_data_from_old_host(s, goal->data) &&
+	       domain_data_xs_report_differs(goal->data, data);
 }
 
 /* A token bucket: *at_ms is when the next use is allowed. */
@@ -836,12 +837,12 @@ static void consume_rate_limit_token(uint64_t *at_ms, uint64_t now, uint64_t cos
 	*at_ms = (*at_ms + burst_ms < now ? now - burst_ms : *at_ms) + cost_ms;
 }
 
-static void report_oldest_xenstore_scan(struct host *h)
+static void report_next_unsent_xenstore_data(struct host *h)
 {
 	uint64_t now = host_now_ms(h), bytes = 0;
-	struct stay *oldest = NULL;
+	struct xs_domain *oldest = NULL;
 
-	for (struct stay *s = h->store->stays; s; s = s->next)
+	for (struct xs_domain *s = h->store->stays; s; s = s->next)
 		if (s->unsent_ms && !s->over_ms && now >= s->send_ms && (!oldest || s->unsent_ms < oldest->unsent_ms))
 			oldest = s;
 	if (!oldest || now < h->store->send_ms)
@@ -851,18 +852,19 @@ static void report_oldest_xenstore_scan(struct host *h)
 	if (!has_unreported_xenstore_data(oldest, oldest->latest))
 		return;
 	for (size_t i = 0; i < h->goals->n_domains; i++)
-		bytes += domain_data_bytes(h->goals->domains[i]->data);
-	consume_rate_limit_token(&oldest->send_ms, now, SEND_MS + domain_data_bytes(oldest->latest) / SEND_BYTES_PER_MS,
+		bytes += domain_data_xenstore_bytes(h->goals->domains[i]->data);
+	consume_rate_limit_token(&oldest->send_ms, now,
+				 SEND_MS + domain_data_xenstore_bytes(oldest->latest) / SEND_BYTES_PER_MS,
 				 SEND_BURST_MS);
 	consume_rate_limit_token(&h->store->send_ms, now, HOST_SEND_MS + bytes / HOST_SEND_BYTES_PER_MS,
 				 HOST_SEND_BURST_MS);
 }
 
 /* Turns scans into reports, as fast as the limits allow. */
-static void send_xenstore_data_reports(struct host *h)
+static void prepare_xenstore_data_reports(struct host *h)
 {
-	report_oldest_xenstore_scan(h);
-	for (struct stay *s = h->store->stays; s; s = s->next) {
+	report_next_unsent_xenstore_data(h);
+	for (struct xs_domain *s = h->store->stays; s; s = s->next) {
 		/* A report becomes news if an earlier one was still on its way. */
 		if (!s->report || s->report->last || s->report_goals == h->goals_count)
 			continue;

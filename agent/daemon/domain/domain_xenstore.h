@@ -17,7 +17,7 @@ struct xs_client *domain_xenstore_client(const struct host *h);
 /* Returns the domain's id, as `clusterctl list` shows it; 0: the goals do not tell. */
 uint32_t domain_xenstore_domid(const struct domain *d);
 /* Returns whether the tree of d->spec is in the store, or ahead of any request that is made now. The directories of its
- * devices are xen_tree_backend_path(). */
+ * devices are xen_tree_device_backend_path(). */
 bool domain_xenstore_has_tree(const struct domain *d);
 /* Returns what control/shutdown has had for some seconds, and empties it; NULL: nothing. Owner: caller. */
-char *domain_xenstore_pop_shutdown(struct domain *d);
+char *domain_xenstore_pop_shutdown_request(struct domain *d);

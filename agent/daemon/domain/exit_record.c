@@ -15,9 +15,9 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 
-#define NOTE_BYTES_MAX (64u << 10)
+#define FILE_BYTES_MAX (64u << 10)
 
-int exit_record_write(const struct domain *d, struct err *err)
+int exit_record_write_for_domain(const struct domain *d, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_ENDED "/%s", d->uuid), *text = NULL;
 	const struct life_ended *ended = &d->life.ended;
@@ -33,7 +33,7 @@ int exit_record_write(const struct domain *d, struct err *err)
 	return atomic_file_write(path, text, strlen(text), 0600, err);
 }
 
-static int exit_record_read(struct host *h, const char *uuid, struct err *err)
+static int read_domain_exit_file(struct host *h, const char *uuid, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf(PATH_ENDED "/%s", uuid);
 	struct buf text = {0};
@@ -43,7 +43,7 @@ static int exit_record_read(struct host *h, const char *uuid, struct err *err)
 	struct domain *d;
 	json_error_t at;
 
-	rc = atomic_file_read(path, NOTE_BYTES_MAX, &text, err);
+	rc = atomic_file_read(path, FILE_BYTES_MAX, &text, err);
 	if (rc < 0)
 		return rc;
 	json_t *json = json_loadb((char *)text.data, text.len, 0, &at);
@@ -67,20 +67,20 @@ static int exit_record_read(struct host *h, const char *uuid, struct err *err)
 	return rc;
 }
 
-void exit_record_load_all(struct host *h)
+void exit_record_load_all_domains(struct host *h)
 {
 	DIR *dir = opendir(PATH_ENDED);
 	struct dirent *e;
 	struct err err;
 
 	while (dir && (e = readdir(dir)))
-		if (goals_uuid_valid(e->d_name) && exit_record_read(h, e->d_name, &err) < 0)
+		if (goals_uuid_valid(e->d_name) && read_domain_exit_file(h, e->d_name, &err) < 0)
 			log_error("the record of how a domain ended is unreadable: %s", err.text);
 	if (dir)
 		closedir(dir);
 }
 
-void exit_record_remove(const char *uuid)
+void exit_record_remove_for_domain(const char *uuid)
 {
 	_cleanup_free_ char *path = str_printf(PATH_ENDED "/%s", uuid);
 

@@ -8,7 +8,7 @@
 
 /* Records how the domain has ended. If this fails, the end must not be reported. -EINVAL: it cannot be encoded as JSON.
  * Also fails like atomic_file_write(). */
-int exit_record_write(const struct domain *d, struct err *err);
+int exit_record_write_for_domain(const struct domain *d, struct err *err);
 /* At the start, before the first report: reads all records. An unreadable one is logged and left in place. */
-void exit_record_load_all(struct host *h);
-void exit_record_remove(const char *uuid);
+void exit_record_load_all_domains(struct host *h);
+void exit_record_remove_for_domain(const char *uuid);

@@ -7,10 +7,10 @@
 
 #include "lib/base/buf.h"
 
-#define FIRMWARE_MOMENT_TRIES 8
-#define FIRMWARE_MOMENT_FAILED "the guest keeps changing its UEFI variables or its TPM: try again when it has booted"
+#define NVRAM_COPY_TRIES 8
+#define NVRAM_COPY_FAILED "the guest keeps changing its UEFI variables or its TPM: try again when it has booted"
 
-static inline bool firmware_copy_is_consistent(const void *before, size_t len, const struct buf *after)
+static inline bool firmware_nvram_copy_is_consistent(const void *before, size_t len, const struct buf *after)
 {
 	return len == after->len && (len == 0 || memcmp(before, after->data, len) == 0);
 }

@@ -30,14 +30,14 @@ const char *hotplug_xenstore_value(const json_t *nodes, const char *key)
 
 /* ---- the list ---- */
 
-struct plug *hotplug_devs(const struct domain *d)
+struct plug *hotplug_devs_of_domain(const struct domain *d)
 {
 	return *list_of(d);
 }
 
 static struct plug *find_hotplug_dev(const struct domain *d, const char *key)
 {
-	struct plug *p = hotplug_devs(d);
+	struct plug *p = hotplug_devs_of_domain(d);
 
 	while (p && (!p->wanted || strcmp(p->key, key) != 0))
 		p = p->next;
@@ -79,7 +79,7 @@ void hotplug_devs_remove(struct domain *d, struct plug *p)
 
 void hotplug_devs_mark_for_removal(struct domain *d, const char *key)
 {
-	for (struct plug *p = hotplug_devs(d), *next; p; p = next) {
+	for (struct plug *p = hotplug_devs_of_domain(d), *next; p; p = next) {
 		next = p->next;
 		if (key && strcmp(p->key, key) != 0)
 			continue;
@@ -91,8 +91,8 @@ void hotplug_devs_mark_for_removal(struct domain *d, const char *key)
 
 static void clear_hotplug_devs_state(struct domain *d)
 {
-	while (hotplug_devs(d))
-		hotplug_devs_remove(d, hotplug_devs(d));
+	while (hotplug_devs_of_domain(d))
+		hotplug_devs_remove(d, hotplug_devs_of_domain(d));
 }
 
 const struct domain_part hotplug_devs_part = {.size = sizeof(struct plug *), .forget = clear_hotplug_devs_state};
@@ -159,12 +159,12 @@ char *hotplug_devs_tap_name(const struct domain *d, const Gantry__DomainSpec *sp
 }
 
 /* Returns the backend's nodes as the domain's tree has them, without the state, which changes. */
-static json_t *xenstore_backend_nodes(const Gantry__DomainSpec *spec, const struct xen_facts *facts,
-				      const struct plug *p)
+static json_t *build_xenstore_backend_keys(const Gantry__DomainSpec *spec, const struct xen_domain_state *facts,
+					   const struct plug *p)
 {
 	_cleanup_free_ char *directory =
-		xen_tree_backend_path(p->domid, hotplug_dev_is_disk(p) ? "vbd" : "vif", p->number);
-	struct xen_tree tree = xen_tree_of_domain(spec, facts);
+		xen_tree_device_backend_path(p->domid, hotplug_dev_is_disk(p) ? "vbd" : "vif", p->number);
+	struct xen_tree tree = xen_tree_build_domain_xenstore(spec, facts);
 	json_t *nodes = json_object();
 	size_t len = strlen(directory);
 
@@ -172,11 +172,11 @@ static json_t *xenstore_backend_nodes(const Gantry__DomainSpec *spec, const stru
 		if (n->value && !strncmp(n->path, directory, len) && n->path[len] == '/')
 			json_object_set_new(nodes, n->path + len + 1, json_string(n->value));
 	json_object_del(nodes, "state");
-	xen_tree_free(&tree);
+	xen_tree_free_xenstore_nodes(&tree);
 	return nodes;
 }
 
-static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec, struct xen_facts *facts,
+static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec, struct xen_domain_state *facts,
 				struct plug plug, struct err *err)
 {
 	_cleanup_free_ char *path = hotplug_script_path(plug.script);
@@ -188,7 +188,7 @@ static int register_hotplug_dev(struct domain *d, const Gantry__DomainSpec *spec
 	facts->name = d->name;
 	facts->state = XEN_INITIALISING;
 	facts->domid = plug.domid = get_domid(d);
-	plug.given = xenstore_backend_nodes(spec, facts, &plug);
+	plug.given = build_xenstore_backend_keys(spec, facts, &plug);
 	if (old && json_equal(old->given, plug.given)) {
 		json_decref(plug.given);
 		return 0;
@@ -205,10 +205,10 @@ int hotplug_devs_add_disk(struct domain *d, const Gantry__DomainSpec *spec, size
 {
 	const Gantry__Disk *it = spec->disks[disk];
 	struct plug plug = {.key = it->vdev, .script = it->script, .tap = (char *)""};
-	struct xen_facts facts = {0};
+	struct xen_domain_state facts = {0};
 	struct vdev vdev;
 
-	if (vdev_parse(it->vdev, &vdev) < 0 || *it->pool || it->cdrom || !hotplug_script_is_safe_target(it->path))
+	if (vdev_parse(it->vdev, &vdev) < 0 || *it->pool || it->cdrom || !hotplug_script_disk_target_is_safe(it->path))
 		return err_set(err, EINVAL,
 			       "disk %s: its script cannot be given this target: remove script=", it->vdev);
 	plug.number = vdev_xenstore_number(&vdev);
@@ -219,7 +219,7 @@ int hotplug_devs_add_nic(struct domain *d, const Gantry__DomainSpec *spec, size_
 			 const char *bridge, struct err *err)
 {
 	struct plug plug = {.key = spec->nics[nic]->mac, .script = spec->nics[nic]->script, .tap = (char *)tap};
-	struct xen_facts facts = {0};
+	struct xen_domain_state facts = {0};
 
 	for (size_t i = 0; i < spec->n_nics && i < LIMIT_DOMAIN_NICS; i++) {
 		facts.nics[i].handle = qemu_args_nic_number(spec, i);
@@ -229,7 +229,7 @@ int hotplug_devs_add_nic(struct domain *d, const Gantry__DomainSpec *spec, size_
 	return register_hotplug_dev(d, spec, &facts, plug, err);
 }
 
-char *hotplug_devs_block_device(const struct domain *d, const char *vdev)
+char *hotplug_devs_block_dev_path(const struct domain *d, const char *vdev)
 {
 	const struct plug *p = find_hotplug_dev(d, vdev);
 	_cleanup_free_ char *link = NULL, *real = NULL;
@@ -254,7 +254,7 @@ int hotplug_devs_save(const struct domain *d, struct err *err)
 	_cleanup_free_ char *path = str_printf(RECORD, d->uuid), *text = NULL;
 	json_t *all = json_array();
 
-	for (const struct plug *p = hotplug_devs(d); p; p = p->next)
+	for (const struct plug *p = hotplug_devs_of_domain(d); p; p = p->next)
 		if (p->state != PLUG_NEW)
 			json_array_append_new(all,
 					      json_pack("{s:s, s:s, s:s, s:I, s:I, s:O, s:O, s:b}", "key", p->key,

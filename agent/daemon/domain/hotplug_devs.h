@@ -31,7 +31,7 @@ static inline bool hotplug_dev_is_disk(const struct plug *p)
 const char *hotplug_xenstore_value(const json_t *nodes, const char *key);
 
 /* Returns the first of the domain's plugs, in the order in which they were wanted. */
-struct plug *hotplug_devs(const struct domain *d);
+struct plug *hotplug_devs_of_domain(const struct domain *d);
 /* Returns the wanted plug with this key, or NULL. */
 const struct plug *hotplug_devs_find(const struct domain *d, const char *key);
 /* Returns the name of the tap of a NIC that a script connects, vifDOMID.N as in Xen unless it has a vifname; NULL: the
@@ -47,7 +47,7 @@ int hotplug_devs_add_nic(struct domain *d, const Gantry__DomainSpec *spec, size_
 /* Wants the plug with this key no longer; NULL: none at all. */
 void hotplug_devs_mark_for_removal(struct domain *d, const char *key);
 /* Returns the device that the script has made for a disk; NULL: none. Owner: caller. */
-char *hotplug_devs_block_device(const struct domain *d, const char *vdev);
+char *hotplug_devs_block_dev_path(const struct domain *d, const char *vdev);
 /* Checks that a script is an executable file that only root can change. -ENOENT: it is missing; -EPERM: it is not such
  * a file. */
 int hotplug_devs_check_script(const struct domain *d, const char *path, struct err *err);

@@ -2,16 +2,16 @@
 
 #include "lib/base/log.h"
 
-struct job_requests domain_job_goals(const struct domain *d)
+struct job_requests domain_job_get_requests(const struct domain *d)
 {
 	return (struct job_requests){d->life.goal, host_find_migration_goal(d->host, d->uuid)};
 }
 
 enum job_kind domain_job_find_blocker(struct domain *d, enum job_kind job)
 {
-	struct job_requests requests = domain_job_goals(d);
-	enum job_kind blocker = job_find_blocker(&d->life.run.jobs, requests, job);
-	enum job_kind awaited = job_kind_is_task_requested(requests, job) ? blocker : JOB_NONE;
+	struct job_requests requests = domain_job_get_requests(d);
+	enum job_kind blocker = job_find_blocking_job(&d->life.run.jobs, requests, job);
+	enum job_kind awaited = job_kind_has_pending_request(requests, job) ? blocker : JOB_NONE;
 
 	if (awaited != JOB_NONE && awaited != d->awaited_jobs[job])
 		log_info("domain %s: job '%s' waits for job '%s'", d->name, job_kind_name(job), job_kind_name(awaited));
@@ -34,7 +34,7 @@ void domain_job_begin(struct domain *d, enum job_kind job)
 
 void domain_job_end(struct domain *d, enum job_kind job)
 {
-	domain_calls_abandon(d, job);
+	domain_calls_cancel_job_callbacks(d, job);
 	if (!domain_job_is_active(d, job))
 		return;
 	log_debug("domain %s: job '%s' ends", d->name, job_kind_name(job));

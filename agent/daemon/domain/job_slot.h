@@ -5,10 +5,10 @@
 #include "agent/daemon/domain/domain_call.h"
 
 /* Returns the goals of the domain, borrowed until the next ones arrive. */
-struct job_requests domain_job_goals(const struct domain *d);
+struct job_requests domain_job_get_requests(const struct domain *d);
 /* Returns the job that one of this kind has to wait for, or JOB_NONE. Logs it once if a task waits. */
 enum job_kind domain_job_find_blocker(struct domain *d, enum job_kind job);
-/* Returns whether nothing blocks the job, and the domain has what it needs. io_error: domain_io_error(). */
+/* Returns whether nothing blocks the job, and the domain has what it needs. io_error: domain_io_error_message(). */
 bool domain_job_may_begin(struct domain *d, enum job_kind job, bool io_error);
 /* Takes the slot, after domain_job_may_begin(). A job that is a step of the domain's start, or that a previous agent
  * began, takes it without that. */

@@ -14,7 +14,7 @@ int volume_backup_start_helper(struct host *h, const Gantry__Volume *volume, Gan
 {
 	const Gantry__BackupPart *part = volume->backup;
 	const Gantry__Pool *pool = storage_find_pool(h->storage, volume->pool);
-	_cleanup_free_ char *path = pool ? volume_partial_path(pool, volume) : NULL;
+	_cleanup_free_ char *path = pool ? volume_path_during_creation(pool, volume) : NULL;
 	_cleanup_free_ char *run = str_printf("%s task %" PRIu64 " %s", h->goals->cluster_uuid,
 					      volume->fill_task ? volume->fill_task : volume->task_id, h->conf.name);
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;

@@ -88,7 +88,7 @@ static void push_xenstore_node_to_visit(struct scan *s, char *key, const char *i
 	s->stack = v;
 }
 
-static struct visit *xenstore_visit_free(struct visit *v)
+static struct visit *free_xenstore_scan_item(struct visit *v)
 {
 	struct visit *next = v->next;
 
@@ -109,7 +109,7 @@ static void push_top_level_xenstore_nodes(struct scan *s, const char *names, siz
 	while (n--)
 		push_xenstore_node_to_visit(s, str_dup(domain_data_guest_directories[n]), own, true);
 	for (const char *name = names; name < names + len; name += strlen(name) + 1)
-		if (!domain_data_is_guest_directory(name) && !domain_data_key_error(name))
+		if (!domain_data_is_guest_xs_dir(name) && !domain_data_validate_xs_key(name))
 			push_xenstore_node_to_visit(s, str_dup(name), permissions, false);
 }
 
@@ -120,13 +120,13 @@ static bool add_scanned_xenstore_node(struct scan *s, bool has_children)
 
 	if (!strcmp(node->permissions, s->now->inherited))
 		pb_set_string(&node->permissions, NULL);
-	if (!domain_data_value(node).len && !*node->permissions && (has_children || s->now->given))
+	if (!domain_data_xs_node_value(node).len && !*node->permissions && (has_children || s->now->given))
 		return true;
-	s->bytes += domain_data_node_bytes(node);
+	s->bytes += domain_data_xs_node_bytes(node);
 	if (s->bytes > LIMIT_DATA_BYTES || s->found.data->n_nodes == LIMIT_DATA_NODES ||
-	    domain_data_key_error(node->key) || strlen(node->permissions) > DOMAIN_DATA_PERMISSIONS_CHARS)
+	    domain_data_validate_xs_key(node->key) || strlen(node->permissions) > DOMAIN_DATA_PERMISSIONS_CHARS)
 		return false;
-	domain_data_put_key(s->found.data, TAKE_PTR(s->node));
+	domain_data_put_xs_key(s->found.data, TAKE_PTR(s->node));
 	return true;
 }
 
@@ -134,7 +134,7 @@ static void on_xenstore_node_value(void *data, int rc, const char *reply, size_t
 {
 	struct scan *s = data;
 
-	s->node = domain_data_node_new(s->now->key, reply, len);
+	s->node = domain_data_xs_node_new(s->now->key, reply, len);
 }
 
 static void on_xenstore_node_permissions(void *data, int rc, const char *reply, size_t len)
@@ -165,7 +165,7 @@ static void on_xenstore_node_children(void *data, int rc, const char *names, siz
 			push_xenstore_node_to_visit(s, str_printf("%s/%s", s->now->key, name), permissions, false);
 	if (s->node)
 		gantry__data_node__free_unpacked(TAKE_PTR(s->node), NULL);
-	xenstore_visit_free(TAKE_PTR(s->now));
+	free_xenstore_scan_item(TAKE_PTR(s->now));
 	continue_xenstore_scan(s);
 }
 
@@ -177,7 +177,7 @@ static void finish_xenstore_scan(struct scan *s)
 		s->found.vcpus = 0;
 	s->cb->done(s->data, s->failed ? NULL : &s->found);
 	while (s->stack)
-		s->stack = xenstore_visit_free(s->stack);
+		s->stack = free_xenstore_scan_item(s->stack);
 	if (s->found.data)
 		gantry__domain_data__free_unpacked(s->found.data, NULL);
 	free(s);
@@ -195,7 +195,7 @@ static void continue_xenstore_scan(struct scan *s)
 	s->stack = s->now->next;
 	send_xenstore_scan_request(s, xs_client_read, s->now->key, on_xenstore_node_value);
 	send_xenstore_scan_request(s, xs_client_get_permissions, s->now->key, on_xenstore_node_permissions);
-	send_xenstore_scan_request(s, xs_client_directory, s->now->key, on_xenstore_node_children);
+	send_xenstore_scan_request(s, xs_client_list_directory, s->now->key, on_xenstore_node_children);
 }
 
 static void on_xenstore_transaction_started(void *data, int rc, const char *reply, size_t len)
@@ -220,8 +220,8 @@ static void on_xenstore_transaction_started(void *data, int rc, const char *repl
 	continue_xenstore_scan(s);
 }
 
-void xenstore_scan_domain(struct xs_client *c, uint32_t domid, uint32_t max_vcpus,
-			  const struct store_scan_callbacks *cb, void *data)
+void xenstore_scan_domain_keys(struct xs_client *c, uint32_t domid, uint32_t max_vcpus,
+			       const struct store_scan_callbacks *cb, void *data)
 {
 	struct scan *s = mem_alloc(sizeof(*s));
 

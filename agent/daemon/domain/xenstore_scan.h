@@ -20,5 +20,5 @@ struct store_scan_callbacks {
 	void (*done)(void *data, struct store_found *found);
 };
 
-void xenstore_scan_domain(struct xs_client *c, uint32_t domid, uint32_t max_vcpus,
-			  const struct store_scan_callbacks *cb, void *data);
+void xenstore_scan_domain_keys(struct xs_client *c, uint32_t domid, uint32_t max_vcpus,
+			       const struct store_scan_callbacks *cb, void *data);

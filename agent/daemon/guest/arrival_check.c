@@ -61,12 +61,12 @@ void arrival_announce_macs(struct domain *d)
 			   domain_log_qmp_failure);
 }
 
-void arrival_check_watch_resumed_guest(struct domain *d)
+void arrival_check_begin_vcpu_watch(struct domain *d)
 {
 	*arrival_of(d) = (struct arrival){.check_ms = host_now_ms(d->host) + ANNOUNCE_AGAIN_MS};
 }
 
-static void reconcile_post_migration_check(struct domain *d)
+static void check_vcpus_run_after_migration(struct domain *d)
 {
 	struct arrival *a = arrival_of(d);
 	uint64_t now = host_now_ms(d->host), ran_ns;
@@ -95,12 +95,12 @@ static const char *post_migration_status_reason(const struct domain *d)
 				    : NULL;
 }
 
-static void report_post_migration_check(const struct domain *d, Gantry__DomainReport *report)
+static void report_vcpus_stuck_on_arrival(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->still |= arrival_of(d)->still;
 }
 
 const struct domain_part arrival_check_part = {.size = sizeof(struct arrival),
-					       .reconcile = reconcile_post_migration_check,
+					       .reconcile = check_vcpus_run_after_migration,
 					       .reason = post_migration_status_reason,
-					       .report = report_post_migration_check};
+					       .report = report_vcpus_stuck_on_arrival};

@@ -8,4 +8,4 @@
 /* Announces the guest to the network. */
 void arrival_announce_macs(struct domain *d);
 /* Starts the check: QEMU was told to resume the guest. */
-void arrival_check_watch_resumed_guest(struct domain *d);
+void arrival_check_begin_vcpu_watch(struct domain *d);

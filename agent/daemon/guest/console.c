@@ -31,7 +31,7 @@ struct console_write {
 	uint8_t data[];
 };
 
-static void console_send_data(struct client *c, const uint8_t *data, size_t len)
+static void console_send_output_to_client(struct client *c, const uint8_t *data, size_t len)
 {
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
 	Gantry__AgentMessage message = GANTRY__AGENT_MESSAGE__INIT;
@@ -54,7 +54,7 @@ static void console_send_close(struct client *c, const char *why)
 	client_send(c, &message);
 }
 
-static struct client *find_console_writer(const struct console *con)
+static struct client *find_read_write_console_client(const struct console *con)
 {
 	for (struct client *c = con->domain->host->clients; c; c = c->next)
 		if (c->console == con && c->console_writer)
@@ -101,7 +101,7 @@ static void console_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chun
 	for (struct client *c = con->domain->host->clients, *next; c; c = next) {
 		next = c->next;
 		if (c->console == con)
-			console_send_data(c, (const uint8_t *)chunk->base, (size_t)n);
+			console_send_output_to_client(c, (const uint8_t *)chunk->base, (size_t)n);
 	}
 }
 
@@ -161,7 +161,7 @@ void console_detach_from_qemu(struct domain *d, const char *why)
 		next = c->next;
 		if (c->console != con)
 			continue;
-		console_client_gone(c);
+		console_detach_client(c);
 		console_send_close(c, why);
 	}
 	d->console = NULL;
@@ -171,7 +171,7 @@ void console_detach_from_qemu(struct domain *d, const char *why)
 
 int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)
 {
-	struct domain *d = host_find_domain_named(c->host, open->domain);
+	struct domain *d = host_find_domain_by_name_or_uuid(c->host, open->domain);
 	size_t want, have;
 
 	if (c->console)
@@ -183,7 +183,7 @@ int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, s
 		console_connect_to_qemu(d, false);
 	if (!d || !d->console)
 		return err_set(err, ENOENT, "domain '%s' does not run on host '%s'", open->domain, c->host->conf.name);
-	if (!open->read_only && find_console_writer(d->console))
+	if (!open->read_only && find_read_write_console_client(d->console))
 		return err_set_status(err, EBUSY, STATUS(EXISTS),
 				      "the console of '%s' is already open for writing; open it read-only", d->name);
 	c->console = d->console;
@@ -191,7 +191,7 @@ int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, s
 	have = d->console->history.len;
 	want = open->history_bytes < have ? (size_t)open->history_bytes : have;
 	/* Sends a message even if the history is empty: it tells the client that the console is open. */
-	console_send_data(c, want > 0 ? d->console->history.data + have - want : NULL, want);
+	console_send_output_to_client(c, want > 0 ? d->console->history.data + have - want : NULL, want);
 	return 0;
 }
 
@@ -202,7 +202,7 @@ static void console_on_written(uv_write_t *write, int status)
 
 	if (con->domain && con->writer_paused &&
 	    uv_stream_get_write_queue_size((uv_stream_t *)&con->pipe) < CONSOLE_INPUT_QUEUE_BYTES) {
-		struct client *c = find_console_writer(con);
+		struct client *c = find_read_write_console_client(con);
 		con->writer_paused = false;
 		if (c && c->conn)
 			rpc_conn_pause_reading(c->conn, false);
@@ -232,7 +232,7 @@ void console_send_keys(struct domain *d, const void *data, size_t len)
 		send_console_input_to_guest(d->console, data, len);
 }
 
-void console_input(struct client *c, const uint8_t *data, size_t len)
+void console_handle_client_input(struct client *c, const uint8_t *data, size_t len)
 {
 	struct console *con = c->console;
 
@@ -245,7 +245,7 @@ void console_input(struct client *c, const uint8_t *data, size_t len)
 	}
 }
 
-void console_client_gone(struct client *c)
+void console_detach_client(struct client *c)
 {
 	if (!c->console)
 		return;

@@ -18,5 +18,5 @@ void console_detach_from_qemu(struct domain *d, const char *why);
 int console_open_for_client(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 /* Sends keystrokes without becoming the writer. */
 void console_send_keys(struct domain *d, const void *data, size_t len);
-void console_input(struct client *c, const uint8_t *data, size_t len);
-void console_client_gone(struct client *c);
+void console_handle_client_input(struct client *c, const uint8_t *data, size_t len);
+void console_detach_client(struct client *c);

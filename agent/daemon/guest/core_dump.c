@@ -33,7 +33,7 @@ bool core_dump_is_in_progress(const struct domain *d)
 
 /* ---- the file ---- */
 
-static uint64_t core_dump_used_bytes(const char *directory)
+static uint64_t core_dump_dir_used_bytes(const char *directory)
 {
 	DIR *dir = opendir(directory);
 	struct dirent *e;
@@ -51,7 +51,7 @@ static uint64_t core_dump_used_bytes(const char *directory)
 static int core_dump_check_space(const struct domain *d, struct err *err)
 {
 	const char *directory = d->host->conf.core_directory;
-	uint64_t limit = (uint64_t)d->host->conf.core_limit_mib << 20, used = core_dump_used_bytes(directory),
+	uint64_t limit = (uint64_t)d->host->conf.core_limit_mib << 20, used = core_dump_dir_used_bytes(directory),
 		 needed = d->spec->memory_bytes;
 	struct statvfs fs;
 
@@ -103,7 +103,7 @@ static void core_dump_finish(struct domain *d, int rc, const struct err *err)
 	if (!core.cb)
 		return;
 	*now = (struct core_file){0};
-	domain_call_end(core.call);
+	domain_call_end_async(core.call);
 	core.cb(core.data, rc, err);
 }
 
@@ -140,11 +140,12 @@ int core_dump_write(struct domain *d, int fd, core_file_cb cb, void *data, struc
 		return err_set(err, EBUSY, "domain '%s': a core of its memory is being written already", d->name);
 	if (!domain_qmp(d))
 		return err_set(err, ENOTCONN, "domain '%s': its QEMU does not answer", d->name);
-	rc = domain_job_qmp_fd(d, JOB_NONE, "getfd", json_pack("{s:s}", "fdname", CORE_FD), fd, core_dump_on_fd_passed);
+	rc = domain_job_send_qmp_fd(d, JOB_NONE, "getfd", json_pack("{s:s}", "fdname", CORE_FD), fd,
+				    core_dump_on_fd_passed);
 	if (rc < 0)
 		return err_set(err, -rc, "domain '%s': its QEMU takes no file: %s", d->name, strerror(-rc));
 	*(struct core_file *)d->parts[PART_core_file] =
-		(struct core_file){.cb = cb, .data = data, .call = domain_call_new(d, JOB_NONE, NULL)};
+		(struct core_file){.cb = cb, .data = data, .call = domain_call_new_async(d, JOB_NONE, NULL)};
 	return 0;
 }
 

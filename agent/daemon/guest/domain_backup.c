@@ -1,12 +1,13 @@
 /* A backup of a running domain.
  *
- *   LOOK -> PREPARE -> FREEZE -> SWITCH -> EXPORT -> READ -> TIDY -> ENDED
- *   after a failure anywhere before TIDY: TIDY -> ENDED
+ *   CHECK -> PREPARE -> FREEZE -> POINT_IN_TIME -> EXPORT -> READ -> CLEANUP -> ENDED
+ *   after a failure anywhere before CLEANUP: CLEANUP -> ENDED
  *
- * The guest is paused in SWITCH only, and runs again even if this agent dies in the middle: QEMU has the command for
- * that already. Its file systems are frozen from FREEZE until the end of SWITCH; guest_agent.h sees to it that they do
- * not stay so. From then on QEMU copies what the guest overwrites to scratch files on the host's own disk, which have
- * no name and vanish with QEMU's last use of them. If they cannot grow, the backup fails and the guest goes on.
+ * The guest is paused in POINT_IN_TIME only, and runs again even if this agent dies in the middle: QEMU has the command
+ * for that already. Its file systems are frozen from FREEZE until the end of POINT_IN_TIME; guest_agent.h sees to it
+ * that they do not stay so. From then on QEMU copies what the guest overwrites to scratch files on the host's own disk,
+ * which have no name and vanish with QEMU's last use of them. If they cannot grow, the backup fails and the guest goes
+ * on.
  *
  * What is left of an earlier run is found in QEMU itself (qemu_backup.h), so that nothing is on record. */
 #include "agent/daemon/guest/domain_backup.h"
@@ -51,14 +52,14 @@
 #include "lib/spec/spec.h"
 
 enum backup_phase {
-	BACKUP_OPEN,	/* of a stopped domain: a program opens the disks and serves them */
-	BACKUP_CHECK,	/* what does QEMU know since the last backup? */
-	BACKUP_PREPARE, /* scratch files and filters, one disk after the other */
-	BACKUP_FREEZE,	/* the guest agent flushes and freezes the file systems */
-	BACKUP_SWITCH,	/* the moment */
+	BACKUP_OPEN,	      /* of a stopped domain: a program opens the disks and serves them */
+	BACKUP_CHECK,	      /* what does QEMU know since the last backup? */
+	BACKUP_PREPARE,	      /* scratch files and filters, one disk after the other */
+	BACKUP_FREEZE,	      /* the guest agent flushes and freezes the file systems */
+	BACKUP_POINT_IN_TIME, /* the moment */
 	BACKUP_EXPORT,
 	BACKUP_READ, /* gantry-backup works */
-	BACKUP_TIDY,
+	BACKUP_CLEANUP,
 	BACKUP_ENDED,
 };
 
@@ -69,15 +70,15 @@ struct domain_backup {
 	uint64_t task_id; /* 0: a round, or only removes what an earlier agent left */
 	Gantry__BackupJob *job;
 	struct qemu_backup moment;
-	json_t *nodes; /* of LOOK */
+	json_t *nodes; /* of CHECK */
 	size_t at;     /* PREPARE, EXPORT: the next disk */
 	uint64_t began_ms, paused_ms, again_ms, check_ms, tidy_ms;
 	struct backup_program *program;
 	struct backup_pace pace;   /* READ */
-	struct subprocess *server; /* OPEN to TIDY */
+	struct subprocess *server; /* OPEN to CLEANUP */
 	bool on_disks, closing;
 	bool firmware_read; /* FREEZE: the firmware store was read before the moment */
-	bool again;	    /* it has changed since: the backup begins anew after TIDY */
+	bool again;	    /* it has changed since: the backup begins anew after CLEANUP */
 	uint64_t done_bytes, total_bytes;
 	Gantry__Backup *result; /* NULL: it failed */
 	struct err err;
@@ -93,7 +94,7 @@ static void backup_start_helper(struct domain *d);
 
 /* ---- the input of gantry-backup ---- */
 
-static const Gantry__Repository *backup_repository(const struct domain *d, const char *name)
+static const Gantry__Repository *backup_target_repository(const struct domain *d, const char *name)
 {
 	const Gantry__AgentGoals *goals = d->host->goals;
 
@@ -125,12 +126,12 @@ static Gantry__BackupJob *build_backup_job(const struct domain *d, const Gantry_
 	pb_set_string(&backup->plan, goal->backup->plan);
 	backup->spec = pb_clone(goal->spec);
 	backup->policy = goal->ha && goal->policy ? pb_clone(goal->policy) : NULL;
-	pb_strings_set(&backup->labels, &backup->n_labels, goal->labels, goal->n_labels);
+	pb_set_string_array(&backup->labels, &backup->n_labels, goal->labels, goal->n_labels);
 	return job;
 }
 
 #define FREEZE_MS 10000
-#define TIDY_AGAIN_MS 50
+#define CLEANUP_RETRY_MS 50
 
 struct backup_part {
 	bool checked; /* for what an earlier agent left in this QEMU */
@@ -140,10 +141,10 @@ DOMAIN_PART_DATA(struct backup_part, part_of, domain_backup)
 
 bool domain_backup_pauses_guest(const struct domain *d)
 {
-	return d->backup && d->backup->phase == BACKUP_SWITCH;
+	return d->backup && d->backup->phase == BACKUP_POINT_IN_TIME;
 }
 
-bool domain_backups_active(const struct host *h)
+bool host_has_active_backup(const struct host *h)
 {
 	for (const struct domain *d = h->domains; d; d = d->next)
 		if (d->backup && d->backup->phase != BACKUP_ENDED && !backup_is_replication(d->backup))
@@ -161,7 +162,7 @@ static void backup_free(struct domain_backup *b)
 	free(b);
 }
 
-static void backup_discard(struct domain *d)
+static void clear_domain_backup_state(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
@@ -184,23 +185,23 @@ static void backup_set_phase(struct domain *d, enum backup_phase phase)
 	host_schedule_reconcile(d->host);
 }
 
-/* Does nothing from TIDY on. The guest goes on, whatever has failed. */
+/* Does nothing from CLEANUP on. The guest goes on, whatever has failed. */
 static void backup_fail(struct domain *d, const char *reason)
 {
 	struct domain_backup *b = d->backup;
 
-	if (b->phase >= BACKUP_TIDY)
+	if (b->phase >= BACKUP_CLEANUP)
 		return;
 	err_set(&b->err, EIO, "%s", reason);
 	if (backup_is_replication(b))
-		domain_replication_round_ended(d, b->job, NULL,
+		domain_replication_cycle_ended(d, b->job, NULL,
 					       domain_replication_can_continue(d, b->job) ? reason : NULL);
 	else
 		log_error("domain %s: task %" PRIu64 ": its backup failed: %s", d->name, b->task_id, reason);
 	guest_agent_thaw(d);
 	if (b->program)
 		backup_program_stop(b->program);
-	backup_set_phase(d, BACKUP_TIDY);
+	backup_set_phase(d, BACKUP_CLEANUP);
 }
 
 /* ---- QMP ---- */
@@ -223,11 +224,11 @@ static void backup_on_qmp_reply(void *data, int rc, json_t *ret, const struct er
 {
 	struct domain *d = data;
 
-	if (rc == 0 && d->backup->phase == BACKUP_SWITCH && !domain_job_has_pending_call(d, d->backup->kind))
+	if (rc == 0 && d->backup->phase == BACKUP_POINT_IN_TIME && !domain_job_has_pending_call(d, d->backup->kind))
 		backup_on_guest_resumed(d);
 	if (rc == 0)
 		return;
-	if (d->backup->phase == BACKUP_TIDY)
+	if (d->backup->phase == BACKUP_CLEANUP)
 		log_debug("domain %s: %s", d->name, err->text);
 	else
 		backup_fail(d, err->text);
@@ -242,22 +243,22 @@ static void backup_send_qmp(struct domain *d, json_t *commands)
 
 	json_array_foreach (commands, i, one) {
 		if (rc == 0)
-			rc = domain_job_qmp(d, d->backup->kind, json_string_value(json_object_get(one, "execute")),
-					    json_incref(json_object_get(one, "arguments")), backup_on_qmp_reply);
+			rc = domain_job_send_qmp(d, d->backup->kind, json_string_value(json_object_get(one, "execute")),
+						 json_incref(json_object_get(one, "arguments")), backup_on_qmp_reply);
 	}
 	json_decref(commands);
 	/* With many disks the end of a long list waits for the next look. */
-	if (rc < 0 && d->backup->phase != BACKUP_TIDY)
+	if (rc < 0 && d->backup->phase != BACKUP_CLEANUP)
 		backup_fail(d, "QEMU does not answer");
 }
 
-static void backup_send_fd(struct domain *d, const char *command, json_t *args, int fd)
+static void backup_pass_fd_to_qemu(struct domain *d, const char *command, json_t *args, int fd)
 {
-	if (domain_job_qmp_fd(d, d->backup->kind, command, args, fd, backup_on_qmp_reply) < 0)
+	if (domain_job_send_qmp_fd(d, d->backup->kind, command, args, fd, backup_on_qmp_reply) < 0)
 		backup_fail(d, "QEMU does not answer");
 }
 
-/* ---- LOOK ---- */
+/* ---- CHECK ---- */
 
 static void backup_on_block_nodes_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
@@ -274,20 +275,20 @@ static void backup_on_block_nodes_reply(void *data, int rc, json_t *ret, const s
 }
 
 /* Neither this nor query-blockstats reads the images. */
-static void backup_query_qemu(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
+static void backup_send_qmp_query(struct domain *d, const char *command, json_t *args, qmp_reply_cb cb)
 {
-	if (domain_job_qmp(d, d->backup->kind, command, args, cb) < 0)
-		d->backup->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
+	if (domain_job_send_qmp(d, d->backup->kind, command, args, cb) < 0)
+		d->backup->again_ms = host_now_ms(d->host) + CLEANUP_RETRY_MS;
 }
 
 static void backup_query_block_nodes(struct domain *d, qmp_reply_cb cb)
 {
-	backup_query_qemu(d, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), cb);
+	backup_send_qmp_query(d, "query-named-block-nodes", json_pack("{s:b}", "flat", 1), cb);
 }
 
 /* ---- PREPARE ---- */
 
-static bool backup_has_scratch_space(struct domain *d)
+static bool backup_require_scratch_space(struct domain *d)
 {
 	struct statvfs fs;
 
@@ -329,9 +330,9 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 		backup_fail(d, err.text);
 		return;
 	}
-	backup_send_fd(d, "add-fd", json_pack("{s:i}", "fdset-id", qemu_backup_fdset(i)), fd);
+	backup_pass_fd_to_qemu(d, "add-fd", json_pack("{s:i}", "fdset-id", qemu_backup_scratch_fdset_id(i)), fd);
 	if (d->backup->phase == BACKUP_PREPARE)
-		backup_send_qmp(d, qemu_backup_prepare(d->spec, i));
+		backup_send_qmp(d, qemu_backup_cbw_filter_commands(d->spec, i));
 }
 
 /* Returns the next disk that backups have, from i on, or n_disks. */
@@ -342,7 +343,7 @@ static size_t backup_next_disk(const struct domain *d, size_t i)
 	return i;
 }
 
-static void backup_prepare(struct domain *d)
+static void backup_prepare_next_disk(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 	size_t i = backup_next_disk(d, b->at);
@@ -359,19 +360,19 @@ static void backup_prepare(struct domain *d)
 
 /* ---- the firmware store, of the same moment as the disks (firmware_moment.h) ---- */
 
-static void backup_nvram_changed(struct domain *d)
+static void backup_on_nvram_changed(struct domain *d)
 {
-	d->backup->again = ++d->backup_tries < FIRMWARE_MOMENT_TRIES;
+	d->backup->again = ++d->backup_tries < NVRAM_COPY_TRIES;
 	if (!d->backup->again)
 		d->backup_tries = 0;
 	backup_fail(d, d->backup->again ? "the guest has just changed its UEFI variables or its TPM; the "
 					  "backup begins again"
-					: FIRMWARE_MOMENT_FAILED);
+					: NVRAM_COPY_FAILED);
 }
 
 static void on_backup_nvram_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
-	struct domain *d = domain_call_end(data);
+	struct domain *d = domain_call_end_async(data);
 	struct domain_backup *b = d ? d->backup : NULL;
 
 	if (!b || (b->phase != BACKUP_FREEZE && b->phase != BACKUP_READ))
@@ -382,8 +383,8 @@ static void on_backup_nvram_read(void *data, int rc, const struct buf *content, 
 		return;
 	}
 	ProtobufCBinaryData *kept = &b->job->backup->firmware;
-	if (b->firmware_read && !firmware_copy_is_consistent(kept->data, kept->len, content)) {
-		backup_nvram_changed(d);
+	if (b->firmware_read && !firmware_nvram_copy_is_consistent(kept->data, kept->len, content)) {
+		backup_on_nvram_changed(d);
 		return;
 	}
 	pb_set_bytes(kept, content->data, content->len);
@@ -396,7 +397,7 @@ static void on_backup_nvram_read(void *data, int rc, const struct buf *content, 
 
 static void backup_read_nvram(struct domain *d)
 {
-	struct domain_call *call = domain_call_new(d, d->backup->kind, NULL);
+	struct domain_call *call = domain_call_new_async(d, d->backup->kind, NULL);
 	struct err err;
 
 	if (domain_call_end_if_start_failed(call, domain_firmware_read_nvram(d, on_backup_nvram_read, call, &err)) < 0)
@@ -422,21 +423,21 @@ static void backup_start_transfer(struct domain *d)
 		backup_start_helper(d);
 }
 
-/* ---- FREEZE and SWITCH ---- */
+/* ---- FREEZE and POINT_IN_TIME ---- */
 
 static void backup_take_point_in_time(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
-	uint64_t base_ms = qemu_backup_base_time(d->spec, b->moment.repository, b->nodes);
+	uint64_t base_ms = qemu_backup_bitmap_start_time(d->spec, b->moment.repository, b->nodes);
 
-	backup_set_phase(d, BACKUP_SWITCH);
+	backup_set_phase(d, BACKUP_POINT_IN_TIME);
 	b->paused_ms = host_now_ms(d->host);
 	/* Later than the one before, even if the clock was set back. */
 	b->moment.time_ms = clock_wall_ms() > base_ms ? clock_wall_ms() : base_ms + 1;
 	b->job->backup->time_ms = b->moment.time_ms;
 	b->job->base_ms = b->job->backup->base_ms = base_ms;
 	backup_send_qmp(
-		d, qemu_backup_start_point_in_time(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
+		d, qemu_backup_point_in_time_commands(d->spec, &b->moment, d->life.actual == ACTUAL_RUNNING, b->nodes));
 }
 
 static void backup_freeze_guest_fs(struct domain *d)
@@ -495,12 +496,12 @@ static void backup_start_nbd_server(struct domain *d)
 		backup_fail(d, err.text);
 		return;
 	}
-	backup_send_fd(d, "getfd", json_pack("{s:s}", "fdname", QEMU_BACKUP_SOCKET), fd);
+	backup_pass_fd_to_qemu(d, "getfd", json_pack("{s:s}", "fdname", QEMU_BACKUP_SOCKET), fd);
 	if (d->backup->phase == BACKUP_EXPORT)
-		backup_send_qmp(d, qemu_backup_start_nbd_server());
+		backup_send_qmp(d, qemu_backup_nbd_server_commands());
 }
 
-/* gantry-backup will read disk i there. base: see qemu_backup_export() */
+/* gantry-backup will read disk i there. base: see qemu_backup_nbd_export_commands() */
 static void backup_add_disk(struct domain *d, size_t i, uint64_t size, const char *socket, const char *base)
 {
 	const Gantry__Disk *disk = d->spec->disks[i];
@@ -519,17 +520,17 @@ static void backup_add_disk(struct domain *d, size_t i, uint64_t size, const cha
 	PB_APPEND(d->backup->job, sources, from);
 }
 
-static void backup_export_disk(struct domain *d, size_t i)
+static void backup_add_nbd_export(struct domain *d, size_t i)
 {
 	const struct domain_backup *b = d->backup;
 	_cleanup_free_ char *path = backup_nbd_socket_path(d),
-			    *base = qemu_backup_bitmap_name(d->spec, i, b->moment.repository, b->job->base_ms,
-							    b->nodes);
+			    *base = qemu_backup_find_base_bitmap(d->spec, i, b->moment.repository, b->job->base_ms,
+								 b->nodes);
 
 	if (backup_is_replication(b) && d->spec->disks[i]->readonly)
 		return;
 	backup_add_disk(d, i, qemu_backup_disk_size(d->spec, i, b->nodes), path, base);
-	backup_send_qmp(d, qemu_backup_export(d->spec, i, base));
+	backup_send_qmp(d, qemu_backup_nbd_export_commands(d->spec, i, base));
 }
 
 static void backup_export_disks_over_nbd(struct domain *d)
@@ -545,7 +546,7 @@ static void backup_export_disks_over_nbd(struct domain *d)
 		backup_start_transfer(d);
 	} else {
 		b->at = i + 1;
-		backup_export_disk(d, i);
+		backup_add_nbd_export(d, i);
 	}
 }
 
@@ -580,9 +581,9 @@ static void backup_poll_guest_io(struct domain *d)
 {
 	struct domain_backup *b = d->backup;
 
-	if (backup_has_scratch_space(d) && b->total_bytes && !backup_is_replication(b) &&
+	if (backup_require_scratch_space(d) && b->total_bytes && !backup_is_replication(b) &&
 	    host_now_ms(d->host) >= b->check_ms)
-		backup_query_qemu(d, "query-blockstats", NULL, backup_on_blockstats);
+		backup_send_qmp_query(d, "query-blockstats", NULL, backup_on_blockstats);
 }
 
 static void backup_on_helper_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
@@ -607,13 +608,13 @@ static void backup_on_helper_exit(void *data, int rc, const Gantry__BackupStep *
 		pb_set_bytes(&b->result->disks[i]->index, NULL, 0);
 	pb_set_bytes(&b->result->firmware, NULL, 0);
 	if (backup_is_replication(b))
-		domain_replication_round_ended(d, b->job, b->result, NULL);
+		domain_replication_cycle_ended(d, b->job, b->result, NULL);
 	else
 		log_notice("domain %s: task %" PRIu64 ": its backup is complete: %" PRIu64 " MiB read, %" PRIu64
 			   " MiB stored",
 			   d->name, b->task_id, b->result->read_bytes >> 20, b->result->stored_bytes >> 20);
 	fault_point("backup.complete");
-	backup_set_phase(d, BACKUP_TIDY);
+	backup_set_phase(d, BACKUP_CLEANUP);
 }
 
 static void backup_start_helper(struct domain *d)
@@ -627,7 +628,7 @@ static void backup_start_helper(struct domain *d)
 		backup_fail(d, err.text);
 }
 
-/* ---- TIDY ---- */
+/* ---- CLEANUP ---- */
 
 static void backup_on_leftover_block_nodes(void *data, int rc, json_t *ret, const struct err *err)
 {
@@ -637,23 +638,23 @@ static void backup_on_leftover_block_nodes(void *data, int rc, json_t *ret, cons
 	d->backup->nodes = rc == 0 ? json_incref(ret) : NULL;
 }
 
-static void backup_on_cleanup_devices(void *data, int rc, json_t *ret, const struct err *err)
+static void backup_clean_up_block_nodes(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	struct domain_backup *b = d->backup;
 	json_t *commands;
 	bool clients;
 
-	b->again_ms = host_now_ms(d->host) + TIDY_AGAIN_MS;
+	b->again_ms = host_now_ms(d->host) + CLEANUP_RETRY_MS;
 	if (rc < 0 || !b->nodes)
 		return;
 	_cleanup_free_ char *path = backup_nbd_socket_path(d);
 	unlink(path); /* nobody connects any more */
 	clients = unix_clients_exist(path);
 	commands = part_of(d)->leaves
-			   ? qemu_backup_remove_bitmaps(d->spec, b->nodes)
-			   : qemu_backup_cleanup(d->spec, b->nodes, ret, b->moment.time_ms ? &b->moment : NULL,
-						 b->result != NULL, clients);
+			   ? qemu_backup_remove_bitmaps_commands(d->spec, b->nodes)
+			   : qemu_backup_cleanup_commands(d->spec, b->nodes, ret, b->moment.time_ms ? &b->moment : NULL,
+							  b->result != NULL, clients);
 	if (json_array_size(commands) > 0 || clients) {
 		b->tidy_ms = b->tidy_ms ? b->tidy_ms : host_now_ms(d->host);
 		backup_send_qmp(d, commands);
@@ -668,7 +669,7 @@ static void backup_on_cleanup_devices(void *data, int rc, json_t *ret, const str
 	backup_set_phase(d, BACKUP_ENDED);
 	/* No earlier agent has left anything, or the next pass begins anew. */
 	if ((!b->job && b->tidy_ms == 0) || (b->again && !b->program))
-		backup_discard(d);
+		clear_domain_backup_state(d);
 }
 
 /* ---- beginning ---- */
@@ -689,13 +690,13 @@ static void backup_new(struct domain *d, uint64_t task_id, Gantry__BackupJob *jo
 	if (path_make_dirs(PATH_SCRATCH, 0700, &err) < 0)
 		backup_fail(d, err.text);
 	else
-		backup_has_scratch_space(d);
+		backup_require_scratch_space(d);
 }
 
 /* Fails at once if this host cannot make the backup; see its phase. */
 static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 {
-	const Gantry__Repository *repository = backup_repository(d, goal->backup->repository);
+	const Gantry__Repository *repository = backup_target_repository(d, goal->backup->repository);
 	Gantry__BackupJob *job = repository ? build_backup_job(d, goal, repository) : NULL;
 	_cleanup_free_ char *why = str_printf("this host does not know repository '%s'", goal->backup->repository);
 
@@ -709,7 +710,7 @@ static void backup_begin(struct domain *d, const Gantry__DomainGoal *goal)
 
 static void backup_begin_replication(struct domain *d)
 {
-	Gantry__BackupJob *job = domain_replication_begin_round(d);
+	Gantry__BackupJob *job = domain_replication_begin_cycle(d);
 
 	if (job)
 		backup_new(d, 0, job);
@@ -717,7 +718,7 @@ static void backup_begin_replication(struct domain *d)
 
 /* A QEMU that was found may have the filters of a backup whose agent is gone; one whose migration has failed has
  * bitmaps. */
-static void backup_check_leftover_filters(struct domain *d, const Gantry__Task *task)
+static void backup_begin_leftover_cleanup(struct domain *d, const Gantry__Task *task)
 {
 	struct domain_backup *b = d->backup = mem_alloc(sizeof(*b));
 
@@ -725,18 +726,18 @@ static void backup_check_leftover_filters(struct domain *d, const Gantry__Task *
 	b->kind = JOB_CLEANUP;
 	b->task_id = task ? task->id : 0;
 	err_set(&b->err, EINTR, "the agent of host '%s' was restarted during the backup", d->host->conf.name);
-	backup_set_phase(d, BACKUP_TIDY);
+	backup_set_phase(d, BACKUP_CLEANUP);
 }
 
 /* Whether the backups of other domains leave so much of the host's limit. Users can begin more than the limit was
  * divided by. */
-static bool backup_has_bandwidth(const struct domain *d, uint64_t wanted)
+static bool backup_fits_host_bandwidth(const struct domain *d, uint64_t wanted)
 {
 	uint64_t most = d->host->goals->backup_bandwidth_bytes_per_s, used = 0;
 
 	for (const struct domain *other = d->host->domains; other; other = other->next) {
 		const struct domain_backup *b = other != d ? other->backup : NULL;
-		if (b && b->job && b->phase > BACKUP_OPEN && b->phase < BACKUP_TIDY)
+		if (b && b->job && b->phase > BACKUP_OPEN && b->phase < BACKUP_CLEANUP)
 			used += b->job->bandwidth_bytes_per_s;
 	}
 	return most == 0 || used == 0 || used + wanted <= most;
@@ -744,8 +745,8 @@ static bool backup_has_bandwidth(const struct domain *d, uint64_t wanted)
 
 /* ---- a stopped domain ---- */
 
-/* A backup of a domain that runs nowhere: OPEN -> READ -> TIDY -> ENDED. This host has its leases and volumes, as for a
- * start, but another program than QEMU has the disks open, and only reads. */
+/* A backup of a domain that runs nowhere: OPEN -> READ -> CLEANUP -> ENDED. This host has its leases and volumes, as
+ * for a start, but another program than QEMU has the disks open, and only reads. */
 
 static char *backup_scratch_file_path(const struct domain *d, const char *end)
 {
@@ -757,15 +758,15 @@ struct arg_list {
 	size_t n;
 };
 
-static void add_offline_export_arg(struct arg_list *w, char *arg)
+static void add_offline_nbd_server_arg(struct arg_list *w, char *arg)
 {
-	w->v = mem_realloc(w->v, mem_grow_array(w->n + 2) * sizeof(*w->v));
+	w->v = mem_realloc(w->v, mem_round_up_array_capacity(w->n + 2) * sizeof(*w->v));
 	w->v[w->n++] = arg;
 	w->v[w->n] = NULL;
 }
 
 /* Opens the disk as QEMU would, but does not write. */
-static int add_offline_export_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
+static int add_offline_nbd_server_disk(const struct domain *d, size_t i, struct arg_list *w, struct err *err)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 	struct qemu_args_disk *disks = mem_alloc(spec->n_disks * sizeof(*disks));
@@ -776,23 +777,23 @@ static int add_offline_export_disk(const struct domain *d, size_t i, struct arg_
 	disks[i].uri = uri;
 	spec->disks[i]->readonly = true;
 	if (rc == 0)
-		rc = qemu_plug_block_nodes(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
+		rc = qemu_plug_plan_add_blockdevs(spec, i, &(struct qemu_args_host){.disks = disks}, &steps, err);
 	for (size_t k = 0; rc == 0 && k < steps.n; k++) {
-		add_offline_export_arg(w, str_dup("--blockdev"));
-		add_offline_export_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
+		add_offline_nbd_server_arg(w, str_dup("--blockdev"));
+		add_offline_nbd_server_arg(w, json_dumps(steps.v[k].args, JSON_COMPACT));
 	}
-	add_offline_export_arg(w, str_dup("--export"));
-	add_offline_export_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev,
-					     spec->disks[i]->vdev, spec->disks[i]->vdev));
+	add_offline_nbd_server_arg(w, str_dup("--export"));
+	add_offline_nbd_server_arg(w, str_printf("type=nbd,id=%s,name=%s,node-name=disk-%s", spec->disks[i]->vdev,
+						 spec->disks[i]->vdev, spec->disks[i]->vdev));
 	qemu_steps_clear(&steps);
 	free(disks);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
 }
 
-static void on_offline_export_exit(void *data, const struct subprocess_result *result)
+static void on_offline_nbd_server_exit(void *data, const struct subprocess_result *result)
 {
-	struct domain *d = domain_call_end(data);
+	struct domain *d = domain_call_end_async(data);
 	struct err err;
 
 	d->backup->server = NULL;
@@ -802,11 +803,11 @@ static void on_offline_export_exit(void *data, const struct subprocess_result *r
 	backup_fail(d, err.text);
 }
 
-static void export_offline_backup_disks(struct domain *d)
+static void start_offline_backup_nbd_server(struct domain *d)
 {
 	static const char *const begin[] = {"setpriv", "--pdeathsig", "KILL", "--", "qemu-storage-daemon"};
 	_cleanup_free_ char *socket = backup_scratch_file_path(d, ".sock"), *pid = backup_scratch_file_path(d, ".pid");
-	struct domain_call *call = domain_call_new(d, JOB_NONE, NULL); /* the leases stay until it has ended */
+	struct domain_call *call = domain_call_new_async(d, JOB_NONE, NULL); /* the leases stay until it has ended */
 	struct arg_list w = {0};
 	struct err err;
 	int rc = 0;
@@ -816,17 +817,17 @@ static void export_offline_backup_disks(struct domain *d)
 	unlink(pid);
 	/* If this agent dies, nobody else would close the disks. */
 	for (size_t i = 0; i < ARRAY_SIZE(begin); i++)
-		add_offline_export_arg(&w, str_dup(begin[i]));
-	add_offline_export_arg(&w, str_dup("--nbd-server"));
-	add_offline_export_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
+		add_offline_nbd_server_arg(&w, str_dup(begin[i]));
+	add_offline_nbd_server_arg(&w, str_dup("--nbd-server"));
+	add_offline_nbd_server_arg(&w, str_printf("addr.type=unix,addr.path=%s", socket));
 	for (size_t i = backup_next_disk(d, 0); rc == 0 && i < d->spec->n_disks; i = backup_next_disk(d, i + 1))
-		rc = add_offline_export_disk(d, i, &w, &err);
+		rc = add_offline_nbd_server_disk(d, i, &w, &err);
 	/* Written when all disks are served. */
-	add_offline_export_arg(&w, str_dup("--pidfile"));
-	add_offline_export_arg(&w, str_dup(pid));
+	add_offline_nbd_server_arg(&w, str_dup("--pidfile"));
+	add_offline_nbd_server_arg(&w, str_dup(pid));
 	if (rc == 0)
 		rc = subprocess_run(d->host->loop, &(struct subprocess_options){.argv = (const char *const *)w.v},
-				    on_offline_export_exit, call, &d->backup->server, &err);
+				    on_offline_nbd_server_exit, call, &d->backup->server, &err);
 	strv_free(w.v);
 	if (domain_call_end_if_start_failed(call, rc) < 0)
 		backup_fail(d, err.text);
@@ -838,11 +839,11 @@ bool domain_backup_begin_if_offline(struct domain *d)
 
 	if (!goal || goal->generation != d->life.generation || !goal->backup || !goal->backup->on_disks)
 		return false;
-	backup_discard(d);
+	clear_domain_backup_state(d);
 	backup_begin(d, goal);
 	d->backup->on_disks = true;
-	if (d->backup->phase < BACKUP_TIDY)
-		export_offline_backup_disks(d);
+	if (d->backup->phase < BACKUP_CLEANUP)
+		start_offline_backup_nbd_server(d);
 	return true;
 }
 
@@ -879,7 +880,7 @@ static void finish_offline_backup(struct domain *d, const Gantry__DomainGoal *go
 	if (goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED) {
 		domain_terminate(d, END_STOPPED, "its backup has ended");
 	} else if (!goal->backup || goal->backup->id != d->backup->task_id) {
-		backup_discard(d);
+		clear_domain_backup_state(d);
 		domain_launch(d);
 	}
 }
@@ -893,9 +894,9 @@ static void backup_reconcile_offline(struct domain *d)
 
 	if (!starts || !goal->backup || goal->backup->id != b->task_id || goal->backup->cancel_requested)
 		backup_fail(d, "it was cancelled");
-	if (b->phase == BACKUP_OPEN && backup_has_bandwidth(d, b->job->bandwidth_bytes_per_s))
+	if (b->phase == BACKUP_OPEN && backup_fits_host_bandwidth(d, b->job->bandwidth_bytes_per_s))
 		back_up_offline_disks(d);
-	else if (b->phase == BACKUP_TIDY)
+	else if (b->phase == BACKUP_CLEANUP)
 		close_offline_backup_disks(d);
 	else if (b->phase == BACKUP_ENDED && starts)
 		finish_offline_backup(d, goal);
@@ -908,12 +909,12 @@ static void backup_advance_phase(struct domain *d)
 	switch (d->backup->phase) {
 	case BACKUP_CHECK:
 		if (d->spec->io_threads)
-			backup_fail(d, SPEC_THREADS_KEEP_DISKS);
+			backup_fail(d, SPEC_IOTHREADS_BLOCKER);
 		else
 			backup_query_block_nodes(d, backup_on_block_nodes_reply);
 		break;
 	case BACKUP_PREPARE:
-		backup_prepare(d);
+		backup_prepare_next_disk(d);
 		break;
 	case BACKUP_FREEZE:
 		backup_freeze_guest_fs(d);
@@ -924,9 +925,9 @@ static void backup_advance_phase(struct domain *d)
 	case BACKUP_READ:
 		backup_poll_guest_io(d);
 		break;
-	case BACKUP_TIDY:
+	case BACKUP_CLEANUP:
 		backup_query_block_nodes(d, backup_on_leftover_block_nodes);
-		backup_query_qemu(d, "query-blockstats", NULL, backup_on_cleanup_devices);
+		backup_send_qmp_query(d, "query-blockstats", NULL, backup_clean_up_block_nodes);
 		break;
 	default:
 		break;
@@ -944,27 +945,27 @@ static void reconcile_domain_backup(struct domain *d)
 		backup_reconcile_offline(d);
 		return;
 	}
-	if (b && b->phase < BACKUP_TIDY &&
+	if (b && b->phase < BACKUP_CLEANUP &&
 	    (backup_is_replication(b) ? !domain_replication_can_continue(d, b->job)
 				      : !wanted || task->id != b->task_id))
 		backup_fail(d, "it was cancelled");
 	if (b && b->phase == BACKUP_ENDED && !b->program && (!task || task->id != b->task_id)) {
-		backup_discard(d);
+		clear_domain_backup_state(d);
 		b = NULL;
 	}
 	if (d->life.actual == ACTUAL_OUTGOING || d->life.actual == ACTUAL_OUTGOING_HELD)
 		part_of(d)->leaves = true;
-	admitted = !b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error(d));
+	admitted = !b && wanted && domain_job_may_begin(d, JOB_BACKUP, domain_io_error_message(d));
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
 	    !d->qmp_ready || !domain_qmp(d))
 		return;
 	if (b && !domain_job_has_pending_call(d, b->kind) && host_now_ms(d->host) >= b->again_ms)
 		backup_advance_phase(d);
 	else if (!b && domain_job_is_active(d, JOB_CLEANUP))
-		backup_check_leftover_filters(d, d->life.run.adopted && !part_of(d)->checked ? task : NULL);
-	else if (admitted && backup_has_bandwidth(d, task->bandwidth_bytes_per_s))
+		backup_begin_leftover_cleanup(d, d->life.run.adopted && !part_of(d)->checked ? task : NULL);
+	else if (admitted && backup_fits_host_bandwidth(d, task->bandwidth_bytes_per_s))
 		backup_begin(d, goal);
-	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error(d)))
+	else if (!b && domain_job_may_begin(d, JOB_REPLICATION, domain_io_error_message(d)))
 		backup_begin_replication(d);
 }
 
@@ -1009,4 +1010,4 @@ const struct domain_part domain_backup_part = {.size = sizeof(struct backup_part
 					       .reconcile = reconcile_domain_backup,
 					       .reason = backup_status_reason,
 					       .report = report_backup_status,
-					       .forget = backup_discard};
+					       .forget = clear_domain_backup_state};

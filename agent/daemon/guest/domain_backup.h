@@ -12,4 +12,4 @@ bool domain_backup_begin_if_offline(struct domain *d);
 bool domain_backup_pauses_guest(const struct domain *d);
 /* Adds the figures that differ in each report. */
 void domain_backup_report_progress(const struct domain *d, Gantry__DomainReport *report);
-bool domain_backups_active(const struct host *h);
+bool host_has_active_backup(const struct host *h);

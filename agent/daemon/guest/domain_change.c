@@ -65,16 +65,16 @@ struct domain_change {
 	10000 /* for changes that no task requests: a device that the guest released too late is attached again */
 
 /* The result of the last comparison with the goal. */
-struct past {
+struct last_reconfig {
 	uint64_t task; /* the goal's task, which has ended here; 0: none */
 	bool failed;
 	char *reason;
 	uint64_t again_ms;
 	uint64_t alike_goals; /* the goals (goals_count) with which the domain was found to match; 0: compare again */
-	uint64_t cdroms_seen; /* domain_cdrom_change_stamp() */
+	uint64_t cdroms_seen; /* domain_cdrom_pool_health_hash() */
 };
 
-DOMAIN_PART_DATA(struct past, past_of, domain_change)
+DOMAIN_PART_DATA(struct last_reconfig, past_of, domain_change)
 
 /* Compares the domain with its goal again, although the goal has not changed. */
 static void request_domain_spec_recheck(struct domain *d)
@@ -82,7 +82,7 @@ static void request_domain_spec_recheck(struct domain *d)
 	past_of(d)->alike_goals = 0;
 }
 
-static void fail_live_change(struct domain *d, const char *reason)
+static void fail_live_reconfig(struct domain *d, const char *reason)
 {
 	struct domain_change *c = d->change;
 	_cleanup_free_ char *own = str_printf("domain '%s': ", d->name);
@@ -138,11 +138,11 @@ static void on_balloon_reply(void *data, int rc, json_t *ret, const struct err *
 							" MiB: it needs a balloon driver, and free memory",
 							actual >> 20, target >> 20);
 	set_balloon(d, d->spec->memory_bytes);
-	fail_live_change(d, text);
+	fail_live_reconfig(d, text);
 }
 
 /* Requests the next step if there is one, and returns true if nothing is left to do. */
-static bool change_balloon(struct domain *d)
+static bool step_balloon_to_target(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
@@ -151,7 +151,7 @@ static bool change_balloon(struct domain *d)
 	if (!c->guest_notified)
 		set_balloon(d, c->want->memory_bytes);
 	c->guest_notified = true;
-	domain_job_qmp(d, JOB_CHANGE, "query-balloon", NULL, on_balloon_reply);
+	domain_job_send_qmp(d, JOB_CHANGE, "query-balloon", NULL, on_balloon_reply);
 	return false;
 }
 
@@ -206,7 +206,7 @@ static void on_vcpu_hotplug_reply(void *data, int rc, json_t *ret, const struct 
 
 	/* Asking again for one that is already being released is no error. */
 	if (rc < 0 && d->change->want->vcpus > d->spec->vcpus)
-		fail_live_change(d, err->text);
+		fail_live_reconfig(d, err->text);
 }
 
 static void hotplug_vcpu(struct domain *d, json_t *cpu, bool more)
@@ -221,7 +221,7 @@ static void hotplug_vcpu(struct domain *d, json_t *cpu, bool more)
 	} else {
 		args = json_pack("{s:O}", "id", json_object_get(cpu, "qom-path"));
 	}
-	domain_job_qmp(d, JOB_CHANGE, more ? "device_add" : "device_del", args, on_vcpu_hotplug_reply);
+	domain_job_send_qmp(d, JOB_CHANGE, more ? "device_add" : "device_del", args, on_vcpu_hotplug_reply);
 }
 
 static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct err *err)
@@ -252,7 +252,7 @@ static void on_hotpluggable_cpus(void *data, int rc, json_t *ret, const struct e
 		d->spec->vcpus = there;
 		request_domain_spec_recheck(d);
 	}
-	fail_live_change(d, text);
+	fail_live_reconfig(d, text);
 }
 
 /* Whether this QEMU supports the change at all. */
@@ -265,30 +265,31 @@ static int check_vcpu_hotplug_support(const struct domain *d, struct err *err)
 	return blocker ? err_set(err, ENOTSUP, "%s; stop the domain first", blocker) : 0;
 }
 
-static bool change_vcpus(struct domain *d)
+static bool step_vcpu_count_to_target(struct domain *d)
 {
 	if (d->change->step == 1)
 		return true;
-	domain_job_qmp(d, JOB_CHANGE, "query-hotpluggable-cpus", NULL, on_hotpluggable_cpus);
+	domain_job_send_qmp(d, JOB_CHANGE, "query-hotpluggable-cpus", NULL, on_hotpluggable_cpus);
 	return false;
 }
 
 /* ---- a disk that is to be detached ---- */
 
 /* Asks the guest agent, if it answers, whether the guest uses the disk that is to be detached. */
-static void query_guest_disk_use(struct domain *d, const char *vdev)
+static void query_disk_in_use_by_guest(struct domain *d, const char *vdev)
 {
-	d->change->check_until_ms = guest_agent_query_disk_use(d, vdev) ? host_now_ms(d->host) + FSINFO_TIMEOUT_MS : 0;
+	d->change->check_until_ms =
+		guest_agent_query_disk_in_use(d, vdev) ? host_now_ms(d->host) + FSINFO_TIMEOUT_MS : 0;
 }
 
-static bool is_disk_unused_by_guest(struct domain *d)
+static bool check_disk_unmounted_in_guest(struct domain *d)
 {
 	struct domain_change *c = d->change;
 	const char *where = NULL;
 
 	if (c->check_until_ms == 0)
 		return true;
-	enum qga_disk prefix_len = guest_agent_get_disk_use(d, &where);
+	enum qga_disk prefix_len = guest_agent_disk_in_use_result(d, &where);
 	if (prefix_len == QGA_DISK_PENDING && host_now_ms(d->host) < c->check_until_ms) {
 		c->again_ms = host_now_ms(d->host) + FSINFO_POLL_MS;
 		return false;
@@ -301,13 +302,13 @@ static bool is_disk_unused_by_guest(struct domain *d)
 		return true;
 	_cleanup_free_ char *text =
 		str_printf("the guest has it mounted at %s: unmount it there first; --force detaches it anyway", where);
-	fail_live_change(d, text);
+	fail_live_reconfig(d, text);
 	return false;
 }
 
 /* ---- the end of one difference ---- */
 
-static void live_change_free(struct domain_change *c)
+static void live_reconfig_free(struct domain_change *c)
 {
 	qemu_steps_clear(&c->steps);
 	qemu_steps_clear(&c->undo);
@@ -317,10 +318,10 @@ static void live_change_free(struct domain_change *c)
 	free(c);
 }
 
-static void clear_live_change_state(struct domain *d)
+static void clear_live_reconfig_state(struct domain *d)
 {
 	if (d->change)
-		live_change_free(d->change);
+		live_reconfig_free(d->change);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
 	free(past_of(d)->reason);
@@ -343,30 +344,30 @@ static void drop_nic_tap(struct domain *d, const char *name)
 	}
 }
 
-static void finish_live_change(struct domain *d)
+static void finish_live_reconfig(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
 	fault_point("change.applied");
-	if (c->diff.op == DIFF_NIC_OUT)
+	if (c->diff.op == DIFF_NIC_DETACH)
 		drop_nic_tap(d, c->tap);
-	if (c->diff.op == DIFF_DEVICE_OUT)
+	if (c->diff.op == DIFF_HOSTDEV_DETACH)
 		domain_devices_request_rescan(d->host);
 	domain_diff_apply(d->spec, c->want, &c->diff);
 	log_notice("domain %s: changed by '%s'", d->name, c->description);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
-	live_change_free(c);
-	domain_record_update(d);
+	live_reconfig_free(c);
+	domain_record_try_write_state_file(d);
 	host_schedule_reconcile(d->host);
 }
 
 /* Everything is as before. */
-static void on_live_change_rolled_back(struct domain *d)
+static void on_live_reconfig_rolled_back(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
-	if (c->diff.op == DIFF_NIC_IN && c->tap)
+	if (c->diff.op == DIFF_NIC_ATTACH && c->tap)
 		drop_nic_tap(d, c->tap);
 	log_warning("domain %s: %s", d->name, c->err.text);
 	if (c->task_id != 0) {
@@ -377,7 +378,7 @@ static void on_live_change_rolled_back(struct domain *d)
 	past_of(d)->again_ms = host_now_ms(d->host) + (c->task_id ? 0 : CHANGE_RETRY_MS);
 	d->change = NULL;
 	domain_job_end(d, JOB_CHANGE);
-	live_change_free(c);
+	live_reconfig_free(c);
 	host_schedule_reconcile(d->host);
 }
 
@@ -399,11 +400,11 @@ static void on_disk_lease_removed(void *data, int rc, const struct err *err)
 	c->leased = false;
 }
 
-static const Gantry__Disk *live_change_leased_disk(const struct domain *d)
+static const Gantry__Disk *disk_being_hotplugged(const struct domain *d)
 {
 	const struct domain_change *c = d->change;
 
-	return c->diff.op == DIFF_DISK_OUT ? d->spec->disks[c->diff.at] : c->want->disks[c->diff.at];
+	return c->diff.op == DIFF_DISK_DETACH ? d->spec->disks[c->diff.at] : c->want->disks[c->diff.at];
 }
 
 /* QEMU no longer uses the disk: its volume is available to others. */
@@ -414,10 +415,10 @@ static bool release_detached_disk_lease(struct domain *d)
 
 	if (!c->leased)
 		return true;
-	call = domain_call_new(d, JOB_CHANGE, on_disk_lease_removed);
+	call = domain_call_new_async(d, JOB_CHANGE, on_disk_lease_removed);
 	c->leased =
-		domain_call_end_if_start_failed(call, storage_leases_remove_disk(d->leases, live_change_leased_disk(d),
-										 domain_call_done, call)) == 0;
+		domain_call_end_if_start_failed(call, storage_leases_remove_disk(d->leases, disk_being_hotplugged(d),
+										 domain_call_run_callback, call)) == 0;
 	return !c->leased;
 }
 
@@ -429,9 +430,9 @@ static bool remove_device_backend(struct domain *d)
 	struct domain_change *c = d->change;
 	const Gantry__DomainSpec *spec = c->failed ? c->want : d->spec;
 
-	if (c->diff.op == (c->failed ? DIFF_DISK_IN : DIFF_DISK_OUT))
+	if (c->diff.op == (c->failed ? DIFF_DISK_ATTACH : DIFF_DISK_DETACH))
 		hotplug_devs_mark_for_removal(d, spec->disks[c->diff.at]->vdev);
-	else if (c->diff.op == (c->failed ? DIFF_NIC_IN : DIFF_NIC_OUT))
+	else if (c->diff.op == (c->failed ? DIFF_NIC_ATTACH : DIFF_NIC_DETACH))
 		hotplug_devs_mark_for_removal(d, spec->nics[c->diff.at]->mac);
 	if (!domain_hotplug_run_scripts(d, JOB_CHANGE, NULL))
 		return true;
@@ -455,7 +456,7 @@ static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const str
 	struct qemu_steps *steps = c->failed ? &c->undo : &c->steps;
 	const struct qemu_step *step = &steps->v[c->step];
 	uint64_t now = host_now_ms(d->host);
-	enum qemu_step_result result = qemu_plug_step_result(step->kind, rc);
+	enum qemu_step_result result = qemu_plug_classify_qmp_reply(step->kind, rc);
 
 	if (result == QEMU_STEP_DONE) {
 		c->step++;
@@ -470,9 +471,9 @@ static void on_hotplug_qmp_step_reply(void *data, int rc, json_t *ret, const str
 		c->step++;
 	} else {
 		/* A drive that could not be opened keeps its medium. */
-		if (step->kind != QEMU_STEP_DO)
+		if (step->kind != QEMU_STEP_REQUIRED)
 			qemu_steps_clear(&c->undo);
-		fail_live_change(d, result == QEMU_STEP_AGAIN ? unplug_refusal_reason(step->kind) : err->text);
+		fail_live_reconfig(d, result == QEMU_STEP_AGAIN ? unplug_refusal_reason(step->kind) : err->text);
 	}
 }
 
@@ -485,9 +486,10 @@ static void send_qmp_step_with_fd(struct domain *d, const struct qemu_step *step
 	_cleanup_free_ char *why = fd < 0 ? str_printf("%s: %s", step->opens, strerror(step->tap ? -fd : errno)) : NULL;
 
 	if (fd >= 0)
-		domain_job_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd, on_hotplug_qmp_step_reply);
+		domain_job_send_qmp_fd(d, JOB_CHANGE, step->command, json_incref(step->args), fd,
+				       on_hotplug_qmp_step_reply);
 	else if (!d->change->failed)
-		fail_live_change(d, why);
+		fail_live_reconfig(d, why);
 	else
 		d->change->step++; /* when undoing: the previous medium is no longer available */
 }
@@ -503,40 +505,40 @@ static bool run_next_hotplug_qmp_step(struct domain *d, struct qemu_steps *steps
 	if (step->opens)
 		send_qmp_step_with_fd(d, step);
 	else
-		domain_job_qmp(d, JOB_CHANGE, step->command, qemu_step_args(step), on_hotplug_qmp_step_reply);
+		domain_job_send_qmp(d, JOB_CHANGE, step->command, qemu_step_qmp_args(step), on_hotplug_qmp_step_reply);
 	return false;
 }
 
-static void advance_live_change(struct domain *d)
+static void advance_live_reconfig(struct domain *d)
 {
 	struct domain_change *c = d->change;
 
 	if (domain_job_has_pending_call(d, JOB_CHANGE) || host_now_ms(d->host) < c->again_ms)
 		return;
 	if (!c->failed && host_now_ms(d->host) >= c->until_ms + CHANGE_SILENT_MS)
-		fail_live_change(d, "QEMU does not answer");
+		fail_live_reconfig(d, "QEMU does not answer");
 	if (c->failed) {
 		if (run_next_hotplug_qmp_step(d, &c->undo) &&
-		    (c->diff.op == DIFF_DISK_OUT || release_detached_disk_lease(d)) && remove_device_backend(d))
-			on_live_change_rolled_back(d);
+		    (c->diff.op == DIFF_DISK_DETACH || release_detached_disk_lease(d)) && remove_device_backend(d))
+			on_live_reconfig_rolled_back(d);
 		return;
 	}
 	if (c->diff.op == DIFF_MEMORY) {
-		if (change_balloon(d))
-			finish_live_change(d);
+		if (step_balloon_to_target(d))
+			finish_live_reconfig(d);
 	} else if (c->diff.op == DIFF_VCPUS) {
-		if (change_vcpus(d))
-			finish_live_change(d);
-	} else if (is_disk_unused_by_guest(d) && run_next_hotplug_qmp_step(d, &c->steps) &&
-		   (c->diff.op != DIFF_DISK_OUT || release_detached_disk_lease(d)) && remove_device_backend(d)) {
-		finish_live_change(d);
+		if (step_vcpu_count_to_target(d))
+			finish_live_reconfig(d);
+	} else if (check_disk_unmounted_in_guest(d) && run_next_hotplug_qmp_step(d, &c->steps) &&
+		   (c->diff.op != DIFF_DISK_DETACH || release_detached_disk_lease(d)) && remove_device_backend(d)) {
+		finish_live_reconfig(d);
 	}
 }
 
 /* ---- the start of one difference ---- */
 
-static int plan_disk_change(struct domain *d, const Gantry__DomainSpec *spec, size_t at, struct qemu_steps *ret,
-			    struct err *err)
+static int plan_disk_hotplug_qmp_steps(struct domain *d, const Gantry__DomainSpec *spec, size_t at,
+				       struct qemu_steps *ret, struct err *err)
 {
 	struct qemu_args_disk *disks = mem_alloc((spec->n_disks + 1) * sizeof(*disks));
 	const struct qemu_args_host host = {.disks = disks, .uid = d->uid};
@@ -550,7 +552,7 @@ static int plan_disk_change(struct domain *d, const Gantry__DomainSpec *spec, si
 			     ": change it while the domain is stopped, or export with 'insecure'",
 			     d->uid);
 	else if (*disk->script)
-		uri = hotplug_devs_block_device(d, disk->vdev);
+		uri = hotplug_devs_block_dev_path(d, disk->vdev);
 	else if (disk->pool[0] != '\0' && !disk->empty)
 		rc = domain_disk_uri(d, disk, &uri, err);
 	else
@@ -558,8 +560,8 @@ static int plan_disk_change(struct domain *d, const Gantry__DomainSpec *spec, si
 	disks[at].uri = uri;
 	domain_tuning_for_disk(d, disk, &disks[at]);
 	if (rc == 0)
-		rc = disk->cdrom ? qemu_change_medium(spec, at, &host, ret, err)
-				 : qemu_plug_disk(spec, at, &host, ret, err);
+		rc = disk->cdrom ? qemu_plug_plan_change_medium(spec, at, &host, ret, err)
+				 : qemu_plug_plan_attach_disk(spec, at, &host, ret, err);
 	free(disks);
 	return rc;
 }
@@ -581,20 +583,20 @@ static void on_device_backend_ready(void *data, int rc, const struct err *err)
 	struct err local;
 
 	c->until_ms = host_now_ms(d->host) +
-		      (c->diff.op == DIFF_DEVICE_IN ? domain_devices_open_timeout_ms(d) : CHANGE_GUEST_MS);
-	if (rc == 0 && c->diff.op == DIFF_DISK_IN) {
-		rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, &local);
+		      (c->diff.op == DIFF_HOSTDEV_ATTACH ? domain_devices_vfio_timeout_ms(d) : CHANGE_GUEST_MS);
+	if (rc == 0 && c->diff.op == DIFF_DISK_ATTACH) {
+		rc = plan_disk_hotplug_qmp_steps(d, c->want, c->diff.at, &c->steps, &local);
 		err = &local;
 	}
 	if (rc < 0) {
 		qemu_steps_clear(&c->undo);
-		fail_live_change(d, err->text);
+		fail_live_reconfig(d, err->text);
 	}
 }
 
-static int plan_scripted_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
+static int prepare_scripted_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
-	int rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
+	int rc = qemu_plug_plan_detach_disk(c->want, c->diff.at, &c->undo, err);
 
 	if (rc == 0)
 		rc = hotplug_devs_add_disk(d, c->want, c->diff.at, err);
@@ -605,7 +607,7 @@ static int plan_scripted_disk_attach(struct domain *d, struct domain_change *c, 
 	return 0;
 }
 
-static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err *err)
+static int prepare_nic_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	struct qemu_args_nic *nics = mem_alloc((c->want->n_nics + 1) * sizeof(*nics));
 	const struct qemu_args_host host = {.nics = nics, .uid = d->uid};
@@ -614,11 +616,11 @@ static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err
 
 	nics[c->diff.at] = domain_tuning_for_nic(d);
 	nics[c->diff.at].ifname = name;
-	int rc = qemu_plug_nic(c->want, c->diff.at, &host, &c->steps, err);
+	int rc = qemu_plug_plan_attach_nic(c->want, c->diff.at, &host, &c->steps, err);
 	free(nics);
 	if (rc == 0)
-		rc = qemu_unplug_nic(c->want, c->diff.at, &c->undo, err);
-	qemu_plug_close_nic_fds(c->want, c->diff.at, &c->undo);
+		rc = qemu_plug_plan_detach_nic(c->want, c->diff.at, &c->undo, err);
+	qemu_plug_plan_close_nic_fds(c->want, c->diff.at, &c->undo);
 	if (rc == 0)
 		rc = domain_tap_create(d, c->want, c->diff.at, &c->tap, err);
 	if (rc == 0 && d->uid != 0)
@@ -633,7 +635,7 @@ static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err
 		d->taps[n + 1] = NULL;
 	}
 	/* If the agent is killed now, the next one finds the change in the record. */
-	domain_record_update(d);
+	domain_record_try_write_state_file(d);
 	rc = domain_ports_update_tap_rules(d->host, err);
 	if (rc == 0)
 		domain_hotplug_run_scripts(d, JOB_CHANGE, on_device_backend_ready);
@@ -643,7 +645,7 @@ static int plan_nic_attach(struct domain *d, struct domain_change *c, struct err
 static int plan_nic_detach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	c->tap = domain_tap_name(d, d->spec, c->diff.at);
-	return qemu_unplug_nic(d->spec, c->diff.at, &c->steps, err);
+	return qemu_plug_plan_detach_nic(d->spec, c->diff.at, &c->steps, err);
 }
 
 static void on_disk_lease_added(void *data, int rc, const struct err *err)
@@ -653,38 +655,38 @@ static void on_disk_lease_added(void *data, int rc, const struct err *err)
 	d->change->leased = rc == 0;
 	if (rc < 0) {
 		qemu_steps_clear(&d->change->undo);
-		fail_live_change(d, err->text);
+		fail_live_reconfig(d, err->text);
 	}
 	host_schedule_reconcile(d->host);
 }
 
-static int plan_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
+static int prepare_disk_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	struct domain_call *call;
 	const Gantry__Disk *disk = c->want->disks[c->diff.at];
 	int rc = domain_launch_check_disk(d, disk, err);
 
 	if (rc == 0 && *disk->script)
-		return plan_scripted_disk_attach(d, c, err);
+		return prepare_scripted_disk_attach(d, c, err);
 	if (rc == 0)
-		rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, err);
+		rc = plan_disk_hotplug_qmp_steps(d, c->want, c->diff.at, &c->steps, err);
 	if (rc == 0)
-		rc = qemu_unplug_disk(c->want, c->diff.at, &c->undo, err);
+		rc = qemu_plug_plan_detach_disk(c->want, c->diff.at, &c->undo, err);
 	if (rc < 0 || !storage_disk_needs_lease(disk))
 		return rc;
-	call = domain_call_new(d, JOB_CHANGE, on_disk_lease_added);
-	return domain_call_end_if_start_failed(call,
-					       storage_leases_add_disk(d->leases, disk, domain_call_done, call, err));
+	call = domain_call_new_async(d, JOB_CHANGE, on_disk_lease_added);
+	return domain_call_end_if_start_failed(
+		call, storage_leases_add_disk(d->leases, disk, domain_call_run_callback, call, err));
 }
 
-static int plan_hostdev_attach(struct domain *d, struct domain_change *c, struct err *err)
+static int prepare_hostdev_attach(struct domain *d, struct domain_change *c, struct err *err)
 {
 	Gantry__DomainSpec only = GANTRY__DOMAIN_SPEC__INIT;
-	int rc = qemu_plug_device(c->want, c->diff.at, &c->steps, err);
+	int rc = qemu_plug_plan_attach_hostdev(c->want, c->diff.at, &c->steps, err);
 
 	if (rc < 0)
 		return rc;
-	qemu_unplug_device(c->want->held[c->diff.at], &c->undo);
+	qemu_plug_plan_detach_hostdev(c->want->held[c->diff.at], &c->undo);
 	only.held = c->want->held + c->diff.at;
 	only.n_held = 1;
 	domain_devices_raise_memlock(d);
@@ -692,36 +694,36 @@ static int plan_hostdev_attach(struct domain *d, struct domain_change *c, struct
 	return 0;
 }
 
-static int plan_live_change(struct domain *d, struct domain_change *c, struct err *err)
+static int prepare_live_reconfig(struct domain *d, struct domain_change *c, struct err *err)
 {
 	int rc;
 
 	switch (c->diff.op) {
-	case DIFF_DEVICE_OUT:
-		qemu_unplug_device(d->spec->held[c->diff.at], &c->steps);
+	case DIFF_HOSTDEV_DETACH:
+		qemu_plug_plan_detach_hostdev(d->spec->held[c->diff.at], &c->steps);
 		return 0;
-	case DIFF_DEVICE_IN:
-		return plan_hostdev_attach(d, c, err);
-	case DIFF_DISK_OUT:
+	case DIFF_HOSTDEV_ATTACH:
+		return prepare_hostdev_attach(d, c, err);
+	case DIFF_DISK_DETACH:
 		c->leased = storage_disk_needs_lease(d->spec->disks[c->diff.at]);
-		return qemu_unplug_disk(d->spec, c->diff.at, &c->steps, err);
-	case DIFF_DISK_IN:
-		return plan_disk_attach(d, c, err);
+		return qemu_plug_plan_detach_disk(d->spec, c->diff.at, &c->steps, err);
+	case DIFF_DISK_ATTACH:
+		return prepare_disk_attach(d, c, err);
 	case DIFF_MEDIUM:
 		rc = domain_launch_check_disk(d, c->want->disks[c->diff.at], err);
 		if (rc == 0)
-			rc = plan_disk_change(d, c->want, c->diff.at, &c->steps, err);
+			rc = plan_disk_hotplug_qmp_steps(d, c->want, c->diff.at, &c->steps, err);
 		return rc < 0 ? rc
-			      : plan_disk_change(d, d->spec,
-						 disk_index_in_spec(d->spec, c->want->disks[c->diff.at]->vdev),
-						 &c->undo, err);
+			      : plan_disk_hotplug_qmp_steps(
+					d, d->spec, disk_index_in_spec(d->spec, c->want->disks[c->diff.at]->vdev),
+					&c->undo, err);
 	case DIFF_LIMITS:
-		qemu_plug_set_io_limits(c->want, c->diff.at, &c->steps);
+		qemu_plug_plan_io_limits(c->want, c->diff.at, &c->steps);
 		return 0;
-	case DIFF_NIC_OUT:
+	case DIFF_NIC_DETACH:
 		return plan_nic_detach(d, c, err);
-	case DIFF_NIC_IN:
-		return plan_nic_attach(d, c, err);
+	case DIFF_NIC_ATTACH:
+		return prepare_nic_attach(d, c, err);
 	case DIFF_VCPUS:
 		return check_vcpu_hotplug_support(d, err);
 	default:
@@ -730,8 +732,8 @@ static int plan_live_change(struct domain *d, struct domain_change *c, struct er
 }
 
 /* want: taken over. */
-static void begin_live_change(struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainSpec *want,
-			      const struct domain_diff *diff)
+static void begin_live_reconfig(struct domain *d, const Gantry__DomainGoal *goal, Gantry__DomainSpec *want,
+				const struct domain_diff *diff)
 {
 	struct domain_change *c = mem_alloc(sizeof(*c));
 	struct err err;
@@ -743,18 +745,18 @@ static void begin_live_change(struct domain *d, const Gantry__DomainGoal *goal, 
 	domain_diff_to_string(d->spec, c->want, diff, c->description, sizeof(c->description));
 	d->change = c;
 	domain_job_begin(d, JOB_CHANGE);
-	if (spec_check_texts(c->want, &err) < 0 || plan_live_change(d, c, &err) < 0) {
+	if (spec_validate_strings(c->want, &err) < 0 || prepare_live_reconfig(d, c, &err) < 0) {
 		qemu_steps_clear(&c->undo);
-		fail_live_change(d, err.text);
-	} else if (diff->op == DIFF_DISK_OUT && c->task_id != 0 && !goal->change_force) {
-		query_guest_disk_use(d, d->spec->disks[diff->at]->vdev);
+		fail_live_reconfig(d, err.text);
+	} else if (diff->op == DIFF_DISK_DETACH && c->task_id != 0 && !goal->change_force) {
+		query_disk_in_use_by_guest(d, d->spec->disks[diff->at]->vdev);
 	}
 }
 
 /* NULL: the domain matched its goal, and nothing has changed since. */
 static Gantry__DomainSpec *next_desired_domain_spec(struct domain *d, const Gantry__DomainGoal *goal)
 {
-	uint64_t cdroms = domain_cdrom_change_stamp(d->host, goal->spec);
+	uint64_t cdroms = domain_cdrom_pool_health_hash(d->host, goal->spec);
 
 	if (past_of(d)->alike_goals == d->host->goals_count && past_of(d)->cdroms_seen == cdroms)
 		return NULL;
@@ -762,7 +764,7 @@ static Gantry__DomainSpec *next_desired_domain_spec(struct domain *d, const Gant
 	return domain_cdrom_effective_spec(d, goal);
 }
 
-static void reconcile_live_change(struct domain *d)
+static void reconcile_live_reconfig(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	struct domain_diff diff = {0};
@@ -770,25 +772,25 @@ static void reconcile_live_change(struct domain *d)
 
 	if (d->change) {
 		if (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)
-			advance_live_change(d);
+			advance_live_reconfig(d);
 		return;
 	}
 	if (goal && goal->change_task != past_of(d)->task)
 		past_of(d)->task = 0;
 	/* A finished task stays until the cluster knows its result. */
 	if (past_of(d)->task != 0 || host_now_ms(d->host) < past_of(d)->again_ms ||
-	    !domain_job_may_begin(d, JOB_CHANGE, domain_io_error(d)))
+	    !domain_job_may_begin(d, JOB_CHANGE, domain_io_error_message(d)))
 		return;
 	want = next_desired_domain_spec(d, goal);
 	if (want)
-		diff = domain_diff(d->spec, want);
+		diff = domain_diff_find_first(d->spec, want);
 	if (diff.op == DIFF_METADATA) {
 		gantry__domain_spec__free_unpacked(d->spec, NULL);
 		d->spec = want;
-		domain_record_update(d);
+		domain_record_try_write_state_file(d);
 		d->host->ports_check_ms = 0; /* its NICs may have other addresses, or rates */
 	} else if (diff.op != DIFF_NONE) {
-		begin_live_change(d, goal, want, &diff);
+		begin_live_reconfig(d, goal, want, &diff);
 		host_schedule_reconcile(d->host);
 		return;
 	} else if (want) {
@@ -801,9 +803,9 @@ static void reconcile_live_change(struct domain *d)
 		host_schedule_reconcile(d->host);
 }
 
-static void report_live_change_status(const struct domain *d, Gantry__DomainReport *report)
+static void report_live_reconfig_status(const struct domain *d, Gantry__DomainReport *report)
 {
-	const struct past *past = past_of(d);
+	const struct last_reconfig *past = past_of(d);
 
 	if (past->task == 0 || past->task != d->life.goal->change_task || !domain_has_qemu(d))
 		return;
@@ -813,7 +815,7 @@ static void report_live_change_status(const struct domain *d, Gantry__DomainRepo
 		pb_set_string(&report->change_reason, past->reason);
 }
 
-static void remove_device_from_spec(struct domain *d, const char *id)
+static void remove_hostdev_from_spec(struct domain *d, const char *id)
 {
 	for (size_t i = 0; i < d->spec->n_held; i++) {
 		_cleanup_free_ char *own = str_printf(QEMU_DEVICE_ID "%u-0", d->spec->held[i]->slot);
@@ -822,7 +824,7 @@ static void remove_device_from_spec(struct domain *d, const char *id)
 			continue;
 		log_warning("domain %s: the guest released device %s unasked or too late: it is attached again",
 			    d->name, d->spec->held[i]->item);
-		domain_diff_apply(d->spec, d->spec, &(struct domain_diff){DIFF_DEVICE_OUT, i});
+		domain_diff_apply(d->spec, d->spec, &(struct domain_diff){DIFF_HOSTDEV_DETACH, i});
 		request_domain_spec_recheck(d);
 		return;
 	}
@@ -834,7 +836,7 @@ static void on_qemu_device_deleted(struct domain *d, json_t *event_data)
 	const char *device = json_string_value(json_object_get(event_data, "device"));
 
 	if (device && !d->change && d->spec)
-		remove_device_from_spec(d, device);
+		remove_hostdev_from_spec(d, device);
 	if (!device || d->change || !d->spec || strncmp(device, "vdev-", 5) != 0)
 		return;
 	size_t i = disk_index_in_spec(d->spec, device + 5);
@@ -846,9 +848,9 @@ static void on_qemu_device_deleted(struct domain *d, json_t *event_data)
 }
 
 const struct domain_part domain_change_part = {
-	.size = sizeof(struct past),
+	.size = sizeof(struct last_reconfig),
 	.events = (const struct qemu_event[]){{"DEVICE_DELETED", on_qemu_device_deleted}, {0}},
-	.reconcile = reconcile_live_change,
-	.report = report_live_change_status,
-	.forget = clear_live_change_state,
+	.reconcile = reconcile_live_reconfig,
+	.report = report_live_reconfig_status,
+	.forget = clear_live_reconfig_state,
 };

@@ -38,7 +38,7 @@ struct extension {
 	char *uuid, *vdev;
 };
 
-static struct growing_disk *get_growing_disk(struct domain *d, const char *vdev)
+static struct growing_disk *get_thin_disk_growth_state(struct domain *d, const char *vdev)
 {
 	struct growth *growth = growth_of(d);
 	struct growing_disk *g = growth->disks;
@@ -61,7 +61,7 @@ static const Gantry__Disk *disk_of_block_node(const struct domain *d, const char
 	return i < 0 ? NULL : d->spec->disks[i];
 }
 
-void domain_growth_request_disk_check(struct domain *d)
+void domain_growth_recheck_thin_disks(struct domain *d)
 {
 	growth_of(d)->check_ms = 0;
 	host_schedule_reconcile(d->host);
@@ -91,9 +91,9 @@ static void on_disk_extend_succeeded(struct domain *d, struct growing_disk *g, c
 	log_info("domain %s: volume '%s/%s' has %" PRIu64 " MiB now, after %" PRIu64 " ms", d->name, disk->pool,
 		 disk->volume, bytes >> 20, now - g->since_ms);
 	if (g->stuck)
-		domain_io_on_space_available(d);
+		domain_io_allow_resume_now(d);
 	g->stuck = false;
-	domain_growth_request_disk_check(d);
+	domain_growth_recheck_thin_disks(d);
 }
 
 static void on_disk_extend_failed(struct domain *d, struct growing_disk *g, const Gantry__Disk *disk, int rc,
@@ -114,7 +114,7 @@ static void on_disk_extend_done(void *data, int rc, const struct err *err)
 	struct domain *d = host_find_domain(e->host, e->uuid);
 	_cleanup_free_ char *node = str_printf("disk-%s", e->vdev);
 	const Gantry__Disk *disk = d ? disk_of_block_node(d, node) : NULL;
-	struct growing_disk *g = disk ? get_growing_disk(d, e->vdev) : NULL;
+	struct growing_disk *g = disk ? get_thin_disk_growth_state(d, e->vdev) : NULL;
 
 	if (g && g->since_ms != 0) {
 		if (rc == 0)
@@ -143,7 +143,7 @@ static void extend_thin_disk(struct domain *d, struct growing_disk *g, const Gan
 
 /* ---- a check ---- */
 
-static void check_disk_allocation(struct domain *d, const Gantry__Disk *disk, uint64_t end_bytes)
+static void extend_thin_disk_if_needed(struct domain *d, const Gantry__Disk *disk, uint64_t end_bytes)
 {
 	struct disk_capacity capacity = {.device_bytes = storage_disk_device_bytes(d->host->storage, disk)};
 	struct growing_disk *g;
@@ -151,10 +151,10 @@ static void check_disk_allocation(struct domain *d, const Gantry__Disk *disk, ui
 
 	if (capacity.device_bytes == 0)
 		return;
-	g = get_growing_disk(d, disk->vdev);
+	g = get_thin_disk_growth_state(d, disk->vdev);
 	capacity.end_bytes = g->stuck ? capacity.device_bytes : end_bytes;
 	capacity.scarce = g->full;
-	plan = disk_growth_decide(&g->growth, &capacity, host_now_ms(d->host));
+	plan = disk_growth_plan_extension(&g->growth, &capacity, host_now_ms(d->host));
 	if (g->since_ms != 0)
 		return;
 	if (plan.grow_to != 0) {
@@ -185,8 +185,8 @@ static void on_disk_growth_blockstats(void *data, int rc, json_t *ret, const str
 			file = below;
 		file = json_object_get(file, "stats");
 		if (disk)
-			check_disk_allocation(d, disk,
-					      (uint64_t)json_integer_value(json_object_get(file, "wr_highest_offset")));
+			extend_thin_disk_if_needed(
+				d, disk, (uint64_t)json_integer_value(json_object_get(file, "wr_highest_offset")));
 	}
 }
 
@@ -221,15 +221,15 @@ static void grow_disk_on_io_error(struct domain *d, json_t *event_data)
 	if (!disk || !json_is_true(json_object_get(event_data, "nospace")) ||
 	    storage_disk_device_bytes(d->host->storage, disk) == 0)
 		return;
-	g = get_growing_disk(d, disk->vdev);
+	g = get_thin_disk_growth_state(d, disk->vdev);
 	g->stuck = true;
 	wait_for_disk_space(d, disk, g->full);
-	domain_growth_request_disk_check(d);
+	domain_growth_recheck_thin_disks(d);
 }
 
 static void on_block_write_threshold(struct domain *d, json_t *event_data)
 {
-	domain_growth_request_disk_check(d);
+	domain_growth_recheck_thin_disks(d);
 }
 
 static void clear_disk_growth_state(struct domain *d)

@@ -6,4 +6,4 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Requests a check at the next pass: a write has passed a threshold, or QEMU may have none. */
-void domain_growth_request_disk_check(struct domain *d);
+void domain_growth_recheck_thin_disks(struct domain *d);

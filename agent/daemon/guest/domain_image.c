@@ -16,7 +16,7 @@ int domain_image_pass_socket_to_qemu(struct domain *d, enum job_kind job, const 
 
 	if (rc < 0)
 		return rc;
-	rc = domain_job_qmp_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
+	rc = domain_job_send_qmp_fd(d, job, "getfd", json_pack("{s:s}", "fdname", name), fds[0], cb);
 	close(fds[0]);
 	if (rc == 0)
 		return fds[1];
@@ -24,8 +24,8 @@ int domain_image_pass_socket_to_qemu(struct domain *d, enum job_kind job, const 
 	return err_set(err, -rc, "QEMU takes no socket: %s", strerror(-rc));
 }
 
-Gantry__MigrationProgress *domain_image_save_restore_progress(const struct domain *d, uint64_t task_id, uint64_t moved,
-							      uint64_t began_ms, const char *note)
+Gantry__MigrationProgress *domain_image_transfer_progress(const struct domain *d, uint64_t task_id, uint64_t moved,
+							  uint64_t began_ms, const char *note)
 {
 	Gantry__MigrationProgress *p = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 

@@ -19,7 +19,7 @@ struct io {
 
 DOMAIN_PART_DATA(struct io, io_of, domain_io)
 
-const char *domain_io_error(const struct domain *d)
+const char *domain_io_error_message(const struct domain *d)
 {
 	return io_of(d)->error;
 }
@@ -95,7 +95,7 @@ static void on_block_io_error(struct domain *d, json_t *event_data)
 
 void domain_io_record_missed_error(struct domain *d)
 {
-	if (!domain_io_error(d))
+	if (!domain_io_error_message(d))
 		record_disk_io_error(d, -1, "storage error on an unknown disk");
 }
 
@@ -120,7 +120,7 @@ static bool is_storage_healthy(const struct domain *d)
 	return true;
 }
 
-bool domain_io_can_resume(struct domain *d)
+bool domain_io_error_allows_resume(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -135,19 +135,19 @@ bool domain_io_can_resume(struct domain *d)
 
 void domain_io_wait_for_space(struct domain *d, const char *text)
 {
-	if (!domain_io_error(d))
+	if (!domain_io_error_message(d))
 		return;
 	record_disk_io_error(d, io_of(d)->disk, text);
 	io_of(d)->again_ms = UINT64_MAX;
 }
 
-void domain_io_on_space_available(struct domain *d)
+void domain_io_allow_resume_now(struct domain *d)
 {
 	io_of(d)->again_ms = 0;
 	host_schedule_reconcile(d->host);
 }
 
-void domain_io_on_resumed(struct domain *d)
+void domain_io_on_guest_resumed(struct domain *d)
 {
 	struct io *io = io_of(d);
 
@@ -174,7 +174,7 @@ static void reconcile_disk_io_error(struct domain *d)
 		return;
 	/* A user, or the end of a migration, has resumed the guest. */
 	if (io->steady_ms == 0)
-		domain_io_on_resumed(d);
+		domain_io_on_guest_resumed(d);
 	if (host_now_ms(d->host) < io->steady_ms)
 		return;
 	log_notice("domain %s: its storage answers again, the guest continues", d->name);
@@ -185,6 +185,6 @@ const struct domain_part domain_io_part = {
 	.size = sizeof(struct io),
 	.events = (const struct qemu_event[]){{"BLOCK_IO_ERROR", on_block_io_error}, {0}},
 	.reconcile = reconcile_disk_io_error,
-	.reason = domain_io_error,
+	.reason = domain_io_error_message,
 	.forget = clear_io_error_state,
 };

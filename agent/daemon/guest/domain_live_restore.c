@@ -33,13 +33,13 @@
 #define STALLS_MS 3000	      /* without progress: the guest may wait, too */
 #define SILENT_MS 10000	      /* without progress: users are told */
 #define HUNG_MS 120000	      /* without progress: longer than a chunk takes on a slow line */
-#define MENDED_MS 30000	      /* a server without a new failure: QEMU has repeated all requests by then */
+#define RECOVERED_MS 30000    /* a server without a new failure: QEMU has repeated all requests by then */
 #define REPORT_MS 5000	      /* a shorter trouble is not reported */
 #define REPORT_AGAIN_MS 60000 /* reasons that change all the time would fill the cluster's log */
 
 /* One disk. It may outlive its domain until its server has ended. */
-struct fill {
-	struct fill *next;
+struct live_restore {
+	struct live_restore *next;
 	struct domain *domain; /* NULL: no longer wanted */
 	Gantry__Volume *volume;
 	char *vdev;
@@ -52,15 +52,15 @@ struct fill {
 	uint64_t begun_ms, again_ms, moved_ms, done_bytes, total_bytes;
 };
 
-struct fills {
-	struct fill *first;
+struct live_restores {
+	struct live_restore *first;
 	bool launches; /* the start waits for the servers */
 	uint64_t check_ms;
 };
 
-DOMAIN_PART_DATA(struct fills, fills_of, domain_fill)
+DOMAIN_PART_DATA(struct live_restores, fills_of, domain_fill)
 
-static void live_restore_free(struct fill *f)
+static void live_restore_free(struct live_restore *f)
 {
 	gantry__volume__free_unpacked(f->volume, NULL);
 	free(f->vdev);
@@ -69,7 +69,7 @@ static void live_restore_free(struct fill *f)
 	free(f);
 }
 
-static void live_restore_drop(struct fill *f)
+static void live_restore_stop_and_free(struct live_restore *f)
 {
 	f->domain = NULL;
 	if (f->server)
@@ -80,13 +80,13 @@ static void live_restore_drop(struct fill *f)
 
 static void clear_live_restore_state(struct domain *d)
 {
-	struct fills *fills = fills_of(d);
+	struct live_restores *fills = fills_of(d);
 
-	for (struct fill *f = fills->first, *next; f; f = next) {
+	for (struct live_restore *f = fills->first, *next; f; f = next) {
 		next = f->next;
-		live_restore_drop(f);
+		live_restore_stop_and_free(f);
 	}
-	*fills = (struct fills){0};
+	*fills = (struct live_restores){0};
 }
 
 /* ---- servers ---- */
@@ -95,19 +95,19 @@ static char *live_restore_socket_path(const struct domain *d, const char *vdev)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
 
-	return qemu_live_restore_socket(run_dir, &(const Gantry__Disk){.vdev = (char *)vdev});
+	return qemu_live_restore_socket_path(run_dir, &(const Gantry__Disk){.vdev = (char *)vdev});
 }
 
 /* Returns the repository that the backup was restored from. The other one is its copy. */
-static const char *live_restore_repository(const struct fill *f)
+static const char *live_restore_repository(const struct live_restore *f)
 {
 	const Gantry__Disk disk = {.pool = f->volume->pool, .volume = f->volume->name};
-	const Gantry__Volume *goal = host_live_restore_volume(f->domain->host, &disk);
+	const Gantry__Volume *goal = host_find_live_restore_volume(f->domain->host, &disk);
 
 	return goal ? goal->backup->repository : f->volume->backup->repository;
 }
 
-static void live_restore_failed(struct fill *f, const char *why, bool damaged)
+static void live_restore_failed(struct live_restore *f, const char *why, bool damaged)
 {
 	const Gantry__BackupPart *part = f->volume->backup;
 	_cleanup_free_ char *time = utc_to_string(part->time_ms);
@@ -128,7 +128,7 @@ static void live_restore_failed(struct fill *f, const char *why, bool damaged)
 }
 
 /* The copy of a repository has the same backups, perhaps undamaged, or where this host reaches them. */
-static void live_restore_try_other_repo(struct fill *f)
+static void live_restore_try_other_repo(struct live_restore *f)
 {
 	const Gantry__AgentGoals *goals = f->domain->host->goals;
 	const char *first = live_restore_repository(f), *other = first;
@@ -141,7 +141,7 @@ static void live_restore_try_other_repo(struct fill *f)
 
 static void live_restore_on_progress(void *data, const Gantry__BackupStep *step)
 {
-	struct fill *f = data;
+	struct live_restore *f = data;
 
 	if (!f->domain)
 		return;
@@ -158,12 +158,12 @@ static void live_restore_on_progress(void *data, const Gantry__BackupStep *step)
 		log_warning("%s: %s", socket, strerror(errno));
 	f->serves = true;
 	f->moved_ms = f->serves_ms = host_now_ms(f->domain->host);
-	domain_io_on_space_available(f->domain);
+	domain_io_allow_resume_now(f->domain);
 }
 
-static void live_restore_on_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void live_restore_on_nbd_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
-	struct fill *f = data;
+	struct live_restore *f = data;
 
 	f->server = NULL;
 	f->serves = false;
@@ -177,10 +177,10 @@ static void live_restore_on_server_exit(void *data, int rc, const Gantry__Backup
 	host_schedule_reconcile(f->domain->host);
 }
 
-static void live_restore_start_server(struct fill *f)
+static void live_restore_start_nbd_server(struct live_restore *f)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = live_restore_on_progress,
-								  .on_end = live_restore_on_server_exit};
+								  .on_end = live_restore_on_nbd_server_exit};
 	_cleanup_free_ char *socket = live_restore_socket_path(f->domain, f->vdev);
 	struct err err;
 
@@ -195,7 +195,7 @@ static void live_restore_start_server(struct fill *f)
 }
 
 /* QEMU waits for a hung server without a limit, and may not even answer. */
-static void live_restore_check_stall(struct fill *f, uint64_t still_ms)
+static void live_restore_check_stall(struct live_restore *f, uint64_t still_ms)
 {
 	if (still_ms >= SILENT_MS && !f->error)
 		live_restore_failed(f, "it does not answer", false);
@@ -205,7 +205,7 @@ static void live_restore_check_stall(struct fill *f, uint64_t still_ms)
 	backup_program_stop(f->server);
 }
 
-static void live_restore_report_error(struct fill *f, uint64_t now)
+static void live_restore_report_error(struct live_restore *f, uint64_t now)
 {
 	const char *text = f->complete ? NULL : f->error;
 
@@ -219,7 +219,7 @@ static void live_restore_report_error(struct fill *f, uint64_t now)
 
 bool domain_live_restore_is_stalled(const struct domain *d)
 {
-	for (const struct fill *f = fills_of(d)->first; f; f = f->next)
+	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next)
 		if (!f->complete && (f->error || host_now_ms(d->host) - f->moved_ms >= STALLS_MS))
 			return true;
 	return false;
@@ -227,9 +227,9 @@ bool domain_live_restore_is_stalled(const struct domain *d)
 
 /* ---- jobs ---- */
 
-static struct fill *live_restore_find(const struct domain *d, const char *vdev)
+static struct live_restore *live_restore_find(const struct domain *d, const char *vdev)
 {
-	struct fill *f = fills_of(d)->first;
+	struct live_restore *f = fills_of(d)->first;
 
 	while (f && strcmp(f->vdev, vdev) != 0)
 		f = f->next;
@@ -242,7 +242,7 @@ static void live_restore_on_flushed(void *data, int rc, json_t *ret, const struc
 
 	if (rc < 0)
 		log_error("domain %s: a restored disk could not be written completely: %s", d->name, err->text);
-	for (struct fill *f = fills_of(d)->first; f; f = f->next) {
+	for (struct live_restore *f = fills_of(d)->first; f; f = f->next) {
 		if (f->flushes && rc == 0)
 			log_notice("domain %s: disk %s is restored", d->name, f->vdev);
 		f->complete |= f->flushes && rc == 0;
@@ -251,7 +251,7 @@ static void live_restore_on_flushed(void *data, int rc, json_t *ret, const struc
 	fault_point("fill.complete");
 }
 
-static void live_restore_check_block_job(struct fill *f, const Gantry__Disk *disk, struct block_jobs *jobs,
+static void live_restore_check_block_job(struct live_restore *f, const Gantry__Disk *disk, struct block_jobs *jobs,
 					 struct block_job *job)
 {
 	uint64_t done = job->done_bytes;
@@ -259,7 +259,7 @@ static void live_restore_check_block_job(struct fill *f, const Gantry__Disk *dis
 
 	/* After a damage the job may get on where the guest does not. */
 	if (done > f->done_bytes && f->serves &&
-	    (!f->damaged || host_now_ms(f->domain->host) - f->serves_ms >= MENDED_MS))
+	    (!f->damaged || host_now_ms(f->domain->host) - f->serves_ms >= RECOVERED_MS))
 		str_set(&f->error, NULL);
 	if (done > f->done_bytes || job->error || job->state != BLOCK_JOB_RUNNING)
 		f->moved_ms = host_now_ms(f->domain->host);
@@ -270,11 +270,11 @@ static void live_restore_check_block_job(struct fill *f, const Gantry__Disk *dis
 		block_job_dismiss(jobs, job);
 	} else if (ended && !f->complete) {
 		/* One at a time, so that the answer is known to be its own. */
-		for (struct fill *other = fills_of(f->domain)->first; other; other = other->next)
+		for (struct live_restore *other = fills_of(f->domain)->first; other; other = other->next)
 			if (other->flushes)
 				return;
-		f->flushes = domain_job_qmp(f->domain, JOB_LIVE_RESTORE, "blockdev-reopen",
-					    qemu_live_restore_flush_args(disk), live_restore_on_flushed) == 0;
+		f->flushes = domain_job_send_qmp(f->domain, JOB_LIVE_RESTORE, "blockdev-reopen",
+						 qemu_live_restore_flush_args(disk), live_restore_on_flushed) == 0;
 	} else if (f->serves && job->error && job->state == BLOCK_JOB_RUNNING) {
 		block_job_resume(jobs, job);
 	}
@@ -282,15 +282,15 @@ static void live_restore_check_block_job(struct fill *f, const Gantry__Disk *dis
 
 static void live_restore_reconcile_disk(struct domain *d, const Gantry__Disk *disk, struct block_jobs *jobs)
 {
-	_cleanup_free_ char *name = qemu_live_restore_name(disk);
+	_cleanup_free_ char *name = qemu_live_restore_node_name(disk);
 	struct block_job *job = block_jobs_find(jobs, name);
-	struct fill *f = live_restore_find(d, disk->vdev);
+	struct live_restore *f = live_restore_find(d, disk->vdev);
 
 	if (f && job)
 		live_restore_check_block_job(f, disk, jobs, job);
 	else if (f)
-		domain_job_qmp(d, JOB_LIVE_RESTORE, "block-stream", qemu_live_restore_stream_args(disk),
-			       domain_log_qmp_failure);
+		domain_job_send_qmp(d, JOB_LIVE_RESTORE, "block-stream", qemu_live_restore_stream_args(disk),
+				    domain_log_qmp_failure);
 	/* The cluster knows that it is complete. */
 	else if (job && job->state == BLOCK_JOB_CONCLUDED && block_job_dismiss(jobs, job) == 0)
 		domain_qmp_execute(d, "blockdev-del", json_pack("{s:s}", "node-name", name), domain_log_qmp_failure);
@@ -300,24 +300,24 @@ static void live_restore_reconcile_disk(struct domain *d, const Gantry__Disk *di
 
 static void live_restore_apply_goals(struct domain *d)
 {
-	struct fills *fills = fills_of(d);
+	struct live_restores *fills = fills_of(d);
 
-	for (struct fill **p = &fills->first; *p;) {
-		struct fill *f = *p;
-		if (host_live_restore_volume(
+	for (struct live_restore **p = &fills->first; *p;) {
+		struct live_restore *f = *p;
+		if (host_find_live_restore_volume(
 			    d->host, &(const Gantry__Disk){.pool = f->volume->pool, .volume = f->volume->name})) {
 			p = &f->next;
 			continue;
 		}
 		*p = f->next;
 		fills->check_ms = 0;
-		live_restore_drop(f);
+		live_restore_stop_and_free(f);
 		if (!fills->first)
 			domain_job_end(d, JOB_LIVE_RESTORE);
 	}
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		const Gantry__Volume *v = host_live_restore_volume(d->host, d->spec->disks[i]);
-		struct fill *f;
+		const Gantry__Volume *v = host_find_live_restore_volume(d->host, d->spec->disks[i]);
+		struct live_restore *f;
 
 		if (!v || live_restore_find(d, d->spec->disks[i]->vdev))
 			continue;
@@ -349,12 +349,12 @@ bool domain_live_restore_prepare(struct domain *d)
 
 static void live_restore_launch_qemu(struct domain *d)
 {
-	struct fills *fills = fills_of(d);
+	struct live_restores *fills = fills_of(d);
 
-	for (const struct fill *f = fills->first; f; f = f->next)
+	for (const struct live_restore *f = fills->first; f; f = f->next)
 		if (!f->serves)
 			return;
-	for (struct fill *f = fills->first; f; f = f->next)
+	for (struct live_restore *f = fills->first; f; f = f->next)
 		str_set(&f->error, NULL);
 	fills->launches = false;
 	domain_launch(d);
@@ -362,7 +362,7 @@ static void live_restore_launch_qemu(struct domain *d)
 
 static void reconcile_live_restore(struct domain *d)
 {
-	struct fills *fills = fills_of(d);
+	struct live_restores *fills = fills_of(d);
 	uint64_t now = host_now_ms(d->host);
 	struct block_jobs *jobs;
 
@@ -370,9 +370,9 @@ static void reconcile_live_restore(struct domain *d)
 	if (!fills->launches && !domain_has_qemu(d))
 		return;
 	live_restore_apply_goals(d);
-	for (struct fill *f = fills->first; f; f = f->next) {
+	for (struct live_restore *f = fills->first; f; f = f->next) {
 		if (!f->server && !f->complete && now >= f->again_ms)
-			live_restore_start_server(f);
+			live_restore_start_nbd_server(f);
 		else if (f->server && !f->complete && !(f->serves && fills->launches))
 			live_restore_check_stall(f, now - f->moved_ms);
 		live_restore_report_error(f, now);
@@ -384,10 +384,10 @@ static void reconcile_live_restore(struct domain *d)
 	if ((d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED) || domain_has_inactive_disks(d) ||
 	    domain_job_has_pending_call(d, JOB_LIVE_RESTORE))
 		return;
-	jobs = qemu_process_block_jobs(d->qemu);
+	jobs = qemu_process_get_block_jobs(d->qemu);
 	if (fills->first)
 		block_jobs_poll(jobs, now, POLL_MS / 2);
-	if (!block_jobs_load(jobs) || now < fills->check_ms || (!fills->first && !jobs->first))
+	if (!block_jobs_ensure_queried(jobs) || now < fills->check_ms || (!fills->first && !jobs->first))
 		return;
 	fills->check_ms = now + POLL_MS;
 	for (size_t i = 0; i < d->spec->n_disks; i++)
@@ -398,13 +398,13 @@ static void reconcile_live_restore(struct domain *d)
 
 static const char *live_restore_status_reason(const struct domain *d)
 {
-	for (const struct fill *f = fills_of(d)->first; f; f = f->next)
+	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next)
 		if (f->reported_error)
 			return f->reported_error;
 	return NULL;
 }
 
-static void report_live_restore_status(const struct domain *d, Gantry__DomainReport *report)
+static void report_live_restore_stall(const struct domain *d, Gantry__DomainReport *report)
 {
 	report->still |= d->life.actual == ACTUAL_RUNNING && live_restore_status_reason(d) != NULL;
 }
@@ -415,7 +415,7 @@ static Gantry__MigrationProgress *live_restore_progress(const struct domain *d, 
 	Gantry__MigrationProgress *p = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 
 	p->task_id = task_id;
-	for (const struct fill *f = fills_of(d)->first; f; f = f->next) {
+	for (const struct live_restore *f = fills_of(d)->first; f; f = f->next) {
 		p->total_bytes += f->total_bytes;
 		p->transferred_bytes += f->done_bytes;
 		p->elapsed_ms = host_now_ms(d->host) - f->begun_ms;
@@ -429,7 +429,7 @@ static Gantry__MigrationProgress *live_restore_progress(const struct domain *d, 
 void domain_live_restore_report(const struct host *h, Gantry__AgentReport *report, bool changing)
 {
 	for (const struct domain *d = h->domains; d; d = d->next) {
-		for (const struct fill *f = fills_of(d)->first; f; f = f->next) {
+		for (const struct live_restore *f = fills_of(d)->first; f; f = f->next) {
 			Gantry__VolumeReport *r;
 
 			if (!f->complete && !changing)
@@ -445,8 +445,8 @@ void domain_live_restore_report(const struct host *h, Gantry__AgentReport *repor
 	}
 }
 
-const struct domain_part domain_fill_part = {.size = sizeof(struct fills),
+const struct domain_part domain_fill_part = {.size = sizeof(struct live_restores),
 					     .reconcile = reconcile_live_restore,
 					     .reason = live_restore_status_reason,
-					     .report = report_live_restore_status,
+					     .report = report_live_restore_stall,
 					     .forget = clear_live_restore_state};

@@ -159,16 +159,16 @@ static void on_guest_hung(struct domain *d, uint32_t hung_s)
 {
 	_cleanup_free_ char *why = str_printf("hung: the guest agent has not answered for %u s", hung_s);
 
-	guest_exit_handle(d, GUEST_END_WATCHDOG, why);
+	guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, why);
 }
 
-static void reconcile_guest_readiness(struct domain *d)
+static void check_guest_hang_and_readiness(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__HaPolicy *policy = goal && goal->generation == d->life.generation ? goal->policy : NULL;
 	uint32_t hung_s = policy ? policy->hung_s : 0;
 	bool runs = d->life.actual == ACTUAL_RUNNING &&
-		    !migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid)) &&
+		    !migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid)) &&
 		    !domain_live_restore_is_stalled(d);
 	uint64_t now = host_now_ms(d->host);
 
@@ -204,7 +204,7 @@ static void clear_guest_readiness_state(struct domain *d)
 }
 
 const struct domain_part domain_ready_part = {.size = sizeof(struct ready),
-					      .reconcile = reconcile_guest_readiness,
+					      .reconcile = check_guest_hang_and_readiness,
 					      .reason = readiness_status_reason,
 					      .report = report_guest_readiness,
 					      .forget = clear_guest_readiness_state};

@@ -12,12 +12,12 @@
 #define FAILED_AGAIN_MS 30000
 #define SEND GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_SEND
 
-struct rounds {
+struct replication_cycles {
 	uint64_t id;			    /* of the replica that the rest is about; 0: no round has begun */
 	uint64_t began_ms, failed_ms;	    /* of the last round; failed_ms 0: it has not */
 	Gantry__CmdReplicationReport *last; /* NULL: none has ended */
 };
-DOMAIN_PART_DATA(struct rounds, rounds_of, domain_round)
+DOMAIN_PART_DATA(struct replication_cycles, rounds_of, domain_round)
 
 const Gantry__ReplicationGoal *domain_replication_goal(const struct host *h, const char *uuid,
 						       Gantry__ReplicationRole role)
@@ -82,28 +82,28 @@ static bool is_disk_resize_pending(const struct domain *d)
 }
 
 /* Returns the replica if nothing else wants the domain's QEMU. */
-static const Gantry__ReplicationGoal *replication_goal_if_idle(const struct domain *d)
+static const Gantry__ReplicationGoal *replication_goal_if_no_other_job(const struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const Gantry__ReplicationGoal *replica = domain_replication_goal(d->host, d->uuid, SEND);
 
 	if (!replica || !goal || goal->generation != d->life.generation ||
-	    job_is_preempted(domain_job_goals(d), JOB_REPLICATION))
+	    job_is_preempted(domain_job_get_requests(d), JOB_REPLICATION))
 		return NULL;
 	return replica_has_same_disks(d, replica) && !is_disk_resize_pending(d) ? replica : NULL;
 }
 
 bool domain_replication_can_continue(const struct domain *d, const Gantry__BackupJob *job)
 {
-	const Gantry__ReplicationGoal *replica = replication_goal_if_idle(d);
+	const Gantry__ReplicationGoal *replica = replication_goal_if_no_other_job(d);
 
 	return replica && replica->id == job->round->id;
 }
 
-Gantry__BackupJob *domain_replication_begin_round(struct domain *d)
+Gantry__BackupJob *domain_replication_begin_cycle(struct domain *d)
 {
-	const Gantry__ReplicationGoal *replica = replication_goal_if_idle(d);
-	struct rounds *r = rounds_of(d);
+	const Gantry__ReplicationGoal *replica = replication_goal_if_no_other_job(d);
+	struct replication_cycles *r = rounds_of(d);
 	uint64_t now = host_now_ms(d->host);
 	Gantry__BackupJob *job;
 
@@ -126,10 +126,10 @@ static void clear_replication_state(struct domain *d)
 	gantry__cmd_replication_report__free_unpacked(TAKE_PTR(rounds_of(d)->last), NULL);
 }
 
-void domain_replication_round_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
+void domain_replication_cycle_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
 				    const char *reason)
 {
-	struct rounds *r = rounds_of(d);
+	struct replication_cycles *r = rounds_of(d);
 
 	if (!result && !reason) {
 		r->id = 0; /* the next one is due at once */
@@ -157,5 +157,6 @@ static void report_replication_status(const struct domain *d, Gantry__DomainRepo
 		r->replication_round = pb_clone(rounds_of(d)->last);
 }
 
-const struct domain_part domain_round_part = {
-	.size = sizeof(struct rounds), .report = report_replication_status, .forget = clear_replication_state};
+const struct domain_part domain_round_part = {.size = sizeof(struct replication_cycles),
+					      .report = report_replication_status,
+					      .forget = clear_replication_state};

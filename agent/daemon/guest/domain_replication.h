@@ -14,9 +14,9 @@ const Gantry__ReplicationGoal *domain_replication_goal(const struct host *h, con
 /* Returns the parts of a job that both sides have. Owner: caller. */
 Gantry__RoundJob *domain_replication_new_job(const struct host *h, const Gantry__ReplicationGoal *goal);
 /* Returns the job of a round if one is due, and counts it as begun; otherwise NULL. Owner: caller. */
-Gantry__BackupJob *domain_replication_begin_round(struct domain *d);
+Gantry__BackupJob *domain_replication_begin_cycle(struct domain *d);
 /* Whether the round may go on. It is preempted by all other work on the domain, except backups. */
 bool domain_replication_can_continue(const struct domain *d, const Gantry__BackupJob *job);
 /* Records the end of a replication round. result: NULL if it has failed. reason: why; NULL if it was preempted. */
-void domain_replication_round_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
+void domain_replication_cycle_ended(struct domain *d, const Gantry__BackupJob *job, const Gantry__Backup *result,
 				    const char *reason);

@@ -49,7 +49,7 @@ static void clear_domain_restore_state(struct domain *d)
 	domain_job_end(d, JOB_RESTORE);
 }
 
-void domain_restore_plan(struct domain *d)
+void domain_restore_plan_from_save_file(struct domain *d)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 
@@ -62,7 +62,7 @@ void domain_restore_plan(struct domain *d)
 }
 
 /* An unavailable pool is tried again, as for any start; a damaged file is a final error. */
-static void domain_restore_failed(struct domain *d, int rc, const struct err *err)
+static void domain_fail_start_on_restore_error(struct domain *d, int rc, const struct err *err)
 {
 	struct err text = *err;
 
@@ -73,7 +73,7 @@ static void domain_restore_failed(struct domain *d, int rc, const struct err *er
 }
 
 /* Ignores what may have changed in the meantime. */
-static bool is_same_saved_spec(const Gantry__DomainSpec *saved, const Gantry__DomainSpec *spec)
+static bool spec_matches_saved_image(const Gantry__DomainSpec *saved, const Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *like = pb_clone(saved);
 	bool same;
@@ -99,7 +99,7 @@ static int domain_restore_check_image(const struct domain *d, const Gantry__Imag
 	if (strcmp(h->spec->uuid, d->uuid) != 0 || h->task_id != image->task_id || h->generation != image->generation)
 		return err_set(err, EBADMSG, "the image was replaced: it is of domain '%s', saved by task %" PRIu64,
 			       h->spec->name, h->task_id);
-	if (!is_same_saved_spec(h->spec, d->spec))
+	if (!spec_matches_saved_image(h->spec, d->spec))
 		return err_set(err, EBADMSG, "the domain was changed after it was saved: its memory no longer fits");
 	return 0;
 }
@@ -109,7 +109,7 @@ static void domain_restore_on_qmp_reply(void *data, int rc, json_t *ret, const s
 	struct domain *d = data;
 
 	if (rc < 0)
-		domain_restore_failed(d, rc, err);
+		domain_fail_start_on_restore_error(d, rc, err);
 }
 
 static int domain_restore_stream_image(struct domain *d, struct err *err)
@@ -119,14 +119,14 @@ static int domain_restore_stream_image(struct domain *d, struct err *err)
 	if (fd < 0)
 		return fd;
 	/* QEMU handles one command after the other. */
-	rc = domain_job_qmp(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
-			    domain_restore_on_qmp_reply);
+	rc = domain_job_send_qmp(d, JOB_RESTORE, "migrate-incoming", json_pack("{s:s}", "uri", "fd:" RESTORE_FD),
+				 domain_restore_on_qmp_reply);
 	if (rc < 0) {
 		close(fd);
 		return err_set(err, -rc, "QEMU accepts no stream: %s", strerror(-rc));
 	}
 	d->restore->phase = RESTORE_FEEDING;
-	image_io_stream_out_save_file(d->restore->io, fd);
+	image_io_stream_save_file_to_fd(d->restore->io, fd);
 	return 0;
 }
 
@@ -150,7 +150,7 @@ static void domain_restore_on_image_io(void *data, int rc, const struct err *err
 	}
 	/* A QEMU that reads no further is about to exit, and its log says why. */
 	if (rc < 0 && rc != -EPIPE)
-		domain_restore_failed(d, rc, err);
+		domain_fail_start_on_restore_error(d, rc, err);
 }
 
 void domain_restore_begin(struct domain *d)
@@ -164,18 +164,18 @@ void domain_restore_begin(struct domain *d)
 	r->began_ms = r->moved_at_ms = host_now_ms(d->host);
 	if (r->image->pool[0] != '\0' && !pool) {
 		err_set(&err, ENOENT, "pool '%s' is not known on this host", r->image->pool);
-		domain_restore_failed(d, -ENOENT, &err);
+		domain_fail_start_on_restore_error(d, -ENOENT, &err);
 		return;
 	}
 	log_notice("domain %s: task %" PRIu64 " restores it from %s", d->name, r->task_id, r->image->place);
 	r->phase = RESTORE_OPENING;
-	r->io = image_io_new(d->host->loop, r->image, pool, domain_restore_on_image_io, d);
+	r->io = image_io_new_for_save_file(d->host->loop, r->image, pool, domain_restore_on_image_io, d);
 	image_io_open_save_file(r->io);
 }
 
 /* ---- once per pass ---- */
 
-static void domain_restore_on_complete(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_restore_on_migrate_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
@@ -198,7 +198,7 @@ static void domain_restore_check_stall(struct domain *d)
 	} else if (now - r->moved_at_ms >= LIMIT_IMAGE_SILENT_MS) {
 		err_set(&err, ETIME, "no data could be read for %d s: check the storage of the saved image",
 			LIMIT_IMAGE_SILENT_MS / 1000);
-		domain_restore_failed(d, -ETIME, &err);
+		domain_fail_start_on_restore_error(d, -ETIME, &err);
 	}
 }
 
@@ -219,12 +219,12 @@ static void reconcile_saved_image_restore(struct domain *d)
 		if (r->phase == RESTORE_QUERYING && !domain_job_has_pending_call(d, JOB_RESTORE) &&
 		    now - r->requested_at_ms >= QUERY_EVERY_MS) {
 			r->requested_at_ms = now;
-			domain_job_qmp(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_complete);
+			domain_job_send_qmp(d, JOB_RESTORE, "query-migrate", NULL, domain_restore_on_migrate_status);
 		}
 	} else if (image->used_generation == d->life.generation) {
 		/* A restarted agent resumes the guest too, instead of booting it. */
 		d->life.stage = RECORD_RUNNING;
-		domain_record_update(d);
+		domain_record_try_write_state_file(d);
 		fault_point("restore.used");
 		clear_domain_restore_state(d);
 		domain_handle_event(d, (struct life_event){.kind = LIFE_RESTORED}, NULL);
@@ -242,8 +242,8 @@ void domain_restore_report(const struct domain *d, Gantry__AgentReport *report, 
 	image_report->task_id = r->task_id;
 	image_report->loaded = r->phase == RESTORE_LOADED;
 	if (changing && r->io)
-		image_report->progress = domain_image_save_restore_progress(d, r->task_id, image_io_bytes_done(r->io),
-									    r->began_ms, "restoring");
+		image_report->progress = domain_image_transfer_progress(d, r->task_id, image_io_bytes_done(r->io),
+									r->began_ms, "restoring");
 	PB_APPEND(report, images, image_report);
 }
 

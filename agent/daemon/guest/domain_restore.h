@@ -6,7 +6,7 @@
 #include "agent/daemon/domain/domain.h"
 
 /* Before QEMU starts: plans a restore if the goal has an image for this generation that is not used yet. */
-void domain_restore_plan(struct domain *d);
+void domain_restore_plan_from_save_file(struct domain *d);
 /* Begins the restore when QEMU is up and waits. */
 void domain_restore_begin(struct domain *d);
 void domain_restore_report(const struct domain *d, Gantry__AgentReport *report, bool changing);

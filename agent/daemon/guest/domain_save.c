@@ -71,7 +71,7 @@ static void domain_save_failed(struct domain *d, const struct err *err)
 	host_schedule_reconcile(d->host);
 }
 
-static bool domain_save_qemu_is_done(const char *status)
+static bool is_final_migration_status(const char *status)
 {
 	static const char *const ended[] = {"none", "completed", "failed", "cancelled"};
 
@@ -82,30 +82,30 @@ static bool domain_save_qemu_is_done(const char *status)
 }
 
 /* The guest may resume only after QEMU has stopped sending it. */
-static void domain_save_on_cancelled(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_save_on_cancel_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL;
 
 	if (d->save->phase != SAVE_UNDOING || rc < 0)
 		return;
-	if (!status || domain_save_qemu_is_done(status)) {
+	if (!status || is_final_migration_status(status)) {
 		d->save->phase = SAVE_FAILED;
 		domain_handle_event(d, (struct life_event){.kind = LIFE_SAVE_OVER}, NULL);
 	} else if (strcmp(status, "cancelling") != 0) {
-		domain_job_qmp(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
+		domain_job_send_qmp(d, JOB_SAVE, "migrate_cancel", NULL, NULL);
 	}
 }
 
 /* ---- the stream ---- */
 
-static void domain_save_on_complete(void *data, int rc, json_t *ret, const struct err *err)
+static void domain_save_on_migrate_status(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	const char *status = rc == 0 ? json_string_value(json_object_get(ret, "status")) : NULL, *why;
 	struct err failure;
 
-	if (d->save->phase != SAVE_QUERYING || !status || !domain_save_qemu_is_done(status))
+	if (d->save->phase != SAVE_QUERYING || !status || !is_final_migration_status(status))
 		return;
 	if (strcmp(status, "completed") == 0) {
 		d->save->phase = SAVE_FINISHING;
@@ -140,7 +140,7 @@ static void domain_save_on_image_io(void *data, int rc, const struct err *err)
 		return;
 	case SAVE_FINISHING:
 		s->phase = SAVE_SAVED;
-		s->file_bytes = image_io_file_bytes(s->io);
+		s->file_bytes = image_io_save_file_size(s->io);
 		image_io_free(s->io);
 		s->io = NULL;
 		log_notice("domain %s: task %" PRIu64 ": it is saved in %s", d->name, s->image->task_id,
@@ -152,7 +152,7 @@ static void domain_save_on_image_io(void *data, int rc, const struct err *err)
 	}
 }
 
-static json_t *disabled_migration_caps(json_t *capabilities)
+static json_t *disable_migration_caps_args(json_t *capabilities)
 {
 	json_t *list = json_array(), *capability;
 	size_t i;
@@ -189,19 +189,19 @@ static void domain_save_send_qmp_step(struct domain *d, json_t *reply)
 
 	switch (s->step) {
 	case STEP_QUERY:
-		rc = domain_job_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(d, JOB_SAVE, "query-migrate-capabilities", NULL, domain_save_on_qmp_step);
 		break;
 	case STEP_CAPABILITIES:
-		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-capabilities", disabled_migration_caps(reply),
-				    domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate-set-capabilities", disable_migration_caps_args(reply),
+					 domain_save_on_qmp_step);
 		break;
 	case STEP_PARAMETERS:
-		rc = domain_job_qmp(d, JOB_SAVE, "migrate-set-parameters",
-				    json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
-				    domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate-set-parameters",
+					 json_pack("{s:I}", "max-bandwidth", (json_int_t)NO_LIMIT_BYTES_PER_S),
+					 domain_save_on_qmp_step);
 		break;
 	case STEP_STOP:
-		rc = domain_job_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(d, JOB_SAVE, "stop", NULL, domain_save_on_qmp_step);
 		break;
 	case STEP_DISKS:
 		/* Recorded now, because QEMU releases its disks at the end of its stream. Operations on them before
@@ -213,8 +213,8 @@ static void domain_save_send_qmp_step(struct domain *d, json_t *reply)
 		rc = domain_save_connect_stream(d, &err);
 		break;
 	case STEP_MIGRATE:
-		rc = domain_job_qmp(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
-				    domain_save_on_qmp_step);
+		rc = domain_job_send_qmp(d, JOB_SAVE, "migrate", json_pack("{s:s}", "uri", "fd:" SAVE_FD),
+					 domain_save_on_qmp_step);
 		break;
 	default:
 		fault_point("save.copy");
@@ -257,7 +257,7 @@ static char *domain_save_marker_path(const struct domain *d, uint64_t task_id)
 }
 
 /* Such a save takes the slot at once: its image may still count, so the guest must not be resumed first. */
-static bool domain_save_was_begun(const struct domain *d, const Gantry__SavedImage *image)
+static bool domain_save_marker_exists(const struct domain *d, const Gantry__SavedImage *image)
 {
 	_cleanup_free_ char *mark = domain_save_marker_path(d, image->task_id);
 
@@ -285,7 +285,7 @@ static void domain_save_create_image(struct domain *d, const Gantry__Pool *pool)
 	header.qemu_version = version;
 	header.accel = (char *)accel;
 	header.created_ms = clock_wall_ms();
-	s->io = image_io_new(d->host->loop, s->image, pool, domain_save_on_image_io, d);
+	s->io = image_io_new_for_save_file(d->host->loop, s->image, pool, domain_save_on_image_io, d);
 	image_io_create_save_file(s->io, &header);
 }
 
@@ -300,7 +300,7 @@ static void domain_save_begin(struct domain *d, const Gantry__SavedImage *image)
 	s->image = pb_clone(image);
 	s->began_ms = s->moved_at_ms = host_now_ms(d->host);
 	domain_handle_event(d, (struct life_event){.kind = LIFE_SAVES}, NULL);
-	if (domain_save_was_begun(d, image)) {
+	if (domain_save_marker_exists(d, image)) {
 		err_set(&s->err, EINTR, "the agent of %s was restarted during the save", d->host->conf.name);
 		s->phase = SAVE_LOST;
 	} else if (image->pool[0] != '\0' && !pool) {
@@ -347,8 +347,8 @@ static void domain_save_query_status(struct domain *d)
 	    d->life.actual != ACTUAL_SAVING || now - s->requested_at_ms < QUERY_EVERY_MS)
 		return;
 	s->requested_at_ms = now;
-	domain_job_qmp(d, JOB_SAVE, "query-migrate", NULL,
-		       s->phase == SAVE_QUERYING ? domain_save_on_complete : domain_save_on_cancelled);
+	domain_job_send_qmp(d, JOB_SAVE, "query-migrate", NULL,
+			    s->phase == SAVE_QUERYING ? domain_save_on_migrate_status : domain_save_on_cancel_status);
 }
 
 /* The cluster has decided, or no longer wants the image. */
@@ -380,7 +380,8 @@ static void reconcile_domain_save(struct domain *d)
 		domain_save_end(d);
 	if (!d->save) {
 		if (wanted && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED) &&
-		    (domain_save_was_begun(d, wanted) || domain_job_may_begin(d, JOB_SAVE, domain_io_error(d))))
+		    (domain_save_marker_exists(d, wanted) ||
+		     domain_job_may_begin(d, JOB_SAVE, domain_io_error_message(d))))
 			domain_save_begin(d, wanted);
 		return;
 	}
@@ -403,7 +404,7 @@ void domain_save_qemu_died(struct domain *d)
 
 /* ---- reports ---- */
 
-static void domain_save_report_one(const struct domain *d, Gantry__AgentReport *report, bool changing)
+static void report_domain_save_status(const struct domain *d, Gantry__AgentReport *report, bool changing)
 {
 	const struct save *s = d->save;
 	Gantry__ImageReport *r = PB_NEW(Gantry__ImageReport, gantry__image_report__init);
@@ -415,21 +416,21 @@ static void domain_save_report_one(const struct domain *d, Gantry__AgentReport *
 	if (r->failed)
 		pb_set_string(&r->reason, s->err.text);
 	else if (changing && s->io)
-		r->progress = domain_image_save_restore_progress(d, r->task_id, image_io_bytes_done(s->io), s->began_ms,
-								 s->phase == SAVE_FINISHING ? "checking" : "saving");
+		r->progress = domain_image_transfer_progress(d, r->task_id, image_io_bytes_done(s->io), s->began_ms,
+							     s->phase == SAVE_FINISHING ? "checking" : "saving");
 	PB_APPEND(report, images, r);
 }
 
-void domain_save_report(const struct host *h, Gantry__AgentReport *report, bool changing)
+void host_report_saves_and_restores(const struct host *h, Gantry__AgentReport *report, bool changing)
 {
 	for (const struct domain *d = h->domains; d; d = d->next) {
 		if (d->save)
-			domain_save_report_one(d, report, changing);
+			report_domain_save_status(d, report, changing);
 		domain_restore_report(d, report, changing);
 	}
 }
 
-bool domain_save_active(const struct host *h)
+bool host_has_active_save_or_restore(const struct host *h)
 {
 	for (const struct domain *d = h->domains; d; d = d->next)
 		if (d->restore || (d->save && d->save->phase < SAVE_SAVED))

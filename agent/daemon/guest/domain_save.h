@@ -10,6 +10,6 @@
 /* QEMU has ended. A complete image stays valid. */
 void domain_save_qemu_died(struct domain *d);
 /* Adds the saves and restores of all domains to the report. changing: includes the figures that differ each time. */
-void domain_save_report(const struct host *h, Gantry__AgentReport *report, bool changing);
+void host_report_saves_and_restores(const struct host *h, Gantry__AgentReport *report, bool changing);
 /* Whether a save or a restore is in progress: reports are sent more often. */
-bool domain_save_active(const struct host *h);
+bool host_has_active_save_or_restore(const struct host *h);

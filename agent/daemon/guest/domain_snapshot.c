@@ -82,7 +82,7 @@ static int snapshot_disks(struct domain *d, const char *tag, qmp_reply_cb cb, vo
 }
 
 /* The disks together with the firmware store (firmware_moment.h). It is one call of the domain. */
-struct taking {
+struct live_snapshot {
 	struct domain *domain;
 	char *tag;
 	struct domain_call *call;
@@ -92,40 +92,40 @@ struct taking {
 
 static void finish_snapshot(void *data, int rc, const struct err *err)
 {
-	struct taking *t = data;
+	struct live_snapshot *t = data;
 
-	domain_call_done_qmp(t->call, rc, NULL, err);
+	domain_call_run_qmp_callback(t->call, rc, NULL, err);
 	buf_free(&t->before);
 	free(t->tag);
 	free(t);
 }
 
-static void on_snapshot_firmware_read(void *data, int rc, const struct buf *content, const struct err *err);
+static void on_live_snapshot_nvram_read(void *data, int rc, const struct buf *content, const struct err *err);
 
 static void on_disks_snapshotted(void *data, int rc, json_t *ret, const struct err *err)
 {
-	struct taking *t = data;
+	struct live_snapshot *t = data;
 	struct err why;
 
 	if (rc < 0)
 		finish_snapshot(t, rc, err);
-	else if ((rc = domain_firmware_read_nvram(t->domain, on_snapshot_firmware_read, t, &why)) < 0)
+	else if ((rc = domain_firmware_read_nvram(t->domain, on_live_snapshot_nvram_read, t, &why)) < 0)
 		finish_snapshot(t, rc, &why);
 }
 
-static void on_snapshot_firmware_read(void *data, int rc, const struct buf *content, const struct err *err)
+static void on_live_snapshot_nvram_read(void *data, int rc, const struct buf *content, const struct err *err)
 {
-	struct taking *t = data;
+	struct live_snapshot *t = data;
 	struct err why;
 
 	if (rc < 0) {
 		finish_snapshot(t, rc, err);
 		return;
 	}
-	if (firmware_copy_is_consistent(t->before.data, t->before.len, content)) {
-		rc = domain_firmware_save_snapshot(t->domain, t->tag, content, finish_snapshot, t, &why);
-	} else if (t->tries++ == FIRMWARE_MOMENT_TRIES) {
-		rc = err_set(&why, EBUSY, FIRMWARE_MOMENT_FAILED);
+	if (firmware_nvram_copy_is_consistent(t->before.data, t->before.len, content)) {
+		rc = domain_firmware_snapshot_nvram(t->domain, t->tag, content, finish_snapshot, t, &why);
+	} else if (t->tries++ == NVRAM_COPY_TRIES) {
+		rc = err_set(&why, EBUSY, NVRAM_COPY_FAILED);
 	} else {
 		t->before.len = 0;
 		buf_append(&t->before, content->data, content->len);
@@ -138,20 +138,20 @@ static void on_snapshot_firmware_read(void *data, int rc, const struct buf *cont
 
 int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, qmp_reply_cb cb)
 {
-	struct domain_call *call = domain_call_new_qmp(d, job, cb);
-	struct taking *t;
+	struct domain_call *call = domain_call_new_async_qmp(d, job, cb);
+	struct live_snapshot *t;
 	int rc;
 
 	if (*firmware_nvram_pool_name(d->spec)) {
 		t = mem_alloc(sizeof(*t));
-		*t = (struct taking){.domain = d, .tag = str_dup(tag), .call = call};
-		rc = domain_firmware_read_nvram(d, on_snapshot_firmware_read, t, NULL);
+		*t = (struct live_snapshot){.domain = d, .tag = str_dup(tag), .call = call};
+		rc = domain_firmware_read_nvram(d, on_live_snapshot_nvram_read, t, NULL);
 		if (rc < 0) {
 			free(t->tag);
 			free(t);
 		}
 	} else {
-		rc = snapshot_disks(d, tag, domain_call_done_qmp, call);
+		rc = snapshot_disks(d, tag, domain_call_run_qmp_callback, call);
 	}
 	return domain_call_end_if_start_failed(call, rc);
 }
@@ -170,7 +170,7 @@ static void on_snapshot_qmp_reply(void *data, int rc, json_t *ret, const struct 
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	domain_growth_request_disk_check(d); /* the next writes of the guest need new space */
+	domain_growth_recheck_thin_disks(d); /* the next writes of the guest need new space */
 	if (s->work == WORK(DELETE) && rc == -ENOENT)
 		rc = 0;
 	if (rc < 0 && s->rc == 0) {
@@ -193,8 +193,9 @@ static void run_live_snapshot_job(struct domain *d, const Gantry__DomainGoal *go
 	for (size_t i = 0; rc == 0 && s->work == WORK(DELETE) && i < d->spec->n_disks; i++) {
 		if (!storage_disk_can_snapshot(d->host->storage, d->spec->disks[i]))
 			continue;
-		rc = domain_job_qmp(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
-				    disk_snapshot_args(d->spec->disks[i], goal->snapshot_tag), on_snapshot_qmp_reply);
+		rc = domain_job_send_qmp(d, JOB_SNAPSHOT, "blockdev-snapshot-delete-internal-sync",
+					 disk_snapshot_args(d->spec->disks[i], goal->snapshot_tag),
+					 on_snapshot_qmp_reply);
 	}
 	if (rc < 0 && s->rc == 0)
 		s->rc = err_set(&s->err, -rc, "QEMU does not answer");
@@ -208,7 +209,7 @@ static void on_offline_snapshot_done(void *data, int rc, const struct err *err)
 	struct domain *d = data;
 	struct snapshot *s = snapshot_of(d);
 
-	domain_call_end(TAKE_PTR(s->call));
+	domain_call_end_async(TAKE_PTR(s->call));
 	fault_point("snapshot.disks");
 	/* One disk lacks the snapshot, and none was reverted: no other host could do better. */
 	s->rc = rc == -ENOENT && s->work == WORK(REVERT) ? rc : 0;
@@ -232,7 +233,7 @@ static void on_offline_snapshot_nvram_read(void *data, int rc, const struct buf 
 
 	if (rc < 0)
 		on_snapshot_nvram_done(d, rc, err);
-	else if (domain_firmware_save_snapshot(d, snapshot_of(d)->tag, content, on_offline_snapshot_done, d, &why) < 0)
+	else if (domain_firmware_snapshot_nvram(d, snapshot_of(d)->tag, content, on_offline_snapshot_done, d, &why) < 0)
 		on_offline_snapshot_done(d, -EIO, &why);
 }
 
@@ -269,9 +270,9 @@ bool domain_snapshot_begin_offline_job(struct domain *d)
 	begin_snapshot_job(d, goal, false);
 	s = snapshot_of(d);
 	snprintf(s->tag, sizeof(s->tag), "%s", goal->snapshot_tag);
-	s->call = domain_call_new(d, JOB_SNAPSHOT, NULL);
-	s->rc = storage_snapshot_begin(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag,
-				       on_offline_snapshot_disks_done, d, &s->disks, &s->err);
+	s->call = domain_call_new_async(d, JOB_SNAPSHOT, NULL);
+	s->rc = storage_snapshot_start_offline_op(d->host->storage, d->spec, ops[s->work], goal->snapshot_tag,
+						  on_offline_snapshot_disks_done, d, &s->disks, &s->err);
 	if (domain_call_end_if_start_failed(s->call, s->rc) == 0)
 		return true;
 	/* A domain without such disks has nothing that could be inconsistent. */
@@ -314,7 +315,7 @@ static void reconcile_snapshot(struct domain *d)
 	if (!domain_job_has_pending_call(d, JOB_SNAPSHOT) && (!goal || goal->snapshot_task != s->task_id))
 		clear_snapshot_state(d);
 	if (s->work == WORK(NONE) && goal && goal->snapshot_work != WORK(NONE) &&
-	    domain_job_may_begin(d, JOB_SNAPSHOT, domain_io_error(d)))
+	    domain_job_may_begin(d, JOB_SNAPSHOT, domain_io_error_message(d)))
 		run_live_snapshot_job(d, goal);
 }
 

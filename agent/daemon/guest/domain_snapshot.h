@@ -10,6 +10,6 @@
  * and recorded. */
 bool domain_snapshot_begin_offline_job(struct domain *d);
 /* Takes a snapshot of all disks of a running or paused QEMU at once, with a copy of the firmware store; one with the
- * same tag is replaced. cb as for domain_job_qmp(). Fails like qmp_execute() or domain_firmware_read_nvram(). cb also
- * gets -EBUSY if the firmware store keeps changing. */
+ * same tag is replaced. cb as for domain_job_send_qmp(). Fails like qmp_execute() or domain_firmware_read_nvram(). cb
+ * also gets -EBUSY if the firmware store keeps changing. */
 int domain_snapshot_take(struct domain *d, enum job_kind job, const char *tag, qmp_reply_cb cb);

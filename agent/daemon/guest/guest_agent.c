@@ -104,12 +104,12 @@ static void parse_fsinfo_reply(struct guest_agent *ga, const char *bytes, size_t
 	}
 }
 
-static void finish_fsfreeze(struct domain *d)
+static void clear_fsfreeze_state(struct domain *d)
 {
 	struct port *port = port_of(d);
 
 	if (port->freeze.guard)
-		guest_thaw_stop_helper(port->freeze.guard);
+		guest_thaw_disarm_failsafe(port->freeze.guard);
 	memset(&port->freeze, 0, sizeof(port->freeze));
 	host_schedule_reconcile(d->host);
 }
@@ -118,10 +118,10 @@ static void on_fsfreeze_status(struct domain *d, enum qga_freeze status)
 {
 	struct port *port = port_of(d);
 
-	if (port->freeze.is == GUEST_FREEZE_NONE || status == QGA_FREEZE_UNSAID)
+	if (port->freeze.is == GUEST_FREEZE_NONE || status == QGA_FREEZE_UNKNOWN)
 		return;
 	if (status == QGA_FREEZE_THAWED || (status == QGA_FREEZE_REFUSED && port->freeze.is == GUEST_FREEZE_REQUESTED))
-		finish_fsfreeze(d);
+		clear_fsfreeze_state(d);
 	else if (status == QGA_FREEZE_FROZEN)
 		port->freeze.is = GUEST_FREEZE_DONE;
 	host_schedule_reconcile(d->host);
@@ -152,7 +152,7 @@ static size_t parse_guest_addresses_reply(struct guest_agent *ga, const char *by
 	if (line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		buf_append(line, bytes, part);
 	ga->addresses.open = !parse_guest_ping_reply(ga, bytes, part);
-	ga->parser.freeze = QGA_FREEZE_UNSAID;
+	ga->parser.freeze = QGA_FREEZE_UNKNOWN;
 	if (end && line->len <= LIMIT_QGA_ADDRESSES_BYTES)
 		qga_addresses_parse(buf_str(line), line->len - 1, ga->domain->spec, &ga->addresses.result);
 	if (end)
@@ -195,7 +195,7 @@ static void guest_agent_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *
 	parse_fsinfo_reply(ga, chunk->base + used, (size_t)n - used);
 	parse_guest_ping_reply(ga, chunk->base + used, (size_t)n - used);
 	on_fsfreeze_status(d, ga->parser.freeze);
-	ga->parser.freeze = QGA_FREEZE_UNSAID;
+	ga->parser.freeze = QGA_FREEZE_UNKNOWN;
 	ga->budget -= (size_t)n < ga->budget ? (size_t)n : ga->budget;
 	if (ga->budget == 0)
 		uv_read_stop(stream);
@@ -343,13 +343,13 @@ void guest_agent_freeze(struct domain *d)
 
 	if (port->freeze.is != GUEST_FREEZE_NONE || !guest_agent_liveness(d)->heard)
 		return;
-	if (guest_thaw_start_helper(d->host->loop, path, &port->freeze.guard, &err) < 0) {
+	if (guest_thaw_arm_failsafe(d->host->loop, path, &port->freeze.guard, &err) < 0) {
 		log_warning("domain %s: its file systems are not frozen: %s", d->name, err.text);
 		return;
 	}
 	port->freeze.is = GUEST_FREEZE_REQUESTED;
 	if (!guest_agent_send(d, QGA_FREEZE QGA_FREEZE_STATUS))
-		finish_fsfreeze(d);
+		clear_fsfreeze_state(d);
 }
 
 void guest_agent_thaw(struct domain *d)
@@ -412,10 +412,10 @@ static void guest_agent_on_guest_reset(struct domain *d, json_t *event_data)
 {
 	guest_watch_reset_liveness(guest_agent_liveness(d));
 	clear_guest_addresses(port_of(d)->agent);
-	finish_fsfreeze(d);
+	clear_fsfreeze_state(d);
 }
 
-static void report_guest_agent_status(const struct domain *d, Gantry__DomainReport *report)
+static void report_guest_ip_addresses(const struct domain *d, Gantry__DomainReport *report)
 {
 	const struct guest_agent *ga = port_of(d)->agent;
 
@@ -426,7 +426,7 @@ static void report_guest_agent_status(const struct domain *d, Gantry__DomainRepo
 static void clear_guest_agent_state(struct domain *d)
 {
 	guest_agent_detach(d);
-	finish_fsfreeze(d);
+	clear_fsfreeze_state(d);
 }
 
 const struct domain_part guest_agent_part = {
@@ -434,12 +434,12 @@ const struct domain_part guest_agent_part = {
 	.events = (const struct qemu_event[]){{"VSERPORT_CHANGE", on_vserport_change},
 					      {"RESET", guest_agent_on_guest_reset},
 					      {0}},
-	.report = report_guest_agent_status,
+	.report = report_guest_ip_addresses,
 	.forget = clear_guest_agent_state};
 
 /* ---- a disk that is to be detached */
 
-bool guest_agent_query_disk_use(struct domain *d, const char *serial)
+bool guest_agent_query_disk_in_use(struct domain *d, const char *serial)
 {
 	struct guest_agent *ga = port_of(d)->agent;
 
@@ -451,7 +451,7 @@ bool guest_agent_query_disk_use(struct domain *d, const char *serial)
 	return true;
 }
 
-enum qga_disk guest_agent_get_disk_use(const struct domain *d, const char **ret_where)
+enum qga_disk guest_agent_disk_in_use_result(const struct domain *d, const char **ret_where)
 {
 	const struct guest_agent *ga = port_of(d)->agent;
 

@@ -16,10 +16,10 @@ void guest_agent_reconcile(struct domain *d, uint32_t hung_s);
 /* Called after a lost QMP session is back: events were missed. */
 void guest_agent_query_port_open(struct domain *d);
 /* Asks which file systems are on the disk with this serial. False: no agent answers. */
-bool guest_agent_query_disk_use(struct domain *d, const char *serial);
+bool guest_agent_query_disk_in_use(struct domain *d, const char *serial);
 /* Returns the answer to the last question; QGA_DISK_UNKNOWN: none yet. *ret_where: the mount points, until the next
  * question. */
-enum qga_disk guest_agent_get_disk_use(const struct domain *d, const char **ret_where);
+enum qga_disk guest_agent_disk_in_use_result(const struct domain *d, const char **ret_where);
 /* Asks the guest to write its caches and freeze its file systems, so that its disks are consistent for the moment of a
  * backup. Nobody can leave them frozen: they are thawed until the guest says that they are, and if this agent dies by
  * guest_thaw.h. */

@@ -21,7 +21,7 @@
 #include "hypervisor/qemu/qmp.h"
 
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
-#define REBOOT_PATIENCE_MS 60000
+#define REBOOT_TIMEOUT_MS 60000
 #define KEYS_MAX 8 /* keys of one combination */
 
 struct guest_command {
@@ -59,7 +59,7 @@ static void guest_command_maybe_free(struct guest_command *guest_command)
 	free(guest_command);
 }
 
-void guest_command_client_gone(struct client *c)
+void guest_command_detach_client(struct client *c)
 {
 	struct guest_command *guest_command = TAKE_PTR(c->guest_command);
 
@@ -86,7 +86,7 @@ static void guest_command_send_reply(struct guest_command *guest_command, const 
 	if (c)
 		client_send(c, &message);
 	if (c && ended)
-		guest_command_client_gone(c);
+		guest_command_detach_client(c);
 }
 
 static void guest_command_fail(struct guest_command *guest_command, int rc, const struct err *err)
@@ -96,7 +96,7 @@ static void guest_command_fail(struct guest_command *guest_command, int rc, cons
 	if (!c)
 		return;
 	client_send_error(c, (Gantry__Status)err_exit_status(err, rc), err->text);
-	guest_command_client_gone(c);
+	guest_command_detach_client(c);
 }
 
 /* ---- QEMU ---- */
@@ -115,16 +115,16 @@ static int guest_command_send_qmp(struct guest_command *guest_command, struct do
 	if (rc == 0) {
 		guest_command->domain = d;
 		guest_command->calls++;
-		guest_command->qmp_call = domain_call_new(d, JOB_NONE, NULL);
+		guest_command->qmp_call = domain_call_new_async(d, JOB_NONE, NULL);
 	}
 	return rc;
 }
 
 /* Returns true if the command succeeded, and the client still waits for it. */
-static bool guest_command_check_reply(struct guest_command *guest_command, int rc, const struct err *err)
+static bool guest_command_check_qmp_reply(struct guest_command *guest_command, int rc, const struct err *err)
 {
 	guest_command->calls--;
-	domain_call_end(TAKE_PTR(guest_command->qmp_call));
+	domain_call_end_async(TAKE_PTR(guest_command->qmp_call));
 	if (guest_command->client && rc == 0)
 		return true;
 	if (guest_command->client)
@@ -136,11 +136,11 @@ static bool guest_command_check_reply(struct guest_command *guest_command, int r
 
 static void guest_command_done(void *data, int rc, json_t *ret, const struct err *err)
 {
-	if (guest_command_check_reply(data, rc, err))
+	if (guest_command_check_qmp_reply(data, rc, err))
 		guest_command_send_reply(data, NULL, 0, true, "");
 }
 
-static int guest_command_run_simple(struct guest_command *guest_command, struct domain *d)
+static int guest_command_send_power_or_nmi(struct guest_command *guest_command, struct domain *d)
 {
 	static const char *const commands[] = {[GUEST_COMMAND(RESET)] = "system_reset",
 					       [GUEST_COMMAND(POWER)] = "system_powerdown",
@@ -179,7 +179,7 @@ static void guest_command_on_key_sent(void *data, int rc, json_t *ret, const str
 	struct domain *d = guest_command->domain;
 	struct err lost;
 
-	if (!guest_command_check_reply(guest_command, rc, err))
+	if (!guest_command_check_qmp_reply(guest_command, rc, err))
 		return;
 	if (guest_command->next_key >= guest_command->request->n_keys)
 		guest_command_send_reply(guest_command, NULL, 0, true, "");
@@ -197,12 +197,12 @@ static int guest_command_send_keys(struct guest_command *guest_command, struct d
 }
 
 /* A break on a serial line turns the next character into a command to the kernel, as Alt-SysRq does on a keyboard. */
-static void guest_command_on_break_sent(void *data, int rc, json_t *ret, const struct err *err)
+static void guest_command_on_serial_break(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct guest_command *guest_command = data;
 	struct domain *d = guest_command->domain;
 
-	if (!guest_command_check_reply(guest_command, rc, err))
+	if (!guest_command_check_qmp_reply(guest_command, rc, err))
 		return;
 	console_send_keys(d, guest_command->request->keys[0], 1);
 	guest_command_send_reply(guest_command, NULL, 0, true, "");
@@ -217,7 +217,7 @@ static int guest_command_sysrq(struct guest_command *guest_command, struct domai
 		has_display |= d->spec->displays[i]->vnc;
 	if (!has_display)
 		return guest_command_send_qmp(guest_command, d, "chardev-send-break",
-					      json_pack("{s:s}", "id", "console"), guest_command_on_break_sent);
+					      json_pack("{s:s}", "id", "console"), guest_command_on_serial_break);
 	guest_command->next_key = guest_command->request->n_keys;
 	return guest_command_send_qmp(guest_command, d, "send-key", parse_key_combination(chord),
 				      guest_command_on_key_sent);
@@ -225,7 +225,7 @@ static int guest_command_sysrq(struct guest_command *guest_command, struct domai
 
 /* ---- files that are sent ---- */
 
-static void guest_command_on_chunk_read(uv_fs_t *read)
+static void guest_command_on_file_chunk_read(uv_fs_t *read)
 {
 	struct guest_command *guest_command = read->data;
 	ssize_t n = read->result;
@@ -249,7 +249,7 @@ static void guest_command_on_chunk_read(uv_fs_t *read)
 				 n == 0 || guest_command->sent >= guest_command->size, "");
 }
 
-void guest_command_send_next_chunk(struct client *c)
+void guest_command_send_chunk_to_client(struct client *c)
 {
 	struct guest_command *guest_command = c->guest_command;
 	uv_buf_t buf;
@@ -262,16 +262,16 @@ void guest_command_send_next_chunk(struct client *c)
 	guest_command->read.data = guest_command;
 	guest_command->calls++;
 	uv_fs_read(guest_command->host->loop, &guest_command->read, guest_command->fd, &buf, 1,
-		   (int64_t)guest_command->sent, guest_command_on_chunk_read);
+		   (int64_t)guest_command->sent, guest_command_on_file_chunk_read);
 }
 
 /* The first part is sent without a request. */
-static void guest_command_send_file(struct guest_command *guest_command)
+static void guest_command_send_file_to_client(struct guest_command *guest_command)
 {
 	struct stat st;
 
 	guest_command->size = fstat(guest_command->fd, &st) == 0 ? (uint64_t)st.st_size : 0;
-	guest_command_send_next_chunk(guest_command->client);
+	guest_command_send_chunk_to_client(guest_command->client);
 }
 
 static void guest_command_on_screenshot(void *data, int rc, json_t *ret, const struct err *err)
@@ -279,7 +279,7 @@ static void guest_command_on_screenshot(void *data, int rc, json_t *ret, const s
 	struct guest_command *guest_command = data;
 	struct err failure;
 
-	if (!guest_command_check_reply(guest_command, rc, err))
+	if (!guest_command_check_qmp_reply(guest_command, rc, err))
 		return;
 	guest_command->fd =
 		open(guest_command->path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK |
@@ -289,7 +289,7 @@ static void guest_command_on_screenshot(void *data, int rc, json_t *ret, const s
 			guest_command, -errno,
 			(err_set(&failure, errno, "QEMU wrote no screenshot: %s", strerror(errno)), &failure));
 	else
-		guest_command_send_file(guest_command);
+		guest_command_send_file_to_client(guest_command);
 }
 
 static int guest_command_screenshot(struct guest_command *guest_command, struct domain *d)
@@ -314,7 +314,7 @@ static void guest_command_on_core_dumped(void *data, int rc, const struct err *e
 	else if (rc < 0)
 		guest_command_fail(guest_command, rc, err);
 	else
-		guest_command_send_file(guest_command);
+		guest_command_send_file_to_client(guest_command);
 }
 
 static int guest_command_dump_core(struct guest_command *guest_command, struct domain *d, struct err *err)
@@ -346,7 +346,7 @@ static void guest_command_poll_reboot(struct guest_command *guest_command)
 				   (err_set(&err, ETIMEDOUT,
 					    "domain '%s': its guest was asked to restart and has not shut down for %d "
 					    "s; it restarts when it does. 'clusterctl reboot -F %s' forces a restart",
-					    d->name, REBOOT_PATIENCE_MS / 1000, d->name),
+					    d->name, REBOOT_TIMEOUT_MS / 1000, d->name),
 				    &err));
 }
 
@@ -366,7 +366,7 @@ static int guest_command_reboot(struct guest_command *guest_command, struct doma
 	if (rc < 0)
 		return rc;
 	guest_command->resets = guest_reset_count(d);
-	guest_command->until_ms = host_now_ms(d->host) + REBOOT_PATIENCE_MS;
+	guest_command->until_ms = host_now_ms(d->host) + REBOOT_TIMEOUT_MS;
 	if (guest_command->request->no_wait)
 		guest_command_send_reply(guest_command, NULL, 0, true, "");
 	return 0;
@@ -387,7 +387,7 @@ static int guest_command_dispatch(struct guest_command *guest_command, struct do
 	case GUEST_COMMAND(POWER):
 	case GUEST_COMMAND(WAKE):
 	case GUEST_COMMAND(NMI):
-		rc = guest_command_run_simple(guest_command, d);
+		rc = guest_command_send_power_or_nmi(guest_command, d);
 		break;
 	case GUEST_COMMAND(SLEEP):
 		rc = guest_command_send_qmp(guest_command, d, "send-key", parse_key_combination("sleep"),
@@ -438,7 +438,7 @@ static int guest_command_check_allowed(const struct client *c, const struct doma
 
 int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct err *err)
 {
-	struct domain *d = host_find_domain_named(c->host, act->domain);
+	struct domain *d = host_find_domain_by_name_or_uuid(c->host, act->domain);
 	struct guest_command *guest_command;
 	int rc = c->guest_command ? err_set(err, EBUSY, "this connection has a command in progress already")
 				  : guest_command_check_allowed(c, d, act, err);
@@ -456,6 +456,6 @@ int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct e
 	log_info("domain %s: guest_command %d is requested", d->name, act->guest_command);
 	rc = guest_command_dispatch(guest_command, d, err);
 	if (rc < 0)
-		guest_command_client_gone(c);
+		guest_command_detach_client(c);
 	return rc;
 }

@@ -10,7 +10,7 @@
  * like qmp_execute(), core_dump_create_file() or core_dump_write(). */
 int guest_command_begin(struct client *c, const Gantry__DomainAct *act, struct err *err);
 /* Sends the next part of the file. */
-void guest_command_send_next_chunk(struct client *c);
+void guest_command_send_chunk_to_client(struct client *c);
 /* Called once per pass: checks the guests that were asked to restart. */
 void guest_command_poll_all_reboots(struct host *h);
-void guest_command_client_gone(struct client *c);
+void guest_command_detach_client(struct client *c);

@@ -24,7 +24,7 @@ static void record_disk_activation_error(struct domain *d, const char *text)
 		*error = TAKE_PTR(why);
 }
 
-static void on_activation_disk_exported(void *data, int rc, json_t *ret, const struct err *err)
+static void on_disk_activation_nbd_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 
@@ -36,10 +36,11 @@ static void finish_disk_activation(struct domain *d)
 {
 	_cleanup_free_ char *why = TAKE_PTR(*(char **)d->parts[PART_guest_disks]);
 
-	domain_handle_event(d, (struct life_event){.kind = LIFE_DISKS_TAKEN, .rc = why ? -EIO : 0, .text = why}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_DISKS_ACTIVATED, .rc = why ? -EIO : 0, .text = why},
+			    NULL);
 }
 
-static void on_activation_nbd_stopped(void *data, int rc, json_t *ret, const struct err *err)
+static void on_disk_activation_nbd_stopped(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (rc < 0)
 		record_disk_activation_error(data, err->text);
@@ -48,7 +49,7 @@ static void on_activation_nbd_stopped(void *data, int rc, json_t *ret, const str
 }
 
 /* Nobody connects: the socket is in a directory that is closed to others, and exists only for a moment. */
-static void activate_disks_on_query_block(void *data, int rc, json_t *ret, const struct err *err)
+static void activate_disks_via_nbd_export(void *data, int rc, json_t *ret, const struct err *err)
 {
 	struct domain *d = data;
 	_cleanup_free_ char *run_dir = domain_run_dir(d->uuid);
@@ -63,7 +64,7 @@ static void activate_disks_on_query_block(void *data, int rc, json_t *ret, const
 	domain_qmp_execute(d, "nbd-server-start",
 			   json_pack("{s:{s:s, s:{s:s++}}}", "addr", "type", "unix", "data", "path", run_dir,
 				     d->uid != 0 ? "/" QEMU_OWN_DIRECTORY : "", "/disks.sock"),
-			   on_activation_disk_exported);
+			   on_disk_activation_nbd_reply);
 	json_array_foreach (ret, i, block) {
 		json_t *node = json_object_get(json_object_get(block, "inserted"), "node-name");
 		_cleanup_free_ char *id = str_printf("active-%zu", i);
@@ -71,9 +72,9 @@ static void activate_disks_on_query_block(void *data, int rc, json_t *ret, const
 		if (node)
 			domain_qmp_execute(d, "block-export-add",
 					   json_pack("{s:s, s:s, s:O}", "type", "nbd", "id", id, "node-name", node),
-					   on_activation_disk_exported);
+					   on_disk_activation_nbd_reply);
 	}
-	if (domain_qmp_execute(d, "nbd-server-stop", NULL, on_activation_nbd_stopped) < 0) {
+	if (domain_qmp_execute(d, "nbd-server-stop", NULL, on_disk_activation_nbd_stopped) < 0) {
 		record_disk_activation_error(d, "it does not answer");
 		finish_disk_activation(d);
 	}
@@ -81,7 +82,7 @@ static void activate_disks_on_query_block(void *data, int rc, json_t *ret, const
 
 void guest_disks_activate(struct domain *d)
 {
-	if (domain_qmp_execute(d, "query-block", NULL, activate_disks_on_query_block) == 0)
+	if (domain_qmp_execute(d, "query-block", NULL, activate_disks_via_nbd_export) == 0)
 		return;
 	record_disk_activation_error(d, "it does not answer");
 	finish_disk_activation(d);

@@ -5,5 +5,5 @@
 
 #include "agent/daemon/domain/domain.h"
 
-/* Results in LIFE_DISKS_TAKEN. */
+/* Results in LIFE_DISKS_ACTIVATED. */
 void guest_disks_activate(struct domain *d);

@@ -29,7 +29,7 @@ static const char *const reasons[] = {
 	[GUEST_END_WATCHDOG] = DOMAIN_END_WATCHDOG_FIRED,
 };
 
-struct last {
+struct guest_exit_state {
 	bool held;  /* the guest has ended, and QEMU is paused */
 	char *kept; /* Domain.kept; NULL: it is not kept */
 	enum { REBOOT_NONE, REBOOT_REQUESTED, REBOOT_RESETS } reboot;
@@ -38,27 +38,27 @@ struct last {
 	bool restarting;		/* from the shutdown of the guest until it runs again */
 };
 
-DOMAIN_PART_DATA(struct last, last_of, domain_last)
+DOMAIN_PART_DATA(struct guest_exit_state, last_of, domain_last)
 
-struct last_core {
+struct exit_core_dump {
 	struct domain *domain;
 	enum guest_end end;
 	char *reason, *path;
 };
 
-static void guest_exit_finish(struct domain *d, enum guest_end end, const char *reason)
+static void terminate_domain_on_guest_exit(struct domain *d, enum guest_end end, const char *reason)
 {
 	if (end == GUEST_END_WATCHDOG)
 		domain_terminate_hung(d, reason);
 	else if (end == GUEST_END_CRASH)
 		domain_terminate(d, END_CRASHED, reason);
 	else
-		domain_quit(d, reason);
+		domain_quit_qemu(d, reason);
 }
 
 static void guest_exit_on_core_dumped(void *data, int rc, const struct err *err)
 {
-	struct last_core *core = data;
+	struct exit_core_dump *core = data;
 	struct domain *d = core->domain;
 	_cleanup_free_ char *reason =
 		rc == 0 ? str_printf("%s; its memory is in %s on %s", core->reason, core->path, d->host->conf.name)
@@ -67,7 +67,7 @@ static void guest_exit_on_core_dumped(void *data, int rc, const struct err *err)
 	if (rc < 0)
 		unlink(core->path);
 	if (d->life.actual != ACTUAL_STOPPING)
-		guest_exit_finish(d, core->end, reason);
+		terminate_domain_on_guest_exit(d, core->end, reason);
 	free(core->path);
 	free(core->reason);
 	free(core);
@@ -75,13 +75,13 @@ static void guest_exit_on_core_dumped(void *data, int rc, const struct err *err)
 
 static void guest_exit_dump_core(struct domain *d, enum guest_end end, const char *reason)
 {
-	struct last_core *core = mem_alloc(sizeof(*core));
+	struct exit_core_dump *core = mem_alloc(sizeof(*core));
 	_cleanup_close_ int fd = -1;
 	_cleanup_free_ char *text = NULL;
 	struct err err;
 	int rc;
 
-	*core = (struct last_core){.domain = d, .end = end, .reason = str_dup(reason)};
+	*core = (struct exit_core_dump){.domain = d, .end = end, .reason = str_dup(reason)};
 	rc = core_dump_create_file(d, &fd, &core->path, &err);
 	if (rc == 0) {
 		log_notice("domain %s: %s; its memory is written to %s", d->name, reason, core->path);
@@ -98,7 +98,7 @@ static void guest_exit_dump_core(struct domain *d, enum guest_end end, const cha
 	free(core->path);
 	free(core->reason);
 	free(core);
-	guest_exit_finish(d, end, text);
+	terminate_domain_on_guest_exit(d, end, text);
 }
 
 static void guest_exit_preserve_domain(struct domain *d, enum guest_end end, const char *reason)
@@ -109,7 +109,7 @@ static void guest_exit_preserve_domain(struct domain *d, enum guest_end end, con
 	domain_qmp_execute(d, "stop", NULL, domain_log_qmp_failure);
 }
 
-void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason)
+void guest_exit_run_lifecycle_action(struct domain *d, enum guest_end end, const char *reason)
 {
 	const Gantry__DomainGoal *goal = d->life.goal;
 	/* For a guest that is being migrated or saved nothing is kept: the other side learns of the end at once. */
@@ -123,14 +123,14 @@ void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason)
 	last_of(d)->held = true;
 	reason = reason ? reason : reasons[end];
 	host_schedule_reconcile(d->host);
-	switch (at_home && !requested ? guest_end_lifecycle_action(d->spec, end) : GUEST_END_GO) {
-	case GUEST_END_GO:
-		guest_exit_finish(d, end, reason);
+	switch (at_home && !requested ? guest_end_lifecycle_action(d->spec, end) : GUEST_END_DESTROY) {
+	case GUEST_END_DESTROY:
+		terminate_domain_on_guest_exit(d, end, reason);
 		return;
-	case GUEST_END_CORE:
+	case GUEST_END_COREDUMP:
 		guest_exit_dump_core(d, end, reason);
 		return;
-	case GUEST_END_KEEP:
+	case GUEST_END_PRESERVE:
 		guest_exit_preserve_domain(d, end, reason);
 		return;
 	}
@@ -154,10 +154,10 @@ void guest_exit_detect_from_status(struct domain *d, const char *status)
 	if (last_of(d)->held || last_of(d)->reboot == REBOOT_RESETS)
 		return;
 	if (strcmp(status, "watchdog") == 0) {
-		guest_exit_handle(d, GUEST_END_WATCHDOG, NULL);
+		guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, NULL);
 	} else if (strcmp(status, "guest-panicked") == 0) {
 		d->life.run.guest_panicked = true;
-		guest_exit_handle(d, GUEST_END_CRASH, NULL);
+		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
 	} else if (strcmp(status, "shutdown") == 0) {
 		/* Unless the specification holds an ended guest, only a restart leaves QEMU in this state: the previous
 		 * agent had requested it. */
@@ -166,7 +166,7 @@ void guest_exit_detect_from_status(struct domain *d, const char *status)
 		if (reboot_guest_if_requested(d))
 			return;
 		d->life.run.guest_shutdown = true;
-		guest_exit_handle(d, GUEST_END_POWEROFF, NULL);
+		guest_exit_run_lifecycle_action(d, GUEST_END_POWEROFF, NULL);
 	}
 }
 
@@ -214,13 +214,13 @@ int guest_request_reboot(struct domain *d, struct err *err)
 }
 
 /* Asks a guest again that was not listening yet. */
-static void reconcile_guest_exit(struct domain *d)
+static void reconcile_guest_reboot(struct domain *d)
 {
 	uint64_t now = host_now_ms(d->host);
 
 	if (d->life.actual != ACTUAL_RUNNING && d->life.actual != ACTUAL_PAUSED)
 		return;
-	guest_restarts_report_due(&last_of(d)->restarts, now, clock_wall_ms());
+	guest_restarts_publish_count(&last_of(d)->restarts, now, clock_wall_ms());
 	if (last_of(d)->reboot == REBOOT_NONE && d->life.actual == ACTUAL_RUNNING)
 		last_of(d)->restarting = false;
 	if (last_of(d)->reboot != REBOOT_REQUESTED || d->life.actual != ACTUAL_RUNNING || d->life.run.stop_requested ||
@@ -260,23 +260,27 @@ static void on_guest_shutdown_event(struct domain *d, json_t *event)
 	d->life.run.guest_panicked |= panic;
 	d->life.run.guest_shutdown |= !reboot && !panic;
 	if (held)
-		guest_exit_handle(d, panic ? GUEST_END_CRASH : reboot ? GUEST_END_REBOOT : GUEST_END_POWEROFF, NULL);
+		guest_exit_run_lifecycle_action(d,
+						panic	 ? GUEST_END_CRASH
+						: reboot ? GUEST_END_REBOOT
+							 : GUEST_END_POWEROFF,
+						NULL);
 }
 
 static void on_guest_panic(struct domain *d, json_t *event)
 {
 	d->life.run.guest_panicked = true;
 	if (guest_end_pauses_qemu(d->spec))
-		guest_exit_handle(d, GUEST_END_CRASH, NULL);
+		guest_exit_run_lifecycle_action(d, GUEST_END_CRASH, NULL);
 }
 
 /* A watchdog that fires while the guest waits for its memory or its backup proves nothing, and the guest is resumed.
  */
 static void on_guest_watchdog_fired(struct domain *d, json_t *event)
 {
-	if (!migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid)) &&
+	if (!migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid)) &&
 	    !domain_live_restore_is_stalled(d))
-		guest_exit_handle(d, GUEST_END_WATCHDOG, NULL);
+		guest_exit_run_lifecycle_action(d, GUEST_END_WATCHDOG, NULL);
 }
 
 /* ---- the part ---- */
@@ -294,7 +298,7 @@ static const char *guest_exit_status_reason(const struct domain *d)
 
 static void report_guest_exit_status(const struct domain *d, Gantry__DomainReport *report)
 {
-	const struct last *last = last_of(d);
+	const struct guest_exit_state *last = last_of(d);
 
 	report->guest_restarts = last->restarts.reported;
 	report->guest_restarts_ms = last->restarts.reported_wall;
@@ -314,9 +318,9 @@ static const struct qemu_event events[] = {{"SHUTDOWN", on_guest_shutdown_event}
 					   {0}};
 
 const struct domain_part domain_last_part = {
-	.size = sizeof(struct last),
+	.size = sizeof(struct guest_exit_state),
 	.events = events,
-	.reconcile = reconcile_guest_exit,
+	.reconcile = reconcile_guest_reboot,
 	.reason = guest_exit_status_reason,
 	.report = report_guest_exit_status,
 	.forget = clear_guest_exit_state,

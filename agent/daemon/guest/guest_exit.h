@@ -8,7 +8,7 @@
 
 /* Called when QEMU is held because its guest has ended. reason: for people; NULL: the default text. May be called
  * repeatedly. */
-void guest_exit_handle(struct domain *d, enum guest_end end, const char *reason);
+void guest_exit_run_lifecycle_action(struct domain *d, enum guest_end end, const char *reason);
 /* Finds the same by QEMU's status, for an agent that has missed the event: shutdown, guest-panicked, watchdog; others
  * are ignored. */
 void guest_exit_detect_from_status(struct domain *d, const char *status);

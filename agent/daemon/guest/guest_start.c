@@ -21,7 +21,7 @@ static void on_vnc_info(void *data, int rc, json_t *ret, const struct err *err)
 	}
 }
 
-void guest_start_query_vnc(struct domain *d)
+void guest_start_query_vnc_address(struct domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_displays; i++)
 		if (d->spec->displays[i]->vnc) {
@@ -76,9 +76,9 @@ void guest_start_on_running(struct domain *d)
 
 	if ((run->incoming || run->from_image) && d->life.actual == ACTUAL_RUNNING) {
 		arrival_announce_macs(d);
-		arrival_check_watch_resumed_guest(d);
+		arrival_check_begin_vcpu_watch(d);
 	}
-	guest_start_query_vnc(d);
+	guest_start_query_vnc_address(d);
 	if (run->incoming)
 		console_connect_to_qemu(d, false);
 }

@@ -10,4 +10,4 @@ void guest_start_prepare(struct domain *d);
  * started to run, or is paused as requested. */
 void guest_start_on_running(struct domain *d);
 /* Finds the address of its display, for the reports. */
-void guest_start_query_vnc(struct domain *d);
+void guest_start_query_vnc_address(struct domain *d);

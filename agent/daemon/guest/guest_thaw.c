@@ -32,7 +32,7 @@ static void on_thaw_helper_exit(void *data, const struct subprocess_result *resu
 		free(guard);
 }
 
-int guest_thaw_start_helper(uv_loop_t *loop, const char *socket, struct guest_thaw **ret, struct err *err)
+int guest_thaw_arm_failsafe(uv_loop_t *loop, const char *socket, struct guest_thaw **ret, struct err *err)
 {
 	const char *const argv[] = {"/proc/self/exe", "--thaw", socket, NULL};
 	struct guest_thaw *guard = mem_alloc(sizeof(*guard));
@@ -47,7 +47,7 @@ int guest_thaw_start_helper(uv_loop_t *loop, const char *socket, struct guest_th
 	return rc;
 }
 
-void guest_thaw_stop_helper(struct guest_thaw *guard)
+void guest_thaw_disarm_failsafe(struct guest_thaw *guard)
 {
 	guard->dismissed = true;
 	if (guard->process)

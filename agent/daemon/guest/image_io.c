@@ -16,8 +16,8 @@
 #define UNIT_BYTES                                                                                                     \
 	(1u << 20) /* size of one request to the pool; offsets are multiples of it, so that a server need not read in  \
 		      order to write */
-#define FILE_END ".image"
-#define PART_END ".part"
+#define FILE_SUFFIX ".image"
+#define PARTIAL_SUFFIX ".part"
 
 typedef int (*image_step)(struct image_io *io, struct err *err);
 
@@ -48,14 +48,14 @@ struct image_io {
 };
 
 /* A file of this host outside of any pool: its directory is treated as a pool (image_io_resolve_location). */
-static bool image_io_is_local_file(const struct image_io *io)
+static bool is_save_file_outside_pools(const struct image_io *io)
 {
 	return io->pool->name[0] == '/';
 }
 
 /* ---- the steps, on the thread ---- */
 
-static int image_io_flush(struct image_io *io, struct err *err)
+static int flush_save_file_buffer(struct image_io *io, struct err *err)
 {
 	size_t len = io->buffer.len < UNIT_BYTES ? io->buffer.len : UNIT_BYTES;
 	int rc = len > 0 ? pool_stream_write(io->stream, io->buffer.data, len, err) : 0;
@@ -65,15 +65,15 @@ static int image_io_flush(struct image_io *io, struct err *err)
 	return rc;
 }
 
-static int image_io_write_cb(void *data, const void *bytes, size_t len, struct err *err)
+static int write_save_file_bytes(void *data, const void *bytes, size_t len, struct err *err)
 {
 	struct image_io *io = data;
 
 	buf_append(&io->buffer, bytes, len);
-	return io->buffer.len >= UNIT_BYTES ? image_io_flush(io, err) : 0;
+	return io->buffer.len >= UNIT_BYTES ? flush_save_file_buffer(io, err) : 0;
 }
 
-static ssize_t image_io_read_cb(void *data, void *into, size_t max, struct err *err)
+static ssize_t read_save_file_bytes(void *data, void *into, size_t max, struct err *err)
 {
 	struct image_io *io = data;
 	size_t left = io->buffer.len - io->taken;
@@ -94,7 +94,7 @@ static ssize_t image_io_read_cb(void *data, void *into, size_t max, struct err *
 }
 
 /* Everything that may have to wait for a server. */
-static void image_io_close(struct image_io *io)
+static void close_save_file(struct image_io *io)
 {
 	image_writer_free(io->writer);
 	image_reader_free(io->reader);
@@ -108,35 +108,35 @@ static void image_io_close(struct image_io *io)
 	io->taken = 0;
 }
 
-static int image_io_step_close(struct image_io *io, struct err *err)
+static int save_file_worker_close(struct image_io *io, struct err *err)
 {
-	image_io_close(io);
+	close_save_file(io);
 	return 0;
 }
 
 /* An incomplete file is of no use. */
-static int image_io_discard_partial_file(struct image_io *io, int rc)
+static int delete_partial_save_file(struct image_io *io, int rc)
 {
 	if (io->stream) {
 		pool_stream_close(io->stream);
 		io->stream = NULL;
 		pool_fs_remove_file(io->fs, io->part, NULL);
 	}
-	image_io_close(io);
+	close_save_file(io);
 	return rc;
 }
 
 /* Nobody will complete it. */
-static int image_io_step_abandon(struct image_io *io, struct err *err)
+static int save_file_worker_abort(struct image_io *io, struct err *err)
 {
-	return image_io_discard_partial_file(io, 0);
+	return delete_partial_save_file(io, 0);
 }
 
-static int image_io_create_temp_file(struct image_io *io, struct err *err)
+static int create_temp_save_file(struct image_io *io, struct err *err)
 {
 	int rc = pool_fs_open(io->pool, &io->fs, err);
 
-	if (rc < 0 && image_io_is_local_file(io))
+	if (rc < 0 && is_save_file_outside_pools(io))
 		return err_set(err, -rc, "the domain is on %s, where the directory %s cannot be used: %s",
 			       io->header->host, io->pool->name, strerror(-rc));
 	if (rc < 0)
@@ -152,19 +152,19 @@ static int image_io_create_temp_file(struct image_io *io, struct err *err)
 	rc = pool_fs_remove_file(io->fs, io->part, err);
 	if (rc < 0 && rc != -ENOENT)
 		return rc;
-	return pool_stream_create(io->fs, io->part, &io->stream, err);
+	return pool_stream_create_file(io->fs, io->part, &io->stream, err);
 }
 
-static int image_io_step_create(struct image_io *io, struct err *err)
+static int save_file_worker_create(struct image_io *io, struct err *err)
 {
-	int rc = image_io_create_temp_file(io, err);
+	int rc = create_temp_save_file(io, err);
 
 	if (rc == 0)
-		rc = image_writer_new(io->header, true, image_io_write_cb, io, &io->writer, err);
-	return rc < 0 ? image_io_discard_partial_file(io, rc) : 0;
+		rc = image_writer_begin_save_file(io->header, true, write_save_file_bytes, io, &io->writer, err);
+	return rc < 0 ? delete_partial_save_file(io, rc) : 0;
 }
 
-static int image_io_copy_from_qemu(struct image_io *io, uint8_t *chunk, struct err *err)
+static int copy_qemu_stream_to_save_file(struct image_io *io, uint8_t *chunk, struct err *err)
 {
 	for (;;) {
 		ssize_t n = recv(io->fd, chunk, LIMIT_IMAGE_RECORD_BYTES, MSG_WAITALL);
@@ -177,7 +177,7 @@ static int image_io_copy_from_qemu(struct image_io *io, uint8_t *chunk, struct e
 			return err_set(err, errno, "QEMU's stream: %s", strerror(errno));
 		if (n == 0)
 			return 0;
-		int rc = image_writer_add_chunk(io->writer, chunk, (size_t)n, err);
+		int rc = image_writer_add_vmstate_chunk(io->writer, chunk, (size_t)n, err);
 		if (rc < 0)
 			return rc;
 		io->moved += (uint64_t)n;
@@ -185,18 +185,18 @@ static int image_io_copy_from_qemu(struct image_io *io, uint8_t *chunk, struct e
 	}
 }
 
-static int image_io_step_write(struct image_io *io, struct err *err)
+static int save_file_worker_write(struct image_io *io, struct err *err)
 {
 	uint8_t *chunk = mem_alloc(LIMIT_IMAGE_RECORD_BYTES);
-	int rc = image_io_copy_from_qemu(io, chunk, err);
+	int rc = copy_qemu_stream_to_save_file(io, chunk, err);
 
 	free(chunk);
 	/* QEMU must not wait for the pool: a stalled stream would block it. */
 	shutdown(io->fd, SHUT_RDWR);
-	return rc < 0 ? image_io_discard_partial_file(io, rc) : 0;
+	return rc < 0 ? delete_partial_save_file(io, rc) : 0;
 }
 
-static int image_io_send_to_qemu(struct image_io *io, const uint8_t *bytes, size_t len, struct err *err)
+static int send_save_file_data_to_qemu(struct image_io *io, const uint8_t *bytes, size_t len, struct err *err)
 {
 	while (len > 0) {
 		ssize_t n = send(io->fd, bytes, len, MSG_NOSIGNAL);
@@ -213,14 +213,14 @@ static int image_io_send_to_qemu(struct image_io *io, const uint8_t *bytes, size
 	return 0;
 }
 
-static int image_io_read_all_chunks(struct image_io *io, struct err *err)
+static int read_all_save_file_chunks(struct image_io *io, struct err *err)
 {
 	const uint8_t *bytes;
 	size_t len;
 	int rc;
 
-	while ((rc = image_reader_next_chunk(io->reader, &bytes, &len, err)) > 0) {
-		rc = io->fd >= 0 ? image_io_send_to_qemu(io, bytes, len, err) : 0;
+	while ((rc = image_reader_next_vmstate_chunk(io->reader, &bytes, &len, err)) > 0) {
+		rc = io->fd >= 0 ? send_save_file_data_to_qemu(io, bytes, len, err) : 0;
 		if (rc < 0)
 			return rc;
 		io->moved += len;
@@ -230,7 +230,7 @@ static int image_io_read_all_chunks(struct image_io *io, struct err *err)
 }
 
 /* Only data that the disk or the server returns counts. */
-static int image_io_verify_written(struct image_io *io, struct err *err)
+static int verify_written_save_file(struct image_io *io, struct err *err)
 {
 	int rc;
 
@@ -238,29 +238,29 @@ static int image_io_verify_written(struct image_io *io, struct err *err)
 	io->stream = NULL;
 	image_writer_free(io->writer);
 	io->writer = NULL;
-	rc = pool_stream_open(io->fs, io->part, &io->stream, err);
+	rc = pool_stream_open_file(io->fs, io->part, &io->stream, err);
 	if (rc == 0)
-		rc = image_reader_new(image_io_read_cb, io, &io->reader, err);
+		rc = image_reader_open_save_file(read_save_file_bytes, io, &io->reader, err);
 	io->moved = io->chunks = 0;
 	if (rc == 0)
-		rc = image_io_read_all_chunks(io, err);
+		rc = read_all_save_file_chunks(io, err);
 	return rc < 0 ? err_prefix(err, rc, "it was written, but cannot be read back") : 0;
 }
 
-static int image_io_step_finish(struct image_io *io, struct err *err)
+static int save_file_worker_finish(struct image_io *io, struct err *err)
 {
-	int rc = image_writer_end(io->writer, err);
+	int rc = image_writer_end_save_file(io->writer, err);
 
 	if (rc == 0)
-		rc = image_io_flush(io, err);
+		rc = flush_save_file_buffer(io, err);
 	if (rc == 0)
-		rc = pool_stream_sync(io->stream, err);
+		rc = pool_stream_fsync(io->stream, err);
 	if (rc == 0)
-		rc = image_io_verify_written(io, err);
+		rc = verify_written_save_file(io, err);
 	if (rc < 0) {
 		if (!io->stream)
 			pool_fs_remove_file(io->fs, io->part, NULL);
-		return image_io_discard_partial_file(io, rc);
+		return delete_partial_save_file(io, rc);
 	}
 	pool_stream_close(io->stream);
 	io->stream = NULL;
@@ -268,11 +268,11 @@ static int image_io_step_finish(struct image_io *io, struct err *err)
 	rc = io->stop ? err_set(err, ECANCELED, "it was cancelled") : pool_fs_rename(io->fs, io->part, io->file, err);
 	if (rc < 0)
 		pool_fs_remove_file(io->fs, io->part, NULL);
-	image_io_close(io);
+	close_save_file(io);
 	return rc;
 }
 
-static int image_io_step_open(struct image_io *io, struct err *err)
+static int save_file_worker_open(struct image_io *io, struct err *err)
 {
 	uint64_t size = 0;
 	int rc = pool_fs_open(io->pool, &io->fs, err);
@@ -280,43 +280,43 @@ static int image_io_step_open(struct image_io *io, struct err *err)
 	if (rc == 0)
 		rc = pool_fs_file_exists(io->fs, io->file, &size, err);
 	if (rc == 0)
-		rc = pool_stream_open(io->fs, io->file, &io->stream, err);
+		rc = pool_stream_open_file(io->fs, io->file, &io->stream, err);
 	if (rc == 0)
-		rc = image_reader_new(image_io_read_cb, io, &io->reader, err);
+		rc = image_reader_open_save_file(read_save_file_bytes, io, &io->reader, err);
 	io->file_bytes = size;
 	if (rc < 0)
-		image_io_close(io);
+		close_save_file(io);
 	return rc;
 }
 
 /* The header is still needed afterwards: the reader stays until the end. */
-static int image_io_step_stream_out(struct image_io *io, struct err *err)
+static int save_file_worker_read(struct image_io *io, struct err *err)
 {
-	int rc = image_io_read_all_chunks(io, err);
+	int rc = read_all_save_file_chunks(io, err);
 
 	if (io->fd >= 0)
 		shutdown(io->fd, rc < 0 ? SHUT_RDWR : SHUT_WR);
 	return rc;
 }
 
-static int image_io_step_remove(struct image_io *io, struct err *err)
+static int save_file_worker_delete(struct image_io *io, struct err *err)
 {
 	int rc = pool_fs_open(io->pool, &io->fs, err);
 
 	/* If its directory is missing, so is a plain file. A missing directory of a pool rather means that the pool is
 	 * not mounted. */
 	if (rc < 0)
-		return rc == -ENOENT && image_io_is_local_file(io) ? 0 : rc;
+		return rc == -ENOENT && is_save_file_outside_pools(io) ? 0 : rc;
 	rc = pool_fs_remove_file(io->fs, io->part, err);
 	if (rc == 0 || rc == -ENOENT)
 		rc = pool_fs_remove_file(io->fs, io->file, err);
-	image_io_close(io);
+	close_save_file(io);
 	return rc == -ENOENT ? 0 : rc;
 }
 
 /* ---- the thread ---- */
 
-static void image_io_thread_main(void *data)
+static void save_file_worker_main(void *data)
 {
 	struct image_io *io = data;
 
@@ -324,21 +324,21 @@ static void image_io_thread_main(void *data)
 	uv_async_send(&io->done);
 }
 
-static void image_io_start_step(struct image_io *io, image_step step, int fd)
+static void start_save_file_worker(struct image_io *io, image_step step, int fd)
 {
 	io->step = step;
 	io->fd = fd;
 	io->moved = io->chunks = 0;
 	io->running = true;
 	/* No thread can be created: the host is out of resources, and a save must not end the agent. */
-	if (uv_thread_create(&io->thread, image_io_thread_main, io) < 0) {
+	if (uv_thread_create(&io->thread, save_file_worker_main, io) < 0) {
 		io->thread = 0;
 		io->rc = err_set(&io->err, EAGAIN, "no thread can be created for the image");
 		uv_async_send(&io->done);
 	}
 }
 
-static void image_io_on_closed(uv_handle_t *handle)
+static void on_save_file_handle_closed(uv_handle_t *handle)
 {
 	struct image_io *io = handle->data;
 
@@ -350,7 +350,7 @@ static void image_io_on_closed(uv_handle_t *handle)
 	free(io);
 }
 
-static void image_io_on_step_done(uv_async_t *done)
+static void on_save_file_worker_done(uv_async_t *done)
 {
 	struct image_io *io = done->data;
 
@@ -372,13 +372,13 @@ static void image_io_on_step_done(uv_async_t *done)
 
 /* ---- called from the loop ---- */
 
-static void image_io_resolve_location(struct image_io *io, const Gantry__SavedImage *image, const Gantry__Pool *pool)
+static void resolve_save_file_location(struct image_io *io, const Gantry__SavedImage *image, const Gantry__Pool *pool)
 {
 	const char *slash = strrchr(image->path, '/');
 
 	if (image->pool[0] != '\0') {
 		io->pool = pb_clone(pool);
-		io->file = str_printf("%s%s", image->name, image->firmware ? "" : FILE_END);
+		io->file = str_printf("%s%s", image->name, image->firmware ? "" : FILE_SUFFIX);
 	} else {
 		/* The directory of a path is treated as a pool. */
 		char *directory = slash == image->path ? str_dup("/")
@@ -390,11 +390,11 @@ static void image_io_resolve_location(struct image_io *io, const Gantry__SavedIm
 		io->file = str_dup(slash + 1);
 		free(directory);
 	}
-	io->part = str_printf("%s" PART_END, io->file);
+	io->part = str_printf("%s" PARTIAL_SUFFIX, io->file);
 }
 
-struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
-			      image_io_cb cb, void *data)
+struct image_io *image_io_new_for_save_file(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
+					    image_io_cb cb, void *data)
 {
 	struct image_io *io = mem_alloc(sizeof(*io));
 
@@ -403,45 +403,45 @@ struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, 
 	io->data = data;
 	io->fd = -1;
 	io->done.data = io;
-	image_io_resolve_location(io, image, pool);
-	uv_async_init(loop, &io->done, image_io_on_step_done);
+	resolve_save_file_location(io, image, pool);
+	uv_async_init(loop, &io->done, on_save_file_worker_done);
 	return io;
 }
 
 void image_io_create_save_file(struct image_io *io, const Gantry__ImageHeader *header)
 {
 	io->header = pb_clone(header);
-	image_io_start_step(io, image_io_step_create, -1);
+	start_save_file_worker(io, save_file_worker_create, -1);
 }
 
 void image_io_write_save_file(struct image_io *io, int fd)
 {
-	image_io_start_step(io, image_io_step_write, fd);
+	start_save_file_worker(io, save_file_worker_write, fd);
 }
 
 void image_io_finish_save_file(struct image_io *io)
 {
-	image_io_start_step(io, image_io_step_finish, -1);
+	start_save_file_worker(io, save_file_worker_finish, -1);
 }
 
 void image_io_open_save_file(struct image_io *io)
 {
-	image_io_start_step(io, image_io_step_open, -1);
+	start_save_file_worker(io, save_file_worker_open, -1);
 }
 
 const Gantry__ImageHeader *image_io_save_file_header(const struct image_io *io)
 {
-	return image_reader_header(io->reader);
+	return image_reader_save_file_header(io->reader);
 }
 
-void image_io_stream_out_save_file(struct image_io *io, int fd)
+void image_io_stream_save_file_to_fd(struct image_io *io, int fd)
 {
-	image_io_start_step(io, image_io_step_stream_out, fd);
+	start_save_file_worker(io, save_file_worker_read, fd);
 }
 
 void image_io_remove_save_file(struct image_io *io)
 {
-	image_io_start_step(io, image_io_step_remove, -1);
+	start_save_file_worker(io, save_file_worker_delete, -1);
 }
 
 void image_io_cancel(struct image_io *io)
@@ -461,7 +461,7 @@ uint64_t image_io_chunks_done(const struct image_io *io)
 	return io->chunks;
 }
 
-uint64_t image_io_file_bytes(const struct image_io *io)
+uint64_t image_io_save_file_size(const struct image_io *io)
 {
 	return io->file_bytes;
 }
@@ -474,7 +474,7 @@ void image_io_free(struct image_io *io)
 	if (io->running)
 		image_io_cancel(io);
 	else if (io->fs)
-		image_io_start_step(io, io->writer ? image_io_step_abandon : image_io_step_close, -1);
+		start_save_file_worker(io, io->writer ? save_file_worker_abort : save_file_worker_close, -1);
 	else
-		uv_close((uv_handle_t *)&io->done, image_io_on_closed);
+		uv_close((uv_handle_t *)&io->done, on_save_file_handle_closed);
 }

@@ -20,8 +20,8 @@ typedef void (*image_io_cb)(void *data, int rc, const struct err *err);
 
 /* Creates the reader or writer of a saved image. pool: that of image->pool; NULL if image->path is a file of this host.
  * Neither is kept. */
-struct image_io *image_io_new(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
-			      image_io_cb cb, void *data);
+struct image_io *image_io_new_for_save_file(uv_loop_t *loop, const Gantry__SavedImage *image, const Gantry__Pool *pool,
+					    image_io_cb cb, void *data);
 void image_io_create_save_file(struct image_io *io, const Gantry__ImageHeader *header);
 /* Writes until QEMU closes its end. fd: taken over. */
 void image_io_write_save_file(struct image_io *io, int fd);
@@ -31,7 +31,7 @@ void image_io_open_save_file(struct image_io *io);
 const Gantry__ImageHeader *image_io_save_file_header(const struct image_io *io);
 /* Checks each chunk, then writes it to fd (taken over; -1: nowhere). 0 only if the whole file is valid. -EPIPE: QEMU
  * read no more. */
-void image_io_stream_out_save_file(struct image_io *io, int fd);
+void image_io_stream_save_file_to_fd(struct image_io *io, int fd);
 /* A missing file is success. */
 void image_io_remove_save_file(struct image_io *io);
 /* Makes the current step fail soon, with -ECANCELED. */
@@ -40,6 +40,6 @@ void image_io_cancel(struct image_io *io);
 uint64_t image_io_bytes_done(const struct image_io *io);
 uint64_t image_io_chunks_done(const struct image_io *io);
 /* Size of the file, once it is open or finished. */
-uint64_t image_io_file_bytes(const struct image_io *io);
+uint64_t image_io_save_file_size(const struct image_io *io);
 /* Stops the work, abandons an incomplete image, and frees io, which may be NULL. */
 void image_io_free(struct image_io *io);

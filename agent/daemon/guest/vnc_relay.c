@@ -34,7 +34,7 @@ static void vnc_relay_on_closed(uv_handle_t *handle)
 	free(r);
 }
 
-void vnc_relay_client_gone(struct client *c)
+void vnc_relay_detach_client(struct client *c)
 {
 	struct vnc_relay *r = TAKE_PTR(c->vnc);
 
@@ -53,7 +53,7 @@ static void vnc_relay_end(struct vnc_relay *r, const char *why)
 	body.reason = (char *)why;
 	message.body_case = GANTRY__AGENT_MESSAGE__BODY_CONSOLE_CLOSE;
 	message.console_close = &body;
-	vnc_relay_client_gone(c);
+	vnc_relay_detach_client(c);
 	client_send(c, &message);
 }
 
@@ -165,7 +165,7 @@ static int vnc_relay_parse_address(const char *vnc, struct sockaddr_storage *ret
 
 int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err)
 {
-	const struct domain *d = host_find_domain_named(c->host, open->domain);
+	const struct domain *d = host_find_domain_by_name_or_uuid(c->host, open->domain);
 	struct sockaddr_storage to = {0};
 	struct vnc_relay *r;
 	int rc;
@@ -186,7 +186,7 @@ int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err
 	c->vnc = r;
 	rc = uv_tcp_connect(&r->connect, &r->tcp, (const struct sockaddr *)&to, vnc_relay_on_connected);
 	if (rc < 0) {
-		vnc_relay_client_gone(c);
+		vnc_relay_detach_client(c);
 		return err_set(err, -rc, "domain '%s': its display at %s cannot be reached: %s", d->name, d->vnc,
 			       uv_strerror(rc));
 	}

@@ -9,6 +9,6 @@
 int vnc_relay_open(struct client *c, const Gantry__ConsoleOpen *open, struct err *err);
 void vnc_relay_client_input(struct client *c, const uint8_t *data, size_t len);
 void vnc_relay_client_drained(struct client *c);
-void vnc_relay_client_gone(struct client *c);
+void vnc_relay_detach_client(struct client *c);
 /* Tells the viewers that the guest continues elsewhere, and that this display is outdated. */
 void vnc_relay_detach_viewers(struct domain *d, const char *why);

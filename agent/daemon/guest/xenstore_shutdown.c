@@ -12,7 +12,7 @@
 static void poll_xenstore_shutdown(struct domain *d)
 {
 	_cleanup_free_ char *request =
-		d->life.actual == ACTUAL_RUNNING && domain_qmp(d) ? domain_xenstore_pop_shutdown(d) : NULL;
+		d->life.actual == ACTUAL_RUNNING && domain_qmp(d) ? domain_xenstore_pop_shutdown_request(d) : NULL;
 
 	if (!request)
 		return;

@@ -32,25 +32,25 @@
 #define BODY(x) GANTRY__AGENT_MESSAGE__BODY_##x
 #define REFUSAL_LOG_INTERVAL_MS 60000 /* one log line for all refusals in this time */
 
-static void agent_clients_free(struct client *c)
+static void free_agent_client(struct client *c)
 {
 	for (struct client **p = &c->host->clients; *p; p = &(*p)->next)
 		if (*p == c) {
 			*p = c->next;
-			agent_from_host(c->host)->n_clients--;
+			agent_containing_host(c->host)->n_clients--;
 			break;
 		}
-	console_client_gone(c);
-	image_task_client_gone(c);
-	guest_command_client_gone(c);
-	goals_parts_free(&c->parts);
+	console_detach_client(c);
+	image_task_end_save_file_query(c);
+	guest_command_detach_client(c);
+	goals_parts_free_reassembly_buffer(&c->parts);
 	for (size_t i = 0; i < CHECK_KINDS; i++)
 		if (c->checks[i])
 			c->checks[i]->client = NULL;
-	vnc_relay_client_gone(c);
+	vnc_relay_detach_client(c);
 	if (c->hello)
 		gantry__migration_hello__free_unpacked(c->hello, NULL);
-	if (agent_from_host(c->host)->stopping && agent_from_host(c->host)->n_clients == 0)
+	if (agent_containing_host(c->host)->stopping && agent_containing_host(c->host)->n_clients == 0)
 		uv_stop(c->host->loop);
 	free(c);
 }
@@ -60,7 +60,7 @@ static void agent_clients_free(struct client *c)
 static bool is_client_cluster_member(const struct client *c)
 {
 	const Gantry__AgentGoals *goals = c->host->goals;
-	const char *peer = c->conn ? rpc_conn_peer_name(c->conn) : NULL;
+	const char *peer = c->conn ? rpc_conn_remote_cert_hostname(c->conn) : NULL;
 	bool member = goals && peer && strcmp(peer, c->host->conf.name) == 0;
 
 	for (size_t i = 0; goals && peer && i < goals->n_peers; i++)
@@ -71,25 +71,26 @@ static bool is_client_cluster_member(const struct client *c)
 /* A host of another cluster has no certificate. It may only open the channels of a migration, with its token. */
 static bool is_client_from_other_cluster(const struct client *c)
 {
-	return c->remote && c->conn && !rpc_conn_peer_name(c->conn);
+	return c->remote && c->conn && !rpc_conn_remote_cert_hostname(c->conn);
 }
 
-static bool expects_cross_cluster_migration(const struct host *h)
+static bool accepts_cross_cluster_migration(const struct host *h)
 {
 	return h->goals && h->goals->other_clusters;
 }
 
-static void reject_non_member_client(struct client *c)
+static void reject_client_outside_cluster(struct client *c)
 {
 	rpc_conn_close(c->conn, c->host->goals ? "the host that asks does not belong to the cluster"
 					       : "this agent does not know the cluster's hosts yet: try again");
 }
 
-void agent_clients_drop_non_members(struct agent *a)
+void agent_clients_drop_removed_hosts(struct agent *a)
 {
 	for (struct client *c = a->host.clients; c; c = c->next)
-		if (c->remote && c->conn && !c->hello && rpc_conn_peer_name(c->conn) && !is_client_cluster_member(c))
-			reject_non_member_client(c);
+		if (c->remote && c->conn && !c->hello && rpc_conn_remote_cert_hostname(c->conn) &&
+		    !is_client_cluster_member(c))
+			reject_client_outside_cluster(c);
 }
 
 static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello *hello)
@@ -107,9 +108,9 @@ static void handle_agent_client_hello(struct client *c, const Gantry__AgentHello
 	if (!c->remote && strcmp(hello->program, "clusterd") == 0) {
 		log_notice("clusterd %s has connected", hello->version);
 		c->wants_reports = true;
-		agent_from_host(c->host)->facts_reported = false;
-		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, true, clock_boot_ms());
-		reporter_force_next_report(agent_from_host(c->host));
+		agent_containing_host(c->host)->facts_reported = false;
+		selffence_set_clusterd_present(&agent_containing_host(c->host)->selffence, true, clock_boot_ms());
+		reporter_force_next_report(agent_containing_host(c->host));
 	}
 }
 
@@ -126,14 +127,14 @@ static void agent_clients_on_goals(struct client *c, Gantry__AgentMessage *messa
 		goals = TAKE_PTR(message->goals);
 		message->body_case = GANTRY__AGENT_MESSAGE__BODY__NOT_SET;
 	} else {
-		rc = goals_parts_reassemble(&c->parts, message->goals_part, &goals, &err);
+		rc = goals_parts_reassemble_message(&c->parts, message->goals_part, &goals, &err);
 	}
 	if (goals) {
 		refusal.goals_index = goals->index;
-		rc = agent_goals_apply(agent_from_host(c->host), goals, &err);
+		rc = agent_goals_apply(agent_containing_host(c->host), goals, &err);
 	}
 	if (rc == 0) {
-		agent_clients_drop_non_members(agent_from_host(c->host));
+		agent_clients_drop_removed_hosts(agent_containing_host(c->host));
 		return;
 	}
 	refusal.status = (Gantry__Status)err_exit_status(&err, rc);
@@ -152,7 +153,7 @@ static void on_clusterd_message(struct client *c, Gantry__AgentMessage *message)
 	else if (message->body_case == BODY(GOALS) || message->body_case == BODY(GOALS_PART))
 		agent_clients_on_goals(c, message);
 	else if (message->body_case == BODY(QUORUM))
-		agent_goals_heartbeat(agent_from_host(c->host), message->quorum);
+		agent_goals_on_quorum_heartbeat(agent_containing_host(c->host), message->quorum);
 	else
 		rpc_conn_close(c->conn, "this message is not for an agent");
 }
@@ -163,7 +164,7 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 	int rc = 0;
 
 	if (c->remote && message->body_case != BODY(HELLO) && !is_client_cluster_member(c)) {
-		reject_non_member_client(c);
+		reject_client_outside_cluster(c);
 		return;
 	}
 	switch (message->body_case) {
@@ -178,23 +179,24 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		if (c->vnc)
 			vnc_relay_client_input(c, message->console_data->data.data, message->console_data->data.len);
 		else
-			console_input(c, message->console_data->data.data, message->console_data->data.len);
+			console_handle_client_input(c, message->console_data->data.data,
+						    message->console_data->data.len);
 		break;
 	case BODY(CONSOLE_CLOSE):
-		console_client_gone(c);
-		vnc_relay_client_gone(c);
+		console_detach_client(c);
+		vnc_relay_detach_client(c);
 		break;
 	case BODY(DOMAIN_ACT):
 		rc = guest_command_begin(c, message->domain_act, &err);
 		break;
 	case BODY(DOMAIN_ACT_MORE):
-		guest_command_send_next_chunk(c);
+		guest_command_send_chunk_to_client(c);
 		break;
 	case BODY(MIGRATION_CHECK):
-		rc = migration_facts_collect(c, message->migration_check, &err);
+		rc = migration_facts_run_precheck(c, message->migration_check, &err);
 		break;
 	case BODY(IMAGE_READ):
-		rc = image_task_read_saved_image(c, message->image_read, &err);
+		rc = image_task_inspect_saved_image(c, message->image_read, &err);
 		break;
 	case BODY(POOL_CHECK):
 		rc = pool_task_probe_pool(c, message->pool_check, &err);
@@ -203,7 +205,7 @@ static void on_agent_message(struct client *c, Gantry__AgentMessage *message)
 		rc = network_task_probe_network(c, message->network_check, &err);
 		break;
 	case BODY(FIREWALL_REQUEST):
-		domain_firewall_handle_query(c, message->firewall_request);
+		domain_firewall_query_flows(c, message->firewall_request);
 		break;
 	default:
 		on_clusterd_message(c, message);
@@ -223,7 +225,7 @@ static int accept_migration_channel(struct client *c, struct err *err)
 	if (rc == 0) {
 		/* The engine has set its own callbacks: on_close is not called here any more. */
 		c->conn = NULL;
-		agent_clients_free(c);
+		free_agent_client(c);
 	}
 	return rc;
 }
@@ -253,7 +255,7 @@ static void accept_bandwidth_probe(struct client *c)
 		return;
 	}
 	bandwidth_probe_receive(c->host->loop, TAKE_PTR(c->conn));
-	agent_clients_free(c);
+	free_agent_client(c);
 }
 
 /* c may be freed afterwards. */
@@ -311,7 +313,7 @@ static void agent_clients_on_frame(struct rpc_conn *conn, const struct frame *fr
 	}
 	message = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
 	/* Goals are excepted: a domain with such texts is refused alone. */
-	if (!message || (message->body_case != BODY(GOALS) && !pb_texts_are_utf8(message))) {
+	if (!message || (message->body_case != BODY(GOALS) && !pb_strings_are_utf8(message))) {
 		rpc_conn_close(conn, "the frame holds no AgentMessage, or texts that are not UTF-8");
 		if (message)
 			gantry__agent_message__free_unpacked(message, NULL);
@@ -339,10 +341,10 @@ static void agent_clients_on_close(struct rpc_conn *conn, int rc, const struct e
 	else if (rc < 0)
 		log_info("a client was disconnected: %s", err->text);
 	if (c->wants_reports)
-		selffence_set_clusterd_present(&agent_from_host(c->host)->selffence, has_other_clusterd_client(c),
+		selffence_set_clusterd_present(&agent_containing_host(c->host)->selffence, has_other_clusterd_client(c),
 					       clock_boot_ms());
 	c->conn = NULL;
-	agent_clients_free(c);
+	free_agent_client(c);
 }
 
 static void agent_clients_on_drain(struct rpc_conn *conn, void *data)
@@ -354,8 +356,8 @@ static void agent_clients_on_open(struct rpc_conn *conn, void *data)
 {
 	const struct client *c = data;
 
-	if (is_client_from_other_cluster(c) && !expects_cross_cluster_migration(c->host))
-		rpc_conn_reject(conn, "this host requires a certificate of its cluster");
+	if (is_client_from_other_cluster(c) && !accepts_cross_cluster_migration(c->host))
+		rpc_conn_abort(conn, "this host requires a certificate of its cluster");
 }
 
 static const struct rpc_callbacks client_callbacks = {
@@ -388,7 +390,7 @@ static void on_remote_agent_connection(struct rpc_conn *conn, void *data)
 	agent_clients_add(data, conn, true);
 }
 
-int agent_clients_listen(struct agent *a, struct err *err)
+int agent_clients_listen_unix(struct agent *a, struct err *err)
 {
 	return rpc_listen_unix(a->host.loop, PATH_AGENT_SOCKET, 1u << FRAME_AGENT, on_local_agent_connection, a,
 			       &a->local, err);
@@ -411,7 +413,7 @@ static bool agent_clients_is_ip_allowed(const struct agent *a, const char *ip)
 		if (ip_prefix_contains(a->host.goals->peers[i]->address, ip) ||
 		    ip_prefix_contains(a->host.goals->peers[i]->migration_address, ip))
 			return true;
-	return !a->host.goals || a->host.goals->n_peers == 0 || expects_cross_cluster_migration(&a->host);
+	return !a->host.goals || a->host.goals->n_peers == 0 || accepts_cross_cluster_migration(&a->host);
 }
 
 static bool agent_clients_admit_ip(void *data, const char *ip)
@@ -430,7 +432,7 @@ static bool agent_clients_admit_ip(void *data, const char *ip)
 	return false;
 }
 
-static int agent_clients_listen_at(struct agent *a, const char *address, struct rpc_listener **ret, struct err *err)
+static int listen_for_tls_clients_at(struct agent *a, const char *address, struct rpc_listener **ret, struct err *err)
 {
 	static const uint32_t kinds =
 		1u << FRAME_AGENT | 1u << FRAME_MIGRATION | 1u << FRAME_DATA; /* DATA: only bandwidth probes send it */
@@ -460,9 +462,9 @@ void agent_clients_listen_remote(struct agent *a)
 	if (!a->host.tls)
 		rc = tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &a->host.tls, &err);
 	if (rc == 0)
-		rc = agent_clients_listen_at(a, a->host.conf.address, &a->remote, &err);
+		rc = listen_for_tls_clients_at(a, a->host.conf.address, &a->remote, &err);
 	if (rc == 0)
-		rc = agent_clients_listen_at(a, second, &a->migration, &err);
+		rc = listen_for_tls_clients_at(a, second, &a->migration, &err);
 	if (rc == 0)
 		return;
 	if (a->tls_retry_ms == 0)

@@ -25,7 +25,7 @@ static void remove_invalid_goals(struct agent *a, Gantry__AgentGoals *goals)
 {
 	Gantry__AgentReport *refused = PB_NEW(Gantry__AgentReport, gantry__agent_report__init);
 
-	goals_validate(goals, running_domain_spec, a, refused);
+	goals_remove_invalid(goals, running_domain_spec, a, refused);
 	for (size_t i = 0; i < refused->n_domains && !pb_equal(refused, a->refused); i++)
 		log_error("the goal of domain %s is refused: %s", refused->domains[i]->uuid,
 			  refused->domains[i]->reason);
@@ -34,7 +34,7 @@ static void remove_invalid_goals(struct agent *a, Gantry__AgentGoals *goals)
 	a->refused = refused;
 }
 
-static int agent_goals_check(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
+static int check_goals_are_for_this_host(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
 {
 	if (strcmp(goals->host, a->host.conf.name) != 0)
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA),
@@ -47,10 +47,10 @@ static int agent_goals_check(const struct agent *a, const Gantry__AgentGoals *go
 
 int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *err)
 {
-	int rc = agent_goals_check(a, goals, err);
+	int rc = check_goals_are_for_this_host(a, goals, err);
 
 	if (rc == 0)
-		rc = goals_record_check_stale(a, goals, err);
+		rc = goals_record_check_version(a, goals, err);
 	if (rc < 0) {
 		log_error("goals were refused: %s", err->text);
 		gantry__agent_goals__free_unpacked(goals, NULL);
@@ -64,21 +64,21 @@ int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *er
 	a->host.goals = goals;
 	a->host.goals_count++;
 	agent_link_goals_to_domains(a);
-	goals_record_update(a, goals);
+	goals_record_save_version(a, goals);
 	storage_set_cluster_info(a->host.storage, goals);
 	storage_set_pools(a->host.storage, goals->pools, goals->n_pools);
 	host_schedule_reconcile(&a->host);
 	return 0;
 }
 
-void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
+void agent_goals_on_quorum_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum)
 {
 	struct goals_order known = {a->known_cluster, a->known_epoch, a->known_index};
 	uint64_t now = clock_boot_ms();
 
-	if (!goals_order_is_quorum_current(&known, a->host.goals != NULL, quorum))
+	if (!goals_order_is_heartbeat_fresh(&known, a->host.goals != NULL, quorum))
 		return;
-	selffence_heartbeat(&a->selffence, quorum->quorate, now);
+	selffence_on_quorum_heartbeat(&a->selffence, quorum->quorate, now);
 	if (!quorum->quorate)
 		return;
 	goals_record_save_quorum_time(now);

@@ -7,4 +7,4 @@
  * (-ESTALE), are refused as a whole, with the reason. A domain with an invalid goal (agent/core/goals_check.h) is named
  * in the reports, and the others are applied. */
 int agent_goals_apply(struct agent *a, Gantry__AgentGoals *goals, struct err *err);
-void agent_goals_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum);
+void agent_goals_on_quorum_heartbeat(struct agent *a, const Gantry__AgentQuorum *quorum);

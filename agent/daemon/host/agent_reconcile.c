@@ -37,25 +37,25 @@
 
 static void reconcile_domain_lifecycle(struct domain *d)
 {
-	struct agent *a = agent_from_host(d->host);
+	struct agent *a = agent_containing_host(d->host);
 	const Gantry__DomainGoal *goal = d->life.goal;
 	const struct life_host host = {
 		.now_ms = host_now_ms(&a->host),
 		.name = a->host.conf.name,
 		.knows_goals = a->host.goals != NULL,
 		.may_start = a->host.accel_known && (!goal || d->qemu || volume_replicas_are_ready(a, goal->spec)) &&
-			     (d->qemu || !replica_receivers_domain_start_blocker(a, d->uuid)),
+			     (d->qemu || !replica_receivers_not_ready_reason(a, d->uuid)),
 		.fenced = a->fenced,
 		.guarded = a->selffence.strict,
 		.qmp_connected = domain_qmp(d) != NULL,
-		.held = guest_exit_blocks_resume(d) || !domain_io_can_resume(d) || domain_mirror_pauses_guest(d) ||
-			domain_backup_pauses_guest(d),
+		.held = guest_exit_blocks_resume(d) || !domain_io_error_allows_resume(d) ||
+			domain_mirror_pauses_guest(d) || domain_backup_pauses_guest(d),
 		.migration = host_find_migration_goal(&a->host, d->uuid),
 	};
 
 	if (guest_exit_is_preserved(d) && d->life.actual == ACTUAL_PAUSED && goal &&
 	    goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
-		domain_quit(d, "its guest had ended before, and was kept");
+		domain_quit_qemu(d, "its guest had ended before, and was kept");
 	domain_reconcile(d, &host);
 }
 
@@ -115,7 +115,7 @@ static unsigned count_domains_to_fence(const struct agent *a)
 
 static void update_self_fence(struct agent *a)
 {
-	bool fenced = selffence_tick(&a->selffence, clock_boot_ms());
+	bool fenced = selffence_check_quorum_timeout(&a->selffence, clock_boot_ms());
 	unsigned n = fenced && !a->fenced ? count_domains_to_fence(a) : 0;
 
 	if (n != 0)
@@ -129,7 +129,7 @@ static void update_self_fence(struct agent *a)
 void agent_reconcile(struct agent *a)
 {
 	update_self_fence(a);
-	host_watchdog_update(a);
+	host_watchdog_arm_and_feed(a);
 	host_info_probe(a);
 	host_bridge_check_uplink(a);
 	host_networks_update(a);
@@ -138,7 +138,7 @@ void agent_reconcile(struct agent *a)
 	if (a->goals_short)
 		agent_link_goals_to_domains(a);
 	remove_orphaned_taps(a);
-	migration_host_update(&a->host);
+	migration_host_reconcile_all(&a->host);
 	agent_clients_retry_migration_channels(a);
 	volume_replicas_update(a);
 	replica_receivers_update(a);
@@ -146,8 +146,8 @@ void agent_reconcile(struct agent *a)
 		reconcile_one_domain(d);
 	domain_xenstore_update(&a->host);
 	domain_devices_run_hostdev_job(&a->host);
-	dirty_rate_measure_next_due(&a->host);
-	fence_keys_update(a);
+	dirty_rate_measure_next_guest(&a->host);
+	fence_keys_update_scsi_reservations(a);
 	volume_task_reconcile_all(a);
 	image_task_delete_saved_images(a);
 	maintenance_apply_goals(a);

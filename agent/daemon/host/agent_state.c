@@ -22,7 +22,7 @@ static void on_reconcile_wakeup(uv_idle_t *idle)
 
 static void schedule_reconcile(struct host *h)
 {
-	struct agent *a = agent_from_host(h);
+	struct agent *a = agent_containing_host(h);
 
 	a->woken = true;
 	if (!a->stopping)
@@ -80,7 +80,7 @@ void agent_free_unused_domains(struct agent *a)
 			continue;
 		}
 		*p = d->next;
-		exit_record_remove(d->uuid);
+		exit_record_remove_for_domain(d->uuid);
 		agent_free_domain(d);
 	}
 }

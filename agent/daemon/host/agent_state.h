@@ -33,7 +33,7 @@ struct agent {
 		uint64_t checked_ms;
 	} bridge;			/* host_bridge.c */
 	struct host_networks *networks; /* host_networks.h; NULL: not checked yet */
-	char boot[BOOT_MARK_CHARS + 1];
+	char boot[BOOT_ID_CHARS + 1];
 	bool accel_busy;
 	uint64_t accel_retry_ms;
 	Gantry__HostFacts *facts;	 /* NULL: not known yet */
@@ -79,7 +79,7 @@ struct agent {
 	bool stopping;
 };
 
-static inline struct agent *agent_from_host(struct host *h)
+static inline struct agent *agent_containing_host(struct host *h)
 {
 	return (struct agent *)((char *)h - offsetof(struct agent, host));
 }

@@ -12,14 +12,14 @@
 
 #define BOOT_MARK PATH_RUN "/boot"
 
-int boot_id_load(char ret[BOOT_MARK_CHARS + 1], struct err *err)
+int boot_id_load_or_create(char ret[BOOT_ID_CHARS + 1], struct err *err)
 {
 	struct buf text = {0};
 	uint64_t random;
-	int rc = atomic_file_read(BOOT_MARK, BOOT_MARK_CHARS, &text, err);
+	int rc = atomic_file_read(BOOT_MARK, BOOT_ID_CHARS, &text, err);
 
-	if (rc == 0 && text.len == BOOT_MARK_CHARS) {
-		memcpy(ret, buf_str(&text), BOOT_MARK_CHARS + 1);
+	if (rc == 0 && text.len == BOOT_ID_CHARS) {
+		memcpy(ret, buf_str(&text), BOOT_ID_CHARS + 1);
 		buf_free(&text);
 		return 0;
 	}
@@ -28,6 +28,6 @@ int boot_id_load(char ret[BOOT_MARK_CHARS + 1], struct err *err)
 		return rc;
 	if (getrandom(&random, sizeof(random), 0) != sizeof(random))
 		return err_set(err, EIO, "no random number for " BOOT_MARK);
-	snprintf(ret, BOOT_MARK_CHARS + 1, "%016" PRIx64, random);
-	return atomic_file_write(BOOT_MARK, ret, BOOT_MARK_CHARS, 0644, err);
+	snprintf(ret, BOOT_ID_CHARS + 1, "%016" PRIx64, random);
+	return atomic_file_write(BOOT_MARK, ret, BOOT_ID_CHARS, 0644, err);
 }

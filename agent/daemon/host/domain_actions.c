@@ -32,7 +32,7 @@
 
 static void do_prelaunch_check(struct domain *d)
 {
-	domain_restore_plan(d);
+	domain_restore_plan_from_save_file(d);
 	domain_launch_precheck(d);
 }
 
@@ -46,7 +46,7 @@ static void do_launch_domain(struct domain *d)
 
 /* ---- run and pause ---- */
 
-static void post_qmp_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
+static void emit_qmp_result_event(struct domain *d, enum life_event_kind kind, int rc, const struct err *err)
 {
 	domain_handle_event(d, (struct life_event){.kind = kind, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
 }
@@ -58,25 +58,25 @@ static void send_lifecycle_qmp_command(struct domain *d, const char *command, en
 	int rc = domain_qmp_execute(d, command, NULL, cb);
 
 	if (rc < 0)
-		post_qmp_result_event(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
+		emit_qmp_result_event(d, kind, rc, (err_set(&err, -rc, "QEMU cannot be told to '%s'", command), &err));
 }
 
 static void on_qmp_cont_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		post_qmp_result_event(data, LIFE_RUNS, rc, err);
+		emit_qmp_result_event(data, LIFE_RUNS, rc, err);
 }
 
 static void do_resume_guest(struct domain *d)
 {
 	send_lifecycle_qmp_command(d, "cont", LIFE_RUNS, on_qmp_cont_reply);
-	domain_io_on_resumed(d);
+	domain_io_on_guest_resumed(d);
 }
 
 static void on_qmp_stop_reply(void *data, int rc, json_t *ret, const struct err *err)
 {
 	if (domain_is_alive(data))
-		post_qmp_result_event(data, LIFE_STOPPED, rc, err);
+		emit_qmp_result_event(data, LIFE_STOPPED, rc, err);
 }
 
 static void do_pause_guest(struct domain *d)
@@ -117,7 +117,7 @@ static void apply_qemu_status(struct domain *d, const char *status)
 	if (strcmp(status, "io-error") == 0)
 		domain_io_record_missed_error(d);
 	else if (d->life.actual == ACTUAL_PAUSED &&
-		 (strcmp(status, "watchdog") != 0 || !migration_host_awaits_memory(d)))
+		 (strcmp(status, "watchdog") != 0 || !migration_host_post_copy_is_pending(d)))
 		guest_exit_detect_from_status(d, status);
 }
 
@@ -153,7 +153,7 @@ static void on_adopted_qemu_status(void *data, int rc, json_t *ret, const struct
 		return;
 	log_info("domain %s: QEMU says '%s'", d->name, status ? status : err->text);
 	domain_handle_event(d,
-			    (struct life_event){.kind = LIFE_FOUND,
+			    (struct life_event){.kind = LIFE_ADOPTED_STATUS,
 						.rc = rc,
 						.text = rc < 0 ? err->text : "",
 						.runs = status && strcmp(status, "running") == 0},
@@ -161,12 +161,12 @@ static void on_adopted_qemu_status(void *data, int rc, json_t *ret, const struct
 	if (status)
 		apply_qemu_status(d, status);
 	if (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_PAUSED)
-		guest_start_query_vnc(d);
+		guest_start_query_vnc_address(d);
 }
 
 static void do_query_adopted_qemu_status(struct domain *d)
 {
-	send_lifecycle_qmp_command(d, "query-status", LIFE_FOUND, on_adopted_qemu_status);
+	send_lifecycle_qmp_command(d, "query-status", LIFE_ADOPTED_STATUS, on_adopted_qemu_status);
 }
 
 /* ---- migration ---- */
@@ -174,7 +174,7 @@ static void do_query_adopted_qemu_status(struct domain *d)
 static void do_report_migration_activating(struct domain *d)
 {
 	fault_point("migrate.destination.activation");
-	migration_host_on_activating(d);
+	migration_host_on_dest_activating(d);
 }
 
 static void do_detach_migrated_consoles(struct domain *d)
@@ -189,10 +189,10 @@ static void do_detach_migrated_consoles(struct domain *d)
 
 /* ---- records and the end ---- */
 
-static int do_write_domain_record(struct domain *d, const struct life_event *e, struct err *err)
+static int do_write_domain_state_file(struct domain *d, const struct life_event *e, struct err *err)
 {
 	struct err local;
-	int rc = domain_record_write(d, &local);
+	int rc = domain_record_write_state_file(d, &local);
 
 	if (rc < 0)
 		log_error("domain %s: its state could not be put on record: %s", d->name, local.text);
@@ -205,7 +205,7 @@ static int do_write_domain_exit_record(struct domain *d, const struct life_event
 {
 	struct err local;
 
-	if (exit_record_write(d, &local) < 0) {
+	if (exit_record_write_for_domain(d, &local) < 0) {
 		/* An end that is not on record is not reported: the domain is started here again, which is safe. */
 		log_error("domain %s: its end cannot be put on record, and so not be reported: %s", d->name,
 			  local.text);
@@ -234,12 +234,12 @@ static void do_clean_up_ended_domain(struct domain *d)
 
 static void release_disk_leases(void *d, int rc, const struct err *err)
 {
-	domain_leases_release(d, false);
+	domain_leases_release_disks(d, false);
 }
 
 static void drop_stale_disk_leases(void *d, int rc, const struct err *err)
 {
-	domain_leases_release(d, true);
+	domain_leases_release_disks(d, true);
 }
 
 /* Scripts remove their devices before the end is reported: the next host may need them. */
@@ -266,7 +266,7 @@ static int do_report_destination_reserved(struct domain *d, const struct life_ev
 
 	if (e->rc < 0)
 		err_set(&why, -e->rc, "%s", e->text);
-	migration_host_on_reserved(d, e->rc, &why);
+	migration_host_on_dest_qemu_started(d, e->rc, &why);
 	return 0;
 }
 
@@ -275,8 +275,8 @@ static const struct {
 	int (*with)(struct domain *d, const struct life_event *e, struct err *err);
 } table[LIFE_ACTIONS] = {
 	[DO_CHECK] = {do_prelaunch_check},
-	[DO_TAKE_LEASES] = {domain_leases_acquire},
-	[DO_TAKE_LEASES_BACK] = {domain_leases_reclaim},
+	[DO_ACQUIRE_LEASES] = {domain_leases_acquire_disks},
+	[DO_RECLAIM_LEASES] = {domain_leases_reclaim_disks},
 	[DO_RELEASE_LEASES] = {do_release_disk_leases},
 	[DO_DROP_LEASES] = {do_drop_stale_disk_leases},
 	[DO_LAUNCH] = {do_launch_domain},
@@ -290,20 +290,21 @@ static const struct {
 	[DO_KILL] = {do_kill_qemu},
 	[DO_QUERY_STATUS] = {do_query_qemu_status},
 	[DO_QUERY_ADOPTED] = {do_query_adopted_qemu_status},
-	[DO_TAKE_DISKS] = {guest_disks_activate},
+	[DO_ACTIVATE_DISKS] = {guest_disks_activate},
 	[DO_ARRIVED] = {guest_start_on_running},
-	[DO_RECORD] = {.with = do_write_domain_record},
+	[DO_RECORD] = {.with = do_write_domain_state_file},
 	[DO_RECORD_END] = {.with = do_write_domain_exit_record},
 	[DO_DETACH] = {do_detach_console},
 	[DO_REMOVE] = {do_clean_up_ended_domain},
 	[DO_REPORT_RESERVED] = {.with = do_report_destination_reserved},
 	[DO_REPORT_ACTIVATING] = {do_report_migration_activating},
-	[DO_REPORT_ACTIVATED] = {migration_host_on_activated},
+	[DO_REPORT_ACTIVATED] = {migration_host_on_dest_activated},
 	[DO_UNDO_MIGRATION] = {migration_host_abort_source},
-	[DO_LEAVE] = {do_detach_migrated_consoles},
+	[DO_DETACH_MIGRATED] = {do_detach_migrated_consoles},
 };
 
-int domain_actions_execute(struct domain *d, enum life_action action, const struct life_event *e, struct err *err)
+int domain_actions_run_lifecycle_step(struct domain *d, enum life_action action, const struct life_event *e,
+				      struct err *err)
 {
 	if (table[action].with)
 		return table[action].with(d, e, err);

@@ -31,7 +31,7 @@
 #define STRAY_DIES_MS 1000
 
 /* Whether the process of this pidfd was started for this run directory: its arguments name the sockets there. */
-static bool is_qemu_of_run_dir(pid_t pid, const char *run_dir)
+static bool process_uses_domain_run_dir(pid_t pid, const char *run_dir)
 {
 	_cleanup_free_ char *path = str_printf("/proc/%d/cmdline", (int)pid),
 			    *socket = str_printf("%s/qmp.sock", run_dir);
@@ -62,7 +62,7 @@ static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *ru
 		if (pid <= 1)
 			continue;
 		_cleanup_close_ int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-		if (pidfd < 0 || !is_qemu_of_run_dir(pid, run_dir))
+		if (pidfd < 0 || !process_uses_domain_run_dir(pid, run_dir))
 			continue;
 		log_warning("domain %s: process %d was started for it but is not on record: killed", d->name, (int)pid);
 		syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
@@ -72,13 +72,13 @@ static void domain_adopt_kill_stray_qemus(const struct domain *d, const char *ru
 		closedir(proc);
 }
 
-static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
+static void adopt_running_domain(struct agent *a, const char *uuid, unsigned *found)
 {
 	_cleanup_free_ char *run_dir = domain_run_dir(uuid), *log_path = NULL;
 	struct domain_record note = {0};
 	struct domain *d;
 	struct err err;
-	int rc = domain_record_read(uuid, &note, &err);
+	int rc = domain_record_read_state_file(uuid, &note, &err);
 
 	if (rc == 0)
 		rc = host_find_or_add_domain(&a->host, uuid, note.spec->name, &d, &err);
@@ -103,7 +103,7 @@ static void domain_adopt_one(struct agent *a, const char *uuid, unsigned *found)
 	d->life.run.has_run = note.running_since_ms != 0;
 	log_path = domain_log_path(d->name);
 	rc = qemu_process_adopt(a->host.loop, run_dir, log_path, a->host.qemu_callbacks, d, &d->qemu, &err);
-	domain_life_adopt(&d->life, note.stage, rc == 0);
+	domain_life_adopt_running_qemu(&d->life, note.stage, rc == 0);
 	if (rc < 0) {
 		log_notice("domain %s: no QEMU is left of generation %" PRIu64 ": %s", d->name, d->life.generation,
 			   err.text);
@@ -122,14 +122,14 @@ unsigned domain_adopt_all(struct agent *a)
 	unsigned found = 0;
 	struct dirent *e;
 
-	exit_record_load_all(&a->host);
+	exit_record_load_all_domains(&a->host);
 	if (!dir)
 		return 0;
 	while ((e = readdir(dir))) {
 		if (e->d_name[0] == '.')
 			continue;
 		if (goals_uuid_valid(e->d_name))
-			domain_adopt_one(a, e->d_name, &found);
+			adopt_running_domain(a, e->d_name, &found);
 		else
 			log_warning(PATH_DOMAINS "/%s is not a domain's directory", e->d_name);
 	}

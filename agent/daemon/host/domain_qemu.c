@@ -25,7 +25,7 @@
 static void on_qemu_resume_event(struct domain *d, json_t *event_data)
 {
 	domain_handle_event(d, (struct life_event){.kind = LIFE_GUEST_RESUMES}, NULL);
-	domain_growth_request_disk_check(d);
+	domain_growth_recheck_thin_disks(d);
 }
 
 static void on_qemu_stop_event(struct domain *d, json_t *event_data)
@@ -51,7 +51,7 @@ static void on_qmp_ready(void *data, struct qemu_process *qp)
 	bool first = !d->qmp_ready;
 
 	d->qmp_ready = true;
-	domain_growth_request_disk_check(d);
+	domain_growth_recheck_thin_disks(d);
 	str_set(&d->life.error, NULL);
 	host_schedule_reconcile(d->host);
 	if (!first) {
@@ -136,7 +136,7 @@ const struct qemu_process_callbacks domain_qemu_callbacks = {
 void domain_qemu_reap(struct domain *d)
 {
 	if (d->qemu && d->qemu_dead) {
-		migration_host_drop_qemu(d);
+		migration_host_on_qemu_reaped(d);
 		qemu_process_free(d->qemu);
 		d->qemu = NULL;
 		d->qemu_dead = d->qmp_ready = false;

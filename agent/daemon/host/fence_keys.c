@@ -30,7 +30,7 @@ struct disk_key {
 		missed_ms; /* missed_ms: since when the key is missing; 0: it is there, or that is not known */
 };
 
-static struct disk_key *fence_keys_find(struct agent *a, const char *pool)
+static struct disk_key *find_or_add_scsi_fence_key(struct agent *a, const char *pool)
 {
 	struct disk_key *k = a->disk_keys;
 
@@ -46,7 +46,7 @@ static struct disk_key *fence_keys_find(struct agent *a, const char *pool)
 	return k;
 }
 
-static void fence_keys_drop(struct disk_key *k)
+static void free_scsi_fence_key(struct disk_key *k)
 {
 	struct disk_key **at = &k->agent->disk_keys;
 
@@ -57,7 +57,7 @@ static void fence_keys_drop(struct disk_key *k)
 	free(k);
 }
 
-static void fence_keys_mark_missing(struct disk_key *k, uint64_t now)
+static void mark_scsi_fence_key_missing(struct disk_key *k, uint64_t now)
 {
 	if (k->missed_ms == 0)
 		k->missed_ms = now;
@@ -68,7 +68,7 @@ static void fence_keys_mark_missing(struct disk_key *k, uint64_t now)
 	k->logged = true;
 }
 
-static void fence_keys_on_helper_exit(void *data, const struct subprocess_result *result)
+static void on_scsi_fence_key_helper_exit(void *data, const struct subprocess_result *result)
 {
 	struct disk_key *k = data;
 	uint64_t now = clock_boot_ms();
@@ -77,9 +77,9 @@ static void fence_keys_on_helper_exit(void *data, const struct subprocess_result
 	k->running = false;
 	k->check_ms = now + RETRY_MS;
 	if (k->action == CLEAR) {
-		fence_keys_drop(k);
+		free_scsi_fence_key(k);
 	} else if (result->rc == 0 && result->exit_status == EXIT_GONE) {
-		fence_keys_mark_missing(k, now);
+		mark_scsi_fence_key_missing(k, now);
 	} else if (subprocess_check_exit(result, "fence_pool", &err) < 0) {
 		log_debug("the key on the disk of pool %s: %s", k->pool, err.text);
 	} else if (k->action == REGISTER) {
@@ -91,7 +91,7 @@ static void fence_keys_on_helper_exit(void *data, const struct subprocess_result
 	}
 }
 
-static void fence_keys_run_helper(struct disk_key *k)
+static void run_scsi_fence_key_helper(struct disk_key *k)
 {
 	static const char *const verbs[] = {[KEEP] = "keep", [REGISTER] = "register", [CLEAR] = "clear"};
 	static const char *const argv[] = {"fence_pool", NULL};
@@ -101,7 +101,7 @@ static void fence_keys_run_helper(struct disk_key *k)
 	const struct subprocess_options options = {.argv = argv, .stdin_text = text, .timeout_ms = PROGRAM_MS};
 	struct err err;
 
-	k->running = subprocess_run(a->host.loop, &options, fence_keys_on_helper_exit, k, NULL, &err) == 0;
+	k->running = subprocess_run(a->host.loop, &options, on_scsi_fence_key_helper_exit, k, NULL, &err) == 0;
 	if (!k->running) {
 		log_error("%s", err.text);
 		k->check_ms = clock_boot_ms() + POLL_MS;
@@ -118,7 +118,7 @@ static bool has_stale_qemu(const struct agent *a)
 	return false;
 }
 
-static void fence_keys_reconcile(struct disk_key *k, uint64_t now)
+static void reconcile_scsi_fence_key(struct disk_key *k, uint64_t now)
 {
 	bool accepted = k->agent->selffence.ever_quorate && now < k->agent->selffence.last_quorate_ms + FRESH_MS;
 
@@ -132,10 +132,10 @@ static void fence_keys_reconcile(struct disk_key *k, uint64_t now)
 		k->action = REGISTER;
 		k->missed_ms = 0;
 	}
-	fence_keys_run_helper(k);
+	run_scsi_fence_key_helper(k);
 }
 
-void fence_keys_update(struct agent *a)
+void fence_keys_update_scsi_reservations(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
 	uint64_t now = clock_boot_ms();
@@ -145,7 +145,7 @@ void fence_keys_update(struct agent *a)
 	for (struct disk_key *k = a->disk_keys; k; k = k->next)
 		k->unwanted = true;
 	for (size_t i = 0; i < goals->n_disk_fences; i++)
-		fence_keys_find(a, goals->disk_fences[i])->unwanted = false;
+		find_or_add_scsi_fence_key(a, goals->disk_fences[i])->unwanted = false;
 	for (struct disk_key *k = a->disk_keys; k; k = k->next)
-		fence_keys_reconcile(k, now);
+		reconcile_scsi_fence_key(k, now);
 }

@@ -9,4 +9,4 @@
 #include "agent/daemon/host/agent_state.h"
 
 /* Reconciles the reservation keys of the fencing disks with the goals. Called once per pass. */
-void fence_keys_update(struct agent *a);
+void fence_keys_update_scsi_reservations(struct agent *a);

@@ -17,10 +17,10 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 
-#define GOALS_NOTE PATH_AGENT_STATE "/goals"
-#define QUORUM_NOTE PATH_RUN "/agent-quorum"
+#define GOALS_VERSION_FILE PATH_AGENT_STATE "/goals"
+#define QUORUM_TIME_FILE PATH_RUN "/agent-quorum"
 
-#define NOTE_BYTES 160
+#define FILE_BYTES 160
 #define WRITE_AFTER_MS 200 /* new goals often need this disk themselves, for leases or the log, and a guest waits */
 
 /* One write at a time; `again` if something newer has arrived meanwhile. */
@@ -28,13 +28,13 @@ struct goals_writer {
 	uv_timer_t delay;
 	uv_work_t work;
 	struct agent *agent;
-	char text[NOTE_BYTES];
+	char text[FILE_BYTES];
 	int rc;
 	struct err err;
 	bool busy, again;
 };
 
-int goals_record_load(struct agent *a, struct err *err)
+int goals_record_load_version(struct agent *a, struct err *err)
 {
 	struct buf text = {0};
 	char cluster[64];
@@ -44,7 +44,7 @@ int goals_record_load(struct agent *a, struct err *err)
 	rc = path_make_dirs(PATH_AGENT_STATE, 0700, err);
 	if (rc < 0)
 		return rc;
-	rc = atomic_file_read(GOALS_NOTE, NOTE_BYTES, &text, err);
+	rc = atomic_file_read(GOALS_VERSION_FILE, FILE_BYTES, &text, err);
 	if (rc == -ENOENT)
 		return 0;
 	if (rc == 0) {
@@ -54,7 +54,7 @@ int goals_record_load(struct agent *a, struct err *err)
 			a->known_index = index;
 		} else {
 			rc = err_set(err, EINVAL,
-				     GOALS_NOTE
+				     GOALS_VERSION_FILE
 				     ": is damaged; remove it if only the right clusterd can reach this host");
 		}
 	}
@@ -62,7 +62,7 @@ int goals_record_load(struct agent *a, struct err *err)
 	return rc;
 }
 
-int goals_record_check_stale(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
+int goals_record_check_version(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err)
 {
 	struct goals_order known = {a->known_cluster, a->known_epoch, a->known_index};
 
@@ -74,16 +74,16 @@ int goals_record_check_stale(const struct agent *a, const Gantry__AgentGoals *go
 		       goals->epoch, goals->index, a->known_epoch, a->known_index);
 }
 
-static void goals_record_write(uv_work_t *work)
+static void write_goals_version_file(uv_work_t *work)
 {
 	struct goals_writer *w = work->data;
 
-	w->rc = atomic_file_write(GOALS_NOTE, w->text, strlen(w->text), 0600, &w->err);
+	w->rc = atomic_file_write(GOALS_VERSION_FILE, w->text, strlen(w->text), 0600, &w->err);
 }
 
-static void goals_record_start_write(struct goals_writer *w);
+static void queue_goals_version_write(struct goals_writer *w);
 
-static void goals_record_on_written(uv_work_t *work, int status)
+static void on_goals_version_written(uv_work_t *work, int status)
 {
 	struct goals_writer *w = work->data;
 
@@ -91,10 +91,10 @@ static void goals_record_on_written(uv_work_t *work, int status)
 	if (w->rc < 0)
 		log_warning("the newest goals could not be put on record: %s", w->err.text);
 	if (w->again)
-		goals_record_start_write(w);
+		queue_goals_version_write(w);
 }
 
-static void goals_record_start_write(struct goals_writer *w)
+static void queue_goals_version_write(struct goals_writer *w)
 {
 	struct agent *a = w->agent;
 
@@ -104,17 +104,17 @@ static void goals_record_start_write(struct goals_writer *w)
 	w->busy = true;
 	snprintf(w->text, sizeof(w->text), "%s %" PRIu64 " %" PRIu64 "\n", a->known_cluster, a->known_epoch,
 		 a->known_index);
-	uv_queue_work(a->host.loop, &w->work, goals_record_write, goals_record_on_written);
+	uv_queue_work(a->host.loop, &w->work, write_goals_version_file, on_goals_version_written);
 }
 
-static void goals_record_on_write_due(uv_timer_t *timer)
+static void on_goals_version_write_due(uv_timer_t *timer)
 {
-	goals_record_start_write(timer->data);
+	queue_goals_version_write(timer->data);
 }
 
 /* The goals are applied without waiting for the write: it guards against a clusterd that is behind, which the log
  * already prevents, and the commit of a migration must not wait for this disk. */
-void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals)
+void goals_record_save_version(struct agent *a, const Gantry__AgentGoals *goals)
 {
 	struct goals_writer *w = a->goals_writer;
 	bool same = a->known_cluster && strcmp(a->known_cluster, goals->cluster_uuid) == 0 &&
@@ -132,7 +132,7 @@ void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals)
 		w->delay.data = w->work.data = w;
 	}
 	if (!uv_is_active((uv_handle_t *)&w->delay))
-		uv_timer_start(&w->delay, goals_record_on_write_due, WRITE_AFTER_MS, 0);
+		uv_timer_start(&w->delay, on_goals_version_write_due, WRITE_AFTER_MS, 0);
 }
 
 /* /run is empty after a boot, and the boot clock never goes back within one. A time in the future is not from this
@@ -142,7 +142,7 @@ uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms)
 	struct buf text = {0};
 	uint64_t then = now_boot_ms;
 
-	if (atomic_file_read(QUORUM_NOTE, 64, &text, NULL) == 0 && text.len > 0) {
+	if (atomic_file_read(QUORUM_TIME_FILE, 64, &text, NULL) == 0 && text.len > 0) {
 		uint64_t noted = strtoull(buf_str(&text), NULL, 10);
 		if (noted > 0 && noted < now_boot_ms)
 			then = noted;
@@ -154,10 +154,11 @@ uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms)
 /* Written in place with a fixed length: a write within one page of a tmpfs is never torn. */
 void goals_record_save_quorum_time(uint64_t boot_ms)
 {
-	_cleanup_close_ int fd = open(QUORUM_NOTE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	_cleanup_close_ int fd = open(QUORUM_TIME_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	char text[32];
 	int n = snprintf(text, sizeof(text), "%020" PRIu64 "\n", boot_ms);
 
 	if (fd < 0 || pwrite(fd, text, (size_t)n, 0) != n)
-		log_warning("%s: the time of the last quorum could not be written: %s", QUORUM_NOTE, strerror(errno));
+		log_warning("%s: the time of the last quorum could not be written: %s", QUORUM_TIME_FILE,
+			    strerror(errno));
 }

@@ -7,10 +7,10 @@
 
 /* Reads the record. A missing one is no error. -EINVAL: it is damaged. Also fails like path_make_dirs() or
  * atomic_file_read(). */
-int goals_record_load(struct agent *a, struct err *err);
+int goals_record_load_version(struct agent *a, struct err *err);
 /* 0: apply the goals; -ESTALE with a text: they are older than those on record. */
-int goals_record_check_stale(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
+int goals_record_check_version(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
 /* Remembers the goals at once, and writes the newest ones a moment later, in the thread pool. */
-void goals_record_update(struct agent *a, const Gantry__AgentGoals *goals);
+void goals_record_save_version(struct agent *a, const Gantry__AgentGoals *goals);
 uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms);
 void goals_record_save_quorum_time(uint64_t boot_ms);

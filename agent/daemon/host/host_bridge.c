@@ -28,7 +28,7 @@ void host_bridge_check_uplink(struct agent *a)
 	a->bridge.alone = !bridge_has_outside_access(a->host.conf.bridge);
 }
 
-void host_bridge_report(const struct agent *a, Gantry__AgentReport *report)
+void host_bridge_report_no_uplink(const struct agent *a, Gantry__AgentReport *report)
 {
 	Gantry__HostProblem *problem;
 	char text[256];

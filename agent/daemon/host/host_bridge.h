@@ -7,4 +7,4 @@
 void host_bridge_init(struct agent *a);
 /* Checks regularly what is behind the bridge. */
 void host_bridge_check_uplink(struct agent *a);
-void host_bridge_report(const struct agent *a, Gantry__AgentReport *report);
+void host_bridge_report_no_uplink(const struct agent *a, Gantry__AgentReport *report);

@@ -33,7 +33,7 @@ static void on_accel_probed(void *data, int rc, const struct accel_info *info, c
 	log_notice("QEMU %s with %s (%s)", info->qemu_version_text, info->accel, info->why);
 }
 
-static void on_qemu_facts_probed(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
+static void on_qemu_capabilities_probed(void *data, int rc, Gantry__HostFacts *facts, const struct err *err)
 {
 	struct agent *a = data;
 
@@ -49,7 +49,7 @@ static void on_qemu_facts_probed(void *data, int rc, Gantry__HostFacts *facts, c
 }
 
 /* Domains do not wait for it: until it is known every host counts as suitable. */
-static void host_info_probe_qemu_facts(struct agent *a)
+static void probe_qemu_capabilities(struct agent *a)
 {
 	struct err err;
 	int rc;
@@ -57,9 +57,10 @@ static void host_info_probe_qemu_facts(struct agent *a)
 	if (a->facts || a->facts_busy || host_now_ms(&a->host) < a->facts_retry_ms)
 		return;
 	a->facts_busy = true;
-	rc = qemu_facts_probe(a->host.loop, a->host.conf.qemu_binary, &a->host.accel, on_qemu_facts_probed, a, &err);
+	rc = qemu_facts_probe_capabilities(a->host.loop, a->host.conf.qemu_binary, &a->host.accel,
+					   on_qemu_capabilities_probed, a, &err);
 	if (rc < 0)
-		on_qemu_facts_probed(a, rc, NULL, &err);
+		on_qemu_capabilities_probed(a, rc, NULL, &err);
 }
 
 static void read_host_capacity(struct agent *a)
@@ -82,7 +83,7 @@ void host_info_probe(struct agent *a)
 
 	read_host_capacity(a);
 	if (a->host.accel_known)
-		host_info_probe_qemu_facts(a);
+		probe_qemu_capabilities(a);
 	if (a->host.accel_known || a->accel_busy || host_now_ms(&a->host) < a->accel_retry_ms)
 		return;
 	a->accel_busy = true;
@@ -93,7 +94,7 @@ void host_info_probe(struct agent *a)
 
 /* QEMUs that the goals in force do not own and no migration explains. Before the first goals there are none, because
  * their owners are unknown. */
-static uint32_t report_orphaned_domains(const struct agent *a)
+static uint32_t count_orphaned_domains(const struct agent *a)
 {
 	uint32_t n = 0;
 
@@ -115,12 +116,12 @@ Gantry__Host *host_info_to_message(const struct agent *a)
 	host->level = feature_level_newest_supported();
 	pb_set_string(&host->default_bridge, a->host.conf.bridge);
 	pb_set_string(&host->migration_address, a->host.conf.migration_address);
-	pb_set_string(&host->watchdog, host_watchdog_armed_path(a));
-	host->leftovers = report_orphaned_domains(a);
+	pb_set_string(&host->watchdog, host_watchdog_device_if_armed(a));
+	host->leftovers = count_orphaned_domains(a);
 	host->runs_dlm = access(PATH_DLM_PID, F_OK) == 0;
 	host->huge_2m_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_2M];
 	host->huge_1g_bytes = a->host.size.huge_bytes[GANTRY__HUGE_PAGES__HUGE_PAGES_1G];
-	host->memory_bytes = host_get_memory_usage(&a->host);
+	host->memory_bytes = host_guest_memory_capacity(&a->host);
 	pb_set_string(&host->boot, a->boot);
 	host->cpus = a->host.conf.cpus != 0 ? a->host.conf.cpus : a->host.size.cpus;
 	host->agent_connected = true;

@@ -27,8 +27,8 @@
 #define DNSMASQ_MS 10000 /* before the process is in the background */
 
 /* A network that was created; kept as it was then, to know what to remove. */
-struct made {
-	struct made *next;
+struct local_network {
+	struct local_network *next;
 	Gantry__Network *network;
 	char *error;
 	bool unwanted, serves, starting; /* serves: its dnsmasq runs, or should */
@@ -38,7 +38,7 @@ struct made {
 };
 
 struct host_networks {
-	struct made *made;
+	struct local_network *made;
 	struct nft_table rules;
 	uint64_t check_ms, goals_index;
 	struct buf goals; /* the networks of the last goals, packed */
@@ -46,7 +46,7 @@ struct host_networks {
 
 /* ---- dnsmasq */
 
-static char *dnsmasq_file_path(const struct made *m, const char *end)
+static char *dnsmasq_file_path(const struct local_network *m, const char *end)
 {
 	char bridge[NETWORK_IFNAME_BYTES];
 
@@ -55,7 +55,7 @@ static char *dnsmasq_file_path(const struct made *m, const char *end)
 }
 
 /* 0: dnsmasq does not run. A pid that belongs to another process by now does not count. */
-static pid_t dnsmasq_pid(const struct made *m)
+static pid_t dnsmasq_pid(const struct local_network *m)
 {
 	_cleanup_free_ char *note = dnsmasq_file_path(m, ".pid"), *config = dnsmasq_file_path(m, ".conf"), *path = NULL;
 	struct buf text = {0}, command = {0};
@@ -72,7 +72,7 @@ static pid_t dnsmasq_pid(const struct made *m)
 
 static void on_dnsmasq_started(void *data, const struct subprocess_result *result)
 {
-	struct made *m = data;
+	struct local_network *m = data;
 	struct err err;
 
 	m->starting = false;
@@ -80,7 +80,7 @@ static void on_dnsmasq_started(void *data, const struct subprocess_result *resul
 		log_error("network %s: its domains get no addresses: %s", m->network->name, err.text);
 }
 
-static void start_dnsmasq(struct made *m)
+static void start_dnsmasq(struct local_network *m)
 {
 	_cleanup_free_ char *config = dnsmasq_file_path(m, ".conf"), *option = str_printf("--conf-file=%s", config);
 	const char *const argv[] = {"dnsmasq", option, NULL};
@@ -93,7 +93,8 @@ static void start_dnsmasq(struct made *m)
 }
 
 /* Sets *changed if the text is new. Takes the text over. */
-static int write_dnsmasq_file(const struct made *m, const char *end, char *text, bool *changed, struct err *err)
+static int write_dnsmasq_file(const struct local_network *m, const char *end, char *text, bool *changed,
+			      struct err *err)
 {
 	_cleanup_free_ char *path = dnsmasq_file_path(m, end), *now = text;
 
@@ -104,7 +105,7 @@ static int write_dnsmasq_file(const struct made *m, const char *end, char *text,
 }
 
 /* A new NIC gets the address of a removed one at once. dnsmasq writes each lease as "UNTIL MAC IP NAME ID". */
-static void release_stale_dhcp_leases(const struct made *m)
+static void release_stale_dhcp_leases(const struct local_network *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
 	_cleanup_free_ char *path = dnsmasq_file_path(m, ".leases");
@@ -126,7 +127,7 @@ static void release_stale_dhcp_leases(const struct made *m)
 	buf_free(&text);
 }
 
-static void ensure_dnsmasq(struct made *m)
+static void ensure_dnsmasq(struct local_network *m)
 {
 	const Gantry__AgentGoals *goals = m->agent->host.goals;
 	bool other = false, more = false;
@@ -160,7 +161,7 @@ static void ensure_dnsmasq(struct made *m)
 		start_dnsmasq(m);
 }
 
-static void stop_dnsmasq(struct made *m)
+static void stop_dnsmasq(struct local_network *m)
 {
 	pid_t pid = dnsmasq_pid(m);
 
@@ -187,7 +188,7 @@ static void set_gateway_nft_rules(struct agent *a)
 	bool mended, routes = false;
 	struct err err;
 
-	for (const struct made *m = all->made; m; m = m->next) {
+	for (const struct local_network *m = all->made; m; m = m->next) {
 		if (!m->serves || m->unwanted)
 			continue;
 		gateway_nft_rules_add(&rules, m->network);
@@ -204,9 +205,9 @@ static void set_gateway_nft_rules(struct agent *a)
 
 /* ---- networks */
 
-static struct made *find_host_network(struct agent *a, const Gantry__Network *n)
+static struct local_network *find_or_add_host_network(struct agent *a, const Gantry__Network *n)
 {
-	struct made *m = a->networks->made;
+	struct local_network *m = a->networks->made;
 
 	while (m && (strcmp(m->network->name, n->name) != 0 || m->network->number != n->number))
 		m = m->next;
@@ -225,7 +226,7 @@ static bool is_network_gateway_host(const struct agent *a, const Gantry__Network
 	return strcmp(n->gateway, a->host.conf.name) == 0 && !a->fenced;
 }
 
-static void reconcile_network(struct made *m, const Gantry__Network *n)
+static void reconcile_network(struct local_network *m, const Gantry__Network *n)
 {
 	const struct agent *a = m->agent;
 	const Gantry__AgentGoals *goals = a->host.goals;
@@ -248,7 +249,8 @@ static void reconcile_network(struct made *m, const Gantry__Network *n)
 			place.known_peers = m->n_peers;
 	}
 	place.peers = peers;
-	rc = network_is_sriov(n) ? domain_devices_check_sriov_nic(n->bridge, &err) : network_up(n, &place, &err);
+	rc = network_is_sriov(n) ? domain_devices_check_sriov_nic(n->bridge, &err)
+				 : network_set_up_on_host(n, &place, &err);
 	free(peers);
 	m->n_peers = rc == 0 ? place.n_peers : 0;
 	m->peers_hash = hash;
@@ -261,12 +263,12 @@ static void reconcile_network(struct made *m, const Gantry__Network *n)
 		stop_dnsmasq(m);
 }
 
-static void tear_down_network(struct agent *a)
+static void tear_down_unwanted_networks(struct agent *a)
 {
-	struct made **at = &a->networks->made;
+	struct local_network **at = &a->networks->made;
 
 	while (*at) {
-		struct made *m = *at;
+		struct local_network *m = *at;
 		struct err err;
 
 		if (m->unwanted && (m->serves || dnsmasq_pid(m) != 0))
@@ -275,7 +277,7 @@ static void tear_down_network(struct agent *a)
 			at = &m->next;
 			continue;
 		}
-		if (!network_is_sriov(m->network) && network_down(m->network, &err) < 0)
+		if (!network_is_sriov(m->network) && network_tear_down_on_host(m->network, &err) < 0)
 			log_warning("network %s: %s", m->network->name, err.text);
 		*at = m->next;
 		gantry__network__free_unpacked(m->network, NULL);
@@ -285,13 +287,13 @@ static void tear_down_network(struct agent *a)
 }
 
 /* Removes networks that were deleted while no agent ran. */
-static void remove_orphaned_networks(struct agent *a)
+static void mark_orphaned_networks_unwanted(struct agent *a)
 {
 	const Gantry__AgentGoals *goals = a->host.goals;
 	uint32_t *numbers = NULL;
 	size_t n = 0;
 
-	if (network_list_local_ids(&numbers, &n, NULL) < 0)
+	if (network_list_local_vxlan_ids(&numbers, &n, NULL) < 0)
 		return;
 	for (size_t i = 0; i < n; i++) {
 		Gantry__Network left = GANTRY__NETWORK__INIT;
@@ -302,7 +304,7 @@ static void remove_orphaned_networks(struct agent *a)
 		left.type = GANTRY__NETWORK_TYPE__NETWORK_TYPE_ISOLATED;
 		left.number = numbers[i];
 		if (!known)
-			find_host_network(a, &left)->unwanted = true;
+			find_or_add_host_network(a, &left)->unwanted = true;
 	}
 	free(numbers);
 }
@@ -341,24 +343,24 @@ void host_networks_update(struct agent *a)
 	if (!a->networks) {
 		a->networks = mem_alloc(sizeof(*a->networks));
 		a->networks->rules = (struct nft_table){.family = "ip", .name = "gantry_networks"};
-		remove_orphaned_networks(a);
+		mark_orphaned_networks_unwanted(a);
 	}
 	if (!has_new_network_goals(a->networks, goals) && now < a->networks->check_ms)
 		return;
 	a->networks->check_ms = now + POLL_MS;
-	for (struct made *m = a->networks->made; m; m = m->next)
+	for (struct local_network *m = a->networks->made; m; m = m->next)
 		m->unwanted = true;
 	for (size_t i = 0; i < goals->n_networks; i++)
-		find_host_network(a, goals->networks[i])->unwanted = false;
-	tear_down_network(a);
+		find_or_add_host_network(a, goals->networks[i])->unwanted = false;
+	tear_down_unwanted_networks(a);
 	for (size_t i = 0; i < goals->n_networks; i++)
-		reconcile_network(find_host_network(a, goals->networks[i]), goals->networks[i]);
+		reconcile_network(find_or_add_host_network(a, goals->networks[i]), goals->networks[i]);
 	set_gateway_nft_rules(a);
 }
 
-const char *host_networks_error(const struct agent *a, const Gantry__Network *n)
+const char *host_networks_get_error(const struct agent *a, const Gantry__Network *n)
 {
-	for (const struct made *m = a->networks ? a->networks->made : NULL; m; m = m->next)
+	for (const struct local_network *m = a->networks ? a->networks->made : NULL; m; m = m->next)
 		if (!m->unwanted && strcmp(m->network->name, n->name) == 0 && m->network->number == n->number)
 			return m->error;
 	return "it has not been created yet";
@@ -366,7 +368,7 @@ const char *host_networks_error(const struct agent *a, const Gantry__Network *n)
 
 void host_networks_report(const struct agent *a, Gantry__AgentReport *report)
 {
-	for (const struct made *m = a->networks ? a->networks->made : NULL; m; m = m->next) {
+	for (const struct local_network *m = a->networks ? a->networks->made : NULL; m; m = m->next) {
 		Gantry__NetworkReport *entry;
 
 		if (m->unwanted)

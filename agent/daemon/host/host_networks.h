@@ -6,5 +6,5 @@
 
 void host_networks_update(struct agent *a);
 /* Why this network does not work here; NULL: it does. Valid until the next update. */
-const char *host_networks_error(const struct agent *a, const Gantry__Network *n);
+const char *host_networks_get_error(const struct agent *a, const Gantry__Network *n);
 void host_networks_report(const struct agent *a, Gantry__AgentReport *report);

@@ -12,7 +12,7 @@
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
 
-#define ARMED_NOTE PATH_RUN "/agent-watchdog"
+#define ARMED_FILE PATH_RUN "/agent-watchdog"
 #define OPEN_AGAIN_MS 1000
 
 void host_watchdog_init(struct agent *a)
@@ -20,9 +20,9 @@ void host_watchdog_init(struct agent *a)
 	a->watchdog.fd = -1;
 	if (a->host.conf.watchdog[0] == '\0')
 		return;
-	selffence_set_strict(&a->selffence);
+	selffence_set_has_watchdog(&a->selffence);
 	/* No keepalive here: whether this host is fenced is known in the first pass. */
-	a->watchdog.wanted = access(ARMED_NOTE, F_OK) == 0;
+	a->watchdog.wanted = access(ARMED_FILE, F_OK) == 0;
 }
 
 /* Sets the time-out of a real watchdog and reads back the result; a FIFO has no time-out. */
@@ -61,7 +61,7 @@ static int host_watchdog_open(struct agent *a, struct err *err)
 	rc = host_watchdog_set_timeout(a, fd, err);
 	/* The record comes first: a restarted agent must know that the armed device needs keepalives. */
 	if (rc == 0)
-		rc = atomic_file_write(ARMED_NOTE, path, strlen(path), 0600, err);
+		rc = atomic_file_write(ARMED_FILE, path, strlen(path), 0600, err);
 	if (rc < 0) {
 		(void)!write(fd, "V", 1);
 		close(fd);
@@ -73,7 +73,7 @@ static int host_watchdog_open(struct agent *a, struct err *err)
 	return 0;
 }
 
-static void host_watchdog_lost(struct agent *a)
+static void close_failed_watchdog_device(struct agent *a)
 {
 	log_error("watchdog %s does not accept a keepalive: %s; it is opened again", a->host.conf.watchdog,
 		  strerror(errno));
@@ -81,7 +81,7 @@ static void host_watchdog_lost(struct agent *a)
 	a->watchdog.fd = -1;
 }
 
-void host_watchdog_update(struct agent *a)
+void host_watchdog_arm_and_feed(struct agent *a)
 {
 	struct host_watchdog *w = &a->watchdog;
 	bool starve = a->fenced && !(a->host.goals && a->host.goals->disarmed);
@@ -104,10 +104,10 @@ void host_watchdog_update(struct agent *a)
 	w->error_logged = false;
 	/* A full FIFO counts as a keepalive: what replaces the device in a test may not read for a while. */
 	if (write(w->fd, "f", 1) < 0 && errno != EAGAIN && errno != EINTR)
-		host_watchdog_lost(a);
+		close_failed_watchdog_device(a);
 }
 
-const char *host_watchdog_armed_path(const struct agent *a)
+const char *host_watchdog_device_if_armed(const struct agent *a)
 {
 	return a->watchdog.fd >= 0 ? a->host.conf.watchdog : "";
 }
@@ -128,7 +128,7 @@ void host_watchdog_shutdown(struct agent *a)
 	/* The magic close (linux/Documentation/watchdog/watchdog-api.rst); a device without it stays armed, and so does
 	 * the record. */
 	if (write(a->watchdog.fd, "V", 1) == 1)
-		unlink(ARMED_NOTE);
+		unlink(ARMED_FILE);
 	close(a->watchdog.fd);
 	a->watchdog.fd = -1;
 }

@@ -13,9 +13,9 @@
 void host_watchdog_init(struct agent *a);
 /* Called once per pass, after the self-fence: opens the device if needed (repeatedly, with the reason logged once), and
  * sends keepalives. */
-void host_watchdog_update(struct agent *a);
+void host_watchdog_arm_and_feed(struct agent *a);
 /* The device's path while it guards this host, otherwise "". */
-const char *host_watchdog_armed_path(const struct agent *a);
+const char *host_watchdog_device_if_armed(const struct agent *a);
 /* The agent ends in an orderly way: disarms the watchdog if no HA domain is left here; otherwise it stays armed for the
  * next agent. */
 void host_watchdog_shutdown(struct agent *a);

@@ -51,11 +51,11 @@ static void remove_saved_image(struct image_removal *r)
 		r->gone = true;
 		return;
 	}
-	r->io = image_io_new(r->agent->host.loop, r->image, pool, on_saved_image_removed, r);
+	r->io = image_io_new_for_save_file(r->agent->host.loop, r->image, pool, on_saved_image_removed, r);
 	image_io_remove_save_file(r->io);
 }
 
-static bool saved_image_removal_matches(const struct image_removal *r, const Gantry__SavedImage *image)
+static bool is_removal_of_saved_image(const struct image_removal *r, const Gantry__SavedImage *image)
 {
 	return r->image->task_id == image->task_id && strcmp(r->image->place, image->place) == 0;
 }
@@ -66,7 +66,7 @@ static void prune_saved_image_removals(struct agent *a)
 		struct image_removal *r = *p;
 		bool wanted = false;
 		for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++)
-			wanted |= saved_image_removal_matches(r, a->host.goals->images_to_remove[i]);
+			wanted |= is_removal_of_saved_image(r, a->host.goals->images_to_remove[i]);
 		if (wanted || r->io) {
 			p = &r->next;
 			continue;
@@ -94,7 +94,7 @@ void image_task_delete_saved_images(struct agent *a)
 	for (size_t i = 0; i < a->host.goals->n_images_to_remove; i++) {
 		const Gantry__SavedImage *image = a->host.goals->images_to_remove[i];
 		struct image_removal *r = a->removals;
-		while (r && !saved_image_removal_matches(r, image))
+		while (r && !is_removal_of_saved_image(r, image))
 			r = r->next;
 		if (!r) {
 			r = mem_alloc(sizeof(*r));
@@ -108,7 +108,7 @@ void image_task_delete_saved_images(struct agent *a)
 	}
 }
 
-void image_task_report_removals(const struct agent *a, Gantry__AgentReport *report)
+void image_task_report_deleted_saves(const struct agent *a, Gantry__AgentReport *report)
 {
 	for (const struct image_removal *r = a->removals; r; r = r->next) {
 		if (!r->gone)
@@ -136,7 +136,7 @@ static void send_saved_image_read_progress(const struct image_query *q, bool end
 	Gantry__ImageIs is = GANTRY__IMAGE_IS__INIT;
 
 	is.header = (Gantry__ImageHeader *)image_io_save_file_header(q->io);
-	is.file_bytes = image_io_file_bytes(q->io);
+	is.file_bytes = image_io_save_file_size(q->io);
 	is.memory_bytes = image_io_bytes_done(q->io);
 	is.chunks = image_io_chunks_done(q->io);
 	is.ended = ended;
@@ -158,14 +158,14 @@ static void on_saved_image_timer_closed(uv_handle_t *handle)
 	free(handle->data);
 }
 
-void image_task_client_gone(struct client *c)
+void image_task_end_save_file_query(struct client *c)
 {
 	struct image_query *q = c->query;
 
 	if (!q)
 		return;
 	c->query = NULL;
-	agent_from_host(c->host)->n_queries--;
+	agent_containing_host(c->host)->n_queries--;
 	image_io_free(q->io);
 	uv_close((uv_handle_t *)&q->timer, on_saved_image_timer_closed);
 }
@@ -176,17 +176,17 @@ static void on_saved_image_read(void *data, int rc, const struct err *err)
 
 	if (rc == 0 && q->whole && !q->opened) {
 		q->opened = true;
-		image_io_stream_out_save_file(q->io, -1);
+		image_io_stream_save_file_to_fd(q->io, -1);
 		return;
 	}
 	if (rc == 0)
 		send_saved_image_read_progress(q, true);
 	else
 		client_send_error(q->client, (Gantry__Status)err_exit_status(err, rc), err->text);
-	image_task_client_gone(q->client);
+	image_task_end_save_file_query(q->client);
 }
 
-int image_task_read_saved_image(struct client *c, const Gantry__ImageRead *request, struct err *err)
+int image_task_inspect_saved_image(struct client *c, const Gantry__ImageRead *request, struct err *err)
 {
 	const Gantry__SavedImage *image = request->image;
 	const Gantry__Pool *pool =
@@ -197,17 +197,17 @@ int image_task_read_saved_image(struct client *c, const Gantry__ImageRead *reque
 		return err_set_status(err, EINVAL, STATUS(BAD_DATA), "an image is POOL/NAME or an absolute path");
 	if (image->pool[0] != '\0' && !pool)
 		return err_set(err, ENOENT, "pool '%s' is not known on host '%s'", image->pool, c->host->conf.name);
-	if (c->query || agent_from_host(c->host)->n_queries >= LIMIT_IMAGE_READS)
+	if (c->query || agent_containing_host(c->host)->n_queries >= LIMIT_IMAGE_READS)
 		return err_set(err, EBUSY, "host '%s' reads %u images already: try again later", c->host->conf.name,
-			       agent_from_host(c->host)->n_queries);
+			       agent_containing_host(c->host)->n_queries);
 	q = c->query = mem_alloc(sizeof(*q));
-	agent_from_host(c->host)->n_queries++;
+	agent_containing_host(c->host)->n_queries++;
 	q->client = c;
 	q->whole = request->whole;
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
 	uv_timer_start(&q->timer, on_saved_image_read_tick, REPORT_EVERY_MS, REPORT_EVERY_MS);
-	q->io = image_io_new(c->host->loop, image, pool, on_saved_image_read, q);
+	q->io = image_io_new_for_save_file(c->host->loop, image, pool, on_saved_image_read, q);
 	image_io_open_save_file(q->io);
 	return 0;
 }

@@ -171,9 +171,9 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0755, err);
 	if (rc == 0)
-		rc = goals_record_load(a, err);
+		rc = goals_record_load_version(a, err);
 	if (rc == 0)
-		rc = boot_id_load(a->boot, err);
+		rc = boot_id_load_or_create(a->boot, err);
 	if (rc < 0)
 		return rc;
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
@@ -187,14 +187,14 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	uv_timer_init(a->host.loop, &a->tick);
 	a->tick.data = a;
 	/* Two agents would compete for every QEMU: the socket is taken before anything else is touched. */
-	rc = agent_clients_listen(a, err);
+	rc = agent_clients_listen_unix(a, err);
 	if (rc == 0) {
 		host_watchdog_init(a);
 		host_bridge_init(a);
-		a->host.act = domain_actions_execute;
+		a->host.act = domain_actions_run_lifecycle_step;
 		a->host.qemu_callbacks = &domain_qemu_callbacks;
 		a->host.parts = parts;
-		domain_resources_init(&a->host);
+		domain_resources_init_host(&a->host);
 		domain_xenstore_init(&a->host);
 	}
 	return rc;
@@ -212,7 +212,7 @@ int main(int argc, char **argv)
 	if (rc != 0)
 		return rc;
 	if (options.maintenance)
-		return maintenance_run(options.maintenance);
+		return maintenance_hook_runner_main(options.maintenance);
 	if (options.thaw)
 		return guest_thaw_helper_main(options.thaw);
 	/* If a peer closes its socket, only that write fails, and not the agent. */
@@ -220,7 +220,7 @@ int main(int argc, char **argv)
 	/* libuv reads this once, at its first use: each stalled pool blocks one thread, and there may be many pools. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	log_open("gantry-agent", options.debug, BLACKBOX);
-	if (fault_init())
+	if (fault_injection_init())
 		log_notice("fault injection is enabled by the environment");
 	a.host.loop = uv_default_loop();
 	rc = init_agent(&a, options.config, &err);

@@ -43,7 +43,7 @@ static bool maintenance_read_hook_result(uint64_t id, Gantry__MaintenanceReport 
 	return found;
 }
 
-static bool maintenance_has_started(uint64_t id)
+static bool have_maintenance_hooks_started(uint64_t id)
 {
 	struct buf text = {0};
 	bool begun = atomic_file_read(PATH_MAINTENANCE_STATE "/begun", RESULT_MAX, &text, NULL) == 0 &&
@@ -53,7 +53,7 @@ static bool maintenance_has_started(uint64_t id)
 	return begun;
 }
 
-static bool maintenance_is_running(void)
+static bool are_maintenance_hooks_running(void)
 {
 	int fd = open(PATH_MAINTENANCE_STATE "/lock", O_RDWR | O_CLOEXEC);
 	bool held = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0;
@@ -90,7 +90,7 @@ static void maintenance_run_hooks(struct agent *a, uint64_t id)
 	Gantry__MaintenanceReport result = GANTRY__MAINTENANCE_REPORT__INIT;
 	struct err err;
 
-	if (a->maintenance.child || maintenance_is_running())
+	if (a->maintenance.child || are_maintenance_hooks_running())
 		return;
 	if (maintenance_read_hook_result(id, &result)) {
 		log_notice("maintenance: %s", result.text);
@@ -99,7 +99,7 @@ static void maintenance_run_hooks(struct agent *a, uint64_t id)
 		return;
 	}
 	/* The steps are not repeated automatically: one that takes the host down would do so for ever. */
-	if (maintenance_has_started(id)) {
+	if (have_maintenance_hooks_started(id)) {
 		maintenance_set_report(a, id, false,
 				       "its maintenance steps were interrupted: see " PATH_MAINTENANCE_STATE
 				       "/log there");

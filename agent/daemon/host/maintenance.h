@@ -11,4 +11,4 @@
 void maintenance_apply_goals(struct agent *a);
 void maintenance_report(const struct agent *a, Gantry__AgentReport *report);
 /* The process of one run, `gantry-agent --maintenance ID`. Returns its exit status, EXIT_SUCCESS or EXIT_FAILURE. */
-int maintenance_run(const char *id);
+int maintenance_hook_runner_main(const char *id);

@@ -107,7 +107,7 @@ static bool run_all_maintenance_hooks(int log, struct buf *ret)
 	return status == 0;
 }
 
-static bool claim_new_maintenance_run(const char *id)
+static bool mark_maintenance_hooks_started(const char *id)
 {
 	struct buf begun = {0};
 	bool new = atomic_file_read(PATH_MAINTENANCE_STATE "/begun", 64, &begun, NULL) < 0 ||
@@ -117,7 +117,7 @@ static bool claim_new_maintenance_run(const char *id)
 	return new &&atomic_file_write(PATH_MAINTENANCE_STATE "/begun", id, strlen(id), 0600, NULL) == 0;
 }
 
-int maintenance_run(const char *id)
+int maintenance_hook_runner_main(const char *id)
 {
 	struct buf text = {0}, result = {0};
 	int lock, log, rc;
@@ -127,7 +127,7 @@ int maintenance_run(const char *id)
 		return EXIT_FAILURE;
 	/* The lock is held until this process ends, and not inherited by the steps. */
 	lock = open(PATH_MAINTENANCE_STATE "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !claim_new_maintenance_run(id))
+	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0 || !mark_maintenance_hooks_started(id))
 		return EXIT_FAILURE;
 	log = open(PATH_MAINTENANCE_STATE "/log", O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
 	if (log < 0)

@@ -16,9 +16,9 @@
 #include "hypervisor/network/l2_probe.h"
 #include "lib/pb/pb.h"
 
-#define TURN_MS 100
-#define TURNS 20      /* the other hosts may begin a little earlier or later */
-#define QUERY_TURNS 6 /* between two requests for the same address: one may be lost */
+#define PROBE_TICK_MS 100
+#define PROBE_TICKS 20 /* the other hosts may begin a little earlier or later */
+#define QUERY_TICKS 6  /* between two requests for the same address: one may be lost */
 #define RUN_BYTES 8
 
 struct network_query {
@@ -33,11 +33,11 @@ struct network_query {
 };
 
 /* Probes of this run that were received: the sender, and whether the frame was a long one. */
-struct mark {
+struct probe_token {
 	uint8_t run[RUN_BYTES];
 	uint32_t node_id, is_long;
 };
-_Static_assert(sizeof(struct mark) == SEGMENT_MARK_BYTES, "a mark has its place in a frame");
+_Static_assert(sizeof(struct probe_token) == L2_PROBE_TOKEN_BYTES, "a mark has its place in a frame");
 
 static void on_network_check_closed(uv_handle_t *handle)
 {
@@ -64,7 +64,7 @@ static void send_network_check_result(struct network_query *q)
 
 static void send_l2_probes(struct network_query *q)
 {
-	struct mark mark = {.node_id = q->check->node_id};
+	struct probe_token mark = {.node_id = q->check->node_id};
 
 	memcpy(mark.run, q->check->run.data, RUN_BYTES);
 	(void)l2_probe_send(q->marks, q->vlan, (uint8_t *)&mark, 0, NULL);
@@ -75,7 +75,7 @@ static void send_l2_probes(struct network_query *q)
 static void receive_l2_probes(struct network_query *q)
 {
 	Gantry__NetworkNeighbour *neighbour;
-	struct mark mark;
+	struct probe_token mark;
 	uint32_t bytes;
 
 	while (l2_probe_receive(q->marks, (uint8_t *)&mark, &bytes)) {
@@ -120,11 +120,11 @@ static void on_network_probe_tick(uv_timer_t *timer)
 {
 	struct network_query *q = timer->data;
 
-	if (q->marks < 0 || q->owners < 0 || q->turn == TURNS) {
+	if (q->marks < 0 || q->owners < 0 || q->turn == PROBE_TICKS) {
 		send_network_check_result(q);
 		return;
 	}
-	for (size_t i = 0; q->turn % QUERY_TURNS == 0 && i < q->check->n_addresses; i++)
+	for (size_t i = 0; q->turn % QUERY_TICKS == 0 && i < q->check->n_addresses; i++)
 		(void)arp_probe_send(q->owners, ipv4_parse(q->check->addresses[i]), NULL);
 	send_l2_probes(q);
 	receive_l2_probes(q);
@@ -140,15 +140,15 @@ static void use_ovs_bridge_for_probes(struct network_query *q, const Gantry__Net
 	uint32_t last;
 
 	/* As 'ovs-vsctl add-br' leaves the port; the domains' ports do not need it. */
-	q->facts->deaf = !link_is_up(n->bridge);
+	q->facts->deaf = !link_is_netdev_up(n->bridge);
 	q->vlan = n->vlan;
 	if (q->vlan == 0 && !vlan_trunk_next_range(&trunk, &q->vlan, &last))
 		return;
-	pb_strings_set(&q->check->addresses, &q->check->n_addresses, NULL, 0);
+	pb_set_string_array(&q->check->addresses, &q->check->n_addresses, NULL, 0);
 }
 
 /* Finds the network's bridge here, and whether it works. */
-static int find_network_bridge_to_probe(struct host *h, struct network_query *q, struct err *err)
+static int prepare_network_probe_bridge(struct host *h, struct network_query *q, struct err *err)
 {
 	Gantry__NetworkFacts *f = q->facts;
 	const Gantry__Network *n = NULL;
@@ -162,7 +162,7 @@ static int find_network_bridge_to_probe(struct host *h, struct network_query *q,
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH), "%s does not know network '%s' yet", h->conf.name,
 				      q->check->network);
 	if (n) {
-		pb_set_string(&f->error, host_networks_error(agent_from_host(h), n));
+		pb_set_string(&f->error, host_networks_get_error(agent_containing_host(h), n));
 		network_bridge_name(n, bridge);
 	} else {
 		snprintf(bridge, sizeof(bridge), "%s", h->conf.bridge);
@@ -172,8 +172,8 @@ static int find_network_bridge_to_probe(struct host *h, struct network_query *q,
 			pb_set_string(&f->error, why.text);
 	}
 	pb_set_string(&f->bridge, bridge);
-	f->mtu = link_mtu(bridge);
-	f->way_mtu = link_mtu_by_address(h->conf.address);
+	f->mtu = link_get_netdev_mtu(bridge);
+	f->way_mtu = link_get_netdev_mtu_by_ip(h->conf.address);
 	q->longest = n && network_is_overlay(n) ? NETWORK_OVERLAY_MTU : f->mtu;
 	if (n && network_is_ovs(n))
 		use_ovs_bridge_for_probes(q, n);
@@ -197,7 +197,7 @@ int network_task_probe_network(struct client *c, const Gantry__NetworkCheck *che
 	q->facts = PB_NEW(Gantry__NetworkFacts, gantry__network_facts__init);
 	uv_timer_init(c->host->loop, &q->timer);
 	q->timer.data = q;
-	rc = find_network_bridge_to_probe(c->host, q, err);
+	rc = prepare_network_probe_bridge(c->host, q, err);
 	if (rc < 0) {
 		uv_close((uv_handle_t *)&q->timer, on_network_check_closed);
 		return rc;
@@ -206,7 +206,7 @@ int network_task_probe_network(struct client *c, const Gantry__NetworkCheck *che
 		q->marks = l2_probe_open(q->facts->bridge, NULL);
 		q->owners = arp_probe_open(q->facts->bridge, NULL);
 	}
-	client_begin_check_request(c, &q->base, CHECK_NETWORK);
-	uv_timer_start(&q->timer, on_network_probe_tick, 0, TURN_MS);
+	client_register_pending_check(c, &q->base, CHECK_NETWORK);
+	uv_timer_start(&q->timer, on_network_probe_tick, 0, PROBE_TICK_MS);
 	return 0;
 }

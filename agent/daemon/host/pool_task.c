@@ -36,6 +36,6 @@ int pool_task_probe_pool(struct client *c, const Gantry__PoolCheck *check, struc
 	if (rc < 0)
 		free(q);
 	else
-		client_begin_check_request(c, q, CHECK_POOL);
+		client_register_pending_check(c, q, CHECK_POOL);
 	return rc;
 }

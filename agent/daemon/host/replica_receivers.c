@@ -18,8 +18,8 @@
 #define AGAIN_MS 1000
 #define ROLE(x) GANTRY__REPLICATION_ROLE__REPLICATION_ROLE_##x
 
-/* One try goes from check_replica_volumes() over extend_replica_volumes() to start_replica_receiver(). A domain has one
- * receiver at a time. */
+/* One try goes from activate_replica_volumes() over extend_replica_volumes() to start_replica_receiver(). A domain has
+ * one receiver at a time. */
 struct replica_receiver {
 	struct replica_receiver *next;
 	struct agent *agent;
@@ -75,7 +75,7 @@ static void on_replica_receiver_exit(void *data, int rc, const Gantry__BackupSte
 	struct err why;
 
 	r->program = NULL;
-	if (firmware && firmware_store_is_valid_size(firmware->len) && *r->goal->firmware_pool) {
+	if (firmware && firmware_nvram_size_is_valid(firmware->len) && *r->goal->firmware_pool) {
 		rc = storage_file_put(r->agent->host.storage, r->goal->firmware_pool, name, firmware->data,
 				      firmware->len, finish_replica_receive_attempt, r, &why);
 		if (rc == 0)
@@ -156,7 +156,7 @@ static void add_replica_disk_to_spec(Gantry__DomainSpec *spec, const char *pool,
 	PB_APPEND(spec, disks, disk);
 }
 
-static void check_replica_volumes(struct replica_receiver *r)
+static void activate_replica_volumes(struct replica_receiver *r)
 {
 	struct err err;
 	int rc;
@@ -279,11 +279,11 @@ void replica_receivers_update(struct agent *a)
 
 		/* A QEMU is either one from before the failover, which is being ended, or has the finished disks. */
 		if (!r->busy && !r->finished && !domain_has_qemu(d) && host_now_ms(&a->host) >= r->again_ms)
-			check_replica_volumes(r);
+			activate_replica_volumes(r);
 	}
 }
 
-const char *replica_receivers_domain_start_blocker(const struct agent *a, const char *uuid)
+const char *replica_receivers_not_ready_reason(const struct agent *a, const char *uuid)
 {
 	const struct replica_receiver *r = find_replica_receiver(a, uuid);
 
@@ -294,7 +294,7 @@ const char *replica_receivers_domain_start_blocker(const struct agent *a, const 
 
 static const char *replica_status_reason(const struct domain *d)
 {
-	return d->qemu ? NULL : replica_receivers_domain_start_blocker(agent_from_host(d->host), d->uuid);
+	return d->qemu ? NULL : replica_receivers_not_ready_reason(agent_containing_host(d->host), d->uuid);
 }
 
 const struct domain_part replica_receivers_part = {.reason = replica_status_reason};

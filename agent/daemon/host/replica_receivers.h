@@ -7,4 +7,4 @@
 /* Starts and ends the receivers as the goals require. Once per pass. */
 void replica_receivers_update(struct agent *a);
 /* Returns why the domain's disks are not ready for a start, or NULL if they are. Valid until the next pass. */
-const char *replica_receivers_domain_start_blocker(const struct agent *a, const char *uuid);
+const char *replica_receivers_not_ready_reason(const struct agent *a, const char *uuid);

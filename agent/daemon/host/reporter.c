@@ -34,7 +34,7 @@
 #define REPORT_EVERY_MS 1000
 #define REPORT_MIGRATING_MS 250
 #define COMPARE_EVERY_MS 300 /* for values that change with time alone */
-#define FIGURES_EVERY_MS 1800
+#define CPU_STATS_EVERY_MS 1800
 
 struct reporter {
 	struct agent *agent;
@@ -60,13 +60,13 @@ void reporter_force_next_report(struct agent *a)
 }
 
 /* Processor times of a domain's QEMU, as of the last look. */
-struct figures {
+struct cpu_stats {
 	Gantry__DomainReport *last;
 	uint64_t at_ms;
 	struct cpu_load load;
 };
 
-DOMAIN_PART_DATA(struct figures, figures_of, reporter)
+DOMAIN_PART_DATA(struct cpu_stats, figures_of, reporter)
 
 static void clear_cpu_stats_state(struct domain *d)
 {
@@ -74,11 +74,11 @@ static void clear_cpu_stats_state(struct domain *d)
 		gantry__domain_report__free_unpacked(figures_of(d)->last, NULL);
 }
 
-const struct domain_part reporter_part = {.size = sizeof(struct figures), .forget = clear_cpu_stats_state};
+const struct domain_part reporter_part = {.size = sizeof(struct cpu_stats), .forget = clear_cpu_stats_state};
 
 static void sample_cpu_stats(struct domain *d, uint64_t now, const struct proc_stat *stat, pid_t pid)
 {
-	struct figures *figures = figures_of(d);
+	struct cpu_stats *figures = figures_of(d);
 	Gantry__DomainReport *f = PB_NEW(Gantry__DomainReport, gantry__domain_report__init);
 	uint64_t before = figures->last && figures->last->pid == pid ? figures->last->cpu_time_ns : 0;
 
@@ -92,7 +92,7 @@ static void sample_cpu_stats(struct domain *d, uint64_t now, const struct proc_s
 	figures->last = f;
 }
 
-static void mark_vcpus_idle(Gantry__DomainReport *figures)
+static void clear_reported_vcpu_load(Gantry__DomainReport *figures)
 {
 	figures->cpu_permille = 0;
 	for (size_t i = 0; i < figures->n_vcpus; i++)
@@ -103,11 +103,11 @@ static void mark_vcpus_idle(Gantry__DomainReport *figures)
  * quickly and domains are many; and not for each thread while the process has used no time. */
 static void report_cpu_stats(struct domain *d, Gantry__DomainReport *r)
 {
-	struct figures *f = figures_of(d);
+	struct cpu_stats *f = figures_of(d);
 	uint64_t now = host_now_ms(d->host);
 	struct proc_stat stat = {0};
 
-	if (!f->last || f->last->pid != r->pid || now - f->at_ms >= FIGURES_EVERY_MS) {
+	if (!f->last || f->last->pid != r->pid || now - f->at_ms >= CPU_STATS_EVERY_MS) {
 		if (f->last && f->last->pid != r->pid)
 			f->load = (struct cpu_load){0};
 		if (proc_stat_read(r->pid, 0, &stat) == 0)
@@ -116,7 +116,7 @@ static void report_cpu_stats(struct domain *d, Gantry__DomainReport *r)
 		    f->last->n_vcpus != d->spec->vcpus)
 			sample_cpu_stats(d, now, &stat, r->pid);
 		else
-			mark_vcpus_idle(f->last);
+			clear_reported_vcpu_load(f->last);
 		f->at_ms = now;
 	}
 	r->cpu_time_ns = f->last->cpu_time_ns;
@@ -134,7 +134,7 @@ static enum actual_state effective_domain_state(const struct domain *d)
 	if ((domain_mirror_pauses_guest(d) || domain_backup_pauses_guest(d)) && d->life.actual == ACTUAL_PAUSED &&
 	    d->life.goal && d->life.goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING)
 		return ACTUAL_RUNNING;
-	return domain_io_error(d) && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_STARTING)
+	return domain_io_error_message(d) && (d->life.actual == ACTUAL_RUNNING || d->life.actual == ACTUAL_STARTING)
 		       ? ACTUAL_PAUSED
 		       : d->life.actual;
 }
@@ -226,7 +226,7 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	report->self_fenced = a->fenced;
 	for (const struct domain *d = a->host.domains; d && !report->has_qemus; d = d->next)
 		report->has_qemus = d->life.actual != ACTUAL_ABSENT;
-	report->memory_free_bytes = host_memory_free(&a->host, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE);
+	report->memory_free_bytes = host_free_memory_bytes(&a->host, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE);
 	if (a->host.goals) {
 		report->goals_index = a->host.goals->index;
 		for (struct domain *d = a->host.domains; d; d = d->next)
@@ -240,15 +240,15 @@ static Gantry__AgentReport *build_agent_report(const struct agent *a, bool chang
 	migration_host_report(&a->host, report, changing);
 	volume_task_report(a, report);
 	volume_replicas_report(a, report, changing);
-	domain_save_report(&a->host, report, changing);
+	host_report_saves_and_restores(&a->host, report, changing);
 	domain_mirror_report_progress(&a->host, report, changing);
 	domain_live_restore_report(&a->host, report, changing);
 	domain_xenstore_report(&a->host, report);
-	image_task_report_removals(a, report);
+	image_task_report_deleted_saves(a, report);
 	maintenance_report(a, report);
 	report_storage_pools(a, report, changing);
-	host_bridge_report(a, report);
-	domain_firewall_report(&a->host, report);
+	host_bridge_report_no_uplink(a, report);
+	domain_firewall_report_error(&a->host, report);
 	host_networks_report(a, report);
 	return report;
 }
@@ -258,7 +258,7 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 	Gantry__HostLoad *load = PB_NEW(Gantry__HostLoad, gantry__host_load__init);
 	uint64_t now = host_now_ms(&r->agent->host), cpu_ns;
 
-	if (now - r->load.at_ms >= FIGURES_EVERY_MS && cpu_load_read_proc_stat(&cpu_ns) == 0) {
+	if (now - r->load.at_ms >= CPU_STATS_EVERY_MS && cpu_load_read_proc_stat(&cpu_ns) == 0) {
 		cpu_load_add_sample(&r->load, cpu_ns, now);
 		r->pressure = cpu_load_read_pressure();
 	}
@@ -272,7 +272,7 @@ static Gantry__HostLoad *report_host_load(struct reporter *r)
 /* Facts without the devices would tell the cluster that the host has none. */
 static bool has_new_host_facts(const struct agent *a)
 {
-	return a->facts && domain_devices_are_scanned(&a->host) &&
+	return a->facts && domain_devices_host_scan_done(&a->host) &&
 	       (!a->facts_reported || domain_devices_hostdevs_changed(&a->host));
 }
 
@@ -297,8 +297,9 @@ static void send_agent_report(struct reporter *r)
 void reporter_send_if_due(struct reporter *r)
 {
 	uint64_t now = host_now_ms(&r->agent->host);
-	bool moving = migration_host_is_active(&r->agent->host) || domain_save_active(&r->agent->host) ||
-		      domain_mirror_active(&r->agent->host) || domain_backups_active(&r->agent->host);
+	bool moving = migration_host_has_migrations(&r->agent->host) ||
+		      host_has_active_save_or_restore(&r->agent->host) ||
+		      host_has_active_disk_mirror(&r->agent->host) || host_has_active_backup(&r->agent->host);
 	bool due = r->now || has_new_host_facts(r->agent) ||
 		   now - r->sent_ms >= (moving ? REPORT_MIGRATING_MS : REPORT_EVERY_MS);
 	struct buf packed = {0};

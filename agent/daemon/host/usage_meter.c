@@ -65,7 +65,7 @@ static void add_usage_sample(struct usage_meter *m, const char *uuid, struct usa
 			     const struct usage_reading *now)
 {
 	if (last->at_ms != 0 && now->at_ms > last->at_ms) {
-		struct usage used = usage_delta(last, now);
+		struct usage used = usage_counters_delta(last, now);
 		uint64_t middle_ms = clock_wall_ms() - used.sum[USAGE_MEASURED_MS] / 2;
 		Gantry__UsageSample *sample = usage_sample_new(0, middle_ms / STEP_MS * USAGE_STEP_S, &used);
 
@@ -98,7 +98,7 @@ static void sample_domain_usage(struct domain *d)
 	now.value[USAGE_RECEIVED_BYTES] = taps.sent_bytes;
 	now.value[USAGE_SENT_BYTES] = taps.received_bytes;
 	set_disk_usage_counters(&now, &meter_of(d)->disks);
-	add_usage_sample(agent_from_host(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
+	add_usage_sample(agent_containing_host(d->host)->usage, d->uuid, &meter_of(d)->last, &now);
 }
 
 static uint64_t sum_blockstats(json_t *disks, const char *key)
@@ -194,7 +194,7 @@ static void sample_host_usage(struct agent *a)
 
 	if (cpu_load_read_proc_stat(&cpu_ns) < 0)
 		return;
-	sys_usage_memory(&memory_bytes, &used_bytes);
+	sys_usage_read_host_memory(&memory_bytes, &used_bytes);
 	now.value[USAGE_CPUS] = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
 	now.value[USAGE_MEMORY_MIB] = memory_bytes >> 20;
 	now.value[USAGE_MEMORY_USED_MIB] = used_bytes >> 20;

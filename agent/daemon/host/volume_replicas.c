@@ -43,7 +43,7 @@ struct volume_replica {
 	uint64_t again_ms; /* not before this is a gantry-replica started */
 };
 
-static void reset_replica_connection(struct volume_replica *c)
+static void clear_replica_report_and_command(struct volume_replica *c)
 {
 	if (c->report)
 		gantry__replica_report__free_unpacked(TAKE_PTR(c->report), NULL);
@@ -54,7 +54,7 @@ static void reset_replica_connection(struct volume_replica *c)
 static void replica_free(struct volume_replica *c)
 {
 	gantry__volume__free_unpacked(c->volume, NULL);
-	reset_replica_connection(c);
+	clear_replica_report_and_command(c);
 	free(c->error);
 	free(c->name);
 	free(c);
@@ -72,7 +72,7 @@ static char *replica_control_socket_path(const struct volume_replica *c)
 }
 
 /* The same on both hosts. */
-static uint32_t replica_port(const struct volume_replica *c)
+static uint32_t replica_tcp_port(const struct volume_replica *c)
 {
 	return PORT_REPLICAS + (uint32_t)(c->volume->replica->id % PORT_REPLICAS_N);
 }
@@ -135,7 +135,7 @@ static void replica_on_control_close(struct rpc_conn *conn, int rc, const struct
 	c->ends = false;
 	if (c->report)
 		c->again_ms = 0; /* it has worked, and a guest may wait for the next one */
-	reset_replica_connection(c);
+	clear_replica_report_and_command(c);
 	if (!c->wanted && !c->opens)
 		replica_free(c);
 	else
@@ -159,7 +159,7 @@ static int replica_spawn_daemon(const struct volume_replica *c, const struct rep
 	return rc;
 }
 
-static Gantry__Disk replica_volume_as_disk(const struct volume_replica *c)
+static Gantry__Disk disk_spec_for_replica_volume(const struct volume_replica *c)
 {
 	Gantry__Disk disk = GANTRY__DISK__INIT;
 
@@ -175,8 +175,8 @@ static int replica_start_daemon(const struct volume_replica *c, const char *cont
 	_cleanup_free_ char *directory = str_printf(PATH_REPLICAS_STATE "/%s", c->volume->pool);
 	_cleanup_free_ char *map = str_printf("%s/%s", directory, c->volume->name), *pair = replica_pair_id(c->volume);
 	_cleanup_free_ char *sockets = str_printf(PATH_REPLICAS "/%s", c->volume->pool), *image = NULL;
-	_cleanup_free_ char *disk = volume_replica_socket(c->volume->pool, c->volume->name);
-	const Gantry__Disk as_disk = replica_volume_as_disk(c);
+	_cleanup_free_ char *disk = volume_replica_socket_path(c->volume->pool, c->volume->name);
+	const Gantry__Disk as_disk = disk_spec_for_replica_volume(c);
 	int rc = storage_disk_uri(c->agent->host.storage, &as_disk, &image, err);
 
 	if (rc == 0)
@@ -219,13 +219,13 @@ static void replica_on_volume_active(void *data, int rc, const struct err *err)
 	host_schedule_reconcile(&c->agent->host);
 }
 
-static void replica_connect_or_start(struct volume_replica *c)
+static void connect_or_start_replica_daemon(struct volume_replica *c)
 {
 	static const struct rpc_callbacks callbacks = {.on_frame = replica_on_control_frame,
 						       .on_close = replica_on_control_close};
 	_cleanup_free_ char *control = replica_control_socket_path(c);
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
-	Gantry__Disk disk = replica_volume_as_disk(c), *disks = &disk;
+	Gantry__Disk disk = disk_spec_for_replica_volume(c), *disks = &disk;
 	struct err err;
 
 	if (!c->refused && access(control, F_OK) == 0 &&
@@ -261,7 +261,7 @@ static void replica_send_command(struct volume_replica *c, Gantry__ReplicaOrder_
 }
 
 /* Returns the host of the secondary replica, or NULL if it is not online. */
-static const Gantry__PeerHost *replica_peer_host(const struct volume_replica *c)
+static const Gantry__PeerHost *online_secondary_replica_host(const struct volume_replica *c)
 {
 	const Gantry__AgentGoals *goals = c->agent->host.goals;
 
@@ -275,19 +275,19 @@ static const Gantry__PeerHost *replica_peer_host(const struct volume_replica *c)
 static void connect_secondary_replica(struct volume_replica *c)
 {
 	Gantry__ReplicaConnect connect = GANTRY__REPLICA_CONNECT__INIT;
-	const Gantry__PeerHost *peer = replica_peer_host(c);
+	const Gantry__PeerHost *peer = online_secondary_replica_host(c);
 
 	if (peer) {
 		connect.host = peer->name;
 		connect.address = peer->migration_address[0] ? peer->migration_address : peer->address;
-		connect.port = replica_port(c);
+		connect.port = replica_tcp_port(c);
 		connect.generation = c->volume->replica->generation;
 		connect.volume = c->name;
 	}
 	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_CONNECT, &connect);
 }
 
-static void replica_order_secondary(struct volume_replica *c)
+static void switch_replica_to_secondary(struct volume_replica *c)
 {
 	Gantry__ReplicaServe serve = GANTRY__REPLICA_SERVE__INIT;
 	const struct hostconf *conf = &c->agent->host.conf;
@@ -295,11 +295,11 @@ static void replica_order_secondary(struct volume_replica *c)
 	serve.host = c->volume->host;
 	serve.generation = c->volume->replica->generation;
 	serve.address = conf->migration_address[0] ? conf->migration_address : conf->address;
-	serve.port = replica_port(c);
+	serve.port = replica_tcp_port(c);
 	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_SERVE, &serve);
 }
 
-static void replica_order_standalone(struct volume_replica *c)
+static void switch_replica_to_standalone(struct volume_replica *c)
 {
 	Gantry__ReplicaAlone alone = GANTRY__REPLICA_ALONE__INIT;
 
@@ -307,7 +307,7 @@ static void replica_order_standalone(struct volume_replica *c)
 	replica_send_command(c, GANTRY__REPLICA_ORDER__BODY_ALONE, &alone);
 }
 
-static void replica_order_exit(struct volume_replica *c)
+static void request_replica_daemon_exit(struct volume_replica *c)
 {
 	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
 
@@ -334,22 +334,22 @@ static void replica_reconcile(struct volume_replica *c)
 		return;
 	if (!c->conn) {
 		if (!c->opens && !is_replica_being_created(c))
-			replica_connect_or_start(c);
+			connect_or_start_replica_daemon(c);
 		return;
 	}
 	/* What it knows about the other replica is about a former one. */
 	if (strcmp(c->report->pair, pair) != 0) {
-		replica_order_exit(c);
+		request_replica_daemon_exit(c);
 		return;
 	}
-	c->step = replica_decide_step(c->volume, c->agent->host.conf.name, c->report, host_now_ms(&c->agent->host),
-				      &c->memory);
-	if (c->step.order == REPLICA_GO_ALONE)
-		replica_order_standalone(c);
+	c->step = replica_choose_next_action(c->volume, c->agent->host.conf.name, c->report,
+					     host_now_ms(&c->agent->host), &c->memory);
+	if (c->step.order == REPLICA_GO_STANDALONE)
+		switch_replica_to_standalone(c);
 	else if (c->step.order == REPLICA_CONNECT)
 		connect_secondary_replica(c);
 	else if (c->step.order == REPLICA_SERVE)
-		replica_order_secondary(c);
+		switch_replica_to_secondary(c);
 }
 
 static struct volume_replica *replica_find(const struct agent *a, const char *pool, const char *volume)
@@ -362,10 +362,10 @@ static struct volume_replica *replica_find(const struct agent *a, const char *po
 }
 
 /* The host has no replica of the volume any more. */
-static void replica_drop(struct volume_replica *c)
+static void drop_local_volume_replica(struct volume_replica *c)
 {
 	if (c->conn) {
-		replica_order_exit(c);
+		request_replica_daemon_exit(c);
 		rpc_conn_close(c->conn, NULL);
 	} else if (!c->opens) {
 		replica_free(c);
@@ -400,11 +400,11 @@ static void replicas_apply_goals(struct agent *a)
 			continue;
 		}
 		*p = c->next;
-		replica_drop(c);
+		drop_local_volume_replica(c);
 	}
 }
 
-static size_t count_replicas(const struct agent *a)
+static size_t count_local_volume_replicas(const struct agent *a)
 {
 	size_t n = 0;
 
@@ -413,7 +413,7 @@ static size_t count_replicas(const struct agent *a)
 	return n;
 }
 
-static void on_orphan_replica_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
+static void send_exit_to_orphaned_replica(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
 	Gantry__ReplicaOrder order = GANTRY__REPLICA_ORDER__INIT;
 	Gantry__ReplicaEnd end = GANTRY__REPLICA_END__INIT;
@@ -442,7 +442,7 @@ static bool is_known_replica_socket(const struct agent *a, const char *path)
  * their images open. */
 static void stop_orphaned_replicas(struct agent *a)
 {
-	static const struct rpc_callbacks callbacks = {.on_frame = on_orphan_replica_frame,
+	static const struct rpc_callbacks callbacks = {.on_frame = send_exit_to_orphaned_replica,
 						       .on_close = on_orphan_replica_close};
 	struct rpc_conn *conn;
 	struct err err;
@@ -462,12 +462,12 @@ void volume_replicas_update(struct agent *a)
 	if (!a->host.goals)
 		return;
 	if (a->replicas_goals != a->host.goals_count) {
-		size_t before = count_replicas(a);
+		size_t before = count_local_volume_replicas(a);
 		bool first = !a->replicas_goals;
 
 		a->replicas_goals = a->host.goals_count;
 		replicas_apply_goals(a);
-		if (first || count_replicas(a) < before)
+		if (first || count_local_volume_replicas(a) < before)
 			stop_orphaned_replicas(a);
 	}
 	for (struct volume_replica *c = a->replicas; c; c = c->next)

@@ -35,7 +35,7 @@ struct volume_task {
 	struct err err;
 };
 
-static bool volume_task_matches(const Gantry__Volume *x, const Gantry__Volume *y)
+static bool is_same_volume_task(const Gantry__Volume *x, const Gantry__Volume *y)
 {
 	return x->task_id == y->task_id && strcmp(x->pool, y->pool) == 0 && strcmp(x->name, y->name) == 0 &&
 	       x->state == y->state;
@@ -50,14 +50,14 @@ static void volume_task_record_error(struct volume_task *t, int rc, const struct
 	t->err = *err;
 }
 
-static void volume_task_restore_raw(struct volume_task *t);
+static void restore_raw_volume_from_backup(struct volume_task *t);
 
 static void volume_task_done(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
 	if (rc == VOLUME_WAITS) {
-		volume_task_restore_raw(t);
+		restore_raw_volume_from_backup(t);
 		return;
 	}
 	if (t->making) {
@@ -97,7 +97,7 @@ static void volume_task_create_volume(struct volume_task *t)
 
 /* ---- a volume that is created from a backup ---- */
 
-static void on_backup_server_ready(void *data, const Gantry__BackupStep *step)
+static void on_restore_nbd_server_status(void *data, const Gantry__BackupStep *step)
 {
 	struct volume_task *t = data;
 
@@ -113,7 +113,7 @@ static void on_backup_server_ready(void *data, const Gantry__BackupStep *step)
 	volume_task_create_volume(t);
 }
 
-static void on_backup_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_restore_nbd_server_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -124,8 +124,8 @@ static void on_backup_server_exit(void *data, int rc, const Gantry__BackupStep *
 		volume_task_done(t, t->rc, &t->err);
 }
 
-static int start_backup_helper(struct volume_task *t, Gantry__BackupVerb verb,
-			       const struct backup_program_callbacks *callbacks, struct err *err)
+static int start_volume_restore_helper(struct volume_task *t, Gantry__BackupVerb verb,
+				       const struct backup_program_callbacks *callbacks, struct err *err)
 {
 	_cleanup_free_ char *socket = volume_restore_socket_path(t->volume);
 
@@ -134,7 +134,7 @@ static int start_backup_helper(struct volume_task *t, Gantry__BackupVerb verb,
 	return volume_backup_start_helper(&t->agent->host, t->volume, verb, socket, callbacks, t, &t->server, err);
 }
 
-static void volume_task_on_published(void *data, int rc, const struct err *err)
+static void on_restored_volume_finalized(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -149,35 +149,35 @@ static void volume_task_finish_restore(void *data, int rc, const Gantry__BackupS
 
 	t->server = NULL;
 	volume_task_record_error(t, rc, err);
-	rc = storage_volume_run_op(t->agent->host.storage, rc < 0 ? volume_discard_partial : volume_publish, t->volume,
-				   volume_task_on_published, t, &why);
+	rc = storage_volume_run_op(t->agent->host.storage, rc < 0 ? volume_discard_partial : volume_finalize_creation,
+				   t->volume, on_restored_volume_finalized, t, &why);
 	if (rc < 0)
-		volume_task_on_published(t, rc, &why);
+		on_restored_volume_finalized(t, rc, &why);
 }
 
-static void on_restore_helper_exit(void *data, const Gantry__BackupStep *step)
+static void on_restore_helper_progress(void *data, const Gantry__BackupStep *step)
 {
 	((struct volume_task *)data)->volume->done_bytes = step->done_bytes;
 }
 
 /* gantry-backup writes a raw volume itself. */
-static void volume_task_restore_raw(struct volume_task *t)
+static void restore_raw_volume_from_backup(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_restore_helper_exit,
+	static const struct backup_program_callbacks callbacks = {.on_step = on_restore_helper_progress,
 								  .on_end = volume_task_finish_restore};
 	struct err err;
-	int rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE, &callbacks, &err);
+	int rc = start_volume_restore_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_WRITE, &callbacks, &err);
 
 	if (rc < 0)
 		volume_task_finish_restore(t, rc, NULL, &err);
 }
 
-static void volume_task_serve_backup(struct volume_task *t)
+static void begin_volume_data_restore(struct volume_task *t)
 {
-	static const struct backup_program_callbacks callbacks = {.on_step = on_backup_server_ready,
-								  .on_end = on_backup_server_exit};
+	static const struct backup_program_callbacks callbacks = {.on_step = on_restore_nbd_server_status,
+								  .on_end = on_restore_nbd_server_exit};
 	const Gantry__Pool *pool = storage_find_pool(t->agent->host.storage, t->volume->pool);
-	_cleanup_free_ char *path = pool ? volume_partial_path(pool, t->volume) : NULL;
+	_cleanup_free_ char *path = pool ? volume_path_during_creation(pool, t->volume) : NULL;
 	struct err err;
 	int rc = 0;
 
@@ -185,7 +185,7 @@ static void volume_task_serve_backup(struct volume_task *t)
 	if (path || t->volume->fill_task)
 		volume_task_create_volume(t);
 	else
-		rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE, &callbacks, &err);
+		rc = start_volume_restore_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SERVE, &callbacks, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -193,7 +193,7 @@ static void volume_task_serve_backup(struct volume_task *t)
 static void on_nvram_restored(void *data, int rc, const struct err *err)
 {
 	if (rc == 0)
-		volume_task_serve_backup(data);
+		begin_volume_data_restore(data);
 	else
 		volume_task_done(data, rc, err);
 }
@@ -207,12 +207,12 @@ static void on_restore_backup_manifest(void *data, int rc, const Gantry__BackupS
 	struct err why;
 
 	t->server = NULL;
-	if (firmware && firmware_store_is_valid_size(firmware->len)) {
+	if (firmware && firmware_nvram_size_is_valid(firmware->len)) {
 		rc = storage_file_put(t->agent->host.storage, t->volume->pool, name, firmware->data, firmware->len,
 				      on_nvram_restored, t, &why);
 		err = &why;
 	} else if (rc == 0) {
-		volume_task_serve_backup(t);
+		begin_volume_data_restore(t);
 	}
 	if (rc < 0)
 		volume_task_done(t, rc, err);
@@ -225,10 +225,10 @@ static void volume_task_restore_backup(struct volume_task *t)
 	int rc;
 
 	if (t->volume->firmware_of[0] == '\0') {
-		volume_task_serve_backup(t);
+		begin_volume_data_restore(t);
 		return;
 	}
-	rc = start_backup_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW, &callbacks, &err);
+	rc = start_volume_restore_helper(t, GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW, &callbacks, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -271,7 +271,7 @@ static void volume_task_create_with_nvram(struct volume_task *t)
 
 /* ---- a volume that is resized ---- */
 
-static const Gantry__Disk *volume_task_find_disk(const struct volume_task *t, const Gantry__DomainSpec *spec)
+static const Gantry__Disk *find_domain_disk_of_volume(const struct volume_task *t, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; spec && i < spec->n_disks; i++)
 		if (strcmp(spec->disks[i]->pool, t->volume->pool) == 0 &&
@@ -284,7 +284,7 @@ static void on_block_resize_reply(void *data, int rc, json_t *ret, const struct 
 {
 	struct domain *d = data;
 	bool there = domain_is_alive(d);
-	struct volume_task *t = agent_from_host(d->host)->volumes;
+	struct volume_task *t = agent_containing_host(d->host)->volumes;
 
 	while (t && (!t->busy || !t->domain || strcmp(t->domain, d->uuid) != 0))
 		t = t->next;
@@ -299,7 +299,7 @@ static void on_block_resize_reply(void *data, int rc, json_t *ret, const struct 
 		volume_task_done(t, rc, err);
 }
 
-static void volume_task_on_grown(void *data, int rc, const struct err *err)
+static void resize_qemu_disk_after_volume(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 	struct domain *d = t->domain ? host_find_domain(&t->agent->host, t->domain) : NULL;
@@ -319,7 +319,7 @@ static void volume_task_on_grown(void *data, int rc, const struct err *err)
 /* A resize conflicts with the same jobs as any other change. */
 static bool volume_resize_waits_for_job(struct volume_task *t, const struct domain *d)
 {
-	enum job_kind blocker = job_find_blocker(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE);
+	enum job_kind blocker = job_find_blocking_job(&d->life.run.jobs, (struct job_requests){0}, JOB_CHANGE);
 
 	if (blocker != JOB_NONE && blocker != t->blocker)
 		log_info("domain %s: job 'resize' waits for job '%s'", d->name, job_kind_name(blocker));
@@ -338,9 +338,9 @@ static void volume_task_resize(struct volume_task *t)
 	str_set(&t->domain, NULL);
 	str_set(&t->vdev, NULL);
 	for (size_t i = 0; i < h->goals->n_domains; i++)
-		awaited |= volume_task_find_disk(t, h->goals->domains[i]->spec) != NULL;
+		awaited |= find_domain_disk_of_volume(t, h->goals->domains[i]->spec) != NULL;
 	for (const struct domain *d = h->domains; d; d = d->next) {
-		const Gantry__Disk *disk = domain_has_qemu(d) ? volume_task_find_disk(t, d->spec) : NULL;
+		const Gantry__Disk *disk = domain_has_qemu(d) ? find_domain_disk_of_volume(t, d->spec) : NULL;
 		if (!disk)
 			continue;
 		awaited = !d->qmp_ready || !domain_qmp(d) || domain_has_inactive_disks(d) ||
@@ -351,8 +351,8 @@ static void volume_task_resize(struct volume_task *t)
 	if (awaited)
 		return;
 	t->busy = true;
-	rc = storage_volume_run_op(h->storage, t->domain ? volume_resize_underlying : volume_resize, t->volume,
-				   volume_task_on_grown, t, &err);
+	rc = storage_volume_run_op(h->storage, t->domain ? volume_resize_storage_only : volume_resize, t->volume,
+				   resize_qemu_disk_after_volume, t, &err);
 	if (rc < 0)
 		volume_task_done(t, rc, &err);
 }
@@ -360,7 +360,7 @@ static void volume_task_resize(struct volume_task *t)
 /* ---- */
 
 /* The qemu-img of an agent that was killed may still be writing the file: waits for it. */
-static void volume_task_on_exported(void *data, int rc, const struct err *err)
+static void on_volume_exported_to_file(void *data, int rc, const struct err *err)
 {
 	struct volume_task *t = data;
 
@@ -390,7 +390,7 @@ static void volume_task_begin(struct volume_task *t)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_delete, t->volume, volume_task_done, t, &err);
 	else if (t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_EXPORTING)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_import_or_export_file, t->volume,
-					   volume_task_on_exported, t, &err);
+					   on_volume_exported_to_file, t, &err);
 	else if (t->volume->adopt)
 		rc = storage_volume_run_op(t->agent->host.storage, volume_adopt, t->volume, volume_task_done, t, &err);
 	else
@@ -402,7 +402,7 @@ static void volume_task_begin(struct volume_task *t)
 static bool volume_task_is_wanted(const struct agent *a, const struct volume_task *t)
 {
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++)
-		if (volume_task_matches(a->host.goals->volumes[i]->volume, t->volume))
+		if (is_same_volume_task(a->host.goals->volumes[i]->volume, t->volume))
 			return true;
 	return false;
 }
@@ -412,7 +412,7 @@ static void ignore_volume_op_result(void *data, int rc, const struct err *err)
 }
 
 /* The volume was created, but is no longer wanted: the record of its creator is needed to delete it. */
-static bool volume_task_is_rolled_back(const struct agent *a, const struct volume_task *t)
+static bool is_volume_creation_rolled_back(const struct agent *a, const struct volume_task *t)
 {
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++) {
 		const Gantry__Volume *v = a->host.goals->volumes[i]->volume;
@@ -430,7 +430,7 @@ static void volume_task_cancel(struct volume_task *t)
 	volume_cancel_create(t->volume);
 }
 
-static void volume_task_prune(struct agent *a)
+static void prune_unwanted_volume_tasks(struct agent *a)
 {
 	for (struct volume_task **p = &a->volumes; *p;) {
 		struct volume_task *t = *p;
@@ -442,7 +442,7 @@ static void volume_task_prune(struct agent *a)
 			continue;
 		}
 		if (t->done && t->rc == 0 && t->volume->state == GANTRY__VOLUME_STATE__VOLUME_STATE_CREATING &&
-		    !volume_task_is_rolled_back(a, t))
+		    !is_volume_creation_rolled_back(a, t))
 			(void)storage_volume_run_op(a->host.storage, volume_clear_creator_task, t->volume,
 						    ignore_volume_op_result, NULL, NULL);
 		*p = t->next;
@@ -461,19 +461,19 @@ static bool volume_task_is_blocked(const struct agent *a, const Gantry__Volume *
 	for (const struct volume_task *t = a->volumes; t; t = t->next)
 		if (t->busy && strcmp(t->volume->pool, v->pool) == 0 && strcmp(t->volume->name, v->name) == 0)
 			return true;
-	return domain_mirror_uses_volume(&a->host, v);
+	return host_domains_use_volume(&a->host, v);
 }
 
 void volume_task_reconcile_all(struct agent *a)
 {
 	if (!a->host.goals)
 		return;
-	volume_task_prune(a);
+	prune_unwanted_volume_tasks(a);
 	for (size_t i = 0; i < a->host.goals->n_volumes; i++) {
 		const Gantry__Volume *v = a->host.goals->volumes[i]->volume;
 		struct volume_task *t;
 		for (t = a->volumes; t; t = t->next)
-			if (volume_task_matches(t->volume, v))
+			if (is_same_volume_task(t->volume, v))
 				break;
 		if (t) {
 			if (!t->busy && !t->done && host_now_ms(&a->host) >= t->again_ms)

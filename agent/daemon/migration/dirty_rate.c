@@ -31,17 +31,17 @@
 
 static const unsigned period_s[PERIODS] = {1, 3};
 
-struct measured {
+struct dirty_rate_result {
 	uint64_t at_ms; /* monotonic; 0: never */
 	struct dirty_curve writes;
 	bool now; /* a measurement is in progress */
 };
 
-const struct domain_part dirty_rate_measure_part = {.size = sizeof(struct measured)};
+const struct domain_part dirty_rate_measure_part = {.size = sizeof(struct dirty_rate_result)};
 
-DOMAIN_PART_DATA(struct measured, measured, dirty_rate_measure)
+DOMAIN_PART_DATA(struct dirty_rate_result, measured, dirty_rate_measure)
 
-struct measure {
+struct dirty_rate_request {
 	struct host *host;
 	char *uuid;
 	bool begun; /* this request has marked the domain as being measured */
@@ -55,14 +55,14 @@ struct measure {
 
 static void on_dirty_rate_timer_closed(uv_handle_t *handle)
 {
-	struct measure *m = handle->data;
+	struct dirty_rate_request *m = handle->data;
 
 	free(m->uuid);
 	free(m);
 }
 
 /* Includes the balloon: a migration checks that memory too. */
-static uint64_t guest_memory_bytes(const struct domain *d)
+static uint64_t guest_max_memory_bytes(const struct domain *d)
 {
 	return d->spec->max_memory_bytes > d->spec->memory_bytes ? d->spec->max_memory_bytes : d->spec->memory_bytes;
 }
@@ -70,7 +70,7 @@ static uint64_t guest_memory_bytes(const struct domain *d)
 /* Resident memory of QEMU: pages that the guest has never touched do not count, and no migration sends them. */
 static uint64_t guest_resident_bytes(const struct domain *d)
 {
-	uint64_t memory = guest_memory_bytes(d);
+	uint64_t memory = guest_max_memory_bytes(d);
 	_cleanup_free_ char *path = d->qemu ? str_printf("/proc/%d/statm", (int)qemu_process_pid(d->qemu)) : NULL;
 	FILE *f = path ? fopen(path, "re") : NULL;
 	uint64_t pages = 0;
@@ -84,7 +84,7 @@ static uint64_t guest_resident_bytes(const struct domain *d)
 	return pages != 0 && pages < memory ? pages : memory;
 }
 
-static void dirty_rate_finish(struct measure *m, int rc, const struct err *err)
+static void dirty_rate_finish(struct dirty_rate_request *m, int rc, const struct err *err)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
 
@@ -101,7 +101,7 @@ static void dirty_rate_finish(struct measure *m, int rc, const struct err *err)
 
 static void dirty_rate_on_result(void *data, int rc, json_t *ret, const struct err *err);
 
-static void dirty_rate_send_qmp(struct measure *m, const char *command, json_t *args, qmp_reply_cb cb)
+static void dirty_rate_send_qmp(struct dirty_rate_request *m, const char *command, json_t *args, qmp_reply_cb cb)
 {
 	struct qmp *qmp = domain_qmp(host_find_domain(m->host, m->uuid));
 	struct err err;
@@ -124,7 +124,7 @@ static void dirty_rate_query(uv_timer_t *timer)
 
 static void dirty_rate_on_started(void *data, int rc, json_t *ret, const struct err *err)
 {
-	struct measure *m = data;
+	struct dirty_rate_request *m = data;
 
 	if (rc < 0) {
 		dirty_rate_finish(m, rc, err);
@@ -134,7 +134,7 @@ static void dirty_rate_on_started(void *data, int rc, json_t *ret, const struct 
 	uv_timer_start(&m->timer, dirty_rate_query, period_s[m->at] * 1000, 0);
 }
 
-static void dirty_rate_start_period(struct measure *m)
+static void start_dirty_rate_sampling(struct dirty_rate_request *m)
 {
 	uint64_t gib = GIB_OF(m->memory_bytes), samples = SAMPLES_ALL / (gib != 0 ? gib : 1);
 
@@ -148,7 +148,7 @@ static void dirty_rate_start_period(struct measure *m)
 
 static void dirty_rate_on_result(void *data, int rc, json_t *ret, const struct err *err)
 {
-	struct measure *m = data;
+	struct dirty_rate_request *m = data;
 	const char *status = json_string_value(json_object_get(ret, "status"));
 	uint64_t since_ms = host_now_ms(m->host) - m->period_began_ms;
 	struct err late;
@@ -159,7 +159,7 @@ static void dirty_rate_on_result(void *data, int rc, json_t *ret, const struct e
 		double seconds = period_s[m->at], mib = (double)json_integer_value(json_object_get(ret, "dirty-rate"));
 		m->points[m->at] = (struct dirty_point){seconds, mib * MIB * seconds};
 		if (++m->at < PERIODS)
-			dirty_rate_start_period(m);
+			start_dirty_rate_sampling(m);
 		else
 			dirty_rate_finish(m, 0, NULL);
 	} else if (since_ms > period_s[m->at] * 1000 + LATE_MS) {
@@ -172,7 +172,7 @@ static void dirty_rate_on_result(void *data, int rc, json_t *ret, const struct e
 /* QEMU runs one measurement at a time. The previous one always ends. */
 static void dirty_rate_begin(uv_timer_t *timer)
 {
-	struct measure *m = timer->data;
+	struct dirty_rate_request *m = timer->data;
 	struct domain *d = host_find_domain(m->host, m->uuid);
 
 	if (d && measured(d)->now) {
@@ -187,13 +187,13 @@ static void dirty_rate_begin(uv_timer_t *timer)
 	m->begun = d != NULL;
 	if (d)
 		measured(d)->now = true;
-	dirty_rate_start_period(m);
+	start_dirty_rate_sampling(m);
 }
 
 int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, void *data, struct err *err)
 {
 	const struct domain *d = host_find_domain(h, uuid);
-	struct measure *m;
+	struct dirty_rate_request *m;
 
 	if (!d || !d->spec || !domain_qmp(d))
 		return err_set(err, ENOTCONN, "it does not run here");
@@ -202,8 +202,8 @@ int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, vo
 			err, ERANGE,
 			"guests with less than 128 MiB are not measured, because they migrate almost immediately");
 	m = mem_alloc(sizeof(*m));
-	*m = (struct measure){
-		.host = h, .uuid = str_dup(uuid), .memory_bytes = guest_memory_bytes(d), .cb = cb, .data = data};
+	*m = (struct dirty_rate_request){
+		.host = h, .uuid = str_dup(uuid), .memory_bytes = guest_max_memory_bytes(d), .cb = cb, .data = data};
 	uv_timer_init(h->loop, &m->timer);
 	m->timer.data = m;
 	uv_timer_start(&m->timer, dirty_rate_begin, 0, 0);
@@ -212,7 +212,7 @@ int dirty_rate_measure(struct host *h, const char *uuid, guest_measure_cb cb, vo
 
 /* ---- periodic measurements ---- */
 
-static bool dirty_rate_is_current(const struct domain *d)
+static bool is_dirty_rate_known_since_start(const struct domain *d)
 {
 	return measured(d)->at_ms > d->run_at_ms;
 }
@@ -222,10 +222,11 @@ static bool dirty_rate_is_due(const struct domain *d, uint64_t now)
 	if (d->life.actual != ACTUAL_RUNNING || d->life.run.task_id != 0 || !d->spec ||
 	    d->spec->memory_bytes < LEAST_BYTES || d->run_at_ms == 0)
 		return false;
-	return dirty_rate_is_current(d) ? now - measured(d)->at_ms >= DUE_AGAIN_MS : now - d->run_at_ms >= DUE_FIRST_MS;
+	return is_dirty_rate_known_since_start(d) ? now - measured(d)->at_ms >= DUE_AGAIN_MS
+						  : now - d->run_at_ms >= DUE_FIRST_MS;
 }
 
-void dirty_rate_measure_next_due(struct host *h)
+void dirty_rate_measure_next_guest(struct host *h)
 {
 	uint64_t now = host_now_ms(h);
 	struct domain *next = NULL;
@@ -245,7 +246,7 @@ void dirty_rate_measure_next_due(struct host *h)
 
 /* How fast this host processes memory that was never written to, as QEMU does on both sides: mostly the kernel's time
  * for each page. */
-static uint64_t measure_zero_page_rate(void)
+static uint64_t benchmark_zero_page_scan(void)
 {
 	uint64_t began = uv_hrtime(), ns, sum = 0;
 	const volatile uint64_t *qwords =
@@ -260,9 +261,9 @@ static uint64_t measure_zero_page_rate(void)
 	return sum == 0 && ns != 0 ? (uint64_t)((double)EMPTY_BYTES * 1e9 / (double)ns) : 0;
 }
 
-bool guest_memory_is_resident(const struct domain *d)
+bool guest_memory_is_mostly_resident(const struct domain *d)
 {
-	return guest_resident_bytes(d) >= guest_memory_bytes(d) / 10 * 9;
+	return guest_resident_bytes(d) >= guest_max_memory_bytes(d) / 10 * 9;
 }
 
 Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d, uint64_t bytes_per_s, uint64_t limit,
@@ -273,13 +274,13 @@ Gantry__MigrationPrediction *dirty_rate_predict_migration(const struct domain *d
 	bool post_copy = !several && (!options || options->post_copy != GANTRY__POST_COPY__POST_COPY_NEVER);
 	struct prediction_input in = {.bytes_per_s = limit != 0 && limit < bytes_per_s ? limit : bytes_per_s};
 
-	if (d->life.actual != ACTUAL_PAUSED && !dirty_rate_is_current(d))
+	if (d->life.actual != ACTUAL_PAUSED && !is_dirty_rate_known_since_start(d))
 		return NULL;
 	if (d->life.actual != ACTUAL_PAUSED)
 		in.curve = measured(d)->writes;
 	in.copy_bytes = guest_resident_bytes(d);
-	in.empty_bytes = guest_memory_bytes(d) - in.copy_bytes;
-	in.empty_bytes_per_s = measure_zero_page_rate();
+	in.empty_bytes = guest_max_memory_bytes(d) - in.copy_bytes;
+	in.empty_bytes_per_s = benchmark_zero_page_scan();
 	in.limits = (struct convergence_limits){.post_copy = post_copy, .auto_converge = !post_copy};
 	if (options) {
 		in.offline = options->offline;

@@ -20,8 +20,8 @@
 #include "hypervisor/network/l2_probe.h"
 #include "lib/pb/pb.h"
 
-#define MARK_EVERY_MS 100
-#define MARK_TIMES 10 /* the listener may start a little later than the sender */
+#define L2_PROBE_EVERY_MS 100
+#define L2_PROBE_COUNT 10 /* the listener may start a little later than the sender */
 
 struct migration_facts {
 	struct host *host;
@@ -68,7 +68,7 @@ static void finish_migration_precheck_step(struct migration_facts *f)
 
 /* ---- files: on a thread, because the file system may not answer */
 
-static void migration_facts_add_file(Gantry__MigrationChecked *reply, const char *path)
+static void add_file_to_migration_precheck(Gantry__MigrationChecked *reply, const char *path)
 {
 	Gantry__FileFact *fact;
 
@@ -82,7 +82,7 @@ static void migration_facts_add_file(Gantry__MigrationChecked *reply, const char
 	PB_APPEND(reply, files, fact);
 }
 
-static void migration_facts_stat_files(uv_work_t *work)
+static void stat_migration_precheck_files(uv_work_t *work)
 {
 	struct migration_facts *f = work->data;
 
@@ -109,15 +109,15 @@ static void precheck_migration_files(struct migration_facts *f)
 {
 	const Gantry__DomainSpec *spec = f->check->spec;
 
-	migration_facts_add_file(f->reply, spec->kernel);
-	migration_facts_add_file(f->reply, spec->ramdisk);
-	migration_facts_add_file(f->reply, spec->firmware);
+	add_file_to_migration_precheck(f->reply, spec->kernel);
+	add_file_to_migration_precheck(f->reply, spec->ramdisk);
+	add_file_to_migration_precheck(f->reply, spec->firmware);
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (*spec->disks[i]->pool == '\0')
-			migration_facts_add_file(f->reply, spec->disks[i]->path);
+			add_file_to_migration_precheck(f->reply, spec->disks[i]->path);
 	f->files.data = f;
 	f->pending++;
-	if (uv_queue_work(f->host->loop, &f->files, migration_facts_stat_files, on_migration_files_checked) < 0)
+	if (uv_queue_work(f->host->loop, &f->files, stat_migration_precheck_files, on_migration_files_checked) < 0)
 		f->pending--;
 }
 
@@ -125,7 +125,7 @@ static void precheck_migration_files(struct migration_facts *f)
 
 /* The host's default bridge is created for the first guest that needs it: here too, because nothing could be received
  * otherwise. */
-static void migration_facts_add_bridge(struct migration_facts *f, const char *name)
+static void add_bridge_to_migration_precheck(struct migration_facts *f, const char *name)
 {
 	const struct hostconf *conf = &f->host->conf;
 	Gantry__BridgeFact *fact;
@@ -140,10 +140,10 @@ static void migration_facts_add_bridge(struct migration_facts *f, const char *na
 	PB_APPEND(f->reply, bridges, fact);
 }
 
-static void on_precheck_l2_probe(uv_timer_t *timer)
+static void on_precheck_l2_probe_tick(uv_timer_t *timer)
 {
 	struct migration_facts *f = timer->data;
-	bool last = ++f->marked == MARK_TIMES;
+	bool last = ++f->marked == L2_PROBE_COUNT;
 
 	for (size_t i = 0; i < f->reply->n_bridges; i++) {
 		if (f->sockets[i] < 0)
@@ -170,15 +170,16 @@ static void precheck_migration_bridges(struct migration_facts *f)
 		char bridge[NETWORK_IFNAME_BYTES];
 
 		if (host_resolve_bridge(f->host, spec->nics[i], bridge))
-			migration_facts_add_bridge(f, bridge);
+			add_bridge_to_migration_precheck(f, bridge);
 	}
-	if (f->reply->n_bridges == 0 || f->check->segment.len != SEGMENT_MARK_BYTES)
+	if (f->reply->n_bridges == 0 || f->check->segment.len != L2_PROBE_TOKEN_BYTES)
 		return;
 	f->sockets = mem_alloc(f->reply->n_bridges * sizeof(*f->sockets));
 	for (size_t i = 0; i < f->reply->n_bridges; i++)
 		f->sockets[i] = l2_probe_open(f->reply->bridges[i]->name, NULL);
 	f->pending++;
-	uv_timer_start(&f->marks, on_precheck_l2_probe, f->check->incoming ? MARK_EVERY_MS : 0, MARK_EVERY_MS);
+	uv_timer_start(&f->marks, on_precheck_l2_probe_tick, f->check->incoming ? L2_PROBE_EVERY_MS : 0,
+		       L2_PROBE_EVERY_MS);
 }
 
 /* ---- certificate */
@@ -190,7 +191,7 @@ static uint64_t asn1_time_to_ms(const ASN1_TIME *time)
 	return ASN1_TIME_to_tm(time, &tm) == 1 ? (uint64_t)timegm(&tm) * 1000 : 0;
 }
 
-static void migration_facts_read_certificate(struct migration_facts *f)
+static void read_host_cert_validity(struct migration_facts *f)
 {
 	const X509 *cert = f->host->tls ? SSL_CTX_get0_certificate(f->host->tls->ctx) : NULL;
 
@@ -280,7 +281,7 @@ static void start_migration_prediction(struct migration_facts *f)
 		on_bandwidth_measured(f, rc, 0, &err);
 }
 
-int migration_facts_collect(struct client *c, const Gantry__MigrationCheck *check, struct err *err)
+int migration_facts_run_precheck(struct client *c, const Gantry__MigrationCheck *check, struct err *err)
 {
 	struct host *h = c->host;
 	struct migration_facts *f;
@@ -296,9 +297,9 @@ int migration_facts_collect(struct client *c, const Gantry__MigrationCheck *chec
 	f->reply->clock_ms = clock_wall_ms();
 	uv_timer_init(h->loop, &f->marks);
 	f->marks.data = f;
-	client_begin_check_request(c, &f->base, CHECK_MIGRATION);
+	client_register_pending_check(c, &f->base, CHECK_MIGRATION);
 	h->n_checks++;
-	migration_facts_read_certificate(f);
+	read_host_cert_validity(f);
 	precheck_migration_files(f);
 	precheck_migration_bridges(f);
 	query_migration_blockers(f);

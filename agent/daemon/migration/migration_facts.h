@@ -7,4 +7,4 @@
 
 /* Collects this host's facts for the check of a migration, and replies later. Fails at once with a text for the client.
  * -EINVAL: the request has no specification; -EAGAIN: too many checks run. */
-int migration_facts_collect(struct client *c, const Gantry__MigrationCheck *check, struct err *err);
+int migration_facts_run_precheck(struct client *c, const Gantry__MigrationCheck *check, struct err *err);

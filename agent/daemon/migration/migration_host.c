@@ -209,7 +209,7 @@ static int check_migration_source_can_start(struct migration *m, struct domain *
 	return d->life.run.memory_sent ? err_set(err, EBUSY, DOMAIN_MEMORY_SENT) : 0;
 }
 
-static void migration_host_start_source(struct migration *m)
+static void start_outgoing_migration(struct migration *m)
 {
 	struct domain *d = host_find_domain(m->host, m->uuid);
 	struct engine_options options;
@@ -227,8 +227,8 @@ static void migration_host_start_source(struct migration *m)
 		return;
 	}
 	options = build_migration_engine_options(m);
-	options.full = guest_memory_is_resident(d);
-	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_LEAVES, .task_id = m->task_id}, &err);
+	options.full = guest_memory_is_mostly_resident(d);
+	rc = domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = m->task_id}, &err);
 	options.prediction = prediction = dirty_rate_predict_migration(
 		d, m->goal->known_bandwidth_bytes_per_s, m->goal->bandwidth_bytes_per_s, m->goal->task->options);
 	if (rc == 0)
@@ -237,12 +237,12 @@ static void migration_host_start_source(struct migration *m)
 	gantry__migration_prediction__free_unpacked(prediction, NULL);
 	if (rc < 0) {
 		m->engine = NULL;
-		domain_handle_event(d, (struct life_event){.kind = LIFE_STAYS}, NULL);
+		domain_handle_event(d, (struct life_event){.kind = LIFE_OUTGOING_FAILED}, NULL);
 		fail_migration(m, err.text);
 		return;
 	}
 	if (d->leases)
-		storage_leases_share(d->leases);
+		storage_leases_share_for_migration(d->leases);
 	log_notice("task %" PRIu64 ": domain %s goes to %s", m->task_id, d->name, m->goal->peer_host);
 }
 
@@ -280,10 +280,10 @@ static void create_incoming_migration_engine(struct migration *m)
 	}
 }
 
-/* Reserves capacity for the guest by starting its QEMU; migration_host_on_reserved() tells the engine. */
+/* Reserves capacity for the guest by starting its QEMU; migration_host_on_dest_qemu_started() tells the engine. */
 static int start_incoming_qemu(struct domain *d, const Gantry__MigrationGoal *goal, struct err *err)
 {
-	uint64_t free_bytes = host_memory_free(d->host, goal->spec->huge_pages);
+	uint64_t free_bytes = host_free_memory_bytes(d->host, goal->spec->huge_pages);
 	const char *accel;
 	int rc;
 
@@ -323,7 +323,7 @@ static void reserve_migration_destination(struct migration *m)
 		engine_on_destination_reserved(m->engine, rc, NULL, &err);
 }
 
-void migration_host_on_reserved(struct domain *d, int rc, const struct err *err)
+void migration_host_on_dest_qemu_started(struct domain *d, int rc, const struct err *err)
 {
 	struct migration *m = migration_of_domain(d);
 
@@ -338,7 +338,7 @@ static void on_disk_leases_handed_over(void *data, int rc, const struct err *err
 	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine && !m->decided)
-		engine_on_leases_handed_over(m->engine, rc, err);
+		engine_on_disk_leases_handed_over(m->engine, rc, err);
 }
 
 static void send_migration_conntrack(struct migration *m, const struct domain *d)
@@ -370,17 +370,17 @@ static void hand_over_disk_leases(struct migration *m)
 		const char *next = m->goal->task->remote ? m->host->conf.name : m->goal->peer_host;
 
 		domain_handle_event(d, (struct life_event){.kind = LIFE_HANDS_OVER}, NULL);
-		call = domain_call_new(d, JOB_NONE, on_disk_leases_handed_over);
-		rc = domain_call_end_if_start_failed(
-			call,
-			storage_leases_hand_over(d->leases, next, m->goal->task->generation, domain_call_done, call));
+		call = domain_call_new_async(d, JOB_NONE, on_disk_leases_handed_over);
+		rc = domain_call_end_if_start_failed(call, storage_leases_hand_over(d->leases, next,
+										    m->goal->task->generation,
+										    domain_call_run_callback, call));
 		if (rc == 0) {
 			send_migration_conntrack(m, d); /* while the storage works */
 			return;
 		}
 		err_set(&err, -rc, "domain '%s': its leases cannot be handed over: %s", d->name, strerror(-rc));
 	}
-	engine_on_leases_handed_over(m->engine, rc, &err);
+	engine_on_disk_leases_handed_over(m->engine, rc, &err);
 }
 
 /* ---- decisions ---- */
@@ -397,15 +397,15 @@ static void commit_or_abort_migration(struct migration *m, bool commit)
 		m->settled = true;
 }
 
-void migration_host_on_activating(struct domain *d)
+void migration_host_on_dest_activating(struct domain *d)
 {
 	struct migration *m = migration_of_domain(d);
 
 	if (m && m->engine)
-		engine_mark_activation_start(m->engine);
+		engine_record_dest_activation_time(m->engine);
 }
 
-void migration_host_on_activated(struct domain *d)
+void migration_host_on_dest_activated(struct domain *d)
 {
 	struct migration *m = migration_of_domain(d);
 
@@ -421,7 +421,8 @@ static void finish_migration_rollback(struct domain *d, int rc, const struct err
 {
 	if (d->qemu)
 		domain_handle_event(
-			d, (struct life_event){.kind = LIFE_UNDONE, .rc = rc, .text = rc < 0 ? err->text : ""}, NULL);
+			d, (struct life_event){.kind = LIFE_ROLLED_BACK, .rc = rc, .text = rc < 0 ? err->text : ""},
+			NULL);
 }
 
 static void on_migration_source_recovered(void *data, int rc, const struct err *err)
@@ -443,9 +444,9 @@ void migration_host_abort_source(struct domain *d)
 		commit_or_abort_migration(m, false);
 		return;
 	}
-	call = domain_call_new(d, JOB_NONE, on_migration_source_recovered);
+	call = domain_call_new_async(d, JOB_NONE, on_migration_source_recovered);
 	rc = domain_call_end_if_start_failed(
-		call, engine_recover_migration_source(d->host->loop, d->qemu, domain_call_done, call, &err));
+		call, engine_roll_back_migration_source(d->host->loop, d->qemu, domain_call_run_callback, call, &err));
 	if (rc == 0)
 		return;
 	finish_migration_rollback(d, rc, &err);
@@ -453,7 +454,7 @@ void migration_host_abort_source(struct domain *d)
 
 /* The destination's engine learns of COMMIT when the guest runs (migration_host_on_activated): nothing may delay that.
  * The source's engine learns of ABORT when its leases are back (OP_SETTLE_ABORT). */
-static void migration_host_read_decision(struct migration *m)
+static void apply_migration_commit_decision(struct migration *m)
 {
 	enum migration_decision decision;
 
@@ -470,7 +471,7 @@ static void migration_host_read_decision(struct migration *m)
 	if (decision == MIGRATION_COMMITTED || decision == MIGRATION_ABORTED)
 		commit_or_abort_migration(m, decision == MIGRATION_COMMITTED);
 	else if (decision == MIGRATION_SERVES && m->engine)
-		engine_serve_post_copy(m->engine);
+		engine_serve_post_copy_pages(m->engine);
 }
 
 /* ---- after a COMMIT in post-copy ---- */
@@ -524,10 +525,10 @@ static void reconcile_post_copy(struct migration *m)
 		resume_post_copy(m, d);
 	/* Not only after the answer to `cont`: QEMU may be blocked by a guest that waits for its first page. */
 	if (m->incoming && (runs || m->report->running) && !m->decided)
-		migration_host_on_activated(d);
+		migration_host_on_dest_activated(d);
 	silent_ms = qmp_unresponsive_ms(m, d);
 	whole = m->incoming ? m->report->complete || (!m->engine && silent_ms == 0) : here;
-	if (!m->report->lost && migration_rule_memory_is_lost(m->goal, whole, silent_ms)) {
+	if (!m->report->lost && migration_rule_post_copy_is_lost(m->goal, whole, silent_ms)) {
 		m->report->lost = true;
 		pb_set_string(&m->report->reason, !m->incoming ? "the QEMU that had the rest of its memory has ended"
 						  : silent_ms != 0 ? "its QEMU does not answer a new agent"
@@ -579,7 +580,7 @@ static void apply_migration_goal(struct host *h, const Gantry__MigrationGoal *go
 		engine_set_migration_bandwidth(m->engine, goal->bandwidth_bytes_per_s);
 }
 
-static void migration_host_begin(struct migration *m)
+static void begin_migration_on_this_host(struct migration *m)
 {
 	if (m->tried || m->decided || !m->host->tls || !m->host->accel_known)
 		return;
@@ -592,7 +593,7 @@ static void migration_host_begin(struct migration *m)
 	if (m->incoming)
 		create_incoming_migration_engine(m);
 	else
-		migration_host_start_source(m);
+		start_outgoing_migration(m);
 }
 
 static void check_migration_destination_lost(struct migration *m)
@@ -602,7 +603,7 @@ static void check_migration_destination_lost(struct migration *m)
 		fail_migration(m, "the destination was restarted during the migration");
 }
 
-static void migration_host_free(struct migration *m)
+static void free_host_migration_state(struct migration *m)
 {
 	if (m->engine)
 		engine_free_migration(m->engine);
@@ -613,7 +614,7 @@ static void migration_host_free(struct migration *m)
 	free(m);
 }
 
-void migration_host_update(struct host *h)
+void migration_host_reconcile_all(struct host *h)
 {
 	if (!h->goals)
 		return;
@@ -624,27 +625,27 @@ void migration_host_update(struct host *h)
 		const Gantry__MigrationGoal *goal = host_find_migration_goal(h, m->uuid);
 		bool listed = goal && goal->task->id == m->task_id;
 		if (listed)
-			migration_host_begin(m);
+			begin_migration_on_this_host(m);
 		check_migration_destination_lost(m);
 		if (m->reserve_wanted)
 			reserve_migration_destination(m);
 		if (m->hand_over_wanted)
 			hand_over_disk_leases(m);
-		migration_host_read_decision(m);
+		apply_migration_commit_decision(m);
 		if (listed)
 			reconcile_post_copy(m);
 		if (m->settled)
 			finalize_migration(m);
 		if (!listed && m->settled && !m->engine) {
 			*p = m->next;
-			migration_host_free(m);
+			free_host_migration_state(m);
 			continue;
 		}
 		p = &m->next;
 	}
 }
 
-bool migration_host_is_active(const struct host *h)
+bool migration_host_has_migrations(const struct host *h)
 {
 	for (struct migration *m = h->migrations; m; m = m->next)
 		if (m->engine)
@@ -674,17 +675,17 @@ int migration_host_accept_channel(struct host *h, struct rpc_conn *conn, const G
 	struct migration *m = find_migration(h, hello->task_id);
 
 	/* A host without a certificate learns nothing about the migrations within this cluster. */
-	if (!m || (!m->tried && m->incoming) || (!rpc_conn_peer_name(conn) && !m->goal->task->remote))
+	if (!m || (!m->tried && m->incoming) || (!rpc_conn_remote_cert_hostname(conn) && !m->goal->task->remote))
 		return 1;
 	if (!m->engine || !m->incoming || (m->decided && !m->goal->task->post_copy))
 		return err_set(err, ENOENT, "task %" PRIu64 " is not (or no longer) to be received by host '%s'",
 			       hello->task_id, h->conf.name);
-	return engine_destination_accept(m->engine, conn, hello, err);
+	return engine_destination_accept_connection(m->engine, conn, hello, err);
 }
 
-bool migration_host_awaits_memory(const struct domain *d)
+bool migration_host_post_copy_is_pending(const struct domain *d)
 {
-	return migration_rule_memory_is_awaited(host_find_migration_goal(d->host, d->uuid));
+	return migration_rule_post_copy_is_pending(host_find_migration_goal(d->host, d->uuid));
 }
 
 void migration_host_qemu_event(struct domain *d, const char *event, json_t *event_data)
@@ -704,7 +705,7 @@ void migration_host_qemu_died(struct domain *d, const char *why)
 }
 
 /* The engine knows that its QEMU has died and must not use it again; the abort of a dead source is complete. */
-void migration_host_drop_qemu(struct domain *d)
+void migration_host_on_qemu_reaped(struct domain *d)
 {
 	struct migration *m = migration_of_domain(d);
 

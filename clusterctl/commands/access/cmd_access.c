@@ -23,7 +23,7 @@ static int read_and_hash_password(struct invocation *inv, char **ret)
 	const char *path = invocation_option(inv, "password-file");
 	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : str_dup(CLUSTER_FILE_PROMPT);
 	_cleanup_free_ char *password = NULL;
-	int rc = cmd_get_password(NULL, inv->args[0], how, &password, &inv->err);
+	int rc = cmd_prompt_or_read_password(NULL, inv->args[0], how, &password, &inv->err);
 
 	if (rc == 0)
 		rc = password_hash(password, ret, &inv->err);
@@ -33,7 +33,7 @@ static int read_and_hash_password(struct invocation *inv, char **ret)
 }
 
 /* Stores how the password is checked: by PAM, not at all, or against a hash in the cluster. */
-static int set_user_authentication(struct invocation *inv, bool is_new, const char *done)
+static int set_user_password_or_pam(struct invocation *inv, bool is_new, const char *done)
 {
 	bool pam = invocation_option(inv, "pam") != NULL, none = is_new && invocation_option(inv, "no-password");
 	Gantry__CmdUserSet body = GANTRY__CMD_USER_SET__INIT;
@@ -61,14 +61,14 @@ int cmd_user_create(struct invocation *inv)
 		str_printf("user %s is created but has no rights yet; 'clusterctl grant %s ROLE' gives it some",
 			   inv->args[0], inv->args[0]);
 
-	return set_user_authentication(inv, true, done);
+	return set_user_password_or_pam(inv, true, done);
 }
 
 int cmd_user_passwd(struct invocation *inv)
 {
 	_cleanup_free_ char *done = str_printf("the password of user %s is changed", inv->args[0]);
 
-	return set_user_authentication(inv, false, done);
+	return set_user_password_or_pam(inv, false, done);
 }
 
 int cmd_user_delete(struct invocation *inv)
@@ -81,9 +81,9 @@ int cmd_user_delete(struct invocation *inv)
 }
 
 /* Gets all users, roles and tokens; an answer always has them. */
-static int query_users_and_roles(struct invocation *inv, Gantry__CtlModel **ret)
+static int query_users_roles_and_tokens(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	int rc = cmd_fetch_partial_model(
+	int rc = cmd_fetch_cluster_state_subset(
 		inv, &(struct model_needs){.kinds = NEEDS(SETTINGS) | NEEDS(DOMAIN), .brief = true, .access = true},
 		ret);
 
@@ -112,7 +112,7 @@ int cmd_user_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"User", false}, {"PAM", false}, {"Roles", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = query_users_and_roles(inv, &m);
+	int rc = query_users_roles_and_tokens(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -133,9 +133,10 @@ int cmd_user_list(struct invocation *inv)
 		}
 		char *const cells[] = {str_dup(u->name), str_dup(pam ? "yes" : "-"),
 				       str_dup(text.len ? buf_str(&text) : "-")};
-		output_table_add_row(t, cells,
-				     stable_json(STABLE_USER, json_pack("{s:s, s:o, s:b}", "name", u->name, "roles",
-									roles, "pam", pam)));
+		output_table_add_row(
+			t, cells,
+			stable_json_apply_api_schema(STABLE_USER, json_pack("{s:s, s:o, s:b}", "name", u->name, "roles",
+									    roles, "pam", pam)));
 		buf_free(&text);
 	}
 	rc = cmd_list_or_show(inv, t, NULL);
@@ -147,7 +148,7 @@ int cmd_user_list(struct invocation *inv)
 
 int cmd_role_create(struct invocation *inv)
 {
-	Gantry__CmdRoleAdd body = GANTRY__CMD_ROLE_ADD__INIT;
+	Gantry__CmdRoleCreate body = GANTRY__CMD_ROLE_CREATE__INIT;
 	Gantry__Role role = GANTRY__ROLE__INIT;
 	_cleanup_free_ char *done = str_printf("role %s is created", inv->args[0]);
 
@@ -167,7 +168,7 @@ int cmd_role_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static void add_role_row(struct output_table *t, const char *name, unsigned rights)
+static void add_rbac_role_table_row(struct output_table *t, const char *name, unsigned rights)
 {
 	json_t *list = json_array();
 	struct buf text = {0};
@@ -187,23 +188,24 @@ int cmd_role_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Role", false}, {"Rights", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = query_users_and_roles(inv, &m);
+	int rc = query_users_roles_and_tokens(inv, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	const struct model model = {.state = m->model};
 	for (size_t i = 0; access_built_in_role(i); i++)
-		add_role_row(t, access_built_in_role(i), access_role_rights(&model, access_built_in_role(i)));
+		add_rbac_role_table_row(t, access_built_in_role(i),
+					access_role_rights(&model, access_built_in_role(i)));
 	for (size_t i = 0; i < m->model->access->n_roles; i++)
-		add_role_row(t, m->model->access->roles[i]->name,
-			     access_role_rights(&model, m->model->access->roles[i]->name));
+		add_rbac_role_table_row(t, m->model->access->roles[i]->name,
+					access_role_rights(&model, m->model->access->roles[i]->name));
 	rc = cmd_list_or_show(inv, t, NULL);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
 
-int cmd_grant(struct invocation *inv)
+int cmd_grant_or_revoke(struct invocation *inv)
 {
 	Gantry__CmdGrantSet body = GANTRY__CMD_GRANT_SET__INIT;
 	Gantry__Grant grant = GANTRY__GRANT__INIT;
@@ -237,7 +239,7 @@ int cmd_grant(struct invocation *inv)
 
 int cmd_token_create(struct invocation *inv)
 {
-	Gantry__CmdTokenAdd body = GANTRY__CMD_TOKEN_ADD__INIT;
+	Gantry__CmdTokenCreate body = GANTRY__CMD_TOKEN_CREATE__INIT;
 	Gantry__Token token = GANTRY__TOKEN__INIT;
 	const char *user = invocation_option(inv, "user"), *text = invocation_option(inv, "days");
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1];
@@ -252,7 +254,7 @@ int cmd_token_create(struct invocation *inv)
 	if (rc == 0)
 		rc = credential_generate(secret, &inv->err);
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc < 0)
 		return rc;
 	credential_hash(secret, hash);
@@ -263,8 +265,8 @@ int cmd_token_create(struct invocation *inv)
 	body.valid_ms = days * CREDENTIAL_DAY_MS;
 	rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
 	if (rc == 0 && (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML))
-		return output_object(inv->format, json_pack("{s:s, s:s}", "name", token.name, "token", secret),
-				     &inv->err);
+		return output_print_object(inv->format, json_pack("{s:s, s:s}", "name", token.name, "token", secret),
+					   &inv->err);
 	if (rc == 0)
 		puts(secret);
 	return rc;
@@ -283,7 +285,7 @@ int cmd_token_list(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Token", false}, {"User", false}, {"Valid until", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = query_users_and_roles(inv, &m);
+	int rc = query_users_roles_and_tokens(inv, &m);
 
 	if (rc < 0)
 		return rc;

@@ -84,7 +84,7 @@ static int print_audit_entries(struct invocation *inv, const Gantry__AuditPage *
 		const Gantry__AuditEntry *e = all->entries[i];
 		char *const cells[] = {cmd_format_time(e->time_ms),
 				       string_or_dash(e->by ? e->by->user : ""),
-				       e->by ? actor_view_origin(e->by) : string_or_dash(""),
+				       e->by ? actor_view_request_source(e->by) : string_or_dash(""),
 				       str_dup(e->action),
 				       string_or_dash(e->object),
 				       audit_entry_result_to_string(e),
@@ -104,7 +104,7 @@ static int fetch_audit_log_pages(struct invocation *inv, Gantry__AuditQuery *que
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_QUERY;
 	request.audit_query = query;
@@ -129,7 +129,7 @@ static int fetch_audit_log_pages(struct invocation *inv, Gantry__AuditQuery *que
 	return rc;
 }
 
-static char *cli_option_text(const struct invocation *inv, const char *name)
+static char *cli_option_value_or_empty(const struct invocation *inv, const char *name)
 {
 	return (char *)(invocation_option(inv, name) ? invocation_option(inv, name) : "");
 }
@@ -149,9 +149,9 @@ static int list_audit_entries(struct invocation *inv)
 		rc = units_parse_number("--lines", last, 1, UINT32_MAX, &lines, &inv->err);
 	if (rc < 0)
 		return rc;
-	query.user = cli_option_text(inv, "user");
-	query.object = cli_option_text(inv, "object");
-	query.action = cli_option_text(inv, "action");
+	query.user = cli_option_value_or_empty(inv, "user");
+	query.object = cli_option_value_or_empty(inv, "object");
+	query.action = cli_option_value_or_empty(inv, "action");
 	if (invocation_option(inv, "refused"))
 		query.outcome = GANTRY__AUDIT_OUTCOME__AUDIT_OUTCOME_REFUSED;
 	all = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
@@ -200,14 +200,14 @@ static int verify_audit_log(struct invocation *inv)
 	struct ctl_client *c;
 	int rc = parse_audit_time_option(inv, "since", &body.since_ms);
 
-	body.hash = cli_option_text(inv, "hash");
+	body.hash = cli_option_value_or_empty(inv, "hash");
 	if (rc == 0 && invocation_option(inv, "hash") &&
 	    (strlen(body.hash) != CREDENTIAL_HEX || body.hash[strspn(body.hash, "0123456789abcdef")]))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				    "--hash needs %d hexadecimal digits, from syslog or an earlier 'audit verify'",
 				    CREDENTIAL_HEX);
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc < 0)
 		return rc;
 	if (!inv->timeout_s)
@@ -220,7 +220,7 @@ static int verify_audit_log(struct invocation *inv)
 	found = reply->audit_verified;
 	rc = inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME
 		     ? print_audit_hash_chains(inv, found)
-		     : output_object(inv->format, pbjson_from_message(&found->base, true), &inv->err);
+		     : output_print_object(inv->format, pbjson_from_message(&found->base, true), &inv->err);
 	print_audit_warning(found->missing, found->n_missing);
 	if (rc == 0 && found->n_faults)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(FAILED),

@@ -19,7 +19,7 @@ static int call_clusterd(struct invocation *inv, Gantry__CtlMessage *request, Ga
 			 Gantry__CtlMessage **ret)
 {
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	return rc < 0 ? rc : ctl_call(c, request, want, ret, &inv->err);
 }
@@ -27,8 +27,8 @@ static int call_clusterd(struct invocation *inv, Gantry__CtlMessage *request, Ga
 /* ---- second factors */
 
 /* Asks about the user in the first argument. Owner of *ret: caller. */
-static int query_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, Gantry__CtlMessage__BodyCase want,
-			     Gantry__CtlMessage **ret)
+static int send_mfa_factor_request(struct invocation *inv, Gantry__CtlFactors *body, Gantry__CtlMessage__BodyCase want,
+				   Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 
@@ -42,7 +42,7 @@ static int change_mfa_factors(struct invocation *inv, Gantry__CtlFactors *body, 
 {
 	Gantry__CtlMessage *reply = NULL;
 	const Gantry__CommandResult *result;
-	int rc = query_mfa_factors(inv, body, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply);
+	int rc = send_mfa_factor_request(inv, body, GANTRY__CTL_MESSAGE__BODY_RESULT, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -83,7 +83,7 @@ int cmd_mfa_create(struct invocation *inv)
 
 	body.verb = GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER;
 	body.name = (char *)inv->args[1];
-	rc = query_mfa_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER, &offer);
+	rc = send_mfa_factor_request(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER, &offer);
 	if (rc < 0)
 		return rc;
 	if (isatty(STDERR_FILENO))
@@ -126,7 +126,7 @@ int cmd_mfa_list(struct invocation *inv)
 		{"Name", false}, {"Kind", false}, {"Added", false}, {"Works at", false}};
 	Gantry__CtlFactors body = GANTRY__CTL_FACTORS__INIT;
 	Gantry__CtlMessage *reply = NULL;
-	int rc = query_mfa_factors(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTORS_ARE, &reply);
+	int rc = send_mfa_factor_request(inv, &body, GANTRY__CTL_MESSAGE__BODY_FACTORS_ARE, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -144,7 +144,7 @@ int cmd_mfa_list(struct invocation *inv)
 
 /* ---- the OpenID provider */
 
-static int read_oidc_provider(struct invocation *inv, Gantry__OidcProvider *p)
+static int read_oidc_provider_options(struct invocation *inv, Gantry__OidcProvider *p)
 {
 	const char *secret_file = invocation_option(inv, "secret-file"), *ca_file = invocation_option(inv, "ca-file");
 	_cleanup_free_ char *how =
@@ -161,7 +161,7 @@ static int read_oidc_provider(struct invocation *inv, Gantry__OidcProvider *p)
 	if (ca_file)
 		rc = cmd_read_file(ca_file, LIMIT_OIDC_CA_BYTES, &ca, &inv->err);
 	if (rc == 0 && !invocation_option(inv, "public"))
-		rc = cmd_get_password(NULL, "the client's secret", how, &secret, &inv->err);
+		rc = cmd_prompt_or_read_password(NULL, "the client's secret", how, &secret, &inv->err);
 	pb_set_string(&p->issuer, inv->args[0]);
 	pb_set_string(&p->client_id, invocation_option(inv, "client-id"));
 	pb_set_string(&p->client_secret, secret);
@@ -180,7 +180,7 @@ int cmd_oidc_set(struct invocation *inv)
 	int rc;
 
 	body.provider = PB_NEW(Gantry__OidcProvider, gantry__oidc_provider__init);
-	rc = read_oidc_provider(inv, body.provider);
+	rc = read_oidc_provider_options(inv, body.provider);
 	if (rc == 0)
 		rc = task_run(
 			inv, &body.base,
@@ -192,7 +192,7 @@ int cmd_oidc_set(struct invocation *inv)
 
 int cmd_oidc_delete(struct invocation *inv)
 {
-	Gantry__CmdOidcRemove body = GANTRY__CMD_OIDC_REMOVE__INIT;
+	Gantry__CmdOidcDelete body = GANTRY__CMD_OIDC_DELETE__INIT;
 
 	return task_run(inv, &body.base, "the OpenID provider is removed, with its users");
 }
@@ -220,7 +220,7 @@ int cmd_oidc_show(struct invocation *inv)
 	if (!reply->oidc_is->provider)
 		json_object_set_new(shown, "provider", json_null());
 	gantry__ctl_message__free_unpacked(reply, NULL);
-	return output_object(inv->format, shown, &inv->err);
+	return output_print_object(inv->format, shown, &inv->err);
 }
 
 int cmd_oidc_test(struct invocation *inv)

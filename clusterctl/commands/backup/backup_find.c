@@ -23,7 +23,7 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 	struct ctl_client *c;
 	bool ended = false;
 	uint64_t id;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST;
 	request.repository_request = query;
@@ -56,7 +56,7 @@ struct search {
 	const char *name, *time; /* "" : any time */
 };
 
-static void collect_backups(void *data, const Gantry__BackupStep *step)
+static void collect_matching_backups(void *data, const Gantry__BackupStep *step)
 {
 	struct search *s = data;
 	const Gantry__Backup *b = step->backup;
@@ -82,7 +82,7 @@ static int compare_backups_newest_first(const void *a, const void *b)
 }
 
 /* Returns how many of the first backups are one and the same, in several repositories. */
-static size_t count_backup_copies(const struct found_backups *f)
+static size_t count_repos_with_same_backup(const struct found_backups *f)
 {
 	size_t n = 1;
 
@@ -114,14 +114,14 @@ static int find_backups_in_all_repos(struct invocation *inv, const Gantry__Clust
 		request.domain = s->found->uuid;
 	if (only) {
 		request.repository = (char *)(s->repository = only);
-		return repository_send_request(inv, &request, collect_backups, s, NULL);
+		return repository_send_request(inv, &request, collect_matching_backups, s, NULL);
 	}
 	if (!m->n_repositories)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				      "there is no repository for backups: add one with 'clusterctl repo create'");
 	for (size_t i = 0; rc == 0 && i < m->n_repositories; i++) {
 		request.repository = (char *)(s->repository = m->repositories[i]->name);
-		rc = repository_send_request(inv, &request, collect_backups, s, NULL);
+		rc = repository_send_request(inv, &request, collect_matching_backups, s, NULL);
 	}
 	return rc;
 }
@@ -136,14 +136,14 @@ static char *split_backup_name_and_time(const char *what, const char **ret_time)
 	return has_time ? str_printf("%.*s", (int)(at - what), what) : str_dup(what);
 }
 
-int backups_find(struct invocation *inv, const char *what, struct found_backups *ret)
+int backups_find_by_name_and_time(struct invocation *inv, const char *what, struct found_backups *ret)
 {
 	struct search s = {.found = ret};
 	_cleanup_free_ char *name = split_backup_name_and_time(what, &s.time);
 	const char *const names[] = {name};
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_partial_model(
+	int rc = cmd_fetch_cluster_state_subset(
 		inv, &(struct model_needs){.kinds = NEEDS(DOMAIN), .domains = names, .n_domains = 1, .brief = true},
 		&m);
 
@@ -162,7 +162,7 @@ int backups_find(struct invocation *inv, const char *what, struct found_backups 
 		return rc;
 	qsort(ret->list, ret->n, sizeof(*ret->list), compare_backups_newest_first);
 	if (strcmp(s.time, LAST) == 0)
-		truncate_backup_list(ret, count_backup_copies(ret));
+		truncate_backup_list(ret, count_repos_with_same_backup(ret));
 	return 0;
 }
 
@@ -178,9 +178,9 @@ int backup_check_unambiguous(struct invocation *inv, const char *what, const str
 
 int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret)
 {
-	int rc = backups_find(inv, what, ret);
+	int rc = backups_find_by_name_and_time(inv, what, ret);
 
-	if (rc == 0 && count_backup_copies(ret) == ret->n)
+	if (rc == 0 && count_repos_with_same_backup(ret) == ret->n)
 		truncate_backup_list(ret, 1);
 	return rc == 0 ? backup_check_unambiguous(inv, what, ret) : rc;
 }
@@ -193,8 +193,8 @@ void found_backups_free(struct found_backups *f)
 	*f = (struct found_backups){0};
 }
 
-void backup_fill_query(const struct found_backups *f, const struct found_backup *b,
-		       Gantry__CtlRepositoryRequest *request)
+void backup_set_id_in_repo_request(const struct found_backups *f, const struct found_backup *b,
+				   Gantry__CtlRepositoryRequest *request)
 {
 	request->repository = b->repository;
 	if (f->uuid)

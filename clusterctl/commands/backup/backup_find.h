@@ -23,13 +23,13 @@ int repository_send_request(struct invocation *inv, Gantry__CtlRepositoryRequest
 /* Finds the backups of "web1", or those of "web1@TIME", of which the beginning is enough, or the newest one with
  * "web1@last". Looks in all repositories, or in the one of --repo. The domain may no longer exist. -ENOENT: there are
  * none. Free *ret in any case. Also fails like repository_send_request(). */
-int backups_find(struct invocation *inv, const char *what, struct found_backups *ret);
+int backups_find_by_name_and_time(struct invocation *inv, const char *what, struct found_backups *ret);
 /* The same for exactly one backup. If several repositories have it, returns one that is not damaged. Fails like
- * backups_find() or backup_check_unambiguous(). */
+ * backups_find_by_name_and_time() or backup_check_unambiguous(). */
 int backup_find_one(struct invocation *inv, const char *what, struct found_backups *ret);
 /* Returns -EINVAL if `what` names several backups, or one that is in several repositories. */
 int backup_check_unambiguous(struct invocation *inv, const char *what, const struct found_backups *found);
 void found_backups_free(struct found_backups *f);
 /* Sets the domain and the time of a question about this backup. The strings are borrowed. */
-void backup_fill_query(const struct found_backups *f, const struct found_backup *b,
-		       Gantry__CtlRepositoryRequest *request);
+void backup_set_id_in_repo_request(const struct found_backups *f, const struct found_backup *b,
+				   Gantry__CtlRepositoryRequest *request);

@@ -14,14 +14,14 @@
 #include "lib/pb/pbjson.h"
 
 /* A file that arrives. */
-struct arrival {
+struct file_restore {
 	struct invocation *inv;
 	struct file_target target;
 	int fd; /* -1: the path is no file, or none has arrived yet */
 	int rc;
 };
 
-static int open_restored_file(struct arrival *a)
+static int open_file_restore_output(struct file_restore *a)
 {
 	const char *path = a->inv->n_args > 2 ? a->inv->args[2] : "-";
 	int rc = file_target_open(a->inv, path, invocation_option(a->inv, "force") != NULL, &a->target);
@@ -29,17 +29,17 @@ static int open_restored_file(struct arrival *a)
 	if (rc < 0)
 		return rc;
 	a->fd = open(a->target.file, O_WRONLY | O_CLOEXEC);
-	return a->fd < 0 ? file_target_fail(a->inv, "open", a->target.file) : 0;
+	return a->fd < 0 ? file_target_set_errno_error(a->inv, "open", a->target.file) : 0;
 }
 
 static void write_restored_file_chunk(void *data, const Gantry__BackupStep *step)
 {
-	struct arrival *a = data;
+	struct file_restore *a = data;
 
 	if (step->ready && a->fd < 0 && a->rc == 0)
-		a->rc = open_restored_file(a);
+		a->rc = open_file_restore_output(a);
 	if (a->rc == 0 && a->fd >= 0 && write_all(a->fd, step->data.data, step->data.len) < 0)
-		a->rc = file_target_fail(a->inv, "write to", a->target.file);
+		a->rc = file_target_set_errno_error(a->inv, "write to", a->target.file);
 }
 
 static int show_backup_file_systems(struct invocation *inv, const Gantry__BackupStep *last)
@@ -56,7 +56,7 @@ static int show_backup_file_systems(struct invocation *inv, const Gantry__Backup
 	return output_table_print_and_free(t, &inv->err);
 }
 
-static int show_backup_directory(struct invocation *inv, const Gantry__BackupStep *last)
+static int list_directory_in_backup(struct invocation *inv, const Gantry__BackupStep *last)
 {
 	static const struct output_column columns[] = {
 		{"Mode", false}, {"Size", true}, {"Changed", false}, {"Name", false}};
@@ -72,7 +72,7 @@ static int show_backup_directory(struct invocation *inv, const Gantry__BackupSte
 	return output_table_print_and_free(t, &inv->err);
 }
 
-static int fetch_path_from_backup(struct invocation *inv, const struct found_backups *found, struct arrival *a)
+static int fetch_path_from_backup(struct invocation *inv, const struct found_backups *found, struct file_restore *a)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	const char *on = invocation_option(inv, "on");
@@ -82,13 +82,13 @@ static int fetch_path_from_backup(struct invocation *inv, const struct found_bac
 	request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_FILES;
 	request.path = (char *)(inv->n_args > 1 ? inv->args[1] : "");
 	request.file_system = (char *)(on ? on : "");
-	backup_fill_query(found, &found->list[0], &request);
+	backup_set_id_in_repo_request(found, &found->list[0], &request);
 	rc = repository_send_request(inv, &request, write_restored_file_chunk, a, &last);
 	rc = rc ?: a->rc;
 	if (rc == 0 && a->fd >= 0)
-		rc = file_target_commit(inv, &a->target);
+		rc = file_target_sync_and_rename(inv, &a->target);
 	else if (rc == 0)
-		rc = *request.path ? show_backup_directory(inv, last) : show_backup_file_systems(inv, last);
+		rc = *request.path ? list_directory_in_backup(inv, last) : show_backup_file_systems(inv, last);
 	if (last)
 		gantry__backup_step__free_unpacked(last, NULL);
 	return rc;
@@ -96,7 +96,7 @@ static int fetch_path_from_backup(struct invocation *inv, const struct found_bac
 
 int cmd_backup_files(struct invocation *inv)
 {
-	struct arrival a = {.inv = inv, .target = {.fd = -1}, .fd = -1};
+	struct file_restore a = {.inv = inv, .target = {.fd = -1}, .fd = -1};
 	struct found_backups found;
 	int rc;
 

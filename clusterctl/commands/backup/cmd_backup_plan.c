@@ -63,15 +63,16 @@ int cmd_backup_plan_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Plan", false}, {"Domains", false}, {"At", false}, {"Repository", false}, {"Keeps", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, 0, &m);
+	int rc = cmd_fetch_objects(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_plans; i++) {
 		const Gantry__BackupPlan *p = m->model->plans[i];
-		char *const cells[] = {str_dup(p->name), strings_join(p->who, p->n_who), backup_schedule_to_string(p),
-				       str_dup(p->repository), backup_retention_to_string(p->keep)};
+		char *const cells[] = {str_dup(p->name), strings_join_with_commas(p->who, p->n_who),
+				       backup_schedule_to_string(p), str_dup(p->repository),
+				       backup_retention_to_string(p->keep)};
 
 		output_table_add_row(t, cells, pbjson_from_message(&p->base, true));
 	}

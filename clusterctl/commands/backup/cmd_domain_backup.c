@@ -50,7 +50,7 @@ static int list_backups_of_all_domains(struct invocation *inv)
 						       {"Plan", false},	  {"Last backup", false},
 						       {"Backups", true}, {"Last run", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -72,7 +72,7 @@ int cmd_backup_list(struct invocation *inv)
 
 	if (inv->n_args == 0)
 		return list_backups_of_all_domains(inv);
-	rc = backups_find(inv, inv->args[0], &found);
+	rc = backups_find_by_name_and_time(inv, inv->args[0], &found);
 	if (rc == 0) {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
@@ -107,7 +107,8 @@ int cmd_backup_show(struct invocation *inv)
 
 	if (rc == 0) {
 		secrets_redact(found.list[0].backup);
-		rc = output_object(inv->format, pbjson_from_message(&found.list[0].backup->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&found.list[0].backup->base, true),
+					 &inv->err);
 	}
 	found_backups_free(&found);
 	return rc;
@@ -115,7 +116,7 @@ int cmd_backup_show(struct invocation *inv)
 
 /* ---- verify, delete -------------------------------------------------------------- */
 
-static void print_backup_damage(void *data, const Gantry__BackupStep *step)
+static void print_backup_corruption(void *data, const Gantry__BackupStep *step)
 {
 	size_t *damaged = data;
 	_cleanup_free_ char *time = step->backup ? utc_to_string(step->backup->time_ms) : NULL;
@@ -140,12 +141,12 @@ static int verify_all_backups(struct invocation *inv, size_t *damaged)
 	request.verb = VERB(VERIFY);
 	if (only) {
 		request.repository = (char *)only;
-		return repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
+		return repository_send_request(inv, &request, print_backup_corruption, damaged, NULL);
 	}
-	rc = cmd_fetch_lists(inv, 0, &m);
+	rc = cmd_fetch_objects(inv, 0, &m);
 	for (size_t i = 0; rc == 0 && i < m->model->n_repositories; i++) {
 		request.repository = m->model->repositories[i]->name;
-		rc = repository_send_request(inv, &request, print_backup_damage, damaged, NULL);
+		rc = repository_send_request(inv, &request, print_backup_corruption, damaged, NULL);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -155,14 +156,15 @@ int cmd_backup_verify(struct invocation *inv)
 {
 	struct found_backups found = {0};
 	size_t damaged = 0;
-	int rc = inv->n_args ? backups_find(inv, inv->args[0], &found) : verify_all_backups(inv, &damaged);
+	int rc = inv->n_args ? backups_find_by_name_and_time(inv, inv->args[0], &found)
+			     : verify_all_backups(inv, &damaged);
 
 	for (size_t i = 0; rc == 0 && i < found.n; i++) {
 		Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 
 		request.verb = VERB(VERIFY);
-		backup_fill_query(&found, &found.list[i], &request);
-		rc = repository_send_request(inv, &request, print_backup_damage, &damaged, NULL);
+		backup_set_id_in_repo_request(&found, &found.list[i], &request);
+		rc = repository_send_request(inv, &request, print_backup_corruption, &damaged, NULL);
 	}
 	found_backups_free(&found);
 	if (rc == 0 && damaged)
@@ -178,7 +180,7 @@ int cmd_backup_delete(struct invocation *inv)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	struct found_backups found;
-	int rc = backups_find(inv, inv->args[0], &found);
+	int rc = backups_find_by_name_and_time(inv, inv->args[0], &found);
 
 	if (rc == 0)
 		rc = backup_check_unambiguous(inv, inv->args[0], &found);
@@ -187,7 +189,7 @@ int cmd_backup_delete(struct invocation *inv)
 				    inv->args[0]);
 	if (rc == 0) {
 		request.verb = VERB(DELETE);
-		backup_fill_query(&found, &found.list[0], &request);
+		backup_set_id_in_repo_request(&found, &found.list[0], &request);
 		rc = repository_send_request(inv, &request, NULL, NULL, NULL);
 	}
 	if (rc == 0 && !inv->quiet)

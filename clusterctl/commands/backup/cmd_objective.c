@@ -16,7 +16,7 @@
 /* ---- list ---------------------------------------------------------------------- */
 
 /* Returns "03:12" for a time of the last day, otherwise with its date. */
-static char *format_recent_time(uint64_t ms, uint64_t now_ms)
+static char *format_time_or_date(uint64_t ms, uint64_t now_ms)
 {
 	char *text = cmd_format_time(ms);
 	size_t date = strlen("2026-12-23 "), length = strlen("2026-12-23 03:12");
@@ -35,7 +35,7 @@ static uint64_t get_json_integer(const json_t *object, const char *key)
 }
 
 /* Returns "met; last tested at 03:12 in 4 min 10 s", or what is wrong. */
-static char *objective_state_to_string(const json_t *domain, uint64_t now_ms)
+static char *rpo_rto_compliance_to_string(const json_t *domain, uint64_t now_ms)
 {
 	const json_t *breaches = json_object_get(domain, "breaches"), *one;
 	uint64_t tested_ms = get_json_integer(domain, "tested_ms");
@@ -48,7 +48,7 @@ static char *objective_state_to_string(const json_t *domain, uint64_t now_ms)
 	if (json_array_size(breaches) == 0)
 		buf_printf(&out, "met");
 	if (tested_ms) {
-		_cleanup_free_ char *at = format_recent_time(tested_ms, now_ms),
+		_cleanup_free_ char *at = format_time_or_date(tested_ms, now_ms),
 				    *took = units_format_ms(get_json_integer(domain, "took_ms"));
 
 		buf_printf(&out, "; last tested at %s in %s", at, took);
@@ -77,14 +77,14 @@ static void add_recovery_objective_row(struct output_table *t, const Gantry__Obj
 	output_table_add_row(t, cells, row);
 }
 
-static void add_objective_domain_rows(struct output_table *t, const Gantry__ClusterModel *s, const Gantry__Objective *p,
-				      uint64_t now_ms)
+static void add_domain_rpo_rto_rows(struct output_table *t, const Gantry__ClusterModel *s, const Gantry__Objective *p,
+				    uint64_t now_ms)
 {
 	json_t *json = view_recovery_objective_json(s, p, now_ms), *domains = json_object_get(json, "domains"), *domain;
 	size_t i;
 
 	json_array_foreach (domains, i, domain)
-		add_recovery_objective_row(t, p, domain, objective_state_to_string(domain, now_ms));
+		add_recovery_objective_row(t, p, domain, rpo_rto_compliance_to_string(domain, now_ms));
 	if (json_array_size(domains) == 0)
 		add_recovery_objective_row(t, p, NULL, str_dup("there is no such domain with a disk"));
 	json_decref(json);
@@ -96,13 +96,13 @@ int cmd_objective_list(struct invocation *inv)
 		{"Objective", false}, {"Domain", false}, {"RPO", true}, {"RTO", true}, {"State", false}};
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_objectives; i++)
-		add_objective_domain_rows(t, m->model, m->model->objectives[i], now_ms);
+		add_domain_rpo_rto_rows(t, m->model, m->model->objectives[i], now_ms);
 	rc = cmd_list_or_show(inv, t, &(struct show_options){.rows_key = "domains"});
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -119,7 +119,7 @@ int cmd_objective_delete(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-static int read_objective_options(struct invocation *inv, Gantry__Objective *p)
+static int read_rpo_rto_options(struct invocation *inv, Gantry__Objective *p)
 {
 	const char *rpo = invocation_option(inv, "rpo"), *rto = invocation_option(inv, "rto"),
 		   *at = invocation_option(inv, "at");
@@ -145,7 +145,7 @@ int cmd_objective_set(struct invocation *inv)
 
 	p = PB_NEW(Gantry__Objective, gantry__objective__init);
 	body.objective = p;
-	rc = read_objective_options(inv, p);
+	rc = read_rpo_rto_options(inv, p);
 	if (rc == 0) {
 		_cleanup_free_ char *done = str_printf(
 			"the recovery objective for %s is set; 'clusterctl objective list' shows whether it is met",

@@ -21,7 +21,7 @@
 #define DAY_S 86400
 
 /* Reads a file with one word. Owner of *ret: caller. */
-static int read_token_file(const char *path, char **ret, struct err *err)
+static int read_secret_from_file(const char *path, char **ret, struct err *err)
 {
 	struct buf text = {0};
 	int rc = atomic_file_read(path, SECRET_FILE_MAX, &text, err);
@@ -34,7 +34,7 @@ static int read_token_file(const char *path, char **ret, struct err *err)
 	return rc;
 }
 
-static int write_new_repo_key(const char *path, char **ret, struct err *err)
+static int generate_repo_key_file(const char *path, char **ret, struct err *err)
 {
 	char key[CREDENTIAL_HEX + 1];
 	_cleanup_free_ char *line = NULL;
@@ -60,13 +60,13 @@ static int read_or_create_repo_key(struct invocation *inv, ProtobufCBinaryData *
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "backups are encrypted: name the file with the key, or a new one, with "
 				      "--key-file FILE");
-	rc = read_token_file(path, &digits, &inv->err);
+	rc = read_secret_from_file(path, &digits, &inv->err);
 	*ret_new = rc == -ENOENT;
 	if (*ret_new)
-		rc = write_new_repo_key(path, &digits, &inv->err);
+		rc = generate_repo_key_file(path, &digits, &inv->err);
 	if (rc < 0)
 		return rc;
-	if (pb_set_hex(key, digits) < 0 || key->len != REPOSITORY_KEY_BYTES)
+	if (pb_set_bytes_from_hex(key, digits) < 0 || key->len != REPOSITORY_KEY_BYTES)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA),
 				      "%s is no key of a repository: it must have %d hexadecimal digits", path,
 				      2 * REPOSITORY_KEY_BYTES);
@@ -89,7 +89,7 @@ static int read_s3_options(struct invocation *inv, Gantry__Repository *r)
 	if (rc == 0 && secret) {
 		_cleanup_free_ char *token = NULL;
 
-		rc = read_token_file(secret, &token, &inv->err);
+		rc = read_secret_from_file(secret, &token, &inv->err);
 		if (rc == 0)
 			pb_set_string(&r->secret_key, token);
 	}
@@ -97,7 +97,7 @@ static int read_s3_options(struct invocation *inv, Gantry__Repository *r)
 }
 
 /* Checks the rest before a file for the key is created. */
-static int check_repo_without_key(struct invocation *inv, Gantry__Repository *r)
+static int check_repo_config_before_keygen(struct invocation *inv, Gantry__Repository *r)
 {
 	uint8_t none[REPOSITORY_KEY_BYTES] = {0};
 
@@ -105,7 +105,7 @@ static int check_repo_without_key(struct invocation *inv, Gantry__Repository *r)
 	return repository_check_config(r, &inv->err);
 }
 
-int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r)
+int cmd_open_or_init_repository(struct invocation *inv, Gantry__Repository *r)
 {
 	Gantry__CtlRepositoryRequest request = GANTRY__CTL_REPOSITORY_REQUEST__INIT;
 	Gantry__BackupStep *last = NULL;
@@ -126,7 +126,7 @@ int cmd_probe_repository(struct invocation *inv, Gantry__Repository *r)
 
 int cmd_repo_create(struct invocation *inv)
 {
-	Gantry__CmdRepositoryAdd body = GANTRY__CMD_REPOSITORY_ADD__INIT;
+	Gantry__CmdRepositoryCreate body = GANTRY__CMD_REPOSITORY_CREATE__INIT;
 	Gantry__Repository *r = PB_NEW(Gantry__Repository, gantry__repository__init);
 	_cleanup_free_ char *done = NULL;
 	bool is_new = false;
@@ -136,11 +136,11 @@ int cmd_repo_create(struct invocation *inv)
 	pb_set_string(&r->url, inv->args[1]);
 	rc = read_s3_options(inv, r);
 	if (rc == 0)
-		rc = check_repo_without_key(inv, r);
+		rc = check_repo_config_before_keygen(inv, r);
 	if (rc == 0)
 		rc = read_or_create_repo_key(inv, &r->key, &is_new);
 	if (rc == 0)
-		rc = cmd_probe_repository(inv, r);
+		rc = cmd_open_or_init_repository(inv, r);
 	body.repository = r;
 	if (rc == 0) {
 		done = str_printf(
@@ -178,7 +178,7 @@ int cmd_repo_recover(struct invocation *inv)
 
 int cmd_repo_delete(struct invocation *inv)
 {
-	Gantry__CmdRepositoryRemove body = GANTRY__CMD_REPOSITORY_REMOVE__INIT;
+	Gantry__CmdRepositoryDelete body = GANTRY__CMD_REPOSITORY_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("repository %s is removed; the backups in it stay", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -251,7 +251,7 @@ int cmd_repo_list(struct invocation *inv)
 						       {"Last backup", false},
 						       {"Last sync", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -273,7 +273,7 @@ int cmd_repo_list(struct invocation *inv)
 int cmd_repo_show(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, 0, &m);
+	int rc = cmd_fetch_objects(inv, 0, &m);
 	const Gantry__Repository *r = NULL;
 
 	if (rc < 0)
@@ -281,7 +281,7 @@ int cmd_repo_show(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_repositories; i++)
 		if (strcmp(m->model->repositories[i]->name, inv->args[0]) == 0)
 			r = m->model->repositories[i];
-	rc = r ? output_object(inv->format, pbjson_from_message(&r->base, true), &inv->err)
+	rc = r ? output_print_object(inv->format, pbjson_from_message(&r->base, true), &inv->err)
 	       : err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no repository '%.60s'; see 'clusterctl repo list'",
 				inv->args[0]);
 	gantry__ctl_model__free_unpacked(m, NULL);

@@ -9,7 +9,7 @@
 #include "lib/spec/backup_restore.h"
 
 /* Labels decide who may do what, so restoring them needs more rights than the rest. */
-static int restore_backup(struct invocation *inv, Gantry__CmdBackupRestore *body)
+static int run_backup_restore_task(struct invocation *inv, Gantry__CmdBackupRestore *body)
 {
 	size_t n = body->n_labels;
 	int rc = task_run(inv, &body->base, NULL);
@@ -27,7 +27,7 @@ static int restore_backup(struct invocation *inv, Gantry__CmdBackupRestore *body
 	return rc;
 }
 
-int restore_backup_run(struct invocation *inv, const char *what)
+int restore_domain_from_backup(struct invocation *inv, const char *what)
 {
 	struct restore_options options = {
 		.as = invocation_option(inv, "as"),
@@ -44,10 +44,10 @@ int restore_backup_run(struct invocation *inv, const char *what)
 	int rc = backup_find_one(inv, what, &found);
 
 	if (rc == 0)
-		rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+		rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 	if (rc == 0) {
 		request.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
-		backup_fill_query(&found, &found.list[0], &request);
+		backup_set_id_in_repo_request(&found, &found.list[0], &request);
 		rc = repository_send_request(inv, &request, NULL, NULL, &shown);
 	}
 	if (rc == 0 && !shown->backup)
@@ -56,10 +56,10 @@ int restore_backup_run(struct invocation *inv, const char *what)
 		rc = err_set(&inv->err, EIO, "the system has no random numbers for the UUID");
 	if (rc == 0) {
 		options.repository = found.list[0].repository;
-		rc = backup_restore_plan(m->model, shown->backup, &options, random, &body, &inv->err);
+		rc = backup_restore_build_command(m->model, shown->backup, &options, random, &body, &inv->err);
 	}
 	if (rc == 0)
-		rc = restore_backup(inv, body);
+		rc = run_backup_restore_task(inv, body);
 	if (body)
 		gantry__cmd_backup_restore__free_unpacked(body, NULL);
 	if (shown)

@@ -23,12 +23,12 @@ static int export_cluster_state(struct invocation *inv)
 						   NEEDS(IMAGE) | NEEDS(SNAPSHOT) | NEEDS(VOLUME),
 					  .host_facts = true};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_partial_model(inv, &needs, &m);
+	int rc = cmd_fetch_cluster_state_subset(inv, &needs, &m);
 
 	if (rc < 0)
 		return rc;
 	m->saved_ms = (uint64_t)time(NULL) * 1000;
-	rc = output_object(OUTPUT_JSON, pbjson_from_message(&m->base, false), &inv->err);
+	rc = output_print_object(OUTPUT_JSON, pbjson_from_message(&m->base, false), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -40,14 +40,14 @@ int cmd_cluster_export(struct invocation *inv)
 
 	if (invocation_option(inv, "state"))
 		return export_cluster_state(inv);
-	rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN), &m);
+	rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
-	json_t *json = cluster_file_from_model(m->model);
+	json_t *json = cluster_file_export_config(m->model);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	if (inv->format == OUTPUT_JSON)
-		return output_object(OUTPUT_JSON, json, &inv->err);
+		return output_print_object(OUTPUT_JSON, json, &inv->err);
 	puts("# The configuration of this cluster. Edit it, then run 'clusterctl cluster apply FILE'. Reference: man "
 	     "gantry-cluster");
 	rc = yaml_emit(json, stdout);
@@ -57,7 +57,7 @@ int cmd_cluster_export(struct invocation *inv)
 
 /* ---- apply */
 
-static int print_cluster_file_diff(struct invocation *inv, const struct cluster_plan *plan)
+static int print_cluster_config_diff(struct invocation *inv, const struct cluster_plan *plan)
 {
 	static const struct output_column columns[] = {
 		{"Change", false}, {"What", false}, {"From", false}, {"To", false}};
@@ -81,8 +81,8 @@ static int print_cluster_file_diff(struct invocation *inv, const struct cluster_
 }
 
 /* Prints the error, which begins with the place in the file. */
-static int print_cluster_file_error(struct invocation *inv, const char *path, const struct cluster_plan *plan,
-				    size_t change, int rc)
+static int prefix_error_with_yaml_position(struct invocation *inv, const char *path, const struct cluster_plan *plan,
+					   size_t change, int rc)
 {
 	const struct cluster_plan_place *place = &plan->places[change];
 
@@ -90,7 +90,8 @@ static int print_cluster_file_error(struct invocation *inv, const char *path, co
 }
 
 /* A new repository is created by the test, so a dry run leaves it out. */
-static int probe_new_storage(struct invocation *inv, const char *path, const struct cluster_plan *plan, bool dry_run)
+static int probe_new_pools_and_repos(struct invocation *inv, const char *path, const struct cluster_plan *plan,
+				     bool dry_run)
 {
 	Gantry__PoolCheck check = GANTRY__POOL_CHECK__INIT;
 	int rc = 0;
@@ -98,14 +99,14 @@ static int probe_new_storage(struct invocation *inv, const char *path, const str
 	for (size_t i = 0; rc == 0 && i < plan->command->n_changes; i++) {
 		const Gantry__ClusterChange *c = plan->command->changes[i];
 
-		if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_POOL_ADD) {
-			check.pool = c->pool_add->pool;
+		if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_POOL_CREATE) {
+			check.pool = c->pool_create->pool;
 			rc = cmd_probe_pool(inv, &check);
-		} else if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_REPOSITORY_ADD && !dry_run) {
-			rc = cmd_probe_repository(inv, c->repository_add->repository);
+		} else if (c->body_case == GANTRY__CLUSTER_CHANGE__BODY_REPOSITORY_CREATE && !dry_run) {
+			rc = cmd_open_or_init_repository(inv, c->repository_create->repository);
 		}
 		if (rc < 0)
-			rc = print_cluster_file_error(inv, path, plan, i, rc);
+			rc = prefix_error_with_yaml_position(inv, path, plan, i, rc);
 	}
 	return rc;
 }
@@ -119,19 +120,19 @@ static void print_cluster_apply_result(const char *path, const struct cluster_pl
 	puts("");
 }
 
-static int propose_cluster_changes(struct invocation *inv, const char *path, const struct cluster_plan *plan,
-				   bool dry_run)
+static int propose_cluster_config_changes(struct invocation *inv, const char *path, const struct cluster_plan *plan,
+					  bool dry_run)
 {
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	plan->command->check = dry_run;
 	if (rc < 0)
 		return rc;
 	rc = ctl_propose_command(c, &plan->command->base, &result, &inv->err);
 	if (rc < 0 && ctl_refused_change_index(c) > 0 && ctl_refused_change_index(c) <= plan->command->n_changes)
-		return print_cluster_file_error(inv, path, plan, ctl_refused_change_index(c) - 1, rc);
+		return prefix_error_with_yaml_position(inv, path, plan, ctl_refused_change_index(c) - 1, rc);
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_TABLE && !inv->quiet && dry_run)
@@ -142,11 +143,11 @@ static int propose_cluster_changes(struct invocation *inv, const char *path, con
 	return 0;
 }
 
-static int apply_cluster_file_plan(struct invocation *inv, const char *path, const struct cluster_plan *plan)
+static int apply_cluster_config_diff(struct invocation *inv, const char *path, const struct cluster_plan *plan)
 {
 	bool dry_run = invocation_option(inv, "dry-run") != NULL;
 	size_t n = cluster_plan_count_diff_lines(plan, PLAN_REMOVE);
-	int rc = print_cluster_file_diff(inv, plan);
+	int rc = print_cluster_config_diff(inv, plan);
 
 	if (rc < 0 || plan->n_lines == 0)
 		return rc;
@@ -158,32 +159,33 @@ static int apply_cluster_file_plan(struct invocation *inv, const char *path, con
 		return err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),
 				      "nothing was changed: this would remove %zu of these; confirm with --yes", n);
 	if (!invocation_option(inv, "force"))
-		rc = probe_new_storage(inv, path, plan, dry_run);
-	return rc < 0 ? rc : propose_cluster_changes(inv, path, plan, dry_run);
+		rc = probe_new_pools_and_repos(inv, path, plan, dry_run);
+	return rc < 0 ? rc : propose_cluster_config_changes(inv, path, plan, dry_run);
 }
 
 int cmd_cluster_apply(struct invocation *inv)
 {
 	const char *path = strcmp(inv->args[0], "-") == 0 ? "stdin" : inv->args[0];
-	struct cluster_file file = {.path = path, .secret = cmd_get_password};
+	struct cluster_file file = {.path = path, .secret = cmd_prompt_or_read_password};
 	struct cluster_plan plan;
 	Gantry__CtlModel *m = NULL;
 	struct buf text = {0};
 	int rc = cmd_read_file(inv->args[0], LIMIT_CLUSTER_FILE_BYTES, &text, &inv->err);
 
 	if (rc == 0)
-		rc = cmd_fetch_partial_model(inv,
-					     &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
-								   .fence_secrets = true},
-					     &m);
+		rc = cmd_fetch_cluster_state_subset(
+			inv,
+			&(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
+					      .fence_secrets = true},
+			&m);
 	if (rc == 0) {
 		file.text = buf_str(&text);
 		file.len = text.len;
 		rc = cluster_file_plan_changes(&file, m->model, &plan, &inv->err);
 	}
 	if (rc == 0) {
-		rc = apply_cluster_file_plan(inv, path, &plan);
-		cluster_plan_free(&plan);
+		rc = apply_cluster_config_diff(inv, path, &plan);
+		cluster_plan_free_changeset(&plan);
 	}
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);

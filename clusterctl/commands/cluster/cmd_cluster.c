@@ -65,7 +65,7 @@ static void query_local_host_state(struct invocation *inv, struct ctl_client *c,
 	snprintf(ret_state, 160, "clusterd is still receiving the cluster's log");
 	if (cmd_query_cluster_status(c, &status, &inv->err) < 0)
 		return;
-	if (status->quorate && cmd_fetch_lists(inv, NEEDS(HOST), &m) == 0) {
+	if (status->quorate && cmd_fetch_objects(inv, NEEDS(HOST), &m) == 0) {
 		const Gantry__Host *h = view_find_host(m, name);
 		*ret_online = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		*ret_agent = h && h->agent_connected && h->memory_bytes != 0;
@@ -118,7 +118,7 @@ static int request_join_token(struct invocation *inv, char **ret)
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlToken body = GANTRY__CTL_TOKEN__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_TOKEN;
 	request.token = &body;
@@ -132,7 +132,7 @@ static int request_join_token(struct invocation *inv, char **ret)
 }
 
 /* Returns the address at which other hosts reach the host that answers. */
-static char *connected_host_address(void)
+static char *configured_local_host_address(void)
 {
 	struct hostconf conf = {0};
 	char *address = NULL;
@@ -145,15 +145,15 @@ static char *connected_host_address(void)
 
 static int print_join_token(struct invocation *inv, const char *token)
 {
-	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : connected_host_address();
+	_cleanup_free_ char *address = inv->host ? str_dup(inv->host) : configured_local_host_address();
 
 	if (inv->format == OUTPUT_NAME) {
 		puts(token);
 		return 0;
 	}
 	if (inv->format != OUTPUT_TABLE)
-		return output_object(inv->format, json_pack("{s:s, s:s}", "address", address, "token", token),
-				     &inv->err);
+		return output_print_object(inv->format, json_pack("{s:s, s:s}", "address", address, "token", token),
+					   &inv->err);
 	printf("This token is valid for one host and 24 hours; 'clusterctl cluster token' prints one for each further "
 	       "host.\nOn the host that joins:\n  clusterctl cluster join %s --token %s\n",
 	       address, token);
@@ -176,9 +176,9 @@ static int write_first_host_config(struct invocation *inv, const struct host_set
 	int rc = s->set_aside ? host_setup_archive_old_state(&inv->err) : 0;
 
 	if (rc == 0)
-		rc = host_identity_make(inv->args[0], NULL, 1, s, &id, &inv->err);
+		rc = host_identity_make_cluster_keys(inv->args[0], NULL, 1, s, &id, &inv->err);
 	if (rc == 0)
-		rc = host_setup_move_corosync_aside(&inv->err);
+		rc = host_setup_archive_corosync_conf(&inv->err);
 	if (rc == 0)
 		rc = host_setup_write_config_files(s, &id, &inv->err);
 	host_identity_free(&id);
@@ -219,7 +219,7 @@ static int propose_cluster_init(struct invocation *inv, struct ctl_client *c, ui
 	return rc;
 }
 
-int cluster_check_not_member(struct invocation *inv, struct ctl_client *c, bool force)
+int cluster_check_host_not_joined(struct invocation *inv, struct ctl_client *c, bool force)
 {
 	Gantry__CtlStatus *status = NULL;
 	int rc = cmd_query_cluster_status(c, &status, NULL);
@@ -247,13 +247,14 @@ int cluster_check_not_member(struct invocation *inv, struct ctl_client *c, bool 
 /* Returns whether an init was interrupted: it writes host.yaml last. */
 static bool is_interrupted_cluster_init(const struct host_setup *s)
 {
-	if (s->force || !host_setup_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 || host_setup_has_corosync_peers())
+	if (s->force || !host_setup_config_exists() || access(PATH_PKI_CA_KEY, F_OK) < 0 ||
+	    host_setup_has_corosync_peers())
 		return false;
 	fprintf(stderr, "clusterctl: continuing with the existing files of this host (--force replaces them)\n");
 	return true;
 }
 
-int cluster_read_first_host_options(struct invocation *inv, struct host_setup *ret)
+int cluster_read_bootstrap_options(struct invocation *inv, struct host_setup *ret)
 {
 	const char *token = invocation_option(inv, "token");
 	uint64_t token_ms = 0;
@@ -269,14 +270,14 @@ int cluster_read_first_host_options(struct invocation *inv, struct host_setup *r
 	return rc;
 }
 
-static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
+static int bootstrap_first_cluster_host(struct invocation *inv, struct ctl_client *c)
 {
 	struct host_setup s = {0};
-	int rc = cluster_read_first_host_options(inv, &s);
+	int rc = cluster_read_bootstrap_options(inv, &s);
 
 	if (rc < 0)
 		return rc;
-	rc = cluster_check_not_member(inv, c, s.force);
+	rc = cluster_check_host_not_joined(inv, c, s.force);
 	if (rc == 0 && !is_interrupted_cluster_init(&s)) {
 		rc = cmd_check_host_setup(inv, &s, NULL);
 		if (rc == 0)
@@ -286,9 +287,9 @@ static int set_up_first_host(struct invocation *inv, struct ctl_client *c)
 	return rc;
 }
 
-static void print_web_console_url(void)
+static void print_web_ui_url(void)
 {
-	_cleanup_free_ char *address = connected_host_address();
+	_cleanup_free_ char *address = configured_local_host_address();
 	bool ipv6 = strchr(address, ':') != NULL;
 
 	printf("The web console is at https://%s%s%s:%d/. Create its first user:\n"
@@ -300,10 +301,10 @@ int cmd_cluster_init(struct invocation *inv)
 {
 	_cleanup_free_ char *token = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0)
-		rc = set_up_first_host(inv, c);
+		rc = bootstrap_first_cluster_host(inv, c);
 	if (rc == 0)
 		rc = host_services_start(inv, invocation_option(inv, "no-start") != NULL);
 	if (rc < 0)
@@ -320,7 +321,7 @@ int cmd_cluster_init(struct invocation *inv)
 		return print_join_token(inv, token);
 	printf("Cluster '%s' is created, with this host as its first member.\n", inv->args[0]);
 	rc = print_join_token(inv, token);
-	print_web_console_url();
+	print_web_ui_url();
 	return rc;
 }
 
@@ -333,7 +334,7 @@ static int request_cluster_join(struct invocation *inv, const struct host_setup 
 	Gantry__CtlJoin body = GANTRY__CTL_JOIN__INIT;
 	struct tls_context *tls = NULL;
 	struct ctl_client *c = NULL;
-	int rc = host_peer_connect(inv, token, &tls, &c);
+	int rc = host_peer_new_join_client(inv, token, &tls, &c);
 
 	if (rc == 0) {
 		body.token = (char *)token;
@@ -359,13 +360,13 @@ static int request_cluster_join(struct invocation *inv, const struct host_setup 
 	return rc;
 }
 
-static int join_and_write_config(struct invocation *inv, const struct host_setup *s)
+static int join_cluster_and_write_config(struct invocation *inv, const struct host_setup *s)
 {
 	const char *token = invocation_option(inv, "token");
 	struct host_identity id = {0};
 	Gantry__CtlMessage *reply = NULL;
 	struct buf csr = {0};
-	int rc = pki_make_csr(s->name, &csr, &id.key, &inv->err);
+	int rc = pki_generate_key_and_csr(s->name, &csr, &id.key, &inv->err);
 
 	if (rc == 0)
 		rc = request_cluster_join(inv, s, token, &csr, &reply);
@@ -385,7 +386,7 @@ static int join_and_write_config(struct invocation *inv, const struct host_setup
 		buf_append(&id.worker_file, j->worker_file, strlen(j->worker_file));
 		rc = s->set_aside ? host_setup_archive_old_state(&inv->err) : 0;
 		if (rc == 0)
-			rc = host_setup_move_corosync_aside(&inv->err);
+			rc = host_setup_archive_corosync_conf(&inv->err);
 		if (rc == 0)
 			rc = host_setup_write_config_files(s, &id, &inv->err);
 		if (rc == 0)
@@ -418,7 +419,7 @@ int cluster_bring_host_online(struct invocation *inv, struct ctl_client *c, cons
 }
 
 /* Returns whether the cluster has removed this host, and its clusterd knows. */
-static bool is_removed_from_cluster(struct ctl_client *c)
+static bool was_host_removed_from_cluster(struct ctl_client *c)
 {
 	Gantry__CtlStatus *status = NULL;
 	bool out = cmd_query_cluster_status(c, &status, NULL) == 0 && status->out;
@@ -439,18 +440,19 @@ int cmd_cluster_join(struct invocation *inv)
 			&inv->err, EINVAL, STATUS(USAGE),
 			"--token is missing; 'clusterctl cluster token' on a host of the cluster prints one");
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc == 0)
 		rc = host_setup_read_options(inv, inv->args[0], &s);
 	if (rc < 0)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
-	rc = is_removed_from_cluster(c) ? host_rejoin_prepare(inv, &s) : cluster_check_not_member(inv, c, s.force);
+	rc = was_host_removed_from_cluster(c) ? host_rejoin_prepare(inv, &s)
+					      : cluster_check_host_not_joined(inv, c, s.force);
 	if (rc == 0)
 		rc = cmd_check_host_setup(inv, &s, invocation_option(inv, "token"));
 	if (rc == 0)
-		rc = join_and_write_config(inv, &s);
+		rc = join_cluster_and_write_config(inv, &s);
 	if (rc == 0)
 		rc = cluster_bring_host_online(inv, c, s.name);
 	host_setup_clear(&s);

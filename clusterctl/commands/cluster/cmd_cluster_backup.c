@@ -8,7 +8,7 @@
 #include "clusterctl/hosts/backup_file.h"
 #include "clusterctl/import/file_target.h"
 #include "clusterd/core/model/model.h"
-#include "clusterd/store/store_db.h"
+#include "clusterd/store/log_db.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -24,11 +24,11 @@ static void wipe_buffer(struct buf *b)
 
 /* ---- backup */
 
-static int fetch_cluster_backup(struct invocation *inv, struct buf *ret)
+static int fetch_cluster_state_backup(struct invocation *inv, struct buf *ret)
 {
 	struct ctl_client *c;
 	uint64_t total = 0;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	while (rc == 0 && (ret->len == 0 || ret->len < total)) {
 		Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
@@ -55,7 +55,7 @@ static void warn_if_no_quorum(struct invocation *inv)
 	Gantry__CtlStatus *status = NULL;
 	struct ctl_client *c;
 
-	if (invocation_client(inv, &c) < 0 || cmd_query_cluster_status(c, &status, NULL) < 0)
+	if (invocation_get_ctl_client(inv, &c) < 0 || cmd_query_cluster_status(c, &status, NULL) < 0)
 		return;
 	if (!status->quorate) {
 		_cleanup_free_ char *until = cmd_format_time(status->current_ms);
@@ -72,13 +72,13 @@ int cmd_cluster_backup(struct invocation *inv)
 	int rc = file_target_open(inv, inv->args[0], invocation_option(inv, "force") != NULL, &t);
 
 	if (rc == 0)
-		rc = fetch_cluster_backup(inv, &packed);
+		rc = fetch_cluster_state_backup(inv, &packed);
 	if (rc == 0) {
 		backup_file_pack_cluster_state(&packed, &file);
 		rc = atomic_file_write(t.file, file.data, file.len, 0600, &inv->err);
 	}
 	if (rc == 0)
-		rc = file_target_commit(inv, &t);
+		rc = file_target_sync_and_rename(inv, &t);
 	if (rc == 0)
 		warn_if_no_quorum(inv);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
@@ -141,11 +141,11 @@ static int prepare_cluster_restore(struct invocation *inv, struct restore *r)
 	buf_append(&id->ca, b->ca.data, b->ca.len);
 	buf_append(&id->ca_key, b->ca_key.data, b->ca_key.len);
 	buf_append(&id->authkey, b->authkey.data, b->authkey.len);
-	return host_identity_make(s->cluster_name, s->cluster_uuid, r->node_id, &r->setup, id, &inv->err);
+	return host_identity_make_cluster_keys(s->cluster_name, s->cluster_uuid, r->node_id, &r->setup, id, &inv->err);
 }
 
 /* Writes the state as the first snapshot of the new log. */
-static int write_initial_log_snapshot(const struct restore *r, struct err *err)
+static int seed_cluster_log_from_backup(const struct restore *r, struct err *err)
 {
 	const Gantry__ClusterModel *s = r->model.state;
 	struct buf packed = {0};
@@ -161,18 +161,18 @@ static int write_initial_log_snapshot(const struct restore *r, struct err *err)
 	int rc = path_make_dirs(PATH_STATE, 0700, err);
 
 	if (rc == 0)
-		rc = store_db_open(PATH_CLUSTER_DB, &db, err);
+		rc = log_db_open(PATH_CLUSTER_DB, &db, err);
 	if (rc < 0)
 		return rc;
 	model_serialize(&r->model, &packed);
 	batch.snapshot = packed.data;
 	batch.snapshot_len = packed.len;
-	op = store_op_from_batch(&batch);
-	rc = store_db_set_node_id(db, r->node_id, err);
+	op = log_store_op_from_batch(&batch);
+	rc = log_db_set_node_id(db, r->node_id, err);
 	if (rc == 0)
-		rc = store_db_write(db, op, err);
-	store_op_free(op);
-	store_db_close(db);
+		rc = log_db_write_transaction(db, op, err);
+	log_store_op_free(op);
+	log_db_close(db);
 	wipe_buffer(&packed);
 	return rc;
 }
@@ -182,9 +182,9 @@ static int write_restored_host_config(struct invocation *inv, const struct resto
 	int rc = r->setup.force ? host_setup_archive_old_state(&inv->err) : 0;
 
 	if (rc == 0)
-		rc = host_setup_move_corosync_aside(&inv->err);
+		rc = host_setup_archive_corosync_conf(&inv->err);
 	if (rc == 0)
-		rc = write_initial_log_snapshot(r, &inv->err);
+		rc = seed_cluster_log_from_backup(r, &inv->err);
 	return rc < 0 ? rc : host_setup_write_config_files(&r->setup, &r->identity, &inv->err);
 }
 
@@ -208,13 +208,13 @@ int cmd_cluster_restore(struct invocation *inv)
 {
 	struct restore r = {0};
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	model_init(&r.model);
 	if (rc == 0)
-		rc = cluster_read_first_host_options(inv, &r.setup);
+		rc = cluster_read_bootstrap_options(inv, &r.setup);
 	if (rc == 0)
-		rc = cluster_check_not_member(inv, c, r.setup.force);
+		rc = cluster_check_host_not_joined(inv, c, r.setup.force);
 	if (rc == 0)
 		rc = read_cluster_backup_file(inv, &r);
 	if (rc == 0)

@@ -21,7 +21,7 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME) {
 		_cleanup_free_ char *time = cmd_format_time(e->time_ms);
-		_cleanup_free_ char *who = e->by ? actor_view_user_and_origin(e->by) : NULL;
+		_cleanup_free_ char *who = e->by ? actor_view_user_and_source(e->by) : NULL;
 		_cleanup_free_ char *by = who ? str_printf(" [%s]", who) : str_dup("");
 		_cleanup_free_ char *line =
 			str_printf("%s  %s: %s%s%s\n", time, e->subject,
@@ -32,17 +32,17 @@ void cmd_print_event(const struct invocation *inv, const Gantry__Event *e)
 		buf_free(&text);
 		return;
 	}
-	output_streamed_object(inv->format, view_event_json(e, inv->whole));
+	output_print_streamed_object(inv->format, view_event_json(e, inv->whole));
 }
 
-struct follow {
+struct event_subscription {
 	uint64_t *after_id;
 	bool (*each)(void *data, const Gantry__Event *e);
 	void *data;
 	bool ended;
 };
 
-static void handle_cluster_event_message(struct follow *f, const Gantry__CtlMessage *message)
+static void handle_cluster_event_message(struct event_subscription *f, const Gantry__CtlMessage *message)
 {
 	if (message->body_case != GANTRY__CTL_MESSAGE__BODY_EVENTS)
 		return;
@@ -54,7 +54,7 @@ static void handle_cluster_event_message(struct follow *f, const Gantry__CtlMess
 
 /* Receives events until the connection ends or the callback stops. */
 static int follow_cluster_events(struct invocation *inv, struct ctl_client *c, bool go_on, uint64_t deadline_ms,
-				 struct follow *f)
+				 struct event_subscription *f)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *message;
 	Gantry__CtlWatchEvents body = GANTRY__CTL_WATCH_EVENTS__INIT;
@@ -84,10 +84,10 @@ static int follow_cluster_events(struct invocation *inv, struct ctl_client *c, b
 int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, uint64_t *after_id,
 		     bool (*each)(void *data, const Gantry__Event *e), void *data)
 {
-	struct follow f = {.after_id = after_id, .each = each, .data = data};
+	struct event_subscription f = {.after_id = after_id, .each = each, .data = data};
 	uint64_t lost_at = 0;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc < 0)
 		return rc;
@@ -109,7 +109,7 @@ int cmd_watch_events(struct invocation *inv, bool go_on, uint64_t deadline_ms, u
 
 /* ---- events */
 
-struct wanted {
+struct event_printer {
 	struct invocation *inv;
 	struct event_filter filter;
 	uint64_t last; /* number of newest events to print; 0: all */
@@ -120,7 +120,7 @@ struct wanted {
 /* The last events are known only after all have been received. */
 static bool buffer_cluster_event(void *data, const Gantry__Event *e)
 {
-	struct wanted *w = data;
+	struct event_printer *w = data;
 
 	if (!event_filter_matches(&w->filter, e))
 		return true;
@@ -131,14 +131,14 @@ static bool buffer_cluster_event(void *data, const Gantry__Event *e)
 
 static bool print_matching_event(void *data, const Gantry__Event *e)
 {
-	struct wanted *w = data;
+	struct event_printer *w = data;
 
 	if (event_filter_matches(&w->filter, e))
 		cmd_print_event(w->inv, e);
 	return true;
 }
 
-static void print_buffered_events(struct wanted *w)
+static void print_buffered_events(struct event_printer *w)
 {
 	for (size_t i = 0; i < w->n_kept; i++) {
 		if (w->last == 0 || i + w->last >= w->n_kept)
@@ -150,7 +150,7 @@ static void print_buffered_events(struct wanted *w)
 
 int cmd_events(struct invocation *inv)
 {
-	struct wanted w = {.inv = inv, .filter = {.names = inv->args, .n_names = inv->n_args}};
+	struct event_printer w = {.inv = inv, .filter = {.names = inv->args, .n_names = inv->n_args}};
 	const char *since = invocation_option(inv, "since"), *last = invocation_option(inv, "lines");
 	bool go_on = invocation_option(inv, "watch") != NULL;
 	uint64_t after_id = 0;

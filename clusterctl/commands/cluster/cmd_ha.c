@@ -24,10 +24,10 @@ static int show_ha_policy(struct invocation *inv, const Gantry__Domain *d, const
 	_cleanup_free_ char *text = ha_policy_to_string(p);
 
 	if (inv->format != OUTPUT_TABLE)
-		return output_object(inv->format,
-				     json_pack("{s:s, s:b, s:o}", "name", d->spec->name, "ha", d->ha, "policy",
-					       pbjson_from_message(&p->base, true)),
-				     &inv->err);
+		return output_print_object(inv->format,
+					   json_pack("{s:s, s:b, s:o}", "name", d->spec->name, "ha", d->ha, "policy",
+						     pbjson_from_message(&p->base, true)),
+					   &inv->err);
 	printf("%s: %s\n", d->spec->name, d->ha ? text : "not HA: it is not restarted if its host fails");
 	return 0;
 }
@@ -57,7 +57,7 @@ static int set_or_show_ha_policy(struct invocation *inv)
 	Gantry__HaPolicy *p = NULL;
 	Gantry__CtlModel *m = NULL;
 	bool changed = false;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
@@ -84,7 +84,7 @@ int cmd_ha_set(struct invocation *inv)
 
 /* ---- arm, disarm */
 
-char *cmd_ha_disarmed_notice(const Gantry__ClusterModel *m)
+char *cmd_format_ha_disarmed_notice(const Gantry__ClusterModel *m)
 {
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 

@@ -20,19 +20,19 @@
  * one. */
 static char *domain_replicas_to_string(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *lone = replica_view_find_degraded(m, d);
+	const Gantry__Volume *lone = replica_view_find_degraded_volume(m, d);
 
 	if (lone)
 		return replica_view_degraded_text(lone);
 	if (d->replica)
-		return async_replica_view_text(d, (uint64_t)time(NULL) * 1000);
+		return async_replica_view_status_text(d, (uint64_t)time(NULL) * 1000);
 	for (size_t i = 0; i < m->model->n_volumes; i++)
 		if (m->model->volumes[i]->replica && derived_disk_of_volume(d->spec, m->model->volumes[i]))
 			return str_printf("replica on %s: same", m->model->volumes[i]->replica->host);
 	return NULL;
 }
 
-static char *format_domain_ha_notes(const Gantry__CtlModel *m, const Gantry__Domain *d)
+static char *format_ha_status_remarks(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	_cleanup_free_ char *replicas = domain_replicas_to_string(m, d);
 	struct buf text = {0};
@@ -52,7 +52,7 @@ static char *format_domain_ha_notes(const Gantry__CtlModel *m, const Gantry__Dom
 static void add_domain_ha_status_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
 	Gantry__HaPolicy *p = ha_policy_of_domain(d);
-	_cleanup_free_ char *by = ha_policy_ready_to_string(p);
+	_cleanup_free_ char *by = ha_policy_readiness_check_text(p);
 	char *const cells[] = {
 		str_dup(d->spec->name),
 		str_dup(d->host[0] ? d->host : "-"),
@@ -61,7 +61,7 @@ static void add_domain_ha_status_row(struct output_table *t, const Gantry__CtlMo
 		str_printf("%u", p->order),
 		str_printf("%s, by %s", d->ready ? "yes" : "no", by),
 		str_printf("%u/%u", d->restart_failures, p->restarts),
-		format_domain_ha_notes(m, d),
+		format_ha_status_remarks(m, d),
 	};
 
 	output_table_add_row(t, cells, json_null());
@@ -77,14 +77,14 @@ static json_t *domain_ha_status_to_json(const Gantry__Domain *d)
 				 (int)d->restart_failures, "policy", pbjson_from_message(&p->base, true));
 
 	if (d->replica)
-		json_object_set_new(json, "replica", async_replica_view_json(d, (uint64_t)time(NULL) * 1000));
+		json_object_set_new(json, "replica", async_replica_view_status_json(d, (uint64_t)time(NULL) * 1000));
 	gantry__ha_policy__free_unpacked(p, NULL);
 	return json;
 }
 
 /* ---- the hosts: plans[i] belongs to m->model->hosts[i]; NULL if it runs nothing of the cluster */
 
-static char *failover_plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
+static char *describe_failover_problems(const Gantry__CtlModel *m, const Gantry__CtlPlan *plan)
 {
 	struct buf text = {0};
 
@@ -92,7 +92,7 @@ static char *failover_plan_outcome(const Gantry__CtlModel *m, const Gantry__CtlP
 		buf_printf(&text, "%zu HA domains would be down because the quorum is lost",
 			   plan_count_failover_outcomes(m, plan).no_quorum);
 	for (size_t i = 0; i < plan->n_moves; i++)
-		if (plan_move_lacks_capacity(m, plan->moves[i]) ||
+		if (plan_failover_lacks_capacity(m, plan->moves[i]) ||
 		    plan->moves[i]->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 			buf_printf(&text, "%s%s: %s", text.len ? "; " : "", plan->moves[i]->domain,
 				   plan->moves[i]->reason);
@@ -113,7 +113,7 @@ static void add_host_failover_row(struct output_table *t, const Gantry__CtlModel
 		str_printf("%zu", sum.no_capacity + sum.bound + sum.no_quorum),
 		str_printf("%zu", sum.down),
 		str_dup(plan->quorum_text),
-		failover_plan_outcome(m, plan),
+		describe_failover_problems(m, plan),
 	};
 
 	output_table_add_row(t, cells, json_null());
@@ -138,7 +138,7 @@ static int print_ha_status_table(struct invocation *inv, const Gantry__CtlModel 
 	static const struct output_column columns[] = {{"Domain", false},  {"Host", false}, {"State", false},
 						       {"Priority", true}, {"Order", true}, {"Ready", false},
 						       {"Restarts", true}, {"Notes", false}};
-	_cleanup_free_ char *disarmed = cmd_ha_disarmed_notice(m->model);
+	_cleanup_free_ char *disarmed = cmd_format_ha_disarmed_notice(m->model);
 	struct output_table *t = output_table_new(OUTPUT_TABLE, columns, ARRAY_SIZE(columns));
 
 	printf("%s\n\n", disarmed ? disarmed : "HA is armed");
@@ -161,22 +161,22 @@ static int print_ha_status_json(struct invocation *inv, const Gantry__CtlModel *
 		const char *name = m->model->hosts[i]->name;
 		if (!plans[i])
 			continue;
-		json_t *json = plan_to_json(m, plans[i], &name, 1);
+		json_t *json = plan_failover_to_json(m, plans[i], &name, 1);
 		json_object_set_new(json, "host", json_string(name));
 		json_array_append_new(hosts, json);
 	}
-	return output_object(inv->format,
-			     json_pack("{s:b, s:I, s:s, s:o, s:o}", "armed", !disarmed, "until_ms",
-				       (json_int_t)(disarmed ? m->model->ha->until_ms : 0), "reason",
-				       disarmed ? m->model->ha->reason : "", "domains", domains, "hosts", hosts),
-			     &inv->err);
+	return output_print_object(inv->format,
+				   json_pack("{s:b, s:I, s:s, s:o, s:o}", "armed", !disarmed, "until_ms",
+					     (json_int_t)(disarmed ? m->model->ha->until_ms : 0), "reason",
+					     disarmed ? m->model->ha->reason : "", "domains", domains, "hosts", hosts),
+				   &inv->err);
 }
 
 int cmd_ha_status(struct invocation *inv)
 {
 	Gantry__CtlPlan **plans = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_model(inv, &m);
+	int rc = cmd_fetch_cluster_state(inv, &m);
 
 	if (rc < 0)
 		return rc;

@@ -10,7 +10,7 @@ int cmd_metrics(struct invocation *inv)
 	const char *path = invocation_option(inv, "file");
 	Gantry__CtlModel *m = NULL;
 	struct buf text = {0};
-	int rc = cmd_fetch_model(inv, &m);
+	int rc = cmd_fetch_cluster_state(inv, &m);
 
 	if (rc < 0)
 		return rc;

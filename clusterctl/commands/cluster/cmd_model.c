@@ -12,11 +12,11 @@
 
 #define KIND_LAST GANTRY__MODEL_KIND__MODEL_KIND_EVENT
 
-static int query_model_page(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
+static int fetch_cluster_state_page(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST;
 	request.model_request = body;
@@ -35,21 +35,21 @@ static int query_model_page(struct invocation *inv, Gantry__CtlModelRequest *bod
 	return err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED), "clusterd sent no model");
 }
 
-static int query_all_model_pages(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
+static int fetch_all_cluster_state_pages(struct invocation *inv, Gantry__CtlModelRequest *body, Gantry__CtlModel **ret)
 {
 	Gantry__CtlModel *all = NULL;
-	int rc = query_model_page(inv, body, &all);
+	int rc = fetch_cluster_state_page(inv, body, &all);
 
 	while (rc == 0 && all->last) {
 		Gantry__CtlModel *page = NULL;
 
 		body->after = all->last;
-		rc = query_model_page(inv, body, &page);
+		rc = fetch_cluster_state_page(inv, body, &page);
 		if (rc == 0 && page->last && pb_equal(page->last, all->last))
 			rc = err_set_status(&inv->err, EREMOTEIO, STATUS(FAILED),
 					    "clusterd does not stop sending pages");
 		if (rc == 0)
-			model_pages_merge_page(all, page);
+			model_pages_merge_paginated_reply(all, page);
 		else
 			gantry__ctl_model__free_unpacked(page, NULL);
 	}
@@ -60,7 +60,7 @@ static int query_all_model_pages(struct invocation *inv, Gantry__CtlModelRequest
 	return rc;
 }
 
-int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret)
+int cmd_fetch_cluster_state_subset(struct invocation *inv, const struct model_needs *needs, Gantry__CtlModel **ret)
 {
 	Gantry__CtlModelRequest body = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kinds[KIND_LAST + 1];
@@ -82,7 +82,7 @@ int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *ne
 		body.domains = (char **)needs->domains;
 		body.n_domains = needs->n_domains;
 	}
-	int rc = query_all_model_pages(inv, &body, ret);
+	int rc = fetch_all_cluster_state_pages(inv, &body, ret);
 	if (rc < 0)
 		return rc;
 	if (!(*ret)->quorate && !inv->warned)
@@ -92,31 +92,31 @@ int cmd_fetch_partial_model(struct invocation *inv, const struct model_needs *ne
 	return 0;
 }
 
-int cmd_fetch_domain_model(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
+int cmd_fetch_domain_state(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_partial_model(inv,
-				       &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
-							     .domains = &domain,
-							     .n_domains = domain != NULL},
-				       ret);
+	return cmd_fetch_cluster_state_subset(inv,
+					      &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
+								    .domains = &domain,
+								    .n_domains = domain != NULL},
+					      ret);
 }
 
-int cmd_fetch_model_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
+int cmd_fetch_domain_with_secrets(struct invocation *inv, const char *domain, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_partial_model(inv,
-				       &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
-							     .domains = &domain,
-							     .n_domains = 1,
-							     .secrets_of = domain},
-				       ret);
+	return cmd_fetch_cluster_state_subset(inv,
+					      &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE),
+								    .domains = &domain,
+								    .n_domains = 1,
+								    .secrets_of = domain},
+					      ret);
 }
 
-int cmd_fetch_lists(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret)
+int cmd_fetch_objects(struct invocation *inv, unsigned kinds, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = kinds}, ret);
+	return cmd_fetch_cluster_state_subset(inv, &(struct model_needs){.kinds = kinds}, ret);
 }
 
-int cmd_fetch_model(struct invocation *inv, Gantry__CtlModel **ret)
+int cmd_fetch_cluster_state(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_lists(inv, (2u * NEEDS(EVENT) - 1) & ~(NEEDS(EVENT) | NEEDS(NONE)), ret);
+	return cmd_fetch_objects(inv, (2u * NEEDS(EVENT) - 1) & ~(NEEDS(EVENT) | NEEDS(NONE)), ret);
 }

@@ -19,7 +19,7 @@
 static int read_notify_secret_file(struct invocation *inv, const char *path, char **field)
 {
 	_cleanup_free_ char *how = path ? str_printf(CLUSTER_FILE_FILE "%s", path) : NULL, *secret = NULL;
-	int rc = path ? cmd_get_password(NULL, "", how, &secret, &inv->err) : 0;
+	int rc = path ? cmd_prompt_or_read_password(NULL, "", how, &secret, &inv->err) : 0;
 
 	if (rc == 0 && path && !*secret)
 		return err_set_status(&inv->err, EINVAL, STATUS(BAD_DATA), "%s is empty", path);
@@ -71,7 +71,7 @@ static int read_notify_target_options(struct invocation *inv, Gantry__NotifyTarg
 
 static int cmd_notify_create(struct invocation *inv)
 {
-	Gantry__CmdNotifyAdd body = GANTRY__CMD_NOTIFY_ADD__INIT;
+	Gantry__CmdNotifyTargetCreate body = GANTRY__CMD_NOTIFY_TARGET_CREATE__INIT;
 	_cleanup_free_ char *done = str_printf("notification target %s is set; try it with 'clusterctl notify test %s'",
 					       inv->args[0], inv->args[0]);
 	int rc;
@@ -87,7 +87,7 @@ static int cmd_notify_create(struct invocation *inv)
 
 static int cmd_notify_delete(struct invocation *inv)
 {
-	Gantry__CmdNotifyDelete body = GANTRY__CMD_NOTIFY_DELETE__INIT;
+	Gantry__CmdNotifyTargetDelete body = GANTRY__CMD_NOTIFY_TARGET_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("notification target %s is deleted", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -108,7 +108,7 @@ static int cmd_notify_list(struct invocation *inv)
 	static const struct output_column columns[] = {{"Name", false},	     {"To", false},	{"For", false},
 						       {"Last sent", false}, {"Waiting", true}, {"State", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, 0, &m);
+	int rc = cmd_fetch_objects(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
@@ -133,7 +133,7 @@ static int cmd_notify_test(struct invocation *inv)
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlNotifyTest test = GANTRY__CTL_NOTIFY_TEST__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	test.name = (char *)inv->args[0];
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_NOTIFY_TEST;
@@ -143,7 +143,8 @@ static int cmd_notify_test(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, pbjson_from_message(&reply->notify_tested->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&reply->notify_tested->base, true),
+					 &inv->err);
 	else
 		printf("%s has sent a test message; the server answered: %s\n", reply->notify_tested->host,
 		       reply->notify_tested->reply);

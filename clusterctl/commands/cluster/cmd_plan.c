@@ -10,7 +10,7 @@
 
 #define QUERY(x) GANTRY__PLAN_QUERY__PLAN_QUERY_##x
 
-int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gantry__CtlPlanned **ret)
+int cmd_query_placement_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gantry__CtlPlanned **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
@@ -18,7 +18,7 @@ int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gan
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST;
 	request.plan_request = query;
-	rc = invocation_client(inv, &c);
+	rc = invocation_get_ctl_client(inv, &c);
 	if (rc == 0)
 		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_PLANNED, &reply, &inv->err);
 	if (rc < 0)
@@ -31,11 +31,13 @@ int cmd_query_planner(struct invocation *inv, Gantry__CtlPlanRequest *query, Gan
 }
 
 /* With --state it reads the cluster's state from a file. */
-static int query_placement_planner(struct invocation *inv, Gantry__CtlPlanRequest *request, Gantry__CtlPlanned **ret)
+static int query_placement_live_or_offline(struct invocation *inv, Gantry__CtlPlanRequest *request,
+					   Gantry__CtlPlanned **ret)
 {
 	const char *state = invocation_option(inv, "state");
 
-	return state ? cluster_state_run_planner(state, request, ret, &inv->err) : cmd_query_planner(inv, request, ret);
+	return state ? cluster_state_simulate_placement(state, request, ret, &inv->err)
+		     : cmd_query_placement_planner(inv, request, ret);
 }
 
 /* ---- rule check */
@@ -46,7 +48,7 @@ int cmd_rule_check(struct invocation *inv)
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__CtlPlanned *plan = NULL;
 	bool hard = false;
-	int rc = query_placement_planner(inv, &request, &plan);
+	int rc = query_placement_live_or_offline(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;
@@ -82,18 +84,18 @@ static char *placement_scores_to_string(const Gantry__PlanVerdict *v)
 }
 
 /* Plans the start of a domain, or of a domain's file. */
-static int query_start_placement(struct invocation *inv, Gantry__CtlPlanned **ret)
+static int query_domain_start_placement(struct invocation *inv, Gantry__CtlPlanned **ret)
 {
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	int rc = 0;
 
 	request.query = QUERY(START);
-	if (cmd_is_file(inv->args[0]))
+	if (cmd_argument_is_file(inv->args[0]))
 		rc = domain_file_read(inv, inv->args[0], NULL, 0, NULL, &request.spec);
 	else
 		request.name = (char *)inv->args[0];
 	if (rc == 0)
-		rc = query_placement_planner(inv, &request, ret);
+		rc = query_placement_live_or_offline(inv, &request, ret);
 	if (request.spec)
 		gantry__domain_spec__free_unpacked(request.spec, NULL);
 	return rc;
@@ -103,14 +105,14 @@ int cmd_plan_start(struct invocation *inv)
 {
 	static const struct output_column columns[] = {{"Host", false}, {"Score", true}, {"Why", false}};
 	Gantry__CtlPlanned *plan = NULL;
-	int rc = query_start_placement(inv, &plan);
+	int rc = query_domain_start_placement(inv, &plan);
 	bool nowhere;
 
 	if (rc < 0)
 		return rc;
 	nowhere = plan->host[0] == '\0';
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
 	} else {
 		struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 		for (size_t i = 0; i < plan->n_verdicts; i++) {
@@ -141,7 +143,7 @@ static int print_migration_plan_steps(struct invocation *inv, const Gantry__CtlP
 						       {"Why", false}};
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
+		return output_print_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	bool stops = false; /* the steps include domains that cannot migrate, with the reason */
 	for (size_t i = 0; i < plan->n_steps; i++) {
@@ -175,7 +177,7 @@ static int show_drain_or_balance_plan(struct invocation *inv, Gantry__PlanQuery 
 
 	request.query = query;
 	request.name = (char *)name;
-	rc = query_placement_planner(inv, &request, &plan);
+	rc = query_placement_live_or_offline(inv, &request, &plan);
 
 	if (rc < 0)
 		return rc;

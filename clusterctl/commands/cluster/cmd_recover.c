@@ -7,7 +7,7 @@
 #include "lib/base/cleanup.h"
 
 /* Returns "hostB hostC" or "hostB, hostC" for the hosts that are missing, or for those that remain. */
-static char *join_host_names(const Gantry__CtlStatus *s, bool here, const char *between)
+static char *format_present_or_missing_hosts(const Gantry__CtlStatus *s, bool here, const char *between)
 {
 	struct buf text = {0};
 
@@ -21,7 +21,8 @@ static char *join_host_names(const Gantry__CtlStatus *s, bool here, const char *
 
 static int explain_quorum_recovery_risk(struct invocation *inv, const Gantry__CtlStatus *s)
 {
-	_cleanup_free_ char *gone = join_host_names(s, false, " "), *left = join_host_names(s, true, ", "),
+	_cleanup_free_ char *gone = format_present_or_missing_hosts(s, false, " "),
+			    *left = format_present_or_missing_hosts(s, true, ", "),
 			    *until = cmd_format_time(s->current_ms);
 
 	if (s->worker)
@@ -71,7 +72,7 @@ int cmd_cluster_recover(struct invocation *inv)
 {
 	Gantry__CtlStatus *status = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0 && (!invocation_option(inv, "yes") || inv->n_args == 0)) {
 		rc = cmd_query_cluster_status(c, &status, &inv->err);

@@ -14,7 +14,7 @@
 static int read_placement_rule_arguments(struct invocation *inv, Gantry__PlacementRule *rule)
 {
 	const char *whom = invocation_option(inv, "for"), *across = invocation_option(inv, "across");
-	int rc = rule_kind_parse(inv->args[1], &rule->kind, &inv->err);
+	int rc = rule_affinity_kind_parse(inv->args[1], &rule->kind, &inv->err);
 	bool by_host = rule->kind == RULE(HOSTS) || rule->kind == RULE(NOT_HOSTS);
 
 	if (rc < 0)
@@ -40,7 +40,7 @@ static int read_placement_rule_arguments(struct invocation *inv, Gantry__Placeme
 
 int cmd_rule_create(struct invocation *inv)
 {
-	Gantry__CmdRuleAdd body = GANTRY__CMD_RULE_ADD__INIT;
+	Gantry__CmdRuleCreate body = GANTRY__CMD_RULE_CREATE__INIT;
 	_cleanup_free_ char *done = str_printf("rule %s is created; running domains stay where they are", inv->args[0]);
 	int rc;
 
@@ -66,7 +66,7 @@ int cmd_rule_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Rule", false}, {"Kind", false}, {"Domains", false}, {"Hosts", false}, {"Across", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(SETTINGS), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(SETTINGS), &m);
 
 	if (rc < 0)
 		return rc;
@@ -75,9 +75,9 @@ int cmd_rule_list(struct invocation *inv)
 		const Gantry__PlacementRule *r = m->model->rules[i];
 		char *const cells[] = {
 			str_dup(r->name),
-			str_printf("%s%s", rule_kind_to_string(r->kind), r->soft ? " (soft)" : ""),
-			strings_join(r->who, r->n_who),
-			strings_join(r->hosts, r->n_hosts),
+			str_printf("%s%s", rule_affinity_kind_to_string(r->kind), r->soft ? " (soft)" : ""),
+			strings_join_with_commas(r->who, r->n_who),
+			strings_join_with_commas(r->hosts, r->n_hosts),
 			str_dup(r->across),
 		};
 		output_table_add_row(t, cells, view_placement_rule_json(r));
@@ -96,7 +96,7 @@ static int set_domain_or_host_labels(struct invocation *inv, Gantry__CmdLabelSet
 	return task_run(inv, &body->base, done);
 }
 
-int cmd_label(struct invocation *inv)
+int cmd_rule_label(struct invocation *inv)
 {
 	Gantry__CmdLabelSet body = GANTRY__CMD_LABEL_SET__INIT;
 

@@ -12,7 +12,7 @@ static int show_cluster_settings(struct invocation *inv, const Gantry__ClusterMo
 	json_t *json = json_object();
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
-		_cleanup_free_ char *value = settings_to_string(m, key);
+		_cleanup_free_ char *value = settings_current_value_string(m, key);
 
 		if (inv->format == OUTPUT_TABLE)
 			printf("%s=%s\n", settings_key_name(key), value);
@@ -21,7 +21,7 @@ static int show_cluster_settings(struct invocation *inv, const Gantry__ClusterMo
 		json_object_set_new(json, settings_key_name(key), json_string(value));
 	}
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, json, &inv->err);
+		return output_print_object(inv->format, json, &inv->err);
 	json_decref(json);
 	return 0;
 }
@@ -34,7 +34,7 @@ static int parse_cluster_setting_args(struct invocation *inv, Gantry__CmdCluster
 		int rc = cmd_split_key_value(inv, inv->args[i], &name, &value);
 
 		if (rc == 0)
-			rc = settings_parse(name, value, &s, &inv->err);
+			rc = settings_parse_key_value(name, value, &s, &inv->err);
 		if (rc < 0)
 			return rc;
 		PB_APPEND(body, settings, s);
@@ -54,7 +54,7 @@ static int set_or_show_cluster_settings(struct invocation *inv)
 	int rc = parse_cluster_setting_args(inv, body);
 
 	if (rc == 0 && !inv->n_args)
-		rc = cmd_fetch_lists(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
+		rc = cmd_fetch_objects(inv, NEEDS(SETTINGS) | NEEDS(HOST), &m);
 	if (rc == 0 && !inv->n_args) {
 		rc = show_cluster_settings(inv, m->model);
 	} else if (rc == 0) {

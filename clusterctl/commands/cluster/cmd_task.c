@@ -28,14 +28,14 @@ static void add_task_row(const struct invocation *inv, struct output_table *t, c
 	char *const cells[] = {
 		str_printf("%" PRIu64, j->id),
 		str_dup(pbjson_enum_to_string(&gantry__task_kind__descriptor, j->kind)),
-		str_dup(task_subject_name(j)),
+		str_dup(task_target_object_name(j)),
 		migration && j->state == GANTRY__TASK_STATE__TASK_STATE_RUNNING
 			? str_printf("%s", task_stage_to_string(j->stage))
 			: str_dup(state),
 		str_dup(j->source[0] ? j->source : "-"),
 		str_dup(j->destination[0] ? j->destination : "-"),
 		cmd_format_time(j->created_ms),
-		j->by ? actor_view_user_and_origin(j->by) : str_dup("-"),
+		j->by ? actor_view_user_and_source(j->by) : str_dup("-"),
 		str_dup(j->reason),
 	};
 
@@ -49,7 +49,7 @@ int cmd_task_list(struct invocation *inv)
 						       {"Began", false}, {"By", false},	  {"Reason", false}};
 	bool running = invocation_has_verb(inv, "list") && invocation_option(inv, "running");
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(TASK), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(TASK), &m);
 
 	if (rc < 0)
 		return rc;
@@ -85,7 +85,7 @@ static int cancel_task(struct invocation *inv, const char *text)
 	int rc = parse_task_id(inv, text, &body.task_id);
 
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc == 0)
 		rc = ctl_propose_command(c, &body.base, &result, &inv->err);
 	if (rc < 0)
@@ -93,7 +93,7 @@ static int cancel_task(struct invocation *inv, const char *text)
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME)
 		printf(inv->format == OUTPUT_NAME ? "%s\n" : "task %s is being cancelled\n", text);
 	else
-		output_streamed_object(inv->format, pbjson_from_message(&result->base, true));
+		output_print_streamed_object(inv->format, pbjson_from_message(&result->base, true));
 	gantry__command_result__free_unpacked(result, NULL);
 	return 0;
 }

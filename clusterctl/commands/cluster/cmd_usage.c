@@ -30,7 +30,7 @@ static const struct {
 	{"Measured", "measured_s", FORM_TIME},
 };
 
-static char *format_usage_cell(const json_t *json, enum form form)
+static char *format_resource_usage_cell(const json_t *json, enum form form)
 {
 	double value = json_number_value(json);
 
@@ -62,8 +62,8 @@ static void add_resource_usage_row(struct output_table *t, char *first, const js
 	for (size_t i = 0; i < ARRAY_SIZE(figures); i++) {
 		const json_t *value = json_object_get(json, figures[i].key);
 
-		cells[1 + i] =
-			format_usage_cell(json_is_array(value) ? json_array_get(value, at) : value, figures[i].form);
+		cells[1 + i] = format_resource_usage_cell(json_is_array(value) ? json_array_get(value, at) : value,
+							  figures[i].form);
 	}
 	output_table_add_row(t, cells, json_object());
 }
@@ -120,7 +120,7 @@ static int print_resource_usage(struct invocation *inv, const Gantry__CtlUsage *
 	int rc = 0;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		output_streamed_object(inv->format, json_incref(json));
+		output_print_streamed_object(inv->format, json_incref(json));
 	else
 		rc = of_one ? print_resource_usage_history(inv, json) : print_resource_usage_totals(inv, json);
 	json_decref(json);
@@ -148,7 +148,7 @@ int cmd_top_history(struct invocation *inv)
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST;
 	request.usage_request = &query;
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc == 0)
 		rc = ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_USAGE, &reply, &inv->err);
 	if (rc < 0)

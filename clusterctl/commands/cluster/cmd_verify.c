@@ -4,7 +4,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-void cmd_write_findings(FILE *out, const struct findings *found)
+void cmd_write_health_issues(FILE *out, const struct findings *found)
 {
 	for (size_t i = 0; i < found->n; i++) {
 		const struct finding *f = &found->list[i];
@@ -14,14 +14,14 @@ void cmd_write_findings(FILE *out, const struct findings *found)
 	}
 }
 
-int cmd_print_findings(struct invocation *inv, const struct findings *found)
+int cmd_print_health_report(struct invocation *inv, const struct findings *found)
 {
 	if (inv->format == OUTPUT_TABLE)
-		cmd_write_findings(stdout, found);
+		cmd_write_health_issues(stdout, found);
 	for (size_t i = 0; i < found->n && inv->format == OUTPUT_NAME; i++)
 		puts(found->list[i].kind);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, findings_to_json(found), &inv->err);
+		return output_print_object(inv->format, findings_health_report_json(found), &inv->err);
 	if (inv->format == OUTPUT_TABLE && found->n == 0)
 		puts("No problems found.");
 	return 0;
@@ -37,24 +37,24 @@ int cmd_cluster_verify(struct invocation *inv)
 	Gantry__CtlModel *m = NULL;
 	Gantry__CtlPlanned *rules = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0)
 		rc = cmd_query_cluster_status(c, &status, &inv->err);
 	if (rc == 0)
-		rc = cmd_fetch_model(inv, &m);
+		rc = cmd_fetch_cluster_state(inv, &m);
 	if (rc == 0 && m->quorate)
 		rc = cmd_fetch_failover_plans(inv, m, &plans);
 	if (rc == 0 && m->quorate && m->model->n_rules)
-		rc = cmd_query_planner(inv, &request, &rules);
+		rc = cmd_query_placement_planner(inv, &request, &rules);
 	if (rc == 0) {
 		in = (struct verify_input){.m = m, .status = status, .plans = plans, .rules = rules};
-		cluster_verify(&in, &found);
-		rc = cmd_print_findings(inv, &found);
+		cluster_verify_health(&in, &found);
+		rc = cmd_print_health_report(inv, &found);
 	}
 	if (rc == 0 && found.n)
 		rc = STATUS(FAILED);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	if (rules)
 		gantry__ctl_planned__free_unpacked(rules, NULL);
 	cmd_free_failover_plans(plans, m ? m->model->n_hosts : 0);

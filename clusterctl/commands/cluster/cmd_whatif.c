@@ -17,7 +17,7 @@ static int query_failover_plan(struct invocation *inv, const char *const *failed
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlWhatIf body = GANTRY__CTL_WHAT_IF__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	body.failed = (char **)failed;
 	body.n_failed = n;
@@ -36,7 +36,7 @@ static int query_failover_plan(struct invocation *inv, const char *const *failed
 
 /* ---- files outside of pools: only the hosts know where they exist */
 
-static bool has_files_outside_pools(const Gantry__Domain *d)
+static bool domain_has_files_outside_pools(const Gantry__Domain *d)
 {
 	for (size_t i = 0; d && i < d->spec->n_disks; i++)
 		if (d->spec->disks[i]->pool[0] == '\0' && d->spec->disks[i]->path[0] == '/' &&
@@ -46,10 +46,10 @@ static bool has_files_outside_pools(const Gantry__Domain *d)
 }
 
 /* *ret_lacks: what the host lacks for the domain; NULL if it lacks nothing or does not answer. Owner: caller. */
-static int query_missing_domain_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
+static int query_host_for_missing_files(struct invocation *inv, const char *domain, const char *host, char **ret_lacks)
 {
 	Gantry__CtlMessage *reply = NULL;
-	int rc = migrate_check_query(inv, domain, host, NULL, false, &reply);
+	int rc = migrate_request_precheck(inv, domain, host, NULL, false, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -63,8 +63,8 @@ static int query_missing_domain_files(struct invocation *inv, const char *domain
 }
 
 /* The cluster would try one host after another, so the first one with the files gets the domain. */
-static int predict_host_with_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
-				   size_t n, Gantry__PlanMove *move)
+static int find_failover_host_with_files(struct invocation *inv, const Gantry__CtlModel *m, const char *const *failed,
+					 size_t n, Gantry__PlanMove *move)
 {
 	struct buf why = {0};
 	int rc = 0;
@@ -75,7 +75,7 @@ static int predict_host_with_files(struct invocation *inv, const Gantry__CtlMode
 		if (h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE ||
 		    pb_strings_contain((char *const *)failed, n, h->name))
 			continue;
-		rc = query_missing_domain_files(inv, move->domain, h->name, &lacks);
+		rc = query_host_for_missing_files(inv, move->domain, h->name, &lacks);
 		if (rc == 0 && !lacks) {
 			pb_set_string(&move->to, h->name);
 			buf_free(&why);
@@ -99,15 +99,15 @@ static int adjust_failover_for_local_files(struct invocation *inv, const Gantry_
 
 	for (size_t i = 0; rc == 0 && i < plan->n_moves; i++)
 		if (plan->moves[i]->to[0] != '\0' &&
-		    has_files_outside_pools(plan_find_domain_of_move(m, plan->moves[i])))
-			rc = predict_host_with_files(inv, m, failed, n, plan->moves[i]);
+		    domain_has_files_outside_pools(plan_find_failover_domain(m, plan->moves[i])))
+			rc = find_failover_host_with_files(inv, m, failed, n, plan->moves[i]);
 	return rc;
 }
 
 int cmd_fetch_failover_plans(struct invocation *inv, const Gantry__CtlModel *m, Gantry__CtlPlan ***ret)
 {
 	Gantry__CtlPlan **plans = mem_alloc((m->model->n_hosts + 1) * sizeof(Gantry__CtlPlan *));
-	_cleanup_free_ bool *predicted = host_sums_select_for_whatif(m);
+	_cleanup_free_ bool *predicted = host_sums_pick_failures_to_simulate(m);
 	size_t left_out = 0;
 	int rc = 0;
 
@@ -148,12 +148,12 @@ static const char *domain_unplaced_reason(const Gantry__CtlModel *m, const Gantr
 		return "NO QUORUM";
 	if (move->outcome == GANTRY__PLAN_OUTCOME__PLAN_OUTCOME_BOUND)
 		return "NO HOST";
-	return plan_move_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
+	return plan_failover_lacks_capacity(m, move) ? "NO CAPACITY" : "-";
 }
 
-static void add_failover_move_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
+static void add_domain_failover_row(struct output_table *t, const Gantry__CtlModel *m, const Gantry__PlanMove *move)
 {
-	const Gantry__Domain *d = plan_find_domain_of_move(m, move);
+	const Gantry__Domain *d = plan_find_failover_domain(m, move);
 	bool stays_down = move->to[0] == '\0' && d && !d->ha;
 	char *const cells[] = {
 		str_dup(move->domain),
@@ -172,10 +172,11 @@ static int print_failover_plan(struct invocation *inv, const Gantry__CtlModel *m
 		{"Domain", false}, {"From", false}, {"To", false}, {"Priority", true}, {"Why", false}};
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, plan_to_json(m, plan, inv->args, inv->n_args), &inv->err);
+		return output_print_object(inv->format, plan_failover_to_json(m, plan, inv->args, inv->n_args),
+					   &inv->err);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < plan->n_moves; i++)
-		add_failover_move_row(t, m, plan->moves[i]);
+		add_domain_failover_row(t, m, plan->moves[i]);
 	int rc = output_table_print_and_free(t, &inv->err);
 	if (rc < 0 || inv->format == OUTPUT_NAME)
 		return rc;
@@ -200,7 +201,7 @@ static int check_failover_feasible(const Gantry__CtlModel *m, const Gantry__CtlP
 	else if (sum.no_capacity != 0)
 		fprintf(stderr, "clusterctl: %zu HA domain%s would not find enough capacity\n", sum.no_capacity,
 			sum.no_capacity == 1 ? "" : "s");
-	else if (sum.starts != 0 && !plan_can_start_domains(m, plan, failed, n))
+	else if (sum.starts != 0 && !plan_survivors_can_start_domains(m, plan, failed, n))
 		fprintf(stderr, "clusterctl: %zu HA domain%s would not be restarted because the quorum is lost\n",
 			sum.starts, sum.starts == 1 ? "" : "s");
 	else
@@ -212,7 +213,7 @@ int cmd_whatif_fail(struct invocation *inv)
 {
 	Gantry__CtlPlan *plan = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_model(inv, &m);
+	int rc = cmd_fetch_cluster_state(inv, &m);
 
 	if (rc == 0)
 		rc = query_failover_plan(inv, inv->args, inv->n_args, &plan);

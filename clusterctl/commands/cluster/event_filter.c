@@ -14,7 +14,7 @@ static bool is_object_name_char(char c)
 	return isalnum((unsigned char)c) || (c != '\0' && strchr("._-+@", c));
 }
 
-static bool text_mentions_name(const char *text, const char *name)
+static bool event_text_mentions_object(const char *text, const char *name)
 {
 	size_t len = strlen(name);
 
@@ -32,7 +32,8 @@ bool event_filter_matches(const struct event_filter *filter, const Gantry__Event
 	if (e->time_ms < filter->since_ms)
 		return false;
 	for (size_t i = 0; i < filter->n_names; i++)
-		if (text_mentions_name(e->subject, filter->names[i]) || text_mentions_name(e->text, filter->names[i]))
+		if (event_text_mentions_object(e->subject, filter->names[i]) ||
+		    event_text_mentions_object(e->text, filter->names[i]))
 			return true;
 	return filter->n_names == 0;
 }

@@ -44,8 +44,8 @@ static const struct figure {
 	{"hung", units_parse_seconds, HA_SECONDS_MAX, offsetof(Gantry__HaPolicy, hung_s)},
 };
 
-static int set_ha_policy_number(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p,
-				struct err *err)
+static int set_ha_policy_numeric_field(const struct figure *f, const char *what, const char *text, Gantry__HaPolicy *p,
+				       struct err *err)
 {
 	uint64_t figure;
 	int rc = f->parse(what, text, 0, f->max, &figure, err);
@@ -182,7 +182,7 @@ const char *ha_policy_field_name(size_t i)
 int ha_policy_set_field(Gantry__HaPolicy *p, size_t i, const char *what, const char *text, struct err *err)
 {
 	if (i < ARRAY_SIZE(figures))
-		return set_ha_policy_number(&figures[i], what, text, p, err);
+		return set_ha_policy_numeric_field(&figures[i], what, text, p, err);
 	return names[i - ARRAY_SIZE(figures)].set(what, text, p, err);
 }
 
@@ -215,7 +215,7 @@ int ha_policy_apply_options(const struct invocation *inv, Gantry__HaPolicy *p, b
 
 /* ---- as text */
 
-char *ha_policy_ready_to_string(const Gantry__HaPolicy *p)
+char *ha_policy_readiness_check_text(const Gantry__HaPolicy *p)
 {
 	switch (p->ready_by) {
 	case READY(AGENT):
@@ -232,7 +232,7 @@ char *ha_policy_ready_to_string(const Gantry__HaPolicy *p)
 
 char *ha_policy_to_string(const Gantry__HaPolicy *p)
 {
-	_cleanup_free_ char *ready = ha_policy_ready_to_string(p);
+	_cleanup_free_ char *ready = ha_policy_readiness_check_text(p);
 	struct buf text = {0};
 
 	buf_printf(&text, "priority %u, order %u, ready by %s", p->priority, p->order, ready);

@@ -17,6 +17,6 @@ int ha_policy_set_field(Gantry__HaPolicy *p, size_t i, const char *what, const c
 /* Returns the value in the form that ha_policy_set_field() accepts. Owner: caller. */
 char *ha_policy_get_field(const Gantry__HaPolicy *p, size_t i);
 /* Returns "running", "agent", "port 10.0.0.5:80" or "time 30 s". Owner: caller. */
-char *ha_policy_ready_to_string(const Gantry__HaPolicy *p);
+char *ha_policy_readiness_check_text(const Gantry__HaPolicy *p);
 /* Describes the whole policy in a sentence. Owner: caller. */
 char *ha_policy_to_string(const Gantry__HaPolicy *p);

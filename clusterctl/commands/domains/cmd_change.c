@@ -20,7 +20,7 @@
 
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
 
-static int run_domain_change(struct invocation *inv, Gantry__CmdDomainChange *body)
+static int run_domain_reconfigure_task(struct invocation *inv, Gantry__CmdDomainChange *body)
 {
 	body->domain = (char *)inv->args[0];
 	return task_run(inv, &body->base, NULL);
@@ -48,7 +48,7 @@ int cmd_mem_set(struct invocation *inv)
 	int rc = parse_memory_size(inv, &body.memory_bytes);
 
 	body.what_case = WHAT(MEMORY_BYTES);
-	return rc < 0 ? rc : run_domain_change(inv, &body);
+	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
 int cmd_mem_max(struct invocation *inv)
@@ -57,7 +57,7 @@ int cmd_mem_max(struct invocation *inv)
 	int rc = parse_memory_size(inv, &body.max_memory_bytes);
 
 	body.what_case = WHAT(MAX_MEMORY_BYTES);
-	return rc < 0 ? rc : run_domain_change(inv, &body);
+	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
 int cmd_vcpu_set(struct invocation *inv)
@@ -68,13 +68,13 @@ int cmd_vcpu_set(struct invocation *inv)
 
 	body.what_case = WHAT(VCPUS);
 	body.vcpus = (uint32_t)vcpus;
-	return rc < 0 ? rc : run_domain_change(inv, &body);
+	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
 /* ---- disks ---- */
 
 /* Joins the arguments of one device, which may be one word or several. */
-static char *join_device_arguments(struct invocation *inv, size_t first)
+static char *concat_device_cli_args(struct invocation *inv, size_t first)
 {
 	struct buf text = {0};
 
@@ -85,7 +85,7 @@ static char *join_device_arguments(struct invocation *inv, size_t first)
 	return joined;
 }
 
-static void print_device_spec_note(void *data, size_t offset, const char *text)
+static void print_device_parse_warning(void *data, size_t offset, const char *text)
 {
 	fprintf(stderr, "clusterctl: warning: %s\n", text);
 }
@@ -113,12 +113,12 @@ char *cmd_find_unused_vdev(const Gantry__DomainSpec *spec)
 }
 
 /* Adds the next free device name if the disk has none. */
-static int parse_disk_without_vdev(struct invocation *inv, const char *text, Gantry__Disk **ret)
+static int parse_disk_and_assign_vdev(struct invocation *inv, const char *text, Gantry__Disk **ret)
 {
 	struct err first = inv->err;
 	Gantry__CtlModel *m = NULL;
 	size_t offset;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 	const Gantry__Domain *d = NULL;
 
 	if (rc == 0)
@@ -129,7 +129,7 @@ static int parse_disk_without_vdev(struct invocation *inv, const char *text, Gan
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc < 0)
 		return rc;
-	if (whole && xlcfg_disk_parse(whole, ret, &offset, print_device_spec_note, NULL, NULL) == 0)
+	if (whole && xlcfg_disk_parse(whole, ret, &offset, print_device_parse_warning, NULL, NULL) == 0)
 		return 0;
 	inv->err = first;
 	return fail_invalid_device_spec(inv, "disk", text);
@@ -138,17 +138,17 @@ static int parse_disk_without_vdev(struct invocation *inv, const char *text, Gan
 int cmd_block_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
-	_cleanup_free_ char *text = join_device_arguments(inv, 1);
+	_cleanup_free_ char *text = concat_device_cli_args(inv, 1);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, print_device_spec_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.attach_disk, &offset, print_device_parse_warning, NULL, &inv->err);
 
 	if (rc < 0)
-		rc = parse_disk_without_vdev(inv, text, &body.attach_disk);
+		rc = parse_disk_and_assign_vdev(inv, text, &body.attach_disk);
 	if (rc < 0)
 		return rc;
 	body.what_case = WHAT(ATTACH_DISK);
 	rc = domain_file_resolve_disk_path(inv, body.attach_disk);
-	rc = rc < 0 ? rc : run_domain_change(inv, &body);
+	rc = rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 	gantry__disk__free_unpacked(body.attach_disk, NULL);
 	return rc;
 }
@@ -165,12 +165,12 @@ static int resolve_disk_name(struct invocation *inv, const char *text, char **re
 	*ret = str_dup(text);
 	if (!isdigit((unsigned char)text[0]) || vdev_parse(text, &requested) < 0)
 		return 0;
-	rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 	if (rc < 0)
 		return rc;
 	d = view_find_domain(m, inv->args[0]);
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		if (vdev_parse(d->spec->disks[i]->vdev, &vdev) < 0 || vdev_compare(&vdev, &requested) != 0)
+		if (vdev_parse(d->spec->disks[i]->vdev, &vdev) < 0 || vdev_compare_disk_order(&vdev, &requested) != 0)
 			continue;
 		free(*ret);
 		*ret = str_dup(d->spec->disks[i]->vdev);
@@ -188,18 +188,18 @@ int cmd_block_detach(struct invocation *inv)
 	body.what_case = WHAT(DETACH_DISK);
 	body.force = invocation_option(inv, "force") != NULL;
 	body.detach_disk = vdev;
-	return rc < 0 ? rc : run_domain_change(inv, &body);
+	return rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 }
 
 static int parse_disk_io_limits(struct invocation *inv, Gantry__DiskLimits **ret)
 {
-	_cleanup_free_ char *text = join_device_arguments(inv, 2);
+	_cleanup_free_ char *text = concat_device_cli_args(inv, 2);
 	int rc = 0;
 
 	for (char *rest = strcmp(text, "none") == 0 ? NULL : text; rc == 0 && rest;) {
 		char *value = strsep(&rest, ","), *key = strsep(&value, "=");
 
-		rc = disk_limits_set(ret, key, value ? value : "", &inv->err);
+		rc = disk_limits_set_option(ret, key, value ? value : "", &inv->err);
 	}
 	return rc < 0 ? fail_invalid_device_spec(inv, "disk", inv->args[1]) : 0;
 }
@@ -216,7 +216,7 @@ int cmd_block_limit(struct invocation *inv)
 	disk.vdev = vdev;
 	body.what_case = WHAT(LIMIT_DISK);
 	body.limit_disk = &disk;
-	rc = rc < 0 ? rc : run_domain_change(inv, &body);
+	rc = rc < 0 ? rc : run_domain_reconfigure_task(inv, &body);
 	free(disk.limits);
 	return rc;
 }
@@ -231,12 +231,12 @@ int cmd_cd_insert(struct invocation *inv)
 	_cleanup_free_ char *text =
 		str_printf("vdev=%s,devtype=cdrom,access=ro,target=%s", inv->args[1], prefixed ? path + 1 : target);
 	size_t offset;
-	int rc = xlcfg_disk_parse(text, &body.medium, &offset, print_device_spec_note, NULL, &inv->err);
+	int rc = xlcfg_disk_parse(text, &body.medium, &offset, print_device_parse_warning, NULL, &inv->err);
 
 	if (rc < 0)
 		return fail_invalid_device_spec(inv, "ISO image", inv->args[2]);
 	body.what_case = WHAT(MEDIUM);
-	rc = run_domain_change(inv, &body);
+	rc = run_domain_reconfigure_task(inv, &body);
 	gantry__disk__free_unpacked(body.medium, NULL);
 	return rc;
 }
@@ -250,7 +250,7 @@ int cmd_cd_eject(struct invocation *inv)
 	none.empty = true;
 	body.what_case = WHAT(MEDIUM);
 	body.medium = &none;
-	return run_domain_change(inv, &body);
+	return run_domain_reconfigure_task(inv, &body);
 }
 
 /* ---- NICs ---- */
@@ -259,11 +259,11 @@ int cmd_network_attach(struct invocation *inv)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	Gantry__DomainSpec *spec = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init);
-	_cleanup_free_ char *text = join_device_arguments(inv, 1);
+	_cleanup_free_ char *text = concat_device_cli_args(inv, 1);
 	Gantry__Nic *nic = NULL;
 	uint8_t random[64];
 	size_t offset;
-	int rc = xlcfg_vif_parse(text, &nic, &offset, print_device_spec_note, NULL, &inv->err);
+	int rc = xlcfg_vif_parse(text, &nic, &offset, print_device_parse_warning, NULL, &inv->err);
 
 	if (rc < 0)
 		rc = fail_invalid_device_spec(inv, "NIC", text);
@@ -272,12 +272,12 @@ int cmd_network_attach(struct invocation *inv)
 	if (nic)
 		PB_APPEND(spec, nics, nic);
 	if (rc == 0) {
-		spec_choose_nic_models(spec, "virtio");
+		spec_default_hvm_nic_models(spec, "virtio");
 		spec_fill_defaults(spec, random);
-		cmd_warn_of_bridges(inv, spec);
+		cmd_warn_of_missing_bridges(inv, spec);
 		body.what_case = WHAT(ATTACH_NIC);
 		body.attach_nic = nic;
-		rc = run_domain_change(inv, &body);
+		rc = run_domain_reconfigure_task(inv, &body);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;
@@ -289,14 +289,14 @@ int cmd_network_detach(struct invocation *inv)
 
 	body.what_case = WHAT(DETACH_NIC);
 	body.detach_nic = (char *)inv->args[1];
-	return run_domain_change(inv, &body);
+	return run_domain_reconfigure_task(inv, &body);
 }
 
 /* ---- lists ---- */
 
 static int fetch_domain(struct invocation *inv, Gantry__CtlModel **ret_model, const Gantry__Domain **ret)
 {
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], ret_model);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], ret_model);
 
 	if (rc < 0)
 		return rc;

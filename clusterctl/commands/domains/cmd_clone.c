@@ -16,7 +16,7 @@
 #include "lib/spec/spec.h"
 
 /* Values that differ between the clones, one for each; empty if the option is not given. */
-struct own_values {
+struct per_clone_values {
 	char **names, **addresses, **hostnames;
 	size_t n_names, n_addresses, n_hostnames;
 };
@@ -75,7 +75,7 @@ static int parse_clone_settings(struct invocation *inv, Gantry__DomainSpec *spec
 				return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 						      "'%.60s' cannot be set: the cluster chooses it for each clone",
 						      settings[i]);
-	return cmd_spec_change(inv, spec, settings, n);
+	return cmd_apply_overrides_to_spec(inv, spec, settings, n);
 }
 
 static int propose_domain_clone(struct invocation *inv, const Gantry__Domain *d, Gantry__CmdDomainClone *body)
@@ -87,7 +87,8 @@ static int propose_domain_clone(struct invocation *inv, const Gantry__Domain *d,
 }
 
 /* Expands the option's value for n machines; 'dhcp' applies to all of them. */
-static int expand_per_clone_option(struct invocation *inv, const char *option, size_t n, char ***ret, size_t *ret_n)
+static int expand_option_range_for_clones(struct invocation *inv, const char *option, size_t n, char ***ret,
+					  size_t *ret_n)
 {
 	const char *value = invocation_option(inv, option);
 	int rc;
@@ -104,17 +105,17 @@ static int expand_per_clone_option(struct invocation *inv, const char *option, s
 }
 
 /* Adds the cloud-init data of each clone. */
-static int parse_clone_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct own_values *own)
+static int parse_clone_cloud_init(struct invocation *inv, Gantry__DomainSpec *like, struct per_clone_values *own)
 {
-	int rc = expand_per_clone_option(inv, "ip", own->n_names, &own->addresses, &own->n_addresses);
+	int rc = expand_option_range_for_clones(inv, "ip", own->n_names, &own->addresses, &own->n_addresses);
 
 	if (rc == 0)
-		rc = expand_per_clone_option(inv, "hostname", own->n_names, &own->hostnames, &own->n_hostnames);
-	cloud_init_forget_identity(like);
+		rc = expand_option_range_for_clones(inv, "hostname", own->n_names, &own->hostnames, &own->n_hostnames);
+	cloud_init_clear_identity(like);
 	return rc == 0 ? cloud_init_options_apply(inv, like) : rc;
 }
 
-static int set_per_clone_cloud_init(struct invocation *inv, const struct own_values *own, size_t i,
+static int set_per_clone_cloud_init(struct invocation *inv, const struct per_clone_values *own, size_t i,
 				    Gantry__DomainSpec *spec)
 {
 	if (own->n_hostnames > 0)
@@ -126,7 +127,7 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdDomainClone body = GANTRY__CMD_DOMAIN_CLONE__INIT;
 	Gantry__DomainSpec *like = pb_clone(d->spec), *spec;
-	struct own_values own = {0};
+	struct per_clone_values own = {0};
 	int rc;
 
 	like->protected_ = false;
@@ -147,9 +148,9 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 	while (body.n_clones > 0)
 		PB_REMOVE(&body, clones, body.n_clones - 1);
 	free(body.clones);
-	pb_strings_set(&own.names, &own.n_names, NULL, 0);
-	pb_strings_set(&own.addresses, &own.n_addresses, NULL, 0);
-	pb_strings_set(&own.hostnames, &own.n_hostnames, NULL, 0);
+	pb_set_string_array(&own.names, &own.n_names, NULL, 0);
+	pb_set_string_array(&own.addresses, &own.n_addresses, NULL, 0);
+	pb_set_string_array(&own.hostnames, &own.n_hostnames, NULL, 0);
 	gantry__domain_spec__free_unpacked(like, NULL);
 	return rc;
 }
@@ -157,7 +158,7 @@ static int clone_domain(struct invocation *inv, const Gantry__Domain *d)
 int cmd_clone(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_model_with_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_with_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;

@@ -17,7 +17,7 @@ static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpe
 	size_t n;
 
 	if (inv->format != OUTPUT_TABLE)
-		return output_object(inv->format, pbjson_from_message(&spec->cloud_init->base, true), err);
+		return output_print_object(inv->format, pbjson_from_message(&spec->cloud_init->base, true), err);
 	char **items = cloud_init_to_option_list(spec, &n);
 	for (size_t i = 0; i < n; i++) {
 		puts(items[i]);
@@ -30,13 +30,13 @@ static int show_cloud_init(const struct invocation *inv, const Gantry__DomainSpe
 }
 
 /* Keeps the instance ID, so that the guest does not run cloud-init again. */
-static void forget_cloud_init_data(Gantry__CloudInit *c)
+static void clear_cloud_init_secrets(Gantry__CloudInit *c)
 {
 	pb_set_string(&c->user_data, NULL);
 	pb_set_string(&c->password_hash, NULL);
 }
 
-static int change_cloud_init(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
+static int update_domain_cloud_init(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *spec)
 {
 	static const uint8_t zeros[64]; /* there is nothing left to choose */
 	_cleanup_free_ char *text = NULL;
@@ -45,11 +45,11 @@ static int change_cloud_init(struct invocation *inv, const Gantry__DomainSpec *s
 	spec_fill_defaults(spec, zeros);
 	cloud_init_renew_instance_id(spec, seen);
 	if (invocation_option(inv, "forget"))
-		forget_cloud_init_data(spec->cloud_init);
+		clear_cloud_init_secrets(spec->cloud_init);
 	if (rc == 0)
-		rc = spec_check_edited(spec, seen, &inv->err);
+		rc = spec_check_edited_domain(spec, seen, &inv->err);
 	if (rc == 0)
-		rc = cmd_edit_by_spec(inv, seen, spec, &text);
+		rc = cmd_submit_edited_domain_spec(inv, seen, spec, &text);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("%s\n", text ? text : "nothing to change");
 	return rc;
@@ -63,7 +63,7 @@ int cmd_cloud_init(struct invocation *inv)
 	if (shows + forgets + cloud_init_options_given(inv) != 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "nothing to do: use --show, --forget or an option that changes the data");
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
@@ -71,7 +71,7 @@ int cmd_cloud_init(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "domain '%s' has no cloud-init data",
 				    seen->name);
 	else
-		rc = shows ? show_cloud_init(inv, seen, &inv->err) : change_cloud_init(inv, seen, spec);
+		rc = shows ? show_cloud_init(inv, seen, &inv->err) : update_domain_cloud_init(inv, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	return rc;

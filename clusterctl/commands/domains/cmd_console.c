@@ -17,12 +17,12 @@
 #include "lib/base/limits.h"
 #include "lib/base/write_all.h"
 
-#define ESCAPE_KEY 0x1d /* Ctrl-] */
-#define SILENCE_MS 1000 /* silence that ends it without a terminal */
-#define OPEN_MS 10000	/* for another host to open the console */
+#define ESCAPE_KEY 0x1d	  /* Ctrl-] */
+#define IDLE_EXIT_MS 1000 /* silence that ends it without a terminal */
+#define OPEN_MS 10000	  /* for another host to open the console */
 #define READ_BYTES 4096
-#define FOLLOW_TRIES 40 /* attempts to find a guest whose console was closed */
-#define FOLLOW_PAUSE_MS 250
+#define RECONNECT_TRIES 40 /* attempts to find a guest whose console was closed */
+#define RECONNECT_PAUSE_MS 250
 #define SETTLE_MS 200
 
 struct console {
@@ -38,7 +38,7 @@ struct console {
 	char *host, *closed; /* closed: reason why the console was closed, or NULL */
 };
 
-static int send_console_data(struct console *con, const uint8_t *data, size_t len)
+static int send_input_to_guest_console(struct console *con, const uint8_t *data, size_t len)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleData body = GANTRY__CONSOLE_DATA__INIT;
@@ -52,7 +52,7 @@ static int send_console_data(struct console *con, const uint8_t *data, size_t le
 }
 
 /* Returns false at the end of the output. */
-static bool read_console_input(struct console *con)
+static bool forward_stdin_to_console(struct console *con)
 {
 	uint8_t data[READ_BYTES];
 	ssize_t n = read(STDIN_FILENO, data, sizeof(data));
@@ -62,16 +62,16 @@ static bool read_console_input(struct console *con)
 	uint8_t *escape = con->tty ? memchr(data, ESCAPE_KEY, (size_t)n) : NULL;
 	size_t len = escape ? (size_t)(escape - data) : (size_t)n;
 	if (len > 0)
-		send_console_data(con, data, len);
+		send_input_to_guest_console(con, data, len);
 	con->left = con->left || escape;
 	return n > 0 && !escape;
 }
 
-static void on_console_input(uv_poll_t *handle, int status, int events)
+static void on_console_stdin_readable(uv_poll_t *handle, int status, int events)
 {
 	struct console *con = handle->data;
 
-	if (status == 0 && read_console_input(con))
+	if (status == 0 && forward_stdin_to_console(con))
 		return;
 	uv_poll_stop(handle);
 	con->input_ended = true;
@@ -80,17 +80,17 @@ static void on_console_input(uv_poll_t *handle, int status, int events)
 }
 
 /* Regular files cannot be polled; each read is at most what a console accepts at once. */
-static int open_console_input(struct console *con, struct err *err)
+static int start_reading_console_stdin(struct console *con, struct err *err)
 {
 	struct stat st;
 
 	if (fstat(STDIN_FILENO, &st) < 0 || S_ISREG(st.st_mode)) {
-		while (read_console_input(con))
+		while (forward_stdin_to_console(con))
 			;
 		con->input_ended = true;
 		return 0;
 	}
-	int rc = uv_poll_init(ctl_client_loop(con->client), &con->input, STDIN_FILENO);
+	int rc = uv_poll_init(ctl_client_get_event_loop(con->client), &con->input, STDIN_FILENO);
 	if (rc == -EPERM) { /* /dev/null */
 		con->input_ended = true;
 		return 0;
@@ -99,7 +99,7 @@ static int open_console_input(struct console *con, struct err *err)
 		return err_set(err, -rc, "cannot poll stdin: %s", strerror(-rc));
 	con->input.data = con;
 	con->input_open = true;
-	uv_poll_start(&con->input, UV_READABLE, on_console_input);
+	uv_poll_start(&con->input, UV_READABLE, on_console_stdin_readable);
 	return 0;
 }
 
@@ -111,16 +111,16 @@ static void set_console_input_paused(struct console *con, bool hold)
 	if (hold)
 		uv_poll_stop(&con->input);
 	else
-		uv_poll_start(&con->input, UV_READABLE, on_console_input);
+		uv_poll_start(&con->input, UV_READABLE, on_console_stdin_readable);
 }
 
 /* Runs until the console is closed (con->closed has the reason), the user detaches, or, without a terminal, the output
  * ends. */
-static int relay_console(struct console *con, uint64_t id, struct err *err)
+static int relay_guest_console_io(struct console *con, uint64_t id, struct err *err)
 {
 	for (;;) {
 		Gantry__CtlMessage *message = NULL;
-		uint64_t silence = con->open ? SILENCE_MS : OPEN_MS;
+		uint64_t silence = con->open ? IDLE_EXIT_MS : OPEN_MS;
 		uint64_t deadline = con->settling ? clock_monotonic_ms() + SETTLE_MS
 				    : con->tty	  ? 0
 						  : clock_monotonic_ms() + silence;
@@ -152,7 +152,7 @@ static int relay_console(struct console *con, uint64_t id, struct err *err)
 	}
 }
 
-static int open_console(struct invocation *inv, struct console *con, uint64_t *ret_id)
+static int connect_to_guest_console(struct invocation *inv, struct console *con, uint64_t *ret_id)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__ConsoleOpen body = GANTRY__CONSOLE_OPEN__INIT;
@@ -171,7 +171,7 @@ static bool is_guest_still_running(struct invocation *inv, struct console *con)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d =
-		cmd_fetch_domain_model(inv, inv->args[0], &m) == 0 ? view_find_domain(m, inv->args[0]) : NULL;
+		cmd_fetch_domain_state(inv, inv->args[0], &m) == 0 ? view_find_domain(m, inv->args[0]) : NULL;
 	bool lives =
 		d && d->host[0] != '\0' && d->up_since_ms != 0 && (!con->host || d->up_since_ms == con->up_since_ms);
 
@@ -191,32 +191,32 @@ static int relay_console_with_reconnect(struct invocation *inv, struct console *
 {
 	bool known = is_guest_still_running(inv, con);
 	uint64_t id;
-	int rc = open_console(inv, con, &id);
+	int rc = connect_to_guest_console(inv, con, &id);
 
 	/* Input that is sent before the console is open would be lost. */
 	if (rc == 0 && (!con->read_only || con->tty))
-		rc = open_console_input(con, &inv->err);
+		rc = start_reading_console_stdin(con, &inv->err);
 	if (rc == 0)
-		rc = relay_console(con, id, &inv->err);
+		rc = relay_guest_console_io(con, id, &inv->err);
 	if (rc < 0 && con->tty && !con->read_only && inv->err.status == STATUS(EXISTS)) {
 		fprintf(stderr, "somebody else is using this console: you can only watch\r\n");
 		con->read_only = true;
-		rc = open_console(inv, con, &id);
+		rc = connect_to_guest_console(inv, con, &id);
 		if (rc == 0)
-			rc = relay_console(con, id, &inv->err);
+			rc = relay_guest_console_io(con, id, &inv->err);
 	}
 	/* The console is closed for a moment while the guest changes its host or the agent restarts. */
 	con->history = 0;
-	for (int tries = 0; known && con->closed && rc <= 0 && tries < FOLLOW_TRIES && is_guest_still_running(inv, con);
-	     tries++) {
+	for (int tries = 0;
+	     known && con->closed && rc <= 0 && tries < RECONNECT_TRIES && is_guest_still_running(inv, con); tries++) {
 		_cleanup_free_ char *closed = TAKE_PTR(con->closed);
 		struct err ignored;
 
 		set_console_input_paused(con, true);
-		rc = open_console(inv, con, &id);
+		rc = connect_to_guest_console(inv, con, &id);
 		if (rc == 0)
-			rc = relay_console(con, id, &ignored);
-		if (rc < 0 && ctl_sleep(con->client, FOLLOW_PAUSE_MS, &ignored) == 0)
+			rc = relay_guest_console_io(con, id, &ignored);
+		if (rc < 0 && ctl_sleep(con->client, RECONNECT_PAUSE_MS, &ignored) == 0)
 			con->closed = TAKE_PTR(closed);
 		else if (rc == 0)
 			tries = 0;
@@ -246,9 +246,9 @@ static int run_console_in_raw_terminal(struct invocation *inv, struct console *c
 	return rc;
 }
 
-static int run_console(struct invocation *inv, struct console *con)
+static int run_guest_console_session(struct invocation *inv, struct console *con)
 {
-	int rc = invocation_client(inv, &con->client);
+	int rc = invocation_get_ctl_client(inv, &con->client);
 
 	if (rc < 0)
 		return rc;
@@ -265,7 +265,7 @@ static int run_console(struct invocation *inv, struct console *con)
 
 int cmd_console_attach(struct invocation *inv)
 {
-	return run_console(inv, &(struct console){.history = LIMIT_CONSOLE_HISTORY_BYTES});
+	return run_guest_console_session(inv, &(struct console){.history = LIMIT_CONSOLE_HISTORY_BYTES});
 }
 
 int cmd_console(struct invocation *inv)
@@ -284,5 +284,5 @@ int cmd_console(struct invocation *inv)
 				      "invalid --num '%.20s': a domain has only console 0", number);
 	int rc = history ? units_parse_bytes("--history", history, 0, &con.history, &inv->err) : 0;
 
-	return rc < 0 ? rc : run_console(inv, &con);
+	return rc < 0 ? rc : run_guest_console_session(inv, &con);
 }

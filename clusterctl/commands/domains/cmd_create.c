@@ -79,7 +79,8 @@ static int check_domain_files_exist(struct invocation *inv, const Gantry__Domain
 	return 0;
 }
 
-int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct domain_file_way *way)
+int domain_file_check_paths_exist(struct invocation *inv, const Gantry__DomainSpec *spec,
+				  const struct domain_file_way *way)
 {
 	struct hostconf conf = {0};
 	int rc = hostconf_read(PATH_HOST_CONFIG, &conf, NULL) < 0 ? 0 : check_domain_files_exist(inv, spec, &conf, way);
@@ -90,8 +91,8 @@ int domain_file_check_host(struct invocation *inv, const Gantry__DomainSpec *spe
 
 /* Starts a domain whose disk is on this host here, as xl does, unless --host is given. *way may then borrow from conf.
  */
-static void choose_start_host(struct invocation *inv, const Gantry__DomainSpec *spec, const struct hostconf *conf,
-			      struct domain_file_way *way)
+static void pick_this_host_if_disk_is_local(struct invocation *inv, const Gantry__DomainSpec *spec,
+					    const struct hostconf *conf, struct domain_file_way *way)
 {
 	const char *disk = !inv->host && !inv->socket ? find_host_local_disk(spec) : NULL;
 
@@ -110,7 +111,7 @@ static bool has_same_disk_target(const Gantry__Disk *a, const Gantry__Disk *b)
 }
 
 /* Two files can have the same name by mistake; the disks identify the domain. */
-static bool is_same_domain_by_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
+static bool domain_specs_match_by_disks(const Gantry__DomainSpec *a, const Gantry__DomainSpec *b)
 {
 	bool a_writes = false, b_writes = false;
 
@@ -126,7 +127,7 @@ static bool is_same_domain_by_disks(const Gantry__DomainSpec *a, const Gantry__D
 	return !a_writes || !b_writes;
 }
 
-static int check_can_recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+static int check_can_redefine_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
 				     const Gantry__DomainSpec *spec, bool no_ha)
 {
 	const char *name = d->spec->name;
@@ -142,7 +143,7 @@ static int check_can_recreate_domain(struct invocation *inv, const Gantry__CtlMo
 				      "domain '%s' is saved: continue it with 'clusterctl restore %s', or boot it with "
 				      "'clusterctl start %s --discard'",
 				      name, name, name);
-	if (strcmp(d->spec->uuid, spec->uuid) != 0 || !is_same_domain_by_disks(d->spec, spec))
+	if (strcmp(d->spec->uuid, spec->uuid) != 0 || !domain_specs_match_by_disks(d->spec, spec))
 		return err_set_status(&inv->err, EEXIST, STATUS(EXISTS),
 				      "domain '%s' already exists, with %s: use another name, or undefine it first",
 				      name, strcmp(d->spec->uuid, spec->uuid) != 0 ? "another uuid" : "other disks");
@@ -153,20 +154,20 @@ static int check_can_recreate_domain(struct invocation *inv, const Gantry__CtlMo
 }
 
 /* Updates the domain from its file, keeps its UUID and addresses, and starts it. */
-static int recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
-			   Gantry__DomainSpec *spec, const struct domain_file_way *way)
+static int redefine_and_start_domain(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *d,
+				     Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
 	Gantry__CmdDomainStart body = GANTRY__CMD_DOMAIN_START__INIT;
 	Gantry__DomainSpec *seen = next_spec_of_domain(d);
 	_cleanup_free_ char *changed = NULL;
-	int rc = domain_finish_spec(spec, seen, &inv->err);
+	int rc = domain_complete_and_check_spec(spec, seen, &inv->err);
 
 	if (rc == 0)
-		rc = check_can_recreate_domain(inv, m, d, spec, way->no_ha);
+		rc = check_can_redefine_domain(inv, m, d, spec, way->no_ha);
 	if (rc == 0)
-		rc = domain_file_check_host(inv, spec, way);
+		rc = domain_file_check_paths_exist(inv, spec, way);
 	if (rc == 0)
-		rc = cmd_edit_by_spec(inv, seen, spec, &changed);
+		rc = cmd_submit_edited_domain_spec(inv, seen, spec, &changed);
 	if (rc == 0 && changed && !inv->quiet)
 		fprintf(stderr, "%s\n", changed);
 	body.domain = seen->uuid;
@@ -180,7 +181,7 @@ static int recreate_domain(struct invocation *inv, const Gantry__CtlModel *m, co
 	return rc;
 }
 
-static const Gantry__Domain *domain_of_name(const Gantry__CtlModel *m, const char *name)
+static const Gantry__Domain *find_domain_by_name(const Gantry__CtlModel *m, const char *name)
 {
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (strcmp(m->model->domains[i]->spec->name, name) == 0)
@@ -204,25 +205,25 @@ static int attach_console(struct invocation *inv, const char *name)
 	return rc;
 }
 
-static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struct domain_file_way *way)
+static int create_or_redefine_domain(struct invocation *inv, Gantry__DomainSpec *spec, struct domain_file_way *way)
 {
 	struct hostconf conf = {0};
 	Gantry__CtlModel *m = NULL;
 	int rc = 0;
 
 	if (hostconf_read(PATH_HOST_CONFIG, &conf, NULL) == 0)
-		choose_start_host(inv, spec, &conf, way);
-	cmd_warn_of_bridges(inv, spec);
+		pick_this_host_if_disk_is_local(inv, spec, &conf, way);
+	cmd_warn_of_missing_bridges(inv, spec);
 	if (way->start)
-		rc = cmd_fetch_model_with_secrets(inv, spec->name, &m);
+		rc = cmd_fetch_domain_with_secrets(inv, spec->name, &m);
 	if (m)
-		cmd_warn_of_default_bridge(inv, m, spec);
-	const Gantry__Domain *known = m ? domain_of_name(m, spec->name) : NULL;
+		cmd_warn_if_bridge_lacks_uplink(inv, m, spec);
+	const Gantry__Domain *known = m ? find_domain_by_name(m, spec->name) : NULL;
 	if (rc == 0 && known) {
-		rc = recreate_domain(inv, m, known, spec, way);
+		rc = redefine_and_start_domain(inv, m, known, spec, way);
 	} else if (rc == 0) {
-		rc = domain_finish_spec(spec, NULL, &inv->err);
-		rc = rc < 0 ? rc : domain_file_check_host(inv, spec, way);
+		rc = domain_complete_and_check_spec(spec, NULL, &inv->err);
+		rc = rc < 0 ? rc : domain_file_check_paths_exist(inv, spec, way);
 		rc = rc < 0 ? rc : domain_file_define_in_cluster(inv, spec, way);
 	}
 	if (m)
@@ -233,13 +234,13 @@ static int define_domain(struct invocation *inv, Gantry__DomainSpec *spec, struc
 
 static int dry_run_domain_create(struct invocation *inv, Gantry__DomainSpec *spec, const struct domain_file_way *way)
 {
-	int rc = domain_finish_spec(spec, NULL, &inv->err);
+	int rc = domain_complete_and_check_spec(spec, NULL, &inv->err);
 
 	if (rc == 0)
-		rc = domain_file_check_host(inv, spec, way);
+		rc = domain_file_check_paths_exist(inv, spec, way);
 	return rc < 0 ? rc
-		      : output_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_to_json(spec),
-				      &inv->err);
+		      : output_print_object(inv->format_given ? inv->format : OUTPUT_JSON, domain_file_to_json(spec),
+					    &inv->err);
 }
 
 /* xl accepts KEY=VALUE also before the file. Moves the file to the front. */
@@ -289,7 +290,7 @@ int cmd_create(struct invocation *inv)
 		return rc;
 	rc = cloud_init_options_apply(inv, spec);
 	if (rc == 0)
-		rc = dry ? dry_run_domain_create(inv, spec, &way) : define_domain(inv, spec, &way);
+		rc = dry ? dry_run_domain_create(inv, spec, &way) : create_or_redefine_domain(inv, spec, &way);
 	if (rc == 0 && console && !dry)
 		rc = attach_console(inv, spec->name);
 	gantry__domain_spec__free_unpacked(spec, NULL);

@@ -14,7 +14,7 @@
 
 static int fetch_model_with_host_devices(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_partial_model(
+	return cmd_fetch_cluster_state_subset(
 		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .host_facts = true}, ret);
 }
 
@@ -23,12 +23,12 @@ static const char *get_json_string(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
-static char *cell_or_dash(const char *text)
+static char *table_cell_or_dash(const char *text)
 {
 	return str_dup(*text ? text : "-");
 }
 
-static char *format_list_cell(const json_t *list)
+static char *json_array_to_table_cell(const json_t *list)
 {
 	struct buf text = {0};
 	const json_t *one;
@@ -37,7 +37,7 @@ static char *format_list_cell(const json_t *list)
 
 	json_array_foreach (list, i, one)
 		buf_printf(&text, "%s%s", i ? "," : "", json_string_value(one));
-	joined = cell_or_dash(buf_str(&text));
+	joined = table_cell_or_dash(buf_str(&text));
 	buf_free(&text);
 	return joined;
 }
@@ -45,7 +45,7 @@ static char *format_list_cell(const json_t *list)
 /* ---- the cluster's devices ---- */
 
 /* Returns "hostA: 1 of 2 free; hostB: ...". The functions of an IOMMU group count once. Owner: caller. */
-static char *format_device_hosts_cell(const Gantry__ClusterModel *s, const json_t *device)
+static char *format_free_devices_per_host(const Gantry__ClusterModel *s, const json_t *device)
 {
 	struct buf text = {0};
 	char *joined;
@@ -93,7 +93,7 @@ static int list_device_mappings(struct invocation *inv, const Gantry__ClusterMod
 	for (size_t i = 0; i < s->n_devices; i++) {
 		json_t *json = device_view_mapping_json(s, s->devices[i]);
 		char *const cells[] = {str_dup(s->devices[i]->name), str_dup(s->devices[i]->match),
-				       format_device_hosts_cell(s, json)};
+				       format_free_devices_per_host(s, json)};
 
 		output_table_add_row(t, cells, json);
 	}
@@ -115,10 +115,10 @@ static int list_host_devices(struct invocation *inv, const Gantry__ClusterModel 
 			str_dup(d->address),
 			str_printf("%s:%s%s%s", device_kind_to_string(d->kind), *d->mdev_type ? d->mdev_type : d->id,
 				   *d->serial ? ",serial=" : "", d->serial),
-			cell_or_dash(d->group),
-			cell_or_dash(d->driver),
-			format_list_cell(json_object_get(json, "names")),
-			format_list_cell(json_object_get(json, "domains")),
+			table_cell_or_dash(d->group),
+			table_cell_or_dash(d->driver),
+			json_array_to_table_cell(json_object_get(json, "names")),
+			json_array_to_table_cell(json_object_get(json, "domains")),
 			str_printf("%s%s%s%s%s", d->product, *d->nic ? " of " : "", d->nic,
 				   *d->obstacle ? "; not for domains: " : "", d->obstacle),
 		};
@@ -146,11 +146,11 @@ static int cmd_device_list(struct invocation *inv)
 
 static int cmd_device_create(struct invocation *inv)
 {
-	Gantry__CmdDeviceAdd body = GANTRY__CMD_DEVICE_ADD__INIT;
+	Gantry__CmdDeviceMappingCreate body = GANTRY__CMD_DEVICE_MAPPING_CREATE__INIT;
 	Gantry__Device device = GANTRY__DEVICE__INIT;
 	Gantry__CtlModel *m = NULL;
 	struct device_match match;
-	int rc = device_match_parse(inv->args[1], &match, &inv->err);
+	int rc = device_parse_match_rule(inv->args[1], &match, &inv->err);
 
 	if (rc == 0)
 		rc = fetch_model_with_host_devices(inv, &m);
@@ -162,7 +162,7 @@ static int cmd_device_create(struct invocation *inv)
 	body.change = invocation_has_verb(inv, "set");
 
 	json_t *json = device_view_mapping_json(m->model, &device);
-	_cleanup_free_ char *hosts = format_device_hosts_cell(m->model, json);
+	_cleanup_free_ char *hosts = format_free_devices_per_host(m->model, json);
 	_cleanup_free_ char *done = str_printf("device %s is set (%s); domains use it with %s = [ '%s' ]", device.name,
 					       hosts, match.kind == DEVICE(USB) ? "usbdev" : "pci", device.name);
 
@@ -173,7 +173,7 @@ static int cmd_device_create(struct invocation *inv)
 
 static int cmd_device_delete(struct invocation *inv)
 {
-	Gantry__CmdDeviceRemove body = GANTRY__CMD_DEVICE_REMOVE__INIT;
+	Gantry__CmdDeviceMappingDelete body = GANTRY__CMD_DEVICE_MAPPING_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("device %s is deleted", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -183,7 +183,8 @@ static int cmd_device_delete(struct invocation *inv)
 /* ---- the devices of a domain ---- */
 
 /* xl takes the parts of a USB device as separate arguments. */
-static int change_domain_device(struct invocation *inv, Gantry__DeviceKind kind, Gantry__CmdDomainChange__WhatCase what)
+static int attach_or_detach_host_device(struct invocation *inv, Gantry__DeviceKind kind,
+					Gantry__CmdDomainChange__WhatCase what)
 {
 	Gantry__CmdDomainChange body = GANTRY__CMD_DOMAIN_CHANGE__INIT;
 	char item[DEVICE_TEXT_BYTES];
@@ -205,26 +206,26 @@ static int change_domain_device(struct invocation *inv, Gantry__DeviceKind kind,
 
 static int cmd_pci_attach(struct invocation *inv)
 {
-	return change_domain_device(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
+	return attach_or_detach_host_device(inv, DEVICE(PCI), WHAT(ATTACH_PCI));
 }
 
 static int cmd_pci_detach(struct invocation *inv)
 {
-	return change_domain_device(inv, DEVICE(PCI), WHAT(DETACH_PCI));
+	return attach_or_detach_host_device(inv, DEVICE(PCI), WHAT(DETACH_PCI));
 }
 
 static int cmd_usb_attach(struct invocation *inv)
 {
-	return change_domain_device(inv, DEVICE(USB), WHAT(ATTACH_USB));
+	return attach_or_detach_host_device(inv, DEVICE(USB), WHAT(ATTACH_USB));
 }
 
 static int cmd_usb_detach(struct invocation *inv)
 {
-	return change_domain_device(inv, DEVICE(USB), WHAT(DETACH_USB));
+	return attach_or_detach_host_device(inv, DEVICE(USB), WHAT(DETACH_USB));
 }
 
 /* Returns what the domain has for items[i], or NULL. An item may be there several times. */
-static const Gantry__HeldDevice *find_assigned_device(const Gantry__DomainSpec *spec, char *const *items, size_t i)
+static const Gantry__HeldDevice *find_assigned_host_device(const Gantry__DomainSpec *spec, char *const *items, size_t i)
 {
 	size_t before = 0;
 
@@ -242,13 +243,14 @@ static int list_passthrough_devices(struct invocation *inv, const Gantry__Domain
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	for (size_t i = 0; i < n; i++) {
-		const Gantry__HeldDevice *held = find_assigned_device(d->spec, items, i);
+		const Gantry__HeldDevice *held = find_assigned_host_device(d->spec, items, i);
 		const char *host = held ? d->host : device_name_is_valid(items[i]) ? "" : d->spec->device_host;
 		json_t *addresses = json_array();
 
 		for (size_t k = 0; held && k < held->n_addresses; k++)
 			json_array_append_new(addresses, json_string(held->addresses[k]));
-		char *const cells[] = {str_dup(items[i]), cell_or_dash(host), format_list_cell(addresses)};
+		char *const cells[] = {str_dup(items[i]), table_cell_or_dash(host),
+				       json_array_to_table_cell(addresses)};
 
 		output_table_add_row(
 			t, cells, json_pack("{s:s, s:s, s:o}", "name", items[i], "host", host, "addresses", addresses));
@@ -256,12 +258,12 @@ static int list_passthrough_devices(struct invocation *inv, const Gantry__Domain
 	return output_table_print_and_free(t, &inv->err);
 }
 
-static int list_domain_devices(struct invocation *inv)
+static int list_domain_pci_or_usb(struct invocation *inv)
 {
 	bool usb = inv->command->name[0] == 'u';
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
@@ -315,12 +317,12 @@ const struct command commands_device[] = {
 	 .summary = "Attach a PCI device or mediated device of the host to a domain"},
 	{OF_DOMAIN("pci-detach", "DOMAIN NAME|ADDRESS", 2, 2, cmd_pci_detach),
 	 .summary = "Detach a PCI device from a domain, and give it back to the host"},
-	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's PCI devices"},
+	{OF_DOMAIN("pci-list", "DOMAIN", 1, 1, list_domain_pci_or_usb), .summary = "List a domain's PCI devices"},
 	{OF_DOMAIN("usbdev-attach", "DOMAIN NAME|ADDRESS...", 2, 6, cmd_usb_attach),
 	 .summary = "Attach a USB device of the host to a domain",
 	 .details = "ADDRESS is hostbus=N hostaddr=N, or VENDOR:PRODUCT, as lsusb shows them."},
 	{OF_DOMAIN("usbdev-detach", "DOMAIN NAME|ADDRESS...", 2, 6, cmd_usb_detach),
 	 .summary = "Detach a USB device from a domain, and give it back to the host"},
-	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_domain_devices), .summary = "List a domain's USB devices"},
+	{OF_DOMAIN("usb-list", "DOMAIN", 1, 1, list_domain_pci_or_usb), .summary = "List a domain's USB devices"},
 	{NULL},
 };

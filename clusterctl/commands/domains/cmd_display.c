@@ -14,8 +14,8 @@
 #include "lib/base/write_all.h"
 
 #define READ_BYTES (64u << 10)
-#define AGAIN_MS 250
-#define AGAIN_SLOW_MS 1000 /* retry interval after FAST_TRIES, while a host is being fenced or a guest boots */
+#define RECONNECT_MS 250
+#define RECONNECT_SLOW_MS 1000 /* retry interval after FAST_TRIES, while a host is being fenced or a guest boots */
 #define FAST_TRIES 40
 #define DISPLAY_GONE_MS (10 * 60000) /* time without a display after which the viewer is disconnected */
 
@@ -75,7 +75,7 @@ static void on_vnc_viewer_readable(uv_poll_t *handle, int status, int events)
 
 /* ---- the domain */
 
-static const char *vnc_password_of(const Gantry__Domain *d)
+static const char *domain_vnc_password(const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_displays; i++)
 		if (d->spec->displays[i]->vnc)
@@ -89,14 +89,14 @@ static char *fetch_domain_vnc_password(struct display *s)
 	Gantry__CtlModel *m = NULL;
 	char *password = NULL;
 	const char *name = s->uuid ? s->uuid : s->inv->args[0];
-	int rc = cmd_fetch_model_with_secrets(s->inv, name, &m);
+	int rc = cmd_fetch_domain_with_secrets(s->inv, name, &m);
 	const Gantry__Domain *d = rc == 0 ? view_find_domain(m, name) : NULL;
 
 	/* A clusterd that does not answer does not mean that the domain has ended. */
 	if (rc < 0 && s->uuid)
 		password = str_dup(s->relay.password);
 	if (d && d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED) {
-		password = str_dup(vnc_password_of(d));
+		password = str_dup(domain_vnc_password(d));
 		/* A name can be given to another domain, a UUID cannot. */
 		if (!s->uuid)
 			s->uuid = str_dup(d->spec->uuid);
@@ -129,7 +129,7 @@ static bool relay_vnc_display(struct display *s, const char *password)
 
 	s->attached = rc == 0;
 	if (rc == 0)
-		rfb_relay_display_connected(&s->relay, password);
+		rfb_relay_on_server_connected(&s->relay, password);
 	while (rc == 0) {
 		Gantry__CtlMessage *message = NULL;
 
@@ -137,8 +137,8 @@ static bool relay_vnc_display(struct display *s, const char *password)
 		if (rc < 0)
 			break;
 		if (message->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA)
-			rc = rfb_relay_from_display(&s->relay, message->console_data->data.data,
-						    message->console_data->data.len, &err);
+			rc = rfb_relay_from_server(&s->relay, message->console_data->data.data,
+						   message->console_data->data.len, &err);
 		else if (message->body_case == GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE)
 			rc = -ENOTCONN;
 		gantry__ctl_message__free_unpacked(message, NULL);
@@ -152,7 +152,7 @@ static bool relay_vnc_display(struct display *s, const char *password)
 		flush_to_vnc_server(s);
 	}
 	s->attached = false;
-	rfb_relay_display_closed(&s->relay);
+	rfb_relay_on_server_closed(&s->relay);
 	/* A connection can only have one console, and the old one may not have noticed its end yet. */
 	ctl_disconnect(s->client);
 	return was_open;
@@ -174,7 +174,8 @@ static void relay_vnc_with_reconnect(struct display *s)
 		}
 		explicit_bzero(password, strlen(password));
 		free(password);
-		if (s->left || ctl_sleep(s->client, tries < FAST_TRIES ? AGAIN_MS : AGAIN_SLOW_MS, &ignored) < 0)
+		if (s->left ||
+		    ctl_sleep(s->client, tries < FAST_TRIES ? RECONNECT_MS : RECONNECT_SLOW_MS, &ignored) < 0)
 			return;
 	}
 }
@@ -184,7 +185,7 @@ int cmd_serve_vnc_viewer(struct invocation *inv, int viewer)
 	struct display s = {.inv = inv, .viewer = viewer};
 	uint8_t challenge[RFB_CHALLENGE_BYTES];
 	char *password;
-	int rc = invocation_client(inv, &s.client);
+	int rc = invocation_get_ctl_client(inv, &s.client);
 
 	if (rc < 0)
 		return rc;
@@ -196,7 +197,7 @@ int cmd_serve_vnc_viewer(struct invocation *inv, int viewer)
 	rfb_relay_init(&s.relay, password, challenge);
 	free(password);
 	flush_to_vnc_viewer(&s);
-	rc = uv_poll_init(ctl_client_loop(s.client), &s.poll, viewer);
+	rc = uv_poll_init(ctl_client_get_event_loop(s.client), &s.poll, viewer);
 	if (rc == 0) {
 		s.poll.data = &s;
 		uv_poll_start(&s.poll, UV_READABLE, on_vnc_viewer_readable);

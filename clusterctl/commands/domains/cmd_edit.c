@@ -48,11 +48,11 @@ static int propose_domain_edit(struct invocation *inv, const char *uuid, Gantry_
 	return task_run(inv, &body.base, NULL);
 }
 
-int cmd_fetch_pending_spec(struct invocation *inv, Gantry__DomainSpec **ret)
+int cmd_fetch_next_boot_spec(struct invocation *inv, Gantry__DomainSpec **ret)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_model_with_secrets(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_with_secrets(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
@@ -78,7 +78,7 @@ static char *spec_to_xlcfg(const Gantry__DomainSpec *seen)
 }
 
 /* The file may contain a VNC password, so only its owner may read it. */
-static int write_domain_config_to_edit(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
+static int write_domain_config_tempfile(struct invocation *inv, const Gantry__DomainSpec *seen, char **ret_path)
 {
 	const char *directory = getenv("TMPDIR");
 	_cleanup_free_ char *path =
@@ -131,7 +131,8 @@ static void merge_spec_edits(Gantry__DomainSpec *spec, const Gantry__DomainSpec 
 }
 
 /* Parses the domain's file; the caller looks for differences. */
-static int parse_domain_config(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec **ret)
+static int round_trip_spec_through_xlcfg(struct invocation *inv, const Gantry__DomainSpec *seen,
+					 Gantry__DomainSpec **ret)
 {
 	static const uint8_t zeros[64];
 	_cleanup_free_ char *text = spec_to_xlcfg(seen);
@@ -142,13 +143,13 @@ static int parse_domain_config(struct invocation *inv, const Gantry__DomainSpec 
 	return rc;
 }
 
-int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
+int cmd_apply_overrides_to_spec(struct invocation *inv, Gantry__DomainSpec *spec, const char *const *settings, size_t n)
 {
 	_cleanup_free_ char *text = spec_to_xlcfg(spec);
 	Gantry__DomainSpec *before = NULL, *after = NULL;
 	struct xlcfg_warnings warnings = {0};
 	uint8_t random[64];
-	int rc = parse_domain_config(inv, spec, &before);
+	int rc = round_trip_spec_through_xlcfg(inv, spec, &before);
 
 	if (rc == 0)
 		rc = xlcfg_parse(spec->name, text, strlen(text), settings, n, &after, &warnings, &inv->err);
@@ -173,7 +174,7 @@ int cmd_spec_change(struct invocation *inv, Gantry__DomainSpec *spec, const char
 static int edit_domain_config_file(struct invocation *inv, char *path, Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *before = NULL, *after = NULL;
-	int rc = parse_domain_config(inv, spec, &before);
+	int rc = round_trip_spec_through_xlcfg(inv, spec, &before);
 
 	if (rc == 0 && inv->n_args == 1) {
 		/* The editor's and our signal handling would conflict. */
@@ -194,19 +195,19 @@ static int edit_domain_config_file(struct invocation *inv, char *path, Gantry__D
 	return rc;
 }
 
-int cmd_edit_by_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
-		     char **ret_text)
+int cmd_submit_edited_domain_spec(struct invocation *inv, const Gantry__DomainSpec *seen, Gantry__DomainSpec *wanted,
+				  char **ret_text)
 {
 	Gantry__CmdDomainEdit body = GANTRY__CMD_DOMAIN_EDIT__INIT;
 	Gantry__DomainSpec *before = NULL, *spec = pb_clone(seen);
 	Gantry__CommandResult *result = NULL;
 	struct ctl_client *c;
-	int rc = parse_domain_config(inv, seen, &before);
+	int rc = round_trip_spec_through_xlcfg(inv, seen, &before);
 
 	if (rc == 0) {
 		merge_spec_edits(spec, before, wanted);
 		gantry__domain_spec__free_unpacked(before, NULL);
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	}
 	body.domain = seen->uuid;
 	body.seen = (Gantry__DomainSpec *)seen;
@@ -226,7 +227,7 @@ static int update_domain_from_file(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *wanted = NULL;
 	_cleanup_free_ char *text = NULL;
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
@@ -234,10 +235,10 @@ static int update_domain_from_file(struct invocation *inv)
 	if (rc == 0) {
 		/* The name is changed by 'rename' only. */
 		pb_set_string(&wanted->name, seen->name);
-		rc = domain_finish_spec(wanted, seen, &inv->err);
+		rc = domain_complete_and_check_spec(wanted, seen, &inv->err);
 	}
 	if (rc == 0)
-		rc = cmd_edit_by_spec(inv, seen, wanted, &text);
+		rc = cmd_submit_edited_domain_spec(inv, seen, wanted, &text);
 	if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("%s\n", text ? text : "nothing to change: the domain already matches the file");
 	if (wanted)
@@ -246,16 +247,16 @@ static int update_domain_from_file(struct invocation *inv)
 	return rc;
 }
 
-static int edit_domain_in_editor(struct invocation *inv)
+static int edit_domain_by_editor_or_args(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
 	_cleanup_free_ char *path = NULL;
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
-	rc = write_domain_config_to_edit(inv, seen, &path);
+	rc = write_domain_config_tempfile(inv, seen, &path);
 	if (rc == 0)
 		rc = edit_domain_config_file(inv, path, spec);
 	if (rc == 0)
@@ -273,12 +274,12 @@ static int edit_domain_in_editor(struct invocation *inv)
 int cmd_edit(struct invocation *inv)
 {
 	return inv->n_args > 1 && !strchr(inv->args[1], '=') ? update_domain_from_file(inv)
-							     : edit_domain_in_editor(inv);
+							     : edit_domain_by_editor_or_args(inv);
 }
 
-int cmd_set_data(struct invocation *inv)
+int cmd_xenstore_set_data(struct invocation *inv)
 {
-	Gantry__CmdDataSet body = GANTRY__CMD_DATA_SET__INIT;
+	Gantry__CmdXenstoreDataSet body = GANTRY__CMD_XENSTORE_DATA_SET__INIT;
 
 	body.remove = invocation_option(inv, "remove") != NULL;
 	if (inv->n_args != (body.remove ? 2 : 3))
@@ -300,7 +301,7 @@ static int set_domain_spec_flag(struct invocation *inv, size_t offset)
 	if (!on && strcmp(inv->args[1], "off") != 0)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "invalid value '%.20s': use on or off",
 				      inv->args[1]);
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
@@ -325,13 +326,13 @@ static int print_domain_notes(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0 && inv->format != OUTPUT_TABLE)
-		rc = output_object(inv->format, json_pack("{s:s}", "notes", d->spec->notes), &inv->err);
+		rc = output_print_object(inv->format, json_pack("{s:s}", "notes", d->spec->notes), &inv->err);
 	else if (rc == 0 && d->spec->notes[0] != '\0')
 		puts(d->spec->notes);
 	gantry__ctl_model__free_unpacked(m, NULL);
@@ -344,12 +345,12 @@ int cmd_notes(struct invocation *inv)
 
 	if (inv->n_args == 1)
 		return print_domain_notes(inv);
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
 	pb_set_string(&spec->notes, inv->args[1]);
-	rc = spec_check_edited(spec, seen, &inv->err);
+	rc = spec_check_edited_domain(spec, seen, &inv->err);
 	if (rc == 0)
 		rc = propose_domain_edit(inv, seen->uuid, seen, spec);
 	gantry__domain_spec__free_unpacked(seen, NULL);
@@ -364,14 +365,14 @@ int cmd_notes(struct invocation *inv)
 int cmd_enroll_keys(struct invocation *inv)
 {
 	Gantry__DomainSpec *seen = NULL, *spec;
-	int rc = cmd_fetch_pending_spec(inv, &seen);
+	int rc = cmd_fetch_next_boot_spec(inv, &seen);
 
 	if (rc < 0)
 		return rc;
 	spec = pb_clone(seen);
 	spec->secure_boot = true;
 	spec->enroll_keys = spec->uefi_vars[0] != '\0';
-	rc = spec_check_edited(spec, seen, &inv->err);
+	rc = spec_check_edited_domain(spec, seen, &inv->err);
 	if (rc == 0 && !pb_equal(spec, seen) && !invocation_option(inv, "yes"))
 		rc = err_set_status(
 			&inv->err, EPERM, STATUS(NEEDS_FORCE),
@@ -406,7 +407,7 @@ int cmd_uptime(struct invocation *inv)
 	uint64_t now_ms = (uint64_t)time(NULL) * 1000;
 	const Gantry__Domain *one = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_model(inv, inv->n_args ? inv->args[0] : NULL, &m);
+	int rc = cmd_fetch_domain_state(inv, inv->n_args ? inv->args[0] : NULL, &m);
 
 	if (rc == 0 && inv->n_args > 0)
 		rc = cmd_find_domain(inv, m, &one);

@@ -26,14 +26,14 @@ static int load_spec_of_domain_or_file(struct invocation *inv, Gantry__DomainSpe
 	int rc;
 
 	*ret_model = NULL;
-	if (cmd_is_file(inv->args[0]))
+	if (cmd_argument_is_file(inv->args[0]))
 		return domain_file_read(inv, inv->args[0], NULL, 0, NULL, ret);
-	rc = cmd_fetch_partial_model(inv,
-				     &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
-							   .domains = inv->args,
-							   .n_domains = 1,
-							   .secrets_of = inv->args[0]},
-				     ret_model);
+	rc = cmd_fetch_cluster_state_subset(inv,
+					    &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(POOL) | NEEDS(DOMAIN),
+								  .domains = inv->args,
+								  .n_domains = 1,
+								  .secrets_of = inv->args[0]},
+					    ret_model);
 	if (rc < 0)
 		return rc;
 	const Gantry__Domain *d = view_find_domain(*ret_model, inv->args[0]);
@@ -47,7 +47,7 @@ static int load_spec_of_domain_or_file(struct invocation *inv, Gantry__DomainSpe
 	return 0;
 }
 
-static void free_domain_spec(Gantry__DomainSpec *spec, Gantry__CtlModel *model)
+static void free_domain_spec_and_model(Gantry__DomainSpec *spec, Gantry__CtlModel *model)
 {
 	if (spec)
 		gantry__domain_spec__free_unpacked(spec, NULL);
@@ -76,18 +76,18 @@ int cmd_export(struct invocation *inv)
 		rc = model ? cmd_export_ova(inv, view_find_domain(model, inv->args[0]))
 			   : err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 					    "an OVA contains disks: export a domain, not a file");
-		free_domain_spec(spec, model);
+		free_domain_spec_and_model(spec, model);
 		return rc;
 	}
 	if (rc == 0 && model)
 		next_spec_clear_auto_values(view_find_domain(model, inv->args[0]), spec);
 	if (rc == 0 && strcmp(format, "json") == 0) {
-		rc = output_object(OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
+		rc = output_print_object(OUTPUT_JSON, domain_file_to_json(spec), &inv->err);
 	} else if (rc == 0) {
 		_cleanup_free_ char *text = strcmp(format, "xl") == 0 ? xlcfg_write(spec) : libvirt_xml_write(spec);
 		fputs(text, stdout);
 	}
-	free_domain_spec(spec, model);
+	free_domain_spec_and_model(spec, model);
 	return rc;
 }
 
@@ -202,7 +202,7 @@ static int print_qemu_arguments(struct invocation *inv, char *const *v)
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
 		json_t *object = json_object();
 		json_object_set(object, "arguments", list);
-		rc = output_object(inv->format, object, &inv->err);
+		rc = output_print_object(inv->format, object, &inv->err);
 	} else {
 		puts(buf_str(&line));
 	}
@@ -223,6 +223,6 @@ int cmd_showcmd(struct invocation *inv)
 	if (rc == 0)
 		rc = print_qemu_arguments(inv, v);
 	strv_free(v);
-	free_domain_spec(spec, model);
+	free_domain_spec_and_model(spec, model);
 	return rc;
 }

@@ -15,7 +15,7 @@
 #define NAME_CHARS 80 /* limit of the domain's name in file names: tar allows 99 */
 
 /* The temporary directory with the disks of the package. */
-struct package {
+struct ova_export {
 	struct file_target target;
 	struct ovf_file disks[OVF_DISKS_MAX];
 	int fds[OVF_DISKS_MAX];
@@ -42,13 +42,13 @@ static int check_disks_exportable_to_ova(struct invocation *inv, const Gantry__D
 						   spec->name, n, OVF_DISKS_MAX);
 }
 
-static void add_ova_manifest_checksum(struct package *p, const char *name, const char *sum)
+static void add_ova_manifest_checksum(struct ova_export *p, const char *name, const char *sum)
 {
 	buf_printf(&p->manifest, "SHA256(%s)= %s\n", name, sum);
 }
 
 static int export_disk_for_ova(struct invocation *inv, const Gantry__DomainSpec *spec, const Gantry__Disk *disk,
-			       struct package *p)
+			       struct ova_export *p)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	struct ovf_file *d = &p->disks[p->n];
@@ -68,7 +68,7 @@ static int export_disk_for_ova(struct invocation *inv, const Gantry__DomainSpec 
 	if (rc != 0)
 		return rc;
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return file_target_fail(inv, "read", path);
+		return file_target_set_errno_error(inv, "read", path);
 	d->file_bytes = (uint64_t)st.st_size;
 	d->disk_bytes = ova_disk_virtual_size(&(struct ova_part){.fd = fd, .size = d->file_bytes});
 	rc = ova_file_sha256(d->name, fd, d->file_bytes, sum, &inv->err);
@@ -78,26 +78,26 @@ static int export_disk_for_ova(struct invocation *inv, const Gantry__DomainSpec 
 }
 
 /* The format prescribes the order: the envelope, the manifest, then the files as listed in the envelope. */
-static int write_ova_archive(struct invocation *inv, const Gantry__DomainSpec *spec, struct package *p)
+static int write_ova_archive(struct invocation *inv, const Gantry__DomainSpec *spec, struct ova_export *p)
 {
-	_cleanup_free_ char *envelope = ovf_write(spec, p->disks, p->n),
+	_cleanup_free_ char *envelope = ovf_write_descriptor(spec, p->disks, p->n),
 			    *name = str_printf("%.*s.ovf", NAME_CHARS, spec->name),
 			    *manifest = str_printf("%.*s.mf", NAME_CHARS, spec->name);
 	_cleanup_close_ int out = open(p->target.file, O_WRONLY | O_CLOEXEC), text = -1;
 	char sum[65];
 
 	if (out < 0)
-		return file_target_fail(inv, "write", p->target.file);
+		return file_target_set_errno_error(inv, "write", p->target.file);
 	int rc = file_target_open_temporary(inv, &text);
 	if (rc == 0 && write(text, envelope, strlen(envelope)) != (ssize_t)strlen(envelope))
-		rc = file_target_fail(inv, "write", name);
+		rc = file_target_set_errno_error(inv, "write", name);
 	if (rc == 0)
 		rc = ova_file_sha256(name, text, strlen(envelope), sum, &inv->err);
 	if (rc != 0)
 		return rc;
 	add_ova_manifest_checksum(p, name, sum);
 	if (write(text, p->manifest.data, p->manifest.len) != (ssize_t)p->manifest.len)
-		return file_target_fail(inv, "write", manifest);
+		return file_target_set_errno_error(inv, "write", manifest);
 	struct ova_part parts[2 + OVF_DISKS_MAX] = {
 		{.name = name, .fd = text, .size = strlen(envelope)},
 		{.name = manifest, .fd = text, .offset = strlen(envelope), .size = p->manifest.len},
@@ -108,7 +108,7 @@ static int write_ova_archive(struct invocation *inv, const Gantry__DomainSpec *s
 	return ova_write(out, parts, 2 + p->n, &inv->err);
 }
 
-static void clear_ova_export(struct package *p)
+static void clean_up_ova_export(struct ova_export *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
 		free(p->disks[i].name);
@@ -122,7 +122,7 @@ static void clear_ova_export(struct package *p)
 int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d)
 {
 	const char *path = invocation_option(inv, "to");
-	struct package p = {.target.fd = -1};
+	struct ova_export p = {.target.fd = -1};
 	const Gantry__DomainSpec *spec = d->spec;
 
 	if (!path)
@@ -141,9 +141,9 @@ int cmd_export_ova(struct invocation *inv, const Gantry__Domain *d)
 	if (rc == 0)
 		rc = write_ova_archive(inv, spec, &p);
 	if (rc == 0)
-		rc = file_target_commit(inv, &p.target);
+		rc = file_target_sync_and_rename(inv, &p.target);
 	if (rc == 0 && inv->format == OUTPUT_TABLE && strcmp(path, "-") != 0)
 		printf("%s is exported\n", spec->name);
-	clear_ova_export(&p);
+	clean_up_ova_export(&p);
 	return rc;
 }

@@ -16,13 +16,13 @@
 #define GUEST_COMMAND(x) GANTRY__DOMAIN_GUEST_COMMAND__GUEST_COMMAND_##x
 
 /* Receives a file from the agent. The file is created with the first part, so that a refusal leaves none. */
-struct taken {
+struct capture_file {
 	const char *path;
 	int fd;
 	uint64_t bytes;
 };
 
-static int write_guest_capture_chunk(struct taken *t, const ProtobufCBinaryData *part, struct err *err)
+static int write_screenshot_or_dump_chunk(struct capture_file *t, const ProtobufCBinaryData *part, struct err *err)
 {
 	if (t->fd < 0)
 		t->fd = strcmp(t->path, "-") == 0 ? dup(STDOUT_FILENO)
@@ -33,7 +33,7 @@ static int write_guest_capture_chunk(struct taken *t, const ProtobufCBinaryData 
 	return 0;
 }
 
-static int request_guest_capture_chunk(struct ctl_client *c, struct err *err)
+static int request_screenshot_or_dump_chunk(struct ctl_client *c, struct err *err)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__DomainActMore more = GANTRY__DOMAIN_ACT_MORE__INIT;
@@ -45,7 +45,7 @@ static int request_guest_capture_chunk(struct ctl_client *c, struct err *err)
 }
 
 /* Handles one answer; *ended is set by the last one. */
-static int handle_guest_command_reply(struct invocation *inv, uint64_t id, struct taken *taken, bool *ended)
+static int handle_domain_control_reply(struct invocation *inv, uint64_t id, struct capture_file *taken, bool *ended)
 {
 	uint64_t deadline = inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0;
 	Gantry__CtlMessage *reply = NULL;
@@ -55,20 +55,20 @@ static int handle_guest_command_reply(struct invocation *inv, uint64_t id, struc
 		return rc;
 	*ended = reply->body_case != GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED || reply->domain_acted->ended;
 	if (taken && reply->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACTED)
-		rc = write_guest_capture_chunk(taken, &reply->domain_acted->data, &inv->err);
+		rc = write_screenshot_or_dump_chunk(taken, &reply->domain_acted->data, &inv->err);
 	if (rc == 0 && !*ended)
-		rc = request_guest_capture_chunk(inv->client, &inv->err);
+		rc = request_screenshot_or_dump_chunk(inv->client, &inv->err);
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
 }
 
-static int run_guest_command(struct invocation *inv, Gantry__DomainAct *act, struct taken *taken)
+static int send_domain_control_request(struct invocation *inv, Gantry__DomainAct *act, struct capture_file *taken)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct ctl_client *c;
 	bool ended = false;
 	uint64_t id;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	act->domain = (char *)inv->args[0];
 	act->no_wait = inv->no_wait;
@@ -79,17 +79,17 @@ static int run_guest_command(struct invocation *inv, Gantry__DomainAct *act, str
 	if (rc == 0)
 		rc = ctl_send(c, &message, &id, &inv->err);
 	while (rc == 0 && !ended)
-		rc = handle_guest_command_reply(inv, id, taken, &ended);
+		rc = handle_domain_control_reply(inv, id, taken, &ended);
 	return rc;
 }
 
-static int print_guest_command_result(struct invocation *inv, const char *done)
+static int print_domain_control_result(struct invocation *inv, const char *done)
 {
 	if (inv->format == OUTPUT_TABLE)
 		puts(done);
 	else if (inv->format != OUTPUT_NAME)
-		return output_object(inv->format, json_pack("{s:s, s:s}", "name", inv->args[0], "text", done),
-				     &inv->err);
+		return output_print_object(inv->format, json_pack("{s:s, s:s}", "name", inv->args[0], "text", done),
+					   &inv->err);
 	return 0;
 }
 
@@ -103,8 +103,8 @@ int cmd_reboot(struct invocation *inv)
 							      : "has restarted");
 
 	act.guest_command = force ? GUEST_COMMAND(RESET) : GUEST_COMMAND(REBOOT);
-	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 ? rc : print_guest_command_result(inv, done);
+	int rc = send_domain_control_request(inv, &act, NULL);
+	return rc < 0 ? rc : print_domain_control_result(inv, done);
 }
 
 int cmd_trigger(struct invocation *inv)
@@ -127,8 +127,8 @@ int cmd_trigger(struct invocation *inv)
 			continue;
 		_cleanup_free_ char *done = str_printf("%s %s", inv->args[0], triggers[i].done);
 		act.guest_command = triggers[i].guest_command;
-		int rc = run_guest_command(inv, &act, NULL);
-		return rc < 0 ? rc : print_guest_command_result(inv, done);
+		int rc = send_domain_control_request(inv, &act, NULL);
+		return rc < 0 ? rc : print_domain_control_result(inv, done);
 	}
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      "invalid trigger '%.20s': use nmi, reset, power, sleep or s3resume", inv->args[1]);
@@ -141,8 +141,8 @@ static int send_keys_to_guest(struct invocation *inv, Gantry__DomainGuestCommand
 	act.guest_command = guest_command;
 	act.keys = (char **)(inv->args + 1);
 	act.n_keys = inv->n_args - 1;
-	int rc = run_guest_command(inv, &act, NULL);
-	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : print_guest_command_result(inv, "");
+	int rc = send_domain_control_request(inv, &act, NULL);
+	return rc < 0 || inv->format == OUTPUT_TABLE ? rc : print_domain_control_result(inv, "");
 }
 
 int cmd_sysrq(struct invocation *inv)
@@ -165,10 +165,10 @@ static int save_screenshot_or_core_dump(struct invocation *inv, Gantry__DomainGu
 {
 	Gantry__DomainAct act = GANTRY__DOMAIN_ACT__INIT;
 	_cleanup_free_ char *here = str_printf("%s.core", inv->args[0]);
-	struct taken taken = {.path = inv->n_args > 1 ? inv->args[1] : here, .fd = -1};
+	struct capture_file taken = {.path = inv->n_args > 1 ? inv->args[1] : here, .fd = -1};
 
 	act.guest_command = guest_command;
-	int rc = run_guest_command(inv, &act, &taken);
+	int rc = send_domain_control_request(inv, &act, &taken);
 	if (taken.fd >= 0 && close(taken.fd) < 0 && rc == 0)
 		rc = err_set(&inv->err, errno, "cannot write %s: %s", taken.path, strerror(errno));
 	/* Removes an incomplete file, which could be mistaken for a complete one. */
@@ -178,7 +178,7 @@ static int save_screenshot_or_core_dump(struct invocation *inv, Gantry__DomainGu
 		return rc;
 	_cleanup_free_ char *size = units_format_bytes(taken.bytes),
 			    *done = str_printf("%s of %s is saved to %s (%s)", what, inv->args[0], taken.path, size);
-	return print_guest_command_result(inv, done);
+	return print_domain_control_result(inv, done);
 }
 
 int cmd_screenshot(struct invocation *inv)

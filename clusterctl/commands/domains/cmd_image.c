@@ -18,7 +18,7 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-static bool is_iso(const Gantry__Volume *v)
+static bool is_iso_volume(const Gantry__Volume *v)
 {
 	return v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_iso_name(v->name);
 }
@@ -39,7 +39,7 @@ static int iso_volume_name(struct invocation *inv, char **ret)
 							   *ret);
 }
 
-static int check_iso_magic(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
+static int validate_and_hash_iso_file(struct invocation *inv, int fd, char *ret_sum, uint64_t *ret_bytes)
 {
 	const char *file = inv->args[0];
 	char mark[IMAGE_ISO_MAGIC_BYTES] = "";
@@ -69,9 +69,9 @@ int cmd_image_create(struct invocation *inv)
 				      "--pool is missing: it selects the pool for the ISO image");
 	int rc = iso_volume_name(inv, &name);
 	if (rc == 0)
-		rc = cmd_open_image(inv, inv->args[0], &fd);
+		rc = cmd_open_disk_image_file(inv, inv->args[0], &fd);
 	if (rc == 0)
-		rc = check_iso_magic(inv, fd, sum, &volume.sha256_bytes);
+		rc = validate_and_hash_iso_file(inv, fd, sum, &volume.sha256_bytes);
 	volume.sha256 = sum;
 	volume.pool = (char *)pool;
 	volume.name = name;
@@ -84,16 +84,16 @@ int cmd_image_create(struct invocation *inv)
 	if (inv->format == OUTPUT_TABLE)
 		printf("%s/%s is added; SHA-256 %s\n", pool, name, sum);
 	else
-		rc = output_object(inv->format,
-				   json_pack("{s:o, s:s}", "name", json_sprintf("%s/%s", pool, name), "sha256", sum),
-				   &inv->err);
+		rc = output_print_object(
+			inv->format, json_pack("{s:o, s:s}", "name", json_sprintf("%s/%s", pool, name), "sha256", sum),
+			&inv->err);
 	return rc;
 }
 
 /* ---- list ---- */
 
 /* Returns the domains that use the image, as "web1, web2". Owner: caller. */
-static char *domains_using_image(const Gantry__ClusterModel *m, const Gantry__Volume *v)
+static char *format_domains_using_iso(const Gantry__ClusterModel *m, const Gantry__Volume *v)
 {
 	struct buf users = {0};
 
@@ -108,9 +108,9 @@ static char *domains_using_image(const Gantry__ClusterModel *m, const Gantry__Vo
 	return text;
 }
 
-static void add_iso_row(struct output_table *t, const Gantry__ClusterModel *m, const Gantry__Volume *v)
+static void add_iso_image_table_row(struct output_table *t, const Gantry__ClusterModel *m, const Gantry__Volume *v)
 {
-	char *users = domains_using_image(m, v), *place = str_printf("%s/%s", v->pool, v->name);
+	char *users = format_domains_using_iso(m, v), *place = str_printf("%s/%s", v->pool, v->name);
 	json_t *json = json_pack("{s:s, s:s, s:I, s:s, s:s}", "place", place, "domain_name", users, "size_bytes",
 				 (json_int_t)v->size_bytes, "state", "iso", "sha256", v->sha256);
 	char *const cells[] = {
@@ -142,14 +142,14 @@ int cmd_image_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Image", false}, {"Domain", false}, {"Size", true}, {"State", false}, {"Saved", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(IMAGE) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_volumes; i++)
-		if (is_iso(m->model->volumes[i]))
-			add_iso_row(t, m->model, m->model->volumes[i]);
+		if (is_iso_volume(m->model->volumes[i]))
+			add_iso_image_table_row(t, m->model, m->model->volumes[i]);
 	for (size_t i = 0; i < m->model->n_images; i++)
 		add_saved_image_row(t, m->model->images[i]);
 	rc = cmd_list_or_show(inv, t, NULL);
@@ -163,14 +163,14 @@ static const Gantry__Volume *find_iso_volume(const Gantry__ClusterModel *m, cons
 {
 	for (size_t i = 0; i < m->n_volumes; i++) {
 		_cleanup_free_ char *own = str_printf("%s/%s", m->volumes[i]->pool, m->volumes[i]->name);
-		if (is_iso(m->volumes[i]) && strcmp(own, place) == 0)
+		if (is_iso_volume(m->volumes[i]) && strcmp(own, place) == 0)
 			return m->volumes[i];
 	}
 	return NULL;
 }
 
 /* Copies the volume to a file, because only QEMU's tools can read some pools. */
-static int copy_iso_volume_to_file(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
+static int compute_iso_volume_sha256(struct invocation *inv, const Gantry__Volume *v, char *ret_sum)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	struct file_target t = {.fd = -1};
@@ -182,7 +182,7 @@ static int copy_iso_volume_to_file(struct invocation *inv, const Gantry__Volume 
 	if (rc == 0)
 		rc = cmd_volume_to_file(inv, v->pool, v->name, &t, t.file, &file);
 	if (rc == 0 && (fd = open(t.file, O_RDONLY | O_CLOEXEC)) < 0)
-		rc = file_target_fail(inv, "read", t.file);
+		rc = file_target_set_errno_error(inv, "read", t.file);
 	if (rc == 0)
 		rc = ova_file_sha256(v->name, fd, v->sha256_bytes, ret_sum, &inv->err);
 	file_target_clear(&t);
@@ -195,7 +195,7 @@ int cmd_image_check(struct invocation *inv)
 	const Gantry__Volume *v;
 	Gantry__CtlModel *m = NULL;
 	char sum[65] = "";
-	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
@@ -211,7 +211,7 @@ int cmd_image_check(struct invocation *inv)
 				    "with that command",
 				    place);
 	else
-		rc = copy_iso_volume_to_file(inv, v, sum);
+		rc = compute_iso_volume_sha256(inv, v, sum);
 	if (rc == 0 && strcmp(sum, v->sha256) != 0)
 		rc = err_set_status(&inv->err, EBADMSG, STATUS(BAD_DATA),
 				    "%s is corrupt: its SHA-256 is %s instead of %s; delete it and add it again", place,
@@ -219,7 +219,7 @@ int cmd_image_check(struct invocation *inv)
 	else if (rc == 0 && inv->format == OUTPUT_TABLE)
 		printf("%s is intact; SHA-256 %s\n", place, sum);
 	else if (rc == 0)
-		rc = output_object(inv->format, json_pack("{s:s, s:s}", "name", place, "sha256", sum), &inv->err);
+		rc = output_print_object(inv->format, json_pack("{s:s, s:s}", "name", place, "sha256", sum), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -228,10 +228,10 @@ int cmd_image_check(struct invocation *inv)
 
 int cmd_image_delete(struct invocation *inv)
 {
-	Gantry__CmdImageRemove body = GANTRY__CMD_IMAGE_REMOVE__INIT;
+	Gantry__CmdSavedImageDelete body = GANTRY__CMD_SAVED_IMAGE_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("%s is deleted", inv->args[0]);
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;

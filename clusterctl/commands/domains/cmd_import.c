@@ -43,9 +43,9 @@ static int parse_import_options(struct invocation *inv, const char **settings, s
 }
 
 /* A dry run also works without the cluster. */
-static int fetch_cluster_model(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
+static int fetch_cluster_state_for_import(struct invocation *inv, bool dry, Gantry__CtlModel **ret)
 {
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), ret);
 
 	if (rc == 0 || !dry)
 		return rc;
@@ -62,7 +62,7 @@ static int create_imported_domain(struct invocation *inv, const struct import_op
 	int rc = 0;
 
 	if (m->n_disks == 0)
-		rc = domain_file_check_host(inv, m->spec, &way);
+		rc = domain_file_check_paths_exist(inv, m->spec, &way);
 	if (rc == 0)
 		rc = import_machine_create_volumes(inv, w->pool, m);
 	if (rc != 0)
@@ -187,13 +187,13 @@ static int import_vms_from_directory(struct invocation *inv, struct import_optio
 
 static int import_vms_from_local_path(struct invocation *inv, struct import_options *w)
 {
-	const char *misplaced = esxi_option_given(inv);
+	const char *misplaced = esxi_find_esxi_only_option(inv);
 	Gantry__CtlModel *model = NULL;
 	struct stat st;
 
 	if (misplaced)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--%s is only for esxi://HOST", misplaced);
-	int rc = fetch_cluster_model(inv, invocation_option(inv, "dry-run") != NULL, &model);
+	int rc = fetch_cluster_state_for_import(inv, invocation_option(inv, "dry-run") != NULL, &model);
 	w->model = model;
 	if (rc == 0)
 		rc = stat(inv->args[0], &st) == 0 && S_ISDIR(st.st_mode) ? import_vms_from_directory(inv, w)
@@ -210,11 +210,10 @@ int cmd_import(struct invocation *inv)
 	int rc = parse_import_options(inv, settings, &options);
 
 	if (rc == 0)
-		rc = esxi_is_address(inv->args[0]) ? esxi_import(inv, &options)
-						   : import_vms_from_local_path(inv, &options);
-	pb_strings_set(&options.networks, &options.n_networks, NULL, 0);
-	pb_strings_set(&options.taken, &options.n_taken, NULL, 0);
-	pb_strings_set(&options.disks, &options.n_disks, NULL, 0);
-	pb_strings_set(&options.macs, &options.n_macs, NULL, 0);
+		rc = esxi_is_url(inv->args[0]) ? esxi_import(inv, &options) : import_vms_from_local_path(inv, &options);
+	pb_set_string_array(&options.networks, &options.n_networks, NULL, 0);
+	pb_set_string_array(&options.taken, &options.n_taken, NULL, 0);
+	pb_set_string_array(&options.disks, &options.n_disks, NULL, 0);
+	pb_set_string_array(&options.macs, &options.n_macs, NULL, 0);
 	return rc;
 }

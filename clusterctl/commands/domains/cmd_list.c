@@ -10,13 +10,13 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-#define IDLE_PERMILLE 50 /* percent of one CPU; below it the domain counts as blocked */
-#define WHY_MAX 10
+#define IDLE_PERMILLE 50 /* of one CPU; below it the domain counts as blocked */
+#define STATE_REASONS_MAX 10
 
 /* Returns xl's letters: running, blocked, paused, shutdown, crashed, dying. A nearly idle guest is blocked. */
-char *cmd_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d)
+char *cmd_format_xl_state_flags(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__DomainReport *report = view_find_domain_report(m, d);
+	const Gantry__DomainReport *report = view_find_domain_status(m, d);
 	char letters[] = "------";
 
 	switch (d->state) {
@@ -69,7 +69,7 @@ static json_t *domain_details_to_json(const struct invocation *inv, const Gantry
 
 	if (!inv->whole) {
 		json_object_set_new(json, "spec", domain_file_to_json(d->spec));
-		json_object_set_new(json, "pending", d->next_spec ? view_pending_changes_json(d) : json_object());
+		json_object_set_new(json, "pending", d->next_spec ? view_pending_domain_config_json(d) : json_object());
 	}
 	return json;
 }
@@ -88,7 +88,7 @@ static void add_domain_list_row(const struct invocation *inv, struct output_tabl
 				const Gantry__Domain *d)
 {
 	bool verbose = invocation_option(inv, "verbose") != NULL, all = invocation_option(inv, "long") != NULL;
-	const Gantry__DomainReport *report = view_find_domain_report(m, d);
+	const Gantry__DomainReport *report = view_find_domain_status(m, d);
 	_cleanup_free_ char *why = cmd_why_domain_not_running(m, d);
 	uint64_t cpu_ms = report ? report->cpu_time_ns / 1000000 : 0;
 	char *const cells[] = {
@@ -96,7 +96,7 @@ static void add_domain_list_row(const struct invocation *inv, struct output_tabl
 		str_printf("%u", d->id),
 		str_printf("%" PRIu64, d->spec->memory_bytes >> 20),
 		str_printf("%u", d->spec->vcpus),
-		cmd_xl_state_flags(m, d),
+		cmd_format_xl_state_flags(m, d),
 		str_printf("%" PRIu64 ".%" PRIu64, cpu_ms / 1000, cpu_ms % 1000 / 100),
 		str_dup(d->host[0] ? d->host : "-"),
 		str_dup(view_domain_state_name(m, d)),
@@ -110,7 +110,7 @@ static void add_domain_list_row(const struct invocation *inv, struct output_tabl
 
 static void warn_if_ha_disarmed(const struct invocation *inv, const Gantry__ClusterModel *m)
 {
-	_cleanup_free_ char *disarmed = cmd_ha_disarmed_notice(m);
+	_cleanup_free_ char *disarmed = cmd_format_ha_disarmed_notice(m);
 
 	if (inv->format == OUTPUT_TABLE && disarmed)
 		fprintf(stderr, "clusterctl: warning: %s\n", disarmed);
@@ -127,15 +127,15 @@ static void print_domain_state_reasons(const struct invocation *inv, const Gantr
 		bool requested = inv->n_args == 0;
 		for (size_t k = 0; k < inv->n_args; k++)
 			requested |= view_find_domain(m, inv->args[k]) == d;
-		if (!why || !requested || n++ >= WHY_MAX)
+		if (!why || !requested || n++ >= STATE_REASONS_MAX)
 			continue;
-		if (task_text_starts_with_name(d->spec->name, why))
+		if (task_message_has_name_prefix(d->spec->name, why))
 			fprintf(stderr, "%s\n", why);
 		else
 			fprintf(stderr, "%s is %s: %s\n", d->spec->name, view_domain_state_name(m, d), why);
 	}
-	if (n > WHY_MAX)
-		fprintf(stderr, "and %zu more; 'clusterctl list -v' shows all reasons\n", n - WHY_MAX);
+	if (n > STATE_REASONS_MAX)
+		fprintf(stderr, "and %zu more; 'clusterctl list -v' shows all reasons\n", n - STATE_REASONS_MAX);
 }
 
 /* Lists the named domains, or all; an unknown name is an error. */
@@ -155,7 +155,7 @@ static int add_domain_list_rows(struct invocation *inv, const Gantry__CtlModel *
 }
 
 /* Completion only needs the names. */
-static int fetch_listed_domains(struct invocation *inv, Gantry__CtlModel **ret)
+static int fetch_domains_for_listing(struct invocation *inv, Gantry__CtlModel **ret)
 {
 	struct model_needs needs = {
 		.kinds = NEEDS(HOST) | NEEDS(DOMAIN) | NEEDS(IMAGE), .domains = inv->args, .n_domains = inv->n_args};
@@ -164,7 +164,7 @@ static int fetch_listed_domains(struct invocation *inv, Gantry__CtlModel **ret)
 		needs.kinds = NEEDS(DOMAIN);
 		needs.brief = true;
 	}
-	return cmd_fetch_partial_model(inv, &needs, ret);
+	return cmd_fetch_cluster_state_subset(inv, &needs, ret);
 }
 
 int cmd_list(struct invocation *inv)
@@ -175,7 +175,7 @@ int cmd_list(struct invocation *inv)
 						       {"Addresses", false}, {"Reason", false}};
 	bool verbose = invocation_option(inv, "verbose") != NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = fetch_listed_domains(inv, &m);
+	int rc = fetch_domains_for_listing(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -198,14 +198,14 @@ int cmd_list(struct invocation *inv)
 int cmd_show(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;
 	const Gantry__Domain *d;
 	rc = cmd_find_domain(inv, m, &d);
 	if (rc == 0)
-		rc = output_object(inv->format, domain_details_to_json(inv, m, d), &inv->err);
+		rc = output_print_object(inv->format, domain_details_to_json(inv, m, d), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

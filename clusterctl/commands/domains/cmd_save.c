@@ -40,7 +40,7 @@ int cmd_save(struct invocation *inv)
 	if (place[0] == '/') {
 		body.path = (char *)place;
 	} else if (place[0] != '\0') {
-		rc = cmd_split_volume_name(inv, place, &pool, &name);
+		rc = cmd_split_pool_and_volume(inv, place, &pool, &name);
 		body.pool = rc == 0 ? pool : body.pool;
 		body.name = rc == 0 ? name : body.name;
 	}
@@ -88,13 +88,13 @@ static void show_saved_image_read_progress(const Gantry__ImageIs *is, uint64_t *
 }
 
 /* Repeats the query until the last answer. Owner of *ret: caller. */
-static int read_saved_image(struct invocation *inv, const char *place, bool whole, Gantry__ImageIs **ret)
+static int query_saved_image_info(struct invocation *inv, const char *place, bool whole, Gantry__ImageIs **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply;
 	Gantry__CtlImageRead body = GANTRY__CTL_IMAGE_READ__INIT;
 	struct ctl_client *c;
 	uint64_t id, shown = 0;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	body.image = (char *)place;
 	body.whole = whole;
@@ -128,7 +128,7 @@ static int read_saved_image(struct invocation *inv, const char *place, bool whol
 static int verify_saved_image(struct invocation *inv, const char *place)
 {
 	Gantry__ImageIs *is = NULL;
-	int rc = read_saved_image(inv, place, true, &is);
+	int rc = query_saved_image_info(inv, place, true, &is);
 
 	if (rc < 0)
 		return rc;
@@ -137,7 +137,7 @@ static int verify_saved_image(struct invocation *inv, const char *place)
 		_cleanup_free_ char *text = image_verify_result_text(place, is, true);
 		puts(text);
 	} else {
-		rc = output_object(inv->format, pbjson_from_message(&is->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&is->base, true), &inv->err);
 	}
 	gantry__image_is__free_unpacked(is, NULL);
 	return rc;
@@ -176,7 +176,7 @@ static Gantry__SavedImage *saved_image_from_header(const char *place, const Gant
 static int restore_saved_image(struct invocation *inv, Gantry__CmdDomainRestore *body, bool known)
 {
 	Gantry__ImageIs *is = NULL;
-	int rc = known ? 0 : read_saved_image(inv, body->image, false, &is);
+	int rc = known ? 0 : query_saved_image_info(inv, body->image, false, &is);
 
 	if (rc < 0)
 		return rc;
@@ -205,9 +205,9 @@ int cmd_restore(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "name either a saved domain, an image, or a backup with --backup DOMAIN@TIME");
 	if (backup)
-		return restore_backup_run(inv, backup);
-	rc = cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(IMAGE), .brief = true},
-				     &m);
+		return restore_domain_from_backup(inv, backup);
+	rc = cmd_fetch_cluster_state_subset(
+		inv, &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(IMAGE), .brief = true}, &m);
 
 	if (rc < 0)
 		return rc;
@@ -231,8 +231,8 @@ int cmd_restore(struct invocation *inv)
 
 /* ---- migrate --cold ---- */
 
-int migrate_cold_run(struct invocation *inv, const char *domain, const char *host,
-		     const Gantry__MigrationOptions *options)
+int migrate_stopped_domain(struct invocation *inv, const char *domain, const char *host,
+			   const Gantry__MigrationOptions *options)
 {
 	Gantry__CmdDomainNextHost body = GANTRY__CMD_DOMAIN_NEXT_HOST__INIT;
 	_cleanup_free_ char *done =

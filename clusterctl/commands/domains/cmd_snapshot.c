@@ -54,12 +54,12 @@ int cmd_snapshot_list(struct invocation *inv)
 		{"Snapshot", false}, {"Domain", false}, {"Of", false}, {"State", false}, {"Made", false}};
 	const Gantry__Domain *only = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_partial_model(inv,
-					 &(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(SNAPSHOT),
-							       .domains = inv->args,
-							       .n_domains = inv->n_args > 0,
-							       .brief = true},
-					 &m);
+	int rc = cmd_fetch_cluster_state_subset(inv,
+						&(struct model_needs){.kinds = NEEDS(DOMAIN) | NEEDS(SNAPSHOT),
+								      .domains = inv->args,
+								      .n_domains = inv->n_args > 0,
+								      .brief = true},
+						&m);
 
 	if (rc == 0 && inv->n_args > 0)
 		rc = cmd_find_domain(inv, m, &only);

@@ -13,7 +13,7 @@
 #include "lib/pb/pb.h"
 
 /* Domains that stop at the same time, and their tasks. */
-struct stopping {
+struct bulk_stop {
 	struct invocation *inv;
 	char **names;
 	uint64_t *ids;
@@ -37,20 +37,20 @@ static int stop_domain(struct invocation *inv, const char *how)
 	return task_run(inv, &body.base, NULL);
 }
 
-static void print_domain_stop_error(struct stopping *s, const char *text)
+static void print_domain_stop_error(struct bulk_stop *s, const char *text)
 {
 	fprintf(stderr, "clusterctl: %s\n", text);
 	s->failed++;
 }
 
 /* Reports a domain that cannot be stopped, and stops the others anyway. */
-static int begin_domain_stop(struct stopping *s, const char *name, const char *how)
+static int begin_domain_stop(struct bulk_stop *s, const char *name, const char *how)
 {
 	Gantry__CmdDomainGoal body = build_domain_stop_command(name, how);
 	Gantry__CommandResult *result = NULL;
 	struct err err = {0};
 	struct ctl_client *c;
-	int rc = invocation_client(s->inv, &c);
+	int rc = invocation_get_ctl_client(s->inv, &c);
 
 	if (rc < 0)
 		return rc;
@@ -70,9 +70,9 @@ static int begin_domain_stop(struct stopping *s, const char *name, const char *h
 	return rc;
 }
 
-static void on_stop_task_update(void *data, size_t which, const Gantry__CtlTask *news)
+static void on_domain_stop_task_update(void *data, size_t which, const Gantry__CtlTask *news)
 {
-	struct stopping *s = data;
+	struct bulk_stop *s = data;
 
 	if (!news->ended)
 		return;
@@ -85,7 +85,7 @@ static void on_stop_task_update(void *data, size_t which, const Gantry__CtlTask 
 	print_domain_stop_error(s, text);
 }
 
-static int stop_domains(struct stopping *s, const char *how)
+static int stop_domains(struct bulk_stop *s, const char *how)
 {
 	int rc = 0;
 
@@ -93,7 +93,7 @@ static int stop_domains(struct stopping *s, const char *how)
 	for (size_t i = 0; rc == 0 && i < s->n; i++)
 		rc = begin_domain_stop(s, s->names[i], how);
 	if (rc == 0 && s->n_ids > 0 && !s->inv->no_wait)
-		rc = task_watch(s->inv, s->ids, s->n_ids, on_stop_task_update, s);
+		rc = task_watch(s->inv, s->ids, s->n_ids, on_domain_stop_task_update, s);
 	if (rc == -EINTR || rc == -ETIMEDOUT) {
 		fprintf(stderr, "clusterctl: this continues in the background; see 'clusterctl task list --running'\n");
 		return rc == -EINTR ? 130 : STATUS(TIMEOUT);
@@ -102,13 +102,13 @@ static int stop_domains(struct stopping *s, const char *how)
 }
 
 /* Without HOST, or with ".", the host that answers is meant, as with xl. */
-static int find_domains_on_host(struct stopping *s)
+static int find_domains_on_host(struct bulk_stop *s)
 {
 	struct invocation *inv = s->inv;
 	Gantry__CtlModel *m = NULL;
 	int rc = inv->n_args > 1
 			 ? err_set_status(&inv->err, EINVAL, STATUS(USAGE), "--all accepts only one host")
-			 : cmd_fetch_partial_model(
+			 : cmd_fetch_cluster_state_subset(
 				   inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, &m);
 
 	if (rc < 0)
@@ -128,7 +128,7 @@ static int find_domains_on_host(struct stopping *s)
 
 static int run_domain_stop_command(struct invocation *inv, const char *how, bool all)
 {
-	struct stopping s = {.inv = inv};
+	struct bulk_stop s = {.inv = inv};
 	int rc = 0;
 
 	if (!all && inv->n_args == 0)

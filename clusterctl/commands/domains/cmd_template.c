@@ -27,7 +27,7 @@ static int import_template_image(struct invocation *inv, const char *pool, const
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_close_ int fd = -1;
 	bool quiet = inv->quiet;
-	int rc = cmd_open_image(inv, file, &fd);
+	int rc = cmd_open_disk_image_file(inv, file, &fd);
 
 	volume.pool = (char *)pool;
 	volume.name = (char *)name;
@@ -40,7 +40,8 @@ static int import_template_image(struct invocation *inv, const char *pool, const
 }
 
 /* An image does not describe its machine, so it gets a standard one with the user's settings. */
-static int default_spec_for_image(struct invocation *inv, const char *name, const char *place, Gantry__DomainSpec **ret)
+static int default_spec_for_disk_image(struct invocation *inv, const char *name, const char *place,
+				       Gantry__DomainSpec **ret)
 {
 	_cleanup_free_ char *text = str_printf("name = \"%s\"\ntype = \"hvm\"\nmemory = 1024\nvcpus = 1\nvif = [ '' ]\n"
 					       "disk = [ '%s,qcow2,xvda,rw' ]\n",
@@ -49,7 +50,7 @@ static int default_spec_for_image(struct invocation *inv, const char *name, cons
 	int rc = xlcfg_parse(name, text, strlen(text), inv->args + 1, inv->n_args - 1, ret, &warnings, &inv->err);
 
 	xlcfg_warnings_free(&warnings);
-	if (rc == 0 && (rc = domain_finish_spec(*ret, NULL, &inv->err)) < 0)
+	if (rc == 0 && (rc = domain_complete_and_check_spec(*ret, NULL, &inv->err)) < 0)
 		gantry__domain_spec__free_unpacked(*ret, NULL);
 	return rc;
 }
@@ -57,7 +58,7 @@ static int default_spec_for_image(struct invocation *inv, const char *name, cons
 static int check_template_name_unused(struct invocation *inv, const char *name)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_model(inv, name, &m);
+	int rc = cmd_fetch_domain_state(inv, name, &m);
 
 	if (rc == 0 && view_find_domain(m, name))
 		rc = err_set_status(&inv->err, EEXIST, STATUS(EXISTS), "'%.60s' already exists: use another name",
@@ -77,7 +78,7 @@ static int create_template_from_image(struct invocation *inv, const char *file)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--pool is missing: it selects the pool that %s is imported into", file);
 	_cleanup_free_ char *place = str_printf("%s/%s", pool, name);
-	rc = default_spec_for_image(inv, name, place, &body.spec);
+	rc = default_spec_for_disk_image(inv, name, place, &body.spec);
 	if (rc < 0)
 		return rc;
 	rc = check_template_name_unused(inv, name);
@@ -85,7 +86,7 @@ static int create_template_from_image(struct invocation *inv, const char *file)
 		rc = import_template_image(inv, pool, name, file);
 	body.name = (char *)name;
 	if (rc == 0 && (rc = propose_template_create(inv, &body)) < 0)
-		cmd_volume_drop(inv, pool, name);
+		cmd_delete_leftover_volume(inv, pool, name);
 	gantry__domain_spec__free_unpacked(body.spec, NULL);
 	return rc;
 }
@@ -100,7 +101,7 @@ static int create_template_from_ova(struct invocation *inv, const char *file)
 					 .n_settings = inv->n_args - 1};
 	Gantry__CtlModel *model = NULL;
 	struct import_machine m = {0};
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL), &model);
 
 	if (rc < 0)
 		return rc;
@@ -127,12 +128,12 @@ int cmd_template_create(struct invocation *inv)
 	if (!from)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "the source is missing: use --from DOMAIN, or --from FILE --pool POOL");
-	if (invocation_option(inv, "format") && (!cmd_is_file(from) || import_is_ovf_package(from)))
+	if (invocation_option(inv, "format") && (!cmd_argument_is_file(from) || import_is_ovf_or_xva_package(from)))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--format is only for images, but %.60s is not one", from);
-	if (cmd_is_file(from))
-		return import_is_ovf_package(from) ? create_template_from_ova(inv, from)
-						   : create_template_from_image(inv, from);
+	if (cmd_argument_is_file(from))
+		return import_is_ovf_or_xva_package(from) ? create_template_from_ova(inv, from)
+							  : create_template_from_image(inv, from);
 	if (inv->n_args > 1 || invocation_option(inv, "pool"))
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "'%.60s' is not a file on this host; --pool and --format do not apply to a "
@@ -150,7 +151,7 @@ int cmd_template_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Template", false}, {"Mem", true}, {"VCPUs", true}, {"Volumes", true}, {"Used by", true}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
@@ -187,7 +188,7 @@ int cmd_template_show(struct invocation *inv)
 {
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;
@@ -195,7 +196,7 @@ int cmd_template_show(struct invocation *inv)
 	if (rc == 0) {
 		json_t *json = view_template_json(m, d);
 		json_object_set_new(json, "spec", domain_file_to_json(d->spec));
-		rc = output_object(inv->format, json, &inv->err);
+		rc = output_print_object(inv->format, json, &inv->err);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -205,7 +206,7 @@ int cmd_template_delete(struct invocation *inv)
 {
 	const Gantry__Domain *d;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;

@@ -21,17 +21,17 @@ struct row {
 	const Gantry__DomainReport *report; /* NULL if its host does not report it */
 };
 
-static uint32_t cpu_permille_of(const struct row *r)
+static uint32_t domain_cpu_load_permille(const struct row *r)
 {
 	return r->report ? r->report->cpu_permille : 0;
 }
 
-static int compare_by_cpu_load(const void *x, const void *y)
+static int compare_domains_by_cpu_load(const void *x, const void *y)
 {
 	const struct row *a = x, *b = y;
 
-	if (cpu_permille_of(a) != cpu_permille_of(b))
-		return cpu_permille_of(a) > cpu_permille_of(b) ? -1 : 1;
+	if (domain_cpu_load_permille(a) != domain_cpu_load_permille(b))
+		return domain_cpu_load_permille(a) > domain_cpu_load_permille(b) ? -1 : 1;
 	return strcmp(a->domain->spec->name, b->domain->spec->name);
 }
 
@@ -44,8 +44,8 @@ static struct row *collect_top_domain_rows(const Gantry__CtlModel *m, size_t *re
 	for (size_t i = 0; i < m->model->n_domains; i++)
 		if (m->model->domains[i]->host[0] != '\0')
 			rows[n++] =
-				(struct row){m->model->domains[i], view_find_domain_report(m, m->model->domains[i])};
-	qsort(rows, n, sizeof(*rows), compare_by_cpu_load);
+				(struct row){m->model->domains[i], view_find_domain_status(m, m->model->domains[i])};
+	qsort(rows, n, sizeof(*rows), compare_domains_by_cpu_load);
 	*ret_n = n;
 	return rows;
 }
@@ -72,7 +72,7 @@ static struct output_table *build_top_hosts_table(enum output_format format, con
 			if (strcmp(rows[k].domain->host, h->name) != 0)
 				continue;
 			memory += rows[k].domain->spec->memory_bytes;
-			permille += cpu_permille_of(&rows[k]);
+			permille += domain_cpu_load_permille(&rows[k]);
 			domains++;
 		}
 		char *const cells[] = {str_dup(h->name),
@@ -103,16 +103,16 @@ static struct output_table *build_top_domains_table(enum output_format format, c
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = rows[i].domain;
 		uint64_t ms = rows[i].report ? rows[i].report->cpu_time_ns / 1000000 : 0;
-		char *letters = cmd_xl_state_flags(m, d);
+		char *letters = cmd_format_xl_state_flags(m, d);
 		json_t *item =
 			json_pack("{s:s, s:i, s:s, s:f, s:f, s:i, s:I, s:s}", "name", d->spec->name, "id", (int)d->id,
-				  "state", letters, "cpu_percent", (double)cpu_permille_of(&rows[i]) / 10, "cpu_time_s",
-				  (double)ms / 1000, "vcpus", (int)d->spec->vcpus, "memory_bytes",
+				  "state", letters, "cpu_percent", (double)domain_cpu_load_permille(&rows[i]) / 10,
+				  "cpu_time_s", (double)ms / 1000, "vcpus", (int)d->spec->vcpus, "memory_bytes",
 				  (json_int_t)d->spec->memory_bytes, "host", d->host);
 		char *const cells[] = {str_dup(d->spec->name),
 				       str_printf("%u", d->id),
 				       letters,
-				       format_percent(cpu_permille_of(&rows[i])),
+				       format_percent(domain_cpu_load_permille(&rows[i])),
 				       str_printf("%" PRIu64 ".%" PRIu64, ms / 1000, ms % 1000 / 100),
 				       str_printf("%u", d->spec->vcpus),
 				       str_printf("%" PRIu64, MIB(d->spec->memory_bytes)),
@@ -123,12 +123,12 @@ static struct output_table *build_top_domains_table(enum output_format format, c
 	return t;
 }
 
-static int print_top_frame(struct invocation *inv, bool clear)
+static int print_top_monitor_tables(struct invocation *inv, bool clear)
 {
 	json_t *hosts = json_array(), *domains = json_array();
 	Gantry__CtlModel *m = NULL;
 	struct output_table *first, *second;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 	size_t n = 0;
 
 	if (rc == 0) {
@@ -139,8 +139,8 @@ static int print_top_frame(struct invocation *inv, bool clear)
 		if (clear)
 			fputs("\033[H\033[J", stdout);
 		if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-			output_streamed_object(inv->format,
-					       json_pack("{s:O, s:O}", "hosts", hosts, "domains", domains));
+			output_print_streamed_object(inv->format,
+						     json_pack("{s:O, s:O}", "hosts", hosts, "domains", domains));
 			output_table_free(first);
 			output_table_free(second);
 		} else {
@@ -161,7 +161,7 @@ static int print_top_frame(struct invocation *inv, bool clear)
 	return rc;
 }
 
-static int run_live_top(struct invocation *inv)
+static int run_top_refresh_loop(struct invocation *inv)
 {
 	const char *count_text = invocation_option(inv, "count"), *delay_text = invocation_option(inv, "delay");
 	bool live = !invocation_option(inv, "batch") && inv->format == OUTPUT_TABLE && isatty(STDOUT_FILENO) == 1;
@@ -171,7 +171,7 @@ static int run_live_top(struct invocation *inv)
 	if (rc == 0 && delay_text)
 		rc = units_parse_number("--delay", delay_text, 1, 3600, &delay_s, &inv->err);
 	for (uint64_t i = 0; rc == 0; i++) {
-		rc = print_top_frame(inv, live);
+		rc = print_top_monitor_tables(inv, live);
 		if (rc < 0 || (count != 0 && i + 1 >= count))
 			break;
 		if (!live && inv->format == OUTPUT_TABLE)
@@ -185,5 +185,5 @@ int cmd_top(struct invocation *inv)
 {
 	bool past = invocation_option(inv, "since") || invocation_option(inv, "of-host") || inv->n_args > 0;
 
-	return past ? cmd_top_history(inv) : run_live_top(inv);
+	return past ? cmd_top_history(inv) : run_top_refresh_loop(inv);
 }

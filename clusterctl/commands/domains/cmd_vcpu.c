@@ -15,7 +15,7 @@
 static int fetch_domain(struct invocation *inv, const char *name, Gantry__CtlModel **ret,
 			const Gantry__Domain **ret_domain)
 {
-	int rc = cmd_fetch_domain_model(inv, name, ret);
+	int rc = cmd_fetch_domain_state(inv, name, ret);
 
 	*ret_domain = rc == 0 && name ? view_find_domain(*ret, name) : NULL;
 	if (rc == 0 && name && !*ret_domain) {
@@ -32,8 +32,8 @@ static void add_vcpu_row(struct output_table *t, const Gantry__Domain *d, const 
 			 uint32_t i)
 {
 	const Gantry__VcpuReport *vcpu = report && i < report->n_vcpus ? report->vcpus[i] : NULL;
-	const char *hard = cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, i);
-	const char *soft = cpu_mask_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, i);
+	const char *hard = cpu_mask_text_of_vcpu(d->spec->cpus, d->spec->n_cpus, i);
+	const char *soft = cpu_mask_text_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, i);
 	bool paused = d->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED;
 	uint64_t time_ms = vcpu ? vcpu->time_ns / 1000000 : 0;
 	/* xl's letters: running, blocked (idle), and p for an offline vCPU. */
@@ -73,7 +73,7 @@ int cmd_vcpu_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_domains; i++) {
 		const Gantry__Domain *d = m->model->domains[i];
-		const Gantry__DomainReport *report = view_find_domain_report(m, d);
+		const Gantry__DomainReport *report = view_find_domain_status(m, d);
 		for (uint32_t k = 0;
 		     (!one || one == d) && k < (d->spec->max_vcpus ? d->spec->max_vcpus : d->spec->vcpus); k++)
 			add_vcpu_row(t, d, report, k);
@@ -109,7 +109,7 @@ int cmd_vcpu_pin(struct invocation *inv)
 
 /* ---- sched */
 
-static int list_cpu_shares(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *one)
+static int list_domain_cpu_weights(struct invocation *inv, const Gantry__CtlModel *m, const Gantry__Domain *one)
 {
 	static const struct output_column columns[] = {{"Name", false}, {"ID", true}, {"Weight", true}, {"Cap", true}};
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
@@ -127,7 +127,8 @@ static int list_cpu_shares(struct invocation *inv, const Gantry__CtlModel *m, co
 	return output_table_print_and_free(t, &inv->err);
 }
 
-static int set_cpu_share(struct invocation *inv, const Gantry__Domain *d, const char *weight, const char *cap)
+static int set_domain_cpu_weight_and_cap(struct invocation *inv, const Gantry__Domain *d, const char *weight,
+					 const char *cap)
 {
 	Gantry__CmdDomainSched body = GANTRY__CMD_DOMAIN_SCHED__INIT;
 	uint64_t new_weight = 0, new_cap = 0;
@@ -161,7 +162,7 @@ int cmd_sched(struct invocation *inv)
 	rc = fetch_domain(inv, name, &m, &d);
 	if (rc < 0)
 		return rc;
-	rc = weight || cap ? set_cpu_share(inv, d, weight, cap) : list_cpu_shares(inv, m, d);
+	rc = weight || cap ? set_domain_cpu_weight_and_cap(inv, d, weight, cap) : list_domain_cpu_weights(inv, m, d);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

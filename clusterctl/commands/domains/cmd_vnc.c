@@ -15,7 +15,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/spawn.h"
 
-#define VIEWERS_WAITING 8
+#define LISTEN_BACKLOG 8
 #define DISPLAY_WAIT_MS 5000 /* agents report their domains every half second */
 #define DISPLAY_PAUSE_MS 200
 
@@ -30,7 +30,7 @@ static bool has_vnc_display(const Gantry__DomainSpec *spec)
 /* The domain was just assigned to its host, which has not reported it yet. */
 static bool is_vnc_display_pending(const Gantry__CtlModel *m, const Gantry__Domain *d)
 {
-	const Gantry__DomainReport *report = view_find_domain_report(m, d);
+	const Gantry__DomainReport *report = view_find_domain_status(m, d);
 
 	return d->goal != GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED &&
 	       d->state != GANTRY__DOMAIN_STATE__DOMAIN_STATE_FAILED &&
@@ -44,7 +44,7 @@ static int wait_for_vnc_display(struct invocation *inv, Gantry__CtlModel **ret)
 	uint64_t deadline = 0;
 
 	for (;;) {
-		int rc = cmd_fetch_domain_model(inv, inv->args[0], ret);
+		int rc = cmd_fetch_domain_state(inv, inv->args[0], ret);
 		const Gantry__Domain *d = rc == 0 ? view_find_domain(*ret, inv->args[0]) : NULL;
 		if (!d || !is_vnc_display_pending(*ret, d))
 			return rc;
@@ -69,7 +69,7 @@ static int find_vnc_display(struct invocation *inv, char **ret_address, char **r
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
-	report = rc == 0 ? view_find_domain_report(m, d) : NULL;
+	report = rc == 0 ? view_find_domain_status(m, d) : NULL;
 	if (rc == 0 && !report)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(CONSTRAINT), "domain '%s' is not running", d->spec->name);
 	else if (rc == 0 && report->vnc[0] == '\0')
@@ -97,7 +97,7 @@ static int listen_for_vnc_viewers(struct invocation *inv, const char *text, int 
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	at.sin_port = htons((uint16_t)port);
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-	if (fd < 0 || bind(fd, (struct sockaddr *)&at, sizeof(at)) < 0 || listen(fd, VIEWERS_WAITING) < 0 ||
+	if (fd < 0 || bind(fd, (struct sockaddr *)&at, sizeof(at)) < 0 || listen(fd, LISTEN_BACKLOG) < 0 ||
 	    getsockname(fd, (struct sockaddr *)&at, &len) < 0) {
 		rc = err_set(&inv->err, errno, "cannot listen on port %s of this host: %s", text, strerror(errno));
 		if (fd >= 0)
@@ -151,9 +151,9 @@ int cmd_vnc(struct invocation *inv)
 			printf(inv->format == OUTPUT_TABLE ? "%s on %s\n" : "%s\n", address, host);
 			return 0;
 		}
-		return output_object(inv->format,
-				     json_pack("{s:s, s:s, s:s}", "name", inv->args[0], "vnc", address, "host", host),
-				     &inv->err);
+		return output_print_object(
+			inv->format, json_pack("{s:s, s:s, s:s}", "name", inv->args[0], "vnc", address, "host", host),
+			&inv->err);
 	}
 	_cleanup_close_ int fd = listen_for_vnc_viewers(inv, port_text, &port);
 	if (fd < 0)

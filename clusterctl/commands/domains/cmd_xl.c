@@ -5,7 +5,7 @@ static int print_domain_property(struct invocation *inv, void (*print)(const Gan
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Domain *d;
-	int rc = cmd_fetch_domain_model(inv, inv->args[0], &m);
+	int rc = cmd_fetch_domain_state(inv, inv->args[0], &m);
 
 	if (rc < 0)
 		return rc;

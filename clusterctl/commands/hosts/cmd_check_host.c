@@ -6,8 +6,8 @@
 #include "clusterctl/hosts/host_facts.h"
 
 /* token: NULL if the host creates a cluster */
-static int run_host_checks(struct invocation *inv, const struct host_setup *s, const char *token,
-			   struct findings *found)
+static int run_host_preflight_checks(struct invocation *inv, const struct host_setup *s, const char *token,
+				     struct findings *found)
 {
 	struct host_peer reply = {0};
 	struct host_facts facts;
@@ -28,13 +28,13 @@ int cmd_check_host_setup(struct invocation *inv, const struct host_setup *s, con
 {
 	struct findings found = {0};
 	size_t errors = 0;
-	int rc = run_host_checks(inv, s, token, &found);
+	int rc = run_host_preflight_checks(inv, s, token, &found);
 
 	while (errors < found.n && found.list[errors].severity == GANTRY__EVENT_SEVERITY__EVENT_ERROR)
 		errors++;
 	if (!inv->quiet || errors)
-		cmd_write_findings(stderr, &found);
-	findings_free(&found);
+		cmd_write_health_issues(stderr, &found);
+	findings_free_health_report(&found);
 	if (rc < 0 || errors == 0 || s->force)
 		return rc;
 	return err_set_status(&inv->err, EINVAL, STATUS(NEEDS_FORCE),
@@ -61,12 +61,12 @@ int cmd_cluster_check_host(struct invocation *inv)
 		return rc;
 	s.replace = invocation_option(inv, "replace") != NULL;
 	s.worker = invocation_option(inv, "worker") != NULL;
-	rc = run_host_checks(inv, &s, token, &found);
+	rc = run_host_preflight_checks(inv, &s, token, &found);
 	if (rc == 0)
-		rc = cmd_print_findings(inv, &found);
+		rc = cmd_print_health_report(inv, &found);
 	if (rc == 0 && found.n)
 		rc = STATUS(FAILED);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	host_setup_clear(&s);
 	return rc;
 }

@@ -36,7 +36,7 @@ int cmd_fence_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Host", false}, {"Level", true}, {"Agent", false}, {"Parameters", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;
@@ -129,8 +129,8 @@ static int parse_fence_device_args(struct invocation *inv, uint32_t level, Gantr
 
 /* Adds the current devices of the other levels. Users without the right to read their secrets have to specify all
  * levels again. */
-static int keep_other_fence_levels(struct invocation *inv, const Gantry__Host *h, uint32_t level,
-				   Gantry__CmdFenceSet *body)
+static int copy_devices_of_other_fence_levels(struct invocation *inv, const Gantry__Host *h, uint32_t level,
+					      Gantry__CmdFenceSet *body)
 {
 	for (size_t i = 0; i < h->n_fence; i++) {
 		const Gantry__FenceDevice *d = h->fence[i];
@@ -148,13 +148,13 @@ static int keep_other_fence_levels(struct invocation *inv, const Gantry__Host *h
 	return 0;
 }
 
-static char *fence_devices_to_string(const struct invocation *inv, const Gantry__CmdFenceSet *body)
+static char *format_fence_device_count(const struct invocation *inv, const Gantry__CmdFenceSet *body)
 {
 	return str_printf("host %s has %zu fence device%s", inv->args[0], body->n_devices,
 			  body->n_devices == 1 ? "" : "s");
 }
 
-static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
+static int set_fence_devices_at_level(struct invocation *inv, uint32_t level, Gantry__CmdFenceSet *body)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h;
@@ -164,14 +164,15 @@ static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFe
 		return err_set_status(
 			&inv->err, EINVAL, STATUS(USAGE),
 			"--level sets a single device; devices separated by '+' get the levels 1, 2, ...");
-	rc = cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true}, &m);
+	rc = cmd_fetch_cluster_state_subset(inv, &(struct model_needs){.kinds = NEEDS(HOST), .fence_secrets = true},
+					    &m);
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
-		rc = keep_other_fence_levels(inv, h, level, body);
+		rc = copy_devices_of_other_fence_levels(inv, h, level, body);
 	if (rc == 0) {
-		_cleanup_free_ char *done = fence_devices_to_string(inv, body);
+		_cleanup_free_ char *done = format_fence_device_count(inv, body);
 		pb_set_string(&body->host, inv->args[0]);
 		rc = settings_propose_fence_devices(inv, m, body, done);
 	}
@@ -181,7 +182,7 @@ static int set_fence_level(struct invocation *inv, uint32_t level, Gantry__CmdFe
 
 static int propose_fence_devices(struct invocation *inv, Gantry__CmdFenceSet *body)
 {
-	_cleanup_free_ char *done = fence_devices_to_string(inv, body);
+	_cleanup_free_ char *done = format_fence_device_count(inv, body);
 
 	pb_set_string(&body->host, inv->args[0]);
 	return task_run(inv, &body->base, done);
@@ -197,7 +198,8 @@ static int try_set_fence_devices(struct invocation *inv)
 	if (rc == 0)
 		rc = parse_fence_device_args(inv, (uint32_t)level, body);
 	if (rc == 0)
-		rc = level_text ? set_fence_level(inv, (uint32_t)level, body) : propose_fence_devices(inv, body);
+		rc = level_text ? set_fence_devices_at_level(inv, (uint32_t)level, body)
+				: propose_fence_devices(inv, body);
 	gantry__cmd_fence_set__free_unpacked(body, NULL);
 	return rc;
 }

@@ -24,7 +24,7 @@ static void print_fence_test_step(const struct invocation *inv, const Gantry__Ct
 		       t->ok ? "ok" : "FAILED", took, t->text[0] ? "  " : "", t->text);
 		return;
 	}
-	output_streamed_object(inv->format, pbjson_from_message(&t->base, true));
+	output_print_streamed_object(inv->format, pbjson_from_message(&t->base, true));
 }
 
 static int run_fence_test(struct invocation *inv, struct ctl_client *c, Gantry__CtlMessage *request, bool *ret_ok)
@@ -67,7 +67,7 @@ int cmd_fence_test(struct invocation *inv)
 			"--really switches host '%s' off and on again with each of its devices; confirm with --yes",
 			inv->args[0]);
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc < 0)
 		return rc;
 	body.host = (char *)inv->args[0];
@@ -88,7 +88,7 @@ int cmd_fence_test(struct invocation *inv)
 
 /* ---- run */
 
-struct death {
+struct fence_outcome {
 	char *subject, *text; /* text of the newest event */
 	bool dead;
 };
@@ -97,7 +97,7 @@ struct death {
  * carried out only once. */
 static bool on_fence_event(void *data, const Gantry__Event *e)
 {
-	struct death *d = data;
+	struct fence_outcome *d = data;
 
 	if (strcmp(e->subject, d->subject) != 0)
 		return true;
@@ -110,10 +110,10 @@ static bool on_fence_event(void *data, const Gantry__Event *e)
 	return true;
 }
 
-static int wait_until_fenced(struct invocation *inv, uint64_t after_id)
+static int wait_until_host_fenced(struct invocation *inv, uint64_t after_id)
 {
 	_cleanup_free_ char *subject = str_printf("host %s", inv->args[0]);
-	struct death d = {.subject = subject};
+	struct fence_outcome d = {.subject = subject};
 	int rc = cmd_watch_events(inv, true, inv->timeout_s ? clock_monotonic_ms() + inv->timeout_s * 1000ull : 0,
 				  &after_id, on_fence_event, &d);
 	_cleanup_free_ char *text = d.text;
@@ -134,18 +134,18 @@ static int wait_until_fenced(struct invocation *inv, uint64_t after_id)
 	if (inv->format == OUTPUT_TABLE || inv->format == OUTPUT_NAME)
 		puts(inv->format == OUTPUT_NAME ? inv->args[0] : text);
 	else
-		return output_object(inv->format,
-				     json_pack("{s:s, s:b, s:s}", "name", inv->args[0], "dead", 1, "text", text),
-				     &inv->err);
+		return output_print_object(inv->format,
+					   json_pack("{s:s, s:b, s:s}", "name", inv->args[0], "dead", 1, "text", text),
+					   &inv->err);
 	return 0;
 }
 
 /* *ret_after_id: the newest event before the command */
-static int check_can_fence(struct invocation *inv, uint64_t *ret_after_id)
+static int check_host_can_be_fenced(struct invocation *inv, uint64_t *ret_after_id)
 {
 	Gantry__CtlModel *m = NULL;
 	const Gantry__Host *h;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(EVENT), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(EVENT), &m);
 
 	if (rc < 0)
 		return rc;
@@ -175,9 +175,9 @@ int cmd_fence_run(struct invocation *inv)
 				    "confirm with --yes",
 				    inv->args[0]);
 	if (rc == 0)
-		rc = check_can_fence(inv, &after_id);
+		rc = check_host_can_be_fenced(inv, &after_id);
 	if (rc == 0)
-		rc = invocation_client(inv, &c);
+		rc = invocation_get_ctl_client(inv, &c);
 	if (rc < 0)
 		return rc;
 	body.host = (char *)inv->args[0];
@@ -188,14 +188,14 @@ int cmd_fence_run(struct invocation *inv)
 		return task_run(inv, &body.base, done);
 	}
 	rc = ctl_propose_command(c, &body.base, NULL, &inv->err);
-	return rc < 0 ? rc : wait_until_fenced(inv, after_id);
+	return rc < 0 ? rc : wait_until_host_fenced(inv, after_id);
 }
 
 /* ---- wait */
 
-#define BACK_FOR_MS 10000 /* time within which the leader starts fencing */
+#define REJOIN_GRACE_MS 10000 /* time within which the leader starts fencing */
 
-struct awaited {
+struct fence_wait {
 	const char *who;  /* a name, or a corosync node number */
 	char *boot;	  /* the host's UUID when it was first seen; owned */
 	uint64_t back_ms; /* time since when it is online; 0: offline */
@@ -203,7 +203,7 @@ struct awaited {
 	char *lives; /* the name of a host that is back but has lost its locks; owned */
 };
 
-static const Gantry__Host *host_awaiting_fence(const struct awaited *a, const Gantry__CtlModel *m)
+static const Gantry__Host *find_host_awaiting_fence(const struct fence_wait *a, const Gantry__CtlModel *m)
 {
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
@@ -215,21 +215,21 @@ static const Gantry__Host *host_awaiting_fence(const struct awaited *a, const Ga
 	return NULL;
 }
 
-static bool is_host_dead(const struct awaited *a, const Gantry__Host *h)
+static bool is_host_dead_or_rebooted(const struct fence_wait *a, const Gantry__Host *h)
 {
 	/* The host may have returned before anybody looked; then its last boot has left no trace. */
 	return !h || h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD || strcmp(h->boot, a->boot) != 0;
 }
 
-static bool has_host_returned(const struct awaited *a)
+static bool is_host_back_online(const struct fence_wait *a)
 {
-	return !a->may_stay && a->back_ms != 0 && clock_monotonic_ms() - a->back_ms >= BACK_FOR_MS;
+	return !a->may_stay && a->back_ms != 0 && clock_monotonic_ms() - a->back_ms >= REJOIN_GRACE_MS;
 }
 
-static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
+static char *poll_fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 {
-	struct awaited *a = *(struct awaited *const *)data;
-	const Gantry__Host *h = host_awaiting_fence(a, m);
+	struct fence_wait *a = *(struct fence_wait *const *)data;
+	const Gantry__Host *h = find_host_awaiting_fence(a, m);
 
 	if (h && !a->boot)
 		a->boot = str_dup(h->boot);
@@ -237,7 +237,7 @@ static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 		a->back_ms = 0;
 	else if (a->back_ms == 0)
 		a->back_ms = clock_monotonic_ms();
-	if (is_host_dead(a, h) || has_host_returned(a))
+	if (is_host_dead_or_rebooted(a, h) || is_host_back_online(a))
 		return NULL;
 	return str_printf("host %s is not confirmed off yet: %s", h->name,
 			  pbjson_enum_to_string(&gantry__host_state__descriptor, h->state));
@@ -245,14 +245,14 @@ static char *fence_wait_progress(const void *data, const Gantry__CtlModel *m)
 
 static int on_fence_wait_done(const void *data, struct invocation *inv, const Gantry__CtlModel *m)
 {
-	struct awaited *a = *(struct awaited *const *)data;
-	const Gantry__Host *h = host_awaiting_fence(a, m);
+	struct fence_wait *a = *(struct fence_wait *const *)data;
+	const Gantry__Host *h = find_host_awaiting_fence(a, m);
 
 	if (!h)
 		printf("host %s is not a member of the cluster\n", a->who);
 	else if (h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD)
 		printf("host %s is dead: %s\n", h->name, h->confirmation);
-	else if (is_host_dead(a, h))
+	else if (is_host_dead_or_rebooted(a, h))
 		printf("host %s has booted again\n", h->name);
 	else
 		a->lives = str_dup(h->name);
@@ -260,7 +260,7 @@ static int on_fence_wait_done(const void *data, struct invocation *inv, const Ga
 }
 
 /* The host has lost its locks without knowing it. */
-static int fence_returned_host(struct invocation *inv, char *host)
+static int fence_rejoined_host(struct invocation *inv, char *host)
 {
 	Gantry__CmdFenceRun body = GANTRY__CMD_FENCE_RUN__INIT;
 
@@ -271,19 +271,19 @@ static int fence_returned_host(struct invocation *inv, char *host)
 
 int cmd_fence_wait(struct invocation *inv)
 {
-	struct awaited a = {.who = inv->args[0], .may_stay = !invocation_option(inv, "reset")}, *at = &a;
+	struct fence_wait a = {.who = inv->args[0], .may_stay = !invocation_option(inv, "reset")}, *at = &a;
 	const struct model_watch watch = {.data = &at,
 					  .kinds = NEEDS(HOST),
-					  .progress = fence_wait_progress,
+					  .progress = poll_fence_wait_progress,
 					  .over = on_fence_wait_done,
 					  .left = "the wait was interrupted"};
-	int rc = model_watch_until_done(inv, &watch);
+	int rc = model_watch_poll_until_done(inv, &watch);
 
 	if (rc == 0 && a.lives) {
 		a.may_stay = true;
-		rc = fence_returned_host(inv, a.lives);
+		rc = fence_rejoined_host(inv, a.lives);
 		if (rc == 0)
-			rc = model_watch_until_done(inv, &watch);
+			rc = model_watch_poll_until_done(inv, &watch);
 	}
 	free(a.boot);
 	free(a.lives);

@@ -16,8 +16,8 @@
 /* Counts the domains. */
 static int fetch_hosts_and_domains(struct invocation *inv, Gantry__CtlModel **ret)
 {
-	return cmd_fetch_partial_model(inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true},
-				       ret);
+	return cmd_fetch_cluster_state_subset(
+		inv, &(struct model_needs){.kinds = NEEDS(HOST) | NEEDS(DOMAIN), .brief = true}, ret);
 }
 
 int cmd_host_list(struct invocation *inv)
@@ -34,19 +34,19 @@ int cmd_host_list(struct invocation *inv)
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
+		const Gantry__HostSoft *soft = view_find_host_status(m, h->node_id);
 		char *const cells[] = {
 			str_dup(h->name),
 			str_printf("%u", h->node_id),
-			host_view_state_with_progress(m, h),
+			host_view_state_with_drain_count(m, h),
 			str_dup(h->address),
 			units_format_bytes(h->memory_bytes),
 			soft ? units_format_bytes(soft->memory_free_bytes) : str_dup("-"),
 			str_printf("%u", h->cpus),
 			str_printf("%zu", view_count_host_domains(m, h->name)),
 			str_dup(h->accel[0] ? h->accel : "-"),
-			str_dup(host_view_role(m, h)),
-			host_view_detailed_reason(m, h),
+			str_dup(host_view_cluster_role_name(m, h)),
+			host_view_long_state_reason(m, h),
 		};
 		output_table_add_row(t, cells, view_host_json(m, h, inv->whole));
 	}
@@ -67,7 +67,7 @@ int cmd_host_show(struct invocation *inv)
 		inv->args[0] = m->host;
 	rc = cmd_find_host(inv, m, &h);
 	if (rc == 0)
-		rc = output_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
+		rc = output_print_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }
@@ -77,7 +77,7 @@ int cmd_host_delete(struct invocation *inv)
 	Gantry__CmdHostRemove body = GANTRY__CMD_HOST_REMOVE__INIT;
 	_cleanup_free_ char *done = str_printf("host %s is removed from the cluster", inv->args[0]);
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;
@@ -115,7 +115,8 @@ static void print_nondefault_settings(const Gantry__ClusterModel *m)
 	size_t n = 0;
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
-		_cleanup_free_ char *value = settings_to_string(m, key), *usual = settings_to_string(&unset, key);
+		_cleanup_free_ char *value = settings_current_value_string(m, key),
+				    *usual = settings_current_value_string(&unset, key);
 
 		if (strcmp(value, usual) != 0)
 			printf("%s%s=%s", n++ ? " " : "Settings     ", settings_key_name(key), value);
@@ -129,9 +130,9 @@ static void print_cluster_summary(struct invocation *inv, const Gantry__CtlStatu
 	_cleanup_free_ char *disarmed = NULL;
 	Gantry__CtlModel *m = NULL;
 
-	if (!s->cluster_name[0] || cmd_fetch_lists(inv, NEEDS(TASK), &m) < 0)
+	if (!s->cluster_name[0] || cmd_fetch_objects(inv, NEEDS(TASK), &m) < 0)
 		return;
-	disarmed = cmd_ha_disarmed_notice(m->model);
+	disarmed = cmd_format_ha_disarmed_notice(m->model);
 	if (disarmed)
 		printf("%s\n", disarmed);
 	print_migration_counts(m->model);
@@ -190,7 +191,7 @@ int cmd_cluster_status(struct invocation *inv)
 						       {"Role", false}};
 	Gantry__CtlStatus *s = NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0)
 		rc = cmd_query_cluster_status(c, &s, &inv->err);
@@ -205,7 +206,7 @@ int cmd_cluster_status(struct invocation *inv)
 	} else if (inv->format == OUTPUT_NAME) {
 		puts(s->cluster_name);
 	} else {
-		rc = output_object(inv->format, pbjson_from_message(&s->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&s->base, true), &inv->err);
 	}
 	gantry__ctl_status__free_unpacked(s, NULL);
 	return rc;

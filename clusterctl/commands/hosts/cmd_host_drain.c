@@ -23,7 +23,7 @@
 
 /* ---- prediction */
 
-static void print_predicted_drain_stop(const char *domain, const char *host, bool save, const char *why)
+static void print_domain_drain_would_stop(const char *domain, const char *host, bool save, const char *why)
 {
 	fprintf(stderr, "%s%s%s will be %s%s%s\n", domain, host[0] != '\0' ? " on " : "", host,
 		save ? "saved" : "shut down", why[0] != '\0' ? ", because " : "", why);
@@ -39,11 +39,11 @@ static int plan_host_drain(struct invocation *inv, const char *host, Gantry__Hos
 	query.name = (char *)host;
 	query.mode = MODE(DRAINING);
 	query.drain = how;
-	return cmd_query_planner(inv, &query, ret);
+	return cmd_query_placement_planner(inv, &query, ret);
 }
 
 /* Returns the number of domains that stop. */
-static size_t print_predicted_drain_stops(const Gantry__CtlPlanned *plan, bool name_host)
+static size_t print_domains_drain_would_stop(const Gantry__CtlPlanned *plan, bool name_host)
 {
 	size_t n = 0;
 
@@ -56,25 +56,25 @@ static size_t print_predicted_drain_stops(const Gantry__CtlPlanned *plan, bool n
 			fprintf(stderr, "%s will be shut down on %s and started on %s, because %s\n", s->domain,
 				s->from, s->to, s->reason);
 		else
-			print_predicted_drain_stop(s->domain, name_host ? s->from : "", strcmp(s->action, "save") == 0,
-						   s->reason);
+			print_domain_drain_would_stop(s->domain, name_host ? s->from : "",
+						      strcmp(s->action, "save") == 0, s->reason);
 		n++;
 	}
 	return n;
 }
 
-int host_drain_predict_stops(struct invocation *inv, const char *host, size_t *ret_n)
+int host_drain_list_domains_to_stop(struct invocation *inv, const char *host, size_t *ret_n)
 {
 	Gantry__CtlPlanned *plan = NULL;
 	int rc = plan_host_drain(inv, host, NULL, &plan);
 
 	if (rc == 0)
-		*ret_n += print_predicted_drain_stops(plan, true);
+		*ret_n += print_domains_drain_would_stop(plan, true);
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return rc;
 }
 
-static void warn_of_reduced_redundancy(const Gantry__CtlModel *m, const char *host)
+static void warn_drain_leaves_one_replica(const Gantry__CtlModel *m, const char *host)
 {
 	struct buf lines = {0};
 
@@ -83,7 +83,7 @@ static void warn_of_reduced_redundancy(const Gantry__CtlModel *m, const char *ho
 	buf_free(&lines);
 }
 
-static int fail_drain_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
+static int fail_host_drain_blocked(struct invocation *inv, const char *host, const Gantry__CtlPlanned *plan)
 {
 	for (size_t i = 0; i < plan->n_blocked; i++)
 		fprintf(stderr, "%s stays: %s\n", plan->blocked[i]->domain, plan->blocked[i]->why);
@@ -96,7 +96,7 @@ static int print_predicted_migration(struct invocation *inv, const Gantry__PlanS
 				     const Gantry__MigrationOptions *options)
 {
 	Gantry__CtlMessage *reply = NULL;
-	int rc = migrate_check_query(inv, step->domain, step->to, options, true, &reply);
+	int rc = migrate_request_precheck(inv, step->domain, step->to, options, true, &reply);
 	const Gantry__MigrationPrediction *p = rc == 0 ? reply->migrate_checked->prediction : NULL;
 
 	if (rc == -EINTR)
@@ -121,11 +121,12 @@ static int print_drain_dry_run(struct invocation *inv, const Gantry__CmdHostMode
 	int rc = 0;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&plan->base, true), &inv->err);
 	for (size_t i = 0; rc == 0 && inv->format == OUTPUT_TABLE && i < plan->n_steps; i++)
 		if (strcmp(plan->steps[i]->action, "migrate") == 0)
 			rc = print_predicted_migration(inv, plan->steps[i], body->drain->migration);
-	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_drain_blocked(inv, body->host, plan) : rc;
+	return rc == 0 && body->drain->move_only && plan->n_blocked ? fail_host_drain_blocked(inv, body->host, plan)
+								    : rc;
 }
 
 /* ---- watching */
@@ -172,10 +173,10 @@ static void print_drain_migration(enum progress_form form, const Gantry__CtlTask
 	_cleanup_free_ char *text = NULL;
 
 	if (form == PROGRESS_JSON) {
-		output_streamed_object(OUTPUT_JSON, task_to_json(now));
+		output_print_streamed_object(OUTPUT_JSON, task_progress_to_json(now));
 		fflush(stdout);
 	} else if (task->state == GANTRY__TASK_STATE__TASK_STATE_DONE) {
-		text = task_summary(now);
+		text = task_result_summary_text(now);
 		fprintf(stderr, "%s\n", text);
 	} else if (now->ended) {
 		fprintf(stderr, "%s to %s: %s: %s\n", task->domain_name, task->destination,
@@ -209,7 +210,7 @@ static void show_drain_migration(const struct drain *d, const Gantry__CtlModel *
 	}
 }
 
-static bool is_drain_stalled(const struct drain *d, const Gantry__Host *h)
+static bool is_host_drain_stalled(const struct drain *d, const Gantry__Host *h)
 {
 	Gantry__CtlPlanned *plan = NULL;
 
@@ -224,8 +225,9 @@ static char *host_drain_progress(const void *data, const Gantry__CtlModel *m)
 {
 	const struct drain *d = data;
 	const Gantry__Host *h = view_find_host(m, d->host);
-	_cleanup_free_ char *state =
-		h && h->mode == MODE(DRAINING) && !is_drain_stalled(d, h) ? host_view_state_with_progress(m, h) : NULL;
+	_cleanup_free_ char *state = h && h->mode == MODE(DRAINING) && !is_host_drain_stalled(d, h)
+					     ? host_view_state_with_drain_count(m, h)
+					     : NULL;
 
 	for (size_t i = 0; d->inv->progress != PROGRESS_NONE && i < m->model->n_tasks; i++) {
 		Gantry__Task *task = m->model->tasks[i];
@@ -266,11 +268,11 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "another user has cancelled the drain of %s; see 'clusterctl events'", d->host);
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		rc = output_object(inv->format, drain_result_to_json(d, m), &inv->err);
+		rc = output_print_object(inv->format, drain_result_to_json(d, m), &inv->err);
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet && inv->progress != PROGRESS_JSON)
 		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
-	return *d->stalled ? fail_drain_blocked(inv, d->host, *d->stalled) : rc;
+	return *d->stalled ? fail_host_drain_blocked(inv, d->host, *d->stalled) : rc;
 }
 
 static int watch_host_drain(struct invocation *inv, const char *host, const Gantry__CtlModel *before)
@@ -281,7 +283,7 @@ static int watch_host_drain(struct invocation *inv, const char *host, const Gant
 	Gantry__CtlPlanned *stalled = NULL;
 	struct shown_migrations shown = {0};
 	const struct drain d = {.inv = inv, .host = host, .before = before, .shown = &shown, .stalled = &stalled};
-	int rc = model_watch_until_done(
+	int rc = model_watch_poll_until_done(
 		inv, &(struct model_watch){
 			     .data = &d, .progress = host_drain_progress, .over = on_host_drain_done, .left = left});
 
@@ -331,9 +333,9 @@ static int run_host_drain(struct invocation *inv, const Gantry__CtlModel *m, Gan
 	if (rc < 0 && (dry_run || rc == -EINTR))
 		return rc;
 	inv->err = (struct err){0};
-	warn_of_reduced_redundancy(m, body->host);
+	warn_drain_leaves_one_replica(m, body->host);
 	if (plan)
-		print_predicted_drain_stops(plan, false);
+		print_domains_drain_would_stop(plan, false);
 	rc = dry_run ? print_drain_dry_run(inv, body, plan)
 		     : ctl_propose_command(inv->client, &body->base, NULL, &inv->err);
 	if (rc == 0 && !plan)
@@ -353,7 +355,7 @@ int cmd_host_drain(struct invocation *inv)
 	int rc;
 
 	how.migration = &migration;
-	rc = read_drain_options(inv, &how) ?: cmd_fetch_model(inv, &m);
+	rc = read_drain_options(inv, &how) ?: cmd_fetch_cluster_state(inv, &m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(inv->args[0], ".") != 0)
@@ -374,7 +376,7 @@ int cmd_host_return(struct invocation *inv)
 	Gantry__CmdHostMode body = GANTRY__CMD_HOST_MODE__INIT;
 	bool stay = invocation_option(inv, "stay") != NULL, asleep;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
 
 	if (rc < 0)
 		return rc;

@@ -22,10 +22,10 @@ static const char *host_role_change_error(const Gantry__HostSoft *soft)
 }
 
 /* Returns what is being waited for, or NULL if the change is complete or was overtaken. */
-static const char *pending_host_role_step(const Gantry__CmdHostRole *request, const Gantry__CtlModel *m,
-					  const Gantry__Host *h)
+static const char *host_role_change_wait_reason(const Gantry__CmdHostRole *request, const Gantry__CtlModel *m,
+						const Gantry__Host *h)
 {
-	const Gantry__HostSoft *soft = view_find_host_report(m, h->node_id);
+	const Gantry__HostSoft *soft = view_find_host_status(m, h->node_id);
 
 	if (request->worker != (h->worker || h->demoting))
 		return NULL;
@@ -34,8 +34,8 @@ static const char *pending_host_role_step(const Gantry__CmdHostRole *request, co
 	if (h->state != ONLINE)
 		return NULL;
 	if (!request->worker && (!host_view_is_voter(m, h) || !m->quorate))
-		return host_view_is_cluster_member(m, h) ? "copying the log" : "starting corosync";
-	if (request->worker && (host_view_is_cluster_member(m, h) || !m->quorate || (soft && !soft->follows)))
+		return host_view_is_corosync_member(m, h) ? "copying the log" : "starting corosync";
+	if (request->worker && (host_view_is_corosync_member(m, h) || !m->quorate || (soft && !soft->follows)))
 		return "leaving corosync's ring";
 	return NULL;
 }
@@ -49,8 +49,8 @@ static char *host_role_change_progress(const void *data, const Gantry__CtlModel 
 	/* A host that answers for itself begins its new role without the cluster's state. */
 	if (!h)
 		return m->quorate ? NULL : str_printf("%s: receiving the cluster's state", m->host);
-	step = pending_host_role_step(request, m, h);
-	error = host_role_change_error(view_find_host_report(m, h->node_id));
+	step = host_role_change_wait_reason(request, m, h);
+	error = host_role_change_error(view_find_host_status(m, h->node_id));
 	return step ? str_printf("%s: %s", h->name, error ? error : step) : NULL;
 }
 
@@ -72,13 +72,13 @@ static int on_host_role_change_done(const void *data, struct invocation *inv, co
 			"host demote %s'",
 			h->name, host_view_state_name(m, h), h->name);
 	if (inv->format != OUTPUT_TABLE && inv->format != OUTPUT_NAME)
-		return output_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
+		return output_print_object(inv->format, view_host_json(m, h, inv->whole), &inv->err);
 	if (inv->format == OUTPUT_NAME)
 		puts(h->name);
 	else if (!inv->quiet && h->demoting)
 		printf("%s has no vote any more, and becomes a worker when it is back\n", h->name);
 	else if (!inv->quiet)
-		printf("%s is a %s\n", h->name, host_view_role(m, h));
+		printf("%s is a %s\n", h->name, host_view_cluster_role_name(m, h));
 	return 0;
 }
 
@@ -92,7 +92,7 @@ static int promote_or_demote_host(struct invocation *inv, bool worker)
 					  .left = "the change of the role continues; see 'clusterctl host list'"};
 	_cleanup_free_ char *begun = str_printf("%s is to become a %s", inv->args[0], worker ? "worker" : "member");
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.name = (char *)inv->args[0];
 	request.worker = worker;
@@ -100,7 +100,7 @@ static int promote_or_demote_host(struct invocation *inv, bool worker)
 		return task_run(inv, &request.base, begun);
 	if (rc == 0)
 		rc = ctl_propose_command(c, &request.base, NULL, &inv->err);
-	return rc < 0 ? rc : model_watch_until_done(inv, &watch);
+	return rc < 0 ? rc : model_watch_poll_until_done(inv, &watch);
 }
 
 int cmd_host_promote(struct invocation *inv)

@@ -24,9 +24,9 @@
 /* ---- progress */
 
 /* "hostA, hostB". Owner: caller. */
-static char *join_maintenance_host_names(const Gantry__Roll *roll)
+static char *format_maintenance_batch_hosts(const Gantry__Roll *roll)
 {
-	return strings_join(roll->hosts + roll->at, derived_roll_batch_size(roll));
+	return strings_join_with_commas(roll->hosts + roll->at, derived_maintenance_batch_size(roll));
 }
 
 /* Owner: caller. */
@@ -34,9 +34,9 @@ static char *drain_progress_to_string(const Gantry__CtlModel *m, const Gantry__R
 {
 	struct buf out = {0};
 
-	for (size_t i = 0; i < derived_roll_batch_size(roll); i++) {
+	for (size_t i = 0; i < derived_maintenance_batch_size(roll); i++) {
 		const Gantry__Host *h = view_find_host(m, roll->hosts[roll->at + i]);
-		_cleanup_free_ char *state = h ? host_view_state_with_progress(m, h) : str_dup("removed");
+		_cleanup_free_ char *state = h ? host_view_state_with_drain_count(m, h) : str_dup("removed");
 
 		buf_printf(&out, "%s%s", i ? ", " : "", state);
 	}
@@ -48,7 +48,7 @@ static char *drain_progress_to_string(const Gantry__CtlModel *m, const Gantry__R
 /* Owner: caller. */
 static char *maintenance_step_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
-	bool one = derived_roll_batch_size(roll) == 1;
+	bool one = derived_maintenance_batch_size(roll) == 1;
 
 	switch (roll->step) {
 	case STEP(DRAIN):
@@ -69,16 +69,17 @@ static char *maintenance_step_to_string(const Gantry__CtlModel *m, const Gantry_
 /* Owner: caller. */
 static char *rolling_maintenance_to_string(const Gantry__CtlModel *m, const Gantry__Roll *roll)
 {
-	_cleanup_free_ char *step = maintenance_step_to_string(m, roll), *hosts = join_maintenance_host_names(roll),
+	_cleanup_free_ char *step = maintenance_step_to_string(m, roll), *hosts = format_maintenance_batch_hosts(roll),
 			    *at = NULL;
 
 	if (roll->step == STEP(DONE))
 		return str_printf("finished: %zu host%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s");
 	if (roll->step == STEP(ABORTED))
 		return str_printf("aborted at %s", hosts);
-	at = derived_roll_batch_size(roll) == 1 ? str_printf("%s (%u of %zu)", hosts, roll->at + 1, roll->n_hosts)
-						: str_printf("%s (%u to %zu of %zu)", hosts, roll->at + 1,
-							     roll->at + derived_roll_batch_size(roll), roll->n_hosts);
+	at = derived_maintenance_batch_size(roll) == 1
+		     ? str_printf("%s (%u of %zu)", hosts, roll->at + 1, roll->n_hosts)
+		     : str_printf("%s (%u to %zu of %zu)", hosts, roll->at + 1,
+				  roll->at + derived_maintenance_batch_size(roll), roll->n_hosts);
 	if (roll->paused)
 		return str_printf("%s: paused: %s", at, roll->why_paused);
 	return str_printf("%s: %s", at, step);
@@ -89,7 +90,7 @@ static json_t *rolling_maintenance_to_json(const struct invocation *inv, const G
 	json_t *json = pbjson_from_message(&roll->base, true);
 
 	static const char *const inner[] = {"at", "step_index", "failed", "boots", "in_hand", "worked"};
-	_cleanup_free_ char *hosts = join_maintenance_host_names(roll);
+	_cleanup_free_ char *hosts = format_maintenance_batch_hosts(roll);
 
 	json_object_set_new(json, "host", json_string(hosts));
 	for (size_t i = 0; i < ARRAY_SIZE(inner) && !inv->whole; i++)
@@ -100,7 +101,7 @@ static json_t *rolling_maintenance_to_json(const struct invocation *inv, const G
 static int show_rolling_maintenance(struct invocation *inv)
 {
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_model(inv, &m);
+	int rc = cmd_fetch_cluster_state(inv, &m);
 
 	if (rc < 0)
 		return rc;
@@ -108,7 +109,7 @@ static int show_rolling_maintenance(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				    "no maintenance has been run yet; start one with 'clusterctl cluster roll'");
 	} else if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, rolling_maintenance_to_json(inv, m->model->roll), &inv->err);
+		rc = output_print_object(inv->format, rolling_maintenance_to_json(inv, m->model->roll), &inv->err);
 	} else {
 		_cleanup_free_ char *text = rolling_maintenance_to_string(m, m->model->roll);
 		puts(text);
@@ -137,7 +138,7 @@ static int on_rolling_maintenance_done(const void *data, struct invocation *inv,
 		return 0;
 	}
 	if (roll && roll->paused) {
-		_cleanup_free_ char *hosts = join_maintenance_host_names(roll);
+		_cleanup_free_ char *hosts = format_maintenance_batch_hosts(roll);
 
 		return err_set_status(&inv->err, ECANCELED, STATUS(FAILED),
 				      "the maintenance is paused at %s: %s; continue with 'clusterctl cluster roll "
@@ -157,32 +158,32 @@ static int watch_rolling_maintenance(struct invocation *inv)
 			"progress, 'clusterctl cluster roll pause' and 'abort' stop it",
 	};
 
-	return model_watch_until_done(inv, &w);
+	return model_watch_poll_until_done(inv, &w);
 }
 
 /* ---- beforehand */
 
 /* Lists the domains that would be saved or shut down on each host. */
-static int predict_drain_domain_stops(struct invocation *inv, const Gantry__CmdRollStart *roll,
-				      const Gantry__CtlModel *m, size_t *ret_n)
+static int list_domains_maintenance_stops(struct invocation *inv, const Gantry__CmdRollStart *roll,
+					  const Gantry__CtlModel *m, size_t *ret_n)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < roll->n_hosts; i++)
-		rc = host_drain_predict_stops(inv, roll->hosts[i], ret_n);
+		rc = host_drain_list_domains_to_stop(inv, roll->hosts[i], ret_n);
 	for (size_t i = 0; rc == 0 && roll->n_hosts == 0 && i < m->model->n_hosts; i++)
-		rc = host_drain_predict_stops(inv, m->model->hosts[i]->name, ret_n);
+		rc = host_drain_list_domains_to_stop(inv, m->model->hosts[i]->name, ret_n);
 	return rc;
 }
 
-static int fetch_and_predict_domain_stops(struct invocation *inv, const Gantry__CmdRollStart *roll)
+static int preview_maintenance_domain_stops(struct invocation *inv, const Gantry__CmdRollStart *roll)
 {
 	Gantry__CtlModel *m = NULL;
 	size_t stops = 0;
-	int rc = roll->may_stop ? cmd_fetch_model(inv, &m) : 0;
+	int rc = roll->may_stop ? cmd_fetch_cluster_state(inv, &m) : 0;
 
 	if (rc == 0 && m)
-		rc = predict_drain_domain_stops(inv, roll, m, &stops);
+		rc = list_domains_maintenance_stops(inv, roll, m, &stops);
 	if (m)
 		gantry__ctl_model__free_unpacked(m, NULL);
 	if (rc == 0 && roll->dry_run && !inv->quiet)
@@ -199,7 +200,7 @@ static int start_rolling_maintenance(struct invocation *inv)
 	uint64_t n = 0;
 	bool dry_run = invocation_option(inv, "dry-run") != NULL;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	if (rc == 0 && at_once)
 		rc = units_parse_number("--at-once", at_once, 1, LIMIT_HOSTS, &n, &inv->err);
@@ -216,19 +217,19 @@ static int start_rolling_maintenance(struct invocation *inv)
 		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	body->dry_run = dry_run;
 	if (rc == 0)
-		rc = fetch_and_predict_domain_stops(inv, body);
+		rc = preview_maintenance_domain_stops(inv, body);
 	if (rc == 0 && !dry_run)
 		rc = ctl_propose_command(c, &body->base, NULL, &inv->err);
 	gantry__cmd_roll_start__free_unpacked(body, NULL);
 	return rc < 0 || dry_run || inv->no_wait ? rc : watch_rolling_maintenance(inv);
 }
 
-static int control_rolling_maintenance(struct invocation *inv, Gantry__RollVerb verb)
+static int send_rolling_maintenance_action(struct invocation *inv, Gantry__RollVerb verb)
 {
 	Gantry__CmdRollControl body = GANTRY__CMD_ROLL_CONTROL__INIT;
 	const char *reason = invocation_option(inv, "reason");
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	body.verb = verb;
 	if (reason)
@@ -240,7 +241,7 @@ static int control_rolling_maintenance(struct invocation *inv, Gantry__RollVerb 
 	return inv->no_wait ? 0 : watch_rolling_maintenance(inv);
 }
 
-int cmd_cluster_roll(struct invocation *inv)
+int cmd_rolling_maintenance(struct invocation *inv)
 {
 	const char *verb = inv->n_args != 0 ? inv->args[0] : NULL;
 
@@ -249,11 +250,11 @@ int cmd_cluster_roll(struct invocation *inv)
 	if (strcmp(verb, "status") == 0)
 		return show_rolling_maintenance(inv);
 	if (strcmp(verb, "pause") == 0)
-		return control_rolling_maintenance(inv, VERB(PAUSE));
+		return send_rolling_maintenance_action(inv, VERB(PAUSE));
 	if (strcmp(verb, "resume") == 0)
-		return control_rolling_maintenance(inv, VERB(RESUME));
+		return send_rolling_maintenance_action(inv, VERB(RESUME));
 	if (strcmp(verb, "abort") == 0)
-		return control_rolling_maintenance(inv, VERB(ABORT));
+		return send_rolling_maintenance_action(inv, VERB(ABORT));
 	return err_set_status(
 		&inv->err, EINVAL, STATUS(USAGE),
 		"invalid action '%s': use status, pause, resume or abort; to select hosts use --hosts A,B", verb);

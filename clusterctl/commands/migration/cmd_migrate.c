@@ -27,7 +27,7 @@ static int parse_xl_migrate_options(struct invocation *inv)
 	return 0;
 }
 
-static int run_live_migration(struct invocation *inv, const char *domain, const char *host,
+static int run_migration_task(struct invocation *inv, const char *domain, const char *host,
 			      Gantry__MigrationOptions *options)
 {
 	Gantry__CmdMigrateStart body = GANTRY__CMD_MIGRATE_START__INIT;
@@ -41,15 +41,15 @@ static int run_live_migration(struct invocation *inv, const char *domain, const 
 static int migrate_with_disks(struct invocation *inv, const char *domain, const char *host,
 			      Gantry__MigrationOptions *options, const char *storage)
 {
-	enum disks_move way = DISKS_ALONG;
+	enum disks_move way = DISKS_DURING;
 	int rc = migrate_choose_disk_method(inv, storage, &way);
 
-	if (way == DISKS_ALONG)
+	if (way == DISKS_DURING)
 		options->storage = (char *)storage;
 	if (rc == 0 && way == DISKS_BEFORE)
 		rc = migrate_move_disks(inv, storage);
 	if (rc == 0)
-		rc = run_live_migration(inv, domain, host, options);
+		rc = run_migration_task(inv, domain, host, options);
 	return rc == 0 && way == DISKS_AFTER ? migrate_move_disks(inv, storage) : rc;
 }
 
@@ -72,8 +72,8 @@ static int migrate_to_peer_cluster(struct invocation *inv, const Gantry__Migrati
 		cmd_split_comma_list(invocation_option(inv, "network"), &o->networks, &o->n_networks);
 	if (invocation_option(inv, "iso"))
 		cmd_split_comma_list(invocation_option(inv, "iso"), &o->isos, &o->n_isos);
-	rc = invocation_option(inv, "dry-run") ? migrate_check_run(inv, inv->args[0], host, o)
-					       : run_live_migration(inv, inv->args[0], host, o);
+	rc = invocation_option(inv, "dry-run") ? migrate_precheck_and_print(inv, inv->args[0], host, o)
+					       : run_migration_task(inv, inv->args[0], host, o);
 	gantry__migration_options__free_unpacked(o, NULL);
 	return rc;
 }
@@ -88,7 +88,7 @@ static int resolve_migration_target_host(struct invocation *inv, const char *tex
 	*ret = str_dup(text);
 	if (!strpbrk(text, ".:"))
 		return 0;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST), &m);
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; !view_find_host(m, text) && i < m->model->n_hosts; i++) {
@@ -128,9 +128,9 @@ int cmd_migrate(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--storage is only for the migration of a running domain");
 	if (invocation_option(inv, "dry-run"))
-		return migrate_check_run(inv, domain, host, &options);
+		return migrate_precheck_and_print(inv, domain, host, &options);
 	if (invocation_option(inv, "cold"))
-		return migrate_cold_run(inv, domain, host, &options);
+		return migrate_stopped_domain(inv, domain, host, &options);
 	return storage ? migrate_with_disks(inv, domain, host, &options, storage)
-		       : run_live_migration(inv, domain, host, &options);
+		       : run_migration_task(inv, domain, host, &options);
 }

@@ -69,7 +69,7 @@ static int print_migration_check_results(struct invocation *inv, const Gantry__C
 	int rc;
 
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
-		return output_object(inv->format, migration_checks_to_json(c), &inv->err);
+		return output_print_object(inv->format, migration_checks_to_json(c), &inv->err);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 	for (size_t i = 0; i < c->n_findings; i++) {
 		char *const cells[] = {str_dup(c->findings[i]->check),
@@ -83,13 +83,13 @@ static int print_migration_check_results(struct invocation *inv, const Gantry__C
 	return rc;
 }
 
-int migrate_check_query(struct invocation *inv, const char *domain, const char *host,
-			const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret)
+int migrate_request_precheck(struct invocation *inv, const char *domain, const char *host,
+			     const Gantry__MigrationOptions *options, bool predict, Gantry__CtlMessage **ret)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMigrateCheck body = GANTRY__CTL_MIGRATE_CHECK__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	body.domain = (char *)domain;
 	body.destination = (char *)host;
@@ -100,11 +100,11 @@ int migrate_check_query(struct invocation *inv, const char *domain, const char *
 	return rc < 0 ? rc : ctl_call(c, &request, GANTRY__CTL_MESSAGE__BODY_MIGRATE_CHECKED, ret, &inv->err);
 }
 
-int migrate_check_run(struct invocation *inv, const char *domain, const char *host,
-		      const Gantry__MigrationOptions *options)
+int migrate_precheck_and_print(struct invocation *inv, const char *domain, const char *host,
+			       const Gantry__MigrationOptions *options)
 {
 	Gantry__CtlMessage *reply = NULL;
-	int rc = migrate_check_query(inv, domain, host, options, true, &reply);
+	int rc = migrate_request_precheck(inv, domain, host, options, true, &reply);
 
 	if (rc < 0)
 		return rc;
@@ -153,7 +153,7 @@ static int print_cpu_baselines(struct invocation *inv, const Gantry__CtlCpuBasel
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
 		for (size_t i = 0; i < is->n_baselines; i++)
 			json_array_append_new(all, cpu_baseline_to_json(is->baselines[i]));
-		return output_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
+		return output_print_object(inv->format, json_pack("{s:o}", "baselines", all), &inv->err);
 	}
 	json_decref(all);
 	t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
@@ -167,7 +167,7 @@ int cmd_cpu_baseline(struct invocation *inv)
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE;
 	request.cpu_baseline = &body;

@@ -16,7 +16,7 @@ static int cmd_peer_allow(struct invocation *inv)
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	Gantry__CtlPeerAllow *allow = PB_NEW(Gantry__CtlPeerAllow, gantry__ctl_peer_allow__init);
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	pb_set_string(&allow->name, inv->args[0]);
 	if (invocation_option(inv, "pool"))
@@ -34,7 +34,7 @@ static int cmd_peer_allow(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML) {
-		rc = output_object(inv->format, pbjson_from_message(&reply->token_made->base, true), &inv->err);
+		rc = output_print_object(inv->format, pbjson_from_message(&reply->token_made->base, true), &inv->err);
 	} else {
 		fprintf(stderr, "This token is shown only once. Pass it to 'clusterctl peer create' in cluster %s.\n",
 			inv->args[0]);
@@ -50,7 +50,7 @@ static int cmd_peer_create(struct invocation *inv)
 	_cleanup_free_ char *done = str_printf("peer %s is set; try it with 'clusterctl migrate DOMAIN --to-cluster %s "
 					       "--dry-run'",
 					       inv->args[0], inv->args[0]);
-	Gantry__CmdPeerAdd *body;
+	Gantry__CmdPeerClusterCreate *body;
 	struct buf token = {0};
 	int rc;
 
@@ -58,7 +58,7 @@ static int cmd_peer_create(struct invocation *inv)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--token-file is missing: 'clusterctl peer allow' in the other cluster prints "
 				      "the token");
-	body = PB_NEW(Gantry__CmdPeerAdd, gantry__cmd_peer_add__init);
+	body = PB_NEW(Gantry__CmdPeerClusterCreate, gantry__cmd_peer_cluster_create__init);
 	rc = cmd_read_file(file, LIMIT_PATH_CHARS, &token, &inv->err);
 	token.len = strcspn(buf_str(&token), " \t\r\n");
 	pb_set_string(&body->token, buf_str(&token));
@@ -67,7 +67,7 @@ static int cmd_peer_create(struct invocation *inv)
 	body->change = invocation_has_verb(inv, "set");
 	if (rc == 0)
 		rc = task_run(inv, &body->base, done);
-	gantry__cmd_peer_add__free_unpacked(body, NULL);
+	gantry__cmd_peer_cluster_create__free_unpacked(body, NULL);
 	buf_free(&token);
 	return rc;
 }
@@ -87,7 +87,7 @@ static int cmd_peer_list(struct invocation *inv)
 	static const struct output_column columns[] = {{"Name", false},	 {"Addresses", false}, {"May send here", false},
 						       {"Pools", false}, {"Networks", false},  {"Labels", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, 0, &m);
+	int rc = cmd_fetch_objects(inv, 0, &m);
 
 	if (rc < 0)
 		return rc;
@@ -109,7 +109,7 @@ static int cmd_peer_list(struct invocation *inv)
 
 static int cmd_peer_delete(struct invocation *inv)
 {
-	Gantry__CmdPeerDelete body = GANTRY__CMD_PEER_DELETE__INIT;
+	Gantry__CmdPeerClusterDelete body = GANTRY__CMD_PEER_CLUSTER_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("peer %s is deleted", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -118,7 +118,7 @@ static int cmd_peer_delete(struct invocation *inv)
 
 static int cmd_peer_resolve(struct invocation *inv)
 {
-	Gantry__CmdPeerResolve body = GANTRY__CMD_PEER_RESOLVE__INIT;
+	Gantry__CmdPeerMigrationResolve body = GANTRY__CMD_PEER_MIGRATION_RESOLVE__INIT;
 	_cleanup_free_ char *done = NULL;
 
 	body.domain = (char *)inv->args[0];

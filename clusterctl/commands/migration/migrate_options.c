@@ -56,8 +56,8 @@ static int read_migration_transport_options(const struct invocation *inv, Gantry
 }
 
 /* Returns the first option in the list that is used together with `with`. */
-static int check_option_conflict(const struct invocation *inv, const char *with, const char *const *options,
-				 const char *why, struct err *err)
+static int check_cli_option_conflict(const struct invocation *inv, const char *with, const char *const *options,
+				     const char *why, struct err *err)
 {
 	for (size_t i = 0; invocation_option(inv, with) && options[i]; i++)
 		if (invocation_option(inv, options[i]))
@@ -66,15 +66,16 @@ static int check_option_conflict(const struct invocation *inv, const char *with,
 	return 0;
 }
 
-static int check_migration_mode(const struct invocation *inv, struct err *err)
+static int check_migrate_mode_options(const struct invocation *inv, struct err *err)
 {
 	static const char *const live[] = {"live", NULL};
 	static const char *const running[] = {"offline",  "max-downtime", "max-pause", "no-post-copy",
 					      "live",	  "paused",	  "plane",     "compression",
 					      "channels", "bandwidth",	  "deadline",  NULL};
 
-	return check_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err)
-		       ?: check_option_conflict(inv, "cold", running, "a stopped domain has no memory to migrate", err);
+	return check_cli_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err)
+		       ?: check_cli_option_conflict(inv, "cold", running, "a stopped domain has no memory to migrate",
+						    err);
 }
 
 static int check_migrate_option_conflicts(const struct invocation *inv, const Gantry__MigrationOptions *o,
@@ -82,7 +83,7 @@ static int check_migrate_option_conflicts(const struct invocation *inv, const Ga
 {
 	static const char *const live[] = {"max-downtime", "max-pause", "no-post-copy", NULL};
 	uint64_t downtime = o->max_downtime_ms ? o->max_downtime_ms : MIGRATION_DOWNTIME_MS_DEFAULT;
-	int rc = check_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err);
+	int rc = check_cli_option_conflict(inv, "offline", live, "the guest is paused during the whole copy", err);
 
 	if (rc == 0 && o->max_pause_ms != 0 && o->max_pause_ms <= downtime)
 		rc = err_set_status(
@@ -115,5 +116,5 @@ int migrate_options_read_common(const struct invocation *inv, Gantry__MigrationO
 
 int migrate_options_read(const struct invocation *inv, Gantry__MigrationOptions *ret, struct err *err)
 {
-	return migrate_options_read_common(inv, ret, err) ?: check_migration_mode(inv, err);
+	return migrate_options_read_common(inv, ret, err) ?: check_migrate_mode_options(inv, err);
 }

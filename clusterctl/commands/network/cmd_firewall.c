@@ -23,24 +23,24 @@ static int call_clusterd(struct invocation *inv, Gantry__CtlMessage__BodyCase re
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT;
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 
 	request.body_case = request_type;
 	request.firewall_status = body; /* a union: each body has this place */
 	return rc ?: ctl_call(c, &request, reply, ret, &inv->err);
 }
 
-static bool is_structured_output(const struct invocation *inv)
+static bool is_machine_readable_output(const struct invocation *inv)
 {
 	return inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML;
 }
 
 static int print_protobuf_message(struct invocation *inv, const void *reply)
 {
-	return output_object(inv->format, pbjson_from_message(reply, true), &inv->err);
+	return output_print_object(inv->format, pbjson_from_message(reply, true), &inv->err);
 }
 
-static void print_firewall_notes(char *const *notes, size_t n)
+static void print_firewall_warnings(char *const *notes, size_t n)
 {
 	fflush(stdout);
 	for (size_t i = 0; i < n; i++)
@@ -49,7 +49,7 @@ static void print_firewall_notes(char *const *notes, size_t n)
 
 /* ---- flows --------------------------------------------------------------------- */
 
-static char *firewall_peer_to_string(const Gantry__FirewallDomainFlow *f)
+static char *firewall_flow_remote_to_string(const Gantry__FirewallDomainFlow *f)
 {
 	const char *address = *f->peer_ip ? f->peer_ip : f->peer_mac;
 
@@ -69,7 +69,7 @@ static int print_firewall_flows(struct invocation *inv, const Gantry__CtlFirewal
 			str_dup(f->domain),
 			str_dup(firewall_direction_to_string(f->direction)),
 			str_dup(f->service),
-			firewall_peer_to_string(f),
+			firewall_flow_remote_to_string(f),
 			str_printf("%" PRIu64, f->count),
 			cmd_format_time(f->last_ms),
 			str_printf("%s%s%s", dry ? "would be " : "", f->refused ? "refused" : "allowed",
@@ -104,14 +104,14 @@ static int query_firewall_flows(struct invocation *inv, Gantry__CtlMessage__Body
 	if (rc < 0)
 		return rc;
 	const Gantry__CtlFirewallFlows *flows = reply->firewall_flows;
-	if (is_structured_output(inv)) {
+	if (is_machine_readable_output(inv)) {
 		rc = print_protobuf_message(inv, flows);
 	} else {
 		if (flows->n_flows || !dry)
 			rc = print_firewall_flows(inv, flows, dry);
 		if (dry && inv->format == OUTPUT_TABLE)
 			print_firewall_dry_run_summary(flows);
-		print_firewall_notes(flows->notes, flows->n_notes);
+		print_firewall_warnings(flows->notes, flows->n_notes);
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
@@ -137,7 +137,7 @@ static int apply_firewall_change(struct invocation *inv, Gantry__Command__BodyCa
 	if (!invocation_option(inv, "dry-run"))
 		return task_run(inv, body, done);
 	command.body_case = which;
-	command.firewall_add = body; /* a union: each body has this place */
+	command.firewall_rule_create = body; /* a union: each body has this place */
 	try.command = &command;
 	return query_firewall_flows(inv, BODY(FIREWALL_TRY), &try);
 }
@@ -154,14 +154,14 @@ static int parse_firewall_rule_args(struct invocation *inv, Gantry__FirewallRule
 
 static int cmd_fw_add(struct invocation *inv)
 {
-	Gantry__CmdFirewallAdd body = GANTRY__CMD_FIREWALL_ADD__INIT;
+	Gantry__CmdFirewallRuleCreate body = GANTRY__CMD_FIREWALL_RULE_CREATE__INIT;
 	int rc = parse_firewall_rule_args(inv, &body.rule);
 
 	if (rc < 0)
 		return rc;
 	body.set = (char *)inv->args[0];
 	pb_set_string(&body.rule->comment, invocation_option(inv, "comment"));
-	rc = apply_firewall_change(inv, COMMAND(FIREWALL_ADD), &body, NULL);
+	rc = apply_firewall_change(inv, COMMAND(FIREWALL_RULE_CREATE), &body, NULL);
 	gantry__firewall_rule__free_unpacked(body.rule, NULL);
 	return rc;
 }
@@ -202,7 +202,7 @@ static int find_firewall_rule_id(struct invocation *inv, uint64_t *ret)
 
 static int cmd_fw_remove(struct invocation *inv)
 {
-	Gantry__CmdFirewallRemove body = GANTRY__CMD_FIREWALL_REMOVE__INIT;
+	Gantry__CmdFirewallRuleDelete body = GANTRY__CMD_FIREWALL_RULE_DELETE__INIT;
 	uint64_t id;
 	int rc = inv->n_args == 2 ? units_parse_number("the rule's ID", inv->args[1], 1, UINT32_MAX, &id, &inv->err)
 				  : find_firewall_rule_id(inv, &id);
@@ -211,35 +211,35 @@ static int cmd_fw_remove(struct invocation *inv)
 		return rc;
 	body.set = (char *)inv->args[0];
 	body.rule_id = (uint32_t)id;
-	return apply_firewall_change(inv, COMMAND(FIREWALL_REMOVE), &body, NULL);
+	return apply_firewall_change(inv, COMMAND(FIREWALL_RULE_DELETE), &body, NULL);
 }
 
-static int change_firewall_set_members(struct invocation *inv, bool stop)
+static int change_fw_rule_set_domains(struct invocation *inv, bool stop)
 {
 	const char *who = invocation_option(inv, "for");
-	Gantry__CmdFirewallUse *body;
+	Gantry__CmdFirewallAssign *body;
 	int rc;
 
 	if (!who)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--for is missing: name the domains with --for DOMAIN or --for @LABEL");
-	body = PB_NEW(Gantry__CmdFirewallUse, gantry__cmd_firewall_use__init);
+	body = PB_NEW(Gantry__CmdFirewallAssign, gantry__cmd_firewall_assign__init);
 	pb_set_string(&body->set, inv->args[0]);
 	cmd_split_comma_list(who, &body->who, &body->n_who);
 	body->stop = stop;
-	rc = apply_firewall_change(inv, COMMAND(FIREWALL_USE), body, NULL);
-	gantry__cmd_firewall_use__free_unpacked(body, NULL);
+	rc = apply_firewall_change(inv, COMMAND(FIREWALL_ASSIGN), body, NULL);
+	gantry__cmd_firewall_assign__free_unpacked(body, NULL);
 	return rc;
 }
 
-static int cmd_fw_use(struct invocation *inv)
+static int cmd_firewall_assign(struct invocation *inv)
 {
-	return change_firewall_set_members(inv, false);
+	return change_fw_rule_set_domains(inv, false);
 }
 
 static int cmd_fw_unuse(struct invocation *inv)
 {
-	return change_firewall_set_members(inv, true);
+	return change_fw_rule_set_domains(inv, true);
 }
 
 static int cmd_fw_delete(struct invocation *inv)
@@ -268,7 +268,7 @@ static int cmd_fw_list(struct invocation *inv)
 	for (size_t i = 0; i < all->n_sets; i++) {
 		const Gantry__FirewallSetStatus *set = all->sets[i];
 		char *const cells[] = {str_dup(set->name), str_printf("%zu", set->n_rules),
-				       set->n_who ? strings_join(set->who, set->n_who) : str_dup("-"),
+				       set->n_who ? strings_join_with_commas(set->who, set->n_who) : str_dup("-"),
 				       str_printf("%u", set->domain_count)};
 
 		output_table_add_row(t, cells, pbjson_from_message(&set->base, true));
@@ -285,8 +285,8 @@ static int print_firewall_rule_set(struct invocation *inv, const Gantry__Firewal
 {
 	static const struct output_column columns[] = {
 		{"ID", true}, {"Allows", false}, {"Connections", true}, {"Comment", false}};
-	_cleanup_free_ char *who = strings_join(set->who, set->n_who),
-			    *domains = strings_join(set->domains, set->n_domains);
+	_cleanup_free_ char *who = strings_join_with_commas(set->who, set->n_who),
+			    *domains = strings_join_with_commas(set->domains, set->n_domains);
 	struct output_table *t = output_table_new(inv->format, columns, ARRAY_SIZE(columns));
 
 	if (inv->format == OUTPUT_TABLE) {
@@ -312,7 +312,7 @@ static int cmd_fw_show(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	const Gantry__CtlFirewallSets *all = reply->firewall_sets;
-	if (is_structured_output(inv)) {
+	if (is_machine_readable_output(inv)) {
 		rc = print_protobuf_message(inv, all);
 	} else {
 		for (size_t i = 0; rc == 0 && i < all->n_sets; i++) {
@@ -320,7 +320,7 @@ static int cmd_fw_show(struct invocation *inv)
 				putchar('\n');
 			rc = print_firewall_rule_set(inv, all->sets[i]);
 		}
-		print_firewall_notes(all->notes, all->n_notes);
+		print_firewall_warnings(all->notes, all->n_notes);
 	}
 	gantry__ctl_message__free_unpacked(reply, NULL);
 	return rc;
@@ -347,14 +347,14 @@ static int cmd_fw_test(struct invocation *inv)
 	if (rc < 0)
 		return rc;
 	const Gantry__CtlFirewallTested *tested = reply->firewall_tested;
-	if (is_structured_output(inv)) {
+	if (is_machine_readable_output(inv)) {
 		rc = print_protobuf_message(inv, tested);
 	} else {
 		puts(tested->allowed ? "allowed" : "refused");
 		for (size_t i = 0; i < tested->n_verdicts; i++)
 			printf("  %s, %s: %s\n", tested->verdicts[i]->domain,
 			       firewall_direction_to_string(tested->verdicts[i]->direction), tested->verdicts[i]->why);
-		print_firewall_notes(tested->notes, tested->n_notes);
+		print_firewall_warnings(tested->notes, tested->n_notes);
 	}
 	if (rc == 0 && !tested->allowed)
 		rc = STATUS(FAILED);
@@ -401,7 +401,7 @@ const struct command commands_firewall[] = {
 	 .min_args = 1,
 	 .max_args = 1,
 	 .kinds = {ARG_RULE_SET},
-	 .run = cmd_fw_use,
+	 .run = cmd_firewall_assign,
 	 .summary = "Protect domains with a rule set",
 	 .details = "A label also stands for the domains that get it later. A domain can use several sets, whose rules "
 		    "add up.\n\n"

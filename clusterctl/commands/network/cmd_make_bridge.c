@@ -18,42 +18,42 @@
 #include "lib/base/spawn.h"
 
 #define INTERFACES "/etc/network/interfaces"
-#define INTERFACES_BEFORE INTERFACES ".gantry-before"
+#define INTERFACES_BACKUP INTERFACES ".gantry-before"
 #define INTERFACES_MAX (256 << 10)
-#define WITHIN_S 60 /* time to confirm with --keep */
+#define CONFIRM_TIMEOUT_S 60 /* time to confirm with --keep */
 /* Both sides rename the new file, and the one that succeeds decides. */
-#define WAITING PATH_RUN "/interfaces.waiting"
-#define KEPT PATH_RUN "/interfaces.kept"
-#define TAKEN_BACK PATH_RUN "/interfaces.taken-back"
+#define PENDING_FILE PATH_RUN "/interfaces.waiting"
+#define CONFIRMED_FILE PATH_RUN "/interfaces.kept"
+#define ROLLED_BACK_FILE PATH_RUN "/interfaces.taken-back"
 #define LOG PATH_LOG "/make-bridge.log"
 
-static bool run_program(const char *const *argv)
+static bool run_external_program(const char *const *argv)
 {
 	return spawn_run(&(struct spawn_options){.argv = argv, SPAWN_INHERIT_STDIO}, NULL) == 0;
 }
 
 static bool bring_interface_up(const char *file, const char *interface)
 {
-	return run_program((const char *const[]){"ifup", "-i", file, interface, NULL});
+	return run_external_program((const char *const[]){"ifup", "-i", file, interface, NULL});
 }
 
 /* --force: also replace what somebody else has configured */
 static void bring_interface_down(const char *file, const char *interface)
 {
-	run_program((const char *const[]){"ifdown", "--force", "-i", file, interface, NULL});
+	run_external_program((const char *const[]){"ifdown", "--force", "-i", file, interface, NULL});
 }
 
 /* ---- the background process ---- */
 
 static void roll_back_host_network_config(const char *bridge, const char *nic)
 {
-	if (rename(WAITING, TAKEN_BACK) < 0)
+	if (rename(PENDING_FILE, ROLLED_BACK_FILE) < 0)
 		return;
-	bring_interface_down(TAKEN_BACK, bridge);
+	bring_interface_down(ROLLED_BACK_FILE, bridge);
 	/* Removes what may be only half set up. */
-	run_program((const char *const[]){"ip", "link", "delete", bridge, NULL});
+	run_external_program((const char *const[]){"ip", "link", "delete", bridge, NULL});
 	bring_interface_up(INTERFACES, nic);
-	unlink(TAKEN_BACK);
+	unlink(ROLLED_BACK_FILE);
 }
 
 struct change {
@@ -75,7 +75,7 @@ static int apply_bridge_and_await_confirm(void *data)
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
 	bring_interface_down(INTERFACES, c->nic);
-	up = bring_interface_up(WAITING, c->bridge);
+	up = bring_interface_up(PENDING_FILE, c->bridge);
 	if (!up)
 		roll_back_host_network_config(c->bridge, c->nic);
 	/* The caller may have ended. */
@@ -83,14 +83,14 @@ static int apply_bridge_and_await_confirm(void *data)
 		fprintf(stderr, "the caller has ended\n");
 	if (!up)
 		return 1;
-	sleep(WITHIN_S);
+	sleep(CONFIRM_TIMEOUT_S);
 	roll_back_host_network_config(c->bridge, c->nic);
 	return 0;
 }
 
 /* ---- the command ---- */
 
-static int check_bridge_and_nic(struct invocation *inv, const char *bridge, const char *nic)
+static int check_can_bridge_host_nic(struct invocation *inv, const char *bridge, const char *nic)
 {
 	int rc = host_setup_require_root(&inv->err);
 
@@ -107,7 +107,7 @@ static int check_bridge_and_nic(struct invocation *inv, const char *bridge, cons
 	return 0;
 }
 
-static int write_pending_interfaces_file(struct invocation *inv, const char *bridge, const char *nic)
+static int stage_etc_network_interfaces(struct invocation *inv, const char *bridge, const char *nic)
 {
 	struct buf before = {0}, after = {0};
 	int rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
@@ -119,7 +119,7 @@ static int write_pending_interfaces_file(struct invocation *inv, const char *bri
 	if (rc == 0)
 		rc = path_make_dirs(PATH_LOG, 0750, &inv->err);
 	if (rc == 0)
-		rc = atomic_file_write(WAITING, after.data, after.len, 0644, &inv->err);
+		rc = atomic_file_write(PENDING_FILE, after.data, after.len, 0644, &inv->err);
 	buf_free(&before);
 	buf_free(&after);
 	return rc;
@@ -127,11 +127,11 @@ static int write_pending_interfaces_file(struct invocation *inv, const char *bri
 
 static int make_host_bridge(struct invocation *inv, const char *bridge, const char *nic)
 {
-	int ends[2], rc = check_bridge_and_nic(inv, bridge, nic);
+	int ends[2], rc = check_can_bridge_host_nic(inv, bridge, nic);
 	char up = 0;
 
 	if (rc == 0)
-		rc = write_pending_interfaces_file(inv, bridge, nic);
+		rc = stage_etc_network_interfaces(inv, bridge, nic);
 	if (rc < 0)
 		return rc;
 	if (pipe2(ends, O_CLOEXEC) < 0 ||
@@ -146,33 +146,33 @@ static int make_host_bridge(struct invocation *inv, const char *bridge, const ch
 			       bridge);
 	printf("%s now has %s and its addresses. If you can still reach this host, confirm within %d s, or the change "
 	       "is reverted:\n  clusterctl cluster make-bridge --keep\n",
-	       bridge, nic, WITHIN_S);
+	       bridge, nic, CONFIRM_TIMEOUT_S);
 	return 0;
 }
 
-static int confirm_host_bridge(struct invocation *inv)
+static int confirm_host_bridge_change(struct invocation *inv)
 {
 	struct buf before = {0}, after = {0};
 	int rc = host_setup_require_root(&inv->err);
 
 	if (rc < 0)
 		return rc;
-	if (rename(WAITING, KEPT) < 0)
+	if (rename(PENDING_FILE, CONFIRMED_FILE) < 0)
 		return err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH),
 				      "nothing to confirm: the bridge was already kept or reverted");
 	rc = atomic_file_read(INTERFACES, INTERFACES_MAX, &before, &inv->err);
 	if (rc == 0)
-		rc = atomic_file_write(INTERFACES_BEFORE, before.data, before.len, 0644, &inv->err);
+		rc = atomic_file_write(INTERFACES_BACKUP, before.data, before.len, 0644, &inv->err);
 	if (rc == 0)
-		rc = atomic_file_read(KEPT, 2 * INTERFACES_MAX, &after, &inv->err);
+		rc = atomic_file_read(CONFIRMED_FILE, 2 * INTERFACES_MAX, &after, &inv->err);
 	if (rc == 0)
 		rc = atomic_file_write(INTERFACES, after.data, after.len, 0644, &inv->err);
 	buf_free(&before);
 	buf_free(&after);
 	if (rc == 0) {
-		unlink(KEPT);
+		unlink(CONFIRMED_FILE);
 		printf(INTERFACES
-		       " creates the bridge at each boot; the previous configuration is in " INTERFACES_BEFORE "\n");
+		       " creates the bridge at each boot; the previous configuration is in " INTERFACES_BACKUP "\n");
 	}
 	return rc;
 }
@@ -184,5 +184,5 @@ int cmd_cluster_make_bridge(struct invocation *inv)
 	if (kept != (inv->n_args == 0) || inv->n_args == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "specify either a bridge and its NIC, or --keep");
-	return kept ? confirm_host_bridge(inv) : make_host_bridge(inv, inv->args[0], inv->args[1]);
+	return kept ? confirm_host_bridge_change(inv) : make_host_bridge(inv, inv->args[0], inv->args[1]);
 }

@@ -25,8 +25,8 @@ struct host_query {
 };
 
 /* Returns the hosts that can answer. Owner of *ret: caller. */
-static void list_host_addresses(const Gantry__ClusterModel *s, const Gantry__Network *network,
-				Gantry__NetworkCheck *ret)
+static void list_guest_ips_on_network(const Gantry__ClusterModel *s, const Gantry__Network *network,
+				      Gantry__NetworkCheck *ret)
 {
 	for (size_t i = 0; i < s->n_domains; i++) {
 		const Gantry__DomainSpec *spec = s->domains[i]->spec;
@@ -35,7 +35,7 @@ static void list_host_addresses(const Gantry__ClusterModel *s, const Gantry__Net
 			_cleanup_free_ char *list = str_dup(spec->nics[k]->ip);
 			char *rest = NULL;
 
-			if (!network_has_nic(network, spec->nics[k]))
+			if (!network_is_used_by_nic(network, spec->nics[k]))
 				continue;
 			for (char *ip = strtok_r(list, " ", &rest); ip; ip = strtok_r(NULL, " ", &rest))
 				if (ipv4_parse(ip) != 0)
@@ -85,7 +85,7 @@ static int check_network_on_all_hosts(struct invocation *inv, const Gantry__Clus
 
 	pb_set_bytes(&body->run, run, sizeof(run));
 	pb_set_string(&body->network, network ? network->name : NULL);
-	list_host_addresses(s, network, body);
+	list_guest_ips_on_network(s, network, body);
 	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
 		if (s->hosts[i]->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE)
 			continue;
@@ -96,7 +96,7 @@ static int check_network_on_all_hosts(struct invocation *inv, const Gantry__Clus
 	}
 	for (size_t i = 0; i < n; i++)
 		receive_network_check(clock_monotonic_ms() + REPLY_MS, &query[i], &result[i]);
-	network_compare_hosts(s, network, result, n, found);
+	network_check_across_hosts(s, network, result, n, found);
 	for (size_t i = 0; i < n; i++) {
 		if (query[i].reply)
 			gantry__ctl_message__free_unpacked(query[i].reply, NULL);
@@ -114,7 +114,7 @@ int cmd_net_check(struct invocation *inv)
 	struct findings found = {0};
 	Gantry__CtlModel *m = NULL;
 	bool known = !name;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -130,10 +130,10 @@ int cmd_net_check(struct invocation *inv)
 		rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no network '%.60s'; see 'clusterctl net list'",
 				    name);
 	if (rc == 0)
-		rc = cmd_print_findings(inv, &found);
+		rc = cmd_print_health_report(inv, &found);
 	if (rc == 0 && found.n > 0)
 		rc = STATUS(FAILED);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -12,7 +12,7 @@
 
 int cmd_net_create(struct invocation *inv)
 {
-	Gantry__CmdNetworkAdd body = GANTRY__CMD_NETWORK_ADD__INIT;
+	Gantry__CmdNetworkCreate body = GANTRY__CMD_NETWORK_CREATE__INIT;
 	_cleanup_free_ char *done = str_printf("network %s is created; domains use it with 'bridge=%s' in a vif",
 					       inv->args[0], inv->args[0]);
 	Gantry__Network *network = PB_NEW(Gantry__Network, gantry__network__init);
@@ -28,7 +28,7 @@ int cmd_net_create(struct invocation *inv)
 
 int cmd_net_delete(struct invocation *inv)
 {
-	Gantry__CmdNetworkRemove body = GANTRY__CMD_NETWORK_REMOVE__INIT;
+	Gantry__CmdNetworkDelete body = GANTRY__CMD_NETWORK_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("network %s is deleted", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -44,7 +44,8 @@ static char *network_status_to_string(const Gantry__CtlModel *m, const Gantry__N
 
 	for (size_t i = 0; i < m->model->n_hosts; i++) {
 		const Gantry__Host *h = m->model->hosts[i];
-		const Gantry__NetworkReport *report = view_find_network_report(view_find_host_report(m, h->node_id), n);
+		const Gantry__NetworkReport *report =
+			view_find_host_network_status(view_find_host_status(m, h->node_id), n);
 
 		if (!report)
 			continue;
@@ -64,7 +65,7 @@ int cmd_net_list(struct invocation *inv)
 	static const struct output_column columns[] = {
 		{"Network", false}, {"Kind", false}, {"Gateway", false}, {"Domains", true}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -100,14 +101,14 @@ int cmd_net_show(struct invocation *inv)
 {
 	const Gantry__Network *n;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	n = find_network(inv, m);
 	rc = -ENOENT;
 	if (n)
-		rc = output_object(inv->format, view_network_json(m, n, inv->whole), &inv->err);
+		rc = output_print_object(inv->format, view_network_json(m, n, inv->whole), &inv->err);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
 }

@@ -7,7 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 
-#define NAMED_MOST 8
+#define MAX_NAMES_SHOWN 8
 
 /* Returns "volumes a, b and 3 more, 1 saved image", or "" for nothing. */
 static void describe_pool_contents(const Gantry__ClusterModel *s, const char *pool, struct buf *ret)
@@ -17,11 +17,11 @@ static void describe_pool_contents(const Gantry__ClusterModel *s, const char *po
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		if (strcmp(s->volumes[i]->pool, pool) != 0)
 			continue;
-		if (volumes++ < NAMED_MOST)
+		if (volumes++ < MAX_NAMES_SHOWN)
 			buf_printf(ret, "%s%s", volumes == 1 ? "the volumes " : ", ", s->volumes[i]->name);
 	}
-	if (volumes > NAMED_MOST)
-		buf_printf(ret, " and %zu more", volumes - NAMED_MOST);
+	if (volumes > MAX_NAMES_SHOWN)
+		buf_printf(ret, " and %zu more", volumes - MAX_NAMES_SHOWN);
 	for (size_t i = 0; i < s->n_images; i++)
 		images += strcmp(s->images[i]->pool, pool) == 0;
 	if (images > 0)
@@ -32,7 +32,7 @@ static int require_pool_forget_confirmation(struct invocation *inv, const char *
 {
 	Gantry__CtlModel *m = NULL;
 	struct buf lost = {0};
-	int rc = cmd_fetch_lists(inv, NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(IMAGE), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(IMAGE), &m);
 
 	if (rc < 0)
 		return rc;
@@ -53,7 +53,7 @@ static int require_pool_forget_confirmation(struct invocation *inv, const char *
 
 int cmd_pool_forget(struct invocation *inv)
 {
-	Gantry__CmdPoolRemove body = GANTRY__CMD_POOL_REMOVE__INIT;
+	Gantry__CmdPoolDelete body = GANTRY__CMD_POOL_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is removed, with everything in it", inv->args[0]);
 
 	if (!invocation_option(inv, "yes"))
@@ -67,7 +67,7 @@ int cmd_vol_forget(struct invocation *inv)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is removed", inv->args[0]);
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0 && !invocation_option(inv, "yes"))
 		rc = err_set_status(&inv->err, EPERM, STATUS(NEEDS_FORCE),

@@ -36,7 +36,7 @@ static int check_pool_on_all_hosts(struct invocation *inv, const Gantry__Cluster
 	struct pool_reply *result = mem_alloc((s->n_hosts + 1) * sizeof(*result));
 	struct findings found = {0};
 	struct ctl_client *c;
-	int rc = invocation_client(inv, &c);
+	int rc = invocation_get_ctl_client(inv, &c);
 	size_t n = 0;
 
 	for (size_t i = 0; rc == 0 && i < s->n_hosts; i++) {
@@ -46,12 +46,12 @@ static int check_pool_on_all_hosts(struct invocation *inv, const Gantry__Cluster
 		n++;
 	}
 	if (rc == 0) {
-		pool_compare_hosts(s, pool, result, n, &found);
-		rc = cmd_print_findings(inv, &found);
+		pool_check_across_hosts(s, pool, result, n, &found);
+		rc = cmd_print_health_report(inv, &found);
 	}
 	if (rc == 0 && found.n > 0)
 		rc = STATUS(FAILED);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	for (size_t i = 0; i < n; i++)
 		if (replies[i].message)
 			gantry__ctl_message__free_unpacked(replies[i].message, NULL);
@@ -65,10 +65,10 @@ int cmd_pool_check(struct invocation *inv)
 	const Gantry__Pool *pool;
 	Gantry__CtlModel *m = NULL;
 	struct ctl_client *c;
-	int rc = cmd_pool_client(inv, &c);
+	int rc = cmd_client_with_pool_timeout(inv, &c);
 
 	if (rc == 0)
-		rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+		rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
 	pool = view_find_pool(m, inv->args[0]);

@@ -10,11 +10,11 @@
 #include "clusterctl/task_wait.h"
 #include "lib/base/cleanup.h"
 
-#define EVERY_S 900
+#define DEFAULT_INTERVAL_S 900
 
 static char *replica_state_to_string(const Gantry__Domain *d, uint64_t now_ms)
 {
-	_cleanup_free_ char *text = async_replica_view_text(d, now_ms);
+	_cleanup_free_ char *text = async_replica_view_status_text(d, now_ms);
 
 	return str_dup(strstr(text, ": ") + 2);
 }
@@ -30,7 +30,7 @@ static void add_replica_table_row(struct output_table *t, const Gantry__Domain *
 			       c->time_ms ? units_format_bytes(c->sent_bytes) : str_dup("-"),
 			       replica_state_to_string(d, now_ms)};
 
-	output_table_add_row(t, cells, async_replica_view_json(d, now_ms));
+	output_table_add_row(t, cells, async_replica_view_status_json(d, now_ms));
 }
 
 /* only: NULL for all. */
@@ -72,7 +72,7 @@ static int set_domain_replication(struct invocation *inv, const Gantry__Domain *
 			d->spec->name, d->spec->name);
 	body.domain = d->spec->uuid;
 	body.host = to ? (char *)to : d->replica->host;
-	body.every_s = d->replica ? d->replica->every_s : EVERY_S;
+	body.every_s = d->replica ? d->replica->every_s : DEFAULT_INTERVAL_S;
 	body.rpo_s = d->replica ? d->replica->rpo_s : 0;
 	rc = read_duration_option(inv, "every", ASYNC_REPLICA_EVERY_S_MIN, &body.every_s)
 		     ?: read_duration_option(inv, "rpo", 0, &body.rpo_s);
@@ -87,7 +87,7 @@ static int set_domain_replication(struct invocation *inv, const Gantry__Domain *
 	return task_run(inv, &body.base, done);
 }
 
-static int delete_replica(struct invocation *inv, const Gantry__Domain *d)
+static int delete_async_replica(struct invocation *inv, const Gantry__Domain *d)
 {
 	Gantry__CmdReplicationDelete body = GANTRY__CMD_REPLICATION_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("%s is no longer replicated, and its replica is deleted", d->spec->name);
@@ -117,7 +117,7 @@ static int run_domain_replication_action(struct invocation *inv,
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -130,7 +130,7 @@ int cmd_replication_list(struct invocation *inv)
 {
 	const Gantry__Domain *only = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
@@ -149,7 +149,7 @@ int cmd_replication_set(struct invocation *inv)
 
 int cmd_replication_delete(struct invocation *inv)
 {
-	return run_domain_replication_action(inv, delete_replica);
+	return run_domain_replication_action(inv, delete_async_replica);
 }
 
 int cmd_replication_promote(struct invocation *inv)

@@ -18,13 +18,13 @@
 #include "lib/pb/pb.h"
 #include "lib/pb/pbjson.h"
 
-#define SIZE_MEANT_BYTES (1u << 20)
+#define MIN_PLAUSIBLE_BYTES (1u << 20)
 #define KEY_IS "key = " /* in a keyring */
 
 /* Splits POOL/NAME for a new volume. */
 static int split_new_volume_name(struct invocation *inv, const char *text, char **ret_pool, char **ret_name)
 {
-	int rc = cmd_split_volume_name(inv, text, ret_pool, ret_name);
+	int rc = cmd_split_pool_and_volume(inv, text, ret_pool, ret_name);
 
 	if (rc == 0 && !volume_name_is_valid(*ret_name))
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -40,7 +40,7 @@ int cmd_parse_volume_size(struct invocation *inv, const char *text, uint64_t *re
 	if (rc == 0 && *ret == 0)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "the size of %s must not be 0", inv->args[0]);
 	/* A number as small as 64 was meant with another unit. */
-	if (rc == 0 && *ret < SIZE_MEANT_BYTES && text[strspn(text, "0123456789")] == '\0')
+	if (rc == 0 && *ret < MIN_PLAUSIBLE_BYTES && text[strspn(text, "0123456789")] == '\0')
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				    "%s bytes are too small for a disk: add a unit, such as %sM or %sG", text, text,
 				    text);
@@ -84,7 +84,7 @@ int cmd_vol_clone(struct invocation *inv)
 	Gantry__CmdVolumeCreate body = GANTRY__CMD_VOLUME_CREATE__INIT;
 	Gantry__Volume volume = GANTRY__VOLUME__INIT;
 	_cleanup_free_ char *from = NULL, *source = NULL, *pool = NULL, *name = NULL, *done = NULL;
-	int rc = cmd_split_volume_name(inv, inv->args[0], &from, &source);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &from, &source);
 
 	if (rc == 0)
 		rc = split_new_volume_name(inv, inv->args[1], &pool, &name);
@@ -121,7 +121,7 @@ int cmd_vol_adopt(struct invocation *inv)
 	return task_run(inv, &body.base, done);
 }
 
-void cmd_volume_drop(struct invocation *inv, const char *pool, const char *name)
+void cmd_delete_leftover_volume(struct invocation *inv, const char *pool, const char *name)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	Gantry__CommandResult *result = NULL;
@@ -140,7 +140,7 @@ int cmd_vol_delete(struct invocation *inv)
 {
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = str_printf("%s is deleted", inv->args[0]);
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc < 0)
 		return rc;
@@ -150,7 +150,7 @@ int cmd_vol_delete(struct invocation *inv)
 }
 
 /* Returns "a, b", or "-" for none. Owner: caller. */
-static char *join_names(const json_t *names)
+static char *comma_join_names(const json_t *names)
 {
 	struct buf text = {0};
 	json_t *name;
@@ -167,10 +167,10 @@ int cmd_vol_show(struct invocation *inv)
 {
 	_cleanup_free_ char *pool = NULL, *name = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0)
-		rc = cmd_fetch_lists(inv, NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
+		rc = cmd_fetch_objects(inv, NEEDS(VOLUME) | NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
 	rc = err_set_status(&inv->err, ENOENT, STATUS(NO_SUCH), "no volume '%s'; see 'clusterctl vol list'",
@@ -178,7 +178,7 @@ int cmd_vol_show(struct invocation *inv)
 	for (size_t i = 0; i < m->model->n_volumes; i++) {
 		const Gantry__Volume *v = m->model->volumes[i];
 		if (strcmp(v->pool, pool) == 0 && strcmp(v->name, name) == 0)
-			rc = output_object(inv->format, view_volume_json(m, v, inv->whole), &inv->err);
+			rc = output_print_object(inv->format, view_volume_json(m, v, inv->whole), &inv->err);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;
@@ -190,8 +190,8 @@ int cmd_vol_list(struct invocation *inv)
 						       {"State", false},  {"Host", false},   {"Used by", false}};
 	const char *pool = inv->n_args ? inv->args[0] : NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(VOLUME) | (inv->format == OUTPUT_NAME ? 0 : NEEDS(DOMAIN) | NEEDS(POOL)),
-				 &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(VOLUME) | (inv->format == OUTPUT_NAME ? 0 : NEEDS(DOMAIN) | NEEDS(POOL)),
+				   &m);
 
 	if (rc < 0)
 		return rc;
@@ -207,7 +207,7 @@ int cmd_vol_list(struct invocation *inv)
 			units_format_bytes(v->size_bytes),
 			str_dup(pbjson_enum_to_string(&gantry__volume_state__descriptor, v->state)),
 			replica_view_hosts_text(m, v),
-			join_names(json_object_get(json, "used_by")),
+			comma_join_names(json_object_get(json, "used_by")),
 		};
 		output_table_add_row(t, cells, json);
 	}
@@ -216,9 +216,9 @@ int cmd_vol_list(struct invocation *inv)
 	return rc;
 }
 
-int cmd_pool_client(struct invocation *inv, struct ctl_client **ret)
+int cmd_client_with_pool_timeout(struct invocation *inv, struct ctl_client **ret)
 {
-	int rc = invocation_client(inv, ret);
+	int rc = invocation_get_ctl_client(inv, ret);
 
 	if (rc == 0 && inv->timeout_s == 0)
 		ctl_client_set_timeout(*ret, LIMIT_POOL_CHECK_MS);
@@ -229,7 +229,7 @@ int cmd_probe_pool(struct invocation *inv, Gantry__PoolCheck *check)
 {
 	Gantry__CtlMessage request = GANTRY__CTL_MESSAGE__INIT, *reply = NULL;
 	struct ctl_client *c;
-	int rc = cmd_pool_client(inv, &c);
+	int rc = cmd_client_with_pool_timeout(inv, &c);
 
 	request.body_case = GANTRY__CTL_MESSAGE__BODY_POOL_CHECK;
 	request.pool_check = check;
@@ -263,9 +263,9 @@ static int read_chap_credentials(struct invocation *inv, Gantry__Pool *pool)
 		return mutual || path
 			       ? err_set_status(&inv->err, EINVAL, STATUS(USAGE), "CHAP options need --chap-user")
 			       : 0;
-	rc = cmd_get_password(NULL, "CHAP secret of this cluster", how, &secret, &inv->err);
+	rc = cmd_prompt_or_read_password(NULL, "CHAP secret of this cluster", how, &secret, &inv->err);
 	if (rc == 0 && mutual && !path)
-		rc = cmd_get_password(NULL, "CHAP secret of the target", how, &second, &inv->err);
+		rc = cmd_prompt_or_read_password(NULL, "CHAP secret of the target", how, &second, &inv->err);
 	if (rc < 0)
 		return rc;
 	rest = secret;
@@ -290,7 +290,7 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 	int rc = 0;
 
 	if (user)
-		rc = cmd_get_password(NULL, "key of the Ceph user", how, &text, &inv->err);
+		rc = cmd_prompt_or_read_password(NULL, "key of the Ceph user", how, &text, &inv->err);
 	if (rc < 0)
 		return rc;
 	key = text ? strstr(text, KEY_IS) : NULL;
@@ -298,7 +298,7 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 	line = key ? str_printf("%.*s", (int)strcspn(key, "\n"), key) : NULL;
 	pb_set_string(&pool->ceph_user, user);
 	pb_set_string(&pool->ceph_key, line);
-	if (pool_kind_account_is_valid(pool) && (user || !path))
+	if (pool_kind_ceph_account_is_valid(pool) && (user || !path))
 		return 0;
 	return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 			      user ? "a Ceph user has letters, digits, '.', '_' and '-', and its key is that of 'ceph "
@@ -308,11 +308,11 @@ static int read_ceph_key(struct invocation *inv, Gantry__Pool *pool)
 
 /* Refuses a name that is in use before it creates a volume group. But volume groups on the hosts' own disks are created
  * one by one: ret_more is set if the pool exists and this host adds its group. */
-static int find_existing_pool(struct invocation *inv, const Gantry__PoolCheck *check, bool *ret_more)
+static int check_pool_name_conflict(struct invocation *inv, const Gantry__PoolCheck *check, bool *ret_more)
 {
 	const Gantry__Pool *p, *wanted = check->pool;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(POOL), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(POOL), &m);
 
 	if (rc < 0)
 		return rc;
@@ -327,7 +327,7 @@ static int find_existing_pool(struct invocation *inv, const Gantry__PoolCheck *c
 
 int cmd_pool_create(struct invocation *inv)
 {
-	Gantry__CmdPoolAdd body = GANTRY__CMD_POOL_ADD__INIT;
+	Gantry__CmdPoolCreate body = GANTRY__CMD_POOL_CREATE__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is added", inv->args[0]);
 	const char *lun = invocation_option(inv, "lun"), *group = invocation_option(inv, "vg");
 	const char *replicas = invocation_option(inv, "replicas");
@@ -362,7 +362,7 @@ int cmd_pool_create(struct invocation *inv)
 		rc = read_ceph_key(inv, pool);
 	check.pool = body.pool = pool;
 	if (rc == 0)
-		rc = find_existing_pool(inv, &check, &more);
+		rc = check_pool_name_conflict(inv, &check, &more);
 	if (rc == 0 && (check.create || !invocation_option(inv, "force")))
 		rc = cmd_probe_pool(inv, &check);
 	if (rc == 0 && !more)
@@ -375,7 +375,7 @@ int cmd_pool_create(struct invocation *inv)
 
 int cmd_pool_delete(struct invocation *inv)
 {
-	Gantry__CmdPoolRemove body = GANTRY__CMD_POOL_REMOVE__INIT;
+	Gantry__CmdPoolDelete body = GANTRY__CMD_POOL_DELETE__INIT;
 	_cleanup_free_ char *done = str_printf("pool %s is removed; its data still exist", inv->args[0]);
 
 	body.name = (char *)inv->args[0];
@@ -417,7 +417,7 @@ int cmd_pool_list(struct invocation *inv)
 						       {"Size", true},	  {"Free", true},      {"Provisioned", true},
 						       {"Target", false}, {"Condition", false}};
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(HOST) | NEEDS(POOL) | NEEDS(VOLUME), &m);
 
 	if (rc < 0)
 		return rc;

@@ -27,14 +27,14 @@ static int move_volume(struct invocation *inv, const char *pool, const char *nam
 int cmd_vol_move(struct invocation *inv)
 {
 	_cleanup_free_ char *pool = NULL, *name = NULL;
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	return rc < 0 ? rc : move_volume(inv, pool, name, inv->args[1]);
 }
 
 /* ---- together with its domain ---- */
 
-static bool disk_needs_move(const Gantry__Disk *disk, const char *to)
+static bool disk_needs_storage_migration(const Gantry__Disk *disk, const char *to)
 {
 	return disk->volume[0] != '\0' && !disk->cdrom && strcmp(disk->pool, to) != 0;
 }
@@ -53,12 +53,12 @@ static int choose_disk_move_method(struct invocation *inv, const Gantry__CtlMode
 			spec->disks[i]->volume[0] != '\0' ? view_find_pool(m, spec->disks[i]->pool) : NULL;
 
 		if (own && !own->shared)
-			*ret = DISKS_ALONG;
+			*ret = DISKS_DURING;
 	}
-	if (*ret == DISKS_ALONG && inv->n_args < 2)
+	if (*ret == DISKS_DURING && inv->n_args < 2)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "pool '%s' is on the local disks of each host: specify the host as well", to);
-	if (*ret != DISKS_ALONG && inv->no_wait)
+	if (*ret != DISKS_DURING && inv->no_wait)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
 				      "--storage and --no-wait exclude each other: this migration has several steps");
 	return 0;
@@ -68,7 +68,7 @@ int migrate_choose_disk_method(struct invocation *inv, const char *to, enum disk
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN) | NEEDS(POOL), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN) | NEEDS(POOL), &m);
 
 	if (rc < 0)
 		return rc;
@@ -83,13 +83,13 @@ int migrate_move_disks(struct invocation *inv, const char *to)
 {
 	const Gantry__Domain *d = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+	int rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 
 	if (rc < 0)
 		return rc;
 	rc = cmd_find_domain(inv, m, &d);
 	for (size_t i = 0; rc == 0 && i < d->spec->n_disks; i++)
-		if (disk_needs_move(d->spec->disks[i], to))
+		if (disk_needs_storage_migration(d->spec->disks[i], to))
 			rc = move_volume(inv, d->spec->disks[i]->pool, d->spec->disks[i]->volume, to);
 	gantry__ctl_model__free_unpacked(m, NULL);
 	return rc;

@@ -12,7 +12,7 @@ int cmd_vol_resize(struct invocation *inv)
 	Gantry__CmdVolumeResize body = GANTRY__CMD_VOLUME_RESIZE__INIT;
 	_cleanup_free_ char *pool = NULL, *name = NULL, *done = NULL;
 	bool more = inv->args[1][0] == '+';
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0)
 		rc = cmd_parse_volume_size(inv, inv->args[1] + more, more ? &body.more_bytes : &body.size_bytes);
@@ -25,8 +25,8 @@ int cmd_vol_resize(struct invocation *inv)
 }
 
 /* Runs another command with these arguments. */
-static int run_other_cli_command(struct invocation *inv, int (*run)(struct invocation *inv), const char *domain,
-				 const char *disk)
+static int run_cli_command_on_domain_disk(struct invocation *inv, int (*run)(struct invocation *inv),
+					  const char *domain, const char *disk)
 {
 	const char *args[] = {domain, disk, NULL}, **given = inv->args;
 	size_t n = inv->n_args;
@@ -44,13 +44,13 @@ int cmd_vol_attach(struct invocation *inv)
 {
 	_cleanup_free_ char *pool = NULL, *name = NULL, *disk = NULL;
 	const char *vdev = invocation_option(inv, "as");
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc < 0)
 		return rc;
 	disk = str_printf("%s/%s%s%s%s", pool, name, vdev ? ",vdev=" : "", vdev ? vdev : "",
 			  invocation_option(inv, "read-only") ? ",access=ro" : "");
-	return run_other_cli_command(inv, cmd_block_attach, inv->args[1], disk);
+	return run_cli_command_on_domain_disk(inv, cmd_block_attach, inv->args[1], disk);
 }
 
 /* Finds the domain's disk that uses this volume; without a domain, the only disk that does. */
@@ -92,10 +92,10 @@ int cmd_vol_detach(struct invocation *inv)
 	const Gantry__Domain *d = NULL;
 	const char *vdev = NULL;
 	Gantry__CtlModel *m = NULL;
-	int rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+	int rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 
 	if (rc == 0)
-		rc = cmd_fetch_lists(inv, NEEDS(DOMAIN), &m);
+		rc = cmd_fetch_objects(inv, NEEDS(DOMAIN), &m);
 	if (rc < 0)
 		return rc;
 	rc = find_disk_using_volume(inv, m, pool, name, &d, &vdev);
@@ -104,5 +104,5 @@ int cmd_vol_detach(struct invocation *inv)
 		disk = str_dup(vdev);
 	}
 	gantry__ctl_model__free_unpacked(m, NULL);
-	return rc < 0 ? rc : run_other_cli_command(inv, cmd_block_detach, domain, disk);
+	return rc < 0 ? rc : run_cli_command_on_domain_disk(inv, cmd_block_detach, domain, disk);
 }

@@ -38,7 +38,7 @@ static int open_seekable_stdin(struct invocation *inv, int *ret)
 
 	if (fstat(STDIN_FILENO, &st) == 0 && S_ISREG(st.st_mode) && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0) {
 		*ret = dup(STDIN_FILENO);
-		return *ret < 0 ? file_target_fail(inv, "read", "stdin") : 0;
+		return *ret < 0 ? file_target_set_errno_error(inv, "read", "stdin") : 0;
 	}
 	if (isatty(STDIN_FILENO) == 1)
 		return err_set_status(&inv->err, EINVAL, STATUS(USAGE),
@@ -54,7 +54,7 @@ static int open_seekable_stdin(struct invocation *inv, int *ret)
 	return rc;
 }
 
-int cmd_open_image(struct invocation *inv, const char *path, int *ret)
+int cmd_open_disk_image_file(struct invocation *inv, const char *path, int *ret)
 {
 	struct stat st;
 
@@ -62,7 +62,7 @@ int cmd_open_image(struct invocation *inv, const char *path, int *ret)
 		return open_seekable_stdin(inv, ret);
 	*ret = open(path, O_RDONLY | O_CLOEXEC);
 	if (*ret < 0)
-		return file_target_fail(inv, "open", path);
+		return file_target_set_errno_error(inv, "open", path);
 	if (fstat(*ret, &st) == 0 && (S_ISREG(st.st_mode) || S_ISBLK(st.st_mode)))
 		return 0;
 	close(*ret);
@@ -97,7 +97,7 @@ int cmd_vol_import(struct invocation *inv)
 	if (rc == 0)
 		rc = cmd_parse_new_volume(inv, invocation_option(inv, "to"), &pool, &name, &volume);
 	if (rc == 0)
-		rc = cmd_open_image(inv, inv->args[1], &fd);
+		rc = cmd_open_disk_image_file(inv, inv->args[1], &fd);
 	return rc < 0 ? rc : cmd_volume_from_file(inv, &volume, fd, format);
 }
 
@@ -129,7 +129,7 @@ int cmd_vol_export(struct invocation *inv)
 	if (rc == 0 && file.compress && strcmp(file.format, "qcow2") != 0 && strcmp(file.format, "vmdk") != 0)
 		rc = err_set_status(&inv->err, EINVAL, STATUS(USAGE), "only qcow2 and vmdk can be compressed");
 	if (rc == 0)
-		rc = cmd_split_volume_name(inv, inv->args[0], &pool, &name);
+		rc = cmd_split_pool_and_volume(inv, inv->args[0], &pool, &name);
 	if (rc == 0)
 		rc = file_target_open(inv, inv->args[1], invocation_option(inv, "force") != NULL, &t);
 	/* Reports success only once the file has its name, which is after the end of the task. */
@@ -138,7 +138,7 @@ int cmd_vol_export(struct invocation *inv)
 	if (rc == 0)
 		rc = cmd_volume_to_file(inv, pool, name, &t, t.file, &file);
 	if (rc == 0)
-		rc = file_target_commit(inv, &t);
+		rc = file_target_sync_and_rename(inv, &t);
 	if (rc == 0 && table && !to_stdout && inv->progress != PROGRESS_JSON)
 		printf("%s is exported\n", inv->args[0]);
 	file_target_clear(&t);

@@ -20,7 +20,7 @@
 #define VIRT_TOOLS "/usr/share/virt-tools"
 
 #define find(job, severity, kind, subject, remedy, ...)                                                                \
-	findings_add(&(job)->findings, severity, kind, str_dup(subject), str_dup(remedy), __VA_ARGS__)
+	findings_add_health_issue(&(job)->findings, severity, kind, str_dup(subject), str_dup(remedy), __VA_ARGS__)
 
 static bool is_esxi_vm_running(const struct esxi_job *job)
 {
@@ -161,7 +161,7 @@ static int check_esxi_vm_disks(struct esxi_job *job)
 	/* A descriptor that cannot be read just now is no reason to forget the work of hours. */
 	if (rc < 0 || job->findings.n > before)
 		return rc;
-	esxi__reset_stale_copies(job);
+	esxi__reset_stale_disk_copies(job);
 	for (size_t i = 0; rc == 0 && i < n; i++)
 		rc = record_esxi_disk_error(job, i, esxi__probe_vmdk_layers(job, i));
 	return rc;
@@ -181,7 +181,7 @@ static bool is_program_installed(const char *name)
 	return false;
 }
 
-static void require_program(struct esxi_job *job, const char *program, const char *package)
+static void require_program_installed(struct esxi_job *job, const char *program, const char *package)
 {
 	_cleanup_free_ char *remedy = str_printf("install the package %s", package);
 
@@ -214,14 +214,14 @@ static void check_guest_conversion_tools(struct esxi_job *job)
 	static const char *const foreign[] = {"freebsd", "solaris", "darwin", "vmkernel", "netware", "os2", "dos"};
 	const char *name = job->source.summary.name, *guest = job->source.summary.guest;
 
-	require_program(job, "qemu-nbd", "qemu-utils");
+	require_program_installed(job, "qemu-nbd", "qemu-utils");
 	if (job->stage != ESXI_COPYING && (job->trial || job->convert != job->converted))
 		find(job, ERROR, "begun", job->directory, "repeat that command, or delete the directory",
 		     "it has the finished disks of an import %s --no-convert", job->converted ? "without" : "with");
 	if (!job->convert || job->copy_only)
 		return;
-	require_program(job, "virt-v2v-in-place", "virt-v2v");
-	require_program(job, "guestfish", "guestfish");
+	require_program_installed(job, "virt-v2v-in-place", "virt-v2v");
+	require_program_installed(job, "guestfish", "guestfish");
 	for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
 		if (strncmp(guest, foreign[i], strlen(foreign[i])) == 0)
 			find(job, ERROR, "guest", name, "use --no-convert",
@@ -302,13 +302,13 @@ static void check_pool_space(struct esxi_job *job, const Gantry__Pool *pool, uin
 static void check_esxi_import_free_space(struct esxi_job *job)
 {
 	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
-	const char *directory = job->pool_directory ?: file_target_spool_directory();
+	const char *directory = job->pool_directory ?: file_target_temp_directory();
 	uint64_t sizes = 0, copied = 0, stored = job->source.summary.storage_bytes;
 	struct statvfs fs;
 	struct stat st;
 
 	for (size_t i = 0; i < job->source.n_disks; i++) {
-		_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
+		_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/" ESXI_COPY, i);
 		sizes += job->source.disks[i].size_bytes;
 		copied += stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
 	}
@@ -330,14 +330,14 @@ static int read_esxi_vm_and_cluster(struct esxi_job *job)
 {
 	struct vsphere_machine now;
 	Gantry__CtlModel *model;
-	int rc = esxi_get_machine(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, &job->inv->err);
 
-	rc = rc ?: cmd_fetch_lists(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
+	rc = rc ?: cmd_fetch_objects(job->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(HOST), &model);
 	if (rc != 0) {
-		vsphere_machine_clear(&now);
+		vsphere_vm_config_clear(&now);
 		return rc;
 	}
-	vsphere_machine_clear(&job->source);
+	vsphere_vm_config_clear(&job->source);
 	job->source = now;
 	if (job->model)
 		gantry__ctl_model__free_unpacked(job->model, NULL);
@@ -349,12 +349,12 @@ static int read_esxi_vm_and_cluster(struct esxi_job *job)
 
 int esxi__run_preflight_checks(struct esxi_job *job)
 {
-	findings_free(&job->findings);
+	findings_free_health_report(&job->findings);
 	job->findings = (struct findings){0};
 	/* The plan checks the name, which is part of the directory's. */
 	int rc = read_esxi_vm_and_cluster(job) ?: plan_esxi_import(job);
 	if (rc == 0 && !job->directory)
-		rc = esxi__find_work_dir(job);
+		rc = esxi__find_and_load_work_dir(job);
 	if (rc != 0)
 		return rc;
 	for (size_t i = 0; i < job->source.spec->n_nics; i++)

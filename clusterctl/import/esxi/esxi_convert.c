@@ -32,38 +32,38 @@ static void __attribute__((format(printf, 2, 3))) add(struct arg_list *w, const 
 }
 
 /* Frees the words. */
-static int run_conversion_command(struct esxi_job *job, struct arg_list *w, struct buf *output)
+static int run_guest_conversion_tool(struct esxi_job *job, struct arg_list *w, struct buf *output)
 {
 	_cleanup_free_ const char **argv = mem_alloc((w->n + 1) * sizeof(*argv));
 	int rc = esxi__run_sandboxed(job, memcpy(argv, w->list, w->n * sizeof(*argv)), output);
 
-	pb_strings_set(&w->list, &w->n, NULL, 0);
+	pb_set_string_array(&w->list, &w->n, NULL, 0);
 	return rc;
 }
 
 /* Creates a directory in which the sandbox may write. */
 static int make_sandbox_directory(struct esxi_job *job, const char *name, bool empty)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/%s", name);
 
 	if (empty)
-		esxi__remove_tree(path);
+		esxi__remove_directory_tree(path);
 	if ((mkdir(path, 0700) < 0 && errno != EEXIST) || chown(path, ESXI_UID, ESXI_UID) < 0)
-		return esxi__fail(job, "create", path);
+		return esxi__fail_with_errno(job, "create", path);
 	return 0;
 }
 
 /* Frees the text. */
 static int write_conversion_work_file(struct esxi_job *job, const char *name, struct buf *text)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/%s", name);
 	int rc = atomic_file_write(path, text->data, text->len, 0644, &job->inv->err);
 
 	buf_free(text);
-	return rc == 0 && chmod(path, 0644) < 0 ? esxi__fail(job, "write", path) : rc;
+	return rc == 0 && chmod(path, 0644) < 0 ? esxi__fail_with_errno(job, "write", path) : rc;
 }
 
-int esxi__convert_prepare(struct esxi_job *job)
+int esxi__inspect_guest_os(struct esxi_job *job)
 {
 	struct arg_list w = {0};
 	bool whole = true;
@@ -83,7 +83,7 @@ int esxi__convert_prepare(struct esxi_job *job)
 	if (whole)
 		add(&w, "--inspector");
 	add(&w, whole ? "mounts" : "run");
-	rc = run_conversion_command(job, &w, NULL);
+	rc = run_guest_conversion_tool(job, &w, NULL);
 	return rc == -EIO ? err_prefix(&job->inv->err, rc, "the guest cannot be converted (see --no-convert)") : rc;
 }
 
@@ -115,7 +115,7 @@ static int keep_guest_nic_names(struct esxi_job *job)
 					       "upload",      RULES,	 "/etc/udev/rules.d/" RULES};
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		add(&w, "%s", commands[i]);
-	return run_conversion_command(job, &w, NULL);
+	return run_guest_conversion_tool(job, &w, NULL);
 }
 
 static int write_virt_v2v_domain_xml(struct esxi_job *job)
@@ -150,7 +150,7 @@ static int install_guest_drivers(struct esxi_job *job, bool windows)
 	json_object_foreach (job->addresses, mac, address)
 		if (windows && json_is_string(address))
 			add(&w, "--mac=%s:ip:%s", mac, json_string_value(address));
-	rc = run_conversion_command(job, &w, &output);
+	rc = run_guest_conversion_tool(job, &w, &output);
 	for (const char *p = buf_str(&output); (p = strstr(p, V2V_WARNING)); p++)
 		fprintf(stderr, "%.*s\n", (int)strcspn(p, "\n"), p);
 	if (rc == 0 && !strstr(buf_str(&output), V2V_SUCCESS))
@@ -161,7 +161,7 @@ static int install_guest_drivers(struct esxi_job *job, bool windows)
 	return rc;
 }
 
-static int make_v2v_overlays(struct esxi_job *job)
+static int convert_guest_into_overlays(struct esxi_job *job)
 {
 	bool windows = job->source.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS;
 	int rc = make_sandbox_directory(job, "scratch", true) ?: make_sandbox_directory(job, "cache", false);
@@ -182,16 +182,16 @@ static int make_v2v_overlays(struct esxi_job *job)
 
 int esxi__open_conversion_output(struct esxi_job *job, const char *name, int *ret)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "guest/%s", name);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/%s", name);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	struct stat st;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return esxi__fail(job, "open", path);
+		return esxi__fail_with_errno(job, "open", path);
 	if (!S_ISREG(st.st_mode))
 		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is no file", path);
 	if (fsync(fd) < 0)
-		return esxi__fail(job, "write", path);
+		return esxi__fail_with_errno(job, "write", path);
 	*ret = TAKE_FD(fd);
 	return 0;
 }
@@ -208,7 +208,7 @@ static int fsync_v2v_overlays(struct esxi_job *job)
 	return rc;
 }
 
-static int enter_conversion_stage(struct esxi_job *job, enum esxi_stage stage)
+static int save_v2v_conversion_stage(struct esxi_job *job, enum esxi_stage stage)
 {
 	job->stage = stage;
 	job->converted = job->convert;
@@ -219,20 +219,22 @@ int esxi__convert_guest(struct esxi_job *job)
 {
 	int rc = 0;
 
-	if (job->stage == ESXI_COPYING && job->convert)
-		rc = make_v2v_overlays(job) ?: fsync_v2v_overlays(job) ?: enter_conversion_stage(job, ESXI_MERGING);
+	if (job->stage == ESXI_COPYING && job->convert) {
+		rc = convert_guest_into_overlays(job) ?: fsync_v2v_overlays(job);
+		rc = rc ?: save_v2v_conversion_stage(job, ESXI_MERGING);
+	}
 	/* -d keeps the overlay, so this can be repeated after a crash. */
 	for (size_t i = 0; rc == 0 && job->stage == ESXI_MERGING && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i);
 		rc = esxi__run_tool_on_disk_copy(
 			job, i, (const char *[]){"qemu-img", "commit", "-q", "-d", "-fqcow2", overlay, NULL});
 	}
-	return rc ?: enter_conversion_stage(job, ESXI_READY);
+	return rc ?: save_v2v_conversion_stage(job, ESXI_READY);
 }
 
-int esxi__convert_trial(struct esxi_job *job)
+int esxi__convert_guest_for_trial(struct esxi_job *job)
 {
-	int rc = make_v2v_overlays(job);
+	int rc = convert_guest_into_overlays(job);
 
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		_cleanup_free_ char *overlay = str_printf(OVERLAY, i), *trial = str_printf(ESXI_TRIAL, i);

@@ -19,11 +19,11 @@
 #include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 
-#define PART_BYTES (16u << 20) /* of one request; VDDK allows a little more */
+#define CHUNK_BYTES (16u << 20) /* of one request; VDDK allows a little more */
 #define CLUSTER_BYTES (64u << 10)
 #define DESCRIPTOR_BYTES (64u << 10)
-#define SAVE_MS 10000 /* the work that a crash can lose */
-#define REPORTS 10    /* lines of progress for a layer, without a terminal */
+#define SAVE_MS 10000	  /* the work that a crash can lose */
+#define PROGRESS_LINES 10 /* lines of progress for a layer, without a terminal */
 
 struct transfer {
 	struct esxi_job *job;
@@ -62,10 +62,10 @@ static int read_mounted_datastore_file(struct esxi_job *job, const char *directo
 
 	out->len = 0;
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return esxi__fail(job, "open", path);
+		return esxi__fail_with_errno(job, "open", path);
 	ssize_t n = S_ISREG(st.st_mode) ? pread(fd, buf_reserve(out, len), len, (off_t)offset) : 0;
 	if (n < 0)
-		return esxi__fail(job, "read", path);
+		return esxi__fail_with_errno(job, "read", path);
 	if (n == 0)
 		return err_set_status(&job->inv->err, EINVAL, STATUS(BAD_DATA), "%s is too short, or no file", path);
 	out->len = (size_t)n;
@@ -150,7 +150,7 @@ static bool uses_vddk(const struct esxi_job *job)
 
 /* Returns how many layers the copy has after its next step. VDDK shows all layers of a snapshot as one disk, so it is
  * only of use for the first step. */
-static size_t next_vmdk_layer_count(const struct esxi_job *job, size_t i)
+static size_t vmdk_layers_after_next_copy(const struct esxi_job *job, size_t i)
 {
 	size_t done = job->copies[i].done, n = job->layers[i].n;
 
@@ -175,7 +175,7 @@ static bool is_esxi_disk_copy_current(const struct esxi_job *job, size_t i)
 {
 	const struct esxi_copy *c = &job->copies[i];
 	_cleanup_free_ char *done = vmdk_layer_chain_id(job, i, c->done),
-			    *next = vmdk_layer_chain_id(job, i, next_vmdk_layer_count(job, i));
+			    *next = vmdk_layer_chain_id(job, i, vmdk_layers_after_next_copy(job, i));
 
 	if (job->stage != ESXI_COPYING && c->done != job->source.disks[i].n_layers)
 		return false;
@@ -194,7 +194,7 @@ static bool was_esxi_snapshot_deleted(const struct esxi_job *job)
 	return false;
 }
 
-void esxi__reset_stale_copies(struct esxi_job *job)
+void esxi__reset_stale_disk_copies(struct esxi_job *job)
 {
 	bool all = job->n_copies != job->source.n_disks || was_esxi_snapshot_deleted(job), had = false;
 
@@ -216,10 +216,10 @@ void esxi__reset_stale_copies(struct esxi_job *job)
 		json_array_append_new(job->snapshots, json_string(job->source.snapshots[i]));
 }
 
-bool esxi__are_copies_complete(const struct esxi_job *job)
+bool esxi__are_disk_copies_complete(const struct esxi_job *job)
 {
 	for (size_t i = 0; i < job->n_copies; i++)
-		if (next_vmdk_layer_count(job, i) != job->copies[i].done)
+		if (vmdk_layers_after_next_copy(job, i) != job->copies[i].done)
 			return false;
 	return true;
 }
@@ -261,7 +261,7 @@ static int open_vddk_disk(struct esxi_job *job, size_t i, struct nbd_handle **re
 	char *argv[4 + ARRAY_SIZE(settings) + 1] = {"nbdkit", "--readonly", "--exit-with-parent", "vddk"};
 
 	memcpy(argv + 4, settings, sizeof(settings));
-	int rc = dprintf(secret, "%s", password) < 0 ? esxi__fail(job, "pass on", "the password")
+	int rc = dprintf(secret, "%s", password) < 0 ? esxi__fail_with_errno(job, "pass on", "the password")
 						     : start_nbd_server(job, argv, ret);
 	for (size_t k = 0; k < ARRAY_SIZE(settings); k++)
 		free(settings[k]);
@@ -277,7 +277,7 @@ int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i)
 	uint64_t size;
 	int rc = 0;
 
-	if (uses_vddk(job) && next_vmdk_layer_count(job, i) != job->copies[i].done)
+	if (uses_vddk(job) && vmdk_layers_after_next_copy(job, i) != job->copies[i].done)
 		rc = open_vddk_disk(job, i, &vddk);
 	for (size_t k = job->copies[i].done; rc == 0 && !uses_vddk(job) && k < job->layers[i].n; k++) {
 		_cleanup_free_ char *path = vmdk_extent_path(job, i, k);
@@ -290,7 +290,7 @@ int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i)
 
 /* ---- one step ---- */
 
-static int write_esxi_copy_target(void *user, uint64_t offset, const void *data, size_t len)
+static int write_to_esxi_disk_copy(void *user, uint64_t offset, const void *data, size_t len)
 {
 	struct transfer *t = user;
 	int rc = data ? libnbd.pwrite(t->target, data, len, offset, 0) : libnbd.zero(t->target, len, offset, 0);
@@ -299,7 +299,7 @@ static int write_esxi_copy_target(void *user, uint64_t offset, const void *data,
 }
 
 /* A new copy has zeros everywhere, and stays thin if they are not written. */
-static int write_vmdk_base_layer(struct transfer *t, const struct buf *part)
+static int write_base_layer_chunk_sparse(struct transfer *t, const struct buf *part)
 {
 	size_t from = 0;
 	int rc = 0;
@@ -309,19 +309,19 @@ static int write_vmdk_base_layer(struct transfer *t, const struct buf *part)
 		if (!mem_is_zero(part->data + at, len))
 			continue;
 		if (at > from)
-			rc = write_esxi_copy_target(t, t->offset + from, part->data + from, at - from);
+			rc = write_to_esxi_disk_copy(t, t->offset + from, part->data + from, at - from);
 		from = at + len;
 	}
 	return rc == 0 && from < part->len
-		       ? write_esxi_copy_target(t, t->offset + from, part->data + from, part->len - from)
+		       ? write_to_esxi_disk_copy(t, t->offset + from, part->data + from, part->len - from)
 		       : rc;
 }
 
-static int write_vmdk_delta(struct transfer *t, const struct buf *part)
+static int spool_vmdk_delta_chunk(struct transfer *t, const struct buf *part)
 {
 	errno = ENOSPC; /* of a short write */
 	if (write_all_at(t->delta, part->data, part->len, t->offset) < 0)
-		return esxi__fail(t->job, "write to", t->job->directory);
+		return esxi__fail_with_errno(t->job, "write to", t->job->directory);
 	return 0;
 }
 
@@ -332,13 +332,13 @@ static int read_vmdk_extent_chunk(struct transfer *t, struct buf *part)
 
 	if (t->vddk) {
 		t->size = disk_bytes;
-		size_t len = t->size - t->offset < PART_BYTES ? t->size - t->offset : PART_BYTES;
+		size_t len = t->size - t->offset < CHUNK_BYTES ? t->size - t->offset : CHUNK_BYTES;
 		part->len = 0;
 		rc = libnbd.pread(t->vddk, buf_reserve(part, len), len, t->offset, 0);
 		part->len = len;
 		return rc < 0 ? fail_with_nbd_error(t->job, "read with VDDK") : 0;
 	}
-	rc = read_datastore_file(t->job, t->path, t->offset, PART_BYTES, part, &t->size);
+	rc = read_datastore_file(t->job, t->path, t->offset, CHUNK_BYTES, part, &t->size);
 	/* The tables of a delta need far less than its disk. */
 	if (rc == 0 && ((before && t->size != before) ||
 			(t->delta < 0 ? t->size != disk_bytes : t->size > 2 * disk_bytes + (1u << 30))))
@@ -350,7 +350,7 @@ static int read_vmdk_extent_chunk(struct transfer *t, struct buf *part)
 static int save_esxi_copy_progress(struct transfer *t)
 {
 	if (t->delta >= 0 && fdatasync(t->delta) < 0)
-		return esxi__fail(t->job, "write to", t->job->directory);
+		return esxi__fail_with_errno(t->job, "write to", t->job->directory);
 	if (libnbd.flush(t->target, 0) < 0)
 		return fail_with_nbd_error(t->job, "write to the copy");
 	t->copy->offset = t->offset;
@@ -369,7 +369,8 @@ static void show_esxi_copy_progress(struct transfer *t, uint64_t before)
 
 	if (t->job->progress.tty)
 		progress_line_overwrite(&t->job->progress, text);
-	else if (t->job->progress.form == PROGRESS_ALL || before * REPORTS / t->size != t->offset * REPORTS / t->size)
+	else if (t->job->progress.form == PROGRESS_ALL ||
+		 before * PROGRESS_LINES / t->size != t->offset * PROGRESS_LINES / t->size)
 		esxi__print_status(t->job, "%s", text);
 }
 
@@ -386,7 +387,7 @@ static int download_vmdk_extent(struct transfer *t)
 		rc = clock_monotonic_ms() - t->saved_ms >= SAVE_MS ? save_esxi_copy_progress(t)
 								   : esxi__check_interrupt(t->job);
 		rc = rc ?: read_vmdk_extent_chunk(t, &part);
-		rc = rc ?: t->delta < 0 ? write_vmdk_base_layer(t, &part) : write_vmdk_delta(t, &part);
+		rc = rc ?: t->delta < 0 ? write_base_layer_chunk_sparse(t, &part) : spool_vmdk_delta_chunk(t, &part);
 		if (rc == 0) {
 			t->offset += part.len;
 			show_esxi_copy_progress(t, t->offset - part.len);
@@ -402,20 +403,20 @@ static int download_vmdk_extent(struct transfer *t)
 }
 
 /* A delta is fetched whole, because its grains lie in the order in which the guest wrote them. */
-static int fetch_vmdk_delta(struct transfer *t)
+static int fetch_and_apply_vmdk_delta(struct transfer *t)
 {
-	_cleanup_free_ char *path = esxi__work_path(t->job, "delta%zu", t->disk);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(t->job, "delta%zu", t->disk);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	struct err *err = &t->job->inv->err;
 
 	if (fd < 0 || ftruncate(fd, (off_t)t->copy->offset) < 0)
-		return esxi__fail(t->job, "create", path);
+		return esxi__fail_with_errno(t->job, "create", path);
 	t->delta = fd;
 	int rc = download_vmdk_extent(t);
 	t->delta = -1;
 	if (rc < 0)
 		return rc;
-	rc = vmdk_delta_walk(fd, &t->job->layers[t->disk].list[t->copy->done], write_esxi_copy_target, t, err);
+	rc = vmdk_delta_walk(fd, &t->job->layers[t->disk].list[t->copy->done], write_to_esxi_disk_copy, t, err);
 	/* The file is of no more use, whatever the result: a next run fetches it again. */
 	t->copy->offset = 0;
 	int saved = esxi__save_import_state(t->job);
@@ -427,7 +428,7 @@ static int fetch_vmdk_delta(struct transfer *t)
 static int copy_next_vmdk_layer(struct transfer *t)
 {
 	struct esxi_job *job = t->job;
-	size_t aim = next_vmdk_layer_count(job, t->disk);
+	size_t aim = vmdk_layers_after_next_copy(job, t->disk);
 	_cleanup_free_ char *path = t->path = vmdk_extent_path(job, t->disk, aim - 1);
 
 	esxi__print_status(job, "%s %s%s", t->copy->offset ? "continuing to copy" : "copying", path,
@@ -437,7 +438,7 @@ static int copy_next_vmdk_layer(struct transfer *t)
 	int rc = esxi__save_import_state(job);
 	if (rc == 0 && uses_vddk(job))
 		rc = open_vddk_disk(job, t->disk, &t->vddk);
-	rc = rc ?: t->copy->done == 0 ? download_vmdk_extent(t) : fetch_vmdk_delta(t);
+	rc = rc ?: t->copy->done == 0 ? download_vmdk_extent(t) : fetch_and_apply_vmdk_delta(t);
 	libnbd.close(TAKE_PTR(t->vddk));
 	if (rc < 0)
 		return rc;
@@ -457,22 +458,22 @@ static int create_esxi_disk_copy(struct esxi_job *job, size_t i, const char *pat
 		return rc;
 	unlink(path);
 	if (mknod(path, S_IFREG | 0600, 0) < 0)
-		return esxi__fail(job, "create", path);
+		return esxi__fail_with_errno(job, "create", path);
 	return esxi__run_tool_on_disk_copy(
 		job, i, (const char *[]){"qemu-img", "create", "-q", "-f", "qcow2", name, size, NULL});
 }
 
 static int copy_esxi_disk(struct esxi_job *job, size_t i)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/" ESXI_COPY, i);
 	struct transfer t = {.job = job, .disk = i, .copy = &job->copies[i], .delta = -1};
 	int rc = t.copy->chain[0] == '\0' ? create_esxi_disk_copy(job, i, path) : 0;
 
-	if (rc < 0 || next_vmdk_layer_count(job, i) == t.copy->done)
+	if (rc < 0 || vmdk_layers_after_next_copy(job, i) == t.copy->done)
 		return rc;
 	/* No program that reads the guest's data has written this file yet. */
 	rc = start_nbd_server(job, (char *[]){"qemu-nbd", "--format=qcow2", "--discard=unmap", path, NULL}, &t.target);
-	while (rc == 0 && next_vmdk_layer_count(job, i) != t.copy->done)
+	while (rc == 0 && vmdk_layers_after_next_copy(job, i) != t.copy->done)
 		rc = copy_next_vmdk_layer(&t);
 	libnbd.close(t.target);
 	return rc;

@@ -22,12 +22,12 @@
 #define POWER_POLL_MS 1000
 #define REMIND_MS 60000
 
-bool esxi_is_address(const char *text)
+bool esxi_is_url(const char *text)
 {
 	return strncmp(text, ESXI_SCHEME, strlen(ESXI_SCHEME)) == 0;
 }
 
-const char *esxi_option_given(const struct invocation *inv)
+const char *esxi_find_esxi_only_option(const struct invocation *inv)
 {
 	static const char *const own[] = {"list",	"warm",	   "copy-only",	 "trial", "no-convert", "password-file",
 					  "thumbprint", "ca-file", "virtio-win", "vddk",  "datastore",	"force"};
@@ -53,7 +53,7 @@ static int connect_and_log_in_to_esxi(struct esxi_job *job)
 				       .data = job};
 	int rc = esxi_connect(&options, &job->esxi, &inv->err);
 
-	rc = rc ?: cmd_get_password(NULL, who, how, &password, &inv->err);
+	rc = rc ?: cmd_prompt_or_read_password(NULL, who, how, &password, &inv->err);
 	rc = rc ?: esxi_login(job->esxi, password, &inv->err);
 	if (password)
 		explicit_bzero(password, strlen(password));
@@ -142,7 +142,7 @@ static int repeat_preflight_checks(struct esxi_job *job)
 	int rc = esxi__run_preflight_checks(job);
 
 	if (rc == 0 && count_preflight_errors(&job->findings) > 0)
-		cmd_write_findings(stderr, &job->findings);
+		cmd_write_health_issues(stderr, &job->findings);
 	return rc == -EALREADY ? fail_domain_exists(job) : rc ?: fail_on_preflight_errors(job);
 }
 
@@ -153,7 +153,7 @@ static int copy_esxi_disks_until_current(struct esxi_job *job)
 {
 	for (int round = 0; round < ROUNDS_MAX; round++) {
 		int rc = esxi__copy_disks(job) ?: repeat_preflight_checks(job);
-		if (rc != 0 || esxi__are_copies_complete(job))
+		if (rc != 0 || esxi__are_disk_copies_complete(job))
 			return rc;
 	}
 	return err_set_status(&job->inv->err, EAGAIN, STATUS(RETRY),
@@ -164,10 +164,10 @@ static int copy_esxi_disks_until_current(struct esxi_job *job)
 static int is_esxi_vm_powered_off(struct esxi_job *job, bool *ret)
 {
 	struct vsphere_machine now;
-	int rc = esxi_get_machine(job->esxi, job->id, &now, &job->inv->err);
+	int rc = esxi_get_vm_properties(job->esxi, job->id, &now, &job->inv->err);
 
 	*ret = rc == 0 && now.summary.power == VSPHERE_OFF;
-	vsphere_machine_clear(&now);
+	vsphere_vm_config_clear(&now);
 	return rc;
 }
 
@@ -206,7 +206,7 @@ static int shut_down_esxi_vm(struct esxi_job *job)
 /* The source has to be off, and as it was copied, until the domain exists. */
 static int check_esxi_vm_unchanged(struct esxi_job *job)
 {
-	if (job->source.summary.power == VSPHERE_OFF && esxi__are_copies_complete(job))
+	if (job->source.summary.power == VSPHERE_OFF && esxi__are_disk_copies_complete(job))
 		return 0;
 	return err_set_status(&job->inv->err, EBUSY, STATUS(CONSTRAINT),
 			      "%s was started or changed on ESXi during the import, so it is not created here",
@@ -225,10 +225,10 @@ static int adopt_disk_copy_as_volume(struct esxi_job *job, const char *name, int
 	struct stat own, there;
 
 	if (fchown(fd, 0, 0) < 0 || fchmod(fd, 0600) < 0 || fstat(fd, &own) < 0)
-		return esxi__fail(job, "create", to);
+		return esxi__fail_with_errno(job, "create", to);
 	bool linked = lstat(to, &there) == 0 && there.st_ino == own.st_ino;
 	if ((!linked && linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) < 0) || fsync(directory) < 0)
-		return esxi__fail(job, "create", to);
+		return esxi__fail_with_errno(job, "create", to);
 	body.pool = (char *)job->options.pool;
 	body.name = (char *)name;
 	return task_run(job->inv, &body.base, NULL);
@@ -273,7 +273,7 @@ static int make_esxi_import_volumes(struct esxi_job *job)
 	for (size_t i = 0; rc == 0 && i < job->n_copies; i++) {
 		rc = make_esxi_import_volume(job, i);
 		for (size_t k = 0; rc != 0 && job->trial && k < i; k++)
-			cmd_volume_drop(job->inv, job->options.pool, job->plan.disks[k].volume);
+			cmd_delete_leftover_volume(job->inv, job->options.pool, job->plan.disks[k].volume);
 	}
 	return rc;
 }
@@ -282,10 +282,10 @@ static int make_esxi_import_volumes(struct esxi_job *job)
 
 static int run_esxi_trial_import(struct esxi_job *job)
 {
-	_cleanup_free_ char *scratch = esxi__work_path(job, "guest/scratch");
-	int rc = esxi__convert_trial(job) ?: make_esxi_import_volumes(job);
+	_cleanup_free_ char *scratch = esxi__path_in_work_dir(job, "guest/scratch");
+	int rc = esxi__convert_guest_for_trial(job) ?: make_esxi_import_volumes(job);
 
-	esxi__remove_tree(scratch);
+	esxi__remove_directory_tree(scratch);
 	rc = rc
 		     ?: domain_file_define_in_cluster(job->inv, job->plan.spec,
 						      &(struct domain_file_way){.start = true, .no_ha = true});
@@ -301,7 +301,7 @@ static int run_esxi_cutover(struct esxi_job *job)
 	int rc = 0;
 
 	if (job->source.summary.power != VSPHERE_OFF && job->convert)
-		rc = esxi__convert_prepare(job) ?: copy_esxi_disks_until_current(job);
+		rc = esxi__inspect_guest_os(job) ?: copy_esxi_disks_until_current(job);
 	if (rc == 0 && job->source.summary.power != VSPHERE_OFF)
 		rc = shut_down_esxi_vm(job) ?: repeat_preflight_checks(job) ?: copy_esxi_disks_until_current(job);
 	rc = rc ?: check_esxi_vm_unchanged(job);
@@ -321,11 +321,11 @@ static int run_esxi_cutover(struct esxi_job *job)
 
 static void remove_esxi_work_directory(struct esxi_job *job)
 {
-	_cleanup_free_ char *state = esxi__work_path(job, "state.json");
+	_cleanup_free_ char *state = esxi__path_in_work_dir(job, "state.json");
 
 	unlink(state);
 	close(TAKE_FD(job->lock)); /* NFS keeps a file that is open */
-	esxi__remove_tree(job->directory);
+	esxi__remove_directory_tree(job->directory);
 }
 
 static void explain_esxi_import_failure(const struct esxi_job *job)
@@ -351,7 +351,7 @@ static int transfer_esxi_vm(struct esxi_job *job)
 		esxi__print_status(job, "the copy of %s is kept in %s", job->name, job->directory);
 	else if (rc == 0)
 		rc = job->trial ? run_esxi_trial_import(job) : run_esxi_cutover(job);
-	progress_line_break(&job->progress);
+	progress_line_erase(&job->progress);
 	if (rc != 0)
 		explain_esxi_import_failure(job);
 	else if (!job->trial && !job->copy_only)
@@ -370,11 +370,11 @@ static int run_esxi_import(struct esxi_job *job)
 		return rc == -EALREADY ? fail_domain_exists(job) : rc;
 	if (job->dry) {
 		import_view_print_plan(job->inv, job->options.pool, &job->plan, NULL);
-		return cmd_print_findings(job->inv, &job->findings) ?: fail_on_preflight_errors(job);
+		return cmd_print_health_report(job->inv, &job->findings) ?: fail_on_preflight_errors(job);
 	}
 	for (size_t i = 0; i < job->plan.notes.n; i++)
 		fprintf(stderr, "clusterctl: warning: %s\n", job->plan.notes.lines[i]);
-	cmd_write_findings(stderr, &job->findings);
+	cmd_write_health_issues(stderr, &job->findings);
 	return fail_on_preflight_errors(job) ?: transfer_esxi_vm(job);
 }
 
@@ -421,15 +421,15 @@ int esxi_import(struct invocation *inv, const struct import_options *options)
 	rc = rc ?: check_esxi_import_arguments(&job, list);
 	rc = rc ?: esxi_libs_load(&inv->err);
 	rc = rc ?: connect_and_log_in_to_esxi(&job);
-	rc = rc ?: esxi_list_machines(job.esxi, &machines, &inv->err);
+	rc = rc ?: esxi_list_vms(job.esxi, &machines, &inv->err);
 	if (rc == 0)
 		rc = list ? print_esxi_vms(inv, &machines) : choose_esxi_vm(&job, &machines) ?: run_esxi_import(&job);
 	progress_line_end(&job.progress);
 	esxi_close(job.esxi);
 	vsphere_vm_list_clear(&machines);
-	vsphere_machine_clear(&job.source);
+	vsphere_vm_config_clear(&job.source);
 	import_machine_clear(&job.plan);
-	findings_free(&job.findings);
+	findings_free_health_report(&job.findings);
 	esxi__reset_import_state(&job, 0);
 	esxi_address_clear(&job.address);
 	if (job.model)

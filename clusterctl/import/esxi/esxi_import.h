@@ -5,9 +5,9 @@
 
 #include "clusterctl/import/import_machine.h"
 
-bool esxi_is_address(const char *text);
+bool esxi_is_url(const char *text);
 /* Returns the name of a given option that only an import from ESXi knows, or NULL. */
-const char *esxi_option_given(const struct invocation *inv);
+const char *esxi_find_esxi_only_option(const struct invocation *inv);
 /* Carries out `import esxi://...`, and returns as a command does. Reads the cluster's state itself. -EINVAL: an
  * argument is invalid, or the machine cannot be imported yet; -EPERM: the user is not root; -ENOENT: there is no such
  * machine; -EEXIST: it is imported already; -EAGAIN, -EBUSY: it changes meanwhile; -ETIMEDOUT: it does not shut down.

@@ -81,13 +81,13 @@ int esxi__sleep(void *data, uint32_t ms, struct err *err);
 /* Returns -EINTR after Ctrl-C, for which it does not poll at each call. */
 int esxi__check_interrupt(struct esxi_job *job);
 /* Returns the path of a file in the work directory. Owner: caller. */
-char *esxi__work_path(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+char *esxi__path_in_work_dir(const struct esxi_job *job, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Sets the error to "cannot `what` `path`: " and the text of errno. Returns -errno. */
-int esxi__fail(struct esxi_job *job, const char *what, const char *path);
+int esxi__fail_with_errno(struct esxi_job *job, const char *what, const char *path);
 /* Chooses the work directory. If it exists, locks it and reads its state. -EPERM: others than root can use it; -EBUSY:
  * another import has locked it; -EINVAL: its state is damaged; -EEXIST: it belongs to another machine; otherwise the
  * errno of open(2). */
-int esxi__find_work_dir(struct esxi_job *job);
+int esxi__find_and_load_work_dir(struct esxi_job *job);
 /* Creates and locks it, unless it exists. -EPERM, -EBUSY: as above; otherwise the errno of mkdir(2) or open(2). */
 int esxi__create_work_dir(struct esxi_job *job);
 /* Writes the state of the import into its directory. Fails like atomic_file_write(). */
@@ -95,13 +95,13 @@ int esxi__save_import_state(struct esxi_job *job);
 /* Forgets all progress, and frees capacity for n disks. */
 void esxi__reset_import_state(struct esxi_job *job, size_t n);
 /* Deletes a directory and all in it, without following links. */
-void esxi__remove_tree(const char *directory);
+void esxi__remove_directory_tree(const char *directory);
 
 /* ---- esxi_check.c ---- */
 
 /* Reads the source and the cluster anew, plans the domain, forgets copies that are out of date, and lists in
  * job->findings what is missing. Changes nothing on either side. -EALREADY, without a text, if the domain exists. Also
- * fails like esxi_get_machine(), ctl_call(), import_machine_plan() or esxi__find_work_dir(). */
+ * fails like esxi_get_vm_properties(), ctl_call(), import_machine_plan() or esxi__find_and_load_work_dir(). */
 int esxi__run_preflight_checks(struct esxi_job *job);
 /* Returns the volume that disk i of the source becomes, or NULL if it does not exist. */
 const Gantry__Volume *esxi__find_volume(const struct esxi_job *job, size_t i);
@@ -115,9 +115,9 @@ int esxi__read_vmdk_chain(struct esxi_job *job, size_t i);
  * them. Also fails like esxi_read_datastore_file(). */
 int esxi__probe_vmdk_layers(struct esxi_job *job, size_t i);
 /* Forgets the copies of layers that have changed on the source. */
-void esxi__reset_stale_copies(struct esxi_job *job);
+void esxi__reset_stale_disk_copies(struct esxi_job *job);
 /* Returns whether nothing more can be copied in the source's present state. */
-bool esxi__are_copies_complete(const struct esxi_job *job);
+bool esxi__are_disk_copies_complete(const struct esxi_job *job);
 /* Copies the layers of the disks that can be copied now. -EINVAL: a file has an unexpected size; -EIO: an NBD request
  * has failed; -EINTR: Ctrl-C; otherwise the errno of write(2), or the errors of esxi_read_datastore_file() and
  * esxi__run_sandboxed(). */
@@ -136,14 +136,14 @@ int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *cons
 
 /* Checks before the downtime that libguestfs works and can read the guest. This also builds its appliance. Fails like
  * esxi__run_sandboxed(). */
-int esxi__convert_prepare(struct esxi_job *job);
+int esxi__inspect_guest_os(struct esxi_job *job);
 /* Puts the drivers into the copies, or continues with it. Ends in the stage ESXI_READY. -ENOTSUP: there are no virtio
  * drivers for the guest. Also fails like esxi__run_sandboxed(), esxi__open_conversion_output() or atomic_file_write().
  */
 int esxi__convert_guest(struct esxi_job *job);
 /* Writes converted disks to the files ESXI_TRIAL, and leaves the copies as they are. Fails like esxi__convert_guest().
  */
-int esxi__convert_trial(struct esxi_job *job);
+int esxi__convert_guest_for_trial(struct esxi_job *job);
 /* Opens and syncs a file in "guest" that the sandbox has written, or could have replaced. -EINVAL: it is no regular
  * file; otherwise the errno of open(2) or fsync(2). Owner of *ret: caller. */
 int esxi__open_conversion_output(struct esxi_job *job, const char *name, int *ret);

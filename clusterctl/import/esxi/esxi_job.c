@@ -29,10 +29,10 @@ void esxi__print_status(struct esxi_job *job, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
 	va_end(args);
-	progress_line_break(&job->progress);
+	progress_line_erase(&job->progress);
 	if (job->progress.form == PROGRESS_JSON) {
-		output_streamed_object(OUTPUT_JSON,
-				       json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
+		output_print_streamed_object(OUTPUT_JSON,
+					     json_pack("{s:s, s:o?}", "name", job->name, "step", json_string(text)));
 		fflush(stdout);
 	} else if (job->progress.form != PROGRESS_NONE) {
 		fprintf(stderr, "%s\n", text);
@@ -58,14 +58,14 @@ int esxi__check_interrupt(struct esxi_job *job)
 	return esxi__sleep(job, 0, &job->inv->err);
 }
 
-int esxi__fail(struct esxi_job *job, const char *what, const char *path)
+int esxi__fail_with_errno(struct esxi_job *job, const char *what, const char *path)
 {
 	return err_set_status(&job->inv->err, errno, STATUS(FAILED), "cannot %s %s: %s", what, path, strerror(errno));
 }
 
 /* ---- the state ---- */
 
-char *esxi__work_path(const struct esxi_job *job, const char *fmt, ...)
+char *esxi__path_in_work_dir(const struct esxi_job *job, const char *fmt, ...)
 {
 	char name[NAME_MAX];
 	va_list args;
@@ -91,7 +91,7 @@ void esxi__reset_import_state(struct esxi_job *job, size_t n)
 
 int esxi__save_import_state(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "state.json"), *text = NULL;
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "state.json"), *text = NULL;
 	json_t *disks = json_array();
 
 	for (const struct esxi_copy *c = job->copies; c < job->copies + job->n_copies; c++)
@@ -134,7 +134,7 @@ static bool esxi_import_state_from_json(struct esxi_job *job, json_t *state, con
 
 static int load_esxi_import_state(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "state.json");
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "state.json");
 	json_t *state = json_load_file(path, 0, NULL);
 	const char *uuid;
 	int rc = 0;
@@ -156,7 +156,7 @@ static int load_esxi_import_state(struct esxi_job *job)
 
 static int lock_esxi_work_directory(struct esxi_job *job)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "lock");
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "lock");
 	struct stat st;
 	int rc = 0;
 
@@ -166,7 +166,7 @@ static int lock_esxi_work_directory(struct esxi_job *job)
 				      "%s is no directory that only root can use: delete it", job->directory);
 	_cleanup_close_ int fd = open(path, O_RDWR | O_CREAT, 0600);
 	if (fd < 0)
-		return esxi__fail(job, "open", path);
+		return esxi__fail_with_errno(job, "open", path);
 	for (int i = 0; rc == 0 && flock(fd, LOCK_EX | LOCK_NB) < 0; i++)
 		rc = i < LOCK_TRIES ? esxi__sleep(job, POLL_MS, &job->inv->err)
 				    : err_set_status(&job->inv->err, EBUSY, STATUS(RETRY),
@@ -176,7 +176,7 @@ static int lock_esxi_work_directory(struct esxi_job *job)
 	return rc;
 }
 
-int esxi__find_work_dir(struct esxi_job *job)
+int esxi__find_and_load_work_dir(struct esxi_job *job)
 {
 	const Gantry__Pool *pool = view_find_pool(job->model, job->options.pool);
 	struct stat st;
@@ -185,7 +185,7 @@ int esxi__find_work_dir(struct esxi_job *job)
 	    stat(pool->target, &st) == 0 && S_ISDIR(st.st_mode))
 		job->pool_directory = str_dup(pool->target);
 	job->directory =
-		str_printf("%s/.gantry-import-%s", job->pool_directory ?: file_target_spool_directory(), job->name);
+		str_printf("%s/.gantry-import-%s", job->pool_directory ?: file_target_temp_directory(), job->name);
 	if (lstat(job->directory, &st) < 0)
 		return 0;
 	return lock_esxi_work_directory(job) ?: load_esxi_import_state(job);
@@ -193,14 +193,14 @@ int esxi__find_work_dir(struct esxi_job *job)
 
 int esxi__create_work_dir(struct esxi_job *job)
 {
-	_cleanup_free_ char *guest = esxi__work_path(job, "guest");
+	_cleanup_free_ char *guest = esxi__path_in_work_dir(job, "guest");
 	int rc = 0;
 
 	if (job->lock < 0)
-		rc = mkdir(job->directory, 0700) < 0 ? esxi__fail(job, "create", job->directory)
+		rc = mkdir(job->directory, 0700) < 0 ? esxi__fail_with_errno(job, "create", job->directory)
 						     : lock_esxi_work_directory(job);
 	if (rc == 0 && ((mkdir(guest, 0755) < 0 && errno != EEXIST) || chmod(guest, 0755) < 0))
-		rc = esxi__fail(job, "create", guest);
+		rc = esxi__fail_with_errno(job, "create", guest);
 	return rc;
 }
 
@@ -210,7 +210,7 @@ static int remove_directory_entry(const char *path, const struct stat *st, int t
 	return 0;
 }
 
-void esxi__remove_tree(const char *directory)
+void esxi__remove_directory_tree(const char *directory)
 {
 	nftw(directory, remove_directory_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }

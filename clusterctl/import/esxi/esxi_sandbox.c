@@ -124,7 +124,7 @@ static int collect_sandbox_output(struct esxi_job *job, const char *program, int
 		if (out->len > OUTPUT_BYTES)
 			buf_consume(out, out->len - OUTPUT_BYTES);
 	}
-	progress_line_break(&job->progress);
+	progress_line_erase(&job->progress);
 	return rc;
 }
 
@@ -140,7 +140,7 @@ static int fail_sandboxed_program(struct esxi_job *job, const char *program, con
 /* The program is the first process of its namespace: all others end with it. It holds the job's lock until then. */
 static int start_sandboxed_program(struct esxi_job *job, const char *const *argv, int output, pid_t *ret)
 {
-	_cleanup_free_ char *directory = esxi__work_path(job, "guest");
+	_cleanup_free_ char *directory = esxi__path_in_work_dir(job, "guest");
 	struct sandbox s = {.directory = directory, .drivers = invocation_option(job->inv, "virtio-win")};
 	struct stat kvm;
 	const struct spawn_user user = {ESXI_UID, ESXI_UID, stat("/dev/kvm", &kvm) == 0 ? kvm.st_gid : 0};
@@ -166,13 +166,13 @@ static int start_sandboxed_program(struct esxi_job *job, const char *const *argv
 
 int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct buf *output)
 {
-	_cleanup_free_ char *log = esxi__work_path(job, "programs.log");
+	_cleanup_free_ char *log = esxi__path_in_work_dir(job, "programs.log");
 	struct buf own = {0}, *out = output ?: &own;
 	int ends[2], status = 0;
 	pid_t pid = 0;
 
 	if (pipe2(ends, O_CLOEXEC) < 0)
-		return esxi__fail(job, "start", argv[0]);
+		return esxi__fail_with_errno(job, "start", argv[0]);
 	int rc = start_sandboxed_program(job, argv, ends[1], &pid);
 	close(ends[1]);
 	rc = rc ?: collect_sandbox_output(job, argv[0], ends[0], out);
@@ -191,13 +191,13 @@ int esxi__run_sandboxed(struct esxi_job *job, const char *const *argv, struct bu
 
 int esxi__run_tool_on_disk_copy(struct esxi_job *job, size_t i, const char *const *argv)
 {
-	_cleanup_free_ char *path = esxi__work_path(job, "guest/" ESXI_COPY, i);
+	_cleanup_free_ char *path = esxi__path_in_work_dir(job, "guest/" ESXI_COPY, i);
 	_cleanup_close_ int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0 || fchown(fd, ESXI_UID, ESXI_UID) < 0)
-		return esxi__fail(job, "hand over", path);
+		return esxi__fail_with_errno(job, "hand over", path);
 	int rc = esxi__run_sandboxed(job, argv, NULL);
 	if (fchown(fd, 0, 0) < 0 || fchmod(fd, 0644) < 0 || fsync(fd) < 0)
-		return rc ?: esxi__fail(job, "write", path);
+		return rc ?: esxi__fail_with_errno(job, "write", path);
 	return rc;
 }

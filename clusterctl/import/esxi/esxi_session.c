@@ -328,8 +328,8 @@ int esxi_connect(const struct esxi_options *options, struct esxi **ret, struct e
 	rc = rc
 		     ?: esxi_soap_call_once(e, "RetrieveServiceContent",
 					    "<_this type=\"ServiceInstance\">ServiceInstance</_this>", &reply, err);
-	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiType", &type, err);
-	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "about/apiVersion", &version, err);
+	rc = rc ?: vsphere_extract_soap_value(buf_str(&reply), reply.len, "about/apiType", &type, err);
+	rc = rc ?: vsphere_extract_soap_value(buf_str(&reply), reply.len, "about/apiVersion", &version, err);
 	buf_free(&reply);
 	if (rc == 0 && strverscmp(version, API_WITH_TPM) >= 0)
 		set_soap_version(e, API_WITH_TPM);
@@ -396,7 +396,7 @@ static int retrieve_vsphere_properties(struct esxi *e, const char *type, const c
 	return esxi_soap_call(e, "RetrievePropertiesEx", &b, reply, err);
 }
 
-int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err)
+int esxi_list_vms(struct esxi *e, struct vsphere_list *ret, struct err *err)
 {
 	_cleanup_free_ char *view = NULL;
 	struct buf b = {0}, reply = {0};
@@ -405,7 +405,7 @@ int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err
 	buf_printf(&b, "<_this type=\"ViewManager\">ViewManager</_this><container type=\"Folder\">ha-folder-root"
 		       "</container><type>VirtualMachine</type><recursive>true</recursive>");
 	int rc = esxi_soap_call(e, "CreateContainerView", &b, &reply, err);
-	rc = rc ?: vsphere_parse_result(buf_str(&reply), reply.len, "", &view, err);
+	rc = rc ?: vsphere_extract_soap_value(buf_str(&reply), reply.len, "", &view, err);
 	rc = rc ?: retrieve_vsphere_properties(e, "ContainerView", view, vsphere_summary_properties, &reply, err);
 	while (rc == 0) {
 		_cleanup_free_ char *token = NULL;
@@ -420,13 +420,13 @@ int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err
 	return rc;
 }
 
-int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err)
+int esxi_get_vm_properties(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err)
 {
 	struct buf reply = {0};
 	int rc = retrieve_vsphere_properties(e, "VirtualMachine", id, vsphere_machine_properties, &reply, err);
 
 	*ret = (struct vsphere_machine){0};
-	rc = rc ?: vsphere_machine_read(buf_str(&reply), reply.len, ret, err);
+	rc = rc ?: vsphere_parse_vm_config(buf_str(&reply), reply.len, ret, err);
 	buf_free(&reply);
 	return rc;
 }
@@ -437,7 +437,7 @@ bool esxi_has_autostart(struct esxi *e, const char *id)
 	struct buf reply = {0};
 	bool starts = retrieve_vsphere_properties(e, "HostAutoStartManager", "ha-autostart-mgr", properties, &reply,
 						  NULL) == 0 &&
-		      vsphere_has_autostart(buf_str(&reply), reply.len, id);
+		      vsphere_vm_has_autostart(buf_str(&reply), reply.len, id);
 
 	buf_free(&reply);
 	return starts;

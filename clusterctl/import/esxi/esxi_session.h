@@ -51,10 +51,10 @@ const char *esxi_password(const struct esxi *e);
 const char *esxi_sha1_thumbprint(const struct esxi *e);
 
 /* Lists the machines of the host. Fails like esxi_login(). */
-int esxi_list_machines(struct esxi *e, struct vsphere_list *ret, struct err *err);
-/* Reads the properties of a machine. id: of the list. Always call vsphere_machine_clear() afterwards. Fails like
+int esxi_list_vms(struct esxi *e, struct vsphere_list *ret, struct err *err);
+/* Reads the properties of a machine. id: of the list. Always call vsphere_vm_config_clear() afterwards. Fails like
  * esxi_login(). */
-int esxi_get_machine(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err);
+int esxi_get_vm_properties(struct esxi *e, const char *id, struct vsphere_machine *ret, struct err *err);
 /* Returns false if the host does not tell. */
 bool esxi_has_autostart(struct esxi *e, const char *id);
 /* Asks the guest to shut down, through VMware Tools, and does not wait. Fails like esxi_login(). */

@@ -164,7 +164,7 @@ static int read_cowd_header(struct walk *w)
 	return 0;
 }
 
-static int flush_vmdk_grain_run(struct walk *w)
+static int flush_contiguous_vmdk_grains(struct walk *w)
 {
 	size_t len = w->run_sectors * SECTOR;
 	bool zeros = w->run_from == ZEROS;
@@ -179,7 +179,7 @@ static int add_vmdk_grain(struct walk *w, uint64_t at, uint64_t from)
 	uint64_t sectors = w->sectors - at < w->grain ? w->sectors - at : w->grain;
 	bool adjacent = at == w->run_at + w->run_sectors && (w->run_sectors + sectors) * SECTOR <= RUN_BYTES &&
 			from == (w->run_from == ZEROS ? ZEROS : w->run_from + w->run_sectors);
-	int rc = adjacent ? 0 : flush_vmdk_grain_run(w);
+	int rc = adjacent ? 0 : flush_contiguous_vmdk_grains(w);
 
 	if (w->run_sectors == 0) {
 		w->run_at = at;
@@ -252,5 +252,5 @@ int vmdk_delta_walk(int fd, const struct vmdk_descriptor *d, vmdk_write_fn write
 	for (uint64_t i = 0; rc == 0 && i * TABLE_ENTRIES * w.grain < w.sectors; i++)
 		rc = i < w.n_tables ? walk_grain_table(&w, i)
 				    : fail_vmdk_corrupt(err, "the delta's grain directory is too short");
-	return rc ?: flush_vmdk_grain_run(&w);
+	return rc ?: flush_contiguous_vmdk_grains(&w);
 }

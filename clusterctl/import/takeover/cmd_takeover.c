@@ -72,7 +72,7 @@ static int open_takeover_source(struct run *r)
 
 	*s = (struct source){.url = inv->args[0], .run = source_ssh_run, .err = &inv->err};
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
-		if (source_has_prefix(s->url, kinds[i]->scheme))
+		if (source_str_has_prefix(s->url, kinds[i]->scheme))
 			s->kind = kinds[i];
 	const char *host = s->kind ? s->url + strlen(s->kind->scheme) : "", *path = host + strcspn(host, "/");
 	if (!s->kind || (path[0] != '\0' && strcmp(path, "/") != 0 && strcmp(path, "/system") != 0))
@@ -81,13 +81,13 @@ static int open_takeover_source(struct run *r)
 	_cleanup_free_ char *address = str_printf("%.*s", (int)(path - host), host);
 	struct source_ssh_options options = {address, invocation_option(inv, "fingerprint"),
 					     invocation_option(inv, "identity")};
-	int rc = takeover_refresh_model(&r->t);
+	int rc = takeover_refresh_cluster_state(&r->t);
 	if (rc == 0)
-		rc = invocation_client(inv, &client);
+		rc = invocation_get_ctl_client(inv, &client);
 	if (rc == 0)
 		rc = source_ssh_open(client, &options, &r->ssh, &inv->err);
 	s->data = r->ssh;
-	return rc == 0 ? takeover_read_machines(s, r->t.model) : rc;
+	return rc == 0 ? takeover_list_source_vms(s, r->t.model) : rc;
 }
 
 /* ---- which machines ---- */
@@ -103,7 +103,7 @@ static void select_takeover_vm(struct run *r, struct machine *m)
 static int choose_takeover_vms_by_name(struct run *r, const char *name)
 {
 	const struct source *s = &r->t.source;
-	struct machine *found = source_find_machine(s, name);
+	struct machine *found = source_find_takeover_vm(s, name);
 	bool by_id = found != NULL;
 
 	for (size_t i = 0; !by_id && i < s->n_machines; i++) {
@@ -153,18 +153,18 @@ static int plan_takeover(struct run *r, struct machine *m, const char **ret_stat
 {
 	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
 
-	if (takeover_stage_of(d) >= STAGE_LEAVING)
-		machine_add_blocker(m, "it is being handed back: run 'clusterctl hand-back' again");
-	if (m->record && m->obstacles.n == 0 && (!d || takeover_stage_of(d) == STAGE_DONE))
+	if (takeover_stage_of_domain(d) >= STAGE_LEAVING)
+		machine_block_takeover(m, "it is being handed back: run 'clusterctl hand-back' again");
+	if (m->record && m->obstacles.n == 0 && (!d || takeover_stage_of_domain(d) == STAGE_DONE))
 		*ret_status = d ? "already taken over" : "taken over and deleted";
 	int rc = takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 	if (!m->record && !m->running && !r->t.source.kind->is_cluster && r->t.inv->n_args == 1)
-		machine_add_blocker(m,
-				    "it is stopped, so another host may run it: if none does, name it in the command");
+		machine_block_takeover(
+			m, "it is stopped, so another host may run it: if none does, name it in the command");
 	for (const struct takeover_result *other = r->results; !m->record && other->machine != m; other++)
-		if (!other->refused && strcmp(machine_name(other->machine), machine_name(m)) == 0)
-			machine_add_blocker(m, "%s has the same name: choose another one with --name",
-					    other->machine->id);
+		if (!other->refused && strcmp(machine_domain_name(other->machine), machine_domain_name(m)) == 0)
+			machine_block_takeover(m, "%s has the same name: choose another one with --name",
+					       other->machine->id);
 	return rc;
 }
 
@@ -175,18 +175,18 @@ static int plan_takeover_rehearsal(struct run *r, struct machine *m, const char 
 	return takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 }
 
-static int plan_takeover_rehearsal_end(struct run *r, struct machine *m, const char **ret_status)
+static int plan_takeover_rehearsal_cleanup(struct run *r, struct machine *m, const char **ret_status)
 {
 	int rc = takeover_plan_machine(&r->t.source, m, r->t.model, &r->choices);
 
 	xlcfg_warnings_free(&m->obstacles);
 	xlcfg_warnings_free(&m->losses);
-	if (m->record || !takeover_rehearsal_of(r->t.model, m))
+	if (m->record || !takeover_find_rehearsal_domain(r->t.model, m))
 		*ret_status = "no rehearsal";
 	return rc;
 }
 
-static int plan_vm_hand_back(struct run *r, struct machine *m, const char **ret_status)
+static int plan_takeover_hand_back(struct run *r, struct machine *m, const char **ret_status)
 {
 	const Gantry__Domain *d = m->record ? view_find_domain(r->t.model, m->spec->uuid) : NULL;
 
@@ -199,7 +199,7 @@ static int plan_vm_hand_back(struct run *r, struct machine *m, const char **ret_
 	for (size_t i = 0; m->record && !d && r->t.inv->n_args == 1 && i < json_array_size(m->disks); i++) {
 		const Gantry__Volume *v = takeover_find_volume(r->t.model, json_array_get(m->disks, i));
 		if (v)
-			machine_add_blocker(
+			machine_block_takeover(
 				m,
 				"its domain was deleted: if the volume %s/%s is its disk, name the machine in "
 				"the command",
@@ -214,9 +214,10 @@ static int plan_vm_hand_back(struct run *r, struct machine *m, const char **ret_
 }
 
 static const struct action take = {plan_takeover, takeover_run, "taken over"},
-			   rehearse = {plan_takeover_rehearsal, takeover_rehearse, "rehearsal runs"},
-			   end_rehearsal = {plan_takeover_rehearsal_end, takeover_end_rehearsal, "rehearsal deleted"},
-			   hand_back = {plan_vm_hand_back, takeover_hand_back, "handed back"};
+			   rehearse = {plan_takeover_rehearsal, takeover_start_rehearsal_vm, "rehearsal runs"},
+			   end_rehearsal = {plan_takeover_rehearsal_cleanup, takeover_delete_rehearsal_vm,
+					    "rehearsal deleted"},
+			   hand_back = {plan_takeover_hand_back, takeover_return_vm_to_source, "handed back"};
 
 /* Returns whether the command has to stop where it is, because it cannot know what has happened. */
 static bool takeover_must_abort(const struct invocation *inv, int rc)
@@ -233,15 +234,15 @@ static int roll_back_takeover(struct run *r, const char *id)
 	struct source *s = &r->t.source, planned = *s;
 
 	*s = (struct source){.kind = s->kind, .url = s->url, .run = s->run, .data = s->data, .err = s->err};
-	int rc = takeover_refresh_model(&r->t);
+	int rc = takeover_refresh_cluster_state(&r->t);
 	if (rc == 0)
-		rc = takeover_read_machines(s, r->t.model);
-	struct machine *m = rc == 0 ? source_find_machine(s, id) : NULL;
+		rc = takeover_list_source_vms(s, r->t.model);
+	struct machine *m = rc == 0 ? source_find_takeover_vm(s, id) : NULL;
 	if (m && m->record && m->obstacles.n > 0)
 		rc = err_set(s->err, EINVAL, "%s", m->obstacles.lines[0]);
 	else if (m)
-		rc = takeover_hand_back(&r->t, m);
-	source_clear(s);
+		rc = takeover_return_vm_to_source(&r->t, m);
+	source_free_takeover_state(s);
 	*s = planned;
 	return rc;
 }
@@ -250,7 +251,7 @@ static int roll_back_takeover(struct run *r, const char *id)
 static int report_takeover_failure(struct run *r, const struct action *action, struct takeover_result *result, int rc)
 {
 	struct invocation *inv = r->t.inv;
-	const char *name = machine_name(result->machine);
+	const char *name = machine_domain_name(result->machine);
 	int status = rc > 0 ? rc : rc == -EINTR ? EXIT_INTERRUPTED : err_exit_status(&inv->err, rc);
 
 	if (rc < 0)
@@ -330,7 +331,7 @@ static int run_takeover_and_free(struct run *r, const struct action *action, int
 {
 	struct invocation *inv = r->t.inv;
 
-	fault_init();
+	fault_injection_init();
 	r->t.verbose = inv->progress == PROGRESS_TEXT || inv->progress == PROGRESS_ALL;
 	/* Each step waits for its task, says nothing itself, and must not act on an outdated state. */
 	inv->no_wait = false;
@@ -340,11 +341,11 @@ static int run_takeover_and_free(struct run *r, const struct action *action, int
 		rc = plan_and_run_takeover(r, action);
 	source_sanitize_text(inv->err.text);
 	source_ssh_close(r->ssh);
-	source_clear(&r->t.source);
+	source_free_takeover_state(&r->t.source);
 	if (r->t.model)
 		gantry__ctl_model__free_unpacked(r->t.model, NULL);
-	pb_strings_set(&r->choices.pools, &r->choices.n_pools, NULL, 0);
-	pb_strings_set(&r->choices.networks, &r->choices.n_networks, NULL, 0);
+	pb_set_string_array(&r->choices.pools, &r->choices.n_pools, NULL, 0);
+	pb_set_string_array(&r->choices.networks, &r->choices.n_networks, NULL, 0);
 	free(r->results);
 	return rc;
 }
@@ -364,7 +365,7 @@ static int cmd_takeover(struct invocation *inv)
 	return run_takeover_and_free(&r, begins ? &rehearse : ends ? &end_rehearsal : &take, rc);
 }
 
-static int cmd_hand_back(struct invocation *inv)
+static int cmd_takeover_hand_back(struct invocation *inv)
 {
 	struct run r = {.t.inv = inv};
 
@@ -407,7 +408,7 @@ const struct command commands_takeover[] = {
 	 .min_args = 1,
 	 .max_args = 1000,
 	 .kinds = {ARG_TEXT, ARG_DOMAIN, ARG_DOMAIN},
-	 .run = cmd_hand_back,
+	 .run = cmd_takeover_hand_back,
 	 .summary = "Return machines to the platform that they were taken over from",
 	 .details = "Shuts each domain down, gives its disks their old names, writes the source's configuration with "
 		    "the present memory, vCPUs and NICs, starts the machine there, and undefines the domain. "

@@ -10,28 +10,30 @@
 
 #define CEPH "rbd:"
 #define DEVICES "/dev/"
-#define POOL_MARKS ".gantry-pool" /* storage/pool_marker.h */
+#define POOL_MARKER_NAME ".gantry-pool" /* storage/pool_marker.h */
 #define RBD_ARGS_MAX 16
 #define POOL(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
-enum place { PLACE_FILE, PLACE_LVM, PLACE_CEPH };
+enum storage_type { STORAGE_TYPE_FILE, STORAGE_TYPE_LVM, STORAGE_TYPE_CEPH };
 
-static enum place storage_type_of_address(const char *address)
+static enum storage_type storage_type_of_disk_path(const char *address)
 {
-	return source_has_prefix(address, CEPH)	     ? PLACE_CEPH
-	       : source_has_prefix(address, DEVICES) ? PLACE_LVM
-						     : PLACE_FILE;
+	return source_str_has_prefix(address, CEPH)	 ? STORAGE_TYPE_CEPH
+	       : source_str_has_prefix(address, DEVICES) ? STORAGE_TYPE_LVM
+							 : STORAGE_TYPE_FILE;
 }
 
-static enum place storage_type_of_pool(const Gantry__Pool *pool)
+static enum storage_type storage_type_of_pool(const Gantry__Pool *pool)
 {
-	return pool->type == POOL(CEPH) ? PLACE_CEPH : pool_kind_is_block(pool) ? PLACE_LVM : PLACE_FILE;
+	return pool->type == POOL(CEPH)	  ? STORAGE_TYPE_CEPH
+	       : pool_kind_is_block(pool) ? STORAGE_TYPE_LVM
+					  : STORAGE_TYPE_FILE;
 }
 
 /* Returns the address without its beginning, as rbd and LVM name things: "POOL/IMAGE", "VG/LV". */
 static const char *rbd_or_lvm_short_name(const char *address)
 {
-	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[storage_type_of_address(address)];
+	return address + (const size_t[]){0, strlen(DEVICES), strlen(CEPH)}[storage_type_of_disk_path(address)];
 }
 
 static const char *path_basename(const char *address)
@@ -79,13 +81,13 @@ static int run_rbd(struct source *s, const json_t *disk, const char *const *args
 	const char *argv[RBD_ARGS_MAX + 1];
 
 	build_rbd_argv(argv, disk, args);
-	return ret ? source_run(s, argv, ret) : source_run_with_timeout(s, argv, 0);
+	return ret ? source_ssh_command(s, argv, ret) : source_ssh_command_with_timeout(s, argv, 0);
 }
 
 /* Runs lvs. *ret_rows is borrowed from *ret, a new reference. */
 static int run_lvs(struct source *s, const char *field, const char *what, json_t **ret, const json_t **ret_rows)
 {
-	int rc = source_run_json_command(
+	int rc = source_ssh_command_json(
 		s, ARGV("lvm", "lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "-o", field, what), ret);
 
 	*ret_rows = json_object_get(json_array_get(json_object_get(*ret, "report"), 0), "lv");
@@ -94,20 +96,20 @@ static int run_lvs(struct source *s, const char *field, const char *what, json_t
 
 int disk_location_exists(struct source *s, const json_t *disk, const char *key, bool *ret)
 {
-	const char *address = source_json_string(disk, key);
+	const char *address = source_json_get_string(disk, key);
 	_cleanup_free_ char *directory = path_dirname(rbd_or_lvm_short_name(address)), *images = NULL;
 	json_auto_t *report = NULL;
 	const json_t *rows = NULL;
 
-	if (storage_type_of_address(address) == PLACE_FILE)
+	if (storage_type_of_disk_path(address) == STORAGE_TYPE_FILE)
 		return source_has_remote_file(s, address, ret);
-	int rc = storage_type_of_address(address) == PLACE_LVM
+	int rc = storage_type_of_disk_path(address) == STORAGE_TYPE_LVM
 			 ? run_lvs(s, "lv_name", directory, &report, &rows)
 			 : run_rbd(s, disk, ARGV("rbd", "ls", directory), &images);
 	*ret = false;
 	for (size_t i = 0; i < json_array_size(rows); i++)
 		*ret = *ret ||
-		       strcmp(source_json_string(json_array_get(rows, i), "lv_name"), path_basename(address)) == 0;
+		       strcmp(source_json_get_string(json_array_get(rows, i), "lv_name"), path_basename(address)) == 0;
 	FOR_LINES (image, images) {
 		*ret = *ret || strcmp(image, path_basename(address)) == 0;
 	}
@@ -118,26 +120,27 @@ static int rename_source_disk(struct source *s, const json_t *disk, const char *
 {
 	_cleanup_free_ char *group = path_dirname(rbd_or_lvm_short_name(from));
 
-	if (storage_type_of_address(from) == PLACE_CEPH)
+	if (storage_type_of_disk_path(from) == STORAGE_TYPE_CEPH)
 		return run_rbd(s, disk, ARGV("rbd", "rename", rbd_or_lvm_short_name(from), rbd_or_lvm_short_name(to)),
 			       NULL);
-	if (storage_type_of_address(from) == PLACE_LVM)
-		return source_run(s, ARGV("lvm", "lvrename", group, path_basename(from), path_basename(to)), NULL);
+	if (storage_type_of_disk_path(from) == STORAGE_TYPE_LVM)
+		return source_ssh_command(s, ARGV("lvm", "lvrename", group, path_basename(from), path_basename(to)),
+					  NULL);
 	/* Proxmox removes a machine's directory when it is empty. */
 	_cleanup_free_ char *directory = path_dirname(to);
-	int rc = source_run(s, ARGV("mkdir", "-p", "--", directory), NULL);
-	return rc == 0 ? source_run(s, ARGV("mv", "-nT", "--", from, to), NULL) : rc;
+	int rc = source_ssh_command(s, ARGV("mkdir", "-p", "--", directory), NULL);
+	return rc == 0 ? source_ssh_command(s, ARGV("mv", "-nT", "--", from, to), NULL) : rc;
 }
 
 /* Fails if the source can tell that a program still writes to the disk, such as a QEMU on another of its hosts. */
-static int release_source_disk(struct source *s, const char *address)
+static int ensure_source_disk_unused(struct source *s, const char *address)
 {
-	if (storage_type_of_address(address) == PLACE_LVM)
-		return source_run(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(address)), NULL);
-	if (storage_type_of_address(address) == PLACE_CEPH)
+	if (storage_type_of_disk_path(address) == STORAGE_TYPE_LVM)
+		return source_ssh_command(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(address)), NULL);
+	if (storage_type_of_disk_path(address) == STORAGE_TYPE_CEPH)
 		return 0;
 	/* qemu-io only takes the lock. A Xen host may not have it. */
-	int rc = source_run(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
+	int rc = source_ssh_command(s, ARGV("qemu-io", "-f", "raw", "-c", "quit", address), NULL);
 	/* -EBUSY interrupts the takeover: undoing it would start a second writer. */
 	if (rc == -EIO && strstr(s->err->text, "another process"))
 		return err_set(s->err, EBUSY, "%s is in use: find the host on which the machine still runs", address);
@@ -147,7 +150,7 @@ static int release_source_disk(struct source *s, const char *address)
 int disk_location_move(struct source *s, const json_t *disk, bool back)
 {
 	const char *from_key = back ? "to" : "from", *to_key = back ? "from" : "to";
-	const char *from = source_json_string(disk, from_key), *to = source_json_string(disk, to_key);
+	const char *from = source_json_get_string(disk, from_key), *to = source_json_get_string(disk, to_key);
 	bool has_from = false, has_to = false;
 	int rc = disk_location_exists(s, disk, from_key, &has_from);
 
@@ -160,11 +163,11 @@ int disk_location_move(struct source *s, const json_t *disk, bool back)
 		return err_set(s->err, EIO,
 			       "the source has neither %s nor %s: check that the storage is available there", from, to);
 	if (rc == 0 && has_from && !back)
-		rc = release_source_disk(s, from);
+		rc = ensure_source_disk_unused(s, from);
 	if (rc == 0 && has_from)
 		rc = rename_source_disk(s, disk, from, to);
-	if (rc == 0 && back && storage_type_of_address(to) == PLACE_LVM)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(to)), NULL);
+	if (rc == 0 && back && storage_type_of_disk_path(to) == STORAGE_TYPE_LVM)
+		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(to)), NULL);
 	return rc;
 }
 
@@ -173,48 +176,51 @@ static int copy_logical_volume(struct source *s, const char *from, const char *t
 	json_auto_t *report = NULL;
 	const json_t *rows;
 	int rc = run_lvs(s, "lv_size", rbd_or_lvm_short_name(from), &report, &rows);
-	_cleanup_free_ char *size = str_printf("%sb", source_json_string(json_array_get(rows, 0), "lv_size")),
+	_cleanup_free_ char *size = str_printf("%sb", source_json_get_string(json_array_get(rows, 0), "lv_size")),
 			    *group = path_dirname(rbd_or_lvm_short_name(to)), *in = str_printf("if=%s", from),
 			    *out = str_printf("of=%s", to);
 
 	if (rc == 0)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
+		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
 	if (rc == 0)
-		rc = source_run(s, ARGV("lvm", "lvcreate", "-y", "-L", size, "-n", path_basename(to), group), NULL);
+		rc = source_ssh_command(s, ARGV("lvm", "lvcreate", "-y", "-L", size, "-n", path_basename(to), group),
+					NULL);
 	if (rc == 0)
-		rc = source_run_with_timeout(s, ARGV("dd", in, out, "bs=4M", "iflag=direct", "conv=nocreat,fsync"), 0);
-	return rc == 0 ? source_run(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(to)), NULL) : rc;
+		rc = source_ssh_command_with_timeout(
+			s, ARGV("dd", in, out, "bs=4M", "iflag=direct", "conv=nocreat,fsync"), 0);
+	return rc == 0 ? source_ssh_command(s, ARGV("lvm", "lvchange", "-an", rbd_or_lvm_short_name(to)), NULL) : rc;
 }
 
 int disk_location_copy(struct source *s, const json_t *disk)
 {
-	const char *from = source_json_string(disk, "from"), *to = source_json_string(disk, "to");
+	const char *from = source_json_get_string(disk, "from"), *to = source_json_get_string(disk, "to");
 
-	if (storage_type_of_address(from) == PLACE_CEPH)
+	if (storage_type_of_disk_path(from) == STORAGE_TYPE_CEPH)
 		return run_rbd(
 			s, disk,
 			ARGV("rbd", "copy", "--no-progress", rbd_or_lvm_short_name(from), rbd_or_lvm_short_name(to)),
 			NULL);
-	if (storage_type_of_address(from) == PLACE_LVM)
+	if (storage_type_of_disk_path(from) == STORAGE_TYPE_LVM)
 		return copy_logical_volume(s, from, to);
-	return source_run_with_timeout(s, ARGV("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to), 0);
+	return source_ssh_command_with_timeout(s, ARGV("cp", "--reflink=auto", "--sparse=always", "-T", "--", from, to),
+					       0);
 }
 
-int disk_location_drop_copy(struct source *s, const json_t *disk)
+int disk_location_delete_copy(struct source *s, const json_t *disk)
 {
-	const char *to = source_json_string(disk, "to");
+	const char *to = source_json_get_string(disk, "to");
 	bool exists;
 	int rc = disk_location_exists(s, disk, "to", &exists);
 
 	if (rc < 0 || !exists)
 		return rc;
-	if (storage_type_of_address(to) == PLACE_CEPH)
+	if (storage_type_of_disk_path(to) == STORAGE_TYPE_CEPH)
 		return run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", rbd_or_lvm_short_name(to)), NULL);
-	return source_run(s,
-			  storage_type_of_address(to) == PLACE_LVM
-				  ? ARGV("lvm", "lvremove", "-y", rbd_or_lvm_short_name(to))
-				  : ARGV("rm", "-f", "--", to),
-			  NULL);
+	return source_ssh_command(s,
+				  storage_type_of_disk_path(to) == STORAGE_TYPE_LVM
+					  ? ARGV("lvm", "lvremove", "-y", rbd_or_lvm_short_name(to))
+					  : ARGV("rm", "-f", "--", to),
+				  NULL);
 }
 
 /* ---- small images ---- */
@@ -239,59 +245,59 @@ static int decode_base64(const char *text, struct buf *ret, struct err *err)
 	return 0;
 }
 
-int disk_location_read_head(struct source *s, const json_t *image, struct buf *ret)
+int disk_location_read_image_start(struct source *s, const json_t *image, struct buf *ret)
 {
-	const char *from = source_json_string(image, "from");
+	const char *from = source_json_get_string(image, "from");
 	_cleanup_free_ char *text = NULL;
 	bool exists = true;
-	int rc = storage_type_of_address(from) == PLACE_CEPH ? 0 : source_has_remote_file(s, from, &exists);
+	int rc = storage_type_of_disk_path(from) == STORAGE_TYPE_CEPH ? 0 : source_has_remote_file(s, from, &exists);
 
-	if (rc == 0 && !exists && storage_type_of_address(from) == PLACE_FILE)
+	if (rc == 0 && !exists && storage_type_of_disk_path(from) == STORAGE_TYPE_FILE)
 		return err_set(s->err, ENOENT, "it does not exist");
 	/* Proxmox deactivates the logical volumes of a machine that is stopped. */
 	if (rc == 0 && !exists)
-		rc = source_run(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
-	if (rc == 0 && storage_type_of_address(from) == PLACE_CEPH)
+		rc = source_ssh_command(s, ARGV("lvm", "lvchange", "-ay", rbd_or_lvm_short_name(from)), NULL);
+	if (rc == 0 && storage_type_of_disk_path(from) == STORAGE_TYPE_CEPH)
 		rc = run_rbd(s, image,
 			     ARGV("sh", "-c", PRINT_RESULT, "sh", "rbd", "export", "--no-progress",
 				  rbd_or_lvm_short_name(from)),
 			     &text);
 	else if (rc == 0)
-		rc = source_run(s,
-				ARGV("sh", "-c", PRINT_RESULT, "sh", "qemu-img", "convert", "-U", "-f",
-				     source_json_string(image, "format"), "-O", "raw", from),
-				&text);
+		rc = source_ssh_command(s,
+					ARGV("sh", "-c", PRINT_RESULT, "sh", "qemu-img", "convert", "-U", "-f",
+					     source_json_get_string(image, "format"), "-O", "raw", from),
+					&text);
 	return rc == 0 ? decode_base64(text, ret, s->err) : rc;
 }
 
-json_t *disk_location_sibling(const json_t *disk, const char *name)
+json_t *disk_location_new_in_same_pool(const json_t *disk, const char *name)
 {
-	_cleanup_free_ char *directory = path_dirname(source_json_string(disk, "to")),
+	_cleanup_free_ char *directory = path_dirname(source_json_get_string(disk, "to")),
 			    *to = str_printf("%s/%s", directory, name);
 
 	return json_pack("{s:s, s:O*}", "to", to, "options", json_object_get(disk, "options"));
 }
 
-bool disk_location_is_writable(const json_t *disk)
+bool disk_location_is_file_or_rbd(const json_t *disk)
 {
-	return storage_type_of_address(source_json_string(disk, "to")) != PLACE_LVM;
+	return storage_type_of_disk_path(source_json_get_string(disk, "to")) != STORAGE_TYPE_LVM;
 }
 
 int disk_location_create_image(struct source *s, const json_t *disk, const void *data, size_t len)
 {
-	const char *to = source_json_string(disk, "to"), *argv[RBD_ARGS_MAX + 1];
+	const char *to = source_json_get_string(disk, "to"), *argv[RBD_ARGS_MAX + 1];
 	_cleanup_free_ char *text = mem_alloc(len / 3 * 4 + 5), *out = str_printf("of=%s", to);
 
 	EVP_EncodeBlock((uint8_t *)text, data, (int)len);
-	if (storage_type_of_address(to) == PLACE_FILE)
-		return source_run_with_stdin(s,
-					     ARGV("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M", "iflag=fullblock",
-						  "conv=excl,fsync", "status=none"),
-					     text);
+	if (storage_type_of_disk_path(to) == STORAGE_TYPE_FILE)
+		return source_ssh_command_with_stdin(s,
+						     ARGV("sh", "-c", DECODE_INTO, "sh", "dd", out, "bs=1M",
+							  "iflag=fullblock", "conv=excl,fsync", "status=none"),
+						     text);
 	build_rbd_argv(
 		argv, disk,
 		ARGV("sh", "-c", DECODE_INTO, "sh", "rbd", "import", "--no-progress", "-", rbd_or_lvm_short_name(to)));
-	return source_run_with_stdin(s, argv, text);
+	return source_ssh_command_with_stdin(s, argv, text);
 }
 
 /* ---- which pool has it ---- */
@@ -308,12 +314,12 @@ struct search {
 static int directory_has_cluster_marker(struct source *s, const Gantry__Pool *pool, const char *directory, bool *ret)
 {
 	_cleanup_free_ char *path =
-		str_printf("%s/" POOL_MARKS "/%.*s", directory, (int)strcspn(pool->mark, "/"), pool->mark);
+		str_printf("%s/" POOL_MARKER_NAME "/%.*s", directory, (int)strcspn(pool->mark, "/"), pool->mark);
 
 	return source_has_remote_file(s, path, ret);
 }
 
-static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
+static int map_source_storage_to_pool(struct search *f, char *const *pools, size_t n)
 {
 	const char *name = NULL;
 	bool marked = true;
@@ -330,7 +336,7 @@ static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
 	if (!name)
 		return 0;
 	f->pool = view_find_pool(f->model, name);
-	if (!f->pool || storage_type_of_pool(f->pool) != storage_type_of_address(f->address) ||
+	if (!f->pool || storage_type_of_pool(f->pool) != storage_type_of_disk_path(f->address) ||
 	    pool_is_replicated(f->pool))
 		return err_set(f->s->err, EINVAL, "--pool: there is no pool '%s' of the kind that has %s", name,
 			       f->address);
@@ -345,11 +351,11 @@ static int apply_pool_mapping(struct search *f, char *const *pools, size_t n)
 /* mount: findmnt's description of the file system that has the disk. Server names may differ, so the marker decides. */
 static int find_pool_of_nfs_export(struct search *f, const json_t *mount)
 {
-	const char *from = source_json_string(mount, "source"), *export = strstr(from, ":/"),
-		   *target = source_json_string(mount, "target");
+	const char *from = source_json_get_string(mount, "source"), *export = strstr(from, ":/"),
+		   *target = source_json_get_string(mount, "target");
 	int rc = 0;
 
-	if (!export || !source_has_prefix(source_json_string(mount, "fstype"), "nfs"))
+	if (!export || !source_str_has_prefix(source_json_get_string(mount, "fstype"), "nfs"))
 		return err_set(f->s->err, ENOENT,
 			       "%s is not on NFS: move it to shared storage, or if a pool has that directory, name it "
 			       "with --pool DIRECTORY=POOL",
@@ -358,7 +364,7 @@ static int find_pool_of_nfs_export(struct search *f, const json_t *mount)
 	for (size_t i = 0; rc == 0 && !f->pool && i < f->model->model->n_pools; i++) {
 		const Gantry__Pool *pool = f->model->model->pools[i];
 		_cleanup_free_ char *text = pool_kind_to_string(pool);
-		const char *path = source_has_prefix(text, "nfs") ? strchr(strstr(text, "//") + 2, '/') : NULL;
+		const char *path = source_str_has_prefix(text, "nfs") ? strchr(strstr(text, "//") + 2, '/') : NULL;
 		bool marked;
 		if (!path || !is_under_directory(path, export) || pool->mark[0] == '\0')
 			continue;
@@ -376,7 +382,7 @@ static int find_pool_of_nfs_export(struct search *f, const json_t *mount)
 static int find_source_disk_mount(struct source *s, const char *path, json_t **ret)
 {
 	json_auto_t *reply = NULL;
-	int rc = source_run_json_command(s, ARGV("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path),
+	int rc = source_ssh_command_json(s, ARGV("findmnt", "--json", "-o", "TARGET,SOURCE,FSTYPE", "--target", path),
 					 &reply);
 	const json_t *list = json_object_get(reply, "filesystems");
 
@@ -404,7 +410,7 @@ static int find_ceph_pool(struct search *f)
 	_cleanup_free_ char *root = path_dirname(f->address), *begin = str_printf("%s@", root);
 
 	for (size_t i = 0; !f->pool && i < f->model->model->n_pools; i++)
-		if (source_has_prefix(f->model->model->pools[i]->target, begin))
+		if (source_str_has_prefix(f->model->model->pools[i]->target, begin))
 			f->pool = f->model->model->pools[i];
 	if (!f->pool)
 		return err_set(
@@ -420,14 +426,14 @@ static int check_source_disk_file(struct source *s, const char *path, const char
 {
 	_cleanup_free_ char *type = NULL;
 	json_auto_t *info = NULL;
-	int rc = source_run(s, ARGV("stat", "-c", "%F", "--", path), &type);
+	int rc = source_ssh_command(s, ARGV("stat", "-c", "%F", "--", path), &type);
 
-	if (rc == 0 && !source_has_prefix(type, "regular"))
+	if (rc == 0 && !source_str_has_prefix(type, "regular"))
 		return err_set(s->err, EINVAL,
 			       "%s is a link or a device: put the image's own path into the configuration", path);
 	if (rc < 0 || strcmp(format, "qcow2") != 0)
 		return rc;
-	rc = source_run_json_command(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
+	rc = source_ssh_command_json(s, ARGV("qemu-img", "info", "-U", "-f", format, "--output=json", path), &info);
 	if (json_object_get(info, "backing-filename"))
 		return err_set(s->err, EINVAL, "%s has a backing file: merge them first ('virsh blockpull')", path);
 	if (json_array_size(json_object_get(info, "snapshots")) > 0)
@@ -437,14 +443,14 @@ static int check_source_disk_file(struct source *s, const char *path, const char
 
 static int find_pool_of_source_disk(struct search *f, const char *format)
 {
-	enum place place = storage_type_of_address(f->address);
+	enum storage_type place = storage_type_of_disk_path(f->address);
 	_cleanup_free_ char *directory = path_dirname(f->address);
 	int rc;
 
-	if (place == PLACE_FILE)
+	if (place == STORAGE_TYPE_FILE)
 		return (rc = check_source_disk_file(f->s, f->address, format)) < 0 ? rc : find_directory_pool(f);
 	str_set(&f->root, directory);
-	if (place == PLACE_CEPH)
+	if (place == STORAGE_TYPE_CEPH)
 		return find_ceph_pool(f);
 	/* Many hosts have a volume group of the same name, so the name proves nothing. */
 	return f->pool ? 0
@@ -454,20 +460,20 @@ static int find_pool_of_source_disk(struct search *f, const char *format)
 				 f->address);
 }
 
-int disk_location_plan(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
-		       const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret)
+int disk_location_choose_pool(struct source *s, const struct machine *m, const Gantry__Disk *disk, const char *volume,
+			      const Gantry__CtlModel *model, char *const *pools, size_t n, json_t **ret)
 {
 	struct search f = {.s = s, .model = model, .address = disk->path};
 	bool qcow2 = disk->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, exists = false;
 	const char *format = qcow2 ? "qcow2" : "raw";
 
-	if (disk->path[0] != '/' && storage_type_of_address(disk->path) != PLACE_CEPH)
+	if (disk->path[0] != '/' && storage_type_of_disk_path(disk->path) != STORAGE_TYPE_CEPH)
 		return err_set(s->err, EINVAL, "disk %s is neither a file with an absolute path nor a device",
 			       disk->vdev);
 	if (!qcow2 && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW)
 		return err_set(s->err, EINVAL, "%s is neither raw nor qcow2: copy it with 'clusterctl import'",
 			       disk->path);
-	int rc = apply_pool_mapping(&f, pools, n);
+	int rc = map_source_storage_to_pool(&f, pools, n);
 	if (rc == 0)
 		rc = find_pool_of_source_disk(&f, format);
 	_cleanup_free_ char *root = f.root;

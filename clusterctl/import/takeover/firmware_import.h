@@ -13,8 +13,8 @@ int firmware_import_plan(struct source *s, struct machine *m);
 bool firmware_import_is_needed(const struct machine *m);
 /* Reads them again, and replaces the store of the domain with this UUID, which must not have its disks yet. -ENOENT:
  * OVMF or a file at the source is missing; -ENOTSUP, -EBADMSG, -EFBIG: the variables or the TPM's state cannot be
- * converted. Also fails like source_run(). */
+ * converted. Also fails like source_ssh_command(). */
 int firmware_import_run(struct source *s, const struct machine *m, const char *uuid);
 /* Deletes that store if it exists. The cluster does not, because the domain loses its disks before it is undefined.
- * Fails like source_run(). */
-int firmware_import_delete_store(struct source *s, const struct machine *m, const char *uuid);
+ * Fails like source_ssh_command(). */
+int firmware_import_delete_state(struct source *s, const struct machine *m, const char *uuid);

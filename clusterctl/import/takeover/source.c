@@ -10,7 +10,7 @@
 #include "proto/model.pb-c.h"
 #include "lib/pb/pb.h"
 
-int source_run(struct source *s, const char *const *argv, char **ret)
+int source_ssh_command(struct source *s, const char *const *argv, char **ret)
 {
 	_cleanup_free_ char *out = NULL;
 	int rc = s->run(s->data, argv, NULL, SOURCE_TIMEOUT_S, &out, s->err);
@@ -31,24 +31,24 @@ int source_run(struct source *s, const char *const *argv, char **ret)
 	return 0;
 }
 
-int source_run_with_stdin(struct source *s, const char *const *argv, const char *input)
+int source_ssh_command_with_stdin(struct source *s, const char *const *argv, const char *input)
 {
 	_cleanup_free_ char *out = NULL;
 
 	return s->run(s->data, argv, input, SOURCE_TIMEOUT_S, &out, s->err);
 }
 
-int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s)
+int source_ssh_command_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s)
 {
 	_cleanup_free_ char *out = NULL;
 
 	return s->run(s->data, argv, NULL, timeout_s, &out, s->err);
 }
 
-int source_run_json_command(struct source *s, const char *const *argv, json_t **ret)
+int source_ssh_command_json(struct source *s, const char *const *argv, json_t **ret)
 {
 	_cleanup_free_ char *out = NULL;
-	int rc = source_run(s, argv, &out);
+	int rc = source_ssh_command(s, argv, &out);
 
 	if (rc == 0 && !(*ret = json_loads(out, 0, NULL)))
 		return err_set_status(s->err, EINVAL, STATUS(BAD_DATA), "the answer to '%s %s' is not JSON", argv[0],
@@ -62,15 +62,15 @@ int source_write_remote_file(struct source *s, const struct machine *m, const ch
 	_cleanup_free_ char *fresh = str_printf("%.*s/gantry-%08x.tmp", slash ? (int)(slash - path) : 0, path,
 						str_hash(m->id)),
 			    *to = str_printf("of=%s", fresh);
-	int rc =
-		source_run_with_stdin(s, ARGV("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text);
+	int rc = source_ssh_command_with_stdin(
+		s, ARGV("dd", to, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none"), text);
 
-	return rc == 0 ? source_run(s, ARGV("mv", "-fT", fresh, path), NULL) : rc;
+	return rc == 0 ? source_ssh_command(s, ARGV("mv", "-fT", fresh, path), NULL) : rc;
 }
 
 int source_has_remote_file(struct source *s, const char *path, bool *ret)
 {
-	int rc = source_run(s, ARGV("test", "-e", path), NULL);
+	int rc = source_ssh_command(s, ARGV("test", "-e", path), NULL);
 
 	*ret = rc == 0;
 	return rc == -EIO ? 0 : rc;
@@ -83,7 +83,7 @@ char *source_sanitize_text(char *text)
 	return text;
 }
 
-int source_add_machine(struct source *s, const char *id, const char *place, struct machine **ret)
+int source_add_takeover_vm(struct source *s, const char *id, const char *place, struct machine **ret)
 {
 	if (s->n_machines == LIMIT_DOMAINS)
 		return err_set_status(s->err, E2BIG, STATUS(BAD_DATA),
@@ -95,16 +95,16 @@ int source_add_machine(struct source *s, const char *id, const char *place, stru
 	m->disks = json_array();
 	m->networks = json_object();
 	if (strcmp(m->id, id) != 0 || strcmp(m->place, place) != 0 || id[0] == '-' || id[0] == '\0')
-		machine_add_blocker(m, "its name begins with '-' or is not ASCII: rename it at the source");
+		machine_block_takeover(m, "its name begins with '-' or is not ASCII: rename it at the source");
 	if (!s->kind->is_cluster && id[0] != '\0' && id[strspn(id, "0123456789")] == '\0')
-		machine_add_blocker(
+		machine_block_takeover(
 			m, "its name is a number, which xl and virsh take for the ID of another domain: rename it");
 	s->machines = mem_realloc(s->machines, (s->n_machines + 1) * sizeof(*s->machines));
 	s->machines[s->n_machines++] = m;
 	return 0;
 }
 
-struct machine *source_find_machine(const struct source *s, const char *id)
+struct machine *source_find_takeover_vm(const struct source *s, const char *id)
 {
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (strcmp(s->machines[i]->id, id) == 0)
@@ -112,7 +112,7 @@ struct machine *source_find_machine(const struct source *s, const char *id)
 	return NULL;
 }
 
-void source_clear(struct source *s)
+void source_free_takeover_state(struct source *s)
 {
 	for (size_t i = 0; i < s->n_machines; i++) {
 		struct machine *m = s->machines[i];
@@ -134,7 +134,7 @@ void source_clear(struct source *s)
 	json_decref(s->facts);
 }
 
-const char *machine_name(const struct machine *m)
+const char *machine_domain_name(const struct machine *m)
 {
 	return m->spec && m->spec->name[0] != '\0' ? m->spec->name : m->id;
 }
@@ -148,7 +148,7 @@ static void add_unique_message(struct xlcfg_warnings *list, const char *fmt, va_
 		xlcfg_warnings_add(list, str_dup(text));
 }
 
-void machine_add_blocker(struct machine *m, const char *fmt, ...)
+void machine_block_takeover(struct machine *m, const char *fmt, ...)
 {
 	va_list args;
 
@@ -157,7 +157,7 @@ void machine_add_blocker(struct machine *m, const char *fmt, ...)
 	va_end(args);
 }
 
-void machine_add_loss_warning(struct machine *m, const char *fmt, ...)
+void machine_warn_not_imported(struct machine *m, const char *fmt, ...)
 {
 	va_list args;
 
@@ -166,7 +166,7 @@ void machine_add_loss_warning(struct machine *m, const char *fmt, ...)
 	va_end(args);
 }
 
-void machine_remove_loss_warning(struct machine *m, const char *text)
+void machine_remove_import_warning(struct machine *m, const char *text)
 {
 	size_t kept = 0;
 
@@ -185,21 +185,21 @@ void machine_set_firmware_location(struct machine *m, const char *part, const ch
 				      json_object_get(m->facts, address)));
 }
 
-void machine_warn_firmware_lost(struct machine *m, const char *part, const char *why)
+void machine_warn_firmware_skipped(struct machine *m, const char *part, const char *why)
 {
 	if (strcmp(part, MACHINE_TPM) == 0)
-		machine_add_loss_warning(m, "the contents of its TPM, so BitLocker will ask for its recovery key: %s",
-					 why);
+		machine_warn_not_imported(m, "the contents of its TPM, so BitLocker will ask for its recovery key: %s",
+					  why);
 	else
-		machine_add_loss_warning(m, "its UEFI variables, so rehearse to see whether it boots: %s", why);
+		machine_warn_not_imported(m, "its UEFI variables, so rehearse to see whether it boots: %s", why);
 	json_object_del(m->facts, part);
 }
 
-int machine_block_on_error(struct source *s, struct machine *m, int rc)
+int machine_block_takeover_on_error(struct source *s, struct machine *m, int rc)
 {
 	if (rc == 0 || rc == -EINTR || rc == -ENOTCONN)
 		return rc;
-	machine_add_blocker(m, "%s", s->err->text);
+	machine_block_takeover(m, "%s", s->err->text);
 	*s->err = (struct err){0};
 	return 0;
 }
@@ -220,14 +220,14 @@ bool machine_is_nic_unchanged(const Gantry__DomainSpec *was, const Gantry__Domai
 	       strcmp(a->model, b->model) == 0;
 }
 
-const char *source_json_string(const json_t *object, const char *key)
+const char *source_json_get_string(const json_t *object, const char *key)
 {
 	const char *text = json_string_value(json_object_get(object, key));
 
 	return text ? text : "";
 }
 
-bool source_has_prefix(const char *text, const char *begin)
+bool source_str_has_prefix(const char *text, const char *begin)
 {
 	return strncmp(text, begin, strlen(begin)) == 0;
 }

@@ -80,53 +80,53 @@ extern const struct source_kind source_pve, source_xen, source_libvirt;
 /* Runs a command at the source. ret: its output, which is UTF-8 (owner: caller), or NULL. -EIO: it has failed;
  * -ENOTCONN: the connection is lost, or the source has sent too much; -EINVAL: the output is not UTF-8. Also fails like
  * source_ssh_run(). */
-int source_run(struct source *s, const char *const *argv, char **ret);
-/* The same with a text for its stdin, and without the output. Fails like source_run(). */
-int source_run_with_stdin(struct source *s, const char *const *argv, const char *input);
-/* The same with a timeout of its own (0: none), and without the output. Fails like source_run(). */
-int source_run_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s);
+int source_ssh_command(struct source *s, const char *const *argv, char **ret);
+/* The same with a text for its stdin, and without the output. Fails like source_ssh_command(). */
+int source_ssh_command_with_stdin(struct source *s, const char *const *argv, const char *input);
+/* The same with a timeout of its own (0: none), and without the output. Fails like source_ssh_command(). */
+int source_ssh_command_with_timeout(struct source *s, const char *const *argv, uint32_t timeout_s);
 /* The same for a command that prints JSON. *ret: a new reference. -EINVAL: the output is not JSON. Also fails like
- * source_run(). */
-int source_run_json_command(struct source *s, const char *const *argv, json_t **ret);
+ * source_ssh_command(). */
+int source_ssh_command_json(struct source *s, const char *const *argv, json_t **ret);
 /* Replaces a machine's file in one step. An interrupted call leaves a temporary file, which the next one reuses. Fails
- * like source_run(). */
+ * like source_ssh_command(). */
 int source_write_remote_file(struct source *s, const struct machine *m, const char *path, const char *text);
-/* Sets *ret to whether the path exists at the source. Fails like source_run(). */
+/* Sets *ret to whether the path exists at the source. Fails like source_ssh_command(). */
 int source_has_remote_file(struct source *s, const char *path, bool *ret);
 /* Adds a machine. *ret is borrowed from the source. -E2BIG: there are more machines than a cluster can have. */
-int source_add_machine(struct source *s, const char *id, const char *place, struct machine **ret);
+int source_add_takeover_vm(struct source *s, const char *id, const char *place, struct machine **ret);
 /* Returns the machine with this id, or NULL. */
-struct machine *source_find_machine(const struct source *s, const char *id);
-void source_clear(struct source *s);
+struct machine *source_find_takeover_vm(const struct source *s, const char *id);
+void source_free_takeover_state(struct source *s);
 
 /* Returns the name of its domain. */
-const char *machine_name(const struct machine *m);
-void machine_add_blocker(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-void machine_add_loss_warning(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+const char *machine_domain_name(const struct machine *m);
+void machine_block_takeover(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void machine_warn_not_imported(struct machine *m, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Removes the losses that contain this text. */
-void machine_remove_loss_warning(struct machine *m, const char *text);
+void machine_remove_import_warning(struct machine *m, const char *text);
 
-/* The parts of its firmware: keys of its facts, whose values are images for disk_location_read_head(). */
+/* The parts of its firmware: keys of its facts, whose values are images for disk_location_read_image_start(). */
 #define MACHINE_UEFI_VARS "uefi-vars"
 #define MACHINE_TPM "tpm-state"
 /* Notes where the source has a part. The options of rbd are those that the facts have for the address. */
 void machine_set_firmware_location(struct machine *m, const char *part, const char *address, bool qcow2);
 /* Notes that a part does not come along. */
-void machine_warn_firmware_lost(struct machine *m, const char *part, const char *why);
+void machine_warn_firmware_skipped(struct machine *m, const char *part, const char *why);
 
 /* Turns an error about one machine into an obstacle, and returns 0. Returns errors of the connection (-ENOTCONN,
  * -EINTR) as they are. */
-int machine_block_on_error(struct source *s, struct machine *m, int rc);
+int machine_block_takeover_on_error(struct source *s, struct machine *m, int rc);
 /* Returns the NIC with this MAC address, or NULL. */
 const Gantry__Nic *machine_find_nic(const Gantry__DomainSpec *spec, const char *mac);
 /* Returns whether both specifications have this NIC, connected in the same way. */
 bool machine_is_nic_unchanged(const Gantry__DomainSpec *was, const Gantry__DomainSpec *now, const char *mac);
 
 /* Returns a member of a JSON object, or "" if it is no text. */
-const char *source_json_string(const json_t *object, const char *key);
+const char *source_json_get_string(const json_t *object, const char *key);
 /* Replaces what is not printable ASCII, with which a source could steer the user's terminal. Returns text. */
 char *source_sanitize_text(char *text);
-bool source_has_prefix(const char *text, const char *begin);
+bool source_str_has_prefix(const char *text, const char *begin);
 /* Returns the buffer's content and frees it. Owner: caller. */
 char *source_buf_to_string(struct buf *text);
 /* Walks through the lines of a text that is not needed afterwards. */

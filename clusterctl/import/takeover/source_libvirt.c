@@ -23,7 +23,7 @@
 static int list_libvirt_domain_names(struct source *s, const char *state, const char *more, json_t **ret)
 {
 	_cleanup_free_ char *out = NULL;
-	int rc = source_run(s, VIRSH("list", "--name", state, more), &out);
+	int rc = source_ssh_command(s, VIRSH("list", "--name", state, more), &out);
 
 	*ret = json_object();
 	FOR_LINES (line, out) {
@@ -35,7 +35,7 @@ static int list_libvirt_domain_names(struct source *s, const char *state, const 
 
 static int read_libvirt_domain_xml(struct source *s, const struct machine *m, char **ret)
 {
-	return source_run(s, VIRSH("dumpxml", "--inactive", "--security-info", "--domain", m->id), ret);
+	return source_ssh_command(s, VIRSH("dumpxml", "--inactive", "--security-info", "--domain", m->id), ret);
 }
 
 static int list_libvirt_domains(struct source *s)
@@ -55,14 +55,14 @@ static int list_libvirt_domains(struct source *s)
 		json_object_set_new(s->facts, groups[i], value);
 	}
 	json_object_foreach (all, name, value) {
-		if (rc < 0 || (rc = source_add_machine(s, name, "", &m)) < 0)
+		if (rc < 0 || (rc = source_add_takeover_vm(s, name, "", &m)) < 0)
 			break;
 		m->running = json_object_get(active, name) != NULL;
 		m->held = json_object_get(json_object_get(s->facts, "--transient"), name) != NULL;
 		if (m->held)
-			machine_add_blocker(m, "it is transient, so another program may manage it: define it first");
+			machine_block_takeover(m, "it is transient, so another program may manage it: define it first");
 		else
-			rc = machine_block_on_error(s, m, read_libvirt_domain_xml(s, m, &m->config));
+			rc = machine_block_takeover_on_error(s, m, read_libvirt_domain_xml(s, m, &m->config));
 		m->held |= m->config && strstr(m->config, "<kernel>" NO_KERNEL);
 	}
 	return rc;
@@ -73,7 +73,7 @@ static int list_libvirt_domains(struct source *s)
 static int resolve_libvirt_volume_path(struct source *s, Gantry__Disk *disk)
 {
 	_cleanup_free_ char *path = NULL;
-	int rc = source_run(s, VIRSH("vol-path", "--pool", disk->pool, "--vol", disk->volume), &path);
+	int rc = source_ssh_command(s, VIRSH("vol-path", "--pool", disk->pool, "--vol", disk->volume), &path);
 
 	if (rc < 0)
 		return rc;
@@ -95,7 +95,7 @@ static void examine_libvirt_devices(struct machine *m, const xmlNode *devices)
 
 		if (xmlfile__is_element(device, "hostdev") || xmlfile__is_element(device, "filesystem") ||
 		    strcmp(type, "hostdev") == 0)
-			machine_add_blocker(
+			machine_block_takeover(
 				m,
 				"it uses a device or directory of its host (<%s>): remove that, and add it again here",
 				device->name);
@@ -103,12 +103,12 @@ static void examine_libvirt_devices(struct machine *m, const xmlNode *devices)
 			pb_set_string(&nic->bridge, network[0] != '\0' ? network : type);
 		else if (xmlfile__child(device, "shareable") || xmlfile__child(device, "encryption") ||
 			 xmlfile__child(xmlfile__child(device, "source"), "encryption"))
-			machine_add_blocker(m, "it has a disk that is shared, or encrypted by libvirt");
+			machine_block_takeover(m, "it has a disk that is shared, or encrypted by libvirt");
 	}
 }
 
 /* Before its first start, and in older releases, the definition does not name the file. */
-static void examine_libvirt_uefi_variables(struct machine *m, const xmlNode *nvram)
+static void locate_libvirt_nvram_file(struct machine *m, const xmlNode *nvram)
 {
 	const char *file = xmlfile__attribute(xmlfile__child(nvram, "source"), "file");
 	_cleanup_free_ char *text = xmlfile__text(nvram), *usual = str_printf(VARIABLES, m->id);
@@ -120,7 +120,7 @@ static void examine_libvirt_uefi_variables(struct machine *m, const xmlNode *nvr
 				      strcmp(xmlfile__attribute(nvram, "format"), "qcow2") == 0);
 }
 
-static void examine_libvirt_tpm(struct machine *m, const xmlNode *backend)
+static void locate_libvirt_tpm_state_file(struct machine *m, const xmlNode *backend)
 {
 	const xmlNode *own = xmlfile__child(backend, "source");
 	const char *path = xmlfile__attribute(own, "path");
@@ -138,24 +138,24 @@ static int inspect_libvirt_domain(struct source *s, struct machine *m)
 	int rc = libvirt_xml_read(m->id, m->config, strlen(m->config), &m->spec, &m->losses, s->err);
 
 	if (json_object_get(json_object_get(s->facts, "--with-snapshot"), m->id))
-		machine_add_blocker(m, "it has snapshots: delete them ('virsh snapshot-delete')");
+		machine_block_takeover(m, "it has snapshots: delete them ('virsh snapshot-delete')");
 	if (json_object_get(json_object_get(s->facts, "--with-managed-save"), m->id))
-		machine_add_blocker(m, "it is saved: start it first");
+		machine_block_takeover(m, "it is saved: start it first");
 	if (rc == 0)
 		rc = xmlfile__parse_document(m->id, m->config, strlen(m->config), "domain", "a libvirt domain", &doc,
 					     s->err);
 	if (rc < 0)
-		return machine_block_on_error(s, m, rc);
+		return machine_block_takeover_on_error(s, m, rc);
 	const xmlNode *root = xmlDocGetRootElement(doc), *devices = xmlfile__child(root, "devices");
 	examine_libvirt_devices(m, devices);
-	examine_libvirt_uefi_variables(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
-	examine_libvirt_tpm(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
+	locate_libvirt_nvram_file(m, xmlfile__child(xmlfile__child(root, "os"), "nvram"));
+	locate_libvirt_tpm_state_file(m, xmlfile__child(xmlfile__child(devices, "tpm"), "backend"));
 	xmlFreeDoc(doc);
 	m->spec->autostart = json_object_get(json_object_get(s->facts, "--autostart"), m->id) != NULL;
 	for (size_t i = 0; rc == 0 && i < m->spec->n_disks; i++)
 		if (m->spec->disks[i]->pool[0] != '\0' && !m->spec->disks[i]->cdrom)
 			rc = resolve_libvirt_volume_path(s, m->spec->disks[i]);
-	return machine_block_on_error(s, m, rc);
+	return machine_block_takeover_on_error(s, m, rc);
 }
 
 /* ---- taking it, and giving it back ---- */
@@ -190,10 +190,10 @@ static char *xml_to_string(xmlDoc *doc)
 
 static int define_libvirt_domain(struct source *s, const struct machine *m, const char *config)
 {
-	return source_run_with_stdin(s, VIRSH("define", "/dev/stdin"), config);
+	return source_ssh_command_with_stdin(s, VIRSH("define", "/dev/stdin"), config);
 }
 
-static int lock_libvirt_domain(struct source *s, const struct machine *m)
+static int make_libvirt_domain_unbootable(struct source *s, const struct machine *m)
 {
 	xmlDoc *doc = NULL;
 
@@ -212,7 +212,7 @@ static int lock_libvirt_domain(struct source *s, const struct machine *m)
 
 static int shut_down_libvirt_domain(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
-	return source_run(s, VIRSH("shutdown", "--domain", m->id), NULL);
+	return source_ssh_command(s, VIRSH("shutdown", "--domain", m->id), NULL);
 }
 
 /* Replaces the child of this name by one with an attribute and a text (NULL: none). */
@@ -291,12 +291,12 @@ static char *rewrite_libvirt_domain_xml(const struct machine *m, const Gantry__D
 
 static int start_libvirt_domain(struct source *s, const struct machine *m)
 {
-	return source_run(s, VIRSH("start", "--domain", m->id), NULL);
+	return source_ssh_command(s, VIRSH("start", "--domain", m->id), NULL);
 }
 
 static int restore_libvirt_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
-	return source_run(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
+	return source_ssh_command(s, VIRSH("autostart", "--domain", m->id, autostart ? NULL : "--disable"), NULL);
 }
 
 const struct source_kind source_libvirt = {
@@ -306,7 +306,7 @@ const struct source_kind source_libvirt = {
 	.read_config = read_libvirt_domain_xml,
 	.examine = inspect_libvirt_domain,
 	.is_running = is_libvirt_domain_running,
-	.hold = lock_libvirt_domain,
+	.hold = make_libvirt_domain_unbootable,
 	.shut_down = shut_down_libvirt_domain,
 	.rewrite = rewrite_libvirt_domain_xml,
 	.release = define_libvirt_domain,

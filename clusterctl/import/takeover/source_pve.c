@@ -13,13 +13,13 @@
 #include "lib/formats/qm_config.h"
 #include "lib/spec/spec.h"
 
-#define MARK "Taken over by Gantry"
+#define TAKEOVER_MARKER "Taken over by Gantry"
 #define DIGITS "0123456789"
 #define MAC_CHARS 17
 
 static int pvesh_get(struct source *s, const char *path, json_t **ret)
 {
-	return source_run_json_command(s, ARGV("pvesh", "get", path, "--output-format", "json"), ret);
+	return source_ssh_command_json(s, ARGV("pvesh", "get", path, "--output-format", "json"), ret);
 }
 
 /* Owner: caller. */
@@ -37,7 +37,7 @@ static int read_proxmox_vm_config(struct source *s, const struct machine *m, cha
 {
 	_cleanup_free_ char *path = proxmox_vm_config_path(m);
 
-	return source_run(s, ARGV("cat", path), ret);
+	return source_ssh_command(s, ARGV("cat", path), ret);
 }
 
 /* Returns the object whose member `key` is `value`, or NULL. */
@@ -47,14 +47,14 @@ static json_t *find_json_object(const json_t *list, const char *key, const char 
 	size_t i;
 
 	json_array_foreach (list, i, item)
-		if (strcmp(source_json_string(item, key), value) == 0)
+		if (strcmp(source_json_get_string(item, key), value) == 0)
 			return item;
 	return NULL;
 }
 
 static int add_listed_proxmox_guest(struct source *s, const json_t *guest, const json_t *ha)
 {
-	const char *type = source_json_string(guest, "type"), *status = source_json_string(guest, "status");
+	const char *type = source_json_get_string(guest, "type"), *status = source_json_get_string(guest, "status");
 	_cleanup_free_ char *id = str_printf("%lld", json_integer_value(json_object_get(guest, "vmid"))),
 			    *sid = str_printf("vm:%s", id);
 	const json_t *resource = find_json_object(ha, "sid", sid);
@@ -62,21 +62,21 @@ static int add_listed_proxmox_guest(struct source *s, const json_t *guest, const
 
 	if (strcmp(type, "qemu") != 0 && strcmp(type, "lxc") != 0)
 		return 0;
-	int rc = source_add_machine(s, id, source_json_string(guest, "node"), &m);
+	int rc = source_add_takeover_vm(s, id, source_json_get_string(guest, "node"), &m);
 	if (rc < 0)
 		return rc;
 	if (strcmp(type, "lxc") == 0) {
-		machine_add_blocker(m, "it is a container, and Gantry runs only virtual machines");
+		machine_block_takeover(m, "it is a container, and Gantry runs only virtual machines");
 		return 0;
 	}
 	m->running = strcmp(status, "stopped") != 0;
 	if (strcmp(status, "unknown") == 0)
-		machine_add_blocker(m, "its node %s does not answer, so the machine may run there", m->place);
+		machine_block_takeover(m, "its node %s does not answer, so the machine may run there", m->place);
 	if (resource)
-		json_object_set_new(m->facts, "ha", json_string(source_json_string(resource, "state")));
+		json_object_set_new(m->facts, "ha", json_string(source_json_get_string(resource, "state")));
 	rc = read_proxmox_vm_config(s, m, &m->config);
-	m->held = rc == 0 && strstr(m->config, "#" MARK);
-	return machine_block_on_error(s, m, rc);
+	m->held = rc == 0 && strstr(m->config, "#" TAKEOVER_MARKER);
+	return machine_block_takeover_on_error(s, m, rc);
 }
 
 static int list_proxmox_vms(struct source *s)
@@ -90,7 +90,7 @@ static int list_proxmox_vms(struct source *s)
 	if (rc == 0)
 		rc = pvesh_get(s, "/storage", &storages);
 	if (rc == 0)
-		rc = source_run(s, ARGV("uname", "-n"), &node);
+		rc = source_ssh_command(s, ARGV("uname", "-n"), &node);
 	if (rc == 0)
 		s->facts = json_pack("{s:O, s:s%}", "storages", storages, "node", node, strcspn(node, ".\n"));
 	for (size_t i = 0; rc == 0 && i < json_array_size(resources); i++)
@@ -105,16 +105,17 @@ static bool is_numbered_proxmox_key(const char *line, const char *key)
 {
 	size_t len = strlen(key);
 
-	return source_has_prefix(line, key) && strspn(line + len, DIGITS) > 0 &&
+	return source_str_has_prefix(line, key) && strspn(line + len, DIGITS) > 0 &&
 	       line[len + strspn(line + len, DIGITS)] == ':';
 }
 
 /* Notes how rbd reaches a Ceph cluster that is not that of the nodes. */
 static void record_proxmox_ceph_options(struct machine *m, const json_t *storage, const char *address)
 {
-	const char *monitors = source_json_string(storage, "monhost"), *user = source_json_string(storage, "username");
+	const char *monitors = source_json_get_string(storage, "monhost"),
+		   *user = source_json_get_string(storage, "username");
 	_cleanup_free_ char *keyring =
-		str_printf("/etc/pve/priv/ceph/%s.keyring", source_json_string(storage, "storage"));
+		str_printf("/etc/pve/priv/ceph/%s.keyring", source_json_get_string(storage, "storage"));
 
 	if (monitors[0] != '\0')
 		json_object_set_new(m->facts, address,
@@ -128,11 +129,11 @@ static char *parse_proxmox_volume_id(const char *line)
 	const char *value = line + strcspn(line, ":") + 1;
 
 	value += strspn(value, " \t");
-	value += source_has_prefix(value, "file=") ? strlen("file=") : 0;
+	value += source_str_has_prefix(value, "file=") ? strlen("file=") : 0;
 	return str_printf("%.*s", (int)strcspn(value, ","), value);
 }
 
-static bool has_extension(const char *name, const char *extension)
+static bool has_file_extension(const char *name, const char *extension)
 {
 	const char *dot = strrchr(name, '.');
 
@@ -145,9 +146,9 @@ static int resolve_proxmox_volume_address(struct source *s, struct machine *m, c
 {
 	_cleanup_free_ char *id = str_printf("%.*s", (int)strcspn(volume, ":"), volume);
 	const json_t *storage = find_json_object(json_object_get(s->facts, "storages"), "storage", id);
-	const char *type = source_json_string(storage, "type"),
+	const char *type = source_json_get_string(storage, "type"),
 		   *name = volume + strlen(id) + (volume[strlen(id)] == ':'),
-		   *pool = source_json_string(storage, "pool");
+		   *pool = source_json_get_string(storage, "pool");
 	bool is_ceph = strcmp(type, "rbd") == 0;
 
 	if (!storage)
@@ -156,18 +157,18 @@ static int resolve_proxmox_volume_address(struct source *s, struct machine *m, c
 	if (strstr(name, "base-"))
 		return err_set(s->err, EINVAL, "%s belongs to a template or a linked clone: make a full clone", volume);
 	if (!is_ceph && strcmp(type, "nfs") != 0 && !json_integer_value(json_object_get(storage, "shared")) &&
-	    strcmp(m->place, source_json_string(s->facts, "node")) != 0)
+	    strcmp(m->place, source_json_get_string(s->facts, "node")) != 0)
 		return err_set(s->err, EINVAL,
 			       "%s is on a local disk of %s: move it to shared storage ('qm disk move')", volume,
 			       m->place);
-	if (is_ceph && source_json_string(storage, "namespace")[0] == '\0')
+	if (is_ceph && source_json_get_string(storage, "namespace")[0] == '\0')
 		*ret = str_printf("rbd:%s/%s", pool[0] != '\0' ? pool : "rbd", name);
-	else if (source_has_prefix(type, "lvm"))
-		*ret = str_printf("/dev/%s/%s", source_json_string(storage, "vgname"), name);
+	else if (source_str_has_prefix(type, "lvm"))
+		*ret = str_printf("/dev/%s/%s", source_json_get_string(storage, "vgname"), name);
 	else if (stays && strcmp(type, "zfspool") == 0)
 		*ret = str_printf("/dev/zvol/%s/%s", pool, name);
-	else if (source_json_string(storage, "path")[0] == '/')
-		*ret = str_printf("%s/images/%s", source_json_string(storage, "path"), name);
+	else if (source_json_get_string(storage, "path")[0] == '/')
+		*ret = str_printf("%s/images/%s", source_json_get_string(storage, "path"), name);
 	else
 		return err_set(s->err, EINVAL,
 			       "%s is in a storage of type %s, which cannot be a pool: move it ('qm disk move')",
@@ -184,37 +185,37 @@ static void examine_proxmox_disk(struct source *s, struct machine *m, const char
 
 	if (strstr(line, "media=cdrom"))
 		return;
-	machine_block_on_error(s, m, resolve_proxmox_volume_address(s, m, volume, false, &address));
+	machine_block_takeover_on_error(s, m, resolve_proxmox_volume_address(s, m, volume, false, &address));
 	if (strstr(line, ",shared=1"))
-		machine_add_blocker(m, "%s may be shared with other machines, but a volume has one writer", volume);
+		machine_block_takeover(m, "%s may be shared with other machines, but a volume has one writer", volume);
 	_cleanup_free_ char *disk = str_printf("%.*s=%s", (int)strcspn(line, ":"), line, address ? address : "");
 	pb_string_append(disks, n, disk);
 }
 
-static void examine_proxmox_firmware(struct source *s, struct machine *m, const char *line, const char *part)
+static void locate_proxmox_efi_or_tpm_disk(struct source *s, struct machine *m, const char *line, const char *part)
 {
 	_cleanup_free_ char *volume = parse_proxmox_volume_id(line), *address = NULL;
 
 	if (resolve_proxmox_volume_address(s, m, volume, true, &address) == 0)
-		machine_set_firmware_location(m, part, address, has_extension(volume, ".qcow2"));
+		machine_set_firmware_location(m, part, address, has_file_extension(volume, ".qcow2"));
 	else
-		machine_warn_firmware_lost(m, part, s->err->text);
+		machine_warn_firmware_skipped(m, part, s->err->text);
 	*s->err = (struct err){0};
 }
 
 static void examine_proxmox_config_line(struct machine *m, const char *line)
 {
-	if (source_has_prefix(line, "lock:"))
-		machine_add_blocker(m, "it is locked (%s): wait for that task, or resume the machine", line);
-	else if (source_has_prefix(line, "template: 1"))
-		machine_add_blocker(m, "it is a template: copy it with 'clusterctl import'");
+	if (source_str_has_prefix(line, "lock:"))
+		machine_block_takeover(m, "it is locked (%s): wait for that task, or resume the machine", line);
+	else if (source_str_has_prefix(line, "template: 1"))
+		machine_block_takeover(m, "it is a template: copy it with 'clusterctl import'");
 	else if (is_numbered_proxmox_key(line, "hostpci") || is_numbered_proxmox_key(line, "virtiofs") ||
 		 (is_numbered_proxmox_key(line, "usb") && !strstr(line, "spice")))
-		machine_add_blocker(
+		machine_block_takeover(
 			m, "it uses a device or directory of its host (%s): remove that, and add it again here", line);
 	else if (is_numbered_proxmox_key(line, "net") && strstr(line, "firewall=1"))
-		machine_add_loss_warning(m, "the rules of Proxmox's firewall");
-	else if (source_has_prefix(line, "vga: none") || source_has_prefix(line, "vga: serial"))
+		machine_warn_not_imported(m, "the rules of Proxmox's firewall");
+	else if (source_str_has_prefix(line, "vga: none") || source_str_has_prefix(line, "vga: serial"))
 		json_object_set_new(m->facts, "headless", json_true());
 }
 
@@ -222,15 +223,15 @@ static void examine_proxmox_config_line(struct machine *m, const char *line)
 static void apply_proxmox_defaults(struct machine *m)
 {
 	for (size_t i = 0; i < m->spec->n_disks; i++) {
-		if (has_extension(m->spec->disks[i]->path, ".qcow2"))
+		if (has_file_extension(m->spec->disks[i]->path, ".qcow2"))
 			m->spec->disks[i]->format = GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2;
-		else if (has_extension(m->spec->disks[i]->path, ".vmdk"))
-			machine_add_blocker(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
-					    m->spec->disks[i]->path);
+		else if (has_file_extension(m->spec->disks[i]->path, ".vmdk"))
+			machine_block_takeover(m, "%s is a vmdk image: convert it ('qm disk move --format qcow2')",
+					       m->spec->disks[i]->path);
 	}
-	machine_remove_loss_warning(m, " efidisk0: ");
+	machine_remove_import_warning(m, " efidisk0: ");
 	if (m->spec->cloud_init)
-		machine_add_loss_warning(
+		machine_warn_not_imported(
 			m, "its cloud-init instance: cloud-init runs again, and renews the SSH host keys");
 	if (json_object_get(m->facts, "headless"))
 		return;
@@ -247,25 +248,25 @@ static int inspect_proxmox_vm(struct source *s, struct machine *m)
 	char **disks = NULL;
 
 	FOR_LINES (line, copy) {
-		if (source_has_prefix(line, "[PENDING]"))
-			machine_add_blocker(m, "it has pending changes: restart it, or revert them");
-		else if (line[0] == '[' && !source_has_prefix(line, "[special:"))
-			machine_add_blocker(m, "it has the snapshot %s: delete it ('qm delsnapshot')", line);
+		if (source_str_has_prefix(line, "[PENDING]"))
+			machine_block_takeover(m, "it has pending changes: restart it, or revert them");
+		else if (line[0] == '[' && !source_str_has_prefix(line, "[special:"))
+			machine_block_takeover(m, "it has the snapshot %s: delete it ('qm delsnapshot')", line);
 		else if ((size_t)(line - copy) >= len)
 			continue;
 		else if (is_numbered_proxmox_key(line, "scsi") || is_numbered_proxmox_key(line, "virtio") ||
 			 is_numbered_proxmox_key(line, "sata") || is_numbered_proxmox_key(line, "ide"))
 			examine_proxmox_disk(s, m, line, &disks, &n_disks);
 		else if (is_numbered_proxmox_key(line, "efidisk") || is_numbered_proxmox_key(line, "tpmstate"))
-			examine_proxmox_firmware(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
+			locate_proxmox_efi_or_tpm_disk(s, m, line, line[0] == 'e' ? MACHINE_UEFI_VARS : MACHINE_TPM);
 		else
 			examine_proxmox_config_line(m, line);
 	}
 	int rc = qm_config_read(file, m->config, len, disks, n_disks, &m->spec, &m->losses, s->err);
-	pb_strings_set(&disks, &n_disks, NULL, 0);
+	pb_set_string_array(&disks, &n_disks, NULL, 0);
 	if (rc == 0)
 		apply_proxmox_defaults(m);
-	return machine_block_on_error(s, m, rc);
+	return machine_block_takeover_on_error(s, m, rc);
 }
 
 /* ---- taking it, and giving it back ---- */
@@ -276,7 +277,7 @@ static int is_proxmox_vm_running(struct source *s, const struct machine *m, bool
 	json_auto_t *status = NULL;
 	int rc = pvesh_get(s, path, &status);
 
-	*ret = strcmp(source_json_string(status, "status"), "stopped") != 0;
+	*ret = strcmp(source_json_get_string(status, "status"), "stopped") != 0;
 	return rc;
 }
 
@@ -286,19 +287,19 @@ static int set_proxmox_ha_state(struct source *s, const struct machine *m, const
 
 	if (!json_object_get(m->facts, "ha"))
 		return 0;
-	return source_run(s, ARGV("pvesh", "set", path, "--state", state), NULL);
+	return source_ssh_command(s, ARGV("pvesh", "set", path, "--state", state), NULL);
 }
 
 /* With the lock Proxmox refuses to start, migrate, change, back up or destroy the machine. */
 static int lock_proxmox_vm(struct source *s, const struct machine *m)
 {
 	_cleanup_free_ char *path = proxmox_vm_api_path(m, "config");
-	const char *note = MARK ", which has its disks now. Use clusterctl hand-back to return it.";
+	const char *note = TAKEOVER_MARKER ", which has its disks now. Use clusterctl hand-back to return it.";
 	/* Only the own lock may be skipped: a backup that has just begun has one, too. */
-	int rc = source_run(s,
-			    ARGV("pvesh", "set", path, "--lock", "migrate", "--onboot", "0", "--description", note,
-				 "--skiplock", m->held ? "1" : "0"),
-			    NULL);
+	int rc = source_ssh_command(s,
+				    ARGV("pvesh", "set", path, "--lock", "migrate", "--onboot", "0", "--description",
+					 note, "--skiplock", m->held ? "1" : "0"),
+				    NULL);
 
 	return rc == 0 ? set_proxmox_ha_state(s, m, "ignored") : rc;
 }
@@ -307,8 +308,9 @@ static int shut_down_proxmox_vm(struct source *s, const struct machine *m, uint3
 {
 	_cleanup_free_ char *path = proxmox_vm_api_path(m, "status/shutdown"), *timeout = str_printf("%u", timeout_s);
 
-	return source_run_with_timeout(s, ARGV("pvesh", "create", path, "--skiplock", "1", "--timeout", timeout),
-				       timeout_s + SOURCE_TIMEOUT_S);
+	return source_ssh_command_with_timeout(s,
+					       ARGV("pvesh", "create", path, "--skiplock", "1", "--timeout", timeout),
+					       timeout_s + SOURCE_TIMEOUT_S);
 }
 
 /* Returns the MAC address in "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0". Owner: caller. */
@@ -338,7 +340,7 @@ static void format_proxmox_nic(struct buf *out, const Gantry__DomainSpec *spec, 
 	if (vlan_parse_untagged(nic->vlan) != 0)
 		buf_printf(out, ",tag=%u", vlan_parse_untagged(nic->vlan));
 	for (const char *p = strchr(old, ','); p; p = strchr(p + 1, ','))
-		if (!source_has_prefix(p, ",bridge=") && !source_has_prefix(p, ",tag="))
+		if (!source_str_has_prefix(p, ",bridge=") && !source_str_has_prefix(p, ",tag="))
 			buf_append(out, p, 1 + strcspn(p + 1, ","));
 	buf_printf(out, "\n");
 }
@@ -367,10 +369,10 @@ static char *rewrite_proxmox_vm_config(const struct machine *m, const Gantry__Do
 
 	FOR_LINES (line, copy) {
 		if (line[0] == '\0' ||
-		    (memory && (source_has_prefix(line, "memory:") || source_has_prefix(line, "balloon:"))) ||
-		    (onboot && source_has_prefix(line, "onboot:")) ||
-		    (cpus && (source_has_prefix(line, "cores:") || source_has_prefix(line, "sockets:") ||
-			      source_has_prefix(line, "vcpus:"))))
+		    (memory && (source_str_has_prefix(line, "memory:") || source_str_has_prefix(line, "balloon:"))) ||
+		    (onboot && source_str_has_prefix(line, "onboot:")) ||
+		    (cpus && (source_str_has_prefix(line, "cores:") || source_str_has_prefix(line, "sockets:") ||
+			      source_str_has_prefix(line, "vcpus:"))))
 			continue;
 		if (is_numbered_proxmox_key(line, "net"))
 			rewrite_proxmox_nic(&out, line, was, now);
@@ -393,7 +395,7 @@ static char *rewrite_proxmox_vm_config(const struct machine *m, const Gantry__Do
 	return source_buf_to_string(&out);
 }
 
-static int unlock_proxmox_vm(struct source *s, const struct machine *m, const char *config)
+static int restore_proxmox_vm_config(struct source *s, const struct machine *m, const char *config)
 {
 	_cleanup_free_ char *path = proxmox_vm_config_path(m);
 
@@ -404,12 +406,12 @@ static int start_proxmox_vm(struct source *s, const struct machine *m)
 {
 	_cleanup_free_ char *path = proxmox_vm_api_path(m, "status/start");
 
-	return source_run(s, ARGV("pvesh", "create", path), NULL);
+	return source_ssh_command(s, ARGV("pvesh", "create", path), NULL);
 }
 
 static int restore_proxmox_ha_state(struct source *s, const struct machine *m, bool autostart, bool running)
 {
-	const char *state = source_json_string(m->facts, "ha");
+	const char *state = source_json_get_string(m->facts, "ha");
 
 	if (strcmp(state, "ignored") == 0 || (strcmp(state, "disabled") == 0 && !running))
 		return set_proxmox_ha_state(s, m, state);
@@ -427,7 +429,7 @@ const struct source_kind source_pve = {
 	.hold = lock_proxmox_vm,
 	.shut_down = shut_down_proxmox_vm,
 	.rewrite = rewrite_proxmox_vm_config,
-	.release = unlock_proxmox_vm,
+	.release = restore_proxmox_vm_config,
 	.start = start_proxmox_vm,
 	.resume = restore_proxmox_ha_state,
 };

@@ -65,14 +65,15 @@ static void cancel_ssh_process(struct source_ssh *s, struct job *job)
 	if (job->process)
 		subprocess_cancel(job->process);
 	while (job->process)
-		uv_run(ctl_client_loop(s->client), UV_RUN_ONCE);
+		uv_run(ctl_client_get_event_loop(s->client), UV_RUN_ONCE);
 }
 
 /* Starts a program and waits until it has ended or is ready. */
 static int run_local_program(struct source_ssh *s, const struct subprocess_options *options, struct job *job,
 			     struct err *err)
 {
-	int rc = subprocess_run(ctl_client_loop(s->client), options, on_ssh_process_exit, job, &job->process, err);
+	int rc = subprocess_run(ctl_client_get_event_loop(s->client), options, on_ssh_process_exit, job, &job->process,
+				err);
 
 	while (rc == 0 && job->process && !job->ready)
 		rc = ctl_sleep(s->client, POLL_MS, err);
@@ -120,7 +121,8 @@ static int parse_ssh_address(struct source_ssh *s, const char *address, struct e
 }
 
 /* Trusts the key in a line of ssh-keyscan if it has the fingerprint. Returns 1 if so. */
-static int trust_ssh_host_key(struct source_ssh *s, const char *line, const char *fingerprint, struct err *err)
+static int trust_ssh_host_key_if_matching(struct source_ssh *s, const char *line, const char *fingerprint,
+					  struct err *err)
 {
 	const char *argv[] = {"ssh-keygen", "-l", "-f", "-", NULL};
 	_cleanup_free_ char *key = str_printf(KEY_ALIAS "%s\n", line + strcspn(line, " ")),
@@ -151,7 +153,7 @@ static int trust_ssh_fingerprint(struct source_ssh *s, const char *fingerprint, 
 	if (rc == 0 && keys[0] == '\0')
 		return err_set_status(err, ENOTCONN, STATUS(UNAVAILABLE), "no SSH server answers at %s", s->host);
 	while (rc == 0 && rest)
-		rc = trust_ssh_host_key(s, strsep(&rest, "\n"), fingerprint, err);
+		rc = trust_ssh_host_key_if_matching(s, strsep(&rest, "\n"), fingerprint, err);
 	if (rc != 0)
 		return rc < 0 ? rc : 0;
 	return err_set_status(err, EPERM, STATUS(PERMISSION),
@@ -248,7 +250,7 @@ void source_ssh_close(struct source_ssh *s)
 		unlink(s->known_hosts);
 		rmdir(s->directory);
 	}
-	pb_strings_set(&s->args, &s->n_args, NULL, 0);
+	pb_set_string_array(&s->args, &s->n_args, NULL, 0);
 	char *const texts[] = {s->user, s->host, s->port, s->directory, s->socket, s->known_hosts, s->master.out};
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
 		free(texts[i]);

@@ -23,14 +23,14 @@ static const char *base_name(const char *path)
 
 static int read_xen_config(struct source *s, const struct machine *m, char **ret)
 {
-	return source_run(s, ARGV("cat", "--", m->place), ret);
+	return source_ssh_command(s, ARGV("cat", "--", m->place), ret);
 }
 
 /* Returns the names of the running domains as the keys of an object. *ret: a new reference. */
 static int list_running_xen_domains(struct source *s, json_t **ret)
 {
 	_cleanup_free_ char *table = NULL;
-	int rc = source_run(s, ARGV("xl", "list"), &table);
+	int rc = source_ssh_command(s, ARGV("xl", "list"), &table);
 
 	*ret = json_object();
 	FOR_LINES (line, table) {
@@ -56,12 +56,12 @@ static int add_xen_domain_from_config(struct source *s, const char *path)
 	struct xlcfg_warnings losses = {0};
 	Gantry__DomainSpec *spec = NULL;
 	struct machine *m;
-	int read = source_run(s, ARGV("cat", "--", path), &config);
+	int read = source_ssh_command(s, ARGV("cat", "--", path), &config);
 
 	if (read == 0)
 		read = xlcfg_parse(base_name(path), config, strlen(config), NULL, 0, &spec, &losses, s->err);
-	struct machine *same = spec ? source_find_machine(s, spec->name) : NULL;
-	int rc = source_add_machine(s, spec && !same ? spec->name : base_name(path), path, &m);
+	struct machine *same = spec ? source_find_takeover_vm(s, spec->name) : NULL;
+	int rc = source_add_takeover_vm(s, spec && !same ? spec->name : base_name(path), path, &m);
 	if (rc < 0) {
 		xlcfg_warnings_free(&losses);
 		if (spec)
@@ -72,10 +72,10 @@ static int add_xen_domain_from_config(struct source *s, const char *path)
 	m->spec = spec;
 	m->losses = losses;
 	if (same) {
-		machine_add_blocker(same, "%s describes the same domain: remove one of the files", path);
-		machine_add_blocker(m, "%s describes the same domain: remove one of the files", same->place);
+		machine_block_takeover(same, "%s describes the same domain: remove one of the files", path);
+		machine_block_takeover(m, "%s describes the same domain: remove one of the files", same->place);
 	}
-	return machine_block_on_error(s, m, read);
+	return machine_block_takeover_on_error(s, m, read);
 }
 
 /* links: lines of "LINK\tTARGET". */
@@ -99,24 +99,25 @@ static int list_xen_domains(struct source *s)
 	int rc = list_running_xen_domains(s, &running);
 
 	if (rc == 0)
-		rc = source_run(s,
-				ARGV("find", XEN_CONFIG_DIR, "-type", "f", "-regex",
-				     XEN_CONFIG_DIR "/\\([^/]*\\.cfg\\|auto/[^/]*\\)"),
-				&files);
+		rc = source_ssh_command(s,
+					ARGV("find", XEN_CONFIG_DIR, "-type", "f", "-regex",
+					     XEN_CONFIG_DIR "/\\([^/]*\\.cfg\\|auto/[^/]*\\)"),
+					&files);
 	if (rc == 0)
-		rc = source_run(s,
-				ARGV("find", XEN_CONFIG_DIR, "-type", "l", "-path", AUTO "/*", "-printf", "%p\\t%l\\n"),
-				&links);
+		rc = source_ssh_command(
+			s, ARGV("find", XEN_CONFIG_DIR, "-type", "l", "-path", AUTO "/*", "-printf", "%p\\t%l\\n"),
+			&links);
 	FOR_LINES (path, files) {
 		if (rc == 0 && path[0] != '\0')
 			rc = add_xen_domain_from_config(s, path);
 	}
 	record_xen_autostart_links(s, links);
 	json_object_foreach (running, name, value) {
-		if (rc == 0 && !(m = source_find_machine(s, name)) && (rc = source_add_machine(s, name, "", &m)) == 0) {
+		if (rc == 0 && !(m = source_find_takeover_vm(s, name)) &&
+		    (rc = source_add_takeover_vm(s, name, "", &m)) == 0) {
 			m->held = true;
-			machine_add_blocker(m, "it runs, but has no file in " XEN_CONFIG_DIR
-					       ": copy its file there as NAME.cfg");
+			machine_block_takeover(m, "it runs, but has no file in " XEN_CONFIG_DIR
+						  ": copy its file there as NAME.cfg");
 		}
 		if (rc == 0)
 			m->running = true;
@@ -131,15 +132,15 @@ static int inspect_xen_domain(struct source *s, struct machine *m)
 	int rc = source_has_remote_file(s, image, &saved);
 
 	if (saved)
-		machine_add_blocker(m, "it is saved in %s, and would continue from there: restore it first", image);
+		machine_block_takeover(m, "it is saved in %s, and would continue from there: restore it first", image);
 	if (!m->spec)
 		return rc;
-	m->spec->autostart = json_object_get(m->facts, "link") || source_has_prefix(m->place, AUTO "/");
+	m->spec->autostart = json_object_get(m->facts, "link") || source_str_has_prefix(m->place, AUTO "/");
 	for (size_t i = 0; i < m->spec->n_nics; i++)
 		if (m->spec->nics[i]->bridge[0] == '\0')
 			pb_set_string(&m->spec->nics[i]->bridge, DEFAULT_BRIDGE);
 	if (m->spec->type != GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM)
-		machine_add_loss_warning(
+		machine_warn_not_imported(
 			m, "Xen's paravirtual devices: the guest needs virtio drivers, and xvda becomes vda");
 	return rc;
 }
@@ -154,24 +155,24 @@ static int is_xen_domain_running(struct source *s, const struct machine *m, bool
 }
 
 /* Owner: caller. */
-static char *locked_xen_config_path(const struct machine *m)
+static char *moved_aside_xen_config_path(const struct machine *m)
 {
 	return str_printf(XEN_CONFIG_DIR "/%s.taken-over", base_name(m->place));
 }
 
-static int lock_xen_domain(struct source *s, const struct machine *m)
+static int move_xen_config_aside(struct source *s, const struct machine *m)
 {
-	_cleanup_free_ char *away = locked_xen_config_path(m);
-	const char *link = source_json_string(m->facts, "link");
-	int rc = m->held ? 0 : source_run(s, ARGV("mv", "-T", "--", m->place, away), NULL);
+	_cleanup_free_ char *away = moved_aside_xen_config_path(m);
+	const char *link = source_json_get_string(m->facts, "link");
+	int rc = m->held ? 0 : source_ssh_command(s, ARGV("mv", "-T", "--", m->place, away), NULL);
 
-	return rc == 0 && link[0] != '\0' ? source_run(s, ARGV("rm", "-f", "--", link), NULL) : rc;
+	return rc == 0 && link[0] != '\0' ? source_ssh_command(s, ARGV("rm", "-f", "--", link), NULL) : rc;
 }
 
 /* -F: a guest without Xen's drivers gets the ACPI power button. */
 static int shut_down_xen_domain(struct source *s, const struct machine *m, uint32_t timeout_s)
 {
-	return source_run(s, ARGV("xl", "shutdown", "-F", m->id), NULL);
+	return source_ssh_command(s, ARGV("xl", "shutdown", "-F", m->id), NULL);
 }
 
 /* In xl.cfg the last assignment of a key counts, so the file keeps its lines and its comments. */
@@ -198,9 +199,9 @@ static char *rewrite_xen_config(const struct machine *m, const Gantry__DomainSpe
 				  : str_printf("%s\n# Changed while it ran on Gantry:\n%s", m->config, changes);
 }
 
-static int unlock_xen_domain(struct source *s, const struct machine *m, const char *config)
+static int restore_xen_config(struct source *s, const struct machine *m, const char *config)
 {
-	_cleanup_free_ char *away = locked_xen_config_path(m);
+	_cleanup_free_ char *away = moved_aside_xen_config_path(m);
 	bool taken;
 	int rc = source_has_remote_file(s, m->place, &taken);
 
@@ -208,23 +209,24 @@ static int unlock_xen_domain(struct source *s, const struct machine *m, const ch
 		return err_set(s->err, EEXIST, "the source has a new %s: rename that", m->place);
 	if (rc == 0)
 		rc = source_write_remote_file(s, m, away, config);
-	return rc == 0 ? source_run(s, ARGV("mv", "-T", "--", away, m->place), NULL) : rc;
+	return rc == 0 ? source_ssh_command(s, ARGV("mv", "-T", "--", away, m->place), NULL) : rc;
 }
 
 static int start_xen_domain(struct source *s, const struct machine *m)
 {
-	return source_run(s, ARGV("xl", "create", m->place), NULL);
+	return source_ssh_command(s, ARGV("xl", "create", m->place), NULL);
 }
 
 static int restore_xen_autostart(struct source *s, const struct machine *m, bool autostart, bool running)
 {
 	_cleanup_free_ char *usual = str_printf(AUTO "/%s", base_name(m->place));
-	const char *link = source_json_string(m->facts, "link");
+	const char *link = source_json_get_string(m->facts, "link");
 
-	if (!autostart || source_has_prefix(m->place, AUTO "/"))
+	if (!autostart || source_str_has_prefix(m->place, AUTO "/"))
 		return 0;
-	int rc = source_run(s, ARGV("mkdir", "-p", AUTO), NULL);
-	return rc == 0 ? source_run(s, ARGV("ln", "-sfT", "--", m->place, link[0] != '\0' ? link : usual), NULL) : rc;
+	int rc = source_ssh_command(s, ARGV("mkdir", "-p", AUTO), NULL);
+	return rc == 0 ? source_ssh_command(s, ARGV("ln", "-sfT", "--", m->place, link[0] != '\0' ? link : usual), NULL)
+		       : rc;
 }
 
 const struct source_kind source_xen = {
@@ -234,10 +236,10 @@ const struct source_kind source_xen = {
 	.read_config = read_xen_config,
 	.examine = inspect_xen_domain,
 	.is_running = is_xen_domain_running,
-	.hold = lock_xen_domain,
+	.hold = move_xen_config_aside,
 	.shut_down = shut_down_xen_domain,
 	.rewrite = rewrite_xen_config,
-	.release = unlock_xen_domain,
+	.release = restore_xen_config,
 	.start = start_xen_domain,
 	.resume = restore_xen_autostart,
 };

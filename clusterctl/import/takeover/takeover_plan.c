@@ -43,15 +43,15 @@ static void check_takeover_shared_disks(struct source *s)
 				continue;
 			if (user) {
 				struct machine *other = s->machines[json_integer_value(user)];
-				machine_add_blocker(m, "%s is also a disk of %s", path, machine_name(other));
-				machine_add_blocker(other, "%s is also a disk of %s", path, machine_name(m));
+				machine_block_takeover(m, "%s is also a disk of %s", path, machine_domain_name(other));
+				machine_block_takeover(other, "%s is also a disk of %s", path, machine_domain_name(m));
 			}
 			json_object_set_new(users, path, json_integer((json_int_t)i));
 		}
 	}
 }
 
-int takeover_read_machines(struct source *s, const Gantry__CtlModel *model)
+int takeover_list_source_vms(struct source *s, const Gantry__CtlModel *model)
 {
 	s->listing = true;
 	int rc = s->kind->list(s);
@@ -71,18 +71,20 @@ bool takeover_machine_has_name(const Gantry__CtlModel *model, const struct machi
 {
 	const Gantry__Domain *d = m->record ? view_find_domain(model, m->spec->uuid) : NULL;
 
-	return strcmp(m->id, name) == 0 || strcmp(machine_name(m), name) == 0 ||
-	       strcmp(source_json_string(m->facts, "name"), name) == 0 || (d && strcmp(d->spec->name, name) == 0);
+	return strcmp(m->id, name) == 0 || strcmp(machine_domain_name(m), name) == 0 ||
+	       strcmp(source_json_get_string(m->facts, "name"), name) == 0 || (d && strcmp(d->spec->name, name) == 0);
 }
 
 /* ---- one machine ---- */
 
 static void check_takeover_kernel(struct machine *m, const char *path)
 {
-	if (path[0] != '\0' && (!source_has_prefix(path, KERNELS) || strstr(path, "/../")))
-		machine_add_blocker(m, "it boots %s, a file of its host: only those in " KERNELS " are accepted", path);
+	if (path[0] != '\0' && (!source_str_has_prefix(path, KERNELS) || strstr(path, "/../")))
+		machine_block_takeover(m, "it boots %s, a file of its host: only those in " KERNELS " are accepted",
+				       path);
 	else if (path[0] != '\0' && access(path, F_OK) < 0)
-		machine_add_blocker(m, "it boots %s, a file of its host: copy that to each host of the cluster", path);
+		machine_block_takeover(m, "it boots %s, a file of its host: copy that to each host of the cluster",
+				       path);
 }
 
 /* The source must not choose what a host of the cluster opens, runs or listens on. */
@@ -91,9 +93,11 @@ static void strip_host_specific_settings(struct machine *m)
 	Gantry__DomainSpec *spec = m->spec;
 
 	if (spec->n_shares > 0 || spec->n_pci > 0 || spec->n_usb > 0)
-		machine_add_blocker(m, "it uses a device or directory of its host: remove that, and add it again here");
+		machine_block_takeover(m,
+				       "it uses a device or directory of its host: remove that, and add it again here");
 	if (strchr(spec->firmware, '/'))
-		machine_add_blocker(m, "its firmware %s is a file of its host: use the standard one", spec->firmware);
+		machine_block_takeover(m, "its firmware %s is a file of its host: use the standard one",
+				       spec->firmware);
 	if (spec_is_direct_kernel_boot(spec)) {
 		check_takeover_kernel(m, spec->kernel);
 		check_takeover_kernel(m, spec->ramdisk);
@@ -109,10 +113,10 @@ static void strip_host_specific_settings(struct machine *m)
 		Gantry__Nic *nic = spec->nics[i];
 		char **const texts[] = {&nic->script, &nic->backend, &nic->gatewaydev, &nic->ifname};
 		if (nic->script[0] != '\0')
-			machine_add_loss_warning(m, "the script %s of a NIC", nic->script);
+			machine_warn_not_imported(m, "the script %s of a NIC", nic->script);
 		if (nic->mac[0] == '\0')
-			machine_add_loss_warning(m, "the MAC address of NIC %zu, which its configuration does not have",
-						 i + 1);
+			machine_warn_not_imported(
+				m, "the MAC address of NIC %zu, which its configuration does not have", i + 1);
 		for (size_t k = 0; k < ARRAY_SIZE(texts); k++)
 			pb_set_string(texts[k], NULL);
 	}
@@ -143,7 +147,7 @@ static void plan_takeover_networks(struct machine *m, const Gantry__CtlModel *mo
 		_cleanup_free_ char *theirs = str_dup(nic->bridge[0] != '\0' ? nic->bridge : "none");
 		const char *ours = map_takeover_network(theirs, model, c);
 		if (!ours)
-			machine_add_blocker(
+			machine_block_takeover(
 				m,
 				"the cluster has no network for '%s': add one of that name ('clusterctl net "
 				"create'), or choose one with --network %s=NAME",
@@ -157,7 +161,7 @@ static void plan_takeover_networks(struct machine *m, const Gantry__CtlModel *mo
 static void drop_cdrom_media_for_takeover(struct machine *m, Gantry__Disk *disk)
 {
 	if (!disk->empty)
-		machine_add_loss_warning(m, "the medium in drive %s", disk->vdev);
+		machine_warn_not_imported(m, "the medium in drive %s", disk->vdev);
 	pb_set_string(&disk->pool, NULL);
 	pb_set_string(&disk->volume, NULL);
 	disk->empty = true;
@@ -177,58 +181,59 @@ static int plan_takeover_disk(struct source *s, struct machine *m, Gantry__Disk 
 	if (disk->path[0] == '\0' && m->obstacles.n > 0)
 		return 0;
 	if (!volume_name_is_valid(volume)) {
-		machine_add_blocker(m, "invalid volume name '%s': choose another name with --name", volume);
+		machine_block_takeover(m, "invalid volume name '%s': choose another name with --name", volume);
 		return 0;
 	}
 	if (disk->script[0] != '\0' || disk->backend[0] != '\0') {
-		machine_add_blocker(m, "disk %s comes from a script or a driver domain", disk->vdev);
+		machine_block_takeover(m, "disk %s comes from a script or a driver domain", disk->vdev);
 		return 0;
 	}
-	int rc = disk_location_plan(s, m, disk, volume, model, c->pools, c->n_pools, &planned);
+	int rc = disk_location_choose_pool(s, m, disk, volume, model, c->pools, c->n_pools, &planned);
 	if (rc < 0)
-		return machine_block_on_error(s, m, rc);
+		return machine_block_takeover_on_error(s, m, rc);
 	json_array_append_new(m->disks, planned);
-	pb_set_string(&disk->pool, source_json_string(planned, "pool"));
-	pb_set_string(&disk->volume, source_json_string(planned, "volume"));
+	pb_set_string(&disk->pool, source_json_get_string(planned, "pool"));
+	pb_set_string(&disk->volume, source_json_get_string(planned, "volume"));
 	rc = disk_location_exists(s, planned, "to", &taken);
 	if (taken)
-		machine_add_blocker(m, "%s exists: choose another name with --name", source_json_string(planned, "to"));
-	return machine_block_on_error(s, m, rc);
+		machine_block_takeover(m, "%s exists: choose another name with --name",
+				       source_json_get_string(planned, "to"));
+	return machine_block_takeover_on_error(s, m, rc);
 }
 
 const Gantry__Volume *takeover_find_volume(const Gantry__CtlModel *model, const json_t *disk)
 {
 	for (size_t i = 0; i < model->model->n_volumes; i++) {
 		const Gantry__Volume *v = model->model->volumes[i];
-		if (strcmp(v->name, source_json_string(disk, "volume")) == 0 &&
-		    strcmp(v->pool, source_json_string(disk, "pool")) == 0)
+		if (strcmp(v->name, source_json_get_string(disk, "volume")) == 0 &&
+		    strcmp(v->pool, source_json_get_string(disk, "pool")) == 0)
 			return v;
 	}
 	return NULL;
 }
 
-void takeover_check_name_conflicts(struct machine *m, const Gantry__CtlModel *model)
+void takeover_check_conflicts(struct machine *m, const Gantry__CtlModel *model)
 {
-	const Gantry__Domain *rehearsal = takeover_rehearsal_of(model, m);
+	const Gantry__Domain *rehearsal = takeover_find_rehearsal_domain(model, m);
 
 	for (size_t i = 0; i < model->model->n_domains; i++) {
 		const Gantry__DomainSpec *other = model->model->domains[i]->spec;
 		if (model->model->domains[i] == rehearsal || (m->old_uuid && strcmp(other->uuid, m->old_uuid) == 0))
 			continue;
 		if (strcmp(other->name, m->spec->name) == 0)
-			machine_add_blocker(m, "domain '%s' exists: choose another name with --name", other->name);
+			machine_block_takeover(m, "domain '%s' exists: choose another name with --name", other->name);
 		if (strcmp(other->uuid, m->spec->uuid) == 0)
-			machine_add_blocker(m, "domain '%s' has the same UUID", other->name);
+			machine_block_takeover(m, "domain '%s' has the same UUID", other->name);
 		for (size_t k = 0; k < m->spec->n_nics; k++)
 			if (machine_find_nic(other, m->spec->nics[k]->mac))
-				machine_add_blocker(m, "domain '%s' has the same MAC address, %s", other->name,
-						    m->spec->nics[k]->mac);
+				machine_block_takeover(m, "domain '%s' has the same MAC address, %s", other->name,
+						       m->spec->nics[k]->mac);
 	}
 	for (size_t i = 0; i < json_array_size(m->disks); i++) {
 		const Gantry__Volume *v = takeover_find_volume(model, json_array_get(m->disks, i));
 		if (v)
-			machine_add_blocker(m, "volume '%s/%s' exists: choose another name with --name", v->pool,
-					    v->name);
+			machine_block_takeover(m, "volume '%s/%s' exists: choose another name with --name", v->pool,
+					       v->name);
 	}
 }
 
@@ -237,12 +242,13 @@ static void check_takeover_uuid(const struct source *s, struct machine *m, const
 {
 	for (size_t i = 0; i < s->n_machines; i++)
 		if (s->machines[i]->record && strcmp(s->machines[i]->spec->uuid, m->spec->uuid) == 0)
-			machine_add_blocker(m, "%s, which was taken over, has the same UUID: change it at the source",
-					    s->machines[i]->id);
+			machine_block_takeover(m,
+					       "%s, which was taken over, has the same UUID: change it at the source",
+					       s->machines[i]->id);
 	for (size_t i = 0; i < model->model->n_images; i++) {
 		const Gantry__SavedImage *image = model->model->images[i];
 		if (!image->firmware && strcmp(image->domain_uuid, m->spec->uuid) == 0)
-			machine_add_blocker(m, "the saved image %s has the same UUID: delete it", image->place);
+			machine_block_takeover(m, "the saved image %s has the same UUID: delete it", image->place);
 	}
 }
 
@@ -270,23 +276,24 @@ int takeover_plan_machine(struct source *s, struct machine *m, const Gantry__Ctl
 	if (rc == 0 && m->obstacles.n == 0)
 		rc = firmware_import_plan(s, m);
 	if (rc == 0 && m->obstacles.n == 0)
-		rc = machine_block_on_error(s, m, domain_finish_spec(m->spec, NULL, s->err));
+		rc = machine_block_takeover_on_error(s, m, domain_complete_and_check_spec(m->spec, NULL, s->err));
 	check_takeover_uuid(s, m, model);
-	takeover_check_name_conflicts(m, model);
+	takeover_check_conflicts(m, model);
 	return rc;
 }
 
 /* ---- the way back ---- */
 
 /* Returns a copy with the source's names of the networks. Owner: caller. */
-static Gantry__DomainSpec *spec_with_source_networks(const struct machine *m, const Gantry__DomainSpec *spec)
+static Gantry__DomainSpec *spec_with_original_network_names(const struct machine *m, const Gantry__DomainSpec *spec)
 {
 	Gantry__DomainSpec *copy = pb_clone(spec);
 
 	secrets_redact(copy);
 	for (size_t i = 0; i < copy->n_nics; i++)
 		if (json_object_get(m->networks, copy->nics[i]->bridge))
-			pb_set_string(&copy->nics[i]->bridge, source_json_string(m->networks, copy->nics[i]->bridge));
+			pb_set_string(&copy->nics[i]->bridge,
+				      source_json_get_string(m->networks, copy->nics[i]->bridge));
 	return copy;
 }
 
@@ -299,23 +306,24 @@ char *takeover_hand_back_config(const struct source *s, struct machine *m, const
 				      "gantry_isolated",  "gantry_accel", "gantry_machine",
 				      "gantry_cpu",	  "tpm"};
 	const ProtobufCMessageDescriptor *kind = &gantry__domain_spec__descriptor;
-	Gantry__DomainSpec *was = spec_with_source_networks(m, m->spec), *now = spec_with_source_networks(m, spec);
+	Gantry__DomainSpec *was = spec_with_original_network_names(m, m->spec),
+			   *now = spec_with_original_network_names(m, spec);
 	char *config = s->kind->rewrite(m, was, now);
 
 	for (unsigned i = 0; i < kind->n_fields; i++) {
 		const struct spec_field *f = spec_field_at_offset(kind, kind->fields[i].offset);
 		if (f && !pb_strings_contain(known, ARRAY_SIZE(known), f->key) &&
 		    !pb_field_equal(was, now, &kind->fields[i]))
-			machine_add_loss_warning(m, "the change of '%s'", f->key);
+			machine_warn_not_imported(m, "the change of '%s'", f->key);
 	}
 	if (firmware_has_nvram_store(spec))
-		machine_add_loss_warning(
+		machine_warn_not_imported(
 			m, "what the guest has written to its UEFI variables and its TPM here: the source has the "
 			   "old ones");
 	for (size_t i = 0; i < spec->n_nics; i++)
 		if (!json_object_get(m->networks, spec->nics[i]->bridge))
-			machine_add_loss_warning(m, "the network of NIC %s: the source needs a bridge '%s'",
-						 spec->nics[i]->mac, spec->nics[i]->bridge);
+			machine_warn_not_imported(m, "the network of NIC %s: the source needs a bridge '%s'",
+						  spec->nics[i]->mac, spec->nics[i]->bridge);
 	gantry__domain_spec__free_unpacked(was, NULL);
 	gantry__domain_spec__free_unpacked(now, NULL);
 	return config;

@@ -23,7 +23,7 @@ static const char *domain_label_value(const Gantry__Domain *d, const char *key)
 	return (d ? key_value_find(d->labels, d->n_labels, key) : NULL) ?: "";
 }
 
-enum takeover_stage takeover_stage_of(const Gantry__Domain *d)
+enum takeover_stage takeover_stage_of_domain(const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(stages); i++)
 		if (strcmp(domain_label_value(d, TAKEOVER_LABEL), stages[i]) == 0)
@@ -36,20 +36,20 @@ const char *takeover_stage_to_string(enum takeover_stage stage)
 	return stages[stage];
 }
 
-bool takeover_is_placeholder(const Gantry__Domain *d)
+bool takeover_is_placeholder_domain(const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (!d->spec->disks[i]->empty)
 			return false;
-	return d->spec->isolated && source_has_prefix(d->spec->notes, TAKEOVER_NOTES);
+	return d->spec->isolated && source_str_has_prefix(d->spec->notes, TAKEOVER_NOTES);
 }
 
-const Gantry__Domain *takeover_rehearsal_of(const Gantry__CtlModel *model, const struct machine *m)
+const Gantry__Domain *takeover_find_rehearsal_domain(const Gantry__CtlModel *model, const struct machine *m)
 {
-	_cleanup_free_ char *name = str_printf("%s" TAKEOVER_REHEARSAL, machine_name(m));
+	_cleanup_free_ char *name = str_printf("%s" TAKEOVER_REHEARSAL, machine_domain_name(m));
 	const Gantry__Domain *d = view_find_domain(model, name);
 
-	return d && d->spec->isolated && source_has_prefix(d->spec->notes, TAKEOVER_REHEARSAL_NOTES) ? d : NULL;
+	return d && d->spec->isolated && source_str_has_prefix(d->spec->notes, TAKEOVER_REHEARSAL_NOTES) ? d : NULL;
 }
 
 /* Owner: caller. */
@@ -80,7 +80,7 @@ int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struc
 
 	if (!text || strlen(text) > LIMIT_XLCFG_BYTES)
 		return err_set_status(s->err, EFBIG, STATUS(BAD_DATA), "its configuration is too large");
-	int rc = source_run(s, ARGV("mkdir", "-p", s->kind->records), NULL);
+	int rc = source_ssh_command(s, ARGV("mkdir", "-p", s->kind->records), NULL);
 	if (rc == 0)
 		rc = source_write_remote_file(s, m, path, text);
 	if (rc == 0)
@@ -92,7 +92,7 @@ int takeover_record_delete(struct source *s, const char *uuid)
 {
 	_cleanup_free_ char *path = takeover_record_path(s, uuid);
 
-	return source_run(s, ARGV("rm", "-f", path), NULL);
+	return source_ssh_command(s, ARGV("rm", "-f", path), NULL);
 }
 
 static void replace_json_ref(json_t **field, const json_t *record, const char *key)
@@ -109,8 +109,8 @@ static void apply_takeover_record(struct machine *m, const json_t *record, Gantr
 	m->spec = spec;
 	m->running = json_is_true(json_object_get(record, "running"));
 	if (m->place[0] == '\0')
-		str_set(&m->place, source_json_string(record, "place"));
-	str_set(&m->config, source_json_string(record, "config"));
+		str_set(&m->place, source_json_get_string(record, "place"));
+	str_set(&m->config, source_json_get_string(record, "config"));
 	replace_json_ref(&m->facts, record, "facts");
 	replace_json_ref(&m->disks, record, "disks");
 	replace_json_ref(&m->networks, record, "networks");
@@ -121,18 +121,19 @@ static void apply_takeover_record(struct machine *m, const json_t *record, Gantr
 static void check_takeover_record(struct machine *m, const json_t *record, const Gantry__CtlModel *model)
 {
 	const Gantry__Domain *d = view_find_domain(model, m->spec->uuid);
-	enum takeover_stage stage = takeover_stage_of(d);
+	enum takeover_stage stage = takeover_stage_of_domain(d);
 
-	if (strcmp(source_json_string(record, "cluster"), model->model->cluster_uuid) != 0)
-		machine_add_blocker(m, "another cluster has taken it over (%s)", source_json_string(record, "cluster"));
+	if (strcmp(source_json_get_string(record, "cluster"), model->model->cluster_uuid) != 0)
+		machine_block_takeover(m, "another cluster has taken it over (%s)",
+				       source_json_get_string(record, "cluster"));
 	else if (d && (stage == STAGE_NONE || strcmp(domain_label_value(d, TAKEOVER_RECORD_LABEL), m->record) != 0))
-		machine_add_blocker(
+		machine_block_takeover(
 			m,
 			"its record at the source or the labels of domain '%s' were changed: if you trust the "
 			"record, set the labels " TAKEOVER_LABEL "=done and " TAKEOVER_RECORD_LABEL "=%s",
 			d->spec->name, m->record);
 	else if (!m->held && stage < STAGE_LEAVING)
-		machine_add_blocker(m, "the source has a machine '%s' again: remove that one first", m->id);
+		machine_block_takeover(m, "the source has a machine '%s' again: remove that one first", m->id);
 }
 
 /* Returns the specification if the record has everything, else NULL. Owner: caller. */
@@ -146,7 +147,7 @@ static Gantry__DomainSpec *spec_from_takeover_record(const json_t *record)
 		     json_is_object(json_object_get(record, "spec"));
 
 	for (size_t i = 0; i < json_array_size(disks); i++)
-		whole = whole && volume_name_is_valid(source_json_string(json_array_get(disks, i), "volume"));
+		whole = whole && volume_name_is_valid(source_json_get_string(json_array_get(disks, i), "volume"));
 	if (!whole ||
 	    pbjson_to_message(json_object_get(record, "spec"), &gantry__domain_spec__descriptor, &spec, NULL) < 0)
 		return NULL;
@@ -159,16 +160,16 @@ static Gantry__DomainSpec *spec_from_takeover_record(const json_t *record)
 /* Returns whether the domain is the empty one of an attempt with this record, and not that of another takeover. */
 static bool is_placeholder_of_takeover(const Gantry__Domain *d, const char *digest)
 {
-	enum takeover_stage stage = takeover_stage_of(d);
+	enum takeover_stage stage = takeover_stage_of_domain(d);
 
-	return takeover_is_placeholder(d) && stage < STAGE_LEAVING &&
+	return takeover_is_placeholder_domain(d) && stage < STAGE_LEAVING &&
 	       (stage == STAGE_NONE || strcmp(domain_label_value(d, TAKEOVER_RECORD_LABEL), digest) == 0);
 }
 
 static int read_takeover_record(struct source *s, const Gantry__CtlModel *model, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
-	int rc = source_run(s, ARGV("cat", "--", path), &text);
+	int rc = source_ssh_command(s, ARGV("cat", "--", path), &text);
 
 	if (rc < 0)
 		return rc;
@@ -179,12 +180,12 @@ static int read_takeover_record(struct source *s, const Gantry__CtlModel *model,
 				      "a record in %s at the source is damaged, or of a newer release",
 				      s->kind->records);
 	const Gantry__Domain *d = view_find_domain(model, spec->uuid);
-	struct machine *m = source_find_machine(s, source_json_string(record, "id"));
+	struct machine *m = source_find_takeover_vm(s, source_json_get_string(record, "id"));
 	_cleanup_free_ char *digest = short_sha256_hex(text);
 	bool unused = m && !m->held && (!d || is_placeholder_of_takeover(d, digest));
 	if (unused)
 		str_set(&m->old_uuid, spec->uuid);
-	else if (!m && (rc = source_add_machine(s, source_json_string(record, "id"), "", &m)) == 0)
+	else if (!m && (rc = source_add_takeover_vm(s, source_json_get_string(record, "id"), "", &m)) == 0)
 		m->held = true;
 	if (unused || rc < 0) {
 		gantry__domain_spec__free_unpacked(spec, NULL);
@@ -203,7 +204,7 @@ int takeover_records_read(struct source *s, const Gantry__CtlModel *model)
 	int rc = source_has_remote_file(s, s->kind->records, &any);
 
 	if (rc == 0 && any)
-		rc = source_run(s, ARGV("find", s->kind->records, "-name", "*.json"), &paths);
+		rc = source_ssh_command(s, ARGV("find", s->kind->records, "-name", "*.json"), &paths);
 	FOR_LINES (path, paths)
 		if (rc == 0 && path[0] != '\0')
 			rc = read_takeover_record(s, model, path);

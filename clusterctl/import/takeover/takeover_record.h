@@ -24,19 +24,19 @@ enum takeover_stage {
 };
 
 /* d may be NULL. */
-enum takeover_stage takeover_stage_of(const Gantry__Domain *d);
+enum takeover_stage takeover_stage_of_domain(const Gantry__Domain *d);
 /* Returns the value of the label. */
 const char *takeover_stage_to_string(enum takeover_stage stage);
 /* Returns whether this is a takeover's domain that has no volumes. */
-bool takeover_is_placeholder(const Gantry__Domain *d);
+bool takeover_is_placeholder_domain(const Gantry__Domain *d);
 /* Returns the domain of the machine's rehearsal, or NULL. */
-const Gantry__Domain *takeover_rehearsal_of(const Gantry__CtlModel *model, const struct machine *m);
+const Gantry__Domain *takeover_find_rehearsal_domain(const Gantry__CtlModel *model, const struct machine *m);
 
 /* Reads all records, and replaces what the source lists with what they say. -EINVAL: a record is damaged or of a newer
- * release. Also fails like source_run() or source_add_machine(). */
+ * release. Also fails like source_ssh_command() or source_add_takeover_vm(). */
 int takeover_records_read(struct source *s, const Gantry__CtlModel *model);
 /* Writes the machine's record, and sets m->record. -EFBIG: its configuration is too large. Also fails like
- * source_run(). */
+ * source_ssh_command(). */
 int takeover_record_write(struct source *s, const Gantry__CtlModel *model, struct machine *m);
-/* Deletes a machine's record, if there is one. Fails like source_run(). */
+/* Deletes a machine's record, if there is one. Fails like source_ssh_command(). */
 int takeover_record_delete(struct source *s, const char *uuid);

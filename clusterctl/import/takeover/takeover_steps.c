@@ -19,7 +19,7 @@
 #include "lib/spec/domain_finish.h"
 
 #define POLL_MS 200
-#define RUNS GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING
+#define GOAL_RUNNING GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING
 
 static void free_domain_spec(Gantry__DomainSpec **spec)
 {
@@ -31,16 +31,16 @@ static void free_domain_spec(Gantry__DomainSpec **spec)
 static void print_takeover_step(const struct takeover *t, const struct machine *m, const char *step)
 {
 	if (t->verbose)
-		fprintf(stderr, "%s: %s\n", machine_name(m), step);
+		fprintf(stderr, "%s: %s\n", machine_domain_name(m), step);
 }
 
 /* ---- commands of the cluster ---- */
 
-int takeover_refresh_model(struct takeover *t)
+int takeover_refresh_cluster_state(struct takeover *t)
 {
 	Gantry__CtlModel *model = NULL;
-	int rc = cmd_fetch_lists(t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE),
-				 &model);
+	int rc = cmd_fetch_objects(t->inv, NEEDS(DOMAIN) | NEEDS(VOLUME) | NEEDS(POOL) | NEEDS(SNAPSHOT) | NEEDS(IMAGE),
+				   &model);
 
 	if (rc < 0)
 		return rc;
@@ -56,7 +56,7 @@ static int run_cluster_command(struct takeover *t, ProtobufCMessage *body)
 	int rc = task_run(t->inv, body, NULL);
 
 	fault_point(body->descriptor->short_name); /* such as "CmdVolumeAdopt" */
-	return rc == 0 ? takeover_refresh_model(t) : rc;
+	return rc == 0 ? takeover_refresh_cluster_state(t) : rc;
 }
 
 /* Waits for a task that an interrupted call has left. The model shows its result. */
@@ -67,7 +67,7 @@ static int wait_for_task(struct takeover *t, uint64_t task)
 
 	if (end)
 		gantry__ctl_task__free_unpacked(end, NULL);
-	return rc > 0 || task == 0 ? rc : takeover_refresh_model(t);
+	return rc > 0 || task == 0 ? rc : takeover_refresh_cluster_state(t);
 }
 
 static const Gantry__Domain *find_domain(const struct takeover *t, const char *uuid)
@@ -147,13 +147,13 @@ static int stop_domain_in_cluster(struct takeover *t, const char *uuid, const ch
 	const Gantry__Domain *d = find_domain(t, uuid);
 	uint32_t timeout_s = t->inv->timeout_s;
 
-	if (!d || (d->host[0] == '\0' && d->goal != RUNS))
+	if (!d || (d->host[0] == '\0' && d->goal != GOAL_RUNNING))
 		return 0;
 	body.domain = (char *)uuid;
 	body.goal = GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED;
 	body.how = d->host[0] != '\0' ? (char *)how : "destroy";
 	t->inv->timeout_s = t->shutdown_s;
-	int rc = d->goal != RUNS && d->task_id != 0 && strcmp(d->stop_how, how) == 0
+	int rc = d->goal != GOAL_RUNNING && d->task_id != 0 && strcmp(d->stop_how, how) == 0
 			 ? wait_for_task(t, d->task_id)
 			 : run_cluster_command(t, &body.base);
 	t->inv->timeout_s = timeout_s;
@@ -186,8 +186,8 @@ static int adopt_takeover_volume(struct takeover *t, const json_t *disk)
 	Gantry__CmdVolumeAdopt body = GANTRY__CMD_VOLUME_ADOPT__INIT;
 	int rc = wait_for_volume(t, disk);
 
-	body.pool = (char *)source_json_string(disk, "pool");
-	body.name = (char *)source_json_string(disk, "volume");
+	body.pool = (char *)source_json_get_string(disk, "pool");
+	body.name = (char *)source_json_get_string(disk, "volume");
 	return rc != 0 || takeover_find_volume(t->model, disk) ? rc : run_cluster_command(t, &body.base);
 }
 
@@ -197,8 +197,8 @@ static int drop_takeover_volume(struct takeover *t, const json_t *disk, bool for
 	Gantry__CmdVolumeDelete body = GANTRY__CMD_VOLUME_DELETE__INIT;
 	int rc = wait_for_volume(t, disk);
 
-	body.pool = (char *)source_json_string(disk, "pool");
-	body.name = (char *)source_json_string(disk, "volume");
+	body.pool = (char *)source_json_get_string(disk, "pool");
+	body.name = (char *)source_json_get_string(disk, "volume");
 	body.forget = forget;
 	return rc == 0 && takeover_find_volume(t->model, disk) ? run_cluster_command(t, &body.base) : rc;
 }
@@ -220,18 +220,18 @@ static json_t *takeover_rehearsal_disks(const struct machine *m)
 	size_t i;
 
 	json_array_foreach (copies, i, disk) {
-		const char *to = source_json_string(disk, "to"), *format = strrchr(to, '.');
+		const char *to = source_json_get_string(disk, "to"), *format = strrchr(to, '.');
 		json_object_set_new(disk, "volume",
-				    json_sprintf("%s" TAKEOVER_REHEARSAL, source_json_string(disk, "volume")));
+				    json_sprintf("%s" TAKEOVER_REHEARSAL, source_json_get_string(disk, "volume")));
 		json_object_set_new(disk, "to",
 				    json_sprintf("%.*s" TAKEOVER_REHEARSAL "%s", (int)(format - to), to, format));
 	}
 	return copies;
 }
 
-int takeover_end_rehearsal(struct takeover *t, struct machine *m)
+int takeover_delete_rehearsal_vm(struct takeover *t, struct machine *m)
 {
-	const Gantry__Domain *d = m->record ? NULL : takeover_rehearsal_of(t->model, m);
+	const Gantry__Domain *d = m->record ? NULL : takeover_find_rehearsal_domain(t->model, m);
 
 	if (!d)
 		return 0;
@@ -244,10 +244,10 @@ int takeover_end_rehearsal(struct takeover *t, struct machine *m)
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
 		bool adopted = takeover_find_volume(t->model, json_array_get(copies, i)) != NULL;
 		rc = adopted ? drop_takeover_volume(t, json_array_get(copies, i), false)
-			     : disk_location_drop_copy(&t->source, json_array_get(copies, i));
+			     : disk_location_delete_copy(&t->source, json_array_get(copies, i));
 	}
 	if (rc == 0)
-		rc = firmware_import_delete_store(&t->source, m, spec->uuid);
+		rc = firmware_import_delete_state(&t->source, m, spec->uuid);
 	/* The domain goes last: it is the proof that the copies are a rehearsal's. */
 	return rc == 0 ? undefine_domain(t, spec->uuid) : rc;
 }
@@ -275,12 +275,12 @@ static Gantry__DomainSpec *takeover_rehearsal_spec(const struct machine *m)
 	return spec;
 }
 
-int takeover_rehearse(struct takeover *t, struct machine *m)
+int takeover_start_rehearsal_vm(struct takeover *t, struct machine *m)
 {
 	_cleanup_spec_ Gantry__DomainSpec *spec = takeover_rehearsal_spec(m);
 	json_auto_t *copies = takeover_rehearsal_disks(m);
 	bool exists = false;
-	int rc = takeover_end_rehearsal(t, m);
+	int rc = takeover_delete_rehearsal_vm(t, m);
 
 	if (rc == 0)
 		rc = drop_old_takeover_attempt(t, m);
@@ -289,10 +289,10 @@ int takeover_rehearse(struct takeover *t, struct machine *m)
 		rc = disk_location_exists(&t->source, copy, "to", &exists);
 		if (rc == 0 && (exists || takeover_find_volume(t->model, copy)))
 			return err_set(&t->inv->err, EEXIST, "%s exists: delete or rename it",
-				       source_json_string(copy, "to"));
+				       source_json_get_string(copy, "to"));
 	}
 	if (rc == 0)
-		rc = domain_finish_spec(spec, NULL, &t->inv->err);
+		rc = domain_complete_and_check_spec(spec, NULL, &t->inv->err);
 	if (rc == 0)
 		rc = create_placeholder_domain(t, spec);
 	for (size_t i = 0; rc == 0 && i < json_array_size(copies); i++) {
@@ -320,8 +320,8 @@ static int recheck_takeover_plan(struct takeover *t, struct machine *m)
 	if (rc == 0 && strcmp(config, m->config) != 0)
 		return err_set(s->err, EAGAIN, "it was changed at the source after the plan was made");
 	if (rc == 0)
-		rc = takeover_refresh_model(t);
-	takeover_check_name_conflicts(m, t->model);
+		rc = takeover_refresh_cluster_state(t);
+	takeover_check_conflicts(m, t->model);
 	if (rc == 0 && m->obstacles.n > 0)
 		return err_set_status(s->err, EEXIST, STATUS(EXISTS), "%s", m->obstacles.lines[0]);
 	return rc == 0 ? s->kind->is_running(s, m, &m->running) : rc;
@@ -338,7 +338,7 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 	pb_set_string(&m->spec->notes, notes);
 	m->spec->protected_ = true;
 	if (rc == 0)
-		rc = takeover_end_rehearsal(t, m);
+		rc = takeover_delete_rehearsal_vm(t, m);
 	if (rc == 0)
 		rc = drop_old_takeover_attempt(t, m);
 	if (rc == 0)
@@ -350,9 +350,9 @@ static int begin_takeover(struct takeover *t, struct machine *m)
 
 static int expect_takeover_stage(struct takeover *t, const struct machine *m, enum takeover_stage stage)
 {
-	int rc = takeover_refresh_model(t);
+	int rc = takeover_refresh_cluster_state(t);
 
-	if (rc == 0 && takeover_stage_of(find_domain(t, m->spec->uuid)) != stage)
+	if (rc == 0 && takeover_stage_of_domain(find_domain(t, m->spec->uuid)) != stage)
 		return err_set_status(&t->inv->err, EBUSY, STATUS(RETRY),
 				      "another command is moving it at the same time");
 	return rc;
@@ -426,11 +426,11 @@ static int move_source_vm_into_cluster(struct takeover *t, struct machine *m, ui
 int takeover_run(struct takeover *t, struct machine *m)
 {
 	uint64_t requested_ms = 0;
-	int rc = m->record ? takeover_refresh_model(t) : begin_takeover(t, m);
+	int rc = m->record ? takeover_refresh_cluster_state(t) : begin_takeover(t, m);
 
-	if (rc == 0 && takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_ARRIVING)
+	if (rc == 0 && takeover_stage_of_domain(find_domain(t, m->spec->uuid)) == STAGE_ARRIVING)
 		rc = move_source_vm_into_cluster(t, m, &requested_ms);
-	if (rc != 0 || takeover_stage_of(find_domain(t, m->spec->uuid)) == STAGE_DONE)
+	if (rc != 0 || takeover_stage_of_domain(find_domain(t, m->spec->uuid)) == STAGE_DONE)
 		return rc;
 	rc = expect_takeover_stage(t, m, STAGE_STARTING);
 	if (rc == 0 && m->running) {
@@ -448,13 +448,13 @@ int takeover_run(struct takeover *t, struct machine *m)
 static bool is_imported_volume(const struct machine *m, const char *pool, const char *volume)
 {
 	for (size_t i = 0; i < json_array_size(m->disks); i++)
-		if (strcmp(source_json_string(json_array_get(m->disks, i), "pool"), pool) == 0 &&
-		    strcmp(source_json_string(json_array_get(m->disks, i), "volume"), volume) == 0)
+		if (strcmp(source_json_get_string(json_array_get(m->disks, i), "pool"), pool) == 0 &&
+		    strcmp(source_json_get_string(json_array_get(m->disks, i), "volume"), volume) == 0)
 			return true;
 	return false;
 }
 
-static void check_hand_back_volume_use(struct machine *m, const Gantry__CtlModel *model, const Gantry__Domain *own)
+static void check_volumes_for_hand_back(struct machine *m, const Gantry__CtlModel *model, const Gantry__Domain *own)
 {
 	for (size_t i = 0; i < model->model->n_domains; i++) {
 		const Gantry__Domain *d = model->model->domains[i];
@@ -462,10 +462,10 @@ static void check_hand_back_volume_use(struct machine *m, const Gantry__CtlModel
 			const Gantry__Disk *disk = d->spec->disks[k];
 			bool returns = is_imported_volume(m, disk->pool, disk->volume);
 			if (d != own && returns)
-				machine_add_blocker(m, "domain '%s' has its volume %s/%s: detach it", d->spec->name,
-						    disk->pool, disk->volume);
+				machine_block_takeover(m, "domain '%s' has its volume %s/%s: detach it", d->spec->name,
+						       disk->pool, disk->volume);
 			else if (d == own && !returns && !disk->cdrom)
-				machine_add_blocker(
+				machine_block_takeover(
 					m,
 					"its disk %s did not come from the source, or was moved: detach it "
 					"('clusterctl vol detach'), or move it back ('clusterctl vol move')",
@@ -474,20 +474,20 @@ static void check_hand_back_volume_use(struct machine *m, const Gantry__CtlModel
 	}
 	for (size_t i = 0; i < model->model->n_volumes; i++)
 		if (is_imported_volume(m, model->model->volumes[i]->pool, model->model->volumes[i]->stands_on))
-			machine_add_blocker(m, "the volume %s is a linked clone of its disk",
-					    model->model->volumes[i]->name);
+			machine_block_takeover(m, "the volume %s is a linked clone of its disk",
+					       model->model->volumes[i]->name);
 	for (size_t i = 0; i < model->model->n_snapshots; i++)
 		if (strcmp(model->model->snapshots[i]->domain_uuid, m->spec->uuid) == 0)
-			machine_add_blocker(m, "it has snapshots: delete them ('clusterctl snapshot delete')");
+			machine_block_takeover(m, "it has snapshots: delete them ('clusterctl snapshot delete')");
 	if (own && (view_find_saved_image(model, own) || own->state == GANTRY__DOMAIN_STATE__DOMAIN_STATE_PAUSED))
-		machine_add_blocker(m, "it is saved or paused: let it continue, so that it can shut down");
+		machine_block_takeover(m, "it is saved or paused: let it continue, so that it can shut down");
 }
 
 int takeover_check_hand_back(struct takeover *t, struct machine *m)
 {
 	int rc = 0;
 
-	check_hand_back_volume_use(m, t->model, find_domain(t, m->spec->uuid));
+	check_volumes_for_hand_back(m, t->model, find_domain(t, m->spec->uuid));
 	for (size_t i = 0; rc == 0 && i < json_array_size(m->disks); i++) {
 		const json_t *disk = json_array_get(m->disks, i);
 		bool here = false, there = false;
@@ -495,34 +495,38 @@ int takeover_check_hand_back(struct takeover *t, struct machine *m)
 		if (rc == 0)
 			rc = disk_location_exists(&t->source, disk, "from", &there);
 		if (rc == 0 && here && there)
-			machine_add_blocker(m, "the source has a new %s: rename that",
-					    source_json_string(disk, "from"));
+			machine_block_takeover(m, "the source has a new %s: rename that",
+					       source_json_get_string(disk, "from"));
 		else if (rc == 0 && !here && !there)
-			machine_add_blocker(m, "the source does not find %s: was the volume deleted?",
-					    source_json_string(disk, "to"));
+			machine_block_takeover(m, "the source does not find %s: was the volume deleted?",
+					       source_json_get_string(disk, "to"));
 	}
-	return machine_block_on_error(&t->source, m, rc);
+	return machine_block_takeover_on_error(&t->source, m, rc);
 }
 
 /* Takes the disks from the domain. *ret_start: the machine has to run afterwards. */
 static int detach_disks_for_hand_back(struct takeover *t, struct machine *m, bool *ret_start)
 {
 	const Gantry__Domain *d = find_domain(t, m->spec->uuid);
-	enum takeover_stage stage = takeover_stage_of(d);
-	const char *how = takeover_is_placeholder(d) ? "destroy" : "shutdown";
+	enum takeover_stage stage = takeover_stage_of_domain(d);
+	const char *how = takeover_is_placeholder_domain(d) ? "destroy" : "shutdown";
 
-	*ret_start = stage < STAGE_DONE ? m->running : stage == STAGE_DONE ? d->goal == RUNS : stage == STAGE_LEAVING;
+	*ret_start = stage < STAGE_DONE	   ? m->running
+		     : stage == STAGE_DONE ? d->goal == GOAL_RUNNING
+					   : stage == STAGE_LEAVING;
 	stage = *ret_start ? STAGE_LEAVING : STAGE_LEAVING_STOPPED;
 	if (d->host[0] != '\0')
 		print_takeover_step(t, m, "shutting down");
-	int rc = stage != takeover_stage_of(d) ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, stage, m->record)
-					       : 0;
+	int rc = stage != takeover_stage_of_domain(d)
+			 ? edit_domain_spec_and_labels(t, m->spec, EDIT_NOTHING, stage, m->record)
+			 : 0;
 	if (rc == 0)
 		rc = stop_domain_in_cluster(t, m->spec->uuid, how);
 	return rc == 0 ? edit_domain_spec_and_labels(t, m->spec, EDIT_EMPTY, stage, m->record) : rc;
 }
 
-static int restore_vm_at_source(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now, bool start)
+static int restore_vm_on_source_hypervisor(struct takeover *t, struct machine *m, const Gantry__DomainSpec *now,
+					   bool start)
 {
 	struct source *s = &t->source;
 	_cleanup_free_ char *config = takeover_hand_back_config(s, m, now);
@@ -542,11 +546,11 @@ static int restore_vm_at_source(struct takeover *t, struct machine *m, const Gan
 	return rc == 0 ? s->kind->resume(s, m, now->autostart, running) : rc;
 }
 
-int takeover_hand_back(struct takeover *t, struct machine *m)
+int takeover_return_vm_to_source(struct takeover *t, struct machine *m)
 {
 	uint64_t began_ms = clock_monotonic_ms();
 	bool start = false;
-	int rc = takeover_refresh_model(t);
+	int rc = takeover_refresh_cluster_state(t);
 
 	if (rc < 0 || !m->record)
 		return rc < 0 ? rc : drop_old_takeover_attempt(t, m);
@@ -563,10 +567,10 @@ int takeover_hand_back(struct takeover *t, struct machine *m)
 			rc = disk_location_move(&t->source, json_array_get(m->disks, i), true);
 	}
 	if (rc == 0)
-		rc = restore_vm_at_source(t, m, now, start);
+		rc = restore_vm_on_source_hypervisor(t, m, now, start);
 	t->down_ms = rc == 0 && ran && start ? clock_monotonic_ms() - began_ms : 0;
 	if (rc == 0)
-		rc = firmware_import_delete_store(&t->source, m, m->spec->uuid);
+		rc = firmware_import_delete_state(&t->source, m, m->spec->uuid);
 	if (rc == 0)
 		rc = undefine_domain(t, m->spec->uuid);
 	return rc == 0 ? takeover_record_delete(&t->source, m->spec->uuid) : rc;

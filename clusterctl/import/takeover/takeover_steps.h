@@ -17,20 +17,20 @@ struct takeover {
 };
 
 /* Reads the cluster's state again. Fails like ctl_call(). */
-int takeover_refresh_model(struct takeover *t);
+int takeover_refresh_cluster_state(struct takeover *t);
 /* Takes the machine over. m has a plan or a record, and no obstacles. -EAGAIN: it was changed after the plan was made;
  * -EEXIST: an obstacle has appeared; -ETIMEDOUT: the guest does not shut down; -EBUSY: another command is moving it;
  * -EIO: the source has started it again; -ENOENT: its domain was deleted. Also fails like disk_location_move(),
  * firmware_import_run() or task_run(). */
 int takeover_run(struct takeover *t, struct machine *m);
-/* Adds the obstacles of a hand-back to a machine with a record. Fails like source_run(). */
+/* Adds the obstacles of a hand-back to a machine with a record. Fails like source_ssh_command(). */
 int takeover_check_hand_back(struct takeover *t, struct machine *m);
 /* Returns the machine to the source. Also undoes a takeover that has not ended. Does nothing to a machine that was not
  * taken over. -ETIMEDOUT: the guest does not shut down; -EIO: the source does not start it; -ENOENT: its domain was
  * deleted. Also fails like disk_location_move() or task_run(). */
-int takeover_hand_back(struct takeover *t, struct machine *m);
+int takeover_return_vm_to_source(struct takeover *t, struct machine *m);
 /* Starts a copy of a planned machine without a network. Replaces an earlier one. -EEXIST: a file has the name of a
- * copied disk. Also fails like source_run(), firmware_import_run() or task_run(). */
-int takeover_rehearse(struct takeover *t, struct machine *m);
-/* Deletes that copy, if there is one. Fails like source_run() or task_run(). */
-int takeover_end_rehearsal(struct takeover *t, struct machine *m);
+ * copied disk. Also fails like source_ssh_command(), firmware_import_run() or task_run(). */
+int takeover_start_rehearsal_vm(struct takeover *t, struct machine *m);
+/* Deletes that copy, if there is one. Fails like source_ssh_command() or task_run(). */
+int takeover_delete_rehearsal_vm(struct takeover *t, struct machine *m);

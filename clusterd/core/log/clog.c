@@ -42,7 +42,7 @@ struct clog *clog_new(uint32_t node, struct clog_disk_state *disk, clog_voters_f
 	c->snapshot_epoch = disk->snapshot_epoch;
 	c->applied = c->commit = disk->snapshot_index;
 	c->first_index = disk->n_entries ? disk->entries[0]->index : disk->snapshot_index + 1;
-	clog__voters_add(c, disk->voters_index, disk->voters, disk->n_voters);
+	clog__add_voter_set(c, disk->voters_index, disk->voters, disk->n_voters);
 	for (size_t i = 0; i < disk->n_entries; i++)
 		clog__log_append(c, (struct clog_entry){.e = disk->entries[i]});
 	free(disk->entries);
@@ -63,7 +63,7 @@ void clog_free(struct clog *c)
 	for (size_t i = 0; i < c->n_dropped; i++)
 		gantry__log_entry__free_unpacked(c->dropped_entries[i], NULL);
 	clog__catchup_reset(c);
-	clog__reset_direct_links(c);
+	clog__reset_unicast_state(c);
 	free(c->early);
 	free(c->links);
 	for (size_t i = 0; i < c->n_log; i++)
@@ -106,14 +106,14 @@ static void on_clog_disk_done(struct clog *c, uint64_t serial, int rc)
 	assert(c->n_batches && c->batches[0].serial == serial);
 	note = c->batches[0];
 	memmove(c->batches, c->batches + 1, --c->n_batches * sizeof(*c->batches));
-	clog__keep_until_next_step(c, note.snapshot.data);
+	clog__free_at_next_step(c, note.snapshot.data);
 	if (rc < 0) {
-		clog__fail(c, "the log could not be written to this host's disk");
+		clog__enter_faulty_phase(c, "the log could not be written to this host's disk");
 		return;
 	}
 	c->durable = note.last_index;
 	if (note.install) {
-		struct clog_action *a = clog__add_action(c, CLOG_ACTION_INSTALL, "the snapshot is durable");
+		struct clog_action *a = clog__queue_output_action(c, CLOG_ACTION_INSTALL, "the snapshot is durable");
 
 		a->u.install.index = note.snapshot_index;
 		a->u.install.epoch = note.snapshot_epoch;
@@ -132,7 +132,7 @@ static void on_clog_disk_done(struct clog *c, uint64_t serial, int rc)
 }
 
 /* All other messages need the group's order. */
-static bool is_allowed_on_direct_link(const Gantry__ClogMessage *m)
+static bool is_clog_unicast_message(const Gantry__ClogMessage *m)
 {
 	return m->body_case == GANTRY__CLOG_MESSAGE__BODY_PROPOSE ||
 	       m->body_case == GANTRY__CLOG_MESSAGE__BODY_APPEND || m->body_case == GANTRY__CLOG_MESSAGE__BODY_ACK ||
@@ -152,10 +152,10 @@ static void dispatch_clog_message(struct clog *c, uint32_t sender, const Gantry_
 		clog__on_ack(c, sender, m->ack, direct);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SYNC:
-		clog__on_election_sync(c, sender, m->sync);
+		clog__on_peer_election_state(c, sender, m->sync);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_ADOPTED:
-		clog__on_adopted(c, sender, m->adopted);
+		clog__on_peer_adopted_log(c, sender, m->adopted);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_CATCHUP:
 		clog__on_catchup_request(c, sender, m->catchup);
@@ -164,14 +164,14 @@ static void dispatch_clog_message(struct clog *c, uint32_t sender, const Gantry_
 		clog__on_catchup_entries(c, sender, m->entries);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT:
-		clog__on_snapshot(c, sender, m->snapshot);
+		clog__on_snapshot_chunk(c, sender, m->snapshot);
 		break;
 	case GANTRY__CLOG_MESSAGE__BODY_SOFT: {
-		struct clog_action *a = clog__add_action(c, CLOG_ACTION_SOFT, "gossip");
+		struct clog_action *a = clog__queue_output_action(c, CLOG_ACTION_GOSSIP, "gossip");
 
 		a->u.soft.sender = sender;
 		a->u.soft.kind = m->soft->kind;
-		a->u.soft.data = clog__keep_until_next_step(c, mem_dup(m->soft->data.data, m->soft->data.len));
+		a->u.soft.data = clog__free_at_next_step(c, mem_dup(m->soft->data.data, m->soft->data.len));
 		a->u.soft.len = m->soft->data.len;
 		break;
 	}
@@ -200,9 +200,10 @@ static void on_clog_message(struct clog *c, const struct clog_event *event)
 		p->level = m->level;
 	}
 	if (m->version > CLOG_PROTOCOL)
-		clog__fail(c, "the cluster's log uses a newer protocol than this program: install the cluster's "
-			      "release on this host");
-	else if (m->sender == sender && (!event->u.message.direct || is_allowed_on_direct_link(m)))
+		clog__enter_faulty_phase(
+			c, "the cluster's log uses a newer protocol than this program: install the cluster's "
+			   "release on this host");
+	else if (m->sender == sender && (!event->u.message.direct || is_clog_unicast_message(m)))
 		dispatch_clog_message(c, sender, m, event->u.message.direct);
 	if (own)
 		gantry__clog_message__free_unpacked(own, &c->arena.allocator);
@@ -220,9 +221,9 @@ static void send_clog_gossip(struct clog *c, uint32_t kind, const uint8_t *data,
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SOFT;
 	m.soft = &soft;
 	if (direct)
-		clog__send_direct(c, 0, &m, "gossip");
+		clog__unicast(c, 0, &m, "gossip");
 	else
-		clog__send(c, &m, "gossip");
+		clog__multicast(c, &m, "gossip");
 }
 
 static void begin_clog_step(struct clog *c, uint64_t now_ms)
@@ -254,16 +255,16 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	clog__apply_committed(c);
 	switch (event->type) {
 	case CLOG_EVENT_VIEW:
-		clog__on_view_change(c, event->u.view.id, event->u.view.members, event->u.view.n_members);
+		clog__on_membership_change(c, event->u.view.id, event->u.view.members, event->u.view.n_members);
 		break;
 	case CLOG_EVENT_DISCONNECTED:
-		clog__on_view_change(c, 0, NULL, 0);
+		clog__on_membership_change(c, 0, NULL, 0);
 		break;
 	case CLOG_EVENT_MESSAGE:
 		on_clog_message(c, event);
 		break;
 	case CLOG_EVENT_LINK:
-		clog__on_link_change(c, event->u.link.node, event->u.link.up);
+		clog__on_peer_connection_change(c, event->u.link.node, event->u.link.up);
 		break;
 	case CLOG_EVENT_DISK_DONE:
 		on_clog_disk_done(c, event->u.disk_done.serial, event->u.disk_done.rc);
@@ -278,11 +279,11 @@ void clog_step(struct clog *c, const struct clog_event *event, const struct clog
 	case CLOG_EVENT_COMPACT:
 		clog__log_compact(c, event->u.compact.index);
 		break;
-	case CLOG_EVENT_SOFT:
+	case CLOG_EVENT_GOSSIP:
 		send_clog_gossip(c, event->u.soft.kind, event->u.soft.data, event->u.soft.len, event->u.soft.direct);
 		break;
 	case CLOG_EVENT_FENCED:
-		clog__on_fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
+		clog__on_voters_fenced(c, event->u.fenced.nodes, event->u.fenced.n, event->u.fenced.recovery_ms);
 		break;
 	case CLOG_EVENT_TICK:
 		clog__election_tick(c);
@@ -307,7 +308,7 @@ uint32_t clog_member_feature_level(struct clog *c, uint32_t node)
 	return p ? p->level : 0;
 }
 
-uint64_t clog_normal_epoch(const struct clog *c)
+uint64_t clog_quorate_epoch(const struct clog *c)
 {
 	return c->phase == CLOG_NORMAL ? c->epoch : 0;
 }

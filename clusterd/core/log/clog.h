@@ -60,7 +60,7 @@ enum clog_event_type {
 	CLOG_EVENT_SNAPSHOT,  /* answer to CLOG_ACTION_NEED_SNAPSHOT */
 	CLOG_EVENT_COMPACT,   /* the store has a durable snapshot at `index`: older entries can be removed */
 	CLOG_EVENT_TICK,      /* at least every 100 ms */
-	CLOG_EVENT_SOFT,      /* gossip to send */
+	CLOG_EVENT_GOSSIP,    /* gossip to send */
 	CLOG_EVENT_FENCED, /* these voters outside the view are confirmed dead. If they are all of the missing half, the
 			      others may decide alone */
 	CLOG_EVENT_DISCONNECTED, /* corosync has ended: like a view without members */
@@ -129,7 +129,7 @@ enum clog_action_type {
 	CLOG_ACTION_NEED_SNAPSHOT, /* a member needs the state after the last commit: answer with CLOG_EVENT_SNAPSHOT */
 	CLOG_ACTION_INSTALL,	   /* replace the model by this snapshot, which is durable */
 	CLOG_ACTION_PHASE,	   /* phase, leader, epoch or synced set has changed: see clog_get_status() */
-	CLOG_ACTION_SOFT,	   /* gossip received */
+	CLOG_ACTION_GOSSIP,	   /* gossip received */
 };
 
 struct clog_disk_batch {
@@ -208,7 +208,7 @@ void clog_free(struct clog *clog);
 void clog_step(struct clog *clog, const struct clog_event *event, const struct clog_action **ret, size_t *ret_n);
 void clog_get_status(const struct clog *clog, struct clog_status *ret);
 /* Returns the epoch of the quorum that includes this member, or 0. */
-uint64_t clog_normal_epoch(const struct clog *clog);
+uint64_t clog_quorate_epoch(const struct clog *clog);
 /* Returns the entry, which may not be committed yet, or NULL if the log does not have it. Valid until the next step. */
 const Gantry__LogEntry *clog_entry_at(const struct clog *clog, uint64_t index);
 /* Returns the epoch of the entry or of the snapshot that ends with it; 0: unknown. */
@@ -219,6 +219,6 @@ void clog_set_feature_level(struct clog *clog, uint32_t level);
 uint32_t clog_member_feature_level(struct clog *clog, uint32_t node);
 /* A muted member sends no statement until it has adopted a log. After it has lost its own log, it must not outvote a
  * host that has entries which both acknowledged. */
-void clog_mute(struct clog *clog, bool mute);
+void clog_suspend_voting(struct clog *clog, bool mute);
 /* Returns whether there is no quorum, but these members could decide if all other voters were confirmed dead. */
 bool clog_is_even_split(struct clog *clog);

@@ -2,7 +2,7 @@
 #include "clusterd/core/log/clog.h"
 #include "clusterd/core/log/clog_internal.h"
 
-struct clog_action *clog__add_action(struct clog *c, enum clog_action_type type, const char *reason)
+struct clog_action *clog__queue_output_action(struct clog *c, enum clog_action_type type, const char *reason)
 {
 	struct clog_action *a;
 
@@ -15,7 +15,7 @@ struct clog_action *clog__add_action(struct clog *c, enum clog_action_type type,
 	return a;
 }
 
-void *clog__keep_until_next_step(struct clog *c, void *p)
+void *clog__free_at_next_step(struct clog *c, void *p)
 {
 	if (c->n_garbage == c->cap_garbage) {
 		c->cap_garbage = c->cap_garbage ? 2 * c->cap_garbage : 32;
@@ -26,7 +26,7 @@ void *clog__keep_until_next_step(struct clog *c, void *p)
 
 void clog__report_dropped_proposal(struct clog *c, uint64_t cookie, int rc, const char *reason)
 {
-	struct clog_action *a = clog__add_action(c, CLOG_ACTION_DROPPED, reason);
+	struct clog_action *a = clog__queue_output_action(c, CLOG_ACTION_DROPPED, reason);
 
 	a->u.dropped.cookie = cookie;
 	a->u.dropped.rc = rc;
@@ -40,27 +40,27 @@ static struct buf pack_clog_message(struct clog *c, Gantry__ClogMessage *message
 	message->sender = c->node;
 	message->level = c->level;
 	pb_pack(message, &packed);
-	clog__keep_until_next_step(c, packed.data);
+	clog__free_at_next_step(c, packed.data);
 	return packed;
 }
 
 static void queue_clog_send(struct clog *c, uint32_t to, const struct buf *packed, const char *reason)
 {
-	struct clog_action *a = clog__add_action(c, CLOG_ACTION_SEND, reason);
+	struct clog_action *a = clog__queue_output_action(c, CLOG_ACTION_SEND, reason);
 
 	a->u.send.to = to;
 	a->u.send.data = packed->data;
 	a->u.send.len = packed->len;
 }
 
-void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason)
+void clog__multicast(struct clog *c, Gantry__ClogMessage *message, const char *reason)
 {
 	struct buf packed = pack_clog_message(c, message);
 
 	queue_clog_send(c, 0, &packed, reason);
 }
 
-void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason)
+void clog__unicast(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason)
 {
 	struct buf packed = pack_clog_message(c, message);
 
@@ -72,7 +72,7 @@ void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason)
 {
 	c->phase = phase;
-	clog__add_action(c, CLOG_ACTION_PHASE, reason);
+	clog__queue_output_action(c, CLOG_ACTION_PHASE, reason);
 }
 
 struct clog_peer *clog__find_peer(struct clog *c, uint32_t node)

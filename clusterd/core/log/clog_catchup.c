@@ -39,7 +39,7 @@ static void request_missing_log_entries(struct clog *c, uint32_t whom)
 	catchup.from_index = last_received_log_index(c) + 1;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_CATCHUP;
 	m.catchup = &catchup;
-	clog__send(c, &m, "behind the winner's log");
+	clog__multicast(c, &m, "behind the winner's log");
 }
 
 /* Commits what the winner had committed. The commit index becomes durable with the log; otherwise a host that loses
@@ -60,7 +60,7 @@ static void append_buffered_log_entries(struct clog *c)
 }
 
 /* Makes the complete log durable in one batch; ADOPTED follows its DISK_DONE. */
-static void persist_adopted_log(struct clog *c, uint64_t from)
+static void persist_log_after_catchup(struct clog *c, uint64_t from)
 {
 	struct clog_disk_batch *b;
 
@@ -74,7 +74,7 @@ static void persist_adopted_log(struct clog *c, uint64_t from)
 		c->in.n_entries = 0;
 		append_buffered_log_entries(c);
 		b = clog__persist_entries_from(c, c->first_index, "the winner's snapshot and log");
-		note = clog__track_disk_batch(c);
+		note = clog__last_disk_write_batch(c);
 		note->install = true;
 		note->snapshot = c->in.data;
 		note->snapshot_index = c->in.index;
@@ -95,7 +95,7 @@ static void persist_adopted_log(struct clog *c, uint64_t from)
 	}
 	/* Not in a later batch: ADOPTED lets the leader give this host a vote, which is useless while it is marked. */
 	b->adopted = !MUTANT(mark_outlives_adoption);
-	clog__track_disk_batch(c)->adopt = true;
+	clog__last_disk_write_batch(c)->adopt = true;
 	c->caught_up = true;
 	c->querying = 0;
 }
@@ -129,8 +129,9 @@ void clog__catchup_begin(struct clog *c)
 	bool cut = false;
 
 	if (c->base_index < c->commit) {
-		clog__fail(c, "the quorum's log lacks commands that are committed here: this disk or theirs was "
-			      "replaced by an older one");
+		clog__enter_faulty_phase(
+			c, "the quorum's log lacks commands that are committed here: this disk or theirs was "
+			   "replaced by an older one");
 		return;
 	}
 	clog__set_phase(c, CLOG_ADOPT, "the sync is decided");
@@ -149,9 +150,9 @@ void clog__catchup_begin(struct clog *c)
 		cut = true;
 	}
 	if (match == c->base_index) {
-		persist_adopted_log(c, match + 1);
+		persist_log_after_catchup(c, match + 1);
 	} else {
-		clog__add_disk_batch(c, "the new epoch");
+		clog__queue_disk_write_batch(c, "the new epoch");
 		request_missing_log_entries(c, c->winner);
 	}
 	if (cut) {
@@ -176,7 +177,7 @@ void clog__on_catchup_durable(struct clog *c)
 	adopted.base_index = c->base_index;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ADOPTED;
 	m.adopted = &adopted;
-	clog__send(c, &m, "own log and epoch are durable");
+	clog__multicast(c, &m, "own log and epoch are durable");
 	clog__enter_normal_phase(c);
 }
 
@@ -212,7 +213,7 @@ void clog__catchup_tick(struct clog *c)
 		clog__restart_election(c, "the winner of the sync is silent");
 }
 
-static bool is_same_election_round(const struct clog *c, uint64_t view, uint32_t round, uint64_t epoch, uint32_t to)
+static bool is_for_this_node_and_round(const struct clog *c, uint64_t view, uint32_t round, uint64_t epoch, uint32_t to)
 {
 	return c->decided && view == c->view && round == c->round && epoch == c->epoch && to == c->node;
 }
@@ -257,7 +258,7 @@ static uint64_t send_catchup_chunk(struct clog *c, uint32_t to, uint64_t from, b
 	entries.commit_index = c->commit;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ENTRIES;
 	m.entries = &entries;
-	clog__send(c, &m, "entries for a member that is behind");
+	clog__multicast(c, &m, "entries for a member that is behind");
 	free(list);
 	return from;
 }
@@ -267,11 +268,11 @@ void clog__on_catchup_request(struct clog *c, uint32_t sender, const Gantry__Clo
 	int chunks = is_catchup_throttled(c) ? 1 : CLOG_CHUNKS_PER_REQUEST;
 	uint64_t from = m->from_index;
 
-	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || !c->caught_up)
+	if (!is_for_this_node_and_round(c, m->view, m->round, m->epoch, m->to) || !c->caught_up)
 		return;
 	if (m->snapshot || from < c->first_index) {
 		c->snapshot_for = sender;
-		clog__add_action(c, CLOG_ACTION_NEED_SNAPSHOT, "a member is behind our oldest entry");
+		clog__queue_output_action(c, CLOG_ACTION_NEED_SNAPSHOT, "a member is behind our oldest entry");
 		return;
 	}
 	for (int i = 0; i < chunks && from <= clog__last_index(c); i++)
@@ -284,7 +285,7 @@ static void continue_log_catchup(struct clog *c, uint64_t from, bool reply_ended
 	if (c->in.wanted && !is_log_snapshot_received(c))
 		return;
 	if (last_received_log_index(c) == last_needed_log_index(c)) {
-		persist_adopted_log(c, from);
+		persist_log_after_catchup(c, from);
 		return;
 	}
 	assert(last_received_log_index(c) < last_needed_log_index(c));
@@ -298,7 +299,7 @@ void clog__on_catchup_entries(struct clog *c, uint32_t sender, const Gantry__Clo
 {
 	uint64_t from = clog__last_index(c) + 1;
 
-	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || !c->querying ||
+	if (!is_for_this_node_and_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || !c->querying ||
 	    sender != c->querying)
 		return;
 	if (c->in.wanted && !is_log_snapshot_received(c))
@@ -339,7 +340,7 @@ static void send_log_snapshot_chunk(struct clog *c, const struct clog_outgoing *
 	chunk.data.len = rest < catchup_chunk_bytes(c) ? rest : catchup_chunk_bytes(c);
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SNAPSHOT;
 	m.snapshot = &chunk;
-	clog__send(c, &m, "a snapshot for a member that is behind");
+	clog__multicast(c, &m, "a snapshot for a member that is behind");
 }
 
 void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len)
@@ -352,7 +353,7 @@ void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, c
 	c->snapshot_for = 0;
 	if (!first.to || !c->decided || !len || index + 1 < c->first_index)
 		return;
-	voters = clog__voters_at(c, index);
+	voters = clog__voters_at_index(c, index);
 	first.view = c->view;
 	first.round = c->round;
 	first.epoch = c->epoch;
@@ -373,7 +374,7 @@ void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, c
 	send_log_snapshot_chunk(c, o);
 }
 
-static void on_own_snapshot_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
+static void on_log_snapshot_chunk_echo(struct clog *c, const Gantry__ClogSnapshot *m)
 {
 	struct clog_outgoing **at = find_outgoing_log_snapshot(c, m->to), *o = *at;
 
@@ -388,7 +389,7 @@ static void on_own_snapshot_chunk(struct clog *c, const Gantry__ClogSnapshot *m)
 }
 
 /* Drops buffered entries that the snapshot includes. */
-static void drop_buffered_entries_until(struct clog *c, uint64_t index)
+static void drop_buffered_log_entries_upto(struct clog *c, uint64_t index)
 {
 	size_t drop = 0;
 
@@ -401,11 +402,11 @@ static void drop_buffered_entries_until(struct clog *c, uint64_t index)
 	c->tail_from = index + 1;
 }
 
-void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m)
+void clog__on_snapshot_chunk(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m)
 {
 	if (sender == c->node)
-		on_own_snapshot_chunk(c, m);
-	if (!is_same_election_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || sender != c->querying)
+		on_log_snapshot_chunk_echo(c, m);
+	if (!is_for_this_node_and_round(c, m->view, m->round, m->epoch, m->to) || c->caught_up || sender != c->querying)
 		return;
 	if (!c->in.wanted) {
 		/* The sender has compacted its log since our request. */
@@ -431,6 +432,6 @@ void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapsh
 	if (!is_log_snapshot_received(c))
 		return;
 	/* Our own log may be newer than the snapshot by now. */
-	drop_buffered_entries_until(c, c->in.index);
+	drop_buffered_log_entries_upto(c, c->in.index);
 	continue_log_catchup(c, 0, true);
 }

@@ -226,24 +226,24 @@ const struct clog_voters *clog__voters(const struct clog *c);
 /* Returns the voters before the newest change, or NULL if that change is known to be committed or was made by an
  * EpochStart of half of the voters. Until it is committed, decisions and commits need a majority of both sets;
  * otherwise hosts without the change could decide without those that have it. */
-const struct clog_voters *clog__old_voters(const struct clog *c);
-const struct clog_voters *clog__voters_at(const struct clog *c, uint64_t index);
-void clog__voters_add(struct clog *c, uint64_t index, uint32_t *ids, size_t n);
-bool clog__is_voter(const uint32_t *voters, size_t n, uint32_t node);
+const struct clog_voters *clog__voters_before_reconfig(const struct clog *c);
+const struct clog_voters *clog__voters_at_index(const struct clog *c, uint64_t index);
+void clog__add_voter_set(struct clog *c, uint64_t index, uint32_t *ids, size_t n);
+bool clog__contains_node(const uint32_t *voters, size_t n, uint32_t node);
 Gantry__LogEntry *clog__entry_new(uint64_t index, uint64_t epoch, const uint8_t *command, size_t len);
 void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struct clog_entry entry);
 /* Adds a disk batch; the caller fills in its changes. */
-struct clog_disk_batch *clog__add_disk_batch(struct clog *c, const char *reason);
+struct clog_disk_batch *clog__queue_disk_write_batch(struct clog *c, const char *reason);
 /* The same; the batch appends the log's entries [from, last]. */
 struct clog_disk_batch *clog__persist_entries_from(struct clog *c, uint64_t from, const char *reason);
-struct clog_batch_note *clog__track_disk_batch(struct clog *c); /* of the newest batch */
+struct clog_batch_note *clog__last_disk_write_batch(struct clog *c); /* of the newest batch */
 void clog__buffer_entry(struct clog *c, struct clog_entry entry);
 
 /* ---- clog_sync.c */
-void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
-void clog__on_election_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
+void clog__on_membership_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n);
+void clog__on_peer_election_state(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync);
 void clog__election_tick(struct clog *c);
-void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
+void clog__on_voters_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms);
 
 /* ---- clog_catchup.c */
 void clog__catchup_begin(struct clog *c);
@@ -251,11 +251,11 @@ void clog__on_catchup_durable(struct clog *c);
 void clog__catchup_tick(struct clog *c);
 void clog__on_catchup_request(struct clog *c, uint32_t sender, const Gantry__ClogCatchup *m);
 void clog__on_catchup_entries(struct clog *c, uint32_t sender, const Gantry__ClogEntries *m);
-void clog__on_snapshot(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m);
+void clog__on_snapshot_chunk(struct clog *c, uint32_t sender, const Gantry__ClogSnapshot *m);
 void clog__start_snapshot_send(struct clog *c, uint64_t index, uint64_t epoch, const uint8_t *data, size_t len);
 
 /* ---- clog_normal.c */
-void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m);
+void clog__on_peer_adopted_log(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m);
 void clog__enter_normal_phase(struct clog *c);
 void clog__propose(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
 void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose *m);
@@ -264,17 +264,17 @@ void clog__on_ack(struct clog *c, uint32_t sender, const Gantry__ClogAck *m, boo
 void clog__on_entries_durable(struct clog *c);
 void clog__replication_tick(struct clog *c);
 void clog__apply_committed(struct clog *c);
-void clog__on_link_change(struct clog *c, uint32_t node, bool up);
+void clog__on_peer_connection_change(struct clog *c, uint32_t node, bool up);
 /* Announces commits that the leader has not announced yet. */
 void clog__send_commit(struct clog *c);
 
 /* ---- clog_actions.c */
-struct clog_action *clog__add_action(struct clog *c, enum clog_action_type type, const char *reason);
-void *clog__keep_until_next_step(struct clog *c, void *p); /* frees p at the next step; returns it */
+struct clog_action *clog__queue_output_action(struct clog *c, enum clog_action_type type, const char *reason);
+void *clog__free_at_next_step(struct clog *c, void *p); /* frees p at the next step; returns it */
 /* Sends to the group. */
-void clog__send(struct clog *c, Gantry__ClogMessage *message, const char *reason);
+void clog__multicast(struct clog *c, Gantry__ClogMessage *message, const char *reason);
 /* Sends over the direct connection to one member; 0: to each. */
-void clog__send_direct(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
+void clog__unicast(struct clog *c, uint32_t to, Gantry__ClogMessage *message, const char *reason);
 void clog__set_phase(struct clog *c, enum clog_phase phase, const char *reason);
 void clog__report_dropped_proposal(struct clog *c, uint64_t cookie, int rc, const char *reason);
 /* Returns the member with this node id, or NULL. */
@@ -286,10 +286,10 @@ void clog__restart_election(struct clog *c, const char *reason);
 /* Appends the first entry of a new cluster. Returns false if a member has a log already, or if the command does not
  * make this node the only voter. */
 bool clog__bootstrap(struct clog *c, const uint8_t *command, size_t len, uint64_t cookie);
-void clog__send_election_sync(struct clog *c);
+void clog__send_election_state(struct clog *c);
 void clog__catchup_reset(struct clog *c);
 void clog__end_snapshot_send(struct clog_outgoing **at);
 void clog__drop_proposals(struct clog *c);
-void clog__reset_direct_links(struct clog *c); /* in a new view or round */
+void clog__reset_unicast_state(struct clog *c); /* in a new view or round */
 bool clog__has_direct_link(const struct clog *c, uint32_t node);
-void clog__fail(struct clog *c, const char *why);
+void clog__enter_faulty_phase(struct clog *c, const char *why);

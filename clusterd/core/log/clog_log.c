@@ -59,7 +59,7 @@ void clog__entries_push(struct clog_entry **array, size_t *n, size_t *cap, struc
 	(*array)[(*n)++] = entry;
 }
 
-bool clog__is_voter(const uint32_t *voters, size_t n, uint32_t node)
+bool clog__contains_node(const uint32_t *voters, size_t n, uint32_t node)
 {
 	/* Most clusters have the nodes 1 to n. */
 	if (node - 1 < n && voters[node - 1] == node)
@@ -75,7 +75,7 @@ const struct clog_voters *clog__voters(const struct clog *c)
 	return &c->voters[c->n_voters - 1];
 }
 
-const struct clog_voters *clog__old_voters(const struct clog *c)
+const struct clog_voters *clog__voters_before_reconfig(const struct clog *c)
 {
 	const struct clog_voters *now = clog__voters(c);
 
@@ -85,7 +85,7 @@ const struct clog_voters *clog__old_voters(const struct clog *c)
 	return &now[-1];
 }
 
-const struct clog_voters *clog__voters_at(const struct clog *c, uint64_t index)
+const struct clog_voters *clog__voters_at_index(const struct clog *c, uint64_t index)
 {
 	size_t i = c->n_voters - 1;
 
@@ -95,7 +95,7 @@ const struct clog_voters *clog__voters_at(const struct clog *c, uint64_t index)
 }
 
 /* Takes ownership of ids. */
-void clog__voters_add(struct clog *c, uint64_t index, uint32_t *ids, size_t n)
+void clog__add_voter_set(struct clog *c, uint64_t index, uint32_t *ids, size_t n)
 {
 	c->voters = mem_realloc(c->voters, (c->n_voters + 1) * sizeof(*c->voters));
 	c->voters[c->n_voters++] = (struct clog_voters){.index = index, .ids = ids, .n = n};
@@ -115,7 +115,7 @@ void clog__log_append(struct clog *c, struct clog_entry entry)
 	 * changes. */
 	if (entry.e->index > c->snapshot_index &&
 	    c->voters_of(entry.e->command.data, entry.e->command.len, now->ids, now->n, &ids, &n))
-		clog__voters_add(c, entry.e->index, ids, n);
+		clog__add_voter_set(c, entry.e->index, ids, n);
 }
 
 static void discard_log_entry(struct clog *c, struct clog_entry *entry)
@@ -146,7 +146,7 @@ void clog__log_replace(struct clog *c, uint64_t snapshot_index, uint64_t snapsho
 		discard_log_entry(c, &c->log[--c->n_log]);
 	while (c->n_voters)
 		free(c->voters[--c->n_voters].ids);
-	clog__voters_add(c, voters_index, n ? mem_dup(voters, n * sizeof(*voters)) : NULL, n);
+	clog__add_voter_set(c, voters_index, n ? mem_dup(voters, n * sizeof(*voters)) : NULL, n);
 	c->snapshot_index = snapshot_index;
 	c->snapshot_epoch = snapshot_epoch;
 	c->first_index = snapshot_index + 1;
@@ -178,9 +178,9 @@ void clog__log_compact(struct clog *c, uint64_t snapshot_index)
 	}
 }
 
-struct clog_disk_batch *clog__add_disk_batch(struct clog *c, const char *reason)
+struct clog_disk_batch *clog__queue_disk_write_batch(struct clog *c, const char *reason)
 {
-	struct clog_disk_batch *b = clog__keep_until_next_step(c, mem_alloc(sizeof(*b)));
+	struct clog_disk_batch *b = clog__free_at_next_step(c, mem_alloc(sizeof(*b)));
 
 	if (c->n_batches == c->cap_batches) {
 		c->cap_batches = c->cap_batches ? 2 * c->cap_batches : 32;
@@ -191,24 +191,24 @@ struct clog_disk_batch *clog__add_disk_batch(struct clog *c, const char *reason)
 	b->commit_index = c->commit;
 	c->batches[c->n_batches++] = (struct clog_batch_note){
 		.serial = b->serial, .last_index = clog__last_index(c), .view = c->view, .round = c->round};
-	clog__add_action(c, CLOG_ACTION_DISK, reason)->u.disk = b;
+	clog__queue_output_action(c, CLOG_ACTION_DISK, reason)->u.disk = b;
 	return b;
 }
 
-struct clog_batch_note *clog__track_disk_batch(struct clog *c)
+struct clog_batch_note *clog__last_disk_write_batch(struct clog *c)
 {
 	return &c->batches[c->n_batches - 1];
 }
 
 struct clog_disk_batch *clog__persist_entries_from(struct clog *c, uint64_t from, const char *reason)
 {
-	struct clog_disk_batch *b = clog__add_disk_batch(c, reason);
+	struct clog_disk_batch *b = clog__queue_disk_write_batch(c, reason);
 	uint64_t last = clog__last_index(c);
 	Gantry__LogEntry **list;
 
 	if (from > last)
 		return b;
-	list = clog__keep_until_next_step(c, mem_alloc((last - from + 1) * sizeof(*list)));
+	list = clog__free_at_next_step(c, mem_alloc((last - from + 1) * sizeof(*list)));
 	for (uint64_t i = from; i <= last; i++)
 		list[b->n_entries++] = clog__entry(c, i)->e;
 	b->entries = list;

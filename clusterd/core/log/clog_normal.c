@@ -22,19 +22,19 @@ static void send_log_ack(struct clog *c, uint32_t to)
 	m.ack = &ack;
 	c->ack_sent = c->durable;
 	if (to) {
-		clog__send_direct(c, to, &m, "durable up to here");
+		clog__unicast(c, to, &m, "durable up to here");
 		return;
 	}
-	clog__send(c, &m, "durable up to here");
+	clog__multicast(c, &m, "durable up to here");
 	c->ack_flying = true;
 	c->ack_ms = c->now_ms;
 }
 
-static bool can_send_append_directly(struct clog *c);
+static bool enter_unicast_mode_if_possible(struct clog *c);
 
 /* The leader assigns indices to the commands and sends them to all members, itself included. */
-static void sequence_log_commands(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin,
-				  uint64_t serial)
+static void assign_log_indexes_and_send(struct clog *c, ProtobufCBinaryData *commands, size_t n, uint32_t origin,
+					uint64_t serial)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogAppend append = GANTRY__CLOG_APPEND__INIT;
@@ -51,11 +51,11 @@ static void sequence_log_commands(struct clog *c, ProtobufCBinaryData *commands,
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
 	m.append = &append;
 	c->next_index += n;
-	if (!can_send_append_directly(c)) {
-		clog__send(c, &m, "the leader orders commands");
+	if (!enter_unicast_mode_if_possible(c)) {
+		clog__multicast(c, &m, "the leader orders commands");
 		return;
 	}
-	clog__send_direct(c, 0, &m, "the leader orders commands");
+	clog__unicast(c, 0, &m, "the leader orders commands");
 	c->commit_sent = c->commit;
 	clog__on_append(c, c->node, &append, true);
 }
@@ -69,7 +69,7 @@ static int compare_by_node_id(const void *a, const void *b)
 
 /* Appends the first entry of an epoch. Entries of older epochs are committed only together with it, never by counting
  * alone (Ongaro's dissertation, section 3.6.2). */
-static void append_epoch_start(struct clog *c)
+static void append_epoch_start_log_entry(struct clog *c)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEpochStart start = GANTRY__CMD_EPOCH_START__INIT;
@@ -92,7 +92,7 @@ static void append_epoch_start(struct clog *c)
 	command.body_case = GANTRY__COMMAND__BODY_EPOCH_START;
 	command.epoch_start = &start;
 	pb_pack(&command, &packed);
-	sequence_log_commands(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
+	assign_log_indexes_and_send(c, &(ProtobufCBinaryData){.data = packed.data, .len = packed.len}, 1, c->node, 0);
 	buf_free(&packed);
 	free(synced);
 }
@@ -104,20 +104,20 @@ static void establish_log_epoch(struct clog *c)
 	c->next_index = c->base_index + 1;
 	c->tail_from = c->next_index;
 	if (c->leader == c->node)
-		append_epoch_start(c);
+		append_epoch_start_log_entry(c);
 	clog__enter_normal_phase(c);
 }
 
-static bool is_log_adopted_by_voters(const struct clog *c, const uint32_t *voters, size_t n)
+static bool has_majority_adopted_log(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	size_t votes = 0;
 
 	for (size_t i = 0; i < c->n_synced; i++)
-		votes += clog__is_voter(voters, n, c->synced[i]);
+		votes += clog__contains_node(voters, n, c->synced[i]);
 	return votes >= n / 2 + !MUTANT(establish_one_vote_short);
 }
 
-void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m)
+void clog__on_peer_adopted_log(struct clog *c, uint32_t sender, const Gantry__ClogAdopted *m)
 {
 	struct clog_peer *p = clog__find_peer(c, sender);
 
@@ -128,12 +128,12 @@ void clog__on_adopted(struct clog *c, uint32_t sender, const Gantry__ClogAdopted
 	p->adopted = true;
 	c->synced[c->n_synced++] = sender;
 	/* The winner leads, so it must have adopted, too. */
-	if (!c->established && is_log_adopted_by_voters(c, c->deciding_voters, c->n_deciding_voters) &&
-	    (!c->n_deciding_old || is_log_adopted_by_voters(c, c->deciding_old, c->n_deciding_old)) &&
+	if (!c->established && has_majority_adopted_log(c, c->deciding_voters, c->n_deciding_voters) &&
+	    (!c->n_deciding_old || has_majority_adopted_log(c, c->deciding_old, c->n_deciding_old)) &&
 	    clog__find_peer(c, c->winner)->adopted)
 		establish_log_epoch(c);
 	else if (c->established)
-		clog__add_action(c, CLOG_ACTION_PHASE, "a member has caught up");
+		clog__queue_output_action(c, CLOG_ACTION_PHASE, "a member has caught up");
 }
 
 void clog__enter_normal_phase(struct clog *c)
@@ -148,7 +148,7 @@ void clog__enter_normal_phase(struct clog *c)
 	clog__on_entries_durable(c);
 }
 
-static bool can_propose_directly(const struct clog *c);
+static bool can_unicast_proposal(const struct clog *c);
 
 /* Sends the first waiting commands, as many as fit, in one PROPOSE. */
 static void send_next_proposal(struct clog *c)
@@ -169,7 +169,7 @@ static void send_next_proposal(struct clog *c)
 	}
 	c->n_queue -= sent.n;
 	memmove(c->queue, c->queue + sent.n, c->n_queue * sizeof(*c->queue));
-	if (c->leader != c->node && can_propose_directly(c))
+	if (c->leader != c->node && can_unicast_proposal(c))
 		sent.direct_ms = c->now_ms;
 	c->sent = mem_realloc(c->sent, (c->n_sent + 1) * sizeof(*c->sent));
 	c->sent[c->n_sent++] = sent;
@@ -178,11 +178,11 @@ static void send_next_proposal(struct clog *c)
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_PROPOSE;
 	m.propose = &propose;
 	if (c->leader == c->node)
-		sequence_log_commands(c, propose.commands, propose.n_commands, c->node, sent.serial);
+		assign_log_indexes_and_send(c, propose.commands, propose.n_commands, c->node, sent.serial);
 	else if (sent.direct_ms)
-		clog__send_direct(c, c->leader, &m, "commands of this node's clients");
+		clog__unicast(c, c->leader, &m, "commands of this node's clients");
 	else
-		clog__send(c, &m, "commands of this node's clients");
+		clog__multicast(c, &m, "commands of this node's clients");
 	for (size_t i = 0; i < propose.n_commands; i++)
 		free(propose.commands[i].data);
 	free(propose.commands);
@@ -220,7 +220,7 @@ void clog__on_propose(struct clog *c, uint32_t sender, const Gantry__ClogPropose
 {
 	if (c->phase == CLOG_NORMAL && c->leader == c->node && (m->epoch == c->epoch || MUTANT(stale_epoch_obeyed)) &&
 	    m->n_commands)
-		sequence_log_commands(c, m->commands, m->n_commands, sender, m->serial);
+		assign_log_indexes_and_send(c, m->commands, m->n_commands, sender, m->serial);
 }
 
 static struct clog_sent pop_sent_proposal(struct clog *c, const Gantry__ClogAppend *m)
@@ -261,8 +261,8 @@ static void append_commands_to_log(struct clog *c, const Gantry__ClogAppend *m, 
 		clog__persist_entries_from(c, m->first_index + skip, "commands in their order");
 }
 
-static void buffer_early_log_append(struct clog *c, const Gantry__ClogAppend *append);
-static void apply_early_log_appends(struct clog *c);
+static void buffer_out_of_order_append(struct clog *c, const Gantry__ClogAppend *append);
+static void apply_out_of_order_appends(struct clog *c);
 
 void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *m, bool direct)
 {
@@ -283,7 +283,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (m->commit_index > c->leader_commit)
 		c->leader_commit = m->commit_index;
 	if (c->caught_up && m->first_index > clog__last_index(c) + 1) {
-		buffer_early_log_append(c, m);
+		buffer_out_of_order_append(c, m);
 		return;
 	}
 	/* It may have arrived over the other way before. */
@@ -294,7 +294,7 @@ void clog__on_append(struct clog *c, uint32_t sender, const Gantry__ClogAppend *
 	if (MUTANT(ack_before_fsync) && c->phase == CLOG_NORMAL)
 		send_log_ack(c, c->direct ? c->leader : 0);
 	clog__on_entries_durable(c);
-	apply_early_log_appends(c);
+	apply_out_of_order_appends(c);
 	if (m->origin == c->node)
 		flush_log_proposals(c);
 }
@@ -306,7 +306,7 @@ void clog__apply_committed(struct clog *c)
 		return;
 	while (c->applied < c->commit) {
 		struct clog_entry *entry = clog__entry(c, c->applied + 1);
-		struct clog_action *a = clog__add_action(c, CLOG_ACTION_COMMIT, "committed");
+		struct clog_action *a = clog__queue_output_action(c, CLOG_ACTION_COMMIT, "committed");
 
 		a->u.commit.index = entry->e->index;
 		a->u.commit.epoch = entry->e->epoch;
@@ -341,7 +341,7 @@ static uint64_t majority_durable_index(struct clog *c, const struct clog_voters 
 		uint64_t index = member_durable_index(c, &c->peers[i], common);
 		size_t at = n;
 
-		if (index <= least || !clog__is_voter(voters->ids, voters->n, c->peers[i].node))
+		if (index <= least || !clog__contains_node(voters->ids, voters->n, c->peers[i].node))
 			continue;
 		for (n++; at && c->acked[at - 1] < index; at--)
 			c->acked[at] = c->acked[at - 1];
@@ -364,7 +364,7 @@ static uint64_t quorum_durable_index(struct clog *c, uint64_t least, bool common
 		beyond += member_durable_index(c, &c->peers[i], common) > least;
 	if (beyond < now->n / 2 + !MUTANT(commit_one_ack_short))
 		return 0;
-	old = clog__old_voters(c);
+	old = clog__voters_before_reconfig(c);
 	best = majority_durable_index(c, now, least, common);
 	by_old = old ? majority_durable_index(c, old, least, common) : best;
 	best = by_old < best ? by_old : best;
@@ -389,7 +389,7 @@ static bool has_proposed_log_entry(const struct clog *c, uint32_t node, uint64_t
 
 /* Acks to the leader, and to the followers whose commands have become durable. These count the ACKs themselves, which
  * saves them the wait for the leader's announcement. Of three voters the leader and the proposer are a quorum. */
-static void send_direct_log_acks(struct clog *c)
+static void unicast_log_acks(struct clog *c)
 {
 	uint64_t after = c->ack_sent > c->commit ? c->ack_sent : c->commit;
 	bool proposers_need_it = c->leader == c->node || clog__voters(c)->n > 3;
@@ -412,7 +412,7 @@ void clog__on_entries_durable(struct clog *c)
 	 * that the ACKs of others have committed need none, because all members count the same ACKs. */
 	if (c->direct) {
 		if (c->durable > c->ack_sent)
-			send_direct_log_acks(c);
+			unicast_log_acks(c);
 	} else if (!c->ack_flying && c->durable > c->ack_sent && c->durable > c->common) {
 		send_log_ack(c, 0);
 	}
@@ -473,7 +473,7 @@ void clog__replication_tick(struct clog *c)
  * index) identifies one command. */
 
 /* Returns whether the leader sends its next APPEND over the direct connections. */
-static bool can_send_append_directly(struct clog *c)
+static bool enter_unicast_mode_if_possible(struct clog *c)
 {
 	if (c->phase == CLOG_NORMAL && c->n_linked + 1 == c->n_members && c->n_synced == c->n_members &&
 	    c->now_ms >= c->direct_not_before_ms)
@@ -482,7 +482,7 @@ static bool can_send_append_directly(struct clog *c)
 }
 
 /* Returns whether this member can send its PROPOSE to the leader alone. */
-static bool can_propose_directly(const struct clog *c)
+static bool can_unicast_proposal(const struct clog *c)
 {
 	return clog__has_direct_link(c, c->leader) && c->now_ms >= c->direct_not_before_ms;
 }
@@ -501,7 +501,7 @@ static bool has_proposed_log_entry(const struct clog *c, uint32_t node, uint64_t
 /* ---- order of messages that arrive over two ways */
 
 /* Keeps an APPEND that arrived before its predecessors. */
-static void buffer_early_log_append(struct clog *c, const Gantry__ClogAppend *append)
+static void buffer_out_of_order_append(struct clog *c, const Gantry__ClogAppend *append)
 {
 	if (!c->n_early)
 		c->early_ms = c->now_ms;
@@ -514,7 +514,7 @@ static void buffer_early_log_append(struct clog *c, const Gantry__ClogAppend *ap
 }
 
 /* Appends those kept APPENDs that follow the log's end. */
-static void apply_early_log_appends(struct clog *c)
+static void apply_out_of_order_appends(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early;) {
 		Gantry__ClogAppend *append = c->early[i];
@@ -534,14 +534,14 @@ static void apply_early_log_appends(struct clog *c)
 
 /* ---- back to the group */
 
-static void send_log_append(struct clog *c, Gantry__ClogAppend *append)
+static void multicast_log_append(struct clog *c, Gantry__ClogAppend *append)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 
 	append->commit_index = c->commit;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_APPEND;
 	m.append = append;
-	clog__send(c, &m, "not every member has it by its connection");
+	clog__multicast(c, &m, "not every member has it by its connection");
 }
 
 /* Repeats the entries from `at` on that one APPEND contained. Returns the index after them. */
@@ -559,7 +559,7 @@ static uint64_t resend_log_entries(struct clog *c, uint64_t at)
 	append.commands = mem_alloc((clog__last_index(c) - at + 1) * sizeof(*append.commands));
 	for (; e && e->origin == first->origin && e->serial == first->serial; e = clog__entry(c, ++at))
 		append.commands[append.n_commands++] = e->e->command;
-	send_log_append(c, &append);
+	multicast_log_append(c, &append);
 	free(append.commands);
 	return at;
 }
@@ -586,14 +586,14 @@ static void fall_back_to_multicast(struct clog *c)
 	while (at <= clog__last_index(c))
 		at = resend_log_entries(c, at);
 	for (size_t i = 0; i < c->n_early; i++)
-		send_log_append(c, c->early[i]);
+		multicast_log_append(c, c->early[i]);
 	/* The ACK must be repeated, because the other members count it, too, from now on. */
 	c->ack_sent = 0;
 	clog__on_entries_durable(c);
 }
 
 /* Drops PROPOSEs that went over the lost connection to the leader, because they may not have arrived. */
-static void drop_sent_proposals(struct clog *c)
+static void drop_unicast_proposals(struct clog *c)
 {
 	size_t kept = 0;
 
@@ -621,7 +621,7 @@ static void on_clog_link_lost(struct clog *c, uint32_t node)
 	}
 	if (c->leader != node)
 		return;
-	drop_sent_proposals(c);
+	drop_unicast_proposals(c);
 	if (!c->direct)
 		return;
 	c->direct = false;
@@ -629,7 +629,7 @@ static void on_clog_link_lost(struct clog *c, uint32_t node)
 	clog__on_entries_durable(c);
 }
 
-void clog__on_link_change(struct clog *c, uint32_t node, bool up)
+void clog__on_peer_connection_change(struct clog *c, uint32_t node, bool up)
 {
 	size_t at = 0;
 
@@ -666,7 +666,7 @@ void clog__send_commit(struct clog *c)
 	ack.commit_index = c->commit;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_ACK;
 	m.ack = &ack;
-	clog__send_direct(c, 0, &m, "committed");
+	clog__unicast(c, 0, &m, "committed");
 	for (size_t i = first; i < c->n_actions && c->now_ms - c->announced_ms <= CLOG_STREAM_MS; i++)
 		c->actions[i].u.send.may_wait =
 			!has_proposed_log_entry(c, c->actions[i].u.send.to, c->commit_sent, c->commit);
@@ -703,5 +703,5 @@ static void check_clog_direct_links(struct clog *c)
 	if (c->leader == c->node)
 		fall_back_to_multicast(c);
 	else
-		drop_sent_proposals(c);
+		drop_unicast_proposals(c);
 }

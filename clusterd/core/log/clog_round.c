@@ -17,11 +17,11 @@ static size_t end_of_log_epoch(const struct clog *c, size_t at)
 	return sorted_lower_bound(c->log, c->n_log, log_entry_epoch_at, c->log[at].e->epoch + 1);
 }
 
-void clog__send_election_sync(struct clog *c)
+void clog__send_election_state(struct clog *c)
 {
 	Gantry__ClogMessage m = GANTRY__CLOG_MESSAGE__INIT;
 	Gantry__ClogSync sync = GANTRY__CLOG_SYNC__INIT;
-	const struct clog_voters *voters = clog__voters(c), *old = clog__old_voters(c);
+	const struct clog_voters *voters = clog__voters(c), *old = clog__voters_before_reconfig(c);
 	Gantry__EpochMark *marks = NULL, **mark_ptrs = NULL;
 	size_t n = 0;
 
@@ -59,7 +59,7 @@ void clog__send_election_sync(struct clog *c)
 	sync.recovery_ms = c->recovery_ms;
 	m.body_case = GANTRY__CLOG_MESSAGE__BODY_SYNC;
 	m.sync = &sync;
-	clog__send(c, &m, "statement for the sync");
+	clog__multicast(c, &m, "statement for the sync");
 	free(marks);
 	free(mark_ptrs);
 }
@@ -82,12 +82,12 @@ void clog__begin_election_round(struct clog *c, uint32_t round, const char *reas
 			gantry__clog_sync__free_unpacked(p->sync, NULL);
 		*p = (struct clog_peer){.node = p->node, .heard_ms = c->now_ms};
 	}
-	clog__reset_direct_links(c);
+	clog__reset_unicast_state(c);
 	clog__catchup_reset(c);
 	clog__drop_proposals(c);
 	clog__set_phase(c, CLOG_SYNC, reason);
 	c->sync_since_ms = c->now_ms;
-	clog__send_election_sync(c);
+	clog__send_election_state(c);
 }
 
 /* Begins a new round on this member's initiative. A muted member cannot: the others would not receive its statement,
@@ -168,27 +168,27 @@ void clog__drop_proposals(struct clog *c)
 
 bool clog__has_direct_link(const struct clog *c, uint32_t node)
 {
-	return clog__is_voter(c->links, c->n_links, node);
+	return clog__contains_node(c->links, c->n_links, node);
 }
 
-static void drop_early_log_append(struct clog *c)
+static void drop_out_of_order_appends(struct clog *c)
 {
 	for (size_t i = 0; i < c->n_early; i++)
 		gantry__clog_append__free_unpacked(c->early[i], NULL);
 	c->n_early = 0;
 }
 
-void clog__reset_direct_links(struct clog *c)
+void clog__reset_unicast_state(struct clog *c)
 {
 	c->direct = false;
 	c->leader_commit = c->commit_sent = c->waits_for = 0;
 	c->n_linked = 0;
 	for (size_t i = 0; i < c->n_members; i++)
 		c->n_linked += clog__has_direct_link(c, c->members[i]);
-	drop_early_log_append(c);
+	drop_out_of_order_appends(c);
 }
 
-void clog__fail(struct clog *c, const char *why)
+void clog__enter_faulty_phase(struct clog *c, const char *why)
 {
 	if (c->phase == CLOG_FAULTY)
 		return;

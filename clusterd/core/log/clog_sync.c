@@ -11,7 +11,7 @@
 
 #include "clusterd/core/log/clog_internal.h"
 
-void clog_mute(struct clog *c, bool mute)
+void clog_suspend_voting(struct clog *c, bool mute)
 {
 	/* The next tick sends the statement. */
 	if (c->mute && !mute)
@@ -19,7 +19,7 @@ void clog_mute(struct clog *c, bool mute)
 	c->mute = mute;
 }
 
-void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
+void clog__on_membership_change(struct clog *c, uint64_t id, const uint32_t *members, size_t n)
 {
 	for (size_t i = 0; i < c->n_members; i++)
 		if (c->peers[i].sync)
@@ -43,7 +43,7 @@ void clog__on_view_change(struct clog *c, uint64_t id, const uint32_t *members, 
 	c->decided = c->established = false;
 	c->leader = 0;
 	c->n_statements = c->n_synced = 0;
-	clog__reset_direct_links(c);
+	clog__reset_unicast_state(c);
 	clog__catchup_reset(c);
 	clog__drop_proposals(c);
 	clog__set_phase(c, CLOG_IDLE, "corosync is not connected");
@@ -65,7 +65,7 @@ static size_t count_election_votes(const struct clog *c, const uint32_t *voters,
 	size_t votes = 0;
 
 	for (size_t i = 0; i < c->n_statements; i++)
-		votes += clog__is_voter(voters, n, c->statements[i]);
+		votes += clog__contains_node(voters, n, c->statements[i]);
 	return votes;
 }
 
@@ -85,13 +85,13 @@ static bool has_half_of_voters(const struct clog *c, const uint32_t *voters, siz
 static bool are_other_voters_fenced(const struct clog *c, const uint32_t *voters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		bool counts =
-			clog__is_voter(c->statements, c->n_statements, voters[i]) || MUTANT(alone_without_confirmation);
+		bool counts = clog__contains_node(c->statements, c->n_statements, voters[i]) ||
+			      MUTANT(alone_without_confirmation);
 
 		for (size_t k = 0; k < c->n_members && !counts; k++) {
 			const Gantry__ClogSync *s = c->peers[k].sync;
 
-			counts = s && clog__is_voter(s->fenced, s->n_fenced, voters[i]);
+			counts = s && clog__contains_node(s->fenced, s->n_fenced, voters[i]);
 		}
 		if (!counts)
 			return false;
@@ -104,7 +104,7 @@ static bool are_other_voters_fenced(const struct clog *c, const uint32_t *voters
  * of them, so each of their disks has what they commit. While a change of the voters is not known to be committed,
  * quorums of the previous voters count as well. After half of the voters continued alone, the previous ones do not
  * count (clog__old_voters), and this half waits until one of them has seen that change committed. */
-static bool can_half_form_quorum(const struct clog *c, const Gantry__ClogSync *best)
+static bool can_half_of_voters_be_quorate(const struct clog *c, const Gantry__ClogSync *best)
 {
 	if (best->voters_index > best->commit_index && !best->n_old_voters)
 		return false;
@@ -114,7 +114,7 @@ static bool can_half_form_quorum(const struct clog *c, const Gantry__ClogSync *b
 
 /* Returns the newest request of an administrator, among the statements, to continue without the missing voters; 0:
  * none. */
-static uint64_t newest_recovery_request(const struct clog *c)
+static uint64_t newest_quorum_recovery_request(const struct clog *c)
 {
 	uint64_t newest = 0;
 
@@ -128,11 +128,11 @@ static uint64_t newest_recovery_request(const struct clog *c)
  * be lost. Each voter must have stated its position or be confirmed as gone, so nobody else can decide with this log.
  * If no voter remains, all members that are present state their position first, because any of them may have the newest
  * log. */
-static bool can_minority_recover(const struct clog *c, const Gantry__ClogSync *best)
+static bool can_minority_force_quorum(const struct clog *c, const Gantry__ClogSync *best)
 {
-	bool enough = newest_recovery_request(c)
+	bool enough = newest_quorum_recovery_request(c)
 			      ? count_election_votes(c, best->voters, best->n_voters) || c->n_statements == c->n_members
-			      : can_half_form_quorum(c, best);
+			      : can_half_of_voters_be_quorate(c, best);
 
 	return enough && are_other_voters_fenced(c, best->voters, best->n_voters) &&
 	       are_other_voters_fenced(c, best->old_voters, best->n_old_voters);
@@ -145,15 +145,15 @@ static void insert_sorted_node_id(uint32_t *nodes, size_t n, uint32_t node)
 	nodes[n] = node;
 }
 
-static void set_deciding_voters(struct clog *c, const Gantry__ClogSync *best, bool alone)
+static void set_election_voters(struct clog *c, const Gantry__ClogSync *best, bool alone)
 {
 	c->alone = alone;
-	c->deciding_recovery_ms = alone ? newest_recovery_request(c) : 0;
+	c->deciding_recovery_ms = alone ? newest_quorum_recovery_request(c) : 0;
 	c->n_deciding_voters = c->n_deciding_old = 0;
 	c->deciding_voters = mem_realloc(c->deciding_voters, (best->n_voters + c->n_statements) * sizeof(uint32_t));
 	c->deciding_old = mem_realloc(c->deciding_old, (best->n_old_voters + 1) * sizeof(uint32_t));
 	for (size_t i = 0; i < best->n_voters; i++)
-		if (!alone || clog__is_voter(c->statements, c->n_statements, best->voters[i]))
+		if (!alone || clog__contains_node(c->statements, c->n_statements, best->voters[i]))
 			c->deciding_voters[c->n_deciding_voters++] = best->voters[i];
 	/* No voter is left: every member with a log becomes one. */
 	for (size_t i = 0, none = !c->n_deciding_voters; none && i < c->n_statements; i++)
@@ -184,7 +184,7 @@ bool clog_is_even_split(struct clog *c)
 	uint32_t node;
 	const Gantry__ClogSync *best = c->phase == CLOG_SYNC && !c->decided ? most_advanced_log_state(c, &node) : NULL;
 
-	return best && best->n_voters && can_half_form_quorum(c, best);
+	return best && best->n_voters && can_half_of_voters_be_quorate(c, best);
 }
 
 /* Decides if the statements so far, in the order of their delivery, form a quorum. */
@@ -200,7 +200,7 @@ static void try_elect_leader(struct clog *c)
 		 (!best->n_old_voters ||
 		  count_election_votes(c, best->old_voters, best->n_old_voters) >= best->n_old_voters / 2 + 1);
 	if (!quorum)
-		alone = can_minority_recover(c, best);
+		alone = can_minority_force_quorum(c, best);
 	if (!quorum && !alone)
 		return;
 	for (size_t i = 0; i < c->n_statements; i++)
@@ -208,15 +208,15 @@ static void try_elect_leader(struct clog *c)
 			accepted = clog__find_peer(c, c->statements[i])->sync->accepted_epoch;
 	c->decided = true;
 	/* Hosts that were given up may have had epochs that nobody here knows, and their agents goals of those. */
-	c->epoch = accepted + 1 + (alone && newest_recovery_request(c) ? CLOG_RECOVERY_EPOCHS : 0);
+	c->epoch = accepted + 1 + (alone && newest_quorum_recovery_request(c) ? CLOG_RECOVERY_EPOCHS : 0);
 	c->base_index = best->last_index;
 	c->base_epoch = best->last_epoch;
 	c->winner_first = best->first_index;
-	set_deciding_voters(c, best, alone);
+	set_election_voters(c, best, alone);
 	clog__catchup_begin(c);
 }
 
-void clog__on_election_sync(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync)
+void clog__on_peer_election_state(struct clog *c, uint32_t sender, const Gantry__ClogSync *sync)
 {
 	struct clog_peer *p = clog__find_peer(c, sender);
 
@@ -243,10 +243,10 @@ void clog__election_tick(struct clog *c)
 	if (status.phase == CLOG_SYNC && status.n_voters && c->now_ms - c->sync_since_ms >= CLOG_SYNC_STUCK_MS)
 		clog__restart_election(c, "the sync does not come to a decision");
 	else if (c->now_ms - c->sync_sent_ms >= CLOG_SYNC_REPEAT_MS)
-		clog__send_election_sync(c);
+		clog__send_election_state(c);
 }
 
-void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
+void clog__on_voters_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t recovery_ms)
 {
 	if (c->phase != CLOG_SYNC || c->decided)
 		return;
@@ -254,7 +254,7 @@ void clog__on_fenced(struct clog *c, const uint32_t *nodes, size_t n, uint64_t r
 	c->n_fenced = 0;
 	c->recovery_ms = recovery_ms;
 	for (size_t i = 0; i < n; i++)
-		if (!clog__is_voter(c->members, c->n_members, nodes[i]))
+		if (!clog__contains_node(c->members, c->n_members, nodes[i]))
 			c->fenced[c->n_fenced++] = nodes[i];
 	clog__restart_election(c, "the other voters are confirmed dead");
 }
@@ -299,7 +299,7 @@ void clog_get_status(const struct clog *c, struct clog_status *ret)
 	known_voters(c, &ret->voters, &ret->n_voters);
 	ret->quorum = ret->n_voters / 2 + 1;
 	for (size_t i = 0; c->phase == CLOG_SYNC && i < c->n_members; i++)
-		here += clog__is_voter(ret->voters, ret->n_voters, c->members[i]);
+		here += clog__contains_node(ret->voters, ret->n_voters, c->members[i]);
 	if (c->phase == CLOG_SYNC && !c->decided && ret->n_voters && here < ret->quorum)
 		ret->phase = CLOG_IDLE;
 	switch (ret->phase) {

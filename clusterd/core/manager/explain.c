@@ -9,7 +9,7 @@
 
 #define QUERY(x) GANTRY__PLAN_QUERY__PLAN_QUERY_##x
 
-static const char *host_name_at(const struct model *m, int i)
+static const char *host_name_at_index(const struct model *m, int i)
 {
 	return i >= 0 ? m->state->hosts[i]->name : NULL;
 }
@@ -36,7 +36,7 @@ static void add_host_placement_scores(const struct model *m, struct sched *s, si
 {
 	_cleanup_free_ struct sched_result *verdicts = mem_alloc(m->state->n_hosts * sizeof(*verdicts));
 
-	pb_set_string(&planned->host, host_name_at(m, sched_place_domain(s, domain, verdicts)));
+	pb_set_string(&planned->host, host_name_at_index(m, sched_place_domain(s, domain, verdicts)));
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		Gantry__PlanVerdict *v = PB_NEW(Gantry__PlanVerdict, gantry__plan_verdict__init);
 
@@ -44,10 +44,10 @@ static void add_host_placement_scores(const struct model *m, struct sched *s, si
 		pb_set_string(&v->filter, verdicts[i].filter);
 		pb_set_string(&v->why, verdicts[i].why);
 		v->score = verdicts[i].score;
-		for (size_t k = 0; !verdicts[i].filter && sched_score_part_name(k); k++) {
+		for (size_t k = 0; !verdicts[i].filter && sched_score_component_name(k); k++) {
 			Gantry__PlanPart *part = PB_NEW(Gantry__PlanPart, gantry__plan_part__init);
 
-			pb_set_string(&part->name, sched_score_part_name(k));
+			pb_set_string(&part->name, sched_score_component_name(k));
 			part->points = verdicts[i].parts[k];
 			PB_APPEND(v, parts, part);
 		}
@@ -63,8 +63,8 @@ static void add_planned_migrations(const struct model *m, const struct sched_pla
 
 		pb_set_string(&step->action, "migrate");
 		pb_set_string(&step->domain, m->state->domains[is->domain]->spec->name);
-		pb_set_string(&step->from, host_name_at(m, is->from));
-		pb_set_string(&step->to, host_name_at(m, is->to));
+		pb_set_string(&step->from, host_name_at_index(m, is->from));
+		pb_set_string(&step->to, host_name_at_index(m, is->to));
 		pb_set_string(&step->reason, is->reason);
 		step->after = is->after;
 		PB_APPEND(planned, steps, step);
@@ -103,11 +103,11 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	if (request->query == QUERY(RULES))
 		add_rule_violations(m, planner_get_scheduler(p), planned);
 	else if (d)
-		add_host_placement_scores(m, planner_get_scheduler(p), model_domain_position(m, d->id), planned);
+		add_host_placement_scores(m, planner_get_scheduler(p), model_domain_array_index(m, d->id), planned);
 	else if (request->query == QUERY(DRAIN))
 		manager_drain_predict(m, p, model_host(m, request->name), planned);
 	else if (request->query == QUERY(MODE))
-		manager_predict_host_mode(m, p, model_host(m, request->name), planned);
+		manager_predict_host_mode_change(m, p, model_host(m, request->name), planned);
 	else
 		rc = explain_balance_plan(m, p, &by->loads, planned);
 	planner_free(p);
@@ -119,8 +119,8 @@ static int explain_scheduler_query(const struct model *m, const struct explain_b
 	return 0;
 }
 
-int explain(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
-	    Gantry__CtlPlanned **ret, struct err *err)
+int explain_placement_query(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
+			    Gantry__CtlPlanned **ret, struct err *err)
 {
 	Gantry__CmdDomainCreate create = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	Gantry__CmdHostMode mode = GANTRY__CMD_HOST_MODE__INIT;

@@ -15,5 +15,5 @@ struct explain_by {
 /* Answers without changing anything. The caller owns *ret (gantry__ctl_planned__free_unpacked). Returns -ENOENT if the
  * domain or host does not exist; a domain or host mode that the real command would refuse is refused, too, with the
  * errors of model_dry_run(). */
-int explain(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
-	    Gantry__CtlPlanned **ret, struct err *err);
+int explain_placement_query(const struct model *m, const struct explain_by *by, const Gantry__CtlPlanRequest *request,
+			    Gantry__CtlPlanned **ret, struct err *err);

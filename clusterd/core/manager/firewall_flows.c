@@ -6,7 +6,7 @@
 #include "lib/cluster/firewall_owners.h"
 #include "clusterd/core/model/model_internal.h"
 
-#define AT_ONCE 32 /* flows in one call */
+#define FLOWS_PER_BATCH 32 /* flows in one call */
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
 struct firewall_flows {
@@ -18,12 +18,12 @@ struct firewall_flows {
 
 static const Gantry__Domain *domain_by_id(const struct model *m, uint32_t id)
 {
-	size_t at = model_domain_position(m, id);
+	size_t at = model_domain_array_index(m, id);
 
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
-struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantry__User *user)
+struct firewall_flows *firewall_flows_new_log_query(const struct model *m, const Gantry__User *user)
 {
 	struct firewall_flows *f = mem_alloc(sizeof(*f));
 	size_t n = 0;
@@ -31,7 +31,7 @@ struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantr
 	f->out = PB_NEW(Gantry__CtlFirewallFlows, gantry__ctl_firewall_flows__init);
 	f->owners = firewall_address_owners_build(m->state);
 	for (size_t i = 0; i < f->owners.n; i++)
-		if (access_sees_item(m, user, domain_by_id(m, f->owners.list[i].domain)))
+		if (access_user_sees_object(m, user, domain_by_id(m, f->owners.list[i].domain)))
 			f->owners.list[n++] = f->owners.list[i];
 	f->owners.n = n;
 	return f;
@@ -40,9 +40,9 @@ struct firewall_flows *firewall_flows_refused(const struct model *m, const Gantr
 static bool is_firewall_command(const Gantry__Command *command)
 {
 	switch (command ? command->body_case : GANTRY__COMMAND__BODY__NOT_SET) {
-	case GANTRY__COMMAND__BODY_FIREWALL_ADD:
-	case GANTRY__COMMAND__BODY_FIREWALL_REMOVE:
-	case GANTRY__COMMAND__BODY_FIREWALL_USE:
+	case GANTRY__COMMAND__BODY_FIREWALL_RULE_CREATE:
+	case GANTRY__COMMAND__BODY_FIREWALL_RULE_DELETE:
+	case GANTRY__COMMAND__BODY_FIREWALL_ASSIGN:
 	case GANTRY__COMMAND__BODY_FIREWALL_SET:
 	case GANTRY__COMMAND__BODY_FIREWALL_DELETE:
 		return true;
@@ -51,8 +51,8 @@ static bool is_firewall_command(const Gantry__Command *command)
 	}
 }
 
-int firewall_flows_changed_by(const struct model *m, const Gantry__Command *command, struct firewall_flows **ret,
-			      struct err *err)
+int firewall_flows_new_dry_run(const struct model *m, const Gantry__Command *command, struct firewall_flows **ret,
+			       struct err *err)
 {
 	Gantry__ClusterModel sets = GANTRY__CLUSTER_MODEL__INIT;
 	Gantry__Command body = GANTRY__COMMAND__INIT;
@@ -63,13 +63,13 @@ int firewall_flows_changed_by(const struct model *m, const Gantry__Command *comm
 		return err_set_status(err, EINVAL, STATUS(USAGE), "only a change of a rule set can be tried on flows");
 	/* The header is the client's, and could name another request, whose stored result would be the answer. */
 	body.body_case = command->body_case;
-	body.firewall_add = command->firewall_add; /* a union: each body has this place */
+	body.firewall_rule_create = command->firewall_rule_create; /* a union: each body has this place */
 	rc = model_copy_after_command(m, &body, &after, err);
 	if (rc < 0)
 		return rc;
 	sets.firewall_sets = after.state->firewall_sets;
 	sets.n_firewall_sets = after.state->n_firewall_sets;
-	*ret = firewall_flows_refused(m, NULL);
+	*ret = firewall_flows_new_log_query(m, NULL);
 	(*ret)->after = pb_clone(&sets);
 	model_free(&after);
 	return 0;
@@ -85,8 +85,8 @@ struct peers {
 	size_t n;
 };
 
-static void add_flow_peers(struct peers *peers, const struct firewall_flows *f, const struct model *m,
-			   const char *address)
+static void add_firewall_flow_peer_domains(struct peers *peers, const struct firewall_flows *f, const struct model *m,
+					   const char *address)
 {
 	const struct firewall_owner *owners = NULL;
 	size_t n = firewall_address_owners_find(&f->owners, address, &owners);
@@ -96,12 +96,12 @@ static void add_flow_peers(struct peers *peers, const struct firewall_flows *f, 
 			peers->n++;
 }
 
-static bool flow_peer_matches_rule(void *data, const char *name)
+static bool flow_peer_matches_selector(void *data, const char *name)
 {
 	const struct peers *peers = data;
 
 	for (size_t i = 0; i < peers->n; i++)
-		if (firewall_selects_domain(name, peers->list[i]))
+		if (firewall_selector_matches_domain(name, peers->list[i]))
 			return true;
 	return false;
 }
@@ -114,8 +114,12 @@ struct sets {
 static bool is_flow_allowed(const struct sets *sets, const Gantry__FirewallFlow *flow, struct peers *peers)
 {
 	uint8_t ip[FIREWALL_IP_BYTES];
-	const struct firewall_packet packet = {
-		flow->direction, (uint8_t)flow->ip_protocol, (uint16_t)flow->port, ip, flow_peer_matches_rule, peers};
+	const struct firewall_packet packet = {flow->direction,
+					       (uint8_t)flow->ip_protocol,
+					       (uint16_t)flow->port,
+					       ip,
+					       flow_peer_matches_selector,
+					       peers};
 
 	/* No rule allows a frame that is not IP. */
 	if (!firewall_ip_parse(flow->peer_ip, ip))
@@ -194,7 +198,7 @@ size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m,
 				size_t from)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(m, seen->uuid);
-	size_t end = from + AT_ONCE < seen->n_flows ? from + AT_ONCE : seen->n_flows;
+	size_t end = from + FLOWS_PER_BATCH < seen->n_flows ? from + FLOWS_PER_BATCH : seen->n_flows;
 	struct sets now, then;
 
 	if (!d)
@@ -210,8 +214,8 @@ size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m,
 		struct peers peers = {0};
 		bool refused;
 
-		add_flow_peers(&peers, f, m, flow->peer_ip);
-		add_flow_peers(&peers, f, m, flow->peer_mac);
+		add_firewall_flow_peer_domains(&peers, f, m, flow->peer_ip);
+		add_firewall_flow_peer_domains(&peers, f, m, flow->peer_mac);
 		refused = f->after ? !is_flow_allowed(&then, flow, &peers) : flow->refused;
 		if (f->after ? !flow->spoofed && refused == is_flow_allowed(&now, flow, &peers) : refused)
 			add_firewall_flow(f, d, flow, &peers, refused);
@@ -219,7 +223,7 @@ size_t firewall_flows_add_batch(struct firewall_flows *f, const struct model *m,
 	return end;
 }
 
-Gantry__CtlFirewallFlows *firewall_flows_finish(struct firewall_flows *f, uint64_t now_ms)
+Gantry__CtlFirewallFlows *firewall_flows_build_result(struct firewall_flows *f, uint64_t now_ms)
 {
 	Gantry__CtlFirewallFlows *out = f->out;
 

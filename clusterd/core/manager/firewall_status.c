@@ -12,20 +12,20 @@ static int compare_name_strings(const void *a, const void *b)
 }
 
 /* covered: by the position of a domain; is set for those that use the set. */
-static void add_rule_set_domains(const Gantry__ClusterModel *s, const Gantry__FirewallSet *set, bool *covered,
-				 Gantry__FirewallSetStatus *status, size_t shown)
+static void add_domains_using_rule_set(const Gantry__ClusterModel *s, const Gantry__FirewallSet *set, bool *covered,
+				       Gantry__FirewallSetStatus *status, size_t shown)
 {
 	char **names = mem_alloc((s->n_domains + 1) * sizeof(*names));
 
 	for (size_t i = 0; set->n_who && i < s->n_domains; i++) {
-		if (s->domains[i]->is_template || !firewall_ruleset_protects(set, s->domains[i]))
+		if (s->domains[i]->is_template || !firewall_ruleset_covers_domain(set, s->domains[i]))
 			continue;
 		covered[i] = true;
 		names[status->domain_count++] = s->domains[i]->spec->name;
 	}
 	qsort(names, status->domain_count, sizeof(*names), compare_name_strings);
-	pb_strings_set(&status->domains, &status->n_domains, names,
-		       status->domain_count < shown ? status->domain_count : shown);
+	pb_set_string_array(&status->domains, &status->n_domains, names,
+			    status->domain_count < shown ? status->domain_count : shown);
 	free(names);
 }
 
@@ -34,7 +34,7 @@ static Gantry__FirewallSetStatus *firewall_rule_set_status_new(const Gantry__Fir
 	Gantry__FirewallSetStatus *status = PB_NEW(Gantry__FirewallSetStatus, gantry__firewall_set_status__init);
 
 	pb_set_string(&status->name, set->name);
-	pb_strings_set(&status->who, &status->n_who, set->who, set->n_who);
+	pb_set_string_array(&status->who, &status->n_who, set->who, set->n_who);
 	for (size_t i = 0; i < set->n_rules; i++) {
 		Gantry__FirewallRuleStatus *rule =
 			PB_NEW(Gantry__FirewallRuleStatus, gantry__firewall_rule_status__init);
@@ -61,8 +61,8 @@ int firewall_status_new(const struct model *m, const char *only, Gantry__CtlFire
 	for (size_t i = 0; i < s->n_firewall_sets; i++) {
 		Gantry__FirewallSetStatus *status = firewall_rule_set_status_new(s->firewall_sets[i]);
 
-		add_rule_set_domains(s, s->firewall_sets[i], covered, status,
-				     LIMIT_FIREWALL_SHOWN_DOMAINS / (*only ? 1 : s->n_firewall_sets));
+		add_domains_using_rule_set(s, s->firewall_sets[i], covered, status,
+					   LIMIT_FIREWALL_SHOWN_DOMAINS / (*only ? 1 : s->n_firewall_sets));
 		if (!*only || model_str_equal(status->name, only))
 			PB_APPEND(all, sets, status);
 		else
@@ -90,7 +90,7 @@ void firewall_status_add_counters(Gantry__CtlFirewallSets *status, const struct 
 	for (size_t i = 0; d && i < status->n_sets; i++) {
 		const Gantry__FirewallSet set = {.who = status->sets[i]->who, .n_who = status->sets[i]->n_who};
 
-		if (!firewall_ruleset_protects(&set, d))
+		if (!firewall_ruleset_covers_domain(&set, d))
 			continue;
 		status->sets[i]->refused_in += seen->refused_in;
 		status->sets[i]->refused_out += seen->refused_out;

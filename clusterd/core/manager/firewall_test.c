@@ -14,7 +14,7 @@
 	pb_array_insert(&(tested)->notes, &(tested)->n_notes, (tested)->n_notes, str_printf(__VA_ARGS__))
 
 /* One end of the connection. */
-struct side {
+struct endpoint {
 	const Gantry__Domain *d; /* NULL: a machine outside the cluster */
 	const Gantry__Nic *nic;	 /* that the connection uses; NULL: d has none, or is NULL */
 	uint8_t ip[FIREWALL_IP_BYTES];
@@ -33,7 +33,7 @@ static bool nic_has_address(const Gantry__Nic *nic, const uint8_t *ip)
 	return false;
 }
 
-static int resolve_firewall_endpoint(const struct model *m, const char *text, struct side *ret, struct err *err)
+static int resolve_firewall_endpoint(const struct model *m, const char *text, struct endpoint *ret, struct err *err)
 {
 	struct firewall_owners owners;
 	const struct firewall_owner *owner;
@@ -47,7 +47,7 @@ static int resolve_firewall_endpoint(const struct model *m, const char *text, st
 	}
 	owners = firewall_address_owners_build(m->state);
 	if (firewall_address_owners_find(&owners, text, &owner))
-		ret->d = m->state->domains[model_domain_position(m, owner->domain)];
+		ret->d = m->state->domains[model_domain_array_index(m, owner->domain)];
 	firewall_address_owners_free(&owners);
 	return 0;
 }
@@ -55,28 +55,28 @@ static int resolve_firewall_endpoint(const struct model *m, const char *text, st
 /* ---- the way between the two --------------------------------------------------- */
 
 /* Returns the i-th NIC of the side if the connection can use it, or NULL. */
-static const Gantry__Nic *usable_nic_at(const struct side *side, size_t i)
+static const Gantry__Nic *firewall_endpoint_nic_at(const struct endpoint *side, size_t i)
 {
 	const Gantry__Nic *nic = side->d->spec->nics[i];
 
 	return !side->by_address || nic_has_address(nic, side->ip) ? nic : NULL;
 }
 
-static size_t count_endpoint_nics(const struct side *side)
+static size_t count_firewall_endpoint_nics(const struct endpoint *side)
 {
 	return side->d ? side->d->spec->n_nics : 0;
 }
 
 /* Chooses two NICs in the same Ethernet segment, and returns true; otherwise the first NIC of each side. */
-static bool choose_endpoint_nics(struct side *from, struct side *to)
+static bool choose_firewall_endpoint_nics(struct endpoint *from, struct endpoint *to)
 {
-	for (size_t i = count_endpoint_nics(from); i-- > 0;)
-		from->nic = usable_nic_at(from, i) ?: from->nic;
-	for (size_t k = count_endpoint_nics(to); k-- > 0;)
-		to->nic = usable_nic_at(to, k) ?: to->nic;
-	for (size_t i = 0; i < count_endpoint_nics(from); i++) {
-		for (size_t k = 0; k < count_endpoint_nics(to); k++) {
-			const Gantry__Nic *a = usable_nic_at(from, i), *b = usable_nic_at(to, k);
+	for (size_t i = count_firewall_endpoint_nics(from); i-- > 0;)
+		from->nic = firewall_endpoint_nic_at(from, i) ?: from->nic;
+	for (size_t k = count_firewall_endpoint_nics(to); k-- > 0;)
+		to->nic = firewall_endpoint_nic_at(to, k) ?: to->nic;
+	for (size_t i = 0; i < count_firewall_endpoint_nics(from); i++) {
+		for (size_t k = 0; k < count_firewall_endpoint_nics(to); k++) {
+			const Gantry__Nic *a = firewall_endpoint_nic_at(from, i), *b = firewall_endpoint_nic_at(to, k);
 
 			if (!a || !b || !model_str_equal(a->bridge, b->bridge) || !model_str_equal(a->vlan, b->vlan))
 				continue;
@@ -88,7 +88,7 @@ static bool choose_endpoint_nics(struct side *from, struct side *to)
 	return false;
 }
 
-static void identify_firewall_endpoint(struct side *side, bool neighbours)
+static void identify_firewall_endpoint(struct endpoint *side, bool neighbours)
 {
 	const char *list = side->nic ? side->nic->ip : "";
 
@@ -98,10 +98,10 @@ static void identify_firewall_endpoint(struct side *side, bool neighbours)
 }
 
 /* Finds out what the firewall of each side sees of the other one. */
-static void resolve_packet_path(const struct model *m, struct side *from, struct side *to,
-				Gantry__CtlFirewallTested *out)
+static void resolve_firewall_test_path(const struct model *m, struct endpoint *from, struct endpoint *to,
+				       Gantry__CtlFirewallTested *out)
 {
-	bool neighbours = choose_endpoint_nics(from, to);
+	bool neighbours = choose_firewall_endpoint_nics(from, to);
 	const Gantry__Network *n = from->nic ? model_network(m, from->nic->bridge) : NULL;
 
 	identify_firewall_endpoint(from, neighbours);
@@ -115,11 +115,11 @@ static void resolve_packet_path(const struct model *m, struct side *from, struct
 
 /* ---- verdicts ------------------------------------------------------------------ */
 
-static bool test_peer_matches_rule(void *data, const char *name)
+static bool fw_endpoint_matches_selector(void *data, const char *name)
 {
-	const struct side *peer = data;
+	const struct endpoint *peer = data;
 
-	return peer->known && firewall_selects_domain(name, peer->d);
+	return peer->known && firewall_selector_matches_domain(name, peer->d);
 }
 
 /* Says what the set allows of the packet's service, and notes rules that would match if more were known of the peer. */
@@ -127,7 +127,7 @@ static void explain_firewall_denial(const Gantry__FirewallSet *set, const struct
 				    struct buf *why, bool *ret_unsure)
 {
 	_cleanup_free_ char *service = firewall_service_to_string(packet->ip_protocol, packet->port);
-	const struct side *peer = packet->data;
+	const struct endpoint *peer = packet->data;
 	size_t n = 0;
 
 	buf_printf(why, "%s%s, which ", why->len ? "; and by " : "refused by ", set->name);
@@ -136,9 +136,9 @@ static void explain_firewall_denial(const Gantry__FirewallSet *set, const struct
 
 		if (!firewall_rule_covers_service(set->rules[i], packet))
 			continue;
-		*ret_unsure = *ret_unsure ||
-			      (firewall_is_domain_selector(name) ? peer->d && firewall_selects_domain(name, peer->d)
-								 : !peer->has_ip);
+		*ret_unsure = *ret_unsure || (firewall_is_domain_selector(name)
+						      ? peer->d && firewall_selector_matches_domain(name, peer->d)
+						      : !peer->has_ip);
 		if (!n)
 			buf_printf(why, "allows %s only %s %s", service, packet->direction == IN ? "from" : "to", name);
 		else if (n <= MAX_PEERS_SHOWN)
@@ -174,18 +174,18 @@ static char *explain_firewall_verdict(const Gantry__FirewallSet *const *sets, si
 	return (char *)buf_str(&why);
 }
 
-static void evaluate_endpoint_firewall(const struct model *m, const struct side *side, struct side *peer,
+static void evaluate_endpoint_firewall(const struct model *m, const struct endpoint *side, struct endpoint *peer,
 				       struct firewall_packet packet, Gantry__CtlFirewallTested *out)
 {
 	Gantry__FirewallVerdict *verdict = PB_NEW(Gantry__FirewallVerdict, gantry__firewall_verdict__init);
-	const Gantry__Nic *unfiltered = firewall_unfiltered_nic(m->state, side->d);
+	const Gantry__Nic *unfiltered = firewall_find_sriov_nic(m->state, side->d);
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
 	size_t n = firewall_rulesets_of_domain(m->state, side->d, sets);
 	const char *name = side->d->spec->name;
 	bool unsure = false;
 
 	packet.peer_ip = peer->has_ip ? peer->ip : NULL;
-	packet.peer_is = test_peer_matches_rule;
+	packet.peer_is = fw_endpoint_matches_selector;
 	packet.data = peer;
 	pb_set_string(&verdict->domain, name);
 	verdict->direction = packet.direction;
@@ -207,7 +207,7 @@ int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTes
 			     Gantry__CtlFirewallTested **ret, struct err *err)
 {
 	struct firewall_packet packet = {0};
-	struct side from = {0}, to = {0};
+	struct endpoint from = {0}, to = {0};
 	int rc = firewall_service_parse(test->service, &packet, err);
 
 	rc = rc ?: resolve_firewall_endpoint(m, test->from, &from, err);
@@ -220,7 +220,7 @@ int firewall_test_connection(const struct model *m, const Gantry__CtlFirewallTes
 					     : "neither address is in the ip= of a domain; name the domain instead");
 	*ret = PB_NEW(Gantry__CtlFirewallTested, gantry__ctl_firewall_tested__init);
 	(*ret)->allowed = true;
-	resolve_packet_path(m, &from, &to, *ret);
+	resolve_firewall_test_path(m, &from, &to, *ret);
 	packet.direction = OUT;
 	if (from.d)
 		evaluate_endpoint_firewall(m, &from, &to, packet, *ret);

@@ -17,7 +17,7 @@ struct manager *manager_new(void)
 	return mem_alloc(sizeof(struct manager));
 }
 
-static void clear_manager_step(struct manager *mgr)
+static void free_manager_step_state(struct manager *mgr)
 {
 	for (size_t i = 0; i < mgr->n_commands; i++)
 		gantry__command__free_unpacked(mgr->commands[i], NULL);
@@ -53,7 +53,7 @@ void manager_free(struct manager *mgr)
 {
 	if (!mgr)
 		return;
-	clear_manager_step(mgr);
+	free_manager_step_state(mgr);
 	planner_free(mgr->planner);
 	clear_host_loads(mgr);
 	free(mgr->watched);
@@ -96,13 +96,13 @@ static void prune_pending_decisions(struct manager *mgr)
 /* ---- what is kept between steps (docs/internals/model.md) -------------------- */
 
 /* Returns false if no decision about the host can be due. */
-static bool host_needs_watching(const struct manager *mgr, const Gantry__Host *h)
+static bool host_may_need_ha_decision(const struct manager *mgr, const Gantry__Host *h)
 {
 	return h->state != HOST(ONLINE) || h->mode != MODE(ACTIVE) || h->waking || h->n_lost_pools ||
 	       !manager__contains_node_id(mgr->members, mgr->n_members, h->node_id);
 }
 
-static void update_watched_hosts(struct manager *mgr, const struct model *m)
+static void update_hosts_needing_decisions(struct manager *mgr, const struct model *m)
 {
 	if (mgr->layout && mgr->layout == model_layout_version(m))
 		return;
@@ -111,7 +111,7 @@ static void update_watched_hosts(struct manager *mgr, const struct model *m)
 	mgr->watched = mem_realloc(mgr->watched, m->state->n_hosts * sizeof(*mgr->watched));
 	mgr->n_watched = 0;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (host_needs_watching(mgr, m->state->hosts[i]))
+		if (host_may_need_ha_decision(mgr, m->state->hosts[i]))
 			mgr->watched[mgr->n_watched++] = m->state->hosts[i];
 }
 
@@ -121,9 +121,9 @@ bool manager_cache_is_valid(struct manager *mgr, const struct model *m)
 	size_t n = 0;
 	bool right = true;
 
-	update_watched_hosts(mgr, m);
+	update_hosts_needing_decisions(mgr, m);
 	for (size_t i = 0; right && i < m->state->n_hosts; i++)
-		if (host_needs_watching(mgr, m->state->hosts[i]))
+		if (host_may_need_ha_decision(mgr, m->state->hosts[i]))
 			right = n < mgr->n_watched && mgr->watched[n++] == m->state->hosts[i];
 	if (!right || !mgr->planner)
 		return right;
@@ -207,7 +207,7 @@ static void rearm_ha_if_due(struct manager *mgr, const struct model *m)
 	if (!model_is_ha_disarmed(m))
 		return;
 	if (mgr->wall_ms < ha->until_ms &&
-	    mgr->now_ms - manager__state_since_ms(mgr, "disarmed", "cluster", ha->until_ms) < ha->for_ms)
+	    mgr->now_ms - manager__state_entered_at_ms(mgr, "disarmed", "cluster", ha->until_ms) < ha->for_ms)
 		return;
 	if (!manager__may_propose(mgr, "arm", "cluster", ha->until_ms))
 		return;
@@ -228,7 +228,7 @@ static void copy_node_ids(uint32_t **ids, size_t *n, const uint32_t *from, size_
 	qsort(*ids, *n, sizeof(**ids), manager__compare_node_ids);
 }
 
-static void update_manager_members(struct manager *mgr, const struct manager_event *event)
+static void update_manager_membership(struct manager *mgr, const struct manager_event *event)
 {
 	copy_node_ids(&mgr->members, &mgr->n_members, event->u.members.members, event->u.members.n_members);
 	copy_node_ids(&mgr->synced, &mgr->n_synced, event->u.members.synced, event->u.members.n_synced);
@@ -254,14 +254,14 @@ static void update_host_loads(struct manager *mgr, const struct planner_loads *l
 
 /* Drains and the balance belong here: they may only use the capacity that the waiting domains have left in this step.
  */
-static void decide_placements(struct manager *mgr, const struct model *m, enum manager_event_type event)
+static void decide_capacity_dependent_work(struct manager *mgr, const struct model *m, enum manager_event_type event)
 {
 	mgr->postponed = event == MANAGER_EVENT_MODEL && mgr->now_ms < mgr->rest_until_ms;
 	if (mgr->postponed)
 		return;
 	manager__place_waiting_domains(mgr, m);
 	manager__decide_drains(mgr, m);
-	manager__decide_roll(mgr, m);
+	manager__advance_rolling_maint(mgr, m);
 	/* One per plan and second. */
 	if (event == MANAGER_EVENT_TICK) {
 		manager__decide_backups(mgr, m);
@@ -272,7 +272,7 @@ static void decide_placements(struct manager *mgr, const struct model *m, enum m
 	manager__decide_host_power(mgr, m, event == MANAGER_EVENT_LOADS);
 }
 
-uint64_t manager_due_ms(const struct manager *mgr)
+uint64_t manager_next_deadline_ms(const struct manager *mgr)
 {
 	return mgr->postponed ? mgr->rest_until_ms : UINT64_MAX;
 }
@@ -280,7 +280,7 @@ uint64_t manager_due_ms(const struct manager *mgr)
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n)
 {
-	clear_manager_step(mgr);
+	free_manager_step_state(mgr);
 	mgr->now_ms = event->now_ms;
 	mgr->began_ms = mgr->began_ms ?: event->now_ms;
 	mgr->wall_ms = event->wall_ms;
@@ -288,7 +288,7 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	prune_pending_decisions(mgr);
 	mgr->epoch = event->epoch;
 	if (event->type == MANAGER_EVENT_MEMBERS)
-		update_manager_members(mgr, event);
+		update_manager_membership(mgr, event);
 	if (event->type == MANAGER_EVENT_LOADS)
 		update_host_loads(mgr, &event->u.loads);
 	if (event->type == MANAGER_EVENT_FENCED)
@@ -304,14 +304,14 @@ void manager_step(struct manager *mgr, const struct model *m, const struct manag
 	/* Without members no host is lost yet. And the model must have a command of this epoch; otherwise the previous
 	 * leader's last commands may not be applied yet. */
 	if (mgr->n_members && m->state->applied_epoch == mgr->epoch) {
-		update_watched_hosts(mgr, m);
+		update_hosts_needing_decisions(mgr, m);
 		rearm_ha_if_due(mgr, m);
-		manager__decide_hosts(mgr, m);
+		manager__decide_host_states(mgr, m);
 		MODEL_EACH (i, m, MODEL_SET_MIGRATIONS)
 			decide_migration_abort(mgr, m, m->state->tasks[i]);
-		manager__decide_volumes(mgr, m);
+		manager__assign_volume_hosts(mgr, m);
 		manager__assign_gateways(mgr, m);
-		decide_placements(mgr, m, event->type);
+		decide_capacity_dependent_work(mgr, m, event->type);
 	}
 	*ret = mgr->actions;
 	*ret_n = mgr->n_actions;

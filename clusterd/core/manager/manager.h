@@ -76,7 +76,7 @@ void manager_free(struct manager *mgr);
 void manager_step(struct manager *mgr, const struct model *m, const struct manager_event *event,
 		  const struct manager_action **ret, size_t *ret_n);
 /* Returns when (monotonic) to repeat a MANAGER_EVENT_MODEL whose decisions the manager has postponed, or UINT64_MAX. */
-uint64_t manager_due_ms(const struct manager *mgr);
+uint64_t manager_next_deadline_ms(const struct manager *mgr);
 /* Returns whether what the manager keeps between its steps is what it would derive from the model now. For tests. */
 bool manager_cache_is_valid(struct manager *mgr, const struct model *m);
 /* Lists the steps with which a drain of the host would move or stop each of its domains now. blocked: the domains that
@@ -84,8 +84,8 @@ bool manager_cache_is_valid(struct manager *mgr, const struct model *m);
 void manager_drain_predict(const struct model *m, struct planner *planner, const Gantry__Host *h,
 			   Gantry__CtlPlanned *planned);
 /* Lists what the host's present mode means for its domains. */
-void manager_predict_host_mode(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			       Gantry__CtlPlanned *planned);
+void manager_predict_host_mode_change(const struct model *m, struct planner *planner, const Gantry__Host *h,
+				      Gantry__CtlPlanned *planned);
 /* Plans the moves that the cluster's balancing policy requires now. plan: must be empty. Returns 0 or -ENOMEM. */
 int manager_balance_plan(const struct model *m, struct planner *planner, struct sched_plan *plan);
 /* Returns why the leader does not balance now, for users, or NULL. */
@@ -93,4 +93,4 @@ const char *manager_balance_wait_reason(const struct model *m, const struct plan
 /* Returns whether all domains could move away from each host of a rolling maintenance in its turn. ret_stays: the
  * domains that cannot, and why; a roll that may stop domains continues anyway. First fills in how many hosts are
  * maintained at once. */
-bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays);
+bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays);

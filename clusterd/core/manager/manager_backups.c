@@ -22,7 +22,7 @@ static unsigned count_running_backups(const struct model *m, const char *host, c
 }
 
 /* Returns whether the domain is stopped, and no backup has what its guest wrote last. */
-static bool is_stopped_without_backup(const Gantry__Domain *d, const Gantry__BackupRecord *r)
+static bool is_stopped_with_stale_backup(const Gantry__Domain *d, const Gantry__BackupRecord *r)
 {
 	return d->state == DOM(STOPPED) && !*d->host && !(r && r->at_rest);
 }
@@ -30,19 +30,19 @@ static bool is_stopped_without_backup(const Gantry__Domain *d, const Gantry__Bac
 static bool is_backup_due(const struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan,
 			  const Gantry__Domain *d, uint64_t moment)
 {
-	const Gantry__BackupRecord *r = model_backup_record(d, plan->repository, plan->name);
+	const Gantry__BackupRecord *r = model_domain_backup_status(d, plan->repository, plan->name);
 	const Gantry__Host *h = *d->host ? model_host(m, d->host) : NULL;
 	bool runs = h && (d->state == DOM(RUNNING) || d->state == DOM(PAUSED)) && d->goal != GOAL(STOPPED) &&
 		    manager__is_host_ready(mgr, h) && (h->mode == MODE(ACTIVE) || h->mode == MODE(CORDONED));
 
 	return (!r || r->planned_ms < moment) && d->created_ms < moment && backup_plan_covers_domain(plan, d) &&
-	       (runs || is_stopped_without_backup(d, r)) && !model_domain_task(m, d) &&
+	       (runs || is_stopped_with_stale_backup(d, r)) && !model_domain_task(m, d) &&
 	       derived_first_writable_disk(d->spec);
 }
 
 static uint64_t last_backup_attempt_ms(const Gantry__BackupPlan *plan, const Gantry__Domain *d)
 {
-	const Gantry__BackupRecord *r = model_backup_record(d, plan->repository, plan->name);
+	const Gantry__BackupRecord *r = model_domain_backup_status(d, plan->repository, plan->name);
 
 	return r ? r->tried_ms : 0;
 }
@@ -68,7 +68,7 @@ static const Gantry__Domain *next_domain_to_back_up(struct manager *mgr, const s
 	return next;
 }
 
-static void schedule_plan_backups(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
+static void start_next_due_backup_of_plan(struct manager *mgr, const struct model *m, const Gantry__BackupPlan *plan)
 {
 	uint64_t moment = backup_plan_last_due_ms(plan, mgr->wall_ms, mgr->zone_s);
 	const Gantry__Domain *d;
@@ -92,5 +92,5 @@ static void schedule_plan_backups(struct manager *mgr, const struct model *m, co
 void manager__decide_backups(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_plans; i++)
-		schedule_plan_backups(mgr, m, m->state->plans[i]);
+		start_next_due_backup_of_plan(mgr, m, m->state->plans[i]);
 }

@@ -15,18 +15,18 @@
 
 /* ---- when to balance ---------------------------------------------------------- */
 
-static const char *host_unstable_reason(const struct model *m, const Gantry__Host *h)
+static const char *host_rebalance_blocker(const struct model *m, const Gantry__Host *h)
 {
 	if ((h->state == HOST(LOST) && !manager__is_down_for_maintenance(m, h)) || h->state == HOST(FENCING))
 		return "a host is lost";
-	if (model_is_host_asleep(h) && (h->waking || h->state == HOST(ONLINE)))
+	if (model_is_host_in_standby(h) && (h->waking || h->state == HOST(ONLINE)))
 		return "a host is being switched off or on";
 	if (h->state != HOST(ONLINE))
 		return NULL;
 	if (!h->agent_connected)
 		return "the agent of a host does not answer";
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING || h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE ||
-	    model_find_drain_task(m, h->name))
+	    model_find_drain_migration(m, h->name))
 		return "a host is in maintenance, or is being drained";
 	return NULL;
 }
@@ -54,31 +54,31 @@ static bool is_too_busy_to_balance(const struct model *m)
 	return false;
 }
 
-static bool is_balancing_rules_only(const struct model *m)
+static bool balances_only_for_affinity_rules(const struct model *m)
 {
 	return SETTING(m->state, BALANCE) == POLICY(RULES);
 }
 
-static const char *cluster_unstable_reason(const struct model *m)
+static const char *cluster_rebalance_blocker(const struct model *m)
 {
 	const char *why = NULL;
 
 	if (manager__is_ha_disarmed(m))
 		return "automatic action is off ('clusterctl ha arm')";
-	if (model_roll_is_active(m))
+	if (model_rolling_maint_is_active(m))
 		return "a roll is under way";
 	if (is_too_busy_to_balance(m))
 		return "domains are being moved already, or wait for their way home";
 	for (size_t i = 0; !why && i < m->state->n_hosts; i++)
-		why = host_unstable_reason(m, m->state->hosts[i]);
+		why = host_rebalance_blocker(m, m->state->hosts[i]);
 	return why;
 }
 
 const char *manager_balance_wait_reason(const struct model *m, const struct planner_loads *loads)
 {
-	const char *why = cluster_unstable_reason(m);
+	const char *why = cluster_rebalance_blocker(m);
 
-	if (!why && !is_balancing_rules_only(m) && !planner_has_load_data(m, loads))
+	if (!why && !balances_only_for_affinity_rules(m) && !planner_has_load_data(m, loads))
 		why = "not every host has measured its load for long enough yet (balance-warmup)";
 	return why;
 }
@@ -86,10 +86,11 @@ const char *manager_balance_wait_reason(const struct model *m, const struct plan
 /* Decisions of this step come first. */
 bool manager__is_cluster_idle(const struct manager *mgr, const struct model *m)
 {
-	if (mgr->n_actions || cluster_unstable_reason(m))
+	if (mgr->n_actions || cluster_rebalance_blocker(m))
 		return false;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		if (m->state->hosts[i]->state == HOST(ONLINE) && !manager__is_member(mgr, m->state->hosts[i]))
+		if (m->state->hosts[i]->state == HOST(ONLINE) &&
+		    !manager__is_host_in_membership(mgr, m->state->hosts[i]))
 			return false;
 	return true;
 }
@@ -121,7 +122,7 @@ static bool is_repeated_balance_advice(const struct manager *mgr, const struct m
 			continue;
 		/* Almost balanced hosts would lead to different advice each time. */
 		return model_str_equal(e->text, text) ||
-		       (!is_balancing_rules_only(m) &&
+		       (!balances_only_for_affinity_rules(m) &&
 			mgr->wall_ms < e->time_ms + planner_balance_policy(m).rest_s * UINT64_C(1000));
 	}
 	return false;
@@ -149,7 +150,7 @@ int manager_balance_plan(const struct model *m, struct planner *planner, struct 
 	const struct sched_balance how = planner_balance_policy(m);
 
 	if (SETTING(m->state, BALANCE) == POLICY(OFF) ||
-	    (is_balancing_rules_only(m) && !planner_count_rule_violations(planner)))
+	    (balances_only_for_affinity_rules(m) && !planner_count_rule_violations(planner)))
 		return 0;
 	return sched_balance(planner_get_scheduler(planner), &how, plan);
 }
@@ -158,7 +159,7 @@ void manager__decide_balance(struct manager *mgr, const struct model *m)
 {
 	struct sched_plan plan = {0};
 
-	if ((is_balancing_rules_only(m) && !m->state->n_rules) || !manager__is_cluster_idle(mgr, m) ||
+	if ((balances_only_for_affinity_rules(m) && !m->state->n_rules) || !manager__is_cluster_idle(mgr, m) ||
 	    manager_balance_wait_reason(m, &mgr->loads))
 		return;
 	if (manager_balance_plan(m, manager__get_planner(mgr, m), &plan) == 0 && plan.n_steps &&

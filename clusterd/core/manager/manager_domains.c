@@ -2,7 +2,7 @@
  * leave a host that has lost a pool. */
 #include "clusterd/core/manager/manager_internal.h"
 #include "clusterd/core/model/domains/placement.h"
-#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/bitset.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,10 +15,10 @@
 #define START_RETRY_MS 60000 /* for a domain that no host could start */
 #define CRASH_PAUSE_MS 2000  /* before the second restart in a row; doubled with each restart */
 #define CRASH_PAUSE_MAX_MS 60000
-#define POOL_LOST_MS 30000	/* shorter interruptions of a pool only cause delays */
-#define EVICT_PATIENCE_MS 60000 /* after which a guest that does not shut down is ended */
-#define EVICT_CHOICE_MAX 64	/* domains of a host that are considered for freeing capacity */
-#define ITS_HOST_MS                                                                                                    \
+#define POOL_LOST_MS 30000     /* shorter interruptions of a pool only cause delays */
+#define EVICT_TIMEOUT_MS 60000 /* after which a guest that does not shut down is ended */
+#define EVICT_CHOICE_MAX 64    /* domains of a host that are considered for freeing capacity */
+#define HOST_BOOT_WAIT_MS                                                                                              \
 	30000 /* a host that has just returned may lack a pool, or capacity that other domains still use               \
 	       */
 #define REASON_AGAIN_MS 5000 /* how often the reasons of a waiting domain are updated if they change constantly */
@@ -38,7 +38,7 @@ static uint64_t text_hash(const char *s)
 	return h;
 }
 
-static void propose_domain_wait(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
+static void propose_domain_wait_reason(struct manager *mgr, const Gantry__Domain *d, const char *reason, bool held)
 {
 	Gantry__Command *c;
 
@@ -97,7 +97,7 @@ static bool is_start_retry_due(struct manager *mgr, const Gantry__Domain *d)
 }
 
 /* The first restart is immediate; each further one follows a longer pause. */
-static bool crash_restart_backoff(struct manager *mgr, const Gantry__Domain *d)
+static bool is_in_crash_restart_backoff(struct manager *mgr, const Gantry__Domain *d)
 {
 	uint64_t pause = CRASH_PAUSE_MS;
 
@@ -107,7 +107,7 @@ static bool crash_restart_backoff(struct manager *mgr, const Gantry__Domain *d)
 		pause *= 2;
 	if (pause > CRASH_PAUSE_MAX_MS)
 		pause = CRASH_PAUSE_MAX_MS;
-	return mgr->now_ms - manager__state_since_ms(mgr, "crash", d->spec->uuid, d->generation) < pause;
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, "crash", d->spec->uuid, d->generation) < pause;
 }
 
 static bool is_started_by_user(const struct model *m, const Gantry__Domain *d)
@@ -118,10 +118,10 @@ static bool is_started_by_user(const struct model *m, const Gantry__Domain *d)
 }
 
 /* Returns whether a running domain still delays those after it: until it is ready, plus its delay. */
-static bool delays_later_starts(struct manager *mgr, const Gantry__Domain *d)
+static bool is_in_startup_delay(struct manager *mgr, const Gantry__Domain *d)
 {
 	uint64_t delay_ms = d->policy->delay_s * 1000ull, limit_ms = d->policy->ready_s * 1000ull;
-	uint64_t since = manager__state_since_ms(mgr, "order", d->spec->uuid, d->generation << 1 | d->ready),
+	uint64_t since = manager__state_entered_at_ms(mgr, "order", d->spec->uuid, d->generation << 1 | d->ready),
 		 waited = mgr->now_ms - since;
 
 	if (!d->ready)
@@ -131,17 +131,17 @@ static bool delays_later_starts(struct manager *mgr, const Gantry__Domain *d)
 
 /* Returns whether a domain of a lower order is still starting. Domains that have failed or find no capacity do not
  * count. */
-static bool scan_start_predecessor(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool domain_blocks_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	if (d->goal == GOAL(STOPPED) || !d->ha)
 		return false;
 	switch (d->state) {
 	case DOM(STARTING):
 		/* It may be waiting for capacity in a full pool. */
-		return mgr->now_ms - manager__state_since_ms(mgr, "starting", d->spec->uuid, d->generation) <
+		return mgr->now_ms - manager__state_entered_at_ms(mgr, "starting", d->spec->uuid, d->generation) <
 		       d->policy->ready_s * 1000ull;
 	case DOM(RUNNING):
-		return delays_later_starts(mgr, d);
+		return is_in_startup_delay(mgr, d);
 	case DOM(WAITING):
 		return !is_started_by_user(m, d) &&
 		       manager__get_pending_decision(mgr, "no-capacity", d->spec->uuid)->state != d->generation;
@@ -151,27 +151,27 @@ static bool scan_start_predecessor(struct manager *mgr, const struct model *m, c
 }
 
 /* Keeps the answer for the rest of the step, because each waiting domain needs it. */
-static bool is_start_predecessor(struct manager *mgr, const struct model *m, size_t i)
+static bool domain_blocks_start_order_cached(struct manager *mgr, const struct model *m, size_t i)
 {
 	const Gantry__Domain *e = m->state->domains[i];
 
 	if (!*e->host)
-		return scan_start_predecessor(mgr, m, e);
+		return domain_blocks_start_order(mgr, m, e);
 	if (!mgr->first)
 		mgr->first = mem_alloc(m->state->n_domains);
 	if (!mgr->first[i])
-		mgr->first[i] = scan_start_predecessor(mgr, m, e) ? 2 : 1;
+		mgr->first[i] = domain_blocks_start_order(mgr, m, e) ? 2 : 1;
 	return mgr->first[i] == 2;
 }
 
-static const Gantry__Domain *find_start_predecessor(struct manager *mgr, const struct model *m, uint32_t order)
+static const Gantry__Domain *find_start_order_blocker(struct manager *mgr, const struct model *m, uint32_t order)
 {
 	const Gantry__Domain *first = NULL;
 
 	MODEL_EACH (i, m, MODEL_SET_ORDER) {
 		const Gantry__Domain *e = m->state->domains[i];
 
-		if (e->policy->order && e->policy->order < order && is_start_predecessor(mgr, m, i) &&
+		if (e->policy->order && e->policy->order < order && domain_blocks_start_order_cached(mgr, m, i) &&
 		    (!first || e->policy->order < first->policy->order))
 			first = e;
 	}
@@ -179,8 +179,8 @@ static const Gantry__Domain *find_start_predecessor(struct manager *mgr, const s
 }
 
 /* All domains of one order wait for the same one, until set_domain_lacks_capacity() changes that. */
-static const Gantry__Domain *cached_start_predecessor(struct manager *mgr, const struct model *m,
-						      const Gantry__Domain *d)
+static const Gantry__Domain *cached_start_order_blocker(struct manager *mgr, const struct model *m,
+							const Gantry__Domain *d)
 {
 	const Gantry__Domain *first;
 
@@ -189,7 +189,7 @@ static const Gantry__Domain *cached_start_predecessor(struct manager *mgr, const
 	for (size_t i = 0; i < mgr->n_awaited; i++)
 		if (mgr->awaited[i].order == d->policy->order)
 			return mgr->awaited[i].first;
-	first = find_start_predecessor(mgr, m, d->policy->order);
+	first = find_start_order_blocker(mgr, m, d->policy->order);
 	if (mgr->n_awaited < ARRAY_SIZE(mgr->awaited)) {
 		mgr->awaited[mgr->n_awaited].order = d->policy->order;
 		mgr->awaited[mgr->n_awaited++].first = first;
@@ -227,20 +227,20 @@ static int compare_preemption_order(const void *x, const void *y)
 	return strcmp(a->spec->name, b->spec->name);
 }
 
-struct way {
+struct preemption_plan {
 	const Gantry__Host *host;
 	const Gantry__Domain *victims[EVICT_CHOICE_MAX];
 	size_t n; /* 0: the domains that are already being ended there suffice */
 };
 
 /* Returns the memory of the domain's page size that the victim would free. */
-static uint64_t memory_freed_by_victim(const Gantry__Domain *d, const Gantry__Domain *victim)
+static uint64_t memory_freed_by_preemption(const Gantry__Domain *d, const Gantry__Domain *victim)
 {
 	return victim->spec->huge_pages == d->spec->huge_pages ? victim->spec->memory_bytes : 0;
 }
 
 static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				    const struct planner_request *request, size_t host, struct way *ret)
+				    const struct planner_request *request, size_t host, struct preemption_plan *ret)
 {
 	const Gantry__Host *h = m->state->hosts[host];
 	uint64_t memory;
@@ -248,19 +248,19 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 	size_t n = 0, leaving = 0;
 
 	planner_remaining_capacity(manager__get_planner(mgr, m), h, d->spec->huge_pages, &memory, &vcpus);
-	*ret = (struct way){.host = h};
+	*ret = (struct preemption_plan){.host = h};
 	for (size_t i = mgr->first_preemptible[host]; i; i = mgr->preemptibles[i - 1].next) {
 		const Gantry__Domain *e = mgr->preemptibles[i - 1].domain;
 
 		if (!model_str_empty(e->evicted)) {
-			memory += memory_freed_by_victim(d, e);
+			memory += memory_freed_by_preemption(d, e);
 			vcpus += e->spec->vcpus;
 			leaving++;
 		} else if (may_preempt_domain(m, e, d) && ret->n < EVICT_CHOICE_MAX) {
 			ret->victims[ret->n++] = e;
 		}
 	}
-	if ((!leaving && !ret->n) || !planner_lacks_only_capacity(manager__get_planner(mgr, m), d, h, request))
+	if ((!leaving && !ret->n) || !planner_host_lacks_only_capacity(manager__get_planner(mgr, m), d, h, request))
 		return false;
 	if (d->spec->memory_bytes <= memory && d->spec->vcpus <= vcpus) {
 		ret->n = 0;
@@ -268,7 +268,7 @@ static bool plan_preemption_on_host(struct manager *mgr, const struct model *m, 
 	}
 	qsort(ret->victims, ret->n, sizeof(*ret->victims), compare_preemption_order);
 	while (n < ret->n && (d->spec->memory_bytes > memory || d->spec->vcpus > vcpus)) {
-		memory += memory_freed_by_victim(d, ret->victims[n]);
+		memory += memory_freed_by_preemption(d, ret->victims[n]);
 		vcpus += ret->victims[n++]->spec->vcpus;
 	}
 	ret->n = n;
@@ -286,13 +286,15 @@ static void find_preemptible_domains(struct manager *mgr, const struct model *m)
 
 		if (!*d->host)
 			continue;
-		mgr->preemptibles = mem_realloc(mgr->preemptibles,
-						mem_grow_array(mgr->n_preemptibles + 1) * sizeof(*mgr->preemptibles));
+		mgr->preemptibles =
+			mem_realloc(mgr->preemptibles,
+				    mem_round_up_array_capacity(mgr->n_preemptibles + 1) * sizeof(*mgr->preemptibles));
 		mgr->preemptibles[mgr->n_preemptibles++] = (struct preemptible){.domain = d};
 	}
 	mgr->first_preemptible = mem_alloc((m->state->n_hosts + 1) * sizeof(*mgr->first_preemptible));
 	for (size_t i = mgr->n_preemptibles; i > 0; i--) {
-		size_t *first = &mgr->first_preemptible[model_host_position(m, mgr->preemptibles[i - 1].domain->host)];
+		size_t *first =
+			&mgr->first_preemptible[model_host_array_index(m, mgr->preemptibles[i - 1].domain->host)];
 
 		mgr->preemptibles[i - 1].next = *first;
 		*first = i;
@@ -310,7 +312,7 @@ static bool has_preemptible_domains(struct manager *mgr, const struct model *m, 
 }
 
 /* Prefers ending fewer domains, then less important ones. */
-static bool is_better_preemption(const struct way *a, const struct way *b)
+static bool is_better_preemption(const struct preemption_plan *a, const struct preemption_plan *b)
 {
 	if (a->n != b->n)
 		return a->n < b->n;
@@ -321,7 +323,7 @@ static bool is_better_preemption(const struct way *a, const struct way *b)
 static bool preempt_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
 			       const struct planner_request *request)
 {
-	struct way best = {0}, way;
+	struct preemption_plan best = {0}, way;
 	char reason[2 * LIMIT_NAME_CHARS + 64];
 
 	if (!d->ha || manager__is_ha_disarmed(m) || !has_preemptible_domains(mgr, m, d))
@@ -342,7 +344,7 @@ static bool preempt_for_domain(struct manager *mgr, const struct model *m, const
 	snprintf(reason, sizeof(reason), "capacity is being freed for it%s%s",
 		 manager__has_many_waiting_domains(m) ? "" : " on ",
 		 manager__has_many_waiting_domains(m) ? "" : best.host->name);
-	propose_domain_wait(mgr, d, reason, true);
+	propose_domain_wait_reason(mgr, d, reason, true);
 	return true;
 }
 
@@ -355,8 +357,8 @@ static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 		if (model_str_empty(d->evicted) || d->goal == GOAL(STOPPED) || d->state != DOM(STOPPING) ||
 		    manager__is_drain_evicting(m, d))
 			continue;
-		if (mgr->now_ms - manager__state_since_ms(mgr, "evicted", d->spec->uuid, d->generation) >=
-			    EVICT_PATIENCE_MS &&
+		if (mgr->now_ms - manager__state_entered_at_ms(mgr, "evicted", d->spec->uuid, d->generation) >=
+			    EVICT_TIMEOUT_MS &&
 		    model_str_equal(d->stop_how, "shutdown"))
 			manager__evict_domain(mgr, d, d->evicted, NULL, false);
 	}
@@ -364,7 +366,7 @@ static void force_overdue_evictions(struct manager *mgr, const struct model *m)
 
 /* ---- pools that a host has lost -------------------------------------------------- */
 
-static bool try_reserve_other_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+static bool reserve_other_host_for_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct buf why = {0};
 	const Gantry__Host *h =
@@ -382,7 +384,7 @@ static bool other_hosts_reach_pools(const struct manager *mgr, const struct mode
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (manager__is_host_ready(mgr, h) && !placement_lost_pool(m, h, d->spec))
+		if (manager__is_host_ready(mgr, h) && !placement_unreachable_pool(m, h, d->spec))
 			return true;
 	}
 	return false;
@@ -400,10 +402,10 @@ static bool is_pool_reachable(const struct manager *mgr, const struct model *m, 
 	return false;
 }
 
-static void evict_on_pool_loss(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			       const char **unreached)
+static void evict_domain_on_pool_loss(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				      const char **unreached)
 {
-	const char *lost = d->ha ? placement_lost_pool(m, model_host(m, d->host), d->spec) : NULL;
+	const char *lost = d->ha ? placement_unreachable_pool(m, model_host(m, d->host), d->spec) : NULL;
 	const Gantry__Task *task;
 	char reason[2 * LIMIT_NAME_CHARS + 32];
 
@@ -417,8 +419,8 @@ static void evict_on_pool_loss(struct manager *mgr, const struct model *m, const
 		*unreached = is_pool_reachable(mgr, m, lost) ? *unreached : lost;
 		return;
 	}
-	if (mgr->now_ms - manager__state_since_ms(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
-	    !try_reserve_other_host(mgr, m, d))
+	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "pool", d->spec->uuid, d->generation) < POOL_LOST_MS ||
+	    !reserve_other_host_for_domain(mgr, m, d))
 		return;
 	snprintf(reason, sizeof(reason), "%s cannot reach pool %s, and other hosts can", d->host, lost);
 	manager__evict_domain(mgr, d, reason, lost, false);
@@ -426,7 +428,7 @@ static void evict_on_pool_loss(struct manager *mgr, const struct model *m, const
 
 /* If a pool is lost on all hosts, its domains stay paused and continue when it returns; otherwise they move to hosts
  * that reach it. Hosts do not notice its return at the same moment. */
-static void evict_all_on_pool_loss(struct manager *mgr, const struct model *m)
+static void evict_domains_on_pool_loss(struct manager *mgr, const struct model *m)
 {
 	struct marks domains = {0};
 	const char *unreached = "";
@@ -437,11 +439,11 @@ static void evict_all_on_pool_loss(struct manager *mgr, const struct model *m)
 		if (!h->n_lost_pools || !model_is_host_ready(h))
 			continue;
 		MODEL_EACH_ON (i, m, h->name)
-			marks_add(&domains, i);
+			bitset_set(&domains, i);
 	}
-	for (size_t i = marks_next(&domains, 0); i != SIZE_MAX; i = marks_next(&domains, i + 1))
-		evict_on_pool_loss(mgr, m, m->state->domains[i], &unreached);
-	marks_free(&domains);
+	for (size_t i = bitset_next_set_bit(&domains, 0); i != SIZE_MAX; i = bitset_next_set_bit(&domains, i + 1))
+		evict_domain_on_pool_loss(mgr, m, m->state->domains[i], &unreached);
+	bitset_free(&domains);
 }
 
 /* ---- domains that were stopped with their host ----------------------------------------- */
@@ -457,7 +459,7 @@ static bool domain_waits_for_its_host(const struct model *m, const Gantry__Domai
 static bool is_host_boot_wait_over(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	uint64_t wait = SETTING(m->state, HOST_RETURN) * 1000;
-	uint64_t seen = mgr->now_ms - manager__state_since_ms(mgr, "return", d->spec->uuid, d->generation);
+	uint64_t seen = mgr->now_ms - manager__state_entered_at_ms(mgr, "return", d->spec->uuid, d->generation);
 
 	return seen >= wait || (seen >= HA_HOST_BOOT_S * 1000ull && mgr->wall_ms >= d->state_since_ms + wait);
 }
@@ -483,7 +485,7 @@ static void start_domain_elsewhere(struct manager *mgr, const struct model *m, c
 	pb_set_string(&c->domain_start->domain, d->spec->uuid);
 }
 
-static void expire_host_waits(struct manager *mgr, const struct model *m)
+static void expire_domain_waits_for_host(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER)
 		if (domain_waits_for_its_host(m, m->state->domains[i]) &&
@@ -493,14 +495,14 @@ static void expire_host_waits(struct manager *mgr, const struct model *m)
 
 /* ---- domains that want a host ------------------------------------------------------- */
 
-static void place_or_hold_domain(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				 const Gantry__Host *h, const char *reason)
+static void place_domain_in_start_order(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					const Gantry__Host *h, const char *reason)
 {
-	const Gantry__Domain *first = cached_start_predecessor(mgr, m, d);
+	const Gantry__Domain *first = cached_start_order_blocker(mgr, m, d);
 	char text[LIMIT_NAME_CHARS + 64];
 
 	set_domain_lacks_capacity(mgr, d, PENDING_NONE);
-	manager__reserve_for_start(mgr, m, d, h);
+	manager__reserve_start_capacity(mgr, m, d, h);
 	if (!first) {
 		propose_domain_placement(mgr, d, h, reason);
 		return;
@@ -511,10 +513,10 @@ static void place_or_hold_domain(struct manager *mgr, const struct model *m, con
 	else
 		snprintf(text, sizeof(text), "order %u: %s (order %u) comes first and is not ready", d->policy->order,
 			 first->spec->name, first->policy->order);
-	propose_domain_wait(mgr, d, text, true);
+	propose_domain_wait_reason(mgr, d, text, true);
 }
 
-bool manager__uses_local_files(const Gantry__DomainSpec *spec)
+bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (model_str_empty(spec->disks[i]->pool) && *spec->disks[i]->path == '/')
@@ -548,8 +550,8 @@ static const Gantry__Host *next_start_host_to_try(struct manager *mgr, const str
 
 /* Returns true if the domain continues to wait for capacity or for others with the same reason. With many waiting
  * domains most end here in each step, without texts about each host. */
-static bool is_domain_still_waiting(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				    const struct planner_request *request)
+static bool domain_still_awaits_placement(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					  const struct planner_request *request)
 {
 	struct pending *reported = manager__get_pending_decision(mgr, "reported", d->spec->uuid);
 	bool same = d->state == DOM(WAITING) && reported->state == d->generation && mgr->now_ms < reported->again_ms;
@@ -559,8 +561,8 @@ static bool is_domain_still_waiting(struct manager *mgr, const struct model *m, 
 	if (!same && !d->policy->order)
 		return false;
 	h = planner_choose_host(manager__get_planner(mgr, m), d, request, NULL);
-	if (h && cached_start_predecessor(mgr, m, d))
-		place_or_hold_domain(mgr, m, d, h, "");
+	if (h && cached_start_order_blocker(mgr, m, d))
+		place_domain_in_start_order(mgr, m, d, h, "");
 	else if (!h && same)
 		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
 	else
@@ -577,9 +579,10 @@ static const char *requested_start_host(struct manager *mgr, const struct model 
 
 	if (!model_task_starts_domain(task) || !task->with_host)
 		return model_task_starts_domain(task) ? task->destination : NULL;
-	seen = mgr->now_ms - manager__state_since_ms(mgr, "its-host", d->spec->uuid, task->id);
+	seen = mgr->now_ms - manager__state_entered_at_ms(mgr, "its-host", d->spec->uuid, task->id);
 	/* Other hosts may not have its files. */
-	return (manager__uses_local_files(d->spec) ? is_host_boot_wait_over(mgr, m, d) : seen >= ITS_HOST_MS)
+	return (manager__domain_uses_local_files(d->spec) ? is_host_boot_wait_over(mgr, m, d)
+							  : seen >= HOST_BOOT_WAIT_MS)
 		       ? NULL
 		       : task->destination;
 }
@@ -587,14 +590,14 @@ static const char *requested_start_host(struct manager *mgr, const struct model 
 /* If the domain started before its new volumes are on two hosts, all of their content would have to be copied later. */
 static bool start_waits_for_replica(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
-	const Gantry__Volume *v = model__replica_being_made(m, d->spec);
+	const Gantry__Volume *v = model__find_volume_awaiting_replica(m, d->spec);
 	char text[4 * LIMIT_NAME_CHARS];
 
 	if (!v)
 		return false;
 	snprintf(text, sizeof(text), "%s is still creating its replica of volume %s/%s", v->replica->host, v->pool,
 		 v->name);
-	propose_domain_wait(mgr, d, text, true);
+	propose_domain_wait_reason(mgr, d, text, true);
 	return true;
 }
 
@@ -603,7 +606,7 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	const Gantry__Task *task = model_domain_task(m, d);
 	struct planner_request request = {
 		.host = requested_start_host(mgr, m, d, task),
-		.image = model_image_to_restore(m, d),
+		.image = model_saved_image_to_restore(m, d),
 		.prefer_why = "it ran there before",
 		.disks_only = task && task->stays_stopped,
 		.to_cordoned = task && task->to_cordoned,
@@ -613,32 +616,32 @@ static void decide_domain_placement(struct manager *mgr, const struct model *m, 
 	struct buf reason = {0};
 
 	if (manager__is_ha_disarmed(m) && !is_started_by_user(m, d)) {
-		propose_domain_wait(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
+		propose_domain_wait_reason(mgr, d, "automatic action is off ('clusterctl ha arm')", true);
 		return;
 	}
-	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || crash_restart_backoff(mgr, d) ||
+	if ((d->state == DOM(FAILED) && !is_start_retry_due(mgr, d)) || is_in_crash_restart_backoff(mgr, d) ||
 	    start_waits_for_replica(mgr, m, d))
 		return;
 	if (d->state != DOM(FAILED) && d->start_failures)
 		request.exclude[0] = d->failed_on;
 	request.exclude[1] = d->crashed_on;
-	if (d->restart_failures || manager__uses_local_files(d->spec))
+	if (d->restart_failures || manager__domain_uses_local_files(d->spec))
 		request.prefer = d->last_host;
 	if (d->state == DOM(FAILED) && model_str_empty(request.host))
 		h = next_start_host_to_try(mgr, m, d, request, &reason);
-	else if (is_domain_still_waiting(mgr, m, d, &request))
+	else if (domain_still_awaits_placement(mgr, m, d, &request))
 		return;
 	else
 		h = planner_choose_host(manager__get_planner(mgr, m), d, &request, &reason);
 	if (h) {
-		place_or_hold_domain(mgr, m, d, h, buf_str(&reason));
+		place_domain_in_start_order(mgr, m, d, h, buf_str(&reason));
 	} else if (d->state == DOM(FAILED)) {
 		schedule_start_retry(mgr, d);
 	} else {
 		/* The time keeps the entry from being removed. */
 		set_domain_lacks_capacity(mgr, d, d->generation)->again_ms = mgr->now_ms;
 		if (!preempt_for_domain(mgr, m, d, &request)) {
-			propose_domain_wait(mgr, d, buf_str(&reason), false);
+			propose_domain_wait_reason(mgr, d, buf_str(&reason), false);
 			manager__get_pending_decision(mgr, "reported", d->spec->uuid)->again_ms =
 				mgr->now_ms + REASON_AGAIN_MS;
 		}
@@ -664,22 +667,22 @@ void manager__place_waiting_domains(struct manager *mgr, const struct model *m)
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (!model_domain_needs_placement(d) || manager__proposed_host(mgr, m, d))
+		if (!model_domain_needs_placement(d) || manager__proposed_start_host(mgr, m, d))
 			continue;
-		wanting = mem_realloc(wanting, mem_grow_array(n + 1) * sizeof(*wanting));
+		wanting = mem_realloc(wanting, mem_round_up_array_capacity(n + 1) * sizeof(*wanting));
 		wanting[n++] = d;
 	}
 	if (n)
 		qsort(wanting, n, sizeof(*wanting), compare_domains_by_priority);
 	for (size_t i = 0; i < n; i++) {
 		decide_domain_placement(mgr, m, wanting[i]);
-		left += !manager__proposed_host(mgr, m, wanting[i]);
+		left += !manager__proposed_start_host(mgr, m, wanting[i]);
 	}
 	free(wanting);
 	mgr->rest_until_ms = left < REST_FROM_DOMAINS ? 0 : mgr->now_ms + (left < REST_MAX_MS ? left : REST_MAX_MS);
 	if (manager__is_ha_disarmed(m))
 		return;
 	force_overdue_evictions(mgr, m);
-	evict_all_on_pool_loss(mgr, m);
-	expire_host_waits(mgr, m);
+	evict_domains_on_pool_loss(mgr, m);
+	expire_domain_waits_for_host(mgr, m);
 }

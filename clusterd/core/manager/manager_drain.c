@@ -47,8 +47,8 @@ static unsigned count_failed_migrations(const struct model *m, const Gantry__Dom
 	return n;
 }
 
-static const char *explain_no_drain_target(const void *data, const struct model *m, const Gantry__Host *h, char *buf,
-					   size_t size)
+static const char *drain_target_rejection_reason(const void *data, const struct model *m, const Gantry__Host *h,
+						 char *buf, size_t size)
 {
 	const struct target_rule *rule = data;
 	struct migration_findings findings; /* not zeroed: it is large, and each host is asked about */
@@ -59,7 +59,7 @@ static const char *explain_no_drain_target(const void *data, const struct model 
 	}
 	findings.n = 0;
 	findings.failed_only = true;
-	migration_check_model(m, rule->domain, h->name, rule->forced, &findings);
+	migration_check_cluster_state(m, rule->domain, h->name, rule->forced, &findings);
 	if (!findings.n)
 		return NULL;
 	snprintf(buf, size, "%s", findings.v[0].text);
@@ -75,7 +75,7 @@ static const Gantry__Host *find_migration_target(struct planner *planner, const 
 	return planner_choose_migration_host(planner, d,
 					     (struct planner_request){.host = host,
 								      .keeps_reserve = true,
-								      .constraint = explain_no_drain_target,
+								      .constraint = drain_target_rejection_reason,
 								      .constraint_data = &rule},
 					     ret_why);
 }
@@ -88,7 +88,7 @@ static const Gantry__Host *forced_drain_target(const struct model *m, const Gant
 	char text[ERR_TEXT_MAX];
 	/* The drain stays in effect, so the destination's own drain may have begun long after the command. */
 	const char *obstacle = h->drain ? "it is draining or in maintenance itself: choose another host"
-					: explain_no_drain_target(&rule, m, h, text, sizeof(text));
+					: drain_target_rejection_reason(&rule, m, h, text, sizeof(text));
 
 	buf_printf(ret_why, "%s: %s", h->name, obstacle ?: "the drain forces this destination");
 	return obstacle ? NULL : h;
@@ -128,9 +128,9 @@ static unsigned count_host_migrations(const struct model *m, const char *host)
 	return n;
 }
 
-static void propose_drain_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				    const Gantry__Host *to, unsigned at_once, const Gantry__HostDrain *drain,
-				    const char *why)
+static void propose_drain_or_home_migration(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					    const Gantry__Host *to, unsigned at_once, const Gantry__HostDrain *drain,
+					    const char *why)
 {
 	Gantry__CmdMigrateStart *c = manager__propose_migration(
 		mgr, m, d, to, d->generation << 8 | (drain ? count_failed_migrations(m, d, NULL) : 255), why);
@@ -184,7 +184,7 @@ static void report_unmovable_domain(struct manager *mgr, const struct model *m, 
 
 /* Starts moves; returns true if any is in progress or due. Two more than can run are queued: the next one starts
  * immediately, and none is planned long before it starts. */
-static bool migrate_domains_away(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static bool migrate_domains_off_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	unsigned moves = count_host_migrations(m, h->name), at_once = manager__migration_concurrency(mgr, m, h->name),
 		 most = at_once + WAITING;
@@ -202,7 +202,7 @@ static bool migrate_domains_away(struct manager *mgr, const struct model *m, con
 			continue;
 		to = choose_drain_target(manager__get_planner(mgr, m), m, d, &why);
 		if (to)
-			propose_drain_migration(mgr, m, d, to, at_once, h->drain, buf_str(&why));
+			propose_drain_or_home_migration(mgr, m, d, to, at_once, h->drain, buf_str(&why));
 		else
 			report_unmovable_domain(mgr, m, h, d, buf_str(&why));
 		moves += to != NULL;
@@ -236,7 +236,7 @@ static void propose_domain_stop(struct manager *mgr, const Gantry__Domain *d, co
 
 /* Chooses the pool of the first volume. A domain without volumes can only run on this host, so its image can be there,
  * too. */
-static void choose_save_location(const struct model *m, const Gantry__Domain *d, Gantry__CmdDomainSave *save)
+static void choose_saved_image_location(const struct model *m, const Gantry__Domain *d, Gantry__CmdDomainSave *save)
 {
 	const char *pool = NULL;
 	char text[2 * LIMIT_NAME_CHARS + 64];
@@ -262,7 +262,7 @@ static void propose_domain_save(struct manager *mgr, const struct model *m, cons
 	c->domain_save = PB_NEW(Gantry__CmdDomainSave, gantry__cmd_domain_save__init);
 	c->domain_save->host_stops = true;
 	pb_set_string(&c->domain_save->domain, d->spec->uuid);
-	choose_save_location(m, d, c->domain_save);
+	choose_saved_image_location(m, d, c->domain_save);
 }
 
 /* Returns false if its policy forbids it or it has failed before. */
@@ -315,7 +315,7 @@ static bool restart_domain_elsewhere(struct manager *mgr, const struct model *m,
 
 static uint64_t drain_waited_ms(struct manager *mgr, const Gantry__Domain *d, const char *what)
 {
-	return mgr->now_ms - manager__state_since_ms(mgr, what, d->spec->uuid, d->generation);
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, d->spec->uuid, d->generation);
 }
 
 bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d)
@@ -326,8 +326,8 @@ bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d)
 }
 
 /* Destroys a domain that takes too long to shut down. */
-static void destroy_domain_if_overdue(struct manager *mgr, const struct model *m, const Gantry__Host *h,
-				      const Gantry__Domain *d)
+static void escalate_overdue_save_or_stop(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+					  const Gantry__Domain *d)
 {
 	uint64_t shutdown_ms = (h->drain->shutdown_s ? h->drain->shutdown_s : DRAIN_SHUTDOWN_S_DEFAULT) * 1000ull,
 		 save_ms = (h->drain->save_s ? h->drain->save_s : DRAIN_SAVE_S_DEFAULT) * 1000ull;
@@ -349,7 +349,7 @@ static void destroy_domain_if_overdue(struct manager *mgr, const struct model *m
 				   "its QEMU does not end: see the journal of gantry-agent on its host");
 }
 
-static void stop_remaining_domains(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void stop_domains_left_after_drain(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	unsigned order = 0, saving = 0;
 
@@ -371,7 +371,7 @@ static void stop_remaining_domains(struct manager *mgr, const struct model *m, c
 		if (domain_shutdown_order(d) != order)
 			continue;
 		if (!can_request_migration(m, d)) {
-			destroy_domain_if_overdue(mgr, m, h, d);
+			escalate_overdue_save_or_stop(mgr, m, h, d);
 		} else if (restart_domain_elsewhere(mgr, m, h, d)) {
 			continue;
 		} else if (!may_save_domain(m, h, d)) {
@@ -387,7 +387,7 @@ static void stop_remaining_domains(struct manager *mgr, const struct model *m, c
 
 /* Returns a missing host. Its domains may need the capacity, or it may return and take domains, so no guest is ended
  * before that is known, unless the drained host must go down in any case. */
-static const Gantry__Host *find_missing_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static const Gantry__Host *find_offline_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < m->state->n_hosts && !h->mode_until_boot && !h->drain->no_move; i++) {
 		const Gantry__Host *other = m->state->hosts[i];
@@ -395,7 +395,7 @@ static const Gantry__Host *find_missing_host(struct manager *mgr, const struct m
 		if (manager__is_down_for_maintenance(m, other))
 			continue;
 		if (other->state == HOST(LOST) || other->state == HOST(FENCING) ||
-		    (other->state == HOST(ONLINE) && !manager__is_member(mgr, other)))
+		    (other->state == HOST(ONLINE) && !manager__is_host_in_membership(mgr, other)))
 			return other;
 	}
 	return NULL;
@@ -437,17 +437,17 @@ static void drain_host(struct manager *mgr, const struct model *m, const Gantry_
 		propose_host_maintenance(mgr, h);
 		return;
 	}
-	if (!manager__is_host_ready(mgr, h) || migrate_domains_away(mgr, m, h) || h->drain->move_only)
+	if (!manager__is_host_ready(mgr, h) || migrate_domains_off_host(mgr, m, h) || h->drain->move_only)
 		return;
-	other = find_missing_host(mgr, m, h);
+	other = find_offline_host(mgr, m, h);
 	if (other)
 		report_drain_waiting(mgr, h, other);
 	else
-		stop_remaining_domains(mgr, m, h);
+		stop_domains_left_after_drain(mgr, m, h);
 }
 
-bool manager__only_unmovable_remain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
-				    struct buf *ret_who)
+bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				      struct buf *ret_who)
 {
 	if (count_host_migrations(m, h->name) || !manager__is_host_ready(mgr, h))
 		return false;
@@ -525,8 +525,8 @@ static bool drain_plan_has_domain(const Gantry__CtlPlanned *planned, const Gantr
 	return false;
 }
 
-static void predict_drain_stop(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			       const Gantry__Domain *d, size_t after, Gantry__CtlPlanned *planned)
+static void predict_domain_stop_on_drain(const struct model *m, struct planner *planner, const Gantry__Host *h,
+					 const Gantry__Domain *d, size_t after, Gantry__CtlPlanned *planned)
 {
 	struct buf elsewhere = {0};
 	const Gantry__Host *to = reserve_restart_host(m, planner, h, d, &elsewhere);
@@ -572,7 +572,7 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 			      host_has_busy_domains(m, h) ? "tasks of its domains are in progress" : NULL);
 		return;
 	}
-	/* Then the others in the order of stop_remaining_domains(): domains that start last stop first. */
+	/* Then the others in the order of stop_domains_left_after_drain(): domains that start last stop first. */
 	for (unsigned order = next; next; order = next) {
 		size_t after = planned->n_steps;
 
@@ -583,15 +583,15 @@ void manager_drain_predict(const struct model *m, struct planner *planner, const
 			if (drain_plan_has_domain(planned, d))
 				continue;
 			if (domain_shutdown_order(d) == order)
-				predict_drain_stop(m, planner, h, d, after, planned);
+				predict_domain_stop_on_drain(m, planner, h, d, after, planned);
 			else if (domain_shutdown_order(d) < order && domain_shutdown_order(d) > next)
 				next = domain_shutdown_order(d);
 		}
 	}
 }
 
-void manager_predict_host_mode(const struct model *m, struct planner *planner, const Gantry__Host *h,
-			       Gantry__CtlPlanned *planned)
+void manager_predict_host_mode_change(const struct model *m, struct planner *planner, const Gantry__Host *h,
+				      Gantry__CtlPlanned *planned)
 {
 	if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 		manager_drain_predict(m, planner, h, planned);
@@ -616,15 +616,15 @@ static void propose_clear_home_host(struct manager *mgr, const Gantry__Domain *d
 	if (!manager__may_propose(mgr, "settle", d->spec->uuid, d->generation))
 		return;
 	c = manager__propose(mgr, "%s stays on %s: %s", d->spec->name, d->host, why);
-	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_SETTLE;
-	c->domain_settle = PB_NEW(Gantry__CmdDomainSettle, gantry__cmd_domain_settle__init);
-	pb_set_string(&c->domain_settle->uuid, d->spec->uuid);
-	pb_set_string(&c->domain_settle->reason, why);
+	c->body_case = GANTRY__COMMAND__BODY_DOMAIN_CANCEL_RETURN;
+	c->domain_cancel_return = PB_NEW(Gantry__CmdDomainCancelReturn, gantry__cmd_domain_cancel_return__init);
+	pb_set_string(&c->domain_cancel_return->uuid, d->spec->uuid);
+	pb_set_string(&c->domain_cancel_return->reason, why);
 }
 
 /* Returns true if the domain moves. */
-static bool migrate_back_home(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-			      const Gantry__Host *home, unsigned at_once)
+static bool migrate_domain_to_home_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+					const Gantry__Host *home, unsigned at_once)
 {
 	const Gantry__Host *at = *d->host ? model_host(m, d->host) : NULL;
 	struct buf why = {0};
@@ -636,14 +636,14 @@ static bool migrate_back_home(struct manager *mgr, const struct model *m, const 
 		return false;
 	moves = find_migration_target(manager__get_planner(mgr, m), d, home->name, 0, &why);
 	if (moves)
-		propose_drain_migration(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
+		propose_drain_or_home_migration(mgr, m, d, home, at_once, NULL, "its host is back from maintenance");
 	else
 		propose_clear_home_host(mgr, d, buf_str(&why));
 	buf_free(&why);
 	return moves;
 }
 
-static void migrate_domains_back(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+static void migrate_domains_to_home_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	unsigned moves = 0, at_once = 0;
 
@@ -658,7 +658,7 @@ static void migrate_domains_back(struct manager *mgr, const struct model *m, con
 		}
 		if (moves >= at_once + WAITING)
 			return;
-		moves += migrate_back_home(mgr, m, d, h, at_once);
+		moves += migrate_domain_to_home_host(mgr, m, d, h, at_once);
 	}
 }
 
@@ -669,10 +669,10 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const char *home = m->state->domains[i]->home;
-		size_t at = model_str_empty(home) ? m->state->n_hosts : model_host_position(m, home);
+		size_t at = model_str_empty(home) ? m->state->n_hosts : model_host_array_index(m, home);
 
 		if (at < m->state->n_hosts && !model_is_host_cordoned(m->state->hosts[at])) {
-			sched_hosts_put(&homes, (int)at, true);
+			sched_hosts_add_or_remove(&homes, (int)at, true);
 			any = true;
 		}
 	}
@@ -683,7 +683,7 @@ void manager__decide_drains(struct manager *mgr, const struct model *m)
 
 		if (h->mode == GANTRY__HOST_MODE__HOST_MODE_DRAINING)
 			drain_host(mgr, m, h);
-		else if (sched_hosts_has(&homes, (int)i) && manager__is_host_ready(mgr, h))
-			migrate_domains_back(mgr, m, h);
+		else if (sched_hosts_contains(&homes, (int)i) && manager__is_host_ready(mgr, h))
+			migrate_domains_to_home_host(mgr, m, h);
 	}
 }

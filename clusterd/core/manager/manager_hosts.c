@@ -11,7 +11,7 @@
 #define FENCES_AT_ONCE 64 /* each is a process on the leader */
 
 /* Reports once per incarnation of the host. */
-static bool is_host_event_due(struct manager *mgr, const Gantry__Host *h, uint64_t state)
+static bool should_log_host_event(struct manager *mgr, const Gantry__Host *h, uint64_t state)
 {
 	return manager__may_repeat_decision(mgr, "note", h->name, state, UINT64_MAX);
 }
@@ -24,7 +24,7 @@ static bool host_seems_lost(const struct manager *mgr, const Gantry__Host *h)
 {
 	if (h->state == HOST(LOST) || h->state == HOST(FENCING) || !manager__is_host_alive(mgr, h))
 		return true;
-	return h->worker && !manager__is_member(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
+	return h->worker && !manager__is_host_in_membership(mgr, h) && mgr->now_ms - mgr->began_ms >= ABSENT_MS;
 }
 
 /* Returns whether so many hosts seem lost that this host is probably the isolated one. Prevents fencing them all. */
@@ -36,7 +36,7 @@ static bool is_fence_storm(const struct manager *mgr, const struct model *m)
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (h->state == HOST(DEAD) || h->state == HOST(JOINING) || h->node_id == m->state->leader ||
-		    model_is_host_asleep(h) || manager__is_down_for_maintenance(m, h))
+		    model_is_host_in_standby(h) || manager__is_down_for_maintenance(m, h))
 			continue;
 		others++;
 		lost += host_seems_lost(mgr, h);
@@ -52,7 +52,7 @@ static bool defer_fencing_in_storm(struct manager *mgr, const struct model *m, c
 		mgr->storm = is_fence_storm(mgr, m) ? STORM_YES : STORM_NO;
 	if (mgr->storm == STORM_NO)
 		return false;
-	if (!is_host_event_due(mgr, h, h->incarnation | 1ull << 63))
+	if (!should_log_host_event(mgr, h, h->incarnation | 1ull << 63))
 		return true;
 	snprintf(text, sizeof(text),
 		 "not fenced: more than %u %% of the other hosts seem lost at once, so it is rather this side that is "
@@ -73,12 +73,12 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 	char reason[80];
 
 	/* The host is empty: no confirmation is needed, and fencing a booting host does not help. */
-	if (model_roll_is_rebooting(m, h) || manager__is_down_for_maintenance(m, h))
+	if (model_rolling_maint_is_rebooting(m, h) || manager__is_down_for_maintenance(m, h))
 		return;
 	if (manager__is_host_alive(mgr, h))
 		return; /* it has returned but is not synced yet: it will be online or leave again */
 	if (!h->n_fence) {
-		if (is_host_event_due(mgr, h, h->incarnation))
+		if (should_log_host_event(mgr, h, h->incarnation))
 			manager__log_event(
 				mgr, ERROR, "host", h->name, "host-unfenceable",
 				"it cannot be confirmed dead: it has no fence device, so its domains stay where "
@@ -93,7 +93,7 @@ static void handle_lost_host(struct manager *mgr, const struct model *m, const G
 }
 
 /* A host that only has its watchdog needs no process, and its wait should begin at once. */
-static bool is_fencing_queued(const struct manager *mgr, const Gantry__Host *h)
+static bool must_wait_for_fencing_slot(const struct manager *mgr, const Gantry__Host *h)
 {
 	size_t running = 0;
 
@@ -129,15 +129,15 @@ static void decide_fencing(struct manager *mgr, const struct model *m, const Gan
 	}
 	/* Hosts that are present are not fenced, even if they are not synced yet. A new leader checks for a storm
 	 * again. */
-	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS || is_fencing_queued(mgr, h))
+	if (mgr->now_ms < f->again_ms || mgr->n_actions >= LIMIT_MANAGER_ACTIONS || must_wait_for_fencing_slot(mgr, h))
 		return;
 	if (!requested && ((manager__is_host_alive(mgr, h) && !MUTANT(fence_without_checking)) ||
 			   manager__is_ha_disarmed(m) || defer_fencing_in_storm(mgr, m, h)))
 		return;
 	f->running = true;
 	f->came_back = manager__is_host_alive(mgr, h);
-	a = manager__add_action(mgr, MANAGER_ACTION_FENCE,
-				"a lost host must be confirmed dead before its domains move");
+	a = manager__queue_output_action(mgr, MANAGER_ACTION_FENCE,
+					 "a lost host must be confirmed dead before its domains move");
 	a->host = h->name;
 }
 
@@ -151,7 +151,8 @@ static void handle_absent_host(struct manager *mgr, const Gantry__Host *h)
 
 	/* News from the group and from the ring arrive separately, so a host that is lost or about to join can look
 	 * absent for a moment. */
-	if (mgr->now_ms - manager__state_since_ms(mgr, "absent", h->name, h->incarnation << 1 | headless) < ABSENT_MS)
+	if (mgr->now_ms - manager__state_entered_at_ms(mgr, "absent", h->name, h->incarnation << 1 | headless) <
+	    ABSENT_MS)
 		return;
 	if (!h->agent_connected || !manager__may_propose(mgr, "info", h->name, h->incarnation))
 		return;
@@ -193,7 +194,7 @@ static void propose_host_lost(struct manager *mgr, const struct model *m, const 
 	char reason[80];
 
 	snprintf(reason, sizeof(reason), "%s%s", host_loss_reason(h),
-		 manager__is_host_unused(m, h) ? ", empty: it is not fenced" : "");
+		 manager__is_idle_in_maintenance(m, h) ? ", empty: it is not fenced" : "");
 	manager__propose_host_state(mgr, h, HOST(LOST), reason, "");
 }
 
@@ -204,8 +205,8 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 
 	switch (h->state) {
 	case HOST(ONLINE):
-		if (model_is_host_asleep(h))
-			manager__enter_standby(mgr, m, h);
+		if (model_is_host_in_standby(h))
+			manager__put_host_in_standby(mgr, m, h);
 		else if (!manager__is_host_alive(mgr, h) && !host_may_be_booting(mgr, h))
 			propose_host_lost(mgr, m, h);
 		else if (!member)
@@ -226,7 +227,7 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 		if (synced)
 			manager__propose_host_state(mgr, h, HOST(ONLINE),
 						    h->state == HOST(DEAD) ? "it is back" : "it has joined", "");
-		else if ((model_is_host_asleep(h) && h->waking) || manager__is_fenced_for_reboot(h))
+		else if ((model_is_host_in_standby(h) && h->waking) || manager__was_fenced_in_reboot(h))
 			manager__wake_host(mgr, h);
 		break;
 	default:
@@ -236,7 +237,7 @@ static void decide_host_state(struct manager *mgr, const struct model *m, const 
 
 /* Returns why elapsed time does not confirm that the host is off: it returned meanwhile, or its agent was not
  * instructed to fence itself. */
-static const char *fence_timeout_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
+static const char *watchdog_fence_invalid_reason(const struct fence_state *f, const Gantry__Host *h)
 {
 	if (f->came_back && !MUTANT(timeout_always_confirms))
 		return "it was here again while its watchdog was waited for";
@@ -264,7 +265,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 	if (f->incarnation != h->incarnation)
 		return;
 	if (event->u.fenced.rc == 0 && event->u.fenced.confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_TIME)
-		void_because = fence_timeout_invalid_reason(f, h);
+		void_because = watchdog_fence_invalid_reason(f, h);
 	snprintf(f->text, sizeof(f->text), "%s", void_because ? void_because : text ? text : "");
 	if ((event->u.fenced.rc == 0 && !void_because) || MUTANT(failed_fence_counts)) {
 		f->confirmed = true;
@@ -275,7 +276,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 	f->failures++;
 	f->again_ms = mgr->now_ms + (wait < FENCE_RETRY_MAX_MS ? wait : FENCE_RETRY_MAX_MS);
 	/* Its failure is reported when the leader gives up switching it on or off. */
-	if (model_is_host_asleep(h))
+	if (model_is_host_in_standby(h))
 		return;
 	if (h->fence_requested && manager__is_host_alive(mgr, h))
 		snprintf(note, sizeof(note), "fencing failed: %s; the host is alive, so it is not tried again",
@@ -286,7 +287,7 @@ void manager__on_fence_result(struct manager *mgr, const struct model *m, const 
 	manager__log_event(mgr, ERROR, "host", h->name, "fence-failed", note);
 }
 
-void manager__decide_hosts(struct manager *mgr, const struct model *m)
+void manager__decide_host_states(struct manager *mgr, const struct model *m)
 {
 	for (size_t i = 0; i < mgr->n_watched; i++)
 		decide_host_state(mgr, m, mgr->watched[i]);

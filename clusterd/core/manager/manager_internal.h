@@ -30,7 +30,7 @@ struct pending {
 	uint32_t host; /* for a start: the node id of the host */
 	uint64_t state;
 	uint64_t again_ms;
-	uint64_t since_ms; /* manager__state_since_ms() */
+	uint64_t since_ms; /* manager__state_entered_at_ms() */
 };
 
 struct fence_state {
@@ -113,24 +113,24 @@ static inline bool manager__is_huge_cluster(const struct model *m)
 }
 
 /* ---- manager_hosts.c */
-void manager__decide_hosts(struct manager *mgr, const struct model *m);
+void manager__decide_host_states(struct manager *mgr, const struct model *m);
 void manager__on_fence_result(struct manager *mgr, const struct model *m, const struct manager_event *event);
 
 /* ---- manager_power.c */
 /* Decides which hosts to switch on or off. loads: new loads have arrived. Hosts are switched off only then. */
 void manager__decide_host_power(struct manager *mgr, const struct model *m, bool loads);
 /* Handles a host that is asleep but still online. */
-void manager__enter_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
+void manager__put_host_in_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h);
 /* Switches a sleeping host on if it is needed, and handles the result. */
 void manager__wake_host(struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host was drained to reboot and had to be fenced meanwhile, because half of the voters cannot
  * continue without a fence confirmation. */
-bool manager__is_fenced_for_reboot(const Gantry__Host *h);
+bool manager__was_fenced_in_reboot(const Gantry__Host *h);
 void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, struct fence_state *f, int rc,
 				 const char *text);
 
 /* ---- manager_volumes.c */
-void manager__decide_volumes(struct manager *mgr, const struct model *m);
+void manager__assign_volume_hosts(struct manager *mgr, const struct model *m);
 
 /* ---- manager_backups.c */
 void manager__decide_backups(struct manager *mgr, const struct model *m);
@@ -144,7 +144,7 @@ void manager__assign_gateways(struct manager *mgr, const struct model *m);
 /* ---- manager_domains.c */
 void manager__place_waiting_domains(struct manager *mgr, const struct model *m);
 /* Returns whether the domain uses a file or device outside of all pools. Only its last host may have it. */
-bool manager__uses_local_files(const Gantry__DomainSpec *spec);
+bool manager__domain_uses_local_files(const Gantry__DomainSpec *spec);
 
 /* ---- manager_balance.c */
 void manager__decide_balance(struct manager *mgr, const struct model *m);
@@ -156,8 +156,8 @@ void manager__decide_drains(struct manager *mgr, const struct model *m);
 /* Returns whether a drain is shutting the domain down to start it elsewhere, and decides how long that may take. */
 bool manager__is_drain_evicting(const struct model *m, const Gantry__Domain *d);
 /* Returns whether the drain has moved all domains that can move. ret_who: the others, and why they stay. */
-bool manager__only_unmovable_remain(struct manager *mgr, const struct model *m, const Gantry__Host *h,
-				    struct buf *ret_who);
+bool manager__only_unmovable_vms_left(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+				      struct buf *ret_who);
 /* Returns where the domain could move if its host were drained now, or NULL and the reason. In a huge cluster the
  * answer need not be the best host: `hint` (or NULL) is tried first. */
 const Gantry__Host *manager__find_drain_target(struct planner *planner, const struct model *m, const Gantry__Domain *d,
@@ -168,12 +168,12 @@ const Gantry__Host *manager__find_drain_target(struct planner *planner, const st
 unsigned manager__migration_concurrency(const struct manager *mgr, const struct model *m, const char *host);
 
 /* ---- manager_roll.c */
-void manager__decide_roll(struct manager *mgr, const struct model *m);
+void manager__advance_rolling_maint(struct manager *mgr, const struct model *m);
 
 /* ---- manager_propose.c */
 /* Returns since when (monotonic) this leader has seen the object in this state. It must be called in each step;
  * otherwise the time starts again. */
-uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
+uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state);
 struct pending *manager__get_pending_decision(struct manager *mgr, const char *kind, const char *name);
 /* Returns true if this has not been proposed for this state of the object, or only long ago. */
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state);
@@ -185,7 +185,8 @@ Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...) __a
 /* Records an event "SUBJECT NAME". */
 void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, const char *subject, const char *name,
 			const char *kind, const char *text);
-struct manager_action *manager__add_action(struct manager *mgr, enum manager_action_type type, const char *reason);
+struct manager_action *manager__queue_output_action(struct manager *mgr, enum manager_action_type type,
+						    const char *reason);
 /* Proposes to end the domain on its host; it starts again where it can. lost_pool: the reason, or NULL. */
 void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const char *reason, const char *lost_pool,
 			   bool shutdown);
@@ -195,7 +196,7 @@ void manager__evict_domain(struct manager *mgr, const Gantry__Domain *d, const c
 bool manager__contains_node_id(const uint32_t *ids, size_t n, uint32_t id);
 /* Returns whether the host's clusterd is in the group now. A host that lost its power together with the quorum is still
  * online in the model. */
-bool manager__is_member(const struct manager *mgr, const Gantry__Host *h);
+bool manager__is_host_in_membership(const struct manager *mgr, const Gantry__Host *h);
 /* Returns whether the host's agent can receive work. */
 bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h);
 /* Compares two node ids for qsort(): -1, 0 or 1. */
@@ -212,7 +213,7 @@ bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h);
 bool manager__is_down_for_maintenance(const struct model *m, const Gantry__Host *h);
 /* Returns whether only the host's corosync has ended, usually to restart. */
 bool manager__may_host_rejoin(const struct manager *mgr, const Gantry__Host *h);
-bool manager__is_host_unused(const struct model *m, const Gantry__Host *h);
+bool manager__is_idle_in_maintenance(const struct model *m, const Gantry__Host *h);
 
 /* ---- manager_planner.c */
 /* Proposes a migration; the caller fills in its options. state: as for manager__may_propose(). Returns NULL if it has
@@ -224,7 +225,7 @@ struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 struct planner *manager__new_planner(const struct manager *mgr, const struct model *m);
 void manager__update_planner(struct manager *mgr, const struct model *m);
 /* Returns the host of a proposed start that is not applied yet, or NULL. */
-const Gantry__Host *manager__proposed_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
+const Gantry__Host *manager__proposed_start_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d);
 /* Reserves the capacity for it. */
-void manager__reserve_for_start(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				const Gantry__Host *h);
+void manager__reserve_start_capacity(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				     const Gantry__Host *h);

@@ -16,14 +16,14 @@ bool manager__contains_node_id(const uint32_t *ids, size_t n, uint32_t id)
 	return n && bsearch(&id, ids, n, sizeof(*ids), manager__compare_node_ids);
 }
 
-bool manager__is_member(const struct manager *mgr, const Gantry__Host *h)
+bool manager__is_host_in_membership(const struct manager *mgr, const Gantry__Host *h)
 {
 	return manager__contains_node_id(mgr->members, mgr->n_members, h->node_id) || MUTANT(placed_on_absent);
 }
 
 bool manager__is_host_ready(const struct manager *mgr, const Gantry__Host *h)
 {
-	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_member(mgr, h);
+	return h->state == HOST(ONLINE) && h->agent_connected && manager__is_host_in_membership(mgr, h);
 }
 
 void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gantry__HostState to, const char *reason,
@@ -34,8 +34,8 @@ void manager__propose_host_state(struct manager *mgr, const Gantry__Host *h, Gan
 	if (!manager__may_propose(mgr, "host", h->name, h->state << 8 | to | h->incarnation << 16))
 		return;
 	c = manager__propose(mgr, "%s %s: %s", h->name,
-			     to == HOST(DEAD) && !model_is_host_asleep(h) ? "is confirmed dead"
-									  : model_host_state_string(to),
+			     to == HOST(DEAD) && !model_is_host_in_standby(h) ? "is confirmed dead"
+									      : model_host_state_string(to),
 			     reason);
 	c->body_case = GANTRY__COMMAND__BODY_HOST_STATE;
 	c->host_state = PB_NEW(Gantry__CmdHostState, gantry__cmd_host_state__init);
@@ -57,7 +57,7 @@ static struct fence_state *add_fence_state(struct manager *mgr, const Gantry__Ho
 {
 	struct fence_state *f;
 
-	mgr->fences = mem_realloc(mgr->fences, mem_grow_array(mgr->n_fences + 1) * sizeof(*mgr->fences));
+	mgr->fences = mem_realloc(mgr->fences, mem_round_up_array_capacity(mgr->n_fences + 1) * sizeof(*mgr->fences));
 	for (f = &mgr->fences[mgr->n_fences++]; f > mgr->fences && compare_fence_states(h->name, f - 1) < 0; f--)
 		f[0] = f[-1];
 	*f = (struct fence_state){.incarnation = h->incarnation};
@@ -97,7 +97,7 @@ bool manager__is_host_alive(const struct manager *mgr, const Gantry__Host *h)
 	       manager__contains_node_id(mgr->nodes, mgr->n_nodes, h->node_id);
 }
 
-bool manager__is_host_unused(const struct model *m, const Gantry__Host *h)
+bool manager__is_idle_in_maintenance(const struct model *m, const Gantry__Host *h)
 {
 	if (h->mode != GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE || !model_is_host_drained(m, h))
 		return false;
@@ -112,5 +112,5 @@ bool manager__is_host_unused(const struct model *m, const Gantry__Host *h)
 
 bool manager__is_down_for_maintenance(const struct model *m, const Gantry__Host *h)
 {
-	return h->state == HOST(LOST) && manager__is_host_unused(m, h);
+	return h->state == HOST(LOST) && manager__is_idle_in_maintenance(m, h);
 }

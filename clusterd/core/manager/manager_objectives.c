@@ -14,15 +14,15 @@
 
 #define OBJECTIVE(x) GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_##x
 #define NOTE_MS 60000
-#define NIGHT_MS 18000000 /* restore tests that could not begin for so long are left out */
-#define RETRY_MS 300000	  /* after a refusal, or if there was no capacity */
+#define RESTORE_TEST_WINDOW_MS 18000000 /* restore tests that could not begin for so long are left out */
+#define RETRY_MS 300000			/* after a refusal, or if there was no capacity */
 
 /* ---- are they met? --------------------------------------------------------------- */
 
 static void report_backup_objective_state(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	struct objective_breach list[OBJECTIVE_BREACHES];
-	size_t n = objective_find_breaches(m->state, d, mgr->wall_ms, list);
+	size_t n = objective_find_rpo_rto_breaches(m->state, d, mgr->wall_ms, list);
 	struct objective_terms terms;
 	Gantry__ObjectiveState state = !objective_effective_rpo_rto(m->state, d, &terms) ? OBJECTIVE(NONE)
 				       : n						 ? OBJECTIVE(VIOLATED)
@@ -31,13 +31,13 @@ static void report_backup_objective_state(struct manager *mgr, const struct mode
 
 	if (state != d->objective && manager__may_propose(mgr, "objective", d->spec->uuid, state)) {
 		c = manager__propose(mgr, "the recovery objective for %s is %s", d->spec->name, n ? "violated" : "met");
-		c->body_case = GANTRY__COMMAND__BODY_OBJECTIVE_NOTE;
-		c->objective_note = PB_NEW(Gantry__CmdObjectiveNote, gantry__cmd_objective_note__init);
-		pb_set_string(&c->objective_note->uuid, d->spec->uuid);
-		c->objective_note->state = state;
-		pb_set_string(&c->objective_note->text, n ? list[0].text : NULL);
+		c->body_case = GANTRY__COMMAND__BODY_OBJECTIVE_REPORT;
+		c->objective_report = PB_NEW(Gantry__CmdObjectiveReport, gantry__cmd_objective_report__init);
+		pb_set_string(&c->objective_report->uuid, d->spec->uuid);
+		c->objective_report->state = state;
+		pb_set_string(&c->objective_report->text, n ? list[0].text : NULL);
 	}
-	objective_breaches_free(list, n);
+	objective_free_rpo_rto_breaches(list, n);
 }
 
 /* ---- the restore test in progress ---------------------------------------------------------- */
@@ -87,9 +87,9 @@ static const char *restore_test_preemption_reason(const struct manager *mgr, con
 	return NULL;
 }
 
-static char *reason_or_text(const char *text, const Gantry__Reason *why)
+static char *reason_string_or_default(const char *text, const Gantry__Reason *why)
 {
-	return why ? reason_to_string(why) : str_dup(text);
+	return why ? reason_codes_to_message(why) : str_dup(text);
 }
 
 /* Returns the restore task of this test, or NULL. */
@@ -116,10 +116,10 @@ static char *restore_test_failure_reason(const struct manager *mgr, const struct
 	uint64_t limit_ms = objective_effective_rpo_rto(m->state, d, &terms) ? 2 * terms.rto_ms : 0;
 
 	if (restore && restore->state != TASK(RUNNING) && restore->state != TASK(DONE))
-		return reason_or_text(restore->reason, restore->why);
+		return reason_string_or_default(restore->reason, restore->why);
 	if (restored && !(restore && restore->state == TASK(RUNNING)) && !*restored->host &&
 	    !model_domain_needs_placement(restored) && !model_domain_task(m, restored)) {
-		_cleanup_free_ char *why = reason_or_text(restored->reason, restored->why);
+		_cleanup_free_ char *why = reason_string_or_default(restored->reason, restored->why);
 
 		return str_printf("the restored domain does not run%s%s", *why ? ": " : "", why);
 	}
@@ -174,7 +174,7 @@ static bool has_restore_test_capacity(const struct model *m, const Gantry__Domai
 	spec.name = spec.uuid = (char *)"";
 	newcomer.spec = &spec;
 	planner = planner_new_with_domain(m, &newcomer);
-	has = placement_possible(m, &spec, &(struct placement_request){0}, &why) &&
+	has = placement_any_host_fits(m, &spec, &(struct placement_request){0}, &why) &&
 	      !planner_breaks_failover_reserve(planner, &newcomer, NULL, &why);
 	planner_free(planner);
 	buf_free(&why);
@@ -191,7 +191,7 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
 {
 	const struct pending *tried;
 
-	if (!objective_covers_domain(p, d) || d->is_template ||
+	if (!objective_rpo_rto_covers_domain(p, d) || d->is_template ||
 	    (d->restore_test && d->restore_test->planned_ms >= moment) || !objective_newest_backup(d))
 		return false;
 	tried = manager__get_pending_decision(mgr, "retry test", d->spec->uuid);
@@ -202,11 +202,11 @@ static bool is_restore_test_due(struct manager *mgr, const Gantry__Objective *p,
  * short. Returns false if there was nothing to do. */
 static bool begin_restore_test(struct manager *mgr, const struct model *m, const Gantry__Objective *p)
 {
-	uint64_t moment = objective_last_test_due_ms(p, mgr->wall_ms, mgr->zone_s);
+	uint64_t moment = objective_restore_test_last_due_ms(p, mgr->wall_ms, mgr->zone_s);
 	const Gantry__Domain *next = NULL;
 	Gantry__Command *c;
 
-	if (moment <= p->created_ms || mgr->wall_ms - moment > NIGHT_MS)
+	if (moment <= p->created_ms || mgr->wall_ms - moment > RESTORE_TEST_WINDOW_MS)
 		return false;
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -230,7 +230,7 @@ static bool begin_restore_test(struct manager *mgr, const struct model *m, const
 
 void manager__decide_backup_objectives(struct manager *mgr, const struct model *m)
 {
-	const Gantry__Domain *d = model_domain_under_test(m), *restored = model_restore_test_domain(m);
+	const Gantry__Domain *d = model_restore_test_source_domain(m), *restored = model_restore_test_temp_domain(m);
 
 	if (manager__may_repeat_decision(mgr, "retry objectives", "", 0, NOTE_MS))
 		for (size_t i = 0; i < m->state->n_domains; i++)

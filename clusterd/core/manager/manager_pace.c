@@ -12,15 +12,15 @@
 #define KNOWN_MS 1800000
 #define GAIN_PERCENT 110 /* less is noise, and guests are paused longer if more share the link */
 
-struct pace {
+struct migration_rate {
 	unsigned moves;
 	uint64_t bytes, took_ms;
 };
 
-static struct pace measure_migration_rate(const struct manager *mgr, const struct model *m, const char *host,
-					  unsigned at_once)
+static struct migration_rate measure_migration_rate(const struct manager *mgr, const struct model *m, const char *host,
+						    unsigned at_once)
 {
-	struct pace pace = {0};
+	struct migration_rate pace = {0};
 
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -37,7 +37,7 @@ static struct pace measure_migration_rate(const struct manager *mgr, const struc
 }
 
 /* Compares a, with at_once migrations, to b, with twice as many. */
-static bool is_migration_rate_higher(const struct pace *a, const struct pace *b)
+static bool is_doubled_concurrency_faster(const struct migration_rate *a, const struct migration_rate *b)
 {
 	return 2.0 * (double)b->bytes / (double)b->took_ms * 100 >=
 	       (double)a->bytes / (double)a->took_ms * GAIN_PERCENT;
@@ -46,7 +46,7 @@ static bool is_migration_rate_higher(const struct pace *a, const struct pace *b)
 unsigned manager__migration_concurrency(const struct manager *mgr, const struct model *m, const char *host)
 {
 	unsigned at_once = model_max_parallel_migrations(m->state);
-	struct pace now, next;
+	struct migration_rate now, next;
 
 	if (SETTING(m->state, MIGRATION_CONCURRENT))
 		return at_once;
@@ -54,7 +54,7 @@ unsigned manager__migration_concurrency(const struct manager *mgr, const struct 
 	/* Enough must have ended to have run concurrently. */
 	while (now.moves >= at_once && 2 * at_once <= MIGRATION_DRAIN_MAX) {
 		next = measure_migration_rate(mgr, m, host, 2 * at_once);
-		if (next.moves >= 2 * at_once && !is_migration_rate_higher(&now, &next))
+		if (next.moves >= 2 * at_once && !is_doubled_concurrency_faster(&now, &next))
 			break;
 		at_once *= 2;
 		now = next;

@@ -6,7 +6,7 @@ struct planner *manager__new_planner(const struct manager *mgr, const struct mod
 	struct sched_hosts absent = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		sched_hosts_put(&absent, (int)i, !manager__is_member(mgr, m->state->hosts[i]));
+		sched_hosts_add_or_remove(&absent, (int)i, !manager__is_host_in_membership(mgr, m->state->hosts[i]));
 	return planner_new_with_loads(m, &absent, &mgr->loads, mgr->wall_ms);
 }
 
@@ -16,10 +16,10 @@ void manager__update_planner(struct manager *mgr, const struct model *m)
 		mgr->planner = planner_free(mgr->planner);
 	if (!mgr->planner)
 		mgr->planner = manager__new_planner(mgr, m);
-	model_clear_changes(m, MODEL_SET_NEW_TO_PLANNER);
+	model_clear_dirty_set(m, MODEL_SET_NEW_TO_PLANNER);
 }
 
-static void allocate_proposed_starts(struct manager *mgr, const struct model *m);
+static void reserve_proposed_start_capacity(struct manager *mgr, const struct model *m);
 
 struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 {
@@ -27,7 +27,7 @@ struct planner *manager__get_planner(struct manager *mgr, const struct model *m)
 		return mgr->planner;
 	manager__update_planner(mgr, m);
 	mgr->planner_is_current = true;
-	allocate_proposed_starts(mgr, m);
+	reserve_proposed_start_capacity(mgr, m);
 	return mgr->planner;
 }
 
@@ -47,17 +47,17 @@ Gantry__CmdMigrateStart *manager__propose_migration(struct manager *mgr, const s
 	return c->migrate_start;
 }
 
-const Gantry__Host *manager__proposed_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
+const Gantry__Host *manager__proposed_start_host(struct manager *mgr, const struct model *m, const Gantry__Domain *d)
 {
 	const struct pending *p = manager__get_pending_decision(mgr, "place", d->spec->uuid);
 
 	return p->state == (d->generation << 8 | d->state) && mgr->now_ms < p->again_ms && !manager__is_ha_disarmed(m)
-		       ? model_host_by_node(m, p->host)
+		       ? model_host_by_node_id(m, p->host)
 		       : NULL;
 }
 
-void manager__reserve_for_start(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
-				const Gantry__Host *h)
+void manager__reserve_start_capacity(struct manager *mgr, const struct model *m, const Gantry__Domain *d,
+				     const Gantry__Host *h)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 
@@ -66,13 +66,14 @@ void manager__reserve_for_start(struct manager *mgr, const struct model *m, cons
 }
 
 /* Tells the new planner of a step which starts have been proposed but not applied yet. */
-static void allocate_proposed_starts(struct manager *mgr, const struct model *m)
+static void reserve_proposed_start_capacity(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__Host *h = model_domain_needs_placement(d) ? manager__proposed_host(mgr, m, d) : NULL;
+		const Gantry__Host *h =
+			model_domain_needs_placement(d) ? manager__proposed_start_host(mgr, m, d) : NULL;
 
 		if (h)
-			manager__reserve_for_start(mgr, m, d, h);
+			manager__reserve_start_capacity(mgr, m, d, h);
 	}
 }

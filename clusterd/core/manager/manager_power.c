@@ -20,11 +20,11 @@
 #define BOOT_MS 600000	    /* a host that was switched on has joined by then */
 #define WAKE_AGAIN_MS 30000 /* between attempts to switch a host on */
 #define SLEEP_AGAIN_MS 3600000
-#define FULL 0.8 /* of the processors: such hosts receive no more domains */
-#define CALM 0.5 /* at least one remaining host must be below this */
+#define CPU_LOAD_HIGH 0.8 /* of the processors: such hosts receive no more domains */
+#define CPU_LOAD_LOW 0.5  /* at least one remaining host must be below this */
 
-static void propose_host_mode(struct manager *mgr, const Gantry__Host *h, Gantry__HostMode mode, bool gives_up,
-			      const char *why)
+static void propose_host_standby_change(struct manager *mgr, const Gantry__Host *h, Gantry__HostMode mode,
+					bool gives_up, const char *why)
 {
 	Gantry__Command *c;
 
@@ -45,9 +45,9 @@ static void propose_host_mode(struct manager *mgr, const Gantry__Host *h, Gantry
 
 static const struct sched_hosts none;
 
-static struct sched_hosts single_host_set(size_t i)
+static struct sched_hosts host_set_of_one(size_t i)
 {
-	return sched_hosts_with(none, (int)i);
+	return sched_hosts_plus_host(none, (int)i);
 }
 
 /* Returns whether the quorum survives the loss of so many more hosts with these off. */
@@ -58,10 +58,11 @@ static bool keeps_quorum_without_hosts(const struct manager *mgr, const struct m
 	size_t on = 0;
 
 	for (size_t i = 0; i < s->n_voters; i++) {
-		const Gantry__Host *h = model_host_by_node(m, s->voters[i]);
+		const Gantry__Host *h = model_host_by_node_id(m, s->voters[i]);
 
-		on += h && !sched_hosts_has(&off, (int)model_host_position(m, h->name)) && h->state == HOST(ONLINE) &&
-		      !model_is_host_asleep(h) && manager__is_member(mgr, h);
+		on += h && !sched_hosts_contains(&off, (int)model_host_array_index(m, h->name)) &&
+		      h->state == HOST(ONLINE) && !model_is_host_in_standby(h) &&
+		      manager__is_host_in_membership(mgr, h);
 	}
 	return on >= s->n_voters / 2 + 1 + more || MUTANT(sleeps_below_quorum);
 }
@@ -69,14 +70,14 @@ static bool keeps_quorum_without_hosts(const struct manager *mgr, const struct m
 /* Returns whether the quorum can do without this host, and then without one more. */
 static bool can_quorum_spare_host(const struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
-	return h->worker || keeps_quorum_without_hosts(mgr, m, single_host_set(model_host_position(m, h->name)), 1);
+	return h->worker || keeps_quorum_without_hosts(mgr, m, host_set_of_one(model_host_array_index(m, h->name)), 1);
 }
 
 /* ---- off -------------------------------------------------------------------------- */
 
 /* Returns why a host that is going to sleep must stay, or NULL. */
-static const char *host_needed_reason(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
-				      const struct fence_state *f)
+static const char *host_power_off_blocker(const struct manager *mgr, const struct model *m, const Gantry__Host *h,
+					  const struct fence_state *f)
 {
 	if (f->confirmed)
 		return "its fence device says that it is off, and it is here";
@@ -99,15 +100,16 @@ static void power_off_host(struct manager *mgr, const Gantry__Host *h, struct fe
 		return;
 	f->running = true;
 	f->came_back = here;
-	manager__add_action(mgr, MANAGER_ACTION_FENCE, "it is empty, and switched off to save power")->host = h->name;
+	manager__queue_output_action(mgr, MANAGER_ACTION_FENCE, "it is empty, and switched off to save power")->host =
+		h->name;
 }
 
-void manager__enter_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h)
+void manager__put_host_in_standby(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	struct fence_state *f = manager__get_fence_state(mgr, h);
 	bool here = manager__is_host_alive(mgr, h);
-	uint64_t since = manager__state_since_ms(mgr, "sleep", h->name,
-						 h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
+	uint64_t since = manager__state_entered_at_ms(mgr, "sleep", h->name,
+						      h->incarnation << 3 | f->running << 2 | f->confirmed << 1 | here);
 	const char *why;
 
 	if (f->running || (!here && manager__is_ha_disarmed(m)))
@@ -116,12 +118,12 @@ void manager__enter_standby(struct manager *mgr, const struct model *m, const Ga
 		manager__propose_host_state(mgr, h, HOST(DEAD), f->text, f->text);
 		return;
 	}
-	why = host_needed_reason(mgr, m, h, f);
+	why = host_power_off_blocker(mgr, m, h, f);
 	/* A host that has left must be confirmed off first, even if it is needed. */
 	if (!why || (!here && f->failures < OFF_TRIES))
 		power_off_host(mgr, h, f, here);
 	else if (!here || mgr->now_ms - since >= SETTLE_MS)
-		propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, why);
+		propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, why);
 }
 
 /* ---- on --------------------------------------------------------------------------- */
@@ -136,7 +138,7 @@ static bool has_power_control(const Gantry__Host *h)
 	return h->n_fence;
 }
 
-bool manager__is_fenced_for_reboot(const Gantry__Host *h)
+bool manager__was_fenced_in_reboot(const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) && h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE && h->mode_until_boot &&
 	       h->drain && h->drain->boots && has_power_control(h);
@@ -150,15 +152,15 @@ void manager__wake_host(struct manager *mgr, const Gantry__Host *h)
 	    mgr->n_actions >= LIMIT_MANAGER_ACTIONS)
 		return;
 	if (f->wakes == WAKE_TRIES) {
-		if (model_is_host_asleep(h))
-			propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, f->text);
+		if (model_is_host_in_standby(h))
+			propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, true, f->text);
 		return;
 	}
 	f->wakes++;
 	f->running = true;
-	manager__add_action(mgr, MANAGER_ACTION_SWITCH_ON,
-			    model_is_host_asleep(h) ? "it is needed again"
-						    : "it was rebooting when it had to be fenced")
+	manager__queue_output_action(mgr, MANAGER_ACTION_SWITCH_ON,
+				     model_is_host_in_standby(h) ? "it is needed again"
+								 : "it was rebooting when it had to be fenced")
 		->host = h->name;
 }
 
@@ -169,7 +171,7 @@ void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, str
 
 	f->again_ms = mgr->now_ms + (rc == 0 ? BOOT_MS : WAKE_AGAIN_MS);
 	snprintf(f->text, sizeof(f->text), "%s", rc == 0 ? "it was switched on, and has not come" : text ? text : "");
-	if (rc == 0 || !(model_is_host_asleep(h) || manager__is_fenced_for_reboot(h)))
+	if (rc == 0 || !(model_is_host_in_standby(h) || manager__was_fenced_in_reboot(h)))
 		return;
 	snprintf(note, sizeof(note), "it cannot be switched on (attempt %u of %d): %s", f->wakes, WAKE_TRIES, f->text);
 	manager__log_event(mgr, ERROR, "host", h->name, "wake-failed", note);
@@ -178,11 +180,12 @@ void manager__on_power_on_result(struct manager *mgr, const Gantry__Host *h, str
 /* ---- hosts that are needed --------------------------------------------------------------- */
 
 /* Counts the HA domains that could not restart after a loss if these hosts, too, were on (or off). */
-static size_t count_failover_gaps(struct manager *mgr, const struct model *m, struct sched_hosts hosts, bool on)
+static size_t count_domains_without_failover(struct manager *mgr, const struct model *m, struct sched_hosts hosts,
+					     bool on)
 {
 	if (!mgr->plain_planner)
 		mgr->plain_planner = planner_new(m);
-	return planner_count_failover_gaps(mgr->plain_planner, &hosts, on);
+	return planner_count_no_failover_vms(mgr->plain_planner, &hosts, on);
 }
 
 /* Returns whether its domains have used this share of its processors for some time. */
@@ -199,12 +202,13 @@ static bool is_cpu_load_above(const struct manager *mgr, const Gantry__Host *h, 
 }
 
 /* Returns whether this holds for every host that is on, except these. */
-static bool are_all_hosts_loaded(const struct manager *mgr, const struct model *m, struct sched_hosts off, double share)
+static bool are_all_hosts_cpu_busy(const struct manager *mgr, const struct model *m, struct sched_hosts off,
+				   double share)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (!sched_hosts_has(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_host_cordoned(h) &&
+		if (!sched_hosts_contains(&off, (int)i) && h->state == HOST(ONLINE) && !model_is_host_cordoned(h) &&
 		    !is_cpu_load_above(mgr, h, share))
 			return false;
 	}
@@ -215,7 +219,7 @@ static bool are_all_hosts_loaded(const struct manager *mgr, const struct model *
 static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const struct model *m, const Gantry__Host *h)
 {
 	Gantry__Host scratch;
-	const Gantry__Host *awake = placement_host_if_awake(h, &scratch);
+	const Gantry__Host *awake = placement_host_as_powered_on(h, &scratch);
 
 	MODEL_EACH (i, m, MODEL_SET_LEADER) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -229,7 +233,7 @@ static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const
 		    (model_task_starts_domain(task) && *task->destination &&
 		     !model_str_equal(task->destination, h->name)))
 			continue;
-		fits = !placement_obstacle(m, awake, d->spec, text, sizeof(text)) &&
+		fits = !placement_domain_blocker(m, awake, d->spec, text, sizeof(text)) &&
 		       !planner_rule_forbids_host(manager__get_planner(mgr, m), d, h, &why);
 		buf_free(&why);
 		if (fits)
@@ -240,7 +244,7 @@ static const Gantry__Domain *find_domain_needing_host(struct manager *mgr, const
 
 static void propose_wake_host(struct manager *mgr, const Gantry__Host *h, const char *why)
 {
-	propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, false, why);
+	propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ACTIVE, false, why);
 }
 
 /* Wakes the host if a domain needs it. Returns whether one does. */
@@ -258,21 +262,21 @@ static bool wake_host_for_domain(struct manager *mgr, const struct model *m, con
 }
 
 /* Wakes one host if the others do not suffice. The next step checks again. */
-static void wake_one_host(struct manager *mgr, const struct model *m, bool loads)
+static void wake_one_host_if_needed(struct manager *mgr, const struct model *m, bool loads)
 {
-	size_t without = loads ? count_failover_gaps(mgr, m, none, true) : 0;
+	size_t without = loads ? count_domains_without_failover(mgr, m, none, true) : 0;
 	bool fragile = !keeps_quorum_without_hosts(mgr, m, none, 1),
-	     busy = loads && are_all_hosts_loaded(mgr, m, none, FULL);
+	     busy = loads && are_all_hosts_cpu_busy(mgr, m, none, CPU_LOAD_HIGH);
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 		const char *why = NULL;
 
-		if (!model_is_host_asleep(h))
+		if (!model_is_host_in_standby(h))
 			continue;
 		if (fragile && !h->worker)
 			why = "the quorum would hang on every single host";
-		else if (without && count_failover_gaps(mgr, m, single_host_set(i), true) < without)
+		else if (without && count_domains_without_failover(mgr, m, host_set_of_one(i), true) < without)
 			why = "the capacity reserved for HA domains gets short";
 		else if (busy)
 			why = "the others are busy, or take no domains";
@@ -296,30 +300,30 @@ static void decide_host_power_on(struct manager *mgr, const struct model *m, boo
 	bool asleep = false, waking = false;
 
 	for (size_t i = 0; i < mgr->n_watched; i++) {
-		asleep = asleep || model_is_host_asleep(hosts[i]);
+		asleep = asleep || model_is_host_in_standby(hosts[i]);
 		waking = waking || hosts[i]->waking;
 	}
 	if (!asleep || manager__is_ha_disarmed(m))
 		return;
 	for (size_t i = 0; i < mgr->n_watched; i++)
-		if (model_is_host_asleep(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
+		if (model_is_host_in_standby(hosts[i]) && !hosts[i]->waking && !is_power_saving_on(m->state))
 			propose_wake_host(mgr, hosts[i], "hosts are not switched off any more");
 	if (!is_power_saving_on(m->state))
 		return;
 	/* Hosts that are already starting come first, because they may suffice. */
 	for (int on = 1; on >= 0; on--)
 		for (size_t i = 0; i < mgr->n_watched; i++)
-			if (model_is_host_asleep(hosts[i]) && hosts[i]->waking == on &&
+			if (model_is_host_in_standby(hosts[i]) && hosts[i]->waking == on &&
 			    wake_host_for_domain(mgr, m, hosts[i]))
 				return;
 	if (!waking)
-		wake_one_host(mgr, m, loads);
+		wake_one_host_if_needed(mgr, m, loads);
 }
 
 /* ---- hosts that are not needed --------------------------------------------------------------- */
 
 /* Returns whether domains may need something that only this host has, or will return to it. */
-static bool has_dependent_domains(const struct model *m, const Gantry__Host *h)
+static bool do_domains_depend_on_host(const struct model *m, const Gantry__Host *h)
 {
 	struct buf what = {0};
 	bool ties = model_host_has_unique_data(m, h->name, &what) || model_count_host_replicas(m, h->name, &what);
@@ -331,7 +335,7 @@ static bool has_dependent_domains(const struct model *m, const Gantry__Host *h)
 		ties = (d->replica && model_str_equal(d->replica->host, h->name)) ||
 		       (!model_str_empty(d->home) && model_str_equal(d->home, h->name)) ||
 		       (!*d->host && model_str_equal(d->last_host, h->name) &&
-			(d->ended_by_host || manager__uses_local_files(d->spec)));
+			(d->ended_by_host || manager__domain_uses_local_files(d->spec)));
 	}
 	return ties;
 }
@@ -341,11 +345,11 @@ static bool is_spare_host(struct manager *mgr, const struct model *m, size_t i, 
 {
 	const Gantry__Host *h = m->state->hosts[i];
 
-	sched_hosts_put(&off, (int)i, true);
+	sched_hosts_add_or_remove(&off, (int)i, true);
 	return h->state == HOST(ONLINE) && !model_is_host_cordoned(h) &&
-	       (model_is_host_drained(m, h) || MUTANT(sleeps_full)) && !has_dependent_domains(m, h) &&
-	       !find_domain_needing_host(mgr, m, h) && !are_all_hosts_loaded(mgr, m, off, CALM) &&
-	       !count_failover_gaps(mgr, m, off, false);
+	       (model_is_host_drained(m, h) || MUTANT(sleeps_full)) && !do_domains_depend_on_host(m, h) &&
+	       !find_domain_needing_host(mgr, m, h) && !are_all_hosts_cpu_busy(mgr, m, off, CPU_LOAD_LOW) &&
+	       !count_domains_without_failover(mgr, m, off, false);
 }
 
 static bool can_power_off_host(struct manager *mgr, const struct model *m, size_t i)
@@ -365,11 +369,11 @@ static void report_spare_hosts(struct manager *mgr, const struct model *m)
 	int n = 0;
 
 	for (size_t i = m->state->n_hosts; i-- > 0 && (size_t)n < sizeof(names);) {
-		if (!keeps_quorum_without_hosts(mgr, m, sched_hosts_with(off, (int)i), 0) ||
+		if (!keeps_quorum_without_hosts(mgr, m, sched_hosts_plus_host(off, (int)i), 0) ||
 		    !is_spare_host(mgr, m, i, off))
 			continue;
 		n += snprintf(names + n, sizeof(names) - (size_t)n, "%s%s", n ? ", " : "", m->state->hosts[i]->name);
-		sched_hosts_put(&off, (int)i, true);
+		sched_hosts_add_or_remove(&off, (int)i, true);
 		voters |= !m->state->hosts[i]->worker;
 	}
 	if (!manager__may_repeat_decision(mgr, "note", "spare", n ? str_hash(names) : 0, UINT64_MAX) || !n)
@@ -411,7 +415,8 @@ static void decide_host_power_off(struct manager *mgr, const struct model *m)
 		if (!can_power_off_host(mgr, m, i) ||
 		    !manager__may_repeat_decision(mgr, "retry sleep", h->name, h->incarnation, SLEEP_AGAIN_MS))
 			continue;
-		propose_host_mode(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ASLEEP, false, "it is empty, and not needed");
+		propose_host_standby_change(mgr, h, GANTRY__HOST_MODE__HOST_MODE_ASLEEP, false,
+					    "it is empty, and not needed");
 		return;
 	}
 }

@@ -5,8 +5,8 @@
 
 #include "clusterd/core/manager/manager_internal.h"
 
-#define PROPOSAL_PATIENCE_MS 10000 /* after which an unanswered proposal is repeated */
-#define SINCE_GAP_MS 4000	   /* if the state was not seen for this long, it has changed meanwhile */
+#define PROPOSAL_TIMEOUT_MS 10000 /* after which an unanswered proposal is repeated */
+#define SINCE_GAP_MS 4000	  /* if the state was not seen for this long, it has changed meanwhile */
 
 static const char *format_decision_text(struct manager *mgr, const char *fmt, va_list args)
 {
@@ -17,7 +17,8 @@ static const char *format_decision_text(struct manager *mgr, const char *fmt, va
 	return mgr->texts[mgr->n_texts++] = str_dup(text);
 }
 
-struct manager_action *manager__add_action(struct manager *mgr, enum manager_action_type type, const char *reason)
+struct manager_action *manager__queue_output_action(struct manager *mgr, enum manager_action_type type,
+						    const char *reason)
 {
 	struct manager_action *a;
 
@@ -59,7 +60,7 @@ bool manager__may_repeat_decision(struct manager *mgr, const char *kind, const c
 
 bool manager__may_propose(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
-	return manager__may_repeat_decision(mgr, kind, name, state, PROPOSAL_PATIENCE_MS);
+	return manager__may_repeat_decision(mgr, kind, name, state, PROPOSAL_TIMEOUT_MS);
 }
 
 Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
@@ -74,7 +75,7 @@ Gantry__Command *manager__propose(struct manager *mgr, const char *fmt, ...)
 	c->epoch = mgr->epoch;
 	mgr->commands = mem_realloc(mgr->commands, (mgr->n_commands + 1) * sizeof(*mgr->commands));
 	mgr->commands[mgr->n_commands++] = c;
-	manager__add_action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
+	manager__queue_output_action(mgr, MANAGER_ACTION_PROPOSE, reason)->command = c;
 	return c;
 }
 
@@ -85,15 +86,15 @@ void manager__log_event(struct manager *mgr, Gantry__EventSeverity severity, con
 	char what[LIMIT_NAME_CHARS + 16];
 
 	snprintf(what, sizeof(what), "%s %s", subject, name);
-	c->body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
-	c->event_note->severity = severity;
-	pb_set_string(&c->event_note->subject, what);
-	pb_set_string(&c->event_note->kind, kind);
-	pb_set_string(&c->event_note->text, text);
+	c->body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
+	c->event_record->severity = severity;
+	pb_set_string(&c->event_record->subject, what);
+	pb_set_string(&c->event_record->kind, kind);
+	pb_set_string(&c->event_record->text, text);
 }
 
-uint64_t manager__state_since_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state)
+uint64_t manager__state_entered_at_ms(struct manager *mgr, const char *kind, const char *name, uint64_t state)
 {
 	struct pending *p = manager__get_pending_decision(mgr, kind, name);
 

@@ -34,14 +34,15 @@ static bool is_other_host_lost(const struct manager *mgr, const Gantry__Host *h,
 	return false;
 }
 
-static uint64_t roll_step_waited_ms(struct manager *mgr, const struct model *m, const Gantry__Host *h, const char *what)
+static uint64_t rolling_maint_step_elapsed_ms(struct manager *mgr, const struct model *m, const Gantry__Host *h,
+					      const char *what)
 {
-	return mgr->now_ms - manager__state_since_ms(mgr, what, h->name, m->state->roll->step_index);
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, what, h->name, m->state->roll->step_index);
 }
 
 static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry__Host *h)
 {
-	if (h->state != HOST(ONLINE) || !manager__is_member(mgr, h))
+	if (h->state != HOST(ONLINE) || !manager__is_host_in_membership(mgr, h))
 		return "it is not in the cluster";
 	if (!manager__contains_node_id(mgr->synced, mgr->n_synced, h->node_id))
 		return "it does not have the whole log yet";
@@ -55,20 +56,20 @@ static const char *host_unhealthy_reason(const struct manager *mgr, const Gantry
 static bool drain_is_blocked(struct manager *mgr, const struct model *m, const Gantry__Host *h, struct buf *why)
 {
 	struct buf who = {0};
-	bool blocked = !m->state->roll->may_stop && manager__only_unmovable_remain(mgr, m, h, &who);
+	bool blocked = !m->state->roll->may_stop && manager__only_unmovable_vms_left(mgr, m, h, &who);
 
 	/* Calling it each time restarts the waiting time when a domain could move meanwhile. */
-	blocked = blocked && roll_step_waited_ms(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
+	blocked = blocked && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-blocked") >= BLOCKED_MS;
 	if (blocked)
 		buf_printf(why, "%s", buf_str(&who));
 	buf_free(&who);
 	return blocked;
 }
 
-static bool is_host_in_roll_batch(const struct model *m, uint32_t node_id)
+static bool is_host_in_maintenance_batch(const struct model *m, uint32_t node_id)
 {
-	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
-		if (model_roll_host(m, i) && model_roll_host(m, i)->node_id == node_id)
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++)
+		if (model_rolling_maint_host(m, i) && model_rolling_maint_host(m, i)->node_id == node_id)
 			return true;
 	return false;
 }
@@ -80,12 +81,12 @@ static bool are_hosts_needed_for_quorum(const struct manager *mgr, const struct 
 	size_t others = 0;
 
 	for (size_t i = 0; i < m->state->n_voters; i++)
-		others += !is_host_in_roll_batch(m, m->state->voters[i]) &&
+		others += !is_host_in_maintenance_batch(m, m->state->voters[i]) &&
 			  manager__contains_node_id(mgr->members, mgr->n_members, m->state->voters[i]);
 	return 2 * others < m->state->n_voters;
 }
 
-static bool have_domains_returned(const struct model *m, const Gantry__Host *h)
+static bool have_domains_migrated_back(const struct model *m, const Gantry__Host *h)
 {
 	MODEL_EACH (i, m, MODEL_SET_LEADER)
 		if (model_str_equal(m->state->domains[i]->home, h->name))
@@ -120,15 +121,15 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 	}
 	if (step == STEP(DRAIN))
 		return drain_is_blocked(mgr, m, h, why);
-	if (step == STEP(RETURN) && model_is_host_cordoned(h) && !have_domains_returned(m, h)) {
+	if (step == STEP(RETURN) && model_is_host_cordoned(h) && !have_domains_migrated_back(m, h)) {
 		buf_printf(why, "%s is %s again, and not all of its domains are back: 'clusterctl host %s %s' first",
-			   h->name, model_host_mode_string(h), model_mode_exit_command(h), h->name);
+			   h->name, model_host_mode_string(h), model_host_mode_exit_cli_verb(h), h->name);
 		return true;
 	}
 	ill = step == STEP(HEALTH) ? host_unhealthy_reason(mgr, h) : NULL;
-	if (ill && roll_step_waited_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
+	if (ill && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-health") >= HEALTHY_MS)
 		buf_printf(why, "%s stays in maintenance: %s", h->name, ill);
-	if (step == STEP(REBOOT) && roll_step_waited_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
+	if (step == STEP(REBOOT) && rolling_maint_step_elapsed_ms(mgr, m, h, "roll-boot") >= BOOT_MS)
 		buf_printf(why, "%s has not booted again", h->name);
 	return why->len;
 }
@@ -136,26 +137,27 @@ static bool is_maintenance_blocked(struct manager *mgr, const struct model *m, c
 /* ---- how many at the same time ------------------------------------------------------------------ */
 
 /* Counts the HA domains that could not restart after a loss. */
-static size_t count_failover_gaps(const struct model *m, struct planner *p)
+static size_t count_domains_without_failover(const struct model *m, struct planner *p)
 {
 	return SETTING(m->state, RESERVE_HOSTS) ? sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0) : 0;
 }
 
 /* Returns whether all domains of these hosts fit on the others and leave no more gaps than there were before. */
-static bool can_spare_hosts(const struct model *m, char *const *hosts, size_t n, size_t before, struct buf *why)
+static bool has_capacity_without_hosts(const struct model *m, char *const *hosts, size_t n, size_t before,
+				       struct buf *why)
 {
 	const Gantry__Host *to = NULL;
 	struct sched_hosts away = {0};
 	struct planner *p;
 
 	for (size_t i = 0; i < n; i++)
-		sched_hosts_put(&away, (int)model_host_position(m, hosts[i]), true);
+		sched_hosts_add_or_remove(&away, (int)model_host_array_index(m, hosts[i]), true);
 	p = planner_new_without_hosts(m, &away);
 	for (size_t i = 0; i < m->state->n_domains && !why->len; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 		struct buf text = {0};
 
-		if (model_str_empty(d->host) || !sched_hosts_has(&away, (int)model_host_position(m, d->host)))
+		if (model_str_empty(d->host) || !sched_hosts_contains(&away, (int)model_host_array_index(m, d->host)))
 			continue;
 		to = manager__find_drain_target(p, m, d, to, &text);
 		if (to)
@@ -164,7 +166,7 @@ static bool can_spare_hosts(const struct model *m, char *const *hosts, size_t n,
 			buf_printf(why, "%s would have no place: %s", d->spec->name, buf_str(&text));
 		buf_free(&text);
 	}
-	if (!why->len && count_failover_gaps(m, p) > before)
+	if (!why->len && count_domains_without_failover(m, p) > before)
 		buf_printf(why, "the capacity reserved for HA domains would be gone");
 	planner_free(p);
 	return !why->len;
@@ -186,7 +188,7 @@ static bool is_host_voter(const struct model *m, const char *host)
 }
 
 /* Returns how many of these hosts, from the first one on, can boot at the same time. */
-static size_t max_roll_batch_for_quorum(const struct model *m, char *const *hosts, size_t n)
+static size_t max_maintenance_batch_for_quorum(const struct model *m, char *const *hosts, size_t n)
 {
 	size_t k = 0, voters = 0;
 
@@ -197,24 +199,24 @@ static size_t max_roll_batch_for_quorum(const struct model *m, char *const *host
 
 /* Returns how many of these hosts, from the first one on, can be maintained at the same time. ret_why: why not as many
  * as requested. */
-static size_t max_roll_batch_size(const struct model *m, char *const *hosts, size_t n, size_t wanted, bool reboot,
-				  struct buf *ret_why)
+static size_t max_maintenance_batch_size(const struct model *m, char *const *hosts, size_t n, size_t wanted,
+					 bool reboot, struct buf *ret_why)
 {
 	size_t most = wanted < n ? wanted : n, k, before;
 	struct planner *p;
 
 	if (reboot)
-		most = max_roll_batch_for_quorum(m, hosts, most);
+		most = max_maintenance_batch_for_quorum(m, hosts, most);
 	for (size_t i = 0; i < most; i++)
 		if (!model_host(m, hosts[i]))
 			return 1;
 	p = planner_new(m);
-	before = count_failover_gaps(m, p);
+	before = count_domains_without_failover(m, p);
 	planner_free(p);
 	/* Each try makes a planner. */
 	for (k = most; k > 1; k = manager__is_huge_cluster(m) ? k / 2 : k - 1) {
 		struct buf why = {0};
-		bool spare = can_spare_hosts(m, hosts, k, before, &why);
+		bool spare = has_capacity_without_hosts(m, hosts, k, before, &why);
 
 		if (!spare && !ret_why->len)
 			buf_printf(ret_why, "not all of the next %zu hosts are maintained at the same time: %s", k,
@@ -226,13 +228,13 @@ static size_t max_roll_batch_size(const struct model *m, char *const *hosts, siz
 	return k ? k : 1;
 }
 
-static size_t next_roll_host_batch(const struct model *m, struct buf *ret_why)
+static size_t next_maintenance_batch_size(const struct model *m, struct buf *ret_why)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	size_t at = roll->at + derived_roll_batch_size(roll);
+	size_t at = roll->at + derived_maintenance_batch_size(roll);
 
-	return at < roll->n_hosts ? max_roll_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once,
-							roll->reboot, ret_why)
+	return at < roll->n_hosts ? max_maintenance_batch_size(m, roll->hosts + at, roll->n_hosts - at, roll->at_once,
+							       roll->reboot, ret_why)
 				  : 1;
 }
 
@@ -240,36 +242,36 @@ static size_t next_roll_host_batch(const struct model *m, struct buf *ret_why)
 
 /* Returns the next step of the i-th host in hand; NONE: the present one is not complete. The administrator's steps end
  * when their host reports it. */
-static Gantry__RollStep next_host_roll_step(const struct manager *mgr, const struct model *m, size_t i)
+static Gantry__RollStep next_host_maintenance_step(const struct manager *mgr, const struct model *m, size_t i)
 {
-	const Gantry__Host *h = model_roll_host(m, i);
+	const Gantry__Host *h = model_rolling_maint_host(m, i);
 
 	switch (m->state->roll->step) {
 	case STEP(DRAIN):
 		return h->mode == MODE(MAINTENANCE) ? STEP(WORK) : STEP(NONE);
 	case STEP(REBOOT):
-		return h->state == HOST(ONLINE) && model_roll_has_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
+		return h->state == HOST(ONLINE) && model_rolling_maint_host_rebooted(m, i) ? STEP(HEALTH) : STEP(NONE);
 	case STEP(HEALTH):
 		return host_unhealthy_reason(mgr, h) ? STEP(NONE) : STEP(RETURN);
 	case STEP(RETURN):
-		return have_domains_returned(m, h) ? STEP(DRAIN) : STEP(NONE);
+		return have_domains_migrated_back(m, h) ? STEP(DRAIN) : STEP(NONE);
 	default:
 		return STEP(NONE);
 	}
 }
 
 /* All hosts in hand take the next step together. */
-static Gantry__RollStep next_roll_batch_step(const struct manager *mgr, const struct model *m)
+static Gantry__RollStep next_maintenance_batch_step(const struct manager *mgr, const struct model *m)
 {
 	Gantry__RollStep next = STEP(DRAIN);
 
-	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll) && next != STEP(NONE); i++)
-		if (model_roll_host(m, i))
-			next = next_host_roll_step(mgr, m, i);
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll) && next != STEP(NONE); i++)
+		if (model_rolling_maint_host(m, i))
+			next = next_host_maintenance_step(mgr, m, i);
 	return next;
 }
 
-static const char *roll_step_string(Gantry__RollStep step)
+static const char *rolling_maint_transition_text(Gantry__RollStep step)
 {
 	switch (step) {
 	case STEP(DRAIN):
@@ -283,7 +285,7 @@ static const char *roll_step_string(Gantry__RollStep step)
 	}
 }
 
-static void propose_roll_step(struct manager *mgr, const struct model *m, Gantry__RollStep next)
+static void propose_rolling_maint_step(struct manager *mgr, const struct model *m, Gantry__RollStep next)
 {
 	const Gantry__Roll *roll = m->state->roll;
 	char names[ROLL_NAMES_MAX];
@@ -292,20 +294,20 @@ static void propose_roll_step(struct manager *mgr, const struct model *m, Gantry
 
 	if (!manager__may_propose(mgr, "roll", "step", roll->step_index))
 		return;
-	c = manager__propose(mgr, "roll, %s: %s", model_roll_host_names(roll, names, sizeof(names)),
-			     roll_step_string(next));
+	c = manager__propose(mgr, "roll, %s: %s", model_rolling_maint_host_names(roll, names, sizeof(names)),
+			     rolling_maint_transition_text(next));
 	c->body_case = GANTRY__COMMAND__BODY_ROLL_STEP;
 	c->roll_step = PB_NEW(Gantry__CmdRollStep, gantry__cmd_roll_step__init);
 	c->roll_step->step_index = roll->step_index;
 	c->roll_step->next = next;
 	if (next == STEP(DRAIN) && roll->at_once > 1)
-		c->roll_step->in_hand = (uint32_t)next_roll_host_batch(m, &why);
+		c->roll_step->in_hand = (uint32_t)next_maintenance_batch_size(m, &why);
 	if (why.len)
 		manager__log_event(mgr, INFO, "cluster", m->state->cluster_name, "roll-fewer", buf_str(&why));
 	buf_free(&why);
 }
 
-static void propose_roll_pause(struct manager *mgr, const struct model *m, const char *why)
+static void propose_rolling_maint_pause(struct manager *mgr, const struct model *m, const char *why)
 {
 	Gantry__Command *c;
 
@@ -320,7 +322,7 @@ static void propose_roll_pause(struct manager *mgr, const struct model *m, const
 }
 
 /* An intentional bug for the simulator: only a leader that has seen the roll begin knows of it. */
-static bool mutant_forgets_roll(struct manager *mgr, const struct model *m)
+static bool injected_bug_skips_rolling_maint(struct manager *mgr, const struct model *m)
 {
 	const Gantry__Roll *roll = m->state->roll;
 	struct pending *p = MUTANT(roll_forgotten) ? manager__get_pending_decision(mgr, "roll", "known") : NULL;
@@ -332,26 +334,27 @@ static bool mutant_forgets_roll(struct manager *mgr, const struct model *m)
 	return p && p->state;
 }
 
-static bool is_roll_batch_blocked(struct manager *mgr, const struct model *m, struct buf *why)
+static bool is_maintenance_batch_blocked(struct manager *mgr, const struct model *m, struct buf *why)
 {
-	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
-		if (model_roll_host(m, i) && is_maintenance_blocked(mgr, m, model_roll_host(m, i), why))
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++)
+		if (model_rolling_maint_host(m, i) &&
+		    is_maintenance_blocked(mgr, m, model_rolling_maint_host(m, i), why))
 			return true;
 	return false;
 }
 
-void manager__decide_roll(struct manager *mgr, const struct model *m)
+void manager__advance_rolling_maint(struct manager *mgr, const struct model *m)
 {
 	Gantry__RollStep next;
 	struct buf why = {0};
 
-	if (!model_roll_is_active(m) || m->state->roll->paused || mutant_forgets_roll(mgr, m))
+	if (!model_rolling_maint_is_active(m) || m->state->roll->paused || injected_bug_skips_rolling_maint(mgr, m))
 		return;
-	next = next_roll_batch_step(mgr, m);
-	if (is_roll_batch_blocked(mgr, m, &why))
-		propose_roll_pause(mgr, m, buf_str(&why));
+	next = next_maintenance_batch_step(mgr, m);
+	if (is_maintenance_batch_blocked(mgr, m, &why))
+		propose_rolling_maint_pause(mgr, m, buf_str(&why));
 	else if (next != STEP(NONE))
-		propose_roll_step(mgr, m, next);
+		propose_rolling_maint_step(mgr, m, next);
 	buf_free(&why);
 }
 
@@ -383,7 +386,7 @@ static void check_host_can_be_drained(const struct model *m, struct check *check
 }
 
 /* Finds the first hosts to maintain. Returns false if the requested number is never possible. */
-static bool first_roll_host_batch(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
+static bool set_first_maintenance_batch_size(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_refusal)
 {
 	char **hosts = mem_alloc((m->state->n_hosts + 1) * sizeof(*hosts));
 	size_t spared = count_spare_voters(m), n = c->n_hosts;
@@ -400,22 +403,22 @@ static bool first_roll_host_batch(const struct model *m, Gantry__CmdRollStart *c
 			   "--at-once %zu is the most",
 			   c->at_once, spared);
 	else
-		c->in_hand =
-			(uint32_t)max_roll_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once, c->reboot, &why);
+		c->in_hand = (uint32_t)max_maintenance_batch_size(m, c->n_hosts ? c->hosts : hosts, n, c->at_once,
+								  c->reboot, &why);
 	buf_free(&why);
 	free(hosts);
 	return !ret_refusal->len;
 }
 
-bool manager_roll_check(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays)
+bool manager_precheck_rolling_maint(const struct model *m, Gantry__CmdRollStart *c, struct buf *ret_stays)
 {
 	struct check check = {0};
 
-	if (c->at_once > 1 && !model_roll_is_active(m) && !first_roll_host_batch(m, c, ret_stays))
+	if (c->at_once > 1 && !model_rolling_maint_is_active(m) && !set_first_maintenance_batch_size(m, c, ret_stays))
 		return false;
 	check.planner = planner_new(m);
 	/* The model refuses a second roll. */
-	for (size_t i = 0; i < m->state->n_hosts && !model_roll_is_active(m); i++) {
+	for (size_t i = 0; i < m->state->n_hosts && !model_rolling_maint_is_active(m); i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
 		if (c->n_hosts && !pb_strings_contain(c->hosts, c->n_hosts, h->name))

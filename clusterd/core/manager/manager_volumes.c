@@ -70,12 +70,12 @@ static bool needs_replica_host(struct manager *mgr, const struct model *m, const
 	if (h->state == HOST(ONLINE))
 		return beside && !model_str_equal(h->name, beside) && !model_str_equal(v->host, beside);
 	snprintf(id, sizeof(id), "%s/%s", v->pool, v->name);
-	return mgr->now_ms - manager__state_since_ms(mgr, "replica-away", id, h->incarnation) >=
+	return mgr->now_ms - manager__state_entered_at_ms(mgr, "replica-away", id, h->incarnation) >=
 	       SETTING(m->state, REPLICA_TIMEOUT) * 1000;
 }
 
-static void place_replica(struct manager *mgr, const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d,
-			  const char *beside)
+static void choose_volume_replica_host(struct manager *mgr, const struct model *m, const Gantry__Volume *v,
+				       const Gantry__Domain *d, const char *beside)
 {
 	char id[2 * LIMIT_NAME_CHARS + 2];
 	const char *host;
@@ -91,15 +91,15 @@ static void place_replica(struct manager *mgr, const struct model *m, const Gant
 		return;
 	c = manager__propose(mgr, "%s gets a replica of %s%s%s", host, id, v->replica ? " instead of " : "",
 			     v->replica ? v->replica->host : "");
-	c->body_case = GANTRY__COMMAND__BODY_SECONDARY_PLACE;
-	c->secondary_place = PB_NEW(Gantry__CmdSecondaryPlace, gantry__cmd_secondary_place__init);
-	pb_set_string(&c->secondary_place->pool, v->pool);
-	pb_set_string(&c->secondary_place->volume, v->name);
-	pb_set_string(&c->secondary_place->host, host);
-	pb_set_string(&c->secondary_place->instead_of, v->replica ? v->replica->host : NULL);
+	c->body_case = GANTRY__COMMAND__BODY_REPLICA_PLACE;
+	c->replica_place = PB_NEW(Gantry__CmdReplicaPlace, gantry__cmd_replica_place__init);
+	pb_set_string(&c->replica_place->pool, v->pool);
+	pb_set_string(&c->replica_place->volume, v->name);
+	pb_set_string(&c->replica_place->host, host);
+	pb_set_string(&c->replica_place->instead_of, v->replica ? v->replica->host : NULL);
 }
 
-static void place_replicas(struct manager *mgr, const struct model *m)
+static void choose_volume_replica_hosts(struct manager *mgr, const struct model *m)
 {
 	bool any = false;
 
@@ -115,15 +115,15 @@ static void place_replicas(struct manager *mgr, const struct model *m)
 
 			if (!v)
 				continue;
-			place_replica(mgr, m, v, d, beside);
+			choose_volume_replica_host(mgr, m, v, d, beside);
 			beside = beside || !v->replica ? beside : v->replica->host;
 		}
 	}
 }
 
-void manager__decide_volumes(struct manager *mgr, const struct model *m)
+void manager__assign_volume_hosts(struct manager *mgr, const struct model *m)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		reassign_volume_task(mgr, m, m->state->volumes[i]);
-	place_replicas(mgr, m);
+	choose_volume_replica_hosts(mgr, m);
 }

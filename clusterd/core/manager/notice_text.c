@@ -35,18 +35,18 @@ static void set_sanitized_text(Gantry__Notice *notice, char **field, struct buf 
 		if (((unsigned char)*p < ' ' && (*p != '\n' || !lines)) || *p == 0x7f)
 			*p = ' ';
 	pb_set_string(field, clean);
-	if (!pb_texts_are_utf8(notice))
+	if (!pb_strings_are_utf8(notice))
 		for (char *p = *field; *p; p++)
 			*p = *p & 0x80 ? '?' : *p;
 	buf_free(text);
 }
 
-static struct draft notice_draft_begin(void)
+static struct draft begin_notification_text(void)
 {
 	return (struct draft){.notice = PB_NEW(Gantry__Notice, gantry__notice__init)};
 }
 
-static Gantry__Notice *notice_draft_end(struct draft *d)
+static Gantry__Notice *finish_notification_text(struct draft *d)
 {
 	set_sanitized_text(d->notice, &d->notice->title, &d->title, LIMIT_NOTIFY_TITLE_CHARS, false);
 	set_sanitized_text(d->notice, &d->notice->text, &d->text, LIMIT_NOTIFY_TEXT_BYTES, true);
@@ -54,7 +54,7 @@ static Gantry__Notice *notice_draft_end(struct draft *d)
 }
 
 /* Ends the present list and begins another one; NULL: none. */
-static void begin_notice_list(struct draft *d, const char *heading)
+static void begin_notification_section(struct draft *d, const char *heading)
 {
 	if (d->left_out)
 		buf_printf(&d->text, "- and %zu more\n", d->left_out);
@@ -82,17 +82,17 @@ __attribute__((format(printf, 2, 3))) static void item(struct draft *d, const ch
 		buf_printf(&d->text, "- %s\n", line);
 }
 
-static void raise_notice_severity(struct draft *d, Gantry__EventSeverity severity)
+static void raise_notification_severity(struct draft *d, Gantry__EventSeverity severity)
 {
 	if (severity > d->notice->severity)
 		d->notice->severity = severity;
 }
 
 /* The first of the worst things becomes the title. */
-static void set_notice_title_if_worse(struct draft *d, Gantry__EventSeverity severity, const char *subject,
-				      const char *text)
+static void set_notification_title_if_worse(struct draft *d, Gantry__EventSeverity severity, const char *subject,
+					    const char *text)
 {
-	raise_notice_severity(d, severity);
+	raise_notification_severity(d, severity);
 	if (d->items++ && severity <= d->title_severity)
 		return;
 	d->title_severity = severity;
@@ -110,14 +110,14 @@ static const char *format_utc_time(uint64_t ms, char ret[16])
 }
 
 /* The clocks of two leaders may differ. */
-static char *time_between(uint64_t from_ms, uint64_t to_ms)
+static char *format_elapsed_time(uint64_t from_ms, uint64_t to_ms)
 {
 	return units_format_ms(to_ms > from_ms ? to_ms - from_ms : 0);
 }
 
 /* ---- the incident */
 
-static size_t count_incident_domains(const struct model *m, const char *host)
+static size_t count_domains_owned_by_host(const struct model *m, const char *host)
 {
 	size_t n = 0;
 
@@ -127,10 +127,11 @@ static size_t count_incident_domains(const struct model *m, const char *host)
 }
 
 /* Returns whether the host is still neither fenced nor back. */
-static bool describe_incident_host(struct draft *d, const struct model *m, const Gantry__IncidentHost *h)
+static bool describe_ha_incident_host(struct draft *d, const struct model *m, const Gantry__IncidentHost *h)
 {
 	const Gantry__Host *now = model_host(m, h->name);
-	_cleanup_free_ char *dead = time_between(h->lost_ms, h->dead_ms), *back = time_between(h->lost_ms, h->back_ms);
+	_cleanup_free_ char *dead = format_elapsed_time(h->lost_ms, h->dead_ms),
+			    *back = format_elapsed_time(h->lost_ms, h->back_ms);
 	bool open = now && !h->dead_ms && !h->back_ms;
 	struct buf line = {0};
 	char at[16];
@@ -143,18 +144,18 @@ static bool describe_incident_host(struct draft *d, const struct model *m, const
 		buf_printf(&line, " It was online again after %s.", back);
 	if (open)
 		buf_printf(&line, " It is NOT FENCED, so its domains (%zu) cannot restart elsewhere.",
-			   count_incident_domains(m, h->name));
+			   count_domains_owned_by_host(m, h->name));
 	item(d, "%s", buf_str(&line));
 	buf_free(&line);
 	if (h->dead_ms || open)
-		raise_notice_severity(d, ERROR);
+		raise_notification_severity(d, ERROR);
 	return open;
 }
 
-static void describe_down_domains(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
+static void describe_down_domain(struct draft *d, const struct model *m, const Gantry__IncidentDomain *lost)
 {
 	const Gantry__Domain *now = model_domain_by_uuid(m, lost->uuid);
-	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_to_string(now->why) : str_dup(now->reason);
+	_cleanup_free_ char *why = !now ? NULL : now->why ? reason_codes_to_message(now->why) : str_dup(now->reason);
 
 	if (now)
 		item(d, "%s is %s%s%s", lost->name, model__domain_state_string(now->state), *why ? ": " : "", why);
@@ -162,24 +163,24 @@ static void describe_down_domains(struct draft *d, const struct model *m, const 
 		item(d, "%s was deleted", lost->name);
 }
 
-static void write_incident_notice(struct draft *d, const struct model *m, const Gantry__Incident *incident)
+static void write_ha_incident_notification(struct draft *d, const struct model *m, const Gantry__Incident *incident)
 {
 	size_t down = 0, up = 0, open = 0, back = 0;
 
-	raise_notice_severity(d, WARNING);
-	begin_notice_list(d, "Hosts");
+	raise_notification_severity(d, WARNING);
+	begin_notification_section(d, "Hosts");
 	for (size_t i = 0; i < incident->n_hosts; i++) {
-		open += describe_incident_host(d, m, incident->hosts[i]);
+		open += describe_ha_incident_host(d, m, incident->hosts[i]);
 		back += incident->hosts[i]->back_ms != 0;
 	}
-	begin_notice_list(d, "Domains that DO NOT RUN");
+	begin_notification_section(d, "Domains that DO NOT RUN");
 	for (size_t i = 0; i < incident->n_domains; i++)
 		if (!incident->domains[i]->runs_ms && ++down)
-			describe_down_domains(d, m, incident->domains[i]);
-	begin_notice_list(d, "Domains that run again");
+			describe_down_domain(d, m, incident->domains[i]);
+	begin_notification_section(d, "Domains that run again");
 	for (size_t i = 0; i < incident->n_domains; i++) {
 		const Gantry__IncidentDomain *x = incident->domains[i];
-		_cleanup_free_ char *took = time_between(x->lost_ms, x->runs_ms);
+		_cleanup_free_ char *took = format_elapsed_time(x->lost_ms, x->runs_ms);
 
 		if (x->runs_ms && ++up)
 			item(d, "%s on %s, after %s", x->name, x->runs_on, took);
@@ -200,25 +201,25 @@ static void write_incident_notice(struct draft *d, const struct model *m, const 
 
 /* ---- events */
 
-bool notice_text_has_event(const Gantry__Event *e)
+bool notice_text_is_notifiable_event(const Gantry__Event *e)
 {
 	static const char kinds[] = "backup-failed restore-test-failed repository-sync-failed replica-promoted "
 				    "domain-crashed domain-restarting domain-memory-lost domain-evicted fence-failed "
 				    "fence-held host-unfenceable host-given-up host-sleeps-on roll-paused drain-stuck";
 
-	return e->severity != INFO && model__list_has_token(kinds, e->kind);
+	return e->severity != INFO && model__space_separated_list_has(kinds, e->kind);
 }
 
 /* Of events with the same kind and subject only the last one is shown. */
-static void write_notice_events(struct draft *d, const Gantry__ClusterModel *s)
+static void write_notification_events(struct draft *d, const Gantry__ClusterModel *s)
 {
 	_cleanup_free_ const Gantry__Event **events = mem_alloc((s->n_events + 1) * sizeof(*events));
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->n_events; i++)
-		if (s->events[i]->id >= s->notify->next_event_id && notice_text_has_event(s->events[i]))
+		if (s->events[i]->id >= s->notify->next_event_id && notice_text_is_notifiable_event(s->events[i]))
 			events[n++] = s->events[i];
-	begin_notice_list(d, "Events");
+	begin_notification_section(d, "Events");
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Event *e = events[i];
 		size_t count = 0, last = i;
@@ -235,13 +236,14 @@ static void write_notice_events(struct draft *d, const Gantry__ClusterModel *s)
 		if (count > 1)
 			snprintf(times, sizeof(times), " (%zu times)", count);
 		item(d, "%s, %s: %s%s", format_utc_time(e->time_ms, at), e->subject, e->text, times);
-		set_notice_title_if_worse(d, e->severity, e->subject, e->text);
+		set_notification_title_if_worse(d, e->severity, e->subject, e->text);
 	}
 }
 
 /* ---- notices */
 
-static void add_new_findings_to_notice(struct draft *d, const Gantry__CmdNotifyQueue *c, Gantry__EventSeverity severity)
+static void describe_new_health_findings(struct draft *d, const Gantry__CmdNotifyQueue *c,
+					 Gantry__EventSeverity severity)
 {
 	for (size_t i = 0; i < c->n_found; i++) {
 		const Gantry__Finding *f = c->found[i];
@@ -250,38 +252,38 @@ static void add_new_findings_to_notice(struct draft *d, const Gantry__CmdNotifyQ
 			continue;
 		item(d, "%s %s: %s%s%s", severity == ERROR ? "ERROR" : "WARNING", f->subject, f->text,
 		     *f->remedy ? ". Remedy: " : "", f->remedy);
-		set_notice_title_if_worse(d, severity, f->subject, f->text);
+		set_notification_title_if_worse(d, severity, f->subject, f->text);
 	}
 }
 
 static void describe_resolved_findings(struct draft *d, const Gantry__CmdNotifyQueue *c)
 {
-	begin_notice_list(d, "Problems that are gone");
+	begin_notification_section(d, "Problems that are gone");
 	for (size_t i = 0; i < c->n_gone; i++) {
 		item(d, "%s: %s", c->gone[i]->subject, c->gone[i]->text);
-		raise_notice_severity(d, c->gone[i]->severity);
+		raise_notification_severity(d, c->gone[i]->severity);
 		if (d->notice->resolved)
-			set_notice_title_if_worse(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
+			set_notification_title_if_worse(d, c->gone[i]->severity, c->gone[i]->subject, c->gone[i]->text);
 	}
 }
 
-Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue *c)
+Gantry__Notice *notice_text_build_notification(const struct model *m, const Gantry__CmdNotifyQueue *c)
 {
-	struct draft d = notice_draft_begin();
+	struct draft d = begin_notification_text();
 	struct buf incident_title = {0};
 
 	if (c->incident_index) {
-		write_incident_notice(&d, m, m->state->notify->incident);
+		write_ha_incident_notification(&d, m, m->state->notify->incident);
 		incident_title = d.title;
 		d.title = (struct buf){0};
 	}
-	write_notice_events(&d, m->state);
-	begin_notice_list(&d, "New problems");
-	add_new_findings_to_notice(&d, c, ERROR);
-	add_new_findings_to_notice(&d, c, WARNING);
+	write_notification_events(&d, m->state);
+	begin_notification_section(&d, "New problems");
+	describe_new_health_findings(&d, c, ERROR);
+	describe_new_health_findings(&d, c, WARNING);
 	d.notice->resolved = !c->incident_index && !d.items;
 	describe_resolved_findings(&d, c);
-	begin_notice_list(&d, NULL);
+	begin_notification_section(&d, NULL);
 	if (c->incident_index) {
 		buf_free(&d.title);
 		d.title = incident_title;
@@ -290,12 +292,12 @@ Gantry__Notice *notice_text(const struct model *m, const Gantry__CmdNotifyQueue 
 	}
 	if (c->incident_index && !c->incident_over)
 		buf_printf(&d.text, "\nThe incident is not over. Another message follows when it is.\n");
-	return notice_draft_end(&d);
+	return finish_notification_text(&d);
 }
 
 Gantry__Notice *notice_text_no_quorum(const char *host, const char *state)
 {
-	struct draft d = notice_draft_begin();
+	struct draft d = begin_notification_text();
 
 	d.notice->severity = ERROR;
 	buf_printf(&d.title, "%s has no quorum", host);
@@ -303,15 +305,15 @@ Gantry__Notice *notice_text_no_quorum(const char *host, const char *state)
 		   "%s: %s\n\nHosts without a quorum stop their HA domains and start none. Either this host is cut "
 		   "off, or most hosts have failed. Run 'clusterctl cluster status' on each host that you can reach.\n",
 		   host, state);
-	return notice_draft_end(&d);
+	return finish_notification_text(&d);
 }
 
-Gantry__Notice *notice_text_test(const char *host, const char *target)
+Gantry__Notice *notice_text_test_notification(const char *host, const char *target)
 {
-	struct draft d = notice_draft_begin();
+	struct draft d = begin_notification_text();
 
 	buf_printf(&d.title, "test of the notification target %s", target);
 	buf_printf(&d.text, "%s has sent this message for 'clusterctl notify test %s'. Nothing has to be done.\n", host,
 		   target);
-	return notice_draft_end(&d);
+	return finish_notification_text(&d);
 }

@@ -38,7 +38,7 @@ struct notices *notices_new(void)
 	return mem_alloc(sizeof(struct notices));
 }
 
-static void finding_changes_free(struct change *changes, size_t n)
+static void health_finding_changes_free(struct change *changes, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		gantry__finding__free_unpacked(changes[i].finding, NULL);
@@ -48,7 +48,7 @@ static void finding_changes_free(struct change *changes, size_t n)
 void notices_free(struct notices *n)
 {
 	if (n)
-		finding_changes_free(n->changes, n->n_changes);
+		health_finding_changes_free(n->changes, n->n_changes);
 	free(n);
 }
 
@@ -72,8 +72,9 @@ static size_t count_findings_of_kind(Gantry__Finding *const *list, size_t n, con
 static void merge_health_finding(const Gantry__NotifyState *s, Gantry__Findings *all, Gantry__Findings *fresh,
 				 Gantry__Finding f)
 {
-	size_t at = notify_finding_index(all->findings, all->n_findings, &f);
-	bool known = at < all->n_findings || notify_finding_index(s->reported, s->n_reported, &f) < s->n_reported;
+	size_t at = notify_index_of_health_finding(all->findings, all->n_findings, &f);
+	bool known =
+		at < all->n_findings || notify_index_of_health_finding(s->reported, s->n_reported, &f) < s->n_reported;
 
 	if (!known && count_findings_of_kind(s->reported, s->n_reported, &f) +
 				      count_findings_of_kind(fresh->findings, fresh->n_findings, &f) >=
@@ -81,7 +82,7 @@ static void merge_health_finding(const Gantry__NotifyState *s, Gantry__Findings 
 		f.subject = (char *)OTHERS;
 		f.text = (char *)"there are more findings of the same kind";
 		f.remedy = (char *)"see 'clusterctl cluster verify'";
-		if (notify_finding_index(all->findings, all->n_findings, &f) == all->n_findings)
+		if (notify_index_of_health_finding(all->findings, all->n_findings, &f) == all->n_findings)
 			PB_APPEND(all, findings, pb_clone(&f));
 	} else if (at < all->n_findings) {
 		_cleanup_free_ char *both = str_printf("%s; %s", all->findings[at]->text, f.text);
@@ -97,15 +98,15 @@ static void merge_health_finding(const Gantry__NotifyState *s, Gantry__Findings 
 }
 
 /* Adds a change to `next`. It keeps its time if the last run had it, too. */
-static void add_finding_change(const struct notices *n, struct notices *next, const Gantry__Finding *f, bool gone,
-			       uint64_t now_ms)
+static void add_health_finding_change(const struct notices *n, struct notices *next, const Gantry__Finding *f,
+				      bool gone, uint64_t now_ms)
 {
 	struct change c = {.finding = pb_clone(f), .gone = gone, .since_ms = now_ms};
 
 	for (size_t i = 0; i < n->n_changes; i++)
-		if (n->changes[i].gone == gone && notify_finding_index(&n->changes[i].finding, 1, f) == 0)
+		if (n->changes[i].gone == gone && notify_index_of_health_finding(&n->changes[i].finding, 1, f) == 0)
 			c.since_ms = n->changes[i].since_ms;
-	next->changes = mem_realloc(next->changes, mem_grow_array(next->n_changes + 1) * sizeof(c));
+	next->changes = mem_realloc(next->changes, mem_round_up_array_capacity(next->n_changes + 1) * sizeof(c));
 	next->changes[next->n_changes++] = c;
 }
 
@@ -117,20 +118,20 @@ static void diff_health_findings(const struct notices *n, const Gantry__NotifySt
 	for (size_t i = 0; i < found->n_findings; i++)
 		merge_health_finding(s, all, &fresh, *found->findings[i]);
 	for (size_t i = 0; i < all->n_findings; i++) {
-		size_t at = notify_finding_index(s->reported, s->n_reported, all->findings[i]);
+		size_t at = notify_index_of_health_finding(s->reported, s->n_reported, all->findings[i]);
 
 		if (at == s->n_reported || all->findings[i]->more > s->reported[at]->more)
-			add_finding_change(n, next, all->findings[i], false, begun_ms);
+			add_health_finding_change(n, next, all->findings[i], false, begun_ms);
 	}
 	for (size_t i = 0; i < s->n_reported; i++)
-		if (notify_finding_index(all->findings, all->n_findings, s->reported[i]) == all->n_findings)
-			add_finding_change(n, next, s->reported[i], true, begun_ms);
+		if (notify_index_of_health_finding(all->findings, all->n_findings, s->reported[i]) == all->n_findings)
+			add_health_finding_change(n, next, s->reported[i], true, begun_ms);
 	free(fresh.findings);
 	gantry__findings__free_unpacked(all, NULL);
 }
 
-void notices_on_verify_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
-			      uint64_t begun_ms, uint64_t now_ms)
+void notices_on_health_check_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
+				    uint64_t begun_ms, uint64_t now_ms)
 {
 	struct notices next = {0};
 
@@ -138,14 +139,14 @@ void notices_on_verify_result(struct notices *n, const struct model *m, const Ga
 		diff_health_findings(n, m->state->notify, found, begun_ms, &next);
 		n->verified_id = m->state->notify->last_id;
 	}
-	finding_changes_free(n->changes, n->n_changes);
+	health_finding_changes_free(n->changes, n->n_changes);
 	n->changes = next.changes;
 	n->n_changes = next.n_changes;
 	n->verified_ms = begun_ms;
 	n->verify_ms = now_ms - begun_ms;
 }
 
-bool notices_is_verify_due(const struct notices *n, const struct model *m, uint64_t now_ms)
+bool notices_is_health_check_due(const struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	uint64_t pause_ms = notify_delay_ms(m) / 2 < VERIFY_PAUSE_MAX_MS ? notify_delay_ms(m) / 2 : VERIFY_PAUSE_MAX_MS;
 
@@ -161,8 +162,8 @@ bool notices_is_verify_due(const struct notices *n, const struct model *m, uint6
 }
 
 /* Adds the changes that have lasted long enough. at_once: new findings need not last. */
-static void add_lasting_finding_changes(const struct notices *n, const struct model *m, bool at_once,
-					Gantry__CmdNotifyQueue *c)
+static void add_debounced_health_changes(const struct notices *n, const struct model *m, bool at_once,
+					 Gantry__CmdNotifyQueue *c)
 {
 	/* Otherwise the last notice may have told them. */
 	for (size_t i = 0; n->verified_id == m->state->notify->last_id && i < n->n_changes; i++) {
@@ -188,7 +189,7 @@ static bool are_lost_hosts_resolved(const struct model *m, const Gantry__Inciden
 }
 
 /* Returns whether nothing more will happen by itself. */
-static bool is_incident_over(const struct model *m, const Gantry__Incident *incident)
+static bool is_ha_incident_over(const struct model *m, const Gantry__Incident *incident)
 {
 	for (size_t i = 0; i < incident->n_domains; i++) {
 		const Gantry__Domain *d =
@@ -210,7 +211,7 @@ static void watch_failover_incident(struct notices *n, const struct model *m, ui
 		n->changed_ms = now_ms;
 	}
 	n->untold_ms = incident && incident->untold ? n->untold_ms ?: now_ms : 0;
-	due = incident && is_incident_over(m, incident);
+	due = incident && is_ha_incident_over(m, incident);
 	if (n->untold_ms)
 		due = due || now_ms >= n->untold_ms + NOTICES_INCIDENT_MS ||
 		      (are_lost_hosts_resolved(m, incident) && now_ms >= n->changed_ms + NOTICES_QUIET_MS);
@@ -219,13 +220,13 @@ static void watch_failover_incident(struct notices *n, const struct model *m, ui
 
 /* ---- events */
 
-static bool is_event_notice_due(struct notices *n, const struct model *m, uint64_t now_ms)
+static bool is_event_notification_due(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const Gantry__Event *oldest = NULL;
 
 	for (size_t i = s->n_events; i-- > 0 && s->events[i]->id >= s->notify->next_event_id;)
-		if (notice_text_has_event(s->events[i]))
+		if (notice_text_is_notifiable_event(s->events[i]))
 			oldest = s->events[i];
 	if (!oldest)
 		return false;
@@ -241,7 +242,7 @@ static bool is_event_notice_due(struct notices *n, const struct model *m, uint64
 
 /* ---- the decision */
 
-static void track_last_notice(struct notices *n, const Gantry__NotifyState *s, uint64_t now_ms)
+static void track_last_notification(struct notices *n, const Gantry__NotifyState *s, uint64_t now_ms)
 {
 	if (s->last_id == n->notice_id)
 		return;
@@ -253,7 +254,7 @@ static void track_last_notice(struct notices *n, const Gantry__NotifyState *s, u
 	}
 }
 
-Gantry__CmdNotifyQueue *notices_next_due(struct notices *n, const struct model *m, uint64_t now_ms)
+Gantry__CmdNotifyQueue *notices_next_due_notification(struct notices *n, const struct model *m, uint64_t now_ms)
 {
 	const Gantry__NotifyState *s = m->state->notify;
 	Gantry__CmdNotifyQueue *c;
@@ -261,23 +262,23 @@ Gantry__CmdNotifyQueue *notices_next_due(struct notices *n, const struct model *
 
 	if (!m->state->n_notify_targets)
 		return NULL;
-	track_last_notice(n, s, now_ms);
+	track_last_notification(n, s, now_ms);
 	watch_failover_incident(n, m, now_ms);
-	events = is_event_notice_due(n, m, now_ms);
+	events = is_event_notification_due(n, m, now_ms);
 	/* The incident's notice has the findings that it causes, so that they get none of their own. */
 	if (n->due_ms ? n->verified_ms < n->due_ms && now_ms < n->due_ms + NOTICES_VERIFY_MS
 		      : n->untold_ms || (n->notice_ms && now_ms < n->notice_ms + notify_delay_ms(m)))
 		return NULL;
 	c = PB_NEW(Gantry__CmdNotifyQueue, gantry__cmd_notify_queue__init);
-	add_lasting_finding_changes(n, m, n->due_ms && n->verified_ms >= n->due_ms, c);
+	add_debounced_health_changes(n, m, n->due_ms && n->verified_ms >= n->due_ms, c);
 	if (!n->due_ms && !events && !c->n_found && !c->n_gone) {
 		gantry__cmd_notify_queue__free_unpacked(c, NULL);
 		return NULL;
 	}
 	c->next_event_id = m->state->next_event_id;
 	c->incident_index = n->due_ms ? s->incident->index : 0;
-	c->incident_over = n->due_ms && is_incident_over(m, s->incident);
-	c->notice = notice_text(m, c);
+	c->incident_over = n->due_ms && is_ha_incident_over(m, s->incident);
+	c->notice = notice_text_build_notification(m, c);
 	c->notice->id = s->last_id + 1;
 	return c;
 }
@@ -293,8 +294,8 @@ uint64_t notices_backoff_ms(unsigned failures)
 	return ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
 }
 
-bool notices_reports_quorum_loss(uint32_t node_id, const uint32_t *members, size_t n_members,
-				 uint64_t without_quorum_ms)
+bool notices_is_quorum_loss_reporter(uint32_t node_id, const uint32_t *members, size_t n_members,
+				     uint64_t without_quorum_ms)
 {
 	for (size_t i = 0; i < n_members; i++)
 		if (members[i] < node_id)

@@ -25,15 +25,15 @@ void notices_free(struct notices *n);
 
 /* Returns the notice that is due now, or NULL. Call it regularly, but not while the last one is being proposed. Owner:
  * caller. */
-Gantry__CmdNotifyQueue *notices_next_due(struct notices *n, const struct model *m, uint64_t now_ms);
+Gantry__CmdNotifyQueue *notices_next_due_notification(struct notices *n, const struct model *m, uint64_t now_ms);
 /* Returns whether `cluster verify` should be run now. */
-bool notices_is_verify_due(const struct notices *n, const struct model *m, uint64_t now_ms);
+bool notices_is_health_check_due(const struct notices *n, const struct model *m, uint64_t now_ms);
 /* Takes the result of a run that began at begun_ms; borrowed. found NULL: it has failed. */
-void notices_on_verify_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
-			      uint64_t begun_ms, uint64_t now_ms);
+void notices_on_health_check_result(struct notices *n, const struct model *m, const Gantry__Findings *found,
+				    uint64_t begun_ms, uint64_t now_ms);
 
 /* Returns how long to wait after so many failed deliveries in a row, from 1 on: 2 s, 4 s, ... 5 minutes. */
 uint64_t notices_backoff_ms(unsigned failures);
 /* Returns whether this host tells that there is no quorum: one does of those that still reach each other. */
-bool notices_reports_quorum_loss(uint32_t node_id, const uint32_t *members, size_t n_members,
-				 uint64_t without_quorum_ms);
+bool notices_is_quorum_loss_reporter(uint32_t node_id, const uint32_t *members, size_t n_members,
+				     uint64_t without_quorum_ms);

@@ -56,14 +56,14 @@ struct planner {
 };
 
 /* Unknown page sizes of a newer release count as ordinary pages. */
-static inline enum sched_pages planner_page_kind(Gantry__HugePages pages)
+static inline enum sched_pages planner_page_size_index(Gantry__HugePages pages)
 {
 	return (unsigned)pages < SCHED_PAGES_KINDS ? (enum sched_pages)pages : SCHED_PAGES_NORMAL;
 }
 
-static inline int planner_host_position(const struct model *m, const char *host)
+static inline int planner_host_index(const struct model *m, const char *host)
 {
-	size_t i = model_str_empty(host) ? m->state->n_hosts : model_host_position(m, host);
+	size_t i = model_str_empty(host) ? m->state->n_hosts : model_host_array_index(m, host);
 
 	return i < m->state->n_hosts ? (int)i : SCHED_NOWHERE;
 }
@@ -88,7 +88,7 @@ static const char *model_placement_constraint(const struct model *m, const Gantr
 					      const struct planner_request *request, char *buf)
 {
 	Gantry__Host awake;
-	const Gantry__Host *on = placement_host_if_awake(h, &awake); /* asleep: its mode is the reason */
+	const Gantry__Host *on = placement_host_as_powered_on(h, &awake); /* asleep: its mode is the reason */
 	const char *why = host_exclusion_reason(request, h->name);
 
 	if (!why)
@@ -97,9 +97,9 @@ static const char *model_placement_constraint(const struct model *m, const Gantr
 	if (!why && !request->disks_only)
 		why = devices_unavailable_reason(m, on, d->spec, buf, PLANNER_WHY_MAX);
 	if (!why && request->image)
-		why = placement_image_obstacle(m, request->image, d->spec, h, buf, PLANNER_WHY_MAX);
+		why = placement_saved_image_blocker(m, request->image, d->spec, h, buf, PLANNER_WHY_MAX);
 	if (!why && request->live)
-		why = model_migration_incompatibility(m, h, d, buf, PLANNER_WHY_MAX);
+		why = model_migration_accel_mismatch(m, h, d, buf, PLANNER_WHY_MAX);
 	if (!why && request->constraint)
 		why = request->constraint(request->constraint_data, m, h, buf, PLANNER_WHY_MAX);
 	return why;
@@ -118,7 +118,7 @@ static bool planner_host_constraint(void *data, size_t domain, int host, bool ru
 	else if (domain == p->m->state->n_domains)
 		found = model_placement_constraint(p->m, p->newcomer, h, &plain, text);
 	else if (p->all_constraints)
-		return planner_constraints_exclude(p->all_constraints, domain, (size_t)host, runs, why, size);
+		return planner_constraints_forbid_host(p->all_constraints, domain, (size_t)host, runs, why, size);
 	if (found && why)
 		snprintf(why, size, "%s", found);
 	return found;
@@ -130,7 +130,7 @@ static void allow_cordoned_hosts(struct planner *p, bool open);
 static struct sched_domain begin_placement_query(struct planner *p, const Gantry__Domain *d,
 						 const struct planner_request *request)
 {
-	size_t i = model_domain_position(p->m, d->id);
+	size_t i = model_domain_array_index(p->m, d->id);
 	struct sched_domain *s = &p->domains[i], before = *s;
 
 	s->disks_only = request->disks_only;
@@ -147,7 +147,7 @@ static struct sched_domain begin_placement_query(struct planner *p, const Gantry
 static void end_placement_query(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
 				const struct sched_domain *before)
 {
-	p->domains[model_domain_position(p->m, d->id)] = *before;
+	p->domains[model_domain_array_index(p->m, d->id)] = *before;
 	p->request = NULL;
 	if (request->to_cordoned)
 		allow_cordoned_hosts(p, false);
@@ -158,12 +158,12 @@ static void end_placement_query(struct planner *p, const Gantry__Domain *d, cons
 static int select_placement_host(struct planner *p, const Gantry__Domain *d, const struct planner_request *request,
 				 struct sched_result *results)
 {
-	size_t i = model_domain_position(p->m, d->id);
+	size_t i = model_domain_array_index(p->m, d->id);
 	const struct sched_domain before = begin_placement_query(p, d, request);
-	int named = planner_host_position(p->m, model_str_empty(request->host) ? request->prefer : request->host),
+	int named = planner_host_index(p->m, model_str_empty(request->host) ? request->prefer : request->host),
 	    best = results ? sched_place_domain(p->sched, i, results) : SCHED_NOWHERE;
 
-	if (named >= 0 && !sched_host_obstacle(p->sched, i, named))
+	if (named >= 0 && !sched_host_rejection_reason(p->sched, i, named))
 		best = named;
 	else if (!model_str_empty(request->host))
 		best = SCHED_NOWHERE;
@@ -184,14 +184,14 @@ static void add_host_rejection_reason(const struct planner *p, const Gantry__Dom
 	/* Adds the remedy if huge pages are missing. */
 	if (model_str_equal(v->filter, "memory")) {
 		planner_remaining_capacity(p, h, d->spec->huge_pages, &memory, &vcpus);
-		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
+		placement_describe_ram_shortage(h, d->spec, memory, text, sizeof(text));
 	}
 	buf_printf(why, "%s%s: %s", why->len ? "; " : "", h->name,
 		   model_str_equal(v->filter, "memory") ? text : v->why);
 }
 
 /* Returns whether no host can run it and some only lack capacity. */
-static bool hosts_lack_only_capacity(const struct planner *p)
+static bool any_host_lacks_only_capacity(const struct planner *p)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
 		if (model_str_equal(p->results[i].filter, "memory") || model_str_equal(p->results[i].filter, "vcpus"))
@@ -203,9 +203,10 @@ static bool hosts_lack_only_capacity(const struct planner *p)
 static void add_host_rejection_reasons(const struct planner *p, const Gantry__Domain *d,
 				       const struct planner_request *request, struct buf *ret)
 {
-	int wanted = planner_host_position(p->m, request->host);
+	int wanted = planner_host_index(p->m, request->host);
 
-	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX && hosts_lack_only_capacity(p)) {
+	if (model_str_empty(request->host) && p->cluster.n_hosts > PLANNER_REASONS_MAX &&
+	    any_host_lacks_only_capacity(p)) {
 		buf_printf(ret,
 			   "no host that may take it has capacity for its %" PRIu64
 			   " MiB and %u vCPUs ('clusterctl plan start %s' has each host's reason)",
@@ -249,15 +250,15 @@ static void describe_best_host(const struct planner *p, const Gantry__Domain *d,
 }
 
 /* Returns the best host that leaves the reserve intact and that the request allows. */
-static int best_host_keeping_reserve(struct planner *p, const Gantry__Domain *d, struct planner_request request,
-				     int best)
+static int best_host_keeping_ha_reserve(struct planner *p, const Gantry__Domain *d, struct planner_request request,
+					int best)
 {
 	bool reserve;
 	int kept;
 
 	if (!p->cluster.reserve_hosts || best < 0)
 		return best;
-	kept = sched_admit_domain(planner_get_scheduler(p), model_domain_position(p->m, d->id), &reserve);
+	kept = sched_admit_domain(planner_get_scheduler(p), model_domain_array_index(p->m, d->id), &reserve);
 	if (kept < 0 || kept == best)
 		return best;
 	request.host = p->hosts[kept].name;
@@ -272,8 +273,8 @@ const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain 
 	struct buf why = {0};
 
 	if (request->keeps_reserve && ret_reason && model_str_empty(request->host) &&
-	    best != planner_host_position(p->m, request->prefer))
-		best = best_host_keeping_reserve(p, d, *request, best);
+	    best != planner_host_index(p->m, request->prefer))
+		best = best_host_keeping_ha_reserve(p, d, *request, best);
 	h = best < 0 ? NULL : p->m->state->hosts[best];
 	if (!ret_reason)
 		return h;
@@ -285,7 +286,7 @@ const Gantry__Host *planner_choose_host(struct planner *p, const Gantry__Domain 
 		buf_free(&why);
 	} else if (!model_str_empty(request->host)) {
 		buf_printf(ret_reason, "%s was asked for", h->name);
-	} else if (best == planner_host_position(p->m, request->prefer)) {
+	} else if (best == planner_host_index(p->m, request->prefer)) {
 		buf_printf(ret_reason, "%s", request->prefer_why);
 	} else {
 		describe_best_host(p, d, h, request, ret_reason);
@@ -297,13 +298,13 @@ const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantr
 						  struct planner_request request, struct buf *ret_reason)
 {
 	request.replicas_follow = true;
-	request.prefer = model_replicas_host(p->m, d->spec);
+	request.prefer = model_secondary_replica_host(p->m, d->spec);
 	request.prefer_why = "it has the other replicas of the domain's volumes";
 	return planner_choose_host(p, d, &request, ret_reason);
 }
 
-bool planner_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
-				 const struct planner_request *request)
+bool planner_host_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
+				      const struct planner_request *request)
 {
 	struct planner_request roomless = *request;
 
@@ -329,7 +330,7 @@ static void place_waiting_domains(struct planner *p, size_t but)
 	}
 }
 
-static void describe_failover_gaps(struct planner *p, size_t i, int host, struct buf *ret)
+static void describe_failover_shortfall(struct planner *p, size_t i, int host, struct buf *ret)
 {
 	struct sched_gap gaps[MAX_GAPS_SHOWN];
 	size_t n = sched_check_reserve_with_domain(p->sched, i, host, gaps, MAX_GAPS_SHOWN);
@@ -349,9 +350,9 @@ static void describe_failover_gaps(struct planner *p, size_t i, int host, struct
 bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
 				     struct buf *ret_refusal)
 {
-	size_t n = p->m->state->n_domains, i = p->cluster.n_domains > n ? n : model_domain_position(p->m, d->id);
+	size_t n = p->m->state->n_domains, i = p->cluster.n_domains > n ? n : model_domain_array_index(p->m, d->id);
 	struct sched *s = planner_get_scheduler(p);
-	int wanted = planner_host_position(p->m, host), best;
+	int wanted = planner_host_index(p->m, host), best;
 	bool breaks = false;
 
 	if (!p->cluster.reserve_hosts)
@@ -369,7 +370,7 @@ bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d,
 	else
 		breaks = sched_admit_domain(s, i, &breaks) < 0;
 	if (breaks)
-		describe_failover_gaps(p, i, best, ret_refusal);
+		describe_failover_shortfall(p, i, best, ret_refusal);
 	return breaks;
 }
 
@@ -382,16 +383,16 @@ _Static_assert((int)GANTRY__HUGE_PAGES__HUGE_PAGES_2M == SCHED_PAGES_2M &&
 	       "kinds of pages have the same numbers");
 
 /* Returns the hosts from which a drain is moving domains. */
-static struct sched_hosts draining_hosts(const struct model *m)
+static struct sched_hosts drain_migration_source_hosts(const struct model *m)
 {
 	struct sched_hosts hosts = {0};
 
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
-		int source = m->state->tasks[i]->drain ? planner_host_position(m, m->state->tasks[i]->source)
-						       : SCHED_NOWHERE;
+		int source =
+			m->state->tasks[i]->drain ? planner_host_index(m, m->state->tasks[i]->source) : SCHED_NOWHERE;
 
 		if (source >= 0)
-			sched_hosts_put(&hosts, source, true);
+			sched_hosts_add_or_remove(&hosts, source, true);
 	}
 	return hosts;
 }
@@ -402,8 +403,8 @@ static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 	char *why = p->more[i].mode_why;
 
 	if (placement_host_blocker(h, why, PLANNER_WHY_MAX))
-		return h->state == HOST(ONLINE) && !model_is_host_asleep(h) ? SCHED_CORDONED : SCHED_LOST;
-	if (sched_hosts_has(&p->absent, (int)i)) {
+		return h->state == HOST(ONLINE) && !model_is_host_in_standby(h) ? SCHED_CORDONED : SCHED_LOST;
+	if (sched_hosts_contains(&p->absent, (int)i)) {
 		snprintf(why, PLANNER_WHY_MAX, "awaited: it is not a member now");
 		return SCHED_CORDONED;
 	}
@@ -413,10 +414,10 @@ static enum sched_mode to_sched_host_mode(struct planner *p, size_t i)
 				       h->mode == GANTRY__HOST_MODE__HOST_MODE_MAINTENANCE
 			       ? SCHED_MAINTENANCE
 			       : SCHED_CORDONED;
-	if (!sched_hosts_has(&p->emptied, (int)i))
+	if (!sched_hosts_contains(&p->emptied, (int)i))
 		return SCHED_ACTIVE;
 	snprintf(why, PLANNER_WHY_MAX, "it is being drained itself (task %" PRIu64 ")",
-		 model_find_drain_task(p->m, h->name)->id);
+		 model_find_drain_migration(p->m, h->name)->id);
 	return SCHED_CORDONED;
 }
 
@@ -442,9 +443,9 @@ static void add_planner_host(struct planner *p, size_t i)
 static void set_planner_domain_hosts(const struct model *m, const Gantry__Domain *d, struct sched_domain *s)
 {
 	const Gantry__Task *task = model_domain_migration(m, d);
-	int also = task ? planner_host_position(m, model_migration_reserved_host(task)) : SCHED_NOWHERE;
+	int also = task ? planner_host_index(m, model_migration_reserved_host(task)) : SCHED_NOWHERE;
 
-	s->host = planner_host_position(m, d->host);
+	s->host = planner_host_index(m, d->host);
 	s->moving_to = also;
 	if (also >= 0 && task->committed) {
 		s->moving_to = s->host;
@@ -463,7 +464,7 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 		/* Memory to be added counts immediately; memory to be removed only when it has been removed. */
 		.memory_bytes = next->memory_bytes > spec->memory_bytes ? next->memory_bytes : spec->memory_bytes,
 		.vcpus = next->vcpus > spec->vcpus ? next->vcpus : spec->vcpus,
-		.pages = planner_page_kind(spec->huge_pages),
+		.pages = planner_page_size_index(spec->huge_pages),
 		.host = SCHED_NOWHERE,
 		.moving_to = SCHED_NOWHERE,
 		.rested_s = SCHED_NEVER,
@@ -480,14 +481,14 @@ static struct sched_domain to_sched_domain(const struct planner *p, const Gantry
 static struct sched_rule to_sched_rule(const struct model *m, const Gantry__PlacementRule *r)
 {
 	static const enum sched_rule_kind kinds[] = {
-		[GANTRY__RULE_KIND__RULE_TOGETHER] = SCHED_TOGETHER,
+		[GANTRY__RULE_KIND__RULE_TOGETHER] = SCHED_AFFINITY,
 		[GANTRY__RULE_KIND__RULE_HOSTS] = SCHED_HOSTS,
 		[GANTRY__RULE_KIND__RULE_NOT_HOSTS] = SCHED_NOT_HOSTS,
-		[GANTRY__RULE_KIND__RULE_APART] = SCHED_APART,
+		[GANTRY__RULE_KIND__RULE_APART] = SCHED_ANTI_AFFINITY,
 	};
 	struct sched_rule s = {
 		.name = r->name,
-		.kind = (size_t)r->kind < ARRAY_SIZE(kinds) ? kinds[r->kind] : SCHED_APART,
+		.kind = (size_t)r->kind < ARRAY_SIZE(kinds) ? kinds[r->kind] : SCHED_ANTI_AFFINITY,
 		.soft = r->soft,
 		.who = (const char *const *)r->who,
 		.n_who = r->n_who,
@@ -495,10 +496,10 @@ static struct sched_rule to_sched_rule(const struct model *m, const Gantry__Plac
 	};
 
 	for (size_t i = 0; i < r->n_hosts; i++) {
-		int h = planner_host_position(m, r->hosts[i]);
+		int h = planner_host_index(m, r->hosts[i]);
 
 		if (h >= 0)
-			sched_hosts_put(&s.hosts, h, true);
+			sched_hosts_add_or_remove(&s.hosts, h, true);
 	}
 	return s;
 }
@@ -541,7 +542,7 @@ static void apply_measured_host_load(struct planner *p, size_t i, const Gantry__
 	for (size_t k = 0; k < soft->n_domains; k++) {
 		const Gantry__DomainReport *r = soft->domains[k];
 		const Gantry__Domain *d = model_domain_by_uuid(p->m, r->uuid);
-		struct sched_domain *s = d ? &p->domains[model_domain_position(p->m, d->id)] : NULL;
+		struct sched_domain *s = d ? &p->domains[model_domain_array_index(p->m, d->id)] : NULL;
 
 		/* The destination of a migration has no load yet. */
 		if (!s || s->host != (int)i)
@@ -555,7 +556,7 @@ static void apply_measured_host_load(struct planner *p, size_t i, const Gantry__
 static void record_last_migration(struct planner *p, const Gantry__Task *task, uint64_t wall_ms)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(p->m, task->domain_uuid);
-	struct sched_domain *s = d ? &p->domains[model_domain_position(p->m, d->id)] : NULL;
+	struct sched_domain *s = d ? &p->domains[model_domain_array_index(p->m, d->id)] : NULL;
 	uint64_t rested_s = wall_ms > task->ended_ms ? (wall_ms - task->ended_ms) / 1000 : 0;
 
 	if (!s)
@@ -566,13 +567,13 @@ static void record_last_migration(struct planner *p, const Gantry__Task *task, u
 		s->dirty_bytes_per_s = (double)task->figures->prediction->dirty_rate_bytes_per_s;
 }
 
-static void apply_measured_loads(struct planner *p, const struct planner_loads *loads, uint64_t wall_ms)
+static void apply_measured_host_loads(struct planner *p, const struct planner_loads *loads, uint64_t wall_ms)
 {
 	for (size_t i = 0; i < loads->n; i++) {
-		const Gantry__Host *h = model_host_by_node(p->m, loads->hosts[i]->node_id);
+		const Gantry__Host *h = model_host_by_node_id(p->m, loads->hosts[i]->node_id);
 
 		if (h)
-			apply_measured_host_load(p, model_host_position(p->m, h->name), loads->hosts[i]);
+			apply_measured_host_load(p, model_host_array_index(p->m, h->name), loads->hosts[i]);
 	}
 	for (size_t i = 0; i < p->m->state->n_tasks; i++) {
 		const Gantry__Task *task = p->m->state->tasks[i];
@@ -583,7 +584,7 @@ static void apply_measured_loads(struct planner *p, const struct planner_loads *
 }
 
 /* What a snapshot may contain besides the model. */
-struct besides {
+struct planner_extras {
 	const Gantry__PlacementRule *rule; /* to be checked */
 	const Gantry__Domain *newcomer;	   /* a domain that is not in the model; placed after the others */
 	const struct sched_hosts *absent, *maintained;
@@ -591,14 +592,14 @@ struct besides {
 	uint64_t wall_ms;		   /* the time of the loads */
 };
 
-static struct planner *build_planner(const struct model *m, const struct besides *more)
+static struct planner *build_planner(const struct model *m, const struct planner_extras *more)
 {
 	struct planner *p = mem_alloc(sizeof(*p));
 
 	*p = (struct planner){.m = m,
 			      .layout = model_layout_version(m),
 			      .wall_ms = more->wall_ms,
-			      .emptied = draining_hosts(m),
+			      .emptied = drain_migration_source_hosts(m),
 			      .newcomer = more->newcomer,
 			      .hosts = mem_alloc(m->state->n_hosts * sizeof(*p->hosts)),
 			      .more = mem_alloc(m->state->n_hosts * sizeof(*p->more)),
@@ -608,7 +609,7 @@ static struct planner *build_planner(const struct model *m, const struct besides
 		p->absent = *more->absent;
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		add_planner_host(p, i);
-		if (!more->maintained || !sched_hosts_has(more->maintained, (int)i))
+		if (!more->maintained || !sched_hosts_contains(more->maintained, (int)i))
 			continue;
 		p->hosts[i].mode = SCHED_MAINTENANCE;
 		snprintf(p->more[i].mode_why, PLANNER_WHY_MAX, "it would be in maintenance, too");
@@ -627,10 +628,10 @@ static struct planner *build_planner(const struct model *m, const struct besides
 		.policy = to_sched_policy(m),
 		.reserve_hosts = (uint32_t)SETTING(m->state, RESERVE_HOSTS),
 	};
-	p->devices = planner_devices_add(m, more->newcomer, &p->cluster, p->hosts, p->domains);
+	p->devices = planner_devices_add_passthrough(m, more->newcomer, &p->cluster, p->hosts, p->domains);
 	add_planner_rules(p, more->rule);
 	if (more->loads)
-		apply_measured_loads(p, more->loads, more->wall_ms);
+		apply_measured_host_loads(p, more->loads, more->wall_ms);
 	p->sched = sched_new(&p->cluster);
 	assert(p->sched);
 	return p;
@@ -638,29 +639,29 @@ static struct planner *build_planner(const struct model *m, const struct besides
 
 struct planner *planner_new(const struct model *m)
 {
-	return build_planner(m, &(struct besides){0});
+	return build_planner(m, &(struct planner_extras){0});
 }
 
 struct planner *planner_new_without_hosts(const struct model *m, const struct sched_hosts *maintained)
 {
-	return build_planner(m, &(struct besides){.maintained = maintained});
+	return build_planner(m, &(struct planner_extras){.maintained = maintained});
 }
 
 struct planner *planner_new_with_domain(const struct model *m, const Gantry__Domain *newcomer)
 {
-	return build_planner(m, &(struct besides){.newcomer = newcomer});
+	return build_planner(m, &(struct planner_extras){.newcomer = newcomer});
 }
 
 /* Returns a planner with one more rule, or NULL: none. */
 static struct planner *planner_new_with_rule(const struct model *m, const Gantry__PlacementRule *rule)
 {
-	return build_planner(m, &(struct besides){.rule = rule});
+	return build_planner(m, &(struct planner_extras){.rule = rule});
 }
 
 struct planner *planner_new_with_loads(const struct model *m, const struct sched_hosts *absent,
 				       const struct planner_loads *loads, uint64_t wall_ms)
 {
-	return build_planner(m, &(struct besides){.absent = absent, .loads = loads, .wall_ms = wall_ms});
+	return build_planner(m, &(struct planner_extras){.absent = absent, .loads = loads, .wall_ms = wall_ms});
 }
 
 struct planner *planner_free(struct planner *p)
@@ -692,7 +693,7 @@ static void allow_cordoned_hosts(struct planner *p, bool open)
 		char text[PLANNER_WHY_MAX];
 
 		if (!model_is_host_cordoned(h) || placement_host_blocker(h, text, sizeof(text)) ||
-		    sched_hosts_has(&p->absent, (int)i))
+		    sched_hosts_contains(&p->absent, (int)i))
 			continue;
 		p->hosts[i].mode = open ? SCHED_ACTIVE : to_sched_host_mode(p, i);
 		any = true;
@@ -701,23 +702,23 @@ static void allow_cordoned_hosts(struct planner *p, bool open)
 		sched_update_hosts(p->sched);
 }
 
-void planner_assume_host_power(struct planner *p, const struct sched_hosts *hosts, bool on)
+void planner_simulate_host_power(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
-		if (sched_hosts_has(hosts, (int)i))
+		if (sched_hosts_contains(hosts, (int)i))
 			p->hosts[i].mode = on ? SCHED_ACTIVE : SCHED_LOST;
 	if (sched_hosts_count(hosts))
 		sched_update_hosts(p->sched);
 }
 
-size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *hosts, bool on)
+size_t planner_count_no_failover_vms(struct planner *p, const struct sched_hosts *hosts, bool on)
 {
 	size_t n;
 
-	planner_assume_host_power(p, hosts, on);
+	planner_simulate_host_power(p, hosts, on);
 	n = sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0);
 	for (size_t i = 0; i < p->cluster.n_hosts; i++)
-		if (sched_hosts_has(hosts, (int)i))
+		if (sched_hosts_contains(hosts, (int)i))
 			p->hosts[i].mode = to_sched_host_mode(p, i);
 	sched_update_hosts(p->sched);
 	return n;
@@ -758,13 +759,13 @@ static void refresh_draining_hosts(struct planner *p)
 	const struct sched_hosts before = p->emptied;
 	bool other = false;
 
-	p->emptied = draining_hosts(p->m);
+	p->emptied = drain_migration_source_hosts(p->m);
 	if (!sched_hosts_count(&before) && !sched_hosts_count(&p->emptied))
 		return;
 	for (size_t i = 0; i < p->cluster.n_hosts; i++) {
 		enum sched_mode was = p->hosts[i].mode;
 
-		if (sched_hosts_has(&before, (int)i) || sched_hosts_has(&p->emptied, (int)i))
+		if (sched_hosts_contains(&before, (int)i) || sched_hosts_contains(&p->emptied, (int)i))
 			p->hosts[i].mode = to_sched_host_mode(p, i);
 		other |= p->hosts[i].mode != was;
 	}
@@ -785,14 +786,14 @@ bool planner_sync_with_model(struct planner *p, const struct model *m)
 	return true;
 }
 
-static bool same_sched_domain(const struct sched_domain *a, const struct sched_domain *b)
+static bool sched_domains_equal(const struct sched_domain *a, const struct sched_domain *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->n_labels == b->n_labels &&
 	       a->memory_bytes == b->memory_bytes && a->pages == b->pages && a->vcpus == b->vcpus &&
 	       a->host == b->host && a->moving_to == b->moving_to && a->ha == b->ha && a->wanted == b->wanted;
 }
 
-static bool same_sched_host(const struct sched_host *a, const struct sched_host *b)
+static bool sched_hosts_equal(const struct sched_host *a, const struct sched_host *b)
 {
 	return a->name == b->name && a->labels == b->labels && a->mode == b->mode && a->cpus == b->cpus &&
 	       (a->mode == SCHED_ACTIVE || model_str_equal(a->mode_why, b->mode_why)) &&
@@ -803,12 +804,12 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 {
 	bool same = a->cluster.n_hosts == b->cluster.n_hosts && a->cluster.n_domains == b->cluster.n_domains &&
 		    a->cluster.n_rules == b->cluster.n_rules && a->cluster.policy == b->cluster.policy &&
-		    a->cluster.reserve_hosts == b->cluster.reserve_hosts && sched_equals(a->sched, b->sched);
+		    a->cluster.reserve_hosts == b->cluster.reserve_hosts && sched_states_equal(a->sched, b->sched);
 
 	for (size_t i = 0; same && i < a->cluster.n_hosts; i++)
-		same = same_sched_host(&a->hosts[i], &b->hosts[i]) && a->more[i].vcpus == b->more[i].vcpus;
+		same = sched_hosts_equal(&a->hosts[i], &b->hosts[i]) && a->more[i].vcpus == b->more[i].vcpus;
 	for (size_t i = 0; same && i < a->cluster.n_domains; i++)
-		same = same_sched_domain(&a->domains[i], &b->domains[i]);
+		same = sched_domains_equal(&a->domains[i], &b->domains[i]);
 	return same;
 }
 
@@ -816,11 +817,11 @@ bool planner_equals(const struct planner *a, const struct planner *b)
 
 bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h, struct buf *ret_why)
 {
-	int i = planner_host_position(p->m, h->name);
+	int i = planner_host_index(p->m, h->name);
 	char why[SCHED_TEXT_MAX];
 
 	if (!p->cluster.n_rules ||
-	    !sched_rule_forbids_host(p->sched, model_domain_position(p->m, d->id), i, why, sizeof(why)))
+	    !sched_rule_forbids_host(p->sched, model_domain_array_index(p->m, d->id), i, why, sizeof(why)))
 		return false;
 	buf_printf(ret_why, "%s", why);
 	return true;
@@ -854,9 +855,9 @@ struct sched *planner_get_scheduler(struct planner *p)
 		return p->sched;
 	p->all_constraints = planner_constraints_new(p->m);
 	for (size_t i = 0; i < p->m->state->n_domains; i++) {
-		p->domains[i].alike = planner_constraints_class(p->all_constraints, i);
+		p->domains[i].alike = planner_constraints_domain_class(p->all_constraints, i);
 		p->domains[i].stays =
-			planner_constraints_is_pinned(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
+			planner_constraints_is_vm_pinned(p->m, p->m->state->domains[i], &p->domains[i], p->wall_ms);
 	}
 	return p->sched;
 }
@@ -865,11 +866,12 @@ struct sched *planner_get_scheduler(struct planner *p)
 
 void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h)
 {
-	size_t i = model_domain_position(p->m, d->id);
-	int to = planner_host_position(p->m, h->name);
+	size_t i = model_domain_array_index(p->m, d->id);
+	int to = planner_host_index(p->m, h->name);
 	struct sched_domain *s = &p->domains[i];
 
-	p->allocations = mem_realloc(p->allocations, mem_grow_array(p->n_allocations + 1) * sizeof(*p->allocations));
+	p->allocations = mem_realloc(p->allocations,
+				     mem_round_up_array_capacity(p->n_allocations + 1) * sizeof(*p->allocations));
 	p->allocations[p->n_allocations++] = (struct planner_allocation){i, to};
 	p->more[to].memory[s->pages] += s->memory_bytes;
 	p->more[to].vcpus += s->vcpus;
@@ -883,8 +885,8 @@ void planner_allocate_domain(struct planner *p, const Gantry__Domain *d, const G
 void planner_remaining_capacity(const struct planner *p, const Gantry__Host *h, Gantry__HugePages pages,
 				uint64_t *ret_memory, uint32_t *ret_vcpus)
 {
-	int i = planner_host_position(p->m, h->name);
-	uint64_t memory = p->more[i].memory[planner_page_kind(pages)];
+	int i = planner_host_index(p->m, h->name);
+	uint64_t memory = p->more[i].memory[planner_page_size_index(pages)];
 	uint32_t vcpus = p->more[i].vcpus;
 
 	placement_remaining_capacity(p->m, h, pages, ret_memory, ret_vcpus);

@@ -80,11 +80,11 @@ const Gantry__Host *planner_choose_migration_host(struct planner *p, const Gantr
 const Gantry__Host *planner_migration_destination(struct planner *p, const Gantry__Domain *d, struct buf *ret_reason);
 /* Fills in the destination that the command leaves open, and the reason. Returns false if there is none; ret_refusal:
  * why, for the user. */
-bool planner_fill_destination(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
-			      struct buf *ret_refusal);
+bool planner_fill_migration_target(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
+				   struct buf *ret_refusal);
 /* Returns whether nothing except missing capacity keeps the domain from this host. */
-bool planner_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
-				 const struct planner_request *request);
+bool planner_host_lacks_only_capacity(struct planner *p, const Gantry__Domain *d, const Gantry__Host *h,
+				      const struct planner_request *request);
 /* Returns whether the cluster has a reserve and would lose it if this domain, or newcomer, started on the host (NULL:
  * on any). ret_refusal: which domain could not restart after which loss. */
 bool planner_breaks_failover_reserve(struct planner *p, const Gantry__Domain *d, const char *host,
@@ -95,9 +95,9 @@ bool planner_rule_forbids_host(struct planner *p, const Gantry__Domain *d, const
  * domain. */
 bool planner_is_rule_satisfiable(const struct model *m, const Gantry__PlacementRule *rule, struct buf *ret_refusal);
 /* Treats these hosts, by position, as on and active (on), or as off. */
-void planner_assume_host_power(struct planner *p, const struct sched_hosts *hosts, bool on);
+void planner_simulate_host_power(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Counts the HA domains that could not restart after a loss if these hosts were switched like that. */
-size_t planner_count_failover_gaps(struct planner *p, const struct sched_hosts *hosts, bool on);
+size_t planner_count_no_failover_vms(struct planner *p, const struct sched_hosts *hosts, bool on);
 /* Returns the planner for the questions of sched.h about several domains, with the constraints of all of them. Hosts,
  * domains and rules have the positions of the model. It is valid as long as p. */
 struct sched *planner_get_scheduler(struct planner *p);

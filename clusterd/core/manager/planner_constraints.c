@@ -20,7 +20,7 @@
 enum verdict { UNKNOWN, FREE, NOT_LIVE, NEVER };
 
 /* Domains with the same constraints. */
-struct kind {
+struct constraint_class {
 	uint64_t mark;	   /* hash_domain_constraints() */
 	uint32_t host;	   /* the position of their present host */
 	uint32_t alike;	   /* the same for kinds that differ only in their present host */
@@ -29,7 +29,7 @@ struct kind {
 };
 struct planner_constraints {
 	const struct model *m;
-	struct kind *kinds;
+	struct constraint_class *kinds;
 	size_t n;
 	uint32_t *kind_of; /* by domain */
 };
@@ -95,13 +95,13 @@ static enum verdict evaluate_host_constraints(const struct model *m, const Gantr
 	const Gantry__SavedImage *image = *d->host ? NULL : model_saved_image_of_domain(m, d);
 	struct migration_findings findings; /* not zeroed, because it is large */
 	Gantry__Host awake;
-	const Gantry__Host *h = placement_host_if_awake(m->state->hosts[host], &awake);
+	const Gantry__Host *h = placement_host_as_powered_on(m->state->hosts[host], &awake);
 
 	/* The host's own state is part of its mode and applies to all domains. */
 	if (placement_host_blocker(h, text, WHY_MAX))
 		return FREE;
 	if (placement_incompatibility(m, h, d->spec, text, WHY_MAX) ||
-	    (image && placement_image_obstacle(m, image, d->spec, h, text, WHY_MAX)))
+	    (image && placement_saved_image_blocker(m, image, d->spec, h, text, WHY_MAX)))
 		return NEVER;
 	if (!*d->host || model_str_equal(d->host, h->name))
 		return FREE;
@@ -125,9 +125,9 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	all->kind_of = mem_alloc(n * sizeof(*all->kind_of));
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		struct kind kind = {.mark = hash_domain_constraints(m, d),
-				    .host = (uint32_t)model_host_position(m, d->host),
-				    .first = i};
+		struct constraint_class kind = {.mark = hash_domain_constraints(m, d),
+						.host = (uint32_t)model_host_array_index(m, d->host),
+						.first = i};
 
 		all->kind_of[i] = (uint32_t)find_or_add_constraint_class(all, &by_mark_and_host, kind.mark, kind.host);
 		if (all->kind_of[i] == all->n) {
@@ -140,15 +140,15 @@ struct planner_constraints *planner_constraints_new(const struct model *m)
 	return all;
 }
 
-uint32_t planner_constraints_class(const struct planner_constraints *all, size_t domain)
+uint32_t planner_constraints_domain_class(const struct planner_constraints *all, size_t domain)
 {
 	return all->kinds[all->kind_of[domain]].alike;
 }
 
-bool planner_constraints_exclude(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,
-				 size_t size)
+bool planner_constraints_forbid_host(struct planner_constraints *all, size_t domain, size_t host, bool runs, char *why,
+				     size_t size)
 {
-	struct kind *k = &all->kinds[all->kind_of[domain]];
+	struct constraint_class *k = &all->kinds[all->kind_of[domain]];
 	char text[WHY_MAX];
 
 	if (!k->verdicts)
@@ -180,7 +180,7 @@ struct planner_constraints *planner_constraints_free(struct planner_constraints 
 /* Returns whether the domain should not be moved at this hour (UTC). */
 static bool is_no_migration_hour(const struct model *m, const struct sched_domain *s, uint64_t wall_ms)
 {
-	const Gantry__Setting *hours = settings_get_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
+	const Gantry__Setting *hours = settings_find_in_model(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_HOURS);
 	uint32_t now = (uint32_t)(wall_ms / 3600000 % 24);
 	bool named = false, in = false;
 
@@ -195,10 +195,10 @@ static bool is_no_migration_hour(const struct model *m, const struct sched_domai
 	return named && !in;
 }
 
-bool planner_constraints_is_pinned(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
-				   uint64_t wall_ms)
+bool planner_constraints_is_vm_pinned(const struct model *m, const Gantry__Domain *d, const struct sched_domain *s,
+				      uint64_t wall_ms)
 {
-	const Gantry__Setting *never = settings_get_list(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
+	const Gantry__Setting *never = settings_find_in_model(m->state, GANTRY__SETTING_KEY__SETTING_BALANCE_NEVER);
 
 	return (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)) || d->spec->nomigrate || d->spec->n_held ||
 	       d->spec->n_shares || model_domain_task(m, d) || model__find_restoring_disk(m, d->spec) ||

@@ -7,8 +7,9 @@ _Static_assert(DEVICES_KINDS <= SCHED_DEVICE_KINDS, "the planner can count all k
 
 /* A host has its free devices, and those of its domains. So a device with two names, or one that a domain has by its
  * address, is not counted as free. */
-uint8_t *planner_devices_add(const struct model *m, const Gantry__Domain *newcomer, struct sched_cluster *cluster,
-			     struct sched_host *hosts, struct sched_domain *domains)
+uint8_t *planner_devices_add_passthrough(const struct model *m, const Gantry__Domain *newcomer,
+					 struct sched_cluster *cluster, struct sched_host *hosts,
+					 struct sched_domain *domains)
 {
 	uint8_t *kinds;
 
@@ -24,7 +25,8 @@ uint8_t *planner_devices_add(const struct model *m, const Gantry__Domain *newcom
 		struct sched_domain *s = &domains[i];
 
 		s->devices = kinds + i * LIMIT_DOMAIN_DEVICES;
-		s->n_devices = devices_kinds_of_spec(m, device_holder_spec(d), kinds + i * LIMIT_DOMAIN_DEVICES);
+		s->n_devices =
+			devices_kinds_of_spec(m, device_current_or_pending_spec(d), kinds + i * LIMIT_DOMAIN_DEVICES);
 		for (size_t k = 0; s->host >= 0 && k < s->n_devices; k++)
 			hosts[s->host].devices[s->devices[k]]++;
 	}

@@ -6,5 +6,6 @@
 
 /* Adds how many devices of each kind the hosts have, and which ones the domains need. newcomer: the domain after those
  * of the model, or NULL. Returns the memory that the domains point into, or NULL; the caller frees it. */
-uint8_t *planner_devices_add(const struct model *m, const Gantry__Domain *newcomer, struct sched_cluster *cluster,
-			     struct sched_host *hosts, struct sched_domain *domains);
+uint8_t *planner_devices_add_passthrough(const struct model *m, const Gantry__Domain *newcomer,
+					 struct sched_cluster *cluster, struct sched_host *hosts,
+					 struct sched_domain *domains);

@@ -20,7 +20,7 @@ bool planner_has_load_data(const struct model *m, const struct planner_loads *lo
 		missing += m->state->hosts[i]->state == HOST(ONLINE);
 	for (size_t i = 0; i < loads->n; i++) {
 		const Gantry__HostSoft *soft = loads->hosts[i];
-		const Gantry__Host *h = model_host_by_node(m, soft->node_id);
+		const Gantry__Host *h = model_host_by_node_id(m, soft->node_id);
 
 		missing -= h && h->state == HOST(ONLINE) && soft->load && soft->load->measured_s >= warmup_s;
 	}
@@ -43,8 +43,8 @@ const Gantry__Host *planner_migration_destination(struct planner *p, const Gantr
 	return planner_choose_migration_host(p, d, request, ret_reason);
 }
 
-bool planner_fill_destination(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
-			      struct buf *ret_refusal)
+bool planner_fill_migration_target(struct planner *p, const Gantry__Domain *d, Gantry__CmdMigrateStart *c,
+				   struct buf *ret_refusal)
 {
 	struct buf why = {0};
 	const Gantry__Host *h = planner_migration_destination(p, d, &why);

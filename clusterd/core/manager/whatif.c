@@ -21,7 +21,7 @@
 #define STEP_MS 700000 /* between two steps: longer than every pause */
 
 /* A copy of the model on which the future is simulated. */
-struct future {
+struct simulation {
 	const struct model *before;
 	struct model m;
 	struct manager *mgr;
@@ -29,7 +29,7 @@ struct future {
 	char **why; /* the leader's last reason for each domain's host, by position in `before`; NULL: not started */
 };
 
-static void apply_whatif_command(struct future *f, Gantry__Command *c)
+static void apply_whatif_command(struct simulation *f, Gantry__Command *c)
 {
 	Gantry__CommandResult *result = NULL;
 	struct buf packed = {0};
@@ -44,15 +44,15 @@ static void apply_whatif_command(struct future *f, Gantry__Command *c)
 }
 
 /* Keeps the reason, because a running domain has none in the model. */
-static void record_whatif_placement(struct future *f, const Gantry__CmdDomainPlace *c)
+static void record_whatif_placement(struct simulation *f, const Gantry__CmdDomainPlace *c)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(f->before, c->uuid);
 
 	if (d)
-		str_set(&f->why[model_domain_position(f->before, d->id)], c->reason);
+		str_set(&f->why[model_domain_array_index(f->before, d->id)], c->reason);
 }
 
-static void simulate_host_failure(struct future *f, const Gantry__Host *h, Gantry__HostState state)
+static void simulate_host_state_change(struct simulation *f, const Gantry__Host *h, Gantry__HostState state)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostState s = GANTRY__CMD_HOST_STATE__INIT;
@@ -66,7 +66,7 @@ static void simulate_host_failure(struct future *f, const Gantry__Host *h, Gantr
 	apply_whatif_command(f, &c);
 }
 
-static void simulate_domain_report(struct future *f, const Gantry__Domain *d, Gantry__DomainState state)
+static void simulate_domain_report(struct simulation *f, const Gantry__Domain *d, Gantry__DomainState state)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainReport r = GANTRY__CMD_DOMAIN_REPORT__INIT;
@@ -82,21 +82,21 @@ static void simulate_domain_report(struct future *f, const Gantry__Domain *d, Ga
 }
 
 /* Ends a guest whose memory was still on the failed host. */
-static void simulate_post_copy_loss(struct future *f, const Gantry__Task *task)
+static void simulate_post_copy_loss(struct simulation *f, const Gantry__Task *task)
 {
 	Gantry__Command c = GANTRY__COMMAND__INIT;
-	Gantry__CmdMigrateLost l = GANTRY__CMD_MIGRATE_LOST__INIT;
+	Gantry__CmdMigrateGuestLost l = GANTRY__CMD_MIGRATE_GUEST_LOST__INIT;
 
 	l.task_id = task->id;
 	l.host = task->destination;
 	l.reason = task->source_lost;
-	c.body_case = GANTRY__COMMAND__BODY_MIGRATE_LOST;
-	c.migrate_lost = &l;
+	c.body_case = GANTRY__COMMAND__BODY_MIGRATE_GUEST_LOST;
+	c.migrate_guest_lost = &l;
 	apply_whatif_command(f, &c);
 }
 
 /* Simulates agents that reach their goals immediately. */
-static void simulate_agents(struct future *f)
+static void simulate_agents(struct simulation *f)
 {
 	for (size_t i = 0; i < f->m.state->n_tasks; i++)
 		if (f->m.state->tasks[i]->state == TASK(RUNNING) && !model_str_empty(f->m.state->tasks[i]->source_lost))
@@ -112,7 +112,7 @@ static void simulate_agents(struct future *f)
 }
 
 /* Returns true if anything was decided. */
-static bool step_whatif_manager(struct future *f, enum manager_event_type type, const uint32_t *members, size_t n)
+static bool step_whatif_manager(struct simulation *f, enum manager_event_type type, const uint32_t *members, size_t n)
 {
 	struct manager_event event = {
 		.type = type, .now_ms = f->now_ms, .wall_ms = f->now_ms, .epoch = f->m.state->applied_epoch};
@@ -153,7 +153,7 @@ static size_t surviving_hosts(const struct model *m, char *const *failed, size_t
 	return count;
 }
 
-static void run_failover_simulation(struct future *f, char *const *failed, size_t n)
+static void run_failover_simulation(struct simulation *f, char *const *failed, size_t n)
 {
 	uint32_t members[LIMIT_HOSTS];
 	size_t n_members = surviving_hosts(&f->m, failed, n, members);
@@ -163,9 +163,9 @@ static void run_failover_simulation(struct future *f, char *const *failed, size_
 
 		if (!pb_strings_contain(failed, n, h->name))
 			continue;
-		simulate_host_failure(f, h, HOST(LOST));
-		simulate_host_failure(f, h, HOST(FENCING));
-		simulate_host_failure(f, h, HOST(DEAD));
+		simulate_host_state_change(f, h, HOST(LOST));
+		simulate_host_state_change(f, h, HOST(FENCING));
+		simulate_host_state_change(f, h, HOST(DEAD));
 	}
 	if (!n_members)
 		return;
@@ -177,7 +177,7 @@ static void run_failover_simulation(struct future *f, char *const *failed, size_
 /* ---- the answer -------------------------------------------------------------------- */
 
 /* Returns whether no remaining host could run it, however much capacity there was. */
-static bool has_no_eligible_host(const struct future *f, const Gantry__Domain *d)
+static bool has_no_eligible_host(const struct simulation *f, const Gantry__Domain *d)
 {
 	char text[256];
 
@@ -188,18 +188,18 @@ static bool has_no_eligible_host(const struct future *f, const Gantry__Domain *d
 }
 
 /* Returns what has become of a domain. NULL: it was arriving from another cluster, and was removed when that failed. */
-static Gantry__Domain *predicted_domain(const struct future *f, const Gantry__Domain *was)
+static Gantry__Domain *domain_after_simulated_failover(const struct simulation *f, const Gantry__Domain *was)
 {
-	size_t at = model_domain_position(&f->m, was->id);
+	size_t at = model_domain_array_index(&f->m, was->id);
 
 	return at < f->m.state->n_domains ? f->m.state->domains[at] : NULL;
 }
 
-static void add_predicted_failovers(const struct model *before, const struct future *f, Gantry__CtlPlan *plan)
+static void add_predicted_failovers(const struct model *before, const struct simulation *f, Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < before->state->n_domains; i++) {
 		const Gantry__Domain *was = before->state->domains[i];
-		Gantry__Domain *is = predicted_domain(f, was);
+		Gantry__Domain *is = domain_after_simulated_failover(f, was);
 		Gantry__PlanMove *move;
 
 		/* Domains that are being stopped end in any case, perhaps only when their host is confirmed dead. */
@@ -210,7 +210,7 @@ static void add_predicted_failovers(const struct model *before, const struct fut
 		pb_set_string(&move->domain, was->spec->name);
 		pb_set_string(&move->from, was->host);
 		pb_set_string(&move->to, is->host);
-		reason_fill_text(is);
+		reason_render_into_object(is);
 		pb_set_string(&move->reason, *is->host && f->why[i] ? f->why[i] : is->reason);
 		move->priority = was->policy->priority;
 		if (!*is->host && is->ha && has_no_eligible_host(f, is))
@@ -220,7 +220,7 @@ static void add_predicted_failovers(const struct model *before, const struct fut
 }
 
 /* Without a quorum the remaining hosts start nothing and end their HA domains after a while. */
-static void add_self_fenced_domains(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void predict_self_fenced_domains(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	for (size_t i = plan->n_moves; i-- > 0;) {
 		const Gantry__Domain *d = model_domain(m, plan->moves[i]->domain);
@@ -314,10 +314,10 @@ static void add_whatif_quorum_notes(const struct model *m, char *const *failed, 
 				      : ": no quorum, nothing is started until more are back");
 	pb_set_string(&plan->quorum_text, text);
 	if (left * 2 < voters || !left)
-		add_self_fenced_domains(m, failed, n, plan);
+		predict_self_fenced_domains(m, failed, n, plan);
 }
 
-static const char *find_unknown_host(const struct model *m, char *const *failed, size_t n)
+static const char *find_unknown_host_name(const struct model *m, char *const *failed, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!model_host(m, failed[i]))
@@ -326,7 +326,7 @@ static const char *find_unknown_host(const struct model *m, char *const *failed,
 }
 
 /* Gives the asynchronous replicas their present age on the clock of the simulation. */
-static void rebase_replica_ages(struct future *f, uint64_t wall_ms)
+static void shift_replica_times_for_whatif(struct simulation *f, uint64_t wall_ms)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++) {
 		Gantry__Domain *d = f->m.state->domains[i];
@@ -339,10 +339,11 @@ static void rebase_replica_ages(struct future *f, uint64_t wall_ms)
 	}
 }
 
-static void add_data_loss_notes(const struct model *m, const struct future *f, uint64_t wall_ms, Gantry__CtlPlan *plan)
+static void add_whatif_data_loss_warnings(const struct model *m, const struct simulation *f, uint64_t wall_ms,
+					  Gantry__CtlPlan *plan)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
-		const Gantry__Domain *was = m->state->domains[i], *is = predicted_domain(f, was);
+		const Gantry__Domain *was = m->state->domains[i], *is = domain_after_simulated_failover(f, was);
 
 		if (!was->replica || !is->replica || !model_str_equal(was->replica->host, is->replica->from))
 			continue;
@@ -353,7 +354,8 @@ static void add_data_loss_notes(const struct model *m, const struct future *f, u
 }
 
 /* Returns the one host that would still have the domain's disks, if it is one of two now; or NULL. */
-static const char *last_replica_host(const struct model *m, const Gantry__Domain *d, char *const *failed, size_t n)
+static const char *sole_surviving_replica_host(const struct model *m, const Gantry__Domain *d, char *const *failed,
+					       size_t n)
 {
 	const char *first = d->replica ? d->replica->from : NULL, *second = d->replica ? d->replica->host : NULL;
 
@@ -370,14 +372,14 @@ static const char *last_replica_host(const struct model *m, const Gantry__Domain
 	return NULL;
 }
 
-static void add_last_replica_notes(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
+static void add_whatif_redundancy_warnings(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan *plan)
 {
 	struct buf names = {0};
 	size_t count = 0;
 
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const char *host = last_replica_host(m, d, failed, n);
+		const char *host = sole_surviving_replica_host(m, d, failed, n);
 
 		if (host && count++ < MAX_NAMES_SHOWN)
 			buf_printf(&names, "%s%s (on %s)", names.len ? ", " : "", d->spec->name, host);
@@ -404,14 +406,14 @@ static void truncate_whatif_reply(Gantry__CtlPlan *plan)
 
 int whatif_fail_hosts(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
-	return whatif_fail_hosts_at(m, 0, failed, n, ret, err);
+	return whatif_fail_hosts_at_time(m, 0, failed, n, ret, err);
 }
 
-int whatif_fail_hosts_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
-			 struct err *err)
+int whatif_fail_hosts_at_time(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n,
+			      Gantry__CtlPlan **ret, struct err *err)
 {
-	const char *nobody = find_unknown_host(m, failed, n);
-	struct future f = {.m = {.state = NULL}};
+	const char *nobody = find_unknown_host_name(m, failed, n);
+	struct simulation f = {.m = {.state = NULL}};
 	Gantry__CtlPlan *plan;
 
 	if (nobody)
@@ -432,13 +434,13 @@ int whatif_fail_hosts_at(const struct model *m, uint64_t wall_ms, char *const *f
 	/* Simulates with automatic action on; the answer mentions that it is off. */
 	if (f.m.state->ha)
 		f.m.state->ha->disarmed = false;
-	rebase_replica_ages(&f, wall_ms);
+	shift_replica_times_for_whatif(&f, wall_ms);
 	run_failover_simulation(&f, failed, n);
 	add_predicted_failovers(m, &f, plan);
 	add_whatif_fencing_notes(m, failed, n, plan);
 	add_whatif_quorum_notes(m, failed, n, plan);
-	add_data_loss_notes(m, &f, wall_ms, plan);
-	add_last_replica_notes(m, failed, n, plan);
+	add_whatif_data_loss_warnings(m, &f, wall_ms, plan);
+	add_whatif_redundancy_warnings(m, failed, n, plan);
 	truncate_whatif_reply(plan);
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		free(f.why[i]);

@@ -11,5 +11,5 @@
 int whatif_fail_hosts(const struct model *m, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);
 /* The same at this time of the wall clock, which decides how old asynchronous replicas are. For whatif_fail_hosts()
  * they are new. Fails like whatif_fail_hosts(). */
-int whatif_fail_hosts_at(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n, Gantry__CtlPlan **ret,
-			 struct err *err);
+int whatif_fail_hosts_at_time(const struct model *m, uint64_t wall_ms, char *const *failed, size_t n,
+			      Gantry__CtlPlan **ret, struct err *err);

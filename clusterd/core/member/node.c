@@ -9,7 +9,7 @@
 
 /* ---- the queue ----------------------------------------------------------------- */
 
-static struct node_queued *dequeue_log_event(struct node *n)
+static struct node_queued *dequeue_clog_event(struct node *n)
 {
 	struct node_queued *q = n->head;
 
@@ -19,7 +19,7 @@ static struct node_queued *dequeue_log_event(struct node *n)
 	return q;
 }
 
-static void queued_log_event_free(struct node_queued *q)
+static void queued_clog_event_free(struct node_queued *q)
 {
 	buf_free(&q->bytes);
 	free(q->ids);
@@ -28,21 +28,21 @@ static void queued_log_event_free(struct node_queued *q)
 
 /* ---- the log's actions ------------------------------------------------------------ */
 
-static void handle_log_commit(struct node *n, const struct clog_action *a)
+static void handle_clog_commit(struct node *n, const struct clog_action *a)
 {
 	Gantry__CommandResult *result =
 		node__apply_log_entry(n, a->u.commit.index, a->u.commit.epoch, a->u.commit.command, a->u.commit.len);
 
 	if (!result)
 		return;
-	node__stream_to_workers(n);
+	node__stream_log_to_workers(n);
 	if (a->u.commit.own && !node__reply_to_worker(n, a->u.commit.cookie, result, 0))
 		node__on_proposal_committed(n, a->u.commit.cookie, result);
 	gantry__command_result__free_unpacked(result, NULL);
-	node__snapshot_after_apply(n);
+	node__snapshot_model_if_due(n);
 }
 
-static void handle_log_send(struct node *n, const struct clog_action *a)
+static void handle_clog_send_action(struct node *n, const struct clog_action *a)
 {
 	struct node_action send = {.type = NODE_ACTION_SEND};
 
@@ -56,19 +56,19 @@ static void handle_log_send(struct node *n, const struct clog_action *a)
 	node__emit_action(n, &send);
 }
 
-static void handle_log_gossip(struct node *n, const struct clog_action *a)
+static void handle_clog_gossip(struct node *n, const struct clog_action *a)
 {
-	if (a->u.soft.kind == NODE_SOFT_KIND_CHECKSUM)
+	if (a->u.soft.kind == NODE_GOSSIP_KIND_CHECKSUM)
 		node__on_peer_checksum(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
-	else if (a->u.soft.kind == NODE_SOFT_KIND_COROSYNC_ENDED)
-		node__corosync_ended(n, a->u.soft.sender);
-	else if (a->u.soft.kind == NODE_SOFT_KIND_ROSTER)
-		node__on_roster(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
+	else if (a->u.soft.kind == NODE_GOSSIP_KIND_COROSYNC_ENDED)
+		node__on_peer_corosync_exit(n, a->u.soft.sender);
+	else if (a->u.soft.kind == NODE_GOSSIP_KIND_ROSTER)
+		node__on_worker_roster(n, a->u.soft.sender, a->u.soft.data, a->u.soft.len);
 	else
 		node__on_gossip(n, a->u.soft.sender, a->u.soft.kind, a->u.soft.data, a->u.soft.len);
 }
 
-static void handle_log_phase_change(struct node *n, const struct clog_action *a)
+static void handle_clog_phase_change(struct node *n, const struct clog_action *a)
 {
 	struct clog_status st;
 
@@ -80,11 +80,11 @@ static void handle_log_phase_change(struct node *n, const struct clog_action *a)
 		node_stop(n, st.text);
 }
 
-static void handle_log_action(struct node *n, const struct clog_action *a)
+static void handle_clog_action(struct node *n, const struct clog_action *a)
 {
 	switch (a->type) {
 	case CLOG_ACTION_SEND:
-		handle_log_send(n, a);
+		handle_clog_send_action(n, a);
 		break;
 	case CLOG_ACTION_DISK: {
 		struct node_action disk = {.type = NODE_ACTION_DISK, .u.disk = a->u.disk};
@@ -93,7 +93,7 @@ static void handle_log_action(struct node *n, const struct clog_action *a)
 		break;
 	}
 	case CLOG_ACTION_COMMIT:
-		handle_log_commit(n, a);
+		handle_clog_commit(n, a);
 		break;
 	case CLOG_ACTION_DROPPED:
 		if (!node__reply_to_worker(n, a->u.dropped.cookie, NULL, a->u.dropped.rc))
@@ -106,10 +106,10 @@ static void handle_log_action(struct node *n, const struct clog_action *a)
 		node__install_model_snapshot(n, a->u.install.data, a->u.install.len);
 		break;
 	case CLOG_ACTION_PHASE:
-		handle_log_phase_change(n, a);
+		handle_clog_phase_change(n, a);
 		break;
-	case CLOG_ACTION_SOFT:
-		handle_log_gossip(n, a);
+	case CLOG_ACTION_GOSSIP:
+		handle_clog_gossip(n, a);
 		break;
 	}
 }
@@ -122,12 +122,12 @@ static void step_replicated_log(struct node *n, struct clog_event *event)
 	event->now_ms = n->now_ms;
 	clog_step(n->clog, event, &actions, &count);
 	for (size_t i = 0; i < count; i++)
-		handle_log_action(n, &actions[i]);
+		handle_clog_action(n, &actions[i]);
 }
 
 /* ---- consequences of a change ------------------------------------------------------ */
 
-static void track_log_phase(struct node *n)
+static void report_clog_phase_change(struct node *n)
 {
 	struct clog_status st;
 	struct buf text = {0};
@@ -147,21 +147,21 @@ static void track_log_phase(struct node *n)
 }
 
 /* Acts on a model that is current. */
-static void react_to_model_change(struct node *n)
+static void check_own_role_and_membership(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__Host *own = model_host(&n->model, n->host);
 
-	if (!node_is_current(n))
+	if (!node_is_caught_up(n))
 		return;
 	if (own && (n->worker ? !own->worker && !own->demoting : own->worker))
-		node__change_role(n);
+		node__switch_member_worker_role(n);
 	if (n->forgetful) {
 		node__mark_log_complete(n);
 		node__log_message(n, NODE_NOTICE, "the log was taken over from the other hosts");
 	}
 	if (s->n_hosts && !own) {
-		const Gantry__Host *known = model_host_by_node(&n->model, n->node_id);
+		const Gantry__Host *known = model_host_by_node_id(&n->model, n->node_id);
 		char why[600];
 
 		if (known)
@@ -171,26 +171,26 @@ static void react_to_model_change(struct node *n)
 				 "restart clusterd and gantry-agent",
 				 n->host, known->name, n->node_id, known->name);
 		else
-			snprintf(why, sizeof(why), "host %s is not in cluster %s (any more); " NODE_WAY_BACK, n->host,
-				 s->cluster_name);
-		(known ? node_stop : node_leave)(n, why);
+			snprintf(why, sizeof(why), "host %s is not in cluster %s (any more); " NODE_REJOIN_HINT,
+				 n->host, s->cluster_name);
+		(known ? node_stop : node_stop_as_expelled)(n, why);
 	}
 }
 
-static void react_to_node_changes(struct node *n)
+static void on_model_or_membership_change(struct node *n)
 {
 	bool model = n->model_changed, membership = n->membership_changed;
 	struct node_action changed = {.type = NODE_ACTION_CHANGED,
 				      .u.changed = {.model = model, .membership = membership}};
 
 	if (membership)
-		track_log_phase(n);
+		report_clog_phase_change(n);
 	if (membership || n->review_wanted)
 		node__dispatch_proposals(n);
 	n->model_changed = n->membership_changed = n->review_wanted = false;
 	if (!model && !membership)
 		return;
-	react_to_model_change(n);
+	check_own_role_and_membership(n);
 	if (membership && !n->worker) {
 		node__tiebreak_on_membership(n);
 		node__leader_on_membership(n);
@@ -198,32 +198,32 @@ static void react_to_node_changes(struct node *n)
 	if (membership)
 		node__agent_on_membership(n);
 	if (model && !n->worker)
-		node__leader_on_model(n);
+		node__leader_on_model_change(n);
 	if (model)
 		node__agent_on_model_change(n);
 	node__emit_action(n, &changed);
 }
 
-static void drain_log_events(struct node *n)
+static void process_queued_clog_events(struct node *n)
 {
 	if (n->pumping)
 		return;
 	n->pumping = true;
 	while (n->head || n->model_changed || n->membership_changed || n->review_wanted) {
 		if (n->head) {
-			struct node_queued *q = dequeue_log_event(n);
+			struct node_queued *q = dequeue_clog_event(n);
 
 			step_replicated_log(n, &q->event);
-			queued_log_event_free(q);
+			queued_clog_event_free(q);
 		} else {
-			react_to_node_changes(n);
+			on_model_or_membership_change(n);
 		}
 	}
 	n->pumping = false;
 }
 
 /* Passes an event to the log at once, without copying it, unless other events come first. */
-static void deliver_log_event(struct node *n, struct clog_event *event)
+static void deliver_clog_event(struct node *n, struct clog_event *event)
 {
 	if (!n->clog)
 		return;
@@ -234,7 +234,7 @@ static void deliver_log_event(struct node *n, struct clog_event *event)
 	n->pumping = true;
 	step_replicated_log(n, event);
 	n->pumping = false;
-	drain_log_events(n);
+	process_queued_clog_events(n);
 }
 
 /* ---- events --------------------------------------------------------------------------- */
@@ -254,19 +254,19 @@ static void record_member_last_heard(struct node *n, uint32_t sender)
 
 static void handle_cpg_disconnect(struct node *n, const char *text, bool ended)
 {
-	struct clog_event notice = {.type = CLOG_EVENT_SOFT,
-				    .u.soft = {.kind = NODE_SOFT_KIND_COROSYNC_ENDED, .direct = true}};
+	struct clog_event notice = {.type = CLOG_EVENT_GOSSIP,
+				    .u.soft = {.kind = NODE_GOSSIP_KIND_COROSYNC_ENDED, .direct = true}};
 
 	/* Before the log forgets the other members. */
 	if (ended && !n->stopped)
-		deliver_log_event(n, &notice);
+		deliver_clog_event(n, &notice);
 	free(n->disconnected_why);
 	n->disconnected_why = str_dup(text);
 	n->connected = false;
 	n->n_heard = n->n_ring = n->n_returning = 0;
-	node__tiebreak_on_ring(n);
+	node__tiebreak_on_ring_change(n);
 	n->membership_changed = true;
-	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
+	deliver_clog_event(n, &(struct clog_event){.type = CLOG_EVENT_DISCONNECTED});
 }
 
 static void on_log_write_done(struct node *n, const struct node_event *e)
@@ -283,7 +283,7 @@ static void on_log_write_done(struct node *n, const struct node_event *e)
 	}
 	event.u.disk_done.serial = e->u.disk_done.serial;
 	event.u.disk_done.rc = e->u.disk_done.rc;
-	deliver_log_event(n, &event);
+	deliver_clog_event(n, &event);
 }
 
 static void send_worker_roster(struct node *n)
@@ -294,28 +294,28 @@ static void send_worker_roster(struct node *n)
 	node_clog_status(n, &st);
 	/* The leader's echo says that its manager knows of these workers. The log must get the manager's proposals
 	 * first, because the roster has its last index. */
-	echoes = st.leader != n->node_id || node__leader_on_workers(n);
-	drain_log_events(n);
-	node__roster_send(n, echoes);
+	echoes = st.leader != n->node_id || node__leader_on_workers_change(n);
+	process_queued_clog_events(n);
+	node__send_worker_roster(n, echoes);
 }
 
 static void handle_node_tick(struct node *n)
 {
-	n->review_wanted = n->review_wanted || node__proposals_wait(n);
-	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
-	if (node_is_current(n))
+	n->review_wanted = n->review_wanted || node__has_unsent_proposals(n);
+	deliver_clog_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	if (node_is_caught_up(n))
 		n->current_wall_ms = n->wall_ms;
-	node__snapshot_tick(n);
+	node__model_snapshot_tick(n);
 	node__membership_tick(n);
 	if (n->worker) {
 		node__worker_tick(n);
 	} else {
-		node__recover_tick(n);
+		node__quorum_recovery_tick(n);
 		node__tiebreak_tick(n);
-		drain_log_events(n);
+		process_queued_clog_events(n);
 		node__leader_tick(n);
-		drain_log_events(n);
-		if (node__roster_is_due(n))
+		process_queued_clog_events(n);
+		if (node__is_worker_roster_due(n))
 			send_worker_roster(n);
 		node__serve_workers_tick(n);
 	}
@@ -332,13 +332,13 @@ static void handle_cpg_event(struct node *n, const struct node_event *e)
 		event.u.view.id = e->u.view.id;
 		event.u.view.members = e->u.view.members;
 		event.u.view.n_members = e->u.view.n_members;
-		deliver_log_event(n, &event);
+		deliver_clog_event(n, &event);
 		break;
 	case NODE_EVENT_LINK:
 		event.type = CLOG_EVENT_LINK;
 		event.u.link.node = e->u.link.node_id;
 		event.u.link.up = e->u.link.up;
-		deliver_log_event(n, &event);
+		deliver_clog_event(n, &event);
 		break;
 	case NODE_EVENT_MESSAGE:
 		if (!e->u.message.direct)
@@ -349,7 +349,7 @@ static void handle_cpg_event(struct node *n, const struct node_event *e)
 		event.u.message.len = e->u.message.len;
 		event.u.message.read = e->u.message.read;
 		event.u.message.direct = e->u.message.direct;
-		deliver_log_event(n, &event);
+		deliver_clog_event(n, &event);
 		break;
 	case NODE_EVENT_RING:
 		node__on_ring_change(n, e);
@@ -367,17 +367,17 @@ static void handle_cpg_event(struct node *n, const struct node_event *e)
 
 static void send_node_gossip(struct node *n, const struct node_event *e)
 {
-	struct clog_event event = {.type = CLOG_EVENT_SOFT,
+	struct clog_event event = {.type = CLOG_EVENT_GOSSIP,
 				   .u.soft = {.kind = e->u.soft.kind, .data = e->u.soft.data, .len = e->u.soft.len}};
 
 	if (n->stopped)
 		return;
 	if (n->worker)
-		node__worker_gossip(n, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
+		node__worker_send_gossip(n, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
 	else if (e->u.soft.to)
 		node__relay_gossip(n, e->u.soft.to, e->u.soft.sender, e->u.soft.kind, e->u.soft.data, e->u.soft.len);
 	else
-		deliver_log_event(n, &event);
+		deliver_clog_event(n, &event);
 }
 
 static void on_worker_message(struct node *n, const struct node_event *e)
@@ -390,7 +390,7 @@ static void on_worker_message(struct node *n, const struct node_event *e)
 	/* As with the log's actions, what callbacks ask for meanwhile is done afterwards. */
 	n->pumping = true;
 	if (n->worker)
-		node__worker_on_message(n, e->u.message.sender, m);
+		node__on_upstream_message(n, e->u.message.sender, m);
 	else
 		node__on_worker_message(n, e->u.message.sender, m);
 	n->pumping = pumping;
@@ -419,14 +419,14 @@ void node_step(struct node *n, const struct node_event *e)
 		node__leader_on_host_loads(n, &e->u.loads);
 		break;
 	case NODE_EVENT_SNAPSHOT_DONE:
-		node__snapshot_done(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
+		node__on_model_snapshot_written(n, e->u.snapshot_done.index, e->u.snapshot_done.rc);
 		break;
 	case NODE_EVENT_PROPOSE:
 		node__propose(n, BY_USER | BY_HOST, e->u.propose.command, e->u.propose.patient, e->u.propose.cb,
 			      e->u.propose.data, false);
 		break;
 	case NODE_EVENT_AGENT:
-		node__agent_connected(n, e->u.agent.connected);
+		node__on_agent_connection_change(n, e->u.agent.connected);
 		break;
 	case NODE_EVENT_REPORT:
 		node__on_agent_report(n, e->u.report.report);
@@ -434,38 +434,38 @@ void node_step(struct node *n, const struct node_event *e)
 	case NODE_EVENT_FENCED:
 		if (!node__tiebreak_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
 					      e->u.fenced.confirmed_by))
-			node__leader_on_fenced(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
-					       e->u.fenced.confirmed_by);
+			node__leader_on_fence_result(n, e->u.fenced.host, e->u.fenced.rc, e->u.fenced.text,
+						     e->u.fenced.confirmed_by);
 		break;
 	case NODE_EVENT_REPLY:
-		node__on_recovery_reply(n, e->u.reply.node_id, e->u.reply.rc);
+		node__on_quorum_recovery_reply(n, e->u.reply.node_id, e->u.reply.rc);
 		node__on_membership_reply(n, e);
 		break;
 	case NODE_EVENT_RECOVER:
 		node__recover_quorum(n, e->u.recover.hosts, e->u.recover.n, e->u.recover.cb, e->u.recover.data);
 		break;
-	case NODE_EVENT_SOFT:
+	case NODE_EVENT_GOSSIP:
 		send_node_gossip(n, e);
 		break;
 	case NODE_EVENT_WORKER_LINK:
 		if (n->worker)
-			node__worker_on_link(n, e->u.link.node_id, e->u.link.up);
+			node__on_upstream_conn_change(n, e->u.link.node_id, e->u.link.up);
 		else
-			node__on_worker_link(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
+			node__on_worker_conn_change(n, e->u.link.node_id, e->u.link.up, e->u.link.closed);
 		break;
 	case NODE_EVENT_WORKER_MESSAGE:
 		on_worker_message(n, e);
 		break;
 	case NODE_EVENT_LISTEN:
 		if (n->worker)
-			node__worker_listen_to_reports(n);
+			node__worker_subscribe_gossip(n);
 		break;
 	default:
 		if (!n->worker)
 			handle_cpg_event(n, e);
 		break;
 	}
-	drain_log_events(n);
+	process_queued_clog_events(n);
 }
 
 /* ---- beginning and end ---------------------------------------------------------------------- */
@@ -493,7 +493,8 @@ int node_load_model_snapshot(struct node *n, const uint8_t *snapshot, size_t len
 	return model_load_snapshot(&n->model, snapshot, len, err);
 }
 
-void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms)
+void node_start_as_member(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful,
+			  uint64_t now_ms)
 {
 	assert(!n->clog);
 	n->now_ms = now_ms;
@@ -504,9 +505,9 @@ void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, 
 	n->clog = clog_new(node_id, disk, model_voters_after_command);
 	clog_set_feature_level(n->clog, model_max_feature_level(&n->model));
 	node__check_state_invariants(n);
-	node__membership_begin(n);
+	node__begin_membership_check(n);
 	/* Applies what is known to be committed, so that queries work without a quorum. */
-	deliver_log_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
+	deliver_clog_event(n, &(struct clog_event){.type = CLOG_EVENT_TICK});
 }
 
 void node_free(struct node *n)
@@ -514,12 +515,12 @@ void node_free(struct node *n)
 	if (!n)
 		return;
 	while (n->head)
-		queued_log_event_free(dequeue_log_event(n));
+		queued_clog_event_free(dequeue_clog_event(n));
 	node__leader_free(n);
 	node__agent_free(n);
 	node__worker_free(n);
 	node__serve_workers_free(n);
-	node__roster_free(n);
+	node__free_worker_roster(n);
 	proposals_free(&n->proposals);
 	clog_free(n->clog);
 	model_free(&n->model);

@@ -7,8 +7,8 @@
  * Ownership: an action's pointers are valid during the call of act(). act() may call node_step() again; that event is
  * processed after the present one. The caller owns an event's pointers unless stated otherwise.
  *
- * A *worker* is a node without corosync and without a log (node_begin_worker()). It gets the committed entries from any
- * member, applies them to a model of its own, and proposes through that member (docs/internals/workers.md).
+ * A *worker* is a node without corosync and without a log (node_start_as_worker()). It gets the committed entries from
+ * any member, applies them to a model of its own, and proposes through that member (docs/internals/workers.md).
  *
  * A member *steps out* (STOPPED) when it must not decide any more: its disk failed, its state differs from that of the
  * others, its program is too old, or it was removed. It leaves the group and its agent, whose domains continue, and
@@ -26,16 +26,16 @@
 
 #define NODE_HOLD_MS 5000 /* a client's command waits this long for a sync to end */
 #define NODE_TICK_MS 50	  /* NODE_EVENT_TICK arrives at least this often */
-#define NODE_WAY_BACK                                                                                                  \
+#define NODE_REJOIN_HINT                                                                                               \
 	"to let it in again: 'clusterctl cluster join ADDRESS --replace --token ...' here, with ADDRESS and the "      \
 	"token of 'clusterctl cluster token' on a host of the cluster"
-/* Kinds of ClogSoft that the node handles itself; all others are NODE_ACTION_SOFT. */
-#define NODE_SOFT_KIND_CHECKSUM 2
-#define NODE_SOFT_KIND_COROSYNC_ENDED 3 /* about the sender; only over direct connections */
-#define NODE_SOFT_KIND_ROSTER 16
-/* A NODE_ACTION_SOFT without data, on a member: this worker has begun to listen, and needs the gossip that it missed.
+/* Kinds of ClogSoft that the node handles itself; all others are NODE_ACTION_GOSSIP. */
+#define NODE_GOSSIP_KIND_CHECKSUM 2
+#define NODE_GOSSIP_KIND_COROSYNC_ENDED 3 /* about the sender; only over direct connections */
+#define NODE_GOSSIP_KIND_ROSTER 16
+/* A NODE_ACTION_GOSSIP without data, on a member: this worker has begun to listen, and needs the gossip that it missed.
  */
-#define NODE_SOFT_KIND_LISTENS 17
+#define NODE_GOSSIP_KIND_LISTENS 17
 #define NODE_LISTEN_MS 60000
 
 struct node;
@@ -53,7 +53,7 @@ enum node_event_type {
 	NODE_EVENT_DISK_DONE,  /* for NODE_ACTION_DISK, in order */
 	NODE_EVENT_SNAPSHOT_DONE, /* for NODE_ACTION_SNAPSHOT */
 	NODE_EVENT_PROPOSE,
-	NODE_EVENT_SOFT,    /* gossip to send */
+	NODE_EVENT_GOSSIP,  /* gossip to send */
 	NODE_EVENT_AGENT,   /* this host's agent has connected or disconnected */
 	NODE_EVENT_REPORT,  /* from this host's agent */
 	NODE_EVENT_FENCED,  /* a fence run ended */
@@ -171,21 +171,21 @@ enum node_action_type {
 	NODE_ACTION_FENCE_CANCEL, /* cancel all runs: this node is no longer the leader */
 	NODE_ACTION_REQUEST,	  /* ask another host's clusterd over TLS whether this host is still in the cluster
 				     (node_is_host_expelled() there) */
-	NODE_ACTION_OUT,     /* this host is out: record it on the disk, so that the next start calls node_stop() */
-	NODE_ACTION_RANDOM,  /* fill these bytes with random ones immediately */
-	NODE_ACTION_GOALS,   /* to the agent */
-	NODE_ACTION_QUORUM,  /* to the agent, every DEADLINE_HEARTBEAT_MS */
-	NODE_ACTION_SOFT,    /* gossip received */
-	NODE_ACTION_APPLIED, /* a command was applied (for the audit log and the simulator's checkers) */
-	NODE_ACTION_CHANGED, /* the model or the membership has changed */
-	NODE_ACTION_STOPPED, /* leave the group and the agent until the process restarts */
-	NODE_ACTION_NOTE,    /* for the journal */
+	NODE_ACTION_EXPELLED,	 /* this host is out: record it on the disk, so that the next start calls node_stop() */
+	NODE_ACTION_RANDOM,	 /* fill these bytes with random ones immediately */
+	NODE_ACTION_GOALS,	 /* to the agent */
+	NODE_ACTION_QUORUM,	 /* to the agent, every DEADLINE_HEARTBEAT_MS */
+	NODE_ACTION_GOSSIP,	 /* gossip received */
+	NODE_ACTION_APPLIED,	 /* a command was applied (for the audit log and the simulator's checkers) */
+	NODE_ACTION_CHANGED,	 /* the model or the membership has changed */
+	NODE_ACTION_STOPPED,	 /* leave the group and the agent until the process restarts */
+	NODE_ACTION_LOG_MESSAGE, /* for the journal */
 	NODE_ACTION_WORKER_CONNECT, /* a worker connects to the member u.connect. NODE_EVENT_WORKER_LINK follows */
 	NODE_ACTION_WORKER_CLOSE,   /* end or give up the connection to u.send.to. No event follows */
 	NODE_ACTION_WORKER_SEND,    /* u.send; nothing happens without a connection */
 	/* This host has the other role now (once). Outside of this step: end the node, delete the log, and begin anew
-	 * with node_begin_worker() or node_begin(). The node continues until then. A worker must first check that its
-	 * promotion has not been taken back. */
+	 * with node_start_as_worker() or node_start_as_member(). The node continues until then. A worker must first
+	 * check that its promotion has not been taken back. */
 	NODE_ACTION_ROLE,
 };
 
@@ -270,32 +270,34 @@ struct node_options {
 
 struct node *node_new(const struct node_options *options);
 void node_free(struct node *n); /* does not answer pending proposals */
-/* Loads the model as of the snapshot on the disk. Call it before node_begin(). Fails like model_load_snapshot(). */
+/* Loads the model as of the snapshot on the disk. Call it before node_start_as_member(). Fails like
+ * model_load_snapshot(). */
 int node_load_model_snapshot(struct node *n, const uint8_t *snapshot, size_t len, struct err *err);
 /* Starts the log. Takes ownership of disk->entries and disk->voters. forgetful: the log was lost and must not take part
  * in decisions before it has been copied from the others. */
-void node_begin(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful, uint64_t now_ms);
-/* Starts as a worker, instead of node_begin(). members: node id, name and address of those that it tries until it has
- * the cluster's state; copied. It needs no disk, and ignores the events of corosync. */
-void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
-		       uint64_t now_ms);
+void node_start_as_member(struct node *n, uint32_t node_id, struct clog_disk_state *disk, bool forgetful,
+			  uint64_t now_ms);
+/* Starts as a worker, instead of node_start_as_member(). members: node id, name and address of those that it tries
+ * until it has the cluster's state; copied. It needs no disk, and ignores the events of corosync. */
+void node_start_as_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
+			  uint64_t now_ms);
 void node_step(struct node *n, const struct node_event *event);
 /* Steps out permanently, as after a fault. */
 void node_stop(struct node *n, const char *why);
 /* The same, because the cluster continues without this host. */
-void node_leave(struct node *n, const char *why);
+void node_stop_as_expelled(struct node *n, const char *why);
 
 /* ---- queries */
 const struct model *node_model(const struct node *n);
-const char *node_host(const struct node *n);
+const char *node_own_host_name(const struct node *n);
 uint32_t node_id(const struct node *n); /* 0: not started */
 bool node_is_stopped(const struct node *n);
-bool node_is_expelled(const struct node *n); /* after node_leave() */
+bool node_is_expelled(const struct node *n); /* after node_stop_as_expelled() */
 /* Returns the faults of the state (model_check_invariants()), as of the start or the last snapshot; "": none. */
-const char *node_faults(const struct node *n);
+const char *node_invariant_violations(const struct node *n);
 /* Returns whether the agent has the goals that follow from the model; true without an agent or quorum. For tests, as it
  * derives all goals again. */
-bool node_goals_are_in_sync(const struct node *n);
+bool node_agent_goals_are_current(const struct node *n);
 /* The same for what the manager keeps between its steps; true unless this node leads. */
 bool node_manager_cache_is_valid(const struct node *n);
 bool node_has_replicated_log(const struct node *n);
@@ -303,13 +305,13 @@ bool node_is_worker(const struct node *n);
 /* Returns the node id of the member that this worker follows; 0: none. */
 uint32_t node_upstream_member(const struct node *n);
 /* Returns the i-th member that this worker knows; NULL: there are no more, or this node is a member. */
-const Gantry__Host *node_known_member(const struct node *n, size_t i);
+const Gantry__Host *node_upstream_candidate_at(const struct node *n, size_t i);
 /* Returns zeros (phase IDLE) before the start. A worker returns what its member last said, and NORMAL while it has a
  * lease. Workers are never among the members. */
 void node_clog_status(const struct node *n, struct clog_status *ret);
 /* Returns whether this node is in the quorum and has applied everything committed before this epoch, so that the
  * model's goals and owners are current. */
-bool node_is_current(const struct node *n);
+bool node_is_caught_up(const struct node *n);
 /* Returns whether the node is current and a quorum has answered within the last seconds. The agent receives this. A
  * hanging corosync delivers nothing, and own messages alone do not count. */
 bool node_is_quorate(const struct node *n);
@@ -320,10 +322,10 @@ bool node_is_host_demoted(const struct node *n, const Gantry__CtlMembershipCheck
 /* Returns the time up to which this host knows the cluster's state (wall clock, ms). */
 uint64_t node_last_in_sync_ms(const struct node *n);
 bool node_is_agent_reporting(const struct node *n);
-const Gantry__AgentReport *node_agent_report(const struct node *n); /* NULL: none on this connection yet */
+const Gantry__AgentReport *node_last_agent_report(const struct node *n); /* NULL: none on this connection yet */
 /* Returns whether the agent will end HA domains because this host has no quorum, and in how many ms. */
 bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms);
 /* Returns the state for users: "normal", "no quorum: 1 of 3 voters is here (hostA); hostB, hostC are missing", ... */
 const char *node_state_text(const struct node *n, struct buf *out);
 /* Returns which hosts keep the cluster below a feature level: "hostB runs 0.2.0, hostC was never seen"; "": none. */
-const char *node_feature_level_text(const struct node *n, uint32_t level, struct buf *out);
+const char *node_list_hosts_below_level(const struct node *n, uint32_t level, struct buf *out);

@@ -78,12 +78,12 @@ static void propose_agent_command_once(struct node *n, Gantry__Command *command)
 	node__propose(n, BY_HOST, command, false, on_agent_proposal_result, r, false);
 }
 
-static void propose_for_agent_report(struct node *n)
+static void propose_agent_report_commands(struct node *n)
 {
 	Gantry__Command **commands = NULL;
 	size_t count = 0;
 
-	model_commands_for_report(&n->model, n->host, n->agent.report, &commands, &count);
+	model_commands_from_agent_report(&n->model, n->host, n->agent.report, &commands, &count);
 	for (size_t i = 0; i < count; i++) {
 		propose_agent_command_once(n, commands[i]);
 		gantry__command__free_unpacked(commands[i], NULL);
@@ -92,7 +92,7 @@ static void propose_for_agent_report(struct node *n)
 }
 
 /* Reports the missing agent to the cluster after AGENT_GONE_MS. */
-static void propose_agent_gone(struct node *n)
+static void propose_agent_disconnected(struct node *n)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostInfo info = GANTRY__CMD_HOST_INFO__INIT;
@@ -124,12 +124,12 @@ static void evaluate_agent_report(struct node *n)
 	do {
 		a->evaluate_again = false;
 		expire_agent_proposals(n);
-		if (!node_is_current(n) || !model_host(&n->model, n->host))
+		if (!node_is_caught_up(n) || !model_host(&n->model, n->host))
 			break;
 		if (a->report)
-			propose_for_agent_report(n);
+			propose_agent_report_commands(n);
 		else
-			propose_agent_gone(n);
+			propose_agent_disconnected(n);
 	} while (a->evaluate_again);
 	a->evaluating = false;
 }
@@ -154,22 +154,22 @@ static void send_goals_to_agent(struct node *n)
 	struct node_agent *a = &n->agent;
 	Gantry__AgentGoals *goals;
 
-	if (!may_send_agent_goals(n) || (!node_is_current(n) && !MUTANT(old_goals_obeyed)))
+	if (!may_send_agent_goals(n) || (!node_is_caught_up(n) && !MUTANT(old_goals_obeyed)))
 		return;
-	goals = goals_sent_update(&a->goals_sent, &n->model, n->host);
+	goals = goals_sent_pack_if_changed(&a->goals_sent, &n->model, n->host);
 	if (!goals)
 		return;
 	action.u.goals = goals;
 	node__emit_action(n, &action);
-	model_goals_view_free(goals);
+	model_borrowed_goals_free(goals);
 	/* The report refers to the previous goals. */
 	if (a->report)
 		a->report->untaken_index = 0;
 }
 
-bool node_goals_are_in_sync(const struct node *n)
+bool node_agent_goals_are_current(const struct node *n)
 {
-	return !may_send_agent_goals(n) || !node_is_current(n) ||
+	return !may_send_agent_goals(n) || !node_is_caught_up(n) ||
 	       goals_sent_are_in_sync(&n->agent.goals_sent, &n->model, n->host);
 }
 
@@ -193,7 +193,7 @@ bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms)
 	uint64_t passed = n->now_ms - n->agent.quorate_ms;
 	bool any = false;
 
-	if (node_is_current(n) || !n->agent.connected || !n->agent.quorate_ms)
+	if (node_is_caught_up(n) || !n->agent.connected || !n->agent.quorate_ms)
 		return false;
 	for (size_t i = 0; i < n->model.state->n_domains && !any; i++)
 		any = strcmp(n->model.state->domains[i]->host, n->host) == 0 &&
@@ -206,7 +206,7 @@ bool node_agent_will_self_fence(const struct node *n, uint64_t *ret_ms)
 /* Most commands concern other hosts. */
 void node__agent_on_model_change(struct node *n)
 {
-	if (!n->model.touched || !node_is_current(n))
+	if (!n->model.touched || !node_is_caught_up(n))
 		return;
 	n->model.touched = false;
 	/* The agent must know of the quorum before it starts anything. */
@@ -236,7 +236,7 @@ void node__agent_tick(struct node *n)
 
 /* ---- the connection --------------------------------------------------------------- */
 
-void node__agent_connected(struct node *n, bool connected)
+void node__on_agent_connection_change(struct node *n, bool connected)
 {
 	struct node_agent *a = &n->agent;
 

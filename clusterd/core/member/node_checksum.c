@@ -60,7 +60,7 @@ static const struct {
 };
 
 /* Removes these texts and keeps them in `others`; the second call restores them. */
-static void swap_unhashed_texts(const Gantry__ClusterModel *s, char **others)
+static void swap_out_unhashed_state_strings(const Gantry__ClusterModel *s, char **others)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
 		void *const *items = *(void *const *const *)((const char *)s + texts[i].items);
@@ -107,9 +107,9 @@ static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *le
 		view.n_domains = view.n_volumes = 0;
 	}
 	buf_reserve(&packed, *len);
-	swap_unhashed_texts(&view, others);
+	swap_out_unhashed_state_strings(&view, others);
 	pb_pack(&view, &packed);
-	swap_unhashed_texts(&view, others);
+	swap_out_unhashed_state_strings(&view, others);
 	*len = packed.len;
 	for (; i + sizeof(chunk) <= packed.len; i += sizeof(chunk)) {
 		memcpy(&chunk, packed.data + i, sizeof(chunk));
@@ -123,13 +123,13 @@ static uint64_t hash_cluster_state(const struct model *m, bool whole, size_t *le
 	return h;
 }
 
-static void put64(uint8_t *to, uint64_t value)
+static void put_le64(uint8_t *to, uint64_t value)
 {
 	for (int i = 0; i < 8; i++)
 		to[i] = (uint8_t)(value >> (8 * i));
 }
 
-static uint64_t get64(const uint8_t *from)
+static uint64_t get_le64(const uint8_t *from)
 {
 	uint64_t value = 0;
 
@@ -168,7 +168,7 @@ static size_t count_state_hash_votes(const struct node *n, uint64_t index, const
 static void compare_state_checksums(struct node *n, const struct node_checksum_claim *claim)
 {
 	const uint64_t *own = own_state_hash(&n->checksum, claim->index);
-	const Gantry__Host *h = model_host_by_node(&n->model, claim->node_id);
+	const Gantry__Host *h = model_host_by_node_id(&n->model, claim->node_id);
 	size_t quorum = n->model.state->n_voters / 2 + 1, ours, theirs;
 	char why[400];
 
@@ -193,7 +193,7 @@ static void compare_state_checksums(struct node *n, const struct node_checksum_c
 	node_stop(n, why);
 }
 
-uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index)
+uint64_t node__newest_state_checksum(const struct node *n, uint64_t *ret_index)
 {
 	size_t i = (n->checksum.next_own + NODE_CHECKSUMS_KEPT - 1) % NODE_CHECKSUMS_KEPT;
 
@@ -201,7 +201,7 @@ uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index)
 	return n->checksum.own[i].hash;
 }
 
-bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
+bool node__state_checksum_differs(const struct node *n, uint64_t index, uint64_t hash)
 {
 	const uint64_t *own = own_state_hash(&n->checksum, index);
 
@@ -216,27 +216,27 @@ void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data
 	if (len != CHECKSUM_BYTES || sender == n->node_id)
 		return;
 	a->next_claim = (a->next_claim + 1) % ARRAY_SIZE(a->claims);
-	*claim = (struct node_checksum_claim){.node_id = sender, .index = get64(data), .hash = get64(data + 8)};
+	*claim = (struct node_checksum_claim){.node_id = sender, .index = get_le64(data), .hash = get_le64(data + 8)};
 	compare_state_checksums(n, claim);
 }
 
-void node__checksum_after_apply(struct node *n, bool epoch_start)
+void node__checksum_state_after_apply(struct node *n, bool epoch_start)
 {
-	struct clog_event event = {.type = CLOG_EVENT_SOFT};
+	struct clog_event event = {.type = CLOG_EVENT_GOSSIP};
 	struct node_checksum *a = &n->checksum;
 	uint64_t index = n->model.state->applied_index;
 	bool whole = index % n->checksum_every == 0;
 	uint8_t message[CHECKSUM_BYTES];
 
 	/* While the log is replayed after a start there is no hash to compare with. */
-	if (!(n->worker ? node_is_current(n) : n->connected) || (!epoch_start && index % n->checksum_every))
+	if (!(n->worker ? node_is_caught_up(n) : n->connected) || (!epoch_start && index % n->checksum_every))
 		return;
 	a->own[a->next_own].index = index;
 	a->own[a->next_own].hash = hash_cluster_state(&n->model, whole, &a->packed_len);
-	put64(message, index);
-	put64(message + 8, a->own[a->next_own].hash);
+	put_le64(message, index);
+	put_le64(message + 8, a->own[a->next_own].hash);
 	a->next_own = (a->next_own + 1) % NODE_CHECKSUMS_KEPT;
-	event.u.soft.kind = NODE_SOFT_KIND_CHECKSUM;
+	event.u.soft.kind = NODE_GOSSIP_KIND_CHECKSUM;
 	event.u.soft.data = message;
 	event.u.soft.len = sizeof(message);
 	node__enqueue_clog_event(n, &event);

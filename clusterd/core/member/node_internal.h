@@ -186,7 +186,7 @@ enum node_presence {
 	NODE_ABSENT,
 	NODE_AWAITED, /* nobody has heard it lately, but it may be restarting or looking for a member */
 	NODE_PRESENT,
-	NODE_BACK, /* present, and it has applied the command that made it lost or dead */
+	NODE_REJOINED, /* present, and it has applied the command that made it lost or dead */
 };
 
 /* What the rosters say of a worker. */
@@ -300,71 +300,71 @@ Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uin
 void node__install_model_snapshot(struct node *n, const uint8_t *data, size_t len);
 /* Answers CLOG_ACTION_NEED_SNAPSHOT. */
 void node__provide_model_snapshot(struct node *n);
-void node__snapshot_after_apply(struct node *n);
-void node__snapshot_tick(struct node *n);
-void node__snapshot_done(struct node *n, uint64_t index, int rc);
+void node__snapshot_model_if_due(struct node *n);
+void node__model_snapshot_tick(struct node *n);
+void node__on_model_snapshot_written(struct node *n, uint64_t index, int rc);
 
 /* ---- node_worker.c */
 void node__worker_tick(struct node *n);
-void node__worker_on_link(struct node *n, uint32_t member, bool up);
-void node__worker_on_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
+void node__on_upstream_conn_change(struct node *n, uint32_t member, bool up);
+void node__on_upstream_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *m);
 bool node__worker_can_propose(const struct node *n);
 void node__worker_propose(struct node *n, const struct proposal *p);
-void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
-void node__worker_listen_to_reports(struct node *n);
+void node__worker_send_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len);
+void node__worker_subscribe_gossip(struct node *n);
 /* A former member has named these. */
-void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count);
+void node__add_upstream_candidates(struct node *n, Gantry__Host *const *members, size_t count);
 void node__worker_state_text(const struct node *n, struct buf *out);
 void node__worker_free(struct node *n);
 
 /* ---- node_serve.c */
 void node__serve_workers_tick(struct node *n);
-void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed);
+void node__on_worker_conn_change(struct node *n, uint32_t worker, bool up, bool closed);
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m);
 /* Sends the command that was just applied to the workers that wait for it. */
-void node__stream_to_workers(struct node *n);
+void node__stream_log_to_workers(struct node *n);
 /* Answers a command that was committed (result) or dropped (rc). Returns false if it is not a worker's. */
 bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__CommandResult *result, int rc);
-enum node_knows { NODE_KNOWS_UNHEARD, NODE_KNOWS_MORE, NODE_KNOWS_NO_MORE };
+enum node_worker_log { NODE_WORKER_LOG_UNKNOWN, NODE_WORKER_LOG_AHEAD, NODE_WORKER_LOG_NOT_AHEAD };
 /* Returns whether a worker knows of commands that this member's log lacks. */
-enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker);
+enum node_worker_log node__check_worker_log_ahead(const struct node *n, uint32_t worker);
 void node__serve_workers_free(struct node *n);
 
 /* ---- node_roster.c */
 /* For arrays that are sorted by the node id with which each item begins. Returns NULL if there is no such item. */
-void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_id);
+void *node__array_find_by_node_id(const void *items, size_t n, size_t size, uint32_t node_id);
 /* Returns a new item, zero except for its id. The array must have capacity for it. */
-void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id);
-bool node__roster_is_due(struct node *n);
+void *node__array_insert_by_node_id(void *items, size_t n, size_t size, uint32_t node_id);
+bool node__is_worker_roster_due(struct node *n);
 /* echoes: whether it acknowledges the rosters of the other members. */
-void node__roster_send(struct node *n, bool echoes);
-void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
+void node__send_worker_roster(struct node *n, bool echoes);
+void node__on_worker_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 /* Adds to the next roster. */
-void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip);
-void node__roster_closed(struct node *n, uint32_t worker);
+void node__queue_worker_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip);
+void node__announce_worker_disconnect(struct node *n, uint32_t worker);
 /* Returns whether a quorum and the leader have lately heard this member's rosters. */
-bool node__roster_is_confirmed(const struct node *n);
+bool node__is_worker_roster_acked(const struct node *n);
 /* Returns whether the host follows as a worker, and has applied the last change of its state. */
 bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h);
 /* For a new leader: awaits the workers that are online, lost or being fenced. */
-void node__roster_await(struct node *n);
+void node__start_worker_grace_periods(struct node *n);
 /* Updates the presence of each worker. Returns whether any has changed. */
-bool node__update_worker_presence(struct node *n);
+bool node__update_worker_liveness(struct node *n);
 /* Returns these ids, followed by the workers of at least this presence. The caller frees .ids. */
-struct node_ids node__ids_with_workers(const struct node *n, const uint32_t *ids, size_t count,
-				       enum node_presence least);
+struct node_ids node__member_and_worker_ids(const struct node *n, const uint32_t *ids, size_t count,
+					    enum node_presence least);
 /* The same with the workers that were seen since the quorum formed. */
-struct node_ids node__ids_with_seen_workers(const struct node *n, const uint32_t *ids, size_t count);
-void node__roster_forget_seen(struct node *n);
-void node__roster_free(struct node *n);
+struct node_ids node__member_and_seen_worker_ids(const struct node *n, const uint32_t *ids, size_t count);
+void node__clear_worker_seen_flags(struct node *n);
+void node__free_worker_roster(struct node *n);
 
 /* ---- node_ring.c */
 void node__on_ring_change(struct node *n, const struct node_event *e);
 /* The corosync of this node has ended; its host still runs. */
-void node__corosync_ended(struct node *n, uint32_t node_id);
+void node__on_peer_corosync_exit(struct node *n, uint32_t node_id);
 
 /* ---- node_schedule.c */
-bool node__needs_planner(const Gantry__Command *c, unsigned by);
+bool node__command_needs_planner(const Gantry__Command *c, unsigned by);
 /* Fills in what the command leaves open. Returns false if that fails; the proposal has then been answered. */
 bool node__check_command_placement(struct node *n, struct proposal *p);
 
@@ -374,36 +374,36 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 		   bool free_data);
 /* Sends or refuses waiting proposals after the membership has changed. */
 void node__dispatch_proposals(struct node *n);
-bool node__proposals_wait(const struct node *n);
+bool node__has_unsent_proposals(const struct node *n);
 
 /* ---- node_leader.c */
-void node__leader_on_model(struct node *n);
+void node__leader_on_model_change(struct node *n);
 void node__leader_on_membership(struct node *n);
 void node__leader_tick(struct node *n);
-void node__leader_on_fenced(struct node *n, const char *host, int rc, const char *text,
-			    Gantry__FenceMethod confirmed_by);
+void node__leader_on_fence_result(struct node *n, const char *host, int rc, const char *text,
+				  Gantry__FenceMethod confirmed_by);
 void node__leader_on_host_loads(struct node *n, const struct planner_loads *loads);
 /* Tells the manager of the workers that have come or gone. Returns false if this node cannot act as the leader now. */
-bool node__leader_on_workers(struct node *n);
+bool node__leader_on_workers_change(struct node *n);
 void node__leader_free(struct node *n);
 
 /* ---- node_agent.c */
 void node__agent_on_model_change(struct node *n);
 void node__agent_on_membership(struct node *n);
 void node__agent_tick(struct node *n);
-void node__agent_connected(struct node *n, bool connected);
+void node__on_agent_connection_change(struct node *n, bool connected);
 void node__on_agent_report(struct node *n, Gantry__AgentReport *report);
 void node__agent_free(struct node *n);
 
 /* ---- node_checksum.c */
 /* Called after each applied command. */
-void node__checksum_after_apply(struct node *n, bool epoch_start);
-/* Reports faults of the state and keeps them for node_faults(). */
+void node__checksum_state_after_apply(struct node *n, bool epoch_start);
+/* Reports faults of the state and keeps them for node_invariant_violations(). */
 void node__check_state_invariants(struct node *n);
 /* Returns this node's newest hash, and its index in ret_index; 0: none. */
-uint64_t node__checksum_newest(const struct node *n, uint64_t *ret_index);
+uint64_t node__newest_state_checksum(const struct node *n, uint64_t *ret_index);
 /* Returns whether this node has another hash for that entry. */
-bool node__checksum_differs(const struct node *n, uint64_t index, uint64_t hash);
+bool node__state_checksum_differs(const struct node *n, uint64_t index, uint64_t hash);
 void node__on_peer_checksum(struct node *n, uint32_t sender, const uint8_t *data, size_t len);
 
 /* ---- node_level.c */
@@ -413,32 +413,32 @@ uint32_t node__next_feature_level(const struct node *n);
 
 /* ---- node_tiebreak.c */
 void node__tiebreak_on_membership(struct node *n);
-void node__tiebreak_on_ring(struct node *n);
+void node__tiebreak_on_ring_change(struct node *n);
 void node__tiebreak_tick(struct node *n);
 enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct clog_status *st);
 /* Returns true if node_tiebreak.c requested this run. */
 bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const char *text,
 			      Gantry__FenceMethod confirmed_by);
 /* An administrator confirms that a host is off, while no quorum can record it in the log. */
-void node__tiebreak_confirm_off(struct node *n, const char *host);
+void node__tiebreak_confirm_host_off(struct node *n, const char *host);
 
 /* ---- node_membership.c */
-void node__membership_begin(struct node *n);
+void node__begin_membership_check(struct node *n);
 void node__mark_log_complete(struct node *n);
-void node__membership_on_ring(struct node *n);
+void node__membership_on_ring_change(struct node *n);
 void node__membership_tick(struct node *n);
 void node__on_membership_reply(struct node *n, const struct node_event *e);
-void node__change_role(struct node *n);
-void node__query_membership(struct node *n, const Gantry__Host *host);
+void node__switch_member_worker_role(struct node *n);
+void node__query_own_membership(struct node *n, const Gantry__Host *host);
 
 /* ---- node_recover.c */
 void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, proposal_cb cb, void *data);
-void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc);
-void node__recover_tick(struct node *n);
+void node__on_quorum_recovery_reply(struct node *n, uint32_t node_id, int rc);
+void node__quorum_recovery_tick(struct node *n);
 
 /* ---- node_status_text.c */
 /* Returns whether the members of the view include a quorum of the voters. */
-bool node__view_has_quorum(const struct node *n, const struct clog_status *st);
+bool node__membership_has_quorum(const struct node *n, const struct clog_status *st);
 
 /* ---- node_state.c */
 void node__log_message(struct node *n, enum node_level level, const char *fmt, ...)
@@ -447,9 +447,9 @@ void node__emit_action(struct node *n, const struct node_action *action);
 /* Queues a copy of an event for the log, which gets it before node_step() returns. Does nothing without a log. */
 void node__enqueue_clog_event(struct node *n, const struct clog_event *event);
 bool node__worker_has_lease(const struct node *n);
-struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id);
-bool node__member_responds(const struct node *n, const struct node_member_link *m);
-bool node__contains_id(const uint32_t *list, size_t n, uint32_t node_id);
+struct node_member_link *node__find_upstream_conn(const struct node_worker *w, uint32_t node_id);
+bool node__is_upstream_responsive(const struct node *n, const struct node_member_link *m);
+bool node__id_in_list(const uint32_t *list, size_t n, uint32_t node_id);
 void node__on_proposal_committed(struct node *n, uint64_t cookie, const Gantry__CommandResult *result);
 void node__on_proposal_dropped(struct node *n, uint64_t cookie, int rc);
 
@@ -460,4 +460,4 @@ void node__relay_gossip(struct node *n, uint32_t to, uint32_t sender, uint32_t k
 void node__on_gossip(struct node *n, uint32_t sender, uint32_t kind, const uint8_t *data, size_t len);
 /* Sends a message between a worker and a member. */
 void node__send_worker_message(struct node *n, uint32_t node_id, const Gantry__WorkerMessage *m, bool may_wait);
-void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait);
+void node__send_packed_worker_message(struct node *n, uint32_t to, const struct buf *packed, bool may_wait);

@@ -19,7 +19,7 @@
 #define LEAD_LEAVING_MS 10000 /* a demoted host that is still in the view has left it by then, and deleted its log */
 #define LEAD_RAISE_AGAIN_MS 10000
 /* When a quorum has just formed, missing hosts may still be booting. The leader waits this long for them. */
-#define LEAD_COLD_PATIENCE_MS 30000
+#define LEAD_COLD_START_GRACE_MS 30000
 #define TOKEN_BYTES 32
 
 /* The proposal that an answer belongs to. */
@@ -60,7 +60,7 @@ static void propose_leader_command(struct node *n, Gantry__Command *command, boo
 	node__propose(n, BY_LEADER, command, false, on_leader_proposal_result, r, true);
 }
 
-static void start_fencing(struct node *n, const char *name, bool on)
+static void start_fencing_or_power_on(struct node *n, const char *name, bool on)
 {
 	struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.on = on};
 
@@ -98,7 +98,7 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 	commands = mem_alloc(count * sizeof(*commands));
 	for (size_t i = 0; i < count; i++) {
 		if (actions[i].type != MANAGER_ACTION_PROPOSE) {
-			start_fencing(n, actions[i].host, actions[i].type == MANAGER_ACTION_SWITCH_ON);
+			start_fencing_or_power_on(n, actions[i].host, actions[i].type == MANAGER_ACTION_SWITCH_ON);
 			continue;
 		}
 		node__log_message(n, NODE_INFO, "leader: %s", actions[i].reason);
@@ -113,18 +113,18 @@ static void step_cluster_manager(struct node *n, struct manager_event *event)
 	free(commands);
 }
 
-static void feed_members_to_manager(struct node *n)
+static void report_membership_to_manager(struct node *n)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_MEMBERS};
 	struct node_ids members, synced, seen, nodes;
 	struct clog_status st;
 
 	node_clog_status(n, &st);
-	node__update_worker_presence(n);
-	members = node__ids_with_workers(n, st.members, st.n_members, NODE_PRESENT);
-	synced = node__ids_with_workers(n, st.synced, st.n_synced, NODE_BACK);
-	nodes = node__ids_with_workers(n, n->ring, n->n_ring, NODE_AWAITED);
-	seen = node__ids_with_seen_workers(n, n->lead.seen, n->lead.n_seen);
+	node__update_worker_liveness(n);
+	members = node__member_and_worker_ids(n, st.members, st.n_members, NODE_PRESENT);
+	synced = node__member_and_worker_ids(n, st.synced, st.n_synced, NODE_REJOINED);
+	nodes = node__member_and_worker_ids(n, n->ring, n->n_ring, NODE_AWAITED);
+	seen = node__member_and_seen_worker_ids(n, n->lead.seen, n->lead.n_seen);
 	event.u.members.members = members.ids;
 	event.u.members.n_members = members.n;
 	event.u.members.synced = synced.ids;
@@ -145,11 +145,11 @@ static void feed_members_to_manager(struct node *n)
 }
 
 /* Returns whether there was something to tell. */
-static bool feed_workers_to_manager(struct node *n)
+static bool report_worker_hosts_to_manager(struct node *n)
 {
-	if (!node__update_worker_presence(n))
+	if (!node__update_worker_liveness(n))
 		return false;
-	feed_members_to_manager(n);
+	report_membership_to_manager(n);
 	return true;
 }
 
@@ -165,7 +165,7 @@ static void step_down_as_leader(struct node *n)
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_FENCE_CANCEL});
 }
 
-static void record_seen_hosts(struct node *n)
+static void record_corosync_ring_hosts(struct node *n)
 {
 	struct node_lead *l = &n->lead;
 
@@ -173,46 +173,46 @@ static void record_seen_hosts(struct node *n)
 		return;
 	l->ring_seen = true;
 	for (size_t i = 0; i < n->n_ring; i++)
-		if (!node__contains_id(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
+		if (!node__id_in_list(l->seen, l->n_seen, n->ring[i]) && l->n_seen < LIMIT_MEMBERS)
 			l->seen[l->n_seen++] = n->ring[i];
 }
 
 /* Returns whether the corosyncs of most voters are in the ring. */
-static bool ring_has_majority(const struct node *n, const struct clog_status *st)
+static bool corosync_ring_has_majority(const struct node *n, const struct clog_status *st)
 {
 	size_t here = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__contains_id(n->ring, n->n_ring, st->voters[i]);
+		here += node__id_in_list(n->ring, n->n_ring, st->voters[i]);
 	return here * 2 > st->n_voters;
 }
 
 /* Records on every node whether there was a quorum just before. A hanging clusterd interrupts the log's quorum, not
  * that of the hosts. */
-static void record_quorum_state(struct node *n, const struct clog_status *st)
+static void track_cold_start_grace_period(struct node *n, const struct clog_status *st)
 {
 	struct node_lead *l = &n->lead;
 
-	if (st->phase == CLOG_IDLE && !ring_has_majority(n, st))
+	if (st->phase == CLOG_IDLE && !corosync_ring_has_majority(n, st))
 		l->cold = true;
-	if (!node_is_current(n))
+	if (!node_is_caught_up(n))
 		return;
 	if (l->cold) {
 		l->cold = false;
 		l->n_seen = 0;
 		l->ring_seen = false;
-		node__roster_forget_seen(n);
-		l->patience_until_ms = n->now_ms + LEAD_COLD_PATIENCE_MS;
+		node__clear_worker_seen_flags(n);
+		l->patience_until_ms = n->now_ms + LEAD_COLD_START_GRACE_MS;
 	}
-	record_seen_hosts(n);
+	record_corosync_ring_hosts(n);
 }
 
 /* A host that is promoted right after its demotion must not get a vote for the log that it is deleting. Every node
  * records this, because any may lead the next epoch. */
-static void record_leaving_hosts(struct node *n, const struct clog_status *st)
+static void delay_new_voters_after_demotion(struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < st->n_members; i++) {
-		const Gantry__Host *host = model_host_by_node(&n->model, st->members[i]);
+		const Gantry__Host *host = model_host_by_node_id(&n->model, st->members[i]);
 
 		if (host && host->worker)
 			n->lead.leaving_until_ms = n->now_ms + LEAD_LEAVING_MS;
@@ -236,11 +236,11 @@ static bool update_leadership(struct node *n)
 	bool leads;
 
 	node_clog_status(n, &st);
-	record_quorum_state(n, &st);
-	record_leaving_hosts(n, &st);
-	if (node_is_current(n) && l->manager && l->epoch == st.epoch && !is_leadership_confirmed(n, &st))
+	track_cold_start_grace_period(n, &st);
+	delay_new_voters_after_demotion(n, &st);
+	if (node_is_caught_up(n) && l->manager && l->epoch == st.epoch && !is_leadership_confirmed(n, &st))
 		return false;
-	leads = node_is_current(n) && st.leader == n->node_id;
+	leads = node_is_caught_up(n) && st.leader == n->node_id;
 	if (l->manager && (!leads || l->epoch != st.epoch))
 		step_down_as_leader(n);
 	if (!leads)
@@ -251,12 +251,12 @@ static bool update_leadership(struct node *n)
 		node__log_message(n, NODE_NOTICE, "this host leads epoch %" PRIu64, st.epoch);
 		l->manager = manager_new();
 		l->epoch = st.epoch;
-		node__roster_await(n);
-		feed_members_to_manager(n);
+		node__start_worker_grace_periods(n);
+		report_membership_to_manager(n);
 	}
 	/* No member serves the workers now, so their silence says nothing about them. */
 	if (!node_is_quorate(n))
-		node__roster_await(n);
+		node__start_worker_grace_periods(n);
 	return true;
 }
 
@@ -273,9 +273,9 @@ static void propose_new_voter(struct node *n)
 	for (size_t i = 0; i < st.n_synced; i++) {
 		Gantry__Command command = GANTRY__COMMAND__INIT;
 		Gantry__CmdHostAdd add = GANTRY__CMD_HOST_ADD__INIT;
-		Gantry__Host *host = model_host_by_node(&n->model, st.synced[i]);
+		Gantry__Host *host = model_host_by_node_id(&n->model, st.synced[i]);
 
-		if (!host || host->worker || host->demoting || node__contains_id(s->voters, s->n_voters, st.synced[i]))
+		if (!host || host->worker || host->demoting || node__id_in_list(s->voters, s->n_voters, st.synced[i]))
 			continue;
 		node__log_message(n, NODE_NOTICE, "host %s holds the log: it gets a vote", host->name);
 		add.host = host;
@@ -294,18 +294,18 @@ static bool has_quorum_without_host(const struct clog_status *st, uint32_t node_
 
 	for (size_t i = 0; i < st->n_voters; i++) {
 		others += st->voters[i] != node_id;
-		here += st->voters[i] != node_id && node__contains_id(st->synced, st->n_synced, st->voters[i]);
+		here += st->voters[i] != node_id && node__id_in_list(st->synced, st->n_synced, st->voters[i]);
 	}
 	return 2 * here > others;
 }
 
 /* The last step removes the host from corosync.conf. Without a log it would then not even know whom to ask. So it
  * must have the log, or still be a worker and know that its promotion was taken back. */
-static bool may_demote_member(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
+static bool may_demote_host_to_worker(const struct node *n, const struct clog_status *st, const Gantry__Host *h)
 {
-	if (node__contains_id(st->voters, st->n_voters, h->node_id))
+	if (node__id_in_list(st->voters, st->n_voters, h->node_id))
 		return has_quorum_without_host(st, h->node_id);
-	return node__contains_id(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
+	return node__id_in_list(st->synced, st->n_synced, h->node_id) || node__has_worker_rejoined(n, h);
 }
 
 /* Takes the next step of one demotion. */
@@ -320,7 +320,7 @@ static void advance_host_demotion(struct node *n)
 		return;
 	node_clog_status(n, &st);
 	for (size_t i = 0; i < s->n_hosts && !body.node_id; i++)
-		if (s->hosts[i]->demoting && may_demote_member(n, &st, s->hosts[i]))
+		if (s->hosts[i]->demoting && may_demote_host_to_worker(n, &st, s->hosts[i]))
 			body.node_id = s->hosts[i]->node_id;
 	if (!body.node_id)
 		return;
@@ -335,7 +335,7 @@ static void advance_host_demotion(struct node *n)
 static void raise_feature_level(struct node *n)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdLevelRaise raise = GANTRY__CMD_LEVEL_RAISE__INIT;
+	Gantry__CmdFeatureLevelRaise raise = GANTRY__CMD_FEATURE_LEVEL_RAISE__INIT;
 
 	raise.level = node__next_feature_level(n);
 	if (!raise.level || n->now_ms < n->lead.raise_not_before_ms)
@@ -345,8 +345,8 @@ static void raise_feature_level(struct node *n)
 			  "every host supports feature level %" PRIu32 " (%s): the cluster uses it from now on",
 			  raise.level, feature_level_first_release(raise.level));
 	command.epoch = n->lead.epoch;
-	command.body_case = GANTRY__COMMAND__BODY_LEVEL_RAISE;
-	command.level_raise = &raise;
+	command.body_case = GANTRY__COMMAND__BODY_FEATURE_LEVEL_RAISE;
+	command.feature_level_raise = &raise;
 	propose_leader_command(n, &command, false);
 }
 
@@ -355,7 +355,7 @@ static void deliver_fence_results(struct node *n)
 	struct node_lead *l = &n->lead;
 
 	/* A worker that has returned voids a confirmation by timeout. */
-	feed_workers_to_manager(n);
+	report_worker_hosts_to_manager(n);
 	for (size_t i = 0; i < l->n_fenced; i++) {
 		struct manager_event event = {.type = MANAGER_EVENT_FENCED};
 
@@ -368,7 +368,7 @@ static void deliver_fence_results(struct node *n)
 	l->n_fenced = 0;
 }
 
-void node__leader_on_model(struct node *n)
+void node__leader_on_model_change(struct node *n)
 {
 	struct manager_event event = {.type = MANAGER_EVENT_MODEL};
 	bool hosts_changed;
@@ -378,16 +378,16 @@ void node__leader_on_model(struct node *n)
 	/* Whether a worker is back depends on its state. */
 	hosts_changed = n->lead.layout != model_layout_version(&n->model);
 	n->lead.layout = model_layout_version(&n->model);
-	if (!hosts_changed || !feed_workers_to_manager(n))
+	if (!hosts_changed || !report_worker_hosts_to_manager(n))
 		step_cluster_manager(n, &event);
 	propose_new_voter(n);
 }
 
-bool node__leader_on_workers(struct node *n)
+bool node__leader_on_workers_change(struct node *n)
 {
 	if (!update_leadership(n))
 		return false;
-	feed_workers_to_manager(n);
+	report_worker_hosts_to_manager(n);
 	return true;
 }
 
@@ -397,7 +397,7 @@ void node__leader_on_membership(struct node *n)
 	n->lead.members_known = false;
 	if (!update_leadership(n))
 		return;
-	feed_members_to_manager(n);
+	report_membership_to_manager(n);
 	propose_new_voter(n);
 }
 
@@ -407,15 +407,15 @@ void node__leader_tick(struct node *n)
 
 	if (n->now_ms < n->lead.due_ms) {
 		/* The manager's own tick makes the postponed decisions, too. */
-		if (n->lead.manager && n->now_ms >= manager_due_ms(n->lead.manager))
-			node__leader_on_model(n);
+		if (n->lead.manager && n->now_ms >= manager_next_deadline_ms(n->lead.manager))
+			node__leader_on_model_change(n);
 		return;
 	}
 	n->lead.due_ms = n->now_ms + LEAD_TICK_MS;
 	if (!update_leadership(n))
 		return;
 	if (!n->lead.members_known)
-		feed_members_to_manager(n);
+		report_membership_to_manager(n);
 	deliver_fence_results(n);
 	if (n->lead.refused) {
 		n->lead.refused = false;
@@ -428,8 +428,8 @@ void node__leader_tick(struct node *n)
 }
 
 /* Keeps the result until it is certain that this node still leads, because it must not be lost. */
-void node__leader_on_fenced(struct node *n, const char *host, int rc, const char *text,
-			    Gantry__FenceMethod confirmed_by)
+void node__leader_on_fence_result(struct node *n, const char *host, int rc, const char *text,
+				  Gantry__FenceMethod confirmed_by)
 {
 	struct node_lead *l = &n->lead;
 

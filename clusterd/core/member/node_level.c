@@ -30,7 +30,7 @@ uint32_t node__next_feature_level(const struct node *n)
 	return s->n_hosts && all > model_feature_level(&n->model) ? all : 0;
 }
 
-const char *node_feature_level_text(const struct node *n, uint32_t level, struct buf *out)
+const char *node_list_hosts_below_level(const struct node *n, uint32_t level, struct buf *out)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 

@@ -10,31 +10,31 @@
 
 #include "lib/cluster/derived.h"
 
-#define PLACE_AGAIN_MS 10000
-#define PLACE_DEMOTED_MS 1000
-#define PLACE_WORKER_MS 4000
-#define PLACE_PATIENCE_MS 5000 /* each question is answered or fails earlier */
+#define QUERY_RETRY_MS 10000
+#define QUERY_DEMOTED_MS 1000
+#define QUERY_WORKER_MS 4000
+#define QUERY_TIMEOUT_MS 5000 /* each question is answered or fails earlier */
 
-static void start_voting(struct node *n)
+static void enable_election_voting(struct node *n)
 {
 	n->membership.silent = false;
-	clog_mute(n->clog, n->forgetful);
+	clog_suspend_voting(n->clog, n->forgetful);
 }
 
-static void maybe_start_voting(struct node *n)
+static void maybe_enable_election_voting(struct node *n)
 {
 	if (n->membership.silent && n->n_ring && !n->membership.n_requested)
-		start_voting(n);
+		enable_election_voting(n);
 }
 
 /* The log was copied from the others, or created. */
 void node__mark_log_complete(struct node *n)
 {
 	n->forgetful = n->membership.silent = false;
-	clog_mute(n->clog, false);
+	clog_suspend_voting(n->clog, false);
 }
 
-void node__query_membership(struct node *n, const Gantry__Host *host)
+void node__query_own_membership(struct node *n, const Gantry__Host *host)
 {
 	struct node_action a = {.type = NODE_ACTION_REQUEST};
 	Gantry__CtlMembershipCheck request = GANTRY__CTL_MEMBERSHIP_CHECK__INIT;
@@ -48,27 +48,27 @@ void node__query_membership(struct node *n, const Gantry__Host *host)
 	node__emit_action(n, &a);
 }
 
-static void query_membership_host_once(struct node *n, const Gantry__Host *h)
+static void query_own_membership_once(struct node *n, const Gantry__Host *h)
 {
 	struct node_membership *p = &n->membership;
 
 	if (h->node_id == n->node_id || !derived_is_corosync_member(h) ||
-	    node__contains_id(n->ring, n->n_ring, h->node_id) ||
-	    node__contains_id(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
+	    node__id_in_list(n->ring, n->n_ring, h->node_id) ||
+	    node__id_in_list(p->requested, p->n_requested, h->node_id) || p->n_requested == LIMIT_MEMBERS)
 		return;
 	p->requested[p->n_requested++] = h->node_id;
-	node__query_membership(n, h);
+	node__query_own_membership(n, h);
 }
 
-static void query_missing_hosts(struct node *n)
+static void query_membership_at_absent_hosts(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
 	n->membership.requested_ms = n->now_ms;
-	for (size_t i = 0; node_known_member(n, i); i++)
-		query_membership_host_once(n, node_known_member(n, i));
+	for (size_t i = 0; node_upstream_candidate_at(n, i); i++)
+		query_own_membership_once(n, node_upstream_candidate_at(n, i));
 	for (size_t i = 0; !n->worker && i < s->n_hosts; i++)
-		query_membership_host_once(n, s->hosts[i]);
+		query_own_membership_once(n, s->hosts[i]);
 }
 
 static bool is_membership_query_due(const struct node *n)
@@ -77,14 +77,14 @@ static bool is_membership_query_due(const struct node *n)
 	uint64_t passed = n->now_ms - n->membership.requested_ms;
 
 	if (n->worker)
-		return !node_upstream_member(n) && passed >= PLACE_WORKER_MS;
+		return !node_upstream_member(n) && passed >= QUERY_WORKER_MS;
 	/* The others drop a demoted host from corosync.conf at once, and await it only for some seconds. */
 	if (own && (own->demoting || own->worker))
-		return passed >= PLACE_DEMOTED_MS;
-	return n->n_ring && (!n->membership.requested_ms || passed >= PLACE_AGAIN_MS);
+		return passed >= QUERY_DEMOTED_MS;
+	return n->n_ring && (!n->membership.requested_ms || passed >= QUERY_RETRY_MS);
 }
 
-void node__change_role(struct node *n)
+void node__switch_member_worker_role(struct node *n)
 {
 	if (n->role_changed)
 		return;
@@ -93,7 +93,7 @@ void node__change_role(struct node *n)
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_ROLE, .u.role.worker = !n->worker});
 }
 
-void node__membership_begin(struct node *n)
+void node__begin_membership_check(struct node *n)
 {
 	struct clog_status st;
 
@@ -101,15 +101,15 @@ void node__membership_begin(struct node *n)
 	clog_get_status(n->clog, &st);
 	n->membership.silent = st.last_index && !MUTANT(expelled_host_votes);
 	n->membership.began_ms = n->now_ms;
-	clog_mute(n->clog, n->forgetful || n->membership.silent);
+	clog_suspend_voting(n->clog, n->forgetful || n->membership.silent);
 }
 
-void node__membership_on_ring(struct node *n)
+void node__membership_on_ring_change(struct node *n)
 {
 	if (!n->membership.silent || n->stopped)
 		return;
-	query_missing_hosts(n);
-	maybe_start_voting(n);
+	query_membership_at_absent_hosts(n);
+	maybe_enable_election_voting(n);
 }
 
 void node__membership_tick(struct node *n)
@@ -118,10 +118,10 @@ void node__membership_tick(struct node *n)
 
 	if (n->stopped || (!n->clog && !n->worker))
 		return;
-	if (p->silent && n->now_ms - p->began_ms >= PLACE_PATIENCE_MS)
-		start_voting(n);
+	if (p->silent && n->now_ms - p->began_ms >= QUERY_TIMEOUT_MS)
+		enable_election_voting(n);
 	if (is_membership_query_due(n))
-		query_missing_hosts(n);
+		query_membership_at_absent_hosts(n);
 }
 
 void node__on_membership_reply(struct node *n, const struct node_event *e)
@@ -134,21 +134,21 @@ void node__on_membership_reply(struct node *n, const struct node_event *e)
 	if (n->stopped)
 		return;
 	if (n->worker)
-		node__worker_add_members(n, e->u.reply.members, e->u.reply.n_members);
+		node__add_upstream_candidates(n, e->u.reply.members, e->u.reply.n_members);
 	if (e->u.reply.rc == 0 && e->u.reply.worker && !n->worker) {
-		node__change_role(n);
+		node__switch_member_worker_role(n);
 		return;
 	}
 	if (e->u.reply.rc == 0 && e->u.reply.out && !MUTANT(expelled_host_votes)) {
 		char why[2 * ERR_TEXT_MAX];
 
-		snprintf(why, sizeof(why), "%s; " NODE_WAY_BACK, e->u.reply.text);
+		snprintf(why, sizeof(why), "%s; " NODE_REJOIN_HINT, e->u.reply.text);
 		if (!n->worker)
-			node__emit_action(n, &(struct node_action){.type = NODE_ACTION_OUT});
-		node_leave(n, why);
+			node__emit_action(n, &(struct node_action){.type = NODE_ACTION_EXPELLED});
+		node_stop_as_expelled(n, why);
 		return;
 	}
-	maybe_start_voting(n);
+	maybe_enable_election_voting(n);
 }
 
 bool node_is_host_expelled(const struct node *n, const Gantry__CtlMembershipCheck *request, struct buf *why)

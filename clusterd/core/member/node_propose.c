@@ -20,7 +20,8 @@ static void send_proposal(struct node *n, struct proposal *p)
 	node__enqueue_clog_event(n, &event);
 }
 
-static void refuse_proposal_with_state(struct node *n, struct proposal *p, Gantry__Status status, const char *remedy)
+static void refuse_proposal_node_not_ready(struct node *n, struct proposal *p, Gantry__Status status,
+					   const char *remedy)
 {
 	struct buf text = {0};
 
@@ -37,37 +38,38 @@ static void dispatch_proposal(struct node *n, struct proposal *p)
 
 	node_clog_status(n, &st);
 	if (n->stopped || st.phase == CLOG_FAULTY) {
-		refuse_proposal_with_state(n, p, STATUS(UNAVAILABLE),
-					   "; ask another host of the cluster (clusterctl --host)");
+		refuse_proposal_node_not_ready(n, p, STATUS(UNAVAILABLE),
+					       "; ask another host of the cluster (clusterctl --host)");
 	} else if (n->worker ? node__worker_can_propose(n)
 			     : st.phase == CLOG_NORMAL || (p->first && !st.n_voters && st.phase == CLOG_SYNC)) {
 		send_proposal(n, p);
 	} else if (!p->patient) {
-		refuse_proposal_with_state(n, p, STATUS(RETRY), "");
+		refuse_proposal_node_not_ready(n, p, STATUS(RETRY), "");
 	} else if (n->clog && !st.n_voters && !p->first) {
-		refuse_proposal_with_state(n, p, STATUS(UNAVAILABLE), "");
-	} else if (n->clog && st.n_voters && !node__view_has_quorum(n, &st) && !n->tie.given) {
-		refuse_proposal_with_state(n, p, STATUS(NO_QUORUM), "");
+		refuse_proposal_node_not_ready(n, p, STATUS(UNAVAILABLE), "");
+	} else if (n->clog && st.n_voters && !node__membership_has_quorum(n, &st) && !n->tie.given) {
+		refuse_proposal_node_not_ready(n, p, STATUS(NO_QUORUM), "");
 	} else if (n->now_ms >= p->deadline_ms) {
-		bool alone = n->worker && !node_is_current(n);
+		bool alone = n->worker && !node_is_caught_up(n);
 
-		refuse_proposal_with_state(n, p, alone ? STATUS(NO_QUORUM) : STATUS(RETRY), alone ? "" : "; try again");
+		refuse_proposal_node_not_ready(n, p, alone ? STATUS(NO_QUORUM) : STATUS(RETRY),
+					       alone ? "" : "; try again");
 	}
 }
 
 void node__dispatch_proposals(struct node *n)
 {
 	/* Callbacks may add proposals: find the next one by its cookie. */
-	for (struct proposal *p = proposals_after_cookie(&n->proposals, 0); p;) {
+	for (struct proposal *p = proposals_next_after_cookie(&n->proposals, 0); p;) {
 		uint64_t cookie = p->cookie;
 
 		if (!p->sent)
 			dispatch_proposal(n, p);
-		p = proposals_after_cookie(&n->proposals, cookie);
+		p = proposals_next_after_cookie(&n->proposals, cookie);
 	}
 }
 
-bool node__proposals_wait(const struct node *n)
+bool node__has_unsent_proposals(const struct node *n)
 {
 	for (size_t i = 0; i < n->proposals.n; i++)
 		if (!n->proposals.list[i]->sent)
@@ -85,18 +87,18 @@ static size_t count_waiting_proposals(const struct node *n)
 }
 
 /* These commands set the cluster's level and contain it. */
-static bool sets_feature_level(const Gantry__Command *command)
+static bool command_sets_feature_level(const Gantry__Command *command)
 {
 	return command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT ||
-	       command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE;
+	       command->body_case == GANTRY__COMMAND__BODY_FEATURE_LEVEL_RAISE;
 }
 
 static uint32_t proposal_feature_level(const struct node *n, const Gantry__Command *command)
 {
 	if (command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT)
 		return model_max_feature_level(&n->model);
-	return command->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE ? command->level_raise->level
-								       : command_feature_level(command);
+	return command->body_case == GANTRY__COMMAND__BODY_FEATURE_LEVEL_RAISE ? command->feature_level_raise->level
+									       : command_feature_level(command);
 }
 
 /* A host that does not know the command would have to leave the cluster, so the command must not get into the log. */
@@ -104,7 +106,7 @@ static void refuse_unsupported_command(struct node *n, struct proposal *p, uint3
 {
 	struct buf who = {0}, text = {0};
 
-	node_feature_level_text(n, needed, &who);
+	node_list_hosts_below_level(n, needed, &who);
 	if (who.len)
 		buf_printf(&text, "not yet: %s, and this needs %s on every host", buf_str(&who),
 			   feature_level_first_release(needed));
@@ -143,16 +145,17 @@ void node__propose(struct node *n, unsigned by, Gantry__Command *command, bool p
 	p->free_data = free_data;
 	p->patient = patient;
 	p->repeatable = command->client[0] && command->seq;
-	p->needs_planner = node__needs_planner(command, by);
+	p->needs_planner = node__command_needs_planner(command, by);
 	p->first = command->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT;
 	p->deadline_ms = n->now_ms + NODE_HOLD_MS;
 	if (count_waiting_proposals(n) > LIMIT_NODE_WAITING)
 		p->patient = false;
 	if (patient && !n->worker && command->body_case == GANTRY__COMMAND__BODY_FENCE_CONFIRM)
-		node__tiebreak_confirm_off(n, command->fence_confirm->host);
+		node__tiebreak_confirm_host_off(n, command->fence_confirm->host);
 	if (only)
 		refuse_unauthorized_proposer(n, p, command, only);
-	else if (command->version > model_feature_level(&n->model) && !sets_feature_level(command) && !n->worker)
+	else if (command->version > model_feature_level(&n->model) && !command_sets_feature_level(command) &&
+		 !n->worker)
 		refuse_unsupported_command(n, p, command->version);
 	else
 		dispatch_proposal(n, p);

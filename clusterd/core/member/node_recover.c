@@ -38,19 +38,19 @@ static void refuse_quorum_recovery(struct node *n, Gantry__Status status, const 
 	finish_quorum_recovery(n, status, text);
 }
 
-static bool is_member_missing(const struct clog_status *st, const Gantry__Host *h)
+static bool is_corosync_member_absent(const struct clog_status *st, const Gantry__Host *h)
 {
-	return derived_is_corosync_member(h) && !node__contains_id(st->members, st->n_members, h->node_id);
+	return derived_is_corosync_member(h) && !node__id_in_list(st->members, st->n_members, h->node_id);
 }
 
 /* Refuses if this host cannot continue without the others; returns true if it has answered. */
-static bool refuse_if_unrecoverable(struct node *n, const struct clog_status *st)
+static bool refuse_if_quorum_unrecoverable(struct node *n, const struct clog_status *st)
 {
 	struct buf text = {0};
 	bool refused = true;
 
 	node_state_text(n, &text);
-	if (node_is_current(n))
+	if (node_is_caught_up(n))
 		refuse_quorum_recovery(
 			n, STATUS(CONSTRAINT),
 			"the cluster has its quorum and needs no recovery; a host that is gone for good is taken out "
@@ -93,17 +93,17 @@ static bool refuse_wrong_recovery_hosts(struct node *n, const struct clog_status
 		}
 		if (h->worker)
 			continue;
-		if (!is_member_missing(st, h) || node__contains_id(n->ring, n->n_ring, h->node_id)) {
+		if (!is_corosync_member_absent(st, h) || node__id_in_list(n->ring, n->n_ring, h->node_id)) {
 			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its %s is here", h->name,
-					       is_member_missing(st, h) ? "corosync" : "clusterd");
+					       is_corosync_member_absent(st, h) ? "corosync" : "clusterd");
 			return true;
 		}
-		if (!node__contains_id(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
+		if (!node__id_in_list(r->hosts, r->n_hosts, h->node_id) && r->n_hosts < LIMIT_MEMBERS)
 			r->hosts[r->n_hosts++] = h->node_id;
 	}
 	for (size_t i = 0; i < s->n_hosts; i++) {
-		if (!is_member_missing(st, s->hosts[i]) ||
-		    node__contains_id(r->hosts, r->n_hosts, s->hosts[i]->node_id))
+		if (!is_corosync_member_absent(st, s->hosts[i]) ||
+		    node__id_in_list(r->hosts, r->n_hosts, s->hosts[i]->node_id))
 			continue;
 		refuse_quorum_recovery(
 			n, STATUS(CONSTRAINT),
@@ -117,24 +117,24 @@ static bool refuse_wrong_recovery_hosts(struct node *n, const struct clog_status
 /* A worker may have obeyed commands that only the lost members had, and may run domains of which this log knows
  * nothing. So each one must be heard, or be named as off. Those that are named stay in the cluster, and are lost
  * afterwards. */
-static bool refuse_if_workers_unsafe(struct node *n, char *const *names, size_t n_names)
+static bool refuse_recovery_if_workers_unsafe(struct node *n, char *const *names, size_t n_names)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct buf unheard = {0}, ahead = {0};
 
 	for (size_t i = 0; i < s->n_hosts && n->recover.cb; i++) {
 		const char *name = s->hosts[i]->name;
-		enum node_knows knows = node__check_worker_ahead(n, s->hosts[i]->node_id);
+		enum node_worker_log knows = node__check_worker_log_ahead(n, s->hosts[i]->node_id);
 		bool named = pb_strings_contain(names, n_names, name);
 
 		if (!s->hosts[i]->worker)
 			continue;
-		if (knows == NODE_KNOWS_UNHEARD && !named)
+		if (knows == NODE_WORKER_LOG_UNKNOWN && !named)
 			buf_printf(&unheard, " %s", name);
-		else if (knows != NODE_KNOWS_UNHEARD && named)
+		else if (knows != NODE_WORKER_LOG_UNKNOWN && named)
 			refuse_quorum_recovery(n, STATUS(CONSTRAINT), "host '%s' is not gone: its clusterd is here",
 					       name);
-		else if (knows == NODE_KNOWS_MORE)
+		else if (knows == NODE_WORKER_LOG_AHEAD)
 			buf_printf(&ahead, " %s", name);
 	}
 	if (unheard.len && n->recover.cb)
@@ -181,8 +181,8 @@ void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, pr
 	r->cb = cb;
 	r->data = data;
 	node_clog_status(n, &st);
-	if (refuse_if_unrecoverable(n, &st) || refuse_wrong_recovery_hosts(n, &st, hosts, n_hosts) ||
-	    refuse_if_workers_unsafe(n, hosts, n_hosts))
+	if (refuse_if_quorum_unrecoverable(n, &st) || refuse_wrong_recovery_hosts(n, &st, hosts, n_hosts) ||
+	    refuse_recovery_if_workers_unsafe(n, hosts, n_hosts))
 		return;
 	r->time_ms = n->wall_ms;
 	r->until_ms = n->now_ms + RECOVER_MAX_MS;
@@ -190,15 +190,15 @@ void node__recover_quorum(struct node *n, char *const *hosts, size_t n_hosts, pr
 	r->n_requested = r->n_hosts;
 	memcpy(r->requested, r->hosts, r->n_hosts * sizeof(*r->requested));
 	for (size_t i = 0; i < r->n_hosts && r->cb; i++)
-		node__query_membership(n, model_host_by_node(&n->model, r->hosts[i]));
+		node__query_own_membership(n, model_host_by_node_id(&n->model, r->hosts[i]));
 }
 
-void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc)
+void node__on_quorum_recovery_reply(struct node *n, uint32_t node_id, int rc)
 {
-	const Gantry__Host *h = model_host_by_node(&n->model, node_id);
+	const Gantry__Host *h = model_host_by_node_id(&n->model, node_id);
 	struct node_recover *r = &n->recover;
 
-	if (!r->cb || !h || !node__contains_id(r->requested, r->n_requested, node_id))
+	if (!r->cb || !h || !node__id_in_list(r->requested, r->n_requested, node_id))
 		return;
 	if (rc == 0) {
 		refuse_quorum_recovery(
@@ -218,7 +218,7 @@ void node__on_recovery_reply(struct node *n, uint32_t node_id, int rc)
 	enqueue_quorum_recovery(n);
 }
 
-void node__recover_tick(struct node *n)
+void node__quorum_recovery_tick(struct node *n)
 {
 	struct node_recover *r = &n->recover;
 	struct clog_status st;
@@ -226,9 +226,9 @@ void node__recover_tick(struct node *n)
 	if (!r->cb)
 		return;
 	node_clog_status(n, &st);
-	if (node_is_current(n) && model_last_quorum_recovery(&n->model) == r->time_ms)
+	if (node_is_caught_up(n) && model_last_quorum_recovery(&n->model) == r->time_ms)
 		finish_quorum_recovery(n, STATUS(OK), "");
-	else if (node_is_current(n))
+	else if (node_is_caught_up(n))
 		refuse_quorum_recovery(n, STATUS(CONSTRAINT), "not done: a quorum is here again");
 	else if (n->now_ms >= r->until_ms)
 		refuse_quorum_recovery(

@@ -7,7 +7,7 @@
 
 #include "lib/base/deadlines.h"
 
-void node__corosync_ended(struct node *n, uint32_t node_id)
+void node__on_peer_corosync_exit(struct node *n, uint32_t node_id)
 {
 	size_t i = 0;
 
@@ -29,13 +29,13 @@ void node__on_ring_change(struct node *n, const struct node_event *e)
 	memcpy(n->ring, e->u.ring.nodes, n->n_ring * sizeof(*n->ring));
 	for (size_t i = 0; i < n->n_returning; i++)
 		if (n->now_ms < n->returning[i].until_ms &&
-		    !node__contains_id(n->ring, n->n_ring, n->returning[i].node_id))
+		    !node__id_in_list(n->ring, n->n_ring, n->returning[i].node_id))
 			n->returning[kept++] = n->returning[i];
 	n->n_returning = kept;
 	for (size_t i = 0; i < e->u.ring.n_ended; i++)
-		node__corosync_ended(n, e->u.ring.ended[i]);
+		node__on_peer_corosync_exit(n, e->u.ring.ended[i]);
 	n->lead.ring_seen = false;
-	node__tiebreak_on_ring(n);
-	node__membership_on_ring(n);
+	node__tiebreak_on_ring_change(n);
+	node__membership_on_ring_change(n);
 	n->membership_changed = true;
 }

@@ -13,7 +13,7 @@
 #include "lib/base/deadlines.h"
 #include "lib/base/sorted.h"
 
-#define CONFIRMED_MS 3000 /* see node__roster_is_confirmed() */
+#define CONFIRMED_MS 3000 /* see node__is_worker_roster_acked() */
 #define SILENT_LISTED_MS                                                                                               \
 	2000		/* a worker that has fallen silent is listed this long, if its last ping waits for echoes */
 #define PRESENT_MS 3500 /* after which a worker counts among those that seem lost at once (manager_hosts.c) */
@@ -39,7 +39,7 @@ static size_t node_id_position(const void *items, size_t n, size_t size, uint32_
 	return sorted_lower_bound(&(struct items){items, size}, n, node_id_at, node_id);
 }
 
-void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_id)
+void *node__array_find_by_node_id(const void *items, size_t n, size_t size, uint32_t node_id)
 {
 	size_t i = node_id_position(items, n, size, node_id);
 	uint32_t *item = i < n ? (uint32_t *)((const char *)items + i * size) : NULL;
@@ -47,7 +47,7 @@ void *node__find_by_id(const void *items, size_t n, size_t size, uint32_t node_i
 	return item && *item == node_id ? item : NULL;
 }
 
-void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id)
+void *node__array_insert_by_node_id(void *items, size_t n, size_t size, uint32_t node_id)
 {
 	size_t i = node_id_position(items, n, size, node_id);
 	char *item = (char *)items + i * size;
@@ -64,15 +64,15 @@ void *node__insert_by_id(void *items, size_t n, size_t size, uint32_t node_id)
 static struct node_listed *get_worker_roster_entry(struct node *n, uint32_t node_id)
 {
 	struct node_roster *r = &n->roster;
-	struct node_listed *l = node__find_by_id(r->listed, r->n_listed, sizeof(*l), node_id);
+	struct node_listed *l = node__array_find_by_node_id(r->listed, r->n_listed, sizeof(*l), node_id);
 
-	if (l || !model_host_by_node(&n->model, node_id))
+	if (l || !model_host_by_node_id(&n->model, node_id))
 		return l;
 	r->listed = mem_realloc(r->listed, (r->n_listed + 1) * sizeof(*l));
-	return node__insert_by_id(r->listed, r->n_listed++, sizeof(*l), node_id);
+	return node__array_insert_by_node_id(r->listed, r->n_listed++, sizeof(*l), node_id);
 }
 
-static void await_worker_in_roster(struct node *n, uint32_t node_id, uint64_t ms)
+static void extend_worker_grace_period(struct node *n, uint32_t node_id, uint64_t ms)
 {
 	struct node_listed *l = get_worker_roster_entry(n, node_id);
 
@@ -80,7 +80,7 @@ static void await_worker_in_roster(struct node *n, uint32_t node_id, uint64_t ms
 		l->awaited_until_ms = n->now_ms + ms;
 }
 
-void node__roster_await(struct node *n)
+void node__start_worker_grace_periods(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 
@@ -90,36 +90,37 @@ void node__roster_await(struct node *n)
 		/* A worker that is LOST or FENCING may have returned, and only the previous leader has heard it. */
 		if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_DEAD &&
 		    h->state != GANTRY__HOST_STATE__HOST_STATE_JOINING)
-			await_worker_in_roster(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
+			extend_worker_grace_period(n, h->node_id, DEADLINE_WORKER_FINDS_MS);
 	}
 }
 
-static enum node_presence worker_presence(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
+static enum node_presence worker_host_liveness(const struct node *n, const struct node_listed *l, const Gantry__Host *h)
 {
 	if (n->now_ms >= l->present_until_ms && !(MUTANT(worker_never_lost) && l->seen))
 		return n->now_ms < l->awaited_until_ms ? NODE_AWAITED : NODE_ABSENT;
 	/* A worker that was switched off is still listed for some seconds. */
 	if (l->applied && (l->applied >= h->state_index || MUTANT(dead_worker_returns)))
-		return NODE_BACK;
+		return NODE_REJOINED;
 	return NODE_PRESENT;
 }
 
 bool node__has_worker_rejoined(const struct node *n, const Gantry__Host *h)
 {
-	const struct node_listed *l = node__find_by_id(n->roster.listed, n->roster.n_listed, sizeof(*l), h->node_id);
+	const struct node_listed *l =
+		node__array_find_by_node_id(n->roster.listed, n->roster.n_listed, sizeof(*l), h->node_id);
 
-	return l && worker_presence(n, l, h) == NODE_BACK;
+	return l && worker_host_liveness(n, l, h) == NODE_REJOINED;
 }
 
-bool node__update_worker_presence(struct node *n)
+bool node__update_worker_liveness(struct node *n)
 {
 	struct node_roster *r = &n->roster;
 	bool changed = false;
 	size_t kept = 0;
 
 	for (size_t i = 0; i < r->n_listed; i++) {
-		const Gantry__Host *h = model_host_by_node(&n->model, r->listed[i].node_id);
-		enum node_presence presence = h ? worker_presence(n, &r->listed[i], h) : NODE_ABSENT;
+		const Gantry__Host *h = model_host_by_node_id(&n->model, r->listed[i].node_id);
+		enum node_presence presence = h ? worker_host_liveness(n, &r->listed[i], h) : NODE_ABSENT;
 
 		changed = changed || presence != r->listed[i].presence;
 		r->listed[i].presence = presence;
@@ -139,8 +140,8 @@ static struct node_ids copy_node_ids(const struct node *n, const uint32_t *ids, 
 	return all;
 }
 
-struct node_ids node__ids_with_workers(const struct node *n, const uint32_t *ids, size_t count,
-				       enum node_presence least)
+struct node_ids node__member_and_worker_ids(const struct node *n, const uint32_t *ids, size_t count,
+					    enum node_presence least)
 {
 	struct node_ids all = copy_node_ids(n, ids, count);
 
@@ -150,7 +151,7 @@ struct node_ids node__ids_with_workers(const struct node *n, const uint32_t *ids
 	return all;
 }
 
-struct node_ids node__ids_with_seen_workers(const struct node *n, const uint32_t *ids, size_t count)
+struct node_ids node__member_and_seen_worker_ids(const struct node *n, const uint32_t *ids, size_t count)
 {
 	struct node_ids all = copy_node_ids(n, ids, count);
 
@@ -160,7 +161,7 @@ struct node_ids node__ids_with_seen_workers(const struct node *n, const uint32_t
 	return all;
 }
 
-void node__roster_forget_seen(struct node *n)
+void node__clear_worker_seen_flags(struct node *n)
 {
 	for (size_t i = 0; i < n->roster.n_listed; i++)
 		n->roster.listed[i].seen = false;
@@ -169,11 +170,11 @@ void node__roster_forget_seen(struct node *n)
 /* ---- echoes and leases ---------------------------------------------------------------------------- */
 
 /* Echoes count only in their epoch. Returns false if this member is not current. */
-static bool sync_roster_epoch(struct node *n)
+static bool update_worker_roster_epoch(struct node *n)
 {
 	struct node_roster *r = &n->roster;
 
-	if (!node_is_current(n))
+	if (!node_is_caught_up(n))
 		return false;
 	if (r->epoch != n->model.state->applied_epoch) {
 		r->epoch = n->model.state->applied_epoch;
@@ -184,8 +185,8 @@ static bool sync_roster_epoch(struct node *n)
 }
 
 /* Returns our newest roster that the leader and a quorum have echoed; 0: none. */
-static uint64_t confirmed_roster_serial(const struct node *n, const struct clog_status *st,
-					const struct node_roster_member *leader)
+static uint64_t quorum_acked_worker_roster_seq(const struct node *n, const struct clog_status *st,
+					       const struct node_roster_member *leader)
 {
 	const struct node_roster *r = &n->roster;
 	uint64_t best = 0;
@@ -195,7 +196,7 @@ static uint64_t confirmed_roster_serial(const struct node *n, const struct clog_
 
 		for (size_t k = 0; k < r->n_members; k++)
 			votes += r->members[k].echoed >= r->members[i].echoed &&
-				 node__contains_id(st->voters, st->n_voters, r->members[k].node_id);
+				 node__id_in_list(st->voters, st->n_voters, r->members[k].node_id);
 		if (votes >= st->quorum && r->members[i].echoed > best)
 			best = r->members[i].echoed;
 	}
@@ -210,8 +211,8 @@ static void grant_worker_leases(struct node *n)
 	uint64_t serial;
 
 	node_clog_status(n, &st);
-	leader = node__find_by_id(r->members, r->n_members, sizeof(*leader), st.leader);
-	serial = leader ? confirmed_roster_serial(n, &st, leader) : 0;
+	leader = node__array_find_by_node_id(r->members, r->n_members, sizeof(*leader), st.leader);
+	serial = leader ? quorum_acked_worker_roster_seq(n, &st, leader) : 0;
 	if (!serial || serial > r->serial || r->serial - serial >= NODE_ROSTERS_KEPT)
 		return;
 	r->confirmed_ms = r->sent_ms[serial % NODE_ROSTERS_KEPT];
@@ -227,17 +228,17 @@ static void grant_worker_leases(struct node *n)
 	}
 }
 
-bool node__roster_is_confirmed(const struct node *n)
+bool node__is_worker_roster_acked(const struct node *n)
 {
 	return n->roster.confirmed_ms && n->now_ms - n->roster.confirmed_ms < CONFIRMED_MS;
 }
 
 /* ---- receiving ---------------------------------------------------------------------------------------- */
 
-static void merge_roster_workers(struct node *n, const Gantry__Roster *roster)
+static void merge_received_worker_roster(struct node *n, const Gantry__Roster *roster)
 {
 	for (size_t i = 0; i < roster->n_closed && !MUTANT(worker_restart_fenced); i++)
-		await_worker_in_roster(n, roster->closed[i], DEADLINE_RETURN_MS);
+		extend_worker_grace_period(n, roster->closed[i], DEADLINE_RETURN_MS);
 	for (size_t i = 0; i < roster->n_workers && i < roster->n_indices; i++) {
 		struct node_listed *l = get_worker_roster_entry(n, roster->workers[i]);
 
@@ -250,15 +251,15 @@ static void merge_roster_workers(struct node *n, const Gantry__Roster *roster)
 	}
 }
 
-static void record_roster_acks(struct node *n, uint32_t sender, const Gantry__Roster *roster)
+static void record_worker_roster_acks(struct node *n, uint32_t sender, const Gantry__Roster *roster)
 {
 	struct node_roster *r = &n->roster;
-	struct node_roster_member *m = node__find_by_id(r->members, r->n_members, sizeof(*m), sender);
+	struct node_roster_member *m = node__array_find_by_node_id(r->members, r->n_members, sizeof(*m), sender);
 
 	if (!m && r->n_members == LIMIT_MEMBERS)
 		return;
 	if (!m)
-		m = node__insert_by_id(r->members, r->n_members++, sizeof(*m), sender);
+		m = node__array_insert_by_node_id(r->members, r->n_members++, sizeof(*m), sender);
 	m->serial = roster->serial;
 	m->last_index = roster->last_index;
 	for (size_t i = 0; i < roster->n_echoes; i++)
@@ -266,17 +267,17 @@ static void record_roster_acks(struct node *n, uint32_t sender, const Gantry__Ro
 			m->echoed = roster->echoes[i]->serial;
 }
 
-void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
+void node__on_worker_roster(struct node *n, uint32_t sender, const uint8_t *data, size_t len)
 {
 	Gantry__Roster *roster = gantry__roster__unpack(NULL, len, data);
 
 	if (!roster)
 		return;
-	if (roster->serial && sync_roster_epoch(n) && roster->epoch == n->roster.epoch) {
+	if (roster->serial && update_worker_roster_epoch(n) && roster->epoch == n->roster.epoch) {
 		if (roster->connections)
 			n->roster.needed_until_ms = n->now_ms + NEEDED_MS;
-		merge_roster_workers(n, roster);
-		record_roster_acks(n, sender, roster);
+		merge_received_worker_roster(n, roster);
+		record_worker_roster_acks(n, sender, roster);
 		grant_worker_leases(n);
 	}
 	for (size_t i = 0; i < roster->n_gossip; i++)
@@ -287,7 +288,7 @@ void node__on_roster(struct node *n, uint32_t sender, const uint8_t *data, size_
 
 /* ---- sending ------------------------------------------------------------------------------------------ */
 
-static Gantry__Roster *next_worker_roster(struct node *n)
+static Gantry__Roster *pending_worker_roster(struct node *n)
 {
 	if (!n->roster.next)
 		n->roster.next = PB_NEW(Gantry__Roster, gantry__roster__init);
@@ -296,7 +297,7 @@ static Gantry__Roster *next_worker_roster(struct node *n)
 
 static void multicast_worker_roster(struct node *n, const Gantry__Roster *roster)
 {
-	struct clog_event event = {.type = CLOG_EVENT_SOFT, .u.soft.kind = NODE_SOFT_KIND_ROSTER};
+	struct clog_event event = {.type = CLOG_EVENT_GOSSIP, .u.soft.kind = NODE_GOSSIP_KIND_ROSTER};
 	struct buf packed = {0};
 
 	pb_pack(roster, &packed);
@@ -306,12 +307,12 @@ static void multicast_worker_roster(struct node *n, const Gantry__Roster *roster
 	buf_free(&packed);
 }
 
-void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip)
+void node__queue_worker_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGossip *gossip)
 {
-	Gantry__Roster *next = next_worker_roster(n), early = GANTRY__ROSTER__INIT;
+	Gantry__Roster *next = pending_worker_roster(n), early = GANTRY__ROSTER__INIT;
 	Gantry__WorkerGossip *copy;
 
-	if (!node_is_current(n))
+	if (!node_is_caught_up(n))
 		return;
 	if (next->n_gossip && n->roster.gossip_bytes + gossip->data.len > GOSSIP_BYTES) {
 		early.gossip = next->gossip;
@@ -327,11 +328,11 @@ void node__roster_gossip(struct node *n, uint32_t worker, const Gantry__WorkerGo
 	n->roster.gossip_bytes += gantry__worker_gossip__get_packed_size(copy);
 }
 
-void node__roster_closed(struct node *n, uint32_t worker)
+void node__announce_worker_disconnect(struct node *n, uint32_t worker)
 {
-	Gantry__Roster *next = next_worker_roster(n);
+	Gantry__Roster *next = pending_worker_roster(n);
 
-	if (!node__contains_id(next->closed, next->n_closed, worker))
+	if (!node__id_in_list(next->closed, next->n_closed, worker))
 		pb_u32_append(&next->closed, &next->n_closed, worker);
 }
 
@@ -360,7 +361,7 @@ static void list_workers_in_roster(struct node *n, Gantry__Roster *roster)
 	}
 }
 
-static void add_roster_acks(const struct node_roster *r, Gantry__Roster *roster)
+static void add_worker_roster_acks(const struct node_roster *r, Gantry__Roster *roster)
 {
 	for (size_t i = 0; i < r->n_members; i++) {
 		Gantry__RosterEcho *echo = PB_NEW(Gantry__RosterEcho, gantry__roster_echo__init);
@@ -371,15 +372,15 @@ static void add_roster_acks(const struct node_roster *r, Gantry__Roster *roster)
 	}
 }
 
-bool node__roster_is_due(struct node *n)
+bool node__is_worker_roster_due(struct node *n)
 {
 	const struct node_roster *r = &n->roster;
 
-	return (n->serve.n || r->next || n->now_ms < r->needed_until_ms) && sync_roster_epoch(n) &&
+	return (n->serve.n || r->next || n->now_ms < r->needed_until_ms) && update_worker_roster_epoch(n) &&
 	       n->now_ms >= r->due_ms;
 }
 
-void node__roster_send(struct node *n, bool echoes)
+void node__send_worker_roster(struct node *n, bool echoes)
 {
 	struct node_roster *r = &n->roster;
 	Gantry__Roster *roster;
@@ -387,7 +388,7 @@ void node__roster_send(struct node *n, bool echoes)
 
 	r->due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
 	node_clog_status(n, &st);
-	roster = next_worker_roster(n);
+	roster = pending_worker_roster(n);
 	r->next = NULL;
 	r->gossip_bytes = 0;
 	roster->epoch = r->epoch;
@@ -397,12 +398,12 @@ void node__roster_send(struct node *n, bool echoes)
 	r->sent_ms[r->serial % NODE_ROSTERS_KEPT] = n->now_ms;
 	list_workers_in_roster(n, roster);
 	if (echoes)
-		add_roster_acks(r, roster);
+		add_worker_roster_acks(r, roster);
 	multicast_worker_roster(n, roster);
 	gantry__roster__free_unpacked(roster, NULL);
 }
 
-void node__roster_free(struct node *n)
+void node__free_worker_roster(struct node *n)
 {
 	gantry__roster__free_unpacked(n->roster.next, NULL);
 	free(n->roster.listed);

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-static struct planner *get_planner(const struct node *n)
+static struct planner *new_planner_with_pending_moves(const struct node *n)
 {
 	struct planner *p = planner_new(&n->model);
 
@@ -36,8 +36,8 @@ static void repack_command(struct proposal *p, Gantry__Command *c)
 static bool fill_migration_destination(const struct node *n, struct proposal *p, Gantry__Command *c,
 				       const Gantry__Domain *d, struct buf *ret_refusal)
 {
-	struct planner *planner = get_planner(n);
-	bool found = planner_fill_destination(planner, d, c->migrate_start, ret_refusal);
+	struct planner *planner = new_planner_with_pending_moves(n);
+	bool found = planner_fill_migration_target(planner, d, c->migrate_start, ret_refusal);
 
 	planner_free(planner);
 	if (!found)
@@ -57,7 +57,7 @@ struct start {
 	bool no_ha, breaks;
 };
 
-static bool is_start_command(const Gantry__Command *c, struct start *ret)
+static bool is_start_subject_to_ha_reserve(const Gantry__Command *c, struct start *ret)
 {
 	const Gantry__CmdDomainCreate *create = c->domain_create;
 	const Gantry__CmdDomainStart *start = c->domain_start;
@@ -85,8 +85,8 @@ static void assume_standby_hosts_on(struct planner *p, const struct model *m)
 	struct sched_hosts asleep = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++)
-		sched_hosts_put(&asleep, (int)i, model_is_host_asleep(m->state->hosts[i]));
-	planner_assume_host_power(p, &asleep, true);
+		sched_hosts_add_or_remove(&asleep, (int)i, model_is_host_in_standby(m->state->hosts[i]));
+	planner_simulate_host_power(p, &asleep, true);
 }
 
 static bool keeps_failover_reserve(const struct node *n, const struct start *start, struct buf *ret_refusal)
@@ -103,7 +103,7 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 		return true;
 	newcomer.spec = (Gantry__DomainSpec *)start->spec;
 	newcomer.ha = !start->no_ha;
-	planner = d ? get_planner(n) : planner_new_with_domain(m, &newcomer);
+	planner = d ? new_planner_with_pending_moves(n) : planner_new_with_domain(m, &newcomer);
 	/* The leader wakes sleeping hosts when the reserve gets short. */
 	assume_standby_hosts_on(planner, m);
 	breaks = planner_breaks_failover_reserve(planner, d ? d : &newcomer, start->host, &why);
@@ -119,7 +119,7 @@ static bool keeps_failover_reserve(const struct node *n, const struct start *sta
 }
 
 /* The planner has already approved what the leader moves. */
-static bool command_has_explicit_host(const Gantry__Command *c, unsigned by)
+static bool is_unforced_user_move_to_host(const Gantry__Command *c, unsigned by)
 {
 	const Gantry__CmdMigrateStart *start = c->migrate_start;
 
@@ -136,7 +136,7 @@ static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain
 
 	if (!to || !n->model.state->n_rules)
 		return true;
-	planner = get_planner(n);
+	planner = new_planner_with_pending_moves(n);
 	breaks = planner_rule_forbids_host(planner, d, to, &why);
 	if (breaks)
 		buf_printf(ret_refusal, "domain '%s' cannot move to %s: %s: choose another host, or --force",
@@ -147,7 +147,7 @@ static bool satisfies_placement_rules(const struct node *n, const Gantry__Domain
 }
 
 /* Checks each new rule against all rules that exist after the command. */
-static bool are_rules_satisfiable(const struct node *n, Gantry__Command *c, struct buf *ret_refusal)
+static bool are_placement_rules_satisfiable(const struct node *n, Gantry__Command *c, struct buf *ret_refusal)
 {
 	struct model after;
 	bool hold = true;
@@ -159,22 +159,22 @@ static bool are_rules_satisfiable(const struct node *n, Gantry__Command *c, stru
 	for (size_t i = 0; hold && i < c->cluster_apply->n_changes; i++) {
 		const Gantry__ClusterChange *change = c->cluster_apply->changes[i];
 
-		if (change->body_case == GANTRY__CLUSTER_CHANGE__BODY_RULE_ADD)
-			hold = planner_is_rule_satisfiable(&after, change->rule_add->rule, ret_refusal);
+		if (change->body_case == GANTRY__CLUSTER_CHANGE__BODY_RULE_CREATE)
+			hold = planner_is_rule_satisfiable(&after, change->rule_create->rule, ret_refusal);
 	}
 	model_free(&after);
 	return hold;
 }
 
-bool node__needs_planner(const Gantry__Command *c, unsigned by)
+bool node__command_needs_planner(const Gantry__Command *c, unsigned by)
 {
 	struct start start;
 
-	return (by & BY_USER && is_start_command(c, &start)) ||
+	return (by & BY_USER && is_start_subject_to_ha_reserve(c, &start)) ||
 	       (c->body_case == GANTRY__COMMAND__BODY_MIGRATE_START &&
 		!(c->migrate_start->options && *c->migrate_start->options->cluster) &&
-		(!*c->migrate_start->destination || command_has_explicit_host(c, by))) ||
-	       (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD && c->rule_add->rule) ||
+		(!*c->migrate_start->destination || is_unforced_user_move_to_host(c, by))) ||
+	       (c->body_case == GANTRY__COMMAND__BODY_RULE_CREATE && c->rule_create->rule) ||
 	       c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY || c->body_case == GANTRY__COMMAND__BODY_ROLL_START;
 }
 
@@ -184,14 +184,14 @@ static bool consult_planner_on_command(const struct node *n, struct proposal *p,
 	const Gantry__Domain *d;
 	struct start start;
 
-	if (is_start_command(c, &start))
+	if (is_start_subject_to_ha_reserve(c, &start))
 		return keeps_failover_reserve(n, &start, ret_refusal);
-	if (c->body_case == GANTRY__COMMAND__BODY_RULE_ADD)
-		return planner_is_rule_satisfiable(&n->model, c->rule_add->rule, ret_refusal);
+	if (c->body_case == GANTRY__COMMAND__BODY_RULE_CREATE)
+		return planner_is_rule_satisfiable(&n->model, c->rule_create->rule, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_APPLY)
-		return are_rules_satisfiable(n, c, ret_refusal);
+		return are_placement_rules_satisfiable(n, c, ret_refusal);
 	if (c->body_case == GANTRY__COMMAND__BODY_ROLL_START) {
-		if (!manager_roll_check(&n->model, c->roll_start, ret_refusal))
+		if (!manager_precheck_rolling_maint(&n->model, c->roll_start, ret_refusal))
 			return false;
 		repack_command(p, c);
 		return true;

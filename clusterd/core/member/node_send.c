@@ -1,7 +1,7 @@
 /* Sends messages and gossip between members and workers. */
 #include "clusterd/core/member/node_internal.h"
 
-void node__send_packed(struct node *n, uint32_t to, const struct buf *packed, bool may_wait)
+void node__send_packed_worker_message(struct node *n, uint32_t to, const struct buf *packed, bool may_wait)
 {
 	struct node_action a = {.type = NODE_ACTION_WORKER_SEND};
 
@@ -17,7 +17,7 @@ void node__send_worker_message(struct node *n, uint32_t node_id, const Gantry__W
 	struct buf packed = {0};
 
 	pb_pack(m, &packed);
-	node__send_packed(n, node_id, &packed, may_wait);
+	node__send_packed_worker_message(n, node_id, &packed, may_wait);
 	buf_free(&packed);
 }
 
@@ -43,6 +43,6 @@ void node__on_gossip(struct node *n, uint32_t sender, uint32_t kind, const uint8
 {
 	node__relay_gossip(n, 0, sender, kind, data, len);
 	node__emit_action(n,
-			  &(struct node_action){.type = NODE_ACTION_SOFT,
+			  &(struct node_action){.type = NODE_ACTION_GOSSIP,
 						.u.soft = {.sender = sender, .kind = kind, .data = data, .len = len}});
 }

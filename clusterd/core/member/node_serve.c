@@ -22,14 +22,14 @@
 #define COOKIE_MASK ((UINT64_C(1) << COOKIE_BITS) - 1)
 #define LINK_NO_MASK ((UINT32_C(1) << (63 - COOKIE_BITS)) - 1)
 
-static struct node_served *find_worker(const struct node *n, uint32_t node_id)
+static struct node_served *find_served_worker_host(const struct node *n, uint32_t node_id)
 {
-	return node__find_by_id(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
+	return node__array_find_by_node_id(n->serve.workers, n->serve.n, sizeof(*n->serve.workers), node_id);
 }
 
 /* ---- snapshots and entries ---------------------------------------------------------------- */
 
-static bool can_stream_log_after(const struct node *n, uint64_t index)
+static bool can_stream_log_from_index(const struct node *n, uint64_t index)
 {
 	return index == n->model.state->applied_index || clog_entry_at(n->clog, index + 1);
 }
@@ -43,7 +43,7 @@ static void begin_worker_state_transfer(struct node *n, struct node_served *w)
 		running += serve->workers[i].gets_snapshot && n->now_ms - serve->workers[i].heard_ms < RECENT_MS;
 	if (running >= SNAPSHOTS_AT_ONCE)
 		return;
-	if (!serve->snapshot.len || !can_stream_log_after(n, serve->snapshot_index)) {
+	if (!serve->snapshot.len || !can_stream_log_from_index(n, serve->snapshot_index)) {
 		serve->snapshot.len = 0;
 		model_serialize(&n->model, &serve->snapshot);
 		serve->snapshot_index = n->model.state->applied_index;
@@ -98,7 +98,7 @@ static void send_log_entry_to_worker(struct node *n, struct node_served *w, cons
 {
 	w->next++;
 	w->bytes += packed->len;
-	node__send_packed(n, w->node_id, packed, true);
+	node__send_packed_worker_message(n, w->node_id, packed, true);
 }
 
 static void send_log_entries_to_worker(struct node *n, struct node_served *w, size_t window)
@@ -116,7 +116,7 @@ static void send_log_entries_to_worker(struct node *n, struct node_served *w, si
 	buf_free(&packed);
 }
 
-void node__stream_to_workers(struct node *n)
+void node__stream_log_to_workers(struct node *n)
 {
 	uint64_t index = n->model.state->applied_index;
 	struct buf packed = {0};
@@ -166,11 +166,11 @@ static bool is_pong_recent(const struct node *n, uint64_t pong_ms)
 static bool may_serve_worker(const struct node *n, const struct node_served *w, const Gantry__WorkerPing *ping,
 			     struct buf *why)
 {
-	const Gantry__Host *h = model_host_by_node(&n->model, w->node_id);
+	const Gantry__Host *h = model_host_by_node_id(&n->model, w->node_id);
 
-	if (!node_is_current(n))
+	if (!node_is_caught_up(n))
 		node_state_text(n, why);
-	else if (ping->epoch > n->model.state->applied_epoch || !node__roster_is_confirmed(n))
+	else if (ping->epoch > n->model.state->applied_epoch || !node__is_worker_roster_acked(n))
 		buf_printf(why, "%s waits for the other members", n->host);
 	else if (!h || h->given_up)
 		buf_printf(why, "%s does not know this host", n->host);
@@ -195,13 +195,13 @@ static void send_pong_to_worker(struct node *n, const struct node_served *w, boo
 	body.n_members = st.n_members;
 	body.synced = (uint32_t *)st.synced;
 	body.n_synced = st.n_synced;
-	body.hash = node__checksum_newest(n, &body.hash_index);
+	body.hash = node__newest_state_checksum(n, &body.hash_index);
 	m.body_case = GANTRY__WORKER_MESSAGE__BODY_PONG;
 	m.pong = &body;
 	node__send_worker_message(n, w->node_id, &m, false);
 }
 
-static bool is_worker_ahead(const struct node *n, const Gantry__WorkerPing *ping)
+static bool is_worker_log_ahead(const struct node *n, const Gantry__WorkerPing *ping)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	bool applied = ping->index <= s->applied_index && ping->epoch <= s->applied_epoch;
@@ -210,13 +210,13 @@ static bool is_worker_ahead(const struct node *n, const Gantry__WorkerPing *ping
 	       (!applied && clog_epoch_at(n->clog, ping->index) != ping->epoch);
 }
 
-enum node_knows node__check_worker_ahead(const struct node *n, uint32_t worker)
+enum node_worker_log node__check_worker_log_ahead(const struct node *n, uint32_t worker)
 {
-	const struct node_served *w = find_worker(n, worker);
+	const struct node_served *w = find_served_worker_host(n, worker);
 
 	if (!w || n->now_ms - w->requested_ms >= RECENT_MS)
-		return NODE_KNOWS_UNHEARD;
-	return w->knows_more && !MUTANT(recovery_ignores_workers) ? NODE_KNOWS_MORE : NODE_KNOWS_NO_MORE;
+		return NODE_WORKER_LOG_UNKNOWN;
+	return w->knows_more && !MUTANT(recovery_ignores_workers) ? NODE_WORKER_LOG_AHEAD : NODE_WORKER_LOG_NOT_AHEAD;
 }
 
 static void on_worker_ping(struct node *n, struct node_served *w, const Gantry__WorkerPing *ping)
@@ -226,7 +226,7 @@ static void on_worker_ping(struct node *n, struct node_served *w, const Gantry__
 	uint32_t node_id = w->node_id;
 
 	w->requested_ms = n->now_ms;
-	w->knows_more = is_worker_ahead(n, ping);
+	w->knows_more = is_worker_log_ahead(n, ping);
 	if (ping->follows && is_pong_recent(n, ping->pong_ms)) {
 		w->heard_ms = n->now_ms;
 		w->ping_ms = ping->sent_ms;
@@ -240,9 +240,9 @@ static void on_worker_ping(struct node *n, struct node_served *w, const Gantry__
 	send_pong_to_worker(n, w, serves, &why);
 	buf_free(&why);
 	if (w->listens && !listened)
-		node__emit_action(n,
-				  &(struct node_action){.type = NODE_ACTION_SOFT,
-							.u.soft = {.sender = node_id, .kind = NODE_SOFT_KIND_LISTENS}});
+		node__emit_action(
+			n, &(struct node_action){.type = NODE_ACTION_GOSSIP,
+						 .u.soft = {.sender = node_id, .kind = NODE_GOSSIP_KIND_LISTENS}});
 }
 
 static void reply_to_worker(struct node *n, struct node_served *w, uint64_t cookie, const Gantry__CommandResult *result,
@@ -273,11 +273,12 @@ bool node__reply_to_worker(struct node *n, uint64_t cookie, const Gantry__Comman
 }
 
 /* A worker's clusterd checks its commands as a member's does. Those that could harm the log are checked again. */
-static bool refuse_worker_command(const struct node *n, const struct node_served *w, const Gantry__WorkerPropose *p)
+static bool is_worker_command_forbidden(const struct node *n, const struct node_served *w,
+					const Gantry__WorkerPropose *p)
 {
 	Gantry__Command *c = gantry__command__unpack(NULL, p->command.len, p->command.data);
 	bool refused = !c || c->proposer != w->node_id || c->version > model_feature_level(&n->model) ||
-		       command_required_proposer(c, BY_USER | BY_HOST) || !model_host_by_node(&n->model, w->node_id);
+		       command_required_proposer(c, BY_USER | BY_HOST) || !model_host_by_node_id(&n->model, w->node_id);
 
 	gantry__command__free_unpacked(c, NULL);
 	return refused;
@@ -295,7 +296,7 @@ static void on_worker_proposal(struct node *n, struct node_served *w, const Gant
 	event.u.propose.cookie = COOKIE_WORKER | (uint64_t)w->link_no << COOKIE_BITS | (p->cookie & COOKIE_MASK);
 	if (!is_pong_recent(n, p->pong_ms) || !w->next)
 		reply_to_worker(n, w, p->cookie, NULL, -ENOTCONN);
-	else if (refuse_worker_command(n, w, p))
+	else if (is_worker_command_forbidden(n, w, p))
 		reply_to_worker(n, w, p->cookie, &refusal, 0);
 	else
 		node__enqueue_clog_event(n, &event);
@@ -303,7 +304,7 @@ static void on_worker_proposal(struct node *n, struct node_served *w, const Gant
 
 void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__WorkerMessage *m)
 {
-	struct node_served *w = find_worker(n, worker);
+	struct node_served *w = find_served_worker_host(n, worker);
 
 	if (!w || !n->clog || n->stopped)
 		return;
@@ -312,24 +313,24 @@ void node__on_worker_message(struct node *n, uint32_t worker, const Gantry__Work
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_PROPOSE)
 		on_worker_proposal(n, w, m->propose);
 	else if (m->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP && w->next)
-		node__roster_gossip(n, worker, m->gossip);
+		node__queue_worker_gossip(n, worker, m->gossip);
 }
 
 /* ---- connections ---------------------------------------------------------------------------- */
 
-void node__on_worker_link(struct node *n, uint32_t worker, bool up, bool closed)
+void node__on_worker_conn_change(struct node *n, uint32_t worker, bool up, bool closed)
 {
 	struct node_serve *serve = &n->serve;
-	struct node_served *w = find_worker(n, worker);
+	struct node_served *w = find_served_worker_host(n, worker);
 
 	if (w && !up && closed && w->heard_ms && n->now_ms - w->heard_ms < RECENT_MS)
-		node__roster_closed(n, worker);
+		node__announce_worker_disconnect(n, worker);
 	if (w)
 		memmove(w, w + 1, (size_t)(serve->workers + --serve->n - w) * sizeof(*w));
 	if (!up)
 		return;
 	serve->workers = mem_realloc(serve->workers, (serve->n + 1) * sizeof(*w));
-	w = node__insert_by_id(serve->workers, serve->n++, sizeof(*w), worker);
+	w = node__array_insert_by_node_id(serve->workers, serve->n++, sizeof(*w), worker);
 	w->link_no = serve->next_link_no++ & LINK_NO_MASK;
 }
 

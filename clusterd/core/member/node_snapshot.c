@@ -32,7 +32,7 @@ Gantry__CommandResult *node__apply_log_entry(struct node *n, uint64_t index, uin
 	n->model_changed = true;
 	a.u.applied.result = result;
 	node__emit_action(n, &a);
-	node__checksum_after_apply(n, epoch_start);
+	node__checksum_state_after_apply(n, epoch_start);
 	return result;
 }
 
@@ -123,21 +123,21 @@ static void take_model_snapshot(struct node *n)
 	buf_free(&data);
 }
 
-void node__snapshot_after_apply(struct node *n)
+void node__snapshot_model_if_due(struct node *n)
 {
 	n->applied_since_tick = true;
 	if (is_model_snapshot_due(n) && can_snapshot_model_now(n))
 		take_model_snapshot(n);
 }
 
-void node__snapshot_tick(struct node *n)
+void node__model_snapshot_tick(struct node *n)
 {
 	if (n->clog && !n->applied_since_tick && is_model_snapshot_due(n))
 		take_model_snapshot(n);
 	n->applied_since_tick = false;
 }
 
-void node__snapshot_done(struct node *n, uint64_t index, int rc)
+void node__on_model_snapshot_written(struct node *n, uint64_t index, int rc)
 {
 	struct clog_event event = {.type = CLOG_EVENT_COMPACT, .u.compact.index = index};
 

@@ -14,7 +14,7 @@ void node__emit_action(struct node *n, const struct node_action *action)
 void node__log_message(struct node *n, enum node_level level, const char *fmt, ...)
 {
 	char text[ERR_TEXT_MAX + 200];
-	struct node_action a = {.type = NODE_ACTION_NOTE};
+	struct node_action a = {.type = NODE_ACTION_LOG_MESSAGE};
 	va_list args;
 
 	va_start(args, fmt);
@@ -38,7 +38,7 @@ void node_stop(struct node *n, const char *why)
 	node__emit_action(n, &a);
 }
 
-void node_leave(struct node *n, const char *why)
+void node_stop_as_expelled(struct node *n, const char *why)
 {
 	n->out = n->out || !n->stopped;
 	node_stop(n, why);
@@ -79,7 +79,7 @@ void node__enqueue_clog_event(struct node *n, const struct clog_event *event)
 	case CLOG_EVENT_SNAPSHOT:
 		copy_bytes(q, &q->event.u.snapshot.data, event->u.snapshot.len);
 		break;
-	case CLOG_EVENT_SOFT:
+	case CLOG_EVENT_GOSSIP:
 		copy_bytes(q, &q->event.u.soft.data, event->u.soft.len);
 		break;
 	default:
@@ -94,7 +94,7 @@ const struct model *node_model(const struct node *n)
 	return &n->model;
 }
 
-const char *node_host(const struct node *n)
+const char *node_own_host_name(const struct node *n)
 {
 	return n->host;
 }
@@ -104,7 +104,7 @@ uint32_t node_id(const struct node *n)
 	return n->node_id;
 }
 
-const char *node_faults(const struct node *n)
+const char *node_invariant_violations(const struct node *n)
 {
 	return n->faults ? n->faults : "";
 }
@@ -124,7 +124,7 @@ bool node_has_replicated_log(const struct node *n)
 	return n->clog != NULL;
 }
 
-static void worker_log_status(const struct node *n, struct clog_status *ret);
+static void worker_clog_status(const struct node *n, struct clog_status *ret);
 
 void node_clog_status(const struct node *n, struct clog_status *ret)
 {
@@ -132,12 +132,12 @@ void node_clog_status(const struct node *n, struct clog_status *ret)
 	if (n->clog)
 		clog_get_status(n->clog, ret);
 	else if (n->worker)
-		worker_log_status(n, ret);
+		worker_clog_status(n, ret);
 }
 
-bool node_is_current(const struct node *n)
+bool node_is_caught_up(const struct node *n)
 {
-	uint64_t epoch = n->stopped || !n->clog ? 0 : clog_normal_epoch(n->clog);
+	uint64_t epoch = n->stopped || !n->clog ? 0 : clog_quorate_epoch(n->clog);
 
 	if (n->worker)
 		return node__worker_has_lease(n);
@@ -149,8 +149,8 @@ bool node_is_quorate(const struct node *n)
 	struct clog_status st;
 	size_t votes = 0;
 
-	if (!node_is_current(n) || n->worker)
-		return node_is_current(n);
+	if (!node_is_caught_up(n) || n->worker)
+		return node_is_caught_up(n);
 	clog_get_status(n->clog, &st);
 	for (size_t i = 0; i < st.n_voters; i++) {
 		bool fresh = st.voters[i] == n->node_id;
@@ -162,7 +162,7 @@ bool node_is_quorate(const struct node *n)
 	return votes >= st.quorum;
 }
 
-struct node_member_link *node__member_link(const struct node_worker *w, uint32_t node_id)
+struct node_member_link *node__find_upstream_conn(const struct node_worker *w, uint32_t node_id)
 {
 	for (size_t i = 0; i < w->n_members; i++)
 		if (w->members[i].host->node_id == node_id)
@@ -177,18 +177,18 @@ bool node__worker_has_lease(const struct node *n)
 	return !n->stopped && n->now_ms < n->worker->lease_until_ms;
 }
 
-bool node__member_responds(const struct node *n, const struct node_member_link *m)
+bool node__is_upstream_responsive(const struct node *n, const struct node_member_link *m)
 {
 	return m && n->now_ms - m->replied_ms < DEADLINE_MEMBER_SILENT_MS;
 }
 
-static void worker_log_status(const struct node *n, struct clog_status *ret)
+static void worker_clog_status(const struct node *n, struct clog_status *ret)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	const Gantry__WorkerPong *pong = n->worker->pong;
 
-	*ret = (struct clog_status){.phase = node_is_current(n) ? CLOG_NORMAL : CLOG_IDLE,
-				    .quorate = node_is_current(n),
+	*ret = (struct clog_status){.phase = node_is_caught_up(n) ? CLOG_NORMAL : CLOG_IDLE,
+				    .quorate = node_is_caught_up(n),
 				    .epoch = s->applied_epoch,
 				    .last_index = s->applied_index,
 				    .last_epoch = s->applied_epoch,
@@ -197,7 +197,8 @@ static void worker_log_status(const struct node *n, struct clog_status *ret)
 				    .n_voters = s->n_voters,
 				    .quorum = s->n_voters / 2 + 1,
 				    .text = "worker"};
-	if (!pong || (!ret->quorate && !node__member_responds(n, node__member_link(n->worker, n->worker->followed))))
+	if (!pong || (!ret->quorate &&
+		      !node__is_upstream_responsive(n, node__find_upstream_conn(n->worker, n->worker->followed))))
 		return;
 	/* It may have been the leader until its demotion. */
 	ret->leader = pong->leader == n->node_id ? 0 : pong->leader;
@@ -212,12 +213,12 @@ bool node_is_agent_reporting(const struct node *n)
 	return n->agent.connected && n->agent.report;
 }
 
-const Gantry__AgentReport *node_agent_report(const struct node *n)
+const Gantry__AgentReport *node_last_agent_report(const struct node *n)
 {
 	return n->agent.report;
 }
 
-bool node__contains_id(const uint32_t *list, size_t n, uint32_t node_id)
+bool node__id_in_list(const uint32_t *list, size_t n, uint32_t node_id)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i] == node_id)

@@ -7,11 +7,11 @@ static size_t count_present_voters(const struct clog_status *st)
 	size_t here = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__contains_id(st->members, st->n_members, st->voters[i]);
+		here += node__id_in_list(st->members, st->n_members, st->voters[i]);
 	return here;
 }
 
-bool node__view_has_quorum(const struct node *n, const struct clog_status *st)
+bool node__membership_has_quorum(const struct node *n, const struct clog_status *st)
 {
 	return st->n_voters && count_present_voters(st) >= st->n_voters / 2 + 1;
 }
@@ -22,9 +22,9 @@ static void format_voter_names(const struct node *n, const struct clog_status *s
 	const char *comma = "";
 
 	for (size_t i = 0; i < st->n_voters; i++) {
-		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
+		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
 
-		if (node__contains_id(st->members, st->n_members, st->voters[i]) != here)
+		if (node__id_in_list(st->members, st->n_members, st->voters[i]) != here)
 			continue;
 		if (h)
 			buf_printf(out, "%s%s", comma, h->name);
@@ -38,25 +38,25 @@ static void format_voter_names(const struct node *n, const struct clog_status *s
 static const char *find_unfenced_host(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < st->n_voters; i++) {
-		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
+		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
 
-		if (h && !node__contains_id(st->members, st->n_members, h->node_id) &&
-		    !node__contains_id(n->tie.fenced, n->tie.n_fenced, h->node_id))
+		if (h && !node__id_in_list(st->members, st->n_members, h->node_id) &&
+		    !node__id_in_list(n->tie.fenced, n->tie.n_fenced, h->node_id))
 			return h->name;
 	}
 	return "HOST";
 }
 
-static void describe_fence_confirmation(const struct node *n, const struct clog_status *st, struct buf *out)
+static void describe_tiebreak_fencing(const struct node *n, const struct clog_status *st, struct buf *out)
 {
 	const struct node_tie *t = &n->tie;
 	const char *comma = "";
 
 	for (size_t i = 0; i < st->n_voters; i++) {
-		const Gantry__Host *h = model_host_by_node(&n->model, st->voters[i]);
-		bool fenced = h && node__contains_id(t->fenced, t->n_fenced, h->node_id);
+		const Gantry__Host *h = model_host_by_node_id(&n->model, st->voters[i]);
+		bool fenced = h && node__id_in_list(t->fenced, t->n_fenced, h->node_id);
 
-		if (!h || (!fenced && !node__contains_id(t->fencing, t->n_fencing, h->node_id)))
+		if (!h || (!fenced && !node__id_in_list(t->fencing, t->n_fencing, h->node_id)))
 			continue;
 		buf_printf(out, "%s%s is %s", comma, h->name, fenced ? "confirmed dead" : "being fenced");
 		comma = ", ";
@@ -76,7 +76,7 @@ static void describe_quorum_tie(const struct node *n, const struct clog_status *
 	case NODE_TIE_NONE:
 		break;
 	case NODE_TIE_FENCING:
-		describe_fence_confirmation(n, st, out);
+		describe_tiebreak_fencing(n, st, out);
 		break;
 	case NODE_TIE_DECISION:
 		buf_printf(out, "confirmed dead, this half continues alone");
@@ -160,10 +160,10 @@ const char *node_state_text(const struct node *n, struct buf *out)
 		buf_printf(out, "not connected: %s",
 			   n->disconnected_why ? n->disconnected_why : "connecting to corosync");
 	else if (st.phase == CLOG_NORMAL)
-		buf_printf(out, node_is_current(n) ? "normal" : "normal, applying what was committed");
+		buf_printf(out, node_is_caught_up(n) ? "normal" : "normal, applying what was committed");
 	else if (!st.n_voters)
 		buf_printf(out, "no cluster yet: run 'clusterctl cluster init' here, or 'clusterctl cluster join'");
-	else if (!node__view_has_quorum(n, &st))
+	else if (!node__membership_has_quorum(n, &st))
 		describe_no_quorum(n, &st, out);
 	else
 		buf_printf(out, "syncing: %s", st.phase == CLOG_ADOPT ? "taking over the log" : "agreeing on the log");

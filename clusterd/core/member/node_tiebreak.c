@@ -31,7 +31,7 @@
 
 static void add_node_id(uint32_t *list, size_t *count, uint32_t id)
 {
-	if (!node__contains_id(list, *count, id) && *count < LIMIT_MEMBERS)
+	if (!node__id_in_list(list, *count, id) && *count < LIMIT_MEMBERS)
 		list[(*count)++] = id;
 }
 
@@ -56,28 +56,28 @@ static bool is_even_voter_split(const struct node *n, const struct clog_status *
 	if (st->phase != CLOG_IDLE)
 		return false;
 	for (size_t i = 0; i < st->n_voters; i++)
-		here += node__contains_id(st->members, st->n_members, st->voters[i]);
+		here += node__id_in_list(st->members, st->n_members, st->voters[i]);
 	if (MUTANT(fence_storm))
 		return here;
 	return st->n_voters >= 2 && 2 * here == st->n_voters && clog_is_even_split(n->clog);
 }
 
 /* Returns the lowest voter of this side, which acts for it; 0: none. */
-static uint32_t tiebreak_acting_voter(const struct clog_status *st)
+static uint32_t tiebreak_lowest_voter_in_partition(const struct clog_status *st)
 {
 	uint32_t lowest = 0;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (node__contains_id(st->members, st->n_members, st->voters[i]) && (!lowest || st->voters[i] < lowest))
+		if (node__id_in_list(st->members, st->n_members, st->voters[i]) && (!lowest || st->voters[i] < lowest))
 			lowest = st->voters[i];
 	return lowest;
 }
 
-static bool any_missing_voter_in(const struct clog_status *st, const uint32_t *list, size_t n)
+static bool list_contains_absent_voter(const struct clog_status *st, const uint32_t *list, size_t n)
 {
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (!node__contains_id(st->members, st->n_members, st->voters[i]) &&
-		    node__contains_id(list, n, st->voters[i]))
+		if (!node__id_in_list(st->members, st->n_members, st->voters[i]) &&
+		    node__id_in_list(list, n, st->voters[i]))
 			return true;
 	return false;
 }
@@ -88,7 +88,7 @@ static bool is_fence_delay_active(const struct node *n, const struct clog_status
 {
 	const struct node_tie *t = &n->tie;
 	uint64_t waited_ms = n->now_ms - t->since_ms;
-	bool was_seen = any_missing_voter_in(st, t->seen, t->n_seen);
+	bool was_seen = list_contains_absent_voter(st, t->seen, t->n_seen);
 
 	if (was_seen && st->voters[0] >= n->node_id && st->voters[1] >= n->node_id)
 		return false;
@@ -96,10 +96,10 @@ static bool is_fence_delay_active(const struct node *n, const struct clog_status
 	       waited_ms < (was_seen ? TIE_DELAY_MS : 2 * TIE_DELAY_MS);
 }
 
-static bool may_peer_rejoin(const struct node *n, const struct clog_status *st)
+static bool may_absent_voter_rejoin_soon(const struct node *n, const struct clog_status *st)
 {
 	for (size_t i = 0; i < n->n_returning; i++)
-		if (any_missing_voter_in(st, &n->returning[i].node_id, 1) &&
+		if (list_contains_absent_voter(st, &n->returning[i].node_id, 1) &&
 		    n->now_ms + DEADLINE_RETURN_MS < n->returning[i].until_ms + DEADLINE_RETURN_HALF_MS)
 			return true;
 	return false;
@@ -118,12 +118,13 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 	    n->now_ms - t->since_ms < n->model.state->ha->for_ms)
 		return NODE_TIE_DISARMED;
 	if (MUTANT(fence_storm))
-		return t->was_normal && tiebreak_acting_voter(st) == n->node_id ? NODE_TIE_FENCING : NODE_TIE_OTHERS;
-	if (any_missing_voter_in(st, n->ring, n->n_ring))
+		return t->was_normal && tiebreak_lowest_voter_in_partition(st) == n->node_id ? NODE_TIE_FENCING
+											     : NODE_TIE_OTHERS;
+	if (list_contains_absent_voter(st, n->ring, n->n_ring))
 		return NODE_TIE_CLUSTERD;
-	if (may_peer_rejoin(n, st))
+	if (may_absent_voter_rejoin_soon(n, st))
 		return NODE_TIE_RETURN;
-	if (tiebreak_acting_voter(st) != n->node_id)
+	if (tiebreak_lowest_voter_in_partition(st) != n->node_id)
 		return NODE_TIE_OTHERS;
 	if (!t->was_normal && !MUTANT(alone_after_restart))
 		return NODE_TIE_CONFIRMATION;
@@ -137,7 +138,7 @@ enum node_tie_wait node__tiebreak_wait_reason(const struct node *n, const struct
 }
 
 /* look: only query whether the others are off. */
-static void fence_other_half(struct node *n, const struct clog_status *st, bool check_only)
+static void fence_other_partition(struct node *n, const struct clog_status *st, bool check_only)
 {
 	struct node_tie *t = &n->tie;
 
@@ -145,10 +146,10 @@ static void fence_other_half(struct node *n, const struct clog_status *st, bool 
 		struct node_action a = {.type = NODE_ACTION_FENCE, .u.fence.check = check_only};
 		uint32_t id = st->voters[i];
 
-		if (node__contains_id(st->members, st->n_members, id) ||
-		    node__contains_id(t->fenced, t->n_fenced, id) || node__contains_id(t->fencing, t->n_fencing, id))
+		if (node__id_in_list(st->members, st->n_members, id) || node__id_in_list(t->fenced, t->n_fenced, id) ||
+		    node__id_in_list(t->fencing, t->n_fencing, id))
 			continue;
-		a.u.fence.host = model_host_by_node(&n->model, id);
+		a.u.fence.host = model_host_by_node_id(&n->model, id);
 		if (!a.u.fence.host || !a.u.fence.host->n_fence) {
 			snprintf(t->failure, sizeof(t->failure), "%s has no fence device",
 				 a.u.fence.host ? a.u.fence.host->name : "a host");
@@ -176,8 +177,8 @@ static void report_fenced_voters_to_clog(struct node *n, const struct clog_statu
 	struct node_tie *t = &n->tie;
 
 	for (size_t i = 0; i < st->n_voters; i++)
-		if (!node__contains_id(st->members, st->n_members, st->voters[i]) &&
-		    !node__contains_id(t->fenced, t->n_fenced, st->voters[i]))
+		if (!node__id_in_list(st->members, st->n_members, st->voters[i]) &&
+		    !node__id_in_list(t->fenced, t->n_fenced, st->voters[i]))
 			return;
 	t->given = true;
 	node__log_message(n, NODE_WARNING, "all other voters are confirmed dead: this half continues alone");
@@ -203,7 +204,7 @@ void node__tiebreak_on_membership(struct node *n)
 	t->since_ms = n->now_ms;
 }
 
-void node__tiebreak_on_ring(struct node *n)
+void node__tiebreak_on_ring_change(struct node *n)
 {
 	if (!n->n_ring)
 		n->tie.n_seen = 0;
@@ -223,10 +224,10 @@ void node__tiebreak_tick(struct node *n)
 	if (n->stopped || n->now_ms < t->again_ms || (wait != NODE_TIE_FENCING && wait != NODE_TIE_OTHER_FIRST))
 		return;
 	if (wait == NODE_TIE_FENCING) {
-		fence_other_half(n, &st, false);
+		fence_other_partition(n, &st, false);
 	} else if (!t->checked && n->now_ms - t->since_ms >= TIE_POLL_MS) {
 		t->checked = true;
-		fence_other_half(n, &st, true);
+		fence_other_partition(n, &st, true);
 	}
 	report_fenced_voters_to_clog(n, &st);
 }
@@ -238,7 +239,7 @@ bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const ch
 	struct node_tie *t = &n->tie;
 	uint64_t wait;
 
-	if (!h || !node__contains_id(t->fencing, t->n_fencing, h->node_id))
+	if (!h || !node__id_in_list(t->fencing, t->n_fencing, h->node_id))
 		return false;
 	for (size_t i = 0; i < t->n_fencing; i++)
 		if (t->fencing[i] == h->node_id)
@@ -269,15 +270,15 @@ bool node__tiebreak_on_fenced(struct node *n, const char *host, int rc, const ch
 	return true;
 }
 
-void node__tiebreak_confirm_off(struct node *n, const char *host)
+void node__tiebreak_confirm_host_off(struct node *n, const char *host)
 {
 	const Gantry__Host *h = model_host(&n->model, host);
 	struct clog_status st;
 
 	node_clog_status(n, &st);
-	if (!h || n->stopped || !is_even_voter_split(n, &st) || node__contains_id(st.members, st.n_members, h->node_id))
+	if (!h || n->stopped || !is_even_voter_split(n, &st) || node__id_in_list(st.members, st.n_members, h->node_id))
 		return;
-	if (node__contains_id(n->ring, n->n_ring, h->node_id)) {
+	if (node__id_in_list(n->ring, n->n_ring, h->node_id)) {
 		node__log_message(n, NODE_WARNING, "%s is not off: its corosync is here", host);
 		return;
 	}

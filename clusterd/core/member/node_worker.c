@@ -38,7 +38,7 @@ static void update_worker_lease(struct node *n)
 	}
 }
 
-static void accept_worker_lease(struct node *n, const Gantry__WorkerPong *pong)
+static void record_worker_lease_offer(struct node *n, const Gantry__WorkerPong *pong)
 {
 	struct node_lease_offer *offer = &n->worker->offer;
 	/* If each offer replaced the previous one, a worker that lags under load would never reach any. */
@@ -54,9 +54,9 @@ static void accept_worker_lease(struct node *n, const Gantry__WorkerPong *pong)
 /* ---- connections ------------------------------------------------------------------------ */
 
 /* For a recovery, which must know that the worker has done nothing that the remaining log lacks. */
-static uint64_t last_executed_log_index(const struct node *n)
+static uint64_t log_index_obeyed_before_restart(const struct node *n)
 {
-	const Gantry__AgentReport *report = node_agent_report(n);
+	const Gantry__AgentReport *report = node_last_agent_report(n);
 
 	if (n->worker->lease_until_ms)
 		return 0;
@@ -64,7 +64,7 @@ static uint64_t last_executed_log_index(const struct node *n)
 	return !report || (report->has_qemus && !report->goals_index) ? UINT64_MAX : report->goals_index;
 }
 
-static void ping_member(struct node *n, const struct node_member_link *m)
+static void ping_upstream_host(struct node *n, const struct node_member_link *m)
 {
 	const struct node_worker *w = n->worker;
 	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
@@ -75,7 +75,7 @@ static void ping_member(struct node *n, const struct node_member_link *m)
 	body.follows = m->host->node_id == w->followed;
 	body.index = w->state_is_wrong ? 0 : n->model.state->applied_index;
 	body.epoch = n->model.state->applied_epoch;
-	body.obeyed_index = last_executed_log_index(n);
+	body.obeyed_index = log_index_obeyed_before_restart(n);
 	body.snapshot_bytes = w->snapshot.len;
 	body.listens = n->now_ms < w->listens_until_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PING;
@@ -84,7 +84,7 @@ static void ping_member(struct node *n, const struct node_member_link *m)
 }
 
 /* The commands that it has sent may still be committed. */
-static void stop_following_member(struct node *n)
+static void stop_following_upstream_host(struct node *n)
 {
 	struct node_worker *w = n->worker;
 
@@ -92,48 +92,48 @@ static void stop_following_member(struct node *n)
 	w->serves = false;
 	buf_free(&w->snapshot);
 	n->membership_changed = true;
-	for (struct proposal *p = proposals_after_cookie(&n->proposals, 0); p;) {
+	for (struct proposal *p = proposals_next_after_cookie(&n->proposals, 0); p;) {
 		uint64_t cookie = p->cookie;
 
 		if (p->sent)
 			node__on_proposal_dropped(n, cookie, -EAGAIN);
-		p = proposals_after_cookie(&n->proposals, cookie);
+		p = proposals_next_after_cookie(&n->proposals, cookie);
 	}
 }
 
-static void on_member_link_down(struct node *n, struct node_member_link *m)
+static void on_upstream_disconnected(struct node *n, struct node_member_link *m)
 {
 	m->link = UNLINKED;
 	m->pong_ms = 0;
 	if (m->host->node_id == n->worker->followed)
-		stop_following_member(n);
+		stop_following_upstream_host(n);
 }
 
-static void disconnect_member(struct node *n, struct node_member_link *m)
+static void disconnect_upstream_host(struct node *n, struct node_member_link *m)
 {
 	if (m->link == UNLINKED)
 		return;
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CLOSE, .u.send.to = m->host->node_id});
-	on_member_link_down(n, m);
+	on_upstream_disconnected(n, m);
 }
 
-static void close_other_member_links(struct node *n, const struct node_member_link *kept)
+static void close_other_upstream_conns(struct node *n, const struct node_member_link *kept)
 {
 	for (size_t i = 0; i < n->worker->n_members; i++)
 		if (&n->worker->members[i] != kept)
-			disconnect_member(n, &n->worker->members[i]);
+			disconnect_upstream_host(n, &n->worker->members[i]);
 }
 
-static bool is_served_by_member(const struct node *n)
+static bool has_serving_upstream_host(const struct node *n)
 {
-	const struct node_member_link *m = node__member_link(n->worker, n->worker->followed);
+	const struct node_member_link *m = node__find_upstream_conn(n->worker, n->worker->followed);
 
-	return m && ((n->worker->serves && node__member_responds(n, m)) || MUTANT(worker_stays));
+	return m && ((n->worker->serves && node__is_upstream_responsive(n, m)) || MUTANT(worker_stays));
 }
 
 /* Each worker has its own order of the members (rendezvous hashing). With one order for all, the workers of a member
  * would all go to the next one, and a rolling maintenance would gather them on the last. */
-static uint64_t member_rendezvous_rank(const struct node *n, const struct node_member_link *m)
+static uint64_t upstream_rendezvous_hash(const struct node *n, const struct node_member_link *m)
 {
 	uint64_t h = ((uint64_t)n->node_id << 32 | m->host->node_id) * UINT64_C(0x9e3779b97f4a7c15);
 
@@ -141,11 +141,12 @@ static uint64_t member_rendezvous_rank(const struct node *n, const struct node_m
 }
 
 /* Adds one connection, and keeps those that it has. The first member that serves is taken. */
-static void connect_next_member(struct node *n)
+static void connect_next_upstream_host(struct node *n)
 {
 	struct node_worker *w = n->worker;
-	uint64_t pause =
-		node__member_responds(n, node__member_link(w, w->followed)) ? CONNECT_NEXT_SLOW_MS : CONNECT_NEXT_MS;
+	uint64_t pause = node__is_upstream_responsive(n, node__find_upstream_conn(w, w->followed))
+				 ? CONNECT_NEXT_SLOW_MS
+				 : CONNECT_NEXT_MS;
 	struct node_member_link *next = NULL;
 
 	if (w->connected_ms && n->now_ms - w->connected_ms < pause)
@@ -154,11 +155,12 @@ static void connect_next_member(struct node *n)
 		struct node_member_link *m = &w->members[i];
 
 		if (m->link != UNLINKED && n->now_ms - m->replied_ms > CONNECTION_USELESS_MS)
-			disconnect_member(n, m);
+			disconnect_upstream_host(n, m);
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
 		if (!next || m->tried_ms < next->tried_ms ||
-		    (m->tried_ms == next->tried_ms && member_rendezvous_rank(n, m) < member_rendezvous_rank(n, next)))
+		    (m->tried_ms == next->tried_ms &&
+		     upstream_rendezvous_hash(n, m) < upstream_rendezvous_hash(n, next)))
 			next = m;
 	}
 	if (!next)
@@ -168,42 +170,42 @@ static void connect_next_member(struct node *n)
 	node__emit_action(n, &(struct node_action){.type = NODE_ACTION_WORKER_CONNECT, .u.connect = next->host});
 }
 
-static void follow_upstream_member(struct node *n, struct node_member_link *m)
+static void follow_upstream_host(struct node *n, struct node_member_link *m)
 {
 	struct node_worker *w = n->worker;
 
-	close_other_member_links(n, m);
+	close_other_upstream_conns(n, m);
 	for (size_t i = 0; i < w->n_members; i++)
 		if (&w->members[i] != m)
 			w->members[i].tried_ms = 0;
 	node__log_message(n, NODE_NOTICE, "this worker follows %s", m->host->name);
 	w->followed = m->host->node_id;
-	ping_member(n, m);
+	ping_upstream_host(n, m);
 }
 
-void node__worker_on_link(struct node *n, uint32_t member, bool up)
+void node__on_upstream_conn_change(struct node *n, uint32_t member, bool up)
 {
-	struct node_member_link *m = node__member_link(n->worker, member);
+	struct node_member_link *m = node__find_upstream_conn(n->worker, member);
 
 	if (!m)
 		return;
 	if (!up) {
-		on_member_link_down(n, m);
+		on_upstream_disconnected(n, m);
 		return;
 	}
 	m->link = LINKED;
-	ping_member(n, m);
+	ping_upstream_host(n, m);
 }
 
 /* ---- the list of the members ------------------------------------------------------------- */
 
-static void add_known_member(struct node *n, const Gantry__Host *h)
+static void add_upstream_candidate(struct node *n, const Gantry__Host *h)
 {
 	struct node_worker *w = n->worker;
 	Gantry__Host *copy;
 
 	if (!derived_is_corosync_member(h) || h->node_id == n->node_id || w->n_members == LIMIT_MEMBERS ||
-	    node__member_link(w, h->node_id))
+	    node__find_upstream_conn(w, h->node_id))
 		return;
 	copy = PB_NEW(Gantry__Host, gantry__host__init);
 	copy->node_id = h->node_id;
@@ -212,33 +214,33 @@ static void add_known_member(struct node *n, const Gantry__Host *h)
 	w->members[w->n_members++] = (struct node_member_link){.host = copy};
 }
 
-void node__worker_add_members(struct node *n, Gantry__Host *const *members, size_t count)
+void node__add_upstream_candidates(struct node *n, Gantry__Host *const *members, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
-		add_known_member(n, members[i]);
+		add_upstream_candidate(n, members[i]);
 	n->worker->layout = 0;
 }
 
 /* An old state may name members that are gone, and lack the only ones that are left. */
-static void update_known_members(struct node *n)
+static void update_upstream_candidates(struct node *n)
 {
 	const Gantry__ClusterModel *s = n->model.state;
 	struct node_worker *w = n->worker;
 
-	if (!node_is_current(n) || w->layout == model_layout_version(&n->model))
+	if (!node_is_caught_up(n) || w->layout == model_layout_version(&n->model))
 		return;
 	w->layout = model_layout_version(&n->model);
 	for (size_t i = w->n_members; i-- > 0;) {
-		const Gantry__Host *h = model_host_by_node(&n->model, w->members[i].host->node_id);
+		const Gantry__Host *h = model_host_by_node_id(&n->model, w->members[i].host->node_id);
 
 		if (h && derived_is_corosync_member(h))
 			continue;
-		disconnect_member(n, &w->members[i]);
+		disconnect_upstream_host(n, &w->members[i]);
 		gantry__host__free_unpacked(w->members[i].host, NULL);
 		w->members[i] = w->members[--w->n_members];
 	}
 	for (size_t i = 0; i < s->n_hosts; i++)
-		add_known_member(n, s->hosts[i]);
+		add_upstream_candidate(n, s->hosts[i]);
 }
 
 void node__worker_tick(struct node *n)
@@ -246,48 +248,48 @@ void node__worker_tick(struct node *n)
 	struct node_worker *w = n->worker;
 
 	if (n->stopped) {
-		close_other_member_links(n, NULL);
+		close_other_upstream_conns(n, NULL);
 		return;
 	}
 	update_worker_lease(n);
-	update_known_members(n);
-	if (is_served_by_member(n))
-		close_other_member_links(n, node__member_link(w, w->followed));
+	update_upstream_candidates(n);
+	if (has_serving_upstream_host(n))
+		close_other_upstream_conns(n, node__find_upstream_conn(w, w->followed));
 	else
-		connect_next_member(n);
+		connect_next_upstream_host(n);
 	if (n->now_ms < w->ping_due_ms)
 		return;
 	w->ping_due_ms = n->now_ms + DEADLINE_PING_MS - NODE_TICK_MS / 2;
 	for (size_t i = 0; i < w->n_members; i++)
 		if (w->members[i].link == LINKED)
-			ping_member(n, &w->members[i]);
+			ping_upstream_host(n, &w->members[i]);
 }
 
 /* ---- messages of members ------------------------------------------------------------------ */
 
-static bool same_members(const Gantry__WorkerPong *a, const Gantry__WorkerPong *b)
+static bool pongs_report_same_cluster_status(const Gantry__WorkerPong *a, const Gantry__WorkerPong *b)
 {
 	return a && a->epoch == b->epoch && a->serves == b->serves && a->n_synced == b->n_synced;
 }
 
-static void on_member_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
+static void on_upstream_pong(struct node *n, struct node_member_link *m, const Gantry__WorkerPong *pong)
 {
 	struct node_worker *w = n->worker;
 
 	m->replied_ms = n->now_ms;
 	m->pong_ms = pong->sent_ms;
-	if (m->host->node_id != w->followed && pong->serves && !is_served_by_member(n))
-		follow_upstream_member(n, m);
+	if (m->host->node_id != w->followed && pong->serves && !has_serving_upstream_host(n))
+		follow_upstream_host(n, m);
 	if (w->followed && m->host->node_id != w->followed)
 		return;
-	n->membership_changed = n->membership_changed || !same_members(w->pong, pong);
+	n->membership_changed = n->membership_changed || !pongs_report_same_cluster_status(w->pong, pong);
 	n->review_wanted = n->review_wanted || (pong->serves && !w->serves);
 	w->serves = w->followed && pong->serves;
 	gantry__worker_pong__free_unpacked(w->pong, NULL);
 	w->pong = pb_clone(pong);
-	accept_worker_lease(n, pong);
+	record_worker_lease_offer(n, pong);
 	if (!w->serves || pong->epoch != n->model.state->applied_epoch ||
-	    !node__checksum_differs(n, pong->hash_index, pong->hash))
+	    !node__state_checksum_differs(n, pong->hash_index, pong->hash))
 		return;
 	node__log_message(n, NODE_ERROR,
 			  "the state of host %s differs from ours as of command %" PRIu64 ": it is fetched again",
@@ -295,7 +297,7 @@ static void on_member_pong(struct node *n, struct node_member_link *m, const Gan
 	n->checksum = (struct node_checksum){0};
 	w->state_is_wrong = true;
 	w->lease_until_ms = 0;
-	disconnect_member(n, m);
+	disconnect_upstream_host(n, m);
 }
 
 static void on_streamed_log_entry(struct node *n, struct node_member_link *m, const Gantry__LogEntry *e)
@@ -305,7 +307,7 @@ static void on_streamed_log_entry(struct node *n, struct node_member_link *m, co
 	if (e->index != s->applied_index + 1 || e->epoch < s->applied_epoch) {
 		node__log_message(n, NODE_WARNING, "%s has sent command %" PRIu64 " after command %" PRIu64,
 				  m->host->name, e->index, s->applied_index);
-		disconnect_member(n, m);
+		disconnect_upstream_host(n, m);
 		return;
 	}
 	gantry__command_result__free_unpacked(
@@ -320,7 +322,7 @@ static void on_streamed_model_snapshot(struct node *n, struct node_member_link *
 		w->snapshot.len = 0;
 	if (part->offset != w->snapshot.len || part->total_bytes > LIMIT_CLUSTER_STATE_BYTES ||
 	    part->offset + part->data.len > part->total_bytes) {
-		disconnect_member(n, m);
+		disconnect_upstream_host(n, m);
 		return;
 	}
 	buf_append(&w->snapshot, part->data.data, part->data.len);
@@ -330,10 +332,10 @@ static void on_streamed_model_snapshot(struct node *n, struct node_member_link *
 		buf_free(&w->snapshot);
 		w->state_is_wrong = false;
 	}
-	ping_member(n, m);
+	ping_upstream_host(n, m);
 }
 
-static void on_member_proposal_reply(struct node *n, const Gantry__WorkerReply *reply)
+static void on_upstream_proposal_reply(struct node *n, const Gantry__WorkerReply *reply)
 {
 	if (reply->result) {
 		node__on_proposal_committed(n, reply->cookie, reply->result);
@@ -345,14 +347,14 @@ static void on_member_proposal_reply(struct node *n, const Gantry__WorkerReply *
 	node__on_proposal_dropped(n, reply->cookie, reply->error < 4096 ? -(int)reply->error : -EAGAIN);
 }
 
-void node__worker_on_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
+void node__on_upstream_message(struct node *n, uint32_t member, const Gantry__WorkerMessage *message)
 {
-	struct node_member_link *m = node__member_link(n->worker, member);
+	struct node_member_link *m = node__find_upstream_conn(n->worker, member);
 
 	if (!m || m->link != LINKED || n->stopped)
 		return;
 	if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_PONG)
-		on_member_pong(n, m, message->pong);
+		on_upstream_pong(n, m, message->pong);
 	else if (member != n->worker->followed)
 		return;
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_ENTRY)
@@ -360,7 +362,7 @@ void node__worker_on_message(struct node *n, uint32_t member, const Gantry__Work
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_SNAPSHOT)
 		on_streamed_model_snapshot(n, m, message->snapshot);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_REPLY)
-		on_member_proposal_reply(n, message->reply);
+		on_upstream_proposal_reply(n, message->reply);
 	else if (message->body_case == GANTRY__WORKER_MESSAGE__BODY_GOSSIP)
 		node__on_gossip(n, message->gossip->sender, message->gossip->kind, message->gossip->data.data,
 				message->gossip->data.len);
@@ -373,7 +375,7 @@ void node__worker_on_message(struct node *n, uint32_t member, const Gantry__Work
 
 bool node__worker_can_propose(const struct node *n)
 {
-	return node_is_current(n) && n->worker->serves;
+	return node_is_caught_up(n) && n->worker->serves;
 }
 
 void node__worker_propose(struct node *n, const struct proposal *p)
@@ -387,13 +389,13 @@ void node__worker_propose(struct node *n, const struct proposal *p)
 	}
 	body.cookie = p->cookie;
 	body.command = (ProtobufCBinaryData){.data = p->packed.data, .len = p->packed.len};
-	body.pong_ms = node__member_link(n->worker, n->worker->followed)->pong_ms;
+	body.pong_ms = node__find_upstream_conn(n->worker, n->worker->followed)->pong_ms;
 	message.body_case = GANTRY__WORKER_MESSAGE__BODY_PROPOSE;
 	message.propose = &body;
 	node__send_worker_message(n, n->worker->followed, &message, false);
 }
 
-void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len)
+void node__worker_send_gossip(struct node *n, uint32_t kind, const uint8_t *data, size_t len)
 {
 	Gantry__WorkerMessage message = GANTRY__WORKER_MESSAGE__INIT;
 	Gantry__WorkerGossip body = GANTRY__WORKER_GOSSIP__INIT;
@@ -407,27 +409,27 @@ void node__worker_gossip(struct node *n, uint32_t kind, const uint8_t *data, siz
 	node__on_gossip(n, n->node_id, kind, data, len);
 }
 
-void node__worker_listen_to_reports(struct node *n)
+void node__worker_subscribe_gossip(struct node *n)
 {
 	struct node_worker *w = n->worker;
 	bool listened = n->now_ms < w->listens_until_ms;
 
 	w->listens_until_ms = n->now_ms + NODE_LISTEN_MS;
 	if (!listened && w->followed)
-		ping_member(n, node__member_link(w, w->followed));
+		ping_upstream_host(n, node__find_upstream_conn(w, w->followed));
 }
 
 /* ---- beginning, end and queries --------------------------------------------------------------- */
 
-void node_begin_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
-		       uint64_t now_ms)
+void node_start_as_worker(struct node *n, uint32_t node_id, Gantry__Host *const *members, size_t n_members,
+			  uint64_t now_ms)
 {
 	assert(!n->clog && !n->worker);
 	n->now_ms = n->agent.gone_since_ms = n->membership.requested_ms = now_ms;
 	n->node_id = node_id;
 	n->worker = mem_alloc(sizeof(*n->worker));
 	for (size_t i = 0; i < n_members; i++)
-		add_known_member(n, members[i]);
+		add_upstream_candidate(n, members[i]);
 }
 
 void node__worker_free(struct node *n)
@@ -453,7 +455,7 @@ uint32_t node_upstream_member(const struct node *n)
 	return n->worker ? n->worker->followed : 0;
 }
 
-const Gantry__Host *node_known_member(const struct node *n, size_t i)
+const Gantry__Host *node_upstream_candidate_at(const struct node *n, size_t i)
 {
 	return n->worker && i < n->worker->n_members ? n->worker->members[i].host : NULL;
 }
@@ -461,14 +463,14 @@ const Gantry__Host *node_known_member(const struct node *n, size_t i)
 void node__worker_state_text(const struct node *n, struct buf *out)
 {
 	const struct node_worker *w = n->worker;
-	const struct node_member_link *m = node__member_link(w, w->followed);
+	const struct node_member_link *m = node__find_upstream_conn(w, w->followed);
 	bool any = false;
 
 	for (size_t i = 0; i < w->n_members; i++)
-		any = any || (w->members[i].pong_ms && node__member_responds(n, &w->members[i]));
-	if (node_is_current(n)) {
+		any = any || (w->members[i].pong_ms && node__is_upstream_responsive(n, &w->members[i]));
+	if (node_is_caught_up(n)) {
 		buf_printf(out, "normal");
-	} else if (is_served_by_member(n)) {
+	} else if (has_serving_upstream_host(n)) {
 		buf_printf(out, "syncing: this worker fetches the cluster's state from %s", m->host->name);
 	} else if (any && w->pong && *w->pong->text) {
 		buf_printf(out, "no member serves this worker: %s", w->pong->text);

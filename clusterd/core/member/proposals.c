@@ -44,7 +44,7 @@ struct proposal *proposals_find(struct proposals *ps, uint64_t cookie)
 	return i < ps->n && ps->list[i]->cookie == cookie ? ps->list[i] : NULL;
 }
 
-struct proposal *proposals_after_cookie(struct proposals *ps, uint64_t cookie)
+struct proposal *proposals_next_after_cookie(struct proposals *ps, uint64_t cookie)
 {
 	size_t i = proposal_cookie_position(ps, cookie + 1);
 

@@ -39,7 +39,7 @@ struct proposal *proposals_add(struct proposals *ps);
 /* Returns the proposal with this cookie (borrowed), or NULL. */
 struct proposal *proposals_find(struct proposals *ps, uint64_t cookie);
 /* Returns the proposal with the next larger cookie, or NULL. */
-struct proposal *proposals_after_cookie(struct proposals *ps, uint64_t cookie);
+struct proposal *proposals_next_after_cookie(struct proposals *ps, uint64_t cookie);
 /* Removes the proposal, answers it and frees it. */
 void proposals_complete(struct proposals *ps, struct proposal *p, const Gantry__CommandResult *result);
 /* The same with a status and text. */

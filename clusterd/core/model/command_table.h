@@ -3,210 +3,167 @@
 #pragma once
 
 /* clang-format off */
-/*	    body              field             proposed by          level       concerns  what it does */
+/* body, field, proposed by, level, concerns, what it does */
 #define COMMANDS(ROW) \
 	/* the log, the cluster, hosts */ \
-	ROW(EPOCH_START,      epoch_start,      BY_LOG,              LEVEL_0_2,  ANY,  "beginning an epoch") \
-	ROW(CLUSTER_INIT,     cluster_init,     BY_USER,             LEVEL_0_2,  ANY,  "making the cluster") \
-	ROW(CLUSTER_SET,      cluster_set,      BY_USER,             LEVEL_0_2,  ANY, \
-	    "setting up the cluster") \
-	ROW(CLUSTER_APPLY,    cluster_apply,    BY_USER,             LEVEL_0_2,  ANY, \
-	    "changing the cluster as a file says") \
-	ROW(LEVEL_RAISE,      level_raise,      BY_LEADER,           LEVEL_0_2,  ANY,  "raising the feature level") \
-	ROW(EVENT_NOTE,       event_note,       BY_USER | BY_HOST | BY_LEADER, LEVEL_0_2, NONE, "noting an event") \
-	ROW(HOST_ADMIT,       host_admit,       BY_HOST,             LEVEL_0_2,  ANY, \
-	    "letting a host in") \
-	ROW(HOST_ADD,         host_add,         BY_LEADER,           LEVEL_0_2,  ANY,  "giving a host its vote") \
-	ROW(HOST_REMOVE,      host_remove,      BY_USER | BY_HOST,   LEVEL_0_2,  ANY, "removing a host") \
-	ROW(HOST_ROLE,        host_role,        BY_USER,             LEVEL_0_2,  ANY,  "promoting or demoting a host") \
-	ROW(HOST_DEMOTE,      host_demote,      BY_LEADER,           LEVEL_0_2,  ANY,  "taking a host's vote") \
-	ROW(HOST_STATE,       host_state,       BY_LEADER,           LEVEL_0_2,  ANY,  "changing a host's state") \
-	ROW(HOST_INFO,        host_info,        BY_HOST | BY_LEADER, LEVEL_0_2,  OWN(c->host ? c->host->name : ""), \
+	ROW(EPOCH_START, epoch_start, BY_LOG, LEVEL_0_2, ANY, "beginning an epoch") \
+	ROW(CLUSTER_INIT, cluster_init, BY_USER, LEVEL_0_2, ANY, "making the cluster") \
+	ROW(CLUSTER_SET, cluster_set, BY_USER, LEVEL_0_2, ANY, "setting up the cluster") \
+	ROW(CLUSTER_APPLY, cluster_apply, BY_USER, LEVEL_0_2, ANY, "changing the cluster as a file says") \
+	ROW(FEATURE_LEVEL_RAISE, feature_level_raise, BY_LEADER, LEVEL_0_2, ANY, "raising the feature level") \
+	ROW(EVENT_RECORD, event_record, BY_USER | BY_HOST | BY_LEADER, LEVEL_0_2, NONE, "noting an event") \
+	ROW(HOST_ADMIT, host_admit, BY_HOST, LEVEL_0_2, ANY, "letting a host in") \
+	ROW(HOST_ADD, host_add, BY_LEADER, LEVEL_0_2, ANY, "giving a host its vote") \
+	ROW(HOST_REMOVE, host_remove, BY_USER | BY_HOST, LEVEL_0_2, ANY, "removing a host") \
+	ROW(HOST_ROLE, host_role, BY_USER, LEVEL_0_2, ANY, "promoting or demoting a host") \
+	ROW(HOST_DEMOTE, host_demote, BY_LEADER, LEVEL_0_2, ANY, "taking a host's vote") \
+	ROW(HOST_STATE, host_state, BY_LEADER, LEVEL_0_2, ANY, "changing a host's state") \
+	ROW(HOST_INFO, host_info, BY_HOST | BY_LEADER, LEVEL_0_2, OWN(c->host ? c->host->name : ""), \
 	    "reporting what a host has") \
-	ROW(HOST_MODE,        host_mode,        BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "setting a host's mode") \
-	ROW(DOMAIN_SETTLE,    domain_settle,    BY_LEADER,           LEVEL_0_2,  NONE, \
+	ROW(HOST_MODE, host_mode, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "setting a host's mode") \
+	ROW(DOMAIN_CANCEL_RETURN, domain_cancel_return, BY_LEADER, LEVEL_0_2, NONE, \
 	    "letting a domain stay where it is") \
-	ROW(ROLL_START,       roll_start,       BY_USER,             LEVEL_0_2,  ANY,  "beginning a roll") \
-	ROW(ROLL_STEP,        roll_step,        BY_LEADER,           LEVEL_0_2,  ANY,  "going on with a roll") \
-	ROW(ROLL_CONTROL,     roll_control,     BY_USER | BY_LEADER, LEVEL_0_2,  ANY, \
-	    "pausing, resuming or aborting a roll") \
-	ROW(ROLL_REPORT,      roll_report,      BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting on a host's maintenance") \
+	ROW(ROLL_START, roll_start, BY_USER, LEVEL_0_2, ANY, "beginning a roll") \
+	ROW(ROLL_STEP, roll_step, BY_LEADER, LEVEL_0_2, ANY, "going on with a roll") \
+	ROW(ROLL_CONTROL, roll_control, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "pausing, resuming or aborting a roll") \
+	ROW(ROLL_REPORT, roll_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a host's maintenance") \
 	/* rules */ \
-	ROW(RULE_ADD,         rule_add,         BY_USER,             LEVEL_0_2,  NONE, "adding a rule") \
-	ROW(RULE_DELETE,      rule_delete,      BY_USER,             LEVEL_0_2,  NONE, "deleting a rule") \
-	ROW(LABEL_SET,        label_set,        BY_USER,             LEVEL_0_2,  NONE, "setting labels") \
+	ROW(RULE_CREATE, rule_create, BY_USER, LEVEL_0_2, NONE, "adding a rule") \
+	ROW(RULE_DELETE, rule_delete, BY_USER, LEVEL_0_2, NONE, "deleting a rule") \
+	ROW(LABEL_SET, label_set, BY_USER, LEVEL_0_2, NONE, "setting labels") \
 	/* who may do what */ \
-	ROW(USER_SET,         user_set,         BY_USER,             LEVEL_0_2,  NONE, "setting up a user") \
-	ROW(USER_DELETE,      user_delete,      BY_USER,             LEVEL_0_2,  NONE, "deleting a user") \
-	ROW(ROLE_ADD,         role_add,         BY_USER,             LEVEL_0_2,  NONE, "adding a role") \
-	ROW(ROLE_DELETE,      role_delete,      BY_USER,             LEVEL_0_2,  NONE, "deleting a role") \
-	ROW(GRANT_SET,        grant_set,        BY_USER,             LEVEL_0_2,  NONE, "granting a role") \
-	ROW(FACTOR_ADD,       factor_add,       BY_HOST,             LEVEL_0_2,  NONE, "adding a second factor") \
-	ROW(FACTOR_DELETE,    factor_delete,    BY_HOST,             LEVEL_0_2,  NONE, "deleting a second factor") \
-	ROW(OIDC_SET,         oidc_set,         BY_USER,             LEVEL_0_2,  NONE, "setting the OpenID provider") \
-	ROW(OIDC_REMOVE,      oidc_remove,      BY_USER,             LEVEL_0_2,  NONE, "removing the OpenID provider") \
-	ROW(OIDC_USER,        oidc_user,        BY_HOST,             LEVEL_0_2,  NONE, \
-	    "admitting a user of the OpenID provider") \
-	ROW(TOKEN_ADD,        token_add,        BY_USER,             LEVEL_0_2,  NONE, "making a token") \
-	ROW(TOKEN_DELETE,     token_delete,     BY_USER,             LEVEL_0_2,  NONE, "deleting a token") \
+	ROW(USER_SET, user_set, BY_USER, LEVEL_0_2, NONE, "setting up a user") \
+	ROW(USER_DELETE, user_delete, BY_USER, LEVEL_0_2, NONE, "deleting a user") \
+	ROW(ROLE_CREATE, role_create, BY_USER, LEVEL_0_2, NONE, "adding a role") \
+	ROW(ROLE_DELETE, role_delete, BY_USER, LEVEL_0_2, NONE, "deleting a role") \
+	ROW(GRANT_SET, grant_set, BY_USER, LEVEL_0_2, NONE, "granting a role") \
+	ROW(SECOND_FACTOR_CREATE, second_factor_create, BY_HOST, LEVEL_0_2, NONE, "adding a second factor") \
+	ROW(SECOND_FACTOR_DELETE, second_factor_delete, BY_HOST, LEVEL_0_2, NONE, "deleting a second factor") \
+	ROW(OIDC_SET, oidc_set, BY_USER, LEVEL_0_2, NONE, "setting the OpenID provider") \
+	ROW(OIDC_DELETE, oidc_delete, BY_USER, LEVEL_0_2, NONE, "removing the OpenID provider") \
+	ROW(OIDC_USER_ADMIT, oidc_user_admit, BY_HOST, LEVEL_0_2, NONE, "admitting a user of the OpenID provider") \
+	ROW(TOKEN_CREATE, token_create, BY_USER, LEVEL_0_2, NONE, "making a token") \
+	ROW(TOKEN_DELETE, token_delete, BY_USER, LEVEL_0_2, NONE, "deleting a token") \
 	/* notifications */ \
-	ROW(NOTIFY_ADD,       notify_add,       BY_USER,             LEVEL_0_2,  NONE, "adding a notification target") \
-	ROW(NOTIFY_DELETE,    notify_delete,    BY_USER,             LEVEL_0_2,  NONE, \
-	    "deleting a notification target") \
-	ROW(NOTIFY_QUEUE,     notify_queue,     BY_HOST,             LEVEL_0_2,  NONE, "queueing a notification") \
-	ROW(NOTIFY_SENT,      notify_sent,      BY_HOST,             LEVEL_0_2,  NONE, "reporting on a notification") \
+	ROW(NOTIFY_TARGET_CREATE, notify_target_create, BY_USER, LEVEL_0_2, NONE, "adding a notification target") \
+	ROW(NOTIFY_TARGET_DELETE, notify_target_delete, BY_USER, LEVEL_0_2, NONE, "deleting a notification target") \
+	ROW(NOTIFY_QUEUE, notify_queue, BY_HOST, LEVEL_0_2, NONE, "queueing a notification") \
+	ROW(NOTIFY_SENT, notify_sent, BY_HOST, LEVEL_0_2, NONE, "reporting on a notification") \
 	/* high availability */ \
-	ROW(FENCE_SET,        fence_set,        BY_USER,             LEVEL_0_2,  ANY, \
-	    "setting a host's fence devices") \
-	ROW(FENCE_CONFIRM,    fence_confirm,    BY_USER,             LEVEL_0_2,  ANY, \
-	    "confirming that a host is off") \
-	ROW(FENCE_RUN,        fence_run,        BY_USER,             LEVEL_0_2,  ANY,  "fencing a host") \
-	ROW(HA_SET,           ha_set,           BY_USER,             LEVEL_0_2,  NAMED(c->domain), \
-	    "setting a domain's HA policy") \
-	ROW(HA_ARM,           ha_arm,           BY_USER | BY_LEADER, LEVEL_0_2,  ANY, \
-	    "turning automatic action on or off") \
-	ROW(DOMAIN_PLACE,     domain_place,     BY_LEADER,           LEVEL_0_2,  UUID(c->uuid), "placing a domain") \
-	ROW(DOMAIN_WAIT,      domain_wait,      BY_LEADER,           LEVEL_0_2,  NONE, \
-	    "letting a domain wait for a host") \
-	ROW(DOMAIN_EVICT,     domain_evict,     BY_LEADER,           LEVEL_0_2,  ANY, \
-	    "evicting a domain") \
+	ROW(FENCE_SET, fence_set, BY_USER, LEVEL_0_2, ANY, "setting a host's fence devices") \
+	ROW(FENCE_CONFIRM, fence_confirm, BY_USER, LEVEL_0_2, ANY, "confirming that a host is off") \
+	ROW(FENCE_RUN, fence_run, BY_USER, LEVEL_0_2, ANY, "fencing a host") \
+	ROW(HA_SET, ha_set, BY_USER, LEVEL_0_2, NAMED(c->domain), "setting a domain's HA policy") \
+	ROW(HA_ARM, ha_arm, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "turning automatic action on or off") \
+	ROW(DOMAIN_PLACE, domain_place, BY_LEADER, LEVEL_0_2, UUID(c->uuid), "placing a domain") \
+	ROW(DOMAIN_WAIT, domain_wait, BY_LEADER, LEVEL_0_2, NONE, "letting a domain wait for a host") \
+	ROW(DOMAIN_EVICT, domain_evict, BY_LEADER, LEVEL_0_2, ANY, "evicting a domain") \
 	/* storage */ \
-	ROW(POOL_ADD,         pool_add,         BY_USER,             LEVEL_0_2,  ANY, \
-	    "adding a pool") \
-	ROW(POOL_DISK,        pool_disk,        BY_HOST,             LEVEL_0_2,  ANY,  "reporting a pool's disk") \
-	ROW(POOL_MARK,        pool_mark,        BY_HOST,             LEVEL_0_2,  ANY,  "reporting a pool's mark") \
-	ROW(POOL_REMOVE,      pool_remove,      BY_USER,             LEVEL_0_2,  ANY,  "removing a pool") \
-	ROW(NETWORK_ADD,      network_add,      BY_USER,             LEVEL_0_2,  ANY,  "adding a network") \
-	ROW(NETWORK_REMOVE,   network_remove,   BY_USER,             LEVEL_0_2,  ANY,  "removing a network") \
-	ROW(NETWORK_GATEWAY,  network_gateway,  BY_LEADER,           LEVEL_0_2,  ANY,  "choosing a network's gateway") \
-	ROW(FIREWALL_ADD,     firewall_add,     BY_USER,             LEVEL_0_2,  ANY,  "adding a firewall rule") \
-	ROW(FIREWALL_REMOVE,  firewall_remove,  BY_USER,             LEVEL_0_2,  ANY,  "removing a firewall rule") \
-	ROW(FIREWALL_USE,     firewall_use,     BY_USER,             LEVEL_0_2,  ANY, \
-	    "choosing the domains of a rule set") \
-	ROW(FIREWALL_SET,     firewall_set,     BY_USER,             LEVEL_0_2,  ANY,  "replacing a rule set") \
-	ROW(FIREWALL_DELETE,  firewall_delete,  BY_USER,             LEVEL_0_2,  ANY,  "deleting a rule set") \
-	ROW(DEVICE_ADD,       device_add,       BY_USER,             LEVEL_0_2,  NONE, "naming a device") \
-	ROW(DEVICE_REMOVE,    device_remove,    BY_USER,             LEVEL_0_2,  NONE, "removing a device's name") \
+	ROW(POOL_CREATE, pool_create, BY_USER, LEVEL_0_2, ANY, "adding a pool") \
+	ROW(POOL_DISK_REPORT, pool_disk_report, BY_HOST, LEVEL_0_2, ANY, "reporting a pool's disk") \
+	ROW(POOL_MARK_REPORT, pool_mark_report, BY_HOST, LEVEL_0_2, ANY, "reporting a pool's mark") \
+	ROW(POOL_DELETE, pool_delete, BY_USER, LEVEL_0_2, ANY, "removing a pool") \
+	ROW(NETWORK_CREATE, network_create, BY_USER, LEVEL_0_2, ANY, "adding a network") \
+	ROW(NETWORK_DELETE, network_delete, BY_USER, LEVEL_0_2, ANY, "removing a network") \
+	ROW(NETWORK_GATEWAY, network_gateway, BY_LEADER, LEVEL_0_2, ANY, "choosing a network's gateway") \
+	ROW(FIREWALL_RULE_CREATE, firewall_rule_create, BY_USER, LEVEL_0_2, ANY, "adding a firewall rule") \
+	ROW(FIREWALL_RULE_DELETE, firewall_rule_delete, BY_USER, LEVEL_0_2, ANY, "removing a firewall rule") \
+	ROW(FIREWALL_ASSIGN, firewall_assign, BY_USER, LEVEL_0_2, ANY, "choosing the domains of a rule set") \
+	ROW(FIREWALL_SET, firewall_set, BY_USER, LEVEL_0_2, ANY, "replacing a rule set") \
+	ROW(FIREWALL_DELETE, firewall_delete, BY_USER, LEVEL_0_2, ANY, "deleting a rule set") \
+	ROW(DEVICE_MAPPING_CREATE, device_mapping_create, BY_USER, LEVEL_0_2, NONE, "naming a device") \
+	ROW(DEVICE_MAPPING_DELETE, device_mapping_delete, BY_USER, LEVEL_0_2, NONE, "removing a device's name") \
 	/* a copy is made where its source is */ \
-	ROW(VOLUME_CREATE,    volume_create,    BY_USER,             LEVEL_0_2, \
+	ROW(VOLUME_CREATE, volume_create, BY_USER, LEVEL_0_2, \
 	    c->volume && !*c->volume->copy_of ? OWN(c->volume->host) : ANY, "creating a volume") \
-	ROW(VOLUME_DELETE,    volume_delete,    BY_USER,             LEVEL_0_2,  ANY,  "deleting a volume") \
-	ROW(VOLUME_ADOPT,     volume_adopt,     BY_USER,             LEVEL_0_2,  ANY,  "adopting a volume") \
-	ROW(VOLUME_TAKE_OVER, volume_take_over, BY_LEADER,           LEVEL_0_2,  ANY, \
-	    "taking over a dead host's volume") \
-	ROW(VOLUME_MOVE,      volume_move,      BY_USER,             LEVEL_0_2,  ANY,  "moving a volume") \
-	ROW(VOLUME_MOVED,     volume_moved,     BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting on a volume that moves") \
-	ROW(VOLUME_RESIZE,    volume_resize,    BY_USER,             LEVEL_0_2,  ANY,  "resizing a volume") \
-	ROW(VOLUME_EXPORT,    volume_export,    BY_USER,             LEVEL_0_2,  ANY,  "exporting a volume") \
-	ROW(VOLUME_REPORT,    volume_report,    BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting on a volume") \
-	ROW(SECONDARY_STATE,  secondary_state,  BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting on the other replica of a volume") \
-	ROW(SECONDARY_PLACE,  secondary_place,  BY_LEADER,           LEVEL_0_2,  ANY, \
-	    "choosing a host for the replica of a volume") \
-	ROW(REPLICATION_SET,  replication_set,  BY_USER,             LEVEL_0_2,  ANY, \
-	    "replicating a domain to another host") \
-	ROW(REPLICATION_DELETE, replication_delete, BY_USER,         LEVEL_0_2,  ANY,  "deleting a domain's replica") \
-	ROW(REPLICATION_PROMOTE, replication_promote, BY_USER,       LEVEL_0_2,  ANY,  "promoting a replica") \
-	ROW(REPLICATION_REPORT, replication_report, BY_HOST,         LEVEL_0_2,  ANY, \
-	    "reporting on a domain's replica") \
+	ROW(VOLUME_DELETE, volume_delete, BY_USER, LEVEL_0_2, ANY, "deleting a volume") \
+	ROW(VOLUME_ADOPT, volume_adopt, BY_USER, LEVEL_0_2, ANY, "adopting a volume") \
+	ROW(VOLUME_TAKE_OVER, volume_take_over, BY_LEADER, LEVEL_0_2, ANY, "taking over a dead host's volume") \
+	ROW(VOLUME_MOVE, volume_move, BY_USER, LEVEL_0_2, ANY, "moving a volume") \
+	ROW(VOLUME_MOVED, volume_moved, BY_HOST, LEVEL_0_2, ANY, "reporting on a volume that moves") \
+	ROW(VOLUME_RESIZE, volume_resize, BY_USER, LEVEL_0_2, ANY, "resizing a volume") \
+	ROW(VOLUME_EXPORT, volume_export, BY_USER, LEVEL_0_2, ANY, "exporting a volume") \
+	ROW(VOLUME_REPORT, volume_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a volume") \
+	ROW(SECONDARY_STATE, secondary_state, BY_HOST, LEVEL_0_2, ANY, "reporting on the other replica of a volume") \
+	ROW(REPLICA_PLACE, replica_place, BY_LEADER, LEVEL_0_2, ANY, "choosing a host for the replica of a volume") \
+	ROW(REPLICATION_SET, replication_set, BY_USER, LEVEL_0_2, ANY, "replicating a domain to another host") \
+	ROW(REPLICATION_DELETE, replication_delete, BY_USER, LEVEL_0_2, ANY, "deleting a domain's replica") \
+	ROW(REPLICATION_PROMOTE, replication_promote, BY_USER, LEVEL_0_2, ANY, "promoting a replica") \
+	ROW(REPLICATION_REPORT, replication_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a domain's replica") \
 	/* domains */ \
-	ROW(DOMAIN_CREATE,    domain_create,    BY_USER, \
-	    specs_level(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
-	ROW(DOMAIN_CLONE,     domain_clone,     BY_USER, \
-	    specs_level(LEVEL_0_2, c->clones, c->n_clones), ANY, "cloning a domain") \
-	ROW(TEMPLATE_CREATE,  template_create,  BY_USER,             specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
-	    "making a template") \
-	ROW(DOMAIN_UNDEFINE,  domain_undefine,  BY_USER,             LEVEL_0_2,  ANY,  "undefining a domain") \
-	ROW(DOMAIN_START,     domain_start,     BY_USER | BY_LEADER, LEVEL_0_2,  NAMED(c->domain), \
-	    "starting a domain") \
-	ROW(DOMAIN_GOAL,      domain_goal,      BY_USER | BY_LEADER, LEVEL_0_2,  NAMED(c->domain), \
+	ROW(DOMAIN_CREATE, domain_create, BY_USER, specs_level(LEVEL_0_2, &c->spec, 1), NONE, "creating a domain") \
+	ROW(DOMAIN_CLONE, domain_clone, BY_USER, specs_level(LEVEL_0_2, c->clones, c->n_clones), ANY, \
+	    "cloning a domain") \
+	ROW(TEMPLATE_CREATE, template_create, BY_USER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, "making a template") \
+	ROW(DOMAIN_UNDEFINE, domain_undefine, BY_USER, LEVEL_0_2, ANY, "undefining a domain") \
+	ROW(DOMAIN_START, domain_start, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain), "starting a domain") \
+	ROW(DOMAIN_GOAL, domain_goal, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain), \
 	    "stopping, pausing or resuming a domain") \
-	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER,             LEVEL_0_2,  ANY, \
-	    "choosing a domain's next host") \
-	ROW(DOMAIN_RENAME,    domain_rename,    BY_USER,             LEVEL_0_2,  ANY,  "renaming a domain") \
-	ROW(DOMAIN_EDIT,      domain_edit,      BY_USER, \
-	    specs_level(LEVEL_0_2, &c->spec, 1), ANY, "editing a domain") \
-	ROW(DOMAIN_CHANGE,    domain_change,    BY_USER,             LEVEL_0_2,  ANY, \
-	    "changing a domain") \
-	ROW(DOMAIN_CHANGED,   domain_changed,   BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting a domain's change") \
-	ROW(DOMAIN_PIN,       domain_pin,       BY_USER,             LEVEL_0_2,  ANY,  "pinning a domain's vCPUs") \
-	ROW(DOMAIN_SCHED,     domain_sched,     BY_USER,             LEVEL_0_2,  ANY, \
-	    "setting a domain's share of CPUs") \
-	ROW(DOMAIN_REPORT,    domain_report,    BY_HOST,             LEVEL_0_2, \
-	    is_own_host(a, c->host) ? CONCERNS_HOST : UUID(c->uuid), "reporting a domain's state") \
-	ROW(GUEST_RESTARTED,  guest_restarted,  BY_HOST,             LEVEL_0_2,  NONE, \
-	    "reporting that a guest restarted") \
-	ROW(DATA_SET,         data_set,         BY_USER,             LEVEL_0_2,  NAMED(c->domain), \
-	    "setting a domain's data") \
-	ROW(DATA_REPORT,      data_report,      BY_HOST,             LEVEL_0_2,  UUID(c->uuid), \
+	ROW(DOMAIN_NEXT_HOST, domain_next_host, BY_USER, LEVEL_0_2, ANY, "choosing a domain's next host") \
+	ROW(DOMAIN_RENAME, domain_rename, BY_USER, LEVEL_0_2, ANY, "renaming a domain") \
+	ROW(DOMAIN_EDIT, domain_edit, BY_USER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, "editing a domain") \
+	ROW(DOMAIN_CHANGE, domain_change, BY_USER, LEVEL_0_2, ANY, "changing a domain") \
+	ROW(DOMAIN_CHANGED, domain_changed, BY_HOST, LEVEL_0_2, ANY, "reporting a domain's change") \
+	ROW(DOMAIN_PIN, domain_pin, BY_USER, LEVEL_0_2, ANY, "pinning a domain's vCPUs") \
+	ROW(DOMAIN_SCHED, domain_sched, BY_USER, LEVEL_0_2, ANY, "setting a domain's share of CPUs") \
+	ROW(DOMAIN_REPORT, domain_report, BY_HOST, LEVEL_0_2, is_own_host(a, c->host) ? CONCERNS_HOST : UUID(c->uuid), \
+	    "reporting a domain's state") \
+	ROW(GUEST_RESTARTED, guest_restarted, BY_HOST, LEVEL_0_2, NONE, "reporting that a guest restarted") \
+	ROW(XENSTORE_DATA_SET, xenstore_data_set, BY_USER, LEVEL_0_2, NAMED(c->domain), "setting a domain's data") \
+	ROW(XENSTORE_DATA_REPORT, xenstore_data_report, BY_HOST, LEVEL_0_2, UUID(c->uuid), \
 	    "reporting a domain's data") \
-	ROW(DATA_REQUEST,     data_request,     BY_HOST,             LEVEL_0_2,  ANY, \
+	ROW(XENSTORE_DOMAIN_REQUEST, xenstore_domain_request, BY_HOST, LEVEL_0_2, ANY, \
 	    "changing a domain through XenStore") \
 	/* tasks, migrations */ \
-	ROW(MIGRATE_START,    migrate_start,    BY_USER | BY_LEADER, LEVEL_0_2, \
-	    NAMED(c->domain) ? ANY : NONE, "migrating a domain") \
-	ROW(MIGRATE_COMMIT,   migrate_commit,   BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
-	    "committing a migration") \
-	ROW(MIGRATE_ABORT,    migrate_abort,    BY_HOST | BY_LEADER, LEVEL_0_2,  TASK_ID(c->task_id), \
-	    "aborting a migration") \
-	ROW(MIGRATE_LOST,     migrate_lost,     BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
+	ROW(MIGRATE_START, migrate_start, BY_USER | BY_LEADER, LEVEL_0_2, NAMED(c->domain) ? ANY : NONE, \
+	    "migrating a domain") \
+	ROW(MIGRATE_COMMIT, migrate_commit, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), "committing a migration") \
+	ROW(MIGRATE_ABORT, migrate_abort, BY_HOST | BY_LEADER, LEVEL_0_2, TASK_ID(c->task_id), "aborting a migration") \
+	ROW(MIGRATE_GUEST_LOST, migrate_guest_lost, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), \
 	    "reporting a guest lost in post-copy") \
-	ROW(TASK_STAGE,       task_stage,       BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
-	    "reporting a task's progress") \
-	ROW(TASK_DONE,        task_done,        BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
-	    "ending a task") \
-	ROW(TASK_CANCEL,      task_cancel,      BY_USER,             LEVEL_0_2,  TASK_ID(c->task_id), \
-	    "cancelling a task") \
+	ROW(TASK_STAGE, task_stage, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), "reporting a task's progress") \
+	ROW(TASK_DONE, task_done, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), "ending a task") \
+	ROW(TASK_CANCEL, task_cancel, BY_USER, LEVEL_0_2, TASK_ID(c->task_id), "cancelling a task") \
 	/* other clusters */ \
-	ROW(PEER_ADD,         peer_add,         BY_USER,             LEVEL_0_2,  ANY,  "adding a peer cluster") \
-	ROW(PEER_ALLOW,       peer_allow,       BY_HOST,             LEVEL_0_2,  ANY,  "allowing a peer cluster") \
-	ROW(PEER_DELETE,      peer_delete,      BY_USER,             LEVEL_0_2,  ANY,  "deleting a peer cluster") \
-	ROW(PEER_REQUEST,         peer_request,         BY_HOST,             LEVEL_0_2,  ANY, \
-	    "taking a request of a peer cluster") \
-	ROW(PEER_RELEASE,     peer_release,     BY_HOST,             LEVEL_0_2,  TASK_ID(c->task_id), \
+	ROW(PEER_CLUSTER_CREATE, peer_cluster_create, BY_USER, LEVEL_0_2, ANY, "adding a peer cluster") \
+	ROW(PEER_CLUSTER_ALLOW, peer_cluster_allow, BY_HOST, LEVEL_0_2, ANY, "allowing a peer cluster") \
+	ROW(PEER_CLUSTER_DELETE, peer_cluster_delete, BY_USER, LEVEL_0_2, ANY, "deleting a peer cluster") \
+	ROW(PEER_REQUEST, peer_request, BY_HOST, LEVEL_0_2, ANY, "taking a request of a peer cluster") \
+	ROW(PEER_DOMAIN_HANDOVER, peer_domain_handover, BY_HOST, LEVEL_0_2, TASK_ID(c->task_id), \
 	    "releasing a domain to a peer cluster") \
-	ROW(PEER_REPLY,      peer_reply,      BY_HOST,             LEVEL_0_2,  ANY, \
-	    "taking an answer of a peer cluster") \
-	ROW(PEER_RESOLVE,     peer_resolve,     BY_USER,             LEVEL_0_2,  ANY,  "resolving a domain in doubt") \
+	ROW(PEER_REPLY, peer_reply, BY_HOST, LEVEL_0_2, ANY, "taking an answer of a peer cluster") \
+	ROW(PEER_MIGRATION_RESOLVE, peer_migration_resolve, BY_USER, LEVEL_0_2, ANY, "resolving a domain in doubt") \
 	/* saved images, snapshots */ \
-	ROW(DOMAIN_SAVE,      domain_save,      BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "saving a domain") \
-	ROW(DOMAIN_RESTORE,   domain_restore,   BY_USER,             specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
-	    "restoring a domain") \
-	ROW(IMAGE_REPORT,     image_report,     BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a saved image") \
-	ROW(IMAGE_USE,        image_use,        BY_HOST,             LEVEL_0_2,  ANY,  "using up a saved image") \
-	ROW(IMAGE_REMOVE,     image_remove,     BY_USER,             LEVEL_0_2,  ANY,  "removing a saved image") \
-	ROW(IMAGE_GONE,       image_gone,       BY_HOST,             LEVEL_0_2,  ANY, \
-	    "reporting that a saved image is gone") \
-	ROW(SNAPSHOT_CREATE,  snapshot_create,  BY_USER,             LEVEL_0_2,  ANY,  "taking a snapshot") \
-	ROW(SNAPSHOT_REVERT,  snapshot_revert,  BY_USER,             LEVEL_0_2,  ANY,  "going back to a snapshot") \
-	ROW(SNAPSHOT_DELETE,  snapshot_delete,  BY_USER,             LEVEL_0_2,  ANY,  "deleting a snapshot") \
-	ROW(SNAPSHOT_REPORT,  snapshot_report,  BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a snapshot") \
+	ROW(DOMAIN_SAVE, domain_save, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "saving a domain") \
+	ROW(DOMAIN_RESTORE, domain_restore, BY_USER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, "restoring a domain") \
+	ROW(IMAGE_REPORT, image_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a saved image") \
+	ROW(SAVED_IMAGE_CONSUME, saved_image_consume, BY_HOST, LEVEL_0_2, ANY, "using up a saved image") \
+	ROW(SAVED_IMAGE_DELETE, saved_image_delete, BY_USER, LEVEL_0_2, ANY, "removing a saved image") \
+	ROW(SAVED_IMAGE_DELETED, saved_image_deleted, BY_HOST, LEVEL_0_2, ANY, "reporting that a saved image is gone") \
+	ROW(SNAPSHOT_CREATE, snapshot_create, BY_USER, LEVEL_0_2, ANY, "taking a snapshot") \
+	ROW(SNAPSHOT_REVERT, snapshot_revert, BY_USER, LEVEL_0_2, ANY, "going back to a snapshot") \
+	ROW(SNAPSHOT_DELETE, snapshot_delete, BY_USER, LEVEL_0_2, ANY, "deleting a snapshot") \
+	ROW(SNAPSHOT_REPORT, snapshot_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a snapshot") \
 	/* backups */ \
-	ROW(REPOSITORY_ADD,   repository_add,   BY_USER,             LEVEL_0_2,  ANY,  "adding a repository") \
-	ROW(REPOSITORY_REMOVE, repository_remove, BY_USER,           LEVEL_0_2,  ANY,  "removing a repository") \
-	ROW(BACKUP_CREATE,    backup_create,    BY_USER | BY_LEADER, LEVEL_0_2,  ANY,  "backing up a domain") \
-	ROW(BACKUP_RESTORE,   backup_restore,   BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
+	ROW(REPOSITORY_CREATE, repository_create, BY_USER, LEVEL_0_2, ANY, "adding a repository") \
+	ROW(REPOSITORY_DELETE, repository_delete, BY_USER, LEVEL_0_2, ANY, "removing a repository") \
+	ROW(BACKUP_CREATE, backup_create, BY_USER | BY_LEADER, LEVEL_0_2, ANY, "backing up a domain") \
+	ROW(BACKUP_RESTORE, backup_restore, BY_USER | BY_LEADER, specs_level(LEVEL_0_2, &c->spec, 1), ANY, \
 	    "restoring a backup") \
-	ROW(BACKUP_REPORT,    backup_report,    BY_HOST,             LEVEL_0_2,  ANY,  "reporting on a backup") \
-	ROW(BACKUP_DELETED,   backup_deleted,   BY_HOST,             LEVEL_0_2,  NONE, "deleting a backup") \
-	ROW(BACKUP_COUNTED,   backup_counted,   BY_HOST,             LEVEL_0_2,  NONE, "counting backups") \
-	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST,   LEVEL_0_2,  ANY,  "collecting garbage") \
-	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER,       LEVEL_0_2,  ANY,  "syncing a repository") \
-	ROW(REPOSITORY_SYNC,  repository_sync,  BY_USER,             LEVEL_0_2,  NONE, "syncing a repository now") \
-	ROW(REPOSITORY_SYNCED, repository_synced, BY_HOST,           LEVEL_0_2,  ANY,  "reporting on a sync") \
-	ROW(BACKUP_PLAN_SET,  backup_plan_set,  BY_USER,             LEVEL_0_2,  NONE, "setting a plan of backups") \
-	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, BY_USER,         LEVEL_0_2,  NONE, "deleting a plan of backups") \
-	ROW(OBJECTIVE_SET,    objective_set,    BY_USER,             LEVEL_0_2,  NONE, "setting a recovery objective") \
-	ROW(OBJECTIVE_DELETE, objective_delete, BY_USER,             LEVEL_0_2,  NONE, \
-	    "deleting a recovery objective") \
-	ROW(OBJECTIVE_NOTE,   objective_note,   BY_LEADER,           LEVEL_0_2,  NONE, \
+	ROW(BACKUP_REPORT, backup_report, BY_HOST, LEVEL_0_2, ANY, "reporting on a backup") \
+	ROW(BACKUP_DELETED, backup_deleted, BY_HOST, LEVEL_0_2, NONE, "deleting a backup") \
+	ROW(BACKUP_COUNTED, backup_counted, BY_HOST, LEVEL_0_2, NONE, "counting backups") \
+	ROW(REPOSITORY_GC_STARTED, repository_gc_started, BY_HOST, LEVEL_0_2, ANY, "collecting garbage") \
+	ROW(REPOSITORY_SYNC_SET, repository_sync_set, BY_USER, LEVEL_0_2, ANY, "syncing a repository") \
+	ROW(REPOSITORY_SYNC, repository_sync, BY_USER, LEVEL_0_2, NONE, "syncing a repository now") \
+	ROW(REPOSITORY_SYNCED, repository_synced, BY_HOST, LEVEL_0_2, ANY, "reporting on a sync") \
+	ROW(BACKUP_PLAN_SET, backup_plan_set, BY_USER, LEVEL_0_2, NONE, "setting a plan of backups") \
+	ROW(BACKUP_PLAN_DELETE, backup_plan_delete, BY_USER, LEVEL_0_2, NONE, "deleting a plan of backups") \
+	ROW(OBJECTIVE_SET, objective_set, BY_USER, LEVEL_0_2, NONE, "setting a recovery objective") \
+	ROW(OBJECTIVE_DELETE, objective_delete, BY_USER, LEVEL_0_2, NONE, "deleting a recovery objective") \
+	ROW(OBJECTIVE_REPORT, objective_report, BY_LEADER, LEVEL_0_2, NONE, \
 	    "noting whether a recovery objective is met") \
-	ROW(RESTORE_TEST_BEGIN, restore_test_begin, BY_LEADER,       LEVEL_0_2,  NONE, "starting a restore test") \
-	ROW(RESTORE_TEST_END, restore_test_end, BY_HOST | BY_LEADER, LEVEL_0_2,  NONE, "ending a restore test") \
-	ROW(RESTORE_TEST_DROP, restore_test_drop, BY_LEADER,         LEVEL_0_2,  ANY, \
-	    "deleting the domain of a restore test")
+	ROW(RESTORE_TEST_BEGIN, restore_test_begin, BY_LEADER, LEVEL_0_2, NONE, "starting a restore test") \
+	ROW(RESTORE_TEST_END, restore_test_end, BY_HOST | BY_LEADER, LEVEL_0_2, NONE, "ending a restore test") \
+	ROW(RESTORE_TEST_DROP, restore_test_drop, BY_LEADER, LEVEL_0_2, ANY, "deleting the domain of a restore test")
 /* clang-format on */

@@ -18,8 +18,8 @@ struct goals_sent {
 };
 
 /* Returns the goals if they differ from those that were sent, and records them as sent; otherwise NULL. Clears the
- * model's marks. Owner: caller, model_goals_view_free(). */
-Gantry__AgentGoals *goals_sent_update(struct goals_sent *sent, struct model *m, const char *host);
+ * model's marks. Owner: caller, model_borrowed_goals_free(). */
+Gantry__AgentGoals *goals_sent_pack_if_changed(struct goals_sent *sent, struct model *m, const char *host);
 /* Returns whether the domains' goals are those that were sent, regardless of the marks. For tests. */
 bool goals_sent_are_in_sync(const struct goals_sent *sent, const struct model *m, const char *host);
 void goals_sent_clear(struct goals_sent *sent);

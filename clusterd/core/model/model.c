@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "clusterd/core/model/hosts/hosts_internal.h"
-#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/bitset.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/hash_table.h"
 #include "lib/base/uuid.h"
@@ -25,7 +25,7 @@ uint32_t model_max_feature_level(const struct model *m)
 void model_init(struct model *m)
 {
 	*m = (struct model){.state = PB_NEW(Gantry__ClusterModel, gantry__cluster_model__init),
-			    .use = model__allocation_new(),
+			    .use = model__resource_accounting_new(),
 			    .index = model__index_new()};
 	m->state->format = LEVEL_OLDEST;
 	m->state->next_task_id = 1;
@@ -35,7 +35,7 @@ void model_init(struct model *m)
 
 void model_free(struct model *m)
 {
-	model__requests_free(m);
+	model__request_cache_free(m);
 	free(m->use);
 	m->use = NULL;
 	model__index_free(m->index);
@@ -54,7 +54,7 @@ void model_serialize(const struct model *m, struct buf *out)
 
 Gantry__Host *model_host(const struct model *m, const char *name)
 {
-	size_t at = model_host_position(m, name);
+	size_t at = model_host_array_index(m, name);
 
 	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
 }
@@ -71,7 +71,7 @@ Gantry__Domain *model_domain(const struct model *m, const char *key)
 	if (d || model_str_empty(key) || !isdigit((unsigned char)*key))
 		return d;
 	id = strtoul(key, &end, 10);
-	at = *end || id > UINT32_MAX ? m->state->n_domains : model_domain_position(m, (uint32_t)id);
+	at = *end || id > UINT32_MAX ? m->state->n_domains : model_domain_array_index(m, (uint32_t)id);
 	return at < m->state->n_domains ? m->state->domains[at] : NULL;
 }
 
@@ -88,7 +88,7 @@ static int compare_volumes(const Gantry__Volume *v, const char *pool, const char
 	return strcmp(v->pool, pool) ?: strcmp(v->name, name);
 }
 
-size_t model__volume_position(const struct model *m, const char *pool, const char *name)
+size_t model__volume_lower_bound(const struct model *m, const char *pool, const char *name)
 {
 	size_t low = 0, high = m->state->n_volumes;
 
@@ -107,7 +107,7 @@ static void mark_volume_dirty(const struct model *m, size_t at);
 
 Gantry__Volume *model_volume(const struct model *m, const char *pool, const char *name)
 {
-	size_t at = model__volume_position(m, pool, name);
+	size_t at = model__volume_lower_bound(m, pool, name);
 
 	if (at == m->state->n_volumes || compare_volumes(m->state->volumes[at], pool, name) != 0)
 		return NULL;
@@ -135,7 +135,7 @@ bool model__name_ok(const char *name)
 	return true;
 }
 
-bool model__list_has_token(const char *list, const char *token)
+bool model__space_separated_list_has(const char *list, const char *token)
 {
 	size_t len = strlen(token);
 
@@ -145,7 +145,7 @@ bool model__list_has_token(const char *list, const char *token)
 	return false;
 }
 
-int model__domain_name_check(struct model_apply *a, const char *name)
+int model__refuse_id_like_domain_name(struct model_apply *a, const char *name)
 {
 	if (name[strspn(name, "0123456789")] && !uuid_is_valid(name))
 		return 0;
@@ -239,7 +239,7 @@ void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, con
 
 /* ---- applying ------------------------------------------------------------- */
 
-int model__event_note(struct model_apply *a, const Gantry__CmdEventNote *c)
+int model__event_record(struct model_apply *a, const Gantry__CmdEventRecord *c)
 {
 	if (model_str_empty(c->kind) || strlen(c->kind) > LIMIT_NAME_CHARS || strlen(c->subject) > LIMIT_NAME_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA), "a note needs a kind and a subject of at most %d characters",
@@ -328,9 +328,9 @@ static void clear_model_index(struct model_index *x)
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_free(&x->positions[i]);
 	for (size_t i = 0; i < MODEL_SETS; i++)
-		marks_free(&x->sets[i]);
+		bitset_free(&x->sets[i]);
 	for (size_t i = 0; i < x->n_hosts; i++)
-		marks_free(&x->on[i]);
+		bitset_free(&x->on[i]);
 	free(x->on);
 	free(x->volumes_of);
 	*x = (struct model_index){.watch = x->watch, .layout = x->layout + 1};
@@ -361,19 +361,19 @@ static void model_index_add(struct model_index *x, enum by by, size_t at)
 	hash_table_add(&x->positions[by], hash_string(model_index_key(x->s, by, at)))->position = at;
 }
 
-static bool is_domain_index_set(enum model_set set)
+static bool is_subset_of_domains(enum model_set set)
 {
 	return set < MODEL_SET_VOLUMES;
 }
 
-static bool is_volume_index_set(enum model_set set)
+static bool is_subset_of_volumes(enum model_set set)
 {
 	return set == MODEL_SET_VOLUMES || set == MODEL_SET_LINKED;
 }
 
 static size_t size_of_model_list(const Gantry__ClusterModel *s, enum model_set set)
 {
-	return is_domain_index_set(set) ? s->n_domains : is_volume_index_set(set) ? s->n_volumes : s->n_tasks;
+	return is_subset_of_domains(set) ? s->n_domains : is_subset_of_volumes(set) ? s->n_volumes : s->n_tasks;
 }
 
 static void build_model_index(struct model_index *x, const Gantry__ClusterModel *s)
@@ -388,10 +388,10 @@ static void build_model_index(struct model_index *x, const Gantry__ClusterModel 
 	for (size_t i = 0; i < BY_KINDS; i++)
 		hash_table_reserve(&x->positions[i], i == BY_HOST ? 2 * s->n_hosts : x->capacity);
 	for (size_t i = 0; i < MODEL_SETS; i++)
-		marks_fill(&x->sets[i], size_of_model_list(s, i));
+		bitset_set_first_n(&x->sets[i], size_of_model_list(s, i));
 	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->state != TASK(RUNNING))
-			marks_remove(&x->sets[MODEL_SET_RUNNING], i);
+			bitset_unset(&x->sets[MODEL_SET_RUNNING], i);
 	x->on = mem_alloc(s->n_hosts * sizeof(*x->on));
 	x->volumes_of = mem_alloc(x->capacity * sizeof(*x->volumes_of));
 	for (size_t i = 0; i < s->n_domains; i++) {
@@ -415,9 +415,9 @@ static inline struct model_index *get_model_index(const struct model *m)
 
 static void mark_domain_dirty(struct model_index *x, size_t at)
 {
-	for (enum model_set i = 0; is_domain_index_set(i); i++)
+	for (enum model_set i = 0; is_subset_of_domains(i); i++)
 		if (i != MODEL_SET_NEW_TO_GOALS || !MUTANT(change_not_reported))
-			marks_add(&x->sets[i], at);
+			bitset_set(&x->sets[i], at);
 }
 
 void model__index_domain_added(const struct model *m)
@@ -456,7 +456,7 @@ static size_t model_index_lookup(const struct model *m, enum by by, const char *
 	return n;
 }
 
-size_t model_host_position(const struct model *m, const char *name)
+size_t model_host_array_index(const struct model *m, const char *name)
 {
 	return model_index_lookup(m, BY_HOST, name, m->state->n_hosts);
 }
@@ -477,17 +477,17 @@ Gantry__Domain *model__domain_by_name(const struct model *m, const char *name)
 
 typedef uint64_t id_fn(const Gantry__ClusterModel *s, size_t at);
 
-static uint64_t host_id_at(const Gantry__ClusterModel *s, size_t at)
+static uint64_t host_id_at_index(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->hosts[at]->node_id;
 }
 
-static uint64_t domain_id_at(const Gantry__ClusterModel *s, size_t at)
+static uint64_t domain_id_at_index(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->domains[at]->id;
 }
 
-static uint64_t task_id_at(const Gantry__ClusterModel *s, size_t at)
+static uint64_t task_id_at_index(const Gantry__ClusterModel *s, size_t at)
 {
 	return s->tasks[at]->id;
 }
@@ -514,28 +514,28 @@ static inline size_t find_sorted_id_position(const Gantry__ClusterModel *s, id_f
 	return id_at(s, low) == id ? low : n;
 }
 
-Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id)
+Gantry__Host *model_host_by_node_id(const struct model *m, uint32_t node_id)
 {
-	size_t at = find_sorted_id_position(m->state, host_id_at, m->state->n_hosts, node_id);
+	size_t at = find_sorted_id_position(m->state, host_id_at_index, m->state->n_hosts, node_id);
 
 	return at < m->state->n_hosts ? m->state->hosts[at] : NULL;
 }
 
-static size_t task_position(const struct model *m, uint64_t id)
+static size_t task_array_index(const struct model *m, uint64_t id)
 {
-	return find_sorted_id_position(m->state, task_id_at, m->state->n_tasks, id);
+	return find_sorted_id_position(m->state, task_id_at_index, m->state->n_tasks, id);
 }
 
 Gantry__Task *model_task(const struct model *m, uint64_t id)
 {
-	size_t at = task_position(m, id);
+	size_t at = task_array_index(m, id);
 
 	return at < m->state->n_tasks ? m->state->tasks[at] : NULL;
 }
 
-size_t model_domain_position(const struct model *m, uint32_t id)
+size_t model_domain_array_index(const struct model *m, uint32_t id)
 {
-	size_t at = find_sorted_id_position(m->state, domain_id_at, m->state->n_domains, id);
+	size_t at = find_sorted_id_position(m->state, domain_id_at_index, m->state->n_domains, id);
 
 	if (at < m->state->n_domains && m->index && m->index->watch)
 		mark_domain_dirty(get_model_index(m), at);
@@ -544,7 +544,7 @@ size_t model_domain_position(const struct model *m, uint32_t id)
 
 /* ---- sets ------------------------------------------------------------------------ */
 
-static bool is_domain_in_index_set(const struct model *m, enum model_set set, const Gantry__Domain *d)
+static bool domain_belongs_in_model_subset(const struct model *m, enum model_set set, const Gantry__Domain *d)
 {
 	switch (set) {
 	case MODEL_SET_AGENT:
@@ -564,14 +564,14 @@ static bool is_domain_in_index_set(const struct model *m, enum model_set set, co
 	}
 }
 
-static inline bool is_in_index_set(const struct model *m, enum model_set set, size_t at)
+static inline bool item_belongs_in_model_subset(const struct model *m, enum model_set set, size_t at)
 {
 	const Gantry__ClusterModel *s = m->state;
 	const Gantry__Volume *v;
 
-	if (is_domain_index_set(set))
-		return is_domain_in_index_set(m, set, s->domains[at]);
-	if (!is_volume_index_set(set))
+	if (is_subset_of_domains(set))
+		return domain_belongs_in_model_subset(m, set, s->domains[at]);
+	if (!is_subset_of_volumes(set))
 		return s->tasks[at]->state == TASK(RUNNING) &&
 		       (set == MODEL_SET_RUNNING || s->tasks[at]->kind == KIND(MIGRATE));
 	v = s->volumes[at];
@@ -584,22 +584,22 @@ static inline bool is_in_index_set(const struct model *m, enum model_set set, si
 void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 {
 	struct model_index *x = get_model_index(m);
-	size_t at = x ? model_domain_position(m, d->id) : 0, host;
+	size_t at = x ? model_domain_array_index(m, d->id) : 0, host;
 
 	if (!x || at == x->n_domains)
 		return;
 	mark_domain_dirty(x, at);
-	host = *d->host ? model_host_position(m, d->host) : x->n_hosts;
+	host = *d->host ? model_host_array_index(m, d->host) : x->n_hosts;
 	if (host < x->n_hosts && x->on[host].bits)
-		marks_add(&x->on[host], at);
+		bitset_set(&x->on[host], at);
 }
 
 void model__index_volume_changed(const struct model *m, size_t at)
 {
 	struct model_index *x = get_model_index(m);
 
-	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_volume_index_set(i); i++)
-		marks_add(&x->sets[i], at);
+	for (enum model_set i = MODEL_SET_VOLUMES; x && at < x->n_volumes && is_subset_of_volumes(i); i++)
+		bitset_set(&x->sets[i], at);
 }
 
 static void mark_volume_dirty(const struct model *m, size_t at)
@@ -608,12 +608,12 @@ static void mark_volume_dirty(const struct model *m, size_t at)
 		model__index_volume_changed(m, at);
 }
 
-static void shift_index_marks(struct marks *set, size_t at, bool more)
+static void shift_model_index_bitset(struct marks *set, size_t at, bool more)
 {
 	if (more)
-		marks_insert_position(set, at);
+		bitset_insert_and_shift(set, at);
 	else
-		marks_delete_position(set, at);
+		bitset_delete_and_shift(set, at);
 }
 
 /* If the index was out of date before, its count still differs from the state's, and it is rebuilt. */
@@ -622,8 +622,8 @@ void model__index_volumes_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_volumes += more ? 1 : SIZE_MAX;
-	shift_index_marks(&m->index->sets[MODEL_SET_VOLUMES], at, more);
-	shift_index_marks(&m->index->sets[MODEL_SET_LINKED], at, more);
+	shift_model_index_bitset(&m->index->sets[MODEL_SET_VOLUMES], at, more);
+	shift_model_index_bitset(&m->index->sets[MODEL_SET_LINKED], at, more);
 }
 
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
@@ -631,8 +631,8 @@ void model__index_tasks_shifted(const struct model *m, size_t at, bool more)
 	if (!m->index || !m->index->s)
 		return;
 	m->index->n_tasks += more ? 1 : SIZE_MAX;
-	shift_index_marks(&m->index->sets[MODEL_SET_RUNNING], at, more);
-	shift_index_marks(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
+	shift_model_index_bitset(&m->index->sets[MODEL_SET_RUNNING], at, more);
+	shift_model_index_bitset(&m->index->sets[MODEL_SET_MIGRATIONS], at, more);
 }
 
 void model__index_task_ended(const struct model *m, const Gantry__Task *task)
@@ -640,11 +640,11 @@ void model__index_task_ended(const struct model *m, const Gantry__Task *task)
 	struct model_index *x = get_model_index(m);
 
 	if (x)
-		marks_remove(&x->sets[MODEL_SET_RUNNING], task_position(m, task->id));
+		bitset_unset(&x->sets[MODEL_SET_RUNNING], task_array_index(m, task->id));
 }
 
 /* Unlike the other sets, that of the running tasks has no marks too many. */
-size_t model__running_tasks(const struct model *m)
+size_t model__count_running_tasks(const struct model *m)
 {
 	const struct model_index *x = get_model_index(m);
 	size_t n = 0;
@@ -656,39 +656,41 @@ size_t model__running_tasks(const struct model *m)
 	return n;
 }
 
-size_t model_next_in_set(const struct model *m, enum model_set set, size_t from)
+size_t model_next_index_in_subset(const struct model *m, enum model_set set, size_t from)
 {
 	struct model_index *x = get_model_index(m);
 
 	if (!x) {
-		while (from < size_of_model_list(m->state, set) && !is_in_index_set(m, set, from))
+		while (from < size_of_model_list(m->state, set) && !item_belongs_in_model_subset(m, set, from))
 			from++;
 		return from < size_of_model_list(m->state, set) ? from : SIZE_MAX;
 	}
 	x->untidy |= set == MODEL_SET_LINKED && x->watch;
 	/* A command that has looked an object up may still change it, so it stays marked. An ended task stays so. */
-	for (; (from = marks_next(&x->sets[set], from)) != SIZE_MAX && !is_in_index_set(m, set, from); from++)
+	for (; (from = bitset_next_set_bit(&x->sets[set], from)) != SIZE_MAX &&
+	       !item_belongs_in_model_subset(m, set, from);
+	     from++)
 		if (!x->watch || set >= MODEL_SET_RUNNING)
-			marks_remove(&x->sets[set], from);
+			bitset_unset(&x->sets[set], from);
 	return from;
 }
 
 static void index_domains_by_host(const struct model *m, struct model_index *x)
 {
 	for (size_t i = 0; i < x->n_hosts; i++)
-		marks_fill(&x->on[i], 0);
+		bitset_set_first_n(&x->on[i], 0);
 	for (size_t i = 0; i < x->n_domains; i++) {
-		size_t host = model_host_position(m, m->state->domains[i]->host);
+		size_t host = model_host_array_index(m, m->state->domains[i]->host);
 
 		if (host < x->n_hosts)
-			marks_add(&x->on[host], i);
+			bitset_set(&x->on[host], i);
 	}
 }
 
 size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from)
 {
 	struct model_index *x = get_model_index(m);
-	size_t at = x ? model_host_position(m, host) : m->state->n_hosts;
+	size_t at = x ? model_host_array_index(m, host) : m->state->n_hosts;
 	Gantry__Domain *const *domains = m->state->domains;
 
 	if (at == m->state->n_hosts) {
@@ -698,13 +700,14 @@ size_t model_next_domain_on_host(const struct model *m, const char *host, size_t
 	}
 	if (!x->on[at].bits)
 		index_domains_by_host(m, x);
-	while ((from = marks_next(&x->on[at], from)) != SIZE_MAX && !model_str_equal(domains[from]->host, host))
-		marks_remove(&x->on[at], from);
+	while ((from = bitset_next_set_bit(&x->on[at], from)) != SIZE_MAX &&
+	       !model_str_equal(domains[from]->host, host))
+		bitset_unset(&x->on[at], from);
 	return from;
 }
 
 /* Returns three of 64 bits. */
-static uint64_t bloom_bits(const char *volume)
+static uint64_t bloom_filter_bits_for_volume(const char *volume)
 {
 	uint32_t hash = hash_string(volume);
 
@@ -716,22 +719,22 @@ static uint64_t volume_bloom_filter(const Gantry__Domain *d)
 	uint64_t bits = 0;
 
 	for (size_t i = 0; i < d->spec->n_disks; i++)
-		bits |= bloom_bits(d->spec->disks[i]->volume);
+		bits |= bloom_filter_bits_for_volume(d->spec->disks[i]->volume);
 	for (size_t i = 0; d->change && i < d->change->n_disks; i++)
-		bits |= bloom_bits(d->change->disks[i]->volume);
+		bits |= bloom_filter_bits_for_volume(d->change->disks[i]->volume);
 	return bits;
 }
 
-size_t model__next_volume_user(const struct model *m, const char *volume, size_t from)
+size_t model__next_possible_volume_user(const struct model *m, const char *volume, size_t from)
 {
 	struct model_index *x = get_model_index(m);
-	uint64_t bits = bloom_bits(volume);
+	uint64_t bits = bloom_filter_bits_for_volume(volume);
 	size_t changed;
 
 	if (!x)
 		return from < m->state->n_domains ? from : SIZE_MAX;
 	x->untidy = true;
-	changed = marks_next(&x->sets[MODEL_SET_NEW_TO_DISKS], from);
+	changed = bitset_next_set_bit(&x->sets[MODEL_SET_NEW_TO_DISKS], from);
 	for (size_t i = from; i < x->n_domains && i < changed; i++)
 		if ((x->volumes_of[i] & bits) == bits)
 			return i;
@@ -745,29 +748,29 @@ static void refresh_model_index(const struct model *m)
 	x->untidy = false;
 	MODEL_EACH (i, m, MODEL_SET_NEW_TO_DISKS)
 		x->volumes_of[i] = volume_bloom_filter(m->state->domains[i]);
-	marks_clear(&x->sets[MODEL_SET_NEW_TO_DISKS]);
+	bitset_clear_all(&x->sets[MODEL_SET_NEW_TO_DISKS]);
 	MODEL_EACH (i, m, MODEL_SET_LINKED)
 		;
 }
 
-void model_clear_changes(const struct model *m, enum model_set set)
+void model_clear_dirty_set(const struct model *m, enum model_set set)
 {
 	struct model_index *x = get_model_index(m);
 
 	if (x)
-		marks_clear(&x->sets[set]);
+		bitset_clear_all(&x->sets[set]);
 }
 
-void model_mark_checked(const struct model *m)
+void model_mark_invariants_checked(const struct model *m)
 {
-	model_clear_changes(m, MODEL_SET_NEW_TO_CHECK);
+	model_clear_dirty_set(m, MODEL_SET_NEW_TO_CHECK);
 }
 
 void model__index_track_changes(const struct model *m, bool on)
 {
 	/* Removes the marks of the previous command. On most members only commands read this set. */
 	if (m->index && on)
-		model_next_in_set(m, MODEL_SET_VOLUMES, 0);
+		model_next_index_in_subset(m, MODEL_SET_VOLUMES, 0);
 	if (m->index && on && m->index->untidy)
 		refresh_model_index(m);
 	if (m->index)
@@ -789,49 +792,50 @@ void model__index_layout_changed(const struct model *m)
 
 /* ---- checks ---------------------------------------------------------------------- */
 
-static bool is_index_set_complete(const struct model *m, enum model_set set, size_t from, size_t end)
+static bool is_model_subset_index_complete(const struct model *m, enum model_set set, size_t from, size_t end)
 {
 	const struct model_index *x = get_model_index(m);
 
 	for (size_t i = from; x && i < end; i++)
-		if (!marks_has(&x->sets[set], i) && is_in_index_set(m, set, i))
+		if (!bitset_test(&x->sets[set], i) && item_belongs_in_model_subset(m, set, i))
 			return false;
 	return true;
 }
 
-bool model__index_has_tasks(const struct model *m, size_t from)
+bool model__task_index_is_valid(const struct model *m, size_t from)
 {
 	const struct model_index *x = get_model_index(m);
 
 	for (size_t i = from; x && i < m->state->n_tasks; i++)
-		if (marks_has(&x->sets[MODEL_SET_RUNNING], i) != is_in_index_set(m, MODEL_SET_RUNNING, i))
+		if (bitset_test(&x->sets[MODEL_SET_RUNNING], i) !=
+		    item_belongs_in_model_subset(m, MODEL_SET_RUNNING, i))
 			return false;
-	return is_index_set_complete(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
+	return is_model_subset_index_complete(m, MODEL_SET_MIGRATIONS, from, m->state->n_tasks);
 }
 
-bool model__index_has_volumes(const struct model *m)
+bool model__volume_index_is_valid(const struct model *m)
 {
-	return is_index_set_complete(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
-	       is_index_set_complete(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
+	return is_model_subset_index_complete(m, MODEL_SET_VOLUMES, 0, m->state->n_volumes) &&
+	       is_model_subset_index_complete(m, MODEL_SET_LINKED, 0, m->state->n_volumes);
 }
 
-bool model__index_is_valid(const struct model *m, size_t at)
+bool model__domain_index_is_valid(const struct model *m, size_t at)
 {
 	const Gantry__Domain *d = m->state->domains[at];
 	const struct model_index *x = get_model_index(m);
-	size_t host = x && *d->host ? model_host_position(m, d->host) : m->state->n_hosts;
+	size_t host = x && *d->host ? model_host_array_index(m, d->host) : m->state->n_hosts;
 
 	for (enum model_set i = 0; i < MODEL_SET_NEW_TO_GOALS; i++)
-		if (!is_index_set_complete(m, i, at, at + 1))
+		if (!is_model_subset_index_complete(m, i, at, at + 1))
 			return false;
-	if (host < m->state->n_hosts && x->on[host].bits && !marks_has(&x->on[host], at))
+	if (host < m->state->n_hosts && x->on[host].bits && !bitset_test(&x->on[host], at))
 		return false;
-	if (x && !marks_has(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volume_bloom_filter(d))
+	if (x && !bitset_test(&x->sets[MODEL_SET_NEW_TO_DISKS], at) && x->volumes_of[at] != volume_bloom_filter(d))
 		return false;
 	return model_domain_by_uuid(m, d->spec->uuid) == d && model__domain_by_name(m, d->spec->name) == d;
 }
 
-struct model_use *model__allocation_new(void)
+struct model_use *model__resource_accounting_new(void)
 {
 	return mem_alloc(sizeof(struct model_use));
 }

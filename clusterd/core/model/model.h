@@ -77,7 +77,7 @@ int model_restore_cluster(struct model *m, const char *name, const char *address
 
 /* Look-ups; borrowed, NULL if there is none. key: a domain's name, uuid or id. */
 Gantry__Host *model_host(const struct model *m, const char *name);
-Gantry__Host *model_host_by_node(const struct model *m, uint32_t node_id);
+Gantry__Host *model_host_by_node_id(const struct model *m, uint32_t node_id);
 Gantry__Domain *model_domain(const struct model *m, const char *name_uuid_or_id);
 /* Returns whether the domain's host ends it after DEADLINE_KILL_MS without a quorum. */
 bool model_stops_on_quorum_loss(const struct model *m, const Gantry__Domain *d);
@@ -93,27 +93,28 @@ Gantry__Task *model_task(const struct model *m, uint64_t id);
  * caller owns the text. */
 char *model_find_unfenced_storage(const struct model *m, const char *host, const Gantry__FenceDevice *d);
 /* Derives the goals of a host's agent. The caller owns them (gantry__agent_goals__free_unpacked). */
-Gantry__AgentGoals *model_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index);
+Gantry__AgentGoals *model_build_agent_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index);
 /* The same, except that the contents are borrowed from the model and valid until the next command. Free it with
- * model_goals_view_free(). */
-Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, uint64_t epoch, uint64_t index);
-void model_goals_view_free(Gantry__AgentGoals *view);
+ * model_borrowed_goals_free(). */
+Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index);
+void model_borrowed_goals_free(Gantry__AgentGoals *view);
 /* Compares an agent's report with the model and lists the commands to propose (packed Command bodies without header
  * fields), for example DOMAIN_REPORT for a new state, MIGRATE_COMMIT when the destination is ready, MIGRATE_ABORT when
  * a side failed, VOLUME_REPORT, HOST_INFO. It lists nothing if the model has the reported state already. The caller
  * owns the list. */
-void model_commands_for_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
-			       Gantry__Command ***ret, size_t *ret_n);
+void model_commands_from_agent_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
+				      Gantry__Command ***ret, size_t *ret_n);
 /* Returns the memory in bytes (without huge pages) and the vCPUs that the model has allocated on a host, to its domains
  * and to incoming migrations. */
 void model_host_allocation(const struct model *m, const char *host, uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Checks invariants of the state. Returns the number of faults; *out receives a line for each of the first ones. */
 size_t model_check_invariants(const struct model *m, struct buf *out);
-/* The same after a command, only for what it may have changed: domains that were looked up since model_mark_checked(),
- * their tasks, and the command's other objects. Checks everything if the command can change more. */
+/* The same after a command, only for what it may have changed: domains that were looked up since
+ * model_mark_invariants_checked(), their tasks, and the command's other objects. Checks everything if the command can
+ * change more. */
 size_t model_check_changed_invariants(const struct model *m, const Gantry__Command *command, struct buf *out);
 /* Marks all changes so far as checked, here or on a host with the same state. */
-void model_mark_checked(const struct model *m);
+void model_mark_invariants_checked(const struct model *m);
 /* Returns whether the host has anything that no other host has, and appends it for users: "volumes local/a, local/b;
  * saved images ...". */
 bool model_host_has_unique_data(const struct model *m, const char *host, struct buf *out);

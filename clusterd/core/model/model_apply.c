@@ -46,7 +46,7 @@ int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct
 	index = TAKE_PTR(m->index); /* kept, so that model_layout_version() does not begin again */
 	model_free(m);
 	m->state = s;
-	m->use = model__allocation_new();
+	m->use = model__resource_accounting_new();
 	m->index = index ? index : model__index_new();
 	model__index_invalidate(m);
 	m->touched = m->touched_more = true;
@@ -55,9 +55,9 @@ int model_load_snapshot(struct model *m, const uint8_t *data, size_t len, struct
 
 /* Records that the proposer is a synced member. The beginning of the epoch names those of that time; others join
  * later. */
-static void mark_proposer_synced(struct model_apply *a)
+static void mark_proposing_host_log_synced(struct model_apply *a)
 {
-	Gantry__Host *h = model_host_by_node(a->m, a->cmd->proposer);
+	Gantry__Host *h = model_host_by_node_id(a->m, a->cmd->proposer);
 
 	if (h && !h->in_step)
 		h->in_step = true;
@@ -73,7 +73,7 @@ static bool is_event_about_task(const Gantry__Event *e, const Gantry__Task *task
 
 /* Names the user in the tasks and events that the command has created, from these ids on. If a host reports that a task
  * is done, the events about its object belong to the user of the task. */
-static void record_command_actor(struct model_apply *a, uint64_t first_task, uint64_t first_event)
+static void set_actor_on_tasks_and_events(struct model_apply *a, uint64_t first_task, uint64_t first_event)
 {
 	const Gantry__ClusterModel *s = a->m->state;
 	const Gantry__Task *done = a->done_task && !a->cmd->by ? model_task(a->m, a->done_task) : NULL;
@@ -103,21 +103,21 @@ static int check_and_apply_command(struct model_apply *a)
 	    c->body_case != GANTRY__COMMAND__BODY_EPOCH_START)
 		return model__refuse(a, STATUS(NO_SUCH),
 				     "there is no cluster yet: make one with 'clusterctl cluster init'");
-	if (!a->s->n_hosts || c->body_case == GANTRY__COMMAND__BODY_LEVEL_RAISE)
+	if (!a->s->n_hosts || c->body_case == GANTRY__COMMAND__BODY_FEATURE_LEVEL_RAISE)
 		needed = LEVEL_OLDEST; /* these commands set the level */
 	if (needed > model_feature_level(a->m))
 		return model__refuse(a, STATUS(CONSTRAINT), "not yet: this needs %s on every host of the cluster",
 				     feature_level_first_release(needed));
 	if (!row)
 		return model__refuse(a, STATUS(BAD_DATA), "a command without a body");
-	rc = model__refuse_if_in_transit(a) ?: row->handle(a);
+	rc = model__refuse_in_remote_migration(a) ?: row->handle(a);
 	if (!rc) {
-		mark_proposer_synced(a);
-		record_command_actor(a, first_task, first_event);
+		mark_proposing_host_log_synced(a);
+		set_actor_on_tasks_and_events(a, first_task, first_event);
 		model__update_config_revision(a);
 	}
 	if (!rc && a->arrivals_ended)
-		model__arrivals_prune(a);
+		model__prune_failed_incoming_domains(a);
 	if (!rc && a->migrations_changed)
 		model__start_queued_migrations(a);
 	if (!rc && a->clones_changed)
@@ -126,16 +126,16 @@ static int check_and_apply_command(struct model_apply *a)
 }
 
 /* Is called before and after the command, because a domain that moves concerns both hosts. */
-static unsigned command_affected_hosts(const struct model_apply *a)
+static unsigned command_impact_on_own_host(const struct model_apply *a)
 {
 	const struct command_row *row = command_lookup(a->cmd->body_case);
 
 	return row ? row->concerns(a) : CONCERNS_HOST | CONCERNS_ALL_GOALS;
 }
 
-static void apply_and_track_changes(struct model_apply *a)
+static void apply_command_tracking_changes(struct model_apply *a)
 {
-	unsigned concerned = a->m->own_host ? command_affected_hosts(a) : 0;
+	unsigned concerned = a->m->own_host ? command_impact_on_own_host(a) : 0;
 	int rc;
 
 	model__index_track_changes(a->m, true);
@@ -146,14 +146,14 @@ static void apply_and_track_changes(struct model_apply *a)
 		model__index_layout_changed(a->m);
 	if (!a->m->own_host || rc)
 		return;
-	concerned |= command_affected_hosts(a);
+	concerned |= command_impact_on_own_host(a);
 	a->m->touched = a->m->touched || concerned & CONCERNS_HOST;
 	a->m->touched_more = a->m->touched_more || concerned & CONCERNS_ALL_GOALS || a->migrations_changed;
 }
 
 /* The log applies a membership command as soon as it is in the log, even if the model refuses it. The model's voters
  * follow the same rule. */
-static void update_voters(Gantry__ClusterModel *s, const uint8_t *command, size_t len)
+static void update_voting_hosts(Gantry__ClusterModel *s, const uint8_t *command, size_t len)
 {
 	uint32_t *voters = NULL;
 	size_t n = 0;
@@ -227,12 +227,12 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 		if (!cmd)
 			model__refuse(&a, STATUS(BAD_DATA), "a command of %zu bytes that cannot be read", len);
 		else
-			apply_and_track_changes(&a);
+			apply_command_tracking_changes(&a);
 		model__cache_request_result(m, a.cmd, a.result);
 		*ret = a.result;
 	}
 	if (cmd) {
-		update_voters(m->state, command, len);
+		update_voting_hosts(m->state, command, len);
 		gantry__command__free_unpacked(cmd, NULL);
 	}
 	model__reasons_free(whys);
@@ -244,7 +244,7 @@ int model_apply(struct model *m, uint64_t index, uint64_t epoch, const uint8_t *
 	return rc;
 }
 
-int model__apply_unlogged(struct model *m, const Gantry__Command *command, struct err *err)
+int model__apply_unlogged_command(struct model *m, const Gantry__Command *command, struct err *err)
 {
 	Gantry__CommandResult *result = NULL;
 	struct buf packed = {0};
@@ -265,7 +265,7 @@ void model_copy(const struct model *m, struct model *ret)
 {
 	*ret = (struct model){.state = pb_clone(m->state),
 			      .max_level = m->max_level,
-			      .use = model__allocation_new(),
+			      .use = model__resource_accounting_new(),
 			      .index = model__index_new()};
 }
 
@@ -274,7 +274,7 @@ static int apply_command_to_model_copy(const struct model *m, const Gantry__Comm
 				       struct err *err)
 {
 	model_copy(m, ret);
-	return model__apply_unlogged(ret, command, err);
+	return model__apply_unlogged_command(ret, command, err);
 }
 
 int model_dry_run(const struct model *m, const Gantry__Command *command, struct err *err)

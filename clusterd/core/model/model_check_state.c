@@ -49,16 +49,16 @@ static bool is_task_running(const struct checker *l, uint64_t task)
 }
 
 /* Returns the position of the k-th domain to check in *ret; false: no more. */
-static bool domain_to_check_at(const struct checker *l, size_t k, size_t *ret)
+static bool nth_domain_for_invariant_check(const struct checker *l, size_t k, size_t *ret)
 {
 	*ret = l->some && k < l->n_changed ? l->changed[k] : k;
 	return k < (l->some ? l->n_changed : l->s->n_domains);
 }
 
-#define FOR_DOMAINS(l, i) for (size_t k_ = 0, i; domain_to_check_at(l, k_, &i); k_++)
+#define FOR_DOMAINS(l, i) for (size_t k_ = 0, i; nth_domain_for_invariant_check(l, k_, &i); k_++)
 
 /* Returns whether the task's domain is to be checked. */
-static bool should_check_task(const struct checker *l, const Gantry__Task *j)
+static bool task_needs_invariant_check(const struct checker *l, const Gantry__Task *j)
 {
 	for (size_t k = 0; l->some && k < l->n_changed; k++)
 		if (model_str_equal(l->s->domains[l->changed[k]]->spec->uuid, j->domain_uuid))
@@ -67,7 +67,7 @@ static bool should_check_task(const struct checker *l, const Gantry__Task *j)
 }
 
 /* Returns where to begin in a list that grows at its end (its first item is always checked). */
-static size_t first_index_to_check(const struct checker *l, size_t n)
+static size_t invariant_check_start_index(const struct checker *l, size_t n)
 {
 	return l->some && n > NEWEST ? n - NEWEST : 1;
 }
@@ -95,29 +95,29 @@ static void check_domains_sorted(struct checker *l)
 static void check_domain_index(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
-	if (!model__index_is_valid(l->m, i))
+	if (!model__domain_index_is_valid(l->m, i))
 		report_invariant_violation(l, "%s, uuid %s", l->s->domains[i]->spec->name,
 					   l->s->domains[i]->spec->uuid);
 }
 
 static void check_task_index(struct checker *l)
 {
-	if (!model__index_has_tasks(l->m, first_index_to_check(l, l->s->n_tasks) - 1))
+	if (!model__task_index_is_valid(l->m, invariant_check_start_index(l, l->s->n_tasks) - 1))
 		report_invariant_violation(l, "one is missing, or has ended");
 }
 
 static void check_volume_index(struct checker *l)
 {
-	if (!model__index_has_volumes(l->m))
+	if (!model__volume_index_is_valid(l->m))
 		report_invariant_violation(l, "one is missing");
 }
 
-static void check_tasks_sorted(struct checker *l)
+static void check_tasks_and_events_sorted(struct checker *l)
 {
-	for (size_t i = first_index_to_check(l, l->s->n_tasks); i < l->s->n_tasks; i++)
+	for (size_t i = invariant_check_start_index(l, l->s->n_tasks); i < l->s->n_tasks; i++)
 		if (l->s->tasks[i - 1]->id >= l->s->tasks[i]->id)
 			report_invariant_violation(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
-	for (size_t i = first_index_to_check(l, l->s->n_events); i < l->s->n_events; i++)
+	for (size_t i = invariant_check_start_index(l, l->s->n_events); i < l->s->n_events; i++)
 		if (l->s->events[i - 1]->id + 1 != l->s->events[i]->id)
 			report_invariant_violation(l, "event %llu", (unsigned long long)l->s->events[i]->id);
 }
@@ -153,7 +153,7 @@ static void check_model_lists_bounded(struct checker *l)
 
 /* ---- domains ---------------------------------------------------------------------------- */
 
-static void check_domain_owners(struct checker *l)
+static void check_domain_host_invariants(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -167,7 +167,7 @@ static void check_domain_owners(struct checker *l)
 	}
 }
 
-static void check_domain_owners_alive(struct checker *l)
+static void check_no_domain_on_dead_host(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -193,7 +193,7 @@ static void check_fence_confirmations(struct checker *l)
 	}
 }
 
-static void check_partial_reverts(struct checker *l)
+static void check_snapshot_revert_invariants(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -227,11 +227,11 @@ static void check_domain_task_refs(struct checker *l)
 /* A domain may have two tasks: it can be shut down while its memory is still being transferred. */
 static void check_task_domain_refs(struct checker *l)
 {
-	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
+	for (size_t i = invariant_check_start_index(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
 		const Gantry__Task *j = l->s->tasks[i];
 		const Gantry__Domain *d;
 
-		if (j->state != TASK(RUNNING) || !*j->domain_uuid || !should_check_task(l, j))
+		if (j->state != TASK(RUNNING) || !*j->domain_uuid || !task_needs_invariant_check(l, j))
 			continue;
 		d = model_domain_by_uuid(l->m, j->domain_uuid);
 		if (!d ||
@@ -242,10 +242,10 @@ static void check_task_domain_refs(struct checker *l)
 
 static void check_migration_invariants(struct checker *l)
 {
-	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
+	for (size_t i = invariant_check_start_index(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++) {
 		const Gantry__Task *j = l->s->tasks[i];
 		const Gantry__Domain *d =
-			j->state == TASK(RUNNING) && j->kind == KIND(MIGRATE) && should_check_task(l, j)
+			j->state == TASK(RUNNING) && j->kind == KIND(MIGRATE) && task_needs_invariant_check(l, j)
 				? model_domain_by_uuid(l->m, j->domain_uuid)
 				: NULL;
 
@@ -260,7 +260,7 @@ static void check_migration_invariants(struct checker *l)
 	}
 }
 
-static void check_home_hosts(struct checker *l)
+static void check_home_host_invariants(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -272,9 +272,9 @@ static void check_home_hosts(struct checker *l)
 	}
 }
 
-static void check_task_secrets(struct checker *l)
+static void check_ended_tasks_have_no_token(struct checker *l)
 {
-	for (size_t i = first_index_to_check(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++)
+	for (size_t i = invariant_check_start_index(l, l->s->n_tasks) - 1; i < l->s->n_tasks; i++)
 		if (l->s->tasks[i]->state != TASK(RUNNING) && l->s->tasks[i]->token.len)
 			report_invariant_violation(l, "task %llu", (unsigned long long)l->s->tasks[i]->id);
 }
@@ -289,7 +289,7 @@ static bool is_volume_used_as_disk(const struct checker *l, const Gantry__Volume
 	return false;
 }
 
-static bool is_volume_written_by(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
+static bool is_volume_written_by_domain(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (model_str_equal(spec->disks[i]->volume, v->name) &&
@@ -332,7 +332,7 @@ static void check_replica_invariants(struct checker *l)
 }
 
 /* A host writes only primary replicas. */
-static void check_replica_owners(struct checker *l)
+static void check_writers_on_primary_replica(struct checker *l)
 {
 	FOR_DOMAINS(l, i)
 	{
@@ -367,7 +367,8 @@ static void check_backing_volumes(struct checker *l)
 			continue;
 		last = below->name;
 		for (size_t k = 0; k < l->s->n_domains; k++)
-			if (!l->s->domains[k]->is_template && is_volume_written_by(l->s->domains[k]->spec, below))
+			if (!l->s->domains[k]->is_template &&
+			    is_volume_written_by_domain(l->s->domains[k]->spec, below))
 				report_invariant_violation(l, "%s/%s is written by %s", below->pool, below->name,
 							   l->s->domains[k]->spec->name);
 	}
@@ -395,9 +396,9 @@ static void check_snapshot_invariants(struct checker *l)
 }
 
 /* The stored sums match a new count. */
-static void check_allocation_sums(struct checker *l)
+static void check_host_allocation_totals(struct checker *l)
 {
-	struct model_use *fresh = model__allocation_new();
+	struct model_use *fresh = model__resource_accounting_new();
 	const struct model counted = {.state = l->m->state, .index = l->m->index, .use = fresh};
 
 	for (size_t i = 0; i < l->s->n_hosts; i++) {
@@ -416,12 +417,12 @@ static void check_allocation_sums(struct checker *l)
 }
 
 /* What a command can affect: the rules for other objects are skipped after it. */
-enum about { ANYTHING, VOLUMES, ALL };
+enum invariant_scope { ANYTHING, VOLUMES, ALL };
 
-static enum about command_invariant_scope(const Gantry__Command *c)
+static enum invariant_scope command_invariant_scope(const Gantry__Command *c)
 {
 	switch (c->body_case) {
-	case GANTRY__COMMAND__BODY_EVENT_NOTE:
+	case GANTRY__COMMAND__BODY_EVENT_RECORD:
 	case GANTRY__COMMAND__BODY_DOMAIN_CREATE:
 	case GANTRY__COMMAND__BODY_DOMAIN_WAIT:
 	case GANTRY__COMMAND__BODY_TASK_STAGE:
@@ -446,35 +447,37 @@ static enum about command_invariant_scope(const Gantry__Command *c)
 static const struct {
 	const char *rule;
 	void (*check)(struct checker *l);
-	enum about about;
+	enum invariant_scope about;
 } rules[] = {
 	{"hosts and voters are sorted by node id", check_hosts_sorted},
 	{"domains are sorted by id", check_domains_sorted},
 	{"names and uuids of domains are unique, and the index finds every domain", check_domain_index},
 	{"the index has every running task", check_task_index},
 	{"the index has every volume that needs attention", check_volume_index, VOLUMES},
-	{"tasks and events are sorted by number", check_tasks_sorted},
+	{"tasks and events are sorted by number", check_tasks_and_events_sorted},
 	{"volumes are sorted by pool and name", check_volumes_sorted, VOLUMES},
 	{"no list is longer than its limit", check_model_lists_bounded},
-	{"a domain has an owner exactly while a host has it in hand", check_domain_owners},
-	{"no owner is dead or no member", check_domain_owners_alive},
+	{"a domain has an owner exactly while a host has it in hand", check_domain_host_invariants},
+	{"no owner is dead or no member", check_no_domain_on_dead_host},
 	{"a domain without an owner has the confirmation of its previous one", check_fence_confirmations},
-	{"half-reverted disks are only used by a revert, and work on disks runs no guest", check_partial_reverts},
+	{"half-reverted disks are only used by a revert, and work on disks runs no guest",
+	 check_snapshot_revert_invariants},
 	{"a domain's task is under way", check_domain_task_refs},
 	{"a task that is under way has its domain in hand", check_task_domain_refs},
 	{"a migrating domain is its source's before COMMIT, its destination's after it", check_migration_invariants},
-	{"a domain that was drained runs elsewhere than on the host to which it will return", check_home_hosts},
-	{"an ended task has no secret left", check_task_secrets},
+	{"a domain that was drained runs elsewhere than on the host to which it will return",
+	 check_home_host_invariants},
+	{"an ended task has no secret left", check_ended_tasks_have_no_token},
 	{"a volume has a pool and a host, and work on it a task", check_volume_invariants, VOLUMES},
 	{"the replicas of a volume are on two hosts", check_replica_invariants, VOLUMES},
-	{"a domain runs where the primary replicas of its volumes are", check_replica_owners},
+	{"a domain runs where the primary replicas of its volumes are", check_writers_on_primary_replica},
 	{"backing volumes exist and do not change", check_backing_volumes, VOLUMES},
 	{"a template never runs", check_template_invariants},
 	{"a snapshot has a domain, and work on it a task", check_snapshot_invariants, VOLUMES},
-	{"what is allocated on a host is what its domains have", check_allocation_sums, ALL},
+	{"what is allocated on a host is what its domains have", check_host_allocation_totals, ALL},
 };
 
-static size_t run_invariant_checks(struct checker *l, enum about about)
+static size_t run_invariant_checks(struct checker *l, enum invariant_scope about)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
 		if (l->some && rules[i].about && rules[i].about != about)

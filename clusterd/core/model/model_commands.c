@@ -12,23 +12,23 @@ static bool is_own_host(const struct model_apply *a, const char *host)
 	return model_str_equal(host, a->m->own_host);
 }
 
-static bool task_affects_host(const struct model_apply *a, const Gantry__Task *task)
+static bool task_affects_own_host(const struct model_apply *a, const Gantry__Task *task)
 {
 	return task && (is_own_host(a, task->source) || is_own_host(a, task->destination));
 }
 
-static bool domain_affects_host(const struct model_apply *a, const Gantry__Domain *d)
+static bool domain_affects_own_host(const struct model_apply *a, const Gantry__Domain *d)
 {
-	return d && (is_own_host(a, d->host) || task_affects_host(a, model_domain_migration(a->m, d)));
+	return d && (is_own_host(a, d->host) || task_affects_own_host(a, model_domain_migration(a->m, d)));
 }
 
 /* For the columns of a row: `c` is the command's message, `m` the model. */
 #define NONE 0
 #define ANY (CONCERNS_HOST | CONCERNS_ALL_GOALS)
 #define OWN(host) (CONCERNS_ALL_GOALS | (is_own_host(a, host) ? CONCERNS_HOST : NONE))
-#define NAMED(name) (domain_affects_host(a, model_domain(m, name)) ? CONCERNS_HOST : NONE)
-#define UUID(uuid) (domain_affects_host(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
-#define TASK_ID(id) (task_affects_host(a, model_task(m, id)) ? ANY : NONE)
+#define NAMED(name) (domain_affects_own_host(a, model_domain(m, name)) ? CONCERNS_HOST : NONE)
+#define UUID(uuid) (domain_affects_own_host(a, model_domain_by_uuid(m, uuid)) ? CONCERNS_HOST : NONE)
+#define TASK_ID(id) (task_affects_own_host(a, model_task(m, id)) ? ANY : NONE)
 
 /* Returns the level of a command that contains specifications of domains. */
 static uint32_t specs_level(uint32_t level, Gantry__DomainSpec *const *specs, size_t n)
@@ -83,18 +83,18 @@ uint32_t command_feature_level(const Gantry__Command *command)
 bool command_keeps_model_layout(const Gantry__Command *command)
 {
 	switch (command->body_case) {
-	case GANTRY__COMMAND__BODY_EVENT_NOTE:
+	case GANTRY__COMMAND__BODY_EVENT_RECORD:
 	case GANTRY__COMMAND__BODY_HA_SET:
 	case GANTRY__COMMAND__BODY_DOMAIN_START:
 	case GANTRY__COMMAND__BODY_DOMAIN_GOAL:
 	case GANTRY__COMMAND__BODY_DOMAIN_PLACE:
 	case GANTRY__COMMAND__BODY_DOMAIN_WAIT:
 	case GANTRY__COMMAND__BODY_DOMAIN_EVICT:
-	case GANTRY__COMMAND__BODY_DOMAIN_SETTLE:
+	case GANTRY__COMMAND__BODY_DOMAIN_CANCEL_RETURN:
 	case GANTRY__COMMAND__BODY_DOMAIN_REPORT:
 	case GANTRY__COMMAND__BODY_GUEST_RESTARTED:
-	case GANTRY__COMMAND__BODY_DATA_SET:
-	case GANTRY__COMMAND__BODY_DATA_REPORT:
+	case GANTRY__COMMAND__BODY_XENSTORE_DATA_SET:
+	case GANTRY__COMMAND__BODY_XENSTORE_DATA_REPORT:
 	case GANTRY__COMMAND__BODY_MIGRATE_START:
 	case GANTRY__COMMAND__BODY_MIGRATE_COMMIT:
 	case GANTRY__COMMAND__BODY_MIGRATE_ABORT:

@@ -12,7 +12,7 @@
 #include "clusterd/core/model/volumes/async_replicas.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
+void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *g)
 {
 	gantry__domain_goal__init(g);
 	g->spec = d->change ? d->change : d->spec;
@@ -26,10 +26,10 @@ void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantr
 	g->ha = d->ha && !model_is_ha_disarmed(m);
 	g->policy = d->policy;
 	g->stop_how = d->stop_how;
-	g->save = model__image_to_write(m, d);
-	g->restore = model_image_to_restore(m, d);
+	g->save = model__saved_image_being_written(m, d);
+	g->restore = model_saved_image_to_restore(m, d);
 	g->volume_move = (Gantry__Task *)model__pending_volume_move(m, d);
-	g->backup = model__pending_backup(m, d);
+	g->backup = model__pending_backup_task(m, d);
 	g->labels = g->backup ? d->labels : NULL;
 	g->n_labels = g->backup ? d->n_labels : 0;
 	g->restore_task = g->restore ? d->task_id : 0;
@@ -49,7 +49,7 @@ static void add_domain_goals(const struct model *m, Gantry__AgentGoals *goals, c
 	MODEL_EACH_ON (i, m, host) {
 		Gantry__DomainGoal *g = mem_alloc(sizeof(*g));
 
-		model__goal_of_domain(m, m->state->domains[i], g);
+		model__build_domain_goal(m, m->state->domains[i], g);
 		PB_APPEND(goals, domains, g);
 	}
 }
@@ -73,7 +73,7 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	g->peer_host = (char *)peer_name;
 	g->peer_address = !peer ? (char *)"" : *peer->migration_address ? peer->migration_address : peer->address;
 	g->other_address = peer && *peer->migration_address ? peer->address : (char *)"";
-	g->bandwidth_bytes_per_s = incoming ? 0 : model__migration_bandwidth(m, task);
+	g->bandwidth_bytes_per_s = incoming ? 0 : model__migration_bandwidth_share(m, task);
 	g->known_bandwidth_bytes_per_s = incoming ? 0 : migration_last_bandwidth(m, task->source, task->destination);
 	g->source_generation = task->generation - 1;
 	if (task->remote && !incoming) {
@@ -83,7 +83,7 @@ static void add_migration_goal(const struct model *m, Gantry__AgentGoals *goals,
 	PB_APPEND(goals, migrations, g);
 }
 
-static void add_task_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+static void add_host_migration_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -112,20 +112,20 @@ static void add_storage_goals(const struct model *m, Gantry__AgentGoals *goals, 
 		g->volume = (Gantry__Volume *)v;
 		PB_APPEND(goals, volumes, g);
 	}
-	model__goals_of_sanlock(m, goals);
-	model__goals_of_replicas(m, goals, host);
-	model__goals_of_async_replica(m, goals, host);
+	model__add_sanlock_goals(m, goals);
+	model__add_replica_goals(m, goals, host);
+	model__add_async_replication_goals(m, goals, host);
 }
 
 static void add_image_removal_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_images; i++)
-		if (model__image_is_removed_by(m, m->state->images[i], host))
+		if (model__host_must_delete_saved_image(m, m->state->images[i], host))
 			PB_APPEND(goals, images_to_remove, m->state->images[i]);
 }
 
 /* Returns the index that a report must have seen to count (model_report.c). */
-static uint64_t min_agent_report_index(const struct model *m, const char *host)
+static uint64_t min_log_index_for_agent_report(const struct model *m, const char *host)
 {
 	const Gantry__Host *h = model_host(m, host);
 	uint64_t life = h ? h->online_index : 0, armed = m->state->ha ? m->state->ha->armed_index : 0;
@@ -134,7 +134,7 @@ static uint64_t min_agent_report_index(const struct model *m, const char *host)
 }
 
 /* The state of other hosts does not concern the agent. So a host that fails changes only few goals. */
-static bool host_shares_volume(const Gantry__AgentGoals *goals, const char *peer)
+static bool is_host_replication_partner(const Gantry__AgentGoals *goals, const char *peer)
 {
 	for (size_t i = 0; i < goals->n_replicas; i++) {
 		const Gantry__Volume *v = goals->replicas[i];
@@ -145,30 +145,30 @@ static bool host_shares_volume(const Gantry__AgentGoals *goals, const char *peer
 	return false;
 }
 
-Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, uint64_t epoch, uint64_t index)
+Gantry__AgentGoals *model_borrow_agent_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index)
 {
 	Gantry__AgentGoals *goals = PB_NEW(Gantry__AgentGoals, gantry__agent_goals__init);
 
 	goals->epoch = epoch;
 	goals->index = index;
 	goals->host = (char *)host;
-	goals->life = min_agent_report_index(m, host);
+	goals->life = min_log_index_for_agent_report(m, host);
 	goals->disarmed = model_is_ha_disarmed(m);
 	goals->backup_bandwidth_bytes_per_s = SETTING(m->state, BACKUP_BANDWIDTH);
 	goals->cluster_name = m->state->cluster_name;
 	goals->cluster_uuid = m->state->cluster_uuid;
-	goals->other_clusters = model_peers_may_send(m);
+	goals->other_clusters = model_accepts_remote_migrations(m);
 	add_domain_goals(m, goals, host);
-	add_task_goals(m, goals, host);
+	add_host_migration_goals(m, goals, host);
 	add_storage_goals(m, goals, host);
 	add_image_removal_goals(m, goals, host);
-	model__goals_of_live_restores(m, goals);
-	model__goals_of_repositories(m, goals);
-	model__goals_of_known_volumes(m, goals);
-	model__goals_of_networks(m, goals, host);
-	model__goals_of_firewall(m, goals);
-	model__goals_of_disk_fences(m, goals);
-	goals->maintenance = model__maintenance_goal(m, host);
+	model__add_live_restore_goals(m, goals);
+	model__build_backup_repo_goals(m, goals);
+	model__add_known_volumes_to_goals(m, goals);
+	model__build_network_goals(m, goals, host);
+	model__build_firewall_goals(m, goals);
+	model__add_disk_fence_goals(m, goals);
+	goals->maintenance = model__build_host_maintenance_goal(m, host);
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 		Gantry__PeerHost *peer;
@@ -180,7 +180,7 @@ Gantry__AgentGoals *model_goals_view(const struct model *m, const char *host, ui
 		peer->name = h->name;
 		peer->address = h->address;
 		peer->migration_address = h->migration_address;
-		peer->away = h->state != HOST(ONLINE) && host_shares_volume(goals, h->name);
+		peer->away = h->state != HOST(ONLINE) && is_host_replication_partner(goals, h->name);
 		PB_APPEND(goals, peers, peer);
 	}
 	return goals;
@@ -196,7 +196,7 @@ static void free_borrowed_list(void *list, size_t n)
 	free(items);
 }
 
-void model_goals_view_free(Gantry__AgentGoals *view)
+void model_borrowed_goals_free(Gantry__AgentGoals *view)
 {
 	free_borrowed_list(view->domains, view->n_domains);
 	free_borrowed_list(view->migrations, view->n_migrations);
@@ -211,17 +211,17 @@ void model_goals_view_free(Gantry__AgentGoals *view)
 	free(view->replicas);
 	free(view->fills);
 	free(view->networks);
-	model__goals_of_firewall_free(view->firewall);
+	model__free_firewall_goals(view->firewall);
 	free(view->images_to_remove);
 	free(view->disk_fences);
 	free(view->maintenance);
 	free(view);
 }
 
-Gantry__AgentGoals *model_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index)
+Gantry__AgentGoals *model_build_agent_goals(const struct model *m, const char *host, uint64_t epoch, uint64_t index)
 {
-	Gantry__AgentGoals *view = model_goals_view(m, host, epoch, index), *goals = pb_clone(view);
+	Gantry__AgentGoals *view = model_borrow_agent_goals(m, host, epoch, index), *goals = pb_clone(view);
 
-	model_goals_view_free(view);
+	model_borrowed_goals_free(view);
 	return goals;
 }

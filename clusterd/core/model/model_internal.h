@@ -82,7 +82,7 @@ COMMANDS(HANDLER)
 /* ---- model_apply.c */
 /* Applies the command as the next one, without a log. A refusal is -EINVAL with its status. Also fails like
  * model_apply(). */
-int model__apply_unlogged(struct model *m, const Gantry__Command *command, struct err *err);
+int model__apply_unlogged_command(struct model *m, const Gantry__Command *command, struct err *err);
 
 /* ---- model.c */
 /* Sets the result and returns its status. Cannot fail itself. */
@@ -93,9 +93,9 @@ void model__log_event(struct model_apply *a, Gantry__EventSeverity severity, con
 	__attribute__((format(printf, 6, 7)));
 bool model__name_ok(const char *name);
 /* Returns whether a list of words, separated by blanks, contains the word. */
-bool model__list_has_token(const char *list, const char *token);
+bool model__space_separated_list_has(const char *list, const char *token);
 /* Refuses, with STATUS_BAD_DATA, new names of domains that look like something else: a number is an id. */
-int model__domain_name_check(struct model_apply *a, const char *name);
+int model__refuse_id_like_domain_name(struct model_apply *a, const char *name);
 const char *model_host_state_string(Gantry__HostState state);
 const char *model__domain_state_string(Gantry__DomainState state);
 bool model_is_voter(const Gantry__ClusterModel *s, uint32_t node_id);
@@ -135,11 +135,11 @@ enum model_set {
 	MODEL_SET_YIELDS,     /* domains that may free capacity for others, or are doing so */
 	MODEL_SET_ORDER,      /* domains that have an order, so others may wait for them */
 	MODEL_SET_REPLICATED, /* domains that have an asynchronous replica, or have started from one */
-	/* Domains that commands have looked up since the reader of the set last called model_clear_changes(). */
+	/* Domains that commands have looked up since the reader of the set last called model_clear_dirty_set(). */
 	MODEL_SET_NEW_TO_GOALS,
 	MODEL_SET_NEW_TO_PLANNER,
 	MODEL_SET_NEW_TO_CHECK,
-	MODEL_SET_NEW_TO_DISKS, /* read by model__next_volume_user() */
+	MODEL_SET_NEW_TO_DISKS, /* read by model__next_possible_volume_user() */
 	MODEL_SET_VOLUMES,	/* volumes that are in work, being filled, in a replicated pool, or have a void lease */
 	MODEL_SET_LINKED,	/* volumes that have a backing volume */
 	MODEL_SET_RUNNING,	/* tasks that have not ended */
@@ -157,44 +157,46 @@ void model__index_domain_changed(const struct model *m, const Gantry__Domain *d)
 void model__index_volume_changed(const struct model *m, size_t at);
 /* Returns the first domain from this position on that may have a volume of this name, in its specification or in the
  * change of that; or SIZE_MAX. It skips nearly all others. */
-size_t model__next_volume_user(const struct model *m, const char *volume, size_t from);
+size_t model__next_possible_volume_user(const struct model *m, const char *volume, size_t from);
 /* A volume or task was inserted at this position of its list (more), or removed from there. */
 void model__index_volumes_shifted(const struct model *m, size_t at, bool more);
 void model__index_tasks_shifted(const struct model *m, size_t at, bool more);
 void model__index_task_ended(const struct model *m, const Gantry__Task *task);
-size_t model__running_tasks(const struct model *m);
+size_t model__count_running_tasks(const struct model *m);
 /* Returns the position of the next object in the set, starting at `from`; SIZE_MAX: none. */
-size_t model_next_in_set(const struct model *m, enum model_set set, size_t from);
+size_t model_next_index_in_subset(const struct model *m, enum model_set set, size_t from);
 #define MODEL_EACH(i, m, set)                                                                                          \
-	for (size_t i = model_next_in_set(m, set, 0); i != SIZE_MAX; i = model_next_in_set(m, set, i + 1))
+	for (size_t i = model_next_index_in_subset(m, set, 0); i != SIZE_MAX;                                          \
+	     i = model_next_index_in_subset(m, set, i + 1))
 /* The same for the domains that a host owns. */
 size_t model_next_domain_on_host(const struct model *m, const char *host, size_t from);
 #define MODEL_EACH_ON(i, m, host)                                                                                      \
 	for (size_t i = model_next_domain_on_host(m, host, 0); i != SIZE_MAX;                                          \
 	     i = model_next_domain_on_host(m, host, i + 1))
 /* The same for the agent of one host. It returns all domains for another host than model.own_host. */
-static inline size_t model__agent_domain(const struct model *m, const char *host, size_t from)
+static inline size_t model__next_domain_for_agent(const struct model *m, const char *host, size_t from)
 {
-	return m->own_host && model_str_equal(m->own_host, host) ? model_next_in_set(m, MODEL_SET_AGENT, from) : from;
+	return m->own_host && model_str_equal(m->own_host, host) ? model_next_index_in_subset(m, MODEL_SET_AGENT, from)
+								 : from;
 }
 /* Empties one of the sets MODEL_SET_NEW_TO_*. */
-void model_clear_changes(const struct model *m, enum model_set set);
+void model_clear_dirty_set(const struct model *m, enum model_set set);
 /* Starts or ends recording: each domain and volume that a command looks up counts as changed. */
 void model__index_track_changes(const struct model *m, bool on);
 void model__index_layout_changed(const struct model *m);
 /* Returns whether the sets have all of their volumes, and exactly their tasks from this position on. */
-bool model__index_has_tasks(const struct model *m, size_t from);
-bool model__index_has_volumes(const struct model *m);
+bool model__task_index_is_valid(const struct model *m, size_t from);
+bool model__volume_index_is_valid(const struct model *m);
 /* Returns whether the domain at this position can be found and is in its sets. */
-bool model__index_is_valid(const struct model *m, size_t at);
+bool model__domain_index_is_valid(const struct model *m, size_t at);
 /* Look-ups for the cluster's own commands; NULL if there is none. */
 Gantry__Domain *model_domain_by_uuid(const struct model *m, const char *uuid);
 Gantry__Domain *model__domain_by_name(const struct model *m, const char *name);
 /* Returns the domain's position, or n_domains if there is none. */
-size_t model_domain_position(const struct model *m, uint32_t id);
-size_t model_host_position(const struct model *m, const char *name);
+size_t model_domain_array_index(const struct model *m, uint32_t id);
+size_t model_host_array_index(const struct model *m, const char *name);
 /* Returns the position of the volume, or where it would have to be inserted. */
-size_t model__volume_position(const struct model *m, const char *pool, const char *name);
+size_t model__volume_lower_bound(const struct model *m, const char *pool, const char *name);
 
 /* ---- model_reason.c */
 /* A reason, valid while its command is applied. docs/internals/reasons.md */
@@ -214,15 +216,15 @@ struct why {
 #define WHY_TEXT(a, text) model__reason_copy(a, text, NULL)
 /* Return and set the reason of a domain, task, clone, snapshot or volume. */
 #define WHY_OF(a, object) model__reason_copy(a, (object)->reason, (object)->why)
-#define KEEP_WHY(object, because) model__reason_store(because, &(object)->reason, &(object)->why)
-#define KEEP_HOST_WHY(h, because) model__reason_store(because, &(h)->state_reason, &(h)->why)
+#define KEEP_WHY(object, because) model__set_reason_fields(because, &(object)->reason, &(object)->why)
+#define KEEP_HOST_WHY(h, because) model__set_reason_fields(because, &(h)->state_reason, &(h)->why)
 /* Returns a number as an argument. */
-#define NUMBER(a, n) model__reason_number(a, n)->text
-const struct why *model__reason_number(struct model_apply *a, uint64_t n);
+#define NUMBER(a, n) model__number_to_reason_arg(a, n)->text
+const struct why *model__number_to_reason_arg(struct model_apply *a, uint64_t n);
 const struct why *model__reason_new(struct model_apply *a, const struct why *first, Gantry__ReasonCode code,
 				    const char *const *args);
 const struct why *model__reason_copy(struct model_apply *a, const char *text, const Gantry__Reason *reason);
-void model__reason_store(const struct why *why, char **text, Gantry__Reason **reason);
+void model__set_reason_fields(const struct why *why, char **text, Gantry__Reason **reason);
 void model__reasons_free(struct why *whys);
 
 /* ---- cluster/model_incident.c: they do nothing in a cluster without notification targets */
@@ -230,13 +232,13 @@ void model__reasons_free(struct why *whys);
 void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to);
 /* The domain's host is confirmed dead. */
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d);
-void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d);
+void model__incident_domain_recovered(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_requests.c */
 /* Returns the answer that this request received when it was applied; NULL: it was not, or has no id. */
 const Gantry__CommandResult *model__find_cached_request(struct model *m, const Gantry__Command *c);
 void model__cache_request_result(struct model *m, const Gantry__Command *c, const Gantry__CommandResult *result);
-void model__requests_free(struct model *m); /* the index only */
+void model__request_cache_free(struct model *m); /* the index only */
 
 /* Returns whether the host can receive work. */
 static inline bool model_is_host_ready(const Gantry__Host *h)
@@ -255,21 +257,21 @@ void model__task_end(struct model_apply *a, Gantry__Task *task, Gantry__TaskStat
 void model__task_preempt(struct model_apply *a, const Gantry__Domain *d);
 void model__tasks_host_died(struct model_apply *a, const char *host);
 /* Returns whether the task is complete when its domain is in this state. */
-bool model__task_done_in_state(const Gantry__Task *task, Gantry__DomainState state);
+bool model__domain_state_completes_task(const Gantry__Task *task, Gantry__DomainState state);
 /* Refuses an unknown task with STATUS_NO_SUCH. */
 int model__refuse_unknown_task(struct model_apply *a, uint64_t id);
 /* Refuses to cancel the task, with STATUS_CONSTRAINT. */
-int model__refuse_cancel(struct model_apply *a, const Gantry__Task *task);
+int model__refuse_task_cancel(struct model_apply *a, const Gantry__Task *task);
 /* Describes the task for refusals: "being started by task 3". The text is in buf. */
 const char *model__describe_task(const Gantry__Task *task, char *buf, size_t size);
-#define MODEL_WAY_ON_MAX (2 * LIMIT_NAME_CHARS + 160)
+#define MODEL_HINT_MAX (2 * LIMIT_NAME_CHARS + 160)
 /* Returns, for refusals, how an administrator can proceed while the domain's host is lost and not confirmed dead, or
  * its agent is missing; otherwise "". */
-const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX]);
+const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_HINT_MAX]);
 /* Refuses with STATUS_RETRY because another task works on the domain. */
-int model__refuse_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
+int model__refuse_domain_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
 /* Refuses, with STATUS_CONSTRAINT, to copy the disks of a domain that runs with I/O threads. d may be NULL. */
-int model__refuse_iothread_copy(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_blockcopy_if_iothreads(struct model_apply *a, const Gantry__Domain *d);
 
 /* Returns the facts of the task's kind. NULL: no task; all facts are 0. */
 const struct task_facts *model_task_traits(const Gantry__Task *task);
@@ -292,8 +294,8 @@ static inline const Gantry__Task *model_domain_blocking_task(const struct model 
 	return model_task_is_preemptible(task) ? NULL : task;
 }
 /* Returns the task that still creates the domain's volumes from a backup, or NULL. */
-const Gantry__Task *model__find_restore_task(const struct model *m, const Gantry__Domain *d);
+const Gantry__Task *model__find_backup_restore_task(const struct model *m, const Gantry__Domain *d);
 
 /* ---- model_goals.c */
 /* Borrowed from the model. */
-void model__goal_of_domain(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);
+void model__build_domain_goal(const struct model *m, const Gantry__Domain *d, Gantry__DomainGoal *ret);

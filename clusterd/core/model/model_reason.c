@@ -5,7 +5,7 @@
 #include "clusterd/core/model/model_internal.h"
 
 /* Takes ownership of both. */
-static const struct why *track_reason(struct model_apply *a, char *text, Gantry__Reason *reason)
+static const struct why *track_reason_for_cleanup(struct model_apply *a, char *text, Gantry__Reason *reason)
 {
 	struct why *why = mem_alloc(sizeof(*why));
 
@@ -21,23 +21,23 @@ const struct why *model__reason_new(struct model_apply *a, const struct why *fir
 		first && first->reason ? pb_clone(first->reason) : PB_NEW(Gantry__Reason, gantry__reason__init);
 
 	if (first && !first->reason)
-		reason_add(reason, REASON(TEXT), (const char *const[]){first->text, NULL});
-	reason_add(reason, code, args);
-	return track_reason(a, reason_to_string(reason), reason);
+		reason_append_code(reason, REASON(TEXT), (const char *const[]){first->text, NULL});
+	reason_append_code(reason, code, args);
+	return track_reason_for_cleanup(a, reason_codes_to_message(reason), reason);
 }
 
-const struct why *model__reason_number(struct model_apply *a, uint64_t n)
+const struct why *model__number_to_reason_arg(struct model_apply *a, uint64_t n)
 {
-	return track_reason(a, str_printf("%llu", (unsigned long long)n), NULL);
+	return track_reason_for_cleanup(a, str_printf("%llu", (unsigned long long)n), NULL);
 }
 
 const struct why *model__reason_copy(struct model_apply *a, const char *text, const Gantry__Reason *reason)
 {
-	return reason ? track_reason(a, reason_to_string(reason), pb_clone(reason))
-		      : track_reason(a, str_dup(text), NULL);
+	return reason ? track_reason_for_cleanup(a, reason_codes_to_message(reason), pb_clone(reason))
+		      : track_reason_for_cleanup(a, str_dup(text), NULL);
 }
 
-void model__reason_store(const struct why *why, char **text, Gantry__Reason **reason)
+void model__set_reason_fields(const struct why *why, char **text, Gantry__Reason **reason)
 {
 	bool is_text = why && !why->reason;
 

@@ -10,7 +10,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
 /* The commands that a report requires. */
-struct findings {
+struct report_commands {
 	const struct model *m;
 	const char *host;
 	const Gantry__AgentReport *report;
@@ -19,7 +19,7 @@ struct findings {
 	size_t n;
 };
 
-static Gantry__Command *add_report_command(struct findings *f, Gantry__Command__BodyCase body)
+static Gantry__Command *add_command_from_agent_report(struct report_commands *f, Gantry__Command__BodyCase body)
 {
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 
@@ -30,7 +30,7 @@ static Gantry__Command *add_report_command(struct findings *f, Gantry__Command__
 
 /* ---- the host ------------------------------------------------------------------ */
 
-static bool pool_is_lost(const struct findings *f, const Gantry__PoolReport *reported)
+static bool is_pool_unavailable(const struct report_commands *f, const Gantry__PoolReport *reported)
 {
 	const Gantry__Pool *p = model_pool(f->m, reported->name);
 
@@ -39,19 +39,20 @@ static bool pool_is_lost(const struct findings *f, const Gantry__PoolReport *rep
 	       (model_str_empty(reported->target) || model_str_equal(reported->target, p->target));
 }
 
-static bool pool_is_full(const struct findings *f, const Gantry__Host *h, const Gantry__PoolReport *reported)
+static bool is_reported_pool_nearly_full(const struct report_commands *f, const Gantry__Host *h,
+					 const Gantry__PoolReport *reported)
 {
 	return model_pool(f->m, reported->name) &&
 	       pool_is_nearly_full(reported, pb_strings_contain(h->full_pools, h->n_full_pools, reported->name));
 }
 
-static bool is_pool_health_unchanged(const struct findings *f, const Gantry__Host *h)
+static bool is_pool_health_unchanged(const struct report_commands *f, const Gantry__Host *h)
 {
 	size_t lost = 0, full = 0;
 
 	for (size_t i = 0; i < f->report->n_pools; i++) {
 		const Gantry__PoolReport *reported = f->report->pools[i];
-		bool is_lost = pool_is_lost(f, reported), is_full = pool_is_full(f, h, reported);
+		bool is_lost = is_pool_unavailable(f, reported), is_full = is_reported_pool_nearly_full(f, h, reported);
 
 		if ((is_lost && !pb_strings_contain(h->lost_pools, h->n_lost_pools, reported->name)) ||
 		    (is_full && !pb_strings_contain(h->full_pools, h->n_full_pools, reported->name)))
@@ -63,21 +64,21 @@ static bool is_pool_health_unchanged(const struct findings *f, const Gantry__Hos
 }
 
 /* Returns whether this network, not an earlier one of that name, is unavailable. */
-static bool network_is_lost(const struct findings *f, const Gantry__NetworkReport *reported)
+static bool is_network_unavailable(const struct report_commands *f, const Gantry__NetworkReport *reported)
 {
 	const Gantry__Network *n = model_network(f->m, reported->name);
 
 	return !reported->ok && n && n->number == reported->number;
 }
 
-static bool are_lost_networks_unchanged(const struct findings *f, const Gantry__Host *h)
+static bool is_network_health_unchanged(const struct report_commands *f, const Gantry__Host *h)
 {
 	size_t lost = 0;
 
 	for (size_t i = 0; i < f->report->n_networks; i++) {
 		const Gantry__NetworkReport *reported = f->report->networks[i];
 
-		if (!network_is_lost(f, reported))
+		if (!is_network_unavailable(f, reported))
 			continue;
 		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->name))
 			return false;
@@ -86,20 +87,20 @@ static bool are_lost_networks_unchanged(const struct findings *f, const Gantry__
 	return lost == h->n_lost_networks;
 }
 
-static void add_lost_and_full_pools(const struct findings *f, const Gantry__Host *h, Gantry__Host *info)
+static void list_unavailable_and_full_pools(const struct report_commands *f, const Gantry__Host *h, Gantry__Host *info)
 {
 	for (size_t i = 0; i < f->report->n_pools; i++) {
 		const Gantry__PoolReport *reported = f->report->pools[i];
 
-		if (pool_is_lost(f, reported))
+		if (is_pool_unavailable(f, reported))
 			pb_string_append(&info->lost_pools, &info->n_lost_pools, reported->name);
-		if (pool_is_full(f, h, reported))
+		if (is_reported_pool_nearly_full(f, h, reported))
 			pb_string_append(&info->full_pools, &info->n_full_pools, reported->name);
 	}
 }
 
 /* Returns whether the agent can receive work. After a host has returned, the QEMUs from before must have ended. */
-static bool agent_is_ready(const struct findings *f, const Gantry__Host *h)
+static bool agent_is_ready(const struct report_commands *f, const Gantry__Host *h)
 {
 	/* It cannot accept its goals. */
 	if (f->report->untaken_index)
@@ -107,26 +108,26 @@ static bool agent_is_ready(const struct findings *f, const Gantry__Host *h)
 	return h->agent_connected || (!f->report->host->leftovers && f->report->goals_index >= h->online_index);
 }
 
-static bool is_self_fence_rearmed(const struct findings *f, const Gantry__Host *h)
+static bool is_self_fence_rearmed(const struct report_commands *f, const Gantry__Host *h)
 {
 	return h->unguarded && !model_is_ha_disarmed(f->m) && f->m->state->ha &&
 	       f->report->goals_index >= f->m->state->ha->armed_index;
 }
 
-static bool has_host_info_changed(const Gantry__Host *h, const Gantry__Host *reported)
+static bool have_host_facts_changed(const Gantry__Host *h, const Gantry__Host *reported)
 {
 	return reported->facts && (!h->facts || !pb_equal(h->facts, reported->facts));
 }
 
 /* Returns the level that both of the host's daemons support. */
-static uint32_t local_feature_level(const struct findings *f)
+static uint32_t local_feature_level(const struct report_commands *f)
 {
 	uint32_t agent = f->report->host->level, own = model_max_feature_level(f->m);
 
 	return agent < own ? agent : own;
 }
 
-static void report_host_info(struct findings *f)
+static void report_host_info(struct report_commands *f)
 {
 	const Gantry__Host *reported = f->report->host, *h = model_host(f->m, f->host);
 	Gantry__Command *c;
@@ -136,7 +137,7 @@ static void report_host_info(struct findings *f)
 		return;
 	ready = agent_is_ready(f, h);
 	if (h->agent_connected == ready && (ready || h->leftovers == reported->leftovers) &&
-	    !is_self_fence_rearmed(f, h) && is_pool_health_unchanged(f, h) && are_lost_networks_unchanged(f, h) &&
+	    !is_self_fence_rearmed(f, h) && is_pool_health_unchanged(f, h) && is_network_health_unchanged(f, h) &&
 	    model_str_equal(h->watchdog, reported->watchdog) &&
 	    model_str_equal(h->migration_address, reported->migration_address) &&
 	    h->memory_bytes == reported->memory_bytes && h->huge_2m_bytes == reported->huge_2m_bytes &&
@@ -144,25 +145,25 @@ static void report_host_info(struct findings *f)
 	    (!*reported->qemu_version || model_str_equal(h->qemu_version, reported->qemu_version)) &&
 	    (!*reported->accel || model_str_equal(h->accel, reported->accel)) &&
 	    model_str_equal(h->agent_version, reported->agent_version) &&
-	    model_str_equal(h->default_bridge, reported->default_bridge) && !has_host_info_changed(h, reported) &&
+	    model_str_equal(h->default_bridge, reported->default_bridge) && !have_host_facts_changed(h, reported) &&
 	    h->level == local_feature_level(f) && model_str_equal(h->boot, reported->boot) &&
 	    h->runs_dlm == reported->runs_dlm)
 		return;
-	c = add_report_command(f, GANTRY__COMMAND__BODY_HOST_INFO);
+	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_HOST_INFO);
 	c->host_info = PB_NEW(Gantry__CmdHostInfo, gantry__cmd_host_info__init);
 	c->host_info->host = pb_clone(reported);
 	c->host_info->host->agent_connected = ready;
 	c->host_info->host->level = local_feature_level(f);
-	if (reported->facts && !has_host_info_changed(h, reported)) {
+	if (reported->facts && !have_host_facts_changed(h, reported)) {
 		gantry__host_facts__free_unpacked(c->host_info->host->facts, NULL);
 		c->host_info->host->facts = NULL;
 	}
 	if (ready)
 		c->host_info->host->leftovers = 0;
 	c->host_info->host->unguarded = !is_self_fence_rearmed(f, h) && h->unguarded;
-	add_lost_and_full_pools(f, h, c->host_info->host);
+	list_unavailable_and_full_pools(f, h, c->host_info->host);
 	for (size_t i = 0; i < f->report->n_networks; i++)
-		if (network_is_lost(f, f->report->networks[i]))
+		if (is_network_unavailable(f, f->report->networks[i]))
 			pb_string_append(&c->host_info->host->lost_networks, &c->host_info->host->n_lost_networks,
 					 f->report->networks[i]->name);
 	pb_set_string(&c->host_info->host->name, f->host);
@@ -170,7 +171,7 @@ static void report_host_info(struct findings *f)
 
 /* ---- migrations ------------------------------------------------------------------ */
 
-static const Gantry__DomainReport *find_reported_domain(struct findings *f, const char *uuid)
+static const Gantry__DomainReport *find_reported_domain(struct report_commands *f, const char *uuid)
 {
 	for (size_t i = 0; i < f->report->n_domains; i++) {
 		const Gantry__DomainReport *reported = f->report->domains[f->next++ % f->report->n_domains];
@@ -181,7 +182,7 @@ static const Gantry__DomainReport *find_reported_domain(struct findings *f, cons
 	return NULL;
 }
 
-static const Gantry__MigrationReport *find_reported_migration(const struct findings *f, uint64_t task_id)
+static const Gantry__MigrationReport *find_reported_migration(const struct report_commands *f, uint64_t task_id)
 {
 	for (size_t i = 0; i < f->report->n_migrations; i++)
 		if (f->report->migrations[i]->task_id == task_id)
@@ -189,10 +190,10 @@ static const Gantry__MigrationReport *find_reported_migration(const struct findi
 	return NULL;
 }
 
-static void add_migrate_commit_command(struct findings *f, const Gantry__Task *task,
+static void add_migrate_commit_command(struct report_commands *f, const Gantry__Task *task,
 				       const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_MIGRATE_COMMIT);
 
 	c->migrate_commit = PB_NEW(Gantry__CmdMigrateCommit, gantry__cmd_migrate_commit__init);
 	c->migrate_commit->task_id = task->id;
@@ -200,12 +201,12 @@ static void add_migrate_commit_command(struct findings *f, const Gantry__Task *t
 	c->migrate_commit->post_copy = reported->post_copy;
 }
 
-static void add_peer_release_command(struct findings *f, const Gantry__Task *task)
+static void add_remote_handover_command(struct report_commands *f, const Gantry__Task *task)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_PEER_RELEASE);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_PEER_DOMAIN_HANDOVER);
 
-	c->peer_release = PB_NEW(Gantry__CmdPeerRelease, gantry__cmd_peer_release__init);
-	c->peer_release->task_id = task->id;
+	c->peer_domain_handover = PB_NEW(Gantry__CmdPeerDomainHandover, gantry__cmd_peer_domain_handover__init);
+	c->peer_domain_handover->task_id = task->id;
 }
 
 /* Returns the text, or a default if it is empty, because it becomes a reason and part of longer texts. */
@@ -214,21 +215,22 @@ static const char *reason_or_default(const char *reported)
 	return *reported ? reported : "no reason was given";
 }
 
-static void add_migrate_lost_command(struct findings *f, const Gantry__Task *task,
+static void add_migrate_lost_command(struct report_commands *f, const Gantry__Task *task,
 				     const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_LOST);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_MIGRATE_GUEST_LOST);
 
-	c->migrate_lost = PB_NEW(Gantry__CmdMigrateLost, gantry__cmd_migrate_lost__init);
-	c->migrate_lost->task_id = task->id;
-	pb_set_string(&c->migrate_lost->host, f->host);
-	pb_set_string(&c->migrate_lost->reason, *reported->reason ? reported->reason : "the rest of it cannot be had");
+	c->migrate_guest_lost = PB_NEW(Gantry__CmdMigrateGuestLost, gantry__cmd_migrate_guest_lost__init);
+	c->migrate_guest_lost->task_id = task->id;
+	pb_set_string(&c->migrate_guest_lost->host, f->host);
+	pb_set_string(&c->migrate_guest_lost->reason,
+		      *reported->reason ? reported->reason : "the rest of it cannot be had");
 }
 
-static void add_migrate_abort_command(struct findings *f, const Gantry__Task *task,
+static void add_migrate_abort_command(struct report_commands *f, const Gantry__Task *task,
 				      const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_MIGRATE_ABORT);
 	char *text = reported->peer_reply
 			     ? str_dup(reported->reason)
 			     : str_printf("%s: %s", f->host, *reported->reason ? reported->reason : "it cannot go on");
@@ -239,7 +241,7 @@ static void add_migrate_abort_command(struct findings *f, const Gantry__Task *ta
 	free(text);
 }
 
-static void add_task_stage_command(struct findings *f, const Gantry__Task *task,
+static void add_task_stage_command(struct report_commands *f, const Gantry__Task *task,
 				   const Gantry__MigrationReport *reported)
 {
 	Gantry__Command *c;
@@ -248,7 +250,7 @@ static void add_task_stage_command(struct findings *f, const Gantry__Task *task,
 	 * which the guest is paused are too short to report. */
 	if (reported->stage <= task->stage || reported->stage > STAGE(PRE_COPY))
 		return;
-	c = add_report_command(f, GANTRY__COMMAND__BODY_TASK_STAGE);
+	c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_TASK_STAGE);
 	c->task_stage = PB_NEW(Gantry__CmdTaskStage, gantry__cmd_task_stage__init);
 	c->task_stage->task_id = task->id;
 	c->task_stage->stage = reported->stage;
@@ -257,9 +259,10 @@ static void add_task_stage_command(struct findings *f, const Gantry__Task *task,
 		c->task_stage->figures = pb_clone(reported->figures);
 }
 
-static void add_task_done_command(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void add_task_done_command(struct report_commands *f, const Gantry__Task *task,
+				  const Gantry__MigrationReport *reported)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_TASK_DONE);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_TASK_DONE);
 
 	c->task_done = PB_NEW(Gantry__CmdTaskDone, gantry__cmd_task_done__init);
 	c->task_done->task_id = task->id;
@@ -267,10 +270,10 @@ static void add_task_done_command(struct findings *f, const Gantry__Task *task, 
 		c->task_done->figures = pb_clone(reported->figures);
 }
 
-static void add_domain_report_command(struct findings *f, const Gantry__Domain *d, Gantry__DomainState state,
+static void add_domain_report_command(struct report_commands *f, const Gantry__Domain *d, Gantry__DomainState state,
 				      const char *reason, bool host_fault, const Gantry__DomainReport *reported)
 {
-	Gantry__Command *c = add_report_command(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
+	Gantry__Command *c = add_command_from_agent_report(f, GANTRY__COMMAND__BODY_DOMAIN_REPORT);
 	Gantry__CmdDomainReport *r = PB_NEW(Gantry__CmdDomainReport, gantry__cmd_domain_report__init);
 
 	c->domain_report = r;
@@ -289,12 +292,12 @@ static void add_domain_report_command(struct findings *f, const Gantry__Domain *
 	for (size_t i = 0; reported && i < reported->n_lost_cdroms; i++)
 		pb_string_append(&r->lost_cdroms, &r->n_lost_cdroms, reported->lost_cdroms[i]);
 	if (reported)
-		pb_strings_set(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
+		pb_set_string_array(&r->away_cdroms, &r->n_away_cdroms, reported->away_cdroms, reported->n_away_cdroms);
 	pb_set_string(&r->kept, reported ? reported->kept : NULL);
 }
 
 /* Reports the end of the migration after COMMIT. A report from before the agent saw COMMIT does not count. */
-static void report_migration_activation(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task,
+static void report_migration_activation(struct report_commands *f, const Gantry__Domain *d, const Gantry__Task *task,
 					const Gantry__MigrationReport *reported)
 {
 	const Gantry__DomainReport *domain = find_reported_domain(f, d->spec->uuid);
@@ -321,7 +324,8 @@ static void report_migration_activation(struct findings *f, const Gantry__Domain
 
 /* With post-copy the guest runs long before it has all of its memory, so the state of the domain does not count
  * here. */
-static void report_post_copy(struct findings *f, const Gantry__Task *task, const Gantry__MigrationReport *reported)
+static void report_post_copy_migration(struct report_commands *f, const Gantry__Task *task,
+				       const Gantry__MigrationReport *reported)
 {
 	if (!reported || f->report->goals_index < task->committed_index)
 		return;
@@ -331,14 +335,14 @@ static void report_post_copy(struct findings *f, const Gantry__Task *task, const
 		add_migrate_lost_command(f, task, reported);
 }
 
-static void report_migration_state(struct findings *f, const Gantry__Domain *d, const Gantry__Task *task)
+static void report_migration_state(struct report_commands *f, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	const Gantry__MigrationReport *reported = find_reported_migration(f, task->id);
 	bool destination = model_str_equal(task->destination, f->host);
 
 	if (task->committed) {
 		if (task->post_copy)
-			report_post_copy(f, task, reported);
+			report_post_copy_migration(f, task, reported);
 		else if (destination)
 			report_migration_activation(f, d, task, reported);
 		return;
@@ -348,10 +352,11 @@ static void report_migration_state(struct findings *f, const Gantry__Domain *d, 
 	/* Comes before anything else in the log, because the guest is paused until COMMIT. */
 	if (reported->failed)
 		add_migrate_abort_command(f, task, reported);
-	else if (destination && reported->incoming && reported->ready_to_commit && model__arrival_may_commit(task))
+	else if (destination && reported->incoming && reported->ready_to_commit &&
+		 model__incoming_migration_may_commit(task))
 		add_migrate_commit_command(f, task, reported);
 	else if (!destination && task->remote && reported->stage == STAGE(COMMITMENT) && !task->cancel_requested)
-		add_peer_release_command(f, task);
+		add_remote_handover_command(f, task);
 	else
 		add_task_stage_command(f, task, reported);
 }
@@ -360,7 +365,7 @@ static void report_migration_state(struct findings *f, const Gantry__Domain *d, 
 
 /* Returns whether a start was cancelled before the agent knew of it: the goals it will receive no longer contain the
  * domain, or contain it as stopped. An agent without goals may have forgotten what runs. */
-static bool has_start_never_begun(const struct findings *f, const Gantry__Domain *d)
+static bool is_domain_start_cancelled_early(const struct report_commands *f, const Gantry__Domain *d)
 {
 	return d->state == DOM(STOPPING) && f->report->goals_index && f->report->goals_index < d->owned_index &&
 	       f->report->untaken_index >= d->owned_index;
@@ -368,11 +373,11 @@ static bool has_start_never_begun(const struct findings *f, const Gantry__Domain
 
 /* The owner has seen the goals with the domain and does not run it, although it did or should stop it: the host has
  * restarted. */
-static void report_absent_domain(struct findings *f, const Gantry__Domain *d)
+static void report_absent_domain(struct report_commands *f, const Gantry__Domain *d)
 {
 	char *reason;
 
-	if (has_start_never_begun(f, d)) {
+	if (is_domain_start_cancelled_early(f, d)) {
 		add_domain_report_command(f, d, DOM(STOPPED), "it has never begun there", true, NULL);
 		return;
 	}
@@ -384,7 +389,7 @@ static void report_absent_domain(struct findings *f, const Gantry__Domain *d)
 }
 
 /* Reports ISO images that have become unavailable or available. */
-static bool has_cdrom_changes(const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static bool has_iso_availability_changed(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	bool moved = reported->n_away_cdroms != d->n_away_cdroms;
 
@@ -396,13 +401,13 @@ static bool has_cdrom_changes(const Gantry__Domain *d, const Gantry__DomainRepor
 static bool has_lost_cdroms(const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_cdroms && !d->change; i++)
-		if (model__has_cdrom(d, reported->lost_cdroms[i]))
+		if (model__has_cdrom_medium(d, reported->lost_cdroms[i]))
 			return true;
 	return false;
 }
 
-static void report_domain_alive(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported,
-				bool migrating)
+static void report_active_domain_state(struct report_commands *f, const Gantry__Domain *d,
+				       const Gantry__DomainReport *reported, bool migrating)
 {
 	bool news;
 
@@ -418,26 +423,28 @@ static void report_domain_alive(struct findings *f, const Gantry__Domain *d, con
 		       : !model_str_equal(reported->reason, d->reason) ||
 				 (!model_str_empty(reported->kept) && !model_str_equal(reported->kept, d->kept));
 	if (reported->state == d->state && reported->state != DOM(STARTING) && !news && !has_lost_cdroms(d, reported) &&
-	    !has_cdrom_changes(d, reported))
+	    !has_iso_availability_changed(d, reported))
 		return;
 	add_domain_report_command(f, d, reported->state, reported->reason, false, reported);
 }
 
-static void report_domain_change(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_domain_live_change_result(struct report_commands *f, const Gantry__Domain *d,
+					     const Gantry__DomainReport *reported)
 {
 	Gantry__CmdDomainChanged *c;
 
 	if (!reported->change_task || !d->change || reported->change_task != d->task_id)
 		return;
 	c = PB_NEW(Gantry__CmdDomainChanged, gantry__cmd_domain_changed__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_DOMAIN_CHANGED)->domain_changed = c;
 	c->task_id = reported->change_task;
 	pb_set_string(&c->host, f->host);
 	c->ok = !reported->change_failed;
 	pb_set_string(&c->reason, c->ok ? reported->change_reason : reason_or_default(reported->change_reason));
 }
 
-static void report_snapshot_result(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_snapshot_result(struct report_commands *f, const Gantry__Domain *d,
+				   const Gantry__DomainReport *reported)
 {
 	Gantry__CmdSnapshotReport *c;
 	char *tag;
@@ -446,7 +453,7 @@ static void report_snapshot_result(struct findings *f, const Gantry__Domain *d, 
 	    !model__pending_snapshot_op(f->m, d, &tag))
 		return;
 	c = PB_NEW(Gantry__CmdSnapshotReport, gantry__cmd_snapshot_report__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_SNAPSHOT_REPORT)->snapshot_report = c;
 	c->task_id = reported->snapshot_task;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -454,15 +461,16 @@ static void report_snapshot_result(struct findings *f, const Gantry__Domain *d, 
 	pb_set_string(&c->reason, c->ok ? reported->snapshot_reason : reason_or_default(reported->snapshot_reason));
 }
 
-static void report_backup_result(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_backup_result(struct report_commands *f, const Gantry__Domain *d,
+				 const Gantry__DomainReport *reported)
 {
-	const Gantry__Task *task = reported->backup_task ? model__pending_backup(f->m, d) : NULL;
+	const Gantry__Task *task = reported->backup_task ? model__pending_backup_task(f->m, d) : NULL;
 	Gantry__CmdBackupReport *c;
 
 	if (!task || task->id != reported->backup_task)
 		return;
 	c = PB_NEW(Gantry__CmdBackupReport, gantry__cmd_backup_report__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_BACKUP_REPORT)->backup_report = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -476,7 +484,7 @@ static void report_backup_result(struct findings *f, const Gantry__Domain *d, co
 	c->stored_bytes = reported->backup->stored_bytes;
 }
 
-static void report_volume_move(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_volume_move(struct report_commands *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
 {
 	const Gantry__Task *task = reported->move_task ? model__pending_volume_move(f->m, d) : NULL;
 	Gantry__CmdVolumeMoved *c;
@@ -484,7 +492,7 @@ static void report_volume_move(struct findings *f, const Gantry__Domain *d, cons
 	if (!task || task->id != reported->move_task || task->committed != reported->move_switched)
 		return;
 	c = PB_NEW(Gantry__CmdVolumeMoved, gantry__cmd_volume_moved__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_VOLUME_MOVED)->volume_moved = c;
 	c->task_id = task->id;
 	c->generation = reported->generation;
 	pb_set_string(&c->host, f->host);
@@ -493,7 +501,8 @@ static void report_volume_move(struct findings *f, const Gantry__Domain *d, cons
 	pb_set_string(&c->reason, c->ok ? reported->move_reason : reason_or_default(reported->move_reason));
 }
 
-static void report_guest_restarts(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_guest_restarts(struct report_commands *f, const Gantry__Domain *d,
+				  const Gantry__DomainReport *reported)
 {
 	Gantry__CmdGuestRestarted *c;
 
@@ -501,7 +510,7 @@ static void report_guest_restarts(struct findings *f, const Gantry__Domain *d, c
 	if (!reported->guest_restarts_ms || reported->guest_restarts_ms == d->guest_restarted_ms)
 		return;
 	c = PB_NEW(Gantry__CmdGuestRestarted, gantry__cmd_guest_restarted__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_GUEST_RESTARTED)->guest_restarted = c;
 	pb_set_string(&c->uuid, d->spec->uuid);
 	c->generation = d->generation;
 	pb_set_string(&c->host, f->host);
@@ -509,12 +518,13 @@ static void report_guest_restarts(struct findings *f, const Gantry__Domain *d, c
 	c->at_ms = reported->guest_restarts_ms;
 }
 
-static void report_replication_round(struct findings *f, const Gantry__Domain *d, const Gantry__DomainReport *reported)
+static void report_async_replication_result(struct report_commands *f, const Gantry__Domain *d,
+					    const Gantry__DomainReport *reported)
 {
 	Gantry__CmdReplicationReport *c = model__async_replica_report_cmd(f->m, d, reported);
 
 	if (c)
-		add_report_command(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
+		add_command_from_agent_report(f, GANTRY__COMMAND__BODY_REPLICATION_REPORT)->replication_report = c;
 }
 
 static bool has_domain_ended(Gantry__DomainState state)
@@ -522,7 +532,7 @@ static bool has_domain_ended(Gantry__DomainState state)
 	return state == DOM(STOPPED) || state == DOM(CRASHED) || state == DOM(FAILED);
 }
 
-static void report_domain_state(struct findings *f, const Gantry__Domain *d, bool migrating)
+static void report_domain_state(struct report_commands *f, const Gantry__Domain *d, bool migrating)
 {
 	const Gantry__DomainReport *reported = find_reported_domain(f, d->spec->uuid);
 
@@ -534,21 +544,22 @@ static void report_domain_state(struct findings *f, const Gantry__Domain *d, boo
 			report_absent_domain(f, d);
 		return;
 	}
-	if (reported->generation < d->generation && has_domain_ended(reported->state) && has_start_never_begun(f, d))
+	if (reported->generation < d->generation && has_domain_ended(reported->state) &&
+	    is_domain_start_cancelled_early(f, d))
 		report_absent_domain(f, d);
 	if (reported->generation != d->generation)
 		return;
-	report_domain_change(f, d, reported);
+	report_domain_live_change_result(f, d, reported);
 	report_snapshot_result(f, d, reported);
 	report_backup_result(f, d, reported);
 	report_volume_move(f, d, reported);
 	report_guest_restarts(f, d, reported);
-	report_replication_round(f, d, reported);
+	report_async_replication_result(f, d, reported);
 	switch (reported->state) {
 	case DOM(STARTING):
 	case DOM(RUNNING):
 	case DOM(PAUSED):
-		report_domain_alive(f, d, reported, migrating);
+		report_active_domain_state(f, d, reported, migrating);
 		break;
 	case DOM(STOPPED):
 	case DOM(CRASHED):
@@ -564,19 +575,19 @@ static void report_domain_state(struct findings *f, const Gantry__Domain *d, boo
 /* ---- volumes ------------------------------------------------------------------------- */
 
 /* Returns whether the host is working on the volume with this task. v: NULL if only its replica is left. */
-static bool is_volume_report_due(const struct findings *f, const Gantry__Volume *v,
+static bool is_volume_report_due(const struct report_commands *f, const Gantry__Volume *v,
 				 const Gantry__VolumeReport *reported)
 {
-	if (model__replica_is_busy(f->m, reported->pool, reported->name, f->host, reported->task_id))
+	if (model__is_pending_replica_task(f->m, reported->pool, reported->name, f->host, reported->task_id))
 		return true;
-	if (model__async_replica_creating(f->m, f->host, reported->task_id))
+	if (model__find_domain_by_replica_task(f->m, f->host, reported->task_id))
 		return true;
 	if (!v || model__volume_is_restoring(v))
 		return v && v->fill_task == reported->task_id;
 	return v->task_id == reported->task_id && model_str_equal(v->host, f->host) && model_volume_is_busy(v);
 }
 
-static void report_volume_result(struct findings *f, const Gantry__VolumeReport *reported)
+static void report_volume_result(struct report_commands *f, const Gantry__VolumeReport *reported)
 {
 	const Gantry__Volume *v = model_volume(f->m, reported->pool, reported->name);
 	Gantry__CmdVolumeReport *r;
@@ -584,7 +595,7 @@ static void report_volume_result(struct findings *f, const Gantry__VolumeReport 
 	if (reported->progress || !is_volume_report_due(f, v, reported))
 		return;
 	r = PB_NEW(Gantry__CmdVolumeReport, gantry__cmd_volume_report__init);
-	add_report_command(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_VOLUME_REPORT)->volume_report = r;
 	pb_set_string(&r->pool, reported->pool);
 	pb_set_string(&r->name, reported->name);
 	pb_set_string(&r->host, f->host);
@@ -596,33 +607,33 @@ static void report_volume_result(struct findings *f, const Gantry__VolumeReport 
 		r->format = reported->format;
 }
 
-static void report_replica_state(struct findings *f, const Gantry__SecondaryReport *reported)
+static void report_replica_state(struct report_commands *f, const Gantry__SecondaryReport *reported)
 {
 	Gantry__CmdSecondaryState *c = model__replica_report_cmd(f->m, f->host, reported);
 
 	if (c)
-		add_report_command(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
+		add_command_from_agent_report(f, GANTRY__COMMAND__BODY_SECONDARY_STATE)->secondary_state = c;
 }
 
-static Gantry__CmdPoolDisk *add_pool_disk_command(struct findings *f, const Gantry__Pool *p)
+static Gantry__CmdPoolDiskReport *add_pool_disk_command(struct report_commands *f, const Gantry__Pool *p)
 {
-	Gantry__CmdPoolDisk *c = PB_NEW(Gantry__CmdPoolDisk, gantry__cmd_pool_disk__init);
+	Gantry__CmdPoolDiskReport *c = PB_NEW(Gantry__CmdPoolDiskReport, gantry__cmd_pool_disk_report__init);
 
-	add_report_command(f, GANTRY__COMMAND__BODY_POOL_DISK)->pool_disk = c;
+	add_command_from_agent_report(f, GANTRY__COMMAND__BODY_POOL_DISK_REPORT)->pool_disk_report = c;
 	pb_set_string(&c->pool, p->name);
 	return c;
 }
 
 /* The first host that reaches a pool reports what the cluster does not know yet: its mark, locks and disk. */
-static void report_pool_identity(struct findings *f, const Gantry__PoolReport *reported)
+static void report_pool_identity(struct report_commands *f, const Gantry__PoolReport *reported)
 {
 	const Gantry__Pool *p = model_pool(f->m, reported->name);
-	Gantry__CmdPoolMark *mark = model__pool_mark_found(f->m, reported);
-	Gantry__CmdPoolDisk *c;
+	Gantry__CmdPoolMarkReport *mark = model__build_pool_owner_marker_cmd(f->m, reported);
+	Gantry__CmdPoolDiskReport *c;
 
 	if (mark)
-		add_report_command(f, GANTRY__COMMAND__BODY_POOL_MARK)->pool_mark = mark;
-	if (reported->sanlock && model__is_new_sanlock(p, reported->target))
+		add_command_from_agent_report(f, GANTRY__COMMAND__BODY_POOL_MARK_REPORT)->pool_mark_report = mark;
+	if (reported->sanlock && model__is_pool_sanlock_unrecorded(p, reported->target))
 		pb_set_string(&add_pool_disk_command(f, p)->sanlock_group, p->target);
 	if (!p || model_str_empty(p->lun) || !model_str_empty(p->wwid) || !reported->ok ||
 	    model_str_empty(reported->wwid) || !model_str_equal(reported->target, p->target))
@@ -632,36 +643,36 @@ static void report_pool_identity(struct findings *f, const Gantry__PoolReport *r
 	pb_set_string(&c->wwid, reported->wwid);
 }
 
-static void report_maintenance_result(struct findings *f)
+static void report_maintenance_result(struct report_commands *f)
 {
-	Gantry__CmdRollReport *c = model__maintenance_ended(f->m, f->host, f->report->maintenance);
+	Gantry__CmdRollReport *c = model__build_maintenance_result_cmd(f->m, f->host, f->report->maintenance);
 
 	if (c)
-		add_report_command(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
+		add_command_from_agent_report(f, GANTRY__COMMAND__BODY_ROLL_REPORT)->roll_report = c;
 }
 
-static void report_xenstore_data(struct findings *f)
+static void report_xenstore_data(struct report_commands *f)
 {
 	const Gantry__AgentReport *r = f->report;
 
 	for (size_t i = 0; i < r->n_data_reports; i++)
 		if (model__xenstore_report_is_due(f->m, r->data_reports[i]))
-			add_report_command(f, GANTRY__COMMAND__BODY_DATA_REPORT)->data_report =
-				pb_clone(r->data_reports[i]);
+			add_command_from_agent_report(f, GANTRY__COMMAND__BODY_XENSTORE_DATA_REPORT)
+				->xenstore_data_report = pb_clone(r->data_reports[i]);
 	for (size_t i = 0; i < r->n_data_requests; i++)
 		if (model__xenstore_request_is_due(f->m, r->data_requests[i]))
-			add_report_command(f, GANTRY__COMMAND__BODY_DATA_REQUEST)->data_request =
-				pb_clone(r->data_requests[i]);
+			add_command_from_agent_report(f, GANTRY__COMMAND__BODY_XENSTORE_DOMAIN_REQUEST)
+				->xenstore_domain_request = pb_clone(r->data_requests[i]);
 }
 
-void model_commands_for_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
-			       Gantry__Command ***ret, size_t *ret_n)
+void model_commands_from_agent_report(const struct model *m, const char *host, const Gantry__AgentReport *report,
+				      Gantry__Command ***ret, size_t *ret_n)
 {
-	struct findings f = {.m = m, .host = host, .report = report};
+	struct report_commands f = {.m = m, .host = host, .report = report};
 
-	model__commands_for_images(m, host, report, &f.commands, &f.n);
-	for (size_t i = model__agent_domain(m, host, 0); i < m->state->n_domains;
-	     i = model__agent_domain(m, host, i + 1)) {
+	model__add_saved_image_report_cmds(m, host, report, &f.commands, &f.n);
+	for (size_t i = model__next_domain_for_agent(m, host, 0); i < m->state->n_domains;
+	     i = model__next_domain_for_agent(m, host, i + 1)) {
 		const Gantry__Domain *d = m->state->domains[i];
 		const Gantry__Task *task = model_domain_migration(m, d);
 		size_t before = f.n;
@@ -673,7 +684,7 @@ void model_commands_for_report(const struct model *m, const char *host, const Ga
 			report_migration_state(&f, d, task);
 		/* The report on the activation covers the domain, too. */
 		if (model_str_equal(d->host, host) && !(task && task->committed && f.n > before))
-			report_domain_state(&f, d, task || model__image_to_write(m, d));
+			report_domain_state(&f, d, task || model__saved_image_being_written(m, d));
 	}
 	for (size_t i = 0; i < report->n_volumes; i++)
 		report_volume_result(&f, report->volumes[i]);

@@ -52,7 +52,7 @@ static struct request_client *find_request_cache_client(const struct model_reque
 	return NULL;
 }
 
-static struct request_client *request_index_add(struct model_requests *index, Gantry__RequestRecord *record)
+static struct request_client *request_cache_index_add(struct model_requests *index, Gantry__RequestRecord *record)
 {
 	struct request_node *node = mem_alloc(sizeof(*node));
 	struct request_client *client = find_request_cache_client(index, record->client);
@@ -73,7 +73,7 @@ static struct request_client *request_index_add(struct model_requests *index, Ga
 }
 
 /* The removed record is always the client's oldest. */
-static void request_index_remove(struct model_requests *index, struct request_node *node)
+static void request_cache_index_remove(struct model_requests *index, struct request_node *node)
 {
 	struct request_client *client = node->client;
 
@@ -87,7 +87,7 @@ static void request_index_remove(struct model_requests *index, struct request_no
 	free(node);
 }
 
-void model__requests_free(struct model *m)
+void model__request_cache_free(struct model *m)
 {
 	if (!m->requests)
 		return;
@@ -107,7 +107,7 @@ static struct model_requests *get_request_cache_index(struct model *m)
 		return m->requests;
 	m->requests = mem_alloc(sizeof(*m->requests));
 	for (size_t i = 0; i < m->state->n_requests; i++)
-		request_index_add(m->requests, m->state->requests[i]);
+		request_cache_index_add(m->requests, m->state->requests[i]);
 	return m->requests;
 }
 
@@ -145,8 +145,8 @@ static size_t cached_request_position(const Gantry__ClusterModel *s, const Gantr
 }
 
 /* Chooses the record to remove (see above). client: that of the newest record. */
-static size_t choose_request_to_evict(const Gantry__ClusterModel *s, const struct model_requests *index,
-				      const struct request_client *client)
+static size_t choose_cached_request_to_evict(const Gantry__ClusterModel *s, const struct model_requests *index,
+					     const struct request_client *client)
 {
 	size_t i = 0;
 
@@ -173,11 +173,12 @@ void model__cache_request_result(struct model *m, const Gantry__Command *c, cons
 	r->seq = c->seq;
 	r->result = pb_clone(result);
 	PB_APPEND(s, requests, r);
-	client = request_index_add(index, r);
+	client = request_cache_index_add(index, r);
 	if (s->n_requests > LIMIT_REQUESTS_KEPT) {
-		size_t i = choose_request_to_evict(s, index, client);
+		size_t i = choose_cached_request_to_evict(s, index, client);
 
-		request_index_remove(index, find_cached_request(index, s->requests[i]->client, s->requests[i]->seq));
+		request_cache_index_remove(index,
+					   find_cached_request(index, s->requests[i]->client, s->requests[i]->seq));
 		PB_REMOVE(s, requests, i);
 	}
 }

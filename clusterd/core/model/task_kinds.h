@@ -14,28 +14,30 @@
 /* ROW(kind, (struct task_facts), struct task_kind) */
 #define TASK_KINDS(ROW) \
 	ROW(START, (.doing = "being started", .done = RUNS, .starts = true), \
-	    .ended = model__clone_subtask_ended, .host_died = model__start_host_died) \
+	    .ended = model__clone_subtask_ended, .host_died = model__on_start_target_host_died) \
 	ROW(STOP, (.doing = "being stopped", .done = IS(STOPPED))) \
 	ROW(PAUSE, (.doing = "being paused", .done = IS(PAUSED))) \
 	ROW(UNPAUSE, (.doing = "being unpaused", .done = IS(RUNNING))) \
 	ROW(FAILOVER, (.doing = "being restarted after the death of its host", .done = RUNS), \
-	    .placed = model__failover_placed) \
+	    .placed = model__set_failover_task_target) \
 	ROW(MIGRATE, (.doing = "already being migrated to ", .failed = REASON(CREATE_FAILED)), \
 	    .ended = model__migration_ended, .cancel = model__migration_cancel, \
 	    .host_died = model__migration_host_died) \
-	ROW(CHANGE, (.doing = "being changed"), .ended = model__domain_change_ended) \
+	ROW(CHANGE, (.doing = "being changed"), .ended = model__on_hotplug_task_ended) \
 	ROW(SAVE, (.doing = "being saved", .done = IS(STOPPED)), \
-	    .ended = model__image_task_ended, .cancel = model__save_cancel) \
+	    .ended = model__on_save_task_ended, .cancel = model__save_cancel) \
 	ROW(RESTORE, (.doing = "being restored", .done = RUNS, .starts = true, .reads_image = true), \
-	    .placed = model__image_placed) \
+	    .placed = model__on_restore_host_chosen) \
 	ROW(SNAPSHOT_CREATE, (.doing = "being snapshotted", .disk_work = WORK(CREATE)), \
 	    .ended = model__snapshot_ended, .cancel = model__snapshot_cancel) \
 	ROW(SNAPSHOT_REVERT, (.doing = "going back to a snapshot", .disk_work = WORK(REVERT), .reads_image = true), \
-	    .ended = model__snapshot_ended, .placed = model__snapshot_placed, .stopped = model__snapshot_stopped) \
+	    .ended = model__snapshot_ended, .placed = model__on_snapshot_revert_host_chosen, \
+	    .stopped = model__on_domain_stopped_for_revert) \
 	ROW(SNAPSHOT_DELETE, (.doing = "losing a snapshot", .disk_work = WORK(DELETE)), \
 	    .ended = model__snapshot_ended) \
 	ROW(BACKUP, (.doing = "being backed up", .preemptible = true), \
-	    .ended = model__backup_ended, .cancel = model__backup_cancel, .placed = model__backup_placed) \
+	    .ended = model__on_backup_task_ended, .cancel = model__backup_cancel, \
+	    .placed = model__set_backup_task_host) \
 	ROW(BACKUP_RESTORE, (), .cancel = model__clone_cancel) \
 	ROW(REPOSITORY_SYNC, (), .ended = model__repository_sync_ended, .cancel = model__repository_sync_cancel) \
 	ROW(CLONE, (), .cancel = model__clone_cancel) \

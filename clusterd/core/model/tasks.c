@@ -22,7 +22,7 @@ const struct task_facts *model_task_traits(const Gantry__Task *task)
 static void prune_finished_tasks(const struct model *m)
 {
 	Gantry__ClusterModel *s = m->state;
-	size_t ended = s->n_tasks > LIMIT_TASKS_KEPT ? s->n_tasks - model__running_tasks(m) : 0;
+	size_t ended = s->n_tasks > LIMIT_TASKS_KEPT ? s->n_tasks - model__count_running_tasks(m) : 0;
 
 	for (size_t i = 0; ended > LIMIT_TASKS_KEPT && i < s->n_tasks;) {
 		if (s->tasks[i]->state == TASK(RUNNING)) {
@@ -38,7 +38,7 @@ static void prune_finished_tasks(const struct model *m)
 Gantry__Task *model__task_new(struct model_apply *a, Gantry__TaskKind kind, Gantry__Domain *d)
 {
 	Gantry__Task *task = PB_NEW(Gantry__Task, gantry__task__init);
-	const Gantry__Host *by = model_host_by_node(a->m, a->cmd->proposer);
+	const Gantry__Host *by = model_host_by_node_id(a->m, a->cmd->proposer);
 
 	assert(!d || !model_domain_task(a->m, d));
 	task->id = a->s->next_task_id++;
@@ -95,7 +95,7 @@ void model__tasks_host_died(struct model_apply *a, const char *host)
 	}
 }
 
-bool model__task_done_in_state(const Gantry__Task *task, Gantry__DomainState state)
+bool model__domain_state_completes_task(const Gantry__Task *task, Gantry__DomainState state)
 {
 	return model_task_traits(task)->done & 1u << state;
 }
@@ -109,18 +109,18 @@ const char *model__describe_task(const Gantry__Task *task, char *buf, size_t siz
 	return buf;
 }
 
-const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_WAY_ON_MAX])
+const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Domain *d, char ret[MODEL_HINT_MAX])
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
 	*ret = '\0';
 	if (h && (h->state == HOST(LOST) || h->state == HOST(FENCING)))
-		snprintf(ret, MODEL_WAY_ON_MAX,
+		snprintf(ret, MODEL_HINT_MAX,
 			 ". Its host %s is %s, and may still run it: look at that machine, and once it is off, say so "
 			 "with 'clusterctl fence confirm %s'",
 			 h->name, model_host_state_string(h->state), h->name);
 	else if (h && h->state == HOST(ONLINE) && !h->agent_connected)
-		snprintf(ret, MODEL_WAY_ON_MAX,
+		snprintf(ret, MODEL_HINT_MAX,
 			 ". The agent of its host %s does not answer, and the domain may still run there: see "
 			 "gantry-agent on that host",
 			 h->name);
@@ -128,9 +128,9 @@ const char *model__lost_host_hint(const struct model_apply *a, const Gantry__Dom
 }
 
 /* Tells the user to wait for the other task. */
-int model__refuse_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+int model__refuse_domain_busy(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
-	char doing[LIMIT_NAME_CHARS + 64], way_on[MODEL_WAY_ON_MAX];
+	char doing[LIMIT_NAME_CHARS + 64], way_on[MODEL_HINT_MAX];
 
 	model__describe_task(task, doing, sizeof(doing));
 	/* The domain has no host yet and may never get one. */
@@ -143,11 +143,11 @@ int model__refuse_busy(struct model_apply *a, const Gantry__Domain *d, const Gan
 			     d->spec->name, doing, (unsigned long long)task->id, model__lost_host_hint(a, d, way_on));
 }
 
-int model__refuse_iothread_copy(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_blockcopy_if_iothreads(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!d || !d->spec->io_threads || !*d->host || d->disks_only)
 		return 0;
-	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': " SPEC_THREADS_KEEP_DISKS, d->spec->name);
+	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': " SPEC_IOTHREADS_BLOCKER, d->spec->name);
 }
 
 int model__refuse_unknown_task(struct model_apply *a, uint64_t id)
@@ -155,7 +155,7 @@ int model__refuse_unknown_task(struct model_apply *a, uint64_t id)
 	return model__refuse(a, STATUS(NO_SUCH), "no task %llu; see 'clusterctl task list'", (unsigned long long)id);
 }
 
-int model__refuse_cancel(struct model_apply *a, const Gantry__Task *task)
+int model__refuse_task_cancel(struct model_apply *a, const Gantry__Task *task)
 {
 	return model__refuse(a, STATUS(CONSTRAINT), "task %llu is no migration and cannot be cancelled%s%s",
 			     (unsigned long long)task->id,
@@ -172,7 +172,7 @@ int model__task_cancel(struct model_apply *a, const Gantry__CmdTaskCancel *c)
 	if (task->state != TASK(RUNNING))
 		return model__refuse(a, STATUS(CONSTRAINT), "task %llu has ended already",
 				     (unsigned long long)task->id);
-	return a->kinds[task->kind].cancel ? a->kinds[task->kind].cancel(a, task) : model__refuse_cancel(a, task);
+	return a->kinds[task->kind].cancel ? a->kinds[task->kind].cancel(a, task) : model__refuse_task_cancel(a, task);
 }
 
 void model__task_preempt(struct model_apply *a, const Gantry__Domain *d)
@@ -183,7 +183,7 @@ void model__task_preempt(struct model_apply *a, const Gantry__Domain *d)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, BACKUP_PREEMPTED));
 }
 
-const Gantry__Task *model__find_restore_task(const struct model *m, const Gantry__Domain *d)
+const Gantry__Task *model__find_backup_restore_task(const struct model *m, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		const Gantry__Task *task = m->state->tasks[i];

@@ -74,7 +74,7 @@ struct sched_domain {
 	bool stays;		  /* balancing does not move it (a drain does) */
 	bool disks_only;	  /* no QEMU starts for it, so no rule applies */
 };
-enum sched_rule_kind { SCHED_APART, SCHED_TOGETHER, SCHED_HOSTS, SCHED_NOT_HOSTS };
+enum sched_rule_kind { SCHED_ANTI_AFFINITY, SCHED_AFFINITY, SCHED_HOSTS, SCHED_NOT_HOSTS };
 
 struct sched_rule {
 	const char *name;
@@ -83,8 +83,9 @@ struct sched_rule {
 	const char *const *who; /* domains by name; "@tier=db" by label, "@tier" by a label with any value */
 	size_t n_who;
 	struct sched_hosts hosts; /* of SCHED_HOSTS, SCHED_NOT_HOSTS */
-	const char *across; /* SCHED_APART: hosts with the same value of this label count as one; NULL: each separately.
-			       Those without the label count as one, too, because they may not be separate */
+	const char
+		*across; /* SCHED_ANTI_AFFINITY: hosts with the same value of this label count as one; NULL: each
+			    separately. Those without the label count as one, too, because they may not be separate */
 };
 enum sched_policy {
 	SCHED_OFF,   /* no moves */
@@ -121,7 +122,7 @@ void sched_update_domain(struct sched *s, size_t domain);
 /* Applies changes of the hosts' modes. It costs as much as there are domains. */
 void sched_update_hosts(struct sched *s);
 /* Returns whether two planners with as many hosts, domains and rules count the same capacity and rules. For tests. */
-bool sched_equals(const struct sched *a, const struct sched *b);
+bool sched_states_equal(const struct sched *a, const struct sched *b);
 
 /* ---- one domain */
 
@@ -132,15 +133,15 @@ struct sched_result {
 	const char *filter;	       /* the filter that excludes it; NULL: the host can run the domain */
 	char why[SCHED_TEXT_MAX];      /* its reason */
 	double score;		       /* the sum of the parts; higher is better */
-	double parts[SCHED_PARTS_MAX]; /* as sched_score_part_name() names them */
+	double parts[SCHED_PARTS_MAX]; /* as sched_score_component_name() names them */
 };
 /* Returns the name of a part of the score, or NULL after the last one. */
-const char *sched_score_part_name(size_t part);
+const char *sched_score_component_name(size_t part);
 /* Returns the best host for a domain, other than its present one, or SCHED_NOWHERE. results: one per host, or NULL.
  * Ignores the reserve. Cannot fail. */
 int sched_place_domain(struct sched *s, size_t domain, struct sched_result *results);
 /* Returns the name of the filter that excludes the host for the domain, or NULL. */
-const char *sched_host_obstacle(const struct sched *s, size_t domain, int host);
+const char *sched_host_rejection_reason(const struct sched *s, size_t domain, int host);
 /* Returns the best host on which the domain can start without using the reserve. SCHED_NOWHERE with *ret_reserve false:
  * no host can run it; true: only the reserve prevents it (sched_check_reserve_with_domain() has the details). Cannot
  * fail. */

@@ -25,15 +25,15 @@ struct balance {
 	struct sched_hosts *refused;				 /* hosts on which each one would use the reserve */
 	double (*per)[SCHED_MEASURES], (*value)[SCHED_MEASURES]; /* by host, for SCHED_EVEN */
 };
-enum balance_why { BALANCE_MEND = 1, BALANCE_EVEN, BALANCE_CLEAR };
+enum balance_why { BALANCE_REPAIR_RULE = 1, BALANCE_EVEN, BALANCE_EVACUATE };
 
 /* Returns whether the shifted domains leave the reserve as it was. */
-static inline bool balance_keeps_reserve(struct balance *b)
+static inline bool balance_keeps_failover_reserve(struct balance *b)
 {
 	return !b->s->c->reserve_hosts || sched__failover_shortage(b->s) <= b->run.shortage;
 }
 
-static inline bool is_balance_partial(const struct balance *b)
+static inline bool is_too_big_for_full_rebalance(const struct balance *b)
 {
 	return b->s->c->n_hosts > SCHED_COMPLETE_HOSTS;
 }
@@ -80,7 +80,7 @@ static void move_affinity_group(struct sched *s, size_t n, int to)
 		sched__move_domain(s, s->group[i], to);
 }
 
-static uint32_t violation_cost_on_host(struct sched *s, uint32_t d, int to)
+static uint32_t rule_violation_cost_on_host(struct sched *s, uint32_t d, int to)
 {
 	size_t n = sched__gather_affinity_group(s, d);
 	int from = s->at[d];
@@ -92,7 +92,7 @@ static uint32_t violation_cost_on_host(struct sched *s, uint32_t d, int to)
 	return cost;
 }
 
-struct mend {
+struct rule_repair {
 	uint32_t domain;
 	int from, to;
 	uint32_t mended;
@@ -100,7 +100,7 @@ struct mend {
 };
 
 /* Finds the host on which the domain breaks rules the least. */
-static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *best)
+static void find_host_least_violating_rules(struct balance *b, uint32_t d, struct rule_repair *best)
 {
 	struct sched *s = b->s;
 	size_t n = sched__gather_affinity_group(s, d);
@@ -111,12 +111,12 @@ static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *be
 	if (!now)
 		return;
 	SCHED_FOR_HOSTS (s, h, &s->open) {
-		struct mend m = {.domain = d, .from = s->at[d], .to = h};
+		struct rule_repair m = {.domain = d, .from = s->at[d], .to = h};
 		uint32_t then;
 
-		if (sched_hosts_has(&b->refused[d], h) || !sched__can_run_affinity_group(s, d, m.to))
+		if (sched_hosts_contains(&b->refused[d], h) || !sched__can_run_affinity_group(s, d, m.to))
 			continue;
-		then = violation_cost_on_host(s, d, m.to);
+		then = rule_violation_cost_on_host(s, d, m.to);
 		if (then >= now)
 			continue;
 		m.mended = now - then;
@@ -126,30 +126,30 @@ static void find_rule_repair_host(struct balance *b, uint32_t d, struct mend *be
 	}
 }
 
-static void balance_list_add(struct balance *b, uint32_t d, enum balance_why why);
+static void add_domain_to_balance_list(struct balance *b, uint32_t d, enum balance_why why);
 
 static void repair_rule_violations(struct balance *b)
 {
 	struct sched *s = b->s;
 
 	while (true) {
-		struct mend best = {.to = SCHED_NOWHERE};
+		struct rule_repair best = {.to = SCHED_NOWHERE};
 		size_t n;
 
 		for (uint32_t d = 0; d < s->c->n_domains; d++)
 			if (b->free[d] && sched__has_rules(s, d))
-				find_rule_repair_host(b, d, &best);
+				find_host_least_violating_rules(b, d, &best);
 		if (best.to < 0)
 			return;
 		n = sched__gather_affinity_group(s, best.domain);
 		move_affinity_group(s, n, best.to);
-		if (balance_keeps_reserve(b)) {
+		if (balance_keeps_failover_reserve(b)) {
 			for (size_t i = 0; i < n; i++)
-				balance_list_add(b, s->group[i], BALANCE_MEND);
+				add_domain_to_balance_list(b, s->group[i], BALANCE_REPAIR_RULE);
 			continue;
 		}
 		move_affinity_group(s, n, best.from);
-		sched_hosts_put(&b->refused[best.domain], best.to, true);
+		sched_hosts_add_or_remove(&b->refused[best.domain], best.to, true);
 	}
 }
 
@@ -203,7 +203,7 @@ static void sum_host_loads(struct even *e)
 }
 
 /* Returns the score if this amount moved from one host to the other (negative: back). */
-static inline double balance_score_after_move(const struct even *e, const double *amount, int from, int to)
+static inline double imbalance_score_after_move(const struct even *e, const double *amount, int from, int to)
 {
 	double score = 0;
 
@@ -224,7 +224,7 @@ static inline double domain_move_cost(const struct even_domain *d, int host)
 	return host == d->home ? 0 : d->cost;
 }
 
-static void account_domain_load(struct even *e, struct even_domain *d, int to)
+static void shift_domain_load_to_host(struct even *e, struct even_domain *d, int to)
 {
 	for (int m = 0; m < SCHED_MEASURES; m++) {
 		e->value[d->at][m] -= d->amount[m] * e->per[d->at][m];
@@ -237,7 +237,7 @@ static void account_domain_load(struct even *e, struct even_domain *d, int to)
 static void assign_domain_to_host(struct even *e, struct even_domain *d, int to)
 {
 	sched__move_domain(e->b->s, d->domain, to);
-	account_domain_load(e, d, to);
+	shift_domain_load_to_host(e, d, to);
 }
 
 /* Returns whether no rule, hard or soft, gets worse. */
@@ -245,7 +245,7 @@ static bool is_move_allowed_by_rules(const struct even *e, const struct even_dom
 {
 	const struct sched *s = e->b->s;
 
-	return !sched_hosts_has(&e->b->refused[d->domain], to) && sched__can_run_on_host(s, d->domain, to) &&
+	return !sched_hosts_contains(&e->b->refused[d->domain], to) && sched__can_run_on_host(s, d->domain, to) &&
 	       sched__rule_cost(s, d->domain, to, true) <= sched__rule_cost(s, d->domain, d->at, true);
 }
 
@@ -261,7 +261,8 @@ static bool make_best_balance_move(struct even *e)
 		double now = e->score + domain_move_cost(d, d->at);
 
 		SCHED_FOR_HOSTS (e->b->s, to, &e->hosts) {
-			double gain = now - balance_score_after_move(e, d->amount, d->at, to) - domain_move_cost(d, to);
+			double gain =
+				now - imbalance_score_after_move(e, d->amount, d->at, to) - domain_move_cost(d, to);
 
 			if (gain > most + EPSILON && to != d->at && is_move_allowed_by_rules(e, d, to)) {
 				best = d;
@@ -274,9 +275,9 @@ static bool make_best_balance_move(struct even *e)
 		int from = best->at;
 
 		assign_domain_to_host(e, best, best_to);
-		if (!balance_keeps_reserve(e->b)) {
+		if (!balance_keeps_failover_reserve(e->b)) {
 			assign_domain_to_host(e, best, from);
-			sched_hosts_put(&e->b->refused[best->domain], best_to, true);
+			sched_hosts_add_or_remove(&e->b->refused[best->domain], best_to, true);
 		}
 	}
 	return best;
@@ -290,7 +291,7 @@ static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_
 
 	for (int m = 0; m < SCHED_MEASURES; m++)
 		amount[m] = a->amount[m] - b->amount[m];
-	if (before - balance_score_after_move(e, amount, a_at, b_at) - domain_move_cost(a, b_at) -
+	if (before - imbalance_score_after_move(e, amount, a_at, b_at) - domain_move_cost(a, b_at) -
 		    domain_move_cost(b, a_at) <=
 	    EPSILON)
 		return false;
@@ -303,7 +304,7 @@ static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_
 			sched__move_domain(e->b->s, a->domain, a_at);
 			assign_domain_to_host(e, a, b_at);
 			assign_domain_to_host(e, b, a_at);
-			if (balance_keeps_reserve(e->b))
+			if (balance_keeps_failover_reserve(e->b))
 				return true;
 			assign_domain_to_host(e, a, a_at);
 			assign_domain_to_host(e, b, b_at);
@@ -316,7 +317,7 @@ static bool try_swap_domains(struct even *e, struct even_domain *a, struct even_
 }
 
 /* Leaves a moved domain where it was, and moves another one instead. */
-static bool try_move_other_domain(struct even *e, struct even_domain *a)
+static bool try_moving_other_domain_instead(struct even *e, struct even_domain *a)
 {
 	double before = e->score + a->cost, most = 0;
 	struct even_domain *best = NULL;
@@ -331,7 +332,7 @@ static bool try_move_other_domain(struct even *e, struct even_domain *a)
 
 		if (b == a || b->at == there)
 			continue;
-		gain = before + domain_move_cost(b, b->at) - balance_score_after_move(e, b->amount, b->at, there) -
+		gain = before + domain_move_cost(b, b->at) - imbalance_score_after_move(e, b->amount, b->at, there) -
 		       domain_move_cost(b, there);
 		if (gain > most + EPSILON && is_move_allowed_by_rules(e, b, there)) {
 			best = b;
@@ -342,7 +343,7 @@ static bool try_move_other_domain(struct even *e, struct even_domain *a)
 		int from = best->at;
 
 		assign_domain_to_host(e, best, there);
-		if (balance_keeps_reserve(e->b))
+		if (balance_keeps_failover_reserve(e->b))
 			return true;
 		assign_domain_to_host(e, best, from);
 	}
@@ -350,14 +351,14 @@ static bool try_move_other_domain(struct even *e, struct even_domain *a)
 	return false;
 }
 
-static bool improve_balance_by_exchange(struct even *e)
+static bool improve_balance_by_domain_swaps(struct even *e)
 {
 	bool better = false;
 
 	for (size_t i = 0; i < e->n; i++) {
 		struct even_domain *a = &e->domains[i];
 
-		if (a->at != a->home && try_move_other_domain(e, a))
+		if (a->at != a->home && try_moving_other_domain_instead(e, a))
 			better = true;
 		for (size_t k = 0; k < e->n && a->at != a->home; k++)
 			if (e->domains[k].at != a->at && try_swap_domains(e, a, &e->domains[k]))
@@ -373,7 +374,7 @@ static void list_moved_domains(struct even *e)
 		struct even_domain *d = &e->domains[i];
 		int to = d->at;
 
-		account_domain_load(e, d, d->home);
+		shift_domain_load_to_host(e, d, d->home);
 		d->home = (int16_t)to;
 	}
 	while (true) {
@@ -382,7 +383,7 @@ static void list_moved_domains(struct even *e)
 
 		for (size_t i = 0; i < e->n; i++) {
 			struct even_domain *d = &e->domains[i];
-			double score = d->at == d->home ? 0 : balance_score_after_move(e, d->amount, d->at, d->home);
+			double score = d->at == d->home ? 0 : imbalance_score_after_move(e, d->amount, d->at, d->home);
 
 			if (d->at != d->home && (!best || score < least)) {
 				best = d;
@@ -391,8 +392,8 @@ static void list_moved_domains(struct even *e)
 		}
 		if (!best)
 			return;
-		balance_list_add(e->b, best->domain, BALANCE_EVEN);
-		account_domain_load(e, best, best->home);
+		add_domain_to_balance_list(e->b, best->domain, BALANCE_EVEN);
+		shift_domain_load_to_host(e, best, best->home);
 	}
 }
 
@@ -449,7 +450,7 @@ static void find_movable_domains(struct even *e)
 		double copying_s;
 
 		/* Skips domains that must be together: moving a group rarely helps. */
-		if (!e->b->free[d] || s->mate[d] != d || !sched_hosts_has(&e->hosts, h) ||
+		if (!e->b->free[d] || s->mate[d] != d || !sched_hosts_contains(&e->hosts, h) ||
 		    (s->at[d] == h && !is_host_cpu_busy(e, h)))
 			continue;
 		copying_s = (double)domain->memory_bytes / (how->link_bytes_per_s - domain->dirty_bytes_per_s);
@@ -485,8 +486,8 @@ static void choose_hosts_by_utilization(struct even *e, struct sched_hosts *amon
 				best = h;
 		if (best < 0)
 			return;
-		sched_hosts_put(among, best, false);
-		sched_hosts_put(&e->hosts, best, true);
+		sched_hosts_add_or_remove(among, best, false);
+		sched_hosts_add_or_remove(&e->hosts, best, true);
 	}
 }
 
@@ -496,22 +497,22 @@ static void narrow_candidate_hosts(struct even *e)
 	struct sched_hosts sources = {0}, others = e->hosts;
 
 	for (size_t i = 0; i < e->n; i++)
-		sched_hosts_put(&sources, e->domains[i].home, true);
+		sched_hosts_add_or_remove(&sources, e->domains[i].home, true);
 	e->hosts = (struct sched_hosts){0};
 	choose_hosts_by_utilization(e, &others, -1);
-	sources = sched_hosts_without(sources, &e->hosts);
+	sources = sched_hosts_difference(sources, &e->hosts);
 	choose_hosts_by_utilization(e, &sources, 1);
 	/* Domains that have moved for a rule keep their new host among those compared. */
 	for (size_t i = 0; i < e->n; i++)
 		if (e->domains[i].at != e->domains[i].home)
-			sched_hosts_put(&e->hosts, e->domains[i].at, true);
+			sched_hosts_add_or_remove(&e->hosts, e->domains[i].at, true);
 	e->n_hosts = (double)sched_hosts_count(&e->hosts);
 	sum_host_loads(e);
 	find_movable_domains(e);
 }
 
 /* Returns how unequal the hosts are. */
-static double balance_score(struct balance *b)
+static double host_imbalance_score(struct balance *b)
 {
 	struct even e = {.b = b};
 
@@ -528,12 +529,12 @@ static int balance_hosts_evenly(struct balance *b)
 		return -ENOMEM;
 	measure_host_loads(&e);
 	find_movable_domains(&e);
-	if (is_balance_partial(b))
+	if (is_too_big_for_full_rebalance(b))
 		narrow_candidate_hosts(&e);
 	do {
 		while (make_best_balance_move(&e))
 			;
-	} while (improve_balance_by_exchange(&e));
+	} while (improve_balance_by_domain_swaps(&e));
 	list_moved_domains(&e);
 	free(e.domains);
 	return 0;
@@ -552,7 +553,8 @@ static int best_non_full_host(struct sched *s, uint32_t d)
 	struct sched_hosts hosts = {0};
 
 	SCHED_FOR_HOSTS (s, h, &s->open)
-		sched_hosts_put(&hosts, h, s->use[h].load + s->c->domains[d].load_10m <= FULL * s->c->hosts[h].cpus);
+		sched_hosts_add_or_remove(&hosts, h,
+					  s->use[h].load + s->c->domains[d].load_10m <= FULL * s->c->hosts[h].cpus);
 	return sched__best_host(s, d, &hosts);
 }
 
@@ -566,7 +568,7 @@ static bool plan_host_evacuation(struct balance *b, int host, uint32_t *list)
 	for (size_t i = 0; i < s->c->n_domains; i++)
 		if (s->at[by_size[i]] == host)
 			list[n++] = by_size[i];
-	sched_hosts_put(&s->open, host, false);
+	sched_hosts_add_or_remove(&s->open, host, false);
 	for (size_t i = 0; i <= n; i++) {
 		int to;
 
@@ -582,7 +584,7 @@ static bool plan_host_evacuation(struct balance *b, int host, uint32_t *list)
 	}
 	for (size_t i = 0; i < n; i++)
 		sched__move_domain(s, list[i], host);
-	sched_hosts_put(&s->open, host, true);
+	sched_hosts_add_or_remove(&s->open, host, true);
 	return false;
 }
 
@@ -592,7 +594,7 @@ static int emptiest_host(const struct sched *s, const struct sched_hosts *tried)
 	int host = SCHED_NOWHERE;
 
 	SCHED_FOR_HOSTS (s, h, &s->open)
-		if (!sched_hosts_has(tried, h) && (host < 0 || s->use[h].memory[0] < s->use[host].memory[0]))
+		if (!sched_hosts_contains(tried, h) && (host < 0 || s->use[h].memory[0] < s->use[host].memory[0]))
 			host = h;
 	return host;
 }
@@ -611,10 +613,10 @@ static int balance_by_packing_hosts(struct balance *b, int most)
 	while (cleared < most && (host = emptiest_host(s, &tried)) >= 0) {
 		bool has_domains = s->use[host].vcpus;
 
-		if (is_balance_partial(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
+		if (is_too_big_for_full_rebalance(b) && (tries == PARTIAL_TRIED || successes == PARTIAL_CLEARED))
 			break;
 		tries += has_domains;
-		sched_hosts_put(&tried, host, true);
+		sched_hosts_add_or_remove(&tried, host, true);
 		if (!plan_host_evacuation(b, host, list))
 			continue;
 		cleared++;
@@ -622,7 +624,7 @@ static int balance_by_packing_hosts(struct balance *b, int most)
 		tried = (struct sched_hosts){0};
 		for (size_t i = 0; i < s->c->n_domains; i++)
 			if (b->home[by_size[i]] == host && s->at[by_size[i]] != host)
-				balance_list_add(b, by_size[i], BALANCE_CLEAR);
+				add_domain_to_balance_list(b, by_size[i], BALANCE_EVACUATE);
 	}
 	free(list);
 	return cleared;
@@ -631,7 +633,7 @@ static int balance_by_packing_hosts(struct balance *b, int most)
 /* ---- the goal and the steps */
 
 /* Adds the domain to the list unless it is there. */
-static void balance_list_add(struct balance *b, uint32_t d, enum balance_why why)
+static void add_domain_to_balance_list(struct balance *b, uint32_t d, enum balance_why why)
 {
 	if (!b->why[d])
 		b->order[b->n_order++] = d;
@@ -639,7 +641,7 @@ static void balance_list_add(struct balance *b, uint32_t d, enum balance_why why
 }
 
 /* Returns how many hosts were cleared, or -ENOMEM. */
-static int find_target_placement(struct balance *b, int most)
+static int compute_balanced_placement(struct balance *b, int most)
 {
 	const struct sched *s = b->s;
 
@@ -667,18 +669,18 @@ static void restore_current_placement(struct balance *b)
 static bool plan_balance_move(struct balance *b, uint32_t d)
 {
 	const struct sched__rule *broken =
-		b->why[d] == BALANCE_MEND ? sched__find_violated_rule(b->s, d, b->s->at[d]) : NULL;
+		b->why[d] == BALANCE_REPAIR_RULE ? sched__find_violated_rule(b->s, d, b->s->at[d]) : NULL;
 	char reason[SCHED_TEXT_MAX];
 
-	if (b->why[d] == BALANCE_CLEAR)
+	if (b->why[d] == BALANCE_EVACUATE)
 		snprintf(reason, sizeof(reason), "%s is not needed", b->s->c->hosts[b->home[d]].name);
 	else if (broken)
-		sched__describe_rule(b->s, broken, d, b->s->at[d], reason, sizeof(reason));
+		sched__describe_rule_objection(b->s, broken, d, b->s->at[d], reason, sizeof(reason));
 	else
 		snprintf(reason, sizeof(reason), "%s",
-			 b->why[d] == BALANCE_MEND ? "it mends a rule that is broken"
-						   : "it makes the hosts more equally loaded");
-	return sched__plan_group_move(b->s, &b->run, d, b->goal[d], reason);
+			 b->why[d] == BALANCE_REPAIR_RULE ? "it mends a rule that is broken"
+							  : "it makes the hosts more equally loaded");
+	return sched__plan_affinity_group_move(b->s, &b->run, d, b->goal[d], reason);
 }
 
 /* Tries blocked moves again after others have freed capacity. Returns false if a part of the goal cannot be reached. */
@@ -699,13 +701,13 @@ static bool order_balance_moves(struct balance *b)
 			left += !plan_balance_move(b, d);
 		}
 	} while (left && b->run.plan->n_steps > before);
-	sched__end_running_steps(b->s, &b->run);
+	sched__end_running_plan_steps(b->s, &b->run);
 	return !left;
 }
 
 /* Half a goal may be worse than none, so the next one omits what could not be reached: one host fewer is cleared, or
  * these domains stay. */
-static void exclude_blocked_moves(struct balance *b, size_t n, int *most)
+static void exclude_blocked_balance_moves(struct balance *b, size_t n, int *most)
 {
 	for (size_t i = 0; i < b->n_order && !*most; i++)
 		if (b->s->at[b->order[i]] != b->goal[b->order[i]])
@@ -738,18 +740,18 @@ static void plan_all_balance_moves(struct balance *b)
 
 		b->s->open = open;
 		b->run.shortage = sched__failover_shortage(b->s);
-		most = find_target_placement(b, most);
+		most = compute_balanced_placement(b, most);
 		if (most < 0) {
 			b->run.error = most;
 			return;
 		}
-		b->run.plan->emptied = sched_hosts_without(open, &b->s->open);
+		b->run.plan->emptied = sched_hosts_difference(open, &b->s->open);
 		restore_current_placement(b);
 		if (!order_balance_moves(b)) {
-			exclude_blocked_moves(b, n, &most);
+			exclude_blocked_balance_moves(b, n, &most);
 			continue;
 		}
-		if (is_balance_partial(b) || (b->run.plan->n_steps == n && (again || !n)))
+		if (is_too_big_for_full_rebalance(b) || (b->run.plan->n_steps == n && (again || !n)))
 			return;
 		again = b->run.plan->n_steps == n;
 		mark_movable_domains(b, again);
@@ -780,9 +782,9 @@ int sched_balance(struct sched *s, const struct sched_balance *how, struct sched
 		return 0;
 	b.run = sched__begin_plan(s, plan, how->parallel);
 	if (allocate_balance_buffers(&b)) {
-		plan->score_before = balance_score(&b);
+		plan->score_before = host_imbalance_score(&b);
 		plan_all_balance_moves(&b);
-		plan->score_after = balance_score(&b);
+		plan->score_after = host_imbalance_score(&b);
 	} else {
 		b.run.error = -ENOMEM;
 	}

@@ -4,12 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
-struct found {
+struct conflict_list {
 	struct sched_conflict *ret;
 	size_t max, n;
 };
 
-static void add_rule_conflict(const struct sched *s, struct found *f, const struct sched__rule *a,
+static void add_rule_conflict(const struct sched *s, struct conflict_list *f, const struct sched__rule *a,
 			      const struct sched__rule *b, const char *what)
 {
 	uint32_t rule = (uint32_t)(a - s->rules), other = (uint32_t)(b - s->rules);
@@ -31,7 +31,7 @@ static bool is_host_set_empty(struct sched_hosts set)
 	return sched_hosts_count(&set) == 0;
 }
 
-static struct sched_hosts full_host_set(const struct sched *s)
+static struct sched_hosts set_of_all_hosts(const struct sched *s)
 {
 	struct sched_hosts all = {0};
 
@@ -44,11 +44,11 @@ static struct sched_hosts full_host_set(const struct sched *s)
 /* Returns the hosts that one hard rule leaves to its members. */
 static struct sched_hosts rule_allowed_hosts(const struct sched *s, const struct sched__rule *r)
 {
-	struct sched_hosts all = full_host_set(s), unnamed = sched_hosts_without(all, &r->is->hosts);
+	struct sched_hosts all = set_of_all_hosts(s), unnamed = sched_hosts_difference(all, &r->is->hosts);
 
-	if (r->is->soft || r->is->kind == SCHED_APART || r->is->kind == SCHED_TOGETHER)
+	if (r->is->soft || r->is->kind == SCHED_ANTI_AFFINITY || r->is->kind == SCHED_AFFINITY)
 		return all;
-	return r->is->kind == SCHED_HOSTS ? sched_hosts_without(all, &unnamed) : unnamed;
+	return r->is->kind == SCHED_HOSTS ? sched_hosts_difference(all, &unnamed) : unnamed;
 }
 
 /* Returns those of the hosts that the rule excludes. */
@@ -57,27 +57,27 @@ static struct sched_hosts hosts_excluded_by_rule(const struct sched *s, const st
 {
 	struct sched_hosts left = rule_allowed_hosts(s, r);
 
-	return sched_hosts_without(hosts, &left);
+	return sched_hosts_difference(hosts, &left);
 }
 
 /* Returns the others. */
-static struct sched_hosts hosts_left_by_rule(const struct sched *s, const struct sched__rule *r,
-					     struct sched_hosts hosts)
+static struct sched_hosts hosts_not_excluded_by_rule(const struct sched *s, const struct sched__rule *r,
+						     struct sched_hosts hosts)
 {
 	struct sched_hosts out = hosts_excluded_by_rule(s, r, hosts);
 
-	return sched_hosts_without(hosts, &out);
+	return sched_hosts_difference(hosts, &out);
 }
 
 /* Returns the next rule that limits the hosts of a domain or its mates, or NULL. *m, *i: the position; starts with the
  * domain and 0. */
-static const struct sched__rule *next_restricting_rule(const struct sched *s, uint32_t d, uint32_t *m, uint32_t *i)
+static const struct sched__rule *next_host_restricting_rule(const struct sched *s, uint32_t d, uint32_t *m, uint32_t *i)
 {
 	while (true) {
 		while (s->rules_first[*m] + *i < s->rules_first[*m + 1]) {
 			const struct sched__rule *r = &s->rules[s->rules_of[s->rules_first[*m] + (*i)++]];
 
-			if (!is_host_set_empty(hosts_excluded_by_rule(s, r, full_host_set(s))))
+			if (!is_host_set_empty(hosts_excluded_by_rule(s, r, set_of_all_hosts(s))))
 				return r;
 		}
 		*m = s->mate[*m];
@@ -92,21 +92,21 @@ static const struct sched__rule *next_restricting_rule(const struct sched *s, ui
 static struct sched_hosts domain_allowed_hosts(const struct sched *s, uint32_t d, const struct sched__rule **ret_last)
 {
 	const struct sched__rule *r;
-	struct sched_hosts left = full_host_set(s);
+	struct sched_hosts left = set_of_all_hosts(s);
 	uint32_t m = d, i = 0;
 
 	*ret_last = NULL;
-	while (!is_host_set_empty(left) && (r = next_restricting_rule(s, d, &m, &i))) {
+	while (!is_host_set_empty(left) && (r = next_host_restricting_rule(s, d, &m, &i))) {
 		if (!is_host_set_empty(hosts_excluded_by_rule(s, r, left)))
 			*ret_last = r;
-		left = hosts_left_by_rule(s, r, left);
+		left = hosts_not_excluded_by_rule(s, r, left);
 	}
 	return left;
 }
 
 /* If no host is left, the conflict is between the rule that excluded the last one and a rule without common hosts, or
  * else the first rule that excluded any. */
-static void check_host_rule_conflicts(const struct sched *s, uint32_t d, struct found *f)
+static void check_host_rule_conflicts(const struct sched *s, uint32_t d, struct conflict_list *f)
 {
 	const struct sched__rule *last, *r, *other = NULL;
 	uint32_t m = d, i = 0;
@@ -114,8 +114,8 @@ static void check_host_rule_conflicts(const struct sched *s, uint32_t d, struct 
 
 	if (!is_host_set_empty(domain_allowed_hosts(s, d, &last)) || !last)
 		return;
-	while ((r = next_restricting_rule(s, d, &m, &i)) && r != last)
-		if (!other || is_host_set_empty(hosts_left_by_rule(s, r, rule_allowed_hosts(s, last))))
+	while ((r = next_host_restricting_rule(s, d, &m, &i)) && r != last)
+		if (!other || is_host_set_empty(hosts_not_excluded_by_rule(s, r, rule_allowed_hosts(s, last))))
 			other = r;
 	other = other ? other : last;
 	snprintf(why, sizeof(why), "rules '%s' and '%s' leave no host to %s%s", other->is->name, last->is->name,
@@ -148,9 +148,9 @@ static bool match_domain_to_zone(struct match *m, uint32_t member)
 	SCHED_FOR_HOSTS (m->s, h, &hosts) {
 		int zone = m->r->on[h].first;
 
-		if (sched_hosts_has(&m->tried, zone))
+		if (sched_hosts_contains(&m->tried, zone))
 			continue;
-		sched_hosts_put(&m->tried, zone, true);
+		sched_hosts_add_or_remove(&m->tried, zone, true);
 		if (match_domain_to_zone(m, m->taken_by[zone] - 1)) {
 			m->taken_by[zone] = member + 1;
 			return true;
@@ -159,7 +159,7 @@ static bool match_domain_to_zone(struct match *m, uint32_t member)
 	return false;
 }
 
-static void check_zone_conflicts(const struct sched *s, const struct sched__rule *r, struct found *f)
+static void check_zone_conflicts(const struct sched *s, const struct sched__rule *r, struct conflict_list *f)
 {
 	struct match match = {.s = s, .r = r};
 	char why[SCHED_TEXT_MAX];
@@ -181,7 +181,7 @@ static void check_zone_conflicts(const struct sched *s, const struct sched__rule
 }
 
 /* Finds two domains that must be both apart and together. */
-static void check_affinity_conflicts(const struct sched *s, const struct sched__rule *r, struct found *f)
+static void check_affinity_conflicts(const struct sched *s, const struct sched__rule *r, struct conflict_list *f)
 {
 	char why[SCHED_TEXT_MAX];
 
@@ -193,7 +193,7 @@ static void check_affinity_conflicts(const struct sched *s, const struct sched__
 
 				for (uint32_t l = s->rules_first[m]; l < s->rules_first[m + 1]; l++)
 					also |= &s->rules[s->rules_of[l]] == r;
-				if (!also || other->is->soft || other->is->kind != SCHED_TOGETHER)
+				if (!also || other->is->soft || other->is->kind != SCHED_AFFINITY)
 					continue;
 				snprintf(why, sizeof(why),
 					 "%s and %s must be apart by rule '%s', together by rule '%s'",
@@ -206,12 +206,12 @@ static void check_affinity_conflicts(const struct sched *s, const struct sched__
 
 size_t sched_find_rule_conflicts(const struct sched *s, struct sched_conflict *ret, size_t max)
 {
-	struct found found = {.ret = ret, .max = ret ? max : 0};
+	struct conflict_list found = {.ret = ret, .max = ret ? max : 0};
 
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		check_host_rule_conflicts(s, d, &found);
 	for (size_t i = 0; i < s->c->n_rules; i++) {
-		if (s->rules[i].is->soft || s->rules[i].is->kind != SCHED_APART)
+		if (s->rules[i].is->soft || s->rules[i].is->kind != SCHED_ANTI_AFFINITY)
 			continue;
 		check_affinity_conflicts(s, &s->rules[i], &found);
 		check_zone_conflicts(s, &s->rules[i], &found);

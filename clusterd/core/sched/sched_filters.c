@@ -18,7 +18,7 @@ static inline bool filter_host_by_mode(const struct sched *s, uint32_t d, int h,
 	};
 
 	(void)d;
-	if (sched_hosts_has(&s->open, h))
+	if (sched_hosts_contains(&s->open, h))
 		return false;
 	if (why)
 		snprintf(why, size, "%s",
@@ -28,7 +28,7 @@ static inline bool filter_host_by_mode(const struct sched *s, uint32_t d, int h,
 	return true;
 }
 
-static inline bool filter_host_by_presence(const struct sched *s, uint32_t d, int h, char *why, size_t size)
+static inline bool filter_out_current_domain_host(const struct sched *s, uint32_t d, int h, char *why, size_t size)
 {
 	if (s->at[d] != h && s->to[d] != h)
 		return false;
@@ -97,7 +97,7 @@ static inline bool filter_host_by_rules(const struct sched *s, uint32_t d, int h
 	const struct sched__rule *r = sched__has_rules(s, d) ? sched__find_forbidding_rule(s, d, h) : NULL;
 
 	if (r && why)
-		sched__describe_rule(s, r, d, h, why, size);
+		sched__describe_rule_objection(s, r, d, h, why, size);
 	return r;
 }
 
@@ -106,8 +106,9 @@ static const struct {
 	const char *name;
 	filter_fn *forbids;
 } filters[] = {
-	{"here", filter_host_by_presence},   {"mode", filter_host_by_mode},	{"place", filter_host_by_constraints},
-	{"devices", filter_host_by_devices}, {"memory", filter_host_by_memory}, {"vcpus", filter_host_by_vcpus},
+	{"here", filter_out_current_domain_host}, {"mode", filter_host_by_mode},
+	{"place", filter_host_by_constraints},	  {"devices", filter_host_by_devices},
+	{"memory", filter_host_by_memory},	  {"vcpus", filter_host_by_vcpus},
 	{"rules", filter_host_by_rules},
 };
 
@@ -116,8 +117,8 @@ static const struct {
 bool sched__is_pinned_to_host(const struct sched *s, uint32_t d, int but)
 {
 	for (int h = 0; h < (int)s->c->n_hosts; h++)
-		if (h != but && !sched_hosts_has(&s->lost, h) && sched__may_start_on_host(s, d, h) &&
-		    !sched__rule_excludes_host(s, d, h))
+		if (h != but && !sched_hosts_contains(&s->lost, h) && sched__may_start_on_host(s, d, h) &&
+		    !sched__host_rule_excludes_host(s, d, h))
 			return false;
 	return true;
 }

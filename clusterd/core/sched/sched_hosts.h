@@ -12,13 +12,13 @@ struct sched_hosts {
 };
 
 /* A negative host is in no set. */
-static inline bool sched_hosts_has(const struct sched_hosts *set, int host)
+static inline bool sched_hosts_contains(const struct sched_hosts *set, int host)
 {
 	return host >= 0 && set->bits[host / 64] >> host % 64 & 1;
 }
 
 /* Adds the host to the set (in) or removes it. */
-static inline void sched_hosts_put(struct sched_hosts *set, int host, bool in)
+static inline void sched_hosts_add_or_remove(struct sched_hosts *set, int host, bool in)
 {
 	uint64_t bit = UINT64_C(1) << host % 64;
 
@@ -26,14 +26,14 @@ static inline void sched_hosts_put(struct sched_hosts *set, int host, bool in)
 }
 
 /* Returns the set with one more host. */
-static inline struct sched_hosts sched_hosts_with(struct sched_hosts set, int host)
+static inline struct sched_hosts sched_hosts_plus_host(struct sched_hosts set, int host)
 {
-	sched_hosts_put(&set, host, true);
+	sched_hosts_add_or_remove(&set, host, true);
 	return set;
 }
 
 /* Returns the hosts of a that are not in b. */
-static inline struct sched_hosts sched_hosts_without(struct sched_hosts a, const struct sched_hosts *b)
+static inline struct sched_hosts sched_hosts_difference(struct sched_hosts a, const struct sched_hosts *b)
 {
 	for (size_t i = 0; i < SCHED_HOSTS_MAX / 64; i++)
 		a.bits[i] &= ~b->bits[i];

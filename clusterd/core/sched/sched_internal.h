@@ -21,7 +21,7 @@ struct sched__count {
 struct sched__place {
 	struct sched__count here;
 	struct sched__count zone; /* only in the first host of a zone */
-	int first;		  /* of its zone: the hosts that count as one for SCHED_APART */
+	int first;		  /* of its zone: the hosts that count as one for SCHED_ANTI_AFFINITY */
 };
 struct sched__rule {
 	const struct sched_rule *is;
@@ -62,18 +62,18 @@ struct sched {
 	struct sched_hosts leaving; /* in maintenance: no domain must follow another one there */
 	struct sched_hosts lost;    /* their domains and resources do not count */
 	struct sched_loss assumed;  /* those of the lost hosts whose domains still hold capacity there */
-	bool packs_all;		    /* for tests: the reserve is checked without sched__hosts_at_risk() */
+	bool packs_all;		    /* for tests: the reserve is checked without sched__hosts_with_unsure_failover() */
 	bool along;		    /* a domain's mates on its host move with it */
 };
 
 /* Loops over the hosts of a set. */
 #define SCHED_FOR_HOSTS(s, h, set)                                                                                     \
-	for (int h = sched__next_host(s, set, 0); h >= 0; h = sched__next_host(s, set, h + 1))
+	for (int h = sched__next_host_in_set(s, set, 0); h >= 0; h = sched__next_host_in_set(s, set, h + 1))
 
 /* Returns the lowest host of the set from this one on, or SCHED_NOWHERE. */
-static inline int sched__next_host(const struct sched *s, const struct sched_hosts *set, int from)
+static inline int sched__next_host_in_set(const struct sched *s, const struct sched_hosts *set, int from)
 {
-	while (from < (int)s->c->n_hosts && !sched_hosts_has(set, from))
+	while (from < (int)s->c->n_hosts && !sched_hosts_contains(set, from))
 		from++;
 	return from < (int)s->c->n_hosts ? from : SCHED_NOWHERE;
 }
@@ -91,7 +91,7 @@ static inline int sched__target_host(const struct sched *s, uint32_t d)
 void sched__allocate_on_host(struct sched *s, uint32_t d, int h);
 void sched__release_from_host(struct sched *s, uint32_t d, int h);
 /* Changes the host for which the domain is bound; either may be SCHED_NOWHERE. */
-void sched__set_target_host(struct sched *s, uint32_t d, int from, int to);
+void sched__move_rule_target_counts(struct sched *s, uint32_t d, int from, int to);
 /* Moves the domain immediately, for finding a goal. */
 void sched__move_domain(struct sched *s, uint32_t d, int to);
 /* Returns the next domain that must be with this one and runs on the same host or waits, too. The domain itself is the
@@ -109,12 +109,12 @@ int sched__compile_rules(struct sched *s);
 /* Returns a hard rule that excludes the host for the domain, or NULL. */
 const struct sched__rule *sched__find_forbidding_rule(const struct sched *s, uint32_t d, int h);
 /* Returns whether a rule excludes the host itself, regardless of other domains. */
-bool sched__rule_excludes_host(const struct sched *s, uint32_t d, int h);
+bool sched__host_rule_excludes_host(const struct sched *s, uint32_t d, int h);
 /* Returns a rule that the domain would break there, hard ones first, or NULL. */
 const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint32_t d, int h);
 /* Describes the rule: "rule 'db' (apart): db2 is on hostA". */
-void sched__describe_rule(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why,
-			  size_t size);
+void sched__describe_rule_objection(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why,
+				    size_t size);
 /* Returns how much the domain would break rules there. */
 uint32_t sched__rule_cost(const struct sched *s, uint32_t d, int h, bool soft);
 
@@ -142,7 +142,7 @@ int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *amon
 /* ---- sched_reserve_bound.c */
 /* Returns hosts so that all HA domains can restart after each loss of `losses` hosts that includes none of them.
  * *ret_all: no loss is certain to be harmless. */
-struct sched_hosts sched__hosts_at_risk(const struct sched *s, uint32_t losses, bool *ret_all);
+struct sched_hosts sched__hosts_with_unsure_failover(const struct sched *s, uint32_t losses, bool *ret_all);
 
 /* ---- sched_reserve.c */
 /* Returns how many domains could not restart, over all losses that the reserve covers. */
@@ -159,8 +159,8 @@ struct sched__run {
 };
 struct sched__run sched__begin_plan(struct sched *s, struct sched_plan *plan, uint32_t parallel);
 /* Adds the moves of a domain and of the mates on its host. Returns false if any is impossible. */
-bool sched__plan_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason);
+bool sched__plan_affinity_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason);
 /* Ends all steps so far. */
-void sched__end_running_steps(struct sched *s, struct sched__run *run);
+void sched__end_running_plan_steps(struct sched *s, struct sched__run *run);
 /* Removes all steps except the first n. */
 void sched__truncate_plan(struct sched *s, struct sched__run *run, size_t n);

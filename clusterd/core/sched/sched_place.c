@@ -7,7 +7,7 @@
 /* Returns 0 to 1, higher is better, for the host with the domain on it. */
 typedef double scorer_fn(const struct sched *s, uint32_t d, int h);
 
-static double fraction(double part, double all)
+static double ratio_capped_at_one(double part, double all)
 {
 	return all <= 0 || part >= all ? 1 : part / all;
 }
@@ -15,15 +15,15 @@ static double fraction(double part, double all)
 static inline double score_free_memory(const struct sched *s, uint32_t d, int h)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
-	double used = fraction((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
-			       (double)s->c->hosts[h].memory_bytes[domain->pages]);
+	double used = ratio_capped_at_one((double)(s->use[h].memory[domain->pages] + domain->memory_bytes),
+					  (double)s->c->hosts[h].memory_bytes[domain->pages]);
 
 	return s->c->policy == SCHED_PACK ? used : 1 - used;
 }
 
 static inline double score_free_vcpus(const struct sched *s, uint32_t d, int h)
 {
-	double used = fraction(s->use[h].vcpus + s->c->domains[d].vcpus, s->c->hosts[h].vcpus_max);
+	double used = ratio_capped_at_one(s->use[h].vcpus + s->c->domains[d].vcpus, s->c->hosts[h].vcpus_max);
 
 	return s->c->policy == SCHED_PACK ? used : 1 - used;
 }
@@ -34,13 +34,13 @@ static inline double score_idle_cpu(const struct sched *s, uint32_t d, int h)
 	const struct sched_domain *domain = &s->c->domains[d];
 	double load = domain->load_10m > 0 ? domain->load_10m : domain->vcpus * 0.1;
 
-	return 1 - fraction(s->use[h].load + load, s->c->hosts[h].cpus);
+	return 1 - ratio_capped_at_one(s->use[h].load + load, s->c->hosts[h].cpus);
 }
 
 static double score_host_pressure(const struct sched *s, uint32_t d, int h)
 {
 	(void)d;
-	return 1 - fraction(s->c->hosts[h].pressure, 1);
+	return 1 - ratio_capped_at_one(s->c->hosts[h].pressure, 1);
 }
 
 static double score_soft_rules(const struct sched *s, uint32_t d, int h)
@@ -60,7 +60,7 @@ static const struct {
 #define N_SCORERS (sizeof(scorers) / sizeof(scorers[0]))
 _Static_assert(N_SCORERS <= SCHED_PARTS_MAX, "a result has space for all parts");
 
-const char *sched_score_part_name(size_t part)
+const char *sched_score_component_name(size_t part)
 {
 	return part < N_SCORERS ? scorers[part].name : NULL;
 }
@@ -112,7 +112,7 @@ int sched__best_host(struct sched *s, uint32_t d, const struct sched_hosts *amon
 	return best;
 }
 
-const char *sched_host_obstacle(const struct sched *s, size_t domain, int host)
+const char *sched_host_rejection_reason(const struct sched *s, size_t domain, int host)
 {
 	return sched__filter_host(s, (uint32_t)domain, host, NULL, 0);
 }
@@ -186,7 +186,7 @@ int sched_admit_domain(struct sched *s, size_t domain, bool *ret_reserve)
 		if (with <= shortage)
 			return h;
 		*ret_reserve = true;
-		sched_hosts_put(&among, h, false);
+		sched_hosts_add_or_remove(&among, h, false);
 	}
 	return SCHED_NOWHERE;
 }

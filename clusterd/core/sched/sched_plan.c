@@ -21,7 +21,7 @@ struct sched__run sched__begin_plan(struct sched *s, struct sched_plan *plan, ui
 }
 
 /* Ends the first running step. */
-static void end_plan_step(struct sched *s, struct sched__run *run)
+static void end_migration_plan_step(struct sched *s, struct sched__run *run)
 {
 	const struct sched_step *step = &run->plan->steps[run->ended++];
 
@@ -32,7 +32,7 @@ static void end_plan_step(struct sched *s, struct sched__run *run)
 }
 
 /* Makes the last ended step a running one again. */
-static void reopen_plan_step(struct sched *s, struct sched__run *run)
+static void reopen_migration_plan_step(struct sched *s, struct sched__run *run)
 {
 	const struct sched_step *step = &run->plan->steps[--run->ended];
 
@@ -42,17 +42,17 @@ static void reopen_plan_step(struct sched *s, struct sched__run *run)
 	s->to[step->domain] = (int16_t)step->to;
 }
 
-void sched__end_running_steps(struct sched *s, struct sched__run *run)
+void sched__end_running_plan_steps(struct sched *s, struct sched__run *run)
 {
 	while (run->ended < run->plan->n_steps)
-		end_plan_step(s, run);
+		end_migration_plan_step(s, run);
 }
 
 static void begin_planned_move(struct sched *s, uint32_t d, int to)
 {
 	if (to >= 0)
 		sched__allocate_on_host(s, d, to);
-	sched__set_target_host(s, d, s->at[d], to);
+	sched__move_rule_target_counts(s, d, s->at[d], to);
 	s->to[d] = (int16_t)to;
 }
 
@@ -60,7 +60,7 @@ static void undo_planned_move(struct sched *s, uint32_t d)
 {
 	if (s->to[d] >= 0)
 		sched__release_from_host(s, d, s->to[d]);
-	sched__set_target_host(s, d, s->to[d], s->at[d]);
+	sched__move_rule_target_counts(s, d, s->to[d], s->at[d]);
 	s->to[d] = SCHED_NOWHERE;
 }
 
@@ -70,7 +70,7 @@ void sched__truncate_plan(struct sched *s, struct sched__run *run, size_t n)
 		const struct sched_step *step = &run->plan->steps[run->plan->n_steps - 1];
 
 		if (run->ended == run->plan->n_steps)
-			reopen_plan_step(s, run);
+			reopen_migration_plan_step(s, run);
 		undo_planned_move(s, step->domain);
 		s->waits[step->domain] = step->from < 0 && s->c->domains[step->domain].ha;
 		run->plan->n_steps--;
@@ -159,15 +159,15 @@ static bool plan_domain_move(struct sched *s, struct sched__run *run, uint32_t d
 	while (!try_migration_plan_step(s, run, d, to, reason)) {
 		if (run->error || run->ended == run->plan->n_steps) {
 			while (run->ended > ended)
-				reopen_plan_step(s, run);
+				reopen_migration_plan_step(s, run);
 			return false;
 		}
-		end_plan_step(s, run);
+		end_migration_plan_step(s, run);
 	}
 	return true;
 }
 
-bool sched__plan_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
+bool sched__plan_affinity_group_move(struct sched *s, struct sched__run *run, uint32_t d, int to, const char *reason)
 {
 	/* Gathers the mates before the first one moves away from them. */
 	size_t n = run->plan->n_steps, together = sched__gather_affinity_group(s, d);

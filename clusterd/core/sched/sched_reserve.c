@@ -19,7 +19,7 @@ static bool is_host_lost(const struct sched_loss *lost, int h)
 
 /* Returns whether an HA domain must restart if these hosts are lost. A migrating domain continues on the remaining
  * host, whether it has arrived or not, unless it could not start on its source again. */
-static bool needs_failover(const struct sched *s, uint32_t d, const struct sched_loss *lost)
+static bool domain_needs_failover(const struct sched *s, uint32_t d, const struct sched_loss *lost)
 {
 	if (!s->c->domains[d].ha)
 		return false;
@@ -28,13 +28,13 @@ static bool needs_failover(const struct sched *s, uint32_t d, const struct sched
 	if (s->to[d] < 0)
 		return is_host_lost(lost, s->at[d]);
 	if (is_host_lost(lost, s->at[d]))
-		return !sched_hosts_has(&s->open, s->to[d]) || is_host_lost(lost, s->to[d]);
+		return !sched_hosts_contains(&s->open, s->to[d]) || is_host_lost(lost, s->to[d]);
 	return is_host_lost(lost, s->to[d]) &&
-	       (!sched_hosts_has(&s->open, s->at[d]) || sched__find_forbidding_rule(s, d, s->at[d]));
+	       (!sched_hosts_contains(&s->open, s->at[d]) || sched__find_forbidding_rule(s, d, s->at[d]));
 }
 
 /* Returns the list in s->near for the host that a domain has, or SCHED_NOWHERE. */
-static int host_list_index(const struct sched *s, uint32_t d)
+static int host_bucket_of_domain(const struct sched *s, uint32_t d)
 {
 	return s->at[d] < 0 && s->waits[d] ? (int)s->c->n_hosts : s->at[d];
 }
@@ -47,14 +47,14 @@ static void group_domains_by_host(struct sched *s)
 
 	memset(s->near_first, 0, (s->c->n_hosts + 3) * sizeof(*s->near_first));
 	for (uint32_t d = 0; d < s->c->n_domains; d++) {
-		next[host_list_index(s, d) + 1] += host_list_index(s, d) >= 0;
+		next[host_bucket_of_domain(s, d) + 1] += host_bucket_of_domain(s, d) >= 0;
 		next[s->to[d] + 1] += s->to[d] >= 0;
 	}
 	for (size_t h = 0; h < s->c->n_hosts; h++)
 		next[h + 1] += next[h];
 	for (uint32_t i = 0; i < s->c->n_domains; i++) {
-		if (host_list_index(s, by_size[i]) >= 0)
-			s->near[next[host_list_index(s, by_size[i])]++] = i;
+		if (host_bucket_of_domain(s, by_size[i]) >= 0)
+			s->near[next[host_bucket_of_domain(s, by_size[i])]++] = i;
 		if (s->to[by_size[i]] >= 0)
 			s->near[next[s->to[by_size[i]]]++] = i;
 	}
@@ -85,7 +85,7 @@ static size_t list_failover_domains(struct sched *s, const struct sched_loss *lo
 		if (!least)
 			return n;
 		d = s->by_size[*(*least)++];
-		if (!s->due[d] && needs_failover(s, d, lost)) {
+		if (!s->due[d] && domain_needs_failover(s, d, lost)) {
 			s->due[d] = true;
 			ret[n++] = d;
 		}
@@ -93,7 +93,7 @@ static size_t list_failover_domains(struct sched *s, const struct sched_loss *lo
 }
 
 /* Places a domain and its mates that must restart. Returns false if not all of them fit. */
-static bool place_failover_group(struct sched *s, uint32_t d, int h)
+static bool place_affinity_group_on_failover(struct sched *s, uint32_t d, int h)
 {
 	uint32_t m = d;
 
@@ -119,13 +119,13 @@ static bool place_failover_group(struct sched *s, uint32_t d, int h)
 }
 
 /* Tries one order. Returns how many domains could not be placed; *ret_first: the position of the first one. */
-static size_t try_failover_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
+static size_t try_failover_placement_order(struct sched *s, const uint32_t *list, size_t n, size_t *ret_first)
 {
 	size_t without = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		SCHED_FOR_HOSTS (s, h, &s->open)
-			if (!s->due[list[i]] || place_failover_group(s, list[i], h))
+			if (!s->due[list[i]] || place_affinity_group_on_failover(s, list[i], h))
 				break;
 		if (s->due[list[i]] && sched__is_pinned_to_host(s, list[i], SCHED_NOWHERE))
 			s->due[list[i]] = false;
@@ -152,7 +152,7 @@ struct gaps {
 	bool named;	       /* list the domains, not only their number */
 };
 
-static void record_failover_gaps(struct sched *s, const uint32_t *list, size_t n, struct gaps *gaps)
+static void record_unplaceable_ha_domains(struct sched *s, const uint32_t *list, size_t n, struct gaps *gaps)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!s->due[list[i]] || s->named[list[i]])
@@ -172,22 +172,22 @@ static void check_host_loss_capacity(struct sched *s, const struct sched_loss *l
 	size_t n = list_failover_domains(s, lost, list), without, first = 0;
 
 	for (uint32_t i = 0; i < lost->n; i++) {
-		sched_hosts_put(&s->open, lost->hosts[i], false);
-		sched_hosts_put(&s->lost, lost->hosts[i], true);
+		sched_hosts_add_or_remove(&s->open, lost->hosts[i], false);
+		sched_hosts_add_or_remove(&s->lost, lost->hosts[i], true);
 	}
 	s->assumed = *lost;
-	without = try_failover_order(s, list, n, &first);
+	without = try_failover_placement_order(s, list, n, &first);
 	for (int i = 0; i < REPACKS && without && first; i++) {
 		uint32_t d = list[first];
 
 		undo_failover_placements(s, list, n);
 		memmove(list + 1, list, first * sizeof(*list));
 		list[0] = d;
-		without = try_failover_order(s, list, n, &first);
+		without = try_failover_placement_order(s, list, n, &first);
 	}
 	gaps->places += without;
 	if (without && gaps->named)
-		record_failover_gaps(s, list, n, gaps);
+		record_unplaceable_ha_domains(s, list, n, gaps);
 	undo_failover_placements(s, list, n);
 	for (size_t i = 0; i < n; i++)
 		s->due[list[i]] = false;
@@ -215,11 +215,11 @@ static void check_host_loss_combinations(struct sched *s, const struct losses *l
 	}
 	lost.n++;
 	for (int h = from; h < (doubted ? (int)s->c->n_hosts : losses->last + 1); h++) {
-		if (sched_hosts_has(&s->lost, h) || sched_hosts_has(&s->leaving, h))
+		if (sched_hosts_contains(&s->lost, h) || sched_hosts_contains(&s->leaving, h))
 			continue;
 		lost.hosts[lost.n - 1] = h;
-		check_host_loss_combinations(s, losses, lost, h + 1, doubted || sched_hosts_has(&losses->doubtful, h),
-					     gaps);
+		check_host_loss_combinations(s, losses, lost, h + 1,
+					     doubted || sched_hosts_contains(&losses->doubtful, h), gaps);
 	}
 }
 
@@ -236,7 +236,7 @@ static void check_failover_reserve(struct sched *s, struct gaps *gaps)
 	losses.n = losses.n > away ? losses.n - away : 0;
 	losses.n = losses.n < n ? losses.n : n;
 	if (!s->packs_all)
-		losses.doubtful = sched__hosts_at_risk(s, losses.n, &all);
+		losses.doubtful = sched__hosts_with_unsure_failover(s, losses.n, &all);
 	SCHED_FOR_HOSTS (s, h, &losses.doubtful)
 		losses.last = h;
 	if (!all && losses.last < 0)

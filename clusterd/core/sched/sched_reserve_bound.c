@@ -16,18 +16,18 @@ struct amount {
 	uint64_t of[RESOURCES];
 };
 /* The answer for a domain without rules. It holds for those that are alike and have the same size. */
-struct known {
+struct cached_fit {
 	const struct sched_domain *domain;
 	bool sure;
 };
-struct doubt {
+struct failover_bound {
 	const struct sched *s;
 	uint32_t losses;
 	struct amount demand;
-	struct known known[KNOWN];
+	struct cached_fit known[KNOWN];
 };
 
-static void add_resources(struct amount *sum, const struct sched_domain *domain)
+static void add_resource_amounts(struct amount *sum, const struct sched_domain *domain)
 {
 	sum->of[domain->pages] += domain->memory_bytes;
 	sum->of[VCPUS] += domain->vcpus;
@@ -54,12 +54,12 @@ static struct amount max_failover_demand(const struct sched *s, uint32_t losses)
 				demand.of[r] = losses * host_used_resources(s, h, r);
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		if (s->waits[d])
-			add_resources(&demand, &s->c->domains[d]);
+			add_resource_amounts(&demand, &s->c->domains[d]);
 	return demand;
 }
 
 /* Returns 0 to 1: the smallest share over the resources that are needed. */
-static double min_resource_share(const struct doubt *x, const struct amount *need, int h)
+static double min_resource_share(const struct failover_bound *x, const struct amount *need, int h)
 {
 	double share = 1;
 
@@ -84,7 +84,7 @@ static bool is_failover_candidate_host(const struct sched *s, uint32_t d, int h)
 		for (uint32_t i = s->rules_first[m]; i < s->rules_first[m + 1]; i++) {
 			const struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-			if (!r->is->soft && r->is->kind != SCHED_TOGETHER &&
+			if (!r->is->soft && r->is->kind != SCHED_AFFINITY &&
 			    (r->on[h].first != h || r->kind->forbids(s, r, m, h)))
 				return false;
 		}
@@ -107,19 +107,19 @@ static bool add_affinity_group_demand(const struct sched *s, uint32_t d, struct 
 		for (uint32_t i = s->rules_first[m]; i < s->rules_first[m + 1]; i++) {
 			const struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-			if (r->is->soft || r->is->kind != SCHED_APART)
+			if (r->is->soft || r->is->kind != SCHED_ANTI_AFFINITY)
 				continue;
 			if (s->mate[d] != d)
 				return false;
 			*taken += r->n - 1;
 		}
-		add_resources(need, &s->c->domains[m]);
+		add_resource_amounts(need, &s->c->domains[m]);
 		m = s->mate[m];
 	} while (m != d);
 	return true;
 }
 
-static bool is_failover_sure_to_fit(const struct doubt *x, uint32_t d)
+static bool is_failover_sure_to_fit(const struct failover_bound *x, uint32_t d)
 {
 	const struct sched *s = x->s;
 	size_t taken = x->losses + 1; /* hosts that drop out: the lost ones, and the other side of a migration */
@@ -149,23 +149,24 @@ static bool is_pinned_to_host(const struct sched *s, uint32_t d)
 	return s->at[d] >= 0 && s->to[d] < 0 && s->mate[d] == d && sched__is_pinned_to_host(s, d, s->at[d]);
 }
 
-static bool is_failover_guaranteed(struct doubt *x, uint32_t d)
+static bool is_failover_sure_or_pinned(struct failover_bound *x, uint32_t d)
 {
 	const struct sched *s = x->s;
 	const struct sched_domain *domain = &s->c->domains[d];
-	struct known *k = &x->known[(domain->alike + 7 * domain->vcpus + 31 * (domain->memory_bytes >> 28)) % KNOWN];
+	struct cached_fit *k =
+		&x->known[(domain->alike + 7 * domain->vcpus + 31 * (domain->memory_bytes >> 28)) % KNOWN];
 
 	if (!domain->alike || domain->n_devices || sched__has_rules(s, d))
 		return is_failover_sure_to_fit(x, d) || is_pinned_to_host(s, d);
 	if (!k->domain || k->domain->alike != domain->alike || k->domain->memory_bytes != domain->memory_bytes ||
 	    k->domain->pages != domain->pages || k->domain->vcpus != domain->vcpus)
-		*k = (struct known){domain, is_failover_sure_to_fit(x, d)};
+		*k = (struct cached_fit){domain, is_failover_sure_to_fit(x, d)};
 	return k->sure || is_pinned_to_host(s, d);
 }
 
-struct sched_hosts sched__hosts_at_risk(const struct sched *s, uint32_t losses, bool *ret_all)
+struct sched_hosts sched__hosts_with_unsure_failover(const struct sched *s, uint32_t losses, bool *ret_all)
 {
-	struct doubt x = {.s = s, .losses = losses, .demand = max_failover_demand(s, losses)};
+	struct failover_bound x = {.s = s, .losses = losses, .demand = max_failover_demand(s, losses)};
 	struct sched_hosts doubtful = {0};
 
 	*ret_all = false;
@@ -173,13 +174,13 @@ struct sched_hosts sched__hosts_at_risk(const struct sched *s, uint32_t losses, 
 		int at = s->at[d], to = s->to[d];
 
 		if (!s->c->domains[d].ha || (at < 0 && to < 0 && !s->waits[d]) ||
-		    (to < 0 && sched_hosts_has(&doubtful, at)) || is_failover_guaranteed(&x, d))
+		    (to < 0 && sched_hosts_contains(&doubtful, at)) || is_failover_sure_or_pinned(&x, d))
 			continue;
 		*ret_all = at < 0 && s->waits[d];
 		if (at >= 0)
-			sched_hosts_put(&doubtful, at, true);
+			sched_hosts_add_or_remove(&doubtful, at, true);
 		if (to >= 0)
-			sched_hosts_put(&doubtful, to, true);
+			sched_hosts_add_or_remove(&doubtful, to, true);
 	}
 	return doubtful;
 }

@@ -12,11 +12,11 @@
 /* Returns whether `other` is a host that counts and is in the zone of h. */
 static bool is_host_in_zone(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
-	return other >= 0 && !sched_hosts_has(&s->lost, other) && r->on[other].first == r->on[h].first;
+	return other >= 0 && !sched_hosts_contains(&s->lost, other) && r->on[other].first == r->on[h].first;
 }
 
 /* Counts the members in the host's zone, without the domain itself. */
-static struct sched__count count_rule_members_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d,
+static struct sched__count count_rule_domains_in_zone(const struct sched *s, const struct sched__rule *r, uint32_t d,
 						      int h)
 {
 	struct sched__count n = r->on[r->on[h].first].zone;
@@ -32,48 +32,48 @@ static struct sched__count count_rule_members_in_zone(const struct sched *s, con
 	return n;
 }
 
-static bool anti_affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static bool anti_affinity_rule_forbids_host(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return count_rule_members_in_zone(s, r, d, h).held > 0;
+	return count_rule_domains_in_zone(s, r, d, h).held > 0;
 }
 
 static uint32_t anti_affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	return count_rule_members_in_zone(s, r, d, h).bound;
+	return count_rule_domains_in_zone(s, r, d, h).bound;
 }
 
-static bool domain_stays_on_host(const struct sched *s, int h)
+static bool host_stays_in_service(const struct sched *s, int h)
 {
-	return h >= 0 && !sched_hosts_has(&s->lost, h) && !sched_hosts_has(&s->leaving, h);
+	return h >= 0 && !sched_hosts_contains(&s->lost, h) && !sched_hosts_contains(&s->leaving, h);
 }
 
 /* The domain must follow the others, except to a host that is being drained; those on its host may move with it. For
  * this kind each host is a zone. */
-static bool affinity_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
+static bool affinity_rule_forbids_host(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
-	uint32_t elsewhere = r->n_staying - domain_stays_on_host(s, s->at[d]) - domain_stays_on_host(s, s->to[d]);
+	uint32_t elsewhere = r->n_staying - host_stays_in_service(s, s->at[d]) - host_stays_in_service(s, s->to[d]);
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		elsewhere -= r->on[s->assumed.hosts[i]].here.held;
-	if (s->along && domain_stays_on_host(s, s->at[d]))
-		elsewhere -= count_rule_members_in_zone(s, r, d, s->at[d]).held;
-	return elsewhere > 0 && count_rule_members_in_zone(s, r, d, h).held == 0;
+	if (s->along && host_stays_in_service(s, s->at[d]))
+		elsewhere -= count_rule_domains_in_zone(s, r, d, s->at[d]).held;
+	return elsewhere > 0 && count_rule_domains_in_zone(s, r, d, h).held == 0;
 }
 
 static uint32_t affinity_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
 	int bound = sched__target_host(s, d);
-	uint32_t others = r->n_bound - (bound >= 0 && !sched_hosts_has(&s->lost, bound));
+	uint32_t others = r->n_bound - (bound >= 0 && !sched_hosts_contains(&s->lost, bound));
 
 	for (uint32_t i = 0; i < s->assumed.n; i++)
 		others -= r->on[s->assumed.hosts[i]].here.bound;
-	return others - count_rule_members_in_zone(s, r, d, h).bound;
+	return others - count_rule_domains_in_zone(s, r, d, h).bound;
 }
 
 static uint32_t host_rule_cost(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
 {
 	(void)s, (void)d;
-	return sched_hosts_has(&r->is->hosts, h) != (r->is->kind == SCHED_HOSTS);
+	return sched_hosts_contains(&r->is->hosts, h) != (r->is->kind == SCHED_HOSTS);
 }
 
 static bool host_rule_forbids(const struct sched *s, const struct sched__rule *r, uint32_t d, int h)
@@ -82,8 +82,8 @@ static bool host_rule_forbids(const struct sched *s, const struct sched__rule *r
 }
 
 static const struct sched__kind kinds[] = {
-	[SCHED_APART] = {"apart", anti_affinity_forbids, anti_affinity_cost},
-	[SCHED_TOGETHER] = {"together", affinity_forbids, affinity_cost},
+	[SCHED_ANTI_AFFINITY] = {"apart", anti_affinity_rule_forbids_host, anti_affinity_cost},
+	[SCHED_AFFINITY] = {"together", affinity_rule_forbids_host, affinity_cost},
 	[SCHED_HOSTS] = {"hosts", host_rule_forbids, host_rule_cost},
 	[SCHED_NOT_HOSTS] = {"not-hosts", host_rule_forbids, host_rule_cost},
 };
@@ -103,7 +103,7 @@ const struct sched__rule *sched__find_forbidding_rule(const struct sched *s, uin
 	return NULL;
 }
 
-bool sched__rule_excludes_host(const struct sched *s, uint32_t d, int h)
+bool sched__host_rule_excludes_host(const struct sched *s, uint32_t d, int h)
 {
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		const struct sched__rule *r = &s->rules[s->rules_of[i]];
@@ -119,7 +119,7 @@ bool sched_rule_forbids_host(const struct sched *s, size_t domain, int host, cha
 	const struct sched__rule *r = sched__find_forbidding_rule(s, (uint32_t)domain, host);
 
 	if (r)
-		sched__describe_rule(s, r, (uint32_t)domain, host, why, size);
+		sched__describe_rule_objection(s, r, (uint32_t)domain, host, why, size);
 	return r;
 }
 
@@ -155,12 +155,13 @@ const struct sched__rule *sched__find_violated_rule(const struct sched *s, uint3
 /* Returns whether a member on `other` is why the rule is against host h. */
 static bool causes_rule_violation(const struct sched *s, const struct sched__rule *r, int h, int other)
 {
-	if (r->is->kind == SCHED_APART)
+	if (r->is->kind == SCHED_ANTI_AFFINITY)
 		return is_host_in_zone(s, r, h, other);
-	return other >= 0 && other != h && !sched_hosts_has(&s->lost, other);
+	return other >= 0 && other != h && !sched_hosts_contains(&s->lost, other);
 }
 
-void sched__describe_rule(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why, size_t size)
+void sched__describe_rule_objection(const struct sched *s, const struct sched__rule *r, uint32_t d, int h, char *why,
+				    size_t size)
 {
 	if (r->is->kind == SCHED_HOSTS || r->is->kind == SCHED_NOT_HOSTS) {
 		snprintf(why, size, "rule '%s' keeps it from this host", r->is->name);
@@ -180,7 +181,7 @@ void sched__describe_rule(const struct sched *s, const struct sched__rule *r, ui
 }
 
 /* Returns how many domains must move so that the rule holds. */
-static uint32_t moves_to_satisfy_rule(const struct sched *s, const struct sched__rule *r)
+static uint32_t count_moves_to_satisfy_rule(const struct sched *s, const struct sched__rule *r)
 {
 	uint32_t moves = 0, most = 0;
 
@@ -190,10 +191,10 @@ static uint32_t moves_to_satisfy_rule(const struct sched *s, const struct sched_
 		most = on->here.bound > most ? on->here.bound : most;
 		if (host_rule_cost(s, r, 0, h))
 			moves += on->here.bound;
-		if (r->is->kind == SCHED_APART && on->zone.bound > 1)
+		if (r->is->kind == SCHED_ANTI_AFFINITY && on->zone.bound > 1)
 			moves += on->zone.bound - 1;
 	}
-	return r->is->kind == SCHED_TOGETHER ? r->n_bound - most : moves;
+	return r->is->kind == SCHED_AFFINITY ? r->n_bound - most : moves;
 }
 
 /* Describes the first breach: "web1 is on hostA; rule 'web' (apart): web2 is on hostA". */
@@ -208,7 +209,7 @@ static void describe_rule_violation(const struct sched *s, const struct sched__r
 			continue;
 		length = snprintf(why, size, "%s is on %s; ", s->c->domains[d].name, s->c->hosts[h].name);
 		if (length > 0 && (size_t)length < size)
-			sched__describe_rule(s, r, d, h, why + length, size - (size_t)length);
+			sched__describe_rule_objection(s, r, d, h, why + length, size - (size_t)length);
 		return;
 	}
 }
@@ -218,7 +219,7 @@ size_t sched_rule_violations(const struct sched *s, struct sched_breach *ret, si
 	size_t n = 0;
 
 	for (size_t i = 0; i < s->c->n_rules; i++) {
-		uint32_t moves = moves_to_satisfy_rule(s, &s->rules[i]);
+		uint32_t moves = count_moves_to_satisfy_rule(s, &s->rules[i]);
 
 		if (!moves)
 			continue;
@@ -277,7 +278,7 @@ static int find_rule_zones(const struct sched *s, struct sched__rule *r)
 		return -1;
 	for (int h = 0; h < n; h++)
 		r->on[h].first = h;
-	if (!r->is->across || r->is->kind != SCHED_APART)
+	if (!r->is->across || r->is->kind != SCHED_ANTI_AFFINITY)
 		return 0;
 	hosts = calloc(s->c->n_hosts + 1, sizeof(*hosts));
 	if (!hosts)
@@ -315,7 +316,7 @@ static int find_rule_domains(struct sched *s, struct sched__rule *r)
 	memcpy(r->members, s->scratch, r->n * sizeof(*r->members));
 	for (size_t i = 0; i < r->n; i++)
 		s->rules_first[r->members[i] + 1]++;
-	for (size_t i = 1; i < r->n && r->is->kind == SCHED_TOGETHER && !r->is->soft; i++)
+	for (size_t i = 1; i < r->n && r->is->kind == SCHED_AFFINITY && !r->is->soft; i++)
 		merge_affinity_groups(s, r->members[i - 1], r->members[i]);
 	return 0;
 }

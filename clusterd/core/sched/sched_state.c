@@ -20,7 +20,7 @@ static void account_host_resources(struct sched *s, uint32_t d, int h, int sign)
 
 		r->on[h].here.held += (uint32_t)sign;
 		r->on[r->on[h].first].zone.held += (uint32_t)sign;
-		r->n_staying += sched_hosts_has(&s->leaving, h) ? 0 : (uint32_t)sign;
+		r->n_staying += sched_hosts_contains(&s->leaving, h) ? 0 : (uint32_t)sign;
 	}
 }
 
@@ -34,7 +34,7 @@ void sched__release_from_host(struct sched *s, uint32_t d, int h)
 	account_host_resources(s, d, h, -1);
 }
 
-static void account_rule_members(struct sched__rule *r, int h, int sign)
+static void update_rule_domain_counts(struct sched__rule *r, int h, int sign)
 {
 	if (h < 0)
 		return;
@@ -43,13 +43,13 @@ static void account_rule_members(struct sched__rule *r, int h, int sign)
 	r->n_bound += (uint32_t)sign;
 }
 
-void sched__set_target_host(struct sched *s, uint32_t d, int from, int to)
+void sched__move_rule_target_counts(struct sched *s, uint32_t d, int from, int to)
 {
 	for (uint32_t i = s->rules_first[d]; i < s->rules_first[d + 1]; i++) {
 		struct sched__rule *r = &s->rules[s->rules_of[i]];
 
-		account_rule_members(r, from, -1);
-		account_rule_members(r, to, 1);
+		update_rule_domain_counts(r, from, -1);
+		update_rule_domain_counts(r, to, 1);
 	}
 }
 
@@ -59,7 +59,7 @@ void sched__move_domain(struct sched *s, uint32_t d, int to)
 		sched__release_from_host(s, d, s->at[d]);
 	if (to >= 0)
 		sched__allocate_on_host(s, d, to);
-	sched__set_target_host(s, d, s->at[d], to);
+	sched__move_rule_target_counts(s, d, s->at[d], to);
 	s->at[d] = (int16_t)to;
 }
 
@@ -84,7 +84,7 @@ size_t sched__gather_affinity_group(struct sched *s, uint32_t d)
 }
 
 /* Load of other processes stays on the host, whatever moves. */
-static void count_non_domain_load(struct sched *s)
+static void compute_non_guest_host_load(struct sched *s)
 {
 	for (size_t h = 0; h < s->c->n_hosts; h++) {
 		double other = s->c->hosts[h].load_10m - s->use[h].load;
@@ -100,9 +100,9 @@ static void reset_sched_hosts(struct sched *s)
 	for (int h = 0; h < (int)s->c->n_hosts; h++) {
 		enum sched_mode mode = s->c->hosts[h].mode;
 
-		sched_hosts_put(&s->open, h, mode == SCHED_ACTIVE);
-		sched_hosts_put(&s->leaving, h, mode == SCHED_MAINTENANCE);
-		sched_hosts_put(&s->lost, h, mode == SCHED_LOST);
+		sched_hosts_add_or_remove(&s->open, h, mode == SCHED_ACTIVE);
+		sched_hosts_add_or_remove(&s->leaving, h, mode == SCHED_MAINTENANCE);
+		sched_hosts_add_or_remove(&s->lost, h, mode == SCHED_LOST);
 	}
 }
 
@@ -111,8 +111,8 @@ static void load_sched_domain(struct sched *s, uint32_t d)
 {
 	const struct sched_domain *domain = &s->c->domains[d];
 
-	s->at[d] = (int16_t)(sched_hosts_has(&s->lost, domain->host) ? SCHED_NOWHERE : domain->host);
-	s->to[d] = (int16_t)(sched_hosts_has(&s->lost, domain->moving_to) ? SCHED_NOWHERE : domain->moving_to);
+	s->at[d] = (int16_t)(sched_hosts_contains(&s->lost, domain->host) ? SCHED_NOWHERE : domain->host);
+	s->to[d] = (int16_t)(sched_hosts_contains(&s->lost, domain->moving_to) ? SCHED_NOWHERE : domain->moving_to);
 	s->waits[d] = domain->ha && domain->wanted && s->at[d] < 0;
 	s->trial[d] = SCHED_NOWHERE;
 	s->due[d] = false;
@@ -120,7 +120,7 @@ static void load_sched_domain(struct sched *s, uint32_t d)
 		sched__allocate_on_host(s, d, s->at[d]);
 	if (s->to[d] >= 0)
 		sched__allocate_on_host(s, d, s->to[d]);
-	sched__set_target_host(s, d, SCHED_NOWHERE, sched__target_host(s, d));
+	sched__move_rule_target_counts(s, d, SCHED_NOWHERE, sched__target_host(s, d));
 }
 
 /* The reverse of load_sched_domain(). */
@@ -130,7 +130,7 @@ static void unload_sched_domain(struct sched *s, uint32_t d)
 		sched__release_from_host(s, d, s->at[d]);
 	if (s->to[d] >= 0)
 		sched__release_from_host(s, d, s->to[d]);
-	sched__set_target_host(s, d, sched__target_host(s, d), SCHED_NOWHERE);
+	sched__move_rule_target_counts(s, d, sched__target_host(s, d), SCHED_NOWHERE);
 }
 
 void sched_update_domain(struct sched *s, size_t domain)
@@ -165,10 +165,10 @@ void sched__reset(struct sched *s)
 	}
 	for (uint32_t d = 0; d < s->c->n_domains; d++)
 		load_sched_domain(s, d);
-	count_non_domain_load(s);
+	compute_non_guest_host_load(s);
 }
 
-bool sched_equals(const struct sched *a, const struct sched *b)
+bool sched_states_equal(const struct sched *a, const struct sched *b)
 {
 	bool same = memcmp(&a->open, &b->open, sizeof(a->open)) == 0;
 

@@ -26,9 +26,9 @@ static bool request_needs_host_reports(const struct api_client *client, const Ga
 }
 
 /* Returns true, and takes ownership of the request, if it has to wait for them. */
-static bool defer_api_request(struct api_client *client, Gantry__CtlMessage *m)
+static bool defer_until_host_reports_arrive(struct api_client *client, Gantry__CtlMessage *m)
 {
-	if (!request_needs_host_reports(client, m) || api__want_host_reports(client->api) ||
+	if (!request_needs_host_reports(client, m) || api__subscribe_host_reports(client->api) ||
 	    client->n_held == LIMIT_API_REQUESTS)
 		return false;
 	PB_APPEND(client, held, m);
@@ -40,7 +40,7 @@ static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 /* Handles the client's held requests if the reports have arrived. */
 static void resume_deferred_requests(struct api_client *client)
 {
-	if (!client->n_held || !api__want_host_reports(client->api))
+	if (!client->n_held || !api__subscribe_host_reports(client->api))
 		return;
 	while (client->n_held && !client->closing) {
 		Gantry__CtlMessage *m = client->held[0];
@@ -60,14 +60,14 @@ static void free_deferred_requests(struct api_client *client)
 /* ---- clients */
 
 /* Returns why the peer may not send this request, or NULL if it may. Local clients are checked by api__authorize(). */
-static const char *request_refusal_reason(struct api_client *client, const Gantry__CtlMessage *m)
+static const char *remote_request_denial_reason(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const struct model *model = client->api->ops.model(client->api->data);
 	const char *peer;
 
 	if (!client->remote)
 		return NULL;
-	peer = rpc_conn_peer_name(client->conn);
+	peer = rpc_conn_remote_cert_hostname(client->conn);
 	/* Removed hosts send this to find out that they were removed. */
 	if (peer && m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		return NULL;
@@ -90,7 +90,7 @@ static void deny_api_request(struct api_client *client, const char *why)
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_USAGE_PULL &&
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_CA_KEY &&
 	    client->message->body_case != GANTRY__CTL_MESSAGE__BODY_LINK)
-		api__audit(client, STATUS(PERMISSION), why);
+		api__audit_request(client, STATUS(PERMISSION), why);
 	api__send_error(client, client->message->id, STATUS(PERMISSION), "%s", why);
 }
 
@@ -108,7 +108,7 @@ static void dispatch_console_request(struct api_client *client, Gantry__CtlMessa
 static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_IMAGE_READ)
-		api__on_image_read(client, m->id, m->image_read);
+		api__on_saved_image_read(client, m->id, m->image_read);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_POOL_CHECK)
 		api__on_pool_check(client, m->id, m->pool_check);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_REPOSITORY_REQUEST)
@@ -121,18 +121,18 @@ static void dispatch_api_query(struct api_client *client, Gantry__CtlMessage *m)
 		api__on_usage_request(client, m);
 }
 
-static void on_join_request(struct api_client *client, Gantry__CtlMessage *m)
+static void on_cluster_join_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_JOIN)
 		api__on_join(client, m->id, m->join);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TOKEN)
-		api__on_join_token(client, m->id);
+		api__on_join_token_request(client, m->id);
 	else
-		api__on_host_check(client, m->id, m->host_check);
+		api__on_join_precheck(client, m->id, m->host_check);
 }
 
 /* Handles requests for disaster recovery. */
-static void on_recovery_request(struct api_client *client, Gantry__CtlMessage *m)
+static void on_disaster_recovery_request(struct api_client *client, Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK)
 		api__on_membership_check(client, m->id, m->membership_check);
@@ -147,7 +147,7 @@ static void dispatch_guest_command(struct api_client *client, Gantry__CtlMessage
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_DOMAIN_ACT)
 		api__on_guest_command(client, m->id, m->domain_act);
 	else
-		api__on_guest_command_data(client);
+		api__on_guest_command_next_part(client);
 }
 
 static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMessage *m)
@@ -155,26 +155,26 @@ static void dispatch_other_api_request(struct api_client *client, Gantry__CtlMes
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_FACTORS)
 		api__on_second_factor_request(client, m->id, m->factors);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN)
-		api__on_peer_allow(client, m->id, m->peer_allow_token);
+		api__on_peer_cluster_allow(client, m->id, m->peer_allow_token);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_CALL)
-		api__on_peer_call(client, m->id, m->peer_call);
+		api__on_peer_cluster_request(client, m->id, m->peer_call);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_OIDC_REQUEST)
 		api__on_oidc_request(client, m->id, m->oidc_request);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES)
-		api__on_member_files(client, m->id);
+		api__on_corosync_files_request(client, m->id);
 	else if (!api__on_firewall(client, m))
 		api__send_error(client, m->id, STATUS(USAGE),
 				"clusterd %s does not support this request: clusterctl may be of a newer release",
 				GANTRY_VERSION);
 }
 
-static void on_propose_request(struct api_client *client, uint64_t id, Gantry__Command *command)
+static void on_propose_command_request(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api_request *r = api__prepare_proposal(client, id, NULL, command);
 
 	if (!r)
 		return;
-	api__transfer_track_command(r, command);
+	api__bind_cmd_to_volume_transfer(r, command);
 	api__propose(r, command);
 }
 
@@ -182,7 +182,7 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_PROPOSE:
-		on_propose_request(client, m->id, m->propose->command);
+		on_propose_command_request(client, m->id, m->propose->command);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_LOGIN:
 		api__on_login(client, m->id, m->login);
@@ -191,7 +191,7 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 		api__on_cluster_status(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_MODEL_REQUEST:
-		api__on_model_request(client, m->id, m->model_request);
+		api__on_cluster_state_request(client, m->id, m->model_request);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_WATCH_TASK:
 		api__on_watch_task(client, m->id, m->watch_task->task_id);
@@ -202,13 +202,13 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 	case GANTRY__CTL_MESSAGE__BODY_JOIN:
 	case GANTRY__CTL_MESSAGE__BODY_HOST_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
-		on_join_request(client, m);
+		on_cluster_join_request(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CA_KEY:
 		api__on_ca_key_request(client, m->id);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_WHAT_IF:
-		api__on_what_if(client, m->id, m->what_if);
+		api__on_simulate_host_failure(client, m->id, m->what_if);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_PLAN_REQUEST:
 		api__on_plan_placement_request(client, m->id, m->plan_request);
@@ -238,7 +238,7 @@ static void dispatch_api_request(struct api_client *client, Gantry__CtlMessage *
 	case GANTRY__CTL_MESSAGE__BODY_MEMBERSHIP_CHECK:
 	case GANTRY__CTL_MESSAGE__BODY_RECOVER:
 	case GANTRY__CTL_MESSAGE__BODY_BACKUP:
-		on_recovery_request(client, m);
+		on_disaster_recovery_request(client, m);
 		break;
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_OPEN:
 	case GANTRY__CTL_MESSAGE__BODY_CONSOLE_DATA:
@@ -257,20 +257,20 @@ static void api_client_free(struct api_client *client)
 
 	client->closing = true;
 	api__console_client_gone(client);
-	api__query_cancel(client->image);
-	api__query_cancel(client->guest_command);
-	api__query_cancel(client->pool);
-	api__query_cancel(client->network);
+	api__agent_query_cancel(client->image);
+	api__agent_query_cancel(client->guest_command);
+	api__agent_query_cancel(client->pool);
+	api__agent_query_cancel(client->network);
 	api__repository_cancel_query(client->repository);
 	api__notify_test_cancel(client->notify_test);
 	api__firewall_cancel_query(client->firewall);
 	api__fence_tests_client_gone(client);
 	api__migrate_checks_client_gone(client);
-	api__transfers_client_gone(client);
+	api__volume_transfers_client_gone(client);
 	api__usage_client_gone(client);
-	api__forwards_client_gone(client);
+	api__cancel_client_forwarding(client);
 	free_deferred_requests(client);
-	api__host_check_client_gone(client);
+	api__join_precheck_client_gone(client);
 	for (struct api_request *r = client->requests; r; r = r->next)
 		r->client = NULL;
 	while (*at != client)
@@ -287,7 +287,7 @@ static void on_member_link_request(struct api_client *client, uint64_t id, const
 {
 	struct api *api = client->api;
 	struct rpc_conn *conn = client->conn;
-	const Gantry__Host *host = api__link_peer_host(client, id, link);
+	const Gantry__Host *host = api__identify_connecting_host(client, id, link);
 
 	if (!host)
 		return;
@@ -312,14 +312,14 @@ static void on_api_client_frame(struct rpc_conn *conn, const struct frame *frame
 		rpc_conn_close(conn, "clusterd cannot read this request, or a text in it is not UTF-8");
 		return;
 	}
-	if (request_refusal_reason(client, m) || !defer_api_request(client, m))
+	if (remote_request_denial_reason(client, m) || !defer_until_host_reports_arrive(client, m))
 		handle_api_request(client, m);
 }
 
 /* Checks and handles a request, and frees it. */
 static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 {
-	const char *why = request_refusal_reason(client, m);
+	const char *why = remote_request_denial_reason(client, m);
 
 	if (!why && m->body_case == GANTRY__CTL_MESSAGE__BODY_LINK) {
 		on_member_link_request(client, m->id, m->link);
@@ -327,9 +327,9 @@ static void handle_api_request(struct api_client *client, Gantry__CtlMessage *m)
 		client->message = m;
 		if (why)
 			deny_api_request(client, why);
-		else if (api__authorize(client, m) && !api__refuse_worker(client, m) &&
+		else if (api__authorize(client, m) && !api__refuse_member_only_request(client, m) &&
 			 !api__on_audit_query(client, m) && !api__on_users_request(client, m) &&
-			 !api__on_file_transfer(client, m))
+			 !api__on_upload_or_download(client, m))
 			dispatch_api_request(client, m);
 		client->message = NULL;
 	}
@@ -341,13 +341,13 @@ static void on_api_client_open(struct rpc_conn *conn, void *data)
 	const struct api_client *client = data;
 
 	if (client->refusal)
-		rpc_conn_reject(conn, client->refusal);
+		rpc_conn_abort(conn, client->refusal);
 }
 
 static void on_api_client_writable(struct rpc_conn *conn, void *data)
 {
-	api__console_client_drained(data);
-	api__repository_client_drained(data);
+	api__on_console_client_writable(data);
+	api__on_repo_client_writable(data);
 }
 
 static void on_api_client_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -356,7 +356,7 @@ static void on_api_client_close(struct rpc_conn *conn, int rc, const struct err 
 	struct api *api = client->api;
 
 	if (rc < 0 && client->remote)
-		log_info("client %s: %s", rpc_conn_address(conn), err->text);
+		log_info("client %s: %s", rpc_conn_remote_address(conn), err->text);
 	api_client_free(client);
 	api__finish_close_if_idle(api);
 }
@@ -372,12 +372,12 @@ static void accept_api_client(struct api *api, struct rpc_conn *conn, bool remot
 	client->api = api;
 	client->conn = conn;
 	client->remote = remote;
-	client->uid = rpc_conn_uid(conn);
+	client->uid = rpc_conn_remote_uid(conn);
 	client->unprivileged = !remote && client->uid != 0 && client->uid != geteuid();
 	client->next = api->clients;
 	api->clients = client;
 	rpc_conn_set_callbacks(conn, &callbacks, client);
-	api__admit_client(client);
+	api__limit_unprivileged_client(client);
 	if (api->closing)
 		client->refusal = "clusterd is shutting down";
 	client->closing = client->refusal != NULL;
@@ -408,7 +408,7 @@ struct api *api_new(uv_loop_t *loop, const struct api_config *config, const stru
 	uv_timer_init(loop, &api->review);
 	api->timer.data = api->review.data = api;
 	api->login_limit = mem_alloc(sizeof(*api->login_limit));
-	api__transfers_start(api);
+	api__volume_transfers_init(api);
 	if (join_tokens_load(&api->tokens, config->tokens, &err) < 0)
 		log_warning("join tokens that were given out are not valid any more: %s", err.text);
 	return api;
@@ -444,7 +444,7 @@ int api_port(const struct api *api)
 
 void api_model_changed(struct api *api)
 {
-	api__transfers_poll(api);
+	api__volume_transfers_poll(api);
 	for (struct api_client *c = api->clients; c; c = c->next)
 		api__watches_update(c);
 }
@@ -470,7 +470,7 @@ void api_close(struct api *api, void (*on_closed)(void *data), void *data)
 		rpc_listener_close(api->tls_listener);
 	api__fence_tests_close(api);
 	api__migrate_checks_close(api);
-	api__transfers_close(api);
+	api__volume_transfers_close(api);
 	api__logins_close(api);
 	api__oidc_close(api);
 	for (struct api_client *c = api->clients; c; c = c->next) {

@@ -24,7 +24,7 @@ struct usage_store;
 struct api_ops {
 	const struct model *(*model)(void *data);
 	const struct soft_state *(*soft)(void *data);
-	/* See cluster_node_want_reports(). Optional. */
+	/* See cluster_node_subscribe_host_reports(). Optional. */
 	bool (*want_soft)(void *data);
 	/* Returns whether this host is a worker; *ret: see node_upstream_member(). Optional. */
 	bool (*member)(void *data, uint32_t *ret);
@@ -37,13 +37,13 @@ struct api_ops {
 	bool (*place_of)(void *data, const Gantry__CtlMembershipCheck *request, struct buf *why);
 	/* node_is_host_demoted() */
 	bool (*demoted)(void *data, const Gantry__CtlMembershipCheck *request);
-	/* node_known_member() */
+	/* node_upstream_candidate_at() */
 	const Gantry__Host *(*known_member)(void *data, size_t i);
 	/* See cluster_node_recover_quorum(). */
 	void (*recover)(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data);
 	/* See member_links_accept(), which takes ownership of the connection. */
 	void (*take_link)(void *data, uint32_t node_id, bool worker, struct rpc_conn *conn);
-	/* See usage_sync_gap_reason(). */
+	/* See usage_sync_missing_data_reason(). */
 	char *(*usage_note)(void *data);
 	/* See whatif_fail_hosts(). The caller frees *ret. */
 	int (*what_if)(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err);

@@ -48,8 +48,8 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 	credential_hash(m->credential, hash);
 	client->user = access_user_by_token(model, hash, api__wall_ms());
 	if (!client->user) {
-		api__audit(client, STATUS(PERMISSION),
-			   *m->credential ? "the token is invalid or has expired" : "no token");
+		api__audit_request(client, STATUS(PERMISSION),
+				   *m->credential ? "the token is invalid or has expired" : "no token");
 		refuse_unauthenticated(client, m);
 		return false;
 	}
@@ -58,7 +58,7 @@ static bool authorize_api_request(struct api_client *client, const struct model 
 		return false; /* only registers the token */
 	if (access_check_query(model, client->user, m, &err) == 0)
 		return true;
-	api__audit_checked_request(client, &err);
+	api__audit_authorization_result(client, &err);
 	api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 	return false;
 }
@@ -73,6 +73,6 @@ bool api__authorize(struct api_client *client, Gantry__CtlMessage *m)
 	if (!authorize_api_request(client, model, m))
 		return false;
 	access_names_to_uuids(model, m);
-	api__audit_checked_request(client, NULL);
+	api__audit_authorization_result(client, NULL);
 	return true;
 }

@@ -33,7 +33,7 @@ static const char *https_client_address(const struct api_client *client, const G
 
 static char *direct_client_address(const struct api_client *client)
 {
-	const char *peer = rpc_conn_peer_name(client->conn), *label = rpc_conn_address(client->conn);
+	const char *peer = rpc_conn_remote_cert_hostname(client->conn), *label = rpc_conn_remote_address(client->conn);
 	const char *port = strrchr(label, ':');
 
 	if (!client->remote)
@@ -46,7 +46,7 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 	const Gantry__CtlMessage *m = client->message;
 	const struct model *model = client->api->ops.model(client->api->data);
 	Gantry__Actor *by = PB_NEW(Gantry__Actor, gantry__actor__init);
-	bool trusted = client->remote ? rpc_conn_peer_name(client->conn) != NULL : !client->unprivileged;
+	bool trusted = client->remote ? rpc_conn_remote_cert_hostname(client->conn) != NULL : !client->unprivileged;
 	const char *https = https_client_address(client, m);
 	_cleanup_free_ char *own = direct_client_address(client);
 	const Gantry__Token *token = NULL;
@@ -72,7 +72,7 @@ Gantry__Actor *api__request_actor(const struct api_client *client)
 void api__set_command_actor(const struct api_request *r, Gantry__Command *command)
 {
 	command->by = r->by;
-	command->object = audit_entry_object(r->api->ops.model(r->api->data), command);
+	command->object = audit_entry_command_target(r->api->ops.model(r->api->data), command);
 }
 
 /* ---- recording */
@@ -86,8 +86,8 @@ static void record_audit_entry(struct api *api, Gantry__AuditEntry *e, Gantry__S
 		gantry__audit_entry__free_unpacked(e, NULL);
 }
 
-void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
-			 const char *why)
+void api__audit_request_as_actor(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m,
+				 Gantry__Status status, const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_of_request(api__model(api), by, m, clock_wall_ms());
 
@@ -99,11 +99,11 @@ void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry_
 	record_audit_entry(api, e, status, why);
 }
 
-void api__audit(struct api_client *client, Gantry__Status status, const char *why)
+void api__audit_request(struct api_client *client, Gantry__Status status, const char *why)
 {
 	Gantry__Actor *by = api__request_actor(client);
 
-	api__audit_deferred(client->api, by, client->message, status, why);
+	api__audit_request_as_actor(client->api, by, client->message, status, why);
 	gantry__actor__free_unpacked(by, NULL);
 }
 
@@ -117,15 +117,15 @@ void api__audit_action(struct api_client *client, const char *action, const char
 	record_audit_entry(client->api, e, status, why);
 }
 
-void api__audit_checked_request(struct api_client *client, const struct err *refusal)
+void api__audit_authorization_result(struct api_client *client, const struct err *refusal)
 {
 	struct access_object on;
 
 	if (!refusal && audit_entry_is_required(client->message))
-		api__audit(client, STATUS(OK), "");
+		api__audit_request(client, STATUS(OK), "");
 	/* The web console keeps asking about the cluster, also for users who may only see some domains. */
 	else if (refusal && access_right_for_query(client->message, &on) != RIGHT_VIEW)
-		api__audit(client, STATUS(PERMISSION), refusal->text);
+		api__audit_request(client, STATUS(PERMISSION), refusal->text);
 }
 
 void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandResult *result)
@@ -146,7 +146,7 @@ void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandRes
 	gantry__command__free_unpacked(command, NULL);
 }
 
-void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why)
+void api__audit_refused_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why)
 {
 	Gantry__AuditEntry *e = audit_entry_new(from, "login", clock_wall_ms());
 	bool unknown = user && !access_find_user(api__model(api), user);

@@ -14,7 +14,7 @@ struct query {
 	uint64_t appended; /* of audit_log_state, when it was asked */
 };
 
-static void send_empty_audit_reply(struct api_request *r, const Gantry__CommandResult *result)
+static void suppress_default_audit_reply(struct api_request *r, const Gantry__CommandResult *result)
 {
 }
 
@@ -31,16 +31,17 @@ static int run_audit_query(struct audit_db *db, void *data, struct err *err)
 		return audit_db_query(db, q->message->audit_query, q->reply->audit_page, err);
 	if (q->message->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_VERIFY)
 		return audit_db_verify(db, q->message->audit_verify, clock_wall_ms(), q->reply->audit_verified, err);
-	rc = q->message->audit_fetch->own_only ? audit_db_check_own_chain(db, q->request->by->address,
-									  q->message->audit_fetch, clock_wall_ms(), err)
-					       : 0;
-	rc = rc ?: audit_db_export(db, q->message->audit_fetch, given, err);
+	rc = q->message->audit_fetch->own_only
+		     ? audit_db_restart_chain_if_diverged(db, q->request->by->address, q->message->audit_fetch,
+							  clock_wall_ms(), err)
+		     : 0;
+	rc = rc ?: audit_db_export_missing_entries(db, q->message->audit_fetch, given, err);
 	if (rc < 0 || !q->message->audit_fetch->verify)
 		return rc;
 	file_only.since_ms = UINT64_MAX;
 	found = PB_NEW(Gantry__AuditVerified, gantry__audit_verified__init);
 	rc = audit_db_verify(db, &file_only, clock_wall_ms(), found, err);
-	pb_strings_set(&given->faults, &given->n_faults, found->faults, found->n_faults);
+	pb_set_string_array(&given->faults, &given->n_faults, found->faults, found->n_faults);
 	gantry__audit_verified__free_unpacked(found, NULL);
 	return rc;
 }
@@ -56,13 +57,13 @@ static void on_audit_query_done(void *data, int rc, const struct err *err)
 					&q->reply->audit_fetched->n_missing);
 	if (r->client && rc == 0 && q->reply->body_case == GANTRY__CTL_MESSAGE__BODY_AUDIT_FETCHED &&
 	    q->message->audit_fetch->own_only && !q->reply->audit_fetched->more)
-		audit_peers_mark_fetched(api->config.audit_peers, q->appended);
+		audit_peers_mark_own_log_fetched(api->config.audit_peers, q->appended);
 	if (r->client && rc < 0)
 		api__send_error(r->client, r->id, err->status ? err->status : STATUS(FAILED), "%s%s", err->text,
 				err->status ? "" : "; ask another host, and see 'Repair' in audit.md");
 	else if (r->client)
 		api__send(r->client, r->id, q->reply);
-	api__refuse(r, STATUS(RETRY), "");
+	api__end_request_with_status(r, STATUS(RETRY), "");
 	gantry__ctl_message__free_unpacked(q->message, NULL);
 	gantry__ctl_message__free_unpacked(q->reply, NULL);
 	free(q);
@@ -86,7 +87,7 @@ static void on_audit_peers_synced(void *data, const Gantry__AuditVerified *found
 	} else {
 		Gantry__AuditPage *page = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 
-		pb_strings_set(&page->missing, &page->n_missing, found->missing, found->n_missing);
+		pb_set_string_array(&page->missing, &page->n_missing, found->missing, found->n_missing);
 		for (size_t i = 0; i < found->n_faults; i++)
 			pb_string_append(&page->missing, &page->n_missing, found->faults[i]);
 		q->reply->body_case = GANTRY__CTL_MESSAGE__BODY_AUDIT_PAGE;
@@ -103,7 +104,7 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	struct api_request *r;
 	struct query *q;
 
-	if (!fetch && api__forward_to_member(client, "the audit log"))
+	if (!fetch && api__forward_to_member_host(client, "the audit log"))
 		return;
 	if (!api->config.audit || (!fetch && api->n_audit_queries >= LIMIT_AUDIT_LOG_QUERIES)) {
 		api__send_error(client, m->id, STATUS(RETRY), "the audit log of %s is busy: try again",
@@ -113,7 +114,7 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 	r = api__request_new(client, m->id);
 	if (!r)
 		return;
-	r->then = send_empty_audit_reply;
+	r->then = suppress_default_audit_reply;
 	q = mem_alloc(sizeof(*q));
 	*q = (struct query){api, r, pb_clone(m), PB_NEW(Gantry__CtlMessage, gantry__ctl_message__init),
 			    audit_log_state(api->config.audit)->appended};
@@ -125,10 +126,11 @@ static void start_audit_query(struct api_client *client, const Gantry__CtlMessag
 		audit_log_queue_job(api->config.audit, run_audit_query, on_audit_query_done, q);
 	} else if (!verify && *m->audit_query->after) {
 		/* The first page has waited for the other hosts. */
-		on_audit_peers_synced(q, audit_peers_last_result(api->config.audit_peers));
+		on_audit_peers_synced(q, audit_peers_last_sync_result(api->config.audit_peers));
 	} else {
 		audit_peers_sync(api->config.audit_peers, verify,
-				 client->remote ? rpc_conn_peer_name(client->conn) : NULL, on_audit_peers_synced, q);
+				 client->remote ? rpc_conn_remote_cert_hostname(client->conn) : NULL,
+				 on_audit_peers_synced, q);
 	}
 }
 

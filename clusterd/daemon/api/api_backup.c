@@ -22,7 +22,7 @@ void api__free_cluster_backup(struct api_client *client)
 	wipe_cluster_backup_buffer(&client->backup);
 }
 
-static ProtobufCBinaryData to_binary_data(const struct buf *b)
+static ProtobufCBinaryData to_protobuf_bytes(const struct buf *b)
 {
 	return (ProtobufCBinaryData){.data = b->data, .len = b->len};
 }
@@ -42,10 +42,10 @@ static int build_cluster_backup(struct api *api, struct buf *out, struct err *er
 		backup.release = (char *)GANTRY_VERSION;
 		backup.saved_ms = (uint64_t)time(NULL) * 1000;
 		backup.host = (char *)api->config.host;
-		backup.state = to_binary_data(&state);
-		backup.ca = to_binary_data(&ca);
-		backup.ca_key = to_binary_data(&ca_key);
-		backup.authkey = to_binary_data(&authkey);
+		backup.state = to_protobuf_bytes(&state);
+		backup.ca = to_protobuf_bytes(&ca);
+		backup.ca_key = to_protobuf_bytes(&ca_key);
+		backup.authkey = to_protobuf_bytes(&authkey);
 		pb_pack(&backup, out);
 	}
 	wipe_cluster_backup_buffer(&state);

@@ -11,7 +11,7 @@
 #include "lib/base/log.h"
 #include "lib/rpc/rpc_call.h"
 
-#define SEEK_MS 2000
+#define FETCH_RETRY_MS 2000
 #define CONNECT_MS 5000
 #define REPLY_MS 15000
 
@@ -53,7 +53,7 @@ static void store_ca_key(struct api *api, const char *from, const ProtobufCBinar
 	int rc = atomic_file_read(api->config.ca_cert, API_PEM_MAX, &ca, &err);
 
 	if (rc == 0)
-		rc = pki_check_ca_key(&ca, &key, &err);
+		rc = pki_check_ca_key_matches_cert(&ca, &key, &err);
 	if (rc == 0)
 		rc = atomic_file_write(api->config.ca_key, key.data, key.len, 0600, &err);
 	if (rc == 0)
@@ -121,5 +121,5 @@ static void on_ca_key_fetch_timer(uv_timer_t *timer)
 
 void api__fetch_ca_key(struct api *api)
 {
-	uv_timer_start(&api->timer, on_ca_key_fetch_timer, 0, SEEK_MS);
+	uv_timer_start(&api->timer, on_ca_key_fetch_timer, 0, FETCH_RETRY_MS);
 }

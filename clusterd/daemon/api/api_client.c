@@ -75,7 +75,7 @@ static void on_api_timer_closed(uv_handle_t *handle)
 	on_closed(data);
 }
 
-static void on_recheck_timer_closed(uv_handle_t *handle)
+static void on_session_recheck_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 
@@ -86,7 +86,7 @@ void api__finish_close_if_idle(struct api *api)
 {
 	if (api->closing && !api->clients && !api->pending && !api->fence_tests && !api->checks && !api->key_call &&
 	    !uv_is_closing((uv_handle_t *)&api->review))
-		uv_close((uv_handle_t *)&api->review, on_recheck_timer_closed);
+		uv_close((uv_handle_t *)&api->review, on_session_recheck_timer_closed);
 }
 
 uint64_t api__wall_ms(void)
@@ -94,7 +94,7 @@ uint64_t api__wall_ms(void)
 	return (uint64_t)time(NULL) * 1000;
 }
 
-bool api__want_host_reports(struct api *api)
+bool api__subscribe_host_reports(struct api *api)
 {
 	return !api->ops.want_soft || api->ops.want_soft(api->data);
 }

@@ -6,15 +6,15 @@
 #include "clusterd/daemon/api/api_internal.h"
 #include "lib/base/limits.h"
 
-#define REVIEW_MS 500
+#define SESSION_RECHECK_MS 500
 
 static void set_api_client_limits(struct api_client *client)
 {
 	bool unauthenticated = client->unprivileged && !*client->token;
 
 	client->since_ms = uv_now(client->api->loop);
-	rpc_conn_set_limits(client->conn, unauthenticated ? LIMIT_RPC_ANONYMOUS_FRAME_BYTES : LIMIT_FRAME_BYTES,
-			    unauthenticated ? LIMIT_RPC_ANONYMOUS_QUEUE_BYTES : LIMIT_RPC_QUEUE_BYTES);
+	rpc_conn_set_size_limits(client->conn, unauthenticated ? LIMIT_RPC_ANONYMOUS_FRAME_BYTES : LIMIT_FRAME_BYTES,
+				 unauthenticated ? LIMIT_RPC_ANONYMOUS_QUEUE_BYTES : LIMIT_RPC_QUEUE_BYTES);
 }
 
 /* ---- the end of a token ------------------------------------------------------------ */
@@ -35,10 +35,10 @@ static void end_client_session(struct api_client *client, const char *why)
 {
 	api__console_end(client, why);
 	api__watches_end(client, why);
-	api__query_fail(client->guest_command, why);
-	api__query_fail(client->image, why);
-	api__query_fail(client->pool, why);
-	api__query_fail(client->network, why);
+	api__agent_query_deny(client->guest_command, why);
+	api__agent_query_deny(client->image, why);
+	api__agent_query_deny(client->pool, why);
+	api__agent_query_deny(client->network, why);
 	api__firewall_cancel_query(client->firewall);
 	*client->token = '\0';
 	set_api_client_limits(client);
@@ -52,7 +52,7 @@ static void end_client_session(struct api_client *client, const char *why)
 static void recheck_client_rights(const struct model *m, struct api_client *client, const Gantry__User *user)
 {
 	static const char why[] = "your right to do this was taken away";
-	const Gantry__DomainAct *act = api__query_guest_command(client->guest_command);
+	const Gantry__DomainAct *act = api__guest_command_of_query(client->guest_command);
 	const char *console = api__console_domain(client);
 
 	/* If the domain was deleted, its console ends by itself. */
@@ -62,7 +62,7 @@ static void recheck_client_rights(const struct model *m, struct api_client *clie
 	if (act && model_domain(m, act->domain) &&
 	    access_check(m, user, access_right_for_guest_action(act), &(struct access_object){.domain = act->domain},
 			 NULL) < 0)
-		api__query_fail(client->guest_command, why);
+		api__agent_query_deny(client->guest_command, why);
 }
 
 static void recheck_client_session(struct api_client *client)
@@ -106,7 +106,7 @@ static void on_session_recheck_timer(uv_timer_t *timer)
 static void schedule_session_recheck(struct api *api)
 {
 	if (!api->closing && !uv_is_active((uv_handle_t *)&api->review))
-		uv_timer_start(&api->review, on_session_recheck_timer, REVIEW_MS, REVIEW_MS);
+		uv_timer_start(&api->review, on_session_recheck_timer, SESSION_RECHECK_MS, SESSION_RECHECK_MS);
 }
 
 void api__set_client_token(struct api_client *client, const char *hash)
@@ -128,7 +128,7 @@ void api__set_client_token(struct api_client *client, const char *hash)
 /* ---- limits of connections */
 
 /* Counts the connections of a user of this host; others: those of all users except gantry-httpd. */
-static unsigned count_user_connections(const struct api *api, uid_t uid, bool others)
+static unsigned count_unix_user_connections(const struct api *api, uid_t uid, bool others)
 {
 	unsigned n = 0;
 
@@ -138,7 +138,7 @@ static unsigned count_user_connections(const struct api *api, uid_t uid, bool ot
 	return n;
 }
 
-void api__admit_client(struct api_client *client)
+void api__limit_unprivileged_client(struct api_client *client)
 {
 	const struct api *api = client->api;
 
@@ -147,11 +147,11 @@ void api__admit_client(struct api_client *client)
 	set_api_client_limits(client);
 	schedule_session_recheck(client->api);
 	if (client->uid == api->config.httpd_uid) {
-		if (count_user_connections(api, client->uid, false) > LIMIT_API_HTTPD)
+		if (count_unix_user_connections(api, client->uid, false) > LIMIT_API_HTTPD)
 			client->refusal = "gantry-httpd has too many connections to clusterd: try again";
-	} else if (count_user_connections(api, client->uid, false) > LIMIT_API_USER) {
+	} else if (count_unix_user_connections(api, client->uid, false) > LIMIT_API_USER) {
 		client->refusal = "you have too many connections to clusterd: close some";
-	} else if (count_user_connections(api, 0, true) > LIMIT_API_USERS) {
+	} else if (count_unix_user_connections(api, 0, true) > LIMIT_API_USERS) {
 		client->refusal = "too many users of this host are connected to clusterd: try again";
 	}
 }

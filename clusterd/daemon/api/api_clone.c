@@ -28,7 +28,7 @@ static uint64_t pool_available_bytes(const struct soft_state *soft, const Gantry
 
 /* Returns the space that a clone needs at least. Copies of qcow2 files are not counted: only their used part is
  * copied, and its size is unknown. */
-static uint64_t clone_size_bytes(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Pool *p)
+static uint64_t min_clone_bytes_in_pool(const struct model *m, const Gantry__DomainSpec *spec, const Gantry__Pool *p)
 {
 	uint64_t bytes = 0;
 
@@ -54,7 +54,7 @@ int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *
 		return 0;
 	for (size_t i = 0; i < m->state->n_pools; i++) {
 		const Gantry__Pool *p = m->state->pools[i];
-		uint64_t need = c->n_clones * clone_size_bytes(m, source->spec, p),
+		uint64_t need = c->n_clones * min_clone_bytes_in_pool(m, source->spec, p),
 			 available = need ? pool_available_bytes(api->ops.soft(api->data), p) : 0;
 
 		if (need > available)

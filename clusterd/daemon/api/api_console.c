@@ -255,7 +255,7 @@ const char *api__console_domain(const struct api_client *client)
 	return client->console ? client->console->request->domain : NULL;
 }
 
-void api__console_client_drained(struct api_client *client)
+void api__on_console_client_writable(struct api_client *client)
 {
 	if (client->console && !client->console->closing)
 		rpc_conn_pause_reading(client->console->conn, false);

@@ -33,7 +33,7 @@ static char *take_webauthn_challenge(struct api *api, const char *user)
 	return challenge;
 }
 
-static Gantry__FactorShown *second_factor_to_view(const Gantry__SecondFactor *f)
+static Gantry__FactorShown *second_factor_to_api_message(const Gantry__SecondFactor *f)
 {
 	Gantry__FactorShown *s = PB_NEW(Gantry__FactorShown, gantry__factor_shown__init);
 
@@ -63,7 +63,7 @@ void api__request_second_factor(struct api_request *r, const Gantry__CommandResu
 	message.factor_needed = PB_NEW(Gantry__CtlFactorNeeded, gantry__ctl_factor_needed__init);
 	pb_set_string(&message.factor_needed->detail, result->text);
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factor_needed, factors, second_factor_to_view(user->factors[i]));
+		PB_APPEND(message.factor_needed, factors, second_factor_to_api_message(user->factors[i]));
 	if (new_webauthn_challenge(r->api, user->name, &message.factor_needed->challenge, &err) == 0)
 		api__send(r->client, r->id, &message);
 	else
@@ -96,7 +96,7 @@ static int check_totp_code(struct api *api, const Gantry__User *user, const char
 	for (size_t i = 0; i < user->n_factors; i++) {
 		use->name = user->factors[i]->name;
 		use->counter = totp_match_code(user->factors[i]->totp_secret, code, api__wall_ms());
-		if (use->counter > 0 && access_factor_is_fresh(user->factors[i], use->counter)) {
+		if (use->counter > 0 && access_is_2fa_counter_fresh(user->factors[i], use->counter)) {
 			u->failures = 0;
 			return 0;
 		}
@@ -115,11 +115,11 @@ static int check_webauthn_key(struct api *api, const Gantry__User *user, const G
 		const Gantry__SecondFactor *f = user->factors[i];
 		uint32_t counter;
 
-		if (f->key_id.len == 0 || !pb_same_bytes(&f->key_id, &key->id))
+		if (f->key_id.len == 0 || !pb_bytes_equal(&f->key_id, &key->id))
 			continue;
 		if (webauthn_verify(api__model(api), key, challenge, f, &counter, err) < 0)
 			return -EACCES;
-		if (!access_factor_is_fresh(f, counter))
+		if (!access_is_2fa_counter_fresh(f, counter))
 			return err_set(
 				err, EACCES,
 				"the security key '%s' is refused: its counter went back, so there may be a copy of it",
@@ -155,13 +155,13 @@ static void list_second_factors(struct api_client *client, uint64_t id, const Ga
 	pb_set_string(&message.factors_are->user, user->name);
 	message.factors_are->oidc = *user->oidc_subject;
 	for (size_t i = 0; i < user->n_factors; i++)
-		PB_APPEND(message.factors_are, factors, second_factor_to_view(user->factors[i]));
+		PB_APPEND(message.factors_are, factors, second_factor_to_api_message(user->factors[i]));
 	api__send(client, id, &message);
 	gantry__ctl_factors_are__free_unpacked(message.factors_are, NULL);
 }
 
-static int offer_webauthn_key(struct api *api, const char *user, const char *page, Gantry__CtlFactorOffer *offer,
-			      struct err *err)
+static int offer_webauthn_registration(struct api *api, const char *user, const char *page,
+				       Gantry__CtlFactorOffer *offer, struct err *err)
 {
 	_cleanup_free_ char *origin = webauthn_origin(api__model(api), page);
 
@@ -172,12 +172,12 @@ static int offer_webauthn_key(struct api *api, const char *user, const char *pag
 	return new_webauthn_challenge(api, user, &offer->challenge, err);
 }
 
-static int offer_factor_enrollment(struct api_client *client, uint64_t id, const char *user,
-				   const Gantry__CtlFactors *c, struct err *err)
+static int offer_second_factor_enrollment(struct api_client *client, uint64_t id, const char *user,
+					  const Gantry__CtlFactors *c, struct err *err)
 {
 	Gantry__CtlFactorOffer *body = PB_NEW(Gantry__CtlFactorOffer, gantry__ctl_factor_offer__init);
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	int rc = *c->origin ? offer_webauthn_key(client->api, user, c->origin, body, err)
+	int rc = *c->origin ? offer_webauthn_registration(client->api, user, c->origin, body, err)
 			    : totp_new_enrollment(api__model(client->api)->state->cluster_name, user, body, err);
 
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_FACTOR_OFFER;
@@ -188,7 +188,7 @@ static int offer_factor_enrollment(struct api_client *client, uint64_t id, const
 	return rc;
 }
 
-static void propose_factor_command(struct api_client *client, uint64_t id, Gantry__Command *command)
+static void propose_second_factor_command(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api_request *r = api__request_new(client, id);
 
@@ -216,7 +216,7 @@ static int add_second_factor(struct api_client *client, uint64_t id, char *user,
 {
 	const struct model *m = api__model(client->api);
 	_cleanup_free_ char *challenge = c->key ? take_webauthn_challenge(client->api, user) : NULL;
-	Gantry__CmdFactorAdd body = GANTRY__CMD_FACTOR_ADD__INIT;
+	Gantry__CmdSecondFactorCreate body = GANTRY__CMD_SECOND_FACTOR_CREATE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	int rc;
 
@@ -226,24 +226,24 @@ static int add_second_factor(struct api_client *client, uint64_t id, char *user,
 	body.factor = PB_NEW(Gantry__SecondFactor, gantry__second_factor__init);
 	pb_set_string(&body.factor->name, c->name);
 	rc = c->key ? webauthn_register(m, c->key, challenge, body.factor, err) : register_totp(c, body.factor, err);
-	command.body_case = GANTRY__COMMAND__BODY_FACTOR_ADD;
-	command.factor_add = &body;
+	command.body_case = GANTRY__COMMAND__BODY_SECOND_FACTOR_CREATE;
+	command.second_factor_create = &body;
 	if (rc == 0)
-		propose_factor_command(client, id, &command);
+		propose_second_factor_command(client, id, &command);
 	gantry__second_factor__free_unpacked(body.factor, NULL);
 	return rc;
 }
 
 static void delete_second_factors(struct api_client *client, uint64_t id, char *user, char *name)
 {
-	Gantry__CmdFactorDelete body = GANTRY__CMD_FACTOR_DELETE__INIT;
+	Gantry__CmdSecondFactorDelete body = GANTRY__CMD_SECOND_FACTOR_DELETE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 
 	body.user = user;
 	body.name = name;
-	command.body_case = GANTRY__COMMAND__BODY_FACTOR_DELETE;
-	command.factor_delete = &body;
-	propose_factor_command(client, id, &command);
+	command.body_case = GANTRY__COMMAND__BODY_SECOND_FACTOR_DELETE;
+	command.second_factor_delete = &body;
+	propose_second_factor_command(client, id, &command);
 }
 
 /* Neither a stolen API token nor a browser that was left open is enough to change the own factors. */
@@ -274,7 +274,7 @@ void api__on_second_factor_request(struct api_client *client, uint64_t id, const
 	int rc = check_second_factor_request(client, user, c, &err);
 
 	if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_OFFER)
-		rc = offer_factor_enrollment(client, id, user->name, c, &err);
+		rc = offer_second_factor_enrollment(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_ADD)
 		rc = add_second_factor(client, id, user->name, c, &err);
 	else if (rc == 0 && c->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE)
@@ -282,7 +282,7 @@ void api__on_second_factor_request(struct api_client *client, uint64_t id, const
 	else if (rc == 0)
 		list_second_factors(client, id, user);
 	if (rc < 0 && err_exit_status(&err, rc) == STATUS(PERMISSION))
-		api__audit(client, STATUS(PERMISSION), err.text);
+		api__audit_request(client, STATUS(PERMISSION), err.text);
 	if (rc < 0)
 		api__send_error(client, id, (Gantry__Status)err_exit_status(&err, rc), "%s", err.text);
 }

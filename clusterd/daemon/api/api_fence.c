@@ -9,12 +9,12 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-#define SEEN_POLL_MS 500
-#define SEEN_STAYS_MS 10000 /* a host that is still online this long after it was switched off has another supply */
-#define SEEN_HELD_MS 20000  /* time after which a lost host counts as not fenced */
-#define SEEN_MAX_MS 60000
+#define LOSS_POLL_MS 500
+#define STILL_ONLINE_MS 10000 /* a host that is still online this long after it was switched off has another supply */
+#define NOT_FENCED_MS 20000   /* time after which a lost host counts as not fenced */
+#define LOSS_TIMEOUT_MS 60000
 
-enum step { STEP_STATUS, STEP_OFF, STEP_SEEN, STEP_ON };
+enum step { STEP_STATUS, STEP_OFF, STEP_AWAIT_LOSS, STEP_ON };
 
 struct api_fence_test {
 	struct api_fence_test *next;
@@ -77,15 +77,15 @@ static void log_fence_test_event(struct api_fence_test *t, Gantry__EventSeverity
 {
 	const Gantry__FenceDevice *d = t->host->fence[t->at];
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote body = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord body = GANTRY__CMD_EVENT_RECORD__INIT;
 
 	body.severity = severity;
 	body.subject = str_printf("host %s", t->host->name);
 	body.kind = (char *)"fence-test";
 	body.text = str_printf("test of %s at level %u, asked for on %s: %s", d->agent, d->level, t->api->config.host,
 			       what);
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &body;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command.event_record = &body;
 	t->api->ops.propose(t->api->data, &command, on_fence_test_logged, NULL);
 	free(body.subject);
 	free(body.text);
@@ -181,7 +181,7 @@ static void after_fence_test_power_off(struct api_fence_test *t, int rc, const c
 {
 	send_fence_test_result(t, "off", rc == 0, text);
 	/* The device may have switched the host off although it reported a failure. */
-	schedule_fence_test_step(t, rc == 0 ? STEP_SEEN : STEP_ON);
+	schedule_fence_test_step(t, rc == 0 ? STEP_AWAIT_LOSS : STEP_ON);
 }
 
 static void after_fence_test_power_on(struct api_fence_test *t, int rc, const char *text)
@@ -191,8 +191,8 @@ static void after_fence_test_power_on(struct api_fence_test *t, int rc, const ch
 	test_next_fence_device(t);
 }
 
-static void on_fence_test_run_end(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
-				  const struct err *err)
+static void on_fence_test_action_done(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+				      const struct err *err)
 {
 	struct api_fence_test *t = data;
 	const char *text = rc == 0 ? confirmation : err->text;
@@ -209,7 +209,7 @@ static void on_fence_test_run_end(void *data, int rc, Gantry__FenceMethod confir
 }
 
 /* Lists the domains that would be lost if the host were switched off now. */
-static void list_domains_at_risk(struct api *api, const char *host, struct buf *out)
+static void list_domains_lost_by_power_off(struct api *api, const char *host, struct buf *out)
 {
 	const Gantry__ClusterModel *s = api->ops.model(api->data)->state;
 
@@ -226,18 +226,18 @@ static void list_domains_at_risk(struct api *api, const char *host, struct buf *
 static const char *fence_test_step_to_string(enum step step)
 {
 	static const char *const names[] = {
-		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_SEEN] = "seen", [STEP_ON] = "on"};
+		[STEP_STATUS] = "status", [STEP_OFF] = "off", [STEP_AWAIT_LOSS] = "seen", [STEP_ON] = "on"};
 
 	return names[step];
 }
 
 /* Checks again before switching off. Returns true if the host runs domains now, or the quorum was lost. */
-static bool is_test_power_off_unsafe(struct api_fence_test *t)
+static bool is_fence_test_power_off_unsafe(struct api_fence_test *t)
 {
 	struct buf names = {0};
 	char text[256] = "";
 
-	list_domains_at_risk(t->api, t->host->name, &names);
+	list_domains_lost_by_power_off(t->api, t->host->name, &names);
 	if (!t->api->ops.is_current(t->api->data))
 		snprintf(text, sizeof(text),
 			 "not done: host %s has lost the quorum, and does not know which domains run there",
@@ -257,7 +257,7 @@ static void run_fence_test_step(struct api_fence_test *t)
 	struct err err = {0};
 	int rc;
 
-	if (t->step == STEP_OFF && is_test_power_off_unsafe(t)) {
+	if (t->step == STEP_OFF && is_fence_test_power_off_unsafe(t)) {
 		test_next_fence_device(t);
 		return;
 	}
@@ -265,11 +265,11 @@ static void run_fence_test_step(struct api_fence_test *t)
 		log_fence_test_event(t, GANTRY__EVENT_SEVERITY__EVENT_WARNING,
 				     "the host is switched off, and on again");
 		t->is_off = true;
-		rc = fence_off(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
+		rc = fence_power_off_host(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
 	} else if (t->step == STEP_ON) {
-		rc = fence_on(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
+		rc = fence_power_on_host(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
 	} else {
-		rc = fence_status(t->api->loop, &target, on_fence_test_run_end, t, &t->run, &err);
+		rc = fence_query_host_power(t->api->loop, &target, on_fence_test_action_done, t, &t->run, &err);
 	}
 	if (rc < 0) {
 		send_fence_test_result(t, fence_test_step_to_string(t->step), false, err.text);
@@ -293,7 +293,7 @@ static void send_watchdog_test_result(struct api_fence_test *t)
 
 /* Waits until the cluster has handled the loss of the host. If the host were switched on earlier, it would be fenced
  * while it boots. */
-static void poll_host_loss_handled(struct api_fence_test *t)
+static void fence_test_poll_for_host_loss(struct api_fence_test *t)
 {
 	const struct model *model = t->api->ops.model(t->api->data);
 	const Gantry__Host *h = model_host(model, t->host->name);
@@ -301,11 +301,11 @@ static void poll_host_loss_handled(struct api_fence_test *t)
 	bool dead = !h || h->state == GANTRY__HOST_STATE__HOST_STATE_DEAD ||
 		    h->state == GANTRY__HOST_STATE__HOST_STATE_JOINING;
 	bool disarmed = model->state->ha && model->state->ha->disarmed;
-	bool held = h && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && (disarmed || since >= SEEN_HELD_MS);
-	bool stays = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && since >= SEEN_STAYS_MS;
+	bool held = h && h->state == GANTRY__HOST_STATE__HOST_STATE_LOST && (disarmed || since >= NOT_FENCED_MS);
+	bool stays = h && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE && since >= STILL_ONLINE_MS;
 
-	if (!dead && !held && !stays && since < SEEN_MAX_MS) {
-		uv_timer_start(&t->timer, api__fence_test_step, SEEN_POLL_MS, 0);
+	if (!dead && !held && !stays && since < LOSS_TIMEOUT_MS) {
+		uv_timer_start(&t->timer, api__fence_test_step, LOSS_POLL_MS, 0);
 		return;
 	}
 	send_fence_test_result(t, "seen", true,
@@ -328,8 +328,8 @@ void api__fence_test_step(uv_timer_t *timer)
 	}
 	if (is_watchdog_device(t->host->fence[t->at]))
 		send_watchdog_test_result(t);
-	else if (t->step == STEP_SEEN)
-		poll_host_loss_handled(t);
+	else if (t->step == STEP_AWAIT_LOSS)
+		fence_test_poll_for_host_loss(t);
 	else
 		run_fence_test_step(t);
 }
@@ -371,7 +371,7 @@ static bool fence_test_may_power_off(struct api_client *client, uint64_t id, con
 	struct buf names = {0};
 	bool may = false;
 
-	list_domains_at_risk(api, h->name, &names);
+	list_domains_lost_by_power_off(api, h->name, &names);
 	if (!strcmp(h->name, api->config.host))
 		api__send_error(
 			client, id, STATUS(CONSTRAINT),

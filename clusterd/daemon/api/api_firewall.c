@@ -14,9 +14,9 @@
 #include "lib/pb/pb.h"
 
 #define BODY(x) GANTRY__CTL_MESSAGE__BODY_##x
-#define TURN_NS 2000000
+#define TIME_SLICE_NS 2000000
 #define PAGE_MS 5000 /* for a host to send a page */
-#define WHOLE_MS 20000
+#define QUERY_TIMEOUT_MS 20000
 
 /* The host's part is done when it has `ended` and `page` is taken. */
 struct queried_host {
@@ -61,7 +61,7 @@ static void release_firewall_query(struct api_firewall *q)
 		free(q->notes[--q->n_notes]);
 	free(q->notes);
 	if (q->flows)
-		gantry__ctl_firewall_flows__free_unpacked(firewall_flows_finish(q->flows, 0), NULL);
+		gantry__ctl_firewall_flows__free_unpacked(firewall_flows_build_result(q->flows, 0), NULL);
 	gantry__ctl_firewall_sets__free_unpacked(q->status, NULL);
 	gantry__firewall_request__free_unpacked(q->request, NULL);
 	free(q);
@@ -97,7 +97,8 @@ void api__firewall_cancel_query(struct api_firewall *q)
 static void send_firewall_reply(struct api_firewall *q)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
-	Gantry__CtlFirewallFlows *flows = q->flows ? firewall_flows_finish(TAKE_PTR(q->flows), api__wall_ms()) : NULL;
+	Gantry__CtlFirewallFlows *flows =
+		q->flows ? firewall_flows_build_result(TAKE_PTR(q->flows), api__wall_ms()) : NULL;
 	struct api_client *client = q->client;
 
 	for (size_t i = 0; i < q->n_notes; i++)
@@ -126,7 +127,7 @@ static void fail_firewall_host_query(struct queried_host *h, const char *why)
 	close_firewall_host_query(h);
 }
 
-static void request_firewall_page(struct queried_host *h, char *after)
+static void request_firewall_result_page(struct queried_host *h, char *after)
 {
 	Gantry__AgentMessage request = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__FirewallRequest query = *h->q->request;
@@ -159,7 +160,7 @@ static void process_firewall_flow_batch(struct queried_host *h)
 		return;
 	}
 	if (!h->ended)
-		request_firewall_page(h, facts->last);
+		request_firewall_result_page(h, facts->last);
 	gantry__agent_message__free_unpacked(TAKE_PTR(h->page), NULL);
 	h->domain = 0;
 }
@@ -167,7 +168,7 @@ static void process_firewall_flow_batch(struct queried_host *h)
 static void on_firewall_work_timer(uv_timer_t *timer)
 {
 	struct api_firewall *q = timer->data;
-	uint64_t now_ms = uv_now(q->api->loop), end_ns = uv_hrtime() + TURN_NS;
+	uint64_t now_ms = uv_now(q->api->loop), end_ns = uv_hrtime() + TIME_SLICE_NS;
 	bool work = false, waits = false;
 
 	for (size_t i = 0; i < q->n_hosts; i++) {
@@ -191,7 +192,7 @@ static void on_firewall_work_timer(uv_timer_t *timer)
 		send_firewall_reply(q);
 }
 
-static void schedule_firewall_work(struct api_firewall *q)
+static void schedule_firewall_query_work(struct api_firewall *q)
 {
 	if (q->client)
 		uv_timer_start(&q->timer, on_firewall_work_timer, 0, 0);
@@ -202,7 +203,7 @@ static void on_firewall_agent_open(struct rpc_conn *conn, void *data)
 	struct queried_host *h = data;
 
 	if (!h->ended)
-		request_firewall_page(h, (char *)"");
+		request_firewall_result_page(h, (char *)"");
 }
 
 static void on_firewall_agent_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
@@ -221,7 +222,7 @@ static void on_firewall_agent_frame(struct rpc_conn *conn, const struct frame *f
 			close_firewall_host_query(h);
 	}
 	gantry__agent_message__free_unpacked(m, NULL);
-	schedule_firewall_work(h->q);
+	schedule_firewall_query_work(h->q);
 }
 
 static void on_firewall_agent_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
@@ -231,7 +232,7 @@ static void on_firewall_agent_close(struct rpc_conn *conn, int rc, const struct 
 	h->conn = NULL;
 	if (!h->ended)
 		fail_firewall_host_query(h, "its agent does not answer");
-	schedule_firewall_work(h->q);
+	schedule_firewall_query_work(h->q);
 	release_firewall_query(h->q);
 }
 
@@ -279,8 +280,8 @@ static struct api_firewall *query_firewall_on_hosts(struct api_client *client, u
 	q->api = client->api;
 	q->client = client;
 	q->id = id;
-	q->due_ms = uv_now(q->api->loop) + WHOLE_MS;
-	q->names_hosts = access_sees_all(m, client->user);
+	q->due_ms = uv_now(q->api->loop) + QUERY_TIMEOUT_MS;
+	q->names_hosts = access_user_sees_all_objects(m, client->user);
 	q->request = PB_NEW(Gantry__FirewallRequest, gantry__firewall_request__init);
 	uv_timer_init(q->api->loop, &q->timer);
 	q->timer.data = q;
@@ -294,7 +295,7 @@ static struct api_firewall *query_firewall_on_hosts(struct api_client *client, u
 	if (!m->state->n_firewall_sets)
 		pb_string_append(&q->notes, &q->n_notes,
 				 "the hosts watch the guests' connections only while the cluster has a rule set");
-	schedule_firewall_work(q);
+	schedule_firewall_query_work(q);
 	return q;
 }
 
@@ -328,7 +329,7 @@ static int on_firewall_log_request(struct api_client *client, uint64_t id, const
 	if (!admit_firewall_query(client, id))
 		return 0;
 	q = query_firewall_on_hosts(client, id);
-	q->flows = firewall_flows_refused(m, client->user);
+	q->flows = firewall_flows_new_log_query(m, client->user);
 	q->request->flows = q->request->refused_only = true;
 	if (d)
 		pb_string_append(&q->request->uuids, &q->request->n_uuids, d->spec->uuid);
@@ -343,7 +344,7 @@ static int on_firewall_dry_run(struct api_client *client, uint64_t id, const Gan
 
 	if (!admit_firewall_query(client, id))
 		return 0;
-	rc = firewall_flows_changed_by(api__model(client->api), c->command, &flows, err);
+	rc = firewall_flows_new_dry_run(api__model(client->api), c->command, &flows, err);
 	if (rc < 0)
 		return rc;
 	q = query_firewall_on_hosts(client, id);

@@ -60,7 +60,7 @@ static void start_request_forwarding(struct api_client *client, const char *what
 	f->call = rpc_call(api->loop, &options, client->message, on_forwarded_request_reply, f);
 }
 
-bool api__forward_to_member(struct api_client *client, const char *what)
+bool api__forward_to_member_host(struct api_client *client, const char *what)
 {
 	struct api *api = client->api;
 	const Gantry__Host *member;
@@ -69,7 +69,7 @@ bool api__forward_to_member(struct api_client *client, const char *what)
 
 	if (!api->ops.member || !api->ops.member(api->data, &node_id))
 		return false;
-	member = model_host_by_node(api__model(api), node_id);
+	member = model_host_by_node_id(api__model(api), node_id);
 	for (struct api_forward *f = LIST_FIRST(&api->forwards); f; f = LIST_NEXT(f, of_api))
 		n++;
 	if (!member || !api->tls)
@@ -84,7 +84,7 @@ bool api__forward_to_member(struct api_client *client, const char *what)
 	return true;
 }
 
-void api__forwards_client_gone(struct api_client *client)
+void api__cancel_client_forwarding(struct api_client *client)
 {
 	for (struct api_forward *f = LIST_FIRST(&client->api->forwards); f; f = LIST_NEXT(f, of_api))
 		if (f->client == client) {

@@ -30,12 +30,12 @@ void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry_
 			 str_printf("domain '%s'", domain->spec->name));
 }
 
-void api__on_guest_command_data(struct api_client *client)
+void api__on_guest_command_next_part(struct api_client *client)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	Gantry__DomainActMore more = GANTRY__DOMAIN_ACT_MORE__INIT;
 
 	m.body_case = GANTRY__AGENT_MESSAGE__BODY_DOMAIN_ACT_MORE;
 	m.domain_act_more = &more;
-	api__query_send_more(client->guest_command, &m);
+	api__agent_query_send_data(client->guest_command, &m);
 }

@@ -19,8 +19,8 @@ struct api_host_check {
 	bool waited_for;
 };
 
-static void send_host_check_result(struct api_client *client, uint64_t id, const struct api_host_check *c,
-				   const struct path_probe_result *r)
+static void send_join_precheck_result(struct api_client *client, uint64_t id, const struct api_host_check *c,
+				      const struct path_probe_result *r)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlHostChecked body = GANTRY__CTL_HOST_CHECKED__INIT;
@@ -50,7 +50,7 @@ static void on_joining_host_probed(void *data, const struct path_probe_result *r
 
 	if (c->client) {
 		c->client->host_check = NULL;
-		send_host_check_result(c->client, c->id, c, result);
+		send_join_precheck_result(c->client, c->id, c, result);
 	}
 	free(c->address);
 	free(c);
@@ -58,7 +58,7 @@ static void on_joining_host_probed(void *data, const struct path_probe_result *r
 	api__finish_close_if_idle(api);
 }
 
-void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *request)
+void api__on_join_precheck(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *request)
 {
 	struct api *api = client->api;
 	struct path_probe_options options = {.udp_port = PORT_COROSYNC,
@@ -75,15 +75,15 @@ void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__Ct
 	}
 	/* Without a valid token the client learns nothing, and nothing is sent to the address that it names. */
 	if (api__check_join(api, request->join, &found.waited_for, &found.refusal) == -EACCES) {
-		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
+		api__audit_request(client, STATUS(PERMISSION), "the join token is not valid");
 		found.waited_for = false;
-		send_host_check_result(client, id, &found, NULL);
+		send_join_precheck_result(client, id, &found, NULL);
 		return;
 	}
 	c = mem_dup(&found, sizeof(found));
 	c->address = str_dup(request->join->address);
 	options.peer = c->address;
-	if (path_probe_start(api->loop, &options, on_joining_host_probed, c, &err) < 0) {
+	if (path_probe_start_network_test(api->loop, &options, on_joining_host_probed, c, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "%s", err.text);
 		free(c->address);
 		free(c);
@@ -93,7 +93,7 @@ void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__Ct
 	api->pending++;
 }
 
-void api__host_check_client_gone(struct api_client *client)
+void api__join_precheck_client_gone(struct api_client *client)
 {
 	if (client->host_check)
 		client->host_check->client = NULL;

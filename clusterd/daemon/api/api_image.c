@@ -7,7 +7,7 @@
 #include "lib/pb/pb.h"
 
 /* Parses POOL/NAME, HOST:/PATH, or /PATH for a file on this host. */
-static Gantry__SavedImage *parse_image_location(const struct model *model, const char *own_host, const char *text)
+static Gantry__SavedImage *parse_saved_image_location(const struct model *model, const char *own_host, const char *text)
 {
 	const char *slash = strchr(text, '/'), *colon = strstr(text, ":/");
 	Gantry__SavedImage *image;
@@ -36,7 +36,7 @@ static Gantry__SavedImage *parse_image_location(const struct model *model, const
 	return image;
 }
 
-static const Gantry__Host *choose_image_reader_host(struct api *api, const Gantry__SavedImage *image)
+static const Gantry__Host *choose_host_to_read_saved_image(struct api *api, const Gantry__SavedImage *image)
 {
 	const struct model *model = api->ops.model(api->data);
 	const Gantry__Pool *pool = *image->pool ? model_pool(model, image->pool) : NULL;
@@ -44,11 +44,12 @@ static const Gantry__Host *choose_image_reader_host(struct api *api, const Gantr
 	return model_host(model, pool && pool->shared ? api->config.host : image->host);
 }
 
-void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *read)
+void api__on_saved_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *read)
 {
 	struct api *api = client->api;
-	Gantry__SavedImage *image = parse_image_location(api->ops.model(api->data), api->config.host, read->image);
-	const Gantry__Host *host = image ? choose_image_reader_host(api, image) : NULL;
+	Gantry__SavedImage *image =
+		parse_saved_image_location(api->ops.model(api->data), api->config.host, read->image);
+	const Gantry__Host *host = image ? choose_host_to_read_saved_image(api, image) : NULL;
 	Gantry__AgentMessage *request;
 
 	if (!host || client->image) {

@@ -182,14 +182,14 @@ struct api_factor_user {
 /* ---- api_forward.c */
 /* On a worker, asks its member the client's current question, passes the answer on, and returns true. what: "the audit
  * log". */
-bool api__forward_to_member(struct api_client *client, const char *what);
-void api__forwards_client_gone(struct api_client *client);
+bool api__forward_to_member_host(struct api_client *client, const char *what);
+void api__cancel_client_forwarding(struct api_client *client);
 
 /* ---- api_tpm_keys.c */
 /* Notes the key for a restore that this client may ask for next. */
-void api__tpm_key_remember(struct api *api, const Gantry__Backup *backup);
+void api__cache_backup_tpm_key(struct api *api, const Gantry__Backup *backup);
 /* Gives the specifications in a command the keys of their TPMs. -EIO: there are no random numbers. */
-int api__tpm_keys_fill(struct api *api, Gantry__Command *command);
+int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command);
 
 /* ---- api_factors.c */
 void api__on_second_factor_request(struct api_client *client, uint64_t id, const Gantry__CtlFactors *c);
@@ -200,11 +200,11 @@ int api__check_second_factor(struct api *api, const Gantry__CtlLogin *login, Gan
 void api__request_second_factor(struct api_request *r, const Gantry__CommandResult *result);
 
 /* ---- api_peers.c */
-void api__on_peer_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *requested);
-void api__on_peer_call(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
+void api__on_peer_cluster_allow(struct api_client *client, uint64_t id, const Gantry__CtlPeerAllow *requested);
+void api__on_peer_cluster_request(struct api_client *client, uint64_t id, const Gantry__CtlPeerCall *call);
 /* Checks a migration of the domain to another cluster. */
-void api__on_peer_migrate_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
-				const Gantry__CtlMigrateCheck *requested);
+void api__on_remote_migrate_check(struct api_client *client, uint64_t id, const Gantry__Domain *d,
+				  const Gantry__CtlMigrateCheck *requested);
 
 /* ---- api_oidc.c */
 /* Handles a login through the OpenID provider. origin: the client's address, for the limits. */
@@ -220,16 +220,16 @@ bool api__on_firewall(struct api_client *client, const Gantry__CtlMessage *m);
 void api__firewall_cancel_query(struct api_firewall *q);
 
 /* ---- api_transfer.c */
-void api__transfers_start(struct api *api);
+void api__volume_transfers_init(struct api *api);
 /* Deletes all transfers. */
-void api__transfers_close(struct api *api);
+void api__volume_transfers_close(struct api *api);
 /* Returns false if the request is not about a transfer. */
-bool api__on_file_transfer(struct api_client *client, const Gantry__CtlMessage *m);
+bool api__on_upload_or_download(struct api_client *client, const Gantry__CtlMessage *m);
 /* If this is the command of a transfer, lets the transfer have its result. */
-void api__transfer_track_command(struct api_request *r, const Gantry__Command *command);
+void api__bind_cmd_to_volume_transfer(struct api_request *r, const Gantry__Command *command);
 /* Continues with the transfers whose tasks have ended. */
-void api__transfers_poll(struct api *api);
-void api__transfers_client_gone(struct api_client *client);
+void api__volume_transfers_poll(struct api *api);
+void api__volume_transfers_client_gone(struct api_client *client);
 
 /* ---- api_audit.c */
 /* Returns who has sent the client's current request. Work that goes on later has to keep this. Owner: caller. */
@@ -237,28 +237,28 @@ Gantry__Actor *api__request_actor(const struct api_client *client);
 /* Sets the command's `by`, which it borrows, and its `object`, which the caller frees. */
 void api__set_command_actor(const struct api_request *r, Gantry__Command *command);
 /* Records the client's current request. */
-void api__audit(struct api_client *client, Gantry__Status status, const char *why);
+void api__audit_request(struct api_client *client, Gantry__Status status, const char *why);
 /* Records a request that was received earlier. */
-void api__audit_deferred(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m, Gantry__Status status,
-			 const char *why);
+void api__audit_request_as_actor(struct api *api, const Gantry__Actor *by, const Gantry__CtlMessage *m,
+				 Gantry__Status status, const char *why);
 /* Records the client's current request by these words, for a request that does not name its object. */
 void api__audit_action(struct api_client *client, const char *action, const char *object, Gantry__Status status,
 		       const char *why);
 /* Records the current request if it is worth an entry, after its rights were checked. refusal NULL: it is allowed. */
-void api__audit_checked_request(struct api_client *client, const struct err *refusal);
+void api__audit_authorization_result(struct api_client *client, const struct err *refusal);
 /* Records a client's command if it has ended without reaching the replicated log. */
 void api__audit_unlogged_command(struct api_request *r, const Gantry__CommandResult *result);
 /* Records a refused login. from: api_request.by of the login. user: the name that the client gave; it is left out
  * unless such a user exists, because it may be a password; NULL: the user is that of `from`. why: for auditors, without
- * secrets. A login that succeeds needs no call: the command of api__begin_session() records it. */
-void api__audit_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
+ * secrets. A login that succeeds needs no call: the command of api__begin_login_session() records it. */
+void api__audit_refused_login(struct api *api, const Gantry__Actor *from, const char *user, const char *why);
 
 /* ---- the other files */
 /* Returns whether the client may send this request; if not, sends it the reason. Sets client->user, and replaces
  * names of domains by uuids. */
 bool api__authorize(struct api_client *client, Gantry__CtlMessage *m);
 /* Sets the limits of a new client, or client->refusal. */
-void api__admit_client(struct api_client *client);
+void api__limit_unprivileged_client(struct api_client *client);
 /* Stores the valid token with this hash as the client's. */
 void api__set_client_token(struct api_client *client, const char *hash);
 void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogin *login);
@@ -276,23 +276,23 @@ void api__mark_fence_secrets(Gantry__Command *command);
 /* Returns -ENOSPC with a text if the pools have no capacity for these clones. */
 int api__check_clone_space(const struct api *api, const Gantry__CmdDomainClone *c, struct err *err);
 void api__on_cluster_status(struct api_client *client, uint64_t id);
-void api__on_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
+void api__on_cluster_state_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request);
 void api__on_watch_task(struct api_client *client, uint64_t id, uint64_t task_id);
 void api__on_watch_events(struct api_client *client, uint64_t id, const Gantry__CtlWatchEvents *request);
 void api__watches_update(struct api_client *client);
-void api__on_join_token(struct api_client *client, uint64_t id);
+void api__on_join_token_request(struct api_client *client, uint64_t id);
 void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin *join);
 /* Returns 0 if the host may join. -EACCES: its token is not valid; -EINVAL: its name or address is invalid; -EEXIST:
  * one of them is in use; -ENOTSUP: its release does not fit; -EPERM: this host is a worker; -EAGAIN: this host is in no
  * cluster yet. *ret_waited_for: the host was accepted before, and has not joined yet. */
 int api__check_join(struct api *api, const Gantry__CtlJoin *join, bool *ret_waited_for, struct err *err);
-void api__on_host_check(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *requested);
-void api__host_check_client_gone(struct api_client *client);
-void api__on_member_files(struct api_client *client, uint64_t id);
+void api__on_join_precheck(struct api_client *client, uint64_t id, const Gantry__CtlHostCheck *requested);
+void api__join_precheck_client_gone(struct api_client *client);
+void api__on_corosync_files_request(struct api_client *client, uint64_t id);
 /* Returns true, after sending an error, if this host or the client is a worker and the request is not for workers. */
-bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m);
+bool api__refuse_member_only_request(struct api_client *client, const Gantry__CtlMessage *m);
 /* Returns the host whose clusterd requests this connection, or NULL after sending an error. */
-const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
+const Gantry__Host *api__identify_connecting_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link);
 void api__on_ca_key_request(struct api_client *client, uint64_t id);
 /* Requests the CA's key from other members until this host has it. */
 void api__fetch_ca_key(struct api *api);
@@ -300,7 +300,7 @@ void api__on_membership_check(struct api_client *client, uint64_t id, const Gant
 void api__on_quorum_recovery(struct api_client *client, uint64_t id, const Gantry__CtlRecover *request);
 void api__on_cluster_backup(struct api_client *client, uint64_t id, const Gantry__CtlBackup *request);
 void api__free_cluster_backup(struct api_client *client);
-void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
+void api__on_simulate_host_failure(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request);
 void api__on_plan_placement_request(struct api_client *client, uint64_t id, const Gantry__CtlPlanRequest *request);
 void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m);
 void api__usage_client_gone(struct api_client *client);
@@ -322,34 +322,34 @@ void api__console_client_gone(struct api_client *client);
 void api__console_end(struct api_client *client, const char *why);
 /* Returns the uuid of the domain whose console is open, or NULL. */
 const char *api__console_domain(const struct api_client *client);
-void api__on_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *request);
+void api__on_saved_image_read(struct api_client *client, uint64_t id, const Gantry__CtlImageRead *request);
 void api__on_pool_check(struct api_client *client, uint64_t id, const Gantry__PoolCheck *check);
 void api__on_repository_request(struct api_client *client, uint64_t id, const Gantry__CtlRepositoryRequest *query);
 /* Call this when the client's connection has sent its queue: reads the answers again. */
-void api__repository_client_drained(struct api_client *client);
+void api__on_repo_client_writable(struct api_client *client);
 /* The client is gone. NULL is allowed. */
 void api__repository_cancel_query(struct api_repository *q);
 void api__on_network_check(struct api_client *client, uint64_t id, const Gantry__NetworkCheck *check);
 void api__on_guest_command(struct api_client *client, uint64_t id, const Gantry__DomainAct *act);
-void api__on_guest_command_data(struct api_client *client);
+void api__on_guest_command_next_part(struct api_client *client);
 /* Sends a request to the agent of a host, and passes answers and errors on to the client. *at points to the question
  * until it has ended. Takes ownership of request and about, which names the object in error messages. */
 void api__query_agent(struct api_client *client, struct api_query **at, uint64_t id, const Gantry__Host *host,
 		      Gantry__AgentMessage *request, char *about);
 /* Sends another message to the same agent. Does nothing if the question has ended or is NULL. */
-void api__query_send_more(struct api_query *q, const Gantry__AgentMessage *m);
+void api__agent_query_send_data(struct api_query *q, const Gantry__AgentMessage *m);
 /* Cancels a question whose answer is not needed any more. q may be NULL. */
-void api__query_cancel(struct api_query *q);
+void api__agent_query_cancel(struct api_query *q);
 /* Cancels a question and sends the client the reason. q may be NULL. */
-void api__query_fail(struct api_query *q, const char *why);
+void api__agent_query_deny(struct api_query *q, const char *why);
 /* Returns the guest command, or NULL if the question is something else or NULL. */
-const Gantry__DomainAct *api__query_guest_command(const struct api_query *q);
+const Gantry__DomainAct *api__guest_command_of_query(const struct api_query *q);
 /* Connects to a host's agent: through its socket on this host, over TLS otherwise. -ENOENT: this host has no
  * certificate yet. Also fails like rpc_connect_unix() or rpc_connect_tls(). */
 int api__connect_agent(struct api *api, const Gantry__Host *host, const struct rpc_callbacks *callbacks, void *data,
 		       struct rpc_conn **ret, struct err *err);
 /* Call this when the client's connection has sent its queue: reads from the console again. */
-void api__console_client_drained(struct api_client *client);
+void api__on_console_client_writable(struct api_client *client);
 
 /* ---- api_client.c */
 /* Sends a message without the secrets in it (lib/pb/secrets.h). */
@@ -362,20 +362,20 @@ void api__send_error(struct api_client *client, uint64_t id, Gantry__Status stat
 void api__finish_close_if_idle(struct api *api);
 uint64_t api__wall_ms(void);
 /* Call this when a client needs the reports of all hosts. Returns whether they are here. */
-bool api__want_host_reports(struct api *api);
+bool api__subscribe_host_reports(struct api *api);
 
 /* ---- api_request.c */
 /* Creates a request for a proposal. Returns NULL if the client has too many, after sending it an error. */
 struct api_request *api__request_new(struct api_client *client, uint64_t id);
 /* The same for a request that was received earlier. Copies `by`. Returns NULL, after replying with STATUS_RETRY, if the
  * client has LIMIT_API_REQUESTS. */
-struct api_request *api__request_new_deferred(struct api_client *client, uint64_t id, const Gantry__Actor *by);
+struct api_request *api__request_new_as_actor(struct api_client *client, uint64_t id, const Gantry__Actor *by);
 /* Ends a request that was answered without a proposal. */
 void api__request_free(struct api_request *r);
 /* Proposes the command, and sends the result to the client if it is still connected. */
 void api__propose(struct api_request *r, Gantry__Command *command);
 /* Ends the request with this result, without proposing anything. */
-void api__refuse(struct api_request *r, Gantry__Status status, const char *text);
+void api__end_request_with_status(struct api_request *r, Gantry__Status status, const char *text);
 /* Sends the result to the client, which has to be connected. */
 void api__send_command_result(struct api_request *r, const Gantry__CommandResult *result);
 /* A proposal_cb for an api_request: sends the result to the client if it is still connected. */
@@ -392,8 +392,8 @@ struct api_factor_user *api__second_factor_state(struct api *api, const char *na
 /* ---- api_session.c */
 /* Proposes a session for an authenticated user, and sends its token. factor: the second factor that was used, or NULL.
  */
-void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
-void api__send_session(struct api_request *r, const Gantry__CommandResult *result);
+void api__begin_login_session(struct api_request *r, const char *user, Gantry__FactorUse *factor);
+void api__send_login_session(struct api_request *r, const Gantry__CommandResult *result);
 
 /* ---- api_propose.c */
 /* Checks and completes a client's command, and returns the request for api__propose(), or NULL after replying with an

@@ -6,7 +6,7 @@
  *   4. The leader sees that the host is a member with a complete log, and proposes HOST_ADD (node_leader.c). Now the
  *      host has a vote.
  * If the host replaces a dead one of the same name (`replace`), that one is removed between steps 1 and 2.
- * A worker gets its file (worker_file.h) in place of corosync's, and is online once it follows a member. */
+ * A worker gets its file (worker_config.h) in place of corosync's, and is online once it follows a member. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "lib/cluster/derived.h"
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/corosync/corosync_config.h"
-#include "clusterd/daemon/worker_file.h"
+#include "clusterd/daemon/worker_config.h"
 #include "lib/base/atomic_file.h"
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
@@ -49,7 +49,7 @@ static int read_ca_for_join(struct api *api, struct buf *cert, struct buf *key, 
 	return rc;
 }
 
-void api__on_join_token(struct api_client *client, uint64_t id)
+void api__on_join_token_request(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -61,7 +61,7 @@ void api__on_join_token(struct api_client *client, uint64_t id)
 	int rc = read_ca_for_join(api, &cert, &key, &err);
 
 	if (rc == 0)
-		rc = pki_fingerprint(&cert, fingerprint, &err);
+		rc = pki_cert_fingerprint(&cert, fingerprint, &err);
 	if (rc == 0)
 		rc = join_tokens_make(&api->tokens, time(NULL), secret, &err);
 	buf_free(&cert);
@@ -204,7 +204,8 @@ static int prepare_join_reply(struct api *api, const Gantry__CtlJoin *join, Gant
 }
 
 /* Adds the file that tells a host of the model where the members are. */
-static int add_member_list_file(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined, struct err *err)
+static int add_member_config_to_join_reply(struct api *api, const Gantry__Host *host, Gantry__CtlJoined *joined,
+					   struct err *err)
 {
 	const struct model *model = api__model(api);
 	struct buf old = {0}, text = {0};
@@ -213,7 +214,7 @@ static int add_member_list_file(struct api *api, const Gantry__Host *host, Gantr
 	for (size_t i = 0; i < model->state->n_hosts; i++)
 		joined->members += derived_is_corosync_member(model->state->hosts[i]);
 	if (host->worker) {
-		worker_file_render(model->state, host->node_id, &text);
+		worker_config_render(model->state, host->node_id, &text);
 	} else {
 		/* Based on this host's file: all members need the same settings of the ring and the quorum device. */
 		rc = atomic_file_read(api->config.corosync_conf, COROSYNC_CONF_MAX, &old, err);
@@ -226,12 +227,12 @@ static int add_member_list_file(struct api *api, const Gantry__Host *host, Gantr
 	return rc;
 }
 
-/* api__refuse_worker() has checked that the host is no worker any more. */
-void api__on_member_files(struct api_client *client, uint64_t id)
+/* api__refuse_member_only_request() has checked that the host is no worker any more. */
+void api__on_corosync_files_request(struct api_client *client, uint64_t id)
 {
 	struct api *api = client->api;
 	const Gantry__Host *host =
-		client->remote ? model_host(api__model(api), rpc_conn_peer_name(client->conn)) : NULL;
+		client->remote ? model_host(api__model(api), rpc_conn_remote_cert_hostname(client->conn)) : NULL;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	struct buf authkey = {0};
 	struct err err = {0};
@@ -243,7 +244,7 @@ void api__on_member_files(struct api_client *client, uint64_t id)
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_JOINED;
 	message.joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
-	if (add_member_list_file(api, host, message.joined, &err) < 0 ||
+	if (add_member_config_to_join_reply(api, host, message.joined, &err) < 0 ||
 	    read_file_for_join(api->config.corosync_authkey, AUTHKEY_MAX, &authkey, &err) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "host %s: %s", api->config.host, err.text);
 	} else {
@@ -276,9 +277,9 @@ static void on_host_admitted(struct api_request *r, const Gantry__CommandResult 
 					r->name);
 		return;
 	}
-	rc = add_member_list_file(api, host, r->joined, &err);
+	rc = add_member_config_to_join_reply(api, host, r->joined, &err);
 	if (rc == 0)
-		rc = join_tokens_use(&api->tokens, r->secret, r->name, &err);
+		rc = join_tokens_bind_to_host(&api->tokens, r->secret, r->name, &err);
 	if (rc < 0) {
 		if (r->client)
 			api__send_error(r->client, r->id, STATUS(FAILED), "%s", err.text);
@@ -292,7 +293,7 @@ static void on_host_admitted(struct api_request *r, const Gantry__CommandResult 
 		api__send(r->client, r->id, &message);
 }
 
-static void admit_host(struct api_request *r)
+static void admit_joining_host(struct api_request *r)
 {
 	struct api *api = r->api;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
@@ -314,7 +315,7 @@ static void admit_host(struct api_request *r)
 static void resend_join_reply(struct api_request *r, const Gantry__CtlJoin *join)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote note = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord note = GANTRY__CMD_EVENT_RECORD__INIT;
 	_cleanup_free_ char *subject = str_printf("host %s", join->name);
 	_cleanup_free_ char *text = str_printf("%s asked again to be let in", join->name);
 
@@ -322,17 +323,17 @@ static void resend_join_reply(struct api_request *r, const Gantry__CtlJoin *join
 	note.subject = subject;
 	note.kind = (char *)"host-admitted-again";
 	note.text = text;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &note;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command.event_record = &note;
 	api__propose(r, &command);
 }
 
 /* Continues when the dead host was removed. If the client has disconnected, the new host is not added; it can repeat
  * its request, as the name is free now. */
-static void on_old_host_removed(struct api_request *old, const Gantry__CommandResult *result)
+static void on_replaced_host_removed(struct api_request *old, const Gantry__CommandResult *result)
 {
 	struct api_request *r = result->status == STATUS(OK) && old->client
-					? api__request_new_deferred(old->client, old->id, old->by)
+					? api__request_new_as_actor(old->client, old->id, old->by)
 					: NULL;
 
 	if (!r) {
@@ -347,7 +348,7 @@ static void on_old_host_removed(struct api_request *old, const Gantry__CommandRe
 	r->address = TAKE_PTR(old->address);
 	r->worker = old->worker;
 	r->then = on_host_admitted;
-	admit_host(r);
+	admit_joining_host(r);
 }
 
 static void replace_dead_host(struct api_request *r, const Gantry__Host *dead)
@@ -364,10 +365,10 @@ static void replace_dead_host(struct api_request *r, const Gantry__Host *dead)
 	buf_free(&lost);
 	command.body_case = GANTRY__COMMAND__BODY_HOST_REMOVE;
 	command.host_remove = &remove;
-	r->then = on_old_host_removed;
+	r->then = on_replaced_host_removed;
 	/* The command takes away a vote as soon as it is in the log, even if the model then refuses it. */
 	if (model_dry_run(model, &command, &err) < 0)
-		api__refuse(r, err_exit_status(&err, -EINVAL), err.text);
+		api__end_request_with_status(r, err_exit_status(&err, -EINVAL), err.text);
 	else
 		api__propose(r, &command);
 }
@@ -389,7 +390,7 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	joined = PB_NEW(Gantry__CtlJoined, gantry__ctl_joined__init);
 	rc = check_join_request(api, join, &err);
 	if (rc == -EACCES)
-		api__audit(client, STATUS(PERMISSION), "the join token is not valid");
+		api__audit_request(client, STATUS(PERMISSION), "the join token is not valid");
 	if (rc == 0)
 		rc = prepare_join_reply(api, join, joined, &err);
 	r = rc == 0 ? api__request_new(client, id) : NULL;
@@ -412,5 +413,5 @@ void api__on_join(struct api_client *client, uint64_t id, const Gantry__CtlJoin 
 	else if (same)
 		replace_dead_host(r, same);
 	else
-		admit_host(r);
+		admit_joining_host(r);
 }

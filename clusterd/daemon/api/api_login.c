@@ -22,7 +22,7 @@
 #define REFUSAL_MS 3000
 /* Checked for users without a password hash, so that an unknown name delays other logins as long as a wrong password
  * does. */
-#define NOBODYS_HASH "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$"
+#define DUMMY_PASSWORD_HASH "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$"
 
 struct api_login {
 	struct api_login *next;
@@ -42,19 +42,19 @@ static void check_password(uv_work_t *work)
 {
 	struct api_login *l = work->data;
 
-	l->ok = password_matches(l->password, *l->hash ? l->hash : NOBODYS_HASH) && *l->hash;
+	l->ok = password_matches_hash(l->password, *l->hash ? l->hash : DUMMY_PASSWORD_HASH) && *l->hash;
 }
 
 /* The password is right. The login still counts as failed until the second factor is right, too. */
-static void propose_login_session(struct api_login *l)
+static void check_2fa_and_begin_session(struct api_login *l)
 {
 	Gantry__FactorUse use = GANTRY__FACTOR_USE__INIT;
 	struct err err = {0};
 	int rc = api__check_second_factor(l->api, l->requested, &use, &err);
 
 	if (rc == 0) {
-		login_limit_succeeded(l->api->login_limit, l->origin, l->user);
-		api__begin_session(l->request, l->user, *use.name ? &use : NULL);
+		login_limit_clear_failures(l->api->login_limit, l->origin, l->user);
+		api__begin_login_session(l->request, l->user, *use.name ? &use : NULL);
 		return;
 	}
 	if (rc == -ENOKEY) {
@@ -62,9 +62,9 @@ static void propose_login_session(struct api_login *l)
 		l->request->name = str_dup(l->user);
 	} else {
 		log_warning("a login as '%.60s' with the right password was refused: %s", l->user, err.text);
-		api__audit_login(l->api, l->request->by, l->user, err.text);
+		api__audit_refused_login(l->api, l->request->by, l->user, err.text);
 	}
-	api__refuse(l->request, STATUS(PERMISSION), err.text);
+	api__end_request_with_status(l->request, STATUS(PERMISSION), err.text);
 }
 
 static void on_login_timer_closed(uv_handle_t *timer)
@@ -86,13 +86,13 @@ static void on_login_timer_closed(uv_handle_t *timer)
 static void send_login_result(struct api_login *l)
 {
 	if (l->ok && !l->api->closing)
-		propose_login_session(l);
+		check_2fa_and_begin_session(l);
 	else
-		api__refuse(l->request, STATUS(PERMISSION), "the user or the password is wrong");
+		api__end_request_with_status(l->request, STATUS(PERMISSION), "the user or the password is wrong");
 	uv_close((uv_handle_t *)&l->refusal, on_login_timer_closed);
 }
 
-static void check_next_login(struct api *api);
+static void start_next_queued_login(struct api *api);
 
 /* The client only learns that the login has failed, and the time of the answer does not reveal the reason. why: for
  * the log. */
@@ -105,8 +105,8 @@ static void finish_login(struct api_login *l, const char *why)
 	if (!l->ok)
 		log_warning("a login as '%.60s' was refused%s%s", l->user, *why ? ": " : "", why);
 	if (!l->ok)
-		api__audit_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
-	check_next_login(l->api);
+		api__audit_refused_login(l->api, l->request->by, l->user, *why ? why : "the password is wrong");
+	start_next_queued_login(l->api);
 	if (l->ok || l->api->closing || !uv_is_active((uv_handle_t *)&l->refusal))
 		send_login_result(l);
 }
@@ -143,7 +143,7 @@ static void begin_password_check(struct api_login *l)
 		finish_login(l, err.text);
 }
 
-static bool is_checking_login_origin(const struct api *api, const char *origin)
+static bool is_login_running_from_address(const struct api *api, const char *origin)
 {
 	for (const struct api_login *l = api->logins; l; l = l->next)
 		if (l->checking && strcmp(l->origin, origin) == 0)
@@ -152,14 +152,14 @@ static bool is_checking_login_origin(const struct api *api, const char *origin)
 }
 
 /* Checks the oldest waiting login whose origin has no other check running. */
-static void check_next_login(struct api *api)
+static void start_next_queued_login(struct api *api)
 {
 	struct api_login *next = NULL;
 	unsigned n = 0;
 
 	for (struct api_login *l = api->logins; l; l = l->next) {
 		n += l->checking;
-		if (!l->checking && !l->checked && !is_checking_login_origin(api, l->origin))
+		if (!l->checking && !l->checked && !is_login_running_from_address(api, l->origin))
 			next = l;
 	}
 	if (next && n < LIMIT_API_LOGINS && !api->closing)
@@ -178,7 +178,7 @@ void api__logins_close(struct api *api)
 }
 
 /* Returns the origin of a login: the address that a trusted client reports, or otherwise the user of this host. */
-static void login_origin(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
+static void login_source_address(const struct api_client *client, const char *address, char ret[LOGIN_ORIGIN_CHARS])
 {
 	if ((client->unprivileged && client->uid != client->api->config.httpd_uid) ||
 	    !ip_prefix_of_client(address, ret))
@@ -207,7 +207,7 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	struct api_login *l;
 	unsigned n = 0;
 
-	login_origin(client, login->address, origin);
+	login_source_address(client, login->address, origin);
 	if (login->oidc) {
 		api__on_oidc_login(client, id, login->oidc, origin);
 		return;
@@ -218,14 +218,14 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 		api__send_error(client, id, STATUS(RETRY), "too many logins are in progress: try again in a moment");
 		return;
 	}
-	if (!login_limit_begin(api->login_limit, origin, login->user, uv_now(api->loop))) {
+	if (!login_limit_admit_attempt(api->login_limit, origin, login->user, uv_now(api->loop))) {
 		refuse_rate_limited_login(client, id);
 		return;
 	}
 	r = api__request_new(client, id);
 	if (!r)
 		return;
-	r->then = api__send_session;
+	r->then = api__send_login_session;
 	l = mem_alloc(sizeof(*l));
 	l->work.data = l->refusal.data = l;
 	l->api = api;
@@ -242,5 +242,5 @@ void api__on_login(struct api_client *client, uint64_t id, const Gantry__CtlLogi
 	api->pending++;
 	uv_timer_init(api->loop, &l->refusal);
 	uv_timer_start(&l->refusal, on_login_refusal_timer, REFUSAL_MS, 0);
-	check_next_login(api);
+	start_next_queued_login(api);
 }

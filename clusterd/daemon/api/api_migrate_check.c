@@ -20,7 +20,7 @@
 
 struct api_check;
 /* The connection to one host's agent. */
-struct side {
+struct agent_probe {
 	struct api_check *check;
 	Gantry__Host *host;
 	struct rpc_conn *conn; /* NULL: not connected */
@@ -36,7 +36,7 @@ struct api_check {
 	uint64_t id;
 	Gantry__Domain *domain; /* copied when the check was requested */
 	Gantry__MigrationCheck *request;
-	struct side sides[2]; /* source, destination */
+	struct agent_probe sides[2]; /* source, destination */
 	struct migration_findings findings;
 	bool replied, closing;
 	uv_timer_t timer;
@@ -76,7 +76,7 @@ static void send_migration_findings(struct api_client *client, uint64_t id, cons
 	gantry__ctl_migrate_checked__free_unpacked(body, NULL);
 }
 
-static void check_migration_prediction(const Gantry__MigrationChecked *source, struct migration_findings *findings)
+static void check_migration_convergence(const Gantry__MigrationChecked *source, struct migration_findings *findings)
 {
 	const Gantry__MigrationPrediction *p = source->prediction;
 
@@ -94,7 +94,7 @@ static void check_migration_prediction(const Gantry__MigrationChecked *source, s
 
 static void evaluate_migration_probes(struct api_check *c)
 {
-	const struct side *source = &c->sides[0], *destination = &c->sides[1];
+	const struct agent_probe *source = &c->sides[0], *destination = &c->sides[1];
 
 	c->replied = true;
 	for (int i = 0; i < 2; i++)
@@ -103,10 +103,10 @@ static void evaluate_migration_probes(struct api_check *c)
 						    "the agent of %s does not answer: %s", c->sides[i].host->name,
 						    c->sides[i].error);
 	if (source->reply && destination->reply)
-		migration_check_agents(c->domain, source->host->name, source->reply, destination->host->name,
-				       destination->reply, 0, &c->findings);
+		migration_check_agent_probes(c->domain, source->host->name, source->reply, destination->host->name,
+					     destination->reply, 0, &c->findings);
 	if (source->reply && c->request->predict)
-		check_migration_prediction(source->reply, &c->findings);
+		check_migration_convergence(source->reply, &c->findings);
 	if (c->client)
 		send_migration_findings(c->client, c->id, c->domain, destination->host->name, &c->findings,
 					source->reply ? source->reply->prediction : NULL);
@@ -142,7 +142,7 @@ static void finish_migrate_check_if_done(struct api_check *c)
 	uv_close((uv_handle_t *)&c->timer, on_migrate_check_timer_closed);
 }
 
-static void end_migration_probe(struct side *s, const char *error)
+static void end_migration_probe(struct agent_probe *s, const char *error)
 {
 	if (!s->done && error)
 		snprintf(s->error, sizeof(s->error), "%s", error);
@@ -162,7 +162,7 @@ static void on_migrate_check_timeout(uv_timer_t *timer)
 
 /* ---- the agents */
 
-static void send_migration_probe(struct side *s)
+static void send_migration_probe(struct agent_probe *s)
 {
 	Gantry__AgentMessage m = GANTRY__AGENT_MESSAGE__INIT;
 	struct api_check *c = s->check;
@@ -179,7 +179,7 @@ static void send_migration_probe(struct side *s)
 /* Asks both agents at the same time, because their clocks are compared and one waits for packets of the other. */
 static void on_migration_probe_open(struct rpc_conn *conn, void *data)
 {
-	struct side *s = data, *other = &s->check->sides[s == &s->check->sides[0]];
+	struct agent_probe *s = data, *other = &s->check->sides[s == &s->check->sides[0]];
 
 	s->open = true;
 	if (!other->open)
@@ -190,7 +190,7 @@ static void on_migration_probe_open(struct rpc_conn *conn, void *data)
 
 static void on_migration_probe_frame(struct rpc_conn *conn, const struct frame *frame, void *data)
 {
-	struct side *s = data;
+	struct agent_probe *s = data;
 	Gantry__AgentMessage *m = gantry__agent_message__unpack(NULL, frame->len, frame->payload);
 
 	if (m && !s->done && m->body_case == GANTRY__AGENT_MESSAGE__BODY_MIGRATION_CHECKED) {
@@ -210,8 +210,8 @@ static void on_migration_probe_frame(struct rpc_conn *conn, const struct frame *
 
 static void on_migration_probe_close(struct rpc_conn *conn, int rc, const struct err *err, void *data)
 {
-	struct side *s = data;
-	struct side *other = &s->check->sides[s == &s->check->sides[0]];
+	struct agent_probe *s = data;
+	struct agent_probe *other = &s->check->sides[s == &s->check->sides[0]];
 
 	s->conn = NULL;
 	end_migration_probe(s, rc < 0 ? err->text : "it closed the connection");
@@ -221,7 +221,7 @@ static void on_migration_probe_close(struct rpc_conn *conn, int rc, const struct
 	finish_migrate_check_if_done(s->check);
 }
 
-static int connect_migrate_check_agent(struct side *s, struct err *err)
+static int connect_migrate_check_agent(struct agent_probe *s, struct err *err)
 {
 	static const struct rpc_callbacks callbacks = {.on_open = on_migration_probe_open,
 						       .on_frame = on_migration_probe_frame,
@@ -273,8 +273,8 @@ static void start_migration_probes(struct api_client *client, uint64_t id, const
 	c->timer.data = c;
 	uv_timer_start(&c->timer, on_migrate_check_timeout, REPLY_MS, 0);
 	for (int i = 0; i < 2; i++)
-		c->sides[i] = (struct side){.check = c,
-					    .host = pb_clone(model_host(m, i ? requested->destination : d->host))};
+		c->sides[i] = (struct agent_probe){
+			.check = c, .host = pb_clone(model_host(m, i ? requested->destination : d->host))};
 	for (int i = 0; i < 2; i++) {
 		struct err err = {0};
 
@@ -333,8 +333,8 @@ static bool choose_migration_destination(const struct model *m, const Gantry__Do
 	return h;
 }
 
-static void check_destination_rules(const struct model *m, const Gantry__Domain *d, const char *destination,
-				    bool forced, struct migration_findings *findings)
+static void check_dest_host_placement_rules(const struct model *m, const Gantry__Domain *d, const char *destination,
+					    bool forced, struct migration_findings *findings)
 {
 	const Gantry__Host *h = model_host(m, destination);
 	struct planner *p;
@@ -376,7 +376,7 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 		return;
 	}
 	if (requested->options && *requested->options->cluster) {
-		api__on_peer_migrate_check(client, id, d, requested);
+		api__on_remote_migrate_check(client, id, d, requested);
 		return;
 	}
 	if (!*requested->destination && !choose_migration_destination(m, d, &chosen, &findings)) {
@@ -384,8 +384,8 @@ void api__on_migrate_check(struct api_client *client, uint64_t id, const Gantry_
 		return;
 	}
 	forced = requested->options && requested->options->to_cordoned;
-	migration_check_model(m, d, chosen.destination, forced, &findings);
-	check_destination_rules(m, d, chosen.destination, forced, &findings);
+	migration_check_cluster_state(m, d, chosen.destination, forced, &findings);
+	check_dest_host_placement_rules(m, d, chosen.destination, forced, &findings);
 	if (strcmp(d->host, chosen.destination) != 0 && is_agent_available(m, d->host) &&
 	    is_agent_available(m, chosen.destination))
 		start_migration_probes(client, id, d, &chosen, &findings);
@@ -400,7 +400,7 @@ void api__on_cpu_baseline(struct api_client *client, uint64_t id)
 	if (refuse_if_model_stale(client, id))
 		return;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_CPU_BASELINE_IS;
-	message.cpu_baseline_is = cpu_baseline_view(client->api->ops.model(client->api->data));
+	message.cpu_baseline_is = cpu_baseline_describe(client->api->ops.model(client->api->data));
 	api__send(client, id, &message);
 	gantry__ctl_cpu_baseline_is__free_unpacked(message.cpu_baseline_is, NULL);
 }

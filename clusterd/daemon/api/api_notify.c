@@ -24,7 +24,7 @@ static void on_notifier_exit(void *data, const struct subprocess_result *result)
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlNotifyTested tested = GANTRY__CTL_NOTIFY_TESTED__INIT;
 	struct err failure = {0};
-	int rc = notify_program_result(result, &failure);
+	int rc = notify_program_delivery_result(result, &failure);
 
 	tested.host = (char *)api->config.host;
 	tested.reply = failure.text;
@@ -60,12 +60,12 @@ static int start_notify_test(struct api_notify_test *t, const Gantry__ClusterMod
 	int rc;
 
 	job.target = target;
-	job.notice = notice_text_test(t->api->config.host, target->name);
+	job.notice = notice_text_test_notification(t->api->config.host, target->name);
 	job.notice->time_ms = api__wall_ms();
 	job.cluster = s->cluster_name;
 	job.key = key;
 	job.test = true;
-	rc = notify_program_start(t->api->loop, &job, on_notifier_exit, t, &t->process, err);
+	rc = notify_program_spawn_sender(t->api->loop, &job, on_notifier_exit, t, &t->process, err);
 	gantry__notice__free_unpacked(job.notice, NULL);
 	return rc;
 }

@@ -37,7 +37,7 @@ static void send_oidc_reply(struct api_request *r, Gantry__CtlMessage *message)
 {
 	if (r->client)
 		api__send_with_secrets(r->client, r->id, message);
-	api__refuse(r, STATUS(OK), "");
+	api__end_request_with_status(r, STATUS(OK), "");
 }
 
 static void send_oidc_provider(struct api_client *client, uint64_t id, uint32_t keys)
@@ -65,8 +65,8 @@ static void send_oidc_login_offer(struct api_request *r, const Gantry__OidcJob *
 	if (job->provider)
 		offer.label = job->provider->label;
 	if (output) {
-		offer.url = (char *)json_text(output, "url");
-		offer.state = (char *)json_text(output, "state");
+		offer.url = (char *)get_json_string_field(output, "url");
+		offer.state = (char *)get_json_string_field(output, "state");
 		offer.ticket = job->login->ticket;
 	}
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_OIDC_OFFER;
@@ -77,30 +77,30 @@ static void send_oidc_login_offer(struct api_request *r, const Gantry__OidcJob *
 /* r->secret: the subject; r->name: the user's name. The model has the user now, unless there is no role. */
 static void on_oidc_user_committed(struct api_request *r, const Gantry__CommandResult *result)
 {
-	const Gantry__User *user = access_oidc_user(api__model(r->api), r->secret);
+	const Gantry__User *user = access_find_oidc_user(api__model(r->api), r->secret);
 	struct api_request *session;
 
 	if (result->status != STATUS(OK)) {
 		/* The command was in the replicated log, so the model has refused it. */
 		if (result->log_index)
-			api__audit_login(r->api, r->by, NULL, result->text);
+			api__audit_refused_login(r->api, r->by, NULL, result->text);
 		send_oidc_error(r, result);
 	} else if (!user) {
 		_cleanup_free_ char *why = str_printf("user '%s' is in no group that has a role here", r->name);
 
-		api__audit_login(r->api, r->by, NULL, why);
+		api__audit_refused_login(r->api, r->by, NULL, why);
 		if (r->client)
 			api__send_error(r->client, r->id, STATUS(PERMISSION), "%s: ask an administrator", why);
-	} else if (r->client && (session = api__request_new_deferred(r->client, r->id, r->by))) {
-		api__begin_session(session, user->name, NULL);
+	} else if (r->client && (session = api__request_new_as_actor(r->client, r->id, r->by))) {
+		api__begin_login_session(session, user->name, NULL);
 	}
 }
 
 /* Returns the user that this is, or is about to become; otherwise NULL. The provider's name for a person may be that of
  * somebody else here. */
-static const char *find_oidc_user(const struct model *m, const Gantry__CmdOidcUser *c)
+static const char *existing_or_new_oidc_user_name(const struct model *m, const Gantry__CmdOidcUserAdmit *c)
 {
-	const Gantry__User *known = access_oidc_user(m, c->subject);
+	const Gantry__User *known = access_find_oidc_user(m, c->subject);
 
 	if (known)
 		return known->name;
@@ -110,14 +110,14 @@ static const char *find_oidc_user(const struct model *m, const Gantry__CmdOidcUs
 /* Only groups with a role get into the log of commands. */
 static void propose_oidc_user(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
-	Gantry__CmdOidcUser *user = PB_NEW(Gantry__CmdOidcUser, gantry__cmd_oidc_user__init);
+	Gantry__CmdOidcUserAdmit *user = PB_NEW(Gantry__CmdOidcUserAdmit, gantry__cmd_oidc_user_admit__init);
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	const json_t *groups = json_object_get(output, "groups"), *one;
 	size_t i;
 
 	pb_set_string(&user->issuer, job->provider->issuer);
-	pb_set_string(&user->subject, json_text(output, "subject"));
-	pb_set_string(&user->name, json_text(output, "name"));
+	pb_set_string(&user->subject, get_json_string_field(output, "subject"));
+	pb_set_string(&user->name, get_json_string_field(output, "name"));
 	json_array_foreach (groups, i, one) {
 		const char *group = json_string_value(one) ?: "";
 
@@ -131,28 +131,28 @@ static void propose_oidc_user(struct api_request *r, const Gantry__OidcJob *job,
 		log_warning("no group of '%s' has a role; the OpenID provider has sent %.*s", user->name,
 			    GROUPS_LOGGED_CHARS, text ?: "none");
 	}
-	pb_set_string(&r->by->user, find_oidc_user(api__model(r->api), user));
+	pb_set_string(&r->by->user, existing_or_new_oidc_user_name(api__model(r->api), user));
 	r->secret = str_dup(user->subject);
 	r->name = str_dup(user->name);
 	r->then = on_oidc_user_committed;
-	command.body_case = GANTRY__COMMAND__BODY_OIDC_USER;
-	command.oidc_user = user;
+	command.body_case = GANTRY__COMMAND__BODY_OIDC_USER_ADMIT;
+	command.oidc_user_admit = user;
 	api__propose(r, &command);
-	gantry__cmd_oidc_user__free_unpacked(user, NULL);
+	gantry__cmd_oidc_user_admit__free_unpacked(user, NULL);
 }
 
 static void refuse_oidc_request(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
 {
 	bool refused = json_integer_value(json_object_get(output, "status")) == STATUS(PERMISSION);
-	const char *text = json_text(output, "error");
+	const char *text = get_json_string_field(output, "error");
 	/* The provider's own words follow the colon, and may quote the code. Only the client gets them. */
 	const char *end = refused && job->login ? strstr(text, ": ") : NULL;
 	_cleanup_free_ char *why = str_printf("%.*s", (int)(end ? (size_t)(end - text) : strlen(text)), text);
 
 	log_warning("%s", why);
 	if (refused && job->login)
-		api__audit_login(r->api, r->by, NULL, why);
-	api__refuse(r, refused ? STATUS(PERMISSION) : STATUS(UNAVAILABLE), text);
+		api__audit_refused_login(r->api, r->by, NULL, why);
+	api__end_request_with_status(r, refused ? STATUS(PERMISSION) : STATUS(UNAVAILABLE), text);
 }
 
 static void handle_oidc_helper_output(struct api_request *r, const Gantry__OidcJob *job, const json_t *output)
@@ -163,7 +163,7 @@ static void handle_oidc_helper_output(struct api_request *r, const Gantry__OidcJ
 		if (r->client)
 			send_oidc_provider(r->client, r->id,
 					   (uint32_t)json_integer_value(json_object_get(output, "keys")));
-		api__refuse(r, STATUS(OK), "");
+		api__end_request_with_status(r, STATUS(OK), "");
 	} else if (*job->login->code) {
 		propose_oidc_user(r, job, output);
 	} else {
@@ -199,8 +199,8 @@ static void on_oidc_helper_exit(void *data, const struct subprocess_result *resu
 	if (output && !api->closing)
 		handle_oidc_helper_output(run->request, run->job, output);
 	else
-		api__refuse(run->request, STATUS(UNAVAILABLE),
-			    *err.text ? err.text : "the login has failed: try again");
+		api__end_request_with_status(run->request, STATUS(UNAVAILABLE),
+					     *err.text ? err.text : "the login has failed: try again");
 	json_decref(output);
 	gantry__oidc_job__free_unpacked(run->job, NULL);
 	run->process = NULL;
@@ -247,12 +247,13 @@ static void start_oidc_helper(struct api_request *r, const Gantry__OidcJob *job,
 	struct err err = {0};
 
 	if (!job->provider) {
-		api__refuse(r, STATUS(NO_SUCH),
-			    "the cluster has no OpenID provider; 'clusterctl oidc set' gives it one");
+		api__end_request_with_status(r, STATUS(NO_SUCH),
+					     "the cluster has no OpenID provider; 'clusterctl oidc set' gives it one");
 		return;
 	}
 	if (!can_start_oidc_helper(api, origin)) {
-		api__refuse(r, STATUS(RETRY), "too many logins at the OpenID provider: try again in a moment");
+		api__end_request_with_status(r, STATUS(RETRY),
+					     "too many logins at the OpenID provider: try again in a moment");
 		return;
 	}
 	pb_pack(job, &packed);
@@ -268,7 +269,7 @@ static void start_oidc_helper(struct api_request *r, const Gantry__OidcJob *job,
 		api->oidc_runs = run;
 		api->pending++;
 	} else {
-		api__refuse(r, STATUS(FAILED), err.text);
+		api__end_request_with_status(r, STATUS(FAILED), err.text);
 		free(run);
 	}
 	buf_free(&packed);
@@ -294,12 +295,12 @@ void api__on_oidc_login(struct api_client *client, uint64_t id, const Gantry__Oi
 	if (!*login.code && !*login.redirect_uri)
 		send_oidc_login_offer(r, &job, NULL);
 	else if (!*login.code && credential_generate(ticket, &err) < 0)
-		api__refuse(r, STATUS(FAILED), err.text);
+		api__end_request_with_status(r, STATUS(FAILED), err.text);
 	else if (strncmp(login.redirect_uri, "https://", strlen("https://")) != 0 ||
 		 strlen(login.redirect_uri) > LIMIT_PATH_CHARS || strlen(login.ticket) != CREDENTIAL_HEX ||
 		 strlen(login.code) > LIMIT_HTTPD_LOGIN_BYTES)
-		api__refuse(r, STATUS(BAD_DATA),
-			    "a login needs a 'redirect_uri' with https, and a 'code' its 'ticket'");
+		api__end_request_with_status(r, STATUS(BAD_DATA),
+					     "a login needs a 'redirect_uri' with https, and a 'code' its 'ticket'");
 	else
 		start_oidc_helper(r, &job, origin);
 }

@@ -21,7 +21,7 @@ static int fill_random_token(ProtobufCBinaryData *token)
 
 /* Returns whether the model would refuse the command, and if so, sends the reason to the client. The log removes a
  * voter as soon as it contains the command, even if the model then refuses it. So such a command must not get there. */
-static bool command_would_be_refused(struct api_client *client, uint64_t id, Gantry__Command *command)
+static bool refuse_if_dry_run_fails(struct api_client *client, uint64_t id, Gantry__Command *command)
 {
 	struct api *api = client->api;
 	const struct model *model = api->ops.model(api->data);
@@ -55,7 +55,7 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 	const struct model *model = api->ops.model(api->data);
 	struct err err = {0};
 
-	if (api__tpm_keys_fill(api, command) < 0) {
+	if (api__add_tpm_keys_to_command(api, command) < 0) {
 		api__send_error(client, id, STATUS(FAILED), "no random numbers for the key of a TPM: %s",
 				strerror(errno));
 		return false;
@@ -93,7 +93,7 @@ static bool fill_in_client_command(struct api_client *client, uint64_t id, Gantr
 
 		if (host)
 			command->host_remove->node_id = host->node_id;
-		return !command_would_be_refused(client, id, command);
+		return !refuse_if_dry_run_fails(client, id, command);
 	}
 	default:
 		return true;
@@ -162,7 +162,7 @@ struct api_request *api__prepare_proposal(struct api_client *client, uint64_t id
 	command->epoch = 0;
 	if (!fill_in_client_command(client, id, command))
 		return NULL;
-	r = by ? api__request_new_deferred(client, id, by) : api__request_new(client, id);
+	r = by ? api__request_new_as_actor(client, id, by) : api__request_new(client, id);
 	if (!r)
 		return NULL;
 	if (client->user)

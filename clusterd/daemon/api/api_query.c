@@ -24,7 +24,7 @@ static void detach_agent_query_client(struct api_query *q)
 	q->client = NULL;
 }
 
-void api__query_cancel(struct api_query *q)
+void api__agent_query_cancel(struct api_query *q)
 {
 	if (!q)
 		return;
@@ -34,15 +34,15 @@ void api__query_cancel(struct api_query *q)
 	q->closing = true;
 }
 
-void api__query_fail(struct api_query *q, const char *why)
+void api__agent_query_deny(struct api_query *q, const char *why)
 {
 	if (!q)
 		return;
 	api__send_error(q->client, q->id, STATUS(PERMISSION), "%s", why);
-	api__query_cancel(q);
+	api__agent_query_cancel(q);
 }
 
-const Gantry__DomainAct *api__query_guest_command(const struct api_query *q)
+const Gantry__DomainAct *api__guest_command_of_query(const struct api_query *q)
 {
 	return q && q->request->body_case == GANTRY__AGENT_MESSAGE__BODY_DOMAIN_ACT ? q->request->domain_act : NULL;
 }
@@ -105,7 +105,7 @@ static void on_agent_query_frame(struct rpc_conn *conn, const struct frame *fram
 		return;
 	relay_agent_reply(q, m);
 	if (q->replied)
-		api__query_cancel(q);
+		api__agent_query_cancel(q);
 	gantry__agent_message__free_unpacked(m, NULL);
 }
 
@@ -161,7 +161,7 @@ void api__query_agent(struct api_client *client, struct api_query **at, uint64_t
 	*at = q;
 }
 
-void api__query_send_more(struct api_query *q, const Gantry__AgentMessage *m)
+void api__agent_query_send_data(struct api_query *q, const Gantry__AgentMessage *m)
 {
 	if (q && q->open && !q->closing)
 		rpc_send_message(q->conn, FRAME_AGENT, &m->base);

@@ -19,7 +19,7 @@ void api__on_cluster_status(struct api_client *client, uint64_t id)
 }
 
 /* Returns the current members. The model may still show hosts as online that were lost together with the quorum. */
-static size_t current_members(struct api *api, uint32_t *ret)
+static size_t current_cluster_members(struct api *api, uint32_t *ret)
 {
 	Gantry__CtlStatus *status = api->ops.status(api->data);
 	size_t n = 0;
@@ -33,7 +33,7 @@ static size_t current_members(struct api *api, uint32_t *ret)
 
 /* Shows domains as stopped that have ended on this host while it has no quorum, because the model cannot record
  * this. */
-static void show_self_fenced_domains(Gantry__ClusterModel *m, const Gantry__HostSoft *own, const char *host)
+static void show_ended_local_domains_as_stopped(Gantry__ClusterModel *m, const Gantry__HostSoft *own, const char *host)
 {
 	for (size_t i = 0; i < m->n_domains; i++) {
 		Gantry__Domain *d = m->domains[i];
@@ -58,7 +58,7 @@ static void show_self_fenced_domains(Gantry__ClusterModel *m, const Gantry__Host
 }
 
 /* Returns whether the request can be fulfilled. If not, sends the client an error. */
-static bool check_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+static bool check_cluster_state_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
 {
 	struct api *api = client->api;
 
@@ -84,7 +84,7 @@ static bool is_model_reply_too_large(const Gantry__CtlModelRequest *request, con
 	return !request->n_kinds && protobuf_c_message_get_packed_size(&message->base) > LIMIT_FRAME_BYTES - 16;
 }
 
-void api__on_model_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
+void api__on_cluster_state_request(struct api_client *client, uint64_t id, const Gantry__CtlModelRequest *request)
 {
 	struct api *api = client->api;
 	const struct soft_state *soft = api->ops.soft(api->data);
@@ -92,20 +92,21 @@ void api__on_model_request(struct api_client *client, uint64_t id, const Gantry_
 	uint32_t members[LIMIT_MEMBERS];
 	Gantry__CtlModel *body;
 
-	if (!check_model_request(client, id, request))
+	if (!check_cluster_state_request(client, id, request))
 		return;
-	body = model_page(api->ops.model(api->data), soft, request, request->metrics ? NULL : client->user);
+	body = model_build_paginated_reply(api->ops.model(api->data), soft, request,
+					   request->metrics ? NULL : client->user);
 	body->quorate = api->ops.is_current(api->data);
 	for (size_t i = 0; !body->quorate && i < soft->n; i++) {
-		const Gantry__Host *h = model_host_by_node(api->ops.model(api->data), soft->hosts[i].soft->node_id);
+		const Gantry__Host *h = model_host_by_node_id(api->ops.model(api->data), soft->hosts[i].soft->node_id);
 
 		if (h && strcmp(h->name, api->config.host) == 0)
-			show_self_fenced_domains(body->model, soft->hosts[i].soft, h->name);
+			show_ended_local_domains_as_stopped(body->model, soft->hosts[i].soft, h->name);
 	}
 	if (request->access_lists && !request->after)
-		body->access_lists = access_view_lists(api->ops.model(api->data), api__wall_ms());
+		body->access_lists = access_view_users_roles_tokens(api->ops.model(api->data), api__wall_ms());
 	pb_set_string(&body->host, api->config.host);
-	body->n_members = current_members(api, members);
+	body->n_members = current_cluster_members(api, members);
 	body->members = mem_dup(members, body->n_members * sizeof(*members));
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;
 	message.model = body;

@@ -29,7 +29,7 @@ static void relay_repo_reply(struct api_repository *q, const Gantry__BackupStep 
 	reply.body_case = GANTRY__CTL_MESSAGE__BODY_BACKUP_STEP;
 	reply.backup_step = (Gantry__BackupStep *)step;
 	if (!q->whole && q->verb == VERB(SHOW) && step->backup)
-		api__tpm_key_remember(q->api, step->backup);
+		api__cache_backup_tpm_key(q->api, step->backup);
 	if (q->whole)
 		api__send_with_secrets(q->client, q->id, &reply);
 	else
@@ -47,7 +47,7 @@ static void on_repo_query_output(void *data, const Gantry__BackupStep *step)
 		backup_program_pause_output(q->program, true);
 }
 
-void api__repository_client_drained(struct api_client *client)
+void api__on_repo_client_writable(struct api_client *client)
 {
 	if (client->repository)
 		backup_program_pause_output(client->repository->program, false);
@@ -129,7 +129,7 @@ static Gantry__Repository *find_requested_repository(struct api_client *client, 
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 	Gantry__Repository *r =
-		request->verb == VERB(PROBE) ? request->probe : model_repository(m, request->repository);
+		request->verb == VERB(PROBE) ? request->probe : model_backup_repository(m, request->repository);
 	struct err err = {0};
 
 	if (r && (request->verb != VERB(PROBE) || repository_check_config(r, &err) == 0))

@@ -8,7 +8,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-struct api_request *api__request_new_deferred(struct api_client *client, uint64_t id, const Gantry__Actor *by)
+struct api_request *api__request_new_as_actor(struct api_client *client, uint64_t id, const Gantry__Actor *by)
 {
 	struct api_request *r;
 
@@ -33,7 +33,7 @@ struct api_request *api__request_new_deferred(struct api_client *client, uint64_
 struct api_request *api__request_new(struct api_client *client, uint64_t id)
 {
 	Gantry__Actor *by = api__request_actor(client);
-	struct api_request *r = api__request_new_deferred(client, id, by);
+	struct api_request *r = api__request_new_as_actor(client, id, by);
 
 	gantry__actor__free_unpacked(by, NULL);
 	return r;
@@ -71,7 +71,7 @@ void api__send_command_result(struct api_request *r, const Gantry__CommandResult
 	Gantry__CommandResult shown = *result;
 
 	if (user)
-		shown.text = access_redact_text(model, user, result->text, &r->command);
+		shown.text = access_redact_domain_names(model, user, result->text, &r->command);
 	body.result = &shown;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_RESULT;
 	message.result = &body;
@@ -108,7 +108,7 @@ void api__propose(struct api_request *r, Gantry__Command *command)
 	free(own.object);
 }
 
-void api__refuse(struct api_request *r, Gantry__Status status, const char *text)
+void api__end_request_with_status(struct api_request *r, Gantry__Status status, const char *text)
 {
 	Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 

@@ -5,7 +5,7 @@
 
 #define SESSION_MS (12ull * 3600 * 1000)
 
-void api__send_session(struct api_request *r, const Gantry__CommandResult *result)
+void api__send_login_session(struct api_request *r, const Gantry__CommandResult *result)
 {
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlLoggedIn in = GANTRY__CTL_LOGGED_IN__INIT;
@@ -24,22 +24,22 @@ void api__send_session(struct api_request *r, const Gantry__CommandResult *resul
 	api__send_with_secrets(r->client, r->id, &message);
 }
 
-void api__begin_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
+void api__begin_login_session(struct api_request *r, const char *user, Gantry__FactorUse *factor)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
+	Gantry__CmdTokenCreate add = GANTRY__CMD_TOKEN_CREATE__INIT;
 	Gantry__Token token = GANTRY__TOKEN__INIT;
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1], name[CREDENTIAL_LOGIN_CHARS];
 	struct err err = {0};
 
-	r->then = api__send_session;
+	r->then = api__send_login_session;
 	r->name = str_dup(user);
 	if (credential_generate(secret, &err) < 0) {
-		api__refuse(r, STATUS(FAILED), err.text);
+		api__end_request_with_status(r, STATUS(FAILED), err.text);
 		return;
 	}
 	credential_hash(secret, hash);
-	credential_login_name(secret, name);
+	credential_login_token_name(secret, name);
 	pb_set_string(&r->by->user, user);
 	pb_set_string(&r->by->token, name);
 	token.name = name;
@@ -49,8 +49,8 @@ void api__begin_session(struct api_request *r, const char *user, Gantry__FactorU
 	add.token = &token;
 	add.valid_ms = SESSION_MS;
 	add.factor = factor;
-	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
-	command.token_add = &add;
+	command.body_case = GANTRY__COMMAND__BODY_TOKEN_CREATE;
+	command.token_create = &add;
 	r->secret = str_dup(secret);
 	api__propose(r, &command);
 }

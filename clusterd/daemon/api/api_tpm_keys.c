@@ -34,7 +34,7 @@ static int set_tpm_key_on_edit(const struct model *model, Gantry__CmdDomainEdit 
 }
 
 /* The store gets a key that the other cluster does not know. The model refuses an offer without the stream's key. */
-static int set_tpm_key_on_arrival(const Gantry__PeerRequest *request)
+static int set_tpm_key_for_incoming_domain(const Gantry__PeerRequest *request)
 {
 	Gantry__DomainSpec *spec = request && request->offer ? request->offer->spec : NULL;
 	uint8_t keys[2 * FIRMWARE_TPM_KEY_BYTES];
@@ -43,12 +43,12 @@ static int set_tpm_key_on_arrival(const Gantry__PeerRequest *request)
 		return 0;
 	if (getrandom(keys, FIRMWARE_TPM_KEY_BYTES, 0) != FIRMWARE_TPM_KEY_BYTES)
 		return -EIO;
-	memcpy(keys + FIRMWARE_TPM_KEY_BYTES, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
+	memcpy(keys + FIRMWARE_TPM_KEY_BYTES, firmware_tpm_migration_key(spec), FIRMWARE_TPM_KEY_BYTES);
 	pb_set_bytes(&spec->tpm_key, keys, sizeof(keys));
 	return 0;
 }
 
-void api__tpm_key_remember(struct api *api, const Gantry__Backup *backup)
+void api__cache_backup_tpm_key(struct api *api, const Gantry__Backup *backup)
 {
 	struct hidden_tpm_key *noted;
 
@@ -74,7 +74,7 @@ static void set_tpm_key_on_restore(const struct api *api, Gantry__CmdBackupResto
 	}
 }
 
-int api__tpm_keys_fill(struct api *api, Gantry__Command *command)
+int api__add_tpm_keys_to_command(struct api *api, Gantry__Command *command)
 {
 	int rc = 0;
 
@@ -93,7 +93,7 @@ int api__tpm_keys_fill(struct api *api, Gantry__Command *command)
 		set_tpm_key_on_restore(api, command->backup_restore);
 		return 0;
 	case GANTRY__COMMAND__BODY_PEER_REQUEST:
-		return set_tpm_key_on_arrival(command->peer_request->request);
+		return set_tpm_key_for_incoming_domain(command->peer_request->request);
 	default:
 		return 0;
 	}

@@ -41,25 +41,25 @@ struct transfer {
 };
 
 /* A request that waits for the spool. */
-struct step {
-	struct step *next;
+struct transfer_io {
+	struct transfer_io *next;
 	struct api *api;
 	struct api_client *client; /* NULL: it is gone, or there was none */
 	uint64_t id;
 	char transfer[UUID_CHARS + 1];
-	void (*then)(const struct step *s, struct transfer *t, const struct spool_result *result);
+	void (*then)(const struct transfer_io *s, struct transfer *t, const struct spool_result *result);
 };
 
 struct api_transfers {
 	struct spool *spool;
 	struct transfer *all;
-	struct step *steps;
+	struct transfer_io *steps;
 	uv_timer_t timer;
 };
 
 /* ---- transfers */
 
-static struct transfer *find_file_transfer(const struct api *api, const char *id)
+static struct transfer *find_volume_transfer(const struct api *api, const char *id)
 {
 	struct transfer *t = api->transfers->all;
 
@@ -73,12 +73,12 @@ static const char *client_user_name(const struct api_client *client)
 	return client->user ? client->user->name : "";
 }
 
-static bool is_own_transfer(const struct api_client *client, const struct transfer *t)
+static bool client_owns_volume_transfer(const struct api_client *client, const struct transfer *t)
 {
 	return strcmp(t->shown->user, client_user_name(client)) == 0;
 }
 
-static void free_file_transfer(struct api *api, struct transfer *t)
+static void free_volume_transfer(struct api *api, struct transfer *t)
 {
 	struct transfer **at = &api->transfers->all;
 
@@ -97,27 +97,27 @@ static void free_file_transfer(struct api *api, struct transfer *t)
 		uv_timer_stop(&api->transfers->timer);
 }
 
-static bool is_transfer_busy(const struct transfer *t)
+static bool is_volume_transfer_busy(const struct transfer *t)
 {
 	return t->proposed || t->shown->task;
 }
 
-static void on_transfer_expiry_timer(uv_timer_t *timer)
+static void on_volume_transfer_expiry_timer(uv_timer_t *timer)
 {
 	struct api *api = timer->data;
 
 	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
 		next = t->next;
-		if (is_transfer_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
+		if (is_volume_transfer_busy(t) || uv_now(api->loop) - t->used_ms < api->config.transfer_idle_ms)
 			continue;
 		log_info("the abandoned transfer of %s/%s is deleted", t->shown->pool, t->shown->name);
-		free_file_transfer(api, t);
+		free_volume_transfer(api, t);
 	}
 }
 
 /* ---- answers */
 
-static void send_transfer_status(struct api_client *client, uint64_t id, const struct transfer *t)
+static void send_volume_transfer_status(struct api_client *client, uint64_t id, const struct transfer *t)
 {
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 
@@ -127,8 +127,8 @@ static void send_transfer_status(struct api_client *client, uint64_t id, const s
 		api__send(client, id, &m);
 }
 
-static void refuse_transfer_request(struct api_client *client, uint64_t id, const struct transfer *t,
-				    const struct err *why)
+static void refuse_volume_transfer_request(struct api_client *client, uint64_t id, const struct transfer *t,
+					   const struct err *why)
 {
 	if (client)
 		api__send_error(client, id, (Gantry__Status)why->status, "%s of '%s/%s' on %s: %s",
@@ -136,7 +136,7 @@ static void refuse_transfer_request(struct api_client *client, uint64_t id, cons
 				why->text);
 }
 
-static void refuse_unknown_transfer(struct api_client *client, uint64_t id, const char *transfer)
+static void refuse_unknown_volume_transfer(struct api_client *client, uint64_t id, const char *transfer)
 {
 	api__send_error(client, id, STATUS(NO_SUCH),
 			"%s has no transfer '%.40s': it has ended, or belongs to another host; begin it again",
@@ -144,8 +144,8 @@ static void refuse_unknown_transfer(struct api_client *client, uint64_t id, cons
 }
 
 /* Records the current request in the audit log. refusal NULL: it is allowed. */
-static void audit_transfer_request(struct api_client *client, const char *action, const struct transfer *t,
-				   const struct err *refusal)
+static void audit_volume_transfer_request(struct api_client *client, const char *action, const struct transfer *t,
+					  const struct err *refusal)
 {
 	_cleanup_free_ char *volume = str_printf("%s/%s", t->shown->pool, t->shown->name);
 
@@ -155,38 +155,39 @@ static void audit_transfer_request(struct api_client *client, const char *action
 
 /* ---- steps */
 
-static void on_transfer_step_done(void *data, const struct spool_result *result)
+static void on_volume_transfer_io_done(void *data, const struct spool_result *result)
 {
-	struct step *s = data, **at = &s->api->transfers->steps;
-	struct transfer *t = find_file_transfer(s->api, s->transfer);
+	struct transfer_io *s = data, **at = &s->api->transfers->steps;
+	struct transfer *t = find_volume_transfer(s->api, s->transfer);
 
 	if (t)
 		s->then(s, t, result);
 	else if (s->client)
-		refuse_unknown_transfer(s->client, s->id, s->transfer);
+		refuse_unknown_volume_transfer(s->client, s->id, s->transfer);
 	while (*at != s)
 		at = &(*at)->next;
 	*at = s->next;
 	free(s);
 }
 
-/* Returns the data for on_transfer_step_done(). */
-static struct step *transfer_step_new(struct api *api, struct api_client *client, uint64_t id, const struct transfer *t,
-				      void (*then)(const struct step *, struct transfer *, const struct spool_result *))
+/* Returns the data for on_volume_transfer_io_done(). */
+static struct transfer_io *
+volume_transfer_io_new(struct api *api, struct api_client *client, uint64_t id, const struct transfer *t,
+		       void (*then)(const struct transfer_io *, struct transfer *, const struct spool_result *))
 {
-	struct step *s = mem_alloc(sizeof(*s));
+	struct transfer_io *s = mem_alloc(sizeof(*s));
 
-	*s = (struct step){.next = api->transfers->steps, .api = api, .client = client, .id = id, .then = then};
+	*s = (struct transfer_io){.next = api->transfers->steps, .api = api, .client = client, .id = id, .then = then};
 	strcpy(s->transfer, t->shown->id);
 	api->transfers->steps = s;
 	return s;
 }
 
-static int check_transfer_step_limit(const struct api *api, struct err *err)
+static int check_volume_transfer_io_limit(const struct api *api, struct err *err)
 {
 	size_t n = 0;
 
-	for (const struct step *s = api->transfers->steps; s; s = s->next)
+	for (const struct transfer_io *s = api->transfers->steps; s; s = s->next)
 		n++;
 	return n < LIMIT_TRANSFER_PARTS
 		       ? 0
@@ -196,27 +197,28 @@ static int check_transfer_step_limit(const struct api *api, struct err *err)
 
 /* ---- commands and their tasks */
 
-static void on_export_file_measured(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_volume_download_size_known(const struct transfer_io *s, struct transfer *t,
+					  const struct spool_result *result)
 {
 	t->shown->size_bytes = t->shown->done_bytes = result->bytes;
 	if (result->rc == 0)
 		return;
 	log_error("export of %s/%s: %s", t->shown->pool, t->shown->name, result->err.text);
-	free_file_transfer(s->api, t);
+	free_volume_transfer(s->api, t);
 }
 
 /* An upload keeps its data, so that its user can try again, perhaps with another format. */
-static void fail_file_transfer(struct api *api, struct transfer *t, const char *reason)
+static void fail_volume_upload_or_download(struct api *api, struct transfer *t, const char *reason)
 {
 	if (!t->upload) {
-		free_file_transfer(api, t);
+		free_volume_transfer(api, t);
 		return;
 	}
 	t->shown->state = STATE(UPLOADING);
 	pb_set_string(&t->shown->reason, reason);
 }
 
-static void poll_transfer_task(struct api *api, struct transfer *t)
+static void poll_volume_transfer_task(struct api *api, struct transfer *t)
 {
 	const Gantry__Task *task = model_task(api->ops.model(api->data), t->shown->task);
 	_cleanup_free_ char *failure = NULL;
@@ -229,26 +231,26 @@ static void poll_transfer_task(struct api *api, struct transfer *t)
 	t->shown->task = 0;
 	t->used_ms = uv_now(api->loop);
 	if (failure) {
-		fail_file_transfer(api, t, failure);
+		fail_volume_upload_or_download(api, t, failure);
 	} else if (t->upload || t->deleted) {
-		free_file_transfer(api, t);
+		free_volume_transfer(api, t);
 	} else {
 		t->shown->state = STATE(READY);
-		spool_measure_file(t->file, on_transfer_step_done,
-				   transfer_step_new(api, NULL, 0, t, on_export_file_measured));
+		spool_update_file_size(t->file, on_volume_transfer_io_done,
+				       volume_transfer_io_new(api, NULL, 0, t, on_volume_download_size_known));
 	}
 }
 
-void api__transfers_poll(struct api *api)
+void api__volume_transfers_poll(struct api *api)
 {
 	for (struct transfer *t = api->transfers->all, *next; t; t = next) {
 		next = t->next;
 		if (t->shown->task)
-			poll_transfer_task(api, t);
+			poll_volume_transfer_task(api, t);
 	}
 }
 
-static void on_transfer_command_result(struct api_request *r, const Gantry__CommandResult *result)
+static void on_volume_transfer_cmd_result(struct api_request *r, const Gantry__CommandResult *result)
 {
 	struct transfer *t = r->api->transfers->all;
 	bool begun = result->status == STATUS(OK);
@@ -258,14 +260,14 @@ static void on_transfer_command_result(struct api_request *r, const Gantry__Comm
 	t->proposed = NULL;
 	t->shown->task = begun ? result->task_id : 0;
 	if (begun && !t->upload)
-		send_transfer_status(r->client, r->id, t);
+		send_volume_transfer_status(r->client, r->id, t);
 	else if (r->client)
 		api__send_command_result(r, result);
 	if (!begun)
-		fail_file_transfer(r->api, t, REFUSED);
+		fail_volume_upload_or_download(r->api, t, REFUSED);
 }
 
-void api__transfer_track_command(struct api_request *r, const Gantry__Command *command)
+void api__bind_cmd_to_volume_transfer(struct api_request *r, const Gantry__Command *command)
 {
 	const Gantry__ImageFile *image = NULL;
 
@@ -274,16 +276,16 @@ void api__transfer_track_command(struct api_request *r, const Gantry__Command *c
 	else if (command->body_case == GANTRY__COMMAND__BODY_VOLUME_CREATE && command->volume_create->volume)
 		image = command->volume_create->volume->file;
 	for (struct transfer *t = r->api->transfers->all; image && *image->path && t; t = t->next) {
-		if (is_transfer_busy(t) || strcmp(t->image->path, image->path) != 0)
+		if (is_volume_transfer_busy(t) || strcmp(t->image->path, image->path) != 0)
 			continue;
 		t->proposed = r;
-		r->then = on_transfer_command_result;
+		r->then = on_volume_transfer_cmd_result;
 	}
 }
 
 /* The client gets the answer, and t may be gone afterwards. */
-static void propose_transfer_command(struct api_client *client, uint64_t id, struct transfer *t,
-				     const Gantry__Command *like)
+static void propose_volume_transfer_command(struct api_client *client, uint64_t id, struct transfer *t,
+					    const Gantry__Command *like)
 {
 	_cleanup_free_ char *name = str_dup(t->shown->id);
 	Gantry__Command *command = pb_clone(like);
@@ -291,36 +293,36 @@ static void propose_transfer_command(struct api_client *client, uint64_t id, str
 	struct api_request *r = api__prepare_proposal(client, id, t->upload ? NULL : t->by, command);
 
 	if (r) {
-		api__transfer_track_command(r, command);
+		api__bind_cmd_to_volume_transfer(r, command);
 		api__propose(r, command);
 	}
 	gantry__command__free_unpacked(command, NULL);
-	t = find_file_transfer(client->api, name);
-	if (t && !is_transfer_busy(t))
-		fail_file_transfer(client->api, t, REFUSED);
+	t = find_volume_transfer(client->api, name);
+	if (t && !is_volume_transfer_busy(t))
+		fail_volume_upload_or_download(client->api, t, REFUSED);
 }
 
 /* ---- the beginning */
 
-static int check_transfer_limit(const struct api_client *client, struct err *err)
+static int check_volume_transfer_limit(const struct api_client *client, struct err *err)
 {
 	size_t all = 0, own = 0;
 
 	for (const struct transfer *t = client->api->transfers->all; t; t = t->next, all++)
-		own += is_own_transfer(client, t);
+		own += client_owns_volume_transfer(client, t);
 	if (own < LIMIT_USER_TRANSFERS && all < LIMIT_TRANSFERS)
-		return check_transfer_step_limit(client->api, err);
+		return check_volume_transfer_io_limit(client->api, err);
 	return err_set_status(err, ENOSPC, STATUS(CONSTRAINT),
 			      "%s has %zu uploads and exports%s, which is the limit: delete some, or use another host",
 			      client->api->config.host, all < LIMIT_TRANSFERS ? own : all,
 			      all < LIMIT_TRANSFERS ? " of yours" : "");
 }
 
-static void on_spool_file_created(const struct step *s, struct transfer *t, const struct spool_result *result);
+static void on_spool_file_created(const struct transfer_io *s, struct transfer *t, const struct spool_result *result);
 
 /* Returns NULL after it has sent the client an error. */
-static struct transfer *begin_file_transfer(struct api_client *client, uint64_t id, const char *pool, const char *name,
-					    uint64_t size_bytes)
+static struct transfer *begin_volume_upload_or_download(struct api_client *client, uint64_t id, const char *pool,
+							const char *name, uint64_t size_bytes)
 {
 	struct api *api = client->api;
 	uint64_t check_ms = api->config.transfer_idle_ms / CHECKS_PER_IDLE;
@@ -328,7 +330,7 @@ static struct transfer *begin_file_transfer(struct api_client *client, uint64_t 
 	struct err err = {0};
 	uint8_t random[16];
 	struct transfer *t;
-	int rc = check_transfer_limit(client, &err);
+	int rc = check_volume_transfer_limit(client, &err);
 
 	if (rc == 0 && getrandom(random, sizeof(random), 0) != sizeof(random))
 		rc = err_set_status(&err, EIO, STATUS(FAILED), "no random numbers for the ID of a transfer");
@@ -348,10 +350,10 @@ static struct transfer *begin_file_transfer(struct api_client *client, uint64_t 
 	pb_set_string(&t->shown->name, name);
 	t->shown->size_bytes = size_bytes;
 	t->used_ms = uv_now(api->loop);
-	t->file = spool_create_file(api->transfers->spool, uuid, size_bytes, on_transfer_step_done,
-				    transfer_step_new(api, client, id, t, on_spool_file_created));
+	t->file = spool_create_file(api->transfers->spool, uuid, size_bytes, on_volume_transfer_io_done,
+				    volume_transfer_io_new(api, client, id, t, on_spool_file_created));
 	if (!api->transfers->all)
-		uv_timer_start(&api->transfers->timer, on_transfer_expiry_timer, check_ms, check_ms);
+		uv_timer_start(&api->transfers->timer, on_volume_transfer_expiry_timer, check_ms, check_ms);
 	t->next = api->transfers->all;
 	api->transfers->all = t;
 	return t;
@@ -367,23 +369,23 @@ static void propose_volume_export(struct api_client *client, uint64_t id, struct
 	body.file = t->image;
 	command.body_case = GANTRY__COMMAND__BODY_VOLUME_EXPORT;
 	command.volume_export = &body;
-	propose_transfer_command(client, id, t, &command);
+	propose_volume_transfer_command(client, id, t, &command);
 }
 
-static void on_spool_file_created(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_spool_file_created(const struct transfer_io *s, struct transfer *t, const struct spool_result *result)
 {
 	const Gantry__User *user = access_find_user(s->api->ops.model(s->api->data), t->shown->user);
 
 	pb_set_string(&t->image->path, result->path);
 	if (result->rc < 0) {
-		refuse_transfer_request(s->client, s->id, t, &result->err);
-		free_file_transfer(s->api, t);
+		refuse_volume_transfer_request(s->client, s->id, t, &result->err);
+		free_volume_transfer(s->api, t);
 	} else if (t->upload) {
-		send_transfer_status(s->client, s->id, t);
+		send_volume_transfer_status(s->client, s->id, t);
 	} else if (!s->client || (*t->shown->user && !user)) {
-		refuse_transfer_request(s->client, s->id, t,
-					&(struct err){STATUS(PERMISSION), "your user was deleted"});
-		free_file_transfer(s->api, t);
+		refuse_volume_transfer_request(s->client, s->id, t,
+					       &(struct err){STATUS(PERMISSION), "your user was deleted"});
+		free_volume_transfer(s->api, t);
 	} else {
 		s->client->user = user; /* the model may have changed since the request */
 		propose_volume_export(s->client, s->id, t);
@@ -414,37 +416,37 @@ static int check_pool_space_for_upload(const struct api *api, const Gantry__CtlU
 						  need >> 20, p->name, available >> 20);
 }
 
-static void on_upload_request(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
+static void on_volume_upload_request(struct api_client *client, uint64_t id, const Gantry__CtlUploadBegin *c)
 {
 	struct transfer *t = client->api->transfers->all;
 	struct err err = {0};
 
-	while (t && !(t->upload && is_own_transfer(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
+	while (t && !(t->upload && client_owns_volume_transfer(client, t) && strcmp(t->shown->pool, c->pool) == 0 &&
 		      strcmp(t->shown->name, c->name) == 0))
 		t = t->next;
 	/* The user has repaired a file that could not be imported. */
 	if (t && *t->sha256 && *t->shown->reason && t->shown->state == STATE(UPLOADING) &&
 	    !upload_is_same_file(t->upload, c)) {
-		free_file_transfer(client->api, t);
+		free_volume_transfer(client->api, t);
 		t = NULL;
 	}
 	if (t && upload_is_same_file(t->upload, c)) {
 		t->used_ms = uv_now(client->api->loop);
-		send_transfer_status(client, id, t);
+		send_volume_transfer_status(client, id, t);
 	} else if (t) {
 		err_set_status(&err, EEXIST, STATUS(EXISTS),
 			       "you have begun it with another file or checksum: delete the transfer %s first",
 			       t->shown->id);
-		refuse_transfer_request(client, id, t, &err);
-	} else if (upload_check(api__model(client->api), c, &err) < 0 ||
+		refuse_volume_transfer_request(client, id, t, &err);
+	} else if (upload_check_request(api__model(client->api), c, &err) < 0 ||
 		   check_pool_space_for_upload(client->api, c, &err) < 0) {
 		api__send_error(client, id, (Gantry__Status)err.status, "%s", err.text);
-	} else if ((t = begin_file_transfer(client, id, c->pool, c->name, c->size_bytes))) {
+	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, c->size_bytes))) {
 		t->upload = pb_clone(c);
 	}
 }
 
-static void on_upload_chunk_written(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_upload_chunk_written(const struct transfer_io *s, struct transfer *t, const struct spool_result *result)
 {
 	t->shown->done_bytes = result->bytes;
 	pb_set_string(&t->shown->reason, result->err.text);
@@ -453,9 +455,9 @@ static void on_upload_chunk_written(const struct step *s, struct transfer *t, co
 		t->is_iso = result->is_iso;
 	}
 	if (result->rc < 0)
-		refuse_transfer_request(s->client, s->id, t, &result->err);
+		refuse_volume_transfer_request(s->client, s->id, t, &result->err);
 	else
-		send_transfer_status(s->client, s->id, t);
+		send_volume_transfer_status(s->client, s->id, t);
 }
 
 /* -EBADMSG: the data are of no use. */
@@ -501,10 +503,10 @@ static void propose_volume_import(struct api_client *client, uint64_t id, struct
 	command.volume_create = &body;
 	t->shown->state = STATE(IMPORTING);
 	pb_set_string(&t->shown->reason, NULL);
-	propose_transfer_command(client, id, t, &command);
+	propose_volume_transfer_command(client, id, t, &command);
 }
 
-static void finish_upload(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
+static void finish_volume_upload(struct api_client *client, uint64_t id, struct transfer *t, const char *format)
 {
 	struct err err = {0};
 	int rc = check_upload_complete(t, format, &err);
@@ -512,22 +514,22 @@ static void finish_upload(struct api_client *client, uint64_t id, struct transfe
 	if (rc == 0)
 		propose_volume_import(client, id, t, format);
 	else
-		refuse_transfer_request(client, id, t, &err);
+		refuse_volume_transfer_request(client, id, t, &err);
 	if (rc == -EBADMSG)
-		free_file_transfer(client->api, t);
+		free_volume_transfer(client->api, t);
 }
 
 /* ---- exports */
 
 /* Returns the most that a file of this disk can have. qcow2's tables take 10 bytes for each cluster of 64 KiB. */
-static uint64_t max_export_bytes(const Gantry__Volume *v)
+static uint64_t max_exported_image_bytes(const Gantry__Volume *v)
 {
 	uint64_t bytes = v->size_bytes < INT64_MAX ? v->size_bytes : INT64_MAX;
 
 	return bytes + bytes / 4096 + (1u << 20);
 }
 
-static void on_export_request(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
+static void on_volume_download_request(struct api_client *client, uint64_t id, const Gantry__CtlExportBegin *c)
 {
 	const Gantry__Volume *v = model_volume(client->api->ops.model(client->api->data), c->pool, c->name);
 	bool is_iso = image_is_iso_name(c->name);
@@ -542,7 +544,7 @@ static void on_export_request(struct api_client *client, uint64_t id, const Gant
 		api__send_error(client, id, STATUS(BAD_DATA), "invalid format '%.40s': use qcow2 or raw", format);
 	} else if (raw && c->compress) {
 		api__send_error(client, id, STATUS(BAD_DATA), "only qcow2 can be compressed");
-	} else if ((t = begin_file_transfer(client, id, c->pool, c->name, max_export_bytes(v)))) {
+	} else if ((t = begin_volume_upload_or_download(client, id, c->pool, c->name, max_exported_image_bytes(v)))) {
 		t->shown->state = STATE(EXPORTING);
 		t->shown->file = is_iso && raw ? str_dup(v->name) : str_printf("%s.%s", v->name, format);
 		pb_set_string(&t->image->format, format);
@@ -550,7 +552,7 @@ static void on_export_request(struct api_client *client, uint64_t id, const Gant
 	}
 }
 
-static void on_download_chunk_read(const struct step *s, struct transfer *t, const struct spool_result *result)
+static void on_download_chunk_read(const struct transfer_io *s, struct transfer *t, const struct spool_result *result)
 {
 	Gantry__CtlTransferPart part = GANTRY__CTL_TRANSFER_PART__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
@@ -560,7 +562,7 @@ static void on_download_chunk_read(const struct step *s, struct transfer *t, con
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFER_PART;
 	m.transfer_part = &part;
 	if (result->rc < 0)
-		refuse_transfer_request(s->client, s->id, t, &result->err);
+		refuse_volume_transfer_request(s->client, s->id, t, &result->err);
 	else if (s->client)
 		api__send(s->client, s->id, &m);
 }
@@ -568,21 +570,21 @@ static void on_download_chunk_read(const struct step *s, struct transfer *t, con
 /* ---- requests about a transfer */
 
 /* Those who administer the cluster can see and delete all transfers, as these take capacity on a host. */
-static bool can_see_transfer(const struct api_client *client, const struct transfer *t)
+static bool user_can_see_volume_transfer(const struct api_client *client, const struct transfer *t)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 
-	return !t->deleted && (is_own_transfer(client, t) || !client->user ||
+	return !t->deleted && (client_owns_volume_transfer(client, t) || !client->user ||
 			       access_check(m, client->user, RIGHT_CLUSTER, &(struct access_object){0}, NULL) == 0);
 }
 
 /* Data need the rights that began the transfer. */
-static int check_transfer_rights(const struct api_client *client, const struct transfer *t, struct err *err)
+static int check_volume_transfer_rights(const struct api_client *client, const struct transfer *t, struct err *err)
 {
 	Gantry__CtlExportBegin export = GANTRY__CTL_EXPORT_BEGIN__INIT;
 	Gantry__CtlMessage first = GANTRY__CTL_MESSAGE__INIT;
 
-	if (!is_own_transfer(client, t))
+	if (!client_owns_volume_transfer(client, t))
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "it is another user's: begin one of your own");
 	export.pool = t->shown->pool;
 	first.body_case = t->upload ? GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN : GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN;
@@ -594,7 +596,7 @@ static int check_transfer_rights(const struct api_client *client, const struct t
 			    : 0;
 }
 
-static int check_transfer_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
+static int check_volume_transfer_state(const struct transfer *t, Gantry__TransferState needed, struct err *err)
 {
 	static const char *const reasons[] = {[STATE(UPLOADING)] = "it cannot be downloaded",
 					      [STATE(IMPORTING)] = "it is being imported: wait for its task",
@@ -606,69 +608,69 @@ static int check_transfer_state(const struct transfer *t, Gantry__TransferState 
 		       : err_set_status(err, EBUSY, STATUS(CONSTRAINT), "%s", reasons[t->shown->state]);
 }
 
-static int check_transfer_io_allowed(struct api_client *client, const struct transfer *t,
-				     const Gantry__CtlTransferRequest *c, struct err *err)
+static int check_volume_transfer_io_allowed(struct api_client *client, const struct transfer *t,
+					    const Gantry__CtlTransferRequest *c, struct err *err)
 {
-	int rc = check_transfer_rights(client, t, err);
+	int rc = check_volume_transfer_rights(client, t, err);
 
 	if (rc < 0)
-		audit_transfer_request(client, t->upload ? "volume_upload" : "volume_download", t, err);
+		audit_volume_transfer_request(client, t->upload ? "volume_upload" : "volume_download", t, err);
 	else
-		rc = check_transfer_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
+		rc = check_volume_transfer_state(t, c->verb == VERB(READ) ? STATE(READY) : STATE(UPLOADING), err);
 	if (rc == 0 && c->data.len > LIMIT_TRANSFER_PART_BYTES)
 		rc = err_set_status(err, EMSGSIZE, STATUS(BAD_DATA), "a part has at most %u bytes",
 				    LIMIT_TRANSFER_PART_BYTES);
-	return rc == 0 ? check_transfer_step_limit(client->api, err) : rc;
+	return rc == 0 ? check_volume_transfer_io_limit(client->api, err) : rc;
 }
 
-static void handle_transfer_io(struct api_client *client, uint64_t id, struct transfer *t,
-			       const Gantry__CtlTransferRequest *c)
+static void handle_upload_or_download_io(struct api_client *client, uint64_t id, struct transfer *t,
+					 const Gantry__CtlTransferRequest *c)
 {
 	struct api *api = client->api;
 	struct err err = {0};
 
-	if (check_transfer_io_allowed(client, t, c, &err) < 0) {
-		refuse_transfer_request(client, id, t, &err);
+	if (check_volume_transfer_io_allowed(client, t, c, &err) < 0) {
+		refuse_volume_transfer_request(client, id, t, &err);
 		return;
 	}
 	t->used_ms = uv_now(api->loop);
 	/* One entry for each download, not for each of its parts. */
 	if (c->verb == VERB(READ) && (c->offset == 0 || !t->was_read))
-		audit_transfer_request(client, "volume_download", t, NULL);
+		audit_volume_transfer_request(client, "volume_download", t, NULL);
 	t->was_read |= c->verb == VERB(READ);
 	if (c->verb == VERB(FINISH))
-		finish_upload(client, id, t, c->format);
+		finish_volume_upload(client, id, t, c->format);
 	else if (c->verb == VERB(READ))
-		spool_read(t->file, c->offset, on_transfer_step_done,
-			   transfer_step_new(api, client, id, t, on_download_chunk_read));
+		spool_read(t->file, c->offset, on_volume_transfer_io_done,
+			   volume_transfer_io_new(api, client, id, t, on_download_chunk_read));
 	else
-		spool_write(t->file, c->offset, c->data.data, c->data.len, on_transfer_step_done,
-			    transfer_step_new(api, client, id, t, on_upload_chunk_written));
+		spool_write(t->file, c->offset, c->data.data, c->data.len, on_volume_transfer_io_done,
+			    volume_transfer_io_new(api, client, id, t, on_upload_chunk_written));
 }
 
-static void delete_file_transfer(struct api_client *client, uint64_t id, struct transfer *t)
+static void delete_volume_upload_or_download(struct api_client *client, uint64_t id, struct transfer *t)
 {
 	struct err err = {0};
 
-	if (t->upload && check_transfer_state(t, STATE(UPLOADING), &err) < 0) {
-		refuse_transfer_request(client, id, t, &err);
+	if (t->upload && check_volume_transfer_state(t, STATE(UPLOADING), &err) < 0) {
+		refuse_volume_transfer_request(client, id, t, &err);
 		return;
 	}
-	audit_transfer_request(client, "transfer_delete", t, NULL);
-	send_transfer_status(client, id, t);
+	audit_volume_transfer_request(client, "transfer_delete", t, NULL);
+	send_volume_transfer_status(client, id, t);
 	t->deleted = true;
-	if (!is_transfer_busy(t))
-		free_file_transfer(client->api, t);
+	if (!is_volume_transfer_busy(t))
+		free_volume_transfer(client->api, t);
 }
 
-static void list_file_transfers(struct api_client *client, uint64_t id)
+static void list_uploads_and_downloads(struct api_client *client, uint64_t id)
 {
 	Gantry__CtlTransfers body = GANTRY__CTL_TRANSFERS__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__Transfer *shown[LIMIT_TRANSFERS];
 
 	for (const struct transfer *t = client->api->transfers->all; t; t = t->next)
-		if (can_see_transfer(client, t))
+		if (user_can_see_volume_transfer(client, t))
 			shown[body.n_transfers++] = t->shown;
 	body.transfers = shown;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_TRANSFERS;
@@ -676,33 +678,33 @@ static void list_file_transfers(struct api_client *client, uint64_t id)
 	api__send(client, id, &m);
 }
 
-static void on_transfer_request(struct api_client *client, uint64_t id, const Gantry__CtlTransferRequest *c)
+static void on_volume_transfer_request(struct api_client *client, uint64_t id, const Gantry__CtlTransferRequest *c)
 {
-	struct transfer *t = find_file_transfer(client->api, c->id);
+	struct transfer *t = find_volume_transfer(client->api, c->id);
 
 	if (c->verb == VERB(LIST))
-		list_file_transfers(client, id);
-	else if (!t || !can_see_transfer(client, t))
-		refuse_unknown_transfer(client, id, c->id);
+		list_uploads_and_downloads(client, id);
+	else if (!t || !user_can_see_volume_transfer(client, t))
+		refuse_unknown_volume_transfer(client, id, c->id);
 	else if (c->verb == VERB(SHOW))
-		send_transfer_status(client, id, t);
+		send_volume_transfer_status(client, id, t);
 	else if (c->verb == VERB(DELETE))
-		delete_file_transfer(client, id, t);
+		delete_volume_upload_or_download(client, id, t);
 	else if (c->verb == VERB(WRITE) || c->verb == VERB(FINISH) || c->verb == VERB(READ))
-		handle_transfer_io(client, id, t, c);
+		handle_upload_or_download_io(client, id, t, c);
 	else
 		api__send_error(client, id, STATUS(USAGE), "clusterd %s cannot do this with a transfer",
 				GANTRY_VERSION);
 }
 
-bool api__on_file_transfer(struct api_client *client, const Gantry__CtlMessage *m)
+bool api__on_upload_or_download(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_UPLOAD_BEGIN)
-		on_upload_request(client, m->id, m->upload_begin);
+		on_volume_upload_request(client, m->id, m->upload_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN)
-		on_export_request(client, m->id, m->export_begin);
+		on_volume_download_request(client, m->id, m->export_begin);
 	else if (m->body_case == GANTRY__CTL_MESSAGE__BODY_TRANSFER_REQUEST)
-		on_transfer_request(client, m->id, m->transfer_request);
+		on_volume_transfer_request(client, m->id, m->transfer_request);
 	else
 		return false;
 	return true;
@@ -710,14 +712,14 @@ bool api__on_file_transfer(struct api_client *client, const Gantry__CtlMessage *
 
 /* ---- beginning and end */
 
-void api__transfers_client_gone(struct api_client *client)
+void api__volume_transfers_client_gone(struct api_client *client)
 {
-	for (struct step *s = client->api->transfers->steps; s; s = s->next)
+	for (struct transfer_io *s = client->api->transfers->steps; s; s = s->next)
 		if (s->client == client)
 			s->client = NULL;
 }
 
-void api__transfers_start(struct api *api)
+void api__volume_transfers_init(struct api *api)
 {
 	api->transfers = mem_alloc(sizeof(*api->transfers));
 	api->transfers->spool = spool_new(api->loop, api->config.transfers);
@@ -734,16 +736,16 @@ static void on_spool_closed(void *data)
 	api__finish_close_if_idle(api);
 }
 
-static void on_transfer_timer_closed(uv_handle_t *handle)
+static void on_volume_transfer_timer_closed(uv_handle_t *handle)
 {
 	struct api *api = handle->data;
 
 	spool_close(api->transfers->spool, on_spool_closed, api);
 }
 
-void api__transfers_close(struct api *api)
+void api__volume_transfers_close(struct api *api)
 {
 	while (api->transfers->all)
-		free_file_transfer(api, api->transfers->all);
-	uv_close((uv_handle_t *)&api->transfers->timer, on_transfer_timer_closed);
+		free_volume_transfer(api, api->transfers->all);
+	uv_close((uv_handle_t *)&api->transfers->timer, on_volume_transfer_timer_closed);
 }

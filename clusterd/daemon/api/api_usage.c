@@ -48,7 +48,7 @@ static int run_usage_query(void *data, struct usage_db *db, uint64_t now_s, stru
 	struct api_usage *q = data;
 
 	if (q->pull)
-		return usage_db_differences(db, q->pull, q->reply->usage_pulled, err);
+		return usage_db_get_differing_samples(db, q->pull, q->reply->usage_pulled, err);
 	if (q->object)
 		return usage_db_history(db, q->object, q->last_s, now_s, q->reply->usage, err);
 	return usage_db_totals(db, q->last_s, now_s, q->reply->usage, err);
@@ -89,7 +89,7 @@ static void start_usage_query(struct api_usage *q)
 	api->pending++;
 }
 
-static Gantry__UsageSample *add_usage_total(Gantry__CtlUsage *reply, uint64_t object)
+static Gantry__UsageSample *append_empty_usage_sample(Gantry__CtlUsage *reply, uint64_t object)
 {
 	Gantry__UsageSample *sample = usage_sample_new(object, 0, &(struct usage){0});
 
@@ -98,26 +98,29 @@ static Gantry__UsageSample *add_usage_total(Gantry__CtlUsage *reply, uint64_t ob
 }
 
 /* Adds an empty sample for each host and domain that the user may see. */
-static void list_usage_objects(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *reply)
+static void list_usage_hosts_and_domains(const struct model *m, const Gantry__User *user, Gantry__CtlUsage *reply)
 {
-	for (size_t i = 0; access_sees_all(m, user) && i < m->state->n_hosts; i++) {
+	for (size_t i = 0; access_user_sees_all_objects(m, user) && i < m->state->n_hosts; i++) {
 		const char *name = m->state->hosts[i]->name;
 
-		pb_set_string(&add_usage_total(reply, usage_object_of_host(m->state->cluster_uuid, name))->host, name);
+		pb_set_string(
+			&append_empty_usage_sample(reply, usage_series_id_of_host(m->state->cluster_uuid, name))->host,
+			name);
 	}
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
 
-		if (access_sees_item(m, user, d))
-			pb_set_string(
-				&add_usage_total(reply, usage_object_of_domain(d->spec->uuid, d->created_ms))->domain,
-				d->spec->name);
+		if (access_user_sees_object(m, user, d))
+			pb_set_string(&append_empty_usage_sample(
+					       reply, usage_series_id_of_domain(d->spec->uuid, d->created_ms))
+					       ->domain,
+				      d->spec->name);
 	}
 }
 
 /* Returns whether the question can be answered. If not, sends the client an error. */
-static bool check_usage_request(struct api_client *client, uint64_t id, const struct model *m,
-				const Gantry__CtlUsageRequest *request)
+static bool check_usage_history_request(struct api_client *client, uint64_t id, const struct model *m,
+					const Gantry__CtlUsageRequest *request)
 {
 	if (*request->domain && *request->host)
 		api__send_error(client, id, STATUS(USAGE), "name a domain or a host, not both");
@@ -135,13 +138,14 @@ static bool check_usage_request(struct api_client *client, uint64_t id, const st
 	return false;
 }
 
-static void on_usage_request(struct api_client *client, uint64_t id, const Gantry__CtlUsageRequest *request)
+static void on_usage_history_request(struct api_client *client, uint64_t id, const Gantry__CtlUsageRequest *request)
 {
 	const struct model *m = client->api->ops.model(client->api->data);
 	const Gantry__Domain *d = model_domain(m, request->domain);
 	struct api_usage *q;
 
-	if (!check_usage_request(client, id, m, request) || api__forward_to_member(client, "the usage history"))
+	if (!check_usage_history_request(client, id, m, request) ||
+	    api__forward_to_member_host(client, "the usage history"))
 		return;
 	_cleanup_free_ char *note = client->api->ops.usage_note(client->api->data);
 
@@ -151,15 +155,15 @@ static void on_usage_request(struct api_client *client, uint64_t id, const Gantr
 	q->reply->usage = PB_NEW(Gantry__CtlUsage, gantry__ctl_usage__init);
 	pb_set_string(&q->reply->usage->note, note);
 	if (d)
-		q->object = usage_object_of_domain(d->spec->uuid, d->created_ms);
+		q->object = usage_series_id_of_domain(d->spec->uuid, d->created_ms);
 	else if (*request->host)
-		q->object = usage_object_of_host(m->state->cluster_uuid, request->host);
+		q->object = usage_series_id_of_host(m->state->cluster_uuid, request->host);
 	else
-		list_usage_objects(m, client->user, q->reply->usage);
+		list_usage_hosts_and_domains(m, client->user, q->reply->usage);
 	start_usage_query(q);
 }
 
-static void on_usage_pull(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
+static void on_usage_history_pull_request(struct api_client *client, uint64_t id, const Gantry__CtlUsagePull *pull)
 {
 	struct api_usage *q = usage_query_new(client, id);
 
@@ -172,7 +176,7 @@ static void on_usage_pull(struct api_client *client, uint64_t id, const Gantry__
 void api__on_usage_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	if (m->body_case == GANTRY__CTL_MESSAGE__BODY_USAGE_REQUEST)
-		on_usage_request(client, m->id, m->usage_request);
+		on_usage_history_request(client, m->id, m->usage_request);
 	else
-		on_usage_pull(client, m->id, m->usage_pull);
+		on_usage_history_pull_request(client, m->id, m->usage_pull);
 }

@@ -46,7 +46,7 @@ static void on_who_am_i(struct api_client *client, uint64_t id)
 	gantry__ctl_me__free_unpacked(message.me, NULL);
 }
 
-static void on_setup_request(struct api_client *client, uint64_t id)
+static void on_initial_setup_status_request(struct api_client *client, uint64_t id)
 {
 	const Gantry__Access *access = client->api->ops.model(client->api->data)->state->access;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -60,7 +60,7 @@ static void on_setup_request(struct api_client *client, uint64_t id)
 
 /* ---- commands */
 
-static void propose_user_update(struct api_request *r, const char *name, const char *hash, bool is_new)
+static void propose_user_create_or_update(struct api_request *r, const char *name, const char *hash, bool is_new)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdUserSet set = GANTRY__CMD_USER_SET__INIT;
@@ -94,13 +94,13 @@ void api__send_token(struct api_request *r, const Gantry__CommandResult *result)
 static void add_api_token(struct api_request *r, const char *name, const char *user, uint32_t days)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdTokenAdd add = GANTRY__CMD_TOKEN_ADD__INIT;
+	Gantry__CmdTokenCreate add = GANTRY__CMD_TOKEN_CREATE__INIT;
 	Gantry__Token token = GANTRY__TOKEN__INIT;
 	char secret[CREDENTIAL_HEX + 1], hash[CREDENTIAL_HEX + 1];
 	struct err err = {0};
 
 	if (credential_generate(secret, &err) < 0) {
-		api__refuse(r, STATUS(FAILED), err.text);
+		api__end_request_with_status(r, STATUS(FAILED), err.text);
 		return;
 	}
 	credential_hash(secret, hash);
@@ -109,8 +109,8 @@ static void add_api_token(struct api_request *r, const char *name, const char *u
 	token.hash = hash;
 	add.token = &token;
 	add.valid_ms = (days ? days : CREDENTIAL_DAYS) * CREDENTIAL_DAY_MS;
-	command.body_case = GANTRY__COMMAND__BODY_TOKEN_ADD;
-	command.token_add = &add;
+	command.body_case = GANTRY__COMMAND__BODY_TOKEN_CREATE;
+	command.token_create = &add;
 	r->secret = str_dup(secret);
 	r->then = api__send_token;
 	api__propose(r, &command);
@@ -134,22 +134,22 @@ static void add_own_api_token(struct api_request *r, const Gantry__CtlOwnToken *
 		return;
 	}
 	err_set(&err, ENOSPC, "you have %d tokens already, which is the limit: revoke one", LIMIT_OWN_TOKENS);
-	api__refuse(r, STATUS(CONSTRAINT), err.text);
+	api__end_request_with_status(r, STATUS(CONSTRAINT), err.text);
 }
 
 /* Proposes the command for a request that has passed all checks. hash: of its new password; NULL: it has none. */
 static void propose_user_command(struct api_request *r, const Gantry__CtlMessage *m, const char *hash)
 {
 	if (m->body_case == BODY(USER_ADD))
-		propose_user_update(r, m->user_add->name,
-				    hash	       ? hash
-				    : m->user_add->pam ? CREDENTIAL_BY_PAM
-						       : "",
-				    true);
+		propose_user_create_or_update(r, m->user_add->name,
+					      hash		 ? hash
+					      : m->user_add->pam ? CREDENTIAL_BY_PAM
+								 : "",
+					      true);
 	else if (m->body_case == BODY(PASSWORD_SET))
-		propose_user_update(r, m->password_set->name, hash ? hash : CREDENTIAL_BY_PAM, false);
+		propose_user_create_or_update(r, m->password_set->name, hash ? hash : CREDENTIAL_BY_PAM, false);
 	else if (m->body_case == BODY(OWN_PASSWORD))
-		propose_user_update(r, r->user, hash, false);
+		propose_user_create_or_update(r, r->user, hash, false);
 	else if (m->body_case == BODY(TOKEN_MAKE))
 		add_api_token(r, m->token_make->name, m->token_make->user, m->token_make->days);
 	else
@@ -159,7 +159,7 @@ static void propose_user_command(struct api_request *r, const Gantry__CtlMessage
 /* ---- passwords */
 
 /* Returns the password with which the user confirms the request, or NULL if it needs none. */
-static char *current_password(const Gantry__CtlMessage *m)
+static char *current_password_of_request(const Gantry__CtlMessage *m)
 {
 	if (m->body_case == BODY(OWN_PASSWORD))
 		return m->own_password->password;
@@ -167,7 +167,7 @@ static char *current_password(const Gantry__CtlMessage *m)
 }
 
 /* Returns the password that the request sets, or NULL. */
-static char *new_password(const Gantry__CtlMessage *m)
+static char *new_password_of_request(const Gantry__CtlMessage *m)
 {
 	if (m->body_case == BODY(USER_ADD) && *m->user_add->password)
 		return m->user_add->password;
@@ -176,20 +176,20 @@ static char *new_password(const Gantry__CtlMessage *m)
 	return m->body_case == BODY(OWN_PASSWORD) ? m->own_password->new_password : NULL;
 }
 
-static void wipe_passwords(char *password)
+static void wipe_password(char *password)
 {
 	if (password)
 		explicit_bzero(password, strlen(password));
 }
 
-static void hash_password_in_thread(uv_work_t *work)
+static void verify_and_hash_password_work(uv_work_t *work)
 {
 	struct api_hashing *h = work->data;
 
-	if (h->known && !password_matches(current_password(h->requested), h->known))
+	if (h->known && !password_matches_hash(current_password_of_request(h->requested), h->known))
 		h->rc = err_set_status(&h->err, EACCES, STATUS(PERMISSION), "your current password is wrong");
-	else if (new_password(h->requested))
-		h->rc = password_hash(new_password(h->requested), &h->hash, &h->err);
+	else if (new_password_of_request(h->requested))
+		h->rc = password_hash(new_password_of_request(h->requested), &h->hash, &h->err);
 }
 
 /* The token or the right may have ended while the request waited. */
@@ -219,14 +219,14 @@ static void finish_account_request(struct api_hashing *h)
 		log_warning("user '%.60s' has entered a wrong password in a session", r->user);
 	} else if (h->known) {
 		snprintf(origin, sizeof(origin), ORIGIN_FORMAT, r->user);
-		login_limit_succeeded(r->api->login_limit, origin, r->user);
+		login_limit_clear_failures(r->api->login_limit, origin, r->user);
 	}
 	if (h->rc == 0)
 		h->rc = recheck_user_access(r->api, h->requested, &h->err);
 	if (h->rc < 0 && err_exit_status(&h->err, h->rc) == STATUS(PERMISSION))
-		api__audit_deferred(r->api, r->by, h->requested, STATUS(PERMISSION), h->err.text);
+		api__audit_request_as_actor(r->api, r->by, h->requested, STATUS(PERMISSION), h->err.text);
 	if (h->rc < 0)
-		api__refuse(r, err_exit_status(&h->err, h->rc), h->err.text);
+		api__end_request_with_status(r, err_exit_status(&h->err, h->rc), h->err.text);
 	else
 		propose_user_command(r, h->requested, h->hash);
 }
@@ -238,10 +238,10 @@ static void on_password_hashed(uv_work_t *work, int status)
 
 	api->hashing = h->next;
 	if (api->hashing)
-		uv_queue_work(api->loop, &api->hashing->work, hash_password_in_thread, on_password_hashed);
+		uv_queue_work(api->loop, &api->hashing->work, verify_and_hash_password_work, on_password_hashed);
 	finish_account_request(h);
-	wipe_passwords(current_password(h->requested));
-	wipe_passwords(new_password(h->requested));
+	wipe_password(current_password_of_request(h->requested));
+	wipe_password(new_password_of_request(h->requested));
 	gantry__ctl_message__free_unpacked(h->requested, NULL);
 	free(h->known);
 	free(h->hash);
@@ -257,13 +257,13 @@ static void queue_password_hash(struct api_request *r, const Gantry__CtlMessage 
 	h->work.data = h;
 	h->request = r;
 	h->requested = pb_clone(m);
-	h->known = current_password(m) ? str_dup(r->client->user->password_hash) : NULL;
+	h->known = current_password_of_request(m) ? str_dup(r->client->user->password_hash) : NULL;
 	while (*end)
 		end = &(*end)->next;
 	*end = h;
 	r->api->pending++;
 	if (r->api->hashing == h)
-		uv_queue_work(r->api->loop, &h->work, hash_password_in_thread, on_password_hashed);
+		uv_queue_work(r->api->loop, &h->work, verify_and_hash_password_work, on_password_hashed);
 }
 
 /* ---- checks; the model has those of the letters of names, and of the numbers of users and tokens */
@@ -293,10 +293,10 @@ static int check_token_fields(const char *name, uint32_t days, uint32_t max_days
 
 static int check_account_request_fields(const Gantry__CtlMessage *m, struct err *err)
 {
-	int rc = new_password(m) ? password_check_length(new_password(m), err) : 0;
+	int rc = new_password_of_request(m) ? password_check_length(new_password_of_request(m), err) : 0;
 
-	if (rc == 0 && current_password(m) && strlen(current_password(m)) > LIMIT_PASSWORD_BYTES)
-		rc = password_check_length(current_password(m), err);
+	if (rc == 0 && current_password_of_request(m) && strlen(current_password_of_request(m)) > LIMIT_PASSWORD_BYTES)
+		rc = password_check_length(current_password_of_request(m), err);
 	if (rc < 0)
 		return rc;
 	switch (m->body_case) {
@@ -330,7 +330,7 @@ static int check_own_account_request(struct api_client *client, struct err *err)
 		return err_set_status(err, EACCES, STATUS(PERMISSION),
 				      "a token is not enough for this: log in with your password");
 	snprintf(origin, sizeof(origin), ORIGIN_FORMAT, user->name);
-	if (!login_limit_begin(client->api->login_limit, origin, user->name, uv_now(client->api->loop)))
+	if (!login_limit_admit_attempt(client->api->login_limit, origin, user->name, uv_now(client->api->loop)))
 		return err_set_status(err, EAGAIN, STATUS(RETRY), "too many wrong passwords: wait a minute");
 	return 0;
 }
@@ -350,18 +350,18 @@ static int check_password_queue_limit(const struct api_client *client, struct er
 
 static void on_account_change_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	bool hashes = current_password(m) || new_password(m);
+	bool hashes = current_password_of_request(m) || new_password_of_request(m);
 	struct api_request *r;
 	struct err err = {0};
 	int rc = check_account_request_fields(m, &err);
 
 	if (rc == 0 && hashes)
 		rc = check_password_queue_limit(client, &err);
-	if (rc == 0 && current_password(m))
+	if (rc == 0 && current_password_of_request(m))
 		rc = check_own_account_request(client, &err);
 	if (rc < 0) {
 		if (err.status == STATUS(PERMISSION))
-			api__audit(client, STATUS(PERMISSION), err.text);
+			api__audit_request(client, STATUS(PERMISSION), err.text);
 		api__send_error(client, m->id, (Gantry__Status)err.status, "%s", err.text);
 		return;
 	}
@@ -377,7 +377,7 @@ static void on_account_change_request(struct api_client *client, const Gantry__C
 
 bool api__on_users_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
-	if (!client->user && (m->body_case == BODY(WHO_AM_I) || current_password(m))) {
+	if (!client->user && (m->body_case == BODY(WHO_AM_I) || current_password_of_request(m))) {
 		api__send_error(client, m->id, STATUS(USAGE), "root is not a user of the cluster: send a user's token");
 		return true;
 	}
@@ -386,7 +386,7 @@ bool api__on_users_request(struct api_client *client, const Gantry__CtlMessage *
 		on_who_am_i(client, m->id);
 		return true;
 	case BODY(SETUP_REQUEST):
-		on_setup_request(client, m->id);
+		on_initial_setup_status_request(client, m->id);
 		return true;
 	case BODY(USER_ADD):
 	case BODY(PASSWORD_SET):

@@ -39,7 +39,7 @@ static struct api_watch *client_watch_new(struct api_client *client, uint64_t id
 }
 
 /* Returns the first part of the task that is in progress, or the task itself. */
-static const Gantry__Task *running_subtask(const struct model *model, const Gantry__Task *task)
+static const Gantry__Task *find_running_subtask(const struct model *model, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < model->state->n_tasks; i++)
 		if (model->state->tasks[i]->part_of == task->id &&
@@ -52,7 +52,7 @@ static const Gantry__Task *running_subtask(const struct model *model, const Gant
 static Gantry__MigrationProgress *task_progress(struct api *api, const Gantry__Task *whole)
 {
 	const struct model *model = api->ops.model(api->data);
-	const Gantry__Task *task = running_subtask(model, whole);
+	const Gantry__Task *task = find_running_subtask(model, whole);
 	/* A live restore continues wherever its domain runs. */
 	const Gantry__Domain *restored = task->kind == GANTRY__TASK_KIND__TASK_KIND_BACKUP_RESTORE
 						 ? model_domain(model, task->clones[0]->uuid)
@@ -60,7 +60,7 @@ static Gantry__MigrationProgress *task_progress(struct api *api, const Gantry__T
 	const char *const hosts[] = {task->source, task->destination, restored ? restored->host : ""};
 	Gantry__MigrationProgress *progress = NULL;
 
-	api__want_host_reports(api);
+	api__subscribe_host_reports(api);
 	/* The leader syncs repositories. */
 	if (task->kind == GANTRY__TASK_KIND__TASK_KIND_REPOSITORY_SYNC)
 		return soft_state_task_progress(api->ops.soft(api->data), model->state->leader, task->id);
@@ -100,9 +100,9 @@ static bool send_task_update(struct api_client *client, struct api_watch *w)
 	w->soft_hash = soft_hash;
 	body.task = pb_clone(task);
 	body.domain = body.domain ? pb_clone(body.domain) : NULL;
-	reason_fill_text(body.task);
+	reason_render_into_object(body.task);
 	if (body.domain)
-		reason_fill_text(body.domain);
+		reason_render_into_object(body.domain);
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_TASK;
 	message.task = &body;
 	api__send(client, w->id, &message);
@@ -112,14 +112,14 @@ static bool send_task_update(struct api_client *client, struct api_watch *w)
 }
 
 /* Returns those of the events that the user may see. The caller frees the list. */
-static Gantry__Event **visible_events(const struct model *m, const Gantry__User *user, Gantry__Event **events,
-				      size_t *n)
+static Gantry__Event **filter_events_visible_to_user(const struct model *m, const Gantry__User *user,
+						     Gantry__Event **events, size_t *n)
 {
 	Gantry__Event **seen = mem_alloc((*n + 1) * sizeof(*seen));
 	size_t kept = 0;
 
 	for (size_t i = 0; i < *n; i++)
-		if (access_sees_item(m, user, events[i]))
+		if (access_user_sees_object(m, user, events[i]))
 			seen[kept++] = events[i];
 	*n = kept;
 	return seen;
@@ -144,7 +144,7 @@ static void send_watched_events(struct api_client *client, const Gantry__User *u
 	if (body.n_events)
 		*after_id = s->events[s->n_events - 1]->id;
 	if (user)
-		body.events = seen = visible_events(model, user, body.events, &body.n_events);
+		body.events = seen = filter_events_visible_to_user(model, user, body.events, &body.n_events);
 	if (!body.n_events && !even_none)
 		return;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_EVENTS;

@@ -17,7 +17,7 @@ static bool refuse_if_model_stale(struct api_client *client, uint64_t id)
 	return true;
 }
 
-void api__on_what_if(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request)
+void api__on_simulate_host_failure(struct api_client *client, uint64_t id, const Gantry__CtlWhatIf *request)
 {
 	struct api *api = client->api;
 	Gantry__CtlMessage message = GANTRY__CTL_MESSAGE__INIT;
@@ -55,7 +55,7 @@ void api__on_plan_placement_request(struct api_client *client, uint64_t id, cons
 		hosts[by.loads.n] = soft->hosts[by.loads.n].soft;
 		by.loads.n++;
 	}
-	rc = explain(api->ops.model(api->data), &by, request, &planned, &err);
+	rc = explain_placement_query(api->ops.model(api->data), &by, request, &planned, &err);
 	if (rc < 0) {
 		api__send_error(client, id, err_exit_status(&err, rc), "%s", err.text);
 		return;

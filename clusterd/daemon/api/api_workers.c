@@ -5,13 +5,13 @@
 
 static const Gantry__Host *host_of_tls_client(const struct api_client *client)
 {
-	const char *peer = client->remote ? rpc_conn_peer_name(client->conn) : NULL;
+	const char *peer = client->remote ? rpc_conn_remote_cert_hostname(client->conn) : NULL;
 
 	return peer ? model_host(api__model(client->api), peer) : NULL;
 }
 
 /* Returns what the user was doing if only a member can answer the request, otherwise NULL. */
-static const char *request_needs_member(const Gantry__CtlMessage *m)
+static const char *describe_member_only_request(const Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN:
@@ -28,7 +28,7 @@ static const char *request_needs_member(const Gantry__CtlMessage *m)
 	}
 }
 
-static void redirect_to_members(struct api_client *client, uint64_t id, const char *what)
+static void redirect_client_to_member_hosts(struct api_client *client, uint64_t id, const char *what)
 {
 	const Gantry__ClusterModel *s = api__model(client->api)->state;
 	struct buf names = {0};
@@ -47,12 +47,12 @@ static bool is_cluster_key_request(const Gantry__CtlMessage *m)
 	       m->body_case == GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
 }
 
-bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m)
+bool api__refuse_member_only_request(struct api_client *client, const Gantry__CtlMessage *m)
 {
 	const Gantry__Host *peer = is_cluster_key_request(m) ? host_of_tls_client(client) : NULL;
 
-	if (client->api->config.worker && request_needs_member(m))
-		redirect_to_members(client, m->id, request_needs_member(m));
+	if (client->api->config.worker && describe_member_only_request(m))
+		redirect_client_to_member_hosts(client, m->id, describe_member_only_request(m));
 	else if (client->remote && is_cluster_key_request(m) && !peer)
 		api__send_error(client, m->id, STATUS(UNAVAILABLE), "host %s does not have the cluster's state yet",
 				client->api->config.host);
@@ -65,7 +65,7 @@ bool api__refuse_worker(struct api_client *client, const Gantry__CtlMessage *m)
 	return true;
 }
 
-const Gantry__Host *api__link_peer_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
+const Gantry__Host *api__identify_connecting_host(struct api_client *client, uint64_t id, const Gantry__CtlLink *link)
 {
 	const Gantry__Host *host = host_of_tls_client(client);
 

@@ -43,7 +43,7 @@ static bool is_metrics_field(const ProtobufCMessageDescriptor *kind, const char 
 
 static void strip_message_for_metrics(ProtobufCMessage *m);
 
-static void strip_non_metrics_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static void strip_submessages_for_metrics(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	char *at = (char *)m + f->offset;
 	bool many = f->label == PROTOBUF_C_LABEL_REPEATED;
@@ -64,19 +64,19 @@ static void strip_message_for_metrics(ProtobufCMessage *m)
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
 		if (is_metrics_field(m->descriptor, f->name))
-			strip_non_metrics_field(m, f);
+			strip_submessages_for_metrics(m, f);
 		else
 			pb_field_swap(m, rest, f);
 	}
 	protobuf_c_message_free_unpacked(rest, NULL);
 }
 
-void metrics_strip_unused(Gantry__CtlModel *m)
+void metrics_strip_unused_fields(Gantry__CtlModel *m)
 {
 	strip_message_for_metrics(&m->base);
 }
 
-bool metrics_has_kind(Gantry__ModelKind kind)
+bool metrics_uses_object_kind(Gantry__ModelKind kind)
 {
 	return kind != GANTRY__MODEL_KIND__MODEL_KIND_IMAGE && kind != GANTRY__MODEL_KIND__MODEL_KIND_SNAPSHOT &&
 	       kind != GANTRY__MODEL_KIND__MODEL_KIND_EVENT;

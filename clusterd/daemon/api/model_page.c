@@ -43,9 +43,9 @@ struct page {
 
 /* ---- selection */
 
-static bool is_item_kind_wanted(const struct page *p, Gantry__ModelKind kind)
+static bool is_object_kind_requested(const struct page *p, Gantry__ModelKind kind)
 {
-	if (p->request->metrics && !metrics_has_kind(kind))
+	if (p->request->metrics && !metrics_uses_object_kind(kind))
 		return false;
 	if (!p->request->n_kinds)
 		return kind != KIND(EVENT) || p->request->events;
@@ -55,7 +55,7 @@ static bool is_item_kind_wanted(const struct page *p, Gantry__ModelKind kind)
 	return false;
 }
 
-static bool is_domain_id(uint32_t id, const char *text)
+static bool string_equals_domain_id(uint32_t id, const char *text)
 {
 	char digits[16];
 
@@ -68,16 +68,16 @@ static bool is_domain_id(uint32_t id, const char *text)
 
 /* Returns whether a name in the list is the domain's name, uuid or ID. clusterctl decides between several domains,
  * because the ID of one may be the name of another. */
-static bool matches_domain_name(const Gantry__Domain *d, char *const *names, size_t n)
+static bool matches_domain_name_uuid_or_id(const Gantry__Domain *d, char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (!strcmp(d->spec->name, names[i]) || !strcmp(d->spec->uuid, names[i]) ||
-		    is_domain_id(d->id, names[i]))
+		    string_equals_domain_id(d->id, names[i]))
 			return true;
 	return false;
 }
 
-static void find_named_domains(struct page *p)
+static void resolve_domain_filter_names(struct page *p)
 {
 	const Gantry__ClusterModel *s = p->m->state;
 	const char *only = p->request->n_domains == 1 ? p->request->domains[0] : NULL;
@@ -89,11 +89,11 @@ static void find_named_domains(struct page *p)
 	if (plain && (p->named[0] = model_domain(p->m, only)))
 		p->n_named = 1;
 	for (size_t i = 0; i < n; i++)
-		if (matches_domain_name(s->domains[i], p->request->domains, p->request->n_domains))
+		if (matches_domain_name_uuid_or_id(s->domains[i], p->request->domains, p->request->n_domains))
 			p->named[p->n_named++] = s->domains[i];
 }
 
-static bool concerns_named_domain(const struct page *p, Gantry__ModelKind kind, const void *item)
+static bool object_matches_domain_filter(const struct page *p, Gantry__ModelKind kind, const void *item)
 {
 	const char *uuid = NULL;
 
@@ -120,7 +120,7 @@ static uint64_t snapshot_task_id(const char *tag)
 }
 
 /* The result points into the item. */
-static Gantry__ModelPlace page_item_cursor(Gantry__ModelKind kind, const void *item)
+static Gantry__ModelPlace pagination_cursor_of_item(Gantry__ModelKind kind, const void *item)
 {
 	Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
 
@@ -159,7 +159,7 @@ static bool is_after_page_cursor(const Gantry__ModelPlace *a, const Gantry__Mode
 
 /* ---- contents */
 
-static void *copy_brief_domain(const struct page *p, const Gantry__Domain *d)
+static void *copy_domain_summary(const struct page *p, const Gantry__Domain *d)
 {
 	Gantry__Domain copy = GANTRY__DOMAIN__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -206,7 +206,7 @@ static void *copy_truncated_page_item(Gantry__ModelKind kind, const void *item)
 	return pb_clone(item);
 }
 
-static void *copy_model_page_item(const struct page *p, Gantry__ModelKind kind, const void *item)
+static void *copy_object_for_reply_page(const struct page *p, Gantry__ModelKind kind, const void *item)
 {
 	void *copy;
 
@@ -215,7 +215,7 @@ static void *copy_model_page_item(const struct page *p, Gantry__ModelKind kind, 
 	if (item == p->with_secrets && !p->request->brief)
 		return pb_clone(item);
 	if (kind == KIND(DOMAIN) && (p->request->brief || p->request->metrics))
-		return copy_brief_domain(p, item);
+		return copy_domain_summary(p, item);
 	if (kind == KIND(HOST)) {
 		Gantry__Host host = *(const Gantry__Host *)item;
 		/* The facts are long and rarely change; `cpu-baseline` shows them. */
@@ -252,7 +252,7 @@ static Gantry__DomainReport *copy_domain_report(const struct page *p, const Gant
 }
 
 /* Returns the host's HostSoft in the page, which is created without contents if it is missing. */
-static Gantry__HostSoft *ensure_host_report(struct page *p, uint32_t node_id)
+static Gantry__HostSoft *ensure_host_report_in_page(struct page *p, uint32_t node_id)
 {
 	size_t at = derived_host_report_index(p->out, node_id);
 
@@ -274,28 +274,28 @@ static void add_domain_reports_to_page(struct page *p, const Gantry__Domain *d)
 
 		if (strcmp(host_soft->domains[i]->uuid, d->spec->uuid) != 0)
 			continue;
-		to = ensure_host_report(p, p->sees_all ? host->node_id : 0);
+		to = ensure_host_report_in_page(p, p->sees_all ? host->node_id : 0);
 		p->bytes += protobuf_c_message_get_packed_size(&host_soft->domains[i]->base);
 		PB_APPEND(to, domains, copy_domain_report(p, host_soft->domains[i]));
 	}
 }
 
-static void add_model_page_item(struct page *p, const struct list *list, const void *item)
+static void add_object_to_reply_page(struct page *p, const struct list *list, const void *item)
 {
 	char *model = (char *)p->out->model;
-	ProtobufCMessage *copy = copy_model_page_item(p, list->kind, item);
+	ProtobufCMessage *copy = copy_object_for_reply_page(p, list->kind, item);
 	size_t *n = (size_t *)(model + list->n);
 
-	reason_fill_text(copy);
+	reason_render_into_object(copy);
 	p->bytes += protobuf_c_message_get_packed_size(copy);
 	pb_array_insert(model + list->items, n, *n, copy);
 	if (list->kind == KIND(DOMAIN) && p->request->n_kinds && !p->request->brief)
 		add_domain_reports_to_page(p, item);
-	p->last = page_item_cursor(list->kind, item);
+	p->last = pagination_cursor_of_item(list->kind, item);
 }
 
 /* Returns false if the page is full and more items follow. */
-static bool add_model_page_list(struct page *p, const struct list *list)
+static bool add_object_list_to_reply_page(struct page *p, const struct list *list)
 {
 	const char *model = (const char *)p->m->state;
 	void *const *items = *(void *const *const *)(model + list->items);
@@ -306,15 +306,15 @@ static bool add_model_page_list(struct page *p, const struct list *list)
 		n = p->n_named;
 	}
 	for (size_t i = 0; i < n; i++) {
-		Gantry__ModelPlace at = page_item_cursor(list->kind, items[i]);
+		Gantry__ModelPlace at = pagination_cursor_of_item(list->kind, items[i]);
 
 		if ((p->request->after && !is_after_page_cursor(&at, p->request->after)) ||
-		    !concerns_named_domain(p, list->kind, items[i]) ||
-		    (!p->sees_all && !access_sees_item(p->m, p->user, items[i])))
+		    !object_matches_domain_filter(p, list->kind, items[i]) ||
+		    (!p->sees_all && !access_user_sees_object(p->m, p->user, items[i])))
 			continue;
 		if (p->request->n_kinds && p->bytes >= LIMIT_API_PAGE_BYTES)
 			return false;
-		add_model_page_item(p, list, items[i]);
+		add_object_to_reply_page(p, list, items[i]);
 	}
 	return true;
 }
@@ -325,7 +325,7 @@ static bool add_host_reports_to_page(struct page *p)
 {
 	/* Users who may not see the hosts get the reports on their domains in one HostSoft without a node id. */
 	if (!p->sees_all)
-		ensure_host_report(p, 0);
+		ensure_host_report_in_page(p, 0);
 	for (size_t i = 0; p->sees_all && i < p->soft->n; i++) {
 		Gantry__HostSoft host_soft = *p->soft->hosts[i].soft;
 		Gantry__ModelPlace at = GANTRY__MODEL_PLACE__INIT;
@@ -338,14 +338,14 @@ static bool add_host_reports_to_page(struct page *p)
 			return false;
 		if (p->request->n_kinds)
 			host_soft.n_domains = 0;
-		if (!is_item_kind_wanted(p, KIND(HOST))) {
+		if (!is_object_kind_requested(p, KIND(HOST))) {
 			host_soft.memory_free_bytes = 0;
 			host_soft.version = (char *)protobuf_c_empty_string;
 			host_soft.n_problems = 0;
 		}
-		if (!is_item_kind_wanted(p, KIND(POOL)))
+		if (!is_object_kind_requested(p, KIND(POOL)))
 			host_soft.n_pools = 0;
-		if (!is_item_kind_wanted(p, KIND(TASK)))
+		if (!is_object_kind_requested(p, KIND(TASK)))
 			host_soft.n_progress = 0;
 		p->bytes += gantry__host_soft__get_packed_size(&host_soft);
 		p->last = at;
@@ -393,23 +393,27 @@ static Gantry__ClusterModel *copy_cluster_settings(const struct page *p)
 	return copy;
 }
 
-Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *soft,
-			     const Gantry__CtlModelRequest *request, const Gantry__User *user)
+Gantry__CtlModel *model_build_paginated_reply(const struct model *m, const struct soft_state *soft,
+					      const Gantry__CtlModelRequest *request, const Gantry__User *user)
 {
-	struct page p = {.m = m, .soft = soft, .request = request, .user = user, .sees_all = access_sees_all(m, user)};
+	struct page p = {.m = m,
+			 .soft = soft,
+			 .request = request,
+			 .user = user,
+			 .sees_all = access_user_sees_all_objects(m, user)};
 	bool fits;
 
 	p.out = PB_NEW(Gantry__CtlModel, gantry__ctl_model__init);
 	p.out->model = copy_cluster_settings(&p);
 	p.with_secrets = *request->secrets_of ? model_domain(m, request->secrets_of) : NULL;
-	find_named_domains(&p);
+	resolve_domain_filter_names(&p);
 	fits = add_host_reports_to_page(&p);
 	for (size_t i = 0; fits && i < ARRAY_SIZE(lists); i++)
-		fits = !is_item_kind_wanted(&p, lists[i].kind) || add_model_page_list(&p, &lists[i]);
+		fits = !is_object_kind_requested(&p, lists[i].kind) || add_object_list_to_reply_page(&p, &lists[i]);
 	if (!fits)
 		p.out->last = pb_clone(&p.last);
 	if (request->metrics)
-		metrics_strip_unused(p.out);
+		metrics_strip_unused_fields(p.out);
 	free(p.named);
 	return p.out;
 }

@@ -10,5 +10,5 @@
  * except those of request->secrets_of. The caller fills in which host answers and whether it has a quorum, and frees
  * the result (gantry__ctl_model__free_unpacked). user: gets only what this user may see; NULL: root, who gets
  * everything. */
-Gantry__CtlModel *model_page(const struct model *m, const struct soft_state *soft,
-			     const Gantry__CtlModelRequest *request, const Gantry__User *user);
+Gantry__CtlModel *model_build_paginated_reply(const struct model *m, const struct soft_state *soft,
+					      const Gantry__CtlModelRequest *request, const Gantry__User *user);

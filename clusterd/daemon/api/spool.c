@@ -206,7 +206,7 @@ static int read_spool_chunk(struct job *j)
 	return 0;
 }
 
-static int measure_spool_file(struct job *j)
+static int stat_spool_file_size(struct job *j)
 {
 	struct stat st;
 
@@ -330,9 +330,9 @@ void spool_read(struct spool_file *f, uint64_t offset, spool_cb cb, void *data)
 			&(struct job){.run = read_spool_chunk, .file = f, .offset = offset, .cb = cb, .data = data});
 }
 
-void spool_measure_file(struct spool_file *f, spool_cb cb, void *data)
+void spool_update_file_size(struct spool_file *f, spool_cb cb, void *data)
 {
-	queue_spool_job(f->spool, &(struct job){.run = measure_spool_file, .file = f, .cb = cb, .data = data});
+	queue_spool_job(f->spool, &(struct job){.run = stat_spool_file_size, .file = f, .cb = cb, .data = data});
 }
 
 void spool_remove_file(struct spool_file *f)

@@ -45,6 +45,6 @@ void spool_write(struct spool_file *f, uint64_t offset, const void *bytes, size_
 /* Reads up to LIMIT_TRANSFER_PART_BYTES. cb gets the errno of read(2) if it fails. */
 void spool_read(struct spool_file *f, uint64_t offset, spool_cb cb, void *data);
 /* Another program has written the file: finds its size, and releases the rest of its capacity. */
-void spool_measure_file(struct spool_file *f, spool_cb cb, void *data);
+void spool_update_file_size(struct spool_file *f, spool_cb cb, void *data);
 /* Deletes and frees the file, after the operations that were called before. */
 void spool_remove_file(struct spool_file *f);

@@ -9,7 +9,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-int upload_check(const struct model *m, const Gantry__CtlUploadBegin *c, struct err *err)
+int upload_check_request(const struct model *m, const Gantry__CtlUploadBegin *c, struct err *err)
 {
 	size_t digits = strspn(c->sha256, "0123456789abcdefABCDEF");
 

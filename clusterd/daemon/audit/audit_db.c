@@ -63,7 +63,7 @@ static sqlite3_stmt *cached_audit_statement(struct audit_db *db, const char *sql
 	return s;
 }
 
-sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
+sqlite3_stmt *audit_db__prepare_statement(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n)
 {
 	sqlite3_stmt *s = db->rc ? NULL : cached_audit_statement(db, sql);
 
@@ -81,7 +81,7 @@ static bool audit_db_next_row(struct audit_db *db, sqlite3_stmt *s)
 	return rc == SQLITE_ROW;
 }
 
-uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s)
+uint64_t audit_db__exec_statement(struct audit_db *db, sqlite3_stmt *s)
 {
 	uint64_t value = audit_db_next_row(db, s) ? (uint64_t)sqlite3_column_int64(s, 0) : 0;
 
@@ -94,7 +94,7 @@ static void run_sql_with_blob(struct audit_db *db, sqlite3_stmt *s, const void *
 {
 	if (s)
 		sqlite3_bind_blob(s, sqlite3_bind_parameter_count(s), bytes, (int)len, SQLITE_STATIC);
-	audit_db__run(db, s);
+	audit_db__exec_statement(db, s);
 }
 
 static void run_sql_with_message(struct audit_db *db, sqlite3_stmt *s, const void *message)
@@ -130,7 +130,7 @@ static void *unpack_audit_column(const ProtobufCMessageDescriptor *d, sqlite3_st
 }
 
 /* Returns the entry in this column, and its hash unless ret_hash is NULL. NULL: it cannot be read. Owner: caller. */
-static Gantry__AuditEntry *audit_db_column_entry(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
+static Gantry__AuditEntry *audit_db_entry_from_column(sqlite3_stmt *s, int column, char ret_hash[HASH_CHARS])
 {
 	const void *bytes = sqlite3_column_blob(s, column);
 
@@ -140,7 +140,8 @@ static Gantry__AuditEntry *audit_db_column_entry(sqlite3_stmt *s, int column, ch
 }
 
 /* Appends a text to a list, unless that has LIMIT_AUDIT_LOG_FAULTS. */
-__attribute__((format(printf, 3, 4))) static void audit_db_note(char ***list, size_t *n, const char *fmt, ...)
+__attribute__((format(printf, 3, 4))) static void append_unique_audit_finding(char ***list, size_t *n, const char *fmt,
+									      ...)
 {
 	char text[2 * ERR_TEXT_MAX];
 	va_list args;
@@ -263,7 +264,7 @@ static Gantry__AuditHead *own_audit_chain_head(struct audit_db *db)
 
 static void read_audit_chain_heads(struct audit_db *db, Gantry__AuditHead ***ret, size_t *ret_n)
 {
-	sqlite3_stmt *s = audit_db__prepare(db, "SELECT head FROM heads ORDER BY chain", NULL, 0);
+	sqlite3_stmt *s = audit_db__prepare_statement(db, "SELECT head FROM heads ORDER BY chain", NULL, 0);
 
 	while (audit_db_next_row(db, s)) {
 		Gantry__AuditHead *head = unpack_audit_column(&gantry__audit_head__descriptor, s, 0);
@@ -277,7 +278,8 @@ static void read_audit_chain_heads(struct audit_db *db, Gantry__AuditHead ***ret
 int audit_db_chain_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err)
 {
 	read_audit_chain_heads(db, &ret->heads, &ret->n_heads);
-	*ret_waiting = audit_db__run(db, audit_db__prepare(db, "SELECT min(log_index) FROM waiting", NULL, 0));
+	*ret_waiting = audit_db__exec_statement(
+		db, audit_db__prepare_statement(db, "SELECT min(log_index) FROM waiting", NULL, 0));
 	return audit_db_take_error(db, err);
 }
 
@@ -303,14 +305,14 @@ static void store_audit_entry(struct audit_db *db, const Gantry__AuditEntry *e, 
 	db->head = pb_clone(&head);
 	db->head_is_own = own;
 	if (e->log_index)
-		audit_db__run(db, PREPARE(db, "DELETE FROM waiting WHERE time_ms = ? AND log_index = ?", e->time_ms,
-					  e->log_index));
+		audit_db__exec_statement(db, PREPARE(db, "DELETE FROM waiting WHERE time_ms = ? AND log_index = ?",
+						     e->time_ms, e->log_index));
 }
 
 static void end_own_audit_chain(struct audit_db *db)
 {
 	write_audit_chain_head(db);
-	audit_db__run(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
+	audit_db__exec_statement(db, PREPARE(db, "UPDATE heads SET own = ?", 0));
 }
 
 static void append_audit_entry(struct audit_db *db, const Gantry__AuditEntry *entry)
@@ -339,9 +341,9 @@ static void append_audit_entry(struct audit_db *db, const Gantry__AuditEntry *en
 }
 
 /* The time tells commands apart whose index was used again after a restore of the cluster. */
-static bool is_command_audited(struct audit_db *db, const Gantry__AuditEntry *e)
+static bool is_command_in_audit_db(struct audit_db *db, const Gantry__AuditEntry *e)
 {
-	return audit_db__run(
+	return audit_db__exec_statement(
 		db, PREPARE(db, "SELECT 1 FROM entries WHERE time_ms = ? AND log_index = ?", e->time_ms, e->log_index));
 }
 
@@ -352,7 +354,7 @@ int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__AuditEntry *e = entries[i];
 
-		if (e->log_index && is_command_audited(db, e))
+		if (e->log_index && is_command_in_audit_db(db, e))
 			continue;
 		if (e->log_index && strcmp(e->by->host, db->host) != 0)
 			run_sql_with_message(
@@ -365,7 +367,8 @@ int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t
 	return commit_audit_transaction(db, err);
 }
 
-int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n, struct err *err)
+int audit_db_append_pending_commands(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n,
+				     struct err *err)
 {
 	Gantry__AuditPage *waiting = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	sqlite3_stmt *s;
@@ -373,7 +376,7 @@ int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *
 	begin_audit_transaction(db);
 	s = PREPARE(db, "SELECT entry FROM waiting ORDER BY log_index LIMIT ?", LIMIT_AUDIT_LOG_QUEUE);
 	while (audit_db_next_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_column_entry(s, 0, NULL);
+		Gantry__AuditEntry *e = audit_db_entry_from_column(s, 0, NULL);
 
 		if (e && e->by && (e->log_index <= overdue || !pb_strings_contain(replied, n, e->by->host)))
 			PB_APPEND(waiting, entries, e);
@@ -399,12 +402,12 @@ int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err)
 	read_audit_chain_heads(db, &all->heads, &all->n_heads);
 	for (size_t i = 0; now_ms > keep_ms && i < all->n_heads; i++) {
 		const Gantry__AuditHead *h = all->heads[i];
-		uint64_t young = audit_db__run(
+		uint64_t young = audit_db__exec_statement(
 			db, PREPARE(db, "SELECT number FROM entries WHERE chain = ? AND +time_ms >= ? ORDER BY number",
 				    h->chain, now_ms - keep_ms));
 
-		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ? AND number < ?", h->chain,
-					  young ? young - 1 : h->number));
+		audit_db__exec_statement(db, PREPARE(db, "DELETE FROM entries WHERE chain = ? AND number < ?", h->chain,
+						     young ? young - 1 : h->number));
 	}
 	gantry__audit_fetch__free_unpacked(all, NULL);
 	return commit_audit_transaction(db, err);
@@ -421,14 +424,15 @@ static bool has_audit_chain_diverged(struct audit_db *db, const Gantry__AuditHea
 	bool found = audit_db_next_row(db, s);
 
 	if (found)
-		gantry__audit_entry__free_unpacked(audit_db_column_entry(s, 0, hash), NULL);
+		gantry__audit_entry__free_unpacked(audit_db_entry_from_column(s, 0, hash), NULL);
 	sqlite3_reset(s);
 	return found && strcmp(hash, head->hash) != 0;
 }
 
 static void export_audit_entry(Gantry__AuditFetched *ret, struct buf *packed)
 {
-	ret->entries = mem_realloc(ret->entries, mem_grow_array(ret->n_entries + 1) * sizeof(*ret->entries));
+	ret->entries =
+		mem_realloc(ret->entries, mem_round_up_array_capacity(ret->n_entries + 1) * sizeof(*ret->entries));
 	ret->entries[ret->n_entries++] = (ProtobufCBinaryData){.data = packed->data, .len = packed->len};
 	*packed = (struct buf){0};
 }
@@ -444,7 +448,7 @@ static void export_audit_chain(struct audit_db *db, const Gantry__AuditHead *hea
 	bool linked = true;
 
 	while (linked && !ret->more && audit_db_next_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_column_entry(s, 0, hash);
+		Gantry__AuditEntry *e = audit_db_entry_from_column(s, 0, hash);
 
 		linked = e && (!held.len || strcmp(e->previous, held_hash) == 0);
 		gantry__audit_entry__free_unpacked(e, NULL);
@@ -465,7 +469,8 @@ static void export_audit_chain(struct audit_db *db, const Gantry__AuditHead *hea
 	sqlite3_reset(s);
 }
 
-int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret, struct err *err)
+int audit_db_export_missing_entries(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret,
+				    struct err *err)
 {
 	size_t bytes = 0;
 
@@ -487,8 +492,8 @@ int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gant
 
 /* Another host cannot know more of this host's chain than this host, unless a file was changed or replaced. Appending
  * to that chain would make entries that the others refuse. So this host begins a new one, and notes the reason. */
-static void check_own_audit_chain(struct audit_db *db, const char *from, const Gantry__AuditFetched *given,
-				  uint64_t now_ms)
+static void restart_own_chain_if_diverged(struct audit_db *db, const char *from, const Gantry__AuditFetched *given,
+					  uint64_t now_ms)
 {
 	Gantry__AuditHead *own = own_audit_chain_head(db);
 
@@ -515,12 +520,12 @@ static void check_own_audit_chain(struct audit_db *db, const char *from, const G
 	gantry__audit_head__free_unpacked(own, NULL);
 }
 
-int audit_db_check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetch *request, uint64_t now_ms,
-			     struct err *err)
+int audit_db_restart_chain_if_diverged(struct audit_db *db, const char *from, const Gantry__AuditFetch *request,
+				       uint64_t now_ms, struct err *err)
 {
 	begin_audit_transaction(db);
-	check_own_audit_chain(db, from, &(Gantry__AuditFetched){.heads = request->heads, .n_heads = request->n_heads},
-			      now_ms);
+	restart_own_chain_if_diverged(
+		db, from, &(Gantry__AuditFetched){.heads = request->heads, .n_heads = request->n_heads}, now_ms);
 	return commit_audit_transaction(db, err);
 }
 
@@ -537,9 +542,9 @@ static bool import_audit_entry(struct audit_db *db, const ProtobufCBinaryData *p
 	known = e->number <= head->number;
 	follows = e->number == head->number + 1 && strcmp(e->previous, head->hash) == 0;
 	/* The other host has deleted what is between. */
-	begins = e->number > head->number + 1 && audit_db__may_be_first(e, now_ms);
+	begins = e->number > head->number + 1 && audit_db__is_valid_chain_start(e, now_ms);
 	if (begins)
-		audit_db__run(db, PREPARE(db, "DELETE FROM entries WHERE chain = ?", e->chain));
+		audit_db__exec_statement(db, PREPARE(db, "DELETE FROM entries WHERE chain = ?", e->chain));
 	if (follows || begins)
 		store_audit_entry(db, e, packed->data, packed->len, false);
 	gantry__audit_head__free_unpacked(head, NULL);
@@ -553,7 +558,7 @@ int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched 
 	begin_audit_transaction(db);
 	if (given->n_entries)
 		check_audit_free_space(db);
-	check_own_audit_chain(db, from, given, now_ms);
+	restart_own_chain_if_diverged(db, from, given, now_ms);
 	given->more = given->more && given->n_entries;
 	for (size_t i = 0; i < given->n_entries; i++)
 		if (!import_audit_entry(db, &given->entries[i], now_ms))
@@ -563,10 +568,10 @@ int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched 
 		Gantry__AuditHead *ours = find_audit_chain_head(db, theirs->chain);
 
 		if (ours->number < theirs->number || has_audit_chain_diverged(db, theirs))
-			audit_db_note(&given->faults, &given->n_faults,
-				      "%s and %s do not have the same entries of %.64s (chain %" PRIu64
-				      "): one of the two files was changed",
-				      db->host, from, theirs->writer, theirs->chain);
+			append_unique_audit_finding(&given->faults, &given->n_faults,
+						    "%s and %s do not have the same entries of %.64s (chain %" PRIu64
+						    "): one of the two files was changed",
+						    db->host, from, theirs->writer, theirs->chain);
 		gantry__audit_head__free_unpacked(ours, NULL);
 	}
 	return commit_audit_transaction(db, err);
@@ -604,11 +609,11 @@ static bool is_same_audited_command(const Gantry__AuditEntry *a, const Gantry__A
 }
 
 /* Adds a note that the audit log has made about itself to a list. */
-static void add_audit_note(char ***list, size_t *n, const Gantry__AuditEntry *e)
+static void list_internal_audit_entry(char ***list, size_t *n, const Gantry__AuditEntry *e)
 {
 	_cleanup_free_ char *time = utc_to_string(e->time_ms);
 
-	audit_db_note(list, n, "%s noted at %s: %s", e->writer, time, e->reason);
+	append_unique_audit_finding(list, n, "%s noted at %s: %s", e->writer, time, e->reason);
 }
 
 /* The key limits the beginning of the range, and only one time its end, so that SQLite seeks to the key. */
@@ -642,7 +647,7 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 		return err_set_status(err, EINVAL, STATUS(USAGE), "'after' must be the 'next' of the page before");
 	s = select_audit_range(db, q, *q->after ? key : NULL);
 	while (audit_db_next_row(db, s)) {
-		Gantry__AuditEntry *e = audit_db_column_entry(s, KEY_PARTS, NULL);
+		Gantry__AuditEntry *e = audit_db_entry_from_column(s, KEY_PARTS, NULL);
 		bool again = e && before && is_same_audited_command(e, before);
 
 		gantry__audit_entry__free_unpacked(before, NULL);
@@ -657,10 +662,11 @@ int audit_db_query(struct audit_db *db, const Gantry__AuditQuery *q, Gantry__Aud
 		for (int i = 0; i < KEY_PARTS; i++)
 			key[i] = (uint64_t)sqlite3_column_int64(s, i);
 		if (!e)
-			audit_db_note(&ret->missing, &ret->n_missing,
-				      "%s has entries that cannot be read; see 'clusterctl audit verify'", db->host);
+			append_unique_audit_finding(&ret->missing, &ret->n_missing,
+						    "%s has entries that cannot be read; see 'clusterctl audit verify'",
+						    db->host);
 		else if (!e->by)
-			add_audit_note(&ret->missing, &ret->n_missing, e);
+			list_internal_audit_entry(&ret->missing, &ret->n_missing, e);
 		if (e && !again && audit_entry_matches_query(q, e)) {
 			bytes += (size_t)sqlite3_column_bytes(s, KEY_PARTS);
 			PB_APPEND(ret, entries, pb_clone(e));
@@ -681,14 +687,14 @@ struct check {
 	bool has_hash;
 };
 
-static void report_audit_fault(struct check *c, const Gantry__AuditHead *head, uint64_t from, uint64_t to,
-			       const char *what)
+static void report_audit_integrity_fault(struct check *c, const Gantry__AuditHead *head, uint64_t from, uint64_t to,
+					 const char *what)
 {
 	_cleanup_free_ char *which = from == to ? str_printf("entry %" PRIu64, from)
 						: str_printf("entries %" PRIu64 " to %" PRIu64, from, to);
 
-	audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s of %.64s (chain %" PRIu64 ") %s %s", c->db->host,
-		      which, head->writer, head->chain, from == to ? "was" : "were", what);
+	append_unique_audit_finding(&c->ret->faults, &c->ret->n_faults, "on %s: %s of %.64s (chain %" PRIu64 ") %s %s",
+				    c->db->host, which, head->writer, head->chain, from == to ? "was" : "were", what);
 }
 
 /* Queries rely on the columns, which no hash covers. */
@@ -707,17 +713,17 @@ static void verify_audit_chain(struct check *c, const Gantry__AuditHead *head)
 	uint64_t last = 0;
 
 	while (audit_db_next_row(c->db, s)) {
-		Gantry__AuditEntry *e = audit_db_column_entry(s, 3, hash);
+		Gantry__AuditEntry *e = audit_db_entry_from_column(s, 3, hash);
 		uint64_t number = (uint64_t)sqlite3_column_int64(s, 0);
 
 		if (!audit_entry_matches_row(e, head, s))
-			report_audit_fault(c, head, number, number, "changed");
-		else if (number > last + 1 && (last || !audit_db__may_be_first(e, c->now_ms)))
-			report_audit_fault(c, head, last + 1, number - 1, "removed");
+			report_audit_integrity_fault(c, head, number, number, "changed");
+		else if (number > last + 1 && (last || !audit_db__is_valid_chain_start(e, c->now_ms)))
+			report_audit_integrity_fault(c, head, last + 1, number - 1, "removed");
 		else if (last && strcmp(e->previous, last_hash) != 0)
-			report_audit_fault(c, head, last, last, "changed");
+			report_audit_integrity_fault(c, head, last, last, "changed");
 		if (e && !e->by && e->time_ms >= c->request->since_ms)
-			add_audit_note(&c->ret->faults, &c->ret->n_faults, e);
+			list_internal_audit_entry(&c->ret->faults, &c->ret->n_faults, e);
 		c->has_hash |= strcmp(hash, c->request->hash) == 0;
 		c->ret->entries++;
 		last = number;
@@ -726,27 +732,28 @@ static void verify_audit_chain(struct check *c, const Gantry__AuditHead *head)
 	}
 	sqlite3_reset(s);
 	if (last < head->number)
-		report_audit_fault(c, head, last + 1, head->number, "removed");
+		report_audit_integrity_fault(c, head, last + 1, head->number, "removed");
 	else if (last > head->number)
-		report_audit_fault(c, head, head->number + 1, last, "added");
+		report_audit_integrity_fault(c, head, head->number + 1, last, "added");
 	else if (strcmp(last_hash, head->hash) != 0)
-		report_audit_fault(c, head, last, last, "changed");
+		report_audit_integrity_fault(c, head, last, last, "changed");
 }
 
 /* A damaged index could hide entries from queries. */
 static void check_audit_db_integrity(struct check *c)
 {
 	struct audit_db *db = c->db;
-	sqlite3_stmt *s = audit_db__prepare(db, "PRAGMA integrity_check(1)", NULL, 0);
+	sqlite3_stmt *s = audit_db__prepare_statement(db, "PRAGMA integrity_check(1)", NULL, 0);
 	const char *text = audit_db_next_row(db, s) ? (const char *)sqlite3_column_text(s, 0) : NULL;
 	int moved = 0;
 
 	if (text && strcmp(text, "ok") != 0)
-		audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s is corrupt", db->host, db->path);
+		append_unique_audit_finding(&c->ret->faults, &c->ret->n_faults, "on %s: %s is corrupt", db->host,
+					    db->path);
 	sqlite3_reset(s);
 	if (sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_HAS_MOVED, &moved) == SQLITE_OK && moved)
-		audit_db_note(&c->ret->faults, &c->ret->n_faults, "on %s: %s was deleted or replaced while in use",
-			      db->host, db->path);
+		append_unique_audit_finding(&c->ret->faults, &c->ret->n_faults,
+					    "on %s: %s was deleted or replaced while in use", db->host, db->path);
 }
 
 int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *request, uint64_t now_ms,
@@ -759,11 +766,14 @@ int audit_db_verify(struct audit_db *db, const Gantry__AuditVerify *request, uin
 	read_audit_chain_heads(db, &ret->chains, &ret->n_chains);
 	for (size_t i = 0; i < ret->n_chains && !db->rc; i++)
 		verify_audit_chain(&c, ret->chains[i]);
-	if (audit_db__run(db, audit_db__prepare(db, "SELECT count(*) FROM entries", NULL, 0)) > ret->entries)
-		audit_db_note(&ret->faults, &ret->n_faults, "on %s: some entries belong to no chain", db->host);
+	if (audit_db__exec_statement(db, audit_db__prepare_statement(db, "SELECT count(*) FROM entries", NULL, 0)) >
+	    ret->entries)
+		append_unique_audit_finding(&ret->faults, &ret->n_faults, "on %s: some entries belong to no chain",
+					    db->host);
 	if (*request->hash && !c.has_hash)
-		audit_db_note(&ret->faults, &ret->n_faults,
-			      "no entry has this hash: it was changed or removed, or it is older than %d days",
-			      LIMIT_AUDIT_LOG_DAYS);
+		append_unique_audit_finding(
+			&ret->faults, &ret->n_faults,
+			"no entry has this hash: it was changed or removed, or it is older than %d days",
+			LIMIT_AUDIT_LOG_DAYS);
 	return audit_db_take_error(db, err);
 }

@@ -24,18 +24,20 @@ void audit_db_close(struct audit_db *db);
  * received waits for that host's entry. */
 int audit_db_add(struct audit_db *db, Gantry__AuditEntry *const *entries, size_t n, struct err *err);
 /* Appends the waiting commands up to the log index `overdue`, and those of all hosts that have not answered. */
-int audit_db_append_waiting(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n, struct err *err);
+int audit_db_append_pending_commands(struct audit_db *db, uint64_t overdue, char *const *replied, size_t n,
+				     struct err *err);
 /* Deletes entries after LIMIT_AUDIT_LOG_DAYS. */
 int audit_db_expire(struct audit_db *db, uint64_t now_ms, struct err *err);
 /* Appends the heads of all chains to ret. *ret_waiting: the log index of the oldest command that waits; 0: none. */
 int audit_db_chain_heads(struct audit_db *db, Gantry__AuditFetch *ret, uint64_t *ret_waiting, struct err *err);
 
 /* Fills in what another host lacks, up to LIMIT_API_PAGE_BYTES. Passes on no entry that was changed. */
-int audit_db_export(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret, struct err *err);
+int audit_db_export_missing_entries(struct audit_db *db, const Gantry__AuditFetch *request, Gantry__AuditFetched *ret,
+				    struct err *err);
 /* For a worker, which takes nothing: begins a new chain if the heads of the asking host show that this file was
  * changed. */
-int audit_db_check_own_chain(struct audit_db *db, const char *from, const Gantry__AuditFetch *request, uint64_t now_ms,
-			     struct err *err);
+int audit_db_restart_chain_if_diverged(struct audit_db *db, const char *from, const Gantry__AuditFetch *request,
+				       uint64_t now_ms, struct err *err);
 /* Stores the entries that continue the chains here, and appends to given->faults where host `from` disagrees with this
  * one. Clears given->more if asking again would not help. */
 int audit_db_import(struct audit_db *db, const char *from, Gantry__AuditFetched *given, uint64_t now_ms,

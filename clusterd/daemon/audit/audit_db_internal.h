@@ -30,15 +30,15 @@ struct audit_db {
 
 /* Returns the statement of this string literal, with the numbers bound to ?1, ?2..., or NULL after an error. The caller
  * resets it (sqlite3_reset()) before the same literal is used again; the file owns it. */
-sqlite3_stmt *audit_db__prepare(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n);
+sqlite3_stmt *audit_db__prepare_statement(struct audit_db *db, const char *sql, const uint64_t *numbers, size_t n);
 #define PREPARE(db, sql, ...)                                                                                          \
-	audit_db__prepare(db, sql, (const uint64_t[]){__VA_ARGS__},                                                    \
-			  sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
+	audit_db__prepare_statement(db, sql, (const uint64_t[]){__VA_ARGS__},                                          \
+				    sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
 /* Executes and resets the statement. Returns the first value of its result, or 0. */
-uint64_t audit_db__run(struct audit_db *db, sqlite3_stmt *s);
+uint64_t audit_db__exec_statement(struct audit_db *db, sqlite3_stmt *s);
 
 /* Returns whether the entries before this one may have been deleted. The clocks of the hosts may differ by a day. */
-static inline bool audit_db__may_be_first(const Gantry__AuditEntry *e, uint64_t now_ms)
+static inline bool audit_db__is_valid_chain_start(const Gantry__AuditEntry *e, uint64_t now_ms)
 {
 	return e->number == 1 || e->time_ms + (LIMIT_AUDIT_LOG_DAYS - 1) * DAY_MS < now_ms;
 }

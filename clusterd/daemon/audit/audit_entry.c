@@ -61,37 +61,39 @@ static const ProtobufCMessage *message_oneof_body(const ProtobufCMessage *m, uns
 }
 
 /* Returns the value of a field that is neither repeated nor in a oneof, or NULL. */
-static const void *get_pointer_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f, ProtobufCType type)
+static const void *get_protobuf_pointer_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
+					      ProtobufCType type)
 {
 	if (!f || f->type != type || f->label == PROTOBUF_C_LABEL_REPEATED || (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
 		return NULL;
 	return *(const void *const *)((const char *)m + f->offset);
 }
 
-static const char *get_string_field(const ProtobufCMessage *m, const char *field)
+static const char *get_protobuf_string_field(const ProtobufCMessage *m, const char *field)
 {
-	const char *text = get_pointer_field(m, protobuf_c_message_descriptor_get_field_by_name(m->descriptor, field),
-					     PROTOBUF_C_TYPE_STRING);
+	const char *text = get_protobuf_pointer_field(
+		m, protobuf_c_message_descriptor_get_field_by_name(m->descriptor, field), PROTOBUF_C_TYPE_STRING);
 
 	return text ? text : "";
 }
 
 /* Finds the name by the usual names of fields, in the message or in one that it contains. Returns NULL without one. */
-static char *find_name_field(const ProtobufCMessage *m)
+static char *find_protobuf_name_field(const ProtobufCMessage *m)
 {
 	static const char *const fields[] = {"name", "user", "who", "host", "repository", "image"};
 	char *name = NULL;
 
-	if (*get_string_field(m, "pool") && *get_string_field(m, "name"))
-		return str_printf("%s/%s", get_string_field(m, "pool"), get_string_field(m, "name"));
-	for (size_t i = 0; !name && i < m->descriptor->n_fields && !*get_string_field(m, "name"); i++) {
+	if (*get_protobuf_string_field(m, "pool") && *get_protobuf_string_field(m, "name"))
+		return str_printf("%s/%s", get_protobuf_string_field(m, "pool"), get_protobuf_string_field(m, "name"));
+	for (size_t i = 0; !name && i < m->descriptor->n_fields && !*get_protobuf_string_field(m, "name"); i++) {
 		const ProtobufCMessage *inner =
-			get_pointer_field(m, &m->descriptor->fields[i], PROTOBUF_C_TYPE_MESSAGE);
+			get_protobuf_pointer_field(m, &m->descriptor->fields[i], PROTOBUF_C_TYPE_MESSAGE);
 
-		name = inner ? find_name_field(inner) : NULL;
+		name = inner ? find_protobuf_name_field(inner) : NULL;
 	}
 	for (size_t i = 0; !name && i < ARRAY_SIZE(fields); i++)
-		name = *get_string_field(m, fields[i]) ? str_dup(get_string_field(m, fields[i])) : NULL;
+		name = *get_protobuf_string_field(m, fields[i]) ? str_dup(get_protobuf_string_field(m, fields[i]))
+								: NULL;
 	return name;
 }
 
@@ -99,22 +101,22 @@ static char *audit_object_name(const struct model *m, const char *domain, const 
 {
 	const Gantry__Domain *d = domain && *domain ? model_domain(m, domain) : NULL;
 	_cleanup_free_ char *name = domain && *domain ? str_dup(d ? d->spec->name : domain)
-				    : body	      ? find_name_field(body)
+				    : body	      ? find_protobuf_name_field(body)
 						      : NULL;
 
 	return sanitize_audit_text(name ? name : "", 2 * LIMIT_NAME_CHARS + 1);
 }
 
-char *audit_entry_object(const struct model *m, const Gantry__Command *command)
+char *audit_entry_command_target(const struct model *m, const Gantry__Command *command)
 {
 	struct access_object on = {0};
 	const Gantry__Task *task;
 	const char *action;
 
-	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_ADD)
-		return sanitize_audit_text(command->factor_add->user, LIMIT_NAME_CHARS);
-	if (command->body_case == GANTRY__COMMAND__BODY_FACTOR_DELETE)
-		return sanitize_audit_text(command->factor_delete->user, LIMIT_NAME_CHARS);
+	if (command->body_case == GANTRY__COMMAND__BODY_SECOND_FACTOR_CREATE)
+		return sanitize_audit_text(command->second_factor_create->user, LIMIT_NAME_CHARS);
+	if (command->body_case == GANTRY__COMMAND__BODY_SECOND_FACTOR_DELETE)
+		return sanitize_audit_text(command->second_factor_delete->user, LIMIT_NAME_CHARS);
 	/* Its domain is only where the role applies. */
 	if (command->body_case != GANTRY__COMMAND__BODY_GRANT_SET)
 		access_right_for_command(command, &on);
@@ -129,7 +131,7 @@ char *audit_entry_object(const struct model *m, const Gantry__Command *command)
 
 /* Removes what may be a secret in a field that is not marked: the values of the parameters of fence devices, and a
  * server's URL with a user or a path, which the model will refuse. */
-static void drop_unmarked_secrets(json_t *json)
+static void redact_possible_secret_fields(json_t *json)
 {
 	const char *scheme_end = strstr(json_string_value(json_object_get(json, "server")) ?: "", "://");
 	json_t *value;
@@ -141,9 +143,9 @@ static void drop_unmarked_secrets(json_t *json)
 	json_array_foreach (json_object_get(json, "params"), i, value)
 		json_object_del(value, "value");
 	json_array_foreach (json, i, value)
-		drop_unmarked_secrets(value);
+		redact_possible_secret_fields(value);
 	json_object_foreach (json, key, value)
-		drop_unmarked_secrets(value);
+		redact_possible_secret_fields(value);
 }
 
 static void set_audit_details(Gantry__AuditEntry *e, const ProtobufCMessage *body)
@@ -154,11 +156,11 @@ static void set_audit_details(Gantry__AuditEntry *e, const ProtobufCMessage *bod
 
 	secrets_redact(shown);
 	json = pbjson_from_message(shown, false);
-	drop_unmarked_secrets(json);
+	redact_possible_secret_fields(json);
 	/* What users type into a guest, or hand to it, is often a password. */
 	if (body->descriptor == &gantry__domain_act__descriptor)
 		json_object_del(json, "keys");
-	if (body->descriptor == &gantry__cmd_data_set__descriptor)
+	if (body->descriptor == &gantry__cmd_xenstore_data_set__descriptor)
 		json_object_del(json, "value");
 	text = json_object_size(json) ? json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII) : NULL;
 	set_audit_text(&e->details, text ? text : "", LIMIT_AUDIT_LOG_TEXT_CHARS);
@@ -168,7 +170,7 @@ static void set_audit_details(Gantry__AuditEntry *e, const ProtobufCMessage *bod
 
 /* ---- commands */
 
-static const char *audit_action_of_goal(const Gantry__CmdDomainGoal *c)
+static const char *audit_action_of_domain_goal(const Gantry__CmdDomainGoal *c)
 {
 	if (c->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
 		return strcmp(c->how, "destroy") == 0 ? "domain_destroy" : "domain_shutdown";
@@ -176,16 +178,16 @@ static const char *audit_action_of_goal(const Gantry__CmdDomainGoal *c)
 }
 
 /* Returns the user's word for a command that serves several purposes, or NULL. */
-static const char *audit_action_of_command(const Gantry__Command *c)
+static const char *audit_action_alias_of_command(const Gantry__Command *c)
 {
 	switch (c->body_case) {
 	case GANTRY__COMMAND__BODY_DOMAIN_GOAL:
-		return audit_action_of_goal(c->domain_goal);
+		return audit_action_of_domain_goal(c->domain_goal);
 	case GANTRY__COMMAND__BODY_GRANT_SET:
 		return c->grant_set->take ? "revoke" : "grant";
-	case GANTRY__COMMAND__BODY_TOKEN_ADD:
-		return c->token_add->token && c->token_add->token->session &&
-				       strcmp(c->token_add->token->name, c->by->token) == 0
+	case GANTRY__COMMAND__BODY_TOKEN_CREATE:
+		return c->token_create->token && c->token_create->token->session &&
+				       strcmp(c->token_create->token->name, c->by->token) == 0
 			       ? "login"
 			       : NULL;
 	case GANTRY__COMMAND__BODY_TOKEN_DELETE:
@@ -198,19 +200,19 @@ static const char *audit_action_of_command(const Gantry__Command *c)
 }
 
 /* The token of a session is in `by`. */
-static bool is_session_command(const char *action)
+static bool is_login_session_command(const char *action)
 {
 	return action && strncmp(action, "log", 3) == 0;
 }
 
 Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command)
 {
-	const char *name, *action = audit_action_of_command(command);
+	const char *name, *action = audit_action_alias_of_command(command);
 	Gantry__AuditEntry *e;
 
 	message_oneof_body(&command->base, command->body_case, &name);
 	e = audit_entry_new(command->by, action ? action : name, command->time_ms);
-	if (!is_session_command(action))
+	if (!is_login_session_command(action))
 		pb_set_string(&e->object, command->object);
 	return e;
 }
@@ -220,7 +222,7 @@ void audit_entry_add_details(Gantry__AuditEntry *e, const Gantry__Command *comma
 	const char *name;
 	const ProtobufCMessage *body = message_oneof_body(&command->base, command->body_case, &name);
 
-	if (body && !is_session_command(audit_action_of_command(command)) &&
+	if (body && !is_login_session_command(audit_action_alias_of_command(command)) &&
 	    protobuf_c_message_get_packed_size(body) <= LIMIT_CLOG_COMMAND_BYTES)
 		set_audit_details(e, body);
 }
@@ -272,7 +274,7 @@ static char *audit_action_of_request(const Gantry__CtlMessage *m)
 
 /* Returns the action of the command that clusterd makes of a request, or NULL. The request itself is only recorded if
  * it is refused. */
-static const char *derived_command_action(const Gantry__CtlMessage *m)
+static const char *audit_action_of_derived_command(const Gantry__CtlMessage *m)
 {
 	switch (m->body_case) {
 	case GANTRY__CTL_MESSAGE__BODY_USER_ADD:
@@ -281,15 +283,16 @@ static const char *derived_command_action(const Gantry__CtlMessage *m)
 		return "user_set";
 	case GANTRY__CTL_MESSAGE__BODY_TOKEN_MAKE:
 	case GANTRY__CTL_MESSAGE__BODY_OWN_TOKEN:
-		return "token_add";
+		return "token_create";
 	case GANTRY__CTL_MESSAGE__BODY_PEER_ALLOW_TOKEN:
-		return "peer_allow";
+		return "peer_cluster_allow";
 	case GANTRY__CTL_MESSAGE__BODY_EXPORT_BEGIN:
 		return "volume_export";
 	case GANTRY__CTL_MESSAGE__BODY_FACTORS:
 		if (m->factors->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_LIST)
 			return NULL;
-		return m->factors->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE ? "factor_delete" : "factor_add";
+		return m->factors->verb == GANTRY__FACTOR_VERB__FACTOR_VERB_DELETE ? "second_factor_delete"
+										   : "second_factor_create";
 	default:
 		return NULL;
 	}
@@ -299,11 +302,13 @@ static char *audit_object_of_request(const struct model *m, const Gantry__Actor 
 {
 	if (body->descriptor == &gantry__ctl_factors__descriptor ||
 	    body->descriptor == &gantry__ctl_own_password__descriptor)
-		return sanitize_audit_text(*get_string_field(body, "user") ? get_string_field(body, "user") : by->user,
-					   LIMIT_NAME_CHARS);
+		return sanitize_audit_text(
+			*get_protobuf_string_field(body, "user") ? get_protobuf_string_field(body, "user") : by->user,
+			LIMIT_NAME_CHARS);
 	return audit_object_name(m,
-				 *get_string_field(body, "domain") ? get_string_field(body, "domain")
-								   : get_string_field(body, "secrets_of"),
+				 *get_protobuf_string_field(body, "domain")
+					 ? get_protobuf_string_field(body, "domain")
+					 : get_protobuf_string_field(body, "secrets_of"),
 				 body);
 }
 
@@ -318,7 +323,7 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 					   const Gantry__CtlMessage *request, uint64_t time_ms)
 {
 	_cleanup_free_ char *due = audit_action_of_request(request), *object = NULL;
-	const char *name, *action = due ? due : derived_command_action(request);
+	const char *name, *action = due ? due : audit_action_of_derived_command(request);
 	const ProtobufCMessage *body = message_oneof_body(&request->base, request->body_case, &name);
 	Gantry__AuditEntry *e;
 
@@ -326,7 +331,7 @@ Gantry__AuditEntry *audit_entry_of_request(const struct model *m, const Gantry__
 		Gantry__Command command = *request->propose->command;
 
 		command.by = (Gantry__Actor *)by;
-		command.object = object = audit_entry_object(m, &command);
+		command.object = object = audit_entry_command_target(m, &command);
 		command.time_ms = time_ms;
 		e = audit_entry_of_command(&command);
 		/* Describing a command costs the loop ten times as much as reading it, which strangers must not cause.

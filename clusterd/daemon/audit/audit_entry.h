@@ -10,7 +10,7 @@ Gantry__AuditEntry *audit_entry_new(const Gantry__Actor *by, const char *action,
 /* Sets the outcome that belongs to the status, and the reason unless it is OK. */
 void audit_entry_set_outcome(Gantry__AuditEntry *e, Gantry__Status status, const char *reason);
 /* Returns the name of what the command is about, or "". */
-char *audit_entry_object(const struct model *m, const Gantry__Command *command);
+char *audit_entry_command_target(const struct model *m, const Gantry__Command *command);
 /* Uses the command's `by`, `object` and `time_ms`, so that all hosts derive the same entry. It has no details yet. */
 Gantry__AuditEntry *audit_entry_of_command(const Gantry__Command *command);
 /* Adds the details, unless the command is too large for the log. Any thread may call this. */

@@ -12,11 +12,11 @@
 #include "lib/base/log.h"
 #include "lib/pb/pb.h"
 
-#define GATHER_MS 200 /* entries share a transaction, because the replicated log needs the same disk */
-#define TIDY_MS 60000
-#define EXPIRE_TIDIES 60 /* not at the start, when the clock may still be wrong */
-#define LATER_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
-#define KINDS 8		 /* of refusals: see audit_rate_limit_class() */
+#define BATCH_DELAY_MS 200 /* entries share a transaction, because the replicated log needs the same disk */
+#define CLEANUP_MS 60000
+#define CLEANUPS_PER_EXPIRY 60		/* not at the start, when the clock may still be wrong */
+#define DEFERRED_DETAILS_MAX_BYTES 2048 /* a larger command is described at once, so that the queue stays small */
+#define KINDS 8				/* of refusals: see audit_rate_limit_class() */
 
 struct job {
 	struct job *next;
@@ -26,8 +26,8 @@ struct job {
 };
 
 /* A command whose entry is in the queue. The worker adds the details, which cost more than applying the command. */
-struct undescribed {
-	struct undescribed *next;
+struct pending_details {
+	struct pending_details *next;
 	Gantry__Command *command;
 	Gantry__AuditEntry *entry;
 };
@@ -39,9 +39,9 @@ struct refusals {
 };
 
 /* What the worker does in one turn. The loop does not touch it meanwhile. */
-struct turn {
+struct write_batch {
 	Gantry__AuditPage *batch;
-	struct undescribed *undescribed;
+	struct pending_details *undescribed;
 	uint64_t lost; /* to be noted before the batch */
 	struct job *job;
 	int write_rc, job_rc, syslog_rc;
@@ -55,9 +55,9 @@ struct audit_log {
 	struct audit_db *db; /* the worker's; NULL: not open */
 	uv_work_t work;
 	bool busy;
-	struct turn turn;
+	struct write_batch turn;
 	Gantry__AuditPage *queue;
-	struct undescribed *undescribed;
+	struct pending_details *undescribed;
 	struct job *jobs;
 	struct refusals refusals[KINDS];
 	uint64_t lost; /* entries that were not written, and that no entry tells of yet */
@@ -87,9 +87,9 @@ static void on_audit_entry_appended(void *data, const Gantry__AuditEntry *e, con
 	send_audit_entry_to_syslog(log, e, hash);
 }
 
-static void add_audit_entry_details(struct undescribed *list)
+static void add_audit_entry_details(struct pending_details *list)
 {
-	for (struct undescribed *next; list; list = next) {
+	for (struct pending_details *next; list; list = next) {
 		next = list->next;
 		audit_entry_add_details(list->entry, list->command);
 		gantry__command__free_unpacked(list->command, NULL);
@@ -100,7 +100,7 @@ static void add_audit_entry_details(struct undescribed *list)
 static void write_audit_batch(uv_work_t *request)
 {
 	struct audit_log *log = request->data;
-	struct turn *t = &log->turn;
+	struct write_batch *t = &log->turn;
 
 	add_audit_entry_details(TAKE_PTR(t->undescribed));
 	if (!log->db)
@@ -140,7 +140,7 @@ static void count_lost_audit_entries(struct audit_log *log, uint64_t n, const ch
 static void on_audit_batch_written(uv_work_t *request, int status)
 {
 	struct audit_log *log = request->data;
-	struct turn *t = &log->turn;
+	struct write_batch *t = &log->turn;
 
 	if (t->write_rc < 0)
 		count_lost_audit_entries(log, t->batch->n_entries - (t->lost > 0), t->write_err.text);
@@ -171,7 +171,7 @@ static char *describe_lost_audit_entries(const struct audit_log *log)
 
 static void begin_audit_batch(struct audit_log *log)
 {
-	log->turn = (struct turn){.batch = log->queue, .job = log->jobs, .lost = log->lost};
+	log->turn = (struct write_batch){.batch = log->queue, .job = log->jobs, .lost = log->lost};
 	log->turn.undescribed = TAKE_PTR(log->undescribed);
 	log->queue = PB_NEW(Gantry__AuditPage, gantry__audit_page__init);
 	log->jobs = log->jobs ? log->jobs->next : NULL;
@@ -219,7 +219,7 @@ static void schedule_audit_batch(struct audit_log *log)
 	else if (log->on_closed)
 		uv_close((uv_handle_t *)&log->tidy, on_audit_cleanup_timer_closed);
 	else if (log->queue->n_entries && !uv_is_active((uv_handle_t *)&log->gather))
-		uv_timer_start(&log->gather, on_audit_batch_timer, GATHER_MS, 0);
+		uv_timer_start(&log->gather, on_audit_batch_timer, BATCH_DELAY_MS, 0);
 }
 
 void audit_log_queue_job(struct audit_log *log, int (*run)(struct audit_db *db, void *data, struct err *err),
@@ -256,7 +256,7 @@ static size_t audit_rate_limit_class(const Gantry__AuditEntry *e)
 }
 
 /* Records the held refusal if the limit allows it. */
-static void flush_held_audit_refusal(struct audit_log *log, struct refusals *r)
+static void flush_rate_limited_audit_entry(struct audit_log *log, struct refusals *r)
 {
 	uint64_t now_ms = uv_now(log->loop), free_ms = r->free_ms > now_ms ? r->free_ms : now_ms;
 
@@ -277,7 +277,7 @@ void audit_log_add(struct audit_log *log, Gantry__AuditEntry *e)
 	e->omitted = r->held ? r->held->omitted + 1 : 0;
 	gantry__audit_entry__free_unpacked(r->held, NULL);
 	r->held = e;
-	flush_held_audit_refusal(log, r);
+	flush_rate_limited_audit_entry(log, r);
 }
 
 void audit_log_add_command(struct audit_log *log, uint64_t index, const uint8_t *command, size_t len,
@@ -294,10 +294,10 @@ void audit_log_add_command(struct audit_log *log, uint64_t index, const uint8_t 
 		audit_entry_set_outcome(e, result->status, result->text);
 		e->task = result->task_id;
 		e->log_index = index;
-		if (len > LATER_BYTES || log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
+		if (len > DEFERRED_DETAILS_MAX_BYTES || log->queue->n_entries >= LIMIT_AUDIT_LOG_QUEUE) {
 			audit_entry_add_details(e, c);
 		} else {
-			struct undescribed u = {.next = log->undescribed, .command = TAKE_PTR(c), .entry = e};
+			struct pending_details u = {.next = log->undescribed, .command = TAKE_PTR(c), .entry = e};
 
 			log->undescribed = mem_dup(&u, sizeof(u));
 		}
@@ -345,8 +345,8 @@ static void on_audit_cleanup_timer(uv_timer_t *timer)
 	struct audit_log *log = timer->data;
 
 	for (size_t i = 0; i < KINDS; i++)
-		flush_held_audit_refusal(log, &log->refusals[i]);
-	if (++log->tidies % EXPIRE_TIDIES == 0)
+		flush_rate_limited_audit_entry(log, &log->refusals[i]);
+	if (++log->tidies % CLEANUPS_PER_EXPIRY == 0)
 		audit_log_queue_job(log, expire_audit_entries, on_audit_entries_expired, NULL);
 }
 
@@ -361,7 +361,7 @@ struct audit_log *audit_log_new(uv_loop_t *loop, const struct audit_log_options 
 	uv_timer_init(loop, &log->gather);
 	uv_timer_init(loop, &log->tidy);
 	log->work.data = log->gather.data = log->tidy.data = log;
-	uv_timer_start(&log->tidy, on_audit_cleanup_timer, TIDY_MS, TIDY_MS);
+	uv_timer_start(&log->tidy, on_audit_cleanup_timer, CLEANUP_MS, CLEANUP_MS);
 	begin_audit_batch(log); /* reads the heads */
 	return log;
 }

@@ -49,13 +49,13 @@ struct audit_peers {
 	size_t n_news;
 	uint64_t all_ms; /* when all members are asked */
 	uint64_t announced, announced_ms;
-	uint64_t copied;		    /* see audit_peers_mark_fetched(); UINT64_MAX: not since the start */
+	uint64_t copied; /* see audit_peers_mark_own_log_fetched(); UINT64_MAX: not since the start */
 	uint64_t waiting, waiting_since_ms; /* the oldest command that waits */
 	uint64_t applied_then;		    /* the log index at that time */
 	/* the running round */
 	bool running, all, verify;
 	struct waiter *served;
-	uint64_t overdue; /* see audit_db_append_waiting() */
+	uint64_t overdue; /* see audit_db_append_pending_commands() */
 	char **replied;
 	size_t n_replied;
 	struct tls_context *tls;
@@ -96,7 +96,7 @@ static void on_audit_backlog_appended(void *data, int rc, const struct err *err)
 	audit_log_describe_gaps(p->log, &p->found->missing, &p->found->n_missing);
 	gantry__audit_verified__free_unpacked(p->last, NULL);
 	p->last = TAKE_PTR(p->found);
-	pb_strings_set(&p->replied, &p->n_replied, NULL, 0);
+	pb_set_string_array(&p->replied, &p->n_replied, NULL, 0);
 	p->overdue = 0;
 	notify_audit_sync_waiters(TAKE_PTR(p->served), p->on_closed ? NULL : p->last);
 	p->running = false;
@@ -107,10 +107,10 @@ static int append_audit_backlog(struct audit_db *db, void *data, struct err *err
 {
 	const struct audit_peers *p = data;
 
-	return audit_db_append_waiting(db, p->overdue, p->replied, p->n_replied, err);
+	return audit_db_append_pending_commands(db, p->overdue, p->replied, p->n_replied, err);
 }
 
-static void finish_audit_sync_part(struct audit_peers *p)
+static void finish_audit_sync_if_last_fetch(struct audit_peers *p)
 {
 	if (--p->n_open)
 		return;
@@ -152,7 +152,7 @@ static void request_audit_entries(struct fetch *f)
 	rpc_send_message(f->conn, FRAME_CTL, &m.base);
 }
 
-static void note_missing_audit_entries(struct audit_peers *p, const char *host, const char *why)
+static void report_unfetched_audit_entries(struct audit_peers *p, const char *host, const char *why)
 {
 	const Gantry__AuditFetch *have = audit_log_state(p->log)->heads;
 	_cleanup_free_ char *time = NULL, *text = NULL;
@@ -179,7 +179,7 @@ static void finish_audit_fetch(struct fetch *f, const char *why)
 	if (why && !f->worker && p->all_ms > uv_now(p->loop) + RETRY_MS)
 		p->all_ms = uv_now(p->loop) + RETRY_MS;
 	if (why)
-		note_missing_audit_entries(p, f->host, why);
+		report_unfetched_audit_entries(p, f->host, why);
 	else if (p->all)
 		pb_string_append(&p->replied, &p->n_replied, f->host);
 	if (f->conn)
@@ -214,7 +214,7 @@ static void on_audit_entries_imported(void *data, int rc, const struct err *err)
 	else
 		request_audit_entries(p->copying = f);
 	gantry__ctl_message__free_unpacked(TAKE_PTR(f->given), NULL);
-	finish_audit_sync_part(p);
+	finish_audit_sync_if_last_fetch(p);
 }
 
 static void on_audit_fetch_open(struct rpc_conn *conn, void *data)
@@ -251,7 +251,7 @@ static void on_audit_fetch_close(struct rpc_conn *conn, int rc, const struct err
 
 	f->conn = NULL;
 	finish_audit_fetch(f, rc < 0 ? err->text : "it closed the connection");
-	finish_audit_sync_part(f->peers);
+	finish_audit_sync_if_last_fetch(f->peers);
 }
 
 static void begin_audit_fetch(struct audit_peers *p, const Gantry__Host *host)
@@ -276,7 +276,7 @@ static void begin_audit_fetch(struct audit_peers *p, const Gantry__Host *host)
 
 static bool is_worker_host(const struct audit_peers *p)
 {
-	return node_is_worker(cluster_node_core(p->node));
+	return node_is_worker(cluster_node_state_machine(p->node));
 }
 
 static void mark_host_has_audit_entries(struct audit_peers *p, uint32_t node_id, bool urgent)
@@ -300,11 +300,12 @@ static void fetch_audit_from_members(struct audit_peers *p)
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		const Gantry__Host *h = s->hosts[i];
 
-		if (!h->worker && p->n_fetches < LIMIT_MEMBERS && strcmp(h->name, cluster_node_host(p->node)) != 0)
+		if (!h->worker && p->n_fetches < LIMIT_MEMBERS &&
+		    strcmp(h->name, cluster_node_local_host_name(p->node)) != 0)
 			begin_audit_fetch(p, h);
 		else if (h->worker && h->state != GANTRY__HOST_STATE__HOST_STATE_ONLINE &&
 			 p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
-			note_missing_audit_entries(p, h->name, "it is not online");
+			report_unfetched_audit_entries(p, h->name, "it is not online");
 	}
 }
 
@@ -314,7 +315,7 @@ static void fetch_announced_audit_entries(struct audit_peers *p)
 	size_t capacity = p->n_fetches + LIMIT_AUDIT_LOG_WORKERS, left = 0;
 
 	for (size_t i = 0; i < p->n_news; i++) {
-		const Gantry__Host *h = model_host_by_node(cluster_node_model(p->node), p->news[i]);
+		const Gantry__Host *h = model_host_by_node_id(cluster_node_model(p->node), p->news[i]);
 
 		if (!h || (p->all && !h->worker))
 			continue;
@@ -324,12 +325,12 @@ static void fetch_announced_audit_entries(struct audit_peers *p)
 		}
 		p->news[left++] = h->node_id;
 		if (p->all && p->found->n_missing < LIMIT_AUDIT_LOG_FAULTS)
-			note_missing_audit_entries(p, h->name, "they are not copied yet");
+			report_unfetched_audit_entries(p, h->name, "they are not copied yet");
 	}
 	p->n_news = left;
 }
 
-static void begin_audit_sync_round(struct audit_peers *p, bool all)
+static void begin_audit_log_sync_with_hosts(struct audit_peers *p, bool all)
 {
 	p->running = true;
 	p->all = all;
@@ -344,10 +345,10 @@ static void begin_audit_sync_round(struct audit_peers *p, bool all)
 	if (all)
 		fetch_audit_from_members(p);
 	fetch_announced_audit_entries(p);
-	finish_audit_sync_part(p);
+	finish_audit_sync_if_last_fetch(p);
 }
 
-static void on_audit_sync_tick_closed(uv_handle_t *handle)
+static void on_audit_sync_timer_closed(uv_handle_t *handle)
 {
 	struct audit_peers *p = handle->data;
 
@@ -359,9 +360,9 @@ static void advance_audit_sync(struct audit_peers *p)
 	if (p->running || uv_is_closing((uv_handle_t *)&p->tick))
 		return;
 	if (p->on_closed)
-		uv_close((uv_handle_t *)&p->tick, on_audit_sync_tick_closed);
+		uv_close((uv_handle_t *)&p->tick, on_audit_sync_timer_closed);
 	else if (p->waiters || p->n_news)
-		begin_audit_sync_round(p, p->waiters != NULL);
+		begin_audit_log_sync_with_hosts(p, p->waiters != NULL);
 }
 
 /* Members ask each other regularly, but a worker only after its announcement. So that must not get lost. */
@@ -370,7 +371,7 @@ static void announce_new_audit_entries(struct audit_peers *p, const struct audit
 	bool again = is_worker_host(p) && state->heads->n_heads && p->copied != state->appended &&
 		     now_ms - p->announced_ms >= REPEAT_MS;
 
-	if ((state->appended == p->announced && !again) || !node_is_current(cluster_node_core(p->node)))
+	if ((state->appended == p->announced && !again) || !node_is_caught_up(cluster_node_state_machine(p->node)))
 		return;
 	p->announced = state->appended;
 	p->announced_ms = now_ms;
@@ -400,7 +401,7 @@ static void on_audit_sync_tick(uv_timer_t *timer)
 		p->waiting = 0;
 	}
 	if (p->overdue || now_ms >= p->all_ms)
-		begin_audit_sync_round(p, true);
+		begin_audit_log_sync_with_hosts(p, true);
 }
 
 static void on_audit_gossip(void *data, uint32_t sender, uint32_t kind, const uint8_t *bytes, size_t len)
@@ -419,7 +420,7 @@ static void on_audit_membership_change(void *data)
 	((struct audit_peers *)data)->all_ms = 0;
 }
 
-void audit_peers_mark_fetched(struct audit_peers *p, uint64_t appended)
+void audit_peers_mark_own_log_fetched(struct audit_peers *p, uint64_t appended)
 {
 	p->copied = appended;
 }
@@ -441,7 +442,7 @@ void audit_peers_sync(struct audit_peers *p, bool verify, const char *requester,
 	advance_audit_sync(p);
 }
 
-const Gantry__AuditVerified *audit_peers_last_result(const struct audit_peers *p)
+const Gantry__AuditVerified *audit_peers_last_sync_result(const struct audit_peers *p)
 {
 	return p->last;
 }

@@ -139,7 +139,7 @@ int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, 
 	return 0;
 }
 
-int join_tokens_use(struct join_tokens *t, const char *hex, const char *name, struct err *err)
+int join_tokens_bind_to_host(struct join_tokens *t, const char *hex, const char *name, struct err *err)
 {
 	struct join_token *token = find_join_token(t, hex);
 

@@ -36,5 +36,5 @@ int join_tokens_make(struct join_tokens *t, int64_t now, char ret_hex[JOIN_TOKEN
 /* Returns 0, or -EACCES with the reason: the token is unknown, has expired, or was used by another host. */
 int join_tokens_check(struct join_tokens *t, const char *hex, const char *name, int64_t now, struct err *err);
 /* Binds the token to the host. -ENOENT: it no longer exists. Also fails like atomic_file_write(). */
-int join_tokens_use(struct join_tokens *t, const char *hex, const char *name, struct err *err);
+int join_tokens_bind_to_host(struct join_tokens *t, const char *hex, const char *name, struct err *err);
 void join_tokens_free(struct join_tokens *t);

@@ -6,13 +6,13 @@
 #include <string.h>
 
 /* Returns the member, or "" if it is not a text. Borrowed. object may be NULL. */
-static inline const char *json_text(const json_t *object, const char *key)
+static inline const char *get_json_string_field(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key)) ?: "";
 }
 
-/* Returns whether json_text() equals the text. */
-static inline bool json_text_is(const json_t *object, const char *key, const char *text)
+/* Returns whether get_json_string_field() equals the text. */
+static inline bool is_json_string_field_equal(const json_t *object, const char *key, const char *text)
 {
-	return strcmp(json_text(object, key), text) == 0;
+	return strcmp(get_json_string_field(object, key), text) == 0;
 }

@@ -20,7 +20,7 @@ static unsigned count_login_failures(const struct login_limit *l, const char *or
 	return n;
 }
 
-bool login_limit_begin(struct login_limit *l, const char *origin, const char *user, uint64_t now_ms)
+bool login_limit_admit_attempt(struct login_limit *l, const char *origin, const char *user, uint64_t now_ms)
 {
 	struct login_failure *f = &l->list[l->next];
 
@@ -38,7 +38,7 @@ bool login_limit_begin(struct login_limit *l, const char *origin, const char *us
 	return true;
 }
 
-void login_limit_succeeded(struct login_limit *l, const char *origin, const char *user)
+void login_limit_clear_failures(struct login_limit *l, const char *origin, const char *user)
 {
 	for (size_t i = 0; i < LIMIT_LOGIN_RECORDS; i++)
 		if (login_failure_matches(&l->list[i], origin, user))

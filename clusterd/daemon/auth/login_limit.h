@@ -21,8 +21,8 @@ struct login_limit {
 };
 
 /* Returns whether a login of this user from this origin may be checked now. If so, it counts as failed until
- * login_limit_succeeded() is called, because failures are answered late, and attackers may try again without waiting
- * for the answer. now_ms: any clock that never goes back. */
-bool login_limit_begin(struct login_limit *l, const char *origin, const char *user, uint64_t now_ms);
+ * login_limit_clear_failures() is called, because failures are answered late, and attackers may try again without
+ * waiting for the answer. now_ms: any clock that never goes back. */
+bool login_limit_admit_attempt(struct login_limit *l, const char *origin, const char *user, uint64_t now_ms);
 /* Removes the failures of this user from this origin, and no others. */
-void login_limit_succeeded(struct login_limit *l, const char *origin, const char *user);
+void login_limit_clear_failures(struct login_limit *l, const char *origin, const char *user);

@@ -106,9 +106,10 @@ static int fetch_oidc_json(const Gantry__OidcProvider *p, const struct request *
 			       r->url, *detail ? detail : curl_easy_strerror(code));
 	if (r->form && status >= 400 && status < 500)
 		return err_set(err, EACCES, "the OpenID provider refuses the code or the client (%ld %.40s): %.200s",
-			       status, json_text(*ret, "error"),
-			       *json_text(*ret, "error_description") ? json_text(*ret, "error_description")
-								     : "log in again");
+			       status, get_json_string_field(*ret, "error"),
+			       *get_json_string_field(*ret, "error_description")
+				       ? get_json_string_field(*ret, "error_description")
+				       : "log in again");
 	if (status != 200 || !json_is_object(*ret))
 		return err_set(err, EIO,
 			       "the OpenID provider answers at '%.200s' with status %ld instead of a JSON object",
@@ -127,21 +128,21 @@ static int discover_oidc_provider(const Gantry__OidcProvider *p, json_t **ret, s
 		str_printf("%.*s/.well-known/openid-configuration", len - (p->issuer[len - 1] == '/'), p->issuer);
 	int rc = fetch_oidc_json(p, &(struct request){.url = url}, ret, err);
 
-	if (rc == 0 && strcmp(json_text(*ret, "issuer"), p->issuer) != 0)
+	if (rc == 0 && strcmp(get_json_string_field(*ret, "issuer"), p->issuer) != 0)
 		return err_set(err, EIO,
 			       "the OpenID provider calls itself '%.200s': give exactly this to 'clusterctl oidc set'",
-			       json_text(*ret, "issuer"));
+			       get_json_string_field(*ret, "issuer"));
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(needed); i++)
-		if (strncmp(json_text(*ret, needed[i]), "https://", strlen("https://")) != 0)
+		if (strncmp(get_json_string_field(*ret, needed[i]), "https://", strlen("https://")) != 0)
 			rc = err_set(err, EIO, "the OpenID provider has no %s with https", needed[i]);
 	return rc;
 }
 
 static int fetch_oidc_signing_keys(const Gantry__OidcProvider *p, const json_t *config, json_t **ret, struct err *err)
 {
-	int rc = fetch_oidc_json(p, &(struct request){.url = json_text(config, "jwks_uri")}, ret, err);
+	int rc = fetch_oidc_json(p, &(struct request){.url = get_json_string_field(config, "jwks_uri")}, ret, err);
 
-	if (rc == 0 && oidc_token_count_keys(*ret) == 0)
+	if (rc == 0 && oidc_token_count_signing_keys(*ret) == 0)
 		return err_set(err, EIO, "the OpenID provider has no RSA or EC key: give it a signing key");
 	return rc;
 }
@@ -167,7 +168,7 @@ static json_t *begin_oidc_login(const Gantry__OidcJob *job, const json_t *config
 	_cleanup_free_ char *verifier = sha256_base64url("verifier ", job->login->ticket),
 			    *challenge = sha256_base64url("", verifier);
 	_cleanup_free_ char *scopes = str_printf("openid %s", job->provider->scopes), *url = NULL;
-	const char *endpoint = json_text(config, "authorization_endpoint");
+	const char *endpoint = get_json_string_field(config, "authorization_endpoint");
 	struct buf query = {0};
 
 	add_url_parameter(&query, "response_type", "code");
@@ -183,7 +184,7 @@ static json_t *begin_oidc_login(const Gantry__OidcJob *job, const json_t *config
 	return json_pack("{s:s, s:s}", "url", url, "state", state);
 }
 
-static bool supports_basic_auth(const json_t *config)
+static bool oidc_supports_basic_auth(const json_t *config)
 {
 	const json_t *methods = json_object_get(config, "token_endpoint_auth_methods_supported"), *one;
 	size_t i;
@@ -194,11 +195,11 @@ static bool supports_basic_auth(const json_t *config)
 	return json_array_size(methods) == 0;
 }
 
-static int redeem_auth_code(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
+static int redeem_oidc_auth_code(const Gantry__OidcJob *job, const json_t *config, json_t **ret, struct err *err)
 {
 	const Gantry__OidcProvider *p = job->provider;
-	struct request r = {.url = json_text(config, "token_endpoint"),
-			    .basic = *p->client_secret && supports_basic_auth(config)};
+	struct request r = {.url = get_json_string_field(config, "token_endpoint"),
+			    .basic = *p->client_secret && oidc_supports_basic_auth(config)};
 	_cleanup_free_ char *verifier = sha256_base64url("verifier ", job->login->ticket);
 	struct buf form = {0};
 	int rc;
@@ -218,18 +219,18 @@ static int redeem_auth_code(const Gantry__OidcJob *job, const json_t *config, js
 }
 
 /* Some providers leave name and groups out of the ID token, and tell them only at their UserInfo endpoint. */
-static int fetch_userinfo(const Gantry__OidcProvider *p, const json_t *config, const json_t *tokens, json_t *claims,
-			  struct err *err)
+static int fetch_oidc_userinfo(const Gantry__OidcProvider *p, const json_t *config, const json_t *tokens,
+			       json_t *claims, struct err *err)
 {
-	struct request r = {.url = json_text(config, "userinfo_endpoint"),
-			    .access_token = json_text(tokens, "access_token")};
+	struct request r = {.url = get_json_string_field(config, "userinfo_endpoint"),
+			    .access_token = get_json_string_field(tokens, "access_token")};
 	json_auto_t *more = NULL;
 	int rc;
 
 	if (!*r.url || (oidc_token_claim(claims, p->user_claim) && oidc_token_claim(claims, p->groups_claim)))
 		return 0;
 	rc = fetch_oidc_json(p, &r, &more, err);
-	if (rc == 0 && strcmp(json_text(more, "sub"), json_text(claims, "sub")) != 0)
+	if (rc == 0 && strcmp(get_json_string_field(more, "sub"), get_json_string_field(claims, "sub")) != 0)
 		return err_set(err, EACCES,
 			       "the OpenID provider's UserInfo is about another subject than its ID token");
 	if (rc == 0)
@@ -241,16 +242,16 @@ static int finish_oidc_login(const Gantry__OidcJob *job, const json_t *config, j
 {
 	_cleanup_free_ char *nonce = sha256_base64url("nonce ", job->login->ticket);
 	json_auto_t *tokens = NULL, *keys = NULL, *claims = NULL;
-	int rc = redeem_auth_code(job, config, &tokens, err);
+	int rc = redeem_oidc_auth_code(job, config, &tokens, err);
 
 	if (rc == 0)
 		rc = fetch_oidc_signing_keys(job->provider, config, &keys, err);
 	if (rc == 0)
-		rc = oidc_token_verify_signature(json_text(tokens, "id_token"), keys, &claims, err);
+		rc = oidc_token_verify_signature(get_json_string_field(tokens, "id_token"), keys, &claims, err);
 	if (rc == 0)
 		rc = oidc_token_check_claims(claims, job->provider, nonce, time(NULL), err);
 	if (rc == 0)
-		rc = fetch_userinfo(job->provider, config, tokens, claims, err);
+		rc = fetch_oidc_userinfo(job->provider, config, tokens, claims, err);
 	return rc < 0 ? rc : oidc_token_user(claims, job->provider, ret, err);
 }
 
@@ -267,7 +268,7 @@ static int run_oidc_job(const Gantry__OidcJob *job, json_t **ret, struct err *er
 		rc = fetch_oidc_signing_keys(job->provider, config, &keys, err);
 	if (rc == 0)
 		*ret = job->login ? begin_oidc_login(job, config)
-				  : json_pack("{s:i}", "keys", (int)oidc_token_count_keys(keys));
+				  : json_pack("{s:i}", "keys", (int)oidc_token_count_signing_keys(keys));
 	return rc;
 }
 

@@ -10,7 +10,7 @@
 #include "lib/base/cleanup.h"
 #include "lib/base/limits.h"
 
-#define CLOCKS_DIFFER_S 60
+#define CLOCK_SKEW_S 60
 #define USER_PREFIX "oidc:" /* keeps the names of local users free */
 
 /* ---- the signature */
@@ -30,11 +30,11 @@ static const char *jwk_type_of_algorithm(const char *algorithm)
 
 static bool jwk_can_sign(const json_t *key)
 {
-	return (json_text_is(key, "kty", "RSA") || json_text_is(key, "kty", "EC")) &&
-	       (json_text_is(key, "use", "") || json_text_is(key, "use", "sig"));
+	return (is_json_string_field_equal(key, "kty", "RSA") || is_json_string_field_equal(key, "kty", "EC")) &&
+	       (is_json_string_field_equal(key, "use", "") || is_json_string_field_equal(key, "use", "sig"));
 }
 
-size_t oidc_token_count_keys(const json_t *jwks)
+size_t oidc_token_count_signing_keys(const json_t *jwks)
 {
 	const json_t *key;
 	size_t i, n = 0;
@@ -46,11 +46,11 @@ size_t oidc_token_count_keys(const json_t *jwks)
 
 static bool jwk_matches_jwt_header(const json_t *key, const json_t *header)
 {
-	const char *algorithm = json_text(header, "alg"), *id = json_text(header, "kid");
+	const char *algorithm = get_json_string_field(header, "alg"), *id = get_json_string_field(header, "kid");
 
-	return jwk_can_sign(key) && json_text_is(key, "kty", jwk_type_of_algorithm(algorithm)) &&
-	       (json_text_is(key, "alg", "") || json_text_is(key, "alg", algorithm)) &&
-	       (!*id || json_text_is(key, "kid", id));
+	return jwk_can_sign(key) && is_json_string_field_equal(key, "kty", jwk_type_of_algorithm(algorithm)) &&
+	       (is_json_string_field_equal(key, "alg", "") || is_json_string_field_equal(key, "alg", algorithm)) &&
+	       (!*id || is_json_string_field_equal(key, "kid", id));
 }
 
 /* Returns the claims, or NULL if the key has not signed them. */
@@ -88,12 +88,12 @@ int oidc_token_verify_signature(const char *token, const json_t *jwks, json_t **
 	size_t i;
 
 	*ret_claims = NULL;
-	if (!jwk_type_of_algorithm(json_text(header, "alg")) || json_object_get(header, "crit") ||
+	if (!jwk_type_of_algorithm(get_json_string_field(header, "alg")) || json_object_get(header, "crit") ||
 	    json_object_get(header, "enc"))
 		rc = err_set(err, EACCES,
 			     "the ID token has the algorithm '%.20s': let the provider sign with RSA or ECDSA, and not "
 			     "encrypt",
-			     json_text(header, "alg"));
+			     get_json_string_field(header, "alg"));
 	json_array_foreach (json_object_get(jwks, "keys"), i, key)
 		if (rc == 0 && !*ret_claims && jwk_matches_jwt_header(key, header))
 			*ret_claims = verify_jwt_with_key(token, key);
@@ -106,35 +106,37 @@ int oidc_token_verify_signature(const char *token, const json_t *jwks, json_t **
 /* ---- the claims */
 
 /* With several audiences, azp has to say for which of them the token was made. */
-static bool audience_matches(const json_t *claims, const char *client)
+static bool jwt_audience_matches(const json_t *claims, const char *client)
 {
 	const json_t *audiences = json_object_get(claims, "aud"), *one;
-	bool found = json_text_is(claims, "aud", client);
+	bool found = is_json_string_field_equal(claims, "aud", client);
 	size_t i;
 
 	json_array_foreach (audiences, i, one)
 		found |= json_is_string(one) && strcmp(json_string_value(one), client) == 0;
 	if (json_array_size(audiences) > 1 || json_object_get(claims, "azp"))
-		return found && json_text_is(claims, "azp", client);
+		return found && is_json_string_field_equal(claims, "azp", client);
 	return found;
 }
 
 int oidc_token_check_claims(const json_t *claims, const Gantry__OidcProvider *p, const char *nonce, int64_t now_s,
 			    struct err *err)
 {
-	if (!json_text_is(claims, "iss", p->issuer))
-		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'", json_text(claims, "iss"));
-	if (!audience_matches(claims, p->client_id))
+	if (!is_json_string_field_equal(claims, "iss", p->issuer))
+		return err_set(err, EACCES, "the ID token is from another issuer, '%.200s'",
+			       get_json_string_field(claims, "iss"));
+	if (!jwt_audience_matches(claims, p->client_id))
 		return err_set(err, EACCES, "the ID token is for another audience than the client '%s'", p->client_id);
-	if (!json_text_is(claims, "nonce", nonce))
+	if (!is_json_string_field_equal(claims, "nonce", nonce))
 		return err_set(err, EACCES, "the ID token has the nonce of another login");
-	if (json_number_value(json_object_get(claims, "exp")) <= (double)(now_s - CLOCKS_DIFFER_S))
+	if (json_number_value(json_object_get(claims, "exp")) <= (double)(now_s - CLOCK_SKEW_S))
 		return err_set(err, EACCES,
 			       "the ID token has expired: compare the clocks of the provider and this host");
-	if (json_number_value(json_object_get(claims, "nbf")) > (double)(now_s + CLOCKS_DIFFER_S))
+	if (json_number_value(json_object_get(claims, "nbf")) > (double)(now_s + CLOCK_SKEW_S))
 		return err_set(err, EACCES,
 			       "the ID token is not valid yet: compare the clocks of the provider and this host");
-	if (!*json_text(claims, "sub") || strlen(json_text(claims, "sub")) > LIMIT_OIDC_NAME_CHARS)
+	if (!*get_json_string_field(claims, "sub") ||
+	    strlen(get_json_string_field(claims, "sub")) > LIMIT_OIDC_NAME_CHARS)
 		return err_set(err, EACCES, "the ID token has no valid subject");
 	return 0;
 }
@@ -174,6 +176,7 @@ int oidc_token_user(const json_t *claims, const Gantry__OidcProvider *p, json_t 
 	json_array_foreach (claim, i, one)
 		if (json_is_string(one))
 			json_array_append(groups, one);
-	*ret = json_pack("{s:s, s:s, s:o}", "subject", json_text(claims, "sub"), "name", name, "groups", groups);
+	*ret = json_pack("{s:s, s:s, s:o}", "subject", get_json_string_field(claims, "sub"), "name", name, "groups",
+			 groups);
 	return 0;
 }

@@ -9,7 +9,7 @@
 #include "proto/model.pb-c.h"
 
 /* Returns the number of keys in a JWK set that can sign ID tokens. */
-size_t oidc_token_count_keys(const json_t *jwks);
+size_t oidc_token_count_signing_keys(const json_t *jwks);
 /* Checks that one of the provider's public keys has signed the token. Owner of *ret_claims: caller. */
 int oidc_token_verify_signature(const char *token, const json_t *jwks, json_t **ret_claims, struct err *err);
 /* Checks that the claims are from this provider, for this cluster and this login, and valid at now_s (wall clock). */

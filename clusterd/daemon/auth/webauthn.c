@@ -86,11 +86,11 @@ static int check_webauthn_client_data(const struct model *m, const ProtobufCBina
 	int rc = 0;
 
 	*ret_origin = page ? webauthn_origin(m, page) : NULL;
-	if (!json_text_is(client, "type", type))
+	if (!is_json_string_field_equal(client, "type", type))
 		rc = refuse_webauthn_credential(err, "its response is of the wrong type");
 	else if (!*challenge ||
 		 !cjose_base64url_encode((const uint8_t *)challenge, strlen(challenge), &encoded, &len, NULL) ||
-		 !json_text_is(client, "challenge", encoded))
+		 !is_json_string_field_equal(client, "challenge", encoded))
 		rc = refuse_webauthn_credential(err, "its response is too old, or was used already: begin again");
 	else if (!*ret_origin || json_is_true(json_object_get(client, "crossOrigin")))
 		rc = refuse_webauthn_credential(err, "it was used on the page of another origin");
@@ -129,7 +129,7 @@ static EVP_PKEY *parse_webauthn_public_key(const ProtobufCBinaryData *der)
 	return NULL;
 }
 
-static bool auth_data_has_new_key(const ProtobufCBinaryData *data, const ProtobufCBinaryData *id)
+static bool webauthn_data_has_credential_id(const ProtobufCBinaryData *data, const ProtobufCBinaryData *id)
 {
 	return id->len > 0 && data->len >= AT_ID + id->len && data->data[AT_FLAGS] & HAS_NEW_KEY &&
 	       (size_t)(data->data[AT_ID_LENGTH] << 8 | data->data[AT_ID_LENGTH + 1]) == id->len &&
@@ -148,7 +148,7 @@ int webauthn_register(const struct model *m, const Gantry__KeyResponse *response
 		rc = check_authenticator_data(&response->authenticator_data, origin, &counter, err);
 	if (rc < 0)
 		return rc;
-	if (!auth_data_has_new_key(&response->authenticator_data, &response->id))
+	if (!webauthn_data_has_credential_id(&response->authenticator_data, &response->id))
 		return refuse_webauthn_credential(err, "its response does not contain the new key");
 	key = parse_webauthn_public_key(&response->public_key);
 	if (!key)

@@ -86,7 +86,7 @@ int corosync_config_read(const char *path, struct corosync_seen *ret, struct err
 	return rc;
 }
 
-void corosync_seen_free(struct corosync_seen *seen)
+void corosync_parsed_config_free(struct corosync_seen *seen)
 {
 	for (size_t i = 0; i < seen->n_nodes; i++) {
 		free(seen->nodes[i].name);
@@ -96,8 +96,8 @@ void corosync_seen_free(struct corosync_seen *seen)
 	*seen = (struct corosync_seen){0};
 }
 
-const struct corosync_seen_node *corosync_seen_find_node(const struct corosync_seen *seen, const char *name,
-							 const char *address)
+const struct corosync_seen_node *corosync_parsed_config_find_node(const struct corosync_seen *seen, const char *name,
+								  const char *address)
 {
 	for (size_t i = 0; i < seen->n_nodes; i++)
 		if (seen->nodes[i].name && !strcmp(seen->nodes[i].name, name))
@@ -226,10 +226,10 @@ static bool are_corosync_hosts_unchanged(struct corosync_config *cc, const struc
 	return same;
 }
 
-static bool has_worker_in_ring(const struct corosync_config *cc, const struct model *m)
+static bool has_worker_host_in_totem_ring(const struct corosync_config *cc, const struct model *m)
 {
 	for (size_t i = 0; i < cc->n_ring; i++) {
-		const Gantry__Host *h = model_host_by_node(m, cc->ring[i]);
+		const Gantry__Host *h = model_host_by_node_id(m, cc->ring[i]);
 
 		if (h && h->worker)
 			return true;
@@ -241,10 +241,10 @@ void corosync_config_on_ring(struct corosync_config *cc, const struct model *m, 
 {
 	for (cc->n_ring = 0; cc->n_ring < n && cc->n_ring < LIMIT_MEMBERS; cc->n_ring++)
 		cc->ring[cc->n_ring] = nodes[cc->n_ring];
-	cc->worker_in_ring = has_worker_in_ring(cc, m);
+	cc->worker_in_ring = has_worker_host_in_totem_ring(cc, m);
 }
 
-void corosync_config_sync(struct corosync_config *cc, const struct model *m)
+void corosync_config_update_from_model(struct corosync_config *cc, const struct model *m)
 {
 	struct buf old = {0}, text = {0};
 	const Gantry__Host *own = model_host(m, cc->own_host);
@@ -261,7 +261,7 @@ void corosync_config_sync(struct corosync_config *cc, const struct model *m)
 		if (rc == 0) {
 			log_notice("%s was updated with the cluster's hosts", cc->path);
 			cc->written_ms = uv_now(cc->loop);
-			cc->worker_in_ring = has_worker_in_ring(cc, m);
+			cc->worker_in_ring = has_worker_host_in_totem_ring(cc, m);
 			schedule_corosync_reload(cc, RELOAD_AFTER_MS);
 		}
 	}

@@ -26,10 +26,10 @@ struct corosync_seen {
 /* Reads corosync.conf. -ENOENT: there is no file. Also fails like atomic_file_read(). */
 int corosync_config_read(const char *path, struct corosync_seen *ret, struct err *err);
 void corosync_config_parse(const char *text, struct corosync_seen *ret);
-void corosync_seen_free(struct corosync_seen *seen);
+void corosync_parsed_config_free(struct corosync_seen *seen);
 /* Returns the node with this name, or else the one with this address, or else NULL. */
-const struct corosync_seen_node *corosync_seen_find_node(const struct corosync_seen *seen, const char *name,
-							 const char *address);
+const struct corosync_seen_node *corosync_parsed_config_find_node(const struct corosync_seen *seen, const char *name,
+								  const char *address);
 
 /* Creates the file for the hosts of the model. old: its current text, or NULL if there is none. -EINVAL: as in
  * corosync_conf_render() and corosync_conf_update(). */
@@ -43,4 +43,4 @@ void corosync_config_on_ring(struct corosync_config *cc, const struct model *m, 
 /* Call this when the model may have changed. Rewrites and reloads the file if it names other hosts than the model. A
  * host that is no longer in the model keeps its file. Logs changes and errors; the next call repeats what has
  * failed. */
-void corosync_config_sync(struct corosync_config *cc, const struct model *m);
+void corosync_config_update_from_model(struct corosync_config *cc, const struct model *m);

@@ -2,7 +2,7 @@
 
 #include <stdbool.h>
 
-static void expire_cpg_exits(struct cpg_exits *e, uint64_t now_ms)
+static void expire_clean_cpg_leaves(struct cpg_exits *e, uint64_t now_ms)
 {
 	size_t n = 0;
 
@@ -12,9 +12,9 @@ static void expire_cpg_exits(struct cpg_exits *e, uint64_t now_ms)
 	e->n = n;
 }
 
-void cpg_exits_record(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
+void cpg_exits_record_clean_leave(struct cpg_exits *e, uint32_t node, uint64_t now_ms)
 {
-	expire_cpg_exits(e, now_ms);
+	expire_clean_cpg_leaves(e, now_ms);
 	if (e->n == LIMIT_MEMBERS)
 		return;
 	e->list[e->n].node = node;
@@ -29,11 +29,12 @@ static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node)
 	return false;
 }
 
-size_t cpg_exits_on_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret)
+size_t cpg_exits_find_clean_ring_leaves(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms,
+					uint32_t *ret)
 {
 	size_t n_ret = 0, kept = 0;
 
-	expire_cpg_exits(e, now_ms);
+	expire_clean_cpg_leaves(e, now_ms);
 	for (size_t i = 0; i < e->n; i++) {
 		if (contains_node_id(members, n, e->list[i].node))
 			e->list[kept++] = e->list[i];

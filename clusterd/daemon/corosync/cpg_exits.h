@@ -25,8 +25,9 @@ struct cpg_exits {
 };
 
 /* Call this when the group's process on this node has ended, but the node was not lost. */
-void cpg_exits_record(struct cpg_exits *e, uint32_t node, uint64_t now_ms);
+void cpg_exits_record_clean_leave(struct cpg_exits *e, uint32_t node, uint64_t now_ms);
 /* Call this for each new ring. Returns the nodes that have left it in an orderly way; ret has capacity for
  * LIMIT_MEMBERS.
  */
-size_t cpg_exits_on_ring(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms, uint32_t *ret);
+size_t cpg_exits_find_clean_ring_leaves(struct cpg_exits *e, const uint32_t *members, size_t n, uint64_t now_ms,
+					uint32_t *ret);

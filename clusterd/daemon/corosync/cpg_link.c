@@ -105,7 +105,7 @@ static void deliver_cpg_message(cpg_handle_t handle, const struct cpg_name *grou
 		cpg_view_on_message(link->view, nodeid, part, part_len);
 }
 
-static bool has_cpg_node_reason(const struct cpg_address *list, size_t n)
+static bool has_cpg_nodeup_or_nodedown(const struct cpg_address *list, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (list[i].reason == CPG_REASON_NODEUP || list[i].reason == CPG_REASON_NODEDOWN)
@@ -121,13 +121,13 @@ static size_t copy_cpg_members(const struct cpg_address *from, size_t n, struct 
 	return n;
 }
 
-static void deliver_cpg_members(cpg_handle_t handle, const struct cpg_name *group, const struct cpg_address *members,
-				size_t n_members, const struct cpg_address *left, size_t n_left,
-				const struct cpg_address *joined, size_t n_joined)
+static void on_cpg_confchg(cpg_handle_t handle, const struct cpg_name *group, const struct cpg_address *members,
+			   size_t n_members, const struct cpg_address *left, size_t n_left,
+			   const struct cpg_address *joined, size_t n_joined)
 {
 	struct cpg_view_member list[CPG_MEMBERS_MAX], came[CPG_MEMBERS_MAX], went[CPG_MEMBERS_MAX];
-	struct cpg_view_change change = {.nodes = has_cpg_node_reason(left, n_left) ||
-						  has_cpg_node_reason(joined, n_joined),
+	struct cpg_view_change change = {.nodes = has_cpg_nodeup_or_nodedown(left, n_left) ||
+						  has_cpg_nodeup_or_nodedown(joined, n_joined),
 					 .joined = came,
 					 .left = went};
 	struct cpg_link *link = NULL;
@@ -138,12 +138,12 @@ static void deliver_cpg_members(cpg_handle_t handle, const struct cpg_name *grou
 	change.n_left = copy_cpg_members(left, n_left, went);
 	for (size_t i = 0; i < n_left; i++)
 		if (left[i].reason != CPG_REASON_NODEDOWN)
-			cpg_exits_record(&link->exits, left[i].nodeid, uv_now(link->loop));
-	cpg_view_on_members(link->view, list, copy_cpg_members(members, n_members, list), &change, uv_now(link->loop));
+			cpg_exits_record_clean_leave(&link->exits, left[i].nodeid, uv_now(link->loop));
+	cpg_view_on_confchg(link->view, list, copy_cpg_members(members, n_members, list), &change, uv_now(link->loop));
 }
 
-static void deliver_totem_ring(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t n_members,
-			       const uint32_t *members)
+static void on_totem_ring_change(cpg_handle_t handle, struct cpg_ring_id ring, uint32_t n_members,
+				 const uint32_t *members)
 {
 	struct cpg_link_ring now = {.node = ring.nodeid, .seq = ring.seq, .members = members, .n_members = n_members};
 	struct cpg_link *link = NULL;
@@ -151,7 +151,7 @@ static void deliver_totem_ring(cpg_handle_t handle, struct cpg_ring_id ring, uin
 
 	if (cpg_context_get(handle, (void **)&link) != CS_OK || !link)
 		return;
-	now.n_ended = cpg_exits_on_ring(&link->exits, members, n_members, uv_now(link->loop), ended);
+	now.n_ended = cpg_exits_find_clean_ring_leaves(&link->exits, members, n_members, uv_now(link->loop), ended);
 	now.ended = ended;
 	if (!link->leaving)
 		link->callbacks.on_ring(link->data, &now);
@@ -167,8 +167,8 @@ static void connect_cpg_in_thread(uv_work_t *work)
 	cpg_model_v1_data_t model = {
 		.model = CPG_MODEL_V1,
 		.cpg_deliver_fn = deliver_cpg_message,
-		.cpg_confchg_fn = deliver_cpg_members,
-		.cpg_totem_confchg_fn = deliver_totem_ring,
+		.cpg_confchg_fn = on_cpg_confchg,
+		.cpg_totem_confchg_fn = on_totem_ring_change,
 		.flags = CPG_MODEL_V1_DELIVER_INITIAL_TOTEM_CONF,
 	};
 	cs_error_t rc;
@@ -341,7 +341,7 @@ static void handle_cpg_error(struct cpg_link *link, cs_error_t rc)
 
 /* ---- delivering */
 
-static void on_cpg_view_hold_timer(uv_timer_t *timer);
+static void on_totem_ring_wait_timeout(uv_timer_t *timer);
 static void flush_cpg_send_queue(struct cpg_link *link);
 
 /* Delivers at most LIMIT_CPG_DISPATCH messages. Returns whether corosync has no more. */
@@ -379,22 +379,23 @@ static void on_cpg_poll(uv_poll_t *poll, int status, int events)
 	dispatch_cpg_messages(link);
 	if (link->state == LINK_JOINED && link->head)
 		flush_cpg_send_queue(link);
-	if (link->state == LINK_JOINED && cpg_view_is_holding(link->view) && !uv_is_active((uv_handle_t *)&link->hold))
-		uv_timer_start(&link->hold, on_cpg_view_hold_timer, CPG_VIEW_HOLD_MS, 20);
+	if (link->state == LINK_JOINED && cpg_view_is_waiting_for_ring(link->view) &&
+	    !uv_is_active((uv_handle_t *)&link->hold))
+		uv_timer_start(&link->hold, on_totem_ring_wait_timeout, CPG_VIEW_HOLD_MS, 20);
 }
 
 /* The loop itself may have been delayed, so the ring only counts as late when corosync has nothing more to deliver. */
-static void on_cpg_view_hold_timer(uv_timer_t *timer)
+static void on_totem_ring_wait_timeout(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
 	if (dispatch_cpg_messages(link))
-		cpg_view_tick(link->view, uv_now(link->loop));
-	if (link->state != LINK_JOINED || !cpg_view_is_holding(link->view))
+		cpg_view_deliver_if_ring_late(link->view, uv_now(link->loop));
+	if (link->state != LINK_JOINED || !cpg_view_is_waiting_for_ring(link->view))
 		uv_timer_stop(timer);
 }
 
-static void forward_cpg_view(void *data, uint64_t id, const uint32_t *members, size_t n)
+static void forward_cpg_membership(void *data, uint64_t id, const uint32_t *members, size_t n)
 {
 	struct cpg_link *link = data;
 
@@ -425,7 +426,7 @@ static cs_error_t multicast_cpg_message(struct cpg_link *link, const uint8_t *me
 	return rc;
 }
 
-static bool is_corosync_silent(const struct cpg_link *link)
+static bool is_corosync_unresponsive(const struct cpg_link *link)
 {
 	return link->outstanding && uv_now(link->loop) - link->waiting_since_ms >= CPG_LINK_SILENT_MS;
 }
@@ -518,7 +519,7 @@ static void enqueue_cpg_message(struct cpg_link *link, const uint8_t *message, s
 		uv_idle_start(&link->turn_end, flush_cpg_on_idle);
 }
 
-static void on_deferred_cpg_drop(uv_timer_t *timer)
+static void on_deferred_cpg_disconnect(uv_timer_t *timer)
 {
 	struct cpg_link *link = timer->data;
 
@@ -527,10 +528,10 @@ static void on_deferred_cpg_drop(uv_timer_t *timer)
 }
 
 /* Drops the link from the loop, because the caller is still using it. */
-static void schedule_cpg_link_drop(struct cpg_link *link, const char *why)
+static void schedule_cpg_disconnect(struct cpg_link *link, const char *why)
 {
 	link->drop_why = why;
-	uv_timer_start(&link->retry, on_deferred_cpg_drop, 0, 0);
+	uv_timer_start(&link->retry, on_deferred_cpg_disconnect, 0, 0);
 }
 
 int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
@@ -539,12 +540,12 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 		return -ENOTCONN;
 	if (len > LIMIT_CLOG_MESSAGE_BYTES)
 		return -EMSGSIZE;
-	if (is_corosync_silent(link)) {
-		schedule_cpg_link_drop(link, "corosync hangs: it does not deliver what it was given");
+	if (is_corosync_unresponsive(link)) {
+		schedule_cpg_disconnect(link, "corosync hangs: it does not deliver what it was given");
 		return -ENOTCONN;
 	}
 	if (link->queued_bytes + len > LIMIT_CPG_QUEUE_BYTES) {
-		schedule_cpg_link_drop(link, "corosync takes no messages: too many wait to be sent");
+		schedule_cpg_disconnect(link, "corosync takes no messages: too many wait to be sent");
 		return -ENOTCONN;
 	}
 	enqueue_cpg_message(link, message, len);
@@ -555,7 +556,7 @@ int cpg_link_send(struct cpg_link *link, const uint8_t *message, size_t len)
 
 struct cpg_link *cpg_link_new(uv_loop_t *loop, const struct cpg_link_callbacks *callbacks, void *data)
 {
-	static const struct cpg_view_sink sink = {.on_view = forward_cpg_view, .on_message = forward_cpg_message};
+	static const struct cpg_view_sink sink = {.on_view = forward_cpg_membership, .on_message = forward_cpg_message};
 	struct cpg_link *link = mem_alloc(sizeof(*link));
 
 	link->loop = loop;

@@ -63,7 +63,7 @@ struct cpg_view *cpg_view_free(struct cpg_view *view)
 }
 
 /* FNV-1a over bytes in a fixed order, so that hosts of either byte order agree. */
-static uint64_t hash_number(uint64_t hash, uint64_t value)
+static uint64_t fnv1a_hash_integer(uint64_t hash, uint64_t value)
 {
 	for (int shift = 0; shift < 64; shift += 8) {
 		hash ^= (value >> shift) & 0xff;
@@ -84,26 +84,27 @@ static int compare_cpg_members(const void *a, const void *b)
 /* All hosts get a list in the same order, because it has one process or comes from one message. */
 static uint64_t hash_membership_change(const struct cpg_view_change *change)
 {
-	uint64_t hash = hash_number(0xcbf29ce484222325u, change->n_joined);
+	uint64_t hash = fnv1a_hash_integer(0xcbf29ce484222325u, change->n_joined);
 
 	for (size_t i = 0; i < change->n_joined; i++)
-		hash = hash_number(hash_number(hash, change->joined[i].node), change->joined[i].pid);
+		hash = fnv1a_hash_integer(fnv1a_hash_integer(hash, change->joined[i].node), change->joined[i].pid);
 	for (size_t i = 0; i < change->n_left; i++)
-		hash = hash_number(hash_number(hash, change->left[i].node), change->left[i].pid);
+		hash = fnv1a_hash_integer(fnv1a_hash_integer(hash, change->left[i].node), change->left[i].pid);
 	return hash;
 }
 
 /* Delivers the current view, and then the messages that waited for it. */
-static void deliver_cpg_view(struct cpg_view *view)
+static void deliver_cpg_membership(struct cpg_view *view)
 {
-	uint64_t id = hash_number(hash_number(hash_number(0xcbf29ce484222325u, view->ring_node), view->ring_seq),
-				  view->change);
+	uint64_t id = fnv1a_hash_integer(
+		fnv1a_hash_integer(fnv1a_hash_integer(0xcbf29ce484222325u, view->ring_node), view->ring_seq),
+		view->change);
 	uint32_t *nodes = mem_alloc((view->n_members + 1) * sizeof(*nodes));
 	size_t n = 0;
 	struct held_message *list = view->head, *next;
 
 	for (size_t i = 0; i < view->n_members; i++) {
-		id = hash_number(hash_number(id, view->members[i].node), view->members[i].pid);
+		id = fnv1a_hash_integer(fnv1a_hash_integer(id, view->members[i].node), view->members[i].pid);
 		if (!n || nodes[n - 1] != view->members[i].node)
 			nodes[n++] = view->members[i].node;
 	}
@@ -121,13 +122,13 @@ static void deliver_cpg_view(struct cpg_view *view)
 	}
 }
 
-void cpg_view_on_members(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
+void cpg_view_on_confchg(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
 			 const struct cpg_view_change *change, uint64_t now_ms)
 {
 	/* Two changes in a row, as after a host was suspended: corosync does not report the first one's ring any
 	 * more. */
 	if (view->holding && view->ring_known)
-		deliver_cpg_view(view);
+		deliver_cpg_membership(view);
 	view->members = mem_realloc(view->members, (n + 1) * sizeof(*members));
 	for (size_t i = 0; i < n; i++)
 		view->members[i] = members[i];
@@ -138,7 +139,7 @@ void cpg_view_on_members(struct cpg_view *view, const struct cpg_view_member *me
 		view->holding = true;
 		view->holding_since_ms = now_ms;
 	} else {
-		deliver_cpg_view(view);
+		deliver_cpg_membership(view);
 	}
 }
 
@@ -150,7 +151,7 @@ void cpg_view_on_ring(struct cpg_view *view, uint32_t node, uint64_t seq)
 	view->ring_node = node;
 	view->ring_seq = seq;
 	if (view->holding || (!same && view->n_members))
-		deliver_cpg_view(view);
+		deliver_cpg_membership(view);
 }
 
 void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *message, size_t len)
@@ -170,16 +171,16 @@ void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *
 	view->tail = &held->next;
 	view->held_bytes += len;
 	if (view->held_bytes > LIMIT_CPG_HELD_BYTES)
-		deliver_cpg_view(view);
+		deliver_cpg_membership(view);
 }
 
-void cpg_view_tick(struct cpg_view *view, uint64_t now_ms)
+void cpg_view_deliver_if_ring_late(struct cpg_view *view, uint64_t now_ms)
 {
 	if (view->holding && now_ms - view->holding_since_ms >= CPG_VIEW_HOLD_MS)
-		deliver_cpg_view(view);
+		deliver_cpg_membership(view);
 }
 
-bool cpg_view_is_holding(const struct cpg_view *view)
+bool cpg_view_is_waiting_for_ring(const struct cpg_view *view)
 {
 	return view->holding;
 }

@@ -41,10 +41,10 @@ struct cpg_view_change {
 	size_t n_joined, n_left;
 };
 
-void cpg_view_on_members(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
+void cpg_view_on_confchg(struct cpg_view *view, const struct cpg_view_member *members, size_t n,
 			 const struct cpg_view_change *change, uint64_t now_ms);
 void cpg_view_on_ring(struct cpg_view *view, uint32_t node, uint64_t seq);
 void cpg_view_on_message(struct cpg_view *view, uint32_t sender, const uint8_t *message, size_t len);
 /* Delivers a view whose ring is late. Call this only when corosync has nothing more to deliver. */
-void cpg_view_tick(struct cpg_view *view, uint64_t now_ms);
-bool cpg_view_is_holding(const struct cpg_view *view);
+void cpg_view_deliver_if_ring_late(struct cpg_view *view, uint64_t now_ms);
+bool cpg_view_is_waiting_for_ring(const struct cpg_view *view);

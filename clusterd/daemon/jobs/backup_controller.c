@@ -16,8 +16,8 @@
 #define GC_INTERVAL_MS 86400000
 
 /* The work on one repository: one that does not respond delays no other. */
-struct upkeep {
-	struct upkeep *next;
+struct repository_job {
+	struct repository_job *next;
 	struct controller *controller;
 	char *repository;
 	struct backup_program *program; /* NULL: no job runs */
@@ -30,10 +30,10 @@ struct upkeep {
 
 struct backup_controller {
 	struct controller controller;
-	struct upkeep *first;
+	struct repository_job *first;
 };
 
-static const struct model *current_model(const struct upkeep *u)
+static const struct model *current_cluster_model(const struct repository_job *u)
 {
 	return cluster_node_model(u->controller->node);
 }
@@ -45,7 +45,7 @@ static void on_repo_proposal_result(void *data, const Gantry__CommandResult *res
 		log_debug("counting backups: %s", result->text);
 }
 
-static void reset_repo_job(struct upkeep *u)
+static void reset_repo_job(struct repository_job *u)
 {
 	if (u->counted)
 		gantry__cmd_backup_counted__free_unpacked(u->counted, NULL);
@@ -60,14 +60,14 @@ static void reset_repo_job(struct upkeep *u)
 static void on_repo_job_output(void *data, const Gantry__BackupStep *step);
 static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err);
 
-static void fail_repo_job(struct upkeep *u, const char *why)
+static void fail_repo_job(struct repository_job *u, const char *why)
 {
 	log_warning("repository %s: its old backups cannot be deleted now: %s", u->repository, why);
 	u->retry_ms = uv_now(u->controller->loop) + RETRY_MS;
 	reset_repo_job(u);
 }
 
-static void start_repo_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t time_ms)
+static void start_repo_job(struct repository_job *u, Gantry__BackupVerb verb, uint64_t time_ms)
 {
 	static const struct backup_program_callbacks callbacks = {.on_step = on_repo_job_output,
 								  .on_end = on_repo_job_exit};
@@ -76,7 +76,7 @@ static void start_repo_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t t
 	struct err err = {0};
 
 	job.verb = u->verb = verb;
-	job.repository = model_repository(current_model(u), u->repository);
+	job.repository = model_backup_repository(current_cluster_model(u), u->repository);
 	/* It has been removed. */
 	if (!job.repository) {
 		reset_repo_job(u);
@@ -87,18 +87,18 @@ static void start_repo_job(struct upkeep *u, Gantry__BackupVerb verb, uint64_t t
 		backup.time_ms = time_ms;
 		job.backup = &backup;
 	}
-	if (controller_run_job(u->controller, &job, &callbacks, u, &u->program, &err) < 0)
+	if (controller_start_backup_helper(u->controller, &job, &callbacks, u, &u->program, &err) < 0)
 		fail_repo_job(u, err.text);
 }
 
 static void on_repo_job_output(void *data, const Gantry__BackupStep *step)
 {
-	struct upkeep *u = data;
+	struct repository_job *u = data;
 
 	if (u->verb != GANTRY__BACKUP_VERB__BACKUP_VERB_LIST || !step->backup || step->n_damage ||
 	    strcmp(step->backup->plan, u->counted->plan) != 0)
 		return;
-	u->times_ms = mem_realloc(u->times_ms, mem_grow_array(u->n + 1) * sizeof(*u->times_ms));
+	u->times_ms = mem_realloc(u->times_ms, mem_round_up_array_capacity(u->n + 1) * sizeof(*u->times_ms));
 	u->times_ms[u->n++] = step->backup->time_ms;
 }
 
@@ -110,10 +110,10 @@ static int compare_backups_newest_first(const void *a, const void *b)
 }
 
 /* Leaves only the backups to be deleted in the list, and counts the others. */
-static void select_backups_to_prune(struct upkeep *u)
+static void select_backups_to_prune(struct repository_job *u)
 {
-	const Gantry__BackupPlan *plan = model_backup_plan(current_model(u), u->counted->plan);
-	const Gantry__Repository *r = model_repository(current_model(u), u->repository);
+	const Gantry__BackupPlan *plan = model_backup_plan(current_cluster_model(u), u->counted->plan);
+	const Gantry__Repository *r = model_backup_repository(current_cluster_model(u), u->repository);
 	uint64_t lock_ms = r ? r->lock_days * UINT64_C(86400000) : 0;
 	_cleanup_free_ bool *keeps = mem_alloc(u->n + 1);
 	size_t n = 0;
@@ -123,7 +123,7 @@ static void select_backups_to_prune(struct upkeep *u)
 	u->counted->good_ms = u->n ? u->times_ms[0] : 0;
 	for (size_t i = 0; i < u->n; i++) {
 		if (keeps[i] || u->times_ms[i] + lock_ms > clock_wall_ms() ||
-		    model_backup_is_in_use(current_model(u), u->repository, u->counted->uuid, u->times_ms[i]))
+		    model_backup_is_in_use(current_cluster_model(u), u->repository, u->counted->uuid, u->times_ms[i]))
 			u->counted->kept++;
 		else
 			u->times_ms[n++] = u->times_ms[i];
@@ -131,7 +131,7 @@ static void select_backups_to_prune(struct upkeep *u)
 	u->n = n;
 }
 
-static void report_backup_count(struct upkeep *u)
+static void report_backup_count(struct repository_job *u)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 
@@ -140,7 +140,8 @@ static void report_backup_count(struct upkeep *u)
 	cluster_node_propose(u->controller->node, &command, on_repo_proposal_result, NULL);
 }
 
-static void continue_backup_pruning(struct upkeep *u, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void continue_backup_pruning(struct repository_job *u, int rc, const Gantry__BackupStep *last,
+				    const struct err *err)
 {
 	if (rc < 0) {
 		fail_repo_job(u, err->text);
@@ -162,7 +163,7 @@ static void continue_backup_pruning(struct upkeep *u, int rc, const Gantry__Back
 
 static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
-	struct upkeep *u = data;
+	struct repository_job *u = data;
 
 	u->program = NULL;
 	if (!u->controller->on_closed)
@@ -172,9 +173,9 @@ static void on_repo_job_exit(void *data, int rc, const Gantry__BackupStep *last,
 
 /* ---- what is due ------------------------------------------------------------------ */
 
-static const Gantry__BackupRecord *next_backups_to_prune(const struct upkeep *u, const char **ret_uuid)
+static const Gantry__BackupRecord *next_uncounted_backup_record(const struct repository_job *u, const char **ret_uuid)
 {
-	const Gantry__ClusterModel *s = current_model(u)->state;
+	const Gantry__ClusterModel *s = current_cluster_model(u)->state;
 
 	for (size_t i = 0; i < s->n_domains; i++) {
 		for (size_t b = 0; b < s->domains[i]->n_backups; b++) {
@@ -189,7 +190,7 @@ static const Gantry__BackupRecord *next_backups_to_prune(const struct upkeep *u,
 	return NULL;
 }
 
-static void start_backup_pruning(struct upkeep *u, const Gantry__BackupRecord *r, const char *uuid)
+static void start_backup_pruning(struct repository_job *u, const Gantry__BackupRecord *r, const char *uuid)
 {
 	u->counted = PB_NEW(Gantry__CmdBackupCounted, gantry__cmd_backup_counted__init);
 	pb_set_string(&u->counted->uuid, uuid);
@@ -199,7 +200,7 @@ static void start_backup_pruning(struct upkeep *u, const Gantry__BackupRecord *r
 	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_LIST, 0);
 }
 
-static void run_repository_gc(struct upkeep *u)
+static void run_repository_gc(struct repository_job *u)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRepositoryGcStarted started = GANTRY__CMD_REPOSITORY_GC_STARTED__INIT;
@@ -211,9 +212,9 @@ static void run_repository_gc(struct upkeep *u)
 	start_repo_job(u, GANTRY__BACKUP_VERB__BACKUP_VERB_GC, 0);
 }
 
-static struct upkeep *get_repository_job(struct backup_controller *k, const char *repository)
+static struct repository_job *get_repository_job(struct backup_controller *k, const char *repository)
 {
-	struct upkeep *u = k->first;
+	struct repository_job *u = k->first;
 
 	while (u && strcmp(u->repository, repository) != 0)
 		u = u->next;
@@ -232,13 +233,13 @@ static void on_backup_controller_timer(uv_timer_t *timer)
 	const Gantry__ClusterModel *s = cluster_node_model(k->controller.node)->state;
 
 	for (size_t i = 0; cluster_node_is_leader(k->controller.node) && i < s->n_repositories; i++) {
-		struct upkeep *u = get_repository_job(k, s->repositories[i]->name);
+		struct repository_job *u = get_repository_job(k, s->repositories[i]->name);
 		const Gantry__BackupRecord *r;
 		const char *uuid;
 
 		if (u->program || uv_now(k->controller.loop) < u->retry_ms)
 			continue;
-		r = next_backups_to_prune(u, &uuid);
+		r = next_uncounted_backup_record(u, &uuid);
 		if (r)
 			start_backup_pruning(u, r, uuid);
 		else if (s->repositories[i]->last_gc_ms + GC_INTERVAL_MS <= clock_wall_ms())
@@ -252,21 +253,21 @@ struct backup_controller *backup_controller_new(uv_loop_t *loop, struct cluster_
 {
 	struct backup_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_backup_controller_timer);
+	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, on_backup_controller_timer);
 	return k;
 }
 
 void backup_controller_close(struct backup_controller *k, void (*on_closed)(void *data), void *data)
 {
 	controller_close(&k->controller, on_closed, data);
-	for (struct upkeep *u = k->first; u; u = u->next)
+	for (struct repository_job *u = k->first; u; u = u->next)
 		if (u->program)
 			backup_program_stop(u->program);
 }
 
 void backup_controller_free(struct backup_controller *k)
 {
-	for (struct upkeep *u = k->first, *next; u; u = next) {
+	for (struct repository_job *u = k->first, *next; u; u = next) {
 		next = u->next;
 		reset_repo_job(u);
 		free(u->repository);

@@ -1,7 +1,7 @@
 #include "clusterd/daemon/jobs/controller.h"
 
-void controller_start(struct controller *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms,
-		      uv_timer_cb on_poll)
+void controller_start_poll_timer(struct controller *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms,
+				 uv_timer_cb on_poll)
 {
 	k->loop = loop;
 	k->node = node;
@@ -23,9 +23,9 @@ static void close_controller_if_idle(struct controller *k)
 		uv_close((uv_handle_t *)&k->timer, on_controller_timer_closed);
 }
 
-int controller_run_job(struct controller *k, const Gantry__BackupJob *job,
-		       const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
-		       struct err *err)
+int controller_start_backup_helper(struct controller *k, const Gantry__BackupJob *job,
+				   const struct backup_program_callbacks *callbacks, void *data,
+				   struct backup_program **ret, struct err *err)
 {
 	int rc = backup_program_start(k->loop, job, callbacks, data, ret, err);
 

@@ -17,13 +17,13 @@ struct controller {
 };
 
 /* Calls look() regularly, with the controller as the timer's data. */
-void controller_start(struct controller *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms,
-		      uv_timer_cb on_poll);
+void controller_start_poll_timer(struct controller *k, uv_loop_t *loop, struct cluster_node *node, uint64_t every_ms,
+				 uv_timer_cb on_poll);
 /* Starts a job and counts it. Fails like backup_program_start(). on_end() has to call controller_job_ended() at its
  * end. */
-int controller_run_job(struct controller *k, const Gantry__BackupJob *job,
-		       const struct backup_program_callbacks *callbacks, void *data, struct backup_program **ret,
-		       struct err *err);
+int controller_start_backup_helper(struct controller *k, const Gantry__BackupJob *job,
+				   const struct backup_program_callbacks *callbacks, void *data,
+				   struct backup_program **ret, struct err *err);
 void controller_job_ended(struct controller *k);
 /* on_closed comes once, when the last job has ended; the caller ends them after this. The node may still answer
  * proposals, so the memory is freed when that is closed. */

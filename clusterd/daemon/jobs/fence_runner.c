@@ -41,7 +41,7 @@ struct fence_runner *fence_runner_new(uv_loop_t *loop, fence_runner_cb cb, void 
 	return fr;
 }
 
-static void on_fence_run_timer_closed(uv_handle_t *handle)
+static void on_fence_operation_timer_closed(uv_handle_t *handle)
 {
 	struct run *run = handle->data;
 	struct fence_runner *fr = run->fr;
@@ -52,7 +52,7 @@ static void on_fence_run_timer_closed(uv_handle_t *handle)
 		free(fr);
 }
 
-static void finish_fence_run(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
+static void finish_fence_operation(struct run *run, int rc, Gantry__FenceMethod confirmed_by, const char *text)
 {
 	struct fence_runner *fr = run->fr;
 	struct run **at = &fr->runs;
@@ -62,11 +62,11 @@ static void finish_fence_run(struct run *run, int rc, Gantry__FenceMethod confir
 	*at = run->next;
 	if (!run->cancelled)
 		fr->cb(fr->data, run->host->name, rc, confirmed_by, text);
-	uv_close((uv_handle_t *)&run->later, on_fence_run_timer_closed);
+	uv_close((uv_handle_t *)&run->later, on_fence_operation_timer_closed);
 }
 
-static void on_fence_run_result(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
-				const struct err *err)
+static void on_fence_operation_result(void *data, int rc, Gantry__FenceMethod confirmed_by, const char *confirmation,
+				      const struct err *err)
 {
 	struct run *run = data;
 	const char *text = rc == 0 ? confirmation : err && err->text[0] ? err->text : strerror(-rc);
@@ -77,20 +77,21 @@ static void on_fence_run_result(void *data, int rc, Gantry__FenceMethod confirme
 	else if (!run->cancelled && run->kind != FENCE_RUN_CHECK)
 		log_error("switching host %s %s failed: %s", run->host->name, run->kind == FENCE_RUN_ON ? "on" : "off",
 			  text);
-	finish_fence_run(run, rc, confirmed_by, text);
+	finish_fence_operation(run, rc, confirmed_by, text);
 }
 
 static void on_deferred_fence_result(uv_timer_t *timer)
 {
 	struct run *run = timer->data;
 
-	finish_fence_run(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
+	finish_fence_operation(run, run->rc, GANTRY__FENCE_METHOD__FENCE_METHOD_DEVICE, run->err.text);
 }
 
 void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum fence_run_kind kind)
 {
-	static const __typeof__(&fence_off) runs[] = {
-		[FENCE_RUN_OFF] = fence_off, [FENCE_RUN_CHECK] = fence_verify_off, [FENCE_RUN_ON] = fence_on};
+	static const __typeof__(&fence_power_off_host) runs[] = {[FENCE_RUN_OFF] = fence_power_off_host,
+								 [FENCE_RUN_CHECK] = fence_verify_host_is_off,
+								 [FENCE_RUN_ON] = fence_power_on_host};
 	struct fence_target target;
 	struct run *run;
 
@@ -112,7 +113,7 @@ void fence_runner_start(struct fence_runner *fr, const Gantry__Host *host, enum 
 				       .watchdog = run->host->watchdog,
 				       .devices = run->host->fence,
 				       .n_devices = run->host->n_fence};
-	run->rc = runs[kind](fr->loop, &target, on_fence_run_result, run, &run->fence, &run->err);
+	run->rc = runs[kind](fr->loop, &target, on_fence_operation_result, run, &run->fence, &run->err);
 	if (run->rc < 0)
 		uv_timer_start(&run->later, on_deferred_fence_result, 0, 0);
 }

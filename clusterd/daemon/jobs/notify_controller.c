@@ -20,7 +20,7 @@
 #define POLL_MS 500
 
 /* Delivers to one target, one notice at a time, so that a slow server delays no other one. */
-struct courier {
+struct target_sender {
 	struct notify_controller *controller;
 	Gantry__NotifyTarget *target; /* as it was at the last attempt, without progress; NULL: the courier is free */
 	struct subprocess *process;
@@ -41,10 +41,10 @@ struct notify_controller {
 	bool verify_fails;
 	uint64_t alone_ms;     /* since when there is no quorum; 0: there is one */
 	Gantry__Notice *alone; /* which tells that; it cannot get into the log */
-	struct courier couriers[LIMIT_NOTIFY_TARGETS];
+	struct target_sender couriers[LIMIT_NOTIFY_TARGETS];
 };
 
-static const struct model *current_model(const struct notify_controller *k)
+static const struct model *current_cluster_model(const struct notify_controller *k)
 {
 	return cluster_node_model(k->controller.node);
 }
@@ -56,9 +56,9 @@ static uint64_t loop_time_ms(const struct notify_controller *k)
 
 /* ---- deliveries ------------------------------------------------------------------ */
 
-static void on_notice_delivery_reported(void *data, const Gantry__CommandResult *result)
+static void on_notification_result_committed(void *data, const Gantry__CommandResult *result)
 {
-	struct courier *c = data;
+	struct target_sender *c = data;
 
 	c->reporting = false;
 	if (result->status != STATUS(OK))
@@ -66,7 +66,7 @@ static void on_notice_delivery_reported(void *data, const Gantry__CommandResult 
 }
 
 /* reason: "" if it was delivered. */
-static void report_notice_delivery(struct courier *c, const char *reason)
+static void report_notification_delivery(struct target_sender *c, const char *reason)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdNotifySent body = GANTRY__CMD_NOTIFY_SENT__INIT;
@@ -77,10 +77,10 @@ static void report_notice_delivery(struct courier *c, const char *reason)
 	body.id = c->id;
 	body.reason = (char *)reason;
 	c->reporting = true;
-	cluster_node_propose(c->controller->controller.node, &command, on_notice_delivery_reported, c);
+	cluster_node_propose(c->controller->controller.node, &command, on_notification_result_committed, c);
 }
 
-static void finish_notice_delivery(struct courier *c, int rc, const char *output)
+static void finish_notification_delivery(struct target_sender *c, int rc, const char *output)
 {
 	if (rc < 0) {
 		c->next_ms = loop_time_ms(c->controller) + notices_backoff_ms(++c->failures);
@@ -92,25 +92,25 @@ static void finish_notice_delivery(struct courier *c, int rc, const char *output
 		log_info("notification %" PRIu64 " was sent to %s: %s", c->id, c->target->name, output);
 	}
 	if (c->id)
-		report_notice_delivery(c, rc < 0 ? output : "");
+		report_notification_delivery(c, rc < 0 ? output : "");
 }
 
-static void on_notice_sent(void *data, const struct subprocess_result *result)
+static void on_notification_sender_exit(void *data, const struct subprocess_result *result)
 {
-	struct courier *c = data;
+	struct target_sender *c = data;
 	struct err output = {0};
-	int rc = notify_program_result(result, &output);
+	int rc = notify_program_delivery_result(result, &output);
 
 	c->process = NULL;
 	if (result->rc != -ECANCELED)
-		finish_notice_delivery(c, rc, output.text);
+		finish_notification_delivery(c, rc, output.text);
 	controller_job_ended(&c->controller->controller);
 }
 
-static void send_notice(struct courier *c, const Gantry__Notice *notice)
+static void send_notification(struct target_sender *c, const Gantry__Notice *notice)
 {
 	struct controller *k = &c->controller->controller;
-	const Gantry__ClusterModel *s = current_model(c->controller)->state;
+	const Gantry__ClusterModel *s = current_cluster_model(c->controller)->state;
 	/* With the time, because a cluster that was restored from a backup uses ids again. */
 	_cleanup_free_ char *key =
 		str_printf("%" PRIu64 ".%" PRIu64 ".%s", notice->id, notice->time_ms, s->cluster_uuid);
@@ -123,36 +123,37 @@ static void send_notice(struct courier *c, const Gantry__Notice *notice)
 	job.cluster = s->cluster_name;
 	job.key = key;
 	c->id = notice->id;
-	rc = notify_program_start(k->loop, &job, on_notice_sent, c, &c->process, &err);
+	rc = notify_program_spawn_sender(k->loop, &job, on_notification_sender_exit, c, &c->process, &err);
 	if (rc < 0)
-		finish_notice_delivery(c, rc, err.text);
+		finish_notification_delivery(c, rc, err.text);
 	else
 		k->jobs++;
 }
 
 /* Returns the target's courier, or a free one; NULL if those of deleted targets are still busy. */
-static struct courier *get_notify_target_sender(struct notify_controller *k, const char *name)
+static struct target_sender *get_notify_target_sender(struct notify_controller *k, const char *name)
 {
-	struct courier *spare = NULL;
+	struct target_sender *spare = NULL;
 
-	for (struct courier *c = k->couriers; c < k->couriers + LIMIT_NOTIFY_TARGETS; c++) {
+	for (struct target_sender *c = k->couriers; c < k->couriers + LIMIT_NOTIFY_TARGETS; c++) {
 		if (c->target && strcmp(c->target->name, name) == 0)
 			return c;
 		if (!c->process && !c->reporting &&
-		    (!c->target || !notify_target_find(current_model(k)->state, c->target->name)))
+		    (!c->target || !notify_target_find(current_cluster_model(k)->state, c->target->name)))
 			spare = c;
 	}
 	if (spare) {
 		gantry__notify_target__free_unpacked(spare->target, NULL);
-		*spare = (struct courier){.controller = k};
+		*spare = (struct target_sender){.controller = k};
 	}
 	return spare;
 }
 
-static void deliver_notices(struct notify_controller *k, const Gantry__NotifyTarget *target)
+static void deliver_next_notification(struct notify_controller *k, const Gantry__NotifyTarget *target)
 {
-	const Gantry__Notice *notice = k->alone ?: notify_target_next_pending(current_model(k)->state, target);
-	struct courier *c = notice ? get_notify_target_sender(k, target->name) : NULL;
+	const Gantry__Notice *notice =
+		k->alone ?: notify_target_next_unsent_notice(current_cluster_model(k)->state, target);
+	struct target_sender *c = notice ? get_notify_target_sender(k, target->name) : NULL;
 	Gantry__NotifyTarget settings = *target;
 
 	if (!c || c->process || c->reporting || (k->alone && c->delivered_alone))
@@ -166,9 +167,9 @@ static void deliver_notices(struct notify_controller *k, const Gantry__NotifyTar
 	}
 	if (notice->id && notice->id == c->delivered_id) {
 		c->id = notice->id;
-		report_notice_delivery(c, "");
+		report_notification_delivery(c, "");
 	} else if (loop_time_ms(k) >= c->next_ms) {
-		send_notice(c, notice);
+		send_notification(c, notice);
 	}
 }
 
@@ -180,7 +181,7 @@ static void finish_cluster_verify(struct notify_controller *k, const Gantry__Fin
 	if (!found && !k->verify_fails)
 		log_warning("notifications lack the findings of 'cluster verify': %s", why);
 	k->verify_fails = !found;
-	notices_on_verify_result(k->notices, current_model(k), found, k->verify_ms, loop_time_ms(k));
+	notices_on_health_check_result(k->notices, current_cluster_model(k), found, k->verify_ms, loop_time_ms(k));
 }
 
 static void on_cluster_verify_exit(void *data, const struct subprocess_result *result)
@@ -220,7 +221,7 @@ static void start_cluster_verify(struct notify_controller *k)
 
 /* ---- what is due ------------------------------------------------------------------ */
 
-static void on_notice_queued(void *data, const Gantry__CommandResult *result)
+static void on_notification_queued(void *data, const Gantry__CommandResult *result)
 {
 	struct notify_controller *k = data;
 
@@ -235,15 +236,17 @@ static void run_leader_notifications(struct notify_controller *k)
 
 	if (!k->notices)
 		k->notices = notices_new();
-	command.notify_queue = k->queueing ? NULL : notices_next_due(k->notices, current_model(k), loop_time_ms(k));
+	command.notify_queue =
+		k->queueing ? NULL
+			    : notices_next_due_notification(k->notices, current_cluster_model(k), loop_time_ms(k));
 	if (command.notify_queue) {
 		command.body_case = GANTRY__COMMAND__BODY_NOTIFY_QUEUE;
-		command.epoch = current_model(k)->state->applied_epoch;
+		command.epoch = current_cluster_model(k)->state->applied_epoch;
 		k->queueing = true;
-		cluster_node_propose(k->controller.node, &command, on_notice_queued, k);
+		cluster_node_propose(k->controller.node, &command, on_notification_queued, k);
 		gantry__cmd_notify_queue__free_unpacked(command.notify_queue, NULL);
 	}
-	if (!k->verify && notices_is_verify_due(k->notices, current_model(k), loop_time_ms(k)))
+	if (!k->verify && notices_is_health_check_due(k->notices, current_cluster_model(k), loop_time_ms(k)))
 		start_cluster_verify(k);
 }
 
@@ -256,7 +259,7 @@ static void stop_leader_notifications(struct notify_controller *k)
 }
 
 /* If all members fail, only workers can tell, and a thousand of them must not. */
-static bool is_among_first_workers(const struct node *core)
+static bool should_worker_notify_quorum_loss(const struct node *core)
 {
 	const Gantry__ClusterModel *s = node_model(core)->state;
 	size_t before = 0;
@@ -266,13 +269,13 @@ static bool is_among_first_workers(const struct node *core)
 	return before < 3;
 }
 
-static void notify_on_quorum_loss(struct notify_controller *k)
+static void update_quorum_loss_notice(struct notify_controller *k)
 {
-	const struct node *core = cluster_node_core(k->controller.node);
+	const struct node *core = cluster_node_state_machine(k->controller.node);
 	struct clog_status st;
 	struct buf state = {0};
 
-	if (node_is_current(core) || node_is_expelled(core)) {
+	if (node_is_caught_up(core) || node_is_expelled(core)) {
 		gantry__notice__free_unpacked(k->alone, NULL);
 		k->alone = NULL;
 		k->alone_ms = 0;
@@ -280,12 +283,12 @@ static void notify_on_quorum_loss(struct notify_controller *k)
 	}
 	k->alone_ms = k->alone_ms ?: loop_time_ms(k);
 	node_clog_status(core, &st);
-	if (k->alone || (node_is_worker(core) && (st.n_members || !is_among_first_workers(core))) ||
-	    !notices_reports_quorum_loss(cluster_node_id(k->controller.node), st.members, st.n_members,
-					 loop_time_ms(k) - k->alone_ms))
+	if (k->alone || (node_is_worker(core) && (st.n_members || !should_worker_notify_quorum_loss(core))) ||
+	    !notices_is_quorum_loss_reporter(cluster_node_id(k->controller.node), st.members, st.n_members,
+					     loop_time_ms(k) - k->alone_ms))
 		return;
 	node_state_text(core, &state);
-	k->alone = notice_text_no_quorum(cluster_node_host(k->controller.node), buf_str(&state));
+	k->alone = notice_text_no_quorum(cluster_node_local_host_name(k->controller.node), buf_str(&state));
 	k->alone->time_ms = clock_wall_ms();
 	buf_free(&state);
 	for (size_t i = 0; i < LIMIT_NOTIFY_TARGETS; i++)
@@ -295,22 +298,22 @@ static void notify_on_quorum_loss(struct notify_controller *k)
 static void on_notify_controller_timer(uv_timer_t *timer)
 {
 	struct notify_controller *k = timer->data;
-	bool leads = current_model(k)->state->n_notify_targets && cluster_node_is_leader(k->controller.node);
+	bool leads = current_cluster_model(k)->state->n_notify_targets && cluster_node_is_leader(k->controller.node);
 
-	notify_on_quorum_loss(k);
+	update_quorum_loss_notice(k);
 	if (leads)
 		run_leader_notifications(k);
 	else
 		stop_leader_notifications(k);
-	for (size_t i = 0; (leads || k->alone) && i < current_model(k)->state->n_notify_targets; i++)
-		deliver_notices(k, current_model(k)->state->notify_targets[i]);
+	for (size_t i = 0; (leads || k->alone) && i < current_cluster_model(k)->state->n_notify_targets; i++)
+		deliver_next_notification(k, current_cluster_model(k)->state->notify_targets[i]);
 }
 
 struct notify_controller *notify_controller_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct notify_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_notify_controller_timer);
+	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, on_notify_controller_timer);
 	return k;
 }
 

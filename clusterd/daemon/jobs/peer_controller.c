@@ -5,14 +5,14 @@
 
 #include "clusterd/core/model/migrations/peers.h"
 #include "clusterd/daemon/jobs/controller.h"
-#include "clusterd/daemon/jobs/peer_call.h"
+#include "clusterd/daemon/jobs/peer_cluster_call.h"
 
 #define POLL_MS 200   /* also the pause before the same request is sent again */
 #define RETRY_MS 2000 /* the pause if the peer has not answered it */
 
 /* The requests about one task. */
-struct errand {
-	LIST_ENTRY(errand) link;
+struct migration_rpc {
+	LIST_ENTRY(migration_rpc) link;
 	struct peer_controller *controller;
 	uint64_t task_id;
 	Gantry__PeerVerb verb; /* of the last request */
@@ -24,17 +24,17 @@ struct errand {
 
 struct peer_controller {
 	struct controller controller;
-	LIST_HEAD(, errand) errands;
+	LIST_HEAD(, migration_rpc) errands;
 };
 
 static void on_peer_reply_committed(void *data, const Gantry__CommandResult *result)
 {
-	((struct errand *)data)->proposing = false;
+	((struct migration_rpc *)data)->proposing = false;
 }
 
 static void on_peer_cluster_reply(void *data, const Gantry__PeerReply *reply, size_t address)
 {
-	struct errand *e = data;
+	struct migration_rpc *e = data;
 	struct controller *k = &e->controller->controller;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdPeerReply body = GANTRY__CMD_PEER_REPLY__INIT;
@@ -53,9 +53,9 @@ static void on_peer_cluster_reply(void *data, const Gantry__PeerReply *reply, si
 	controller_job_ended(k);
 }
 
-static struct errand *get_task_peer_call(struct peer_controller *k, uint64_t task_id)
+static struct migration_rpc *get_remote_migration_rpc_state(struct peer_controller *k, uint64_t task_id)
 {
-	struct errand *e = LIST_FIRST(&k->errands);
+	struct migration_rpc *e = LIST_FIRST(&k->errands);
 
 	while (e && e->task_id != task_id)
 		e = LIST_NEXT(e, link);
@@ -68,24 +68,24 @@ static struct errand *get_task_peer_call(struct peer_controller *k, uint64_t tas
 	return e;
 }
 
-static void send_peer_request(struct peer_controller *k, const struct model *m, const Gantry__Task *task)
+static void send_request_to_peer_cluster(struct peer_controller *k, const struct model *m, const Gantry__Task *task)
 {
-	Gantry__PeerVerb verb = peer_next_request_type(m, task);
-	struct errand *e = verb == PEER_VERB(CHECK) ? NULL : get_task_peer_call(k, task->id);
+	Gantry__PeerVerb verb = peer_next_migration_request_type(m, task);
+	struct migration_rpc *e = verb == PEER_VERB(CHECK) ? NULL : get_remote_migration_rpc_state(k, task->id);
 	Gantry__PeerRequest *request;
 
 	if (!e || e->call || e->proposing || (verb == e->verb && uv_now(k->controller.loop) < e->again_ms))
 		return;
-	request = peer_next_request(m, task);
+	request = peer_next_migration_request(m, task);
 	e->verb = verb;
-	e->call = peer_call_start(k->controller.loop, model_peer_cluster(m, task->remote->peer), e->address, request,
-				  on_peer_cluster_reply, e);
+	e->call = peer_cluster_call_start(k->controller.loop, model_peer_cluster(m, task->remote->peer), e->address,
+					  request, on_peer_cluster_reply, e);
 	k->controller.jobs++;
 	gantry__peer_request__free_unpacked(request, NULL);
 }
 
 /* Also called when the model has changed, because the guest is paused from its release on. */
-static void send_due_peer_requests(void *data)
+static void send_due_peer_cluster_requests(void *data)
 {
 	struct peer_controller *k = data;
 	const struct model *m = cluster_node_model(k->controller.node);
@@ -93,7 +93,7 @@ static void send_due_peer_requests(void *data)
 	if (!m->state->n_peers || k->controller.on_closed || !cluster_node_is_leader(k->controller.node))
 		return;
 	for (size_t i = 0; i < m->state->n_tasks; i++)
-		send_peer_request(k, m, m->state->tasks[i]);
+		send_request_to_peer_cluster(k, m, m->state->tasks[i]);
 }
 
 static void on_peer_controller_timer(uv_timer_t *timer)
@@ -101,7 +101,7 @@ static void on_peer_controller_timer(uv_timer_t *timer)
 	struct peer_controller *k = timer->data;
 	const struct model *m = cluster_node_model(k->controller.node);
 
-	for (struct errand *e = LIST_FIRST(&k->errands), *next; e; e = next) {
+	for (struct migration_rpc *e = LIST_FIRST(&k->errands), *next; e; e = next) {
 		const Gantry__Task *task = model_task(m, e->task_id);
 
 		next = LIST_NEXT(e, link);
@@ -110,29 +110,30 @@ static void on_peer_controller_timer(uv_timer_t *timer)
 		LIST_REMOVE(e, link);
 		free(e);
 	}
-	send_due_peer_requests(k);
+	send_due_peer_cluster_requests(k);
 }
 
 struct peer_controller *peer_controller_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct peer_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_peer_controller_timer);
-	cluster_node_add_listener(node, &(struct cluster_node_listener){.on_model = send_due_peer_requests, .data = k});
+	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, on_peer_controller_timer);
+	cluster_node_add_listener(
+		node, &(struct cluster_node_listener){.on_model = send_due_peer_cluster_requests, .data = k});
 	return k;
 }
 
 void peer_controller_close(struct peer_controller *k, void (*on_closed)(void *data), void *data)
 {
 	controller_close(&k->controller, on_closed, data);
-	for (struct errand *e = LIST_FIRST(&k->errands); e; e = LIST_NEXT(e, link))
+	for (struct migration_rpc *e = LIST_FIRST(&k->errands); e; e = LIST_NEXT(e, link))
 		if (e->call)
-			peer_call_cancel(e->call);
+			peer_cluster_call_cancel(e->call);
 }
 
 void peer_controller_free(struct peer_controller *k)
 {
-	for (struct errand *e = LIST_FIRST(&k->errands), *next; e; e = next) {
+	for (struct migration_rpc *e = LIST_FIRST(&k->errands), *next; e; e = next) {
 		next = LIST_NEXT(e, link);
 		free(e);
 	}

@@ -1,5 +1,5 @@
-/* On the leader: asks other clusters what the migrations to them need (peer_next_request_type()), until the answers are
- * in the log. It keeps nothing that the next leader would need. */
+/* On the leader: asks other clusters what the migrations to them need (peer_next_migration_request_type()), until the
+ * answers are in the log. It keeps nothing that the next leader would need. */
 #pragma once
 
 #include <uv.h>

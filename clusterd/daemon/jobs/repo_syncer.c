@@ -106,8 +106,8 @@ static void on_repo_sync_exit(void *data, int rc, const Gantry__BackupStep *last
 static bool fill_repo_sync_job(const struct model *m, const struct sync_job *c, Gantry__BackupJob *job)
 {
 	job->verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SYNC;
-	job->repository = model_repository(m, c->name);
-	job->into = model_repository(m, c->into);
+	job->repository = model_backup_repository(m, c->name);
+	job->into = model_backup_repository(m, c->into);
 	job->cluster_uuid = m->state->cluster_uuid;
 	job->plans = m->state->plans;
 	job->n_plans = m->state->n_plans;
@@ -123,7 +123,7 @@ static void start_repo_sync(struct repo_syncer *k, const char *name, const char 
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	struct sync_job *c = mem_alloc(sizeof(*c));
 	_cleanup_free_ char *run =
-		str_printf("%.36s sync %.60s", m->state->cluster_uuid, cluster_node_host(k->syncer.node));
+		str_printf("%.36s sync %.60s", m->state->cluster_uuid, cluster_node_local_host_name(k->syncer.node));
 	struct err err = {0};
 
 	*c = (struct sync_job){.syncer = k,
@@ -139,7 +139,7 @@ static void start_repo_sync(struct repo_syncer *k, const char *name, const char 
 	job.run = run;
 	if (!fill_repo_sync_job(m, c, &job))
 		finish_repo_sync(c, "there is no such repository", NULL);
-	else if (controller_run_job(&k->syncer, &job, &callbacks, c, &c->program, &err) < 0)
+	else if (controller_start_backup_helper(&k->syncer, &job, &callbacks, c, &c->program, &err) < 0)
 		finish_repo_sync(c, err.text, NULL);
 }
 
@@ -164,7 +164,7 @@ void repo_syncer_progress(const struct repo_syncer *k, Gantry__HostSoft *soft)
 static bool is_repo_sync_wanted(const struct model *m, const struct sync_job *c)
 {
 	const Gantry__Task *task = model_repository_sync_task(m, c->name, c->into);
-	const Gantry__Repository *r = model_repository(m, c->name);
+	const Gantry__Repository *r = model_backup_repository(m, c->name);
 
 	if (task || c->progress.task_id)
 		return task && task->id == c->progress.task_id;
@@ -216,7 +216,7 @@ struct repo_syncer *repo_syncer_new(uv_loop_t *loop, struct cluster_node *node)
 {
 	struct repo_syncer *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->syncer, loop, node, POLL_MS, on_repo_sync_timer);
+	controller_start_poll_timer(&k->syncer, loop, node, POLL_MS, on_repo_sync_timer);
 	return k;
 }
 

@@ -21,12 +21,12 @@ struct restore_tester {
 	char repository[LIMIT_NAME_CHARS + 1];
 };
 
-static const struct model *current_model(const struct restore_tester *k)
+static const struct model *current_cluster_model(const struct restore_tester *k)
 {
 	return cluster_node_model(k->controller.node);
 }
 
-static void on_restore_test_ended(void *data, const Gantry__CommandResult *result)
+static void on_restore_test_end_proposed(void *data, const Gantry__CommandResult *result)
 {
 	/* The restore test may have ended in another way, or under another leader. */
 	if (result->status != STATUS(OK))
@@ -45,7 +45,7 @@ static void end_restore_test(struct restore_tester *k, const char *reason, bool 
 	body.begun_ms = k->begun_ms;
 	body.reason = (char *)reason;
 	body.again = again;
-	cluster_node_propose(k->controller.node, &command, on_restore_test_ended, NULL);
+	cluster_node_propose(k->controller.node, &command, on_restore_test_end_proposed, NULL);
 }
 
 /* ---- the restore ------------------------------------------------------------------- */
@@ -70,13 +70,13 @@ static void propose_test_restore(struct restore_tester *k, const Gantry__Backup 
 		end_restore_test(k, "the repository did not show the backup", false);
 	} else if (getrandom(random, sizeof(random), 0) != sizeof(random)) {
 		end_restore_test(k, "the host has no random numbers for its UUID", true);
-	} else if (model_restore_test_plan(current_model(k), b, k->repository, random, &command.backup_restore, &err) <
-		   0) {
+	} else if (model_restore_test_plan(current_cluster_model(k), b, k->repository, random, &command.backup_restore,
+					   &err) < 0) {
 		end_restore_test(k, err.text, false);
 	} else {
 		command.body_case = GANTRY__COMMAND__BODY_BACKUP_RESTORE;
 		/* Only the leader of this epoch may test backups. */
-		command.epoch = current_model(k)->state->applied_epoch;
+		command.epoch = current_cluster_model(k)->state->applied_epoch;
 		cluster_node_propose(k->controller.node, &command, on_test_restore_proposed, k);
 		gantry__cmd_backup_restore__free_unpacked(command.backup_restore, NULL);
 	}
@@ -84,7 +84,7 @@ static void propose_test_restore(struct restore_tester *k, const Gantry__Backup 
 
 /* ---- the question -------------------------------------------------------------------- */
 
-static void on_test_backup_query_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
+static void on_restore_test_query_exit(void *data, int rc, const Gantry__BackupStep *last, const struct err *err)
 {
 	struct restore_tester *k = data;
 
@@ -98,31 +98,33 @@ static void on_test_backup_query_exit(void *data, int rc, const Gantry__BackupSt
 
 static void query_backup_for_restore_test(struct restore_tester *k, const Gantry__BackupRecord *r)
 {
-	static const struct backup_program_callbacks callbacks = {.on_end = on_test_backup_query_exit};
+	static const struct backup_program_callbacks callbacks = {.on_end = on_restore_test_query_exit};
 	Gantry__BackupJob job = GANTRY__BACKUP_JOB__INIT;
 	Gantry__Backup backup = GANTRY__BACKUP__INIT;
 	struct err err = {0};
 
 	snprintf(k->repository, sizeof(k->repository), "%s", r->repository);
 	job.verb = GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW;
-	job.repository = model_repository(current_model(k), r->repository);
+	job.repository = model_backup_repository(current_cluster_model(k), r->repository);
 	job.backup = &backup;
 	backup.domain_uuid = k->uuid;
 	backup.time_ms = r->good_ms;
 	if (!job.repository)
 		end_restore_test(k, "its repository was removed", true);
-	else if (controller_run_job(&k->controller, &job, &callbacks, k, &k->program, &err) < 0)
+	else if (controller_start_backup_helper(&k->controller, &job, &callbacks, k, &k->program, &err) < 0)
 		end_restore_test(k, err.text, true);
 }
 
 static void on_restore_tester_timer(uv_timer_t *timer)
 {
 	struct restore_tester *k = timer->data;
-	const Gantry__Domain *d =
-		cluster_node_is_leader(k->controller.node) ? model_domain_under_test(current_model(k)) : NULL;
+	const Gantry__Domain *d = cluster_node_is_leader(k->controller.node)
+					  ? model_restore_test_source_domain(current_cluster_model(k))
+					  : NULL;
 	const Gantry__BackupRecord *r = d ? objective_newest_backup(d) : NULL;
 
-	if (k->program || !d || d->restore_test->begun_ms == k->begun_ms || model_restore_test_domain(current_model(k)))
+	if (k->program || !d || d->restore_test->begun_ms == k->begun_ms ||
+	    model_restore_test_temp_domain(current_cluster_model(k)))
 		return;
 	snprintf(k->uuid, sizeof(k->uuid), "%s", d->spec->uuid);
 	k->begun_ms = d->restore_test->begun_ms;
@@ -136,7 +138,7 @@ struct restore_tester *restore_tester_new(uv_loop_t *loop, struct cluster_node *
 {
 	struct restore_tester *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, on_restore_tester_timer);
+	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, on_restore_tester_timer);
 	return k;
 }
 

@@ -44,9 +44,9 @@ struct role_controller {
 	Gantry__HostProblem problem;
 };
 
-static const struct node *get_role_controller_node(const struct role_controller *k)
+static const struct node *role_controller_cluster_core(const struct role_controller *k)
 {
-	return cluster_node_core(k->controller.node);
+	return cluster_node_state_machine(k->controller.node);
 }
 
 static uint64_t now_ms(const struct role_controller *k)
@@ -59,7 +59,7 @@ static bool has_systemd(void)
 	return access(PATH_SYSTEMD, F_OK) == 0;
 }
 
-static void fail_role_change(struct role_controller *k, const char *why)
+static void retry_host_role_change_later(struct role_controller *k, const char *why)
 {
 	if (strcmp(k->why, why) != 0)
 		log_warning("%s; trying again", why);
@@ -71,7 +71,7 @@ static void ignore_quorum_info(void *data, const struct quorum_info *info)
 {
 }
 
-static void set_role_change_step(struct role_controller *k, enum step step)
+static void set_host_role_change_step(struct role_controller *k, enum step step)
 {
 	k->step = step;
 	if (step != STEP_NONE && !k->corosync)
@@ -80,7 +80,7 @@ static void set_role_change_step(struct role_controller *k, enum step step)
 		quorum_link_close(TAKE_PTR(k->corosync));
 }
 
-static void finish_role_change(struct role_controller *k, const char *role)
+static void finish_host_role_change(struct role_controller *k, const char *role)
 {
 	log_notice("this host is a %s now", role);
 	k->changed = true;
@@ -89,13 +89,13 @@ static void finish_role_change(struct role_controller *k, const char *role)
 
 /* ---- the worker's file */
 
-static int write_worker_file(struct role_controller *k, struct err *err)
+static int write_worker_host_config(struct role_controller *k, struct err *err)
 {
-	const Gantry__ClusterModel *s = node_model(get_role_controller_node(k))->state;
+	const Gantry__ClusterModel *s = node_model(role_controller_cluster_core(k))->state;
 	struct buf text = {0};
 	int rc = 0;
 
-	if (!worker_file_render(s, node_id(get_role_controller_node(k)), &text))
+	if (!worker_config_render(s, node_id(role_controller_cluster_core(k)), &text))
 		rc = err_set(err, EAGAIN, "this host knows no member that it could follow");
 	else if (strcmp(buf_str(&text), buf_str(&k->written)) != 0 &&
 		 !atomic_file_has_content(PATH_WORKER, buf_str(&text)))
@@ -110,7 +110,7 @@ static int write_worker_file(struct role_controller *k, struct err *err)
 	return 0;
 }
 
-int role_controller_prepare(struct worker_file *ret, struct err *err)
+int role_load_worker_and_purge_member_files(struct worker_file *ret, struct err *err)
 {
 	static const char *const of_members[] = {PATH_CLUSTER_DB "-wal", PATH_CLUSTER_DB "-shm", PATH_CLUSTER_DB,
 						 PATH_PKI_CA_KEY};
@@ -121,7 +121,7 @@ int role_controller_prepare(struct worker_file *ret, struct err *err)
 	if (access(PATH_WORKER, F_OK) < 0 && errno == ENOENT)
 		return 0;
 	rc = atomic_file_read(PATH_WORKER, WORKER_FILE_MAX, &text, err);
-	if (rc == 0 && worker_file_parse(buf_str(&text), ret, err) < 0)
+	if (rc == 0 && worker_config_parse(buf_str(&text), ret, err) < 0)
 		rc = err_prefix(err, -EINVAL, PATH_WORKER " is damaged (see 'clusterctl host list' on a member)");
 	buf_free(&text);
 	for (size_t i = 0; rc == 0 && i < ARRAY_SIZE(of_members); i++)
@@ -137,14 +137,14 @@ static void on_corosync_command_exit(void *data, const struct subprocess_result 
 	struct err err = {0};
 
 	k->command = NULL;
-	/* Stopping fails if corosync does not run. stop_corosync() looks at the effect. */
+	/* Stopping fails if corosync does not run. stop_and_deconfigure_corosync() looks at the effect. */
 	if (k->step == STEP_STOPPED) {
 		k->due_ms = now_ms(k) + 2 * QUORUM_LINK_MS;
 	} else if (k->step == STEP_RING && subprocess_check_exit(result, "systemctl", &err) < 0) {
 		err_prefix(&err, -EIO, "it cannot become a member, because corosync does not start");
-		fail_role_change(k, err.text);
+		retry_host_role_change_later(k, err.text);
 		k->due_ms = k->ring_until_ms;
-		set_role_change_step(k, STEP_STOP);
+		set_host_role_change_step(k, STEP_STOP);
 	}
 	controller_job_ended(&k->controller);
 }
@@ -160,7 +160,7 @@ static int run_corosync_service_command(struct role_controller *k, const char *c
 
 /* Without corosync.conf the service manager does not start corosync again. The key is deleted last, because it shows
  * after a crash that this work is not done. */
-static int stop_corosync(struct role_controller *k, struct err *err)
+static int stop_and_deconfigure_corosync(struct role_controller *k, struct err *err)
 {
 	static const char *const by_systemd[] = {"systemctl", "stop", "corosync", NULL};
 	static const char *const by_itself[] = {"corosync-cfgtool", "-H", "--force", NULL};
@@ -170,22 +170,22 @@ static int stop_corosync(struct role_controller *k, struct err *err)
 		return rc;
 	if (k->step != STEP_STOPPED || quorum_link_info(k->corosync).known) {
 		rc = run_corosync_service_command(k, has_systemd() ? by_systemd : by_itself, err);
-		set_role_change_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
+		set_host_role_change_step(k, rc == 0 ? STEP_STOPPED : STEP_STOP);
 		return rc;
 	}
 	rc = atomic_file_delete(PATH_COROSYNC_AUTHKEY, err);
 	if (rc == 0)
-		set_role_change_step(k, STEP_NONE);
+		set_host_role_change_step(k, STEP_NONE);
 	return rc;
 }
 
 /* Other service managers start corosync when its configuration appears, or the administrator does. */
-static int start_corosync(struct role_controller *k, const Gantry__CtlJoined *files, struct err *err)
+static int configure_and_start_corosync(struct role_controller *k, const Gantry__CtlJoined *files, struct err *err)
 {
 	static const char *const argv[] = {"systemctl", "restart", "corosync", NULL};
 	int rc;
 
-	set_role_change_step(k, STEP_STOP);
+	set_host_role_change_step(k, STEP_STOP);
 	rc = atomic_file_write(PATH_COROSYNC_AUTHKEY, files->authkey.data, files->authkey.len, 0400, err);
 	if (rc == 0)
 		rc = atomic_file_write(PATH_COROSYNC_CONF, files->corosync_conf, strlen(files->corosync_conf), 0644,
@@ -194,22 +194,22 @@ static int start_corosync(struct role_controller *k, const Gantry__CtlJoined *fi
 		rc = run_corosync_service_command(k, argv, err);
 	if (rc < 0)
 		return rc;
-	set_role_change_step(k, STEP_RING);
+	set_host_role_change_step(k, STEP_RING);
 	k->ring_until_ms = now_ms(k) + RING_MS;
 	return 0;
 }
 
 /* ---- promotion */
 
-static void on_member_files_reply(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply,
-				  const char *text)
+static void on_corosync_files_reply(void *data, uint32_t node_id, int rc, const Gantry__CtlMessage *reply,
+				    const char *text)
 {
 	struct role_controller *k = data;
 	struct err err = {0};
 
 	k->querying = false;
 	if (reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_JOINED) {
-		rc = start_corosync(k, reply->joined, &err);
+		rc = configure_and_start_corosync(k, reply->joined, &err);
 		explicit_bzero(reply->joined->authkey.data, reply->joined->authkey.len);
 	} else {
 		rc = err_set(&err, EIO, "it does not get corosync's files: %s",
@@ -217,15 +217,15 @@ static void on_member_files_reply(void *data, uint32_t node_id, int rc, const Ga
 	}
 	if (rc < 0) {
 		err_prefix(&err, rc, "it cannot become a member");
-		fail_role_change(k, err.text);
+		retry_host_role_change_later(k, err.text);
 	}
 }
 
 /* Asks the member that this worker follows, which is current. */
-static void request_member_files(struct role_controller *k)
+static void request_corosync_files(struct role_controller *k)
 {
-	const Gantry__Host *member = model_host_by_node(node_model(get_role_controller_node(k)),
-							node_upstream_member(get_role_controller_node(k)));
+	const Gantry__Host *member = model_host_by_node_id(node_model(role_controller_cluster_core(k)),
+							   node_upstream_member(role_controller_cluster_core(k)));
 	Gantry__CtlMessage query = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlMemberFiles body = GANTRY__CTL_MEMBER_FILES__INIT;
 
@@ -234,28 +234,28 @@ static void request_member_files(struct role_controller *k)
 	query.body_case = GANTRY__CTL_MESSAGE__BODY_MEMBER_FILES;
 	query.member_files = &body;
 	k->querying = true;
-	membership_client_start(k->client, member, &query);
+	membership_client_send_query(k->client, member, &query);
 }
 
-static int promote_to_member(struct role_controller *k, struct err *err)
+static int promote_worker_to_member(struct role_controller *k, struct err *err)
 {
 	struct quorum_info ring;
 	int rc;
 
 	if (k->step != STEP_RING) {
-		request_member_files(k);
+		request_corosync_files(k);
 		return 0;
 	}
 	ring = quorum_link_info(k->corosync);
 	if (ring.quorate && ring.total_votes > 1) {
 		rc = atomic_file_delete(PATH_WORKER, err);
 		if (rc == 0)
-			finish_role_change(k, "member");
+			finish_host_role_change(k, "member");
 		return rc;
 	}
 	if (now_ms(k) < k->ring_until_ms)
 		return 0;
-	set_role_change_step(k, STEP_STOP);
+	set_host_role_change_step(k, STEP_STOP);
 	if (ring.known)
 		return err_set(err, ETIMEDOUT,
 			       "it cannot become a member, because its corosync does not reach the members: open UDP "
@@ -267,12 +267,12 @@ static int promote_to_member(struct role_controller *k, struct err *err)
 /* ---- the timer */
 
 /* An administrator may take a promotion back before it is complete. */
-static bool is_host_promoted(const struct role_controller *k)
+static bool is_host_promoted_to_member(const struct role_controller *k)
 {
-	const Gantry__Host *own =
-		model_host_by_node(node_model(get_role_controller_node(k)), node_id(get_role_controller_node(k)));
+	const Gantry__Host *own = model_host_by_node_id(node_model(role_controller_cluster_core(k)),
+							node_id(role_controller_cluster_core(k)));
 
-	return cluster_node_role_changed(k->controller.node) && own && derived_is_corosync_member(own) &&
+	return cluster_node_has_role_changed(k->controller.node) && own && derived_is_corosync_member(own) &&
 	       !own->demoting;
 }
 
@@ -280,13 +280,13 @@ static int reconcile_worker_role(struct role_controller *k, struct err *err)
 {
 	int rc = 0;
 
-	if (node_is_current(get_role_controller_node(k)) &&
-	    k->written_index != node_model(get_role_controller_node(k))->state->applied_index)
-		rc = write_worker_file(k, err);
-	if (rc < 0 || is_host_promoted(k))
-		return rc < 0 ? rc : promote_to_member(k, err);
+	if (node_is_caught_up(role_controller_cluster_core(k)) &&
+	    k->written_index != node_model(role_controller_cluster_core(k))->state->applied_index)
+		rc = write_worker_host_config(k, err);
+	if (rc < 0 || is_host_promoted_to_member(k))
+		return rc < 0 ? rc : promote_worker_to_member(k, err);
 	k->why[0] = '\0';
-	return k->step == STEP_NONE ? 0 : stop_corosync(k, err);
+	return k->step == STEP_NONE ? 0 : stop_and_deconfigure_corosync(k, err);
 }
 
 static void reconcile_host_role(uv_timer_t *timer)
@@ -297,20 +297,20 @@ static void reconcile_host_role(uv_timer_t *timer)
 
 	if (k->changed || k->command || k->querying || now_ms(k) < k->due_ms)
 		return;
-	if (node_is_worker(get_role_controller_node(k))) {
+	if (node_is_worker(role_controller_cluster_core(k))) {
 		rc = reconcile_worker_role(k, &err);
-	} else if (cluster_node_role_changed(k->controller.node)) {
-		rc = write_worker_file(k, &err);
+	} else if (cluster_node_has_role_changed(k->controller.node)) {
+		rc = write_worker_host_config(k, &err);
 		if (rc == 0)
-			finish_role_change(k, "worker");
+			finish_host_role_change(k, "worker");
 		else
 			err_prefix(&err, rc, "it cannot become a worker");
 	}
 	if (rc < 0)
-		fail_role_change(k, err.text);
+		retry_host_role_change_later(k, err.text);
 }
 
-Gantry__HostProblem *role_controller_problem(struct role_controller *k)
+Gantry__HostProblem *role_controller_failure_reason(struct role_controller *k)
 {
 	return k->why[0] ? &k->problem : NULL;
 }
@@ -320,18 +320,18 @@ struct role_controller *role_controller_new(uv_loop_t *loop, struct cluster_node
 {
 	struct role_controller *k = mem_alloc(sizeof(*k));
 
-	controller_start(&k->controller, loop, node, POLL_MS, reconcile_host_role);
+	controller_start_poll_timer(&k->controller, loop, node, POLL_MS, reconcile_host_role);
 	k->on_changed = on_changed;
 	k->data = data;
-	k->client = membership_client_new(loop, on_member_files_reply, k);
+	k->client = membership_client_new(loop, on_corosync_files_reply, k);
 	k->controller.jobs++; /* until the questions are closed */
 	gantry__host_problem__init(&k->problem);
 	k->problem.kind = (char *)"role";
 	k->problem.text = k->why;
 	k->problem.remedy =
 		(char *)"remove the cause, and the host tries again; see the journals of clusterd and corosync";
-	if (node_is_worker(get_role_controller_node(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
-		set_role_change_step(k, STEP_STOP);
+	if (node_is_worker(role_controller_cluster_core(k)) && access(PATH_COROSYNC_AUTHKEY, F_OK) == 0)
+		set_host_role_change_step(k, STEP_STOP);
 	return k;
 }
 
@@ -342,7 +342,7 @@ static void on_membership_client_closed(void *data)
 
 void role_controller_close(struct role_controller *k, void (*on_closed)(void *data), void *data)
 {
-	set_role_change_step(k, STEP_NONE);
+	set_host_role_change_step(k, STEP_NONE);
 	controller_close(&k->controller, on_closed, data);
 	membership_client_close(k->client, on_membership_client_closed, k);
 	if (k->command)

@@ -88,7 +88,7 @@ static void run_usage_db_job(uv_work_t *w)
 	if (q->rc == 0 && (q->job.kind == USAGE_JOB_MERGE ||
 			   (q->job.kind == USAGE_JOB_ADD &&
 			    uv_hrtime() - store->committed_ns >= USAGE_STORE_COMMIT_S * 1000000000ull))) {
-		q->rc = usage_db_commit(store->db, now_s, &q->err);
+		q->rc = usage_db_expire_and_commit(store->db, now_s, &q->err);
 		store->committed_ns = uv_hrtime();
 	}
 	if (q->rc == 0)
@@ -104,7 +104,7 @@ static void close_usage_db_file(uv_work_t *w)
 	struct usage_store *store = w->data;
 
 	if (store->db)
-		usage_db_commit(store->db, (uint64_t)time(NULL), NULL);
+		usage_db_expire_and_commit(store->db, (uint64_t)time(NULL), NULL);
 	usage_db_close(TAKE_PTR(store->db));
 }
 
@@ -122,7 +122,7 @@ static size_t *queued_usage_job_count(struct usage_store *store, enum usage_job_
 	return kind == USAGE_JOB_READ ? &store->n_reads : &store->n_writes;
 }
 
-static void note_usage_db_result(struct usage_store *store, struct queued *q)
+static void update_usage_db_error_state(struct usage_store *store, struct queued *q)
 {
 	if (q->rc < 0)
 		err_prefix(&q->err, q->rc, "%s", store->path);
@@ -154,7 +154,7 @@ static void on_usage_db_job_done(uv_work_t *w, int status)
 	if (!store->head)
 		store->tail = &store->head;
 	--*queued_usage_job_count(store, q->job.kind);
-	note_usage_db_result(store, q);
+	update_usage_db_error_state(store, q);
 	start_next_usage_db_job(store);
 	q->job.done(q->job.data, q->rc, &q->err);
 	free(q);
@@ -180,7 +180,7 @@ bool usage_store_queue_job(struct usage_store *store, const struct usage_job *jo
 	return true;
 }
 
-uint64_t usage_store_losses(const struct usage_store *store)
+uint64_t usage_store_data_loss_count(const struct usage_store *store)
 {
 	return store->losses;
 }

@@ -33,7 +33,7 @@ struct usage_store *usage_store_new(uv_loop_t *loop, const char *path, uint64_t 
 /* Queues a job. Returns false, and calls nothing, if too many wait or the store is closing. */
 bool usage_store_queue_job(struct usage_store *store, const struct usage_job *job);
 /* Returns a number that grows whenever measurements were lost. */
-uint64_t usage_store_losses(const struct usage_store *store);
+uint64_t usage_store_data_loss_count(const struct usage_store *store);
 /* Returns why the last measurements were not stored, or "". */
 const char *usage_store_error(const struct usage_store *store);
 /* Completes the jobs, commits, and calls on_closed once. The store may be freed after that. */

@@ -14,11 +14,11 @@
 #include "lib/rpc/tls.h"
 
 #define TICK_MS 1000
-#define REST_MS 50 /* after each part of a pull, which leaves the disk to the log */
+#define PULL_PAUSE_MS 50 /* after each part of a pull, which leaves the disk to the log */
 #define CONNECT_MS 5000
 #define REPLY_MS 30000
 #define RETRY_MS 10000
-#define SECOND_MS 15000 /* until the second pull, for samples that were on their way during the first */
+#define SECOND_PULL_MS 15000 /* until the second pull, for samples that were on their way during the first */
 #define REGULAR_MS 600000
 #define WORKERS_PER_TICK 125 /* all agents measure at the same time, so workers take turns in sending */
 
@@ -34,7 +34,7 @@ struct pull {
 	uint64_t losses;  /* of the store at the start */
 	struct tls_context *tls;
 	struct rpc_conn *conn; /* NULL: closed */
-	enum { PULL_CONNECTS, PULL_WORKS, PULL_REQUESTED, PULL_RESTS } state;
+	enum { PULL_CONNECTING, PULL_IN_DB_JOB, PULL_REQUESTED, PULL_PAUSED } state;
 	bool ended, complete;
 	uint64_t requested_ms;
 	size_t tier;
@@ -63,7 +63,7 @@ struct usage_sync {
 
 static bool is_worker_host(const struct usage_sync *sync)
 {
-	return node_is_worker(cluster_node_core(sync->node));
+	return node_is_worker(cluster_node_state_machine(sync->node));
 }
 
 static Gantry__UsageSamples *usage_batch_new(void)
@@ -129,7 +129,8 @@ static void send_unsent_usage_samples(struct usage_sync *sync)
 		return;
 	if (sync->unsent->n_samples > LIMIT_USAGE_HELD)
 		drop_oldest_usage_samples(sync->unsent, sync->unsent->n_samples - LIMIT_USAGE_HELD);
-	if (!node_is_current(cluster_node_core(sync->node)) || (sync->ticks + cluster_node_id(sync->node)) % turns)
+	if (!node_is_caught_up(cluster_node_state_machine(sync->node)) ||
+	    (sync->ticks + cluster_node_id(sync->node)) % turns)
 		return;
 	part = *sync->unsent;
 	part.n_samples = part.n_samples < LIMIT_USAGE_MESSAGE ? part.n_samples : LIMIT_USAGE_MESSAGE;
@@ -141,15 +142,15 @@ static void publish_usage_samples(struct usage_sync *sync, Gantry__UsageSample *
 {
 	const struct model *model = cluster_node_model(sync->node);
 	Gantry__UsageSamples *batch = usage_batch_new();
-	uint64_t host = usage_object_of_host(model->state->cluster_uuid, cluster_node_host(sync->node));
+	uint64_t host = usage_series_id_of_host(model->state->cluster_uuid, cluster_node_local_host_name(sync->node));
 
 	for (size_t i = 0; i < n; i++) {
 		const Gantry__Domain *d = model_domain(model, samples[i]->domain);
-		struct usage used = usage_of_sample(samples[i]);
+		struct usage used = usage_counters_from_sample(samples[i]);
 
 		if (d || !*samples[i]->domain)
 			PB_APPEND(batch, samples,
-				  usage_sample_new(d ? usage_object_of_domain(d->spec->uuid, d->created_ms) : host,
+				  usage_sample_new(d ? usage_series_id_of_domain(d->spec->uuid, d->created_ms) : host,
 						   samples[i]->time_s, &used));
 	}
 	if (is_worker_host(sync)) {
@@ -160,7 +161,7 @@ static void publish_usage_samples(struct usage_sync *sync, Gantry__UsageSample *
 	store_usage_batch(sync, batch);
 }
 
-void usage_sync_add_local(struct usage_sync *sync, const Gantry__UsageSamples *samples)
+void usage_sync_add_local_samples(struct usage_sync *sync, const Gantry__UsageSamples *samples)
 {
 	if (sync->on_closed || !cluster_node_id(sync->node) || !*cluster_node_model(sync->node)->state->cluster_uuid)
 		return;
@@ -174,7 +175,7 @@ void usage_sync_add_local(struct usage_sync *sync, const Gantry__UsageSamples *s
 
 void usage_sync_on_gossip(struct usage_sync *sync, uint32_t sender, const uint8_t *data, size_t len)
 {
-	const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sender);
+	const Gantry__Host *host = model_host_by_node_id(cluster_node_model(sync->node), sender);
 	Gantry__UsageSamples *batch = sender == cluster_node_id(sync->node) || is_worker_host(sync)
 					      ? NULL
 					      : gantry__usage_samples__unpack(NULL, len, data);
@@ -217,19 +218,19 @@ static void drop_usage_pull_messages(struct pull *p)
 }
 
 /* Closes the connection. Called again when that is done, and when a job of the pull has ended. */
-static void end_usage_pull(struct usage_sync *sync)
+static void end_usage_history_pull(struct usage_sync *sync)
 {
 	struct pull *p = &sync->pull;
 	struct peer *peer = (struct peer *)find_usage_sync_peer(sync, p->node_id);
-	bool complete = p->complete && p->losses == usage_store_losses(sync->store);
+	bool complete = p->complete && p->losses == usage_store_data_loss_count(sync->store);
 
 	if (p->conn && !p->ended)
 		rpc_conn_close(p->conn, NULL);
 	p->ended = true;
-	if (p->conn || p->state == PULL_WORKS)
+	if (p->conn || p->state == PULL_IN_DB_JOB)
 		return;
 	if (peer) {
-		peer->due_ms = uv_now(sync->loop) + (!complete ? RETRY_MS : peer->pulled ? REGULAR_MS : SECOND_MS);
+		peer->due_ms = uv_now(sync->loop) + (!complete ? RETRY_MS : peer->pulled ? REGULAR_MS : SECOND_PULL_MS);
 		peer->pulled |= complete;
 	}
 	drop_usage_pull_messages(p);
@@ -238,7 +239,7 @@ static void end_usage_pull(struct usage_sync *sync)
 	if (sync->on_closed)
 		uv_close((uv_handle_t *)&sync->timer, on_usage_sync_timer_closed);
 	else
-		uv_timer_start(&sync->timer, on_usage_sync_tick, REST_MS, TICK_MS);
+		uv_timer_start(&sync->timer, on_usage_sync_tick, PULL_PAUSE_MS, TICK_MS);
 }
 
 /* ---- a pull */
@@ -246,24 +247,24 @@ static void end_usage_pull(struct usage_sync *sync)
 static void start_usage_pull_job(struct usage_sync *sync, const struct usage_job *job)
 {
 	if (usage_store_queue_job(sync->store, job))
-		sync->pull.state = PULL_WORKS;
+		sync->pull.state = PULL_IN_DB_JOB;
 	else
-		end_usage_pull(sync);
+		end_usage_history_pull(sync);
 }
 
 /* Returns whether the pull goes on after a job. */
 static bool finish_usage_pull_job(struct usage_sync *sync, int rc)
 {
-	sync->pull.state = PULL_RESTS;
+	sync->pull.state = PULL_PAUSED;
 	if (rc == 0 && !sync->pull.ended)
 		return true;
-	end_usage_pull(sync);
+	end_usage_history_pull(sync);
 	return false;
 }
 
 static int compute_usage_digests(void *data, struct usage_db *db, uint64_t now_s, struct err *err)
 {
-	return usage_db_add_digests(db, ((struct usage_sync *)data)->pull.request, err);
+	return usage_db_list_interval_digests(db, ((struct usage_sync *)data)->pull.request, err);
 }
 
 static void on_usage_digests_ready(void *data, int rc, const struct err *err)
@@ -315,9 +316,9 @@ static void on_usage_samples_merged(void *data, int rc, const struct err *err)
 	p->tier += p->last_s == 0;
 	p->complete = p->tier == USAGE_TIERS;
 	if (p->complete)
-		end_usage_pull(sync);
+		end_usage_history_pull(sync);
 	else
-		uv_timer_start(&sync->timer, on_usage_sync_tick, REST_MS, TICK_MS);
+		uv_timer_start(&sync->timer, on_usage_sync_tick, PULL_PAUSE_MS, TICK_MS);
 }
 
 static void on_usage_pull_open(struct rpc_conn *conn, void *data)
@@ -341,7 +342,7 @@ static void on_usage_pull_frame(struct rpc_conn *conn, const struct frame *frame
 		/* A host that cannot read its file has no history. */
 		p->complete =
 			m && m->body_case == GANTRY__CTL_MESSAGE__BODY_ERROR && m->error->status == STATUS(FAILED);
-		end_usage_pull(sync);
+		end_usage_history_pull(sync);
 	} else if (m->usage_pulled->n_samples == 0) {
 		on_usage_samples_merged(sync, 0, NULL);
 	} else {
@@ -357,17 +358,17 @@ static void on_usage_pull_close(struct rpc_conn *conn, int rc, const struct err 
 	if (rc < 0 && !sync->pull.ended)
 		log_info("usage history of node %u: %s", sync->pull.node_id, err->text);
 	sync->pull.conn = NULL;
-	end_usage_pull(sync);
+	end_usage_history_pull(sync);
 }
 
-static void start_usage_pull(struct usage_sync *sync, const Gantry__Host *host)
+static void start_usage_history_pull(struct usage_sync *sync, const Gantry__Host *host)
 {
 	static const struct rpc_callbacks callbacks = {
 		.on_open = on_usage_pull_open, .on_frame = on_usage_pull_frame, .on_close = on_usage_pull_close};
 	struct pull *p = &sync->pull;
 	struct err err = {0};
 
-	*p = (struct pull){.node_id = host->node_id, .losses = usage_store_losses(sync->store)};
+	*p = (struct pull){.node_id = host->node_id, .losses = usage_store_data_loss_count(sync->store)};
 	/* Loaded each time, because the files are created when the host joins, and may change. */
 	if (tls_context_load(PATH_PKI_CA, PATH_PKI_CERT, PATH_PKI_KEY, &p->tls, &err) < 0 ||
 	    rpc_connect_tls(sync->loop, host->address, PORT_CTL, p->tls, host->name, CONNECT_MS, 1u << FRAME_CTL,
@@ -377,11 +378,11 @@ static void start_usage_pull(struct usage_sync *sync, const Gantry__Host *host)
 
 /* ---- when to pull */
 
-static struct clog_status current_members(const struct usage_sync *sync)
+static struct clog_status current_cluster_members(const struct usage_sync *sync)
 {
 	struct clog_status st;
 
-	node_clog_status(cluster_node_core(sync->node), &st);
+	node_clog_status(cluster_node_state_machine(sync->node), &st);
 	/* A worker has no history, and pulls nothing. */
 	if (is_worker_host(sync))
 		st.n_members = 0;
@@ -391,8 +392,8 @@ static struct clog_status current_members(const struct usage_sync *sync)
 /* A member that was away comes back as a new peer. */
 void usage_sync_update_members(struct usage_sync *sync)
 {
-	struct clog_status st = current_members(sync);
-	bool lost = sync->losses != usage_store_losses(sync->store);
+	struct clog_status st = current_cluster_members(sync);
+	bool lost = sync->losses != usage_store_data_loss_count(sync->store);
 	uint64_t retry_ms = uv_now(sync->loop) + RETRY_MS;
 	struct peer peers[LIMIT_MEMBERS];
 	size_t n = 0;
@@ -410,7 +411,7 @@ void usage_sync_update_members(struct usage_sync *sync)
 			sync->peers[i].due_ms = retry_ms;
 	}
 	sync->n_peers = n;
-	sync->losses = usage_store_losses(sync->store);
+	sync->losses = usage_store_data_loss_count(sync->store);
 }
 
 static void on_usage_sync_tick(uv_timer_t *timer)
@@ -424,31 +425,32 @@ static void on_usage_sync_tick(uv_timer_t *timer)
 	usage_sync_update_members(sync);
 	if (p->node_id && (!find_usage_sync_peer(sync, p->node_id) ||
 			   (p->state == PULL_REQUESTED && now - p->requested_ms > REPLY_MS)))
-		end_usage_pull(sync);
-	else if (p->node_id && p->state == PULL_RESTS && !p->ended)
+		end_usage_history_pull(sync);
+	else if (p->node_id && p->state == PULL_PAUSED && !p->ended)
 		request_next_usage_range(sync);
 	for (size_t i = 0; !p->node_id && i < sync->n_peers; i++) {
-		const Gantry__Host *host = model_host_by_node(cluster_node_model(sync->node), sync->peers[i].node_id);
+		const Gantry__Host *host =
+			model_host_by_node_id(cluster_node_model(sync->node), sync->peers[i].node_id);
 
 		if (host && now >= sync->peers[i].due_ms)
-			start_usage_pull(sync, host);
+			start_usage_history_pull(sync, host);
 	}
 }
 
-char *usage_sync_gap_reason(const struct usage_sync *sync)
+char *usage_sync_missing_data_reason(const struct usage_sync *sync)
 {
-	const char *host = cluster_node_host(sync->node), *error = usage_store_error(sync->store);
-	struct clog_status st = current_members(sync);
+	const char *host = cluster_node_local_host_name(sync->node), *error = usage_store_error(sync->store);
+	struct clog_status st = current_cluster_members(sync);
 
 	if (*error)
 		return str_printf("%s cannot store measurements; ask another host. %s", host, error);
-	if (!node_is_current(cluster_node_core(sync->node)))
+	if (!node_is_caught_up(cluster_node_state_machine(sync->node)))
 		return str_printf("%s has no quorum, and lacks the newest measurements of other hosts", host);
 	for (size_t i = 0; i < st.n_members; i++) {
 		const struct peer *peer = find_usage_sync_peer(sync, st.members[i]);
 
 		if (st.members[i] != cluster_node_id(sync->node) &&
-		    (!peer || !peer->pulled || sync->losses != usage_store_losses(sync->store)))
+		    (!peer || !peer->pulled || sync->losses != usage_store_data_loss_count(sync->store)))
 			return str_printf("%s is still copying what it has missed from the other hosts", host);
 	}
 	return NULL;
@@ -475,7 +477,7 @@ void usage_sync_close(struct usage_sync *sync, void (*on_closed)(void *data), vo
 	sync->closed_data = data;
 	uv_timer_stop(&sync->timer);
 	store_usage_batch(sync, TAKE_PTR(sync->gathered));
-	end_usage_pull(sync);
+	end_usage_history_pull(sync);
 }
 
 void usage_sync_free(struct usage_sync *sync)

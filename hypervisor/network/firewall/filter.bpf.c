@@ -43,7 +43,7 @@ static __always_inline bool same_mac(const struct filter_mac *a, const struct fi
 	return ((a->parts[0] ^ b->parts[0]) | (a->parts[1] ^ b->parts[1]) | (a->parts[2] ^ b->parts[2])) == 0;
 }
 
-static __always_inline __u32 ip_difference(const struct filter_ip *a, const struct filter_ip *b,
+static __always_inline __u32 masked_ip_xor(const struct filter_ip *a, const struct filter_ip *b,
 					   const struct filter_ip *mask)
 {
 	__u32 bits = 0;
@@ -53,7 +53,7 @@ static __always_inline __u32 ip_difference(const struct filter_ip *a, const stru
 	return bits;
 }
 
-static __always_inline const struct filter_nic *lookup_nic(const struct query *q)
+static __always_inline const struct filter_nic *lookup_firewall_nic(const struct query *q)
 {
 	const struct filter_nic_key key = {FILTER_HALF(q->state, FILTER_NICS), q->flow.ifindex};
 
@@ -61,8 +61,8 @@ static __always_inline const struct filter_nic *lookup_nic(const struct query *q
 }
 
 /* Looks for the MAC address if there is one, otherwise for the IP address. */
-static __always_inline bool is_group_member(const struct query *q, __u16 group, const struct filter_mac *mac,
-					    const struct filter_ip *ip)
+static __always_inline bool is_in_firewall_group(const struct query *q, __u16 group, const struct filter_mac *mac,
+						 const struct filter_ip *ip)
 {
 	struct filter_member_key key = {FILTER_HALF(q->state, FILTER_MEMBERS), group, !ip, .ip = {{0}}};
 
@@ -75,19 +75,19 @@ static __always_inline bool is_group_member(const struct query *q, __u16 group, 
 
 /* ---- the rules ---- */
 
-static __always_inline bool peer_matches(const struct filter_rule *rule, const struct query *q)
+static __always_inline bool rule_matches_remote_address(const struct filter_rule *rule, const struct query *q)
 {
 	if (rule->peer == FILTER_PEER_ANY)
 		return true;
 	if (rule->peer == FILTER_PEER_GROUP)
-		return is_group_member(q, rule->group, &q->flow.peer_mac, NULL) ||
-		       is_group_member(q, rule->group, NULL, &q->flow.peer);
+		return is_in_firewall_group(q, rule->group, &q->flow.peer_mac, NULL) ||
+		       is_in_firewall_group(q, rule->group, NULL, &q->flow.peer);
 	return is_ipv4(&q->flow.peer) == (rule->peer == FILTER_PEER_IPV4) &&
-	       ip_difference(&q->flow.peer, &rule->ip, &rule->mask) == 0;
+	       masked_ip_xor(&q->flow.peer, &rule->ip, &rule->mask) == 0;
 }
 
 /* Like the next function, returns 1 to end its loop. */
-static long match_rule(__u32 position, struct query *q)
+static long match_firewall_rule(__u32 position, struct query *q)
 {
 	const struct filter_rule_key key = {FILTER_HALF(q->state, FILTER_RULES), q->set, position};
 	const struct filter_rule *rule = bpf_map_lookup_elem(&rules, &key);
@@ -96,27 +96,27 @@ static long match_rule(__u32 position, struct query *q)
 	if (!rule)
 		return 1;
 	if (rule->direction != q->flow.direction || (rule->protocol != 0 && rule->protocol != protocol) ||
-	    q->flow.port < rule->port_first || q->flow.port > rule->port_last || !peer_matches(rule, q))
+	    q->flow.port < rule->port_first || q->flow.port > rule->port_last || !rule_matches_remote_address(rule, q))
 		return 0;
 	q->rule_id = rule->id;
 	return 1;
 }
 
-static long match_rule_set(__u32 position, struct query *q)
+static long match_firewall_rule_set(__u32 position, struct query *q)
 {
-	const struct filter_nic *nic = lookup_nic(q);
+	const struct filter_nic *nic = lookup_firewall_nic(q);
 
 	if (!nic)
 		return 1;
 	q->set = nic->sets[position % LIMIT_FIREWALL_SETS];
-	bpf_loop(LIMIT_FIREWALL_SET_RULES, match_rule, q, 0);
+	bpf_loop(LIMIT_FIREWALL_SET_RULES, match_firewall_rule, q, 0);
 	return q->rule_id != 0;
 }
 
-/* Returns whether the rules allow the connection, and sets q->rule_id. Global like parse_packet(). */
-__noinline int is_allowed(struct query *q)
+/* Returns whether the rules allow the connection, and sets q->rule_id. Global like parse_ip_packet(). */
+__noinline int firewall_rules_allow_flow(struct query *q)
 {
-	const struct filter_nic *nic = q ? lookup_nic(q) : NULL;
+	const struct filter_nic *nic = q ? lookup_firewall_nic(q) : NULL;
 	struct query search;
 
 	if (!nic)
@@ -125,7 +125,7 @@ __noinline int is_allowed(struct query *q)
 	if (!nic->closed[q->flow.direction & 1])
 		return true;
 	search = *q; /* a loop takes its data only from the stack */
-	bpf_loop(nic->n_sets, match_rule_set, &search, 0);
+	bpf_loop(nic->n_sets, match_firewall_rule_set, &search, 0);
 	q->rule_id = search.rule_id;
 	return q->rule_id != 0;
 }
@@ -133,7 +133,8 @@ __noinline int is_allowed(struct query *q)
 /* ---- counters and flows ---- */
 
 /* Returns the new value, or the highest one if the table is full. */
-static __always_inline __u64 add_to_counter(const struct query *q, enum filter_counter counter, __u32 which, __u64 more)
+static __always_inline __u64 add_to_firewall_counter(const struct query *q, enum filter_counter counter, __u32 which,
+						     __u64 more)
 {
 	const struct filter_counter_key key = {q->flow.ifindex, counter, which};
 	__u64 zero = 0, *value = bpf_map_lookup_elem(&counters, &key);
@@ -150,7 +151,7 @@ static __always_inline __u64 add_to_counter(const struct query *q, enum filter_c
 
 /* Adds `more` connections or refused frames to the flow; 0 only marks it as seen. A guest that scans ports fills only
  * its own share of the table. */
-__noinline int record(const struct query *q, enum filter_verdict verdict, __u64 more)
+__noinline int log_firewall_flow(const struct query *q, enum filter_verdict verdict, __u64 more)
 {
 	const bool refused = verdict != FILTER_ALLOWED;
 	struct filter_flow_key key; /* Linux 6.1 takes a key only from the stack */
@@ -161,21 +162,21 @@ __noinline int record(const struct query *q, enum filter_verdict verdict, __u64 
 	key = q->flow;
 	key.verdict = verdict;
 	if (refused)
-		add_to_counter(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
+		add_to_firewall_counter(q, FILTER_COUNT_REFUSED, q->flow.direction, more);
 	else if (q->rule_id != 0 && more != 0)
-		add_to_counter(q, FILTER_COUNT_RULE, q->rule_id, more);
+		add_to_firewall_counter(q, FILTER_COUNT_RULE, q->rule_id, more);
 	value = bpf_map_lookup_elem(&flows, &key);
 	if (value)
 		__sync_fetch_and_add(value, more);
-	else if (add_to_counter(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
+	else if (add_to_firewall_counter(q, FILTER_COUNT_FLOWS, refused, 1) <= LIMIT_FIREWALL_FLOWS &&
 		 bpf_map_update_elem(&flows, &key, &more, BPF_ANY) != 0)
-		add_to_counter(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
+		add_to_firewall_counter(q, FILTER_COUNT_FLOWS, refused, LIMIT_FIREWALL_FLOWS);
 	return 0;
 }
 
 /* ---- connections ---- */
 
-static __always_inline void connection_key(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+static __always_inline void make_conntrack_key(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
 {
 	const bool out = f->direction == FILTER_OUT;
 
@@ -186,16 +187,18 @@ static __always_inline void connection_key(const struct frame *f, __u32 ifindex,
 	key->peer_port = out ? f->destination_port : f->source_port;
 }
 
-static __always_inline void fragment_key(const struct frame *f, __u32 ifindex, struct filter_connection_key *key)
+static __always_inline void make_ip_fragment_key(const struct frame *f, __u32 ifindex,
+						 struct filter_connection_key *key)
 {
-	connection_key(f, ifindex, key);
+	make_conntrack_key(f, ifindex, key);
 	key->fragments = 1 + f->direction;
 	key->guest_port = f->fragment_id >> 16;
 	key->peer_port = f->fragment_id;
 	key->protocol = 0; /* in IPv6 only the first fragment tells it */
 }
 
-static __always_inline struct filter_connection *lookup_connection(const struct filter_connection_key *key, __u32 now_s)
+static __always_inline struct filter_connection *lookup_conntrack_entry(const struct filter_connection_key *key,
+									__u32 now_s)
 {
 	struct filter_connection *c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, key);
 
@@ -203,13 +206,15 @@ static __always_inline struct filter_connection *lookup_connection(const struct 
 }
 
 /* Turns the question to the connection of this key, begun in this direction. */
-static __always_inline void set_query_connection(struct query *q, const struct filter_connection_key *key,
-						 __u8 direction)
+static __always_inline void set_rule_query_from_conntrack(struct query *q, const struct filter_connection_key *key,
+							  __u8 direction)
 {
 	q->flow.direction = direction;
 	q->flow.protocol = key->protocol;
 	q->flow.peer = key->peer;
-	q->flow.port = !has_ports(key->protocol) ? 0 : direction == FILTER_OUT ? key->peer_port : key->guest_port;
+	q->flow.port = !ip_protocol_has_ports(key->protocol) ? 0
+		       : direction == FILTER_OUT	     ? key->peer_port
+							     : key->guest_port;
 }
 
 /* Returns whether the rules still allow the connection, with the MAC address that its peer has in this frame. */
@@ -220,7 +225,7 @@ static __always_inline bool is_connection_still_allowed(struct filter_connection
 	bool lasts;
 
 	if (c->generation != FILTER_GENERATION(q->state) || !same_mac(&c->peer_macs[side], &q->flow.peer_mac)) {
-		if (!is_allowed(q))
+		if (!firewall_rules_allow_flow(q))
 			return false;
 		if (c->generation != FILTER_GENERATION(q->state))
 			c->peer_macs[!side] = q->flow.peer_mac;
@@ -240,21 +245,21 @@ static __always_inline bool is_connection_still_allowed(struct filter_connection
 	c->expires_s = q->now_s + (lasts ? FILTER_TCP_IDLE_S : OTHER_IDLE_S);
 	if (q->now_s - c->counted_s >= SEEN_AGAIN_S) {
 		c->counted_s = q->now_s;
-		record(q, FILTER_ALLOWED, 0);
+		log_firewall_flow(q, FILTER_ALLOWED, 0);
 	}
 	return true;
 }
 
 /* The short way for most frames, with one look into a table: returns whether is_connection_still_allowed() has passed a
  * frame with the same addresses in this second and generation, and would change nothing now. */
-__noinline int passes_fast_path(const struct frame *f, const struct query *q)
+__noinline int passes_conntrack_fast_path(const struct frame *f, const struct query *q)
 {
 	struct filter_connection_key key;
 	const struct filter_connection *c;
 
 	if (!f || !q || f->kind != FRAME_TRACKED || f->fragmented || f->tcp_flags & (TCP_FIN | TCP_RST))
 		return false;
-	connection_key(f, q->flow.ifindex, &key);
+	make_conntrack_key(f, q->flow.ifindex, &key);
 	c = bpf_map_lookup_elem(&FILTER_CONNECTIONS, &key);
 	if (!c || c->generation != FILTER_GENERATION(q->state) || !c->replied ||
 	    c->expires_s != q->now_s + (f->protocol == IPPROTO_TCP ? FILTER_TCP_IDLE_S : OTHER_IDLE_S))
@@ -265,8 +270,8 @@ __noinline int passes_fast_path(const struct frame *f, const struct query *q)
 	       same_mac(&c->guest_mac, &f->from_mac);
 }
 
-static __always_inline void track_connection(const struct filter_connection_key *key, const struct query *q,
-					     __u32 idle_s)
+static __always_inline void add_conntrack_entry(const struct filter_connection_key *key, const struct query *q,
+						__u32 idle_s)
 {
 	const struct filter_connection c = {
 		.generation = FILTER_GENERATION(q->state),
@@ -295,26 +300,26 @@ __noinline int filter_packet(const struct frame *f, struct query *q)
 
 	if (!f || !q)
 		return false;
-	connection_key(f, q->flow.ifindex, &key);
-	c = f->kind == FRAME_TRACKED ? lookup_connection(&key, q->now_s) : NULL;
+	make_conntrack_key(f, q->flow.ifindex, &key);
+	c = f->kind == FRAME_TRACKED ? lookup_conntrack_entry(&key, q->now_s) : NULL;
 	if (c) {
-		set_query_connection(q, &key, c->direction);
+		set_rule_query_from_conntrack(q, &key, c->direction);
 		if (is_connection_still_allowed(c, f, q))
 			return true;
 		if (f->protocol == IPPROTO_TCP) /* only a SYN begins it anew */
 			return false;
 	}
-	set_query_connection(q, &key, f->direction);
-	if (!is_allowed(q))
+	set_rule_query_from_conntrack(q, &key, f->direction);
+	if (!firewall_rules_allow_flow(q))
 		return false;
 	if (is_probable_tcp_reply(f)) {
-		set_query_connection(q, &key, !f->direction);
-		if (!is_allowed(q))
+		set_rule_query_from_conntrack(q, &key, !f->direction);
+		if (!firewall_rules_allow_flow(q))
 			return false;
 	}
 	if (f->kind == FRAME_OPENS || !is_icmp(f->protocol))
-		track_connection(&key, q, OTHER_IDLE_S);
-	record(q, FILTER_ALLOWED, 1);
+		add_conntrack_entry(&key, q, OTHER_IDLE_S);
+	log_firewall_flow(q, FILTER_ALLOWED, 1);
 	return true;
 }
 
@@ -328,12 +333,12 @@ __noinline int filter_icmp_error(struct __sk_buff *skb, const struct frame *f, c
 	if (!f || !q)
 		return false;
 	quoted = (struct frame){.at = f->at, .end = f->end, .ether_type = f->ether_type, .direction = !f->direction};
-	parse_packet(skb, &quoted);
+	parse_ip_packet(skb, &quoted);
 	if ((quoted.kind != FRAME_TRACKED && quoted.kind != FRAME_OPENS) ||
-	    ip_difference(&quoted.source, &f->destination, NULL) != 0)
+	    masked_ip_xor(&quoted.source, &f->destination, NULL) != 0)
 		return false;
-	connection_key(&quoted, q->flow.ifindex, &key);
-	c = lookup_connection(&key, q->now_s);
+	make_conntrack_key(&quoted, q->flow.ifindex, &key);
+	c = lookup_conntrack_entry(&key, q->now_s);
 	return c && c->generation == FILTER_GENERATION(q->state);
 }
 
@@ -345,13 +350,13 @@ __noinline int filter_fragment(const struct frame *f, struct query *q)
 
 	if (!f || !q)
 		return false;
-	fragment_key(f, q->flow.ifindex, &key);
+	make_ip_fragment_key(f, q->flow.ifindex, &key);
 	if (f->kind != FRAME_FRAGMENT) {
-		track_connection(&key, q, FRAGMENTS_S);
+		add_conntrack_entry(&key, q, FRAGMENTS_S);
 		return true;
 	}
-	c = lookup_connection(&key, q->now_s);
-	return (c && same_mac(&c->peer_macs[0], &q->flow.peer_mac)) || is_allowed(q);
+	c = lookup_conntrack_entry(&key, q->now_s);
+	return (c && same_mac(&c->peer_macs[0], &q->flow.peer_mac)) || firewall_rules_allow_flow(q);
 }
 
 /* ---- a frame ---- */
@@ -360,16 +365,17 @@ static __always_inline bool is_ip_of_other_nic(const struct query *q, const stru
 {
 	const struct filter_owned_key key = {FILTER_HALF(q->state, FILTER_OWNED), q->flow.ifindex, *ip};
 
-	return !bpf_map_lookup_elem(&owned, &key) && is_group_member(q, FILTER_ANY_GROUP, NULL, ip);
+	return !bpf_map_lookup_elem(&owned, &key) && is_in_firewall_group(q, FILTER_ANY_GROUP, NULL, ip);
 }
 
 /* Returns whether the guest uses an address by which rules recognize another NIC, and puts it into the flow. */
-static __always_inline bool is_spoofed(const struct frame *f, const struct filter_nic *nic, struct query *q)
+static __always_inline bool is_source_address_spoofed(const struct frame *f, const struct filter_nic *nic,
+						      struct query *q)
 {
 	if (f->claims && is_ip_of_other_nic(q, &f->claimed))
 		q->flow.peer = f->claimed;
 	else if ((f->is_ip && is_ip_of_other_nic(q, &f->source)) ||
-		 (!same_mac(&f->from_mac, &nic->mac) && is_group_member(q, FILTER_ANY_GROUP, &f->from_mac, NULL)))
+		 (!same_mac(&f->from_mac, &nic->mac) && is_in_firewall_group(q, FILTER_ANY_GROUP, &f->from_mac, NULL)))
 		q->flow.peer = f->source;
 	else
 		return false;
@@ -377,8 +383,8 @@ static __always_inline bool is_spoofed(const struct frame *f, const struct filte
 	return true;
 }
 
-static __always_inline bool is_frame_allowed(struct __sk_buff *skb, const struct frame *f, const struct filter_nic *nic,
-					     struct query *q)
+static __always_inline bool firewall_allows_frame(struct __sk_buff *skb, const struct frame *f,
+						  const struct filter_nic *nic, struct query *q)
 {
 	switch (f->kind) {
 	case FRAME_HIDDEN:
@@ -395,7 +401,7 @@ static __always_inline bool is_frame_allowed(struct __sk_buff *skb, const struct
 	return !f->fragmented || filter_fragment(f, q);
 }
 
-static __always_inline int filter_frame(struct __sk_buff *skb, const __u8 direction)
+static __always_inline int filter_ethernet_frame(struct __sk_buff *skb, const __u8 direction)
 {
 	const __u32 first = 0;
 	const volatile __u64 *current = bpf_map_lookup_elem(&state, &first);
@@ -408,20 +414,20 @@ static __always_inline int filter_frame(struct __sk_buff *skb, const __u8 direct
 		return TC_ACT_SHOT;
 	q.state = *current;
 	q.now_s = bpf_ktime_get_coarse_ns() / 1000000000;
-	parse_frame(skb, &f);
-	if (passes_fast_path(&f, &q))
+	parse_ethernet_frame(skb, &f);
+	if (passes_conntrack_fast_path(&f, &q))
 		return TC_ACT_UNSPEC;
-	nic = lookup_nic(&q);
+	nic = lookup_firewall_nic(&q);
 	if (!nic)
 		return TC_ACT_SHOT;
 	q.flow.is_ip = f.is_ip;
 	q.flow.protocol = f.protocol;
-	q.flow.port = !f.is_ip ? f.ether_type : has_ports(f.protocol) ? f.destination_port : 0;
+	q.flow.port = !f.is_ip ? f.ether_type : ip_protocol_has_ports(f.protocol) ? f.destination_port : 0;
 	q.flow.peer = direction == FILTER_OUT ? f.destination : f.source;
 	q.flow.peer_mac = direction == FILTER_OUT ? f.to_mac : f.from_mac;
-	spoofed = direction == FILTER_OUT && is_spoofed(&f, nic, &q);
-	if (spoofed || !is_frame_allowed(skb, &f, nic, &q)) {
-		record(&q, spoofed ? FILTER_SPOOFED : FILTER_REFUSED, 1);
+	spoofed = direction == FILTER_OUT && is_source_address_spoofed(&f, nic, &q);
+	if (spoofed || !firewall_allows_frame(skb, &f, nic, &q)) {
+		log_firewall_flow(&q, spoofed ? FILTER_SPOOFED : FILTER_REFUSED, 1);
 		return TC_ACT_SHOT;
 	}
 	/* After one change the agent has begun another, in the halves that were read here. */
@@ -433,11 +439,11 @@ static __always_inline int filter_frame(struct __sk_buff *skb, const __u8 direct
 SEC("tc")
 int gantry_fw_in(struct __sk_buff *skb)
 {
-	return filter_frame(skb, FILTER_IN);
+	return filter_ethernet_frame(skb, FILTER_IN);
 }
 
 SEC("tc")
 int gantry_fw_out(struct __sk_buff *skb)
 {
-	return filter_frame(skb, FILTER_OUT);
+	return filter_ethernet_frame(skb, FILTER_OUT);
 }

@@ -37,4 +37,4 @@ struct filter_tap *port_filter__find_tap(const struct port_filter *f, uint32_t i
 int filter_write__update_bpf_maps(struct port_filter *f, const Gantry__FirewallGoals *goals,
 				  const struct filter_port *ports, const uint32_t *ifindexes, size_t n,
 				  struct err *err);
-void filter_write__free_map_rows(struct filter_rows *rows);
+void filter_write__free_bpf_map_rows(struct filter_rows *rows);

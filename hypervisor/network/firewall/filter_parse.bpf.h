@@ -43,7 +43,7 @@ struct frame {
 	bool is_ip, claims, fragmented;
 };
 
-static __always_inline void set_ipv4(struct filter_ip *ip, __u32 address)
+static __always_inline void set_ipv4_mapped_address(struct filter_ip *ip, __u32 address)
 {
 	*ip = (struct filter_ip){{0, 0, bpf_htonl(0xffff), address}};
 }
@@ -53,7 +53,7 @@ static __always_inline bool is_ipv4(const struct filter_ip *ip)
 	return (ip->parts[0] | ip->parts[1] | (ip->parts[2] ^ bpf_htonl(0xffff))) == 0;
 }
 
-static __always_inline bool has_ports(__u8 protocol)
+static __always_inline bool ip_protocol_has_ports(__u8 protocol)
 {
 	return protocol == IPPROTO_TCP || protocol == IPPROTO_UDP || protocol == IPPROTO_SCTP;
 }
@@ -69,7 +69,7 @@ static __always_inline bool load_packet_bytes(struct __sk_buff *skb, const struc
 }
 
 /* The padding behind a fragment must not pass for the header that the next fragment brings. */
-static __always_inline void set_fragment(struct frame *f, __u32 id, __u32 end)
+static __always_inline void mark_frame_as_ip_fragment(struct frame *f, __u32 id, __u32 end)
 {
 	f->fragmented = true;
 	f->fragment_id = id;
@@ -84,13 +84,13 @@ static __always_inline enum frame_kind parse_ipv4(struct __sk_buff *skb, struct 
 	if (!load_packet_bytes(skb, f, &ip, sizeof(ip)))
 		return FRAME_FOREIGN;
 	f->is_ip = true;
-	set_ipv4(&f->source, ip.saddr);
-	set_ipv4(&f->destination, ip.daddr);
+	set_ipv4_mapped_address(&f->source, ip.saddr);
+	set_ipv4_mapped_address(&f->destination, ip.daddr);
 	f->protocol = ip.protocol;
 	if (ip.version != 4 || ip.ihl < 5)
 		return FRAME_FOREIGN;
 	if (ip.frag_off & bpf_htons(0x3fff))
-		set_fragment(f, ip.id, f->at + bpf_ntohs(ip.tot_len));
+		mark_frame_as_ip_fragment(f, ip.id, f->at + bpf_ntohs(ip.tot_len));
 	f->at += ip.ihl * 4;
 	return ip.frag_off & bpf_htons(0x1fff) ? FRAME_FRAGMENT : FRAME_TRACKED;
 }
@@ -129,7 +129,7 @@ static __always_inline enum frame_kind parse_ipv6(struct __sk_buff *skb, struct 
 			continue;
 		if (f->fragmented)
 			return FRAME_HIDDEN;
-		set_fragment(f, header.id, end);
+		mark_frame_as_ip_fragment(f, header.id, end);
 		if (header.offset & bpf_htons(0xfff8))
 			return FRAME_FRAGMENT;
 	}
@@ -156,7 +156,7 @@ static __always_inline enum frame_kind classify_icmpv6(__u8 type, __u8 direction
 	return type == 128 ? FRAME_OPENS : type == 129 ? FRAME_TRACKED : FRAME_SINGLE;
 }
 
-static __always_inline bool is_dhcp_client(const struct frame *f)
+static __always_inline bool is_dhcp_client_packet(const struct frame *f)
 {
 	const __u16 guest = f->direction == FILTER_OUT ? f->source_port : f->destination_port;
 	const __u16 peer = f->direction == FILTER_OUT ? f->destination_port : f->source_port;
@@ -165,7 +165,7 @@ static __always_inline bool is_dhcp_client(const struct frame *f)
 }
 
 /* Needs only 8 bytes, which is all that an ICMP error has to quote. */
-static __always_inline enum frame_kind parse_transport(struct __sk_buff *skb, struct frame *f)
+static __always_inline enum frame_kind parse_l4_header(struct __sk_buff *skb, struct frame *f)
 {
 	const bool v4 = is_ipv4(&f->source);
 	union {
@@ -175,15 +175,15 @@ static __always_inline enum frame_kind parse_transport(struct __sk_buff *skb, st
 
 	if (v4 && f->protocol == IPPROTO_IGMP)
 		return FRAME_BASIC;
-	if (!has_ports(f->protocol) && f->protocol != (v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6))
+	if (!ip_protocol_has_ports(f->protocol) && f->protocol != (v4 ? IPPROTO_ICMP : IPPROTO_ICMPV6))
 		return FRAME_TRACKED;
 	if (!load_packet_bytes(skb, f, &header, sizeof(header)))
 		return FRAME_FOREIGN;
 	f->at += sizeof(header);
-	if (has_ports(f->protocol)) {
+	if (ip_protocol_has_ports(f->protocol)) {
 		f->source_port = bpf_ntohs(header.parts[0]);
 		f->destination_port = bpf_ntohs(header.parts[1]);
-		return f->protocol == IPPROTO_UDP && is_dhcp_client(f) ? FRAME_BASIC : FRAME_TRACKED;
+		return f->protocol == IPPROTO_UDP && is_dhcp_client_packet(f) ? FRAME_BASIC : FRAME_TRACKED;
 	}
 	f->source_port = f->destination_port = bpf_ntohs(header.parts[2]);
 	if (v4)
@@ -195,13 +195,13 @@ static __always_inline enum frame_kind parse_transport(struct __sk_buff *skb, st
 
 /* Reads the packet at f->at, of the type f->ether_type, and sets f->kind. Not static: the kernel verifies a global
  * function once, and not for each call. */
-__noinline int parse_packet(struct __sk_buff *skb, struct frame *f)
+__noinline int parse_ip_packet(struct __sk_buff *skb, struct frame *f)
 {
 	if (!f)
 		return 0;
 	f->kind = f->ether_type == ETH_P_IP ? parse_ipv4(skb, f) : parse_ipv6(skb, f);
 	if (f->kind == FRAME_TRACKED)
-		f->kind = parse_transport(skb, f);
+		f->kind = parse_l4_header(skb, f);
 	return 0;
 }
 
@@ -225,12 +225,12 @@ static __always_inline void parse_arp(struct __sk_buff *skb, struct frame *f)
 
 	f->at += 14;
 	f->is_ip = load_packet_bytes(skb, f, &sender, sizeof(sender));
-	set_ipv4(&f->source, sender);
+	set_ipv4_mapped_address(&f->source, sender);
 	f->kind = FRAME_BASIC;
 }
 
 /* *f is zero except for its direction. */
-static __always_inline void parse_frame(struct __sk_buff *skb, struct frame *f)
+static __always_inline void parse_ethernet_frame(struct __sk_buff *skb, struct frame *f)
 {
 	__be16 type;
 
@@ -248,7 +248,7 @@ static __always_inline void parse_frame(struct __sk_buff *skb, struct frame *f)
 	f->at += sizeof(type);
 	f->ether_type = bpf_ntohs(type);
 	if (f->ether_type == ETH_P_IP || f->ether_type == ETH_P_IPV6)
-		parse_packet(skb, f);
+		parse_ip_packet(skb, f);
 	else if (f->ether_type == ETH_P_ARP)
 		parse_arp(skb, f);
 	else /* QEMU announces a guest that has moved with RARP */

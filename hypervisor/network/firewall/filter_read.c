@@ -67,7 +67,7 @@ void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint
 			flow_log_add(log, tap->uuid, &flow, count, now_ms);
 	while (read_next_bpf_map_entry(&counters, &counter, &count))
 		if ((tap = port_filter__find_tap(f, counter.ifindex)))
-			flow_log_count_hits(log, tap->uuid, &counter, count, now_ms);
+			flow_log_add_bpf_counter(log, tap->uuid, &counter, count, now_ms);
 	flow_log_trim(log, now_ms);
 }
 

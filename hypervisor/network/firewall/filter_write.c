@@ -25,7 +25,7 @@ static void add_firewall_map_row(struct filter_rows *rows, const void *key, size
 	rows->n++;
 }
 
-void filter_write__free_map_rows(struct filter_rows *rows)
+void filter_write__free_bpf_map_rows(struct filter_rows *rows)
 {
 	buf_free(&rows->keys);
 	buf_free(&rows->values);
@@ -35,8 +35,8 @@ void filter_write__free_map_rows(struct filter_rows *rows)
 /* ---- rules ---- */
 
 /* Groups are numbered from 1 on. */
-static int set_firewall_rule_peer(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals,
-				  struct err *err)
+static int set_firewall_rule_remote(struct filter_rule *row, const char *text, const Gantry__FirewallGoals *goals,
+				    struct err *err)
 {
 	struct firewall_peer peer;
 	int rc = firewall_peer_parse(text, &peer, err);
@@ -76,7 +76,7 @@ static int compile_firewall_rule_set(struct filter_rows *rows, const Gantry__Fir
 
 		if (rc == 0 && rule->protocol == PROTOCOL(NONE))
 			continue;
-		if (rc < 0 || (rc = set_firewall_rule_peer(&row, rule->peer, goals, err)) < 0)
+		if (rc < 0 || (rc = set_firewall_rule_remote(&row, rule->peer, goals, err)) < 0)
 			return err_prefix(err, rc, "rule set '%s'", set->name);
 		row.protocol = numbers[rule->protocol];
 		row.port_first = rule->port_first;
@@ -177,7 +177,7 @@ static int compile_firewall_rules(struct filter_rows *rows, const Gantry__Firewa
 
 /* ---- the kernel's tables ---- */
 
-static void set_bpf_row_buffer_index(struct filter_rows *rows, uint32_t half)
+static void set_double_buffer_index_in_keys(struct filter_rows *rows, uint32_t half)
 {
 	for (size_t i = 0, size = rows->n ? rows->keys.len / rows->n : 0; i < rows->n; i++)
 		memcpy(rows->keys.data + i * size, &half, sizeof(half));
@@ -196,7 +196,7 @@ static void delete_firewall_map_rows(int table, struct filter_rows *rows)
 		done = rows->n - at;
 		(void)bpf_map_delete_batch(table, rows->keys.data + at * (rows->keys.len / rows->n), &done, NULL);
 	}
-	filter_write__free_map_rows(rows);
+	filter_write__free_bpf_map_rows(rows);
 }
 
 /* Takes the rows over. */
@@ -209,7 +209,7 @@ static int write_firewall_map_buffer(struct port_filter *f, enum filter_table ta
 	delete_firewall_map_rows(f->tables[table], written);
 	*written = *rows;
 	*rows = (struct filter_rows){0};
-	set_bpf_row_buffer_index(written, half);
+	set_double_buffer_index_in_keys(written, half);
 	return n ? bpf_map_update_batch(f->tables[table], written->keys.data, written->values.data, &n, NULL) : 0;
 }
 
@@ -222,7 +222,7 @@ static int swap_in_firewall_maps(struct port_filter *f, struct filter_rows *rows
 		const uint32_t half = FILTER_HALF(writing, table);
 		int rc;
 
-		set_bpf_row_buffer_index(&rows[table], half);
+		set_double_buffer_index_in_keys(&rows[table], half);
 		if (same_firewall_map_rows(&rows[table], &f->written[table][half]))
 			continue;
 		changed |= 1u << table;
@@ -247,6 +247,6 @@ int filter_write__update_bpf_maps(struct port_filter *f, const Gantry__FirewallG
 	if (rc == 0)
 		rc = swap_in_firewall_maps(f, rows, err);
 	for (size_t i = 0; i < FILTER_TABLES; i++)
-		filter_write__free_map_rows(&rows[i]);
+		filter_write__free_bpf_map_rows(&rows[i]);
 	return rc;
 }

@@ -76,7 +76,7 @@ void flow_log_add(struct flow_log *log, const char *uuid, const struct filter_fl
 	struct flow_list *list =
 		&find_or_add_flow_log_domain(log, uuid, now_ms)->lists[flow->verdict != FILTER_ALLOWED];
 
-	list->flows = mem_realloc(list->flows, mem_grow_array(list->n + 1) * sizeof(*list->flows));
+	list->flows = mem_realloc(list->flows, mem_round_up_array_capacity(list->n + 1) * sizeof(*list->flows));
 	list->flows[list->n] = (struct flow){.key = *flow, .count = count, .last_ms = now_ms};
 	list->flows[list->n++].key.ifindex = 0;
 }
@@ -92,14 +92,14 @@ static void count_firewall_rule_hits(struct domain_flows *d, uint32_t id, uint64
 		i--;
 	}
 	if (i == d->n_rules) {
-		d->rules = mem_realloc(d->rules, mem_grow_array(++d->n_rules) * sizeof(*d->rules));
+		d->rules = mem_realloc(d->rules, mem_round_up_array_capacity(++d->n_rules) * sizeof(*d->rules));
 		d->rules[i] = (struct rule_count){.id = id};
 	}
 	d->rules[i].connections += connections;
 }
 
-void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
-			 uint64_t count, uint64_t now_ms)
+void flow_log_add_bpf_counter(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
+			      uint64_t count, uint64_t now_ms)
 {
 	struct domain_flows *d = find_or_add_flow_log_domain(log, uuid, now_ms);
 
@@ -119,7 +119,7 @@ static int compare_flow_keys(const void *a, const void *b)
 }
 
 /* Compares the keys without their peers. */
-static int compare_flows_ignoring_peer(const struct flow *a, const struct flow *b)
+static int compare_flows_ignoring_remote(const struct flow *a, const struct flow *b)
 {
 	return memcmp(&a->key, &b->key, offsetof(struct filter_flow_key, peer_mac));
 }
@@ -131,7 +131,7 @@ static int compare_flows_newest_first(const struct flow *a, const struct flow *b
 
 static int compare_flows_by_port_and_age(const void *a, const void *b)
 {
-	const int order = compare_flows_ignoring_peer(a, b);
+	const int order = compare_flows_ignoring_remote(a, b);
 
 	return order != 0 ? order : compare_flows_newest_first(a, b);
 }
@@ -167,8 +167,9 @@ static bool trim_firewall_flows(struct flow_list *list, uint64_t now_ms)
 		return false;
 	qsort(flows, n, sizeof(*flows), compare_flows_by_port_and_age);
 	for (size_t i = 0; i < n; i++)
-		flows[i].rank =
-			i > 0 && compare_flows_ignoring_peer(&flows[i - 1], &flows[i]) == 0 ? flows[i - 1].rank + 1 : 0;
+		flows[i].rank = i > 0 && compare_flows_ignoring_remote(&flows[i - 1], &flows[i]) == 0
+					? flows[i - 1].rank + 1
+					: 0;
 	qsort(flows, n, sizeof(*flows), compare_flows_by_rank);
 	return true;
 }
@@ -207,7 +208,7 @@ void flow_log_free(struct flow_log *log)
 
 /* ---- answers ---- */
 
-static Gantry__FirewallFlow *flow_to_message(const struct flow *flow)
+static Gantry__FirewallFlow *firewall_flow_to_protobuf(const struct flow *flow)
 {
 	Gantry__FirewallFlow *shown = PB_NEW(Gantry__FirewallFlow, gantry__firewall_flow__init);
 	const struct filter_flow_key *key = &flow->key;
@@ -231,8 +232,8 @@ static Gantry__FirewallFlow *flow_to_message(const struct flow *flow)
 	return shown;
 }
 
-static Gantry__FirewallSeen *domain_flows_to_message(const struct domain_flows *d,
-						     const Gantry__FirewallRequest *request, uint64_t now_ms)
+static Gantry__FirewallSeen *domain_flows_to_protobuf(const struct domain_flows *d,
+						      const Gantry__FirewallRequest *request, uint64_t now_ms)
 {
 	Gantry__FirewallSeen *seen = PB_NEW(Gantry__FirewallSeen, gantry__firewall_seen__init);
 
@@ -250,7 +251,7 @@ static Gantry__FirewallSeen *domain_flows_to_message(const struct domain_flows *
 	}
 	for (size_t k = request->refused_only; request->flows && k < 2; k++)
 		for (size_t i = 0; i < d->lists[k].n; i++)
-			PB_APPEND(seen, flows, flow_to_message(&d->lists[k].flows[i]));
+			PB_APPEND(seen, flows, firewall_flow_to_protobuf(&d->lists[k].flows[i]));
 	return seen;
 }
 
@@ -271,7 +272,7 @@ Gantry__FirewallFacts *flow_log_query(const struct flow_log *log, const Gantry__
 			pb_set_string(&facts->last, facts->domains[facts->n_domains - 1]->uuid);
 			break;
 		}
-		seen = domain_flows_to_message(d, request, now_ms);
+		seen = domain_flows_to_protobuf(d, request, now_ms);
 		items += 1 + seen->n_counters + seen->n_flows;
 		PB_APPEND(facts, domains, seen);
 	}

@@ -18,8 +18,8 @@ struct flow_log {
 void flow_log_track_domain(struct flow_log *log, const char *uuid, uint64_t now_ms);
 void flow_log_add(struct flow_log *log, const char *uuid, const struct filter_flow_key *flow, uint64_t count,
 		  uint64_t now_ms);
-void flow_log_count_hits(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
-			 uint64_t count, uint64_t now_ms);
+void flow_log_add_bpf_counter(struct flow_log *log, const char *uuid, const struct filter_counter_key *counter,
+			      uint64_t count, uint64_t now_ms);
 /* Ends a series of the calls above: merges equal flows, and drops what is too old or too much. The ports with the most
  * flows lose their oldest ones, so that a busy port does not hide a quiet one. */
 void flow_log_trim(struct flow_log *log, uint64_t now_ms);

@@ -159,7 +159,7 @@ static int find_bpf_maps(struct port_filter *f)
 	return 0;
 }
 
-int port_filter_new(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err)
+int port_filter_load_bpf(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err)
 {
 	struct port_filter *f = mem_alloc(sizeof(*f));
 	int rc;
@@ -198,8 +198,8 @@ void port_filter_free(struct port_filter *f)
 		munmap(f->state, sizeof(*f->state));
 	bpf_object__close(f->object);
 	for (size_t i = 0; i < FILTER_TABLES; i++) {
-		filter_write__free_map_rows(&f->written[i][0]);
-		filter_write__free_map_rows(&f->written[i][1]);
+		filter_write__free_bpf_map_rows(&f->written[i][0]);
+		filter_write__free_bpf_map_rows(&f->written[i][1]);
 	}
 	free_firewall_tap_list(f);
 	free(f);
@@ -268,7 +268,7 @@ int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *go
 	return attach_missing_bpf_programs(f, err);
 }
 
-int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *err)
+int port_filter_reattach_bpf(struct port_filter *f, bool *ret_mended, struct err *err)
 {
 	char name[IF_NAMESIZE];
 

@@ -23,7 +23,7 @@ struct port_filter;
 
 /* Loads the program. If one of these taps still has an earlier one, the new one continues its connections. No tap
  * changes until port_filter_set_rules(). Fails with the errno of bpf(2) or mmap(2). Owner: caller. */
-int port_filter_new(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err);
+int port_filter_load_bpf(const struct filter_port *ports, size_t n, struct port_filter **ret, struct err *err);
 /* The programs stay at their taps, with their rules. */
 void port_filter_free(struct port_filter *f);
 /* Removes the programs from these taps, whichever process has attached them. */
@@ -31,12 +31,12 @@ void port_filter_detach_from_taps(const struct filter_port *ports, size_t n);
 
 /* Replaces the rules of all taps, atomically for passing frames, and attaches the program to new taps. Only the tables
  * that change are written. If the goals are invalid (-EINVAL) or too large (-E2BIG), the old rules stay. Collect the
- * flows first: those of taps that are no longer listed are lost. Also fails like port_filter_reattach(). */
+ * flows first: those of taps that are no longer listed are lost. Also fails like port_filter_reattach_bpf(). */
 int port_filter_set_rules(struct port_filter *f, const Gantry__FirewallGoals *goals, const struct filter_port *ports,
 			  size_t n, struct err *err);
 /* Attaches the program again wherever somebody has removed it, and then sets *ret_mended. -EBUSY: another filter has
  * its place on a tap. Also fails like bpf_tc_attach(). */
-int port_filter_reattach(struct port_filter *f, bool *ret_mended, struct err *err);
+int port_filter_reattach_bpf(struct port_filter *f, bool *ret_mended, struct err *err);
 
 /* Moves the counters and flows from the kernel into the log. now_ms: wall clock. */
 void port_filter_collect_flows(struct port_filter *f, struct flow_log *log, uint64_t now_ms);

@@ -37,8 +37,8 @@ static inline void *cells_handle_to_pointer(const struct cells *cells, uint32_t 
 }
 
 /* Returns a cell of at least size bytes, aligned to 4, with any contents. */
-uint32_t cells_alloc(struct cells *cells, size_t size);
+uint32_t cells_alloc_memory(struct cells *cells, size_t size);
 /* Frees a cell; size is the one it was taken with. */
-void cells_release(struct cells *cells, uint32_t handle, size_t size);
+void cells_free_memory(struct cells *cells, uint32_t handle, size_t size);
 /* Frees the rest, after all cells were given back. */
-void cells_destroy(struct cells *cells);
+void cells_destroy_allocator(struct cells *cells);

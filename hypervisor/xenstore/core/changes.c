@@ -7,7 +7,7 @@ struct place xenstore__find_nearest_node(const struct tree *tree, struct tree_pa
 {
 	struct place place = {0};
 
-	place.node = tree_find_nearest(tree, path, &place.len);
+	place.node = tree_find_node_or_ancestor(tree, path, &place.len);
 	for (size_t i = place.len; i < path.len; i++)
 		place.missing += path.text[i] == '/';
 	return place;
@@ -20,17 +20,17 @@ struct account {
 	uint32_t domid;
 };
 
-static void account_nodes(const struct account *account, uint32_t owner, long change)
+static void charge_xs_node_quota(const struct account *account, uint32_t owner, long change)
 {
 	if (!account->transaction)
-		xenstore__account_nodes(account->store, owner, change);
+		xenstore__charge_node_quota(account->store, owner, change);
 	else if (owner == account->domid)
 		account->transaction->grown += change;
 }
 
-static void account_removed_node(void *account, const struct tree_node *node)
+static void refund_xs_node_quota(void *account, const struct tree_node *node)
 {
-	account_nodes(account, tree_node_owner(node), -1);
+	charge_xs_node_quota(account, tree_node_owner_domid(node), -1);
 }
 
 void xenstore__apply_change(struct store *store, struct transaction *transaction, uint32_t domid,
@@ -43,12 +43,12 @@ void xenstore__apply_change(struct store *store, struct transaction *transaction
 	uint32_t perms[PERMS_MAX];
 
 	if (change->type == XS_RM) {
-		tree_walk(tree, place.node, account_removed_node, &account);
+		tree_walk(tree, place.node, refund_xs_node_quota, &account);
 	} else if (change->type == XS_SET_PERMS) {
 		after.perms = memcpy(perms, change->data, change->size);
 		after.n_perms = change->size / sizeof(*perms);
-		account_nodes(&account, perms[0] >> PERM_BITS, 1);
-		account_nodes(&account, tree_node_owner(place.node), -1);
+		charge_xs_node_quota(&account, perms[0] >> PERM_BITS, 1);
+		charge_xs_node_quota(&account, tree_node_owner_domid(place.node), -1);
 	} else {
 		after.value = change->data;
 		after.value_len = change->size;
@@ -57,7 +57,7 @@ void xenstore__apply_change(struct store *store, struct transaction *transaction
 		after.perms = memcpy(perms, before.perms, before.n_perms * sizeof(*perms));
 		if (domid)
 			perms[0] = domid << PERM_BITS | (perms[0] & (PERM_READ | PERM_WRITE));
-		account_nodes(&account, perms[0] >> PERM_BITS, (long)place.missing);
+		charge_xs_node_quota(&account, perms[0] >> PERM_BITS, (long)place.missing);
 		before = after;
 	}
 	/* Nobody sees an event before this step has ended, so they can be made while the old nodes still exist. */
@@ -66,7 +66,7 @@ void xenstore__apply_change(struct store *store, struct transaction *transaction
 	if (!transaction)
 		xenstore__fire_watches(store, change->path, before, after);
 	if (change->type == XS_RM)
-		tree_remove(tree, change->path);
+		tree_remove_subtree(tree, change->path);
 	else
-		tree_put(tree, change->path, after);
+		tree_put_node(tree, change->path, after);
 }

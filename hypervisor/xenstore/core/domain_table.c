@@ -3,7 +3,7 @@
 
 #include "hypervisor/xenstore/core/xenstore_internal.h"
 
-struct domain *xenstore__domains(const struct store *store)
+struct domain *xenstore__domain_table(const struct store *store)
 {
 	return (struct domain *)store->domains.data;
 }
@@ -13,14 +13,14 @@ size_t xenstore__domain_count(const struct store *store)
 	return store->domains.len / sizeof(struct domain);
 }
 
-static size_t domain_index(const struct store *store, uint32_t id)
+static size_t xs_domain_table_index(const struct store *store, uint32_t id)
 {
 	size_t low = 0;
 
 	for (size_t high = xenstore__domain_count(store); low < high;) {
 		size_t middle = low + (high - low) / 2;
 
-		if (xenstore__domains(store)[middle].id < id)
+		if (xenstore__domain_table(store)[middle].id < id)
 			low = middle + 1;
 		else
 			high = middle;
@@ -30,40 +30,41 @@ static size_t domain_index(const struct store *store, uint32_t id)
 
 struct domain *xenstore__find_domain(const struct store *store, uint32_t id)
 {
-	size_t i = id ? domain_index(store, id) : xenstore__domain_count(store);
+	size_t i = id ? xs_domain_table_index(store, id) : xenstore__domain_count(store);
 
-	return i < xenstore__domain_count(store) && xenstore__domains(store)[i].id == id ? &xenstore__domains(store)[i]
-											 : NULL;
+	return i < xenstore__domain_count(store) && xenstore__domain_table(store)[i].id == id
+		       ? &xenstore__domain_table(store)[i]
+		       : NULL;
 }
 
-struct domain *xenstore__domain_ensure(struct store *store, uint32_t id)
+struct domain *xenstore__find_or_add_domain(struct store *store, uint32_t id)
 {
 	struct domain fresh = {.id = id, .target = id}, *domain = xenstore__find_domain(store, id);
 	size_t i;
 
 	if (domain)
 		return domain;
-	i = domain_index(store, id);
+	i = xs_domain_table_index(store, id);
 	buf_append(&store->domains, &fresh, sizeof(fresh));
-	memmove(xenstore__domains(store) + i + 1, xenstore__domains(store) + i,
+	memmove(xenstore__domain_table(store) + i + 1, xenstore__domain_table(store) + i,
 		(xenstore__domain_count(store) - 1 - i) * sizeof(fresh));
-	xenstore__domains(store)[i] = fresh;
-	return &xenstore__domains(store)[i];
+	xenstore__domain_table(store)[i] = fresh;
+	return &xenstore__domain_table(store)[i];
 }
 
-void xenstore__account_nodes(struct store *store, uint32_t owner, long change)
+void xenstore__charge_node_quota(struct store *store, uint32_t owner, long change)
 {
 	struct domain *domain;
 
 	if (!owner)
 		return;
-	domain = xenstore__domain_ensure(store, owner);
+	domain = xenstore__find_or_add_domain(store, owner);
 	domain->nodes += (uint32_t)change;
 	if (domain->nodes || domain->introduced)
 		return;
 	store->domains.len -= sizeof(*domain);
 	memmove(domain, domain + 1,
-		(size_t)(xenstore__domains(store) + xenstore__domain_count(store) - domain) * sizeof(*domain));
+		(size_t)(xenstore__domain_table(store) + xenstore__domain_count(store) - domain) * sizeof(*domain));
 }
 
 bool xenstore__is_privileged_over(const struct store *store, uint32_t domid, uint32_t owner)

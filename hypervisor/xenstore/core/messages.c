@@ -14,10 +14,10 @@ void xenstore__schedule_client(struct store *store, struct store_client *client)
 	store->last_to_serve = client;
 }
 
-void xenstore__send(struct store *store, struct store_client *client, size_t start)
+void xenstore__send_to_client(struct store *store, struct store_client *client, size_t start)
 {
 	if (client->in_envelopes)
-		envelope_wrap(&client->out, start, client->session);
+		envelope_wrap_xs_message(&client->out, start, client->session);
 	xenstore__schedule_client(store, client);
 }
 
@@ -27,8 +27,8 @@ int xenstore__reply(struct request *request, const void *payload, size_t len)
 	size_t start = request->client->out.len;
 
 	header.len = (uint32_t)len;
-	xs_append(&request->client->out, header, payload);
-	xenstore__send(request->store, request->client, start);
+	xs_append_message(&request->client->out, header, payload);
+	xenstore__send_to_client(request->store, request->client, start);
 	return REPLIED;
 }
 

@@ -9,7 +9,7 @@ static const char perm_letters[] = "nrwb";
 
 /* Finds the request's place, and checks a right there. A transaction relies on what it finds, even if that is
  * nothing. */
-static int lookup_with_permission(struct request *request, unsigned right, struct place *ret)
+static int lookup_xs_node_checking_perms(struct request *request, unsigned right, struct place *ret)
 {
 	struct tree_path path = request->path;
 	size_t end;
@@ -19,21 +19,21 @@ static int lookup_with_permission(struct request *request, unsigned right, struc
 		return -ENOENT;
 	end = ret->len;
 	if (ret->missing) {
-		xenstore__log_read_dependency(request, ret->len, RELIES_ON_PERMS);
+		xenstore__record_txn_read(request, ret->len, RELIES_ON_PERMS);
 		for (end++; end < path.len && path.text[end] != '/';)
 			end++;
 	}
-	xenstore__log_read_dependency(request, end, RELIES_ON_NODE);
+	xenstore__record_txn_read(request, end, RELIES_ON_NODE);
 	return xenstore__has_permission(request->store, request->client->domid, tree_node_contents(ret->node), right)
 		       ? 0
 		       : -EACCES;
 }
 
 /* A guest learns that a node is missing only if it may read the nearest ancestor. */
-static int lookup_existing_node(struct request *request, unsigned right, const struct tree_node **ret)
+static int lookup_existing_xs_node(struct request *request, unsigned right, const struct tree_node **ret)
 {
 	struct place place;
-	int rc = lookup_with_permission(request, right, &place);
+	int rc = lookup_xs_node_checking_perms(request, right, &place);
 
 	*ret = place.node;
 	if (!place.node || !place.missing)
@@ -47,7 +47,7 @@ static int lookup_existing_node(struct request *request, unsigned right, const s
 int xenstore__read(struct request *request)
 {
 	const struct tree_node *node;
-	int rc = lookup_existing_node(request, PERM_READ, &node);
+	int rc = lookup_existing_xs_node(request, PERM_READ, &node);
 
 	return rc < 0 ? rc : xenstore__reply(request, tree_node_contents(node).value, node->value_len);
 }
@@ -59,7 +59,7 @@ struct listing {
 	bool full;
 };
 
-static void list_child(void *context, const struct tree_node *child)
+static void add_child_to_xs_listing(void *context, const struct tree_node *child)
 {
 	struct listing *listing = context;
 	size_t size = child->name_len + 1u;
@@ -74,19 +74,19 @@ static void list_child(void *context, const struct tree_node *child)
 	}
 }
 
-int xenstore__directory(struct request *request)
+int xenstore__list_directory(struct request *request)
 {
 	struct listing listing = {0};
 	const struct tree_node *node;
-	int rc = lookup_existing_node(request, PERM_READ, &node);
+	int rc = lookup_existing_xs_node(request, PERM_READ, &node);
 
 	if (rc < 0)
 		return rc;
-	tree_visit_children(request->tree, node, list_child, &listing);
+	tree_visit_children(request->tree, node, add_child_to_xs_listing, &listing);
 	return listing.full ? -E2BIG : xenstore__reply(request, listing.text, listing.len);
 }
 
-int xenstore__directory_part(struct request *request)
+int xenstore__list_directory_part(struct request *request)
 {
 	struct listing listing = {0};
 	const struct tree_node *node;
@@ -97,11 +97,11 @@ int xenstore__directory_part(struct request *request)
 	if (xs_split_strings(&request->message, strings, 2) != 2 ||
 	    !xenstore__parse_number(strings[1], UINT32_MAX, &offset))
 		return -EINVAL;
-	if ((rc = lookup_existing_node(request, PERM_READ, &node)) < 0)
+	if ((rc = lookup_existing_xs_node(request, PERM_READ, &node)) < 0)
 		return rc;
 	listing.skip = offset;
 	listing.len = (size_t)snprintf(listing.text, sizeof(listing.text), "%u", node->generation) + 1;
-	tree_visit_children(request->tree, node, list_child, &listing);
+	tree_visit_children(request->tree, node, add_child_to_xs_listing, &listing);
 	/* An empty name ends the list. If it does not fit, it is all that the next part has. */
 	if (!listing.full && listing.len < sizeof(listing.text))
 		listing.len++;
@@ -113,7 +113,7 @@ int xenstore__get_perms(struct request *request)
 	char text[XS_PAYLOAD_MAX + HOME_SIZE];
 	const struct tree_node *node;
 	size_t len = 0;
-	int rc = lookup_existing_node(request, PERM_READ, &node);
+	int rc = lookup_existing_xs_node(request, PERM_READ, &node);
 
 	if (rc < 0)
 		return rc;
@@ -124,40 +124,40 @@ int xenstore__get_perms(struct request *request)
 	return len > XS_PAYLOAD_MAX ? -E2BIG : xenstore__reply(request, text, len);
 }
 
-static int log_and_apply_change(struct request *request, enum xs_type type, const void *data, size_t size)
+static int log_and_apply_xs_change(struct request *request, enum xs_type type, const void *data, size_t size)
 {
 	struct change change = {type, request->path, data, size};
 
-	xenstore__log_change(request, &change);
+	xenstore__record_txn_change(request, &change);
 	xenstore__apply_change(request->store, request->transaction, request->client->domid, &change);
 	return 0;
 }
 
-static int write_node(struct request *request, bool only_if_missing)
+static int write_xenstore_node(struct request *request, bool only_if_missing)
 {
 	const struct domain *guest = xenstore__find_domain(request->store, request->client->domid);
 	long grown = request->transaction ? request->transaction->grown : 0;
 	struct place place;
-	int rc = lookup_with_permission(request, PERM_WRITE, &place);
+	int rc = lookup_xs_node_checking_perms(request, PERM_WRITE, &place);
 
 	if (rc < 0 || (only_if_missing && !place.missing))
 		return rc;
 	if (guest && (request->rest_len > LIMIT_XS_GUEST_VALUE_BYTES ||
 		      (place.missing && guest->nodes + grown + (long)place.missing > LIMIT_XS_GUEST_NODES)))
 		return -ENOSPC;
-	if (place.missing > 1 && (rc = xenstore__check_txn_quota(request, place.missing - 1)) < 0)
+	if (place.missing > 1 && (rc = xenstore__charge_txn_quota(request, place.missing - 1)) < 0)
 		return rc;
-	return log_and_apply_change(request, XS_WRITE, request->rest, request->rest_len);
+	return log_and_apply_xs_change(request, XS_WRITE, request->rest, request->rest_len);
 }
 
 int xenstore__write(struct request *request)
 {
-	return write_node(request, false);
+	return write_xenstore_node(request, false);
 }
 
 int xenstore__mkdir(struct request *request)
 {
-	return write_node(request, true);
+	return write_xenstore_node(request, true);
 }
 
 int xenstore__rm(struct request *request)
@@ -167,17 +167,17 @@ int xenstore__rm(struct request *request)
 
 	if (!request->path.len)
 		return -EINVAL;
-	rc = lookup_existing_node(request, PERM_WRITE, &node);
+	rc = lookup_existing_xs_node(request, PERM_WRITE, &node);
 	if (rc == -ENOENT && xenstore__find_nearest_node(request->tree, request->path).missing == 1)
 		return 0;
 	if (rc < 0)
 		return rc;
-	xenstore__log_read_dependency(request, request->path.len, RELIES_ON_SUBTREE);
-	return log_and_apply_change(request, XS_RM, NULL, 0);
+	xenstore__record_txn_read(request, request->path.len, RELIES_ON_SUBTREE);
+	return log_and_apply_xs_change(request, XS_RM, NULL, 0);
 }
 
 /* Returns the number of entries, or -EINVAL. The last one may lack its NUL. */
-static int parse_perms(const struct request *request, uint32_t perms[PERMS_MAX])
+static int parse_xenstore_perms(const struct request *request, uint32_t perms[PERMS_MAX])
 {
 	char text[XS_PAYLOAD_MAX];
 	int n = 0;
@@ -198,17 +198,17 @@ int xenstore__set_perms(struct request *request)
 {
 	uint32_t perms[PERMS_MAX], domid = request->client->domid;
 	const struct tree_node *node;
-	int n = parse_perms(request, perms), rc;
+	int n = parse_xenstore_perms(request, perms), rc;
 
 	if (n < 0)
 		return n;
-	if ((rc = lookup_existing_node(request, PERM_WRITE, &node)) < 0)
+	if ((rc = lookup_existing_xs_node(request, PERM_WRITE, &node)) < 0)
 		return rc;
-	if (!xenstore__is_privileged_over(request->store, domid, tree_node_owner(node)))
+	if (!xenstore__is_privileged_over(request->store, domid, tree_node_owner_domid(node)))
 		return -EACCES;
-	if (domid && perms[0] >> PERM_BITS != tree_node_owner(node))
+	if (domid && perms[0] >> PERM_BITS != tree_node_owner_domid(node))
 		return -EPERM;
 	if (domid && n > LIMIT_XS_GUEST_PERMS)
 		return -ENOSPC;
-	return log_and_apply_change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
+	return log_and_apply_xs_change(request, XS_SET_PERMS, perms, (size_t)n * sizeof(*perms));
 }

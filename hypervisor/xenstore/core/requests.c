@@ -15,7 +15,7 @@ enum {
 	ON_NODE = HAS_PATH | IN_TRANSACTION,
 };
 
-static int reset_watches(struct request *request)
+static int handle_xs_reset_watches(struct request *request)
 {
 	xenstore__reset_client(request->store, request->client);
 	return 0;
@@ -25,29 +25,29 @@ static const struct {
 	int (*handle)(struct request *request);
 	unsigned flags;
 } kinds[] = {
-	[XS_CONTROL] = {xenstore__control, HOST_ONLY},
-	[XS_DIRECTORY] = {xenstore__directory, ON_NODE | ONLY_PATH},
+	[XS_CONTROL] = {xenstore__handle_control, HOST_ONLY},
+	[XS_DIRECTORY] = {xenstore__list_directory, ON_NODE | ONLY_PATH},
 	[XS_READ] = {xenstore__read, ON_NODE | ONLY_PATH},
 	[XS_GET_PERMS] = {xenstore__get_perms, ON_NODE | ONLY_PATH | SPECIAL_PATH},
 	[XS_WATCH] = {xenstore__watch, HAS_PATH | SPECIAL_PATH},
 	[XS_UNWATCH] = {xenstore__unwatch, HAS_PATH | SPECIAL_PATH},
 	[XS_TRANSACTION_START] = {xenstore__transaction_start, IN_TRANSACTION},
 	[XS_TRANSACTION_END] = {xenstore__transaction_end, IN_TRANSACTION},
-	[XS_INTRODUCE] = {xenstore__introduce, HOST_ONLY},
-	[XS_RELEASE] = {xenstore__release, HOST_ONLY},
-	[XS_GET_DOMAIN_PATH] = {xenstore__domain_path, 0},
+	[XS_INTRODUCE] = {xenstore__introduce_domain, HOST_ONLY},
+	[XS_RELEASE] = {xenstore__release_domain, HOST_ONLY},
+	[XS_GET_DOMAIN_PATH] = {xenstore__reply_domain_path, 0},
 	[XS_WRITE] = {xenstore__write, ON_NODE},
 	[XS_MKDIR] = {xenstore__mkdir, ON_NODE | ONLY_PATH},
 	[XS_RM] = {xenstore__rm, ON_NODE | ONLY_PATH},
 	[XS_SET_PERMS] = {xenstore__set_perms, ON_NODE | SPECIAL_PATH},
-	[XS_IS_DOMAIN_INTRODUCED] = {xenstore__is_introduced, HOST_ONLY},
-	[XS_RESUME] = {xenstore__resume, HOST_ONLY},
+	[XS_IS_DOMAIN_INTRODUCED] = {xenstore__reply_is_introduced, HOST_ONLY},
+	[XS_RESUME] = {xenstore__resume_domain, HOST_ONLY},
 	[XS_SET_TARGET] = {xenstore__set_target, HOST_ONLY},
-	[XS_RESET_WATCHES] = {reset_watches, 0},
-	[XS_DIRECTORY_PART] = {xenstore__directory_part, ON_NODE},
+	[XS_RESET_WATCHES] = {handle_xs_reset_watches, 0},
+	[XS_DIRECTORY_PART] = {xenstore__list_directory_part, ON_NODE},
 };
 
-static bool has_valid_names(struct tree_path path)
+static bool is_valid_xs_path_syntax(struct tree_path path)
 {
 	for (size_t i = 0; i < path.len; i++) {
 		char c = path.text[i];
@@ -61,7 +61,7 @@ static bool has_valid_names(struct tree_path path)
 }
 
 /* A domain's home does not count for the length of a path: what fits must still fit under another id. */
-static bool is_path_too_long(struct tree_path path)
+static bool is_xenstore_path_too_long(struct tree_path path)
 {
 	const struct tree_path homes = PATH_OF("/local/domain/");
 	size_t end = homes.len;
@@ -76,7 +76,7 @@ static bool is_path_too_long(struct tree_path path)
 }
 
 /* space: for the absolute form of a relative path. */
-static int parse_path(struct request *request, unsigned flags, char buffer[HOME_SIZE + LIMIT_XS_PATH_BYTES])
+static int parse_xenstore_path(struct request *request, unsigned flags, char buffer[HOME_SIZE + LIMIT_XS_PATH_BYTES])
 {
 	struct tree_path path = {request->message.payload,
 				 strnlen(request->message.payload, request->message.header.len)};
@@ -87,7 +87,8 @@ static int parse_path(struct request *request, unsigned flags, char buffer[HOME_
 	request->rest_len = request->message.header.len - path.len - 1;
 	if (path.len == 1 && path.text[0] == '/')
 		path.len = 0;
-	if (((flags & ONLY_PATH) && request->rest_len) || !has_valid_names(path) || is_path_too_long(path))
+	if (((flags & ONLY_PATH) && request->rest_len) || !is_valid_xs_path_syntax(path) ||
+	    is_xenstore_path_too_long(path))
 		return -EINVAL;
 	if (path.text[0] == '@' && !(flags & SPECIAL_PATH))
 		return -EINVAL;
@@ -100,7 +101,7 @@ static int parse_path(struct request *request, unsigned flags, char buffer[HOME_
 	return 0;
 }
 
-static int dispatch_request(struct request *request, char *buffer)
+static int dispatch_xenstore_request(struct request *request, char *buffer)
 {
 	const struct xs_header *header = &request->message.header;
 	unsigned flags;
@@ -117,11 +118,11 @@ static int dispatch_request(struct request *request, char *buffer)
 			return -ENOENT;
 		request->tree = &request->transaction->view;
 	}
-	if ((flags & HAS_PATH) &&
-	    ((rc = parse_path(request, flags, buffer)) < 0 || (rc = xenstore__check_txn_quota(request, 1)) < 0))
+	if ((flags & HAS_PATH) && ((rc = parse_xenstore_path(request, flags, buffer)) < 0 ||
+				   (rc = xenstore__charge_txn_quota(request, 1)) < 0))
 		return rc;
 	if (!request->tree->top && (flags & HAS_PATH)) /* doomed: it goes on with the store as it is now */
-		*request->tree = tree_snapshot(&request->store->tree);
+		*request->tree = tree_cow_snapshot(&request->store->tree);
 	return kinds[header->type].handle(request);
 }
 
@@ -129,13 +130,13 @@ void xenstore__handle_request(struct store *store, struct store_client *client, 
 {
 	struct request request = {.store = store, .client = client, .message = *message, .tree = &store->tree};
 	char buffer[HOME_SIZE + LIMIT_XS_PATH_BYTES];
-	int rc = dispatch_request(&request, buffer);
+	int rc = dispatch_xenstore_request(&request, buffer);
 
 	if (rc != REPLIED) {
 		size_t start = client->out.len;
 
-		xs_append_result(&client->out, message->header, rc);
-		xenstore__send(store, client, start);
+		xs_append_status_reply(&client->out, message->header, rc);
+		xenstore__send_to_client(store, client, start);
 	}
-	xenstore__limit_snapshots(store);
+	xenstore__limit_txn_memory(store);
 }

@@ -8,7 +8,7 @@
 #include <string.h>
 
 /* In the log; the path and the data follow. */
-struct entry {
+struct txn_log_entry {
 	bool is_change;
 	uint8_t kind; /* enum xs_type of a change, else enum reliance */
 	uint16_t path_len, size;
@@ -38,8 +38,8 @@ int xenstore__transaction_start(struct request *request)
 	do
 		transaction->id = ++client->last_transaction;
 	while (!transaction->id || xenstore__find_transaction(client, transaction->id));
-	transaction->base = tree_snapshot(&request->store->tree);
-	transaction->view = tree_snapshot(&request->store->tree);
+	transaction->base = tree_cow_snapshot(&request->store->tree);
+	transaction->view = tree_cow_snapshot(&request->store->tree);
 	transaction->since = request->store->forest.generation;
 	transaction->next = client->transactions;
 	client->transactions = transaction;
@@ -49,13 +49,13 @@ int xenstore__transaction_start(struct request *request)
 	return xenstore__reply_text(request, id);
 }
 
-static void drop_snapshot(struct transaction *transaction)
+static void drop_xs_transaction_snapshot(struct transaction *transaction)
 {
-	tree_drop(&transaction->base);
-	tree_drop(&transaction->view);
+	tree_release_all_nodes(&transaction->base);
+	tree_release_all_nodes(&transaction->view);
 }
 
-static void end_transaction(struct store *store, struct store_client *client, struct transaction *transaction)
+static void free_xs_transaction(struct store *store, struct store_client *client, struct transaction *transaction)
 {
 	struct transaction **link = &client->transactions;
 
@@ -64,18 +64,18 @@ static void end_transaction(struct store *store, struct store_client *client, st
 	*link = transaction->next;
 	client->n_transactions--;
 	store->n_transactions--;
-	drop_snapshot(transaction);
+	drop_xs_transaction_snapshot(transaction);
 	buf_free(&transaction->log);
 	free(transaction);
 }
 
-void xenstore__end_transactions(struct store *store, struct store_client *client)
+void xenstore__abort_client_txns(struct store *store, struct store_client *client)
 {
 	while (client->transactions)
-		end_transaction(store, client, client->transactions);
+		free_xs_transaction(store, client, client->transactions);
 }
 
-int xenstore__check_txn_quota(struct request *request, size_t nodes)
+int xenstore__charge_txn_quota(struct request *request, size_t nodes)
 {
 	struct transaction *transaction = request->transaction;
 	size_t logged = 0;
@@ -90,7 +90,7 @@ int xenstore__check_txn_quota(struct request *request, size_t nodes)
 	return 0;
 }
 
-static void append_txn_log_entry(struct request *request, struct entry entry, const void *data)
+static void append_xs_txn_log_entry(struct request *request, struct txn_log_entry entry, const void *data)
 {
 	struct transaction *transaction = request->transaction;
 
@@ -101,23 +101,23 @@ static void append_txn_log_entry(struct request *request, struct entry entry, co
 	buf_append(&transaction->log, data, entry.size);
 }
 
-void xenstore__log_read_dependency(struct request *request, size_t path_len, enum reliance reliance)
+void xenstore__record_txn_read(struct request *request, size_t path_len, enum reliance reliance)
 {
-	append_txn_log_entry(request, (struct entry){false, reliance, (uint16_t)path_len, 0}, NULL);
+	append_xs_txn_log_entry(request, (struct txn_log_entry){false, reliance, (uint16_t)path_len, 0}, NULL);
 }
 
-void xenstore__log_change(struct request *request, const struct change *change)
+void xenstore__record_txn_change(struct request *request, const struct change *change)
 {
-	append_txn_log_entry(request,
-			     (struct entry){true, change->type, (uint16_t)change->path.len, (uint16_t)change->size},
-			     change->data);
+	append_xs_txn_log_entry(
+		request, (struct txn_log_entry){true, change->type, (uint16_t)change->path.len, (uint16_t)change->size},
+		change->data);
 }
 
 /* Reads the entry at *offset and moves behind it. */
-static struct entry next_entry(const struct buf *log, size_t *offset, struct change *ret)
+static struct txn_log_entry next_xs_txn_log_entry(const struct buf *log, size_t *offset, struct change *ret)
 {
-	const char *path = (const char *)log->data + *offset + sizeof(struct entry);
-	struct entry entry;
+	const char *path = (const char *)log->data + *offset + sizeof(struct txn_log_entry);
+	struct txn_log_entry entry;
 
 	memcpy(&entry, log->data + *offset, sizeof(entry));
 	*ret = (struct change){entry.kind, {path, entry.path_len}, path + entry.path_len, entry.size};
@@ -125,7 +125,8 @@ static struct entry next_entry(const struct buf *log, size_t *offset, struct cha
 	return entry;
 }
 
-static bool is_node_unchanged(const struct tree_node *then, const struct tree_node *now, enum reliance reliance)
+static bool is_xenstore_node_unchanged(const struct tree_node *then, const struct tree_node *now,
+				       enum reliance reliance)
 {
 	if (!then || !now)
 		return then == now;
@@ -136,7 +137,7 @@ static bool is_node_unchanged(const struct tree_node *then, const struct tree_no
 	return then->generation == now->generation && (reliance == RELIES_ON_NODE || then->children == now->children);
 }
 
-static bool has_conflict(const struct store *store, const struct transaction *transaction)
+static bool xs_transaction_has_conflict(const struct store *store, const struct transaction *transaction)
 {
 	if (transaction->doomed)
 		return true;
@@ -144,28 +145,29 @@ static bool has_conflict(const struct store *store, const struct transaction *tr
 		return false;
 	for (size_t offset = 0; offset < transaction->log.len;) {
 		struct change at;
-		struct entry entry = next_entry(&transaction->log, &offset, &at);
+		struct txn_log_entry entry = next_xs_txn_log_entry(&transaction->log, &offset, &at);
 
-		if (!entry.is_change && !is_node_unchanged(tree_find(&transaction->base, at.path),
-							   tree_find(&store->tree, at.path), entry.kind))
+		if (!entry.is_change &&
+		    !is_xenstore_node_unchanged(tree_find_by_path(&transaction->base, at.path),
+						tree_find_by_path(&store->tree, at.path), entry.kind))
 			return true;
 	}
 	return false;
 }
 
-static int commit_transaction(struct store *store, uint32_t domid, struct transaction *transaction)
+static int commit_xs_transaction(struct store *store, uint32_t domid, struct transaction *transaction)
 {
 	const struct domain *guest = xenstore__find_domain(store, domid);
 
-	if (has_conflict(store, transaction))
+	if (xs_transaction_has_conflict(store, transaction))
 		return -EAGAIN;
 	if (guest && transaction->grown > 0 && guest->nodes + transaction->grown > LIMIT_XS_GUEST_NODES)
 		return -ENOSPC;
-	drop_snapshot(transaction); /* first, so that the changes need not copy nodes */
+	drop_xs_transaction_snapshot(transaction); /* first, so that the changes need not copy nodes */
 	for (size_t offset = 0; offset < transaction->log.len;) {
 		struct change change;
 
-		if (next_entry(&transaction->log, &offset, &change).is_change)
+		if (next_xs_txn_log_entry(&transaction->log, &offset, &change).is_change)
 			xenstore__apply_change(store, NULL, domid, &change);
 	}
 	return 0;
@@ -181,13 +183,13 @@ int xenstore__transaction_end(struct request *request)
 	if (!request->transaction)
 		return -ENOENT;
 	if (*arg == 'T')
-		rc = commit_transaction(request->store, request->client->domid, request->transaction);
-	end_transaction(request->store, request->client, request->transaction);
+		rc = commit_xs_transaction(request->store, request->client->domid, request->transaction);
+	free_xs_transaction(request->store, request->client, request->transaction);
 	return rc;
 }
 
 /* Estimates what the snapshots of a client cost: the older a snapshot is, the less it shares with the store. */
-static uint64_t snapshots_age(const struct store *store, const struct store_client *client)
+static uint64_t total_xs_txn_snapshot_age(const struct store *store, const struct store_client *client)
 {
 	uint64_t age = 0;
 
@@ -197,14 +199,14 @@ static uint64_t snapshots_age(const struct store *store, const struct store_clie
 	return age;
 }
 
-void xenstore__limit_snapshots(struct store *store)
+void xenstore__limit_txn_memory(struct store *store)
 {
 	while (store->forest.cells.used - store->tree.bytes > LIMIT_XS_SNAPSHOT_BYTES) {
 		struct store_client *worst = NULL;
 		uint64_t most = 0;
 
 		for (struct store_client *client = store->clients; client; client = client->next) {
-			uint64_t age = client->domid ? snapshots_age(store, client) : 0;
+			uint64_t age = client->domid ? total_xs_txn_snapshot_age(store, client) : 0;
 
 			if (age > most) {
 				most = age;
@@ -214,7 +216,7 @@ void xenstore__limit_snapshots(struct store *store)
 		if (!worst)
 			return;
 		for (struct transaction *open = worst->transactions; open; open = open->next) {
-			drop_snapshot(open);
+			drop_xs_transaction_snapshot(open);
 			buf_free(&open->log);
 			open->doomed = true;
 		}
@@ -224,5 +226,5 @@ void xenstore__limit_snapshots(struct store *store)
 void xenstore__reset_client(struct store *store, struct store_client *client)
 {
 	xenstore__remove_watches(store, client);
-	xenstore__end_transactions(store, client);
+	xenstore__abort_client_txns(store, client);
 }

@@ -62,24 +62,24 @@ static inline struct tree_contents tree_node_contents(const struct tree_node *no
 				      node->value_len};
 }
 
-static inline uint32_t tree_node_owner(const struct tree_node *node)
+static inline uint32_t tree_node_owner_domid(const struct tree_node *node)
 {
 	return node->perms[0] >> PERM_BITS;
 }
 
-/* Returns a copy that later changes of either tree do not affect. Drop it with tree_drop(). */
-struct tree tree_snapshot(const struct tree *tree);
+/* Returns a copy that later changes of either tree do not affect. Drop it with tree_release_all_nodes(). */
+struct tree tree_cow_snapshot(const struct tree *tree);
 /* Empties a tree. */
-void tree_drop(struct tree *tree);
+void tree_release_all_nodes(struct tree *tree);
 /* Returns the node at path, or else its nearest ancestor, or NULL. *found_len is the length of that node's path. */
-const struct tree_node *tree_find_nearest(const struct tree *tree, struct tree_path path, size_t *found_len);
+const struct tree_node *tree_find_node_or_ancestor(const struct tree *tree, struct tree_path path, size_t *found_len);
 /* Returns the node at path, or NULL. */
-const struct tree_node *tree_find(const struct tree *tree, struct tree_path path);
+const struct tree_node *tree_find_by_path(const struct tree *tree, struct tree_path path);
 /* Creates or replaces a node. Missing parents get the same permissions and no value. The contents may point into the
  * node that is replaced, or into an ancestor. */
-void tree_put(struct tree *tree, struct tree_path path, struct tree_contents contents);
+void tree_put_node(struct tree *tree, struct tree_path path, struct tree_contents contents);
 /* Removes a node, which must exist, and all below it. */
-void tree_remove(struct tree *tree, struct tree_path path);
+void tree_remove_subtree(struct tree *tree, struct tree_path path);
 /* Visits the children of a node in the order of their names; those of NULL are the root and the special nodes. */
 void tree_visit_children(const struct tree *tree, const struct tree_node *node, tree_visitor *visit, void *context);
 /* Visits a node and all below it. */

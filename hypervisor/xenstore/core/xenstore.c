@@ -18,24 +18,24 @@ struct store *xenstore_new(uint64_t seed)
 	/* A listing in parts that a restart interrupts must not meet the same generation again. */
 	store->forest.generation = (uint32_t)(seed * 0x9e3779b97f4a7c15u >> 44);
 	store->tree.forest = &store->forest;
-	tree_put(&store->tree, PATH_OF("/tool/xenstored"), empty);
-	tree_put(&store->tree, SPECIAL_INTRODUCE, empty);
-	tree_put(&store->tree, SPECIAL_RELEASE, empty);
+	tree_put_node(&store->tree, PATH_OF("/tool/xenstored"), empty);
+	tree_put_node(&store->tree, SPECIAL_INTRODUCE, empty);
+	tree_put_node(&store->tree, SPECIAL_RELEASE, empty);
 	return store;
 }
 
 void xenstore_free(struct store *store)
 {
 	assert(!store->clients && store->forest.cells.used == store->tree.bytes);
-	tree_drop(&store->tree);
-	cells_destroy(&store->forest.cells);
+	tree_release_all_nodes(&store->tree);
+	cells_destroy_allocator(&store->forest.cells);
 	buf_free(&store->domains);
 	buf_free(&store->watches);
 	buf_free(&store->actions);
 	free(store);
 }
 
-size_t xenstore_node_bytes(const struct store *store)
+size_t xenstore_memory_usage(const struct store *store)
 {
 	return store->forest.cells.used;
 }
@@ -57,7 +57,7 @@ struct store_client *xenstore_open_client(struct store *store, uint32_t domid, v
 	return client;
 }
 
-static void close_client(struct store *store, struct store_client *client)
+static void close_xenstore_client(struct store *store, struct store_client *client)
 {
 	xenstore__reset_client(store, client);
 	if (client->to_serve) {
@@ -77,19 +77,20 @@ static void close_client(struct store *store, struct store_client *client)
 	free(client);
 }
 
-static void send_control_message(struct store *store, struct store_client *client, uint32_t type, uint32_t session)
+static void send_xs_session_control(struct store *store, struct store_client *client, uint32_t type, uint32_t session)
 {
 	size_t start = client->out.len;
 
-	xs_append(&client->out, (struct xs_header){.type = type, .tx_id = client->domid}, NULL);
-	envelope_wrap(&client->out, start, session);
+	xs_append_message(&client->out, (struct xs_header){.type = type, .tx_id = client->domid}, NULL);
+	envelope_wrap_xs_message(&client->out, start, session);
 	xenstore__schedule_client(store, client);
 }
 
-static size_t handle_envelope(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t handle_xenstore_envelope(struct store *store, struct store_client *client, const uint8_t *data,
+				       size_t size)
 {
 	struct envelope envelope;
-	size_t taken = envelope_parse(data, size, &envelope);
+	size_t taken = envelope_parse_xs_message(data, size, &envelope);
 
 	if (!envelope.session)
 		return taken;
@@ -97,16 +98,16 @@ static size_t handle_envelope(struct store *store, struct store_client *client, 
 		if (envelope.session != client->session)
 			xenstore__reset_client(store, client);
 		client->session = envelope.session;
-		send_control_message(store, client, ENVELOPE_HELLO, envelope.session);
+		send_xs_session_control(store, client, ENVELOPE_HELLO, envelope.session);
 	} else if (envelope.session != client->session) {
-		send_control_message(store, client, ENVELOPE_UNKNOWN, envelope.session);
+		send_xs_session_control(store, client, ENVELOPE_UNKNOWN, envelope.session);
 	} else if (envelope.message.header.type != ENVELOPE_PING) {
 		xenstore__handle_request(store, client, &envelope.message);
 	}
 	return taken;
 }
 
-static void change_framing(struct store *store, struct store_client *client, bool in_envelopes)
+static void set_xs_client_framing(struct store *store, struct store_client *client, bool in_envelopes)
 {
 	xenstore__reset_client(store, client);
 	client->in_envelopes = in_envelopes;
@@ -115,19 +116,19 @@ static void change_framing(struct store *store, struct store_client *client, boo
 
 /* Handles what is at the start of the input. Returns the bytes taken, 0 if it needs more. A guest's port carries plain
  * messages or envelopes, depending on the program that has opened it. */
-static size_t handle_input(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t handle_xs_client_input(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
 {
 	struct xs_message message;
 	int taken;
 
 	if (client->in_envelopes && !envelope_is_valid_byte(data[0]))
-		change_framing(store, client, false);
+		set_xs_client_framing(store, client, false);
 	else if (!client->in_envelopes && client->domid && size >= 2 && envelope_is_valid_byte(data[0]) &&
 		 envelope_is_valid_byte(data[1]))
-		change_framing(store, client, true);
+		set_xs_client_framing(store, client, true);
 	if (client->in_envelopes)
-		return handle_envelope(store, client, data, size);
-	taken = xs_parse(data, size, &message);
+		return handle_xenstore_envelope(store, client, data, size);
+	taken = xs_parse_message(data, size, &message);
 	if (taken < 0) {
 		client->need = STORE_NEEDS_CLOSE;
 		return 0;
@@ -138,7 +139,8 @@ static size_t handle_input(struct store *store, struct store_client *client, con
 }
 
 /* Carries out the requests of one turn, and returns the bytes taken. */
-static size_t process_requests(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static size_t process_xs_client_requests(struct store *store, struct store_client *client, const uint8_t *data,
+					 size_t size)
 {
 	/* Programs of the host may send many requests before they read an answer. */
 	size_t backlog = client->domid ? LIMIT_XS_GUEST_BACKLOG_BYTES / 4 : LIMIT_XS_HOST_BACKLOG_BYTES / 2;
@@ -152,7 +154,7 @@ static size_t process_requests(struct store *store, struct store_client *client,
 		} else if (!left) {
 			client->need = STORE_NEEDS_TURN;
 		} else {
-			taken = handle_input(store, client, data + done, size - done);
+			taken = handle_xs_client_input(store, client, data + done, size - done);
 			done += taken;
 			if (client->domid && store->host_lags)
 				client->need = STORE_NEEDS_PAUSE;
@@ -163,7 +165,7 @@ static size_t process_requests(struct store *store, struct store_client *client,
 }
 
 /* An idle client has no buffers. */
-static void consume_buffer(struct buf *buffer, size_t size)
+static void consume_or_free_buffer(struct buf *buffer, size_t size)
 {
 	if (size == buffer->len)
 		buf_free(buffer);
@@ -171,10 +173,11 @@ static void consume_buffer(struct buf *buffer, size_t size)
 		buf_consume(buffer, size);
 }
 
-static void on_data_received(struct store *store, struct store_client *client, const uint8_t *data, size_t size)
+static void on_xs_client_data_received(struct store *store, struct store_client *client, const uint8_t *data,
+				       size_t size)
 {
 	if (!client->in.len && client->need == STORE_NEEDS_INPUT) {
-		size_t done = process_requests(store, client, data, size);
+		size_t done = process_xs_client_requests(store, client, data, size);
 
 		if (done < size)
 			buf_append(&client->in, data + done, size - done);
@@ -182,12 +185,13 @@ static void on_data_received(struct store *store, struct store_client *client, c
 	}
 	buf_append(&client->in, data, size);
 	if (client->need == STORE_NEEDS_INPUT)
-		consume_buffer(&client->in, process_requests(store, client, client->in.data, client->in.len));
+		consume_or_free_buffer(&client->in,
+				       process_xs_client_requests(store, client, client->in.data, client->in.len));
 }
 
-static void on_data_sent(struct store *store, struct store_client *client, size_t size)
+static void on_xs_client_data_sent(struct store *store, struct store_client *client, size_t size)
 {
-	consume_buffer(&client->out, size);
+	consume_or_free_buffer(&client->out, size);
 	if (client->out.len)
 		return;
 	if (client->missed_events)
@@ -198,24 +202,25 @@ static void on_data_sent(struct store *store, struct store_client *client, size_
 	}
 }
 
-void xenstore_step(struct store *store, const struct store_event *event)
+void xenstore_handle_event(struct store *store, const struct store_event *event)
 {
 	struct store_client *client = event->client;
 
 	switch (event->kind) {
 	case STORE_RECEIVED:
-		on_data_received(store, client, event->data, event->size);
+		on_xs_client_data_received(store, client, event->data, event->size);
 		break;
 	case STORE_SENT:
-		on_data_sent(store, client, event->size);
+		on_xs_client_data_sent(store, client, event->size);
 		break;
 	case STORE_TURN:
 		if (client->need == STORE_NEEDS_TURN || client->need == STORE_NEEDS_PAUSE)
-			consume_buffer(&client->in, process_requests(store, client, client->in.data, client->in.len));
+			consume_or_free_buffer(&client->in, process_xs_client_requests(store, client, client->in.data,
+										       client->in.len));
 		xenstore__schedule_client(store, client);
 		break;
 	case STORE_CLOSED:
-		close_client(store, client);
+		close_xenstore_client(store, client);
 		break;
 	}
 }
@@ -226,7 +231,7 @@ bool xenstore_next_action(struct store *store, struct store_action *ret)
 
 	if (store->actions.len) {
 		memcpy(ret, store->actions.data, sizeof(*ret));
-		consume_buffer(&store->actions, sizeof(*ret));
+		consume_or_free_buffer(&store->actions, sizeof(*ret));
 		return true;
 	}
 	if (!client)

@@ -1,5 +1,5 @@
-/* The store with its clients: bytes in, bytes out. Pure. The daemon reports what happened with xenstore_step(), and
- * then carries out what xenstore_next_action() returns. */
+/* The store with its clients: bytes in, bytes out. Pure. The daemon reports what happened with xenstore_handle_event(),
+ * and then carries out what xenstore_next_action() returns. */
 #pragma once
 
 #include "lib/base/buf.h"
@@ -54,8 +54,8 @@ void xenstore_free(struct store *store);
 /* Adds a connection of domain 0 or of an introduced domain; returns NULL for any other domain. */
 struct store_client *xenstore_open_client(struct store *store, uint32_t domid, void *owner);
 /* Handles an event. A step carries out a limited number of requests. */
-void xenstore_step(struct store *store, const struct store_event *event);
+void xenstore_handle_event(struct store *store, const struct store_event *event);
 /* Takes the next action; returns false if there is none. Steps between two calls are allowed. */
 bool xenstore_next_action(struct store *store, struct store_action *ret);
 /* Returns the bytes of all nodes, with those that only open transactions still have. */
-size_t xenstore_node_bytes(const struct store *store);
+size_t xenstore_memory_usage(const struct store *store);

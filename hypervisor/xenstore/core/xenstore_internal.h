@@ -101,8 +101,8 @@ void xenstore__handle_request(struct store *store, struct store_client *client, 
  * -EINVAL: the request is malformed; -E2BIG: the reply does not fit into a message; -ENOSPC: a guest's quota is
  * exceeded; -EPERM: a guest tries to change the owner. */
 int xenstore__read(struct request *request);
-int xenstore__directory(struct request *request);
-int xenstore__directory_part(struct request *request);
+int xenstore__list_directory(struct request *request);
+int xenstore__list_directory_part(struct request *request);
 int xenstore__get_perms(struct request *request);
 int xenstore__write(struct request *request);
 int xenstore__mkdir(struct request *request);
@@ -116,14 +116,14 @@ int xenstore__transaction_start(struct request *request);
  * change; -ENOSPC: the guest's quota is exceeded. */
 int xenstore__transaction_end(struct request *request);
 struct transaction *xenstore__find_transaction(const struct store_client *client, uint32_t id);
-void xenstore__end_transactions(struct store *store, struct store_client *client);
+void xenstore__abort_client_txns(struct store *store, struct store_client *client);
 /* Counts a request and the nodes that it creates. Returns -ENOSPC if a guest's transaction is too large. */
-int xenstore__check_txn_quota(struct request *request, size_t nodes);
+int xenstore__charge_txn_quota(struct request *request, size_t nodes);
 /* These two do nothing outside a transaction. */
-void xenstore__log_read_dependency(struct request *request, size_t path_len, enum reliance reliance);
-void xenstore__log_change(struct request *request, const struct change *change);
+void xenstore__record_txn_read(struct request *request, size_t path_len, enum reliance reliance);
+void xenstore__record_txn_change(struct request *request, const struct change *change);
 /* Takes snapshots away from guests while those hold too much memory. */
-void xenstore__limit_snapshots(struct store *store);
+void xenstore__limit_txn_memory(struct store *store);
 /* Ends the watches and transactions of a client. */
 void xenstore__reset_client(struct store *store, struct store_client *client);
 
@@ -144,17 +144,17 @@ void xenstore__fire_missed_watches(struct store *store, struct store_client *cli
 /* ---- domains.c */
 /* The handlers of requests about domains. -EINVAL: the request is malformed; -ENOENT: it needs a domain that is not
  * introduced. */
-int xenstore__introduce(struct request *request);
-int xenstore__release(struct request *request);
-int xenstore__resume(struct request *request);
+int xenstore__introduce_domain(struct request *request);
+int xenstore__release_domain(struct request *request);
+int xenstore__resume_domain(struct request *request);
 int xenstore__set_target(struct request *request);
-int xenstore__is_introduced(struct request *request);
-int xenstore__domain_path(struct request *request);
-int xenstore__control(struct request *request);
+int xenstore__reply_is_introduced(struct request *request);
+int xenstore__reply_domain_path(struct request *request);
+int xenstore__handle_control(struct request *request);
 
 /* ---- messages.c */
 /* Sends a message whose plain bytes the caller has appended to client->out from start on. */
-void xenstore__send(struct store *store, struct store_client *client, size_t start);
+void xenstore__send_to_client(struct store *store, struct store_client *client, size_t start);
 void xenstore__schedule_client(struct store *store, struct store_client *client);
 /* Sends the reply to a request, and returns ANSWERED. Cannot fail. */
 int xenstore__reply(struct request *request, const void *payload, size_t len);
@@ -166,14 +166,14 @@ bool xenstore__parse_number(const char *text, uint64_t most, uint32_t *ret);
 /* ---- domain_table.c */
 /* Returns NULL for an unknown domain. The pointer is valid until a domain is added or removed. */
 struct domain *xenstore__find_domain(const struct store *store, uint32_t id);
-void xenstore__account_nodes(struct store *store, uint32_t owner, long change);
+void xenstore__charge_node_quota(struct store *store, uint32_t owner, long change);
 /* Returns whether the domain may do what the owner may. */
 bool xenstore__is_privileged_over(const struct store *store, uint32_t domid, uint32_t owner);
 /* Returns whether a list of permissions gives a right (PERM_READ, PERM_WRITE) to the domain. */
 bool xenstore__has_permission(const struct store *store, uint32_t domid, struct tree_contents node, unsigned right);
-struct domain *xenstore__domains(const struct store *store);
+struct domain *xenstore__domain_table(const struct store *store);
 size_t xenstore__domain_count(const struct store *store);
-struct domain *xenstore__domain_ensure(struct store *store, uint32_t id);
+struct domain *xenstore__find_or_add_domain(struct store *store, uint32_t id);
 
 /* ---- changes.c */
 /* Carries out a change by a domain: in a transaction's view, or else in the store, with its events. */

@@ -14,7 +14,7 @@ static const char usage[] = "Usage: gantry-xenstored [--help | --version]\n"
 			    "It keeps nothing on disk: gantry-agent fills it again. See gantry-xenstored(8).\n";
 
 /* Each guest needs a descriptor. */
-static void raise_file_limit(void)
+static void raise_open_file_limit(void)
 {
 	struct rlimit limit;
 
@@ -26,11 +26,11 @@ static void raise_file_limit(void)
 
 static int run_xenstored(const char *path)
 {
-	int signals = service_open_signalfd(), rc = service_listen("gantry-xenstored", path);
+	int signals = service_open_signalfd(), rc = service_listen_and_notify_ready("gantry-xenstored", path);
 
 	if (rc < 0)
 		return 1;
-	raise_file_limit();
+	raise_open_file_limit();
 	rc = xenstored_serve(rc, signals);
 	unlink(path);
 	if (rc < 0)
@@ -51,7 +51,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "gantry-xenstored: unexpected argument '%s'; try 'gantry-xenstored --help'\n", argv[1]);
 		return 2;
 	}
-	path = service_socket_path();
+	path = service_xenstored_socket_path();
 	status = run_xenstored(path);
 	free(path);
 	return status;

@@ -23,8 +23,8 @@ enum {
 };
 
 /* A client of the socket, or a guest's port. The link of a port outlives its connections. */
-struct link {
-	struct link *next, *next_waiting;
+struct connection {
+	struct connection *next, *next_waiting;
 	struct store_client *client; /* NULL without a connection */
 	char *path;		     /* of a port */
 	uint64_t due_ms;	     /* while it is waiting; 0: in the next round */
@@ -38,22 +38,22 @@ struct link {
 
 struct server {
 	struct store *store;
-	struct link *links, *waiting;
-	struct link listener, signals;
+	struct connection *links, *waiting;
+	struct connection listener, signals;
 	int epoll;
 	uint64_t poll_from_us;
 	bool some_gone;
 	bool in_demand; /* the last request came from the host, within POLL_US */
 };
 
-static void feed_xenstore_event(struct server *server, struct link *link, enum store_event_kind kind, const void *data,
-				size_t size)
+static void feed_xenstore_event(struct server *server, struct connection *link, enum store_event_kind kind,
+				const void *data, size_t size)
 {
-	xenstore_step(server->store, &(struct store_event){kind, link->client, data, size});
+	xenstore_handle_event(server->store, &(struct store_event){kind, link->client, data, size});
 }
 
 /* A link that waits for nothing is not in epoll, which would report a hangup again and again. */
-static void set_epoll_events(struct server *server, struct link *link, uint32_t events)
+static void set_epoll_events(struct server *server, struct connection *link, uint32_t events)
 {
 	struct epoll_event event = {.events = events, .data.ptr = link};
 
@@ -67,7 +67,7 @@ static void set_epoll_events(struct server *server, struct link *link, uint32_t 
 	link->polled = events;
 }
 
-static void schedule_wakeup(struct server *server, struct link *link, unsigned ms)
+static void schedule_xs_conn_wakeup(struct server *server, struct connection *link, unsigned ms)
 {
 	if (link->waiting)
 		return;
@@ -77,16 +77,16 @@ static void schedule_wakeup(struct server *server, struct link *link, unsigned m
 	server->waiting = link;
 }
 
-static struct link *add_connection(struct server *server)
+static struct connection *add_xenstore_connection(struct server *server)
 {
-	struct link *link = mem_alloc(sizeof(*link));
+	struct connection *link = mem_alloc(sizeof(*link));
 
 	link->next = server->links;
 	server->links = link;
 	return link;
 }
 
-static void disconnect(struct server *server, struct link *link)
+static void close_xenstore_connection(struct server *server, struct connection *link)
 {
 	if (!link->client)
 		return;
@@ -96,24 +96,24 @@ static void disconnect(struct server *server, struct link *link)
 	link->polled = 0;
 }
 
-static void remove_connection(struct server *server, struct link *link)
+static void remove_xenstore_connection(struct server *server, struct connection *link)
 {
-	disconnect(server, link);
+	close_xenstore_connection(server, link);
 	link->gone = server->some_gone = true;
 }
 
-static void on_connection_lost(struct server *server, struct link *link)
+static void on_xenstore_connection_lost(struct server *server, struct connection *link)
 {
 	if (!link->path) {
-		remove_connection(server, link);
+		remove_xenstore_connection(server, link);
 		return;
 	}
-	disconnect(server, link);
+	close_xenstore_connection(server, link);
 	link->retry_ms = PAUSE_MS;
-	schedule_wakeup(server, link, PAUSE_MS);
+	schedule_xs_conn_wakeup(server, link, PAUSE_MS);
 }
 
-static void begin_connection(struct server *server, struct link *link, int fd)
+static void start_xenstore_connection(struct server *server, struct connection *link, int fd)
 {
 	link->fd = fd;
 	link->client = xenstore_open_client(server->store, link->domid, link);
@@ -123,43 +123,43 @@ static void begin_connection(struct server *server, struct link *link, int fd)
 		close(fd); /* released meanwhile: STORE_DETACH follows */
 }
 
-static void connect_port(struct server *server, struct link *link)
+static void connect_domain_xs_socket(struct server *server, struct connection *link)
 {
-	int fd = service_connect(link->path);
+	int fd = service_connect_unix_socket(link->path);
 
 	if (fd >= 0) {
-		begin_connection(server, link, fd);
+		start_xenstore_connection(server, link, fd);
 		return;
 	}
 	link->retry_ms = link->retry_ms < RETRY_MAX_MS - PAUSE_MS ? link->retry_ms + PAUSE_MS : RETRY_MAX_MS;
-	schedule_wakeup(server, link, link->retry_ms);
+	schedule_xs_conn_wakeup(server, link, link->retry_ms);
 }
 
 /* A domain has one port, and a port one domain. An empty path only removes the domain's port. */
-static void set_domain_port(struct server *server, uint32_t domid, const char *path)
+static void set_domain_xs_socket_path(struct server *server, uint32_t domid, const char *path)
 {
-	struct link *port = NULL;
+	struct connection *port = NULL;
 
-	for (struct link *link = server->links; link; link = link->next) {
+	for (struct connection *link = server->links; link; link = link->next) {
 		if (!link->path || link->gone)
 			continue;
 		if (link->domid == domid && !strcmp(link->path, path))
 			port = link;
 		else if (link->domid == domid || !strcmp(link->path, path))
-			remove_connection(server, link);
+			remove_xenstore_connection(server, link);
 	}
 	if (!port && *path) {
-		port = add_connection(server);
+		port = add_xenstore_connection(server);
 		port->domid = domid;
 		port->path = str_dup(path);
 	}
 	if (port && !port->client)
-		connect_port(server, port);
+		connect_domain_xs_socket(server, port);
 }
 
-static void serve_connection(struct server *server, const struct store_action *action)
+static void serve_xenstore_connection(struct server *server, const struct store_action *action)
 {
-	struct link *link = action->owner;
+	struct connection *link = action->owner;
 	size_t left = action->output->len;
 
 	if (left) {
@@ -173,41 +173,41 @@ static void serve_connection(struct server *server, const struct store_action *a
 			feed_xenstore_event(server, link, STORE_SENT, NULL, (size_t)sent);
 	}
 	if (action->need == STORE_NEEDS_CLOSE) {
-		on_connection_lost(server, link);
+		on_xenstore_connection_lost(server, link);
 		return;
 	}
 	if (action->need == STORE_NEEDS_TURN || action->need == STORE_NEEDS_PAUSE)
-		schedule_wakeup(server, link, action->need == STORE_NEEDS_PAUSE ? PAUSE_MS : 0);
+		schedule_xs_conn_wakeup(server, link, action->need == STORE_NEEDS_PAUSE ? PAUSE_MS : 0);
 	set_epoll_events(server, link,
 			 (action->need == STORE_NEEDS_INPUT ? EPOLLIN : 0) |
 				 (left && action->need != STORE_NEEDS_PAUSE ? EPOLLOUT : 0));
 }
 
-static void carry_out_actions(struct server *server)
+static void run_xenstore_actions(struct server *server)
 {
 	struct store_action action;
 
 	while (xenstore_next_action(server->store, &action)) {
 		if (action.kind == STORE_SERVE)
-			serve_connection(server, &action);
+			serve_xenstore_connection(server, &action);
 		else
-			set_domain_port(server, action.domid, action.path);
+			set_domain_xs_socket_path(server, action.domid, action.path);
 	}
 }
 
-static void accept_client(struct server *server)
+static void accept_xenstore_client(struct server *server)
 {
 	int fd = accept4(server->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
 	if (fd >= 0) {
-		begin_connection(server, add_connection(server), fd);
+		start_xenstore_connection(server, add_xenstore_connection(server), fd);
 	} else if (errno != EAGAIN) { /* no descriptors: the client stays in the queue */
 		set_epoll_events(server, &server->listener, 0);
-		schedule_wakeup(server, &server->listener, PAUSE_MS);
+		schedule_xs_conn_wakeup(server, &server->listener, PAUSE_MS);
 	}
 }
 
-static void handle_event(struct server *server, struct link *link, uint32_t events)
+static void handle_xs_socket_event(struct server *server, struct connection *link, uint32_t events)
 {
 	char data[HOST_READ_BYTES];
 	ssize_t got;
@@ -220,29 +220,29 @@ static void handle_event(struct server *server, struct link *link, uint32_t even
 	if (got > 0)
 		feed_xenstore_event(server, link, STORE_RECEIVED, data, (size_t)got);
 	else if (got == 0 || errno != EAGAIN)
-		on_connection_lost(server, link);
+		on_xenstore_connection_lost(server, link);
 }
 
-static void wake_connection(struct server *server, struct link *link)
+static void wake_xenstore_connection(struct server *server, struct connection *link)
 {
 	if (link == &server->listener)
 		set_epoll_events(server, link, EPOLLIN);
 	else if (link->client)
 		feed_xenstore_event(server, link, STORE_TURN, NULL, 0);
 	else if (!link->gone)
-		connect_port(server, link);
-	carry_out_actions(server);
+		connect_domain_xs_socket(server, link);
+	run_xenstore_actions(server);
 }
 
 /* Wakes the links that are due. Returns the time until the next one is, or -1. */
-static int wake_due_connections(struct server *server)
+static int wake_due_xs_connections(struct server *server)
 {
-	struct link *round = server->waiting;
+	struct connection *round = server->waiting;
 	uint64_t now = round ? clock_monotonic_ms() : 0, first = UINT64_MAX;
 
 	server->waiting = NULL;
 	while (round) {
-		struct link *link = round;
+		struct connection *link = round;
 
 		round = link->next_waiting;
 		if (link->due_ms > now && !link->gone) {
@@ -250,19 +250,19 @@ static int wake_due_connections(struct server *server)
 			server->waiting = link;
 		} else {
 			link->waiting = false;
-			wake_connection(server, link);
+			wake_xenstore_connection(server, link);
 		}
 	}
-	for (const struct link *link = server->waiting; link; link = link->next_waiting)
+	for (const struct connection *link = server->waiting; link; link = link->next_waiting)
 		first = link->due_ms < first ? link->due_ms : first;
 	return first == UINT64_MAX ? -1 : first > now ? (int)(first - now) : 0;
 }
 
-static void free_closed_connections(struct server *server)
+static void free_closed_xs_connections(struct server *server)
 {
 	server->some_gone = false;
-	for (struct link **at = &server->links; *at;) {
-		struct link *link = *at;
+	for (struct connection **at = &server->links; *at;) {
+		struct connection *link = *at;
 
 		if (link->gone && !link->waiting) {
 			*at = link->next;
@@ -278,7 +278,7 @@ static void free_closed_connections(struct server *server)
 /* A client that waits for each answer sends its next request within microseconds, and waking this process takes longer
  * than serving it. So the process polls before it sleeps, as QEMU's I/O threads do, but only while the host's own
  * clients ask at that pace. Polling in vain may have kept the client from this processor, so a pause follows. */
-static int wait_for_events(struct server *server, struct epoll_event *events, int timeout_ms)
+static int wait_for_epoll_events(struct server *server, struct epoll_event *events, int timeout_ms)
 {
 	uint64_t now_us = clock_monotonic_us(), until_us = now_us + POLL_US;
 	int n = 0;
@@ -291,31 +291,32 @@ static int wait_for_events(struct server *server, struct epoll_event *events, in
 	}
 	if (!n)
 		n = epoll_wait(server->epoll, events, EVENTS_AT_ONCE, timeout_ms);
-	server->in_demand = n > 0 && !((struct link *)events[0].data.ptr)->domid && clock_monotonic_us() < until_us;
+	server->in_demand =
+		n > 0 && !((struct connection *)events[0].data.ptr)->domid && clock_monotonic_us() < until_us;
 	return n;
 }
 
-static int run_event_loop(struct server *server)
+static int run_xenstored_event_loop(struct server *server)
 {
 	for (;;) {
 		struct epoll_event events[EVENTS_AT_ONCE];
-		int timeout_ms = wake_due_connections(server), n;
+		int timeout_ms = wake_due_xs_connections(server), n;
 
 		if (server->some_gone)
-			free_closed_connections(server);
-		n = wait_for_events(server, events, timeout_ms);
+			free_closed_xs_connections(server);
+		n = wait_for_epoll_events(server, events, timeout_ms);
 		if (n < 0 && errno != EINTR)
 			return -errno;
 		for (int i = 0; i < n; i++) {
-			struct link *link = events[i].data.ptr;
+			struct connection *link = events[i].data.ptr;
 
 			if (link == &server->signals)
 				return 0;
 			if (link == &server->listener)
-				accept_client(server);
+				accept_xenstore_client(server);
 			else if (link->client)
-				handle_event(server, link, events[i].events);
-			carry_out_actions(server);
+				handle_xs_socket_event(server, link, events[i].events);
+			run_xenstore_actions(server);
 		}
 	}
 }
@@ -327,15 +328,15 @@ int xenstored_serve(int listener, int signals)
 
 	if (server.epoll < 0)
 		return -errno;
-	server.store = xenstore_new(service_random());
+	server.store = xenstore_new(service_random_seed());
 	set_epoll_events(&server, &server.listener, EPOLLIN);
 	set_epoll_events(&server, &server.signals, EPOLLIN);
-	rc = run_event_loop(&server);
-	for (struct link *link = server.links; link; link = link->next) {
-		remove_connection(&server, link);
+	rc = run_xenstored_event_loop(&server);
+	for (struct connection *link = server.links; link; link = link->next) {
+		remove_xenstore_connection(&server, link);
 		link->waiting = false;
 	}
-	free_closed_connections(&server);
+	free_closed_xs_connections(&server);
 	xenstore_free(server.store);
 	close(server.epoll);
 	return rc;

@@ -27,27 +27,28 @@ struct address {
 	int version;
 };
 
-static void send_request(struct duties *duties, uint32_t type, uint32_t id, const char *path, const char *value)
+static void send_xenstore_request(struct guest_tools *duties, uint32_t type, uint32_t id, const char *path,
+				  const char *value)
 {
 	size_t len = strlen(value) + (type == XS_WATCH);
 
-	xs_append_text(&duties->client->in, (struct xs_header){.type = type, .req_id = id}, path, value, len);
+	xs_append_text_message(&duties->client->in, (struct xs_header){.type = type, .req_id = id}, path, value, len);
 }
 
 /* Each new session fires the watches again. */
-void guest_tools_begin(struct duties *duties, struct relay *relay)
+void guest_tools_init(struct guest_tools *duties, struct relay *relay)
 {
-	duties->client = relay_add_client(relay, -1);
-	send_request(duties, XS_WATCH, IGNORE, "control/shutdown", "shutdown");
-	send_request(duties, XS_WATCH, IGNORE, "device/vif", "vif");
+	duties->client = relay_add_xs_client(relay, -1);
+	send_xenstore_request(duties, XS_WATCH, IGNORE, "control/shutdown", "shutdown");
+	send_xenstore_request(duties, XS_WATCH, IGNORE, "device/vif", "vif");
 }
 
-void guest_tools_free(struct duties *duties)
+void guest_tools_free(struct guest_tools *duties)
 {
 	buf_free(&duties->addresses);
 }
 
-static bool find_mac(const struct ifaddrs *all, const char *name, char mac[MAC_SIZE])
+static bool find_interface_mac(const struct ifaddrs *all, const char *name, char mac[MAC_SIZE])
 {
 	size_t len = strcspn(name, ":"); /* eth0:1 is a label on eth0 */
 
@@ -66,7 +67,7 @@ static bool find_mac(const struct ifaddrs *all, const char *name, char mac[MAC_S
 }
 
 /* Returns whether the addresses have changed. */
-static bool refresh_addresses(struct duties *duties)
+static bool refresh_guest_ip_addresses(struct guest_tools *duties)
 {
 	struct buf found = {0};
 	struct ifaddrs *all;
@@ -84,7 +85,7 @@ static bool refresh_addresses(struct duties *duties)
 		else if (family == AF_INET6)
 			inet_ntop(family, &((struct sockaddr_in6 *)one->ifa_addr)->sin6_addr, address.text,
 				  INET6_ADDRSTRLEN);
-		if (address.text[0] && find_mac(all, one->ifa_name, address.mac))
+		if (address.text[0] && find_interface_mac(all, one->ifa_name, address.mac))
 			buf_append(&found, &address, sizeof(address));
 	}
 	freeifaddrs(all);
@@ -95,7 +96,7 @@ static bool refresh_addresses(struct duties *duties)
 	return changed;
 }
 
-static void publish_addresses(struct duties *duties, uint32_t vif, const char *mac, int version)
+static void publish_guest_ips_to_xenstore(struct guest_tools *duties, uint32_t vif, const char *mac, int version)
 {
 	const struct address *all = (const struct address *)duties->addresses.data;
 	char path[64];
@@ -104,18 +105,18 @@ static void publish_addresses(struct duties *duties, uint32_t vif, const char *m
 	for (size_t i = 0; i < duties->addresses.len / sizeof(*all) && n < ADDRESSES_MAX; i++) {
 		if (all[i].version == version && !strcasecmp(all[i].mac, mac)) {
 			snprintf(path + len, sizeof(path) - (size_t)len, "/%d", n++);
-			send_request(duties, XS_WRITE, IGNORE, path, all[i].text);
+			send_xenstore_request(duties, XS_WRITE, IGNORE, path, all[i].text);
 		}
 	}
 	if (!n)
-		send_request(duties, XS_RM, IGNORE, path, "");
+		send_xenstore_request(duties, XS_RM, IGNORE, path, "");
 	while (n && n < ADDRESSES_MAX) {
 		snprintf(path + len, sizeof(path) - (size_t)len, "/%d", n++);
-		send_request(duties, XS_RM, IGNORE, path, "");
+		send_xenstore_request(duties, XS_RM, IGNORE, path, "");
 	}
 }
 
-static void request_macs(struct duties *duties, const char *names, size_t len)
+static void request_vif_macs_from_xenstore(struct guest_tools *duties, const char *names, size_t len)
 {
 	for (const char *name = names; name < names + len; name += strlen(name) + 1) {
 		char path[64];
@@ -124,11 +125,11 @@ static void request_macs(struct duties *duties, const char *names, size_t len)
 		if (!str_parse_number(&name, &vif) || *name || vif >= VIFS_MAX)
 			continue;
 		snprintf(path, sizeof(path), "device/vif/%u/mac", (unsigned)vif);
-		send_request(duties, XS_READ, MAC_OF_VIF_0 + (uint32_t)vif, path, "");
+		send_xenstore_request(duties, XS_READ, MAC_OF_VIF_0 + (uint32_t)vif, path, "");
 	}
 }
 
-static void spawn_command(char *program)
+static void spawn_guest_power_command(char *program)
 {
 	const char *argv[] = {program, NULL};
 	int rc = spawn_start(&(struct spawn_options){.argv = argv, SPAWN_INHERIT_STDIO, .daemon = true}, NULL, NULL);
@@ -136,56 +137,57 @@ static void spawn_command(char *program)
 	fprintf(stderr, "gantry-guest: the host asks for %s: %s\n", program, rc < 0 ? strerror(-rc) : "started it");
 }
 
-static void handle_watch_event(struct duties *duties, const char *path)
+static void handle_xs_watch_event(struct guest_tools *duties, const char *path)
 {
 	if (strncmp(path, "control/", strlen("control/"))) {
-		refresh_addresses(duties);
-		send_request(duties, XS_DIRECTORY, VIF_LIST, "device/vif", "");
+		refresh_guest_ip_addresses(duties);
+		send_xenstore_request(duties, XS_DIRECTORY, VIF_LIST, "device/vif", "");
 		return;
 	}
-	send_request(duties, XS_READ, SHUTDOWN_VALUE, "control/shutdown", "");
-	send_request(duties, XS_WRITE, IGNORE, "control/feature-poweroff", "1");
-	send_request(duties, XS_WRITE, IGNORE, "control/feature-reboot", "1");
+	send_xenstore_request(duties, XS_READ, SHUTDOWN_VALUE, "control/shutdown", "");
+	send_xenstore_request(duties, XS_WRITE, IGNORE, "control/feature-poweroff", "1");
+	send_xenstore_request(duties, XS_WRITE, IGNORE, "control/feature-reboot", "1");
 }
 
-static void handle_message(struct duties *duties, const struct xs_message *message)
+static void handle_xenstore_message(struct guest_tools *duties, const struct xs_message *message)
 {
 	uint32_t id = message->header.req_id;
 	char text[XS_PAYLOAD_MAX + 1];
 
 	*(char *)mempcpy(text, message->payload, message->header.len) = '\0';
 	if (message->header.type == XS_WATCH_EVENT) {
-		handle_watch_event(duties, text);
+		handle_xs_watch_event(duties, text);
 	} else if (id == SHUTDOWN_VALUE) {
 		/* It acts only when its answer is written, or the request would still be there after the reboot. */
 		if (!strcmp(text, "poweroff") || !strcmp(text, "halt") || !strcmp(text, "reboot"))
-			send_request(duties, XS_WRITE, *text == 'r' ? REBOOT : POWER_OFF, "control/shutdown", "");
+			send_xenstore_request(duties, XS_WRITE, *text == 'r' ? REBOOT : POWER_OFF, "control/shutdown",
+					      "");
 	} else if (id == POWER_OFF || id == REBOOT) {
-		spawn_command(id == REBOOT ? "reboot" : "poweroff");
+		spawn_guest_power_command(id == REBOOT ? "reboot" : "poweroff");
 	} else if (id == VIF_LIST) {
-		request_macs(duties, text, message->header.len);
+		request_vif_macs_from_xenstore(duties, text, message->header.len);
 	} else if (id >= MAC_OF_VIF_0) {
-		publish_addresses(duties, id - MAC_OF_VIF_0, text, 4);
-		publish_addresses(duties, id - MAC_OF_VIF_0, text, 6);
+		publish_guest_ips_to_xenstore(duties, id - MAC_OF_VIF_0, text, 4);
+		publish_guest_ips_to_xenstore(duties, id - MAC_OF_VIF_0, text, 6);
 	}
 }
 
-bool guest_tools_step(struct duties *duties, uint64_t now_ms)
+bool guest_tools_handle_xs_messages(struct guest_tools *duties, uint64_t now_ms)
 {
 	struct buf *replies = &duties->client->out;
 	size_t requested = duties->client->in.len;
 	struct xs_message message;
 	int size;
 
-	while ((size = xs_parse(replies->data, replies->len, &message)) > 0) {
+	while ((size = xs_parse_message(replies->data, replies->len, &message)) > 0) {
 		if (message.header.type != XS_ERROR)
-			handle_message(duties, &message);
+			handle_xenstore_message(duties, &message);
 		buf_consume(replies, (size_t)size);
 	}
 	if (now_ms >= duties->next_check_ms && !duties->client->in.len) {
 		duties->next_check_ms = now_ms + POLL_MS;
-		if (refresh_addresses(duties))
-			send_request(duties, XS_DIRECTORY, VIF_LIST, "device/vif", "");
+		if (refresh_guest_ip_addresses(duties))
+			send_xenstore_request(duties, XS_DIRECTORY, VIF_LIST, "device/vif", "");
 	}
 	return duties->client->in.len != requested;
 }

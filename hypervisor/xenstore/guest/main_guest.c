@@ -20,7 +20,7 @@
 
 #define PORTS "/sys/class/virtio-ports/"
 
-enum { REST_STEP_MS = 10, REST_MAX_MS = 500, READ_BYTES = 16384, CLIENTS_MAX = 1000 };
+enum { BACKOFF_STEP_MS = 10, BACKOFF_MAX_MS = 500, READ_BYTES = 16384, CLIENTS_MAX = 1000 };
 enum { POLL_SIGNALS, POLL_LISTENER, POLL_PORT, POLL_CLIENTS };
 
 static const char usage[] =
@@ -35,7 +35,7 @@ static const char usage[] =
 
 struct guest {
 	struct relay relay;
-	struct duties duties;
+	struct guest_tools duties;
 	const char *port_path; /* NULL: find it by its name */
 	int signals, listener, port;
 	/* A virtio port without a host is always readable, so it is left alone for a while. */
@@ -45,7 +45,7 @@ struct guest {
 };
 
 /* It asks the kernel, so it works without udev. */
-static int open_virtio_port(void)
+static int open_xenstore_virtio_port(void)
 {
 	int fd = -ENOENT;
 	glob_t found = {0};
@@ -69,28 +69,28 @@ static int open_virtio_port(void)
 	return fd;
 }
 
-static int open_port(const char *path)
+static int open_xenstore_channel(const char *path)
 {
 	int fd;
 
 	if (!path)
-		return open_virtio_port();
+		return open_xenstore_virtio_port();
 	fd = open(path, O_RDWR | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-	return fd >= 0 ? fd : errno == ENXIO ? service_connect(path) : -errno;
+	return fd >= 0 ? fd : errno == ENXIO ? service_connect_unix_socket(path) : -errno;
 }
 
-static void delay_port_retry(struct guest *guest)
+static void back_off_xenstore_channel_open(struct guest *guest)
 {
-	guest->rest_ms += guest->rest_ms < REST_MAX_MS ? REST_STEP_MS : 0;
+	guest->rest_ms += guest->rest_ms < BACKOFF_MAX_MS ? BACKOFF_STEP_MS : 0;
 	guest->rests_until_ms = clock_monotonic_ms() + guest->rest_ms;
 }
 
-static void find_port(struct guest *guest)
+static void try_open_xenstore_channel(struct guest *guest)
 {
-	guest->port = open_port(guest->port_path);
+	guest->port = open_xenstore_channel(guest->port_path);
 	if (guest->port >= 0)
 		return;
-	delay_port_retry(guest);
+	back_off_xenstore_channel_open(guest);
 	if (!guest->missing_logged)
 		fprintf(stderr, "gantry-guest: cannot open the port %s: %s; waiting for it\n",
 			guest->port_path ?: XS_PORT_NAME, strerror(-guest->port));
@@ -98,7 +98,7 @@ static void find_port(struct guest *guest)
 }
 
 /* Returns false at the end of the stream. */
-static bool read_to_buffer(int fd, struct buf *to)
+static bool read_fd_into_buffer(int fd, struct buf *to)
 {
 	ssize_t got = read(fd, buf_reserve(to, READ_BYTES), READ_BYTES);
 
@@ -107,7 +107,7 @@ static bool read_to_buffer(int fd, struct buf *to)
 }
 
 /* What cannot be written any more is dropped; reading then finds the end. */
-static void write_from_buffer(int fd, struct buf *from)
+static void write_buffer_to_fd(int fd, struct buf *from)
 {
 	ssize_t sent = fd >= 0 && from->len ? write(fd, from->data, from->len) : 0;
 
@@ -115,16 +115,16 @@ static void write_from_buffer(int fd, struct buf *from)
 		buf_consume(from, sent > 0 ? (size_t)sent : from->len);
 }
 
-static void read_port(struct guest *guest)
+static void read_xenstore_channel(struct guest *guest)
 {
-	if (read_to_buffer(guest->port, &guest->relay.from_host)) {
+	if (read_fd_into_buffer(guest->port, &guest->relay.from_host)) {
 		guest->rest_ms = 0;
 		return;
 	}
 	close(guest->port);
 	guest->port = -1;
-	relay_port_lost(&guest->relay);
-	delay_port_retry(guest);
+	relay_restart_xs_session(&guest->relay);
+	back_off_xenstore_channel_open(guest);
 }
 
 /* Returns the number of entries. A client with a request that waits for a host is watched only for its end. */
@@ -133,7 +133,7 @@ static nfds_t fill_pollfds(const struct guest *guest, struct pollfd *polls)
 	nfds_t n = POLL_CLIENTS;
 
 	for (const struct relay_client *client = guest->relay.clients; client; client = client->next) {
-		short events = (relay_wants_input(client) ? POLLIN : 0) | (client->out.len ? POLLOUT : 0);
+		short events = (relay_should_read_xs_client(client) ? POLLIN : 0) | (client->out.len ? POLLOUT : 0);
 
 		polls[n++] = (struct pollfd){.fd = events || !guest->relay.greeted ? client->fd : -1, .events = events};
 	}
@@ -145,13 +145,13 @@ static nfds_t fill_pollfds(const struct guest *guest, struct pollfd *polls)
 	return n;
 }
 
-static void close_client(struct guest *guest, struct relay_client *client)
+static void close_xs_relay_client(struct guest *guest, struct relay_client *client)
 {
 	close(client->fd);
-	relay_close_client(&guest->relay, client);
+	relay_close_xs_client(&guest->relay, client);
 }
 
-static void handle_poll_events(struct guest *guest, const struct pollfd *polls)
+static void handle_xs_relay_poll_events(struct guest *guest, const struct pollfd *polls)
 {
 	const struct pollfd *polled = polls + POLL_CLIENTS;
 	int fd;
@@ -159,69 +159,69 @@ static void handle_poll_events(struct guest *guest, const struct pollfd *polls)
 	for (struct relay_client *client = guest->relay.clients, *next; client; client = next, polled++) {
 		next = client->next;
 		if (polled->revents & POLLOUT)
-			write_from_buffer(client->fd, &client->out);
+			write_buffer_to_fd(client->fd, &client->out);
 		if (polled->revents & ~POLLOUT &&
-		    (polled->events & POLLIN ? !read_to_buffer(client->fd, &client->in) : !polled->events))
-			close_client(guest, client);
+		    (polled->events & POLLIN ? !read_fd_into_buffer(client->fd, &client->in) : !polled->events))
+			close_xs_relay_client(guest, client);
 	}
 	if (polls[POLL_PORT].revents & ~POLLOUT)
-		read_port(guest);
+		read_xenstore_channel(guest);
 	if (polls[POLL_LISTENER].revents &&
 	    (fd = accept4(guest->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) >= 0)
-		relay_add_client(&guest->relay, fd);
+		relay_add_xs_client(&guest->relay, fd);
 }
 
 /* Returns how long to wait for the descriptors. */
-static int step_relay(struct guest *guest)
+static int run_xs_relay_and_guest_tools(struct guest *guest)
 {
 	uint64_t now_ms = clock_monotonic_ms();
 	int wait_ms;
 
 	if (guest->port < 0 && now_ms >= guest->rests_until_ms)
-		find_port(guest);
+		try_open_xenstore_channel(guest);
 	do
-		wait_ms = relay_step(&guest->relay, now_ms);
-	while (guest->duties.client && guest_tools_step(&guest->duties, now_ms));
-	write_from_buffer(guest->port, &guest->relay.to_host);
+		wait_ms = relay_process_xs_messages(&guest->relay, now_ms);
+	while (guest->duties.client && guest_tools_handle_xs_messages(&guest->duties, now_ms));
+	write_buffer_to_fd(guest->port, &guest->relay.to_host);
 	for (struct relay_client *client = guest->relay.clients, *next; client; client = next) {
 		bool full = client->out.len >= LIMIT_XS_GUEST_BACKLOG_BYTES;
 
 		next = client->next;
-		write_from_buffer(client->fd, &client->out);
+		write_buffer_to_fd(client->fd, &client->out);
 		if (client->broken)
-			close_client(guest, client);
+			close_xs_relay_client(guest, client);
 		else if (full && client->out.len < LIMIT_XS_GUEST_BACKLOG_BYTES)
 			wait_ms = 0; /* its requests may go on */
 	}
 	return guest->port < 0 ? (int)guest->rest_ms : wait_ms;
 }
 
-static void run_poll_loop(struct guest *guest)
+static void run_guest_daemon_poll_loop(struct guest *guest)
 {
 	struct pollfd polls[POLL_CLIENTS + CLIENTS_MAX];
 
 	for (;;) {
-		int wait_ms = step_relay(guest);
+		int wait_ms = run_xs_relay_and_guest_tools(guest);
 
 		if (poll(polls, fill_pollfds(guest, polls), wait_ms) <= 0)
 			continue;
 		if (polls[POLL_SIGNALS].revents)
 			return;
-		handle_poll_events(guest, polls);
+		handle_xs_relay_poll_events(guest, polls);
 	}
 }
 
 static int run_guest_daemon(const char *port_path, bool duties)
 {
 	struct guest guest = {.port_path = port_path, .port = -1, .signals = service_open_signalfd()};
-	char *path = service_socket_path();
+	char *path = service_xenstored_socket_path();
 
-	guest.listener = service_listen("gantry-guest", path);
+	guest.listener = service_listen_and_notify_ready("gantry-guest", path);
 	if (guest.listener >= 0) {
-		guest.relay.session = (uint32_t)service_random();
+		guest.relay.session = (uint32_t)service_random_seed();
 		if (duties)
-			guest_tools_begin(&guest.duties, &guest.relay);
-		run_poll_loop(&guest);
+			guest_tools_init(&guest.duties, &guest.relay);
+		run_guest_daemon_poll_loop(&guest);
 		unlink(path);
 		guest_tools_free(&guest.duties);
 		relay_free(&guest.relay);

@@ -1,5 +1,5 @@
 /* Many programs of a guest share its one port, and do not notice when the host's end of it is replaced. Pure: the
- * caller moves bytes between the buffers here and the descriptors, and calls relay_step(). */
+ * caller moves bytes between the buffers here and the descriptors, and calls relay_process_xs_messages(). */
 #pragma once
 
 #include "lib/base/buf.h"
@@ -39,15 +39,15 @@ struct relay {
 	bool hello_sent;
 };
 
-struct relay_client *relay_add_client(struct relay *relay, int fd);
+struct relay_client *relay_add_xs_client(struct relay *relay, int fd);
 /* Frees a client, and ends its watches and transactions. A request of it that is under way may still take effect. */
-void relay_close_client(struct relay *relay, struct relay_client *client);
+void relay_close_xs_client(struct relay *relay, struct relay_client *client);
 /* Returns whether to read from a client: not while it has a whole request waiting. */
-bool relay_wants_input(const struct relay_client *client);
+bool relay_should_read_xs_client(const struct relay_client *client);
 /* Begins a new session, because the port has lost its connection. The relay also finds that out by itself. */
-void relay_port_lost(struct relay *relay);
+void relay_restart_xs_session(struct relay *relay);
 /* Handles all that the buffers have. Returns after how many milliseconds to call it again at the latest. Cannot
  * fail. */
-int relay_step(struct relay *relay, uint64_t now_ms);
+int relay_process_xs_messages(struct relay *relay, uint64_t now_ms);
 /* Closes all clients, too. */
 void relay_free(struct relay *relay);

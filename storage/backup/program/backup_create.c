@@ -55,13 +55,13 @@ static void count_backup_bytes_to_read(struct disk *d)
 /* Finds out what there is to read. */
 static int open_backup_source_disk(struct disk *d, Gantry__BackupDisk *disk, struct err *err)
 {
-	int rc = disk_source_size(d->source, &d->size, err);
+	int rc = disk_source_get_nbd_size(d->source, &d->size, err);
 
 	if (rc)
 		return rc;
 	disk->size_bytes = d->size;
 	d->chunks = mem_alloc(d->size / d->chunk_bytes + 1);
-	rc = disk_source_map_chunks(d->source, d->size, d->chunk_bytes, d->chunks, err);
+	rc = disk_source_map_data_and_dirty(d->source, d->size, d->chunk_bytes, d->chunks, err);
 	if (!rc)
 		count_backup_bytes_to_read(d);
 	return rc;
@@ -94,7 +94,7 @@ static bool reuse_unchanged_chunks(struct disk *d, struct repo *repo, const Gant
 {
 	uint64_t n = disk_index_chunk_count(d->index), taken = 0;
 	struct disk_index *old = NULL;
-	bool good = base && disk_index_open(repo, base, &old, NULL) == 0;
+	bool good = base && disk_index_open_from_backup(repo, base, &old, NULL) == 0;
 
 	for (uint64_t c = 0; c < n && good; c++) {
 		struct chunk_name name;
@@ -146,7 +146,7 @@ static int back_up_disk(struct disk *d, struct repo *repo, const Gantry__Backup 
 	uint64_t stored = 0;
 	int rc;
 
-	d->index = disk_index_new(repo, d->size);
+	d->index = disk_index_new_for_backup(repo, d->size);
 	if (reuse_unchanged_chunks(d, repo, find_disk_in_base_backup(base, disk)))
 		b->base_ms = base->time_ms;
 	count_backup_bytes_to_read(d);
@@ -161,7 +161,7 @@ static int back_up_disk(struct disk *d, struct repo *repo, const Gantry__Backup 
 static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct thread_pool *thread_pool,
 			 Gantry__Backup *b, struct err *err)
 {
-	_cleanup_free_ struct disk *disks = mem_alloc(mem_grow_array(b->n_disks + 1) * sizeof(*disks));
+	_cleanup_free_ struct disk *disks = mem_alloc(mem_round_up_array_capacity(b->n_disks + 1) * sizeof(*disks));
 	Gantry__Backup *base = NULL;
 	int rc = 0;
 
@@ -169,7 +169,7 @@ static int back_up_disks(const Gantry__BackupJob *job, struct repo *repo, struct
 	if (job->base_ms && repo_read_manifest(repo, b->domain_uuid, job->base_ms, &base, NULL) != 0)
 		base = NULL;
 	/* Its chunks are locked for a shorter time than this backup. */
-	b->locked_until_ms = repo_locked_until(repo);
+	b->locked_until_ms = repo_object_lock_expiry(repo);
 	if (base && base->locked_until_ms != b->locked_until_ms) {
 		gantry__backup__free_unpacked(base, NULL);
 		base = NULL;

@@ -41,11 +41,11 @@ static Gantry__BackupStep *read_backup_nbd_server_status(struct server *s)
 	struct frame frame;
 
 	while (frame_parser_next(&s->parser, &frame, NULL) == 0) {
-		ssize_t n = read(s->out, frame_parser_reserve(&s->parser, 4096), 4096);
+		ssize_t n = read(s->out, frame_parser_reserve_buffer(&s->parser, 4096), 4096);
 
 		if (n <= 0)
 			return NULL;
-		frame_parser_commit(&s->parser, (size_t)n);
+		frame_parser_commit_bytes(&s->parser, (size_t)n);
 	}
 	return pb_unpack(&gantry__backup_step__descriptor, frame.len, frame.payload);
 }
@@ -152,7 +152,7 @@ static char *next_guestfish_line(char **text)
 	return line;
 }
 
-static bool is_guest_partition(const char *name, const char *disk)
+static bool is_disk_or_its_partition(const char *name, const char *disk)
 {
 	size_t len = strlen(disk);
 
@@ -163,7 +163,7 @@ static bool is_guest_partition(const char *name, const char *disk)
 static char *guest_device_to_fs_name(const struct files *f, const char *device)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (is_guest_partition(device, f->servers[i].device))
+		if (is_disk_or_its_partition(device, f->servers[i].device))
 			return str_printf("%s%s", f->backup->disks[i]->vdev, device + strlen(f->servers[i].device));
 	return str_dup(strncmp(device, "/dev/", 5) == 0 ? device + 5 : device);
 }
@@ -172,7 +172,7 @@ static char *guest_device_to_fs_name(const struct files *f, const char *device)
 static char *guest_fs_name_to_device(const struct files *f, const char *name)
 {
 	for (size_t i = 0; i < f->n; i++)
-		if (is_guest_partition(name, f->backup->disks[i]->vdev))
+		if (is_disk_or_its_partition(name, f->backup->disks[i]->vdev))
 			return str_printf("%s%s", f->servers[i].device, name + strlen(f->backup->disks[i]->vdev));
 	return strchr(name, ':') ? str_dup(name) : str_printf("/dev/%s", name); /* "btrfsvol:..." */
 }
@@ -326,7 +326,7 @@ static Gantry__BackupFile *parse_ls_line(char *line)
 		pb_set_string(&file->changed, changed);
 	}
 	file->name = escape_unprintable(line, false);
-	if (!pb_texts_are_utf8(file)) {
+	if (!pb_strings_are_utf8(file)) {
 		free(file->name);
 		file->name = escape_unprintable(line, true);
 	}
@@ -375,7 +375,7 @@ static int send_guest_file_from_backup(struct files *f, struct err *err)
 				       err);
 }
 
-static int test_guest_path(struct files *f, const char *test, bool *ret, struct err *err)
+static int test_guest_file_type(struct files *f, const char *test, bool *ret, struct err *err)
 {
 	struct buf out = {0};
 	int rc = guestfish_run(f->fish, ARGV(test, f->job->path, "followsymlinks:true"), &out, err);
@@ -391,10 +391,10 @@ static int read_guest_path_in_backup(struct files *f, Gantry__BackupStep *last, 
 	int rc = *f->job->file_system ? mount_named_guest_fs(f, f->job->file_system, err)
 				      : mount_default_guest_fs(f, err);
 
-	rc = rc ?: test_guest_path(f, "is-dir", &is_directory, err);
+	rc = rc ?: test_guest_file_type(f, "is-dir", &is_directory, err);
 	if (!rc && is_directory)
 		return list_guest_dir_in_backup(f, last, err);
-	rc = rc ?: test_guest_path(f, "is-file", &is_file, err);
+	rc = rc ?: test_guest_file_type(f, "is-file", &is_file, err);
 	if (!rc && !is_file)
 		rc = err_set(err, ENOENT, "the backup has no such file or directory");
 	return rc ?: send_guest_file_from_backup(f, err);

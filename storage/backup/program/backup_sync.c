@@ -19,7 +19,7 @@
 #include "lib/base/uuid.h"
 #include "lib/pb/pb.h"
 
-struct item {
+struct sync_backup {
 	char domain_uuid[UUID_CHARS + 1];
 	uint64_t time_ms;
 	char *plan;
@@ -33,7 +33,7 @@ struct sync_run {
 	const Gantry__BackupJob *job;
 	struct repo *from, *into;
 	struct thread_pool *thread_pool;
-	struct item *items;
+	struct sync_backup *items;
 	size_t n;
 	bool there; /* for add_backup_to_sync_list(): it is `into` that is listed */
 	uint32_t n_failed;
@@ -61,7 +61,7 @@ static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t
 				   const struct err *why)
 {
 	struct sync_run *c = data;
-	struct item *it;
+	struct sync_backup *it;
 
 	if (b && strcmp(b->cluster_uuid, c->job->cluster_uuid) != 0)
 		return 0;
@@ -69,9 +69,9 @@ static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t
 		record_repo_sync_failure(c, why);
 		return 0;
 	}
-	c->items = mem_realloc(c->items, mem_grow_array(c->n + 1) * sizeof(*c->items));
+	c->items = mem_realloc(c->items, mem_round_up_array_capacity(c->n + 1) * sizeof(*c->items));
 	it = &c->items[c->n++];
-	*it = (struct item){.time_ms = time_ms, .here = !c->there, .there = c->there && b, .broken = !b};
+	*it = (struct sync_backup){.time_ms = time_ms, .here = !c->there, .there = c->there && b, .broken = !b};
 	strcpy(it->domain_uuid, domain_uuid);
 	it->plan = str_dup(b ? b->plan : "");
 	for (size_t i = 0; b && i < b->n_disks; i++)
@@ -82,7 +82,7 @@ static int add_backup_to_sync_list(void *data, const char *domain_uuid, uint64_t
 /* By domain, the newest first; of two that are the same, that of this repository first. */
 static int compare_backups_by_domain(const void *a, const void *b)
 {
-	const struct item *x = a, *y = b;
+	const struct sync_backup *x = a, *y = b;
 	int order = strcmp(x->domain_uuid, y->domain_uuid);
 
 	if (order)
@@ -92,13 +92,13 @@ static int compare_backups_by_domain(const void *a, const void *b)
 	return (int)y->here - (int)x->here;
 }
 
-static bool is_same_backup(const struct item *a, const struct item *b)
+static bool is_same_backup(const struct sync_backup *a, const struct sync_backup *b)
 {
 	return a->time_ms == b->time_ms && strcmp(a->domain_uuid, b->domain_uuid) == 0;
 }
 
 /* Makes one item of each backup that both repositories have. */
-static void merge_backups_in_both_repos(struct sync_run *c)
+static void dedupe_repo_sync_backup_list(struct sync_run *c)
 {
 	size_t n = 0;
 
@@ -124,7 +124,7 @@ static const Gantry__BackupKeep *find_backup_plan_retention(const Gantry__Backup
 	return NULL;
 }
 
-static bool backup_counts_for_retention(const struct item *it, bool there)
+static bool backup_counts_for_retention(const struct sync_backup *it, bool there)
 {
 	return it->there || (it->here && !there);
 }
@@ -135,7 +135,7 @@ static void apply_backup_plan_retention(struct sync_run *c, size_t first, bool t
 	_cleanup_free_ uint64_t *times = mem_alloc((c->n - first) * sizeof(*times));
 	_cleanup_free_ size_t *which = mem_alloc((c->n - first) * sizeof(*which));
 	_cleanup_free_ bool *keeps = mem_alloc(c->n - first);
-	const struct item *one = &c->items[first];
+	const struct sync_backup *one = &c->items[first];
 	size_t n = 0;
 
 	for (size_t i = first; i < c->n && strcmp(c->items[i].domain_uuid, one->domain_uuid) == 0; i++) {
@@ -166,12 +166,12 @@ static void apply_repo_sync_retention(struct sync_run *c, bool there)
 
 static int compare_backups_newest_first(const void *a, const void *b)
 {
-	const struct item *x = a, *y = b;
+	const struct sync_backup *x = a, *y = b;
 
 	return x->time_ms == y->time_ms ? compare_backups_by_domain(a, b) : x->time_ms > y->time_ms ? -1 : 1;
 }
 
-static bool is_backup_missing_on_target(const struct item *it)
+static bool backup_needs_copy_to_target(const struct sync_backup *it)
 {
 	return it->here && !it->there && it->kept;
 }
@@ -185,12 +185,12 @@ static int list_backups_of_both_repos(struct sync_run *c, struct err *err)
 		rc = repo_list_backups(c->into, NULL, add_backup_to_sync_list, c, err);
 	if (rc)
 		return rc;
-	merge_backups_in_both_repos(c);
+	dedupe_repo_sync_backup_list(c);
 	apply_repo_sync_retention(c, false);
 	if (c->n)
 		qsort(c->items, c->n, sizeof(*c->items), compare_backups_newest_first);
 	for (size_t i = 0; i < c->n; i++)
-		if (is_backup_missing_on_target(&c->items[i]))
+		if (backup_needs_copy_to_target(&c->items[i]))
 			thread_pool_add_total_bytes(c->thread_pool, (int64_t)c->items[i].bytes);
 	return 0;
 }
@@ -213,8 +213,8 @@ static void record_damaged_chunk(struct sync_run *c, const struct chunk_name *na
 
 /* Finds the name of a chunk, and the name of its copy if another backup has the same chunk at the same place. Returns 1
  * if the chunk has to be copied. */
-static int find_synced_chunk(struct sync_run *c, struct pool_worker *worker, uint64_t chunk, struct chunk_name *name,
-			     struct chunk_name *copied, struct err *err)
+static int find_chunk_copy_in_target_repo(struct sync_run *c, struct pool_worker *worker, uint64_t chunk,
+					  struct chunk_name *name, struct chunk_name *copied, struct err *err)
 {
 	struct chunk_name old;
 	int rc = disk_index_get_chunk_name(c->index, worker->repo, chunk, name, err);
@@ -239,7 +239,7 @@ static int copy_chunk_between_repos(void *data, struct pool_worker *worker, uint
 	int rc;
 
 	pthread_mutex_lock(&c->lock);
-	rc = c->damage.text[0] ? 0 : find_synced_chunk(c, worker, chunk, &name, &copied, err);
+	rc = c->damage.text[0] ? 0 : find_chunk_copy_in_target_repo(c, worker, chunk, &name, &copied, err);
 	pthread_mutex_unlock(&c->lock);
 	is_new = rc == 1;
 	if (is_new) {
@@ -261,16 +261,16 @@ static int copy_chunk_between_repos(void *data, struct pool_worker *worker, uint
 }
 
 /* Opens the lists of the same disk in a backup that both repositories have. Without them everything is read. */
-static void open_base_disk_indexes(struct sync_run *c, const Gantry__Backup *old, const Gantry__Backup *old_copied,
-				   const Gantry__BackupDisk *disk)
+static void open_base_backup_chunk_indexes(struct sync_run *c, const Gantry__Backup *old,
+					   const Gantry__Backup *old_copied, const Gantry__BackupDisk *disk)
 {
 	for (size_t i = 0; old && old_copied && i < old->n_disks && i < old_copied->n_disks; i++) {
 		if (strcmp(old->disks[i]->vdev, disk->vdev) != 0 || old->disks[i]->size_bytes != disk->size_bytes ||
 		    old_copied->disks[i]->size_bytes != disk->size_bytes)
 			continue;
-		if (disk_index_open(c->from, old->disks[i], &c->old, NULL))
+		if (disk_index_open_from_backup(c->from, old->disks[i], &c->old, NULL))
 			return;
-		if (disk_index_open(c->into, old_copied->disks[i], &c->old_copied, NULL)) {
+		if (disk_index_open_from_backup(c->into, old_copied->disks[i], &c->old_copied, NULL)) {
 			disk_index_free(c->old);
 			c->old = NULL;
 		}
@@ -282,12 +282,12 @@ static void open_base_disk_indexes(struct sync_run *c, const Gantry__Backup *old
 static int copy_disk_between_repos(struct sync_run *c, Gantry__BackupDisk *disk, struct err *err)
 {
 	uint64_t stored = 0;
-	int rc = disk_index_open(c->from, disk, &c->index, err);
+	int rc = disk_index_open_from_backup(c->from, disk, &c->index, err);
 
 	if (rc)
 		return rc;
 	c->size = disk->size_bytes;
-	c->copied = disk_index_new(c->into, c->size);
+	c->copied = disk_index_new_for_backup(c->into, c->size);
 	rc = thread_pool_run_on_chunks(c->thread_pool, disk_index_chunk_count(c->index), copy_chunk_between_repos, c,
 				       err);
 	if (!rc && c->damage.text[0]) {
@@ -301,7 +301,7 @@ static int copy_disk_between_repos(struct sync_run *c, Gantry__BackupDisk *disk,
 	return rc;
 }
 
-static void close_repo_sync_disk(struct sync_run *c)
+static void free_repo_sync_chunk_indexes(struct sync_run *c)
 {
 	disk_index_free(c->index);
 	disk_index_free(c->copied);
@@ -314,12 +314,12 @@ static void close_repo_sync_disk(struct sync_run *c)
 
 /* Returns a backup of the same domain that both repositories have, or NULL: the next older or newer one, which has most
  * in common with this one. */
-static const struct item *find_nearest_common_backup(const struct sync_run *c, const struct item *it)
+static const struct sync_backup *find_nearest_common_backup(const struct sync_run *c, const struct sync_backup *it)
 {
-	const struct item *best = NULL;
+	const struct sync_backup *best = NULL;
 	uint64_t distance, least = UINT64_MAX;
 
-	for (const struct item *i = c->items; i < c->items + c->n; i++) {
+	for (const struct sync_backup *i = c->items; i < c->items + c->n; i++) {
 		if (!i->here || !i->there || strcmp(i->domain_uuid, it->domain_uuid) != 0)
 			continue;
 		distance = i->time_ms > it->time_ms ? i->time_ms - it->time_ms : it->time_ms - i->time_ms;
@@ -331,9 +331,10 @@ static const struct item *find_nearest_common_backup(const struct sync_run *c, c
 	return best;
 }
 
-static int copy_disks_between_repos(struct sync_run *c, const struct item *it, Gantry__Backup *b, struct err *err)
+static int copy_disks_between_repos(struct sync_run *c, const struct sync_backup *it, Gantry__Backup *b,
+				    struct err *err)
 {
-	const struct item *near = find_nearest_common_backup(c, it);
+	const struct sync_backup *near = find_nearest_common_backup(c, it);
 	Gantry__Backup *old = NULL, *old_copied = NULL;
 	int rc = 0;
 
@@ -342,16 +343,16 @@ static int copy_disks_between_repos(struct sync_run *c, const struct item *it, G
 	if (near && repo_read_manifest(c->into, near->domain_uuid, near->time_ms, &old_copied, NULL))
 		old_copied = NULL;
 	for (size_t i = 0; i < b->n_disks && !rc; i++) {
-		open_base_disk_indexes(c, old, old_copied, b->disks[i]);
+		open_base_backup_chunk_indexes(c, old, old_copied, b->disks[i]);
 		rc = copy_disk_between_repos(c, b->disks[i], err);
-		close_repo_sync_disk(c);
+		free_repo_sync_chunk_indexes(c);
 	}
 	gantry__backup__free_unpacked(old, NULL);
 	gantry__backup__free_unpacked(old_copied, NULL);
 	return rc;
 }
 
-static int copy_backup_between_repos(struct sync_run *c, struct item *it, struct err *err)
+static int copy_backup_between_repos(struct sync_run *c, struct sync_backup *it, struct err *err)
 {
 	Gantry__Backup *b;
 	int rc = repo_read_manifest(c->from, it->domain_uuid, it->time_ms, &b, err);
@@ -361,7 +362,7 @@ static int copy_backup_between_repos(struct sync_run *c, struct item *it, struct
 		return rc == -ENOENT ? 0 : rc; /* deleted meanwhile */
 	rc = copy_disks_between_repos(c, it, b, err);
 	b->stored_bytes = c->stored;
-	b->locked_until_ms = repo_locked_until(c->into);
+	b->locked_until_ms = repo_object_lock_expiry(c->into);
 	if (!rc && it->broken)
 		rc = repo_delete_backup(c->into, it->domain_uuid, it->time_ms, err);
 	if (!rc)
@@ -380,7 +381,7 @@ static int copy_missing_backups(struct sync_run *c, Gantry__BackupStep *last, st
 	for (size_t i = 0; i < c->n && !rc; i++) {
 		struct err why = {0};
 
-		if (!is_backup_missing_on_target(&c->items[i]))
+		if (!backup_needs_copy_to_target(&c->items[i]))
 			continue;
 		rc = copy_backup_between_repos(c, &c->items[i], &why);
 		last->copied += c->items[i].there;

@@ -43,9 +43,9 @@ static bool is_corruption_error(int rc)
 	return rc == -ENOENT || rc == -EBADMSG;
 }
 
-static void append_chunk_name(struct verify *v, const struct chunk_name *name)
+static void append_damaged_chunk_name(struct verify *v, const struct chunk_name *name)
 {
-	v->names = mem_realloc(v->names, mem_grow_array(v->n_names + 1) * sizeof(*v->names));
+	v->names = mem_realloc(v->names, mem_round_up_array_capacity(v->n_names + 1) * sizeof(*v->names));
 	v->names[v->n_names++] = *name;
 }
 
@@ -62,7 +62,7 @@ static void record_damaged_chunk(struct verify *v, const struct chunk_name *name
 	if (chunk_name_is_zero(name))
 		v->list_damaged = true;
 	else
-		append_chunk_name(v, name);
+		append_damaged_chunk_name(v, name);
 	pthread_mutex_unlock(&v->lock);
 }
 
@@ -99,7 +99,7 @@ static int verify_backup_disk(struct verify *v, const Gantry__BackupDisk *disk, 
 	v->disk = disk;
 	v->index = NULL;
 	v->list_damaged = false;
-	rc = disk_index_open(v->repo, disk, &v->index, err);
+	rc = disk_index_open_from_backup(v->repo, disk, &v->index, err);
 	if (!rc)
 		rc = thread_pool_run_on_chunks(v->thread_pool, disk_index_chunk_count(v->index), verify_backup_chunk, v,
 					       err);
@@ -111,7 +111,7 @@ static int verify_backup_disk(struct verify *v, const Gantry__BackupDisk *disk, 
 	/* Which part of the list is damaged does not matter: good chunks may be stored again as well. */
 	for (size_t i = 0; v->list_damaged && i < disk->index.len / sizeof(*lists); i++)
 		if (!chunk_name_is_zero(&lists[i]))
-			append_chunk_name(v, &lists[i]);
+			append_damaged_chunk_name(v, &lists[i]);
 	return rc;
 }
 
@@ -174,7 +174,7 @@ static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 	return rc;
 }
 
-static int verify_all_backups(struct verify *v, const char *domain_uuid, struct err *err)
+static int verify_selected_backups(struct verify *v, const char *domain_uuid, struct err *err)
 {
 	struct repo *list;
 	int rc = repo_clone_handle(v->repo, &list, err);
@@ -200,7 +200,7 @@ int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__Backu
 	if (rc)
 		return rc;
 	v.seen = mem_alloc(SEEN * sizeof(*v.seen));
-	rc = verify_all_backups(&v, job->backup ? job->backup->domain_uuid : NULL, err);
+	rc = verify_selected_backups(&v, job->backup ? job->backup->domain_uuid : NULL, err);
 	free(v.seen);
 	thread_pool_free(v.thread_pool);
 	return rc;

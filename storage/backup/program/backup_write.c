@@ -61,7 +61,7 @@ static int write_restored_range(const struct volume *v, const uint8_t *data, siz
 	return rc < 0 ? set_restore_write_error(err) : 0;
 }
 
-static size_t restore_block_len(size_t left)
+static size_t clamp_to_restore_block_size(size_t left)
 {
 	return left < BLOCK ? left : BLOCK;
 }
@@ -73,10 +73,11 @@ static int write_restored_data_sparse(const struct volume *v, const uint8_t *dat
 	int rc = 0;
 
 	for (size_t at = 0, end; at < len && !rc; at = end) {
-		bool zeros = !v->is_device && mem_is_zero(data + at, restore_block_len(len - at));
+		bool zeros = !v->is_device && mem_is_zero(data + at, clamp_to_restore_block_size(len - at));
 
-		for (end = at + restore_block_len(len - at); end < len; end += restore_block_len(len - end))
-			if (!v->is_device && mem_is_zero(data + end, restore_block_len(len - end)) != zeros)
+		for (end = at + clamp_to_restore_block_size(len - at); end < len;
+		     end += clamp_to_restore_block_size(len - end))
+			if (!v->is_device && mem_is_zero(data + end, clamp_to_restore_block_size(len - end)) != zeros)
 				break;
 		if (zeros)
 			(void)fallocate(v->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(offset + at),
@@ -150,7 +151,7 @@ int backup_restore_to_volume(const Gantry__BackupJob *job, struct repo *repo, Ga
 	if (!rc && job->disk >= b->n_disks)
 		rc = err_set(err, ENOENT, "the backup has no disk %u, but %zu disks", job->disk, b->n_disks);
 	if (!rc)
-		rc = disk_index_open(repo, b->disks[job->disk], &v.index, err);
+		rc = disk_index_open_from_backup(repo, b->disks[job->disk], &v.index, err);
 	if (!rc) {
 		v.size = b->disks[job->disk]->size_bytes;
 		rc = open_restore_target_volume(&v, job->path, err);

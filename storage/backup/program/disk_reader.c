@@ -232,7 +232,7 @@ int disk_reader_open_backup(struct repo *repo, const Gantry__BackupDisk *disk, s
 	pthread_cond_init(&r->wanted, NULL);
 	pthread_cond_init(&r->changed, NULL);
 	if (!rc)
-		rc = disk_index_open(r->repo, disk, &r->index, err);
+		rc = disk_index_open_from_backup(r->repo, disk, &r->index, err);
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)
 		rc = repo_clone_handle(repo, &r->repos[i], err);
 	for (unsigned i = 0; i < FETCHERS && !rc; i++)

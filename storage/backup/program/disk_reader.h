@@ -12,7 +12,7 @@
 struct disk_reader;
 
 /* Opens a disk of a backup for reading. repo: its run has begun; it is only used before this returns. Fails like
- * repo_clone_handle() or disk_index_open(). Owner of *ret: caller. */
+ * repo_clone_handle() or disk_index_open_from_backup(). Owner of *ret: caller. */
 int disk_reader_open_backup(struct repo *repo, const Gantry__BackupDisk *disk, struct disk_reader **ret,
 			    struct err *err);
 void disk_reader_close_backup(struct disk_reader *r);

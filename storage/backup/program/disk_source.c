@@ -46,7 +46,7 @@ void disk_source_close_nbd(struct nbd_handle *nbd)
 	nbd_close(nbd);
 }
 
-int disk_source_size(const Gantry__BackupSource *source, uint64_t *ret, struct err *err)
+int disk_source_get_nbd_size(const Gantry__BackupSource *source, uint64_t *ret, struct err *err)
 {
 	__attribute__((cleanup(close_source_disk_nbd))) struct nbd_handle *nbd = NULL;
 	int rc = connect_source_disk_nbd(source, NULL, &nbd, err);
@@ -77,7 +77,7 @@ struct map {
 	uint8_t flag;	   /* CHUNK_DATA or CHUNK_DIRTY */
 };
 
-static void flag_chunks_of_extent(const struct map *m, uint64_t offset, uint64_t end)
+static void flag_chunks_in_nbd_extent(const struct map *m, uint64_t offset, uint64_t end)
 {
 	for (uint64_t c = offset / m->chunk_bytes; c * m->chunk_bytes < end; c++)
 		m->chunks[c] |= m->flag;
@@ -94,7 +94,7 @@ static int on_nbd_block_status_extents(void *data, const char *context, uint64_t
 		bool dirty = extents[i + 1] & 1, zero = extents[i + 1] & LIBNBD_STATE_ZERO;
 
 		if (m->flag == CHUNK_DIRTY ? dirty : !zero)
-			flag_chunks_of_extent(m, offset, end);
+			flag_chunks_in_nbd_extent(m, offset, end);
 		offset = end;
 	}
 	m->at = offset;
@@ -111,7 +111,7 @@ static int query_nbd_block_status(const Gantry__BackupSource *source, const char
 	if (rc)
 		return rc;
 	if (nbd_can_meta_context(nbd, context) <= 0)
-		flag_chunks_of_extent(&m, 0, m.size);
+		flag_chunks_in_nbd_extent(&m, 0, m.size);
 	else
 		while (m.at < m.size) {
 			uint64_t from = m.at, len = m.size - from < STATUS_BYTES ? m.size - from : STATUS_BYTES;
@@ -127,8 +127,8 @@ static int query_nbd_block_status(const Gantry__BackupSource *source, const char
 	return 0;
 }
 
-int disk_source_map_chunks(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes, uint8_t *chunks,
-			   struct err *err)
+int disk_source_map_data_and_dirty(const Gantry__BackupSource *source, uint64_t size, uint32_t chunk_bytes,
+				   uint8_t *chunks, struct err *err)
 {
 	struct map m = {.chunks = chunks, .chunk_bytes = chunk_bytes, .size = size, .flag = CHUNK_DATA};
 	int rc = query_nbd_block_status(source, LIBNBD_CONTEXT_BASE_ALLOCATION, m, err);
@@ -139,7 +139,7 @@ int disk_source_map_chunks(const Gantry__BackupSource *source, uint64_t size, ui
 
 		rc = query_nbd_block_status(source, context, m, err);
 	} else if (!rc) {
-		flag_chunks_of_extent(&m, 0, size);
+		flag_chunks_in_nbd_extent(&m, 0, size);
 	}
 	return rc;
 }

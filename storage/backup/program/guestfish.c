@@ -50,7 +50,7 @@ static int spawn_guestfish(int in, int out, int errors, bool no_kvm, pid_t *ret)
 {
 	const char *const settings[] = {"LC_ALL=C", "LIBGUESTFS_BACKEND=direct",
 					no_kvm ? "LIBGUESTFS_BACKEND_SETTINGS=force_tcg" : NULL, NULL};
-	_cleanup_free_ const char **env = spawn_environment_with(settings);
+	_cleanup_free_ const char **env = spawn_extend_environment(settings);
 	const struct spawn_options options = {
 		.argv = (const char *[]){"guestfish", NULL},
 		.env = env,

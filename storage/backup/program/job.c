@@ -120,12 +120,12 @@ int job_read_backup_request(int fd, Gantry__BackupJob **ret, struct err *err)
 
 	frame_parser_init(&parser, LIMIT_FRAME_BYTES, 1u << FRAME_BACKUP);
 	while ((rc = frame_parser_next(&parser, &frame, err)) == 0) {
-		n = read(fd, frame_parser_reserve(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
+		n = read(fd, frame_parser_reserve_buffer(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
 			break;
-		frame_parser_commit(&parser, (size_t)n);
+		frame_parser_commit_bytes(&parser, (size_t)n);
 	}
 	if (rc == 0)
 		rc = err_set(err, n < 0 ? errno : EPROTO, "the job is incomplete; gantry-agent starts this program");
@@ -150,7 +150,7 @@ static int write_backup_job_frame(int fd, const void *message)
 	int rc;
 
 	pb_pack(message, &payload);
-	frame_append(&out, FRAME_BACKUP, payload.data, payload.len);
+	frame_append_to_buffer(&out, FRAME_BACKUP, payload.data, payload.len);
 	rc = write_all(fd, out.data, out.len);
 	explicit_bzero(payload.data, payload.len);
 	explicit_bzero(out.data, out.len);
@@ -199,7 +199,7 @@ static void *watch_backup_stdin_thread(void *unused)
 			continue;
 		if (read(STDIN_FILENO, &units, 1) <= 0)
 			break;
-		atomic_store(&rest_until_ns, clock_monotonic_ns() + units * (BACKUP_REST_UNIT_MS * 1000000ull));
+		atomic_store(&rest_until_ns, clock_monotonic_ns() + units * (BACKUP_THROTTLE_UNIT_MS * 1000000ull));
 	}
 	alarm(JOB_END_S);
 	atomic_store(&cancelled, true);

@@ -15,7 +15,8 @@
 #include "lib/base/fault.h"
 #include "lib/pb/pb.h"
 
-static int probe_repository(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err)
+static int report_repository_header(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last,
+				    struct err *err)
 {
 	last->mark = pb_clone(repo_get_header(repo));
 	return 0;
@@ -69,7 +70,7 @@ static const struct {
 	int (*run)(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 	int (*begin)(struct repo *repo, const char *who, struct err *err); /* of the run; NULL: it needs none */
 } verbs[] = {
-	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {probe_repository},
+	[GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE] = {report_repository_header},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_CREATE] = {backup_create, repo_session_begin},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_LIST] = {list_backups},
 	[GANTRY__BACKUP_VERB__BACKUP_VERB_SHOW] = {show_backup_manifest},
@@ -89,7 +90,7 @@ static int run_repository_job(const Gantry__BackupJob *job, Gantry__BackupStep *
 
 	/* Also if the repository cannot be opened any more. */
 	if (job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_RECOVER)
-		return repo_recover_deleted_objects(job->repository, job->since_ms, &last->recovered, err);
+		return repo_roll_back_objects_to_time(job->repository, job->since_ms, &last->recovered, err);
 	rc = repo_open(job->repository, job->verb == GANTRY__BACKUP_VERB__BACKUP_VERB_PROBE, &repo, err);
 	if (rc)
 		return rc;
@@ -131,7 +132,7 @@ int main(int argc, char **argv)
 		return 64;
 	}
 	signal(SIGPIPE, SIG_IGN);
-	fault_init();
+	fault_injection_init();
 	rc = job_read_backup_request(STDIN_FILENO, &job, &err);
 	if (!rc) {
 		job_watch_for_backup_cancel(NULL, job->round ? exit_replication_immediately : NULL);

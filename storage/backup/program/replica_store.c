@@ -17,12 +17,12 @@
 #include "lib/base/write_all.h"
 #include "lib/pb/pb.h"
 
-#define PART "part"
+#define PARTIAL_JOURNAL "part"
 #define JOURNAL "journal"
 #define LAST "last"
 #define SYNC_BYTES (64u << 20) /* so that the end of a round has little left to wait for */
 
-struct round_store {
+struct replica_store {
 	const Gantry__RoundJob *job;
 	int directory, part; /* part: -1 unless a round goes to the journal */
 	struct nbd_handle *disks[LIMIT_DOMAIN_DISKS];
@@ -31,12 +31,12 @@ struct round_store {
 	uint8_t chunk[ROUND_CHUNK_BYTES];
 };
 
-static int set_replica_file_error(const struct round_store *s, const char *name, struct err *err)
+static int set_replica_file_error(const struct replica_store *s, const char *name, struct err *err)
 {
 	return err_set(err, errno, "%s/%s: %s", s->job->directory, name, strerror(errno));
 }
 
-static int set_nbd_error(const struct round_store *s, size_t i, struct err *err)
+static int set_nbd_error(const struct replica_store *s, size_t i, struct err *err)
 {
 	return err_set(err, nbd_get_errno() ?: EIO, "volume %s: %s", s->job->volumes[i]->name, nbd_get_error());
 }
@@ -49,7 +49,7 @@ static void replace_replica_manifest(Gantry__Backup **field, Gantry__Backup *to)
 
 /* ---- the volumes ---- */
 
-static int open_replica_volume(struct round_store *s, size_t i, struct err *err)
+static int open_replica_volume(struct replica_store *s, size_t i, struct err *err)
 {
 	const Gantry__RoundVolume *v = s->job->volumes[i];
 	const char *format = v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2 ? "qcow2" : "raw";
@@ -65,7 +65,7 @@ static int open_replica_volume(struct round_store *s, size_t i, struct err *err)
 	return 0;
 }
 
-static int flush_replica_volumes(struct round_store *s, struct err *err)
+static int flush_replica_volumes(struct replica_store *s, struct err *err)
 {
 	for (size_t i = 0; i < s->job->n_volumes; i++)
 		if (nbd_flush(s->disks[i], 0) < 0)
@@ -73,7 +73,7 @@ static int flush_replica_volumes(struct round_store *s, struct err *err)
 	return 0;
 }
 
-static int check_replica_block_range(const struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int check_replica_block_range(const struct replica_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	uint64_t size = s->round && f->disk < s->round->n_disks ? s->round->disks[f->disk]->size_bytes : 0;
 
@@ -83,7 +83,7 @@ static int check_replica_block_range(const struct round_store *s, const Gantry__
 	return 0;
 }
 
-static int write_block_to_replica_volume(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int write_block_to_replica_volume(struct replica_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	int rc = f->data.len ? nbd_pwrite(s->disks[f->disk], f->data.data, f->length, f->offset, 0)
 			     : nbd_zero(s->disks[f->disk], f->length, f->offset, 0);
@@ -92,7 +92,7 @@ static int write_block_to_replica_volume(struct round_store *s, const Gantry__Ro
 }
 
 /* The volumes have all of s->round. */
-static int record_replication_round_done(struct round_store *s, struct err *err)
+static int record_replication_round_done(struct replica_store *s, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
 	struct buf packed = {0};
@@ -107,7 +107,7 @@ static int record_replication_round_done(struct round_store *s, struct err *err)
 	return rc;
 }
 
-static int read_last_replication_round(struct round_store *s, struct err *err)
+static int read_last_replication_round(struct replica_store *s, struct err *err)
 {
 	_cleanup_free_ char *path = str_printf("%s/" LAST, s->job->directory);
 	struct buf packed = {0};
@@ -121,7 +121,7 @@ static int read_last_replication_round(struct round_store *s, struct err *err)
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static int accept_replication_manifest(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+static int accept_replication_manifest(struct replica_store *s, const Gantry__RoundFrame *begin, struct err *err)
 {
 	const Gantry__Backup *b = begin->backup;
 
@@ -143,12 +143,12 @@ static int accept_replication_manifest(struct round_store *s, const Gantry__Roun
 
 /* ---- the journal ---- */
 
-static int fsync_new_replica_journal(struct round_store *s, struct err *err)
+static int sync_journal_and_check_space(struct replica_store *s, struct err *err)
 {
 	struct statvfs fs;
 
 	if (fdatasync(s->part) < 0)
-		return set_replica_file_error(s, PART, err);
+		return set_replica_file_error(s, PARTIAL_JOURNAL, err);
 	if (fstatvfs(s->part, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < LIMIT_SCRATCH_FREE_BYTES)
 		return err_set(err, ENOSPC,
 			       "less than %u MiB are free below %s, where the changes of a round wait until it is "
@@ -157,20 +157,20 @@ static int fsync_new_replica_journal(struct round_store *s, struct err *err)
 	return 0;
 }
 
-static int append_to_replica_journal(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int append_to_replica_journal(struct replica_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	struct buf out = {0};
 	int rc = 0;
 
 	replication_pack_frame(f, &out);
 	if (write_all(s->part, out.data, out.len) < 0)
-		rc = set_replica_file_error(s, PART, err);
+		rc = set_replica_file_error(s, PARTIAL_JOURNAL, err);
 	buf_free(&out);
 	return rc;
 }
 
 /* Returns 1 at the end of the round. */
-static int replay_replica_journal_frame(struct round_store *s, const Gantry__RoundFrame *f, struct err *err)
+static int replay_replica_journal_frame(struct replica_store *s, const Gantry__RoundFrame *f, struct err *err)
 {
 	if (f->step == ROUND_STEP(BEGIN))
 		return accept_replication_manifest(s, f, err);
@@ -180,7 +180,7 @@ static int replay_replica_journal_frame(struct round_store *s, const Gantry__Rou
 	return check_replica_block_range(s, f, err) ?: write_block_to_replica_volume(s, f, err);
 }
 
-static int replay_replica_journal(struct round_store *s, int fd, struct err *err)
+static int replay_replica_journal(struct replica_store *s, int fd, struct err *err)
 {
 	struct frame_parser parser;
 	int rc = 0;
@@ -194,9 +194,9 @@ static int replay_replica_journal(struct round_store *s, int fd, struct err *err
 		if (rc > 0) {
 			rc = replay_replica_journal_frame(s, f, err);
 		} else if (rc == 0) {
-			n = read(fd, frame_parser_reserve(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
+			n = read(fd, frame_parser_reserve_buffer(&parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES);
 			if (n > 0)
-				frame_parser_commit(&parser, (size_t)n);
+				frame_parser_commit_bytes(&parser, (size_t)n);
 			else
 				rc = n < 0 ? set_replica_file_error(s, JOURNAL, err)
 					   : err_set(err, EBADMSG, "%s/" JOURNAL " has no end", s->job->directory);
@@ -206,7 +206,7 @@ static int replay_replica_journal(struct round_store *s, int fd, struct err *err
 	return rc < 0 ? rc : 0;
 }
 
-int replica_store_apply_journal(struct round_store *s, struct err *err)
+int replica_store_apply_journal(struct replica_store *s, struct err *err)
 {
 	_cleanup_close_ int fd = openat(s->directory, JOURNAL, O_RDONLY | O_CLOEXEC);
 	int rc;
@@ -222,16 +222,16 @@ int replica_store_apply_journal(struct round_store *s, struct err *err)
 
 /* ---- a round ---- */
 
-int replica_store_begin_round(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err)
+int replica_store_begin_update(struct replica_store *s, const Gantry__RoundFrame *begin, struct err *err)
 {
 	int rc = accept_replication_manifest(s, begin, err);
 
 	if (rc < 0 || (!s->last && !s->job->complete))
 		return rc;
-	s->part = openat(s->directory, PART, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	s->part = openat(s->directory, PARTIAL_JOURNAL, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	if (s->part < 0)
-		return set_replica_file_error(s, PART, err);
-	return append_to_replica_journal(s, begin, err) ?: fsync_new_replica_journal(s, err);
+		return set_replica_file_error(s, PARTIAL_JOURNAL, err);
+	return append_to_replica_journal(s, begin, err) ?: sync_journal_and_check_space(s, err);
 }
 
 static int on_replica_zero_extent(void *data, const char *context, uint64_t offset, uint32_t *extents, size_t n,
@@ -241,7 +241,7 @@ static int on_replica_zero_extent(void *data, const char *context, uint64_t offs
 	return 0;
 }
 
-int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *chunk,
+int replica_store_hash_blocks(struct replica_store *s, const Gantry__RoundFrame *chunk,
 			      uint8_t hashes[ROUND_HASHES_BYTES], struct err *err)
 {
 	uint32_t zeros = 0;
@@ -256,10 +256,10 @@ int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *c
 	if (zeros < chunk->length &&
 	    disk_source_read_nbd(s->disks[chunk->disk], s->chunk, chunk->length, chunk->offset, NULL))
 		return set_nbd_error(s, chunk->disk, err);
-	return (int)replication_hash_block(zeros < chunk->length ? s->chunk : NULL, chunk->length, hashes);
+	return (int)replication_hash_chunk_blocks(zeros < chunk->length ? s->chunk : NULL, chunk->length, hashes);
 }
 
-int replica_store_write_block(struct round_store *s, const Gantry__RoundFrame *block, struct err *err)
+int replica_store_write_block(struct replica_store *s, const Gantry__RoundFrame *block, struct err *err)
 {
 	int rc = check_replica_block_range(s, block, err);
 
@@ -270,10 +270,10 @@ int replica_store_write_block(struct round_store *s, const Gantry__RoundFrame *b
 	if (rc < 0 || s->unsynced < SYNC_BYTES)
 		return rc;
 	s->unsynced = 0;
-	return s->part >= 0 ? fsync_new_replica_journal(s, err) : flush_replica_volumes(s, err);
+	return s->part >= 0 ? sync_journal_and_check_space(s, err) : flush_replica_volumes(s, err);
 }
 
-int replica_store_commit_round(struct round_store *s, struct err *err)
+int replica_store_commit_update(struct replica_store *s, struct err *err)
 {
 	Gantry__RoundFrame end = GANTRY__ROUND_FRAME__INIT;
 	int rc;
@@ -284,8 +284,8 @@ int replica_store_commit_round(struct round_store *s, struct err *err)
 		return record_replication_round_done(s, err);
 	end.step = ROUND_STEP(END);
 	rc = append_to_replica_journal(s, &end, err);
-	if (rc == 0 &&
-	    (fsync(s->part) < 0 || renameat(s->directory, PART, s->directory, JOURNAL) < 0 || fsync(s->directory) < 0))
+	if (rc == 0 && (fsync(s->part) < 0 || renameat(s->directory, PARTIAL_JOURNAL, s->directory, JOURNAL) < 0 ||
+			fsync(s->directory) < 0))
 		rc = set_replica_file_error(s, JOURNAL, err);
 	close(TAKE_FD(s->part));
 	replace_replica_manifest(&s->round, NULL);
@@ -294,12 +294,12 @@ int replica_store_commit_round(struct round_store *s, struct err *err)
 
 /* ---- begin and end ---- */
 
-const Gantry__Backup *replica_store_last_round(const struct round_store *s)
+const Gantry__Backup *replica_store_last_manifest(const struct replica_store *s)
 {
 	return s->last;
 }
 
-static int open_replica_state_dir(struct round_store *s, struct err *err)
+static int open_replica_state_dir(struct replica_store *s, struct err *err)
 {
 	_cleanup_close_ int above = -1;
 	int rc = path_make_dirs(s->job->directory, 0700, err);
@@ -312,9 +312,9 @@ static int open_replica_state_dir(struct round_store *s, struct err *err)
 	return above < 0 || fsync(above) < 0 ? set_replica_file_error(s, ".", err) : 0;
 }
 
-int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, struct err *err)
+int replica_store_open(const Gantry__RoundJob *job, struct replica_store **ret, struct err *err)
 {
-	struct round_store *s = mem_alloc(sizeof(*s));
+	struct replica_store *s = mem_alloc(sizeof(*s));
 	int rc;
 
 	s->job = job;
@@ -331,7 +331,7 @@ int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, st
 	return rc;
 }
 
-void replica_store_close(struct round_store *s)
+void replica_store_close(struct replica_store *s)
 {
 	if (!s)
 		return;
@@ -342,7 +342,7 @@ void replica_store_close(struct round_store *s)
 	if (s->part >= 0)
 		close(s->part);
 	if (s->directory >= 0) {
-		unlinkat(s->directory, PART, 0);
+		unlinkat(s->directory, PARTIAL_JOURNAL, 0);
 		close(s->directory);
 	}
 	replace_replica_manifest(&s->last, NULL);

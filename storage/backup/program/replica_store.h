@@ -12,30 +12,30 @@
 
 #include "storage/backup/program/replication.h"
 
-struct round_store;
+struct replica_store;
 
 /* Opens the volumes, and writes a journal to them if there is one. job: borrowed. -EBUSY: qemu-nbd cannot open a
  * volume; -EBADMSG: the record of the last round is damaged. Also fails like replica_store_apply_journal(). Owner of
  * *ret: caller. */
-int replica_store_open(const Gantry__RoundJob *job, struct round_store **ret, struct err *err);
+int replica_store_open(const Gantry__RoundJob *job, struct replica_store **ret, struct err *err);
 /* Drops a round that is not complete. s may be NULL. */
-void replica_store_close(struct round_store *s);
+void replica_store_close(struct replica_store *s);
 /* Returns what the volumes have, or NULL: no complete round. Borrowed. */
-const Gantry__Backup *replica_store_last_round(const struct round_store *s);
+const Gantry__Backup *replica_store_last_manifest(const struct replica_store *s);
 /* Begins a round. This and the next steps check the messages, which come from the other host. -ESTALE: the round is for
  * another replica or other volumes; -ENOSPC: a volume is too small, or there is no space for the journal; otherwise the
  * errno of open(2) or write(2). */
-int replica_store_begin_round(struct round_store *s, const Gantry__RoundFrame *begin, struct err *err);
+int replica_store_begin_update(struct replica_store *s, const Gantry__RoundFrame *begin, struct err *err);
 /* Computes the hashes of a chunk, and returns their length. -EPROTO: it is outside of the disks; -EIO: the volume
  * cannot be read. */
-int replica_store_hash_blocks(struct round_store *s, const Gantry__RoundFrame *chunk,
+int replica_store_hash_blocks(struct replica_store *s, const Gantry__RoundFrame *chunk,
 			      uint8_t hashes[ROUND_HASHES_BYTES], struct err *err);
 /* Stores a block. -EPROTO: it is outside of the disks; -ENOSPC: there is no space for the journal; -EIO: the volume
  * cannot be written; otherwise the errno of write(2). */
-int replica_store_write_block(struct round_store *s, const Gantry__RoundFrame *block, struct err *err);
+int replica_store_write_block(struct replica_store *s, const Gantry__RoundFrame *block, struct err *err);
 /* Makes the round durable. replica_store_apply_journal() follows. -EPROTO: no round has begun; -EIO: a volume cannot be
  * flushed; otherwise the errno of write(2), fsync(2) or rename(2). */
-int replica_store_commit_round(struct round_store *s, struct err *err);
+int replica_store_commit_update(struct replica_store *s, struct err *err);
 /* Writes the journal to the volumes, if there is one. -EBADMSG, -EPROTO: the journal is damaged. Also fails like
- * replica_store_begin_round() or replica_store_write_block(). */
-int replica_store_apply_journal(struct round_store *s, struct err *err);
+ * replica_store_begin_update() or replica_store_write_block(). */
+int replica_store_apply_journal(struct replica_store *s, struct err *err);

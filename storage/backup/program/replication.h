@@ -26,7 +26,7 @@
 int replication_send(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 /* Receives a round, and writes it to the replica's volumes. -EPROTO: an unknown step. Also fails like
  * replication_load_tls(), replication_listen(), replication_accept(), replication_read_frame() or the steps of
- * replica_store_begin_round(). */
+ * replica_store_begin_update(). */
 int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err);
 /* Applies a journal that is left, and reports the last complete round. -ENOENT: there is none. Also fails like
  * replica_store_open(). */
@@ -35,14 +35,14 @@ int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupSte
 /* ---- replication_link.c */
 /* Hashes the blocks of a chunk, and returns the length of the hashes. A block of zeros has a hash of zeros. data NULL:
  * all are such. */
-size_t replication_hash_block(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES]);
+size_t replication_hash_chunk_blocks(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES]);
 /* Appends the message as a frame. */
 void replication_pack_frame(const Gantry__RoundFrame *frame, struct buf *out);
 /* Returns 1 and the next message of the parser (owner: caller), 0 if it needs more bytes, or -EPROTO. */
 int replication_unpack_frame(struct frame_parser *parser, Gantry__RoundFrame **ret, struct err *err);
 
 /* A TLS connection between the two hosts. A peer that says nothing for two minutes is an error. */
-struct round_link {
+struct replication_conn {
 	SSL *ssl;
 	int fd;
 	struct frame_parser parser;
@@ -54,17 +54,18 @@ int replication_load_tls(const Gantry__RoundJob *job, struct tls_context **ret, 
 int replication_listen(const Gantry__RoundJob *job, struct err *err);
 /* Accepts the connection of job->peer. *ret has to be closed only after a success. -EACCES: the other side is not that
  * host; otherwise the errno of accept(2) or the errors of replication_write_frame(). */
-int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
+int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct replication_conn *ret,
 		       struct err *err);
 /* The same for the host that connects. -EACCES: the other side is not job->peer; -EHOSTUNREACH: its address cannot be
  * resolved; otherwise the errno of connect(2) or the errors of replication_write_frame(). */
-int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err);
+int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_conn *ret,
+			struct err *err);
 /* Sends a message. -ETIMEDOUT: the other host does not respond; -ECONNRESET: the connection has ended. */
-int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err);
+int replication_write_frame(struct replication_conn *l, const Gantry__RoundFrame *frame, struct err *err);
 /* Receives a message. -EREMOTEIO: it has `error`, which becomes the text; -EPROTO: it cannot be decoded. Also fails
  * like replication_write_frame(). Owner of *ret: caller. */
-int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struct err *err);
-void replication_close_connection(struct round_link *l);
+int replication_read_frame(struct replication_conn *l, Gantry__RoundFrame **ret, struct err *err);
+void replication_close_connection(struct replication_conn *l);
 
 static inline void replication_frame_free(Gantry__RoundFrame **frame)
 {

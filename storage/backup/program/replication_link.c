@@ -20,7 +20,7 @@
 #define CONNECT_TRIES 20 /* the other host may get its goals a moment later */
 #define CONNECT_AGAIN_US 500000
 
-size_t replication_hash_block(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES])
+size_t replication_hash_chunk_blocks(const uint8_t *data, size_t len, uint8_t hashes[ROUND_HASHES_BYTES])
 {
 	size_t n = 0;
 
@@ -40,7 +40,7 @@ void replication_pack_frame(const Gantry__RoundFrame *frame, struct buf *out)
 	struct buf payload = {0};
 
 	pb_pack(frame, &payload);
-	frame_append(out, FRAME_BACKUP, payload.data, payload.len);
+	frame_append_to_buffer(out, FRAME_BACKUP, payload.data, payload.len);
 	buf_free(&payload);
 }
 
@@ -101,7 +101,7 @@ static int open_replication_socket(const Gantry__RoundJob *job, bool listens, st
 	return TAKE_FD(fd);
 }
 
-static int set_replication_tls_error(const struct round_link *l, int result, struct err *err)
+static int set_replication_tls_error(const struct replication_conn *l, int result, struct err *err)
 {
 	int saved = errno, kind = SSL_get_error(l->ssl, result);
 	const char *why = ERR_reason_error_string(ERR_get_error());
@@ -114,12 +114,12 @@ static int set_replication_tls_error(const struct round_link *l, int result, str
 	return err_set(err, ECONNRESET, "the connection has ended%s%s", why ? ": " : "", why ? why : "");
 }
 
-static int check_replication_peer_cert(const struct round_link *l, const char *peer, const struct tls_context *tls,
-				       struct err *err)
+static int check_replication_peer_cert(const struct replication_conn *l, const char *peer,
+				       const struct tls_context *tls, struct err *err)
 {
 	X509 *cert = SSL_get0_peer_certificate(l->ssl);
 	_cleanup_free_ char *host = NULL, *cluster = NULL;
-	int rc = cert ? pki_certificate_names(cert, &host, &cluster, err)
+	int rc = cert ? pki_cert_get_host_and_cluster(cert, &host, &cluster, err)
 		      : err_set(err, EACCES, "the other side has no certificate");
 
 	if (rc == 0 && (strcmp(host, peer) != 0 || strcmp(cluster, tls->cluster_uuid) != 0))
@@ -130,11 +130,11 @@ static int check_replication_peer_cert(const struct round_link *l, const char *p
 
 /* Takes ownership of fd. */
 static int replication_tls_handshake(const Gantry__RoundJob *job, struct tls_context *tls, int fd, int (*begin)(SSL *),
-				     struct round_link *l, struct err *err)
+				     struct replication_conn *l, struct err *err)
 {
 	int on = 1, rc;
 
-	*l = (struct round_link){.fd = fd, .ssl = SSL_new(tls->ctx)};
+	*l = (struct replication_conn){.fd = fd, .ssl = SSL_new(tls->ctx)};
 	frame_parser_init(&l->parser, ROUND_FRAME_BYTES, 1u << FRAME_BACKUP);
 	if (!l->ssl || !SSL_set_fd(l->ssl, fd))
 		abort();
@@ -153,7 +153,7 @@ int replication_listen(const Gantry__RoundJob *job, struct err *err)
 	return open_replication_socket(job, true, err);
 }
 
-int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct round_link *ret,
+int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int listener, struct replication_conn *ret,
 		       struct err *err)
 {
 	int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
@@ -162,7 +162,8 @@ int replication_accept(const Gantry__RoundJob *job, struct tls_context *tls, int
 		      : replication_tls_handshake(job, tls, fd, SSL_accept, ret, err);
 }
 
-int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct round_link *ret, struct err *err)
+int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, struct replication_conn *ret,
+			struct err *err)
 {
 	int fd = open_replication_socket(job, false, err);
 
@@ -173,7 +174,7 @@ int replication_connect(const Gantry__RoundJob *job, struct tls_context *tls, st
 	return fd < 0 ? fd : replication_tls_handshake(job, tls, fd, SSL_connect, ret, err);
 }
 
-int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *frame, struct err *err)
+int replication_write_frame(struct replication_conn *l, const Gantry__RoundFrame *frame, struct err *err)
 {
 	struct buf out = {0};
 	size_t n = 0;
@@ -187,17 +188,17 @@ int replication_write_frame(struct round_link *l, const Gantry__RoundFrame *fram
 	return rc;
 }
 
-int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struct err *err)
+int replication_read_frame(struct replication_conn *l, Gantry__RoundFrame **ret, struct err *err)
 {
 	_cleanup_frame_ Gantry__RoundFrame *frame = NULL;
 	size_t n;
 	int rc;
 
 	while ((rc = replication_unpack_frame(&l->parser, &frame, err)) == 0) {
-		if (!SSL_read_ex(l->ssl, frame_parser_reserve(&l->parser, LIMIT_RPC_READ_BYTES), LIMIT_RPC_READ_BYTES,
-				 &n))
+		if (!SSL_read_ex(l->ssl, frame_parser_reserve_buffer(&l->parser, LIMIT_RPC_READ_BYTES),
+				 LIMIT_RPC_READ_BYTES, &n))
 			return set_replication_tls_error(l, 0, err);
-		frame_parser_commit(&l->parser, n);
+		frame_parser_commit_bytes(&l->parser, n);
 	}
 	if (rc < 0)
 		return rc;
@@ -207,7 +208,7 @@ int replication_read_frame(struct round_link *l, Gantry__RoundFrame **ret, struc
 	return 0;
 }
 
-void replication_close_connection(struct round_link *l)
+void replication_close_connection(struct replication_conn *l)
 {
 	SSL_free(l->ssl);
 	close(l->fd);

@@ -9,8 +9,8 @@
 #include "lib/pb/pb.h"
 
 /* Returns 1 when the round is complete. */
-static int handle_replication_frame(struct round_link *l, struct round_store *store, const Gantry__RoundFrame *f,
-				    struct err *err)
+static int handle_replication_frame(struct replication_conn *l, struct replica_store *store,
+				    const Gantry__RoundFrame *f, struct err *err)
 {
 	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT;
 	uint8_t hashes[ROUND_HASHES_BYTES];
@@ -19,8 +19,8 @@ static int handle_replication_frame(struct round_link *l, struct round_store *st
 	reply.step = f->step;
 	switch (f->step) {
 	case ROUND_STEP(BEGIN):
-		reply.time_ms = replica_store_last_round(store) ? replica_store_last_round(store)->time_ms : 0;
-		return replica_store_begin_round(store, f, err) ?: replication_write_frame(l, &reply, err);
+		reply.time_ms = replica_store_last_manifest(store) ? replica_store_last_manifest(store)->time_ms : 0;
+		return replica_store_begin_update(store, f, err) ?: replication_write_frame(l, &reply, err);
 	case ROUND_STEP(HASHES):
 		rc = replica_store_hash_blocks(store, f, hashes, err);
 		reply.data = (ProtobufCBinaryData){.len = (size_t)rc, .data = hashes};
@@ -29,7 +29,7 @@ static int handle_replication_frame(struct round_link *l, struct round_store *st
 		return replica_store_write_block(store, f, err);
 	case ROUND_STEP(END):
 		fault_point("round.received");
-		rc = replica_store_commit_round(store, err);
+		rc = replica_store_commit_update(store, err);
 		/* The round counts, even if the sender never hears of it. */
 		if (rc == 0)
 			(void)replication_write_frame(l, &reply, NULL);
@@ -40,7 +40,7 @@ static int handle_replication_frame(struct round_link *l, struct round_store *st
 }
 
 /* Reads on until the sender has seen it: closing with unread data could discard the text. */
-static void send_replication_refusal(struct round_link *l, const struct err *why)
+static void send_replication_refusal(struct replication_conn *l, const struct err *why)
 {
 	Gantry__RoundFrame reply = GANTRY__ROUND_FRAME__INIT, *f;
 
@@ -50,9 +50,9 @@ static void send_replication_refusal(struct round_link *l, const struct err *why
 			replication_frame_free(&f);
 }
 
-static int receive_replication_round(const Gantry__RoundJob *job, struct round_link *l, struct err *err)
+static int receive_replication_round(const Gantry__RoundJob *job, struct replication_conn *l, struct err *err)
 {
-	struct round_store *store = NULL;
+	struct replica_store *store = NULL;
 	int rc = replica_store_open(job, &store, err);
 
 	while (rc == 0) {
@@ -80,7 +80,7 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 {
 	_cleanup_close_ int listener = replication_listen(job->round, err);
 	struct tls_context *tls;
-	struct round_link link;
+	struct replication_conn link;
 	int rc = listener < 0 ? listener : replication_load_tls(job->round, &tls, err);
 
 	if (rc < 0)
@@ -101,13 +101,13 @@ int replication_receive(const Gantry__BackupJob *job, Gantry__BackupStep *last, 
 
 int replication_finalize_replica(const Gantry__BackupJob *job, Gantry__BackupStep *last, struct err *err)
 {
-	struct round_store *store;
+	struct replica_store *store;
 	int rc = replica_store_open(job->round, &store, err);
 
 	if (rc < 0)
 		return rc;
-	if (replica_store_last_round(store))
-		last->backup = pb_clone(replica_store_last_round(store));
+	if (replica_store_last_manifest(store))
+		last->backup = pb_clone(replica_store_last_manifest(store));
 	else
 		rc = err_set(err, ENOENT,
 			     "%s has no record of a complete round, so the volumes may be of no one moment",

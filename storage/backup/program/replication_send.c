@@ -9,7 +9,7 @@
 #include "lib/pb/pb.h"
 
 struct sender {
-	struct round_link link;
+	struct replication_conn link;
 	struct nbd_handle *nbd; /* of the disk in hand */
 	uint8_t *chunk;
 	uint64_t read_bytes, sent_bytes;
@@ -64,7 +64,7 @@ static int replicate_disk_chunk(struct sender *s, const Gantry__RoundFrame *chun
 	if (rc < 0)
 		return rc;
 	s->read_bytes += has_data ? chunk->length : 0;
-	len = replication_hash_block(has_data ? s->chunk : NULL, chunk->length, ours);
+	len = replication_hash_chunk_blocks(has_data ? s->chunk : NULL, chunk->length, ours);
 	rc = replication_read_frame(&s->link, &reply, err);
 	if (rc == 0 && (reply->step != ROUND_STEP(HASHES) || reply->data.len != len))
 		return err_set(err, EPROTO, "the other host does not answer with the hashes of a chunk");
@@ -80,7 +80,7 @@ static int replicate_disk(struct sender *s, const Gantry__BackupJob *job, uint32
 
 	if (!since_base)
 		source.dirty_bitmap = (char *)"";
-	rc = disk_source_map_chunks(&source, size, ROUND_CHUNK_BYTES, chunks, err)
+	rc = disk_source_map_data_and_dirty(&source, size, ROUND_CHUNK_BYTES, chunks, err)
 		     ?: disk_source_open_nbd(&source, &s->nbd, err);
 	if (rc < 0)
 		return rc;

@@ -119,7 +119,7 @@ static void *backup_worker_thread_main(void *data)
 
 void thread_pool_throttle_cpu(struct thread_pool *thread_pool)
 {
-	cpu_throttle_adjust();
+	cpu_throttle_adjust_thread_limit();
 	thread_pool->shared_ns = clock_monotonic_ns();
 }
 

@@ -7,7 +7,7 @@
 #include "proto/backup.pb-c.h"
 
 /* Stores the job's disks, and publishes the backup. -ECANCELED: the job was cancelled. Also fails like
- * disk_source_map_chunks(), repo_put_chunk() or repo_publish_backup(). */
+ * disk_source_map_data_and_dirty(), repo_put_chunk() or repo_publish_backup(). */
 int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Reads and verifies the chunks of backups. -ENOENT: there is no such backup; -ECANCELED: the job was cancelled. Also
  * fails like repo_list_backups() or repo_record_damaged_chunks(). */

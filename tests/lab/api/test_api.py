@@ -202,7 +202,7 @@ def test_patch_updates_pools_networks_and_rules_partially(cluster, users):
     assert boss.request("PATCH", "pools/spare", {"hosts": []})[0] == 400
 
 
-def test_admin_edits_and_explains_firewall_rule_sets(cluster, users):
+def test_api_lets_only_admin_manage_firewall_rule_sets(cluster, users):
     boss, anna = users
     rule = {"protocol": "any", "peer": "any"}
     assert anna.request("PUT", "rule-sets/web", {"rules": [rule]})[0] == 403
@@ -270,7 +270,7 @@ def test_cluster_patch_keeps_unnamed_settings(cluster, users):
     cluster.ctl("cluster", "set", "balance=rules", "reserve-hosts=0")
 
 
-def test_api_backs_up_domain_without_exposing_repository_key(cluster, users):
+def test_api_lets_only_admin_manage_repositories_backups_and_restores(cluster, users):
     """The repository's key goes in and never out, and who may only see the domain learns nothing of its backups."""
     boss, anna = users
     cluster.lab.store_path("backup").mkdir()
@@ -354,7 +354,7 @@ def test_api_creates_domain_from_xl_config(cluster, users):
     assert boss.request("POST", "domains/small/destroy?dry_run=true")[0] == 400, "it is not done for want of a dry run"
 
 
-def test_host_mode_dry_run_returns_plan(cluster, users):
+def test_api_host_drain_dry_run_returns_plan_without_draining(cluster, users):
     boss, _ = users
     host = boss.get("domains/web1")["host"]
     status, plan = boss.request("POST", f"hosts/{host}/mode?dry_run=true", {"mode": "draining"})

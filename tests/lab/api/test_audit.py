@@ -112,7 +112,7 @@ def test_audit_log_tampering_is_detected_and_repairable(cluster, anna):
 
 def test_audit_entries_survive_host_loss(cluster, anna):
     def reached_others():
-        return sql(cluster, "hostA", "SELECT 1 FROM entries WHERE instr(entry, CAST('pool_remove' AS BLOB))")
+        return sql(cluster, "hostA", "SELECT 1 FROM entries WHERE instr(entry, CAST('pool_delete' AS BLOB))")
 
     assert anna.request("DELETE", "pools/vms")[0] == 403
     wait_until("hostB has passed the refusal on by itself", reached_others, 60)
@@ -128,5 +128,5 @@ def test_audit_entries_survive_host_loss(cluster, anna):
 
     output = wait_until("hostC has the command", audit_output, 60)
     assert [(one["action"], one["by"]["host"]) for one in json.loads(output.stdout)] == [
-        ("pool_remove", "hostB"), ("role_add", "hostB")]
+        ("pool_delete", "hostB"), ("role_create", "hostB")]
     assert "entries that only hostB has are missing" in output.stderr

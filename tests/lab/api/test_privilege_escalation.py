@@ -97,7 +97,7 @@ def everything_about(name):
         {"domain_change": {"domain": name, "attach_nic": nic}},
         {"domain_edit": {"domain": name, "seen": spec("victim"), "spec": spec("victim", vcpus=2)}},
         {"domain_pin": {"domain": name, "all": True, "hard": "0"}},
-        {"data_set": {"domain": name, "key": "role", "value": "taken"}},
+        {"xenstore_data_set": {"domain": name, "key": "role", "value": "taken"}},
         {"domain_sched": {"domain": name, "weight": 1}},
         {"domain_next_host": {"domain": name, "host": "hostB"}},
         {"domain_save": {"domain": name, "pool": POOL}},
@@ -187,7 +187,7 @@ def test_user_input_cannot_inject_qemu_or_nft_syntax(cluster, boss):
     boss.must({"domain_undefine": {"domain": "new"}})
 
 
-def test_invalid_utf8_is_rejected(cluster, boss):
+def test_command_with_invalid_utf8_is_rejected_and_domain_still_starts(cluster, boss):
     """It is in no model and with no agent: the domain starts afterwards."""
     for body in (
         {"domain_change": {"domain": "mine", "attach_nic": {"mac": "\u0080", "bridge": "lan"}}},
@@ -208,8 +208,8 @@ def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster,
         {"domain_change": {"domain": "mine", "attach_disk": {**volume("v"), "backend": much}}},
         {"domain_edit": {"domain": "mine", "seen": spec("mine"), "spec": spec("mine", cmdline=much)}},
         {"domain_pin": {"domain": "mine", "all": True, "hard": much}},
-        {"data_set": {"domain": "mine", "key": "k", "value": much}},
-        {"data_set": {"domain": "mine", "key": much}},
+        {"xenstore_data_set": {"domain": "mine", "key": "k", "value": much}},
+        {"xenstore_data_set": {"domain": "mine", "key": much}},
         {"ha_set": {"domain": "mine", "policy": {"ready_by": "port", "ready_port": 1, "ready_address": much}}},
         {"migrate_start": {"domain": "mine", "destination": "hostB", "why": much}},
         {"snapshot_create": {"domain": "mine", "name": much}},
@@ -228,7 +228,7 @@ def test_oversized_domain_spec_is_rejected_and_domains_stay_destroyable(cluster,
     cluster.wait_state("mine", "stopped")
 
 
-def test_host_resources_require_cluster_permission(cluster):
+def test_host_files_and_scripts_in_domain_spec_need_cluster_permission(cluster):
     """Whoever may make and change domains everywhere, but has no more, reaches no file, program or bridge of a host."""
     cluster.ctl("role", "create", "maker", "view", "create", "operate", "change", "network")
     maker = User(cluster, "maker", ["maker"])
@@ -270,7 +270,7 @@ def test_migration_requires_permission_on_destination_pool(cluster, mallory):
         assert outcome(reply)[0] == "no_such", reply
 
 
-def test_metrics_role_reads_nothing_else(cluster):
+def test_metrics_role_can_read_only_metrics(cluster):
     scraper = User(cluster, "prometheus", ["scraper"])
     kinds = ["settings", "host", "pool", "task", "domain", "image", "snapshot", "volume", "event"]
     requested = {"metrics": True, "events": True}
@@ -285,7 +285,7 @@ def test_metrics_role_reads_nothing_else(cluster):
 
 
 def test_large_messages_require_authentication(cluster, boss):
-    note = {"propose": {"command": {"event_note": {"subject": "test", "kind": "long", "text": "x" * 100_000}}}}
+    note = {"propose": {"command": {"event_record": {"subject": "test", "kind": "long", "text": "x" * 100_000}}}}
     anonymous_client = User.__new__(User)
     anonymous_client.cluster, anonymous_client.token = cluster, "0" * 64
     assert anonymous_client.poke(note) == [None], "the connection is closed before all of it is read"

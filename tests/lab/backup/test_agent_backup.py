@@ -214,7 +214,7 @@ def restart(guest, programs):
     guest.console.open_console("dom1")
 
 
-def test_guest_survives_repository_failures(guest):
+def test_guest_keeps_writing_when_backup_repository_is_full_or_hangs(guest):
     full = guest.backup()
     does(guest, "fail")
     guest.begin()

@@ -198,7 +198,7 @@ def test_live_backup_is_point_in_time_consistent(world):
     run("qemu-io", "-f", "raw", "-c", "read -P 5 12M 1M", "-c", "read -P 0 30M 1M", "-c", "read -P 0 45M 1M", disk)
 
 
-def test_missing_base_forces_full_backup(world):
+def test_incremental_backup_becomes_full_if_base_backup_was_deleted(world):
     world.backup(FIRST)
     run("qemu-img", "bitmap", "--add", world.disk, "since-first")
     world.run("DELETE", backup={"domain_uuid": DOMAIN, "time_ms": FIRST})
@@ -382,7 +382,7 @@ def test_repo_sync_is_incremental_and_self_contained(world, far):
     assert not list((far.world.place / "runs").glob("*")), "GCs would wait for it"
 
 
-def test_sync_target_applies_retention_and_outlives_source(world, far):
+def test_backup_sync_target_applies_retention_and_keeps_backups_lost_at_source(world, far):
     def backup(time_ms, plan):
         with world.exported() as source:
             job = world.job(source, time_ms)

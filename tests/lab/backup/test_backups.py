@@ -74,7 +74,7 @@ def test_running_guest_is_backed_up_and_restored(cluster):
     assert "VERIFY ok" in cluster.console("copy", "verify", "VERIFY", timeout=60)
 
 
-def test_uefi_variables_are_restored(cluster):
+def test_uefi_variables_are_restored_from_backup(cluster):
     old = cluster.lab.store_path(uefi_guest.create(cluster, "efi"))
     cluster.ctl("backup", "create", "efi", timeout=300)
     cluster.ctl("destroy", "efi")

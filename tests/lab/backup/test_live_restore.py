@@ -177,7 +177,7 @@ def test_guest_blocked_on_live_restore_is_not_considered_hung(cluster):
     restore.check()
 
 
-def test_live_restore_completes_all_disks(cluster):
+def test_live_restore_completes_after_server_of_second_disk_is_killed(cluster):
     """The second disk loses its server alone."""
     second = cluster.lab.store_path("second.qcow2")
     cluster.ctl("vol", "create", "vms/second", f"{SIZE_MIB}M", "--format", "qcow2")

@@ -55,7 +55,7 @@ def test_bucket_without_object_lock_is_rejected(tmp_path, bucket):
         world.run("PROBE")
 
 
-def test_object_lock_protects_backups_from_deletion_and_overwrite(tmp_path, bucket):
+def test_locked_backups_are_recoverable_after_s3_deletion_and_overwrite(tmp_path, bucket):
     world = in_bucket(tmp_path, bucket, "locked", lock_days=30)
     world.run("PROBE")
     now_ms = int(time.time() * 1000)

@@ -129,7 +129,7 @@ def test_cluster_state_survives_total_power_loss(cluster):
     assert int(status(cluster, "hostA")["commit_index"]) >= index
 
 
-def test_join_token_admits_one_host(cluster):
+def test_cluster_token_prints_well_formed_join_token(cluster):
     token = cluster.ctl("cluster", "token", host="hostA").stdout.split()[-1]
     assert re.fullmatch(r"[0-9a-f]{64}\.[0-9a-f]{32}", token)
 

@@ -200,7 +200,7 @@ def test_corosync_membership_is_stable_without_faults():
     assert sum(len(view.messages) for view in trace.views()) >= 3 * 3 * 300
 
 
-def test_corosync_matches_model_across_partition_and_merge(lab, group):
+def test_real_corosync_matches_simulator_across_partition_and_merge(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(200, "hostA", "hostB")
     group.send(6000, "hostC")  # so many that the cut falls into the middle of them
@@ -216,7 +216,7 @@ def test_corosync_matches_model_across_partition_and_merge(lab, group):
 
 
 @pytest.mark.parametrize("seconds", [0.3, 1.3])
-def test_corosync_matches_model_across_brief_partition(lab, group, seconds):
+def test_real_corosync_matches_simulator_across_brief_partition(lab, group, seconds):
     """Over before it is noticed, or about when it is."""
     group.traffic(0.1, *HOSTS)
     group.send(200, "hostA", "hostB")
@@ -229,7 +229,7 @@ def test_corosync_matches_model_across_brief_partition(lab, group, seconds):
     judge(f"cut_briefly, {seconds} s", group)
 
 
-def test_corosync_matches_model_across_long_host_freeze(lab, group):
+def test_real_corosync_matches_simulator_across_long_host_freeze(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(400, "hostC")
     lab.freeze("hostC")
@@ -269,7 +269,7 @@ def test_hung_cpg_client_changes_no_membership():
     assert changes(trace) == before
 
 
-def test_corosync_matches_model_when_cpg_client_is_killed(group):
+def test_real_corosync_matches_simulator_when_cpg_client_is_killed(group):
     group.traffic(0.1, *HOSTS)
     group.send(400)
     group.kill("hostC")
@@ -281,7 +281,7 @@ def test_corosync_matches_model_when_cpg_client_is_killed(group):
     judge("process_killed", group)
 
 
-def test_corosync_matches_model_when_cpg_clients_join_and_leave(group):
+def test_real_corosync_matches_simulator_when_cpg_clients_join_and_leave(group):
     """Within one ring: the others are in views of the same members again and again, and each is another view."""
     for _ in range(3):
         group.kill("hostC")
@@ -292,7 +292,7 @@ def test_corosync_matches_model_when_cpg_clients_join_and_leave(group):
     judge("processes_come_and_go", group)
 
 
-def test_corosync_matches_model_when_it_is_killed(lab, group):
+def test_real_corosync_matches_simulator_when_corosync_is_killed(lab, group):
     group.traffic(0.1, *HOSTS)
     group.send(400)
     known = {host: len(group.views(host)) for host in ("hostA", "hostB")}

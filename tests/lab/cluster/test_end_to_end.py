@@ -251,7 +251,7 @@ def test_domain_of_failed_host_restarts_elsewhere_once(cluster, guest):
     assert history.keys() <= usage(cluster, home, guest).keys()
 
 
-def test_commands_fail_fast_without_quorum(cluster, guest):
+def test_command_without_quorum_fails_and_names_missing_host(cluster, guest):
     """Two of three hosts without power: the last one accepts nothing and says why (exit status 106)."""
     here = cluster.domain(guest)["host"]
     others = [host for host in cluster.lab.hosts if host != here]

@@ -39,7 +39,7 @@ def test_storage_outage_only_delays_running_guest(cluster, guest):
     assert cluster.domain(guest)["state"] == "running"
 
 
-def test_create_during_storage_outage_names_pool_in_error(cluster, guest):
+def test_volume_create_during_storage_outage_names_pool_in_error(cluster, guest):
     cluster.lab.store("kill")
     done = cluster.ctl("vol", "create", f"{POOL}/late", "8M", check=False, timeout=120)
     assert done.returncode != 0 and POOL in done.stderr, done.stderr
@@ -145,7 +145,7 @@ def test_full_log_disk_affects_only_that_host(cluster, guest):
         cluster.switch_on(victim)
 
 
-def test_single_host_cluster_works():
+def test_guest_on_single_host_cluster_survives_killed_daemons():
     with make_lab("one", hosts=1) as lab:
         cluster = Cluster(lab)
         cluster.create_all(fence=False)

@@ -22,7 +22,7 @@ from labkit.log_load import LogLoad
 
 DISK = "/var/lib/gantry"
 CLIENTS = 64
-EVENT_NOTE = 35  # Command.event_note (proto/command.proto)
+EVENT_RECORD = 35  # Command.event_record (proto/command.proto)
 
 
 @pytest.fixture(scope="module")
@@ -136,8 +136,8 @@ def notes_of(log, name):
     for index, command in sorted(log.items()):
         parts = fields(command)
         client = parts.get(5, b"").decode()
-        if EVENT_NOTE in parts and client.startswith(f"{name}-"):
-            text = fields(parts[EVENT_NOTE]).get(4, b"").decode()
+        if EVENT_RECORD in parts and client.startswith(f"{name}-"):
+            text = fields(parts[EVENT_RECORD]).get(4, b"").decode()
             found.setdefault((client, parts[6]), []).append((index, text))
     return found
 

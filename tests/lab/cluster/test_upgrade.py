@@ -40,7 +40,7 @@ def level(cluster, host="hostA"):
     return cluster.cluster_status(host).get("release")
 
 
-def test_cluster_works_with_one_host_upgraded(cluster):
+def test_domain_migrates_between_upgraded_and_old_release_hosts(cluster):
     watch = failover.Watch(cluster)
     upgrade(cluster, "hostB")
     cluster.wait_synced(3, host="hostB")
@@ -68,7 +68,7 @@ def test_upgraded_leader_manages_host_of_old_release(cluster):
     cluster.ctl("migrate", "vm3", "hostC")
 
 
-def test_failed_old_host_holds_feature_level_and_its_domains_fail_over(cluster):
+def test_dead_unupgraded_host_pins_feature_level_and_its_domains_fail_over(cluster):
     watch = failover.Watch(cluster)
     cluster.lab.kill("hostC")
     for guest in ("vm2", "vm3"):

@@ -102,7 +102,7 @@ def test_domains_migrate_between_workers_and_members(cluster):
     assert not cluster.lab.observer.faults(cluster.guests["web1"], since=began)
 
 
-def test_worker_has_networks_and_is_drained(cluster):
+def test_worker_host_runs_domain_on_virtual_network_and_can_be_drained(cluster):
     cluster.ctl("net", "create", "quiet", "isolated", host="hostE")
     config = cluster.guest_config("lone", "10.80.0.99", disk=False, **BARE).replace("['']", "['bridge=quiet']")
     cluster.put_file("hostE", "/run/lone.cfg", config)
@@ -183,7 +183,7 @@ def test_demoted_host_that_is_slow_to_stop_corosync_does_not_break_the_ring(clus
     cluster.wait_online("hostE")
 
 
-def test_failed_promotion_reports_reason_and_is_retried(cluster):
+def test_worker_promotion_reports_stopped_corosync_and_can_be_retried(cluster):
     before = run_of(cluster)
     cluster.lab.service("hostD", "stop", "corosync")
     cluster.ctl("host", "promote", "hostD", "--no-wait")
@@ -203,7 +203,7 @@ def test_failed_promotion_reports_reason_and_is_retried(cluster):
     assert run_of(cluster) == before and ticks(cluster)
 
 
-def test_leader_and_offline_member_can_be_demoted(cluster):
+def test_leader_and_offline_member_can_be_demoted_to_worker(cluster):
     cluster.wait_synced(3)
     leader = next(host["name"] for host in cluster.json("host", "list") if host["leader"])
     cluster.ctl("host", "demote", leader, host="hostE")
@@ -220,7 +220,7 @@ def test_leader_and_offline_member_can_be_demoted(cluster):
     wait_role(cluster, "hostC", "member")
 
 
-def test_worker_learns_new_members_after_old_ones_are_demoted(cluster):
+def test_worker_with_stale_member_list_learns_members_from_another_worker(cluster):
     cluster.lab.service("hostE", "stop", "clusterd")
     file = cluster.lab.host_path("hostE", WORKER_FILE)
     file.write_text(f"node {cluster.host('hostE')['node_id']}\nmember 4 hostD {host_address('hostD')}\n")
@@ -229,7 +229,7 @@ def test_worker_learns_new_members_after_old_ones_are_demoted(cluster):
     wait_until("its file names the members", lambda: all(host in file.read_text() for host in MEMBERS), 30)
 
 
-def test_worker_api_promotes_and_demotes_hosts(cluster):
+def test_hosts_are_promoted_and_demoted_through_rest_api_of_worker_host(cluster):
     cluster.ctl("user", "create", "boss", "--no-password")
     cluster.ctl("grant", "boss", "admin")
     boss = Api(cluster, "hostD", cluster.ctl("token", "create", "boss-t", "--user", "boss").stdout.strip())

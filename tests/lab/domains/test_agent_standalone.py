@@ -335,7 +335,7 @@ def test_vnc_is_reported_and_its_password_set(box, poke):
     assert "secret" not in box.read("/var/log/gantry/qemu-dom1.log") and "not set" not in box.log()
 
 
-def test_agent_handles_options_second_instance_and_sigterm(box, poke):
+def test_agent_rejects_bad_option_and_second_instance_and_exits_on_sigterm(box, poke):
     assert subprocess.run([AGENT, "--version"], capture_output=True, text=True).stdout.startswith("gantry-agent ")
     assert "--config" in subprocess.run([AGENT, "--help"], capture_output=True, text=True).stdout
     assert subprocess.run([AGENT, "--nonsense"], capture_output=True).returncode == Status.USAGE

@@ -143,7 +143,7 @@ def test_invalid_command_line_prints_usage_hint(cluster):
     refused(cluster, Status.USAGE, ["--nonsense"], "list", "--nonsense")
 
 
-def test_syntax_error_has_file_line_column(cluster, config):
+def test_domain_config_syntax_error_names_file_and_line(cluster, config):
     refused(
         cluster,
         Status.BAD_DATA,
@@ -229,7 +229,7 @@ def test_cluster_apply_is_atomic(cluster, guest):
     assert "balance=rules" in cluster.ctl("cluster", "set").stdout
 
 
-def test_failover_plan_works_offline_from_saved_state(cluster, config, guest):
+def test_start_drain_and_balance_plans_work_offline_from_exported_state(cluster, config, guest):
     """The same answer from the file as from the cluster; and of a domain that is not there yet. Both look at what hosts
     use, which changes: so a question is asked until nothing did between the two."""
     file = ["--state", "/run/state.json", "--socket", "/nowhere"]
@@ -254,7 +254,7 @@ def test_error_names_missing_kernel(cluster, config):
     cluster.ctl("undefine", "nokernel", check=False)
 
 
-def test_create_fails_early_if_host_lacks_prerequisite(cluster, config):
+def test_create_fails_early_if_host_lacks_kernel_or_disk_file(cluster, config):
     """The cluster would choose a host, and the start would fail there."""
     kernel, _ = cluster.lab.guest_files()
     nokernel = config("lacks", 'name = "lacks"\nmemory = 64\nkernel = "/boot/no-such-kernel"\n')
@@ -332,7 +332,7 @@ def test_plain_disk_file_allows_only_one_writer(cluster, config, guest):
 ODD = "/run/" + "x" * 150 + "/it's \"one\", ü=日本 $(reboot);`x`|&"
 
 
-def test_paths_with_special_characters_work(cluster, guest):
+def test_kernel_and_disk_paths_may_contain_spaces_quotes_and_commas(cluster, guest):
     """Kernels, disks and CD-ROMs whose paths have spaces, quotes, commas, UTF-8 and 200 characters."""
     kernel, ramdisk = cluster.lab.guest_files()
     cluster.lab.exec("hostA", ["mkdir", "-p", ODD])

@@ -83,7 +83,7 @@ def test_cloning_survives_client_agent_and_host_failure(cluster, template):
     assert not [path.name for path in cluster.lab.store_path().iterdir() if path.name.startswith("app")]
 
 
-def test_image_becomes_a_template(cluster):
+def test_template_is_created_from_disk_image(cluster):
     cluster.lab.exec("hostA", ["qemu-img", "create", "-q", "-f", "qcow2", "/run/image.qcow2", "16M"])
     cluster.ctl("template", "create", "blank", "--from", "/run/image.qcow2", "--pool", "vms", "memory=64", host="hostA")
     assert json.loads(cluster.ctl("template", "show", "blank", "-o", "json").stdout)["volumes"] == ["vms/blank"]

@@ -74,7 +74,7 @@ def test_cdrom_insert_and_eject(cluster, guest):
     assert "no ISO image in xvdd" in refused(cluster, "cd-eject", guest, "xvdd")
 
 
-def test_invalid_hotplug_requests_are_rejected(cluster, guest):
+def test_bad_disk_or_memory_hotplug_fails_and_attach_survives_agent_restart(cluster, guest):
     home = cluster.domain(guest)["host"]
     before = cluster.domain(guest)["spec"]
     done = cluster.ctl("block-attach", guest, "vms/none,raw,xvdb,rw", check=False)

@@ -151,7 +151,7 @@ def test_local_raw_files_use_io_uring(cluster, tmp_path):
 
 
 @pytest.mark.parametrize("volume_format", ["raw", "qcow2"])
-def test_discards_and_zeroes_free_space_in_the_file(cluster, tmp_path, volume_format):
+def test_guest_discard_and_write_zeroes_keep_disk_image_sparse(cluster, tmp_path, volume_format):
     name = f"thin-{volume_format}"
     tmp_path.chmod(0o755)
     cluster.ctl("pool", "create", name, f"dir:{tmp_path}", host="hostA")

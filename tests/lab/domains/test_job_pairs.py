@@ -120,7 +120,7 @@ def count_waits(cluster, host, second):
 
 
 @pytest.mark.parametrize("first, second", list(itertools.product(HELD_AT, repeat=2)))
-def test_second_operation_is_refused_or_preempts_as_documented(cluster, first, second):
+def test_concurrent_domain_job_is_rejected_or_cancels_first_as_documented(cluster, first, second):
     with held(cluster, first) as (task, host):
         waits = count_waits(cluster, host, second)
         result = cluster.ctl(*command(cluster, second), "--no-wait", check=False)
@@ -138,7 +138,7 @@ def test_second_operation_is_refused_or_preempts_as_documented(cluster, first, s
 
 @pytest.mark.parametrize("second", ["migration", "save", "snapshot", "change", "backup"])
 @pytest.mark.parametrize("first", ["volume move", "backup", "save"])
-def test_second_operation_waits_until_a_cancelled_one_has_cleaned_up(cluster, first, second):
+def test_next_domain_job_waits_for_cleanup_of_cancelled_job(cluster, first, second):
     with held(cluster, first) as (task, host):
         waits = count_waits(cluster, host, second)
         cluster.ctl("task", "cancel", task, "--no-wait")

@@ -174,7 +174,7 @@ def test_console_and_vnc_sessions_survive_migration_and_failover(cluster, guest)
         cluster.ctl("migrate", guest, HOME)
 
 
-def test_edit_stays_pending_until_restart_and_crash_dumps_core(cluster, guest):
+def test_guest_panic_dumps_core_and_restart_applies_pending_config(cluster, guest):
     assert (
         "at its next start: memory_bytes"
         in cluster.ctl("edit", guest, "memory=144", "on_crash=preserve", host=AWAY).stdout

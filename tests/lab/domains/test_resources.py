@@ -63,7 +63,7 @@ def test_vcpu_pinning_survives_migration(cluster, guest):
     cluster.ctl("vcpu-pin", guest, "all", "-", "all")
 
 
-def test_cpu_weight_and_cap_are_applied(cluster, guest):
+def test_cpu_weight_and_cap_are_stored_and_guest_keeps_running(cluster, guest):
     cluster.ctl("sched", guest, "--weight", "512", "--cap", "150")
     assert cluster.json("sched", "-d", guest) == [
         {"name": guest, "id": cluster.domain(guest)["id"], "weight": 512, "cap": 150}
@@ -212,7 +212,7 @@ def test_uefi_variables_persist_across_restart_and_migration(cluster):
     wait_until("the store has gone with the domain", lambda: not store.exists(), 30)
 
 
-def test_clone_duplicates_disk_and_stays_stopped(cluster, guest):
+def test_clone_of_stopped_domain_copies_disk_gets_new_uuid_and_mac_and_boots(cluster, guest):
     refused = cluster.ctl("clone", guest, "twin", check=False)
     assert_refused(refused, Status.CONSTRAINT, "stopped")
     cluster.ctl("destroy", guest, host="hostB")

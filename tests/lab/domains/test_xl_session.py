@@ -31,7 +31,7 @@ def refused(cluster, status, expected, *command):
     assert done.returncode == status and expected in done.stderr, done
 
 
-def test_create_restarts_existing_domain_with_updated_config(cluster, config):
+def test_create_starts_existing_stopped_domain_with_updated_config(cluster, config):
     """Where its disk is; with what the file says by now, and as the same machine."""
     quiet = cluster.ctl("create", "-p", "-q", config, host=HERE)
     first = cluster.domain("own", HERE)  # another host may know of it a moment later
@@ -60,7 +60,7 @@ def own(cluster, config):
         cluster.ctl("create", config, host=HERE)
 
 
-def test_unwritable_output_file_does_not_crash_agent(cluster, own):
+def test_domain_save_to_missing_directory_does_not_crash_agent(cluster, own):
     """The agent once ended whenever it was to clean up in a directory that is not there."""
     starts = agent_starts(cluster, HERE)
     why = f"on {HERE}, where the directory /nowhere cannot be used"
@@ -96,7 +96,7 @@ def test_start_waits_for_free_space_in_pool(cluster):
         cluster.ctl(*expected)
 
 
-def test_mounted_disk_is_not_detached(cluster):
+def test_detaching_disk_mounted_in_guest_requires_force(cluster):
     cluster.ctl("vol", "create", "vms/data", "16M", "--format", "raw")
     cluster.add_guest("mounts", host="hostA", memory=128, mb=4)
     wait_until(
@@ -114,7 +114,7 @@ def test_mounted_disk_is_not_detached(cluster):
     assert "vms/data" not in cluster.ctl("block-list", "mounts").stdout
 
 
-def test_shutdown_all_stops_every_domain(cluster, own):
+def test_shutdown_all_stops_only_domains_of_local_host(cluster, own):
     if not cluster.domain("mounts"):
         cluster.add_guest("mounts", host="hostA", disk=False, memory=128, mb=4)
     done = cluster.ctl("shutdown", "-a", "-w", host="hostA")
@@ -128,7 +128,7 @@ def test_shutdown_all_stops_every_domain(cluster, own):
     assert json.loads(output)["task_id"], output
 
 
-def test_xl_config_gets_hints_about_differences_from_xen(cluster):
+def test_xl_config_takes_format_of_volume_and_warns_of_missing_bridge(cluster):
     """To xl a disk that says nothing is raw, and its bridge is there or the domain does not start."""
     cluster.ctl("vol", "create", "vms/old", "16M")
     cluster.put_file(

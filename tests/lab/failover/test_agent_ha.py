@@ -176,7 +176,7 @@ class Fed:
             self.last = got[-1:]
 
 
-def test_watchdog_is_fed_with_a_quorum_only(box):
+def test_host_watchdog_is_fed_only_while_quorate(box):
     """And beside it, for the same 20 s: a host without one leaves a domain whose policy says so."""
     with Box("hostB") as guarded:
         guarded.configure(watchdog="/run/wd", watchdog_timeout_s=5)

@@ -75,7 +75,7 @@ def settings(cluster, host, **values):
     return before
 
 
-def test_whatif_and_verify_predict_failover(cluster):
+def test_whatif_predicts_failover_and_verify_reports_disarmed_ha(cluster):
     plan = json_of(cluster, "whatif", "fail", "hostC")
     assert [(move["domain"], move["from"]) for move in plan["moves"]] == [("web3", "hostC")] and plan["moves"][0][
         "to"
@@ -93,7 +93,7 @@ def test_whatif_and_verify_predict_failover(cluster):
     assert "a test" in status and "web1" in status, status
 
 
-def test_fence_test_checks_each_device(cluster):
+def test_fence_test_reports_device_status_and_spares_host_with_domains(cluster):
     done = ctl(cluster, "fence", "test", "hostC")
     assert "fence_lab" in done.stdout and "on" in done.stdout, done.stdout
     refused = cluster.ctl("fence", "test", "hostC", "--really", "--yes", host="hostA", check=False)

@@ -42,7 +42,7 @@ def test_member_power_loss_fails_over_its_domain(cluster):
     assert "host-dead" in [event["kind"] for event in cluster.events()]
 
 
-def test_failover_survives_three_leader_failures_in_a_row(cluster):
+def test_domain_fails_over_each_of_three_times_the_same_host_loses_power(cluster):
     victim = leader(cluster)
     guest = next(name for name, home in HOMES.items() if home == victim)
     for _ in range(3):

@@ -9,14 +9,14 @@ from labkit.codes import Status, assert_refused
 from labkit.lab import TOKEN_MAX_MS
 
 
-def test_token_timeout_above_the_maximum_is_refused():
+def test_corosync_token_timeout_above_the_maximum_is_refused():
     with make_lab("token-refused", hosts=1) as lab:
         done = Cluster(lab).ctl("cluster", "init", "demo", "--token", TOKEN_MAX_MS + 1, host="hostA", check=False)
         assert_refused(done, Status.USAGE, "--token", str(TOKEN_MAX_MS))
 
 
 @pytest.mark.parametrize("hosts", [2, 3])
-def test_survivors_keep_their_domains_with_the_longest_token_timeout(hosts):
+def test_surviving_hosts_do_not_self_fence_at_maximum_corosync_token_timeout(hosts):
     """With 10 s they fenced themselves before corosync had a new membership. Of two, the survivor also has to fence
     the other one first."""
     with make_lab("token", hosts=hosts, token=TOKEN_MAX_MS) as lab:

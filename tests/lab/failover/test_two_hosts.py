@@ -230,7 +230,7 @@ def test_two_node_split_leaves_exactly_one_survivor(cluster, cut):
         cluster.ctl("pool", "delete", name)
 
 
-def test_host_booting_alone_waits_for_administrator(cluster):
+def test_one_of_two_hosts_booting_alone_needs_manual_fence_confirmation(cluster):
     """All power is lost, one host comes back: it may have slept through what the other did, and says so."""
     cluster.ctl("pool", "create", "before-dark", "dir:/srv")
     cluster.lab.kill(*cluster.lab.hosts)
@@ -376,7 +376,7 @@ def test_partition_with_qdevice_vote_survives(cluster, device, cut):
     assert status(cluster, left)["log_state"] == "normal", "the device's vote is no host that is unknown"
 
 
-def test_no_partition_continues_without_qdevice_vote(cluster, device):
+def test_two_node_survivor_does_no_failover_until_qdevice_returns(cluster, device):
     device.attend()
     move_to(cluster, "hostB")
     device.stop_serving()

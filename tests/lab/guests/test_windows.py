@@ -127,7 +127,7 @@ def test_snapshot_revert_restores_uefi_variables_and_tpm(cluster):
     wait_until("the store and its copy are deleted", lambda: not list(path.parent.glob(f"{path.stem}*.uefi")), 60)
 
 
-def test_domain_without_a_volume_gets_no_tpm(cluster):
+def test_domain_with_tpm_but_no_volume_is_rejected(cluster):
     refused = create(cluster, "nowhere", "disk=[]", check=False)
     assert_refused(refused, Status.CONSTRAINT, "'nowhere'", "tpm = 0")
 

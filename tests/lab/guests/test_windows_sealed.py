@@ -77,7 +77,7 @@ def test_tpm_sealed_disk_unlocks_after_save_and_restore(cluster):
     assert now(cluster) == "DISK open first"
 
 
-def test_tpm_sealed_disk_unlocks_after_upgrade(cluster):
+def test_tpm_sealed_disk_unlocks_after_reinstall_of_daemons(cluster):
     """The daemons begin anew, as a package has them do. There is no earlier release with a TPM to begin from."""
     for host in cluster.hosts:
         cluster.lab.install(host, cluster.lab.build)

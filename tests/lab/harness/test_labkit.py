@@ -91,7 +91,7 @@ def test_duplicate_lab_name_is_rejected(lab):
     assert lab.is_up()
 
 
-def test_lab_hosts_are_isolated_from_each_other(lab):
+def test_lab_hosts_have_private_files_but_reach_each_other(lab):
     assert lab.exec("hostB", ["hostname"]).stdout == "hostB\n"
     paths = (f"/run/{NAME}.only-here", f"/dev/shm/{NAME}.only-here")
     lab.exec("hostA", ["touch", *paths])
@@ -153,7 +153,7 @@ def test_lab_partitions_and_heals_network(lab):
 
 
 @pytest.mark.parametrize("direction, sent_arrives, received_arrives", [("out", False, True), ("in", True, False)])
-def test_one_way_partition_drops_only_one_direction(lab, direction, sent_arrives, received_arrives):
+def test_lab_one_way_partition_drops_only_one_direction(lab, direction, sent_arrives, received_arrives):
     """Counts what really crosses: one datagram each way between hostA and hostC."""
     receiver = (
         "import socket; s=socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.bind(('', 7))\n"
@@ -175,7 +175,7 @@ def test_one_way_partition_drops_only_one_direction(lab, direction, sent_arrives
         assert listening.communicate()[0] == ("datagram\n" if arrives else "")
 
 
-def test_packet_capture_records_host_traffic(lab):
+def test_lab_packet_capture_records_host_traffic(lab):
     send = (
         "import socket,sys; word,there=sys.argv[1:]\n"
         "socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(word.encode() * 50, (there, 7))"
@@ -230,7 +230,7 @@ def test_lab_freezes_and_thaws_host(lab):
     ticking.wait(timeout=30)
 
 
-def test_frozen_host_can_be_switched_off(lab):
+def test_frozen_lab_host_can_be_powered_off(lab):
     lab.spawn("hostB", ["sleep", "600"])
     time.sleep(0.5)
     lab.freeze("hostB")
@@ -278,7 +278,7 @@ def power(lab, host):
     return next(known["power"] for known in lab.status()["hosts"] if known["name"] == host)
 
 
-def test_unfed_hardware_watchdog_powers_host_off(lab):
+def test_unfed_emulated_watchdog_powers_lab_host_off(lab):
     settings = lab.host_path("hostB", "/etc/gantry/host.yaml")
     limit = int(patience(2))  # s; on a busy machine the food is late
     settings.write_text(
@@ -321,7 +321,7 @@ def test_lab_host_clock_can_be_skewed(lab):
     lab.kill("hostB")  # a new boot has the right time again
 
 
-def test_orphans_outlive_their_parent_and_are_reaped(lab):
+def test_orphan_processes_on_lab_host_keep_running_and_leave_no_zombies(lab):
     with pytest.raises(LabError, match="did not end"):
         lab.exec("hostA", ["sh", "-c", "setsid sleep 5431 &"], timeout=0.5)
     lab.exec("hostA", ["sh", "-c", "(setsid sleep 0.7 & setsid sleep 5432 &) >/dev/null 2>&1"])
@@ -368,7 +368,7 @@ def test_power_controller_injects_failure_false_success_and_delay(lab):
     assert [event for event in lab.events() if event["event"] == "power"][-1]["command"] == "status hostB"
 
 
-def test_power_off_returns_only_after_all_processes_exit(lab):
+def test_lab_host_power_off_returns_only_after_all_processes_exit(lab):
     """The file stops growing before the answer: checked against the answer's own time."""
     mark = lab.host_path("hostB", "/var/lib/gantry/heart")
     writer = lab.spawn("hostB", ["sh", "-c", "while :; do echo x >> /var/lib/gantry/heart; done"])
@@ -530,7 +530,7 @@ def test_lab_guest_detects_second_disk_writer(lab):
         assert lab.observer.faults(GUEST, started.time)
 
 
-def test_disklog_detects_corruption(tmp_path):
+def test_guest_disk_write_checker_detects_missing_and_corrupt_records(tmp_path):
     """The checker against a log made here: whole, with a hole, with a changed record, and foreign data."""
     import importlib.machinery
     import importlib.util
@@ -574,7 +574,7 @@ def processes_of(state):
     return found
 
 
-def test_nothing_is_left_when_the_supervisor_is_killed():
+def test_killed_lab_supervisor_leaves_no_processes_or_mounts():
     lab = Lab(NAME + "k", hosts=2).up()
     try:
         lab.spawn("hostA", ["sleep", "4321"]).poll()

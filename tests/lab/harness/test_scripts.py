@@ -32,12 +32,12 @@ def test_error_names_unsupported_distribution(script, tmp_path):
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
-def test_unprivileged_container_is_refused(script):
+def test_dev_scripts_refuse_to_run_in_unprivileged_container(script):
     assert_refused(run("setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", script), "privileged container")
 
 
 @pytest.mark.parametrize("script", [*SCRIPTS, "tools/setup", "tools/build"])
-def test_unknown_option_is_refused(script):
+def test_dev_scripts_reject_unknown_option(script):
     assert_refused(run(script, "--wrong"), "--help")
 
 
@@ -45,7 +45,7 @@ def step(log, command):
     return run("bash", "-euo", "pipefail", "-c", f". tools/steps.sh; log={log}; step Work sh -c '{command}'; echo next")
 
 
-def test_step_prints_one_line_and_logs_the_rest(tmp_path):
+def test_script_step_prints_one_progress_line_and_logs_its_output(tmp_path):
     done = step(tmp_path / "log", 'echo "[5/20] one"; echo noise; echo "[15/20] two"')
     assert re.fullmatch(r"Work: 20% 70% done in \d+ s\nnext\n", done.stdout) and not done.stderr, done
     assert "noise" in (tmp_path / "log").read_text()

@@ -75,7 +75,7 @@ def test_each_meson_test_belongs_to_a_suite():
     assert {name for test in tests for name in test["suite"]} == listed
 
 
-def test_failures_are_shown_counted_and_do_not_end_the_run(run, tmp_path):
+def test_suite_runner_reports_failed_tests_and_continues(run, tmp_path):
     runner = run(
         table="commands = {first = 'false', second = 'sleep 0.2'}",
         test_good="def test_a(): pass",
@@ -102,7 +102,7 @@ def test_file_without_passing_tests_fails_suite(run, text):
     assert_ends(run(test_one=text), passed=0, failed=1)
 
 
-def test_failed_build_ends_only_its_own_suite(run):
+def test_suite_runner_continues_with_next_suite_after_failed_build(run):
     table = "prepare = ['false', 'true']\ncommands.stale = 'true'\n[next]\ncommands.one = 'true'"
     assert_ends(run("full", table=table), passed=1, failed=1)
 
@@ -119,7 +119,7 @@ def test_resume_repeats_only_the_suites_that_have_not_passed(run, tmp_path):
     assert_ends(run("full", "--resume", table=table), passed=1, failed=1)
 
 
-def test_interrupted_run_reports_its_earlier_failures(run):
+def test_interrupted_suite_runner_reports_earlier_failures(run):
     table = "commands = {first = 'false', second = 'sleep 1; kill $PPID; sleep 60'}\n[next]\ncommands.one = 'true'"
     assert_ends(run("full", table=table), passed=0, failed=2)
 
@@ -157,7 +157,7 @@ def test_exclusive_test_never_overlaps_other_files(run, tmp_path):
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
-def test_interrupted_run_leaves_no_lab_behind(run, tmp_path, how):
+def test_interrupted_suite_runner_leaves_no_lab_processes(run, tmp_path, how):
     lab = f"stopped{os.getpid()}"
     runner = run(
         test_quick="def test_a(): pass",

@@ -177,7 +177,7 @@ def test_ova_export_and_import_round_trip(cluster, ova, tmp_path):
     wait_boot(cluster, "second", "the ova has booted")
 
 
-def test_uploaded_iso_is_shared_by_domains(cluster, tmp_path):
+def test_uploaded_iso_is_checksummed_and_not_deletable_while_inserted(cluster, tmp_path):
     iso = tmp_path / "tools 1.iso"
     iso.write_bytes(bytes(32769) + b"CD001" + bytes(65536 - 32774))
     done = cluster.ctl("image", "create", iso, "--pool", "vms", "--name", "tools", host="hostB")

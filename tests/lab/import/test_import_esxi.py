@@ -222,7 +222,7 @@ def test_powered_off_esxi_vm_with_snapshots_is_imported(world):
     world.cluster.ctl("destroy", "cold")
 
 
-def test_warm_import_follows_trial_import(world):
+def test_warm_esxi_import_after_trial_copies_only_last_delta_in_downtime(world):
     cluster, esxi = world.cluster, world.esxi
     web = world.machine("warm").power_on().take_snapshot()
     world.run(web, "--trial", "--set", "memory=64")
@@ -324,7 +324,7 @@ def test_import_handles_flaky_network_and_free_esxi_license(world):
     world.check_copy(web.disks[0], "own/free")
 
 
-def test_import_handles_snapshot_deletion_during_transfer(world):
+def test_esxi_import_restarts_disk_copy_if_snapshot_is_deleted(world):
     web = world.machine("merged").power_on().take_snapshot()
 
     def renew():
@@ -358,7 +358,7 @@ def test_source_vm_restarted_during_import_never_runs_twice(world):
     world.check_copy(web.disks[0], "own/twice")
 
 
-def test_import_reads_locked_snapshots_through_fallback(world):
+def test_esxi_import_reads_locked_snapshots_via_datastore_mount_or_vddk(world):
     esxi = world.esxi
     esxi.locks_snapshots = True
     web = world.machine("mounted", sizes=[4 * MIB]).power_on().take_snapshot()

@@ -295,7 +295,7 @@ def die(machine, command, steps):
         machine.settle()
 
 
-def test_takeover_survives_clusterctl_crashes_and_hands_back_changes(source, web1):
+def test_proxmox_vm_takeover_and_hand_back_resume_after_clusterctl_crashes(source, web1):
     cluster = source.cluster
     die(web1, "takeover", TAKEOVER_COMMANDS)
     assert web1.do("takeover")["result"] == "taken over"
@@ -339,7 +339,7 @@ def test_hand_back_undoes_partial_takeover_at_any_step(source, kind):
             break
 
 
-def test_hand_back_of_deleted_domain_returns_only_its_disks(source, web1):
+def test_hand_back_of_deleted_domain_restores_source_vm_without_starting_it(source, web1):
     cluster = source.cluster
     web1.do("takeover", "--rehearse")
     web1.do("takeover")

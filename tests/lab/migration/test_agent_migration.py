@@ -63,7 +63,7 @@ def commit_to_running(pair, s, source, task, generation):
     return ms
 
 
-def test_committed_migration_moves_guest_both_ways(pair, dom):
+def test_guest_migrates_to_other_host_and_back(pair, dom):
     ready(pair, dom)
     assert len(pair.a.qemus()) == 1 and len(pair.b.qemus()) == 1
     there = commit_to_running(pair, dom, pair.a, TASK, 2)
@@ -144,7 +144,7 @@ def test_migrated_linux_guest_keeps_memory_and_disk(pair):
     assert d["guest_shutdown"]
 
 
-def test_abort_after_transfer_leaves_guest_on_source(pair, dom):
+def test_migration_abort_after_transfer_leaves_guest_on_source(pair, dom):
     ready(pair, dom)
     pair.end()
     runs_only_on(pair, pair.a, 1)
@@ -174,7 +174,7 @@ def test_back_to_back_migrations_work(pair, dom):
     runs_only_on(pair, pair.a, 3)
 
 
-def test_immediate_abort_leaves_guest_on_source(pair, dom):
+def test_immediate_migration_abort_leaves_guest_on_source(pair, dom):
     pair.begin(dom, pair.a, TASK, 2)
     time.sleep(0.15)
     pair.end()
@@ -265,7 +265,7 @@ def test_migration_reports_lack_of_capacity_on_destination(pair, dom):
     runs_only_on(pair, pair.a, 1)
 
 
-def test_migration_handles_pool_too_full_for_leases():
+def test_migration_fails_early_or_waits_if_pool_has_no_space_for_leases():
     """Known before it starts; or, if the pool fills up while the guest is paused between two hosts, it waits for
     capacity, says so, and goes on by itself."""
     with Pair(pool_mib=8) as pair:

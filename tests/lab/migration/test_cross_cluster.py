@@ -247,7 +247,7 @@ def win(sites):
                 site.ctl("vol", "delete", f"{volume['pool']}/{volume['name']}")
 
 
-def test_uefi_variables_and_tpm_are_persisted_before_guest_resumes(sites, win):
+def test_cross_cluster_migration_persists_uefi_and_tpm_state_of_paused_guest(sites, win):
     """The guest arrives paused, so QEMU writes nothing by itself."""
     here, there = sites
     variables, key = win.variables(here), key_of(here, "win")

@@ -145,7 +145,7 @@ def sql_refusals(cluster):
     return sum(int(flow["count"]) for flow in cluster.json("fw", "log", "db")["flows"] if flow["service"] == "tcp/5432")
 
 
-def test_removing_rule_cuts_established_connection(cluster, guests):
+def test_removing_firewall_rule_cuts_established_connection(cluster, guests):
     before = sql_refusals(cluster)
     cluster.ctl("fw", "remove", "db", *SQL)
     wait_until("a word is refused", lambda: speak(cluster) and sql_refusals(cluster) > before, 30)

@@ -102,7 +102,7 @@ def test_new_nic_reuses_address_of_detached_nic_immediately(cluster, guests):
     assert can(cluster, two, f"ip addr add {nic['ip']}/24 dev eth1 && ip route add {HUB_ADDRESS} via 10.5.0.1")
 
 
-def test_clone_has_an_address_of_its_own(cluster, guests):
+def test_cloned_domain_gets_its_own_ip_address(cluster, guests):
     cluster.ctl("shutdown", "two", timeout=120)
     cluster.ctl("clone", "two", "three", "--no-start")
     assert address(cluster, "three") not in {"", *(address(cluster, guest) for guest in guests)}
@@ -125,7 +125,7 @@ def found(cluster, name):
     return {(finding["kind"], finding["subject"]) for finding in json.loads(output.stdout)["findings"]}
 
 
-def test_net_check_reports_faults_between_hosts(cluster, guests):
+def test_net_check_reports_blocked_forwarding_duplicate_ip_and_blocked_vxlan(cluster, guests):
     lab, one = cluster.lab, guests[0]
     assert found(cluster, "lan") == set(), found(cluster, "lan")
     gateway = network(cluster, "lan")["gateway"]

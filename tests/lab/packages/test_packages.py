@@ -92,14 +92,14 @@ def test_xenstored_starts_with_agent_and_restarts_after_kill(cluster):
     wait_in_xenstore(cluster)
 
 
-def test_a_domain_runs_in_a_scope_that_stops_after_the_drain(cluster):
+def test_domain_systemd_scope_is_ordered_to_stop_after_host_drain(cluster):
     host = home(cluster)
     before = cluster.lab.exec(host, ["systemctl", "show", "-P", "Before", wait_for_scope(cluster)]).stdout.split()
     assert {"gantry-domains.service", "gantry-agent.service"} <= set(before)
     cluster.lab.exec(host, ["test", "!", "-e", "/sys/fs/cgroup/gantry"])
 
 
-def test_limits_survive_restarts_of_agent_and_systemd_and_can_still_change(cluster):
+def test_cpu_limits_survive_restarts_of_agent_and_systemd_and_can_still_change(cluster):
     host = home(cluster)
     cluster.ctl("sched", "web1", "--weight", "512", "--cap", "80")
     scope = wait_for_scope(cluster, "200", "80000")
@@ -129,7 +129,7 @@ def test_https_is_served_without_root(cluster):
     assert cluster.lab.exec("hostA", ["python3", "-c", QUERY_HTTPD]).stdout == "401\n"
 
 
-def test_clusterd_sandbox_permits_backups(cluster):
+def test_clusterd_sandbox_permits_repository_creation_and_shows_host_kernel(cluster):
     """Its child gantry-backup writes into a directory, and guestfish makes a virtual machine of the host's kernel."""
     cluster.lab.exec("hostA", ["mkdir", "-p", "/srv/gantry-test"])
     cluster.ctl("repo", "create", "here", "dir:/srv/gantry-test", "--key-file", "/etc/gantry/here.key", host="hostA")

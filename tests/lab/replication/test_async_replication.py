@@ -188,7 +188,7 @@ def test_replication_compares_whole_disk_after_qemu_crash(cluster):
     ctl(cluster, "replication", "set", "db", "--every", "5s")
 
 
-def test_replication_yields_to_disk_changes_and_follows_them(cluster):
+def test_disk_resize_and_hotplug_preempt_replication_and_reach_replica(cluster):
     home, there = replica(cluster)["from"], replica(cluster)["to"]
     stop_at(cluster, home, "round.disk-sent")
     ctl(cluster, "vol", "resize", f"{POOL}/data", "2G")

@@ -83,7 +83,7 @@ def test_two_node_guide_works_from_init_to_failover(cluster):
     runs_on(cluster, "hostA")
 
 
-def test_domain_returns_after_a_maintenance_with_a_reboot(cluster):
+def test_replicated_domain_migrates_back_after_host_maintenance_reboot(cluster):
     if roles(cluster)[0] != "hostA":
         cluster.ctl("migrate", GUEST, "hostA")
     starts = cluster.domain(GUEST)["starts"]
@@ -105,7 +105,7 @@ def test_replicated_guest_runs_on_surviving_host(cluster, fault, role):
     runs_on(cluster, left)
 
 
-def test_writes_block_until_manual_fence_confirmation(cluster):
+def test_replicated_guest_continues_after_manual_fence_confirmation(cluster):
     home, second = roles(cluster)
     cluster.lab.power("fail on")
     cluster.lab.kill(second)

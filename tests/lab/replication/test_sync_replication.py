@@ -77,7 +77,7 @@ def test_primary_host_failure_loses_no_writes(cluster):
     assert_nothing_lost(acknowledged(cluster, watch.began - 1), image(cluster, second))
 
 
-def test_guest_survives_secondary_host_failure(cluster):
+def test_guest_survives_secondary_failure_and_never_starts_on_stale_replica(cluster):
     began, (home, second, third) = time.monotonic(), roles(cluster)
     cluster.lab.kill(second)
     wait_replica(cluster, "old")
@@ -100,7 +100,7 @@ def test_returning_host_resyncs_its_replica(cluster):
     both_have_all(cluster, began)
 
 
-def test_domain_migrates_to_secondary_and_back(cluster):
+def test_domain_migrates_to_its_replica_host_and_back(cluster):
     home, second, _ = roles(cluster)
     watch = ReplicasWatch(cluster)
     for there in (second, home):
@@ -148,7 +148,7 @@ def test_frozen_secondary_delays_guest_but_loses_no_writes(cluster):
     watch.check(on={"shop": home})
 
 
-def test_replica_of_absent_host_is_rebuilt_elsewhere(cluster):
+def test_disk_replica_on_dead_host_is_rebuilt_on_third_host_after_timeout(cluster):
     home, second, third = roles(cluster)
     watch = ReplicasWatch(cluster)
     cluster.ctl("cluster", "set", "replica-timeout=30")

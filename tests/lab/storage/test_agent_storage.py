@@ -40,7 +40,7 @@ def test_fence_confirmation_breaks_lease_and_old_holder_stops(pair, dom):
     b.wait_domain(DOM, "running", 2)
 
 
-def test_start_waits_for_unavailable_pool_then_reports_it(pair, dom):
+def test_start_with_missing_volume_fails_and_leaves_other_domain_running(pair, dom):
     s = spec(2, disks=[{"vdev": "xvda", "pool": "p", "volume": "none", "format": "raw"}])
     a = pair.pokes["hostA"]
     a.push(domains=[goal(dom, 1), goal(s, 1)])

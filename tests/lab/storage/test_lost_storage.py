@@ -28,7 +28,7 @@ def test_unmounted_pool_directory_is_detected(cluster, tmp_path):
     cluster.ctl("pool", "delete", "mounted")
 
 
-def test_volume_is_unlocked_after_its_host_is_fenced(cluster):
+def test_volume_leased_by_fenced_host_can_be_deleted(cluster):
     cluster.ctl("vol", "create", f"{POOL}/gone", "64M", "--format", "raw")
     cluster.put_file("hostC", "/run/gone.cfg", cluster.guest_config("gone", "10.80.0.99"))
     cluster.ctl("create", "/run/gone.cfg", "--host", "hostC", "--no-ha", host="hostC")

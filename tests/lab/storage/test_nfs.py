@@ -35,5 +35,5 @@ def test_nfs_file_operations_survive_server_restart(lab):
     assert_passes(process)
 
 
-def test_nfs_volumes_are_created_and_deleted(lab):
+def test_storage_async_unit_tests_pass_against_real_nfs_server(lab):
     assert_passes(start(lab, "test_storage_async"))

@@ -161,7 +161,7 @@ def test_thin_volume_moves_to_file_pool_and_back(cluster, group):
     cluster.ctl("vol", "delete", f"{POOL}/mover")
 
 
-def test_linked_clones_are_extended_automatically(cluster, group):
+def test_thin_volumes_of_linked_clones_are_extended_automatically(cluster, group):
     """Each has what the template had, and what it writes is its own."""
     content = os.urandom(100 << 20)
     command = ["clusterctl", "vol", "import", "san/old", "-", "--format", "raw", "--to", "raw"]

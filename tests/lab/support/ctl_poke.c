@@ -52,7 +52,7 @@ static bool add_message(const char *line, const char *token, struct buf *out)
 		pb_set_string(&message->credential, token);
 	pb_pack(message, &packed);
 	spoil_texts(&packed);
-	frame_append(out, FRAME_CTL, packed.data, packed.len);
+	frame_append_to_buffer(out, FRAME_CTL, packed.data, packed.len);
 	bool is_request = message->id != 0;
 	buf_free(&packed);
 	json_decref(json);

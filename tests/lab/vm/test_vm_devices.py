@@ -120,7 +120,7 @@ def inner(cluster):
     assert_guest_ticks(cluster)
 
 
-def test_disk_mounted_by_host_is_not_passed_through(cluster):
+def test_disk_mounted_by_host_is_listed_as_unavailable_for_passthrough(cluster):
     sh(cluster, "head -c 512 /dev/nvme0n1 > /run/first; mkfs.ext2 -q /dev/nvme0n1; mount /dev/nvme0n1 /mnt")
     wait_until("it stays", lambda: listed(cluster, NVME)["obstacle"] == "the host uses its disk nvme0n1", 120, 2)
     sh(cluster, "umount /mnt; dd if=/run/first of=/dev/nvme0n1 conv=fsync")
@@ -138,7 +138,7 @@ def test_passthrough_devices_return_to_host_after_qemu_crash(cluster):
     wait_until("the host reads it", lambda: sh(cluster, "head -n 1 /dev/nvme?n1 || true") == "from-nvme", 120, 2)
 
 
-def test_guest_reads_and_writes_a_pci_and_a_usb_disk(cluster, inner):
+def test_guest_reads_and_writes_passed_through_pci_and_usb_disks(cluster, inner):
     uses(cluster, "/dev/nvme0n1", "nvme", 1)
     uses(cluster, "/dev/sda", "stick", 1)
     wait_driver(cluster, NVME, "vfio-pci")

@@ -76,7 +76,7 @@ def test_domain_on_sanlock_pool_migrates_between_workers_and_members(cluster):
     wait_until("its lock is exclusive again", lambda: is_locked_out(cluster, "hostC"), 90, 7)
 
 
-def test_worker_extends_a_volume(cluster):
+def test_sanlock_volume_is_resized_on_worker_host(cluster):
     cluster.ctl("vol", "resize", "san/web1", "32M", timeout=120)
     assert int(cluster.lab.exec("hostB", ["blockdev", "--getsize64", "/dev/san/web1.raw"]).stdout) == 32 << 20
 
@@ -127,7 +127,7 @@ def test_member_may_become_a_worker_once_its_dlm_is_stopped(cluster):
     assert ticks(cluster) and cluster.domain("web1")["generation"] == generation
 
 
-def test_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
+def test_host_reacquires_volume_locks_after_sanlock_lease_expiry(cluster):
     """Only the volume with the leases is unreachable, so that the guest's writes show that it goes on."""
     lab = cluster.lab
     lab.exec("hostB", ["dmsetup", "suspend", "san-lvmlock"])
@@ -141,7 +141,7 @@ def test_host_takes_its_locks_again_after_its_lease_has_expired(cluster):
     assert cluster.domain("web1")["host"] == "hostB" and ticks(cluster)
 
 
-def test_locks_of_a_dead_worker_are_released(cluster):
+def test_sanlock_leases_of_dead_worker_host_are_released(cluster):
     """They would expire by themselves much later. The lease of a living host stays as it is."""
 
     def timestamp(node):

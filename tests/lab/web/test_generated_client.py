@@ -78,7 +78,7 @@ def directory(boss, tmp_path_factory):
     return directory
 
 
-def test_generated_client_passes_mypy(directory):
+def test_client_generated_from_openapi_passes_mypy(directory):
     (directory / "use.py").write_text(USE)
     for arguments in (["--follow-imports=silent", "models.py", "client.py", "use.py"], [*LENIENT, "api.py"]):
         argv = [sys.executable, "-m", "mypy", "--strict", *arguments]

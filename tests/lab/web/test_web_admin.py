@@ -64,7 +64,7 @@ def on_many(page, action, **values):
     return text
 
 
-def test_pools_are_added_and_removed(cluster, page):
+def test_ui_adds_and_removes_storage_pools(cluster, page):
     cluster.lab.store_path("more").mkdir()
     page.go("#/storage")
     page.submit_dialog("button", "New pool", name="more", type="nfs", nfs=f"{STORE}/pool/more")
@@ -93,7 +93,7 @@ WEBHOOK = {"kind": "webhook", "url": "https://[::1]:1/hush", "ca": "-----BEGIN C
     [(MAIL, "smtps://[::1]:1"), (WEBHOOK, "https://[::1]:1")],
     ids=["mail", "webhook"],
 )
-def test_notification_target_is_added_tested_and_deleted(cluster, page, fields, server):
+def test_ui_adds_tests_and_deletes_notification_target(cluster, page, fields, server):
     page.go("#/notifications")
     page.submit_dialog("button", "New target", name="ops", **fields)
     assert "hush" not in page.find("[data-target=ops]", server).text
@@ -104,7 +104,7 @@ def test_notification_target_is_added_tested_and_deleted(cluster, page, fields, 
     assert cluster.json("notify", "list") == []
 
 
-def test_page_components_share_api_requests(page):
+def test_ui_page_sends_no_duplicate_api_requests(page):
     def requests(path):
         names = page.driver.execute_script("return performance.getEntriesByType('resource').map((one) => one.name)")
         return sum(name.endswith(f"/api/v1/{path}") for name in names)
@@ -115,7 +115,7 @@ def test_page_components_share_api_requests(page):
     wait_until("volumes are read as often as pools", lambda: requests("volumes") == requests("pools") > 0, 30)
 
 
-def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, page):
+def test_ui_labels_snapshots_migrates_and_deletes_domains_in_bulk(cluster, page):
     page.go("#/domains")
     page.find("th", "spare")
     page.click("[aria-label='Select all']")
@@ -130,7 +130,7 @@ def test_many_domains_are_labelled_snapshotted_migrated_and_deleted(cluster, pag
         assert "before" in cluster.ctl("snapshot", "list", name).stdout
 
 
-def test_placement_rule_shows_whether_it_is_violated(cluster, page):
+def test_ui_shows_whether_placement_rule_is_violated(cluster, page):
     page.go("#/rules")
     page.submit_dialog("button", "New rule", name="away", who="db1", kind="not-hosts", hosts="hostB")
     page.find("[data-rule=away]", "Not on these hosts: hostB")
@@ -143,7 +143,7 @@ def test_placement_rule_shows_whether_it_is_violated(cluster, page):
     assert [rule["name"] for rule in cluster.json("rule", "list")] == ["away"]
 
 
-def test_firewall_rule_set_is_previewed_enabled_tested_and_deleted(cluster, page):
+def test_ui_previews_enables_tests_and_deletes_firewall_rule_set(cluster, page):
     panel = "[data-set=db]"
     page.go("#/firewall")
     page.submit_dialog("button", "New rule", set="db", ports="5432", peer="db2", comment="replication")
@@ -168,7 +168,7 @@ def test_firewall_rule_set_is_previewed_enabled_tested_and_deleted(cluster, page
     assert cluster.json("fw", "list") == []
 
 
-def test_exported_configuration_creates_the_same_domain(cluster, page, tmp_path):
+def test_ui_exports_config_that_recreates_same_domain(cluster, page, tmp_path):
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     page.go("#/domain/db1")
     page.submit_dialog("button", "Export")
@@ -179,7 +179,7 @@ def test_exported_configuration_creates_the_same_domain(cluster, page, tmp_path)
     assert json.loads(again) == json.loads(cluster.ctl("export", "db1", "--format", "json").stdout)
 
 
-def test_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
+def test_ui_creates_domain_from_uploaded_disk_image(cluster, page, tmp_path):
     def choose(name):
         page.click("button", "Upload an image")
         page.type("[name=file]", str(tmp_path / name))
@@ -219,7 +219,7 @@ def test_uploaded_image_becomes_a_domain(cluster, page, tmp_path):
     cluster.ctl("vol", "delete", "vms/my_disk")
 
 
-def test_domain_gets_notes_and_protection_and_its_disk_is_downloaded(cluster, page, tmp_path):
+def test_ui_sets_domain_notes_and_protection_and_downloads_disk(cluster, page, tmp_path):
     content, directory = os.urandom(3 << 20), cluster.lab.host_path("hostA", "/var/lib/gantry/transfers")
     cluster.lab.host_path("hostA", "/var/lib/gantry/disk").write_bytes(content)
     cluster.ctl("vol", "import", "vms/my_disk", "/var/lib/gantry/disk", "--format", "raw", host="hostA")
@@ -274,7 +274,7 @@ def test_tasks_history_and_audit_pages_show_acting_user(cluster, page):
     cluster.ctl("undefine", "who")
 
 
-def test_user_without_cluster_role_sees_no_cluster_actions(cluster, page):
+def test_ui_hides_cluster_actions_from_user_without_cluster_role(cluster, page):
     cluster.ctl("user", "create", "dora", "--password-file", "/run/password", host="hostA")
     page.log_in("dora")
     page.find(".empty", "you have no role yet")
@@ -340,7 +340,7 @@ def test_read_only_user_sees_no_modifying_buttons(page, one_of_each):
     assert not page.find_visible("a", "New domain") and not page.find_visible(".top nav a", "Users")
 
 
-def test_domains_and_hosts_have_graphs_of_their_usage(page):
+def test_ui_shows_usage_graphs_of_domains_and_hosts(page):
     def graphs(step_s):
         return len(page.driver.find_elements("css selector", f"[data-step='{step_s}'] canvas"))
 
@@ -356,7 +356,7 @@ def test_domains_and_hosts_have_graphs_of_their_usage(page):
     page.find("[aria-label='Memory of hostA over time'] canvas", timeout=90)
 
 
-def test_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
+def test_ui_manual_fence_confirmation_requires_typing_host_name(cluster, page):
     cluster.ctl("fence", "delete", "hostB")
     page.go("#/hosts")
     cluster.lab.kill("hostB")
@@ -370,7 +370,7 @@ def test_host_that_cannot_be_fenced_is_confirmed_to_be_off(cluster, page):
     cluster.switch_on("hostB")
 
 
-def test_host_is_labelled_and_fenced_by_a_new_device(cluster, page):
+def test_ui_labels_host_adds_fence_device_and_fences_host(cluster, page):
     row = "[data-host=hostB]"
     cluster.ctl("fence", "delete", "hostB")
     page.go("#/hosts")

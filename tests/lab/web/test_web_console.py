@@ -7,7 +7,7 @@ from labkit.cluster import STORE, wait_until
 from labkit.layout import host_address
 
 
-def test_login_shows_cluster_overview(cluster, page):
+def test_ui_shows_cluster_overview_after_login(cluster, page):
     page.log_in("boss", "wrong-password")
     page.find("[role=alert]")
     page.log_in("boss")
@@ -16,7 +16,7 @@ def test_login_shows_cluster_overview(cluster, page):
     assert not [line for line in page.driver.get_log("browser") if "Content Security" in line["message"]]
 
 
-def test_domain_is_created_from_template(cluster, page):
+def test_ui_creates_and_starts_domain_from_template(cluster, page):
     cluster.add_guest("mould", volume_format="qcow2", memory=128, mb=32, rate=8)
     cluster.ctl("destroy", "mould")
     cluster.ctl("template", "create", "linux", "--from", "mould")
@@ -30,7 +30,7 @@ def test_domain_is_created_from_template(cluster, page):
     page.find(".state", "running")
 
 
-def test_serial_console_shows_guest_output(cluster, page):
+def test_ui_serial_console_sends_text_and_shows_guest_output(cluster, page):
     page.log_in("boss")
     page.go("#/domain/web1/console")
     page.find(".state", "connected")
@@ -65,7 +65,7 @@ def test_console_opens_in_separate_window(page):
     page.find(".state", "connected")
 
 
-def test_many_windows_do_not_exhaust_browser_connections(page):
+def test_many_ui_tabs_do_not_exhaust_browser_connections(page):
     """A browser has six connections for one server, and a stream of events takes one for good."""
     page.log_in("boss")
     first = page.driver.current_window_handle
@@ -99,7 +99,7 @@ def test_edit_dialog_shows_concurrent_change(cluster, page):
     wait_until("the dialog is closed", lambda: not page.find_visible("dialog"), 20)
 
 
-def test_domain_is_created_from_config_file(cluster, page):
+def test_ui_checks_xl_config_and_creates_domain_from_it(cluster, page):
     page.log_in("boss")
     page.go("#/create/file")
     page.type("[name=config]", "name = 'filed'\ntype = 'hvm'\nmemory = 64\nvuart = 'x'\n")
@@ -133,14 +133,14 @@ def test_drag_and_drop_migrates_domain_and_shows_progress(cluster, page):
     page.find(f"[data-host={target}] [data-domain=web1]")
 
 
-def test_actions_are_hidden_without_permission(page):
+def test_ui_hides_domain_actions_without_permission(page):
     page.log_in("anna")
     page.go("#/domain/web1")
     page.find("button", "Export")
     assert not page.find_visible("button", "Pause") and not page.find_visible(".tabs a", "Console")
 
 
-def test_domain_scoped_user_sees_only_that_domain(cluster, page):
+def test_ui_shows_domain_scoped_user_the_domain_but_no_hosts(cluster, page):
     cluster.ctl("user", "create", "carl", "--password-file", "/run/password", host="hostA")
     cluster.ctl("grant", "carl", "viewer", "--domain", "web1")
     page.log_in("carl")
@@ -148,7 +148,7 @@ def test_domain_scoped_user_sees_only_that_domain(cluster, page):
     assert not page.find_visible("[data-host]")
 
 
-def test_domain_is_backed_up_and_restored(cluster, page):
+def test_ui_adds_repository_and_plan_then_backs_up_and_restores_domain(cluster, page):
     cluster.lab.store_path("backup").mkdir()
     page.log_in("boss")
     page.go("#/backups")
@@ -180,7 +180,7 @@ def test_domain_is_backed_up_and_restored(cluster, page):
     page.find("[data-backup=web1]", "ago")
 
 
-def test_deleted_domain_is_restored_to_point_in_time(cluster, page):
+def test_ui_restores_deleted_domain_from_backup_chosen_in_calendar(cluster, page):
     cluster.ctl("backup", "create", "web1-restored", timeout=300)
     cluster.ctl("undefine", "web1-restored")
     cluster.ctl("vol", "delete", "vms/web1-restored-xvda")
@@ -195,7 +195,7 @@ def test_deleted_domain_is_restored_to_point_in_time(cluster, page):
     assert cluster.domain("web1-restored")["state"] == "stopped"
 
 
-def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
+def test_ui_configures_recovery_objective_and_backup_repository_sync(cluster, page):
     def click_in(repository, text):
         wait_until("no notification covers the button", lambda: not page.find_visible(".note"), 30)
         page.click(f"[data-repository={repository}] button", text)
@@ -230,7 +230,7 @@ def test_recovery_objective_and_repo_sync_are_configured(cluster, page):
     wait_until("it is removed", lambda: not page.find_visible("[data-repository=far]"), 30)
 
 
-def test_bulk_action_names_and_affects_only_listed_domains(cluster, page):
+def test_ui_bulk_action_dialog_names_only_domains_matching_search(cluster, page):
     names = [f"a-long-name-for-the-application-{n}" for n in range(3)]
     cluster.ctl("clone", "linux", "a-long-name-for-the-application-[0-2]", "--no-start")
     page.log_in("boss")
@@ -249,7 +249,7 @@ def test_bulk_action_names_and_affects_only_listed_domains(cluster, page):
         cluster.ctl("undefine", name)
 
 
-def test_domain_lifecycle_works_from_iso_install_to_deletion(cluster, page):
+def test_ui_manages_domain_from_creation_with_iso_to_deletion(cluster, page):
     def disks(name):
         return {disk["vdev"]: disk.get("volume", "") for disk in cluster.domain(name)["spec"]["disks"]}
 
@@ -300,7 +300,7 @@ def test_domain_lifecycle_works_from_iso_install_to_deletion(cluster, page):
     assert "life-xvdb" not in volumes() and "model" not in cluster.ctl("template", "list").stdout
 
 
-def test_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
+def test_ui_changes_memory_of_running_domain_and_cancels_migration(cluster, page):
     cluster.ctl("cluster", "set", "migration-bandwidth=1M")
     source = cluster.domain("web1")["host"]
     page.log_in("boss")
@@ -325,7 +325,7 @@ def test_running_domain_is_resized_and_its_migration_cancelled(cluster, page):
     assert cluster.domain("web1")["host"] == source
 
 
-def test_page_reports_outage_of_its_host_and_other_host_shows_incident(cluster, page):
+def test_ui_switches_to_another_host_when_its_host_dies_and_shows_incident(cluster, page):
     if cluster.domain("web1")["host"] == "hostA":  # where the browser is
         cluster.ctl("migrate", "web1", "hostB")
     lost = cluster.domain("web1")["host"]

@@ -275,7 +275,7 @@ def test_ui_creates_domain_from_template(cluster, page, hand, job):
     cluster.wait_state("mail", "running")
 
 
-def test_ui_installs_domain_from_iso(cluster, page, hand, job, tmp_path):
+def test_ui_uploads_iso_creates_domain_with_it_and_changes_cdrom(cluster, page, hand, job, tmp_path):
     iso = tmp_path / "setup.iso"
     subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-o", iso, __file__], check=True)
     with job("upload an ISO image"):

@@ -68,7 +68,7 @@ def test_new_cluster_shows_first_login_instructions(cluster, browser):
     browser.find("[data-host=hostA]")
 
 
-def test_administrator_manages_users_roles_and_tokens(cluster, page):
+def test_ui_lets_administrator_manage_users_roles_and_tokens(cluster, page):
     row = "[data-user=otto]"
     cluster.ctl("net", "create", "lan", "isolated:10.77.0.0/24")
     page.log_in("boss")
@@ -103,7 +103,7 @@ def test_administrator_manages_users_roles_and_tokens(cluster, page):
     assert "otto" not in cluster.ctl("user", "list").stdout
 
 
-def test_user_creates_a_token_and_changes_the_password(cluster, page):
+def test_ui_lets_user_create_api_token_and_change_own_password(cluster, page):
     cluster.put_file("hostA", "/run/old", "old password\n")
     cluster.ctl("user", "create", "eva", "--password-file", "/run/old")
     page.log_in("eva", "old password")
@@ -127,7 +127,7 @@ def test_user_creates_a_token_and_changes_the_password(cluster, page):
     assert as_token(cluster, token, "list").returncode != 0
 
 
-def test_host_joins_with_the_command_in_the_browser_and_its_fence_device_is_tested(cluster, page):
+def test_ui_shows_working_host_join_command_and_tests_fence_device(cluster, page):
     page.log_in("boss")
     page.click(".top nav a", "Hosts")
     page.press("button", "Add a host")

@@ -205,7 +205,7 @@ def has_its_devices(cluster, name, disk):
     return statuses == ["connected"] * 2 and node(cluster, name, "vbd", XVDA, "physical-device-path") in disk.loops()
 
 
-def test_save_removes_the_devices_and_a_restore_adds_them(cluster, root):
+def test_domain_save_removes_hotplug_script_devices_and_restore_adds_them(cluster, root):
     cluster.ctl("save", "web", f"{POOL}/web-saved")
     root.wait_loops(0)
     wait_until("the tap is gone", lambda: not sh(cluster, "hostA", "ls /sys/class/net | grep ^vif"), 60)

@@ -242,7 +242,7 @@ def test_unlistable_xenstore_directory_is_truncated(small):
     domain.wait_data("key", "1")
 
 
-def test_late_xenstore_report_reaches_restarted_guest(cluster, small):
+def test_last_xenstore_writes_reach_domain_restarted_on_another_host(cluster, small):
     domain = small()
     with contextlib.ExitStack() as stack:
         with paused(cluster, "hostC", "gantry-agent"):
@@ -259,7 +259,7 @@ def test_late_xenstore_report_reaches_restarted_guest(cluster, small):
     assert domain.shown()["data"] == {"last": "words", "next": "1"}
 
 
-def test_xenstore_write_reverted_before_report_stays_reverted(cluster, small):
+def test_xenstore_value_reverted_during_clusterd_stall_stays_reverted(cluster, small):
     domain = small()
     with paused(cluster, "hostC", "clusterd"):
         for value in ("1", "0"):

@@ -22,7 +22,7 @@ def test_xenstored_socket_is_root_only_and_exclusive(server, host):
 
 
 @only_plain
-def test_fragmented_and_batched_requests_are_parsed(host):
+def test_fragmented_and_batched_xenstore_requests_are_parsed(host):
     for byte in xs.pack(xs.WRITE, b"/a\0x", 77):
         host.socket.sendall(bytes([byte]))
     assert host.receive() == (xs.WRITE, 77, 0, b"OK\0")
@@ -31,14 +31,14 @@ def test_fragmented_and_batched_requests_are_parsed(host):
 
 
 @only_plain
-def test_client_can_pipeline_requests(host, other):
+def test_pipelined_xenstore_writes_are_applied_after_client_disconnects(host, other):
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a\0%d" % i) for i in range(1000)))
     other.close()
     wait_until("the last one is written", lambda: host.read("/a") == "999", 60, 0.01)
 
 
 @only_plain
-def test_payload_over_4096_bytes_closes_connection(host, other):
+def test_xenstore_payload_over_4096_bytes_closes_connection(host, other):
     host.socket.sendall(xs.HEADER.pack(xs.WRITE, 1, 0, 4097))
     assert host.receive() is None
     value = bytes(range(256)) * 16
@@ -134,7 +134,7 @@ def part(host, path, offset):
 
 @pytest.mark.parametrize("count, length", [(111, 36), (300, 36), (4, 2040), (1024, 4)])
 @only_plain
-def test_long_directory_listing_is_returned_in_parts(server, host, count, length):
+def test_long_xenstore_directory_listing_is_returned_in_parts(server, host, count, length):
     names = [f"{i:0{length}}" for i in range(count)]
     for name in names:
         host.write(f"/vm/{name}")
@@ -151,7 +151,7 @@ def test_long_directory_listing_is_returned_in_parts(server, host, count, length
 
 
 @only_plain
-def test_directory_generation_tracks_changes(host):
+def test_xenstore_directory_generation_changes_with_node_or_child_list(host):
     host.write("/a/x")
     for change, changes in ("write /a/x", False), ("write /a/y", True), ("rm /a/y", True), ("write /a", True):
         before = part(host, "/a", 0)[0]
@@ -194,7 +194,7 @@ def do(client, steps, tx=0):
         ("rm /a, write /b", "write /a/x", "EAGAIN"),
     ],
 )
-def test_conflicting_writes_abort_transaction(host, other, inside, meanwhile, result):
+def test_conflicting_writes_abort_xenstore_transaction(host, other, inside, meanwhile, result):
     do(host, "write /a/x, write /a/y")
     tx = host.start()
     do(host, inside, tx)
@@ -204,7 +204,7 @@ def test_conflicting_writes_abort_transaction(host, other, inside, meanwhile, re
     assert host.commit(tx) == host.read("/", tx) == "ENOENT"
 
 
-def test_transaction_is_isolated_snapshot_private_to_connection(host, other):
+def test_xenstore_transaction_is_isolated_snapshot_private_to_connection(host, other):
     host.write("/a", 1)
     tx = host.start()
     assert other.read("/a", tx) == "ENOENT" and other.start() == tx == 1
@@ -215,7 +215,7 @@ def test_transaction_is_isolated_snapshot_private_to_connection(host, other):
 
 
 @only_plain
-def test_transaction_outlasts_bad_requests(host):
+def test_xenstore_transaction_stays_open_after_invalid_requests(host):
     tx = host.start()
     assert (host.query(xs.START, "", tx=tx), host.query(xs.END, "X", tx=tx), host.commit(tx)) == (
         "EBUSY",
@@ -224,14 +224,14 @@ def test_transaction_outlasts_bad_requests(host):
     )
 
 
-def test_disconnect_discards_open_transaction(host, other):
+def test_disconnect_discards_open_xenstore_transaction(host, other):
     assert other.write("/a", 1, other.start()) == "OK"
     other.close()
     assert host.read("/a") == "ENOENT"
 
 
 @only_plain
-def test_reset_and_close_end_watches_and_transactions(host, other):
+def test_xenstore_reset_or_disconnect_ends_watches_and_transactions(host, other):
     for client in (host, other):
         client.watch("/")
         client.write("/a", 1, client.start())
@@ -257,7 +257,7 @@ def test_reset_and_close_end_watches_and_transactions(host, other):
         ("write /tt, write /t-, write /", []),
     ],
 )
-def test_changes_fire_expected_watch_events(host, other, change, events):
+def test_xenstore_watches_fire_only_for_committed_changes(host, other, change, events):
     do(host, "write /t/x/y")
     host.watch("/t")
     tx = other.start()
@@ -273,7 +273,7 @@ def test_changes_fire_expected_watch_events(host, other, change, events):
     assert host.events() == events
 
 
-def test_removing_node_fires_watches_on_descendants(host):
+def test_removing_xenstore_node_fires_watches_on_descendants(host):
     do(host, "write /t/b/c/d, write /t/b-")
     for path in ("/t/b", "/t/b/c", "/t/b/c/d", "/t/b/none", "/t/b-"):
         host.watch(path)
@@ -300,14 +300,14 @@ def test_watch_paths_and_tokens_follow_xen_semantics(host, other):
     assert host.events() == ["data", "/local/domain/0/data"]
 
 
-def test_watch_event_never_exceeds_message_size(host):
+def test_xenstore_watch_event_never_exceeds_message_size(host):
     host.watch("/a", "t" * 4092)
     host.write("/a/b")
     assert host.events() == ["/a"]
 
 
 @only_plain
-def test_unread_watch_events_are_queued(host, other):
+def test_unread_xenstore_watch_events_are_queued(host, other):
     host.watch("/a")
     other.socket.sendall(b"".join(xs.pack(xs.WRITE, b"/a/%d\0" % i) for i in range(20000)))
     for _ in range(20000):

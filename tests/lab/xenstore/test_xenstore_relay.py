@@ -81,7 +81,7 @@ def migrate(host, cable, old, new):
     xs.add_domain(host, new, cable.host_port.path)
 
 
-def test_relayed_xen_clients_get_domain_permissions(host, relay):
+def test_xenstore_tools_in_guest_have_only_permissions_of_their_domain(host, relay):
     host.write("/local/domain/3/name", "web1")
     assert relay.tool("read", "name").stdout == "web1\n"
     assert relay.tool("write", "data/a", "1", "data/b", "2").returncode == 0
@@ -112,7 +112,7 @@ def test_relay_passes_on_xenstored_errors(relay):
     assert client.events() == []
 
 
-def test_relay_isolates_and_cleans_up_client_watches(host, relay):
+def test_xenstore_relay_isolates_and_cleans_up_client_watches(host, relay):
     first, second, rude = relay.client(), relay.client(), relay.client()
     first.watch("data")
     second.watch("data")
@@ -126,7 +126,7 @@ def test_relay_isolates_and_cleans_up_client_watches(host, relay):
     assert second.events() == ["data/y"]
 
 
-def test_relay_queues_clients_beyond_transaction_quota(relay):
+def test_xenstore_relay_queues_clients_beyond_transaction_quota(relay):
     holders = [relay.client() for _ in range(10)]
     open_ones = [client.start() for client in holders]
     assert holders[0].query(xs.START, "") == "ENOSPC"
@@ -137,7 +137,7 @@ def test_relay_queues_clients_beyond_transaction_quota(relay):
     assert late.read_reply().type == xs.START
 
 
-def test_slow_client_gets_coalesced_watch_event(host, relay):
+def test_slow_xenstore_client_gets_coalesced_watch_event(host, relay):
     deaf, other = relay.client(), relay.client()
     deaf.watch("data", "t" * 3000)
     for _ in range(300):
@@ -148,7 +148,7 @@ def test_slow_client_gets_coalesced_watch_event(host, relay):
     assert 50 < len(seen) < 300
 
 
-def test_watches_survive_migration(host, cable, relay):
+def test_xenstore_watches_survive_migration(host, cable, relay):
     client = relay.client()
     client.watch("data/a", "relative")
     client.watch("/local/domain/3/data/b", "absolute")
@@ -161,7 +161,7 @@ def test_watches_survive_migration(host, cable, relay):
     assert relay.client().read("/local/domain/3/data/b/2") == "EACCES"
 
 
-def test_open_transaction_ends_with_eagain_after_a_migration(host, cable, relay):
+def test_open_xenstore_transaction_fails_with_eagain_after_migration(host, cable, relay):
     client = relay.client()
     tx = client.start()
     assert client.write("data/a", 1, tx=tx) == "OK"
@@ -189,7 +189,7 @@ def write_and_read(relay, name, rounds):
         assert client.raw(xs.READ, xs.strings(name)) == value
 
 
-def test_relay_survives_disconnects_at_random_offsets(host, cable, relay, request):
+def test_xenstore_relay_survives_disconnects_at_random_offsets(host, cable, relay, request):
     seed = request.config.getoption("--soak-seed")
     print(f"seed {seed}")
     draw, watcher = random.Random(seed), relay.client()
@@ -211,7 +211,7 @@ def test_relay_survives_disconnects_at_random_offsets(host, cable, relay, reques
 
 
 @pytest.mark.parametrize("action, program", [("poweroff", "poweroff"), ("halt", "poweroff"), ("reboot", "reboot")])
-def test_guest_agent_handles_control_shutdown(server, host, cable, action, program):
+def test_guest_agent_executes_xenstore_shutdown_request(server, host, cable, action, program):
     ran, control = server.directory / "ran", "/local/domain/3/control"
     (server.directory / program).write_text(f"#!/bin/sh\n: > {ran}\n")
     (server.directory / program).chmod(0o755)

@@ -17,7 +17,7 @@ def make(host, path, *perms):
     [("n0", ""), ("n3", "rw"), ("r0", "r"), ("b0", "rw"), ("n0 r3", "r"), ("n0 w3", "w"), ("n0 r4 b3", "rw"),
      ("r0 n3", ""), ("r0 n4", "r")],
 )  # fmt: skip
-def test_access_depends_only_on_acl_of_node_itself(host, guest, perms, rights):
+def test_xenstore_access_depends_only_on_acl_of_node_itself(host, guest, perms, rights):
     make(host, "/x/y", *perms.split())
     reads = [guest.query(kind, "/x/y") for kind in (xs.READ, xs.DIRECTORY, xs.GET_PERMS)]
     assert reads == (["v", "", perms] if "r" in rights else ["EACCES"] * 3)
@@ -27,7 +27,7 @@ def test_access_depends_only_on_acl_of_node_itself(host, guest, perms, rights):
     assert writes == ["OK" if "w" in rights else "EACCES"] * 4
 
 
-def test_guest_owns_its_nodes_and_cannot_transfer_ownership(host, guest):
+def test_guest_owns_its_xenstore_nodes_and_cannot_transfer_ownership(host, guest):
     make(host, "/x", "n0", "b3")
     guest.write("/x/a/b")
     host.write("/x/c")
@@ -35,7 +35,7 @@ def test_guest_owns_its_nodes_and_cannot_transfer_ownership(host, guest):
     assert [guest.query(xs.SET_PERMS, "/x/a", owner) for owner in ("n4", "n0", "r3")] == ["EPERM", "EPERM", "OK"]
 
 
-def test_revoked_permission_aborts_open_transaction(host, guest):
+def test_revoked_permission_aborts_open_xenstore_transaction(host, guest):
     make(host, "/x", "n0", "b3")
     tx = guest.start()
     assert guest.write("/x/new", 1, tx) == "OK"
@@ -43,7 +43,7 @@ def test_revoked_permission_aborts_open_transaction(host, guest):
     assert (guest.commit(tx), host.read("/x/new")) == ("EAGAIN", "ENOENT")
 
 
-def test_guest_cannot_send_privileged_requests(guest):
+def test_guest_cannot_send_privileged_xenstore_requests(guest):
     for kind in (xs.RELEASE, xs.RESUME, xs.IS_INTRODUCED, xs.CONTROL):
         assert guest.query(kind, 3) == "EACCES"
     assert guest.query(xs.INTRODUCE, 4, 0, 0) == guest.query(xs.SET_TARGET, 3, 3) == "EACCES"
@@ -51,7 +51,7 @@ def test_guest_cannot_send_privileged_requests(guest):
     assert guest.query(xs.GET_DOMAIN_PATH, 4) == "/local/domain/4"
 
 
-def test_watch_shows_only_what_the_guest_may_read(host, guest):
+def test_xenstore_watch_fires_only_for_nodes_guest_may_read(host, guest):
     make(host, "/x/open", "n0", "r3")
     for path in ("/x", "/x/secret/below", "@introduceDomain"):
         guest.watch(path)
@@ -67,7 +67,7 @@ def test_watch_shows_only_what_the_guest_may_read(host, guest):
     assert guest.events() == ["@introduceDomain"]
 
 
-def test_device_model_has_permissions_of_target_until_release(host, guest, guest_of):
+def test_xenstore_set_target_grants_access_until_target_domain_is_released(host, guest, guest_of):
     guest_of(4)
     assert guest.write("/local/domain/4/data/x") == "EACCES"
     assert host.query(xs.SET_TARGET, 3, 4) == "OK"
@@ -77,7 +77,7 @@ def test_device_model_has_permissions_of_target_until_release(host, guest, guest
     assert guest.read("/next") == "EACCES"
 
 
-def test_domain_release_removes_its_nodes_and_permissions(host, guest, client_kind):
+def test_domain_release_removes_its_xenstore_nodes_and_permissions(host, guest, client_kind):
     make(host, "/x/its", "n3")
     make(host, "/x/its/below", "n0")
     make(host, "/x/shared", "n0", "r3", "b4")
@@ -101,7 +101,7 @@ def test_domain_release_removes_its_nodes_and_permissions(host, guest, client_ki
 
 
 @only_plain
-def test_attach_waits_for_socket_and_is_idempotent(server, host):
+def test_xenstored_attach_waits_for_guest_socket_and_is_idempotent(server, host):
     xs.add_domain(host, 3, server.directory / "late")
     guest = xs.Port(server.directory / "late").accept()
     guest.watch("data")
@@ -183,7 +183,7 @@ def flood(guest, request):
 
 
 @only_plain
-def test_guest_that_never_reads_gets_backpressure(host, guest, guest_of):
+def test_guest_that_never_reads_xenstore_replies_blocks_only_itself(host, guest, guest_of):
     guest.write("data/a", "v" * 2048)
     with flood(guest, xs.pack(xs.READ, b"data/a\0")) as blocked:
         assert blocked.wait(60)
@@ -192,7 +192,7 @@ def test_guest_that_never_reads_gets_backpressure(host, guest, guest_of):
 
 
 @only_plain
-def test_events_for_a_guest_that_does_not_read_are_merged(host, guest):
+def test_xenstore_watch_events_are_coalesced_if_guest_does_not_read(host, guest):
     guest.watch("data", "t" * 3000)
     for _ in range(1000):
         host.write("/local/domain/3/data/x")

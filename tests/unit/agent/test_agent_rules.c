@@ -18,7 +18,7 @@
 #define GOAL(x) GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_##x
 #define ROWS(t) (sizeof(t) / sizeof((t)[0]))
 
-static void test_desired_state_versions_are_ordered_within_cluster(void **state)
+static void test_desired_state_with_older_epoch_or_index_of_same_cluster_is_stale(void **state)
 {
 	static const struct {
 		uint64_t epoch, index;
@@ -41,21 +41,21 @@ static void test_desired_state_versions_are_ordered_within_cluster(void **state)
 	}
 }
 
-static void test_quorum_of_an_older_epoch_does_not_count(void **state)
+static void test_agent_ignores_quorum_heartbeat_from_older_leader_epoch(void **state)
 {
 	struct goals_order known = {"c1", 5, 50};
 	Gantry__AgentQuorum quorum = GANTRY__AGENT_QUORUM__INIT;
 
 	quorum.quorate = true;
 	quorum.epoch = 4;
-	assert_false(goals_order_is_quorum_current(&known, true, &quorum));
-	assert_true(goals_order_is_quorum_current(&known, false,
-						  &quorum)); /* an agent that has just begun obeys nothing yet */
+	assert_false(goals_order_is_heartbeat_fresh(&known, true, &quorum));
+	assert_true(goals_order_is_heartbeat_fresh(&known, false,
+						   &quorum)); /* an agent that has just begun obeys nothing yet */
 	quorum.epoch = 5;
-	assert_true(goals_order_is_quorum_current(&known, true, &quorum));
+	assert_true(goals_order_is_heartbeat_fresh(&known, true, &quorum));
 	quorum.quorate = false;
 	quorum.epoch = 4;
-	assert_true(goals_order_is_quorum_current(&known, true, &quorum));
+	assert_true(goals_order_is_heartbeat_fresh(&known, true, &quorum));
 }
 
 static const Gantry__DomainSpec *only_web3_runs(void *data, const char *uuid)
@@ -97,7 +97,7 @@ static void test_invalid_domain_does_not_block_other_domains(void **state)
 		pb_set_string(&goal->spec->nics[0]->mac, rows[i].mac);
 		PB_APPEND(goals, domains, goal);
 	}
-	goals_validate(goals, only_web3_runs, &web3, refused);
+	goals_remove_invalid(goals, only_web3_runs, &web3, refused);
 	for (size_t i = 0; i < ROWS(rows); i++) {
 		if (!rows[i].why) {
 			assert_string_equal(goals->domains[n_kept++]->spec->name, rows[i].name);
@@ -173,10 +173,10 @@ static void test_killed_domain_reports_stop_reason(void **state)
 	assert_int_equal(domain_outcome_of_kill(&in).end, END_CRASHED);
 	in.actual = ACTUAL_ABSENT;
 	goal.goal = GOAL(RUNNING);
-	assert_true(domain_outcome_image_lost(&in, false));
-	assert_false(domain_outcome_image_lost(&in, true));
+	assert_true(domain_outcome_is_incoming_lost(&in, false));
+	assert_false(domain_outcome_is_incoming_lost(&in, true));
 	goal.goal = GOAL(STOPPED);
-	assert_false(domain_outcome_image_lost(&in, false));
+	assert_false(domain_outcome_is_incoming_lost(&in, false));
 }
 
 static void test_state_file_determines_state_of_adopted_qemu(void **state)
@@ -233,7 +233,7 @@ static void test_internal_state_maps_to_reported_domain_state(void **state)
 	}
 }
 
-static void test_migration_outcome_follows_desired_state(void **state)
+static void test_agent_commits_or_aborts_migration_according_to_desired_state(void **state)
 {
 	Gantry__DomainGoal owner = GANTRY__DOMAIN_GOAL__INIT, newer = GANTRY__DOMAIN_GOAL__INIT;
 	Gantry__MigrationGoal open = GANTRY__MIGRATION_GOAL__INIT, done = GANTRY__MIGRATION_GOAL__INIT,
@@ -274,7 +274,7 @@ static void test_migration_outcome_follows_desired_state(void **state)
 		assert_int_equal(migration_rule_commit_or_abort(&rows[i].f), rows[i].decision);
 }
 
-static void test_restarted_migration_destination_reports_restart(void **state)
+static void test_restarted_migration_destination_is_detected_as_lost(void **state)
 {
 	static const struct {
 		Gantry__MigrationStage own, task;
@@ -324,16 +324,16 @@ static void test_post_copy_memory_is_classified_as_lost_or_pending(void **state)
 		task.post_copy = rows[i].post_copy;
 		task.source_lost = rows[i].source_lost ? (char *)"host1, the source, died" : (char *)"";
 		goal.incoming = rows[i].incoming;
-		assert_int_equal(migration_rule_memory_is_lost(&goal, rows[i].whole, 0), rows[i].lost);
-		assert_int_equal(migration_rule_memory_is_awaited(&goal), rows[i].post_copy && rows[i].incoming);
+		assert_int_equal(migration_rule_post_copy_is_lost(&goal, rows[i].whole, 0), rows[i].lost);
+		assert_int_equal(migration_rule_post_copy_is_pending(&goal), rows[i].post_copy && rows[i].incoming);
 	}
-	assert_false(migration_rule_memory_is_lost(NULL, false, 0));
+	assert_false(migration_rule_post_copy_is_lost(NULL, false, 0));
 	/* Nobody can bring memory to a QEMU that does not speak. */
 	task.committed = task.post_copy = goal.incoming = true;
 	task.source_lost = (char *)"";
-	assert_false(migration_rule_memory_is_lost(&goal, false, MIGRATION_RULE_SILENT_MS - 1));
-	assert_true(migration_rule_memory_is_lost(&goal, false, MIGRATION_RULE_SILENT_MS));
-	assert_false(migration_rule_memory_is_awaited(NULL));
+	assert_false(migration_rule_post_copy_is_lost(&goal, false, MIGRATION_RULE_SILENT_MS - 1));
+	assert_true(migration_rule_post_copy_is_lost(&goal, false, MIGRATION_RULE_SILENT_MS));
+	assert_false(migration_rule_post_copy_is_pending(NULL));
 }
 
 static void test_reboot_loop_events_are_rate_limited(void **state)
@@ -343,11 +343,11 @@ static void test_reboot_loop_events_are_rate_limited(void **state)
 	uint32_t restarts = 0;
 	uint64_t last = 0;
 
-	guest_restarts_report_due(&r, 1000, 5000);
+	guest_restarts_publish_count(&r, 1000, 5000);
 	assert_int_equal(r.reported_wall, 0);
 	guest_restarts_count_reset(&r, true, 2000, 6000);
 	assert_true(r.reported == 1 && r.reported_wall == 6000);
-	guest_restarts_report_due(&r, 2000 + GUEST_RESTARTS_REPORT_MS, 66000);
+	guest_restarts_publish_count(&r, 2000 + GUEST_RESTARTS_REPORT_MS, 66000);
 	assert_int_equal(r.reported_wall, 0);
 
 	/* Every 2 s, for an hour: after 0, 1, 3, 7, 15, 25, 35, 45 and 55 minutes. */
@@ -378,15 +378,15 @@ static void test_firmware_reset_is_not_counted_as_guest_reboot(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_desired_state_versions_are_ordered_within_cluster),
-		cmocka_unit_test(test_quorum_of_an_older_epoch_does_not_count),
+		cmocka_unit_test(test_desired_state_with_older_epoch_or_index_of_same_cluster_is_stale),
+		cmocka_unit_test(test_agent_ignores_quorum_heartbeat_from_older_leader_epoch),
 		cmocka_unit_test(test_invalid_domain_does_not_block_other_domains),
 		cmocka_unit_test(test_qemu_exit_is_classified_by_domain_state),
 		cmocka_unit_test(test_killed_domain_reports_stop_reason),
 		cmocka_unit_test(test_state_file_determines_state_of_adopted_qemu),
 		cmocka_unit_test(test_internal_state_maps_to_reported_domain_state),
-		cmocka_unit_test(test_migration_outcome_follows_desired_state),
-		cmocka_unit_test(test_restarted_migration_destination_reports_restart),
+		cmocka_unit_test(test_agent_commits_or_aborts_migration_according_to_desired_state),
+		cmocka_unit_test(test_restarted_migration_destination_is_detected_as_lost),
 		cmocka_unit_test(test_post_copy_memory_is_classified_as_lost_or_pending),
 		cmocka_unit_test(test_firmware_reset_is_not_counted_as_guest_reboot),
 		cmocka_unit_test(test_reboot_loop_events_are_rate_limited),

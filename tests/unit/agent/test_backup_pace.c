@@ -38,7 +38,7 @@ static void test_backup_is_not_throttled_for_idle_guest(void **state)
 	assert_int_equal(run(&(struct world){0}, 3, 1).backup_percent, 100);
 }
 
-static void test_backup_pauses_only_to_measure_if_guest_is_unaffected(void **state)
+static void test_backup_is_barely_throttled_if_it_does_not_slow_guest_io(void **state)
 {
 	assert_in_range(run(&(struct world){0}, 5000, 5000).backup_percent, 75, 80);
 }
@@ -74,7 +74,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_backup_is_not_throttled_for_idle_guest),
-		cmocka_unit_test(test_backup_pauses_only_to_measure_if_guest_is_unaffected),
+		cmocka_unit_test(test_backup_is_barely_throttled_if_it_does_not_slow_guest_io),
 		cmocka_unit_test(test_backup_throttling_preserves_guest_io_share),
 		cmocka_unit_test(test_throttled_backup_always_makes_progress),
 		cmocka_unit_test(test_backup_speeds_up_when_guest_io_ends),

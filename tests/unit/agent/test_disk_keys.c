@@ -60,8 +60,8 @@ static void pass(struct agent *a, unsigned seconds, bool quorate)
 {
 	for (unsigned i = 0; i < seconds * 2; i++) {
 		now_ms += 500;
-		selffence_heartbeat(&a->selffence, quorate, now_ms);
-		fence_keys_update(a);
+		selffence_on_quorum_heartbeat(&a->selffence, quorate, now_ms);
+		fence_keys_update_scsi_reservations(a);
 		end_program();
 	}
 }

@@ -45,7 +45,7 @@ static void expect(Gantry__DomainSpec *have, Gantry__DomainSpec *want, const cha
 	char all[400] = "", name[80];
 
 	for (int i = 0; i < 20; i++) {
-		struct domain_diff diff = domain_diff(have, want);
+		struct domain_diff diff = domain_diff_find_first(have, want);
 		if (diff.op == DIFF_NONE || diff.op == DIFF_METADATA)
 			break;
 		strcat(strcat(all, domain_diff_to_string(have, want, &diff, name, sizeof(name))), "; ");
@@ -56,13 +56,13 @@ static void expect(Gantry__DomainSpec *have, Gantry__DomainSpec *want, const cha
 	gantry__domain_spec__free_unpacked(want, NULL);
 }
 
-static void test_diff_separates_no_change_from_metadata_change(void **state)
+static void test_domain_diff_treats_rename_as_metadata_only_change(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
-	assert_int_equal(domain_diff(have, want).op, DIFF_NONE);
+	assert_int_equal(domain_diff_find_first(have, want).op, DIFF_NONE);
 	pb_set_string(&want->name, "web2");
-	assert_int_equal(domain_diff(have, want).op, DIFF_METADATA);
+	assert_int_equal(domain_diff_find_first(have, want).op, DIFF_METADATA);
 	expect(have, want, "");
 }
 
@@ -75,12 +75,12 @@ static void test_ip_address_change_does_not_replug_nic(void **state)
 	add_nic(want, "aa", 0);
 	pb_set_string(&want->nics[0]->ip, "10.0.0.5");
 	want->nics[0]->rate_bytes_per_interval = want->nics[0]->rate_interval_us = 50000;
-	assert_int_equal(domain_diff(have, want).op, DIFF_METADATA);
+	assert_int_equal(domain_diff_find_first(have, want).op, DIFF_METADATA);
 	pb_set_string(&want->nics[0]->bridge, "br1");
 	expect(have, want, "detach NIC aa; attach NIC aa; ");
 }
 
-static void test_diff_lists_disk_and_cdrom_changes(void **state)
+static void test_domain_diff_lists_disk_and_cdrom_changes(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -94,7 +94,7 @@ static void test_diff_lists_disk_and_cdrom_changes(void **state)
 	       "detach disk xvda; detach disk xvdb; change the medium in hdc; attach disk xvda; attach disk xvdc; ");
 }
 
-static void test_diff_lists_nic_memory_and_vcpu_changes(void **state)
+static void test_domain_diff_lists_nic_memory_and_vcpu_changes(void **state)
 {
 	Gantry__DomainSpec *have = spec_new(), *want = spec_new();
 
@@ -117,7 +117,7 @@ static void test_detach_keeps_numbers_of_other_devices(void **state)
 	add_nic(have, "aa", 0);
 	add_nic(have, "bb", 0);
 	add_nic(want, "bb", 2);
-	struct domain_diff diff = domain_diff(have, want);
+	struct domain_diff diff = domain_diff_find_first(have, want);
 	domain_diff_apply(have, want, &diff);
 	assert_int_equal(have->n_nics, 1);
 	assert_int_equal(have->nics[0]->number, 2);
@@ -127,10 +127,10 @@ static void test_detach_keeps_numbers_of_other_devices(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_diff_separates_no_change_from_metadata_change),
+		cmocka_unit_test(test_domain_diff_treats_rename_as_metadata_only_change),
 		cmocka_unit_test(test_ip_address_change_does_not_replug_nic),
-		cmocka_unit_test(test_diff_lists_disk_and_cdrom_changes),
-		cmocka_unit_test(test_diff_lists_nic_memory_and_vcpu_changes),
+		cmocka_unit_test(test_domain_diff_lists_disk_and_cdrom_changes),
+		cmocka_unit_test(test_domain_diff_lists_nic_memory_and_vcpu_changes),
 		cmocka_unit_test(test_detach_keeps_numbers_of_other_devices),
 	};
 

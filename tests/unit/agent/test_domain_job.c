@@ -29,7 +29,7 @@ static struct job_requests requests_of(unsigned kinds)
 	return (struct job_requests){&goal, kinds & BIT(JOB_MIGRATION) ? &migration : NULL};
 }
 
-static void test_only_a_live_restore_shares_the_slot(void **state)
+static void test_domain_jobs_are_mutually_exclusive_except_live_restore(void **state)
 {
 	for (enum job_kind active = JOB_MIGRATION; active < JOB_KINDS; active++) {
 		struct job_slot slot = {0};
@@ -38,40 +38,41 @@ static void test_only_a_live_restore_shares_the_slot(void **state)
 		for (enum job_kind job = JOB_MIGRATION; job <= JOB_REPLICATION; job++) {
 			bool shares = active == JOB_LIVE_RESTORE && (job == JOB_CHANGE || job == JOB_VOLUME_MOVE);
 
-			assert_int_equal(job_find_blocker(&slot, no_requests, job), shares ? JOB_NONE : active);
+			assert_int_equal(job_find_blocking_job(&slot, no_requests, job), shares ? JOB_NONE : active);
 		}
 	}
 }
 
-static void test_exactly_one_of_any_set_of_requests_may_begin(void **state)
+static void test_exactly_one_of_several_requested_domain_jobs_may_start(void **state)
 {
 	for (unsigned kinds = 0; kinds < BIT(JOB_KINDS); kinds++) {
 		struct job_requests requests = requests_of(kinds);
 		unsigned requested = 0, admitted = 0;
 
 		for (enum job_kind job = JOB_MIGRATION; job < JOB_KINDS; job++) {
-			bool may_begin = job_find_blocker(&free_slot, requests, job) == JOB_NONE;
+			bool may_begin = job_find_blocking_job(&free_slot, requests, job) == JOB_NONE;
 
-			requested += job_kind_is_task_requested(requests, job);
-			admitted += job_kind_is_task_requested(requests, job) && may_begin;
+			requested += job_kind_has_pending_request(requests, job);
+			admitted += job_kind_has_pending_request(requests, job) && may_begin;
 			assert_false(may_begin && job_is_preempted(requests, job));
 		}
 		assert_int_equal(admitted, requested > 0);
 	}
 }
 
-static void test_a_change_without_a_task_waits_for_a_requested_volume_move(void **state)
+static void test_domain_config_change_waits_for_requested_volume_move(void **state)
 {
-	assert_int_equal(job_find_blocker(&free_slot, requests_of(BIT(JOB_VOLUME_MOVE)), JOB_CHANGE), JOB_VOLUME_MOVE);
+	assert_int_equal(job_find_blocking_job(&free_slot, requests_of(BIT(JOB_VOLUME_MOVE)), JOB_CHANGE),
+			 JOB_VOLUME_MOVE);
 }
 
 static void test_replication_yields_to_a_snapshot_but_not_to_a_queued_backup(void **state)
 {
 	assert_true(job_is_preempted(requests_of(BIT(JOB_SNAPSHOT)), JOB_REPLICATION));
-	assert_int_equal(job_find_blocker(&free_slot, requests_of(BIT(JOB_BACKUP)), JOB_REPLICATION), JOB_NONE);
+	assert_int_equal(job_find_blocking_job(&free_slot, requests_of(BIT(JOB_BACKUP)), JOB_REPLICATION), JOB_NONE);
 }
 
-static void test_a_job_waits_for_what_it_needs(void **state)
+static void test_domain_job_waits_for_leases_disks_and_pending_operations(void **state)
 {
 	struct domain_life life = {.goal = requests_of(0).goal, .actual = ACTUAL_PAUSED};
 
@@ -88,22 +89,22 @@ static void test_a_job_waits_for_what_it_needs(void **state)
 	assert_false(domain_life_is_ready_for_job(&life, JOB_CHANGE, true, false));
 }
 
-static void test_an_adopted_domain_admits_no_job_before_its_cleanup(void **state)
+static void test_domain_jobs_wait_for_cleanup_after_agent_restart(void **state)
 {
 	struct domain_life life = {0};
 
-	domain_life_adopt(&life, RECORD_RUNNING, true);
-	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_MIGRATION), JOB_CLEANUP);
+	domain_life_adopt_running_qemu(&life, RECORD_RUNNING, true);
+	assert_int_equal(job_find_blocking_job(&life.run.jobs, no_requests, JOB_MIGRATION), JOB_CLEANUP);
 }
 
-static void test_an_aborted_migration_passes_the_slot_to_the_cleanup(void **state)
+static void test_domain_jobs_wait_for_cleanup_after_aborted_migration(void **state)
 {
 	struct domain_life life = {.actual = ACTUAL_RUNNING};
 
-	domain_life_step(&life, &(struct life_event){.kind = LIFE_LEAVES, .task_id = 7});
-	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_MIGRATION);
-	domain_life_step(&life, &(struct life_event){.kind = LIFE_UNDONE});
-	assert_int_equal(job_find_blocker(&life.run.jobs, no_requests, JOB_BACKUP), JOB_CLEANUP);
+	domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_OUTGOING_BEGINS, .task_id = 7});
+	assert_int_equal(job_find_blocking_job(&life.run.jobs, no_requests, JOB_BACKUP), JOB_MIGRATION);
+	domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_ROLLED_BACK});
+	assert_int_equal(job_find_blocking_job(&life.run.jobs, no_requests, JOB_BACKUP), JOB_CLEANUP);
 }
 
 static void assert_has_table(const char *path)
@@ -128,7 +129,7 @@ static void assert_has_table(const char *path)
 	}
 }
 
-static void test_the_documented_tables_match_the_code(void **state)
+static void test_documented_job_concurrency_tables_match_code(void **state)
 {
 	assert_has_table(DOCS "/admin/concurrent-operations.md");
 	assert_has_table(DOCS "/internals/agent.md");
@@ -137,14 +138,14 @@ static void test_the_documented_tables_match_the_code(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_only_a_live_restore_shares_the_slot),
-		cmocka_unit_test(test_exactly_one_of_any_set_of_requests_may_begin),
-		cmocka_unit_test(test_a_change_without_a_task_waits_for_a_requested_volume_move),
+		cmocka_unit_test(test_domain_jobs_are_mutually_exclusive_except_live_restore),
+		cmocka_unit_test(test_exactly_one_of_several_requested_domain_jobs_may_start),
+		cmocka_unit_test(test_domain_config_change_waits_for_requested_volume_move),
 		cmocka_unit_test(test_replication_yields_to_a_snapshot_but_not_to_a_queued_backup),
-		cmocka_unit_test(test_a_job_waits_for_what_it_needs),
-		cmocka_unit_test(test_an_adopted_domain_admits_no_job_before_its_cleanup),
-		cmocka_unit_test(test_an_aborted_migration_passes_the_slot_to_the_cleanup),
-		cmocka_unit_test(test_the_documented_tables_match_the_code),
+		cmocka_unit_test(test_domain_job_waits_for_leases_disks_and_pending_operations),
+		cmocka_unit_test(test_domain_jobs_wait_for_cleanup_after_agent_restart),
+		cmocka_unit_test(test_domain_jobs_wait_for_cleanup_after_aborted_migration),
+		cmocka_unit_test(test_documented_job_concurrency_tables_match_code),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -56,19 +56,19 @@ static struct life_todo pass(void)
 
 static struct life_todo on(enum life_event_kind kind, int rc)
 {
-	return domain_life_step(&life, &(struct life_event){.kind = kind,
-							    .rc = rc,
-							    .text = rc < 0 ? "no luck" : "",
-							    .now_ms = host.now_ms,
-							    .qmp_connected = host.qmp_connected,
-							    .generation = 3,
-							    .task_id = 7});
+	return domain_life_handle_event(&life, &(struct life_event){.kind = kind,
+								    .rc = rc,
+								    .text = rc < 0 ? "no luck" : "",
+								    .now_ms = host.now_ms,
+								    .qmp_connected = host.qmp_connected,
+								    .generation = 3,
+								    .task_id = 7});
 }
 
 static void start(void)
 {
 	DOES(pass(), DO_CHECK);
-	DOES(on(LIFE_CHECKED, 0), DO_TAKE_LEASES);
+	DOES(on(LIFE_CHECKED, 0), DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_LAUNCH);
 	DOES(on(LIFE_LAUNCHED, 0));
 	DOES(on(LIFE_READY, 0), DO_PREPARE, DO_CONT);
@@ -115,7 +115,7 @@ static void test_qemu_that_does_not_quit_is_killed(void **state)
 static void test_unkillable_qemu_is_reported(void **state)
 {
 	start();
-	domain_life_step(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "fenced"});
+	domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "fenced"});
 	for (int i = 0; i < 3; i++) {
 		on(LIFE_REAP, 0);
 		host.now_ms += 5000;
@@ -147,7 +147,7 @@ static void test_transient_start_failure_is_retried(void **state)
 static void test_aborted_start_releases_leases(void **state)
 {
 	DOES(pass(), DO_CHECK);
-	DOES(on(LIFE_CHECKED, 0), DO_TAKE_LEASES);
+	DOES(on(LIFE_CHECKED, 0), DO_ACQUIRE_LEASES);
 	life.pending = 1;
 	life.goal = NULL;
 	DOES(pass());
@@ -161,7 +161,7 @@ static void test_aborted_start_releases_leases(void **state)
 static void leaves(void)
 {
 	start();
-	DOES(on(LIFE_LEAVES, 0), DO_RECORD);
+	DOES(on(LIFE_OUTGOING_BEGINS, 0), DO_RECORD);
 	assert_int_equal(life.actual, ACTUAL_OUTGOING);
 	host.migration = &migration;
 }
@@ -193,13 +193,13 @@ static void test_aborted_migration_reacquires_leases_before_resuming(void **stat
 	DOES(on(LIFE_HANDS_OVER, 0));
 	DOES(pass());
 	host.migration = NULL;
-	DOES(pass(), DO_TAKE_LEASES_BACK);
+	DOES(pass(), DO_RECLAIM_LEASES);
 	DOES(on(LIFE_LEASED, -ETIMEDOUT));
 	DOES(pass());
 	host.now_ms += 1000;
-	DOES(pass(), DO_TAKE_LEASES_BACK);
+	DOES(pass(), DO_RECLAIM_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_UNDO_MIGRATION);
-	DOES(on(LIFE_UNDONE, 0), DO_RECORD, DO_QUERY_STATUS);
+	DOES(on(LIFE_ROLLED_BACK, 0), DO_RECORD, DO_QUERY_STATUS);
 	assert_int_equal(life.actual, ACTUAL_PAUSED);
 	DOES(pass(), DO_CONT);
 }
@@ -218,11 +218,11 @@ static void test_migration_destination_runs_only_after_commit(void **state)
 	DOES(pass());
 	life.goal = &goal;
 	task.committed = true;
-	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, -ENOSPC)); /* a full pool is waited for */
 	assert_int_equal(life.actual, ACTUAL_COMPLETE);
 	host.now_ms += 100000;
-	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_CONT);
 	DOES(on(LIFE_RUNS, 0), DO_REPORT_ACTIVATED, DO_RECORD, DO_ARRIVED);
 	assert_int_equal(life.actual, ACTUAL_RUNNING);
@@ -240,25 +240,25 @@ static void test_paused_guest_activates_disks_on_destination(void **state)
 	life.actual = ACTUAL_INCOMING;
 	DOES(on(LIFE_INCOMING_COMPLETE, 0), DO_RECORD);
 	task.committed = true;
-	DOES(pass(), DO_REPORT_ACTIVATING, DO_TAKE_LEASES);
+	DOES(pass(), DO_REPORT_ACTIVATING, DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, 0), DO_PREPARE, DO_REPORT_ACTIVATED, DO_RECORD, DO_ARRIVED);
 	assert_int_equal(life.actual, ACTUAL_PAUSED);
 	assert_true(life.run.disks_away);
-	DOES(pass(), DO_TAKE_DISKS);
-	DOES(on(LIFE_DISKS_TAKEN, -EIO));
+	DOES(pass(), DO_ACTIVATE_DISKS);
+	DOES(on(LIFE_DISKS_ACTIVATED, -EIO));
 	assert_string_equal(life.error, "no luck");
 	DOES(pass()); /* not at once */
 	host.now_ms += 5000;
-	DOES(pass(), DO_TAKE_DISKS);
-	DOES(on(LIFE_DISKS_TAKEN, 0));
+	DOES(pass(), DO_ACTIVATE_DISKS);
+	DOES(on(LIFE_DISKS_ACTIVATED, 0));
 	assert_false(life.run.disks_away);
 	assert_null(life.error);
 	DOES(pass());
 	/* Its memory goes into an image, and the disks with it. */
 	DOES(on(LIFE_SAVES, 0));
 	DOES(on(LIFE_SAVE_OVER, 0));
-	DOES(pass(), DO_TAKE_DISKS);
-	DOES(on(LIFE_DISKS_TAKEN, 0));
+	DOES(pass(), DO_ACTIVATE_DISKS);
+	DOES(on(LIFE_DISKS_ACTIVATED, 0));
 	assert_true(life.run.memory_sent);
 	goal.goal = GOAL(RUNNING);
 	DOES(pass(), DO_CONT);
@@ -282,24 +282,26 @@ static void test_adopted_domain_state_follows_qemu_run_state(void **state)
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
 		setup(state);
 		life.generation = 3;
-		domain_life_adopt(&life, rows[i].stage, true);
+		domain_life_adopt_running_qemu(&life, rows[i].stage, true);
 		DOES(on(LIFE_READY, 0), DO_QUERY_ADOPTED);
-		domain_life_step(&life, &(struct life_event){.kind = LIFE_FOUND, .runs = rows[i].runs});
+		domain_life_handle_event(&life,
+					 &(struct life_event){.kind = LIFE_ADOPTED_STATUS, .runs = rows[i].runs});
 		assert_int_equal(life.actual, rows[i].then);
 	}
 	setup(state);
 	life.generation = 3;
-	domain_life_adopt(&life, RECORD_RUNNING, true);
-	domain_life_step(&life, &(struct life_event){.kind = LIFE_FOUND, .runs = true});
-	DOES(pass(), DO_TAKE_LEASES);
+	domain_life_adopt_running_qemu(&life, RECORD_RUNNING, true);
+	domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_ADOPTED_STATUS, .runs = true});
+	DOES(pass(), DO_ACQUIRE_LEASES);
 	DOES(on(LIFE_LEASED, -ESTALE), DO_KILL);
 }
 
-static void test_late_lifecycle_events_are_ignored(void **state)
+static void test_stopping_domain_ignores_late_lifecycle_events(void **state)
 {
 	start();
-	DOES(domain_life_step(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "x"}), DO_KILL);
-	for (enum life_event_kind kind = LIFE_CHECKED; kind <= LIFE_FOUND; kind++)
+	DOES(domain_life_handle_event(&life, &(struct life_event){.kind = LIFE_END, .end = END_CRASHED, .text = "x"}),
+	     DO_KILL);
+	for (enum life_event_kind kind = LIFE_CHECKED; kind <= LIFE_ADOPTED_STATUS; kind++)
 		if (kind != LIFE_RELEASED) {
 			DOES(on(kind, 0));
 			DOES(on(kind, -EIO));
@@ -320,7 +322,7 @@ int main(void)
 		cmocka_unit_test_setup(test_migration_destination_runs_only_after_commit, setup),
 		cmocka_unit_test_setup(test_paused_guest_activates_disks_on_destination, setup),
 		cmocka_unit_test_setup(test_adopted_domain_state_follows_qemu_run_state, setup),
-		cmocka_unit_test_setup(test_late_lifecycle_events_are_ignored, setup),
+		cmocka_unit_test_setup(test_stopping_domain_ignores_late_lifecycle_events, setup),
 	};
 	int rc = cmocka_run_group_tests(tests, NULL, NULL);
 

@@ -24,7 +24,7 @@ static uint64_t silence(struct guest_watch *w, uint64_t from_ms, uint64_t for_ms
 	return 0;
 }
 
-static void test_guest_agent_silence_after_reply_means_hang(void **state)
+static void test_guest_counts_as_hung_only_if_its_agent_replied_before_going_silent(void **state)
 {
 	struct guest_watch w = {0};
 
@@ -94,7 +94,7 @@ static void test_guest_ping_interval_follows_hang_timeout(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_guest_agent_silence_after_reply_means_hang),
+		cmocka_unit_test(test_guest_counts_as_hung_only_if_its_agent_replied_before_going_silent),
 		cmocka_unit_test(test_responding_guest_is_never_considered_hung),
 		cmocka_unit_test(test_paused_time_does_not_count_toward_guest_hang),
 		cmocka_unit_test(test_host_agent_stall_does_not_count_toward_guest_hang),

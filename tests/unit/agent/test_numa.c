@@ -76,7 +76,7 @@ static void test_numa_placement_uses_fewest_nodes(void **state)
 	}
 }
 
-static void test_vcpu_outside_soft_affinity_is_moved_back(void **state)
+static void test_soft_affinity_narrows_cpu_mask_only_for_vcpu_outside_it(void **state)
 {
 	struct cpu_mask hard = cpus("0-5"), soft = cpus("4-7"), away = cpus("8"), got = cpus("9");
 
@@ -174,7 +174,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_numa_placement_uses_fewest_nodes),
-		cmocka_unit_test(test_vcpu_outside_soft_affinity_is_moved_back),
+		cmocka_unit_test(test_soft_affinity_narrows_cpu_mask_only_for_vcpu_outside_it),
 		cmocka_unit_test(test_numa_nodes_are_read_from_sysfs),
 		cmocka_unit_test(test_memory_is_allocated_from_preferred_numa_node),
 	};

@@ -48,7 +48,7 @@ static struct reconcile_decision decide(const struct scene *s)
 	migration.task = &task;
 	migration.source_generation = 7;
 	migration.incoming = s->migration == M_DEST || s->migration == M_DEST_COMMITTED;
-	return reconcile_domain(&(struct reconcile_input){
+	return reconcile_choose_domain_op(&(struct reconcile_input){
 		.goal = s->goal == G_NONE ? NULL : &goal,
 		.migration = s->migration == M_NONE ? NULL : &migration,
 		.actual = s->actual,

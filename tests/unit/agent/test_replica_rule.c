@@ -37,7 +37,7 @@ static void set_committed_state(Gantry__SecondaryState state, uint64_t index)
 
 static void expect(int order, bool wants_change, Gantry__SecondaryState state)
 {
-	struct replica_step step = replica_decide_step(&volume, "hostA", &reported, now_ms, &memory);
+	struct replica_step step = replica_choose_next_action(&volume, "hostA", &reported, now_ms, &memory);
 
 	assert_int_equal(step.order, order);
 	assert_int_equal(step.requests, wants_change);
@@ -48,16 +48,16 @@ static void expect(int order, bool wants_change, Gantry__SecondaryState state)
 #define OLD GANTRY__SECONDARY_STATE__SECONDARY_STATE_OLD
 #define CURRENT GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT
 
-static void test_degraded_writes_wait_for_cluster_approval(void **state)
+static void test_writes_wait_until_cluster_marks_unreachable_replica_stale(void **state)
 {
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
 	expect(REPLICA_NOTHING, true, OLD);
 	expect(REPLICA_NOTHING, true, OLD);
 	set_committed_state(OLD, 11);
-	expect(REPLICA_GO_ALONE, false, 0);
+	expect(REPLICA_GO_STANDALONE, false, 0);
 }
 
-static void test_stale_approval_does_not_cover_new_replica_loss(void **state)
+static void test_each_replica_loss_needs_new_cluster_approval_for_degraded_writes(void **state)
 {
 	/* A request CURRENT may be on its way. */
 	set_committed_state(OLD, 10);
@@ -66,7 +66,7 @@ static void test_stale_approval_does_not_cover_new_replica_loss(void **state)
 	set_committed_state(CURRENT, 11);
 	expect(REPLICA_NOTHING, true, OLD);
 	set_committed_state(OLD, 12);
-	expect(REPLICA_GO_ALONE, false, 0);
+	expect(REPLICA_GO_STANDALONE, false, 0);
 	reported.round = 2;
 	expect(REPLICA_NOTHING, true, OLD);
 }
@@ -82,7 +82,7 @@ static void test_replica_becomes_current_after_resync(void **state)
 	expect(REPLICA_CONNECT, false, 0);
 }
 
-static void test_start_waits_for_current_peer_replica(void **state)
+static void test_starting_primary_connects_to_up_to_date_replica_before_writing(void **state)
 {
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	expect(REPLICA_CONNECT, false, 0);
@@ -97,11 +97,11 @@ static void test_secondary_host_serves_its_replica(void **state)
 	expect(REPLICA_SERVE, false, 0);
 }
 
-static void test_missing_replica_is_not_waited_for(void **state)
+static void test_primary_writes_without_waiting_if_volume_has_no_replica_yet(void **state)
 {
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	volume.replica = NULL;
-	expect(REPLICA_GO_ALONE, false, 0);
+	expect(REPLICA_GO_STANDALONE, false, 0);
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_ALONE;
 	expect(REPLICA_NOTHING, false, 0);
 
@@ -109,19 +109,19 @@ static void test_missing_replica_is_not_waited_for(void **state)
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_NEW;
 	volume.replica = &replica;
 	set_committed_state(GANTRY__SECONDARY_STATE__SECONDARY_STATE_NEW, 11);
-	expect(REPLICA_GO_ALONE, false, 0);
+	expect(REPLICA_GO_STANDALONE, false, 0);
 	volume.unwritten = true;
 	expect(REPLICA_NOTHING, true, OLD);
 }
 
-static void test_guest_does_not_wait_for_replica_comparison(void **state)
+static void test_guest_writes_do_not_wait_for_replica_resync(void **state)
 {
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_CATCHING_UP;
 	expect(REPLICA_CONNECT, false, 0);
 	reported.needs_old = true;
 	expect(REPLICA_NOTHING, true, OLD);
 	set_committed_state(OLD, 11);
-	expect(REPLICA_GO_ALONE, false, 0);
+	expect(REPLICA_GO_STANDALONE, false, 0);
 }
 
 static void test_migration_waits_for_resync_while_it_progresses(void **state)
@@ -137,13 +137,13 @@ static void test_migration_waits_for_resync_while_it_progresses(void **state)
 	reported.round++;
 	now_ms++;
 	expect(REPLICA_NOTHING, true, OLD);
-	assert_true(replica_decide_step(&volume, "hostA", &reported, now_ms, &memory).stuck);
+	assert_true(replica_choose_next_action(&volume, "hostA", &reported, now_ms, &memory).stuck);
 	replica.awaited = false;
 	expect(REPLICA_CONNECT, false, 0);
 }
 
 /* Otherwise each start and each migration would leave the volume with one current replica for a moment. */
-static void test_secondary_gets_grace_period_after_domain_start_or_migration(void **state)
+static void test_replica_gets_time_to_connect_after_domain_start_or_migration(void **state)
 {
 	replica.generation = 2;
 	reported.state = GANTRY__REPLICA_STATE__REPLICA_STATE_LOST;
@@ -155,15 +155,15 @@ static void test_secondary_gets_grace_period_after_domain_start_or_migration(voi
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(test_degraded_writes_wait_for_cluster_approval, set_up),
-		cmocka_unit_test_setup(test_stale_approval_does_not_cover_new_replica_loss, set_up),
+		cmocka_unit_test_setup(test_writes_wait_until_cluster_marks_unreachable_replica_stale, set_up),
+		cmocka_unit_test_setup(test_each_replica_loss_needs_new_cluster_approval_for_degraded_writes, set_up),
 		cmocka_unit_test_setup(test_replica_becomes_current_after_resync, set_up),
-		cmocka_unit_test_setup(test_start_waits_for_current_peer_replica, set_up),
+		cmocka_unit_test_setup(test_starting_primary_connects_to_up_to_date_replica_before_writing, set_up),
 		cmocka_unit_test_setup(test_secondary_host_serves_its_replica, set_up),
-		cmocka_unit_test_setup(test_missing_replica_is_not_waited_for, set_up),
-		cmocka_unit_test_setup(test_guest_does_not_wait_for_replica_comparison, set_up),
+		cmocka_unit_test_setup(test_primary_writes_without_waiting_if_volume_has_no_replica_yet, set_up),
+		cmocka_unit_test_setup(test_guest_writes_do_not_wait_for_replica_resync, set_up),
 		cmocka_unit_test_setup(test_migration_waits_for_resync_while_it_progresses, set_up),
-		cmocka_unit_test_setup(test_secondary_gets_grace_period_after_domain_start_or_migration, set_up),
+		cmocka_unit_test_setup(test_replica_gets_time_to_connect_after_domain_start_or_migration, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -268,7 +268,7 @@ static void test_uefi_variable_store_is_deleted_with_domain(void **state)
 	fixture_ok(&f, "{'domain_report': {'uuid': '00000000-0000-4000-8000-000000000007', 'host': 'hostB', "
 		       "'generation': 1}}");
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'efi1'}}");
-	Gantry__AgentGoals *goals = model_goals(&f.m, "hostB", 1, f.index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f.m, "hostB", 1, f.index);
 	assert_int_equal(goals->n_images_to_remove, 1);
 	assert_string_equal(goals->images_to_remove[0]->place, store);
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -330,7 +330,7 @@ static void test_volume_is_not_writable_while_being_cloned(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'here', 'type': 'dir', 'target': '/srv/vm'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'here', 'type': 'dir', 'target': '/srv/vm'}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'here', 'name': 'web1', 'format': 'qcow2', 'size_bytes': "
 		       "1048576, 'host': 'hostB'}}}");
 	fixture_refused(
@@ -372,8 +372,9 @@ static void test_cross_pool_volume_clone_runs_on_host_with_access(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'here', 'type': 'dir', 'target': '/srv/vm'}}}");
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'all', 'type': 'dir', 'target': '/mnt/vm', 'shared': true}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'here', 'type': 'dir', 'target': '/srv/vm'}}}");
+	fixture_ok(&f,
+		   "{'pool_create': {'pool': {'name': 'all', 'type': 'dir', 'target': '/mnt/vm', 'shared': true}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'here', 'name': 'web1', 'format': 'raw', 'size_bytes': "
 		       "1048576, 'host': 'hostB'}}}");
 	fixture_ok(&f,
@@ -398,7 +399,7 @@ static void test_cross_pool_volume_clone_runs_on_host_with_access(void **state)
 	assert_int_equal(copy->state, GANTRY__VOLUME_STATE__VOLUME_STATE_DELETING);
 	assert_string_equal(copy->host, "hostA");
 	assert_int_equal(model_task(&f.m, 2)->state, GANTRY__TASK_STATE__TASK_STATE_FAILED);
-	reason_fill_text(model_task(&f.m, 2));
+	reason_render_into_object(model_task(&f.m, 2));
 	assert_non_null(strstr(model_task(&f.m, 2)->reason, "while copying volume 'here/web1'"));
 	fixture_end(&f);
 }

@@ -11,9 +11,9 @@ static void test_self_fence_timer_runs_from_agent_start(void **state)
 	struct selffence sf;
 
 	selffence_init(&sf, 1000);
-	assert_false(selffence_tick(&sf, 1000));
-	assert_false(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS - 1));
-	assert_true(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS));
+	assert_false(selffence_check_quorum_timeout(&sf, 1000));
+	assert_false(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS - 1));
+	assert_true(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS));
 	assert_false(sf.ever_quorate);
 }
 
@@ -23,16 +23,16 @@ static void test_heartbeat_defers_and_lifts_self_fence(void **state)
 
 	selffence_init(&sf, 0);
 	for (uint64_t t = 0; t <= 3 * SELFFENCE_KILL_MS; t += SELFFENCE_HEARTBEAT_MS) {
-		selffence_heartbeat(&sf, true, t);
-		assert_false(selffence_tick(&sf, t));
+		selffence_on_quorum_heartbeat(&sf, true, t);
+		assert_false(selffence_check_quorum_timeout(&sf, t));
 	}
 	assert_true(sf.ever_quorate);
 	uint64_t last = sf.last_quorate_ms;
-	assert_true(selffence_tick(&sf, last + SELFFENCE_KILL_MS));
+	assert_true(selffence_check_quorum_timeout(&sf, last + SELFFENCE_KILL_MS));
 	/* stays fenced until quorum is back, whatever the clock says */
-	assert_true(selffence_tick(&sf, last + SELFFENCE_KILL_MS + 1));
-	selffence_heartbeat(&sf, true, last + SELFFENCE_KILL_MS + 2);
-	assert_false(selffence_tick(&sf, last + SELFFENCE_KILL_MS + 2));
+	assert_true(selffence_check_quorum_timeout(&sf, last + SELFFENCE_KILL_MS + 1));
+	selffence_on_quorum_heartbeat(&sf, true, last + SELFFENCE_KILL_MS + 2);
+	assert_false(selffence_check_quorum_timeout(&sf, last + SELFFENCE_KILL_MS + 2));
 }
 
 static void test_heartbeat_without_quorum_does_not_defer_self_fence(void **state)
@@ -41,13 +41,13 @@ static void test_heartbeat_without_quorum_does_not_defer_self_fence(void **state
 
 	selffence_init(&sf, 0);
 	for (uint64_t t = 0; t < SELFFENCE_KILL_MS; t += SELFFENCE_HEARTBEAT_MS) {
-		selffence_heartbeat(&sf, false, t);
-		assert_false(selffence_tick(&sf, t));
+		selffence_on_quorum_heartbeat(&sf, false, t);
+		assert_false(selffence_check_quorum_timeout(&sf, t));
 	}
-	selffence_heartbeat(&sf, false, SELFFENCE_KILL_MS);
-	assert_true(selffence_tick(&sf, SELFFENCE_KILL_MS));
-	selffence_heartbeat(&sf, false, SELFFENCE_KILL_MS + 1);
-	assert_true(selffence_tick(&sf, SELFFENCE_KILL_MS + 1));
+	selffence_on_quorum_heartbeat(&sf, false, SELFFENCE_KILL_MS);
+	assert_true(selffence_check_quorum_timeout(&sf, SELFFENCE_KILL_MS));
+	selffence_on_quorum_heartbeat(&sf, false, SELFFENCE_KILL_MS + 1);
+	assert_true(selffence_check_quorum_timeout(&sf, SELFFENCE_KILL_MS + 1));
 }
 
 static void test_self_fence_tolerates_clock_going_backwards(void **state)
@@ -55,11 +55,11 @@ static void test_self_fence_tolerates_clock_going_backwards(void **state)
 	struct selffence sf;
 
 	selffence_init(&sf, 50000);
-	selffence_heartbeat(&sf, true, 60000);
-	assert_false(selffence_tick(&sf, 10));
-	selffence_heartbeat(&sf, true, 20);
+	selffence_on_quorum_heartbeat(&sf, true, 60000);
+	assert_false(selffence_check_quorum_timeout(&sf, 10));
+	selffence_on_quorum_heartbeat(&sf, true, 20);
 	assert_int_equal(sf.last_quorate_ms, 60000);
-	assert_true(selffence_tick(&sf, 60000 + SELFFENCE_KILL_MS));
+	assert_true(selffence_check_quorum_timeout(&sf, 60000 + SELFFENCE_KILL_MS));
 }
 
 static void test_self_fence_timer_pauses_while_clusterd_is_down(void **state)
@@ -67,41 +67,41 @@ static void test_self_fence_timer_pauses_while_clusterd_is_down(void **state)
 	struct selffence sf;
 
 	selffence_init(&sf, 0);
-	selffence_heartbeat(&sf, true, 1000);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
 	selffence_set_clusterd_present(&sf, false, 2000);
 	selffence_set_clusterd_present(&sf, false, 3000);
-	assert_false(selffence_tick(&sf, 10 * SELFFENCE_KILL_MS));
+	assert_false(selffence_check_quorum_timeout(&sf, 10 * SELFFENCE_KILL_MS));
 	/* it is back and says "no quorum": what was left of the time before it went is left now */
 	selffence_set_clusterd_present(&sf, true, 10 * SELFFENCE_KILL_MS);
-	selffence_heartbeat(&sf, false, 10 * SELFFENCE_KILL_MS);
-	assert_false(selffence_tick(&sf, 11 * SELFFENCE_KILL_MS - 1001));
-	assert_true(selffence_tick(&sf, 11 * SELFFENCE_KILL_MS - 1000));
+	selffence_on_quorum_heartbeat(&sf, false, 10 * SELFFENCE_KILL_MS);
+	assert_false(selffence_check_quorum_timeout(&sf, 11 * SELFFENCE_KILL_MS - 1001));
+	assert_true(selffence_check_quorum_timeout(&sf, 11 * SELFFENCE_KILL_MS - 1000));
 	/* what is fenced stays so when clusterd goes */
 	selffence_set_clusterd_present(&sf, false, 12 * SELFFENCE_KILL_MS);
-	assert_true(selffence_tick(&sf, 12 * SELFFENCE_KILL_MS));
+	assert_true(selffence_check_quorum_timeout(&sf, 12 * SELFFENCE_KILL_MS));
 }
 
-static void test_strict_self_fence_timer_runs_while_clusterd_is_down(void **state)
+static void test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down(void **state)
 {
 	struct selffence sf;
 
 	selffence_init(&sf, 0);
 	selffence_set_clusterd_present(&sf, false, 0);
-	selffence_set_strict(&sf);
-	assert_true(selffence_tick(&sf, SELFFENCE_KILL_MS));
+	selffence_set_has_watchdog(&sf);
+	assert_true(selffence_check_quorum_timeout(&sf, SELFFENCE_KILL_MS));
 	selffence_init(&sf, 0);
-	selffence_set_strict(&sf);
+	selffence_set_has_watchdog(&sf);
 	selffence_set_clusterd_present(&sf, false, 0);
 	selffence_set_clusterd_present(&sf, true, 500);
-	selffence_heartbeat(&sf, true, 1000);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
 	selffence_set_clusterd_present(&sf, false, 2000);
-	assert_false(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS - 1));
-	assert_true(selffence_tick(&sf, 1000 + SELFFENCE_KILL_MS));
+	assert_false(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS - 1));
+	assert_true(selffence_check_quorum_timeout(&sf, 1000 + SELFFENCE_KILL_MS));
 	/* a clusterd alone does not lift it, its quorum does */
 	selffence_set_clusterd_present(&sf, true, 2 * SELFFENCE_KILL_MS);
-	assert_true(selffence_tick(&sf, 2 * SELFFENCE_KILL_MS));
-	selffence_heartbeat(&sf, true, 2 * SELFFENCE_KILL_MS);
-	assert_false(selffence_tick(&sf, 2 * SELFFENCE_KILL_MS));
+	assert_true(selffence_check_quorum_timeout(&sf, 2 * SELFFENCE_KILL_MS));
+	selffence_on_quorum_heartbeat(&sf, true, 2 * SELFFENCE_KILL_MS);
+	assert_false(selffence_check_quorum_timeout(&sf, 2 * SELFFENCE_KILL_MS));
 }
 
 /* Step by step as the drawing in selffence.c has it: the host is reset before the others may take time for a
@@ -112,12 +112,12 @@ static void test_worst_case_self_fence_finishes_before_failover(void **state)
 	uint64_t lost = 100000, heard = lost + DEADLINE_HEARD_MS + SELFFENCE_HEARTBEAT_MS, fed = 0, now;
 
 	selffence_init(&sf, 0);
-	selffence_set_strict(&sf);
+	selffence_set_has_watchdog(&sf);
 	for (now = 0; now <= heard; now += 100)
-		selffence_heartbeat(&sf, true, now);
+		selffence_on_quorum_heartbeat(&sf, true, now);
 	selffence_set_clusterd_present(&sf, false, now);
 	for (; now < lost + SELFFENCE_OTHERS_WAIT_MS; now += 100)
-		if (!selffence_tick(&sf, now))
+		if (!selffence_check_quorum_timeout(&sf, now))
 			fed = now;
 	assert_in_range(fed, heard, heard + SELFFENCE_KILL_MS);
 	assert_true(fed + SELFFENCE_WATCHDOG_MS + SELFFENCE_WATCHDOG_LATE_MS < lost + DEADLINE_WATCHDOG_FENCE_MS);
@@ -131,7 +131,7 @@ int main(void)
 		cmocka_unit_test(test_heartbeat_without_quorum_does_not_defer_self_fence),
 		cmocka_unit_test(test_self_fence_tolerates_clock_going_backwards),
 		cmocka_unit_test(test_self_fence_timer_pauses_while_clusterd_is_down),
-		cmocka_unit_test(test_strict_self_fence_timer_runs_while_clusterd_is_down),
+		cmocka_unit_test(test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down),
 		cmocka_unit_test(test_worst_case_self_fence_finishes_before_failover),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

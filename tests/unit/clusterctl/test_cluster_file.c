@@ -37,8 +37,8 @@ static void two_domains(struct fixture *f)
 			i, i);
 		fixture_ok(f, text);
 	}
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
-	fixture_ok(f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
 	fixture_ok(f, "{'label_set': {'host': 'hostA', 'labels': ['rack=r1']}}");
 	fixture_ok(f, "{'fence_set': {'host': 'hostA', 'devices': [{'agent': 'fence_ipmilan', 'level': 1, 'params': "
 		      "[{'key': 'ip', 'value': '10.0.0.1'}, {'key': 'password', 'value': 'pw', 'secret': true}]}]}}");
@@ -79,14 +79,14 @@ static void apply(struct fixture *f, const char *text, const char *want)
 	command.cluster_apply = plan.command;
 	if (fixture_apply(f, &command) != 0)
 		fail_msg("%s", f->result->text);
-	cluster_plan_free(&plan);
+	cluster_plan_free_changeset(&plan);
 	assert_int_equal(read_text(f, text, &plan, &err), 0);
 	_cleanup_free_ char *again = planned_changes(&plan);
 	assert_string_equal(again, "");
 	assert_int_equal(plan.command->n_changes, 0);
 	/* It was exported before, but has nothing to take back. */
 	assert_string_equal(plan.late.text, "");
-	cluster_plan_free(&plan);
+	cluster_plan_free_changeset(&plan);
 }
 
 static void test_cluster_apply_changes_only_listed_objects(void **state)
@@ -136,7 +136,7 @@ static void test_cluster_apply_diffs_firewall_rules_individually(void **state)
 	      "    - out udp/53 to fd00::/8\n  spare:\n",
 	      "added rule set db:  -> for @tier=db\nadded rule of set db:  -> in tcp/5432 from db2 (replication)\n"
 	      "added rule of set db:  -> out udp/53 to fd00::/8\nadded rule set spare:  -> not in use\n");
-	json_t *json = cluster_file_from_model(f.m.state);
+	json_t *json = cluster_file_export_config(f.m.state);
 	_cleanup_free_ char *exported = json_dumps(json, 0);
 	json_decref(json);
 	assert_non_null(strstr(exported, "{\"in tcp/5432 from db2\": \"replication\"}"));
@@ -197,7 +197,7 @@ static void test_cluster_apply_keeps_passwords_or_reads_them_externally(void **s
 /* The exported text, as it is printed. */
 static char *exported(const struct fixture *f)
 {
-	json_t *json = cluster_file_from_model(f->m.state);
+	json_t *json = cluster_file_export_config(f->m.state);
 	char *text = json_dumps(json, JSON_INDENT(1));
 
 	json_decref(json);
@@ -298,7 +298,7 @@ static void test_applying_cluster_export_changes_nothing(void **state)
 	two_domains(&f);
 	assert_int_equal(fixture_set(&f, "balance-never", "db2"), 0);
 	assert_int_equal(fixture_set(&f, "reserve-hosts", "1"), 0);
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}");
 	_cleanup_free_ char *text = exported(&f);
 	assert_null(strstr(text, "\"pw\""));
 	apply(&f, text, "");
@@ -319,8 +319,8 @@ static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 	struct fixture f;
 
 	two_domains(&f);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'off', 'url': 'dir:/srv/off'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'off', 'url': 'dir:/srv/off'}}}");
 	for (size_t i = 0; i < ARRAY_SIZE(changes); i++) {
 		_cleanup_free_ char *text = exported(&f);
 
@@ -328,7 +328,7 @@ static void test_cluster_apply_does_not_revert_concurrent_change(void **state)
 		assert_int_equal(read_text(&f, text, &plan, &err), 0);
 		assert_int_equal(plan.late.status, GANTRY__STATUS__STATUS_CONSTRAINT);
 		assert_non_null(strstr(plan.late.text, "f:3:14: the cluster was changed since this was exported"));
-		cluster_plan_free(&plan);
+		cluster_plan_free_changeset(&plan);
 	}
 	fixture_end(&f);
 }
@@ -391,7 +391,7 @@ static const struct {
 	{"? [a]\n: b\n", "f:1:3: expected a name"},
 };
 
-static void test_errors_name_line_and_column(void **state)
+static void test_cluster_config_file_errors_name_line_and_column(void **state)
 {
 	struct fixture f;
 
@@ -412,7 +412,7 @@ static void test_errors_name_line_and_column(void **state)
 /* ---- the whole state in a file */
 
 /* Asked twice: of a domain that is there, and of one that is not yet. */
-static void test_planning_works_offline_from_saved_state(void **state)
+static void test_placement_is_planned_offline_from_cluster_state_file(void **state)
 {
 	Gantry__CtlPlanRequest request = GANTRY__CTL_PLAN_REQUEST__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
@@ -424,7 +424,8 @@ static void test_planning_works_offline_from_saved_state(void **state)
 	struct fixture f;
 
 	two_domains(&f);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'here', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostC']}}}");
+	fixture_ok(&f,
+		   "{'rule_create': {'rule': {'name': 'here', 'kind': 'hosts', 'who': ['db1'], 'hosts': ['hostC']}}}");
 	saved.model = f.m.state;
 	json_t *json = pbjson_from_message(&saved.base, false);
 	int fd = mkstemp(path);
@@ -433,7 +434,7 @@ static void test_planning_works_offline_from_saved_state(void **state)
 	json_decref(json);
 	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_START;
 	request.name = name;
-	if (cluster_state_run_planner(path, &request, &reported, &err) < 0)
+	if (cluster_state_simulate_placement(path, &request, &reported, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_string_equal(reported->host, "hostC");
 	gantry__ctl_planned__free_unpacked(reported, NULL);
@@ -442,17 +443,17 @@ static void test_planning_works_offline_from_saved_state(void **state)
 	spec.memory_bytes = 1ull << 30;
 	spec.vcpus = 1;
 	request.spec = &spec;
-	if (cluster_state_run_planner(path, &request, &reported, &err) < 0)
+	if (cluster_state_simulate_placement(path, &request, &reported, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_string_equal(reported->host, "hostA");
 	assert_int_equal(reported->n_verdicts, 3);
 	gantry__ctl_planned__free_unpacked(reported, NULL);
 	spec.name = name;
-	assert_true(cluster_state_run_planner(path, &request, &reported, &err) < 0);
+	assert_true(cluster_state_simulate_placement(path, &request, &reported, &err) < 0);
 	assert_non_null(strstr(err.text, "db1"));
 	assert_int_equal(err.status, GANTRY__STATUS__STATUS_EXISTS);
 	assert_int_equal(truncate(path, 0), 0);
-	assert_true(cluster_state_run_planner(path, &request, &reported, &err) < 0);
+	assert_true(cluster_state_simulate_placement(path, &request, &reported, &err) < 0);
 	assert_non_null(strstr(err.text, "not valid JSON"));
 	unlink(path);
 	fixture_end(&f);
@@ -474,7 +475,7 @@ static void expect_in_page(const char *page, const char *key, const char *value)
 		fail_msg("the man page lacks of %s: '%s'", name, with);
 }
 
-static void test_man_page_has_every_key_and_default(void **state)
+static void test_cluster_file_man_page_has_every_key_and_default(void **state)
 {
 	Gantry__ClusterModel nothing = GANTRY__CLUSTER_MODEL__INIT;
 	static const Gantry__Domain domain = GANTRY__DOMAIN__INIT;
@@ -486,10 +487,10 @@ static void test_man_page_has_every_key_and_default(void **state)
 	nothing.n_hosts = 3;
 	page[fread(page, 1, sizeof(page) - 1, f)] = '\0';
 	fclose(f);
-	for (size_t i = 0; cluster_file_key_by_index(i); i++)
-		expect_in_page(page, cluster_file_key_by_index(i), NULL);
+	for (size_t i = 0; cluster_file_nth_schema_key(i); i++)
+		expect_in_page(page, cluster_file_nth_schema_key(i), NULL);
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
-		_cleanup_free_ char *unset = settings_to_string(&nothing, key);
+		_cleanup_free_ char *unset = settings_current_value_string(&nothing, key);
 		expect_in_page(page, settings_key_name(key), unset);
 	}
 	for (size_t i = 0; ha_policy_field_name(i); i++) {
@@ -510,9 +511,9 @@ int main(void)
 		cmocka_unit_test(test_cluster_apply_manages_recovery_objectives_and_repo_sync),
 		cmocka_unit_test(test_applying_cluster_export_changes_nothing),
 		cmocka_unit_test(test_cluster_apply_does_not_revert_concurrent_change),
-		cmocka_unit_test(test_errors_name_line_and_column),
-		cmocka_unit_test(test_planning_works_offline_from_saved_state),
-		cmocka_unit_test(test_man_page_has_every_key_and_default),
+		cmocka_unit_test(test_cluster_config_file_errors_name_line_and_column),
+		cmocka_unit_test(test_placement_is_planned_offline_from_cluster_state_file),
+		cmocka_unit_test(test_cluster_file_man_page_has_every_key_and_default),
 	};
 
 	return cmocka_run_group_tests_name("cluster-file", tests, NULL, NULL);

@@ -182,7 +182,7 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 	assert_int_equal(domain_file_parse(&inv, cfg, NULL, 0, &old), 0);
 	assert_string_equal(old->nics[0]->model, "");
 	assert_int_equal(domain_file_parse(&inv, cfg, NULL, 0, &again), 0);
-	assert_int_equal(domain_finish_spec(again, old, &inv.err), 0);
+	assert_int_equal(domain_complete_and_check_spec(again, old, &inv.err), 0);
 	assert_string_equal(again->nics[0]->model, "e1000e");
 	_cleanup_free_ char *text = xlcfg_write(old);
 	assert_int_equal(xlcfg_parse_existing_domain("old", text, &back, NULL), 0);
@@ -194,7 +194,7 @@ static void test_existing_domain_keeps_its_nic_model(void **state)
 }
 
 /* What a shell makes of the line is the arguments again. */
-static void test_showcmd_is_one_quoted_line(void **state)
+static void test_showcmd_prints_qemu_command_as_one_shell_quoted_line(void **state)
 {
 	_cleanup_free_ char *cfg = temp_path("odd.cfg"), *out = temp_path("out");
 
@@ -251,7 +251,7 @@ int main(void)
 		cmocka_unit_test(test_create_dry_run_prints_json_with_overrides),
 		cmocka_unit_test(test_create_accepts_xl_argument_syntax),
 		cmocka_unit_test(test_existing_domain_keeps_its_nic_model),
-		cmocka_unit_test(test_showcmd_is_one_quoted_line),
+		cmocka_unit_test(test_showcmd_prints_qemu_command_as_one_shell_quoted_line),
 		cmocka_unit_test(test_invalid_create_arguments_are_rejected),
 	};
 

@@ -293,16 +293,16 @@ static void test_failover_plan_summary_counts_outcomes(void **state)
 	assert_int_equal(sum.starts, 1);
 	assert_int_equal(sum.no_capacity, 1);
 	assert_int_equal(sum.down, 1);
-	assert_true(plan_can_start_domains(w->m, plan, one, 1));
+	assert_true(plan_survivors_can_start_domains(w->m, plan, one, 1));
 	plan->quorate = false;
-	assert_false(plan_can_start_domains(w->m, plan, two, 2));
+	assert_false(plan_survivors_can_start_domains(w->m, plan, two, 2));
 	/* Half of four go on once the others are confirmed dead. */
 	add_host(w, 3, "hostD")->node_id = 4;
 	w->m->model->voters[3] = 4;
-	assert_true(plan_can_start_domains(w->m, plan, two, 2));
+	assert_true(plan_survivors_can_start_domains(w->m, plan, two, 2));
 	w->m->model->hosts[2]->state = GANTRY__HOST_STATE__HOST_STATE_DEAD;
-	assert_false(plan_can_start_domains(w->m, plan, two, 2));
-	json_t *json = plan_to_json(w->m, plan, two, 2);
+	assert_false(plan_survivors_can_start_domains(w->m, plan, two, 2));
+	json_t *json = plan_failover_to_json(w->m, plan, two, 2);
 	assert_int_equal(json_integer_value(json_object_get(json, "no_capacity")), 1);
 	assert_string_equal(json_string_value(json_array_get(json_object_get(json, "failed"), 0)), "hostA");
 	assert_true(json_is_false(json_object_get(json, "goes_on")));
@@ -318,7 +318,7 @@ static void expect(struct world *w, const char *want)
 	struct findings found = {0};
 	struct buf got = {0};
 
-	cluster_verify(&in, &found);
+	cluster_verify_health(&in, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		assert_true(strlen(found.list[i].remedy) > 5);
 		buf_printf(&got, "%s %s %s: %s\n",
@@ -326,7 +326,7 @@ static void expect(struct world *w, const char *want)
 			   found.list[i].kind, found.list[i].subject, found.list[i].text);
 	}
 	assert_string_equal(buf_str(&got), want);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	buf_free(&got);
 }
 
@@ -416,8 +416,8 @@ static void test_online_host_missing_from_membership_is_shown_as_awaited(void **
 
 static void assert_seen(struct world *w, const Gantry__Host *h, const char *state, const char *why)
 {
-	_cleanup_free_ char *seen = host_view_state_with_progress(w->m, h),
-			    *reason = host_view_detailed_reason(w->m, h);
+	_cleanup_free_ char *seen = host_view_state_with_drain_count(w->m, h),
+			    *reason = host_view_long_state_reason(w->m, h);
 
 	assert_string_equal(seen, state);
 	assert_string_equal(reason, why);
@@ -646,8 +646,8 @@ static void test_verify_reports_fence_limit_that_blocks_all_fencing(void **state
 
 	Gantry__Setting *share;
 
-	assert_int_equal(settings_parse("fence-share", "49", &share, NULL), 0);
-	settings_put(w->m->model, share);
+	assert_int_equal(settings_parse_key_value("fence-share", "49", &share, NULL), 0);
+	settings_store_in_model(w->m->model, share);
 	expect(w, "error fence-share cluster demo: failed hosts are never fenced, because a single host exceeds the "
 		  "limit of 49 % of the 2 others\n");
 	share->number = 50;

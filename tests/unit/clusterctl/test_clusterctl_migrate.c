@@ -137,7 +137,7 @@ static void test_migration_summary_compares_result_with_estimate(void **state)
 	task.source = (char *)"hostA";
 	task.destination = (char *)"hostB";
 	end.task = &task;
-	_cleanup_free_ char *bare = task_summary(&end);
+	_cleanup_free_ char *bare = task_result_summary_text(&end);
 	assert_string_equal(bare, "web1 migrated from hostA to hostB");
 	task.figures = &f;
 	f.total_ms = 3200;
@@ -152,7 +152,7 @@ static void test_migration_summary_compares_result_with_estimate(void **state)
 	prediction.total_ms = 3000;
 	prediction.downtime_ms = 25;
 	prediction.rounds = 1;
-	_cleanup_free_ char *all = task_summary(&end);
+	_cleanup_free_ char *all = task_result_summary_text(&end);
 	assert_string_equal(all, "web1 migrated from hostA to hostB in 3.2 s, downtime 23 ms, 3 rounds, 2 GiB sent at "
 				 "900 MiB/s\n  of the downtime: last copy 12.3 ms, commit 4.0 ms, activation 5.9 ms\n  "
 				 "predicted: 3.0 s, downtime 25 ms, 1 round");
@@ -172,7 +172,7 @@ static void test_migration_progress_json_has_stable_keys(void **state)
 	task.destination = (char *)"hostB";
 	task.stage = GANTRY__MIGRATION_STAGE__STAGE_PRE_MIGRATION;
 	now.task = &task;
-	json_t *json = task_to_json(&now);
+	json_t *json = task_progress_to_json(&now);
 	char *text = json_dumps(json, JSON_COMPACT);
 	assert_string_equal(text,
 			    "{\"task\":7,\"kind\":\"migrate\",\"domain\":\"web1\",\"source\":\"hostA\",\"destination\":"
@@ -186,7 +186,7 @@ static void test_migration_progress_json_has_stable_keys(void **state)
 	task.figures = &f;
 	f.downtime_ms = 23;
 	now.ended = true;
-	json = task_to_json(&now);
+	json = task_progress_to_json(&now);
 	assert_string_equal(json_string_value(json_object_get(json, "state")), "done");
 	assert_int_equal(json_integer_value(json_object_get(json_object_get(json, "figures"), "downtime_ms")), 23);
 	json_decref(json);

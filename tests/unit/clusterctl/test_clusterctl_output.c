@@ -44,7 +44,7 @@ static void test_output_wraps_at_whitespace(void **state)
 		buf_free(&out);
 	}
 	struct buf out = {0};
-	text_unwrap(&out, "a b\nc\n\n  example\nkey  value\nd\ne");
+	text_unwrap_paragraphs(&out, "a b\nc\n\n  example\nkey  value\nd\ne");
 	assert_string_equal(buf_str(&out), "a b c\n\n  example\nkey  value\nd e");
 	buf_free(&out);
 }
@@ -250,14 +250,14 @@ static void test_failed_start_reports_retry_on_another_host(void **state)
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_WAITING;
 	d.reason = (char *)"web1 could not be started on hostA: no such file";
 	d.start_failures = 1;
-	_cleanup_free_ char *failed = task_start_wait_reason(&now);
+	_cleanup_free_ char *failed = task_domain_start_wait_reason(&now);
 	assert_string_equal(failed, "web1 could not be started on hostA: no such file; trying another host");
 	d.start_failures = 0;
 	d.reason = (char *)"no host has CPUs";
-	_cleanup_free_ char *waits = task_start_wait_reason(&now);
+	_cleanup_free_ char *waits = task_domain_start_wait_reason(&now);
 	assert_string_equal(waits, "web1: no host has CPUs");
 	d.state = GANTRY__DOMAIN_STATE__DOMAIN_STATE_RUNNING;
-	_cleanup_free_ char *runs = task_start_wait_reason(&now);
+	_cleanup_free_ char *runs = task_domain_start_wait_reason(&now);
 	assert_string_equal(runs, "");
 }
 

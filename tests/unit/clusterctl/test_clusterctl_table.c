@@ -62,7 +62,7 @@ static void test_command_prefixes_resolve_or_report_ambiguity(void **state)
 		const struct command *command = NULL;
 		struct err err = {0};
 		size_t used = 0;
-		int rc = command_find(rows[i].argv, rows[i].argv[1] ? 2 : 1, &command, &used, &err);
+		int rc = command_find_by_argv(rows[i].argv, rows[i].argv[1] ? 2 : 1, &command, &used, &err);
 		_cleanup_free_ char *got = rc < 0 ? str_printf("error: %s", err.text) : str_dup(command->name);
 		assert_string_equal(got, rows[i].want);
 		assert_int_equal(used, rc < 0 ? 0 : strchr(command->name, ' ') ? 2 : 1);
@@ -74,20 +74,20 @@ static bool has_verb(const char *noun, const char *verb)
 {
 	_cleanup_free_ char *name = str_printf("%s %s", noun, verb);
 
-	for (size_t i = 0; command_by_index(i); i++)
-		if (strcmp(command_by_index(i)->name, name) == 0)
+	for (size_t i = 0; command_table_get_nth(i); i++)
+		if (strcmp(command_table_get_nth(i)->name, name) == 0)
 			return true;
 	return false;
 }
 
-static void test_all_nouns_use_the_same_verbs(void **state)
+static void test_clusterctl_subcommands_use_consistent_verbs(void **state)
 {
 	static const char *const synonyms[] = {"add",	   "new",     "make",	"define", "remove", "rm",
 					       "del",	   "destroy", "unset",	"ls",	  "get",    "info",
 					       "describe", "edit",    "change", "update", "modify"};
 
-	for (size_t i = 0; command_by_index(i); i++) {
-		const struct command *c = command_by_index(i);
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const struct command *c = command_table_get_nth(i);
 		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(c->name, " "), c->name);
 		const char *verb = strchr(c->name, ' ') ? strchr(c->name, ' ') + 1 : "";
 		/* The cluster and a domain's HA policy always exist. */
@@ -114,8 +114,8 @@ static void test_each_noun_with_named_objects_has_create_list_show_and_delete(vo
 	/* A host joins, the first rule creates a rule set, and commands start tasks, which expire. */
 	static const char implicit[] = ",host create,fw create,task create,task delete,";
 
-	for (size_t i = 0; command_by_index(i); i++) {
-		const char *name = command_by_index(i)->name;
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const char *name = command_table_get_nth(i)->name;
 		_cleanup_free_ char *noun = str_printf("%.*s", (int)strcspn(name, " "), name);
 		_cleanup_free_ char *padded = str_printf(" %s ", noun);
 
@@ -206,8 +206,8 @@ static void test_xl_commands_work_or_suggest_replacement(void **state)
 /* No name is a prefix trap, no group is torn apart, and no letter or option has two meanings. */
 static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 {
-	for (size_t i = 0; command_by_index(i); i++) {
-		const struct command *c = command_by_index(i), *found = NULL;
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		const struct command *c = command_table_get_nth(i), *found = NULL;
 		char first[32] = "", *second;
 		size_t used;
 
@@ -216,7 +216,7 @@ static void test_command_table_has_no_ambiguous_names_or_options(void **state)
 		if (second)
 			*second++ = '\0';
 		const char *const argv[] = {first, second};
-		assert_int_equal(command_find(argv, second ? 2 : 1, &found, &used, NULL), 0);
+		assert_int_equal(command_find_by_argv(argv, second ? 2 : 1, &found, &used, NULL), 0);
 		assert_ptr_equal(found, c);
 		assert_non_null(c->run);
 		assert_true(c->min_args <= c->max_args);
@@ -242,7 +242,7 @@ static int parse(struct invocation *inv, struct err *err, char *const *argv)
 
 #define PARSE(inv, err, ...) parse(inv, err, (char *const[]){__VA_ARGS__, NULL})
 
-static void test_command_line_options_are_parsed(void **state)
+static void test_clusterctl_options_are_parsed(void **state)
 {
 	struct invocation inv;
 	struct err err = {0};
@@ -285,7 +285,7 @@ static void test_command_line_options_are_parsed(void **state)
 	invocation_clear(&inv);
 }
 
-static void test_invalid_options_give_helpful_errors(void **state)
+static void test_invalid_clusterctl_arguments_give_specific_usage_errors(void **state)
 {
 	static char *const rows[][5] = {
 		{"list", "--foo", NULL, NULL, "list: unknown option '--foo'; see 'clusterctl help list'"},
@@ -393,14 +393,14 @@ static void test_bash_completion_covers_all_commands_and_options(void **state)
 	FILE *bash = popen("bash -n", "w");
 
 	completion_bash_script(&text);
-	for (size_t i = 0; command_by_index(i); i++) {
-		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_by_index(i)->name);
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		_cleanup_free_ char *label = str_printf("\t\"%s\")\n\t\toptions=\"", command_table_get_nth(i)->name);
 		const char *at = strstr(buf_str(&text), label);
 		assert_non_null(at);
 		_cleanup_free_ char *line =
 			str_printf("%.*s", (int)strcspn(at + strlen(label), "\n"), at + strlen(label));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++)
-			assert_non_null(strstr(line, command_by_index(i)->options[j].name));
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_table_get_nth(i)->options[j].name; j++)
+			assert_non_null(strstr(line, command_table_get_nth(i)->options[j].name));
 	}
 	assert_non_null(bash);
 	assert_int_equal(fwrite(text.data, 1, text.len, bash), text.len);
@@ -432,21 +432,21 @@ static void test_help_lists_all_commands_and_options(void **state)
 {
 	struct buf all = {0};
 
-	command_help_all(&all);
-	for (size_t i = 0; command_by_index(i); i++) {
+	command_help_overview(&all);
+	for (size_t i = 0; command_table_get_nth(i); i++) {
 		struct buf one = {0};
-		assert_non_null(strstr(buf_str(&all), command_by_index(i)->summary));
-		command_help_one(command_by_index(i), &one);
-		assert_non_null(strstr(buf_str(&one), command_by_index(i)->arguments));
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++)
-			assert_non_null(strstr(buf_str(&one), command_by_index(i)->options[j].help));
+		assert_non_null(strstr(buf_str(&all), command_table_get_nth(i)->summary));
+		command_help_for_subcommand(command_table_get_nth(i), &one);
+		assert_non_null(strstr(buf_str(&one), command_table_get_nth(i)->arguments));
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_table_get_nth(i)->options[j].name; j++)
+			assert_non_null(strstr(buf_str(&one), command_table_get_nth(i)->options[j].help));
 		buf_free(&one);
 	}
 	buf_free(&all);
 }
 
 /* A man page that lacks a command or an option is wrong the day it is read. */
-static void test_man_page_lists_all_commands_and_options(void **state)
+static void test_clusterctl_man_page_lists_all_commands_and_options(void **state)
 {
 	static char text[1 << 20];
 	FILE *f = fopen(CLUSTERCTL_MAN, "r");
@@ -454,12 +454,12 @@ static void test_man_page_lists_all_commands_and_options(void **state)
 	assert_non_null(f);
 	text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
 	fclose(f);
-	for (size_t i = 0; command_by_index(i); i++) {
-		_cleanup_free_ char *name = str_printf("*%s*", command_by_index(i)->name);
+	for (size_t i = 0; command_table_get_nth(i); i++) {
+		_cleanup_free_ char *name = str_printf("*%s*", command_table_get_nth(i)->name);
 		if (!strstr(text, name))
 			fail_msg("%s is not in the man page", name);
-		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_by_index(i)->options[j].name; j++) {
-			_cleanup_free_ char *option = str_printf("*--%s*", command_by_index(i)->options[j].name);
+		for (size_t j = 0; j < COMMAND_OPTIONS_MAX && command_table_get_nth(i)->options[j].name; j++) {
+			_cleanup_free_ char *option = str_printf("*--%s*", command_table_get_nth(i)->options[j].name);
 			if (!strstr(text, option))
 				fail_msg("%s of %s is not in the man page", option, name);
 		}
@@ -569,18 +569,18 @@ static void test_yaml_output_quotes_ambiguous_scalars(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_all_nouns_use_the_same_verbs),
+		cmocka_unit_test(test_clusterctl_subcommands_use_consistent_verbs),
 		cmocka_unit_test(test_each_noun_with_named_objects_has_create_list_show_and_delete),
 		cmocka_unit_test(test_xl_commands_work_or_suggest_replacement),
 		cmocka_unit_test(test_command_prefixes_resolve_or_report_ambiguity),
 		cmocka_unit_test(test_command_table_has_no_ambiguous_names_or_options),
-		cmocka_unit_test(test_command_line_options_are_parsed),
-		cmocka_unit_test(test_invalid_options_give_helpful_errors),
+		cmocka_unit_test(test_clusterctl_options_are_parsed),
+		cmocka_unit_test(test_invalid_clusterctl_arguments_give_specific_usage_errors),
 		cmocka_unit_test(test_bash_completion_offers_devices_of_given_domain),
 		cmocka_unit_test(test_misspelled_name_gets_suggestion),
 		cmocka_unit_test(test_bash_completion_covers_all_commands_and_options),
 		cmocka_unit_test(test_help_lists_all_commands_and_options),
-		cmocka_unit_test(test_man_page_lists_all_commands_and_options),
+		cmocka_unit_test(test_clusterctl_man_page_lists_all_commands_and_options),
 		cmocka_unit_test(test_sizes_with_units_are_parsed),
 		cmocka_unit_test(test_sizes_and_durations_are_formatted),
 		cmocka_unit_test(test_duration_format_round_trips),

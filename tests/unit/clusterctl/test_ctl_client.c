@@ -66,7 +66,7 @@ static void send_message(struct fake *f, uint64_t id, Gantry__CtlMessage *messag
 
 	message->id = id;
 	pb_pack(message, &payload);
-	frame_append(&out, FRAME_CTL, payload.data, payload.len);
+	frame_append_to_buffer(&out, FRAME_CTL, payload.data, payload.len);
 	assert_int_equal(write(f->fd, out.data, out.len), out.len);
 	buf_free(&payload);
 	buf_free(&out);
@@ -350,7 +350,7 @@ static void test_request_is_retried_with_same_id_after_lost_reply(void **state)
 	assert_int_equal(f.seqs[0], 1);
 }
 
-static void test_transient_error_is_retried(void **state)
+static void test_clusterctl_retries_command_after_transient_error(void **state)
 {
 	static const enum act script[] = {RETRY_ERROR, RETRY_ERROR, REPLY, END};
 	struct err err = {0};
@@ -406,7 +406,7 @@ static void test_settings_update_is_rebased_after_conflict(void **state)
 	}
 }
 
-static void test_retries_end_at_the_timeout(void **state)
+static void test_clusterctl_stops_retrying_at_timeout(void **state)
 {
 	static const enum act script[] = {RETRY_ERROR, RETRY_ERROR, RETRY_ERROR, RETRY_ERROR,
 					  RETRY_ERROR, RETRY_ERROR, RETRY_ERROR, END};
@@ -434,7 +434,7 @@ static void test_unresponsive_clusterd_causes_timeout(void **state)
 }
 
 /* 'pool create' reads the model before it logs in to a SAN. */
-static void test_storage_request_extends_timeout_on_open_connection(void **state)
+static void test_clusterctl_pool_command_raises_timeout_of_existing_client(void **state)
 {
 	static const enum act script[] = {SLOW_REPLY, END};
 	Gantry__CmdDomainUndefine body = GANTRY__CMD_DOMAIN_UNDEFINE__INIT;
@@ -445,7 +445,7 @@ static void test_storage_request_extends_timeout_on_open_connection(void **state
 	fake_start(&f, script);
 	struct ctl_options options = {.socket = f.path, .timeout_ms = 50};
 	assert_int_equal(ctl_client_new(&options, &inv.client, &inv.err), 0);
-	assert_int_equal(cmd_pool_client(&inv, &c), 0);
+	assert_int_equal(cmd_client_with_pool_timeout(&inv, &c), 0);
 	assert_int_equal(ctl_propose_command(c, &body.base, NULL, &inv.err), 0);
 	ctl_client_free(c);
 	fake_stop(&f);
@@ -475,7 +475,7 @@ static void *listen_soon(void *data)
 }
 
 /* A socket without a listener: what a killed clusterd leaves. */
-static void test_restarting_daemon_is_waited_for(void **state)
+static void test_clusterctl_waits_for_restarting_clusterd(void **state)
 {
 	static const enum act script[] = {REPLY, END};
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -528,7 +528,7 @@ static void test_task_watch_survives_reconnect(void **state)
 	assert_int_equal(requests, 2);
 }
 
-static void test_restarted_clusterd_gets_time_to_learn_of_the_task(void **state)
+static void test_task_wait_retries_unknown_task_only_after_clusterd_restart(void **state)
 {
 	static const enum act restarted[] = {TASK_RUNS, HANG_UP, TASK_UNKNOWN, TASK_DONE, END};
 	static const enum act mistyped[] = {TASK_UNKNOWN, TASK_DONE, END};
@@ -602,7 +602,7 @@ static int run_command(const enum act *script, struct fake *f, struct err *err, 
 
 #define RUN(script, f, err, ...) run_command(script, f, err, (char *const[]){__VA_ARGS__, NULL})
 
-static void test_fence_test_command_reports_each_step(void **state)
+static void test_fence_test_command_fails_on_failed_step_disconnect_or_timeout(void **state)
 {
 	static const enum act good[] = {STEPS_OK, END}, bad[] = {STEPS_FAILED, END}, cut[] = {STEPS_CUT, END},
 			      slow[] = {SILENCE, END};
@@ -665,20 +665,20 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_request_is_retried_with_same_id_after_lost_reply),
-		cmocka_unit_test(test_transient_error_is_retried),
+		cmocka_unit_test(test_clusterctl_retries_command_after_transient_error),
 		cmocka_unit_test(test_rejected_command_is_not_retried),
 		cmocka_unit_test(test_settings_update_is_rebased_after_conflict),
-		cmocka_unit_test(test_retries_end_at_the_timeout),
+		cmocka_unit_test(test_clusterctl_stops_retrying_at_timeout),
 		cmocka_unit_test(test_unresponsive_clusterd_causes_timeout),
-		cmocka_unit_test(test_storage_request_extends_timeout_on_open_connection),
+		cmocka_unit_test(test_clusterctl_pool_command_raises_timeout_of_existing_client),
 		cmocka_unit_test(test_missing_socket_reports_clusterd_not_running),
-		cmocka_unit_test(test_restarting_daemon_is_waited_for),
+		cmocka_unit_test(test_clusterctl_waits_for_restarting_clusterd),
 		cmocka_unit_test(test_task_watch_survives_reconnect),
-		cmocka_unit_test(test_restarted_clusterd_gets_time_to_learn_of_the_task),
+		cmocka_unit_test(test_task_wait_retries_unknown_task_only_after_clusterd_restart),
 		cmocka_unit_test(test_failed_task_reports_reason),
 		cmocka_unit_test(test_task_wait_times_out),
 		cmocka_unit_test(test_ctrl_c_leaves_task_running),
-		cmocka_unit_test(test_fence_test_command_reports_each_step),
+		cmocka_unit_test(test_fence_test_command_fails_on_failed_step_disconnect_or_timeout),
 		cmocka_unit_test(test_fence_command_waits_until_host_is_confirmed_off),
 		cmocka_unit_test(test_failed_prediction_does_not_abort_drain),
 	};

@@ -40,7 +40,7 @@ static int read_machine(const char *name, const char *from, const char *to, stru
 {
 	_cleanup_free_ char *text = changed(name, from, to);
 
-	return vsphere_machine_read(text, strlen(text), m, err);
+	return vsphere_parse_vm_config(text, strlen(text), m, err);
 }
 
 static void test_esxi_urls_are_parsed(void **state)
@@ -100,7 +100,7 @@ static void test_vsphere_windows_vm_is_parsed(void **state)
 	assert_int_equal(m.notes.n, ARRAY_SIZE(notes));
 	for (size_t i = 0; i < ARRAY_SIZE(notes); i++)
 		assert_non_null(strstr(m.notes.lines[i], notes[i]));
-	vsphere_machine_clear(&m);
+	vsphere_vm_config_clear(&m);
 }
 
 static void test_real_vsphere_vm_description_is_parsed(void **state)
@@ -109,13 +109,13 @@ static void test_real_vsphere_vm_description_is_parsed(void **state)
 	struct buf text = {0};
 
 	assert_int_equal(atomic_file_read(REAL_SAMPLES "/server2016.xml", 1 << 20, &text, NULL), 0);
-	assert_int_equal(vsphere_machine_read(buf_str(&text), text.len, &m, NULL), 0);
+	assert_int_equal(vsphere_parse_vm_config(buf_str(&text), text.len, &m, NULL), 0);
 	assert_true(m.spec->os == GANTRY__GUEST_OS__GUEST_OS_WINDOWS && m.spec->secure_boot && m.spec->vcpus == 2);
 	assert_true(m.n_disks == 1 && m.disks[0].size_bytes == 20ull << 30 && !m.disks[0].obstacle);
 	assert_string_equal(m.disks[0].layers[0], "[datastore1] Proof Server/Proof Server.vmdk");
 	assert_true(m.spec->n_nics == 1 && m.nics[0].slot == 192 && m.notes.n == 1);
 	assert_string_equal(m.spec->nics[0]->bridge, "VM Network");
-	vsphere_machine_clear(&m);
+	vsphere_vm_config_clear(&m);
 	buf_free(&text);
 }
 
@@ -131,7 +131,7 @@ static void test_rdm_shared_and_encrypted_disks_are_not_importable(void **state)
 		struct vsphere_machine m;
 		assert_int_equal(read_machine("vsphere/debian.xml", cases[i][0], cases[i][1], &m, NULL), 0);
 		assert_non_null(strstr(m.disks[0].obstacle ?: "", cases[i][2]));
-		vsphere_machine_clear(&m);
+		vsphere_vm_config_clear(&m);
 	}
 }
 
@@ -155,11 +155,11 @@ static void test_invalid_vsphere_responses_are_rejected(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		assert_int_equal(read_machine("vsphere/debian.xml", cases[i].from, cases[i].to, &m, &err), cases[i].rc);
 		assert_non_null(strstr(err.text, cases[i].expected));
-		vsphere_machine_clear(&m);
+		vsphere_vm_config_clear(&m);
 	}
 	assert_int_equal(read_machine("vsphere/licence.xml", "Current", "a&#10;&#155;", &m, &err), -EREMOTEIO);
 	assert_non_null(strstr(err.text, "a??? license or ESXi version"));
-	vsphere_machine_clear(&m);
+	vsphere_vm_config_clear(&m);
 }
 
 static void test_vmdk_descriptors_are_parsed_and_validated(void **state)

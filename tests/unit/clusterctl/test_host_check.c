@@ -29,7 +29,7 @@ static void expect(const struct host_facts *facts, const char *kinds, const char
 		fail_msg("'%s' is not in: %s", part, buf_str(&first));
 	buf_free(&got);
 	buf_free(&first);
-	findings_free(&found);
+	findings_free_health_report(&found);
 }
 
 static struct host_setup setup(const char *bridge, const char *uplink, const char *accel)
@@ -80,7 +80,7 @@ static void test_join_precheck_reports_local_host_problems(void **state)
 }
 
 /* hostA answers; what is wrong with that? */
-static void test_join_precheck_reports_peer_problems(void **state)
+static void test_join_precheck_reports_refusal_version_mtu_and_port_problems(void **state)
 {
 	const struct host_setup plain = setup("gbr0", "", "auto");
 	const struct path_probe_result all = {true, true, {true, true}};
@@ -167,7 +167,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_join_precheck_reports_local_host_problems),
-		cmocka_unit_test(test_join_precheck_reports_peer_problems),
+		cmocka_unit_test(test_join_precheck_reports_refusal_version_mtu_and_port_problems),
 		cmocka_unit_test(test_join_precheck_allows_resuming_interrupted_join),
 		cmocka_unit_test(test_join_precheck_lists_all_findings_errors_first),
 	};

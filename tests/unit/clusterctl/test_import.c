@@ -56,7 +56,7 @@ static void test_vmware_ovf_is_parsed(void **state)
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(ovf_read("web.ovf", text, strlen(text), &spec, &notes, NULL), 0);
+	assert_int_equal(ovf_parse_descriptor("web.ovf", text, strlen(text), &spec, &notes, NULL), 0);
 	assert_string_equal(spec->name, "web-server");
 	assert_int_equal(spec->vcpus, 2);
 	assert_int_equal(spec->memory_bytes, 2048 * MIB);
@@ -81,7 +81,7 @@ static void test_virtualbox_ovf_is_parsed(void **state)
 	struct xlcfg_warnings notes = {0};
 	Gantry__DomainSpec *spec;
 
-	assert_int_equal(ovf_read("old.ovf", text, strlen(text), &spec, &notes, NULL), 0);
+	assert_int_equal(ovf_parse_descriptor("old.ovf", text, strlen(text), &spec, &notes, NULL), 0);
 	assert_string_equal(spec->name, "vm2019"); /* a number would be an ID */
 	assert_int_equal(spec->memory_bytes, 512 * MIB);
 	assert_string_equal(spec->firmware, "uefi");
@@ -126,7 +126,7 @@ static void test_invalid_ovf_is_rejected(void **state)
 		_cleanup_free_ char *text = changed(good, rows[i].from, rows[i].to);
 		Gantry__DomainSpec *spec = NULL;
 		struct err err = {0};
-		assert_int_equal(ovf_read("x.ovf", text, strlen(text), &spec, NULL, &err), -EINVAL);
+		assert_int_equal(ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, NULL, &err), -EINVAL);
 		if (!strstr(err.text, rows[i].want))
 			assert_string_equal(err.text, rows[i].want);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
@@ -143,8 +143,8 @@ static void test_proxmox_vm_config_is_parsed(void **state)
 	Gantry__DomainSpec *spec;
 	struct err err = {0};
 
-	assert_true(qm_config_detect(text, strlen(text)));
-	assert_false(qm_config_detect("name = 'web'\n", 13));
+	assert_true(qm_config_is_proxmox_format(text, strlen(text)));
+	assert_false(qm_config_is_proxmox_format("name = 'web'\n", 13));
 	assert_int_equal(qm_config_read("100.conf", text, strlen(text), NULL, 0, &spec, NULL, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "--disk scsi0=FILE"));
 	assert_int_equal(qm_config_read("100.conf", text, strlen(text), wrong, 2, &spec, NULL, &err), -EINVAL);
@@ -576,7 +576,7 @@ static void test_disks_of_an_ovf_keep_their_order(void **state)
 			"<Item><ResourceType>20</ResourceType><InstanceID>8</InstanceID></Item>%s"
 			"</VirtualHardwareSection></VirtualSystem></Envelope>",
 			all ? "<Disk diskId='3'/>" : "", rows[i].source);
-		int rc = ovf_read("x.ovf", text, strlen(text), &spec, &notes, &err);
+		int rc = ovf_parse_descriptor("x.ovf", text, strlen(text), &spec, &notes, &err);
 		check_order(&rows[i], rc, spec, &notes, &err);
 	}
 }
@@ -683,7 +683,7 @@ static void test_imported_vms_get_unique_mac_addresses(void **state)
 	assert_true(is_noted(&b.notes, "another domain already uses the address 00:16:3e:01:02:03"));
 	for (size_t i = 0; i < 2; i++)
 		assert_false(pb_strings_contain(w.macs, w.n_macs, b.spec->nics[i]->mac));
-	pb_strings_set(&w.macs, &w.n_macs, NULL, 0);
+	pb_set_string_array(&w.macs, &w.n_macs, NULL, 0);
 	import_machine_clear(&a);
 	import_machine_clear(&b);
 }

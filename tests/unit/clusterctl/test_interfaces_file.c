@@ -26,7 +26,7 @@ static void becomes(const char *text, const char *wanted)
 	buf_free(&got);
 }
 
-static void test_bridge_inherits_nic_configuration(void **state)
+static void test_interfaces_file_rewrite_moves_nic_configuration_to_bridge(void **state)
 {
 	becomes("auto lo\niface lo inet loopback\n\n# the office\nallow-hotplug eno1\niface eno1 inet dhcp\n",
 		"auto lo\niface lo inet loopback\n\n# the office\nauto br0\niface br0 inet dhcp\n" BRIDGE GONE);
@@ -61,7 +61,7 @@ static void test_unsupported_interfaces_file_is_not_rewritten(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_bridge_inherits_nic_configuration),
+		cmocka_unit_test(test_interfaces_file_rewrite_moves_nic_configuration_to_bridge),
 		cmocka_unit_test(test_unsupported_interfaces_file_is_not_rewritten),
 	};
 

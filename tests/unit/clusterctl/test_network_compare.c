@@ -102,7 +102,7 @@ static void expect(struct world *w, const char *kinds, const char *subject)
 	struct findings found = {0};
 	char all[200] = "";
 
-	network_compare_hosts(w->s, w->network, w->replies, N, &found);
+	network_check_across_hosts(w->s, w->network, w->replies, N, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		strcat(strcat(all, found.list[i].kind), " ");
 		assert_true(*found.list[i].remedy && *found.list[i].text);
@@ -110,7 +110,7 @@ static void expect(struct world *w, const char *kinds, const char *subject)
 	assert_string_equal(all, kinds);
 	if (found.n)
 		assert_string_equal(found.list[0].subject, subject);
-	findings_free(&found);
+	findings_free_health_report(&found);
 }
 
 static void test_net_check_finds_nothing_in_healthy_network(void **state)

@@ -89,13 +89,13 @@ static void expect(struct world *w, const char *want)
 	struct findings found = {0};
 	struct buf got = {0};
 
-	pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
+	pool_check_across_hosts(w->s, w->pool, w->replies, N, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		assert_true(strlen(found.list[i].remedy) > 5);
 		buf_printf(&got, "%s %s; ", found.list[i].kind, found.list[i].subject);
 	}
 	assert_string_equal(got.len ? buf_str(&got) : "", want);
-	findings_free(&found);
+	findings_free_health_report(&found);
 	buf_free(&got);
 }
 
@@ -137,10 +137,10 @@ static void test_pool_check_names_target_of_unavailable_pool(void **state)
 	w->pool->type = GANTRY__POOL_TYPE__POOL_TYPE_LVM_SHARED;
 	pb_set_string(&w->pool->lun, "iscsi://10.0.0.8/iqn.2020-01.com.example:a/1");
 	w->reports[1]->ok = false;
-	pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
+	pool_check_across_hosts(w->s, w->pool, w->replies, N, &found);
 	assert_string_equal(found.list[0].remedy,
 			    "repair the connection from hostB to iscsi://10.0.0.8/iqn.2020-01.com.example:a/1");
-	findings_free(&found);
+	findings_free_health_report(&found);
 }
 
 static void test_pool_check_reports_lun_or_size_mismatch(void **state)
@@ -182,10 +182,10 @@ static void test_pool_check_hint_names_right_lock_manager(void **state)
 		struct findings found = {0};
 
 		w->pool->sanlock = sanlock;
-		pool_compare_hosts(w->s, w->pool, w->replies, N, &found);
+		pool_check_across_hosts(w->s, w->pool, w->replies, N, &found);
 		assert_int_equal(found.n, 1);
 		assert_non_null(strstr(found.list[0].remedy, sanlock ? "now sanlock lvmlockd" : "now dlm lvmlockd"));
-		findings_free(&found);
+		findings_free_health_report(&found);
 	}
 }
 
@@ -254,7 +254,7 @@ static void test_pool_check_knows_replicas(void **state)
 
 	/* A replica is missed only after its host has created it. */
 	for (size_t i = 1; i < N; i++)
-		pb_strings_set(&w->reports[i]->facts->names, &w->reports[i]->facts->n_names, NULL, 0);
+		pb_set_string_array(&w->reports[i]->facts->names, &w->reports[i]->facts->n_names, NULL, 0);
 	expect(w, "");
 	secondary->state = GANTRY__SECONDARY_STATE__SECONDARY_STATE_CURRENT;
 	async->made = true;

@@ -69,8 +69,8 @@ static void test_rfb_message_boundaries_are_found_in_fragments(void **state)
 		memcpy(more, s->bytes, s->len);
 		more[s->len] = 2;
 		for (size_t n = 0; n <= s->len + 1; n++) {
-			int rc = s->pixel ? rfb_measure_server_message(&u, s->pixel, more, n, &len, &err)
-					  : rfb_measure_client_message(more, n, &len, &err);
+			int rc = s->pixel ? rfb_server_message_length(&u, s->pixel, more, n, &len, &err)
+					  : rfb_client_message_length(more, n, &len, &err);
 
 			if (rc != (n >= s->len))
 				fail_msg("%s: %d after %zu of %zu bytes (%s)", s->what, rc, n, s->len, err.text);
@@ -102,8 +102,8 @@ static void test_unsupported_rfb_messages_are_rejected(void **state)
 		struct err err = {0};
 		size_t len;
 
-		assert_int_equal(s->pixel ? rfb_measure_server_message(&u, s->pixel, s->bytes, s->len, &len, &err)
-					  : rfb_measure_client_message(s->bytes, s->len, &len, &err),
+		assert_int_equal(s->pixel ? rfb_server_message_length(&u, s->pixel, s->bytes, s->len, &len, &err)
+					  : rfb_client_message_length(s->bytes, s->len, &len, &err),
 				 -EPROTO);
 		if (!strstr(err.text, cases[i].expected))
 			fail_msg("'%s' is not in '%s'", cases[i].expected, err.text);
@@ -133,7 +133,7 @@ static void display_sends(struct rfb_relay *r, const uint8_t *bytes, size_t len)
 	struct err err = {0};
 
 	for (size_t i = 0; i < len; i++)
-		if (rfb_relay_from_display(r, bytes + i, 1, &err) < 0)
+		if (rfb_relay_from_server(r, bytes + i, 1, &err) < 0)
 			fail_msg("%s", err.text);
 }
 
@@ -148,7 +148,7 @@ static const uint8_t challenge[RFB_CHALLENGE_BYTES] = {0, 1, 2, 3, 4, 5, 6, 7, 8
 /* A display of this size that wants no password. */
 static void connect_display(struct rfb_relay *r, uint8_t width, uint8_t height)
 {
-	rfb_relay_display_connected(r, "");
+	rfb_relay_on_server_connected(r, "");
 	DISPLAY_SENDS(r, HELLO);
 	DISPLAY_RECEIVES(r, HELLO);
 	DISPLAY_SENDS(r, 1, 1);
@@ -192,7 +192,7 @@ static void test_vnc_relay_switches_server_without_dropping_viewer(void **state)
 	/* Half a picture: the viewer never hears of it. */
 	DISPLAY_SENDS(&r, 0, 0, 0, 1, RECT(1, 1, 0), 0xab);
 	VIEWER_HEARS(&r);
-	rfb_relay_display_closed(&r);
+	rfb_relay_on_server_closed(&r);
 	VIEWER_SENDS(&r, 5, 0, 0, 1, 0, 1);
 	DISPLAY_RECEIVES(&r);
 	connect_display(&r, 8, 6);
@@ -200,7 +200,7 @@ static void test_vnc_relay_switches_server_without_dropping_viewer(void **state)
 	DISPLAY_SENDS(&r, PICTURE);
 	VIEWER_HEARS(&r, PICTURE);
 	/* It has not asked again yet: the next display waits for that, and then shows all. */
-	rfb_relay_display_closed(&r);
+	rfb_relay_on_server_closed(&r);
 	connect_display(&r, 8, 6);
 	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS);
 	VIEWER_SENDS(&r, 3, 1, 0, 0, 0, 0, 0, 8, 0, 6);
@@ -216,7 +216,7 @@ static void test_vnc_relay_handles_new_server_with_other_resolution(void **state
 	struct rfb_relay r;
 
 	viewer_comes(&r);
-	rfb_relay_display_closed(&r);
+	rfb_relay_on_server_closed(&r);
 	connect_display(&r, 9, 7);
 	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS);
 	VIEWER_HEARS(&r, 0, 0, 0, 1, RECT(9, 7, -223));
@@ -225,15 +225,15 @@ static void test_vnc_relay_handles_new_server_with_other_resolution(void **state
 	/* And one that changes it while it is there is followed. */
 	DISPLAY_SENDS(&r, 0, 0, 0, 1, RECT(5, 5, -223));
 	VIEWER_HEARS(&r, 0, 0, 0, 1, RECT(5, 5, -223));
-	rfb_relay_display_closed(&r);
+	rfb_relay_on_server_closed(&r);
 	connect_display(&r, 5, 5);
 	DISPLAY_RECEIVES(&r, VIEWER_SETTINGS, FULL_UPDATE_REQUEST(5, 5));
 	/* A viewer that cannot: better told than shown rubbish. */
 	VIEWER_SENDS(&r, 2, 0, 0, 0);
 	DISPLAY_RECEIVES(&r, 2, 0, 0, 0);
-	rfb_relay_display_connected(&r, "");
+	rfb_relay_on_server_connected(&r, "");
 	assert_int_equal(
-		rfb_relay_from_display(&r, BYTES(HELLO, 1, 1, 0, 0, 0, 0, 0, 6, 0, 6, FORMAT, 0, 0, 0, 0), &err),
+		rfb_relay_from_server(&r, BYTES(HELLO, 1, 1, 0, 0, 0, 0, 0, 6, 0, 6, FORMAT, 0, 0, 0, 0), &err),
 		-EPROTO);
 	assert_non_null(strstr(err.text, "6x6 pixels from 5x5"));
 	rfb_relay_free(&r);
@@ -261,12 +261,12 @@ static void test_vnc_relay_authenticates_with_password(void **state)
 	viewer_sends(&r, sesame, sizeof(sesame));
 	VIEWER_HEARS(&r, 0, 0, 0, 0);
 	/* ...and to the display. */
-	rfb_relay_display_connected(&r, "sesame");
+	rfb_relay_on_server_connected(&r, "sesame");
 	DISPLAY_SENDS(&r, HELLO, 1, 2);
 	DISPLAY_RECEIVES(&r, HELLO, 2);
 	display_sends(&r, challenge, sizeof(challenge));
 	hears(&r.to_display, sesame, sizeof(sesame));
-	assert_int_equal(rfb_relay_from_display(&r, BYTES(0, 0, 0, 1), &err), -EACCES);
+	assert_int_equal(rfb_relay_from_server(&r, BYTES(0, 0, 0, 1), &err), -EACCES);
 	rfb_relay_free(&r);
 	/* Old viewers are not asked which way they want. A wrong password goes no further. */
 	rfb_relay_init(&r, "sesame", challenge);

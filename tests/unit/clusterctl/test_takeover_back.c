@@ -25,7 +25,7 @@ static Gantry__DomainSpec *spec_of(const char *text)
 	Gantry__DomainSpec *spec = NULL;
 
 	assert_int_equal(xlcfg_parse("a.cfg", text, strlen(text), NULL, 0, &spec, NULL, NULL), 0);
-	assert_int_equal(domain_finish_spec(spec, NULL, NULL), 0);
+	assert_int_equal(domain_complete_and_check_spec(spec, NULL, NULL), 0);
 	return spec;
 }
 
@@ -36,7 +36,7 @@ static char *written(const struct source_kind *kind, const char *config, const c
 	struct source s = {.kind = kind};
 	struct machine *m;
 
-	assert_int_equal(source_add_machine(&s, "a", "", &m), 0);
+	assert_int_equal(source_add_takeover_vm(&s, "a", "", &m), 0);
 	m->config = str_dup(config);
 	m->spec = spec_of(before);
 	json_object_set_new(m->networks, "lan", json_string("br0"));
@@ -46,7 +46,7 @@ static char *written(const struct source_kind *kind, const char *config, const c
 		assert_string_equal(m->losses.lines[0], "the change of 'localtime'");
 		assert_non_null(strstr(m->losses.lines[1], "needs a bridge 'dmz'"));
 	}
-	source_clear(&s);
+	source_free_takeover_state(&s);
 	gantry__domain_spec__free_unpacked(now, NULL);
 	return text;
 }

@@ -102,9 +102,9 @@ static int world_read(struct world *w, const struct source_kind *kind)
 	w->cluster.n_pools = 1;
 	gantry__ctl_model__init(&w->model);
 	w->model.model = &w->cluster;
-	source_clear(&w->s);
+	source_free_takeover_state(&w->s);
 	w->s = (struct source){.kind = kind, .url = "it", .run = fake_source_reply, .data = w, .err = &w->err};
-	return takeover_read_machines(&w->s, &w->model);
+	return takeover_list_source_vms(&w->s, &w->model);
 }
 
 /* Returns the first machine. */
@@ -145,16 +145,16 @@ static void test_takeover_plans_real_proxmox_configs(void **state)
 		assert_true(cases[i].obstacle ? has_message(&m->obstacles, cases[i].obstacle) : m->obstacles.n == 0);
 		assert_int_equal(json_array_size(m->disks), cases[i].n_disks);
 		assert_non_null(
-			strstr(source_json_string(json_array_get(m->disks, 0), "from"), cases[i].boots_from ?: ""));
+			strstr(source_json_get_string(json_array_get(m->disks, 0), "from"), cases[i].boots_from ?: ""));
 		assert_true(m->obstacles.n > 0 ||
 			    (!has_message(&m->losses, "TPM") && !has_message(&m->losses, "efidisk")));
 		_cleanup_free_ char *back = takeover_hand_back_config(&w.s, m, m->spec);
 		assert_string_equal(back, config);
-		source_clear(&w.s);
+		source_free_takeover_state(&w.s);
 	}
 }
 
-static void test_takeover_plan_reports_firmware_state_that_is_lost(void **state)
+static void test_proxmox_takeover_plan_warns_of_unimportable_uefi_and_tpm_state(void **state)
 {
 	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/uefi.conf", false),
 			    *no_keys = text_of("/usr/share/OVMF/OVMF_VARS_4M.fd", true);
@@ -170,7 +170,7 @@ static void test_takeover_plan_reports_firmware_state_that_is_lost(void **state)
 	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "vm-101-disk-0.raw: it has failed"));
 	w.tpm = "====";
 	plan(&w, &source_pve);
-	source_clear(&w.s);
+	source_free_takeover_state(&w.s);
 }
 
 static void test_takeover_plan_reports_guest_visible_differences(void **state)
@@ -181,7 +181,7 @@ static void test_takeover_plan_reports_guest_visible_differences(void **state)
 	assert_true(m->spec->disks[0]->readonly && has_message(&m->losses, "serial number"));
 	w.config = "arch: aarch64\n";
 	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "x86"));
-	source_clear(&w.s);
+	source_free_takeover_state(&w.s);
 }
 
 static void test_takeover_rejects_numeric_name_matching_other_domain_id(void **state)
@@ -189,7 +189,7 @@ static void test_takeover_rejects_numeric_name_matching_other_domain_id(void **s
 	struct world w = {.config = "<domain type='kvm'><name>other</name><memory>65536</memory></domain>"};
 
 	assert_true(has_message(&plan(&w, &source_libvirt)->obstacles, "ID of another domain"));
-	source_clear(&w.s);
+	source_free_takeover_state(&w.s);
 }
 
 static void test_takeover_limits_size_of_source_responses(void **state)
@@ -203,11 +203,11 @@ static void test_takeover_limits_size_of_source_responses(void **state)
 	struct world w = {.config = config, .resources = buf_str(&resources)};
 	assert_int_equal(world_read(&w, &source_pve), -ENOTCONN);
 	assert_non_null(strstr(w.err.text, "more than"));
-	source_clear(&w.s);
+	source_free_takeover_state(&w.s);
 	buf_free(&resources);
 }
 
-static void test_takeover_plan_handles_uuid_collisions(void **state)
+static void test_proxmox_takeover_plan_detects_duplicate_vm_uuid(void **state)
 {
 	_cleanup_free_ char *config = text_of(REAL_SAMPLES "/linux.conf", false);
 	struct world w = {.config = config};
@@ -237,18 +237,18 @@ static void test_takeover_plan_handles_uuid_collisions(void **state)
 	w.cluster.n_domains = 0;
 	w.resources = "[{\"type\":\"qemu\",\"vmid\":99,\"node\":\"a\"}]";
 	assert_true(has_message(&plan(&w, &source_pve)->obstacles, "100, which was taken over, has the same UUID"));
-	source_clear(&w.s);
+	source_free_takeover_state(&w.s);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_takeover_plans_real_proxmox_configs),
-		cmocka_unit_test(test_takeover_plan_reports_firmware_state_that_is_lost),
+		cmocka_unit_test(test_proxmox_takeover_plan_warns_of_unimportable_uefi_and_tpm_state),
 		cmocka_unit_test(test_takeover_plan_reports_guest_visible_differences),
 		cmocka_unit_test(test_takeover_rejects_numeric_name_matching_other_domain_id),
 		cmocka_unit_test(test_takeover_limits_size_of_source_responses),
-		cmocka_unit_test(test_takeover_plan_handles_uuid_collisions),
+		cmocka_unit_test(test_proxmox_takeover_plan_detects_duplicate_vm_uuid),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

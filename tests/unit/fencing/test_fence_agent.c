@@ -206,7 +206,7 @@ static void test_missing_fence_device_error_suggests_fix(void **state)
 	struct fence_target target = target_of(b);
 	struct err err = {0};
 
-	assert_int_equal(fence_off(&b->loop, &target, on_end, b, NULL, &err), -ENODEV);
+	assert_int_equal(fence_power_off_host(&b->loop, &target, on_end, b, NULL, &err), -ENODEV);
 	assert_has(err.text, "hostB has no fence device");
 	assert_has(err.text, "clusterctl fence set hostB");
 	uv_run(&b->loop, UV_RUN_DEFAULT);
@@ -365,7 +365,7 @@ static void test_fencing_can_be_cancelled_between_status_polls(void **state)
 	assert_int_equal(b->rc, -ECANCELED);
 }
 
-static void test_only_fence_agents_are_run(void **state)
+static void test_fence_agent_name_with_path_or_without_fence_prefix_is_rejected(void **state)
 {
 	static const char *const bad[] = {
 		"sh", "", "fence-good", "FENCE_good", "./fence_good", "fence_/../good", "/bin/fence_good"};
@@ -390,7 +390,7 @@ static int status_of(struct bench *b, const char *name)
 	device(b, name, 1, 5, NULL);
 	target = target_of(b);
 	b->calls = 0;
-	assert_int_equal(fence_status(&b->loop, &target, on_end, b, &b->run, &err), 0);
+	assert_int_equal(fence_query_host_power(&b->loop, &target, on_end, b, &b->run, &err), 0);
 	bench_forget_devices(b); /* it has its own copy */
 	end(b);
 	return b->rc;
@@ -419,13 +419,13 @@ static int query_power_status(struct bench *b)
 	struct err err = {0};
 
 	b->calls = 0;
-	assert_int_equal(fence_verify_off(&b->loop, &target, on_end, b, &b->run, &err), 0);
+	assert_int_equal(fence_verify_host_is_off(&b->loop, &target, on_end, b, &b->run, &err), 0);
 	end(b);
 	return b->rc;
 }
 
 /* A host with two power supplies is off when both are. */
-static void test_status_confirms_fencing_if_whole_level_is_off(void **state)
+static void test_power_status_confirms_fencing_only_if_all_devices_of_level_are_off(void **state)
 {
 	struct bench *b = *state;
 
@@ -448,7 +448,7 @@ static int switch_on(struct bench *b)
 
 	b->calls = 0;
 	uv_update_time(&b->loop);
-	assert_int_equal(fence_on(&b->loop, &target, on_end, b, &b->run, &err), 0);
+	assert_int_equal(fence_power_on_host(&b->loop, &target, on_end, b, &b->run, &err), 0);
 	end(b);
 	return b->rc;
 }
@@ -628,9 +628,9 @@ int main(void)
 		CASE(test_cancel_kills_running_fence_agent),
 		CASE(test_fencing_can_be_cancelled_before_it_starts),
 		CASE(test_fencing_can_be_cancelled_between_status_polls),
-		CASE(test_only_fence_agents_are_run),
+		CASE(test_fence_agent_name_with_path_or_without_fence_prefix_is_rejected),
 		CASE(test_fence_status_does_not_change_power),
-		CASE(test_status_confirms_fencing_if_whole_level_is_off),
+		CASE(test_power_status_confirms_fencing_only_if_all_devices_of_level_are_off),
 		CASE(test_power_on_polls_status_until_on),
 		CASE(test_watchdog_confirms_fencing_after_its_timeout),
 		CASE(test_timeout_does_not_confirm_fencing_without_watchdog),

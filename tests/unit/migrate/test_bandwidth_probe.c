@@ -80,7 +80,7 @@ static void test_bandwidth_probe_measures_link(void **state)
 	assert_in_range(w.took_ms, BANDWIDTH_PROBE_MS, 3000);
 }
 
-static void test_bandwidth_probe_reports_refusal(void **state)
+static void test_bandwidth_probe_reports_refusal_by_peer_host(void **state)
 {
 	struct way w = {.deaf = true};
 
@@ -102,7 +102,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_bandwidth_probe_measures_link),
-		cmocka_unit_test(test_bandwidth_probe_reports_refusal),
+		cmocka_unit_test(test_bandwidth_probe_reports_refusal_by_peer_host),
 		cmocka_unit_test(test_bandwidth_probe_verifies_peer_host),
 	};
 

@@ -38,7 +38,7 @@ static int opened(struct cipher *s, struct record r, const char *text)
 	return rc;
 }
 
-static void test_frames_decrypt_only_in_order(void **state)
+static void test_migration_cipher_rejects_replayed_and_out_of_order_frames(void **state)
 {
 	struct cipher *a = cipher_new(secret, false), *b = cipher_new(secret, false);
 	struct record one = sealed(a, "one"), two = sealed(a, "two");
@@ -53,7 +53,7 @@ static void test_frames_decrypt_only_in_order(void **state)
 	cipher_free(b);
 }
 
-static void test_wrong_key_fails_decryption(void **state)
+static void test_migration_cipher_rejects_wrong_key_or_direction(void **state)
 {
 	uint8_t other[CIPHER_SECRET_BYTES];
 	struct cipher *a = cipher_new(secret, false), *back = cipher_new(secret, true), *foreign;
@@ -155,8 +155,8 @@ static void test_openssl_fallback_interoperates_with_ipsec_mb(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_frames_decrypt_only_in_order),
-		cmocka_unit_test(test_wrong_key_fails_decryption),
+		cmocka_unit_test(test_migration_cipher_rejects_replayed_and_out_of_order_frames),
+		cmocka_unit_test(test_migration_cipher_rejects_wrong_key_or_direction),
 		cmocka_unit_test(test_cipher_detects_every_bit_flip),
 		cmocka_unit_test(test_cipher_matches_standard_aes_gcm),
 		cmocka_unit_test(test_openssl_fallback_interoperates_with_ipsec_mb),

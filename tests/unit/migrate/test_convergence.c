@@ -86,7 +86,7 @@ static void poll_convergence(struct play *p)
 				       .true_rate = p->now_ms > 0 ? (uint64_t)rate : 0,
 				       .qemu_rate = (uint64_t)(rate * p->m->qemu_sees)};
 
-	convergence_step(&p->c, &s, &p->a);
+	convergence_decide_next_action(&p->c, &s, &p->a);
 	p->polled_ms = p->now_ms;
 	assert_true(p->a.limit_ms >= 1);
 	if (p->a.action == CONVERGENCE_POST_COPY) {
@@ -198,7 +198,7 @@ static const struct sample nearly_empty[][10] = {
 	},
 };
 
-static void test_nearly_empty_guest_is_treated_as_idle(void **state)
+static void test_migration_of_nearly_empty_guest_needs_no_throttling_or_post_copy(void **state)
 {
 	for (size_t i = 0; i < sizeof(nearly_empty) / sizeof(*nearly_empty); i++) {
 		const struct convergence_limits limits = {.post_copy = true};
@@ -208,25 +208,25 @@ static void test_nearly_empty_guest_is_treated_as_idle(void **state)
 
 		convergence_init(&c, &limits);
 		for (const struct sample *l = nearly_empty[i]; l < nearly_empty[i] + 10; l++) {
-			pace_add_migration_sample(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
-									       .round = (uint32_t)l->round,
-									       .data_bytes = l->data,
-									       .zero_bytes = l->zeros,
-									       .written_bytes = l->written,
-									       .sent_bytes = l->sent,
-									       .busy_ns = l->busy_ns,
-									       .qemu_rate = l->qemu_rate});
-			convergence_step(&c,
-					 &(struct convergence_sample){.elapsed_ms = l->elapsed_ms,
-								      .round = (uint32_t)l->round,
-								      .remaining_bytes = l->remaining,
-								      .dirty_rate = l->dirty_rate,
-								      .true_rate = pace.data_rate,
-								      .memory_rate = pace.memory_rate,
-								      .qemu_rate = l->qemu_rate,
-								      .buffered_bytes = l->buffered},
-					 &a);
-			if (a.action != CONVERGENCE_GO_ON)
+			pace_update_migration_rates(&pace, &(struct pace_sample){.elapsed_ms = l->elapsed_ms,
+										 .round = (uint32_t)l->round,
+										 .data_bytes = l->data,
+										 .zero_bytes = l->zeros,
+										 .written_bytes = l->written,
+										 .sent_bytes = l->sent,
+										 .busy_ns = l->busy_ns,
+										 .qemu_rate = l->qemu_rate});
+			convergence_decide_next_action(&c,
+						       &(struct convergence_sample){.elapsed_ms = l->elapsed_ms,
+										    .round = (uint32_t)l->round,
+										    .remaining_bytes = l->remaining,
+										    .dirty_rate = l->dirty_rate,
+										    .true_rate = pace.data_rate,
+										    .memory_rate = pace.memory_rate,
+										    .qemu_rate = l->qemu_rate,
+										    .buffered_bytes = l->buffered},
+						       &a);
+			if (a.action != CONVERGENCE_CONTINUE)
 				fail_msg("move %zu, after %lu ms: action %d: %s", i, (unsigned long)l->elapsed_ms,
 					 a.action, a.text);
 		}
@@ -247,20 +247,20 @@ static void test_small_dirty_remainder_gets_another_pre_copy_round(void **state)
 	struct convergence_decision a;
 
 	convergence_init(&c, &limits);
-	convergence_step(&c, &s, &a);
+	convergence_decide_next_action(&c, &s, &a);
 	s.elapsed_ms = 2700;
 	s.round = 2;
 	s.remaining_bytes = 600 << 10;
-	convergence_step(&c, &s, &a);
+	convergence_decide_next_action(&c, &s, &a);
 	s.remaining_bytes = 5 << 20; /* 120 ms, of which 60 are allowed */
 	for (s.elapsed_ms = 2740; s.elapsed_ms < 3700; s.elapsed_ms += 120) {
 		s.round++;
-		convergence_step(&c, &s, &a);
-		assert_int_equal(a.action, CONVERGENCE_GO_ON);
+		convergence_decide_next_action(&c, &s, &a);
+		assert_int_equal(a.action, CONVERGENCE_CONTINUE);
 	}
 	s.elapsed_ms += 120;
 	s.round++;
-	convergence_step(&c, &s, &a);
+	convergence_decide_next_action(&c, &s, &a);
 	assert_int_equal(a.action, CONVERGENCE_POST_COPY);
 }
 
@@ -272,13 +272,14 @@ static void test_migration_without_deadline_never_times_out(void **state)
 
 	convergence_init(&c, &limits);
 	for (double s = 0.5; s < 600; s += 0.5) {
-		convergence_step(&c,
-				 &(struct convergence_sample){.elapsed_ms = (uint64_t)(s * 1000),
-							      .round = 1,
-							      .remaining_bytes = (uint64_t)((16384 - 25 * s) * MIB),
-							      .true_rate = (uint64_t)((s < 1 ? 2500 : 25) * MIB)},
-				 &a);
-		if (a.action != CONVERGENCE_GO_ON)
+		convergence_decide_next_action(
+			&c,
+			&(struct convergence_sample){.elapsed_ms = (uint64_t)(s * 1000),
+						     .round = 1,
+						     .remaining_bytes = (uint64_t)((16384 - 25 * s) * MIB),
+						     .true_rate = (uint64_t)((s < 1 ? 2500 : 25) * MIB)},
+			&a);
+		if (a.action != CONVERGENCE_CONTINUE)
 			fail_msg("after %.1f s: action %d: %s", s, a.action, a.text);
 	}
 }
@@ -304,9 +305,9 @@ static void test_dirty_rate_curve_is_fitted_to_samples(void **state)
 		struct dirty_curve c = dirty_curve_fit(a, b, (uint64_t)(4096 * MIB));
 
 		if (fabs(dirty_curve_initial_rate(&c) / MIB - cases[i].rate) > 1 ||
-		    fabs(dirty_curve_bytes_at(&c, 10) / MIB - cases[i].at_10_s) > cases[i].at_10_s * 0.15)
+		    fabs(dirty_curve_bytes_dirtied_after(&c, 10) / MIB - cases[i].at_10_s) > cases[i].at_10_s * 0.15)
 			fail_msg("curve %zu: %.1f MiB/s, %.1f MiB in 10 s", i, dirty_curve_initial_rate(&c) / MIB,
-				 dirty_curve_bytes_at(&c, 10) / MIB);
+				 dirty_curve_bytes_dirtied_after(&c, 10) / MIB);
 	}
 }
 
@@ -317,7 +318,7 @@ int main(void)
 		cmocka_unit_test(test_migration_converges_as_expected_for_dirty_rate_and_link),
 		cmocka_unit_test(test_migration_without_deadline_never_times_out),
 		cmocka_unit_test(test_small_dirty_remainder_gets_another_pre_copy_round),
-		cmocka_unit_test(test_nearly_empty_guest_is_treated_as_idle),
+		cmocka_unit_test(test_migration_of_nearly_empty_guest_needs_no_throttling_or_post_copy),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

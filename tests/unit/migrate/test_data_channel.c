@@ -157,9 +157,9 @@ static void all_arrives(Gantry__Compression compression, bool smaller)
 	assert_string_equal(reply, "reply");
 	while (!w->source.ends || !w->destination.ends)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_int_equal(data_channel_bytes(w->source.data_channel), there.len);
-	assert_int_equal(data_channel_bytes(w->destination.data_channel), there.len);
-	assert_int_equal(data_channel_reply_bytes(w->source.data_channel), 5);
+	assert_int_equal(data_channel_payload_bytes(w->source.data_channel), there.len);
+	assert_int_equal(data_channel_payload_bytes(w->destination.data_channel), there.len);
+	assert_int_equal(data_channel_return_path_bytes(w->source.data_channel), 5);
 	assert_true(smaller ? data_channel_wire_bytes(w->source.data_channel) < there.len * 6 / 10
 			    : data_channel_wire_bytes(w->source.data_channel) == there.len);
 	stream_digest_get(data_channel_digest(w->source.data_channel), digests[0]);
@@ -176,12 +176,12 @@ static void all_arrives(Gantry__Compression compression, bool smaller)
 	wire_close(w);
 }
 
-static void test_data_channel_delivers_all_bytes(void **state)
+static void test_migration_data_channel_delivers_all_bytes(void **state)
 {
 	all_arrives(GANTRY__COMPRESSION__COMPRESSION_OFF, false);
 }
 
-static void test_compressed_data_channel_delivers_all_bytes(void **state)
+static void test_compressed_migration_data_channel_delivers_all_bytes(void **state)
 {
 	all_arrives(GANTRY__COMPRESSION__COMPRESSION_ZSTD, true);
 }
@@ -196,19 +196,19 @@ static void expect_failure(struct wire *w, const char *text)
 	wire_close(w);
 }
 
-static void test_data_channel_eof_without_end_marker_is_error(void **state)
+static void test_migration_data_channel_eof_without_end_marker_is_error(void **state)
 {
 	struct wire *w = wire_open(GANTRY__COMPRESSION__COMPRESSION_OFF, NULL);
 
 	assert_int_equal(write(w->source.qemu, "some", 4), 4);
-	while (data_channel_bytes(w->destination.data_channel) < 4)
+	while (data_channel_payload_bytes(w->destination.data_channel) < 4)
 		usleep(1000);
 	data_channel_free(w->source.data_channel);
 	w->source.data_channel = NULL;
 	expect_failure(w, "lost the connection to host 'hostX'");
 }
 
-static void test_data_channel_rejects_garbage(void **state)
+static void test_migration_data_channel_rejects_garbage(void **state)
 {
 	static const struct {
 		const char *bytes;
@@ -239,10 +239,10 @@ static void test_data_channel_rejects_garbage(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_data_channel_delivers_all_bytes),
-		cmocka_unit_test(test_compressed_data_channel_delivers_all_bytes),
-		cmocka_unit_test(test_data_channel_eof_without_end_marker_is_error),
-		cmocka_unit_test(test_data_channel_rejects_garbage),
+		cmocka_unit_test(test_migration_data_channel_delivers_all_bytes),
+		cmocka_unit_test(test_compressed_migration_data_channel_delivers_all_bytes),
+		cmocka_unit_test(test_migration_data_channel_eof_without_end_marker_is_error),
+		cmocka_unit_test(test_migration_data_channel_rejects_garbage),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

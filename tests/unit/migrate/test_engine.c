@@ -24,9 +24,9 @@ static void committed(Gantry__DataPlane plane, uint32_t channels, Gantry__Compre
 	assert_same_memory(p);
 	assert_int_equal(side_is_preallocated(&p->destination), fixture_full);
 	for (uint32_t i = 0; i < channels; i++)
-		assert_true(data_channel_bytes(p->source.engine->channels[i + 1].data_channel) > 0);
+		assert_true(data_channel_payload_bytes(p->source.engine->channels[i + 1].data_channel) > 0);
 	/* COMMIT is applied: the destination goes on, the source is killed. */
-	engine_mark_activation_start(p->destination.engine);
+	engine_record_dest_activation_time(p->destination.engine);
 	side_run_qmp(&p->destination, "cont", NULL);
 	RUN_UNTIL(p, engine_get_migration_report(p->destination.engine)->running);
 	/* QEMU's own figures come a moment after the end of its stream. */
@@ -59,7 +59,7 @@ static void test_encrypted_migration_completes(void **state)
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
 }
 
-static void test_destination_preallocates_memory_for_full_guest(void **state)
+static void test_migration_completes_with_preallocated_destination_memory(void **state)
 {
 	fixture_full = true;
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_SECURE, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
@@ -73,7 +73,7 @@ static Gantry__MigrationReserve *bars_of(struct side *s)
 	Gantry__MigrationReserve *reserve = PB_NEW(Gantry__MigrationReserve, gantry__migration_reserve__init);
 	json_t *buses = side_value(s, "query-pci", NULL);
 
-	pci_bars_read(buses, reserve);
+	pci_bars_parse_query_pci(buses, reserve);
 	json_decref(buses);
 	return reserve;
 }
@@ -102,7 +102,7 @@ static void test_pci_bars_are_mapped_before_switchover(void **state)
 	pair_close(p);
 }
 
-static void test_direct_migration_completes(void **state)
+static void test_direct_qemu_to_qemu_migration_completes(void **state)
 {
 	committed(GANTRY__DATA_PLANE__DATA_PLANE_DIRECT, 0, GANTRY__COMPRESSION__COMPRESSION_OFF);
 }
@@ -131,7 +131,7 @@ static void test_migration_can_be_aborted_after_transfer(void **state)
 	pair_close(p);
 }
 
-static void test_paused_guest_stays_paused_after_migration(void **state)
+static void test_paused_guest_stays_paused_after_aborted_migration(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -145,7 +145,7 @@ static void test_paused_guest_stays_paused_after_migration(void **state)
 }
 
 /* Its end has no RESUME, and is timed all the same. */
-static void test_migration_that_arrives_paused_is_timed(void **state)
+static void test_migration_ending_paused_reports_total_time_and_zero_downtime(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -388,13 +388,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_encrypted_migration_completes),
-		cmocka_unit_test(test_direct_migration_completes),
-		cmocka_unit_test(test_destination_preallocates_memory_for_full_guest),
+		cmocka_unit_test(test_direct_qemu_to_qemu_migration_completes),
+		cmocka_unit_test(test_migration_completes_with_preallocated_destination_memory),
 		cmocka_unit_test(test_pci_bars_are_mapped_before_switchover),
 		cmocka_unit_test(test_compressed_multichannel_migration_completes),
 		cmocka_unit_test(test_migration_can_be_aborted_after_transfer),
-		cmocka_unit_test(test_paused_guest_stays_paused_after_migration),
-		cmocka_unit_test(test_migration_that_arrives_paused_is_timed),
+		cmocka_unit_test(test_paused_guest_stays_paused_after_aborted_migration),
+		cmocka_unit_test(test_migration_ending_paused_reports_total_time_and_zero_downtime),
 		cmocka_unit_test(test_cancel_during_pre_copy_keeps_source_running),
 		cmocka_unit_test(test_non_live_migration_pauses_guest_first),
 		cmocka_unit_test(test_migration_can_be_cancelled_before_it_starts),

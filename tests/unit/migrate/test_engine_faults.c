@@ -30,7 +30,7 @@ static void test_disconnect_during_reservation_aborts_migration(void **state)
 	both_fail_then_abort(p, true);
 }
 
-static void test_dropped_data_channel_is_opened_again(void **state)
+static void test_dropped_migration_data_channel_is_reconnected(void **state)
 {
 	struct pair *p = pair_open();
 
@@ -75,14 +75,14 @@ static void test_disconnect_at_handover_aborts_migration(void **state)
 	RUN_UNTIL(p, p->source.hand_overs);
 	RUN_UNTIL(p, p->source.failed_reported);
 	/* The leases' answer comes too late, and changes nothing. */
-	engine_on_leases_handed_over(p->source.engine, 0, NULL);
+	engine_on_disk_leases_handed_over(p->source.engine, 0, NULL);
 	both_fail_then_abort(p, false);
 }
 
 /* The destination's answer does not reach the source: it has all, the source does not know. */
 static void withhold_reply(struct pair *p)
 {
-	data_channel_test_hold(p->destination.engine->channels[0].data_channel, true);
+	data_channel_stall_for_test(p->destination.engine->channels[0].data_channel, true);
 }
 
 static void test_disconnect_before_final_ack_aborts_migration(void **state)
@@ -98,7 +98,7 @@ static void test_disconnect_before_final_ack_aborts_migration(void **state)
 	both_fail_then_abort(p, false);
 }
 
-static void test_disconnect_after_transfer_leaves_decision_to_cluster(void **state)
+static void test_disconnect_after_memory_transfer_pauses_guest_until_commit_or_abort(void **state)
 {
 	for (int commit = 0; commit < 2; commit++) {
 		struct pair *p = pair_open();
@@ -129,7 +129,7 @@ static void test_disconnect_after_transfer_leaves_decision_to_cluster(void **sta
 static void stall_the_peer(struct pair *p)
 {
 	rpc_conn_pause_reading(p->destination.engine->conn, true);
-	data_channel_test_hold(p->destination.engine->channels[0].data_channel, false);
+	data_channel_stall_for_test(p->destination.engine->channels[0].data_channel, false);
 }
 
 static struct pair *pair_frozen(void)
@@ -153,7 +153,7 @@ static void on_frozen_reply(void *data, int rc, json_t *ret, const struct err *e
 	*(int *)data += rc == 0;
 }
 
-static void test_source_stalled_in_migration_is_resumed(void **state)
+static void test_migration_abort_unblocks_source_qemu_stuck_in_final_copy(void **state)
 {
 	struct pair *p = pair_frozen();
 	int replies = 0;
@@ -167,7 +167,7 @@ static void test_source_stalled_in_migration_is_resumed(void **state)
 	pair_close(p);
 }
 
-static void test_stalled_source_resumes_after_agent_restart(void **state)
+static void test_migration_source_stuck_in_final_copy_resumes_after_agent_restart(void **state)
 {
 	struct pair *p = pair_frozen();
 
@@ -211,14 +211,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_disconnect_during_reservation_aborts_migration),
-		cmocka_unit_test(test_dropped_data_channel_is_opened_again),
+		cmocka_unit_test(test_dropped_migration_data_channel_is_reconnected),
 		cmocka_unit_test(test_repeatedly_dropped_data_channel_fails_migration),
 		cmocka_unit_test(test_disconnect_during_pre_copy_aborts_migration),
 		cmocka_unit_test(test_disconnect_at_handover_aborts_migration),
 		cmocka_unit_test(test_disconnect_before_final_ack_aborts_migration),
-		cmocka_unit_test(test_disconnect_after_transfer_leaves_decision_to_cluster),
-		cmocka_unit_test(test_source_stalled_in_migration_is_resumed),
-		cmocka_unit_test(test_stalled_source_resumes_after_agent_restart),
+		cmocka_unit_test(test_disconnect_after_memory_transfer_pauses_guest_until_commit_or_abort),
+		cmocka_unit_test(test_migration_abort_unblocks_source_qemu_stuck_in_final_copy),
+		cmocka_unit_test(test_migration_source_stuck_in_final_copy_resumes_after_agent_restart),
 		cmocka_unit_test(test_source_guest_survives_agent_restart_at_handover),
 		cmocka_unit_test(test_source_guest_survives_agent_restart_before_final_ack),
 	};

@@ -15,7 +15,7 @@ static struct pair *pair_post_copy(void)
 	pair_start(p);
 	RUN_UNTIL(p, p->destination.ready_reported && p->source.stage == GANTRY__MIGRATION_STAGE__STAGE_COMMITMENT);
 	assert_true(engine_get_migration_report(p->destination.engine)->post_copy);
-	assert_int_equal(p->source.engine->way, WAY_POST_COPY);
+	assert_int_equal(p->source.engine->way, MODE_POST_COPY);
 	assert_false(engine_get_migration_report(p->destination.engine)->complete);
 	assert_false(side_runs(&p->source));
 	assert_false(side_runs(&p->destination));
@@ -24,7 +24,7 @@ static struct pair *pair_post_copy(void)
 
 static void pair_commit_post_copy(struct pair *p)
 {
-	engine_serve_post_copy(p->source.engine);
+	engine_serve_post_copy_pages(p->source.engine);
 	side_run_qmp(&p->destination, "cont", NULL);
 	RUN_UNTIL(p, engine_get_migration_report(p->destination.engine)->running);
 	engine_commit_or_abort_migration(p->destination.engine, true);

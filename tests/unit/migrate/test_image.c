@@ -61,10 +61,10 @@ static void make(struct buf *out, unsigned seed, bool compress, size_t size)
 	spec.name = (char *)"web1";
 	header.spec = &spec;
 	header.generation = 7;
-	assert_int_equal(image_writer_new(&header, compress, to_buf, out, &w, NULL), 0);
+	assert_int_equal(image_writer_begin_save_file(&header, compress, to_buf, out, &w, NULL), 0);
 	for (unsigned i = 0; i < CHUNKS; i++)
-		assert_int_equal(image_writer_add_chunk(w, bytes, content(seed, i, bytes, size), NULL), 0);
-	assert_int_equal(image_writer_end(w, NULL), 0);
+		assert_int_equal(image_writer_add_vmstate_chunk(w, bytes, content(seed, i, bytes, size), NULL), 0);
+	assert_int_equal(image_writer_end_save_file(w, NULL), 0);
 	image_writer_free(w);
 	free(bytes);
 }
@@ -76,17 +76,17 @@ static int read_all(const struct buf *file, size_t step, struct buf *ret_bytes, 
 	struct image_reader *r;
 	const uint8_t *bytes;
 	size_t len;
-	int rc = image_reader_new(from_buf, &s, &r, err);
+	int rc = image_reader_open_save_file(from_buf, &s, &r, err);
 
 	if (rc < 0)
 		return rc;
-	while ((rc = image_reader_next_chunk(r, &bytes, &len, err)) > 0)
+	while ((rc = image_reader_next_vmstate_chunk(r, &bytes, &len, err)) > 0)
 		if (ret_bytes)
 			buf_append(ret_bytes, bytes, len);
 	if (rc == 0) {
-		assert_string_equal(image_reader_header(r)->spec->name, "web1");
-		assert_int_equal(image_reader_header(r)->generation, 7);
-		assert_int_equal(image_reader_chunk_count(r), CHUNKS);
+		assert_string_equal(image_reader_save_file_header(r)->spec->name, "web1");
+		assert_int_equal(image_reader_save_file_header(r)->generation, 7);
+		assert_int_equal(image_reader_vmstate_chunks_read(r), CHUNKS);
 	}
 	image_reader_free(r);
 	return rc;
@@ -282,10 +282,10 @@ static void test_save_image_writer_reports_full_disk_immediately(void **state)
 	size_t capacity = 10;
 
 	header.spec = &spec;
-	assert_int_equal(image_writer_new(&header, false, full, &capacity, &w, &err), -ENOSPC);
+	assert_int_equal(image_writer_begin_save_file(&header, false, full, &capacity, &w, &err), -ENOSPC);
 	capacity = 200;
-	assert_int_equal(image_writer_new(&header, false, full, &capacity, &w, &err), 0);
-	assert_int_equal(image_writer_add_chunk(w, err.text, sizeof(err.text), &err), -ENOSPC);
+	assert_int_equal(image_writer_begin_save_file(&header, false, full, &capacity, &w, &err), 0);
+	assert_int_equal(image_writer_add_vmstate_chunk(w, err.text, sizeof(err.text), &err), -ENOSPC);
 	image_writer_free(w);
 }
 

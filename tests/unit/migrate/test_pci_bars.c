@@ -30,8 +30,8 @@ static void test_pci_bridge_is_programmed_first_and_bus_mastering_enabled(void *
 	Gantry__MigrationReserve *reserve = PB_NEW(Gantry__MigrationReserve, gantry__migration_reserve__init);
 	json_t *buses = json_loads(machine, 0, NULL), *commands;
 
-	pci_bars_read(buses, reserve);
-	commands = pci_bars_map_commands(reserve);
+	pci_bars_parse_query_pci(buses, reserve);
+	commands = pci_bars_build_hmp_map_commands(reserve);
 	assert_int_equal(json_array_size(commands), 2 * ARRAY_SIZE(wanted));
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(wanted); i++)
 		assert_string_equal(json_string_value(json_array_get(commands, i)), wanted[i / 2][i % 2]);
@@ -42,14 +42,14 @@ static void test_pci_bridge_is_programmed_first_and_bus_mastering_enabled(void *
 
 static size_t count_commands(Gantry__MigrationBar **bars, size_t n)
 {
-	json_t *commands = pci_bars_map_commands(&(Gantry__MigrationReserve){.bars = bars, .n_bars = n});
+	json_t *commands = pci_bars_build_hmp_map_commands(&(Gantry__MigrationReserve){.bars = bars, .n_bars = n});
 	size_t count = json_array_size(commands);
 
 	json_decref(commands);
 	return count;
 }
 
-static void test_nothing_is_mapped_if_pci_bar_is_invalid(void **state)
+static void test_migration_destination_maps_no_pci_bars_if_one_is_invalid(void **state)
 {
 	Gantry__MigrationBar valid = {.function = 8, .number = 5, .address = 0xfe000000};
 	Gantry__MigrationBar invalid[] = {
@@ -66,7 +66,7 @@ static void test_nothing_is_mapped_if_pci_bar_is_invalid(void **state)
 		assert_int_equal(count_commands((Gantry__MigrationBar *[]){&valid, &invalid[i]}, 2), 0);
 }
 
-static void test_pci_bar_count_from_peer_is_limited(void **state)
+static void test_pci_bar_count_from_migration_source_is_limited(void **state)
 {
 	Gantry__MigrationBar bar = {.function = 8, .address = 0xfe000000}, *bars[10 * PCI_BARS_MAX];
 
@@ -79,8 +79,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_pci_bridge_is_programmed_first_and_bus_mastering_enabled),
-		cmocka_unit_test(test_nothing_is_mapped_if_pci_bar_is_invalid),
-		cmocka_unit_test(test_pci_bar_count_from_peer_is_limited),
+		cmocka_unit_test(test_migration_destination_maps_no_pci_bars_if_one_is_invalid),
+		cmocka_unit_test(test_pci_bar_count_from_migration_source_is_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -59,22 +59,22 @@ static void check_last_byte(bool still_wanted)
 	connect_pair(&writer, &reader);
 	qemu_channel_grow_recv_buffer(reader);
 	pour(writer, reader);
-	assert_int_equal(qemu_channel_set_batching(reader, true, &received), POURED_BYTES + 1);
+	assert_int_equal(qemu_channel_set_recv_batching(reader, true, &received), POURED_BYTES + 1);
 	assert_false(is_woken(reader));
 	if (!still_wanted)
 		received = 0; /* as if data still poured in */
-	qemu_channel_set_batching(reader, still_wanted, &received);
+	qemu_channel_set_recv_batching(reader, still_wanted, &received);
 	assert_true(is_woken(reader));
 	close(writer);
 	close(reader);
 }
 
-static void test_partial_batch_is_delivered_when_stream_goes_idle(void **state)
+static void test_migration_socket_delivers_partial_batch_when_stream_goes_idle(void **state)
 {
 	check_last_byte(true);
 }
 
-static void test_partial_batch_is_delivered_when_guest_pauses(void **state)
+static void test_migration_socket_delivers_partial_batch_when_batching_is_disabled(void **state)
 {
 	check_last_byte(false);
 }
@@ -82,8 +82,8 @@ static void test_partial_batch_is_delivered_when_guest_pauses(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_partial_batch_is_delivered_when_stream_goes_idle),
-		cmocka_unit_test(test_partial_batch_is_delivered_when_guest_pauses),
+		cmocka_unit_test(test_migration_socket_delivers_partial_batch_when_stream_goes_idle),
+		cmocka_unit_test(test_migration_socket_delivers_partial_batch_when_batching_is_disabled),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -66,7 +66,7 @@ static void test_migration_chunk_detects_every_bit_flip(void **state)
 		assert_true(stream_chunk_parse(frame, cut, &chunk, &err) < 0);
 }
 
-static void test_migration_stream_detects_reordered_chunks(void **state)
+static void test_migration_stream_digest_detects_duplicate_lost_and_altered_chunks(void **state)
 {
 	uint8_t a[STREAM_DIGEST_BYTES], b[STREAM_DIGEST_BYTES], frame[64];
 	struct stream_sum one, two;
@@ -96,7 +96,7 @@ static void test_migration_stream_detects_reordered_chunks(void **state)
 }
 
 /* What a QEMU says that its guest has taken over may cost this host no memory. */
-static void test_stand_in_for_lost_destination_uses_bounded_memory(void **state)
+static void test_dummy_migration_destination_rejects_huge_ram_block_size(void **state)
 {
 	static const uint8_t requests[] = {8, 0, 10, 0, 7, 6, 'p', 'c', '.', 'r', 'a', 'm'};
 	static const char *const lists[] = {
@@ -109,9 +109,9 @@ static void test_stand_in_for_lost_destination_uses_bounded_memory(void **state)
 		int fds[2];
 
 		assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
-		s = fake_destination_new(fds[0], lists[i]);
+		s = fake_destination_new_for_post_copy(fds[0], lists[i]);
 		assert_int_equal(write(fds[1], requests, sizeof(requests)), sizeof(requests));
-		assert_int_equal(fake_destination_serve(s, &err), i == 0 ? 0 : -EPROTO);
+		assert_int_equal(fake_destination_reply_to_qemu(s, &err), i == 0 ? 0 : -EPROTO);
 		fake_destination_free(s);
 		close(fds[1]);
 	}
@@ -122,8 +122,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_migration_chunk_round_trips),
 		cmocka_unit_test(test_migration_chunk_detects_every_bit_flip),
-		cmocka_unit_test(test_migration_stream_detects_reordered_chunks),
-		cmocka_unit_test(test_stand_in_for_lost_destination_uses_bounded_memory),
+		cmocka_unit_test(test_migration_stream_digest_detects_duplicate_lost_and_altered_chunks),
+		cmocka_unit_test(test_dummy_migration_destination_rejects_huge_ram_block_size),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

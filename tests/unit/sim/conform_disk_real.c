@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "clusterd/daemon/store.h"
+#include "clusterd/daemon/log_store.h"
 #include "lib/base/limits.h"
 #include "tests/unit/faulty_vfs.h"
 #include "tests/unit/temp_dir.h"
@@ -78,18 +78,18 @@ static int real_begin(void *disk, struct clog_disk_state *ret, struct buf *ret_s
 	struct real_disk *d = disk;
 	struct store_db *db = NULL;
 	struct err err = {0};
-	int rc = store_db_open(d->path, &db, &err);
+	int rc = log_db_open(d->path, &db, &err);
 
 	if (rc == 0)
-		rc = store_db_is_incomplete(db, ret_forgetful, &err);
+		rc = log_db_is_incomplete(db, ret_forgetful, &err);
 	if (rc == 0)
-		rc = store_db_load(db, ret, ret_snapshot, &err);
+		rc = log_db_load(db, ret, ret_snapshot, &err);
 	if (rc < 0) {
-		store_db_close(db);
+		log_db_close(db);
 		return rc;
 	}
 	d->db = db;
-	d->store = store_new(&d->loop, db, &callbacks, d);
+	d->store = log_store_new(&d->loop, db, &callbacks, d);
 	d->waiting = 0;
 	return 0;
 }
@@ -99,7 +99,7 @@ static void end_process(struct real_disk *d)
 	if (!d->store)
 		return;
 	d->closed = false;
-	store_close(d->store);
+	log_store_close(d->store);
 	d->store = NULL;
 	while (!d->closed)
 		uv_run(&d->loop, UV_RUN_ONCE);
@@ -132,7 +132,7 @@ static void real_write(void *disk, const struct clog_disk_batch *b)
 	struct real_disk *d = disk;
 
 	d->waiting++;
-	store_write_log_batch(d->store, b);
+	log_store_write_batch(d->store, b);
 }
 
 static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void *data, size_t len,
@@ -141,13 +141,13 @@ static void real_snapshot(void *disk, uint64_t index, uint64_t epoch, const void
 	struct real_disk *d = disk;
 
 	d->waiting++;
-	store_write_model_snapshot(d->store, index, epoch, data, len, voters, n_voters);
+	log_store_write_model_snapshot(d->store, index, epoch, data, len, voters, n_voters);
 }
 
 static void real_mark_forgetful(void *disk)
 {
 	struct err err = {0};
-	int rc = store_db_set_incomplete(((struct real_disk *)disk)->db, &err);
+	int rc = log_db_set_incomplete(((struct real_disk *)disk)->db, &err);
 
 	assert(rc == 0);
 }
@@ -171,7 +171,7 @@ static void real_set_full(void *disk, bool full)
 }
 
 const struct disk_side disk_side_real = {
-	.name = "store.c",
+	.name = "log_store.c",
 	.kept = LIMIT_CLOG_KEPT_ENTRIES,
 	.seeds = 60,
 	.make = real_make,

@@ -379,7 +379,7 @@ static void test_acknowledged_log_writes_survive_crash(void **state)
 	}
 }
 
-static void test_log_tail_is_truncated_and_replaced(void **state)
+static void test_log_store_truncation_and_overwrite_survive_crash(void **state)
 {
 	struct step st;
 	struct bench b;
@@ -486,7 +486,7 @@ static void test_stored_election_epoch_never_decreases(void **state)
 	bench_end(&b);
 }
 
-static void test_log_stays_marked_lost_until_it_adopts_epoch(void **state)
+static void test_log_store_keeps_data_loss_flag_until_it_adopts_leader_log(void **state)
 {
 	struct bench b;
 
@@ -674,9 +674,10 @@ static void test_log_store_survives_random_operations_and_crashes(void **state)
 
 #define CASES(side)                                                                                                    \
 	T(test_new_log_store_is_empty, side), T(test_acknowledged_log_writes_survive_crash, side),                     \
-		T(test_log_tail_is_truncated_and_replaced, side), T(test_log_snapshot_index_never_decreases, side),    \
-		T(test_log_is_compacted_behind_snapshot, side), T(test_stored_election_epoch_never_decreases, side),   \
-		T(test_log_stays_marked_lost_until_it_adopts_epoch, side),                                             \
+		T(test_log_store_truncation_and_overwrite_survive_crash, side),                                        \
+		T(test_log_snapshot_index_never_decreases, side), T(test_log_is_compacted_behind_snapshot, side),      \
+		T(test_stored_election_epoch_never_decreases, side),                                                   \
+		T(test_log_store_keeps_data_loss_flag_until_it_adopts_leader_log, side),                               \
 		T(test_log_store_fails_all_writes_after_first_error, side),                                            \
 		T(test_log_store_completes_many_queued_writes, side),                                                  \
 		T(test_log_write_can_be_issued_from_completion_callback, side),                                        \

@@ -93,7 +93,7 @@ static void test_already_off_host_confirms_fencing(void **state)
 	bench_end(&b);
 }
 
-static void test_device_failure_does_not_confirm_fencing(void **state)
+static void test_fence_device_failure_does_not_confirm_fencing(void **state)
 {
 	struct bench b;
 
@@ -217,7 +217,7 @@ static void test_fencing_without_device_fails_asynchronously(void **state)
 
 #define CASES(side)                                                                                                    \
 	T(test_host_is_off_before_fencing_is_confirmed, side), T(test_already_off_host_confirms_fencing, side),        \
-		T(test_device_failure_does_not_confirm_fencing, side),                                                 \
+		T(test_fence_device_failure_does_not_confirm_fencing, side),                                           \
 		T(test_slow_fence_device_still_completes, side),                                                       \
 		T(test_fence_status_query_leaves_power_unchanged, side),                                               \
 		T(test_false_success_of_fence_device_is_trusted, side),                                                \

@@ -172,7 +172,7 @@ static void test_stale_desired_state_is_rejected_after_restart(void **state)
 
 	world_new(2, 6);
 	h = &world->s.host[1];
-	old = model_goals(&world->f.m, "host1", 1, 3);
+	old = model_build_agent_goals(&world->f.m, "host1", 1, 3);
 	world_domain(1, "host1");
 	agent_take_goals(&world->s, h, old);
 	assert_runs(1, 1);
@@ -210,7 +210,7 @@ static void test_quorum_loss_stops_only_ha_domains(void **state)
 	world_end();
 }
 
-static void test_self_fence_timer_pauses_without_clusterd(void **state)
+static void test_sim_agent_self_fence_timer_pauses_without_clusterd(void **state)
 {
 	world_new(2, 8);
 	world_domain(1, "host1");
@@ -412,7 +412,7 @@ static void declare_dead_without_confirmation(void)
 	world_ms(5000);
 }
 
-static void test_checker_detects_restart_without_fencing(void **state)
+static void test_simulator_detects_domain_restart_without_fencing(void **state)
 {
 	world_new(3, 12);
 	world_domain(1, "host1");
@@ -429,7 +429,7 @@ static void test_checker_detects_restart_without_fencing(void **state)
 	world_end();
 }
 
-static void test_checker_detects_commit_to_incomplete_destination(void **state)
+static void test_simulator_detects_migration_committed_before_transfer_ends(void **state)
 {
 	world_new(2, 13);
 	world_domain(1, "host1");
@@ -439,12 +439,12 @@ static void test_checker_detects_commit_to_incomplete_destination(void **state)
 	expect_violation("migration-lost");
 }
 
-static void test_checker_detects_obeyed_stale_generation(void **state)
+static void test_simulator_detects_agent_applying_stale_desired_state(void **state)
 {
 	Gantry__AgentGoals *old;
 
 	world_new(2, 14);
-	old = model_goals(&world->f.m, "host1", 1, 3);
+	old = model_build_agent_goals(&world->f.m, "host1", 1, 3);
 	world_domain(1, "host1");
 	world->s.host[1].agent->index = 0; /* it forgets */
 	agent_take_goals(&world->s, &world->s.host[1], old);
@@ -452,7 +452,7 @@ static void test_checker_detects_obeyed_stale_generation(void **state)
 	expect_violation("stale-generation");
 }
 
-static void test_checker_detects_needless_fencing_and_fence_storm(void **state)
+static void test_simulator_detects_fencing_of_healthy_host_and_fence_storm(void **state)
 {
 	world_new(3, 15);
 	world->s.host[1].healthy_us = 1;
@@ -466,7 +466,7 @@ static void test_checker_detects_needless_fencing_and_fence_storm(void **state)
 	expect_violation("fence-storm");
 }
 
-static void test_checker_detects_missing_guest(void **state)
+static void test_simulator_detects_running_domain_without_qemu_process(void **state)
 {
 	world_new(2, 17);
 	world_domain(1, "host1");
@@ -476,7 +476,7 @@ static void test_checker_detects_missing_guest(void **state)
 	expect_violation("liveness");
 }
 
-static void test_checker_detects_missed_self_fence(void **state)
+static void test_simulator_detects_missed_self_fence(void **state)
 {
 	world_new(2, 18);
 	world_domain(1, "host1");
@@ -517,7 +517,7 @@ int main(void)
 		cmocka_unit_test(test_agent_restart_leaves_domains_running),
 		cmocka_unit_test(test_stale_desired_state_is_rejected_after_restart),
 		cmocka_unit_test(test_quorum_loss_stops_only_ha_domains),
-		cmocka_unit_test(test_self_fence_timer_pauses_without_clusterd),
+		cmocka_unit_test(test_sim_agent_self_fence_timer_pauses_without_clusterd),
 		cmocka_unit_test(test_simulated_migration_completes),
 		cmocka_unit_test(test_migration_abort_at_any_stage_keeps_guest_on_source),
 		cmocka_unit_test(test_paused_guest_migrates_paused),
@@ -525,12 +525,12 @@ int main(void)
 		cmocka_unit_test(test_migration_source_resumed_by_qemu_is_paused_again),
 		cmocka_unit_test(test_simulated_fence_device_works_fails_or_lies),
 		cmocka_unit_test(test_failover_follows_confirmed_fencing),
-		cmocka_unit_test(test_checker_detects_restart_without_fencing),
-		cmocka_unit_test(test_checker_detects_commit_to_incomplete_destination),
-		cmocka_unit_test(test_checker_detects_obeyed_stale_generation),
-		cmocka_unit_test(test_checker_detects_needless_fencing_and_fence_storm),
-		cmocka_unit_test(test_checker_detects_missing_guest),
-		cmocka_unit_test(test_checker_detects_missed_self_fence),
+		cmocka_unit_test(test_simulator_detects_domain_restart_without_fencing),
+		cmocka_unit_test(test_simulator_detects_migration_committed_before_transfer_ends),
+		cmocka_unit_test(test_simulator_detects_agent_applying_stale_desired_state),
+		cmocka_unit_test(test_simulator_detects_fencing_of_healthy_host_and_fence_storm),
+		cmocka_unit_test(test_simulator_detects_running_domain_without_qemu_process),
+		cmocka_unit_test(test_simulator_detects_missed_self_fence),
 		cmocka_unit_test(test_simulation_is_deterministic_per_seed),
 	};
 

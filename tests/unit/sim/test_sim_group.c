@@ -43,7 +43,7 @@ void host_on_message(struct sim *s, struct sim_host *h, uint32_t sender, const u
 }
 
 /* clusterd hears of a ring a little later than corosync: the first of two rings may be over by then. */
-static void test_clean_leave_is_reported_after_later_ring_change(void **state)
+static void test_clean_corosync_shutdown_is_still_reported_after_next_ring_change(void **state)
 {
 	struct sim_result r = {0};
 	struct sim *s = mem_alloc(sizeof(*s));
@@ -78,7 +78,7 @@ static void test_clean_leave_is_reported_after_later_ring_change(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_clean_leave_is_reported_after_later_ring_change),
+		cmocka_unit_test(test_clean_corosync_shutdown_is_still_reported_after_next_ring_change),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -40,7 +40,7 @@ static uint64_t post_copy_begins_with(uint64_t seed, bool responsive)
 	return serial;
 }
 
-static void test_post_copy_waits_for_all_memory(void **state)
+static void test_post_copy_task_completes_only_after_all_memory_is_transferred(void **state)
 {
 	uint64_t serial = post_copy_begins(400);
 
@@ -131,7 +131,7 @@ static void test_post_copy_with_unresponsive_qemu_restarts_guest(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_post_copy_waits_for_all_memory),
+		cmocka_unit_test(test_post_copy_task_completes_only_after_all_memory_is_transferred),
 		cmocka_unit_test(test_any_crash_in_post_copy_costs_at_most_one_restart),
 		cmocka_unit_test(test_domain_can_be_stopped_during_post_copy),
 		cmocka_unit_test(test_post_copy_survives_restart_of_both_agents),

@@ -144,17 +144,17 @@ static void test_large_file_is_streamed_to_and_from_ceph(void **state)
 	struct pool_stream *s;
 	uint64_t size;
 
-	OK(pool_stream_create(fs, "i.part", &s, &err));
+	OK(pool_stream_create_file(fs, "i.part", &s, &err));
 	for (int i = 0; i < PARTS; i++) {
 		memset(data, 'a' + i, PART);
 		OK(pool_stream_write(s, data, PART, &err));
 	}
-	OK(pool_stream_sync(s, &err));
+	OK(pool_stream_fsync(s, &err));
 	pool_stream_close(s);
 	OK(pool_fs_rename(fs, "i.part", "i", &err));
 	OK(pool_fs_file_exists(fs, "i", &size, &err));
 	assert_int_equal(size, PART * PARTS);
-	OK(pool_stream_open(other, "i", &s, &err));
+	OK(pool_stream_open_file(other, "i", &s, &err));
 	for (int i = 0; i < PARTS; i++) {
 		assert_int_equal(pool_stream_read(s, got, PART, &err), PART);
 		memset(data, 'a' + i, PART);
@@ -211,19 +211,19 @@ static void test_ceph_rejects_client_of_fenced_host(void **state)
 	time_t began;
 
 	OK(pool_fs_open(&pool, &client, &err));
-	OK(pool_stream_create(client, "disk.raw", &writer, &err));
+	OK(pool_stream_create_file(client, "disk.raw", &writer, &err));
 	OK(pool_stream_write(writer, "one", 3, &err));
 	OK(locks->take(fs, &a, &err));
 	OK(locks->renew(fs, &a, &err));
 	assert_int_equal(locks->take(other, &b, &err), -EBUSY);
 	OK(pool_stream_write(writer, "two", 3, &err));
-	OK(pool_stream_sync(writer, &err));
+	OK(pool_stream_fsync(writer, &err));
 	OK(locks->release(other, &b, &err));
 	b.brk = &brk;
 	began = time(NULL);
 	OK(locks->take(other, &b, &err));
 	assert_true(time(NULL) - began < 10);
-	assert_int_not_equal(pool_stream_write(writer, "bad", 3, &err) | pool_stream_sync(writer, &err), 0);
+	assert_int_not_equal(pool_stream_write(writer, "bad", 3, &err) | pool_stream_fsync(writer, &err), 0);
 	assert_int_equal(locks->renew(fs, &a, &err), -ESTALE);
 	pool_stream_close(writer);
 	pool_fs_close(client);

@@ -70,7 +70,7 @@ static void test_ceph_quota_of_other_pool_is_ignored(void **state)
 	assert_false(nearly_full(&capacity));
 }
 
-static void test_one_full_osd_marks_pool_full(void **state)
+static void test_one_nearfull_or_full_osd_raises_ceph_pool_warning(void **state)
 {
 	struct ceph_capacity capacity = half_full_with("OSD_NEARFULL", "1 nearfull osd(s)");
 
@@ -115,7 +115,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_ceph_capacity_accounts_for_other_pools),
-		cmocka_unit_test(test_one_full_osd_marks_pool_full),
+		cmocka_unit_test(test_one_nearfull_or_full_osd_raises_ceph_pool_warning),
 		cmocka_unit_test(test_ceph_quota_of_other_pool_is_ignored),
 		cmocka_unit_test(test_ceph_quota_limits_pool_capacity),
 		cmocka_unit_test(test_full_ceph_pool_still_reports_size),

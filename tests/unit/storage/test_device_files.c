@@ -169,7 +169,7 @@ int lvm__open_pool(const Gantry__Pool *pool, struct pool_fs **ret, struct err *e
 	return 0;
 }
 
-int lvm__clean_up_host(const Gantry__Pool *pool, struct err *e)
+int lvm__disconnect_pool_lun(const Gantry__Pool *pool, struct err *e)
 {
 	return 0;
 }
@@ -219,7 +219,7 @@ static void test_small_file_on_block_device_keeps_its_length(void **state)
 	pool_fs_close(fs);
 }
 
-static void test_firmware_store_is_read_with_its_tpm(void **state)
+static void test_reading_uefi_store_from_block_device_includes_tpm_state(void **state)
 {
 	struct pool_fs *fs = open_pool();
 	char *vars = mem_alloc(FIRMWARE_VARS_BYTES), *path = path_of("vm.uefi");
@@ -251,14 +251,14 @@ static void test_streamed_write_extends_block_device(void **state)
 
 	for (int i = 0; i < PART; i++)
 		data[i] = (char)(i * 7 + i / 251);
-	assert_int_equal(pool_stream_create(fs, "vm.part", &s, &err), 0);
+	assert_int_equal(pool_stream_create_file(fs, "vm.part", &s, &err), 0);
 	for (int i = 0; i < PARTS; i++)
 		assert_int_equal(pool_stream_write(s, data, PART, &err), 0);
-	assert_int_equal(pool_stream_sync(s, &err), 0);
+	assert_int_equal(pool_stream_fsync(s, &err), 0);
 	pool_stream_close(s);
 	assert_int_equal(grown, 2); /* by twice what there is */
 	assert_int_equal(pool_fs_rename(fs, "vm.part", "vm.image", &err), 0);
-	assert_int_equal(pool_stream_open(fs, "vm.image", &s, &err), 0);
+	assert_int_equal(pool_stream_open_file(fs, "vm.image", &s, &err), 0);
 	while ((n = pool_stream_read(s, got + have, PART * PARTS + 1 - have, &err)) > 0)
 		have += (size_t)n;
 	pool_stream_close(s);
@@ -276,10 +276,10 @@ static void test_unsynced_file_on_block_device_is_not_readable(void **state)
 	struct pool_fs *fs = open_pool();
 	struct pool_stream *s;
 
-	assert_int_equal(pool_stream_create(fs, "vm.part", &s, &err), 0);
+	assert_int_equal(pool_stream_create_file(fs, "vm.part", &s, &err), 0);
 	assert_int_equal(pool_stream_write(s, "half", 4, &err), 0);
 	pool_stream_close(s);
-	assert_int_equal(pool_stream_open(fs, "vm.part", &s, &err), -EBADMSG);
+	assert_int_equal(pool_stream_open_file(fs, "vm.part", &s, &err), -EBADMSG);
 	pool_fs_close(fs);
 }
 
@@ -327,7 +327,7 @@ static int of_task(volume_verb op, uint64_t task, bool give_up)
 }
 
 /* Its maker died before he could say so: the same task finds it done, on whichever host, and no other one takes it. */
-static void test_retried_create_recognizes_its_finished_device(void **state)
+static void test_block_volume_create_is_idempotent_only_for_same_task(void **state)
 {
 	assert_int_equal(of_task(volume_create, 35, false), 0);
 	assert_int_equal(released, 0);
@@ -339,7 +339,7 @@ static void test_retried_create_recognizes_its_finished_device(void **state)
 }
 
 /* Its maker's host died, and nobody goes on with it: what that task had named goes, and nothing else. */
-static void test_device_of_abandoned_create_is_deleted(void **state)
+static void test_block_volume_left_by_interrupted_create_is_deleted(void **state)
 {
 	Gantry__Volume half = qcow2("web1", 1 << 20);
 
@@ -375,7 +375,7 @@ static void test_linked_clone_on_block_device_has_backing_file(void **state)
 	assert_int_equal(run(volume_create, &linked), -ENOENT);
 	assert_int_equal(set_size("base.raw", 3 << 20, O_CREAT), 0);
 	assert_int_equal(run(volume_create, &linked), 0);
-	below = qcow2_read_backing_file(path);
+	below = qcow2_read_backing_file_name(path);
 	assert_string_equal(below, base);
 	free(below);
 	/* The guest of the device below saw all of it. */
@@ -389,14 +389,14 @@ static void test_linked_clone_on_block_device_has_backing_file(void **state)
 	copy.copy_of = (char *)"web1";
 	assert_int_equal(run(volume_create, &copy), 0);
 	assert_true(made.bytes > 3 << 20);
-	assert_null(qcow2_read_backing_file(copied));
+	assert_null(qcow2_read_backing_file_name(copied));
 	free(base);
 	free(path);
 	free(copied);
 }
 
 /* Its host died, and the domain was undefined: nobody will ever release the lease, which lies on that host. */
-static void test_local_lvm_volume_is_usable_after_its_domain_is_undefined(void **state)
+static void test_local_lvm_volume_can_be_deleted_after_its_domain_is_undefined(void **state)
 {
 	const struct lease_id id = {
 		.volume = "web1", .host = "hostA", .domain_uuid = "d-1", .domain_name = "web1", .generation = 3};
@@ -416,7 +416,7 @@ static void test_local_lvm_volume_is_usable_after_its_domain_is_undefined(void *
 }
 
 /* Its domain was just stopped there: the agent tries again. */
-static void test_export_waits_for_the_host_that_deactivates_the_volume(void **state)
+static void test_export_of_volume_active_on_another_host_returns_eagain(void **state)
 {
 	Gantry__ImageFile file = GANTRY__IMAGE_FILE__INIT;
 	Gantry__Volume volume = qcow2("web1", 1 << 20);
@@ -446,15 +446,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_DIRECTORY(test_small_file_on_block_device_keeps_its_length),
-		WITH_DIRECTORY(test_firmware_store_is_read_with_its_tpm),
+		WITH_DIRECTORY(test_reading_uefi_store_from_block_device_includes_tpm_state),
 		WITH_DIRECTORY(test_streamed_write_extends_block_device),
 		WITH_DIRECTORY(test_unsynced_file_on_block_device_is_not_readable),
-		WITH_DIRECTORY(test_retried_create_recognizes_its_finished_device),
-		WITH_DIRECTORY(test_device_of_abandoned_create_is_deleted),
+		WITH_DIRECTORY(test_block_volume_create_is_idempotent_only_for_same_task),
+		WITH_DIRECTORY(test_block_volume_left_by_interrupted_create_is_deleted),
 		WITH_DIRECTORY(test_cancel_discards_only_unfinished_volume),
 		WITH_DIRECTORY(test_linked_clone_on_block_device_has_backing_file),
-		WITH_DIRECTORY(test_local_lvm_volume_is_usable_after_its_domain_is_undefined),
-		cmocka_unit_test(test_export_waits_for_the_host_that_deactivates_the_volume),
+		WITH_DIRECTORY(test_local_lvm_volume_can_be_deleted_after_its_domain_is_undefined),
+		cmocka_unit_test(test_export_of_volume_active_on_another_host_returns_eagain),
 		cmocka_unit_test(test_volume_format_is_taken_from_last_file_extension),
 	};
 

@@ -101,7 +101,7 @@ static void put(const char *host, uint64_t generation, uint64_t incarnation, enu
 	strcpy(r.owner.host, host);
 	strcpy(r.uuid, "d-1");
 	lease_record_file_name(&r, name);
-	lease_record_format(&r, content);
+	lease_record_serialize(&r, content);
 	snprintf(path, sizeof(path), ".gantry/disk/%s", name);
 	assert_int_equal(pool_fs_create_file(fs, path, content, sizeof(content), &err), 0);
 }
@@ -168,7 +168,7 @@ static void test_reacquiring_own_lease_is_idempotent(void **state)
 static void test_lease_of_deleted_domain_is_void(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
-	assert_int_equal(lease_purge_domain(fs, "disk", "d-1", 1, &err), 0);
+	assert_int_equal(lease_purge_of_deleted_domain(fs, "disk", "d-1", 1, &err), 0);
 	assert_int_equal(renew("hostA", 1), -ESTALE);
 }
 
@@ -209,7 +209,7 @@ static void test_only_lease_of_fenced_host_is_broken(void **state)
 }
 
 /* hostB died before it held: who breaks hostB may also pass hostA, whom hostB was allowed to break. */
-static void test_lease_breaker_inherits_earlier_fence_confirmation(void **state)
+static void test_retried_lease_acquire_reuses_earlier_fence_confirmation(void **state)
 {
 	assert_int_equal(take("hostA", 1), 0);
 	put("hostX", 9, 7, LEASE_CLAIM); /* makes the next taking fail after its claim */
@@ -343,7 +343,7 @@ static void test_lease_record_round_trips(void **state)
 	memset(r.confirmation, 'p', sizeof(r.confirmation) - 1);
 	memset(r.domain_name, 'd', sizeof(r.domain_name) - 1);
 	r.breaks.generation = r.time_ms = r.renewals = UINT64_MAX;
-	lease_record_format(&r, content);
+	lease_record_serialize(&r, content);
 	lease_record_parse(content, sizeof(content), &got);
 	assert_true(got.readable);
 	r.readable = true;
@@ -374,13 +374,13 @@ static void test_lease_file_names_are_parsed_strictly(void **state)
 	struct lease_record r;
 	char name[LEASE_FILE_CHARS + 1];
 
-	assert_true(lease_record_parse_name("lease.18446744073709551615.2.0f-1.host.a", &r));
+	assert_true(lease_record_parse_file_name("lease.18446744073709551615.2.0f-1.host.a", &r));
 	assert_true(r.owner.generation == UINT64_MAX && r.incarnation == 2);
 	assert_string_equal(r.owner.host, "host.a");
 	lease_record_file_name(&r, name);
 	assert_string_equal(name, "lease.18446744073709551615.2.0f-1.host.a");
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		if (lease_record_parse_name(bad[i], &r))
+		if (lease_record_parse_file_name(bad[i], &r))
 			fail_msg("'%s' was taken for a record", bad[i]);
 }
 
@@ -396,7 +396,7 @@ int main(void)
 		WITH_POOL(test_lease_handover_is_for_one_host_and_generation),
 		WITH_POOL(test_lease_handover_can_be_reverted),
 		WITH_POOL(test_only_lease_of_fenced_host_is_broken),
-		WITH_POOL(test_lease_breaker_inherits_earlier_fence_confirmation),
+		WITH_POOL(test_retried_lease_acquire_reuses_earlier_fence_confirmation),
 		WITH_POOL(test_lease_handed_to_fenced_host_can_be_broken),
 		WITH_POOL(test_withdrawn_claim_does_not_release_lease_of_holder),
 		WITH_POOL(test_obsolete_lease_records_are_ignored),

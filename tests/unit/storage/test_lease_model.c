@@ -94,7 +94,7 @@ static void put_record(struct world *w, const char *host, uint64_t generation, e
 	strcpy(r.uuid, "u-1");
 	lease_record_file_name(&r, name);
 	snprintf(f->name, sizeof(f->name), ".gantry/v/%s", name);
-	lease_record_format(&r, f->data);
+	lease_record_serialize(&r, f->data);
 	f->len = LEASE_RECORD_BYTES;
 }
 

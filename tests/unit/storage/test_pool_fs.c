@@ -131,21 +131,21 @@ static void check_stream(struct pool_fs *fs)
 	size_t have = 0;
 	ssize_t n;
 
-	assert_int_equal(pool_stream_create(fs, "t/../x", &s, &err), -EINVAL);
-	assert_int_equal(pool_stream_create(fs, "t/i.part", &s, &err), 0);
+	assert_int_equal(pool_stream_create_file(fs, "t/../x", &s, &err), -EINVAL);
+	assert_int_equal(pool_stream_create_file(fs, "t/i.part", &s, &err), 0);
 	for (int i = 0; i < PARTS; i++) {
 		for (int k = 0; k < PART; k++)
 			data[k] = (uint8_t)(k * 7 + k / 251 + i);
 		assert_int_equal(pool_stream_write(s, data, PART, &err), 0);
 	}
-	assert_int_equal(pool_stream_sync(s, &err), 0);
+	assert_int_equal(pool_stream_fsync(s, &err), 0);
 	pool_stream_close(s);
-	assert_int_equal(pool_stream_create(fs, "t/i.part", &s, &err), -EEXIST);
+	assert_int_equal(pool_stream_create_file(fs, "t/i.part", &s, &err), -EEXIST);
 	assert_int_equal(pool_fs_rename(fs, "t/i.part", "t/i", &err), 0);
 	assert_int_equal(pool_fs_rename(fs, "t/i.part", "t/i", &err), -ENOENT);
-	assert_int_equal(pool_stream_open(fs, "t/i.part", &s, &err), -ENOENT);
+	assert_int_equal(pool_stream_open_file(fs, "t/i.part", &s, &err), -ENOENT);
 	assert_non_null(strstr(err.text, "'t/i.part'"));
-	assert_int_equal(pool_stream_open(fs, "t/i", &s, &err), 0);
+	assert_int_equal(pool_stream_open_file(fs, "t/i", &s, &err), 0);
 	while ((n = pool_stream_read(s, got + have, PART * PARTS + 1 - have, &err)) > 0)
 		have += (size_t)n;
 	assert_int_equal(n, 0);
@@ -303,7 +303,7 @@ static void check_all(struct pool_fs *a, struct pool_fs *b)
 	check_two_hosts(a, b);
 	check_removed_by_another(a, b);
 	check_lease(a, b);
-	assert_int_equal(pool_fs_space(a, &total, &available, &err), 0);
+	assert_int_equal(pool_fs_get_space(a, &total, &available, &err), 0);
 	assert_true(total > 0 && available > 0 && available <= total);
 	assert_int_equal(pool_fs_rmdir(a, "t", &err), 0);
 	pool_fs_close(a);
@@ -465,7 +465,7 @@ static void test_replaced_pool_directory_is_detected(void **state)
 	snprintf(other, sizeof(other), "%s.old", directory);
 	assert_int_equal(rename(directory, other), 0);
 	assert_int_equal(mkdir(directory, 0755), 0);
-	assert_int_equal(pool_fs_space(fs, &total, &available, &err), -ENXIO);
+	assert_int_equal(pool_fs_get_space(fs, &total, &available, &err), -ENXIO);
 	assert_int_equal(rmdir(other), 0);
 	pool_fs_close(fs);
 }

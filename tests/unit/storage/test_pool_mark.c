@@ -141,7 +141,7 @@ static const char *mark_seen_by(struct storage *host)
 }
 
 /* Of a cluster that is older than marks: hostB looks into an empty mount point. */
-static void test_unmarked_pool_is_marked_only_by_host_that_sees_its_volume(void **state)
+static void test_pool_ownership_marker_is_written_only_by_host_that_sees_its_volumes(void **state)
 {
 	Gantry__Pool *here = pools[0], *there = pb_clone(pools[0]);
 
@@ -172,7 +172,7 @@ static int adopt(bool shared)
 	return rc;
 }
 
-static void test_two_clusters_on_one_export_notice_each_other(void **state)
+static void test_pool_already_used_by_another_cluster_is_detected(void **state)
 {
 	struct outcome s;
 
@@ -203,9 +203,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_empty_mount_point_is_not_mistaken_for_pool, setup_shared,
 						teardown),
-		cmocka_unit_test_setup_teardown(test_unmarked_pool_is_marked_only_by_host_that_sees_its_volume,
-						setup_shared, teardown),
-		cmocka_unit_test_setup_teardown(test_two_clusters_on_one_export_notice_each_other, setup_shared,
+		cmocka_unit_test_setup_teardown(
+			test_pool_ownership_marker_is_written_only_by_host_that_sees_its_volumes, setup_shared,
+			teardown),
+		cmocka_unit_test_setup_teardown(test_pool_already_used_by_another_cluster_is_detected, setup_shared,
 						teardown),
 	};
 

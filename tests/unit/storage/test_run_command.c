@@ -36,12 +36,12 @@ static void test_unkillable_command_does_not_block_caller(void **state)
 	int files = next_file();
 	struct err err;
 
-	assert_int_equal(command_run_first_line(lasts, 100, NULL, NULL, &err), -ETIMEDOUT);
+	assert_int_equal(command_run_get_first_line(lasts, 100, NULL, NULL, &err), -ETIMEDOUT);
 	assert_true(killed_in_vain);
 	assert_true(next_file() > files);
-	assert_int_equal(command_run_first_line(quick, 0, NULL, NULL, &err), 0);
-	assert_int_equal(command_run_first_line(waits, 0, NULL, NULL, &err), 0);
-	assert_int_equal(command_run_first_line(quick, 0, NULL, NULL, &err), 0);
+	assert_int_equal(command_run_get_first_line(quick, 0, NULL, NULL, &err), 0);
+	assert_int_equal(command_run_get_first_line(waits, 0, NULL, NULL, &err), 0);
+	assert_int_equal(command_run_get_first_line(quick, 0, NULL, NULL, &err), 0);
 	assert_int_equal(next_file(), files);
 }
 

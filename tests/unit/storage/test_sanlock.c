@@ -40,7 +40,7 @@ static void test_sanlock_status_is_parsed_per_lockspace(void **state)
 	}
 }
 
-static void test_sanlock_watchdog_is_detected_from_status(void **state)
+static void test_sanlock_watchdog_counts_as_off_unless_status_shows_it(void **state)
 {
 	const char *const texts[] = {PRINTED("0"), "", "s lvm_san:"};
 	struct sanlock_status s;
@@ -65,12 +65,12 @@ static void test_sanlock_leases_are_queried_only_while_host_is_dead(void **state
 {
 	Gantry__AgentGoals goals = GANTRY__AGENT_GOALS__INIT;
 
-	sanlock_set_own_and_dead_ids(&goals);
+	sanlock_set_own_and_dead_hosts(&goals);
 	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 0);
 	goals.dead_nodes = (uint32_t[]){2};
 	goals.n_dead_nodes = 1;
-	sanlock_set_own_and_dead_ids(&goals);
+	sanlock_set_own_and_dead_hosts(&goals);
 	sanlock_release_dead_hosts("san");
 	assert_int_equal(commands, 1);
 }
@@ -79,7 +79,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_sanlock_status_is_parsed_per_lockspace),
-		cmocka_unit_test(test_sanlock_watchdog_is_detected_from_status),
+		cmocka_unit_test(test_sanlock_watchdog_counts_as_off_unless_status_shows_it),
 		cmocka_unit_test(test_sanlock_leases_are_queried_only_while_host_is_dead),
 	};
 

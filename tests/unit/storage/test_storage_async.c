@@ -78,7 +78,7 @@ static int of_task(volume_verb verb, uint64_t task_id)
 }
 
 /* Its maker died before he could say so: the same task finds it done, on whichever host, and no other one takes it. */
-static void test_retried_create_recognizes_its_finished_volume(void **state)
+static void test_volume_create_is_idempotent_only_for_same_task(void **state)
 {
 	assert_int_equal(of_task(volume_create, 35), 0);
 	assert_int_equal(of_task(volume_create, 35), 0);
@@ -93,7 +93,7 @@ static void test_retried_create_recognizes_its_finished_volume(void **state)
 }
 
 /* Its maker's host died, and nobody goes on with it: what that task had named goes, and nothing else. */
-static void test_volume_of_abandoned_create_is_deleted(void **state)
+static void test_volume_left_by_interrupted_create_is_deleted(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "told", GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2, 8 << 20);
 
@@ -155,7 +155,7 @@ static void test_existing_image_is_adopted_as_volume(void **state)
 }
 
 /* Each with what is to be done about it. */
-static void test_unsuitable_images_are_not_adopted(void **state)
+static void test_misnamed_unsupported_or_leased_image_is_not_adopted_as_volume(void **state)
 {
 	static const struct {
 		const char *make, *reason;
@@ -221,7 +221,7 @@ static void test_full_clone_has_source_size_and_leaves_no_partial_copy(void **st
 	gantry__volume__free_unpacked(v, NULL);
 }
 
-static void test_restored_raw_volume_is_written_by_caller(void **state)
+static void test_raw_volume_restore_uses_temporary_file_until_complete(void **state)
 {
 	Gantry__Volume *v = volume_new("one", "web1", GANTRY__DISK_FORMAT__DISK_FORMAT_RAW, 4096);
 
@@ -231,7 +231,7 @@ static void test_restored_raw_volume_is_written_by_caller(void **state)
 	assert_int_equal(wait_reply(&replies[0], 20), VOLUME_WAITS);
 	assert_int_equal(file_size("one/web1.raw"), -1);
 	run_in_directory("test -e web1.raw.copy && yes | head -c 4096 > web1.raw.copy");
-	assert_int_equal(storage_volume_run_op(host_a, volume_publish, v, on_reply, &replies[1], &err), 0);
+	assert_int_equal(storage_volume_run_op(host_a, volume_finalize_creation, v, on_reply, &replies[1], &err), 0);
 	assert_int_equal(wait_reply(&replies[1], 20), 0);
 	assert_int_equal(file_size("one/web1.raw"), 4096);
 	/* The agent died before it could report that. */
@@ -425,8 +425,9 @@ static void test_images_that_are_not_self_contained_are_not_imported(void **stat
 
 static int provide(const char *name, const char *like, const char *content, struct reply *a)
 {
-	assert_int_equal(storage_file_ensure(host_a, "one", name, like, content, strlen(content), on_reply, a, &err),
-			 0);
+	assert_int_equal(
+		storage_file_create_if_missing(host_a, "one", name, like, content, strlen(content), on_reply, a, &err),
+		0);
 	return wait_reply(a, 20);
 }
 
@@ -471,7 +472,7 @@ static void test_invalid_volume_create_is_rejected(void **state)
 	assert_int_equal(create_volume("one", "v", GANTRY__DISK_FORMAT__DISK_FORMAT_VHD, 1 << 20), -ENOTSUP);
 }
 
-static void test_qemu_img_that_fails_leaves_nothing(void **state)
+static void test_failed_qemu_img_create_reports_error_and_leaves_no_volume(void **state)
 {
 	char *path = str_dup(getenv("PATH")), *changed = str_printf("%s:%s", directory, path);
 
@@ -547,7 +548,7 @@ static void test_volume_maps_to_qemu_path_or_url(void **state)
 	gantry__pool__free_unpacked(nfs, NULL);
 }
 
-static void test_unreachable_volumes_are_reported(void **state)
+static void test_volume_activation_error_names_missing_file_or_pool(void **state)
 {
 	Gantry__DomainSpec *s = spec_new();
 	Gantry__Disk *second;
@@ -656,7 +657,7 @@ static void test_pool_status_is_reported(void **state)
 	gantry__pool__free_unpacked(changed[1], NULL);
 }
 
-static void test_image_lock_conflict_is_retried(void **state)
+static void test_qemu_img_lock_conflict_is_classified_as_retryable(void **state)
 {
 	struct subprocess_result result = {
 		.exit_status = 1,
@@ -673,13 +674,13 @@ int main(void)
 		ON_LOOP(test_volumes_are_made_and_deleted),
 		ON_LOOP(test_volume_create_does_not_overwrite_existing_file),
 		ON_LOOP(test_interrupted_volume_create_starts_over),
-		ON_LOOP(test_retried_create_recognizes_its_finished_volume),
-		ON_LOOP(test_volume_of_abandoned_create_is_deleted),
+		ON_LOOP(test_volume_create_is_idempotent_only_for_same_task),
+		ON_LOOP(test_volume_left_by_interrupted_create_is_deleted),
 		ON_LOOP(test_existing_image_is_adopted_as_volume),
-		ON_LOOP(test_unsuitable_images_are_not_adopted),
+		ON_LOOP(test_misnamed_unsupported_or_leased_image_is_not_adopted_as_volume),
 		ON_LOOP(test_invalid_volume_create_is_rejected),
 		ON_LOOP(test_full_clone_has_source_size_and_leaves_no_partial_copy),
-		ON_LOOP(test_restored_raw_volume_is_written_by_caller),
+		ON_LOOP(test_raw_volume_restore_uses_temporary_file_until_complete),
 		ON_LOOP(test_cross_pool_clone_reports_progress),
 		ON_LOOP(test_linked_clone_reads_from_backing_volume),
 		ON_LOOP(test_volume_is_resized),
@@ -687,15 +688,15 @@ int main(void)
 		ON_LOOP(test_volume_export_and_import_round_trip),
 		ON_LOOP(test_images_that_are_not_self_contained_are_not_imported),
 		ON_LOOP(test_uefi_variable_file_is_created_once_or_replaced),
-		ON_LOOP(test_qemu_img_that_fails_leaves_nothing),
+		ON_LOOP(test_failed_qemu_img_create_reports_error_and_leaves_no_volume),
 		ON_LOOP(test_volumes_are_created_and_deleted_on_nfs),
 		ON_LOOP(test_volume_maps_to_qemu_path_or_url),
-		ON_LOOP(test_unreachable_volumes_are_reported),
+		ON_LOOP(test_volume_activation_error_names_missing_file_or_pool),
 		ON_LOOP(test_pool_is_probed_without_being_added),
 		ON_LOOP(test_pool_inspection_lists_volume_files),
 		ON_LOOP(test_missing_nfs_mount_options_are_detected),
 		ON_LOOP(test_pool_status_is_reported),
-		cmocka_unit_test(test_image_lock_conflict_is_retried),
+		cmocka_unit_test(test_qemu_img_lock_conflict_is_classified_as_retryable),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

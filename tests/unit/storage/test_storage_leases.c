@@ -114,18 +114,18 @@ static void test_undefined_domain_holds_no_leases(void **state)
 	b = take(host_b, next, 1);
 	assert_lease("one", "web1", "held by hostB");
 	release(b);
-	storage_leases_drop(a);
+	storage_leases_abandon(a);
 	a = take(host_a, gone, 3);
 	assert_int_equal(storage_volume_run_op(host_b, volume_delete, v, on_reply, &replies[0], &err), 0);
 	assert_int_equal(wait_reply(&replies[0], 20), 0);
-	storage_leases_drop(a);
+	storage_leases_abandon(a);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	gantry__volume__free_unpacked(v, NULL);
 	gantry__domain_spec__free_unpacked(gone, NULL);
 	gantry__domain_spec__free_unpacked(next, NULL);
 }
 
-static void test_leases_move_with_a_migration_and_back(void **state)
+static void test_volume_leases_are_handed_over_for_migration_and_can_be_reclaimed(void **state)
 {
 	Gantry__DomainSpec *s = two_disks();
 	struct storage_lease_set *a = take(host_a, s, 1), *b;
@@ -133,15 +133,15 @@ static void test_leases_move_with_a_migration_and_back(void **state)
 	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[0]), 0);
 	assert_int_equal(wait_reply(&replies[0], 5), 0);
 	assert_lease("two", "data", "handed over by hostA");
-	assert_int_equal(storage_leases_reclaim(a, on_reply, &replies[1]), 0);
+	assert_int_equal(storage_leases_reacquire(a, on_reply, &replies[1]), 0);
 	assert_int_equal(wait_reply(&replies[1], 5), 0);
 	assert_int_equal(try_take(host_b, s, 2), -EBUSY);
 	assert_int_equal(storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[2]), 0);
 	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	b = take(host_b, s, 2);
-	assert_int_equal(storage_leases_reclaim(a, on_reply, &replies[3]), 0);
+	assert_int_equal(storage_leases_reacquire(a, on_reply, &replies[3]), 0);
 	assert_int_equal(wait_reply(&replies[3], 5), -ESTALE);
-	storage_leases_drop(a);
+	storage_leases_abandon(a);
 	assert_lease("two", "data", "held by hostB");
 	release(b);
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -163,7 +163,7 @@ static void test_fenced_host_loses_its_leases_and_notices(void **state)
 	/* Its next renewal. */
 	assert_int_equal(wait_reply(&replies[0], LEASE_RENEW_MS / 1000 + 3), -ESTALE);
 	assert_non_null(strstr(replies[0].err.text, "hostB has generation 2"));
-	storage_leases_drop(a);
+	storage_leases_abandon(a);
 	release(b);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
@@ -230,7 +230,7 @@ static void test_cancelled_acquire_leaves_no_lease_held(void **state)
 	assert_lease("one", "web1", "free");
 	assert_lease("two", "data", "free");
 	a = start_acquire(host_a, s, 2, &replies[2]);
-	storage_leases_drop(a);
+	storage_leases_abandon(a);
 	assert_int_equal(wait_reply(&replies[2], 5), -ECANCELED);
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
@@ -241,7 +241,7 @@ static void test_lease_operations_run_in_request_order(void **state)
 	struct storage_lease_set *a = take(host_a, s, 1);
 
 	storage_leases_hand_over(a, "hostB", 2, on_reply, &replies[0]);
-	storage_leases_reclaim(a, on_reply, &replies[1]);
+	storage_leases_reacquire(a, on_reply, &replies[1]);
 	storage_leases_release(a, on_reply, &replies[2]);
 	assert_int_equal(wait_reply(&replies[2], 5), 0);
 	assert_int_equal(replies[0].calls + replies[1].calls, 2);
@@ -305,7 +305,7 @@ static void nothing(struct storage_op *op)
 
 /* A host with a hundred domains renews their leases all the time; a guest that stands still between two hosts does not
  * wait for that. */
-static void test_urgent_lease_operations_overtake_renewals(void **state)
+static void test_urgent_storage_operations_overtake_deferrable_ones(void **state)
 {
 	static const struct {
 		const char *name;
@@ -322,7 +322,7 @@ static void test_urgent_lease_operations_overtake_renewals(void **state)
 		struct storage_op *op = storage__op_new(note_work, nothing, (void *)requests[i].name);
 
 		op->turn = requests[i].turn;
-		assert_int_equal(storage__op_queue(pool, op, &err), 0);
+		assert_int_equal(storage__enqueue_op(pool, op, &err), 0);
 	}
 	for (unsigned turns = 0; strlen(order) < 6 && turns < 5000; turns++, usleep(1000))
 		uv_run(&loop, UV_RUN_NOWAIT);
@@ -335,7 +335,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		ON_LOOP(test_leases_are_taken_all_or_none),
 		ON_LOOP(test_undefined_domain_holds_no_leases),
-		ON_LOOP(test_leases_move_with_a_migration_and_back),
+		ON_LOOP(test_volume_leases_are_handed_over_for_migration_and_can_be_reclaimed),
 		ON_LOOP(test_fenced_host_loses_its_leases_and_notices),
 		ON_LOOP(test_disk_hotplug_keeps_leases_of_other_disks),
 		ON_LOOP(test_domain_without_volumes_needs_no_lease),
@@ -343,7 +343,7 @@ int main(void)
 		ON_LOOP(test_lease_operations_run_in_request_order),
 		ON_LOOP(test_lease_can_be_released_after_pool_removal),
 		ON_LOOP(test_unresponsive_pool_times_out_only_once),
-		ON_LOOP(test_urgent_lease_operations_overtake_renewals),
+		ON_LOOP(test_urgent_storage_operations_overtake_deferrable_ones),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -206,7 +206,7 @@ static int check_task_access(const struct model *m, const Gantry__User *user, en
 	const Gantry__Task *task = model_task(m, id);
 	_cleanup_free_ char *pool = NULL;
 
-	if (!task || !access_sees_item(m, user, task))
+	if (!task || !access_user_sees_object(m, user, task))
 		return err_set_status(err, ENOENT, STATUS(NO_SUCH),
 				      "no task %llu (any more); see 'clusterctl task list'", (unsigned long long)id);
 	if (model_domain_by_uuid(m, task->domain_uuid))
@@ -234,8 +234,8 @@ static int check_saved_image_access(const struct model *m, const Gantry__User *u
 }
 
 /* Checks the right on the object itself. */
-static int check_object_right(const struct model *m, const Gantry__User *user, enum right right,
-			      const struct access_object *on, struct err *err)
+static int check_permission_on_object(const struct model *m, const Gantry__User *user, enum right right,
+				      const struct access_object *on, struct err *err)
 {
 	bool has_domain = !model_str_empty(on->domain), has_pool = !model_str_empty(on->pool),
 	     has_image = !model_str_empty(on->image);
@@ -269,7 +269,7 @@ static int check_volume_access(const struct model *m, const Gantry__User *user, 
 int access_check(const struct model *m, const Gantry__User *user, enum right right, const struct access_object *on,
 		 struct err *err)
 {
-	int rc = check_object_right(m, user, right, on, err);
+	int rc = check_permission_on_object(m, user, right, on, err);
 
 	if (!rc && !model_str_empty(on->storage))
 		rc = check_pool_access(m, user, RIGHT_STORAGE, on->storage, err);
@@ -283,7 +283,7 @@ int access_check(const struct model *m, const Gantry__User *user, enum right rig
 }
 
 /* Users may revoke their own tokens. */
-static bool is_own_token(const struct model *m, const Gantry__User *user, const Gantry__Command *command)
+static bool is_users_own_api_token(const struct model *m, const Gantry__User *user, const Gantry__Command *command)
 {
 	const Gantry__Access *access = m->state->access;
 
@@ -303,14 +303,14 @@ int access_check_command(const struct model *m, const Gantry__User *user, const 
 
 	if (right == RIGHT_NONE)
 		return err_set_status(err, EACCES, STATUS(PERMISSION), "no user may do that");
-	if (is_own_token(m, user, command))
+	if (is_users_own_api_token(m, user, command))
 		return 0;
 	return access_check(m, user, right, &on, err);
 }
 
 /* ---- visibility ----------------------------------------------------------------- */
 
-bool access_sees_all(const struct model *m, const Gantry__User *user)
+bool access_user_sees_all_objects(const struct model *m, const Gantry__User *user)
 {
 	return !user || access_is_allowed(m, user, RIGHT_VIEW, &(struct access_part){0});
 }
@@ -347,11 +347,11 @@ static bool user_sees_event_subject(const struct model *m, const Gantry__User *u
 	return strncmp(subject, "volume ", 7) == 0 && user_sees_volume(m, user, subject + 7);
 }
 
-bool access_sees_item(const struct model *m, const Gantry__User *user, const void *item)
+bool access_user_sees_object(const struct model *m, const Gantry__User *user, const void *item)
 {
 	const ProtobufCMessageDescriptor *kind = ((const ProtobufCMessage *)item)->descriptor;
 
-	if (access_sees_all(m, user))
+	if (access_user_sees_all_objects(m, user))
 		return true;
 	if (kind == &gantry__domain__descriptor)
 		return user_sees_domain(m, user, item);
@@ -374,8 +374,8 @@ bool access_sees_item(const struct model *m, const Gantry__User *user, const voi
 	return false;
 }
 
-static bool is_domain_name_hidden(const struct model *m, const Gantry__User *user, const char *name,
-				  const struct buf *command)
+static bool is_domain_hidden_from_user(const struct model *m, const Gantry__User *user, const char *name,
+				       const struct buf *command)
 {
 	const Gantry__Domain *d = model__domain_by_name(m, name);
 
@@ -384,7 +384,8 @@ static bool is_domain_name_hidden(const struct model *m, const Gantry__User *use
 }
 
 /* Names in texts are in quotes: 'web1'. */
-char *access_redact_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command)
+char *access_redact_domain_names(const struct model *m, const Gantry__User *user, const char *text,
+				 const struct buf *command)
 {
 	struct buf out = {0};
 	char *shown;
@@ -393,7 +394,8 @@ char *access_redact_text(const struct model *m, const Gantry__User *user, const 
 		size_t len = strcspn(text, "'");
 		_cleanup_free_ char *part = str_printf("%.*s", (int)len, text);
 
-		buf_printf(&out, "%s", *part && is_domain_name_hidden(m, user, part, command) ? "(not yours)" : part);
+		buf_printf(&out, "%s",
+			   *part && is_domain_hidden_from_user(m, user, part, command) ? "(not yours)" : part);
 		text += len;
 		if (*text)
 			buf_append(&out, text++, 1);
@@ -407,7 +409,7 @@ char *access_redact_text(const struct model *m, const Gantry__User *user, const 
  * need a right on the cluster, a volume on its pool, a network on that network. Devices that the domain already has are
  * not checked again. */
 
-struct parts {
+struct spec_access_check {
 	const struct model *m;
 	const Gantry__User *user;
 	enum right right;
@@ -415,7 +417,7 @@ struct parts {
 	struct err *err;
 };
 
-static int check_host_file_access(const struct parts *p, const char *what, const char *name)
+static int check_host_resource_access(const struct spec_access_check *p, const char *what, const char *name)
 {
 	struct err why = {0};
 
@@ -429,7 +431,7 @@ static int check_host_file_access(const struct parts *p, const char *what, const
 
 /* Returns whether both have the same place and format. The format matters because a guest can write data that refers to
  * other files when it is read in another format. */
-static bool same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
+static bool same_disk_source_and_format(const Gantry__Disk *a, const Gantry__Disk *b)
 {
 	Gantry__Disk one = *a;
 
@@ -440,40 +442,40 @@ static bool same_disk(const Gantry__Disk *a, const Gantry__Disk *b)
 	return pb_equal(&one, b);
 }
 
-static bool domain_already_had_disk(const struct parts *p, const Gantry__Disk *disk)
+static bool domain_already_had_disk(const struct spec_access_check *p, const Gantry__Disk *disk)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_disks; k++)
-			if (same_disk(disk, p->had[i]->disks[k]))
+			if (same_disk_source_and_format(disk, p->had[i]->disks[k]))
 				return true;
 	return false;
 }
 
-static int check_disk_access(const struct parts *p, const Gantry__Disk *disk)
+static int check_disk_access(const struct spec_access_check *p, const Gantry__Disk *disk)
 {
 	if (domain_already_had_disk(p, disk))
 		return 0;
 	if (*disk->path || *disk->script)
-		return check_host_file_access(p, *disk->path ? "the file" : "the program",
-					      *disk->path ? disk->path : disk->script);
+		return check_host_resource_access(p, *disk->path ? "the file" : "the program",
+						  *disk->path ? disk->path : disk->script);
 	return *disk->pool ? check_pool_access(p->m, p->user, p->right, disk->pool, p->err) : 0;
 }
 
 /* ---- shared directories ------------------------------------------------------------- */
 
-static int check_share_access(const struct parts *p, const Gantry__Share *share)
+static int check_shared_directory_access(const struct spec_access_check *p, const Gantry__Share *share)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_shares; k++)
 			if (pb_equal(share, p->had[i]->shares[k]))
 				return 0;
-	return check_host_file_access(p, "the directory", share->path);
+	return check_host_resource_access(p, "the directory", share->path);
 }
 
 /* ---- NICs -------------------------------------------------------------- */
 
 /* Returns whether both have the same access to the same network. */
-static bool same_nic_access(const Gantry__Nic *a, const Gantry__Nic *b)
+static bool nics_have_same_network_access(const Gantry__Nic *a, const Gantry__Nic *b)
 {
 	Gantry__Nic one = *a;
 
@@ -484,18 +486,18 @@ static bool same_nic_access(const Gantry__Nic *a, const Gantry__Nic *b)
 	return pb_equal(&one, b);
 }
 
-static bool domain_already_had_nic(const struct parts *p, const Gantry__Nic *nic)
+static bool domain_already_had_nic(const struct spec_access_check *p, const Gantry__Nic *nic)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		for (size_t k = 0; p->had[i] && k < p->had[i]->n_nics; k++)
-			if (same_nic_access(nic, p->had[i]->nics[k]))
+			if (nics_have_same_network_access(nic, p->had[i]->nics[k]))
 				return true;
 	return false;
 }
 
 /* Checks a name that may be a network of the cluster or a bridge of the host. Users who may not see networks do not
  * learn which ones exist. */
-static int check_network_access(const struct parts *p, const char *name)
+static int check_network_access(const struct spec_access_check *p, const char *name)
 {
 	const struct access_part network = {.network = name};
 	bool known = model_network(p->m, name);
@@ -507,7 +509,7 @@ static int check_network_access(const struct parts *p, const char *name)
 		return err_set_status(p->err, ENOENT, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'",
 				      name);
 	return known ? access_refuse(p->user, RIGHT_NETWORK, "network", name, p->err)
-		     : check_host_file_access(p, "the bridge", name);
+		     : check_host_resource_access(p, "the bridge", name);
 }
 
 /* Returns what of a NIC lets its owner get around the firewall, or NULL. The addresses of a NIC count as its
@@ -534,7 +536,7 @@ static const char *nic_evades_firewall(const struct model *m, const Gantry__Nic 
 	return NULL;
 }
 
-static int check_firewall_bypass_right(const struct parts *p, const Gantry__Nic *nic)
+static int check_firewall_bypass_right(const struct spec_access_check *p, const Gantry__Nic *nic)
 {
 	const char *what = nic_evades_firewall(p->m, nic);
 	struct err why = {0};
@@ -544,7 +546,7 @@ static int check_firewall_bypass_right(const struct parts *p, const Gantry__Nic 
 	return err_set_status(p->err, EACCES, STATUS(PERMISSION), "%s: %s", what, why.text);
 }
 
-static int check_nic_access(const struct parts *p, const Gantry__Nic *nic)
+static int check_nic_access(const struct spec_access_check *p, const Gantry__Nic *nic)
 {
 	const struct {
 		const char *what, *name;
@@ -558,7 +560,7 @@ static int check_nic_access(const struct parts *p, const Gantry__Nic *nic)
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		if (*own[i].name)
-			return check_host_file_access(p, own[i].what, own[i].name);
+			return check_host_resource_access(p, own[i].what, own[i].name);
 	/* Without a name it is the default bridge, which the hosts' administrators have configured. */
 	rc = *nic->bridge ? check_network_access(p, nic->bridge)
 			  : check_cluster_access(p->m, p->user, RIGHT_NETWORK, p->err);
@@ -568,12 +570,12 @@ static int check_nic_access(const struct parts *p, const Gantry__Nic *nic)
 /* ---- devices of the hosts --------------------------------------------------------- */
 
 /* An address can name anything that a host has, such as a disk with the data of others. */
-static int check_device_access(const struct parts *p, const char *item)
+static int check_device_access(const struct spec_access_check *p, const char *item)
 {
 	const struct access_part device = {.device = item};
 
 	if (!device_name_is_valid(item))
-		return check_host_file_access(p, "the device", item);
+		return check_host_resource_access(p, "the device", item);
 	if (access_is_allowed(p->m, p->user, RIGHT_CLUSTER, &(struct access_part){0}) ||
 	    access_is_allowed(p->m, p->user, RIGHT_DEVICES, &device))
 		return 0;
@@ -591,7 +593,8 @@ static size_t count_device_uses(const Gantry__DomainSpec *spec, const char *item
 
 /* like: the domain that is edited or cloned. Only what it would have at its next start counts, and not for a clone,
  * which would get further devices. The same address on another host is another device. */
-static int check_passthrough_access(const struct parts *p, const Gantry__DomainSpec *spec, const Gantry__Domain *like)
+static int check_passthrough_access(const struct spec_access_check *p, const Gantry__DomainSpec *spec,
+				    const Gantry__Domain *like)
 {
 	Gantry__DomainSpec *had =
 		like && model_str_equal(like->spec->uuid, spec->uuid) ? next_spec_of_domain(like) : NULL;
@@ -608,14 +611,14 @@ static int check_passthrough_access(const struct parts *p, const Gantry__DomainS
 	}
 	/* An edit changes single fields, so this one may reach addresses that `spec` does not show. */
 	if (!rc && had && *spec->device_host && !model_str_equal(had->device_host, spec->device_host))
-		rc = check_host_file_access(p, "the choice of devices on", spec->device_host);
+		rc = check_host_resource_access(p, "the choice of devices on", spec->device_host);
 	gantry__domain_spec__free_unpacked(had, NULL);
 	return rc;
 }
 
 /* ---- specifications --------------------------------------------------------------- */
 
-static bool domain_had_spec_string(const struct parts *p, size_t offset, const char *text)
+static bool domain_already_had_spec_value(const struct spec_access_check *p, size_t offset, const char *text)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(p->had); i++)
 		if (p->had[i] && model_str_equal(*(char *const *)((const char *)p->had[i] + offset), text))
@@ -623,7 +626,7 @@ static bool domain_had_spec_string(const struct parts *p, size_t offset, const c
 	return false;
 }
 
-static int check_spec_file_access(const struct parts *p, const Gantry__DomainSpec *spec)
+static int check_spec_file_access(const struct spec_access_check *p, const Gantry__DomainSpec *spec)
 {
 	static const struct {
 		const char *what;
@@ -641,17 +644,17 @@ static int check_spec_file_access(const struct parts *p, const Gantry__DomainSpe
 		const char *text = *(char *const *)((const char *)spec + files[i].offset);
 
 		if (*text && (!files[i].may_be_name || strchr(text, '/')) &&
-		    !domain_had_spec_string(p, files[i].offset, text))
-			rc = check_host_file_access(p, files[i].what, text);
+		    !domain_already_had_spec_value(p, files[i].offset, text))
+			rc = check_host_resource_access(p, files[i].what, text);
 	}
 	if (!rc && *spec->uefi_vars_of && !own_store &&
-	    !domain_had_spec_string(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
-		rc = check_host_file_access(p, "the UEFI variable store of", spec->uefi_vars_of);
+	    !domain_already_had_spec_value(p, offsetof(Gantry__DomainSpec, uefi_vars_of), spec->uefi_vars_of))
+		rc = check_host_resource_access(p, "the UEFI variable store of", spec->uefi_vars_of);
 	return rc;
 }
 
 /* Saved images of a domain can be used by any domain with its uuid. Those of a deleted domain belong to the cluster. */
-static int check_uuid_reuse_access(const struct parts *p, const char *uuid)
+static int check_uuid_reuse_access(const struct spec_access_check *p, const char *uuid)
 {
 	const Gantry__ClusterModel *s = p->m->state;
 	struct err why = {0};
@@ -672,7 +675,7 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 			      const struct access_object *on, struct err *err)
 {
 	const Gantry__Domain *like = model_str_empty(on->like) ? NULL : model_domain(m, on->like);
-	const struct parts p = {
+	const struct spec_access_check p = {
 		m, user, right, {like ? like->spec : NULL, like ? like->next_spec : NULL}, err,
 	};
 	int rc = on->disk ? check_disk_access(&p, on->disk) : 0;
@@ -692,7 +695,7 @@ int access__check_new_devices(const struct model *m, const Gantry__User *user, e
 		for (size_t k = 0; !rc && k < spec->n_disks; k++)
 			rc = check_disk_access(&p, spec->disks[k]);
 		for (size_t k = 0; !rc && k < spec->n_shares; k++)
-			rc = check_share_access(&p, spec->shares[k]);
+			rc = check_shared_directory_access(&p, spec->shares[k]);
 		for (size_t k = 0; !rc && k < spec->n_nics; k++)
 			rc = check_nic_access(&p, spec->nics[k]);
 	}

@@ -69,11 +69,11 @@ const Gantry__User *access_find_user(const struct model *m, const char *name);
 /* Returns the OpenID provider, or NULL. */
 const Gantry__OidcProvider *access_oidc_provider(const struct model *m);
 /* Returns the user whom the OpenID provider knows by this subject, or NULL. */
-const Gantry__User *access_oidc_user(const struct model *m, const char *subject);
+const Gantry__User *access_find_oidc_user(const struct model *m, const char *subject);
 /* Returns whether this group of the OpenID provider has any role. */
 bool access_group_has_role(const struct model *m, const char *group);
 /* Returns whether the factor was not used with this counter or a later one yet. */
-bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter);
+bool access_is_2fa_counter_fresh(const Gantry__SecondFactor *factor, uint64_t counter);
 /* Returns the token with this hash, even if it has expired, or NULL. */
 const Gantry__Token *access_find_token(const struct model *m, const char *hash);
 /* Returns the user of the token with this hash, or NULL if it does not exist or has expired at now_ms (wall clock). */
@@ -99,9 +99,10 @@ enum right access_right_for_guest_action(const Gantry__DomainAct *act);
 void access_names_to_uuids(const struct model *m, Gantry__CtlMessage *query);
 /* Returns whether the user may see an item of the model: a Domain, Volume, Pool, Task, Event, Host... user NULL:
  * root. */
-bool access_sees_item(const struct model *m, const Gantry__User *user, const void *item);
+bool access_user_sees_object(const struct model *m, const Gantry__User *user, const void *item);
 /* Returns whether the user may see the whole cluster. */
-bool access_sees_all(const struct model *m, const Gantry__User *user);
+bool access_user_sees_all_objects(const struct model *m, const Gantry__User *user);
 /* Returns a text of the model without the names of domains that the user may not see and that the packed `command`
  * does not contain. The caller owns it. */
-char *access_redact_text(const struct model *m, const Gantry__User *user, const char *text, const struct buf *command);
+char *access_redact_domain_names(const struct model *m, const Gantry__User *user, const char *text,
+				 const struct buf *command);

@@ -16,43 +16,43 @@
 	ROW(CLUSTER_INIT,     cluster_init,     CLUSTER,  CLUSTER) \
 	ROW(CLUSTER_SET,      cluster_set,      CLUSTER,  CLUSTER) \
 	ROW(CLUSTER_APPLY,    cluster_apply,    CLUSTER,  CLUSTER) \
-	ROW(EVENT_NOTE,       event_note,       CLUSTER,  CLUSTER) \
+	ROW(EVENT_RECORD,       event_record,       CLUSTER,  CLUSTER) \
 	ROW(HOST_REMOVE,      host_remove,      CLUSTER,  CLUSTER) \
 	ROW(HOST_ROLE,        host_role,        CLUSTER,  CLUSTER) \
 	ROW(HOST_MODE,        host_mode,        HOSTS,    CLUSTER) \
 	ROW(ROLL_START,       roll_start,       HOSTS,    CLUSTER) \
 	ROW(ROLL_CONTROL,     roll_control,     HOSTS,    CLUSTER) \
-	ROW(RULE_ADD,         rule_add,         CLUSTER,  CLUSTER) \
+	ROW(RULE_CREATE,         rule_create,         CLUSTER,  CLUSTER) \
 	ROW(RULE_DELETE,      rule_delete,      CLUSTER,  CLUSTER) \
 	/* labels decide who may do what */ \
 	ROW(LABEL_SET,        label_set,        CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(USER_SET,         user_set,         ACCESS,   CLUSTER) \
 	ROW(USER_DELETE,      user_delete,      ACCESS,   CLUSTER) \
-	ROW(ROLE_ADD,         role_add,         ACCESS,   CLUSTER) \
+	ROW(ROLE_CREATE,         role_create,         ACCESS,   CLUSTER) \
 	ROW(ROLE_DELETE,      role_delete,      ACCESS,   CLUSTER) \
 	ROW(GRANT_SET,        grant_set,        ACCESS,   CLUSTER, NAMES(c->domain)) \
 	ROW(OIDC_SET,         oidc_set,         ACCESS,   CLUSTER) \
-	ROW(OIDC_REMOVE,      oidc_remove,      ACCESS,   CLUSTER) \
-	ROW(TOKEN_ADD,        token_add,        ACCESS,   CLUSTER) \
+	ROW(OIDC_DELETE,      oidc_delete,      ACCESS,   CLUSTER) \
+	ROW(TOKEN_CREATE,        token_create,        ACCESS,   CLUSTER) \
 	ROW(TOKEN_DELETE,     token_delete,     ACCESS,   CLUSTER) \
 	ROW(FENCE_SET,        fence_set,        CLUSTER,  CLUSTER) \
 	ROW(FENCE_CONFIRM,    fence_confirm,    HOSTS,    CLUSTER) \
 	ROW(FENCE_RUN,        fence_run,        HOSTS,    CLUSTER) \
 	ROW(HA_SET,           ha_set,           CHANGE,   DOMAIN(c->domain)) \
 	ROW(HA_ARM,           ha_arm,           CLUSTER,  CLUSTER) \
-	ROW(POOL_ADD,         pool_add,         CLUSTER,  CLUSTER) \
-	ROW(POOL_REMOVE,      pool_remove,      CLUSTER,  CLUSTER) \
-	ROW(NETWORK_ADD,      network_add,      CLUSTER,  CLUSTER) \
-	ROW(NETWORK_REMOVE,   network_remove,   CLUSTER,  CLUSTER) \
-	ROW(FIREWALL_ADD,     firewall_add,     CLUSTER,  CLUSTER) \
-	ROW(FIREWALL_REMOVE,  firewall_remove,  CLUSTER,  CLUSTER) \
-	ROW(FIREWALL_USE,     firewall_use,     CLUSTER,  CLUSTER) \
+	ROW(POOL_CREATE,         pool_create,         CLUSTER,  CLUSTER) \
+	ROW(POOL_DELETE,      pool_delete,      CLUSTER,  CLUSTER) \
+	ROW(NETWORK_CREATE,      network_create,      CLUSTER,  CLUSTER) \
+	ROW(NETWORK_DELETE,   network_delete,   CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_RULE_CREATE,     firewall_rule_create,     CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_RULE_DELETE,  firewall_rule_delete,  CLUSTER,  CLUSTER) \
+	ROW(FIREWALL_ASSIGN,     firewall_assign,     CLUSTER,  CLUSTER) \
 	ROW(FIREWALL_SET,     firewall_set,     CLUSTER,  CLUSTER) \
 	ROW(FIREWALL_DELETE,  firewall_delete,  CLUSTER,  CLUSTER) \
-	ROW(DEVICE_ADD,       device_add,       CLUSTER,  CLUSTER) \
-	ROW(DEVICE_REMOVE,    device_remove,    CLUSTER,  CLUSTER) \
-	ROW(NOTIFY_ADD,       notify_add,       CLUSTER,  CLUSTER) \
-	ROW(NOTIFY_DELETE,    notify_delete,    CLUSTER,  CLUSTER) \
+	ROW(DEVICE_MAPPING_CREATE,       device_mapping_create,       CLUSTER,  CLUSTER) \
+	ROW(DEVICE_MAPPING_DELETE,    device_mapping_delete,    CLUSTER,  CLUSTER) \
+	ROW(NOTIFY_TARGET_CREATE,       notify_target_create,       CLUSTER,  CLUSTER) \
+	ROW(NOTIFY_TARGET_DELETE,    notify_target_delete,    CLUSTER,  CLUSTER) \
 	ROW(VOLUME_CREATE,    volume_create,    STORAGE,  POOL(c->volume ? c->volume->pool : NULL), \
 	    .storage = c->volume ? c->volume->copy_from : NULL, \
 	    .volumes = &c->volume, .n_volumes = c->volume ? 1 : 0, \
@@ -83,27 +83,27 @@
 	ROW(DOMAIN_CHANGE,    domain_change,    CHANGE,   DOMAIN(c->domain), .disk = disk_requested_by_command(c), \
 	    .nic = nic_requested_by_command(c), \
 	    .device = device_requested_by_command(c)) \
-	ROW(DATA_SET,         data_set,         CHANGE,   DOMAIN(c->domain)) \
+	ROW(XENSTORE_DATA_SET,         xenstore_data_set,         CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_PIN,       domain_pin,       CHANGE,   DOMAIN(c->domain)) \
 	ROW(DOMAIN_SCHED,     domain_sched,     CHANGE,   DOMAIN(c->domain)) \
 	ROW(MIGRATE_START,    migrate_start,    MIGRATE,  DOMAIN(c->domain), \
 	    .storage = c->options ? c->options->storage : NULL, .of_cluster = c->options && *c->options->cluster, \
 	    .against_hosts = (c->options && c->options->to_cordoned) || c->balance || c->at_once) \
-	ROW(PEER_ADD,         peer_add,         CLUSTER,  CLUSTER) \
-	ROW(PEER_DELETE,      peer_delete,      CLUSTER,  CLUSTER) \
-	ROW(PEER_RESOLVE,     peer_resolve,     CLUSTER,  CLUSTER, NAMES(c->domain)) \
+	ROW(PEER_CLUSTER_CREATE,         peer_cluster_create,         CLUSTER,  CLUSTER) \
+	ROW(PEER_CLUSTER_DELETE,      peer_cluster_delete,      CLUSTER,  CLUSTER) \
+	ROW(PEER_MIGRATION_RESOLVE,     peer_migration_resolve,     CLUSTER,  CLUSTER, NAMES(c->domain)) \
 	ROW(TASK_CANCEL,      task_cancel,      OPERATE,  .task_id = c->task_id) \
 	/* a file that is named by its path is the host's; one that the cluster does not know may have anything */ \
 	ROW(DOMAIN_SAVE,      domain_save,      SNAPSHOT, DOMAIN(c->domain), POOL(c->pool), .of_cluster = *c->path) \
 	ROW(DOMAIN_RESTORE,   domain_restore,   SNAPSHOT, NAMES(c->image), \
 	    .image = c->found || c->spec ? NULL : c->image, .of_cluster = c->found || c->spec, \
 	    .against_hosts = c->break_reserve) \
-	ROW(IMAGE_REMOVE,     image_remove,     SNAPSHOT, CLUSTER) \
+	ROW(SAVED_IMAGE_DELETE,     saved_image_delete,     SNAPSHOT, CLUSTER) \
 	ROW(SNAPSHOT_CREATE,  snapshot_create,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(SNAPSHOT_REVERT,  snapshot_revert,  SNAPSHOT, DOMAIN(c->domain)) \
 	ROW(SNAPSHOT_DELETE,  snapshot_delete,  SNAPSHOT, DOMAIN(c->domain)) \
-	ROW(REPOSITORY_ADD,   repository_add,   CLUSTER,  CLUSTER) \
-	ROW(REPOSITORY_REMOVE, repository_remove, CLUSTER, CLUSTER) \
+	ROW(REPOSITORY_CREATE,   repository_create,   CLUSTER,  CLUSTER) \
+	ROW(REPOSITORY_DELETE, repository_delete, CLUSTER, CLUSTER) \
 	ROW(REPOSITORY_SYNC_SET, repository_sync_set, CLUSTER, CLUSTER) \
 	ROW(REPOSITORY_SYNC,  repository_sync,  CLUSTER,  CLUSTER) \
 	ROW(BACKUP_CREATE,    backup_create,    SNAPSHOT, DOMAIN(c->domain)) \

@@ -8,7 +8,7 @@
 
 #define ALL_RIGHTS ((1u << RIGHTS) - 1 - (1u << RIGHT_NONE))
 
-static void add_right_names(char ***names, size_t *n, unsigned rights)
+static void add_permission_names(char ***names, size_t *n, unsigned rights)
 {
 	for (unsigned right = 1; right < RIGHTS; right++)
 		if (rights & 1u << right)
@@ -49,7 +49,7 @@ static Gantry__RoleInfo *build_role_info(const struct model *m, const char *name
 	Gantry__RoleInfo *info = PB_NEW(Gantry__RoleInfo, gantry__role_info__init);
 
 	pb_set_string(&info->name, name);
-	add_right_names(&info->rights, &info->n_rights, access_role_rights(m, name));
+	add_permission_names(&info->rights, &info->n_rights, access_role_rights(m, name));
 	info->built_in = built_in;
 	return info;
 }
@@ -66,7 +66,7 @@ static Gantry__TokenInfo *build_token_info(const Gantry__Token *token)
 	return info;
 }
 
-Gantry__AccessLists *access_view_lists(const struct model *m, uint64_t now_ms)
+Gantry__AccessLists *access_view_users_roles_tokens(const struct model *m, uint64_t now_ms)
 {
 	Gantry__AccessLists *lists = PB_NEW(Gantry__AccessLists, gantry__access_lists__init);
 	const Gantry__Access *access = m->state->access;
@@ -87,7 +87,7 @@ Gantry__AccessLists *access_view_lists(const struct model *m, uint64_t now_ms)
 
 /* ---- the rights of one user -------------------------------------------------------- */
 
-struct survey {
+struct rights_listing {
 	const struct model *m;
 	const Gantry__User *user;
 	unsigned lacking; /* the rights that the user does not have on the cluster */
@@ -96,7 +96,8 @@ struct survey {
 };
 
 /* Objects of one kind with the same rights share an item, because a label may give a role on thousands of domains. */
-static void add_object_rights(struct survey *s, const char *kind, const char *name, const struct access_part *p)
+static void add_object_permissions(struct rights_listing *s, const char *kind, const char *name,
+				   const struct access_part *p)
 {
 	unsigned rights = access__rights_on_object(s->m, s->user, s->lacking, p);
 	size_t i = 0;
@@ -109,7 +110,7 @@ static void add_object_rights(struct survey *s, const char *kind, const char *na
 		Gantry__RightsOn *on = PB_NEW(Gantry__RightsOn, gantry__rights_on__init);
 
 		pb_set_string(&on->kind, kind);
-		add_right_names(&on->rights, &on->n_rights, rights);
+		add_permission_names(&on->rights, &on->n_rights, rights);
 		PB_APPEND(s->me, more, on);
 		s->sets = mem_realloc(s->sets, s->me->n_more * sizeof(*s->sets));
 		s->sets[i] = rights;
@@ -121,22 +122,23 @@ Gantry__CtlMe *access_view_own_rights(const struct model *m, const Gantry__User 
 {
 	const Gantry__ClusterModel *state = m->state;
 	unsigned everywhere = access__rights_on_object(m, user, ALL_RIGHTS, &(struct access_part){0});
-	struct survey s = {m, user, ALL_RIGHTS & ~everywhere, PB_NEW(Gantry__CtlMe, gantry__ctl_me__init), NULL};
+	struct rights_listing s = {m, user, ALL_RIGHTS & ~everywhere, PB_NEW(Gantry__CtlMe, gantry__ctl_me__init),
+				   NULL};
 
 	s.me->user = build_user_info(m, user);
-	add_right_names(&s.me->rights, &s.me->n_rights, everywhere);
+	add_permission_names(&s.me->rights, &s.me->n_rights, everywhere);
 	for (size_t i = 0; i < state->n_domains; i++)
-		add_object_rights(&s, "domain", state->domains[i]->spec->name,
-				  &(struct access_part){.domain = state->domains[i]});
+		add_object_permissions(&s, "domain", state->domains[i]->spec->name,
+				       &(struct access_part){.domain = state->domains[i]});
 	for (size_t i = 0; i < state->n_pools; i++)
-		add_object_rights(&s, "pool", state->pools[i]->name,
-				  &(struct access_part){.pool = state->pools[i]->name});
+		add_object_permissions(&s, "pool", state->pools[i]->name,
+				       &(struct access_part){.pool = state->pools[i]->name});
 	for (size_t i = 0; i < state->n_networks; i++)
-		add_object_rights(&s, "network", state->networks[i]->name,
-				  &(struct access_part){.network = state->networks[i]->name});
+		add_object_permissions(&s, "network", state->networks[i]->name,
+				       &(struct access_part){.network = state->networks[i]->name});
 	for (size_t i = 0; i < state->n_devices; i++)
-		add_object_rights(&s, "device", state->devices[i]->name,
-				  &(struct access_part){.device = state->devices[i]->name});
+		add_object_permissions(&s, "device", state->devices[i]->name,
+				       &(struct access_part){.device = state->devices[i]->name});
 	for (size_t i = 0; i < state->access->n_tokens; i++) {
 		const Gantry__Token *token = state->access->tokens[i];
 

@@ -9,21 +9,21 @@
 #define HASH_CHARS 64 /* SHA-256 */
 
 /* Call it only after all checks, because it changes the state. */
-static Gantry__Access *ensure_access_state(struct model_apply *a)
+static Gantry__Access *ensure_access_control_state(struct model_apply *a)
 {
 	if (!a->s->access)
 		a->s->access = PB_NEW(Gantry__Access, gantry__access__init);
 	return a->s->access;
 }
 
-static const Gantry__Access *get_access_state(const struct model_apply *a)
+static const Gantry__Access *get_access_control_state(const struct model_apply *a)
 {
 	static const Gantry__Access none = GANTRY__ACCESS__INIT;
 
 	return a->s->access ? a->s->access : &none;
 }
 
-static Gantry__User *user_named(struct model_apply *a, const char *name)
+static Gantry__User *find_user_by_name(struct model_apply *a, const char *name)
 {
 	return (Gantry__User *)access_find_user(a->m, name);
 }
@@ -59,14 +59,14 @@ static int add_user(struct model_apply *a, const Gantry__CmdUserSet *c)
 
 	if (!model__name_ok(c->name))
 		return model__refuse(a, STATUS(BAD_DATA), "'%s' cannot be the name of a user", c->name);
-	if (get_access_state(a)->n_users >= LIMIT_USERS)
+	if (get_access_control_state(a)->n_users >= LIMIT_USERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "user '%s': the cluster has %d users already, which is the limit", c->name,
 				     LIMIT_USERS);
 	u = PB_NEW(Gantry__User, gantry__user__init);
 	pb_set_string(&u->name, c->name);
 	pb_set_string(&u->password_hash, c->password_hash);
-	access = ensure_access_state(a);
+	access = ensure_access_control_state(a);
 	while (at < access->n_users && strcmp(access->users[at]->name, c->name) < 0)
 		at++;
 	PB_INSERT(access, users, at, u);
@@ -78,7 +78,7 @@ static int refuse_if_oidc_user(struct model_apply *a, const Gantry__User *u, con
 
 int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 {
-	Gantry__User *u = user_named(a, c->name);
+	Gantry__User *u = find_user_by_name(a, c->name);
 
 	if (c->is_new && u)
 		return model__refuse(a, STATUS(EXISTS), "user '%s' is there already", c->name);
@@ -98,7 +98,7 @@ int model__user_set(struct model_apply *a, const Gantry__CmdUserSet *c)
 int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 {
 	Gantry__Access *access = a->s->access;
-	const Gantry__User *u = user_named(a, c->name);
+	const Gantry__User *u = find_user_by_name(a, c->name);
 
 	if (!u)
 		return refuse_unknown_user(a, c->name);
@@ -112,7 +112,7 @@ int model__user_delete(struct model_apply *a, const Gantry__CmdUserDelete *c)
 
 /* ---- roles ------------------------------------------------------------------- */
 
-int model__role_add(struct model_apply *a, const Gantry__CmdRoleAdd *c)
+int model__role_create(struct model_apply *a, const Gantry__CmdRoleCreate *c)
 {
 	const Gantry__Role *r = c->role;
 
@@ -124,11 +124,11 @@ int model__role_add(struct model_apply *a, const Gantry__CmdRoleAdd *c)
 					     r->rights[i]);
 	if (access_role_rights(a->m, r->name))
 		return model__refuse(a, STATUS(EXISTS), "role '%s' is there already", r->name);
-	if (get_access_state(a)->n_roles >= LIMIT_USERS)
+	if (get_access_control_state(a)->n_roles >= LIMIT_USERS)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "role '%s': the cluster has %d roles already, which is the limit", r->name,
 				     LIMIT_USERS);
-	PB_APPEND(ensure_access_state(a), roles, pb_clone(r));
+	PB_APPEND(ensure_access_control_state(a), roles, pb_clone(r));
 	model__log_event(a, INFO, "role", r->name, "role-added", "role %s was added", r->name);
 	return 0;
 }
@@ -145,7 +145,7 @@ static const Gantry__User *find_user_with_role(const Gantry__Access *access, con
 int model__role_delete(struct model_apply *a, const Gantry__CmdRoleDelete *c)
 {
 	Gantry__Access *access = a->s->access;
-	const Gantry__User *u = find_user_with_role(get_access_state(a), c->name);
+	const Gantry__User *u = find_user_with_role(get_access_control_state(a), c->name);
 
 	for (size_t i = 0; access && i < access->n_roles; i++) {
 		if (!model_str_equal(access->roles[i]->name, c->name))
@@ -174,7 +174,7 @@ static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 
 	if ((*c->group && *c->user) || (g && *g->group))
 		return model__refuse(a, STATUS(BAD_DATA), "a role is granted either to a 'user' or to a 'group'");
-	if (!*c->group && !user_named(a, c->user))
+	if (!*c->group && !find_user_by_name(a, c->user))
 		return refuse_unknown_user(a, c->user);
 	if (!g || !access_role_rights(a->m, g->role))
 		return model__refuse(a, STATUS(NO_SUCH), "no role '%s'; see 'clusterctl role list'", g ? g->role : "");
@@ -186,7 +186,7 @@ static int check_role_grant(struct model_apply *a, const Gantry__CmdGrantSet *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no pool '%s'; see 'clusterctl pool list'", g->pool);
 	if (*g->network && !c->take && !model_network(a->m, g->network))
 		return model__refuse(a, STATUS(NO_SUCH), "no network '%s'; see 'clusterctl net list'", g->network);
-	if (*g->device && !c->take && !device_find_by_name(a->s, g->device))
+	if (*g->device && !c->take && !device_find_mapping_by_name(a->s, g->device))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", g->device);
 	return 0;
 }
@@ -203,7 +203,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 
 	if (rc)
 		return rc;
-	u = user_named(a, c->user);
+	u = find_user_by_name(a, c->user);
 	g = pb_clone(c->grant);
 	/* A role on a deleted domain is revoked by the domain's uuid. */
 	pb_set_string(&g->domain_uuid, d ? d->spec->uuid : c->domain);
@@ -235,7 +235,7 @@ int model__grant_set(struct model_apply *a, const Gantry__CmdGrantSet *c)
 /* Removes expired tokens, and the oldest sessions of a user who has too many. */
 static void prune_auth_tokens(struct model_apply *a, const char *user)
 {
-	Gantry__Access *access = ensure_access_state(a);
+	Gantry__Access *access = ensure_access_control_state(a);
 	size_t sessions = 1;
 
 	for (size_t i = access->n_tokens; i-- > 0;) {
@@ -248,19 +248,20 @@ static void prune_auth_tokens(struct model_apply *a, const char *user)
 	}
 }
 
-static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c);
+static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__CmdTokenCreate *c);
 
-static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
-	const Gantry__Access *access = get_access_state(a);
+	const Gantry__Access *access = get_access_control_state(a);
 	const Gantry__Token *t = c->token;
 	size_t valid = 0;
 
 	if (!t || !model__name_ok(t->name) || strlen(t->hash) != HASH_CHARS || !c->valid_ms)
 		return model__refuse(a, STATUS(BAD_DATA), "a token needs a name, a hash and a time");
-	if (!user_named(a, t->user))
+	if (!find_user_by_name(a, t->user))
 		return refuse_unknown_user(a, t->user);
-	if (t->session ? access_check_factor(a, c) : refuse_if_oidc_user(a, user_named(a, t->user), "API tokens"))
+	if (t->session ? check_login_second_factor_fresh(a, c)
+		       : refuse_if_oidc_user(a, find_user_by_name(a, t->user), "API tokens"))
 		return a->result->status;
 	for (size_t i = 0; i < access->n_tokens; i++) {
 		if (access->tokens[i]->expires_ms <= a->cmd->time_ms)
@@ -276,9 +277,9 @@ static int check_new_auth_token(struct model_apply *a, const Gantry__CmdTokenAdd
 	return 0;
 }
 
-static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenAdd *c);
+static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenCreate *c);
 
-int model__token_add(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+int model__token_create(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
 	int rc = check_new_auth_token(a, c);
 	Gantry__Token *t;
@@ -327,13 +328,13 @@ static Gantry__SecondFactor *find_second_factor(const Gantry__User *u, const cha
 }
 
 /* Keys that do not count their signatures always say 0. Their challenge protects them from replays. */
-bool access_factor_is_fresh(const Gantry__SecondFactor *factor, uint64_t counter)
+bool access_is_2fa_counter_fresh(const Gantry__SecondFactor *factor, uint64_t counter)
 {
 	return counter > factor->counter || (factor->key_id.len > 0 && counter == 0 && factor->counter == 0);
 }
 
 /* Refuses the session of a user with second factors, unless one of them is used for the first time. */
-static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+static int check_login_second_factor_fresh(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
 	const Gantry__User *u = access_find_user(a->m, c->token->user);
 	const Gantry__SecondFactor *f = c->factor ? find_second_factor(u, c->factor->name) : NULL;
@@ -341,14 +342,14 @@ static int access_check_factor(struct model_apply *a, const Gantry__CmdTokenAdd 
 	if (!f && (u->n_factors > 0 || c->factor))
 		return model__refuse(a, STATUS(PERMISSION),
 				     "the second factors of user '%s' have changed: log in again", u->name);
-	if (f && !access_factor_is_fresh(f, c->factor->counter))
+	if (f && !access_is_2fa_counter_fresh(f, c->factor->counter))
 		return model__refuse(a, STATUS(PERMISSION),
 				     "this second factor was just used for another login: try again");
 	return 0;
 }
 
-/* Stores the counter of the factor that access_check_factor() has accepted, if there is one. */
-static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenAdd *c)
+/* Stores the counter of the factor that check_login_second_factor_fresh() has accepted, if there is one. */
+static void record_second_factor_use(struct model_apply *a, const Gantry__CmdTokenCreate *c)
 {
 	if (c->token->session && c->factor)
 		find_second_factor(access_find_user(a->m, c->token->user), c->factor->name)->counter =
@@ -380,7 +381,7 @@ static bool is_second_factor_complete(const Gantry__SecondFactor *f)
 static bool is_same_second_factor(const Gantry__SecondFactor *f, const Gantry__SecondFactor *other)
 {
 	return *f->totp_secret ? model_str_equal(f->totp_secret, other->totp_secret)
-			       : pb_same_bytes(&f->key_id, &other->key_id);
+			       : pb_bytes_equal(&f->key_id, &other->key_id);
 }
 
 static int check_new_second_factor(struct model_apply *a, const Gantry__User *u, const Gantry__SecondFactor *f)
@@ -403,7 +404,7 @@ static int check_new_second_factor(struct model_apply *a, const Gantry__User *u,
 	return refuse_if_oidc_user(a, u, "second factors");
 }
 
-int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
+int model__second_factor_create(struct model_apply *a, const Gantry__CmdSecondFactorCreate *c)
 {
 	Gantry__User *u = (Gantry__User *)access_find_user(a->m, c->user);
 	int rc = u ? check_new_second_factor(a, u, c->factor) : refuse_unknown_user(a, c->user);
@@ -420,7 +421,7 @@ int model__factor_add(struct model_apply *a, const Gantry__CmdFactorAdd *c)
 	return 0;
 }
 
-int model__factor_delete(struct model_apply *a, const Gantry__CmdFactorDelete *c)
+int model__second_factor_delete(struct model_apply *a, const Gantry__CmdSecondFactorDelete *c)
 {
 	Gantry__User *u = (Gantry__User *)access_find_user(a->m, c->user);
 
@@ -452,7 +453,7 @@ const Gantry__OidcProvider *access_oidc_provider(const struct model *m)
 	return m->state->access ? m->state->access->oidc : NULL;
 }
 
-const Gantry__User *access_oidc_user(const struct model *m, const char *subject)
+const Gantry__User *access_find_oidc_user(const struct model *m, const char *subject)
 {
 	const Gantry__Access *access = m->state->access;
 
@@ -550,7 +551,7 @@ int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 
 	if (rc)
 		return rc;
-	access = ensure_access_state(a);
+	access = ensure_access_control_state(a);
 	if (access->oidc && !model_str_equal(access->oidc->issuer, c->provider->issuer))
 		delete_oidc_users(a);
 	gantry__oidc_provider__free_unpacked(access->oidc, NULL);
@@ -564,7 +565,7 @@ int model__oidc_set(struct model_apply *a, const Gantry__CmdOidcSet *c)
 	return 0;
 }
 
-int model__oidc_remove(struct model_apply *a, const Gantry__CmdOidcRemove *c)
+int model__oidc_delete(struct model_apply *a, const Gantry__CmdOidcDelete *c)
 {
 	if (!access_oidc_provider(a->m))
 		return model__refuse(a, STATUS(NO_SUCH), "the cluster has no OpenID provider");
@@ -577,7 +578,7 @@ int model__oidc_remove(struct model_apply *a, const Gantry__CmdOidcRemove *c)
 
 /* ---- groups */
 
-static void revoke_group_grant(struct model_apply *a, size_t at)
+static void revoke_oidc_group_grant(struct model_apply *a, size_t at)
 {
 	Gantry__Access *access = a->s->access;
 	const Gantry__Grant *g = access->group_grants[at];
@@ -605,7 +606,7 @@ static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet
 				   LIMIT_OIDC_NAME_CHARS);
 	} else if (at < n) {
 		if (c->take)
-			revoke_group_grant(a, at);
+			revoke_oidc_group_grant(a, at);
 	} else if (c->take) {
 		rc = model__refuse(a, STATUS(NO_SUCH),
 				   "group '%s' does not have the role '%s' there; see 'clusterctl oidc show'", c->group,
@@ -614,7 +615,7 @@ static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet
 		rc = model__refuse(a, STATUS(CONSTRAINT), "the groups have %d roles already, which is the limit",
 				   LIMIT_GRANTS);
 	} else {
-		PB_APPEND(ensure_access_state(a), group_grants, pb_clone(g));
+		PB_APPEND(ensure_access_control_state(a), group_grants, pb_clone(g));
 		model__log_event(a, INFO, "group", g->group, "role-granted", "group %s has the role %s", g->group,
 				 g->role);
 	}
@@ -625,7 +626,7 @@ static int set_oidc_group_grant(struct model_apply *a, const Gantry__CmdGrantSet
 /* ---- users */
 
 /* Never takes over a user of the same name: at many providers, users can choose their names. */
-static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
+static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUserAdmit *c)
 {
 	Gantry__CmdUserSet add = GANTRY__CMD_USER_SET__INIT;
 	int rc;
@@ -642,7 +643,7 @@ static int add_oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 	return rc;
 }
 
-int model__oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
+int model__oidc_user_admit(struct model_apply *a, const Gantry__CmdOidcUserAdmit *c)
 {
 	const Gantry__Access *access = a->s->access;
 	bool has_role = false;
@@ -654,9 +655,9 @@ int model__oidc_user(struct model_apply *a, const Gantry__CmdOidcUser *c)
 		return model__refuse(a, STATUS(PERMISSION), "the OpenID provider has sent an invalid subject");
 	for (size_t i = 0; i < c->n_groups; i++)
 		has_role |= access_group_has_role(a->m, c->groups[i]);
-	if (has_role && !access_oidc_user(a->m, c->subject) && add_oidc_user(a, c))
+	if (has_role && !access_find_oidc_user(a->m, c->subject) && add_oidc_user(a, c))
 		return a->result->status;
-	u = (Gantry__User *)access_oidc_user(a->m, c->subject);
+	u = (Gantry__User *)access_find_oidc_user(a->m, c->subject);
 	if (!u)
 		return 0;
 	for (size_t i = u->n_grants; i-- > 0;)

@@ -6,12 +6,12 @@
 
 /* ---- model_repositories.c */
 /* Returns the repository of this name, or NULL. */
-Gantry__Repository *model_repository(const struct model *m, const char *name);
+Gantry__Repository *model_backup_repository(const struct model *m, const char *name);
 /* Finds the repository; name "": the only one. STATUS_NO_SUCH: there is none; STATUS_BAD_DATA: name is "", and there
  * are several. */
 int model__repository_find(struct model_apply *a, const char *name, const Gantry__Repository **ret);
 /* Adds the repositories that a host needs for its other goals. */
-void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goals);
+void model__build_backup_repo_goals(const struct model *m, Gantry__AgentGoals *goals);
 /* Returns the running task that syncs one repository to the other, or NULL. */
 Gantry__Task *model_repository_sync_task(const struct model *m, const char *name, const char *into);
 /* Cancels the sync of a repository. Cannot fail. */
@@ -23,14 +23,14 @@ void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gan
 Gantry__BackupPlan *model_backup_plan(const struct model *m, const char *name);
 
 /* ---- model_objectives.c */
-void model__objectives_rename(struct model_apply *a, const char *old, const char *name);
+void model__rename_backup_objective(struct model_apply *a, const char *old, const char *name);
 
 /* ---- model_restore_tests.c */
 /* Returns the domain whose backup is being tried, and the one that was restored for it; NULL: there is none. */
-const Gantry__Domain *model_domain_under_test(const struct model *m);
-const Gantry__Domain *model_restore_test_domain(const struct model *m);
+const Gantry__Domain *model_restore_test_source_domain(const struct model *m);
+const Gantry__Domain *model_restore_test_temp_domain(const struct model *m);
 /* Returns the host with the most free memory that can restore and run the domain, or NULL. */
-const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec);
+const Gantry__Host *model_choose_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec);
 /* Checks the restore of a restore test. STATUS_PERMISSION: a user has proposed it; STATUS_RETRY: it is out of date;
  * STATUS_BAD_DATA: the domain is not isolated. */
 int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRestore *c);
@@ -39,19 +39,19 @@ int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRest
 /* Writes the name of the domain that tries a backup of this one. */
 void model_restore_test_name(const Gantry__Domain *d, char ret[LIMIT_NAME_CHARS + 1]);
 /* Makes the command that tries a backup. random: 64 random bytes from the caller. -ENOENT: the domain was removed. Also
- * fails like backup_restore_plan(). Owner of *ret: caller. */
+ * fails like backup_restore_build_command(). Owner of *ret: caller. */
 int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, const char *repository,
 			    const uint8_t random[64], Gantry__CmdBackupRestore **ret, struct err *err);
 
 /* ---- model_domain_backup.c */
 /* Returns the domain's record of the backups that this plan ("": users) has made in this repository, or NULL. */
-Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *repository, const char *plan);
+Gantry__BackupRecord *model_domain_backup_status(const Gantry__Domain *d, const char *repository, const char *plan);
 /* Returns the backup that the domain's host should make now, or NULL. */
-Gantry__Task *model__pending_backup(const struct model *m, const Gantry__Domain *d);
+Gantry__Task *model__pending_backup_task(const struct model *m, const Gantry__Domain *d);
 /* Returns whether a volume is being restored from this backup, which must not be deleted until then. uuid NULL: from
  * any in the repository. */
 bool model_backup_is_in_use(const struct model *m, const char *repository, const char *uuid, uint64_t time_ms);
 /* Cancels a backup. Cannot fail. */
 int model__backup_cancel(struct model_apply *a, Gantry__Task *task);
-void model__backup_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
-void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+void model__set_backup_task_host(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);

@@ -27,7 +27,7 @@ int model__backup_plan_set(struct model_apply *a, const Gantry__CmdBackupPlanSet
 	rc = model__repository_find(a, c->plan->repository, &r);
 	if (rc)
 		return rc;
-	if (backup_plan_deletes_within(c->plan, r->lock_days))
+	if (backup_plan_prunes_younger_than(c->plan, r->lock_days))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "plan '%s': repository '%s' locks backups for %u days, and the plan would delete "
 				     "some of them earlier: keep more with --keep",

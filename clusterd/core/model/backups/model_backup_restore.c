@@ -22,7 +22,7 @@ static Gantry__Volume *new_restored_volume(const struct model *m, const Gantry__
 	v->format = like->format;
 	v->size_bytes = like->size_bytes;
 	v->backup = like->backup ? pb_clone(like->backup) : NULL;
-	model__volume_default_format(m, v);
+	model__force_raw_if_replicated_pool(m, v);
 	return v;
 }
 
@@ -117,7 +117,7 @@ static void set_restored_labels(struct model_apply *a, const Gantry__CmdBackupRe
 }
 
 /* The host that restores the first volume in the pool of the UEFI variables restores these, too. */
-static void restore_firmware(struct model_apply *a, const Gantry__DomainSpec *spec)
+static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	const char *pool = firmware_nvram_pool_name(spec);
 	Gantry__Volume *v = NULL;
@@ -142,7 +142,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 		return model__refuse(a, STATUS(BAD_DATA), "a restore needs the specification of the domain");
 	rc = *c->restore_test_of ? model__restore_test_check(a, c) : 0;
 	if (!rc)
-		rc = model__spec_form_check(a, c->spec, NULL);
+		rc = model__validate_spec_fields(a, c->spec, NULL);
 	if (!rc)
 		rc = model__clone_check_spec(a, c->spec);
 	if (!rc)
@@ -169,7 +169,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	}
 	model__clone_add_domain(a, task, c->spec, c->policy && !*c->restore_test_of);
 	pb_set_string(&model_domain_by_uuid(a->m, c->spec->uuid)->restore_test_of, c->restore_test_of);
-	restore_firmware(a, c->spec);
+	schedule_uefi_vars_restore(a, c->spec);
 	restore_ha_policy(a, c);
 	set_restored_labels(a, c);
 	model__log_event(a, INFO, "domain", c->spec->name, "backup-restore-started", "task %llu restores %s from %s",

@@ -9,7 +9,7 @@
 
 /* ---- records ---------------------------------------------------------------- */
 
-Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *repository, const char *plan)
+Gantry__BackupRecord *model_domain_backup_status(const Gantry__Domain *d, const char *repository, const char *plan)
 {
 	for (size_t i = 0; i < d->n_backups; i++)
 		if (model_str_equal(d->backups[i]->repository, repository) &&
@@ -19,9 +19,9 @@ Gantry__BackupRecord *model_backup_record(const Gantry__Domain *d, const char *r
 }
 
 /* Returns the record of the task, which is new if it is the first one. */
-static Gantry__BackupRecord *ensure_backup_record(Gantry__Domain *d, const Gantry__Task *task)
+static Gantry__BackupRecord *ensure_domain_backup_status(Gantry__Domain *d, const Gantry__Task *task)
 {
-	Gantry__BackupRecord *r = model_backup_record(d, task->repository, task->plan);
+	Gantry__BackupRecord *r = model_domain_backup_status(d, task->repository, task->plan);
 
 	if (r)
 		return r;
@@ -38,7 +38,7 @@ static Gantry__BackupRecord *ensure_backup_record(Gantry__Domain *d, const Gantr
 static int check_backup_plan_run(struct model_apply *a, const Gantry__CmdBackupCreate *c, const Gantry__Domain *d)
 {
 	const Gantry__BackupPlan *plan = model_backup_plan(a->m, c->plan);
-	const Gantry__BackupRecord *r = plan ? model_backup_record(d, plan->repository, plan->name) : NULL;
+	const Gantry__BackupRecord *r = plan ? model_domain_backup_status(d, plan->repository, plan->name) : NULL;
 
 	if (model_str_empty(c->plan))
 		return 0;
@@ -55,20 +55,20 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	const Gantry__Repository *r = NULL;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = model__find_idle_domain(a, c->domain, &d);
+	int rc = model__lookup_domain_unless_busy(a, c->domain, &d);
 
 	if (!rc)
 		rc = model__repository_find(a, c->repository, &r);
 	if (!rc)
 		rc = check_backup_plan_run(a, c, d);
 	if (!rc)
-		rc = model__refuse_partial_revert(a, d);
+		rc = model__refuse_if_half_reverted(a, d);
 	if (!rc && !derived_first_writable_disk(d->spec))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' writes to no disk: there is nothing to back up",
 				   d->spec->name);
 	/* The run of a plan fails on the host, so that the failure is on record. */
 	if (!rc && !*c->plan)
-		rc = model__refuse_iothread_copy(a, d);
+		rc = model__refuse_blockcopy_if_iothreads(a, d);
 	if (!rc)
 		rc = model__disk_task_check(a, d);
 	if (rc)
@@ -78,13 +78,13 @@ int model__backup_create(struct model_apply *a, const Gantry__CmdBackupCreate *c
 	pb_set_string(&task->plan, c->plan);
 	task->bandwidth_bytes_per_s = SETTING(a->s, BACKUP_BANDWIDTH) / SETTING(a->s, BACKUP_PER_HOST);
 	if (*c->plan)
-		ensure_backup_record(d, task)->planned_ms = c->planned_ms;
+		ensure_domain_backup_status(d, task)->planned_ms = c->planned_ms;
 	model__log_event(a, INFO, "domain", d->spec->name, "backup-started", "task %llu backs up %s to %s",
 			 (unsigned long long)task->id, d->spec->name, r->name);
 	return 0;
 }
 
-Gantry__Task *model__pending_backup(const struct model *m, const Gantry__Domain *d)
+Gantry__Task *model__pending_backup_task(const struct model *m, const Gantry__Domain *d)
 {
 	Gantry__Task *task = model_domain_task(m, d);
 
@@ -99,7 +99,7 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
 	Gantry__BackupRecord *r;
 
-	if (!d || model__pending_backup(a->m, d) != task || !model_str_equal(d->host, c->host) ||
+	if (!d || model__pending_backup_task(a->m, d) != task || !model_str_equal(d->host, c->host) ||
 	    d->generation != c->generation)
 		return model__refuse(a, STATUS(RETRY), "task %llu: %s makes no backup by it (any more)",
 				     (unsigned long long)c->task_id, c->host);
@@ -108,10 +108,10 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 
 		model__task_end(a, task, TASK(FAILED), WHY_TEXT(a, c->reason));
 		if (on_disks)
-			model__disk_task_release(a, d);
+			model__stop_domain_after_disk_task(a, d);
 		return 0;
 	}
-	r = ensure_backup_record(d, task);
+	r = ensure_domain_backup_status(d, task);
 	r->good_ms = c->time_ms;
 	r->tried_ms = a->cmd->time_ms;
 	r->kept++;
@@ -125,13 +125,13 @@ int model__backup_report(struct model_apply *a, const Gantry__CmdBackupReport *c
 	task->disks_done = true;
 	/* The task of a stopped domain ends when the host has released it. */
 	if (task->on_disks)
-		model__disk_task_release(a, d);
+		model__stop_domain_after_disk_task(a, d);
 	else
 		model__task_end(a, task, TASK(DONE), NULL);
 	return 0;
 }
 
-void model__backup_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__set_backup_task_host(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	(void)a;
 	pb_set_string(&task->source, d->host);
@@ -145,15 +145,15 @@ int model__backup_cancel(struct model_apply *a, Gantry__Task *task)
 	/* The host sees in its goals that the backup is no longer wanted. */
 	model__task_end(a, task, TASK(CANCELLED), WHY(a, CANCELLED));
 	if (on_disks && *d->host) {
-		model__disk_task_release(a, d);
+		model__stop_domain_after_disk_task(a, d);
 	} else if (on_disks) {
 		d->goal = GOAL(STOPPED);
-		model__domain_transition(a, d, DOM(STOPPED), "", d->generation, NULL);
+		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
 	}
 	return 0;
 }
 
-void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_backup_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	const struct why *why = WHY_OF(a, task);
 	Gantry__BackupRecord *r;
@@ -166,7 +166,7 @@ void model__backup_ended(struct model_apply *a, Gantry__Task *task, Gantry__Doma
 			 task->repository, why->text);
 	if (!d)
 		return;
-	r = ensure_backup_record(d, task);
+	r = ensure_domain_backup_status(d, task);
 	r->tried_ms = a->cmd->time_ms;
 	KEEP_WHY(r, why);
 	/* The leader starts the plan's run again when the domain is free. */
@@ -189,7 +189,7 @@ int model__backup_deleted(struct model_apply *a, const Gantry__CmdBackupDeleted 
 int model__backup_counted(struct model_apply *a, const Gantry__CmdBackupCounted *c)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
-	Gantry__BackupRecord *r = d ? model_backup_record(d, c->repository, c->plan) : NULL;
+	Gantry__BackupRecord *r = d ? model_domain_backup_status(d, c->repository, c->plan) : NULL;
 
 	if (!r || r->good_ms != c->seen_ms)
 		return model__refuse(a, STATUS(RETRY), "there are other backups by now");

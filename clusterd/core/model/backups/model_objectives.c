@@ -13,7 +13,7 @@ static size_t backup_objective_position(const Gantry__ClusterModel *s, const cha
 	return at;
 }
 
-static bool is_backup_objective_at(const Gantry__ClusterModel *s, size_t at, const char *who)
+static bool backup_objective_matches_at(const Gantry__ClusterModel *s, size_t at, const char *who)
 {
 	return at < s->n_objectives && model_str_equal(s->objectives[at]->who, who);
 }
@@ -30,7 +30,7 @@ int model__objective_set(struct model_apply *a, const Gantry__CmdObjectiveSet *c
 	if (objective_validate_rpo_rto(c->objective, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "objective '%.60s': %s", c->objective->who, err.text);
 	at = backup_objective_position(a->s, c->objective->who);
-	old = is_backup_objective_at(a->s, at, c->objective->who);
+	old = backup_objective_matches_at(a->s, at, c->objective->who);
 	if (!old && a->s->n_objectives >= LIMIT_OBJECTIVES)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "objective '%s': there are %d objectives already, the most there can be",
@@ -49,7 +49,7 @@ int model__objective_delete(struct model_apply *a, const Gantry__CmdObjectiveDel
 {
 	size_t at = backup_objective_position(a->s, c->who);
 
-	if (!is_backup_objective_at(a->s, at, c->who))
+	if (!backup_objective_matches_at(a->s, at, c->who))
 		return model__refuse(a, STATUS(NO_SUCH), "no recovery objective '%s'; see 'clusterctl objective list'",
 				     c->who);
 	PB_REMOVE(a->s, objectives, at);
@@ -58,24 +58,24 @@ int model__objective_delete(struct model_apply *a, const Gantry__CmdObjectiveDel
 	return 0;
 }
 
-void model__objectives_rename(struct model_apply *a, const char *old, const char *name)
+void model__rename_backup_objective(struct model_apply *a, const char *old, const char *name)
 {
 	size_t at = backup_objective_position(a->s, old), to;
 	Gantry__Objective *p;
 
-	if (!is_backup_objective_at(a->s, at, old))
+	if (!backup_objective_matches_at(a->s, at, old))
 		return;
 	p = pb_clone(a->s->objectives[at]);
 	PB_REMOVE(a->s, objectives, at);
 	pb_set_string(&p->who, name);
 	to = backup_objective_position(a->s, name);
 	/* One that was made for a lost domain of this name. */
-	if (is_backup_objective_at(a->s, to, name))
+	if (backup_objective_matches_at(a->s, to, name))
 		PB_REMOVE(a->s, objectives, to);
 	PB_INSERT(a->s, objectives, to, p);
 }
 
-int model__objective_note(struct model_apply *a, const Gantry__CmdObjectiveNote *c)
+int model__objective_report(struct model_apply *a, const Gantry__CmdObjectiveReport *c)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	bool violated = c->state == GANTRY__OBJECTIVE_STATE__OBJECTIVE_STATE_VIOLATED;

@@ -4,7 +4,7 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "lib/base/cleanup.h"
 
-Gantry__Repository *model_repository(const struct model *m, const char *name)
+Gantry__Repository *model_backup_repository(const struct model *m, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_repositories; i++)
 		if (model_str_equal(m->state->repositories[i]->name, name))
@@ -17,7 +17,7 @@ int model__repository_find(struct model_apply *a, const char *name, const Gantry
 	if (!*name && a->s->n_repositories > 1)
 		return model__refuse(a, STATUS(BAD_DATA), "there are %zu repositories: name one with --to",
 				     a->s->n_repositories);
-	*ret = !*name && a->s->n_repositories ? a->s->repositories[0] : model_repository(a->m, name);
+	*ret = !*name && a->s->n_repositories ? a->s->repositories[0] : model_backup_repository(a->m, name);
 	if (*ret)
 		return 0;
 	return *name ? model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", name)
@@ -26,7 +26,8 @@ int model__repository_find(struct model_apply *a, const char *name, const Gantry
 }
 
 /* Two names for one place would hide that both lose their backups together. */
-static int check_repo_location_unique(struct model_apply *a, const Gantry__Repository *r, const Gantry__Repository *old)
+static int check_repo_name_and_url_unique(struct model_apply *a, const Gantry__Repository *r,
+					  const Gantry__Repository *old)
 {
 	for (size_t i = 0; i < a->s->n_repositories; i++) {
 		const Gantry__Repository *one = a->s->repositories[i];
@@ -42,7 +43,7 @@ static int check_repo_location_unique(struct model_apply *a, const Gantry__Repos
 	return 0;
 }
 
-static void clear_repo_sync(Gantry__Repository *r)
+static void clear_repo_sync_config(Gantry__Repository *r)
 {
 	if (r->sync)
 		gantry__repository_sync__free_unpacked(r->sync, NULL);
@@ -54,7 +55,7 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 {
 	Gantry__Repository *changed;
 
-	if (!pb_same_bytes(&r->key, &(*old)->key) || (*r->id && *(*old)->id && !model_str_equal(r->id, (*old)->id)))
+	if (!pb_bytes_equal(&r->key, &(*old)->key) || (*r->id && *(*old)->id && !model_str_equal(r->id, (*old)->id)))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"repository '%s': the key cannot be changed, because its backups are encrypted with "
@@ -62,7 +63,7 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 			r->name);
 	changed = pb_clone(r);
 	changed->last_gc_ms = (*old)->last_gc_ms;
-	clear_repo_sync(changed);
+	clear_repo_sync_config(changed);
 	changed->sync = TAKE_PTR((*old)->sync);
 	if (!*r->id)
 		pb_set_string(&changed->id, (*old)->id);
@@ -73,7 +74,7 @@ static int update_backup_repository(struct model_apply *a, const Gantry__Reposit
 	return 0;
 }
 
-int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd *c)
+int model__repository_create(struct model_apply *a, const Gantry__CmdRepositoryCreate *c)
 {
 	const Gantry__Repository *r = c->repository, *old;
 	struct err err = {0};
@@ -87,10 +88,10 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 			LIMIT_NAME_CHARS);
 	if (repository_check_config(r, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "repository '%s': %s", r->name, err.text);
-	old = c->change ? model_repository(a->m, r->name) : NULL;
+	old = c->change ? model_backup_repository(a->m, r->name) : NULL;
 	if (c->change && !old)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", r->name);
-	rc = check_repo_location_unique(a, r, old);
+	rc = check_repo_name_and_url_unique(a, r, old);
 	if (rc)
 		return rc;
 	while (at < a->s->n_repositories && strcmp(a->s->repositories[at]->name, r->name) < 0)
@@ -103,7 +104,7 @@ int model__repository_add(struct model_apply *a, const Gantry__CmdRepositoryAdd 
 				     r->name, LIMIT_REPOSITORIES);
 	PB_INSERT(a->s, repositories, at, pb_clone(r));
 	a->s->repositories[at]->last_gc_ms = a->cmd->time_ms;
-	clear_repo_sync(a->s->repositories[at]);
+	clear_repo_sync_config(a->s->repositories[at]);
 	model__log_event(a, INFO, "repository", r->name, "repository-added", "repository %s (%s) was added", r->name,
 			 r->url);
 	return 0;
@@ -126,9 +127,9 @@ static const Gantry__Task *find_repository_task(const struct model *m, const cha
 	return NULL;
 }
 
-int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryRemove *c)
+int model__repository_delete(struct model_apply *a, const Gantry__CmdRepositoryDelete *c)
 {
-	const Gantry__Repository *r = model_repository(a->m, c->name);
+	const Gantry__Repository *r = model_backup_repository(a->m, c->name);
 	const Gantry__Task *task = r ? find_repository_task(a->m, c->name) : NULL;
 	size_t at = 0;
 
@@ -173,7 +174,7 @@ int model__repository_remove(struct model_apply *a, const Gantry__CmdRepositoryR
 
 int model__repository_gc_started(struct model_apply *a, const Gantry__CmdRepositoryGcStarted *c)
 {
-	Gantry__Repository *r = model_repository(a->m, c->name);
+	Gantry__Repository *r = model_backup_repository(a->m, c->name);
 
 	if (!r)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", c->name);
@@ -183,9 +184,11 @@ int model__repository_gc_started(struct model_apply *a, const Gantry__CmdReposit
 
 /* ---- syncs --------------------------------------------------------------------- */
 
-static int check_repo_sync_pair(struct model_apply *a, const char *name, const char *into)
+static int check_repo_sync_source_target(struct model_apply *a, const char *name, const char *into)
 {
-	const char *missing = !model_repository(a->m, name) ? name : !model_repository(a->m, into) ? into : NULL;
+	const char *missing = !model_backup_repository(a->m, name)   ? name
+			      : !model_backup_repository(a->m, into) ? into
+								     : NULL;
 
 	if (missing)
 		return model__refuse(a, STATUS(NO_SUCH), "no repository '%s'; see 'clusterctl repo list'", missing);
@@ -196,9 +199,9 @@ static int check_repo_sync_pair(struct model_apply *a, const char *name, const c
 
 int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositorySyncSet *c)
 {
-	Gantry__Repository *r = model_repository(a->m, c->name);
+	Gantry__Repository *r = model_backup_repository(a->m, c->name);
 	bool is_synced = r && r->sync, same = is_synced && model_str_equal(r->sync->into, c->into);
-	int rc = check_repo_sync_pair(a, c->name, c->into);
+	int rc = check_repo_sync_source_target(a, c->name, c->into);
 
 	if (rc)
 		return rc;
@@ -213,7 +216,7 @@ int model__repository_sync_set(struct model_apply *a, const Gantry__CmdRepositor
 		return model__refuse(a, STATUS(BAD_DATA), "a repository is synced every %d minutes to %d days",
 				     REPOSITORY_SYNC_MIN_S / 60, REPOSITORY_SYNC_MAX_S / 86400);
 	if (!c->every_s) {
-		clear_repo_sync(r);
+		clear_repo_sync_config(r);
 		model__log_event(a, INFO, "repository", r->name, "repository-sync-ended",
 				 "repository %s is no longer synced to %s; the backups there stay", r->name, c->into);
 		return 0;
@@ -245,7 +248,7 @@ int model__repository_sync(struct model_apply *a, const Gantry__CmdRepositorySyn
 {
 	const Gantry__Task *same = model_repository_sync_task(a->m, c->name, c->into);
 	Gantry__Task *task;
-	int rc = check_repo_sync_pair(a, c->name, c->into);
+	int rc = check_repo_sync_source_target(a, c->name, c->into);
 
 	if (rc)
 		return rc;
@@ -291,7 +294,7 @@ void model__repository_sync_ended(struct model_apply *a, Gantry__Task *task, Gan
 /* A sync that a user has started counts too if it went to the same place. */
 int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositorySynced *c)
 {
-	Gantry__Repository *r = model_repository(a->m, c->name);
+	Gantry__Repository *r = model_backup_repository(a->m, c->name);
 	Gantry__Task *task = model_repository_sync_task(a->m, c->name, c->into);
 
 	if (task && task->id == c->task_id)
@@ -309,9 +312,9 @@ int model__repository_synced(struct model_apply *a, const Gantry__CmdRepositoryS
 	return 0;
 }
 
-static void add_repository_goal(const struct model *m, Gantry__AgentGoals *goals, const char *name)
+static void add_backup_repo_to_agent_goals(const struct model *m, Gantry__AgentGoals *goals, const char *name)
 {
-	Gantry__Repository *r = model_repository(m, name);
+	Gantry__Repository *r = model_backup_repository(m, name);
 
 	for (size_t i = 0; i < goals->n_repositories; i++)
 		if (goals->repositories[i] == r)
@@ -320,20 +323,20 @@ static void add_repository_goal(const struct model *m, Gantry__AgentGoals *goals
 		PB_APPEND(goals, repositories, r);
 }
 
-void model__goals_of_repositories(const struct model *m, Gantry__AgentGoals *goals)
+void model__build_backup_repo_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	for (size_t i = 0; i < goals->n_domains; i++)
 		if (goals->domains[i]->backup)
-			add_repository_goal(m, goals, goals->domains[i]->backup->repository);
+			add_backup_repo_to_agent_goals(m, goals, goals->domains[i]->backup->repository);
 	for (size_t i = 0; i < goals->n_volumes; i++)
 		if (goals->volumes[i]->volume->backup)
-			add_repository_goal(m, goals, goals->volumes[i]->volume->backup->repository);
+			add_backup_repo_to_agent_goals(m, goals, goals->volumes[i]->volume->backup->repository);
 	for (size_t i = 0; i < goals->n_fills; i++) {
-		const Gantry__Repository *r = model_repository(m, goals->fills[i]->backup->repository);
+		const Gantry__Repository *r = model_backup_repository(m, goals->fills[i]->backup->repository);
 
-		add_repository_goal(m, goals, goals->fills[i]->backup->repository);
+		add_backup_repo_to_agent_goals(m, goals, goals->fills[i]->backup->repository);
 		/* Its sync target may have what is damaged there. */
 		if (r && r->sync)
-			add_repository_goal(m, goals, r->sync->into);
+			add_backup_repo_to_agent_goals(m, goals, r->sync->into);
 	}
 }

@@ -9,7 +9,7 @@
 #include "clusterd/core/model/images/images_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-const Gantry__Domain *model_domain_under_test(const struct model *m)
+const Gantry__Domain *model_restore_test_source_domain(const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		if (m->state->domains[i]->restore_test && m->state->domains[i]->restore_test->begun_ms)
@@ -17,7 +17,7 @@ const Gantry__Domain *model_domain_under_test(const struct model *m)
 	return NULL;
 }
 
-const Gantry__Domain *model_restore_test_domain(const struct model *m)
+const Gantry__Domain *model_restore_test_temp_domain(const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++)
 		if (*m->state->domains[i]->restore_test_of)
@@ -29,7 +29,8 @@ int model__restore_test_begin(struct model_apply *a, const Gantry__CmdRestoreTes
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 
-	if (!d || !objective_newest_backup(d) || model_domain_under_test(a->m) || model_restore_test_domain(a->m))
+	if (!d || !objective_newest_backup(d) || model_restore_test_source_domain(a->m) ||
+	    model_restore_test_temp_domain(a->m))
 		return model__refuse(a, STATUS(RETRY), "another backup is being tested, or there is none any more");
 	if (!d->restore_test)
 		d->restore_test = PB_NEW(Gantry__RestoreTest, gantry__restore_test__init);
@@ -41,7 +42,7 @@ int model__restore_test_begin(struct model_apply *a, const Gantry__CmdRestoreTes
 	return 0;
 }
 
-const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec)
+const Gantry__Host *model_choose_restore_test_host(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	const Gantry__Host *idle = NULL;
 	uint64_t most = 0, memory;
@@ -51,7 +52,8 @@ const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry_
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		const Gantry__Host *h = m->state->hosts[i];
 
-		if (placement_cordon_reason(h, why, sizeof(why)) || placement_obstacle(m, h, spec, why, sizeof(why)))
+		if (placement_cordon_reason(h, why, sizeof(why)) ||
+		    placement_domain_blocker(m, h, spec, why, sizeof(why)))
 			continue;
 		placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 		if (!idle || memory > most) {
@@ -64,11 +66,11 @@ const Gantry__Host *model_restore_test_host(const struct model *m, const Gantry_
 
 int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
-	const Gantry__Domain *d = model_domain_under_test(a->m);
+	const Gantry__Domain *d = model_restore_test_source_domain(a->m);
 
 	if (!a->cmd->epoch)
 		return model__refuse(a, STATUS(PERMISSION), "only the cluster tests backups");
-	if (!d || !model_str_equal(d->spec->uuid, c->restore_test_of) || model_restore_test_domain(a->m))
+	if (!d || !model_str_equal(d->spec->uuid, c->restore_test_of) || model_restore_test_temp_domain(a->m))
 		return model__refuse(a, STATUS(RETRY), "this restore test is out of date");
 	if (!c->spec->isolated)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' tests a backup, and may reach no network",
@@ -79,7 +81,7 @@ int model__restore_test_check(struct model_apply *a, const Gantry__CmdBackupRest
 int model__restore_test_end(struct model_apply *a, const Gantry__CmdRestoreTestEnd *c)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
-	const Gantry__Domain *restored = model_restore_test_domain(a->m);
+	const Gantry__Domain *restored = model_restore_test_temp_domain(a->m);
 	Gantry__RestoreTest *p = d ? d->restore_test : NULL;
 
 	if (!p || !p->begun_ms || p->begun_ms != c->begun_ms ||
@@ -134,12 +136,12 @@ int model__restore_test_drop(struct model_apply *a, const Gantry__CmdRestoreTest
 									    .goal = GOAL(STOPPED),
 									    .how = (char *)"destroy"});
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	/* Then it removes the domain itself. */
 	if (find_restore_task(a->m, d))
 		return model__clone_cancel(a, find_restore_task(a->m, d));
-	model__snapshots_unregister(a, d);
+	model__unregister_domain_snapshots(a, d);
 	model__invalidate_disk_leases(a, d);
-	model__domain_delete(a, d);
+	model__delete_domain_and_volumes(a, d);
 	return 0;
 }

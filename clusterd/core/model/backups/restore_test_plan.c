@@ -8,7 +8,7 @@
 
 #define BY(x) GANTRY__READY_BY__READY_BY_##x
 #define DESTROY GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY
-#define RUNS_S 60 /* without a better sign, a domain counts as ready when it has run for so long */
+#define READY_UPTIME_S 60 /* without a better sign, a domain counts as ready when it has run for so long */
 
 /* Bridges and addresses are those of the hosts' networks, which it does not need. */
 static void disconnect_restore_test_nics(Gantry__DomainSpec *spec)
@@ -25,7 +25,7 @@ static void disconnect_restore_test_nics(Gantry__DomainSpec *spec)
 }
 
 /* The port of the old display may be in use, but the guest needs its graphics card. */
-static void isolate_restore_test_display(Gantry__DomainSpec *spec)
+static void remove_restore_test_displays(Gantry__DomainSpec *spec)
 {
 	if (spec->n_displays && !*spec->vga)
 		pb_set_string(&spec->vga, "stdvga");
@@ -43,20 +43,20 @@ static Gantry__HaPolicy *restore_test_ha_policy(const Gantry__Backup *b)
 	if (p->ready_by == BY(AGENT) || p->ready_by == BY(TIME))
 		return p;
 	p->ready_by = b->guest_frozen ? BY(AGENT) : BY(TIME);
-	p->ready_s = RUNS_S;
+	p->ready_s = READY_UPTIME_S;
 	return p;
 }
 
 static void isolate_restore_test_domain(Gantry__DomainSpec *spec)
 {
 	disconnect_restore_test_nics(spec);
-	isolate_restore_test_display(spec);
+	remove_restore_test_displays(spec);
 	/* It must not write to the directories of the real one. */
 	while (spec->n_shares)
 		PB_REMOVE(spec, shares, 0);
 	/* The devices belong to the domain itself. */
-	pb_strings_set(&spec->pci, &spec->n_pci, NULL, 0);
-	pb_strings_set(&spec->usb, &spec->n_usb, NULL, 0);
+	pb_set_string_array(&spec->pci, &spec->n_pci, NULL, 0);
+	pb_set_string_array(&spec->usb, &spec->n_usb, NULL, 0);
 	spec->nomigrate = true;
 	spec->autostart = false;
 	spec->protected_ = false;
@@ -81,7 +81,7 @@ int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, cons
 	if (!d)
 		return err_set(err, ENOENT, "the domain was removed");
 	model_restore_test_name(d, name);
-	rc = backup_restore_plan(m->state, b, &request, random, ret, err);
+	rc = backup_restore_build_command(m->state, b, &request, random, ret, err);
 	if (rc < 0)
 		return rc;
 	isolate_restore_test_domain((*ret)->spec);
@@ -89,7 +89,7 @@ int model_restore_test_plan(const struct model *m, const Gantry__Backup *b, cons
 	if ((*ret)->policy)
 		gantry__ha_policy__free_unpacked((*ret)->policy, NULL);
 	(*ret)->policy = restore_test_ha_policy(b);
-	h = model_restore_test_host(m, (*ret)->spec);
+	h = model_choose_restore_test_host(m, (*ret)->spec);
 	for (size_t i = 0; h && i < (*ret)->n_volumes; i++)
 		pb_set_string(&(*ret)->volumes[i]->host, h->name);
 	return 0;

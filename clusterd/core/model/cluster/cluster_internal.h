@@ -11,13 +11,13 @@ int model__nic_check(struct model_apply *a, const Gantry__DomainSpec *spec, size
 /* Gives addresses to all NICs without one in networks with a subnet, and sets the MTU of the network. Call it when the
  * domain gets the specification. was: the previous one, whose addresses are kept, or NULL. */
 void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__DomainSpec *was);
-void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host);
+void model__build_network_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 
 /* ---- model_firewall.c */
 /* Refuses, with STATUS_CONSTRAINT, a new name that the rule sets would read as something else, if they have the
  * domain's present one. */
-int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name);
-void model__firewall_rename(struct model_apply *a, const char *old, const char *name);
+int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain *d, const char *name);
+void model__firewall_rename_domain(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain from the rule sets, so that the next one with its name inherits nothing. */
 void model__firewall_remove_domain(struct model_apply *a, const char *name);
 /* A domain's labels or NICs have changed, or it is new or gone: all hosts may get other groups. */
@@ -29,23 +29,23 @@ static inline void model__firewall_mark_dirty(struct model_apply *a)
 
 /* ---- model_firewall_goals.c */
 /* Call it when the goals have their domains and migrations. */
-void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals);
-void model__goals_of_firewall_free(Gantry__FirewallGoals *view);
+void model__build_firewall_goals(const struct model *m, Gantry__AgentGoals *goals);
+void model__free_firewall_goals(Gantry__FirewallGoals *view);
 
 /* ---- model_devices.c */
 /* Checks what does not depend on the devices that the hosts have now. self: the domain that gets it, or NULL. Refuses
  * with STATUS_CONSTRAINT. */
-int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
+int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* Returns the host that the addresses in the specification refer to: the one that it names, the one that `self` has or
  * runs on, `wanted`, or the one that was given the command. "": it has no addresses. */
-const char *model__device_host(const struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self,
-			       const char *wanted);
-void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self);
+const char *model__passthrough_host(const struct model_apply *a, const Gantry__DomainSpec *spec,
+				    const Gantry__Domain *self, const char *wanted);
+void model__set_passthrough_host(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* Completes the changed specification of a domain: if that runs, it gets free devices of its host. STATUS_CONSTRAINT:
  * the host cannot provide them. */
-int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec);
+int model__reassign_passthrough(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec);
 /* Refuses, with STATUS_CONSTRAINT, to save the memory of a domain that has devices. */
-int model__devices_check_save(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_passthrough_save(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_cluster_apply.c */
 /* Advances the revision of the cluster's configuration if the command changes it. Called after each successful

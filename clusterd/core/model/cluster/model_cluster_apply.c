@@ -11,26 +11,26 @@ static int apply_cluster_config_change(struct model_apply *a, const Gantry__Clus
 	switch (c->body_case) {
 	case CHANGE(CLUSTER_SET):
 		return model__cluster_set(a, c->cluster_set);
-	case CHANGE(POOL_ADD):
-		return model__pool_add(a, c->pool_add);
-	case CHANGE(POOL_REMOVE):
-		return model__pool_remove(a, c->pool_remove);
-	case CHANGE(NETWORK_ADD):
-		return model__network_add(a, c->network_add);
-	case CHANGE(NETWORK_REMOVE):
-		return model__network_remove(a, c->network_remove);
+	case CHANGE(POOL_CREATE):
+		return model__pool_create(a, c->pool_create);
+	case CHANGE(POOL_DELETE):
+		return model__pool_delete(a, c->pool_delete);
+	case CHANGE(NETWORK_CREATE):
+		return model__network_create(a, c->network_create);
+	case CHANGE(NETWORK_DELETE):
+		return model__network_delete(a, c->network_delete);
 	case CHANGE(FIREWALL_SET):
 		return model__firewall_set(a, c->firewall_set);
 	case CHANGE(FIREWALL_DELETE):
 		return model__firewall_delete(a, c->firewall_delete);
-	case CHANGE(DEVICE_ADD):
-		return model__device_add(a, c->device_add);
-	case CHANGE(DEVICE_REMOVE):
-		return model__device_remove(a, c->device_remove);
-	case CHANGE(NOTIFY_ADD):
-		return model__notify_add(a, c->notify_add);
-	case CHANGE(NOTIFY_DELETE):
-		return model__notify_delete(a, c->notify_delete);
+	case CHANGE(DEVICE_MAPPING_CREATE):
+		return model__device_mapping_create(a, c->device_mapping_create);
+	case CHANGE(DEVICE_MAPPING_DELETE):
+		return model__device_mapping_delete(a, c->device_mapping_delete);
+	case CHANGE(NOTIFY_TARGET_CREATE):
+		return model__notify_target_create(a, c->notify_target_create);
+	case CHANGE(NOTIFY_TARGET_DELETE):
+		return model__notify_target_delete(a, c->notify_target_delete);
 	case CHANGE(LABEL_SET):
 		return model__label_set(a, c->label_set);
 	case CHANGE(FENCE_SET):
@@ -41,14 +41,14 @@ static int apply_cluster_config_change(struct model_apply *a, const Gantry__Clus
 		return model__replication_set(a, c->replication_set);
 	case CHANGE(REPLICATION_DELETE):
 		return model__replication_delete(a, c->replication_delete);
-	case CHANGE(RULE_ADD):
-		return model__rule_add(a, c->rule_add);
+	case CHANGE(RULE_CREATE):
+		return model__rule_create(a, c->rule_create);
 	case CHANGE(RULE_DELETE):
 		return model__rule_delete(a, c->rule_delete);
-	case CHANGE(REPOSITORY_ADD):
-		return model__repository_add(a, c->repository_add);
-	case CHANGE(REPOSITORY_REMOVE):
-		return model__repository_remove(a, c->repository_remove);
+	case CHANGE(REPOSITORY_CREATE):
+		return model__repository_create(a, c->repository_create);
+	case CHANGE(REPOSITORY_DELETE):
+		return model__repository_delete(a, c->repository_delete);
 	case CHANGE(BACKUP_PLAN_SET):
 		return model__backup_plan_set(a, c->backup_plan_set);
 	case CHANGE(BACKUP_PLAN_DELETE):
@@ -123,29 +123,29 @@ void model__update_config_revision(struct model_apply *a)
 			return;
 		break;
 	case GANTRY__COMMAND__BODY_CLUSTER_SET:
-	case GANTRY__COMMAND__BODY_POOL_ADD:
-	case GANTRY__COMMAND__BODY_POOL_REMOVE:
-	case GANTRY__COMMAND__BODY_NETWORK_ADD:
-	case GANTRY__COMMAND__BODY_NETWORK_REMOVE:
-	case GANTRY__COMMAND__BODY_FIREWALL_ADD:
-	case GANTRY__COMMAND__BODY_FIREWALL_REMOVE:
-	case GANTRY__COMMAND__BODY_FIREWALL_USE:
+	case GANTRY__COMMAND__BODY_POOL_CREATE:
+	case GANTRY__COMMAND__BODY_POOL_DELETE:
+	case GANTRY__COMMAND__BODY_NETWORK_CREATE:
+	case GANTRY__COMMAND__BODY_NETWORK_DELETE:
+	case GANTRY__COMMAND__BODY_FIREWALL_RULE_CREATE:
+	case GANTRY__COMMAND__BODY_FIREWALL_RULE_DELETE:
+	case GANTRY__COMMAND__BODY_FIREWALL_ASSIGN:
 	case GANTRY__COMMAND__BODY_FIREWALL_SET:
 	case GANTRY__COMMAND__BODY_FIREWALL_DELETE:
-	case GANTRY__COMMAND__BODY_DEVICE_ADD:
-	case GANTRY__COMMAND__BODY_DEVICE_REMOVE:
-	case GANTRY__COMMAND__BODY_NOTIFY_ADD:
-	case GANTRY__COMMAND__BODY_NOTIFY_DELETE:
+	case GANTRY__COMMAND__BODY_DEVICE_MAPPING_CREATE:
+	case GANTRY__COMMAND__BODY_DEVICE_MAPPING_DELETE:
+	case GANTRY__COMMAND__BODY_NOTIFY_TARGET_CREATE:
+	case GANTRY__COMMAND__BODY_NOTIFY_TARGET_DELETE:
 	case GANTRY__COMMAND__BODY_LABEL_SET:
 	case GANTRY__COMMAND__BODY_FENCE_SET:
 	case GANTRY__COMMAND__BODY_HA_SET:
 	case GANTRY__COMMAND__BODY_REPLICATION_SET:
 	case GANTRY__COMMAND__BODY_REPLICATION_DELETE:
 	case GANTRY__COMMAND__BODY_REPLICATION_PROMOTE:
-	case GANTRY__COMMAND__BODY_RULE_ADD:
+	case GANTRY__COMMAND__BODY_RULE_CREATE:
 	case GANTRY__COMMAND__BODY_RULE_DELETE:
-	case GANTRY__COMMAND__BODY_REPOSITORY_ADD:
-	case GANTRY__COMMAND__BODY_REPOSITORY_REMOVE:
+	case GANTRY__COMMAND__BODY_REPOSITORY_CREATE:
+	case GANTRY__COMMAND__BODY_REPOSITORY_DELETE:
 	case GANTRY__COMMAND__BODY_BACKUP_PLAN_SET:
 	case GANTRY__COMMAND__BODY_BACKUP_PLAN_DELETE:
 	case GANTRY__COMMAND__BODY_OBJECTIVE_SET:

@@ -5,24 +5,24 @@
 #include "clusterd/core/model/migrations/peers.h"
 
 #define EPOCHS_SKIPPED 1000000 /* more than the cluster had after the backup */
-#define BEGINS_AGAIN "the cluster begins again out of a backup"
+#define RESTORE_REASON "the cluster begins again out of a backup"
 
-static int abort_roll_on_restore(struct model *m, uint64_t time_ms, struct err *err)
+static int abort_rolling_maint_on_restore(struct model *m, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdRollControl control = GANTRY__CMD_ROLL_CONTROL__INIT;
 
-	if (!model_roll_is_active(m))
+	if (!model_rolling_maint_is_active(m))
 		return 0;
 	control.verb = GANTRY__ROLL_VERB__ROLL_VERB_ABORT;
-	control.reason = (char *)BEGINS_AGAIN;
+	control.reason = (char *)RESTORE_REASON;
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_ROLL_CONTROL;
 	command.roll_control = &control;
-	return model__apply_unlogged(m, &command, err);
+	return model__apply_unlogged_command(m, &command, err);
 }
 
-static int abandon_old_hosts(struct model *m, uint32_t first, uint64_t time_ms, struct err *err)
+static int abandon_hosts_on_cluster_restore(struct model *m, uint32_t first, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdEpochStart start = GANTRY__CMD_EPOCH_START__INIT;
@@ -37,7 +37,7 @@ static int abandon_old_hosts(struct model *m, uint32_t first, uint64_t time_ms, 
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_EPOCH_START;
 	command.epoch_start = &start;
-	return model__apply_unlogged(m, &command, err);
+	return model__apply_unlogged_command(m, &command, err);
 }
 
 /* A host with the name of an old one keeps its fence devices, labels and volumes, whose disks may still exist. It gets
@@ -56,7 +56,7 @@ static int add_first_restored_host(struct model *m, uint32_t node_id, const char
 			PB_REMOVE(m->state, hosts, i);
 			break;
 		}
-	model__allocation_invalidate(m);
+	model__invalidate_host_allocs(m);
 	model__index_invalidate(m);
 	host->node_id = node_id;
 	host->given_up = false;
@@ -66,13 +66,13 @@ static int add_first_restored_host(struct model *m, uint32_t node_id, const char
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_HOST_ADMIT;
 	command.host_admit = &admit;
-	rc = model__apply_unlogged(m, &command, err);
+	rc = model__apply_unlogged_command(m, &command, err);
 	gantry__host__free_unpacked(host, NULL);
 	return rc;
 }
 
 /* The old hosts may still run domains, so none starts until an administrator requests it. */
-static int stop_domains_on_cluster_restore(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
+static int stop_domain_on_cluster_restore(struct model *m, const Gantry__Domain *d, uint64_t time_ms, struct err *err)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainGoal goal = GANTRY__CMD_DOMAIN_GOAL__INIT;
@@ -86,22 +86,22 @@ static int stop_domains_on_cluster_restore(struct model *m, const Gantry__Domain
 	command.time_ms = time_ms;
 	command.body_case = GANTRY__COMMAND__BODY_DOMAIN_GOAL;
 	command.domain_goal = &goal;
-	return model__apply_unlogged(m, &command, err);
+	return model__apply_unlogged_command(m, &command, err);
 }
 
 int model_restore_cluster(struct model *m, const char *name, const char *address, uint64_t time_ms,
 			  uint32_t *ret_node_id, struct err *err)
 {
 	uint32_t node_id = model_next_node_id(m);
-	int rc = abort_roll_on_restore(m, time_ms, err);
+	int rc = abort_rolling_maint_on_restore(m, time_ms, err);
 
 	m->state->applied_epoch += EPOCHS_SKIPPED;
 	if (rc == 0)
-		rc = abandon_old_hosts(m, node_id, time_ms, err);
+		rc = abandon_hosts_on_cluster_restore(m, node_id, time_ms, err);
 	if (rc == 0)
 		rc = add_first_restored_host(m, node_id, name, address, time_ms, err);
 	for (size_t i = 0; rc == 0 && i < m->state->n_domains; i++)
-		rc = stop_domains_on_cluster_restore(m, m->state->domains[i], time_ms, err);
+		rc = stop_domain_on_cluster_restore(m, m->state->domains[i], time_ms, err);
 	*ret_node_id = node_id;
 	return rc;
 }

@@ -12,7 +12,7 @@ static bool spec_uses_device(const Gantry__DomainSpec *spec, const char *name)
 	       (pb_strings_contain(spec->pci, spec->n_pci, name) || pb_strings_contain(spec->usb, spec->n_usb, name));
 }
 
-static int check_device_unused(struct model_apply *a, const char *name)
+static int check_device_mapping_unused(struct model_apply *a, const char *name)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
@@ -28,7 +28,7 @@ static int check_device_unused(struct model_apply *a, const char *name)
 	return 0;
 }
 
-static size_t named_device_position(const struct model_apply *a, const char *name)
+static size_t device_mapping_index(const struct model_apply *a, const char *name)
 {
 	size_t at = 0;
 
@@ -37,9 +37,9 @@ static size_t named_device_position(const struct model_apply *a, const char *nam
 	return at;
 }
 
-int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
+int model__device_mapping_create(struct model_apply *a, const Gantry__CmdDeviceMappingCreate *c)
 {
-	const Gantry__Device *was = c->device ? device_find_by_name(a->s, c->device->name) : NULL;
+	const Gantry__Device *was = c->device ? device_find_mapping_by_name(a->s, c->device->name) : NULL;
 	struct device_match match, before;
 	struct err err;
 
@@ -48,7 +48,7 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 				     "a device needs a name of a letter, then letters, digits and . _ -, at most %d "
 				     "characters",
 				     LIMIT_KEYWORD_CHARS);
-	if (device_match_parse(c->device->match, &match, &err) < 0)
+	if (device_parse_match_rule(c->device->match, &match, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "device '%s': %s", c->device->name, err.text);
 	if (*match.host && !model_host(a->m, match.host))
 		return model__refuse(a, STATUS(NO_SUCH), "device '%s': no host '%s'; see 'clusterctl host list'",
@@ -62,12 +62,12 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 				     "device '%s': the cluster has %d devices already, which is the limit",
 				     c->device->name, LIMIT_DEVICE_NAMES);
 	/* Domains have it either in `pci` or in `usb`. */
-	if (was && device_match_parse(was->match, &before, NULL) == 0 &&
-	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_device_unused(a, was->name))
+	if (was && device_parse_match_rule(was->match, &before, NULL) == 0 &&
+	    (before.kind == DEVICE(USB)) != (match.kind == DEVICE(USB)) && check_device_mapping_unused(a, was->name))
 		return (int)a->result->status;
 	model__log_event(a, INFO, "device", c->device->name, "device-added", "device %s stands for %s", c->device->name,
 			 c->device->match);
-	size_t at = named_device_position(a, c->device->name);
+	size_t at = device_mapping_index(a, c->device->name);
 
 	if (was)
 		PB_REMOVE(a->s, devices, at);
@@ -75,20 +75,20 @@ int model__device_add(struct model_apply *a, const Gantry__CmdDeviceAdd *c)
 	return 0;
 }
 
-int model__device_remove(struct model_apply *a, const Gantry__CmdDeviceRemove *c)
+int model__device_mapping_delete(struct model_apply *a, const Gantry__CmdDeviceMappingDelete *c)
 {
-	size_t at = named_device_position(a, c->name);
+	size_t at = device_mapping_index(a, c->name);
 
-	if (!device_find_by_name(a->s, c->name))
+	if (!device_find_mapping_by_name(a->s, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'", c->name);
-	if (check_device_unused(a, c->name))
+	if (check_device_mapping_unused(a, c->name))
 		return (int)a->result->status;
 	model__log_event(a, INFO, "device", c->name, "device-removed", "device %s was removed", c->name);
 	PB_REMOVE(a->s, devices, at);
 	return 0;
 }
 
-int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+int model__check_passthrough_devices(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
 	Gantry__DomainSpec next = *spec;
 	char text[WHY_MAX];
@@ -100,12 +100,12 @@ int model__devices_check(struct model_apply *a, const Gantry__DomainSpec *spec, 
 	return 0;
 }
 
-const char *model__device_host(const struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self,
-			       const char *wanted)
+const char *model__passthrough_host(const struct model_apply *a, const Gantry__DomainSpec *spec,
+				    const Gantry__Domain *self, const char *wanted)
 {
-	const Gantry__Host *proposer = model_host_by_node(a->m, a->cmd->proposer);
+	const Gantry__Host *proposer = model_host_by_node_id(a->m, a->cmd->proposer);
 
-	if (!device_spec_has_host_addresses(spec))
+	if (!device_spec_has_pci_usb_address(spec))
 		return "";
 	if (*spec->device_host)
 		return spec->device_host;
@@ -118,15 +118,15 @@ const char *model__device_host(const struct model_apply *a, const Gantry__Domain
 	return *wanted ? wanted : proposer ? proposer->name : "";
 }
 
-void model__device_host_set(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self)
+void model__set_passthrough_host(struct model_apply *a, Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
-	const char *host = model__device_host(a, spec, self, "");
+	const char *host = model__passthrough_host(a, spec, self, "");
 
 	if (host != spec->device_host)
 		pb_set_string(&spec->device_host, host);
 }
 
-int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec)
+int model__reassign_passthrough(struct model_apply *a, const Gantry__Domain *d, Gantry__DomainSpec *spec)
 {
 	const Gantry__Host *h = *d->host ? model_host(a->m, d->host) : NULL;
 	char text[WHY_MAX];
@@ -134,12 +134,12 @@ int model__devices_change(struct model_apply *a, const Gantry__Domain *d, Gantry
 
 	if (h)
 		pb_set_string(&spec->device_host, h->name);
-	model__device_host_set(a, spec, d);
-	why = h ? devices_assign(a->m, h, spec, false, text, sizeof(text)) : NULL;
+	model__set_passthrough_host(a, spec, d);
+	why = h ? devices_assign_to_domain(a->m, h, spec, false, text, sizeof(text)) : NULL;
 	return why ? model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", spec->name, h->name, why) : 0;
 }
 
-int model__devices_check_save(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_passthrough_save(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!d->spec->n_held)
 		return 0;

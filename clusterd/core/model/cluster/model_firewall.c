@@ -22,7 +22,7 @@ static int refuse_unknown_rule_set(struct model_apply *a, const char *name)
 	return model__refuse(a, STATUS(NO_SUCH), "no rule set '%.200s'; see 'clusterctl fw list'", name);
 }
 
-static int check_selected_domain_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
+static int check_firewall_domain_exists(struct model_apply *a, const Gantry__FirewallSet *set, const char *name)
 {
 	if (!firewall_is_domain_name(name) || model__domain_by_name(a->m, name))
 		return 0;
@@ -40,7 +40,7 @@ static int check_firewall_rules(struct model_apply *a, const Gantry__FirewallSet
 	for (size_t i = 0; i < set->n_rules; i++) {
 		if (firewall_rule_check(set->rules[i], &err) < 0)
 			return model__refuse(a, STATUS(BAD_DATA), "rule set '%s': %s", set->name, err.text);
-		if (check_selected_domain_exists(a, set, set->rules[i]->peer))
+		if (check_firewall_domain_exists(a, set, set->rules[i]->peer))
 			return (int)a->result->status;
 		for (size_t k = 0; k < i; k++) {
 			if (!firewall_rule_equal(set->rules[k], set->rules[i]))
@@ -67,7 +67,7 @@ static int check_firewall_selectors(struct model_apply *a, const Gantry__Firewal
 				"rule set '%s' cannot be used for '%.60s': name a domain, @KEY=VALUE, @KEY "
 				"or @all",
 				set->name, set->who[i]);
-		if (check_selected_domain_exists(a, set, set->who[i]))
+		if (check_firewall_domain_exists(a, set, set->who[i]))
 			return (int)a->result->status;
 	}
 	return 0;
@@ -99,7 +99,8 @@ static int refuse_over_firewall_limit(struct model_apply *a, const Gantry__Firew
 			     limit, what);
 }
 
-static int check_firewall_totals(struct model_apply *a, const Gantry__FirewallSet *set, const Gantry__FirewallSet *old)
+static int check_firewall_size_limits(struct model_apply *a, const Gantry__FirewallSet *set,
+				      const Gantry__FirewallSet *old)
 {
 	struct totals t = {0};
 
@@ -129,7 +130,8 @@ static int check_firewall_rule_set(struct model_apply *a, const Gantry__Firewall
 			a, STATUS(BAD_DATA),
 			"a rule set needs a name of letters, digits and . _ - + : @, at most %d characters",
 			LIMIT_NAME_CHARS);
-	return check_firewall_rules(a, set) ?: check_firewall_selectors(a, set) ?: check_firewall_totals(a, set, old);
+	int rc = check_firewall_rules(a, set) ?: check_firewall_selectors(a, set);
+	return rc ?: check_firewall_size_limits(a, set, old);
 }
 
 /* ---- changing a set ------------------------------------------------------------ */
@@ -173,7 +175,7 @@ static void report_firewall_change(struct model_apply *a, const Gantry__Firewall
 	size_t n = 0;
 
 	for (size_t i = 0; i < a->s->n_domains; i++)
-		n += !a->s->domains[i]->is_template && firewall_ruleset_protects(set, a->s->domains[i]);
+		n += !a->s->domains[i]->is_template && firewall_ruleset_covers_domain(set, a->s->domains[i]);
 	buf_printf(&text, "rule set %s %s; ", set->name, done);
 	if (set->n_who)
 		buf_printf(&text, "it protects %zu domain%s", n, n == 1 ? "" : "s");
@@ -214,7 +216,7 @@ static void add_firewall_selectors(Gantry__FirewallSet *set, char *const *who, s
 			pb_string_append(&set->who, &set->n_who, who[i]);
 }
 
-static void remove_firewall_selectors(Gantry__FirewallSet *set, const char *name)
+static void remove_firewall_selector(Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_who; i++) {
 		if (!model_str_equal(set->who[i], name))
@@ -227,7 +229,7 @@ static void remove_firewall_selectors(Gantry__FirewallSet *set, const char *name
 
 /* ---- the commands -------------------------------------------------------------- */
 
-int model__firewall_add(struct model_apply *a, const Gantry__CmdFirewallAdd *c)
+int model__firewall_rule_create(struct model_apply *a, const Gantry__CmdFirewallRuleCreate *c)
 {
 	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
@@ -240,7 +242,7 @@ int model__firewall_add(struct model_apply *a, const Gantry__CmdFirewallAdd *c)
 	return store_firewall_rule_set(a, set, done);
 }
 
-int model__firewall_remove(struct model_apply *a, const Gantry__CmdFirewallRemove *c)
+int model__firewall_rule_delete(struct model_apply *a, const Gantry__CmdFirewallRuleDelete *c)
 {
 	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
@@ -260,7 +262,7 @@ int model__firewall_remove(struct model_apply *a, const Gantry__CmdFirewallRemov
 	return store_firewall_rule_set(a, set, done);
 }
 
-int model__firewall_use(struct model_apply *a, const Gantry__CmdFirewallUse *c)
+int model__firewall_assign(struct model_apply *a, const Gantry__CmdFirewallAssign *c)
 {
 	const Gantry__FirewallSet *old = firewall_find_ruleset(a->s, c->set);
 	Gantry__FirewallSet *set;
@@ -276,12 +278,12 @@ int model__firewall_use(struct model_apply *a, const Gantry__CmdFirewallUse *c)
 					     "rule set '%s' is not used for '%.200s'; 'clusterctl fw list' shows its "
 					     "names and labels",
 					     old->name, c->who[i]);
-	_cleanup_free_ char *who = strings_join(c->who, c->n_who),
+	_cleanup_free_ char *who = strings_join_with_commas(c->who, c->n_who),
 			    *done = str_printf("is %sused for %.300s", c->stop ? "no longer " : "", who);
 	set = pb_clone(old);
 	add_firewall_selectors(set, c->who, c->n_who);
 	for (size_t i = 0; c->stop && i < c->n_who; i++)
-		remove_firewall_selectors(set, c->who[i]);
+		remove_firewall_selector(set, c->who[i]);
 	return store_firewall_rule_set(a, set, done);
 }
 
@@ -315,7 +317,7 @@ int model__firewall_delete(struct model_apply *a, const Gantry__CmdFirewallDelet
 
 /* ---- renamed and deleted domains ----------------------------------------------- */
 
-static bool rule_set_names_domain(const Gantry__FirewallSet *set, const char *name)
+static bool rule_set_references_domain(const Gantry__FirewallSet *set, const char *name)
 {
 	for (size_t i = 0; i < set->n_rules; i++)
 		if (model_str_equal(set->rules[i]->peer, name))
@@ -323,12 +325,12 @@ static bool rule_set_names_domain(const Gantry__FirewallSet *set, const char *na
 	return pb_strings_contain(set->who, set->n_who, name);
 }
 
-int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, const char *name)
+int model__firewall_check_vm_rename(struct model_apply *a, const Gantry__Domain *d, const char *name)
 {
 	if (firewall_is_domain_name(name) || !firewall_is_domain_name(d->spec->name))
 		return 0;
 	for (size_t i = 0; i < a->s->n_firewall_sets; i++)
-		if (rule_set_names_domain(a->s->firewall_sets[i], d->spec->name))
+		if (rule_set_references_domain(a->s->firewall_sets[i], d->spec->name))
 			return model__refuse(a, STATUS(CONSTRAINT),
 					     "domain '%s' is named in the firewall, where '%s' means something else: "
 					     "take another name",
@@ -336,7 +338,7 @@ int model__firewall_name_check(struct model_apply *a, const Gantry__Domain *d, c
 	return 0;
 }
 
-void model__firewall_rename(struct model_apply *a, const char *old, const char *name)
+void model__firewall_rename_domain(struct model_apply *a, const char *old, const char *name)
 {
 	for (size_t i = 0; firewall_is_domain_name(old) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
@@ -373,9 +375,9 @@ void model__firewall_remove_domain(struct model_apply *a, const char *name)
 	for (size_t i = 0; firewall_is_domain_name(name) && i < a->s->n_firewall_sets; i++) {
 		Gantry__FirewallSet *set = a->s->firewall_sets[i];
 
-		if (!rule_set_names_domain(set, name))
+		if (!rule_set_references_domain(set, name))
 			continue;
-		remove_firewall_selectors(set, name);
+		remove_firewall_selector(set, name);
 		drop_domain_firewall_rules(a, set, name);
 		model__log_event(a, WARNING, "firewall", set->name, "firewall-changed",
 				 "rule set %s no longer names %s, which was deleted", set->name, name);

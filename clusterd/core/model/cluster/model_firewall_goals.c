@@ -16,7 +16,7 @@ struct selectors {
 
 static void add_firewall_selector(struct selectors *w, char *text, size_t at)
 {
-	w->list = mem_realloc(w->list, mem_grow_array(w->n + 1) * sizeof(*w->list));
+	w->list = mem_realloc(w->list, mem_round_up_array_capacity(w->n + 1) * sizeof(*w->list));
 	w->list[w->n++] = (struct selector){text, at};
 }
 
@@ -34,7 +34,7 @@ static void sort_firewall_selectors(struct selectors *w)
 /* Both sets and groups have their positions below this. */
 #define POSITIONS (LIMIT_FIREWALL_SETS > LIMIT_FIREWALL_GROUPS ? LIMIT_FIREWALL_SETS : LIMIT_FIREWALL_GROUPS)
 
-static void mark_firewall_selector(const struct selectors *w, const char *text, bool marks[POSITIONS])
+static void flag_matching_firewall_selector(const struct selectors *w, const char *text, bool marks[POSITIONS])
 {
 	size_t low = 0, high = w->n;
 
@@ -50,22 +50,22 @@ static void mark_firewall_selector(const struct selectors *w, const char *text, 
 		marks[w->list[low].at] = true;
 }
 
-/* Marks the positions of all words for which firewall_selects_domain() is true. */
-static void mark_domain_selectors(const struct selectors *w, const Gantry__Domain *d, bool marks[POSITIONS])
+/* Marks the positions of all words for which firewall_selector_matches_domain() is true. */
+static void flag_selectors_matching_domain(const struct selectors *w, const Gantry__Domain *d, bool marks[POSITIONS])
 {
 	char selector[LIMIT_NAME_CHARS + 2] = "@";
 
-	mark_firewall_selector(w, "@all", marks);
+	flag_matching_firewall_selector(w, "@all", marks);
 	if (*d->spec->name != '@')
-		mark_firewall_selector(w, d->spec->name, marks);
+		flag_matching_firewall_selector(w, d->spec->name, marks);
 	for (size_t i = 0; i < d->n_labels; i++) {
 		size_t len = strnlen(d->labels[i], LIMIT_NAME_CHARS);
 
 		*(char *)mempcpy(selector + 1, d->labels[i], len) = '\0';
-		mark_firewall_selector(w, selector, marks);
+		flag_matching_firewall_selector(w, selector, marks);
 		for (char *sign; (sign = strrchr(selector, '='));) {
 			*sign = '\0';
-			mark_firewall_selector(w, selector, marks);
+			flag_matching_firewall_selector(w, selector, marks);
 		}
 	}
 }
@@ -80,7 +80,7 @@ static void add_firewall_goal_domain(Gantry__FirewallGoals *g, const struct sele
 	bool uses[POSITIONS] = {0};
 
 	domain->uuid = d->spec->uuid;
-	mark_domain_selectors(who, d, uses);
+	flag_selectors_matching_domain(who, d, uses);
 	for (uint32_t i = 0; i < n_sets; i++)
 		if (uses[i])
 			pb_u32_append(&domain->sets, &domain->n_sets, i);
@@ -140,7 +140,7 @@ static void add_firewall_group_address(struct buf *list, const uint8_t *address,
 	buf_append(list, address, size);
 }
 
-static void add_nic_addresses_to_group(struct addresses *own, const Gantry__DomainSpec *spec)
+static void collect_spec_macs_and_ips(struct addresses *own, const Gantry__DomainSpec *spec)
 {
 	uint8_t address[FIREWALL_IP_BYTES];
 
@@ -153,7 +153,7 @@ static void add_nic_addresses_to_group(struct addresses *own, const Gantry__Doma
 }
 
 /* Returns each peer that names domains once. */
-static struct selectors firewall_peers_in_use(const Gantry__ClusterModel *s)
+static struct selectors list_firewall_peer_selectors(const Gantry__ClusterModel *s)
 {
 	struct selectors peers = {0};
 	size_t n = 0;
@@ -174,17 +174,18 @@ static struct selectors firewall_peers_in_use(const Gantry__ClusterModel *s)
 }
 
 /* Returns the number of addresses that it has added. */
-static size_t add_to_address_groups(const struct selectors *peers, const Gantry__Domain *d, struct addresses *groups)
+static size_t add_to_firewall_address_groups(const struct selectors *peers, const Gantry__Domain *d,
+					     struct addresses *groups)
 {
 	struct addresses own = {0};
 	bool is_in[POSITIONS] = {0};
 	size_t n = 0;
 
-	mark_domain_selectors(peers, d, is_in);
+	flag_selectors_matching_domain(peers, d, is_in);
 	if (!memchr(is_in, true, peers->n))
 		return 0;
-	add_nic_addresses_to_group(&own, d->spec);
-	add_nic_addresses_to_group(&own, d->change);
+	collect_spec_macs_and_ips(&own, d->spec);
+	collect_spec_macs_and_ips(&own, d->change);
 	for (size_t i = 0; i < peers->n; i++) {
 		if (!is_in[i])
 			continue;
@@ -200,13 +201,13 @@ static size_t add_to_address_groups(const struct selectors *peers, const Gantry_
 static void add_firewall_address_groups(const Gantry__ClusterModel *s, Gantry__FirewallGoals *g)
 {
 	struct addresses groups[LIMIT_FIREWALL_GROUPS] = {0};
-	struct selectors peers = firewall_peers_in_use(s);
+	struct selectors peers = list_firewall_peer_selectors(s);
 	size_t members = 0;
 
 	/* The agent rejects groups beyond the limit, and reports it. More of them would only make the goals too large.
 	 */
 	for (size_t i = 0; peers.n && i < s->n_domains && members <= LIMIT_FIREWALL_MEMBERS; i++)
-		members += add_to_address_groups(&peers, s->domains[i], groups);
+		members += add_to_firewall_address_groups(&peers, s->domains[i], groups);
 	for (size_t i = 0; i < peers.n; i++) {
 		Gantry__FirewallGroup *group = PB_NEW(Gantry__FirewallGroup, gantry__firewall_group__init);
 
@@ -218,7 +219,7 @@ static void add_firewall_address_groups(const Gantry__ClusterModel *s, Gantry__F
 	free(peers.list);
 }
 
-void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals)
+void model__build_firewall_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	if (!m->state->n_firewall_sets)
 		return;
@@ -228,7 +229,7 @@ void model__goals_of_firewall(const struct model *m, Gantry__AgentGoals *goals)
 	add_firewall_address_groups(m->state, goals->firewall);
 }
 
-void model__goals_of_firewall_free(Gantry__FirewallGoals *view)
+void model__free_firewall_goals(Gantry__FirewallGoals *view)
 {
 	if (!view)
 		return;

@@ -8,12 +8,12 @@ static bool is_incident_tracking_enabled(const struct model_apply *a)
 	return a->s->n_notify_targets && a->s->notify;
 }
 
-static Gantry__Incident *current_incident(const struct model_apply *a)
+static Gantry__Incident *current_ha_incident(const struct model_apply *a)
 {
 	return a->s->notify ? a->s->notify->incident : NULL;
 }
 
-static Gantry__IncidentHost *find_incident_host(const Gantry__Incident *incident, const char *name)
+static Gantry__IncidentHost *find_host_in_ha_incident(const Gantry__Incident *incident, const char *name)
 {
 	for (size_t i = 0; incident && i < incident->n_hosts; i++)
 		if (model_str_equal(incident->hosts[i]->name, name))
@@ -21,7 +21,7 @@ static Gantry__IncidentHost *find_incident_host(const Gantry__Incident *incident
 	return NULL;
 }
 
-static Gantry__IncidentDomain *find_incident_domain(const Gantry__Incident *incident, const char *uuid)
+static Gantry__IncidentDomain *find_domain_in_ha_incident(const Gantry__Incident *incident, const char *uuid)
 {
 	for (size_t i = 0; incident && i < incident->n_domains; i++)
 		if (model_str_equal(incident->domains[i]->uuid, uuid))
@@ -30,7 +30,7 @@ static Gantry__IncidentDomain *find_incident_domain(const Gantry__Incident *inci
 }
 
 /* The log's first command of an epoch has no time; it gets that of the last event. Never returns 0. */
-static uint64_t incident_command_time(const struct model_apply *a)
+static uint64_t ha_incident_timestamp(const struct model_apply *a)
 {
 	return a->cmd->time_ms ?: (a->s->n_events ? a->s->events[a->s->n_events - 1]->time_ms : 0) ?: 1;
 }
@@ -38,12 +38,12 @@ static uint64_t incident_command_time(const struct model_apply *a)
 /* Begins an incident if there is none, and adds the host unless it is lost in it already. */
 static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char *name)
 {
-	Gantry__IncidentHost *h = find_incident_host(current_incident(a), name);
+	Gantry__IncidentHost *h = find_host_in_ha_incident(current_ha_incident(a), name);
 	Gantry__Incident *incident;
 
-	if (!current_incident(a))
+	if (!current_ha_incident(a))
 		a->s->notify->incident = PB_NEW(Gantry__Incident, gantry__incident__init);
-	incident = current_incident(a);
+	incident = current_ha_incident(a);
 	incident->untold = true;
 	incident->index = a->index;
 	if (h && !h->back_ms)
@@ -56,7 +56,7 @@ static Gantry__IncidentHost *record_host_lost(struct model_apply *a, const char 
 		pb_set_string(&h->name, name);
 		PB_APPEND(incident, hosts, h);
 	}
-	h->lost_ms = incident_command_time(a);
+	h->lost_ms = ha_incident_timestamp(a);
 	h->dead_ms = h->back_ms = 0;
 	return h;
 }
@@ -69,7 +69,7 @@ static bool is_planned_outage(const Gantry__Host *h)
 
 void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, Gantry__HostState to)
 {
-	Gantry__IncidentHost *known = find_incident_host(current_incident(a), h->name);
+	Gantry__IncidentHost *known = find_host_in_ha_incident(current_ha_incident(a), h->name);
 
 	if (!is_incident_tracking_enabled(a))
 		return;
@@ -78,27 +78,27 @@ void model__incident_host_changed(struct model_apply *a, const Gantry__Host *h, 
 	if (!known || known->back_ms)
 		return;
 	if (to == HOST(DEAD))
-		known->dead_ms = incident_command_time(a);
+		known->dead_ms = ha_incident_timestamp(a);
 	else if (to == HOST(ONLINE))
-		known->back_ms = incident_command_time(a);
-	current_incident(a)->index = a->index;
+		known->back_ms = ha_incident_timestamp(a);
+	current_ha_incident(a)->index = a->index;
 }
 
 void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_incident_domain(current_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(current_ha_incident(a), d->spec->uuid);
 	Gantry__IncidentHost *h;
 
 	if (!is_incident_tracking_enabled(a) || *d->restore_test_of)
 		return;
 	h = record_host_lost(a, d->host);
-	h->dead_ms = incident_command_time(a);
+	h->dead_ms = ha_incident_timestamp(a);
 	if (!lost) {
-		if (current_incident(a)->n_domains == LIMIT_DOMAINS)
-			PB_REMOVE(current_incident(a), domains, 0);
+		if (current_ha_incident(a)->n_domains == LIMIT_DOMAINS)
+			PB_REMOVE(current_ha_incident(a), domains, 0);
 		lost = PB_NEW(Gantry__IncidentDomain, gantry__incident_domain__init);
 		pb_set_string(&lost->uuid, d->spec->uuid);
-		PB_APPEND(current_incident(a), domains, lost);
+		PB_APPEND(current_ha_incident(a), domains, lost);
 	}
 	pb_set_string(&lost->name, d->spec->name);
 	/* One that has not run since its last loss has been down since then. */
@@ -107,13 +107,13 @@ void model__incident_domain_lost(struct model_apply *a, const Gantry__Domain *d)
 	lost->runs_ms = 0;
 }
 
-void model__incident_domain_runs(struct model_apply *a, const Gantry__Domain *d)
+void model__incident_domain_recovered(struct model_apply *a, const Gantry__Domain *d)
 {
-	Gantry__IncidentDomain *lost = find_incident_domain(current_incident(a), d->spec->uuid);
+	Gantry__IncidentDomain *lost = find_domain_in_ha_incident(current_ha_incident(a), d->spec->uuid);
 
 	if (!lost || lost->runs_ms)
 		return;
-	lost->runs_ms = incident_command_time(a);
+	lost->runs_ms = ha_incident_timestamp(a);
 	pb_set_string(&lost->runs_on, d->host);
-	current_incident(a)->index = a->index;
+	current_ha_incident(a)->index = a->index;
 }

@@ -37,7 +37,7 @@ static const Gantry__Domain *find_domain_in_network(const struct model *m, const
 
 /* ---- networks ------------------------------------------------------------------ */
 
-static int check_network_conflicts(struct model_apply *a, const Gantry__Network *n)
+static int check_network_subnet_overlap(struct model_apply *a, const Gantry__Network *n)
 {
 	struct subnet own, other;
 	bool has_subnet = subnet_parse(n->subnet, &own);
@@ -92,7 +92,7 @@ static uint32_t lowest_unused_network_number(const struct model *m)
 	return number;
 }
 
-int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
+int model__network_create(struct model_apply *a, const Gantry__CmdNetworkCreate *c)
 {
 	Gantry__Network *n;
 	size_t at = 0;
@@ -110,7 +110,8 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "network '%s': the cluster has %d networks already, which is the limit",
 				     c->network->name, LIMIT_NETWORKS);
-	rc = network_is_sriov(c->network) ? check_sriov_network(a, c->network) : check_network_conflicts(a, c->network);
+	rc = network_is_sriov(c->network) ? check_sriov_network(a, c->network)
+					  : check_network_subnet_overlap(a, c->network);
 	if (rc)
 		return rc;
 	n = pb_clone(c->network);
@@ -123,7 +124,7 @@ int model__network_add(struct model_apply *a, const Gantry__CmdNetworkAdd *c)
 	return 0;
 }
 
-int model__network_remove(struct model_apply *a, const Gantry__CmdNetworkRemove *c)
+int model__network_delete(struct model_apply *a, const Gantry__CmdNetworkDelete *c)
 {
 	const Gantry__Network *n = model_network(a->m, c->name);
 	const Gantry__Domain *d = n ? find_domain_in_network(a->m, c->name) : NULL;
@@ -292,7 +293,7 @@ void model__assign_nic_addresses(struct model_apply *a, Gantry__DomainSpec *spec
 	}
 }
 
-void model__goals_of_networks(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+void model__build_network_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_networks; i++) {
 		Gantry__Network *n = m->state->networks[i];

@@ -3,13 +3,13 @@
 #include "clusterd/core/model/cluster/cluster_internal.h"
 #include "lib/base/cleanup.h"
 
-static bool target_awaits_notice(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
+static bool is_notification_due_for_target(const Gantry__NotifyTarget *t, const Gantry__Notice *notice)
 {
-	return notice->id > t->progress->done_id && notify_target_matches(t, notice);
+	return notice->id > t->progress->done_id && notify_target_accepts_severity(t, notice);
 }
 
 /* Removes the notices that no target waits for, and counts the others. */
-static void prune_notice_outbox(Gantry__ClusterModel *s)
+static void prune_notification_outbox(Gantry__ClusterModel *s)
 {
 	for (size_t k = 0; k < s->n_notify_targets; k++)
 		s->notify_targets[k]->progress->waiting = 0;
@@ -17,7 +17,7 @@ static void prune_notice_outbox(Gantry__ClusterModel *s)
 		bool needed = false;
 
 		for (size_t k = 0; k < s->n_notify_targets; k++)
-			if (target_awaits_notice(s->notify_targets[k], s->notify->outbox[i])) {
+			if (is_notification_due_for_target(s->notify_targets[k], s->notify->outbox[i])) {
 				s->notify_targets[k]->progress->waiting++;
 				needed = true;
 			}
@@ -57,7 +57,7 @@ static void reset_notify_state(Gantry__ClusterModel *s)
 	s->notify->next_event_id = s->next_event_id;
 }
 
-int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
+int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTargetCreate *c)
 {
 	const Gantry__NotifyTarget *was = c->target ? notify_target_find(a->s, c->target->name) : NULL;
 	_cleanup_free_ char *text = NULL;
@@ -82,7 +82,7 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 	if (!a->s->n_notify_targets)
 		reset_notify_state(a->s);
 	t = pb_clone(c->target);
-	notify_target_derive_fields(t);
+	notify_target_set_webhook_server(t);
 	gantry__notify_progress__free_unpacked(t->progress, NULL);
 	t->progress = was ? pb_clone(was->progress) : PB_NEW(Gantry__NotifyProgress, gantry__notify_progress__init);
 	if (!was)
@@ -94,7 +94,7 @@ int model__notify_add(struct model_apply *a, const Gantry__CmdNotifyAdd *c)
 	if (was)
 		PB_REMOVE(a->s, notify_targets, at);
 	PB_INSERT(a->s, notify_targets, at, t);
-	prune_notice_outbox(a->s);
+	prune_notification_outbox(a->s);
 	return 0;
 }
 
@@ -103,14 +103,14 @@ static int refuse_unknown_notify_target(struct model_apply *a, const char *name)
 	return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'", name);
 }
 
-int model__notify_delete(struct model_apply *a, const Gantry__CmdNotifyDelete *c)
+int model__notify_target_delete(struct model_apply *a, const Gantry__CmdNotifyTargetDelete *c)
 {
 	size_t at = notify_target_position(a->s, c->name);
 
 	if (!notify_target_find(a->s, c->name))
 		return refuse_unknown_notify_target(a, c->name);
 	PB_REMOVE(a->s, notify_targets, at);
-	prune_notice_outbox(a->s);
+	prune_notification_outbox(a->s);
 	if (!a->s->n_notify_targets)
 		reset_notify_state(a->s);
 	model__log_event(a, INFO, "notification", c->name, "notify-deleted", "notification target %s was deleted",
@@ -120,28 +120,28 @@ int model__notify_delete(struct model_apply *a, const Gantry__CmdNotifyDelete *c
 
 /* ---- notices */
 
-static void drop_oldest_notice(Gantry__ClusterModel *s)
+static void drop_oldest_notification(Gantry__ClusterModel *s)
 {
 	for (size_t k = 0; k < s->n_notify_targets; k++)
 		s->notify_targets[k]->progress->dropped +=
-			target_awaits_notice(s->notify_targets[k], s->notify->outbox[0]);
+			is_notification_due_for_target(s->notify_targets[k], s->notify->outbox[0]);
 	PB_REMOVE(s->notify, outbox, 0);
 }
 
-static void remove_reported_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
+static void remove_notified_health_finding(Gantry__NotifyState *n, const Gantry__Finding *f)
 {
-	size_t at = notify_finding_index(n->reported, n->n_reported, f);
+	size_t at = notify_index_of_health_finding(n->reported, n->n_reported, f);
 
 	if (at < n->n_reported)
 		PB_REMOVE(n, reported, at);
 }
 
-static void record_reported_findings(Gantry__NotifyState *n, const Gantry__CmdNotifyQueue *c)
+static void record_notified_health_findings(Gantry__NotifyState *n, const Gantry__CmdNotifyQueue *c)
 {
 	for (size_t i = 0; i < c->n_gone; i++)
-		remove_reported_finding(n, c->gone[i]);
+		remove_notified_health_finding(n, c->gone[i]);
 	for (size_t i = 0; i < c->n_found; i++) {
-		remove_reported_finding(n, c->found[i]);
+		remove_notified_health_finding(n, c->found[i]);
 		PB_APPEND(n, reported, pb_clone(c->found[i]));
 		pb_set_string(&n->reported[n->n_reported - 1]->remedy, NULL);
 	}
@@ -168,14 +168,14 @@ int model__notify_queue(struct model_apply *a, const Gantry__CmdNotifyQueue *c)
 		return model__refuse(a, STATUS(RETRY), "the notice is outdated");
 	if (n->n_reported + c->n_found > LIMIT_NOTIFY_REPORTED)
 		return model__refuse(a, STATUS(CONSTRAINT), "there are more than %d findings", LIMIT_NOTIFY_REPORTED);
-	record_reported_findings(n, c);
+	record_notified_health_findings(n, c);
 	n->last_id++;
 	PB_APPEND(n, outbox, pb_clone(c->notice));
 	n->outbox[n->n_outbox - 1]->time_ms = a->cmd->time_ms;
-	prune_notice_outbox(a->s);
+	prune_notification_outbox(a->s);
 	if (n->n_outbox > LIMIT_NOTIFY_OUTBOX) {
-		drop_oldest_notice(a->s);
-		prune_notice_outbox(a->s);
+		drop_oldest_notification(a->s);
+		prune_notification_outbox(a->s);
 	}
 	return 0;
 }
@@ -201,6 +201,6 @@ int model__notify_sent(struct model_apply *a, const Gantry__CmdNotifySent *c)
 		return 0;
 	p->done_id = c->id;
 	p->sent_ms = a->cmd->time_ms;
-	prune_notice_outbox(a->s);
+	prune_notification_outbox(a->s);
 	return 0;
 }

@@ -14,7 +14,7 @@
  * volumes if they ever continue by themselves. */
 #define GENERATIONS_SKIPPED 1000000
 
-static bool is_recovery_survivor(const Gantry__CmdEpochStart *c, uint32_t node_id)
+static bool is_quorum_recovery_survivor(const Gantry__CmdEpochStart *c, uint32_t node_id)
 {
 	for (size_t i = 0; i < c->n_voters; i++)
 		if (c->voters[i] == node_id)
@@ -25,7 +25,7 @@ static bool is_recovery_survivor(const Gantry__CmdEpochStart *c, uint32_t node_i
 	return false;
 }
 
-static void raise_generation_floor(Gantry__ClusterModel *s)
+static void raise_min_domain_generation(Gantry__ClusterModel *s)
 {
 	uint64_t highest = s->generation_floor;
 
@@ -48,11 +48,11 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 		memmove(s->recoveries_ms, s->recoveries_ms + 1, --s->n_recoveries_ms * sizeof(*s->recoveries_ms));
 	s->recoveries_ms = mem_realloc(s->recoveries_ms, (s->n_recoveries_ms + 1) * sizeof(*s->recoveries_ms));
 	s->recoveries_ms[s->n_recoveries_ms++] = c->recovery_ms;
-	raise_generation_floor(s);
+	raise_min_domain_generation(s);
 	for (size_t i = 0; i < s->n_hosts; i++) {
 		Gantry__Host *h = s->hosts[i];
 
-		if (h->worker || is_recovery_survivor(c, h->node_id)) {
+		if (h->worker || is_quorum_recovery_survivor(c, h->node_id)) {
 			/* The request was made while other hosts could take over its work. */
 			h->fence_requested = false;
 			continue;
@@ -61,7 +61,7 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 			continue;
 		h->given_up = true;
 		/* No host can wake it: it has to join again. */
-		if (model_is_host_asleep(h)) {
+		if (model_is_host_in_standby(h)) {
 			h->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
 			h->waking = false;
 		}
@@ -73,8 +73,8 @@ void model__apply_quorum_recovery(struct model_apply *a, const Gantry__CmdEpochS
 			model__host_died(a, h, REASON(HOST_GIVEN_UP), RECOVERY_CONFIRMATION);
 	}
 	for (size_t i = 0; i < s->n_domains; i++)
-		model__raise_domain_generation(a, s->domains[i]);
-	model__replicas_recovered(a);
+		model__raise_generation_to_floor(a, s->domains[i]);
+	model__replicas_on_quorum_recovery(a);
 }
 
 static bool is_known_quorum_recovery(const Gantry__ClusterModel *s, uint64_t recovery_ms)
@@ -92,7 +92,7 @@ uint64_t model_last_quorum_recovery(const struct model *m)
 
 bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipCheck *request)
 {
-	const Gantry__Host *h = model_host_by_node(m, request->node_id);
+	const Gantry__Host *h = model_host_by_node_id(m, request->node_id);
 
 	return h && h->worker && model_str_equal(h->name, request->name) &&
 	       m->state->applied_index >= request->commit_index;
@@ -100,7 +100,7 @@ bool model_is_host_demoted(const struct model *m, const Gantry__CtlMembershipChe
 
 bool model_is_host_expelled(const struct model *m, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	const Gantry__Host *h = model_host_by_node(m, request->node_id);
+	const Gantry__Host *h = model_host_by_node_id(m, request->node_id);
 	bool old = request->recovery_ms != model_last_quorum_recovery(m);
 
 	/* Ids are never reused, except those that only lost hosts knew. The name in the asking host's host.yaml may be

@@ -29,11 +29,11 @@ static bool is_known_domain_selector(const struct model_apply *a, const char *wh
 	return who[0] == '@' || model__domain_by_name(a->m, who);
 }
 
-static int check_cluster_settings(struct model_apply *a, const Gantry__Setting *s)
+static int check_cluster_setting(struct model_apply *a, const Gantry__Setting *s)
 {
 	struct err err = {0};
 
-	if (settings_check(s, model_feature_level(a->m), &err) < 0)
+	if (settings_validate_value(s, model_feature_level(a->m), &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
 	for (size_t i = 0; i < s->n_names; i++)
 		if (!is_known_domain_selector(a, s->names[i]))
@@ -59,15 +59,15 @@ int model__cluster_set(struct model_apply *a, const Gantry__CmdClusterSet *c)
 	if (!c->n_settings)
 		return model__refuse(a, STATUS(BAD_DATA), "no setting of the cluster is named");
 	for (size_t i = 0; !rc && i < c->n_settings; i++)
-		rc = check_cluster_settings(a, c->settings[i]);
+		rc = check_cluster_setting(a, c->settings[i]);
 	if (!rc && new_setting_value(a, c, KEY(MIGRATION_PLANE)) == DIRECT &&
 	    !new_setting_value(a, c, KEY(MIGRATION_TRUSTED)))
 		rc = refuse_unencrypted_migration(a);
 	if (rc)
 		return rc;
 	for (size_t i = 0; i < c->n_settings; i++) {
-		settings_put(a->s, pb_clone(c->settings[i]));
-		_cleanup_free_ char *text = settings_to_string(a->s, c->settings[i]->key);
+		settings_store_in_model(a->s, pb_clone(c->settings[i]));
+		_cleanup_free_ char *text = settings_current_value_string(a->s, c->settings[i]->key);
 		buf_printf(&done, "%s%s=%s", i ? " " : "", settings_key_name(c->settings[i]->key), text);
 	}
 	a->migrations_changed = true;

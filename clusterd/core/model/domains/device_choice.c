@@ -14,7 +14,7 @@
 
 /* ---- what a domain needs ---- */
 
-struct need {
+struct device_request {
 	const char *item; /* HeldDevice.item */
 	const char *name; /* for users */
 	struct device_match match;
@@ -22,23 +22,24 @@ struct need {
 	const Gantry__Network *network;
 };
 
-static struct need device_requirement(const struct model *m, const Gantry__DomainSpec *spec, bool usb, const char *item)
+static struct device_request passthrough_device_requirement(const struct model *m, const Gantry__DomainSpec *spec,
+							    bool usb, const char *item)
 {
-	struct need n = {.item = item, .name = item, .usb = usb, .by_address = !device_name_is_valid(item)};
-	const Gantry__Device *named = device_find_by_name(m->state, item);
+	struct device_request n = {.item = item, .name = item, .usb = usb, .by_address = !device_name_is_valid(item)};
+	const Gantry__Device *named = device_find_mapping_by_name(m->state, item);
 
 	if (n.by_address) {
-		n.match = device_passthrough_to_match(usb ? DEVICE(USB) : DEVICE(PCI), item);
+		n.match = device_address_to_match_rule(usb ? DEVICE(USB) : DEVICE(PCI), item);
 		snprintf(n.match.host, sizeof(n.match.host), "%s", spec->device_host);
 	} else {
-		n.unknown = !named || device_match_parse(named->match, &n.match, NULL) < 0;
+		n.unknown = !named || device_parse_match_rule(named->match, &n.match, NULL) < 0;
 	}
 	return n;
 }
 
-static struct need sriov_requirement(const Gantry__Network *network, const char *mac)
+static struct device_request sriov_requirement(const Gantry__Network *network, const char *mac)
 {
-	struct need n = {.item = mac, .name = network->name, .network = network};
+	struct device_request n = {.item = mac, .name = network->name, .network = network};
 
 	snprintf(n.match.nic, sizeof(n.match.nic), "%s", network->bridge);
 	return n;
@@ -52,14 +53,14 @@ static const Gantry__Network *find_sriov_network(const struct model *m, const Ga
 }
 
 static size_t list_device_requirements(const struct model *m, const Gantry__DomainSpec *spec,
-				       struct need ret[NEEDS_MAX])
+				       struct device_request ret[NEEDS_MAX])
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < spec->n_pci && n < NEEDS_MAX; i++)
-		ret[n++] = device_requirement(m, spec, false, spec->pci[i]);
+		ret[n++] = passthrough_device_requirement(m, spec, false, spec->pci[i]);
 	for (size_t i = 0; i < spec->n_usb && n < NEEDS_MAX; i++)
-		ret[n++] = device_requirement(m, spec, true, spec->usb[i]);
+		ret[n++] = passthrough_device_requirement(m, spec, true, spec->usb[i]);
 	for (size_t i = 0; i < spec->n_nics && n < NEEDS_MAX; i++)
 		if (find_sriov_network(m, spec, i))
 			ret[n++] = sriov_requirement(find_sriov_network(m, spec, i), spec->nics[i]->mac);
@@ -84,7 +85,7 @@ static const char *unsupported_sriov_option(const Gantry__Nic *nic)
 
 static bool describe_device_spec_error(const struct model *m, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
-	struct need needs[NEEDS_MAX];
+	struct device_request needs[NEEDS_MAX];
 	size_t n = list_device_requirements(m, spec, needs);
 
 	if (n > LIMIT_DOMAIN_DEVICES)
@@ -92,7 +93,7 @@ static bool describe_device_spec_error(const struct model *m, const Gantry__Doma
 				LIMIT_DOMAIN_DEVICES);
 	if (*spec->machine && !strstr(spec->machine, "q35"))
 		return snprintf(buf, size, "devices of the host need a q35 machine: remove gantry_machine");
-	for (const struct need *need = needs; need < needs + n; need++) {
+	for (const struct device_request *need = needs; need < needs + n; need++) {
 		if (need->unknown)
 			return snprintf(buf, size, "the cluster has no device '%s'; see 'clusterctl device list'",
 					need->name);
@@ -121,7 +122,7 @@ const char *devices_spec_error(const struct model *m, const Gantry__DomainSpec *
 /* ---- what is free ---- */
 
 /* The devices of one host, and who has them. */
-struct stock {
+struct device_inventory {
 	const Gantry__Host *host;
 	const Gantry__HostFacts *facts;
 	const Gantry__DomainSpec **others;
@@ -131,14 +132,15 @@ struct stock {
 };
 
 /* m NULL: as if no other domain ran there. but: the uuid of a domain that does not count. */
-static struct stock host_device_inventory(const struct model *m, const Gantry__Host *h, const char *but)
+static struct device_inventory host_device_inventory(const struct model *m, const Gantry__Host *h, const char *but)
 {
 	static const Gantry__HostFacts nothing = GANTRY__HOST_FACTS__INIT;
-	struct stock s = {.host = h, .facts = h->facts ? h->facts : &nothing, .own = GANTRY__DOMAIN_SPEC__INIT};
+	struct device_inventory s = {
+		.host = h, .facts = h->facts ? h->facts : &nothing, .own = GANTRY__DOMAIN_SPEC__INIT};
 
 	for (size_t i = 0; m && i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
-		const Gantry__DomainSpec *spec = device_holder_spec(d);
+		const Gantry__DomainSpec *spec = device_current_or_pending_spec(d);
 
 		if (spec->n_held && !strcmp(d->host, h->name) && strcmp(spec->uuid, but))
 			pb_array_insert(&s.others, &s.n_others, s.n_others, (void *)spec);
@@ -146,17 +148,18 @@ static struct stock host_device_inventory(const struct model *m, const Gantry__H
 	return s;
 }
 
-static void device_inventory_free(struct stock *s)
+static void device_inventory_free(struct device_inventory *s)
 {
-	device_clear_assigned(&s->own);
+	device_clear_domain_assignments(&s->own);
 	free(s->own.held);
 	free(s->others);
 }
 
 /* Returns the domain that keeps the device from this need, or NULL. With addresses a domain may name the functions of
  * one IOMMU group one by one. */
-static const Gantry__DomainSpec *find_device_holder(const struct stock *s, const struct need *need,
-						    const Gantry__HostDevice *d)
+static const Gantry__DomainSpec *find_domain_using_device(const struct device_inventory *s,
+							  const struct device_request *need,
+							  const Gantry__HostDevice *d)
 {
 	unsigned instances = 0;
 
@@ -168,7 +171,7 @@ static const Gantry__DomainSpec *find_device_holder(const struct stock *s, const
 
 			if (spec == &s->own && need->by_address && held->kind == d->kind
 				    ? pb_strings_contain(held->addresses, held->n_addresses, d->address)
-				    : device_is_blocked_by(s->facts, d, held))
+				    : device_conflicts_with_assigned(s->facts, d, held))
 				return spec;
 			if (device_is_mdev_instance(d, held) && ++instances >= d->instances)
 				return spec;
@@ -177,36 +180,38 @@ static const Gantry__DomainSpec *find_device_holder(const struct stock *s, const
 	return NULL;
 }
 
-static bool is_device_free(const struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static bool is_device_free(const struct device_inventory *s, const struct device_request *need,
+			   const Gantry__HostDevice *d)
 {
-	return !*d->obstacle && !find_device_holder(s, need, d);
+	return !*d->obstacle && !find_domain_using_device(s, need, d);
 }
 
 /* Returns whether the guest gets `other` together with `d`: a name stands for the whole IOMMU group, an address for the
  * functions that it names. */
-static bool is_device_assigned_together(const struct stock *s, const struct need *need, const Gantry__HostDevice *d,
-					const Gantry__HostDevice *other)
+static bool are_devices_assigned_together(const struct device_inventory *s, const struct device_request *need,
+					  const Gantry__HostDevice *d, const Gantry__HostDevice *other)
 {
 	if (other == d || d->kind != DEVICE(PCI) || other->kind != DEVICE(PCI) || need->network)
 		return false;
-	return need->by_address ? device_matches(&need->match, s->host->name, other)
+	return need->by_address ? device_matches_rule(&need->match, s->host->name, other)
 				: *d->group && !strcmp(other->group, d->group);
 }
 
 /* Adds the device to what is chosen, if it and all that comes along is free. */
-static bool claim_host_device(struct stock *s, const struct need *need, const Gantry__HostDevice *d)
+static bool claim_host_device(struct device_inventory *s, const struct device_request *need,
+			      const Gantry__HostDevice *d)
 {
 	Gantry__HeldDevice *held;
 	bool ok = true;
 
-	if (!device_matches(&need->match, s->host->name, d) || !is_device_free(s, need, d))
+	if (!device_matches_rule(&need->match, s->host->name, d) || !is_device_free(s, need, d))
 		return false;
 	held = PB_NEW(Gantry__HeldDevice, gantry__held_device__init);
 	pb_string_append(&held->addresses, &held->n_addresses, d->address);
 	for (size_t i = 0; i < s->facts->n_devices; i++) {
 		const Gantry__HostDevice *other = s->facts->devices[i];
 
-		if (!is_device_assigned_together(s, need, d, other))
+		if (!are_devices_assigned_together(s, need, d, other))
 			continue;
 		ok = ok && is_device_free(s, need, other);
 		if (held->n_addresses < DEVICE_FUNCTIONS)
@@ -226,7 +231,7 @@ static bool claim_host_device(struct stock *s, const struct need *need, const Ga
 }
 
 /* Chooses a device for each need. Depth: at most LIMIT_DOMAIN_DEVICES. */
-static bool choose_passthrough_devices(struct stock *s, const struct need *needs, size_t n)
+static bool choose_passthrough_devices(struct device_inventory *s, const struct device_request *needs, size_t n)
 {
 	for (size_t i = 0; n && i < s->facts->n_devices && s->tries < TRIES_MAX; i++) {
 		if (!claim_host_device(s, needs, s->facts->devices[i]))
@@ -239,32 +244,33 @@ static bool choose_passthrough_devices(struct stock *s, const struct need *needs
 	return !n;
 }
 
-static bool claim_any_device(struct stock *s, const struct need *need)
+static bool claim_any_matching_host_device(struct device_inventory *s, const struct device_request *need)
 {
 	s->tries = 0;
 	return choose_passthrough_devices(s, need, 1);
 }
 
 /* Names the first need that cannot be met, and why. */
-static void describe_missing_device(struct stock *s, const struct need *needs, size_t n, char *buf, size_t size)
+static void describe_missing_device(struct device_inventory *s, const struct device_request *needs, size_t n, char *buf,
+				    size_t size)
 {
-	const struct need *need = needs;
+	const struct device_request *need = needs;
 	const Gantry__DomainSpec *holder = NULL;
 	const Gantry__HostDevice *unfit = NULL;
 	const char *what;
 
-	while (need < needs + n - 1 && claim_any_device(s, need))
+	while (need < needs + n - 1 && claim_any_matching_host_device(s, need))
 		need++;
 	what = need->network ? "virtual function for network" : "device";
 	for (size_t i = 0; i < s->facts->n_devices; i++) {
 		const Gantry__HostDevice *d = s->facts->devices[i];
 
-		if (!device_matches(&need->match, s->host->name, d))
+		if (!device_matches_rule(&need->match, s->host->name, d))
 			continue;
 		if (*d->obstacle)
 			unfit = unfit ? unfit : d;
 		else if (!holder || holder == &s->own)
-			holder = find_device_holder(s, need, d);
+			holder = find_domain_using_device(s, need, d);
 	}
 	if (need->by_address && *need->match.host && strcmp(need->match.host, s->host->name))
 		snprintf(buf, size, "the address %s is one of %s (gantry_device_host)", need->name, need->match.host);
@@ -282,8 +288,8 @@ static void describe_missing_device(struct stock *s, const struct need *needs, s
 static const char *missing_device_reason(const struct model *m, bool others, const Gantry__Host *h,
 					 const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
-	struct need needs[NEEDS_MAX];
-	struct stock s;
+	struct device_request needs[NEEDS_MAX];
+	struct device_inventory s;
 	size_t n;
 	bool ok;
 
@@ -315,7 +321,8 @@ const char *devices_unavailable_reason(const struct model *m, const Gantry__Host
 /* ---- the choice ---- */
 
 /* Moves the devices that are still needed to the stock, and removes their needs. Returns how many needs are left. */
-static size_t keep_assigned_devices(struct stock *s, const Gantry__DomainSpec *spec, struct need *needs, size_t n)
+static size_t keep_assigned_devices(struct device_inventory *s, const Gantry__DomainSpec *spec,
+				    struct device_request *needs, size_t n)
 {
 	for (size_t k = 0; k < spec->n_held; k++) {
 		size_t i = 0;
@@ -349,13 +356,13 @@ static bool assign_device_slots(Gantry__DomainSpec *own, uint32_t ports)
 	return true;
 }
 
-const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry__DomainSpec *spec, bool boots,
-			   char *buf, size_t size)
+const char *devices_assign_to_domain(const struct model *m, const Gantry__Host *h, Gantry__DomainSpec *spec, bool boots,
+				     char *buf, size_t size)
 {
-	struct need needs[NEEDS_MAX];
+	struct device_request needs[NEEDS_MAX];
 	size_t n = list_device_requirements(m, spec, needs);
 	const char *why = NULL;
-	struct stock s = host_device_inventory(n ? m : NULL, h, spec->uuid);
+	struct device_inventory s = host_device_inventory(n ? m : NULL, h, spec->uuid);
 
 	if (boots)
 		spec->device_ports = n < DEVICE_PORTS ? (uint32_t)n : DEVICE_PORTS;
@@ -366,7 +373,7 @@ const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry_
 	} else if (!assign_device_slots(&s.own, spec->device_ports)) {
 		why = "the guest has no free slot: attach the device while the domain is stopped";
 	}
-	device_clear_assigned(spec);
+	device_clear_domain_assignments(spec);
 	for (size_t k = 0; !why && k < s.own.n_held; k++)
 		PB_APPEND(spec, held, pb_clone(s.own.held[k]));
 	device_inventory_free(&s);
@@ -392,7 +399,7 @@ const char *devices_kind_name(const struct model *m, size_t kind)
 }
 
 /* Networks on one NIC share its functions: they count as the first of them. */
-static size_t device_kind_index(const struct model *m, const struct need *need)
+static size_t device_kind_index(const struct model *m, const struct device_request *need)
 {
 	size_t i = 0;
 
@@ -405,7 +412,7 @@ static size_t device_kind_index(const struct model *m, const struct need *need)
 
 size_t devices_kinds_of_spec(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES])
 {
-	struct need needs[NEEDS_MAX];
+	struct device_request needs[NEEDS_MAX];
 	size_t all = list_device_requirements(m, spec, needs), n = 0;
 
 	for (size_t i = 0; i < all && n < LIMIT_DOMAIN_DEVICES; i++)
@@ -414,7 +421,7 @@ size_t devices_kinds_of_spec(const struct model *m, const Gantry__DomainSpec *sp
 	return n;
 }
 
-static uint16_t count_free_devices(struct stock *s, struct need need)
+static uint16_t count_free_devices(struct device_inventory *s, struct device_request need)
 {
 	uint16_t n;
 
@@ -422,16 +429,17 @@ static uint16_t count_free_devices(struct stock *s, struct need need)
 		while (s->own.n_held < LIMIT_HOST_DEVICES && claim_host_device(s, &need, s->facts->devices[i]))
 			;
 	n = (uint16_t)s->own.n_held;
-	device_clear_assigned(&s->own);
+	device_clear_domain_assignments(&s->own);
 	return n;
 }
 
 void devices_count_free(const struct model *m, const Gantry__Host *h, uint16_t ret[DEVICES_KINDS])
 {
-	struct stock s = host_device_inventory(m, h, "");
+	struct device_inventory s = host_device_inventory(m, h, "");
 
 	for (size_t i = 0; i < m->state->n_devices; i++)
-		ret[i] = count_free_devices(&s, device_requirement(m, &s.own, false, m->state->devices[i]->name));
+		ret[i] = count_free_devices(
+			&s, passthrough_device_requirement(m, &s.own, false, m->state->devices[i]->name));
 	for (size_t i = 0; sriov_network_at(m, i); i++)
 		ret[LIMIT_DEVICE_NAMES + i] = count_free_devices(&s, sriov_requirement(sriov_network_at(m, i), ""));
 	device_inventory_free(&s);

@@ -19,8 +19,8 @@ const char *devices_unavailable_reason(const struct model *m, const Gantry__Host
 				       char *buf, size_t size);
 /* Makes spec->held fit what the specification needs: keeps what is still needed, and chooses the rest. boots: a new
  * machine begins, which gets a port for each device. Returns why that is impossible, or NULL. */
-const char *devices_assign(const struct model *m, const Gantry__Host *h, Gantry__DomainSpec *spec, bool boots,
-			   char *buf, size_t size);
+const char *devices_assign_to_domain(const struct model *m, const Gantry__Host *h, Gantry__DomainSpec *spec, bool boots,
+				     char *buf, size_t size);
 
 /* Writes the kind of each device that the specification needs, except those with an address. Returns their number. */
 size_t devices_kinds_of_spec(const struct model *m, const Gantry__DomainSpec *spec, uint8_t ret[LIMIT_DOMAIN_DEVICES]);

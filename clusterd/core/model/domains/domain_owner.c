@@ -27,8 +27,8 @@ static const unsigned may_move[] = {
 /* The states in which a domain has an owner. */
 #define OWNED (TO(STARTING) | TO(RUNNING) | TO(PAUSED) | TO(STOPPING))
 
-void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
-			      uint64_t generation, const struct why *why)
+void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
+			     uint64_t generation, const struct why *why)
 {
 	bool owned = OWNED & (1u << to), new_owner = *host && !model_str_equal(host, d->host);
 
@@ -36,10 +36,10 @@ void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__
 	assert(owned == (*host != '\0'));
 	assert(generation == d->generation || (generation == d->generation + 1 && *host));
 	assert(!new_owner || generation == d->generation + 1);
-	model__async_replica_on_owner(a, d, to, host);
+	model__replica_on_domain_transition(a, d, to, host);
 	if (!model_str_equal(host, d->host) && !d->disks_only) {
-		model__allocation_remove(a->m, d->host, d->spec, true);
-		model__allocation_add(a->m, host, d->spec, true);
+		model__remove_host_allocation(a->m, d->host, d->spec, true);
+		model__add_host_allocation(a->m, host, d->spec, true);
 	}
 	if (to != d->state)
 		d->state_since_ms = a->cmd->time_ms;
@@ -67,11 +67,11 @@ void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d)
 	d->restart_failures = 0;
 	d->start_failures = 0;
 	d->quarantined = d->ended_by_host = false;
-	model__reset_host_death_count(d);
+	model__reset_vm_host_crash_count(d);
 	pb_set_string(&d->failed_on, NULL);
 	pb_set_string(&d->crashed_on, NULL);
 	pb_set_string(&d->stop_how, NULL);
-	model__domain_transition(a, d, DOM(WAITING), "", d->generation, NULL);
+	model__set_domain_state(a, d, DOM(WAITING), "", d->generation, NULL);
 }
 
 Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d, Gantry__TaskKind kind,
@@ -85,20 +85,20 @@ Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d
 	return task;
 }
 
-bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task)
+bool model__is_unplaced_autostart(const Gantry__Domain *d, const Gantry__Task *task)
 {
 	return task && task->with_host && !*d->host;
 }
 
-void model__cancel_domain_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
+void model__cancel_domain_autostart(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why)
 {
 	model__task_end(a, task, TASK(CANCELLED), why);
 	d->goal = GOAL(STOPPED);
 	d->ended_by_host = true;
-	model__domain_transition(a, d, DOM(STOPPED), "", d->generation, why);
+	model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, why);
 }
 
-int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_if_half_reverted(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (model_str_empty(d->half_reverted))
 		return 0;
@@ -108,7 +108,7 @@ int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d)
 			     d->spec->name, d->half_reverted, d->spec->name, d->half_reverted);
 }
 
-int model__refuse_template(struct model_apply *a, const Gantry__Domain *d)
+int model__refuse_if_template(struct model_apply *a, const Gantry__Domain *d)
 {
 	return d->is_template ? model__refuse(a, STATUS(CONSTRAINT),
 					      "'%s' is a template, and stays as it is: 'clusterctl clone %s NAME' "
@@ -117,7 +117,7 @@ int model__refuse_template(struct model_apply *a, const Gantry__Domain *d)
 			      : 0;
 }
 
-void model__reset_host_death_count(Gantry__Domain *d)
+void model__reset_vm_host_crash_count(Gantry__Domain *d)
 {
 	while (d->n_deaths)
 		free(d->deaths[--d->n_deaths]);
@@ -125,7 +125,7 @@ void model__reset_host_death_count(Gantry__Domain *d)
 	d->deaths = NULL;
 }
 
-void model__raise_domain_generation(struct model_apply *a, Gantry__Domain *d)
+void model__raise_generation_to_floor(struct model_apply *a, Gantry__Domain *d)
 {
 	if (*d->host || d->arriving || d->generation >= a->s->generation_floor)
 		return;

@@ -19,9 +19,9 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 	const Gantry__Host *h = model_host(a->m, d->host);
 
 	assert(*d->host);
-	model__replicas_release(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
-	cpu_baseline_release(d);
-	device_clear_assigned(d->spec);
+	model__mark_replicas_if_unclean_stop(a, d->spec, to == DOM(STOPPED) && h && h->state != HOST(DEAD));
+	cpu_baseline_clear_from_domain(d);
+	device_clear_domain_assignments(d->spec);
 	if (memory)
 		model__task_end(a, memory, TASK(CANCELLED), WHY(a, DOMAIN_STOPPED));
 	pb_set_string(&d->previous_host, d->host);
@@ -30,9 +30,9 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 	pb_set_string(&d->kept, NULL);
 	pb_set_string(&d->home, NULL);
 	d->up_since_ms = 0;
-	model__domain_transition(a, d, to, "", d->generation, why);
+	model__set_domain_state(a, d, to, "", d->generation, why);
 	d->disks_only = false;
-	model__raise_domain_generation(a, d);
+	model__raise_generation_to_floor(a, d);
 	model__apply_pending_edits(a, d);
 }
 
@@ -41,12 +41,13 @@ void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry_
 /* Returns whether the task continues until the domain runs, even if a start fails. */
 static bool task_awaits_domain_start(const Gantry__Task *task)
 {
-	return task->on_disks ||
-	       (model__task_done_in_state(task, DOM(PAUSED)) && model__task_done_in_state(task, DOM(RUNNING)));
+	return task->on_disks || (model__domain_state_completes_task(task, DOM(PAUSED)) &&
+				  model__domain_state_completes_task(task, DOM(RUNNING)));
 }
 
 /* Fails the domain's task, unless it is one that starts the domain. */
-static void fail_non_start_task(struct model_apply *a, Gantry__Domain *d, bool starts_go_on, const struct why *why)
+static void fail_domain_task_unless_start(struct model_apply *a, Gantry__Domain *d, bool starts_go_on,
+					  const struct why *why)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 
@@ -62,7 +63,7 @@ static void fail_non_start_task(struct model_apply *a, Gantry__Domain *d, bool s
 static void stop_domain_without_restart(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
 					const struct why *why, const char *confirmation)
 {
-	fail_non_start_task(a, d, false, why);
+	fail_domain_task_unless_start(a, d, false, why);
 	d->goal = GOAL(STOPPED);
 	model__domain_clear_owner(a, d, to, why, confirmation);
 }
@@ -72,7 +73,7 @@ static void stop_domain_for_restart(struct model_apply *a, Gantry__Domain *d, co
 {
 	bool paused = d->state == DOM(PAUSED) && d->goal == GOAL(PAUSED);
 
-	fail_non_start_task(a, d, true, why);
+	fail_domain_task_unless_start(a, d, true, why);
 	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	/* The domain will be paused again after its start. */
 	if (paused)
@@ -106,7 +107,7 @@ static void on_requested_domain_stop(struct model_apply *a, Gantry__Domain *d, c
 	Gantry__Task *task = model_domain_task(a->m, d);
 	const struct why *why = domain_stop_reason(a, d, task, reported);
 	bool goes_on = task && !task->on_disks && a->kinds[task->kind].stopped,
-	     done = task && (model__task_done_in_state(task, DOM(STOPPED)) || task->disks_done);
+	     done = task && (model__domain_state_completes_task(task, DOM(STOPPED)) || task->disks_done);
 
 	if (task && !goes_on)
 		model__task_end(a, task, done ? TASK(DONE) : TASK(CANCELLED), why);
@@ -118,7 +119,8 @@ static void on_requested_domain_stop(struct model_apply *a, Gantry__Domain *d, c
 }
 
 /* Returns why it is not restarted again. */
-static const struct why *no_restart_reason(struct model_apply *a, const Gantry__Domain *d, const struct why *last)
+static const struct why *restart_limit_reached_reason(struct model_apply *a, const Gantry__Domain *d,
+						      const struct why *last)
 {
 	if (d->restart_failures == 1)
 		return WHY_AND(a, last, NEVER_RESTARTED, d->spec->name);
@@ -142,7 +144,7 @@ static void restart_domain_by_policy(struct model_apply *a, Gantry__Domain *d, c
 		stop_domain_for_restart(a, d, why, confirmation);
 		return;
 	}
-	why = no_restart_reason(a, d, why);
+	why = restart_limit_reached_reason(a, d, why);
 	stop_domain_without_restart(a, d, DOM(FAILED), why, confirmation);
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-failed", "%s", why->text);
 }
@@ -186,7 +188,7 @@ static void on_domain_evicted(struct model_apply *a, Gantry__Domain *d, const ch
 				 "%s; it is not HA: start it by hand", why->text);
 		return;
 	}
-	fail_non_start_task(a, d, true, why);
+	fail_domain_task_unless_start(a, d, true, why);
 	model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-restarting",
 			 "%s has ended on %s and is started again where it can be", d->spec->name, d->previous_host);
@@ -223,7 +225,7 @@ static void on_domain_stopped_by_host(struct model_apply *a, Gantry__Domain *d, 
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-stopped", "%s; it is not HA", why->text);
 	h = model_host(a->m, d->last_host);
 	if (h)
-		model__autostart(a, d, h);
+		model__autostart_domain(a, d, h);
 }
 
 /* No host could start the domain. A start that a user has just requested fails; HA domains that ran before are tried
@@ -245,7 +247,7 @@ static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, con
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	/* A damaged image is damaged on every host; the domain remains saved. */
-	bool restoring = model_image_to_restore(a->m, d), on_disks = task && task->on_disks && !task->disks_done;
+	bool restoring = model_saved_image_to_restore(a->m, d), on_disks = task && task->on_disks && !task->disks_done;
 	bool bound = (restoring && !on_disks) || (model_task_starts_domain(task) && *task->destination);
 	const struct why *why = on_disks ? WHY(a, DISKS_FAILED, d->spec->name, d->host, reported)
 					 : WHY(a, START_FAILED, d->spec->name, d->host, reported);
@@ -254,7 +256,7 @@ static void on_domain_start_failed(struct model_apply *a, Gantry__Domain *d, con
 		why = WHY_AND(a, why, DISCARD_INSTEAD, d->spec->name);
 	d->start_failures++;
 	pb_set_string(&d->failed_on, d->host);
-	fail_non_start_task(a, d, true, why);
+	fail_domain_task_unless_start(a, d, true, why);
 	if (d->start_failures < LIMIT_START_TRIES && !bound) {
 		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-start-failed",
@@ -296,7 +298,7 @@ static void quarantine_domain(struct model_apply *a, Gantry__Domain *d, const ch
 	model__log_event(a, ERROR, "domain", d->spec->name, "domain-quarantined", "%s: %s", d->spec->name, why->text);
 }
 
-void model__start_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
+void model__on_start_target_host_died(struct model_apply *a, Gantry__Task *task, const char *host)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
@@ -307,7 +309,7 @@ void model__start_host_died(struct model_apply *a, Gantry__Task *task, const cha
 	task->to_cordoned = false;
 }
 
-void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__set_failover_task_target(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	(void)a;
 	pb_set_string(&task->destination, d->host);
@@ -329,13 +331,13 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 		model__incident_domain_lost(a, d);
 	if (d->goal == GOAL(STOPPED)) {
 		on_requested_domain_stop(a, d, why, confirmation);
-	} else if (d->ha && model__count_host_death(a, d)) {
+	} else if (d->ha && model__count_vm_host_crash(a, d)) {
 		quarantine_domain(a, d, confirmation);
 	} else if (d->ha || model_task_starts_domain(task)) {
 		/* The image with its memory, or its disks, can be used by any other host. */
 		if (task && (task->kind == KIND(RESTORE) || task->on_disks))
 			pb_set_string(&task->destination, NULL);
-		fail_non_start_task(a, d, true, why);
+		fail_domain_task_unless_start(a, d, true, why);
 		model__domain_clear_owner(a, d, DOM(WAITING), why, confirmation);
 		model__log_event(a, WARNING, "domain", d->spec->name, "domain-lost",
 				 "%s was lost: %s; it is restarted elsewhere", d->spec->name, confirmation);
@@ -356,7 +358,7 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 /* ---- commands of the leader --------------------------------------------------- */
 
 /* decided_at: the domain's generation at the time of the leader's decision. */
-static int check_leader_decision_current(struct model_apply *a, const Gantry__Domain *d, const char *uuid,
+static int check_placement_still_current(struct model_apply *a, const Gantry__Domain *d, const char *uuid,
 					 uint64_t decided_at)
 {
 	if (!d)
@@ -379,7 +381,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	const char *obstacle;
 	char text[256];
 	bool disks_only;
-	int rc = check_leader_decision_current(a, d, c->uuid, c->generation - 1);
+	int rc = check_placement_still_current(a, d, c->uuid, c->generation - 1);
 
 	if (rc)
 		return rc;
@@ -390,7 +392,7 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	obstacle = task && task->to_cordoned ? NULL : placement_cordon_reason(h, text, sizeof(text));
 	if (!obstacle)
 		obstacle = disks_only ? placement_incompatibility(a->m, h, d->spec, text, sizeof(text))
-				      : placement_obstacle(a->m, h, d->spec, text, sizeof(text));
+				      : placement_domain_blocker(a->m, h, d->spec, text, sizeof(text));
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be placed on %s: %s", d->spec->name,
 				     h->name, obstacle);
@@ -400,19 +402,19 @@ int model__domain_place(struct model_apply *a, const Gantry__CmdDomainPlace *c)
 	if (*c->confirmation)
 		pb_set_string(&d->previous_confirmation, c->confirmation);
 	d->disks_only = disks_only;
-	device_clear_assigned(d->spec);
+	device_clear_domain_assignments(d->spec);
 	if (!disks_only) {
 		model__mark_backups_outdated(d);
-		cpu_baseline_assign(a->m, d, h);
-		model__apply_changes_at_boot(a, d);
+		cpu_baseline_assign_to_domain(a->m, d, h);
+		model__apply_maxmem_at_boot(a, d);
 		/* The virtual hardware stays the same from a start on, also after a migration or a restore. */
-		if (!model_image_to_restore(a->m, d)) {
+		if (!model_saved_image_to_restore(a->m, d)) {
 			d->spec->spare_vcpu = d->spec->xenstore_port = true;
 			d->spec->nic_queues = spec_nic_queues_at_boot(d->spec);
 		}
-		devices_assign(a->m, h, d->spec, !model_image_to_restore(a->m, d), text, sizeof(text));
+		devices_assign_to_domain(a->m, h, d->spec, !model_saved_image_to_restore(a->m, d), text, sizeof(text));
 	}
-	model__domain_transition(a, d, DOM(STARTING), h->name, c->generation, WHY_TEXT(a, c->reason));
+	model__set_domain_state(a, d, DOM(STARTING), h->name, c->generation, WHY_TEXT(a, c->reason));
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-placed",
 			 disks_only ? "%s is assigned to %s to work on its disks (generation %llu): %s"
 				    : "%s starts on %s (generation %llu): %s",
@@ -427,7 +429,7 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 	Gantry__Task *task;
 	const struct why *why;
-	int rc = check_leader_decision_current(a, d, c->uuid, c->generation);
+	int rc = check_placement_still_current(a, d, c->uuid, c->generation);
 
 	if (rc)
 		return rc;
@@ -438,13 +440,13 @@ int model__domain_wait(struct model_apply *a, const Gantry__CmdDomainWait *c)
 		why = WHY_AND(a, WHY_OF(a, d), NO_OTHER_HOST, c->reason);
 		if (!d->start_failures)
 			d->goal = GOAL(STOPPED);
-		model__domain_transition(a, d, DOM(FAILED), "", d->generation, why);
+		model__set_domain_state(a, d, DOM(FAILED), "", d->generation, why);
 		give_up_domain_start(a, d, why);
 		return 0;
 	}
 	if (model_str_equal(d->reason, c->reason))
 		return 0;
-	model__domain_transition(a, d, DOM(WAITING), "", d->generation, WHY_TEXT(a, c->reason));
+	model__set_domain_state(a, d, DOM(WAITING), "", d->generation, WHY_TEXT(a, c->reason));
 	/* Users who watch the task see what it waits for. */
 	task = model_domain_task(a->m, d);
 	if (task)
@@ -495,7 +497,7 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 	bool other_reason =
 		from == DOM(PAUSED) && d->goal == GOAL(RUNNING) && *c->reason && !model_str_equal(d->reason, c->reason);
 
-	model__domain_transition(a, d, to, d->host, d->generation, WHY_TEXT(a, c->reason));
+	model__set_domain_state(a, d, to, d->host, d->generation, WHY_TEXT(a, c->reason));
 	d->restarting = c->restarting;
 	if (from == DOM(STARTING)) {
 		d->starts++;
@@ -503,8 +505,8 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 		d->up_since_ms = a->cmd->time_ms;
 		pb_set_string(&d->failed_on, NULL);
 		model__log_event(a, INFO, "domain", name, "domain-started", "%s runs on %s", name, d->host);
-		model__incident_domain_runs(a, d);
-		model__image_started(a, d);
+		model__incident_domain_recovered(a, d);
+		model__consume_saved_image_on_start(a, d);
 		if (task && task_awaits_domain_start(task)) {
 			pb_set_string(&task->destination, d->host);
 			model__task_end(a, task, TASK(DONE), NULL);
@@ -516,7 +518,7 @@ static void on_domain_reported_alive(struct model_apply *a, Gantry__Domain *d, c
 		model__log_event(a, INFO, "domain", name, "domain-unpaused",
 				 restarted ? "%s has restarted: its guest boots" : "%s runs again", name);
 	}
-	if (task && model__task_done_in_state(task, to))
+	if (task && model__domain_state_completes_task(task, to))
 		model__task_end(a, task, TASK(DONE), NULL);
 }
 
@@ -549,12 +551,12 @@ static void on_domain_reported_stopped(struct model_apply *a, Gantry__Domain *d,
 		on_domain_stopped_by_host(a, d, c->reason, confirmation);
 	/* The domain was ended for a shutdown of its host, which was cancelled. */
 	if (home)
-		model__autostart(a, d, home);
+		model__autostart_domain(a, d, home);
 }
 
 /* Only the domain's owner may report its state. */
-static int check_reported_by_owner(struct model_apply *a, const char *uuid, const char *host, uint64_t generation,
-				   Gantry__Domain **ret)
+static int check_report_from_domain_owner(struct model_apply *a, const char *uuid, const char *host,
+					  uint64_t generation, Gantry__Domain **ret)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, uuid);
 
@@ -573,7 +575,7 @@ int model__guest_restarted(struct model_apply *a, const Gantry__CmdGuestRestarte
 {
 	Gantry__Domain *d;
 	char times[32] = "";
-	int rc = check_reported_by_owner(a, c->uuid, c->host, c->generation, &d);
+	int rc = check_report_from_domain_owner(a, c->uuid, c->host, c->generation, &d);
 
 	if (rc || d->guest_restarted_ms == c->at_ms)
 		return rc;
@@ -589,7 +591,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 {
 	Gantry__Domain *d;
 	Gantry__Task *task;
-	int rc = check_reported_by_owner(a, c->uuid, c->host, c->generation, &d);
+	int rc = check_report_from_domain_owner(a, c->uuid, c->host, c->generation, &d);
 
 	if (rc)
 		return rc;
@@ -606,7 +608,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 			model__domain_set_preserved(a, d, c->kept);
 		on_domain_reported_stalled(a, d, c->still, c->reason);
 		for (size_t i = 0; i < c->n_lost_cdroms; i++)
-			model__cdrom_lost(a, d, c->lost_cdroms[i]);
+			model__eject_missing_cdrom(a, d, c->lost_cdroms[i]);
 		model__set_unavailable_cdroms(a, d, c->away_cdroms, c->n_away_cdroms);
 		if (c->ready && d->state == DOM(RUNNING))
 			on_domain_reported_ready(a, d);
@@ -618,7 +620,7 @@ int model__domain_report(struct model_apply *a, const Gantry__CmdDomainReport *c
 			model__log_event(a, WARNING, "domain", d->spec->name, "domain-restarting",
 					 "%s starts %s again%s%s", d->host, d->spec->name, *c->reason ? ": " : "",
 					 c->reason);
-		model__domain_transition(a, d, DOM(STARTING), d->host, d->generation, WHY_TEXT(a, c->reason));
+		model__set_domain_state(a, d, DOM(STARTING), d->host, d->generation, WHY_TEXT(a, c->reason));
 		/* For users who watch the task. */
 		task = model_domain_task(a->m, d);
 		if (model_task_starts_domain(task))

@@ -10,22 +10,23 @@ Gantry__Task *model__domain_begin_start(struct model_apply *a, Gantry__Domain *d
 /* The same for an existing task: the leader will choose a host. */
 void model__domain_request_placement(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_CONSTRAINT, a template: it never runs, and its disks must not change. */
-int model__refuse_template(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_if_template(struct model_apply *a, const Gantry__Domain *d);
 /* The only function that changes a domain's state, owner and generation. Asserts that the table has the transition,
  * that the generation never falls, that a new owner has a new generation (+1), and that a domain has an owner exactly
  * in the states that need one. host "": no owner. */
-void model__domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
-			      uint64_t generation, const struct why *why);
-void model__reset_host_death_count(Gantry__Domain *d);
+void model__set_domain_state(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host,
+			     uint64_t generation, const struct why *why);
+void model__reset_vm_host_crash_count(Gantry__Domain *d);
 /* Raises the generation of a domain without an owner above all that lost hosts may have assigned. */
-void model__raise_domain_generation(struct model_apply *a, Gantry__Domain *d);
+void model__raise_generation_to_floor(struct model_apply *a, Gantry__Domain *d);
 /* Returns whether the task is a start that has not begun and that no user requested (its host had returned), so that a
  * user's command can replace it. */
-bool model__can_cancel_start(const Gantry__Domain *d, const Gantry__Task *task);
-void model__cancel_domain_start(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task, const struct why *why);
+bool model__is_unplaced_autostart(const Gantry__Domain *d, const Gantry__Task *task);
+void model__cancel_domain_autostart(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task,
+				    const struct why *why);
 /* Refuses with STATUS_CONSTRAINT if an unfinished revert left the disks inconsistent: only another revert may use
  * them. */
-int model__refuse_partial_revert(struct model_apply *a, const Gantry__Domain *d);
+int model__refuse_if_half_reverted(struct model_apply *a, const Gantry__Domain *d);
 
 /* ---- model_create.c */
 /* Refuses, with STATUS_CONSTRAINT, a start that no host can carry out now, rather than let it wait unnoticed.
@@ -38,14 +39,14 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d);
 /* Checks a specification. self: the domain that is changed; NULL: a new one. STATUS_BAD_DATA: it is invalid;
  * STATUS_EXISTS: its name or UUID is in use; STATUS_CONSTRAINT: it exceeds a limit, or fits no host. Also fails like
- * model__nic_check() or model__volumes_check(). */
-int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
+ * model__nic_check() or model__check_domain_volumes_usable(). */
+int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 /* The part of the check that needs no other objects: spec_check(), and whether some host knows the machine type and the
  * processor. STATUS_BAD_DATA: it is invalid; STATUS_CONSTRAINT: no host supports it. */
-int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
+int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_clone.c */
-/* Checks the specification of a new domain whose volumes do not exist yet. Fails like model__spec_check(). */
+/* Checks the specification of a new domain whose volumes do not exist yet. Fails like model__validate_domain_spec(). */
 int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Adds a checked volume of a new domain to the task, which waits for it. Takes ownership of the volume. */
 void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, const Gantry__DomainSpec *spec,
@@ -54,7 +55,7 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
  * both. */
 void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha);
 /* Removes a domain that nobody uses, with its volumes. */
-void model__domain_delete(struct model_apply *a, const Gantry__Domain *d);
+void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d);
 /* Cancels the task; complete clones stay. STATUS_CONSTRAINT: a domain that it restores runs already. */
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task);
 void model__clone_subtask_ended(struct model_apply *a, Gantry__Task *part, Gantry__Domain *d);
@@ -63,18 +64,18 @@ void model__advance_clones(struct model_apply *a);
 
 /* ---- model_change.c */
 /* Returns whether the drive has its ISO image; the host may have started the domain without it. */
-bool model__has_cdrom(const Gantry__Domain *d, const char *vdev);
-void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev);
+bool model__has_cdrom_medium(const Gantry__Domain *d, const char *vdev);
+void model__eject_missing_cdrom(struct model_apply *a, Gantry__Domain *d, const char *vdev);
 /* Sets which drives are empty until their pool is available again. */
 void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, char *const *vdevs, size_t n);
-void model__domain_change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+void model__on_hotplug_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* Applies changes that waited for the domain's next start. */
-void model__apply_changes_at_boot(struct model_apply *a, Gantry__Domain *d);
+void model__apply_maxmem_at_boot(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_xenstore.c */
 /* Return whether what an agent has reported has to be proposed. */
-bool model__xenstore_report_is_due(const struct model *m, const Gantry__CmdDataReport *c);
-bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdDataRequest *c);
+bool model__xenstore_report_is_due(const struct model *m, const Gantry__CmdXenstoreDataReport *c);
+bool model__xenstore_request_is_due(const struct model *m, const Gantry__CmdXenstoreDomainRequest *c);
 
 /* ---- model_edit.c */
 /* Applies edits that waited for the domain to end, unless it still runs or its memory is saved. d->spec and its name
@@ -90,8 +91,8 @@ void model__domain_set_preserved(struct model_apply *a, Gantry__Domain *d, const
 void model__domain_clear_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const struct why *why,
 			       const char *confirmation);
 /* An HA domain that should start on the dead host starts on any host. */
-void model__start_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
-void model__failover_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
+void model__on_start_target_host_died(struct model_apply *a, Gantry__Task *task, const char *host);
+void model__set_failover_task_target(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d);
 /* The domain's owner is confirmed dead. */
 void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const struct why *why);
 
@@ -100,14 +101,14 @@ void model__domain_host_died(struct model_apply *a, Gantry__Domain *d, const str
 void model__set_default_ha_policy(Gantry__Domain *d);
 bool model_is_ha_disarmed(const struct model *m);
 /* Never returns NULL. */
-Gantry__HaState *model__ha_state(struct model_apply *a);
+Gantry__HaState *model__ensure_ha_state(struct model_apply *a);
 /* Counts the death of the domain's host. Returns true if too many hosts have died with it. */
-bool model__count_host_death(struct model_apply *a, Gantry__Domain *d);
+bool model__count_vm_host_crash(struct model_apply *a, Gantry__Domain *d);
 
 /* ---- model_rules.c */
 /* Updates rules and the list of domains that balancing ignores after a domain was renamed. */
-void model__rules_rename(struct model_apply *a, const char *old, const char *name);
+void model__rename_domain_references(struct model_apply *a, const char *old, const char *name);
 /* Removes a deleted domain or host (the other one is NULL) from all rules. */
-void model__remove_from_rules(struct model_apply *a, const char *domain, const char *host);
+void model__remove_from_placement_rules(struct model_apply *a, const char *domain, const char *host);
 /* Checks the labels of a domain or host. STATUS_BAD_DATA: they are invalid. */
 int model__labels_check(struct model_apply *a, char *const *labels, size_t n);

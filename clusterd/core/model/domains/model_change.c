@@ -22,7 +22,7 @@
 #define WHAT(x) GANTRY__CMD_DOMAIN_CHANGE__WHAT_##x
 
 /* The changed specification, and its description for the history. */
-struct wanted {
+struct planned_change {
 	const Gantry__Domain *d;
 	Gantry__DomainSpec *spec;
 	const struct why *what;
@@ -38,7 +38,7 @@ static size_t disk_index_by_vdev(const Gantry__DomainSpec *spec, const char *vde
 }
 
 /* Huge pages are allocated for the whole life of a QEMU process. */
-static int refuse_huge_pages(struct model_apply *a, const Gantry__DomainSpec *spec)
+static int refuse_huge_page_memory_change(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	return model__refuse(a, STATUS(CONSTRAINT),
 			     "domain '%s' has its memory in huge pages, which a balloon cannot give back: 'clusterctl "
@@ -46,12 +46,12 @@ static int refuse_huge_pages(struct model_apply *a, const Gantry__DomainSpec *sp
 			     spec->name, spec->name);
 }
 
-static int plan_memory_change(struct model_apply *a, struct wanted *w, uint64_t bytes)
+static int plan_memory_change(struct model_apply *a, struct planned_change *w, uint64_t bytes)
 {
 	uint64_t most = w->spec->max_memory_bytes;
 
 	if (w->spec->huge_pages)
-		return refuse_huge_pages(a, w->spec);
+		return refuse_huge_page_memory_change(a, w->spec);
 	if (bytes < LIMIT_DOMAIN_MEMORY_MIN_BYTES)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': %llu MiB are too little for a guest; the least is %llu MiB",
@@ -66,7 +66,7 @@ static int plan_memory_change(struct model_apply *a, struct wanted *w, uint64_t 
 	return 0;
 }
 
-static int plan_vcpu_change(struct model_apply *a, struct wanted *w, uint32_t vcpus)
+static int plan_vcpu_change(struct model_apply *a, struct planned_change *w, uint32_t vcpus)
 {
 	if (!vcpus)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s' needs at least one vCPU", w->spec->name);
@@ -83,7 +83,8 @@ static int plan_vcpu_change(struct model_apply *a, struct wanted *w, uint32_t vc
 
 /* A running QEMU receives the disk itself, but not its backing volumes. It may read those that are files, but not
  * devices. */
-static int check_hotplug_backing_volumes(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
+static int check_hotplug_backing_volumes(struct model_apply *a, const struct planned_change *w,
+					 const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 
@@ -96,7 +97,8 @@ static int check_hotplug_backing_volumes(struct model_apply *a, const struct wan
 }
 
 /* The host of a running domain may have an old replica of the volume. */
-static int check_volume_on_host(struct model_apply *a, const struct wanted *w, const Gantry__Disk *disk)
+static int check_replicated_volume_on_host(struct model_apply *a, const struct planned_change *w,
+					   const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 	char where[256];
@@ -108,7 +110,7 @@ static int check_volume_on_host(struct model_apply *a, const struct wanted *w, c
 	return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' runs on %s: %s", w->spec->name, w->d->host, where);
 }
 
-static int plan_disk_attach(struct model_apply *a, struct wanted *w, const Gantry__Disk *disk)
+static int plan_disk_attach(struct model_apply *a, struct planned_change *w, const Gantry__Disk *disk)
 {
 	bool scripted = *disk->script;
 
@@ -134,27 +136,27 @@ static int plan_disk_attach(struct model_apply *a, struct wanted *w, const Gantr
 	model__set_disk_formats(a->m, w->spec);
 	w->what = *disk->pool ? WHY(a, DISK_ATTACHED, w->spec->name, disk->vdev, disk->pool, disk->volume)
 			      : WHY(a, FILE_ATTACHED, w->spec->name, disk->vdev, disk->path);
-	if (check_volume_on_host(a, w, disk))
+	if (check_replicated_volume_on_host(a, w, disk))
 		return (int)a->result->status;
 	/* A running QEMU cannot fill it. */
 	if (check_hotplug_backing_volumes(a, w, disk) ||
 	    (*w->d->host && model__volume_check_restored(a, model_volume(a->m, disk->pool, disk->volume))))
 		return (int)a->result->status;
-	return model__volumes_check(a, w->spec);
+	return model__check_domain_volumes_usable(a, w->spec);
 }
 
-static int refuse_no_disk(struct model_apply *a, const struct wanted *w, const char *vdev)
+static int refuse_unknown_disk(struct model_apply *a, const struct planned_change *w, const char *vdev)
 {
 	return model__refuse(a, STATUS(NO_SUCH), "domain '%s' has no disk '%s'; see 'clusterctl block-list %s'",
 			     w->spec->name, vdev, w->spec->name);
 }
 
-static int plan_disk_detach(struct model_apply *a, struct wanted *w, const char *vdev)
+static int plan_disk_detach(struct model_apply *a, struct planned_change *w, const char *vdev)
 {
 	size_t i = disk_index_by_vdev(w->spec, vdev);
 
 	if (i == w->spec->n_disks)
-		return refuse_no_disk(a, w, vdev);
+		return refuse_unknown_disk(a, w, vdev);
 	if (w->spec->disks[i]->cdrom)
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
@@ -170,13 +172,13 @@ static int plan_disk_detach(struct model_apply *a, struct wanted *w, const char 
 	return 0;
 }
 
-static int plan_disk_limits(struct model_apply *a, struct wanted *w, const Gantry__Disk *requested)
+static int plan_disk_io_limit_change(struct model_apply *a, struct planned_change *w, const Gantry__Disk *requested)
 {
 	size_t i = disk_index_by_vdev(w->spec, requested->vdev);
 	_cleanup_free_ char *text = disk_limits_to_string(requested->limits);
 
 	if (i == w->spec->n_disks)
-		return refuse_no_disk(a, w, requested->vdev);
+		return refuse_unknown_disk(a, w, requested->vdev);
 	if (w->spec->disks[i]->limits)
 		gantry__disk_limits__free_unpacked(w->spec->disks[i]->limits, NULL);
 	w->spec->disks[i]->limits = requested->limits ? pb_clone(requested->limits) : NULL;
@@ -184,7 +186,7 @@ static int plan_disk_limits(struct model_apply *a, struct wanted *w, const Gantr
 	return 0;
 }
 
-static int plan_media_change(struct model_apply *a, struct wanted *w, const Gantry__Disk *medium)
+static int plan_media_change(struct model_apply *a, struct planned_change *w, const Gantry__Disk *medium)
 {
 	size_t i = disk_index_by_vdev(w->spec, medium->vdev);
 	Gantry__Disk *disk;
@@ -202,25 +204,25 @@ static int plan_media_change(struct model_apply *a, struct wanted *w, const Gant
 	PB_REMOVE(w->spec, disks, i);
 	PB_INSERT(w->spec, disks, i, disk);
 	model__set_disk_formats(a->m, w->spec);
-	if (check_volume_on_host(a, w, medium))
+	if (check_replicated_volume_on_host(a, w, medium))
 		return (int)a->result->status;
 	w->what = medium->empty ? WHY(a, CDROM_EJECTED, w->spec->name, medium->vdev)
 				: WHY(a, CDROM_INSERTED, w->spec->name, medium->vdev);
-	return model__volumes_check(a, w->spec);
+	return model__check_domain_volumes_usable(a, w->spec);
 }
 
-bool model__has_cdrom(const Gantry__Domain *d, const char *vdev)
+bool model__has_cdrom_medium(const Gantry__Domain *d, const char *vdev)
 {
 	size_t i = disk_index_by_vdev(d->spec, vdev);
 
 	return i < d->spec->n_disks && d->spec->disks[i]->cdrom && !d->spec->disks[i]->empty;
 }
 
-void model__cdrom_lost(struct model_apply *a, Gantry__Domain *d, const char *vdev)
+void model__eject_missing_cdrom(struct model_apply *a, Gantry__Domain *d, const char *vdev)
 {
 	Gantry__Disk *disk;
 
-	if (!model__has_cdrom(d, vdev) || d->change)
+	if (!model__has_cdrom_medium(d, vdev) || d->change)
 		return;
 	disk = d->spec->disks[disk_index_by_vdev(d->spec, vdev)];
 	model__log_event(a, WARNING, "domain", d->spec->name, "cdrom-lost",
@@ -239,7 +241,8 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 	const char *name = d->spec->name;
 
 	for (size_t i = 0; i < n; i++)
-		if (!pb_strings_contain(d->away_cdroms, d->n_away_cdroms, vdevs[i]) && model__has_cdrom(d, vdevs[i]))
+		if (!pb_strings_contain(d->away_cdroms, d->n_away_cdroms, vdevs[i]) &&
+		    model__has_cdrom_medium(d, vdevs[i]))
 			model__log_event(
 				a, WARNING, "domain", name, "cdrom-away",
 				"%s cannot reach pool %s: the drive %s of %s is empty until it can ('clusterctl "
@@ -247,10 +250,10 @@ void model__set_unavailable_cdroms(struct model_apply *a, Gantry__Domain *d, cha
 				d->host, d->spec->disks[disk_index_by_vdev(d->spec, vdevs[i])]->pool, vdevs[i], name,
 				name, vdevs[i]);
 	for (size_t i = 0; i < d->n_away_cdroms; i++)
-		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom(d, d->away_cdroms[i]))
+		if (!pb_strings_contain(vdevs, n, d->away_cdroms[i]) && model__has_cdrom_medium(d, d->away_cdroms[i]))
 			model__log_event(a, INFO, "domain", name, "cdrom-back",
 					 "the drive %s of %s has its image again", d->away_cdroms[i], name);
-	pb_strings_set(&d->away_cdroms, &d->n_away_cdroms, vdevs, n);
+	pb_set_string_array(&d->away_cdroms, &d->n_away_cdroms, vdevs, n);
 }
 
 /* ---- NICs ----------------------------------------------------------------------- */
@@ -272,7 +275,7 @@ static uint32_t assign_nic_numbers(Gantry__DomainSpec *spec)
 	return free_number;
 }
 
-static int plan_nic_attach(struct model_apply *a, struct wanted *w, const Gantry__Nic *nic)
+static int plan_nic_attach(struct model_apply *a, struct planned_change *w, const Gantry__Nic *nic)
 {
 	if (w->spec->n_nics >= LIMIT_DOMAIN_NICS)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' has %d NICs already, which is the limit",
@@ -285,7 +288,7 @@ static int plan_nic_attach(struct model_apply *a, struct wanted *w, const Gantry
 	return model__nic_check(a, w->spec, w->spec->n_nics - 1);
 }
 
-static int plan_nic_detach(struct model_apply *a, struct wanted *w, const char *name)
+static int plan_nic_detach(struct model_apply *a, struct planned_change *w, const char *name)
 {
 	char *end;
 	unsigned long number = strtoul(name, &end, 10);
@@ -306,14 +309,16 @@ static int plan_nic_detach(struct model_apply *a, struct wanted *w, const char *
 
 /* ---- devices of the host ---------------------------------------------------------- */
 
-static int plan_device_attach(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+static int plan_device_attach(struct model_apply *a, struct planned_change *w, char ***items, size_t *n,
+			      const char *item)
 {
 	pb_string_append(items, n, item);
 	w->what = WHY(a, DEVICE_ATTACHED, w->spec->name, item);
 	return 0;
 }
 
-static int plan_device_detach(struct model_apply *a, struct wanted *w, char ***items, size_t *n, const char *item)
+static int plan_device_detach(struct model_apply *a, struct planned_change *w, char ***items, size_t *n,
+			      const char *item)
 {
 	size_t i = *n;
 
@@ -329,7 +334,7 @@ static int plan_device_detach(struct model_apply *a, struct wanted *w, char ***i
 	return 0;
 }
 
-static int plan_domain_change(struct model_apply *a, struct wanted *w, const Gantry__CmdDomainChange *c)
+static int plan_domain_change(struct model_apply *a, struct planned_change *w, const Gantry__CmdDomainChange *c)
 {
 	switch (c->what_case) {
 	case WHAT(MEMORY_BYTES):
@@ -345,7 +350,7 @@ static int plan_domain_change(struct model_apply *a, struct wanted *w, const Gan
 	case WHAT(DETACH_NIC):
 		return plan_nic_detach(a, w, c->detach_nic);
 	case WHAT(LIMIT_DISK):
-		return plan_disk_limits(a, w, c->limit_disk);
+		return plan_disk_io_limit_change(a, w, c->limit_disk);
 	case WHAT(ATTACH_PCI):
 		return plan_device_attach(a, w, &w->spec->pci, &w->spec->n_pci, c->attach_pci);
 	case WHAT(DETACH_PCI):
@@ -368,11 +373,11 @@ static void apply_changed_spec(struct model_apply *a, Gantry__Domain *d, Gantry_
 	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
-	model__allocation_invalidate(a->m);
+	model__invalidate_host_allocs(a->m);
 }
 
 /* The capacity is reserved before the host begins. */
-static int check_hotplug_capacity(struct model_apply *a, const struct wanted *w)
+static int check_host_memory_for_increase(struct model_apply *a, const struct planned_change *w)
 {
 	const Gantry__Host *h = model_host(a->m, w->d->host);
 	uint32_t free_vcpus;
@@ -397,8 +402,8 @@ static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t byt
 
 	next.max_memory_bytes = bytes;
 	if (d->spec->huge_pages)
-		return refuse_huge_pages(a, d->spec);
-	if (model__devices_check(a, &next, NULL))
+		return refuse_huge_page_memory_change(a, d->spec);
+	if (model__check_passthrough_devices(a, &next, NULL))
 		return (int)a->result->status;
 	if (bytes < d->spec->memory_bytes || bytes > LIMIT_DOMAIN_MEMORY_BYTES)
 		return model__refuse(
@@ -420,7 +425,7 @@ static int set_max_memory(struct model_apply *a, Gantry__Domain *d, uint64_t byt
 }
 
 /* Changes a domain that is on no host: only its definition, so no task is needed. */
-static int is_stopped_for_change(struct model_apply *a, Gantry__Domain *d, const struct wanted *w)
+static int apply_change_to_stopped_domain(struct model_apply *a, Gantry__Domain *d, const struct planned_change *w)
 {
 	apply_changed_spec(a, d, w->spec);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-changed", "%s", w->what->text);
@@ -433,7 +438,7 @@ static int check_domain_changeable(struct model_apply *a, const Gantry__Domain *
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is saved, and its memory knows what it had: restore it first "
@@ -444,13 +449,13 @@ static int check_domain_changeable(struct model_apply *a, const Gantry__Domain *
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: it can be changed while it runs or is stopped", d->spec->name,
 				     model__domain_state_string(d->state));
-	return model__volumes_check_idle(a, d->spec);
+	return model__check_no_disk_resizing(a, d->spec);
 }
 
 int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c)
 {
 	Gantry__Domain *d = model_domain(a->m, c->domain);
-	struct wanted w = {.d = d};
+	struct planned_change w = {.d = d};
 	Gantry__Task *task;
 	int rc;
 
@@ -465,13 +470,13 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	w.spec = pb_clone(d->spec);
 	rc = plan_domain_change(a, &w, c);
 	if (!rc)
-		rc = model__spec_form_check(a, w.spec, d);
+		rc = model__validate_spec_fields(a, w.spec, d);
 	if (!rc)
 		rc = model__tpm_check(a, w.spec, d);
 	if (!rc)
-		rc = check_hotplug_capacity(a, &w);
+		rc = check_host_memory_for_increase(a, &w);
 	if (!rc)
-		rc = model__devices_change(a, d, w.spec);
+		rc = model__reassign_passthrough(a, d, w.spec);
 	if (!rc)
 		model__assign_nic_addresses(a, w.spec, NULL);
 	if (rc) {
@@ -479,7 +484,7 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 		return rc;
 	}
 	if (!*d->host)
-		return is_stopped_for_change(a, d, &w);
+		return apply_change_to_stopped_domain(a, d, &w);
 	task = model__task_new(a, KIND(CHANGE), d);
 	task->force = c->force;
 	a->result->task_id = task->id;
@@ -487,18 +492,18 @@ int model__domain_change(struct model_apply *a, const Gantry__CmdDomainChange *c
 	d->change = w.spec;
 	if (c->what_case == WHAT(ATTACH_DISK) || c->what_case == WHAT(MEDIUM))
 		model__replicas_make_primary(a, w.spec, d->host, d->generation);
-	model__allocation_invalidate(a->m);
+	model__invalidate_host_allocs(a->m);
 	return 0;
 }
 
-void model__domain_change_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_hotplug_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	(void)task;
 	if (!d || !d->change)
 		return;
 	gantry__domain_spec__free_unpacked(d->change, NULL);
 	d->change = NULL;
-	model__allocation_invalidate(a->m);
+	model__invalidate_host_allocs(a->m);
 	model__firewall_mark_dirty(a);
 }
 
@@ -529,9 +534,9 @@ int model__domain_changed(struct model_apply *a, const Gantry__CmdDomainChanged 
 	return 0;
 }
 
-void model__apply_changes_at_boot(struct model_apply *a, Gantry__Domain *d)
+void model__apply_maxmem_at_boot(struct model_apply *a, Gantry__Domain *d)
 {
-	if (!d->next_max_memory_bytes || model_image_to_restore(a->m, d))
+	if (!d->next_max_memory_bytes || model_saved_image_to_restore(a->m, d))
 		return;
 	/* A saved domain, or one whose memory was raised meanwhile, may have more. */
 	if (d->next_max_memory_bytes >= d->spec->memory_bytes)

@@ -25,12 +25,12 @@
 /* ---- templates ---------------------------------------------------------------------- */
 
 /* Checks that no task works on the domain, and that its disks are all there is of it. */
-static int check_domain_idle(struct model_apply *a, const Gantry__Domain *d)
+static int check_domain_stopped_and_idle(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' is %s%s%s: others are made of a stopped one ('clusterctl shutdown "
@@ -39,15 +39,15 @@ static int check_domain_idle(struct model_apply *a, const Gantry__Domain *d)
 				     d->host, d->spec->name);
 	if (model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
 		return (int)a->result->status;
-	return model__refuse_partial_revert(a, d);
+	return model__refuse_if_half_reverted(a, d);
 }
 
 static int check_new_template(struct model_apply *a, const Gantry__Domain *d)
 {
-	int rc = model__refuse_template(a, d);
+	int rc = model__refuse_if_template(a, d);
 
 	if (!rc)
-		rc = check_domain_idle(a, d);
+		rc = check_domain_stopped_and_idle(a, d);
 	if (!rc && model_saved_image_of_domain(a->m, d))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' is saved, and its memory would be lost: 'clusterctl restore %s' and "
@@ -196,7 +196,7 @@ static int check_clone_disk(struct model_apply *a, const struct plan *p, const G
 static int check_clone_source(struct model_apply *a, const struct plan *p)
 {
 	const Gantry__DomainSpec *spec = p->source->spec;
-	int rc = check_domain_idle(a, p->source);
+	int rc = check_domain_stopped_and_idle(a, p->source);
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++)
 		if (derived_is_disk_writable(spec->disks[i]))
@@ -204,7 +204,7 @@ static int check_clone_source(struct model_apply *a, const struct plan *p)
 	return rc;
 }
 
-static bool same_volume(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
+static bool specs_share_writable_volume(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
 {
 	for (size_t i = 0; i < x->n_disks; i++)
 		for (size_t k = 0; k < y->n_disks; k++)
@@ -215,7 +215,7 @@ static bool same_volume(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y
 	return false;
 }
 
-static bool same_nic(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
+static bool specs_share_mac_address(const Gantry__DomainSpec *x, const Gantry__DomainSpec *y)
 {
 	for (size_t i = 0; i < x->n_nics; i++)
 		for (size_t k = 0; k < y->n_nics; k++)
@@ -233,7 +233,7 @@ static int check_clone_conflicts(struct model_apply *a, const struct plan *p, si
 		const Gantry__DomainSpec *other = p->specs[i];
 
 		if (model_str_equal(spec->name, other->name) || model_str_equal(spec->uuid, other->uuid) ||
-		    same_volume(spec, other) || same_nic(spec, other))
+		    specs_share_writable_volume(spec, other) || specs_share_mac_address(spec, other))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "clones '%s' and '%s' would have the same name, uuid, volume or MAC "
 					     "address",
@@ -271,7 +271,7 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (!derived_is_disk_writable(spec->disks[i]))
 			shared.disks[shared.n_disks++] = spec->disks[i];
-	rc = model__spec_check(a, &shared, NULL);
+	rc = model__validate_domain_spec(a, &shared, NULL);
 	free(shared.disks);
 	return rc ? rc : model__tpm_check(a, spec, NULL);
 }
@@ -307,7 +307,7 @@ static int check_clone_capacity(struct model_apply *a, const struct plan *p)
 
 	for (size_t i = 0; i < a->s->n_hosts && n < p->n; i++) {
 		Gantry__Host awake;
-		const Gantry__Host *h = placement_host_if_awake(a->s->hosts[i], &awake);
+		const Gantry__Host *h = placement_host_as_powered_on(a->s->hosts[i], &awake);
 		char why[256];
 
 		n += count_fitting_clones(a->m, p, n, h, why, sizeof(why));
@@ -436,7 +436,7 @@ static void fail_clone(struct model_apply *a, const Gantry__Task *task, Gantry__
 			 "%s%s: %s", copied ? "" : "restore of ", clone->name, WHY_OF(a, clone)->text);
 }
 
-void model__domain_delete(struct model_apply *a, const Gantry__Domain *d)
+void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
 
@@ -447,14 +447,14 @@ void model__domain_delete(struct model_apply *a, const Gantry__Domain *d)
 					    : NULL;
 
 		if (v && v->state == VOL(READY))
-			model__volume_drop(a, v, NULL);
+			model__start_volume_deletion(a, v, NULL);
 	}
 	gantry__domain_spec__free_unpacked(spec, NULL);
 	model__mark_host_dirty(a);
 }
 
-static void check_clone_created(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
-				Gantry__Domain *d)
+static void advance_clone_if_volumes_ready(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+					   Gantry__Domain *d)
 {
 	bool missing = false;
 
@@ -473,7 +473,7 @@ static void check_clone_created(struct model_apply *a, const Gantry__Task *task,
 		clone->state = CLONE(DONE);
 	} else if (missing || task->cancel_requested) {
 		fail_clone(a, task, clone, WHY(a, VOLUME_NOT_MADE));
-		model__domain_delete(a, d);
+		model__delete_domain_and_volumes(a, d);
 	} else if (task->starts) {
 		clone->state = CLONE(STARTING);
 		model__domain_begin_start(a, d, KIND(START), "")->part_of = task->id;
@@ -529,8 +529,8 @@ int model__clone_cancel(struct model_apply *a, Gantry__Task *task)
 	return 0;
 }
 
-static void check_clone_started(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
-				const Gantry__Domain *d)
+static void finish_clone_after_start(struct model_apply *a, const Gantry__Task *task, Gantry__Clone *clone,
+				     const Gantry__Domain *d)
 {
 	const Gantry__Task *start = model_domain_task(a->m, d);
 
@@ -554,9 +554,9 @@ static void update_clone_state(struct model_apply *a, const Gantry__Task *task, 
 	if (!d)
 		fail_clone(a, task, clone, WHY(a, UNDEFINED_MEANWHILE));
 	else if (clone->state == CLONE(MAKING))
-		check_clone_created(a, task, clone, d);
+		advance_clone_if_volumes_ready(a, task, clone, d);
 	else
-		check_clone_started(a, task, clone, d);
+		finish_clone_after_start(a, task, clone, d);
 }
 
 static void advance_clone_task(struct model_apply *a, Gantry__Task *task)

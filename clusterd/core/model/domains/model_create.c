@@ -24,7 +24,8 @@ static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a domain needs a name of letters, digits and . _ - + : @, at most %d characters",
 				     LIMIT_NAME_CHARS);
-	rc = self && model_str_equal(self->spec->name, spec->name) ? 0 : model__domain_name_check(a, spec->name);
+	rc = self && model_str_equal(self->spec->name, spec->name) ? 0
+								   : model__refuse_id_like_domain_name(a, spec->name);
 	if (rc)
 		return rc;
 	if (!uuid_is_valid(spec->uuid))
@@ -49,7 +50,7 @@ static int check_domain_identity(struct model_apply *a, const Gantry__DomainSpec
 }
 
 /* Checks whether any host could ever run it, and refuses immediately if not. */
-static int check_domain_fits_any_host(struct model_apply *a, const Gantry__DomainSpec *spec)
+static int check_any_host_has_enough_ram(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	struct buf figures = {0};
 	bool known = false;
@@ -111,7 +112,7 @@ static int check_machine_and_cpu(struct model_apply *a, const Gantry__DomainSpec
 		const Gantry__HostFacts *facts = a->s->hosts[i]->facts;
 
 		requested |= facts && *facts->machines;
-		machine |= facts && model__list_has_token(facts->machines, spec->machine);
+		machine |= facts && model__space_separated_list_has(facts->machines, spec->machine);
 		model |= cpu_baseline_has_model(a->s->hosts[i], cpu);
 	}
 	if (requested && !machine)
@@ -127,31 +128,32 @@ static int check_machine_and_cpu(struct model_apply *a, const Gantry__DomainSpec
 	return 0;
 }
 
-int model__spec_form_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
 	struct err err = {0};
 
-	if (spec_check_edited(spec, self ? self->spec : NULL, &err) < 0)
+	if (spec_check_edited_domain(spec, self ? self->spec : NULL, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "%s", err.text);
-	return model__devices_check(a, spec, self) ? (int)a->result->status : check_machine_and_cpu(a, spec, self);
+	return model__check_passthrough_devices(a, spec, self) ? (int)a->result->status
+							       : check_machine_and_cpu(a, spec, self);
 }
 
-int model__spec_check(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
+int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self)
 {
 	int rc = check_domain_identity(a, spec, self);
 
 	if (!rc)
-		rc = model__spec_form_check(a, spec, self);
+		rc = model__validate_spec_fields(a, spec, self);
 
 	for (size_t i = 0; !rc && i < spec->n_nics; i++)
 		rc = model__nic_check(a, spec, i);
 	if (!rc)
-		rc = model__volumes_check(a, spec);
+		rc = model__check_domain_volumes_usable(a, spec);
 	if (!rc)
 		rc = model__tpm_check(a, spec, self);
 	if (!rc)
 		rc = check_cloud_init_size(a, spec, self);
-	return rc ? rc : check_domain_fits_any_host(a, spec);
+	return rc ? rc : check_any_host_has_enough_ram(a, spec);
 }
 
 /* Refuses a start that no host can carry out now, because it would wait unnoticed. */
@@ -164,8 +166,8 @@ int model__check_domain_start(struct model_apply *a, const Gantry__DomainSpec *s
 	if (*wanted && !model_host(a->m, wanted))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, wanted);
-	if (!placement_possible(a->m, spec, &(struct placement_request){.host = wanted, .to_cordoned = to_cordoned},
-				&reason))
+	if (!placement_any_host_fits(a->m, spec,
+				     &(struct placement_request){.host = wanted, .to_cordoned = to_cordoned}, &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s' can be started nowhere now: %s", spec->name,
 				   buf_str(&reason));
 	buf_free(&reason);
@@ -176,7 +178,7 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 {
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
 
-	model__firmware_keep(a, spec->uuid);
+	model__cancel_nvram_deletion(a, spec->uuid);
 	d->spec = pb_clone(spec);
 	if (!d->spec->max_memory_bytes)
 		d->spec->max_memory_bytes = d->spec->memory_bytes;
@@ -184,8 +186,8 @@ Gantry__Domain *model__domain_add(struct model_apply *a, const Gantry__DomainSpe
 		d->spec->max_vcpus = d->spec->vcpus;
 	model__set_disk_formats(a->m, d->spec);
 	model__assign_nic_addresses(a, d->spec, NULL);
-	model__device_host_set(a, d->spec, NULL);
-	device_clear_assigned(d->spec);
+	model__set_passthrough_host(a, d->spec, NULL);
+	device_clear_domain_assignments(d->spec);
 	d->spec->device_ports = 0;
 	d->id = a->s->next_domain_id++;
 	d->ha = ha;
@@ -207,18 +209,18 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 
 	if (c->spec)
 		model__tpm_key_reuse(a->m, c->spec);
-	rc = model__spec_check(a, c->spec, NULL);
+	rc = model__validate_domain_spec(a, c->spec, NULL);
 	if (!rc && *c->host && !model_host(a->m, c->host))
 		rc = model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				   c->spec->name, c->host);
 	if (rc)
 		return rc;
 	spec = *c->spec;
-	spec.device_host = (char *)model__device_host(a, c->spec, NULL, c->host);
+	spec.device_host = (char *)model__passthrough_host(a, c->spec, NULL, c->host);
 	if (c->start && model__check_domain_start(a, &spec, c->host, c->to_cordoned))
 		return (int)a->result->status;
 	d = model__domain_add(a, &spec, !c->no_ha);
-	d->generation = model__void_lease_generation(a->m, d->spec);
+	d->generation = model__revoked_disk_lease_generation(a->m, d->spec);
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	if (c->start)
 		model__domain_begin_start(a, d, KIND(START), c->host)->to_cordoned = c->to_cordoned;
@@ -229,11 +231,11 @@ int model__domain_create(struct model_apply *a, const Gantry__CmdDomainCreate *c
 
 void model__domain_unregister(struct model_apply *a, const Gantry__Domain *d)
 {
-	model__firmware_drop(a, d);
-	model__async_replica_end(a, model_domain_by_uuid(a->m, d->spec->uuid));
-	model__remove_from_rules(a, d->spec->name, NULL);
+	model__delete_domain_nvram(a, d);
+	model__async_replica_delete(a, model_domain_by_uuid(a->m, d->spec->uuid));
+	model__remove_from_placement_rules(a, d->spec->name, NULL);
 	model__firewall_remove_domain(a, d->spec->name);
-	PB_REMOVE(a->s, domains, model_domain_position(a->m, d->id));
+	PB_REMOVE(a->s, domains, model_domain_array_index(a->m, d->id));
 	model__index_invalidate(a->m);
 	a->clones_changed = true; /* the domain may have been a clone in progress */
 }

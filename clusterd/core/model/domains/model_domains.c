@@ -15,7 +15,7 @@ static int refuse_unknown_domain(struct model_apply *a, const char *key)
 int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefine *c)
 {
 	const Gantry__Domain *d = model_domain(a->m, c->domain);
-	char way_on[MODEL_WAY_ON_MAX];
+	char way_on[MODEL_HINT_MAX];
 	const Gantry__Task *task;
 	size_t snapshots;
 
@@ -28,8 +28,8 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 			d->spec->name, d->spec->name);
 	task = model_domain_task(a->m, d);
 	if (task)
-		return model__refuse_busy(a, d, task);
-	task = model__find_restore_task(a->m, d);
+		return model__refuse_domain_busy(a, d, task);
+	task = model__find_backup_restore_task(a->m, d);
 	if (task)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is being restored: cancel that, which also deletes its volumes "
@@ -40,11 +40,11 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 				     "domain '%s' is %s: stop it first ('clusterctl destroy %s')%s", d->spec->name,
 				     model__domain_state_string(d->state), d->spec->name,
 				     model__lost_host_hint(a, d, way_on));
-	if (model__template_check_unused(a, d) ||
-	    model__async_replica_check_end(a, d, "'replication delete --force' deletes it"))
+	if (model__template_check_no_linked_clones(a, d) ||
+	    model__async_replica_check_delete(a, d, "'replication delete --force' deletes it"))
 		return (int)a->result->status;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
-	snapshots = model__snapshots_unregister(a, d);
+	snapshots = model__unregister_domain_snapshots(a, d);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-undefined", "%s was removed; its volumes stay%s",
 			 d->spec->name, snapshots ? ", its snapshots are forgotten and their memory is deleted" : "");
 	model__invalidate_disk_leases(a, d);
@@ -55,7 +55,7 @@ int model__domain_undefine(struct model_apply *a, const Gantry__CmdDomainUndefin
 /* ---- start, stop, pause ---------------------------------------------------------- */
 
 /* Starts QEMU; its guest waits for 'unpause'. */
-static int start_domain_paused(Gantry__Domain *d, int rc, bool paused)
+static int set_paused_goal_if_requested(Gantry__Domain *d, int rc, bool paused)
 {
 	if (!rc && paused)
 		d->goal = GOAL(PAUSED);
@@ -75,32 +75,32 @@ int model__domain_start(struct model_apply *a, const Gantry__CmdDomainStart *c)
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	wanted = *c->host ? c->host : d->next_host;
 	task = model_domain_task(a->m, d);
-	if (task && !model__can_cancel_start(d, task))
-		return model__refuse_busy(a, d, task);
+	if (task && !model__is_unplaced_autostart(d, task))
+		return model__refuse_domain_busy(a, d, task);
 	if (*d->host)
 		return model__refuse(a, STATUS(EXISTS), "domain '%s' is %s on %s already", d->spec->name,
 				     model__domain_state_string(d->state), d->host);
 	if (d->state == DOM(WAITING) && !task)
 		return model__refuse(a, STATUS(RETRY), "domain '%s' waits for a host already: %s", d->spec->name,
 				     WHY_OF(a, d)->text);
-	rc = model__refuse_template(a, d);
+	rc = model__refuse_if_template(a, d);
 	if (!rc)
-		rc = model__refuse_partial_revert(a, d);
+		rc = model__refuse_if_half_reverted(a, d);
 	if (!rc)
-		rc = model__volumes_check(a, d->spec);
+		rc = model__check_domain_volumes_usable(a, d->spec);
 	saved = c->discard ? NULL : model_saved_image_of_domain(a->m, d);
 	if (!rc && saved)
-		return start_domain_paused(d, model__start_saved(a, d, saved, wanted), c->paused);
+		return set_paused_goal_if_requested(d, model__start_from_saved_image(a, d, saved, wanted), c->paused);
 	if (!rc)
 		rc = model__check_domain_start(a, d->spec, wanted, c->to_cordoned);
 	if (rc)
 		return rc;
 	if (task)
-		model__cancel_domain_start(a, d, task, NULL);
-	model__images_discard(a, d);
+		model__cancel_domain_autostart(a, d, task, NULL);
+	model__discard_domain_saved_state(a, d);
 	model__apply_pending_edits(a, d);
 	model__domain_begin_start(a, d, KIND(START), wanted)->to_cordoned = c->to_cordoned;
-	return start_domain_paused(d, 0, c->paused);
+	return set_paused_goal_if_requested(d, 0, c->paused);
 }
 
 /* Creates a task that is already complete. */
@@ -121,7 +121,7 @@ static int stop_unplaced_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, how);
 	if (d->state == DOM(WAITING) || d->state == DOM(FAILED)) {
-		model__domain_transition(a, d, DOM(STOPPED), "", d->generation, NULL);
+		model__set_domain_state(a, d, DOM(STOPPED), "", d->generation, NULL);
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-stopped",
 				 "%s is stopped; it was not running", d->spec->name);
 	}
@@ -133,15 +133,15 @@ static int check_stop_may_cancel_task(struct model_apply *a, const Gantry__Domai
 				      bool destroy)
 {
 	/* The guest is paused and its memory is in the image, so it must not continue, not even to shut down. */
-	if (task && task->kind == KIND(SAVE) && !destroy && !model__image_to_write(a->m, d))
-		return model__refuse_busy(a, d, task);
+	if (task && task->kind == KIND(SAVE) && !destroy && !model__saved_image_being_written(a->m, d))
+		return model__refuse_domain_busy(a, d, task);
 	/* After COMMIT a post-copy migration may take long, and the guest runs normally. */
 	if (!task || task->kind != KIND(MIGRATE) || model__migration_is_queued(task) ||
 	    (task->committed && task->post_copy))
 		return 0;
 	/* The new host continues the guest in a moment, but may also have failed. */
 	if (task->committed && !destroy)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (!destroy)
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is being migrated to %s by task %llu: wait for it, or cancel it "
@@ -156,7 +156,7 @@ static int request_domain_stop(struct model_apply *a, Gantry__Domain *d, const c
 	Gantry__Task *task = model_domain_task(a->m, d);
 	bool destroy = model_str_equal(how, "destroy");
 	const struct why *doing = destroy ? WHY(a, BEING_DESTROYED) : WHY(a, BEING_SHUT_DOWN);
-	char way_on[MODEL_WAY_ON_MAX];
+	char way_on[MODEL_HINT_MAX];
 	int rc;
 
 	if (!destroy && !model_str_equal(how, "shutdown"))
@@ -191,13 +191,13 @@ static int request_domain_stop(struct model_apply *a, Gantry__Domain *d, const c
 	pb_set_string(&d->evicted, NULL);
 	a->result->task_id = model__task_new(a, KIND(STOP), d)->id;
 	if (d->state != DOM(STOPPING))
-		model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, doing);
+		model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, doing);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-stopping", "%s on %s %s", d->spec->name, d->host,
 			 doing->text);
 	return 0;
 }
 
-static int request_domain_pause(struct model_apply *a, Gantry__Domain *d, bool paused)
+static int request_pause_or_unpause(struct model_apply *a, Gantry__Domain *d, bool paused)
 {
 	Gantry__Task *task = model_domain_task(a->m, d);
 	Gantry__TaskKind kind = paused ? KIND(PAUSE) : KIND(UNPAUSE);
@@ -215,7 +215,7 @@ static int request_domain_pause(struct model_apply *a, Gantry__Domain *d, bool p
 		return 0;
 	}
 	if (task && task->kind != KIND(PAUSE) && task->kind != KIND(UNPAUSE))
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (d->state != DOM(RUNNING) && d->state != DOM(PAUSED))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: try again when it runs", d->spec->name,
 				     model__domain_state_string(d->state));
@@ -248,9 +248,9 @@ int model__domain_goal(struct model_apply *a, const Gantry__CmdDomainGoal *c)
 		model__index_domain_changed(a->m, d);
 		return 0;
 	case GOAL(PAUSED):
-		return request_domain_pause(a, d, true);
+		return request_pause_or_unpause(a, d, true);
 	case GOAL(RUNNING):
-		return request_domain_pause(a, d, false);
+		return request_pause_or_unpause(a, d, false);
 	default:
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': an unknown goal (%d)", d->spec->name, c->goal);
 	}
@@ -282,11 +282,11 @@ int model__domain_next_host(struct model_apply *a, const Gantry__CmdDomainNextHo
 	if (h && !obstacle)
 		obstacle = placement_incompatibility(a->m, h, d->spec, text, sizeof(text));
 	if (h && !obstacle && image)
-		obstacle = placement_image_obstacle(a->m, image, d->spec, h, text, sizeof(text));
+		obstacle = placement_saved_image_blocker(a->m, image, d->spec, h, text, sizeof(text));
 	if (obstacle)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot start on %s: %s%s", d->spec->name,
 				     h->name, obstacle,
-				     model__find_host_local_volume(a->m, d->spec, h->name)
+				     model__find_volume_missing_on_host(a->m, d->spec, h->name)
 					     ? "; what is in a pool that is not shared does not move with it"
 					     : "");
 	pb_set_string(&d->next_host, c->host);

@@ -178,7 +178,7 @@ static int check_domain_etag(struct model_apply *a, const Gantry__Domain *d, con
 }
 
 /* Changes what is not part of the specification. Checks everything first. */
-static int change_domain_metadata(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
+static int edit_ha_policy_and_labels(struct model_apply *a, const Gantry__CmdDomainEdit *c, struct buf *now)
 {
 	Gantry__CmdHaSet ha = GANTRY__CMD_HA_SET__INIT;
 	Gantry__CmdLabelSet labels = GANTRY__CMD_LABEL_SET__INIT;
@@ -224,13 +224,13 @@ int model__domain_edit(struct model_apply *a, const Gantry__CmdDomainEdit *c)
 	if (!rc)
 		rc = check_protected_disks(a, d->spec, next);
 	if (!rc)
-		rc = model__spec_check(a, next, d);
+		rc = model__validate_domain_spec(a, next, d);
 	if (!rc)
-		rc = change_domain_metadata(a, c, &now);
+		rc = edit_ha_policy_and_labels(a, c, &now);
 	if (!rc && changed) {
 		keep_nic_numbers(d->spec, next);
 		model__assign_nic_addresses(a, next, d->spec);
-		model__device_host_set(a, next, d);
+		model__set_passthrough_host(a, next, d);
 		apply_or_defer_spec_changes(a, d, next, &now, &later);
 	}
 	if (!rc) {
@@ -257,9 +257,9 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 			a, STATUS(BAD_DATA),
 			"domain '%s': '%.60s' is no name: letters, digits and . _ - + : @ are, at most %d characters",
 			d->spec->name, c->name, LIMIT_NAME_CHARS);
-	rc = model_str_equal(d->spec->name, c->name) ? 0 : model__domain_name_check(a, c->name);
+	rc = model_str_equal(d->spec->name, c->name) ? 0 : model__refuse_id_like_domain_name(a, c->name);
 	if (!rc)
-		rc = model__firewall_name_check(a, d, c->name);
+		rc = model__firewall_check_vm_rename(a, d, c->name);
 	if (rc)
 		return rc;
 	if (other && other != d && model_str_equal(other->spec->name, c->name))
@@ -270,8 +270,8 @@ int model__domain_rename(struct model_apply *a, const Gantry__CmdDomainRename *c
 	snprintf(old, sizeof(old), "%s", d->spec->name);
 	pb_set_string(&d->spec->name, c->name);
 	model__index_invalidate(a->m);
-	model__rules_rename(a, old, c->name);
-	model__firewall_rename(a, old, c->name);
+	model__rename_domain_references(a, old, c->name);
+	model__firewall_rename_domain(a, old, c->name);
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->domain_uuid, d->spec->uuid))
 			pb_set_string(&a->s->images[i]->domain_name, c->name);

@@ -20,7 +20,7 @@ void model__set_default_ha_policy(Gantry__Domain *d)
 }
 
 /* If a domain continues on an unreachable host, the next owner must find locks on all disks that it writes. */
-static bool are_all_disks_leased(const Gantry__DomainSpec *spec)
+static bool are_writable_disks_leased(const Gantry__DomainSpec *spec)
 {
 	size_t written = 0;
 
@@ -74,7 +74,7 @@ static int check_ha_policy(struct model_apply *a, const Gantry__Domain *d, const
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "domain '%s': a guest counts as hung after %d s at the earliest, or never (0)",
 				     name, HA_HUNG_S_MIN);
-	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !are_all_disks_leased(d->spec))
+	if (p->isolation == GANTRY__ISOLATION__ISOLATION_LEAVE && !are_writable_disks_leased(d->spec))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s' cannot be left running on a host without quorum: only a lease keeps "
 				     "a second one from its disks, and not all that it writes are volumes of a pool",
@@ -106,7 +106,7 @@ int model__ha_set(struct model_apply *a, const Gantry__CmdHaSet *c)
 
 /* ---- on and off -------------------------------------------------------------- */
 
-Gantry__HaState *model__ha_state(struct model_apply *a)
+Gantry__HaState *model__ensure_ha_state(struct model_apply *a)
 {
 	if (!a->s->ha)
 		a->s->ha = PB_NEW(Gantry__HaState, gantry__ha_state__init);
@@ -138,7 +138,7 @@ int model__ha_arm(struct model_apply *a, const Gantry__CmdHaArm *c)
 				     HA_DISARM_MS_MAX / 3600000);
 	if (c->armed && !model_is_ha_disarmed(a->m))
 		return 0;
-	ha = model__ha_state(a);
+	ha = model__ensure_ha_state(a);
 	ha->disarmed = !c->armed;
 	if (c->armed)
 		ha->armed_index = a->index;
@@ -187,7 +187,7 @@ int model__domain_evict(struct model_apply *a, const Gantry__CmdDomainEvict *c)
 	model__task_preempt(a, d);
 	why = *c->lost_pool ? WHY(a, POOL_LOST, d->host, c->lost_pool) : WHY_TEXT(a, c->reason);
 	pb_set_string(&d->evicted, why->text);
-	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, why);
+	model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, why);
 	model__log_event(a, WARNING, "domain", d->spec->name, "domain-evicted", "%s on %s is ended: %s", d->spec->name,
 			 d->host, why->text);
 	return 0;
@@ -231,12 +231,12 @@ int model__fence_run(struct model_apply *a, const Gantry__CmdFenceRun *c)
 /* ---- domains that bring hosts down --------------------------------------------------- */
 
 /* Returns true if too many hosts in a row have died while running the domain. */
-bool model__count_host_death(struct model_apply *a, Gantry__Domain *d)
+bool model__count_vm_host_crash(struct model_apply *a, Gantry__Domain *d)
 {
 	bool new_to_it = d->state == DOM(STARTING) || a->cmd->time_ms < d->state_since_ms + LIMIT_KILLER_RUN_MS;
 
 	if (!new_to_it)
-		model__reset_host_death_count(d);
+		model__reset_vm_host_crash_count(d);
 	for (size_t i = 0; i < d->n_deaths; i++)
 		if (model_str_equal(d->deaths[i], d->host))
 			return false;

@@ -20,7 +20,7 @@ static Gantry__Domain *find_domain(struct model_apply *a, const char *key)
 }
 
 /* Checks CPU numbers; only the host knows which node has which CPU. */
-static bool host_lacks_all_cpus(const Gantry__Host *h, const char *text)
+static bool is_cpu_mask_invalid_on_host(const Gantry__Host *h, const char *text)
 {
 	struct cpu_host cpus = {.online = {.others = true}};
 
@@ -44,7 +44,7 @@ static int check_cpu_pinning(struct model_apply *a, const Gantry__Domain *d, con
 	mistake = cpu_mask_parse(text, NULL, NULL);
 	if (mistake)
 		return model__refuse(a, STATUS(BAD_DATA), "domain '%s': '%.60s': %s", d->spec->name, text, mistake);
-	if (hard && host_lacks_all_cpus(h, text))
+	if (hard && is_cpu_mask_invalid_on_host(h, text))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': '%.60s': %s, where it runs, has only %u processors, from 0 on",
 				     d->spec->name, text, h->name, h->cpus);
@@ -60,7 +60,7 @@ static void store_cpu_pinning(const Gantry__DomainSpec *spec, char ***texts, siz
 	size_t n_pins = 1;
 
 	for (uint32_t i = 0; i < vcpus; i++) {
-		pins[i] = str_dup(c->all || c->vcpu == i ? text : cpu_mask_of_vcpu(*texts, *n, i));
+		pins[i] = str_dup(c->all || c->vcpu == i ? text : cpu_mask_text_of_vcpu(*texts, *n, i));
 		if (!model_str_equal(pins[i], pins[0]))
 			n_pins = vcpus;
 	}
@@ -102,8 +102,8 @@ int model__domain_pin(struct model_apply *a, const Gantry__CmdDomainPin *c)
 	if (!c->all)
 		snprintf(vcpu, sizeof(vcpu), "vCPU %u", c->vcpu);
 	model__log_event(a, INFO, "domain", d->spec->name, "domain-pinned", "%s of %s: processors %s, rather %s", vcpu,
-			 d->spec->name, cpu_mask_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
-			 cpu_mask_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, c->vcpu));
+			 d->spec->name, cpu_mask_text_of_vcpu(d->spec->cpus, d->spec->n_cpus, c->vcpu),
+			 cpu_mask_text_of_vcpu(d->spec->cpus_soft, d->spec->n_cpus_soft, c->vcpu));
 	pb_set_string(&a->result->text, a->s->events[a->s->n_events - 1]->text);
 	return 0;
 }

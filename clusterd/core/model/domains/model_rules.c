@@ -19,21 +19,21 @@ static size_t placement_rule_position(const Gantry__ClusterModel *s, const char 
 }
 
 /* Returns whether the rule relates domains to each other, on any hosts. */
-static bool is_inter_domain_rule(const Gantry__PlacementRule *r)
+static bool is_vm_to_vm_affinity_rule(const Gantry__PlacementRule *r)
 {
 	return r->kind == RULE(APART) || r->kind == RULE(TOGETHER);
 }
 
-static bool rule_lacks_domains(const Gantry__PlacementRule *r)
+static bool placement_rule_lacks_domains(const Gantry__PlacementRule *r)
 {
-	return !r->n_who || (is_inter_domain_rule(r) && r->n_who == 1 && r->who[0][0] != '@');
+	return !r->n_who || (is_vm_to_vm_affinity_rule(r) && r->n_who == 1 && r->who[0][0] != '@');
 }
 
-static int check_rule_selectors(struct model_apply *a, const Gantry__PlacementRule *r)
+static int check_placement_rule_selectors(struct model_apply *a, const Gantry__PlacementRule *r)
 {
-	if (rule_lacks_domains(r))
+	if (placement_rule_lacks_domains(r))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' needs %s, or a label (@tier=db)", r->name,
-				     is_inter_domain_rule(r) ? "two domains or more" : "a domain");
+				     is_vm_to_vm_affinity_rule(r) ? "two domains or more" : "a domain");
 	for (size_t i = 0; i < r->n_who; i++)
 		if (r->who[i][0] != '@' && !model__domain_by_name(a->m, r->who[i]))
 			return model__refuse(a, STATUS(NO_SUCH), "rule '%s': no domain '%s'; see 'clusterctl list'",
@@ -43,9 +43,9 @@ static int check_rule_selectors(struct model_apply *a, const Gantry__PlacementRu
 
 static int check_placement_rule_hosts(struct model_apply *a, const Gantry__PlacementRule *r)
 {
-	if (is_inter_domain_rule(r) == (r->n_hosts > 0))
+	if (is_vm_to_vm_affinity_rule(r) == (r->n_hosts > 0))
 		return model__refuse(a, STATUS(BAD_DATA), "rule '%s' %s hosts", r->name,
-				     is_inter_domain_rule(r) ? "takes no" : "needs");
+				     is_vm_to_vm_affinity_rule(r) ? "takes no" : "needs");
 	if (*r->across && r->kind != RULE(APART))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "rule '%s': only domains that are apart can be so across '%s'", r->name,
@@ -57,7 +57,7 @@ static int check_placement_rule_hosts(struct model_apply *a, const Gantry__Place
 	return 0;
 }
 
-int model__rule_add(struct model_apply *a, const Gantry__CmdRuleAdd *c)
+int model__rule_create(struct model_apply *a, const Gantry__CmdRuleCreate *c)
 {
 	const Gantry__PlacementRule *r = c->rule;
 	int rc;
@@ -72,7 +72,7 @@ int model__rule_add(struct model_apply *a, const Gantry__CmdRuleAdd *c)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "rule '%s': the cluster has %d rules already, which is the limit", r->name,
 				     LIMIT_RULES);
-	rc = check_rule_selectors(a, r);
+	rc = check_placement_rule_selectors(a, r);
 	if (!rc)
 		rc = check_placement_rule_hosts(a, r);
 	if (rc)
@@ -95,25 +95,25 @@ int model__rule_delete(struct model_apply *a, const Gantry__CmdRuleDelete *c)
 
 /* ---- renamed and deleted objects -------------------------------------------------- */
 
-static void rename_in_rule_list(char **names, size_t n, const char *old, const char *name)
+static void rename_in_selector_list(char **names, size_t n, const char *old, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (model_str_equal(names[i], old))
 			pb_set_string(&names[i], name);
 }
 
-void model__rules_rename(struct model_apply *a, const char *old, const char *name)
+void model__rename_domain_references(struct model_apply *a, const char *old, const char *name)
 {
 	for (size_t i = 0; i < a->s->n_rules; i++)
-		rename_in_rule_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
+		rename_in_selector_list(a->s->rules[i]->who, a->s->rules[i]->n_who, old, name);
 	for (size_t i = 0; i < a->s->n_settings; i++)
-		rename_in_rule_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
+		rename_in_selector_list(a->s->settings[i]->names, a->s->settings[i]->n_names, old, name);
 	for (size_t i = 0; i < a->s->n_plans; i++)
-		rename_in_rule_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
-	model__objectives_rename(a, old, name);
+		rename_in_selector_list(a->s->plans[i]->who, a->s->plans[i]->n_who, old, name);
+	model__rename_backup_objective(a, old, name);
 }
 
-static void remove_from_rule_list(char **names, size_t *n, const char *name)
+static void remove_from_selector_list(char **names, size_t *n, const char *name)
 {
 	for (size_t i = *n; i-- > 0;) {
 		if (!model_str_equal(names[i], name))
@@ -124,21 +124,21 @@ static void remove_from_rule_list(char **names, size_t *n, const char *name)
 }
 
 /* Returns whether the rule has no effect: one domain, or no hosts. */
-static bool rule_has_no_effect(const Gantry__PlacementRule *r)
+static bool placement_rule_has_no_effect(const Gantry__PlacementRule *r)
 {
-	return rule_lacks_domains(r) || (!is_inter_domain_rule(r) && !r->n_hosts);
+	return placement_rule_lacks_domains(r) || (!is_vm_to_vm_affinity_rule(r) && !r->n_hosts);
 }
 
-void model__remove_from_rules(struct model_apply *a, const char *domain, const char *host)
+void model__remove_from_placement_rules(struct model_apply *a, const char *domain, const char *host)
 {
 	for (size_t i = a->s->n_rules; i-- > 0;) {
 		Gantry__PlacementRule *r = a->s->rules[i];
 
 		if (domain)
-			remove_from_rule_list(r->who, &r->n_who, domain);
+			remove_from_selector_list(r->who, &r->n_who, domain);
 		if (host)
-			remove_from_rule_list(r->hosts, &r->n_hosts, host);
-		if (!rule_has_no_effect(r))
+			remove_from_selector_list(r->hosts, &r->n_hosts, host);
+		if (!placement_rule_has_no_effect(r))
 			continue;
 		model__log_event(a, WARNING, "cluster", a->s->cluster_name, "rule-deleted",
 				 "rule %s holds no more: without %s it says nothing", r->name, domain ? domain : host);

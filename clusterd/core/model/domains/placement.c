@@ -38,7 +38,7 @@ void placement_remaining_capacity(const struct model *m, const Gantry__Host *h, 
 	*ret_vcpus = all > vcpus ? all - vcpus : 0;
 }
 
-const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec)
+const char *placement_unreachable_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < h->n_lost_pools; i++)
 		for (size_t k = 0; k < spec->n_disks; k++)
@@ -47,7 +47,7 @@ const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, co
 	return NULL;
 }
 
-const char *placement_lost_network(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < h->n_lost_networks; i++)
 		for (size_t k = 0; k < spec->n_nics; k++)
@@ -61,14 +61,14 @@ static bool needs_unaligned_ram(const char *accel, const char *qemu_version)
 	return tcg_needs_unaligned_ram(accel, (unsigned)strtoul(qemu_version, NULL, 10));
 }
 
-static const char *accel_on_host(const Gantry__Host *h, const Gantry__DomainSpec *spec)
+static const char *qemu_accelerator_on_host(const Gantry__Host *h, const Gantry__DomainSpec *spec)
 {
 	return model_str_equal(spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
-const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host *scratch)
+const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch)
 {
-	if (!model_is_host_asleep(h))
+	if (!model_is_host_in_standby(h))
 		return h;
 	*scratch = *h;
 	scratch->mode = GANTRY__HOST_MODE__HOST_MODE_ACTIVE;
@@ -79,7 +79,7 @@ const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host 
 
 const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size)
 {
-	if (model_is_host_asleep(h))
+	if (model_is_host_in_standby(h))
 		snprintf(buf, size, "it is %s ('clusterctl host return %s' wakes it)", model_host_mode_string(h),
 			 h->name);
 	else if (h->state != HOST(ONLINE))
@@ -98,34 +98,34 @@ const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size
 static const char *find_host_incompatibility(const struct model *m, const Gantry__Host *h,
 					     const Gantry__DomainSpec *spec, bool moves, char *buf, size_t size)
 {
-	const Gantry__Volume *elsewhere = model__find_host_local_volume(m, spec, h->name);
+	const Gantry__Volume *elsewhere = model__find_volume_missing_on_host(m, spec, h->name);
 	const Gantry__Volume *grows = model__find_resizing_disk(m, spec);
-	const char *lost = placement_lost_pool(m, h, spec);
+	const char *lost = placement_unreachable_pool(m, h, spec);
 
 	if (placement_host_blocker(h, buf, size))
 		return buf;
 	if (model_str_equal(spec->accel, "kvm") && !model_str_equal(h->accel, "kvm"))
 		snprintf(buf, size, "the domain wants KVM, which does not work there");
-	else if (spec->huge_pages && needs_unaligned_ram(accel_on_host(h, spec), h->qemu_version))
+	else if (spec->huge_pages && needs_unaligned_ram(qemu_accelerator_on_host(h, spec), h->qemu_version))
 		snprintf(buf, size,
 			 "huge pages need KVM, or QEMU %d there instead of %s (or set the domain's gantry_hugepages to "
 			 "0)",
 			 TCG_DIRTY_BITMAP_FIXED, h->qemu_version);
-	else if (cpu_baseline_obstacle(h, spec, buf, size))
+	else if (cpu_baseline_host_blocker(h, spec, buf, size))
 		return buf;
 	else if (grows)
 		snprintf(buf, size, "its volume %s/%s is being resized by %s", grows->pool, grows->name, grows->host);
 	else if (elsewhere && moves && model__find_unmovable_volume(m, spec, h, buf, size))
 		return buf;
-	else if (elsewhere && !moves && model__async_replica_blocker(m, spec, h->name, buf, size))
+	else if (elsewhere && !moves && model__replica_failover_blocker(m, spec, h->name, buf, size))
 		return buf;
 	else if (elsewhere && !moves)
 		model__describe_volume_location(elsewhere, h->name, buf, size);
 	else if (lost)
 		snprintf(buf, size, "it cannot reach pool %s", lost);
-	else if (placement_lost_network(h, spec))
+	else if (placement_unavailable_network(h, spec))
 		snprintf(buf, size, "it has no network %s now ('clusterctl net show %s' says why)",
-			 placement_lost_network(h, spec), placement_lost_network(h, spec));
+			 placement_unavailable_network(h, spec), placement_unavailable_network(h, spec));
 	else
 		return devices_unsupported_reason(m, h, spec, buf, size);
 	return buf;
@@ -143,8 +143,8 @@ const char *placement_migration_blocker(const struct model *m, const Gantry__Hos
 	return find_host_incompatibility(m, h, spec, true, buf, size);
 }
 
-void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
-			       size_t size)
+void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes,
+				     char *buf, size_t size)
 {
 	uint64_t page = huge_page_bytes(spec->huge_pages), all = placement_total_memory(h, spec->huge_pages);
 	int n = snprintf(buf, size, "needs %" PRIu64 " MiB%s, %" PRIu64 " of %" PRIu64 " MiB are free",
@@ -161,8 +161,8 @@ void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *
 			 (all - free_bytes + spec->memory_bytes + page - 1) / page, page >> 10);
 }
 
-const char *placement_obstacle(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			       size_t size)
+const char *placement_domain_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				     char *buf, size_t size)
 {
 	const char *hindrance = placement_incompatibility(m, h, spec, buf, size);
 	uint32_t all = h->cpus * PLACEMENT_VCPUS_PER_CPU, vcpus;
@@ -172,7 +172,7 @@ const char *placement_obstacle(const struct model *m, const Gantry__Host *h, con
 		return hindrance;
 	placement_remaining_capacity(m, h, spec->huge_pages, &memory, &vcpus);
 	if (spec->memory_bytes > memory)
-		placement_describe_memory(h, spec, memory, buf, size);
+		placement_describe_ram_shortage(h, spec, memory, buf, size);
 	else if (spec->vcpus > vcpus)
 		snprintf(buf, size, "needs %u vCPUs, %u of %u are taken", spec->vcpus, all - vcpus, all);
 	else
@@ -180,15 +180,15 @@ const char *placement_obstacle(const struct model *m, const Gantry__Host *h, con
 	return buf;
 }
 
-bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, const struct placement_request *request,
-			struct buf *ret_why)
+bool placement_any_host_fits(const struct model *m, const Gantry__DomainSpec *spec,
+			     const struct placement_request *request, struct buf *ret_why)
 {
 	struct buf why = {0};
 
 	for (size_t i = 0; i < m->state->n_hosts; i++) {
 		/* An asleep host is woken for it. */
 		Gantry__Host awake;
-		const Gantry__Host *h = placement_host_if_awake(m->state->hosts[i], &awake);
+		const Gantry__Host *h = placement_host_as_powered_on(m->state->hosts[i], &awake);
 		const char *obstacle = NULL;
 		char text[256];
 
@@ -198,9 +198,9 @@ bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, c
 			obstacle = placement_cordon_reason(h, text, sizeof(text));
 		if (!obstacle)
 			obstacle = request->disks_only ? placement_incompatibility(m, h, spec, text, sizeof(text))
-						       : placement_obstacle(m, h, spec, text, sizeof(text));
+						       : placement_domain_blocker(m, h, spec, text, sizeof(text));
 		if (!obstacle && request->image)
-			obstacle = placement_image_obstacle(m, request->image, spec, h, text, sizeof(text));
+			obstacle = placement_saved_image_blocker(m, request->image, spec, h, text, sizeof(text));
 		if (!obstacle) {
 			buf_free(&why);
 			return true;
@@ -216,8 +216,8 @@ const char *placement_cordon_reason(const Gantry__Host *h, char *buf, size_t siz
 {
 	if (!model_is_host_cordoned(h))
 		return NULL;
-	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_host_mode_string(h), model_mode_exit_command(h),
-		 h->name);
+	snprintf(buf, size, "it is %s ('clusterctl host %s %s')", model_host_mode_string(h),
+		 model_host_mode_exit_cli_verb(h), h->name);
 	return buf;
 }
 
@@ -229,7 +229,7 @@ unsigned placement_parse_qemu_release(const char *version)
 	return (unsigned)(major * 100 + minor);
 }
 
-bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
+bool placement_tcg_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to)
 {
 	unsigned a = placement_parse_qemu_release(from), b = placement_parse_qemu_release(to);
 
@@ -237,12 +237,12 @@ bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *acce
 	       spec->memory_bytes % TCG_UNSAFE_RAM_ALIGN == 0;
 }
 
-const char *placement_image_obstacle(const struct model *m, const Gantry__SavedImage *image,
-				     const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size)
+const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image,
+					  const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size)
 {
-	const char *accel = accel_on_host(h, spec);
+	const char *accel = qemu_accelerator_on_host(h, spec);
 
-	if (!model__image_is_shared(m, image) && !model_str_equal(image->host, h->name)) {
+	if (!model__saved_image_in_shared_pool(m, image) && !model_str_equal(image->host, h->name)) {
 		snprintf(buf, size, "the image %s is only on %s", image->place, image->host);
 		return buf;
 	}
@@ -259,7 +259,7 @@ const char *placement_image_obstacle(const struct model *m, const Gantry__SavedI
 		 placement_parse_qemu_release(image->qemu_version)) /* a newer one can read it */
 		snprintf(buf, size, "its QEMU %s is older than the one that wrote the image (%s)", h->qemu_version,
 			 image->qemu_version);
-	else if (placement_ram_size_differs(spec, accel, image->qemu_version, h->qemu_version))
+	else if (placement_tcg_ram_size_differs(spec, accel, image->qemu_version, h->qemu_version))
 		snprintf(buf, size, "without KVM its QEMU %s cannot read what one before 9.0 wrote (%s)",
 			 h->qemu_version, image->qemu_version);
 	else

@@ -15,14 +15,14 @@ struct placement_request {
 };
 /* Returns whether any host can run the specification now; the leader decides which one. ret_why: otherwise, the reason
  * of each host. */
-bool placement_possible(const struct model *m, const Gantry__DomainSpec *spec, const struct placement_request *request,
-			struct buf *ret_why);
+bool placement_any_host_fits(const struct model *m, const Gantry__DomainSpec *spec,
+			     const struct placement_request *request, struct buf *ret_why);
 /* Returns why a host cannot run the specification, or NULL. buf holds the text. */
-const char *placement_obstacle(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf,
-			       size_t size);
+const char *placement_domain_blocker(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
+				     char *buf, size_t size);
 /* Returns why the host accepts no new domains, and how to change that, or NULL. */
 const char *placement_cordon_reason(const Gantry__Host *h, char *buf, size_t size);
-/* Like placement_obstacle(), but ignores missing capacity. */
+/* Like placement_domain_blocker(), but ignores missing capacity. */
 const char *placement_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec,
 				      char *buf, size_t size);
 /* The same for a migration, before which the secondary replicas of the domain's volumes can go to the host. */
@@ -30,7 +30,7 @@ const char *placement_migration_blocker(const struct model *m, const Gantry__Hos
 					char *buf, size_t size);
 /* Returns the host as it will be when it is awake, in *capacity, which borrows its contents; or h if it is not asleep.
  */
-const Gantry__Host *placement_host_if_awake(const Gantry__Host *h, Gantry__Host *scratch);
+const Gantry__Host *placement_host_as_powered_on(const Gantry__Host *h, Gantry__Host *scratch);
 /* Returns why the host cannot run any domain, or NULL. */
 const char *placement_host_blocker(const Gantry__Host *h, char *buf, size_t size);
 /* Returns the host's total memory of this page size for domains. */
@@ -39,17 +39,19 @@ uint64_t placement_total_memory(const Gantry__Host *h, Gantry__HugePages pages);
 void placement_remaining_capacity(const struct model *m, const Gantry__Host *h, Gantry__HugePages pages,
 				  uint64_t *ret_memory, uint32_t *ret_vcpus);
 /* Writes "needs 2048 MiB, 512 of 8192 MiB are free", with the remedy if huge pages are missing. */
-void placement_describe_memory(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes, char *buf,
-			       size_t size);
+void placement_describe_ram_shortage(const Gantry__Host *h, const Gantry__DomainSpec *spec, uint64_t free_bytes,
+				     char *buf, size_t size);
 /* Returns a pool that the specification needs and this host cannot reach now, or NULL. ISO images do not count: their
  * drives are empty then. */
-const char *placement_lost_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);
-const char *placement_lost_network(const Gantry__Host *h, const Gantry__DomainSpec *spec);
+const char *placement_unreachable_pool(const struct model *m, const Gantry__Host *h, const Gantry__DomainSpec *spec);
+const char *placement_unavailable_network(const Gantry__Host *h, const Gantry__DomainSpec *spec);
 /* Converts "7.2.22" to 702; 0: unknown. */
 unsigned placement_parse_qemu_release(const char *version);
 /* Returns whether a guest without KVM has slightly more memory with the other QEMU release, which rules out migrations
  * and images between the two. */
-bool placement_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from, const char *to);
+bool placement_tcg_ram_size_differs(const Gantry__DomainSpec *spec, const char *accel, const char *from,
+				    const char *to);
 /* Returns why this host cannot restore the image, or NULL. buf holds the text. */
-const char *placement_image_obstacle(const struct model *m, const Gantry__SavedImage *image,
-				     const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf, size_t size);
+const char *placement_saved_image_blocker(const struct model *m, const Gantry__SavedImage *image,
+					  const Gantry__DomainSpec *spec, const Gantry__Host *h, char *buf,
+					  size_t size);

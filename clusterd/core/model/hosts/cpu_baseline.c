@@ -108,7 +108,7 @@ const Gantry__CpuModel *cpu_baseline_choose(const struct model *m, const char *a
 	return best_cpu_model(m, accel, true);
 }
 
-const char *cpu_baseline_obstacle(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size)
+const char *cpu_baseline_host_blocker(const Gantry__Host *h, const Gantry__DomainSpec *spec, char *buf, size_t size)
 {
 	const Gantry__CpuModel *c;
 
@@ -137,7 +137,7 @@ static Gantry__CpuBaselineHost *describe_baseline_host(const Gantry__Host *h, co
 	return v;
 }
 
-Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m)
+Gantry__CtlCpuBaselineIs *cpu_baseline_describe(const struct model *m)
 {
 	static const char *const accels[] = {"kvm", "tcg"};
 	Gantry__CtlCpuBaselineIs *view = PB_NEW(Gantry__CtlCpuBaselineIs, gantry__ctl_cpu_baseline_is__init);
@@ -161,7 +161,7 @@ Gantry__CtlCpuBaselineIs *cpu_baseline_view(const struct model *m)
 	return view;
 }
 
-void cpu_baseline_assign(const struct model *m, Gantry__Domain *d, const Gantry__Host *h)
+void cpu_baseline_assign_to_domain(const struct model *m, Gantry__Domain *d, const Gantry__Host *h)
 {
 	const char *accel = model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
 	const Gantry__CpuModel *c = *d->spec->cpu_model ? NULL : cpu_baseline_choose(m, accel);
@@ -172,7 +172,7 @@ void cpu_baseline_assign(const struct model *m, Gantry__Domain *d, const Gantry_
 	d->cpu_by_cluster = true;
 }
 
-void cpu_baseline_release(Gantry__Domain *d)
+void cpu_baseline_clear_from_domain(Gantry__Domain *d)
 {
 	if (d->cpu_by_cluster)
 		pb_set_string(&d->spec->cpu_model, NULL);

@@ -3,14 +3,14 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/cleanup.h"
 
-void model__allocation_invalidate(const struct model *m)
+void model__invalidate_host_allocs(const struct model *m)
 {
 	if (m->use)
 		m->use->valid = false;
 }
 
 /* Unknown page sizes of a newer release count as ordinary pages. */
-static size_t memory_page_kind(const Gantry__DomainSpec *spec)
+static size_t memory_page_size_index(const Gantry__DomainSpec *spec)
 {
 	return spec->huge_pages < HUGE_PAGES_KINDS ? spec->huge_pages : 0;
 }
@@ -18,23 +18,23 @@ static size_t memory_page_kind(const Gantry__DomainSpec *spec)
 static void adjust_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool more,
 				   bool owned)
 {
-	size_t i = model_host_position(m, host);
+	size_t i = model_host_array_index(m, host);
 
 	if (i == m->state->n_hosts || i >= LIMIT_HOSTS)
 		return;
-	m->use->host[i].memory[memory_page_kind(spec)] += more ? spec->memory_bytes : -spec->memory_bytes;
+	m->use->host[i].memory[memory_page_size_index(spec)] += more ? spec->memory_bytes : -spec->memory_bytes;
 	m->use->host[i].vcpus += more ? spec->vcpus : -spec->vcpus;
 	if (owned)
 		m->use->host[i].domains += more ? 1 : -1u;
 }
 
-void model__allocation_add(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
+void model__add_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
 {
 	if (m->use && m->use->valid)
 		adjust_host_allocation(m, host, spec, true, owned);
 }
 
-void model__allocation_remove(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
+void model__remove_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned)
 {
 	if (m->use && m->use->valid)
 		adjust_host_allocation(m, host, spec, false, owned);
@@ -50,12 +50,12 @@ static const char *migration_reserved_host(const struct model *m, const Gantry__
 }
 
 /* Memory to be added counts immediately; memory to be removed only when the host has removed it. */
-static void count_pending_hotplug(struct model_use *use, size_t i, const Gantry__DomainSpec *spec,
-				  const Gantry__DomainSpec *next)
+static void allocate_pending_hotplug(struct model_use *use, size_t i, const Gantry__DomainSpec *spec,
+				     const Gantry__DomainSpec *next)
 {
 	if (i >= LIMIT_HOSTS)
 		return;
-	use->host[i].memory[memory_page_kind(next)] +=
+	use->host[i].memory[memory_page_size_index(next)] +=
 		next->memory_bytes > spec->memory_bytes ? next->memory_bytes - spec->memory_bytes : 0;
 	use->host[i].vcpus += next->vcpus > spec->vcpus ? next->vcpus - spec->vcpus : 0;
 }
@@ -71,7 +71,7 @@ static void recount_host_allocations(const struct model *m, struct model_use *re
 		if (*d->host && !d->disks_only)
 			adjust_host_allocation(&counted, d->host, d->spec, true, true);
 		if (*d->host && d->change)
-			count_pending_hotplug(ret, model_host_position(m, d->host), d->spec, d->change);
+			allocate_pending_hotplug(ret, model_host_array_index(m, d->host), d->spec, d->change);
 		if (d->task_id && *migration_reserved_host(m, d))
 			adjust_host_allocation(&counted, migration_reserved_host(m, d), d->spec, true, false);
 	}
@@ -80,9 +80,9 @@ static void recount_host_allocations(const struct model *m, struct model_use *re
 void model__host_allocation(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
 			    uint32_t *ret_vcpus, uint32_t *ret_domains)
 {
-	_cleanup_free_ struct model_use *fresh = m->use ? NULL : model__allocation_new();
+	_cleanup_free_ struct model_use *fresh = m->use ? NULL : model__resource_accounting_new();
 	struct model_use *use = m->use ? m->use : fresh;
-	size_t i = model_host_position(m, host);
+	size_t i = model_host_array_index(m, host);
 
 	if (!use->valid)
 		recount_host_allocations(m, use);

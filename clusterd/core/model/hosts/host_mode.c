@@ -18,20 +18,20 @@
 #include "clusterd/core/model/volumes/volumes_internal.h"
 #include "clusterd/core/model/migrations/migrations_internal.h"
 
-void model__host_autostart(struct model_apply *a, const Gantry__Host *h)
+void model__autostart_host_domains(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; !model_is_host_cordoned(h) && i < a->s->n_domains; i++)
-		model__autostart(a, a->s->domains[i], h);
+		model__autostart_domain(a, a->s->domains[i], h);
 }
 
-void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h)
+void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
 		Gantry__Task *task = model_domain_task(a->m, d);
 
-		if (model__can_cancel_start(d, task) && model_str_equal(d->last_host, h->name))
-			model__cancel_domain_start(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
+		if (model__is_unplaced_autostart(d, task) && model_str_equal(d->last_host, h->name))
+			model__cancel_domain_autostart(a, d, task, WHY(a, HOST_AWAY_AGAIN, h->name));
 	}
 }
 
@@ -51,7 +51,7 @@ static void cancel_drain_migration(struct model_apply *a, Gantry__Task *task, co
 }
 
 /* Cancels what can be cancelled of the drain; these domains stay. */
-static void stop_host_drain(struct model_apply *a, const Gantry__Host *h, const struct why *why)
+static void cancel_host_drain_tasks(struct model_apply *a, const Gantry__Host *h, const struct why *why)
 {
 	for (size_t i = 0; i < a->s->n_tasks; i++) {
 		Gantry__Task *task = a->s->tasks[i];
@@ -68,10 +68,10 @@ static void stop_host_drain(struct model_apply *a, const Gantry__Host *h, const 
 	}
 }
 
-static void leave_host_mode(struct model_apply *a, Gantry__Host *h, const struct why *why)
+static void cancel_and_clear_host_drain(struct model_apply *a, Gantry__Host *h, const struct why *why)
 {
 	if (h->mode == MODE(DRAINING))
-		stop_host_drain(a, h, why);
+		cancel_host_drain_tasks(a, h, why);
 	if (h->drain)
 		gantry__host_drain__free_unpacked(h->drain, NULL);
 	h->drain = NULL;
@@ -87,11 +87,11 @@ static void cordon_host(struct model_apply *a, Gantry__Host *h, const Gantry__Cm
 	 * already. */
 	if (h->mode == MODE(MAINTENANCE) || (was && (c->until_boot || (!h->mode_until_boot && !h->drain))))
 		return;
-	leave_host_mode(a, h, WHY(a, HOST_ONLY_CORDONED));
+	cancel_and_clear_host_drain(a, h, WHY(a, HOST_ONLY_CORDONED));
 	h->mode = MODE(CORDONED);
 	h->mode_until_boot = c->until_boot;
 	pb_set_string(&h->mode_reason, c->reason);
-	model__host_cancel_autostart(a, h);
+	model__cancel_host_autostarts(a, h);
 	model__log_event(a, WARNING, "host", h->name, "host-cordoned", "%s gets nothing new until %s%s%s", h->name,
 			 c->until_boot ? "it has booted again" : "somebody uncordons it", *c->reason ? ": " : "",
 			 c->reason);
@@ -115,7 +115,7 @@ void model__clear_home_host(struct model_apply *a, const char *host)
 			pb_set_string(&a->s->domains[i]->home, NULL);
 }
 
-int model__domain_settle(struct model_apply *a, const Gantry__CmdDomainSettle *c)
+int model__domain_cancel_return(struct model_apply *a, const Gantry__CmdDomainCancelReturn *c)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, c->uuid);
 
@@ -127,16 +127,16 @@ int model__domain_settle(struct model_apply *a, const Gantry__CmdDomainSettle *c
 	return 0;
 }
 
-static void activate_host(struct model_apply *a, Gantry__Host *h, const char *why, bool stay)
+static void set_host_mode_active(struct model_apply *a, Gantry__Host *h, const char *why, bool stay)
 {
-	bool was_asleep = model_is_host_asleep(h);
+	bool was_asleep = model_is_host_in_standby(h);
 
 	if (h->mode == MODE(ACTIVE))
 		return;
 	h->waking = false;
 	if (stay)
 		model__clear_home_host(a, h->name);
-	leave_host_mode(a, h, WHY(a, HOST_ACTIVE));
+	cancel_and_clear_host_drain(a, h, WHY(a, HOST_ACTIVE));
 	h->mode = MODE(ACTIVE);
 	h->mode_until_boot = false;
 	pb_set_string(&h->mode_reason, NULL);
@@ -145,7 +145,7 @@ static void activate_host(struct model_apply *a, Gantry__Host *h, const char *wh
 				 *why ? ": " : "", why);
 	if (h->state != HOST(ONLINE))
 		return;
-	model__host_autostart(a, h);
+	model__autostart_host_domains(a, h);
 	/* A guest that is shutting down cannot be stopped from it; it starts again afterwards. */
 	for (size_t i = 0; i < a->s->n_domains; i++)
 		if (a->s->domains[i]->ended_by_host && model_str_equal(a->s->domains[i]->host, h->name)) {
@@ -179,7 +179,7 @@ static int check_host_drain(struct model_apply *a, const Gantry__Host *h, const 
 }
 
 /* Cancels migrations to this host. */
-static void cancel_incoming_migrations(struct model_apply *a, const Gantry__Host *h)
+static void cancel_queued_migrations_to_host(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_tasks; i++)
 		if (model__migration_is_queued(a->s->tasks[i]) && model_str_equal(a->s->tasks[i]->destination, h->name))
@@ -208,8 +208,8 @@ static int begin_host_drain(struct model_apply *a, Gantry__Host *h, const Gantry
 	h->drain = c->drain ? pb_clone(c->drain) : PB_NEW(Gantry__HostDrain, gantry__host_drain__init);
 	model__host_allocation(a->m, h->name, GANTRY__HUGE_PAGES__HUGE_PAGES_NONE, &memory, &vcpus, &h->drain->domains);
 	h->drain->first_task_id = a->s->next_task_id;
-	model__host_cancel_autostart(a, h);
-	cancel_incoming_migrations(a, h);
+	model__cancel_host_autostarts(a, h);
+	cancel_queued_migrations_to_host(a, h);
 	if (h->mode != MODE(DRAINING))
 		model__log_event(a, WARNING, "host", h->name, "host-draining", "%s is being drained of %u domain%s%s%s",
 				 h->name, h->drain->domains, h->drain->domains == 1 ? "" : "s", *c->reason ? ": " : "",
@@ -281,7 +281,7 @@ static void request_host_wake(struct model_apply *a, Gantry__Host *h, const char
 /* The host could not be switched off or on, so it becomes active. */
 static void abort_host_standby(struct model_apply *a, Gantry__Host *h, const char *reason)
 {
-	if (!model_is_host_asleep(h))
+	if (!model_is_host_in_standby(h))
 		return;
 	if (h->state == HOST(ONLINE)) {
 		model__log_event(a, INFO, "host", h->name, "host-stays-on", "%s is not switched off: %s", h->name,
@@ -291,17 +291,17 @@ static void abort_host_standby(struct model_apply *a, Gantry__Host *h, const cha
 				 "%s does not wake up: %s; switch it on by hand", h->name, reason);
 		KEEP_HOST_WHY(h, WHY(a, HOST_SLEEPS_ON, reason));
 	}
-	activate_host(a, h, reason, false);
+	set_host_mode_active(a, h, reason, false);
 }
 
-void model__host_awake(struct model_apply *a, Gantry__Host *h)
+void model__on_host_woken(struct model_apply *a, Gantry__Host *h)
 {
-	if (model_is_host_asleep(h))
-		activate_host(a, h, "it is awake", false);
+	if (model_is_host_in_standby(h))
+		set_host_mode_active(a, h, "it is awake", false);
 }
 
 /* Handles a mode that an administrator sets for a sleeping host. */
-static int refuse_mode_while_asleep(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdHostMode *c)
+static int refuse_host_mode_in_standby(struct model_apply *a, const Gantry__Host *h, const Gantry__CmdHostMode *c)
 {
 	/* The host reports its own shutdown, because it is being switched off. */
 	if (c->until_boot)
@@ -316,18 +316,18 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
-	if (model_is_host_asleep(h) && (c->mode == MODE(CORDONED) || c->mode == MODE(DRAINING)))
-		return refuse_mode_while_asleep(a, h, c);
+	if (model_is_host_in_standby(h) && (c->mode == MODE(CORDONED) || c->mode == MODE(DRAINING)))
+		return refuse_host_mode_in_standby(a, h, c);
 	switch (c->mode) {
 	case MODE(ASLEEP):
 		return enter_host_standby(a, h, c->reason);
 	case MODE(ACTIVE):
 		if (c->gives_up)
 			abort_host_standby(a, h, c->reason);
-		else if (model_is_host_asleep(h))
+		else if (model_is_host_in_standby(h))
 			request_host_wake(a, h, c->reason);
 		else
-			activate_host(a, h, c->reason, c->stay);
+			set_host_mode_active(a, h, c->reason, c->stay);
 		return 0;
 	case MODE(CORDONED):
 		cordon_host(a, h, c);
@@ -341,18 +341,18 @@ int model__host_mode(struct model_apply *a, const Gantry__CmdHostMode *c)
 	}
 }
 
-void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot)
+void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *boot)
 {
 	bool again = !model_str_empty(h->boot) && !model_str_empty(boot) && !model_str_equal(h->boot, boot);
 
 	if (model_str_empty(boot))
 		return;
 	pb_set_string(&h->boot, boot);
-	if (again && (h->mode_until_boot || model_is_host_asleep(h)))
-		activate_host(a, h, "it has booted again", false);
+	if (again && (h->mode_until_boot || model_is_host_in_standby(h)))
+		set_host_mode_active(a, h, "it has booted again", false);
 }
 
-void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
+void model__autostart_domain(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h)
 {
 	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);
 

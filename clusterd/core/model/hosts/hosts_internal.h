@@ -5,24 +5,24 @@
 
 /* ---- host_mode.c */
 /* Starts a domain on its returned host if it was stopped or saved with that host and should start again. */
-void model__autostart(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h);
+void model__autostart_domain(struct model_apply *a, Gantry__Domain *d, const Gantry__Host *h);
 /* Cordons the host until it has booted again, unless it accepts no new domains already. */
 void model__cordon_until_reboot(struct model_apply *a, Gantry__Host *h, char *reason);
 /* Processes the identifier of the host's present boot. */
-void model__host_booted(struct model_apply *a, Gantry__Host *h, const char *boot);
+void model__on_host_booted(struct model_apply *a, Gantry__Host *h, const char *boot);
 /* Starts the domains that wait for this host. */
-void model__host_autostart(struct model_apply *a, const Gantry__Host *h);
+void model__autostart_host_domains(struct model_apply *a, const Gantry__Host *h);
 /* The host has left again: starts that had not begun are cancelled and the domains wait for it as before. */
-void model__host_cancel_autostart(struct model_apply *a, const Gantry__Host *h);
+void model__cancel_host_autostarts(struct model_apply *a, const Gantry__Host *h);
 /* Returns whether no guest, nor the memory of one, is on the host or on its way there. */
 bool model_is_host_drained(const struct model *m, const Gantry__Host *h);
 /* Ends the mode ASLEEP after the host has joined again, or was never off. */
-void model__host_awake(struct model_apply *a, Gantry__Host *h);
+void model__on_host_woken(struct model_apply *a, Gantry__Host *h);
 /* Removes the host as the home to which domains are to be moved back. */
 void model__clear_home_host(struct model_apply *a, const char *host);
 
 /* ---- model_host_role.c */
-bool model__is_at_member_limit(const struct model_apply *a);
+bool model__is_at_corosync_host_limit(const struct model_apply *a);
 
 /* ---- model_hosts.c */
 /* Releases everything that a host used after its death is confirmed. */
@@ -30,14 +30,14 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 
 /* ---- model_disk_fence.c */
 /* Returns a host that is fenced by the disks of this pool, or NULL. */
-const Gantry__Host *model__host_fenced_by_pool(const struct model *m, const char *pool);
+const Gantry__Host *model__find_host_using_fence_pool(const struct model *m, const char *pool);
 /* Returns whether the disks of its pools keep the host out. They would accept its writes again without the fence
  * device. */
-bool model__is_disk_fenced(const Gantry__Host *h);
+bool model__is_host_disk_fenced(const Gantry__Host *h);
 /* Checks the pools of a fence device that fences by disk. STATUS_BAD_DATA: it names none; STATUS_NO_SUCH: one is
  * unknown; STATUS_CONSTRAINT: one is not on iSCSI. */
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d);
-void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals);
+void model__add_disk_fence_goals(const struct model *m, Gantry__AgentGoals *goals);
 
 /* Returns whether the host accepts no new domains, in any mode. */
 static inline bool model_is_host_cordoned(const Gantry__Host *h)
@@ -45,33 +45,33 @@ static inline bool model_is_host_cordoned(const Gantry__Host *h)
 	return h->mode != GANTRY__HOST_MODE__HOST_MODE_ACTIVE && !MUTANT(cordon_forgotten);
 }
 /* Returns whether the host is off to save power, or on its way there or back. */
-static inline bool model_is_host_asleep(const Gantry__Host *h)
+static inline bool model_is_host_in_standby(const Gantry__Host *h)
 {
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_ASLEEP;
 }
 /* Returns the command of clusterctl that ends the mode: "uncordon", "return". */
-static inline const char *model_mode_exit_command(const Gantry__Host *h)
+static inline const char *model_host_mode_exit_cli_verb(const Gantry__Host *h)
 {
 	return h->mode == GANTRY__HOST_MODE__HOST_MODE_CORDONED ? "uncordon" : "return";
 }
 
 /* ---- model_roll.c */
 /* Returns whether a roll is in progress or paused. */
-bool model_roll_is_active(const struct model *m);
+bool model_rolling_maint_is_active(const struct model *m);
 /* Returns the i-th host in hand, or NULL if it was removed, there are fewer, or the roll has ended. */
-Gantry__Host *model_roll_host(const struct model *m, size_t i);
+Gantry__Host *model_rolling_maint_host(const struct model *m, size_t i);
 /* Writes their names, as far as they fit, and returns buf. */
 #define ROLL_NAMES_MAX 256
-const char *model_roll_host_names(const Gantry__Roll *roll, char *buf, size_t size);
+const char *model_rolling_maint_host_names(const Gantry__Roll *roll, char *buf, size_t size);
 /* Returns whether the i-th host has rebooted for the roll, or was removed. */
-bool model_roll_has_rebooted(const struct model *m, size_t i);
+bool model_rolling_maint_host_rebooted(const struct model *m, size_t i);
 /* Returns whether the host is missing because a roll reboots it. */
-bool model_roll_is_rebooting(const struct model *m, const Gantry__Host *h);
+bool model_rolling_maint_is_rebooting(const struct model *m, const Gantry__Host *h);
 /* Returns the work of the roll on this host, or NULL. The caller owns the message, the model its contents. */
-Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const char *host);
+Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *m, const char *host);
 /* Returns the command that the agent's report requires, or NULL. reported: may be NULL. The caller owns it. */
-Gantry__CmdRollReport *model__maintenance_ended(const struct model *m, const char *host,
-						const Gantry__MaintenanceReport *reported);
+Gantry__CmdRollReport *model__build_maintenance_result_cmd(const struct model *m, const char *host,
+							   const Gantry__MaintenanceReport *reported);
 
 /* Sums of allocated resources. Not part of the state. */
 struct model_use {
@@ -84,13 +84,13 @@ struct model_use {
 
 /* ---- host_allocation.c */
 /* Discards the sums after the hosts have changed. They are counted again when needed. */
-void model__allocation_invalidate(const struct model *m);
+void model__invalidate_host_allocs(const struct model *m);
 /* Updates the sums when a host gets or loses a domain (owned) or the capacity for a migration. */
-void model__allocation_add(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
-void model__allocation_remove(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
+void model__add_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
+void model__remove_host_allocation(const struct model *m, const char *host, const Gantry__DomainSpec *spec, bool owned);
 /* Memory: only of domains with this page size. */
 void model__host_allocation(const struct model *m, const char *host, Gantry__HugePages pages, uint64_t *ret_memory,
 			    uint32_t *ret_vcpus, uint32_t *ret_domains);
 
 /* ---- model.c */
-struct model_use *model__allocation_new(void);
+struct model_use *model__resource_accounting_new(void);

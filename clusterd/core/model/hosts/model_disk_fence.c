@@ -7,7 +7,7 @@
 #include "clusterd/core/model/hosts/hosts_internal.h"
 #include "lib/base/buf.h"
 
-static const char *fence_pool_names(const Gantry__FenceDevice *d)
+static const char *pools_of_fence_device(const Gantry__FenceDevice *d)
 {
 	if (model_str_equal(d->agent, MODEL_DISK_DEVICE))
 		for (size_t i = 0; i < d->n_params; i++)
@@ -27,23 +27,23 @@ static bool comma_list_has_name(const char *names, const char *name)
 	return false;
 }
 
-const Gantry__Host *model__host_fenced_by_pool(const struct model *m, const char *pool)
+const Gantry__Host *model__find_host_using_fence_pool(const struct model *m, const char *pool)
 {
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		for (size_t j = 0; j < m->state->hosts[i]->n_fence; j++)
-			if (comma_list_has_name(fence_pool_names(m->state->hosts[i]->fence[j]), pool))
+			if (comma_list_has_name(pools_of_fence_device(m->state->hosts[i]->fence[j]), pool))
 				return m->state->hosts[i];
 	return NULL;
 }
 
-bool model__is_disk_fenced(const Gantry__Host *h)
+bool model__is_host_disk_fenced(const Gantry__Host *h)
 {
 	return h->state == HOST(DEAD) && h->confirmed_by == GANTRY__FENCE_METHOD__FENCE_METHOD_DISKS;
 }
 
 int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const Gantry__FenceDevice *d)
 {
-	const char *at = fence_pool_names(d);
+	const char *at = pools_of_fence_device(d);
 
 	if (!model_str_equal(d->agent, MODEL_DISK_DEVICE))
 		return 0;
@@ -70,7 +70,7 @@ int model__check_disk_fence(struct model_apply *a, const Gantry__Host *h, const 
 /* ---- storage that the confirmation does not cover ---- */
 
 /* Returns whether the pool is not covered. Only storage that other hosts reach, too, matters. */
-static bool is_pool_unfenced(const struct model *m, const char *pool, const char *covered)
+static bool pool_lacks_disk_fencing(const struct model *m, const char *pool, const char *covered)
 {
 	const Gantry__Pool *p = model_pool(m, pool);
 
@@ -86,7 +86,7 @@ static char *domain_writes_unfenced_pool(const struct model *m, const Gantry__Do
 			continue;
 		if (model_str_empty(disk->pool))
 			return str_printf("domain %s writes to %s, which is in no pool", d->spec->name, disk->path);
-		if (is_pool_unfenced(m, disk->pool, covered))
+		if (pool_lacks_disk_fencing(m, disk->pool, covered))
 			return str_printf("domain %s writes to %s/%s", d->spec->name, disk->pool, disk->volume);
 	}
 	return NULL;
@@ -95,7 +95,7 @@ static char *domain_writes_unfenced_pool(const struct model *m, const Gantry__Do
 char *model_find_unfenced_storage(const struct model *m, const char *host, const Gantry__FenceDevice *d)
 {
 	const Gantry__Host *h = model_host(m, host);
-	const char *covered = fence_pool_names(d);
+	const char *covered = pools_of_fence_device(d);
 	char *text = NULL;
 
 	if (h && h->leftovers)
@@ -107,7 +107,7 @@ char *model_find_unfenced_storage(const struct model *m, const char *host, const
 		const Gantry__Volume *v = m->state->volumes[i];
 
 		if (v->state == VOL(CREATING) && model_str_equal(v->host, host) &&
-		    is_pool_unfenced(m, v->pool, covered))
+		    pool_lacks_disk_fencing(m, v->pool, covered))
 			text = str_printf("%s is writing the volume %s/%s", host, v->pool, v->name);
 	}
 	return text;
@@ -115,10 +115,10 @@ char *model_find_unfenced_storage(const struct model *m, const char *host, const
 
 /* ---- information for agents ---- */
 
-void model__goals_of_disk_fences(const struct model *m, Gantry__AgentGoals *goals)
+void model__add_disk_fence_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	for (size_t i = 0; i < m->state->n_pools; i++)
-		if (model__host_fenced_by_pool(m, m->state->pools[i]->name))
+		if (model__find_host_using_fence_pool(m, m->state->pools[i]->name))
 			PB_APPEND(goals, disk_fences, m->state->pools[i]->name);
 	for (size_t i = 0; goals->n_disk_fences && i < m->state->n_hosts; i++)
 		goals->disk_reserved |= m->state->hosts[i]->state == HOST(DEAD);

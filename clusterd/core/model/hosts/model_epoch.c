@@ -19,7 +19,7 @@ static void mark_omitted_voters_dead(struct model_apply *a, const Gantry__CmdEpo
 }
 
 /* Synced members are alive, even if their state does not show their return yet. */
-static void record_synced_members(struct model_apply *a, const Gantry__CmdEpochStart *c)
+static void record_log_synced_hosts(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		Gantry__Host *h = a->s->hosts[i];
@@ -33,10 +33,10 @@ static void record_synced_members(struct model_apply *a, const Gantry__CmdEpochS
 
 int model__epoch_start(struct model_apply *a, const Gantry__CmdEpochStart *c)
 {
-	const Gantry__Host *h = model_host_by_node(a->m, c->leader);
+	const Gantry__Host *h = model_host_by_node_id(a->m, c->leader);
 	bool changed = a->s->leader != c->leader;
 
-	record_synced_members(a, c);
+	record_log_synced_hosts(a, c);
 	a->s->leader = c->leader;
 	if (changed && h)
 		model__log_event(a, INFO, "host", h->name, "leader-changed", "%s leads from epoch %llu on", h->name,

@@ -28,8 +28,8 @@ static bool is_volume_only_on_host(const struct model *m, const Gantry__Volume *
 }
 
 /* cdrom: search ISO images instead of disks. Returns NULL if there is none. */
-static Gantry__Disk *find_host_only_disk(const struct model *m, const Gantry__DomainSpec *spec, const char *host,
-					 bool cdrom)
+static Gantry__Disk *find_disk_only_on_host(const struct model *m, const Gantry__DomainSpec *spec, const char *host,
+					    bool cdrom)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -43,7 +43,7 @@ static Gantry__Disk *find_host_only_disk(const struct model *m, const Gantry__Do
 }
 
 /* Lists the first names and the number of further ones. */
-static void append_listed_name(struct buf *out, size_t n, const char *what, const char *pool, const char *name)
+static void append_name_to_capped_list(struct buf *out, size_t n, const char *what, const char *pool, const char *name)
 {
 	if (!n)
 		buf_printf(out, "%s%s ", out->len ? "; " : "", what);
@@ -51,7 +51,7 @@ static void append_listed_name(struct buf *out, size_t n, const char *what, cons
 		buf_printf(out, "%s%s%s%s", n ? ", " : "", pool, *pool ? "/" : "", name);
 }
 
-static void append_remaining_count(struct buf *out, size_t n)
+static void append_omitted_name_count(struct buf *out, size_t n)
 {
 	if (n > MAX_NAMES_SHOWN)
 		buf_printf(out, " and %zu more", n - MAX_NAMES_SHOWN);
@@ -64,17 +64,18 @@ bool model_host_has_unique_data(const struct model *m, const char *host, struct 
 
 	for (size_t i = 0; i < s->n_volumes; i++)
 		if (is_volume_only_on_host(m, s->volumes[i], host))
-			append_listed_name(out, volumes++, "volumes", s->volumes[i]->pool, s->volumes[i]->name);
-	append_remaining_count(out, volumes);
+			append_name_to_capped_list(out, volumes++, "volumes", s->volumes[i]->pool, s->volumes[i]->name);
+	append_omitted_name_count(out, volumes);
 	for (size_t i = 0; i < s->n_images; i++)
 		if (s->images[i]->state != GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING &&
 		    is_local_storage(m, s->images[i]->pool, s->images[i]->host, host))
-			append_listed_name(out, images++, "saved images", "", s->images[i]->place);
-	append_remaining_count(out, images);
+			append_name_to_capped_list(out, images++, "saved images", "", s->images[i]->place);
+	append_omitted_name_count(out, images);
 	for (size_t i = 0; i < s->n_domains; i++)
-		if (find_host_only_disk(m, s->domains[i]->spec, host, false))
-			append_listed_name(out, domains++, "disks of the domains", "", s->domains[i]->spec->name);
-	append_remaining_count(out, domains);
+		if (find_disk_only_on_host(m, s->domains[i]->spec, host, false))
+			append_name_to_capped_list(out, domains++, "disks of the domains", "",
+						   s->domains[i]->spec->name);
+	append_omitted_name_count(out, domains);
 	return volumes || images;
 }
 
@@ -97,7 +98,7 @@ static bool task_needs_host(const struct model_apply *a, const Gantry__Task *j, 
 }
 
 /* Refuses if a running task needs the host. */
-static int check_no_task_needs_host(struct model_apply *a, const Gantry__Host *h)
+static int check_host_has_no_domain_or_task(struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++)
 		if (model_str_equal(a->s->domains[i]->host, h->name))
@@ -119,7 +120,7 @@ static int check_no_task_needs_host(struct model_apply *a, const Gantry__Host *h
 	return 0;
 }
 
-static int check_host_unique_data(struct model_apply *a, const Gantry__Host *h, bool lost)
+static int check_host_has_no_unique_data(struct model_apply *a, const Gantry__Host *h, bool lost)
 {
 	struct buf things = {0};
 	int rc = 0;
@@ -164,7 +165,7 @@ static void on_domain_disk_lost(struct model_apply *a, Gantry__Domain *d, const 
 	/* The snapshot for finishing the revert lacks this disk. */
 	pb_set_string(&d->half_reverted, NULL);
 	if (d->state == DOM(WAITING))
-		model__domain_transition(a, d, DOM(FAILED), "", d->generation, why);
+		model__set_domain_state(a, d, DOM(FAILED), "", d->generation, why);
 	else
 		KEEP_WHY(d, why);
 	model__log_event(a, ERROR, "domain", d->spec->name, "disk-lost", "%s stays down: %s", d->spec->name, why->text);
@@ -175,7 +176,7 @@ static void eject_lost_cdroms(const struct model *m, Gantry__DomainSpec *spec, c
 {
 	Gantry__Disk *cdrom;
 
-	while ((cdrom = find_host_only_disk(m, spec, host, true))) {
+	while ((cdrom = find_disk_only_on_host(m, spec, host, true))) {
 		cdrom->empty = true;
 		cdrom->format = GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 		pb_set_string(&cdrom->pool, NULL);
@@ -204,14 +205,14 @@ static void on_host_storage_lost(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Domain *d = a->s->domains[i];
-		const Gantry__Disk *disk = find_host_only_disk(a->m, d->spec, host, false);
+		const Gantry__Disk *disk = find_disk_only_on_host(a->m, d->spec, host, false);
 
 		eject_lost_cdroms(a->m, d->spec, host);
 		if (disk)
 			on_domain_disk_lost(a, d, disk, host);
 	}
 	for (size_t i = 0; i < a->s->n_snapshots; i++) {
-		const Gantry__Disk *disk = find_host_only_disk(a->m, a->s->snapshots[i]->spec, host, false);
+		const Gantry__Disk *disk = find_disk_only_on_host(a->m, a->s->snapshots[i]->spec, host, false);
 
 		eject_lost_cdroms(a->m, a->s->snapshots[i]->spec, host);
 		if (disk)
@@ -241,7 +242,7 @@ static void on_host_storage_lost(struct model_apply *a, const char *host)
 }
 
 /* No domain needs to wait for this host any longer. */
-static void stop_waiting_for_host(struct model_apply *a, const Gantry__Host *h)
+static void unbind_domains_from_removed_host(struct model_apply *a, const Gantry__Host *h)
 {
 	model__clear_home_host(a, h->name);
 	for (size_t i = 0; i < a->s->n_domains; i++) {
@@ -249,7 +250,7 @@ static void stop_waiting_for_host(struct model_apply *a, const Gantry__Host *h)
 		Gantry__Task *task;
 
 		if (d->ha)
-			model__autostart(a, d, h);
+			model__autostart_domain(a, d, h);
 		if (model_str_equal(d->next_host, h->name))
 			pb_set_string(&d->next_host, NULL);
 		task = *d->host ? NULL : model_domain_task(a->m, d);
@@ -270,26 +271,26 @@ int model__host_remove(struct model_apply *a, const Gantry__CmdHostRemove *c)
 				     c->node_id);
 	if (a->s->n_hosts == 1 || (a->s->n_voters == 1 && model_is_voter(a->s, h->node_id)))
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' is the last one of the cluster", c->name);
-	rc = check_no_task_needs_host(a, h);
+	rc = check_host_has_no_domain_or_task(a, h);
 	if (!rc)
-		rc = model__async_replica_check_remove(a, h->name);
+		rc = model__replicas_check_host_removal(a, h->name);
 	if (!rc)
-		rc = check_host_unique_data(a, h, c->lost);
+		rc = check_host_has_no_unique_data(a, h, c->lost);
 	if (rc)
 		return rc;
 	model__log_event(a, INFO, "host", h->name, "host-removed", "%s is not a member any more", h->name);
 	h->state = HOST(DEAD); /* for those that are notified now */
 	model__async_replica_drop_host(a, h->name);
-	model__replicas_fall_back(a, h->name);
+	model__revert_incomplete_replicas(a, h->name);
 	on_host_storage_lost(a, h->name);
-	stop_waiting_for_host(a, h);
-	model__remove_from_rules(a, NULL, h->name);
+	unbind_domains_from_removed_host(a, h);
+	model__remove_from_placement_rules(a, NULL, h->name);
 	if (a->s->removed_node_id < h->node_id)
 		a->s->removed_node_id = h->node_id;
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		if (a->s->hosts[i] == h) {
 			PB_REMOVE(a->s, hosts, i);
-			model__allocation_invalidate(a->m);
+			model__invalidate_host_allocs(a->m);
 			model__index_invalidate(a->m);
 			break;
 		}

@@ -3,7 +3,7 @@
 #include "lib/cluster/pool_kind.h"
 #include "clusterd/core/model/hosts/hosts_internal.h"
 
-bool model__is_at_member_limit(const struct model_apply *a)
+bool model__is_at_corosync_host_limit(const struct model_apply *a)
 {
 	size_t members = 0;
 
@@ -12,10 +12,10 @@ bool model__is_at_member_limit(const struct model_apply *a)
 	return members >= LIMIT_MEMBERS;
 }
 
-static bool another_voter_stays(const struct model_apply *a, const Gantry__Host *h)
+static bool has_other_online_voter(const struct model_apply *a, const Gantry__Host *h)
 {
 	for (size_t i = 0; i < a->s->n_voters; i++) {
-		const Gantry__Host *other = model_host_by_node(a->m, a->s->voters[i]);
+		const Gantry__Host *other = model_host_by_node_id(a->m, a->s->voters[i]);
 
 		if (other && other != h && !other->demoting && other->state == HOST(ONLINE))
 			return true;
@@ -23,11 +23,11 @@ static bool another_voter_stays(const struct model_apply *a, const Gantry__Host 
 	return false;
 }
 
-static int demote_to_worker(struct model_apply *a, Gantry__Host *h)
+static int request_host_demotion(struct model_apply *a, Gantry__Host *h)
 {
 	if (h->worker || h->demoting)
 		return 0;
-	if (!another_voter_stays(a, h))
+	if (!has_other_online_voter(a, h))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is the last member that is online and stays one: promote a worker "
 				     "first ('clusterctl host promote')",
@@ -52,11 +52,11 @@ static int demote_to_worker(struct model_apply *a, Gantry__Host *h)
 	return 0;
 }
 
-static int promote_to_member(struct model_apply *a, Gantry__Host *h)
+static int promote_worker_to_member(struct model_apply *a, Gantry__Host *h)
 {
 	if (!h->worker && !h->demoting)
 		return 0;
-	if (h->worker && model__is_at_member_limit(a))
+	if (h->worker && model__is_at_corosync_host_limit(a))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d members already, the most it can have: demote one "
 				     "first ('clusterctl host demote')",
@@ -79,12 +79,12 @@ int model__host_role(struct model_apply *a, const Gantry__CmdHostRole *c)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->name);
 	if (h->given_up)
 		return model__refuse(a, STATUS(CONSTRAINT), "host '%s' was given up: it has to join again", h->name);
-	return c->worker ? demote_to_worker(a, h) : promote_to_member(a, h);
+	return c->worker ? request_host_demotion(a, h) : promote_worker_to_member(a, h);
 }
 
 int model__host_demote(struct model_apply *a, const Gantry__CmdHostDemote *c)
 {
-	Gantry__Host *h = model_host_by_node(a->m, c->node_id);
+	Gantry__Host *h = model_host_by_node_id(a->m, c->node_id);
 
 	if (!h || !h->demoting)
 		return model__refuse(a, STATUS(RETRY), "node %u is not being demoted", c->node_id);

@@ -6,7 +6,7 @@
 
 /* ---- voters --------------------------------------------------------------- */
 
-static bool voters_with_host(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
+static bool add_host_to_voters(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
 {
 	size_t n = 0, i = 0;
 	uint32_t *voters;
@@ -25,7 +25,7 @@ static bool voters_with_host(const uint32_t *old, size_t n_old, uint32_t node, u
 	return true;
 }
 
-static bool voters_without_host(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
+static bool remove_host_from_voters(const uint32_t *old, size_t n_old, uint32_t node, uint32_t **ret, size_t *ret_n)
 {
 	uint32_t *voters;
 	size_t n = 0;
@@ -104,14 +104,14 @@ bool model_voters_after_command(const uint8_t *command, size_t len, const uint32
 	if (c->body_case == GANTRY__COMMAND__BODY_CLUSTER_INIT) {
 		/* Only the first one counts; a second one must not replace the voters. */
 		if (!n_old && c->cluster_init->host && c->cluster_init->host->node_id)
-			changed = voters_with_host(old, n_old, c->cluster_init->host->node_id, ret, ret_n);
+			changed = add_host_to_voters(old, n_old, c->cluster_init->host->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_ADD) {
 		if (n_old && c->host_add->host && c->host_add->host->node_id)
-			changed = voters_with_host(old, n_old, c->host_add->host->node_id, ret, ret_n);
+			changed = add_host_to_voters(old, n_old, c->host_add->host->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_REMOVE) {
-		changed = voters_without_host(old, n_old, c->host_remove->node_id, ret, ret_n);
+		changed = remove_host_from_voters(old, n_old, c->host_remove->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_HOST_DEMOTE) {
-		changed = voters_without_host(old, n_old, c->host_demote->node_id, ret, ret_n);
+		changed = remove_host_from_voters(old, n_old, c->host_demote->node_id, ret, ret_n);
 	} else if (c->body_case == GANTRY__COMMAND__BODY_EPOCH_START && c->epoch_start->n_voters) {
 		*ret = mem_dup(c->epoch_start->voters, c->epoch_start->n_voters * sizeof(**ret));
 		*ret_n = c->epoch_start->n_voters;
@@ -133,7 +133,7 @@ uint32_t model_next_node_id(const struct model *m)
 
 /* ---- cluster and epochs ---------------------------------------------------- */
 
-static void host_insert(struct model_apply *a, const Gantry__Host *given)
+static void insert_host_into_model(struct model_apply *a, const Gantry__Host *given)
 {
 	Gantry__Host *h = pb_clone(given);
 	size_t i = 0;
@@ -153,11 +153,11 @@ static void host_insert(struct model_apply *a, const Gantry__Host *given)
 	while (i < a->s->n_hosts && a->s->hosts[i]->node_id < h->node_id)
 		i++;
 	PB_INSERT(a->s, hosts, i, h);
-	model__allocation_invalidate(a->m);
+	model__invalidate_host_allocs(a->m);
 	model__index_invalidate(a->m);
 }
 
-static int host_check_new(struct model_apply *a, const Gantry__Host *h)
+static int validate_new_host(struct model_apply *a, const Gantry__Host *h)
 {
 	const Gantry__Host *other;
 
@@ -167,7 +167,7 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d hosts already, the most it can have", h->name,
 				     LIMIT_HOSTS);
-	if (!h->worker && model__is_at_member_limit(a))
+	if (!h->worker && model__is_at_corosync_host_limit(a))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s': the cluster has %d members already, the most it can have: join with "
 				     "--worker",
@@ -175,7 +175,7 @@ static int host_check_new(struct model_apply *a, const Gantry__Host *h)
 	if (h->n_fence > LIMIT_FENCE_DEVICES)
 		return model__refuse(a, STATUS(BAD_DATA), "host '%s': more than %d fence devices", h->name,
 				     LIMIT_FENCE_DEVICES);
-	other = model_host_by_node(a->m, h->node_id);
+	other = model_host_by_node_id(a->m, h->node_id);
 	if (other)
 		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", h->name, h->node_id,
 				     other->name);
@@ -204,7 +204,7 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 	if (!model__name_ok(c->name) || model_str_empty(c->uuid))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "a cluster needs a name (letters, digits, . _ - + : @) and a uuid");
-	rc = host_check_new(a, c->host);
+	rc = validate_new_host(a, c->host);
 	if (rc)
 		return rc;
 	if (c->host->worker)
@@ -214,14 +214,14 @@ int model__cluster_init(struct model_apply *a, const Gantry__CmdClusterInit *c)
 		a->s->format = a->cmd->version;
 	pb_set_string(&a->s->cluster_name, c->name);
 	pb_set_string(&a->s->cluster_uuid, c->uuid);
-	host_insert(a, c->host);
+	insert_host_into_model(a, c->host);
 	pb_set_string(&a->result->uuid, c->uuid);
 	model__log_event(a, INFO, "cluster", c->name, "cluster-created", "cluster %s was made on %s", c->name,
 			 c->host->name);
 	return 0;
 }
 
-int model__level_raise(struct model_apply *a, const Gantry__CmdLevelRaise *c)
+int model__feature_level_raise(struct model_apply *a, const Gantry__CmdFeatureLevelRaise *c)
 {
 	uint32_t was = model_feature_level(a->m);
 
@@ -242,11 +242,11 @@ int model__level_raise(struct model_apply *a, const Gantry__CmdLevelRaise *c)
 
 int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 {
-	int rc = host_check_new(a, c->host);
+	int rc = validate_new_host(a, c->host);
 
 	if (rc)
 		return rc;
-	host_insert(a, c->host);
+	insert_host_into_model(a, c->host);
 	model__log_event(a, INFO, "host", c->host->name, "host-admitted", "%s (%s) may join%s", c->host->name,
 			 c->host->address, c->host->worker ? " as a worker" : "");
 	return 0;
@@ -254,17 +254,17 @@ int model__host_admit(struct model_apply *a, const Gantry__CmdHostAdmit *c)
 
 int model__host_add(struct model_apply *a, const Gantry__CmdHostAdd *c)
 {
-	const Gantry__Host *h = c->host ? model_host_by_node(a->m, c->host->node_id) : NULL;
+	const Gantry__Host *h = c->host ? model_host_by_node_id(a->m, c->host->node_id) : NULL;
 	int rc;
 
 	if (h && !model_str_equal(h->name, c->host->name))
 		return model__refuse(a, STATUS(EXISTS), "host '%s': node id %u is that of '%s'", c->host->name,
 				     h->node_id, h->name);
 	if (!h) {
-		rc = host_check_new(a, c->host);
+		rc = validate_new_host(a, c->host);
 		if (rc)
 			return rc;
-		host_insert(a, c->host);
+		insert_host_into_model(a, c->host);
 	}
 	if (model_is_voter(a->s, c->host->node_id))
 		return 0;
@@ -295,7 +295,7 @@ static bool is_valid_host_transition(Gantry__HostState from, Gantry__HostState t
 /* A host that was switched off to save power does not become LOST first. */
 static bool is_host_entering_standby(const Gantry__Host *h, Gantry__HostState to)
 {
-	return model_is_host_asleep(h) && h->state == HOST(ONLINE) && to == HOST(DEAD);
+	return model_is_host_in_standby(h) && h->state == HOST(ONLINE) && to == HOST(DEAD);
 }
 
 static void host_set_state(struct model_apply *a, Gantry__Host *h, Gantry__HostState to, const char *reason)
@@ -316,10 +316,10 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 	host_set_state(a, h, HOST(DEAD), confirmation);
 	pb_set_string(&h->confirmation, confirmation);
 	h->agent_connected = h->fence_requested = false;
-	pb_strings_set(&h->lost_pools, &h->n_lost_pools, NULL, 0);
-	pb_strings_set(&h->lost_networks, &h->n_lost_networks, NULL, 0);
-	pb_strings_set(&h->full_pools, &h->n_full_pools, NULL, 0);
-	if (model_is_host_asleep(h))
+	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, NULL, 0);
+	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, NULL, 0);
+	pb_set_string_array(&h->full_pools, &h->n_full_pools, NULL, 0);
+	if (model_is_host_in_standby(h))
 		model__log_event(a, INFO, "host", h->name, "host-asleep",
 				 "%s is switched off to save power, and on again when it is needed: %s", h->name,
 				 confirmation);
@@ -327,7 +327,7 @@ void model__host_died(struct model_apply *a, Gantry__Host *h, Gantry__ReasonCode
 		model__log_event(a, WARNING, "host", h->name, "host-dead", "%s is confirmed dead: %s", h->name,
 				 confirmation);
 	/* The host may still run. dlm has given its locks away, and dlm and LVM need a reboot to recover. */
-	if (model__is_disk_fenced(h))
+	if (model__is_host_disk_fenced(h))
 		model__cordon_until_reboot(a, h, "it was fenced by its disks, and has lost its locks there");
 	model__tasks_host_died(a, h->name);
 	MODEL_EACH_ON (i, a->m, h->name)
@@ -339,7 +339,7 @@ static void set_host_online(struct model_apply *a, Gantry__Host *h, const char *
 {
 	Gantry__HostState from = h->state;
 
-	model__host_awake(a, h);
+	model__on_host_woken(a, h);
 	h->incarnation++;
 	h->online_index = a->index;
 	h->fence_requested = false;
@@ -348,7 +348,7 @@ static void set_host_online(struct model_apply *a, Gantry__Host *h, const char *
 	host_set_state(a, h, HOST(ONLINE), reason);
 	model__log_event(a, INFO, "host", h->name, "host-online", "%s is online%s", h->name,
 			 from == HOST(JOINING) ? "" : " again");
-	model__host_autostart(a, h);
+	model__autostart_host_domains(a, h);
 }
 
 int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
@@ -378,7 +378,7 @@ int model__host_state(struct model_apply *a, const Gantry__CmdHostState *c)
 		host_set_state(a, h, HOST(LOST), c->reason);
 		/* No epoch ends with a worker. */
 		h->in_step = h->in_step && !h->worker;
-		model__host_cancel_autostart(a, h);
+		model__cancel_host_autostarts(a, h);
 		model__log_event(a, WARNING, "host", h->name, "host-lost", "%s is lost: %s", h->name, c->reason);
 		break;
 	case HOST(FENCING):
@@ -419,7 +419,7 @@ int model__fence_confirm(struct model_apply *a, const Gantry__CmdFenceConfirm *c
 
 /* Returns whether another host has reported the shared pool as full. Only the first and the last report cause an
  * event. */
-static bool is_pool_full_elsewhere(const struct model_apply *a, const Gantry__Host *h, const char *pool)
+static bool is_pool_full_on_other_host(const struct model_apply *a, const Gantry__Host *h, const char *pool)
 {
 	const Gantry__Pool *p = model_pool(a->m, pool);
 
@@ -430,23 +430,23 @@ static bool is_pool_full_elsewhere(const struct model_apply *a, const Gantry__Ho
 	return false;
 }
 
-static void update_full_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_host_full_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_full_pools; i++)
 		if (!pb_strings_contain(h->full_pools, h->n_full_pools, reported->full_pools[i]) &&
-		    !is_pool_full_elsewhere(a, h, reported->full_pools[i]))
+		    !is_pool_full_on_other_host(a, h, reported->full_pools[i]))
 			model__log_event(a, WARNING, "pool", reported->full_pools[i], "pool-full",
 					 "%s sees less than a tenth of pool %s free: a guest that finds no space waits",
 					 h->name, reported->full_pools[i]);
 	for (size_t i = 0; i < h->n_full_pools; i++)
 		if (!pb_strings_contain(reported->full_pools, reported->n_full_pools, h->full_pools[i]) &&
-		    !is_pool_full_elsewhere(a, h, h->full_pools[i]))
+		    !is_pool_full_on_other_host(a, h, h->full_pools[i]))
 			model__log_event(a, INFO, "pool", h->full_pools[i], "pool-has-space",
 					 "pool %s has free space again", h->full_pools[i]);
-	pb_strings_set(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
+	pb_set_string_array(&h->full_pools, &h->n_full_pools, reported->full_pools, reported->n_full_pools);
 }
 
-static void update_lost_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_host_unavailable_pools(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_pools; i++)
 		if (!pb_strings_contain(h->lost_pools, h->n_lost_pools, reported->lost_pools[i]))
@@ -457,10 +457,10 @@ static void update_lost_pools(struct model_apply *a, Gantry__Host *h, const Gant
 		if (!pb_strings_contain(reported->lost_pools, reported->n_lost_pools, h->lost_pools[i]))
 			model__log_event(a, INFO, "host", h->name, "pool-back", "%s reaches pool %s again", h->name,
 					 h->lost_pools[i]);
-	pb_strings_set(&h->lost_pools, &h->n_lost_pools, reported->lost_pools, reported->n_lost_pools);
+	pb_set_string_array(&h->lost_pools, &h->n_lost_pools, reported->lost_pools, reported->n_lost_pools);
 }
 
-static void update_lost_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
+static void update_host_unavailable_networks(struct model_apply *a, Gantry__Host *h, const Gantry__Host *reported)
 {
 	for (size_t i = 0; i < reported->n_lost_networks; i++)
 		if (!pb_strings_contain(h->lost_networks, h->n_lost_networks, reported->lost_networks[i]))
@@ -471,7 +471,7 @@ static void update_lost_networks(struct model_apply *a, Gantry__Host *h, const G
 		if (!pb_strings_contain(reported->lost_networks, reported->n_lost_networks, h->lost_networks[i]))
 			model__log_event(a, INFO, "host", h->name, "network-back", "%s has network %s again", h->name,
 					 h->lost_networks[i]);
-	pb_strings_set(&h->lost_networks, &h->n_lost_networks, reported->lost_networks, reported->n_lost_networks);
+	pb_set_string_array(&h->lost_networks, &h->n_lost_networks, reported->lost_networks, reported->n_lost_networks);
 }
 
 int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
@@ -511,10 +511,10 @@ int model__host_info(struct model_apply *a, const Gantry__CmdHostInfo *c)
 	}
 	h->level = c->host->level;
 	h->runs_dlm = c->host->runs_dlm;
-	update_full_pools(a, h, c->host);
-	model__host_booted(a, h, c->host->boot);
-	update_lost_pools(a, h, c->host);
-	update_lost_networks(a, h, c->host);
+	update_host_full_pools(a, h, c->host);
+	model__on_host_booted(a, h, c->host->boot);
+	update_host_unavailable_pools(a, h, c->host);
+	update_host_unavailable_networks(a, h, c->host);
 	if (c->host->leftovers && c->host->leftovers != h->leftovers)
 		model__log_event(a, WARNING, "host", h->name, "host-leftovers",
 				 "%s still runs %u QEMU%s of an earlier time: it gets nothing until they have ended",
@@ -531,7 +531,7 @@ int model__fence_set(struct model_apply *a, const Gantry__CmdFenceSet *c)
 
 	if (!h)
 		return model__refuse(a, STATUS(NO_SUCH), "no host '%s'; see 'clusterctl host list'", c->host);
-	if (model__is_disk_fenced(h))
+	if (model__is_host_disk_fenced(h))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is held off its disks alone, and may still run: its fence devices can "
 				     "be changed when it is back",

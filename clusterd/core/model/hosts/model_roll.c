@@ -16,66 +16,68 @@
 #define STEP(x) GANTRY__ROLL_STEP__ROLL_STEP_##x
 #define VERB(x) GANTRY__ROLL_VERB__ROLL_VERB_##x
 
-bool model_roll_is_active(const struct model *m)
+bool model_rolling_maint_is_active(const struct model *m)
 {
 	const Gantry__Roll *roll = m->state->roll;
 
 	return roll && roll->step != STEP(DONE) && roll->step != STEP(ABORTED);
 }
 
-Gantry__Host *model_roll_host(const struct model *m, size_t i)
+Gantry__Host *model_rolling_maint_host(const struct model *m, size_t i)
 {
 	const Gantry__Roll *roll = m->state->roll;
 
-	return model_roll_is_active(m) && i < derived_roll_batch_size(roll) ? model_host(m, roll->hosts[roll->at + i])
-									    : NULL;
+	return model_rolling_maint_is_active(m) && i < derived_maintenance_batch_size(roll)
+		       ? model_host(m, roll->hosts[roll->at + i])
+		       : NULL;
 }
 
 /* Returns the host's position among those in hand, or LIMIT_HOSTS. */
-static size_t roll_batch_position(const struct model *m, const char *host)
+static size_t host_index_in_maintenance_batch(const struct model *m, const char *host)
 {
-	size_t i = 0, n = model_roll_is_active(m) ? derived_roll_batch_size(m->state->roll) : 0;
+	size_t i = 0, n = model_rolling_maint_is_active(m) ? derived_maintenance_batch_size(m->state->roll) : 0;
 
 	while (i < n && !model_str_equal(m->state->roll->hosts[m->state->roll->at + i], host))
 		i++;
 	return i < n && model_host(m, host) ? i : LIMIT_HOSTS;
 }
 
-bool model_roll_has_rebooted(const struct model *m, size_t i)
+bool model_rolling_maint_host_rebooted(const struct model *m, size_t i)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	const Gantry__Host *h = model_roll_host(m, i);
+	const Gantry__Host *h = model_rolling_maint_host(m, i);
 
 	return !h || i >= roll->n_boots || !model_str_equal(h->boot, roll->boots[i]);
 }
 
-bool model_roll_is_rebooting(const struct model *m, const Gantry__Host *h)
+bool model_rolling_maint_is_rebooting(const struct model *m, const Gantry__Host *h)
 {
-	size_t i = roll_batch_position(m, h->name);
+	size_t i = host_index_in_maintenance_batch(m, h->name);
 
 	return i < LIMIT_HOSTS && m->state->roll->step == STEP(REBOOT) && !m->state->roll->paused &&
-	       !model_roll_has_rebooted(m, i);
+	       !model_rolling_maint_host_rebooted(m, i);
 }
 
-const char *model_roll_host_names(const Gantry__Roll *roll, char *buf, size_t size)
+const char *model_rolling_maint_host_names(const Gantry__Roll *roll, char *buf, size_t size)
 {
 	size_t length = 0;
 
 	buf[0] = '\0';
-	for (size_t i = 0; i < derived_roll_batch_size(roll) && length < size; i++)
+	for (size_t i = 0; i < derived_maintenance_batch_size(roll) && length < size; i++)
 		length +=
 			(size_t)snprintf(buf + length, size - length, "%s%s", i ? ", " : "", roll->hosts[roll->at + i]);
 	return buf;
 }
 
 /* Returns whether the administrator's steps have ended on the host. */
-static bool has_host_reported_roll(const Gantry__Roll *roll, const char *host)
+static bool is_host_maintenance_work_done(const Gantry__Roll *roll, const char *host)
 {
 	return pb_strings_contain(roll->worked, roll->n_worked, host) ||
 	       pb_strings_contain(roll->failed, roll->n_failed, host);
 }
 
-static void set_roll_host_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostMode mode, const char *reason)
+static void set_rolling_maint_host_mode(struct model_apply *a, const Gantry__Host *h, Gantry__HostMode mode,
+					const char *reason)
 {
 	Gantry__CmdHostMode c = GANTRY__CMD_HOST_MODE__INIT;
 	Gantry__HostDrain how = GANTRY__HOST_DRAIN__INIT;
@@ -90,23 +92,23 @@ static void set_roll_host_mode(struct model_apply *a, const Gantry__Host *h, Gan
 
 /* ---- the steps ------------------------------------------------------------------------------ */
 
-static void clear_roll_host_names(char ***names, size_t *n)
+static void clear_host_name_list(char ***names, size_t *n)
 {
 	while (*n)
 		free((*names)[--*n]);
 }
 
-static void begin_host_roll_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
+static void begin_host_maintenance_step(struct model_apply *a, Gantry__RollStep step, const Gantry__Host *h)
 {
 	const Gantry__Roll *roll = a->s->roll;
 
 	if (step == STEP(DRAIN))
-		set_roll_host_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
+		set_rolling_maint_host_mode(a, h, MODE(DRAINING), *roll->reason ? roll->reason : "rolling maintenance");
 	if (step == STEP(RETURN))
-		set_roll_host_mode(a, h, MODE(ACTIVE), "it is maintained");
+		set_rolling_maint_host_mode(a, h, MODE(ACTIVE), "it is maintained");
 }
 
-static void enter_roll_step(struct model_apply *a, Gantry__RollStep step)
+static void enter_rolling_maintenance_step(struct model_apply *a, Gantry__RollStep step)
 {
 	Gantry__Roll *roll = a->s->roll;
 
@@ -115,7 +117,7 @@ static void enter_roll_step(struct model_apply *a, Gantry__RollStep step)
 		roll->at++;
 	roll->step = roll->at < roll->n_hosts ? step : STEP(DONE);
 	roll->step_index = a->index;
-	clear_roll_host_names(&roll->failed, &roll->n_failed);
+	clear_host_name_list(&roll->failed, &roll->n_failed);
 	if (roll->step == STEP(DONE)) {
 		model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-done", "the roll is over: %zu host%s %s",
 				 roll->n_hosts, roll->n_hosts == 1 ? "" : "s",
@@ -124,16 +126,16 @@ static void enter_roll_step(struct model_apply *a, Gantry__RollStep step)
 	}
 	/* When a step is repeated, hosts that had completed it do not repeat it. */
 	if (step == STEP(DRAIN)) {
-		clear_roll_host_names(&roll->worked, &roll->n_worked);
-		clear_roll_host_names(&roll->boots, &roll->n_boots);
+		clear_host_name_list(&roll->worked, &roll->n_worked);
+		clear_host_name_list(&roll->boots, &roll->n_boots);
 	}
-	for (size_t i = 0; i < derived_roll_batch_size(roll); i++) {
-		const Gantry__Host *h = model_roll_host(a->m, i);
+	for (size_t i = 0; i < derived_maintenance_batch_size(roll); i++) {
+		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
 
 		if (step == STEP(REBOOT) && roll->n_boots == i)
 			pb_string_append(&roll->boots, &roll->n_boots, h ? h->boot : "");
 		if (h)
-			begin_host_roll_step(a, step, h);
+			begin_host_maintenance_step(a, step, h);
 	}
 }
 
@@ -141,24 +143,25 @@ int model__roll_step(struct model_apply *a, const Gantry__CmdRollStep *c)
 {
 	Gantry__Roll *roll = a->s->roll;
 
-	if (!model_roll_is_active(a->m) || roll->paused || roll->step_index != c->step_index)
+	if (!model_rolling_maint_is_active(a->m) || roll->paused || roll->step_index != c->step_index)
 		return model__refuse(a, STATUS(RETRY),
 				     "the rolling maintenance has ended, or continued with another step");
 	if (c->next < STEP(DRAIN) || c->next > STEP(RETURN))
 		return model__refuse(a, STATUS(BAD_DATA), "a roll has no such step (%d)", c->next);
 	if (roll->step == STEP(RETURN) && c->next == STEP(DRAIN)) {
-		roll->at += (uint32_t)derived_roll_batch_size(roll);
+		roll->at += (uint32_t)derived_maintenance_batch_size(roll);
 		roll->in_hand = c->in_hand;
 	}
-	enter_roll_step(a, c->next);
+	enter_rolling_maintenance_step(a, c->next);
 	return 0;
 }
 
-static bool is_roll_batch_work_done(const struct model *m)
+static bool is_maintenance_batch_work_done(const struct model *m)
 {
-	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++)
-		if (model_roll_host(m, i) &&
-		    !pb_strings_contain(m->state->roll->worked, m->state->roll->n_worked, model_roll_host(m, i)->name))
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++)
+		if (model_rolling_maint_host(m, i) &&
+		    !pb_strings_contain(m->state->roll->worked, m->state->roll->n_worked,
+					model_rolling_maint_host(m, i)->name))
 			return false;
 	return true;
 }
@@ -167,9 +170,10 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 {
 	Gantry__Roll *roll = a->s->roll;
 
-	if (roll_batch_position(a->m, c->host) == LIMIT_HOSTS ||
+	if (host_index_in_maintenance_batch(a->m, c->host) == LIMIT_HOSTS ||
 	    !(roll->step == STEP(WORK) || (roll->step == STEP(REBOOT) && !c->ok)) ||
-	    roll->step_index != c->step_index || (roll->step == STEP(WORK) && has_host_reported_roll(roll, c->host)) ||
+	    roll->step_index != c->step_index ||
+	    (roll->step == STEP(WORK) && is_host_maintenance_work_done(roll, c->host)) ||
 	    pb_strings_contain(roll->failed, roll->n_failed, c->host))
 		return model__refuse(a, STATUS(RETRY), "host '%s': no roll waits for its maintenance steps", c->host);
 	if (!c->ok) {
@@ -182,14 +186,14 @@ int model__roll_report(struct model_apply *a, const Gantry__CmdRollReport *c)
 	}
 	model__log_event(a, INFO, "host", c->host, "host-maintained", "%s", c->text);
 	pb_string_append(&roll->worked, &roll->n_worked, c->host);
-	if (is_roll_batch_work_done(a->m))
-		enter_roll_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
+	if (is_maintenance_batch_work_done(a->m))
+		enter_rolling_maintenance_step(a, roll->reboot ? STEP(REBOOT) : STEP(HEALTH));
 	return 0;
 }
 
 /* ---- start ------------------------------------------------------------------------------------ */
 
-static int check_roll_host(struct model_apply *a, const char *name)
+static int check_rolling_maintenance_host(struct model_apply *a, const char *name)
 {
 	const Gantry__Host *h = model_host(a->m, name);
 
@@ -198,7 +202,7 @@ static int check_roll_host(struct model_apply *a, const char *name)
 	if (h->mode != MODE(ACTIVE))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "host '%s' is %s: 'clusterctl host %s %s' first, or leave it out with --hosts",
-				     name, model_host_mode_string(h), model_mode_exit_command(h), name);
+				     name, model_host_mode_string(h), model_host_mode_exit_cli_verb(h), name);
 	return 0;
 }
 
@@ -217,11 +221,11 @@ static int check_no_host_missing(struct model_apply *a)
 	return 0;
 }
 
-static int check_roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
+static int check_rolling_maintenance_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
 	int rc = 0;
 
-	if (model_roll_is_active(a->m))
+	if (model_rolling_maint_is_active(a->m))
 		return model__refuse(a, STATUS(EXISTS),
 				     "a roll is under way already: see 'clusterctl cluster roll status'");
 	if (c->at_once > LIMIT_HOSTS || c->in_hand > LIMIT_HOSTS)
@@ -230,17 +234,17 @@ static int check_roll_start(struct model_apply *a, const Gantry__CmdRollStart *c
 		for (size_t k = 0; k < i; k++)
 			if (model_str_equal(c->hosts[i], c->hosts[k]))
 				return model__refuse(a, STATUS(BAD_DATA), "host '%s' is named twice", c->hosts[i]);
-		rc = check_roll_host(a, c->hosts[i]);
+		rc = check_rolling_maintenance_host(a, c->hosts[i]);
 	}
 	for (size_t i = 0; !rc && !c->n_hosts && i < a->s->n_hosts; i++)
-		rc = check_roll_host(a, a->s->hosts[i]->name);
+		rc = check_rolling_maintenance_host(a, a->s->hosts[i]->name);
 	return rc ? rc : check_no_host_missing(a);
 }
 
 int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 {
 	char how[48] = "one after the other";
-	int rc = check_roll_start(a, c);
+	int rc = check_rolling_maintenance_start(a, c);
 	Gantry__Roll *roll;
 
 	if (rc || c->dry_run)
@@ -262,19 +266,19 @@ int model__roll_start(struct model_apply *a, const Gantry__CmdRollStart *c)
 	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-started",
 			 "%zu host%s will be maintained, %s%s%s", roll->n_hosts, roll->n_hosts == 1 ? "" : "s", how,
 			 *c->reason ? ": " : "", c->reason);
-	enter_roll_step(a, STEP(DRAIN));
+	enter_rolling_maintenance_step(a, STEP(DRAIN));
 	return 0;
 }
 
 /* ---- pause, resume, abort ----------------------------------------------------------------------- */
 
-static void return_hosts_to_service(struct model_apply *a, const char *reason)
+static void cancel_maintenance_batch_drain(struct model_apply *a, const char *reason)
 {
-	for (size_t i = 0; a->s->roll->step == STEP(DRAIN) && i < derived_roll_batch_size(a->s->roll); i++) {
-		const Gantry__Host *h = model_roll_host(a->m, i);
+	for (size_t i = 0; a->s->roll->step == STEP(DRAIN) && i < derived_maintenance_batch_size(a->s->roll); i++) {
+		const Gantry__Host *h = model_rolling_maint_host(a->m, i);
 
 		if (h && h->mode != MODE(ACTIVE))
-			set_roll_host_mode(a, h, MODE(ACTIVE), reason);
+			set_rolling_maint_host_mode(a, h, MODE(ACTIVE), reason);
 	}
 }
 
@@ -285,22 +289,22 @@ static void pause_rolling_maintenance(struct model_apply *a, const char *reason)
 
 	if (roll->paused)
 		return;
-	return_hosts_to_service(a, "the roll is paused");
+	cancel_maintenance_batch_drain(a, "the roll is paused");
 	roll->paused = true;
 	pb_set_string(&roll->why_paused, *reason ? reason : "somebody has paused it");
 	model__log_event(a, WARNING, "cluster", a->s->cluster_name, "roll-paused",
 			 "the roll is paused at %s: %s; 'clusterctl cluster roll resume' continues it",
-			 model_roll_host_names(roll, names, sizeof(names)), roll->why_paused);
+			 model_rolling_maint_host_names(roll, names, sizeof(names)), roll->why_paused);
 }
 
 /* Returns whether any host in hand is in maintenance; ret_all: whether all are. */
-static bool is_roll_batch_in_maintenance(const struct model *m, bool *ret_all)
+static bool is_any_batch_host_in_maintenance(const struct model *m, bool *ret_all)
 {
 	bool any = false;
 
 	*ret_all = true;
-	for (size_t i = 0; i < derived_roll_batch_size(m->state->roll); i++) {
-		const Gantry__Host *h = model_roll_host(m, i);
+	for (size_t i = 0; i < derived_maintenance_batch_size(m->state->roll); i++) {
+		const Gantry__Host *h = model_rolling_maint_host(m, i);
 
 		any = any || (h && h->mode == MODE(MAINTENANCE));
 		*ret_all = *ret_all && h && h->mode == MODE(MAINTENANCE);
@@ -319,15 +323,15 @@ static void resume_rolling_maintenance(struct model_apply *a)
 	roll->paused = false;
 	pb_set_string(&roll->why_paused, NULL);
 	model__log_event(a, INFO, "cluster", a->s->cluster_name, "roll-resumed", "the roll continues at %s",
-			 model_roll_host_names(roll, names, sizeof(names)));
+			 model_rolling_maint_host_names(roll, names, sizeof(names)));
 	if (roll->step == STEP(RETURN))
 		return;
 	/* The hosts may have been used meanwhile. Steps that are still running continue. */
-	is_roll_batch_in_maintenance(a->m, &all);
+	is_any_batch_host_in_maintenance(a->m, &all);
 	if (!all)
-		enter_roll_step(a, STEP(DRAIN));
+		enter_rolling_maintenance_step(a, STEP(DRAIN));
 	else if (roll->step != STEP(WORK) || roll->n_failed)
-		enter_roll_step(a, roll->step);
+		enter_rolling_maintenance_step(a, roll->step);
 }
 
 static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
@@ -336,9 +340,9 @@ static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
 	char names[ROLL_NAMES_MAX];
 	bool all, left;
 
-	return_hosts_to_service(a, "the roll was aborted");
-	left = is_roll_batch_in_maintenance(a->m, &all);
-	model_roll_host_names(roll, names, sizeof(names));
+	cancel_maintenance_batch_drain(a, "the roll was aborted");
+	left = is_any_batch_host_in_maintenance(a->m, &all);
+	model_rolling_maint_host_names(roll, names, sizeof(names));
 	roll->step = STEP(ABORTED);
 	roll->paused = false;
 	if (left)
@@ -353,7 +357,7 @@ static void abort_rolling_maintenance(struct model_apply *a, const char *reason)
 
 int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 {
-	if (!model_roll_is_active(a->m))
+	if (!model_rolling_maint_is_active(a->m))
 		return model__refuse(a, STATUS(NO_SUCH), "no roll is under way: 'clusterctl cluster roll' begins one");
 	if (c->step_index && c->step_index != a->s->roll->step_index)
 		return model__refuse(a, STATUS(RETRY),
@@ -375,15 +379,15 @@ int model__roll_control(struct model_apply *a, const Gantry__CmdRollControl *c)
 
 /* ---- steps on the host --------------------------------------------------------------------------------- */
 
-Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const char *host)
+Gantry__MaintenanceGoal *model__build_host_maintenance_goal(const struct model *m, const char *host)
 {
 	const Gantry__Roll *roll = m->state->roll;
-	size_t i = roll_batch_position(m, host);
+	size_t i = host_index_in_maintenance_batch(m, host);
 	Gantry__MaintenanceGoal *goal;
 
 	if (i == LIMIT_HOSTS || pb_strings_contain(roll->failed, roll->n_failed, host) ||
-	    (roll->step == STEP(WORK) ? has_host_reported_roll(roll, host)
-				      : !model_roll_is_rebooting(m, model_host(m, host))))
+	    (roll->step == STEP(WORK) ? is_host_maintenance_work_done(roll, host)
+				      : !model_rolling_maint_is_rebooting(m, model_host(m, host))))
 		return NULL;
 	goal = PB_NEW(Gantry__MaintenanceGoal, gantry__maintenance_goal__init);
 	goal->id = roll->step_index;
@@ -392,10 +396,10 @@ Gantry__MaintenanceGoal *model__maintenance_goal(const struct model *m, const ch
 	return goal;
 }
 
-Gantry__CmdRollReport *model__maintenance_ended(const struct model *m, const char *host,
-						const Gantry__MaintenanceReport *reported)
+Gantry__CmdRollReport *model__build_maintenance_result_cmd(const struct model *m, const char *host,
+							   const Gantry__MaintenanceReport *reported)
 {
-	Gantry__MaintenanceGoal *goal = reported ? model__maintenance_goal(m, host) : NULL;
+	Gantry__MaintenanceGoal *goal = reported ? model__build_host_maintenance_goal(m, host) : NULL;
 	bool ours = goal && goal->id == reported->id && (!*goal->reboot || !reported->ok);
 	Gantry__CmdRollReport *c;
 

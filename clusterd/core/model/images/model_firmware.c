@@ -19,8 +19,8 @@ static bool saved_image_needs_nvram(const struct model_apply *a, const char *uui
 	return false;
 }
 
-static void drop_firmware_file(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *name,
-			       const char *host)
+static void queue_nvram_file_deletion(struct model_apply *a, const Gantry__Domain *d, const char *pool,
+				      const char *name, const char *host)
 {
 	Gantry__SavedImage *store;
 	char *place, *path;
@@ -45,30 +45,30 @@ static void drop_firmware_file(struct model_apply *a, const Gantry__Domain *d, c
 	/* Distinguishes it from that of a later domain with the same uuid. */
 	store->task_id = a->index;
 	store->state = GANTRY__IMAGE_STATE__IMAGE_STATE_REMOVING;
-	model__image_insert(a, store);
+	model__saved_image_insert(a, store);
 	model__mark_host_dirty(a);
 }
 
-void model__firmware_drop_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
+void model__delete_nvram_in_pool(struct model_apply *a, const Gantry__Domain *d, const char *pool, const char *host)
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, d->spec->uuid);
 
 	if (firmware_has_nvram_store(d->spec))
-		drop_firmware_file(a, d, pool, name, host);
+		queue_nvram_file_deletion(a, d, pool, name, host);
 }
 
-void model__firmware_drop_snapshot(struct model_apply *a, const Gantry__Snapshot *s)
+void model__delete_snapshot_nvram(struct model_apply *a, const Gantry__Snapshot *s)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, s->domain_uuid);
 	const char *pool = firmware_nvram_pool_name(s->spec);
-	_cleanup_free_ char *name = firmware_store_snapshot_name(s->domain_uuid, s->tag);
+	_cleanup_free_ char *name = firmware_nvram_snapshot_name(s->domain_uuid, s->tag);
 
 	if (d && *pool)
-		drop_firmware_file(a, d, pool, name, *d->host ? d->host : d->last_host);
+		queue_nvram_file_deletion(a, d, pool, name, *d->host ? d->host : d->last_host);
 }
 
 /* Returns whether it is the store itself that is being deleted, and not the copy of a snapshot. */
-static bool is_domain_firmware_store(const Gantry__SavedImage *image, const char *uuid)
+static bool is_domain_nvram_file(const Gantry__SavedImage *image, const char *uuid)
 {
 	_cleanup_free_ char *name = str_printf("%s" FIRMWARE_STORE_END, uuid);
 
@@ -76,25 +76,25 @@ static bool is_domain_firmware_store(const Gantry__SavedImage *image, const char
 	       (!*image->pool || model_str_equal(image->name, name));
 }
 
-void model__firmware_drop(struct model_apply *a, const Gantry__Domain *d)
+void model__delete_domain_nvram(struct model_apply *a, const Gantry__Domain *d)
 {
 	if (!saved_image_needs_nvram(a, d->spec->uuid))
-		model__firmware_drop_in_pool(a, d, firmware_nvram_pool_name(d->spec), d->last_host);
+		model__delete_nvram_in_pool(a, d, firmware_nvram_pool_name(d->spec), d->last_host);
 }
 
-bool model__firmware_is_dropped(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
+bool model__is_nvram_being_deleted(const struct model_apply *a, const Gantry__Domain *d, const char *pool)
 {
 	for (size_t i = 0; i < a->s->n_images; i++)
-		if (is_domain_firmware_store(a->s->images[i], d->spec->uuid) &&
+		if (is_domain_nvram_file(a->s->images[i], d->spec->uuid) &&
 		    model_str_equal(a->s->images[i]->pool, pool))
 			return true;
 	return false;
 }
 
-void model__firmware_keep(struct model_apply *a, const char *uuid)
+void model__cancel_nvram_deletion(struct model_apply *a, const char *uuid)
 {
 	for (size_t i = a->s->n_images; i-- > 0;)
-		if (is_domain_firmware_store(a->s->images[i], uuid))
+		if (is_domain_nvram_file(a->s->images[i], uuid))
 			PB_REMOVE(a->s, images, i);
 }
 

@@ -9,10 +9,10 @@
 
 /* ---- restore ------------------------------------------------------------------------- */
 
-static int restore_check_saved_image(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
-				     bool force)
+static int check_saved_image_restorable(struct model_apply *a, const Gantry__SavedImage *image, const Gantry__Domain *d,
+					bool force)
 {
-	if (d && model__refuse_snapshot_image(a, image, "revert"))
+	if (d && model__refuse_if_image_of_snapshot(a, image, "revert"))
 		return a->result->status;
 	if (image->state == IMAGE(WRITING) || image->state == IMAGE(REMOVING))
 		return model__refuse(a, STATUS(RETRY), "image '%s' is being %s", image->place,
@@ -33,23 +33,24 @@ static int restore_check_saved_image(struct model_apply *a, const Gantry__SavedI
 	return 0;
 }
 
-static int restore_check_domain(struct model_apply *a, const Gantry__Domain *d)
+static int check_domain_restorable(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (*d->host || model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(EXISTS),
 				     "domain '%s' is %s%s%s: end it before it is restored ('clusterctl destroy %s')",
 				     d->spec->name, model__domain_state_string(d->state), *d->host ? " on " : "",
 				     d->host, d->spec->name);
-	return model__refuse_template(a, d) || model__refuse_partial_revert(a, d) ? (int)a->result->status
-										  : model__volumes_check(a, d->spec);
+	return model__refuse_if_template(a, d) || model__refuse_if_half_reverted(a, d)
+		       ? (int)a->result->status
+		       : model__check_domain_volumes_usable(a, d->spec);
 }
 
-static int restore_check_placement(struct model_apply *a, const Gantry__SavedImage *image,
-				   const Gantry__DomainSpec *spec, const char *host)
+static int check_host_for_image_restore(struct model_apply *a, const Gantry__SavedImage *image,
+					const Gantry__DomainSpec *spec, const char *host)
 {
 	struct buf reason = {0};
 	int rc = 0;
@@ -57,7 +58,7 @@ static int restore_check_placement(struct model_apply *a, const Gantry__SavedIma
 	if (*host && !model_host(a->m, host))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, host);
-	if (!placement_possible(a->m, spec, &(struct placement_request){.host = host, .image = image}, &reason))
+	if (!placement_any_host_fits(a->m, spec, &(struct placement_request){.host = host, .image = image}, &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT),
 				   "domain '%s' can be restored nowhere now ('clusterctl start --discard %s' boots it "
 				   "instead): %s",
@@ -95,15 +96,15 @@ static void begin_saved_image_restore(struct model_apply *a, Gantry__Domain *d, 
 			 (unsigned long long)task->id, d->spec->name, image->place);
 }
 
-int model__start_saved(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
+int model__start_from_saved_image(struct model_apply *a, Gantry__Domain *d, Gantry__SavedImage *image, const char *host)
 {
-	int rc = restore_check_placement(a, image, d->spec, host);
+	int rc = check_host_for_image_restore(a, image, d->spec, host);
 	Gantry__Task *task = model_domain_task(a->m, d);
 
 	if (rc == 0) {
 		/* The domain was only waiting for its host. */
 		if (task)
-			model__cancel_domain_start(a, d, task, NULL);
+			model__cancel_domain_autostart(a, d, task, NULL);
 		image->keep = false;
 		begin_saved_image_restore(a, d, image, host);
 	}
@@ -117,24 +118,24 @@ void model__resume_saved_domain(struct model_apply *a, Gantry__Domain *d, Gantry
 
 	image->keep = false;
 	/* The previous host; another one only if that cannot read the image any more. */
-	begin_saved_image_restore(a, d, image,
-				  placement_image_obstacle(a->m, image, d->spec, h, text, sizeof(text)) ? "" : h->name);
+	begin_saved_image_restore(
+		a, d, image, placement_saved_image_blocker(a->m, image, d->spec, h, text, sizeof(text)) ? "" : h->name);
 }
 
 /* Finds the image's domain, or creates it from the specification in the image's header. */
-static int find_or_create_image_domain(struct model_apply *a, const Gantry__CmdDomainRestore *c,
-				       const Gantry__SavedImage *image, Gantry__Domain **d)
+static int ensure_domain_of_saved_image(struct model_apply *a, const Gantry__CmdDomainRestore *c,
+					const Gantry__SavedImage *image, Gantry__Domain **d)
 {
 	Gantry__CmdDomainCreate create = GANTRY__CMD_DOMAIN_CREATE__INIT;
 	const Gantry__DomainSpec *spec = *d ? (*d)->spec : c->spec;
 	const char *host = *c->host || !*d ? c->host : (*d)->next_host;
-	int rc = *d ? restore_check_domain(a, *d) : 0;
+	int rc = *d ? check_domain_restorable(a, *d) : 0;
 
 	if (!spec || !model_str_equal(spec->uuid, image->domain_uuid))
 		return model__refuse(a, STATUS(BAD_DATA), "image '%s': nothing says what its domain is like",
 				     image->place);
 	if (!rc)
-		rc = restore_check_placement(a, image, spec, host);
+		rc = check_host_for_image_restore(a, image, spec, host);
 	if (rc || *d)
 		return rc;
 	create.spec = c->spec;
@@ -144,7 +145,7 @@ static int find_or_create_image_domain(struct model_apply *a, const Gantry__CmdD
 	*d = model_domain_by_uuid(a->m, spec->uuid);
 	/* The leases of its volumes have its previous generation. */
 	(*d)->generation = image->generation;
-	model__raise_domain_generation(a, *d);
+	model__raise_generation_to_floor(a, *d);
 	return 0;
 }
 
@@ -186,16 +187,16 @@ int model__domain_restore(struct model_apply *a, const Gantry__CmdDomainRestore 
 			 : model__refuse(a, STATUS(NO_SUCH),
 					 "no image and no saved domain '%s'; see 'clusterctl image list'", c->image);
 	d = model_domain_by_uuid(a->m, image->domain_uuid);
-	rc = restore_check_saved_image(a, image, d, c->force);
+	rc = check_saved_image_restorable(a, image, d, c->force);
 	if (!rc)
-		rc = find_or_create_image_domain(a, c, image, &d);
+		rc = ensure_domain_of_saved_image(a, c, image, &d);
 	if (rc) {
 		if (found)
 			gantry__saved_image__free_unpacked(found, NULL);
 		return rc;
 	}
 	if (found)
-		model__image_insert(a, found);
+		model__saved_image_insert(a, found);
 	image->keep = c->keep;
 	begin_saved_image_restore(a, d, image, *c->host ? c->host : d->next_host);
 	if (c->paused)
@@ -216,23 +217,23 @@ static void mark_saved_images_used(struct model_apply *a, const Gantry__Domain *
 	}
 }
 
-void model__images_discard(struct model_apply *a, const Gantry__Domain *d)
+void model__discard_domain_saved_state(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__SavedImage *image = model_saved_image_of_domain(a->m, d);
 
 	if (image) {
-		model__image_drop(a, image);
+		model__queue_saved_image_deletion(a, image);
 		model__log_event(a, WARNING, "domain", d->spec->name, "image-discarded",
 				 "the memory of %s that was saved in %s is thrown away", d->spec->name, image->place);
 	}
 	mark_saved_images_used(a, d);
 }
 
-int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
+int model__saved_image_consume(struct model_apply *a, const Gantry__CmdSavedImageConsume *c)
 {
 	Gantry__Task *task = model_task(a->m, c->task_id);
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
-	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model_image_to_restore(a->m, d) : NULL;
+	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model_saved_image_to_restore(a->m, d) : NULL;
 
 	if (!image || !model_str_equal(d->host, c->host) || d->generation != c->generation || d->state != DOM(STARTING))
 		return model__refuse(a, STATUS(RETRY), "task %llu does not restore a domain on %s (any more)",
@@ -242,21 +243,21 @@ int model__image_use(struct model_apply *a, const Gantry__CmdImageUse *c)
 	return 0;
 }
 
-void model__image_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_restore_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	if (!*task->volume)
 		return;
 	/* For users who watch the progress. */
 	pb_set_string(&task->source, d->host);
-	if (!model_image_to_restore(a->m, d))
+	if (!model_saved_image_to_restore(a->m, d))
 		model__log_event(a, WARNING, "domain", d->spec->name, "restore-lost",
 				 "%s had begun to continue from %s when its host was lost: it boots", d->spec->name,
 				 task->volume);
 }
 
-void model__image_started(struct model_apply *a, Gantry__Domain *d)
+void model__consume_saved_image_on_start(struct model_apply *a, Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model__task_restore_image(a->m, model_domain_task(a->m, d));
+	Gantry__SavedImage *image = model__saved_image_of_restore_task(a->m, model_domain_task(a->m, d));
 
 	pb_set_string(&d->next_host, NULL);
 	/* Also if the domain did not start from an image. */
@@ -267,5 +268,5 @@ void model__image_started(struct model_apply *a, Gantry__Domain *d)
 		model__log_event(a, INFO, "domain", d->spec->name, "domain-restored", "%s continues on %s from %s",
 				 d->spec->name, d->host, image->place);
 	if (!image->keep)
-		model__image_drop(a, image);
+		model__queue_saved_image_deletion(a, image);
 }

@@ -1,10 +1,11 @@
 /* Saved images: the memory of a domain in a file. Memory must never be restored after the domain's disks have changed.
  *
- *   WRITING --IMAGE_REPORT ok--> READY --IMAGE_USE--> USED      (domains without writable disks: images stay READY)
- *      |  task ended without         |                  |
- *      +--------> REMOVING <---------+------------------+       IMAGE_GONE removes it
+ *   WRITING --IMAGE_REPORT ok--> READY --SAVED_IMAGE_CONSUME--> USED      (domains without writable disks: images stay
+ * READY) |  task ended without         |                  |
+ *      +--------> REMOVING <---------+------------------+       SAVED_IMAGE_DELETED removes it
  *
- * IMAGE_USE is committed before the guest continues from the image, so no failure can lead to a second restore. */
+ * SAVED_IMAGE_CONSUME is committed before the guest continues from the image, so no failure can lead to a second
+ * restore. */
 #include <stdlib.h>
 
 #include "lib/cluster/derived.h"
@@ -18,13 +19,13 @@
 
 /* ---- save ------------------------------------------------------------------------ */
 
-static int save_check_domain(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d)
+static int check_domain_can_be_saved(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_blocking_task(a->m, d);
 	const Gantry__Disk *disk = derived_first_writable_disk(d->spec);
 
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (!*d->host)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' is %s: there is no memory to save",
 				     d->spec->name, model__domain_state_string(d->state));
@@ -35,7 +36,7 @@ static int save_check_domain(struct model_apply *a, const Gantry__CmdDomainSave 
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its host %s cannot save it now: see 'clusterctl host show %s'",
 				     d->spec->name, d->host, d->host);
-	if (model__devices_check_save(a, d) || model__volumes_check_idle(a, d->spec) ||
+	if (model__refuse_passthrough_save(a, d) || model__check_no_disk_resizing(a, d->spec) ||
 	    model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec)))
 		return (int)a->result->status;
 	if (c->stays && disk)
@@ -56,8 +57,8 @@ static const char *pool_of_first_volume(const Gantry__DomainSpec *spec)
 }
 
 /* Chooses where the image is stored. */
-static int save_choose_location(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d,
-				Gantry__SavedImage *image)
+static int choose_saved_image_location(struct model_apply *a, const Gantry__CmdDomainSave *c, const Gantry__Domain *d,
+				       Gantry__SavedImage *image)
 {
 	const char *pool = *c->pool ? c->pool : pool_of_first_volume(d->spec),
 		   *name = *c->name ? c->name : d->spec->name;
@@ -66,7 +67,7 @@ static int save_choose_location(struct model_apply *a, const Gantry__CmdDomainSa
 
 	if (d->spec->n_shares)
 		return model__refuse(a, STATUS(CONSTRAINT),
-				     "domain '%s': its memory cannot be saved: " SHARES_KEEP_IT
+				     "domain '%s': its memory cannot be saved: " SHARES_MIGRATION_BLOCKER
 				     "; shut it down, or take a snapshot without its memory",
 				     d->spec->name);
 	if (len && (*c->path != '/' || c->path[len - 1] == '/' || len > PATH_CHARS_MAX))
@@ -101,7 +102,8 @@ static int save_choose_location(struct model_apply *a, const Gantry__CmdDomainSa
 	return 0;
 }
 
-void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task, Gantry__SavedImage *image)
+void model__begin_saved_image_write(struct model_apply *a, const Gantry__Domain *d, Gantry__Task *task,
+				    Gantry__SavedImage *image)
 {
 	pb_set_string(&task->source, d->host);
 	pb_set_string(&task->volume, image->place);
@@ -117,11 +119,11 @@ void model__image_begin(struct model_apply *a, const Gantry__Domain *d, Gantry__
 	image->nic_queues = d->spec->nic_queues;
 	image->device_ports = d->spec->device_ports;
 	pb_set_bytes(&image->tpm_key, d->spec->tpm_key.data, d->spec->tpm_key.len);
-	model__image_insert(a, image);
+	model__saved_image_insert(a, image);
 }
 
-int model__image_of_snapshot(struct model_apply *a, const Gantry__Domain *d, const char *snapshot,
-			     Gantry__SavedImage **ret)
+int model__new_snapshot_memory_image(struct model_apply *a, const Gantry__Domain *d, const char *snapshot,
+				     Gantry__SavedImage **ret)
 {
 	Gantry__CmdDomainSave where = GANTRY__CMD_DOMAIN_SAVE__INIT;
 	Gantry__SavedImage *image = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
@@ -130,7 +132,7 @@ int model__image_of_snapshot(struct model_apply *a, const Gantry__Domain *d, con
 	int rc;
 
 	where.name = name;
-	rc = save_choose_location(a, &where, d, image);
+	rc = choose_saved_image_location(a, &where, d, image);
 	free(name);
 	if (rc) {
 		gantry__saved_image__free_unpacked(image, NULL);
@@ -151,11 +153,11 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", c->domain);
-	rc = save_check_domain(a, c, d);
+	rc = check_domain_can_be_saved(a, c, d);
 	if (rc)
 		return rc;
 	image = PB_NEW(Gantry__SavedImage, gantry__saved_image__init);
-	rc = save_choose_location(a, c, d, image);
+	rc = choose_saved_image_location(a, c, d, image);
 	if (rc) {
 		gantry__saved_image__free_unpacked(image, NULL);
 		return rc;
@@ -166,7 +168,7 @@ int model__domain_save(struct model_apply *a, const Gantry__CmdDomainSave *c)
 	image->disks_safe = !derived_first_writable_disk(d->spec);
 	model__task_preempt(a, d);
 	task = model__task_new(a, KIND(SAVE), d);
-	model__image_begin(a, d, task, image);
+	model__begin_saved_image_write(a, d, task, image);
 	a->result->task_id = task->id;
 	pb_set_string(&a->result->uuid, d->spec->uuid);
 	model__log_event(a, INFO, "domain", d->spec->name, "save-started", "task %llu saves %s in %s",
@@ -195,14 +197,14 @@ static void on_domain_saved(struct model_apply *a, Gantry__Domain *d, Gantry__Ta
 	d->ended_by_host = image->host_stops;
 	pb_set_string(&d->evicted, NULL);
 	pb_set_string(&d->stop_how, "destroy");
-	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_SAVED));
+	model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_SAVED));
 }
 
 int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
 {
 	Gantry__Task *task = model_task(a->m, c->task_id);
 	Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
-	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model__image_to_write(a->m, d) : NULL;
+	Gantry__SavedImage *image = d && d->task_id == c->task_id ? model__saved_image_being_written(a->m, d) : NULL;
 
 	if (!image || !model_str_equal(d->host, c->host) || d->generation != image->generation ||
 	    (d->state != DOM(RUNNING) && d->state != DOM(PAUSED)))
@@ -220,13 +222,13 @@ int model__image_report(struct model_apply *a, const Gantry__CmdImageReport *c)
 	return 0;
 }
 
-void model__image_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_save_task_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	Gantry__SavedImage *image = model_saved_image_by_name(a->m, task->volume);
 
 	(void)d;
 	if (image && image->task_id == task->id && image->state == IMAGE(WRITING))
-		model__image_drop(a, image);
+		model__queue_saved_image_deletion(a, image);
 }
 
 int model__save_cancel(struct model_apply *a, Gantry__Task *task)
@@ -245,7 +247,7 @@ int model__save_cancel(struct model_apply *a, Gantry__Task *task)
 
 /* ---- deleting ---------------------------------------------------------------------------- */
 
-int model__image_remove(struct model_apply *a, const Gantry__CmdImageRemove *c)
+int model__saved_image_delete(struct model_apply *a, const Gantry__CmdSavedImageDelete *c)
 {
 	Gantry__SavedImage *image = model_saved_image_by_name(a->m, c->place);
 	const Gantry__Domain *d = image ? model_domain_by_uuid(a->m, image->domain_uuid) : NULL;
@@ -254,29 +256,29 @@ int model__image_remove(struct model_apply *a, const Gantry__CmdImageRemove *c)
 	if (!image)
 		return model__refuse(a, STATUS(NO_SUCH), "no image '%s'; see 'clusterctl image list'", c->place);
 	if (task && model_str_equal(task->volume, image->place))
-		return model__refuse_busy(a, d, task);
-	if (d && model__refuse_snapshot_image(a, image, "delete"))
+		return model__refuse_domain_busy(a, d, task);
+	if (d && model__refuse_if_image_of_snapshot(a, image, "delete"))
 		return a->result->status;
 	model__log_event(a, INFO, "image", image->place, "image-removed", "the image %s of %s is deleted", image->place,
 			 image->domain_name);
-	model__image_discard(a, image->place);
+	model__delete_saved_image_by_name(a, image->place);
 	return 0;
 }
 
-int model__image_gone(struct model_apply *a, const Gantry__CmdImageGone *c)
+int model__saved_image_deleted(struct model_apply *a, const Gantry__CmdSavedImageDeleted *c)
 {
 	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, c->place);
 
 	if (!image || image->task_id != c->task_id || image->state != IMAGE(REMOVING))
 		return model__refuse(a, STATUS(RETRY), "image '%s' is not being deleted", c->place);
-	model__image_unregister(a, image);
+	model__saved_image_unregister(a, image);
 	return 0;
 }
 
 /* ---- commands that an agent's report requires ---------------------------------------------------- */
 
-static Gantry__Command *command_for_saved_image(const struct model *m, const char *host,
-						const Gantry__ImageReport *reported)
+static Gantry__Command *build_saved_image_report_cmd(const struct model *m, const char *host,
+						     const Gantry__ImageReport *reported)
 {
 	const Gantry__Task *task = model_task(m, reported->task_id);
 	const Gantry__Domain *d =
@@ -286,14 +288,14 @@ static Gantry__Command *command_for_saved_image(const struct model *m, const cha
 
 	if (image && image->task_id == reported->task_id && image->state == IMAGE(REMOVING)) {
 		c = PB_NEW(Gantry__Command, gantry__command__init);
-		c->body_case = GANTRY__COMMAND__BODY_IMAGE_GONE;
-		c->image_gone = PB_NEW(Gantry__CmdImageGone, gantry__cmd_image_gone__init);
-		c->image_gone->task_id = reported->task_id;
-		pb_set_string(&c->image_gone->place, reported->place);
+		c->body_case = GANTRY__COMMAND__BODY_SAVED_IMAGE_DELETED;
+		c->saved_image_deleted = PB_NEW(Gantry__CmdSavedImageDeleted, gantry__cmd_saved_image_deleted__init);
+		c->saved_image_deleted->task_id = reported->task_id;
+		pb_set_string(&c->saved_image_deleted->place, reported->place);
 	}
 	if (reported->gone || !d || !model_str_equal(d->host, host))
 		return c;
-	if ((reported->saved || reported->failed) && model__image_to_write(m, d)) {
+	if ((reported->saved || reported->failed) && model__saved_image_being_written(m, d)) {
 		c = PB_NEW(Gantry__Command, gantry__command__init);
 		c->body_case = GANTRY__COMMAND__BODY_IMAGE_REPORT;
 		c->image_report = PB_NEW(Gantry__CmdImageReport, gantry__cmd_image_report__init);
@@ -305,23 +307,23 @@ static Gantry__Command *command_for_saved_image(const struct model *m, const cha
 			      reported->saved || *reported->reason ? reported->reason : "no reason was given");
 		return c;
 	}
-	image = reported->loaded ? model_image_to_restore(m, d) : NULL;
+	image = reported->loaded ? model_saved_image_to_restore(m, d) : NULL;
 	if (image && image->used_generation != d->generation) {
 		c = PB_NEW(Gantry__Command, gantry__command__init);
-		c->body_case = GANTRY__COMMAND__BODY_IMAGE_USE;
-		c->image_use = PB_NEW(Gantry__CmdImageUse, gantry__cmd_image_use__init);
-		c->image_use->task_id = task->id;
-		c->image_use->generation = d->generation;
-		pb_set_string(&c->image_use->host, host);
+		c->body_case = GANTRY__COMMAND__BODY_SAVED_IMAGE_CONSUME;
+		c->saved_image_consume = PB_NEW(Gantry__CmdSavedImageConsume, gantry__cmd_saved_image_consume__init);
+		c->saved_image_consume->task_id = task->id;
+		c->saved_image_consume->generation = d->generation;
+		pb_set_string(&c->saved_image_consume->host, host);
 	}
 	return c;
 }
 
-void model__commands_for_images(const struct model *m, const char *host, const Gantry__AgentReport *report,
-				Gantry__Command ***commands, size_t *n)
+void model__add_saved_image_report_cmds(const struct model *m, const char *host, const Gantry__AgentReport *report,
+					Gantry__Command ***commands, size_t *n)
 {
 	for (size_t i = 0; i < report->n_images; i++) {
-		Gantry__Command *c = command_for_saved_image(m, host, report->images[i]);
+		Gantry__Command *c = build_saved_image_report_cmd(m, host, report->images[i]);
 
 		if (!c)
 			continue;

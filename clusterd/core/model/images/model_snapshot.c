@@ -28,7 +28,7 @@
 
 #define SNAP(x) GANTRY__SNAPSHOT_STATE__SNAPSHOT_STATE_##x
 
-static Gantry__Snapshot *snapshot_named(const struct model *m, const Gantry__Domain *d, const char *name)
+static Gantry__Snapshot *find_snapshot_by_name(const struct model *m, const Gantry__Domain *d, const char *name)
 {
 	for (size_t i = 0; i < m->state->n_snapshots; i++)
 		if (model_str_equal(m->state->snapshots[i]->domain_uuid, d->spec->uuid) &&
@@ -41,14 +41,14 @@ static void snapshot_unregister(struct model_apply *a, const Gantry__Snapshot *s
 {
 	size_t i = 0;
 
-	model__image_discard(a, s->image);
-	model__firmware_drop_snapshot(a, s);
+	model__delete_saved_image_by_name(a, s->image);
+	model__delete_snapshot_nvram(a, s);
 	while (a->s->snapshots[i] != s)
 		i++;
 	PB_REMOVE(a->s, snapshots, i);
 }
 
-size_t model__snapshots_unregister(struct model_apply *a, const Gantry__Domain *d)
+size_t model__unregister_domain_snapshots(struct model_apply *a, const Gantry__Domain *d)
 {
 	size_t n = 0;
 
@@ -67,7 +67,7 @@ Gantry__SnapshotWork model__pending_snapshot_op(const struct model *m, const Gan
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	Gantry__SnapshotWork work = task && !task->disks_done ? model_task_traits(task)->disk_work : WORK(NONE);
-	const Gantry__Snapshot *s = work ? snapshot_named(m, d, task->snapshot) : NULL;
+	const Gantry__Snapshot *s = work ? find_snapshot_by_name(m, d, task->snapshot) : NULL;
 
 	/* If memory is included, the save also takes the snapshots of the disks. The disks of a running domain are
 	 * reverted only after it has ended. */
@@ -150,7 +150,7 @@ static int check_snapshot_disks_match(struct model_apply *a, const Gantry__Domai
 
 /* ---- common checks and start -------------------------------------------------------------- */
 
-int model__find_idle_domain(struct model_apply *a, const char *key, Gantry__Domain **ret)
+int model__lookup_domain_unless_busy(struct model_apply *a, const char *key, Gantry__Domain **ret)
 {
 	Gantry__Domain *d = model_domain(a->m, key);
 	const Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
@@ -158,22 +158,22 @@ int model__find_idle_domain(struct model_apply *a, const char *key, Gantry__Doma
 	if (!d)
 		return model__refuse(a, STATUS(NO_SUCH), "no domain '%s'; see 'clusterctl list'", key);
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (!*d->host && model_domain_needs_placement(d))
 		return model__refuse(a, STATUS(RETRY), "domain '%s' is %s: try again when it runs, or is stopped",
 				     d->spec->name, model__domain_state_string(d->state));
 	*ret = d;
-	return model__refuse_template(a, d);
+	return model__refuse_if_template(a, d);
 }
 
-static int find_snapshot(struct model_apply *a, const char *domain, const char *name, Gantry__Domain **ret_domain,
-			 Gantry__Snapshot **ret)
+static int lookup_snapshot_unless_busy(struct model_apply *a, const char *domain, const char *name,
+				       Gantry__Domain **ret_domain, Gantry__Snapshot **ret)
 {
-	int rc = model__find_idle_domain(a, domain, ret_domain);
+	int rc = model__lookup_domain_unless_busy(a, domain, ret_domain);
 
 	if (rc)
 		return rc;
-	*ret = snapshot_named(a->m, *ret_domain, name);
+	*ret = find_snapshot_by_name(a->m, *ret_domain, name);
 	return *ret ? 0
 		    : model__refuse(a, STATUS(NO_SUCH),
 				    "domain '%s' has no snapshot '%s'; see 'clusterctl snapshot list %s'",
@@ -181,7 +181,7 @@ static int find_snapshot(struct model_apply *a, const char *domain, const char *
 }
 
 /* Checks that the domain's host can work on it now. */
-static int check_owner_can_run_disk_task(struct model_apply *a, const Gantry__Domain *d)
+static int check_host_can_run_disk_task(struct model_apply *a, const Gantry__Domain *d)
 {
 	const Gantry__Host *h = model_host(a->m, d->host);
 
@@ -192,7 +192,7 @@ static int check_owner_can_run_disk_task(struct model_apply *a, const Gantry__Do
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s': its host %s cannot work on it now: see 'clusterctl host show %s'",
 				     d->spec->name, d->host, d->host);
-	return model__volumes_check_idle(a, d->spec);
+	return model__check_no_disk_resizing(a, d->spec);
 }
 
 /* Checks that some host can take the domain; host: only this one, if not empty. image: the memory to start from, or
@@ -206,9 +206,9 @@ static int check_disk_task_placement(struct model_apply *a, const Gantry__Domain
 	if (*host && !model_host(a->m, host))
 		return model__refuse(a, STATUS(NO_SUCH), "domain '%s': no host '%s'; see 'clusterctl host list'",
 				     spec->name, host);
-	if (!placement_possible(a->m, spec,
-				&(struct placement_request){.host = host, .image = image, .disks_only = stays_stopped},
-				&reason))
+	if (!placement_any_host_fits(
+		    a->m, spec, &(struct placement_request){.host = host, .image = image, .disks_only = stays_stopped},
+		    &reason))
 		rc = model__refuse(a, STATUS(CONSTRAINT), "domain '%s': no host can do it now: %s", spec->name,
 				   buf_str(&reason));
 	buf_free(&reason);
@@ -217,7 +217,7 @@ static int check_disk_task_placement(struct model_apply *a, const Gantry__Domain
 
 int model__disk_task_check(struct model_apply *a, const Gantry__Domain *d)
 {
-	int rc = *d->host ? check_owner_can_run_disk_task(a, d) : model__volumes_check(a, d->spec);
+	int rc = *d->host ? check_host_can_run_disk_task(a, d) : model__check_domain_volumes_usable(a, d->spec);
 
 	if (!rc)
 		rc = model__volume_check_restored(a, model__find_restoring_disk(a->m, d->spec));
@@ -244,7 +244,7 @@ Gantry__Task *model__disk_task_begin(struct model_apply *a, Gantry__Domain *d, G
 static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreate *c, const Gantry__Domain *d,
 				 const Gantry__Snapshot *old)
 {
-	int rc = model__refuse_partial_revert(a, d);
+	int rc = model__refuse_if_half_reverted(a, d);
 
 	if (!rc && !model__name_ok(c->name))
 		rc = model__refuse(a, STATUS(BAD_DATA),
@@ -264,7 +264,7 @@ static int check_snapshot_create(struct model_apply *a, const Gantry__CmdSnapsho
 				   "domain '%s' is %s and has no memory to be kept: without --memory its disks are",
 				   d->spec->name, model__domain_state_string(d->state));
 	if (!rc && c->memory)
-		rc = model__devices_check_save(a, d);
+		rc = model__refuse_passthrough_save(a, d);
 	if (!rc)
 		rc = check_disks_support_snapshots(a, d->spec, c->memory);
 	return rc ? rc : model__disk_task_check(a, d);
@@ -278,7 +278,7 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 
 	if (old) {
 		gantry__domain_spec__free_unpacked(s->spec, NULL);
-		model__image_discard(a, s->image);
+		model__delete_saved_image_by_name(a, s->image);
 	} else {
 		char *tag = str_printf("gantry-%llu-%s", (unsigned long long)a->s->next_task_id, name);
 
@@ -293,7 +293,7 @@ static Gantry__Snapshot *snapshot_new(struct model_apply *a, const Gantry__Domai
 	s->state = SNAP(CREATING);
 	s->created_ms = a->cmd->time_ms;
 	s->spec = pb_clone(d->spec);
-	device_clear_assigned(s->spec);
+	device_clear_domain_assignments(s->spec);
 	return s;
 }
 
@@ -303,14 +303,14 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	Gantry__Snapshot *old, *s;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = model__find_idle_domain(a, c->domain, &d);
+	int rc = model__lookup_domain_unless_busy(a, c->domain, &d);
 
 	if (rc)
 		return rc;
-	old = snapshot_named(a->m, d, c->name);
+	old = find_snapshot_by_name(a->m, d, c->name);
 	rc = check_snapshot_create(a, c, d, old);
 	if (!rc && c->memory)
-		rc = model__image_of_snapshot(a, d, c->name, &image);
+		rc = model__new_snapshot_memory_image(a, d, c->name, &image);
 	if (rc)
 		return rc;
 	s = snapshot_new(a, d, c->name, old);
@@ -320,7 +320,7 @@ int model__snapshot_create(struct model_apply *a, const Gantry__CmdSnapshotCreat
 	if (image) {
 		pb_set_string(&image->tag, s->tag);
 		pb_set_string(&s->image, image->place);
-		model__image_begin(a, d, task, image);
+		model__begin_saved_image_write(a, d, task, image);
 	}
 	return 0;
 }
@@ -339,10 +339,10 @@ int model__snapshot_delete(struct model_apply *a, const Gantry__CmdSnapshotDelet
 	Gantry__Snapshot *s = NULL;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = find_snapshot(a, c->domain, c->name, &d, &s);
+	int rc = lookup_snapshot_unless_busy(a, c->domain, c->name, &d, &s);
 
 	if (!rc && model_str_equal(d->half_reverted, s->name))
-		rc = model__refuse_partial_revert(a, d);
+		rc = model__refuse_if_half_reverted(a, d);
 	if (!rc)
 		rc = model__disk_task_check(a, d);
 	if (rc)
@@ -358,7 +358,7 @@ int model__snapshot_delete(struct model_apply *a, const Gantry__CmdSnapshotDelet
 
 /* Returns the specification after the revert. The present name and preferences are kept; the hardware must match the
  * memory. */
-static Gantry__DomainSpec *spec_after_revert(const Gantry__Domain *d, const Gantry__Snapshot *s)
+static Gantry__DomainSpec *spec_after_snapshot_revert(const Gantry__Domain *d, const Gantry__Snapshot *s)
 {
 	Gantry__DomainSpec *spec = pb_clone(model_str_empty(s->image) ? d->spec : s->spec);
 
@@ -375,7 +375,7 @@ static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d,
 				 const char *host, bool stays_stopped)
 {
 	const Gantry__SavedImage *image = model_saved_image_by_name(a->m, s->image);
-	Gantry__DomainSpec *spec = spec_after_revert(d, s);
+	Gantry__DomainSpec *spec = spec_after_snapshot_revert(d, s);
 	int rc = 0;
 
 	if (s->state != SNAP(READY))
@@ -388,7 +388,7 @@ static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d,
 	if (!rc)
 		rc = check_snapshot_disks_match(a, d->spec, s);
 	if (!rc)
-		rc = model__spec_check(a, spec, d);
+		rc = model__validate_domain_spec(a, spec, d);
 	/* The capacity of a running domain is available when it has ended. */
 	if (!rc)
 		rc = check_disk_task_placement(a, spec, image, host, stays_stopped || *d->host);
@@ -400,13 +400,13 @@ static int check_snapshot_revert(struct model_apply *a, const Gantry__Domain *d,
 static void begin_snapshot_revert(struct model_apply *a, Gantry__Domain *d, Gantry__Task *task,
 				  const Gantry__Snapshot *s)
 {
-	Gantry__DomainSpec *spec = spec_after_revert(d, s);
+	Gantry__DomainSpec *spec = spec_after_snapshot_revert(d, s);
 
-	model__images_discard(a, d);
+	model__discard_domain_saved_state(a, d);
 	model__mark_backups_outdated(d);
 	gantry__domain_spec__free_unpacked(d->spec, NULL);
 	d->spec = spec;
-	model__allocation_invalidate(a->m);
+	model__invalidate_host_allocs(a->m);
 	model__firewall_mark_dirty(a);
 	task->on_disks = true;
 	if (!model_str_empty(s->image))
@@ -419,7 +419,7 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	Gantry__Snapshot *s = NULL;
 	Gantry__Domain *d = NULL;
 	Gantry__Task *task;
-	int rc = find_snapshot(a, c->domain, c->name, &d, &s);
+	int rc = lookup_snapshot_unless_busy(a, c->domain, c->name, &d, &s);
 
 	if (!rc)
 		rc = check_snapshot_revert(a, d, s, c->host, !*d->host && model_str_empty(s->image));
@@ -451,13 +451,13 @@ int model__snapshot_revert(struct model_apply *a, const Gantry__CmdSnapshotRever
 	pb_set_string(&d->evicted, NULL);
 	pb_set_string(&d->stop_how, "destroy");
 	if (d->state != DOM(STOPPING))
-		model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_REVERTED));
+		model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, WHY(a, BEING_REVERTED));
 	return 0;
 }
 
-void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_domain_stopped_for_revert(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	const Gantry__Snapshot *s = snapshot_named(a->m, d, task->snapshot);
+	const Gantry__Snapshot *s = find_snapshot_by_name(a->m, d, task->snapshot);
 	const struct why *why;
 
 	/* Another domain may have taken a volume or an address meanwhile. The report that the domain has ended is valid
@@ -477,11 +477,11 @@ void model__snapshot_stopped(struct model_apply *a, Gantry__Task *task, Gantry__
 
 /* ---- progress ---------------------------------------------------------------------------------- */
 
-void model__snapshot_placed(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
+void model__on_snapshot_revert_host_chosen(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	if (!task->disks_done)
 		pb_set_string(&d->half_reverted, task->snapshot);
-	model__image_placed(a, task, d);
+	model__on_restore_host_chosen(a, task, d);
 }
 
 static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, const Gantry__Task *task)
@@ -493,19 +493,19 @@ static void on_snapshot_disks_done(struct model_apply *a, Gantry__Domain *d, con
 		model__log_event(a, INFO, "domain", name, "snapshot-reverted",
 				 "the disks of %s are as they were in snapshot %s", name, task->snapshot);
 	} else if (task->kind == KIND(SNAPSHOT_CREATE)) {
-		on_snapshot_created(a, d, snapshot_named(a->m, d, task->snapshot));
+		on_snapshot_created(a, d, find_snapshot_by_name(a->m, d, task->snapshot));
 	} else {
 		model__log_event(a, INFO, "domain", name, "snapshot-deleted", "snapshot %s of %s is deleted",
 				 task->snapshot, name);
-		snapshot_unregister(a, snapshot_named(a->m, d, task->snapshot));
+		snapshot_unregister(a, find_snapshot_by_name(a->m, d, task->snapshot));
 	}
 }
 
-void model__disk_task_release(struct model_apply *a, Gantry__Domain *d)
+void model__stop_domain_after_disk_task(struct model_apply *a, Gantry__Domain *d)
 {
 	d->goal = GOAL(STOPPED);
 	pb_set_string(&d->stop_how, "destroy");
-	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, NULL);
+	model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, NULL);
 }
 
 /* The host reports a failure before a start only if no disk was changed; otherwise it repeats the work. */
@@ -518,7 +518,7 @@ static void on_snapshot_disks_failed(struct model_apply *a, Gantry__Domain *d, G
 	if (!on_disks)
 		return;
 	pb_set_string(&d->half_reverted, NULL);
-	model__disk_task_release(a, d);
+	model__stop_domain_after_disk_task(a, d);
 }
 
 int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotReport *c)
@@ -541,21 +541,21 @@ int model__snapshot_report(struct model_apply *a, const Gantry__CmdSnapshotRepor
 		model__task_end(a, task, TASK(DONE), NULL);
 	} else if (task->stays_stopped) {
 		/* The task ends when the host has released the domain. */
-		model__disk_task_release(a, d);
+		model__stop_domain_after_disk_task(a, d);
 	}
 	return 0;
 }
 
 int model__snapshot_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	return *task->volume ? model__save_cancel(a, task) : model__refuse_cancel(a, task);
+	return *task->volume ? model__save_cancel(a, task) : model__refuse_task_cancel(a, task);
 }
 
 void model__snapshot_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
-	Gantry__Snapshot *s = d ? snapshot_named(a->m, d, task->snapshot) : NULL;
+	Gantry__Snapshot *s = d ? find_snapshot_by_name(a->m, d, task->snapshot) : NULL;
 
-	model__image_task_ended(a, task, d);
+	model__on_save_task_ended(a, task, d);
 	if (task->state != TASK(DONE))
 		model__log_event(a, ERROR, "domain", task->domain_name, "snapshot-failed",
 				 "task %llu, snapshot %s of %s: %s", (unsigned long long)task->id, task->snapshot,

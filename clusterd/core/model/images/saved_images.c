@@ -21,7 +21,7 @@ Gantry__SavedImage *model_saved_image_of_domain(const struct model *m, const Gan
 	return NULL;
 }
 
-Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__Domain *d)
+Gantry__SavedImage *model__saved_image_being_written(const struct model *m, const Gantry__Domain *d)
 {
 	const Gantry__Task *task = model_domain_task(m, d);
 	Gantry__SavedImage *image = task ? model_saved_image_by_name(m, task->volume) : NULL;
@@ -29,20 +29,20 @@ Gantry__SavedImage *model__image_to_write(const struct model *m, const Gantry__D
 	return image && image->task_id == task->id && image->state == IMAGE(WRITING) ? image : NULL;
 }
 
-Gantry__SavedImage *model__task_restore_image(const struct model *m, const Gantry__Task *task)
+Gantry__SavedImage *model__saved_image_of_restore_task(const struct model *m, const Gantry__Task *task)
 {
 	return model_task_traits(task)->reads_image ? model_saved_image_by_name(m, task->volume) : NULL;
 }
 
-Gantry__SavedImage *model_image_to_restore(const struct model *m, const Gantry__Domain *d)
+Gantry__SavedImage *model_saved_image_to_restore(const struct model *m, const Gantry__Domain *d)
 {
-	Gantry__SavedImage *image = model__task_restore_image(m, model_domain_task(m, d));
+	Gantry__SavedImage *image = model__saved_image_of_restore_task(m, model_domain_task(m, d));
 
 	return image && (image->state == IMAGE(READY) || (*d->host && image->used_generation == d->generation)) ? image
 														: NULL;
 }
 
-bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *image)
+bool model__saved_image_in_shared_pool(const struct model *m, const Gantry__SavedImage *image)
 {
 	const Gantry__Pool *p = *image->pool ? model_pool(m, image->pool) : NULL;
 
@@ -50,9 +50,9 @@ bool model__image_is_shared(const struct model *m, const Gantry__SavedImage *ima
 }
 
 /* Returns the host that deletes the file: the one that wrote it or, in a shared pool, any other that can. */
-static const char *choose_image_deleting_host(const struct model *m, const Gantry__SavedImage *image)
+static const char *choose_host_to_delete_image(const struct model *m, const Gantry__SavedImage *image)
 {
-	if (!model__image_is_shared(m, image) || model_is_host_ready(model_host(m, image->host)))
+	if (!model__saved_image_in_shared_pool(m, image) || model_is_host_ready(model_host(m, image->host)))
 		return image->host;
 	for (size_t i = 0; i < m->state->n_hosts; i++)
 		if (model_is_host_ready(m->state->hosts[i]))
@@ -60,18 +60,18 @@ static const char *choose_image_deleting_host(const struct model *m, const Gantr
 	return "";
 }
 
-void model__image_drop(struct model_apply *a, Gantry__SavedImage *image)
+void model__queue_saved_image_deletion(struct model_apply *a, Gantry__SavedImage *image)
 {
 	image->state = IMAGE(REMOVING);
 	model__mark_host_dirty(a);
 }
 
-bool model__image_is_removed_by(const struct model *m, const Gantry__SavedImage *image, const char *host)
+bool model__host_must_delete_saved_image(const struct model *m, const Gantry__SavedImage *image, const char *host)
 {
-	return image->state == IMAGE(REMOVING) && model_str_equal(choose_image_deleting_host(m, image), host);
+	return image->state == IMAGE(REMOVING) && model_str_equal(choose_host_to_delete_image(m, image), host);
 }
 
-int model__refuse_snapshot_image(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)
+int model__refuse_if_image_of_snapshot(struct model_apply *a, const Gantry__SavedImage *image, const char *verb)
 {
 	if (model_str_empty(image->snapshot))
 		return 0;
@@ -81,7 +81,7 @@ int model__refuse_snapshot_image(struct model_apply *a, const Gantry__SavedImage
 			     image->snapshot);
 }
 
-void model__image_insert(struct model_apply *a, Gantry__SavedImage *image)
+void model__saved_image_insert(struct model_apply *a, Gantry__SavedImage *image)
 {
 	size_t at = 0;
 
@@ -90,7 +90,7 @@ void model__image_insert(struct model_apply *a, Gantry__SavedImage *image)
 	PB_INSERT(a->s, images, at, image);
 }
 
-void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *image)
+void model__saved_image_unregister(struct model_apply *a, const Gantry__SavedImage *image)
 {
 	for (size_t i = 0; i < a->s->n_images; i++) {
 		if (a->s->images[i] == image) {
@@ -100,14 +100,14 @@ void model__image_unregister(struct model_apply *a, const Gantry__SavedImage *im
 	}
 }
 
-void model__image_discard(struct model_apply *a, const char *place)
+void model__delete_saved_image_by_name(struct model_apply *a, const char *place)
 {
 	Gantry__SavedImage *image = model_saved_image_by_name(a->m, place);
 
 	if (!image)
 		return;
-	model__image_drop(a, image);
+	model__queue_saved_image_deletion(a, image);
 	/* The host was removed, so it cannot delete the file. */
-	if (!model__image_is_shared(a->m, image) && !model_host(a->m, image->host))
-		model__image_unregister(a, image);
+	if (!model__saved_image_in_shared_pool(a->m, image) && !model_host(a->m, image->host))
+		model__saved_image_unregister(a, image);
 }

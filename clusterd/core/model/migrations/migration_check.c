@@ -17,8 +17,8 @@
 #define OK GANTRY__CHECK_RESULT__CHECK_OK
 #define WARN GANTRY__CHECK_RESULT__CHECK_WARNING
 #define FAIL GANTRY__CHECK_RESULT__CHECK_FAILED
-#define CLOCKS_APART_MS 1000
-#define TELLING_BYTES (UINT64_C(64) << 20) /* smaller transfers end before the connection is saturated */
+#define CLOCK_SKEW_MS 1000
+#define BANDWIDTH_SAMPLE_MIN_BYTES (UINT64_C(64) << 20) /* smaller transfers end before the connection is saturated */
 #define CERTIFICATE_SOON_MS (UINT64_C(14) * 86400000)
 
 void migration_check_add_finding(struct migration_findings *f, const char *check, Gantry__CheckResult result,
@@ -88,12 +88,12 @@ static void check_state_allows_migration(const struct model *m, const Gantry__Do
 		ok(f, "source", "%s is online, and its agent too", d->host);
 }
 
-static void check_nomigrate_flag(const Gantry__Domain *d, struct migration_findings *f)
+static void check_nomigrate_and_shares(const Gantry__Domain *d, struct migration_findings *f)
 {
 	if (d->spec->nomigrate)
 		fail(f, "nomigrate", "its configuration forbids it (nomigrate)");
 	else if (d->spec->n_shares)
-		fail(f, "nomigrate", SHARES_KEEP_IT ": shut it down and start it there");
+		fail(f, "nomigrate", SHARES_MIGRATION_BLOCKER ": shut it down and start it there");
 	else
 		ok(f, "nomigrate", "its configuration allows it");
 }
@@ -129,15 +129,15 @@ static void check_migration_devices(const Gantry__Domain *d, struct migration_fi
 /* ---- the destination --------------------------------------------------------------- */
 
 /* Returns whether the host exists and further checks make sense. */
-static bool check_destination_host(const Gantry__Domain *d, const Gantry__Host *h, const char *name, bool to_cordoned,
-				   struct migration_findings *f)
+static bool check_migration_dest_host(const Gantry__Domain *d, const Gantry__Host *h, const char *name,
+				      bool to_cordoned, struct migration_findings *f)
 {
 	if (!h)
 		migration_check_add_finding(f, "destination", FAIL, STATUS(NO_SUCH),
 					    "there is no such host; see 'clusterctl host list'");
 	else if (model_str_equal(d->host, name))
 		fail(f, "destination", "it runs there already");
-	else if (model_is_host_asleep(h))
+	else if (model_is_host_in_standby(h))
 		fail(f, "destination", "%s is %s: choose another host, or wake it ('clusterctl host return %s')", name,
 		     model_host_mode_string(h), name);
 	else if (h->state != HOST(ONLINE))
@@ -147,8 +147,8 @@ static bool check_destination_host(const Gantry__Domain *d, const Gantry__Host *
 		not_now(f, "destination", "the agent of %s is not connected: see the service gantry-agent there", name);
 	else if (model_is_host_cordoned(h) && !to_cordoned)
 		fail(f, "destination", "%s is %s%s%s: choose another host, 'clusterctl host %s %s', or --force", name,
-		     model_host_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason, model_mode_exit_command(h),
-		     name);
+		     model_host_mode_string(h), *h->mode_reason ? ": " : "", h->mode_reason,
+		     model_host_mode_exit_cli_verb(h), name);
 	else
 		ok(f, "destination", "%s is online, and its agent too", name);
 	return h && !model_str_equal(d->host, name);
@@ -159,10 +159,10 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 {
 	char where[256] = "";
 	const Gantry__Volume *v = model__find_unmovable_volume(m, d->spec, h, where, sizeof(where));
-	const Gantry__Volume *follows = model__find_host_local_volume(m, d->spec, h->name);
+	const Gantry__Volume *follows = model__find_volume_missing_on_host(m, d->spec, h->name);
 	const Gantry__Volume *grows = model__find_resizing_disk(m, d->spec);
 	const Gantry__Volume *fills = model__find_restoring_disk(m, d->spec);
-	const char *lost = placement_lost_pool(m, h, d->spec);
+	const char *lost = placement_unreachable_pool(m, h, d->spec);
 
 	if (grows)
 		not_now(f, "volumes", "volume '%s/%s' is being resized by task %llu: wait for it", grows->pool,
@@ -191,15 +191,15 @@ static void check_migration_volumes(const struct model *m, const Gantry__Domain 
 		ok(f, "volumes", "%s reaches all of its volumes", h->name);
 }
 
-static const char *effective_accel(const Gantry__Domain *d, const Gantry__Host *h)
+static const char *effective_qemu_accelerator(const Gantry__Domain *d, const Gantry__Host *h)
 {
 	return model_str_equal(d->spec->accel, "tcg") ? "tcg" : h->accel;
 }
 
 /* `host` and `max` mean all features of a host, so they differ between hosts. Finds the first feature that the
  * destination lacks. */
-static bool missing_host_cpu_features(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
-				      char *ret, size_t size)
+static bool find_missing_host_cpu_feature(const Gantry__Domain *d, const Gantry__Host *source, const Gantry__Host *h,
+					  char *ret, size_t size)
 {
 	size_t len = strcspn(d->spec->cpu_model, ",");
 	bool own = (len == 4 && !strncmp(d->spec->cpu_model, "host", len)) ||
@@ -210,7 +210,7 @@ static bool missing_host_cpu_features(const Gantry__Domain *d, const Gantry__Hos
 	for (const char *at = source->facts->cpu_features; *at; at += len, at += *at == ' ') {
 		len = strcspn(at, " ");
 		snprintf(ret, size, "%.*s", (int)len, at);
-		if (!model__list_has_token(h->facts->cpu_features, ret))
+		if (!model__space_separated_list_has(h->facts->cpu_features, ret))
 			return true;
 	}
 	return false;
@@ -222,14 +222,14 @@ static void check_migration_cpu(const Gantry__Domain *d, const Gantry__Host *sou
 	char text[256];
 
 	/* A guest cannot change between KVM and emulation. */
-	if (source && !model_str_equal(effective_accel(d, source), effective_accel(d, h)))
+	if (source && !model_str_equal(effective_qemu_accelerator(d, source), effective_qemu_accelerator(d, h)))
 		fail(f, "accelerator", "%s runs domains by %s, %s by %s: choose a host of the same kind", source->name,
 		     source->accel, h->name, *h->accel ? h->accel : "nothing known");
 	else
-		ok(f, "accelerator", "%s on both hosts", *h->accel ? effective_accel(d, h) : "the same");
-	if (cpu_baseline_obstacle(h, d->spec, text, sizeof(text)))
+		ok(f, "accelerator", "%s on both hosts", *h->accel ? effective_qemu_accelerator(d, h) : "the same");
+	if (cpu_baseline_host_blocker(h, d->spec, text, sizeof(text)))
 		fail(f, "cpu", "%s: %s; choose another host, or start the domain without gantry_cpu", h->name, text);
-	else if (missing_host_cpu_features(d, source, h, text, sizeof(text)))
+	else if (find_missing_host_cpu_feature(d, source, h, text, sizeof(text)))
 		fail(f, "cpu",
 		     "it has the processor of %s itself (%s), and %s lacks %s of it: choose a host of the same kind, "
 		     "or start the domain without gantry_cpu",
@@ -246,7 +246,7 @@ static void check_migration_machine_type(const Gantry__Domain *d, const Gantry__
 	const char *machine = *d->spec->machine ? d->spec->machine : GUEST_MACHINE_DEFAULT;
 	bool versioned = strchr(machine, '.');
 
-	if (h->facts && !model__list_has_token(h->facts->machines, machine))
+	if (h->facts && !model__space_separated_list_has(h->facts->machines, machine))
 		fail(f, "machine", "QEMU %s on %s does not know the machine type %s: update it there", h->qemu_version,
 		     h->name, machine);
 	else if (!versioned && source &&
@@ -265,7 +265,8 @@ static void check_migration_qemu_version(const Gantry__Domain *d, const Gantry__
 	unsigned from = source ? placement_parse_qemu_release(source->qemu_version) : 0,
 		 to = placement_parse_qemu_release(h->qemu_version);
 
-	if (source && placement_ram_size_differs(d->spec, effective_accel(d, h), source->qemu_version, h->qemu_version))
+	if (source && placement_tcg_ram_size_differs(d->spec, effective_qemu_accelerator(d, h), source->qemu_version,
+						     h->qemu_version))
 		fail(f, "qemu",
 		     "%s has QEMU %s, %s has %s: without KVM a guest cannot move between versions before and after "
 		     "9.0; restart it there",
@@ -287,7 +288,7 @@ static void check_migration_capacity(const struct model *m, const Gantry__Domain
 
 	placement_remaining_capacity(m, h, d->spec->huge_pages, &memory, &vcpus);
 	if (d->spec->memory_bytes > memory) {
-		placement_describe_memory(h, d->spec, memory, text, sizeof(text));
+		placement_describe_ram_shortage(h, d->spec, memory, text, sizeof(text));
 		fail(f, "capacity", "it %s on %s: free some capacity there or choose another host", text, h->name);
 	} else if (d->spec->vcpus > vcpus) {
 		fail(f, "capacity",
@@ -303,7 +304,7 @@ void migration_check_compatible(const struct model *m, const Gantry__Domain *d, 
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
-	check_nomigrate_flag(d, f);
+	check_nomigrate_and_shares(d, f);
 	check_migration_devices(d, f);
 	check_migration_cpu(d, source, h, f);
 	check_migration_machine_type(d, source, h, f);
@@ -314,7 +315,7 @@ void migration_check_source(const struct model *m, const Gantry__Domain *d, stru
 {
 	check_task_blocks_migration(m, d, f);
 	check_state_allows_migration(m, d, f);
-	check_nomigrate_flag(d, f);
+	check_nomigrate_and_shares(d, f);
 	check_migration_devices(d, f);
 }
 
@@ -323,20 +324,20 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 {
 	const Gantry__Host *h = model_host(m, destination);
 
-	if (!check_destination_host(d, h, destination, to_cordoned, f))
+	if (!check_migration_dest_host(d, h, destination, to_cordoned, f))
 		return;
 	check_migration_volumes(m, d, h, f);
-	if (placement_lost_network(h, d->spec))
+	if (placement_unavailable_network(h, d->spec))
 		fail(f, "network", "%s has no network %s now: 'clusterctl net show %s' says why", h->name,
-		     placement_lost_network(h, d->spec), placement_lost_network(h, d->spec));
+		     placement_unavailable_network(h, d->spec), placement_unavailable_network(h, d->spec));
 	check_migration_cpu(d, source, h, f);
 	check_migration_machine_type(d, source, h, f);
 	check_migration_qemu_version(d, source, h, f);
 	check_migration_capacity(m, d, h, f);
 }
 
-void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
-			   struct migration_findings *f)
+void migration_check_cluster_state(const struct model *m, const Gantry__Domain *d, const char *destination,
+				   bool to_cordoned, struct migration_findings *f)
 {
 	migration_check_source(m, d, f);
 	migration_check_destination(m, d, model_host(m, d->host), destination, to_cordoned, f);
@@ -344,7 +345,7 @@ void migration_check_model(const struct model *m, const Gantry__Domain *d, const
 
 /* ---- answers of the agents ---------------------------------------------------------- */
 
-static const Gantry__FileFact *find_probed_file(const Gantry__MigrationChecked *c, const char *path)
+static const Gantry__FileFact *find_file_in_migration_probe(const Gantry__MigrationChecked *c, const char *path)
 {
 	for (size_t i = 0; i < c->n_files; i++)
 		if (model_str_equal(c->files[i]->path, path))
@@ -361,7 +362,7 @@ static bool is_file_written_by_guest(const Gantry__DomainSpec *spec, const char 
 }
 
 /* Returns the drive that contains this file, or NULL. */
-static const char *find_drive_with_file(const Gantry__DomainSpec *spec, const char *path)
+static const char *find_cdrom_with_file(const Gantry__DomainSpec *spec, const char *path)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
 		if (spec->disks[i]->cdrom && model_str_equal(spec->disks[i]->path, path))
@@ -373,7 +374,7 @@ static const char *find_drive_with_file(const Gantry__DomainSpec *spec, const ch
 static void check_file_on_both_hosts(const Gantry__Domain *d, const Gantry__FileFact *here, const char *host,
 				     const Gantry__FileFact *there, struct migration_findings *f)
 {
-	const char *drive = find_drive_with_file(d->spec, here->path);
+	const char *drive = find_cdrom_with_file(d->spec, here->path);
 	bool written = is_file_written_by_guest(d->spec, here->path);
 
 	if (drive && !here->found && (!there || !there->found))
@@ -436,9 +437,10 @@ static void check_migration_certificate(const char *host, const Gantry__Migratio
 		ok(f, "certificate", "that of %s is valid for %" PRIu64 " days", host, days);
 }
 
-void migration_check_agents(const Gantry__Domain *d, const char *source_host, const Gantry__MigrationChecked *source,
-			    const char *destination_host, const Gantry__MigrationChecked *destination,
-			    uint64_t apart_ms, struct migration_findings *f)
+void migration_check_agent_probes(const Gantry__Domain *d, const char *source_host,
+				  const Gantry__MigrationChecked *source, const char *destination_host,
+				  const Gantry__MigrationChecked *destination, uint64_t apart_ms,
+				  struct migration_findings *f)
 {
 	uint64_t a = source->clock_ms, b = destination->clock_ms, skew = a > b ? a - b : b - a;
 
@@ -446,13 +448,13 @@ void migration_check_agents(const Gantry__Domain *d, const char *source_host, co
 		fail(f, "devices", "QEMU cannot move it as it is: %s", source->blockers[i]);
 	for (size_t i = 0; i < source->n_files; i++)
 		check_file_on_both_hosts(d, source->files[i], destination_host,
-					 find_probed_file(destination, source->files[i]->path), f);
+					 find_file_in_migration_probe(destination, source->files[i]->path), f);
 	for (size_t i = 0; i < destination->n_bridges; i++)
 		check_migration_bridge(destination->bridges[i], source_host, destination_host, source->n_bridges > 0,
 				       f);
 	check_migration_certificate(source_host, source, f);
 	check_migration_certificate(destination_host, destination, f);
-	if (skew > CLOCKS_APART_MS + apart_ms)
+	if (skew > CLOCK_SKEW_MS + apart_ms)
 		warn(f, "clock",
 		     "the clocks of %s and %s are %" PRIu64 " s apart: the guest's own clock may jump; use NTP on both",
 		     source_host, destination_host, skew / 1000);
@@ -466,7 +468,7 @@ uint64_t migration_last_bandwidth(const struct model *m, const char *source, con
 		const Gantry__Task *task = m->state->tasks[i];
 
 		if (task->kind != KIND(MIGRATE) || task->state != TASK(DONE) || !task->figures ||
-		    task->figures->transferred_bytes < TELLING_BYTES || !task->figures->way_bytes_per_s)
+		    task->figures->transferred_bytes < BANDWIDTH_SAMPLE_MIN_BYTES || !task->figures->way_bytes_per_s)
 			continue;
 		if ((model_str_equal(task->source, source) && model_str_equal(task->destination, destination)) ||
 		    (model_str_equal(task->source, destination) && model_str_equal(task->destination, source)))
@@ -481,7 +483,7 @@ uint64_t migration_bandwidth_limit(const struct model *m, const char *source, co
 
 	task.source = (char *)source;
 	task.options = (Gantry__MigrationOptions *)options;
-	return model__migration_bandwidth(m, &task);
+	return model__migration_bandwidth_share(m, &task);
 }
 
 /* ---- the result -------------------------------------------------------------------------- */

@@ -20,8 +20,8 @@ struct migration_findings {
 };
 
 /* Checks what the model knows and appends to findings. */
-void migration_check_model(const struct model *m, const Gantry__Domain *d, const char *destination, bool to_cordoned,
-			   struct migration_findings *findings);
+void migration_check_cluster_state(const struct model *m, const Gantry__Domain *d, const char *destination,
+				   bool to_cordoned, struct migration_findings *findings);
 /* Its two halves, for a migration between clusters. source: may be of another cluster, or NULL. */
 void migration_check_source(const struct model *m, const Gantry__Domain *d, struct migration_findings *findings);
 void migration_check_destination(const struct model *m, const Gantry__Domain *d, const Gantry__Host *source,
@@ -30,9 +30,10 @@ void migration_check_destination(const struct model *m, const Gantry__Domain *d,
 void migration_check_compatible(const struct model *m, const Gantry__Domain *d, const Gantry__Host *destination,
 				struct migration_findings *findings);
 /* Compares the answers of both agents. The last parameter is the largest possible time between them, in ms. */
-void migration_check_agents(const Gantry__Domain *d, const char *source_host, const Gantry__MigrationChecked *source,
-			    const char *destination_host, const Gantry__MigrationChecked *destination,
-			    uint64_t apart_ms, struct migration_findings *findings);
+void migration_check_agent_probes(const Gantry__Domain *d, const char *source_host,
+				  const Gantry__MigrationChecked *source, const char *destination_host,
+				  const Gantry__MigrationChecked *destination, uint64_t apart_ms,
+				  struct migration_findings *findings);
 /* Returns the bandwidth of the last migration between these hosts, in either direction, in bytes per second; 0:
  * unknown. */
 uint64_t migration_last_bandwidth(const struct model *m, const char *source, const char *destination);

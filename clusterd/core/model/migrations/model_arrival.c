@@ -46,7 +46,7 @@ static Gantry__Task *find_incoming_migration(const struct model *m, const Gantry
 
 /* ---- answers ----------------------------------------------------------------------------- */
 
-static Gantry__PeerReply *peer_reply_new(const char *id, Gantry__PeerState state, const char *reason)
+static Gantry__PeerReply *peer_cluster_reply_new(const char *id, Gantry__PeerState state, const char *reason)
 {
 	Gantry__PeerReply *reply = PB_NEW(Gantry__PeerReply, gantry__peer_reply__init);
 
@@ -72,35 +72,37 @@ static void record_migration_outcome(Gantry__Peer *peer, Gantry__PeerReply *outc
 	PB_APPEND(peer, outcomes, outcome);
 }
 
-Gantry__PeerReply *peer_build_reply(const struct model *m, const Gantry__Peer *peer, const char *id)
+Gantry__PeerReply *peer_build_migration_reply(const struct model *m, const Gantry__Peer *peer, const char *id)
 {
 	const Gantry__Task *task = find_incoming_migration(m, peer, id);
 	Gantry__PeerReply *reply;
 
 	if (find_migration_outcome(peer, id)) {
 		reply = pb_clone(find_migration_outcome(peer, id));
-		reason_fill_text(reply);
+		reason_render_into_object(reply);
 		return reply;
 	}
 	if (!task)
-		return peer_reply_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
-	reply = peer_reply_new(id, model__migration_is_queued(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
+		return peer_cluster_reply_new(id, PEER_STATE(UNKNOWN), "it has no record of this migration");
+	reply = peer_cluster_reply_new(
+		id, model__migration_is_queued(task) ? PEER_STATE(PREPARING) : PEER_STATE(WAITING), "");
 	pb_set_string(&reply->host, task->destination);
 	pb_set_string(&reply->address, model_host(m, task->destination)->address);
 	reply->task_id = task->id;
 	return reply;
 }
 
-Gantry__PeerReply *peer_build_refusal(const struct model *m, const Gantry__PeerRequest *request, const char *text)
+Gantry__PeerReply *peer_build_migration_refusal(const struct model *m, const Gantry__PeerRequest *request,
+						const char *text)
 {
 	static const Gantry__User nobody = GANTRY__USER__INIT;
 	_cleanup_free_ char *shown = NULL;
 	struct buf packed = {0};
 
 	pb_pack(request, &packed);
-	shown = access_redact_text(m, &nobody, text, &packed);
+	shown = access_redact_domain_names(m, &nobody, text, &packed);
 	buf_free(&packed);
-	return peer_reply_new(request->id, PEER_STATE(REFUSED), shown);
+	return peer_cluster_reply_new(request->id, PEER_STATE(REFUSED), shown);
 }
 
 /* ---- the checks of an offer ----------------------------------------------------------------- */
@@ -113,7 +115,7 @@ static bool is_printable_ascii(const char *text, size_t max)
 	return strlen(text) <= max;
 }
 
-static bool is_peer_label_allowed(const Gantry__Peer *peer, const char *label)
+static bool is_incoming_domain_label_allowed(const Gantry__Peer *peer, const char *label)
 {
 	for (size_t i = 0; i < peer->n_labels; i++)
 		if (derived_has_label(&label, 1, peer->labels[i]))
@@ -121,12 +123,12 @@ static bool is_peer_label_allowed(const Gantry__Peer *peer, const char *label)
 	return false;
 }
 
-char *peer_rejected_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
+char *peer_rejected_domain_labels(const Gantry__Peer *peer, const Gantry__PeerOffer *o)
 {
 	struct buf left = {0};
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (!is_peer_label_allowed(peer, o->labels[i]))
+		if (!is_incoming_domain_label_allowed(peer, o->labels[i]))
 			buf_printf(&left, "%s%s", left.len ? ", " : "", o->labels[i]);
 	return (char *)buf_str(&left);
 }
@@ -161,8 +163,8 @@ static int check_migration_offer_format(struct model_apply *a, const Gantry__Pee
 }
 
 /* what, name: the pool or network that was asked for. option: chooses another one. */
-static int refuse_peer_resource(struct model_apply *a, const char *what, const char *name, const char *option,
-				char *const *allowed, size_t n)
+static int refuse_incoming_pool_or_network(struct model_apply *a, const char *what, const char *name,
+					   const char *option, char *const *allowed, size_t n)
 {
 	struct buf list = {0};
 
@@ -175,20 +177,21 @@ static int refuse_peer_resource(struct model_apply *a, const char *what, const c
 }
 
 /* Any other volume may have the data of others. */
-static bool is_same_iso(const Gantry__Volume *v, uint64_t bytes)
+static bool is_iso_volume_of_size(const Gantry__Volume *v, uint64_t bytes)
 {
 	return v && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_RAW && image_is_iso_name(v->name) &&
 	       v->size_bytes == bytes;
 }
 
 /* Gives the drive the image of this name and size: that in the pool that was asked for, or in another allowed one. */
-static int find_matching_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o, size_t n)
+static int map_incoming_cdrom_to_local_iso(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o,
+					   size_t n)
 {
 	Gantry__Disk *disk = o->spec->disks[n];
 	const char *found = NULL;
 
 	for (size_t i = 0; i < peer->n_pools; i++)
-		if (is_same_iso(model_volume(a->m, peer->pools[i], disk->volume), o->disk_bytes[n]) &&
+		if (is_iso_volume_of_size(model_volume(a->m, peer->pools[i], disk->volume), o->disk_bytes[n]) &&
 		    (!found || model_str_equal(peer->pools[i], disk->pool)))
 			found = peer->pools[i];
 	if (!found)
@@ -209,14 +212,14 @@ static int check_incoming_disk(struct model_apply *a, const Gantry__Peer *peer, 
 	if (disk->empty && !*disk->pool && !*disk->volume)
 		return 0;
 	if (disk->cdrom && !disk->empty)
-		return find_matching_iso(a, peer, o, n);
+		return map_incoming_cdrom_to_local_iso(a, peer, o, n);
 	/* Any other disk would be one that exists here. */
 	if (!derived_is_disk_writable(disk) || !*disk->volume || o->disk_bytes[n] > DISK_BYTES_MAX ||
 	    (disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_RAW &&
 	     disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2))
 		return model__refuse(a, STATUS(BAD_DATA), "disk %zu is not a volume that comes with the domain", n + 1);
 	if (!pb_strings_contain(peer->pools, peer->n_pools, disk->pool))
-		return refuse_peer_resource(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
+		return refuse_incoming_pool_or_network(a, "pool", disk->pool, "--storage", peer->pools, peer->n_pools);
 	for (size_t i = 0; i < n; i++)
 		if (model_str_equal(o->spec->disks[i]->pool, disk->pool) &&
 		    model_str_equal(o->spec->disks[i]->volume, disk->volume))
@@ -231,8 +234,8 @@ static int check_incoming_nic(struct model_apply *a, const Gantry__Peer *peer, c
 	const Gantry__Network *n = model_network(a->m, nic->bridge);
 
 	if (!n || network_is_sriov(n) || !pb_strings_contain(peer->networks, peer->n_networks, nic->bridge))
-		return refuse_peer_resource(a, "network", *nic->bridge ? nic->bridge : "(default bridge)", "--network",
-					    peer->networks, peer->n_networks);
+		return refuse_incoming_pool_or_network(a, "network", *nic->bridge ? nic->bridge : "(default bridge)",
+						       "--network", peer->networks, peer->n_networks);
 	/* A running guest does not learn of a smaller MTU. */
 	if (network_is_overlay(n) && (!nic->mtu || nic->mtu > NETWORK_OVERLAY_MTU))
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -269,7 +272,7 @@ static int check_peer_cluster_rights(struct model_apply *a, const Gantry__Peer *
 	return rc < 0 ? model__refuse(a, STATUS(PERMISSION), "a peer cannot ask for this: %s", err.text) : 0;
 }
 
-static int check_incoming_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
+static int check_incoming_domain_spec(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
 	int rc = 0;
 
@@ -279,25 +282,25 @@ static int check_incoming_spec(struct model_apply *a, const Gantry__Peer *peer, 
 		rc = check_incoming_nic(a, peer, o->spec->nics[i]);
 	if (!rc)
 		rc = check_peer_cluster_rights(a, peer, o->spec);
-	return rc ?: model__spec_form_check(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
+	return rc ?: model__validate_spec_fields(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
 }
 
 /* The domain has been here before, and a host may be deleting the store just while another one fills it. */
-static int check_incoming_firmware(struct model_apply *a, const Gantry__Domain *d)
+static int check_no_nvram_deletion_pending(struct model_apply *a, const Gantry__Domain *d)
 {
-	if (!model__firmware_is_dropped(a, d, firmware_nvram_pool_name(d->spec)))
+	if (!model__is_nvram_being_deleted(a, d, firmware_nvram_pool_name(d->spec)))
 		return 0;
 	return model__refuse(a, STATUS(RETRY),
 			     "the UEFI variables of its last stay are still being deleted: try again");
 }
 
 /* Removes the labels that the peer may not bring from the offer. A domain has one value for each key. */
-static int filter_incoming_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
+static int filter_incoming_domain_labels(struct model_apply *a, const Gantry__Peer *peer, Gantry__PeerOffer *o)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < o->n_labels; i++)
-		if (is_peer_label_allowed(peer, o->labels[i]))
+		if (is_incoming_domain_label_allowed(peer, o->labels[i]))
 			o->labels[n++] = o->labels[i];
 		else
 			free(o->labels[i]);
@@ -314,12 +317,12 @@ static int filter_incoming_labels(struct model_apply *a, const Gantry__Peer *pee
 	return model__labels_check(a, o->labels, n);
 }
 
-static int check_incoming_rule_sets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
+static int check_incoming_firewall_rulesets(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Domain *d)
 {
 	for (size_t i = 0; i < o->n_rule_sets; i++) {
 		const Gantry__FirewallSet *set = firewall_find_ruleset(a->s, o->rule_sets[i]);
 
-		if (!set || !firewall_ruleset_protects(set, d))
+		if (!set || !firewall_ruleset_covers_domain(set, d))
 			return model__refuse(
 				a, STATUS(CONSTRAINT),
 				"no rule set '%.60s' would protect the domain there: its administrator can use "
@@ -330,7 +333,7 @@ static int check_incoming_rule_sets(struct model_apply *a, const Gantry__PeerOff
 	return 0;
 }
 
-static Gantry__Volume *new_incoming_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
+static Gantry__Volume *new_incoming_migration_volume(const Gantry__PeerOffer *o, size_t n, const Gantry__Host *h)
 {
 	Gantry__Volume *v = PB_NEW(Gantry__Volume, gantry__volume__init);
 
@@ -347,7 +350,8 @@ static int check_incoming_volumes(struct model_apply *a, const Gantry__PeerOffer
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < o->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_disk_writable(o->spec->disks[i]) ? new_incoming_volume(o, i, h) : NULL;
+		Gantry__Volume *v =
+			derived_is_disk_writable(o->spec->disks[i]) ? new_incoming_migration_volume(o, i, h) : NULL;
 
 		if (v && model_volume(a->m, v->pool, v->name))
 			rc = model__refuse(a, STATUS(EXISTS),
@@ -357,7 +361,7 @@ static int check_incoming_volumes(struct model_apply *a, const Gantry__PeerOffer
 		else if (v)
 			rc = model__volume_check_new(a, v)
 				     ?: model__refuse_replicated_move(a, v, v->pool)
-						?: model__disks_format_check(a, v, v->pool);
+						?: model__check_disk_format_for_pool(a, v, v->pool);
 		gantry__volume__free_unpacked(v, NULL);
 	}
 	return rc;
@@ -377,7 +381,7 @@ static bool can_host_receive_guest(const struct model *m, const Gantry__PeerOffe
 }
 
 /* Chooses the requested host, or the one with the most free memory. */
-static int choose_receiving_host(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host **ret)
+static int choose_incoming_migration_host(struct model_apply *a, const Gantry__PeerOffer *o, const Gantry__Host **ret)
 {
 	struct buf why = {0};
 	uint64_t most = 0, memory;
@@ -412,14 +416,14 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 
 	d->arriving = true;
 	/* Before its first frame: the labels choose its rule sets. */
-	pb_strings_set(&d->labels, &d->n_labels, o->labels, o->n_labels);
+	pb_set_string_array(&d->labels, &d->n_labels, o->labels, o->n_labels);
 	d->cpu_by_cluster = o->cpu_by_cluster;
 	/* Agents may remember the generations of an earlier stay. */
 	d->generation = o->generation - 1;
 	task->generation = o->generation;
-	model__set_peer_location(&task->source, peer->name, o->source->name);
+	model__set_remote_cluster_host_name(&task->source, peer->name, o->source->name);
 	pb_set_string(&task->destination, h->name);
-	model__allocation_add(a->m, h->name, d->spec, false);
+	model__add_host_allocation(a->m, h->name, d->spec, false);
 	pb_set_bytes(&task->token, o->token.data, o->token.len);
 	task->options = options;
 	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
@@ -427,7 +431,8 @@ static void begin_incoming_migration(struct model_apply *a, const Gantry__Peer *
 	pb_set_string(&task->remote->peer, peer->name);
 	pb_set_string(&task->remote->id, request->id);
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_disk_writable(d->spec->disks[i]) ? new_incoming_volume(o, i, h) : NULL;
+		Gantry__Volume *v =
+			derived_is_disk_writable(d->spec->disks[i]) ? new_incoming_migration_volume(o, i, h) : NULL;
 
 		if (!v)
 			continue;
@@ -449,21 +454,21 @@ static int accept_migration_offer(struct model_apply *a, const Gantry__Peer *pee
 	Gantry__Domain named = GANTRY__DOMAIN__INIT;
 	const Gantry__Host *h = NULL;
 
-	if (check_migration_offer_format(a, peer, o) || check_incoming_spec(a, peer, o) ||
-	    filter_incoming_labels(a, peer, o))
+	if (check_migration_offer_format(a, peer, o) || check_incoming_domain_spec(a, peer, o) ||
+	    filter_incoming_domain_labels(a, peer, o))
 		return (int)a->result->status;
 	named.spec = o->spec;
 	named.labels = o->labels;
 	named.n_labels = o->n_labels;
-	if (check_incoming_rule_sets(a, o, &named) || check_incoming_firmware(a, &named) ||
-	    choose_receiving_host(a, o, &h) || check_incoming_volumes(a, o, h))
+	if (check_incoming_firewall_rulesets(a, o, &named) || check_no_nvram_deletion_pending(a, &named) ||
+	    choose_incoming_migration_host(a, o, &h) || check_incoming_volumes(a, o, h))
 		return (int)a->result->status;
 	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
 	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	requested.channels = o->channels;
 	requested.compression = o->compression;
 	requested.arrive_paused = o->paused;
-	if (model__migration_options(a, &named, &requested, &options))
+	if (model__effective_migration_options(a, &named, &requested, &options))
 		return (int)a->result->status;
 	begin_incoming_migration(a, peer, request, h, options);
 	return 0;
@@ -473,7 +478,7 @@ static int handle_migration_offer(struct model_apply *a, const Gantry__Peer *pee
 {
 	Gantry__PeerRequest *own = pb_clone(request);
 	int rc = accept_migration_offer(a, peer, own);
-	_cleanup_free_ char *left = rc ? NULL : peer_rejected_labels(peer, request->offer);
+	_cleanup_free_ char *left = rc ? NULL : peer_rejected_domain_labels(peer, request->offer);
 	char text[ERR_TEXT_MAX];
 
 	if (left && *left)
@@ -499,7 +504,7 @@ bool peer_request_changes_state(const struct model *m, const Gantry__Peer *peer,
 
 int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 {
-	Gantry__Peer *peer = model_peer_by_hash(a->m, c->secret_hash);
+	Gantry__Peer *peer = model_peer_cluster_by_token_hash(a->m, c->secret_hash);
 	Gantry__Task *task;
 
 	if (!peer)
@@ -522,30 +527,30 @@ int model__peer_request(struct model_apply *a, const Gantry__CmdPeerRequest *c)
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REPLY, peer->name, "the domain stays there"));
 	} else {
 		/* Its offer may still be on the way. */
-		record_migration_outcome(peer,
-					 peer_reply_new(c->request->id, PEER_STATE(ABORTED), "it has never begun"));
+		record_migration_outcome(
+			peer, peer_cluster_reply_new(c->request->id, PEER_STATE(ABORTED), "it has never begun"));
 	}
 	return 0;
 }
 
 /* ---- the end ----------------------------------------------------------------------------------- */
 
-bool model__arrival_may_commit(const Gantry__Task *task)
+bool model__incoming_migration_may_commit(const Gantry__Task *task)
 {
 	return !task->remote || (task->remote->incoming && (task->remote->released || MUTANT(commit_unreleased)));
 }
 
-int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, Gantry__Task *task)
+int model__incoming_migration_commit(struct model_apply *a, const Gantry__CmdMigrateCommit *c, Gantry__Task *task)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *h = model_host(a->m, task->destination);
 	bool paused = task->options->arrive_paused;
 
-	if (!model__arrival_may_commit(task) || task->committed || c->generation != task->generation || c->post_copy ||
-	    h->state != HOST(ONLINE))
+	if (!model__incoming_migration_may_commit(task) || task->committed || c->generation != task->generation ||
+	    c->post_copy || h->state != HOST(ONLINE))
 		return model__refuse(a, STATUS(RETRY), "task %llu cannot be committed now",
 				     (unsigned long long)task->id);
-	model__allocation_remove(a->m, h->name, d->spec, false);
+	model__remove_host_allocation(a->m, h->name, d->spec, false);
 	task->committed = true;
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
@@ -553,8 +558,8 @@ int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	d->up_since_ms = a->cmd->time_ms;
 	/* It takes the steps of a start at once. */
 	model__domain_request_placement(a, d);
-	model__domain_transition(a, d, DOM(STARTING), h->name, task->generation, NULL);
-	model__domain_transition(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
+	model__set_domain_state(a, d, DOM(STARTING), h->name, task->generation, NULL);
+	model__set_domain_state(a, d, paused ? DOM(PAUSED) : DOM(RUNNING), h->name, task->generation, NULL);
 	d->goal = paused ? GOAL(PAUSED) : GOAL(RUNNING);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
 			 "task %llu: %s has come from %s, and is %s's now", (unsigned long long)task->id, d->spec->name,
@@ -562,7 +567,7 @@ int model__arrival_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	return 0;
 }
 
-void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
+void model__incoming_migration_ended(struct model_apply *a, const Gantry__Task *task)
 {
 	Gantry__Peer *peer =
 		task->remote && task->remote->incoming ? model_peer_cluster(a->m, task->remote->peer) : NULL;
@@ -578,7 +583,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	a->arrivals_ended |= task->remote && task->remote->incoming;
 	if (!peer)
 		return;
-	outcome = peer_reply_new(task->remote->id, state, task->reason);
+	outcome = peer_cluster_reply_new(task->remote->id, state, task->reason);
 	outcome->why = task->why ? pb_clone(task->why) : NULL;
 	if (state == PEER_STATE(ARRIVED) && task->figures) {
 		Gantry__MigrationFigures numbers = *task->figures;
@@ -589,7 +594,7 @@ void model__arrival_ended(struct model_apply *a, const Gantry__Task *task)
 	record_migration_outcome(peer, outcome);
 }
 
-void model__arrivals_prune(struct model_apply *a)
+void model__prune_failed_incoming_domains(struct model_apply *a)
 {
 	for (size_t i = a->s->n_domains; i-- > 0;)
 		if (a->s->domains[i]->arriving && !a->s->domains[i]->task_id)

@@ -1,10 +1,10 @@
 /* The source's half of a migration to another cluster (docs/internals/peers.md).
  *
- *   MIGRATE_START --> the peer accepts (PEER_REPLY) --> the agents copy --> PEER_RELEASE --> in doubt --> the peer's
- *   outcome (PEER_REPLY), or PEER_RESOLVE
+ *   MIGRATE_START --> the peer accepts (PEER_REPLY) --> the agents copy --> PEER_DOMAIN_HANDOVER --> in doubt --> the
+ * peer's outcome (PEER_REPLY), or PEER_MIGRATION_RESOLVE
  *
- * Before PEER_RELEASE the task can fail like any migration. After it, only the last two commands end the task, and the
- * task keeps everybody from running the domain. */
+ * Before PEER_DOMAIN_HANDOVER the task can fail like any migration. After it, only the last two commands end the task,
+ * and the task keeps everybody from running the domain. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@
 
 /* ---- the start --------------------------------------------------------------------------- */
 
-static int check_remote_name_map(struct model_apply *a, const char *what, char *const *map, size_t n)
+static int check_remote_migration_mapping(struct model_apply *a, const char *what, char *const *map, size_t n)
 {
 	if (n > LIMIT_PEER_NAMES)
 		return model__refuse(a, STATUS(BAD_DATA), "at most %d %ss can be mapped", LIMIT_PEER_NAMES, what);
@@ -37,7 +37,7 @@ static int check_remote_name_map(struct model_apply *a, const char *what, char *
 	return 0;
 }
 
-static int check_remote_migration(struct model_apply *a, const Gantry__CmdMigrateStart *c)
+static int check_remote_migration_options(struct model_apply *a, const Gantry__CmdMigrateStart *c)
 {
 	const Gantry__MigrationOptions *o = c->options;
 	const Gantry__Peer *peer = model_peer_cluster(a->m, o->cluster);
@@ -53,14 +53,14 @@ static int check_remote_migration(struct model_apply *a, const Gantry__CmdMigrat
 				     "its pools in 'pools'");
 	if ((*c->destination && !model__name_ok(c->destination)) || c->token.len < MIGRATION_TOKEN_BYTES_MIN)
 		return model__refuse(a, STATUS(BAD_DATA), "invalid host name or token of a migration");
-	if (check_remote_name_map(a, "pool", o->pools, o->n_pools) ||
-	    check_remote_name_map(a, "network", o->networks, o->n_networks))
+	if (check_remote_migration_mapping(a, "pool", o->pools, o->n_pools) ||
+	    check_remote_migration_mapping(a, "network", o->networks, o->n_networks))
 		return (int)a->result->status;
-	return check_remote_name_map(a, "ISO image", o->isos, o->n_isos);
+	return check_remote_migration_mapping(a, "ISO image", o->isos, o->n_isos);
 }
 
 /* Returns what the domain has that cannot go along, with the remedy, or NULL. */
-static const char *find_migration_blocker(const Gantry__Domain *d)
+static const char *find_remote_migration_blocker(const Gantry__Domain *d)
 {
 	const Gantry__DomainSpec *spec = d->spec;
 
@@ -77,7 +77,8 @@ static const char *find_migration_blocker(const Gantry__Domain *d)
 	return NULL;
 }
 
-static int check_outgoing_disk(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static int check_disk_for_remote_migration(struct model_apply *a, const Gantry__DomainSpec *spec,
+					   const Gantry__Disk *disk)
 {
 	const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 
@@ -96,7 +97,7 @@ static int check_outgoing_disk(struct model_apply *a, const Gantry__DomainSpec *
 	return model__volume_check_movable(a, v, v->pool) ?: model__refuse_replicated_move(a, v, v->pool);
 }
 
-static int check_outgoing_domain(struct model_apply *a, const Gantry__Domain *d, const char *peer)
+static int check_domain_remote_migratable(struct model_apply *a, const Gantry__Domain *d, const char *peer)
 {
 	struct migration_findings findings = {0};
 	struct buf text = {0};
@@ -104,22 +105,22 @@ static int check_outgoing_domain(struct model_apply *a, const Gantry__Domain *d,
 	int rc = 0;
 
 	migration_check_source(a->m, d, &findings);
-	if (find_migration_blocker(d))
+	if (find_remote_migration_blocker(d))
 		migration_check_add_finding(&findings, "domain", GANTRY__CHECK_RESULT__CHECK_FAILED, STATUS(CONSTRAINT),
-					    "%s", find_migration_blocker(d));
+					    "%s", find_remote_migration_blocker(d));
 	status = migration_check_result(&findings, d->spec->name, peer, &text);
 	if (status != STATUS(OK))
 		rc = model__refuse(a, status, "%s", buf_str(&text));
 	buf_free(&text);
 	if (!rc && model_domain_task(a->m, d))
-		rc = model__refuse_busy(a, d, model_domain_task(a->m, d));
+		rc = model__refuse_domain_busy(a, d, model_domain_task(a->m, d));
 	for (size_t i = 0; !rc && i < d->spec->n_disks; i++)
-		rc = check_outgoing_disk(a, d->spec, d->spec->disks[i]);
-	return rc ?: model__refuse_iothread_copy(a, d);
+		rc = check_disk_for_remote_migration(a, d->spec, d->spec->disks[i]);
+	return rc ?: model__refuse_blockcopy_if_iothreads(a, d);
 }
 
 /* Replaces a name by the one that it has in the other cluster. */
-static void map_name_to_remote(char **name, char *const *map, size_t n)
+static void map_name_to_remote_cluster(char **name, char *const *map, size_t n)
 {
 	const char *there = key_value_find(map, n, *name);
 
@@ -133,10 +134,10 @@ static void map_name_to_remote(char **name, char *const *map, size_t n)
 
 /* The other cluster gets only the key of QEMU's stream. Its store is filled from this one, so it needs no template;
  * but a domain that names none would get new keys for Secure Boot at its next start. */
-static void plan_remote_firmware(Gantry__DomainSpec *spec)
+static void plan_remote_migration_firmware(Gantry__DomainSpec *spec)
 {
 	if (firmware_tpm_has_keys(spec)) {
-		memmove(spec->tpm_key.data, firmware_tpm_stream_key(spec), FIRMWARE_TPM_KEY_BYTES);
+		memmove(spec->tpm_key.data, firmware_tpm_migration_key(spec), FIRMWARE_TPM_KEY_BYTES);
 		spec->tpm_key.len = FIRMWARE_TPM_KEY_BYTES;
 	}
 	pb_set_string(&spec->uefi_vars_of, "");
@@ -145,7 +146,8 @@ static void plan_remote_firmware(Gantry__DomainSpec *spec)
 }
 
 /* Returns the specification in the other cluster, and reserves the volumes for the task. */
-static Gantry__DomainSpec *plan_remote_spec(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
+static Gantry__DomainSpec *build_spec_for_remote_cluster(struct model_apply *a, const Gantry__Domain *d,
+							 const Gantry__Task *task)
 {
 	const Gantry__MigrationOptions *o = task->options;
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
@@ -154,14 +156,14 @@ static Gantry__DomainSpec *plan_remote_spec(struct model_apply *a, const Gantry_
 		if (spec->disks[i]->empty)
 			continue;
 		if (spec->disks[i]->cdrom)
-			map_name_to_remote(&spec->disks[i]->volume, o->isos, o->n_isos);
+			map_name_to_remote_cluster(&spec->disks[i]->volume, o->isos, o->n_isos);
 		else
 			model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)->move_task = task->id;
-		map_name_to_remote(&spec->disks[i]->pool, o->pools, o->n_pools);
+		map_name_to_remote_cluster(&spec->disks[i]->pool, o->pools, o->n_pools);
 	}
 	for (size_t i = 0; i < spec->n_nics; i++)
-		map_name_to_remote(&spec->nics[i]->bridge, o->networks, o->n_networks);
-	plan_remote_firmware(spec);
+		map_name_to_remote_cluster(&spec->nics[i]->bridge, o->networks, o->n_networks);
+	plan_remote_migration_firmware(spec);
 	return spec;
 }
 
@@ -175,16 +177,16 @@ int model__remote_migration_start(struct model_apply *a, Gantry__Domain *d, cons
 	/* With post-copy a guest would need both clusters, and the line between them. */
 	requested.post_copy = GANTRY__POST_COPY__POST_COPY_NEVER;
 	requested.plane = GANTRY__DATA_PLANE__DATA_PLANE_SECURE;
-	if (check_remote_migration(a, c) || check_outgoing_domain(a, d, peer) ||
-	    model__migration_options(a, d, &requested, &options))
+	if (check_remote_migration_options(a, c) || check_domain_remote_migratable(a, d, peer) ||
+	    model__effective_migration_options(a, d, &requested, &options))
 		return (int)a->result->status;
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
-	model__set_peer_location(&task->destination, peer, *c->destination ? c->destination : ANY_HOST);
+	model__set_remote_cluster_host_name(&task->destination, peer, *c->destination ? c->destination : ANY_HOST);
 	task->generation = d->generation + 1;
 	pb_set_bytes(&task->token, c->token.data, c->token.len);
 	task->options = options;
-	task->arrives_as = plan_remote_spec(a, d, task);
+	task->arrives_as = build_spec_for_remote_cluster(a, d, task);
 	task->remote = PB_NEW(Gantry__PeerMigration, gantry__peer_migration__init);
 	/* A cluster that was restored from a backup uses the numbers of tasks again. */
 	id = str_printf("%.36s/%llu/%llu", a->s->cluster_uuid, (unsigned long long)task->id,
@@ -199,7 +201,7 @@ int model__remote_migration_start(struct model_apply *a, Gantry__Domain *d, cons
 
 /* ---- what the peer is asked ------------------------------------------------------------------ */
 
-Gantry__PeerVerb peer_next_request_type(const struct model *m, const Gantry__Task *task)
+Gantry__PeerVerb peer_next_migration_request_type(const struct model *m, const Gantry__Task *task)
 {
 	const Gantry__Peer *peer =
 		task->remote && !task->remote->incoming ? model_peer_cluster(m, task->remote->peer) : NULL;
@@ -208,13 +210,13 @@ Gantry__PeerVerb peer_next_request_type(const struct model *m, const Gantry__Tas
 		return PEER_VERB(CHECK);
 	if (task->state != TASK(RUNNING))
 		return PEER_VERB(ABORT);
-	return peer_acceptance_is_pending(task) ? PEER_VERB(OFFER)
-	       : peer_migration_in_doubt(task)	? PEER_VERB(RELEASE)
-						: PEER_VERB(CHECK);
+	return peer_migration_offer_is_pending(task) ? PEER_VERB(OFFER)
+	       : peer_migration_in_doubt(task)	     ? PEER_VERB(RELEASE)
+						     : PEER_VERB(CHECK);
 }
 
 /* Returns what the destination needs to know of the source's host. */
-static Gantry__Host *describe_source_host(const Gantry__Host *h)
+static Gantry__Host *describe_migration_source_host(const Gantry__Host *h)
 {
 	Gantry__Host *source = PB_NEW(Gantry__Host, gantry__host__init);
 
@@ -229,7 +231,7 @@ static Gantry__Host *describe_source_host(const Gantry__Host *h)
 }
 
 /* Nobody expects that a migration opens a guest to the network. */
-static void require_remote_rule_sets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
+static void require_remote_firewall_rulesets(const struct model *m, const Gantry__Domain *d, Gantry__PeerOffer *o)
 {
 	const Gantry__FirewallSet *sets[LIMIT_FIREWALL_SETS];
 	size_t n = firewall_rulesets_of_domain(m->state, d, sets);
@@ -255,32 +257,32 @@ static Gantry__PeerOffer *build_migration_offer(const struct model *m, const Gan
 	}
 	o->generation = task->generation;
 	pb_set_bytes(&o->token, task->token.data, task->token.len);
-	o->source = describe_source_host(model_host(m, task->source));
+	o->source = describe_migration_source_host(model_host(m, task->source));
 	pb_set_string(&o->destination, model_str_equal(host, ANY_HOST) ? "" : host);
 	o->ha = d->ha;
 	o->paused = task->options->arrive_paused || d->goal == GOAL(PAUSED);
 	o->cpu_by_cluster = d->cpu_by_cluster;
 	o->channels = task->options->channels;
 	o->compression = task->options->compression;
-	pb_strings_set(&o->labels, &o->n_labels, d->labels, d->n_labels);
+	pb_set_string_array(&o->labels, &o->n_labels, d->labels, d->n_labels);
 	if (!task->options->without_firewall)
-		require_remote_rule_sets(m, d, o);
+		require_remote_firewall_rulesets(m, d, o);
 	return o;
 }
 
-Gantry__PeerRequest *peer_next_request(const struct model *m, const Gantry__Task *task)
+Gantry__PeerRequest *peer_next_migration_request(const struct model *m, const Gantry__Task *task)
 {
 	Gantry__PeerRequest *request = PB_NEW(Gantry__PeerRequest, gantry__peer_request__init);
 
 	pb_set_string(&request->id, task->remote->id);
-	request->verb = peer_next_request_type(m, task);
+	request->verb = peer_next_migration_request_type(m, task);
 	request->offer = request->verb == PEER_VERB(OFFER) ? build_migration_offer(m, task) : NULL;
 	return request;
 }
 
 /* ---- in doubt ----------------------------------------------------------------------------------- */
 
-int model__peer_release(struct model_apply *a, const Gantry__CmdPeerRelease *c)
+int model__peer_domain_handover(struct model_apply *a, const Gantry__CmdPeerDomainHandover *c)
 {
 	Gantry__Task *task = model_task(a->m, c->task_id);
 	const Gantry__Domain *d = task ? model_domain_by_uuid(a->m, task->domain_uuid) : NULL;
@@ -311,7 +313,7 @@ static void keep_domain_on_source(struct model_apply *a, Gantry__Task *task, con
 }
 
 /* The domain belongs to the peer. why: the reason for keeping its volumes; NULL: they are deleted. */
-static void hand_domain_to_peer(struct model_apply *a, Gantry__Task *task, const struct why *why)
+static void hand_domain_to_peer_cluster(struct model_apply *a, Gantry__Task *task, const struct why *why)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	char score[128];
@@ -332,12 +334,12 @@ static void hand_domain_to_peer(struct model_apply *a, Gantry__Task *task, const
 	model__domain_unregister(a, d);
 }
 
-static bool is_final_peer_state(Gantry__PeerState state)
+static bool is_remote_migration_state_final(Gantry__PeerState state)
 {
 	return state == PEER_STATE(ABORTED) || state == PEER_STATE(ARRIVED) || state == PEER_STATE(TAKEN);
 }
 
-static bool is_peer_state_pending(Gantry__PeerState state)
+static bool is_remote_migration_pending(Gantry__PeerState state)
 {
 	return state == PEER_STATE(PREPARING) || state == PEER_STATE(WAITING);
 }
@@ -353,14 +355,14 @@ bool peer_reply_changes_state(const struct model *m, const Gantry__CmdPeerReply 
 	if (peer_migration_in_doubt(task) && MUTANT(late_refusal_aborts) && state == PEER_STATE(REFUSED))
 		return true;
 	/* The answer to an earlier request. */
-	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_next_request_type(m, task))
+	if (c->verb == PEER_VERB(CHECK) || c->verb != peer_next_migration_request_type(m, task))
 		return false;
 	if (c->verb == PEER_VERB(OFFER))
 		return state != PEER_STATE(PREPARING);
 	if (c->verb == PEER_VERB(ABORT))
 		return state != PEER_STATE(UNREACHABLE);
-	return is_final_peer_state(state) ||
-	       (is_peer_state_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->error);
+	return is_remote_migration_state_final(state) ||
+	       (is_remote_migration_pending(state) ? MUTANT(waiting_is_arrived) : state != task->remote->error);
 }
 
 static void on_migration_offer_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
@@ -374,7 +376,7 @@ static void on_migration_offer_reply(struct model_apply *a, Gantry__Task *task, 
 		pb_set_string(&task->remote->host, reply->host);
 		pb_set_string(&task->remote->address, reply->address);
 		task->remote->task_id = reply->task_id;
-		model__set_peer_location(&task->destination, task->remote->peer, reply->host);
+		model__set_remote_cluster_host_name(&task->destination, task->remote->peer, reply->host);
 		a->migrations_changed = true;
 	}
 }
@@ -390,17 +392,17 @@ static void copy_migration_stats(Gantry__Task *task, const Gantry__MigrationFigu
 	gantry__migration_figures__free_unpacked(own, NULL);
 }
 
-static void on_peer_release_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
-				  const struct why *peer_reason)
+static void on_remote_handover_reply(struct model_apply *a, Gantry__Task *task, const Gantry__PeerReply *reply,
+				     const struct why *peer_reason)
 {
 	Gantry__PeerState state = reply->state;
 
-	if (state == PEER_STATE(ARRIVED) || (is_peer_state_pending(state) && MUTANT(waiting_is_arrived))) {
+	if (state == PEER_STATE(ARRIVED) || (is_remote_migration_pending(state) && MUTANT(waiting_is_arrived))) {
 		if (reply->figures)
 			copy_migration_stats(task, reply->figures);
-		hand_domain_to_peer(a, task, NULL);
+		hand_domain_to_peer_cluster(a, task, NULL);
 	} else if (state == PEER_STATE(TAKEN)) {
-		hand_domain_to_peer(a, task, WHY_AND(a, peer_reason, VOLUMES_KEPT, task->remote->peer));
+		hand_domain_to_peer_cluster(a, task, WHY_AND(a, peer_reason, VOLUMES_KEPT, task->remote->peer));
 	} else if (state == PEER_STATE(ABORTED) || (state == PEER_STATE(UNREACHABLE) && MUTANT(silence_aborts)) ||
 		   (state == PEER_STATE(REFUSED) && MUTANT(late_refusal_aborts))) {
 		task->remote->settled = true;
@@ -429,13 +431,13 @@ int model__peer_reply(struct model_apply *a, const Gantry__CmdPeerReply *c)
 	if (task->state != TASK(RUNNING))
 		task->remote->settled = true;
 	else if (peer_migration_in_doubt(task))
-		on_peer_release_reply(a, task, c->reply, peer_reason);
+		on_remote_handover_reply(a, task, c->reply, peer_reason);
 	else
 		on_migration_offer_reply(a, task, c->reply, peer_reason);
 	return 0;
 }
 
-int model__peer_resolve(struct model_apply *a, const Gantry__CmdPeerResolve *c)
+int model__peer_migration_resolve(struct model_apply *a, const Gantry__CmdPeerMigrationResolve *c)
 {
 	const Gantry__Domain *d = model_domain(a->m, c->domain);
 	Gantry__Task *task = d ? model_domain_task(a->m, d) : NULL;
@@ -450,7 +452,7 @@ int model__peer_resolve(struct model_apply *a, const Gantry__CmdPeerResolve *c)
 	if (c->here)
 		keep_domain_on_source(a, task, WHY(a, DOUBT_RESOLVED, a->s->cluster_name));
 	else
-		hand_domain_to_peer(
+		hand_domain_to_peer_cluster(
 			a, task,
 			WHY_AND(a, WHY(a, DOUBT_RESOLVED, task->remote->peer), VOLUMES_KEPT, task->remote->peer));
 	return 0;

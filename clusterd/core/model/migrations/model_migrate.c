@@ -46,7 +46,7 @@ static int check_migration_blockers(struct model_apply *a, const Gantry__Domain 
 
 	if (arrives)
 		there.spec = arrives;
-	migration_check_model(a->m, &there, destination, to_cordoned, &findings);
+	migration_check_cluster_state(a->m, &there, destination, to_cordoned, &findings);
 	status = migration_check_result(&findings, d->spec->name, destination, &text);
 	if (status != STATUS(OK)) {
 		a->result->status = status;
@@ -72,8 +72,8 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		return model__remote_migration_start(a, d, c);
 	/* Balancing is not worth a backup. */
 	if (c->balance && model_domain_task(a->m, d))
-		return model__refuse_busy(a, d, model_domain_task(a->m, d));
-	rc = model__migration_destination(a, d, c, &destination);
+		return model__refuse_domain_busy(a, d, model_domain_task(a->m, d));
+	rc = model__require_migration_dest(a, d, c, &destination);
 	if (!rc && c->options && *c->options->storage)
 		rc = model__disk_migration_plan(a, d, c->options->storage, &arrives);
 	if (!rc)
@@ -82,7 +82,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 		rc = model__refuse(a, STATUS(BAD_DATA), "domain '%s': a migration needs a token of at least %d bytes",
 				   d->spec->name, MIGRATION_TOKEN_BYTES_MIN);
 	if (!rc)
-		rc = model__migration_options(a, d, c->options, &options);
+		rc = model__effective_migration_options(a, d, c->options, &options);
 	if (rc) {
 		if (arrives)
 			gantry__domain_spec__free_unpacked(arrives, NULL);
@@ -92,7 +92,7 @@ int model__migrate_start(struct model_apply *a, const Gantry__CmdMigrateStart *c
 	task = model__task_new(a, KIND(MIGRATE), d);
 	pb_set_string(&task->source, d->host);
 	pb_set_string(&task->destination, destination);
-	model__allocation_add(a->m, task->destination, d->spec, false);
+	model__add_host_allocation(a->m, task->destination, d->spec, false);
 	task->generation = d->generation + 1;
 	task->drain = c->drain;
 	task->at_once = c->at_once;
@@ -203,16 +203,16 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 	if (rc)
 		return rc;
 	if (task->remote)
-		return model__arrival_commit(a, c, task);
+		return model__incoming_migration_commit(a, c, task);
 	source = model_host(a->m, task->source);
 	d = model_domain_by_uuid(a->m, task->domain_uuid);
 	rc = check_migration_commit(a, c, task, d);
 	if (rc)
 		return rc;
-	model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
+	model__remove_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
 	task->committed = true;
 	task->post_copy = c->post_copy;
-	model__allocation_add(a->m, model_migration_reserved_host(task), d->spec, false);
+	model__add_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
 	task->committed_index = a->index;
 	task->stage = STAGE(ACTIVATION);
 	snprintf(confirmation, sizeof(confirmation), "migrated by task %llu", (unsigned long long)task->id);
@@ -223,7 +223,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 		pb_set_string(&d->home, NULL);
 	else if (task->drain && source && source->drain && model_str_empty(d->home))
 		pb_set_string(&d->home, source->name);
-	model__domain_transition(a, d, d->state, task->destination, task->generation, NULL);
+	model__set_domain_state(a, d, d->state, task->destination, task->generation, NULL);
 	if (task->options && task->options->arrive_paused)
 		d->goal = GOAL(PAUSED);
 	model__log_event(a, INFO, "domain", d->spec->name, "migration-committed",
@@ -237,7 +237,7 @@ int model__migrate_commit(struct model_apply *a, const Gantry__CmdMigrateCommit 
 int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c)
 {
 	Gantry__Task *task = NULL;
-	int rc = find_running_migration(a, c->task_id, &task) ?: model__refuse_abort_in_doubt(a, task);
+	int rc = find_running_migration(a, c->task_id, &task) ?: model__refuse_if_migration_in_doubt(a, task);
 
 	if (rc)
 		return rc;
@@ -255,7 +255,7 @@ int model__migrate_abort(struct model_apply *a, const Gantry__CmdMigrateAbort *c
 
 int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 {
-	if (model__refuse_abort_in_doubt(a, task))
+	if (model__refuse_if_migration_in_doubt(a, task))
 		return (int)a->result->status;
 	if (task->committed && task->post_copy)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -283,11 +283,11 @@ int model__migration_cancel(struct model_apply *a, Gantry__Task *task)
 void model__migration_ended(struct model_apply *a, Gantry__Task *task, Gantry__Domain *d)
 {
 	if (d)
-		model__allocation_remove(a->m, model_migration_reserved_host(task), d->spec, false);
+		model__remove_host_allocation(a->m, model_migration_reserved_host(task), d->spec, false);
 	count_migration_outcome(a->s, task);
-	model__arrival_ended(a, task);
+	model__incoming_migration_ended(a, task);
 	a->migrations_changed = true;
-	model__end_replica_wait(a, task);
+	model__end_migration_replica_wait(a, task);
 	/* Last, because its new tasks may remove this one from the model. */
 	model__disk_migration_ended(a, task);
 }
@@ -341,10 +341,10 @@ static void on_post_copy_memory_lost(struct model_apply *a, Gantry__Domain *d, G
 		return;
 	pb_set_string(&d->evicted, why->text);
 	model__index_domain_changed(a->m, d);
-	model__domain_transition(a, d, DOM(STOPPING), d->host, d->generation, why);
+	model__set_domain_state(a, d, DOM(STOPPING), d->host, d->generation, why);
 }
 
-int model__migrate_lost(struct model_apply *a, const Gantry__CmdMigrateLost *c)
+int model__migrate_guest_lost(struct model_apply *a, const Gantry__CmdMigrateGuestLost *c)
 {
 	const char *why;
 	char text[LIMIT_NAME_CHARS + 64];

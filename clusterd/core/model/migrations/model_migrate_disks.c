@@ -15,8 +15,8 @@
 #include "clusterd/core/model/migrations/migrations_internal.h"
 #include "clusterd/core/model/volumes/volumes_internal.h"
 
-#define EXTENT_MIB 4 /* the default of LVM, which rounds volumes up to it */
-#define OTHER ".1"   /* the end of the name while the original is in the same pool, on the other host */
+#define EXTENT_MIB 4	 /* the default of LVM, which rounds volumes up to it */
+#define COPY_SUFFIX ".1" /* the end of the name while the original is in the same pool, on the other host */
 
 static bool is_same_volume(const Gantry__Disk *x, const Gantry__Disk *y)
 {
@@ -67,7 +67,7 @@ static bool is_shared_cdrom(const struct model *m, const Gantry__Disk *disk)
 	return disk->cdrom && p && p->shared;
 }
 
-int model__disks_format_check(struct model_apply *a, const Gantry__Volume *v, const char *pool)
+int model__check_disk_format_for_pool(struct model_apply *a, const Gantry__Volume *v, const char *pool)
 {
 	if (pool_kind_is_block(model_pool(a->m, pool)) && v->format == GANTRY__DISK_FORMAT__DISK_FORMAT_QCOW2)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -102,13 +102,13 @@ static int check_disk_migratable(struct model_apply *a, const Gantry__DomainSpec
 				     "volume '%s/%s' is a disk that domain '%s' only reads, and stays where it is: "
 				     "'clusterctl vol detach %s/%s %s' first",
 				     v->pool, v->name, spec->name, v->pool, v->name, spec->name);
-	return model__disks_format_check(a, v, pool);
+	return model__check_disk_format_for_pool(a, v, pool);
 }
 
 static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, size_t i, const char *pool)
 {
 	Gantry__Disk *disk = spec->disks[i];
-	size_t len = strlen(disk->volume), end = strlen(OTHER);
+	size_t len = strlen(disk->volume), end = strlen(COPY_SUFFIX);
 	int rc = check_disk_migratable(a, spec, disk, pool);
 	char *name;
 
@@ -116,10 +116,10 @@ static int plan_disk_migration(struct model_apply *a, Gantry__DomainSpec *spec, 
 		return rc;
 	if (!model_volume(a->m, pool, disk->volume) && !is_volume_among_disks(spec, pool, disk->volume, i))
 		name = str_dup(disk->volume);
-	else if (len > end && !strcmp(disk->volume + len - end, OTHER))
+	else if (len > end && !strcmp(disk->volume + len - end, COPY_SUFFIX))
 		name = str_printf("%.*s", (int)(len - end), disk->volume);
 	else
-		name = str_printf("%s" OTHER, disk->volume);
+		name = str_printf("%s" COPY_SUFFIX, disk->volume);
 	pb_set_string(&disk->pool, pool);
 	pb_set_string(&disk->volume, name);
 	free(name);
@@ -130,7 +130,7 @@ int model__disk_migration_plan(struct model_apply *a, const Gantry__Domain *d, c
 			       Gantry__DomainSpec **ret)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
-	int rc = check_migration_target_pool(a, d, pool) ?: model__refuse_iothread_copy(a, d), n = 0;
+	int rc = check_migration_target_pool(a, d, pool) ?: model__refuse_blockcopy_if_iothreads(a, d), n = 0;
 
 	for (size_t i = 0; !rc && i < spec->n_disks; i++) {
 		if (!*spec->disks[i]->volume || is_shared_cdrom(a->m, spec->disks[i]))
@@ -235,7 +235,7 @@ void model__disk_migration_commit(Gantry__Domain *d, const Gantry__Task *task)
 
 /* Between clusters, the side that does not get the guest deletes its volumes: the source only if the guest has
  * continued on the other side. */
-static bool migration_keeps_its_volumes(const Gantry__Task *task)
+static bool remote_migration_keeps_volumes(const Gantry__Task *task)
 {
 	return task->remote->incoming ? task->committed : task->state != TASK(DONE);
 }
@@ -245,7 +245,7 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *last = model_host(a->m, task->committed ? task->source : task->destination);
 	uint64_t id = task->id;
-	bool remote = task->remote, kept = remote && migration_keeps_its_volumes(task);
+	bool remote = task->remote, kept = remote && remote_migration_keeps_volumes(task);
 
 	if (!task->arrives_as)
 		return;
@@ -263,7 +263,7 @@ void model__disk_migration_ended(struct model_apply *a, Gantry__Task *task)
 		 * any. */
 		if (last)
 			pb_set_string(&v->dead_holder, last->name);
-		model__volume_drop(a, v, last);
+		model__start_volume_deletion(a, v, last);
 	}
 	model__mark_host_dirty(a);
 }

@@ -38,8 +38,8 @@ int model__migration_check_options(struct model_apply *a, const char *kind, cons
 	return 0;
 }
 
-int model__migration_options(struct model_apply *a, const Gantry__Domain *d, const Gantry__MigrationOptions *requested,
-			     Gantry__MigrationOptions **ret)
+int model__effective_migration_options(struct model_apply *a, const Gantry__Domain *d,
+				       const Gantry__MigrationOptions *requested, Gantry__MigrationOptions **ret)
 {
 	Gantry__MigrationOptions *o =
 		requested ? pb_clone(requested) : PB_NEW(Gantry__MigrationOptions, gantry__migration_options__init);
@@ -62,7 +62,7 @@ int model__migration_options(struct model_apply *a, const Gantry__Domain *d, con
 /* ---- the destination ----------------------------------------------------------- */
 
 /* Returns the task that drains this host, or NULL. */
-const Gantry__Task *model_find_drain_task(const struct model *m, const char *host)
+const Gantry__Task *model_find_drain_migration(const struct model *m, const char *host)
 {
 	MODEL_EACH (i, m, MODEL_SET_MIGRATIONS) {
 		const Gantry__Task *task = m->state->tasks[i];
@@ -73,8 +73,8 @@ const Gantry__Task *model_find_drain_task(const struct model *m, const char *hos
 	return NULL;
 }
 
-const char *model_migration_incompatibility(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
-					    char *buf, size_t size)
+const char *model_migration_accel_mismatch(const struct model *m, const Gantry__Host *h, const Gantry__Domain *d,
+					   char *buf, size_t size)
 {
 	const Gantry__Host *source = model_host(m, d->host);
 
@@ -86,11 +86,11 @@ const char *model_migration_incompatibility(const struct model *m, const Gantry_
 	return buf;
 }
 
-int model__migration_destination(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
-				 const char **ret)
+int model__require_migration_dest(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdMigrateStart *c,
+				  const char **ret)
 {
 	const Gantry__Task *emptied =
-		c->drain && !model_str_empty(c->destination) ? model_find_drain_task(a->m, c->destination) : NULL;
+		c->drain && !model_str_empty(c->destination) ? model_find_drain_migration(a->m, c->destination) : NULL;
 
 	/* Two draining hosts that migrate to each other would never be empty. */
 	if (emptied)

@@ -29,9 +29,9 @@ unsigned model_max_parallel_migrations(const Gantry__ClusterModel *s)
 }
 
 /* The last entry is for hosts that were removed, and those of other clusters. */
-static struct load *host_migration_load(const struct model *m, struct load *loads, const char *host)
+static struct load *host_migration_counters(const struct model *m, struct load *loads, const char *host)
 {
-	return &loads[model_host_position(m, host)];
+	return &loads[model_host_array_index(m, host)];
 }
 
 static void begin_migration(struct model_apply *a, Gantry__Task *task)
@@ -40,7 +40,7 @@ static void begin_migration(struct model_apply *a, Gantry__Task *task)
 
 	task->stage = STAGE(PRE_MIGRATION);
 	KEEP_WHY(task, NULL);
-	model__end_replica_wait(a, task);
+	model__end_migration_replica_wait(a, task);
 	/* The command that ended another migration may not concern the hosts of this one. */
 	if (own && (model_str_equal(own, task->source) || model_str_equal(own, task->destination)))
 		model__mark_host_dirty(a);
@@ -83,18 +83,19 @@ void model__start_queued_migrations(struct model_apply *a)
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		if (!is_migration_active(a->s->tasks[i]))
 			continue;
-		count_active_migration(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->source));
-		count_active_migration(a->s->tasks[i], host_migration_load(a->m, loads, a->s->tasks[i]->destination));
+		count_active_migration(a->s->tasks[i], host_migration_counters(a->m, loads, a->s->tasks[i]->source));
+		count_active_migration(a->s->tasks[i],
+				       host_migration_counters(a->m, loads, a->s->tasks[i]->destination));
 	}
 	MODEL_EACH (i, a->m, MODEL_SET_MIGRATIONS) {
 		Gantry__Task *task = a->s->tasks[i];
 		struct load *source, *destination;
 
 		if (!model__migration_is_queued(task) || !model__are_target_disks_ready(a->m, task) ||
-		    peer_acceptance_is_pending(task) || !model__are_replicas_on_target(a, task))
+		    peer_migration_offer_is_pending(task) || !model__are_replicas_on_target(a, task))
 			continue;
-		source = host_migration_load(a->m, loads, task->source);
-		destination = host_migration_load(a->m, loads, task->destination);
+		source = host_migration_counters(a->m, loads, task->source);
+		destination = host_migration_counters(a->m, loads, task->destination);
 		if (is_at_migration_limit(a->s, task, source)) {
 			set_migration_queued_reason(a, task, task->source, source);
 		} else if (is_at_migration_limit(a->s, task, destination)) {
@@ -108,7 +109,7 @@ void model__start_queued_migrations(struct model_apply *a)
 }
 
 /* Concurrent migrations share the host's limit equally. */
-uint64_t model__migration_bandwidth(const struct model *m, const Gantry__Task *task)
+uint64_t model__migration_bandwidth_share(const struct model *m, const Gantry__Task *task)
 {
 	uint64_t host = SETTING(m->state, MIGRATION_BANDWIDTH),
 		 own = task->options ? task->options->bandwidth_bytes_per_s : 0;

@@ -21,7 +21,7 @@ Gantry__Peer *model_peer_cluster(const struct model *m, const char *name)
 	return NULL;
 }
 
-Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash)
+Gantry__Peer *model_peer_cluster_by_token_hash(const struct model *m, const char *secret_hash)
 {
 	for (size_t i = 0; *secret_hash && i < m->state->n_peers; i++)
 		if (model_str_equal(m->state->peers[i]->secret_hash, secret_hash))
@@ -29,7 +29,7 @@ Gantry__Peer *model_peer_by_hash(const struct model *m, const char *secret_hash)
 	return NULL;
 }
 
-bool model_peers_may_send(const struct model *m)
+bool model_accepts_remote_migrations(const struct model *m)
 {
 	for (size_t i = 0; i < m->state->n_peers; i++)
 		if (m->state->peers[i]->allowed)
@@ -46,7 +46,7 @@ const char *model__sanitize_peer_text(const char *text, char ret[ERR_TEXT_MAX])
 	return ret;
 }
 
-void model__set_peer_location(char **field, const char *peer, const char *host)
+void model__set_remote_cluster_host_name(char **field, const char *peer, const char *host)
 {
 	_cleanup_free_ char *place = str_printf("%s/%s", peer, host);
 
@@ -61,7 +61,7 @@ bool model__peer_address_ok(const char *address)
 	return *address && strlen(address) <= ADDRESS_CHARS;
 }
 
-int model__refuse_abort_in_doubt(struct model_apply *a, const Gantry__Task *task)
+int model__refuse_if_migration_in_doubt(struct model_apply *a, const Gantry__Task *task)
 {
 	if (!peer_migration_in_doubt(task) ||
 	    (MUTANT(doubt_aborted) && a->cmd->body_case != GANTRY__COMMAND__BODY_DOMAIN_GOAL))
@@ -72,13 +72,13 @@ int model__refuse_abort_in_doubt(struct model_apply *a, const Gantry__Task *task
 			     task->domain_name, task->remote->peer, (unsigned long long)task->id);
 }
 
-int model__refuse_if_in_transit(struct model_apply *a)
+int model__refuse_in_remote_migration(struct model_apply *a)
 {
 	struct access_object on = {0};
 	const Gantry__Domain *d;
 	const Gantry__Task *task;
 
-	if (!a->s->n_peers || a->cmd->body_case == GANTRY__COMMAND__BODY_PEER_RESOLVE)
+	if (!a->s->n_peers || a->cmd->body_case == GANTRY__COMMAND__BODY_PEER_MIGRATION_RESOLVE)
 		return 0;
 	access_right_for_command(a->cmd, &on);
 	d = on.named ? model_domain(a->m, *on.named) : NULL;
@@ -88,13 +88,13 @@ int model__refuse_if_in_transit(struct model_apply *a)
 				     "domain '%s' is still arriving from %s: wait for it, or cancel that ('clusterctl "
 				     "task cancel %llu')",
 				     d->spec->name, task->source, (unsigned long long)task->id);
-	return MUTANT(doubt_not_held) ? 0 : model__refuse_abort_in_doubt(a, task);
+	return MUTANT(doubt_not_held) ? 0 : model__refuse_if_migration_in_doubt(a, task);
 }
 
 /* ---- commands ------------------------------------------------------------------------- */
 
 /* has: the peer has this direction already. remedy: the command that replaces it. */
-static int check_peer_name(struct model_apply *a, const char *name, bool has, bool change, const char *remedy)
+static int check_peer_cluster_name(struct model_apply *a, const char *name, bool has, bool change, const char *remedy)
 {
 	if (!model__name_ok(name) || strlen(name) > LIMIT_HOST_NAME_CHARS)
 		return model__refuse(a, STATUS(BAD_DATA),
@@ -125,17 +125,17 @@ static Gantry__Peer *find_or_add_peer_cluster(struct model_apply *a, const char 
 }
 
 /* A token is FINGERPRINT.SECRET. */
-static bool is_valid_peer_token(const char *token)
+static bool is_valid_peer_cluster_token(const char *token)
 {
 	return strlen(token) == FINGERPRINT_HEX + 1 + CREDENTIAL_HEX && strspn(token, HEX_DIGITS) == FINGERPRINT_HEX &&
 	       token[FINGERPRINT_HEX] == '.' && strspn(token + FINGERPRINT_HEX + 1, HEX_DIGITS) == CREDENTIAL_HEX;
 }
 
-int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
+int model__peer_cluster_create(struct model_apply *a, const Gantry__CmdPeerClusterCreate *c)
 {
 	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_peer_name(a, c->name, peer && peer->n_addresses, c->change, "peer set"))
+	if (check_peer_cluster_name(a, c->name, peer && peer->n_addresses, c->change, "peer set"))
 		return (int)a->result->status;
 	if (!c->n_addresses || c->n_addresses > LIMIT_PEER_ADDRESSES)
 		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': give the addresses of 1 to %d of its hosts",
@@ -145,12 +145,12 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "peer '%s': address %zu is neither an IP address nor a host name", c->name,
 					     i + 1);
-	if (!is_valid_peer_token(c->token))
+	if (!is_valid_peer_cluster_token(c->token))
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "peer '%s': invalid token: 'clusterctl peer allow' in that cluster prints one",
 				     c->name);
 	peer = find_or_add_peer_cluster(a, c->name);
-	pb_strings_set(&peer->addresses, &peer->n_addresses, c->addresses, c->n_addresses);
+	pb_set_string_array(&peer->addresses, &peer->n_addresses, c->addresses, c->n_addresses);
 	pb_set_string(&peer->secret, c->token + FINGERPRINT_HEX + 1);
 	pb_set_string(&peer->fingerprint, c->token);
 	peer->fingerprint[FINGERPRINT_HEX] = '\0';
@@ -158,21 +158,21 @@ int model__peer_add(struct model_apply *a, const Gantry__CmdPeerAdd *c)
 	return 0;
 }
 
-static bool is_valid_peer_label(const char *label)
+static bool is_valid_peer_allowlist_label(const char *label)
 {
 	_cleanup_free_ char *name = str_printf("@%s", label);
 
 	return *label != '@' && !model_str_equal(label, "all") && firewall_is_domain_selector(name);
 }
 
-static int check_peer_allow_lists(struct model_apply *a, const Gantry__CmdPeerAllow *c)
+static int check_peer_cluster_allowlists(struct model_apply *a, const Gantry__CmdPeerClusterAllow *c)
 {
 	if (c->n_pools > LIMIT_PEER_NAMES || c->n_networks > LIMIT_PEER_NAMES || c->n_labels > LIMIT_PEER_NAMES)
 		return model__refuse(a, STATUS(BAD_DATA),
 				     "peer '%s': at most %d pools, and as many networks and labels", c->name,
 				     LIMIT_PEER_NAMES);
 	for (size_t i = 0; i < c->n_labels; i++)
-		if (!is_valid_peer_label(c->labels[i]))
+		if (!is_valid_peer_allowlist_label(c->labels[i]))
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "peer '%s': '%.60s' is no label: write KEY=VALUE, or KEY for any value",
 					     c->name, c->labels[i]);
@@ -196,25 +196,25 @@ static int check_peer_allow_lists(struct model_apply *a, const Gantry__CmdPeerAl
 	return 0;
 }
 
-int model__peer_allow(struct model_apply *a, const Gantry__CmdPeerAllow *c)
+int model__peer_cluster_allow(struct model_apply *a, const Gantry__CmdPeerClusterAllow *c)
 {
 	Gantry__Peer *peer = model_peer_cluster(a->m, c->name);
 
-	if (check_peer_name(a, c->name, peer && peer->allowed, c->change, "peer allow --change") ||
-	    check_peer_allow_lists(a, c))
+	if (check_peer_cluster_name(a, c->name, peer && peer->allowed, c->change, "peer allow --change") ||
+	    check_peer_cluster_allowlists(a, c))
 		return (int)a->result->status;
 	peer = find_or_add_peer_cluster(a, c->name);
 	pb_set_string(&peer->secret_hash, c->secret_hash);
 	peer->allowed = true;
-	pb_strings_set(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
-	pb_strings_set(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
-	pb_strings_set(&peer->labels, &peer->n_labels, c->labels, c->n_labels);
+	pb_set_string_array(&peer->pools, &peer->n_pools, c->pools, c->n_pools);
+	pb_set_string_array(&peer->networks, &peer->n_networks, c->networks, c->n_networks);
+	pb_set_string_array(&peer->labels, &peer->n_labels, c->labels, c->n_labels);
 	model__log_event(a, INFO, "peer", c->name, "peer-allowed", "cluster %s may send domains here", c->name);
 	return 0;
 }
 
 /* Returns a migration to or from the peer that is not decided yet, or NULL. */
-static Gantry__Task *find_undecided_migration(const struct model *m, const char *peer, bool incoming)
+static Gantry__Task *find_undecided_remote_migration(const struct model *m, const char *peer, bool incoming)
 {
 	for (size_t i = 0; i < m->state->n_tasks; i++) {
 		Gantry__Task *task = m->state->tasks[i];
@@ -226,21 +226,21 @@ static Gantry__Task *find_undecided_migration(const struct model *m, const char 
 	return NULL;
 }
 
-int model__peer_delete(struct model_apply *a, const Gantry__CmdPeerDelete *c)
+int model__peer_cluster_delete(struct model_apply *a, const Gantry__CmdPeerClusterDelete *c)
 {
-	Gantry__Task *task = find_undecided_migration(a->m, c->name, false);
+	Gantry__Task *task = find_undecided_remote_migration(a->m, c->name, false);
 	size_t at = 0;
 
 	if (!model_peer_cluster(a->m, c->name))
 		return model__refuse(a, STATUS(NO_SUCH), "no peer '%.200s'; see 'clusterctl peer list'", c->name);
-	if (task && model__refuse_abort_in_doubt(a, task))
+	if (task && model__refuse_if_migration_in_doubt(a, task))
 		return (int)a->result->status;
 	if (task)
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "peer '%s': domain '%s' is on its way there: wait for it, or cancel it "
 				     "('clusterctl task cancel %llu')",
 				     c->name, task->domain_name, (unsigned long long)task->id);
-	while ((task = find_undecided_migration(a->m, c->name, true)))
+	while ((task = find_undecided_remote_migration(a->m, c->name, true)))
 		model__task_end(a, task, TASK(CANCELLED), WHY(a, PEER_REMOVED, c->name));
 	while (!model_str_equal(a->s->peers[at]->name, c->name))
 		at++;

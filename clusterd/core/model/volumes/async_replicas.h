@@ -5,27 +5,28 @@
 
 /* ---- model_async_replicas.c */
 /* Returns whether the domain may start from its replica on this host without an administrator. */
-bool model__async_replica_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host);
+bool model__may_fail_over_to_replica(const struct model *m, const Gantry__DomainSpec *spec, const char *host);
 /* Returns whether the host has a replica of the domain's disks, and then says why the domain cannot start from it. */
-bool model__async_replica_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
-				  size_t size);
+bool model__replica_failover_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
+				     size_t size);
 /* The domain gets this host as its owner, or none (""). Call it before the domain is changed. */
-void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host);
+void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
+					 const char *host);
 /* Ends the domain's replica, if it has one. Its host deletes the volumes. */
-void model__async_replica_end(struct model_apply *a, Gantry__Domain *d);
+void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d);
 /* Refuses, with STATUS_NEEDS_FORCE, to end a replica that may be the last one of the domain's disks. remedy: how to do
  * it nevertheless. */
-int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
+int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy);
 /* The volume is deleted, so its replica is, too. */
 void model__async_replica_volume_gone(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses to remove a host while a domain could still be saved by its replica. The status is STATUS_NEEDS_FORCE or
  * STATUS_CONSTRAINT. */
-int model__async_replica_check_remove(struct model_apply *a, const char *host);
+int model__replicas_check_host_removal(struct model_apply *a, const char *host);
 /* The host is removed. */
 void model__async_replica_drop_host(struct model_apply *a, const char *host);
-void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *goals, const char *host);
+void model__add_async_replication_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 /* Returns the domain for whose replica the host creates a volume under this number, or NULL. */
-Gantry__Domain *model__async_replica_creating(const struct model *m, const char *host, uint64_t task_id);
+Gantry__Domain *model__find_domain_by_replica_task(const struct model *m, const char *host, uint64_t task_id);
 /* Handles the VOLUME_REPORT for it. Cannot fail. */
 int model__async_replica_volume_report(struct model_apply *a, Gantry__Domain *d, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report of the domain's host asks for, or NULL. The caller owns it. */

@@ -25,7 +25,7 @@
 /* ---- the volumes ----------------------------------------------------------------- */
 
 /* Returns the volume of a disk, or NULL with the reason why it cannot be replicated. */
-static Gantry__Volume *replicable_volume(const struct model *m, const Gantry__Disk *disk, struct err *why)
+static Gantry__Volume *replicable_volume_of_disk(const struct model *m, const Gantry__Disk *disk, struct err *why)
 {
 	const Gantry__Pool *p = *disk->volume ? model_pool(m, disk->pool) : NULL;
 	Gantry__Volume *v = p ? model_volume(m, disk->pool, disk->volume) : NULL;
@@ -49,7 +49,7 @@ static Gantry__Volume *replicable_volume(const struct model *m, const Gantry__Di
 }
 
 /* Returns the host of all disks that the domain writes, or NULL with the reason why they cannot be replicated. */
-static const char *find_disks_host(const struct model *m, const Gantry__DomainSpec *spec, struct err *why)
+static const char *find_host_of_domain_disks(const struct model *m, const Gantry__DomainSpec *spec, struct err *why)
 {
 	const char *home = NULL;
 
@@ -58,7 +58,7 @@ static const char *find_disks_host(const struct model *m, const Gantry__DomainSp
 
 		if (!derived_is_disk_writable(spec->disks[i]))
 			continue;
-		v = replicable_volume(m, spec->disks[i], why);
+		v = replicable_volume_of_disk(m, spec->disks[i], why);
 		if (!v)
 			return NULL;
 		if (home && !model_str_equal(home, v->host)) {
@@ -72,16 +72,16 @@ static const char *find_disks_host(const struct model *m, const Gantry__DomainSp
 	return home;
 }
 
-static bool is_replica_of(const Gantry__ReplicatedVolume *c, const Gantry__Volume *v)
+static bool is_replica_of_volume(const Gantry__ReplicatedVolume *c, const Gantry__Volume *v)
 {
 	return model_str_equal(c->pool, v->pool) && model_str_equal(c->name, v->name) && c->format == v->format &&
 	       c->size_bytes == v->size_bytes;
 }
 
 /* Returns whether the replica has exactly the volumes that the domain writes, from the host that has them now. */
-static bool async_replica_matches(const struct model *m, const Gantry__Domain *d)
+static bool async_replica_matches_disks(const struct model *m, const Gantry__Domain *d)
 {
-	const char *home = find_disks_host(m, d->spec, NULL);
+	const char *home = find_host_of_domain_disks(m, d->spec, NULL);
 	size_t n = 0;
 
 	if (!home || !model_str_equal(home, d->replica->from))
@@ -91,7 +91,7 @@ static bool async_replica_matches(const struct model *m, const Gantry__Domain *d
 
 		if (derived_is_disk_writable(disk) &&
 		    (n == d->replica->n_volumes ||
-		     !is_replica_of(d->replica->volumes[n++], replicable_volume(m, disk, NULL))))
+		     !is_replica_of_volume(d->replica->volumes[n++], replicable_volume_of_disk(m, disk, NULL))))
 			return false;
 	}
 	return n == d->replica->n_volumes;
@@ -133,14 +133,14 @@ static void reset_async_replica(struct model_apply *a, Gantry__AsyncReplica *rep
 }
 
 /* Takes the entry of the volume out of the list, or makes a new one. */
-static Gantry__ReplicatedVolume *take_replica_volume_entry(struct model_apply *a, Gantry__AsyncReplica *replica,
-							   const Gantry__Volume *v)
+static Gantry__ReplicatedVolume *take_or_create_replica_volume(struct model_apply *a, Gantry__AsyncReplica *replica,
+							       const Gantry__Volume *v)
 {
 	Gantry__ReplicatedVolume *c;
 
 	for (size_t i = 0; i < replica->n_volumes; i++) {
 		c = replica->volumes[i];
-		if (!is_replica_of(c, v))
+		if (!is_replica_of_volume(c, v))
 			continue;
 		pb_array_remove(&replica->volumes, &replica->n_volumes, i);
 		return c;
@@ -168,8 +168,8 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 	for (size_t i = 0; i < d->spec->n_disks; i++)
 		if (derived_is_disk_writable(d->spec->disks[i]))
 			PB_APPEND(&next, volumes,
-				  take_replica_volume_entry(a, replica,
-							    replicable_volume(a->m, d->spec->disks[i], NULL)));
+				  take_or_create_replica_volume(
+					  a, replica, replicable_volume_of_disk(a->m, d->spec->disks[i], NULL)));
 	drop_replica_volumes(a, replica);
 	free(replica->volumes);
 	replica->volumes = next.volumes;
@@ -177,7 +177,7 @@ static void update_replica_volume_list(struct model_apply *a, Gantry__Domain *d,
 	reset_async_replica(a, replica);
 }
 
-void model__async_replica_end(struct model_apply *a, Gantry__Domain *d)
+void model__async_replica_delete(struct model_apply *a, Gantry__Domain *d)
 {
 	if (!d->replica)
 		return;
@@ -235,7 +235,7 @@ static const char *replica_unusable_reason(const struct model *m, const Gantry__
 
 	if (!d->replica->time_ms)
 		return "is not complete";
-	if (!async_replica_matches(m, d))
+	if (!async_replica_matches_disks(m, d))
 		return "has other disks than the domain has now";
 	if (*d->host || !is_host_in_state(m, d->replica->from, HOST(DEAD)))
 		return "is used only when the host of the disks is confirmed dead";
@@ -261,20 +261,20 @@ static const Gantry__Domain *domain_replicated_to_host(const struct model *m, co
 }
 
 /* Only for a domain that waits to run: a backup of a stopped one is no reason to lose anything. */
-bool model__async_replica_may_start(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
+bool model__may_fail_over_to_replica(const struct model *m, const Gantry__DomainSpec *spec, const char *host)
 {
 	const Gantry__Domain *d = domain_replicated_to_host(m, spec, host);
 
 	return d && d->goal != GOAL(STOPPED) && !replica_unusable_reason(m, d) && async_replica_can_fail_over(d, 0);
 }
 
-bool model__async_replica_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
-				  size_t size)
+bool model__replica_failover_blocker(const struct model *m, const Gantry__DomainSpec *spec, const char *host, char *buf,
+				     size_t size)
 {
 	const Gantry__Domain *d = domain_replicated_to_host(m, spec, host);
 	_cleanup_free_ char *lacks = NULL, *limit = NULL, *rule = NULL;
 
-	if (!d || model__async_replica_may_start(m, spec, host))
+	if (!d || model__may_fail_over_to_replica(m, spec, host))
 		return false;
 	if (replica_unusable_reason(m, d)) {
 		snprintf(buf, size, "the disks are on %s, and its replica of them %s", d->replica->from,
@@ -331,7 +331,8 @@ static void promote_replica(struct model_apply *a, Gantry__Domain *d, const char
 	reset_async_replica(a, replica);
 }
 
-void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to, const char *host)
+void model__replica_on_domain_transition(struct model_apply *a, Gantry__Domain *d, Gantry__DomainState to,
+					 const char *host)
 {
 	if (to == DOM(RUNNING) || to == DOM(PAUSED))
 		clear_promoted_replica(a, d);
@@ -339,7 +340,7 @@ void model__async_replica_on_owner(struct model_apply *a, Gantry__Domain *d, Gan
 		return;
 	if (!*host && !d->disks_only)
 		d->replica->ended_ms = a->cmd->time_ms;
-	if (model__async_replica_may_start(a->m, d->spec, host))
+	if (model__may_fail_over_to_replica(a->m, d->spec, host))
 		promote_replica(a, d, "--rpo allows");
 	model__mark_host_dirty(a);
 }
@@ -358,7 +359,7 @@ static int find_replication_domain(struct model_apply *a, const char *name, bool
 	return 0;
 }
 
-int model__async_replica_check_end(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
+int model__async_replica_check_delete(struct model_apply *a, const Gantry__Domain *d, const char *remedy)
 {
 	if (!d->replica || !d->replica->time_ms || is_host_in_state(a->m, d->replica->from, HOST(ONLINE)))
 		return 0;
@@ -382,7 +383,8 @@ static uint32_t find_unused_replica_port(const struct model *m)
 	return 0;
 }
 
-static int check_replication_times(struct model_apply *a, const Gantry__Domain *d, const Gantry__CmdReplicationSet *c)
+static int check_replication_period_and_rpo(struct model_apply *a, const Gantry__Domain *d,
+					    const Gantry__CmdReplicationSet *c)
 {
 	if (c->every_s < ASYNC_REPLICA_EVERY_S_MIN || c->every_s > ASYNC_REPLICA_S_MAX ||
 	    c->rpo_s > ASYNC_REPLICA_S_MAX)
@@ -419,11 +421,11 @@ static int check_replication_host(struct model_apply *a, const Gantry__Domain *d
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "domain '%s': a cluster has at most %d asynchronous replicas", d->spec->name,
 				     PORT_ASYNC_REPLICA_N);
-	return model__async_replica_check_end(a, d, "and another host would get an empty one");
+	return model__async_replica_check_delete(a, d, "and another host would get an empty one");
 }
 
 /* A volume that could not be created gets another try. */
-static void retry_replica_volumes(struct model_apply *a, Gantry__AsyncReplica *replica)
+static void retry_replica_volume_creation(struct model_apply *a, Gantry__AsyncReplica *replica)
 {
 	for (size_t i = 0; i < replica->n_volumes; i++)
 		if (!replica->volumes[i]->made && !replica->volumes[i]->task_id)
@@ -440,7 +442,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 
 	if (rc)
 		return rc;
-	home = find_disks_host(a->m, d->spec, &why);
+	home = find_host_of_domain_disks(a->m, d->spec, &why);
 	if (!home || d->is_template)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s' cannot be replicated: %s", d->spec->name,
 				     d->is_template ? "it is a template, and never runs" : why.text);
@@ -449,13 +451,13 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 			a, STATUS(CONSTRAINT),
 			"domain '%s' cannot be replicated with I/O threads: restart it with gantry_io_threads=0",
 			d->spec->name);
-	rc = check_replication_times(a, d, c) ?: check_replication_host(a, d, c->host, home);
+	rc = check_replication_period_and_rpo(a, d, c) ?: check_replication_host(a, d, c->host, home);
 	if (rc)
 		return rc;
 	if (!d->replica || !model_str_equal(d->replica->host, c->host)) {
 		uint32_t port = d->replica ? d->replica->port : find_unused_replica_port(a->m);
 
-		model__async_replica_end(a, d);
+		model__async_replica_delete(a, d);
 		d->replica = PB_NEW(Gantry__AsyncReplica, gantry__async_replica__init);
 		d->replica->port = port;
 		pb_set_string(&d->replica->host, c->host);
@@ -463,7 +465,7 @@ int model__replication_set(struct model_apply *a, const Gantry__CmdReplicationSe
 	}
 	d->replica->every_s = c->every_s;
 	d->replica->rpo_s = c->rpo_s;
-	retry_replica_volumes(a, d->replica);
+	retry_replica_volume_creation(a, d->replica);
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-set",
 			 "%s is replicated to %s every %s; a failover may lose %s", d->spec->name, c->host, every,
 			 c->rpo_s ? rpo : "nothing, so only an administrator uses it");
@@ -476,12 +478,12 @@ int model__replication_delete(struct model_apply *a, const Gantry__CmdReplicatio
 	int rc = find_replication_domain(a, c->domain, true, &d);
 
 	if (!rc && !c->force)
-		rc = model__async_replica_check_end(a, d, "'replication delete --force' deletes it");
+		rc = model__async_replica_check_delete(a, d, "'replication delete --force' deletes it");
 	if (rc)
 		return rc;
 	model__log_event(a, INFO, "domain", d->spec->name, "replication-ended",
 			 "%s is no longer replicated; %s deletes its replica", d->spec->name, d->replica->host);
-	model__async_replica_end(a, d);
+	model__async_replica_delete(a, d);
 	return 0;
 }
 
@@ -509,12 +511,12 @@ int model__replication_promote(struct model_apply *a, const Gantry__CmdReplicati
 static void on_replicated_disks_changed(struct model_apply *a, Gantry__Domain *d)
 {
 	struct err why;
-	const char *home = find_disks_host(a->m, d->spec, &why);
+	const char *home = find_host_of_domain_disks(a->m, d->spec, &why);
 
 	if (!home) {
 		model__log_event(a, ERROR, "domain", d->spec->name, "replication-ended",
 				 "%s is no longer replicated: %s", d->spec->name, why.text);
-		model__async_replica_end(a, d);
+		model__async_replica_delete(a, d);
 		return;
 	}
 	update_replica_volume_list(a, d, home);
@@ -540,7 +542,7 @@ int model__replication_report(struct model_apply *a, const Gantry__CmdReplicatio
 	if (!replica || replica->id != c->id || !*c->host || !model_str_equal(d->host, c->host))
 		return model__refuse(a, STATUS(RETRY), "domain '%s': %s does not send this replica (any more)", c->uuid,
 				     c->host);
-	if (!async_replica_matches(a->m, d)) {
+	if (!async_replica_matches_disks(a->m, d)) {
 		on_replicated_disks_changed(a, d);
 	} else if (*c->reason) {
 		on_replication_failed(a, d, c->reason);
@@ -560,14 +562,14 @@ int model__replication_report(struct model_apply *a, const Gantry__CmdReplicatio
 
 /* ---- hosts ------------------------------------------------------------------------------------ */
 
-int model__async_replica_check_remove(struct model_apply *a, const char *host)
+int model__replicas_check_host_removal(struct model_apply *a, const char *host)
 {
 	int rc = 0;
 
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++)
 		if (a->s->domains[i]->replica && model_str_equal(a->s->domains[i]->replica->from, host))
-			rc = model__async_replica_check_end(a, a->s->domains[i],
-							    "'replication delete --force' deletes it");
+			rc = model__async_replica_check_delete(a, a->s->domains[i],
+							       "'replication delete --force' deletes it");
 	/* The force of a host's removal does not help. */
 	return rc ? (int)(a->result->status = STATUS(CONSTRAINT)) : 0;
 }
@@ -582,7 +584,7 @@ void model__async_replica_drop_host(struct model_apply *a, const char *host)
 			continue;
 		model__log_event(a, WARNING, "domain", d->spec->name, "replication-ended",
 				 "%s is no longer replicated, because %s is removed", d->spec->name, host);
-		model__async_replica_end(a, d);
+		model__async_replica_delete(a, d);
 	}
 }
 
@@ -592,12 +594,12 @@ void model__async_replica_drop_host(struct model_apply *a, const char *host)
 
 /* A goal and its volume, which the model does not contain. */
 struct volume_goal {
-	Gantry__VolumeGoal goal; /* first: model_goals_view_free() frees it */
+	Gantry__VolumeGoal goal; /* first: model_borrowed_goals_free() frees it */
 	Gantry__Volume volume;
 };
 
 /* An earlier replica of that name has to be deleted first. */
-static bool has_stale_replica(const struct model *m, const Gantry__ReplicatedVolume *c, const char *host)
+static bool host_has_leftover_replica(const struct model *m, const Gantry__ReplicatedVolume *c, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
@@ -654,7 +656,7 @@ static void add_async_replica_goals(const struct model *m, Gantry__AgentGoals *g
 		const Gantry__ReplicatedVolume *c = d->replica->volumes[i];
 
 		made &= c->made;
-		if (receives && c->task_id && !has_stale_replica(m, c, host))
+		if (receives && c->task_id && !host_has_leftover_replica(m, c, host))
 			add_async_replica_volume_goal(goals, c, d->replica->host);
 	}
 	if (receives && made && d->replica->n_volumes)
@@ -663,7 +665,7 @@ static void add_async_replica_goals(const struct model *m, Gantry__AgentGoals *g
 		add_replication_goal(goals, d, ROLE(SEND))->every_s = d->replica->every_s;
 }
 
-void model__goals_of_async_replica(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+void model__add_async_replication_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	MODEL_EACH (i, m, MODEL_SET_REPLICATED) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -686,7 +688,7 @@ static Gantry__ReplicatedVolume *replica_volume_of_task(const Gantry__AsyncRepli
 	return NULL;
 }
 
-Gantry__Domain *model__async_replica_creating(const struct model *m, const char *host, uint64_t task_id)
+Gantry__Domain *model__find_domain_by_replica_task(const struct model *m, const char *host, uint64_t task_id)
 {
 	MODEL_EACH (i, m, MODEL_SET_REPLICATED) {
 		Gantry__Domain *d = m->state->domains[i];
@@ -722,7 +724,7 @@ Gantry__CmdReplicationReport *model__async_replica_report_cmd(const struct model
 
 	if (!d->replica)
 		return NULL;
-	if (!async_replica_matches(m, d))
+	if (!async_replica_matches_disks(m, d))
 		c = PB_NEW(Gantry__CmdReplicationReport, gantry__cmd_replication_report__init);
 	else if (round && round->id == d->replica->id &&
 		 (*round->reason ? !model_str_equal(round->reason, d->replica->reason)

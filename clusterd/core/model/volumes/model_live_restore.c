@@ -13,7 +13,7 @@ bool model__volume_is_restoring(const Gantry__Volume *v)
 
 const Gantry__Volume *model__find_restoring_disk(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__no_volume_busy_or_replicated(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = derived_is_disk_writable(disk) && *disk->volume
 						  ? model_volume(m, disk->pool, disk->volume)
@@ -79,7 +79,7 @@ bool model_backup_is_in_use(const struct model *m, const char *repository, const
 	return false;
 }
 
-void model__goals_of_live_restores(const struct model *m, Gantry__AgentGoals *goals)
+void model__add_live_restore_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		Gantry__Volume *v = m->state->volumes[i];

@@ -36,9 +36,9 @@ bool model_volume_is_on_host(const Gantry__Volume *v, const char *host)
 	       (replica->state == SECONDARY(CURRENT) || MUTANT(replica_old_starts));
 }
 
-const Gantry__Volume *model__replica_being_made(const struct model *m, const Gantry__DomainSpec *spec)
+const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__no_volume_busy_or_replicated(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
@@ -154,7 +154,7 @@ static bool is_better_replica_host(const struct choice *a, const struct choice *
 
 /* Returns whether the two are disks of the same domain. Before a domain has them, volumes that were created on one host
  * are expected to become those of one domain. */
-static bool are_sibling_volumes(const Gantry__Domain *d, const Gantry__Volume *v, const Gantry__Volume *other)
+static bool are_volumes_of_same_domain(const Gantry__Domain *d, const Gantry__Volume *v, const Gantry__Volume *other)
 {
 	if (!model_str_equal(v->host, other->host) || v == other)
 		return false;
@@ -180,7 +180,7 @@ const char *model_choose_replica_host(const struct model *m, const Gantry__Volum
 			if (model_str_equal(other->pool, v->pool) &&
 			    (second || model_str_equal(other->host, c.host->name)))
 				c.used_bytes += other->size_bytes;
-			c.beside += second && are_sibling_volumes(d, v, other);
+			c.beside += second && are_volumes_of_same_domain(d, v, other);
 		}
 		if (is_better_replica_host(&c, &best))
 			best = c;
@@ -292,7 +292,7 @@ static void replace_secondary_replica(struct model_apply *a, Gantry__Volume *v, 
 	pb_set_string(&v->replica->reason, "it was to be replaced");
 }
 
-int model__secondary_place(struct model_apply *a, const Gantry__CmdSecondaryPlace *c)
+int model__replica_place(struct model_apply *a, const Gantry__CmdReplicaPlace *c)
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->volume);
 	const Gantry__Host *h = model_host(a->m, c->host);
@@ -345,8 +345,8 @@ static void abort_migrations_on_stale_replica(struct model_apply *a, const Gantr
 	}
 }
 
-static void on_replica_changed(struct model_apply *a, const Gantry__Volume *v);
-static void on_replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
+static void on_replica_state_changed(struct model_apply *a, const Gantry__Volume *v);
+static void on_replica_sync_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason);
 
 int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryState *c)
 {
@@ -375,15 +375,15 @@ int model__secondary_state(struct model_apply *a, const Gantry__CmdSecondaryStat
 	if (c->state == SECONDARY(OLD))
 		abort_migrations_on_stale_replica(a, v);
 	if (c->state == SECONDARY(OLD) && c->stuck)
-		on_replica_stuck(a, v, c->reason);
+		on_replica_sync_stuck(a, v, c->reason);
 	else
-		on_replica_changed(a, v);
+		on_replica_state_changed(a, v);
 	return 0;
 }
 
 /* ---- domains that use it -------------------------------------------------------------------- */
 
-static Gantry__Volume *replicated_disk(const struct model *m, const Gantry__Disk *disk)
+static Gantry__Volume *disk_volume_in_replicated_pool(const struct model *m, const Gantry__Disk *disk)
 {
 	return *disk->volume && pool_is_replicated(model_pool(m, disk->pool))
 		       ? model_volume(m, disk->pool, disk->volume)
@@ -412,7 +412,7 @@ void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpe
 				  uint64_t generation)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		Gantry__Volume *v = replicated_disk(a->m, spec->disks[i]);
+		Gantry__Volume *v = disk_volume_in_replicated_pool(a->m, spec->disks[i]);
 
 		if (!v)
 			continue;
@@ -428,10 +428,10 @@ void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpe
 	}
 }
 
-void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly)
+void model__mark_replicas_if_unclean_stop(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly)
 {
 	for (size_t i = 0; i < spec->n_disks && !properly; i++) {
-		Gantry__Volume *v = replicated_disk(a->m, spec->disks[i]);
+		Gantry__Volume *v = disk_volume_in_replicated_pool(a->m, spec->disks[i]);
 
 		if (!v || !v->replica)
 			continue;
@@ -442,7 +442,7 @@ void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *sp
 
 /* ---- hosts ------------------------------------------------------------------------------------ */
 
-void model__replicas_recovered(struct model_apply *a)
+void model__replicas_on_quorum_recovery(struct model_apply *a)
 {
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		Gantry__Volume *v = a->s->volumes[i];
@@ -495,7 +495,7 @@ size_t model_count_host_replicas(const struct model *m, const char *host, struct
 		bool has = false;
 
 		for (size_t k = 0; k < d->spec->n_disks; k++) {
-			const Gantry__Volume *v = replicated_disk(m, d->spec->disks[k]);
+			const Gantry__Volume *v = disk_volume_in_replicated_pool(m, d->spec->disks[k]);
 
 			has |= v && v->replica &&
 			       (model_str_equal(v->host, host) || model_str_equal(v->replica->host, host));
@@ -512,7 +512,7 @@ size_t model_count_host_replicas(const struct model *m, const char *host, struct
 
 /* A goal and its volume, which the model does not contain. */
 struct replica_goal {
-	Gantry__VolumeGoal goal; /* first: model_goals_view_free() frees it */
+	Gantry__VolumeGoal goal; /* first: model_borrowed_goals_free() frees it */
 	Gantry__Volume volume;
 };
 
@@ -552,7 +552,7 @@ static void add_replica_delete_goal(Gantry__AgentGoals *goals, const Gantry__For
 	v->half_of = left->half_of;
 }
 
-void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, const char *host)
+void model__add_replica_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		const Gantry__FormerReplica *left = m->state->former_replicas[i];
@@ -580,7 +580,8 @@ static bool is_new_replica(const Gantry__Volume *v, const char *host, uint64_t i
 	       model_str_equal(v->replica->host, host);
 }
 
-bool model__replica_is_busy(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id)
+bool model__is_pending_replica_task(const struct model *m, const char *pool, const char *name, const char *host,
+				    uint64_t id)
 {
 	const Gantry__FormerReplica *left = find_leftover_replica(m, pool, name, host);
 
@@ -594,7 +595,7 @@ static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const G
 					    v->unwritten || MUTANT(new_replica_current) ? SECONDARY(CURRENT)
 											: SECONDARY(OLD),
 					    v->unwritten ? NULL : "it is new");
-		on_replica_changed(a, v);
+		on_replica_state_changed(a, v);
 		return;
 	}
 	model__log_event(a, ERROR, "volume", v->name, "replica-failed", "%s could not create its replica of %s/%s: %s",
@@ -602,7 +603,7 @@ static void on_replica_created(struct model_apply *a, Gantry__Volume *v, const G
 	gantry__volume_replica__free_unpacked(v->replica, NULL);
 	v->replica = NULL;
 	model__mark_host_dirty(a);
-	on_replica_stuck(a, v, c->reason);
+	on_replica_sync_stuck(a, v, c->reason);
 }
 
 int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c)
@@ -655,7 +656,7 @@ Gantry__CmdSecondaryState *model__replica_report_cmd(const struct model *m, cons
 
 /* ---- the former replica ------------------------------------------------------------------------ */
 
-static Gantry__FormerReplica *kept_former_replica(const struct model *m, const Gantry__Volume *v)
+static Gantry__FormerReplica *find_retained_old_replica(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_former_replicas; i++) {
 		Gantry__FormerReplica *left = m->state->former_replicas[i];
@@ -669,7 +670,7 @@ static Gantry__FormerReplica *kept_former_replica(const struct model *m, const G
 /* Lets the host of the volume's former replica delete it. */
 static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v)
 {
-	Gantry__FormerReplica *left = kept_former_replica(a->m, v);
+	Gantry__FormerReplica *left = find_retained_old_replica(a->m, v);
 
 	if (!left)
 		return;
@@ -680,7 +681,7 @@ static void drop_former_replica(struct model_apply *a, const Gantry__Volume *v)
 /* Returns false if no former replica was kept. */
 static bool reinstate_former_replica(struct model_apply *a, Gantry__Volume *v)
 {
-	const Gantry__FormerReplica *left = kept_former_replica(a->m, v);
+	const Gantry__FormerReplica *left = find_retained_old_replica(a->m, v);
 	const Gantry__Host *h = left ? model_host(a->m, left->host) : NULL;
 
 	if (h)
@@ -688,7 +689,7 @@ static bool reinstate_former_replica(struct model_apply *a, Gantry__Volume *v)
 	return h;
 }
 
-void model__replicas_fall_back(struct model_apply *a, const char *host)
+void model__revert_incomplete_replicas(struct model_apply *a, const char *host)
 {
 	for (size_t i = 0; i < a->s->n_volumes; i++) {
 		Gantry__Volume *v = a->s->volumes[i];
@@ -712,7 +713,7 @@ static const char *replica_no_space_reason(const struct model *m, const Gantry__
 	return pb_strings_contain(h->full_pools, h->n_full_pools, v->pool) ? "the pool is nearly full there" : NULL;
 }
 
-static bool has_replica_on(const Gantry__Volume *v, const char *host)
+static bool volume_has_replica_on_host(const Gantry__Volume *v, const char *host)
 {
 	return v->replica && model_str_equal(v->replica->host, host);
 }
@@ -725,7 +726,7 @@ static const char *replica_move_blocker(const struct model *m, const Gantry__Vol
 		return "another task works on the volume";
 	if (from && from->mode_until_boot)
 		return "the domain's host is going down and cannot wait for it";
-	return has_replica_on(v, h->name) ? NULL : replica_no_space_reason(m, v, h);
+	return volume_has_replica_on_host(v, h->name) ? NULL : replica_no_space_reason(m, v, h);
 }
 
 /* Returns the volume of a disk if its pool is not shared, otherwise NULL. */
@@ -736,7 +737,7 @@ static Gantry__Volume *local_volume_of_disk(const struct model *m, const Gantry_
 	return p && !p->shared ? model_volume(m, disk->pool, disk->volume) : NULL;
 }
 
-static Gantry__Volume *replicated_volume(const struct model *m, const Gantry__Disk *disk)
+static Gantry__Volume *local_replicated_volume_of_disk(const struct model *m, const Gantry__Disk *disk)
 {
 	Gantry__Volume *v = local_volume_of_disk(m, disk);
 
@@ -765,7 +766,7 @@ const Gantry__Volume *model__find_unmovable_volume(const struct model *m, const 
 	return NULL;
 }
 
-const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec)
+const char *model_secondary_replica_host(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Volume *v = local_volume_of_disk(m, spec->disks[i]);
@@ -781,11 +782,11 @@ const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec 
 void model__replicas_move_to_target(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
+		Gantry__Volume *v = local_replicated_volume_of_disk(a->m, d->spec->disks[i]);
 
 		if (!v)
 			continue;
-		if (!has_replica_on(v, task->destination))
+		if (!volume_has_replica_on_host(v, task->destination))
 			replace_secondary_replica(a, v, task->destination);
 		v->replica->awaited = true;
 		model__mark_host_dirty(a);
@@ -795,7 +796,7 @@ void model__replicas_move_to_target(struct model_apply *a, const Gantry__Domain 
 static bool are_replicas_in_sync(const struct model *m, const Gantry__Domain *d, const char *host)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		const Gantry__Volume *v = replicated_volume(m, d->spec->disks[i]);
+		const Gantry__Volume *v = local_replicated_volume_of_disk(m, d->spec->disks[i]);
 
 		if (v && !model_volume_is_on_host(v, host))
 			return false;
@@ -804,16 +805,16 @@ static bool are_replicas_in_sync(const struct model *m, const Gantry__Domain *d,
 }
 
 /* goes_back: to the former replicas. */
-static void end_replica_wait(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
+static void end_migration_replica_wait(struct model_apply *a, const Gantry__Domain *d, bool goes_back)
 {
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
-		Gantry__Volume *v = replicated_volume(a->m, d->spec->disks[i]);
+		Gantry__Volume *v = local_replicated_volume_of_disk(a->m, d->spec->disks[i]);
 
 		if (!v || (v->replica && !v->replica->awaited) || (goes_back && reinstate_former_replica(a, v)) ||
 		    !v->replica)
 			continue;
 		v->replica->awaited = false;
-		on_replica_changed(a, v);
+		on_replica_state_changed(a, v);
 		model__mark_host_dirty(a);
 	}
 }
@@ -828,20 +829,20 @@ bool model__are_replicas_on_target(struct model_apply *a, Gantry__Task *task)
 	return false;
 }
 
-void model__end_replica_wait(struct model_apply *a, const Gantry__Task *task)
+void model__end_migration_replica_wait(struct model_apply *a, const Gantry__Task *task)
 {
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 	const Gantry__Host *source = model_host(a->m, task->source);
 
 	/* If the source has failed, a complete new replica may be the newest one that is left. */
 	if (d)
-		end_replica_wait(a, d,
-				 source && source->state == HOST(ONLINE) &&
-					 !are_replicas_in_sync(a->m, d, task->destination));
+		end_migration_replica_wait(a, d,
+					   source && source->state == HOST(ONLINE) &&
+						   !are_replicas_in_sync(a->m, d, task->destination));
 }
 
 /* The secondary replica has another state. */
-static void on_replica_changed(struct model_apply *a, const Gantry__Volume *v)
+static void on_replica_state_changed(struct model_apply *a, const Gantry__Volume *v)
 {
 	if (v->replica->awaited)
 		a->migrations_changed = true;
@@ -850,7 +851,7 @@ static void on_replica_changed(struct model_apply *a, const Gantry__Volume *v)
 }
 
 /* The secondary replica will not become current: a migration that waits for it fails. */
-static void on_replica_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
+static void on_replica_sync_stuck(struct model_apply *a, const Gantry__Volume *v, const char *reason)
 {
 	for (size_t i = 0; i < a->s->n_domains; i++) {
 		Gantry__Task *task = model_domain_migration(a->m, a->s->domains[i]);

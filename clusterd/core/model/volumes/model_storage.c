@@ -21,14 +21,14 @@
 
 /* ---- pools ------------------------------------------------------------------ */
 
-bool model__is_new_sanlock(const Gantry__Pool *p, const char *target)
+bool model__is_pool_sanlock_unrecorded(const Gantry__Pool *p, const char *target)
 {
 	return p && pool_kind_needs_corosync(p) && model_str_equal(p->target, target);
 }
 
-static int pool_has_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry__CmdPoolDisk *c)
+static int record_pool_uses_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry__CmdPoolDiskReport *c)
 {
-	if (!model__is_new_sanlock(p, c->sanlock_group))
+	if (!model__is_pool_sanlock_unrecorded(p, c->sanlock_group))
 		return model__refuse(a, STATUS(RETRY),
 				     "pool '%s': its lock manager is known, or it has another volume group by now",
 				     c->pool);
@@ -37,7 +37,7 @@ static int pool_has_sanlock(struct model_apply *a, Gantry__Pool *p, const Gantry
 	return 0;
 }
 
-void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals)
+void model__add_sanlock_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	const Gantry__Host *own = model_host(m, goals->host);
 	bool used = false;
@@ -50,12 +50,12 @@ void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals)
 			pb_u32_append(&goals->dead_nodes, &goals->n_dead_nodes, m->state->hosts[i]->node_id);
 }
 
-int model__pool_disk(struct model_apply *a, const Gantry__CmdPoolDisk *c)
+int model__pool_disk_report(struct model_apply *a, const Gantry__CmdPoolDiskReport *c)
 {
 	Gantry__Pool *p = model_pool(a->m, c->pool);
 
 	if (!model_str_empty(c->sanlock_group))
-		return pool_has_sanlock(a, p, c);
+		return record_pool_uses_sanlock(a, p, c);
 	if (!p || !model_str_equal(p->lun, c->lun) || !model_str_empty(p->wwid))
 		return model__refuse(a, STATUS(RETRY), "pool '%s': its disk is known, or it has another one by now",
 				     c->pool);
@@ -72,7 +72,7 @@ static int refuse_pool_with_saved_images(struct model_apply *a, const Gantry__Sa
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' has the saved image '%s': restore or delete it first", image->pool,
 				     image->place);
-	if (model__image_is_shared(a->m, image) || !h || h->state == HOST(ONLINE))
+	if (model__saved_image_in_shared_pool(a->m, image) || !h || h->state == HOST(ONLINE))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s': the saved image '%s' is being deleted: wait for it", image->pool,
 				     image->place);
@@ -97,7 +97,7 @@ static void remove_name_from_list(char **names, size_t *n, const char *name)
 
 static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p);
 
-int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
+int model__pool_delete(struct model_apply *a, const Gantry__CmdPoolDelete *c)
 {
 	const Gantry__Pool *p = model_pool(a->m, c->name);
 
@@ -114,11 +114,11 @@ int model__pool_remove(struct model_apply *a, const Gantry__CmdPoolRemove *c)
 	for (size_t i = 0; i < a->s->n_images; i++)
 		if (model_str_equal(a->s->images[i]->pool, c->name))
 			return refuse_pool_with_saved_images(a, a->s->images[i]);
-	if (model__host_fenced_by_pool(a->m, c->name))
+	if (model__find_host_using_fence_pool(a->m, c->name))
 		return model__refuse(a, STATUS(CONSTRAINT),
 				     "pool '%s' fences host %s: take that device away first, with 'clusterctl fence "
 				     "set' or 'fence delete'",
-				     c->name, model__host_fenced_by_pool(a->m, c->name)->name);
+				     c->name, model__find_host_using_fence_pool(a->m, c->name)->name);
 	/* A later pool of this name is a different one. */
 	for (size_t i = 0; i < a->s->n_hosts; i++) {
 		remove_name_from_list(a->s->hosts[i]->lost_pools, &a->s->hosts[i]->n_lost_pools, c->name);
@@ -147,14 +147,15 @@ static bool is_disk_writable(const Gantry__Disk *disk)
 	return !disk->readonly && !disk->cdrom;
 }
 
-static int volume_check_other_users(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Disk *disk)
+static int check_volume_sharing_conflicts(struct model_apply *a, const Gantry__DomainSpec *spec,
+					  const Gantry__Disk *disk)
 {
-	char way_on[MODEL_WAY_ON_MAX];
+	char way_on[MODEL_HINT_MAX];
 	/* Two readers might need the volume on different hosts. */
 	bool replicas = pool_is_replicated(model_pool(a->m, disk->pool));
 
-	for (size_t i = model__next_volume_user(a->m, disk->volume, 0); i != SIZE_MAX;
-	     i = model__next_volume_user(a->m, disk->volume, i + 1)) {
+	for (size_t i = model__next_possible_volume_user(a->m, disk->volume, 0); i != SIZE_MAX;
+	     i = model__next_possible_volume_user(a->m, disk->volume, i + 1)) {
 		/* Includes volumes that are being attached or detached. */
 		const Gantry__Domain *d = a->s->domains[i];
 		const Gantry__DomainSpec *other =
@@ -178,7 +179,7 @@ static int volume_check_other_users(struct model_apply *a, const Gantry__DomainS
 }
 
 /* Returns a copy of the volume that is being made, or NULL. */
-static const Gantry__Volume *find_running_copy(const struct model *m, const char *pool, const char *name)
+static const Gantry__Volume *find_running_volume_copy(const struct model *m, const char *pool, const char *name)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES) {
 		const Gantry__Volume *v = m->state->volumes[i];
@@ -192,9 +193,9 @@ static const Gantry__Volume *find_running_copy(const struct model *m, const char
 
 static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v);
 
-int model__volume_check_unused(struct model_apply *a, const Gantry__Volume *v)
+int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v)
 {
-	const Gantry__Volume *copy = find_running_copy(a->m, v->pool, v->name);
+	const Gantry__Volume *copy = find_running_volume_copy(a->m, v->pool, v->name);
 
 	if (!copy && !v->move_task)
 		return volume_check_no_overlays(a, v);
@@ -228,12 +229,12 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 				     disk->vdev, v->pool, v->name, model_volume_activity_string(v),
 				     v->state == VOL(DELETING) ? "" : ": wait for it");
 	if (v->move_task)
-		return model__volume_check_unused(a, v);
-	if (is_disk_writable(disk) && find_running_copy(a->m, v->pool, v->name))
+		return model__volume_check_no_copy_or_overlay(a, v);
+	if (is_disk_writable(disk) && find_running_volume_copy(a->m, v->pool, v->name))
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s', disk %s: volume '%s/%s' is being copied by task %llu: wait for it",
 				     spec->name, disk->vdev, v->pool, v->name,
-				     (unsigned long long)find_running_copy(a->m, v->pool, v->name)->task_id);
+				     (unsigned long long)find_running_volume_copy(a->m, v->pool, v->name)->task_id);
 	self = model_domain_by_uuid(a->m, spec->uuid);
 	if (is_disk_writable(disk) && !(self && self->is_template) && volume_check_no_overlays(a, v))
 		return (int)a->result->status;
@@ -243,10 +244,10 @@ static int check_disk_volume_usable(struct model_apply *a, const Gantry__DomainS
 			return model__refuse(a, STATUS(BAD_DATA),
 					     "domain '%s': volume '%s/%s' is two of its disks (%s, %s)", spec->name,
 					     v->pool, v->name, spec->disks[i]->vdev, disk->vdev);
-	return volume_check_other_users(a, spec, disk);
+	return check_volume_sharing_conflicts(a, spec, disk);
 }
 
-int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec)
+int model__check_domain_volumes_usable(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	int rc = 0;
 
@@ -267,8 +268,8 @@ void model__set_disk_formats(const struct model *m, Gantry__DomainSpec *spec)
 	}
 }
 
-const Gantry__Volume *model__find_host_local_volume(const struct model *m, const Gantry__DomainSpec *spec,
-						    const char *host)
+const Gantry__Volume *model__find_volume_missing_on_host(const struct model *m, const Gantry__DomainSpec *spec,
+							 const char *host)
 {
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
@@ -277,7 +278,7 @@ const Gantry__Volume *model__find_host_local_volume(const struct model *m, const
 
 		if (!v || (host && model_volume_is_on_host(v, host)))
 			continue;
-		if (!host || !is_disk_writable(disk) || !model__async_replica_may_start(m, spec, host))
+		if (!host || !is_disk_writable(disk) || !model__may_fail_over_to_replica(m, spec, host))
 			return v;
 	}
 	return NULL;
@@ -304,7 +305,7 @@ const char *model_volume_activity_string(const Gantry__Volume *v)
 
 const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gantry__DomainSpec *spec)
 {
-	for (size_t i = 0; i < spec->n_disks && !model__volumes_are_plain(m); i++) {
+	for (size_t i = 0; i < spec->n_disks && !model__no_volume_busy_or_replicated(m); i++) {
 		const Gantry__Disk *disk = spec->disks[i];
 		const Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
 
@@ -314,7 +315,7 @@ const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gan
 	return NULL;
 }
 
-int model__volumes_check_idle(struct model_apply *a, const Gantry__DomainSpec *spec)
+int model__check_no_disk_resizing(struct model_apply *a, const Gantry__DomainSpec *spec)
 {
 	const Gantry__Volume *v = model__find_resizing_disk(a->m, spec);
 
@@ -360,14 +361,14 @@ static int check_domain_allows_resize(struct model_apply *a, const Gantry__Domai
 
 	task = task ? task : model_domain_task(a->m, d);
 	if (task)
-		return model__refuse_busy(a, d, task);
+		return model__refuse_domain_busy(a, d, task);
 	if (model_saved_image_of_domain(a->m, d))
 		return model__refuse(
 			a, STATUS(CONSTRAINT),
 			"volume '%s/%s' cannot be changed while domain '%s' is saved, because the saved memory depends "
 			"on the contents of the disk: restore the domain first ('clusterctl restore %s')",
 			v->pool, v->name, d->spec->name, d->spec->name);
-	if (model__refuse_partial_revert(a, d) || model__volumes_check_idle(a, d->spec))
+	if (model__refuse_if_half_reverted(a, d) || model__check_no_disk_resizing(a, d->spec))
 		return (int)a->result->status;
 	if (!*d->host)
 		return disk->readonly || disk->cdrom ? 0 : check_snapshots_allow_resize(a, d, v);
@@ -403,9 +404,9 @@ static int check_new_volume_size(struct model_apply *a, const Gantry__Volume *v,
 	return 0;
 }
 
-static int check_volume_users_for_resize(struct model_apply *a, const Gantry__Volume *v, const Gantry__Host **ret)
+static int check_domains_for_volume_resize(struct model_apply *a, const Gantry__Volume *v, const Gantry__Host **ret)
 {
-	int rc = model__volume_check_unused(a, v);
+	int rc = model__volume_check_no_copy_or_overlay(a, v);
 
 	for (size_t i = 0; !rc && i < a->s->n_domains; i++) {
 		const Gantry__Domain *d = a->s->domains[i];
@@ -439,7 +440,7 @@ int model__volume_resize(struct model_apply *a, const Gantry__CmdVolumeResize *c
 		pb_set_string(&a->result->text, text);
 		return 0;
 	}
-	if (check_volume_users_for_resize(a, v, &h))
+	if (check_domains_for_volume_resize(a, v, &h))
 		return (int)a->result->status;
 	h = h ? h : model__volume_choose_host(a->m, v);
 	if (!h)
@@ -483,7 +484,7 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 				     "volume '%s/%s': no file to export it to, of a format that is one of %s", c->pool,
 				     c->name, IMAGE_FILE_FORMATS);
 	if (v->move_task)
-		return model__volume_check_unused(a, v);
+		return model__volume_check_no_copy_or_overlay(a, v);
 	if (volume_check_no_writer(a, v, "exported") || check_volume_export_host(a, v, c->host))
 		return (int)a->result->status;
 	v->state = VOL(EXPORTING);
@@ -495,7 +496,7 @@ int model__volume_export(struct model_apply *a, const Gantry__CmdVolumeExport *c
 
 /* ---- volumes ---------------------------------------------------------------------- */
 
-void model__volume_default_format(const struct model *m, Gantry__Volume *v)
+void model__force_raw_if_replicated_pool(const struct model *m, Gantry__Volume *v)
 {
 	if (pool_is_replicated(model_pool(m, v->pool)))
 		v->format = GANTRY__DISK_FORMAT__DISK_FORMAT_RAW;
@@ -525,9 +526,10 @@ int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v)
 		return model__refuse(a, STATUS(EXISTS), "volume '%s/%s' exists already", v->pool, v->name);
 	if (v->file && (!image_is_proc_fd_path(v->file->path) || *v->copy_of || v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid file to import", v->pool, v->name);
-	if (v->backup && (!model_repository(a->m, v->backup->repository) || !uuid_is_valid(v->backup->domain_uuid) ||
-			  (*v->backup->domain_name && !model__name_ok(v->backup->domain_name)) || v->file ||
-			  *v->copy_of || v->adopt))
+	if (v->backup &&
+	    (!model_backup_repository(a->m, v->backup->repository) || !uuid_is_valid(v->backup->domain_uuid) ||
+	     (*v->backup->domain_name && !model__name_ok(v->backup->domain_name)) || v->file || *v->copy_of ||
+	     v->adopt))
 		return model__refuse(a, STATUS(BAD_DATA), "volume '%s/%s': invalid backup to restore", v->pool,
 				     v->name);
 	if (!v->size_bytes && !v->adopt && !v->file)
@@ -556,7 +558,7 @@ Gantry__Task *model__volume_task_new(struct model_apply *a, Gantry__Volume *v, G
 	pb_set_string(&task->volume, name);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;
-	model__index_volume_changed(a->m, model__volume_position(a->m, v->pool, v->name));
+	model__index_volume_changed(a->m, model__volume_lower_bound(a->m, v->pool, v->name));
 	a->result->task_id = task->id;
 	free(name);
 	return task;
@@ -576,7 +578,7 @@ static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v
 					"volume '%s/%s' cannot be %s while domain '%s' is %s: stop it first", v->pool,
 					v->name, done, d->spec->name, model__domain_state_string(d->state));
 			else if (disk_uses_volume(d->spec->disks[k], v->pool, v->name) &&
-				 model__refuse_partial_revert(a, d))
+				 model__refuse_if_half_reverted(a, d))
 				return (int)a->result->status;
 	}
 	return 0;
@@ -584,7 +586,7 @@ static int volume_check_no_writer(struct model_apply *a, const Gantry__Volume *v
 
 /* A copy has the size and format of its source and is made on the same host. The source must not be written
  * meanwhile. */
-static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
+static int check_volume_copy_source(struct model_apply *a, Gantry__Volume *v)
 {
 	const char *pool = *v->copy_from ? v->copy_from : v->pool;
 	const Gantry__Volume *source = model_volume(a->m, pool, v->copy_of);
@@ -597,7 +599,7 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being %s by task %llu", pool, v->copy_of,
 				     model_volume_activity_string(source), (unsigned long long)source->task_id);
 	if (source->move_task)
-		return model__volume_check_unused(a, source);
+		return model__volume_check_no_copy_or_overlay(a, source);
 	if (model__volume_check_restored(a, source))
 		return (int)a->result->status;
 	if (volume_check_no_writer(a, source, "copied"))
@@ -612,7 +614,7 @@ static int volume_check_copy(struct model_apply *a, Gantry__Volume *v)
 
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 {
-	size_t at = model__volume_position(a->m, v->pool, v->name);
+	size_t at = model__volume_lower_bound(a->m, v->pool, v->name);
 	Gantry__DiskFormat format = pool_kind_volume_format(model_pool(a->m, v->pool), v->format);
 
 	v->copy_of_qcow2 = *v->copy_of && v->format != format;
@@ -628,10 +630,10 @@ void model__volume_insert(struct model_apply *a, Gantry__Volume *v)
 /* Takes ownership of v; NULL is refused. */
 static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 {
-	int rc = v && *v->copy_of ? volume_check_copy(a, v) : 0;
+	int rc = v && *v->copy_of ? check_volume_copy_source(a, v) : 0;
 
 	if (v && !*v->copy_of)
-		model__volume_default_format(a->m, v);
+		model__force_raw_if_replicated_pool(a->m, v);
 	if (!rc)
 		rc = model__volume_check_new(a, v);
 	if (rc) {
@@ -709,7 +711,7 @@ static int volume_forget(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 
 int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c)
 {
-	char way_on[MODEL_WAY_ON_MAX];
+	char way_on[MODEL_HINT_MAX];
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	const Gantry__Host *h;
 
@@ -734,7 +736,7 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 					c->pool, c->name, spec->disks[k]->vdev, spec->name,
 					model__lost_host_hint(a, d, way_on));
 	}
-	if (model__volume_check_unused(a, v))
+	if (model__volume_check_no_copy_or_overlay(a, v))
 		return (int)a->result->status;
 	h = model__volume_choose_host(a->m, v);
 	if (!h)
@@ -746,9 +748,9 @@ int model__volume_delete(struct model_apply *a, const Gantry__CmdVolumeDelete *c
 	return 0;
 }
 
-void model__volume_remove(struct model_apply *a, const Gantry__Volume *v)
+void model__volume_unregister(struct model_apply *a, const Gantry__Volume *v)
 {
-	size_t at = model__volume_position(a->m, v->pool, v->name);
+	size_t at = model__volume_lower_bound(a->m, v->pool, v->name);
 
 	model__drop_secondary_replica(a, a->s->volumes[at]);
 	model__async_replica_volume_gone(a, v);
@@ -771,7 +773,7 @@ bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v)
 
 #define MAX_USERS_SHOWN 5
 
-static bool is_valid_pool_mark(const struct model *m, const char *mark)
+static bool is_valid_pool_owner_marker(const struct model *m, const char *mark)
 {
 	size_t len = strlen(m->state->cluster_uuid);
 
@@ -780,35 +782,35 @@ static bool is_valid_pool_mark(const struct model *m, const char *mark)
 }
 
 /* Refuses a pool that belongs to another cluster. An empty mark is valid. */
-static int pool_check_owner_mark(struct model_apply *a, const Gantry__Pool *p)
+static int check_pool_not_of_other_cluster(struct model_apply *a, const Gantry__Pool *p)
 {
-	if (model_str_empty(p->mark) || is_valid_pool_mark(a->m, p->mark))
+	if (model_str_empty(p->mark) || is_valid_pool_owner_marker(a->m, p->mark))
 		return 0;
 	return model__refuse(a, STATUS(BAD_DATA), "pool '%s': '%.100s' is not a marker of this cluster", p->name,
 			     p->mark);
 }
 
-int model__pool_mark(struct model_apply *a, const Gantry__CmdPoolMark *c)
+int model__pool_mark_report(struct model_apply *a, const Gantry__CmdPoolMarkReport *c)
 {
 	Gantry__Pool *p = model_pool(a->m, c->pool);
 
 	if (!p || !model_str_equal(p->target, c->target) || !model_str_empty(p->mark) ||
-	    !is_valid_pool_mark(a->m, c->mark))
+	    !is_valid_pool_owner_marker(a->m, c->mark))
 		return model__refuse(a, STATUS(RETRY), "pool '%s': its mark is known, or it is another one by now",
 				     c->pool);
 	pb_set_string(&p->mark, c->mark);
 	return 0;
 }
 
-Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry__PoolReport *reported)
+Gantry__CmdPoolMarkReport *model__build_pool_owner_marker_cmd(const struct model *m, const Gantry__PoolReport *reported)
 {
 	const Gantry__Pool *p = model_pool(m, reported->name);
-	Gantry__CmdPoolMark *c;
+	Gantry__CmdPoolMarkReport *c;
 
-	if (!p || !reported->ok || !model_str_empty(p->mark) || !is_valid_pool_mark(m, reported->mark) ||
+	if (!p || !reported->ok || !model_str_empty(p->mark) || !is_valid_pool_owner_marker(m, reported->mark) ||
 	    !model_str_equal(reported->target, p->target))
 		return NULL;
-	c = PB_NEW(Gantry__CmdPoolMark, gantry__cmd_pool_mark__init);
+	c = PB_NEW(Gantry__CmdPoolMarkReport, gantry__cmd_pool_mark_report__init);
 	pb_set_string(&c->pool, p->name);
 	pb_set_string(&c->target, p->target);
 	pb_set_string(&c->mark, reported->mark);
@@ -819,14 +821,14 @@ static Gantry__Volume *first_ready_volume(const struct model *m, const char *poo
 {
 	Gantry__Volume **all = m->state->volumes;
 
-	for (size_t i = model__volume_position(m, pool, "");
+	for (size_t i = model__volume_lower_bound(m, pool, "");
 	     i < m->state->n_volumes && model_str_equal(all[i]->pool, pool); i++)
 		if (all[i]->state == VOL(READY))
 			return all[i];
 	return NULL;
 }
 
-void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals)
+void model__add_known_volumes_to_goals(const struct model *m, Gantry__AgentGoals *goals)
 {
 	MODEL_EACH (i, m, MODEL_SET_VOLUMES)
 		if (m->state->volumes[i]->state == VOL(READY) && !model_str_empty(m->state->volumes[i]->void_uuid))
@@ -855,7 +857,7 @@ void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *
 	}
 }
 
-uint64_t model__void_lease_generation(const struct model *m, const Gantry__DomainSpec *spec)
+uint64_t model__revoked_disk_lease_generation(const struct model *m, const Gantry__DomainSpec *spec)
 {
 	uint64_t last = 0;
 
@@ -870,7 +872,7 @@ uint64_t model__void_lease_generation(const struct model *m, const Gantry__Domai
 
 /* ---- permanently lost storage */
 
-static const Gantry__Domain *find_volume_user(const struct model *m, const Gantry__Volume *v)
+static const Gantry__Domain *find_domain_using_volume(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_domains; i++) {
 		const Gantry__Domain *d = m->state->domains[i];
@@ -886,7 +888,7 @@ static const Gantry__Domain *find_volume_user(const struct model *m, const Gantr
 
 static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 {
-	const Gantry__Domain *d = find_volume_user(a->m, v);
+	const Gantry__Domain *d = find_domain_using_volume(a->m, v);
 
 	if (d)
 		return model__refuse(a, STATUS(CONSTRAINT),
@@ -894,11 +896,11 @@ static int check_volume_forget(struct model_apply *a, const Gantry__Volume *v)
 				     "disk from it ('clusterctl vol detach %s/%s')",
 				     v->pool, v->name, d->spec->name, v->pool, v->name);
 	/* Creating or deleting it may never end. */
-	return v->state == VOL(READY) || v->move_task ? model__volume_check_unused(a, v) : 0;
+	return v->state == VOL(READY) || v->move_task ? model__volume_check_no_copy_or_overlay(a, v) : 0;
 }
 
 /* Returns whether a copy of it is being made in another pool. */
-static bool is_volume_copied_out(const struct model *m, const Gantry__Volume *v)
+static bool is_volume_copying_to_other_pool(const struct model *m, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < m->state->n_volumes; i++) {
 		const Gantry__Volume *copy = m->state->volumes[i];
@@ -927,7 +929,7 @@ static void forget_lost_volume(struct model_apply *a, Gantry__Volume *v)
 		if (left->kept && model_str_equal(left->pool, v->pool) && model_str_equal(left->volume, v->name))
 			PB_REMOVE(a->s, former_replicas, i);
 	}
-	model__volume_remove(a, v);
+	model__volume_unregister(a, v);
 }
 
 /* Removes a volume whose storage is permanently lost. */
@@ -948,13 +950,13 @@ static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 {
 	const Gantry__ClusterModel *s = a->s;
 
-	if (model__host_fenced_by_pool(a->m, p->name))
+	if (model__find_host_using_fence_pool(a->m, p->name))
 		return 0; /* the caller refuses it */
 	for (size_t i = 0; i < s->n_volumes; i++) {
 		const Gantry__Volume *v = s->volumes[i];
 
 		if (model_str_equal(v->pool, p->name) &&
-		    (find_volume_user(a->m, v) || v->move_task || is_volume_copied_out(a->m, v)))
+		    (find_domain_using_volume(a->m, v) || v->move_task || is_volume_copying_to_other_pool(a->m, v)))
 			return check_volume_forget(a, v);
 	}
 	for (size_t i = s->n_volumes; i-- > 0;)
@@ -962,13 +964,13 @@ static int pool_forget_all_volumes(struct model_apply *a, const Gantry__Pool *p)
 			forget_lost_volume(a, s->volumes[i]);
 	for (size_t i = s->n_images; i-- > 0;)
 		if (model_str_equal(s->images[i]->pool, p->name))
-			model__image_unregister(a, s->images[i]);
+			model__saved_image_unregister(a, s->images[i]);
 	return 0;
 }
 
 /* Counts the volumes that use it as their backing volume. names: the first ones, by their domain or else their own
  * name. */
-static size_t count_overlays(const struct model *m, const Gantry__Volume *v, struct buf *names)
+static size_t count_volume_overlays(const struct model *m, const Gantry__Volume *v, struct buf *names)
 {
 	size_t n = 0;
 
@@ -980,7 +982,7 @@ static size_t count_overlays(const struct model *m, const Gantry__Volume *v, str
 			continue;
 		if (n++ >= MAX_USERS_SHOWN)
 			continue;
-		user = find_volume_user(m, above);
+		user = find_domain_using_volume(m, above);
 		buf_printf(names, "%s%s%s%s", n > 1 ? ", " : "", user ? "" : above->pool, user ? "" : "/",
 			   user ? user->spec->name : above->name);
 	}
@@ -993,7 +995,7 @@ static size_t count_overlays(const struct model *m, const Gantry__Volume *v, str
 static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume *v)
 {
 	struct buf names = {0};
-	int rc = count_overlays(a->m, v, &names)
+	int rc = count_volume_overlays(a->m, v, &names)
 			 ? model__refuse(a, STATUS(CONSTRAINT),
 					 "volume '%s/%s' is a backing volume and cannot be changed while others depend "
 					 "on it: %s; 'clusterctl vol move' to another pool makes them independent",
@@ -1004,7 +1006,7 @@ static int volume_check_no_overlays(struct model_apply *a, const Gantry__Volume 
 	return rc;
 }
 
-int model__template_check_unused(struct model_apply *a, const Gantry__Domain *d)
+int model__template_check_no_linked_clones(struct model_apply *a, const Gantry__Domain *d)
 {
 	int rc = 0;
 
@@ -1013,7 +1015,7 @@ int model__template_check_unused(struct model_apply *a, const Gantry__Domain *d)
 		const Gantry__Volume *v = *disk->volume ? model_volume(a->m, disk->pool, disk->volume) : NULL;
 		struct buf names = {0};
 
-		if (v && count_overlays(a->m, v, &names))
+		if (v && count_volume_overlays(a->m, v, &names))
 			rc = model__refuse(a, STATUS(CONSTRAINT),
 					   "template '%s' is in use: %s ha%s only what differs from its disk %s; "
 					   "'clusterctl vol move' to another pool makes a disk whole",
@@ -1071,7 +1073,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 			       "pool '%s': a CHAP account has a user and a secret, without blanks; 'clusterctl pool "
 			       "create --chap-user' asks for the secret",
 			       p->name);
-	if (!pool_kind_account_is_valid(p))
+	if (!pool_kind_ceph_account_is_valid(p))
 		return err_set(err, EINVAL,
 			       "pool '%s': a pool of a Ceph cluster, and only that, has a user and its key: "
 			       "'clusterctl pool create --user USER --key-file FILE'",
@@ -1079,7 +1081,7 @@ int model_check_new_pool(const struct model *m, const Gantry__Pool *p, struct er
 	return pool_kind_check_replica_count(p, err);
 }
 
-int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
+int model__pool_create(struct model_apply *a, const Gantry__CmdPoolCreate *c)
 {
 	Gantry__Pool *p;
 	const struct pool_kind *kind;
@@ -1094,7 +1096,7 @@ int model__pool_add(struct model_apply *a, const Gantry__CmdPoolAdd *c)
 		return model__refuse(a, STATUS(EXISTS), "pool '%s' exists already", c->pool->name);
 	rc = pool_check_conflicts(a, c->pool);
 	if (rc == 0)
-		rc = pool_check_owner_mark(a, c->pool);
+		rc = check_pool_not_of_other_cluster(a, c->pool);
 	if (rc != 0)
 		return rc;
 	if (a->s->n_pools >= LIMIT_POOLS)

@@ -32,7 +32,8 @@ static int check_volume_state_for_move(struct model_apply *a, const Gantry__Volu
 	if (v->state != VOL(READY))
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", v->pool,
 				     v->name, (unsigned long long)v->task_id);
-	return model__volume_check_restored(a, v) ? (int)a->result->status : model__volume_check_unused(a, v);
+	return model__volume_check_restored(a, v) ? (int)a->result->status
+						  : model__volume_check_no_copy_or_overlay(a, v);
 }
 
 static int find_volume_to_move(struct model_apply *a, const Gantry__CmdVolumeMove *c, Gantry__Volume **ret)
@@ -48,11 +49,12 @@ static int find_volume_to_move(struct model_apply *a, const Gantry__CmdVolumeMov
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s' is being made or deleted by task %llu", c->pool,
 				     c->name, (unsigned long long)v->task_id);
 	*ret = v;
-	return model__volume_check_restored(a, v) ? (int)a->result->status : model__volume_check_unused(a, v);
+	return model__volume_check_restored(a, v) ? (int)a->result->status
+						  : model__volume_check_no_copy_or_overlay(a, v);
 }
 
 /* Finds the only domain that uses the volume; NULL: none does. */
-static int find_volume_user(struct model_apply *a, const Gantry__Volume *v, Gantry__Domain **ret)
+static int find_sole_domain_using_volume(struct model_apply *a, const Gantry__Volume *v, Gantry__Domain **ret)
 {
 	*ret = NULL;
 	for (size_t i = 0; i < a->s->n_domains; i++) {
@@ -73,13 +75,15 @@ static int find_volume_user(struct model_apply *a, const Gantry__Volume *v, Gant
 /* Returns whether the domain's UEFI variables are stored with this volume. */
 static bool volume_holds_nvram(const Gantry__Domain *d, const Gantry__Volume *v)
 {
-	const Gantry__Disk *first = firmware_has_nvram_store(d->spec) ? firmware_disk_in_nvram_pool(d->spec) : NULL;
+	const Gantry__Disk *first =
+		firmware_has_nvram_store(d->spec) ? firmware_find_disk_in_nvram_pool(d->spec) : NULL;
 
 	return first && disk_matches_volume(first, v->pool, v->name);
 }
 
 /* Refuses if files beside the volume would not be copied. */
-static int check_sidecar_files(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v, const char *to)
+static int check_snapshots_and_nvram_allow_move(struct model_apply *a, const Gantry__Domain *d, const Gantry__Volume *v,
+						const char *to)
 {
 	const char *name = d->spec->name;
 
@@ -97,7 +101,7 @@ static int check_sidecar_files(struct model_apply *a, const Gantry__Domain *d, c
 				     "that on only one host: keep this volume in a pool without replication",
 				     v->pool, v->name, d->spec->name, to);
 	/* The UEFI variables move, too. */
-	if (volume_holds_nvram(d, v) && model__firmware_is_dropped(a, d, to))
+	if (volume_holds_nvram(d, v) && model__is_nvram_being_deleted(a, d, to))
 		return model__refuse(a, STATUS(RETRY),
 				     "volume '%s/%s': earlier UEFI variables of domain '%s' are being deleted from "
 				     "pool '%s': try again in a moment",
@@ -110,7 +114,7 @@ static int check_domain_for_volume_move(struct model_apply *a, const Gantry__Dom
 {
 	const Gantry__Task *task = model_domain_task(a->m, d);
 	const char *name = d->spec->name;
-	int rc = task ? model__refuse_busy(a, d, task) : model__refuse_partial_revert(a, d);
+	int rc = task ? model__refuse_domain_busy(a, d, task) : model__refuse_if_half_reverted(a, d);
 
 	if (rc)
 		return rc;
@@ -128,7 +132,7 @@ static int check_domain_for_volume_move(struct model_apply *a, const Gantry__Dom
 		return model__refuse(a, STATUS(RETRY),
 				     "domain '%s' is %s: its disks can move while it runs, or is stopped", name,
 				     model__domain_state_string(d->state));
-	return check_sidecar_files(a, d, v, to);
+	return check_snapshots_and_nvram_allow_move(a, d, v, to);
 }
 
 int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, const char *to)
@@ -137,7 +141,7 @@ int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, 
 	int rc = check_volume_state_for_move(a, v);
 
 	if (!rc)
-		rc = find_volume_user(a, v, &d);
+		rc = find_sole_domain_using_volume(a, v, &d);
 	return !rc && d ? check_domain_for_volume_move(a, d, v, to) : rc;
 }
 
@@ -188,9 +192,9 @@ int model__volume_move(struct model_apply *a, const Gantry__CmdVolumeMove *c)
 	int rc = find_volume_to_move(a, c, &old);
 
 	if (!rc)
-		rc = find_volume_user(a, old, &d) ?: model__refuse_iothread_copy(a, d);
+		rc = find_sole_domain_using_volume(a, old, &d) ?: model__refuse_blockcopy_if_iothreads(a, d);
 	if (!rc && d)
-		rc = check_domain_for_volume_move(a, d, old, c->to) ?: model__volumes_check_idle(a, d->spec);
+		rc = check_domain_for_volume_move(a, d, old, c->to) ?: model__check_no_disk_resizing(a, d->spec);
 	if (!rc && d && *d->host)
 		rc = model__refuse_replicated_move(a, old, c->to);
 	if (!rc)
@@ -274,8 +278,8 @@ const Gantry__Task *model__pending_volume_move(const struct model *m, const Gant
 	return new &&new->state == VOL(READY) ? task : NULL;
 }
 
-int model__on_move_target_created(struct model_apply *a, Gantry__Volume *new, Gantry__Task *task,
-				  const Gantry__CmdVolumeReport *c, const struct why *why)
+int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *new, Gantry__Task *task,
+					 const Gantry__CmdVolumeReport *c, const struct why *why)
 {
 	Gantry__Domain *d = model_domain_by_uuid(a->m, task->domain_uuid);
 
@@ -285,7 +289,7 @@ int model__on_move_target_created(struct model_apply *a, Gantry__Volume *new, Ga
 					 "task %llu, %s to %s: %s", (unsigned long long)task->id, task->source,
 					 task->destination, c->reason);
 		/* Nothing of it exists. */
-		model__volume_remove(a, new);
+		model__volume_unregister(a, new);
 		model__task_end(a, task, TASK(FAILED), why);
 		return 0;
 	}
@@ -337,7 +341,7 @@ int model__volume_move_cancel(struct model_apply *a, Gantry__Task *task)
 	return 0;
 }
 
-void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__Host *last)
+void model__start_volume_deletion(struct model_apply *a, Gantry__Volume *v, const Gantry__Host *last)
 {
 	const Gantry__Pool *p = model_pool(a->m, v->pool);
 	const Gantry__Host *h;
@@ -363,7 +367,7 @@ void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__
 	pb_set_string(&task->volume, place);
 	pb_set_string(&task->destination, v->host);
 	v->task_id = task->id;
-	model__index_volume_changed(a->m, model__volume_position(a->m, v->pool, v->name));
+	model__index_volume_changed(a->m, model__volume_lower_bound(a->m, v->pool, v->name));
 	free(place);
 }
 
@@ -384,8 +388,8 @@ void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry_
 		new->move_task = 0;
 	/* Last, because a new task may remove this one from the model. */
 	if (loser)
-		model__volume_drop(a, loser, last);
+		model__start_volume_deletion(a, loser, last);
 	if (loser && firmware)
-		model__firmware_drop_in_pool(a, d, loser->pool, loser->host);
+		model__delete_nvram_in_pool(a, d, loser->pool, loser->host);
 	model__mark_host_dirty(a);
 }

@@ -19,8 +19,8 @@ static void volume_clear_source(Gantry__Volume *v)
 }
 
 /* Handles VOLUME_REPORT for a volume that was resized or exported, or the death of its host. */
-static int on_volume_task_done(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
-			       const Gantry__CmdVolumeReport *c, const struct why *why)
+static int on_volume_resize_or_export_done(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
+					   const Gantry__CmdVolumeReport *c, const struct why *why)
 {
 	if (!c->ok)
 		model__log_event(a, ERROR, "volume", task->volume, "volume-failed", "%s could not be %s by %s: %s",
@@ -59,14 +59,14 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 {
 	Gantry__Volume *v = model_volume(a->m, c->pool, c->name);
 	Gantry__Task *task = v ? model_task(a->m, v->task_id) : NULL;
-	Gantry__Domain *replicated = model__async_replica_creating(a->m, c->host, c->task_id);
+	Gantry__Domain *replicated = model__find_domain_by_replica_task(a->m, c->host, c->task_id);
 	const struct why *why;
 	const char *did;
 	bool creating;
 
 	if (replicated)
 		return model__async_replica_volume_report(a, replicated, c);
-	if (model__replica_is_busy(a->m, c->pool, c->name, c->host, c->task_id))
+	if (model__is_pending_replica_task(a->m, c->pool, c->name, c->host, c->task_id))
 		return model__replica_report(a, c);
 	if (v && model__volume_is_restoring(v) && v->fill_task == c->task_id)
 		return model__live_restore_report(a, v, c);
@@ -76,10 +76,10 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 				     c->name, c->host, (unsigned long long)c->task_id);
 	why = volume_report_reason(a, v, task, c);
 	if (v->state == VOL(RESIZING) || v->state == VOL(EXPORTING))
-		return on_volume_task_done(a, v, task, c, why);
+		return on_volume_resize_or_export_done(a, v, task, c, why);
 	creating = v->state == VOL(CREATING);
 	if (creating && v->move_task)
-		return model__on_move_target_created(a, v, task, c, why);
+		return model__on_volume_move_target_created(a, v, task, c, why);
 	did = v->adopt ? "taken over" : creating ? "made" : "deleted";
 	if (c->ok)
 		model__log_event(a, INFO, "volume", task->volume,
@@ -96,7 +96,7 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 	model__task_end(a, task, c->ok ? TASK(DONE) : v->give_up ? TASK(CANCELLED) : TASK(FAILED), why);
 	if (creating != c->ok || v->half) {
 		/* It was deleted or never created. */
-		model__volume_remove(a, v);
+		model__volume_unregister(a, v);
 		return 0;
 	}
 	v->state = VOL(READY);
@@ -118,7 +118,8 @@ int model__volume_report(struct model_apply *a, const Gantry__CmdVolumeReport *c
 
 /* No other host reaches the pool. A partial file may remain on the dead host's disk; the event tells how to remove
  * it. */
-static void abandon_volume(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task, const Gantry__Host *next)
+static void abandon_volume_of_dead_host(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
+					const Gantry__Host *next)
 {
 	bool creating = v->state == VOL(CREATING);
 	const struct why *why = v->file		   ? WHY(a, IMPORTER_DIED, v->host)
@@ -130,7 +131,7 @@ static void abandon_volume(struct model_apply *a, Gantry__Volume *v, Gantry__Tas
 			 why->text);
 	model__task_end(a, task, TASK(FAILED), why);
 	if (!next) {
-		model__volume_remove(a, v);
+		model__volume_unregister(a, v);
 		return;
 	}
 	/* Deletes the parts that exist. */
@@ -143,7 +144,7 @@ static void abandon_volume(struct model_apply *a, Gantry__Volume *v, Gantry__Tas
 }
 
 /* Returns whether only its host has the source of the volume. */
-static bool has_host_local_source(const struct model *m, const Gantry__Volume *v)
+static bool is_volume_source_host_local(const struct model *m, const Gantry__Volume *v)
 {
 	const Gantry__Pool *from = model_pool(m, v->copy_from);
 
@@ -177,18 +178,18 @@ int model__volume_take_over(struct model_apply *a, const Gantry__CmdVolumeTakeOv
 	if (v->state == VOL(EXPORTING)) {
 		const struct why *why = WHY(a, EXPORTER_DIED);
 
-		return on_volume_task_done(a, v, task,
-					   &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->text}, why);
+		return on_volume_resize_or_export_done(
+			a, v, task, &(const Gantry__CmdVolumeReport){.host = v->host, .reason = why->text}, why);
 	}
 	if (!p || !p->shared) {
-		abandon_volume(a, v, task, NULL);
+		abandon_volume_of_dead_host(a, v, task, NULL);
 		return 0;
 	}
 	if (!next || next->state != HOST(ONLINE) || !next->agent_connected)
 		return model__refuse(a, STATUS(RETRY), "volume '%s/%s': '%s' cannot continue with it now", c->pool,
 				     c->name, c->host);
-	if (has_host_local_source(a->m, v)) {
-		abandon_volume(a, v, task, next);
+	if (is_volume_source_host_local(a->m, v)) {
+		abandon_volume_of_dead_host(a, v, task, next);
 		return 0;
 	}
 	model__log_event(a, WARNING, "volume", task->volume, "volume-taken-over", "%s died while it %s %s: %s does it",

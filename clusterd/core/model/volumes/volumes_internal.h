@@ -10,7 +10,7 @@ bool model_volume_is_on_host(const Gantry__Volume *v, const char *host);
 void model__describe_volume_location(const Gantry__Volume *v, const char *host, char *buf, size_t size);
 /* Returns a new volume whose secondary replica is being created, or NULL. If its domain started before that, all of the
  * volume would have to be copied. */
-const Gantry__Volume *model__replica_being_made(const struct model *m, const Gantry__DomainSpec *spec);
+const Gantry__Volume *model__find_volume_awaiting_replica(const struct model *m, const Gantry__DomainSpec *spec);
 /* Returns the best host for the volume's secondary replica, or NULL. d: the domain that has the volume, or NULL. */
 const char *model_choose_replica_host(const struct model *m, const Gantry__Volume *v, const Gantry__Domain *d);
 /* Refuses, with STATUS_CONSTRAINT, a new volume that cannot have replicas, if its pool keeps them. STATUS_RETRY: a
@@ -27,60 +27,61 @@ void model__drop_secondary_replica(struct model_apply *a, Gantry__Volume *v);
 void model__replicas_make_primary(struct model_apply *a, const Gantry__DomainSpec *spec, const char *host,
 				  uint64_t generation);
 /* It has ended. properly: each of its writes is complete. */
-void model__replicas_release(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly);
+void model__mark_replicas_if_unclean_stop(struct model_apply *a, const Gantry__DomainSpec *spec, bool properly);
 /* After a recovery: the given up hosts may have changed or used their replicas in a way that is unknown now. */
-void model__replicas_recovered(struct model_apply *a);
+void model__replicas_on_quorum_recovery(struct model_apply *a);
 /* The host is removed. */
 void model__replicas_drop_host(struct model_apply *a, const char *host);
 /* Returns how many volumes have one of their two replicas on the host; ret_domains: whose disks they are, "db1, db2".
  */
 size_t model_count_host_replicas(const struct model *m, const char *host, struct buf *ret_domains);
-void model__goals_of_replicas(const struct model *m, Gantry__AgentGoals *goals, const char *host);
+void model__add_replica_goals(const struct model *m, Gantry__AgentGoals *goals, const char *host);
 /* Returns whether the host has to create or delete a replica as this number, and then reports it like a volume. */
-bool model__replica_is_busy(const struct model *m, const char *pool, const char *name, const char *host, uint64_t id);
+bool model__is_pending_replica_task(const struct model *m, const char *pool, const char *name, const char *host,
+				    uint64_t id);
 /* Handles the VOLUME_REPORT for a replica. Cannot fail. */
 int model__replica_report(struct model_apply *a, const Gantry__CmdVolumeReport *c);
 /* Returns the command that the report asks for, or NULL. The caller owns it. */
 Gantry__CmdSecondaryState *model__replica_report_cmd(const struct model *m, const char *host,
 						     const Gantry__SecondaryReport *reported);
 /* The host is about to be removed: an incomplete replica of its volumes is replaced by the former one, or by none. */
-void model__replicas_fall_back(struct model_apply *a, const char *host);
+void model__revert_incomplete_replicas(struct model_apply *a, const char *host);
 /* Returns a volume that keeps a running domain from migrating to h, with the reason in buf; or NULL. */
 const Gantry__Volume *model__find_unmovable_volume(const struct model *m, const Gantry__DomainSpec *spec,
 						   const Gantry__Host *h, char *buf, size_t size);
 /* Returns the host with the secondary replicas of these disks, to which a migration has to copy nothing; or NULL. */
-const char *model_replicas_host(const struct model *m, const Gantry__DomainSpec *spec);
+const char *model_secondary_replica_host(const struct model *m, const Gantry__DomainSpec *spec);
 /* A migration was requested: the domain's secondary replicas go to its destination. */
 void model__replicas_move_to_target(struct model_apply *a, const Gantry__Domain *d, const Gantry__Task *task);
 /* Returns whether the migration may begin; otherwise the task says what it waits for. */
 bool model__are_replicas_on_target(struct model_apply *a, Gantry__Task *task);
 /* The migration begins, or has ended. */
-void model__end_replica_wait(struct model_apply *a, const Gantry__Task *task);
+void model__end_migration_replica_wait(struct model_apply *a, const Gantry__Task *task);
 
 /* ---- model_storage.c */
 /* Checks that a domain can use its volumes: they exist, are ready, and no other domain has them. STATUS_NO_SUCH: one is
  * unknown; STATUS_RETRY: it is busy; STATUS_BAD_DATA: two disks have it; STATUS_CONSTRAINT: another domain uses it, or
  * it is a backing volume. */
-int model__volumes_check(struct model_apply *a, const Gantry__DomainSpec *spec);
+int model__check_domain_volumes_usable(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Sets the formats of disks from their volumes, because xl treats disks without a format as raw. */
 void model__set_disk_formats(const struct model *m, Gantry__DomainSpec *spec);
 /* Returns a volume that only one host can reach, or NULL. host: ignore volumes on this host; may be NULL. */
-const Gantry__Volume *model__find_host_local_volume(const struct model *m, const Gantry__DomainSpec *spec,
-						    const char *host);
+const Gantry__Volume *model__find_volume_missing_on_host(const struct model *m, const Gantry__DomainSpec *spec,
+							 const char *host);
 /* Returns the host that works on the volume: the one that created it or, in a shared pool, any other that can. NULL:
  * none. */
 const Gantry__Host *model__volume_choose_host(const struct model *m, const Gantry__Volume *v);
 /* Sets the format of a volume that can have any, because replicated pools have only raw ones. */
-void model__volume_default_format(const struct model *m, Gantry__Volume *v);
+void model__force_raw_if_replicated_pool(const struct model *m, Gantry__Volume *v);
 /* Checks a new volume. STATUS_BAD_DATA: its name, size or source is invalid; STATUS_NO_SUCH: its pool or host is
  * unknown; STATUS_EXISTS: the name is in use; STATUS_RETRY: it cannot be created yet; STATUS_CONSTRAINT: there are too
  * many, or the pool cannot replicate it. */
 int model__volume_check_new(struct model_apply *a, const Gantry__Volume *v);
 /* Refuses if the volume is being copied or moved (STATUS_RETRY), or is a backing volume (STATUS_CONSTRAINT). */
-int model__volume_check_unused(struct model_apply *a, const Gantry__Volume *v);
+int model__volume_check_no_copy_or_overlay(struct model_apply *a, const Gantry__Volume *v);
 /* Adds a volume that is being created. Takes ownership. */
 void model__volume_insert(struct model_apply *a, Gantry__Volume *v);
-void model__volume_remove(struct model_apply *a, const Gantry__Volume *v);
+void model__volume_unregister(struct model_apply *a, const Gantry__Volume *v);
 /* Returns whether work on the volume waits for its dead host: it is on that host's own disks. Also true for one that is
  * growing, because its domain waits, too, and for leftovers of a move. */
 bool model_volume_waits_for_host(const struct model *m, const Gantry__Volume *v);
@@ -93,26 +94,27 @@ const char *model_volume_activity_string(const Gantry__Volume *v);
 /* Returns a disk that is being resized, or NULL. Its domain can neither move nor change meanwhile. */
 const Gantry__Volume *model__find_resizing_disk(const struct model *m, const Gantry__DomainSpec *spec);
 /* Refuses with STATUS_RETRY while a disk of the domain is being resized. */
-int model__volumes_check_idle(struct model_apply *a, const Gantry__DomainSpec *spec);
+int model__check_no_disk_resizing(struct model_apply *a, const Gantry__DomainSpec *spec);
 /* Refuses with STATUS_CONSTRAINT if the template has volumes that are backing volumes of others. */
-int model__template_check_unused(struct model_apply *a, const Gantry__Domain *d);
+int model__template_check_no_linked_clones(struct model_apply *a, const Gantry__Domain *d);
 /* Returns whether the pool (or NULL) is the shared group `target`, and not yet known to use sanlock. */
-bool model__is_new_sanlock(const Gantry__Pool *p, const char *target);
+bool model__is_pool_sanlock_unrecorded(const Gantry__Pool *p, const char *target);
 /* Sets node_id and dead_nodes. Owner of the list: caller. */
-void model__goals_of_sanlock(const struct model *m, Gantry__AgentGoals *goals);
+void model__add_sanlock_goals(const struct model *m, Gantry__AgentGoals *goals);
 /* Returns the command for a mark that a host has found or written in a pool without one, or NULL. The caller owns
  * it. */
-Gantry__CmdPoolMark *model__pool_mark_found(const struct model *m, const Gantry__PoolReport *reported);
-void model__goals_of_known_volumes(const struct model *m, Gantry__AgentGoals *goals);
+Gantry__CmdPoolMarkReport *model__build_pool_owner_marker_cmd(const struct model *m,
+							      const Gantry__PoolReport *reported);
+void model__add_known_volumes_to_goals(const struct model *m, Gantry__AgentGoals *goals);
 /* Marks the leases of a domain that is being undefined as void, because its host will not release them. */
 void model__invalidate_disk_leases(struct model_apply *a, const Gantry__Domain *d);
 /* Returns the last generation of an undefined domain with this uuid that had these disks, or 0. */
-uint64_t model__void_lease_generation(const struct model *m, const Gantry__DomainSpec *spec);
+uint64_t model__revoked_disk_lease_generation(const struct model *m, const Gantry__DomainSpec *spec);
 
 /* ---- model_volume_move.c */
 /* Handles VOLUME_REPORT for the new volume of a move. why: the reason in the report. Cannot fail. */
-int model__on_move_target_created(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
-				  const Gantry__CmdVolumeReport *c, const struct why *why);
+int model__on_volume_move_target_created(struct model_apply *a, Gantry__Volume *v, Gantry__Task *task,
+					 const Gantry__CmdVolumeReport *c, const struct why *why);
 /* Returns the move of a disk that the host of a running domain should carry out now, or NULL. */
 const Gantry__Task *model__pending_volume_move(const struct model *m, const Gantry__Domain *d);
 /* Cancels the move of a volume. STATUS_CONSTRAINT: it is committed. */
@@ -122,7 +124,7 @@ void model__volume_move_ended(struct model_apply *a, Gantry__Task *task, Gantry_
  * busy, otherwise with STATUS_CONSTRAINT. */
 int model__volume_check_movable(struct model_apply *a, const Gantry__Volume *v, const char *to);
 /* Deletes the volume after `last`, which has used it, has closed it. Creates a task. */
-void model__volume_drop(struct model_apply *a, Gantry__Volume *v, const Gantry__Host *last);
+void model__start_volume_deletion(struct model_apply *a, Gantry__Volume *v, const Gantry__Host *last);
 
 /* Returns whether the volume's host has to work on it and report the result. */
 static inline bool model_volume_is_busy(const Gantry__Volume *v)
@@ -133,9 +135,9 @@ static inline bool model_volume_is_busy(const Gantry__Volume *v)
 
 /* Returns whether no volume is in work, is being filled or has a replica. It saves the look-ups of a domain's volumes,
  * which the planner would repeat for each host. */
-static inline bool model__volumes_are_plain(const struct model *m)
+static inline bool model__no_volume_busy_or_replicated(const struct model *m)
 {
-	return m->index && model_next_in_set(m, MODEL_SET_VOLUMES, 0) == SIZE_MAX;
+	return m->index && model_next_index_in_subset(m, MODEL_SET_VOLUMES, 0) == SIZE_MAX;
 }
 
 /* ---- model_live_restore.c */
@@ -150,4 +152,4 @@ int model__volume_check_restored(struct model_apply *a, const Gantry__Volume *v)
  * domain's host. */
 int model__live_restore_report(struct model_apply *a, Gantry__Volume *v, const Gantry__CmdVolumeReport *c);
 /* Adds the volumes that are filled from a backup to the goals, which have their domains already. */
-void model__goals_of_live_restores(const struct model *m, Gantry__AgentGoals *goals);
+void model__add_live_restore_goals(const struct model *m, Gantry__AgentGoals *goals);

@@ -79,7 +79,7 @@ static void test_domain_patch_changes_only_sent_fields(void **state)
 	assert_int_equal(d->n_labels, 2);
 	assert_string_equal(d->labels[0], "tier=db");
 	assert_string_equal(d->labels[1], "os=debian");
-	policy = domain_patch_policy_to_json(d);
+	policy = domain_patch_ha_policy_to_json(d);
 	assert_int_equal(json_integer_value(json_object_get(policy, "priority")), 200);
 	assert_int_not_equal(json_integer_value(json_object_get(policy, "restarts")), 0);
 	json_decref(policy);

@@ -139,7 +139,7 @@ static char *request(const char *method, const char *path, const char *body, con
 	exchange_begin_api_request(&upstream, &r, &callbacks, &t);
 	while (!t.is_over)
 		uv_run(&t.loop, UV_RUN_ONCE);
-	idle_conns_close(&upstream.idle);
+	idle_conns_close_all(&upstream.idle);
 	rpc_listener_close(t.listener);
 	uv_run(&t.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&t.loop), 0);
@@ -203,14 +203,14 @@ static void test_permission_error_is_not_reported_as_repository_failure(void **s
 	expect(other, "no domain");
 }
 
-static void test_repository_is_opened_before_it_is_added(void **state)
+static void test_api_probes_backup_repository_before_adding_it(void **state)
 {
 	static const char body[] =
 		"{'repository': {'name': 'nas', 'url': 'dir:/srv', 'key': '" KEY "', 'access_key': ''}}";
 	static const struct turn turns[] = {
 		{"{'verb':'probe','probe':{'name':'nas','url':'dir:/srv'}}",
 		 {"{'backup_step': {'ended': true, 'mark': {'id': 'one'}}}"}},
-		{"'repository_add':{'repository':{'name':'nas','url':'dir:/srv','id':'one'}}",
+		{"'repository_create':{'repository':{'name':'nas','url':'dir:/srv','id':'one'}}",
 		 {"{'result': {'result': {}}}"}},
 		{0}};
 	static const struct turn refused[] = {{"'probe'", {"{'error': {'status': 'failed', 'text': 'wrong key'}}"}},
@@ -286,7 +286,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_backup_list_queries_every_repository),
 		cmocka_unit_test(test_permission_error_is_not_reported_as_repository_failure),
-		cmocka_unit_test(test_repository_is_opened_before_it_is_added),
+		cmocka_unit_test(test_api_probes_backup_repository_before_adding_it),
 		cmocka_unit_test(test_backup_verify_streams_progress_events),
 		cmocka_unit_test(test_api_deletes_backup),
 		cmocka_unit_test(test_api_restores_backup_within_user_permissions),

@@ -55,7 +55,7 @@ static void test_every_user_command_has_http_route_or_exemption(void **state)
 }
 
 /* The fields that a route fills in are there, and so is the command that it names. */
-static void test_routes_reference_existing_fields_and_commands(void **state)
+static void test_http_routes_reference_existing_fields_and_commands(void **state)
 {
 	for (const struct route *r = routes; r->method; r++) {
 		struct route_match match = {.route = r};
@@ -70,7 +70,7 @@ static void test_routes_reference_existing_fields_and_commands(void **state)
 		if (route_build_clusterd_message(&match, NULL, &m, &err) < 0)
 			fail_msg("%s %s: %s", r->method, r->path, err.text);
 		gantry__ctl_message__free_unpacked(m, NULL);
-		route_match_clear(&match);
+		route_url_match_clear(&match);
 		if (!r->clusterctl)
 			continue;
 		char *text = str_dup(r->clusterctl), *second = strchr(text, ' ');
@@ -78,7 +78,7 @@ static void test_routes_reference_existing_fields_and_commands(void **state)
 			*second++ = '\0';
 		argv[0] = text;
 		argv[1] = second;
-		if (command_find(argv, second && *second != '-' ? 2 : 1, &c, &used, &err) < 0)
+		if (command_find_by_argv(argv, second && *second != '-' ? 2 : 1, &c, &used, &err) < 0)
 			fail_msg("%s: %s", r->clusterctl, err.text);
 		free(text);
 	}
@@ -90,12 +90,12 @@ static void test_http_byte_ranges_are_parsed(void **state)
 		"", "bytes=-5", "bytes=5-4", "bytes=0-1,3-4", "bytes=5", "bytes=18446744073709551615-"};
 	uint64_t first = 0, end = 0;
 
-	assert_true(byte_range_parse_range("bytes=5000000000-", &first, &end));
+	assert_true(byte_range_parse_http_range("bytes=5000000000-", &first, &end));
 	assert_true(first == 5000000000 && end == UINT64_MAX);
-	assert_true(byte_range_parse_range("bytes=0-0", &first, &end));
+	assert_true(byte_range_parse_http_range("bytes=0-0", &first, &end));
 	assert_true(first == 0 && end == 1);
 	for (size_t i = 0; i < ARRAY_SIZE(ignored); i++)
-		assert_false(byte_range_parse_range(ignored[i], &first, &end));
+		assert_false(byte_range_parse_http_range(ignored[i], &first, &end));
 	assert_true(byte_range_parse_content_range("bytes 10-19/*", 10, &first));
 	assert_int_equal(first, 10);
 	assert_false(byte_range_parse_content_range("bytes 10-19/20", 9, &first));
@@ -111,7 +111,7 @@ static bool has_option(const struct command *c, const char *name)
 }
 
 /* Each route whose command has --dry-run has it, too. */
-static void test_routes_offer_same_dry_runs_as_clusterctl(void **state)
+static void test_http_routes_offer_same_dry_runs_as_clusterctl(void **state)
 {
 	size_t found = 0;
 
@@ -124,11 +124,11 @@ static void test_routes_offer_same_dry_runs_as_clusterctl(void **state)
 
 		if (second)
 			*second = '\0';
-		assert_int_equal(command_find(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
+		assert_int_equal(command_find_by_argv(argv, second && second[1] != '-' ? 2 : 1, &c, &used, &err), 0);
 		/* Others have a route of their own that only asks. */
 		if (has_option(c, "dry-run") && !r->query && strcmp(r->target, "domain_create") != 0 &&
 		    strcmp(r->target, "roll_control") != 0 && strcmp(r->target, "domain_next_host") != 0) {
-			if (!route_find_dry_run(r))
+			if (!route_find_dry_run_variant(r))
 				fail_msg("%s %s needs a row in routes_dry[]", r->method, r->path);
 			found++;
 		}
@@ -148,11 +148,11 @@ static Gantry__CtlMessage *dry(const char *path, const char *body)
 	if (route_build_dry_run_message(&m, json, &message, &err) < 0)
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_USAGE);
 	json_decref(json);
-	route_match_clear(&m);
+	route_url_match_clear(&m);
 	return message;
 }
 
-static void test_dry_run_changes_nothing(void **state)
+static void test_http_dry_run_request_maps_to_preview_instead_of_real_command(void **state)
 {
 	Gantry__CtlMessage *m = dry("hosts/hostA/mode", "{\"mode\": \"draining\", \"reason\": \"x\"}");
 
@@ -163,8 +163,8 @@ static void test_dry_run_changes_nothing(void **state)
 	gantry__ctl_message__free_unpacked(m, NULL);
 	m = dry("rule-sets/db/unuse", "{\"who\": [\"@tier=db\"]}");
 	assert_int_equal(m->body_case, GANTRY__CTL_MESSAGE__BODY_FIREWALL_TRY);
-	assert_string_equal(m->firewall_try->command->firewall_use->set, "db");
-	assert_true(m->firewall_try->command->firewall_use->stop);
+	assert_string_equal(m->firewall_try->command->firewall_assign->set, "db");
+	assert_true(m->firewall_try->command->firewall_assign->stop);
 	gantry__ctl_message__free_unpacked(m, NULL);
 	m = dry("cluster/roll", "{\"dry_run\": false, \"reboot\": true}");
 	assert_true(m->propose->command->roll_start->dry_run);
@@ -182,20 +182,20 @@ static void test_url_paths_are_decoded_and_matched_to_routes(void **state)
 	assert_int_equal(m.n_names, 0);
 	assert_true(route_find_by_url_path("GET", "volumes/vms/web%2D1", &m));
 	assert_string_equal(m.names[1], "web-1");
-	route_match_clear(&m);
+	route_url_match_clear(&m);
 	assert_true(route_find_by_url_path("POST", "domains/web1/start", &m));
 	assert_string_equal(m.route->target, "domain_start");
-	route_match_clear(&m);
+	route_url_match_clear(&m);
 	assert_false(route_find_by_url_path("PUT", "domains/web1/start", &m));
 	assert_true(m.other_method);
-	route_match_clear(&m);
+	route_url_match_clear(&m);
 	static const char *const none[] = {
 		"",	     "/",	   "domain",	  "domains/",	"domains//start", "domains/a/b/c/d/e",
 		"domains/%", "domains/%0", "domains/%00", "domains/%zz"};
 	for (size_t i = 0; i < sizeof(none) / sizeof(none[0]); i++) {
 		if (route_find_by_url_path("GET", none[i], &m))
 			fail_msg("'%s' is something", none[i]);
-		route_match_clear(&m);
+		route_url_match_clear(&m);
 	}
 }
 
@@ -219,7 +219,7 @@ static void test_request_message_merges_body_and_path_parameters(void **state)
 	body = json_array();
 	assert_int_equal(route_build_clusterd_message(&m, body, &message, &err), -EINVAL);
 	json_decref(body);
-	route_match_clear(&m);
+	route_url_match_clear(&m);
 }
 
 static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
@@ -236,7 +236,7 @@ static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 	struct err err = {0};
 
 	m.model = &model;
-	assert_int_equal(domain_config_expand_xlcfg(&m, body, warnings, &err), 0);
+	assert_int_equal(domain_config_xlcfg_to_spec(&m, body, warnings, &err), 0);
 	spec = json_object_get(body, "spec");
 	assert_string_equal(json_string_value(json_object_get(spec, "name")), "web1");
 	assert_int_equal(json_string_length(json_object_get(spec, "uuid")), 36);
@@ -247,7 +247,7 @@ static void test_xl_config_in_request_body_becomes_domain_spec(void **state)
 	json_decref(body);
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		body = json_pack("{s:s}", "config", bad[i][0]);
-		assert_int_equal(domain_config_expand_xlcfg(&m, body, warnings, &err), -EINVAL);
+		assert_int_equal(domain_config_xlcfg_to_spec(&m, body, warnings, &err), -EINVAL);
 		assert_int_equal(err.status, GANTRY__STATUS__STATUS_BAD_DATA);
 		if (!strstr(err.text, bad[i][1]))
 			fail_msg("%s", err.text);
@@ -265,13 +265,13 @@ static json_t *filtered(const char *key, const char *name, struct item_query que
 	struct err err = {0};
 	json_t *out = NULL;
 
-	if (item_filter_from_request(&f, keys, names, name != NULL, &query, &err) == 0)
-		out = item_filter_apply(&f,
-					json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "c", "id", 2, "name",
-						  "a", "id", 9, "name", "e", "id", 10),
-					&err);
-	item_filter_clear(&f);
-	return out ? out : json_pack("[i]", problem_http_status(err.status, false));
+	if (item_filter_from_http_request(&f, keys, names, name != NULL, &query, &err) == 0)
+		out = item_filter_apply_to_api_list(&f,
+						    json_pack("[{s:s,s:i}, {s:s,s:i}, {s:s,s:i}]", "name", "c", "id", 2,
+							      "name", "a", "id", 9, "name", "e", "id", 10),
+						    &err);
+	item_filter_free_api_query(&f);
+	return out ? out : json_pack("[i]", problem_error_to_http_status(err.status, false));
 }
 
 static void expect(json_t *got, const char *want)
@@ -285,7 +285,7 @@ static void expect(json_t *got, const char *want)
 
 #define QUERY(fields, after, limit, order) ((struct item_query){fields, after, limit, order})
 
-static void test_lists_are_filtered_and_paginated(void **state)
+static void test_api_lists_are_filtered_and_paginated(void **state)
 {
 	expect(filtered("name", NULL, QUERY("id", "", "", "")), "[{\"id\":2},{\"id\":9},{\"id\":10}]");
 	expect(filtered("name", NULL, QUERY("name", "a", "1", "")), "[{\"name\":\"c\"}]");
@@ -422,16 +422,16 @@ static void test_session_cookie_is_found_among_other_cookies(void **state)
 
 static void test_unauthenticated_bodies_cannot_exhaust_buffer_budget(void **state)
 {
-	struct visitors *v = mem_alloc(sizeof(*v));
-	struct visitor *anna = http_client_new(v, "10.0.0.1", NULL), *anonymous_client;
+	struct http_clients *v = mem_alloc(sizeof(*v));
+	struct http_client *anna = http_client_new(v, "10.0.0.1", NULL), *anonymous_client;
 	size_t n = 0;
 
 	http_client_set_authenticated(v, anna, "anna's");
 	do
 		anonymous_client = http_client_new(v, "10.0.0.2", NULL);
-	while (http_client_reserve_body(v, anonymous_client, "made up", 1 << 20) && ++n);
+	while (http_client_reserve_body_quota(v, anonymous_client, "made up", 1 << 20) && ++n);
 	assert_int_equal(n, LIMIT_HTTPD_UNAUTHENTICATED_BYTES >> 20);
-	assert_true(http_client_reserve_body(v, anna, "anna's", 1 << 20));
+	assert_true(http_client_reserve_body_quota(v, anna, "anna's", 1 << 20));
 	while (v->newest)
 		http_client_free(v, v->newest);
 	assert_int_equal(v->bodies + v->unauthenticated_bodies, 0);
@@ -440,21 +440,21 @@ static void test_unauthenticated_bodies_cannot_exhaust_buffer_budget(void **stat
 
 static void test_unauthenticated_connections_are_limited_per_address(void **state)
 {
-	struct visitors *v = mem_alloc(sizeof(*v));
-	struct visitor *lone = http_client_new(v, "10.0.0.9", NULL), *first = NULL;
+	struct http_clients *v = mem_alloc(sizeof(*v));
+	struct http_client *lone = http_client_new(v, "10.0.0.9", NULL), *first = NULL;
 	char address[32];
 
 	/* An IPv6 /64 is one. */
 	for (int i = 0; i < LIMIT_HTTPD_SITE_UNAUTHENTICATED; i++) {
 		snprintf(address, sizeof(address), "fd00::%x", i + 1);
-		assert_true(http_clients_can_accept(v, address));
+		assert_true(http_clients_subnet_below_limit(v, address));
 		http_client_new(v, address, NULL);
 	}
-	assert_false(http_clients_can_accept(v, "fd00::ffff"));
-	assert_true(http_clients_can_accept(v, "fd00:0:0:1::1"));
+	assert_false(http_clients_subnet_below_limit(v, "fd00::ffff"));
+	assert_true(http_clients_subnet_below_limit(v, "fd00:0:0:1::1"));
 	assert_null(http_clients_pick_eviction(v));
 	for (int i = 0; i < LIMIT_HTTPD_SITE_UNAUTHENTICATED; i++) {
-		struct visitor *next = http_client_new(v, "10.0.0.2", NULL);
+		struct http_client *next = http_client_new(v, "10.0.0.2", NULL);
 
 		first = !first ? next : first;
 	}
@@ -473,14 +473,14 @@ int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_user_command_has_http_route_or_exemption),
-		cmocka_unit_test(test_routes_reference_existing_fields_and_commands),
+		cmocka_unit_test(test_http_routes_reference_existing_fields_and_commands),
 		cmocka_unit_test(test_http_byte_ranges_are_parsed),
-		cmocka_unit_test(test_routes_offer_same_dry_runs_as_clusterctl),
-		cmocka_unit_test(test_dry_run_changes_nothing),
+		cmocka_unit_test(test_http_routes_offer_same_dry_runs_as_clusterctl),
+		cmocka_unit_test(test_http_dry_run_request_maps_to_preview_instead_of_real_command),
 		cmocka_unit_test(test_xl_config_in_request_body_becomes_domain_spec),
 		cmocka_unit_test(test_url_paths_are_decoded_and_matched_to_routes),
 		cmocka_unit_test(test_request_message_merges_body_and_path_parameters),
-		cmocka_unit_test(test_lists_are_filtered_and_paginated),
+		cmocka_unit_test(test_api_lists_are_filtered_and_paginated),
 		cmocka_unit_test(test_pagination_continues_after_deleted_object),
 		cmocka_unit_test(test_invalid_list_query_is_rejected),
 		cmocka_unit_test(test_openapi_has_typed_keys_and_unique_operation_ids),

@@ -107,7 +107,7 @@ static int teardown(void **state)
 	struct peer *p = *state;
 	int rc;
 
-	idle_conns_close(&p->upstream.idle);
+	idle_conns_close_all(&p->upstream.idle);
 	rpc_listener_close(p->listener);
 	uv_run(&p->loop, UV_RUN_DEFAULT);
 	rc = uv_loop_close(&p->loop);
@@ -140,7 +140,7 @@ static void test_idle_connection_pool_is_bounded(void **state)
 	assert_true(p->accepted > 3 * IDLE_CONNS_MAX);
 }
 
-static void test_late_reply_does_not_reach_next_request(void **state)
+static void test_pooled_connection_is_not_reused_after_cancelled_request(void **state)
 {
 	struct peer *p = *state;
 	struct exchange *x;
@@ -193,7 +193,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_pooled_connection_is_reused_only_for_same_token),
 		TEST(test_idle_connection_pool_is_bounded),
-		TEST(test_late_reply_does_not_reach_next_request),
+		TEST(test_pooled_connection_is_not_reused_after_cancelled_request),
 		TEST(test_connection_is_not_reused_after_stateful_request),
 		TEST(test_get_is_retried_if_pooled_connection_was_closed),
 		TEST(test_mutating_request_is_never_retried),

@@ -16,13 +16,13 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/srv/vms'}}}");
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', "
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/srv/vms'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', "
 		      "'lun': 'iscsi://10.0.0.1/iqn.2026-01.org.example:a/1'}}}");
-	fixture_ok(f, "{'network_add': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'lan', 'type': 'nat', 'subnet': '10.5.0.0/24'}}}");
 	fixture_ok(f, "{'domain_create': {'spec': {'name': 'web', 'uuid': '00000000-0000-4000-8000-000000000001', "
 		      "'memory_bytes': 1073741824, 'vcpus': 1}}}");
-	fixture_ok(f, "{'rule_add': {'rule': {'name': 'near', 'kind': 'hosts', 'who': ['web'], "
+	fixture_ok(f, "{'rule_create': {'rule': {'name': 'near', 'kind': 'hosts', 'who': ['web'], "
 		      "'hosts': ['hostA', 'hostB']}}}");
 }
 
@@ -95,7 +95,7 @@ static void test_settings_patch_applies_and_is_idempotent(void **state)
 
 static char *setting(const struct fixture *f, const char *key)
 {
-	json_t *all = cluster_patch_settings_json(f->m.state);
+	json_t *all = cluster_patch_current_settings_json(f->m.state);
 	const char *text = json_string_value(json_object_get(all, key));
 	char *copy = str_dup(text ? text : "");
 
@@ -111,7 +111,7 @@ static char *setting(const struct fixture *f, const char *key)
 	} while (0)
 
 /* Of the cluster's settings, too: also those that are kept in one message with the one that is sent. */
-static void test_patch_keeps_omitted_settings(void **state)
+static void test_cluster_settings_patch_keeps_omitted_settings(void **state)
 {
 	static const char *const patches[] = {"{'reserve-hosts': 1}", "{'balance-at-once': '5'}",
 					      "{'migration-concurrent': 6}"};
@@ -151,7 +151,7 @@ static void test_openapi_lists_every_setting(void **state)
 	json_t *all;
 
 	start(&f);
-	all = cluster_patch_settings_json(f.m.state);
+	all = cluster_patch_current_settings_json(f.m.state);
 	assert_int_equal(json_unpack(api, "{s:{s:{s:{s:{s:{s:{s:{s:o}}}}}}}}", "paths", "/cluster", "patch",
 				     "requestBody", "content", "application/json", "schema", "properties", &fields),
 			 0);
@@ -241,7 +241,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_settings_patch_applies_and_is_idempotent),
 		cmocka_unit_test(test_settings_patch_with_stale_etag_is_rejected),
-		cmocka_unit_test(test_patch_keeps_omitted_settings),
+		cmocka_unit_test(test_cluster_settings_patch_keeps_omitted_settings),
 		cmocka_unit_test(test_openapi_lists_every_setting),
 		cmocka_unit_test(test_patch_cannot_retarget_pool_in_use),
 		cmocka_unit_test(test_invalid_settings_patch_is_rejected_early),

@@ -79,7 +79,7 @@ static const char *fetch(int to, int from)
 		uint64_t waiting;
 
 		assert_int_equal(audit_db_chain_heads(dbs[to], requested, &waiting, NULL), 0);
-		assert_int_equal(audit_db_export(dbs[from], requested, given, NULL), 0);
+		assert_int_equal(audit_db_export_missing_entries(dbs[from], requested, given, NULL), 0);
 		assert_true(protobuf_c_message_get_packed_size(&given->base) < LIMIT_FRAME_BYTES / 2);
 		assert_int_equal(audit_db_import(dbs[to], names[from], given, NOW, NULL), 0);
 		more = given->more;
@@ -244,8 +244,8 @@ static void test_worker_serves_and_verifies_only_its_own_audit_chains(void **sta
 	fetch(A, C); /* while it was a member */
 	assert_int_equal(audit_db_chain_heads(dbs[B], requested, &waiting, NULL), 0);
 	requested->own_only = true;
-	assert_int_equal(audit_db_check_own_chain(dbs[A], names[B], requested, NOW, NULL), 0);
-	assert_int_equal(audit_db_export(dbs[A], requested, given, NULL), 0);
+	assert_int_equal(audit_db_restart_chain_if_diverged(dbs[A], names[B], requested, NOW, NULL), 0);
+	assert_int_equal(audit_db_export_missing_entries(dbs[A], requested, given, NULL), 0);
 	assert_int_equal(audit_db_import(dbs[B], names[A], given, NOW, NULL), 0);
 	assert_string_equal(ALL(B), "abcdaudit_damage");
 	gantry__audit_fetch__free_unpacked(requested, NULL);
@@ -263,7 +263,7 @@ static void test_rewritten_audit_chain_is_detected(void **state)
 	assert_string_equal(ALL(B), "abcdaudit_damagee");
 }
 
-static void test_external_hash_verifies_audit_entry(void **state)
+static void test_externally_saved_hash_detects_wiped_audit_log(void **state)
 {
 	Gantry__AuditFetch *now = PB_NEW(Gantry__AuditFetch, gantry__audit_fetch__init);
 	uint64_t waiting;
@@ -302,14 +302,16 @@ static void test_command_is_audited_once_even_if_its_host_died(void **state)
 		add_from(host, A, "anna", "a", NOW, 7);
 		add_from(host, A, "anna", "b", NOW, 8);
 		assert_string_equal(fetch(host, A), "");
-		assert_int_equal(audit_db_append_waiting(dbs[host], 7, (char *[]){"hostA"}, 1, NULL), 0);
+		assert_int_equal(audit_db_append_pending_commands(dbs[host], 7, (char *[]){"hostA"}, 1, NULL), 0);
 		assert_string_equal(ALL(host), "a");
 	}
-	assert_int_equal(audit_db_append_waiting(dbs[B], 0, NULL, 0, NULL), 0);
-	assert_int_equal(audit_db_append_waiting(dbs[C], 8, (char *[]){"hostA"}, 1, NULL), 0);
+	assert_int_equal(audit_db_append_pending_commands(dbs[B], 0, NULL, 0, NULL), 0);
+	assert_int_equal(audit_db_append_pending_commands(dbs[C], 8, (char *[]){"hostA"}, 1, NULL), 0);
 	add(C, "c", NOW + 1);
 	assert_string_equal(fetch(B, C), "");
-	assert_int_equal(audit_db__run(dbs[B], audit_db__prepare(dbs[B], "SELECT count(*) FROM entries", NULL, 0)), 4);
+	assert_int_equal(audit_db__exec_statement(
+				 dbs[B], audit_db__prepare_statement(dbs[B], "SELECT count(*) FROM entries", NULL, 0)),
+			 4);
 	assert_string_equal(PAGES(B, q.limit = 1), "c|b|a");
 	assert_string_equal(PAGES(B, q.limit = 1; q.order = UP), "a|b|c");
 }
@@ -353,7 +355,7 @@ int main(void)
 		TEST(test_truncated_audit_log_is_detected_and_refilled),
 		TEST(test_worker_serves_and_verifies_only_its_own_audit_chains),
 		TEST(test_rewritten_audit_chain_is_detected),
-		TEST(test_external_hash_verifies_audit_entry),
+		TEST(test_externally_saved_hash_detects_wiped_audit_log),
 		TEST(test_audit_entries_expire_after_a_year),
 		TEST(test_command_is_audited_once_even_if_its_host_died),
 		TEST(test_forged_duplicate_does_not_hide_audit_entry),

@@ -103,7 +103,7 @@ static int end(void **state)
 
 static void test_wrong_totp_code_is_audited_but_prompt_is_not(void **state)
 {
-	happen("{'factor_add': {'user': 'anna', 'factor': {'name': 'phone', "
+	happen("{'second_factor_create': {'user': 'anna', 'factor': {'name': 'phone', "
 	       "'totp_secret': 'GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ'}}}");
 	send_request(SECRET, "{'who_am_i': {}}");
 	assert_int_equal(next_reply(&c)->me->user->factors, 1);
@@ -114,10 +114,10 @@ static void test_wrong_totp_code_is_audited_but_prompt_is_not(void **state)
 	assert_string_equal(expect("login", REFUSED, "anna", "")->reason, "the code is wrong");
 	send_request(SECRET, "{'factors': {'verb': 'delete'}}");
 	EXPECT_ERROR(&c, PERMISSION, "log in again");
-	expect("factor_delete", REFUSED, "anna", "anna");
+	expect("second_factor_delete", REFUSED, "anna", "anna");
 	send_request(SECRET, "{'factors': {'verb': 'delete', 'user': 'anna', 'name': 'phone'}}");
 	commit();
-	expect("factor_delete", ALLOWED, "anna", "anna");
+	expect("second_factor_delete", ALLOWED, "anna", "anna");
 }
 
 static void test_password_requests_are_audited_with_acting_user(void **state)
@@ -128,7 +128,7 @@ static void test_password_requests_are_audited_with_acting_user(void **state)
 	check_actor(expect("user_set", ALLOWED, "anna", "otto")->by, "anna", "anna", ADDRESS, WAY(API));
 	send_request(SECRET, "{'own_token': {'name': 't', 'password': 'right horse'}}");
 	EXPECT_ERROR(&c, PERMISSION, "a token is not enough");
-	expect("token_add", REFUSED, "anna", "t");
+	expect("token_create", REFUSED, "anna", "t");
 	w.model.state->access->tokens[0]->session = true;
 	drop_client(&c);
 	open_as(&c, HTTPD_UID);
@@ -145,7 +145,7 @@ static void test_failed_token_creation_is_audited(void **state)
 	UNTIL(w.n_held == 1);
 	result.status = STATUS(UNAVAILABLE);
 	w.held[0].cb(w.held[0].data, &result);
-	expect("token_add", NOT_DONE, "anna", "t");
+	expect("token_create", NOT_DONE, "anna", "t");
 }
 
 /* ---- the OpenID provider */
@@ -183,7 +183,7 @@ static void test_oidc_login_is_audited_with_user_name(void **state)
 	user = next_reply(&c)->me->user;
 	assert_true(user->oidc);
 	assert_string_equal(user->grants[0]->group, "ops");
-	expect("oidc_user", ALLOWED, "oidc:otto", "oidc:otto");
+	expect("oidc_user_admit", ALLOWED, "oidc:otto", "oidc:otto");
 	assert_int_equal(expect("login", ALLOWED, "oidc:otto", "")->by->via, WAY(CONSOLE));
 }
 
@@ -208,7 +208,7 @@ static void test_oidc_namesake_is_not_audited_as_existing_user(void **state)
 	log_in_at_provider("ops");
 	commit();
 	EXPECT_ERROR(&c, PERMISSION, "somebody else");
-	expect("oidc_user", REFUSED, "", "oidc:otto");
+	expect("oidc_user_admit", REFUSED, "", "oidc:otto");
 	expect("login", REFUSED, "", "");
 }
 
@@ -218,7 +218,7 @@ static void add_pool(void)
 {
 	model_host(&w.model, "hostA")->state = GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	model_host(&w.model, "hostA")->agent_connected = true;
-	happen("{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
+	happen("{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
 }
 
 static void end_task(void)
@@ -277,7 +277,7 @@ static void test_export_and_download_are_audited_with_user(void **state)
 
 /* ---- hosts */
 
-static void test_early_usage_pull_by_joining_host_is_not_audited(void **state)
+static void test_denied_usage_history_request_of_joining_host_is_not_audited(void **state)
 {
 	drop_client(&c);
 	open_tls(&c, w.host_z);
@@ -301,7 +301,7 @@ int main(int argc, char **argv)
 		T(test_oidc_namesake_is_not_audited_as_existing_user),
 		T(test_upload_start_and_import_are_audited),
 		T(test_export_and_download_are_audited_with_user),
-		T(test_early_usage_pull_by_joining_host_is_not_audited),
+		T(test_denied_usage_history_request_of_joining_host_is_not_audited),
 	};
 
 	if (argc == 2 && strcmp(argv[1], OIDC_CLIENT_ARGUMENT) == 0)

@@ -57,17 +57,17 @@ static void test_clients_cannot_send_internal_commands(void **state)
 	drop_client(&c);
 }
 
-static void test_user_command_is_not_tied_to_leader_epoch(void **state)
+static void test_leader_epoch_supplied_in_user_command_is_ignored(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPoolRemove remove = GANTRY__CMD_POOL_REMOVE__INIT;
+	Gantry__CmdPoolDelete remove = GANTRY__CMD_POOL_DELETE__INIT;
 	struct client c;
 
 	open_unix(&c);
 	remove.name = (char *)"none";
 	command.epoch = 99;
-	command.body_case = GANTRY__COMMAND__BODY_POOL_REMOVE;
-	command.pool_remove = &remove;
+	command.body_case = GANTRY__COMMAND__BODY_POOL_DELETE;
+	command.pool_delete = &remove;
 	propose(&c, 1, &command);
 	assert_int_equal(result_of(&c)->status, STATUS(NO_SUCH));
 	assert_int_equal(w.last_epoch, 0);
@@ -81,8 +81,8 @@ static void test_tls_api_requires_member_certificate(void **state)
 	char fingerprint[65];
 	struct client c;
 
-	assert_int_equal(pki_fingerprint(&w.ca, fingerprint, NULL), 0);
-	assert_int_equal(tls_context_for_join(fingerprint, &anonymous, NULL), 0);
+	assert_int_equal(pki_cert_fingerprint(&w.ca, fingerprint, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(fingerprint, &anonymous, NULL), 0);
 	open_tls(&c, w.host_a);
 	REQUEST(&c, 1, STATUS_REQUEST, status_request, &request);
 	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
@@ -145,7 +145,7 @@ static void test_new_member_fetches_ca_key(void **state)
 	w.api_closed = false;
 }
 
-static void test_malformed_api_frame_is_dropped(void **state)
+static void test_malformed_api_frame_closes_connection(void **state)
 {
 	struct client c;
 
@@ -159,7 +159,7 @@ static void test_malformed_api_frame_is_dropped(void **state)
 
 /* ---- what is filled in, what is held back */
 
-static void test_host_removal_is_validated_first(void **state)
+static void test_removal_of_last_or_unknown_host_is_rejected_before_replication(void **state)
 {
 	Gantry__Command command = GANTRY__COMMAND__INIT;
 	Gantry__CmdHostRemove remove = GANTRY__CMD_HOST_REMOVE__INIT;
@@ -250,7 +250,7 @@ static void test_concurrent_requests_per_client_are_limited(void **state)
 
 /* ---- reading */
 
-static void test_worker_delays_reply_until_all_hosts_have_reported(void **state)
+static void test_worker_delays_cluster_state_query_until_it_has_host_status(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__CtlStatusRequest status = GANTRY__CTL_STATUS_REQUEST__INIT;
@@ -269,7 +269,7 @@ static void test_worker_delays_reply_until_all_hosts_have_reported(void **state)
 	api_host_reports_changed(w.api);
 	soft.node_id = 2;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put_report(&w.soft, 2, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_store_host_report(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	w.awaits_table = false;
 	api_host_reports_changed(w.api);
@@ -302,8 +302,8 @@ static void test_cluster_state_reply_omits_secrets(void **state)
 	soft.node_id = 1;
 	soft.memory_free_bytes = 4096;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
-	assert_false(soft_state_put_report(&w.soft, 2, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_store_host_report(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_false(soft_state_store_host_report(&w.soft, 2, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	open_unix(&c);
 	REQUEST(&c, 1, MODEL_REQUEST, model_request, &request);
@@ -440,7 +440,7 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	progress.task_id = 77;
 	progress.round = 3;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_store_host_report(&w.soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 	api_host_reports_changed(w.api);
 	a = next_reply(&c)->task;
@@ -449,7 +449,7 @@ static void test_task_watch_streams_progress_and_result(void **state)
 	task->state = GANTRY__TASK_STATE__TASK_STATE_CANCELLED;
 	model__index_task_ended(&w.model, task);
 	task->why = PB_NEW(Gantry__Reason, gantry__reason__init);
-	reason_add(task->why, GANTRY__REASON_CODE__REASON_CANCELLED, (const char *const[]){NULL});
+	reason_append_code(task->why, GANTRY__REASON_CODE__REASON_CANCELLED, (const char *const[]){NULL});
 	api_model_changed(w.api);
 	a = next_reply(&c)->task;
 	assert_true(a->ended);
@@ -497,7 +497,7 @@ static void test_token_has_permissions_of_its_user(void **state)
 	Gantry__CtlMessage status = GANTRY__CTL_MESSAGE__INIT, propose_it = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlStatusRequest request = GANTRY__CTL_STATUS_REQUEST__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdPoolRemove remove = GANTRY__CMD_POOL_REMOVE__INIT;
+	Gantry__CmdPoolDelete remove = GANTRY__CMD_POOL_DELETE__INIT;
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
 	Gantry__CtlMessage token = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlToken join = GANTRY__CTL_TOKEN__INIT;
@@ -512,8 +512,8 @@ static void test_token_has_permissions_of_its_user(void **state)
 	request_as(&c, SECRET, &status);
 	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_STATUS);
 	remove.name = (char *)"vms";
-	command.body_case = GANTRY__COMMAND__BODY_POOL_REMOVE;
-	command.pool_remove = &remove;
+	command.body_case = GANTRY__COMMAND__BODY_POOL_DELETE;
+	command.pool_delete = &remove;
 	p.command = &command;
 	propose_it.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	propose_it.propose = &p;
@@ -574,7 +574,7 @@ static void test_paged_cluster_backup_is_consistent(void **state)
 	drop_client(&c);
 }
 
-static void test_cluster_backup_requires_full_permissions(void **state)
+static void test_cluster_backup_is_denied_without_access_permission(void **state)
 {
 	struct client c;
 
@@ -684,15 +684,15 @@ int main(int argc, char **argv)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		T(test_api_returns_status_and_command_result),
 		T(test_clients_cannot_send_internal_commands),
-		T(test_user_command_is_not_tied_to_leader_epoch),
+		T(test_leader_epoch_supplied_in_user_command_is_ignored),
 		T(test_tls_api_requires_member_certificate),
-		T(test_malformed_api_frame_is_dropped),
+		T(test_malformed_api_frame_closes_connection),
 		T(test_new_member_fetches_ca_key),
-		T(test_host_removal_is_validated_first),
+		T(test_removal_of_last_or_unknown_host_is_rejected_before_replication),
 		T(test_api_fills_in_migration_token_and_volume_host),
 		T(test_client_disconnect_before_reply_is_harmless),
 		T(test_concurrent_requests_per_client_are_limited),
-		T(test_worker_delays_reply_until_all_hosts_have_reported),
+		T(test_worker_delays_cluster_state_query_until_it_has_host_status),
 		T(test_cluster_state_reply_omits_secrets),
 		T(test_passwords_are_returned_only_for_requested_domain),
 		T(test_client_without_paging_gets_cluster_too_large_error),
@@ -700,7 +700,7 @@ int main(int argc, char **argv)
 		T(test_event_watch_streams_past_and_new_events),
 		T(test_token_has_permissions_of_its_user),
 		T(test_paged_cluster_backup_is_consistent),
-		T(test_cluster_backup_requires_full_permissions),
+		T(test_cluster_backup_is_denied_without_access_permission),
 		T(test_user_sees_only_permitted_objects_and_no_password_hashes),
 		T(test_only_failed_login_is_delayed),
 		T(test_login_timing_does_not_reveal_user_existence),

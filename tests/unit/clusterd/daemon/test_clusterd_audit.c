@@ -12,14 +12,14 @@ static void send_forged_note(struct client *c, const char *credential)
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord n = GANTRY__CMD_EVENT_RECORD__INIT;
 	Gantry__Actor forged = GANTRY__ACTOR__INIT;
 
 	forged.user = forged.token = forged.address = forged.host = command.object = n.kind = (char *)"otto";
 	forged.via = WAY(CONSOLE);
 	command.by = &forged;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &n;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command.event_record = &n;
 	p.command = &command;
 	m.address = (char *)"192.0.2.7";
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
@@ -64,7 +64,7 @@ static void test_denied_requests_are_audited(void **state)
 	assert_int_equal(page->n_entries, 1);
 	check_actor(page->entries[0]->by, "anna", "anna", "192.0.2.7", WAY(API));
 	assert_int_equal(page->entries[0]->outcome, REFUSED);
-	assert_string_equal(page->entries[0]->action, "event_note");
+	assert_string_equal(page->entries[0]->action, "event_record");
 	assert_non_null(strstr(page->entries[0]->reason, "'cluster'"));
 	send_forged_note(&c, "made up");
 	EXPECT_ERROR(&c, PERMISSION, "invalid");
@@ -83,21 +83,21 @@ static void test_password_typed_as_user_name_is_not_audited(void **state)
 	Gantry__Actor from = GANTRY__ACTOR__INIT;
 
 	add_anna("viewer");
-	api__audit_login(w.api, &from, "right horse", "the password is wrong");
-	api__audit_login(w.api, &from, "anna", "the password is wrong");
+	api__audit_refused_login(w.api, &from, "right horse", "the password is wrong");
+	api__audit_refused_login(w.api, &from, "anna", "the password is wrong");
 	read_log();
 	assert_string_equal(page->entries[0]->by->user, "anna");
 	assert_string_equal(page->entries[1]->by->user, "");
 }
 
-static void test_denial_flood_is_summarized_without_hiding_users(void **state)
+static void test_audit_log_summarizes_failed_login_flood_but_records_real_users(void **state)
 {
 	Gantry__Actor from = GANTRY__ACTOR__INIT;
 
 	add_anna("viewer");
 	for (int i = 0; i < LIMIT_AUDIT_LOG_REFUSALS + 5000; i++)
-		api__audit_login(w.api, &from, "nobody", "");
-	api__audit_login(w.api, &from, "anna", "the password is wrong");
+		api__audit_refused_login(w.api, &from, "nobody", "");
+	api__audit_refused_login(w.api, &from, "anna", "the password is wrong");
 	read_log();
 	assert_int_equal(page->n_entries, LIMIT_AUDIT_LOG_REFUSALS + 1);
 	assert_string_equal(page->entries[0]->by->user, "anna");
@@ -115,8 +115,8 @@ static void test_unwritable_audit_log_is_reported(void **state)
 	close_log();
 	assert_int_equal(atomic_file_write(db_path, "This is no database.", 20, 0600, NULL), 0);
 	open_log();
-	api__audit_login(w.api, &from, "nobody", "");
-	api__audit_login(w.api, &from, "nobody", "");
+	api__audit_refused_login(w.api, &from, "nobody", "");
+	api__audit_refused_login(w.api, &from, "nobody", "");
 	assert_int_equal(read_log(), -EIO);
 	assert_non_null(strstr(page->missing[0], "hostA could not write 2 entries"));
 	unlink(db_path);
@@ -147,11 +147,12 @@ static void test_audit_entries_name_object_and_omit_secrets(void **state)
 {
 	static const char *const requests[][3] = {
 		{"{'propose':{'command':{'user_set':{'name':'anna','password_hash':'hush'}}}}", "user_set", "anna"},
-		{"{'propose':{'command':{'token_add':{'token':{'name':'t','hash':'hush'}}}}}", "token_add", "t"},
-		{"{'propose':{'command':{'data_set':{'domain':'web1','value':'hush'}}}}", "data_set", "web1"},
+		{"{'propose':{'command':{'token_create':{'token':{'name':'t','hash':'hush'}}}}}", "token_create", "t"},
+		{"{'propose':{'command':{'xenstore_data_set':{'domain':'web1','value':'hush'}}}}", "xenstore_data_set",
+		 "web1"},
 		{"{'propose':{'command':{'fence_set':{'host':'hostA','devices':[{'params':[{'value':'hush'}]}]}}}}",
 		 "fence_set", "hostA"},
-		{"{'propose':{'command':{'pool_add':{'pool':{'name':'san','chap_secret':'hush'}}}}}", "pool_add",
+		{"{'propose':{'command':{'pool_create':{'pool':{'name':'san','chap_secret':'hush'}}}}}", "pool_create",
 		 "san"},
 		{"{'propose':{'command':{'volume_delete':{'pool':'san','name':'a\\n'}}}}", "volume_delete", "san/a?"},
 		{"{'propose':{'command':{'grant_set':{'user':'anna','domain':'web1','take':true}}}}", "revoke", "anna"},
@@ -161,16 +162,19 @@ static void test_audit_entries_name_object_and_omit_secrets(void **state)
 		{"{'user_add':{'name':'otto','password':'hush'}}", "user_set", "otto"},
 		{"{'password_set':{'name':'otto','password':'hush'}}", "user_set", "otto"},
 		{"{'own_password':{'password':'hush','new_password':'hush'}}", "user_set", "anna"},
-		{"{'own_token':{'name':'t','password':'hush'}}", "token_add", "t"},
-		{"{'factors':{'verb':'add','user':'otto','name':'a','totp_secret':'hush','code':'hush'}}", "factor_add",
+		{"{'own_token':{'name':'t','password':'hush'}}", "token_create", "t"},
+		{"{'factors':{'verb':'add','user':'otto','name':'a','totp_secret':'hush','code':'hush'}}",
+		 "second_factor_create", "otto"},
+		{"{'propose':{'command':{'second_factor_create':{'user':'otto','factor':{'name':'a','totp_secret':'"
+		 "hush'}}}}}",
+		 "second_factor_create", "otto"},
+		{"{'propose':{'command':{'second_factor_delete':{'user':'otto','name':'a'}}}}", "second_factor_delete",
 		 "otto"},
-		{"{'propose':{'command':{'factor_add':{'user':'otto','factor':{'name':'a','totp_secret':'hush'}}}}}",
-		 "factor_add", "otto"},
-		{"{'propose':{'command':{'factor_delete':{'user':'otto','name':'a'}}}}", "factor_delete", "otto"},
 		{"{'propose':{'command':{'oidc_set':{'provider':{'client_secret':'hush'}}}}}", "oidc_set", ""},
-		{"{'propose':{'command':{'notify_add':{'target':{'name':'ops','url':'hush','signing_key':'hush',"
+		{"{'propose':{'command':{'notify_target_create':{'target':{'name':'ops','url':'hush','signing_key':'"
+		 "hush',"
 		 "'header':'hush','password':'hush','server':'smtp://me:hush@mail'}}}}}",
-		 "notify_add", "ops"},
+		 "notify_target_create", "ops"},
 		{"{'notify_test':{'name':'ops'}}", "notify_test", "ops"},
 		{"{'transfer_request':{'verb':'write','data':'68757368'}}", "transfer_request", ""},
 	};
@@ -189,20 +193,20 @@ static bool note_has_details(const char *user, int text_bytes)
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
 	Gantry__Command command = GANTRY__COMMAND__INIT;
-	Gantry__CmdEventNote n = GANTRY__CMD_EVENT_NOTE__INIT;
+	Gantry__CmdEventRecord n = GANTRY__CMD_EVENT_RECORD__INIT;
 	Gantry__Actor by = GANTRY__ACTOR__INIT;
 	Gantry__AuditEntry *e;
 	bool has;
 
 	by.user = (char *)user;
 	n.text = text;
-	command.body_case = GANTRY__COMMAND__BODY_EVENT_NOTE;
-	command.event_note = &n;
+	command.body_case = GANTRY__COMMAND__BODY_EVENT_RECORD;
+	command.event_record = &n;
 	p.command = &command;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PROPOSE;
 	m.propose = &p;
 	e = audit_entry_of_request(&w.model, &by, &m, 1);
-	assert_string_equal(e->action, "event_note");
+	assert_string_equal(e->action, "event_record");
 	has = *e->details;
 	gantry__audit_entry__free_unpacked(e, NULL);
 	return has;
@@ -244,7 +248,7 @@ int main(void)
 		AUDIT_TEST(test_clients_cannot_forge_audit_identity),
 		AUDIT_TEST(test_denied_requests_are_audited),
 		AUDIT_TEST(test_password_typed_as_user_name_is_not_audited),
-		AUDIT_TEST(test_denial_flood_is_summarized_without_hiding_users),
+		AUDIT_TEST(test_audit_log_summarizes_failed_login_flood_but_records_real_users),
 		AUDIT_TEST(test_unwritable_audit_log_is_reported),
 		AUDIT_TEST(test_audit_entries_name_object_and_omit_secrets),
 		AUDIT_TEST(test_unauthenticated_and_oversized_commands_are_audited_without_details),

@@ -168,7 +168,7 @@ static void test_migration_precheck_survives_client_disconnect_and_shutdown(void
 	drop_client(&c);
 }
 
-static void test_cpu_baseline_handles_hosts_without_cpu_data(void **state)
+static void test_cpu_baseline_is_empty_if_no_host_reported_cpu_models(void **state)
 {
 	Gantry__CtlCpuBaseline body = GANTRY__CTL_CPU_BASELINE__INIT;
 	Gantry__CtlMessage *a;
@@ -221,7 +221,7 @@ static void add_stopped(void)
 	soft.n_pools = 1;
 	soft.pools = reports;
 	pb_pack(&soft, &packed);
-	assert_true(soft_state_put_report(&w.soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_store_host_report(&w.soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 }
 
@@ -266,7 +266,7 @@ int main(void)
 		T(test_migration_precheck_queries_both_agents),
 		T(test_migration_precheck_reports_unreachable_agent),
 		T(test_migration_precheck_survives_client_disconnect_and_shutdown),
-		T(test_cpu_baseline_handles_hosts_without_cpu_data),
+		T(test_cpu_baseline_is_empty_if_no_host_reported_cpu_models),
 		T(test_full_clones_need_space_for_their_total_size),
 	};
 

@@ -80,7 +80,7 @@ static int begin(void **state)
 		   "{'host_state': {'name': 'hostA', 'state': 'online', 'incarnation': 1, 'reason': 'it has joined'}}");
 	fixture_ok(&f, "{'host_add': {'host': {'node_id': 2, 'name': 'hostB', 'address': '10.0.0.2'}}}");
 	world_fill(&f);
-	fixture_ok(&f, "{'role_add': {'role': {'name': 'nothing', 'rights': ['metrics']}}}");
+	fixture_ok(&f, "{'role_create': {'role': {'name': 'nothing', 'rights': ['metrics']}}}");
 	w.model = f.m;
 	gantry__command_result__free_unpacked(f.result, NULL);
 	return rpc_listen_unix(&w.loop, w.path[P_AGENT], 1u << FRAME_AGENT, agent_accept, NULL, &w.agent, NULL);

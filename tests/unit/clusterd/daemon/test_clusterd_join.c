@@ -20,7 +20,7 @@ static void request_join_as(struct client *c, uint32_t level, const char *token,
 	Gantry__CtlJoin join = GANTRY__CTL_JOIN__INIT;
 	struct buf csr = {0}, key = {0};
 
-	assert_int_equal(pki_make_csr(pki_host_name_is_valid(name) ? name : "x", &csr, &key, NULL), 0);
+	assert_int_equal(pki_generate_key_and_csr(pki_host_name_is_valid(name) ? name : "x", &csr, &key, NULL), 0);
 	join.token = (char *)token;
 	join.name = (char *)name;
 	join.address = (char *)address;
@@ -46,8 +46,8 @@ static void test_join_with_valid_token_is_accepted(void **state)
 	char fingerprint[65];
 	char *token;
 
-	assert_int_equal(pki_fingerprint(&w.ca, fingerprint, NULL), 0);
-	assert_int_equal(tls_context_for_join(fingerprint, &anonymous, NULL), 0);
+	assert_int_equal(pki_cert_fingerprint(&w.ca, fingerprint, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(fingerprint, &anonymous, NULL), 0);
 	open_unix(&local);
 	token = new_token(&local);
 	assert_int_equal(strlen(token), 64 + 1 + 32);
@@ -128,7 +128,7 @@ static void make_lost_host(void)
 	PB_APPEND(w.model.state, volumes, volume);
 }
 
-static void test_failed_host_rejoins_only_after_fence_confirmation(void **state)
+static void test_failed_host_is_replaced_only_after_fence_confirmation(void **state)
 {
 	struct client c;
 	char *token;
@@ -327,7 +327,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		T(test_join_with_valid_token_is_accepted),
 		T(test_join_with_bad_token_name_address_or_release_is_rejected),
-		T(test_failed_host_rejoins_only_after_fence_confirmation),
+		T(test_failed_host_is_replaced_only_after_fence_confirmation),
 		T(test_join_is_unavailable_without_ca_key),
 		T(test_join_tokens_are_stored_hashed),
 		T(test_console_is_relayed_to_agent),

@@ -57,9 +57,9 @@ static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 {
 	static const char *const want[] = {"that of domain '(not yours)'", "that of domain 'victim'"};
 	static char *rights[] = {(char *)"create"};
-	Gantry__Command create = GANTRY__COMMAND__INIT, role_add = GANTRY__COMMAND__INIT;
+	Gantry__Command create = GANTRY__COMMAND__INIT, role_create = GANTRY__COMMAND__INIT;
 	Gantry__CmdDomainCreate created = GANTRY__CMD_DOMAIN_CREATE__INIT;
-	Gantry__CmdRoleAdd added = GANTRY__CMD_ROLE_ADD__INIT;
+	Gantry__CmdRoleCreate added = GANTRY__CMD_ROLE_CREATE__INIT;
 	Gantry__DomainSpec spec = GANTRY__DOMAIN_SPEC__INIT;
 	Gantry__CtlMessage m = GANTRY__CTL_MESSAGE__INIT;
 	Gantry__CtlPropose p = GANTRY__CTL_PROPOSE__INIT;
@@ -70,9 +70,9 @@ static void test_error_does_not_leak_names_of_other_users_domains(void **state)
 	role.rights = rights;
 	role.n_rights = 1;
 	added.role = &role;
-	role_add.body_case = GANTRY__COMMAND__BODY_ROLE_ADD;
-	role_add.role_add = &added;
-	command_now(&role_add);
+	role_create.body_case = GANTRY__COMMAND__BODY_ROLE_CREATE;
+	role_create.role_create = &added;
+	command_now(&role_create);
 	add_anna("maker");
 	spec.name = (char *)"victim";
 	spec.uuid = (char *)"11111111-1111-4111-8111-111111111110";

@@ -103,8 +103,8 @@ static int begin(void **state)
 	set_up(state);
 	model_host(&w.model, "hostA")->state = GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 	model_host(&w.model, "hostA")->agent_connected = true;
-	happen("{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
-	happen("{'role_add': {'role': {'name': 'keeper', 'rights': ['view', 'storage', 'snapshot']}}}");
+	happen("{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/vms', 'shared': true}}}");
+	happen("{'role_create': {'role': {'name': 'keeper', 'rights': ['view', 'storage', 'snapshot']}}}");
 	add_anna("keeper");
 	open_unix(&c);
 	return 0;
@@ -165,7 +165,7 @@ static void test_invalid_upload_is_deleted_and_not_imported(void **state)
 	assert_int_equal(w.n_proposed, 0);
 }
 
-static void test_transfer_requires_owner_with_current_permission(void **state)
+static void test_image_upload_is_writable_only_by_owner_who_still_has_permission(void **state)
 {
 	static const char *const verbs[] = {"show", "delete", "write", "finish", "read"};
 	const char *roots = upload(ROOT, "disk", ""), *annas = upload(SECRET, "disk", "");
@@ -207,7 +207,7 @@ static void test_upload_with_invalid_name_checksum_or_size_is_rejected(void **st
 	upload(ROOT, "a", "");
 }
 
-static void test_abandoned_transfer_is_deleted(void **state)
+static void test_idle_image_upload_is_deleted_after_timeout(void **state)
 {
 	_cleanup_free_ char *path = str_printf("%s/" UUID, w.path[P_TRANSFERS]);
 	const char *id;
@@ -222,7 +222,7 @@ static void test_abandoned_transfer_is_deleted(void **state)
 	EXPECT_ERROR(&c, NO_SUCH, "no transfer");
 }
 
-static void test_export_keeps_its_file_until_its_task_has_ended(void **state)
+static void test_deleted_volume_export_keeps_its_file_until_task_ends(void **state)
 {
 	const char *id;
 
@@ -245,7 +245,7 @@ static void test_export_keeps_its_file_until_its_task_has_ended(void **state)
 }
 
 /* clusterd ends its API before it gives up the commands that wait. */
-static void test_transfer_result_after_api_shutdown_is_harmless(void **state)
+static void test_upload_finishing_after_api_shutdown_does_not_crash_clusterd(void **state)
 {
 	const Gantry__CommandResult result = GANTRY__COMMAND_RESULT__INIT;
 	const char *id;
@@ -266,11 +266,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_upload_resumes_and_survives_failed_import, begin, end),
 		cmocka_unit_test_setup_teardown(test_invalid_upload_is_deleted_and_not_imported, begin, end),
-		cmocka_unit_test_setup_teardown(test_transfer_requires_owner_with_current_permission, begin, end),
+		cmocka_unit_test_setup_teardown(test_image_upload_is_writable_only_by_owner_who_still_has_permission,
+						begin, end),
 		cmocka_unit_test_setup_teardown(test_upload_with_invalid_name_checksum_or_size_is_rejected, begin, end),
-		cmocka_unit_test_setup_teardown(test_abandoned_transfer_is_deleted, begin, end),
-		cmocka_unit_test_setup_teardown(test_export_keeps_its_file_until_its_task_has_ended, begin, end),
-		cmocka_unit_test(test_transfer_result_after_api_shutdown_is_harmless),
+		cmocka_unit_test_setup_teardown(test_idle_image_upload_is_deleted_after_timeout, begin, end),
+		cmocka_unit_test_setup_teardown(test_deleted_volume_export_keeps_its_file_until_task_ends, begin, end),
+		cmocka_unit_test(test_upload_finishing_after_api_shutdown_does_not_crash_clusterd),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

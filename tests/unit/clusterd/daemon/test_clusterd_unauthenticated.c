@@ -65,13 +65,13 @@ static void test_large_messages_require_valid_token(void **state)
 	add_anna("viewer");
 	open_as(&c, 7000);
 	m.credential = (char *)"made up";
-	assert_int_equal(ctl_send_message(c.conn, &m), 0);
+	assert_int_equal(ctl_send_to_clusterd(c.conn, &m), 0);
 	UNTIL(c.closed);
 	assert_non_null(strstr(c.err.text, "too large"));
 	drop_client(&c);
 	open_as(&c, 7000);
 	m.credential = (char *)SECRET;
-	assert_int_equal(ctl_send_message(c.conn, &m), 0);
+	assert_int_equal(ctl_send_to_clusterd(c.conn, &m), 0);
 	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_PLAN);
 	drop_client(&c);
 	free(text);
@@ -131,7 +131,7 @@ static void test_unauthenticated_client_that_never_reads_is_dropped(void **state
 	rpc_conn_pause_reading(c.conn, true);
 	/* Their answers have some 2 MiB, much more than the socket holds. */
 	for (int i = 0; i < 20000 && w.api->clients; i++) {
-		(void)ctl_send_message(c.conn, &m);
+		(void)ctl_send_to_clusterd(c.conn, &m);
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
 	assert_null(w.api->clients);
@@ -403,22 +403,22 @@ static void test_failed_logins_are_counted_by_user_and_origin(void **state)
 
 	/* An own login in between forgives no guess at somebody else. */
 	for (int i = 0; i < LIMIT_LOGIN_FAILURES - 1; i++)
-		assert_true(login_limit_begin(l, "10.0.0.1", "root", now));
-	assert_true(login_limit_begin(l, "10.0.0.1", "mallory", now));
-	login_limit_succeeded(l, "10.0.0.1", "mallory");
-	assert_true(login_limit_begin(l, "10.0.0.1", "root", now));
-	assert_false(login_limit_begin(l, "10.0.0.1", "root", now));
-	assert_false(login_limit_begin(l, "10.0.0.1", "anna", now));
+		assert_true(login_limit_admit_attempt(l, "10.0.0.1", "root", now));
+	assert_true(login_limit_admit_attempt(l, "10.0.0.1", "mallory", now));
+	login_limit_clear_failures(l, "10.0.0.1", "mallory");
+	assert_true(login_limit_admit_attempt(l, "10.0.0.1", "root", now));
+	assert_false(login_limit_admit_attempt(l, "10.0.0.1", "root", now));
+	assert_false(login_limit_admit_attempt(l, "10.0.0.1", "anna", now));
 	now += LIMIT_LOGIN_PAUSE_MS;
-	assert_true(login_limit_begin(l, "10.0.0.1", "anna", now));
+	assert_true(login_limit_admit_attempt(l, "10.0.0.1", "anna", now));
 	/* Many guess at one: each has one guess, and he gets in from elsewhere. */
 	for (int i = 0; i < LIMIT_LOGIN_USER_FAILURES; i++) {
 		snprintf(origin, sizeof(origin), "10.0.1.%d", i);
-		assert_true(login_limit_begin(l, origin, "root", now));
+		assert_true(login_limit_admit_attempt(l, origin, "root", now));
 	}
-	assert_false(login_limit_begin(l, "10.0.1.1", "root", now));
-	assert_true(login_limit_begin(l, "10.0.1.1", "anna", now));
-	assert_true(login_limit_begin(l, "10.0.2.1", "root", now));
+	assert_false(login_limit_admit_attempt(l, "10.0.1.1", "root", now));
+	assert_true(login_limit_admit_attempt(l, "10.0.1.1", "anna", now));
+	assert_true(login_limit_admit_attempt(l, "10.0.2.1", "root", now));
 	free(l);
 }
 

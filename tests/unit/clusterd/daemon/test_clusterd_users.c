@@ -48,7 +48,7 @@ static void log_in_anna(struct client *c, const char *role)
 
 static bool has_password(const char *user, const char *password)
 {
-	return password_matches(password, access_find_user(&w.model, user)->password_hash);
+	return password_matches_hash(password, access_find_user(&w.model, user)->password_hash);
 }
 
 static void test_password_change_requires_current_password(void **state)
@@ -81,7 +81,7 @@ static void test_session_cannot_be_used_to_guess_the_password(void **state)
 	drop_client(&c);
 }
 
-static void test_token_or_pam_login_cannot_create_new_tokens(void **state)
+static void test_token_cannot_create_tokens_and_pam_user_cannot_change_password(void **state)
 {
 	struct client c;
 
@@ -212,7 +212,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 		T(test_password_change_requires_current_password),
 		T(test_session_cannot_be_used_to_guess_the_password),
-		T(test_token_or_pam_login_cannot_create_new_tokens),
+		T(test_token_cannot_create_tokens_and_pam_user_cannot_change_password),
 		T(test_self_service_tokens_are_limited_in_count_and_lifetime),
 		T(test_invalid_user_requests_are_rejected_before_replication),
 		T(test_permission_revoked_during_password_hashing_is_enforced),

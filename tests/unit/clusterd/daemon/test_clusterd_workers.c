@@ -3,7 +3,7 @@
 
 #include "clusterd/daemon/api/api_internal.h"
 #include "clusterd/daemon/member_links.h"
-#include "clusterd/daemon/worker_file.h"
+#include "clusterd/daemon/worker_config.h"
 #include "lib/base/cleanup.h"
 
 static void test_corrupt_worker_config_file_is_rejected(void **state)
@@ -18,8 +18,8 @@ static void test_corrupt_worker_config_file_is_rejected(void **state)
 	struct err err = {0};
 
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
-		assert_int_equal(worker_file_parse(texts[i], &f, &err), -EINVAL);
-		worker_file_free(&f);
+		assert_int_equal(worker_config_parse(texts[i], &f, &err), -EINVAL);
+		worker_config_free(&f);
 	}
 	assert_non_null(strstr(err.text, "line 1"));
 }
@@ -32,7 +32,7 @@ static Gantry__CtlJoined *join_worker(struct client *c)
 
 	open_unix(c);
 	REQUEST(c, 1, TOKEN, token, &token);
-	assert_int_equal(pki_make_csr("hostZ", &csr, &key, NULL), 0);
+	assert_int_equal(pki_generate_key_and_csr("hostZ", &csr, &key, NULL), 0);
 	join.token = next_reply(c)->token_is->token;
 	join.name = (char *)"hostZ";
 	join.address = (char *)"10.0.0.9";
@@ -57,11 +57,11 @@ static void test_joining_worker_gets_member_list_but_no_keys(void **state)
 
 	assert_int_equal(joined->authkey.len, 0);
 	assert_string_equal(joined->corosync_conf, "");
-	assert_int_equal(worker_file_parse(joined->worker_file, &f, NULL), 0);
+	assert_int_equal(worker_config_parse(joined->worker_file, &f, NULL), 0);
 	assert_int_equal(f.node_id, 2);
 	assert_int_equal(f.n_members, 1);
 	assert_string_equal(f.members[0]->address, "10.0.0.1");
-	worker_file_free(&f);
+	worker_config_free(&f);
 	open_tls(&c, w.host_z);
 	REQUEST(&c, 1, CA_KEY, ca_key, &key);
 	EXPECT_ERROR(&c, PERMISSION, "is a worker");
@@ -159,9 +159,9 @@ static void test_worker_connections_are_exempt_from_client_limit(void **state)
 		member_links_send(many.links, 1 + i % MANY, (const uint8_t *)"x", 1, true);
 	UNTIL(many.frames >= MANY);
 	/* A worker closes, a worker refuses, and the member drops one, which is not reported. */
-	member_links_drop(many.links, 3);
+	member_links_disconnect_host(many.links, 3);
 	rpc_conn_close(conns[0], NULL);
-	rpc_conn_reject(conns[1], "enough");
+	rpc_conn_abort(conns[1], "enough");
 	UNTIL(many.closed >= 2);
 	member_links_close(many.links, on_gone, NULL);
 	UNTIL(many.gone);

@@ -40,7 +40,7 @@ static const struct cpg_view_sink sink = {.on_view = on_view, .on_message = on_m
 #define MEMBERS(view, nodes_changed, now, ...)                                                                         \
 	CHANGE(view, ((struct cpg_view_change){.nodes = nodes_changed}), now, __VA_ARGS__)
 #define CHANGE(view, change, now, ...)                                                                                 \
-	cpg_view_on_members(view, (struct cpg_view_member[]){__VA_ARGS__},                                             \
+	cpg_view_on_confchg(view, (struct cpg_view_member[]){__VA_ARGS__},                                             \
 			    sizeof((struct cpg_view_member[]){__VA_ARGS__}) / sizeof(struct cpg_view_member),          \
 			    &(change), now)
 #define DELIVER(view, sender, text) cpg_view_on_message(view, sender, (const uint8_t *)(text), strlen(text))
@@ -139,9 +139,9 @@ static void test_membership_view_id_is_never_reused(void **state)
 	for (size_t i = 0; i < 4; i++) {
 		struct cpg_view_member all[] = {{2, 200}, {3, 300}, i < 2 ? a1 : a2};
 
-		cpg_view_on_members(b, all, 3 - i % 2, later[i], 0);
+		cpg_view_on_confchg(b, all, 3 - i % 2, later[i], 0);
 		seen[i + 1] = last_id;
-		cpg_view_on_members(c, all, 3 - i % 2, later[i], 0);
+		cpg_view_on_confchg(c, all, 3 - i % 2, later[i], 0);
 		assert_true(last_id == seen[i + 1]);
 		for (size_t k = 0; k <= i; k++)
 			assert_true(last_id != seen[k]);
@@ -150,7 +150,7 @@ static void test_membership_view_id_is_never_reused(void **state)
 	cpg_view_free(c);
 }
 
-static void test_ring_change_alone_creates_new_membership_view(void **state)
+static void test_corosync_ring_change_alone_creates_new_membership_view(void **state)
 {
 	struct cpg_view *v = fresh();
 
@@ -197,12 +197,12 @@ static void test_membership_view_is_delivered_if_ring_id_is_late(void **state)
 	trace[0] = '\0';
 	MEMBERS(v, true, 1000, {1, 100});
 	DELIVER(v, 1, "x");
-	cpg_view_tick(v, 1000 + CPG_VIEW_HOLD_MS - 1);
+	cpg_view_deliver_if_ring_late(v, 1000 + CPG_VIEW_HOLD_MS - 1);
 	EXPECT("");
-	assert_true(cpg_view_is_holding(v));
-	cpg_view_tick(v, 1000 + CPG_VIEW_HOLD_MS);
+	assert_true(cpg_view_is_waiting_for_ring(v));
+	cpg_view_deliver_if_ring_late(v, 1000 + CPG_VIEW_HOLD_MS);
 	EXPECT("view(1) 1:x ");
-	assert_false(cpg_view_is_holding(v));
+	assert_false(cpg_view_is_waiting_for_ring(v));
 	/* It comes all the same: a new view, with the right id. */
 	cpg_view_on_ring(v, 1, 8);
 	EXPECT("view(1) ");
@@ -218,7 +218,7 @@ static void test_held_cpg_messages_are_flushed_at_size_limit(void **state)
 	MEMBERS(v, false, 0, {1, 100});
 	cpg_view_on_ring(v, 1, 4);
 	MEMBERS(v, true, 0, {1, 100}, {2, 200});
-	while (cpg_view_is_holding(v) && n < 100) {
+	while (cpg_view_is_waiting_for_ring(v) && n < 100) {
 		cpg_view_on_message(v, 2, big, len);
 		n++;
 		trace[0] = '\0';
@@ -246,17 +246,17 @@ static void test_clean_corosync_shutdown_is_distinguished_from_host_loss(void **
 	const uint32_t all[] = {1, 2, 3}, two[] = {1, 2};
 	struct cpg_exits e = {0};
 
-	cpg_exits_record(&e, 3, 1000);
-	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 1007, ended), 1);
+	cpg_exits_record_clean_leave(&e, 3, 1000);
+	assert_int_equal(cpg_exits_find_clean_ring_leaves(&e, two, 2, 1007, ended), 1);
 	assert_int_equal(ended[0], 3);
 	/* Said once. */
-	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 1010, ended), 0);
+	assert_int_equal(cpg_exits_find_clean_ring_leaves(&e, two, 2, 1010, ended), 0);
 	/* Its clusterd ended, and much later its host was lost; or the host was lost and nobody left the group before.
 	 */
-	cpg_exits_record(&e, 3, 2000);
-	assert_int_equal(cpg_exits_on_ring(&e, all, 3, 2005, ended), 0);
-	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 2000 + CPG_EXITS_MS, ended), 0);
-	assert_int_equal(cpg_exits_on_ring(&e, two, 2, 9000, ended), 0);
+	cpg_exits_record_clean_leave(&e, 3, 2000);
+	assert_int_equal(cpg_exits_find_clean_ring_leaves(&e, all, 3, 2005, ended), 0);
+	assert_int_equal(cpg_exits_find_clean_ring_leaves(&e, two, 2, 2000 + CPG_EXITS_MS, ended), 0);
+	assert_int_equal(cpg_exits_find_clean_ring_leaves(&e, two, 2, 9000, ended), 0);
 }
 
 int main(void)
@@ -266,7 +266,7 @@ int main(void)
 		cmocka_unit_test(test_cpg_messages_are_held_until_membership_is_delivered),
 		cmocka_unit_test(test_membership_view_id_is_same_on_all_members),
 		cmocka_unit_test(test_membership_view_id_is_never_reused),
-		cmocka_unit_test(test_ring_change_alone_creates_new_membership_view),
+		cmocka_unit_test(test_corosync_ring_change_alone_creates_new_membership_view),
 		cmocka_unit_test(test_two_membership_changes_in_one_ring_give_two_views),
 		cmocka_unit_test(test_membership_view_is_delivered_if_ring_id_is_late),
 		cmocka_unit_test(test_held_cpg_messages_are_flushed_at_size_limit),

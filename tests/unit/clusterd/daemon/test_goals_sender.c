@@ -27,7 +27,7 @@ static void agent_on_frame(struct rpc_conn *conn, const struct frame *frame, voi
 	if (m->body_case == GANTRY__AGENT_MESSAGE__BODY_GOALS)
 		goals = pb_clone(m->goals);
 	else
-		assert_int_equal(goals_parts_reassemble(&agent.parts, m->goals_part, &goals, &err), 0);
+		assert_int_equal(goals_parts_reassemble_message(&agent.parts, m->goals_part, &goals, &err), 0);
 	agent.whole += m->body_case == GANTRY__AGENT_MESSAGE__BODY_GOALS;
 	gantry__agent_message__free_unpacked(m, NULL);
 	if (!goals)
@@ -69,7 +69,7 @@ static void disconnect(struct fixture *f, struct end *clusterd)
 	rpc_conn_close(clusterd->conn, NULL);
 	RUN_UNTIL(f, clusterd->closes);
 	fixture_free(f);
-	goals_parts_free(&agent.parts);
+	goals_parts_free_reassembly_buffer(&agent.parts);
 	if (agent.goals)
 		gantry__agent_goals__free_unpacked(agent.goals, NULL);
 	agent = (struct agent_end){0};
@@ -87,7 +87,7 @@ static void add(uint64_t index, size_t bytes)
 	pb_set_string(&goal->spec->name, "web1");
 	pb_set_string(&goal->spec->cmdline, text);
 	PB_APPEND(goals, domains, goal);
-	goals_sender_add(&sender, goals, 1000);
+	goals_sender_enqueue(&sender, goals, 1000);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	free(text);
 }
@@ -99,7 +99,7 @@ static void test_desired_state_of_any_size_reaches_agent(void **state)
 	struct fixture *f = connected(&clusterd);
 
 	add(7, LIMIT_RPC_QUEUE_BYTES + 2 * LIMIT_FRAME_BYTES);
-	goals_sender_open(&sender, clusterd.conn);
+	goals_sender_on_agent_hello(&sender, clusterd.conn);
 	add(8, 10);
 	add(9, LIMIT_RPC_QUEUE_BYTES);
 	RUN_UNTIL(f, agent.goals && agent.goals->index == 9);
@@ -118,24 +118,24 @@ static void test_desired_state_not_accepted_by_agent_is_reported(void **state)
 	struct fixture *f = connected(&clusterd);
 	char text[GOALS_ERROR_CHARS];
 
-	goals_sender_open(&sender, clusterd.conn);
+	goals_sender_on_agent_hello(&sender, clusterd.conn);
 	add(7, 10);
 	report.goals_index = 6;
-	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_true(goals_sender_get_problem(&sender, 1000 + GOALS_PATIENCE_MS, &problem, text));
+	assert_true(goals_sender_get_problem(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, &problem, text));
 	refusal.goals_index = 7;
 	refusal.text = (char *)"they are another host's";
-	goals_sender_refused(&sender, &refusal);
-	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_agent_refusal(&sender, &refusal);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 7);
 	assert_true(goals_sender_get_problem(&sender, 1000, &problem, text));
 	assert_non_null(strstr(text, "another host's"));
 	report.goals_index = 7;
 	report.untaken_index = 0;
-	goals_sender_on_report(&sender, &report, 1000 + GOALS_PATIENCE_MS);
+	goals_sender_on_report(&sender, &report, 1000 + GOALS_ACCEPT_TIMEOUT_MS);
 	assert_int_equal(report.untaken_index, 0);
-	assert_false(goals_sender_get_problem(&sender, 1000 + GOALS_PATIENCE_MS, &problem, text));
+	assert_false(goals_sender_get_problem(&sender, 1000 + GOALS_ACCEPT_TIMEOUT_MS, &problem, text));
 	disconnect(f, &clusterd);
 }
 

@@ -23,7 +23,7 @@ static Gantry__CtlModel *send_probe_requests(const struct fixture *f, const stru
 	r.n_kinds = ARRAY_SIZE(kinds);
 	r.events = r.host_facts = r.access = true;
 	r.metrics = metrics;
-	return model_page(&f->m, soft, &r, NULL);
+	return model_build_paginated_reply(&f->m, soft, &r, NULL);
 }
 
 static void start(struct fixture *f, struct soft_state *soft)
@@ -34,7 +34,7 @@ static void start(struct fixture *f, struct soft_state *soft)
 
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/hidden-target', 'shared': "
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'dir', 'target': '/hidden-target', 'shared': "
 		      "true}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'disk', 'format': 'raw', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
@@ -57,7 +57,7 @@ static void start(struct fixture *f, struct soft_state *soft)
 	reported.pools = &pools;
 	reported.n_pools = 1;
 	pb_pack(&reported, &packed);
-	assert_true(soft_state_put_report(soft, 1, packed.data, packed.len, 0, 0));
+	assert_true(soft_state_store_host_report(soft, 1, packed.data, packed.len, 0, 0));
 	buf_free(&packed);
 }
 

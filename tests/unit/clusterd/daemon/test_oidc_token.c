@@ -109,7 +109,7 @@ static void test_id_token_must_be_signed_by_provider_key(void **state)
 	_cleanup_free_ char *good = sign(rsa, "{'alg': 'RS256'}", "{}"),
 			    *other = sign(rsa, "{'alg': 'RS256'}", "{'sub': '8'}");
 
-	assert_int_equal(oidc_token_count_keys(jwks), 2);
+	assert_int_equal(oidc_token_count_signing_keys(jwks), 2);
 	expect(str_dup(good), NULL);
 	expect(sign(rsa, "{'alg': 'PS256'}", "{}"), NULL);
 	expect(sign(ec, "{'alg': 'ES256', 'kid': 'ec'}", "{}"), NULL);

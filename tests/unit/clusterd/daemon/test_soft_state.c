@@ -38,10 +38,10 @@ static size_t send_to(struct soft_state *s, struct soft_pace *pace, const Gantry
 	struct buf packed = {0};
 	size_t len;
 
-	soft_pace_pack_report(pace, soft, n_hosts, now_ms, &packed);
+	soft_pace_pack_host_report_if_due(pace, soft, n_hosts, now_ms, &packed);
 	len = packed.len;
 	if (len)
-		assert_true(soft_state_put_report(s, soft->node_id, packed.data, len, now_ms, now_ms));
+		assert_true(soft_state_store_host_report(s, soft->node_id, packed.data, len, now_ms, now_ms));
 	buf_free(&packed);
 	return len;
 }
@@ -66,7 +66,7 @@ static void test_status_reports_of_thousand_workers_fit_bandwidth_budget(void **
 		/* All begin at the same time, and then take turns. */
 		assert_true(!second || sent < 3 * SOFT_PACE_BYTES_PER_S);
 		bytes += second ? sent : 0;
-		soft_state_expire(&s, now_ms);
+		soft_state_expire_host_reports(&s, now_ms);
 		assert_int_equal(s.n, LIMIT_HOSTS);
 	}
 	assert_in_range(bytes / 40, SOFT_PACE_BYTES_PER_S * 8 / 10, SOFT_PACE_BYTES_PER_S * 11 / 10);
@@ -74,12 +74,13 @@ static void test_status_reports_of_thousand_workers_fit_bandwidth_budget(void **
 		assert_int_equal(soft_state_host_report(&s, i + 1)->node_id, i + 1);
 		gantry__host_soft__free_unpacked(reports[i], NULL);
 	}
-	assert_true(soft_state_expire(&s, START_MS + 40000 + 2 * SOFT_STATE_EVERY_MAX_MS + SOFT_STATE_KEPT_MS));
+	assert_true(soft_state_expire_host_reports(&s, START_MS + 40000 + 2 * SOFT_STATE_EVERY_MAX_MS +
+							       SOFT_STATE_KEPT_MS));
 	assert_int_equal(s.n, 0);
 	soft_state_free(&s);
 }
 
-static void test_status_changes_and_progress_bypass_report_pacing(void **state)
+static void test_status_changes_and_task_progress_bypass_host_report_rate_limit(void **state)
 {
 	Gantry__MigrationProgress *progress = PB_NEW(Gantry__MigrationProgress, gantry__migration_progress__init);
 	Gantry__HostSoft *soft = report_new(15, 20);
@@ -87,10 +88,10 @@ static void test_status_changes_and_progress_bypass_report_pacing(void **state)
 	struct soft_pace pace = {0};
 
 	assert_true(send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS) > 1000);
-	assert_true(soft_state_expire(&s, START_MS));
+	assert_true(soft_state_expire_host_reports(&s, START_MS));
 	soft->memory_free_bytes = 1;
 	assert_int_equal(send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS + 1000), 0);
-	assert_false(soft_state_expire(&s, START_MS + 1000));
+	assert_false(soft_state_expire_host_reports(&s, START_MS + 1000));
 	progress->task_id = 9;
 	PB_APPEND(soft, progress, progress);
 	assert_in_range(send_to(&s, &pace, soft, LIMIT_HOSTS, START_MS + 1250), 1, 20);
@@ -110,7 +111,7 @@ static void test_status_changes_and_progress_bypass_report_pacing(void **state)
 	soft_state_free(&s);
 }
 
-static void test_repeated_report_is_not_mistaken_for_clock_skew(void **state)
+static void test_age_of_forwarded_host_report_is_not_mistaken_for_clock_skew(void **state)
 {
 	Gantry__HostSoft *soft = report_new(4, 0);
 	struct soft_state member = {0}, worker = {0};
@@ -118,8 +119,8 @@ static void test_repeated_report_is_not_mistaken_for_clock_skew(void **state)
 
 	soft->clock_ms = START_MS;
 	send_to(&member, &(struct soft_pace){0}, soft, 4, START_MS);
-	soft_state_pack_report(&member, 0, START_MS + 9000, &packed);
-	assert_true(soft_state_put_report(&worker, 4, packed.data, packed.len, 1, START_MS + 9000));
+	soft_state_pack_host_report(&member, 0, START_MS + 9000, &packed);
+	assert_true(soft_state_store_host_report(&worker, 4, packed.data, packed.len, 1, START_MS + 9000));
 	assert_int_equal(soft_state_host_report(&worker, 4)->clock_ms, soft_state_host_report(&worker, 4)->heard_ms);
 	buf_free(&packed);
 	gantry__host_soft__free_unpacked(soft, NULL);
@@ -131,23 +132,23 @@ static void test_worker_waits_for_full_status_table_on_subscribe(void **state)
 {
 	struct soft_state s = {0};
 
-	assert_false(soft_state_listen(&s, START_MS, 60000));
-	assert_false(soft_state_listen(&s, START_MS + 10, 60000));
-	soft_state_table_ended(&s);
-	assert_true(soft_state_expire(&s, START_MS + 20));
-	assert_true(soft_state_listen(&s, START_MS + 60000, 60000));
-	assert_false(soft_state_listen(&s, START_MS + 120000, 60000));
-	assert_false(soft_state_expire(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS - 1));
-	assert_true(soft_state_expire(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS));
-	assert_true(soft_state_listen(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS, 60000));
+	assert_false(soft_state_subscribe_reports(&s, START_MS, 60000));
+	assert_false(soft_state_subscribe_reports(&s, START_MS + 10, 60000));
+	soft_state_on_all_reports_received(&s);
+	assert_true(soft_state_expire_host_reports(&s, START_MS + 20));
+	assert_true(soft_state_subscribe_reports(&s, START_MS + 60000, 60000));
+	assert_false(soft_state_subscribe_reports(&s, START_MS + 120000, 60000));
+	assert_false(soft_state_expire_host_reports(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS - 1));
+	assert_true(soft_state_expire_host_reports(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS));
+	assert_true(soft_state_subscribe_reports(&s, START_MS + 120000 + SOFT_STATE_TABLE_MS, 60000));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_status_reports_of_thousand_workers_fit_bandwidth_budget),
-		cmocka_unit_test(test_status_changes_and_progress_bypass_report_pacing),
-		cmocka_unit_test(test_repeated_report_is_not_mistaken_for_clock_skew),
+		cmocka_unit_test(test_status_changes_and_task_progress_bypass_host_report_rate_limit),
+		cmocka_unit_test(test_age_of_forwarded_host_report_is_not_mistaken_for_clock_skew),
 		cmocka_unit_test(test_worker_waits_for_full_status_table_on_subscribe),
 	};
 

@@ -35,7 +35,7 @@ static struct usage_db *new_db(void)
 static int add(struct usage_db *db, uint64_t object, uint64_t time_s, uint64_t ms, uint64_t cpu_ms, struct err *e)
 {
 	struct usage_reading before = {.at_ms = 1}, now = {.at_ms = 1 + ms, .value[USAGE_CPU_MS] = cpu_ms};
-	struct usage used = usage_delta(&before, &now);
+	struct usage used = usage_counters_delta(&before, &now);
 	Gantry__UsageSample *sample = usage_sample_new(object, time_s, &used);
 	int rc = usage_db_add(db, &sample, 1, e);
 
@@ -99,13 +99,13 @@ static void test_usage_samples_merge_across_migration_and_gaps_stay_empty(void *
 	usage_db_close(db);
 }
 
-static void test_each_usage_counter_yields_its_metric(void **state)
+static void test_resource_usage_metrics_are_computed_from_counter_deltas(void **state)
 {
 	struct usage_reading before = {.at_ms = 1000, .value[USAGE_SENT_BYTES] = 1 << 30};
 	struct usage_reading now = {11000, {0, 2, 3, 1, 500, 40, 50, 60, 70, 80, 90, 20000, 45000}};
 	static const char *const figures[] = {"[10]", "[2]", "[5]", "[5]",    "[3145728]", "[1048576]", "[6]",
 					      "[7]",  "[8]", "[9]", "[0.25]", "[0.5]",	   "[4]",	"[0]"};
-	struct usage used = usage_delta(&before, &now);
+	struct usage used = usage_counters_delta(&before, &now);
 	Gantry__UsageSample *sample = usage_sample_new(1, T0, &used);
 	struct usage_db *db = new_db();
 
@@ -136,9 +136,9 @@ static void test_old_usage_samples_expire_but_not_on_clock_jump(void **state)
 	struct usage_db *db = new_db();
 
 	run(db, 1, T0, T0 + 3700);
-	assert_int_equal(usage_db_commit(db, T0 + 3700, &err), 0);
+	assert_int_equal(usage_db_expire_and_commit(db, T0 + 3700, &err), 0);
 	expect(db, 1, 30, T0 + 120, "cpu_percent", "[null,50]");
-	assert_int_equal(usage_db_commit(db, T0 + 4000 * DAY, &err), 0);
+	assert_int_equal(usage_db_expire_and_commit(db, T0 + 4000 * DAY, &err), 0);
 	expect(db, 1, 30, T0 + 120, "cpu_percent", "[null,50]");
 	assert_int_equal(measured_s(db, 1, DAY, T0 + 3700), 3700);
 	usage_db_close(db);
@@ -156,8 +156,8 @@ static size_t pull(struct usage_db *to, struct usage_db *from, size_t *most)
 
 			request->step_s = usage_tiers[i].step_s;
 			request->last_s = last_s;
-			assert_int_equal(usage_db_add_digests(to, request, &err), 0);
-			assert_int_equal(usage_db_differences(from, request, got, &err), 0);
+			assert_int_equal(usage_db_list_interval_digests(to, request, &err), 0);
+			assert_int_equal(usage_db_get_differing_samples(from, request, got, &err), 0);
 			assert_int_equal(usage_db_merge(to, request->step_s, got->samples, got->n_samples, &err), 0);
 			copied += got->n_samples;
 			*most = got->n_samples > *most ? got->n_samples : *most;
@@ -209,8 +209,8 @@ static void test_new_host_fetches_usage_history_in_pages(void **state)
 
 static void test_reused_uuid_does_not_inherit_usage_history(void **state)
 {
-	assert_int_not_equal(usage_object_of_domain("u", 1), usage_object_of_domain("u", 2));
-	assert_int_not_equal(usage_object_of_host("one", "hostA"), usage_object_of_host("other", "hostA"));
+	assert_int_not_equal(usage_series_id_of_domain("u", 1), usage_series_id_of_domain("u", 2));
+	assert_int_not_equal(usage_series_id_of_host("one", "hostA"), usage_series_id_of_host("other", "hostA"));
 }
 
 /* ---- the store */
@@ -327,7 +327,7 @@ static void test_corrupt_usage_database_is_recreated(void **state)
 		start(d, 0);
 		assert_int_equal(job(d, USAGE_JOB_ADD), -EBADMSG);
 		assert_non_null(strstr(usage_store_error(d->store), d->aside));
-		assert_int_equal(usage_store_losses(d->store), 1);
+		assert_int_equal(usage_store_data_loss_count(d->store), 1);
 		assert_int_equal(job(d, USAGE_JOB_ADD), 0);
 		assert_string_equal(usage_store_error(d->store), "");
 		assert_int_equal(stored_s(d), 10);
@@ -343,7 +343,7 @@ static void test_usage_history_leaves_last_disk_space_to_cluster_log(void **stat
 	assert_int_equal(job(d, USAGE_JOB_ADD), -ENOSPC);
 	assert_int_equal(stored_s(d), 10);
 	assert_non_null(strstr(usage_store_error(d->store), "free some space"));
-	assert_int_equal(usage_store_losses(d->store), 1);
+	assert_int_equal(usage_store_data_loss_count(d->store), 1);
 }
 
 static void test_usage_recording_resumes_after_write_error(void **state)
@@ -381,7 +381,7 @@ int main(void)
 #define ON_DISK(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_usage_samples_merge_across_migration_and_gaps_stay_empty),
-		cmocka_unit_test(test_each_usage_counter_yields_its_metric),
+		cmocka_unit_test(test_resource_usage_metrics_are_computed_from_counter_deltas),
 		cmocka_unit_test(test_usage_totals_count_each_second_once),
 		cmocka_unit_test(test_old_usage_samples_expire_but_not_on_clock_jump),
 		cmocka_unit_test(test_usage_history_merges_after_partition),

@@ -48,8 +48,8 @@ static void start(struct fixture *f)
 	fixture_start(f);
 	f->time_ms = MIDNIGHT - 12 * HOUR;
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
-	fixture_ok(f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
 }
 
@@ -234,7 +234,8 @@ static void test_placement_rules_do_not_block_offline_backup(void **state)
 	start(&f);
 	add_domain(&f, 1, NULL);
 	d = f.m.state->domains[0];
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'only', 'kind': 'hosts', 'who': ['vm1'], 'hosts': ['hostC']}}}");
+	fixture_ok(&f,
+		   "{'rule_create': {'rule': {'name': 'only', 'kind': 'hosts', 'who': ['vm1'], 'hosts': ['hostC']}}}");
 	fixture_ok(&f, "{'host_mode': {'host': 'hostC', 'mode': 'cordoned'}}");
 	fixture_ok(&f, "{'backup_create': {'domain': 'vm1', 'repository': 'nas'}}");
 	lead(&f, 3);
@@ -245,14 +246,14 @@ static void test_placement_rules_do_not_block_offline_backup(void **state)
 }
 
 /* A host that only reads a domain's disks does not run it: others that must be apart from it may start there. */
-static void test_offline_backup_does_not_affect_placement(void **state)
+static void test_offline_backup_is_ignored_by_anti_affinity_rules(void **state)
 {
 	struct fixture f;
 
 	start(&f);
 	add_domain(&f, 1, NULL);
 	add_domain(&f, 2, NULL);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'pair', 'kind': 'apart', 'who': ['vm1', 'vm2']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'pair', 'kind': 'apart', 'who': ['vm1', 'vm2']}}}");
 	fixture_ok(&f, "{'host_mode': {'host': 'hostB', 'mode': 'cordoned'}}");
 	fixture_ok(&f, "{'host_mode': {'host': 'hostC', 'mode': 'cordoned'}}");
 	fixture_ok(&f, "{'backup_create': {'domain': 'vm1', 'repository': 'nas'}}");
@@ -274,7 +275,7 @@ static void test_user_cannot_forge_scheduled_backup_run(void **state)
 			"{'backup_create': {'domain': 'vm1', 'repository': 'nas', 'plan': 'nightly', 'planned_ms': "
 			"9000000000000}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "used by plan 'nightly'",
-			"{'repository_remove': {'name': 'nas'}}");
+			"{'repository_delete': {'name': 'nas'}}");
 	fixture_ok(&f, "{'domain_rename': {'domain': 'vm1', 'name': 'vm9'}}");
 	fixture_end(&f);
 }
@@ -484,7 +485,7 @@ static void test_restore_test_domain_is_isolated(void **state)
 }
 
 /* What the leader alone may do, and only while it tries this backup. */
-static void test_leader_may_restore_only_for_current_restore_test(void **state)
+static void test_only_leader_may_start_restore_test_and_only_without_network(void **state)
 {
 #define RESTORE(epoch, isolated)                                                                                       \
 	"{'epoch': " epoch ", 'backup_restore': {'restore_test_of': '" SUBJECT                                         \
@@ -525,14 +526,14 @@ int main(void)
 		cmocka_unit_test(test_backup_cancelled_by_drain_restarts_on_new_host),
 		cmocka_unit_test(test_stopped_domain_gets_only_one_scheduled_backup),
 		cmocka_unit_test(test_placement_rules_do_not_block_offline_backup),
-		cmocka_unit_test(test_offline_backup_does_not_affect_placement),
+		cmocka_unit_test(test_offline_backup_is_ignored_by_anti_affinity_rules),
 		cmocka_unit_test(test_user_cannot_forge_scheduled_backup_run),
 		cmocka_unit_test(test_restore_tests_run_sequentially_and_clean_up),
 		cmocka_unit_test(test_restore_test_timeout_violates_recovery_objective),
 		cmocka_unit_test(test_unreadable_backup_violates_recovery_objective),
 		cmocka_unit_test(test_restore_test_is_preempted_when_capacity_is_needed),
 		cmocka_unit_test(test_restore_test_domain_is_isolated),
-		cmocka_unit_test(test_leader_may_restore_only_for_current_restore_test),
+		cmocka_unit_test(test_only_leader_may_start_restore_test_and_only_without_network),
 		cmocka_unit_test(test_restore_test_does_not_use_ha_reserve),
 	};
 

@@ -21,7 +21,7 @@ static Gantry__CtlPlanned *query_plan(struct large *l, Gantry__PlanQuery query, 
 
 	request.query = query;
 	request.name = (char *)name;
-	assert_int_equal(explain(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
+	assert_int_equal(explain_placement_query(&l->f.m, &(struct explain_by){0}, &request, &planned, NULL), 0);
 	assert_true(gantry__ctl_planned__get_packed_size(planned) < LIMIT_FRAME_BYTES);
 	return planned;
 }
@@ -34,10 +34,10 @@ static void test_domains_of_a_dead_host_restart_where_their_rules_allow(void **s
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
 	bound = model_domain(&l.f.m, "vm00900");
 	apart = model_domain(&l.f.m, "vm01900");
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900', 'host777']}}}");
 	/* The empty host999 would be the best, but host997 is in its rack. */
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'racks', 'kind': 'apart', 'across': 'rack', "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'racks', 'kind': 'apart', 'across': 'rack', "
 			 "'who': ['vm01900', 'vm00997', 'vm00000']}}}");
 	large_fail(&l, 900);
 	assert_int_equal(bound->state, DOM(STARTING));
@@ -47,13 +47,13 @@ static void test_domains_of_a_dead_host_restart_where_their_rules_allow(void **s
 	large_end(&l);
 }
 
-static void test_plan_lists_all_hosts_but_reason_text_is_truncated(void **state)
+static void test_large_cluster_placement_plan_lists_all_hosts_but_truncates_reason(void **state)
 {
 	Gantry__CtlPlanned *planned;
 	struct large l;
 
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900']}}}");
 	planned = query_plan(&l, GANTRY__PLAN_QUERY__PLAN_QUERY_START, "vm00500");
 	assert_int_equal(planned->n_verdicts, LIMIT_HOSTS);
@@ -75,7 +75,7 @@ static void test_ha_reserve_covers_last_hosts_of_large_cluster(void **state)
 
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
 	assert_int_equal(fixture_set(&l.f, "reserve-hosts", "1"), 0);
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00900'], "
 			 "'hosts': ['host900', 'host901']}}}");
 	p = planner_new(&l.f.m);
 	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
@@ -90,7 +90,7 @@ static void test_ha_reserve_covers_last_hosts_of_large_cluster(void **state)
 	large_end(&l);
 }
 
-static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
+static void test_ha_reserve_check_for_three_host_failures_is_fast_in_large_cluster(void **state)
 {
 	struct planner *p;
 	struct large l;
@@ -98,10 +98,11 @@ static void test_three_host_ha_reserve_avoids_exhaustive_search(void **state)
 	/* Packing the domains of 166 million sets of hosts would outlast the time limit of the test. */
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
 	assert_int_equal(fixture_set(&l.f, "reserve-hosts", "3"), 0);
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'racks', 'kind': 'apart', 'across': 'rack', "
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'racks', 'kind': 'apart', 'across': 'rack', "
 			 "'who': ['vm01900', 'vm00997', 'vm00000']}}}");
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm00500', 'vm01500']}}}");
-	fixture_ok(&l.f, "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00600'], "
+	fixture_ok(&l.f,
+		   "{'rule_create': {'rule': {'name': 'pair', 'kind': 'together', 'who': ['vm00500', 'vm01500']}}}");
+	fixture_ok(&l.f, "{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['vm00600'], "
 			 "'hosts': ['host600']}}}");
 	p = planner_new(&l.f.m);
 	assert_int_equal(sched_check_failover_reserve(planner_get_scheduler(p), NULL, 0), 0);
@@ -131,7 +132,7 @@ static void test_few_pending_domains_are_placed_as_soon_as_capacity_frees(void *
 
 	add_capacity_for_waiting(&l, 30);
 	assert_int_equal(l.n_proposed, 20);
-	assert_int_equal(manager_due_ms(l.mgr), UINT64_MAX);
+	assert_int_equal(manager_next_deadline_ms(l.mgr), UINT64_MAX);
 	large_end(&l);
 }
 
@@ -141,11 +142,11 @@ static void test_placement_of_many_pending_domains_is_deferred(void **state)
 
 	add_capacity_for_waiting(&l, 90);
 	assert_int_equal(l.n_proposed, 0);
-	assert_int_equal(manager_due_ms(l.mgr), l.now_ms + 60);
-	l.now_ms = manager_due_ms(l.mgr);
+	assert_int_equal(manager_next_deadline_ms(l.mgr), l.now_ms + 60);
+	l.now_ms = manager_next_deadline_ms(l.mgr);
 	large_step(&l, (struct manager_event){.type = MANAGER_EVENT_MODEL});
 	assert_int_equal(l.n_proposed, 60);
-	assert_int_equal(manager_due_ms(l.mgr), UINT64_MAX);
+	assert_int_equal(manager_next_deadline_ms(l.mgr), UINT64_MAX);
 	large_end(&l);
 }
 
@@ -171,7 +172,7 @@ static unsigned in_hand(struct large *l, size_t first, unsigned at_once)
 	c.hosts = hosts;
 	c.at_once = at_once;
 	c.reboot = true;
-	if (!manager_roll_check(&l->f.m, &c, &why))
+	if (!manager_precheck_rolling_maint(&l->f.m, &c, &why))
 		fail_msg("%s", buf_str(&why));
 	return c.in_hand;
 }
@@ -190,7 +191,7 @@ static void test_rolling_reboot_limits_concurrency_only_for_voters(void **state)
 	large_end(&l);
 }
 
-static void test_rolling_maintenance_pauses_for_quorum_only_at_voter(void **state)
+static void test_rolling_reboot_pauses_only_at_host_needed_for_quorum(void **state)
 {
 	struct large l;
 
@@ -215,10 +216,10 @@ static void test_maintenance_precheck_truncates_list_of_unmovable_domains(void *
 	struct large l;
 
 	large_start(&l, LIMIT_HOSTS, DOMAINS);
-	assert_true(manager_roll_check(&l.f.m, &c, &why));
+	assert_true(manager_precheck_rolling_maint(&l.f.m, &c, &why));
 	for (size_t i = 500; i < 600; i++)
 		l.f.m.state->domains[i]->spec->nomigrate = true;
-	assert_false(manager_roll_check(&l.f.m, &c, &why));
+	assert_false(manager_precheck_rolling_maint(&l.f.m, &c, &why));
 	assert_non_null(strstr(buf_str(&why), "vm00531 cannot leave host531"));
 	assert_non_null(strstr(buf_str(&why), "\nthe hosts from host532 on were not checked"));
 	buf_free(&why);
@@ -325,7 +326,7 @@ static void test_member_holding_san_locks_cannot_be_demoted(void **state)
 
 	start_with_voters(&l, 3, 1, 3);
 	fixture_ok(&l.f, "{'host_role': {'name': 'host1', 'worker': true}}");
-	fixture_ok(&l.f, "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san'}}}");
+	fixture_ok(&l.f, "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san'}}}");
 	fixture_refused(&l.f, GANTRY__STATUS__STATUS_CONSTRAINT, "the locks of pool 'san'",
 			"{'host_role': {'name': 'host2', 'worker': true}}");
 	large_end(&l);
@@ -356,13 +357,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_domains_of_a_dead_host_restart_where_their_rules_allow),
-		cmocka_unit_test(test_plan_lists_all_hosts_but_reason_text_is_truncated),
+		cmocka_unit_test(test_large_cluster_placement_plan_lists_all_hosts_but_truncates_reason),
 		cmocka_unit_test(test_ha_reserve_covers_last_hosts_of_large_cluster),
-		cmocka_unit_test(test_three_host_ha_reserve_avoids_exhaustive_search),
+		cmocka_unit_test(test_ha_reserve_check_for_three_host_failures_is_fast_in_large_cluster),
 		cmocka_unit_test(test_few_pending_domains_are_placed_as_soon_as_capacity_frees),
 		cmocka_unit_test(test_placement_of_many_pending_domains_is_deferred),
 		cmocka_unit_test(test_rolling_reboot_limits_concurrency_only_for_voters),
-		cmocka_unit_test(test_rolling_maintenance_pauses_for_quorum_only_at_voter),
+		cmocka_unit_test(test_rolling_reboot_pauses_only_at_host_needed_for_quorum),
 		cmocka_unit_test(test_maintenance_precheck_truncates_list_of_unmovable_domains),
 		cmocka_unit_test(test_power_saving_turns_off_workers_when_all_voters_are_needed),
 		cmocka_unit_test(test_what_if_keeps_quorum_when_only_workers_fail),

@@ -32,8 +32,8 @@ static int setup(void **state)
 
 	fixture_start(&w->f);
 	fixture_three_hosts(&w->f);
-	fixture_ok(&w->f,
-		   "{'notify_add': {'target': {'name': 'ops', 'url': 'https://chat.example.org/hooks/secret'}}}");
+	fixture_ok(&w->f, "{'notify_target_create': {'target': {'name': 'ops', 'url': "
+			  "'https://chat.example.org/hooks/secret'}}}");
 	w->leader = notices_new();
 	w->found = PB_NEW(Gantry__Findings, gantry__findings__init);
 	return 0;
@@ -65,20 +65,20 @@ static void pass(struct world *w, unsigned seconds)
 {
 	while (seconds--) {
 		uint64_t now = w->f.time_ms += 1000;
-		Gantry__CmdNotifyQueue *c = notices_next_due(w->leader, &w->f.m, now);
+		Gantry__CmdNotifyQueue *c = notices_next_due_notification(w->leader, &w->f.m, now);
 
 		if (c) {
 			assert_int_equal(queue(w, c), 0);
 			/* Another leader may have decided the same. */
 			assert_int_equal(queue(w, c), STATUS(RETRY));
-			assert_true(pb_texts_are_utf8(c->notice));
+			assert_true(pb_strings_are_utf8(c->notice));
 			gantry__notice__free_unpacked(w->last, NULL);
 			w->last = pb_clone(c->notice);
 			w->reported++;
 			gantry__cmd_notify_queue__free_unpacked(c, NULL);
 		}
-		if (notices_is_verify_due(w->leader, &w->f.m, now))
-			notices_on_verify_result(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
+		if (notices_is_health_check_due(w->leader, &w->f.m, now))
+			notices_on_health_check_result(w->leader, &w->f.m, w->verify_fails ? NULL : w->found, now, now);
 	}
 }
 
@@ -160,13 +160,13 @@ static void dies(struct world *w, const char *host)
 static void note(struct world *w, const char *kind, const char *text)
 {
 	fixture_okf(&w->f,
-		    "{'event_note': {'severity': 'error', 'subject': 'domain web1', 'kind': '%s', 'text': '%s'}}", kind,
-		    text);
+		    "{'event_record': {'severity': 'error', 'subject': 'domain web1', 'kind': '%s', 'text': '%s'}}",
+		    kind, text);
 }
 
 /* ---- incidents */
 
-static void test_incident_yields_one_notification_with_outcome_and_findings(void **state)
+static void test_host_failure_sends_one_notification_with_failover_results(void **state)
 {
 	struct world *w = *state;
 
@@ -343,30 +343,33 @@ static void test_notification_is_kept_until_delivered_to_all_targets(void **stat
 	const Gantry__ClusterModel *s = w->f.m.state;
 
 	put(w, "error");
-	fixture_ok(&w->f, "{'notify_add': {'target': {'name': 'boss', 'url': 'http://x', 'errors_only': true, "
-			  "'progress': {'dropped': 7}}}}");
+	fixture_ok(&w->f,
+		   "{'notify_target_create': {'target': {'name': 'boss', 'url': 'http://x', 'errors_only': true, "
+		   "'progress': {'dropped': 7}}}}");
 	put(w, "warning");
 	put(w, "error");
-	assert_int_equal(notify_target_next_pending(s, notify_target_find(s, "boss"))->id, 3);
+	assert_int_equal(notify_target_next_unsent_notice(s, notify_target_find(s, "boss"))->id, 3);
 	assert_int_equal(notify_target_find(s, "boss")->progress->dropped, 0);
 	fixture_ok(&w->f, "{'notify_sent': {'target': 'ops', 'id': 1, 'reason': 'refused'}}");
-	fixture_ok(&w->f, "{'notify_add': {'target': {'name': 'ops', 'url': 'http://y:81/z'}, 'change': true}}");
+	fixture_ok(&w->f,
+		   "{'notify_target_create': {'target': {'name': 'ops', 'url': 'http://y:81/z'}, 'change': true}}");
 	const Gantry__NotifyTarget *ops = notify_target_find(s, "ops");
 	assert_string_equal(ops->server, "http://y:81");
 	assert_true(ops->progress->failing_ms && ops->progress->waiting == 3);
 	for (int id = 1; id <= 3; id++) {
-		assert_int_equal(notify_target_next_pending(s, ops)->id, id);
+		assert_int_equal(notify_target_next_unsent_notice(s, ops)->id, id);
 		fixture_okf(&w->f, "{'notify_sent': {'target': 'ops', 'id': %d}}", id);
 	}
 	fixture_refused(&w->f, STATUS(RETRY), "outdated",
 			"{'notify_sent': {'target': 'ops', 'id': 3, 'reason': 'late'}}");
-	assert_true(!ops->progress->failing_ms && !notify_target_next_pending(s, ops) && s->notify->n_outbox == 1);
-	fixture_ok(&w->f, "{'notify_delete': {'name': 'boss'}}");
+	assert_true(!ops->progress->failing_ms && !notify_target_next_unsent_notice(s, ops) &&
+		    s->notify->n_outbox == 1);
+	fixture_ok(&w->f, "{'notify_target_delete': {'name': 'boss'}}");
 	assert_int_equal(s->notify->n_outbox, 0);
 	for (int i = 0; i < LIMIT_NOTIFY_OUTBOX + 2; i++)
 		put(w, "error");
 	assert_true(ops->progress->dropped == 2 && ops->progress->waiting == LIMIT_NOTIFY_OUTBOX);
-	assert_int_equal(notify_target_next_pending(s, ops)->id, 6);
+	assert_int_equal(notify_target_next_unsent_notice(s, ops)->id, 6);
 }
 
 static void test_notification_targets_are_validated_and_limited(void **state)
@@ -374,16 +377,16 @@ static void test_notification_targets_are_validated_and_limited(void **state)
 	struct world *w = *state;
 
 	fixture_refused(&w->f, STATUS(EXISTS), "notify set",
-			"{'notify_add': {'target': {'name': 'ops', 'url': 'http://x'}}}");
+			"{'notify_target_create': {'target': {'name': 'ops', 'url': 'http://x'}}}");
 	fixture_refused(&w->f, STATUS(BAD_DATA), "a name",
-			"{'notify_add': {'target': {'name': 'a b', 'url': 'http://x'}}}");
+			"{'notify_target_create': {'target': {'name': 'a b', 'url': 'http://x'}}}");
 	fixture_refused(&w->f, STATUS(BAD_DATA), "a URL",
-			"{'notify_add': {'target': {'name': 'a', 'url': 'file:///x'}}}");
-	fixture_refused(&w->f, STATUS(NO_SUCH), "notify list", "{'notify_delete': {'name': 'zz'}}");
+			"{'notify_target_create': {'target': {'name': 'a', 'url': 'file:///x'}}}");
+	fixture_refused(&w->f, STATUS(NO_SUCH), "notify list", "{'notify_target_delete': {'name': 'zz'}}");
 	for (int i = 1; i < LIMIT_NOTIFY_TARGETS; i++)
-		fixture_okf(&w->f, "{'notify_add': {'target': {'name': 't%d', 'url': 'http://x'}}}", i);
+		fixture_okf(&w->f, "{'notify_target_create': {'target': {'name': 't%d', 'url': 'http://x'}}}", i);
 	fixture_refused(&w->f, STATUS(CONSTRAINT), "limit",
-			"{'notify_add': {'target': {'name': 'a', 'url': 'http://x'}}}");
+			"{'notify_target_create': {'target': {'name': 'a', 'url': 'http://x'}}}");
 }
 
 static void test_no_notifications_are_queued_without_targets(void **state)
@@ -392,7 +395,7 @@ static void test_no_notifications_are_queued_without_targets(void **state)
 
 	create(w, 1, true);
 	host_is(w, "hostA", "lost");
-	fixture_ok(&w->f, "{'notify_delete': {'name': 'ops'}}");
+	fixture_ok(&w->f, "{'notify_target_delete': {'name': 'ops'}}");
 	host_is(w, "hostA", "fencing");
 	host_is(w, "hostA", "dead");
 	assert_null(w->f.m.state->notify->incident);
@@ -406,9 +409,9 @@ static void test_notifications_back_off_and_one_host_sends_without_quorum(void *
 	assert_int_equal(notices_backoff_ms(1), 2000);
 	assert_int_equal(notices_backoff_ms(3), 8000);
 	assert_int_equal(notices_backoff_ms(100000), 300000);
-	assert_true(notices_reports_quorum_loss(2, members, 2, NOTICES_ALONE_MS));
-	assert_false(notices_reports_quorum_loss(2, members, 2, NOTICES_ALONE_MS - 1));
-	assert_false(notices_reports_quorum_loss(4, members, 2, NOTICES_ALONE_MS));
+	assert_true(notices_is_quorum_loss_reporter(2, members, 2, NOTICES_ALONE_MS));
+	assert_false(notices_is_quorum_loss_reporter(2, members, 2, NOTICES_ALONE_MS - 1));
+	assert_false(notices_is_quorum_loss_reporter(4, members, 2, NOTICES_ALONE_MS));
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -416,7 +419,7 @@ static void test_notifications_back_off_and_one_host_sends_without_quorum(void *
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_incident_yields_one_notification_with_outcome_and_findings),
+		TEST(test_host_failure_sends_one_notification_with_failover_results),
 		TEST(test_ongoing_incident_and_its_end_are_both_notified),
 		TEST(test_simultaneous_host_failures_share_one_notification),
 		TEST(test_powering_off_host_in_maintenance_sends_no_alert),

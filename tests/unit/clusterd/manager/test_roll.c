@@ -34,7 +34,7 @@ static unsigned in_hand(const struct fixture *f, unsigned at_once, bool reboot, 
 
 	c.at_once = at_once;
 	c.reboot = reboot;
-	if (!manager_roll_check(&f->m, &c, ret_why))
+	if (!manager_precheck_rolling_maint(&f->m, &c, ret_why))
 		return 0;
 	assert_int_equal(ret_why->len, 0);
 	return c.in_hand;
@@ -96,7 +96,7 @@ static size_t count_blocked_domains(const struct fixture *f, const char *host)
 
 	request.query = GANTRY__PLAN_QUERY__PLAN_QUERY_DRAIN;
 	request.name = (char *)host;
-	assert_int_equal(explain(&f->m, &(struct explain_by){0}, &request, &plan, &err), 0);
+	assert_int_equal(explain_placement_query(&f->m, &(struct explain_by){0}, &request, &plan, &err), 0);
 	n = plan->n_blocked;
 	gantry__ctl_planned__free_unpacked(plan, NULL);
 	return n;

@@ -64,7 +64,7 @@ static void test_both_members_stop_if_two_node_state_diverges(void **state)
 	end();
 }
 
-static void test_state_divergence_is_detected_at_next_sync(void **state)
+static void test_member_with_diverged_state_stops_at_next_membership_change(void **state)
 {
 	make_cluster(3);
 	corrupt(&w.m[3]);
@@ -76,7 +76,7 @@ static void test_state_divergence_is_detected_at_next_sync(void **state)
 
 /* ---- what cannot go on ------------------------------------------------------------------ */
 
-static void test_hung_election_winner_is_excluded(void **state)
+static void test_cluster_continues_without_newly_elected_leader_that_hangs(void **state)
 {
 	make_cluster(3);
 	/* It still states where it is, and is not heard of again, although corosync goes on counting it in. */
@@ -139,7 +139,7 @@ static void test_member_with_full_disk_stops_and_reports_it(void **state)
 }
 
 /* An ACK costs every member a wakeup, and corosync a turn of its token. */
-static void test_unneeded_log_ack_is_not_sent(void **state)
+static void test_follower_does_not_ack_already_committed_log_entry(void **state)
 {
 	make_cluster(3);
 	w.replies = 0;
@@ -160,7 +160,7 @@ static void test_unneeded_log_ack_is_not_sent(void **state)
 static void test_command_of_newer_feature_level_is_not_applied(void **state)
 {
 	struct clog_disk_state disk = {.accepted_epoch = 1, .commit_index = 1};
-	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 	struct buf packed = {0};
 
 	memset(&w, 0, sizeof(w));
@@ -169,7 +169,7 @@ static void test_command_of_newer_feature_level_is_not_applied(void **state)
 	w.m[1].id = 1;
 	snprintf(w.m[1].host, sizeof(w.m[1].host), "host1");
 	c->version = LEVEL_NEWEST + 1;
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
 	pb_pack(c, &packed);
 	gantry__command__free_unpacked(c, NULL);
 	disk.entries = mem_alloc(sizeof(*disk.entries));
@@ -194,7 +194,7 @@ static void fenced(uint32_t by, uint32_t target, int rc)
 	settle();
 }
 
-static void test_one_of_two_continues_after_fence_confirmation(void **state)
+static void test_two_node_survivor_regains_quorum_only_after_fencing_peer(void **state)
 {
 	make_cluster(2);
 	lose(2);
@@ -234,7 +234,7 @@ static struct clog_disk_state disk_of_voters(void)
 	return disk;
 }
 
-static void test_freshly_started_half_waits_for_manual_fence_confirmation(void **state)
+static void test_lone_restarted_host_of_two_needs_manual_fence_confirmation(void **state)
 {
 	struct clog_disk_state disk = disk_of_voters();
 	struct buf snapshot = {0};
@@ -250,7 +250,7 @@ static void test_freshly_started_half_waits_for_manual_fence_confirmation(void *
 	w.m[1].fences = 0;
 	assert_int_equal(node_load_model_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
-	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
+	node_start_as_member(w.m[1].node, 1, &disk, false, w.now_ms);
 	lose(2);
 	pass_time(20000);
 	assert_int_equal(w.m[1].fences, 0);
@@ -274,7 +274,7 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 
 	make_cluster(2);
 	s = node_model(w.m[1].node)->state;
-	assert_string_equal(node_faults(w.m[1].node), "");
+	assert_string_equal(node_invariant_violations(w.m[1].node), "");
 	s->events[s->n_events - 1]->id += 7;
 	model_serialize(node_model(w.m[1].node), &snapshot);
 	disk.snapshot_index = disk.commit_index = s->applied_index;
@@ -283,8 +283,8 @@ static void test_invariant_violation_is_reported_without_stopping_members(void *
 	w.m[1].node = node_new(&o);
 	assert_int_equal(node_load_model_snapshot(w.m[1].node, snapshot.data, snapshot.len, NULL), 0);
 	buf_free(&snapshot);
-	node_begin(w.m[1].node, 1, &disk, false, w.now_ms);
-	assert_non_null(strstr(node_faults(w.m[1].node), "tasks and events are sorted by number: event"));
+	node_start_as_member(w.m[1].node, 1, &disk, false, w.now_ms);
+	assert_non_null(strstr(node_invariant_violations(w.m[1].node), "tasks and events are sorted by number: event"));
 	assert_false(node_is_stopped(w.m[1].node));
 	end();
 }
@@ -317,7 +317,7 @@ static void test_two_of_four_hosts_need_qdevice_for_quorum(void **state)
 }
 
 /* The member refuses, whoever asks: a stale or foolish decision that is no leader's does not get into the log. */
-static void test_leader_only_command_from_follower_is_rejected(void **state)
+static void test_leader_only_command_submitted_by_client_is_rejected(void **state)
 {
 	Gantry__Command *c = command(GANTRY__COMMAND__BODY_DOMAIN_PLACE);
 	uint64_t index;
@@ -338,18 +338,18 @@ int main(void)
 		cmocka_unit_test(test_member_with_diverged_state_stops_and_others_continue),
 		cmocka_unit_test(test_leader_with_diverged_state_stops),
 		cmocka_unit_test(test_both_members_stop_if_two_node_state_diverges),
-		cmocka_unit_test(test_state_divergence_is_detected_at_next_sync),
-		cmocka_unit_test(test_hung_election_winner_is_excluded),
+		cmocka_unit_test(test_member_with_diverged_state_stops_at_next_membership_change),
+		cmocka_unit_test(test_cluster_continues_without_newly_elected_leader_that_hangs),
 		cmocka_unit_test(test_lost_log_is_recovered_from_temporarily_silent_leader),
 		cmocka_unit_test(test_recovered_log_persists_its_commit_index),
 		cmocka_unit_test(test_member_with_full_disk_stops_and_reports_it),
-		cmocka_unit_test(test_unneeded_log_ack_is_not_sent),
+		cmocka_unit_test(test_follower_does_not_ack_already_committed_log_entry),
 		cmocka_unit_test(test_command_of_newer_feature_level_is_not_applied),
-		cmocka_unit_test(test_one_of_two_continues_after_fence_confirmation),
-		cmocka_unit_test(test_freshly_started_half_waits_for_manual_fence_confirmation),
+		cmocka_unit_test(test_two_node_survivor_regains_quorum_only_after_fencing_peer),
+		cmocka_unit_test(test_lone_restarted_host_of_two_needs_manual_fence_confirmation),
 		cmocka_unit_test(test_invariant_violation_is_reported_without_stopping_members),
 		cmocka_unit_test(test_two_of_four_hosts_need_qdevice_for_quorum),
-		cmocka_unit_test(test_leader_only_command_from_follower_is_rejected),
+		cmocka_unit_test(test_leader_only_command_submitted_by_client_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -35,11 +35,11 @@ static uint64_t applied(uint32_t id)
 /* Its client may ask again: it is done once all the same. */
 static void note_repeatable(uint32_t id)
 {
-	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
-	pb_set_string(&c->event_note->subject, "cluster");
-	pb_set_string(&c->event_note->kind, "note");
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
+	pb_set_string(&c->event_record->subject, "cluster");
+	pb_set_string(&c->event_record->kind, "note");
 	pb_set_string(&c->client, "somebody");
 	c->seq = 1;
 	w.replies = 0;
@@ -52,7 +52,7 @@ static void assert_all_have(uint64_t index)
 		assert_int_equal(applied(i), index);
 }
 
-static void test_direct_connections_commit_without_corosync_token(void **state)
+static void test_log_replication_over_direct_connections_bypasses_corosync(void **state)
 {
 	uint64_t before;
 
@@ -164,7 +164,7 @@ static void test_log_catch_up_does_not_saturate_corosync(void **state)
 	end();
 }
 
-static void test_log_falls_back_to_corosync_when_connection_closes(void **state)
+static void test_log_replication_falls_back_to_corosync_if_direct_connection_closes(void **state)
 {
 	uint64_t before;
 
@@ -190,7 +190,7 @@ static void test_log_falls_back_to_corosync_when_connection_closes(void **state)
 	end();
 }
 
-static void test_silent_direct_connection_is_abandoned(void **state)
+static void test_log_replication_falls_back_to_corosync_if_direct_connection_hangs(void **state)
 {
 	uint64_t before;
 
@@ -284,13 +284,13 @@ static void test_host_leaving_unannounced_is_fenced_immediately(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_direct_connections_commit_without_corosync_token),
+		cmocka_unit_test(test_log_replication_over_direct_connections_bypasses_corosync),
 		cmocka_unit_test(test_follower_commits_own_command_without_leader_announcement),
 		cmocka_unit_test(test_commit_announcements_are_batched_only_under_load),
 		cmocka_unit_test(test_log_snapshots_wait_for_idle_or_are_staggered),
 		cmocka_unit_test(test_log_catch_up_does_not_saturate_corosync),
-		cmocka_unit_test(test_log_falls_back_to_corosync_when_connection_closes),
-		cmocka_unit_test(test_silent_direct_connection_is_abandoned),
+		cmocka_unit_test(test_log_replication_falls_back_to_corosync_if_direct_connection_closes),
+		cmocka_unit_test(test_log_replication_falls_back_to_corosync_if_direct_connection_hangs),
 		cmocka_unit_test(test_out_of_order_log_append_waits_for_predecessors),
 		cmocka_unit_test(test_command_lost_with_connection_is_applied_exactly_once),
 		cmocka_unit_test(test_host_announcing_corosync_shutdown_gets_grace_period),

@@ -58,7 +58,7 @@ static void test_feature_level_rises_once_all_hosts_support_it(void **state)
 	agent_is_of(2, feature_level_newest_supported());
 	pass_time(2000);
 	assert_int_equal(level_on(1), LEVEL_NEWEST);
-	assert_string_equal(node_feature_level_text(w.m[1].node, feature_level_newest_supported(), &who),
+	assert_string_equal(node_list_hosts_below_level(w.m[1].node, feature_level_newest_supported(), &who),
 			    "host3 runs " GANTRY_VERSION);
 	buf_free(&who);
 	set_new_label();

@@ -28,20 +28,20 @@ static void corosync_of_b_is_stopped(struct world *w)
 
 /* ---- two hosts */
 
-static void test_lower_node_id_wins_fence_race(void **state)
+static void test_lower_node_id_fences_peer_without_delay_and_continues(void **state)
 {
 	struct world w;
 
 	make_world(&w, 2, true);
 	view(&w, "AB", "");
-	assert_true(node_is_current(w.node[1]) && node_is_current(w.node[2]));
+	assert_true(node_is_caught_up(w.node[1]) && node_is_caught_up(w.node[2]));
 	view(&w, "A", "");
 	assert_fences(&w, "A:hostB ");
 	assert_state_text(&w, 1, "no quorum: 1 of 2 voters is here (hostA); hostB is missing: hostB is being fenced");
 	off(&w, 2);
 	fenced(&w, 1, "hostB", 0, "off");
 	pass(&w, 100);
-	assert_true(node_is_current(w.node[1]));
+	assert_true(node_is_caught_up(w.node[1]));
 	assert_state(&w, 1, "hostB", GANTRY__HOST_STATE__HOST_STATE_DEAD);
 	/* The confirmation is in the log: the new leader asks for no other one. */
 	pass(&w, 60000);
@@ -49,7 +49,7 @@ static void test_lower_node_id_wins_fence_race(void **state)
 	/* Back: outvoted, online, and a voter again. */
 	begin(&w, 2);
 	view(&w, "AB", "");
-	assert_true(node_is_current(w.node[2]));
+	assert_true(node_is_caught_up(w.node[2]));
 	assert_state(&w, 2, "hostB", GANTRY__HOST_STATE__HOST_STATE_ONLINE);
 	assert_int_equal(node_model(w.node[2])->state->n_voters, 2);
 	end_world(&w);
@@ -104,7 +104,7 @@ static void test_fence_delay_is_skipped_if_peer_is_already_off(void **state)
 	pass(&w, 1000);
 	fenced(&w, 2, "hostA", 0, "already off");
 	pass(&w, 100);
-	assert_true(node_is_current(w.node[2]));
+	assert_true(node_is_caught_up(w.node[2]));
 	assert_state(&w, 2, "hostA", GANTRY__HOST_STATE__HOST_STATE_DEAD);
 	assert_fences(&w, "B?hostA ");
 	end_world(&w);
@@ -182,7 +182,7 @@ static void test_freshly_started_host_waits_for_manual_fence_confirmation(void *
 	assert_state_text(&w, 1, "this clusterd has just begun and may have slept through what hostB did");
 	confirm(&w, 1, host, &status);
 	assert_int_equal(status, GANTRY__STATUS__STATUS_OK);
-	assert_true(node_is_current(w.node[1]));
+	assert_true(node_is_caught_up(w.node[1]));
 	assert_state(&w, 1, "hostB", GANTRY__HOST_STATE__HOST_STATE_DEAD);
 	assert_fences(&w, "");
 	end_world(&w);
@@ -241,7 +241,7 @@ static void test_half_cluster_blocks_without_fence_confirmation(void **state)
 	pass(&w, 200);
 	assert_fences(&w, "A:hostB A:hostB ");
 	fenced(&w, 1, "hostB", -5, "no answer");
-	assert_false(node_is_current(w.node[1]));
+	assert_false(node_is_caught_up(w.node[1]));
 	confirm(&w, 1, host, &status);
 	assert_int_equal(status, GANTRY__STATUS__STATUS_OK);
 	end_world(&w);
@@ -297,11 +297,11 @@ static void test_two_of_four_hosts_continue_only_with_qdevice(void **state)
 	fenced(&w, 3, "hostA", 0, "off");
 	pass(&w, 1000);
 	assert_state_text(&w, 3, "hostA is confirmed dead, hostB is being fenced");
-	assert_false(node_is_current(w.node[3]) || node_is_current(w.node[4]));
+	assert_false(node_is_caught_up(w.node[3]) || node_is_caught_up(w.node[4]));
 	off(&w, 2);
 	fenced(&w, 3, "hostB", 0, "off");
 	pass(&w, 60000);
-	assert_true(node_is_current(w.node[3]) && node_is_current(w.node[4]));
+	assert_true(node_is_caught_up(w.node[3]) && node_is_caught_up(w.node[4]));
 	assert_int_equal(node_model(w.node[4])->state->n_voters, 2);
 	for (size_t i = 3; i <= 4; i++) {
 		assert_state(&w, i, "hostA", GANTRY__HOST_STATE__HOST_STATE_DEAD);
@@ -372,7 +372,7 @@ static void test_watchdog_timeout_does_not_confirm_fencing_with_two_nodes(void *
 					       .confirmed_by = GANTRY__FENCE_METHOD__FENCE_METHOD_TIME}});
 	run(&w);
 	pass(&w, 1000);
-	assert_false(node_is_current(w.node[1]));
+	assert_false(node_is_caught_up(w.node[1]));
 	assert_state_text(&w, 1, "only its watchdog says so");
 	end_world(&w);
 }
@@ -401,7 +401,7 @@ static void test_disarmed_two_node_cluster_does_not_fence(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_lower_node_id_wins_fence_race),
+		cmocka_unit_test(test_lower_node_id_fences_peer_without_delay_and_continues),
 		cmocka_unit_test(test_higher_node_id_delays_fencing),
 		cmocka_unit_test(test_fence_delay_grows_with_device_latency),
 		cmocka_unit_test(test_fence_delay_is_skipped_if_peer_is_already_off),

@@ -41,7 +41,7 @@ static void test_worker_is_online_and_submits_commands_without_vote(void **state
 	end();
 }
 
-static void test_worker_replaces_silent_member_within_a_second(void **state)
+static void test_worker_switches_from_unreachable_member_to_another_within_a_second(void **state)
 {
 	struct member *worker;
 	uint32_t first;
@@ -74,7 +74,7 @@ static void test_workers_of_failed_member_spread_over_other_members(void **state
 		uint32_t choices = 0;
 		struct node *n = node_new(&(struct node_options){.host = "w", .act = on_connect, .data = &choices});
 
-		node_begin_worker(n, id, state_of(&w.m[1])->hosts, 4, 1000);
+		node_start_as_worker(n, id, state_of(&w.m[1])->hosts, 4, 1000);
 		for (uint64_t ms = 1000; ms <= 1100; ms += 100)
 			node_step(n, &(struct node_event){.type = NODE_EVENT_TICK, .now_ms = ms});
 		counts[choices]++;
@@ -106,7 +106,7 @@ static void test_worker_lease_expires_before_worker_is_declared_lost(void **stat
 }
 
 /* The two others are a quorum, and still take the leader for present. */
-static void test_worker_lease_is_granted_only_with_leader_knowledge(void **state)
+static void test_worker_lease_is_not_renewed_while_leader_is_unresponsive(void **state)
 {
 	struct member *worker;
 	uint64_t since_ms;
@@ -120,12 +120,12 @@ static void test_worker_lease_is_granted_only_with_leader_knowledge(void **state
 	w.m[1].in_group = false;
 	since_ms = w.now_ms;
 	pass_time(3000);
-	assert_true(node_is_current(w.m[2].node));
+	assert_true(node_is_caught_up(w.m[2].node));
 	assert_in_range(worker->lease_ms, 1, since_ms);
 	end();
 }
 
-static void test_worker_lease_requires_up_to_date_log(void **state)
+static void test_worker_with_lease_but_stale_log_is_not_caught_up(void **state)
 {
 	struct member *worker;
 
@@ -135,7 +135,7 @@ static void test_worker_lease_requires_up_to_date_log(void **state)
 	note(&w.m[1], "n");
 	pass_time(DEADLINE_LEASE_MS + DEADLINE_PING_MS);
 	assert_in_range(worker->lease_ms, w.now_ms - 1000, w.now_ms);
-	assert_false(node_is_current(worker->node));
+	assert_false(node_is_caught_up(worker->node));
 	end();
 }
 
@@ -151,7 +151,7 @@ static void test_worker_refetches_diverged_state(void **state)
 	pass_time(2000);
 	assert_int_equal(worker->states, 2);
 	assert_int_not_equal(state_of(worker)->hosts[0]->cpus, 99);
-	assert_true(node_is_current(worker->node));
+	assert_true(node_is_caught_up(worker->node));
 	end();
 }
 
@@ -166,7 +166,7 @@ static void test_worker_state_with_discarded_log_entries_is_replaced(void **stat
 	w.m[node_upstream_member(worker->node)].is_cut = true;
 	pass_time(2000);
 	assert_int_equal(worker->states, 2);
-	assert_true(node_is_current(worker->node));
+	assert_true(node_is_caught_up(worker->node));
 	end();
 }
 
@@ -198,7 +198,7 @@ static void test_worker_receives_large_state_in_chunks(void **state)
 		give_long_fence_device(id, each);
 	w.most_queued = 0;
 	worker = add_worker();
-	assert_true(node_is_current(worker->node));
+	assert_true(node_is_caught_up(worker->node));
 	assert_int_equal(strlen(state_of(worker)->hosts[30]->fence[0]->params[0]->value), each);
 	worker->is_cut = true;
 	pass_time(2500);
@@ -240,7 +240,7 @@ static void assert_new_leader_waits_before_it_fences(void)
 	assert_int_equal(w.m[1].fences, before + 1);
 }
 
-static void test_new_leader_awaits_workers_that_are_lost_or_being_fenced(void **state)
+static void test_new_leader_waits_before_fencing_unreachable_workers(void **state)
 {
 	for (int all = 0; all < 2; all++) {
 		make_cluster(1);
@@ -279,9 +279,9 @@ static bool forge(struct member *worker, Gantry__Command *c, uint64_t pong_ms)
 
 static Gantry__Command *note_of(uint32_t proposer, uint32_t version)
 {
-	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_NOTE);
+	Gantry__Command *c = command(GANTRY__COMMAND__BODY_EVENT_RECORD);
 
-	c->event_note = PB_NEW(Gantry__CmdEventNote, gantry__cmd_event_note__init);
+	c->event_record = PB_NEW(Gantry__CmdEventRecord, gantry__cmd_event_record__init);
 	c->proposer = proposer;
 	c->version = version;
 	return c;
@@ -306,7 +306,7 @@ static void test_member_rejects_commands_not_allowed_for_workers(void **state)
 	end();
 }
 
-static void test_members_are_demoted_until_one_is_left(void **state)
+static void test_all_voting_members_but_the_last_can_be_demoted_to_worker(void **state)
 {
 	make_cluster(3);
 	set_role(2, true);
@@ -346,18 +346,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_worker_is_online_and_submits_commands_without_vote),
-		cmocka_unit_test(test_worker_replaces_silent_member_within_a_second),
+		cmocka_unit_test(test_worker_switches_from_unreachable_member_to_another_within_a_second),
 		cmocka_unit_test(test_workers_of_failed_member_spread_over_other_members),
 		cmocka_unit_test(test_worker_lease_expires_before_worker_is_declared_lost),
-		cmocka_unit_test(test_worker_lease_is_granted_only_with_leader_knowledge),
-		cmocka_unit_test(test_worker_lease_requires_up_to_date_log),
+		cmocka_unit_test(test_worker_lease_is_not_renewed_while_leader_is_unresponsive),
+		cmocka_unit_test(test_worker_with_lease_but_stale_log_is_not_caught_up),
 		cmocka_unit_test(test_worker_refetches_diverged_state),
 		cmocka_unit_test(test_worker_state_with_discarded_log_entries_is_replaced),
 		cmocka_unit_test(test_worker_receives_large_state_in_chunks),
 		cmocka_unit_test(test_workers_that_are_cut_off_together_are_not_fenced),
-		cmocka_unit_test(test_new_leader_awaits_workers_that_are_lost_or_being_fenced),
+		cmocka_unit_test(test_new_leader_waits_before_fencing_unreachable_workers),
 		cmocka_unit_test(test_member_rejects_commands_not_allowed_for_workers),
-		cmocka_unit_test(test_members_are_demoted_until_one_is_left),
+		cmocka_unit_test(test_all_voting_members_but_the_last_can_be_demoted_to_worker),
 		cmocka_unit_test(test_only_an_online_worker_is_promoted),
 	};
 

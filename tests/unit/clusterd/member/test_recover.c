@@ -61,7 +61,7 @@ static void test_forced_recovery_lets_one_of_three_hosts_continue(void **state)
 	off(&w, 3);
 	view(&w, "A", "");
 	pass(&w, 60000);
-	assert_false(node_is_current(w.node[1]));
+	assert_false(node_is_caught_up(w.node[1]));
 	recover(&w, 1, "BC", &outcome);
 	assert_true(outcome.replied);
 	assert_int_equal(outcome.status, GANTRY__STATUS__STATUS_OK);
@@ -100,7 +100,7 @@ static void test_hosts_dropped_by_recovery_cannot_form_old_quorum(void **state)
 	begin(&w, 2);
 	begin(&w, 3);
 	view(&w, "BC", "");
-	assert_false(node_is_current(w.node[2]));
+	assert_false(node_is_caught_up(w.node[2]));
 	assert_true(w.out[2] && w.out[3] && node_is_stopped(w.node[2]) && node_is_stopped(w.node[3]));
 	assert_state_text(&w, 2, "was recovered without host hostB");
 	assert_true(node_is_quorate(w.node[1]));
@@ -108,7 +108,7 @@ static void test_hosts_dropped_by_recovery_cannot_form_old_quorum(void **state)
 }
 
 /* The way between them was cut at first: they learn it once it is whole. */
-static void test_hosts_dropped_by_recovery_stop_once_partition_heals(void **state)
+static void test_hosts_dropped_by_forced_quorum_recovery_stop_once_partition_heals(void **state)
 {
 	struct outcome outcome;
 	struct world w;
@@ -124,14 +124,14 @@ static void test_hosts_dropped_by_recovery_stop_once_partition_heals(void **stat
 	begin(&w, 3);
 	view(&w, "BC", "");
 	pass(&w, 3000);
-	assert_true(node_is_current(w.node[2]));
+	assert_true(node_is_caught_up(w.node[2]));
 	w.no_tls = false;
 	pass(&w, 11000);
 	assert_true(node_is_stopped(w.node[2]) && node_is_stopped(w.node[3]));
 	end_world(&w);
 }
 
-static void test_recovery_refuses_to_drop_live_hosts(void **state)
+static void test_forced_quorum_recovery_refuses_to_drop_live_hosts(void **state)
 {
 	struct outcome outcome;
 	struct world w;
@@ -154,7 +154,7 @@ static void test_recovery_refuses_to_drop_live_hosts(void **state)
 	assert_refused(&outcome, GANTRY__STATUS__STATUS_CONSTRAINT, "'hostC' is missing too");
 	recover(&w, 1, "BD", &outcome);
 	assert_refused(&outcome, GANTRY__STATUS__STATUS_NO_SUCH, "no host 'hostD'");
-	assert_false(node_is_current(w.node[1]));
+	assert_false(node_is_caught_up(w.node[1]));
 	end_world(&w);
 }
 
@@ -191,7 +191,7 @@ static void test_forced_recovery_works_from_non_voting_members(void **state)
 	off(&w, 1);
 	off(&w, 2);
 	view(&w, "CD", "");
-	assert_false(node_is_current(w.node[3]));
+	assert_false(node_is_caught_up(w.node[3]));
 	recover(&w, 4, "AB", &outcome);
 	assert_true(outcome.replied);
 	assert_int_equal(outcome.status, GANTRY__STATUS__STATUS_OK);
@@ -235,8 +235,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_forced_recovery_lets_one_of_three_hosts_continue),
 		cmocka_unit_test(test_hosts_dropped_by_recovery_cannot_form_old_quorum),
-		cmocka_unit_test(test_hosts_dropped_by_recovery_stop_once_partition_heals),
-		cmocka_unit_test(test_recovery_refuses_to_drop_live_hosts),
+		cmocka_unit_test(test_hosts_dropped_by_forced_quorum_recovery_stop_once_partition_heals),
+		cmocka_unit_test(test_forced_quorum_recovery_refuses_to_drop_live_hosts),
 		cmocka_unit_test(test_forced_recovery_lets_two_of_five_hosts_continue),
 		cmocka_unit_test(test_forced_recovery_works_from_non_voting_members),
 		cmocka_unit_test(test_removed_host_detects_its_removal_on_return),

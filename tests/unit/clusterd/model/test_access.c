@@ -25,7 +25,7 @@ static void start(struct fixture *f)
 	fixture_three_hosts(f);
 	for (int i = 0; i < 2; i++) {
 		char *pool =
-			str_printf("{'pool_add': {'pool': {'name': '%s', 'type': 'dir', 'target': '/%s', 'shared': "
+			str_printf("{'pool_create': {'pool': {'name': '%s', 'type': 'dir', 'target': '/%s', 'shared': "
 				   "true}}}",
 				   pools[i], pools[i]);
 		char *volume =
@@ -108,8 +108,8 @@ static void test_user_without_role_sees_no_objects(void **state)
 	assert_int_equal(check_access(&f, START_WEB, "no domain 'web1'"), STATUS(NO_SUCH));
 	assert_int_equal(check_access(&f, "{'rule_delete': {'name': 'x'}}", "'cluster' on the cluster"),
 			 STATUS(PERMISSION));
-	assert_false(access_sees_item(&f.m, access_find_user(&f.m, "anna"), f.m.state->domains[0]));
-	assert_true(access_sees_item(&f.m, NULL, f.m.state->domains[0]));
+	assert_false(access_user_sees_object(&f.m, access_find_user(&f.m, "anna"), f.m.state->domains[0]));
+	assert_true(access_user_sees_object(&f.m, NULL, f.m.state->domains[0]));
 	fixture_end(&f);
 }
 
@@ -146,11 +146,12 @@ static void test_pool_scoped_role_covers_only_that_pool(void **state)
 			 STATUS(NO_SUCH));
 	assert_int_equal(check_access(&f, "{'volume_delete': {'pool': 'none', 'name': 'disk'}}", "no pool 'none'"),
 			 STATUS(NO_SUCH));
-	assert_true(access_sees_item(&f.m, anna, model_pool(&f.m, "vms")));
-	assert_false(access_sees_item(&f.m, anna, model_pool(&f.m, "fast")));
-	assert_false(access_sees_item(&f.m, anna, f.m.state->hosts[0]));
+	assert_true(access_user_sees_object(&f.m, anna, model_pool(&f.m, "vms")));
+	assert_false(access_user_sees_object(&f.m, anna, model_pool(&f.m, "fast")));
+	assert_false(access_user_sees_object(&f.m, anna, f.m.state->hosts[0]));
 	for (size_t i = 0; i < f.m.state->n_events; i++)
-		if (access_sees_item(&f.m, anna, f.m.state->events[i]) && strstr(f.m.state->events[i]->text, "fast"))
+		if (access_user_sees_object(&f.m, anna, f.m.state->events[i]) &&
+		    strstr(f.m.state->events[i]->text, "fast"))
 			fail_msg("%s", f.m.state->events[i]->text);
 	fixture_end(&f);
 }
@@ -227,11 +228,12 @@ static void test_errors_do_not_name_invisible_domains(void **state)
 
 	start(&f);
 	fixture_ok(&f, GRANT("admin", ", 'pool': 'vms'"));
-	reported = access_redact_text(&f.m, access_find_user(&f.m, "anna"), text, &output);
+	reported = access_redact_domain_names(&f.m, access_find_user(&f.m, "anna"), text, &output);
 	assert_string_equal(reported, "domain 'web1': MAC address 00:16:3e:00:00:01 is that of domain '(not yours)'");
 	free(reported);
 	buf_printf(&output, "rename to db1");
-	reported = access_redact_text(&f.m, access_find_user(&f.m, "anna"), "domain 'db1' exists already", &output);
+	reported = access_redact_domain_names(&f.m, access_find_user(&f.m, "anna"), "domain 'db1' exists already",
+					      &output);
 	assert_string_equal(reported, "domain 'db1' exists already");
 	free(reported);
 	buf_free(&output);
@@ -282,10 +284,10 @@ static void test_custom_roles_are_validated_and_enforced(void **state)
 
 	start(&f);
 	fixture_refused(&f, STATUS(BAD_DATA), "no right 'fly'",
-			"{'role_add': {'role': {'name': 'x', 'rights': ['fly']}}}");
-	fixture_ok(&f, "{'role_add': {'role': {'name': 'starter', 'rights': ['operate']}}}");
+			"{'role_create': {'role': {'name': 'x', 'rights': ['fly']}}}");
+	fixture_ok(&f, "{'role_create': {'role': {'name': 'starter', 'rights': ['operate']}}}");
 	fixture_refused(&f, STATUS(EXISTS), "there already",
-			"{'role_add': {'role': {'name': 'viewer', 'rights': ['view']}}}");
+			"{'role_create': {'role': {'name': 'viewer', 'rights': ['view']}}}");
 	fixture_ok(&f, GRANT("starter", ""));
 	assert_int_equal(check_access(&f, START_WEB, NULL), 0);
 	/* Without the right to view, the denial does not reveal the domain. */
@@ -303,18 +305,19 @@ static void test_tokens_expire_and_can_be_deleted(void **state)
 
 	start(&f);
 	fixture_refused(&f, STATUS(NO_SUCH), "no user 'otto'",
-			"{'token_add': {'token': {'name': 't', 'user': 'otto', 'hash': '" HASH
+			"{'token_create': {'token': {'name': 't', 'user': 'otto', 'hash': '" HASH
 			"'}, 'valid_ms': 5000}}");
-	fixture_ok(&f, "{'token_add': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH "'}, 'valid_ms': 5000}}");
+	fixture_ok(&f,
+		   "{'token_create': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH "'}, 'valid_ms': 5000}}");
 	assert_non_null(access_user_by_token(&f.m, HASH, f.time_ms + 4999));
 	assert_null(access_user_by_token(&f.m, HASH, f.time_ms + 5000));
 	assert_null(access_user_by_token(&f.m, "", f.time_ms));
 	fixture_refused(&f, STATUS(EXISTS), "there already",
-			"{'token_add': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH
+			"{'token_create': {'token': {'name': 't', 'user': 'anna', 'hash': '" HASH
 			"'}, 'valid_ms': 5000}}");
 	fixture_ok(&f, "{'token_delete': {'name': 't'}}");
 	assert_null(access_user_by_token(&f.m, HASH, f.time_ms));
-	fixture_ok(&f, "{'token_add': {'token': {'name': 's', 'user': 'anna', 'session': true, 'hash': '" HASH
+	fixture_ok(&f, "{'token_create': {'token': {'name': 's', 'user': 'anna', 'session': true, 'hash': '" HASH
 		       "'}, 'valid_ms': 5000}}");
 	/* Whoever stole the password is out. */
 	fixture_ok(&f, "{'user_set': {'name': 'anna', 'password_hash': 'x'}}");
@@ -372,7 +375,7 @@ static void test_permission_list_omits_invisible_domains(void **state)
 
 	start(&f);
 	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
-	fixture_ok(&f, "{'role_add': {'role': {'name': 'blind', 'rights': ['operate']}}}");
+	fixture_ok(&f, "{'role_create': {'role': {'name': 'blind', 'rights': ['operate']}}}");
 	fixture_ok(&f, "{'grant_set': {'user': 'anna', 'grant': {'role': 'blind', 'label': 'tier=db'}}}");
 	me = access_view_own_rights(&f.m, access_find_user(&f.m, "anna"), f.time_ms);
 	assert_int_equal(me->n_more, 0);

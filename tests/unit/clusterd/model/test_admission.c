@@ -102,7 +102,7 @@ static void test_migration_to_explicit_host_obeys_placement_rules(void **state)
 	three_hosts();
 	done(create(1, ", 'host': 'host1'"));
 	assert_admitted(
-		"{'rule_add': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['d1'], 'hosts': ['host3']}}}");
+		"{'rule_create': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['d1'], 'hosts': ['host3']}}}");
 	assert_refused("domain 'd1' cannot move to host3: rule 'old'",
 		       "{'migrate_start': {'domain': 'd1', 'destination': 'host3'}}");
 	/* Then only the model has a word to say: it has not started yet. */
@@ -119,10 +119,11 @@ static char *all_at_once(const char *first, const char *second)
 }
 
 /* The rule that goes is in nobody's way, the one that comes with it is. */
-static void test_rules_applied_together_must_be_jointly_satisfiable(void **state)
+static void test_contradictory_affinity_rules_in_one_batch_are_rejected(void **state)
 {
-	static const char only[] = "{'rule_add': {'rule': {'name': 'only', 'kind': 'apart', 'who': ['d1', 'd2']}}}",
-			  near[] = "{'rule_add': {'rule': {'name': 'near', 'kind': 'together', 'who': ['d1', 'd2']}}}";
+	static const char
+		only[] = "{'rule_create': {'rule': {'name': 'only', 'kind': 'apart', 'who': ['d1', 'd2']}}}",
+		near[] = "{'rule_create': {'rule': {'name': 'near', 'kind': 'together', 'who': ['d1', 'd2']}}}";
 	char *both;
 
 	three_hosts();
@@ -167,7 +168,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_start_that_uses_ha_reserve_is_rejected_by_default),
 		cmocka_unit_test(test_migration_to_explicit_host_obeys_placement_rules),
-		cmocka_unit_test(test_rules_applied_together_must_be_jointly_satisfiable),
+		cmocka_unit_test(test_contradictory_affinity_rules_in_one_batch_are_rejected),
 		cmocka_unit_test(test_every_start_is_admitted_without_ha_reserve),
 		cmocka_unit_test(test_deferred_placements_run_before_next_manager_tick),
 	};

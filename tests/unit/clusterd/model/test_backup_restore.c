@@ -44,8 +44,8 @@ static void start(struct world *w)
 	json_decref(json);
 	fixture_start(&w->f);
 	fixture_three_hosts(&w->f);
-	fixture_ok(&w->f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
-	fixture_ok(&w->f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&w->f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(&w->f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 }
 
 static void end(struct world *w)
@@ -60,7 +60,7 @@ static int restore_as(struct world *w, const struct restore_options *options)
 	Gantry__Command *c = PB_NEW(Gantry__Command, gantry__command__init);
 	struct err err = {0};
 
-	if (backup_restore_plan(w->f.m.state, w->backup, options, random_bytes, &c->backup_restore, &err) < 0)
+	if (backup_restore_build_command(w->f.m.state, w->backup, options, random_bytes, &c->backup_restore, &err) < 0)
 		fail_msg("%s", err.text);
 	for (size_t i = 0; i < c->backup_restore->n_volumes; i++)
 		pb_set_string(&c->backup_restore->volumes[i]->host, "hostA");
@@ -110,7 +110,7 @@ static void test_restore_recreates_deleted_domain_with_its_identity(void **state
 	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvdb")->backup->disk, 1);
 
 	fixture_refused(&w.f, STATUS(RETRY), "being made", "{'domain_start': {'domain': 'web'}}");
-	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_remove': {'name': 'nas'}}");
+	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_delete': {'name': 'nas'}}");
 	report_result(&w.f, "web", true);
 	assert_int_equal(task->state, TASK(RUNNING));
 	report_result(&w.f, "web-xvdb", true);
@@ -129,7 +129,8 @@ static void test_restore_under_new_name_gets_new_identity(void **state)
 
 	start(&w);
 	assert_int_equal(restore(&w, NULL, false), 0);
-	assert_int_equal(backup_restore_plan(w.f.m.state, w.backup, &again, random_bytes, &none, &err), -EEXIST);
+	assert_int_equal(backup_restore_build_command(w.f.m.state, w.backup, &again, random_bytes, &none, &err),
+			 -EEXIST);
 	assert_non_null(strstr(err.text, "--as NAME"));
 
 	assert_int_equal(restore(&w, "a+b", true), 0);
@@ -160,7 +161,7 @@ static void test_failed_restore_cleans_up(void **state)
 	assert_int_equal(task->state, TASK(RUNNING));
 	report_result(&w.f, "web-xvdb", false);
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_fill_text(task);
+	reason_render_into_object(task);
 	assert_string_equal(task->reason, "hostA failed to create the volume: the backup is damaged");
 	assert_int_equal(w.f.m.state->n_domains, 0);
 	assert_int_equal(w.f.m.state->n_volumes, 0);
@@ -283,7 +284,7 @@ static uint64_t start_live(struct world *w)
 
 static size_t n_fills(const struct fixture *f, const char *host)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, 1);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
 	size_t n = goals->n_fills;
 
 	assert_int_equal(goals->n_repositories, n ? 1 : 0);
@@ -345,12 +346,12 @@ static void test_live_restore_blocks_migration_and_snapshots(void **state)
 	struct world w;
 	uint64_t task = start_live(&w);
 
-	fixture_ok(&w.f, "{'pool_add': {'pool': {'name': 'other', 'type': 'nfs', 'target': 'nfs://10.0.0.9/b'}}}");
+	fixture_ok(&w.f, "{'pool_create': {'pool': {'name': 'other', 'type': 'nfs', 'target': 'nfs://10.0.0.9/b'}}}");
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
 		fixture_refused(&w.f, STATUS(RETRY), "still being restored", commands[i]);
 	cancel = str_printf("{'task_cancel': {'task_id': %llu}}", (unsigned long long)task);
 	fixture_refused(&w.f, STATUS(CONSTRAINT), "runs already", cancel);
-	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_remove': {'name': 'nas'}}");
+	fixture_refused(&w.f, STATUS(CONSTRAINT), "in use by task", "{'repository_delete': {'name': 'nas'}}");
 
 	fixture_ok(&w.f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
 	fixture_ok(&w.f,
@@ -372,19 +373,19 @@ static void test_undefining_domain_aborts_live_restore(void **state)
 		   "{'domain_report': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1, 'state': 'stopped'}}");
 	fixture_ok(&w.f, "{'domain_undefine': {'domain': 'web'}}");
 	assert_int_equal(model_task(&w.f.m, task)->state, TASK(FAILED));
-	fixture_refused(&w.f, STATUS(RETRY), "only partly restored", "{'repository_remove': {'name': 'nas'}}");
+	fixture_refused(&w.f, STATUS(RETRY), "only partly restored", "{'repository_delete': {'name': 'nas'}}");
 	fixture_ok(&w.f, "{'volume_delete': {'pool': 'vms', 'name': 'web'}}");
 	end(&w);
 }
 
 /* Nobody else may say that a volume is to be filled: it would never be complete. */
-static void test_live_restores_need_qcow2_files(void **state)
+static void test_live_restore_into_lvm_pool_is_rejected(void **state)
 {
 	struct world w;
 
 	start(&w);
 	fixture_ok(&w.f,
-		   "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm', 'target': '/dev/san', 'shared': true}}}");
+		   "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm', 'target': '/dev/san', 'shared': true}}}");
 	assert_int_equal(
 		restore_as(&w, &(const struct restore_options){.repository = "nas", .pool = "san", .live = true}),
 		STATUS(CONSTRAINT));
@@ -450,7 +451,7 @@ int main(void)
 		cmocka_unit_test(test_live_restore_ends_when_all_volumes_are_complete),
 		cmocka_unit_test(test_live_restore_blocks_migration_and_snapshots),
 		cmocka_unit_test(test_undefining_domain_aborts_live_restore),
-		cmocka_unit_test(test_live_restores_need_qcow2_files),
+		cmocka_unit_test(test_live_restore_into_lvm_pool_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

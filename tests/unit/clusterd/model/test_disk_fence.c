@@ -9,7 +9,7 @@
 #include "tests/unit/model_fixture.h"
 
 #define SAN(name, number)                                                                                              \
-	"{'pool_add': {'pool': {'name': '" name "', 'type': 'lvm_shared', 'target': '/dev/" name                       \
+	"{'pool_create': {'pool': {'name': '" name "', 'type': 'lvm_shared', 'target': '/dev/" name                    \
 	"', 'lun': 'iscsi://10.0.0.8/iqn.2020-01.com.example:a/" number "'}}}"
 #define UUID "00000000-0000-4000-8000-00000000000"
 #define DOMAIN(name, number, disk)                                                                                     \
@@ -22,8 +22,8 @@ static void start(struct fixture *f)
 	fixture_start(f);
 	fixture_three_hosts(f);
 	fixture_ok(f, SAN("san", "1"));
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'nfs', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'own', 'type': 'dir', 'target': '/srv'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'nfs', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'own', 'type': 'dir', 'target': '/srv'}}}");
 }
 
 static void fence(struct fixture *f, const char *pools)
@@ -79,29 +79,29 @@ static void test_storage_fencing_counts_only_if_it_covers_all_disks(void **state
 	fixture_end(&f);
 }
 
-static void test_hosts_learn_which_pools_need_reservation_key(void **state)
+static void test_agents_receive_list_of_pools_used_for_scsi_fencing(void **state)
 {
 	Gantry__AgentGoals *goals;
 	struct fixture f;
 
 	start(&f);
 	fence(&f, "san");
-	goals = model_goals(&f.m, "hostC", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostC", 1, 1);
 	assert_int_equal(goals->n_disk_fences, 1);
 	assert_string_equal(goals->disk_fences[0], "san");
 	assert_false(goals->disk_reserved);
 	gantry__agent_goals__free_unpacked(goals, NULL);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "fences host hostB", "{'pool_remove': {'name': 'san'}}");
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "fences host hostB", "{'pool_delete': {'name': 'san'}}");
 	fixture_ok(&f, SAN("san2", "2"));
 	fence(&f, "san2,san");
-	goals = model_goals(&f.m, "hostC", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostC", 1, 1);
 	assert_int_equal(goals->n_disk_fences, 2);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 	fixture_ok(&f, "{'fence_set': {'host': 'hostB'}}");
-	goals = model_goals(&f.m, "hostC", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostC", 1, 1);
 	assert_int_equal(goals->n_disk_fences, 0);
 	gantry__agent_goals__free_unpacked(goals, NULL);
-	fixture_ok(&f, "{'pool_remove': {'name': 'san'}}");
+	fixture_ok(&f, "{'pool_delete': {'name': 'san'}}");
 	fixture_end(&f);
 }
 
@@ -158,7 +158,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_storage_fencing_requires_san_pool),
 		cmocka_unit_test(test_storage_fencing_counts_only_if_it_covers_all_disks),
-		cmocka_unit_test(test_hosts_learn_which_pools_need_reservation_key),
+		cmocka_unit_test(test_agents_receive_list_of_pools_used_for_scsi_fencing),
 		cmocka_unit_test(test_storage_fence_device_cannot_be_removed_while_host_is_fenced),
 		cmocka_unit_test(test_storage_fenced_host_gets_no_domains_until_reboot),
 	};

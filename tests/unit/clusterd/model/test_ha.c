@@ -138,20 +138,20 @@ static void test_agents_receive_evictions_and_ha_disarm_state(void **state)
 
 	three(&f);
 	add_domain(&f, 1, "web1", 1, "hostA", false);
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_true(goal_of(goals, UUID(1))->ha);
 	assert_int_equal(goal_of(goals, UUID(1))->policy->priority, 100);
 	life = goals->life;
 	gantry__agent_goals__free_unpacked(goals, NULL);
 
 	assert_int_equal(apply(&f, "{\"ha_arm\":{\"armed\":false,\"for_ms\":600000}}"), 0);
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_true(goals->disarmed && !goal_of(goals, UUID(1))->ha);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 
 	assert_int_equal(apply(&f, "{\"ha_arm\":{\"armed\":true}}"), 0);
 	assert_true(model_host(&f.m, "hostA")->unguarded);
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_true(goal_of(goals, UUID(1))->ha && goals->life > life);
 	gantry__agent_goals__free_unpacked(goals, NULL);
 
@@ -160,7 +160,7 @@ static void test_agents_receive_evictions_and_ha_disarm_state(void **state)
 	assert_int_equal(apply(&f, "{\"domain_evict\":{\"uuid\":\"" UUID(
 					   1) "\",\"host\":\"hostA\",\"generation\":1,\"reason\":\"x\"}}"),
 			 0);
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_int_equal(goal_of(goals, UUID(1))->goal, GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED);
 	assert_string_equal(goal_of(goals, UUID(1))->stop_how, "destroy");
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -184,7 +184,7 @@ static const Gantry__PlanMove *move_of(const Gantry__CtlPlan *plan, const char *
 	return NULL;
 }
 
-static void test_what_if_accounts_for_post_copy_memory_location(void **state)
+static void test_what_if_predicts_domain_restart_if_post_copy_source_fails(void **state)
 {
 	char *source[] = {(char *)"hostA"};
 	struct err err = {0};
@@ -319,7 +319,7 @@ int main(void)
 		cmocka_unit_test(test_agents_receive_evictions_and_ha_disarm_state),
 		cmocka_unit_test(test_what_if_places_crashed_domain_in_restart_backoff),
 		cmocka_unit_test(test_what_if_skips_destroyed_domain_on_lost_host),
-		cmocka_unit_test(test_what_if_accounts_for_post_copy_memory_location),
+		cmocka_unit_test(test_what_if_predicts_domain_restart_if_post_copy_source_fails),
 		cmocka_unit_test(test_what_if_shows_moves_and_changes_nothing),
 	};
 

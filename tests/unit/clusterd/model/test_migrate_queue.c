@@ -55,14 +55,14 @@ static void expect_task(struct fixture *f, uint64_t id, Gantry__MigrationStage s
 {
 	Gantry__Task *task = model_task(&f->m, id);
 
-	reason_fill_text(task);
+	reason_render_into_object(task);
 	assert_int_equal(task->stage, stage);
 	assert_string_equal(task->reason, reason);
 }
 
 static size_t moves_of(struct fixture *f, const char *host)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, 1);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
 	size_t n = goals->n_migrations;
 
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -222,7 +222,7 @@ static void test_host_failure_ends_its_queued_migrations(void **state)
 
 static uint64_t bandwidth(struct fixture *f, const char *host, uint64_t id)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, 1);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
 	uint64_t found = UINT64_MAX;
 
 	for (size_t i = 0; i < goals->n_migrations; i++)
@@ -254,7 +254,7 @@ static void test_migrations_out_of_a_host_share_its_bandwidth(void **state)
 	fixture_end(&f);
 }
 
-static void test_migration_network_is_used(void **state)
+static void test_migration_uses_peer_address_on_migration_network(void **state)
 {
 	Gantry__AgentGoals *goals;
 	struct fixture f;
@@ -263,12 +263,12 @@ static void test_migration_network_is_used(void **state)
 	fixture_ok(&f, "{'host_info': {'host': {'name': 'hostB', 'memory_bytes': 8589934592, 'cpus': 4, 'accel': "
 		       "'tcg', 'agent_connected': true, 'migration_address': '10.81.0.2'}}}");
 	move(&f, "a1", "hostB");
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_string_equal(goals->migrations[0]->peer_address, "10.81.0.2");
 	assert_string_equal(goals->migrations[0]->other_address, "10.79.0.2");
 	assert_string_equal(goals->peers[0]->migration_address, "10.81.0.2");
 	gantry__agent_goals__free_unpacked(goals, NULL);
-	goals = model_goals(&f.m, "hostB", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostB", 1, 1);
 	assert_string_equal(goals->migrations[0]->peer_address, "10.79.0.1");
 	assert_string_equal(goals->migrations[0]->other_address, "");
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -311,7 +311,7 @@ static void test_migration_options_default_to_cluster_settings(void **state)
 	fixture_end(&f);
 }
 
-static void test_guest_arrives_paused_on_request(void **state)
+static void test_migration_option_leaves_guest_paused_on_destination(void **state)
 {
 	struct fixture f;
 
@@ -379,9 +379,9 @@ int main(void)
 		cmocka_unit_test(test_drain_may_exceed_default_migration_concurrency),
 		cmocka_unit_test(test_host_failure_ends_its_queued_migrations),
 		cmocka_unit_test(test_migrations_out_of_a_host_share_its_bandwidth),
-		cmocka_unit_test(test_migration_network_is_used),
+		cmocka_unit_test(test_migration_uses_peer_address_on_migration_network),
 		cmocka_unit_test(test_migration_options_default_to_cluster_settings),
-		cmocka_unit_test(test_guest_arrives_paused_on_request),
+		cmocka_unit_test(test_migration_option_leaves_guest_paused_on_destination),
 		cmocka_unit_test(test_migration_destination_is_chosen_and_explained),
 		cmocka_unit_test(test_migration_to_draining_host_is_rejected),
 	};

@@ -149,7 +149,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 		       "'cpus': 4, 'accel': 'tcg', 'qemu_version': '7.2.22', 'facts': {'machines': 'pc-q35-7.9'}}}}");
 	d = start(&f, ", 'nomigrate': true, 'machine': 'pc-q35-7.9'", "hostA");
 	host(&f, "hostB", "tcg", "9.1.0", OLD);
-	migration_check_model(&f.m, d, "hostB", false, &found);
+	migration_check_cluster_state(&f.m, d, "hostB", false, &found);
 	assert_non_null(failed(&found, "nomigrate", FAILED));
 	assert_non_null(failed(&found, "machine", FAILED));
 	assert_non_null(strstr(failed(&found, "qemu", FAILED)->text, "before and after 9.0"));
@@ -162,7 +162,7 @@ static void test_migration_precheck_lists_all_blockers(void **state)
 	buf_free(&text);
 	host(&f, "hostB", "tcg", "7.1.0", NULL);
 	found.n = 0;
-	migration_check_model(&f.m, d, "hostB", false, &found);
+	migration_check_cluster_state(&f.m, d, "hostB", false, &found);
 	assert_non_null(failed(&found, "qemu", WARNING)); /* an older one, but no other memory */
 	fixture_end(&f);
 }
@@ -215,7 +215,7 @@ static void test_host_cpu_model_migrates_only_to_feature_superset(void **state)
 		d = start(&f, ", 'cpu_model': 'host,migratable=on'", "hostA");
 		for (int k = 0; k < 2; k++)
 			pb_set_string(&model_host(&f.m, names[k])->facts->cpu_features, features[k]);
-		migration_check_model(&f.m, d, "hostB", false, &found);
+		migration_check_cluster_state(&f.m, d, "hostB", false, &found);
 		cpu = failed(&found, "cpu", FAILED);
 		assert_int_equal(!cpu, cases[i].fits);
 		if (cpu)
@@ -293,7 +293,7 @@ static void test_agent_replies_become_migration_precheck_findings(void **state)
 		const struct migration_finding *finding;
 		struct migration_findings found = {0};
 
-		migration_check_agents(d, "hostA", a, "hostB", b, 50, &found);
+		migration_check_agent_probes(d, "hostA", a, "hostB", b, 50, &found);
 		finding = failed(&found, replies[i].check, (Gantry__CheckResult)replies[i].result);
 		if (!finding || !strstr(finding->text, replies[i].expected))
 			fail_msg("case %zu: %s", i, finding ? finding->text : "no such finding");

@@ -51,7 +51,7 @@ static void test_command_from_older_leader_epoch_is_rejected(void **state)
 	assert_int_equal(f->m.state->applied_epoch, 7);
 }
 
-static void test_decision_about_earlier_host_incarnation_is_rejected(void **state)
+static void test_stale_or_out_of_order_host_state_transition_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -77,13 +77,15 @@ static void test_retried_request_is_applied_once(void **state)
 	Gantry__CommandResult *first;
 
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'client': 'c1', 'seq': 4, 'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
+	fixture_ok(f,
+		   "{'client': 'c1', 'seq': 4, 'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
 	first = pb_clone(f->result);
 	/* The second time it would be refused as taken. */
-	fixture_ok(f, "{'client': 'c1', 'seq': 4, 'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
+	fixture_ok(f,
+		   "{'client': 'c1', 'seq': 4, 'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
 	assert_true(pb_equal(first, f->result));
 	assert_int_equal(f->m.state->n_pools, 1);
-	fixture_refused(f, 108, "exists", "{'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
+	fixture_refused(f, 108, "exists", "{'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}");
 	gantry__command_result__free_unpacked(first, NULL);
 }
 
@@ -112,9 +114,9 @@ static void test_total_cloud_init_user_data_is_limited(void **state)
 
 static void note_of(struct fixture *f, const char *client, int seq)
 {
-	char *text = str_printf(
-		"{'client': '%s', 'seq': %d, 'event_note': {'severity': 'info', 'subject': 'host x', 'kind': 'note'}}",
-		client, seq);
+	char *text = str_printf("{'client': '%s', 'seq': %d, 'event_record': {'severity': 'info', 'subject': 'host x', "
+				"'kind': 'note'}}",
+				client, seq);
 
 	fixture_ok(f, text);
 	free(text);
@@ -212,10 +214,10 @@ static void test_only_membership_commands_change_voters(void **state)
 		{"{'host_remove': {'name': 'hostC', 'node_id': 3}}", true},
 		{"{'host_remove': {'name': 'hostX', 'node_id': 9}}", false},
 		{"{'cluster_init': {'name': 'x', 'host': {'name': 'hostA', 'node_id': 1}}}", false},
-		{"{'client': 'a', 'seq': 300, 'time_ms': 1700000000000, 'event_note': {'kind': 'k', 'text': "
+		{"{'client': 'a', 'seq': 300, 'time_ms': 1700000000000, 'event_record': {'kind': 'k', 'text': "
 		 "'host_add'}}",
 		 false},
-		{"{'pool_add': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}", false},
+		{"{'pool_create': {'pool': {'name': 'p', 'type': 'dir', 'target': '/p'}}}", false},
 	};
 	static const uint32_t old[] = {1, 2, 3};
 	static const char damaged[] = "bÿÿÿÿ"; /* a host_add longer than what there is */
@@ -349,7 +351,7 @@ static void test_voter_set_follows_host_add_and_remove(void **state)
 	voters_after(f, "{'host_admit': {'host': {'node_id': 3}}}", two, 2, "unchanged");
 	voters_after(f, "{'host_remove': {'name': 'x', 'node_id': 5}}", two, 2, "2");
 	voters_after(f, "{'host_remove': {'name': 'x', 'node_id': 2}}", one, 1, "unchanged");
-	voters_after(f, "{'pool_remove': {'name': 'x'}}", two, 2, "unchanged");
+	voters_after(f, "{'pool_delete': {'name': 'x'}}", two, 2, "unchanged");
 }
 
 /* The log has counted a removal by the time the model refuses it: both must name the same voters. */
@@ -388,7 +390,7 @@ static void test_state_and_log_agree_on_voters_after_rejected_removal(void **sta
 
 /* ---- look-ups and limits ---------------------------------------------------------- */
 
-static void test_model_lookups_find_objects(void **state)
+static void test_cluster_state_finds_domains_by_name_or_id_and_sums_host_allocation(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t memory;
@@ -406,7 +408,7 @@ static void test_model_lookups_find_objects(void **state)
 	assert_null(model_domain(&f->m, ""));
 	assert_null(model_domain(&f->m, "1x"));
 	assert_null(model_domain(&f->m, "3"));
-	assert_int_equal(model_host_by_node(&f->m, 2)->node_id, 2);
+	assert_int_equal(model_host_by_node_id(&f->m, 2)->node_id, 2);
 	assert_null(model_host(&f->m, "hostZ"));
 	fixture_ok(
 		f,
@@ -422,7 +424,7 @@ static void test_model_lookups_find_objects(void **state)
 	}
 }
 
-static void test_event_and_request_histories_are_bounded(void **state)
+static void test_event_task_and_request_histories_are_bounded(void **state)
 {
 	struct fixture *f = *state;
 
@@ -430,7 +432,7 @@ static void test_event_and_request_histories_are_bounded(void **state)
 	fixture_ok(f, "{'domain_create': {'spec': {'name': 'a', 'uuid': '00000000-0000-4000-8000-000000000001', "
 		      "'memory_bytes': 67108864, 'vcpus': 2}}}");
 	for (int i = 0; i < LIMIT_EVENTS_KEPT + 10; i++) {
-		char *text = str_printf("{'client': 'c', 'seq': %d, 'event_note': {'severity': 'info', 'subject': "
+		char *text = str_printf("{'client': 'c', 'seq': %d, 'event_record': {'severity': 'info', 'subject': "
 					"'host x', 'kind': 'note', 'text': 'n %d'}}",
 					i, i);
 
@@ -445,7 +447,7 @@ static void test_event_and_request_histories_are_bounded(void **state)
 	assert_int_equal(f->m.state->tasks[f->m.state->n_tasks - 1]->id, LIMIT_TASKS_KEPT + 10);
 }
 
-static void test_secrets_stay_out_of_event_log(void **state)
+static void test_fence_password_stays_out_of_event_log(void **state)
 {
 	struct fixture *f = *state;
 
@@ -475,10 +477,10 @@ static size_t pool_has_free(struct fixture *f, const char *host, uint64_t free_b
 	pool.capacity_bytes = 1000;
 	pool.free_bytes = free_bytes;
 	report.host = pb_clone(model_host(&f->m, host));
-	pb_strings_set(&report.host->full_pools, &report.host->n_full_pools, NULL, 0); /* the cluster's word */
+	pb_set_string_array(&report.host->full_pools, &report.host->n_full_pools, NULL, 0); /* the cluster's word */
 	report.pools = pools;
 	report.n_pools = 1;
-	model_commands_for_report(&f->m, host, &report, &commands, &n);
+	model_commands_from_agent_report(&f->m, host, &report, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(fixture_apply(f, commands[i]), 0);
 		gantry__command__free_unpacked(commands[i], NULL);
@@ -502,8 +504,9 @@ static void test_pool_full_event_is_emitted_once(void **state)
 	struct fixture *f = *state;
 
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'fast', 'type': 'nfs', 'target': 'nfs://192.0.2.1/x', 'shared': "
-		      "true}}}");
+	fixture_ok(f,
+		   "{'pool_create': {'pool': {'name': 'fast', 'type': 'nfs', 'target': 'nfs://192.0.2.1/x', 'shared': "
+		   "true}}}");
 	pool_has_free(f, "hostB", 100);
 	assert_int_equal(events_of(f, "pool-full"), 0);
 	assert_int_equal(pool_has_free(f, "hostB", 99), 1);
@@ -533,7 +536,7 @@ static void test_host_keeps_accelerator_while_restarted_agent_probes_qemu(void *
 	assert_string_equal(report.host->qemu_version, "7.2");
 	pb_set_string(&report.host->accel, "");
 	pb_set_string(&report.host->qemu_version, "");
-	model_commands_for_report(&f->m, "hostB", &report, &commands, &n);
+	model_commands_from_agent_report(&f->m, "hostB", &report, &commands, &n);
 	assert_int_equal(n, 0);
 	free(commands);
 	gantry__host__free_unpacked(report.host, NULL);
@@ -545,7 +548,7 @@ int main(void)
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		T(test_commands_are_rejected_before_cluster_init),
 		T(test_command_from_older_leader_epoch_is_rejected),
-		T(test_decision_about_earlier_host_incarnation_is_rejected),
+		T(test_stale_or_out_of_order_host_state_transition_is_rejected),
 		T(test_total_cloud_init_user_data_is_limited),
 		T(test_retried_request_is_applied_once),
 		T(test_request_dedup_cache_evicts_stale_clients_first),
@@ -555,9 +558,9 @@ int main(void)
 		T(test_state_snapshot_from_newer_release_is_rejected),
 		T(test_voter_set_follows_host_add_and_remove),
 		T(test_state_and_log_agree_on_voters_after_rejected_removal),
-		T(test_model_lookups_find_objects),
-		T(test_event_and_request_histories_are_bounded),
-		T(test_secrets_stay_out_of_event_log),
+		T(test_cluster_state_finds_domains_by_name_or_id_and_sums_host_allocation),
+		T(test_event_task_and_request_histories_are_bounded),
+		T(test_fence_password_stays_out_of_event_log),
 		T(test_pool_full_event_is_emitted_once),
 		T(test_host_keeps_accelerator_while_restarted_agent_probes_qemu),
 	};

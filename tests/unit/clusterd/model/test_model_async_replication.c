@@ -34,7 +34,7 @@ static size_t report(struct fixture *f, const char *host, const Gantry__AgentRep
 	Gantry__Command **commands;
 	size_t n;
 
-	model_commands_for_report(&f->m, host, r, &commands, &n);
+	model_commands_from_agent_report(&f->m, host, r, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(fixture_apply(f, commands[i]), 0);
 		gantry__command__free_unpacked(commands[i], NULL);
@@ -46,7 +46,7 @@ static size_t report(struct fixture *f, const char *host, const Gantry__AgentRep
 /* The host does its work on volumes; returns it as "+db1 -data". error: NULL if it succeeds. */
 static const char *work(struct fixture *f, const char *host, const char *error)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 	static char done[100];
 
 	done[0] = '\0';
@@ -75,7 +75,7 @@ static const char *work(struct fixture *f, const char *host, const char *error)
 
 static unsigned roles(struct fixture *f, const char *host)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 	unsigned all = 0;
 
 	for (size_t i = 0; i < goals->n_replications; i++)
@@ -148,7 +148,7 @@ static int start(void **state)
 
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db1', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
 	work(f, "hostA", NULL);
@@ -195,7 +195,8 @@ static void test_invalid_replication_settings_are_rejected(void **state)
 	fixture_refused(f, STATUS(BAD_DATA), "longer than",
 			REPLICATION_SET("'host': 'hostC', 'every_s': 60, 'rpo_s': 60"));
 	fixture_refused(f, STATUS(NO_SUCH), "no asynchronous replica", REPLICATION_PROMOTE);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/srv/nas', 'shared': true}}}");
+	fixture_ok(f,
+		   "{'pool_create': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/srv/nas', 'shared': true}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'nas', 'name': 'log', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
 	work(f, "hostA", NULL);
@@ -232,7 +233,7 @@ static void test_failover_uses_replica_within_rpo_and_reverses_replication(void 
 	fixture_refused(f, STATUS(CONSTRAINT), "is not complete", REPLICATION_PROMOTE);
 }
 
-static void test_replica_older_than_rpo_needs_administrator(void **state)
+static void test_replica_older_than_rpo_requires_manual_promotion(void **state)
 {
 	struct fixture *f = *state;
 
@@ -289,7 +290,7 @@ static void test_last_replica_is_not_deleted_implicitly(void **state)
 	assert_int_equal(roles(f, "hostC"), ROLE(FINISH));
 }
 
-static void test_replica_follows_disk_changes(void **state)
+static void test_async_replica_is_recreated_after_volume_resize_or_target_change(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t id = db1(f)->replica->id;
@@ -327,8 +328,9 @@ static bool predicts(struct fixture *f, const char *host, unsigned minutes, cons
 	Gantry__CtlPlan *plan;
 	bool found = false;
 
-	assert_int_equal(
-		whatif_fail_hosts_at(&f->m, f->time_ms + minutes * MINUTE, &(char *){(char *)host}, 1, &plan, NULL), 0);
+	assert_int_equal(whatif_fail_hosts_at_time(&f->m, f->time_ms + minutes * MINUTE, &(char *){(char *)host}, 1,
+						   &plan, NULL),
+			 0);
 	for (size_t i = 0; i < plan->n_notes; i++)
 		found |= strstr(plan->notes[i], expected) != NULL;
 	for (size_t i = 0; i < plan->n_moves; i++)
@@ -352,11 +354,13 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_invalid_replication_settings_are_rejected, start, end),
 		cmocka_unit_test_setup_teardown(test_failover_uses_replica_within_rpo_and_reverses_replication,
 						start_replicated, end),
-		cmocka_unit_test_setup_teardown(test_replica_older_than_rpo_needs_administrator, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_replica_older_than_rpo_requires_manual_promotion, start_replicated,
+						end),
 		cmocka_unit_test_setup_teardown(test_lossy_failover_happens_only_if_allowed_and_needed,
 						start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_last_replica_is_not_deleted_implicitly, start_replicated, end),
-		cmocka_unit_test_setup_teardown(test_replica_follows_disk_changes, start_replicated, end),
+		cmocka_unit_test_setup_teardown(test_async_replica_is_recreated_after_volume_resize_or_target_change,
+						start_replicated, end),
 		cmocka_unit_test_setup_teardown(test_replication_never_deletes_preexisting_file, start, end),
 		cmocka_unit_test_setup_teardown(test_what_if_reports_replica_age, start_replicated, end),
 	};

@@ -13,7 +13,7 @@
 #define CREATE "{'backup_create': {'domain': 'web'}}"
 #define SYNC(from, into, every_s)                                                                                      \
 	"{'repository_sync_set': {'name': '" from "', 'into': '" into "', 'every_s': " every_s "}}"
-#define REPOSITORY(name) "{'repository_add': {'repository': {'name': '" name "', 'url': 'dir:/srv/" name "'}}}"
+#define REPOSITORY(name) "{'repository_create': {'repository': {'name': '" name "', 'url': 'dir:/srv/" name "'}}}"
 
 static const Gantry__Domain *web(const struct fixture *f)
 {
@@ -25,7 +25,7 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'web', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
 	fixture_okf(f,
@@ -52,7 +52,7 @@ static size_t report(struct fixture *f, const char *host, const char *domain)
 	Gantry__Command **commands = NULL;
 	size_t n = 0, backups = 0;
 
-	model_commands_for_report(&f->m, host, reported, &commands, &n);
+	model_commands_from_agent_report(&f->m, host, reported, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		if (commands[i]->body_case == GANTRY__COMMAND__BODY_BACKUP_REPORT) {
 			assert_int_equal(fixture_apply(f, commands[i]), 0);
@@ -69,7 +69,7 @@ static size_t report(struct fixture *f, const char *host, const char *domain)
 /* Returns the number of the backup in the host's goals; 0: none. */
 static uint64_t wanted(const struct fixture *f, const char *host)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 	const Gantry__Task *task = goals->n_domains ? goals->domains[0]->backup : NULL;
 	uint64_t id = task ? task->id : 0;
 
@@ -97,7 +97,7 @@ static Gantry__TaskState backup_state(const struct fixture *f)
 	return last_task(f, GANTRY__TASK_KIND__TASK_KIND_BACKUP)->state;
 }
 
-static void test_backup_is_made_by_the_domains_host(void **state)
+static void test_backup_task_runs_on_host_of_domain_and_blocks_conflicting_changes(void **state)
 {
 	_cleanup_free_ char *done = NULL;
 	struct fixture f;
@@ -113,7 +113,7 @@ static void test_backup_is_made_by_the_domains_host(void **state)
 	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "being backed up",
 			"{'domain_change': {'domain': 'web', 'memory_bytes': 536870912}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "in use by task",
-			"{'repository_remove': {'name': 'nas'}}");
+			"{'repository_delete': {'name': 'nas'}}");
 
 	assert_int_equal(report(&f, "hostA", ", \"backup_task\": 99, \"backup\": {\"time_ms\": 5000}"), 0);
 	assert_int_equal(report(&f, "hostA", ""), 0);
@@ -125,7 +125,7 @@ static void test_backup_is_made_by_the_domains_host(void **state)
 	assert_int_equal(web(&f)->backups[0]->good_ms, 5000);
 	assert_int_equal(web(&f)->backups[0]->kept, 1);
 	assert_int_equal(report(&f, "hostA", done), 0);
-	fixture_ok(&f, "{'repository_remove': {'name': 'nas'}}");
+	fixture_ok(&f, "{'repository_delete': {'name': 'nas'}}");
 	assert_int_equal(web(&f)->n_backups, 0);
 	fixture_end(&f);
 }
@@ -206,7 +206,7 @@ static void test_backup_fails_when_its_host_dies(void **state)
 			    states[i]);
 	}
 	assert_int_equal(backup_state(&f), GANTRY__TASK_STATE__TASK_STATE_FAILED);
-	fixture_ok(&f, "{'repository_remove': {'name': 'nas'}}");
+	fixture_ok(&f, "{'repository_delete': {'name': 'nas'}}");
 	fixture_end(&f);
 }
 
@@ -275,7 +275,7 @@ static void test_balancing_does_not_interrupt_backup(void **state)
 	fixture_end(&f);
 }
 
-static void test_repository_can_be_changed_except_its_key(void **state)
+static void test_backup_repository_url_can_change_but_encryption_key_cannot(void **state)
 {
 	const Gantry__Repository *r;
 	struct fixture f;
@@ -283,32 +283,33 @@ static void test_repository_can_be_changed_except_its_key(void **state)
 	start(&f);
 	fixture_ok(&f, CREATE); /* a running backup does not prevent it */
 	fixture_ok(&f,
-		   "{'repository_add': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/new', 'id': '" WEB
+		   "{'repository_create': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/new', 'id': '" WEB
 		   "'}}}");
 	r = f.m.state->repositories[0];
 	assert_string_equal(r->url, "dir:/new");
 	assert_true(r->last_gc_ms > 0);
-	fixture_ok(&f, "{'repository_add': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer'}}}");
+	fixture_ok(&f, "{'repository_create': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer'}}}");
 	assert_string_equal(f.m.state->repositories[0]->id, WEB);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "the key cannot be changed",
-			"{'repository_add': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer', 'key': "
-			"'00000000000000000000000000000000000000000000000000000000000000ff'}}}");
+	fixture_refused(
+		&f, GANTRY__STATUS__STATUS_CONSTRAINT, "the key cannot be changed",
+		"{'repository_create': {'change': true, 'repository': {'name': 'nas', 'url': 'dir:/newer', 'key': "
+		"'00000000000000000000000000000000000000000000000000000000000000ff'}}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'x'",
-			"{'repository_add': {'change': true, 'repository': {'name': 'x', 'url': 'dir:/x'}}}");
+			"{'repository_create': {'change': true, 'repository': {'name': 'x', 'url': 'dir:/x'}}}");
 	fixture_end(&f);
 }
 
-static void test_repository_add_and_selection_are_validated(void **state)
+static void test_duplicate_invalid_or_ambiguous_backup_repository_is_rejected(void **state)
 {
 	struct fixture f;
 
 	start(&f);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "exists already", REPOSITORY("nas"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_EXISTS, "it is 'nas' already",
-			"{'repository_add': {'repository': {'name': 'same', 'url': 'dir:/srv/nas'}}}");
+			"{'repository_create': {'repository': {'name': 'same', 'url': 'dir:/srv/nas'}}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "needs a name", REPOSITORY("a/b"));
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "invalid repository",
-			"{'repository_add': {'repository': {'name': 'x', 'url': 'ftp://192.0.2.9/x'}}}");
+			"{'repository_create': {'repository': {'name': 'x', 'url': 'ftp://192.0.2.9/x'}}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_NO_SUCH, "no repository 'x'",
 			"{'backup_create': {'domain': 'web', 'repository': 'x'}}");
 	fixture_ok(&f, REPOSITORY("far"));
@@ -371,11 +372,11 @@ static void test_repository_has_one_sync_target(void **state)
 	assert_int_equal(nas->sync->every_s, 7200);
 	assert_int_equal(nas->sync->good_ms, 5000);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "is the sync target of 'nas'",
-			"{'repository_remove': {'name': 'far'}}");
+			"{'repository_delete': {'name': 'far'}}");
 	fixture_ok(&f, SYNC("nas", "far", "0"));
 	assert_null(nas->sync);
 	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 6000}}");
-	fixture_ok(&f, "{'repository_remove': {'name': 'far'}}");
+	fixture_ok(&f, "{'repository_delete': {'name': 'far'}}");
 	fixture_end(&f);
 }
 
@@ -399,7 +400,7 @@ static void test_user_starts_repo_sync_on_demand(void **state)
 	id = task->id;
 	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "is being synced to 'far' already", now);
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "in use by task",
-			"{'repository_remove': {'name': 'nas'}}");
+			"{'repository_delete': {'name': 'nas'}}");
 	/* This one was due. */
 	fixture_ok(&f, "{'repository_synced': {'name': 'nas', 'into': 'far', 'begun_ms': 5000}}");
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_RUNNING);
@@ -426,15 +427,15 @@ static void test_user_starts_repo_sync_on_demand(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_backup_is_made_by_the_domains_host),
+		cmocka_unit_test(test_backup_task_runs_on_host_of_domain_and_blocks_conflicting_changes),
 		cmocka_unit_test(test_failed_backup_keeps_record_of_last_good_one),
 		cmocka_unit_test(test_backup_is_cancelled_by_migration_save_or_eviction),
 		cmocka_unit_test(test_backup_fails_when_its_host_dies),
 		cmocka_unit_test(test_offline_backup_leaves_domain_stopped),
 		cmocka_unit_test(test_cancelling_unplaced_offline_backup_does_not_start_domain),
 		cmocka_unit_test(test_balancing_does_not_interrupt_backup),
-		cmocka_unit_test(test_repository_can_be_changed_except_its_key),
-		cmocka_unit_test(test_repository_add_and_selection_are_validated),
+		cmocka_unit_test(test_backup_repository_url_can_change_but_encryption_key_cannot),
+		cmocka_unit_test(test_duplicate_invalid_or_ambiguous_backup_repository_is_rejected),
 		cmocka_unit_test(test_repository_has_one_sync_target),
 		cmocka_unit_test(test_user_starts_repo_sync_on_demand),
 		cmocka_unit_test(test_recovery_objectives_are_sorted_and_follow_rename),

@@ -36,8 +36,9 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms', 'shared': "
-		      "true}}}");
+	fixture_ok(f,
+		   "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms', 'shared': "
+		   "true}}}");
 	create(f, "web", WEB, "00:16:3e:00:00:01", "web");
 	create(f, "db", DB, "00:16:3e:00:00:02", "db");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'data', 'size_bytes': 1048576, 'host': "
@@ -98,7 +99,7 @@ static void report_result(struct fixture *f, uint64_t task, bool ok)
 #define CHANGE(domain, what) "{'domain_change': {'domain': '" domain "', " what "}}"
 #define DATA "'attach_disk': {'vdev': 'xvdb', 'pool': 'vms', 'volume': 'data'}"
 
-static void test_invalid_domain_changes_are_rejected(void **state)
+static void test_invalid_memory_vcpu_and_device_changes_are_rejected(void **state)
 {
 	static const struct {
 		int status;
@@ -166,7 +167,7 @@ static void test_change_to_stopped_domain_applies_immediately(void **state)
 	fixture_end(&f);
 }
 
-static void test_live_change_applies_when_host_confirms(void **state)
+static void test_disk_hotplug_updates_domain_spec_only_after_host_confirms(void **state)
 {
 	const Gantry__Domain *d;
 	Gantry__AgentGoals *goals;
@@ -179,7 +180,7 @@ static void test_live_change_applies_when_host_confirms(void **state)
 	fixture_ok(&f, CHANGE("web", DATA));
 	task = f.result->task_id;
 	assert_int_equal(d->spec->n_disks, 2);
-	goals = model_goals(&f.m, "hostA", 1, 1);
+	goals = model_build_agent_goals(&f.m, "hostA", 1, 1);
 	assert_int_equal(goals->domains[0]->spec->n_disks, 3);
 	assert_int_equal(goals->domains[0]->change_task, task);
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -236,7 +237,7 @@ static void test_memory_is_reserved_before_live_increase(void **state)
 	fixture_end(&f);
 }
 
-static void test_pending_change_fails_when_domain_stops(void **state)
+static void test_memory_hotplug_task_fails_if_domain_crashes(void **state)
 {
 	uint64_t memory, task;
 	uint32_t vcpus;
@@ -286,7 +287,7 @@ static void test_agent_receives_start_paused_and_force_detach_flags(void **state
 	fixture_ok(&f, "{'domain_start': {'domain': 'web', 'host': 'hostA', 'paused': true}}");
 	fixture_ok(&f, "{'domain_place': {'uuid': '" WEB "', 'host': 'hostA', 'generation': 1}}");
 	for (int forced = 0; forced < 2; forced++) {
-		Gantry__AgentGoals *goals = model_goals(&f.m, "hostA", 1, f.index);
+		Gantry__AgentGoals *goals = model_build_agent_goals(&f.m, "hostA", 1, f.index);
 		assert_int_equal(goals->domains[0]->goal, forced ? GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_RUNNING
 								 : GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_PAUSED);
 		assert_int_equal(goals->domains[0]->change_force, forced);
@@ -344,7 +345,7 @@ static void test_protection_blocks_undefine_and_disk_detach(void **state)
 	fixture_refused(&f, STATUS(CONSTRAINT), "of domain 'web'", "{'volume_delete': {'pool': 'vms', 'name': 'web'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "web",
 			"{'volume_delete': {'pool': 'vms', 'name': 'web', 'forget': true}}");
-	fixture_refused(&f, STATUS(CONSTRAINT), "domain", "{'pool_remove': {'name': 'vms', 'forget': true}}");
+	fixture_refused(&f, STATUS(CONSTRAINT), "domain", "{'pool_delete': {'name': 'vms', 'forget': true}}");
 	fixture_ok(&f, EDIT("'disks': [" WEB_DISK ", " DRIVE "]", "'disks': [" WEB_DISK "]"));
 	fixture_ok(&f, EDIT("'protected': true", ""));
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web'}}");
@@ -379,12 +380,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_agent_receives_start_paused_and_force_detach_flags),
-		cmocka_unit_test(test_invalid_domain_changes_are_rejected),
+		cmocka_unit_test(test_invalid_memory_vcpu_and_device_changes_are_rejected),
 		cmocka_unit_test(test_saved_domain_keeps_its_hardware_until_next_boot),
 		cmocka_unit_test(test_change_to_stopped_domain_applies_immediately),
-		cmocka_unit_test(test_live_change_applies_when_host_confirms),
+		cmocka_unit_test(test_disk_hotplug_updates_domain_spec_only_after_host_confirms),
 		cmocka_unit_test(test_memory_is_reserved_before_live_increase),
-		cmocka_unit_test(test_pending_change_fails_when_domain_stops),
+		cmocka_unit_test(test_memory_hotplug_task_fails_if_domain_crashes),
 		cmocka_unit_test(test_nic_numbers_are_stable_across_attach_and_detach),
 		cmocka_unit_test(test_disk_takes_format_of_its_volume),
 		cmocka_unit_test(test_protection_blocks_undefine_and_disk_detach),

@@ -51,7 +51,7 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'old', 'format': 'raw', 'size_bytes': "
 		      "1048576, 'host': 'hostB'}}}");
 	report_result(f, "old", true);
@@ -61,7 +61,7 @@ static void start(struct fixture *f)
 	fixture_ok(f, "{'template_create': {'domain': 'old', 'name': 'debian'}}");
 }
 
-static void test_clones_are_made_and_started(void **state)
+static void test_clone_task_creates_and_starts_linked_clones(void **state)
 {
 	static const char *const names[] = {"web1", "web2", "web3"};
 	struct fixture f;
@@ -103,7 +103,7 @@ static void test_removed_clone_does_not_block_clone_task(void **state)
 	Gantry__Task *task = model_task(&f.m, f.result->task_id);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_fill_text(task);
+	reason_render_into_object(task);
 	assert_non_null(strstr(task->reason, "undefined meanwhile"));
 	fixture_end(&f);
 }
@@ -131,7 +131,7 @@ static void test_partially_created_clone_is_removed(void **state)
 	report_result(&f, "web2-xvdb", true);
 	report_result(&f, "web2", true);
 	assert_int_equal(task->state, TASK(FAILED));
-	reason_fill_text(task);
+	reason_render_into_object(task);
 	assert_string_equal(
 		task->reason,
 		"hostA failed to create the volume: no capacity; 1 of 2 clones failed, the first one is web1");
@@ -171,7 +171,7 @@ static void test_cancelled_clone_task_removes_unfinished_clones(void **state)
 	assert_null(model_domain(&f.m, "web3"));
 	assert_int_equal(model_volume(&f.m, "vms", "web3")->state, VOL(DELETING));
 	assert_int_equal(task->state, GANTRY__TASK_STATE__TASK_STATE_CANCELLED);
-	reason_fill_text(task);
+	reason_render_into_object(task);
 	assert_string_equal(task->reason, "it was cancelled; 2 of 3 clones failed, the first one is web2");
 	assert_int_equal(count_events(&f, "clone-cancelled", GANTRY__EVENT_SEVERITY__EVENT_INFO), 2);
 	assert_int_equal(count_events(&f, "volume-cancelled", GANTRY__EVENT_SEVERITY__EVENT_INFO), 1);
@@ -209,7 +209,7 @@ static void test_template_with_linked_clones_is_immutable(void **state)
 	fixture_refused(&f, STATUS(CONSTRAINT), "is a template", "{'domain_start': {'domain': 'debian'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "is a template",
 			"{'snapshot_create': {'domain': 'debian', 'name': 'one'}}");
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.254/new'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.254/new'}}}");
 	fixture_ok(&f, "{'domain_clone': {'source': 'debian', 'clones': [" SPEC("web1", "11", GIB) "]}}");
 	report_result(&f, "web1", true);
 	fixture_refused(&f, STATUS(CONSTRAINT), "in use: web1 has", "{'domain_undefine': {'domain': 'debian'}}");
@@ -244,7 +244,7 @@ static void test_linked_clones_work_in_lvm_but_cannot_be_hotplugged(void **state
 	struct fixture f;
 
 	start(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san'}}}");
 	fixture_ok(&f, "{'volume_move': {'pool': 'vms', 'name': 'old', 'to': 'san'}}");
 	const Gantry__Volume *moved = model_volume(&f.m, "san", "old");
 	_cleanup_free_ char *made = str_printf(
@@ -308,7 +308,7 @@ static void test_full_clones_do_not_depend_on_template(void **state)
 	fixture_end(&f);
 }
 
-static void test_name_ranges_are_expanded(void **state)
+static void test_numeric_ranges_in_clone_names_are_expanded(void **state)
 {
 	static const struct {
 		const char *text, *first, *last;
@@ -336,14 +336,14 @@ static void test_name_ranges_are_expanded(void **state)
 			assert_string_equal(names[0], rows[i].first);
 			assert_string_equal(names[n - 1], rows[i].last);
 		}
-		pb_strings_set(&names, &n, NULL, 0);
+		pb_set_string_array(&names, &n, NULL, 0);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_clones_are_made_and_started),
+		cmocka_unit_test(test_clone_task_creates_and_starts_linked_clones),
 		cmocka_unit_test(test_removed_clone_does_not_block_clone_task),
 		cmocka_unit_test(test_partially_created_clone_is_removed),
 		cmocka_unit_test(test_cancelled_clone_task_removes_unfinished_clones),
@@ -352,7 +352,7 @@ int main(void)
 		cmocka_unit_test(test_linked_clones_work_in_lvm_but_cannot_be_hotplugged),
 		cmocka_unit_test(test_invalid_clone_request_creates_nothing),
 		cmocka_unit_test(test_full_clones_do_not_depend_on_template),
-		cmocka_unit_test(test_name_ranges_are_expanded),
+		cmocka_unit_test(test_numeric_ranges_in_clone_names_are_expanded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

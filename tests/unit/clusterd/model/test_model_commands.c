@@ -24,7 +24,7 @@ static const ProtobufCFieldDescriptor *next_body(unsigned *at)
 	return NULL;
 }
 
-static void test_every_command_type_has_one_table_row(void **state)
+static void test_every_cluster_command_has_one_dispatch_table_entry(void **state)
 {
 	const ProtobufCFieldDescriptor *f;
 	unsigned at = 0, bodies = 0, rows = 0;
@@ -51,7 +51,7 @@ static Gantry__Command *parse(const char *text)
 	return c;
 }
 
-static void test_commands_are_restricted_to_user_host_or_leader(void **state)
+static void test_only_leader_may_propose_domain_placement_command(void **state)
 {
 	Gantry__Command *place = parse("{\"domain_place\": {}}"), *none = parse("{}");
 
@@ -65,8 +65,8 @@ static void test_commands_are_restricted_to_user_host_or_leader(void **state)
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_every_command_type_has_one_table_row),
-		cmocka_unit_test(test_commands_are_restricted_to_user_host_or_leader),
+		cmocka_unit_test(test_every_cluster_command_has_one_dispatch_table_entry),
+		cmocka_unit_test(test_only_leader_may_propose_domain_placement_command),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -40,7 +40,7 @@ static int setup(void **state)
 	has(f, "hostB", NIC("03:00.0", "1") "," PARTS);
 	has(f, "hostC",
 	    "{'address': '0000:03:00.0', 'id': '10de:2204', 'group': '1', 'obstacle': 'it is the console'}");
-	fixture_ok(f, "{'device_add': {'device': {'name': 'gpu', 'match': 'pci:10de:2204'}}}");
+	fixture_ok(f, "{'device_mapping_create': {'device': {'name': 'gpu', 'match': 'pci:10de:2204'}}}");
 	return 0;
 }
 
@@ -129,7 +129,9 @@ static void test_device_mapping_assigns_whole_iommu_group(void **state)
 
 static void test_overlapping_device_mappings_are_both_satisfied(void **state)
 {
-	fixture_ok(*state, "{'device_add': {'device': {'name': 'first', 'match': 'pci:10de:2204,address=03:00.0'}}}");
+	fixture_ok(
+		*state,
+		"{'device_mapping_create': {'device': {'name': 'first', 'match': 'pci:10de:2204,address=03:00.0'}}}");
 	assert_string_equal(run(*state, 1, "hostA", "'pci': ['gpu', 'first']")->spec->held[0]->addresses[0],
 			    "0000:04:00.0");
 }
@@ -152,21 +154,21 @@ static void test_invalid_passthrough_config_is_rejected(void **state)
 	refused(f, "must be equal", creation(1, "", GPU ", 'max_memory_bytes': 268435456"));
 	fixture_refused(f, STATUS(BAD_DATA), "pci: ", creation(1, "", "'pci': ['../../x']"));
 	fixture_refused(f, STATUS(BAD_DATA),
-			"must be pci:", "{'device_add': {'device': {'name': 'x', 'match': 'mdev:../x'}}}");
+			"must be pci:", "{'device_mapping_create': {'device': {'name': 'x', 'match': 'mdev:../x'}}}");
 	run(f, 1, "hostA", GPU);
 	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'memory_bytes': 67108864}}");
 	refused(f, "must be equal", "{'domain_change': {'domain': 'd1', 'max_memory_bytes': 268435456}}");
 	refused(f, "whose state cannot move", "{'migrate_start': {'domain': 'd1', 'destination': 'hostB'}}");
 	refused(f, "cannot be saved", "{'domain_save': {'domain': 'd1', 'path': '/x'}}");
 	refused(f, "cannot be saved", "{'snapshot_create': {'domain': 'd1', 'name': 's', 'memory': true}}");
-	refused(f, "domain 'd1' has it", "{'device_remove': {'name': 'gpu'}}");
+	refused(f, "domain 'd1' has it", "{'device_mapping_delete': {'name': 'gpu'}}");
 }
 
 static void test_mediated_devices_are_counted_and_exclude_parent_device(void **state)
 {
 	struct fixture *f = *state;
 
-	fixture_ok(f, "{'device_add': {'device': {'name': 'vgpu', 'match': 'mdev:half'}}}");
+	fixture_ok(f, "{'device_mapping_create': {'device': {'name': 'vgpu', 'match': 'mdev:half'}}}");
 	run(f, 1, "hostB", "'pci': ['vgpu']");
 	refused(f, "no free device 'gpu'", creation(2, "hostB", GPU));
 	run(f, 2, "hostB", "'pci': ['vgpu']");
@@ -180,7 +182,8 @@ static void test_nic_in_sriov_network_is_virtual_function(void **state)
 	Gantry__DomainSpec *have = pb_clone(d->spec);
 	struct domain_diff diff;
 
-	fixture_ok(f, "{'network_add': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2', 'vlan': 42}}}");
+	fixture_ok(f,
+		   "{'network_create': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2', 'vlan': 42}}}");
 	refused(f, "ip= of a vif has no effect",
 		"{'domain_change': {'domain': 'd1', 'attach_nic': {'mac': '00:16:3e:00:00:01', 'bridge': 'fast', 'ip': "
 		"'10.0.0.1'}}}");
@@ -190,14 +193,14 @@ static void test_nic_in_sriov_network_is_virtual_function(void **state)
 	refused(f, "no free virtual function for network 'fast'",
 		creation(2, "", "'nics': [{'mac': '00:16:3e:00:00:02', 'bridge': 'fast'}]"));
 	/* The agent neither creates nor removes a tap for it. */
-	diff = domain_diff(have, d->change);
-	assert_int_equal(diff.op, DIFF_DEVICE_IN);
+	diff = domain_diff_find_first(have, d->change);
+	assert_int_equal(diff.op, DIFF_HOSTDEV_ATTACH);
 	domain_diff_apply(have, d->change, &diff);
-	assert_int_equal(domain_diff(have, d->change).op, DIFF_NONE);
-	diff = domain_diff(have, d->spec);
-	assert_int_equal(diff.op, DIFF_DEVICE_OUT);
+	assert_int_equal(domain_diff_find_first(have, d->change).op, DIFF_NONE);
+	diff = domain_diff_find_first(have, d->spec);
+	assert_int_equal(diff.op, DIFF_HOSTDEV_DETACH);
 	domain_diff_apply(have, d->spec, &diff);
-	assert_int_equal(domain_diff(have, d->spec).op, DIFF_NONE);
+	assert_int_equal(domain_diff_find_first(have, d->spec).op, DIFF_NONE);
 	gantry__domain_spec__free_unpacked(have, NULL);
 }
 
@@ -209,7 +212,7 @@ static void test_hotplugged_pci_device_is_reserved_and_gets_slot(void **state)
 
 	fixture_ok(f, "{'domain_change': {'domain': 'd1', 'attach_pci': 'gpu'}}");
 	refused(f, "no free device 'gpu'", creation(2, "hostA", GPU));
-	assert_int_equal(qemu_plug_device(d->change, 1, &steps, NULL), 0);
+	assert_int_equal(qemu_plug_plan_attach_hostdev(d->change, 1, &steps, NULL), 0);
 	assert_int_equal(steps.n, 2);
 	assert_string_equal(json_string_value(json_object_get(steps.v[1].args, "addr")), "1.0");
 	assert_string_equal(json_string_value(json_object_get(steps.v[1].args, "sysfsdev")),
@@ -219,7 +222,7 @@ static void test_hotplugged_pci_device_is_reserved_and_gets_slot(void **state)
 	run(f, 2, "hostA", GPU);
 }
 
-static void test_failover_and_a_drain_count_the_free_devices(void **state)
+static void test_failover_and_drain_plans_account_for_free_passthrough_devices(void **state)
 {
 	struct fixture *f = *state;
 	Gantry__CtlPlanned *planned = PB_NEW(Gantry__CtlPlanned, gantry__ctl_planned__init);
@@ -257,7 +260,7 @@ static void test_rules_and_ha_reserve_account_for_passthrough_devices(void **sta
 	planner = planner_new(&f->m);
 	assert_true(planner_breaks_failover_reserve(planner, model_domain(&f->m, "d2"), "hostA", &why));
 	planner_free(planner);
-	fixture_ok(f, "{'rule_add': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
+	fixture_ok(f, "{'rule_create': {'rule': {'name': 'r', 'kind': 'apart', 'who': ['d1', 'd2']}}}");
 	planner = planner_new(&f->m);
 	assert_string_equal(
 		planner_choose_host(planner, model_domain(&f->m, "d2"), &(struct planner_request){0}, NULL)->name,
@@ -318,7 +321,7 @@ int main(void)
 		TEST(test_mediated_devices_are_counted_and_exclude_parent_device),
 		TEST(test_nic_in_sriov_network_is_virtual_function),
 		TEST(test_hotplugged_pci_device_is_reserved_and_gets_slot),
-		TEST(test_failover_and_a_drain_count_the_free_devices),
+		TEST(test_failover_and_drain_plans_account_for_free_passthrough_devices),
 		TEST(test_rules_and_ha_reserve_account_for_passthrough_devices),
 		TEST(test_unauthorized_user_cannot_claim_host_device),
 	};

@@ -15,7 +15,7 @@
 #include "lib/base/cleanup.h"
 #include "tests/unit/firewall_world.h"
 
-#define ADD(set, rule) "{'firewall_add': {'set': '" set "', 'rule': {" rule "}}}"
+#define ADD(set, rule) "{'firewall_rule_create': {'set': '" set "', 'rule': {" rule "}}}"
 #define ANY_FROM(peer) "'protocol': 'any', 'peer': '" peer "'"
 
 static int begin(void **state)
@@ -71,13 +71,13 @@ static void test_firewall_rule_ids_are_stable_and_never_reused(void **state)
 	assert_string_equal(f->result->text, "rule set db is used for @tier=db; it protects 1 domain");
 	fixture_ok(f, ADD("db", "'id': 77, 'direction': 'out'"));
 	assert_non_null(strstr(f->result->text, "now limits outgoing connections"));
-	fixture_ok(f, "{'firewall_remove': {'set': 'db', 'rule_id': 2}}");
+	fixture_ok(f, "{'firewall_rule_delete': {'set': 'db', 'rule_id': 2}}");
 	assert_non_null(strstr(f->result->text, "no longer limits outgoing connections"));
 	fixture_ok(f, "{'firewall_set': {'set': 'db', 'who': ['db1', 'db1'], 'rules': [{'direction': 'out'}, "
 		      "{'protocol': 'tcp', 'port_first': 5432, 'port_last': 5432, 'peer': '@tier=app'}]}}");
 	expect_set(f, "db", "db1: 3 out none; 1 in tcp/5432 from @tier=app");
 	assert_int_equal(f->m.state->revision, f->index);
-	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['db1'], 'stop': true}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'db', 'who': ['db1'], 'stop': true}}");
 	fixture_ok(f, "{'firewall_delete': {'set': 'db'}}");
 	assert_int_equal(f->m.state->n_firewall_sets, 0);
 }
@@ -86,7 +86,7 @@ static void test_invalid_firewall_commands_change_nothing(void **state)
 {
 	struct fixture *f = *state;
 
-	fixture_refused(f, STATUS(BAD_DATA), "rule is missing", "{'firewall_add': {'set': 'db'}}");
+	fixture_refused(f, STATUS(BAD_DATA), "rule is missing", "{'firewall_rule_create': {'set': 'db'}}");
 	fixture_refused(f, STATUS(BAD_DATA), "needs a name", ADD("a b", ""));
 	fixture_refused(f, STATUS(BAD_DATA), "invalid peer", ADD("new", "'protocol': 'any'"));
 	fixture_refused(f, STATUS(BAD_DATA), "invalid ports", ADD("db", "'protocol': 'tcp', 'port_last': 9"));
@@ -94,12 +94,13 @@ static void test_invalid_firewall_commands_change_nothing(void **state)
 	fixture_refused(f, STATUS(NO_SUCH), "no domain 'later'", ADD("db", ANY_FROM("later")));
 	fixture_refused(f, STATUS(EXISTS), "already",
 			ADD("db", "'protocol': 'tcp', 'port_first': 5432, 'port_last': 5432, 'peer': '@tier=app'"));
-	fixture_refused(f, STATUS(NO_SUCH), "no rule 0", "{'firewall_remove': {'set': 'db'}}");
-	fixture_refused(f, STATUS(NO_SUCH), "no rule set 'x'", "{'firewall_use': {'set': 'x', 'who': ['db1']}}");
-	fixture_refused(f, STATUS(NO_SUCH), "no domain 'later'", "{'firewall_use': {'set': 'db', 'who': ['later']}}");
-	fixture_refused(f, STATUS(BAD_DATA), "or @all", "{'firewall_use': {'set': 'db', 'who': ['any']}}");
+	fixture_refused(f, STATUS(NO_SUCH), "no rule 0", "{'firewall_rule_delete': {'set': 'db'}}");
+	fixture_refused(f, STATUS(NO_SUCH), "no rule set 'x'", "{'firewall_assign': {'set': 'x', 'who': ['db1']}}");
+	fixture_refused(f, STATUS(NO_SUCH), "no domain 'later'",
+			"{'firewall_assign': {'set': 'db', 'who': ['later']}}");
+	fixture_refused(f, STATUS(BAD_DATA), "or @all", "{'firewall_assign': {'set': 'db', 'who': ['any']}}");
 	fixture_refused(f, STATUS(NO_SUCH), "not used for 'db1'",
-			"{'firewall_use': {'set': 'db', 'who': ['db1'], 'stop': true}}");
+			"{'firewall_assign': {'set': 'db', 'who': ['db1'], 'stop': true}}");
 	fixture_refused(f, STATUS(CONSTRAINT), "is in use", "{'firewall_delete': {'set': 'db'}}");
 }
 
@@ -115,7 +116,7 @@ static void test_firewall_rule_sets_and_groups_are_limited(void **state)
 	for (int i = 1; i < LIMIT_FIREWALL_SETS; i++)
 		fixture_okf(f, ADD("set%d", ""), i);
 	fixture_refused(f, STATUS(CONSTRAINT), "256 rule sets", ADD("other", ""));
-	gantry__agent_goals__free_unpacked(model_goals(&f->m, "hostA", 1, 1), NULL);
+	gantry__agent_goals__free_unpacked(model_build_agent_goals(&f->m, "hostA", 1, 1), NULL);
 }
 
 /* ---- goals --------------------------------------------------------------------- */
@@ -123,7 +124,7 @@ static void test_firewall_rule_sets_and_groups_are_limited(void **state)
 /* want: "N:SET,SET ... PEER=MACS/IPS ...", with the last digit of each uuid and the numbers of addresses. */
 static void expect_goals(const struct fixture *f, const char *host, const char *want)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 	const Gantry__FirewallGoals *g = goals->firewall;
 	struct buf text = {0};
 
@@ -141,7 +142,7 @@ static void expect_goals(const struct fixture *f, const char *host, const char *
 	gantry__agent_goals__free_unpacked(goals, NULL);
 }
 
-static void test_host_gets_rule_sets_of_its_domains_and_all_groups(void **state)
+static void test_host_gets_firewall_rule_sets_of_its_domains_and_all_groups(void **state)
 {
 	struct fixture *f = *state;
 
@@ -150,7 +151,7 @@ static void test_host_gets_rule_sets_of_its_domains_and_all_groups(void **state)
 	fixture_ok(f, ADD("all", ANY_FROM("@tier")));
 	fixture_ok(f, ADD("all", ANY_FROM("app1")));
 	expect_goals(f, "hostA", "1: 3:db @tier=app=3/3 ");
-	fixture_ok(f, "{'firewall_use': {'set': 'all', 'who': ['@all', 'db1']}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'all', 'who': ['@all', 'db1']}}");
 	expect_goals(f, "hostA", "1:all 3:all,db @tier=5/3 @tier=app=3/3 app1=1/2 ");
 	expect_goals(f, "hostB", "@tier=5/3 @tier=app=3/3 app1=1/2 ");
 	fixture_ok(f, "{'firewall_delete': {'set': 'all', 'force': true}}");
@@ -164,11 +165,11 @@ static void test_host_gets_rule_sets_of_its_domains_and_all_groups(void **state)
 /* As node_agent.c does it. */
 static bool sends_goals(struct fixture *f, struct goals_sent *sent)
 {
-	Gantry__AgentGoals *goals = f->m.touched ? goals_sent_update(sent, &f->m, f->m.own_host) : NULL;
+	Gantry__AgentGoals *goals = f->m.touched ? goals_sent_pack_if_changed(sent, &f->m, f->m.own_host) : NULL;
 	bool sends = goals;
 
 	if (goals)
-		model_goals_view_free(goals);
+		model_borrowed_goals_free(goals);
 	f->m.touched = false;
 	assert_true(goals_sent_are_in_sync(sent, &f->m, f->m.own_host));
 	return sends;
@@ -209,7 +210,7 @@ static void test_domain_rename_cannot_bypass_firewall(void **state)
 	struct fixture *f = *state;
 
 	fixture_ok(f, ADD("own", "'direction': 'out', " ANY_FROM("web1")));
-	fixture_ok(f, "{'firewall_use': {'set': 'own', 'who': ['web1', 'db1']}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'own', 'who': ['web1', 'db1']}}");
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		_cleanup_free_ char *text = str_printf("{'domain_rename': {'domain': 'web1', 'name': '%s'}}", names[i]);
 
@@ -228,13 +229,13 @@ static void test_domain_rename_cannot_bypass_firewall(void **state)
 	expect_set(f, "own", "db1: 4 out none");
 }
 
-static void test_change_of_hardware_does_not_undo_a_rename(void **state)
+static void test_domain_renamed_during_nic_hotplug_keeps_its_firewall_rules(void **state)
 {
 	struct fixture *f = *state;
 	unsigned long long task;
 
 	run_on(f, "web1", "hostA");
-	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['web1']}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'db', 'who': ['web1']}}");
 	fixture_ok(f, "{'domain_change': {'domain': 'web1', 'attach_nic': {'mac': '" MAC_OF(9) "'}}}");
 	task = f->result->task_id;
 	fixture_ok(f, "{'domain_rename': {'domain': 'web1', 'name': 'web2'}}");
@@ -255,22 +256,22 @@ static int attach_as_tenant(const struct fixture *f, const char *nic, struct err
 	return rc;
 }
 
-static void test_tenant_chooses_no_address_that_the_firewall_trusts(void **state)
+static void test_tenant_cannot_choose_nic_address_that_bypasses_firewall(void **state)
 {
 	static const char *const nics[] = {"'ip': '10.1.0.2'", "'bridge': 'flat', 'ip': '10.5.0.5'",
 					   "'bridge': 'lan', 'mac': '52:54:00:00:00:01'", "'bridge': 'fast'"};
 	struct fixture *f = *state;
 	struct err err = {0};
 
-	fixture_ok(f, "{'role_add': {'role': {'name': 'tenant', 'rights': ['view', 'change', 'network']}}}");
-	fixture_ok(f, "{'network_add': {'network': {'name': 'flat', 'type': 'isolated'}}}");
-	fixture_ok(f, "{'network_add': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2'}}}");
+	fixture_ok(f, "{'role_create': {'role': {'name': 'tenant', 'rights': ['view', 'change', 'network']}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'flat', 'type': 'isolated'}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2'}}}");
 	for (size_t i = 0; i < ARRAY_SIZE(nics); i++) {
 		assert_int_equal(attach_as_tenant(f, nics[i], &err), -EACCES);
 		assert_non_null(strstr(err.text, "the firewall"));
 	}
 	assert_int_equal(attach_as_tenant(f, "'bridge': 'lan', 'ip': '10.5.0.9', 'mac': '" MAC_OF(9) "'", NULL), 0);
-	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['@tier=db'], 'stop': true}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'db', 'who': ['@tier=db'], 'stop': true}}");
 	for (size_t i = 0; i < ARRAY_SIZE(nics); i++)
 		assert_int_equal(attach_as_tenant(f, nics[i], NULL), 0);
 }
@@ -282,15 +283,15 @@ static void test_verify_reports_firewall_bypasses(void **state)
 	struct findings found = {0};
 
 	world_domain(f, 6, "twin", "br7", "fd00:0::2");
-	fixture_ok(f, "{'network_add': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2'}}}");
+	fixture_ok(f, "{'network_create': {'network': {'name': 'fast', 'type': 'sriov', 'bridge': 'eno2'}}}");
 	world_domain(f, 7, "direct", "fast", "");
-	fixture_ok(f, "{'firewall_use': {'set': 'db', 'who': ['direct']}}");
-	verify_firewall(&(struct verify_input){.m = &model}, &found);
+	fixture_ok(f, "{'firewall_assign': {'set': 'db', 'who': ['direct']}}");
+	verify_no_firewall_bypass(&(struct verify_input){.m = &model}, &found);
 	assert_int_equal(found.n, 2);
 	assert_string_equal(found.list[0].subject, "domain direct");
 	assert_string_equal(found.list[1].text,
 			    "it has an address of app1, so the rules for @tier=app cannot tell the two apart");
-	findings_free(&found);
+	findings_free_health_report(&found);
 }
 
 /* ---- fw test ------------------------------------------------------------------- */
@@ -332,7 +333,7 @@ static void test_fw_test_names_denying_rule_set_and_reason(void **state)
 	expect_test(f, "10.9.9.9", "db1", "22", true, "rule 2");
 	expect_test(f, "web1", "db1", "5432", false, "@tier=app, 10.0.0.0/8|the NIC of web1 has no ip=, so rules for");
 	fixture_ok(f, ADD("jail", "'direction': 'out'"));
-	fixture_ok(f, "{'firewall_use': {'set': 'jail', 'who': ['app1']}}");
+	fixture_ok(f, "{'firewall_assign': {'set': 'jail', 'who': ['app1']}}");
 	expect_test(f, "app1", "db1", "5432", false,
 		    "app1: refused by jail, which has no 'out' rule for tcp/5432|db1: a");
 	expect_test(f, "nobody", "db1", "22", false, "is no domain and no IP address");
@@ -347,11 +348,11 @@ int main(void)
 		TEST(test_firewall_rule_ids_are_stable_and_never_reused),
 		TEST(test_invalid_firewall_commands_change_nothing),
 		TEST(test_firewall_rule_sets_and_groups_are_limited),
-		TEST(test_host_gets_rule_sets_of_its_domains_and_all_groups),
+		TEST(test_host_gets_firewall_rule_sets_of_its_domains_and_all_groups),
 		TEST(test_firewall_group_change_reaches_other_hosts),
 		TEST(test_domain_rename_cannot_bypass_firewall),
-		TEST(test_change_of_hardware_does_not_undo_a_rename),
-		TEST(test_tenant_chooses_no_address_that_the_firewall_trusts),
+		TEST(test_domain_renamed_during_nic_hotplug_keeps_its_firewall_rules),
+		TEST(test_tenant_cannot_choose_nic_address_that_bypasses_firewall),
 		TEST(test_verify_reports_firewall_bypasses),
 		TEST(test_fw_test_names_denying_rule_set_and_reason),
 	};

@@ -12,13 +12,13 @@
 
 #define HASH "'hash': '0123456789012345678901234567890123456789012345678901234567890123'"
 #define SESSION(name, user, more)                                                                                      \
-	"{'token_add': {'token': {'name': '" name "', 'user': '" user "', 'session': true, " HASH                      \
+	"{'token_create': {'token': {'name': '" name "', 'user': '" user "', 'session': true, " HASH                   \
 	"}, 'valid_ms': 99999" more "}}"
 #define WITH(name, counter) ", 'factor': {'name': '" name "', 'counter': " #counter "}"
-#define ADD(user, factor) "{'factor_add': {'user': '" user "', 'session': 'own', 'factor': {" factor "}}}"
+#define ADD(user, factor) "{'second_factor_create': {'user': '" user "', 'session': 'own', 'factor': {" factor "}}}"
 #define PROVIDER(issuer) "{'oidc_set': {'provider': {'issuer': '" issuer "', 'client_id': 'gantry'}}}"
 #define LOGIN(subject, name, groups)                                                                                   \
-	"{'oidc_user': {'issuer': 'https://idp', 'subject': '" subject "', " USER(name, groups) "}}"
+	"{'oidc_user_admit': {'issuer': 'https://idp', 'subject': '" subject "', " USER(name, groups) "}}"
 #define USER(name, groups) "'name': '" name "', 'groups': [" groups "]"
 
 static void start(struct fixture *f)
@@ -79,12 +79,13 @@ static void test_new_second_factor_is_validated_and_ends_other_sessions(void **s
 	for (int i = 0; i < LIMIT_FACTORS; i++)
 		fixture_okf(&f, ADD("anna", "'name': 'f%d', 'totp_secret': 'A%d'"), i, i);
 	fixture_refused(&f, STATUS(CONSTRAINT), "limit", ADD("anna", "'name': 'x', 'totp_secret': 'B'"));
-	fixture_ok(&f, "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
-	fixture_refused(&f, STATUS(NO_SUCH), "no second factor", "{'factor_delete': {'user': 'anna', 'name': 'f3'}}");
+	fixture_ok(&f, "{'second_factor_delete': {'user': 'anna', 'name': 'f3'}}");
+	fixture_refused(&f, STATUS(NO_SUCH), "no second factor",
+			"{'second_factor_delete': {'user': 'anna', 'name': 'f3'}}");
 	assert_int_equal(access_find_user(&f.m, "anna")->n_factors, LIMIT_FACTORS - 1);
 	assert_int_equal(f.m.state->access->n_tokens, 1);
 	assert_string_equal(f.m.state->access->tokens[0]->name, "own");
-	fixture_ok(&f, "{'factor_delete': {'user': 'anna'}}");
+	fixture_ok(&f, "{'second_factor_delete': {'user': 'anna'}}");
 	assert_int_equal(access_find_user(&f.m, "anna")->n_factors + f.m.state->access->n_tokens, 0);
 	fixture_end(&f);
 }
@@ -125,15 +126,15 @@ static void test_oidc_users_are_bound_to_their_provider(void **state)
 	fixture_refused(&f, STATUS(CONSTRAINT), "a password",
 			"{'user_set': {'name': 'oidc:olga', 'password_hash': 'x'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "API tokens",
-			"{'token_add': {'token': {'name': 't', 'user': 'oidc:olga', " HASH "}, 'valid_ms': 1}}");
+			"{'token_create': {'token': {'name': 't', 'user': 'oidc:olga', " HASH "}, 'valid_ms': 1}}");
 	fixture_ok(&f, PROVIDER("https://idp"));
-	assert_non_null(access_oidc_user(&f.m, "1"));
+	assert_non_null(access_find_oidc_user(&f.m, "1"));
 	fixture_ok(&f, PROVIDER("https://other"));
-	assert_null(access_oidc_user(&f.m, "1"));
+	assert_null(access_find_oidc_user(&f.m, "1"));
 	fixture_refused(&f, STATUS(PERMISSION), "has changed", LOGIN("1", "oidc:olga", "'ops'"));
 	fixture_ok(&f, PROVIDER("https://idp"));
 	fixture_ok(&f, LOGIN("1", "oidc:olga", "'ops'"));
-	fixture_ok(&f, "{'oidc_remove': {}}");
+	fixture_ok(&f, "{'oidc_delete': {}}");
 	assert_int_equal(f.m.state->access->n_users, 1);
 	fixture_end(&f);
 }
@@ -155,7 +156,7 @@ static void test_invalid_oidc_providers_and_grants_are_rejected(void **state)
 			"{'grant_set': {'group': 'a\\nb', 'grant': {'role': 'admin'}}}");
 	fixture_refused(&f, STATUS(NO_SUCH), "does not have",
 			"{'grant_set': {'group': 'ops', 'grant': {'role': 'admin'}, 'take': true}}");
-	fixture_ok(&f, "{'role_add': {'role': {'name': 'desk', 'rights': ['view']}}}");
+	fixture_ok(&f, "{'role_create': {'role': {'name': 'desk', 'rights': ['view']}}}");
 	fixture_ok(&f, "{'grant_set': {'group': 'ops', 'grant': {'role': 'desk'}}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "group 'ops' has it", "{'role_delete': {'name': 'desk'}}");
 	fixture_end(&f);

@@ -35,8 +35,8 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.253/pool'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.79.0.254/pool'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'new', 'type': 'nfs', 'target': 'nfs://10.79.0.253/pool'}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'web1', 'format': 'raw', 'size_bytes': "
 		      "1048576, 'host': 'hostB'}}}");
 	report_result(f, "vms", "web1", true);
@@ -54,7 +54,7 @@ static void stop(struct fixture *f)
 
 static size_t known_to(struct fixture *f, const char *host, const char *void_uuid)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, 1);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, 1);
 	size_t n = goals->n_known_volumes;
 
 	if (n > 0)
@@ -63,13 +63,14 @@ static size_t known_to(struct fixture *f, const char *host, const char *void_uui
 	return n;
 }
 
-static void test_leases_of_an_undefined_domain_are_void(void **state)
+static void test_disk_leases_of_undefined_domain_are_invalidated(void **state)
 {
 	struct fixture f;
 
 	start(&f);
-	fixture_ok(&f, "{'pool_mark': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
-		       "/vms'}}");
+	fixture_ok(&f,
+		   "{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
+		   "/vms'}}");
 	assert_int_equal(known_to(&f, "hostC", ""), 0);
 	stop(&f);
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
@@ -87,16 +88,20 @@ static void test_pool_ownership_marker_is_set_once_by_this_cluster(void **state)
 
 	start(&f);
 	assert_int_equal(known_to(&f, "hostA", ""), 1);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "mark",
-			"{'pool_mark': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': 'other/vms'}}");
-	fixture_ok(&f, "{'pool_mark': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
-		       "/vms'}}");
-	fixture_refused(&f, GANTRY__STATUS__STATUS_RETRY, "mark",
-			"{'pool_mark': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
-			"/old'}}");
+	fixture_refused(
+		&f, GANTRY__STATUS__STATUS_RETRY, "mark",
+		"{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': 'other/vms'}}");
+	fixture_ok(&f,
+		   "{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
+		   "/vms'}}");
+	fixture_refused(
+		&f, GANTRY__STATUS__STATUS_RETRY, "mark",
+		"{'pool_mark_report': {'pool': 'vms', 'target': 'nfs://10.79.0.254/pool', 'mark': '" FIXTURE_CLUSTER
+		"/old'}}");
 	assert_int_equal(known_to(&f, "hostA", ""), 0);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "mark",
-			"{'pool_add': {'pool': {'name': 'x', 'type': 'nfs', 'target': 'nfs://a/b', 'mark': 'u/x'}}}");
+	fixture_refused(
+		&f, GANTRY__STATUS__STATUS_BAD_DATA, "mark",
+		"{'pool_create': {'pool': {'name': 'x', 'type': 'nfs', 'target': 'nfs://a/b', 'mark': 'u/x'}}}");
 	fixture_end(&f);
 }
 
@@ -107,9 +112,9 @@ static void test_pool_forget_removes_permanently_lost_pool(void **state)
 
 	start(&f);
 	stop(&f);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "pool forget vms", "{'pool_remove': {'name': 'vms'}}");
+	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "pool forget vms", "{'pool_delete': {'name': 'vms'}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "disk of domain 'web1'",
-			"{'pool_remove': {'name': 'vms', 'forget': true}}");
+			"{'pool_delete': {'name': 'vms', 'forget': true}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_CONSTRAINT, "disk of domain 'web1'",
 			"{'volume_delete': {'pool': 'vms', 'name': 'web1', 'forget': true}}");
 	fixture_ok(&f, "{'domain_undefine': {'domain': 'web1'}}");
@@ -121,7 +126,7 @@ static void test_pool_forget_removes_permanently_lost_pool(void **state)
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a'}}");
 	fixture_ok(&f, "{'volume_delete': {'pool': 'vms', 'name': 'a', 'forget': true}}");
 	assert_null(model_volume(&f.m, "vms", "a"));
-	fixture_ok(&f, "{'pool_remove': {'name': 'vms', 'forget': true}}");
+	fixture_ok(&f, "{'pool_delete': {'name': 'vms', 'forget': true}}");
 	assert_null(model_volume(&f.m, "vms", "web1"));
 	assert_null(model_pool(&f.m, "vms"));
 	assert_int_equal(model_task(&f.m, task)->state, TASK(FAILED));
@@ -176,7 +181,7 @@ static void expect_reason(const struct fixture *f, const char *text, const char 
 	Gantry__Volume *shown = pb_clone(model_volume(&f->m, "vms", "a"));
 
 	assert_string_equal(shown->reason, text);
-	reason_fill_text(shown);
+	reason_render_into_object(shown);
 	assert_string_equal(shown->reason, expected);
 	gantry__volume__free_unpacked(shown, NULL);
 }
@@ -218,14 +223,14 @@ static void test_ceph_pool_needs_its_key(void **state)
 	struct fixture f;
 
 	start(&f);
-	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "--key-file", "{'pool_add': {'pool': {" CEPH "}}}");
+	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "--key-file", "{'pool_create': {'pool': {" CEPH "}}}");
 	fixture_refused(&f, GANTRY__STATUS__STATUS_BAD_DATA, "--key-file",
-			"{'pool_add': {'pool': {'name': 'x', 'type': 'nfs', 'target': 'nfs://a/b', " KEY "}}}");
-	fixture_ok(&f, "{'pool_add': {'pool': {" CEPH ", " KEY "}}}");
+			"{'pool_create': {'pool': {'name': 'x', 'type': 'nfs', 'target': 'nfs://a/b', " KEY "}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {" CEPH ", " KEY "}}}");
 	assert_true(model_pool(&f.m, "ceph")->shared);
 	fixture_refused(
 		&f, GANTRY__STATUS__STATUS_EXISTS, "pool 'ceph' is that pool",
-		"{'pool_add': {'pool': {'name': 'x', 'type': 'ceph', 'target': 'rbd:vms@10.79.0.253,10.79.0.254', "
+		"{'pool_create': {'pool': {'name': 'x', 'type': 'ceph', 'target': 'rbd:vms@10.79.0.253,10.79.0.254', "
 		"'ceph_user': 'other', " KEY "}}}");
 	fixture_end(&f);
 }
@@ -236,7 +241,7 @@ static void test_volumes_in_ceph_are_raw(void **state)
 	Gantry__Volume *v;
 
 	start(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {" CEPH ", " KEY "}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {" CEPH ", " KEY "}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'ceph', 'name': 'a', 'format': 'qcow2', 'size_bytes': 9, "
 		       "'host': 'hostB'}}}");
 	v = model_volume(&f.m, "ceph", "a");
@@ -267,7 +272,7 @@ static void test_disk_that_moves_to_ceph_becomes_raw(void **state)
 	uint64_t task;
 
 	start(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {" CEPH ", " KEY "}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {" CEPH ", " KEY "}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'vms', 'name': 'b', 'format': 'qcow2', 'size_bytes': 9, "
 		       "'host': 'hostB'}}}");
 	report_result(&f, "vms", "b", true);
@@ -302,7 +307,7 @@ static void test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other(voi
 		fixture_three_hosts(&f);
 		for (int i = 0; i < 3; i++)
 			fixture_okf(&f,
-				    "{'pool_add': {'pool': {'name': 'p%d', 'type': 'nfs', 'target': "
+				    "{'pool_create': {'pool': {'name': 'p%d', 'type': 'nfs', 'target': "
 				    "'nfs://10.0.0.9/p%d'}}}",
 				    i, i);
 		for (int i = 0; i < 2; i++) {
@@ -330,7 +335,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_resize_and_move_of_two_disks_of_a_domain_exclude_each_other),
-		cmocka_unit_test(test_leases_of_an_undefined_domain_are_void),
+		cmocka_unit_test(test_disk_leases_of_undefined_domain_are_invalidated),
 		cmocka_unit_test(test_pool_ownership_marker_is_set_once_by_this_cluster),
 		cmocka_unit_test(test_pool_forget_removes_permanently_lost_pool),
 		cmocka_unit_test(test_cancelled_volume_move_ends_immediately),

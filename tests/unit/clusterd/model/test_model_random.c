@@ -259,10 +259,11 @@ static void random_migration(const struct model *m, struct rng *r, Gantry__Comma
 		c->migrate_abort->cancelled = rnd(r, 2);
 		break;
 	case 7:
-		c->body_case = BODY(MIGRATE_LOST);
-		c->migrate_lost = PB_NEW(Gantry__CmdMigrateLost, gantry__cmd_migrate_lost__init);
-		c->migrate_lost->task_id = id;
-		pb_set_string(&c->migrate_lost->host, task ? rnd(r, 2) ? task->source : task->destination : "host1");
+		c->body_case = BODY(MIGRATE_GUEST_LOST);
+		c->migrate_guest_lost = PB_NEW(Gantry__CmdMigrateGuestLost, gantry__cmd_migrate_guest_lost__init);
+		c->migrate_guest_lost->task_id = id;
+		pb_set_string(&c->migrate_guest_lost->host,
+			      task ? rnd(r, 2) ? task->source : task->destination : "host1");
 		break;
 	default:
 		c->body_case = rnd(r, 3) ? BODY(TASK_DONE) : BODY(TASK_CANCEL);
@@ -587,8 +588,9 @@ static void begin(struct log_entry *log, struct model *m, struct model *twin)
 	static const char *const texts[] = {
 		"{\"version\":7,\"cluster_init\":{\"name\":\"t\",\"uuid\":\"u\",\"host\":{\"node_id\":1,\"name\":"
 		"\"host1\",\"address\":\"10.79.0.1\"}}}",
-		"{\"version\":7,\"pool_add\":{\"pool\":{\"name\":\"pool\",\"type\":\"nfs\",\"target\":\"nfs://a/b\"}}}",
-		"{\"version\":7,\"pool_add\":{\"pool\":{\"name\":\"own\",\"type\":\"dir\",\"target\":\"/srv\"}}}",
+		"{\"version\":7,\"pool_create\":{\"pool\":{\"name\":\"pool\",\"type\":\"nfs\",\"target\":\"nfs://a/"
+		"b\"}}}",
+		"{\"version\":7,\"pool_create\":{\"pool\":{\"name\":\"own\",\"type\":\"dir\",\"target\":\"/srv\"}}}",
 	};
 
 	for (size_t i = 0; i < BEGIN; i++) {
@@ -676,7 +678,7 @@ static void run_seed(uint64_t seed, unsigned *moves, unsigned *accepted)
 	free(log);
 }
 
-static void test_model_is_deterministic_under_random_commands(void **state)
+static void test_cluster_state_machine_is_deterministic_under_random_commands(void **state)
 {
 	const char *one = getenv("MODEL_SEED");
 	unsigned moves = 0, accepted = 0;
@@ -700,7 +702,8 @@ static void test_model_is_deterministic_under_random_commands(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_model_is_deterministic_under_random_commands)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_cluster_state_machine_is_deterministic_under_random_commands)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

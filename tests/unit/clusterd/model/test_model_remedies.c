@@ -13,7 +13,7 @@
 
 #define STEPS 12
 
-#define LOCAL_POOL "{'pool_add': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}"
+#define LOCAL_POOL "{'pool_create': {'pool': {'name': 'local', 'type': 'dir', 'target': '/srv'}}}"
 #define VOLUME(pool, host, task)                                                                                       \
 	"{'volume_create': {'volume': {'pool': '" pool "', 'name': 'data', 'host': '" host                             \
 	"', 'size_bytes': 1073741824, 'format': 'qcow2'}}}",                                                           \
@@ -73,7 +73,7 @@ static const struct {
 	 ""},
 	{"pool with a volume of a dead host",
 	 {LOCAL_POOL, VOLUME("local", "hostC", "1"), LOST("hostC"), OFF("hostC")},
-	 "{'pool_remove': {'name': 'local'}}",
+	 "{'pool_delete': {'name': 'local'}}",
 	 STATUS(CONSTRAINT),
 	 "delete its volumes first",
 	 {REMOVE_C_YES},
@@ -204,8 +204,8 @@ static const struct {
 	 START},
 	{"pool whose image is to be deleted by a dead host",
 	 {LOCAL_POOL, SAVED_ON_C("'pool': 'local', 'name': 'web1'"), LOST("hostC"), OFF("hostC"),
-	  "{'image_remove': {'place': 'local/web1'}}"},
-	 "{'pool_remove': {'name': 'local'}}",
+	  "{'saved_image_delete': {'place': 'local/web1'}}"},
+	 "{'pool_delete': {'name': 'local'}}",
 	 STATUS(CONSTRAINT),
 	 "'clusterctl host delete hostC'",
 	 {REMOVE_C},

@@ -236,7 +236,7 @@ static void step_report(struct story *s, json_t *step)
 
 	if (!report->goals_index)
 		report->goals_index = s->f.index;
-	model_commands_for_report(&s->f.m, host, report, &commands, &n);
+	model_commands_from_agent_report(&s->f.m, host, report, &commands, &n);
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(list, command_json(commands[i]));
 	expect(s, step, "commands", list, true);
@@ -246,7 +246,7 @@ static void step_report(struct story *s, json_t *step)
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
-	model_commands_for_report(&s->f.m, host, report, &commands, &n);
+	model_commands_from_agent_report(&s->f.m, host, report, &commands, &n);
 	if (n)
 		fail_msg("%s, step %zu: the same report asks for something again", s->file, s->step);
 	free(commands);
@@ -255,8 +255,8 @@ static void step_report(struct story *s, json_t *step)
 
 static void step_goals(struct story *s, json_t *step)
 {
-	Gantry__AgentGoals *goals =
-		model_goals(&s->f.m, json_string_value(json_object_get(step, "goals")), s->f.epoch, s->f.index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&s->f.m, json_string_value(json_object_get(step, "goals")),
+							    s->f.epoch, s->f.index);
 
 	expect(s, step, "are", pbjson_from_message(&goals->base, true), false);
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -287,7 +287,7 @@ static json_t *shown(const void *object)
 	ProtobufCMessage *copy = pb_clone(object);
 	json_t *json;
 
-	reason_fill_text(copy);
+	reason_render_into_object(copy);
 	json = pbjson_from_message(copy, true);
 	protobuf_c_message_free_unpacked(copy, NULL);
 	return json;

@@ -32,7 +32,7 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'vms', 'type': 'nfs', 'target': 'nfs://10.0.0.9/vms'}}}");
 	volume(f, "web", "qcow2");
 	volume(f, "data", "qcow2");
 	volume(f, "old", "raw");
@@ -70,7 +70,7 @@ static void run(struct fixture *f, const char *host)
 /* What the goals of its host ask for. */
 static Gantry__SnapshotWork work(const struct fixture *f, bool *ret_restores)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, web(f)->host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, web(f)->host, 1, f->index);
 	Gantry__SnapshotWork is;
 
 	assert_int_equal(goals->n_domains, 1);
@@ -232,7 +232,7 @@ static void test_partly_reverted_domain_is_never_started(void **state)
 }
 
 /* Its disks do not have the snapshot: nobody can do it, and nothing was changed. */
-static void test_revert_to_missing_snapshot_changes_nothing(void **state)
+static void test_failed_snapshot_revert_leaves_domain_startable(void **state)
 {
 	struct fixture f;
 	uint64_t task;
@@ -283,7 +283,7 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	assert_int_equal(f.m.state->snapshots[0]->state, SNAP(READY));
 	assert_int_equal(web(&f)->state, DOM(RUNNING));
 	fixture_refused(&f, STATUS(CONSTRAINT), "clusterctl snapshot delete web before",
-			"{'image_remove': {'place': 'vms/web-before-5'}}");
+			"{'saved_image_delete': {'place': 'vms/web-before-5'}}");
 
 	/* It changes, and goes back with all that its memory knows. */
 	fixture_ok(&f, "{'domain_change': {'domain': 'web', 'vcpus': 2}}");
@@ -305,7 +305,8 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	assert_int_equal(web(&f)->state, DOM(STARTING));
 	assert_int_equal(work(&f, &restores), WORK(NONE));
 	assert_true(restores);
-	fixture_okf(&f, "{'image_use': {'task_id': %llu, 'host': 'hostB', 'generation': 2}}", (unsigned long long)task);
+	fixture_okf(&f, "{'saved_image_consume': {'task_id': %llu, 'host': 'hostB', 'generation': 2}}",
+		    (unsigned long long)task);
 	report_from_host(&f, "running");
 	assert_int_equal(task_state(&f, task), GANTRY__TASK_STATE__TASK_STATE_DONE);
 	/* Kept, for the next time. */
@@ -326,7 +327,7 @@ static void test_memory_snapshot_owns_its_image_and_restores_hardware(void **sta
 	fixture_end(&f);
 }
 
-static void test_snapshot_checks_disk_formats_and_changed_disk_set(void **state)
+static void test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set(void **state)
 {
 	static const char attach[] = "{'domain_change': {'domain': 'web', 'attach_disk': {'vdev': 'xvdb', 'pool': "
 				     "'vms', 'volume': '%s', 'format': '%s'}}}";
@@ -358,7 +359,7 @@ static void test_snapshot_checks_disk_formats_and_changed_disk_set(void **state)
 	"'firmware': 'uefi', 'tpm': true, " rest "}}}"
 #define FIRST_DISK "'disks': [{'vdev': 'xvda', 'pool': 'vms', 'volume': 'web', 'format': 'qcow2'}]"
 
-static void test_snapshot_handles_domain_with_tpm(void **state)
+static void test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine(void **state)
 {
 	struct fixture f;
 
@@ -373,7 +374,7 @@ static void test_snapshot_handles_domain_with_tpm(void **state)
 	fixture_ok(&f, "{'domain_goal': {'domain': 'web', 'goal': 'stopped', 'how': 'destroy'}}");
 	report_from_host(&f, "stopped");
 
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'far', 'type': 'nfs', 'target': 'nfs://10.0.0.9/far'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'far', 'type': 'nfs', 'target': 'nfs://10.0.0.9/far'}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'far', 'name': 'x', 'size_bytes': 1048576, 'host': "
 		       "'hostA'}}}");
 	fixture_okf(&f, "{'volume_report': {'pool': 'far', 'name': 'x', 'host': 'hostA', 'task_id': %llu, 'ok': true}}",
@@ -408,10 +409,10 @@ int main(void)
 		cmocka_unit_test(test_host_failure_marks_snapshot_incomplete),
 		cmocka_unit_test(test_offline_snapshot_uses_no_capacity_and_leaves_domain_stopped),
 		cmocka_unit_test(test_partly_reverted_domain_is_never_started),
-		cmocka_unit_test(test_revert_to_missing_snapshot_changes_nothing),
+		cmocka_unit_test(test_failed_snapshot_revert_leaves_domain_startable),
 		cmocka_unit_test(test_memory_snapshot_owns_its_image_and_restores_hardware),
-		cmocka_unit_test(test_snapshot_checks_disk_formats_and_changed_disk_set),
-		cmocka_unit_test(test_snapshot_handles_domain_with_tpm),
+		cmocka_unit_test(test_snapshot_rejects_raw_disk_and_revert_rejects_changed_disk_set),
+		cmocka_unit_test(test_tpm_stays_usable_across_disk_edit_snapshot_revert_and_redefine),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

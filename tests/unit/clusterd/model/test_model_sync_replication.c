@@ -25,7 +25,7 @@ static Gantry__Volume *db1(struct fixture *f)
 /* The host answers everything that its goals ask of volumes. */
 static void work(struct fixture *f, const char *host, bool ok)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 
 	for (size_t i = 0; i < goals->n_volumes; i++) {
 		const Gantry__Volume *v = goals->volumes[i]->volume;
@@ -41,7 +41,7 @@ static void work(struct fixture *f, const char *host, bool ok)
 		reported.reason = ok ? (char *)"" : (char *)"no space";
 		report.volumes = list;
 		report.n_volumes = 1;
-		model_commands_for_report(&f->m, host, &report, &commands, &n);
+		model_commands_from_agent_report(&f->m, host, &report, &commands, &n);
 		assert_int_equal(n, 1);
 		assert_int_equal(fixture_apply(f, commands[0]), 0);
 		gantry__command__free_unpacked(commands[0], NULL);
@@ -52,7 +52,7 @@ static void work(struct fixture *f, const char *host, bool ok)
 
 static size_t work_of(struct fixture *f, const char *host)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, host, 1, f->index);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, host, 1, f->index);
 	size_t n = goals->n_volumes;
 
 	gantry__agent_goals__free_unpacked(goals, NULL);
@@ -75,7 +75,7 @@ static bool request_replica_state(struct fixture *f, const char *host, Gantry__S
 	reported.reason = (char *)"it does not answer";
 	report.replicas = list;
 	report.n_replicas = 1;
-	model_commands_for_report(&f->m, host, &report, &commands, &n);
+	model_commands_from_agent_report(&f->m, host, &report, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(fixture_apply(f, commands[i]), status);
 		gantry__command__free_unpacked(commands[i], NULL);
@@ -115,7 +115,7 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(f, "{'pool_add': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm', 'replicas': 2}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'ssd', 'type': 'dir', 'target': '/srv/vm', 'replicas': 2}}}");
 	fixture_ok(f, "{'volume_create': {'volume': {'pool': 'ssd', 'name': 'db1', 'format': 'qcow2', 'size_bytes': "
 		      "1048576, 'host': 'hostA'}}}");
 	work(f, "hostA", true);
@@ -154,15 +154,15 @@ static void test_only_raw_local_volumes_can_be_replicated(void **state)
 
 	start(&f);
 	fixture_refused(&f, STATUS(BAD_DATA), "all hosts share it",
-			"{'pool_add': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/nas', 'shared': true, "
+			"{'pool_create': {'pool': {'name': 'nas', 'type': 'dir', 'target': '/nas', 'shared': true, "
 			"'replicas': 2}}}");
 	fixture_refused(&f, STATUS(BAD_DATA), "too many",
-			"{'pool_add': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'replicas': 3}}}");
+			"{'pool_create': {'pool': {'name': 'x', 'type': 'dir', 'target': '/x', 'replicas': 3}}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "vol import",
 			"{'volume_adopt': {'pool': 'ssd', 'name': 'old', 'host': 'hostA'}}");
 	fixture_refused(&f, STATUS(CONSTRAINT), "fixed",
 			"{'volume_resize': {'pool': 'ssd', 'name': 'db1', 'size_bytes': 4194304}}");
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'here', 'type': 'dir', 'target': '/here'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'here', 'type': 'dir', 'target': '/here'}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'here', 'name': 'q', 'format': 'qcow2', 'size_bytes': "
 		       "1048576, 'host': 'hostA'}}}");
 	work(&f, "hostA", true);
@@ -245,7 +245,7 @@ static const Gantry__Task *migrate(struct fixture *f, const char *to)
 	return model_task(&f->m, f->result->task_id);
 }
 
-static void test_migration_targets_secondary_replica_host(void **state)
+static void test_migration_to_secondary_swaps_replica_roles_and_fails_if_replica_is_stale(void **state)
 {
 	const Gantry__Task *task;
 	struct fixture f;
@@ -357,7 +357,7 @@ static void test_never_synced_replica_is_not_promoted(void **state)
 	fixture_end(&f);
 }
 
-static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
+static void test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced(void **state)
 {
 	struct fixture f;
 
@@ -366,7 +366,7 @@ static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
 	place(&f, "hostA", 1);
 	dies(&f, "hostB");
 	assert_true(request_replica_state(&f, "hostA", SECONDARY(OLD), db1(&f)->replica->index, 0));
-	fixture_ok(&f, "{'secondary_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
+	fixture_ok(&f, "{'replica_place': {'pool': 'ssd', 'volume': 'db1', 'host': 'hostC', 'instead_of': 'hostB'}}");
 	replica_is(&f, "hostA", "hostC", SECONDARY(NEW));
 	work(&f, "hostC", true);
 	/* It exists, and has nothing yet. */
@@ -379,7 +379,7 @@ static void test_replica_of_lost_host_is_placed_elsewhere(void **state)
 	fixture_end(&f);
 }
 
-static void test_stale_last_replica_is_used_after_host_removal(void **state)
+static void test_removing_dead_primary_host_promotes_stale_replica_without_autostart(void **state)
 {
 	struct buf alone = {0};
 	struct fixture f;
@@ -402,7 +402,7 @@ static void test_stale_last_replica_is_used_after_host_removal(void **state)
 	fixture_end(&f);
 }
 
-static void test_failed_replica_creation_leaves_host_without_replica(void **state)
+static void test_volume_is_ready_without_replica_if_replica_creation_fails(void **state)
 {
 	struct fixture f;
 
@@ -441,14 +441,14 @@ int main(void)
 		cmocka_unit_test(test_domain_never_starts_from_stale_replica),
 		cmocka_unit_test(test_domain_fails_over_to_host_of_its_replica),
 		cmocka_unit_test(test_replicas_swap_roles_when_domain_starts_on_secondary),
-		cmocka_unit_test(test_migration_targets_secondary_replica_host),
+		cmocka_unit_test(test_migration_to_secondary_swaps_replica_roles_and_fails_if_replica_is_stale),
 		cmocka_unit_test(test_migration_to_third_host_waits_for_replica_there),
 		cmocka_unit_test(test_migration_waits_for_replica_resync),
 		cmocka_unit_test(test_replica_moves_back_if_migration_does_not_start),
 		cmocka_unit_test(test_never_synced_replica_is_not_promoted),
-		cmocka_unit_test(test_replica_of_lost_host_is_placed_elsewhere),
-		cmocka_unit_test(test_stale_last_replica_is_used_after_host_removal),
-		cmocka_unit_test(test_failed_replica_creation_leaves_host_without_replica),
+		cmocka_unit_test(test_disk_replica_on_dead_host_is_discarded_only_after_new_one_is_synced),
+		cmocka_unit_test(test_removing_dead_primary_host_promotes_stale_replica_without_autostart),
+		cmocka_unit_test(test_volume_is_ready_without_replica_if_replica_creation_fails),
 		cmocka_unit_test(test_each_replica_on_host_has_its_own_port),
 	};
 

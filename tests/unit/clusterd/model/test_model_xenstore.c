@@ -13,10 +13,10 @@
 #include "tests/unit/model_fixture.h"
 
 #define WEB "00000000-0000-4000-8000-000000000001"
-#define SET(rest) "{'data_set': {'domain': 'web', " rest "}}"
+#define SET(rest) "{'xenstore_data_set': {'domain': 'web', " rest "}}"
 #define DATA(generation, rest) "{'uuid': '" WEB "', 'generation': " #generation ", " rest "}"
-#define REPORT(generation, rest) "{'data_report': " DATA(generation, rest) "}"
-#define REQUEST(rest) "{'data_request': " DATA(1, rest) "}"
+#define REPORT(generation, rest) "{'xenstore_data_report': " DATA(generation, rest) "}"
+#define REQUEST(rest) "{'xenstore_domain_request': " DATA(1, rest) "}"
 #define NODE(key, value) "{'key': '" key "', 'value': '" value "'}"
 
 /* The text has ' for ". */
@@ -87,10 +87,10 @@ static bool is_proposed(struct fixture *f, const char *field, const char *item)
 	bool found = false;
 	size_t n;
 
-	model_commands_for_report(&f->m, "hostA", report, &commands, &n);
+	model_commands_from_agent_report(&f->m, "hostA", report, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
-		found |= commands[i]->body_case == GANTRY__COMMAND__BODY_DATA_REPORT ||
-			 commands[i]->body_case == GANTRY__COMMAND__BODY_DATA_REQUEST;
+		found |= commands[i]->body_case == GANTRY__COMMAND__BODY_XENSTORE_DATA_REPORT ||
+			 commands[i]->body_case == GANTRY__COMMAND__BODY_XENSTORE_DOMAIN_REQUEST;
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);

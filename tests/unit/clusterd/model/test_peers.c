@@ -15,7 +15,7 @@
 
 #define MIGRATE(options) "{'migrate_start': {'domain': 'web1', 'options': {'cluster': 'other'" options "}}}"
 #define ALLOW(labels)                                                                                                  \
-	"{'peer_allow': {'name': 'other', 'pools': ['vms'], 'networks': ['lan'], 'secret_hash': '" PEER_HASH           \
+	"{'peer_cluster_allow': {'name': 'other', 'pools': ['vms'], 'networks': ['lan'], 'secret_hash': '" PEER_HASH   \
 	"', 'change': true, 'labels': [" labels "]}}"
 #define DB1 "00000000-0000-4000-8000-000000000002"
 #define TASK_ID 3 /* of the migration, in the source */
@@ -33,8 +33,8 @@ static int setup(void **state)
 	peer_domain_create(&p->north);
 	fixture_ok(&p->north,
 		   "{'domain_report': {'uuid': '" WEB1 "', 'host': 'hostA', 'generation': 1, 'state': 'running'}}");
-	fixture_ok(&p->south, "{'pool_add': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
-	fixture_ok(&p->south, "{'network_add': {'network': {'name': 'office', 'type': 'isolated'}}}");
+	fixture_ok(&p->south, "{'pool_create': {'pool': {'name': 'fast', 'type': 'dir', 'target': '/fast'}}}");
+	fixture_ok(&p->south, "{'network_create': {'network': {'name': 'office', 'type': 'isolated'}}}");
 	return 0;
 }
 
@@ -50,7 +50,7 @@ static int teardown(void **state)
 
 static Gantry__PeerRequest *due(struct pair *p)
 {
-	return peer_next_request(&p->north.m, model_task(&p->north.m, TASK_ID));
+	return peer_next_migration_request(&p->north.m, model_task(&p->north.m, TASK_ID));
 }
 
 /* Applies an answer in the source; returns the status. */
@@ -76,7 +76,7 @@ static void fall_into_doubt(struct pair *p)
 {
 	fixture_ok(&p->north, MIGRATE(""));
 	assert_int_equal(apply_reply(p, PEER_VERB(OFFER), PEER_STATE(WAITING), "hostA"), 0);
-	fixture_okf(&p->north, "{'peer_release': {'task_id': %d}}", TASK_ID);
+	fixture_okf(&p->north, "{'peer_domain_handover': {'task_id': %d}}", TASK_ID);
 }
 
 /* Returns the real offer with these changes, written with ' for ". */
@@ -186,7 +186,7 @@ static void test_deleting_peer_cluster_aborts_its_incoming_migrations(void **sta
 	request = due(p);
 	gantry__peer_reply__free_unpacked(peer_take(&p->south, request), NULL);
 	fixture_refused(&p->south, STATUS(RETRY), "still arriving", "{'domain_undefine': {'domain': 'web1'}}");
-	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	fixture_ok(&p->south, "{'peer_cluster_delete': {'name': 'other'}}");
 	assert_null(model_domain(&p->south.m, "web1"));
 	assert_int_equal(model_volume(&p->south.m, "vms", "web1")->state, VOL(DELETING));
 	reported = peer_take(&p->south, request);
@@ -234,7 +234,7 @@ static void test_cross_cluster_migration_maps_pools_and_networks(void **state)
 static void assert_offer(struct pair *p, const char *changes, const char *refusal)
 {
 	Gantry__PeerRequest *real =
-		peer_next_request(&p->north.m, model_task(&p->north.m, p->north.m.state->next_task_id - 1));
+		peer_next_migration_request(&p->north.m, model_task(&p->north.m, p->north.m.state->next_task_id - 1));
 	Gantry__PeerRequest *request = changes ? changed(real, changes) : pb_clone(real);
 	Gantry__PeerReply *reported = peer_take(&p->south, request);
 
@@ -246,7 +246,7 @@ static void assert_offer(struct pair *p, const char *changes, const char *refusa
 	gantry__peer_request__free_unpacked(real, NULL);
 }
 
-static void test_incoming_domain_keeps_only_allowed_labels(void **state)
+static void test_domain_migrated_from_peer_cluster_keeps_only_allowed_labels(void **state)
 {
 	struct pair *p = *state;
 	const Gantry__Domain *d;
@@ -266,8 +266,9 @@ static void test_incoming_domain_keeps_only_allowed_labels(void **state)
 
 static void protect(struct fixture *f, const char *set)
 {
-	fixture_okf(f, "{'firewall_add': {'set': '%s', 'rule': {'protocol': 'any', 'peer': '10.0.0.0/8'}}}", set);
-	fixture_okf(f, "{'firewall_use': {'set': '%s', 'who': ['@tier=web']}}", set);
+	fixture_okf(f, "{'firewall_rule_create': {'set': '%s', 'rule': {'protocol': 'any', 'peer': '10.0.0.0/8'}}}",
+		    set);
+	fixture_okf(f, "{'firewall_assign': {'set': '%s', 'who': ['@tier=web']}}", set);
 }
 
 static void test_incoming_domain_requires_its_firewall_rule_sets(void **state)
@@ -287,7 +288,7 @@ static void test_incoming_domain_requires_its_firewall_rule_sets(void **state)
 	assert_offer(p, NULL, NULL);
 }
 
-static void test_without_firewall_option_drops_rule_sets_on_migration(void **state)
+static void test_cross_cluster_migration_can_opt_out_of_firewall_rule_sets(void **state)
 {
 	struct pair *p = *state;
 
@@ -329,7 +330,7 @@ static void test_incoming_cdrom_uses_only_iso_from_allowed_pool(void **state)
 	drive = model_domain(&p->south.m, "web1")->spec->disks[1];
 	assert_string_equal(drive->pool, "vms");
 	assert_true(drive->readonly);
-	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	fixture_ok(&p->south, "{'peer_cluster_delete': {'name': 'other'}}");
 	assert_int_equal(model_volume(&p->south.m, "vms", "a.iso")->state, VOL(READY));
 }
 
@@ -361,7 +362,7 @@ static void test_migration_offer_omits_firmware_key_and_source_paths(void **stat
 	assert_memory_equal(arrived->tpm_key.data, HEX32, 32);
 	assert_string_equal(arrived->uefi_vars, FIRMWARE_VARS_TEMPLATE);
 
-	fixture_ok(&p->south, "{'peer_delete': {'name': 'other'}}");
+	fixture_ok(&p->south, "{'peer_cluster_delete': {'name': 'other'}}");
 	assert_int_equal(model_saved_image_by_name(&p->south.m, "vms/" WEB1 ".uefi")->state, IMAGE(REMOVING));
 	fixture_ok(&p->south, ALLOW(""));
 	assert_offer(p, NULL, "UEFI variables of its last stay");
@@ -381,7 +382,7 @@ static void test_peer_cluster_cannot_claim_unreleased_domain(void **state)
 }
 
 /* The peer may have been restored from a backup, and run the domain all the same. */
-static void test_handover_stays_in_doubt_if_peer_has_no_record(void **state)
+static void test_cross_cluster_migration_unknown_to_peer_needs_manual_resolution(void **state)
 {
 	struct pair *p = *state;
 
@@ -389,13 +390,14 @@ static void test_handover_stays_in_doubt_if_peer_has_no_record(void **state)
 	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), 0);
 	assert_int_equal(apply_reply(p, PEER_VERB(RELEASE), PEER_STATE(UNKNOWN), ""), STATUS(RETRY));
 	assert_true(peer_migration_in_doubt(model_task(&p->north.m, TASK_ID)));
-	fixture_refused(&p->north, STATUS(BAD_DATA), "--here or --there", "{'peer_resolve': {'domain': 'web1'}}");
-	fixture_ok(&p->north, "{'peer_resolve': {'domain': 'web1', 'there': true}}");
+	fixture_refused(&p->north, STATUS(BAD_DATA), "--here or --there",
+			"{'peer_migration_resolve': {'domain': 'web1'}}");
+	fixture_ok(&p->north, "{'peer_migration_resolve': {'domain': 'web1', 'there': true}}");
 	assert_null(model_domain(&p->north.m, "web1"));
 	assert_int_equal(model_volume(&p->north.m, "vms", "web1")->state, VOL(READY));
 }
 
-static void test_cluster_restore_keeps_handover_in_doubt(void **state)
+static void test_cluster_restore_keeps_unresolved_cross_cluster_migration(void **state)
 {
 	struct pair *p = *state;
 	struct err err = {0};
@@ -404,7 +406,8 @@ static void test_cluster_restore_keeps_handover_in_doubt(void **state)
 	fall_into_doubt(p);
 	assert_int_equal(model_restore_cluster(&p->north.m, "hostN", "10.79.0.9", 2000, &node_id, &err), 0);
 	assert_int_equal(model_domain(&p->north.m, "web1")->state, DOM(STOPPED));
-	assert_int_equal(peer_next_request_type(&p->north.m, model_task(&p->north.m, TASK_ID)), PEER_VERB(RELEASE));
+	assert_int_equal(peer_next_migration_request_type(&p->north.m, model_task(&p->north.m, TASK_ID)),
+			 PEER_VERB(RELEASE));
 }
 
 int main(void)
@@ -415,15 +418,15 @@ int main(void)
 		TEST(test_deleting_peer_cluster_aborts_its_incoming_migrations),
 		TEST(test_what_if_works_during_incoming_cross_cluster_migration),
 		TEST(test_cross_cluster_migration_maps_pools_and_networks),
-		TEST(test_incoming_domain_keeps_only_allowed_labels),
+		TEST(test_domain_migrated_from_peer_cluster_keeps_only_allowed_labels),
 		TEST(test_incoming_domain_requires_its_firewall_rule_sets),
-		TEST(test_without_firewall_option_drops_rule_sets_on_migration),
+		TEST(test_cross_cluster_migration_can_opt_out_of_firewall_rule_sets),
 		TEST(test_incoming_cdrom_uses_only_iso_from_allowed_pool),
 		TEST(test_incoming_disk_must_fit_whole_lvm_extents),
 		TEST(test_migration_offer_omits_firmware_key_and_source_paths),
 		TEST(test_peer_cluster_cannot_claim_unreleased_domain),
-		TEST(test_handover_stays_in_doubt_if_peer_has_no_record),
-		TEST(test_cluster_restore_keeps_handover_in_doubt),
+		TEST(test_cross_cluster_migration_unknown_to_peer_needs_manual_resolution),
+		TEST(test_cluster_restore_keeps_unresolved_cross_cluster_migration),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -196,7 +196,7 @@ static void reconcile(struct host *h)
 	if (in.migration && in.migration->task->id != h->task_id && h->guest != ACTUAL_RUNNING)
 		in.migration = h->guest == ACTUAL_ABSENT ? in.migration : NULL;
 	in.failed_this_generation = in.goal && in.goal->generation == h->ended_generation;
-	op = reconcile_domain(&in).op;
+	op = reconcile_choose_domain_op(&in).op;
 	if (op == OP_START)
 		h->generation = in.goal->generation;
 	if (op == OP_KILL && in.goal)
@@ -211,7 +211,7 @@ static void reconcile(struct host *h)
 /* Returns the host of the other cluster that waits for this source, or NULL. */
 static struct host *destination_of(struct world *w, struct cluster *c, const Gantry__Task *task)
 {
-	struct host *h = &other(w, c)->hosts[model_host_position(&other(w, c)->f.m, task->remote->host)];
+	struct host *h = &other(w, c)->hosts[model_host_array_index(&other(w, c)->f.m, task->remote->host)];
 
 	return migration_of(h) && h->task_id == task->remote->task_id && migration_of(h)->task->id == h->task_id &&
 			       !h->failed
@@ -303,7 +303,7 @@ static void report(struct world *w, struct cluster *c, size_t n)
 		v->ok = true;
 		PB_APPEND(r, volumes, v);
 	}
-	model_commands_for_report(&c->f.m, host_names[n], r, &commands, &count);
+	model_commands_from_agent_report(&c->f.m, host_names[n], r, &commands, &count);
 	for (size_t i = 0; i < count; i++)
 		post(w, (struct message){.to = c, .command = commands[i]});
 	free(commands);
@@ -318,7 +318,7 @@ static void run_host(struct world *w, struct cluster *c, size_t n)
 		return;
 	if (!h->goals || !by_chance(w, 3)) {
 		gantry__agent_goals__free_unpacked(h->goals, NULL);
-		h->goals = model_goals(&c->f.m, host_names[n], 1, c->f.index);
+		h->goals = model_build_agent_goals(&c->f.m, host_names[n], 1, c->f.index);
 	}
 	reconcile(h);
 	migrate(w, c, h);
@@ -364,9 +364,9 @@ static void lead(struct world *w, struct cluster *c)
 		attempt(c, "{'domain_place': {'uuid': '" WEB1 "', 'host': '%s', 'generation': %llu}}",
 			host_names[draw(w, HOSTS)], (unsigned long long)d->generation + 1);
 	for (size_t i = 0; i < m->state->n_tasks; i++)
-		if (peer_next_request_type(m, m->state->tasks[i]) != PEER_VERB(CHECK))
+		if (peer_next_migration_request_type(m, m->state->tasks[i]) != PEER_VERB(CHECK))
 			post(w, (struct message){.to = other(w, c),
-						 .request = peer_next_request(m, m->state->tasks[i]),
+						 .request = peer_next_migration_request(m, m->state->tasks[i]),
 						 .task_id = m->state->tasks[i]->id});
 }
 
@@ -524,7 +524,7 @@ static void test_random_faults_never_run_domain_in_both_clusters(void **state)
 	assert_true(seen.arrived && seen.taken && seen.aborted_in_doubt && seen.lost_in_doubt);
 }
 
-static void test_cross_cluster_checker_catches_each_mutant(void **state)
+static void test_cross_cluster_migration_simulation_detects_each_injected_bug(void **state)
 {
 #define BUG(name, description) {MUTANT_##name, #name},
 	static const struct {
@@ -550,7 +550,7 @@ int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_random_faults_never_run_domain_in_both_clusters),
-		cmocka_unit_test(test_cross_cluster_checker_catches_each_mutant),
+		cmocka_unit_test(test_cross_cluster_migration_simulation_detects_each_injected_bug),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

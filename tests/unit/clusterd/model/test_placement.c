@@ -157,7 +157,7 @@ static void build(struct model *m, const struct placement_case *c)
 		pb_set_string(&m->state->domains[m->state->n_domains - 1]->spec->accel, c->accel);
 }
 
-static void test_case(void **state)
+static void test_placement_picks_expected_host_and_gives_reason(void **state)
 {
 	const struct placement_case *c = *state;
 	const Gantry__Host *h;
@@ -249,8 +249,9 @@ int main(void)
 	struct CMUnitTest tests[N + 2];
 
 	for (size_t i = 0; i < N; i++)
-		tests[i] = (struct CMUnitTest){
-			.name = cases[i].name, .test_func = test_case, .initial_state = (void *)(uintptr_t)&cases[i]};
+		tests[i] = (struct CMUnitTest){.name = cases[i].name,
+					       .test_func = test_placement_picks_expected_host_and_gives_reason,
+					       .initial_state = (void *)(uintptr_t)&cases[i]};
 	tests[N] = (struct CMUnitTest)cmocka_unit_test(test_placement_does_not_double_book_capacity);
 	tests[N + 1] = (struct CMUnitTest)cmocka_unit_test(test_no_capacity_reason_is_aggregated_over_hosts);
 	return _cmocka_run_group_tests("placement", tests, N + 2, NULL, NULL);

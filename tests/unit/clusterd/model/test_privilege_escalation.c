@@ -45,41 +45,41 @@ static const struct row rows[] = {
 	{"cluster_set",      "{'settings': [{'key': 'reserve_hosts'}]}", NOTHING, "cluster", CLUSTERS},
 	{"cluster_apply",    "{'changes': [{'label_set': {'domain': '@', 'labels': ['a=b']}}]}", DOMAIN, "cluster",
 	 CLUSTERS},
-	{"event_note",       "{'subject': 'domain @'}",                  DOMAIN,  "cluster", CLUSTERS},
+	{"event_record",       "{'subject': 'domain @'}",                  DOMAIN,  "cluster", CLUSTERS},
 	{"host_remove",      "{'name': 'hostB'}",                        NOTHING, "cluster", CLUSTERS},
 	{"host_role",        "{'name': 'hostB', 'worker': true}",        NOTHING, "cluster", CLUSTERS},
 	{"host_mode",        "{'host': 'hostB', 'mode': 'cordoned'}",    NOTHING, "hosts", CLUSTERS},
 	{"roll_start",       "{}",                                       NOTHING, "hosts", CLUSTERS},
 	{"roll_control",     "{}",                                       NOTHING, "hosts", CLUSTERS},
-	{"rule_add",         "{'rule': {'name': 'r', 'who': ['@']}}", DOMAIN, "cluster", CLUSTERS},
+	{"rule_create",         "{'rule': {'name': 'r', 'who': ['@']}}", DOMAIN, "cluster", CLUSTERS},
 	{"rule_delete",      "{'name': 'r'}",                            NOTHING, "cluster", CLUSTERS},
 	{"label_set",        "{'domain': '@', 'labels': ['a=b']}",       DOMAIN,  "cluster", CLUSTERS},
 	{"user_set",         "{'name': 'otto'}",                         NOTHING, "access", CLUSTERS},
 	{"user_delete",      "{'name': 'otto'}",                         NOTHING, "access", CLUSTERS},
-	{"role_add",         "{'role': {'name': 'r'}}",                  NOTHING, "access", CLUSTERS},
+	{"role_create",         "{'role': {'name': 'r'}}",                  NOTHING, "access", CLUSTERS},
 	{"role_delete",      "{'name': 'r'}",                            NOTHING, "access", CLUSTERS},
 	{"grant_set",        "{'user': 'otto', 'domain': '@', 'grant': {'role': 'admin'}}", DOMAIN, "access", CLUSTERS},
 	{"grant_set",        "{'group': 'ops', 'grant': {'role': 'admin'}}", NOTHING, "access", CLUSTERS},
 	{"oidc_set",         "{'provider': {'issuer': 'https://thief'}}", NOTHING, "access", CLUSTERS},
-	{"oidc_remove",      "{}",                                       NOTHING, "access", CLUSTERS},
-	{"token_add",        "{'token': {'name': 't'}}",                 NOTHING, "access", CLUSTERS},
+	{"oidc_delete",      "{}",                                       NOTHING, "access", CLUSTERS},
+	{"token_create",        "{'token': {'name': 't'}}",                 NOTHING, "access", CLUSTERS},
 	{"token_delete",     "{'name': 't'}",                            NOTHING, "access", CLUSTERS},
 	{"fence_set",        "{'host': 'hostB'}",                        NOTHING, "cluster", CLUSTERS},
 	{"fence_confirm",    "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"fence_run",        "{'host': 'hostB'}",                        NOTHING, "hosts", CLUSTERS},
 	{"ha_set",           "{'domain': '@'}",                          DOMAIN,  "change", OWNER},
 	{"ha_arm",           "{}",                                       NOTHING, "cluster", CLUSTERS},
-	{"pool_add",         "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
-	{"pool_remove",      "{'name': '@'}",                            POOL,    "cluster", CLUSTERS},
-	{"network_add",      "{'network': {'name': '@'}}",               NETWORK, "cluster", CLUSTERS},
-	{"network_remove",   "{'name': '@'}",                            NETWORK, "cluster", CLUSTERS},
-	{"firewall_add",     "{'set': 's', 'rule': {'peer': '@'}}",      DOMAIN,  "cluster", CLUSTERS},
-	{"firewall_remove",  "{'set': 's', 'rule_id': 1}",               NOTHING, "cluster", CLUSTERS},
-	{"firewall_use",     "{'set': 's', 'who': ['@'], 'stop': true}", DOMAIN,  "cluster", CLUSTERS},
+	{"pool_create",         "{'pool': {'name': '@'}}",                  POOL,    "cluster", CLUSTERS},
+	{"pool_delete",      "{'name': '@'}",                            POOL,    "cluster", CLUSTERS},
+	{"network_create",      "{'network': {'name': '@'}}",               NETWORK, "cluster", CLUSTERS},
+	{"network_delete",   "{'name': '@'}",                            NETWORK, "cluster", CLUSTERS},
+	{"firewall_rule_create",     "{'set': 's', 'rule': {'peer': '@'}}",      DOMAIN,  "cluster", CLUSTERS},
+	{"firewall_rule_delete",  "{'set': 's', 'rule_id': 1}",               NOTHING, "cluster", CLUSTERS},
+	{"firewall_assign",     "{'set': 's', 'who': ['@'], 'stop': true}", DOMAIN,  "cluster", CLUSTERS},
 	{"firewall_set",     "{'set': 's', 'who': ['@']}",               DOMAIN,  "cluster", CLUSTERS},
 	{"firewall_delete",  "{'set': 's'}",                             NOTHING, "cluster", CLUSTERS},
-	{"device_add",       "{'device': {'name': 'gpu'}}",              NOTHING, "cluster", CLUSTERS},
-	{"device_remove",    "{'name': 'gpu'}",                          NOTHING, "cluster", CLUSTERS},
+	{"device_mapping_create",       "{'device': {'name': 'gpu'}}",              NOTHING, "cluster", CLUSTERS},
+	{"device_mapping_delete",    "{'name': 'gpu'}",                          NOTHING, "cluster", CLUSTERS},
 	{"volume_create",    "{'volume': {'pool': '@', 'name': 'a'}}",   POOL,    "storage", OWNER},
 	{"volume_create",    "{'volume': {'pool': 'vms', 'name': 'a', 'copy_of': 'disk', 'copy_from': '@'}}", POOL,
 	 "storage", OWNER},
@@ -152,7 +152,7 @@ static const struct row rows[] = {
 	{"domain_change",    CHANGE("'attach_usb': '046d:c52b'"),        NOTHING, "change cluster", CLUSTERS},
 	{"domain_change",    CHANGE("'detach_pci': '0000:03:00.0'"),     NOTHING, "change", OWNER},
 	{"domain_pin",       "{'domain': '@'}",                          DOMAIN,  "change", OWNER},
-	{"data_set",         "{'domain': '@', 'key': 'k'}",              DOMAIN,  "change", OWNER},
+	{"xenstore_data_set",         "{'domain': '@', 'key': 'k'}",              DOMAIN,  "change", OWNER},
 	{"domain_sched",     "{'domain': '@'}",                          DOMAIN,  "change", OWNER},
 	{"migrate_start",    "{'domain': '@'}",                          DOMAIN,  "migrate", OWNER},
 	{"migrate_start",    "{'domain': 'mine', 'options': {'storage': '@'}}", POOL, "migrate storage", OWNER},
@@ -160,9 +160,9 @@ static const struct row rows[] = {
 	{"migrate_start",    "{'domain': '@', 'balance': true}",         DOMAIN,  "migrate hosts", CLUSTERS},
 	{"migrate_start",    "{'domain': '@', 'at_once': 9}",            DOMAIN,  "migrate hosts", CLUSTERS},
 	{"migrate_start",    "{'domain': '@', 'options': {'cluster': 'south'}}", DOMAIN, "migrate cluster", CLUSTERS},
-	{"peer_add",         "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
-	{"peer_delete",      "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
-	{"peer_resolve",     "{'domain': '@', 'here': true}",            DOMAIN,  "cluster", CLUSTERS},
+	{"peer_cluster_create",         "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
+	{"peer_cluster_delete",      "{'name': 'south'}",                        NOTHING, "cluster", CLUSTERS},
+	{"peer_migration_resolve",     "{'domain': '@', 'here': true}",            DOMAIN,  "cluster", CLUSTERS},
 	{"task_cancel",      "{'task_id': @}",                           TASK,    "operate view", OWNER},
 	{"domain_save",      "{'domain': '@'}",                          DOMAIN,  "snapshot", OWNER},
 	{"domain_save",      "{'domain': 'mine', 'pool': '@'}",          POOL,    "snapshot", OWNER},
@@ -171,12 +171,12 @@ static const struct row rows[] = {
 	{"domain_restore",   "{'image': '@', 'break_reserve': true}",    DOMAIN,  "snapshot hosts", CLUSTERS},
 	{"domain_restore",   "{'image': 'f', 'found': {'path': '/f'}, 'spec': {'name': 'new'}}", NOTHING,
 	 "snapshot cluster", CLUSTERS},
-	{"image_remove",     "{'place': 'fast/@'}",                      DOMAIN,  "snapshot", CLUSTERS},
+	{"saved_image_delete",     "{'place': 'fast/@'}",                      DOMAIN,  "snapshot", CLUSTERS},
 	{"snapshot_create",  "{'domain': '@', 'name': 's'}",             DOMAIN,  "snapshot", OWNER},
 	{"snapshot_revert",  "{'domain': '@', 'name': 's'}",             DOMAIN,  "snapshot", OWNER},
 	{"snapshot_delete",  "{'domain': '@', 'name': 's'}",             DOMAIN,  "snapshot", OWNER},
-	{"repository_add",   "{'repository': {'name': 'nas'}}",          NOTHING, "cluster", CLUSTERS},
-	{"repository_remove", "{'name': 'nas'}",                         NOTHING, "cluster", CLUSTERS},
+	{"repository_create",   "{'repository': {'name': 'nas'}}",          NOTHING, "cluster", CLUSTERS},
+	{"repository_delete", "{'name': 'nas'}",                         NOTHING, "cluster", CLUSTERS},
 	{"repository_sync_set", "{'name': 'nas', 'into': 'far'}",        NOTHING, "cluster", CLUSTERS},
 	{"repository_sync",  "{'name': 'nas', 'into': 'far'}",           NOTHING, "cluster", CLUSTERS},
 	{"backup_create",    "{'domain': '@'}",                          DOMAIN,  "snapshot", OWNER},
@@ -190,8 +190,8 @@ static const struct row rows[] = {
 	 "create storage snapshot", CLUSTERS},
 	{"backup_plan_set",  "{'plan': {'name': 'p', 'who': ['@']}}",    DOMAIN,  "cluster", CLUSTERS},
 	{"backup_plan_delete", "{'name': 'p'}",                          NOTHING, "cluster", CLUSTERS},
-	{"notify_add",       "{'target': {'name': 'ops', 'url': 'https://x'}}", NOTHING, "cluster", CLUSTERS},
-	{"notify_delete",    "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
+	{"notify_target_create",       "{'target': {'name': 'ops', 'url': 'https://x'}}", NOTHING, "cluster", CLUSTERS},
+	{"notify_target_delete",    "{'name': 'ops'}",                          NOTHING, "cluster", CLUSTERS},
 	{"objective_set",      "{'objective': {'who': '@'}}",                DOMAIN,  "cluster", CLUSTERS},
 	{"objective_delete",   "{'who': '@'}",                             DOMAIN,  "cluster", CLUSTERS},
 
@@ -236,7 +236,7 @@ static const struct row rows[] = {
 	{"cpu_baseline",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"firewall_status",  "{'counters': true}",                       NOTHING, "view", CLUSTERS},
 	{"firewall_test",    "{'from': 'mine', 'to': '@'}",              DOMAIN,  "view", CLUSTERS},
-	{"firewall_try",     "{'command': {'firewall_use': {'who': ['@']}}}", DOMAIN, "view", CLUSTERS},
+	{"firewall_try",     "{'command': {'firewall_assign': {'who': ['@']}}}", DOMAIN, "view", CLUSTERS},
 	{"firewall_log",     "{'domain': '@'}",                          DOMAIN,  "view", OWNER},
 	{"firewall_log",     "{}",                                       NOTHING, "view", CLUSTERS},
 	{"audit_query",      "{'object': '@'}",                          DOMAIN,  "audit", CLUSTERS},
@@ -399,9 +399,9 @@ static void start(struct fixture *f)
 	for (int i = 0; i < 2; i++) {
 		const char *const *name = sides[i];
 
-		add(f, "{'pool_add': {'pool': {'name': '%s', 'type': 'dir', 'target': '/%s', 'shared': true}}}",
+		add(f, "{'pool_create': {'pool': {'name': '%s', 'type': 'dir', 'target': '/%s', 'shared': true}}}",
 		    name[POOL], name[POOL]);
-		add(f, "{'network_add': {'network': {'name': '%s', 'type': 'isolated'}}}", name[NETWORK]);
+		add(f, "{'network_create': {'network': {'name': '%s', 'type': 'isolated'}}}", name[NETWORK]);
 	}
 	for (int i = 0; i < 2; i++)
 		add(f,
@@ -418,7 +418,7 @@ static void start(struct fixture *f)
 		    sides[i][DOMAIN], uuids[i], sides[i][POOL], i + 1, sides[i][NETWORK]);
 	}
 	for (unsigned right = 1; right < RIGHTS; right++)
-		add(f, "{'role_add': {'role': {'name': 'may-%s', 'rights': ['%s']}}}", right_to_string(right),
+		add(f, "{'role_create': {'role': {'name': 'may-%s', 'rights': ['%s']}}}", right_to_string(right),
 		    right_to_string(right));
 }
 
@@ -535,7 +535,7 @@ static void test_each_request_needs_exactly_its_permissions(void **state)
 	fixture_end(&f);
 }
 
-static void test_foreign_objects_are_indistinguishable_from_missing_ones(void **state)
+static void test_objects_of_other_users_are_indistinguishable_from_missing_ones(void **state)
 {
 	struct person attacker;
 	struct fixture f;
@@ -567,7 +567,7 @@ static void check_visibility(const struct fixture *f, const Gantry__User *user, 
 		struct buf packed = {0};
 
 		pb_pack(items[i], &packed);
-		for (int k = DOMAIN; k <= NETWORK && access_sees_item(&f->m, user, items[i]); k++)
+		for (int k = DOMAIN; k <= NETWORK && access_user_sees_object(&f->m, user, items[i]); k++)
 			if (memmem(packed.data, packed.len, others[k], strlen(others[k])))
 				fail_msg("he sees something of '%s'", others[k]);
 		buf_free(&packed);
@@ -583,7 +583,7 @@ static void test_user_sees_no_objects_of_other_users(void **state)
 	start(&f);
 	with_his_own(&attacker);
 	s = f.m.state;
-	assert_true(access_sees_item(&f.m, &attacker.user, model_domain(&f.m, "mine")));
+	assert_true(access_user_sees_object(&f.m, &attacker.user, model_domain(&f.m, "mine")));
 	check_visibility(&f, &attacker.user, (void *const *)s->domains, s->n_domains);
 	check_visibility(&f, &attacker.user, (void *const *)s->volumes, s->n_volumes);
 	check_visibility(&f, &attacker.user, (void *const *)s->pools, s->n_pools);
@@ -653,7 +653,7 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_permission_table_covers_every_request),
 		cmocka_unit_test(test_each_request_needs_exactly_its_permissions),
-		cmocka_unit_test(test_foreign_objects_are_indistinguishable_from_missing_ones),
+		cmocka_unit_test(test_objects_of_other_users_are_indistinguishable_from_missing_ones),
 		cmocka_unit_test(test_user_sees_no_objects_of_other_users),
 		cmocka_unit_test(test_domain_name_cannot_resemble_id_or_uuid),
 		cmocka_unit_test(test_rename_cannot_redirect_authorized_command),

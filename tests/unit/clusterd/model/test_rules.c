@@ -51,12 +51,14 @@ static void test_placement_obeys_affinity_rules(void **state)
 
 	three_domains(&f);
 	assert_goes(&f, "web", "hostA", "");
-	fixture_ok(&f,
-		   "{'rule_add': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['web'], 'hosts': ['hostC']}}}");
+	fixture_ok(
+		&f,
+		"{'rule_create': {'rule': {'name': 'licence', 'kind': 'hosts', 'who': ['web'], 'hosts': ['hostC']}}}");
 	assert_goes(&f, "web", "hostC", "of 1 host");
-	fixture_ok(&f,
-		   "{'rule_add': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['@tier=db'], 'hosts': ['hostA', "
-		   "'hostB', 'hostC']}}}");
+	fixture_ok(
+		&f,
+		"{'rule_create': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['@tier=db'], 'hosts': ['hostA', "
+		"'hostB', 'hostC']}}}");
 	assert_goes(&f, "db1", "hostA", "");
 	fixture_ok(&f, "{'label_set': {'domain': 'db1', 'labels': ['tier=db']}}");
 	assert_goes(&f, "db1", "nowhere", "hostA: rule 'old'");
@@ -68,7 +70,7 @@ static void test_placement_obeys_affinity_rules(void **state)
 }
 
 /* db1 has a CD-ROM that hostA alone has; db2 runs by KVM, which only hostB has, and web can begin there, not move. */
-static void test_planner_knows_host_constraints_of_each_domain(void **state)
+static void test_placement_excludes_hosts_lacking_local_volume_or_same_accelerator(void **state)
 {
 	struct sched_result verdicts[3];
 	struct fixture f;
@@ -76,7 +78,7 @@ static void test_planner_knows_host_constraints_of_each_domain(void **state)
 	struct sched *s;
 
 	three_domains(&f);
-	fixture_ok(&f, "{'pool_add': {'pool': {'name': 'own', 'type': 'dir', 'target': '/srv'}}}");
+	fixture_ok(&f, "{'pool_create': {'pool': {'name': 'own', 'type': 'dir', 'target': '/srv'}}}");
 	fixture_ok(&f, "{'volume_create': {'volume': {'pool': 'own', 'name': 'd', 'host': 'hostA', 'size_bytes': "
 		       "1048576}}}");
 	fixture_ok(&f, "{'volume_report': {'pool': 'own', 'name': 'd', 'host': 'hostA', 'task_id': 1, 'ok': true}}");
@@ -121,9 +123,9 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 	struct fixture f;
 
 	three_domains(&f);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-		char *text = str_printf("{'rule_add': {'rule': {%s}}}", cases[i].rule);
+		char *text = str_printf("{'rule_create': {'rule': {%s}}}", cases[i].rule);
 
 		fixture_refused(&f, cases[i].status, cases[i].names, text);
 		free(text);
@@ -134,7 +136,7 @@ static void test_invalid_placement_rule_is_rejected(void **state)
 	fixture_end(&f);
 }
 
-static void test_batch_of_changes_is_atomic(void **state)
+static void test_cluster_apply_rejects_whole_batch_if_one_change_fails(void **state)
 {
 	struct fixture f;
 
@@ -158,7 +160,7 @@ static void test_conflicting_placement_rules_are_reported(void **state)
 	struct fixture f;
 
 	three_domains(&f);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
 	rule.name = name;
 	rule.who = who;
 	rule.n_who = 2;
@@ -184,8 +186,8 @@ static void test_placement_rules_follow_renames_and_removals(void **state)
 	struct fixture f;
 
 	three_domains(&f);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['web', 'db2'], 'hosts': "
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'old', 'kind': 'not_hosts', 'who': ['web', 'db2'], 'hosts': "
 		       "['hostB', 'hostC']}}}");
 	assert_int_equal(fixture_set(&f, "balance-never", "db2"), 0);
 	fixture_ok(&f, "{'domain_rename': {'domain': 'db2', 'name': 'spare'}}");
@@ -233,7 +235,7 @@ static Gantry__CtlPlanned *query_plan(const struct fixture *f, Gantry__PlanQuery
 
 	request.query = query;
 	request.name = (char *)name;
-	if (explain(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
+	if (explain_placement_query(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
 		fail_msg("%s", err.text);
 	return planned;
 }
@@ -252,7 +254,7 @@ static void test_violated_rule_is_reported_with_needed_migrations(void **state)
 	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_RULES, "");
 	assert_int_equal(planned->n_breaches, 0);
 	gantry__ctl_planned__free_unpacked(planned, NULL);
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2', 'web']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2', 'web']}}}");
 	planned = query_plan(&f, GANTRY__PLAN_QUERY__PLAN_QUERY_RULES, "");
 	assert_int_equal(planned->n_breaches, 1);
 	assert_string_equal(planned->breaches[0]->rule, "dbs");
@@ -292,7 +294,7 @@ static char *mode_steps(const struct fixture *f, Gantry__HostMode mode, bool no_
 	request.mode = mode;
 	request.drain = &drain;
 	request.stay = stay;
-	if (explain(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
+	if (explain_placement_query(&f->m, &(struct explain_by){0}, &request, &planned, &err) < 0)
 		return str_dup(err.text);
 	for (size_t i = 0; i < planned->n_steps; i++)
 		buf_printf(&text, "%s %s to '%s'; ", planned->steps[i]->action, planned->steps[i]->domain,
@@ -310,7 +312,7 @@ static char *mode_steps(const struct fixture *f, Gantry__HostMode mode, bool no_
 			fail_msg("%s", got_);                                                                          \
 	} while (0)
 
-static void test_host_mode_change_is_previewed(void **state)
+static void test_host_drain_and_return_dry_runs_list_planned_migrations(void **state)
 {
 	struct fixture f;
 
@@ -351,7 +353,7 @@ static void test_balancing_migrates_only_within_time_window(void **state)
 	three_domains(&f);
 	start_on(&f, 1, "hostA");
 	start_on(&f, 2, "hostA");
-	fixture_ok(&f, "{'rule_add': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
+	fixture_ok(&f, "{'rule_create': {'rule': {'name': 'dbs', 'kind': 'apart', 'who': ['db1', 'db2']}}}");
 	assert_int_equal(moves_at(&f, 12), 1);
 	assert_int_equal(fixture_set(&f, "balance-hours", "x:22-6"), STATUS(NO_SUCH));
 	assert_int_equal(fixture_set(&f, "balance-hours", "db1:22-6,@tier=db:1-2,db2:1-2"), 0);
@@ -367,13 +369,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_placement_obeys_affinity_rules),
-		cmocka_unit_test(test_planner_knows_host_constraints_of_each_domain),
+		cmocka_unit_test(test_placement_excludes_hosts_lacking_local_volume_or_same_accelerator),
 		cmocka_unit_test(test_invalid_placement_rule_is_rejected),
-		cmocka_unit_test(test_batch_of_changes_is_atomic),
+		cmocka_unit_test(test_cluster_apply_rejects_whole_batch_if_one_change_fails),
 		cmocka_unit_test(test_conflicting_placement_rules_are_reported),
 		cmocka_unit_test(test_placement_rules_follow_renames_and_removals),
 		cmocka_unit_test(test_violated_rule_is_reported_with_needed_migrations),
-		cmocka_unit_test(test_host_mode_change_is_previewed),
+		cmocka_unit_test(test_host_drain_and_return_dry_runs_list_planned_migrations),
 		cmocka_unit_test(test_balancing_migrates_only_within_time_window),
 	};
 

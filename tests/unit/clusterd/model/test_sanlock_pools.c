@@ -7,7 +7,7 @@
 
 #include "tests/unit/model_fixture.h"
 
-#define FOUND(group) "{'pool_disk': {'pool': 'san', 'sanlock_group': '" group "'}}"
+#define FOUND(group) "{'pool_disk_report': {'pool': 'san', 'sanlock_group': '" group "'}}"
 #define DEMOTE "{'host_role': {'name': 'hostC', 'worker': true}}"
 
 /* The user claims that the pool uses sanlock, which does not count. */
@@ -15,9 +15,8 @@ static void start(struct fixture *f)
 {
 	fixture_start(f);
 	fixture_three_hosts(f);
-	fixture_ok(
-		f,
-		"{'pool_add': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', 'sanlock': true}}}");
+	fixture_ok(f, "{'pool_create': {'pool': {'name': 'san', 'type': 'lvm_shared', 'target': '/dev/san', 'sanlock': "
+		      "true}}}");
 }
 
 static void test_demotion_waits_until_pool_is_known_to_use_sanlock(void **state)
@@ -63,16 +62,16 @@ static size_t count_commands(struct fixture *f)
 	pool.ok = pool.checked = pool.sanlock = true;
 	report.pools = &pools;
 	report.n_pools = 1;
-	model_commands_for_report(&f->m, "hostA", &report, &commands, &n);
+	model_commands_from_agent_report(&f->m, "hostA", &report, &commands, &n);
 	for (size_t i = 0; i < n; i++) {
-		assert_string_equal(commands[i]->pool_disk->sanlock_group, "/dev/san");
+		assert_string_equal(commands[i]->pool_disk_report->sanlock_group, "/dev/san");
 		gantry__command__free_unpacked(commands[i], NULL);
 	}
 	free(commands);
 	return n;
 }
 
-static void test_only_first_host_reports_lock_manager(void **state)
+static void test_pool_lock_manager_is_reported_only_until_cluster_records_it(void **state)
 {
 	struct fixture f;
 
@@ -86,7 +85,7 @@ static void test_only_first_host_reports_lock_manager(void **state)
 /* Returns the dead host that the goals of hostC name, or 0. */
 static uint32_t dead_node(struct fixture *f)
 {
-	Gantry__AgentGoals *goals = model_goals(&f->m, "hostC", 1, 1);
+	Gantry__AgentGoals *goals = model_build_agent_goals(&f->m, "hostC", 1, 1);
 	uint32_t id = goals->n_dead_nodes ? goals->dead_nodes[0] : 0;
 
 	assert_int_equal(goals->node_id, model_host(&f->m, "hostC")->node_id);
@@ -95,7 +94,7 @@ static uint32_t dead_node(struct fixture *f)
 	return id;
 }
 
-static void test_sanlock_leases_are_released_only_while_host_is_fenced(void **state)
+static void test_host_is_listed_for_sanlock_lease_release_only_while_confirmed_dead(void **state)
 {
 	struct fixture f;
 
@@ -117,8 +116,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_demotion_waits_until_pool_is_known_to_use_sanlock),
 		cmocka_unit_test(test_demotion_waits_until_dlm_or_its_host_has_stopped),
-		cmocka_unit_test(test_only_first_host_reports_lock_manager),
-		cmocka_unit_test(test_sanlock_leases_are_released_only_while_host_is_fenced),
+		cmocka_unit_test(test_pool_lock_manager_is_reported_only_until_cluster_records_it),
+		cmocka_unit_test(test_host_is_listed_for_sanlock_lease_release_only_while_confirmed_dead),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

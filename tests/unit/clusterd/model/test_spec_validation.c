@@ -73,7 +73,7 @@ static void test_every_command_validates_domain_spec(void **state)
 }
 
 /* What a domain is given one by one adds up to no more than a whole specification may have. */
-static void test_attached_devices_are_validated(void **state)
+static void test_attaching_oversized_device_spec_or_malformed_mac_is_rejected(void **state)
 {
 	_cleanup_free_ char *long_text = mem_alloc(LIMIT_SPEC_BYTES + 1);
 	struct fixture f;
@@ -129,7 +129,7 @@ static void test_unknown_machine_types_and_cpu_models_are_rejected(void **state)
 }
 
 /* A rename accepts more characters than a new domain. */
-static void test_legacy_name_does_not_block_domain_edit(void **state)
+static void test_domain_with_colon_or_at_sign_in_name_can_be_edited(void **state)
 {
 	static const char *const names[] = {"vm:1", "vm@1"};
 
@@ -152,10 +152,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_command_validates_domain_spec),
-		cmocka_unit_test(test_attached_devices_are_validated),
+		cmocka_unit_test(test_attaching_oversized_device_spec_or_malformed_mac_is_rejected),
 		cmocka_unit_test(test_non_path_disk_target_requires_hotplug_script),
 		cmocka_unit_test(test_unknown_machine_types_and_cpu_models_are_rejected),
-		cmocka_unit_test(test_legacy_name_does_not_block_domain_edit),
+		cmocka_unit_test(test_domain_with_colon_or_at_sign_in_name_can_be_edited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

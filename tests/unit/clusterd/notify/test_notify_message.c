@@ -93,7 +93,7 @@ static void test_notification_mail_is_formatted_and_encoded(void **state)
 					"'text': 'a=\\u00fc \\n.\\n'");
 	struct buf mail = {0};
 
-	notify_message_mail(job, &mail);
+	notify_message_format_mail(job, &mail);
 	assert_string_equal(buf_str(&mail), "Date: Fri, 02 Jan 1970 00:00:00 +0000\r\n"
 					    "From: Gantry <gantry@x.org>\r\n"
 					    "To: a@x.org,\r\n b@y.org\r\n"
@@ -125,7 +125,7 @@ static void test_webhook_payload_is_signed_json(void **state)
 	gantry__notify_job__free_unpacked(job, NULL);
 }
 
-static void test_secrets_are_redacted_from_server_responses(void **state)
+static void test_secrets_are_redacted_from_notification_server_responses(void **state)
 {
 	static const char *const rows[][2] = {{"no_service\x1b[2J\xff\r\n", "no_service [2J?"},
 					      {"Cannot POST %2Fhooks%2F0123456789", ""},
@@ -133,7 +133,7 @@ static void test_secrets_are_redacted_from_server_responses(void **state)
 	Gantry__NotifyTarget *t = message_of(&gantry__notify_target__descriptor,
 					     "'url': 'https://x.org/hooks/0123456789', 'header': 'X-Key: hush'");
 
-	notify_target_derive_fields(t);
+	notify_target_set_webhook_server(t);
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		_cleanup_free_ char *shown = notify_message_sanitize_reply(t, rows[i][0]);
 
@@ -144,10 +144,11 @@ static void test_secrets_are_redacted_from_server_responses(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_notification_targets_are_validated),
-					   cmocka_unit_test(test_notification_mail_is_formatted_and_encoded),
-					   cmocka_unit_test(test_webhook_payload_is_signed_json),
-					   cmocka_unit_test(test_secrets_are_redacted_from_server_responses)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_notification_targets_are_validated),
+		cmocka_unit_test(test_notification_mail_is_formatted_and_encoded),
+		cmocka_unit_test(test_webhook_payload_is_signed_json),
+		cmocka_unit_test(test_secrets_are_redacted_from_notification_server_responses)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

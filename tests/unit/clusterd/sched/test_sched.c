@@ -41,7 +41,7 @@ static bool keeps_from(void *data, size_t domain, int host, bool runs, char *why
 {
 	const struct constraint *c = data;
 
-	if (domain != c->domain || !sched_hosts_has(&c->hosts, host))
+	if (domain != c->domain || !sched_hosts_contains(&c->hosts, host))
 		return false;
 	if (why)
 		snprintf(why, size, "%s", c->why);
@@ -52,10 +52,10 @@ static void test_scheduler_reports_filter_that_excludes_host(void **state)
 {
 	static const char *const db[] = {"tier=db"};
 	struct constraint constraint = {1, {{1 << 2}}, "pool 'fast' is not there"};
-	const struct sched_rule apart = {.name = "dbs", .kind = SCHED_APART, WHO("@tier=db")};
+	const struct sched_rule apart = {.name = "dbs", .kind = SCHED_ANTI_AFFINITY, WHO("@tier=db")};
 	const struct sched_rule hosts = {.name = "lic", .kind = SCHED_HOSTS, .hosts = {{1 << 1}}, WHO("new")};
 	const struct sched_rule not_hosts = {.name = "old", .kind = SCHED_NOT_HOSTS, .hosts = {{1}}, WHO("new")};
-	const struct sched_rule near = {.name = "near", .kind = SCHED_TOGETHER, WHO("new", "db1")};
+	const struct sched_rule near = {.name = "near", .kind = SCHED_AFFINITY, WHO("new", "db1")};
 	const struct {
 		uint64_t gib;
 		uint32_t vcpus;
@@ -123,7 +123,7 @@ static void test_scheduler_picks_idlest_or_fullest_host_by_policy(void **state)
 
 static void test_soft_rule_ranks_hosts_but_excludes_none(void **state)
 {
-	struct sched_rule request = {.name = "w", .kind = SCHED_APART, .soft = true, WHO("a", "new")};
+	struct sched_rule request = {.name = "w", .kind = SCHED_ANTI_AFFINITY, .soft = true, WHO("a", "new")};
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 9, 4),
 					 test_domain("c", 2, 9, 4), test_domain("new", -1, 1, 0)};
 	struct sched_host hosts[3];
@@ -142,9 +142,9 @@ static void test_soft_rule_ranks_hosts_but_excludes_none(void **state)
 	sched_free(s);
 }
 
-static void test_migrating_domain_counts_on_both_hosts(void **state)
+static void test_scheduler_counts_migrating_domain_on_source_and_destination(void **state)
 {
-	const struct sched_rule apart = {.name = "r", .kind = SCHED_APART, WHO("a", "new")};
+	const struct sched_rule apart = {.name = "r", .kind = SCHED_ANTI_AFFINITY, WHO("a", "new")};
 	struct sched_domain domains[] = {test_domain("a", 0, 9, 0), test_domain("new", -1, 8, 0)};
 	struct sched_host hosts[3];
 	struct sched_cluster c = three(hosts, domains, 2);
@@ -170,7 +170,7 @@ static void test_migrating_domain_counts_on_both_hosts(void **state)
 
 static void test_ha_reserve_uses_bin_packing_not_total_memory(void **state)
 {
-	const struct sched_rule apart = {.name = "r", .kind = SCHED_APART, WHO("a", "b", "c")};
+	const struct sched_rule apart = {.name = "r", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b", "c")};
 	const struct {
 		uint64_t gib[5]; /* on hostA, hostA, hostB, hostB, hostC */
 		uint32_t losses;
@@ -290,13 +290,13 @@ static void test_start_that_would_use_ha_reserve_is_reported(void **state)
 	s = sched_new(&c);
 	assert_int_equal(sched_place_domain(s, 3, NULL), 1);
 	assert_int_equal(sched_admit_domain(s, 3, &reserve), 0);
-	assert_string_equal(sched_host_obstacle(s, 3, 2), "here");
+	assert_string_equal(sched_host_rejection_reason(s, 3, 2), "here");
 	sched_free(s);
 }
 
 /* ---- rules */
 
-static void test_violated_rule_lists_domains_to_migrate(void **state)
+static void test_violated_affinity_rule_reports_reason_and_migration_count(void **state)
 {
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 1, 0),
 					 test_domain("c", 1, 1, 0)};
@@ -305,14 +305,14 @@ static void test_violated_rule_lists_domains_to_migrate(void **state)
 		uint32_t moves;
 		const char *why;
 	} cases[] = {
-		{{.name = "r", .kind = SCHED_APART, WHO("a", "b")}, 0, NULL},
-		{{.name = "r", .kind = SCHED_APART, WHO("a", "b", "c")},
+		{{.name = "r", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b")}, 0, NULL},
+		{{.name = "r", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b", "c")},
 		 1,
 		 "b is on hostB; rule 'r' (apart): c is on hostB"},
-		{{.name = "r", .kind = SCHED_APART, .across = "rack", WHO("a", "b", "c")},
+		{{.name = "r", .kind = SCHED_ANTI_AFFINITY, .across = "rack", WHO("a", "b", "c")},
 		 2,
 		 "a is on hostA; rule 'r' (apart): b is on hostB"},
-		{{.name = "r", .kind = SCHED_TOGETHER, WHO("a", "b", "c")},
+		{{.name = "r", .kind = SCHED_AFFINITY, WHO("a", "b", "c")},
 		 1,
 		 "a is on hostA; rule 'r' (together): b is on hostB"},
 		{{.name = "r", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a", "b", "c")},
@@ -342,7 +342,7 @@ static void test_violated_rule_lists_domains_to_migrate(void **state)
 	}
 }
 
-static void test_conflicting_rules_name_each_other(void **state)
+static void test_placement_rule_conflict_names_rules_involved(void **state)
 {
 	struct sched_domain domains[] = {test_domain("a", 0, 1, 0), test_domain("b", 1, 1, 0),
 					 test_domain("c", 1, 1, 0), test_domain("d", 1, 1, 0)};
@@ -351,12 +351,12 @@ static void test_conflicting_rules_name_each_other(void **state)
 		size_t n;
 		const char *why;
 	} cases[] = {
-		{{{.name = "x", .kind = SCHED_APART, WHO("a", "b", "c")},
-		  {.name = "y", .kind = SCHED_TOGETHER, WHO("c", "d")}},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b", "c")},
+		  {.name = "y", .kind = SCHED_AFFINITY, WHO("c", "d")}},
 		 0,
 		 NULL},
-		{{{.name = "x", .kind = SCHED_APART, WHO("a", "b")},
-		  {.name = "y", .kind = SCHED_TOGETHER, WHO("a", "b")}},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b")},
+		  {.name = "y", .kind = SCHED_AFFINITY, WHO("a", "b")}},
 		 1,
 		 "a and b must be apart by rule 'x', together by rule 'y'"},
 		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a")},
@@ -365,20 +365,20 @@ static void test_conflicting_rules_name_each_other(void **state)
 		 "rules 'x' and 'y' leave no host to a"},
 		{{{.name = "x", .kind = SCHED_HOSTS, .hosts = {{1}}, WHO("a")},
 		  {.name = "y", .kind = SCHED_HOSTS, .hosts = {{6}}, WHO("b")},
-		  {.name = "z", .kind = SCHED_TOGETHER, WHO("a", "b")}},
+		  {.name = "z", .kind = SCHED_AFFINITY, WHO("a", "b")}},
 		 1,
 		 "rules 'x' and 'y' leave no host to a and those it must be with"},
-		{{{.name = "x", .kind = SCHED_APART, WHO("a", "b", "c", "d")}},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b", "c", "d")}},
 		 1,
 		 "rule 'x' (apart) has 4 domains, and there are too few hosts: no host of its own is left for d"},
-		{{{.name = "x", .kind = SCHED_APART, .across = "rack", WHO("a", "b", "c")}},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, .across = "rack", WHO("a", "b", "c")}},
 		 1,
 		 "rule 'x' (apart) has 3 domains, and there are too few hosts: no rack of its own is left for c"},
-		{{{.name = "x", .kind = SCHED_APART, WHO("a", "b", "c")},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, WHO("a", "b", "c")},
 		  {.name = "y", .kind = SCHED_HOSTS, .hosts = {{3}}, WHO("a", "b", "c")}},
 		 1,
 		 "rule 'x' (apart) has 3 domains, and with rule 'y' no host of its own is left for c"},
-		{{{.name = "x", .kind = SCHED_APART, .soft = true, WHO("a", "b", "c", "d")}}, 0, NULL},
+		{{{.name = "x", .kind = SCHED_ANTI_AFFINITY, .soft = true, WHO("a", "b", "c", "d")}}, 0, NULL},
 	};
 
 	(void)state;
@@ -405,13 +405,13 @@ int main(void)
 		cmocka_unit_test(test_scheduler_reports_filter_that_excludes_host),
 		cmocka_unit_test(test_scheduler_picks_idlest_or_fullest_host_by_policy),
 		cmocka_unit_test(test_soft_rule_ranks_hosts_but_excludes_none),
-		cmocka_unit_test(test_migrating_domain_counts_on_both_hosts),
+		cmocka_unit_test(test_scheduler_counts_migrating_domain_on_source_and_destination),
 		cmocka_unit_test(test_ha_reserve_uses_bin_packing_not_total_memory),
 		cmocka_unit_test(test_ha_reserve_finds_packing_that_first_fit_misses),
 		cmocka_unit_test(test_host_bound_domain_needs_no_ha_reserve),
 		cmocka_unit_test(test_start_that_would_use_ha_reserve_is_reported),
-		cmocka_unit_test(test_violated_rule_lists_domains_to_migrate),
-		cmocka_unit_test(test_conflicting_rules_name_each_other),
+		cmocka_unit_test(test_violated_affinity_rule_reports_reason_and_migration_count),
+		cmocka_unit_test(test_placement_rule_conflict_names_rules_involved),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

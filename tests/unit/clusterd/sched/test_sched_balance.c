@@ -57,7 +57,7 @@ static void test_anti_affinity_violation_is_fixed_with_one_migration(void **stat
 		struct sched_plan plan;
 
 		make(&t, (enum sched_policy)policy, 3, domains, 4);
-		t.rules[0] = (struct sched_rule){.name = "r", .kind = SCHED_APART, .who = who, .n_who = 2};
+		t.rules[0] = (struct sched_rule){.name = "r", .kind = SCHED_ANTI_AFFINITY, .who = who, .n_who = 2};
 		t.c.n_rules = 1;
 		plan = balance(&t);
 		assert_int_equal(plan.n_steps, policy == SCHED_OFF ? 0 : 1);
@@ -139,7 +139,7 @@ static void test_fluctuating_load_causes_no_migration_ping_pong(void **state)
 	test_cluster_free(&t);
 }
 
-static void test_packing_empties_hosts_as_far_as_the_reserve_allows(void **state)
+static void test_consolidation_empties_as_many_hosts_as_ha_reserve_allows(void **state)
 {
 	const struct sched_domain domains[] = {test_domain("a", 0, 8, 1), test_domain("b", 1, 8, 1),
 					       test_domain("c", 2, 8, 1), test_domain("d", 3, 6, 1)};
@@ -209,7 +209,7 @@ int main(void)
 		cmocka_unit_test(test_anti_affinity_violation_is_fixed_with_one_migration),
 		cmocka_unit_test(test_balancer_acts_only_on_sustained_significant_imbalance),
 		cmocka_unit_test(test_fluctuating_load_causes_no_migration_ping_pong),
-		cmocka_unit_test(test_packing_empties_hosts_as_far_as_the_reserve_allows),
+		cmocka_unit_test(test_consolidation_empties_as_many_hosts_as_ha_reserve_allows),
 		cmocka_unit_test(test_large_cluster_is_balanced_in_several_short_plans),
 	};
 

@@ -40,16 +40,16 @@ static const char *const who[] = {"@tier=a", "@tier=b", "@tier=c"};
 static void add_rules(struct test_cluster *t, uint64_t *seed)
 {
 	static const struct sched_rule rules[] = {
-		{.name = "apart", .kind = SCHED_APART, .who = &who[0], .n_who = 1},
-		{.name = "together", .kind = SCHED_TOGETHER, .who = &who[1], .n_who = 1},
+		{.name = "apart", .kind = SCHED_ANTI_AFFINITY, .who = &who[0], .n_who = 1},
+		{.name = "together", .kind = SCHED_AFFINITY, .who = &who[1], .n_who = 1},
 		{.name = "not-hosts", .kind = SCHED_NOT_HOSTS, .who = &who[2], .n_who = 1, .hosts = {{2}}},
-		{.name = "wish", .kind = SCHED_APART, .who = &who[2], .n_who = 1, .soft = true},
+		{.name = "wish", .kind = SCHED_ANTI_AFFINITY, .who = &who[2], .n_who = 1, .soft = true},
 	};
 
 	for (size_t i = 0; i < 4; i++)
 		if (test_random(seed, 2))
 			t->rules[t->c.n_rules++] = rules[i];
-	if (t->c.n_rules && test_random(seed, 2) && t->rules[0].kind == SCHED_APART)
+	if (t->c.n_rules && test_random(seed, 2) && t->rules[0].kind == SCHED_ANTI_AFFINITY)
 		t->rules[0].across = "rack";
 }
 
@@ -150,9 +150,10 @@ static size_t broken_rules(const struct test_cluster *t)
 
 			if (!is_about(&t->rules[r], d))
 				continue;
-			n += t->rules[r].kind == SCHED_NOT_HOSTS && (sched_hosts_has(&t->rules[r].hosts, d->host) ||
-								     sched_hosts_has(&t->rules[r].hosts, d->moving_to));
-			for (size_t b = 0; b < a && t->rules[r].kind == SCHED_APART; b++)
+			n += t->rules[r].kind == SCHED_NOT_HOSTS &&
+			     (sched_hosts_contains(&t->rules[r].hosts, d->host) ||
+			      sched_hosts_contains(&t->rules[r].hosts, d->moving_to));
+			for (size_t b = 0; b < a && t->rules[r].kind == SCHED_ANTI_AFFINITY; b++)
 				n += t->domains[b].labels == d->labels && are_near(t, &t->rules[r], d, &t->domains[b]);
 		}
 	return n;
@@ -164,7 +165,7 @@ static size_t split_mates(const struct test_cluster *t)
 	size_t n = 0;
 
 	for (size_t r = 0; r < t->c.n_rules; r++)
-		for (size_t a = 0; a < t->c.n_domains && t->rules[r].kind == SCHED_TOGETHER; a++)
+		for (size_t a = 0; a < t->c.n_domains && t->rules[r].kind == SCHED_AFFINITY; a++)
 			for (size_t b = 0; b < a; b++)
 				n += is_about(&t->rules[r], &t->domains[a]) && is_about(&t->rules[r], &t->domains[b]) &&
 				     t->domains[a].host >= 0 && t->domains[b].host >= 0 &&
@@ -223,10 +224,10 @@ static size_t balance(struct test_cluster *t, const struct sched_balance *how, u
 	carry_out(t, &plan, seed);
 	/* Who is emptied may be switched off. */
 	for (int h = 0; h < (int)t->c.n_hosts; h++)
-		t->hosts[h].mode = sched_hosts_has(&plan.emptied, (int)h) ? SCHED_CORDONED : SCHED_ACTIVE;
+		t->hosts[h].mode = sched_hosts_contains(&plan.emptied, (int)h) ? SCHED_CORDONED : SCHED_ACTIVE;
 	assert_true(before || !shortage(t));
 	for (size_t d = 0; d < t->c.n_domains; d++)
-		assert_false(sched_hosts_has(&plan.emptied, t->domains[d].host));
+		assert_false(sched_hosts_contains(&plan.emptied, t->domains[d].host));
 	for (int h = 0; h < (int)t->c.n_hosts; h++)
 		t->hosts[h].mode = SCHED_ACTIVE;
 	steps = plan.n_steps;
@@ -334,7 +335,7 @@ static void test_pruned_ha_reserve_search_matches_full_search(void **state)
 
 			make_crowd(&t, &seed);
 			s = sched_new(&t.c);
-			doubtful = sched__hosts_at_risk(s, t.c.reserve_hosts, &all);
+			doubtful = sched__hosts_with_unsure_failover(s, t.c.reserve_hosts, &all);
 			for (int k = 0; k < 2; k++) {
 				s->packs_all = k;
 				places[k] = sched__failover_shortage(s);
@@ -371,8 +372,11 @@ static void test_ha_reserve_keeps_anti_affinity_among_failed_domains(void **stat
 			t.domains[d].labels = tiers;
 			t.domains[d].n_labels = 1;
 		}
-		t.rules[t.c.n_rules++] = (struct sched_rule){
-			.name = "apart", .kind = SCHED_APART, .who = who, .n_who = 1, .across = across ? "rack" : NULL};
+		t.rules[t.c.n_rules++] = (struct sched_rule){.name = "apart",
+							     .kind = SCHED_ANTI_AFFINITY,
+							     .who = who,
+							     .n_who = 1,
+							     .across = across ? "rack" : NULL};
 		t.c.reserve_hosts = 1;
 		s = sched_new(&t.c);
 		assert_int_equal(sched_check_failover_reserve(s, NULL, 0), 1);

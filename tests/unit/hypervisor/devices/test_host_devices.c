@@ -187,7 +187,7 @@ static int take(const char *uuid, const Gantry__HeldDevice *held)
 
 static int give_back_all(void)
 {
-	return host_devices_release(&tree, NULL, 0, &(struct err){0});
+	return host_devices_release_all_except(&tree, NULL, 0, &(struct err){0});
 }
 
 static void test_device_list_omits_pci_bridges_and_usb_hubs(void **state)
@@ -251,7 +251,7 @@ static void test_whole_iommu_group_is_bound_to_vfio_and_released(void **state)
 		    " driver_override=vfio-pci drivers_probe=" SOUND " ");
 	assert_int_equal(take(ONE, owner.held), 0);
 	assert_int_equal(take(TWO, HELD(PCI, SOUND, "10df:2204")), -EBUSY);
-	assert_int_equal(host_devices_release(&tree, &owner, 1, NULL), 0);
+	assert_int_equal(host_devices_release_all_except(&tree, &owner, 1, NULL), 0);
 	assert_done("");
 	/* The sound card had no driver, and gets none. */
 	assert_int_equal(give_back_all(), 0);
@@ -281,7 +281,7 @@ static void test_device_prebound_to_vfio_stays_bound(void **state)
 	assert_done("reset=1 driver_override=vfio-pci ");
 }
 
-static void test_host_revalidates_assigned_devices(void **state)
+static void test_host_rejects_passthrough_of_mismatched_or_in_use_device(void **state)
 {
 	assert_int_equal(take(ONE, HELD(PCI, GPU, "1002:0001")), -ENODEV);
 	assert_int_equal(take(ONE, HELD(PCI, "0000:00:01.0", "8086:2204")), -ENODEV);
@@ -360,7 +360,7 @@ int main(void)
 		cmocka_unit_test_setup(test_whole_iommu_group_is_bound_to_vfio_and_released, setup),
 		cmocka_unit_test_setup(test_interrupted_vfio_bind_or_release_is_completed, setup),
 		cmocka_unit_test_setup(test_device_prebound_to_vfio_stays_bound, setup),
-		cmocka_unit_test_setup(test_host_revalidates_assigned_devices, setup),
+		cmocka_unit_test_setup(test_host_rejects_passthrough_of_mismatched_or_in_use_device, setup),
 		cmocka_unit_test_setup(test_assigned_usb_device_blocks_passthrough_of_its_controller, setup),
 		cmocka_unit_test_setup(test_mediated_device_is_created_and_removed, setup),
 		cmocka_unit_test_setup(test_virtual_function_gets_address_and_vlan, setup),

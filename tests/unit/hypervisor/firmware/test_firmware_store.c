@@ -31,7 +31,7 @@ static uint8_t *vars_of(const char *path)
 static uint8_t *in_variable(const uint8_t *vars, const char *name, const char *text)
 {
 	size_t len;
-	const uint8_t *value = uefi_keys_get(vars, name, &len);
+	const uint8_t *value = uefi_keys_get_secure_boot_var(vars, name, &len);
 
 	return value ? memmem(value, len, text, strlen(text)) : NULL;
 }
@@ -75,7 +75,7 @@ static void test_custom_secure_boot_keys_are_preserved(void **state)
 	assert_non_null(in_variable(vars, "db", "Owner2"));
 }
 
-static void test_key_enrollment_handles_guest_corrupted_variables(void **state)
+static void test_secure_boot_key_enrollment_is_safe_on_corrupt_uefi_variables(void **state)
 {
 	_cleanup_free_ uint8_t *template = vars_of(UEFI_KEYS_TEMPLATE), *vars = vars_of(FIRMWARE_VARS_TEMPLATE);
 	unsigned seed = 1;
@@ -100,7 +100,7 @@ static size_t put(uint8_t *store, const char *text)
 	size_t at, len;
 
 	assert_int_equal(
-		tpm_slots_write_state(store, "key", &(struct buf){(uint8_t *)text, strlen(text)}, &at, &len, NULL), 0);
+		tpm_slots_encode_state(store, "key", &(struct buf){(uint8_t *)text, strlen(text)}, &at, &len, NULL), 0);
 	assert_true(at >= FIRMWARE_VARS_BYTES && at % 4096 == 0 && len == 4096);
 	return at;
 }
@@ -142,10 +142,10 @@ static void test_oversized_tpm_state_is_rejected(void **state)
 	size_t at, len;
 
 	assert_int_equal(
-		tpm_slots_write_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES}, &at, &len, NULL),
+		tpm_slots_encode_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES}, &at, &len, NULL),
 		-EFBIG);
 	assert_int_equal(
-		tpm_slots_write_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES - 96}, &at, &len, NULL),
+		tpm_slots_encode_state(store, "k", &(struct buf){big, FIRMWARE_TPM_SLOT_BYTES - 96}, &at, &len, NULL),
 		0);
 	assert_int_equal(at + len, FIRMWARE_STORE_BYTES);
 }
@@ -159,7 +159,8 @@ static void test_variables_of_older_ovmf_build_are_converted(void **state)
 	assert_int_equal(atomic_file_read("/usr/share/OVMF/OVMF_VARS.ms.fd", FIRMWARE_VARS_BYTES, &old, NULL), 0);
 	assert_int_equal(uefi_keys_import_vars(vars, old.data, 4096, NULL), -ENOTSUP);
 	assert_int_equal(uefi_keys_import_vars(vars, old.data, old.len, NULL), 0);
-	const uint8_t *db = uefi_keys_get(vars, "db", &len), *usual = uefi_keys_get(enrolled, "db", &expected);
+	const uint8_t *db = uefi_keys_get_secure_boot_var(vars, "db", &len),
+		      *usual = uefi_keys_get_secure_boot_var(enrolled, "db", &expected);
 	assert_int_equal(len, expected);
 	assert_memory_equal(db, usual, len);
 	buf_free(&old);
@@ -179,7 +180,7 @@ static void test_unsupported_swtpm_state_is_rejected(void **state)
 		uint8_t file[] = {2, 1, 0, 10, 0, 0, 0, 0, 0, 24, 0, 1, 0, 0, 0, 8, 0, 3, 0xab, 0x36, 0x47, 0x23, 0, 3};
 		struct buf found = {0};
 		file[cases[i].at] = cases[i].value;
-		assert_int_equal(swtpm_file_read(file, sizeof(file), &found, NULL), cases[i].rc);
+		assert_int_equal(swtpm_file_extract_state(file, sizeof(file), &found, NULL), cases[i].rc);
 		assert_int_equal(found.len, cases[i].rc == 0 ? 8 : 0);
 		buf_free(&found);
 	}
@@ -190,7 +191,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_empty_uefi_store_enrolls_old_and_new_keys_once),
 		cmocka_unit_test(test_custom_secure_boot_keys_are_preserved),
-		cmocka_unit_test(test_key_enrollment_handles_guest_corrupted_variables),
+		cmocka_unit_test(test_secure_boot_key_enrollment_is_safe_on_corrupt_uefi_variables),
 		cmocka_unit_test(test_torn_tpm_write_keeps_previous_state),
 		cmocka_unit_test(test_oversized_tpm_state_is_rejected),
 		cmocka_unit_test(test_variables_of_older_ovmf_build_are_converted),

@@ -211,7 +211,7 @@ static void apply(void)
 {
 	struct err err = {0};
 
-	if ((!filter && port_filter_new(ports, GUESTS, &filter, &err) < 0) ||
+	if ((!filter && port_filter_load_bpf(ports, GUESTS, &filter, &err) < 0) ||
 	    port_filter_set_rules(filter, goals, ports, GUESTS, &err) < 0)
 		fail_msg("%s", err.text);
 }

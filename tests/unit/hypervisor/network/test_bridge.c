@@ -61,7 +61,7 @@ static void test_bridge_creation_is_idempotent(void **state)
 	assert_true(bridge_exists("gbr0"));
 }
 
-static void test_error_names_missing_uplink(void **state)
+static void test_bridge_creation_error_names_missing_uplink(void **state)
 {
 	struct err err = {0};
 
@@ -69,7 +69,7 @@ static void test_error_names_missing_uplink(void **state)
 	assert_non_null(strstr(err.text, "nic9"));
 }
 
-static void test_overlong_bridge_name_is_rejected(void **state)
+static void test_invalid_bridge_name_is_rejected(void **state)
 {
 	struct err err = {0};
 
@@ -78,7 +78,7 @@ static void test_overlong_bridge_name_is_rejected(void **state)
 	assert_int_equal(bridge_ensure("--all", NULL, &err), -EINVAL);
 }
 
-static void test_interface_that_is_no_bridge_is_refused(void **state)
+static void test_bridge_creation_fails_if_name_belongs_to_non_bridge_interface(void **state)
 {
 	struct err err = {0};
 
@@ -239,15 +239,15 @@ static void test_former_gateway_gives_up_gateway_mac(void **state)
 	struct err err = {0};
 
 	assert_int_equal(bridge_ensure("gwbr0", NULL, &err), 0);
-	assert_int_equal(bridge_address_set("gwbr0", "10.5.0.1/24", "0a:00:00:00:00:05", &err), 0);
+	assert_int_equal(bridge_set_ip_address("gwbr0", "10.5.0.1/24", "0a:00:00:00:00:05", &err), 0);
 	address_of("gwbr0", mac);
 	assert_memory_equal(mac, "\x0a\x00\x00\x00\x00\x05", 6);
-	assert_int_equal(bridge_address_set("gwbr0", NULL, "0e:01:02:03:00:05", &err), 0);
+	assert_int_equal(bridge_set_ip_address("gwbr0", NULL, "0e:01:02:03:00:05", &err), 0);
 	address_of("gwbr0", mac);
 	assert_memory_equal(mac, "\x0e\x01\x02\x03\x00\x05", 6);
 }
 
-static void test_only_taps_are_listed_and_deleted(void **state)
+static void test_tap_list_and_delete_do_not_touch_other_interface_types(void **state)
 {
 	struct err err = {0};
 
@@ -294,10 +294,10 @@ static bool heard(const char *from, const char *to, uint32_t vlan, const uint8_t
 	return yes;
 }
 
-static void test_probe_crosses_connected_bridges(void **state)
+static void test_layer2_probe_reaches_only_connected_bridges(void **state)
 {
-	static const uint8_t mark[SEGMENT_MARK_BYTES] = "0123456789abcde",
-			     other[SEGMENT_MARK_BYTES] = "0123456789abcdf";
+	static const uint8_t mark[L2_PROBE_TOKEN_BYTES] = "0123456789abcde",
+			     other[L2_PROBE_TOKEN_BYTES] = "0123456789abcdf";
 	struct err err = {0};
 
 	assert_int_equal(system("ip link add cable0 type veth peer name cable1"), 0);
@@ -313,29 +313,29 @@ static void test_probe_crosses_connected_bridges(void **state)
 }
 
 /* Behind the joined bridges of the test before. */
-static void test_probe_reports_frame_size_and_address_owner(void **state)
+static void test_layer2_probe_reports_mtu_and_arp_probe_reports_mac(void **state)
 {
-	static const uint8_t mark[SEGMENT_MARK_BYTES] = "0123456789abcde";
-	uint8_t got[SEGMENT_MARK_BYTES], seg1[6];
+	static const uint8_t mark[L2_PROBE_TOKEN_BYTES] = "0123456789abcde";
+	uint8_t got[L2_PROBE_TOKEN_BYTES], seg1[6];
 	struct err err = {0};
 	int out = l2_probe_open("seg0", &err), in = l2_probe_open("seg1", &err), probe = arp_probe_open("seg0", &err);
 	char mac[18], wanted[18];
 	uint32_t bytes = 0, address = 0;
 
-	assert_int_equal(l2_probe_send(out, 0, mark, link_mtu("seg0"), &err), 0);
+	assert_int_equal(l2_probe_send(out, 0, mark, link_get_netdev_mtu("seg0"), &err), 0);
 	for (int i = 0; i < 30 && !l2_probe_receive(in, got, &bytes); i++)
 		usleep(10000);
 	assert_int_equal(bytes, 1500);
 	assert_memory_equal(got, mark, sizeof(mark));
 	/* A tag takes nothing from what a frame may carry, and is not counted. */
 	bytes = 0;
-	assert_int_equal(l2_probe_send(out, 42, mark, link_mtu("seg0"), &err), 0);
+	assert_int_equal(l2_probe_send(out, 42, mark, link_get_netdev_mtu("seg0"), &err), 0);
 	for (int i = 0; i < 30 && !l2_probe_receive(in, got, &bytes); i++)
 		usleep(10000);
 	assert_int_equal(bytes, 1500);
 	assert_int_equal(system("ip addr add 192.0.2.7/24 dev seg1"), 0);
-	assert_int_equal(link_mtu_by_address("192.0.2.7"), 1500);
-	assert_int_equal(link_mtu_by_address("192.0.2.8"), 0);
+	assert_int_equal(link_get_netdev_mtu_by_ip("192.0.2.7"), 1500);
+	assert_int_equal(link_get_netdev_mtu_by_ip("192.0.2.8"), 0);
 	assert_int_equal(arp_probe_send(probe, 0xc0000208, &err), 0);
 	assert_int_equal(arp_probe_send(probe, 0xc0000207, &err), 0);
 	for (int i = 0; i < 30 && !arp_probe_read_reply(probe, &address, mac); i++)
@@ -352,7 +352,7 @@ static void test_probe_reports_frame_size_and_address_owner(void **state)
 }
 
 /* What stands for the administrator's VLAN is a bridge: not every kernel has VLANs. */
-static void test_interfaces_created_by_administrator_are_kept(void **state)
+static void test_network_teardown_keeps_vlan_interface_created_by_administrator(void **state)
 {
 	Gantry__Network network = GANTRY__NETWORK__INIT;
 	struct err err = {0};
@@ -364,10 +364,10 @@ static void test_interfaces_created_by_administrator_are_kept(void **state)
 	assert_int_equal(bridge_ensure("gbr7v42", NULL, &err), 0);
 	assert_int_equal(tap_create("vif7.0", "gbr7v42", 0, 1, &err), 0);
 	/* A domain is in that VLAN by its vif's own vlan=42p. */
-	assert_int_equal(network_down(&network, &err), 0);
+	assert_int_equal(network_tear_down_on_host(&network, &err), 0);
 	assert_true(bridge_exists("gbr7v42"));
 	assert_int_equal(tap_delete("vif7.0", &err), 0);
-	assert_int_equal(network_down(&network, &err), 0);
+	assert_int_equal(network_tear_down_on_host(&network, &err), 0);
 	assert_true(bridge_exists("gbr7.42"));
 	assert_false(bridge_exists("gbr7v42"));
 }
@@ -376,9 +376,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_bridge_creation_is_idempotent),
-		cmocka_unit_test(test_error_names_missing_uplink),
-		cmocka_unit_test(test_overlong_bridge_name_is_rejected),
-		cmocka_unit_test(test_interface_that_is_no_bridge_is_refused),
+		cmocka_unit_test(test_bridge_creation_error_names_missing_uplink),
+		cmocka_unit_test(test_invalid_bridge_name_is_rejected),
+		cmocka_unit_test(test_bridge_creation_fails_if_name_belongs_to_non_bridge_interface),
 		cmocka_unit_test(test_tap_is_created_and_deleted),
 		cmocka_unit_test(test_tap_creation_cleans_up_if_bridge_is_missing),
 		cmocka_unit_test(test_tap_in_use_is_refused),
@@ -387,11 +387,11 @@ int main(void)
 		cmocka_unit_test(test_bridge_without_uplink_is_detected),
 		cmocka_unit_test(test_taps_do_not_change_the_address_of_the_bridge),
 		cmocka_unit_test(test_former_gateway_gives_up_gateway_mac),
-		cmocka_unit_test(test_only_taps_are_listed_and_deleted),
+		cmocka_unit_test(test_tap_list_and_delete_do_not_touch_other_interface_types),
 		cmocka_unit_test(test_tap_names_are_stable_and_short),
-		cmocka_unit_test(test_probe_crosses_connected_bridges),
-		cmocka_unit_test(test_probe_reports_frame_size_and_address_owner),
-		cmocka_unit_test(test_interfaces_created_by_administrator_are_kept),
+		cmocka_unit_test(test_layer2_probe_reaches_only_connected_bridges),
+		cmocka_unit_test(test_layer2_probe_reports_mtu_and_arp_probe_reports_mac),
+		cmocka_unit_test(test_network_teardown_keeps_vlan_interface_created_by_administrator),
 	};
 
 	return cmocka_run_group_tests(tests, enter_namespace, NULL);

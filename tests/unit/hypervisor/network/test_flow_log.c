@@ -56,7 +56,7 @@ static void test_flow_log_keeps_entries_for_an_hour(void **state)
 	assert_int_equal(facts->n_domains, 0);
 }
 
-static void test_busy_port_does_not_evict_flows_of_quiet_one(void **state)
+static void test_flow_log_keeps_flows_of_quiet_port_when_another_port_floods(void **state)
 {
 	unsigned quiet = 0;
 
@@ -104,7 +104,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(test_flow_log_keeps_entries_for_an_hour, begin),
-		cmocka_unit_test_setup(test_busy_port_does_not_evict_flows_of_quiet_one, begin),
+		cmocka_unit_test_setup(test_flow_log_keeps_flows_of_quiet_port_when_another_port_floods, begin),
 		cmocka_unit_test_setup(test_flow_log_is_filtered_and_paginated, begin),
 	};
 

@@ -42,7 +42,7 @@ static void test_only_allowed_connections_and_their_replies_pass(void **state)
 	}
 }
 
-static void test_removing_rule_drops_its_connections(void **state)
+static void test_removing_firewall_rule_drops_its_connections(void **state)
 {
 	protect_db();
 	connect_db(false, 40000);
@@ -132,7 +132,7 @@ static void test_guest_cannot_spoof_firewall_group_member(void **state)
 	assert_true(advertises(APP, OUTSIDE, "fd00::1", 2));
 }
 
-static void test_connection_cannot_be_hijacked_by_ip_address(void **state)
+static void test_firewall_drops_spoofed_ip_packet_for_connection_of_other_guest(void **state)
 {
 	add_set(1 << APP, "in tcp/80 from @g2, out none"); /* the cluster does not know the IP address of DB */
 	apply();
@@ -153,7 +153,7 @@ static void test_ip_fragments_share_verdict_of_first_fragment(void **state)
 	}
 }
 
-static void test_icmp_errors_pass_for_a_connection(void **state)
+static void test_firewall_passes_only_icmp_errors_related_to_tracked_connection(void **state)
 {
 	protect_db();
 	for (int v6 = 0; v6 < 2; v6++) {
@@ -218,17 +218,17 @@ static void test_removed_bpf_program_is_reattached(void **state)
 	bool mended;
 
 	protect_db();
-	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
+	assert_int_equal(port_filter_reattach_bpf(filter, &mended, NULL), 0);
 	assert_false(mended);
 	assert_int_equal(system("tc qdisc del dev vif1 clsact"), 0);
 	assert_true(ARRIVES(ATTACKER, DB, false, UDP, 1, 1));
-	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
+	assert_int_equal(port_filter_reattach_bpf(filter, &mended, NULL), 0);
 	assert_true(mended);
 	assert_false(ARRIVES(ATTACKER, DB, false, UDP, 1, 1));
 	assert_int_equal(system("tc qdisc del dev vif1 clsact && tc qdisc add dev vif1 ingress"), 0);
-	assert_true(port_filter_reattach(filter, &mended, NULL) < 0);
+	assert_true(port_filter_reattach_bpf(filter, &mended, NULL) < 0);
 	assert_int_equal(system("tc qdisc del dev vif1 ingress"), 0);
-	assert_int_equal(port_filter_reattach(filter, &mended, NULL), 0);
+	assert_int_equal(port_filter_reattach_bpf(filter, &mended, NULL), 0);
 }
 
 static void test_invalid_firewall_update_keeps_old_rules(void **state)
@@ -318,13 +318,13 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_only_allowed_connections_and_their_replies_pass),
-		TEST(test_removing_rule_drops_its_connections),
+		TEST(test_removing_firewall_rule_drops_its_connections),
 		TEST(test_firewall_blocks_unknown_domain),
 		TEST(test_firewall_passes_only_essential_control_traffic),
 		TEST(test_guest_cannot_spoof_firewall_group_member),
-		TEST(test_connection_cannot_be_hijacked_by_ip_address),
+		TEST(test_firewall_drops_spoofed_ip_packet_for_connection_of_other_guest),
 		TEST(test_ip_fragments_share_verdict_of_first_fragment),
-		TEST(test_icmp_errors_pass_for_a_connection),
+		TEST(test_firewall_passes_only_icmp_errors_related_to_tracked_connection),
 		TEST(test_firewall_state_survives_agent_restart),
 		TEST(test_connection_tracking_state_moves_to_another_host),
 		TEST(test_removed_bpf_program_is_reattached),

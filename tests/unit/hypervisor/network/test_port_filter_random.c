@@ -74,7 +74,7 @@ static bool is_spoofed(int sender, const struct packet *p)
 	return false;
 }
 
-static bool has_ports(uint8_t protocol)
+static bool ip_protocol_has_ports(uint8_t protocol)
 {
 	return protocol == IPPROTO_TCP || protocol == IPPROTO_UDP || protocol == IPPROTO_SCTP;
 }
@@ -86,7 +86,8 @@ static bool rules_allow(int guest, const struct connection *c, bool out, int pee
 	struct peer peer = {peer_mac, c->peer};
 	const uint16_t port = out ? c->peer_port : c->guest_port;
 	uint8_t ip[FIREWALL_IP_BYTES];
-	const struct firewall_packet packet = {out, c->protocol, has_ports(c->protocol) ? port : 0, ip, peer_is, &peer};
+	const struct firewall_packet packet = {out, c->protocol, ip_protocol_has_ports(c->protocol) ? port : 0,
+					       ip,  peer_is,	 &peer};
 
 	assert_true(firewall_ip_parse(c->peer, ip));
 	for (size_t i = 0; i < d->n_sets; i++)
@@ -128,7 +129,8 @@ static bool nic_passes(int guest, const struct packet *p, bool out)
 	if (icmp && !opens)
 		return true;
 	if (!old) {
-		known[guest].list = mem_realloc(known[guest].list, mem_grow_array(known[guest].n + 1) * sizeof(c));
+		known[guest].list =
+			mem_realloc(known[guest].list, mem_round_up_array_capacity(known[guest].n + 1) * sizeof(c));
 		old = &known[guest].list[known[guest].n++];
 	}
 	*old = c;
@@ -164,7 +166,7 @@ static struct packet draw_packet(int sender)
 		p.protocol = p.v6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP;
 		p.flags = p.v6 ? 128 + reply : 8 * !reply;
 		p.source_port = p.port = client;
-	} else if (has_ports(p.protocol)) {
+	} else if (ip_protocol_has_ports(p.protocol)) {
 		p.flags = PICK(SYN, ACK, ACK, SYN | ACK);
 		p.source_port = reply ? server : client;
 		p.port = reply ? client : server;

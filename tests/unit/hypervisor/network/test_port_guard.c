@@ -160,7 +160,7 @@ static void guard(const struct port_guard *p)
 	/* Another guest's port beside it: what that one may send is nothing for this one. */
 	const struct port_guard both[] = {
 		{.ifname = "vif8.0", .mac = "02:16:3e:00:00:06", .ip = "10.0.0.6 2001:db8::6"}, *p};
-	_cleanup_free_ char *text = port_guard_build_ruleset(both, 2, family);
+	_cleanup_free_ char *text = port_guard_build_nft_rules(both, 2, family);
 	struct err err = {0};
 
 	if (nft_table_replace(&tables[family], text, &err) < 0)
@@ -179,21 +179,21 @@ static int take_the_other_family(void **state)
 /* The old rules do not see it. */
 static void test_recreated_tap_needs_new_anti_spoofing_rules(void **state)
 {
-	_cleanup_free_ char *before = port_guard_build_ruleset(&port, 1, GUARD_NETDEV), *after = NULL;
+	_cleanup_free_ char *before = port_guard_build_nft_rules(&port, 1, GUARD_NETDEV), *after = NULL;
 	struct err err = {0};
 
 	close(tap);
 	assert_int_equal(tap_delete("vif7.0", &err), 0);
 	assert_int_equal(tap_create("vif7.0", "gbr0", 0, 1, &err), 0);
-	after = port_guard_build_ruleset(&port, 1, GUARD_NETDEV);
+	after = port_guard_build_nft_rules(&port, 1, GUARD_NETDEV);
 	assert_string_not_equal(before, after);
 }
 
-static void test_port_without_assigned_ip_allows_any_source(void **state)
+static void test_nic_without_assigned_ip_has_no_anti_spoofing(void **state)
 {
 	const struct port_guard free_port = {.ifname = port.ifname, .mac = port.mac, .ip = ""};
 
-	assert_null(port_guard_build_ruleset(&free_port, 1, family));
+	assert_null(port_guard_build_nft_rules(&free_port, 1, family));
 	assert_true(arp_passes(OTHERS, OTHERS, "10.0.0.6"));
 	assert_true(udp_passes("10.0.0.6", 9, 9));
 }
@@ -247,7 +247,7 @@ static void advertise_router(const char *ip)
 }
 
 /* Routers are known by addresses of their links alone, and guests may have any of those but theirs. */
-static void test_guest_does_not_pose_as_a_router(void **state)
+static void test_guest_cannot_spoof_link_local_address_of_ipv6_router(void **state)
 {
 	const struct port_guard more = {.ifname = port.ifname, .mac = port.mac, .ip = "10.0.0.5 10.0.0.7"};
 	struct err err = {0};
@@ -269,7 +269,7 @@ static void test_guest_does_not_pose_as_a_router(void **state)
 	}
 }
 
-static void test_malformed_address_blocks_port(void **state)
+static void test_anti_spoofing_fails_closed_on_malformed_mac_or_ip(void **state)
 {
 	static const char *const texts[] = {"", "02:16:3e:00:00:05 }", "x}\n\tchain other { }\n#", "02:16:3e:00:00:0g",
 					    "02:16:3e:00:00:05:06"};
@@ -369,11 +369,11 @@ static void test_host_firewall_that_drops_forwarding_is_detected(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_port_without_assigned_ip_allows_any_source),
+		cmocka_unit_test(test_nic_without_assigned_ip_has_no_anti_spoofing),
 		cmocka_unit_test(test_guest_cannot_spoof_source_address),
 		cmocka_unit_test(test_rogue_dhcp_and_router_advertisements_are_dropped),
-		cmocka_unit_test(test_guest_does_not_pose_as_a_router),
-		cmocka_unit_test(test_malformed_address_blocks_port),
+		cmocka_unit_test(test_guest_cannot_spoof_link_local_address_of_ipv6_router),
+		cmocka_unit_test(test_anti_spoofing_fails_closed_on_malformed_mac_or_ip),
 		cmocka_unit_test(test_rarp_announcement_after_migration_passes),
 		cmocka_unit_test(test_vlan_tag_does_not_bypass_anti_spoofing),
 		cmocka_unit_test(test_nic_rate_limit_is_enforced),

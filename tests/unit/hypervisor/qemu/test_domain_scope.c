@@ -90,9 +90,9 @@ static int listen_as_systemd(void **state)
 
 static struct domain_scope *requested(const char *uuid)
 {
-	struct domain_scope *scope = domain_scope_new(&scopes, uuid, "web1", 77);
+	struct domain_scope *scope = domain_scope_new_systemd_handle(&scopes, uuid, "web1", 77);
 
-	assert_int_equal(domain_scope_set_limits(scope, &capped, NULL), 0);
+	assert_int_equal(domain_scope_set_cgroup_limits(scope, &capped, NULL), 0);
 	return scope;
 }
 
@@ -102,7 +102,7 @@ static void assert_called(const char *text)
 		fail_msg("no '%s' in '%s'", text, buf_str(&calls));
 }
 
-static void test_new_scope_requests_limits_and_shutdown_ordering(void **state)
+static void test_domain_systemd_scope_is_created_with_limits_and_shutdown_ordering(void **state)
 {
 	struct domain_scope *scope = requested("a");
 
@@ -110,54 +110,54 @@ static void test_new_scope_requests_limits_and_shutdown_ordering(void **state)
 	assert_called("StartTransientUnit gantry-a-77.scope ");
 	assert_called("Before=gantry-domains.service Before=gantry-agent.service ");
 	assert_called("CPUWeight=200 CPUQuotaPerSecUSec=500000 CPUQuotaPeriodUSec=100000 MemoryMax=4096 ");
-	domain_scope_free(scope);
+	domain_scope_free_systemd_handle(scope);
 }
 
-static void test_a_change_during_a_request_updates_the_existing_scope(void **state)
+static void test_limit_change_during_systemd_scope_creation_is_applied_afterwards(void **state)
 {
 	struct domain_scope *scope = requested("a");
 
-	assert_int_equal(domain_scope_set_limits(scope, &uncapped, NULL), 0);
+	assert_int_equal(domain_scope_set_cgroup_limits(scope, &uncapped, NULL), 0);
 	serve(NULL);
 	serve("org.freedesktop.systemd1.UnitExists");
 	assert_called("SetUnitProperties gantry-a-77.scope CPUWeight=100 CPUQuotaPerSecUSec=-1 ");
 	assert_null(scopes.queue);
-	domain_scope_free(scope);
+	domain_scope_free_systemd_handle(scope);
 }
 
-static void test_a_refused_request_is_reported_and_repeated(void **state)
+static void test_denied_systemd_scope_creation_is_reported_and_retried(void **state)
 {
 	struct domain_scope *scope = requested("a");
 	struct err err;
 
 	serve(SD_BUS_ERROR_ACCESS_DENIED);
-	assert_int_equal(domain_scope_set_limits(scope, &capped, &err), -EACCES);
+	assert_int_equal(domain_scope_set_cgroup_limits(scope, &capped, &err), -EACCES);
 	assert_non_null(strstr(err.text, "gantry-a-77.scope: refused by the test"));
 	serve(NULL);
 	assert_called("StartTransientUnit");
-	domain_scope_free(scope);
+	domain_scope_free_systemd_handle(scope);
 }
 
-static void test_the_queued_request_of_an_ended_domain_is_dropped(void **state)
+static void test_queued_systemd_scope_request_of_stopped_domain_is_dropped(void **state)
 {
 	struct domain_scope *running = requested("a"), *dropped = requested("b"), *last = requested("c");
 
-	domain_scope_free(running);
-	domain_scope_free(dropped);
+	domain_scope_free_systemd_handle(running);
+	domain_scope_free_systemd_handle(dropped);
 	serve(NULL);
 	serve(NULL);
 	assert_called("gantry-c-77.scope");
 	assert_null(scopes.queue);
-	domain_scope_free(last);
+	domain_scope_free_systemd_handle(last);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_new_scope_requests_limits_and_shutdown_ordering),
-		cmocka_unit_test(test_a_change_during_a_request_updates_the_existing_scope),
-		cmocka_unit_test(test_a_refused_request_is_reported_and_repeated),
-		cmocka_unit_test(test_the_queued_request_of_an_ended_domain_is_dropped),
+		cmocka_unit_test(test_domain_systemd_scope_is_created_with_limits_and_shutdown_ordering),
+		cmocka_unit_test(test_limit_change_during_systemd_scope_creation_is_applied_afterwards),
+		cmocka_unit_test(test_denied_systemd_scope_creation_is_reported_and_retried),
+		cmocka_unit_test(test_queued_systemd_scope_request_of_stopped_domain_is_dropped),
 	};
 
 	return cmocka_run_group_tests(tests, listen_as_systemd, NULL);

@@ -207,7 +207,7 @@ static void test_qemu_args_include_common_defaults(void **state)
 }
 
 /* What xl.cfg wants at the end of a guest: what QEMU does by itself, and what is left to its owner. */
-static void test_lifecycle_actions_map_to_qemu_or_agent(void **state)
+static void test_on_poweroff_reboot_and_crash_map_to_qemu_args_or_agent_actions(void **state)
 {
 	enum {
 		POWEROFF = GUEST_END_POWEROFF,
@@ -221,24 +221,24 @@ static void test_lifecycle_actions_map_to_qemu_or_agent(void **state)
 		enum guest_end_act act;
 		const char *args;
 	} rows[] = {
-		{POWEROFF, 0, GUEST_END_GO, "-action reboot=reset,shutdown=poweroff,panic=shutdown,"},
-		{POWEROFF, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RESTART, GUEST_END_GO,
+		{POWEROFF, 0, GUEST_END_DESTROY, "-action reboot=reset,shutdown=poweroff,panic=shutdown,"},
+		{POWEROFF, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RESTART, GUEST_END_DESTROY,
 		 "-action reboot=reset,shutdown=poweroff,panic=shutdown,"},
-		{POWEROFF, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_PRESERVE, GUEST_END_KEEP,
+		{POWEROFF, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_PRESERVE, GUEST_END_PRESERVE,
 		 "-action reboot=reset,shutdown=pause,panic=pause,"},
-		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RESTART, GUEST_END_GO,
+		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RESTART, GUEST_END_DESTROY,
 		 "-action reboot=reset,shutdown=poweroff,panic=shutdown,"},
-		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY, GUEST_END_GO,
+		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY, GUEST_END_DESTROY,
 		 "-action reboot=shutdown,shutdown=poweroff,panic=shutdown,"},
-		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RENAME_RESTART, GUEST_END_CORE,
+		{REBOOT, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_RENAME_RESTART, GUEST_END_COREDUMP,
 		 "-action reboot=shutdown,shutdown=pause,panic=pause,"},
-		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY, GUEST_END_GO,
+		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_DESTROY, GUEST_END_DESTROY,
 		 "-action reboot=reset,shutdown=poweroff,panic=shutdown,"},
-		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_COREDUMP_DESTROY, GUEST_END_CORE,
+		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_COREDUMP_DESTROY, GUEST_END_COREDUMP,
 		 "-action reboot=reset,shutdown=pause,panic=pause,"},
-		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_COREDUMP_RESTART, GUEST_END_CORE,
+		{CRASH, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_COREDUMP_RESTART, GUEST_END_COREDUMP,
 		 "-action reboot=reset,shutdown=pause,panic=pause,"},
-		{WATCHDOG, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_PRESERVE, GUEST_END_KEEP,
+		{WATCHDOG, GANTRY__LIFECYCLE_ACTION__LIFECYCLE_PRESERVE, GUEST_END_PRESERVE,
 		 "-action reboot=reset,shutdown=poweroff,panic=shutdown,watchdog=pause"},
 	};
 
@@ -258,7 +258,7 @@ static void test_lifecycle_actions_map_to_qemu_or_agent(void **state)
 	}
 }
 
-static void test_ram_size_is_adjusted_under_tcg(void **state)
+static void test_ram_size_is_reduced_by_8_kib_under_tcg_before_qemu_9(void **state)
 {
 	Gantry__DomainSpec *s = spec_new(GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_PV);
 
@@ -723,12 +723,12 @@ int main(void)
 		cmocka_unit_test(test_single_vcpu_under_tcg_gets_spare_cpu_slot),
 		cmocka_unit_test(test_qemu_args_select_direct_kernel_or_disk_boot),
 		cmocka_unit_test(test_qemu_args_include_common_defaults),
-		cmocka_unit_test(test_lifecycle_actions_map_to_qemu_or_agent),
+		cmocka_unit_test(test_on_poweroff_reboot_and_crash_map_to_qemu_args_or_agent_actions),
 		cmocka_unit_test(test_qemu_args_drop_privileges),
 		cmocka_unit_test(test_qemu_args_attach_persistent_uefi_variables),
 		cmocka_unit_test(test_qemu_args_for_windows_enable_secure_boot_and_tpm),
 		cmocka_unit_test(test_qemu_args_attach_cloud_init_drive),
-		cmocka_unit_test(test_ram_size_is_adjusted_under_tcg),
+		cmocka_unit_test(test_ram_size_is_reduced_by_8_kib_under_tcg_before_qemu_9),
 		cmocka_unit_test(test_qemu_args_set_huge_pages_and_ksm),
 		cmocka_unit_test(test_qemu_args_attach_pv_disks),
 		cmocka_unit_test(test_live_restore_disk_gets_reconnecting_nbd_backing),

@@ -69,7 +69,7 @@ static char *commands_to_string(json_t *list)
 	return actual;
 }
 
-static void test_backup_starts_atomically_on_all_disks(void **state)
+static void test_backup_start_builds_one_qmp_transaction_for_all_disks(void **state)
 {
 	Gantry__DomainSpec *spec = spec_of((const char *const[]){"xvda", "xvdb", "xvdc"}, 3);
 	json_t *nodes = json_array();
@@ -78,8 +78,8 @@ static void test_backup_starts_atomically_on_all_disks(void **state)
 	spec->disks[1]->cdrom = true;
 	add_node(nodes, "disk-xvda", 64, "backup-" NAS "-1000-64", "backup-" OTHER "-1500-64");
 	add_node(nodes, "disk-xvdc", 64, NULL, NULL);
-	_cleanup_free_ char *runs = commands_to_string(qemu_backup_start_point_in_time(spec, &now, true, nodes)),
-			    *paused = commands_to_string(qemu_backup_start_point_in_time(spec, &now, false, nodes));
+	_cleanup_free_ char *runs = commands_to_string(qemu_backup_point_in_time_commands(spec, &now, true, nodes)),
+			    *paused = commands_to_string(qemu_backup_point_in_time_commands(spec, &now, false, nodes));
 	assert_string_equal(runs, "stop qom-set qom-set transaction(block-dirty-bitmap-add "
 				  "block-dirty-bitmap-disable block-dirty-bitmap-add) cont");
 	/* A guest that a user has paused stays so. */
@@ -97,13 +97,13 @@ static void test_backup_finds_dirty_bitmaps_since_last_backup(void **state)
 	add_node(nodes, "disk-xvdb", 128, "backup-" NAS "-1000-64", "backup-x"); /* resized since */
 	add_node(nodes, "disk-xvdc", 64, "mine", NULL);				 /* attached since */
 	assert_int_equal(qemu_backup_disk_size(spec, 1, nodes), 128);
-	assert_int_equal(qemu_backup_base_time(spec, NAS, nodes), 1000);
-	assert_int_equal(qemu_backup_base_time(spec, OTHER, nodes), 1500);
-	assert_int_equal(qemu_backup_base_time(spec, "7e90ba36", nodes), 0);
-	_cleanup_free_ char *first = qemu_backup_bitmap_name(spec, 0, NAS, 1000, nodes);
+	assert_int_equal(qemu_backup_bitmap_start_time(spec, NAS, nodes), 1000);
+	assert_int_equal(qemu_backup_bitmap_start_time(spec, OTHER, nodes), 1500);
+	assert_int_equal(qemu_backup_bitmap_start_time(spec, "7e90ba36", nodes), 0);
+	_cleanup_free_ char *first = qemu_backup_find_base_bitmap(spec, 0, NAS, 1000, nodes);
 	assert_string_equal(first, "backup-" NAS "-1000-64");
-	assert_null(qemu_backup_bitmap_name(spec, 1, NAS, 1000, nodes));
-	assert_null(qemu_backup_bitmap_name(spec, 2, NAS, 1000, nodes));
+	assert_null(qemu_backup_find_base_bitmap(spec, 1, NAS, 1000, nodes));
+	assert_null(qemu_backup_find_base_bitmap(spec, 2, NAS, 1000, nodes));
 	json_decref(nodes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
@@ -137,8 +137,8 @@ static void test_backup_cleanup_keeps_one_dirty_bitmap(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
 		json_t *nodes = json_array(), *devices = json_array();
 		add_node(nodes, "disk-xvda", 64, ends[i].first, ends[i].second);
-		_cleanup_free_ char *actual = commands_to_string(
-			qemu_backup_cleanup(spec, nodes, devices, ends[i].known ? &run : NULL, ends[i].good, false));
+		_cleanup_free_ char *actual = commands_to_string(qemu_backup_cleanup_commands(
+			spec, nodes, devices, ends[i].known ? &run : NULL, ends[i].good, false));
 		if (strcmp(actual, ends[i].expected) != 0)
 			fail_msg("%zu: %s", i, actual);
 		json_decref(nodes);
@@ -147,20 +147,20 @@ static void test_backup_cleanup_keeps_one_dirty_bitmap(void **state)
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_backup_reset_removes_all_dirty_bitmaps(void **state)
+static void test_backup_reset_builds_qmp_commands_to_remove_dirty_bitmaps(void **state)
 {
 	Gantry__DomainSpec *spec = one_disk();
 	json_t *nodes = json_array();
 
 	add_node(nodes, "disk-xvda", 64, "backup-" NAS "-1000-64", "backup-" OTHER "-1500-64");
 	add_node(nodes, "disk-xvdb", 64, "backup-" NAS "-1000-64", NULL); /* no disk of the domain */
-	_cleanup_free_ char *actual = commands_to_string(qemu_backup_remove_bitmaps(spec, nodes));
+	_cleanup_free_ char *actual = commands_to_string(qemu_backup_remove_bitmaps_commands(spec, nodes));
 	assert_string_equal(actual, "block-dirty-bitmap-remove block-dirty-bitmap-remove");
 	json_decref(nodes);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_bits_of_named_bitmaps_are_counted(void **state)
+static void test_total_dirty_bitmap_size_counts_only_named_bitmaps(void **state)
 {
 	json_t *nodes = json_pack("[{s:s, s:{s:i}, s:[{s:i}, {s:s, s:i}, {s:s, s:i}]}, {s:s}]", "node-name",
 				  "disk-xvda", "image", "virtual-size", 1000, "dirty-bitmaps", "granularity", 1, "name",
@@ -170,27 +170,30 @@ static void test_bits_of_named_bitmaps_are_counted(void **state)
 	json_decref(nodes);
 }
 
-static void test_backup_cleanup_removes_filter_nodes(void **state)
+static void test_backup_cleanup_builds_qmp_commands_to_remove_filter_nodes(void **state)
 {
 	Gantry__DomainSpec *spec = one_disk();
 	json_t *nodes = json_array(), *devices = json_array();
 
 	add_node(nodes, "disk-xvda", 64, NULL, NULL);
 	add_node(nodes, "scratch-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *begun = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *begun =
+		commands_to_string(qemu_backup_cleanup_commands(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(begun, "blockdev-del");
 	/* The device does not have it yet, or no longer. */
 	add_node(nodes, "disk-xvda-backup", 64, NULL, NULL);
 	add_node(devices, "disk-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *unused = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *unused =
+		commands_to_string(qemu_backup_cleanup_commands(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(unused, "nbd-server-stop blockdev-del blockdev-del blockdev-del");
 	json_array_clear(devices);
 	add_node(devices, "disk-xvda-backup", 64, NULL, NULL);
 	add_node(nodes, "backup-xvda", 64, NULL, NULL);
-	_cleanup_free_ char *used = commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, false));
+	_cleanup_free_ char *used =
+		commands_to_string(qemu_backup_cleanup_commands(spec, nodes, devices, NULL, false, false));
 	assert_string_equal(used, "block-export-del nbd-server-stop blockdev-del qom-set blockdev-del blockdev-del");
 	_cleanup_free_ char *connected =
-		commands_to_string(qemu_backup_cleanup(spec, nodes, devices, NULL, false, true));
+		commands_to_string(qemu_backup_cleanup_commands(spec, nodes, devices, NULL, false, true));
 	assert_string_equal(connected, "block-export-del");
 	json_decref(nodes);
 	json_decref(devices);
@@ -200,12 +203,12 @@ static void test_backup_cleanup_removes_filter_nodes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_backup_starts_atomically_on_all_disks),
+		cmocka_unit_test(test_backup_start_builds_one_qmp_transaction_for_all_disks),
 		cmocka_unit_test(test_backup_finds_dirty_bitmaps_since_last_backup),
 		cmocka_unit_test(test_backup_cleanup_keeps_one_dirty_bitmap),
-		cmocka_unit_test(test_backup_reset_removes_all_dirty_bitmaps),
-		cmocka_unit_test(test_bits_of_named_bitmaps_are_counted),
-		cmocka_unit_test(test_backup_cleanup_removes_filter_nodes),
+		cmocka_unit_test(test_backup_reset_builds_qmp_commands_to_remove_dirty_bitmaps),
+		cmocka_unit_test(test_total_dirty_bitmap_size_counts_only_named_bitmaps),
+		cmocka_unit_test(test_backup_cleanup_builds_qmp_commands_to_remove_filter_nodes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -99,7 +99,7 @@ static void test_qemu_cpu_models_and_machine_types_are_parsed(void **state)
 	Gantry__HostFacts *f = PB_NEW(Gantry__HostFacts, gantry__host_facts__init);
 	struct err err = {0};
 
-	assert_int_equal(qemu_facts_parse_models(replies, f, &err), 0);
+	assert_int_equal(qemu_facts_parse_capabilities(replies, f, &err), 0);
 	assert_string_equal(f->cpu_features, "aes sse");
 	assert_string_equal(f->machines, "none pc-q35-7.1 pc-q35-7.2 q35");
 	assert_int_equal(f->n_cpu_models, 2);
@@ -108,9 +108,9 @@ static void test_qemu_cpu_models_and_machine_types_are_parsed(void **state)
 	assert_string_equal(f->cpu_models[0]->missing, "a1 a2 a3 a4 a5 a6 +2");
 	assert_string_equal(f->cpu_models[1]->alias, "");
 	assert_string_equal(f->cpu_models[1]->missing, "");
-	assert_int_equal(qemu_facts_parse_features("{\"id\":\"Big-v2\",\"return\":{}}", f, &err), -EPROTO);
+	assert_int_equal(qemu_facts_count_cpu_model_features("{\"id\":\"Big-v2\",\"return\":{}}", f, &err), -EPROTO);
 	assert_non_null(strstr(err.text, "Small-v1"));
-	assert_int_equal(qemu_facts_parse_features(
+	assert_int_equal(qemu_facts_count_cpu_model_features(
 				 "{\"id\":\"Small-v1\",\"return\":{\"model\":{\"props\":{\"sse\":true}}}}", f, &err),
 			 0);
 	assert_int_equal(f->cpu_models[1]->features, 1);
@@ -125,7 +125,7 @@ static void test_incomplete_qemu_capability_replies_are_rejected(void **state)
 	struct err err = {0};
 
 	for (size_t i = 0; i < sizeof(broken) / sizeof(*broken); i++)
-		assert_int_equal(qemu_facts_parse_models(broken[i], f, &err), -EPROTO);
+		assert_int_equal(qemu_facts_parse_capabilities(broken[i], f, &err), -EPROTO);
 	gantry__host_facts__free_unpacked(f, NULL);
 }
 
@@ -152,7 +152,7 @@ static void test_installed_qemu_capabilities_are_probed(void **state)
 	struct err err;
 
 	uv_loop_init(&loop);
-	assert_int_equal(qemu_facts_probe(&loop, "qemu-system-x86_64", &accel, on_facts, &v, &err), 0);
+	assert_int_equal(qemu_facts_probe_capabilities(&loop, "qemu-system-x86_64", &accel, on_facts, &v, &err), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(v.calls, 1);
 	assert_int_equal(v.rc, 0);
@@ -163,10 +163,11 @@ static void test_installed_qemu_capabilities_are_probed(void **state)
 			v.facts->cpu_models[i]->features > 20;
 	assert_true(runs); /* what domains get where nothing is known of the cluster */
 	gantry__host_facts__free_unpacked(v.facts, NULL);
-	assert_int_equal(qemu_facts_probe(&loop, "/bin/false",
-					  &(struct accel_info){.accel = "tcg", .qemu_version_text = "other"}, on_facts,
-					  &v, &err),
-			 0);
+	assert_int_equal(
+		qemu_facts_probe_capabilities(&loop, "/bin/false",
+					      &(struct accel_info){.accel = "tcg", .qemu_version_text = "other"},
+					      on_facts, &v, &err),
+		0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(v.calls, 2);
 	assert_true(v.rc < 0 && !v.facts);

@@ -154,11 +154,11 @@ static void test_hotplugged_devices_get_queues_and_io_limits(void **state)
 	struct qemu_steps steps = {0};
 
 	spec->nic_queues = spec_nic_queues_at_boot(spec);
-	assert_int_equal(qemu_plug_nic(spec, 0, &fast_host, &steps, NULL), 0);
+	assert_int_equal(qemu_plug_plan_attach_nic(spec, 0, &fast_host, &steps, NULL), 0);
 	expect_steps(&steps, (const char *[]){"tap vif0 getfd {'fdname':'net0-fds7'}", "!fds8", "!ifname",
 					      "; /dev/vhost-net getfd {'fdname':'net0-vhostfds7'}",
 					      "'fds':'net0-fds0:net0-fds1:", "'vectors':18", NULL});
-	assert_int_equal(qemu_plug_disk(spec, 0, &fast_host, &steps, NULL), 0);
+	assert_int_equal(qemu_plug_plan_attach_disk(spec, 0, &fast_host, &steps, NULL), 0);
 	expect_steps(&steps, (const char *[]){"object-add {'qom-type':'iothread'", "vdev-xvda/virtio-backend",
 					      "'bps':0,'bps_rd':1048576,'bps_wr':0",
 					      "'iops':10,'iops_max':30,'iops_max_length':5", NULL});
@@ -206,9 +206,9 @@ static void test_invalid_io_tuning_options_are_rejected(void **state)
 		if (domain(cases[i][0], &err) || !strstr(err.text, cases[i][1]))
 			fail_msg("%s: %s", cases[i][0], err.text);
 	}
-	assert_string_equal(shares_relative_path("/srv/a/", "/srv/a/b/c"), "b/c");
-	assert_null(shares_relative_path("/srv/a", "/srv/ab/c"));
-	assert_null(shares_relative_path("/srv/a", "/srv/a"));
+	assert_string_equal(shares_path_relative_to_dir("/srv/a/", "/srv/a/b/c"), "b/c");
+	assert_null(shares_path_relative_to_dir("/srv/a", "/srv/ab/c"));
+	assert_null(shares_path_relative_to_dir("/srv/a", "/srv/a"));
 }
 
 int main(void)

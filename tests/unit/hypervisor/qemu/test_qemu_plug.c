@@ -118,9 +118,9 @@ static void test_hotplugged_device_matches_coldplugged_one(void **state)
 		add_disk(s, "xvdb", false);
 		add_nic(s, "00:16:3e:00:00:02", 3);
 		add_nic(s, "00:16:3e:00:00:03", 1);
-		assert_int_equal(qemu_plug_disk(s, 2, &host, &steps, &err), 0);
+		assert_int_equal(qemu_plug_plan_attach_disk(s, 2, &host, &steps, &err), 0);
 		expect_same(s, "vdev-xvdb", &steps);
-		assert_int_equal(qemu_plug_nic(s, 0, &host, &steps, &err), 0);
+		assert_int_equal(qemu_plug_plan_attach_nic(s, 0, &host, &steps, &err), 0);
 		expect_same(s, "nic2", &steps);
 		gantry__domain_spec__free_unpacked(s, NULL);
 	}
@@ -150,7 +150,7 @@ static void test_pci_addresses_are_stable_after_unplug(void **state)
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
-static void test_unplug_and_media_change_send_expected_qmp_commands(void **state)
+static void test_unplug_and_media_change_build_expected_qmp_commands(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("pc-q35-7.2");
 	struct qemu_steps steps = {0};
@@ -159,17 +159,17 @@ static void test_unplug_and_media_change_send_expected_qmp_commands(void **state
 	add_disk(s, "xvda", false);
 	add_disk(s, "xvdd", true);
 	add_nic(s, "00:16:3e:00:00:02", 0);
-	assert_int_equal(qemu_unplug_disk(s, 0, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_detach_disk(s, 0, &steps, &err), 0);
 	expect(&steps, "device_del {\"id\":\"vdev-xvda\"}\nblockdev-del {\"node-name\":\"disk-xvda\"}\nblockdev-del "
 		       "{\"node-name\":\"disk-xvda-file\"}\n");
-	assert_int_equal(qemu_unplug_nic(s, 0, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_detach_nic(s, 0, &steps, &err), 0);
 	expect(&steps, "device_del {\"id\":\"nic0\"}\nnetdev_del {\"id\":\"net0\"}\n");
-	assert_int_equal(qemu_change_medium(s, 1, &host, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_change_medium(s, 1, &host, &steps, &err), 0);
 	assert_int_equal(steps.n, 8);
 	assert_string_equal(steps.v[6].command, "blockdev-insert-medium");
 	qemu_steps_clear(&steps);
 	s->disks[1]->empty = true;
-	assert_int_equal(qemu_change_medium(s, 1, &host, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_change_medium(s, 1, &host, &steps, &err), 0);
 	expect(&steps, "blockdev-open-tray {\"id\":\"vdev-xvdd\"}\nblockdev-remove-medium "
 		       "{\"id\":\"vdev-xvdd\"}\nblockdev-del {\"node-name\":\"disk-xvdd\"}\n"
 		       "blockdev-del {\"node-name\":\"disk-xvdd-file\"}\nblockdev-close-tray {\"id\":\"vdev-xvdd\"}\n");
@@ -188,7 +188,7 @@ static void test_hotplug_passes_disk_to_qemu_by_descriptor(void **state)
 
 	add_disk(s, "xvda", false);
 	add_disk(s, "xvdb", false);
-	assert_int_equal(qemu_plug_disk(s, 0, &lowly, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_attach_disk(s, 0, &lowly, &steps, &err), 0);
 	assert_int_equal(steps.n, 5);
 	assert_string_equal(steps.v[0].command, "add-fd");
 	assert_string_equal(steps.v[0].opens, "/dev/vg/a");
@@ -200,7 +200,7 @@ static void test_hotplug_passes_disk_to_qemu_by_descriptor(void **state)
 	assert_string_equal(steps.v[2].command, "remove-fd");
 	qemu_steps_clear(&steps);
 	/* A server is asked in the name of root, as at the start. */
-	assert_int_equal(qemu_plug_disk(s, 1, &lowly, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_attach_disk(s, 1, &lowly, &steps, &err), 0);
 	assert_int_equal(steps.n, 3);
 	assert_int_equal(json_integer_value(json_object_get(steps.v[0].args, "user")), 0);
 	assert_true(json_is_integer(json_object_get(steps.v[0].args, "group")));
@@ -221,7 +221,7 @@ static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 	json_t *args;
 
 	add_disk(s, "xvda", false);
-	assert_int_equal(qemu_plug_disk(s, 0, &lowly, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_attach_disk(s, 0, &lowly, &steps, &err), 0);
 	assert_int_equal(steps.n, 6);
 	assert_string_equal(steps.v[1].command, "object-add");
 	assert_string_equal(steps.v[1].key_of, "/run/gantry/ceph/fast.conf");
@@ -234,7 +234,7 @@ static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 	assert_int_equal(atomic_file_write(path, keyring, strlen(keyring), 0600, &err), 0);
 	snprintf(path, sizeof(path), "%s/a.conf", directory);
 	steps.v[1].key_of = path;
-	args = qemu_step_args(&steps.v[1]);
+	args = qemu_step_qmp_args(&steps.v[1]);
 	assert_string_equal(json_string_value(json_object_get(args, "data")), "AQ==");
 	assert_null(json_object_get(steps.v[1].args, "data"));
 	json_decref(args);
@@ -242,7 +242,7 @@ static void test_hotplug_passes_ceph_key_as_qemu_secret(void **state)
 	qemu_steps_clear(&steps);
 	/* As root it reads the key itself. */
 	lowly.uid = 0;
-	assert_int_equal(qemu_plug_disk(s, 0, &lowly, &steps, &err), 0);
+	assert_int_equal(qemu_plug_plan_attach_disk(s, 0, &lowly, &steps, &err), 0);
 	assert_int_equal(steps.n, 3);
 	qemu_steps_clear(&steps);
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -256,15 +256,15 @@ static void test_non_hotpluggable_devices_are_rejected(void **state)
 
 	s->type = GANTRY__DOMAIN_TYPE__DOMAIN_TYPE_HVM;
 	add_disk(s, "hda", false);
-	assert_int_equal(qemu_unplug_disk(s, 0, &steps, &err), -EINVAL);
+	assert_int_equal(qemu_plug_plan_detach_disk(s, 0, &steps, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "disk hda is on a bus without hotplug"));
 	add_disk(s, "xvdb", false);
 	add_disk(s, "xvdc1", false);
-	assert_int_equal(qemu_plug_disk(s, 1, &host, &steps, &err), -EINVAL);
+	assert_int_equal(qemu_plug_plan_attach_disk(s, 1, &host, &steps, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "not all disks are whole ones"));
 	for (int i = 0; i < 9; i++)
 		add_nic(s, "00:16:3e:00:00:02", 0);
-	assert_int_equal(qemu_plug_nic(s, 8, &host, &steps, &err), -EINVAL);
+	assert_int_equal(qemu_plug_plan_attach_nic(s, 8, &host, &steps, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "only the first eight"));
 	assert_int_equal(steps.n, 0);
 	gantry__domain_spec__free_unpacked(s, NULL);
@@ -277,29 +277,29 @@ static void test_qmp_hotplug_replies_are_classified(void **state)
 		int rc;
 		enum qemu_step_result result;
 	} table[] = {
-		{QEMU_STEP_DO, 0, QEMU_STEP_DONE},
-		{QEMU_STEP_DO, -EEXIST, QEMU_STEP_DONE},
-		{QEMU_STEP_DO, -EREMOTEIO, QEMU_STEP_FAILED},
-		{QEMU_STEP_DO, -ECONNRESET, QEMU_STEP_AGAIN},
-		{QEMU_STEP_TRY, -EREMOTEIO, QEMU_STEP_DONE},
-		{QEMU_STEP_GONE, 0, QEMU_STEP_AGAIN},
-		{QEMU_STEP_GONE, -EREMOTEIO, QEMU_STEP_AGAIN},
-		{QEMU_STEP_GONE, -ENOENT, QEMU_STEP_DONE},
+		{QEMU_STEP_REQUIRED, 0, QEMU_STEP_DONE},
+		{QEMU_STEP_REQUIRED, -EEXIST, QEMU_STEP_DONE},
+		{QEMU_STEP_REQUIRED, -EREMOTEIO, QEMU_STEP_FAILED},
+		{QEMU_STEP_REQUIRED, -ECONNRESET, QEMU_STEP_AGAIN},
+		{QEMU_STEP_OPTIONAL, -EREMOTEIO, QEMU_STEP_DONE},
+		{QEMU_STEP_UNPLUG, 0, QEMU_STEP_AGAIN},
+		{QEMU_STEP_UNPLUG, -EREMOTEIO, QEMU_STEP_AGAIN},
+		{QEMU_STEP_UNPLUG, -ENOENT, QEMU_STEP_DONE},
 		{QEMU_STEP_TRAY, 0, QEMU_STEP_DONE},
 		{QEMU_STEP_TRAY, -EAGAIN, QEMU_STEP_AGAIN},
 		{QEMU_STEP_TRAY, -EREMOTEIO, QEMU_STEP_FAILED},
-		{QEMU_STEP_SHUT, 0, QEMU_STEP_DONE},
-		{QEMU_STEP_SHUT, -ENOENT, QEMU_STEP_DONE},
-		{QEMU_STEP_SHUT, -EREMOTEIO, QEMU_STEP_AGAIN},
+		{QEMU_STEP_CLOSE_NODE, 0, QEMU_STEP_DONE},
+		{QEMU_STEP_CLOSE_NODE, -ENOENT, QEMU_STEP_DONE},
+		{QEMU_STEP_CLOSE_NODE, -EREMOTEIO, QEMU_STEP_AGAIN},
 	};
 
 	for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++)
-		if (qemu_plug_step_result(table[i].kind, table[i].rc) != table[i].result)
+		if (qemu_plug_classify_qmp_reply(table[i].kind, table[i].rc) != table[i].result)
 			fail_msg("row %zu", i);
 }
 
 /* The names are the same before and after it, and no device is given the node that it has already. */
-static void test_disk_mirror_keeps_node_names(void **state)
+static void test_disk_mirror_keeps_qemu_block_node_names(void **state)
 {
 	Gantry__DomainSpec *s = spec_new("q35");
 	struct qemu_steps steps = {0};
@@ -307,7 +307,7 @@ static void test_disk_mirror_keeps_node_names(void **state)
 
 	add_disk(s, "xvda", false);
 	add_disk(s, "xvdb", false);
-	assert_int_equal(qemu_mirror_begin(s, 1, &host, 5, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_plan_start(s, 1, &host, 5, &steps, &err), 0);
 	expect(&steps,
 	       "blockdev-add {\"driver\":\"file\",\"filename\":\"/v/1\",\"node-name\":\"copy-xvdb-file\","
 	       "\"read-only\":false,\"discard\":\"unmap\",\"cache\":{\"direct\":true,\"no-flush\":false}}\n"
@@ -316,7 +316,7 @@ static void test_disk_mirror_keeps_node_names(void **state)
 	       "blockdev-mirror {\"job-id\":\"move\",\"sync\":\"full\",\"copy-mode\":\"write-blocking\","
 	       "\"on-source-error\":\"stop\",\"on-target-error\":\"stop\",\"auto-dismiss\":false,\"speed\":5,"
 	       "\"device\":\"disk-xvdb\",\"target\":\"copy-xvdb\",\"filter-node-name\":\"disk-xvdb-copied\"}\n");
-	assert_int_equal(qemu_mirror_pivot(s, 1, &host, false, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, false, &steps, &err), 0);
 	expect(&steps,
 	       "blockdev-add {\"node-name\":\"none-xvdb\",\"driver\":\"null-co\"}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"none-xvdb\"}\n"
@@ -328,11 +328,11 @@ static void test_disk_mirror_keeps_node_names(void **state)
 	       "\"read-only\":false,\"discard\":\"ignore\",\"cache\":{\"direct\":true,\"no-flush\":false}}\n"
 	       "qom-set {\"path\":\"/machine/peripheral/vdev-xvdb\",\"property\":\"drive\",\"value\":\"disk-xvdb\"}\n"
 	       "blockdev-del {\"node-name\":\"none-xvdb\"}\n");
-	assert_int_equal(qemu_mirror_pivot(s, 1, &host, true, &steps, &err), 0);
+	assert_int_equal(qemu_mirror_plan_pivot(s, 1, &host, true, &steps, &err), 0);
 	assert_string_equal(steps.v[0].command, "blockdev-del");
 	qemu_steps_clear(&steps);
-	assert_true(qemu_mirror_is_disk_node(s->disks[1], "disk-xvdb"));
-	assert_false(qemu_mirror_is_disk_node(s->disks[1], "none-xvdb"));
+	assert_true(qemu_mirror_is_disk_block_node(s->disks[1], "disk-xvdb"));
+	assert_false(qemu_mirror_is_disk_block_node(s->disks[1], "none-xvdb"));
 	gantry__domain_spec__free_unpacked(s, NULL);
 }
 
@@ -341,10 +341,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_hotplugged_device_matches_coldplugged_one),
 		cmocka_unit_test(test_pci_addresses_are_stable_after_unplug),
-		cmocka_unit_test(test_unplug_and_media_change_send_expected_qmp_commands),
+		cmocka_unit_test(test_unplug_and_media_change_build_expected_qmp_commands),
 		cmocka_unit_test(test_hotplug_passes_disk_to_qemu_by_descriptor),
 		cmocka_unit_test(test_hotplug_passes_ceph_key_as_qemu_secret),
-		cmocka_unit_test(test_disk_mirror_keeps_node_names),
+		cmocka_unit_test(test_disk_mirror_keeps_qemu_block_node_names),
 		cmocka_unit_test(test_non_hotpluggable_devices_are_rejected),
 		cmocka_unit_test(test_qmp_hotplug_replies_are_classified),
 	};

@@ -292,7 +292,7 @@ static void test_unrelated_process_is_not_adopted_as_qemu(void **state)
 	host_close(&h);
 }
 
-static void test_frozen_qemu_is_reported_and_reconnected(void **state)
+static void test_closed_qmp_connection_is_reported_and_reconnected_once_qemu_thaws(void **state)
 {
 	struct host h;
 	struct err err;
@@ -417,7 +417,7 @@ static void add_node(struct host *h, const char *name, const char *options)
 
 static struct block_jobs *jobs_of(struct host *h)
 {
-	return qemu_process_block_jobs(h->qp);
+	return qemu_process_get_block_jobs(h->qp);
 }
 
 static struct block_job *mirror_of(struct host *h)
@@ -430,7 +430,7 @@ static void start_mirror(struct host *h, const char *target)
 	host_open(h);
 	assert_int_equal(host_start(h, NULL, NULL), 0);
 	RUN_UNTIL(h, h->readies);
-	assert_true(block_jobs_load(jobs_of(h)));
+	assert_true(block_jobs_ensure_queried(jobs_of(h)));
 	add_node(h, "source", GOOD_TARGET);
 	add_node(h, "target", target);
 	execute(h, "blockdev-mirror",
@@ -446,8 +446,8 @@ static void restart_agent(struct host *h)
 	h->readies = 0;
 	assert_int_equal(qemu_process_adopt(&h->loop, h->dir, h->log, &callbacks, h, &h->qp, NULL), 0);
 	RUN_UNTIL(h, h->readies);
-	assert_false(block_jobs_load(jobs_of(h)));
-	RUN_UNTIL(h, block_jobs_load(jobs_of(h)));
+	assert_false(block_jobs_ensure_queried(jobs_of(h)));
+	RUN_UNTIL(h, block_jobs_ensure_queried(jobs_of(h)));
 }
 
 static void dismiss_and_close(struct host *h)
@@ -487,7 +487,7 @@ static void test_a_cancelled_mirror_does_not_count_as_complete(void **state)
 
 	start_mirror(&h, GOOD_TARGET);
 	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_READY);
-	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	assert_int_equal(block_job_pause_guest_and_cancel(jobs_of(&h), mirror_of(&h)), 0);
 	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
 	assert_non_null(mirror_of(&h)->error);
 	restart_agent(&h);
@@ -500,13 +500,13 @@ static void test_a_mirror_with_a_full_target_stays_failed_when_the_guest_resumes
 	struct host h;
 
 	start_mirror(&h, FULL_TARGET);
-	RUN_UNTIL(&h, mirror_of(&h)->error && block_jobs_load(jobs_of(&h)));
+	RUN_UNTIL(&h, mirror_of(&h)->error && block_jobs_ensure_queried(jobs_of(&h)));
 	assert_string_equal(mirror_of(&h)->error, "No space left on device");
 	assert_false(mirror_of(&h)->read_failed);
 	execute(&h, "cont", NULL);
 	restart_agent(&h);
 	assert_non_null(mirror_of(&h)->error);
-	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	assert_int_equal(block_job_pause_guest_and_cancel(jobs_of(&h), mirror_of(&h)), 0);
 	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
 	dismiss_and_close(&h);
 }
@@ -521,7 +521,7 @@ static void conclude_mirror(struct host *h)
 static void await_replies(struct host *h)
 {
 	execute(h, "query-status", NULL);
-	RUN_UNTIL(h, block_jobs_load(jobs_of(h)));
+	RUN_UNTIL(h, block_jobs_ensure_queried(jobs_of(h)));
 }
 
 static void test_a_refused_finish_fails_the_mirror(void **state)
@@ -543,7 +543,7 @@ static void test_a_refused_cancel_can_be_repeated(void **state)
 
 	start_mirror(&h, GOOD_TARGET);
 	conclude_mirror(&h);
-	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	assert_int_equal(block_job_pause_guest_and_cancel(jobs_of(&h), mirror_of(&h)), 0);
 	await_replies(&h);
 	assert_false(mirror_of(&h)->cancelled);
 	dismiss_and_close(&h);
@@ -554,7 +554,7 @@ static void test_a_refused_resume_keeps_the_error_of_the_job(void **state)
 	struct host h;
 
 	start_mirror(&h, GOOD_TARGET);
-	assert_int_equal(block_job_cancel(jobs_of(&h), mirror_of(&h)), 0);
+	assert_int_equal(block_job_pause_guest_and_cancel(jobs_of(&h), mirror_of(&h)), 0);
 	RUN_UNTIL(&h, mirror_of(&h)->state == BLOCK_JOB_CONCLUDED);
 	assert_int_equal(block_job_resume(jobs_of(&h), mirror_of(&h)), 0);
 	await_replies(&h);
@@ -584,7 +584,7 @@ int main(void)
 		cmocka_unit_test(test_missing_qemu_binary_fails_start),
 		cmocka_unit_test(test_restarted_agent_adopts_running_qemu),
 		cmocka_unit_test(test_unrelated_process_is_not_adopted_as_qemu),
-		cmocka_unit_test(test_frozen_qemu_is_reported_and_reconnected),
+		cmocka_unit_test(test_closed_qmp_connection_is_reported_and_reconnected_once_qemu_thaws),
 		cmocka_unit_test(test_qemu_thread_is_suspended_and_released),
 		cmocka_unit_test(test_qemu_version_and_accelerator_are_probed),
 		cmocka_unit_test(test_a_block_job_and_its_result_survive_agent_restarts),

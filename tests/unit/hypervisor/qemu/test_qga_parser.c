@@ -57,8 +57,8 @@ static void test_fsfreeze_replies_are_parsed(void **state)
 		{"{\"return\": 3}\n{\"return\": \"frozen\"}\n", QGA_FREEZE_FROZEN},
 		{"{\"return\": \"thawed\"}\n{\"return\": 3}\n", QGA_FREEZE_THAWED},
 		{"{\"error\": {\"class\": \"GenericError\", \"desc\": \"no\"}}\n", QGA_FREEZE_REFUSED},
-		{"{\"return\": \"melted\"}\n", QGA_FREEZE_UNSAID},
-		{"{\"return\": \"frozen\"}", QGA_FREEZE_UNSAID},
+		{"{\"return\": \"melted\"}\n", QGA_FREEZE_UNKNOWN},
+		{"{\"return\": \"frozen\"}", QGA_FREEZE_UNKNOWN},
 	};
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -82,7 +82,7 @@ static void test_oversized_guest_agent_reply_is_dropped(void **state)
 	assert_true(qga_parser_feed(&p, reply, strlen(reply), 1, 1));
 }
 
-static void test_guest_agent_request_is_formatted(void **state)
+static void test_guest_agent_ping_is_formatted_as_guest_sync_delimited(void **state)
 {
 	char text[QGA_QUERY_MAX];
 	size_t len = qga_format_ping(text, sizeof(text), UINT32_MAX);
@@ -180,7 +180,7 @@ int main(void)
 		cmocka_unit_test(test_guest_ip_addresses_are_parsed),
 		cmocka_unit_test(test_fsfreeze_replies_are_parsed),
 		cmocka_unit_test(test_oversized_guest_agent_reply_is_dropped),
-		cmocka_unit_test(test_guest_agent_request_is_formatted),
+		cmocka_unit_test(test_guest_agent_ping_is_formatted_as_guest_sync_delimited),
 		cmocka_unit_test(test_guest_fsinfo_reveals_mounted_disks),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,7 +20,7 @@ static char reply[XS_PAYLOAD_MAX + 1]; /* of the last request, with commas for i
 
 static void step(struct store_client *client, enum store_event_kind kind, const void *data, size_t size)
 {
-	xenstore_step(store, &(struct store_event){kind, client, data, size});
+	xenstore_handle_event(store, &(struct store_event){kind, client, data, size});
 }
 
 /* Returns 0 or the answer's error. */
@@ -31,12 +31,12 @@ static int send_request(struct store_client *client, uint32_t type, uint32_t tx_
 	struct buf request = {0};
 	int rc;
 
-	xs_append_text(&request, (struct xs_header){.type = type, .tx_id = tx_id}, text, rest,
-		       type == XS_INTRODUCE ? sizeof("0\0000") : strlen(rest));
+	xs_append_text_message(&request, (struct xs_header){.type = type, .tx_id = tx_id}, text, rest,
+			       type == XS_INTRODUCE ? sizeof("0\0000") : strlen(rest));
 	step(client, STORE_RECEIVED, request.data, request.len);
 	buf_free(&request);
 	assert_true(xenstore_next_action(store, &action));
-	assert_int_equal(xs_parse(action.output->data, action.output->len, &message), action.output->len);
+	assert_int_equal(xs_parse_message(action.output->data, action.output->len, &message), action.output->len);
 	for (size_t i = 0; i < message.header.len; i++)
 		reply[i] = message.payload[i] ?: ',';
 	reply[message.header.len] = '\0';
@@ -254,7 +254,7 @@ static void test_xenstore_limits_guest_time_slice_and_backlog(void **state)
 	struct buf flood = {0};
 
 	for (int i = 0; i < 10000; i++)
-		xs_append_text(&flood, (struct xs_header){.type = XS_READ}, "none", NULL, 0);
+		xs_append_text_message(&flood, (struct xs_header){.type = XS_READ}, "none", NULL, 0);
 	step(guest, STORE_RECEIVED, flood.data, flood.len);
 	buf_free(&flood);
 	assert_true(xenstore_next_action(store, &action));
@@ -283,7 +283,7 @@ static void test_xenstore_aborts_transactions_that_hoard_memory(void **state)
 		for (int node = 0; node < LIMIT_XS_GUEST_NODES - 1; node++) {
 			sprintf(path, "%d", node);
 			assert_int_equal(send_request(clients[1 + round % 3], XS_WRITE, 0, path, value), 0);
-			assert_true(xenstore_node_bytes(store) < LIMIT_XS_SNAPSHOT_BYTES + (7u << 20));
+			assert_true(xenstore_memory_usage(store) < LIMIT_XS_SNAPSHOT_BYTES + (7u << 20));
 		}
 	}
 	assert_int_equal(send_request(clients[1], XS_READ, 1, "7", ""), 0);
@@ -293,7 +293,7 @@ static void test_xenstore_aborts_transactions_that_hoard_memory(void **state)
 	close_all(clients, ARRAY_SIZE(clients));
 }
 
-static void test_xenstore_value_resizing_leaks_no_memory(void **state)
+static void test_xenstore_allocator_reuses_memory_across_value_sizes(void **state)
 {
 	enum { AT_ONCE = 1000 };
 	struct cells cells = {0};
@@ -301,16 +301,16 @@ static void test_xenstore_value_resizing_leaks_no_memory(void **state)
 
 	for (size_t size = 32; size <= 4096; size += size / 4) {
 		for (size_t i = 0; i < AT_ONCE; i++)
-			memset(cells_handle_to_pointer(&cells, handles[i] = cells_alloc(&cells, size)), (int)(i % 256),
-			       size);
+			memset(cells_handle_to_pointer(&cells, handles[i] = cells_alloc_memory(&cells, size)),
+			       (int)(i % 256), size);
 		for (size_t i = 0; i < AT_ONCE; i++) {
 			assert_int_equal(((uint8_t *)cells_handle_to_pointer(&cells, handles[i]))[size - 1], i % 256);
-			cells_release(&cells, handles[i], size);
+			cells_free_memory(&cells, handles[i], size);
 		}
 	}
 	assert_true((cells.n_chunks * sizeof(uint32_t) << CELLS_CHUNK_BITS) < 1u << 20);
 	assert_int_equal(cells.n_large, AT_ONCE);
-	cells_destroy(&cells);
+	cells_destroy_allocator(&cells);
 }
 
 int main(void)
@@ -319,7 +319,7 @@ int main(void)
 		cmocka_unit_test(test_random_xenstore_transactions_match_reference_model),
 		cmocka_unit_test(test_xenstore_limits_guest_time_slice_and_backlog),
 		cmocka_unit_test(test_xenstore_aborts_transactions_that_hoard_memory),
-		cmocka_unit_test(test_xenstore_value_resizing_leaks_no_memory),
+		cmocka_unit_test(test_xenstore_allocator_reuses_memory_across_value_sizes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

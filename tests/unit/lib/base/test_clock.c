@@ -16,7 +16,7 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *ret)
 	return 0;
 }
 
-static void test_each_helper_reads_its_clock_in_its_unit(void **state)
+static void test_wall_monotonic_and_boot_clocks_are_read_in_correct_units(void **state)
 {
 	assert_int_equal(clock_wall_ms(), 5000000000123);
 	assert_int_equal(clock_wall_us(), 5000000000123456);
@@ -29,7 +29,7 @@ static void test_each_helper_reads_its_clock_in_its_unit(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_each_helper_reads_its_clock_in_its_unit),
+		cmocka_unit_test(test_wall_monotonic_and_boot_clocks_are_read_in_correct_units),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

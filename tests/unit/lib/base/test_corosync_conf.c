@@ -81,7 +81,7 @@ static void test_knet_link_timeout_outlasts_token_timeout(void **state)
 	}
 }
 
-static void test_invalid_corosync_values_produce_no_output(void **state)
+static void test_corosync_conf_is_not_generated_from_invalid_values(void **state)
 {
 	static const struct corosync_conf_node no_id[] = {{"hostA", "10.79.0.1", 0}},
 					       brace[] = {{"a}", "10.79.0.1", 1}},
@@ -227,7 +227,7 @@ static void test_qdevice_gets_short_timeouts(void **state)
 	free(text);
 }
 
-static void test_corosync_conf_update_handles_incomplete_files(void **state)
+static void test_corosync_conf_update_adds_missing_sections_and_rejects_bad_braces(void **state)
 {
 	char *text = update(three, 2, "totem {\n\tversion: 2\n}");
 
@@ -247,13 +247,13 @@ int main(void)
 		cmocka_unit_test(test_corosync_conf_lists_nodes_and_token_timeout),
 		cmocka_unit_test(test_corosync_conf_puts_braces_at_line_ends),
 		cmocka_unit_test(test_knet_link_timeout_outlasts_token_timeout),
-		cmocka_unit_test(test_invalid_corosync_values_produce_no_output),
+		cmocka_unit_test(test_corosync_conf_is_not_generated_from_invalid_values),
 		cmocka_unit_test(test_two_node_option_is_set_for_exactly_two_hosts),
 		cmocka_unit_test(test_updated_corosync_conf_equals_fresh_one),
 		cmocka_unit_test(test_corosync_conf_update_keeps_manual_settings),
 		cmocka_unit_test(test_qdevice_disables_two_node_option),
 		cmocka_unit_test(test_qdevice_gets_short_timeouts),
-		cmocka_unit_test(test_corosync_conf_update_handles_incomplete_files),
+		cmocka_unit_test(test_corosync_conf_update_adds_missing_sections_and_rejects_bad_braces),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

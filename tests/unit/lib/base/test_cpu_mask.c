@@ -82,10 +82,10 @@ static void test_each_vcpu_gets_its_own_affinity_entry(void **state)
 {
 	char *texts[] = {"1", "2-3"};
 
-	assert_string_equal(cpu_mask_of_vcpu(NULL, 0, 0), "all");
-	assert_string_equal(cpu_mask_of_vcpu(texts, 1, 5), "1");
-	assert_string_equal(cpu_mask_of_vcpu(texts, 2, 1), "2-3");
-	assert_string_equal(cpu_mask_of_vcpu(texts, 2, 2), "all");
+	assert_string_equal(cpu_mask_text_of_vcpu(NULL, 0, 0), "all");
+	assert_string_equal(cpu_mask_text_of_vcpu(texts, 1, 5), "1");
+	assert_string_equal(cpu_mask_text_of_vcpu(texts, 2, 1), "2-3");
+	assert_string_equal(cpu_mask_text_of_vcpu(texts, 2, 2), "all");
 }
 
 int main(void)

@@ -11,7 +11,7 @@
 
 #define ITEMS 180
 
-static void test_an_empty_table_has_no_entries(void **state)
+static void test_empty_hash_table_has_no_entries(void **state)
 {
 	struct hash_table t = {0};
 
@@ -39,7 +39,7 @@ static void assert_contents(const struct hash_table *t, const bool *present, con
 	assert_int_equal(t->n, expected);
 }
 
-static void test_removal_and_growth_lose_no_colliding_entry(void **state)
+static void test_hash_table_removal_and_growth_lose_no_colliding_entry(void **state)
 {
 	for (unsigned distinct = 1, seed = 1; distinct < 100000; distinct *= 3) {
 		struct hash_table t = {0};
@@ -61,7 +61,7 @@ static void test_removal_and_growth_lose_no_colliding_entry(void **state)
 	}
 }
 
-static void test_a_reserved_table_does_not_grow(void **state)
+static void test_preallocated_hash_table_does_not_grow(void **state)
 {
 	struct hash_table t = {0};
 
@@ -77,9 +77,9 @@ static void test_a_reserved_table_does_not_grow(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_an_empty_table_has_no_entries),
-		cmocka_unit_test(test_removal_and_growth_lose_no_colliding_entry),
-		cmocka_unit_test(test_a_reserved_table_does_not_grow),
+		cmocka_unit_test(test_empty_hash_table_has_no_entries),
+		cmocka_unit_test(test_hash_table_removal_and_growth_lose_no_colliding_entry),
+		cmocka_unit_test(test_preallocated_hash_table_does_not_grow),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -89,7 +89,7 @@ static void test_log_adds_priority_prefix_for_journald(void **state)
 	buf_free(&out);
 }
 
-static void test_crash_dumps_flight_recorder(void **state)
+static void test_daemon_crash_dumps_in_memory_log_to_file(void **state)
 {
 	struct buf out = {0};
 	char *content = mem_alloc(1 << 20);
@@ -117,7 +117,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_log_writes_to_stderr_by_level),
 		cmocka_unit_test(test_log_adds_priority_prefix_for_journald),
-		cmocka_unit_test(test_crash_dumps_flight_recorder),
+		cmocka_unit_test(test_daemon_crash_dumps_in_memory_log_to_file),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

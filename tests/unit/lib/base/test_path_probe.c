@@ -52,7 +52,7 @@ static void run(int family, const char *peer)
 	assert_int_equal(listen(open, 4), 0);
 	uv_loop_init(&loop);
 	for (int i = 0; i < 2; i++) {
-		int rc = path_probe_start(&loop, &options, on_end, &sides[i], &err);
+		int rc = path_probe_start_network_test(&loop, &options, on_end, &sides[i], &err);
 		if (rc == -EPERM)
 			skip();
 		assert_int_equal(rc, 0);
@@ -86,7 +86,7 @@ static void test_path_probe_rejects_invalid_peer_address(void **state)
 	struct path_probe_options options = {.peer = "hostB"};
 	struct err err = {0};
 
-	assert_int_equal(path_probe_start(NULL, &options, on_end, NULL, &err), -EINVAL);
+	assert_int_equal(path_probe_start_network_test(NULL, &options, on_end, NULL, &err), -EINVAL);
 	assert_int_equal(path_probe_local_mtu("hostB"), 0);
 }
 

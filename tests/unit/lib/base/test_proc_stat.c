@@ -13,7 +13,7 @@
 #define BETWEEN " 1 2 3 4 5 6 7 8 9 10 "					      /* fields 4 to 13 */
 #define BEHIND " 0 0 20 0 4 0 8 9 9 18446744073709551615 1 1 0 0 0 0 0 0 0 0 0 0 17 " /* 16 to 38 */
 
-static void test_proc_stat_is_parsed_with_any_process_name(void **state)
+static void test_process_stat_file_is_parsed_with_any_process_name(void **state)
 {
 	static const char *const names[] = {"(qemu:web1)", "(a) R 1 (b)", "())", "(CPU 0/TCG)"};
 	char text[512];
@@ -28,7 +28,7 @@ static void test_proc_stat_is_parsed_with_any_process_name(void **state)
 	}
 }
 
-static void test_malformed_proc_stat_is_rejected(void **state)
+static void test_malformed_process_stat_file_is_rejected(void **state)
 {
 	static const char *const texts[] = {"",
 					    "123 (x",
@@ -57,8 +57,8 @@ static void test_proc_stat_reads_own_process(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_proc_stat_is_parsed_with_any_process_name),
-					   cmocka_unit_test(test_malformed_proc_stat_is_rejected),
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_process_stat_file_is_parsed_with_any_process_name),
+					   cmocka_unit_test(test_malformed_process_stat_file_is_rejected),
 					   cmocka_unit_test(test_proc_stat_reads_own_process)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

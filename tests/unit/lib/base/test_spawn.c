@@ -59,7 +59,7 @@ static void test_a_missing_program_fails_at_once_and_leaves_no_zombie(void **sta
 	assert_no_child();
 }
 
-static void test_descriptors_are_inherited_only_on_request(void **state)
+static void test_child_process_inherits_file_descriptors_only_on_request(void **state)
 {
 	_cleanup_close_ int fd = dup2(STDERR_FILENO, 77);
 
@@ -77,12 +77,12 @@ static int swap_descriptors(void *data)
 			 NULL) != 0;
 }
 
-static void test_passed_descriptors_can_swap_their_numbers(void **state)
+static void test_file_descriptors_passed_to_child_process_can_swap_numbers(void **state)
 {
 	assert_int_equal(spawn_wait(spawn_function_in_child(swap_descriptors, NULL)), 0);
 }
 
-static void test_ignored_and_blocked_signals_are_not_inherited(void **state)
+static void test_ignored_and_blocked_signals_are_not_inherited_by_child_process(void **state)
 {
 	sigset_t set;
 	pid_t pid;
@@ -96,17 +96,17 @@ static void test_ignored_and_blocked_signals_are_not_inherited(void **state)
 	assert_int_equal(spawn_wait(pid), SIGUSR1);
 }
 
-static void test_settings_replace_inherited_variables(void **state)
+static void test_child_environment_overrides_replace_inherited_variables(void **state)
 {
 	setenv("SPAWN_A", "old", 1);
 	setenv("SPAWN_AB", "kept", 1);
-	_cleanup_free_ const char **env = spawn_environment_with((const char *[]){"SPAWN_A=new", NULL});
+	_cleanup_free_ const char **env = spawn_extend_environment((const char *[]){"SPAWN_A=new", NULL});
 
 	assert_string_equal(output_of(OPTIONS(ARGV("printenv", "SPAWN_A", "SPAWN_AB"), .env = env)), "new\nkept\n");
 	assert_string_equal(output_of(OPTIONS(ARGV("env"), .env = (const char *[]){NULL})), "");
 }
 
-static void test_a_daemon_has_its_own_session_and_is_no_child(void **state)
+static void test_spawned_daemon_has_own_session_and_is_reparented(void **state)
 {
 	pid_t pid;
 
@@ -121,7 +121,7 @@ static const char *enter(const void *path)
 	return chdir(path) < 0 ? "enter the directory" : NULL;
 }
 
-static void test_a_failed_setup_is_named_and_prevents_the_start(void **state)
+static void test_spawn_reports_failed_pre_exec_hook_and_does_not_exec(void **state)
 {
 	struct err err;
 
@@ -132,7 +132,7 @@ static void test_a_failed_setup_is_named_and_prevents_the_start(void **state)
 
 static const struct spawn_user user = {.uid = 1234, .gid = 2345, .supplementary_gid = 3456};
 
-static void test_a_program_runs_as_the_given_user_or_not_at_all(void **state)
+static void test_child_process_runs_as_given_user_or_spawn_fails(void **state)
 {
 	struct spawn_options options = {ARGV("cat", "/proc/self/status"), .user = &user, .no_new_privileges = true};
 
@@ -147,7 +147,7 @@ static void test_a_program_runs_as_the_given_user_or_not_at_all(void **state)
 	assert_non_null(strstr(status, "NoNewPrivs:\t1\n"));
 }
 
-static void test_a_program_is_process_1_of_its_namespace(void **state)
+static void test_child_process_is_pid_1_in_new_pid_namespace(void **state)
 {
 	assert_string_equal(output_of(OPTIONS(ARGV("sh", "-c", "echo $$"), .namespaces = CLONE_NEWUSER | CLONE_NEWPID)),
 			    "1\n");
@@ -176,14 +176,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_exit_status_is_returned_even_if_sigchld_was_ignored),
 		cmocka_unit_test(test_a_missing_program_fails_at_once_and_leaves_no_zombie),
-		cmocka_unit_test(test_descriptors_are_inherited_only_on_request),
-		cmocka_unit_test(test_passed_descriptors_can_swap_their_numbers),
-		cmocka_unit_test(test_ignored_and_blocked_signals_are_not_inherited),
-		cmocka_unit_test(test_settings_replace_inherited_variables),
-		cmocka_unit_test(test_a_daemon_has_its_own_session_and_is_no_child),
-		cmocka_unit_test(test_a_failed_setup_is_named_and_prevents_the_start),
-		cmocka_unit_test(test_a_program_runs_as_the_given_user_or_not_at_all),
-		cmocka_unit_test(test_a_program_is_process_1_of_its_namespace),
+		cmocka_unit_test(test_child_process_inherits_file_descriptors_only_on_request),
+		cmocka_unit_test(test_file_descriptors_passed_to_child_process_can_swap_numbers),
+		cmocka_unit_test(test_ignored_and_blocked_signals_are_not_inherited_by_child_process),
+		cmocka_unit_test(test_child_environment_overrides_replace_inherited_variables),
+		cmocka_unit_test(test_spawned_daemon_has_own_session_and_is_reparented),
+		cmocka_unit_test(test_spawn_reports_failed_pre_exec_hook_and_does_not_exec),
+		cmocka_unit_test(test_child_process_runs_as_given_user_or_spawn_fails),
+		cmocka_unit_test(test_child_process_is_pid_1_in_new_pid_namespace),
 		cmocka_unit_test(test_the_parent_death_signal_survives_a_change_of_user),
 	};
 

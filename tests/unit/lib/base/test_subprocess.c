@@ -213,7 +213,7 @@ static void test_background_child_does_not_delay_subprocess_completion(void **st
 	run_free(&r);
 }
 
-static void test_missing_program_is_reported(void **state)
+static void test_subprocess_error_names_missing_executable(void **state)
 {
 	const char *const argv[] = {"fence_nonexistent", NULL};
 	struct run r;
@@ -354,7 +354,7 @@ int main(void)
 		cmocka_unit_test(test_subprocess_timeout_kills_process_group),
 		cmocka_unit_test(test_subprocess_timeout_escalates_to_sigkill),
 		cmocka_unit_test(test_background_child_does_not_delay_subprocess_completion),
-		cmocka_unit_test(test_missing_program_is_reported),
+		cmocka_unit_test(test_subprocess_error_names_missing_executable),
 		cmocka_unit_test(test_subprocess_gets_given_environment),
 		cmocka_unit_test(test_subprocess_can_be_cancelled),
 		cmocka_unit_test(test_subprocess_failure_message_is_never_empty),

@@ -58,7 +58,7 @@ static void test_host_and_process_memory_usage_are_read(void **state)
 {
 	uint64_t bytes, used_bytes;
 
-	sys_usage_memory(&bytes, &used_bytes);
+	sys_usage_read_host_memory(&bytes, &used_bytes);
 	assert_in_range(used_bytes, 1, bytes - 1);
 	assert_in_range(sys_usage_process_memory(getpid()), 100 << 10, bytes);
 	assert_int_equal(sys_usage_process_memory(-1), 0);

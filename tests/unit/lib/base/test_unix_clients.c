@@ -12,7 +12,7 @@
 
 #include "lib/base/unix_clients.h"
 
-static void test_unix_client_is_listed_until_server_closes(void **state)
+static void test_unix_socket_counts_as_in_use_until_server_closes_connection(void **state)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	char directory[] = "/tmp/unix-clients-XXXXXX";
@@ -41,7 +41,8 @@ static void test_unix_client_is_listed_until_server_closes(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_unix_client_is_listed_until_server_closes)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_unix_socket_counts_as_in_use_until_server_closes_connection)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

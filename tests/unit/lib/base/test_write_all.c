@@ -24,7 +24,7 @@ static void *receive(void *fd)
 	return NULL;
 }
 
-static void test_a_full_non_blocking_pipe_loses_no_data(void **state)
+static void test_write_all_loses_no_data_on_full_non_blocking_pipe(void **state)
 {
 	pthread_t reader;
 	int fds[2];
@@ -52,7 +52,7 @@ static void test_a_write_at_an_offset_keeps_the_file_position(void **state)
 	assert_string_equal(text, "abcd");
 }
 
-static void test_a_full_disk_is_reported_in_result_and_errno(void **state)
+static void test_write_all_returns_enospc_and_sets_errno_on_full_disk(void **state)
 {
 	_cleanup_close_ int fd = open("/dev/full", O_WRONLY);
 
@@ -63,9 +63,9 @@ static void test_a_full_disk_is_reported_in_result_and_errno(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_a_full_non_blocking_pipe_loses_no_data),
+		cmocka_unit_test(test_write_all_loses_no_data_on_full_non_blocking_pipe),
 		cmocka_unit_test(test_a_write_at_an_offset_keeps_the_file_position),
-		cmocka_unit_test(test_a_full_disk_is_reported_in_result_and_errno),
+		cmocka_unit_test(test_write_all_returns_enospc_and_sets_errno_on_full_disk),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

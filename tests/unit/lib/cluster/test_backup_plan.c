@@ -228,7 +228,8 @@ static void test_retention_is_checked_against_object_lock_period(void **state)
 		p.weekdays = &sunday;
 		p.n_weekdays = rows[i].weekly;
 		assert_int_equal(backup_retention_parse(rows[i].keep, &p.keep, NULL), 0);
-		if (backup_plan_deletes_within(&p, 30) != rows[i].deletes || backup_plan_deletes_within(&p, 0))
+		if (backup_plan_prunes_younger_than(&p, 30) != rows[i].deletes ||
+		    backup_plan_prunes_younger_than(&p, 0))
 			fail_msg("%s", rows[i].keep);
 		gantry__backup_keep__free_unpacked(p.keep, NULL);
 	}

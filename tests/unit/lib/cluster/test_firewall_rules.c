@@ -91,7 +91,7 @@ static bool is_app(void *data, const char *peer)
 	return data && strcmp(peer, "@app") == 0;
 }
 
-static void test_filtered_direction_denies_by_default(void **state)
+static void test_firewall_denies_unmatched_packets_in_direction_that_has_rules(void **state)
 {
 	static const struct {
 		const char *rule, *service, *ip;
@@ -138,7 +138,7 @@ static void test_filtered_direction_denies_by_default(void **state)
 	}
 }
 
-static void test_firewall_service_is_one_protocol_and_port(void **state)
+static void test_firewall_service_parser_rejects_ranges_names_and_missing_port(void **state)
 {
 	static const char *const wrong[] = {"", "tcp", "any", "none", "80-90", "icmp/8", "0", "ssh"};
 	struct firewall_packet packet = {0};
@@ -155,8 +155,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_firewall_rule_text_round_trips),
 		cmocka_unit_test(test_invalid_firewall_rule_is_rejected_with_reason),
-		cmocka_unit_test(test_filtered_direction_denies_by_default),
-		cmocka_unit_test(test_firewall_service_is_one_protocol_and_port),
+		cmocka_unit_test(test_firewall_denies_unmatched_packets_in_direction_that_has_rules),
+		cmocka_unit_test(test_firewall_service_parser_rejects_ranges_names_and_missing_port),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -29,9 +29,9 @@ static const char model[] =
 	"true}],'domains': [{'uuid': 'u1', 'generation': 4, 'cpu_time_ns': 61234567890}, {'uuid': 'u1', 'generation': "
 	"3, 'cpu_time_ns': 1}]}]}";
 
-static char *text_of(const char *json_text)
+static char *text_of(const char *get_json_string_field)
 {
-	char *copy = strdup(json_text), *text;
+	char *copy = strdup(get_json_string_field), *text;
 	ProtobufCMessage *m = NULL;
 	struct buf out = {0};
 	struct err err = {0};

@@ -49,11 +49,11 @@ static void serve_request(struct server *s, int fd, Gantry__CtlMessage *m)
 		m->model_request->n_domains = m->model_request->n_kinds = m->model_request->brief = 0;
 	message.id = m->id;
 	message.body_case = GANTRY__CTL_MESSAGE__BODY_MODEL;
-	message.model = model_page(&s->f.m, &s->soft, m->model_request, NULL);
+	message.model = model_build_paginated_reply(&s->f.m, &s->soft, m->model_request, NULL);
 	message.model->quorate = true;
 	pb_pack(&message, &payload);
 	assert_true(payload.len <= LIMIT_FRAME_BYTES);
-	frame_append(&out, FRAME_CTL, payload.data, payload.len);
+	frame_append_to_buffer(&out, FRAME_CTL, payload.data, payload.len);
 	s->bytes += out.len;
 	s->replies++;
 	for (size_t sent = 0; sent < out.len;) {
@@ -238,7 +238,7 @@ static void test_single_domain_query_cost_is_independent_of_cluster_size(void **
 	}
 }
 
-static void test_clusterd_of_the_old_release_is_understood(void **state)
+static void test_clusterctl_lists_domains_of_old_clusterd_without_pagination(void **state)
 {
 	struct server s;
 
@@ -256,13 +256,13 @@ static void test_clusterd_of_the_old_release_is_understood(void **state)
 	server_end(&s);
 }
 
-static void test_clusterctl_of_the_old_release_gets_everything(void **state)
+static void test_old_clusterctl_gets_all_hosts_and_domains_unpaginated(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	struct server s;
 
 	server_start_http(&s, MANY);
-	Gantry__CtlModel *m = model_page(&s.f.m, &s.soft, &request, NULL);
+	Gantry__CtlModel *m = model_build_paginated_reply(&s.f.m, &s.soft, &request, NULL);
 	assert_null(m->last);
 	assert_int_equal(m->model->n_hosts, HOSTS);
 	assert_int_equal(m->model->n_domains, MANY);
@@ -272,7 +272,7 @@ static void test_clusterctl_of_the_old_release_gets_everything(void **state)
 	server_end(&s);
 }
 
-static void test_reports_of_many_hosts_are_paged(void **state)
+static void test_large_host_status_reports_are_paginated(void **state)
 {
 	Gantry__ModelKind kinds[] = {GANTRY__MODEL_KIND__MODEL_KIND_POOL, GANTRY__MODEL_KIND__MODEL_KIND_DOMAIN};
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
@@ -290,23 +290,23 @@ static void test_reports_of_many_hosts_are_paged(void **state)
 	request.kinds = kinds;
 	request.n_kinds = ARRAY_SIZE(kinds);
 	do {
-		Gantry__CtlModel *page = model_page(&s.f.m, &s.soft, &request, NULL);
+		Gantry__CtlModel *page = model_build_paginated_reply(&s.f.m, &s.soft, &request, NULL);
 
 		assert_true(gantry__ctl_model__get_packed_size(page) < LIMIT_FRAME_BYTES / 2);
 		if (all)
-			model_pages_merge_page(all, page);
+			model_pages_merge_paginated_reply(all, page);
 		all = all ?: page;
 	} while ((request.after = all->last));
 	assert_int_equal(all->n_soft, HOSTS);
 	for (uint32_t id = 1; id <= HOSTS; id++) {
-		assert_int_equal(view_find_host_report(all, id)->n_networks, 1);
-		assert_int_equal(view_find_host_report(all, id)->n_domains, 2);
+		assert_int_equal(view_find_host_status(all, id)->n_networks, 1);
+		assert_int_equal(view_find_host_status(all, id)->n_domains, 2);
 	}
 	gantry__ctl_model__free_unpacked(all, NULL);
 	server_end(&s);
 }
 
-static void test_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers(void **state)
+static void test_large_cluster_simulates_failure_only_of_members_and_fullest_workers(void **state)
 {
 	Gantry__CtlModel m = GANTRY__CTL_MODEL__INIT;
 	struct server s;
@@ -323,8 +323,8 @@ static void test_large_cluster_predicts_the_failure_of_its_members_and_fullest_w
 		}
 		m.model->domains[7]->ha = true; /* on host9, the last by name */
 		m.model->domains[7]->spec->memory_bytes = 1;
-		_cleanup_free_ bool *predicted = host_sums_select_for_whatif(&m);
-		_cleanup_free_ struct host_sum *sums = host_sums_compute(&m);
+		_cleanup_free_ bool *predicted = host_sums_pick_failures_to_simulate(&m);
+		_cleanup_free_ struct host_sum *sums = host_sums_of_domain_resources(&m);
 
 		for (size_t i = 0; i < HOSTS; i++) {
 			n += predicted[i];
@@ -381,7 +381,7 @@ static void test_deletion_between_pages_skips_no_items(void **state)
 	request.kinds = kinds;
 	request.n_kinds = 2;
 	do {
-		Gantry__CtlModel *m = model_page(&s.f.m, &s.soft, &request, NULL);
+		Gantry__CtlModel *m = model_build_paginated_reply(&s.f.m, &s.soft, &request, NULL);
 
 		gantry__model_place__free_unpacked(request.after, NULL);
 		request.after = m->last;
@@ -404,7 +404,7 @@ static void test_deletion_between_pages_skips_no_items(void **state)
 }
 
 /* One domain that is larger than a message hides nobody, itself neither: it has to be got rid of. */
-static void test_item_larger_than_page_is_abbreviated(void **state)
+static void test_domain_larger_than_message_limit_is_still_listed(void **state)
 {
 	Gantry__CtlModelRequest request = GANTRY__CTL_MODEL_REQUEST__INIT;
 	Gantry__ModelKind kind = GANTRY__MODEL_KIND__MODEL_KIND_DOMAIN;
@@ -416,7 +416,7 @@ static void test_item_larger_than_page_is_abbreviated(void **state)
 	pb_set_string(&s.f.m.state->domains[1]->spec->cmdline, text);
 	request.kinds = &kind;
 	request.n_kinds = 1;
-	Gantry__CtlModel *m = model_page(&s.f.m, &s.soft, &request, NULL);
+	Gantry__CtlModel *m = model_build_paginated_reply(&s.f.m, &s.soft, &request, NULL);
 	assert_int_equal(m->model->n_domains, 3);
 	assert_string_equal(m->model->domains[1]->spec->name, "vm2");
 	assert_string_equal(m->model->domains[1]->host, s.f.m.state->domains[1]->host);
@@ -435,11 +435,11 @@ static void test_keys_of_repositories_are_only_sent_on_request(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'off', 'url': 's3://x/buck', 'access_key': 'a', "
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'off', 'url': 's3://x/buck', 'access_key': 'a', "
 		       "'secret_key': 'b'}}}");
 	for (int whole = 0; whole <= 1; whole++) {
 		request.fence_secrets = whole;
-		Gantry__CtlModel *m = model_page(&f.m, &soft, &request, NULL);
+		Gantry__CtlModel *m = model_build_paginated_reply(&f.m, &soft, &request, NULL);
 		const Gantry__Repository *r = m->model->repositories[0];
 
 		assert_int_equal(r->key.len, whole ? 32 : 0);
@@ -452,13 +452,13 @@ static void test_keys_of_repositories_are_only_sent_on_request(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_item_larger_than_page_is_abbreviated),
+		cmocka_unit_test(test_domain_larger_than_message_limit_is_still_listed),
 		cmocka_unit_test(test_ten_thousand_domains_are_listed),
 		cmocka_unit_test(test_single_domain_query_cost_is_independent_of_cluster_size),
-		cmocka_unit_test(test_clusterd_of_the_old_release_is_understood),
-		cmocka_unit_test(test_reports_of_many_hosts_are_paged),
-		cmocka_unit_test(test_large_cluster_predicts_the_failure_of_its_members_and_fullest_workers),
-		cmocka_unit_test(test_clusterctl_of_the_old_release_gets_everything),
+		cmocka_unit_test(test_clusterctl_lists_domains_of_old_clusterd_without_pagination),
+		cmocka_unit_test(test_large_host_status_reports_are_paginated),
+		cmocka_unit_test(test_large_cluster_simulates_failure_only_of_members_and_fullest_workers),
+		cmocka_unit_test(test_old_clusterctl_gets_all_hosts_and_domains_unpaginated),
 		cmocka_unit_test(test_deletion_between_pages_skips_no_items),
 		cmocka_unit_test(test_keys_of_repositories_are_only_sent_on_request),
 	};

@@ -78,7 +78,7 @@ static void test_network_types_round_trip(void **state)
 	}
 }
 
-static void test_subnet_yields_gateway_and_address_range(void **state)
+static void test_subnet_yields_address_range_and_detects_overlap(void **state)
 {
 	struct subnet all, half, next;
 	char text[16];
@@ -122,7 +122,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_network_types_round_trip),
-		cmocka_unit_test(test_subnet_yields_gateway_and_address_range),
+		cmocka_unit_test(test_subnet_yields_address_range_and_detects_overlap),
 		cmocka_unit_test(test_malformed_dhcp_leases_are_not_written),
 	};
 

@@ -159,34 +159,34 @@ static void test_only_ceph_pool_accepts_ceph_credentials(void **state)
 {
 	Gantry__Pool pool = GANTRY__POOL__INIT;
 
-	assert_true(pool_kind_account_is_valid(&pool));
+	assert_true(pool_kind_ceph_account_is_valid(&pool));
 	pool.ceph_user = (char *)"gantry";
 	pool.ceph_key = (char *)"AQCn/gdnL0dEJBAAyG3k8B0ZkTmUPO5tPKqk+Q==";
-	assert_false(pool_kind_account_is_valid(&pool));
+	assert_false(pool_kind_ceph_account_is_valid(&pool));
 	pool.type = TYPE(CEPH);
-	assert_true(pool_kind_account_is_valid(&pool));
-	assert_false(pool_kind_can_change(&pool));
+	assert_true(pool_kind_ceph_account_is_valid(&pool));
+	assert_false(pool_kind_can_change_target(&pool));
 	pool.ceph_key = (char *)"";
-	assert_false(pool_kind_account_is_valid(&pool));
+	assert_false(pool_kind_ceph_account_is_valid(&pool));
 }
 
 static void test_rbd_image_address_round_trips(void **state)
 {
-	_cleanup_free_ char *text = ceph_address_to_string("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
+	_cleanup_free_ char *text = ceph_address_to_rbd_uri("vms", "web1.raw", "gantry", "/run/gantry/ceph/fast.conf");
 	_cleanup_free_ char *keyring = ceph_keyring_path("/run/gantry/ceph/fast.conf");
 	struct ceph_address at;
 
 	assert_string_equal(text, "rbd:vms/web1.raw:id=gantry:conf=/run/gantry/ceph/fast.conf");
 	assert_string_equal(keyring, "/run/gantry/ceph/fast.keyring");
-	assert_true(ceph_address_parse(text, &at));
+	assert_true(ceph_address_parse_rbd_uri(text, &at));
 	assert_int_equal(at.pool_len, 3);
 	assert_int_equal(strncmp(at.image, "web1.raw:", 9), 0);
 	assert_int_equal(at.image_len, 8);
 	assert_int_equal(strncmp(at.user, "gantry:", 7), 0);
 	assert_int_equal(at.user_len, 6);
 	assert_string_equal(at.conf, "/run/gantry/ceph/fast.conf");
-	assert_false(ceph_address_parse("nfs://10.0.0.1/a", &at));
-	assert_false(ceph_address_parse("rbd:vms/a", &at));
+	assert_false(ceph_address_parse_rbd_uri("nfs://10.0.0.1/a", &at));
+	assert_false(ceph_address_parse_rbd_uri("rbd:vms/a", &at));
 }
 
 static void test_local_lvm_pool_cannot_be_shared(void **state)

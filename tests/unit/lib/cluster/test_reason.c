@@ -24,13 +24,13 @@ static void test_reason_codes_format_their_arguments(void **state)
 	Gantry__Domain *d = PB_NEW(Gantry__Domain, gantry__domain__init);
 
 	pb_set_string(&d->reason, "as it was");
-	reason_fill_text(d);
+	reason_render_into_object(d);
 	assert_string_equal(d->reason, "as it was");
 	d->why = PB_NEW(Gantry__Reason, gantry__reason__init);
-	reason_add(d->why, CODE(CRASHED), ARGS("web1", "hostA", "QEMU died"));
-	reason_add(d->why, CODE(RESTARTED_OFTEN), ARGS("3"));
-	reason_add(d->why, CODE(TEXT), ARGS("$1 is no argument"));
-	reason_fill_text(d);
+	reason_append_code(d->why, CODE(CRASHED), ARGS("web1", "hostA", "QEMU died"));
+	reason_append_code(d->why, CODE(RESTARTED_OFTEN), ARGS("3"));
+	reason_append_code(d->why, CODE(TEXT), ARGS("$1 is no argument"));
+	reason_render_into_object(d);
 	assert_string_equal(d->reason, "web1 crashed on hostA: QEMU died; it was restarted 3 times in a row: find "
 				       "the cause, then start it; $1 is no argument");
 	gantry__domain__free_unpacked(d, NULL);
@@ -46,7 +46,7 @@ static char *format_reason(Gantry__ReasonCode code)
 	why.codes = &code;
 	why.n_args = ARRAY_SIZE(args);
 	why.args = args;
-	return reason_to_string(&why);
+	return reason_codes_to_message(&why);
 }
 
 static void test_every_reason_code_has_message(void **state)

@@ -47,13 +47,13 @@ static void test_repository_urls_are_parsed(void **state)
 	_cleanup_free_ char *name = mem_alloc(LIMIT_PATH_CHARS + 1), *is_long = NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (repository_kind(rows[i].url) != rows[i].kind)
+		if (repository_kind_from_url(rows[i].url) != rows[i].kind)
 			fail_msg("'%s'", rows[i].url);
 	memset(name, 'a', LIMIT_PATH_CHARS);
 	is_long = str_printf("dir:/%s", name);
-	assert_int_equal(repository_kind(is_long), REPOSITORY_NONE);
+	assert_int_equal(repository_kind_from_url(is_long), REPOSITORY_NONE);
 	is_long[LIMIT_PATH_CHARS] = '\0';
-	assert_int_equal(repository_kind(is_long), REPOSITORY_DIR);
+	assert_int_equal(repository_kind_from_url(is_long), REPOSITORY_DIR);
 }
 
 /* Checks a repository with one field changed. words NULL: it is valid. */

@@ -52,11 +52,11 @@ static void test_every_setting_round_trips(void **state)
 	Gantry__Setting *s;
 
 	for (size_t i = 0; i < ARRAY_SIZE(samples); i++) {
-		if (settings_parse(samples[i].name, samples[i].text, &s, &err) < 0 ||
-		    settings_check(s, LEVEL_NEWEST, &err) < 0)
+		if (settings_parse_key_value(samples[i].name, samples[i].text, &s, &err) < 0 ||
+		    settings_validate_value(s, LEVEL_NEWEST, &err) < 0)
 			fail_msg("%s", err.text);
-		settings_put(m, s);
-		_cleanup_free_ char *shown = settings_to_string(m, s->key);
+		settings_store_in_model(m, s);
+		_cleanup_free_ char *shown = settings_current_value_string(m, s->key);
 		assert_string_equal(shown, samples[i].shown);
 	}
 	/* No row was left out, and all are in order. */
@@ -73,9 +73,9 @@ static void test_setting_defaults_are_valid(void **state)
 	Gantry__Setting *s;
 
 	for (Gantry__SettingKey key = 1; settings_key_name(key); key++) {
-		_cleanup_free_ char *unset = settings_to_string(&none, key);
+		_cleanup_free_ char *unset = settings_current_value_string(&none, key);
 
-		if (settings_parse(settings_key_name(key), unset, &s, &err) < 0)
+		if (settings_parse_key_value(settings_key_name(key), unset, &s, &err) < 0)
 			fail_msg("%s", err.text);
 		assert_int_equal(s->number, settings_get_number(&none, key));
 		gantry__setting__free_unpacked(s, NULL);
@@ -91,12 +91,12 @@ static void test_invalid_setting_error_names_its_limits(void **state)
 		_cleanup_free_ char *begin = str_printf("%s '%s' must be ", samples[i].name, samples[i].bad);
 
 		err = (struct err){0};
-		assert_int_equal(settings_parse(samples[i].name, samples[i].bad, &s, &err), -EINVAL);
+		assert_int_equal(settings_parse_key_value(samples[i].name, samples[i].bad, &s, &err), -EINVAL);
 		assert_int_equal(err.status, STATUS(USAGE));
 		if (strncmp(err.text, begin, strlen(begin)) != 0 || !strstr(err.text, samples[i].limits))
 			fail_msg("%s", err.text);
 	}
-	assert_int_equal(settings_parse("colour", "red", &s, &err), -EINVAL);
+	assert_int_equal(settings_parse_key_value("colour", "red", &s, &err), -EINVAL);
 	assert_non_null(strstr(err.text, "no setting 'colour'"));
 }
 

@@ -23,7 +23,7 @@ static void add_domain(struct fixture *f, unsigned n)
 	fixture_ok(f, text);
 }
 
-/* Only for verify_backup_plans_and_repos(): the model itself would need a whole start. */
+/* Only for verify_backups_rpo_and_replicas(): the model itself would need a whole start. */
 static void set_hosts(const struct fixture *f, const char *host)
 {
 	for (size_t i = 0; i < f->m.state->n_domains; i++)
@@ -45,12 +45,12 @@ static char *verify(const struct fixture *f, uint64_t now_ms)
 	m.soft = &list;
 	m.n_soft = 1;
 	set_hosts(f, "hostA");
-	verify_backup_plans_and_repos(&in, &found);
+	verify_backups_rpo_and_replicas(&in, &found);
 	set_hosts(f, "");
 	for (size_t i = 0; i < found.n; i++)
 		buf_printf(&out, "%s: %s\n", found.list[i].subject, found.list[i].text);
 	text = str_dup(buf_str(&out));
-	findings_free(&found);
+	findings_free_health_report(&found);
 	buf_free(&out);
 	return text;
 }
@@ -71,7 +71,7 @@ static void test_verify_reports_domains_without_backups(void **state)
 	fixture_three_hosts(&f);
 	add_domain(&f, 1);
 	add_domain(&f, 2);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	expect(&f, 100 * DAY, "");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['vm1'], 'at_minutes': [120]}}}");
 	expect(&f, DAY, "cluster test: no backup plan has vm2\n");
@@ -102,7 +102,7 @@ static void test_verify_reports_recovery_objectives_at_risk(void **state)
 	fixture_start(&f);
 	fixture_three_hosts(&f);
 	add_domain(&f, 1);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
 	fixture_ok(&f, "{'objective_set': {'objective': {'who': 'vm1', 'rpo_s': 86400, 'rto_s': 900}}}");
 	expect(&f, DAY + 2 * hour, "");
@@ -143,7 +143,7 @@ static void test_recovery_objective_is_shown_per_domain(void **state)
 	fixture_three_hosts(&f);
 	add_domain(&f, 1);
 	add_domain(&f, 2);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
 	fixture_ok(&f, "{'backup_plan_set': {'plan': {'name': 'nightly', 'who': ['@all'], 'at_minutes': [120]}}}");
 	fixture_ok(&f, "{'objective_set': {'objective': {'who': '@all', 'rpo_s': 86400, 'rto_s': 900}}}");
 	fixture_ok(&f,
@@ -185,8 +185,8 @@ static void test_verify_reports_overdue_repo_sync(void **state)
 
 	fixture_start(&f);
 	fixture_three_hosts(&f);
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
-	fixture_ok(&f, "{'repository_add': {'repository': {'name': 'far', 'url': 'dir:/srv/far'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'nas', 'url': 'dir:/srv/nas'}}}");
+	fixture_ok(&f, "{'repository_create': {'repository': {'name': 'far', 'url': 'dir:/srv/far'}}}");
 	fixture_ok(&f, "{'repository_sync_set': {'name': 'nas', 'into': 'far', 'every_s': 86400}}");
 	sync = f.m.state->repositories[1]->sync;
 	expect(&f, sync->since_ms + 2 * DAY, "");

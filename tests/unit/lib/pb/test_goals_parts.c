@@ -42,10 +42,10 @@ static void test_large_desired_state_is_split_and_reassembled(void **state)
 	struct err err;
 
 	pb_pack(goals, &packed);
-	while (goals_parts_split_next(&packed, &at, &part)) {
+	while (goals_parts_next_message_fragment(&packed, &at, &part)) {
 		assert_null(got);
 		assert_true(protobuf_c_message_get_packed_size(&part.base) < LIMIT_FRAME_BYTES);
-		assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), 0);
+		assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), 0);
 		n++;
 	}
 	assert_in_range(n, 12, 13);
@@ -68,26 +68,26 @@ static void test_partial_desired_state_is_never_assembled(void **state)
 
 	pb_pack(old, &old_packed);
 	pb_pack(new, &new_packed);
-	assert_true(goals_parts_split_next(&old_packed, &old_at, &part));
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), 0);
+	assert_true(goals_parts_next_message_fragment(&old_packed, &old_at, &part));
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), 0);
 	assert_null(got);
-	assert_true(goals_parts_split_next(&new_packed, &new_at, &part));
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), 0);
+	assert_true(goals_parts_next_message_fragment(&new_packed, &new_at, &part));
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), 0);
 	assert_int_equal(got->index, 8);
 	gantry__agent_goals__free_unpacked(got, NULL);
-	assert_true(goals_parts_split_next(&old_packed, &old_at, &part));
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), -EINVAL);
+	assert_true(goals_parts_next_message_fragment(&old_packed, &old_at, &part));
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), -EINVAL);
 	assert_null(got);
 	/* The first one and the third. */
 	old_at = 0;
-	assert_true(goals_parts_split_next(&old_packed, &old_at, &part));
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), 0);
-	assert_true(goals_parts_split_next(&old_packed, &old_at, &part));
-	assert_true(goals_parts_split_next(&old_packed, &old_at, &part));
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), -EINVAL);
+	assert_true(goals_parts_next_message_fragment(&old_packed, &old_at, &part));
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), 0);
+	assert_true(goals_parts_next_message_fragment(&old_packed, &old_at, &part));
+	assert_true(goals_parts_next_message_fragment(&old_packed, &old_at, &part));
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), -EINVAL);
 	part.at = 0;
 	part.whole_bytes = (uint64_t)LIMIT_GOALS_BYTES + 1;
-	assert_int_equal(goals_parts_reassemble(&parts, &part, &got, &err), -EINVAL);
+	assert_int_equal(goals_parts_reassemble_message(&parts, &part, &got, &err), -EINVAL);
 	gantry__agent_goals__free_unpacked(old, NULL);
 	gantry__agent_goals__free_unpacked(new, NULL);
 	buf_free(&old_packed);

@@ -75,7 +75,7 @@ static void any_value(const ProtobufCFieldDescriptor *f, void *at, unsigned dept
 	else if (f->type == PROTOBUF_C_TYPE_BOOL)
 		*(protobuf_c_boolean *)at = number & 1;
 	else
-		memcpy(at, &number, pb_field_size(f->type));
+		memcpy(at, &number, pb_field_element_size(f->type));
 }
 
 static void *any_message(const ProtobufCMessageDescriptor *d, unsigned depth)
@@ -85,7 +85,7 @@ static void *any_message(const ProtobufCMessageDescriptor *d, unsigned depth)
 	protobuf_c_message_init(d, m);
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
-		size_t n = chance(4), size = pb_field_size(f->type);
+		size_t n = chance(4), size = pb_field_element_size(f->type);
 		uint8_t *items;
 
 		if (chance(4) == 0 || (f->type == PROTOBUF_C_TYPE_MESSAGE && (depth > 3 || chance(depth + 1))))
@@ -109,7 +109,7 @@ static void *any_message(const ProtobufCMessageDescriptor *d, unsigned depth)
 }
 
 /* Hashes of packed states are compared between releases: each byte counts. */
-static void test_unknown_field_does_not_change_packed_bytes(void **state)
+static void test_protobuf_encoding_matches_protobuf_c_and_omits_unknown_fields(void **state)
 {
 	const ProtobufCMessageDescriptor *kinds[] = {
 		&gantry__cluster_model__descriptor, &gantry__command__descriptor, &gantry__agent_report__descriptor,
@@ -371,7 +371,7 @@ static void test_protobuf_fields_are_compared_and_swapped(void **state)
 }
 
 /* A saved domain may be edited so, and its memory still fits. */
-static void test_policy_fields_can_change_on_saved_domain(void **state)
+static void test_metadata_edits_keep_saved_domain_compatible_but_hardware_edits_do_not(void **state)
 {
 	Gantry__DomainSpec *saved = PB_NEW(Gantry__DomainSpec, gantry__domain_spec__init), *now;
 
@@ -583,7 +583,7 @@ static void test_truncated_error_stays_valid_utf8(void **state)
 			buf_printf(&text, "\xe2\x82\xac");
 		err_set(&err, EINVAL, "%s", buf_str(&text));
 		error.text = err.text;
-		assert_true(pb_texts_are_utf8(&error));
+		assert_true(pb_strings_are_utf8(&error));
 		assert_in_range(strlen(err.text), ERR_TEXT_MAX - 4, ERR_TEXT_MAX - 1);
 		buf_free(&text);
 	}
@@ -604,7 +604,7 @@ static bool unpacks_with_empty_clones(size_t n)
 	return true;
 }
 
-static void test_small_message_cannot_amplify_memory_use(void **state)
+static void test_protobuf_decoding_limits_memory_amplification(void **state)
 {
 	assert_true(unpacks_with_empty_clones(LIMIT_DOMAINS));
 	assert_false(unpacks_with_empty_clones(8 * LIMIT_DOMAINS));
@@ -614,12 +614,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_protobuf_string_and_bytes_fields_are_set),
-		cmocka_unit_test(test_small_message_cannot_amplify_memory_use),
-		cmocka_unit_test(test_unknown_field_does_not_change_packed_bytes),
+		cmocka_unit_test(test_protobuf_decoding_limits_memory_amplification),
+		cmocka_unit_test(test_protobuf_encoding_matches_protobuf_c_and_omits_unknown_fields),
 		cmocka_unit_test(test_protobuf_repeated_fields_are_edited),
 		cmocka_unit_test(test_protobuf_clone_equals_original),
 		cmocka_unit_test(test_protobuf_fields_are_compared_and_swapped),
-		cmocka_unit_test(test_policy_fields_can_change_on_saved_domain),
+		cmocka_unit_test(test_metadata_edits_keep_saved_domain_compatible_but_hardware_edits_do_not),
 		cmocka_unit_test(test_protobuf_clone_covers_every_field_type),
 		cmocka_unit_test(test_unknown_protobuf_fields_are_dropped),
 		cmocka_unit_test(test_protobuf_pack_appends_to_buffer),

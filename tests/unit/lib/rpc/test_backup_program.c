@@ -57,7 +57,7 @@ static void add_step(struct buf *out, uint64_t done_bytes, bool ended, const cha
 	step.error = (char *)error;
 	step.backup = ended ? &backup : NULL;
 	pb_pack(&step, &payload);
-	frame_append(out, FRAME_BACKUP, payload.data, payload.len);
+	frame_append_to_buffer(out, FRAME_BACKUP, payload.data, payload.len);
 	buf_free(&payload);
 }
 

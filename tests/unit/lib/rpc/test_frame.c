@@ -25,9 +25,9 @@ static void test_frames_are_parsed_byte_by_byte(void **state)
 	unsigned frames = 0;
 
 	frame_parser_init(&p, MAX, KINDS);
-	frame_append(&out, FRAME_CTL, "hello", 5);
-	frame_append(&out, FRAME_DATA, NULL, 0);
-	frame_append(&out, FRAME_CTL, "x", 1);
+	frame_append_to_buffer(&out, FRAME_CTL, "hello", 5);
+	frame_append_to_buffer(&out, FRAME_DATA, NULL, 0);
+	frame_append_to_buffer(&out, FRAME_CTL, "x", 1);
 	for (size_t i = 0; i < out.len; i++) {
 		int rc;
 
@@ -67,7 +67,7 @@ static void test_many_frames_are_parsed_from_one_read(void **state)
 	frame_parser_init(&p, MAX, KINDS);
 	for (unsigned i = 0; i < 300; i++) {
 		memset(payload, (int)i, sizeof(payload));
-		frame_append(&out, FRAME_DATA, payload, i * 3 % sizeof(payload));
+		frame_append_to_buffer(&out, FRAME_DATA, payload, i * 3 % sizeof(payload));
 	}
 	/* Odd pieces, so that frames lie across them. */
 	unsigned seen = 0;
@@ -113,7 +113,7 @@ static void test_truncated_frame_waits_for_more_data(void **state)
 	struct frame f;
 
 	frame_parser_init(&p, MAX, KINDS);
-	frame_append(&out, FRAME_CTL, "hello", 5);
+	frame_append_to_buffer(&out, FRAME_CTL, "hello", 5);
 	assert_int_equal(feed_all(out.data, out.len - 1, &p, &f, NULL), 0);
 	assert_int_equal(frame_parser_pending_bytes(&p), out.len - 1);
 	frame_parser_free(&p);
@@ -160,7 +160,7 @@ static void test_memory_is_not_held_by_consumed_frames(void **state)
 	struct buf out = {0};
 
 	frame_parser_init(&p, MAX, KINDS);
-	frame_append(&out, FRAME_DATA, payload, sizeof(payload));
+	frame_append_to_buffer(&out, FRAME_DATA, payload, sizeof(payload));
 	/* Always half a frame is left behind, so the parser is never empty. */
 	frame_parser_feed(&p, out.data, 450);
 	for (unsigned i = 0; i < 1000; i++) {

@@ -11,13 +11,13 @@ static void test_malformed_ca_fingerprint_is_rejected(void **state)
 	struct err err = {0};
 	char hex[80];
 
-	assert_int_equal(tls_context_for_join("", &join, &err), -EINVAL);
-	assert_int_equal(tls_context_for_join("abc", &join, &err), -EINVAL);
+	assert_int_equal(tls_context_for_cluster_join("", &join, &err), -EINVAL);
+	assert_int_equal(tls_context_for_cluster_join("abc", &join, &err), -EINVAL);
 	snprintf(hex, sizeof(hex), "%s0", pki.fingerprint1);
-	assert_int_equal(tls_context_for_join(hex, &join, &err), -EINVAL);
+	assert_int_equal(tls_context_for_cluster_join(hex, &join, &err), -EINVAL);
 	hex[10] = 'g';
 	hex[64] = '\0';
-	assert_int_equal(tls_context_for_join(hex, &join, &err), -EINVAL);
+	assert_int_equal(tls_context_for_cluster_join(hex, &join, &err), -EINVAL);
 	assert_null(join);
 }
 
@@ -37,10 +37,10 @@ static void test_ca_uses_only_public_key_from_csr(void **state)
 	char *host = NULL, *uuid = NULL;
 	X509 *x;
 
-	assert_int_equal(pki_make_csr("evil", &csr, &key, NULL), 0);
+	assert_int_equal(pki_generate_key_and_csr("evil", &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, NULL), 0);
 	x = read_cert(&cert);
-	assert_int_equal(pki_certificate_names(x, &host, &uuid, NULL), 0);
+	assert_int_equal(pki_cert_get_host_and_cluster(x, &host, &uuid, NULL), 0);
 	assert_string_equal(host, "hostD");
 	assert_string_equal(uuid, UUID_ONE);
 	assert_int_equal(X509_check_ca(x), 0);
@@ -59,13 +59,13 @@ static void test_ca_rejects_invalid_csr_or_host_name(void **state)
 	struct err err = {0};
 
 	buf_append(&junk, "junk", 4);
-	assert_int_equal(pki_make_csr("hostD", &csr, &key, NULL), 0);
+	assert_int_equal(pki_generate_key_and_csr("hostD", &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &junk, "hostD", UUID_ONE, &cert, &err), -EINVAL);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca2_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
 	assert_int_equal(pki_sign_host_csr(&junk, &pki.ca1_key, &csr, "hostD", UUID_ONE, &cert, &err), -EIO);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, "host D,DNS:other", UUID_ONE, &cert, &err),
 			 -EINVAL);
-	assert_int_equal(pki_make_csr("", &cert, &cert, &err), -EINVAL);
+	assert_int_equal(pki_generate_key_and_csr("", &cert, &cert, &err), -EINVAL);
 	assert_int_equal(cert.len, 0);
 	buf_free(&csr);
 	buf_free(&key);

@@ -50,7 +50,7 @@ static int finish(struct fixture *f)
 	return result;
 }
 
-static void test_the_reply_is_delivered_once(void **state)
+static void test_rpc_reply_is_delivered_once(void **state)
 {
 	struct fixture *f = server((struct end){.echo = true});
 
@@ -58,7 +58,7 @@ static void test_the_reply_is_delivered_once(void **state)
 	assert_int_equal(finish(f), 0);
 }
 
-static void test_a_hung_server_times_out(void **state)
+static void test_rpc_call_to_hung_server_times_out(void **state)
 {
 	struct fixture *f = server((struct end){.pause_at_open = true});
 
@@ -67,7 +67,7 @@ static void test_a_hung_server_times_out(void **state)
 	assert_int_equal(finish(f), -ETIMEDOUT);
 }
 
-static void test_a_server_that_hangs_after_its_reply_causes_no_error(void **state)
+static void test_rpc_call_succeeds_if_server_hangs_after_replying(void **state)
 {
 	struct fixture *f = server((struct end){.echo = true, .pause_each_frame = true});
 
@@ -75,7 +75,7 @@ static void test_a_server_that_hangs_after_its_reply_causes_no_error(void **stat
 	assert_int_equal(finish(f), 0);
 }
 
-static void test_a_close_without_a_reply_is_an_error(void **state)
+static void test_rpc_call_fails_if_server_closes_without_reply(void **state)
 {
 	struct fixture *f = server((struct end){.close_at_frame = true});
 
@@ -83,7 +83,7 @@ static void test_a_close_without_a_reply_is_an_error(void **state)
 	assert_int_equal(finish(f), -ENODATA);
 }
 
-static void test_a_refusal_is_an_error(void **state)
+static void test_rpc_call_fails_if_server_refuses_it(void **state)
 {
 	struct fixture *f = server((struct end){.close_at_frame = true, .refuse_with = "busy"});
 
@@ -91,7 +91,7 @@ static void test_a_refusal_is_an_error(void **state)
 	assert_int_equal(finish(f), -ECONNREFUSED);
 }
 
-static void test_an_invalid_reply_is_an_error(void **state)
+static void test_rpc_call_fails_on_malformed_reply(void **state)
 {
 	struct fixture *f = server((struct end){0});
 
@@ -101,7 +101,7 @@ static void test_an_invalid_reply_is_an_error(void **state)
 	assert_int_equal(finish(f), -EBADMSG);
 }
 
-static void test_a_server_with_another_name_is_rejected(void **state)
+static void test_rpc_call_rejects_server_with_wrong_host_name(void **state)
 {
 	struct fixture *f = server((struct end){.echo = true});
 
@@ -110,7 +110,7 @@ static void test_a_server_with_another_name_is_rejected(void **state)
 	assert_true(finish(f) < 0);
 }
 
-static void test_an_immediate_failure_is_reported_from_the_loop(void **state)
+static void test_immediate_rpc_connect_failure_is_reported_asynchronously(void **state)
 {
 	struct fixture *f = server((struct end){0});
 
@@ -119,7 +119,7 @@ static void test_an_immediate_failure_is_reported_from_the_loop(void **state)
 	assert_int_equal(finish(f), -EINVAL);
 }
 
-static void test_a_call_can_be_cancelled_while_it_connects(void **state)
+static void test_rpc_call_can_be_cancelled_while_connecting(void **state)
 {
 	struct fixture *f = server((struct end){.echo = true});
 
@@ -127,7 +127,7 @@ static void test_a_call_can_be_cancelled_while_it_connects(void **state)
 	assert_int_equal(finish(f), -ECANCELED);
 }
 
-static void test_a_call_can_be_cancelled_twice_while_it_waits(void **state)
+static void test_pending_rpc_call_can_be_cancelled_twice(void **state)
 {
 	struct fixture *f = server((struct end){0});
 	struct rpc_call *call = start(f);
@@ -141,16 +141,16 @@ static void test_a_call_can_be_cancelled_twice_while_it_waits(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_the_reply_is_delivered_once),
-		cmocka_unit_test(test_a_hung_server_times_out),
-		cmocka_unit_test(test_a_server_that_hangs_after_its_reply_causes_no_error),
-		cmocka_unit_test(test_a_close_without_a_reply_is_an_error),
-		cmocka_unit_test(test_a_refusal_is_an_error),
-		cmocka_unit_test(test_an_invalid_reply_is_an_error),
-		cmocka_unit_test(test_a_server_with_another_name_is_rejected),
-		cmocka_unit_test(test_an_immediate_failure_is_reported_from_the_loop),
-		cmocka_unit_test(test_a_call_can_be_cancelled_while_it_connects),
-		cmocka_unit_test(test_a_call_can_be_cancelled_twice_while_it_waits),
+		cmocka_unit_test(test_rpc_reply_is_delivered_once),
+		cmocka_unit_test(test_rpc_call_to_hung_server_times_out),
+		cmocka_unit_test(test_rpc_call_succeeds_if_server_hangs_after_replying),
+		cmocka_unit_test(test_rpc_call_fails_if_server_closes_without_reply),
+		cmocka_unit_test(test_rpc_call_fails_if_server_refuses_it),
+		cmocka_unit_test(test_rpc_call_fails_on_malformed_reply),
+		cmocka_unit_test(test_rpc_call_rejects_server_with_wrong_host_name),
+		cmocka_unit_test(test_immediate_rpc_connect_failure_is_reported_asynchronously),
+		cmocka_unit_test(test_rpc_call_can_be_cancelled_while_connecting),
+		cmocka_unit_test(test_pending_rpc_call_can_be_cancelled_twice),
 	};
 
 	return cmocka_run_group_tests(tests, pki_set_up, pki_tear_down);

@@ -92,7 +92,8 @@ static void test_tls_peers_of_same_cluster_exchange_frames(void **state)
 	int frames = 0;
 	for (int h = 0; h < 6; h++)
 		for (int b = 0; b < 6; b++) {
-			assert_int_equal(rpc_send_parts(c.conn, FRAME_DATA, big + 5, heads[h], big, bodies[b]), 0);
+			assert_int_equal(rpc_send_head_and_body(c.conn, FRAME_DATA, big + 5, heads[h], big, bodies[b]),
+					 0);
 			frames++;
 			RUN_UNTIL(f, c.frames == frames);
 			assert_int_equal(c.got.len - expect, heads[h] + bodies[b]);
@@ -138,7 +139,7 @@ static void test_disallowed_address_is_dropped_before_tls_handshake(void **state
 	fixture_free(f);
 }
 
-static void test_tls_client_of_other_cluster_is_rejected(void **state)
+static void test_tls_client_rejects_server_signed_by_other_cluster_ca(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -193,7 +194,7 @@ static void test_certificate_with_right_ca_but_wrong_cluster_is_rejected(void **
 }
 
 /* The same seen by the server: the client does not look, and is told in words. */
-static void test_client_of_wrong_cluster_gets_explanation(void **state)
+static void test_tls_client_of_wrong_cluster_gets_error_naming_both_clusters(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end c = {0};
@@ -230,7 +231,7 @@ static void test_client_without_required_certificate_is_rejected(void **state)
 	struct tls_context *join = NULL;
 	struct end c = {0};
 
-	assert_int_equal(tls_context_for_join(pki.fingerprint1, &join, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(pki.fingerprint1, &join, NULL), 0);
 	client_open(f, &c, join, "hostA");
 	RUN_UNTIL(f, c.closes && f->accepted[0].closes);
 	assert_int_equal(f->accepted[0].opens, 0);
@@ -253,12 +254,12 @@ static void test_joining_host_connects_by_ca_fingerprint(void **state)
 	/* The way other tools print it is taken, too. */
 	for (int i = 0; i < 64; i += 2)
 		p += sprintf(p, "%s%c%c", i ? ":" : "", toupper(pki.fingerprint1[i]), toupper(pki.fingerprint1[i + 1]));
-	assert_int_equal(tls_context_for_join(colons, &join, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(colons, &join, NULL), 0);
 	client_open(f, &c, join, NULL);
 	RUN_UNTIL(f, c.opens && f->n_accepted == 1 && f->accepted[0].opens);
 	assert_string_equal(c.peer, "hostA");
 	assert_string_equal(f->accepted[0].peer, "");
-	assert_null(rpc_conn_peer_name(f->accepted[0].conn));
+	assert_null(rpc_conn_remote_cert_hostname(f->accepted[0].conn));
 	rpc_send(c.conn, FRAME_CTL, "token", 5);
 	RUN_UNTIL(f, c.frames == 1);
 	/* A stranger may not make us hold much. */
@@ -270,7 +271,7 @@ static void test_joining_host_connects_by_ca_fingerprint(void **state)
 	buf_free(&c.got);
 	tls_context_free(join);
 
-	assert_int_equal(tls_context_for_join(pki.fingerprint2, &join, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(pki.fingerprint2, &join, NULL), 0);
 	client_open(f, &wrong, join, NULL);
 	RUN_UNTIL(f, wrong.closes);
 	assert_int_equal(wrong.opens, 0);
@@ -295,7 +296,7 @@ static void test_concurrent_join_connections_are_limited(void **state)
 	struct end c[LIMIT_RPC_ANONYMOUS + 1] = {0}, member = {0};
 	int i;
 
-	assert_int_equal(tls_context_for_join(pki.fingerprint1, &join, NULL), 0);
+	assert_int_equal(tls_context_for_cluster_join(pki.fingerprint1, &join, NULL), 0);
 	for (i = 0; i < LIMIT_RPC_ANONYMOUS; i++) {
 		client_open(f, &c[i], join, NULL);
 		RUN_UNTIL(f, c[i].opens && f->n_accepted == i + 1 && f->accepted[i].opens);
@@ -344,7 +345,7 @@ static void test_non_tls_data_closes_connection(void **state)
 	fixture_free(f);
 }
 
-static void test_silent_client_times_out(void **state)
+static void test_tls_handshake_with_silent_client_times_out(void **state)
 {
 	struct fixture *f = listening(true);
 	int fd = raw_client(f);
@@ -358,7 +359,7 @@ static void test_silent_client_times_out(void **state)
 }
 
 /* In TLS 1.3 the client is done first: it would take a listener that has given up for a host that has died. */
-static void test_overloaded_client_completes_its_handshake(void **state)
+static void test_tls_handshake_survives_client_stall_of_several_seconds(void **state)
 {
 	struct fixture *f = listening(true), *overloaded = fixture_new();
 	struct end c = {0};
@@ -376,7 +377,7 @@ static void test_overloaded_client_completes_its_handshake(void **state)
 }
 
 /* A server that accepts and says nothing: the client's own deadline. */
-static void test_silent_server_times_out(void **state)
+static void test_tls_handshake_with_silent_server_times_out(void **state)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t len = sizeof(address);
@@ -479,7 +480,7 @@ static void test_protocol_version_mismatch_is_reported(void **state)
 }
 
 /* The server refuses in the middle of a stream that it does not read to its end. */
-static void test_refusal_reaches_peer_that_is_still_sending(void **state)
+static void test_rpc_close_reason_reaches_peer_that_is_still_sending(void **state)
 {
 	struct fixture *f = listening(true);
 	static char mib[1 << 20];
@@ -523,7 +524,7 @@ static void test_abrupt_tls_disconnect_is_reported(void **state)
 	fixture_free(f);
 }
 
-static void test_peer_that_stops_reading_is_dropped(void **state)
+static void test_rpc_peer_that_stops_reading_is_dropped(void **state)
 {
 	struct fixture *f = listening(true);
 	static char mib[1 << 20];
@@ -559,7 +560,7 @@ static void test_bulk_tls_transfer_honors_backpressure(void **state)
 	begun = uv_hrtime();
 	while (sent < total) {
 		while (sent < total && rpc_conn_queued_bytes(c.conn) < 4 << 20) {
-			assert_int_equal(rpc_send_parts(c.conn, FRAME_DATA, "hd", 2, mib, sizeof(mib)), 0);
+			assert_int_equal(rpc_send_head_and_body(c.conn, FRAME_DATA, "hd", 2, mib, sizeof(mib)), 0);
 			sent++;
 		}
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -643,7 +644,7 @@ static void expect_open_at(struct fixture *f, const char *name)
 	end_close(f, &c);
 }
 
-static void test_host_names_are_resolved(void **state)
+static void test_tls_connect_resolves_host_name(void **state)
 {
 	struct fixture *f = listening(true);
 
@@ -651,7 +652,7 @@ static void test_host_names_are_resolved(void **state)
 	fixture_free(f);
 }
 
-static void test_each_address_of_a_name_is_tried(void **state)
+static void test_tls_connect_tries_each_resolved_address_of_host_name(void **state)
 {
 	struct fixture *f = listening(true);
 	struct end early;
@@ -687,7 +688,7 @@ static void test_tls_connect_fails_without_listener(void **state)
 
 /* In a network namespace of its own, whose choice is BBR as it is on some systems: the last test, as there is no way
  * back. */
-static void test_connections_avoid_bbr_pacing(void **state)
+static void test_tls_connections_use_cubic_if_system_default_is_bbr(void **state)
 {
 	struct ifreq lo = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 	FILE *setting = unshare(CLONE_NEWNET) == 0 ? fopen("/proc/sys/net/ipv4/tcp_congestion_control", "w") : NULL;
@@ -721,30 +722,30 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_tls_peers_of_same_cluster_exchange_frames),
 		cmocka_unit_test(test_disallowed_address_is_dropped_before_tls_handshake),
-		cmocka_unit_test(test_tls_client_of_other_cluster_is_rejected),
+		cmocka_unit_test(test_tls_client_rejects_server_signed_by_other_cluster_ca),
 		cmocka_unit_test(test_tls_server_verifies_client_certificate),
 		cmocka_unit_test(test_certificate_with_right_ca_but_wrong_cluster_is_rejected),
-		cmocka_unit_test(test_client_of_wrong_cluster_gets_explanation),
+		cmocka_unit_test(test_tls_client_of_wrong_cluster_gets_error_naming_both_clusters),
 		cmocka_unit_test(test_certificate_with_wrong_host_name_is_rejected),
 		cmocka_unit_test(test_client_without_required_certificate_is_rejected),
 		cmocka_unit_test(test_joining_host_connects_by_ca_fingerprint),
 		cmocka_unit_test(test_concurrent_join_connections_are_limited),
 		cmocka_unit_test(test_non_tls_data_closes_connection),
-		cmocka_unit_test(test_silent_client_times_out),
-		cmocka_unit_test(test_overloaded_client_completes_its_handshake),
-		cmocka_unit_test(test_silent_server_times_out),
+		cmocka_unit_test(test_tls_handshake_with_silent_client_times_out),
+		cmocka_unit_test(test_tls_handshake_survives_client_stall_of_several_seconds),
+		cmocka_unit_test(test_tls_handshake_with_silent_server_times_out),
 		cmocka_unit_test(test_idle_handshake_flood_does_not_lock_out_hosts),
 		cmocka_unit_test(test_thousand_silent_connections_delay_nobody),
 		cmocka_unit_test(test_protocol_version_mismatch_is_reported),
-		cmocka_unit_test(test_refusal_reaches_peer_that_is_still_sending),
+		cmocka_unit_test(test_rpc_close_reason_reaches_peer_that_is_still_sending),
 		cmocka_unit_test(test_abrupt_tls_disconnect_is_reported),
-		cmocka_unit_test(test_peer_that_stops_reading_is_dropped),
+		cmocka_unit_test(test_rpc_peer_that_stops_reading_is_dropped),
 		cmocka_unit_test(test_bulk_tls_transfer_honors_backpressure),
 		cmocka_unit_test(test_tls_server_handles_many_clients),
-		cmocka_unit_test(test_host_names_are_resolved),
-		cmocka_unit_test(test_each_address_of_a_name_is_tried),
+		cmocka_unit_test(test_tls_connect_resolves_host_name),
+		cmocka_unit_test(test_tls_connect_tries_each_resolved_address_of_host_name),
 		cmocka_unit_test(test_tls_connect_fails_without_listener),
-		cmocka_unit_test(test_connections_avoid_bbr_pacing),
+		cmocka_unit_test(test_tls_connections_use_cubic_if_system_default_is_bbr),
 	};
 	return cmocka_run_group_tests(tests, pki_set_up, pki_tear_down);
 }

@@ -50,15 +50,15 @@ static void test_unix_socket_echoes_frames(void **state)
 	for (size_t i = 0; i < 3 << 20; i++)
 		big[i] = (char)(i * 7 + (i >> 11));
 	assert_int_equal(rpc_send(c.conn, FRAME_CTL, NULL, 0), 0);
-	assert_int_equal(rpc_send_parts(c.conn, FRAME_DATA, "head", 4, big, 3 << 20), 0);
+	assert_int_equal(rpc_send_head_and_body(c.conn, FRAME_DATA, "head", 4, big, 3 << 20), 0);
 	assert_int_equal(rpc_send(c.conn, FRAME_CTL, "tail", 4), 0);
 	RUN_UNTIL(f, c.frames == 3);
 	assert_int_equal(c.got.len, (3 << 20) + 8);
 	assert_memory_equal(c.got.data, "head", 4);
 	assert_memory_equal(c.got.data + 4, big, 3 << 20);
 	assert_memory_equal(c.got.data + 4 + (3 << 20), "tail", 4);
-	assert_string_equal(rpc_conn_address(c.conn), f->path);
-	assert_null(rpc_conn_peer_name(c.conn));
+	assert_string_equal(rpc_conn_remote_address(c.conn), f->path);
+	assert_null(rpc_conn_remote_cert_hostname(c.conn));
 	rpc_conn_close(c.conn, NULL);
 	assert_int_equal(rpc_send(c.conn, FRAME_CTL, "x", 1), -EPIPE);
 	RUN_UNTIL(f, c.closes && f->accepted[0].closes);
@@ -100,7 +100,7 @@ static void test_overlong_socket_path_is_rejected(void **state)
 	fixture_free(f);
 }
 
-static void test_refusal_reaches_the_peer(void **state)
+static void test_rpc_close_reason_reaches_peer(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -161,7 +161,7 @@ static void test_client_with_wrong_protocol_gets_error_and_is_dropped(void **sta
 	fixture_free(f);
 }
 
-static void test_refusal_of_a_newer_peer_is_understood(void **state)
+static void test_rpc_close_reason_from_newer_protocol_version_is_parsed(void **state)
 {
 	struct fixture *f = listening();
 	int fd = raw_client(f);
@@ -174,7 +174,7 @@ static void test_refusal_of_a_newer_peer_is_understood(void **state)
 	fixture_free(f);
 }
 
-static void test_disconnect_mid_message_is_reported(void **state)
+static void test_rpc_disconnect_mid_message_is_reported(void **state)
 {
 	struct fixture *f = listening();
 	int fd = raw_client(f);
@@ -187,7 +187,7 @@ static void test_disconnect_mid_message_is_reported(void **state)
 	fixture_free(f);
 }
 
-static void test_peer_that_stops_reading_is_dropped(void **state)
+static void test_rpc_peer_that_stops_reading_is_dropped(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -212,7 +212,7 @@ static void test_peer_that_stops_reading_is_dropped(void **state)
 	fixture_free(f);
 }
 
-static void test_send_queue_drains_when_reader_resumes(void **state)
+static void test_rpc_send_queue_drains_when_reader_resumes(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -239,7 +239,7 @@ static void test_send_queue_drains_when_reader_resumes(void **state)
 }
 
 /* Frames that came in one read while reading was paused wait, one by one, and none is lost at the peer's end. */
-static void test_pause_holds_frames_already_read(void **state)
+static void test_paused_rpc_connection_holds_buffered_frames_until_resumed(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -263,7 +263,7 @@ static void test_pause_holds_frames_already_read(void **state)
 	fixture_free(f);
 }
 
-static void test_close_flushes_queued_frames(void **state)
+static void test_rpc_close_flushes_queued_frames(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -282,7 +282,7 @@ static void test_close_flushes_queued_frames(void **state)
 	fixture_free(f);
 }
 
-static void test_close_times_out_if_peer_does_not_read(void **state)
+static void test_rpc_close_times_out_if_peer_does_not_read(void **state)
 {
 	struct fixture *f = listening();
 	static char mib[1 << 20];
@@ -302,7 +302,7 @@ static void test_close_times_out_if_peer_does_not_read(void **state)
 	fixture_free(f);
 }
 
-static void test_connection_can_be_closed_before_it_opens(void **state)
+static void test_rpc_connection_can_be_closed_before_it_opens(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -323,7 +323,7 @@ static void test_oversized_frame_is_not_sent(void **state)
 
 	client_open(f, &c);
 	RUN_UNTIL(f, c.opens);
-	assert_int_equal(rpc_send_parts(c.conn, FRAME_DATA, "x", 1, f, LIMIT_FRAME_BYTES), -EMSGSIZE);
+	assert_int_equal(rpc_send_head_and_body(c.conn, FRAME_DATA, "x", 1, f, LIMIT_FRAME_BYTES), -EMSGSIZE);
 	assert_int_equal(rpc_send(c.conn, FRAME_DATA, f, SIZE_MAX), -EMSGSIZE);
 	rpc_conn_close(c.conn, NULL);
 	RUN_UNTIL(f, c.closes);
@@ -402,7 +402,7 @@ static void test_only_stale_socket_file_is_replaced(void **state)
 	fixture_free(f);
 }
 
-static void test_connections_outlive_the_listener(void **state)
+static void test_rpc_connections_stay_open_after_listener_closes(void **state)
 {
 	struct fixture *f = listening();
 	struct end c = {0};
@@ -426,7 +426,7 @@ static void refuse_at_accept(struct rpc_conn *conn, void *data)
 	rpc_conn_close(conn, NULL);
 }
 
-static void test_connection_can_be_closed_in_accept_callback(void **state)
+static void test_rpc_connection_can_be_closed_in_accept_callback(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct end c = {0};
@@ -445,21 +445,21 @@ int main(void)
 		cmocka_unit_test(test_unix_socket_echoes_frames),
 		cmocka_unit_test(test_unix_connect_fails_without_listener),
 		cmocka_unit_test(test_overlong_socket_path_is_rejected),
-		cmocka_unit_test(test_refusal_reaches_the_peer),
+		cmocka_unit_test(test_rpc_close_reason_reaches_peer),
 		cmocka_unit_test(test_client_with_wrong_protocol_gets_error_and_is_dropped),
-		cmocka_unit_test(test_refusal_of_a_newer_peer_is_understood),
-		cmocka_unit_test(test_disconnect_mid_message_is_reported),
-		cmocka_unit_test(test_peer_that_stops_reading_is_dropped),
-		cmocka_unit_test(test_send_queue_drains_when_reader_resumes),
-		cmocka_unit_test(test_pause_holds_frames_already_read),
-		cmocka_unit_test(test_close_flushes_queued_frames),
-		cmocka_unit_test(test_close_times_out_if_peer_does_not_read),
-		cmocka_unit_test(test_connection_can_be_closed_before_it_opens),
+		cmocka_unit_test(test_rpc_close_reason_from_newer_protocol_version_is_parsed),
+		cmocka_unit_test(test_rpc_disconnect_mid_message_is_reported),
+		cmocka_unit_test(test_rpc_peer_that_stops_reading_is_dropped),
+		cmocka_unit_test(test_rpc_send_queue_drains_when_reader_resumes),
+		cmocka_unit_test(test_paused_rpc_connection_holds_buffered_frames_until_resumed),
+		cmocka_unit_test(test_rpc_close_flushes_queued_frames),
+		cmocka_unit_test(test_rpc_close_times_out_if_peer_does_not_read),
+		cmocka_unit_test(test_rpc_connection_can_be_closed_before_it_opens),
 		cmocka_unit_test(test_oversized_frame_is_not_sent),
 		cmocka_unit_test(test_local_client_connections_are_limited),
 		cmocka_unit_test(test_only_stale_socket_file_is_replaced),
-		cmocka_unit_test(test_connections_outlive_the_listener),
-		cmocka_unit_test(test_connection_can_be_closed_in_accept_callback),
+		cmocka_unit_test(test_rpc_connections_stay_open_after_listener_closes),
+		cmocka_unit_test(test_rpc_connection_can_be_closed_in_accept_callback),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -138,7 +138,7 @@ static void test_clone_drops_cloud_init_identity(void **state)
 	static const uint8_t zeros[64];
 
 	pb_set_string(&spec->name, "web2");
-	cloud_init_forget_identity(spec);
+	cloud_init_clear_identity(spec);
 	spec_fill_defaults(spec, zeros);
 	assert_string_equal(spec->cloud_init->instance_id, spec->uuid);
 	assert_string_equal(spec->cloud_init->hostname, "web2");
@@ -154,7 +154,7 @@ static json_t *seed_json(const Gantry__DomainSpec *spec, const char *name, const
 	for (size_t i = 0; cloud_init_seed_file_name(i); i++) {
 		if (strcmp(cloud_init_seed_file_name(i), name) != 0)
 			continue;
-		_cleanup_free_ char *text = cloud_init_seed_text(spec, i);
+		_cleanup_free_ char *text = cloud_init_seed_file_content(spec, i);
 		if (!text)
 			return NULL;
 		assert_int_equal(strncmp(text, begin, strlen(begin)), 0);

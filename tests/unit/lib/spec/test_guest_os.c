@@ -26,7 +26,7 @@ static void assert_gets(Gantry__DomainSpec *s, const char *expected)
 	struct cpu_topology t;
 	struct err err = {0};
 
-	if (domain_finish_spec(s, NULL, &err) < 0 || cpu_topology_of(s, &t, &err) < 0)
+	if (domain_complete_and_check_spec(s, NULL, &err) < 0 || cpu_topology_from_spec(s, &t, &err) < 0)
 		fail_msg("%s", err.text);
 	_cleanup_free_ char *gets = str_printf(
 		"%s%s%s%s%s%s%ux%ux%u", strcmp(s->firmware, "uefi") ? "" : "uefi ", s->secure_boot ? "secure " : "",
@@ -136,7 +136,7 @@ static void test_guest_os_and_topology_are_read_from_libvirt_xml(void **state)
 	assert_int_equal(libvirt_xml_read("f", text, strlen(text), &spec, &w, NULL), 0);
 	assert_warned(&w, true);
 	assert_true(spec->enroll_keys);
-	assert_int_equal(domain_finish_spec(spec, NULL, NULL), 0);
+	assert_int_equal(domain_complete_and_check_spec(spec, NULL, NULL), 0);
 
 	/* An export has all of it, but not the TPM's key. */
 	pb_set_bytes(&spec->tpm_key, "0123456789abcdef0123456789abcdef", 32);
@@ -166,7 +166,7 @@ static void test_guest_os_and_topology_are_read_from_ovf(void **state)
 		struct xlcfg_warnings w = {0};
 		Gantry__DomainSpec *spec;
 
-		assert_int_equal(ovf_read("f", text, strlen(text), &spec, &w, NULL), 0);
+		assert_int_equal(ovf_parse_descriptor("f", text, strlen(text), &spec, &w, NULL), 0);
 		assert_warned(&w, true);
 		assert_gets(spec, cases[i][1]);
 	}

@@ -18,13 +18,13 @@
 #define VBD "/local/domain/0/backend/vbd/7/"
 #define VIF "/local/domain/0/backend/vif/7/"
 
-static const struct xen_facts running = {.domid = 7,
-					 .name = "web",
-					 .state = XEN_CONNECTED,
-					 .pid = 4711,
-					 .start_ms = 1700000000050,
-					 .vnc = "127.0.0.1:5901",
-					 .nics = {{2, "vif-web.2", "br0"}}};
+static const struct xen_domain_state running = {.domid = 7,
+						.name = "web",
+						.state = XEN_CONNECTED,
+						.pid = 4711,
+						.start_ms = 1700000000050,
+						.vnc = "127.0.0.1:5901",
+						.nics = {{2, "vif-web.2", "br0"}}};
 
 static Gantry__Disk *add_disk(Gantry__DomainSpec *spec, const char *vdev, const char *volume)
 {
@@ -111,7 +111,7 @@ static void test_xenstore_layout_matches_xl(void **state)
 		{"/local/domain/0/device-model/7/state", "running", "n0"},
 	};
 	Gantry__DomainSpec *spec = web();
-	struct xen_tree tree = xen_tree_of_domain(spec, &running);
+	struct xen_tree tree = xen_tree_build_domain_xenstore(spec, &running);
 
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
 		const struct xen_node *node = find(&tree, rows[i][0]);
@@ -121,14 +121,15 @@ static void test_xenstore_layout_matches_xl(void **state)
 		assert_string_equal(node->value ?: "(directory)", rows[i][1] ?: "(directory)");
 		assert_string_equal(permissions_of(&tree, rows[i][0]), rows[i][2]);
 	}
-	xen_tree_free(&tree);
+	xen_tree_free_xenstore_nodes(&tree);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
-static void test_xenstore_cleanup_roots_cover_every_node(void **state)
+static void test_xenstore_cleanup_paths_cover_every_node_of_domain(void **state)
 {
 	Gantry__DomainSpec *spec = web();
-	struct xen_tree tree = xen_tree_of_domain(spec, &running), roots = xen_tree_domain_root_paths(7, UUID);
+	struct xen_tree tree = xen_tree_build_domain_xenstore(spec, &running),
+			roots = xen_tree_domain_root_paths(7, UUID);
 
 	for (size_t i = 0; i < tree.n; i++) {
 		bool covered = false;
@@ -138,8 +139,8 @@ static void test_xenstore_cleanup_roots_cover_every_node(void **state)
 		if (!covered || (i && strcmp(tree.nodes[i - 1].path, tree.nodes[i].path) >= 0))
 			fail_msg("%s stays behind, or is out of order", tree.nodes[i].path);
 	}
-	xen_tree_free(&tree);
-	xen_tree_free(&roots);
+	xen_tree_free_xenstore_nodes(&tree);
+	xen_tree_free_xenstore_nodes(&roots);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
@@ -148,29 +149,29 @@ static void note(void *data, const struct xen_node *was, const struct xen_node *
 	buf_printf(data, "%s%s\n", !was ? "+" : !is ? "-" : "=", (is ? is : was)->path);
 }
 
-static void test_only_changed_xenstore_nodes_are_written(void **state)
+static void test_xenstore_tree_diff_lists_only_changed_nodes(void **state)
 {
 	Gantry__DomainSpec *spec = web();
-	struct xen_tree before = xen_tree_of_domain(spec, &running), after;
+	struct xen_tree before = xen_tree_build_domain_xenstore(spec, &running), after;
 	struct buf changes = {0};
 
 	spec->vcpus = 2;
-	after = xen_tree_of_domain(spec, &running);
-	xen_tree_diff(&before, &after, note, &changes);
+	after = xen_tree_build_domain_xenstore(spec, &running);
+	xen_tree_diff_xenstore_keys(&before, &after, note, &changes);
 	assert_string_equal(buf_str(&changes), "=" HOME "/cpu/1/availability\n");
-	xen_tree_free(&after);
+	xen_tree_free_xenstore_nodes(&after);
 
 	PB_REMOVE(spec, nics, 0);
 	pb_set_string(&add_disk(spec, "xvdb", "more")->script, "block-nbd");
-	after = xen_tree_of_domain(spec, &running);
-	xen_tree_diff(&before, &after, note, &changes);
+	after = xen_tree_build_domain_xenstore(spec, &running);
+	xen_tree_diff_xenstore_keys(&before, &after, note, &changes);
 	assert_non_null(strstr(buf_str(&changes), "-" VIF "2\n"));
 	assert_non_null(strstr(buf_str(&changes), "+" VBD "51728/script\n"));
 	assert_null(strstr(buf_str(&changes), "51712"));
 	assert_null(find(&after, VBD "51728/hotplug-status"));
 	buf_free(&changes);
-	xen_tree_free(&before);
-	xen_tree_free(&after);
+	xen_tree_free_xenstore_nodes(&before);
+	xen_tree_free_xenstore_nodes(&after);
 	gantry__domain_spec__free_unpacked(spec, NULL);
 }
 
@@ -194,8 +195,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_xenstore_layout_matches_xl),
-		cmocka_unit_test(test_xenstore_cleanup_roots_cover_every_node),
-		cmocka_unit_test(test_only_changed_xenstore_nodes_are_written),
+		cmocka_unit_test(test_xenstore_cleanup_paths_cover_every_node_of_domain),
+		cmocka_unit_test(test_xenstore_tree_diff_lists_only_changed_nodes),
 		cmocka_unit_test(test_disks_get_xen_device_numbers),
 	};
 

@@ -420,7 +420,7 @@ static void test_vif_rates_are_parsed(void **state)
 		uint64_t bytes = 1;
 		uint32_t interval = 1;
 		struct err err = {0};
-		int rc = xlcfg_rate_parse(rows[i].text, &bytes, &interval, &err);
+		int rc = xlcfg_parse_nic_rate_limit(rows[i].text, &bytes, &interval, &err);
 		assert_int_equal(rc, rows[i].bytes ? 0 : -EINVAL);
 		assert_int_equal(bytes, rows[i].bytes ? rows[i].bytes : 1);
 		assert_int_equal(interval, rows[i].bytes ? rows[i].interval : 1);
@@ -541,7 +541,7 @@ static void test_kernel_cmdline_maps_xen_disk_names_to_virtio(void **state)
 		_cleanup_free_ char *text = str_printf(PV "kernel='/k'\n%s", rows[i].text);
 		_cleanup_free_ char *warnings = parse(text, NULL, &spec);
 		assert_non_null(spec);
-		_cleanup_free_ char *got = spec_guest_cmdline(spec);
+		_cleanup_free_ char *got = spec_guest_kernel_cmdline(spec);
 		assert_string_equal(got, rows[i].cmdline);
 		assert_int_equal(warnings[0] != '\0', rows[i].warned);
 		assert_null(strstr(spec->cmdline, "/dev/vd"));

@@ -98,7 +98,7 @@ static json_t *outcome(const char *name, const char *text)
 			 ? read_xm(name, text, &spec, &warnings, &err)
 			 : xlcfg_parse(name, text, strlen(text), NULL, 0, &spec, &warnings, &err);
 	if (rc == 0) {
-		spec_choose_nic_models(spec, strcmp(name + strlen(name) - 4, ".xml") == 0 ? "e1000e" : "virtio");
+		spec_default_hvm_nic_models(spec, strcmp(name + strlen(name) - 4, ".xml") == 0 ? "e1000e" : "virtio");
 		spec_fill_defaults(spec, zeros);
 		rc = spec_check(spec, &err);
 		if (rc == 0)

@@ -130,7 +130,7 @@ static void test_xm_config_keys_are_translated(void **state)
 }
 
 /* A name that the program reads is its own; one that nobody reads was meant as a key. */
-static void test_xm_arguments_become_config_variables(void **state)
+static void test_xm_arguments_override_config_keys_and_unknown_keys_warn(void **state)
 {
 	static const char *const args[] = {"vmid=3", "memory=256", "frob=1"};
 	Gantry__DomainSpec *spec;
@@ -189,7 +189,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_python_code_in_config_is_error_with_line_number),
 		cmocka_unit_test(test_xm_config_keys_are_translated),
-		cmocka_unit_test(test_xm_arguments_become_config_variables),
+		cmocka_unit_test(test_xm_arguments_override_config_keys_and_unknown_keys_warn),
 		cmocka_unit_test(test_xm_value_errors_name_line),
 		cmocka_unit_test(test_stray_xm_key_does_not_change_config_dialect),
 	};

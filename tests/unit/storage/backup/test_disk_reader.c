@@ -49,7 +49,7 @@ static int store_disk(void **state)
 		fail_msg("%s", err.text);
 	chunk_bytes = repo_get_header(repo)->chunk_bytes;
 	disk.size_bytes = SIZE;
-	index = disk_index_new(repo, SIZE);
+	index = disk_index_new_for_backup(repo, SIZE);
 	data = mem_alloc(chunk_bytes);
 	for (uint64_t c = 0; c < CHUNKS; c++) {
 		size_t len = c + 1 < CHUNKS ? chunk_bytes : chunk_bytes - 1000;

@@ -18,24 +18,24 @@ static void *compute(void *unused)
 {
 	unsigned now;
 
-	cpu_throttle_acquire();
+	cpu_throttle_acquire_thread_slot();
 	now = ++inside;
 	if (now > most)
 		most = now;
 	usleep(2000);
 	inside--;
-	cpu_throttle_release();
+	cpu_throttle_release_thread_slot();
 	return NULL;
 }
 
-static void test_compute_threads_are_limited_to_cpu_count(void **state)
+static void test_backup_compute_threads_are_limited_to_cpu_count(void **state)
 {
 	pthread_t threads[THREADS];
 
-	cpu_throttle_adjust();
+	cpu_throttle_adjust_thread_limit();
 	for (int i = 0; i < THREADS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, compute, NULL), 0);
-	cpu_throttle_adjust();
+	cpu_throttle_adjust_thread_limit();
 	for (int i = 0; i < THREADS; i++)
 		pthread_join(threads[i], NULL);
 	assert_int_equal(inside, 0);
@@ -45,7 +45,7 @@ static void test_compute_threads_are_limited_to_cpu_count(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_compute_threads_are_limited_to_cpu_count),
+		cmocka_unit_test(test_backup_compute_threads_are_limited_to_cpu_count),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -336,7 +336,7 @@ static void test_backup_disk_index_round_trips(void **state)
 	disk.vdev = (char *)"xvda";
 	disk.size_bytes = (50ull << 30) + 512; /* the last part of the list has one chunk of 512 bytes */
 	disk.index.data = NULL;
-	ix = disk_index_new(repo, disk.size_bytes);
+	ix = disk_index_new_for_backup(repo, disk.size_bytes);
 	assert_int_equal(disk_index_chunk_count(ix), 51201);
 	disk_index_set_chunk_name(ix, 0, &name);
 	disk_index_set_chunk_name(ix, 51200, &name);
@@ -344,7 +344,7 @@ static void test_backup_disk_index_round_trips(void **state)
 	assert_in_range(stored, 1, 1000);
 	disk_index_free(ix);
 	assert_int_equal(disk.index.len, 7 * REPO_NAME_BYTES);
-	assert_int_equal(disk_index_open(repo, &disk, &ix, &err), 0);
+	assert_int_equal(disk_index_open_from_backup(repo, &disk, &ix, &err), 0);
 	for (uint64_t i = 0; i < 51201; i += 100) {
 		assert_int_equal(disk_index_get_chunk_name(ix, repo, i, &got, &err), 0);
 		assert_int_equal(chunk_name_is_zero(&got), i != 0 && i != 51200);
@@ -352,14 +352,14 @@ static void test_backup_disk_index_round_trips(void **state)
 	assert_memory_equal(&got, &name, sizeof(got));
 	disk_index_free(ix);
 	disk.size_bytes <<= 20;
-	assert_int_equal(disk_index_open(repo, &disk, &ix, &err), -EBADMSG);
+	assert_int_equal(disk_index_open_from_backup(repo, &disk, &ix, &err), -EBADMSG);
 	free(disk.index.data);
 	end_run(repo);
 }
 
 /* ---- runs ---- */
 
-static void test_expired_backup_session_cannot_publish(void **state)
+static void test_expired_repository_session_cannot_commit_backup(void **state)
 {
 	struct repo *repo = begin_run(), *other;
 	char *token = str_printf("%s/runs/%s", directory, repo->run->id);
@@ -417,7 +417,7 @@ static void put_avoid(struct repo *repo, const struct chunk_name *name)
 	Gantry__RepositoryAvoid list = GANTRY__REPOSITORY_AVOID__INIT;
 
 	list.names = (ProtobufCBinaryData){.data = (uint8_t *)name->bytes, .len = REPO_NAME_BYTES};
-	assert_int_equal(repo__put_sealed_message(repo, "avoid/gc", &list, &err), 0);
+	assert_int_equal(repo__put_encrypted_protobuf(repo, "avoid/gc", &list, &err), 0);
 }
 
 static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
@@ -448,7 +448,7 @@ static void test_chunks_pending_gc_are_stored_under_new_name(void **state)
 	end_run(repo);
 }
 
-static void test_damaged_chunks_are_stored_again(void **state)
+static void test_corrupt_backup_chunks_are_rewritten_by_next_backup(void **state)
 {
 	struct repo *repo = begin_run();
 	struct chunk_name name, again;
@@ -481,7 +481,7 @@ static void back_up(struct repo *repo, uint64_t time_ms, const void *data, size_
 {
 	Gantry__Backup *b = new_backup(time_ms);
 	Gantry__BackupDisk *disk = PB_NEW(Gantry__BackupDisk, gantry__backup_disk__init);
-	struct disk_index *ix = disk_index_new(repo, len);
+	struct disk_index *ix = disk_index_new_for_backup(repo, len);
 	uint64_t stored = 0;
 
 	disk->size_bytes = len;
@@ -617,10 +617,10 @@ int main(void)
 		TEST(test_corrupt_and_swapped_chunks_are_rejected),
 		TEST(test_backups_are_listed_and_deleted),
 		TEST(test_backup_disk_index_round_trips),
-		TEST(test_expired_backup_session_cannot_publish),
+		TEST(test_expired_repository_session_cannot_commit_backup),
 		TEST(test_threads_share_one_backup_session),
 		TEST(test_chunks_pending_gc_are_stored_under_new_name),
-		TEST(test_damaged_chunks_are_stored_again),
+		TEST(test_corrupt_backup_chunks_are_rewritten_by_next_backup),
 		TEST(test_gc_frees_unreferenced_chunks),
 		TEST(test_gc_waits_for_running_restore),
 		TEST(test_gc_deletes_nothing_while_a_backup_is_corrupt),

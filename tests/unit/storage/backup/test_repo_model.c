@@ -92,7 +92,7 @@ static struct disk_index *open_base(struct host *h, struct repo *repo, const str
 		*ret = &backups[i];
 		if (choose(h->world, 3) == 0 || repo_read_manifest(repo, DOMAIN, backups[i].time_ms, &b, NULL) < 0)
 			return NULL;
-		disk_index_open(repo, b->disks[0], &ix, NULL);
+		disk_index_open_from_backup(repo, b->disks[0], &ix, NULL);
 		gantry__backup__free_unpacked(b, NULL);
 		return ix;
 	}
@@ -102,7 +102,7 @@ static struct disk_index *open_base(struct host *h, struct repo *repo, const str
 static int store_disk(struct host *h, struct repo *repo, struct backup *b, Gantry__BackupDisk *disk)
 {
 	const struct backup *base = NULL;
-	struct disk_index *old = open_base(h, repo, &base), *ix = disk_index_new(repo, disk->size_bytes);
+	struct disk_index *old = open_base(h, repo, &base), *ix = disk_index_new_for_backup(repo, disk->size_bytes);
 	struct chunk_name name;
 	uint64_t stored = 0;
 	int rc = 0;
@@ -205,7 +205,7 @@ static int read_backup(struct repo *repo, uint64_t time_ms, bool *ret_found)
 	*ret_found = rc == 0;
 	if (rc < 0)
 		return rc;
-	rc = disk_index_open(repo, b->disks[0], &ix, NULL);
+	rc = disk_index_open_from_backup(repo, b->disks[0], &ix, NULL);
 	for (uint64_t i = 0; i < DISK_CHUNKS && rc == 0; i++) {
 		rc = disk_index_get_chunk_name(ix, repo, i, &name, NULL);
 		if (rc == 0)
@@ -245,7 +245,7 @@ static void open_old(struct repo *from, struct repo *into, struct disk_index *re
 		for (int k = 0; k < 2; k++) {
 			if (repo_read_manifest(repos[k], DOMAIN, backups[i].time_ms, &b, NULL) < 0)
 				break;
-			disk_index_open(repos[k], b->disks[0], &ret[k], NULL);
+			disk_index_open_from_backup(repos[k], b->disks[0], &ret[k], NULL);
 			gantry__backup__free_unpacked(b, NULL);
 		}
 		if (ret[1])
@@ -258,11 +258,11 @@ static void open_old(struct repo *from, struct repo *into, struct disk_index *re
 /* As gantry-backup does it: what the same chunk of another backup got there is used again. */
 static int copy_disk(struct repo *from, struct repo *into, struct backup *made, Gantry__BackupDisk *disk)
 {
-	struct disk_index *old[2] = {0}, *index = NULL, *copied = disk_index_new(into, disk->size_bytes);
+	struct disk_index *old[2] = {0}, *index = NULL, *copied = disk_index_new_for_backup(into, disk->size_bytes);
 	struct chunk_name name, other, there;
 	uint64_t stored = 0;
 	char byte;
-	int rc = disk_index_open(from, disk, &index, NULL);
+	int rc = disk_index_open_from_backup(from, disk, &index, NULL);
 
 	open_old(from, into, old);
 	for (unsigned i = 0; i < DISK_CHUNKS && rc == 0; i++) {
@@ -523,7 +523,7 @@ static int lock_verified(struct store *s, struct err *err)
 }
 
 /* A daily backup of the same content: its chunk is stored again now and then, because a lock cannot be prolonged. */
-static void test_every_chunk_is_locked_as_long_as_its_backup(void **state)
+static void test_object_lock_of_reused_chunk_lasts_as_long_as_that_of_new_backup(void **state)
 {
 	static const uint32_t lock_days = 30;
 	Gantry__Repository r = GANTRY__REPOSITORY__INIT;
@@ -563,7 +563,7 @@ static const struct {
 	const char *name;
 } mutants[] = {REPO_MUTANT_LIST(ROW)};
 
-static void test_repository_checker_catches_each_mutant(void **state)
+static void test_backup_repository_simulation_detects_each_injected_bug(void **state)
 {
 	char violation[300];
 
@@ -584,8 +584,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_concurrent_repo_operations_lose_and_leak_no_chunks),
-		cmocka_unit_test(test_every_chunk_is_locked_as_long_as_its_backup),
-		cmocka_unit_test(test_repository_checker_catches_each_mutant),
+		cmocka_unit_test(test_object_lock_of_reused_chunk_lasts_as_long_as_that_of_new_backup),
+		cmocka_unit_test(test_backup_repository_simulation_detects_each_injected_bug),
 	};
 
 	world_trace = getenv("GANTRY_TRACE") != NULL;

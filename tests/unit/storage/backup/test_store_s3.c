@@ -63,7 +63,8 @@ static int set_up(void **state)
 	char path[100];
 
 	temp_dir_make(directory, sizeof(directory));
-	assert_int_equal(pki_make_ca("127.0.0.1", "11111111-1111-1111-1111-111111111111", &certificate, &key, &err), 0);
+	assert_int_equal(pki_generate_ca("127.0.0.1", "11111111-1111-1111-1111-111111111111", &certificate, &key, &err),
+			 0);
 	buf_append(&certificate, key.data, key.len);
 	snprintf(path, sizeof(path), "%s/tls.pem", directory);
 	assert_int_equal(atomic_file_write(path, certificate.data, certificate.len, 0600, &err), 0);
@@ -313,8 +314,8 @@ static void test_transient_s3_failures_are_retried(void **state)
 
 static void test_persistent_s3_failures_return_error(void **state)
 {
-	static const struct store_s3_patience little = {.connect_ms = 500, .stalled_s = 1, .retry_ms = 1000};
-	const struct store_s3_patience usual = store_s3_patience;
+	static const struct store_s3_timeouts little = {.connect_ms = 500, .stalled_s = 1, .retry_ms = 1000};
+	const struct store_s3_timeouts usual = store_s3_patience;
 	struct store *s = open_store("backups"), *second;
 	Gantry__Repository r = repository("backups");
 	double begin = now_s();

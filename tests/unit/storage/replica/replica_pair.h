@@ -77,11 +77,11 @@ static inline void agent_read(struct side *s, int wait_ms)
 	struct frame frame;
 
 	while (poll(&in, 1, wait_ms) > 0) {
-		ssize_t n = read(s->agent, frame_parser_reserve(&s->parser, 65536), 65536);
+		ssize_t n = read(s->agent, frame_parser_reserve_buffer(&s->parser, 65536), 65536);
 
 		if (n <= 0)
 			break;
-		frame_parser_commit(&s->parser, (size_t)n);
+		frame_parser_commit_bytes(&s->parser, (size_t)n);
 		while (frame_parser_next(&s->parser, &frame, NULL) > 0) {
 			if (s->report)
 				gantry__replica_report__free_unpacked(s->report, NULL);
@@ -100,7 +100,7 @@ static inline void order(struct side *s, Gantry__ReplicaOrder__BodyCase body, vo
 	message.body_case = body;
 	message.alone = value;
 	pb_pack(&message, &payload);
-	frame_append(&out, FRAME_REPLICA, payload.data, payload.len);
+	frame_append_to_buffer(&out, FRAME_REPLICA, payload.data, payload.len);
 	assert_int_equal(write(s->agent, out.data, out.len), out.len);
 	buf_free(&payload);
 	buf_free(&out);
@@ -236,7 +236,7 @@ static inline void side_files(struct side *s, uint64_t size)
 	fd = open(s->image, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
 	assert_int_equal(ftruncate(fd, (off_t)size), 0);
 	close(fd);
-	assert_int_equal(pki_make_csr(s->host, &csr, &key, NULL), 0);
+	assert_int_equal(pki_generate_key_and_csr(s->host, &csr, &key, NULL), 0);
 	assert_int_equal(pki_sign_host_csr(&pki.ca1, &pki.ca1_key, &csr, s->host, UUID_ONE, &cert, NULL), 0);
 	for (int i = 0; i < 3; i++) {
 		const struct buf *content = i == 0 ? &pki.ca1 : i == 1 ? &cert : &key;
@@ -269,7 +269,7 @@ static inline void side_start(struct side *s)
 		int fd = open(s->log, O_CREAT | O_WRONLY | O_APPEND, 0600);
 
 		dup2(fd, STDERR_FILENO);
-		signal(SIGXFSZ, SIG_IGN); /* see test_full_secondary_stalls_writes_then_resyncs */
+		signal(SIGXFSZ, SIG_IGN); /* see test_enospc_on_secondary_replica_stalls_writes_then_resyncs */
 		execv(REPLICA, argv);
 		_exit(127);
 	}

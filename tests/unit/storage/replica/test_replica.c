@@ -218,7 +218,7 @@ static void set_file_limit(const struct side *s, rlim_t bytes)
 }
 
 /* Its replica cannot grow any more, as on a full disk. */
-static void test_full_secondary_stalls_writes_then_resyncs(void **state)
+static void test_enospc_on_secondary_replica_stalls_writes_then_resyncs(void **state)
 {
 	static char block[BLOCK] = "does not fit";
 	struct nbd_handle *nbd = guest(&a);
@@ -238,7 +238,7 @@ static void test_full_secondary_stalls_writes_then_resyncs(void **state)
 }
 
 /* The guest's own disk is full: it gets the error, and the other replica stays as good as it was. */
-static void test_full_primary_returns_error_and_keeps_secondary_valid(void **state)
+static void test_enospc_on_primary_replica_fails_write_and_keeps_secondary_valid(void **state)
 {
 	struct nbd_handle *nbd = guest(&a);
 	char block[BLOCK] = "does not fit";
@@ -382,8 +382,8 @@ int main(int argc, char **argv)
 		TEST(test_replicas_resync_after_network_partition),
 		TEST(test_resync_sends_only_differing_blocks),
 		TEST(test_dirty_bitmap_of_other_replica_pair_is_ignored),
-		TEST(test_full_secondary_stalls_writes_then_resyncs),
-		TEST(test_full_primary_returns_error_and_keeps_secondary_valid),
+		TEST(test_enospc_on_secondary_replica_stalls_writes_then_resyncs),
+		TEST(test_enospc_on_primary_replica_fails_write_and_keeps_secondary_valid),
 		TEST(test_killed_primary_resyncs_from_dirty_bitmap),
 		TEST(test_frozen_old_primary_cannot_write_after_failover),
 		TEST(test_read_error_on_primary_falls_back_to_secondary),

@@ -193,13 +193,13 @@ static void io_changed(void *data)
 {
 	struct host *h = data;
 	enum core_state state = replica_get_state(h->core);
-	bool lost = state == CORE_LOST || (state == CORE_CATCHING_UP && !replica_may_run_standalone(h->core));
+	bool lost = state == CORE_LOST || (state == CORE_RESYNCING && !replica_may_run_standalone(h->core));
 
-	if (h != &hosts[primary] || (!lost && state != CORE_EQUAL))
+	if (h != &hosts[primary] || (!lost && state != CORE_IN_SYNC))
 		return;
 	assert_true(n_commands < QUEUE);
-	commands[n_commands++] = (struct command){.old = lost, .round = replica_degraded_epoch(h->core)};
-	if (state == CORE_EQUAL)
+	commands[n_commands++] = (struct command){.old = lost, .round = replica_state_epoch(h->core)};
+	if (state == CORE_IN_SYNC)
 		hosts[!primary].lost_power = false;
 }
 
@@ -215,11 +215,11 @@ static void deliver_one(const struct message *m)
 		uint8_t map;
 
 		reply = replica_make_hello_reply(hosts[!primary].core, &hello, &map);
-		replica_link_up(c, &reply, &map);
+		replica_on_peer_connected(c, &reply, &map);
 		return;
 	}
 	if (m->reply) {
-		r = replica_find_remote_request(c, m->request.tag);
+		r = replica_find_io_pending_on_peer(c, m->request.tag);
 		if (r)
 			replica_on_remote_io_done(c, r, m->request.rc);
 		return;
@@ -232,7 +232,7 @@ static void deliver_one(const struct message *m)
 	r->rc = 0;
 	r->local = r->remote = SIDE_TO_DO;
 	r->kind = r->kind == REQUEST_RESYNC ? REQUEST_WRITE : r->kind;
-	replica_submit_request(c, r);
+	replica_submit_io(c, r);
 }
 
 static void deliver(void)
@@ -293,8 +293,8 @@ static void cut(void)
 		return;
 	linked = false;
 	n_messages = 0;
-	replica_drop_client(hosts[!primary].core, &linked);
-	replica_link_down(hosts[primary].core);
+	replica_cancel_client_io(hosts[!primary].core, &linked);
+	replica_on_peer_disconnected(hosts[primary].core);
 }
 
 static void link_hosts(void)
@@ -308,7 +308,7 @@ static void link_hosts(void)
 	hello->kind = REQUEST_HELLO;
 	hello->peer = true;
 	hello->client = &linked;
-	replica_submit_request(hosts[!primary].core, hello);
+	replica_submit_io(hosts[!primary].core, hello);
 }
 
 /* What the process was doing may have been done or not. */
@@ -354,7 +354,7 @@ static void add_request(enum request_kind kind, unsigned b, bool durable)
 		r->tag = n_flushes++;
 		memcpy(before_flush[r->tag], completed, sizeof(completed));
 	}
-	replica_submit_request(hosts[primary].core, r);
+	replica_submit_io(hosts[primary].core, r);
 }
 
 static void fail_over(void)
@@ -367,19 +367,19 @@ static void fail_over(void)
 	replica_become_secondary(hosts[!primary].core);
 	old = true;
 	n_commands = 0;
-	log_round = replica_degraded_epoch(hosts[primary].core);
+	log_round = replica_state_epoch(hosts[primary].core);
 	guest_starts();
 	assert_true(replica_permit_standalone(hosts[primary].core, log_round));
 }
 
 static void hand_over(void)
 {
-	if (old || !linked || replica_get_state(hosts[primary].core) != CORE_EQUAL)
+	if (old || !linked || replica_get_state(hosts[primary].core) != CORE_IN_SYNC)
 		return;
-	replica_drop_client(hosts[primary].core, &client);
+	replica_cancel_client_io(hosts[primary].core, &client);
 	linked = false;
 	n_messages = 0;
-	replica_drop_client(hosts[!primary].core, &linked);
+	replica_cancel_client_io(hosts[!primary].core, &linked);
 	replica_become_secondary(hosts[primary].core);
 	primary = !primary;
 	n_commands = 0;
@@ -413,7 +413,7 @@ static void event(char letter)
 			replica_tick(hosts[primary].core);
 		break;
 	case 'd': /* QEMU is killed, and the guest starts again */
-		replica_drop_client(hosts[primary].core, &client);
+		replica_cancel_client_io(hosts[primary].core, &client);
 		guest_starts();
 		for (unsigned b = 0; b < BLOCKS; b++) {
 			own[b] = next[b] + 1;
@@ -475,7 +475,7 @@ static void check(void)
 
 static void check_end(void)
 {
-	if (replica_get_state(hosts[primary].core) != CORE_EQUAL || !replica_is_idle(hosts[primary].core) ||
+	if (replica_get_state(hosts[primary].core) != CORE_IN_SYNC || !replica_is_idle(hosts[primary].core) ||
 	    !replica_is_idle(hosts[!primary].core))
 		violated("the two sides never become equal, or a request never ends");
 	else if (memcmp(hosts[0].cache, hosts[1].cache, BLOCKS) != 0)
@@ -540,7 +540,7 @@ static void begin_history(bool new_replica)
 	new_core(&hosts[1]);
 	replica_become_secondary(hosts[1].core);
 	if (new_replica)
-		replica_permit_standalone(hosts[0].core, replica_degraded_epoch(hosts[0].core));
+		replica_permit_standalone(hosts[0].core, replica_state_epoch(hosts[0].core));
 	link_hosts();
 	deliver();
 	choices.first_only = !new_replica;
@@ -618,7 +618,7 @@ static unsigned disk_requests(const char *history)
 	return n_local - before;
 }
 
-static void test_replicated_write_with_flush_waits_for_disks_once(void **state)
+static void test_repeated_write_and_flush_costs_one_disk_request_per_replica(void **state)
 {
 	begin_history(false);
 	choices.first_only = true;
@@ -664,7 +664,7 @@ static const struct {
 	const char *name;
 } mutants[] = {REPLICA_MUTANT_LIST(ROW)};
 
-static void test_replication_checker_catches_each_mutant(void **state)
+static void test_disk_replication_simulation_detects_each_injected_bug(void **state)
 {
 	char history[16];
 
@@ -686,9 +686,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_replication_is_consistent_in_every_interleaving),
 		cmocka_unit_test(test_initial_resync_is_consistent_in_every_interleaving),
-		cmocka_unit_test(test_replicated_write_with_flush_waits_for_disks_once),
+		cmocka_unit_test(test_repeated_write_and_flush_costs_one_disk_request_per_replica),
 		cmocka_unit_test(test_replication_is_consistent_under_random_faults),
-		cmocka_unit_test(test_replication_checker_catches_each_mutant),
+		cmocka_unit_test(test_disk_replication_simulation_detects_each_injected_bug),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

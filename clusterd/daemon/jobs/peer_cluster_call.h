@@ -12,7 +12,7 @@ typedef void (*peer_call_cb)(void *data, const Gantry__PeerReply *reply, size_t 
 
 /* Begins with the address of this number; the peer must have one. Copies peer and ask. Calls cb exactly once, from the
  * loop; the call is freed afterwards. */
-struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address,
-				  const Gantry__PeerRequest *request, peer_call_cb cb, void *data);
+struct peer_call *peer_cluster_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address,
+					  const Gantry__PeerRequest *request, peer_call_cb cb, void *data);
 /* Stops waiting: cb comes soon. */
-void peer_call_cancel(struct peer_call *call);
+void peer_cluster_call_cancel(struct peer_call *call);

@@ -11,16 +11,16 @@ struct marks {
 	size_t count; /* of the marked positions */
 };
 
-void marks_free(struct marks *set);
+void bitset_free(struct marks *set);
 /* Marks the positions below n, and no others. */
-void marks_fill(struct marks *set, size_t n);
-void marks_clear(struct marks *set);
-void marks_add(struct marks *set, size_t at);
-void marks_remove(struct marks *set, size_t at);
-bool marks_has(const struct marks *set, size_t at);
+void bitset_set_first_n(struct marks *set, size_t n);
+void bitset_clear_all(struct marks *set);
+void bitset_set(struct marks *set, size_t at);
+void bitset_unset(struct marks *set, size_t at);
+bool bitset_test(const struct marks *set, size_t at);
 /* Returns the first marked position from this one on, or SIZE_MAX. */
-size_t marks_next(const struct marks *set, size_t from);
+size_t bitset_next_set_bit(const struct marks *set, size_t from);
 /* Follows a list that has got a new item at this position, and marks that. */
-void marks_insert_position(struct marks *set, size_t at);
+void bitset_insert_and_shift(struct marks *set, size_t at);
 /* Follows a list that has lost the item at this position. */
-void marks_delete_position(struct marks *set, size_t at);
+void bitset_delete_and_shift(struct marks *set, size_t at);

@@ -1,4 +1,4 @@
-#include "clusterd/daemon/jobs/peer_call.h"
+#include "clusterd/daemon/jobs/peer_cluster_call.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -22,9 +22,9 @@ struct peer_call {
 	void *data;
 };
 
-static void call_peer_address(struct peer_call *c);
+static void call_peer_cluster_address(struct peer_call *c);
 
-static void on_peer_call_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
+static void on_peer_cluster_rpc_reply(void *data, int rc, Gantry__CtlMessage *reply, const struct err *err)
 {
 	struct peer_call *c = data;
 	bool valid = reply && reply->body_case == GANTRY__CTL_MESSAGE__BODY_PEER_REPLY;
@@ -33,7 +33,7 @@ static void on_peer_call_reply(void *data, int rc, Gantry__CtlMessage *reply, co
 
 	if (!valid && !c->ended && ++c->tried < c->peer->n_addresses) {
 		c->address++;
-		call_peer_address(c);
+		call_peer_cluster_address(c);
 		return;
 	}
 	if (reply && !valid)
@@ -48,7 +48,7 @@ static void on_peer_call_reply(void *data, int rc, Gantry__CtlMessage *reply, co
 	free(c);
 }
 
-static void call_peer_address(struct peer_call *c)
+static void call_peer_cluster_address(struct peer_call *c)
 {
 	struct rpc_call_options options = {.port = PORT_CTL,
 					   .fingerprint = c->peer->fingerprint,
@@ -63,11 +63,11 @@ static void call_peer_address(struct peer_call *c)
 	body.request = c->request;
 	m.body_case = GANTRY__CTL_MESSAGE__BODY_PEER_CALL;
 	m.peer_call = &body;
-	c->rpc = rpc_call(c->loop, &options, &m, on_peer_call_reply, c);
+	c->rpc = rpc_call(c->loop, &options, &m, on_peer_cluster_rpc_reply, c);
 }
 
-struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address,
-				  const Gantry__PeerRequest *request, peer_call_cb cb, void *data)
+struct peer_call *peer_cluster_call_start(uv_loop_t *loop, const Gantry__Peer *peer, size_t address,
+					  const Gantry__PeerRequest *request, peer_call_cb cb, void *data)
 {
 	struct peer_call *c = mem_alloc(sizeof(*c));
 
@@ -77,11 +77,11 @@ struct peer_call *peer_call_start(uv_loop_t *loop, const Gantry__Peer *peer, siz
 				.address = address,
 				.cb = cb,
 				.data = data};
-	call_peer_address(c);
+	call_peer_cluster_address(c);
 	return c;
 }
 
-void peer_call_cancel(struct peer_call *call)
+void peer_cluster_call_cancel(struct peer_call *call)
 {
 	call->ended = true;
 	rpc_call_cancel(call->rpc);

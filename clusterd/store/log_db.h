@@ -1,6 +1,6 @@
 /* The log of this host on its disk: one SQLite file (WAL, synchronous=FULL, locked by this process). All calls block:
- * only store.c (in the thread pool) and tests use them. Each store_db_write() is one transaction: it is durable when
- * the call returns 0, and has no effect when it fails.
+ * only log_store.c (in the thread pool) and tests use them. Each log_db_write_transaction() is one transaction: it is
+ * durable when the call returns 0, and has no effect when it fails.
  *
  *   meta      format, node_id, forgetful, out, accepted_epoch, commit_index
  *   entries   idx, epoch, crc, command, committed: contiguous
@@ -36,7 +36,7 @@ struct store_entry {
 struct store_op {
 	struct store_op *next;
 	bool own_snapshot;
-	bool out; /* see store_db_is_expelled() */
+	bool out; /* see log_db_is_host_expelled() */
 	uint64_t serial;
 	uint64_t accepted_epoch, commit_index;
 	uint64_t truncate_from;
@@ -51,35 +51,36 @@ struct store_op {
 	size_t bytes; /* approximate size in memory */
 };
 
-struct store_op *store_op_from_batch(const struct clog_disk_batch *batch);
-struct store_op *store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
-					const uint32_t *voters, size_t n_voters);
-struct store_op *store_op_mark_expelled(void);
-struct store_op *store_op_free(struct store_op *op);
+struct store_op *log_store_op_from_batch(const struct clog_disk_batch *batch);
+struct store_op *log_store_op_from_snapshot(uint64_t index, uint64_t epoch, const void *data, size_t len,
+					    const uint32_t *voters, size_t n_voters);
+struct store_op *log_store_op_mark_host_expelled(void);
+struct store_op *log_store_op_free(struct store_op *op);
 
 /* Opens or creates the file and checks all of it. Owner of *ret: caller. */
-int store_db_open(const char *path, struct store_db **ret, struct err *err);
+int log_db_open(const char *path, struct store_db **ret, struct err *err);
 /* Gives the WAL its usual size, as far as the disk has space. The sync of a file that grows must also write the file
  * system's own data, which takes longer. */
-void store_db_preallocate(struct store_db *db);
+void log_db_preallocate_wal(struct store_db *db);
 /* Appends the snapshot, if any, to ret_snapshot. The caller owns the disk state's arrays. */
-int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *ret_snapshot, struct err *err);
+int log_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *ret_snapshot, struct err *err);
 /* Returns the node id that wrote this log; 0: none yet. It never changes. */
-int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err);
-int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err);
+int log_db_node_id(struct store_db *db, uint32_t *ret, struct err *err);
+int log_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err);
 /* Returns whether this log was created after a corrupt one was set aside. Entries that this host acknowledged may be
  * missing, so it must not count when a quorum agrees on the newest log, until it has adopted a complete one
  * (clog_disk_batch.adopted). */
-int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err);
-int store_db_set_incomplete(struct store_db *db, struct err *err);
-/* Returns whether the cluster continues without this host (store_op_mark_expelled()). Its log must not take part again.
+int log_db_is_incomplete(struct store_db *db, bool *ret, struct err *err);
+int log_db_set_incomplete(struct store_db *db, struct err *err);
+/* Returns whether the cluster continues without this host (log_store_op_mark_host_expelled()). Its log must not take
+ * part again.
  */
-int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err);
+int log_db_is_host_expelled(struct store_db *db, bool *ret, struct err *err);
 /* Writes all operations of the list, in order, in one transaction. */
-int store_db_write(struct store_db *db, const struct store_op *list, struct err *err);
-void store_db_close(struct store_db *db);
+int log_db_write_transaction(struct store_db *db, const struct store_op *list, struct err *err);
+void log_db_close(struct store_db *db);
 /* Renames a corrupt file and those that belong to it; never deletes them. Fails with the errno of rename(2). The caller
  * owns ret_path. */
-int store_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err);
-/* Frees what store_db_load() returned and clog_new() has not taken. */
-void store_db_state_free(struct clog_disk_state *state);
+int log_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err);
+/* Frees what log_db_load() returned and clog_new() has not taken. */
+void log_db_loaded_state_free(struct clog_disk_state *state);

@@ -1,4 +1,4 @@
-#include "clusterd/store/store_db.h"
+#include "clusterd/store/log_db.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -213,7 +213,7 @@ static int configure_and_check_log_db(struct store_db *db, struct err *err)
 	return 0;
 }
 
-int store_db_open(const char *path, struct store_db **ret, struct err *err)
+int log_db_open(const char *path, struct store_db **ret, struct err *err)
 {
 	struct store_db *db = mem_alloc(sizeof(*db));
 	int rc;
@@ -226,7 +226,7 @@ int store_db_open(const char *path, struct store_db **ret, struct err *err)
 	else
 		rc = configure_and_check_log_db(db, err);
 	if (rc < 0) {
-		store_db_close(db);
+		log_db_close(db);
 		return rc;
 	}
 	*ret = db;
@@ -234,7 +234,7 @@ int store_db_open(const char *path, struct store_db **ret, struct err *err)
 }
 
 /* SQLite reads a WAL up to the first frame that is not valid, so zeros behind its end do no harm. */
-void store_db_preallocate(struct store_db *db)
+void log_db_preallocate_wal(struct store_db *db)
 {
 	static const uint8_t zeros[PAGE_BYTES];
 	sqlite3_file *wal = NULL;
@@ -248,7 +248,7 @@ void store_db_preallocate(struct store_db *db)
 	wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL);
 }
 
-void store_db_close(struct store_db *db)
+void log_db_close(struct store_db *db)
 {
 	if (!db)
 		return;
@@ -353,7 +353,7 @@ static int check_loaded_log_state(struct store_db *db, const struct clog_disk_st
 	return 0;
 }
 
-int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *ret_snapshot, struct err *err)
+int log_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *ret_snapshot, struct err *err)
 {
 	struct clog_disk_state state = {0};
 	struct buf snapshot = {0};
@@ -369,7 +369,7 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 	if (rc == 0)
 		rc = check_loaded_log_state(db, &state, err);
 	if (rc < 0) {
-		store_db_state_free(&state);
+		log_db_loaded_state_free(&state);
 		buf_free(&snapshot);
 		return rc;
 	}
@@ -379,7 +379,7 @@ int store_db_load(struct store_db *db, struct clog_disk_state *ret, struct buf *
 	return 0;
 }
 
-int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
+int log_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
 {
 	uint64_t value;
 	int rc = get_log_db_metadata(db, "node_id", &value);
@@ -390,14 +390,14 @@ int store_db_node_id(struct store_db *db, uint32_t *ret, struct err *err)
 	return 0;
 }
 
-int store_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
+int log_db_set_node_id(struct store_db *db, uint32_t node_id, struct err *err)
 {
 	int rc = set_log_db_metadata(db, "node_id", node_id);
 
 	return rc == SQLITE_OK ? 0 : set_sqlite_error(db, rc, "writing the node id", err);
 }
 
-int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
+int log_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
 	int rc = get_log_db_metadata(db, "forgetful", &value);
@@ -408,7 +408,7 @@ int store_db_is_incomplete(struct store_db *db, bool *ret, struct err *err)
 	return 0;
 }
 
-int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err)
+int log_db_is_host_expelled(struct store_db *db, bool *ret, struct err *err)
 {
 	uint64_t value;
 	int rc = get_log_db_metadata(db, "out", &value);
@@ -419,7 +419,7 @@ int store_db_is_expelled(struct store_db *db, bool *ret, struct err *err)
 	return 0;
 }
 
-int store_db_set_incomplete(struct store_db *db, struct err *err)
+int log_db_set_incomplete(struct store_db *db, struct err *err)
 {
 	int rc = set_log_db_metadata(db, "forgetful", 1);
 
@@ -522,7 +522,7 @@ static bool is_log_write_append_only(const struct store_db *db, const struct sto
 	return op->n_entries && !op->truncate_from && !op->replace_all && op->accepted_epoch == db->accepted_epoch;
 }
 
-int store_db_write(struct store_db *db, const struct store_op *list, struct err *err)
+int log_db_write_transaction(struct store_db *db, const struct store_op *list, struct err *err)
 {
 	const struct store_op *last_batch = NULL;
 	bool needs_meta = false;
@@ -548,7 +548,7 @@ int store_db_write(struct store_db *db, const struct store_op *list, struct err 
 	return rc;
 }
 
-int store_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err)
+int log_db_quarantine(const char *path, int64_t unix_time, char **ret_path, struct err *err)
 {
 	static const char *const tails[] = {"", "-wal", "-shm"};
 	char *to = str_printf("%s.corrupt-%" PRId64, path, unix_time);

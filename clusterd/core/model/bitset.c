@@ -1,4 +1,4 @@
-#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/bitset.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@ static uint64_t bit_mask(size_t at)
 	return UINT64_C(1) << at % 64;
 }
 
-static void grow_bitmap(struct marks *set, size_t at)
+static void grow_bitset(struct marks *set, size_t at)
 {
 	size_t n = at / 64 + 1;
 
@@ -21,51 +21,51 @@ static void grow_bitmap(struct marks *set, size_t at)
 	set->n_blocks = n;
 }
 
-void marks_free(struct marks *set)
+void bitset_free(struct marks *set)
 {
 	free(set->bits);
 	*set = (struct marks){0};
 }
 
-void marks_fill(struct marks *set, size_t n)
+void bitset_set_first_n(struct marks *set, size_t n)
 {
-	marks_clear(set);
-	grow_bitmap(set, n);
+	bitset_clear_all(set);
+	grow_bitset(set, n);
 	memset(set->bits, 0xff, n / 64 * sizeof(*set->bits));
 	set->bits[n / 64] = bit_mask(n) - 1;
 	set->count = n;
 }
 
-void marks_clear(struct marks *set)
+void bitset_clear_all(struct marks *set)
 {
 	if (set->count)
 		memset(set->bits, 0, set->n_blocks * sizeof(*set->bits));
 	set->count = 0;
 }
 
-bool marks_has(const struct marks *set, size_t at)
+bool bitset_test(const struct marks *set, size_t at)
 {
 	return at / 64 < set->n_blocks && set->bits[at / 64] & bit_mask(at);
 }
 
-void marks_add(struct marks *set, size_t at)
+void bitset_set(struct marks *set, size_t at)
 {
-	if (marks_has(set, at))
+	if (bitset_test(set, at))
 		return;
-	grow_bitmap(set, at);
+	grow_bitset(set, at);
 	set->bits[at / 64] |= bit_mask(at);
 	set->count++;
 }
 
-void marks_remove(struct marks *set, size_t at)
+void bitset_unset(struct marks *set, size_t at)
 {
-	if (!marks_has(set, at))
+	if (!bitset_test(set, at))
 		return;
 	set->bits[at / 64] &= ~bit_mask(at);
 	set->count--;
 }
 
-size_t marks_next(const struct marks *set, size_t from)
+size_t bitset_next_set_bit(const struct marks *set, size_t from)
 {
 	size_t i = from / 64;
 	uint64_t bits;
@@ -78,13 +78,13 @@ size_t marks_next(const struct marks *set, size_t from)
 	return bits ? i * 64 + (size_t)__builtin_ctzll(bits) : SIZE_MAX;
 }
 
-void marks_insert_position(struct marks *set, size_t at)
+void bitset_insert_and_shift(struct marks *set, size_t at)
 {
 	uint64_t *first;
 
-	grow_bitmap(set, at);
+	grow_bitset(set, at);
 	if (set->bits[set->n_blocks - 1] >> 63)
-		grow_bitmap(set, set->n_blocks * 64);
+		grow_bitset(set, set->n_blocks * 64);
 	first = set->bits + at / 64;
 	for (uint64_t *bits = set->bits + set->n_blocks - 1; bits > first; bits--)
 		*bits = *bits << 1 | bits[-1] >> 63;
@@ -92,11 +92,11 @@ void marks_insert_position(struct marks *set, size_t at)
 	set->count++;
 }
 
-void marks_delete_position(struct marks *set, size_t at)
+void bitset_delete_and_shift(struct marks *set, size_t at)
 {
 	uint64_t kept = bit_mask(at) - 1;
 
-	marks_remove(set, at);
+	bitset_unset(set, at);
 	for (size_t i = at / 64; i < set->n_blocks; i++, kept = 0) {
 		uint64_t next = i + 1 < set->n_blocks ? set->bits[i + 1] : 0;
 

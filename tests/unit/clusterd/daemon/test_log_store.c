@@ -17,8 +17,8 @@
 #include <sqlite3.h>
 #include <uv.h>
 
-#include "clusterd/daemon/store.h"
-#include "clusterd/store/store_db.h"
+#include "clusterd/daemon/log_store.h"
+#include "clusterd/store/log_db.h"
 #include "tests/unit/faulty_vfs.h"
 #include "tests/unit/temp_dir.h"
 
@@ -53,7 +53,7 @@ static struct store_db *open_db(void)
 {
 	struct store_db *db = NULL;
 	struct err err = {0};
-	int rc = store_db_open(path, &db, &err);
+	int rc = log_db_open(path, &db, &err);
 
 	if (rc < 0)
 		fail_msg("open: %s", err.text);
@@ -103,7 +103,7 @@ static struct store_op *script(size_t step)
 		op->truncate_from = 8;
 		return op;
 	case 4:
-		return store_op_from_snapshot(7, 2, state, sizeof(state), voters, 3);
+		return log_store_op_from_snapshot(7, 2, state, sizeof(state), voters, 3);
 	case 5:
 		return op_append(10, 30, 3, 700);
 	case 6: /* everything is replaced by the winner's snapshot */
@@ -183,9 +183,9 @@ static int run_until(long n, bool kill_it, useconds_t after_us)
 		for (size_t i = 0; i < STEPS; i++) {
 			struct store_op *op = script(i);
 
-			if (store_db_write(db, op, &err) < 0 || write(pipe_fds[1], "x", 1) != 1)
+			if (log_db_write_transaction(db, op, &err) < 0 || write(pipe_fds[1], "x", 1) != 1)
 				_exit(1);
-			store_op_free(op);
+			log_store_op_free(op);
 		}
 		if (kill_it)
 			pause();
@@ -213,7 +213,7 @@ static void check_after_crash(int done)
 	struct clog_disk_state state = {0};
 	struct buf snapshot = {0};
 	struct err err = {0};
-	int rc = store_db_load(db, &state, &snapshot, &err);
+	int rc = log_db_load(db, &state, &snapshot, &err);
 
 	if (rc < 0)
 		fail_msg("after %d steps: %s", done, err.text);
@@ -223,9 +223,9 @@ static void check_after_crash(int done)
 		fail_msg("after %d steps the log has %zu entries, accepted %lu, snapshot %lu", done, state.n_entries,
 			 (unsigned long)state.accepted_epoch, (unsigned long)state.snapshot_index);
 	check_contents(&state);
-	store_db_state_free(&state);
+	log_db_loaded_state_free(&state);
 	buf_free(&snapshot);
-	store_db_close(db);
+	log_db_close(db);
 }
 
 static void test_log_store_survives_crash_at_every_write(void **state)
@@ -271,9 +271,9 @@ static void test_log_store_fsyncs_every_operation(void **state)
 			struct store_op *op = script(i);
 			long before = faulty.n_syncs;
 
-			if (store_db_write(db, op, &err) < 0 || faulty.n_syncs == before)
+			if (log_db_write_transaction(db, op, &err) < 0 || faulty.n_syncs == before)
 				_exit(1);
-			store_op_free(op);
+			log_store_op_free(op);
 		}
 		_exit(0);
 	}
@@ -291,10 +291,10 @@ static void fill_and_close(void)
 	for (size_t i = 0; i < 3; i++) {
 		struct store_op *op = script(i);
 
-		assert_int_equal(store_db_write(db, op, &err), 0);
-		store_op_free(op);
+		assert_int_equal(log_db_write_transaction(db, op, &err), 0);
+		log_store_op_free(op);
 	}
-	store_db_close(db);
+	log_db_close(db);
 }
 
 static int open_and_load(struct err *err)
@@ -302,12 +302,12 @@ static int open_and_load(struct err *err)
 	struct store_db *db = NULL;
 	struct clog_disk_state state = {0};
 	struct buf snapshot = {0};
-	int rc = store_db_open(path, &db, err);
+	int rc = log_db_open(path, &db, err);
 
 	if (rc == 0)
-		rc = store_db_load(db, &state, &snapshot, err);
-	store_db_close(db);
-	store_db_state_free(&state);
+		rc = log_db_load(db, &state, &snapshot, err);
+	log_db_close(db);
+	log_db_loaded_state_free(&state);
 	buf_free(&snapshot);
 	return rc;
 }
@@ -363,7 +363,7 @@ static void test_corrupt_log_store_is_detected_and_moved_aside(void **state)
 	overwrite(0, garbage, sizeof(garbage));
 	assert_int_equal(open_and_load(&err), -EBADMSG);
 	assert_non_null(strstr(err.text, path));
-	assert_int_equal(store_db_quarantine(path, 1234567, &aside, &err), 0);
+	assert_int_equal(log_db_quarantine(path, 1234567, &aside, &err), 0);
 	assert_int_equal(access(aside, F_OK), 0);
 	assert_int_equal(access(path, F_OK), -1);
 	assert_non_null(strstr(aside, ".corrupt-1234567"));
@@ -399,7 +399,7 @@ static void test_log_store_is_locked_against_second_process(void **state)
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
-	store_db_close(db);
+	log_db_close(db);
 }
 
 static void test_log_store_rejects_newer_format(void **state)
@@ -421,22 +421,22 @@ static void test_log_store_persists_node_id(void **state)
 	struct err err = {0};
 	uint32_t id = 77;
 
-	assert_int_equal(store_db_node_id(db, &id, &err), 0);
+	assert_int_equal(log_db_node_id(db, &id, &err), 0);
 	assert_int_equal(id, 0);
-	assert_int_equal(store_db_set_node_id(db, 3, &err), 0);
-	store_db_close(db);
+	assert_int_equal(log_db_set_node_id(db, 3, &err), 0);
+	log_db_close(db);
 	db = open_db();
-	assert_int_equal(store_db_node_id(db, &id, &err), 0);
+	assert_int_equal(log_db_node_id(db, &id, &err), 0);
 	assert_int_equal(id, 3);
-	store_db_close(db);
+	log_db_close(db);
 }
 
 /* ---- appends */
 
 static void write_and_free(struct store_db *db, struct store_op *op)
 {
-	assert_int_equal(store_db_write(db, op, NULL), 0);
-	store_op_free(op);
+	assert_int_equal(log_db_write_transaction(db, op, NULL), 0);
+	log_store_op_free(op);
 }
 
 static uint64_t commit_index_on_disk(size_t n_entries)
@@ -446,13 +446,13 @@ static uint64_t commit_index_on_disk(size_t n_entries)
 	struct buf snapshot = {0};
 	uint64_t commit;
 
-	assert_int_equal(store_db_load(db, &s, &snapshot, NULL), 0);
+	assert_int_equal(log_db_load(db, &s, &snapshot, NULL), 0);
 	assert_int_equal(s.n_entries, n_entries);
 	check_contents(&s);
 	commit = s.commit_index;
-	store_db_state_free(&s);
+	log_db_loaded_state_free(&s);
 	buf_free(&snapshot);
-	store_db_close(db);
+	log_db_close(db);
 	return commit;
 }
 
@@ -466,7 +466,7 @@ static off_t wal_size(void)
 	return st.st_size;
 }
 
-static void test_append_writes_one_page_with_one_sync(void **state)
+static void test_log_store_append_costs_one_wal_page_and_one_fsync(void **state)
 {
 	struct store_db *db;
 	long syncs;
@@ -480,7 +480,7 @@ static void test_append_writes_one_page_with_one_sync(void **state)
 	write_and_free(db, op_append(2, 1, 1, 200));
 	assert_int_equal(wal_size() - size, 24 + 4096);
 	assert_int_equal(faulty.n_syncs - syncs, 1);
-	store_db_close(db);
+	log_db_close(db);
 	assert_int_equal(commit_index_on_disk(2), 1);
 }
 
@@ -496,7 +496,7 @@ static void test_preallocated_wal_does_not_grow_and_loses_nothing(void **state)
 			off_t size;
 
 			write_and_free(db, op_append(first, 1, 1, 200));
-			store_db_preallocate(db);
+			log_db_preallocate_wal(db);
 			size = wal_size();
 			for (uint64_t i = first + 1; i < first + 20; i++)
 				write_and_free(db, op_append(i, 1, 1, 200));
@@ -551,7 +551,7 @@ static void write_batch(struct store *store, uint64_t serial, uint64_t index, si
 	e.command.data = calloc(1, bytes ? bytes : 1);
 	batch.entries = list;
 	batch.n_entries = 1;
-	store_write_log_batch(store, &batch);
+	log_store_write_batch(store, &batch);
 	/* The batch belongs to the log: it may go at once. */
 	memset(e.command.data, 0xee, bytes);
 	free(e.command.data);
@@ -569,18 +569,18 @@ static void test_log_store_batches_queued_writes_in_order(void **state)
 
 	uv_loop_init(&loop);
 	faulty_vfs_install(0);
-	store = store_new(&loop, open_db(), &callbacks, &w);
+	store = log_store_new(&loop, open_db(), &callbacks, &w);
 	faulty.n_syncs = 0;
 	for (uint64_t i = 1; i <= 100; i++)
 		write_batch(store, i, i, 10);
-	store_write_model_snapshot(store, 60, 1, "state", 5, (uint32_t[]){1}, 1);
+	log_store_write_model_snapshot(store, 60, 1, "state", 5, (uint32_t[]){1}, 1);
 	while (!w.snapshot)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_int_equal(w.n_ok, 100);
 	assert_int_equal(w.snapshot, 60);
 	/* One transaction for the first, one for all that waited meanwhile: not a hundred. */
 	assert_in_range(faulty.n_syncs, 1, 5);
-	store_close(store);
+	log_store_close(store);
 	while (!w.closed)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
@@ -602,7 +602,7 @@ static void test_log_store_reports_full_disk_and_stays_readable(void **state)
 
 	signal(SIGXFSZ, SIG_IGN);
 	uv_loop_init(&loop);
-	store = store_new(&loop, open_db(), &callbacks, &w);
+	store = log_store_new(&loop, open_db(), &callbacks, &w);
 	getrlimit(RLIMIT_FSIZE, &old);
 	small = (struct rlimit){.rlim_cur = 300 << 10, .rlim_max = old.rlim_max};
 	setrlimit(RLIMIT_FSIZE, &small);
@@ -619,17 +619,17 @@ static void test_log_store_reports_full_disk_and_stays_readable(void **state)
 	write_batch(store, serial + 1, serial + 1, 10);
 	while (w.next_serial < serial + 1)
 		uv_run(&loop, UV_RUN_ONCE);
-	store_close(store);
+	log_store_close(store);
 	while (!w.closed)
 		uv_run(&loop, UV_RUN_ONCE);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	uv_loop_close(&loop);
 	/* All that was acknowledged is there. */
 	db = open_db();
-	assert_int_equal(store_db_load(db, &loaded, &snapshot, &err), 0);
+	assert_int_equal(log_db_load(db, &loaded, &snapshot, &err), 0);
 	assert_int_equal(loaded.n_entries, w.failed_from - 1);
-	store_db_state_free(&loaded);
-	store_db_close(db);
+	log_db_loaded_state_free(&loaded);
+	log_db_close(db);
 	buf_free(&snapshot);
 }
 
@@ -649,7 +649,7 @@ int main(void)
 		T(test_log_store_batches_queued_writes_in_order),
 		T(test_log_store_reports_full_disk_and_stays_readable),
 		T(test_preallocated_wal_does_not_grow_and_loses_nothing),
-		T(test_append_writes_one_page_with_one_sync),
+		T(test_log_store_append_costs_one_wal_page_and_one_fsync),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

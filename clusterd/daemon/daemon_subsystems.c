@@ -1,4 +1,4 @@
-#include "clusterd/daemon/daemon_parts.h"
+#include "clusterd/daemon/daemon_subsystems.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -67,14 +67,14 @@ static const struct soft_state *ops_host_reports(void *data)
 	return cluster_node_host_reports(((struct daemon_parts *)data)->node);
 }
 
-static bool ops_want_host_reports(void *data)
+static bool ops_subscribe_host_reports(void *data)
 {
-	return cluster_node_want_reports(((struct daemon_parts *)data)->node);
+	return cluster_node_subscribe_host_reports(((struct daemon_parts *)data)->node);
 }
 
-static bool ops_upstream_member(void *data, uint32_t *ret)
+static bool ops_upstream_host_of_worker(void *data, uint32_t *ret)
 {
-	const struct node *core = cluster_node_core(((struct daemon_parts *)data)->node);
+	const struct node *core = cluster_node_state_machine(((struct daemon_parts *)data)->node);
 
 	*ret = node_upstream_member(core);
 	return node_is_worker(core);
@@ -82,7 +82,7 @@ static bool ops_upstream_member(void *data, uint32_t *ret)
 
 static bool ops_is_model_current(void *data)
 {
-	return node_is_current(cluster_node_core(((struct daemon_parts *)data)->node));
+	return node_is_caught_up(cluster_node_state_machine(((struct daemon_parts *)data)->node));
 }
 
 static void ops_propose_command(void *data, Gantry__Command *command, proposal_cb cb, void *cb_data)
@@ -92,17 +92,17 @@ static void ops_propose_command(void *data, Gantry__Command *command, proposal_c
 
 static bool ops_is_host_expelled(void *data, const Gantry__CtlMembershipCheck *request, struct buf *why)
 {
-	return node_is_host_expelled(cluster_node_core(((struct daemon_parts *)data)->node), request, why);
+	return node_is_host_expelled(cluster_node_state_machine(((struct daemon_parts *)data)->node), request, why);
 }
 
 static bool ops_is_host_demoted(void *data, const Gantry__CtlMembershipCheck *request)
 {
-	return node_is_host_demoted(cluster_node_core(((struct daemon_parts *)data)->node), request);
+	return node_is_host_demoted(cluster_node_state_machine(((struct daemon_parts *)data)->node), request);
 }
 
-static const Gantry__Host *ops_known_member(void *data, size_t i)
+static const Gantry__Host *ops_nth_known_cluster_member(void *data, size_t i)
 {
-	return node_known_member(cluster_node_core(((struct daemon_parts *)data)->node), i);
+	return node_upstream_candidate_at(cluster_node_state_machine(((struct daemon_parts *)data)->node), i);
 }
 
 static void ops_recover_quorum(void *data, char *const *hosts, size_t n, proposal_cb cb, void *cb_data)
@@ -112,13 +112,13 @@ static void ops_recover_quorum(void *data, char *const *hosts, size_t n, proposa
 
 static int ops_simulate_host_failure(void *data, char *const *failed, size_t n, Gantry__CtlPlan **ret, struct err *err)
 {
-	return whatif_fail_hosts_at(cluster_node_model(((struct daemon_parts *)data)->node),
-				    (uint64_t)time(NULL) * 1000, failed, n, ret, err);
+	return whatif_fail_hosts_at_time(cluster_node_model(((struct daemon_parts *)data)->node),
+					 (uint64_t)time(NULL) * 1000, failed, n, ret, err);
 }
 
-static char *ops_usage_gap_reason(void *data)
+static char *ops_usage_history_gap_reason(void *data)
 {
-	return usage_sync_gap_reason(((struct daemon_parts *)data)->usage);
+	return usage_sync_missing_data_reason(((struct daemon_parts *)data)->usage);
 }
 
 static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node_id)
@@ -129,7 +129,7 @@ static bool contains_node_id(const uint32_t *list, size_t n, uint32_t node_id)
 	return false;
 }
 
-static Gantry__MemberInfo *build_member_info(const struct clog_status *st, const Gantry__Host *host)
+static Gantry__MemberInfo *build_cluster_member_status(const struct clog_status *st, const Gantry__Host *host)
 {
 	Gantry__MemberInfo *m = PB_NEW(Gantry__MemberInfo, gantry__member_info__init);
 
@@ -171,7 +171,7 @@ static void add_hosts_to_cluster_status(Gantry__CtlStatus *status, const struct 
 					const struct clog_status *st)
 {
 	const Gantry__ClusterModel *s = node_model(node)->state;
-	const Gantry__Host *followed = model_host_by_node(node_model(node), node_upstream_member(node));
+	const Gantry__Host *followed = model_host_by_node_id(node_model(node), node_upstream_member(node));
 
 	status->worker = node_is_worker(node);
 	if (followed)
@@ -182,7 +182,7 @@ static void add_hosts_to_cluster_status(Gantry__CtlStatus *status, const struct 
 		status->workers += h->worker;
 		status->workers_online += h->worker && h->state == GANTRY__HOST_STATE__HOST_STATE_ONLINE;
 		if (!h->worker)
-			PB_APPEND(status, members, build_member_info(st, h));
+			PB_APPEND(status, members, build_cluster_member_status(st, h));
 	}
 	for (size_t i = 0; i < status->n_members; i++)
 		status->votes += status->members[i]->voter && status->members[i]->member;
@@ -197,8 +197,8 @@ static Gantry__CtlStatus *ops_cluster_status(void *data)
 	struct clog_status st;
 	struct buf text = {0};
 
-	node_clog_status(cluster_node_core(parts->node), &st);
-	node_state_text(cluster_node_core(parts->node), &text);
+	node_clog_status(cluster_node_state_machine(parts->node), &st);
+	node_state_text(cluster_node_state_machine(parts->node), &text);
 	if (expected_votes_differ(&corosync, count_corosync_hosts(s)) &&
 	    uv_now(parts->loop) - parts->hosts_changed_ms > RELOAD_TAKES_MS)
 		buf_printf(&text,
@@ -210,23 +210,24 @@ static Gantry__CtlStatus *ops_cluster_status(void *data)
 	pb_set_string(&status->host, parts->conf->name);
 	pb_set_string(&status->version, GANTRY_VERSION);
 	pb_set_string(&status->log_state, buf_str(&text));
-	pb_set_string(&status->faults, node_faults(cluster_node_core(parts->node)));
+	pb_set_string(&status->faults, node_invariant_violations(cluster_node_state_machine(parts->node)));
 	pb_set_string(&status->release,
 		      feature_level_first_release(model_feature_level(cluster_node_model(parts->node))));
 	text.len = 0;
 	if (s->n_hosts && model_feature_level(cluster_node_model(parts->node)) < feature_level_newest_supported())
-		pb_set_string(&status->held_back, node_feature_level_text(cluster_node_core(parts->node),
-									  feature_level_newest_supported(), &text));
-	status->quorate = node_is_current(cluster_node_core(parts->node));
-	status->out = node_is_expelled(cluster_node_core(parts->node));
-	status->guests_end = node_agent_will_self_fence(cluster_node_core(parts->node), &status->guests_end_ms);
+		pb_set_string(&status->held_back, node_list_hosts_below_level(cluster_node_state_machine(parts->node),
+									      feature_level_newest_supported(), &text));
+	status->quorate = node_is_caught_up(cluster_node_state_machine(parts->node));
+	status->out = node_is_expelled(cluster_node_state_machine(parts->node));
+	status->guests_end =
+		node_agent_will_self_fence(cluster_node_state_machine(parts->node), &status->guests_end_ms);
 	status->epoch = st.epoch;
 	status->commit_index = st.commit_index;
 	status->applied_index = s->applied_index;
 	status->agent_connected = agent_link_is_connected(parts->agent);
 	status->quorum = (uint32_t)st.quorum;
-	status->current_ms = node_last_in_sync_ms(cluster_node_core(parts->node));
-	add_hosts_to_cluster_status(status, cluster_node_core(parts->node), &st);
+	status->current_ms = node_last_in_sync_ms(cluster_node_state_machine(parts->node));
+	add_hosts_to_cluster_status(status, cluster_node_state_machine(parts->node), &st);
 	buf_free(&text);
 	return status;
 }
@@ -297,7 +298,7 @@ static void on_quorum_info(void *data, const struct quorum_info *info)
 {
 	struct daemon_parts *parts = data;
 
-	cluster_node_votequorum(parts->node, info);
+	cluster_node_on_votequorum_state(parts->node, info);
 	agent_link_set_quorum(parts->agent, info);
 }
 
@@ -307,16 +308,16 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 {
 	static const struct api_ops ops = {.model = ops_get_cluster_model,
 					   .soft = ops_host_reports,
-					   .want_soft = ops_want_host_reports,
-					   .member = ops_upstream_member,
+					   .want_soft = ops_subscribe_host_reports,
+					   .member = ops_upstream_host_of_worker,
 					   .is_current = ops_is_model_current,
 					   .status = ops_cluster_status,
 					   .propose = ops_propose_command,
 					   .place_of = ops_is_host_expelled,
 					   .demoted = ops_is_host_demoted,
-					   .known_member = ops_known_member,
+					   .known_member = ops_nth_known_cluster_member,
 					   .recover = ops_recover_quorum,
-					   .usage_note = ops_usage_gap_reason,
+					   .usage_note = ops_usage_history_gap_reason,
 					   .take_link = ops_adopt_host_connection,
 					   .what_if = ops_simulate_host_failure};
 	struct cluster_node_listener listener = {.on_model = on_model_changed,
@@ -325,7 +326,7 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 						 .on_gossip = pass_gossip_to_usage_sync,
 						 .data = parts};
 	struct api_config config = {.host = parts->conf->name,
-				    .worker = node_is_worker(cluster_node_core(parts->node)),
+				    .worker = node_is_worker(cluster_node_state_machine(parts->node)),
 				    .no_kvm = parts->conf->accel && strcmp(parts->conf->accel, "tcg") == 0,
 				    .usage = parts->usage_store,
 				    .agent_socket = PATH_AGENT_SOCKET,
@@ -351,8 +352,8 @@ static int start_api(struct daemon_parts *parts, struct err *err)
 	return rc;
 }
 
-int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
-		       struct daemon_parts **ret, struct err *err)
+int daemon_subsystems_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_role)(void *data), void *data,
+			    struct daemon_parts **ret, struct err *err)
 {
 	struct daemon_parts *parts = mem_alloc(sizeof(*parts));
 	struct cluster_node_options options = {.host = conf->name,
@@ -361,13 +362,13 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 					       .corosync_path = PATH_COROSYNC_CONF};
 	const struct audit_log_options audit = {.host = conf->name, .path = PATH_AUDIT_DB, .syslog = PATH_SYSLOG};
 	struct worker_file worker;
-	int rc = role_controller_prepare(&worker, err);
+	int rc = role_load_worker_and_purge_member_files(&worker, err);
 
 	options.worker = worker.node_id ? &worker : NULL;
 	options.audit = parts->audit = audit_log_new(loop, &audit);
 	if (rc == 0)
 		rc = cluster_node_new(loop, &options, &parts->node, err);
-	worker_file_free(&worker);
+	worker_config_free(&worker);
 	if (rc < 0) {
 		audit_log_close(parts->audit, free, parts);
 		return rc;
@@ -389,7 +390,7 @@ int daemon_parts_start(uv_loop_t *loop, const struct hostconf *conf, void (*on_r
 	parts->notices = notify_controller_new(loop, parts->node);
 	parts->peers = peer_controller_new(loop, parts->node);
 	*ret = parts;
-	/* If this fails, the caller has to call daemon_parts_stop(). */
+	/* If this fails, the caller has to call daemon_subsystems_stop(). */
 	return start_api(parts, err);
 }
 
@@ -432,7 +433,7 @@ static void on_tls_retry_timer_closed(uv_handle_t *handle)
 	on_subsystem_stopped(handle->data);
 }
 
-void daemon_parts_stop(struct daemon_parts *parts, void (*on_stopped)(void *data), void *data)
+void daemon_subsystems_stop(struct daemon_parts *parts, void (*on_stopped)(void *data), void *data)
 {
 	parts->on_stopped = on_stopped;
 	parts->stopped_data = data;

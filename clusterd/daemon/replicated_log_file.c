@@ -1,4 +1,4 @@
-#include "clusterd/daemon/log_file.h"
+#include "clusterd/daemon/replicated_log_file.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -13,12 +13,13 @@ static bool corosync_has_other_hosts(const char *corosync_path)
 	struct corosync_seen seen = {0};
 	bool others = corosync_config_read(corosync_path, &seen, NULL) == 0 && seen.n_nodes > 1;
 
-	corosync_seen_free(&seen);
+	corosync_parsed_config_free(&seen);
 	return others;
 }
 
 /* Sets a corrupt log aside if other hosts have copies of it. Otherwise it is the only copy, and stays. */
-static int replace_corrupt_log(const char *path, const char *corosync_path, struct store_db **ret, struct err *err)
+static int replace_corrupt_replicated_log(const char *path, const char *corosync_path, struct store_db **ret,
+					  struct err *err)
 {
 	_cleanup_free_ char *aside = NULL;
 	char found[ERR_TEXT_MAX];
@@ -31,11 +32,11 @@ static int replace_corrupt_log(const char *path, const char *corosync_path, stru
 			       "cluster's state out of a backup; without one, 'clusterctl cluster init NAME --force' "
 			       "begins anew",
 			       found);
-	rc = store_db_quarantine(path, time(NULL), &aside, err);
+	rc = log_db_quarantine(path, time(NULL), &aside, err);
 	if (rc < 0)
 		return rc;
 	log_error("%s; it was moved to %s, the other hosts give the log back", found, aside);
-	return store_db_open(path, ret, err);
+	return log_db_open(path, ret, err);
 }
 
 static bool is_replicated_log_empty(const struct log_file *f)
@@ -46,55 +47,56 @@ static bool is_replicated_log_empty(const struct log_file *f)
 /* Marks an empty log as incomplete if the cluster has other hosts. This host may be new, or may have lost a log with
  * which it has voted. It must not vote on the newest log until it has copied the
  * others' log. This does not affect a new host. */
-static int mark_log_incomplete(struct log_file *f, const char *corosync_path, struct err *err)
+static int mark_empty_log_incomplete(struct log_file *f, const char *corosync_path, struct err *err)
 {
-	int rc = store_db_is_incomplete(f->db, &f->forgetful, err);
+	int rc = log_db_is_incomplete(f->db, &f->forgetful, err);
 
 	if (rc < 0 || f->forgetful || !is_replicated_log_empty(f) || !corosync_has_other_hosts(corosync_path))
 		return rc;
 	f->forgetful = true;
-	return store_db_set_incomplete(f->db, err);
+	return log_db_set_incomplete(f->db, err);
 }
 
-int log_file_open(const char *path, const char *corosync_path, struct log_file *f, struct err *err)
+int replicated_log_file_open(const char *path, const char *corosync_path, struct log_file *f, struct err *err)
 {
-	int rc = store_db_open(path, &f->db, err);
+	int rc = log_db_open(path, &f->db, err);
 
 	if (rc == 0) {
-		rc = store_db_load(f->db, &f->disk, &f->snapshot, err);
+		rc = log_db_load(f->db, &f->disk, &f->snapshot, err);
 		if (rc < 0)
-			store_db_close(TAKE_PTR(f->db));
+			log_db_close(TAKE_PTR(f->db));
 	}
 	if (rc == -EBADMSG) {
-		rc = replace_corrupt_log(path, corosync_path, &f->db, err);
+		rc = replace_corrupt_replicated_log(path, corosync_path, &f->db, err);
 		if (rc == 0)
-			rc = store_db_load(f->db, &f->disk, &f->snapshot, err);
+			rc = log_db_load(f->db, &f->disk, &f->snapshot, err);
 	}
 	if (rc == 0)
-		rc = mark_log_incomplete(f, corosync_path, err);
-	return rc < 0 ? rc : store_db_is_expelled(f->db, &f->out, err);
+		rc = mark_empty_log_incomplete(f, corosync_path, err);
+	return rc < 0 ? rc : log_db_is_host_expelled(f->db, &f->out, err);
 }
 
-uint32_t log_file_node_id(const struct log_file *f, const char *corosync_path, const char *host, const char *address)
+uint32_t replicated_log_file_node_id(const struct log_file *f, const char *corosync_path, const char *host,
+				     const char *address)
 {
 	struct corosync_seen seen = {0};
 	const struct corosync_seen_node *own;
 	uint32_t id = 0;
 
-	if (store_db_node_id(f->db, &id, &(struct err){0}) == 0 && id && !is_replicated_log_empty(f))
+	if (log_db_node_id(f->db, &id, &(struct err){0}) == 0 && id && !is_replicated_log_empty(f))
 		return id;
 	id = 0;
 	if (corosync_config_read(corosync_path, &seen, NULL) == 0) {
-		own = corosync_seen_find_node(&seen, host, address);
+		own = corosync_parsed_config_find_node(&seen, host, address);
 		id = own ? own->node_id : 0;
 	}
-	corosync_seen_free(&seen);
+	corosync_parsed_config_free(&seen);
 	return id;
 }
 
-void log_file_free(struct log_file *f)
+void replicated_log_file_free(struct log_file *f)
 {
-	store_db_state_free(&f->disk);
-	store_db_close(f->db);
+	log_db_loaded_state_free(&f->disk);
+	log_db_close(f->db);
 	buf_free(&f->snapshot);
 }

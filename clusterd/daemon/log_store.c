@@ -1,4 +1,4 @@
-#include "clusterd/daemon/store.h"
+#include "clusterd/daemon/log_store.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ struct store {
 	struct err err;
 };
 
-struct store *store_new(uv_loop_t *loop, struct store_db *db, const struct store_callbacks *callbacks, void *data)
+struct store *log_store_new(uv_loop_t *loop, struct store_db *db, const struct store_callbacks *callbacks, void *data)
 {
 	struct store *store = mem_alloc(sizeof(*store));
 
@@ -40,9 +40,9 @@ static void write_log_store_in_thread(uv_work_t *work)
 	struct store *store = work->data;
 
 	if (store->running && !store->failed)
-		store->rc = store_db_write(store->db, store->running, &store->err);
+		store->rc = log_db_write_transaction(store->db, store->running, &store->err);
 	if (!store->running && store->closing) {
-		store_db_close(store->db);
+		log_db_close(store->db);
 		store->db = NULL;
 	}
 }
@@ -79,7 +79,7 @@ static void on_log_store_written(uv_work_t *work, int status)
 			store->callbacks.on_snapshot(store->data, list->snapshot_index, result, &err);
 		else if (!quiet && !list->out)
 			store->callbacks.on_batch(store->data, list->serial, result, &err);
-		store_op_free(list);
+		log_store_op_free(list);
 	}
 	if (!store->db) {
 		uv_close((uv_handle_t *)&store->turn_end, on_log_store_closed);
@@ -127,23 +127,23 @@ static void queue_log_store_op(struct store *store, struct store_op *op)
 		uv_prepare_start(&store->turn_end, flush_log_store_before_poll);
 }
 
-void store_write_log_batch(struct store *store, const struct clog_disk_batch *batch)
+void log_store_write_batch(struct store *store, const struct clog_disk_batch *batch)
 {
-	queue_log_store_op(store, store_op_from_batch(batch));
+	queue_log_store_op(store, log_store_op_from_batch(batch));
 }
 
-void store_write_model_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
-				const uint32_t *voters, size_t n_voters)
+void log_store_write_model_snapshot(struct store *store, uint64_t index, uint64_t epoch, const void *data, size_t len,
+				    const uint32_t *voters, size_t n_voters)
 {
-	queue_log_store_op(store, store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
+	queue_log_store_op(store, log_store_op_from_snapshot(index, epoch, data, len, voters, n_voters));
 }
 
-void store_mark_expelled(struct store *store)
+void log_store_mark_host_expelled(struct store *store)
 {
-	queue_log_store_op(store, store_op_mark_expelled());
+	queue_log_store_op(store, log_store_op_mark_host_expelled());
 }
 
-void store_close(struct store *store)
+void log_store_close(struct store *store)
 {
 	store->closing = true;
 	uv_prepare_stop(&store->turn_end);

@@ -19,7 +19,7 @@ struct worker_file {
 };
 
 /* Appends the file of the worker with this node id. Returns the number of members in it. */
-size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out);
-/* Parses the file. -EINVAL: the text names the line. Call worker_file_free() in any case. */
-int worker_file_parse(const char *text, struct worker_file *ret, struct err *err);
-void worker_file_free(struct worker_file *f);
+size_t worker_config_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out);
+/* Parses the file. -EINVAL: the text names the line. Call worker_config_free() in any case. */
+int worker_config_parse(const char *text, struct worker_file *ret, struct err *err);
+void worker_config_free(struct worker_file *f);

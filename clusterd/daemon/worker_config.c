@@ -1,4 +1,4 @@
-#include "clusterd/daemon/worker_file.h"
+#include "clusterd/daemon/worker_config.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 #include "lib/base/limits.h"
 #include "lib/pb/pb.h"
 
-size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out)
+size_t worker_config_render(const Gantry__ClusterModel *s, uint32_t node_id, struct buf *out)
 {
 	size_t n = 0;
 
@@ -28,7 +28,7 @@ size_t worker_file_render(const Gantry__ClusterModel *s, uint32_t node_id, struc
 	return n;
 }
 
-static bool parse_worker_file_line(const char *line, struct worker_file *f)
+static bool parse_worker_config_line(const char *line, struct worker_file *f)
 {
 	char name[64], address[64], more;
 	Gantry__Host *h;
@@ -47,14 +47,14 @@ static bool parse_worker_file_line(const char *line, struct worker_file *f)
 	return true;
 }
 
-int worker_file_parse(const char *text, struct worker_file *ret, struct err *err)
+int worker_config_parse(const char *text, struct worker_file *ret, struct err *err)
 {
 	_cleanup_free_ char *copy = str_dup(text);
 	char *rest = copy;
 
 	*ret = (struct worker_file){0};
 	for (unsigned number = 1; rest; number++)
-		if (!parse_worker_file_line(strsep(&rest, "\n"), ret))
+		if (!parse_worker_config_line(strsep(&rest, "\n"), ret))
 			return err_set(err, EINVAL, "line %u is neither 'node ID' nor 'member ID NAME ADDRESS'",
 				       number);
 	if (!ret->node_id || !ret->n_members)
@@ -62,7 +62,7 @@ int worker_file_parse(const char *text, struct worker_file *ret, struct err *err
 	return 0;
 }
 
-void worker_file_free(struct worker_file *f)
+void worker_config_free(struct worker_file *f)
 {
 	for (size_t i = 0; i < f->n_members; i++)
 		gantry__host__free_unpacked(f->members[i], NULL);

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "clusterd/core/model/marks.h"
+#include "clusterd/core/model/bitset.h"
 
 #define MOST 300 /* several words */
 
@@ -21,17 +21,17 @@ static void assert_same(const struct marks *set, const bool *flags, size_t n)
 {
 	size_t next = SIZE_MAX, count = 0;
 
-	assert_int_equal(marks_next(set, n), SIZE_MAX);
+	assert_int_equal(bitset_next_set_bit(set, n), SIZE_MAX);
 	for (size_t i = n; i-- > 0;) {
 		next = flags[i] ? i : next;
 		count += flags[i];
-		assert_int_equal(marks_has(set, i), flags[i]);
-		assert_int_equal(marks_next(set, i), next);
+		assert_int_equal(bitset_test(set, i), flags[i]);
+		assert_int_equal(bitset_next_set_bit(set, i), next);
 	}
 	assert_int_equal(set->count, count);
 }
 
-static void test_position_set_tracks_list_inserts_and_deletes(void **state)
+static void test_index_set_shifts_with_array_inserts_and_deletes(void **state)
 {
 	for (uint64_t seed = 0, round = 0; round < 40; round++) {
 		size_t n = round < 4 ? 64 * round : draw(&seed, MOST);
@@ -40,32 +40,32 @@ static void test_position_set_tracks_list_inserts_and_deletes(void **state)
 
 		memset(flags, round % 5 != 4, sizeof(flags));
 		if (flags[0])
-			marks_fill(&set, n);
+			bitset_set_first_n(&set, n);
 		for (int i = 0; i < 200; i++) {
 			size_t at = draw(&seed, n + 1), what = at == n ? 0 : draw(&seed, 4);
 
 			if (what == 0 && n < MOST) {
 				memmove(flags + at + 1, flags + at, n++ - at);
 				flags[at] = true;
-				marks_insert_position(&set, at);
+				bitset_insert_and_shift(&set, at);
 			} else if (what == 1) {
 				memmove(flags + at, flags + at + 1, --n - at);
-				marks_delete_position(&set, at);
+				bitset_delete_and_shift(&set, at);
 			} else if (what > 1) {
 				flags[at] = what == 2;
-				(what == 2 ? marks_add : marks_remove)(&set, at);
+				(what == 2 ? bitset_set : bitset_unset)(&set, at);
 			}
 			assert_same(&set, flags, n);
 		}
-		marks_clear(&set);
-		assert_int_equal(marks_next(&set, 0), SIZE_MAX);
-		marks_free(&set);
+		bitset_clear_all(&set);
+		assert_int_equal(bitset_next_set_bit(&set, 0), SIZE_MAX);
+		bitset_free(&set);
 	}
 }
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_position_set_tracks_list_inserts_and_deletes)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(test_index_set_shifts_with_array_inserts_and_deletes)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
