@@ -30,6 +30,7 @@
 #include "agent/daemon/domain/firmware_moment.h"
 #include "agent/daemon/domain/job_slot.h"
 #include "agent/daemon/guest/domain_io.h"
+#include "agent/daemon/guest/domain_live_restore.h"
 #include "agent/daemon/guest/domain_replication.h"
 #include "agent/daemon/guest/guest_agent.h"
 #include "hypervisor/qemu/qemu_args.h"
@@ -672,6 +673,21 @@ static void backup_clean_up_block_nodes(void *data, int rc, json_t *ret, const s
 		clear_domain_backup_state(d);
 }
 
+static void backup_query_leftovers(struct domain *d)
+{
+	if (!block_jobs_ensure_queried(qemu_process_get_block_jobs(d->qemu)))
+		return;
+	/* A live restore has excluded backups since QEMU started, and no other job may touch its block graph. */
+	if (d->backup->kind == JOB_CLEANUP && domain_live_restore_is_active(d)) {
+		part_of(d)->checked = true;
+		backup_set_phase(d, BACKUP_ENDED);
+		clear_domain_backup_state(d);
+		return;
+	}
+	backup_query_block_nodes(d, backup_on_leftover_block_nodes);
+	backup_send_qmp_query(d, "query-blockstats", NULL, backup_clean_up_block_nodes);
+}
+
 /* ---- beginning ---- */
 
 /* job: taken over; NULL: the caller fails. */
@@ -926,8 +942,7 @@ static void backup_advance_phase(struct domain *d)
 		backup_poll_guest_io(d);
 		break;
 	case BACKUP_CLEANUP:
-		backup_query_block_nodes(d, backup_on_leftover_block_nodes);
-		backup_send_qmp_query(d, "query-blockstats", NULL, backup_clean_up_block_nodes);
+		backup_query_leftovers(d);
 		break;
 	default:
 		break;

@@ -298,6 +298,19 @@ static void live_restore_reconcile_disk(struct domain *d, const Gantry__Disk *di
 
 /* ---- once per pass ---- */
 
+bool domain_live_restore_is_active(const struct domain *d)
+{
+	const struct block_jobs *jobs = d->qemu ? qemu_process_get_block_jobs(d->qemu) : NULL;
+
+	for (size_t i = 0; jobs && jobs->first && i < d->spec->n_disks; i++) {
+		_cleanup_free_ char *name = qemu_live_restore_node_name(d->spec->disks[i]);
+
+		if (block_jobs_find(jobs, name))
+			return true;
+	}
+	return fills_of(d)->first != NULL;
+}
+
 static void live_restore_apply_goals(struct domain *d)
 {
 	struct live_restores *fills = fills_of(d);
@@ -312,8 +325,6 @@ static void live_restore_apply_goals(struct domain *d)
 		*p = f->next;
 		fills->check_ms = 0;
 		live_restore_stop_and_free(f);
-		if (!fills->first)
-			domain_job_end(d, JOB_LIVE_RESTORE);
 	}
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Volume *v = host_find_live_restore_volume(d->host, d->spec->disks[i]);
@@ -329,8 +340,12 @@ static void live_restore_apply_goals(struct domain *d)
 		f->total_bytes = v->size_bytes;
 		f->next = fills->first;
 		fills->first = f;
-		domain_job_begin(d, JOB_LIVE_RESTORE);
 	}
+	bool active = domain_live_restore_is_active(d), has_slot = domain_job_is_active(d, JOB_LIVE_RESTORE);
+	if (active && !has_slot)
+		domain_job_begin(d, JOB_LIVE_RESTORE);
+	else if (!active && has_slot && (!d->qemu || qemu_process_get_block_jobs(d->qemu)->loaded))
+		domain_job_end(d, JOB_LIVE_RESTORE);
 }
 
 bool domain_live_restore_prepare(struct domain *d)

@@ -251,6 +251,20 @@ def test_live_restore_resumes_after_agent_restart(cluster):
     restore.check(pid)
 
 
+def test_guest_survives_agent_restart_at_end_of_live_restore(cluster):
+    restore = Restore(cluster, "late")
+    pid = cluster.lab.exec(restore.host, ["pgrep", "-f", "guest=late,"]).stdout
+    cluster.lab.exec(restore.host, ["sh", "-c", "echo fill.complete=pause > /run/gantry/fault"])
+    restore.servers("-CONT")
+    armed = ["test", "-e", "/run/gantry/fault"]
+    wait_until("the disk is complete", lambda: cluster.lab.exec(restore.host, armed, check=False).returncode, 120)
+    cluster.lab.service(restore.host, "kill", "gantry-agent")
+    restore.process.wait(120)
+    cluster.ctl("snapshot", "create", "late", "after")  # it needs the job slot
+    cluster.ctl("snapshot", "delete", "late", "after")
+    restore.check(pid)
+
+
 def test_live_restore_resumes_after_failover(cluster):
     restore = Restore(cluster, "moved")
     first = restore.host
