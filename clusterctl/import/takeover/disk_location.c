@@ -12,6 +12,8 @@
 #define DEVICES "/dev/"
 #define POOL_MARKER_NAME ".gantry-pool" /* storage/pool_marker.h */
 #define RBD_ARGS_MAX 16
+#define RBD_DELETE_ATTEMPTS 10
+#define RBD_DELETE_RETRY_S "5"
 #define POOL(x) GANTRY__POOL_TYPE__POOL_TYPE_##x
 
 enum storage_type { STORAGE_TYPE_FILE, STORAGE_TYPE_LVM, STORAGE_TYPE_CEPH };
@@ -206,6 +208,20 @@ int disk_location_copy(struct source *s, const json_t *disk)
 					       0);
 }
 
+/* Ceph refuses to delete an image until the watch of a killed client has expired, by default after 30 s. */
+static int delete_rbd_image_on_source(struct source *s, const json_t *disk, const char *image)
+{
+	for (unsigned attempt = 1;; attempt++) {
+		int rc = run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", image), NULL);
+
+		if (rc != -EIO || attempt == RBD_DELETE_ATTEMPTS || !strstr(s->err->text, "image is still open"))
+			return rc;
+		rc = source_ssh_command(s, ARGV("sleep", RBD_DELETE_RETRY_S), NULL); /* Ctrl-C ends it */
+		if (rc < 0)
+			return rc;
+	}
+}
+
 int disk_location_delete_copy(struct source *s, const json_t *disk)
 {
 	const char *to = source_json_get_string(disk, "to");
@@ -215,7 +231,7 @@ int disk_location_delete_copy(struct source *s, const json_t *disk)
 	if (rc < 0 || !exists)
 		return rc;
 	if (storage_type_of_disk_path(to) == STORAGE_TYPE_CEPH)
-		return run_rbd(s, disk, ARGV("rbd", "rm", "--no-progress", rbd_or_lvm_short_name(to)), NULL);
+		return delete_rbd_image_on_source(s, disk, rbd_or_lvm_short_name(to));
 	return source_ssh_command(s,
 				  storage_type_of_disk_path(to) == STORAGE_TYPE_LVM
 					  ? ARGV("lvm", "lvremove", "-y", rbd_or_lvm_short_name(to))

@@ -614,5 +614,11 @@ def test_takeover_adopts_ceph_rbd_images(source, tmp_path):
         domain = source.cluster.domain("dc")
         content = ceph.export(domain["spec"]["uuid"] + ".uefi").read_bytes()
         assert OWN_VARIABLE in content and newest(content)[0] >= 3
-        source.cluster.ctl("hand-back", *source.arguments("pve"), "dc")
+        # Like a QEMU that had to be killed, this leaves a watch that Ceph keeps for 30 s.
+        image = f"vms/{domain['spec']['uuid']}.uefi"
+        watcher = source.lab.spawn_in_hub(["rbd", "-c", str(ceph.conf), "watch", image], stdin=subprocess.PIPE)
+        wait_until("the image has a watcher", lambda: "watcher=" in ceph.run("rbd", "status", image), 30)
+        watcher.kill()
+        watcher.communicate()
+        source.cluster.ctl("hand-back", *source.arguments("pve"), "dc", timeout=120)
         assert ".uefi" not in ceph.run("rbd", "ls", "vms")
