@@ -270,7 +270,7 @@ static int on_host_drain_done(const void *data, struct invocation *inv, const Ga
 	if (inv->format == OUTPUT_JSON || inv->format == OUTPUT_YAML)
 		rc = output_print_object(inv->format, drain_result_to_json(d, m), &inv->err);
 	else if (inv->format == OUTPUT_TABLE && !inv->quiet && inv->progress != PROGRESS_JSON)
-		printf("%s is %s; it accepts new domains after 'clusterctl host return %s'\n", d->host,
+		printf("%s is %s; no domain starts or restarts there until 'clusterctl host return %s'\n", d->host,
 		       *d->stalled ? "still draining" : "drained", d->host);
 	return *d->stalled ? fail_host_drain_blocked(inv, d->host, *d->stalled) : rc;
 }

@@ -157,7 +157,8 @@ int model__refuse_unknown_task(struct model_apply *a, uint64_t id)
 
 int model__refuse_task_cancel(struct model_apply *a, const Gantry__Task *task)
 {
-	return model__refuse(a, STATUS(CONSTRAINT), "task %llu is no migration and cannot be cancelled%s%s",
+	return model__refuse(a, STATUS(CONSTRAINT),
+			     "task %llu cannot be cancelled: wait for it with 'clusterctl task watch'%s%s",
 			     (unsigned long long)task->id,
 			     *task->domain_name ? "; to stop the domain: clusterctl destroy " : "", task->domain_name);
 }
