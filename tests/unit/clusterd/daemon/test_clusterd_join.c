@@ -296,8 +296,7 @@ static void test_client_is_served_after_congested_console_closes(void **state)
 	out.console_close = &end;
 	rpc_send_message(w.agent_conn, FRAME_AGENT, &out.base);
 	assert_int_equal(next_reply(&c)->body_case, GANTRY__CTL_MESSAGE__BODY_CONSOLE_CLOSE);
-	note(&c, 6, "after the console");
-	assert_int_equal(result_of(&c)->status, STATUS(OK));
+	assert_string_not_equal(new_token(&c), "");
 	drop_client(&c);
 }
 
