@@ -140,10 +140,10 @@ static void on_domain_terminate(struct domain_life *l, const struct life_event *
 static void on_domain_quit_request(struct domain_life *l, const struct life_event *e, struct life_todo *todo)
 {
 	if (l->pending > 0 || !e->qmp_connected) {
-		terminate_domain(l, END_STOPPED, e->text, todo);
+		terminate_domain(l, e->end, e->text, todo);
 		return;
 	}
-	set_domain_stop_reason(l, END_STOPPED, e->text);
+	set_domain_stop_reason(l, e->end, e->text);
 	l->actual = ACTUAL_STOPPING;
 	l->run.quit_at_ms = e->now_ms + DESTROY_QUIT_MS;
 	add_lifecycle_action(todo, DO_QUIT);

@@ -57,7 +57,7 @@ enum life_event_kind {
 	LIFE_INCOMING_LOST,  /* the migration was committed, but there is no destination QEMU here; text */
 	/* Requests to end the domain. */
 	LIFE_END,	 /* end, text */
-	LIFE_QUIT,	 /* ends as stopped, and QEMU writes its caches; text */
+	LIFE_QUIT,	 /* like LIFE_END, but QEMU writes its caches first; end, text */
 	LIFE_LEASE_LOST, /* text */
 	LIFE_EVENT_KINDS
 };

@@ -70,12 +70,12 @@ void domain_terminate(struct domain *d, enum domain_end end, const char *reason)
 void domain_terminate_hung(struct domain *d, const char *reason)
 {
 	d->life.run.hung = d->life.run.end == END_NONE && d->life.actual != ACTUAL_ABSENT;
-	domain_terminate(d, END_CRASHED, reason);
+	domain_quit_qemu(d, END_CRASHED, reason);
 }
 
-void domain_quit_qemu(struct domain *d, const char *reason)
+void domain_quit_qemu(struct domain *d, enum domain_end end, const char *reason)
 {
-	domain_handle_event(d, (struct life_event){.kind = LIFE_QUIT, .text = reason}, NULL);
+	domain_handle_event(d, (struct life_event){.kind = LIFE_QUIT, .end = end, .text = reason}, NULL);
 }
 
 void domain_start_failed(struct domain *d, int rc, const struct err *err)

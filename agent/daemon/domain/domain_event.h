@@ -10,12 +10,12 @@ int domain_handle_event(struct domain *d, struct life_event e, struct err *err);
 /* Takes one step towards the goal. */
 void domain_reconcile(struct domain *d, const struct life_host *host);
 
-/* Ends the domain for the most common reasons. They kill the current QEMU; the first reason given is kept. */
+/* Ends the domain by killing its QEMU. In this and the next two functions the first reason given is kept. */
 void domain_terminate(struct domain *d, enum domain_end end, const char *reason);
-/* Ends a domain whose guest hangs: crashed, with `hung` in the report. */
+/* domain_quit_qemu() for a guest that hangs: crashed, with `hung` in the report. */
 void domain_terminate_hung(struct domain *d, const char *reason);
 #define DOMAIN_END_WATCHDOG_FIRED "hung: its watchdog fired"
 /* Ends the domain, and gives QEMU a moment to write its caches. */
-void domain_quit_qemu(struct domain *d, const char *reason);
+void domain_quit_qemu(struct domain *d, enum domain_end end, const char *reason);
 /* Undoes a start, and tries it again if the error may pass. */
 void domain_start_failed(struct domain *d, int rc, const struct err *err);

@@ -50,10 +50,8 @@ static void terminate_domain_on_guest_exit(struct domain *d, enum guest_end end,
 {
 	if (end == GUEST_END_WATCHDOG)
 		domain_terminate_hung(d, reason);
-	else if (end == GUEST_END_CRASH)
-		domain_terminate(d, END_CRASHED, reason);
 	else
-		domain_quit_qemu(d, reason);
+		domain_quit_qemu(d, end == GUEST_END_CRASH ? END_CRASHED : END_STOPPED, reason);
 }
 
 static void guest_exit_on_core_dumped(void *data, int rc, const struct err *err)

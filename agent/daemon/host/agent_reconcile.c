@@ -55,7 +55,7 @@ static void reconcile_domain_lifecycle(struct domain *d)
 
 	if (guest_exit_is_preserved(d) && d->life.actual == ACTUAL_PAUSED && goal &&
 	    goal->goal == GANTRY__DOMAIN_GOAL_STATE__DOMAIN_GOAL_STOPPED)
-		domain_quit_qemu(d, "its guest had ended before, and was kept");
+		domain_quit_qemu(d, END_STOPPED, "its guest had ended before, and was kept");
 	domain_reconcile(d, &host);
 }
 

@@ -103,6 +103,24 @@ def test_agent_detects_guest_readiness_and_hangs(box, poke):
     assert len(box.qemus()) == 1
 
 
+def test_unflushed_writes_of_hung_guest_are_not_lost(box, poke):
+    """QEMU has the qcow2 metadata of a new cluster only in its cache."""
+    image = "/run/data.qcow2"
+    box.run("qemu-img", "create", "-q", "-f", "qcow2", image, "8M")
+    box.run("qemu-io", "-c", "write -P 0x5a 0 1M", image)  # the guest keeps no log on such a disk, so it never flushes
+    guest = linux(1, disks=[{"vdev": "xvda", "path": image, "format": "qcow2"}])
+    poke.push(domains=[goal(guest, policy={"ready_by": "agent", "hung_s": 5})])
+    poke.wait_domain(uuid_of(1), "running")
+    console = console_of(box, 1)
+    wait_until("its guest agent", lambda: poke.domain(uuid_of(1))["ready"], 40)
+    console.send("line dd if=/dev/vda of=/dev/vda bs=1M count=1 seek=4 oflag=direct")
+    wait_until("the write", lambda: "1+0 records out" in console.console)
+    console.send("line hang-agent")
+    assert poke.wait_domain(uuid_of(1), "crashed")["hung"]
+    box.run("qemu-io", "-r", "-c", "read -P 0x5a 4M 1M", image)
+    box.run("qemu-img", "check", image)
+
+
 def test_migrated_guest_stays_ready_and_monitored():
     s, policy = linux(1), {"policy": {"ready_by": "agent", "hung_s": 5}}
     with Pair() as pair:
