@@ -103,7 +103,7 @@ def targets(cluster):
 
 def tried(cluster, *target):
     """Returns whether the test of this target succeeds, and what it prints."""
-    cluster.ctl("notify", "set", "trial", *target, host="hostA")
+    cluster.ctl("notify", "set" if "trial" in targets(cluster) else "create", "trial", *target, host="hostA")
     done = cluster.ctl("notify", "test", "trial", host="hostB", check=False)
     return done.returncode == 0, done.stdout + done.stderr
 

@@ -61,3 +61,14 @@ def test_set_replaces_object_and_needs_rights(cluster, as_anna):
         assert_refused(as_anna(noun, "set", name, value), Status.PERMISSION)
         cluster.ctl(noun, "set", name, value)
     assert cluster.json("device", "show", "dongle")["match"] == "usb:1234:0002"
+
+
+@pytest.mark.parametrize(
+    "command", ["device usb:1234:0003", "notify https://127.0.0.1:9/hook", "peer 127.0.0.1 --token-file /run/token"]
+)
+def test_set_of_unknown_object_creates_nothing(cluster, as_anna, command):
+    noun, *arguments = command.split()
+    cluster.put_file("hostA", "/run/token", cluster.ctl("peer", "allow", "south", "--pool", POOL, "--change").stdout)
+    done = cluster.ctl(noun, "set", "typo", *arguments, host="hostA", check=False)
+    assert_refused(done, Status.NO_SUCH, f"{noun} list")
+    assert "typo" not in cluster.ctl(noun, "list").stdout

@@ -90,8 +90,9 @@ class Site(Cluster):
 def introduce(source, destination, *options):
     allowed = ("--pool", "own", "--network", "lan", *options)
     token = destination.ctl("peer", "allow", source.name, *allowed, "--change").stdout
+    verb = "set" if destination.name in source.ctl("peer", "list", "-o", "name").stdout.split() else "create"
     # Nobody answers at the first address.
-    add = ["clusterctl", "peer", "set", destination.name, f"127.0.0.1,{host_address(destination.only)}"]
+    add = ["clusterctl", "peer", verb, destination.name, f"127.0.0.1,{host_address(destination.only)}"]
     source.lab.exec(source.only, [*add, "--token-file", "-"], input=token)
     return token.strip()
 

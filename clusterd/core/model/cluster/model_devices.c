@@ -53,6 +53,9 @@ int model__device_mapping_create(struct model_apply *a, const Gantry__CmdDeviceM
 	if (*match.host && !model_host(a->m, match.host))
 		return model__refuse(a, STATUS(NO_SUCH), "device '%s': no host '%s'; see 'clusterctl host list'",
 				     c->device->name, match.host);
+	if (!was && c->change)
+		return model__refuse(a, STATUS(NO_SUCH), "no device '%s'; see 'clusterctl device list'",
+				     c->device->name);
 	if (was && !c->change)
 		return model__refuse(a, STATUS(EXISTS),
 				     "device '%s' exists already (%s); 'clusterctl device set' replaces it", was->name,

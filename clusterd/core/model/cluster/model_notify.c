@@ -71,6 +71,9 @@ int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTa
 				     LIMIT_NAME_CHARS);
 	if (notify_target_check(c->target, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "notification target '%s': %s", c->target->name, err.text);
+	if (!was && c->change)
+		return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'",
+				     c->target->name);
 	if (was && !c->change)
 		return model__refuse(a, STATUS(EXISTS),
 				     "notification target '%s' exists already; 'clusterctl notify set' replaces it",

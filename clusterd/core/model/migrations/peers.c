@@ -137,6 +137,8 @@ int model__peer_cluster_create(struct model_apply *a, const Gantry__CmdPeerClust
 
 	if (check_peer_cluster_name(a, c->name, peer && peer->n_addresses, c->change, "peer set"))
 		return (int)a->result->status;
+	if (!peer && c->change)
+		return model__refuse(a, STATUS(NO_SUCH), "no peer '%s'; see 'clusterctl peer list'", c->name);
 	if (!c->n_addresses || c->n_addresses > LIMIT_PEER_ADDRESSES)
 		return model__refuse(a, STATUS(BAD_DATA), "peer '%s': give the addresses of 1 to %d of its hosts",
 				     c->name, LIMIT_PEER_ADDRESSES);
