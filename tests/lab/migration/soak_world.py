@@ -89,8 +89,13 @@ class Performance:
         self.go_on()
         ended = self.commands.wait()
         for home in self.emptied:
-            self.commands.run(alive(self.cluster)[0], [["host", "return", home, "--stay"]])
+            wait_until(f"the drain of {home} is ended", lambda: self.end_drain(home), COMMAND_S, 1)
         return ended
+
+    def end_drain(self, host):
+        """Returns whether it succeeded: after a fault, the clusterd that gets the command may not be back yet."""
+        self.commands.run(alive(self.cluster)[0], [["host", "return", host, "--stay"]])
+        return self.commands.ended[-1][1] == 0
 
     def start(self, move):
         home = query_domain(self.cluster, move.guest)["host"]
