@@ -68,9 +68,7 @@ def log_tails(cluster):
     lab = cluster.lab
     for guest, address in cluster.guests.items():
         yield f"the last tick of {guest}, at {time.monotonic():.1f}", str(lab.observer.last_tick(address))
-    for log in sorted(lab.state.glob("hosts/*/var-log-gantry/**/*.log")):
-        if log.stat().st_size:
-            yield str(log.relative_to(lab.state)), "\n".join(log.read_text(errors="replace").splitlines()[-25:])
+    yield from lab.log_tails()
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)

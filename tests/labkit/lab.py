@@ -156,8 +156,20 @@ class Lab:
     def __enter__(self):
         return self.up()
 
-    def __exit__(self, *_):
-        self.down()
+    def __exit__(self, _, error, __):
+        try:
+            # The logs end with the lab, and a fixture that fails ends it before pytest makes its report.
+            if isinstance(error, Exception):
+                for title, text in self.log_tails():
+                    print(f"---- {title}\n{text}")
+        finally:
+            self.down()
+
+    def log_tails(self):
+        """Yields (title, text): the end of each log of the daemons and guests."""
+        for log in sorted(self.state.glob("hosts/*/var-log-gantry/**/*.log")):
+            if log.stat().st_size:
+                yield str(log.relative_to(self.state)), "\n".join(log.read_text(errors="replace").splitlines()[-25:])
 
     # -- hosts
 
