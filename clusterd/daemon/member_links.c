@@ -267,8 +267,10 @@ static void connect_member_link(struct member_links *links, const Gantry__Host *
 	if (rc == 0)
 		rc = rpc_connect_tls(links->loop, host->address, PORT_CTL, l->tls, host->name, LINK_CONNECT_MS,
 				     1u << FRAME_CTL | 1u << FRAME_LOG, &callbacks, l, &l->conn, &err);
-	if (rc == 0)
+	if (rc == 0) {
+		rpc_conn_allow_slow_handshake(l->conn);
 		return;
+	}
 	on_member_link_ended(l, rc, &err);
 	member_link_free(l);
 }

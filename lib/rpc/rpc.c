@@ -32,7 +32,8 @@ static void rpc_on_conn_timeout(uv_timer_t *timer)
 	case RPC_CONNECTING:
 	case RPC_HANDSHAKE:
 		/* The loop runs its timers before it reads, so if it was late, the peer may have answered in time. */
-		if (c->state == RPC_HANDSHAKE && !c->timer_extended && rpc_conn_has_unread_data(c)) {
+		if (c->state == RPC_HANDSHAKE && !c->timer_extended &&
+		    (c->slow_handshake_allowed || rpc_conn_has_unread_data(c))) {
 			c->timer_extended = true;
 			rpc__conn_set_timer(c, LIMIT_RPC_HANDSHAKE_MS);
 			break;
@@ -425,6 +426,11 @@ int rpc__conn_start_io(struct rpc_conn *c, struct tls_context *tls, bool server,
 	else if (!server)
 		rpc_continue_tls_handshake(c);
 	return 0;
+}
+
+void rpc_conn_allow_slow_handshake(struct rpc_conn *conn)
+{
+	conn->slow_handshake_allowed = true;
 }
 
 void rpc_conn_set_callbacks(struct rpc_conn *conn, const struct rpc_callbacks *cb, void *data)

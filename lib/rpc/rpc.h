@@ -48,6 +48,9 @@ int rpc_connect_unix(uv_loop_t *loop, const char *path, uint32_t kinds, const st
 int rpc_connect_tls(uv_loop_t *loop, const char *address, int port, struct tls_context *tls, const char *expected_name,
 		    uint32_t timeout_ms, uint32_t kinds, const struct rpc_callbacks *cb, void *data,
 		    struct rpc_conn **ret, struct err *err);
+/* Extends the timeout of rpc_connect_tls() by LIMIT_RPC_HANDSHAKE_MS if the peer's kernel has accepted the connection.
+ * For callers that would only connect again, which costs an overloaded peer another handshake. */
+void rpc_conn_allow_slow_handshake(struct rpc_conn *conn);
 
 /* Listens. on_accept comes before the handshake, and sets the callbacks of the new connection with
  * rpc_conn_set_callbacks(); on_open comes after the handshake. The unix socket is created with mode 0600. A stale

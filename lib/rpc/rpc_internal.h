@@ -48,7 +48,7 @@ struct rpc_conn {
 	struct rpc_conn *next_handshake, *prev_handshake;
 	unsigned heard_tick; /* handshake: the listener's tick when the peer last sent something or connected */
 	bool spoke;	     /* handshake: the peer has sent something */
-	bool in_handshakes, anonymous, timer_extended;
+	bool in_handshakes, anonymous, timer_extended, slow_handshake_allowed;
 
 	bool paused, ended; /* ended: the peer has ended properly; frames may still be in the parser */
 	bool resolving, shutdown_sent;

@@ -190,6 +190,9 @@ static inline void hand_to(struct member *m, const struct message *msg)
 {
 	if (msg->of_worker && msg->to == m->id && !m->is_cut && !w.m[msg->sender].is_cut)
 		deliver_of_worker(m, msg);
+	/* Like member_links.c, report that the member's host is unreachable. */
+	else if (msg->of_worker == NODE_EVENT_WORKER_LINK && msg->to == m->id && node_is_worker(m->node))
+		give(m, (struct node_event){.type = msg->of_worker, .u.link = {.node_id = msg->sender}});
 	if (msg->of_worker || !m->in_group || (msg->to && (msg->to != m->id || m->way_is_shut)))
 		return;
 	if (m->hung || (m->group_is_late && !msg->to))

@@ -18,6 +18,11 @@
 #define CONNECT_NEXT_SLOW_MS 1000
 #define CONNECT_AGAIN_MS 1000	   /* to the same member */
 #define CONNECTION_USELESS_MS 2000 /* without an answer; a new one may get through */
+/* To connect, with handshake and greeting. Starting anew sooner would only add to the load of a slow member. The
+ * transport reports much earlier if the member's host is unreachable. */
+#define CONNECT_TIMEOUT_MS LIMIT_RPC_HANDSHAKE_MS
+_Static_assert(CONNECTION_USELESS_MS + CONNECT_TIMEOUT_MS < DEADLINE_WORKER_FINDS_MS,
+	       "a worker needs time for a second attempt");
 
 /* ---- the lease -------------------------------------------------------------------------- */
 
@@ -154,7 +159,7 @@ static void connect_next_upstream_host(struct node *n)
 	for (size_t i = 0; i < w->n_members; i++) {
 		struct node_member_link *m = &w->members[i];
 
-		if (m->link != UNLINKED && n->now_ms - m->replied_ms > CONNECTION_USELESS_MS)
+		if (n->now_ms - m->replied_ms > (m->link == CONNECTING ? CONNECT_TIMEOUT_MS : CONNECTION_USELESS_MS))
 			disconnect_upstream_host(n, m);
 		if (m->link != UNLINKED || (m->tried_ms && n->now_ms - m->tried_ms < CONNECT_AGAIN_MS))
 			continue;
@@ -194,6 +199,7 @@ void node__on_upstream_conn_change(struct node *n, uint32_t member, bool up)
 		return;
 	}
 	m->link = LINKED;
+	m->replied_ms = n->now_ms;
 	ping_upstream_host(n, m);
 }
 

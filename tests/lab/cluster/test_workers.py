@@ -325,3 +325,23 @@ def test_user_actions_on_worker_are_audited(cluster):
     [added] = cluster.json("audit", "--since", "1d", "--action", "user_set", "--object", "thief", host="hostD")
     assert added["by"]["host"] == "hostE"
     assert cluster.json("audit", "verify", host="hostE")["faults"] == []
+
+
+def test_worker_completes_handshake_with_slow_member():
+    """A worker that started anew every 2 s kept an overloaded member busy with handshakes, and was fenced."""
+    with make_lab("slow-member", hosts=2) as lab:
+        cluster = Cluster(lab, workers=("hostB",))
+        cluster.create_all(pool=False)
+
+        def connections():
+            listed = lab.exec("hostB", ["ss", "-Htn", "state", "established", "dport", "=", "8001"]).stdout
+            return {line.split()[2] for line in listed.splitlines()}
+
+        lab.service("hostB", "stop", "clusterd")
+        lab.service("hostA", "pause", "clusterd")
+        lab.service("hostB", "start", "clusterd")
+        first = wait_until("the worker connects", connections, 10)
+        time.sleep(3)
+        lab.service("hostA", "cont", "clusterd")
+        wait_until("the worker follows", lambda: (cluster.cluster_status("hostB") or {}).get("follows"), 30)
+        assert first & connections()
