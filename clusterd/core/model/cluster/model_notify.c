@@ -57,6 +57,11 @@ static void reset_notify_state(Gantry__ClusterModel *s)
 	s->notify->next_event_id = s->next_event_id;
 }
 
+static int refuse_unknown_notify_target(struct model_apply *a, const char *name)
+{
+	return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'", name);
+}
+
 int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTargetCreate *c)
 {
 	const Gantry__NotifyTarget *was = c->target ? notify_target_find(a->s, c->target->name) : NULL;
@@ -72,8 +77,7 @@ int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTa
 	if (notify_target_check(c->target, &err) < 0)
 		return model__refuse(a, STATUS(BAD_DATA), "notification target '%s': %s", c->target->name, err.text);
 	if (!was && c->change)
-		return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'",
-				     c->target->name);
+		return refuse_unknown_notify_target(a, c->target->name);
 	if (was && !c->change)
 		return model__refuse(a, STATUS(EXISTS),
 				     "notification target '%s' exists already; 'clusterctl notify set' replaces it",
@@ -99,11 +103,6 @@ int model__notify_target_create(struct model_apply *a, const Gantry__CmdNotifyTa
 	PB_INSERT(a->s, notify_targets, at, t);
 	prune_notification_outbox(a->s);
 	return 0;
-}
-
-static int refuse_unknown_notify_target(struct model_apply *a, const char *name)
-{
-	return model__refuse(a, STATUS(NO_SUCH), "no notification target '%s'; see 'clusterctl notify list'", name);
 }
 
 int model__notify_target_delete(struct model_apply *a, const Gantry__CmdNotifyTargetDelete *c)
