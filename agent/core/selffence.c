@@ -22,7 +22,7 @@
  *   O  23000     the others fence the host (DEADLINE_RETURN_MS)
  *
  * The daemon keeps the countdown over a restart of the agent, so that a crash does not start it again. It pauses while
- * no clusterd is connected, except on a host with a watchdog (selffence_set_clusterd_present). */
+ * no clusterd is connected or no agent runs, except on a host with a watchdog (selffence_set_clusterd_present). */
 #include "agent/core/selffence.h"
 
 #include "lib/base/mutant.h"
@@ -55,6 +55,7 @@ void selffence_on_quorum_heartbeat(struct selffence *sf, bool quorate, uint64_t 
 		return;
 	if (now_ms > sf->last_quorate_ms)
 		sf->last_quorate_ms = now_ms;
+	sf->confirmed_ms = now_ms;
 	sf->ever_quorate = true;
 	sf->fenced = false;
 }
@@ -67,4 +68,29 @@ bool selffence_check_quorum_timeout(struct selffence *sf, uint64_t now_ms)
 	    now_ms - sf->last_quorate_ms >= SELFFENCE_KILL_MS * (MUTANT(selffence_late) ? 3 : 1))
 		sf->fenced = true;
 	return sf->fenced;
+}
+
+void selffence_resume(struct selffence *sf, const struct selffence_record *record, bool has_watchdog, uint64_t now_ms)
+{
+	selffence_init(sf, now_ms);
+	/* The boot clock never goes back: a record from the future is not of this boot. */
+	if (record->confirmed_ms && record->confirmed_ms <= now_ms && record->counted_ms <= now_ms) {
+		sf->confirmed_ms = record->confirmed_ms;
+		sf->last_quorate_ms = has_watchdog ? record->confirmed_ms : now_ms - record->counted_ms;
+	}
+	if (has_watchdog)
+		selffence_set_has_watchdog(sf);
+	selffence_set_clusterd_present(sf, false, now_ms);
+}
+
+bool selffence_update_record(const struct selffence *sf, uint64_t now_ms, struct selffence_record *record)
+{
+	uint64_t until_ms = sf->blind ? sf->blind_since_ms : now_ms;
+	uint64_t counted_ms = until_ms > sf->last_quorate_ms ? until_ms - sf->last_quorate_ms : 0;
+
+	counted_ms -= counted_ms % SELFFENCE_HEARTBEAT_MS;
+	if (record->confirmed_ms == sf->confirmed_ms && record->counted_ms == counted_ms)
+		return false;
+	*record = (struct selffence_record){sf->confirmed_ms, counted_ms};
+	return true;
 }

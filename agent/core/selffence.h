@@ -29,7 +29,8 @@ _Static_assert(2 * DEADLINE_RETURN_HALF_MS <= SELFFENCE_KILL_MS,
 _Static_assert(3 * SELFFENCE_FEED_MS < SELFFENCE_WATCHDOG_MS, "one late keepalive must not reset a healthy host");
 
 struct selffence {
-	uint64_t last_quorate_ms;
+	uint64_t last_quorate_ms; /* plus the pauses since then */
+	uint64_t confirmed_ms;	  /* without them; 0: there was no quorum since the boot */
 	bool ever_quorate;
 	bool fenced;
 	bool strict; /* selffence_set_has_watchdog() */
@@ -37,6 +38,16 @@ struct selffence {
 	uint64_t blind_since_ms;
 };
 void selffence_init(struct selffence *sf, uint64_t now_ms);
+/* What outlasts the agent's process. {0} after a boot. */
+struct selffence_record {
+	uint64_t confirmed_ms; /* as above, on the boot clock */
+	uint64_t counted_ms;   /* of the countdown, in whole heartbeats */
+};
+/* Begins with the countdown of the agent before, and without a clusterd. Only with a watchdog has it continued
+ * meanwhile. */
+void selffence_resume(struct selffence *sf, const struct selffence_record *record, bool has_watchdog, uint64_t now_ms);
+/* Brings the record up to date. Returns whether it has changed. */
+bool selffence_update_record(const struct selffence *sf, uint64_t now_ms, struct selffence_record *record);
 /* This host has a watchdog, and the others may rely on time alone: the countdown continues without a clusterd. */
 void selffence_set_has_watchdog(struct selffence *sf);
 /* clusterd connected (present) or disconnected. Without a clusterd the countdown of a host that is not strict pauses: a

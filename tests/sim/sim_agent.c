@@ -316,6 +316,7 @@ static void run_self_fence(struct sim *s, struct sim_agent *a)
 {
 	bool fenced = selffence_check_quorum_timeout(&a->selffence, sim_clock_ms(s, a->host));
 
+	selffence_update_record(&a->selffence, sim_clock_ms(s, a->host), &a->selffence_record);
 	if (fenced == a->fenced)
 		return;
 	a->fenced = fenced;
@@ -561,7 +562,7 @@ void agent_take_quorum(struct sim *s, struct sim_host *h, bool quorate, uint64_t
 		return;
 	selffence_on_quorum_heartbeat(&a->selffence, quorate, sim_clock_ms(s, h));
 	if (quorate) {
-		a->last_quorum_ms = sim_clock_ms(s, h);
+		selffence_update_record(&a->selffence, sim_clock_ms(s, h), &a->selffence_record);
 		check_quorum_heard(s, h);
 	}
 	if (quorate && a->fenced)
@@ -611,12 +612,9 @@ void agent_start(struct sim *s, struct sim_host *h)
 	snprintf(a->cluster, sizeof(a->cluster), "%s", a->disk_cluster);
 	a->epoch = a->disk_epoch;
 	a->index = a->disk_index;
-	if (!a->last_quorum_ms)
+	if (!a->selffence_record.confirmed_ms)
 		check_quorum_heard(s, h); /* none since the power came: nothing is noted, the countdown begins here */
-	selffence_init(&a->selffence, a->last_quorum_ms && a->last_quorum_ms < now ? a->last_quorum_ms : now);
-	if (host_has_watchdog(h))
-		selffence_set_has_watchdog(&a->selffence);
-	selffence_set_clusterd_present(&a->selffence, false, now);
+	selffence_resume(&a->selffence, &a->selffence_record, host_has_watchdog(h), now);
 	sim_trace(s, "%s: agent begins", h->name);
 	domain_adopt_all(s, a);
 	agent_schedule(s, a, sim_random_between(sim_rng(s, RNG_AGENT, a->host->id), 1 * MS, 500 * MS), on_tick, 0,
@@ -678,7 +676,7 @@ void agent_power_lost(struct sim *s, struct sim_host *h)
 	free_process_state(h);
 	vm_all_lost(s, h);
 	clear_domain_records(h->agent);
-	h->agent->last_quorum_ms = 0;
+	h->agent->selffence_record = (struct selffence_record){0};
 	h->lied_about = false; /* nothing is left of what was lied about */
 }
 

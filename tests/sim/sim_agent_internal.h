@@ -221,8 +221,8 @@ struct sim_agent {
 	struct sim_vm *vms; /* processes of the host */
 	struct sim_note *notes;
 	struct sim_ended *ended;
-	uint64_t last_quorum_ms; /* in /run; 0 none */
-	char disk_cluster[64];	 /* on the disk: survives the power */
+	struct selffence_record selffence_record; /* in /run */
+	char disk_cluster[64];			  /* on the disk: survives the power */
 	uint64_t disk_epoch, disk_index;
 	uint64_t made[16]; /* tasks whose volume this host made */
 	size_t n_made;

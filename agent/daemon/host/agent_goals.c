@@ -81,7 +81,7 @@ void agent_goals_on_quorum_heartbeat(struct agent *a, const Gantry__AgentQuorum 
 	selffence_on_quorum_heartbeat(&a->selffence, quorum->quorate, now);
 	if (!quorum->quorate)
 		return;
-	goals_record_save_quorum_time(now);
+	goals_record_save_self_fence(a);
 	if (a->fenced) {
 		log_notice("quorum is back");
 		host_schedule_reconcile(&a->host);

@@ -124,6 +124,7 @@ static void update_self_fence(struct agent *a)
 	else if (fenced && !a->fenced)
 		log_notice("no quorum for %d s: no domain of this host has to be ended", SELFFENCE_KILL_MS / 1000);
 	a->fenced = fenced;
+	goals_record_save_self_fence(a);
 }
 
 void agent_reconcile(struct agent *a)

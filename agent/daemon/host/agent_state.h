@@ -50,6 +50,7 @@ struct agent {
 	char *known_cluster;		   /* the cluster whose goals were seen last, also before a restart */
 	uint64_t known_epoch, known_index;
 	struct selffence selffence;
+	struct selffence_record selffence_record; /* as it was written last */
 	bool fenced;
 	struct host_watchdog watchdog;
 	struct disk_key *disk_keys; /* fence_keys.h */

@@ -16,6 +16,7 @@
 #include "lib/base/cleanup_fd.h"
 #include "lib/base/log.h"
 #include "lib/base/paths.h"
+#include "lib/base/clock.h"
 
 #define GOALS_VERSION_FILE PATH_AGENT_STATE "/goals"
 #define QUORUM_TIME_FILE PATH_RUN "/agent-quorum"
@@ -135,29 +136,31 @@ void goals_record_save_version(struct agent *a, const Gantry__AgentGoals *goals)
 		uv_timer_start(&w->delay, on_goals_version_write_due, WRITE_AFTER_MS, 0);
 }
 
-/* /run is empty after a boot, and the boot clock never goes back within one. A time in the future is not from this
- * agent. */
-uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms)
+/* /run is empty after a boot. */
+void goals_record_load_self_fence(struct agent *a)
 {
+	struct selffence_record *r = &a->selffence_record;
 	struct buf text = {0};
-	uint64_t then = now_boot_ms;
+	char *second;
 
 	if (atomic_file_read(QUORUM_TIME_FILE, 64, &text, NULL) == 0 && text.len > 0) {
-		uint64_t noted = strtoull(buf_str(&text), NULL, 10);
-		if (noted > 0 && noted < now_boot_ms)
-			then = noted;
+		r->confirmed_ms = strtoull(buf_str(&text), &second, 10);
+		r->counted_ms = strtoull(second, NULL, 10);
 	}
 	buf_free(&text);
-	return then;
+	selffence_resume(&a->selffence, r, a->host.conf.watchdog[0] != '\0', clock_boot_ms());
 }
 
 /* Written in place with a fixed length: a write within one page of a tmpfs is never torn. */
-void goals_record_save_quorum_time(uint64_t boot_ms)
+void goals_record_save_self_fence(struct agent *a)
 {
-	_cleanup_close_ int fd = open(QUORUM_TIME_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	char text[32];
-	int n = snprintf(text, sizeof(text), "%020" PRIu64 "\n", boot_ms);
+	struct selffence_record *r = &a->selffence_record;
+	char text[64];
 
+	if (!selffence_update_record(&a->selffence, clock_boot_ms(), r))
+		return;
+	_cleanup_close_ int fd = open(QUORUM_TIME_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	int n = snprintf(text, sizeof(text), "%020" PRIu64 "\n%020" PRIu64 "\n", r->confirmed_ms, r->counted_ms);
 	if (fd < 0 || pwrite(fd, text, (size_t)n, 0) != n)
 		log_warning("%s: the time of the last quorum could not be written: %s", QUORUM_TIME_FILE,
 			    strerror(errno));

@@ -12,5 +12,7 @@ int goals_record_load_version(struct agent *a, struct err *err);
 int goals_record_check_version(const struct agent *a, const Gantry__AgentGoals *goals, struct err *err);
 /* Remembers the goals at once, and writes the newest ones a moment later, in the thread pool. */
 void goals_record_save_version(struct agent *a, const Gantry__AgentGoals *goals);
-uint64_t goals_record_load_quorum_time(uint64_t now_boot_ms);
-void goals_record_save_quorum_time(uint64_t boot_ms);
+/* Initializes a->selffence with the countdown that the agent before has left. */
+void goals_record_load_self_fence(struct agent *a);
+/* Writes the countdown if it has changed. */
+void goals_record_save_self_fence(struct agent *a);

@@ -20,7 +20,6 @@ void host_watchdog_init(struct agent *a)
 	a->watchdog.fd = -1;
 	if (a->host.conf.watchdog[0] == '\0')
 		return;
-	selffence_set_has_watchdog(&a->selffence);
 	/* No keepalive here: whether this host is fenced is known in the first pass. */
 	a->watchdog.wanted = access(ARMED_FILE, F_OK) == 0;
 }

@@ -161,7 +161,6 @@ static int install_signal_handlers(struct agent *a, uv_signal_t *signals)
 
 static int init_agent(struct agent *a, const char *config, struct err *err)
 {
-	uint64_t now = clock_boot_ms();
 	int rc = hostconf_read(config, &a->host.conf, err);
 
 	if (rc == 0)
@@ -179,8 +178,7 @@ static int init_agent(struct agent *a, const char *config, struct err *err)
 	rc = storage_new(a->host.loop, a->host.conf.name, &a->host.storage);
 	if (rc < 0)
 		return err_set(err, -rc, "storage: %s", strerror(-rc));
-	selffence_init(&a->selffence, goals_record_load_quorum_time(now));
-	selffence_set_clusterd_present(&a->selffence, false, clock_boot_ms());
+	goals_record_load_self_fence(a);
 	a->reporter = reporter_new(a);
 	a->usage = usage_meter_new();
 	agent_set_reconcile_cb(a, agent_reconcile);

@@ -235,6 +235,13 @@ def test_agent_does_not_self_fence_while_clusterd_is_down(box, poke):
     poke.close()
     time.sleep(23)
     assert len(box.qemus()) == 1, "a clusterd that is away must not cost a domain"
+    # As in an upgrade: the new agent meets a clusterd that has no quorum yet.
+    box.kill_agent()
+    box.start_agent()
+    again = Poke(box, quorum="off")
+    again.report()
+    time.sleep(2)
+    assert len(box.qemus()) == 1, "the pause of the countdown must outlast the agent"
 
 
 def test_console_allows_one_writer_and_many_readers(box, poke):

@@ -123,6 +123,23 @@ static void test_worst_case_self_fence_finishes_before_failover(void **state)
 	assert_true(fed + SELFFENCE_WATCHDOG_MS + SELFFENCE_WATCHDOG_LATE_MS < lost + DEADLINE_WATCHDOG_FENCE_MS);
 }
 
+static void test_agent_downtime_counts_only_with_watchdog(void **state)
+{
+	struct selffence_record record = {0};
+	struct selffence sf;
+
+	selffence_init(&sf, 0);
+	selffence_on_quorum_heartbeat(&sf, true, 1000);
+	assert_true(selffence_update_record(&sf, 6000, &record));
+	selffence_resume(&sf, &record, true, 60000);
+	assert_true(selffence_check_quorum_timeout(&sf, 60000));
+	selffence_resume(&sf, &record, false, 60000);
+	assert_false(selffence_update_record(&sf, 70000, &record));
+	selffence_set_clusterd_present(&sf, true, 70000);
+	assert_false(selffence_check_quorum_timeout(&sf, 84999));
+	assert_true(selffence_check_quorum_timeout(&sf, 85000));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -133,6 +150,7 @@ int main(void)
 		cmocka_unit_test(test_self_fence_timer_pauses_while_clusterd_is_down),
 		cmocka_unit_test(test_self_fence_timer_with_watchdog_runs_while_clusterd_is_down),
 		cmocka_unit_test(test_worst_case_self_fence_finishes_before_failover),
+		cmocka_unit_test(test_agent_downtime_counts_only_with_watchdog),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
