@@ -21,4 +21,4 @@ def test_package_upgrade_leaves_guests_running(cluster):
             assert before.isdisjoint(main_pids(cluster, host))
             cluster.wait_online(host, 120)
             assert is_alive(cluster)
-    assert cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout == pid
+            assert cluster.lab.exec(home(cluster), ["pgrep", "-f", "guest=web1"]).stdout == pid
