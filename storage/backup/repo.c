@@ -46,6 +46,16 @@ static int put_repo_object(struct repo *repo, const char *path, const void *data
 	return rc;
 }
 
+void repo__ensure_gc_reserve(struct repo *repo)
+{
+	if (repo->store->ops->exists(repo->store, REPO_RESERVE_PATH, NULL, NULL) != -ENOENT)
+		return;
+	/* Random, because the store may compress. */
+	_cleanup_free_ uint8_t *filler = mem_alloc(REPO_RESERVE_BYTES);
+	if (RAND_bytes(filler, REPO_RESERVE_BYTES) == 1)
+		put_repo_object(repo, REPO_RESERVE_PATH, filler, REPO_RESERVE_BYTES, NULL);
+}
+
 /* ---- records ---- */
 
 int repo__put_encrypted_protobuf(struct repo *repo, const char *path, const void *message, struct err *err)
@@ -216,6 +226,7 @@ static void repo_session_free(struct repo_run *run)
 	name_set_free(&run->avoid);
 	name_set_free(&run->damaged);
 	name_set_free(&run->known);
+	name_set_free(&run->unreadable);
 	pthread_mutex_destroy(&run->lock);
 	free(run);
 }
@@ -270,17 +281,25 @@ static int begin_repo_session(struct repo *repo, const char *who, bool writes, s
 	repo_session_unref(repo);
 	repo->run = mem_alloc(sizeof(*repo->run));
 	repo->run->users = 1;
+	repo->run->writes = writes;
 	pthread_mutex_init(&repo->run->lock, NULL);
 	repo->run->state = PB_NEW(Gantry__RepositoryRun, gantry__repository_run__init);
 	pb_set_string(&repo->run->state->who, who);
 	repo__make_random_uuid(repo->run->id);
 	begin_object_lock_period(repo);
 	rc = write_repo_session_state(repo, "runs", err);
+	/* Stores refuse writes with all kinds of errors. Only one that does not reply cannot be read either. */
+	if (!writes && rc != -ETIMEDOUT && rc != -ECONNRESET) {
+		repo->run->unregistered = rc < 0;
+		return 0;
+	}
 	/* Only now, when every GC knows about the run. */
-	if (rc == 0 && writes)
+	if (rc == 0)
 		rc = repo__foreach_unusable_chunk_list(repo, load_unusable_chunk_names, repo->run, err);
 	if (rc == 0)
 		rc = write_repo_session_state(repo, "seen", err);
+	if (rc == 0)
+		repo__ensure_gc_reserve(repo);
 	if (rc < 0)
 		repo_session_end(repo, NULL);
 	return rc;
@@ -313,9 +332,26 @@ int repo__session_check_alive(struct repo *repo, struct err *err)
 
 int repo_session_renew(struct repo *repo, struct err *err)
 {
-	int rc = repo__session_check_alive(repo, err);
+	int rc;
 
-	return rc < 0 ? rc : write_repo_session_state(repo, "seen", err);
+	if (repo->run->unregistered)
+		return 0;
+	rc = repo__session_check_alive(repo, err);
+	if (rc < 0)
+		return rc;
+	rc = write_repo_session_state(repo, "seen", err);
+	return repo->run->writes ? rc : 0; /* the store may have become full */
+}
+
+/* If the store takes no writes, the next verification finds them again. */
+static void record_unreadable_chunks(struct repo *repo)
+{
+	struct repo_run *run = repo->run;
+
+	pthread_mutex_lock(&run->lock);
+	if (run->unreadable.n)
+		repo_record_damaged_chunks(repo, run->unreadable.names, run->unreadable.n, NULL);
+	pthread_mutex_unlock(&run->lock);
 }
 
 int repo_session_end(struct repo *repo, struct err *err)
@@ -323,7 +359,9 @@ int repo_session_end(struct repo *repo, struct err *err)
 	char path[REPO_PATH_CHARS];
 	int rc = 0;
 
-	if (repo->run && !repo->run->unsure) {
+	if (repo->run)
+		record_unreadable_chunks(repo);
+	if (repo->run && !repo->run->unsure && !repo->run->unregistered) {
 		repo_session_path(repo, "runs", path);
 		rc = repo->store->ops->remove(repo->store, path, err);
 		repo_session_path(repo, "seen", path);
@@ -563,22 +601,42 @@ static void choose_repo_chunk_name(struct repo *repo, const void *data, size_t l
 	while (name_set_has_chunk(&repo->run->avoid, ret) && !MUTANT(round_ignored));
 }
 
-static bool is_chunk_known_in_repo(struct repo_run *run, const struct chunk_name *name)
+/* For the sets that the run's threads change. */
+static bool run_has_chunk(struct repo_run *run, const struct name_set *set, const struct chunk_name *name)
 {
-	bool known;
+	bool has;
 
 	pthread_mutex_lock(&run->lock);
-	known = name_set_has_chunk(&run->known, name);
+	has = name_set_has_chunk(set, name);
 	pthread_mutex_unlock(&run->lock);
-	return known;
+	return has;
+}
+
+/* Checks that the store has the chunk. repo->object is what this host would store. An object of another size is read:
+ * it may be truncated, or from another version of zstd. -ENOENT, -EBADMSG: it has to be stored. */
+static int check_stored_chunk(struct repo *repo, const struct chunk_name *name, const char *path, struct err *err)
+{
+	struct buf ours = repo->object;
+	uint64_t size;
+	int rc;
+
+	if (run_has_chunk(repo->run, &repo->run->unreadable, name) || name_set_has_chunk(&repo->run->damaged, name))
+		return -EBADMSG;
+	rc = repo->store->ops->exists(repo->store, path, &size, err);
+	if (rc < 0 || size == ours.len)
+		return repo__prefix_error(repo, rc, err);
+	repo->object = (struct buf){0};
+	rc = repo__check_chunk(repo, name, err);
+	buf_free(&repo->object);
+	repo->object = ours;
+	return rc;
 }
 
 int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
 		   struct err *err)
 {
-	struct store *s = repo->store;
 	char path[REPO_PATH_CHARS];
-	int rc = -ENOENT;
+	int rc;
 
 	if (!repo->run || len > repo->mark->chunk_bytes)
 		return repo__prefix_error(repo, err_set(err, EINVAL, "no run has begun, or a chunk is too large"), err);
@@ -588,21 +646,21 @@ int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk
 	cpu_throttle_acquire_thread_slot();
 	choose_repo_chunk_name(repo, data, len, ret);
 	cpu_throttle_release_thread_slot();
-	if (is_chunk_known_in_repo(repo->run, ret))
+	if (run_has_chunk(repo->run, &repo->run->known, ret))
 		return 0;
 	repo__chunk_path(ret, path);
-	if (!name_set_has_chunk(&repo->run->damaged, ret))
-		rc = s->ops->exists(s, path, NULL, err);
-	if (rc == -ENOENT) {
-		cpu_throttle_acquire_thread_slot();
-		repo_crypt_encrypt_object(repo->crypt, path, data, len, &repo->object);
-		cpu_throttle_release_thread_slot();
-		rc = put_repo_object(repo, path, repo->object.data, repo->object.len, err);
+	cpu_throttle_acquire_thread_slot();
+	repo_crypt_encrypt_object(repo->crypt, path, data, len, &repo->object);
+	cpu_throttle_release_thread_slot();
+	rc = check_stored_chunk(repo, ret, path, err);
+	if (repo_error_is_damage(rc)) {
+		rc = repo__prefix_error(repo, put_repo_object(repo, path, repo->object.data, repo->object.len, err),
+					err);
 		*stored += rc == 0 ? repo->object.len : 0;
 	}
 	if (rc == 0)
 		repo__mark_chunk_known(repo, ret, 1);
-	return repo__prefix_error(repo, rc, err);
+	return rc;
 }
 
 /* Reads an object into repo->object and decrypts it there. */
@@ -637,5 +695,15 @@ int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into,
 	if (rc == 0 && repo_crypt_decompress(repo->crypt, &repo->object, into, len) < 0)
 		rc = err_set(err, EBADMSG, "repository '%s': a chunk has not the expected %zu bytes",
 			     repo->address->name, len);
+	if (repo->run && repo_error_is_damage(rc)) {
+		pthread_mutex_lock(&repo->run->lock);
+		name_set_add_chunk(&repo->run->unreadable, name);
+		pthread_mutex_unlock(&repo->run->lock);
+	}
 	return rc;
+}
+
+bool repo_error_is_damage(int rc)
+{
+	return rc == -ENOENT || rc == -EBADMSG;
 }

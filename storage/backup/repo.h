@@ -30,8 +30,9 @@ const Gantry__RepositoryMark *repo_get_header(const struct repo *repo);
 /* ---- A run writes or reads chunks. While it lasts, no chunk that it may use is deleted. */
 /* Begins a run. -EBADMSG: a list of chunks to avoid is damaged. */
 int repo_session_begin(struct repo *repo, const char *who, struct err *err);
-/* For a run that reads backups and stores nothing: no chunk at all is deleted while it lasts. Fails like
- * repo_session_begin(). */
+/* For a run that reads backups and stores nothing: no chunk at all is deleted while it lasts. In a store
+ * that refuses writes it lacks this protection, which only matters for a backup that is deleted meanwhile. -ETIMEDOUT,
+ * -ECONNRESET: the store does not reply. */
 int repo_session_begin_read(struct repo *repo, const char *who, struct err *err);
 /* Renews the run; call it at least every hour. -ESTALE: others have declared this run dead; it must end without a
  * result. */
@@ -47,9 +48,12 @@ int repo_session_end(struct repo *repo, struct err *err);
  * -EINVAL: no run has begun, or the chunk is too large; -ENOSPC: the store is full. */
 int repo_put_chunk(struct repo *repo, const void *data, size_t len, struct chunk_name *ret, uint64_t *stored,
 		   struct err *err);
-/* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. */
+/* Reads and verifies a chunk of exactly len bytes. -ENOENT; -EBADMSG: it is damaged. The end of the run passes such
+ * chunks to repo_record_damaged_chunks(). */
 int repo_get_chunk(struct repo *repo, const struct chunk_name *name, void *into, size_t len, struct err *err);
-/* For a verification: the next backups that have the content of these damaged or missing chunks store them again.
+/* Returns whether an error of repo_get_chunk() means that the data is lost, rather than out of reach. */
+bool repo_error_is_damage(int rc);
+/* The next backups that have the content of these damaged or missing chunks store them again.
  * -EBADMSG: a list of chunks to avoid is damaged; -EFBIG: there are too many names. */
 int repo_record_damaged_chunks(struct repo *repo, const struct chunk_name *names, size_t n, struct err *err);
 /* Whether a chunk of an earlier backup may be used again without reading the disk. Ask for each chunk: it may be about

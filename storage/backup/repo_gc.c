@@ -17,6 +17,8 @@
 #define LIST_ENDED_MS HOUR_MS	     /* a list stays for so long after its GC has ended */
 #define LIST_FAILED_MS (30 * DAY_MS) /* the same if the GC has failed, as it may still delete */
 #define CHECK_EVERY 16		     /* deletions */
+/* The reserve has to hold two versions of the list, and their directory. */
+#define RESERVE_CHUNKS (REPO_RESERVE_BYTES / REPO_NAME_BYTES / 4)
 
 struct gc_chunk {
 	struct chunk_name name;
@@ -31,7 +33,7 @@ struct gc {
 	struct name_set used;	  /* chunks of all backups */
 	size_t n_needed, n_there; /* of them, at the first reading */
 	struct gc_chunk *found;	  /* all other chunks: first those that may be deleted, then those that have to wait */
-	size_t n_found, n_free;
+	size_t n_found, n_free, max_found;
 	uint64_t newest_ms; /* the last backup */
 	uint64_t freed;
 };
@@ -185,7 +187,7 @@ static int collect_unused_chunk(void *data, const char *path, uint64_t size)
 	}
 	s->found = mem_realloc(s->found, mem_round_up_array_capacity(s->n_found + 1) * sizeof(*s->found));
 	s->found[s->n_found++] = f;
-	return s->n_found < LIMIT_REPO_GC_CHUNKS ? 0 : -E2BIG; /* the others are for the next GC */
+	return s->n_found < s->max_found ? 0 : -E2BIG; /* the others are for the next GC */
 }
 
 /* ---- what is missing ---- */
@@ -449,9 +451,10 @@ static int delete_unused_chunks(struct gc *s, struct err *err)
 	return write_chunk_deletion_list(s, err);
 }
 
-int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err)
+/* Deletes at most max_chunks, and adds their bytes to *freed. */
+static int run_gc_pass(struct repo *repo, size_t max_chunks, uint64_t *freed, uint64_t *ret_waiting, struct err *err)
 {
-	struct gc s = {.repo = repo};
+	struct gc s = {.repo = repo, .max_found = max_chunks};
 	int rc = expire_dead_repo_sessions(repo, err);
 
 	if (rc == 0)
@@ -462,8 +465,26 @@ int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struc
 		rc = repo__foreach_unusable_chunk_list(repo, prune_unusable_chunk_list, &s, err);
 	if (rc == 0 && s.n_there < s.n_needed)
 		rc = report_missing_chunks(repo, err);
-	*ret_freed = s.freed;
+	*freed += s.freed;
 	*ret_waiting = s.n_found - s.n_free;
 	free_repo_gc_state(&s);
+	return rc;
+}
+
+int repo_gc(struct repo *repo, uint64_t *ret_freed, uint64_t *ret_waiting, struct err *err)
+{
+	int rc;
+
+	*ret_freed = 0;
+	rc = run_gc_pass(repo, LIMIT_REPO_GC_CHUNKS, ret_freed, ret_waiting, err);
+	if (rc != -ENOSPC && rc != -EDQUOT)
+		return rc;
+	/* The reserve makes space for a short list, and its chunks for the whole one. */
+	rc = remove_repo_object(repo, REPO_RESERVE_PATH, err);
+	if (rc == 0)
+		rc = run_gc_pass(repo, RESERVE_CHUNKS, ret_freed, ret_waiting, err);
+	if (rc == 0)
+		rc = run_gc_pass(repo, LIMIT_REPO_GC_CHUNKS, ret_freed, ret_waiting, err);
+	repo__ensure_gc_reserve(repo);
 	return rc;
 }

@@ -12,13 +12,19 @@
 #include "lib/base/uuid.h"
 
 #define REPO_PATH_CHARS 128
+/* An object that only occupies space. A GC deletes it when the store is too full for the GC's own list. */
+#define REPO_RESERVE_PATH "reserve/gc"
+#define REPO_RESERVE_BYTES (256u << 10)
 
 /* What the handles of a run share. The rest is constant once the run has begun. */
 struct repo_run {
 	atomic_uint users;
 	atomic_bool unsure; /* a backup may still appear, as its storage did not answer */
 	pthread_mutex_t lock;
-	struct name_set known; /* chunks that the repository has as long as the run lasts; under lock */
+	struct name_set known;	    /* chunks that the repository has as long as the run lasts; under lock */
+	struct name_set unreadable; /* chunks that this run has found damaged or missing; under lock */
+	bool writes;
+	bool unregistered; /* a reader that could not write runs/ID */
 	char id[UUID_CHARS + 1];
 	uint32_t first_round;	  /* of chunks' names: another one in each period of locks */
 	uint64_t locked_until_ms; /* what this run stores; 0: the repository does not lock */
@@ -50,6 +56,9 @@ void repo__make_random_uuid(char ret[UUID_CHARS + 1]);
 /* Stores the repository's mark again, with a lock as long as that of the run's backup. Fails with the errors of
  * store_ops.put(). */
 int repo__renew_header_object_lock(struct repo *repo, struct err *err);
+
+/* Stores REPO_RESERVE_PATH if it is missing and there is space for it. */
+void repo__ensure_gc_reserve(struct repo *repo);
 
 /* Stores a message, any struct of protobuf-c, as an object. -EFBIG: it is too large; otherwise the errors of
  * store_ops.put(). */

@@ -43,9 +43,8 @@ struct sync_run {
 	struct disk_index *index, *copied;   /* of the backup, and of its copy */
 	struct disk_index *old, *old_copied; /* of another backup that both repositories have; NULL: none */
 	uint64_t size;
-	pthread_mutex_t lock; /* of the indexes, damage and damaged */
+	pthread_mutex_t lock; /* of the indexes and damage */
 	struct err damage;    /* why a chunk cannot be read */
-	struct chunk_name damaged;
 	atomic_uint_fast64_t stored;
 };
 
@@ -197,17 +196,10 @@ static int list_backups_of_both_repos(struct sync_run *c, struct err *err)
 
 /* ---- copying ---- */
 
-static bool is_corruption_error(int rc)
-{
-	return rc == -ENOENT || rc == -EBADMSG;
-}
-
-/* name: zeros if the chunk is not known, because the list of chunks is damaged */
-static void record_damaged_chunk(struct sync_run *c, const struct chunk_name *name, const struct err *why)
+static void record_damaged_chunk(struct sync_run *c, const struct err *why)
 {
 	pthread_mutex_lock(&c->lock);
 	c->damage = *why;
-	c->damaged = *name;
 	pthread_mutex_unlock(&c->lock);
 }
 
@@ -246,8 +238,8 @@ static int copy_chunk_between_repos(void *data, struct pool_worker *worker, uint
 		thread_pool_throttle_io(c->thread_pool, len);
 		rc = repo_get_chunk(worker->repo, &name, worker->buffer, len, err);
 	}
-	if (is_corruption_error(rc)) {
-		record_damaged_chunk(c, &name, err);
+	if (repo_error_is_damage(rc)) {
+		record_damaged_chunk(c, err);
 		return 0;
 	}
 	if (!rc && is_new)
@@ -290,11 +282,8 @@ static int copy_disk_between_repos(struct sync_run *c, Gantry__BackupDisk *disk,
 	c->copied = disk_index_new_for_backup(c->into, c->size);
 	rc = thread_pool_run_on_chunks(c->thread_pool, disk_index_chunk_count(c->index), copy_chunk_between_repos, c,
 				       err);
-	if (!rc && c->damage.text[0]) {
-		if (!chunk_name_is_zero(&c->damaged))
-			repo_record_damaged_chunks(c->from, &c->damaged, 1, NULL);
+	if (!rc && c->damage.text[0])
 		rc = err_set(err, EBADMSG, "disk %s: %s", disk->vdev, c->damage.text);
-	}
 	if (!rc)
 		rc = disk_index_write_to_repo(c->copied, c->into, disk, &stored, err);
 	c->stored += stored;
@@ -309,7 +298,6 @@ static void free_repo_sync_chunk_indexes(struct sync_run *c)
 	disk_index_free(c->old_copied);
 	c->index = c->copied = c->old = c->old_copied = NULL;
 	c->damage = (struct err){0};
-	c->damaged = (struct chunk_name){0};
 }
 
 /* Returns a backup of the same domain that both repositories have, or NULL: the next older or newer one, which has most

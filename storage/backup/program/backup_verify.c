@@ -33,24 +33,9 @@ struct verify {
 	pthread_mutex_t lock; /* of index and all that follows */
 	char **damage;	      /* texts, at most LIMIT_BACKUP_DAMAGE and one */
 	size_t n_damage;
-	struct chunk_name *names; /* of damaged chunks */
-	size_t n_names;
-	bool list_damaged; /* the disk's list of chunks */
 };
 
-static bool is_corruption_error(int rc)
-{
-	return rc == -ENOENT || rc == -EBADMSG;
-}
-
-static void append_damaged_chunk_name(struct verify *v, const struct chunk_name *name)
-{
-	v->names = mem_realloc(v->names, mem_round_up_array_capacity(v->n_names + 1) * sizeof(*v->names));
-	v->names[v->n_names++] = *name;
-}
-
-/* name: zeros if the chunk is not known, because the list of chunks is damaged */
-static void record_damaged_chunk(struct verify *v, const struct chunk_name *name, const struct err *why)
+static void record_damaged_chunk(struct verify *v, const struct err *why)
 {
 	_cleanup_free_ char *text = str_printf("disk %s: %s", v->disk->vdev, why->text);
 
@@ -59,10 +44,6 @@ static void record_damaged_chunk(struct verify *v, const struct chunk_name *name
 		pb_string_append(&v->damage, &v->n_damage, text);
 	else if (v->n_damage == LIMIT_BACKUP_DAMAGE)
 		pb_string_append(&v->damage, &v->n_damage, "and more");
-	if (chunk_name_is_zero(name))
-		v->list_damaged = true;
-	else
-		append_damaged_chunk_name(v, name);
 	pthread_mutex_unlock(&v->lock);
 }
 
@@ -85,45 +66,37 @@ static int verify_backup_chunk(void *data, struct pool_worker *worker, uint64_t 
 			atomic_store(&v->seen[begin % SEEN], begin);
 	}
 	thread_pool_add_done_bytes(v->thread_pool, len);
-	if (!is_corruption_error(rc))
+	if (!repo_error_is_damage(rc))
 		return rc;
-	record_damaged_chunk(v, &name, err);
+	record_damaged_chunk(v, err);
 	return 0;
 }
 
 static int verify_backup_disk(struct verify *v, const Gantry__BackupDisk *disk, struct err *err)
 {
-	const struct chunk_name *lists = (const struct chunk_name *)disk->index.data;
 	int rc;
 
 	v->disk = disk;
 	v->index = NULL;
-	v->list_damaged = false;
 	rc = disk_index_open_from_backup(v->repo, disk, &v->index, err);
 	if (!rc)
 		rc = thread_pool_run_on_chunks(v->thread_pool, disk_index_chunk_count(v->index), verify_backup_chunk, v,
 					       err);
 	disk_index_free(v->index);
-	if (is_corruption_error(rc)) {
-		record_damaged_chunk(v, &(struct chunk_name){0}, err);
+	if (repo_error_is_damage(rc)) {
+		record_damaged_chunk(v, err);
 		rc = 0;
 	}
-	/* Which part of the list is damaged does not matter: good chunks may be stored again as well. */
-	for (size_t i = 0; v->list_damaged && i < disk->index.len / sizeof(*lists); i++)
-		if (!chunk_name_is_zero(&lists[i]))
-			append_damaged_chunk_name(v, &lists[i]);
 	return rc;
 }
 
-/* Reports a backup that is damaged, to the agent and in the repository. */
-static int report_damaged_backup(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
+static void report_damaged_backup(struct verify *v, const char *domain_uuid, uint64_t time_ms, const Gantry__Backup *b)
 {
 	Gantry__BackupStep step = GANTRY__BACKUP_STEP__INIT;
 	Gantry__Backup id = GANTRY__BACKUP__INIT;
-	int rc;
 
 	if (!v->n_damage)
-		return 0;
+		return;
 	id.domain_uuid = (char *)domain_uuid;
 	id.domain_name = b ? b->domain_name : id.domain_name;
 	id.time_ms = time_ms;
@@ -131,13 +104,10 @@ static int report_damaged_backup(struct verify *v, const char *domain_uuid, uint
 	step.damage = v->damage;
 	step.n_damage = v->n_damage;
 	job_report_backup_progress(&step);
-	rc = repo_record_damaged_chunks(v->repo, v->names, v->n_names, &v->why);
 	for (size_t i = 0; i < v->n_damage; i++)
 		free(v->damage[i]);
 	free(TAKE_PTR(v->damage));
-	free(TAKE_PTR(v->names));
-	v->n_damage = v->n_names = 0;
-	return rc;
+	v->n_damage = 0;
 }
 
 static bool is_backup_selected_to_verify(const struct verify *v, uint64_t time_ms)
@@ -168,7 +138,7 @@ static int verify_backup(void *data, const char *domain_uuid, uint64_t time_ms, 
 		pb_string_append(&v->damage, &v->n_damage, why->text);
 	for (size_t i = 0; b && i < b->n_disks && !rc; i++)
 		rc = verify_backup_disk(v, b->disks[i], &v->why);
-	rc = rc ?: report_damaged_backup(v, domain_uuid, time_ms, b);
+	report_damaged_backup(v, domain_uuid, time_ms, b);
 	if (!rc)
 		v->why = (struct err){0}; /* that of damage */
 	return rc;

@@ -10,7 +10,7 @@
  * disk_source_map_data_and_dirty(), repo_put_chunk() or repo_publish_backup(). */
 int backup_create(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Reads and verifies the chunks of backups. -ENOENT: there is no such backup; -ECANCELED: the job was cancelled. Also
- * fails like repo_list_backups() or repo_record_damaged_chunks(). */
+ * fails like repo_list_backups(). */
 int backup_verify(const Gantry__BackupJob *job, struct repo *repo, Gantry__BackupStep *last, struct err *err);
 /* Syncs backups to a second repository. -EINVAL: both are the same; -ENOTSUP: their chunk sizes differ; -EBADMSG: some
  * backups could not be synced; -ECANCELED: the job was cancelled. Also fails like repo_open(), repo_put_chunk() or
