@@ -43,6 +43,7 @@ struct s3_request {
 };
 
 #define S3_REGION "us-east-1"
+#define S3_ATTEMPTS_MIN 3 /* even if a stalled one has used up the time for retries */
 #define S3_RETRY_FIRST_MS 250
 #define S3_RETRY_LONGEST_MS 8000
 #define MD5_BYTES 16
@@ -177,7 +178,7 @@ static int s3_set_http_status_error(const struct store_s3 *s, const struct s3_re
 		e.errnum = ENOENT;
 	else if (status == 507)
 		e.errnum = ENOSPC;
-	else if (status == 429 || (status >= 500 && status != 501))
+	else if (status == 408 || status == 429 || (status >= 500 && status != 501))
 		e.errnum = EAGAIN;
 	for (size_t i = 0; i < ARRAY_SIZE(s3_errors); i++)
 		if (strcmp(code, s3_errors[i].code) == 0)
@@ -298,11 +299,12 @@ static int s3_request_with_retry(struct store_s3 *s, const struct s3_request *r,
 	int64_t until = (int64_t)clock_monotonic_ms() + store_s3_patience.retry_ms;
 	int64_t wait_ms = S3_RETRY_FIRST_MS;
 
-	for (;;) {
+	for (unsigned attempt = 1;; attempt++) {
 		int rc = s3_request_once(s, r, body, err);
+		bool has_time = s->replied && (int64_t)clock_monotonic_ms() + wait_ms <= until;
 
-		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) || !s->replied ||
-		    (int64_t)clock_monotonic_ms() + wait_ms > until)
+		if ((rc != -EAGAIN && rc != -ETIMEDOUT && rc != -ECONNRESET) ||
+		    (attempt >= S3_ATTEMPTS_MIN && !has_time))
 			return rc;
 		nanosleep(&(struct timespec){wait_ms / 1000, wait_ms % 1000 * 1000000}, NULL);
 		wait_ms = 2 * wait_ms < S3_RETRY_LONGEST_MS ? 2 * wait_ms : S3_RETRY_LONGEST_MS;

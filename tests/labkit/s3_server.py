@@ -76,8 +76,9 @@ class NoCache:
 class FrontDoor:
     """Answers some requests as a server with too much to do."""
 
-    def __init__(self, app, late):
-        self.app, self.late, self.left = app, late, 0
+    def __init__(self, app, late, fault):
+        """fault: a file with the HTTP status for the next request, or with "stall"."""
+        self.app, self.late, self.fault, self.left = app, late, fault, 0
         signal.signal(signal.SIGUSR1, self.begin)
 
     def begin(self, _signum, _frame):
@@ -85,6 +86,13 @@ class FrontDoor:
 
     def __call__(self, environment, start_response):
         environment["swift.cache"] = NoCache()
+        if self.fault.exists():
+            fault = self.fault.read_text()
+            self.fault.unlink()
+            if fault == "stall":
+                eventlet.sleep(3600)
+            start_response(fault, [])
+            return []
         if self.left == 0:
 
             def start(status, headers, *rest):
@@ -141,7 +149,7 @@ def main():
     make_bucket(proxy, "backups", {})
     make_bucket(proxy, "full", {"X-Container-Meta-Quota-Bytes": str(FULL_BYTES)})
     address, port = sys.argv[2:] or ("127.0.0.1", 0)
-    door = FrontDoor(proxy, directory / "late")
+    door = FrontDoor(proxy, directory / "late", directory / "fault")
     listener = eventlet.listen((address, int(port)))
     serve(listener, door)
     ready = ["port", listener.getsockname()[1]]

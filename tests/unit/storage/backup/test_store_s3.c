@@ -312,6 +312,25 @@ static void test_transient_s3_failures_are_retried(void **state)
 	s->ops->close(s);
 }
 
+static void test_stalled_and_timed_out_s3_requests_are_retried(void **state)
+{
+	static const char *const faults[] = {"408 Request Timeout", "stall"};
+	const struct store_s3_timeouts usual = store_s3_patience;
+	_cleanup_free_ char *path = str_printf("%s/fault", directory);
+
+	store_s3_patience.stalled_s = 2;
+	store_s3_patience.retry_ms = 2000;
+	for (size_t i = 0; i < ARRAY_SIZE(faults); i++) {
+		struct store *s;
+
+		assert_int_equal(atomic_file_write(path, faults[i], strlen(faults[i]), 0600, &err), 0);
+		s = open_store("backups");
+		assert_int_equal(access(path, F_OK), -1);
+		s->ops->close(s);
+	}
+	store_s3_patience = usual;
+}
+
 static void test_persistent_s3_failures_return_error(void **state)
 {
 	static const struct store_s3_timeouts little = {.connect_ms = 500, .stalled_s = 1, .retry_ms = 1000};
@@ -347,6 +366,7 @@ int main(void)
 		cmocka_unit_test(test_backup_repository_works_on_s3),
 		cmocka_unit_test(test_s3_credential_and_bucket_errors_give_hints),
 		cmocka_unit_test(test_transient_s3_failures_are_retried),
+		cmocka_unit_test(test_stalled_and_timed_out_s3_requests_are_retried),
 		cmocka_unit_test(test_persistent_s3_failures_return_error),
 	};
 
