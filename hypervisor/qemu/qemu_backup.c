@@ -6,6 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cleanup.h"
 #include "proto/model.pb-c.h"
+#include "lib/cluster/derived.h"
 
 /* Names of nodes. domain_io.c finds the disk of an I/O error by the name of the filter. */
 #define DISK "disk-"
@@ -52,11 +53,6 @@ static json_t *find_qemu_block_node(json_t *nodes, const char *before, const Gan
 			return node;
 	}
 	return NULL;
-}
-
-bool qemu_backup_includes_disk(const Gantry__Disk *disk)
-{
-	return !disk->cdrom && !disk->empty && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
 }
 
 /* ---- bitmaps ---- */
@@ -212,7 +208,7 @@ json_t *qemu_backup_point_in_time_commands(const Gantry__DomainSpec *spec, const
 		add_qmp_command(list, "stop", NULL);
 	for (size_t i = 0; i < spec->n_disks; i++) {
 		const Gantry__Disk *disk = spec->disks[i];
-		if (!qemu_backup_includes_disk(disk))
+		if (!derived_is_disk_backed_up(disk))
 			continue;
 		_cleanup_free_ char *name = str_printf(BACKUP_PREFIX "%s-%" PRIu64 "-%" PRIu64, now->repository,
 						       now->time_ms, qemu_backup_disk_size(spec, i, nodes));

@@ -22,9 +22,6 @@ struct qemu_backup {
 	uint64_t time_ms;
 };
 
-/* Whether backups have the disk. Not the CD-ROMs of CD-ROM drives. */
-bool qemu_backup_includes_disk(const Gantry__Disk *disk);
-
 /* All functions below return a new array of commands, {"execute": ..., "arguments": ...}, to be sent in this order. */
 
 /* Returns the number of the file descriptor set for disk i. Cannot fail. */

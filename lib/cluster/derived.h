@@ -15,6 +15,12 @@ static inline bool derived_is_disk_writable(const Gantry__Disk *disk)
 	return !disk->readonly && !disk->cdrom && !disk->empty;
 }
 
+/* Whether backups have this disk, and a restore gives it a new volume. Read-only disks count, CD-ROMs do not. */
+static inline bool derived_is_disk_backed_up(const Gantry__Disk *disk)
+{
+	return !disk->cdrom && !disk->empty && disk->format != GANTRY__DISK_FORMAT__DISK_FORMAT_EMPTY;
+}
+
 /* Returns the first disk that the domain can write to, or NULL. */
 static inline const Gantry__Disk *derived_first_writable_disk(const Gantry__DomainSpec *spec)
 {

@@ -51,6 +51,7 @@
 #include "lib/pb/pb.h"
 #include "lib/rpc/backup_program.h"
 #include "lib/spec/spec.h"
+#include "lib/cluster/derived.h"
 
 enum backup_phase {
 	BACKUP_OPEN,	      /* of a stopped domain: a program opens the disks and serves them */
@@ -339,7 +340,7 @@ static void backup_prepare_disk(struct domain *d, size_t i)
 /* Returns the next disk that backups have, from i on, or n_disks. */
 static size_t backup_next_disk(const struct domain *d, size_t i)
 {
-	while (i < d->spec->n_disks && !qemu_backup_includes_disk(d->spec->disks[i]))
+	while (i < d->spec->n_disks && !derived_is_disk_backed_up(d->spec->disks[i]))
 		i++;
 	return i;
 }

@@ -57,14 +57,14 @@ static void end_restore_test(struct manager *mgr, const Gantry__Domain *d, const
 	c->restore_test_end->again = again;
 }
 
-/* Returns whether a pool that the domain writes to is nearly full. A restore test must not stop other
+/* Returns whether a pool of the domain's disks is nearly full. A restore test must not stop other
  * guests. */
 static bool is_pool_short_of_space(const struct manager *mgr, const Gantry__DomainSpec *spec)
 {
 	for (size_t i = 0; i < mgr->loads.n; i++)
 		for (size_t k = 0; k < mgr->loads.hosts[i]->n_pools; k++)
 			for (size_t n = 0; n < spec->n_disks; n++)
-				if (derived_is_disk_writable(spec->disks[n]) &&
+				if (derived_is_disk_backed_up(spec->disks[n]) &&
 				    model_str_equal(spec->disks[n]->pool, mgr->loads.hosts[i]->pools[k]->name) &&
 				    pool_is_nearly_full(mgr->loads.hosts[i]->pools[k], false))
 					return true;

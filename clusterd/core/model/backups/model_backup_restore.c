@@ -32,27 +32,27 @@ static bool same_backup(const Gantry__BackupPart *a, const Gantry__BackupPart *b
 	       model_str_equal(a->domain_uuid, b->domain_uuid) && a->time_ms == b->time_ms;
 }
 
-static bool spec_writes_volume(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
+static bool spec_restores_volume(const Gantry__DomainSpec *spec, const Gantry__Volume *v)
 {
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, v->pool) &&
+		if (derived_is_disk_backed_up(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, v->pool) &&
 		    model_str_equal(spec->disks[i]->volume, v->name))
 			return true;
 	return false;
 }
 
-/* Each disk that the domain writes has to be one of the volumes, and each volume one of its disks. */
+/* Each disk that backups include has to be one of the volumes, and each volume one of its disks. */
 static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackupRestore *c)
 {
-	size_t written = 0;
+	size_t n_disks = 0;
 	int rc = 0;
 
 	for (size_t i = 0; i < c->spec->n_disks; i++)
-		written += derived_is_disk_writable(c->spec->disks[i]);
-	if (!written || written != c->n_volumes)
+		n_disks += derived_is_disk_backed_up(c->spec->disks[i]);
+	if (!n_disks || n_disks != c->n_volumes)
 		return model__refuse(a, STATUS(BAD_DATA),
-				     "domain '%s': it writes to %zu disks, and %zu volumes are to be restored",
-				     c->spec->name, written, c->n_volumes);
+				     "domain '%s': it has %zu disks, and %zu volumes are to be restored", c->spec->name,
+				     n_disks, c->n_volumes);
 	if (a->s->n_volumes + c->n_volumes > LIMIT_VOLUMES)
 		return model__refuse(a, STATUS(CONSTRAINT), "domain '%s': there can be %d volumes", c->spec->name,
 				     LIMIT_VOLUMES);
@@ -64,7 +64,7 @@ static int check_restored_volumes(struct model_apply *a, const Gantry__CmdBackup
 		for (size_t k = 0; k < i; k++)
 			twice |= model_str_equal(c->volumes[k]->pool, v->pool) &&
 				 model_str_equal(c->volumes[k]->name, v->name);
-		if (twice || !spec_writes_volume(c->spec, v) || !same_backup(v->backup, c->volumes[0]->backup))
+		if (twice || !spec_restores_volume(c->spec, v) || !same_backup(v->backup, c->volumes[0]->backup))
 			rc = model__refuse(a, STATUS(BAD_DATA),
 					   "domain '%s': volume '%s/%s' is not a disk of its own from the same backup",
 					   c->spec->name, v->pool, v->name);
@@ -123,7 +123,7 @@ static void schedule_uefi_vars_restore(struct model_apply *a, const Gantry__Doma
 	Gantry__Volume *v = NULL;
 
 	for (size_t i = 0; !v && i < spec->n_disks; i++)
-		if (derived_is_disk_writable(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, pool))
+		if (derived_is_disk_backed_up(spec->disks[i]) && model_str_equal(spec->disks[i]->pool, pool))
 			v = model_volume(a->m, pool, spec->disks[i]->volume);
 	if (!v)
 		return;
@@ -144,7 +144,7 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	if (!rc)
 		rc = model__validate_spec_fields(a, c->spec, NULL);
 	if (!rc)
-		rc = model__clone_check_spec(a, c->spec);
+		rc = model__clone_check_spec(a, c->spec, derived_is_disk_backed_up);
 	if (!rc)
 		rc = check_restored_volumes(a, c);
 	if (!rc)
@@ -164,7 +164,8 @@ int model__backup_restore(struct model_apply *a, const Gantry__CmdBackupRestore 
 	for (size_t i = 0; i < c->n_volumes; i++) {
 		Gantry__Volume *v = new_restored_volume(a->m, c->volumes[i]);
 
-		v->fill_task = c->live ? task->id : 0;
+		/* QEMU cannot fill a read-only disk: that is complete before the start. */
+		v->fill_task = c->live && derived_is_disk_writable(derived_disk_of_volume(c->spec, v)) ? task->id : 0;
 		model__clone_add_volume(a, task, c->spec, v);
 	}
 	model__clone_add_domain(a, task, c->spec, c->policy && !*c->restore_test_of);

@@ -46,15 +46,17 @@ int model__validate_domain_spec(struct model_apply *a, const Gantry__DomainSpec 
 int model__validate_spec_fields(struct model_apply *a, const Gantry__DomainSpec *spec, const Gantry__Domain *self);
 
 /* ---- model_clone.c */
-/* Checks the specification of a new domain whose volumes do not exist yet. Fails like model__validate_domain_spec(). */
-int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec);
+/* Checks the specification of a new domain whose volumes do not exist yet: those of the disks that is_new() selects.
+ * Fails like model__validate_domain_spec(). */
+int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
+			    bool (*is_new)(const Gantry__Disk *disk));
 /* Adds a checked volume of a new domain to the task, which waits for it. Takes ownership of the volume. */
 void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, const Gantry__DomainSpec *spec,
 			     Gantry__Volume *v);
 /* Adds the new domain, after its volumes. It cannot start before they are ready. If that fails, the task removes
  * both. */
 void model__clone_add_domain(struct model_apply *a, Gantry__Task *task, const Gantry__DomainSpec *spec, bool ha);
-/* Removes a domain that nobody uses, with its volumes. */
+/* Removes a domain that nobody uses, with the volumes that were created for it. */
 void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d);
 /* Cancels the task; complete clones stay. STATUS_CONSTRAINT: a domain that it restores runs already. */
 int model__clone_cancel(struct model_apply *a, Gantry__Task *task);

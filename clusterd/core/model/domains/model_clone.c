@@ -260,7 +260,8 @@ static int check_clone_volumes(struct model_apply *a, const struct plan *p, cons
 	return rc;
 }
 
-int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec)
+int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spec,
+			    bool (*is_new)(const Gantry__Disk *disk))
 {
 	Gantry__DomainSpec shared = *spec;
 	int rc;
@@ -269,7 +270,7 @@ int model__clone_check_spec(struct model_apply *a, const Gantry__DomainSpec *spe
 	shared.n_disks = 0;
 	shared.disks = mem_alloc((spec->n_disks + 1) * sizeof(*shared.disks));
 	for (size_t i = 0; i < spec->n_disks; i++)
-		if (!derived_is_disk_writable(spec->disks[i]))
+		if (!is_new(spec->disks[i]))
 			shared.disks[shared.n_disks++] = spec->disks[i];
 	rc = model__validate_domain_spec(a, &shared, NULL);
 	free(shared.disks);
@@ -335,7 +336,7 @@ static int check_clone_plan(struct model_apply *a, const struct plan *p, bool st
 				   "volumes",
 				   p->n, LIMIT_DOMAINS, LIMIT_VOLUMES);
 	for (size_t i = 0; !rc && i < p->n; i++) {
-		rc = model__clone_check_spec(a, p->specs[i]);
+		rc = model__clone_check_spec(a, p->specs[i], derived_is_disk_writable);
 		if (!rc)
 			rc = check_clone_conflicts(a, p, i);
 		if (!rc)
@@ -351,6 +352,7 @@ void model__clone_add_volume(struct model_apply *a, const Gantry__Task *task, co
 {
 	Gantry__Task *part;
 
+	v->created_for = a->s->next_domain_id; /* model__clone_add_domain() follows */
 	model__volume_insert(a, v);
 	part = model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	part->part_of = task->id;
@@ -436,15 +438,22 @@ static void fail_clone(struct model_apply *a, const Gantry__Task *task, Gantry__
 			 "%s%s: %s", copied ? "" : "restore of ", clone->name, WHY_OF(a, clone)->text);
 }
 
+/* Returns the disk's volume if it was created for the domain with this ID; not one that it shares, or got later. */
+static Gantry__Volume *volume_created_for(const struct model *m, const Gantry__Disk *disk, uint32_t domain_id)
+{
+	Gantry__Volume *v = *disk->volume ? model_volume(m, disk->pool, disk->volume) : NULL;
+
+	return v && v->created_for == domain_id ? v : NULL;
+}
+
 void model__delete_domain_and_volumes(struct model_apply *a, const Gantry__Domain *d)
 {
 	Gantry__DomainSpec *spec = pb_clone(d->spec);
+	uint32_t id = d->id;
 
 	model__domain_unregister(a, d);
 	for (size_t i = 0; i < spec->n_disks; i++) {
-		Gantry__Volume *v = derived_is_disk_writable(spec->disks[i])
-					    ? model_volume(a->m, spec->disks[i]->pool, spec->disks[i]->volume)
-					    : NULL;
+		Gantry__Volume *v = volume_created_for(a->m, spec->disks[i], id);
 
 		if (v && v->state == VOL(READY))
 			model__start_volume_deletion(a, v, NULL);
@@ -460,13 +469,14 @@ static void advance_clone_if_volumes_ready(struct model_apply *a, const Gantry__
 
 	for (size_t i = 0; i < d->spec->n_disks; i++) {
 		const Gantry__Disk *disk = d->spec->disks[i];
-		const Gantry__Volume *v =
-			derived_is_disk_writable(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
+		const Gantry__Volume *v = model_volume(a->m, disk->pool, disk->volume);
 
+		if (!*disk->volume || disk->cdrom)
+			continue;
 		/* A partial volume is being deleted after its host died. */
 		if (v && v->state == VOL(CREATING))
 			return;
-		missing |= derived_is_disk_writable(disk) && (!v || v->state == VOL(DELETING));
+		missing |= !v || v->state == VOL(DELETING);
 	}
 	/* Another command uses the domain already, so it is complete. */
 	if (*d->host || model_domain_task(a->m, d) || model_domain_needs_placement(d)) {
@@ -489,9 +499,7 @@ static void cancel_clone_volumes(struct model_apply *a, const Gantry__Clone *clo
 	const Gantry__Domain *d = model_domain_by_uuid(a->m, clone->uuid);
 
 	for (size_t i = 0; d && i < d->spec->n_disks; i++) {
-		const Gantry__Disk *disk = d->spec->disks[i];
-		Gantry__Volume *v =
-			derived_is_disk_writable(disk) ? model_volume(a->m, disk->pool, disk->volume) : NULL;
+		Gantry__Volume *v = volume_created_for(a->m, d->spec->disks[i], d->id);
 
 		if (v && v->state == VOL(CREATING) && v->task_id != ended)
 			v->give_up = true;

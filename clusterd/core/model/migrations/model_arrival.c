@@ -282,7 +282,9 @@ static int check_incoming_domain_spec(struct model_apply *a, const Gantry__Peer 
 		rc = check_incoming_nic(a, peer, o->spec->nics[i]);
 	if (!rc)
 		rc = check_peer_cluster_rights(a, peer, o->spec);
-	return rc ?: model__validate_spec_fields(a, o->spec, NULL) ?: model__clone_check_spec(a, o->spec);
+	if (!rc)
+		rc = model__validate_spec_fields(a, o->spec, NULL);
+	return rc ?: model__clone_check_spec(a, o->spec, derived_is_disk_writable);
 }
 
 /* The domain has been here before, and a host may be deleting the store just while another one fills it. */

@@ -649,6 +649,7 @@ static int begin_volume_creation(struct model_apply *a, Gantry__Volume *v)
 	pb_set_string(&v->void_uuid, NULL);
 	v->void_generation = 0;
 	v->move_task = v->fill_task = 0;
+	v->created_for = 0;
 	model__volume_insert(a, v);
 	model__volume_task_new(a, v, KIND(VOLUME_CREATE));
 	return 0;

@@ -437,6 +437,35 @@ static void test_incomplete_restore_request_is_rejected(void **state)
 	end(&w);
 }
 
+static void test_live_restore_completes_read_only_disk_before_start(void **state)
+{
+	struct world w;
+
+	start(&w);
+	w.backup->spec->disks[1]->readonly = true;
+	assert_int_equal(
+		restore_as(&w, &(const struct restore_options){.repository = "nas", .pool = "vms", .live = true}), 0);
+	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvdb")->fill_task, 0);
+	report_result(&w.f, "web", true);
+	assert_int_equal(model_domain(&w.f.m, "web")->state, DOM(STOPPED));
+	report_result(&w.f, "web-xvdb", true);
+	assert_int_equal(model_domain(&w.f.m, "web")->state, DOM(WAITING));
+	end(&w);
+}
+
+static void test_failed_restore_deletes_its_read_only_volume(void **state)
+{
+	struct world w;
+
+	start(&w);
+	w.backup->spec->disks[1]->readonly = true;
+	assert_int_equal(restore(&w, NULL, false), 0);
+	report_result(&w.f, "web-xvdb", true);
+	report_result(&w.f, "web", false);
+	assert_int_equal(model_volume(&w.f.m, "vms", "web-xvdb")->state, VOL(DELETING));
+	end(&w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -452,6 +481,8 @@ int main(void)
 		cmocka_unit_test(test_live_restore_blocks_migration_and_snapshots),
 		cmocka_unit_test(test_undefining_domain_aborts_live_restore),
 		cmocka_unit_test(test_live_restore_into_lvm_pool_is_rejected),
+		cmocka_unit_test(test_live_restore_completes_read_only_disk_before_start),
+		cmocka_unit_test(test_failed_restore_deletes_its_read_only_volume),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
